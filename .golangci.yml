@@ -46,7 +46,10 @@ linters:
           allow:
             - github.com/orrery-io/orrery/internal/auth/access # pure permission checks
             - github.com/orrery-io/orrery/internal/model
+            - github.com/orrery-io/orrery/internal/shared/jobcodec
             - github.com/orrery-io/orrery/internal/shared/textutil # pure string functions
+            - github.com/orrery-io/orrery/internal/shared/tokenid
+            - github.com/orrery-io/orrery/internal/shared/validate
           deny:
             - pkg: math/rand
               desc: apply must be deterministic; generate random values on the leader and put them in the command

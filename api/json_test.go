@@ -10,7 +10,6 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/model"
 )
 
 func TestSubmissionJSON(t *testing.T) {
@@ -170,23 +169,6 @@ func TestSubmissionRawPayload(t *testing.T) {
 		if (err != nil) != (want == "") || err == nil && string(got) != want {
 			t.Errorf("%s: got %s, %v; want %s", payload, got, err, want)
 		}
-	}
-}
-
-// TestMessagePackRowsMatchJSON checks that a job is the same after a round trip through MessagePack
-// rows as after a round trip through JSON. The test fails if you add a field that JSON omits but
-// MessagePack includes.
-func TestMessagePackRowsMatchJSON(t *testing.T) {
-	var j, before model.Job
-	fillEveryField(reflect.ValueOf(&j).Elem())
-	fillEveryField(reflect.ValueOf(&before).Elem())
-	rows, err := model.AppendJobRows(nil, []*model.Job{&j})
-	if err != nil || !reflect.DeepEqual(j, before) {
-		t.Fatalf("AppendRows failed or modified the job: %v", err)
-	}
-	got, err := model.DecodeJobRows(rows)
-	if want := jsonRoundTrip(t, &j); err != nil || !reflect.DeepEqual(got, []*model.Job{want}) {
-		t.Errorf("got %+v, %v; want %+v", got, err, want)
 	}
 }
 

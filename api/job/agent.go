@@ -1,10 +1,5 @@
 package job
 
-//go:generate go run ../../internal/cmd/msgpgen agent.go
-
-//msgp:replace Time with:int64
-//msgp:ignore StopAction
-
 // AgentStatus is an agent's connection status as recorded by the cluster.
 type AgentStatus uint8
 

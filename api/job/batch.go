@@ -1,10 +1,5 @@
 package job
 
-//go:generate go run ../../internal/cmd/msgpgen batch.go
-
-//msgp:replace ID with:int64
-//msgp:ignore BatchState
-
 import (
 	"encoding/json"
 	"fmt"

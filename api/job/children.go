@@ -1,12 +1,5 @@
 package job
 
-//go:generate go run ../../internal/cmd/msgpgen children.go
-//msgp:replace Time with:int64
-//msgp:replace ID with:int64
-//msgp:replace State with:uint8
-//msgp:replace JSON with:[]byte
-//msgp:replace StepKind with:string
-
 // Limits on child jobs. Workflow runs that a step starts count as children.
 const (
 	// MaxChildren is the maximum number of children of one job, over all its steps.

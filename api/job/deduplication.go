@@ -1,11 +1,5 @@
 package job
 
-//go:generate go run ../../internal/cmd/msgpgen deduplication.go
-
-//msgp:ignore OnConflict
-//msgp:ignore DedupOutcome
-//msgp:replace Duration with:int64
-
 // Unique, Debounce and Collect are three ways to deduplicate submissions, and a submission can use
 // at most one of them. Each option assigns the submission a key. If an existing job has the same
 // key, the submission is deduplicated against that job instead of creating a new one. Keys are

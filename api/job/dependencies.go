@@ -1,11 +1,5 @@
 package job
 
-//go:generate go run ../../internal/cmd/msgpgen dependencies.go
-
-//msgp:replace DependencyFailurePolicy with:uint8
-//msgp:ignore DependencyFailurePolicy
-//msgp:replace ID with:int64
-
 // DependsOn makes a job wait for other jobs to finish. It can refer only to jobs that were
 // submitted earlier, so cycles are impossible.
 type DependsOn struct {

@@ -3,8 +3,8 @@
 // that they contain. The responses in package api embed these resources.
 //
 // The resources are generated from the server's stored rows and omit their internal fields. Small value
-// types, such as [Retry] and [Labels], are shared with those rows. Their msg tags and MessagePack
-// methods are not covered by the compatibility promise.
+// types, such as [Retry] and [Labels], are shared with those rows. Their msg tags are input to a code
+// generator, and are not covered by the compatibility promise.
 //
 // A job passes through these states:
 //

@@ -1,11 +1,5 @@
 package job
 
-//go:generate go run ../../internal/cmd/msgpgen errors.go
-
-//msgp:replace ErrorKind with:uint8
-//msgp:ignore ErrorKind
-//msgp:replace ID with:int64
-
 import (
 	"errors"
 	"fmt"

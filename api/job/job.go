@@ -1,17 +1,5 @@
 package job
 
-//go:generate go run ../../internal/cmd/msgpgen job.go
-
-//msgp:ignore ID
-//msgp:replace Fence with:uint64
-//msgp:ignore Fence
-//msgp:replace Backoff with:uint8
-//msgp:ignore Backoff
-//msgp:replace Outcome with:uint8
-//msgp:ignore Outcome
-//msgp:replace Time with:int64
-//msgp:replace Duration with:int64
-
 import "strconv"
 
 // ID identifies a job, batch, schedule, workflow run or operation. All IDs come from a single

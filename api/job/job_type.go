@@ -1,12 +1,5 @@
 package job
 
-//go:generate go run ../../internal/cmd/msgpgen job_type.go
-
-//msgp:replace ErrorAction with:uint8
-//msgp:ignore ErrorAction
-//msgp:replace Duration with:int64
-//msgp:replace JSON with:[]byte
-
 // TypeSpec is the definition of a job type.
 type TypeSpec struct {
 	// Description is a human-readable description.

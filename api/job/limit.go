@@ -1,11 +1,5 @@
 package job
 
-//go:generate go run ../../internal/cmd/msgpgen limit.go
-
-//msgp:replace Duration with:int64
-//msgp:replace WhenFull with:uint8
-//msgp:ignore WhenFull
-
 import "fmt"
 
 // WhenFull selects what happens to a job that is ready to start while its limit is full.

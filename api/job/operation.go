@@ -1,14 +1,5 @@
 package job
 
-//go:generate go run ../../internal/cmd/msgpgen operation.go
-
-//msgp:ignore BulkAction
-//msgp:ignore OperationState
-//msgp:replace Time with:int64
-//msgp:replace ID with:int64
-//msgp:replace Duration with:int64
-//msgp:replace JSON with:[]byte
-
 // BulkAction is the action that a bulk operation applies to each job.
 type BulkAction uint8
 

@@ -1,9 +1,5 @@
 package job
 
-//go:generate go run ../../internal/cmd/msgpgen pause.go
-
-//msgp:replace Time with:int64
-
 // Pause describes the pause of a job or limit, or the cordon of an agent.
 type Pause struct {
 	// At is when the pause started.

@@ -1,9 +1,5 @@
 package job
 
-//go:generate go run ../../internal/cmd/msgpgen retention.go
-
-//msgp:replace Duration with:int64
-
 // Retention sets how long finished jobs are kept, by terminal state. Retention can be set at
 // several levels. They are checked in this order: job, job type, queue, namespace, cluster
 // settings. The first nonzero duration applies.

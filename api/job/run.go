@@ -1,13 +1,5 @@
 package job
 
-//go:generate go run ../../internal/cmd/msgpgen run.go
-
-//msgp:ignore RunState
-//msgp:ignore RunStepState
-//msgp:replace Time with:int64
-//msgp:replace ID with:int64
-//msgp:replace JSON with:[]byte
-
 // Limits on workflow runs.
 const (
 	// MaxStepOutputBytes is the maximum size of the output of a step or run. A larger output is

@@ -1,13 +1,5 @@
 package job
 
-//go:generate go run ../../internal/cmd/msgpgen schedule.go
-
-//msgp:replace CatchUpPolicy with:uint8
-//msgp:ignore CatchUpPolicy
-//msgp:ignore OverlapPolicy
-//msgp:ignore TickAction
-//msgp:replace Duration with:int64
-
 // CatchUpPolicy selects how a schedule handles ticks that could not fire on time, for example
 // because the cluster had no leader or the clock jumped forward.
 type CatchUpPolicy uint8

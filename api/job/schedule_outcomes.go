@@ -1,11 +1,5 @@
 package job
 
-//go:generate go run ../../internal/cmd/msgpgen schedule_outcomes.go
-
-//msgp:replace Time with:int64
-//msgp:replace Duration with:int64
-//msgp:replace ID with:int64
-
 // MaxRecentResults is the maximum length of ScheduleOutcomes.Recent.
 const MaxRecentResults = 10
 

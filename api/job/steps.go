@@ -1,11 +1,5 @@
 package job
 
-//go:generate go run ../../internal/cmd/msgpgen steps.go
-
-//msgp:replace Time with:int64
-//msgp:replace Duration with:int64
-//msgp:replace JSON with:[]byte
-
 import "slices"
 
 // Limits on a job's durable steps.

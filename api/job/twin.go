@@ -1,10 +1,5 @@
 package job
 
-//go:generate go run ../../internal/cmd/msgpgen twin.go
-
-//msgp:replace Time with:int64
-//msgp:replace JSON with:[]byte
-
 // Limits on twins.
 const (
 	// MaxTwinStateBytes is the maximum size of the desired state, and also of the reported state.

@@ -1,10 +1,5 @@
 package job
 
-//go:generate go run ../../internal/cmd/msgpgen values.go
-
-//msgp:ignore Time
-//msgp:ignore Duration
-
 import (
 	"bytes"
 	"encoding/json"

@@ -1,7 +1,5 @@
 package job
 
-//go:generate go run ../../internal/cmd/msgpgen workflow.go
-
 import "math"
 
 // Limits on workflows.

@@ -44,4 +44,4 @@
 //   - websocket.go, frame.go, message.go: the handshake and the wire format.
 package link
 
-//go:generate go tool -modfile=../../tools.mod msgp -unexported=true -tests=false -io=false -file=message.go -o=message_gen.go
+//go:generate go run ../../internal/cmd/msgpgen -keep-empty -unexported message.go

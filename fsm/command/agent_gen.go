@@ -4,6 +4,7 @@ package command
 
 import (
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 	"github.com/tinylib/msgp/msgp"
 )
 
@@ -196,7 +197,7 @@ func (z *LabelAgents) MarshalMsg(b []byte) (o []byte, err error) {
 		}
 		// string "s"
 		o = append(o, 0xa1, 0x73)
-		o, err = z.Set.MarshalMsg(o)
+		o, err = (*jobcodec.Labels)(&z.Set).MarshalMsg(o)
 		if err != nil {
 			err = msgp.WrapError(err, "Set")
 			return
@@ -262,7 +263,7 @@ func (z *LabelAgents) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 			}
 		case "s":
-			bts, err = z.Set.UnmarshalMsg(bts)
+			bts, err = (*jobcodec.Labels)(&z.Set).UnmarshalMsg(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Set")
 				return
@@ -308,7 +309,7 @@ func (z *LabelAgents) Msgsize() (s int) {
 	for za0001 := range z.IDs {
 		s += msgp.StringPrefixSize + len(z.IDs[za0001])
 	}
-	s += 2 + z.Set.Msgsize() + 2 + msgp.ArrayHeaderSize
+	s += 2 + (*jobcodec.Labels)(&z.Set).Msgsize() + 2 + msgp.ArrayHeaderSize
 	for za0002 := range z.RemoveKeys {
 		s += msgp.StringPrefixSize + len(z.RemoveKeys[za0002])
 	}

@@ -1,6 +1,7 @@
 package command
 
 //msgp:limit arrays:100000 maps:100000 marshal:true
+//msgp:replace job.AgentStatus with:uint8
 //msgp:replace job.Duration with:int64
 
 import (

@@ -14,7 +14,7 @@ const (
 )
 
 // MarshalMsg implements msgp.Marshaler
-func (z *EndAgentSession) MarshalMsg(b []byte) (o []byte, err error) {
+func (z EndAgentSession) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// map header, size 3
 	// string "i"
@@ -25,11 +25,7 @@ func (z *EndAgentSession) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.AppendString(o, z.Session)
 	// string "t"
 	o = append(o, 0xa1, 0x74)
-	o, err = z.Status.MarshalMsg(o)
-	if err != nil {
-		err = msgp.WrapError(err, "Status")
-		return
-	}
+	o = msgp.AppendUint8(o, uint8(z.Status))
 	return
 }
 
@@ -68,10 +64,14 @@ func (z *EndAgentSession) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "t":
-			bts, err = z.Status.UnmarshalMsg(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Status")
-				return
+			{
+				var zb0002 uint8
+				zb0002, bts, err = msgp.ReadUint8Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Status")
+					return
+				}
+				z.Status = job.AgentStatus(zb0002)
 			}
 		default:
 			bts, err = msgp.Skip(bts)
@@ -86,8 +86,8 @@ func (z *EndAgentSession) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *EndAgentSession) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.AgentKey) + 2 + msgp.StringPrefixSize + len(z.Session) + 2 + z.Status.Msgsize()
+func (z EndAgentSession) Msgsize() (s int) {
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.AgentKey) + 2 + msgp.StringPrefixSize + len(z.Session) + 2 + msgp.Uint8Size
 	return
 }
 

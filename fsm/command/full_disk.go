@@ -3,6 +3,7 @@ package command
 import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 )
 
 // ErrDiskFull is returned for a command that is not allowed while the disk is full. With errors.Is
@@ -24,7 +25,7 @@ func AllowedOnFullDisk(c Command) bool {
 	case *FinishAttempt:
 		size := len(c.Result) + len(c.ResultBytes)
 		if c.Error != nil {
-			size += c.Error.Msgsize()
+			size += (*jobcodec.Failure)(c.Error).Msgsize()
 		}
 		return size <= maxResultBytesOnFullDisk
 	case *Cancel:

@@ -5,6 +5,7 @@ package command
 import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 	"github.com/tinylib/msgp/msgp"
 )
 
@@ -43,7 +44,7 @@ func (z *AppendLog) MarshalMsg(b []byte) (o []byte, err error) {
 			return nil, msgp.ErrLimitExceeded
 		}
 		for za0001 := range z.Lines {
-			o, err = z.Lines[za0001].MarshalMsg(o)
+			o, err = (*jobcodec.LogLine)(&z.Lines[za0001]).MarshalMsg(o)
 			if err != nil {
 				err = msgp.WrapError(err, "Lines", za0001)
 				return
@@ -117,7 +118,7 @@ func (z *AppendLog) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Lines = make([]job.LogLine, zb0004)
 			}
 			for za0001 := range z.Lines {
-				bts, err = z.Lines[za0001].UnmarshalMsg(bts)
+				bts, err = (*jobcodec.LogLine)(&z.Lines[za0001]).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Lines", za0001)
 					return
@@ -145,7 +146,7 @@ func (z *AppendLog) UnmarshalMsg(bts []byte) (o []byte, err error) {
 func (z *AppendLog) Msgsize() (s int) {
 	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + msgp.ArrayHeaderSize
 	for za0001 := range z.Lines {
-		s += z.Lines[za0001].Msgsize()
+		s += (*jobcodec.LogLine)(&z.Lines[za0001]).Msgsize()
 	}
 	s += 2 + msgp.StringPrefixSize + len(z.Agent)
 	return
@@ -1134,7 +1135,7 @@ func (z *FinishAttempt) MarshalMsg(b []byte) (o []byte, err error) {
 			if z.Error == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Error.MarshalMsg(o)
+				o, err = (*jobcodec.Failure)(z.Error).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Error")
 					return
@@ -1358,7 +1359,7 @@ func (z *FinishAttempt) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Error == nil {
 					z.Error = new(job.Failure)
 				}
-				bts, err = z.Error.UnmarshalMsg(bts)
+				bts, err = (*jobcodec.Failure)(z.Error).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Error")
 					return
@@ -1530,7 +1531,7 @@ func (z *FinishAttempt) Msgsize() (s int) {
 	if z.Error == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Error.Msgsize()
+		s += (*jobcodec.Failure)(z.Error).Msgsize()
 	}
 	s += 3 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.ErrorPattern) + 3 + msgp.ArrayHeaderSize
 	for za0001 := range z.Waits {
@@ -2540,7 +2541,7 @@ func (z *SetProgress) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.AppendUint64(o, uint64(z.Fence))
 	// string "p"
 	o = append(o, 0xa1, 0x70)
-	o, err = z.Progress.MarshalMsg(o)
+	o, err = (*jobcodec.Progress)(&z.Progress).MarshalMsg(o)
 	if err != nil {
 		err = msgp.WrapError(err, "Progress")
 		return
@@ -2591,7 +2592,7 @@ func (z *SetProgress) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Fence = job.Fence(zb0003)
 			}
 		case "p":
-			bts, err = z.Progress.UnmarshalMsg(bts)
+			bts, err = (*jobcodec.Progress)(&z.Progress).UnmarshalMsg(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Progress")
 				return
@@ -2610,7 +2611,7 @@ func (z *SetProgress) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *SetProgress) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + z.Progress.Msgsize()
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + (*jobcodec.Progress)(&z.Progress).Msgsize()
 	return
 }
 
@@ -2849,7 +2850,7 @@ func (z *Submit) MarshalMsg(b []byte) (o []byte, err error) {
 			if z.RunStep == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.RunStep.MarshalMsg(o)
+				o, err = (*jobcodec.StepRef)(z.RunStep).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "RunStep")
 					return
@@ -2867,7 +2868,7 @@ func (z *Submit) MarshalMsg(b []byte) (o []byte, err error) {
 			if z.Parent == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Parent.MarshalMsg(o)
+				o, err = (*jobcodec.Parent)(z.Parent).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Parent")
 					return
@@ -3072,7 +3073,7 @@ func (z *Submit) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.RunStep == nil {
 					z.RunStep = new(job.StepRef)
 				}
-				bts, err = z.RunStep.UnmarshalMsg(bts)
+				bts, err = (*jobcodec.StepRef)(z.RunStep).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "RunStep")
 					return
@@ -3095,7 +3096,7 @@ func (z *Submit) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Parent == nil {
 					z.Parent = new(job.Parent)
 				}
-				bts, err = z.Parent.UnmarshalMsg(bts)
+				bts, err = (*jobcodec.Parent)(z.Parent).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Parent")
 					return
@@ -3154,13 +3155,13 @@ func (z *Submit) Msgsize() (s int) {
 	if z.RunStep == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.RunStep.Msgsize()
+		s += (*jobcodec.StepRef)(z.RunStep).Msgsize()
 	}
 	s += 3 + msgp.StringPrefixSize + len(z.PinnedVersion) + 3
 	if z.Parent == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Parent.Msgsize()
+		s += (*jobcodec.Parent)(z.Parent).Msgsize()
 	}
 	s += 3 + msgp.ArrayHeaderSize
 	for za0002 := range z.Initiators {

@@ -4,6 +4,7 @@ package command
 
 import (
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 	"github.com/tinylib/msgp/msgp"
 )
 
@@ -77,7 +78,7 @@ func (z *AdvanceOperation) MarshalMsg(b []byte) (o []byte, err error) {
 				return nil, msgp.ErrLimitExceeded
 			}
 			for za0003 := range z.RejectedJobs {
-				o, err = z.RejectedJobs[za0003].MarshalMsg(o)
+				o, err = (*jobcodec.JobError)(&z.RejectedJobs[za0003]).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "RejectedJobs", za0003)
 					return
@@ -201,7 +202,7 @@ func (z *AdvanceOperation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.RejectedJobs = make([]job.JobError, zb0006)
 			}
 			for za0003 := range z.RejectedJobs {
-				bts, err = z.RejectedJobs[za0003].UnmarshalMsg(bts)
+				bts, err = (*jobcodec.JobError)(&z.RejectedJobs[za0003]).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "RejectedJobs", za0003)
 					return
@@ -239,7 +240,7 @@ func (z *AdvanceOperation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 func (z *AdvanceOperation) Msgsize() (s int) {
 	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + msgp.ArrayHeaderSize + (len(z.Jobs) * (msgp.Int64Size)) + 3 + msgp.ArrayHeaderSize + (len(z.JobRevs) * (msgp.Uint64Size)) + 3 + msgp.ArrayHeaderSize
 	for za0003 := range z.RejectedJobs {
-		s += z.RejectedJobs[za0003].Msgsize()
+		s += (*jobcodec.JobError)(&z.RejectedJobs[za0003]).Msgsize()
 	}
 	s += 2 + msgp.Int64Size + 2 + msgp.BoolSize
 	return
@@ -271,7 +272,7 @@ func (z *EditJob) MarshalMsg(b []byte) (o []byte, err error) {
 		}
 		// string "s"
 		o = append(o, 0xa1, 0x73)
-		o, err = z.Change.MarshalMsg(o)
+		o, err = (*jobcodec.JobChange)(&z.Change).MarshalMsg(o)
 		if err != nil {
 			err = msgp.WrapError(err, "Change")
 			return
@@ -319,7 +320,7 @@ func (z *EditJob) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "s":
-			bts, err = z.Change.UnmarshalMsg(bts)
+			bts, err = (*jobcodec.JobChange)(&z.Change).UnmarshalMsg(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Change")
 				return
@@ -338,7 +339,7 @@ func (z *EditJob) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *EditJob) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + z.Change.Msgsize()
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + (*jobcodec.JobChange)(&z.Change).Msgsize()
 	return
 }
 
@@ -470,7 +471,7 @@ func (z *StartOperation) MarshalMsg(b []byte) (o []byte, err error) {
 		}
 		// string "s"
 		o = append(o, 0xa1, 0x73)
-		o, err = z.JobChange.MarshalMsg(o)
+		o, err = (*jobcodec.JobChange)(&z.JobChange).MarshalMsg(o)
 		if err != nil {
 			err = msgp.WrapError(err, "JobChange")
 			return
@@ -543,7 +544,7 @@ func (z *StartOperation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "s":
-			bts, err = z.JobChange.UnmarshalMsg(bts)
+			bts, err = (*jobcodec.JobChange)(&z.JobChange).UnmarshalMsg(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "JobChange")
 				return
@@ -592,7 +593,7 @@ func (z *StartOperation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *StartOperation) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Uint8Size + 2 + msgp.StringPrefixSize + len(z.Filter) + 2 + z.JobChange.Msgsize() + 2 + msgp.StringPrefixSize + len(z.Reason) + 3 + msgp.BoolSize + 3 + msgp.IntSize + 2 + msgp.Int64Size + 3 + msgp.BoolSize
+	s = 1 + 2 + msgp.Uint8Size + 2 + msgp.StringPrefixSize + len(z.Filter) + 2 + (*jobcodec.JobChange)(&z.JobChange).Msgsize() + 2 + msgp.StringPrefixSize + len(z.Reason) + 3 + msgp.BoolSize + 3 + msgp.IntSize + 2 + msgp.Int64Size + 3 + msgp.BoolSize
 	return
 }
 

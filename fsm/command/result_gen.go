@@ -4,6 +4,7 @@ package command
 
 import (
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 	"github.com/tinylib/msgp/msgp"
 )
 
@@ -247,7 +248,7 @@ func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 			if z.Err == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Err.MarshalMsg(o)
+				o, err = (*jobcodec.Error)(z.Err).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Err")
 					return
@@ -440,7 +441,7 @@ func (z *Result) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Err == nil {
 					z.Err = new(job.Error)
 				}
-				bts, err = z.Err.UnmarshalMsg(bts)
+				bts, err = (*jobcodec.Error)(z.Err).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Err")
 					return
@@ -464,7 +465,7 @@ func (z *Result) Msgsize() (s int) {
 	if z.Err == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Err.Msgsize()
+		s += (*jobcodec.Error)(z.Err).Msgsize()
 	}
 	return
 }

@@ -5,6 +5,7 @@ package command
 import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 	"github.com/tinylib/msgp/msgp"
 )
 
@@ -1026,7 +1027,7 @@ func (z *MessageToRun) MarshalMsg(b []byte) (o []byte, err error) {
 			if z.NewParentStep == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.NewParentStep.MarshalMsg(o)
+				o, err = (*jobcodec.StepRef)(z.NewParentStep).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "NewParentStep")
 					return
@@ -1082,7 +1083,7 @@ func (z *MessageToRun) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.NewParentStep == nil {
 					z.NewParentStep = new(job.StepRef)
 				}
-				bts, err = z.NewParentStep.UnmarshalMsg(bts)
+				bts, err = (*jobcodec.StepRef)(z.NewParentStep).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "NewParentStep")
 					return
@@ -1106,7 +1107,7 @@ func (z *MessageToRun) Msgsize() (s int) {
 	if z.NewParentStep == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.NewParentStep.Msgsize()
+		s += (*jobcodec.StepRef)(z.NewParentStep).Msgsize()
 	}
 	return
 }

@@ -5,6 +5,7 @@ package command
 import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 	"github.com/tinylib/msgp/msgp"
 )
 
@@ -164,7 +165,7 @@ func (z *LocalTick) MarshalMsg(b []byte) (o []byte, err error) {
 				return nil, msgp.ErrLimitExceeded
 			}
 			for za0001 := range z.Attempts {
-				o, err = z.Attempts[za0001].MarshalMsg(o)
+				o, err = (*jobcodec.Attempt)(&z.Attempts[za0001]).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Attempts", za0001)
 					return
@@ -219,7 +220,7 @@ func (z *LocalTick) MarshalMsg(b []byte) (o []byte, err error) {
 				return nil, msgp.ErrLimitExceeded
 			}
 			for za0002 := range z.LogLines {
-				o, err = z.LogLines[za0002].MarshalMsg(o)
+				o, err = (*jobcodec.LogLine)(&z.LogLines[za0002]).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "LogLines", za0002)
 					return
@@ -285,7 +286,7 @@ func (z *LocalTick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Attempts = make([]job.Attempt, zb0003)
 			}
 			for za0001 := range z.Attempts {
-				bts, err = z.Attempts[za0001].UnmarshalMsg(bts)
+				bts, err = (*jobcodec.Attempt)(&z.Attempts[za0001]).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Attempts", za0001)
 					return
@@ -434,7 +435,7 @@ func (z *LocalTick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.LogLines = make([]job.LogLine, zb0011)
 			}
 			for za0002 := range z.LogLines {
-				bts, err = z.LogLines[za0002].UnmarshalMsg(bts)
+				bts, err = (*jobcodec.LogLine)(&z.LogLines[za0002]).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "LogLines", za0002)
 					return
@@ -456,11 +457,11 @@ func (z *LocalTick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 func (z *LocalTick) Msgsize() (s int) {
 	s = 1 + 3 + msgp.Int64Size + 2 + z.Tick.Msgsize() + 3 + msgp.ArrayHeaderSize
 	for za0001 := range z.Attempts {
-		s += z.Attempts[za0001].Msgsize()
+		s += (*jobcodec.Attempt)(&z.Attempts[za0001]).Msgsize()
 	}
 	s += 3 + msgp.Uint8Size + 2 + msgp.StringPrefixSize + len(z.Type) + 2 + msgp.BytesPrefixSize + len([]byte(z.Payload)) + 3 + msgp.BytesPrefixSize + len(z.PayloadBytes) + 3 + msgp.IntSize + 3 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 3 + msgp.BytesPrefixSize + len(z.ResultBytes) + 3 + msgp.StringPrefixSize + len(z.ErrorPattern) + 2 + msgp.ArrayHeaderSize
 	for za0002 := range z.LogLines {
-		s += z.LogLines[za0002].Msgsize()
+		s += (*jobcodec.LogLine)(&z.LogLines[za0002]).Msgsize()
 	}
 	return
 }
@@ -1279,7 +1280,7 @@ func (z *TemplateKeys) MarshalMsg(b []byte) (o []byte, err error) {
 				return nil, msgp.ErrLimitExceeded
 			}
 			for za0001 := range z.ConcurrencyLimits {
-				o, err = z.ConcurrencyLimits[za0001].MarshalMsg(o)
+				o, err = (*jobcodec.Concurrency)(&z.ConcurrencyLimits[za0001]).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "ConcurrencyLimits", za0001)
 					return
@@ -1294,7 +1295,7 @@ func (z *TemplateKeys) MarshalMsg(b []byte) (o []byte, err error) {
 				return nil, msgp.ErrLimitExceeded
 			}
 			for za0002 := range z.RateLimits {
-				o, err = z.RateLimits[za0002].MarshalMsg(o)
+				o, err = (*jobcodec.Rate)(&z.RateLimits[za0002]).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "RateLimits", za0002)
 					return
@@ -1354,7 +1355,7 @@ func (z *TemplateKeys) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.ConcurrencyLimits = make([]job.Concurrency, zb0002)
 			}
 			for za0001 := range z.ConcurrencyLimits {
-				bts, err = z.ConcurrencyLimits[za0001].UnmarshalMsg(bts)
+				bts, err = (*jobcodec.Concurrency)(&z.ConcurrencyLimits[za0001]).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "ConcurrencyLimits", za0001)
 					return
@@ -1377,7 +1378,7 @@ func (z *TemplateKeys) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.RateLimits = make([]job.Rate, zb0003)
 			}
 			for za0002 := range z.RateLimits {
-				bts, err = z.RateLimits[za0002].UnmarshalMsg(bts)
+				bts, err = (*jobcodec.Rate)(&z.RateLimits[za0002]).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "RateLimits", za0002)
 					return
@@ -1411,11 +1412,11 @@ func (z *TemplateKeys) UnmarshalMsg(bts []byte) (o []byte, err error) {
 func (z *TemplateKeys) Msgsize() (s int) {
 	s = 1 + 2 + msgp.ArrayHeaderSize
 	for za0001 := range z.ConcurrencyLimits {
-		s += z.ConcurrencyLimits[za0001].Msgsize()
+		s += (*jobcodec.Concurrency)(&z.ConcurrencyLimits[za0001]).Msgsize()
 	}
 	s += 2 + msgp.ArrayHeaderSize
 	for za0002 := range z.RateLimits {
-		s += z.RateLimits[za0002].Msgsize()
+		s += (*jobcodec.Rate)(&z.RateLimits[za0002]).Msgsize()
 	}
 	s += 2 + msgp.StringPrefixSize + len(z.FairnessKey) + 3 + msgp.StringPrefixSize + len(z.FairnessKeyFrom)
 	return

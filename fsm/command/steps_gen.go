@@ -5,6 +5,7 @@ package command
 import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 	"github.com/tinylib/msgp/msgp"
 )
 
@@ -530,7 +531,7 @@ func (z *SaveStep) MarshalMsg(b []byte) (o []byte, err error) {
 			if z.Error == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Error.MarshalMsg(o)
+				o, err = (*jobcodec.Failure)(z.Error).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Error")
 					return
@@ -641,7 +642,7 @@ func (z *SaveStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Error == nil {
 					z.Error = new(job.Failure)
 				}
-				bts, err = z.Error.UnmarshalMsg(bts)
+				bts, err = (*jobcodec.Failure)(z.Error).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Error")
 					return
@@ -715,7 +716,7 @@ func (z *SaveStep) Msgsize() (s int) {
 	if z.Error == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Error.Msgsize()
+		s += (*jobcodec.Failure)(z.Error).Msgsize()
 	}
 	s += 2 + msgp.Int64Size + 3 + msgp.IntSize + 3 + msgp.StringPrefixSize + len(z.Digest) + 2 + msgp.IntSize + 3 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.ErrorPattern)
 	return

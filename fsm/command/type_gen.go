@@ -4,6 +4,7 @@ package command
 
 import (
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 	"github.com/tinylib/msgp/msgp"
 )
 
@@ -526,7 +527,7 @@ func (z *SetJobType) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.AppendString(o, z.Name)
 	// string "s"
 	o = append(o, 0xa1, 0x73)
-	o, err = z.Spec.MarshalMsg(o)
+	o, err = (*jobcodec.TypeSpec)(&z.Spec).MarshalMsg(o)
 	if err != nil {
 		err = msgp.WrapError(err, "Spec")
 		return
@@ -598,7 +599,7 @@ func (z *SetJobType) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "s":
-			bts, err = z.Spec.UnmarshalMsg(bts)
+			bts, err = (*jobcodec.TypeSpec)(&z.Spec).UnmarshalMsg(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Spec")
 				return
@@ -658,6 +659,6 @@ func (z *SetJobType) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *SetJobType) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + z.Spec.Msgsize() + 2 + 1 + 2 + msgp.BoolSize + 2 + msgp.BoolSize + 2 + msgp.Uint64Size
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + (*jobcodec.TypeSpec)(&z.Spec).Msgsize() + 2 + 1 + 2 + msgp.BoolSize + 2 + msgp.BoolSize + 2 + msgp.Uint64Size
 	return
 }

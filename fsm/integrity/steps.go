@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 )
 
 // stepRowTotal is the size of a job's rows in job_steps and job_children. The checker adds the total in
@@ -40,13 +41,13 @@ func (c *checker) checkStepRows(ctx context.Context, v *dbView) error {
 			startJob(id)
 		}
 		if isChild {
-			child, err := record.DecodeDoc[job.Child](doc)
-			total.bytes += record.StoredChildSize(step, child)
+			child, err := record.DecodeDoc[jobcodec.Child](doc)
+			total.bytes += record.StoredChildSize(step, (*job.Child)(child))
 			return err
 		}
-		s, err := record.DecodeDoc[job.Step](doc)
+		s, err := record.DecodeDoc[jobcodec.Step](doc)
 		if err == nil {
-			total.bytes += model.StepSize(s)
+			total.bytes += model.StepSize((*job.Step)(s))
 		}
 		return err
 	})

@@ -49,5 +49,5 @@ func (s *rowSource) Step(j *model.Job, name string) *job.Step {
 func (s *rowSource) Child(parent job.ID, step string, index int) *job.Child {
 	row, err := s.tables.JobChildren.Get(s.ctx, tables.StepKey{Job: parent, Step: step, Index: index})
 	s.err = cmp.Or(s.err, err)
-	return row
+	return (*job.Child)(row)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 )
 
 // maxStepPageBytes limits a page of steps or children, unless it has only one entry.
@@ -49,10 +50,10 @@ func (rd *Reader) JobSteps(ctx context.Context, j *model.Job, offset, limit int)
 			return nil, err
 		}
 	}
-	page, err := readStepPage[job.Step](ctx, rd, sqlJobSteps, j.ID, offset, limit)
+	page, err := readStepPage(ctx, rd, publicStep, sqlJobSteps, j.ID, offset, limit)
 	if err == nil && len(page) == 0 {
 		if err = rd.flush(ctx); err == nil {
-			return readStepPage[job.Step](ctx, rd, sqlJobSteps, j.ID, offset, limit)
+			return readStepPage(ctx, rd, publicStep, sqlJobSteps, j.ID, offset, limit)
 		}
 	}
 	return page, err
@@ -74,7 +75,7 @@ func (rd *Reader) recentSteps(ctx context.Context, j *model.Job, offset int) ([]
 		slices.Reverse(page)
 		size := 0
 		for i := range page {
-			size += page[i].Msgsize()
+			size += (*jobcodec.Step)(&page[i]).Msgsize()
 			if size > maxStepPageBytes && i > 0 {
 				return page[:i], src.err
 			}
@@ -90,10 +91,10 @@ func (rd *Reader) JobChildren(ctx context.Context, parent job.ID, step string, o
 	rows, table := make([]*job.Child, limit), rd.live.Tables.JobChildren
 	rd.live.SwapMu.RUnlock()
 	for i := range rows {
-		rows[i] = table.Row(tables.StepKey{Job: parent, Step: step, Index: offset + i})
+		rows[i] = (*job.Child)(table.Row(tables.StepKey{Job: parent, Step: step, Index: offset + i}))
 	}
 	if first := slices.Index(rows, nil); first >= 0 {
-		stored, err := readStepPage[job.Child](ctx, rd, sqlJobChildren, parent, step, offset+first, limit-first)
+		stored, err := readStepPage(ctx, rd, publicChild, sqlJobChildren, parent, step, offset+first, limit-first)
 		if err != nil {
 			return nil, err
 		}
@@ -106,7 +107,7 @@ func (rd *Reader) JobChildren(ctx context.Context, parent job.ID, step string, o
 		if c == nil {
 			break
 		}
-		if size += c.Msgsize(); size > maxStepPageBytes && len(page) > 0 {
+		if size += (*jobcodec.Child)(c).Msgsize(); size > maxStepPageBytes && len(page) > 0 {
 			break
 		}
 		page = append(page, *c)
@@ -114,7 +115,10 @@ func (rd *Reader) JobChildren(ctx context.Context, parent job.ID, step string, o
 	return page, nil
 }
 
-func readStepPage[T any, P record.DocumentPtr[T]](ctx context.Context, rd *Reader, query string, args ...any) (page []T, err error) {
+func publicStep(row *jobcodec.Step) job.Step    { return job.Step(*row) }
+func publicChild(row *jobcodec.Child) job.Child { return job.Child(*row) }
+
+func readStepPage[T, E any, P record.DocumentPtr[T]](ctx context.Context, rd *Reader, public func(*T) E, query string, args ...any) (page []E, err error) {
 	size := 0
 	err = rd.live.QueryRows(ctx, query, args, func(r database.RowScanner) (bool, error) {
 		row, err := database.DecodeRow[T, P](r)
@@ -124,7 +128,7 @@ func readStepPage[T any, P record.DocumentPtr[T]](ctx context.Context, rd *Reade
 		if size += P(row).Msgsize(); size > maxStepPageBytes && len(page) > 0 {
 			return false, nil
 		}
-		page = append(page, *row)
+		page = append(page, public(row))
 		return true, nil
 	})
 	return page, err
@@ -133,5 +137,5 @@ func readStepPage[T any, P record.DocumentPtr[T]](ctx context.Context, rd *Reade
 // NotableChildren returns at most limit children of a step that have not completed: first those that
 // failed, then the unfinished ones, and then the cancelled ones. It reads the state as of the last flush.
 func (rd *Reader) NotableChildren(ctx context.Context, parent job.ID, step string, limit int) ([]job.Child, error) {
-	return readStepPage[job.Child](ctx, rd, sqlNotableChildren, parent, step, limit)
+	return readStepPage(ctx, rd, publicChild, sqlNotableChildren, parent, step, limit)
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
-	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 )
 
 func TestBulkSubmit(t *testing.T) {
@@ -69,10 +69,10 @@ func TestBulkSubmitReturnsJobs(t *testing.T) {
 
 func TestBulkSubmitReturnsRows(t *testing.T) {
 	withAPI(t, func(t *testing.T, b *testAPI) {
-		headers := []string{"Prefer", "return=representation", "Accept", model.RowsMediaType + ", application/json"}
+		headers := []string{"Prefer", "return=representation", "Accept", jobcodec.MediaType + ", application/json"}
 		r := b.post("/v1/jobs/batch", `[{"type":"a","idempotency_key":"k"},{"type":"b","payload":2}]`, headers...).wantStatus(200)
-		jobs, err := model.DecodeJobRows(r.body)
-		if err != nil || r.header.Get("Content-Type") != model.RowsMediaType || len(jobs) != 2 || jobs[0].Type != "a" || string(jobs[1].Payload) != "2" {
+		jobs, err := jobcodec.DecodeList(r.body)
+		if err != nil || r.header.Get("Content-Type") != jobcodec.MediaType || len(jobs) != 2 || jobs[0].Type != "a" || string(jobs[1].Payload) != "2" {
 			t.Fatalf("got %+v, %v; want both jobs as rows", jobs, err)
 		}
 		for second, want := range map[string]int{`{"type":"a","idempotency_key":"k"}`: 200, `{"type":"a","priority":99}`: 400} {
@@ -87,11 +87,11 @@ func TestBulkSubmitReturnsRows(t *testing.T) {
 
 func TestSubmitReturnsNewJobAsRow(t *testing.T) {
 	withAPI(t, func(t *testing.T, b *testAPI) {
-		const body, accept = `{"type":"a","payload":2,"idempotency_key":"k"}`, model.RowsMediaType + ", application/json"
-		jobs, err := model.DecodeJobRows(b.post("/v1/jobs", body, "Accept", accept).wantStatus(201).body)
+		const body, accept = `{"type":"a","payload":2,"idempotency_key":"k"}`, jobcodec.MediaType + ", application/json"
+		jobs, err := jobcodec.DecodeList(b.post("/v1/jobs", body, "Accept", accept).wantStatus(201).body)
 		var existing job.Job
 		b.post("/v1/jobs", body, "Accept", accept).wantStatus(200).decode(&existing)
-		if len(jobs) != 1 || !reflect.DeepEqual(jobs[0].Public(), &existing) {
+		if len(jobs) != 1 || !reflect.DeepEqual(jobs[0], &existing) {
 			t.Errorf("got %+v, %v; want one row that equals %+v", jobs, err, existing)
 		}
 	})

@@ -4,6 +4,7 @@ package model
 
 import (
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 	"github.com/tinylib/msgp/msgp"
 )
 
@@ -89,7 +90,7 @@ func (z *Agent) MarshalMsg(b []byte) (o []byte, err error) {
 		}
 		// string "l"
 		o = append(o, 0xa1, 0x6c)
-		o, err = z.Labels.MarshalMsg(o)
+		o, err = (*jobcodec.Labels)(&z.Labels).MarshalMsg(o)
 		if err != nil {
 			err = msgp.WrapError(err, "Labels")
 			return
@@ -98,7 +99,7 @@ func (z *Agent) MarshalMsg(b []byte) (o []byte, err error) {
 		o = append(o, 0xa1, 0x63)
 		o = msgp.AppendArrayHeader(o, uint32(len(z.Capabilities)))
 		for za0001 := range z.Capabilities {
-			o, err = z.Capabilities[za0001].MarshalMsg(o)
+			o, err = (*jobcodec.Capability)(&z.Capabilities[za0001]).MarshalMsg(o)
 			if err != nil {
 				err = msgp.WrapError(err, "Capabilities", za0001)
 				return
@@ -151,7 +152,7 @@ func (z *Agent) MarshalMsg(b []byte) (o []byte, err error) {
 		}
 		// string "sl"
 		o = append(o, 0xa2, 0x73, 0x6c)
-		o, err = z.ServerLabels.MarshalMsg(o)
+		o, err = (*jobcodec.Labels)(&z.ServerLabels).MarshalMsg(o)
 		if err != nil {
 			err = msgp.WrapError(err, "ServerLabels")
 			return
@@ -162,7 +163,7 @@ func (z *Agent) MarshalMsg(b []byte) (o []byte, err error) {
 			if z.Cordoned == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Cordoned.MarshalMsg(o)
+				o, err = (*jobcodec.Pause)(z.Cordoned).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Cordoned")
 					return
@@ -192,7 +193,7 @@ func (z *Agent) MarshalMsg(b []byte) (o []byte, err error) {
 			o = append(o, 0xa2, 0x68, 0x69)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.History)))
 			for za0004 := range z.History {
-				o, err = z.History[za0004].MarshalMsg(o)
+				o, err = (*jobcodec.AgentChange)(&z.History[za0004]).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "History", za0004)
 					return
@@ -257,7 +258,7 @@ func (z *Agent) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "l":
-			bts, err = z.Labels.UnmarshalMsg(bts)
+			bts, err = (*jobcodec.Labels)(&z.Labels).UnmarshalMsg(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Labels")
 				return
@@ -275,7 +276,7 @@ func (z *Agent) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Capabilities = make([]job.Capability, zb0002)
 			}
 			for za0001 := range z.Capabilities {
-				bts, err = z.Capabilities[za0001].UnmarshalMsg(bts)
+				bts, err = (*jobcodec.Capability)(&z.Capabilities[za0001]).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Capabilities", za0001)
 					return
@@ -366,7 +367,7 @@ func (z *Agent) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "sl":
-			bts, err = z.ServerLabels.UnmarshalMsg(bts)
+			bts, err = (*jobcodec.Labels)(&z.ServerLabels).UnmarshalMsg(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "ServerLabels")
 				return
@@ -382,7 +383,7 @@ func (z *Agent) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Cordoned == nil {
 					z.Cordoned = new(job.Pause)
 				}
-				bts, err = z.Cordoned.UnmarshalMsg(bts)
+				bts, err = (*jobcodec.Pause)(z.Cordoned).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Cordoned")
 					return
@@ -424,7 +425,7 @@ func (z *Agent) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.History = make([]job.AgentChange, zb0006)
 			}
 			for za0004 := range z.History {
-				bts, err = z.History[za0004].UnmarshalMsg(bts)
+				bts, err = (*jobcodec.AgentChange)(&z.History[za0004]).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "History", za0004)
 					return
@@ -474,9 +475,9 @@ func (z *Agent) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Agent) Msgsize() (s int) {
-	s = 3 + 3 + msgp.StringPrefixSize + len(z.ID) + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.StringPrefixSize + len(z.Group) + 2 + z.Labels.Msgsize() + 2 + msgp.ArrayHeaderSize
+	s = 3 + 3 + msgp.StringPrefixSize + len(z.ID) + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.StringPrefixSize + len(z.Group) + 2 + (*jobcodec.Labels)(&z.Labels).Msgsize() + 2 + msgp.ArrayHeaderSize
 	for za0001 := range z.Capabilities {
-		s += z.Capabilities[za0001].Msgsize()
+		s += (*jobcodec.Capability)(&z.Capabilities[za0001]).Msgsize()
 	}
 	s += 2 + msgp.ArrayHeaderSize
 	for za0002 := range z.Queues {
@@ -486,11 +487,11 @@ func (z *Agent) Msgsize() (s int) {
 	for za0003 := range z.TrustedCAs {
 		s += msgp.StringPrefixSize + len(z.TrustedCAs[za0003])
 	}
-	s += 3 + msgp.Uint8Size + 3 + msgp.StringPrefixSize + len(z.Session) + 3 + msgp.StringPrefixSize + len(z.Node) + 3 + msgp.Uint64Size + 3 + z.ServerLabels.Msgsize() + 3
+	s += 3 + msgp.Uint8Size + 3 + msgp.StringPrefixSize + len(z.Session) + 3 + msgp.StringPrefixSize + len(z.Node) + 3 + msgp.Uint64Size + 3 + (*jobcodec.Labels)(&z.ServerLabels).Msgsize() + 3
 	if z.Cordoned == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Cordoned.Msgsize()
+		s += (*jobcodec.Pause)(z.Cordoned).Msgsize()
 	}
 	s += 3 + msgp.BoolSize + 3
 	if z.PendingStop == nil {
@@ -500,7 +501,7 @@ func (z *Agent) Msgsize() (s int) {
 	}
 	s += 3 + msgp.ArrayHeaderSize
 	for za0004 := range z.History {
-		s += z.History[za0004].Msgsize()
+		s += (*jobcodec.AgentChange)(&z.History[za0004]).Msgsize()
 	}
 	s += 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size
 	return

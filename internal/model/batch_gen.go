@@ -4,6 +4,7 @@ package model
 
 import (
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 	"github.com/tinylib/msgp/msgp"
 )
 
@@ -63,7 +64,7 @@ func (z *Batch) MarshalMsg(b []byte) (o []byte, err error) {
 		o = msgp.AppendUint8(o, uint8(z.State))
 		// string "j"
 		o = append(o, 0xa1, 0x6a)
-		o, err = z.Jobs.MarshalMsg(o)
+		o, err = (*jobcodec.StateCounts)(&z.Jobs).MarshalMsg(o)
 		if err != nil {
 			err = msgp.WrapError(err, "Jobs")
 			return
@@ -111,7 +112,7 @@ func (z *Batch) MarshalMsg(b []byte) (o []byte, err error) {
 		}
 		// string "c"
 		o = append(o, 0xa1, 0x63)
-		o, err = z.Callbacks.MarshalMsg(o)
+		o, err = (*jobcodec.Callbacks)(&z.Callbacks).MarshalMsg(o)
 		if err != nil {
 			err = msgp.WrapError(err, "Callbacks")
 			return
@@ -197,7 +198,7 @@ func (z *Batch) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.State = job.BatchState(zb0003)
 			}
 		case "j":
-			bts, err = z.Jobs.UnmarshalMsg(bts)
+			bts, err = (*jobcodec.StateCounts)(&z.Jobs).UnmarshalMsg(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Jobs")
 				return
@@ -244,7 +245,7 @@ func (z *Batch) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 			}
 		case "c":
-			bts, err = z.Callbacks.UnmarshalMsg(bts)
+			bts, err = (*jobcodec.Callbacks)(&z.Callbacks).UnmarshalMsg(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Callbacks")
 				return
@@ -311,7 +312,7 @@ func (z *Batch) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Batch) Msgsize() (s int) {
-	s = 1 + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + z.BatchSpec.Msgsize() + 3 + msgp.Uint8Size + 2 + z.Jobs.Msgsize() + 2 + 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + z.Callbacks.Msgsize() + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.CreatedBy) + 3 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.CancelReason) + 3 + msgp.IntSize
+	s = 1 + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + z.BatchSpec.Msgsize() + 3 + msgp.Uint8Size + 2 + (*jobcodec.StateCounts)(&z.Jobs).Msgsize() + 2 + 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + (*jobcodec.Callbacks)(&z.Callbacks).Msgsize() + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.CreatedBy) + 3 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.CancelReason) + 3 + msgp.IntSize
 	return
 }
 
@@ -366,7 +367,7 @@ func (z *BatchSpec) MarshalMsg(b []byte) (o []byte, err error) {
 		}
 		// string "md"
 		o = append(o, 0xa2, 0x6d, 0x64)
-		o, err = z.Metadata.MarshalMsg(o)
+		o, err = (*jobcodec.Labels)(&z.Metadata).MarshalMsg(o)
 		if err != nil {
 			err = msgp.WrapError(err, "Metadata")
 			return
@@ -463,7 +464,7 @@ func (z *BatchSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 			}
 		case "md":
-			bts, err = z.Metadata.UnmarshalMsg(bts)
+			bts, err = (*jobcodec.Labels)(&z.Metadata).UnmarshalMsg(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Metadata")
 				return
@@ -547,7 +548,7 @@ func (z *BatchSpec) Msgsize() (s int) {
 	for za0001 := range z.Tags {
 		s += msgp.StringPrefixSize + len(z.Tags[za0001])
 	}
-	s += 3 + z.Metadata.Msgsize() + 2 + msgp.Int64Size + 3
+	s += 3 + (*jobcodec.Labels)(&z.Metadata).Msgsize() + 2 + msgp.Int64Size + 3
 	if z.OnSuccess == nil {
 		s += msgp.NilSize
 	} else {

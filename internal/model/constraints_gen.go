@@ -4,6 +4,7 @@ package model
 
 import (
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 	"github.com/tinylib/msgp/msgp"
 )
 
@@ -56,7 +57,7 @@ func (z *Constraints) MarshalMsg(b []byte) (o []byte, err error) {
 			o = append(o, 0xa1, 0x63)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Concurrency)))
 			for za0001 := range z.Concurrency {
-				o, err = z.Concurrency[za0001].MarshalMsg(o)
+				o, err = (*jobcodec.Concurrency)(&z.Concurrency[za0001]).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Concurrency", za0001)
 					return
@@ -68,7 +69,7 @@ func (z *Constraints) MarshalMsg(b []byte) (o []byte, err error) {
 			o = append(o, 0xa1, 0x72)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Rate)))
 			for za0002 := range z.Rate {
-				o, err = z.Rate[za0002].MarshalMsg(o)
+				o, err = (*jobcodec.Rate)(&z.Rate[za0002]).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Rate", za0002)
 					return
@@ -140,7 +141,7 @@ func (z *Constraints) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Concurrency = make([]job.Concurrency, zb0002)
 			}
 			for za0001 := range z.Concurrency {
-				bts, err = z.Concurrency[za0001].UnmarshalMsg(bts)
+				bts, err = (*jobcodec.Concurrency)(&z.Concurrency[za0001]).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Concurrency", za0001)
 					return
@@ -159,7 +160,7 @@ func (z *Constraints) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Rate = make([]job.Rate, zb0003)
 			}
 			for za0002 := range z.Rate {
-				bts, err = z.Rate[za0002].UnmarshalMsg(bts)
+				bts, err = (*jobcodec.Rate)(&z.Rate[za0002]).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Rate", za0002)
 					return
@@ -217,11 +218,11 @@ func (z *Constraints) UnmarshalMsg(bts []byte) (o []byte, err error) {
 func (z *Constraints) Msgsize() (s int) {
 	s = 1 + 2 + msgp.ArrayHeaderSize
 	for za0001 := range z.Concurrency {
-		s += z.Concurrency[za0001].Msgsize()
+		s += (*jobcodec.Concurrency)(&z.Concurrency[za0001]).Msgsize()
 	}
 	s += 2 + msgp.ArrayHeaderSize
 	for za0002 := range z.Rate {
-		s += z.Rate[za0002].Msgsize()
+		s += (*jobcodec.Rate)(&z.Rate[za0002]).Msgsize()
 	}
 	s += 2 + msgp.StringPrefixSize + len(z.FairnessKey) + 2 + msgp.StringPrefixSize + len(z.AgentSelector) + 2 + msgp.StringPrefixSize + len(z.Placement) + 2 + msgp.StringPrefixSize + len(z.DisplacementScope) + 3 + msgp.StringPrefixSize + len(z.RestoresAgent) + 2 + msgp.StringPrefixSize + len(z.PinnedVersion)
 	return

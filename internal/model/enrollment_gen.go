@@ -4,6 +4,7 @@ package model
 
 import (
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 	"github.com/tinylib/msgp/msgp"
 )
 
@@ -45,7 +46,7 @@ func (z *AgentGrant) MarshalMsg(b []byte) (o []byte, err error) {
 		}
 		// string "l"
 		o = append(o, 0xa1, 0x6c)
-		o, err = z.Labels.MarshalMsg(o)
+		o, err = (*jobcodec.Labels)(&z.Labels).MarshalMsg(o)
 		if err != nil {
 			err = msgp.WrapError(err, "Labels")
 			return
@@ -113,7 +114,7 @@ func (z *AgentGrant) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 			}
 		case "l":
-			bts, err = z.Labels.UnmarshalMsg(bts)
+			bts, err = (*jobcodec.Labels)(&z.Labels).UnmarshalMsg(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Labels")
 				return
@@ -180,7 +181,7 @@ func (z *AgentGrant) Msgsize() (s int) {
 	for za0001 := range z.IDs {
 		s += msgp.StringPrefixSize + len(z.IDs[za0001])
 	}
-	s += 2 + z.Labels.Msgsize() + 2 + msgp.StringPrefixSize + len(z.Group) + 2 + msgp.ArrayHeaderSize
+	s += 2 + (*jobcodec.Labels)(&z.Labels).Msgsize() + 2 + msgp.StringPrefixSize + len(z.Group) + 2 + msgp.ArrayHeaderSize
 	for za0002 := range z.Queues {
 		s += msgp.StringPrefixSize + len(z.Queues[za0002])
 	}

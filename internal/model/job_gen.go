@@ -4,6 +4,7 @@ package model
 
 import (
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 	"github.com/tinylib/msgp/msgp"
 )
 
@@ -252,7 +253,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 			o = append(o, 0xa2, 0x61, 0x74)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Attempts)))
 			for za0001 := range z.Attempts {
-				o, err = z.Attempts[za0001].MarshalMsg(o)
+				o, err = (*jobcodec.Attempt)(&z.Attempts[za0001]).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Attempts", za0001)
 					return
@@ -280,7 +281,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 			if z.Error == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Error.MarshalMsg(o)
+				o, err = (*jobcodec.Failure)(z.Error).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Error")
 					return
@@ -298,7 +299,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 			if z.Progress == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Progress.MarshalMsg(o)
+				o, err = (*jobcodec.Progress)(z.Progress).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Progress")
 					return
@@ -326,7 +327,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 			if z.Paused == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Paused.MarshalMsg(o)
+				o, err = (*jobcodec.Pause)(z.Paused).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Paused")
 					return
@@ -349,7 +350,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 			if z.RunStep == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.RunStep.MarshalMsg(o)
+				o, err = (*jobcodec.StepRef)(z.RunStep).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "RunStep")
 					return
@@ -362,7 +363,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 			if z.Parent == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Parent.MarshalMsg(o)
+				o, err = (*jobcodec.Parent)(z.Parent).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Parent")
 					return
@@ -393,7 +394,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 			if z.Steps == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Steps.MarshalMsg(o)
+				o, err = (*jobcodec.Steps)(z.Steps).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Steps")
 					return
@@ -656,7 +657,7 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Attempts = make([]job.Attempt, zb0009)
 			}
 			for za0001 := range z.Attempts {
-				bts, err = z.Attempts[za0001].UnmarshalMsg(bts)
+				bts, err = (*jobcodec.Attempt)(&z.Attempts[za0001]).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Attempts", za0001)
 					return
@@ -695,7 +696,7 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Error == nil {
 					z.Error = new(job.Failure)
 				}
-				bts, err = z.Error.UnmarshalMsg(bts)
+				bts, err = (*jobcodec.Failure)(z.Error).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Error")
 					return
@@ -718,7 +719,7 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Progress == nil {
 					z.Progress = new(job.Progress)
 				}
-				bts, err = z.Progress.UnmarshalMsg(bts)
+				bts, err = (*jobcodec.Progress)(z.Progress).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Progress")
 					return
@@ -753,7 +754,7 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Paused == nil {
 					z.Paused = new(job.Pause)
 				}
-				bts, err = z.Paused.UnmarshalMsg(bts)
+				bts, err = (*jobcodec.Pause)(z.Paused).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Paused")
 					return
@@ -786,7 +787,7 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.RunStep == nil {
 					z.RunStep = new(job.StepRef)
 				}
-				bts, err = z.RunStep.UnmarshalMsg(bts)
+				bts, err = (*jobcodec.StepRef)(z.RunStep).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "RunStep")
 					return
@@ -803,7 +804,7 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Parent == nil {
 					z.Parent = new(job.Parent)
 				}
-				bts, err = z.Parent.UnmarshalMsg(bts)
+				bts, err = (*jobcodec.Parent)(z.Parent).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Parent")
 					return
@@ -847,7 +848,7 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Steps == nil {
 					z.Steps = new(job.Steps)
 				}
-				bts, err = z.Steps.UnmarshalMsg(bts)
+				bts, err = (*jobcodec.Steps)(z.Steps).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Steps")
 					return
@@ -1037,37 +1038,37 @@ func (z *Job) Msgsize() (s int) {
 	}
 	s += 3 + msgp.Uint8Size + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.Uint64Size + 3 + msgp.StringPrefixSize + len(z.Agent) + 3 + msgp.IntSize + 3 + msgp.IntSize + 3 + msgp.IntSize + 3 + msgp.ArrayHeaderSize
 	for za0001 := range z.Attempts {
-		s += z.Attempts[za0001].Msgsize()
+		s += (*jobcodec.Attempt)(&z.Attempts[za0001]).Msgsize()
 	}
 	s += 3 + msgp.IntSize + 3 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 3 + msgp.BytesPrefixSize + len(z.ResultBytes) + 3
 	if z.Error == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Error.Msgsize()
+		s += (*jobcodec.Failure)(z.Error).Msgsize()
 	}
 	s += 3 + msgp.StringPrefixSize + len(z.ErrorGroup) + 3
 	if z.Progress == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Progress.Msgsize()
+		s += (*jobcodec.Progress)(z.Progress).Msgsize()
 	}
 	s += 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.CancelReason) + 3
 	if z.Paused == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Paused.Msgsize()
+		s += (*jobcodec.Pause)(z.Paused).Msgsize()
 	}
 	s += 3 + msgp.StringPrefixSize + len(z.Schedule) + 3 + msgp.Int64Size + 3
 	if z.RunStep == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.RunStep.Msgsize()
+		s += (*jobcodec.StepRef)(z.RunStep).Msgsize()
 	}
 	s += 3
 	if z.Parent == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Parent.Msgsize()
+		s += (*jobcodec.Parent)(z.Parent).Msgsize()
 	}
 	s += 3 + msgp.Int64Size + 3
 	if z.Checkpoint == nil {
@@ -1079,7 +1080,7 @@ func (z *Job) Msgsize() (s int) {
 	if z.Steps == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Steps.Msgsize()
+		s += (*jobcodec.Steps)(z.Steps).Msgsize()
 	}
 	s += 3 + msgp.StringPrefixSize + len(z.PinnedVersion) + 3 + msgp.ArrayHeaderSize + (len(z.WaitingFor) * (msgp.Int64Size)) + 3
 	if z.Collected == nil {
@@ -1186,7 +1187,7 @@ func (z *Queue) MarshalMsg(b []byte) (o []byte, err error) {
 			if z.Retention == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Retention.MarshalMsg(o)
+				o, err = (*jobcodec.Retention)(z.Retention).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Retention")
 					return
@@ -1276,7 +1277,7 @@ func (z *Queue) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Retention == nil {
 					z.Retention = new(job.Retention)
 				}
-				bts, err = z.Retention.UnmarshalMsg(bts)
+				bts, err = (*jobcodec.Retention)(z.Retention).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Retention")
 					return
@@ -1300,7 +1301,7 @@ func (z *Queue) Msgsize() (s int) {
 	if z.Retention == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Retention.Msgsize()
+		s += (*jobcodec.Retention)(z.Retention).Msgsize()
 	}
 	return
 }
@@ -1461,7 +1462,7 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 		}
 		// string "r"
 		o = append(o, 0xa1, 0x72)
-		o, err = z.Retry.MarshalMsg(o)
+		o, err = (*jobcodec.Retry)(&z.Retry).MarshalMsg(o)
 		if err != nil {
 			err = msgp.WrapError(err, "Retry")
 			return
@@ -1501,7 +1502,7 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 		}
 		// string "md"
 		o = append(o, 0xa2, 0x6d, 0x64)
-		o, err = z.Metadata.MarshalMsg(o)
+		o, err = (*jobcodec.Labels)(&z.Metadata).MarshalMsg(o)
 		if err != nil {
 			err = msgp.WrapError(err, "Metadata")
 			return
@@ -1531,7 +1532,7 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 			o = append(o, 0xa2, 0x63, 0x63)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Concurrency)))
 			for za0002 := range z.Concurrency {
-				o, err = z.Concurrency[za0002].MarshalMsg(o)
+				o, err = (*jobcodec.Concurrency)(&z.Concurrency[za0002]).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Concurrency", za0002)
 					return
@@ -1543,7 +1544,7 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 			o = append(o, 0xa2, 0x72, 0x6c)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Rate)))
 			for za0003 := range z.Rate {
-				o, err = z.Rate[za0003].MarshalMsg(o)
+				o, err = (*jobcodec.Rate)(&z.Rate[za0003]).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Rate", za0003)
 					return
@@ -1602,7 +1603,7 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 			if z.Debounce == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Debounce.MarshalMsg(o)
+				o, err = (*jobcodec.Debounce)(z.Debounce).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Debounce")
 					return
@@ -1615,7 +1616,7 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 			if z.Collect == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Collect.MarshalMsg(o)
+				o, err = (*jobcodec.Collect)(z.Collect).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Collect")
 					return
@@ -1628,7 +1629,7 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 			if z.DependsOn == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.DependsOn.MarshalMsg(o)
+				o, err = (*jobcodec.DependsOn)(z.DependsOn).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "DependsOn")
 					return
@@ -1716,7 +1717,7 @@ func (z *Spec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "r":
-			bts, err = z.Retry.UnmarshalMsg(bts)
+			bts, err = (*jobcodec.Retry)(&z.Retry).UnmarshalMsg(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Retry")
 				return
@@ -1791,7 +1792,7 @@ func (z *Spec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 			}
 		case "md":
-			bts, err = z.Metadata.UnmarshalMsg(bts)
+			bts, err = (*jobcodec.Labels)(&z.Metadata).UnmarshalMsg(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Metadata")
 				return
@@ -1837,7 +1838,7 @@ func (z *Spec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Concurrency = make([]job.Concurrency, zb0010)
 			}
 			for za0002 := range z.Concurrency {
-				bts, err = z.Concurrency[za0002].UnmarshalMsg(bts)
+				bts, err = (*jobcodec.Concurrency)(&z.Concurrency[za0002]).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Concurrency", za0002)
 					return
@@ -1856,7 +1857,7 @@ func (z *Spec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Rate = make([]job.Rate, zb0011)
 			}
 			for za0003 := range z.Rate {
-				bts, err = z.Rate[za0003].UnmarshalMsg(bts)
+				bts, err = (*jobcodec.Rate)(&z.Rate[za0003]).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Rate", za0003)
 					return
@@ -1939,7 +1940,7 @@ func (z *Spec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Debounce == nil {
 					z.Debounce = new(job.Debounce)
 				}
-				bts, err = z.Debounce.UnmarshalMsg(bts)
+				bts, err = (*jobcodec.Debounce)(z.Debounce).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Debounce")
 					return
@@ -1956,7 +1957,7 @@ func (z *Spec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Collect == nil {
 					z.Collect = new(job.Collect)
 				}
-				bts, err = z.Collect.UnmarshalMsg(bts)
+				bts, err = (*jobcodec.Collect)(z.Collect).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Collect")
 					return
@@ -1973,7 +1974,7 @@ func (z *Spec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.DependsOn == nil {
 					z.DependsOn = new(job.DependsOn)
 				}
-				bts, err = z.DependsOn.UnmarshalMsg(bts)
+				bts, err = (*jobcodec.DependsOn)(z.DependsOn).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "DependsOn")
 					return
@@ -2028,17 +2029,17 @@ func (z *Spec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Spec) Msgsize() (s int) {
-	s = 3 + 2 + msgp.StringPrefixSize + len(z.Type) + 2 + msgp.StringPrefixSize + len(z.Queue) + 2 + msgp.BytesPrefixSize + len([]byte(z.Payload)) + 3 + msgp.BytesPrefixSize + len(z.PayloadBytes) + 3 + msgp.IntSize + 3 + msgp.IntSize + 2 + z.Retry.Msgsize() + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize
+	s = 3 + 2 + msgp.StringPrefixSize + len(z.Type) + 2 + msgp.StringPrefixSize + len(z.Queue) + 2 + msgp.BytesPrefixSize + len([]byte(z.Payload)) + 3 + msgp.BytesPrefixSize + len(z.PayloadBytes) + 3 + msgp.IntSize + 3 + msgp.IntSize + 2 + (*jobcodec.Retry)(&z.Retry).Msgsize() + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize
 	for za0001 := range z.Tags {
 		s += msgp.StringPrefixSize + len(z.Tags[za0001])
 	}
-	s += 3 + z.Metadata.Msgsize() + 3 + msgp.StringPrefixSize + len(z.CorrelationID) + 3 + msgp.StringPrefixSize + len(z.Traceparent) + 3 + msgp.StringPrefixSize + len(z.IdempotencyKey) + 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize
+	s += 3 + (*jobcodec.Labels)(&z.Metadata).Msgsize() + 3 + msgp.StringPrefixSize + len(z.CorrelationID) + 3 + msgp.StringPrefixSize + len(z.Traceparent) + 3 + msgp.StringPrefixSize + len(z.IdempotencyKey) + 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize
 	for za0002 := range z.Concurrency {
-		s += z.Concurrency[za0002].Msgsize()
+		s += (*jobcodec.Concurrency)(&z.Concurrency[za0002]).Msgsize()
 	}
 	s += 3 + msgp.ArrayHeaderSize
 	for za0003 := range z.Rate {
-		s += z.Rate[za0003].Msgsize()
+		s += (*jobcodec.Rate)(&z.Rate[za0003]).Msgsize()
 	}
 	s += 3 + msgp.StringPrefixSize + len(z.FairnessKey) + 3 + msgp.ArrayHeaderSize
 	for za0004 := range z.KeyExpressions {
@@ -2054,19 +2055,19 @@ func (z *Spec) Msgsize() (s int) {
 	if z.Debounce == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Debounce.Msgsize()
+		s += (*jobcodec.Debounce)(z.Debounce).Msgsize()
 	}
 	s += 3
 	if z.Collect == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Collect.Msgsize()
+		s += (*jobcodec.Collect)(z.Collect).Msgsize()
 	}
 	s += 3
 	if z.DependsOn == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.DependsOn.Msgsize()
+		s += (*jobcodec.DependsOn)(z.DependsOn).Msgsize()
 	}
 	s += 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize
 	for za0005 := range z.Secrets {

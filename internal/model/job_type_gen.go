@@ -4,6 +4,7 @@ package model
 
 import (
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 	"github.com/tinylib/msgp/msgp"
 )
 
@@ -93,7 +94,7 @@ func (z *Type) MarshalMsg(b []byte) (o []byte, err error) {
 		o = msgp.AppendString(o, z.Name)
 		// string "s"
 		o = append(o, 0xa1, 0x73)
-		o, err = z.TypeSpec.MarshalMsg(o)
+		o, err = (*jobcodec.TypeSpec)(&z.TypeSpec).MarshalMsg(o)
 		if err != nil {
 			err = msgp.WrapError(err, "TypeSpec")
 			return
@@ -182,7 +183,7 @@ func (z *Type) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "s":
-			bts, err = z.TypeSpec.UnmarshalMsg(bts)
+			bts, err = (*jobcodec.TypeSpec)(&z.TypeSpec).UnmarshalMsg(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "TypeSpec")
 				return
@@ -287,6 +288,6 @@ func (z *Type) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Type) Msgsize() (s int) {
-	s = 1 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + z.TypeSpec.Msgsize() + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.UpdatedBy) + 2 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.PauseReason) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.PausedBy) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.CircuitError)
+	s = 1 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + (*jobcodec.TypeSpec)(&z.TypeSpec).Msgsize() + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.UpdatedBy) + 2 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.PauseReason) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.PausedBy) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.CircuitError)
 	return
 }

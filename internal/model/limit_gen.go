@@ -4,6 +4,7 @@ package model
 
 import (
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 	"github.com/tinylib/msgp/msgp"
 )
 
@@ -71,7 +72,7 @@ func (z *Limit) MarshalMsg(b []byte) (o []byte, err error) {
 			if z.Rate == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Rate.MarshalMsg(o)
+				o, err = (*jobcodec.RateLimit)(z.Rate).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Rate")
 					return
@@ -89,7 +90,7 @@ func (z *Limit) MarshalMsg(b []byte) (o []byte, err error) {
 			if z.Paused == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Paused.MarshalMsg(o)
+				o, err = (*jobcodec.Pause)(z.Paused).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Paused")
 					return
@@ -164,7 +165,7 @@ func (z *Limit) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Rate == nil {
 					z.Rate = new(job.RateLimit)
 				}
-				bts, err = z.Rate.UnmarshalMsg(bts)
+				bts, err = (*jobcodec.RateLimit)(z.Rate).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Rate")
 					return
@@ -187,7 +188,7 @@ func (z *Limit) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Paused == nil {
 					z.Paused = new(job.Pause)
 				}
-				bts, err = z.Paused.UnmarshalMsg(bts)
+				bts, err = (*jobcodec.Pause)(z.Paused).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Paused")
 					return
@@ -233,13 +234,13 @@ func (z *Limit) Msgsize() (s int) {
 	if z.Rate == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Rate.Msgsize()
+		s += (*jobcodec.RateLimit)(z.Rate).Msgsize()
 	}
 	s += 2 + msgp.IntSize + 2
 	if z.Paused == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Paused.Msgsize()
+		s += (*jobcodec.Pause)(z.Paused).Msgsize()
 	}
 	s += 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.UpdatedBy)
 	return

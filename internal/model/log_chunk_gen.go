@@ -4,6 +4,7 @@ package model
 
 import (
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 	"github.com/tinylib/msgp/msgp"
 )
 
@@ -18,7 +19,7 @@ func (z *LogChunk) MarshalMsg(b []byte) (o []byte, err error) {
 	o = append(o, 0xa1, 0x6c)
 	o = msgp.AppendArrayHeader(o, uint32(len(z.Lines)))
 	for za0001 := range z.Lines {
-		o, err = z.Lines[za0001].MarshalMsg(o)
+		o, err = (*jobcodec.LogLine)(&z.Lines[za0001]).MarshalMsg(o)
 		if err != nil {
 			err = msgp.WrapError(err, "Lines", za0001)
 			return
@@ -68,7 +69,7 @@ func (z *LogChunk) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Lines = make([]job.LogLine, zb0003)
 			}
 			for za0001 := range z.Lines {
-				bts, err = z.Lines[za0001].UnmarshalMsg(bts)
+				bts, err = (*jobcodec.LogLine)(&z.Lines[za0001]).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Lines", za0001)
 					return
@@ -90,7 +91,7 @@ func (z *LogChunk) UnmarshalMsg(bts []byte) (o []byte, err error) {
 func (z *LogChunk) Msgsize() (s int) {
 	s = 1 + 2 + msgp.Uint64Size + 2 + msgp.ArrayHeaderSize
 	for za0001 := range z.Lines {
-		s += z.Lines[za0001].Msgsize()
+		s += (*jobcodec.LogLine)(&z.Lines[za0001]).Msgsize()
 	}
 	return
 }

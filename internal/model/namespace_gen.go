@@ -4,6 +4,7 @@ package model
 
 import (
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 	"github.com/tinylib/msgp/msgp"
 )
 
@@ -77,7 +78,7 @@ func (z *Namespace) MarshalMsg(b []byte) (o []byte, err error) {
 			if z.Retention == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Retention.MarshalMsg(o)
+				o, err = (*jobcodec.Retention)(z.Retention).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Retention")
 					return
@@ -161,7 +162,7 @@ func (z *Namespace) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Retention == nil {
 					z.Retention = new(job.Retention)
 				}
-				bts, err = z.Retention.UnmarshalMsg(bts)
+				bts, err = (*jobcodec.Retention)(z.Retention).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Retention")
 					return
@@ -185,7 +186,7 @@ func (z *Namespace) Msgsize() (s int) {
 	if z.Retention == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Retention.Msgsize()
+		s += (*jobcodec.Retention)(z.Retention).Msgsize()
 	}
 	return
 }

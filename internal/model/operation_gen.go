@@ -4,6 +4,7 @@ package model
 
 import (
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 	"github.com/tinylib/msgp/msgp"
 )
 
@@ -101,7 +102,7 @@ func (z *Operation) MarshalMsg(b []byte) (o []byte, err error) {
 		}
 		// string "c"
 		o = append(o, 0xa1, 0x63)
-		o, err = z.Set.MarshalMsg(o)
+		o, err = (*jobcodec.JobChange)(&z.Set).MarshalMsg(o)
 		if err != nil {
 			err = msgp.WrapError(err, "Set")
 			return
@@ -186,7 +187,7 @@ func (z *Operation) MarshalMsg(b []byte) (o []byte, err error) {
 			o = append(o, 0xa1, 0x65)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Errors)))
 			for za0002 := range z.Errors {
-				o, err = z.Errors[za0002].MarshalMsg(o)
+				o, err = (*jobcodec.JobError)(&z.Errors[za0002]).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Errors", za0002)
 					return
@@ -253,7 +254,7 @@ func (z *Operation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "c":
-			bts, err = z.Set.UnmarshalMsg(bts)
+			bts, err = (*jobcodec.JobChange)(&z.Set).UnmarshalMsg(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Set")
 				return
@@ -404,7 +405,7 @@ func (z *Operation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Errors = make([]job.JobError, zb0011)
 			}
 			for za0002 := range z.Errors {
-				bts, err = z.Errors[za0002].UnmarshalMsg(bts)
+				bts, err = (*jobcodec.JobError)(&z.Errors[za0002]).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Errors", za0002)
 					return
@@ -430,9 +431,9 @@ func (z *Operation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Operation) Msgsize() (s int) {
-	s = 3 + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.Uint8Size + 2 + msgp.StringPrefixSize + len(z.Filter) + 2 + z.Set.Msgsize() + 2 + msgp.StringPrefixSize + len(z.Reason) + 3 + msgp.BoolSize + 3 + msgp.IntSize + 3 + msgp.Uint8Size + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.CreatedBy) + 3 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize + (len(z.JobsToRevisit) * (msgp.Int64Size)) + 2 + msgp.Int64Size + 3 + msgp.BoolSize + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.ArrayHeaderSize
+	s = 3 + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.Uint8Size + 2 + msgp.StringPrefixSize + len(z.Filter) + 2 + (*jobcodec.JobChange)(&z.Set).Msgsize() + 2 + msgp.StringPrefixSize + len(z.Reason) + 3 + msgp.BoolSize + 3 + msgp.IntSize + 3 + msgp.Uint8Size + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.CreatedBy) + 3 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize + (len(z.JobsToRevisit) * (msgp.Int64Size)) + 2 + msgp.Int64Size + 3 + msgp.BoolSize + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.ArrayHeaderSize
 	for za0002 := range z.Errors {
-		s += z.Errors[za0002].Msgsize()
+		s += (*jobcodec.JobError)(&z.Errors[za0002]).Msgsize()
 	}
 	s += 3 + msgp.StringPrefixSize + len(z.Error)
 	return

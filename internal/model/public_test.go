@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 )
 
 // fillRandomly fills v with random values. At every level, it leaves a value zero with probability pZero.
@@ -86,6 +87,31 @@ func TestRowAndPublicTypeEncodeToSameJSON(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// TestBinaryResponseHasEveryPublicField checks that a client gets the same job from a binary response
+// as from JSON. Neither has the row's internal fields.
+func TestBinaryResponseHasEveryPublicField(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	for range 200 {
+		var row Job
+		fillRandomly(reflect.ValueOf(&row).Elem(), random, 0)
+		want, err := json.Marshal([]*Job{&row})
+		if err != nil {
+			t.Fatal(err)
+		}
+		encoded, err := jobcodec.AppendList(nil, []*job.Job{row.Public()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		decoded, err := jobcodec.DecodeList(encoded)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := json.Marshal(decoded); err != nil || !bytes.Equal(got, want) {
+			t.Fatalf("got  %s, %v\nwant %s", got, err, want)
+		}
 	}
 }
 

@@ -4,6 +4,7 @@ package model
 
 import (
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 	"github.com/tinylib/msgp/msgp"
 )
 
@@ -419,7 +420,7 @@ func (z *RunAgent) MarshalMsg(b []byte) (o []byte, err error) {
 		o = msgp.AppendString(o, z.ID)
 		// string "l"
 		o = append(o, 0xa1, 0x6c)
-		o, err = z.Labels.MarshalMsg(o)
+		o, err = (*jobcodec.Labels)(&z.Labels).MarshalMsg(o)
 		if err != nil {
 			err = msgp.WrapError(err, "Labels")
 			return
@@ -453,7 +454,7 @@ func (z *RunAgent) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "l":
-			bts, err = z.Labels.UnmarshalMsg(bts)
+			bts, err = (*jobcodec.Labels)(&z.Labels).UnmarshalMsg(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Labels")
 				return
@@ -472,6 +473,6 @@ func (z *RunAgent) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *RunAgent) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.ID) + 2 + z.Labels.Msgsize()
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.ID) + 2 + (*jobcodec.Labels)(&z.Labels).Msgsize()
 	return
 }

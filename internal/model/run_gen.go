@@ -4,6 +4,7 @@ package model
 
 import (
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 	"github.com/tinylib/msgp/msgp"
 )
 
@@ -470,7 +471,7 @@ func (z *QueuedRetry) MarshalMsg(b []byte) (o []byte, err error) {
 			if z.Error == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Error.MarshalMsg(o)
+				o, err = (*jobcodec.RunError)(z.Error).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Error")
 					return
@@ -526,7 +527,7 @@ func (z *QueuedRetry) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Error == nil {
 					z.Error = new(job.RunError)
 				}
-				bts, err = z.Error.UnmarshalMsg(bts)
+				bts, err = (*jobcodec.RunError)(z.Error).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Error")
 					return
@@ -550,7 +551,7 @@ func (z *QueuedRetry) Msgsize() (s int) {
 	if z.Error == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Error.Msgsize()
+		s += (*jobcodec.RunError)(z.Error).Msgsize()
 	}
 	return
 }
@@ -955,7 +956,7 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 			if z.ParentJob == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.ParentJob.MarshalMsg(o)
+				o, err = (*jobcodec.Parent)(z.ParentJob).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "ParentJob")
 					return
@@ -1221,7 +1222,7 @@ func (z *Run) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.ParentJob == nil {
 					z.ParentJob = new(job.Parent)
 				}
-				bts, err = z.ParentJob.UnmarshalMsg(bts)
+				bts, err = (*jobcodec.Parent)(z.ParentJob).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "ParentJob")
 					return
@@ -1300,7 +1301,7 @@ func (z *Run) Msgsize() (s int) {
 	if z.ParentJob == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.ParentJob.Msgsize()
+		s += (*jobcodec.Parent)(z.ParentJob).Msgsize()
 	}
 	s += 3 + msgp.ArrayHeaderSize
 	for za0004 := range z.Initiators {
@@ -1613,7 +1614,7 @@ func (z *RunItem) MarshalMsg(b []byte) (o []byte, err error) {
 	if zb0001Len != 0 {
 		// string "k"
 		o = append(o, 0xa1, 0x6b)
-		o, err = z.StepRef.MarshalMsg(o)
+		o, err = (*jobcodec.StepRef)(&z.StepRef).MarshalMsg(o)
 		if err != nil {
 			err = msgp.WrapError(err, "StepRef")
 			return
@@ -1642,7 +1643,7 @@ func (z *RunItem) MarshalMsg(b []byte) (o []byte, err error) {
 			if z.Error == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Error.MarshalMsg(o)
+				o, err = (*jobcodec.RunError)(z.Error).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Error")
 					return
@@ -1722,7 +1723,7 @@ func (z *RunItem) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		}
 		switch msgp.UnsafeString(field) {
 		case "k":
-			bts, err = z.StepRef.UnmarshalMsg(bts)
+			bts, err = (*jobcodec.StepRef)(&z.StepRef).UnmarshalMsg(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "StepRef")
 				return
@@ -1778,7 +1779,7 @@ func (z *RunItem) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Error == nil {
 					z.Error = new(job.RunError)
 				}
-				bts, err = z.Error.UnmarshalMsg(bts)
+				bts, err = (*jobcodec.RunError)(z.Error).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Error")
 					return
@@ -1866,11 +1867,11 @@ func (z *RunItem) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *RunItem) Msgsize() (s int) {
-	s = 3 + 2 + z.StepRef.Msgsize() + 2 + msgp.Uint8Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.BytesPrefixSize + len([]byte(z.Output)) + 2
+	s = 3 + 2 + (*jobcodec.StepRef)(&z.StepRef).Msgsize() + 2 + msgp.Uint8Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.BytesPrefixSize + len([]byte(z.Output)) + 2
 	if z.Error == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Error.Msgsize()
+		s += (*jobcodec.RunError)(z.Error).Msgsize()
 	}
 	s += 3 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + msgp.IntSize + 2 + msgp.Uint16Size + 3 + msgp.IntSize + 3 + msgp.Int64Size + 3 + msgp.IntSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.BoolSize
 	return
@@ -2043,7 +2044,7 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 			if z.Parent == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Parent.MarshalMsg(o)
+				o, err = (*jobcodec.StepRef)(z.Parent).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Parent")
 					return
@@ -2304,7 +2305,7 @@ func (z *RunSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Parent == nil {
 					z.Parent = new(job.StepRef)
 				}
-				bts, err = z.Parent.UnmarshalMsg(bts)
+				bts, err = (*jobcodec.StepRef)(z.Parent).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Parent")
 					return
@@ -2487,7 +2488,7 @@ func (z *RunSpec) Msgsize() (s int) {
 	if z.Parent == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Parent.Msgsize()
+		s += (*jobcodec.StepRef)(z.Parent).Msgsize()
 	}
 	s += 3
 	if z.Agent == nil {
@@ -2720,7 +2721,7 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 			if z.Error == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Error.MarshalMsg(o)
+				o, err = (*jobcodec.RunError)(z.Error).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Error")
 					return
@@ -2797,7 +2798,7 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 			o = append(o, 0xa2, 0x73, 0x67)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Signals)))
 			for za0001 := range z.Signals {
-				o, err = z.Signals[za0001].MarshalMsg(o)
+				o, err = (*jobcodec.Signal)(&z.Signals[za0001]).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Signals", za0001)
 					return
@@ -2863,7 +2864,7 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 			if z.ErrorBeforeRollback == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.ErrorBeforeRollback.MarshalMsg(o)
+				o, err = (*jobcodec.RunError)(z.ErrorBeforeRollback).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "ErrorBeforeRollback")
 					return
@@ -3061,7 +3062,7 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Error == nil {
 					z.Error = new(job.RunError)
 				}
-				bts, err = z.Error.UnmarshalMsg(bts)
+				bts, err = (*jobcodec.RunError)(z.Error).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Error")
 					return
@@ -3182,7 +3183,7 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Signals = make([]job.Signal, zb0014)
 			}
 			for za0001 := range z.Signals {
-				bts, err = z.Signals[za0001].UnmarshalMsg(bts)
+				bts, err = (*jobcodec.Signal)(&z.Signals[za0001]).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Signals", za0001)
 					return
@@ -3280,7 +3281,7 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.ErrorBeforeRollback == nil {
 					z.ErrorBeforeRollback = new(job.RunError)
 				}
-				bts, err = z.ErrorBeforeRollback.UnmarshalMsg(bts)
+				bts, err = (*jobcodec.RunError)(z.ErrorBeforeRollback).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "ErrorBeforeRollback")
 					return
@@ -3368,11 +3369,11 @@ func (z *RunStatus) Msgsize() (s int) {
 	if z.Error == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Error.Msgsize()
+		s += (*jobcodec.RunError)(z.Error).Msgsize()
 	}
 	s += 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.PausedBy) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Uint8Size + 3 + msgp.StringPrefixSize + len(z.StopReason) + 2 + msgp.StringPrefixSize + len(z.Reason) + 3 + msgp.IntSize + 3 + msgp.BoolSize + 3 + msgp.ArrayHeaderSize
 	for za0001 := range z.Signals {
-		s += z.Signals[za0001].Msgsize()
+		s += (*jobcodec.Signal)(&z.Signals[za0001]).Msgsize()
 	}
 	s += 3 + msgp.Int64Size + 3 + msgp.IntSize + 3 + msgp.BoolSize + 4 + msgp.Int64Size + 3 + msgp.IntSize + 3
 	if z.QueuedRetry == nil {
@@ -3384,7 +3385,7 @@ func (z *RunStatus) Msgsize() (s int) {
 	if z.ErrorBeforeRollback == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.ErrorBeforeRollback.Msgsize()
+		s += (*jobcodec.RunError)(z.ErrorBeforeRollback).Msgsize()
 	}
 	s += 3
 	if z.Recovery == nil {
@@ -3609,7 +3610,7 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 			if z.CaughtError == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.CaughtError.MarshalMsg(o)
+				o, err = (*jobcodec.RunError)(z.CaughtError).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "CaughtError")
 					return
@@ -3702,7 +3703,7 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 			if z.Error == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Error.MarshalMsg(o)
+				o, err = (*jobcodec.RunError)(z.Error).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Error")
 					return
@@ -3743,7 +3744,7 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 			if z.JobSteps == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.JobSteps.MarshalMsg(o)
+				o, err = (*jobcodec.Steps)(z.JobSteps).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "JobSteps")
 					return
@@ -3755,7 +3756,7 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 			o = append(o, 0xa1, 0x76)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Votes)))
 			for za0001 := range z.Votes {
-				o, err = z.Votes[za0001].MarshalMsg(o)
+				o, err = (*jobcodec.Vote)(&z.Votes[za0001]).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Votes", za0001)
 					return
@@ -3913,7 +3914,7 @@ func (z *RunStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.CaughtError == nil {
 					z.CaughtError = new(job.RunError)
 				}
-				bts, err = z.CaughtError.UnmarshalMsg(bts)
+				bts, err = (*jobcodec.RunError)(z.CaughtError).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "CaughtError")
 					return
@@ -4062,7 +4063,7 @@ func (z *RunStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Error == nil {
 					z.Error = new(job.RunError)
 				}
-				bts, err = z.Error.UnmarshalMsg(bts)
+				bts, err = (*jobcodec.RunError)(z.Error).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Error")
 					return
@@ -4114,7 +4115,7 @@ func (z *RunStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.JobSteps == nil {
 					z.JobSteps = new(job.Steps)
 				}
-				bts, err = z.JobSteps.UnmarshalMsg(bts)
+				bts, err = (*jobcodec.Steps)(z.JobSteps).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "JobSteps")
 					return
@@ -4133,7 +4134,7 @@ func (z *RunStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Votes = make([]job.Vote, zb0014)
 			}
 			for za0001 := range z.Votes {
-				bts, err = z.Votes[za0001].UnmarshalMsg(bts)
+				bts, err = (*jobcodec.Vote)(&z.Votes[za0001]).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Votes", za0001)
 					return
@@ -4215,13 +4216,13 @@ func (z *RunStep) Msgsize() (s int) {
 	if z.CaughtError == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.CaughtError.Msgsize()
+		s += (*jobcodec.RunError)(z.CaughtError).Msgsize()
 	}
 	s += 3 + msgp.Uint8Size + 3 + msgp.BoolSize + 3 + msgp.Uint8Size + 3 + msgp.Uint8Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.IntSize + 2 + msgp.Uint16Size + 3 + msgp.Int64Size + 3 + msgp.IntSize + 3 + msgp.Int64Size + 3 + msgp.IntSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.BytesPrefixSize + len([]byte(z.Output)) + 2
 	if z.Error == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Error.Msgsize()
+		s += (*jobcodec.RunError)(z.Error).Msgsize()
 	}
 	s += 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.Signal) + 3 + msgp.StringPrefixSize + len(z.Reason) + 2
 	if z.Loop == nil {
@@ -4233,11 +4234,11 @@ func (z *RunStep) Msgsize() (s int) {
 	if z.JobSteps == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.JobSteps.Msgsize()
+		s += (*jobcodec.Steps)(z.JobSteps).Msgsize()
 	}
 	s += 2 + msgp.ArrayHeaderSize
 	for za0001 := range z.Votes {
-		s += z.Votes[za0001].Msgsize()
+		s += (*jobcodec.Vote)(&z.Votes[za0001]).Msgsize()
 	}
 	s += 3 + msgp.BoolSize + 3 + msgp.Uint64Size + 3
 	if z.EventCursor == nil {

@@ -4,6 +4,7 @@ package model
 
 import (
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 	"github.com/tinylib/msgp/msgp"
 )
 
@@ -189,7 +190,7 @@ func (z *RunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 			if z.Error == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Error.MarshalMsg(o)
+				o, err = (*jobcodec.RunError)(z.Error).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Error")
 					return
@@ -212,7 +213,7 @@ func (z *RunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 			if z.JobSteps == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.JobSteps.MarshalMsg(o)
+				o, err = (*jobcodec.Steps)(z.JobSteps).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "JobSteps")
 					return
@@ -397,7 +398,7 @@ func (z *RunMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Error == nil {
 					z.Error = new(job.RunError)
 				}
-				bts, err = z.Error.UnmarshalMsg(bts)
+				bts, err = (*jobcodec.RunError)(z.Error).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Error")
 					return
@@ -426,7 +427,7 @@ func (z *RunMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.JobSteps == nil {
 					z.JobSteps = new(job.Steps)
 				}
-				bts, err = z.JobSteps.UnmarshalMsg(bts)
+				bts, err = (*jobcodec.Steps)(z.JobSteps).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "JobSteps")
 					return
@@ -468,13 +469,13 @@ func (z *RunMessage) Msgsize() (s int) {
 	if z.Error == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Error.Msgsize()
+		s += (*jobcodec.RunError)(z.Error).Msgsize()
 	}
 	s += 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3
 	if z.JobSteps == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.JobSteps.Msgsize()
+		s += (*jobcodec.Steps)(z.JobSteps).Msgsize()
 	}
 	s += 3 + msgp.StringPrefixSize + len(z.Traceparent) + 3 + msgp.Int64Size
 	return

@@ -4,6 +4,7 @@ package model
 
 import (
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 	"github.com/tinylib/msgp/msgp"
 )
 
@@ -299,7 +300,7 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 		}
 		// string "tc"
 		o = append(o, 0xa2, 0x74, 0x63)
-		o, err = z.Ticks.MarshalMsg(o)
+		o, err = (*jobcodec.TickCounts)(&z.Ticks).MarshalMsg(o)
 		if err != nil {
 			err = msgp.WrapError(err, "Ticks")
 			return
@@ -320,7 +321,7 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 			if z.Outcomes == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				o, err = z.Outcomes.MarshalMsg(o)
+				o, err = (*jobcodec.ScheduleOutcomes)(z.Outcomes).MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Outcomes")
 					return
@@ -662,7 +663,7 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 			}
 		case "tc":
-			bts, err = z.Ticks.UnmarshalMsg(bts)
+			bts, err = (*jobcodec.TickCounts)(&z.Ticks).UnmarshalMsg(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Ticks")
 				return
@@ -698,7 +699,7 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Outcomes == nil {
 					z.Outcomes = new(job.ScheduleOutcomes)
 				}
-				bts, err = z.Outcomes.UnmarshalMsg(bts)
+				bts, err = (*jobcodec.ScheduleOutcomes)(z.Outcomes).UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Outcomes")
 					return
@@ -744,11 +745,11 @@ func (z *Schedule) Msgsize() (s int) {
 	} else {
 		s += z.QueuedRun.Msgsize()
 	}
-	s += 4 + msgp.StringPrefixSize + len(z.QueuedTraceparent) + 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize + (len(z.OpenJobs) * (msgp.Int64Size)) + 3 + z.Ticks.Msgsize() + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3
+	s += 4 + msgp.StringPrefixSize + len(z.QueuedTraceparent) + 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize + (len(z.OpenJobs) * (msgp.Int64Size)) + 3 + (*jobcodec.TickCounts)(&z.Ticks).Msgsize() + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3
 	if z.Outcomes == nil {
 		s += msgp.NilSize
 	} else {
-		s += z.Outcomes.Msgsize()
+		s += (*jobcodec.ScheduleOutcomes)(z.Outcomes).Msgsize()
 	}
 	s += 3 + msgp.Int64Size
 	return
@@ -845,7 +846,7 @@ func (z *ScheduleSpec) MarshalMsg(b []byte) (o []byte, err error) {
 		}
 		// string "cu"
 		o = append(o, 0xa2, 0x63, 0x75)
-		o, err = z.CatchUp.MarshalMsg(o)
+		o, err = (*jobcodec.CatchUp)(&z.CatchUp).MarshalMsg(o)
 		if err != nil {
 			err = msgp.WrapError(err, "CatchUp")
 			return
@@ -985,7 +986,7 @@ func (z *ScheduleSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.Jitter = job.Duration(zb0006)
 			}
 		case "cu":
-			bts, err = z.CatchUp.UnmarshalMsg(bts)
+			bts, err = (*jobcodec.CatchUp)(&z.CatchUp).UnmarshalMsg(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "CatchUp")
 				return
@@ -1056,7 +1057,7 @@ func (z *ScheduleSpec) Msgsize() (s int) {
 	for za0002 := range z.Exclude {
 		s += msgp.StringPrefixSize + len(z.Exclude[za0002])
 	}
-	s += 3 + msgp.Int64Size + 3 + z.CatchUp.Msgsize() + 3 + msgp.Uint8Size + 3 + z.Template.Msgsize() + 3 + msgp.StringPrefixSize + len(z.Workflow) + 3 + msgp.BytesPrefixSize + len([]byte(z.Input)) + 3 + msgp.StringPrefixSize + len(z.Agent) + 3 + msgp.StringPrefixSize + len(z.RunAs)
+	s += 3 + msgp.Int64Size + 3 + (*jobcodec.CatchUp)(&z.CatchUp).Msgsize() + 3 + msgp.Uint8Size + 3 + z.Template.Msgsize() + 3 + msgp.StringPrefixSize + len(z.Workflow) + 3 + msgp.BytesPrefixSize + len([]byte(z.Input)) + 3 + msgp.StringPrefixSize + len(z.Agent) + 3 + msgp.StringPrefixSize + len(z.RunAs)
 	return
 }
 

@@ -3,6 +3,7 @@
 package model
 
 import (
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 	"github.com/tinylib/msgp/msgp"
 )
 
@@ -44,14 +45,14 @@ func (z *Twin) MarshalMsg(b []byte) (o []byte, err error) {
 		o = msgp.AppendString(o, z.Agent)
 		// string "d"
 		o = append(o, 0xa1, 0x64)
-		o, err = z.Desired.MarshalMsg(o)
+		o, err = (*jobcodec.TwinState)(&z.Desired).MarshalMsg(o)
 		if err != nil {
 			err = msgp.WrapError(err, "Desired")
 			return
 		}
 		// string "r"
 		o = append(o, 0xa1, 0x72)
-		o, err = z.Reported.MarshalMsg(o)
+		o, err = (*jobcodec.TwinState)(&z.Reported).MarshalMsg(o)
 		if err != nil {
 			err = msgp.WrapError(err, "Reported")
 			return
@@ -106,13 +107,13 @@ func (z *Twin) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "d":
-			bts, err = z.Desired.UnmarshalMsg(bts)
+			bts, err = (*jobcodec.TwinState)(&z.Desired).UnmarshalMsg(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Desired")
 				return
 			}
 		case "r":
-			bts, err = z.Reported.UnmarshalMsg(bts)
+			bts, err = (*jobcodec.TwinState)(&z.Reported).UnmarshalMsg(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Reported")
 				return
@@ -149,6 +150,6 @@ func (z *Twin) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Twin) Msgsize() (s int) {
-	s = 1 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Agent) + 2 + z.Desired.Msgsize() + 2 + z.Reported.Msgsize() + 2 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.Error) + 2 + msgp.BoolSize
+	s = 1 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Agent) + 2 + (*jobcodec.TwinState)(&z.Desired).Msgsize() + 2 + (*jobcodec.TwinState)(&z.Reported).Msgsize() + 2 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.Error) + 2 + msgp.BoolSize
 	return
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 )
 
 // ValidateBatchSpec returns the validation errors of a batch definition, including its callbacks.
@@ -74,8 +75,8 @@ func ValidateTypeSpec(s *job.TypeSpec) []job.FieldError {
 
 // TypeSpecsEqual reports whether two job type definitions are equal.
 func TypeSpecsEqual(s *job.TypeSpec, o *job.TypeSpec) bool {
-	x, err1 := s.MarshalMsg(nil)
-	y, err2 := o.MarshalMsg(nil)
+	x, err1 := (*jobcodec.TypeSpec)(s).MarshalMsg(nil)
+	y, err2 := (*jobcodec.TypeSpec)(o).MarshalMsg(nil)
 	return err1 == nil && err2 == nil && bytes.Equal(x, y)
 }
 

@@ -4,6 +4,7 @@ package model
 
 import (
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 	"github.com/tinylib/msgp/msgp"
 )
 
@@ -204,7 +205,7 @@ func (z *Workflow) MarshalMsg(b []byte) (o []byte, err error) {
 		}
 		// string "r"
 		o = append(o, 0xa1, 0x72)
-		o, err = z.Runs.MarshalMsg(o)
+		o, err = (*jobcodec.RunCounts)(&z.Runs).MarshalMsg(o)
 		if err != nil {
 			err = msgp.WrapError(err, "Runs")
 			return
@@ -390,7 +391,7 @@ func (z *Workflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "r":
-			bts, err = z.Runs.UnmarshalMsg(bts)
+			bts, err = (*jobcodec.RunCounts)(&z.Runs).UnmarshalMsg(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Runs")
 				return
@@ -421,7 +422,7 @@ func (z *Workflow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Workflow) Msgsize() (s int) {
-	s = 3 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.StringPrefixSize + len(z.Description) + 2 + msgp.IntSize + 2 + msgp.ArrayHeaderSize + (len(z.VersionGaps) * (5 + msgp.IntSize + msgp.IntSize)) + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.UpdatedBy) + 3 + msgp.BoolSize + 3 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.TriggerError) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + z.Runs.Msgsize() + 3 + msgp.Int64Size + 3 + msgp.Int64Size
+	s = 3 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.StringPrefixSize + len(z.Description) + 2 + msgp.IntSize + 2 + msgp.ArrayHeaderSize + (len(z.VersionGaps) * (5 + msgp.IntSize + msgp.IntSize)) + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.UpdatedBy) + 3 + msgp.BoolSize + 3 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.TriggerError) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + (*jobcodec.RunCounts)(&z.Runs).Msgsize() + 3 + msgp.Int64Size + 3 + msgp.Int64Size
 	return
 }
 

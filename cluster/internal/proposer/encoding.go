@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 )
 
 // A forwarded request is a sequence of MessagePack byte strings, each holding one call as a
@@ -59,7 +60,7 @@ func appendOutcome(b []byte, results []command.Result, failure error) (_ []byte,
 		if !ok {
 			e = job.Errorf(job.Internal, "internal", "%s", failure)
 		}
-		return e.MarshalMsg(b)
+		return (*jobcodec.Error)(e).MarshalMsg(b)
 	}
 	for i := 0; i < len(results) && err == nil; i++ {
 		b, err = results[i].MarshalMsg(b)
@@ -82,7 +83,7 @@ func (c *call) decodeOutcome(b []byte) ([]byte, error) {
 	if failed {
 		e := new(job.Error)
 		c.err = e
-		return e.UnmarshalMsg(b)
+		return (*jobcodec.Error)(e).UnmarshalMsg(b)
 	}
 	c.results = make([]command.Result, len(c.items))
 	for i := 0; i < len(c.results) && err == nil; i++ {

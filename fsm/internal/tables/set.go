@@ -11,14 +11,15 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 )
 
 // Set holds every table of one database.
 type Set struct {
 	Jobs                    *JobTable
 	IdempotencyAndDedupKeys *KeyTable
-	JobSteps                *rowcache.Table[StepKey, job.Step] // holds only unflushed steps
-	JobChildren             *rowcache.Table[StepKey, job.Child]
+	JobSteps                *rowcache.Table[StepKey, jobcodec.Step] // holds only unflushed steps
+	JobChildren             *rowcache.Table[StepKey, jobcodec.Child]
 	LogHeads                *rowcache.Table[record.AttemptKey, record.LogManifest]
 	LogChunks               *rowcache.Table[int64, model.LogChunk]
 	Queues                  *QueueTable

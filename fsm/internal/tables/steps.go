@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 )
 
 // StepKey identifies a row of job_steps or job_children. Index is zero for a step.
@@ -20,18 +21,18 @@ type StepKey struct {
 const maxCachedChildren = 16_384
 
 func (s *Set) addStepTables(cfg Config) {
-	s.JobSteps = uncached(s, storage[StepKey, job.Step]{
+	s.JobSteps = uncached(s, storage[StepKey, jobcodec.Step]{
 		Spec:  Spec{"job_steps", "job, step", "number"},
 		key:   func(k StepKey) []any { return []any{int64(k.Job), k.Step} },
-		index: func(step *job.Step) []any { return []any{int64(step.Number)} },
+		index: func(step *jobcodec.Step) []any { return []any{int64(step.Number)} },
 	})
-	s.JobChildren = addCache(s, storage[StepKey, job.Child]{
+	s.JobChildren = addCache(s, storage[StepKey, jobcodec.Child]{
 		Spec:  Spec{"job_children", "job, step, item", "state"},
 		key:   func(k StepKey) []any { return []any{int64(k.Job), k.Step, int64(k.Index)} },
-		index: func(c *job.Child) []any { return []any{int64(c.State)} },
-	}, rowcache.Config[StepKey, job.Child]{
+		index: func(c *jobcodec.Child) []any { return []any{int64(c.State)} },
+	}, rowcache.Config[StepKey, jobcodec.Child]{
 		Hash:     func(k StepKey) uint32 { return hashID(k.Job + job.ID(k.Index)) },
-		RowBytes: RowBytes[job.Child], MaxRows: maxCachedChildren, MaxBytes: int64(cfg.MaxJobCacheBytes) / 16,
+		RowBytes: RowBytes[jobcodec.Child], MaxRows: maxCachedChildren, MaxBytes: int64(cfg.MaxJobCacheBytes) / 16,
 	})
 }
 
@@ -39,7 +40,8 @@ func (s *Set) addStepTables(cfg Config) {
 func (s *Set) FinishedStep(ctx context.Context, j *model.Job, name string) (step *job.Step, err error) {
 	if j.Steps != nil {
 		if step = j.Steps.Finished(name); step == nil && j.Steps.More > 0 {
-			return s.JobSteps.Get(ctx, StepKey{Job: j.ID, Step: name})
+			row, err := s.JobSteps.Get(ctx, StepKey{Job: j.ID, Step: name})
+			return (*job.Step)(row), err
 		}
 	}
 	return step, nil

@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 )
 
 const (
@@ -94,7 +95,7 @@ func (r *treeReader) latestSteps(ctx context.Context, j *model.Job, limit int) (
 		if !r.check(err) || len(page) == 0 {
 			break
 		}
-		r.bytes += page[0].Msgsize()
+		r.bytes += (*jobcodec.Step)(&page[0]).Msgsize()
 		steps = append(steps, finishedStep(&page[0]))
 	}
 	return steps
@@ -140,7 +141,7 @@ func (r *treeReader) children(ctx context.Context, parent job.ID, step string, o
 	children, err := r.machine.Query().JobChildren(ctx, parent, step, offset, limit)
 	r.check(err)
 	for i := range children {
-		r.bytes += children[i].Msgsize()
+		r.bytes += (*jobcodec.Child)(&children[i]).Msgsize()
 	}
 	return children
 }

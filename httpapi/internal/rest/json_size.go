@@ -3,6 +3,7 @@ package rest
 import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 )
 
 // EstimateJobJSONSize estimates the size of a job as JSON, in bytes.
@@ -18,7 +19,7 @@ func EstimateJobJSONSize(j *model.Job) int {
 		n += len(j.Checkpoint.Data) * 4 / 3
 	}
 	if j.Steps != nil {
-		n += j.Steps.Msgsize()
+		n += (*jobcodec.Steps)(j.Steps).Msgsize()
 	}
 	if j.Collected != nil {
 		n += j.Collected.Bytes

@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/shared/cron"
 	"github.com/orrery-io/orrery/internal/shared/due"
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 )
 
 const (
@@ -57,7 +58,7 @@ func (h *Handler) backfillSchedule(x *rest.Exchange, body rest.Body[api.Backfill
 	if c.RunSpec != nil {
 		size = c.RunSpec.Msgsize()
 	} else if defaults := h.TypeDefaults(x.Namespace, row.Template.Type); defaults != nil {
-		size += defaults.Msgsize()
+		size += (*jobcodec.Defaults)(defaults).Msgsize()
 	}
 	times, err := ticksBetween(x.Context(), rule, b.from, b.to, min(job.MaxBackfillJobs, max(1, maxBackfillCreatedBytes/size)), backfillSearchTimeout)
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/httpapi/internal/submission"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 	"github.com/orrery-io/orrery/internal/shared/jsonscan"
 )
 
@@ -104,21 +105,25 @@ func allItemsCreated(b *api.BatchResult) bool {
 	return !slices.ContainsFunc(b.Items, func(item api.BatchItem) bool { return item.Status != http.StatusCreated })
 }
 
-// prefersRows reports whether the Accept header lists model.RowsMediaType first, followed by a fallback.
+// prefersRows reports whether the Accept header lists jobcodec.MediaType first, followed by a fallback.
 func prefersRows(x *rest.Exchange) bool {
-	return strings.HasPrefix(x.Request.Header.Get("Accept"), model.RowsMediaType+",")
+	return strings.HasPrefix(x.Request.Header.Get("Accept"), jobcodec.MediaType+",")
 }
 
-// writeJobRows responds with jobs encoded as model.RowsMediaType.
+// writeJobRows responds with jobs encoded as jobcodec.MediaType.
 func writeJobRows(x *rest.Exchange, status int, jobs ...*model.Job) error {
 	b := rest.GetBuffer()
 	defer rest.PutBuffer(b)
-	rows, err := model.AppendJobRows(b.AvailableBuffer(), jobs)
+	public := make([]*job.Job, len(jobs))
+	for i, j := range jobs {
+		public[i] = j.Public()
+	}
+	rows, err := jobcodec.AppendList(b.AvailableBuffer(), public)
 	if err != nil {
 		return err
 	}
 	b.Write(rows)
-	x.WriteBody(status, model.RowsMediaType, b)
+	x.WriteBody(status, jobcodec.MediaType, b)
 	return nil
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 	"github.com/orrery-io/orrery/scheduler"
 	"github.com/orrery-io/orrery/scheduler/admission"
 )
@@ -48,7 +49,7 @@ func (h *Handler) submitRoutes() []rest.Route {
 			SuccessResponses: []rest.ResponseSpec{
 				{Status: http.StatusOK, JSONBodyType: reflect.TypeFor[*model.Job](), Doc: "The submission matched an existing job, whose URL is in the Content-Location header. The Orrery-Deduplication header has one of these values: `returned` (for a unique job), `replaced`, `debounced` or `collected`. If that header is absent, the idempotency key was already used with the same body."},
 				{Status: http.StatusCreated, JSONBodyType: reflect.TypeFor[*model.Job](), Doc: "The job was created. The Location header has its URL.", DocsByMediaType: map[string]string{
-					model.RowsMediaType: "The job in the binary format that the Go client uses. Returned only if the Accept header lists this media type before JSON.",
+					jobcodec.MediaType: "The job in the binary format that the Go client uses. Returned only if the Accept header lists this media type before JSON.",
 				}},
 			},
 			ErrorStatuses: []int{http.StatusConflict},
@@ -66,7 +67,7 @@ func (h *Handler) submitRoutes() []rest.Route {
 			RequestBodyType:   reflect.TypeFor[[]api.Submission](),
 			RequestMediaTypes: []string{rest.MediaJSON, rest.MediaNDJSON},
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The result for each job.", JSONBodyType: reflect.TypeFor[api.BatchResult](), DocsByMediaType: map[string]string{
-				model.RowsMediaType: "The jobs in the binary format that the Go client uses. Returned only if the Accept header lists this media type before JSON, " +
+				jobcodec.MediaType: "The jobs in the binary format that the Go client uses. Returned only if the Accept header lists this media type before JSON, " +
 					"the Prefer header is return=representation, and every submission created a new job.",
 			}}},
 			CurlExample: `$ORRERY/v1/jobs/batch --json '[{"type":"echo","payload":1},{"type":"echo","payload":2}]'`,

@@ -1,14 +1,17 @@
-// Msgpgen generates the MessagePack methods of commands and stored rows. It runs msgp on one file.
-// It then changes the generated encoders to omit every omitempty slice and map of length zero, so
-// that each row has only one encoding.
+// Msgpgen generates the MessagePack methods of commands, stored rows and messages. It runs msgp on one
+// file, with two changes.
 //
-// On its own, msgp omits a nil slice or map but writes an empty one. Decoding then turns the empty
-// value into nil. A node that still has the row in memory would therefore encode it differently
-// from a node that read it from SQLite. The replicas would diverge.
+// First, the types of package job have no MessagePack methods, so the generated code calls those of
+// their mirrors in package jobcodec (mirrors.go).
+//
+// Second, the encoders omit every omitempty slice and map of length zero, so that each row has only
+// one encoding. On its own, msgp omits a nil slice or map but writes an empty one. Decoding then turns
+// the empty value into nil. A node that still has the row in memory would therefore encode it
+// differently from a node that read it from SQLite. The replicas would diverge.
 //
 // Usage, in a go:generate directive:
 //
-//	go run ../internal/cmd/msgpgen [msgp flags] job.go
+//	go run ../internal/cmd/msgpgen [flags] job.go
 //
 // The output is written to job_gen.go.
 package main
@@ -16,6 +19,7 @@ package main
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -24,29 +28,85 @@ import (
 	"strings"
 )
 
+const modulePath = "github.com/orrery-io/orrery"
+
+var (
+	mirrors    = flag.Bool("mirrors", false, "generate package jobcodec instead of the methods of a file")
+	unexported = flag.Bool("unexported", false, "include unexported types and fields")
+	keepEmpty  = flag.Bool("keep-empty", false, "encode empty slices and maps; only for messages that are never stored")
+)
+
 func main() {
-	if err := run(context.Background(), os.Args[1:]); err != nil {
+	flag.Parse()
+	if err := run(context.Background(), flag.Arg(0)); err != nil {
 		fmt.Fprintln(os.Stderr, "msgpgen:", err)
 		os.Exit(1)
 	}
 }
 
-func run(ctx context.Context, args []string) error {
-	if len(args) == 0 {
-		return errors.New("no input file; usage: msgpgen [msgp flags] FILE.go")
-	}
-	flags, input := args[:len(args)-1], args[len(args)-1]
-	output := strings.TrimSuffix(input, ".go") + "_gen.go"
-	goMod, err := exec.CommandContext(ctx, "go", "env", "GOMOD").Output()
+func run(ctx context.Context, input string) error {
+	out, err := exec.CommandContext(ctx, "go", "list", "-m", "-f", "{{.Dir}}", modulePath).Output()
 	if err != nil {
-		return fmt.Errorf("find the module root: %w", err)
+		return fmt.Errorf("find the repository root: %w", err)
 	}
-	tools := filepath.Join(filepath.Dir(strings.TrimSpace(string(goMod))), "tools.mod")
-	msgp := exec.CommandContext(ctx, "go", "tool", "-modfile="+tools, "msgp", "-tests=false", "-io=false", "-file="+input, "-o="+output)
-	msgp.Args = append(msgp.Args, flags...)
+	root := strings.TrimSpace(string(out))
+	values, err := readDeclarations(filepath.Join(root, "api/job"))
+	if err != nil {
+		return err
+	}
+	if *mirrors {
+		return writeMirrors(ctx, root, values)
+	}
+	if input == "" {
+		return errors.New("no input file; usage: msgpgen [flags] FILE.go")
+	}
+	source, err := os.ReadFile(input)
+	if err != nil {
+		return err
+	}
+	return writeMethods(ctx, root, useMirrors(string(source), values), strings.TrimSuffix(input, ".go")+"_gen.go")
+}
+
+func writeMirrors(ctx context.Context, root string, values declarations) error {
+	rows, err := readDeclarations(filepath.Join(root, "internal/model"))
+	if err != nil {
+		return err
+	}
+	source, err := mirrorsSource(values, rows)
+	if err != nil {
+		return fmt.Errorf("format the mirrors: %w", err)
+	}
+	if err := os.WriteFile("mirrors_gen.go", source, 0o600); err != nil {
+		return err
+	}
+	return writeMethods(ctx, root, string(source), "methods_gen.go")
+}
+
+// writeMethods runs msgp on Go source code and writes the result to the file named output.
+func writeMethods(ctx context.Context, root, source, output string) error {
+	output, err := filepath.Abs(output)
+	if err != nil {
+		return err
+	}
+	dir, err := os.MkdirTemp("", "msgpgen")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	input := filepath.Join(dir, "input.go")
+	if err := os.WriteFile(input, []byte(source), 0o600); err != nil {
+		return err
+	}
+	msgp := exec.CommandContext(ctx, "go", "tool", "-modfile=tools.mod", "msgp",
+		"-tests=false", "-io=false", fmt.Sprintf("-unexported=%t", *unexported), "-file="+input, "-o="+output)
+	msgp.Dir = root
+	msgp.Env = append(msgp.Environ(), "GOWORK=off") // a workspace does not allow -modfile
 	msgp.Stdout, msgp.Stderr = os.Stdout, os.Stderr
 	if err := msgp.Run(); err != nil {
-		return fmt.Errorf("run msgp on %s: %w", input, err)
+		return fmt.Errorf("run msgp for %s: %w", output, err)
+	}
+	if *keepEmpty {
+		return nil
 	}
 	code, err := os.ReadFile(output)
 	if err != nil {

@@ -1,6 +1,6 @@
 package wire
 
-//go:generate go tool -modfile=../../../tools.mod msgp -tests=false -io=false -file=local.go -o=local_gen.go
+//go:generate go run ../../cmd/msgpgen -keep-empty local.go
 
 //msgp:replace job.ID with:int64
 //msgp:replace job.JSON with:[]byte

@@ -6,13 +6,14 @@ import (
 	"go/token"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
 
 // isPublicAPI reports whether programs outside this module are meant to import the package.
 func isPublicAPI(rel string) bool {
-	return rel == "server" || rel == "server/servertest" ||
+	return slices.Contains([]string{"server", "server/builtin", "server/servertest", "server/workflowtest"}, rel) ||
 		(strings.HasPrefix(rel+"/", "api/") || strings.HasPrefix(rel, "sdk/go/")) && !isInternalPath(rel)
 }
 
@@ -40,6 +41,15 @@ func TestPublicAPINamesNoInternalTypes(t *testing.T) {
 			for _, use := range exportedInternalTypes(file) {
 				t.Errorf("%s: the exported API uses the internal type %s.%s", fset.Position(use.Pos()), use.X, use.Sel)
 			}
+		}
+	}
+}
+
+// TestPublicAPIHasNoMessagePackMethods keeps the storage encoding out of the compatibility promise.
+func TestPublicAPIHasNoMessagePackMethods(t *testing.T) {
+	for _, p := range listPackages(t) {
+		if isPublicAPI(p.relativePath()) && slices.Contains(p.Imports, "github.com/tinylib/msgp/msgp") {
+			t.Errorf("%s imports msgp; encode public types through internal/shared/jobcodec", p.relativePath())
 		}
 	}
 }

@@ -20,8 +20,8 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 	"github.com/orrery-io/orrery/internal/shared/jsonvalue"
 )
 
@@ -143,7 +143,7 @@ func (c *Client) do(ctx context.Context, r request, out any) error {
 
 // decodeResponse decodes a response body with the given media type into out.
 func decodeResponse(media string, data []byte, out any) error {
-	if media == model.RowsMediaType {
+	if media == jobcodec.MediaType {
 		switch out := out.(type) {
 		case *api.BatchResult:
 			return decodeBatchResultRows(out, data)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 	"github.com/orrery-io/orrery/internal/shared/jsonscan"
 	"github.com/orrery-io/orrery/internal/shared/jsonvalue"
 	"github.com/orrery-io/orrery/sdk/go/internal/currentjob"
@@ -149,26 +149,26 @@ type BatchOptions struct {
 }
 
 // acceptRows asks the node to return new jobs in the binary row format.
-const acceptRows = model.RowsMediaType + ", application/json"
+const acceptRows = jobcodec.MediaType + ", application/json"
 
 // decodeJobRow decodes the response to one submission in the binary row format.
 func decodeJobRow(j *job.Job, data []byte) error {
-	jobs, err := model.DecodeJobRows(data)
+	jobs, err := jobcodec.DecodeList(data)
 	if len(jobs) != 1 {
 		return cmp.Or(err, fmt.Errorf("it has %d jobs instead of one", len(jobs)))
 	}
-	*j = *jobs[0].Public()
+	*j = *jobs[0]
 	return nil
 }
 
 // decodeBatchResultRows decodes a batch response in the binary row format. A node uses this format
 // only if every submission created a new job, so every item gets the status 201 Created.
 func decodeBatchResultRows(r *api.BatchResult, data []byte) error {
-	jobs, err := model.DecodeJobRows(data)
+	jobs, err := jobcodec.DecodeList(data)
 	r.Items = make([]api.BatchItem, len(jobs))
 	r.Accepted = len(jobs)
 	for i, j := range jobs {
-		r.Items[i] = api.BatchItem{Status: http.StatusCreated, ID: j.ID, Job: j.Public()}
+		r.Items[i] = api.BatchItem{Status: http.StatusCreated, ID: j.ID, Job: j}
 	}
 	return err
 }

@@ -18,7 +18,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -48,7 +48,7 @@ func (b *fakeSubmitTransport) RoundTrip(r *http.Request) (*http.Response, error)
 	w.Header().Set("Content-Type", "application/json")
 	switch {
 	case r.URL.Path == "/v1/jobs" && strings.Contains(string(body), `"row`):
-		row, _ := model.AppendJobRows(nil, []*model.Job{{Spec: &model.Spec{Type: b.resultForSubmission(body, false).Job.Type}}})
+		row, _ := jobcodec.AppendList(nil, []*job.Job{{Spec: &job.Spec{Type: b.resultForSubmission(body, false).Job.Type}}})
 		preferred, _, _ := strings.Cut(r.Header.Get("Accept"), ",")
 		w.Header().Set("Content-Type", preferred)
 		_, _ = w.Write(row)
@@ -73,14 +73,14 @@ func (b *fakeSubmitTransport) RoundTrip(r *http.Request) (*http.Response, error)
 		for _, raw := range list {
 			res.Items = append(res.Items, b.resultForSubmission(raw, true))
 		}
-		var jobs []*model.Job
+		var jobs []*job.Job
 		for _, item := range res.Items {
 			if j := item.Job; j != nil && strings.HasPrefix(j.Type, "row") {
-				jobs = append(jobs, &model.Job{ID: j.ID, Spec: &model.Spec{Type: j.Type}, State: j.State})
+				jobs = append(jobs, &job.Job{ID: j.ID, Spec: &job.Spec{Type: j.Type}, State: j.State})
 			}
 		}
-		if rows, _ := model.AppendJobRows(nil, jobs); len(jobs) > 0 {
-			w.Header().Set("Content-Type", model.RowsMediaType)
+		if rows, _ := jobcodec.AppendList(nil, jobs); len(jobs) > 0 {
+			w.Header().Set("Content-Type", jobcodec.MediaType)
 			_, _ = w.Write(rows)
 		} else {
 			_ = json.NewEncoder(w).Encode(&res)

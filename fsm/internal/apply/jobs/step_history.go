@@ -12,14 +12,15 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 )
 
 // StepHistory stores the finished steps of jobs and the records of their children. Its methods modify a
 // job on which EditSteps was called, and the caller then stores that job.
 type StepHistory struct {
 	*entry.Context
-	steps    *rowcache.Table[tables.StepKey, job.Step]
-	children *rowcache.Table[tables.StepKey, job.Child]
+	steps    *rowcache.Table[tables.StepKey, jobcodec.Step]
+	children *rowcache.Table[tables.StepKey, jobcodec.Child]
 	lookUp   func(context.Context, *model.Job, string) (*job.Step, error)
 
 	// Cancelling lists the jobs whose new cancellations children.Tracker has yet to work on in this entry.
@@ -101,7 +102,7 @@ func (h *StepHistory) store(j *model.Job, step job.Step) {
 	step.Previous = previous
 	j.Ledger.RowBytes += model.StepSize(&step)
 	j.Ledger.Digests = expiry.AppendDigests(j.Ledger.Digests, step.Result)
-	h.steps.Put(tables.StepKey{Job: j.ID, Step: step.Name}, &step)
+	h.steps.Put(tables.StepKey{Job: j.ID, Step: step.Name}, (*jobcodec.Step)(&step))
 }
 
 // pop removes and returns the latest finished step, which must exist. It leaves the step's children.
@@ -187,7 +188,7 @@ func (h *StepHistory) cancelChildren(j *model.Job, x model.Cancellation) {
 
 // FindChild returns the record of a child, or nil.
 func (h *StepHistory) FindChild(parent job.ID, step string, index int) *job.Child {
-	return entry.Load(h.children.Get, tables.StepKey{Job: parent, Step: step, Index: index})
+	return (*job.Child)(entry.Load(h.children.Get, tables.StepKey{Job: parent, Step: step, Index: index}))
 }
 
 // Child returns the record of a child, which must exist.
@@ -204,7 +205,7 @@ func (h *StepHistory) PutChild(j *model.Job, step string, old, next *job.Child) 
 	j.Ledger.RowBytes += record.StoredChildSize(step, next) - record.StoredChildSize(step, old)
 	j.Ledger.ResultBytes += len(next.Result) - len(entry.CopyOrZero(old).Result)
 	j.Ledger.Digests = expiry.AppendDigests(j.Ledger.Digests, next.Result)
-	h.children.Put(tables.StepKey{Job: j.ID, Step: step, Index: next.Index}, next)
+	h.children.Put(tables.StepKey{Job: j.ID, Step: step, Index: next.Index}, (*jobcodec.Child)(next))
 }
 
 // DeleteChild deletes the record of a child.

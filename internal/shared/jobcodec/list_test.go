@@ -1,4 +1,4 @@
-package model
+package jobcodec
 
 import (
 	"testing"
@@ -6,8 +6,8 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-func FuzzDecodeRows(f *testing.F) {
-	good, err := AppendJobRows(nil, []*Job{{ID: 1, Spec: &Spec{Type: "a", Tags: []string{"b"}}, State: job.Pending}})
+func FuzzDecodeList(f *testing.F) {
+	good, err := AppendList(nil, []*job.Job{{ID: 1, Spec: &job.Spec{Type: "a", Tags: []string{"b"}}, State: job.Pending}})
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -16,11 +16,11 @@ func FuzzDecodeRows(f *testing.F) {
 	f.Add([]byte("\x91\x81\xa2at\xdd\xff\xff\xff\xff")) // a job that claims to have four billion attempts
 	f.Add([]byte("\x91\x80"))                           // a job without a spec
 	f.Fuzz(func(t *testing.T, data []byte) {
-		jobs, err := DecodeJobRows(data)
+		jobs, err := DecodeList(data)
 		if err != nil {
 			return
 		}
-		if _, err := AppendJobRows(nil, jobs); err != nil {
+		if _, err := AppendList(nil, jobs); err != nil {
 			t.Errorf("cannot re-encode the decoded jobs: %v", err)
 		}
 	})
