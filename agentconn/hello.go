@@ -7,7 +7,7 @@ import (
 
 	"github.com/coder/websocket"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/validate"
 	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
@@ -57,7 +57,7 @@ func describeHelloError(h *wire.Hello) string {
 	if h.Slots < 1 || h.Slots > job.MaxSlots {
 		return fmt.Sprintf("slots is %d; it must be between 1 and %d", h.Slots, job.MaxSlots)
 	}
-	if problem := model.ValidateLabels("labels", job.LabelsOf(h.Labels)); len(problem) > 0 {
+	if problem := validate.Labels("labels", job.LabelsOf(h.Labels)); len(problem) > 0 {
 		return problem[0].Pointer + " " + problem[0].Detail
 	}
 	if n := len(h.Capabilities); n > maxCapabilities {

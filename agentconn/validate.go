@@ -8,8 +8,8 @@ import (
 
 	"github.com/coder/websocket"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/shared/validate"
 	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
@@ -55,7 +55,7 @@ func rejectionForInvalidValue(m *wire.Message) *wire.Message {
 		}
 	case m.Twin != nil:
 		m.Twin.Error = sanitizeText(m.Twin.Error, maxTwinErrorBytes)
-		if problem := model.ValidateTwinState(m.Twin.Reported); problem != "" && len(m.Twin.Reported) > 0 {
+		if problem := validate.TwinState(m.Twin.Reported); problem != "" && len(m.Twin.Reported) > 0 {
 			return &wire.Message{TwinAck: &wire.TwinAck{ReportSeq: m.Twin.ReportSeq, RejectionReason: "twin.reported " + problem}}
 		}
 	case m.Ticks != nil:

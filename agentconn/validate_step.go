@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/jsonscan"
+	"github.com/orrery-io/orrery/internal/shared/validate"
 	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
@@ -18,7 +19,7 @@ func describeDurableStepError(m *wire.Step) string {
 	in := *m
 	*m = wire.Step{Job: in.Job, Fence: in.Fence, Name: in.Name, Seq: in.Seq, After: in.After, Digest: in.Digest}
 	needsName := in.Read == nil && in.Poll == nil && in.Continue == nil && in.CleanupMillis <= 0
-	switch problem := model.ValidateStepName(in.Name); {
+	switch problem := validate.StepName(in.Name); {
 	case problem != "" && (needsName || in.Name != ""):
 		return "step.name " + problem
 	case len(in.Digest) > wire.MaxDigestBytes || !utf8.ValidString(in.Digest):
@@ -53,7 +54,7 @@ func describeDurableStepError(m *wire.Step) string {
 func clampMillis(ms int64) int64 { return min(max(ms, 0), int64(job.MaxDuration)) }
 
 func areStepNames(names []string) bool {
-	isInvalid := func(name string) bool { return model.ValidateStepName(name) != "" }
+	isInvalid := func(name string) bool { return validate.StepName(name) != "" }
 	return len(names) <= job.MaxSteps && !slices.ContainsFunc(names, isInvalid)
 }
 

@@ -14,7 +14,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
-	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/validate"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
@@ -195,7 +195,7 @@ func (a *app) parseTwinPatch(args []string) (job.JSON, error) {
 			return nil, err
 		}
 	}
-	if problem := model.ValidateTwinState(text); problem != "" {
+	if problem := validate.TwinState(text); problem != "" {
 		return nil, exit.Usagef("the desired state %s", problem)
 	}
 	return text, nil

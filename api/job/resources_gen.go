@@ -749,6 +749,12 @@ func (j *Job) LatestAttemptNumber() int {
 	return j.AttemptsDropped
 }
 
+// FinalAttempt returns the number of the last attempt that a job gets if the current attempt and all
+// later ones fail. It can exceed MaxAttempts, which counts only failures.
+func (s *Spec) FinalAttempt(current, failures int) int {
+	return current + max(0, s.MaxAttempts-failures-1)
+}
+
 // Queue is a named queue of jobs. It is created when its first job is submitted.
 type Queue struct {
 	// Namespace is the queue's namespace. It is "" for the default namespace.

@@ -62,6 +62,12 @@ const (
 	MaxAutomaticLease = 5 * Minute
 )
 
+// Defaults of the cluster settings max_lost and max_snoozes. Local schedules always use these values.
+const (
+	DefaultMaxLost    = 5
+	DefaultMaxSnoozes = 1000
+)
+
 // DefaultRetry is exponential backoff that starts at 1 second and doubles up to 10 minutes.
 var DefaultRetry = Retry{Backoff: BackoffExponential, Initial: Second, Max: 10 * Minute, Multiplier: 2}
 

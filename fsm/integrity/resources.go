@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/requestlog"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/validate"
 )
 
 func (c *checker) checkNamespaces(ctx context.Context, v *dbView) error {
@@ -82,7 +83,7 @@ func (c *checker) checkTwins(ctx context.Context, v *dbView) error {
 			if t.Key() != key || side.Version > c.lastLogIndex || malformedJSON(side.State) {
 				return fmt.Errorf("twin %.40q does not match its key, has a version beyond the last log entry, or has a state that is not JSON", key)
 			}
-			badState := (side.Version == 0) != (len(side.State) == 0) || side.Version != 0 && model.ValidateTwinState(side.State) != ""
+			badState := (side.Version == 0) != (len(side.State) == 0) || side.Version != 0 && validate.TwinState(side.State) != ""
 			invalid = invalid || badState || !allTimesInRange(side.UpdatedAt)
 		}
 		c.reportByKey("twin", key, problemIf(invalid, "has an invalid name, version, timestamp or state"), "delete it with `orrery twin rm` and set it again")

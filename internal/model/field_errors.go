@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 )
 
 // fieldErrors collects the problems of a definition. The first argument of each method is the JSON
@@ -77,7 +78,7 @@ func (e *fieldErrors) checkKey(pointer, key string) {
 
 func (e *fieldErrors) checkDescription(pointer, s string) {
 	e.checkLength(pointer, s, job.MaxDescriptionBytes)
-	if !isPrintable(strings.ReplaceAll(s, "\n", "")) {
+	if !textutil.IsPrintable(strings.ReplaceAll(s, "\n", "")) {
 		e.add(pointer, "must not contain control characters other than newlines")
 	}
 }
@@ -89,4 +90,6 @@ func oneError(pointer, format string, args ...any) (e fieldErrors) {
 }
 
 // isText reports whether s has 1 to maxBytes bytes of printable text.
-func isText(s string, maxBytes int) bool { return s != "" && len(s) <= maxBytes && isPrintable(s) }
+func isText(s string, maxBytes int) bool {
+	return s != "" && len(s) <= maxBytes && textutil.IsPrintable(s)
+}

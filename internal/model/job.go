@@ -335,6 +335,8 @@ func (s *Spec) NeedsFreeSlot() bool {
 
 // FinalAttempt returns the number of the last attempt that a job gets if the current attempt and all
 // later ones fail. It can exceed MaxAttempts, which counts only failures.
+//
+//apigen:public
 func (s *Spec) FinalAttempt(current, failures int) int {
 	return current + max(0, s.MaxAttempts-failures-1)
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 )
 
 // PlacementStrategy is a method of choosing among the eligible agents that have a free slot.
@@ -44,7 +45,7 @@ const placementSyntax = `least_loaded, round_robin, pack, "lowest GAUGE", "highe
 func ParsePlacement(text string) (p Placement, problem string) {
 	strategy, by, _ := strings.Cut(text, " ")
 	p = Placement{PlacementStrategy(strategy), by}
-	if len(text) > job.MaxPlacementBytes || !isPrintable(text) || by != strings.TrimSpace(by) {
+	if len(text) > job.MaxPlacementBytes || !textutil.IsPrintable(text) || by != strings.TrimSpace(by) {
 		return p, fmt.Sprintf("must be %s, and at most %d bytes of printable text", placementSyntax, job.MaxPlacementBytes)
 	}
 	needs := ""

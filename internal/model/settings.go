@@ -159,12 +159,12 @@ var settingDefinitions = [...]SettingDefinition{
 		fieldPointer: func(s *Settings) *int64 { return (*int64)(&s.Lease) },
 	},
 	{
-		Name: "max_lost", Unit: job.UnitCount, Default: 5, Min: 0, Max: 100,
+		Name: "max_lost", Unit: job.UnitCount, Default: job.DefaultMaxLost, Min: 0, Max: 100,
 		Description:  "The maximum number of lost attempts per job. A job that exceeds this number fails instead of running again.",
 		fieldPointer: func(s *Settings) *int64 { return &s.MaxLostAttempts },
 	},
 	{
-		Name: "max_snoozes", Unit: job.UnitCount, Default: 1000, Min: 0, Max: 1_000_000,
+		Name: "max_snoozes", Unit: job.UnitCount, Default: job.DefaultMaxSnoozes, Min: 0, Max: 1_000_000,
 		Description: "The number of times that a job may be snoozed by its handler or by an error rule. " +
 			"Further snoozes count as failed attempts.",
 		fieldPointer: func(s *Settings) *int64 { return &s.MaxSnoozes },

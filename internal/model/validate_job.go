@@ -8,10 +8,10 @@ import (
 	"math"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/shared/validate"
 )
 
 // maxQuotedBytes is the maximum length of user input quoted in an error message.
@@ -61,10 +61,10 @@ func ValidateSpec(s *Spec) []job.FieldError {
 	}
 	errs = append(errs, ValidateTags(s.Tags)...)
 	errs = append(errs, validateSecrets(s)...)
-	errs = append(errs, ValidateLabels("/metadata", s.Metadata)...)
+	errs = append(errs, validate.Labels("/metadata", s.Metadata)...)
 	errs.checkKey("/idempotency_key", s.IdempotencyKey)
 	errs.checkKey("/correlation_id", s.CorrelationID)
-	if len(s.Traceparent) > 64 || !isPrintable(s.Traceparent) {
+	if len(s.Traceparent) > 64 || !textutil.IsPrintable(s.Traceparent) {
 		errs.add("/traceparent", "must be a W3C traceparent")
 	}
 	errs = append(errs, validateLimitKeys(s)...)
@@ -131,22 +131,6 @@ func ValidateTags(tags []string) []job.FieldError {
 	return nil
 }
 
-// ValidateLabels returns the validation errors of the labels at a JSON pointer.
-func ValidateLabels(pointer string, labels job.Labels) []job.FieldError {
-	if len(labels) > job.MaxLabels {
-		return oneError(pointer, "has %d entries; the limit is %d", len(labels), job.MaxLabels)
-	}
-	for _, l := range labels {
-		if !isText(l.Key, job.MaxLabelKeyBytes) {
-			return oneError(pointer, "key %q must be 1 to %d bytes of printable text", textutil.Truncate(l.Key, maxQuotedBytes), job.MaxLabelKeyBytes)
-		}
-		if len(l.Value) > job.MaxLabelValueBytes || !utf8.ValidString(l.Value) {
-			return oneError(pointer+"/"+l.Key, "must be at most %d bytes of UTF-8", job.MaxLabelValueBytes)
-		}
-	}
-	return nil
-}
-
 // ValidateNamespace returns a description of why s is not a valid namespace name, or "" if it is
 // valid. Like a DNS label, a name consists of lowercase letters, digits and hyphens.
 func ValidateNamespace(s string) string {
@@ -164,19 +148,6 @@ func ValidateNamespace(s string) string {
 		}
 	}
 	return ""
-}
-
-// ValidateStepName returns a description of why name is not a valid step name, or "" if it is
-// valid.
-func ValidateStepName(name string) string {
-	if name == "" || len(name) > job.MaxNameBytes || !utf8.ValidString(name) {
-		return "must be 1 to 200 bytes of valid UTF-8"
-	}
-	return ""
-}
-
-func isPrintable(s string) bool {
-	return utf8.ValidString(s) && !strings.ContainsFunc(s, func(c rune) bool { return c < ' ' || c == 0x7f })
 }
 
 // validateDependencies returns the validation errors of s.DependsOn.
@@ -303,7 +274,7 @@ func ValidateJobEdit(c *job.JobChange) []job.FieldError {
 		errs.add("/delay", "cannot be combined with run_at; set only one of them")
 	}
 	errs.checkDuration("/delay", c.Delay)
-	if len(c.PinnedVersion) > MaxPinBytes || !isPrintable(c.PinnedVersion) {
+	if len(c.PinnedVersion) > MaxPinBytes || !textutil.IsPrintable(c.PinnedVersion) {
 		errs.add("/pinned_version", "must be at most %d printable bytes", MaxPinBytes)
 	}
 	return errs
@@ -316,7 +287,7 @@ func validateErrorPatterns(pointer string, patterns []string) (errs fieldErrors)
 	}
 	for i, pattern := range patterns {
 		problem := job.ValidateErrorPattern(pattern)
-		if problem == "" && !isPrintable(pattern) {
+		if problem == "" && !textutil.IsPrintable(pattern) {
 			problem = "must be printable text"
 		}
 		if problem != "" {

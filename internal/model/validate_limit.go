@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 )
 
 // ValidateLimitKey returns a description of why s is not a valid limit key, or "" if it is valid. A
@@ -18,7 +19,7 @@ func ValidateLimitKey(s string) string {
 		return "is required"
 	case len(s) > job.MaxLimitKeyBytes:
 		return fmt.Sprintf("is %d bytes long; the limit is %d", len(s), job.MaxLimitKeyBytes)
-	case s == "." || s == "..", !utf8.ValidString(s), !isPrintable(s):
+	case s == "." || s == "..", !utf8.ValidString(s), !textutil.IsPrintable(s):
 		return "must be printable text other than \".\" or \"..\""
 	case strings.ContainsRune(s, '*'):
 		return "must not contain *, which is reserved as a wildcard for declared limits"

@@ -6,6 +6,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/shared/jobcodec"
+	"github.com/orrery-io/orrery/internal/shared/validate"
 )
 
 // ValidateBatchSpec returns the validation errors of a batch definition, including its callbacks.
@@ -13,7 +14,7 @@ func ValidateBatchSpec(s *BatchSpec) []job.FieldError {
 	var errs fieldErrors
 	errs.checkDescription("/description", s.Description)
 	errs = append(errs, ValidateTags(s.Tags)...)
-	errs = append(errs, ValidateLabels("/metadata", s.Metadata)...)
+	errs = append(errs, validate.Labels("/metadata", s.Metadata)...)
 	errs.addAll("/on_success", validateCallback(s.OnSuccess))
 	errs.addAll("/on_failure", validateCallback(s.OnFailure))
 	errs.addAll("/on_complete", validateCallback(s.OnComplete))
@@ -88,18 +89,4 @@ func ValidateRetention(r *job.Retention, pointer string) []job.FieldError {
 		errs.checkDuration(pointer+"/"+s.String(), r.ForState(s))
 	}
 	return errs
-}
-
-// ValidateTwinState returns a description of why state is not a valid twin state or patch, or "" if
-// it is valid.
-func ValidateTwinState(state job.JSON) string {
-	switch {
-	case len(state) > job.MaxTwinStateBytes:
-		return fmt.Sprintf("has %d bytes; the limit is %d", len(state), job.MaxTwinStateBytes)
-	case !state.Valid() || bytes.TrimSpace(state)[0] != '{':
-		return "is not a JSON object"
-	case state.Depth() > job.MaxJSONDepth:
-		return fmt.Sprintf("is nested more than %d levels deep", job.MaxJSONDepth)
-	}
-	return ""
 }

@@ -5,10 +5,10 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 )
 
 // NormalizeScheduleSpec fills in the defaults of a schedule. It does not validate.
@@ -28,7 +28,7 @@ func ValidateScheduleSpec(s *ScheduleSpec) []job.FieldError {
 	errs.checkLength("/description", s.Description, job.MaxDescriptionBytes)
 	// Allow newlines. A description can have several lines, and a YAML block scalar ends with a
 	// newline.
-	if !isPrintable(strings.ReplaceAll(s.Description, "\n", "")) {
+	if !textutil.IsPrintable(strings.ReplaceAll(s.Description, "\n", "")) {
 		errs.add("/description", "must not contain control characters other than newlines")
 	}
 	if n := len(s.Expressions); n == 0 || n > job.MaxExpressions {
@@ -102,13 +102,6 @@ func validateScheduleTemplate(t *Template) []job.FieldError {
 	errs.forbid("/template/idempotency_key", t.IdempotencyKey != "", "is not allowed in a schedule, because all ticks would share one job; each tick is already recorded only once")
 	errs.forbid("/template/batch", t.Batch != 0, "is not allowed in a schedule, because every tick would join the same batch, which finishes only once")
 	return errs
-}
-
-// SameTickTimes reports whether two schedules have the same expressions, time zone, exclusions and
-// bounds.
-func SameTickTimes(s *ScheduleSpec, o *ScheduleSpec) bool {
-	samePeriod := s.Timezone == o.Timezone && s.Start == o.Start && s.End == o.End
-	return samePeriod && slices.Equal(s.Expressions, o.Expressions) && slices.Equal(s.Exclude, o.Exclude)
 }
 
 // ScheduleSpecsEqual reports whether two schedule definitions are equal.

@@ -7,7 +7,7 @@ import "github.com/orrery-io/orrery/api/job"
 //msgp:replace job.Time with:int64
 //msgp:replace job.ID with:int64
 
-// WatchToken describes a token that reveals the progress of one job or run. Its key is TokenID(Hash).
+// WatchToken describes a token that reveals the progress of one job or run. Its key is tokenid.Of(Hash).
 type WatchToken struct {
 	// Hash is the SHA-256 hash of the token.
 	Hash      []byte `msg:"h,omitempty"`

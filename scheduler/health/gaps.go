@@ -14,7 +14,7 @@ const maxCachedGaps = 10_000
 
 // LongestGap returns the longest time between two future ticks of s, including jitter.
 func LongestGap(s *model.Schedule, now job.Time) job.Duration {
-	rule, err := due.CompileRule(s)
+	rule, err := due.CompileRule(s.Public())
 	if err != nil {
 		return 0
 	}

@@ -212,7 +212,7 @@ func checkNextTick(m *fsm.Machine, s *model.Schedule, now job.Time) (api.Conditi
 		return api.Condition{}, false
 	}
 	next, following := s.Next, s.Next
-	if rule, err := due.CompileRule(s); err == nil {
+	if rule, err := due.CompileRule(s.Public()); err == nil {
 		if next <= s.LastResumedAt {
 			next = due.NextTick(rule, s.LastResumedAt)
 		}

@@ -79,7 +79,7 @@ func BenchmarkLoadSchedules(b *testing.B) {
 func BenchmarkDecide(b *testing.B) {
 	row := &model.Schedule{Name: "s", Rev: 1, ScheduleSpec: model.ScheduleSpec{Expressions: []string{"* * * * *"}, Timezone: "Europe/Berlin"}}
 	model.NormalizeScheduleSpec(&row.ScheduleSpec)
-	rule, err := due.CompileRule(row)
+	rule, err := due.CompileRule(row.Public())
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -40,7 +40,8 @@ func (d *tickDecider) decide() []command.Command {
 	if row.Agent != "" {
 		return nil // a local schedule is run by its agent, not by the leader
 	}
-	for _, t := range due.DecideTicks(row, d.cronRule, d.now) {
+	progress := due.Progress{Cursor: row.TickCursor, ResumedAt: row.LastResumedAt}
+	for _, t := range due.DecideTicks(row.Public(), d.cronRule, progress, d.now) {
 		exclusive := t.Action.Fires() && row.Overlap != job.OverlapAllow
 		if exclusive && row.Open > 0 {
 			d.applyOverlapPolicy(t.Planned)

@@ -183,7 +183,7 @@ func (t *leaderTerm) addScheduleCommands(ctx context.Context, e *scheduleEntry, 
 				v.Traceparent = t.tracer.NewTrace(row.Name)
 			}
 			if v.Action == job.TickFired {
-				at = due.JitteredFireTime(row, v.Planned)
+				at = due.JitteredFireTime(row.Public(), v.Planned)
 			}
 		}
 		item := command.Item{Namespace: row.Namespace, Command: c}
@@ -355,7 +355,7 @@ func (t *leaderTerm) updateDueTime(e *scheduleEntry) {
 	case next == 0:
 		e.dueAt = maxTime
 	default:
-		e.dueAt = due.JitteredFireTime(row, next)
+		e.dueAt = due.JitteredFireTime(row.Public(), next)
 	}
 }
 
@@ -364,7 +364,7 @@ func (e *scheduleEntry) getOrCompileRule(row *model.Schedule) (*cron.Rule, error
 	if e.compiledRule != nil && e.ruleRev == row.Rev {
 		return e.compiledRule, nil
 	}
-	rule, err := due.CompileRule(row)
+	rule, err := due.CompileRule(row.Public())
 	if err != nil {
 		return nil, err
 	}

@@ -87,7 +87,7 @@ func nextDueTime(row *model.Schedule) job.Time {
 	case row.Next == 0:
 		return maxTime
 	default:
-		return due.JitteredFireTime(row, row.Next)
+		return due.JitteredFireTime(row.Public(), row.Next)
 	}
 }
 

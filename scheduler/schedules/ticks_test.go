@@ -29,7 +29,7 @@ func (h *harness) putSchedule(name, expression string, change func(*model.Schedu
 		row = new(*old)
 		row.ScheduleSpec = s
 	}
-	rule, err := due.CompileRule(row)
+	rule, err := due.CompileRule(row.Public())
 	if err != nil {
 		h.t.Fatal(err)
 	}

@@ -16,8 +16,8 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/auth/access"
-	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/jsonscan"
+	"github.com/orrery-io/orrery/internal/shared/validate"
 )
 
 // agentPatchSchema describes the body of an agent PATCH request in the OpenAPI document.
@@ -131,7 +131,7 @@ func (h *Handler) decodeLabelPatch(x *rest.Exchange) (agentCommand, error) {
 		}
 	})
 	c.Set = job.LabelsOf(set)
-	d.AddInvalid(rest.FieldPath{}, model.ValidateLabels("/server_labels", c.Set))
+	d.AddInvalid(rest.FieldPath{}, validate.Labels("/server_labels", c.Set))
 	slices.Sort(c.RemoveKeys)
 	return func(ids []string) command.Command {
 		v := c

@@ -15,6 +15,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/validate"
 )
 
 // twinStateSchema describes a twin's desired or reported state in the OpenAPI document.
@@ -190,7 +191,7 @@ func (h *Handler) updateTwin(x *rest.Exchange, body rest.RawJSON, side model.Twi
 
 // decodeTwinState validates a complete twin state or a patch.
 func decodeTwinState(body []byte) (job.JSON, error) {
-	if problem := model.ValidateTwinState(body); problem != "" {
+	if problem := validate.TwinState(body); problem != "" {
 		return nil, rest.BadRequest("invalid_twin", "twin state %s", problem)
 	}
 	return body, nil

@@ -15,6 +15,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/token"
 	"github.com/orrery-io/orrery/internal/shared/trust"
+	"github.com/orrery-io/orrery/internal/shared/validate"
 )
 
 const maxJoinTokenUses = 1_000_000
@@ -76,7 +77,7 @@ func decodeGrant(d *rest.Decoder, p rest.FieldPath, raw []byte) (g model.AgentGr
 		patternsField("ids", &g.IDs), patternsField("queues", &g.Queues), patternsField("types", &g.Types),
 	})
 	if len(d.FieldErrors) == before {
-		problems := slices.Concat(access.ValidateBinding(new(access.AgentBinding("", &g))), access.ValidatePatterns("ids", g.IDs), model.ValidateLabels("/labels", g.Labels))
+		problems := slices.Concat(access.ValidateBinding(new(access.AgentBinding("", &g))), access.ValidatePatterns("ids", g.IDs), validate.Labels("/labels", g.Labels))
 		d.AddInvalid(p, problems)
 	}
 	return g

@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/jsonscan"
+	"github.com/orrery-io/orrery/internal/shared/validate"
 )
 
 // Every route that selects jobs uses the same filter syntax, which is a URL query string:
@@ -97,7 +98,7 @@ func parseMetadataFilter(q *rest.Query) job.Labels {
 		}
 	}
 	labels := job.LabelsOf(m)
-	for _, e := range model.ValidateLabels("", labels) {
+	for _, e := range validate.Labels("", labels) {
 		q.AddErrorf("invalid_value", metadataParamPrefix+"*", "%s", strings.TrimPrefix(e.Error(), ": "))
 	}
 	return labels

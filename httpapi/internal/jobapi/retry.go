@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/validate"
 )
 
 func (h *Handler) retryRoutes() []rest.Route {
@@ -51,10 +52,10 @@ func (h *Handler) retryJob(x *rest.Exchange, body rest.Body[api.JobRetryRequest]
 	if err := body.Decode(rest.Fields{rest.StringField("from", &c.From), rest.StringField("only", &c.Only), rest.BoolField("use_recorded", &c.UseRecorded)}); err != nil {
 		return nil, err
 	}
-	if problem := model.ValidateStepName(c.From); c.From != "" && problem != "" {
+	if problem := validate.StepName(c.From); c.From != "" && problem != "" {
 		return nil, rest.InvalidField("invalid_value", "/from", problem)
 	}
-	if problem := model.ValidateStepName(c.Only); c.Only != "" && problem != "" {
+	if problem := validate.StepName(c.Only); c.Only != "" && problem != "" {
 		return nil, rest.InvalidField("invalid_value", "/only", problem)
 	}
 	if c.From != "" && c.Only != "" {

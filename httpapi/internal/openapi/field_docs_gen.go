@@ -1213,6 +1213,8 @@ var fieldDocs = map[string]string{
 
 	"api.ClusterInfo.paused": "True if the cluster was restored with paused=true and has not been resumed. No jobs start, no schedules fire, no workflow runs advance and nothing expires.",
 
+	"api.ClusterInfo.dispatch_held_until": "Set for a while after a restore or recovery. No job starts before this time, because disconnected agents may still be running attempts that the cluster has no record of.",
+
 	"api.ClusterInfo.node": "The ID of this node.",
 
 	"api.ClusterInfo.leader": "The ID of the leader. Empty while there is no leader.",
@@ -1437,6 +1439,8 @@ var fieldDocs = map[string]string{
 
 	"api.Problem.hint": "A suggestion for how to fix the problem.",
 
+	"api.Problem.hint_parts": "The hint, split around its actions. Omitted if it has none.",
+
 	"api.Problem.job": "The ID of the job that the request conflicts with.",
 
 	"api.Problem.errors": "The validation errors of the request.",
@@ -1484,6 +1488,8 @@ var fieldDocs = map[string]string{
 	"api.Condition.cause": "What is wrong.",
 
 	"api.Condition.fix": "What to do about it.",
+
+	"api.Condition.fix_parts": "The fix, split around its actions. Omitted if it has none.",
 
 	"api.Condition.error": "The text of the error behind the problem, on one line.",
 
@@ -2363,6 +2369,32 @@ var fieldDocs = map[string]string{
 
 	"api.PlannedStep.targets": "For an agents step, the targets and batches that it would have if it started now. Absent if they depend on other steps.",
 
+	"job.Action.kind": "What to do. Later versions may add kinds.",
+
+	"job.Action.subject": "The ID or name of the resource to act on. Omitted if there is none, or the user must choose it.",
+
+	"job.Action.args": "The other arguments that are known, such as a step's name or a list's filters.",
+
+	"job.Action.namespace": "The namespace to act in. If omitted, it is that of the request that returned the action.",
+
+	"job.Action.method": "The method of the HTTP request that performs the action.",
+
+	"job.Action.path": "The request's path and query, without the namespace.",
+
+	"job.Action.body": "The request's JSON text, if it has a body.",
+
+	"job.Action.command": "The arguments of the equivalent orrery command, without the namespace.",
+
+	"job.Action.placeholders": "The words, such as STEP, that the user must replace in the request or the command.",
+
+	"job.Advice.text": "The whole sentence.",
+
+	"job.Advice.parts": "The same sentence, split around its actions. Omitted if it has none.",
+
+	"job.AdvicePart.text": "The part's wording. For an action, it is an HTTP request or a command line.",
+
+	"job.AdvicePart.action": "What the text stands for. A client can show it in its own way, such as with a button.",
+
 	"job.Capability.pin": "Whether a job that this handler has started can continue only on the same version.",
 
 	"job.AgentChange.at": "The time of the change, according to the leader's clock.",
@@ -2488,6 +2520,8 @@ var fieldDocs = map[string]string{
 	"job.Error.message": "Describes the problem in one sentence without a final period.",
 
 	"job.Error.hint": "Suggests a fix. It may be empty.",
+
+	"job.Error.hint_parts": "The hint, split around its actions. It is empty if the hint has none.",
 
 	"job.Error.job": "The ID of the job that the request conflicts with, or zero.",
 

@@ -19,7 +19,7 @@ import (
 // compileCronRule compiles a schedule's cron rule. If the definition is invalid, the error
 // identifies the field and the position within the cron expression.
 func compileCronRule(row *model.Schedule) (*cron.Rule, error) {
-	rule, err := due.CompileRule(row)
+	rule, err := due.CompileRule(row.Public())
 	if cronErr, ok := errors.AsType[*cron.Error](err); ok {
 		return nil, rest.InvalidFields("invalid_schedule", cronFieldErrors(cronErr, &row.ScheduleSpec))
 	}

@@ -116,7 +116,7 @@ func NewSetScheduleCommand(name string, old *model.Schedule, spec *model.Schedul
 	if spec.Template.Type == "exec" {
 		c.Spec.Template.InitialLease = initialLease(rule, now)
 	}
-	if old == nil || !model.SameTickTimes(&old.ScheduleSpec, spec) {
+	if old == nil || !due.SameTickTimes(old.ScheduleSpec.Public(), spec.Public()) {
 		c.TickCursor = now
 		if old != nil {
 			c.TickCursor = max(now, old.TickCursor)

@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/token"
+	"github.com/orrery-io/orrery/internal/shared/tokenid"
 )
 
 // errInvalidToken gives no reason, because the client may no longer know anything about the job or run.
@@ -47,7 +48,7 @@ func (h *Handler) authorize(x *rest.Exchange, secret string) (context.Context, *
 
 // findToken returns the token with the given hash, unless it has expired or predates a restore.
 func (h *Handler) findToken(ctx context.Context, hash []byte) (*model.WatchToken, error) {
-	t, err := h.Machine.Query().WatchToken(ctx, model.TokenID(hash))
+	t, err := h.Machine.Query().WatchToken(ctx, tokenid.Of(hash))
 	switch {
 	case err != nil:
 		return nil, err
@@ -73,7 +74,7 @@ func (h *Handler) awaitInvalid(ctx context.Context, t *model.WatchToken, revoked
 		case <-rolesChanged:
 		case <-subject.WakeCh:
 		case <-revoked:
-			revoked = h.Machine.WatchTokenChanged(model.TokenID(t.Hash))
+			revoked = h.Machine.WatchTokenChanged(tokenid.Of(t.Hash))
 			if _, err := h.findToken(ctx, t.Hash); err != nil {
 				return err
 			}

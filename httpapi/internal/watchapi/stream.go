@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/auth/tokenset"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/tokenid"
 )
 
 // endID is the ID of the end event. Other IDs have the form "attempt.offset".
@@ -46,7 +47,7 @@ func (h *Handler) serveStream(x *rest.Exchange) error {
 	if err != nil {
 		return err
 	}
-	x.WatchToken, x.TokenGrant = model.TokenID(grant.Hash), &tokenset.Grant{RevocationCtx: valid}
+	x.WatchToken, x.TokenGrant = tokenid.Of(grant.Hash), &tokenset.Grant{RevocationCtx: valid}
 	after := cmp.Or(x.Request.Header.Get("Last-Event-ID"), x.Query.Values.Get("after"), "0.0")
 	if after == endID {
 		x.Header().Set("Cache-Control", "no-store")

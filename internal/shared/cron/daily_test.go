@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"testing"
 	"time"
-
-	"github.com/orrery-io/orrery/internal/testing/testenv"
 )
 
 // TestFixedHoursFireOncePerCivilDay checks that a daily rule has one tick for each civil day from
@@ -32,7 +30,7 @@ func checkOneTickPerDay(t *testing.T, z testZone, r *Rule, second int64) {
 	var at int64
 	shared, moved := 0, 0
 	first, last := year1970/secondsPerDay+2, year2040/secondsPerDay-2
-	if !testenv.IsLongRun() {
+	if !isLongRun() {
 		first, last = (2010-1970)*365, (2015-1970)*365
 	}
 	for number := first; number < last; number++ {

@@ -8,8 +8,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/orrery-io/orrery/internal/testing/testenv"
 )
 
 // The oracle is a brute-force reference implementation of Next. The two share only the time
@@ -164,7 +162,7 @@ var (
 func testZones(t *testing.T) []testZone {
 	t.Helper()
 	names := strings.Fields(zoneListText)
-	if !testenv.IsLongRun() && os.Getenv("ORRERY_CRON_FULL") == "" {
+	if !isLongRun() && os.Getenv("ORRERY_CRON_FULL") == "" {
 		names = []string{
 			"Africa/Cairo", "Africa/Casablanca", "Africa/Monrovia", "America/Caracas", "America/New_York", "America/Sao_Paulo",
 			"America/St_Johns", "Antarctica/Troll", "Asia/Beirut", "Asia/Gaza", "Asia/Kathmandu", "Australia/Lord_Howe",

@@ -10,8 +10,6 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
-
-	"github.com/orrery-io/orrery/internal/testing/testenv"
 )
 
 // oracleRules returns a variety of rules, each written both as a Config and as predicates for the
@@ -99,10 +97,16 @@ func mustNew(t testing.TB, cfg Config) *Rule {
 	return r
 }
 
+// isLongRun reports whether the full-size tests were requested.
+func isLongRun() bool { return os.Getenv("ORRERY_TEST_LONG") != "" }
+
 // randomSeed returns the seed for choosing random time ranges. Set ORRERY_CRON_SEED to reproduce a
 // run.
 func randomSeed(t *testing.T) uint64 {
-	s := testenv.NormalOrLong(1, uint64(time.Now().UnixNano()))
+	s := uint64(1)
+	if isLongRun() {
+		s = uint64(time.Now().UnixNano())
+	}
 	if text := os.Getenv("ORRERY_CRON_SEED"); text != "" {
 		var err error
 		if s, err = strconv.ParseUint(text, 10, 64); err != nil {
@@ -120,7 +124,7 @@ func sampleTransitions(z testZone) (sample []zoneTransition) {
 	seen := map[string]bool{}
 	for _, c := range z.transitions {
 		at := time.Unix(c.at, 0).In(z.loc)
-		if change := at.Add(-time.Second).Format(layout) + at.Format(layout); !seen[change] || testenv.IsLongRun() {
+		if change := at.Add(-time.Second).Format(layout) + at.Format(layout); !seen[change] || isLongRun() {
 			seen[change], sample = true, append(sample, c)
 		}
 	}

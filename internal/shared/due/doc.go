@@ -1,4 +1,4 @@
 // Package due determines which ticks of a schedule are due and which of them fire under its
-// catch-up policy. The result depends only on the schedule's row and the current time. The leader
+// catch-up policy. The result depends only on the schedule and the current time. The leader
 // uses it for cluster schedules, and agents use it for local schedules.
 package due

@@ -2,10 +2,10 @@ package due
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/cron"
 )
 
@@ -13,22 +13,30 @@ import (
 // skipped, the schedule's history reports the count as a lower bound.
 const maxCountedTicks = 1000
 
+// Progress records how far a schedule has been processed.
+type Progress struct {
+	// Every tick planned at or before Cursor has an outcome.
+	Cursor job.Time
+	// ResumedAt is when the latest pause ended. Ticks planned at or before that time do not fire.
+	ResumedAt job.Time
+}
+
 // DecideTicks returns the ticks of a schedule that are due but not yet processed, oldest first. It
 // classifies each tick as paused, missed, fired or caught up. The schedule must not currently be
 // paused. The caller is responsible for applying the overlap policy.
 //
-// The result may not cover all due ticks. Advance row.TickCursor past the returned ticks, and then
+// The result may not cover all due ticks. Advance p.Cursor past the returned ticks, and then
 // call DecideTicks again.
-func DecideTicks(row *model.Schedule, rule *cron.Rule, now job.Time) []model.Tick {
-	from := row.TickCursor
-	if row.LastResumedAt > from {
-		if paused := SummarizeSkippedTicks(rule, from, row.LastResumedAt, job.TickPaused, "the schedule was paused"); paused != nil {
+func DecideTicks(s *job.Schedule, rule *cron.Rule, p Progress, now job.Time) []job.Tick {
+	from := p.Cursor
+	if p.ResumedAt > from {
+		if paused := SummarizeSkippedTicks(rule, from, p.ResumedAt, job.TickPaused, "the schedule was paused"); paused != nil {
 			return paused
 		}
-		from = row.LastResumedAt
+		from = p.ResumedAt
 	}
 	next := NextTick(rule, from)
-	if next == 0 || JitteredFireTime(row, next) > now {
+	if next == 0 || JitteredFireTime(s, next) > now {
 		return nil
 	}
 	// Choose the latest planned time to consider. The range includes at least the next tick, which
@@ -36,18 +44,18 @@ func DecideTicks(row *model.Schedule, rule *cron.Rule, now job.Time) []model.Tic
 	//
 	// A later tick is included only after its planned time plus the maximum jitter. At that point,
 	// all earlier ticks are due too, so jitter cannot make ticks fire out of order.
-	through := max(next, now-job.Time(row.Jitter))
-	chosen := selectCatchUpTicks(row, rule, from, through, now)
+	through := max(next, now-job.Time(s.Jitter))
+	chosen := selectCatchUpTicks(s, rule, from, through, now)
 	if len(chosen) == 0 {
-		return SummarizeSkippedTicks(rule, from, through, job.TickMissed, missedReason(row.CatchUp))
+		return SummarizeSkippedTicks(rule, from, through, job.TickMissed, missedReason(s.CatchUp))
 	}
-	var ticks []model.Tick
+	var ticks []job.Tick
 	if chosen[0] > next {
-		ticks = SummarizeSkippedTicks(rule, from, chosen[0]-1, job.TickMissed, missedReason(row.CatchUp))
+		ticks = SummarizeSkippedTicks(rule, from, chosen[0]-1, job.TickMissed, missedReason(s.CatchUp))
 	}
 	for i, planned := range chosen {
-		t := model.Tick{Planned: planned, Count: 1, Action: job.TickFired}
-		if now.Sub(JitteredFireTime(row, planned)) > job.TickGracePeriod || i < len(chosen)-1 {
+		t := job.Tick{Planned: planned, Count: 1, Action: job.TickFired}
+		if now.Sub(JitteredFireTime(s, planned)) > job.TickGracePeriod || i < len(chosen)-1 {
 			t.Action = job.TickCaughtUp
 			t.Reason = fmt.Sprintf("%s late", now.Sub(planned))
 		}
@@ -58,12 +66,12 @@ func DecideTicks(row *model.Schedule, rule *cron.Rule, now job.Time) []model.Tic
 
 // SummarizeSkippedTicks returns a single history entry that covers all ticks in (from, through], or
 // nil if there are none.
-func SummarizeSkippedTicks(rule *cron.Rule, from, through job.Time, action job.TickAction, reason string) []model.Tick {
+func SummarizeSkippedTicks(rule *cron.Rule, from, through job.Time, action job.TickAction, reason string) []job.Tick {
 	first := NextTick(rule, from)
 	if first == 0 || first > through {
 		return nil
 	}
-	span := model.Tick{Planned: first, Count: 1, Action: action, Reason: reason}
+	span := job.Tick{Planned: first, Count: 1, Action: action, Reason: reason}
 	for t := NextTick(rule, first); t != 0 && t <= through; t = NextTick(rule, t) {
 		span.Through = t
 		if span.Count == maxCountedTicks {
@@ -73,20 +81,20 @@ func SummarizeSkippedTicks(rule *cron.Rule, from, through job.Time, action job.T
 		}
 		span.Count++
 	}
-	return []model.Tick{span}
+	return []job.Tick{span}
 }
 
 // selectCatchUpTicks returns the ticks in (from, through] that fire under the schedule's catch-up
 // policy, oldest first.
-func selectCatchUpTicks(row *model.Schedule, rule *cron.Rule, from, through, now job.Time) []job.Time {
-	c := row.CatchUp
+func selectCatchUpTicks(s *job.Schedule, rule *cron.Rule, from, through, now job.Time) []job.Time {
+	c := s.CatchUp
 	from = max(from, now-job.Time(c.Window)-1)
 	n := 1
 	if c.Policy == job.CatchUpAll {
 		n = c.Max
 	}
 	list := newestTicks(rule, from, through, n)
-	if c.Policy == job.CatchUpNone && len(list) == 1 && now.Sub(JitteredFireTime(row, list[0])) > job.TickGracePeriod {
+	if c.Policy == job.CatchUpNone && len(list) == 1 && now.Sub(JitteredFireTime(s, list[0])) > job.TickGracePeriod {
 		return nil
 	}
 	return list
@@ -140,18 +148,33 @@ func newestTicks(r tickIterator, after, through job.Time, n int) []job.Time {
 
 // JitteredFireTime returns the time at which a tick fires, which is its planned time plus the
 // schedule's jitter.
-func JitteredFireTime(row *model.Schedule, planned job.Time) job.Time {
-	if row.Jitter == 0 {
+func JitteredFireTime(s *job.Schedule, planned job.Time) job.Time {
+	if s.Jitter == 0 {
 		return planned
 	}
-	return planned.Add(job.DurationOf(cron.Jitter(string(row.Key()), planned.Time(), row.Jitter.Duration())))
+	return planned.Add(job.DurationOf(cron.Jitter(hashKey(s), planned.Time(), s.Jitter.Duration())))
 }
 
-// CompileRule compiles the cron rule of a schedule. The result depends only on the schedule's key,
+// CompileRule compiles the cron rule of a schedule. The result depends only on the schedule's namespace, name,
 // interval anchor and definition. Any error is a *cron.Error.
-func CompileRule(row *model.Schedule) (*cron.Rule, error) {
+func CompileRule(s *job.Schedule) (*cron.Rule, error) {
 	return cron.New(cron.Config{
-		Expressions: row.Expressions, Zone: row.Timezone, HashKey: string(row.Key()), IntervalAnchor: row.IntervalAnchor.Time(),
-		Start: row.Start.Time(), End: row.End.Time(), Exclude: row.Exclude,
+		Expressions: s.Expressions, Zone: s.Timezone, HashKey: hashKey(s), IntervalAnchor: s.IntervalAnchor.Time(),
+		Start: s.Start.Time(), End: s.End.Time(), Exclude: s.Exclude,
 	})
+}
+
+// hashKey returns the seed of a schedule's jitter and hashed fields. Changing it would move ticks.
+func hashKey(s *job.Schedule) string {
+	if s.Namespace == "" {
+		return s.Name
+	}
+	return s.Namespace + "~" + s.Name
+}
+
+// SameTickTimes reports whether two schedules have the same expressions, time zone, exclusions and
+// bounds.
+func SameTickTimes(s, o *job.ScheduleSpec) bool {
+	samePeriod := s.Timezone == o.Timezone && s.Start == o.Start && s.End == o.End
+	return samePeriod && slices.Equal(s.Expressions, o.Expressions) && slices.Equal(s.Exclude, o.Exclude)
 }

@@ -5,11 +5,10 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/model"
 )
 
 func TestCatchUpIsBounded(t *testing.T) {
-	rule, err := CompileRule(&model.Schedule{ScheduleSpec: model.ScheduleSpec{Expressions: []string{"* * * * * *"}}})
+	rule, err := CompileRule(&job.Schedule{ScheduleSpec: job.ScheduleSpec{Expressions: []string{"* * * * * *"}}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -100,3 +100,8 @@ func EscapeNonASCII(s string) string {
 	}
 	return string(b)
 }
+
+// IsPrintable reports whether s is valid UTF-8 without ASCII control characters.
+func IsPrintable(s string) bool {
+	return utf8.ValidString(s) && !strings.ContainsFunc(s, func(c rune) bool { return c < ' ' || c == 0x7f })
+}

@@ -6,7 +6,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/tokenid"
 )
 
 // Prefix starts every token that a cluster issues, so that secret scanners can recognize it. The
@@ -40,5 +40,5 @@ func HasKind(secret, kind string) bool { return strings.HasPrefix(secret, Prefix
 // fast hash without a salt is enough.
 func Hash(secret string) (id string, hash []byte) {
 	sum := sha256.Sum256([]byte(secret))
-	return model.TokenID(sum[:]), sum[:]
+	return tokenid.Of(sum[:]), sum[:]
 }

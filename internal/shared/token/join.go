@@ -3,14 +3,14 @@ package token
 import (
 	"strings"
 
-	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/tokenid"
 )
 
 const (
 	// KindJoin is the kind of a token with which agents enroll. It is never a bearer token.
 	KindJoin = "join"
 	// KindAgent is the kind of the key that an agent generates when it enrolls.
-	KindAgent = model.AgentKeyKind
+	KindAgent = tokenid.AgentKeyKind
 )
 
 // Join holds the parts of a join token that are not secret. A join token has the form

@@ -24,7 +24,7 @@ import (
 // applyPackages lists the packages whose code runs while a log entry is applied. All their files
 // are checked, except for filesOutsideApply.
 var applyPackages = []string{
-	"api/job", "internal/auth/access", "internal/model", "internal/shared/jobcodec", "internal/shared/textutil", "internal/shared/validate",
+	"api/job", "internal/auth/access", "internal/model", "internal/shared/jobcodec", "internal/shared/textutil", "internal/shared/tokenid", "internal/shared/validate",
 	"fsm", "fsm/command", "fsm/feed", "fsm/record", "fsm/retryplan", "fsm/schema",
 	"fsm/internal/apply", "fsm/internal/apply/entry", "fsm/internal/apply/store", "fsm/internal/apply/jobs", "fsm/internal/apply/runs", "fsm/internal/apply/children", "fsm/internal/apply/schedules", "fsm/internal/apply/agents", "fsm/internal/apply/resources",
 	"fsm/internal/expiry", "fsm/internal/keyindex", "fsm/internal/notify", "fsm/internal/requestlog", "fsm/internal/rowcache", "fsm/internal/segment", "fsm/internal/tables",

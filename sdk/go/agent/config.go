@@ -19,8 +19,8 @@ import (
 	"unicode"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/trust"
+	"github.com/orrery-io/orrery/internal/shared/validate"
 	"github.com/orrery-io/orrery/internal/shared/wire"
 	"github.com/orrery-io/orrery/sdk/go/internal/connection"
 )
@@ -222,7 +222,7 @@ func (c Config) validateWithDefaults() (Config, error) {
 	for i, q := range c.Queues {
 		name(fmt.Sprintf("Queues[%d]", i), q)
 	}
-	for _, e := range model.ValidateLabels("Labels", job.LabelsOf(c.Labels)) {
+	for _, e := range validate.Labels("Labels", job.LabelsOf(c.Labels)) {
 		bad("%s %s", e.Pointer, e.Detail)
 	}
 	if c.Slots < 0 || c.Slots > job.MaxSlots {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/validate"
 	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
@@ -85,7 +85,7 @@ func (s *stepState) load() error {
 
 // begin claims a name for a step. Unless it returns an error, the caller must later call finish.
 func (s *stepState) begin(ctx context.Context, name string, kind job.StepKind) (*stepCall, error) {
-	if problem := model.ValidateStepName(name); problem != "" {
+	if problem := validate.StepName(name); problem != "" {
 		return nil, s.failJob(ctx, "", "the step name %.100q %s", name, problem)
 	}
 	from := findCaller(ctx)

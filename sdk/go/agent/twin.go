@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/chanutil"
 	"github.com/orrery-io/orrery/internal/shared/jsonvalue"
+	"github.com/orrery-io/orrery/internal/shared/validate"
 	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
@@ -145,7 +145,7 @@ func (t *twinState) updateReported(patch job.JSON, fromHandler bool) error {
 		state, result = withoutFields(state, result), patch
 	}
 	state = state.MergePatch(patch)
-	if problem := model.ValidateTwinState(state); problem != "" {
+	if problem := validate.TwinState(state); problem != "" {
 		return errors.New("agent: the twin's reported state " + problem)
 	}
 	t.reported = state
@@ -181,7 +181,7 @@ func encodeReportedState(fields any) (job.JSON, error) {
 	if err != nil {
 		return nil, fmt.Errorf("agent: encode the twin's reported state: %w", err)
 	}
-	if problem := model.ValidateTwinState(state); problem != "" {
+	if problem := validate.TwinState(state); problem != "" {
 		return nil, errors.New("agent: the twin's reported state " + problem)
 	}
 	return state, nil

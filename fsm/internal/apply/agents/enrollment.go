@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/tokenid"
 )
 
 // EnrollmentApplier owns join tokens and enrollments. It has all tables because it shares its checks
@@ -93,8 +94,8 @@ func CheckEnrollment(s *tables.Set, namespace string, c *command.EnrollAgent, no
 			WithHint("ask an administrator to run `orrery agent join-token create`")
 	}
 	row := s.Agents.Row(key)
-	revokedKey := s.RevokedKeys.Row(model.Key(model.TokenID(c.KeyHash)))
-	switch t := s.JoinToken(model.TokenID(c.JoinTokenHash)); {
+	revokedKey := s.RevokedKeys.Row(model.Key(tokenid.Of(c.KeyHash)))
+	switch t := s.JoinToken(tokenid.Of(c.JoinTokenHash)); {
 	case t == nil || t.Namespace != namespace || subtle.ConstantTimeCompare(t.Hash, c.JoinTokenHash) != 1:
 		return nil, invalid("the join token has expired or was revoked, or this cluster did not issue it")
 	case t.ExpiresAt <= now:
@@ -116,7 +117,7 @@ func CheckEnrollment(s *tables.Set, namespace string, c *command.EnrollAgent, no
 		return nil, errKeyRevoked
 	case t.Uses >= t.MaxUses:
 		return nil, invalid("the join token has reached its limit of %d uses", t.MaxUses)
-	case s.Token(model.TokenID(c.KeyHash)) != nil || bytes.Equal(c.KeyHash, c.JoinTokenHash):
+	case s.Token(tokenid.Of(c.KeyHash)) != nil || bytes.Equal(c.KeyHash, c.JoinTokenHash):
 		return nil, errKeyInUse
 	}
 	return nil, nil
@@ -133,11 +134,11 @@ func (a *EnrollmentApplier) enrollAgent(c *command.EnrollAgent) *job.Error {
 	} else if old != nil {
 		return nil
 	}
-	t := new(*a.tables.JoinToken(model.TokenID(c.JoinTokenHash)))
+	t := new(*a.tables.JoinToken(tokenid.Of(c.JoinTokenHash)))
 	t.Uses++
 	a.tables.JoinTokens.Put(model.Key(t.ID), t)
 	next := &model.Enrollment{
-		Agent: c.Agent, Namespace: a.Namespace, State: job.EnrollmentPending, KeyID: model.TokenID(c.KeyHash), KeyHash: c.KeyHash,
+		Agent: c.Agent, Namespace: a.Namespace, State: job.EnrollmentPending, KeyID: tokenid.Of(c.KeyHash), KeyHash: c.KeyHash,
 		JoinToken: t.ID, Grant: t.Grant, Ephemeral: c.Ephemeral, Address: c.Address, CreatedAt: a.Now,
 	}
 	if !t.RequireApproval {

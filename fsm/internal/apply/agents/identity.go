@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/tokenid"
 )
 
 // IdentityApplier owns identities, tokens and sessions.
@@ -85,7 +86,7 @@ func (a *IdentityApplier) deleteIdentity(c *command.DeleteIdentity) *job.Error {
 	a.rows.Remove(model.Key(c.Name))
 	a.owners.Remove("identity", "", c.Name)
 	a.tokens.Each(func(_ model.Key, t *model.Token) {
-		if t.Identity == c.Name && t.Kind == model.AgentKeyKind { // an agent has only one key
+		if t.Identity == c.Name && t.Kind == tokenid.AgentKeyKind { // an agent has only one key
 			a.recordRevokedKey(t.ID, t.Identity)
 		}
 	})
@@ -136,7 +137,7 @@ func (a *IdentityApplier) revokeToken(c *command.RevokeToken) *job.Error {
 	switch old := a.Catalog.Token(c.ID); {
 	case old == nil:
 		return ErrNoToken(c.ID)
-	case old.Kind == model.AgentKeyKind:
+	case old.Kind == tokenid.AgentKeyKind:
 		a.recordRevokedKey(c.ID, old.Identity)
 	}
 	a.tokens.Remove(model.Key(c.ID))
@@ -162,7 +163,7 @@ func (a *IdentityApplier) createAgentIdentity(e *model.Enrollment) {
 	e.State = job.EnrollmentApproved
 	name := access.AgentIdentity(e.Namespace, e.Agent)
 	a.storeIdentity(&model.Identity{Name: name, Roles: []model.RoleBinding{access.AgentBinding(e.Namespace, &e.Grant)}, CreatedAt: a.Now, CreatedBy: a.Actor})
-	a.tokens.Put(model.Key(e.KeyID), &model.Token{ID: e.KeyID, Kind: model.AgentKeyKind, Identity: name, Hash: e.KeyHash, CreatedAt: a.Now, CreatedBy: a.Actor})
+	a.tokens.Put(model.Key(e.KeyID), &model.Token{ID: e.KeyID, Kind: tokenid.AgentKeyKind, Identity: name, Hash: e.KeyHash, CreatedAt: a.Now, CreatedBy: a.Actor})
 }
 
 // deleteAgentIdentity deletes the identity and key of an enrollment, if they exist.

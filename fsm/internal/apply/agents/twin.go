@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/validate"
 )
 
 // TwinApplier owns the desired and reported state of agents.
@@ -24,7 +25,7 @@ func (a *TwinApplier) commands() []entry.Handler {
 // changeTwin patches the desired or reported state of several twins atomically. All changes are
 // computed before any is stored.
 func (a *TwinApplier) changeTwin(c *command.ChangeTwin, r *command.Result) *job.Error {
-	if problem := model.ValidateTwinState(c.Patch); problem != "" {
+	if problem := validate.TwinState(c.Patch); problem != "" {
 		return job.Errorf(job.Invalid, "invalid_twin", "twin state %s", problem)
 	}
 	changed := make([]*model.Twin, 0, len(c.Agents))

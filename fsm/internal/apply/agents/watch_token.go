@@ -6,6 +6,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/tokenid"
 )
 
 // watchTokenApplier owns watch tokens. It does not check their jobs and runs, because every use of a token does.
@@ -21,7 +22,7 @@ func (a *watchTokenApplier) commands() []entry.Handler {
 func (a *watchTokenApplier) create(c *command.CreateWatchToken) *job.Error {
 	t := new(c.Token)
 	t.Namespace, t.CreatedBy, t.RestoreIndex = a.Namespace, a.Actor, a.Settings.RestoreIndex
-	a.rows.Put(model.Key(model.TokenID(t.Hash)), t)
+	a.rows.Put(model.Key(tokenid.Of(t.Hash)), t)
 	return nil
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/shared/tokenid"
 )
 
 // AuditDescriber describes the rows that a command acts on. It reads many tables and changes none.
@@ -88,7 +89,7 @@ func (a *AuditDescriber) describeResource(c command.Command) string {
 	case *command.RevokeJoinToken:
 		return a.describeJoinToken(c.ID)
 	case *command.EnrollAgent:
-		return a.describeJoinToken(model.TokenID(c.JoinTokenHash))
+		return a.describeJoinToken(tokenid.Of(c.JoinTokenHash))
 	case *command.LabelAgents:
 		return describeAgents(c.IDs)
 	case *command.CordonAgents:
@@ -189,7 +190,7 @@ func AuditDetail(c command.Command, r *command.Result) string {
 	case *command.CreateJoinToken:
 		return "join token " + c.Token.ID + clause(", labels ", labelsText(c.Token.Grant.Labels)) + clause(", group ", c.Token.Grant.Group)
 	case *command.EnrollAgent:
-		return "key " + model.TokenID(c.KeyHash) + " with join token " + model.TokenID(c.JoinTokenHash)
+		return "key " + tokenid.Of(c.KeyHash) + " with join token " + tokenid.Of(c.JoinTokenHash)
 	case *command.CreateToken:
 		return c.Token.Kind + " token " + c.Token.ID + " for " + c.Token.Identity + clause(" in groups ", strings.Join(c.Groups, ", "))
 	case *command.LabelAgents:

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
@@ -20,7 +19,7 @@ const maxEarlierErrorBytes = 1 << 10
 type Attempt struct {
 	ScheduleName string
 	PlannedAt    job.Time
-	Spec         *model.Spec
+	Spec         *job.Spec
 	// Number is the attempt number, starting at 1. SnoozeCount and FailureCount count the earlier
 	// attempts that were snoozed or failed.
 	Number, SnoozeCount, FailureCount int
@@ -147,14 +146,13 @@ func (r *Runner) finishAttempt(e *tickEntry, result *wire.Result) {
 // It always uses the default limits on lost attempts and snoozes, even if the cluster is configured
 // with different limits.
 func (e *tickEntry) countOutcomeAndPlanRetry(result *wire.Result) (job.Duration, bool) {
-	bounds := (*model.SettingsRow)(nil).EffectiveSettings()
 	switch outcome := result.Outcome; {
 	case outcome == job.OutcomeCompleted.String():
 		return 0, false
 	case outcome == job.OutcomeLost.String():
 		e.LostAttemptCount++
-		return 0, e.Spec.MaxAttempts > 1 && int64(e.LostAttemptCount) <= bounds.MaxLostAttempts
-	case outcome == job.OutcomeSnoozed.String() && int64(e.SnoozeCount) < bounds.MaxSnoozes:
+		return 0, e.Spec.MaxAttempts > 1 && e.LostAttemptCount <= job.DefaultMaxLost
+	case outcome == job.OutcomeSnoozed.String() && e.SnoozeCount < job.DefaultMaxSnoozes:
 		e.SnoozeCount++
 		return max(job.Duration(result.SnoozeMillis), job.Second), true
 	}

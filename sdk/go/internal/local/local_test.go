@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
@@ -26,7 +25,7 @@ import (
 type runnerFixture struct {
 	t           *testing.T
 	cfg         Config
-	scheduleRow model.Schedule
+	scheduleRow receivedSchedule
 	startedAt   job.Time
 	restoredAt  job.Time
 	runner      *Runner
@@ -100,7 +99,7 @@ func (f *runnerFixture) deliverToRunner(m wire.Message) {
 // cluster has not recorded any of the schedule's ticks yet.
 func (f *runnerFixture) sendSchedules() {
 	f.scheduleRow.Rev++
-	text, err := json.Marshal(&f.scheduleRow)
+	text, err := json.Marshal(&f.scheduleRow.Schedule)
 	f.must(err)
 	f.deliverToRunner(wire.Message{Schedules: &wire.ScheduleSync{
 		LeaderUnixMillis: int64(now()), RestoredMillis: int64(f.restoredAt),
@@ -526,9 +525,11 @@ func TestRunner(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				f := &runnerFixture{t: t, startedAt: now(), scheduleRow: model.Schedule{ID: 7, Name: "s"}}
+				f := &runnerFixture{t: t, startedAt: now(), scheduleRow: receivedSchedule{Schedule: job.Schedule{ID: 7, Name: "s"}}}
 				f.scheduleRow.Expressions, f.scheduleRow.Template.Type = []string{"* * * * *"}, "t"
-				model.NormalizeScheduleSpec(&f.scheduleRow.ScheduleSpec)
+				f.scheduleRow.Timezone = "UTC"
+				f.scheduleRow.CatchUp = job.CatchUp{Window: job.DefaultCatchUpWindow, Max: job.DefaultCatchUpMax}
+				f.scheduleRow.Template.MaxAttempts = job.DefaultMaxAttempts
 				f.cfg = Config{
 					Dir: t.TempDir(), MaxTickBytes: 1 << 20, MaxConcurrentAttempts: 4, ExecuteAttempt: f.fakeExecuteAttempt, SendToNode: f.captureReport,
 					SupersededCause: errors.New("superseded"), Log: slog.New(slog.DiscardHandler),

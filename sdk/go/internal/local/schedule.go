@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/cron"
 	"github.com/orrery-io/orrery/internal/shared/due"
 	"github.com/orrery-io/orrery/internal/shared/wire"
@@ -13,7 +12,7 @@ import (
 
 // storedSchedule is the content of a schedule's file.
 type storedSchedule struct {
-	Row model.Schedule `json:"schedule"`
+	Row job.Schedule `json:"schedule"`
 	// Cursor is the planned time of the last tick that was processed.
 	Cursor job.Time `json:"cursor,omitzero"`
 	// ReceivedAt is when the schedule was first stored in this directory, according to the leader's
@@ -62,7 +61,7 @@ func (s *schedule) nextFireTime() job.Time {
 }
 
 // dueTicks returns the unprocessed ticks that are due at now.
-func (s *schedule) dueTicks(now job.Time) []model.Tick {
+func (s *schedule) dueTicks(now job.Time) []job.Tick {
 	const reason = "the agent has no record of whether this tick ran, because the tick was due before the schedule was stored in the agent's current outbox directory"
 	if before := due.SummarizeSkippedTicks(s.cronRule, s.decidedThrough(), s.ReceivedAt, job.TickUnknown, reason); before != nil {
 		return before
@@ -74,10 +73,7 @@ func (s *schedule) dueTicks(now job.Time) []model.Tick {
 	if s.Row.Paused {
 		return nil
 	}
-	row := s.Row
-	row.TickCursor = s.decidedThrough()
-	row.LastResumedAt = s.ResumedAt
-	return due.DecideTicks(&row, s.cronRule, now)
+	return due.DecideTicks(&s.Row, s.cronRule, due.Progress{Cursor: s.decidedThrough(), ResumedAt: s.ResumedAt}, now)
 }
 
 // enqueueDueTicks applies the overlap policy to the due ticks and enqueues them.
@@ -98,7 +94,7 @@ func (r *Runner) enqueueDueTicks(s *schedule, now job.Time) error {
 
 // applyOverlapPolicy is called when t is due while earlier jobs of the schedule are unfinished.
 // Depending on the policy, it lets t fire, marks t as skipped, or cancels the earlier jobs.
-func (r *Runner) applyOverlapPolicy(s *schedule, t *model.Tick) {
+func (r *Runner) applyOverlapPolicy(s *schedule, t *job.Tick) {
 	newest := s.unfinishedTicks[len(s.unfinishedTicks)-1].plannedAt.String()
 	switch s.Row.Overlap {
 	case job.OverlapAllow:
@@ -119,7 +115,7 @@ func (r *Runner) applyOverlapPolicy(s *schedule, t *model.Tick) {
 
 // enqueueTick writes a tick to disk and then adds it to the schedule's queue. A tick counts as
 // processed only once it is on disk. previous is the planned time of the tick before it.
-func (r *Runner) enqueueTick(s *schedule, previous job.Time, t model.Tick) error {
+func (r *Runner) enqueueTick(s *schedule, previous job.Time, t job.Tick) error {
 	e := &tickEntry{schedule: s, plannedAt: t.Planned, storedTick: &storedTick{Tick: wire.Tick{
 		PreviousPlannedMillis: int64(previous), PlannedMillis: int64(t.Planned), LastPlannedMillis: int64(t.Through), Count: t.Count, CountIsLowerBound: t.CountIsLowerBound,
 		Action: t.Action.String(), Reason: t.Reason,

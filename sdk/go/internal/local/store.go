@@ -13,7 +13,6 @@ import (
 	"syscall"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/atomicfs"
 	"github.com/orrery-io/orrery/internal/shared/due"
 	"github.com/orrery-io/orrery/internal/shared/wire"
@@ -29,12 +28,12 @@ const (
 type storedTick struct {
 	Tick wire.Tick `json:"tick"`
 	// Spec is the job to run. It is nil if the job has finished or the tick has no job.
-	Spec             *model.Spec `json:"spec,omitempty"`
-	NotBefore        job.Time    `json:"not_before,omitzero"`
-	FailureCount     int         `json:"failures,omitempty"`
-	LostAttemptCount int         `json:"lost,omitempty"`
-	SnoozeCount      int         `json:"snoozed,omitempty"`
-	Checkpoint       []byte      `json:"checkpoint,omitempty"`
+	Spec             *job.Spec `json:"spec,omitempty"`
+	NotBefore        job.Time  `json:"not_before,omitzero"`
+	FailureCount     int       `json:"failures,omitempty"`
+	LostAttemptCount int       `json:"lost,omitempty"`
+	SnoozeCount      int       `json:"snoozed,omitempty"`
+	Checkpoint       []byte    `json:"checkpoint,omitempty"`
 }
 
 // tickEntry is a tick in the queue of its schedule.

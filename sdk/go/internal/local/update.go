@@ -8,19 +8,27 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/cron"
 	"github.com/orrery-io/orrery/internal/shared/due"
 	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
+// receivedSchedule is a decoded wire.LocalSchedule.
+type receivedSchedule struct {
+	job.Schedule
+	// TickCursor is the planned time of the last tick that the cluster has recorded.
+	TickCursor job.Time
+	// TimesEditedAt is when the tick times were last edited, or zero.
+	TimesEditedAt job.Time
+}
+
 // replaceSchedules replaces the agent's schedules with the leader's list. If an error occurs,
 // scheduleListVersion is left empty. The next poll then fetches the list again.
 func (r *Runner) replaceSchedules(m *wire.ScheduleSync) error {
 	r.scheduleListVersion = ""
-	rows := make([]model.Schedule, len(m.LocalSchedules))
+	rows := make([]receivedSchedule, len(m.LocalSchedules))
 	for i, x := range m.LocalSchedules {
-		if err := json.Unmarshal(x.ScheduleJSON, &rows[i]); err != nil {
+		if err := json.Unmarshal(x.ScheduleJSON, &rows[i].Schedule); err != nil {
 			return fmt.Errorf("decode a schedule: %w", err)
 		}
 		rows[i].TickCursor = job.Time(x.RecordedThroughMillis)
@@ -29,7 +37,7 @@ func (r *Runner) replaceSchedules(m *wire.ScheduleSync) error {
 	r.schedules = slices.DeleteFunc(r.schedules, func(s *schedule) bool {
 		// Remove the schedule if the leader's list no longer has it. Compare CreatedAt as well as
 		// the ID, because a cluster that was restored from a backup may reuse an ID.
-		if !slices.ContainsFunc(rows, func(x model.Schedule) bool { return x.ID == s.Row.ID && x.CreatedAt == s.Row.CreatedAt }) {
+		if !slices.ContainsFunc(rows, func(x receivedSchedule) bool { return x.ID == s.Row.ID && x.CreatedAt == s.Row.CreatedAt }) {
 			r.removeSchedule(s)
 		}
 		return s.removed
@@ -48,14 +56,14 @@ func (r *Runner) replaceSchedules(m *wire.ScheduleSync) error {
 
 // upsertSchedule adds or updates a schedule. The "sent" parameter is the time when the leader sent
 // the schedule, according to the leader's clock.
-func (r *Runner) upsertSchedule(row *model.Schedule, sent, restoredAt job.Time) error {
-	rule, err := due.CompileRule(row)
+func (r *Runner) upsertSchedule(row *receivedSchedule, sent, restoredAt job.Time) error {
+	rule, err := due.CompileRule(&row.Schedule)
 	if err != nil {
 		return err
 	}
 	s := r.findSchedule(row.ID)
 	if s == nil {
-		s = &schedule{storedSchedule: storedSchedule{Row: *row, Cursor: row.TickCursor, ReceivedAt: sent, TimesEditedAt: row.TimesEditedAt, RestoredAt: restoredAt}, cronRule: rule}
+		s = &schedule{storedSchedule: storedSchedule{Row: row.Schedule, Cursor: row.TickCursor, ReceivedAt: sent, TimesEditedAt: row.TimesEditedAt, RestoredAt: restoredAt}, cronRule: rule}
 		if err := r.saveSchedule(&s.storedSchedule); err != nil {
 			return err
 		}
@@ -70,10 +78,10 @@ func (r *Runner) upsertSchedule(row *model.Schedule, sent, restoredAt job.Time) 
 }
 
 // updateSchedule replaces the definition of a schedule that the agent already has.
-func (r *Runner) updateSchedule(s *schedule, row *model.Schedule, rule *cron.Rule, sent, restoredAt job.Time) error {
+func (r *Runner) updateSchedule(s *schedule, row *receivedSchedule, rule *cron.Rule, sent, restoredAt job.Time) error {
 	s.Cursor = max(s.Cursor, row.TickCursor) // the cluster's cursor may be ahead if the agent's directory was restored from an old copy
 	next := s.storedSchedule
-	next.Row = *row
+	next.Row = row.Schedule
 	next.TimesEditedAt = row.TimesEditedAt
 	next.RestoredAt = restoredAt
 
@@ -84,7 +92,7 @@ func (r *Runner) updateSchedule(s *schedule, row *model.Schedule, rule *cron.Rul
 			return err
 		}
 	}
-	if edited := row.TimesEditedAt > s.TimesEditedAt; edited || !model.SameTickTimes(&s.Row.ScheduleSpec, &row.ScheduleSpec) {
+	if edited := row.TimesEditedAt > s.TimesEditedAt; edited || !due.SameTickTimes(&s.Row.ScheduleSpec, &row.ScheduleSpec) {
 		since := row.TimesEditedAt // the times may be equal, if a second edit reverted the first
 		switch {
 		case edited:
@@ -127,7 +135,7 @@ func (r *Runner) reportTicksLostInRestore(s *schedule, recordedThrough job.Time)
 	if len(s.unackedTicks) > 0 || recordedThrough >= s.Cursor {
 		return nil
 	}
-	return r.enqueueTick(s, recordedThrough, model.Tick{
+	return r.enqueueTick(s, recordedThrough, job.Tick{
 		Planned: s.Cursor, Count: 1, CountIsLowerBound: true, Action: job.TickUnknown,
 		Reason: "the agent processed ticks up to this time, but a restore discarded its reports",
 	})
@@ -162,7 +170,7 @@ func (r *Runner) retireTimes(s *schedule, rule *cron.Rule, validSince, from job.
 		return nil
 	}
 	// Reports must be in order, so this entry cannot use the planned time of an earlier tick.
-	return r.enqueueTick(s, s.Cursor, model.Tick{
+	return r.enqueueTick(s, s.Cursor, job.Tick{
 		Planned: max(first, s.Cursor+1), Count: 1, CountIsLowerBound: true, Action: job.TickChanged,
 		Reason: fmt.Sprintf("the agent used the previous times until %s, so it did not run the added ticks from %s", from, first),
 	})
