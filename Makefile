@@ -12,7 +12,7 @@ release:
 
 # Run the default tests (three to six minutes on two cores).
 test:
-	go test ./...
+	go test work
 
 # Check formatting, linters, spelling, go.mod and generated code.
 lint:
@@ -22,8 +22,8 @@ lint:
 # Some go:generate directives run `go test` to write documents from the compiled code. They run in
 # a second pass, after the Go code has been generated.
 generate:
-	go generate -skip 'go test' ./...
-	go generate -run 'go test' ./...
+	go generate -skip 'go test' work
+	go generate -run 'go test' work
 	scripts/generate-types.sh
 
 # Run everything that CI runs. Needs GNU coreutils, a C compiler, Node.js, Python and Chromium.

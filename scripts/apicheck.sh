@@ -16,15 +16,16 @@ GOFLAGS="$(go env GOFLAGS) -trimpath"
 export GOFLAGS CGO_ENABLED=0
 
 baseline=testdata/api-baseline
-module=$(go list -m)
+module=$(GOWORK=off go list -m)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-tool() { go tool -modfile=scripts/apicheck.mod "$@"; }
+# A workspace does not allow -modfile, but apidiff needs the workspace to load packages.
+tool() { "$(GOWORK=off go tool -n -modfile=scripts/apicheck.mod "$1")" "${@:2}"; }
 
 update() {
 	local packages pkg file
-	packages=$(go list ./api/... ./sdk/go/... ./server ./server/servertest | grep -vE '/internal(/|$)')
+	packages=$(go list ./api/... ./sdk/go/... ./sdk/go/otelorrery ./server{,/builtin,/servertest,/workflowtest} | grep -vE '/internal(/|$)')
 	mkdir "$work/new"
 	for pkg in $packages; do
 		file=${pkg#"$module/"}

@@ -76,4 +76,4 @@ for ((round = 1; round <= ${ROUNDS:-6}; round++)); do
 	done
 	order=("${order[@]:1}" "${order[0]}") # a run can leave the disk busy, so vary the order
 done >"$work/results"
-go tool -modfile=tools.mod benchstat -col binary "$work/results"
+GOWORK=off go tool -modfile=tools.mod benchstat -col binary "$work/results"

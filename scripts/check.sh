@@ -9,6 +9,7 @@
 #
 # Steps that CI runs (also listed in .github/workflows/ci.yml):
 #   tests            go test ./...
+#   modules          the tests of the Go SDK's modules, with the oldest libraries that they allow
 #   generated        generated code and reference pages are up to date
 #   lint             formatting, golangci-lint, ShellCheck, actionlint, go.mod and merge conflict markers
 #   spelling         American spelling in documentation and code
@@ -102,6 +103,11 @@ use_binary() {
 
 step_tests() { go test ./...; }
 
+step_modules() {
+	local dir
+	for dir in $(scripts/gomod.sh list); do GOWORK=off go -C "$dir" test ./...; done
+}
+
 # shell_scripts prints the files whose first line names a shell. ShellCheck reaches the other scripts
 # through the files that source them, so that it sees the variables that they share.
 shell_scripts() {
@@ -110,10 +116,10 @@ shell_scripts() {
 
 step_lint() {
 	local unformatted shellcheck
-	unformatted=$(files '*.go' ':!*_gen.go' ':!*_gen_test.go' | xargs -0 -r go tool -modfile=tools.mod gofumpt -l)
-	[[ -z $unformatted ]] || fail "$unformatted"$'\n'"to fix: go tool -modfile=tools.mod gofumpt -w FILE"
+	unformatted=$(files '*.go' ':!*_gen.go' ':!*_gen_test.go' | xargs -0 -r env GOWORK=off go tool -modfile=tools.mod gofumpt -l)
+	[[ -z $unformatted ]] || fail "$unformatted"$'\n'"to fix: GOWORK=off go tool -modfile=tools.mod gofumpt -w FILE"
 	if git grep -nE --untracked '^(<{7}|>{7}) '; then fail "remove the merge conflict markers"; fi
-	go mod tidy -diff || fail "to fix: go mod tidy"
+	scripts/gomod.sh tidy -diff || fail "to fix: scripts/gomod.sh tidy"
 	shellcheck=$(scripts/tool.sh shellcheck)
 	shell_scripts | xargs "$shellcheck" --check-sourced
 	"$(scripts/tool.sh actionlint)" -shellcheck "$shellcheck"
@@ -126,7 +132,7 @@ step_lint() {
 	rm -rf "$dir/src" && mkdir "$dir/src"
 	files | tar -c --null -T - | tar -x -C "$dir/src"
 	cd "$dir/src"
-	GOLANGCI_LINT_CACHE=$dir/cache "$linter" run
+	scripts/gomod.sh list | sed 's|.*|./&/...|' | GOLANGCI_LINT_CACHE=$dir/cache xargs "$linter" run ./...
 }
 
 # step_generated checks that the generated files are up to date. It compares their checksums before
@@ -134,8 +140,8 @@ step_lint() {
 # to date but not yet committed.
 step_generated() {
 	files '*_gen.go' '*_gen_test.go' api/openapi.json api/resources.schema.json docs/reference | xargs -0 -r sha256sum | sort >"$tmp/before"
-	go generate -skip 'go test' ./... # same order as `make generate`
-	go generate -run 'go test' ./...
+	go generate -skip 'go test' work # same order as `make generate`
+	go generate -run 'go test' work
 	files '*_gen.go' '*_gen_test.go' api/openapi.json api/resources.schema.json docs/reference | xargs -0 -r sha256sum | sort >"$tmp/after"
 	diff "$tmp/before" "$tmp/after" || fail "the generated code was out of date and has now been updated"
 	scripts/generate-types.sh --check
@@ -148,7 +154,7 @@ race_flags=(-race '-gcflags=modernc.org/'{sqlite/lib,libc}'=-race=false')
 
 # These packages start no goroutines, so the race detector has nothing to find in their tests.
 single_threaded='/(api/job|deploy|fsm/(backupfile|command|record)|mutants|workflowtest|internal/([a-z]+/)?(access|apigen|channel|config|crontab|due'
-single_threaded+='|fdbudget|flagtypes|install|layering|model|pattern|payloads|requestlog|scheduleapi|submission|textutil|window|wire|yamldoc))$'
+single_threaded+='|fdbudget|flagtypes|install|jobcodec|layering|model|pattern|payloads|requestlog|scheduleapi|submission|textutil|window|wire|yamldoc))$'
 
 # race_test FLAG... runs the tests of the concurrent packages under the race detector.
 #
@@ -156,7 +162,7 @@ single_threaded+='|fdbudget|flagtypes|install|layering|model|pattern|payloads|re
 # at the same time under the detector. That hides no races: the detector analyzes the happens-before
 # order, so goroutines need not run in parallel.
 race_test() {
-	go list ./... | grep -vE "$single_threaded" | sort -r | # the slowest packages start first
+	go list work | grep -vE "$single_threaded" | sort -r | # the slowest packages start first
 		CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 xargs go test "${race_flags[@]}" -vet=off -cpu 1 -timeout 30m "$@"
 }
 
@@ -174,7 +180,7 @@ step_demo() {
 	timeout --foreground -k 10 300 go run . demo --exit
 }
 
-step_long_tests() { ORRERY_TEST_LONG=1 go test -tags long -p 1 -count 1 -timeout 90m ./...; }
+step_long_tests() { ORRERY_TEST_LONG=1 go test -tags long -p 1 -count 1 -timeout 90m work; }
 step_long_race() { race_test; }
 step_long_dashboard() { use_binary && scripts/dashboard.sh && ORRERY_TEST_LONG=1 scripts/dashboard.sh --simulated; }
 step_long_release() { scripts/release/reproduce.sh && scripts/module.sh; }

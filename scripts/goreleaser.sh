@@ -31,6 +31,9 @@ if [[ -z $(git remote) ]]; then
 	export GIT_CONFIG_COUNT=1 GIT_CONFIG_KEY_0=remote.origin.url GIT_CONFIG_VALUE_0=https://github.com/orrery-io/orrery
 fi
 
+# GoReleaser could otherwise choose the tag of a nested module, such as api/v0.1.0.
+if tag=$(git describe --tags --abbrev=0 --match 'v*' 2>/dev/null); then export GORELEASER_CURRENT_TAG=$tag; fi
+
 # GoReleaser has no flags or templates for these two settings.
 sed "${TARGETS:+s/targets: .*/targets: [$TARGETS]/}" .goreleaser.yaml >"$ASSETS/config.yaml"
 echo "dist: '$dist'" >>"$ASSETS/config.yaml"

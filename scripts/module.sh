@@ -1,59 +1,114 @@
 #!/usr/bin/env bash
 #
-# Checks that other programs can use this module as it is in the working tree. Installs the binary
-# with `go install`, and then builds, runs and tests a new module that embeds a node, an agent and
-# a client. A temporary directory serves as the module proxy.
+# Checks that other programs can use the Go modules as they are in the working tree. A temporary
+# directory serves as the module proxy.
+#
+#   scripts/module.sh [CHECK...]
+#
+# Checks (default: all):
+#   sdk       importing the SDK upgrades none of an application's dependencies
+#   install   `go install` by version builds the binary
+#   embed     a new module embeds a node, an agent and a client, and tests with servertest
 
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-module=$(go list -m)
-export CGO_ENABLED=0
+repo=$PWD
+module=github.com/orrery-io/orrery
+mapfile -t nested < <(scripts/gomod.sh list)
 cache=$(go env GOMODCACHE)
 tmp=$(mktemp -d)
 
-# Store the working tree, including uncommitted changes, as a git tree object. The git archive
-# command below turns that tree into the module's zip file. It leaves out nested modules, as the go
-# command does.
-tree=$(
-	export GIT_INDEX_FILE=$tmp/index
-	git read-tree HEAD
-	git add --all
-	git write-tree
-)
-version=v0.0.0-check.$tree
+# Store the working tree, including uncommitted changes, as a git tree object.
+export GIT_INDEX_FILE=$tmp/index
+git read-tree HEAD
+git add --all
+# A unique version keeps these files from being mistaken for a release in the module cache.
+version=v0.0.0-check.$(git write-tree)
+for file in go.mod "${nested[@]/%//go.mod}"; do
+	blob=$(sed -E "s|($module/[^ ]+) v[^ ]+|\1 $version|" "$file" | git hash-object -w --stdin)
+	git update-index --cacheinfo "100644,$blob,$file"
+done
+tree=$(git write-tree)
+unset GIT_INDEX_FILE
 
 cleanup() {
-	chmod -R u+w "$cache/$module@$version" 2>/dev/null || true
-	rm -rf "$tmp" "${cache:?}/$module@$version" "$cache/cache/download/$module/@v/$version".*
+	local path
+	for path in "$module" "${nested[@]/#/$module/}"; do
+		chmod -R u+w "$cache/$path@$version" 2>/dev/null || true
+		rm -rf "${cache:?}/$path@$version" "$cache/cache/download/$path/@v/$version".*
+	done
+	rm -rf "$tmp"
 }
 trap cleanup EXIT
 
-proxy=$tmp/proxy/$module/@v
-mkdir -p "$proxy"
-mapfile -t others < <(git ls-tree -r --name-only "$tree" | sed -n 's|/go\.mod$||p')
-git archive --format=zip --prefix="$module@$version/" -o "$proxy/$version.zip" "$tree" . "${others[@]/#/:(exclude)}"
-git show "$tree:go.mod" >"$proxy/$version.mod"
-printf '{"Version":"%s"}\n' "$version" >"$proxy/$version.info"
-echo "$version" >"$proxy/list"
+# publish PATH TREE adds a module to the proxy. It leaves out nested modules, as the go command does.
+publish() {
+	local others proxy=$tmp/proxy/$1/@v
+	mkdir -p "$proxy"
+	mapfile -t others < <(git ls-tree -r --name-only "$2" | sed -n 's|/go\.mod$||p')
+	git archive --format=zip --prefix="$1@$version/" -o "$proxy/$version.zip" "$2" . "${others[@]/#/:(exclude)}"
+	git show "$2:go.mod" >"$proxy/$version.mod"
+	printf '{"Version":"%s"}\n' "$version" >"$proxy/$version.info"
+	echo "$version" >"$proxy/list"
+}
+
+check_sdk() {
+	go mod init example.org/app
+	cat >main.go <<-EOF
+		package main
+		import (
+			_ "github.com/prometheus/client_golang/prometheus"
+			_ "go.opentelemetry.io/otel"
+			_ "google.golang.org/grpc"
+		)
+		func main() {}
+	EOF
+	go get github.com/prometheus/client_golang@v1.20.5 go.opentelemetry.io/otel@v1.31.0 google.golang.org/grpc@v1.67.1
+	go mod tidy
+	linked_modules >before
+
+	echo "package main" >orrery.go
+	printf 'import _ "%s"\n' "$module"/sdk/go/{agent,agent/agenttest,client,otelorrery,outbox} >>orrery.go
+	go get "$module"/sdk/go{,/otelorrery}"@$version"
+	go mod tidy
+	linked_modules >after
+	if grep -vxFf after before; then
+		echo "module.sh: importing the SDK upgraded the modules above" >&2
+		exit 1
+	fi
+	go build "$module"/sdk/go/{agent/agenttest,otelorrery,outbox}
+}
+
+linked_modules() { go list -deps -f '{{with .Module}}{{.Path}} {{.Version}}{{end}}' . | sort -u; }
+
+check_install() {
+	GOBIN=$PWD go install "$module@$version"
+	./orrery --version | tee output
+	grep -qF -- "$version" output
+}
+
+check_embed() {
+	cp "$repo/examples/embedded/main.go" .
+	sed 's/^package .*/package main_test/' "$repo/server/servertest/servertest_test.go" >main_test.go
+	go mod init example.org/app
+	go get "$module@$version"
+	go mod tidy
+	go build -o app .
+	timeout -k 5 60 ./app | tee output
+	grep -qx 'job 1: ANYBODY THERE?' output
+	go test .
+}
+
+publish "$module" "$tree"
+for dir in "${nested[@]}"; do publish "$module/$dir" "$(git rev-parse "$tree:$dir")"; done
 GOPROXY=file://$tmp/proxy,$(go env GOPROXY)
-export GOPROXY GONOSUMDB=$module GOFLAGS=-trimpath
+export GOPROXY GONOSUMDB=$module GOFLAGS=-trimpath GOWORK=off CGO_ENABLED=0
 
-echo "go install $module@$version"
-(cd "$tmp" && GOBIN=$tmp/bin go install "$module@$version")
-"$tmp/bin/$(basename "$module")" --version | tee "$tmp/output"
-grep -qF -- "$version" "$tmp/output"
-
-mkdir "$tmp/app"
-git show "$tree:examples/embedded/main.go" >"$tmp/app/main.go"
-git show "$tree:server/servertest/servertest_test.go" | sed 's/^package .*/package main_test/' >"$tmp/app/main_test.go"
-cd "$tmp/app"
-echo "go get $module@$version, in a fresh module"
-go mod init example.org/app 2>/dev/null
-go get "$module@$version" 2>/dev/null || go get "$module@$version"
-go mod tidy 2>/dev/null || go mod tidy
-go build -o app .
-timeout -k 5 60 ./app | tee output
-grep -qx 'job 1: ANYBODY THERE?' output
-echo "go test, using package servertest"
-go test .
+(($#)) || set -- sdk install embed
+for name; do
+	echo "--- $name"
+	mkdir "$tmp/$name"
+	cd "$tmp/$name"
+	"check_$name"
+done

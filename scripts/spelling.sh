@@ -36,7 +36,7 @@ done < <(git ls-files --cached --others --exclude-standard -- "$@")
 # check WORDS FILE... checks the spelling in the files. WORDS is a comma-separated list of words to
 # allow.
 check() {
-	(($# == 1)) || go tool -modfile=tools.mod misspell -locale US -source text "$mode" -i "$@"
+	(($# == 1)) || GOWORK=off go tool -modfile=tools.mod misspell -locale US -source text "$mode" -i "$@"
 }
 
 status=0

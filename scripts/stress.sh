@@ -3,7 +3,7 @@
 # Looks for flaky tests. Runs `go test -count=1` repeatedly while two busy loops compete for the CPU,
 # and stops its whole process tree for 3 seconds every 30. Exits at the first failed run. Needs procps.
 #
-#   scripts/stress.sh                                    ten runs of ./...
+#   scripts/stress.sh                                    ten runs of all packages
 #   scripts/stress.sh 3 ./server/featuretest -run Kill   three runs with these arguments
 
 set -euo pipefail
@@ -14,7 +14,7 @@ if [[ ! $runs =~ ^[1-9][0-9]*$ ]]; then
 	echo "usage: scripts/stress.sh [RUNS [go test arguments]]" >&2
 	exit 2
 fi
-(($# > 1)) || set -- "$runs" ./...
+(($# > 1)) || set -- "$runs" work
 
 # descendants PID prints the IDs of the processes below PID.
 descendants() {

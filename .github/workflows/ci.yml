@@ -19,7 +19,7 @@ jobs:
       matrix:
         # Together, these are the steps that `scripts/check.sh --help` lists for CI.
         steps:
-          - tests
+          - tests modules
           - generated lint spelling api
           - race
           - node python relay
@@ -42,6 +42,6 @@ jobs:
           path: |
             /go/pkg/mod
             ~/.cache/go-build
-          key: go-${{ strategy.job-index }}-${{ hashFiles('go.sum', 'tools.sum', 'scripts/apicheck.sum') }}
+          key: go-${{ strategy.job-index }}-${{ hashFiles('**/go.sum', 'tools.sum', 'scripts/apicheck.sum') }}
       - uses: mamba-org/setup-micromamba@v2
       - run: .ci/run ${{ matrix.steps }}

@@ -73,7 +73,21 @@ jobs:
         env:
           TWINE_PASSWORD: ${{ matrix.destination == 'pypi' && secrets.PYPI_TOKEN || '' }}
 
-  # Only this job can write to the repository.
+  # Only the remaining jobs can write to the repository.
+  #
+  # The tag has already published the root module, which cannot be installed until the nested modules
+  # have their tags. So this job does not wait for the build.
+  tag-modules:
+    if: github.event_name == 'push'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    environment: release
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/checkout@v4
+      - run: scripts/release/tag-modules.sh "$GITHUB_REF_NAME"
+
   publish-github:
     if: github.event_name == 'push'
     needs: build

@@ -2,7 +2,13 @@ module github.com/orrery-io/orrery/scripts/peers
 
 go 1.26.0
 
-replace github.com/orrery-io/orrery => ../..
+replace (
+	github.com/orrery-io/orrery => ../..
+	github.com/orrery-io/orrery/api => ../../api
+	github.com/orrery-io/orrery/internal/shared => ../../internal/shared
+	github.com/orrery-io/orrery/sdk/go => ../../sdk/go
+	github.com/orrery-io/orrery/sdk/go/otelorrery => ../../sdk/go/otelorrery
+)
 
 require (
 	github.com/dustin/go-humanize v1.0.1
@@ -10,6 +16,9 @@ require (
 	github.com/jackc/pgx/v5 v5.13.0
 	github.com/nats-io/nats.go v1.56.0
 	github.com/orrery-io/orrery v0.0.0-00010101000000-000000000000
+	github.com/orrery-io/orrery/api v0.1.0
+	github.com/orrery-io/orrery/internal/shared v0.1.0
+	github.com/orrery-io/orrery/sdk/go v0.1.0
 	github.com/prometheus/procfs v0.22.0
 	github.com/riverqueue/river v0.51.2
 	github.com/riverqueue/river/riverdriver/riverpgxv5 v0.51.2

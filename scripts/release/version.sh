@@ -17,4 +17,8 @@ sdk/node/package.json "version": "$version"
 deploy/helm/orrery/Chart.yaml version: $version
 deploy/helm/orrery/Chart.yaml appVersion: $version
 EOF
+if git grep -E 'orrery-io/orrery/[^ ]+ v' -- go.work '*go.mod' | grep -vE " v$version( |\$)" >&2; then
+	echo "the Go modules above have the wrong version; it must be v$version" >&2
+	exit 1
+fi
 echo "$version"

@@ -177,12 +177,18 @@ func (s *sandbox) copyFiles(from, to string) error {
 	})
 }
 
+// These patterns match a directory and the Go version in go.work.
+var (
+	workspaceDirPattern = regexp.MustCompile(`(?m)[ \t]\.(/\S+)?$`)
+	goDirectivePattern  = regexp.MustCompile(`(?m)^go .*\n`)
+)
+
 // installGoSDK lets a page's examples import the Go SDK from the repository. It turns the working
-// directory into a Go module, and adds that module and the repository to a Go workspace.
+// directory into a Go module, and adds that module to a copy of the repository's workspace.
 func (s *sandbox) installGoSDK(ctx context.Context, repo string) error {
 	// The sandbox changes HOME, so look up the go command's current settings and cache locations
 	// and pass them on explicitly.
-	out, err := exec.CommandContext(ctx, "go", "env", "-json", "GOENV", "GOCACHE", "GOMODCACHE", "GOPATH", "GOFLAGS", "GOVERSION").Output()
+	out, err := exec.CommandContext(ctx, "go", "env", "-json", "GOENV", "GOCACHE", "GOMODCACHE", "GOPATH", "GOFLAGS").Output()
 	if err != nil {
 		return fmt.Errorf("go env: %w", err)
 	}
@@ -190,19 +196,24 @@ func (s *sandbox) installGoSDK(ctx context.Context, repo string) error {
 	if err := json.Unmarshal(out, &env); err != nil {
 		return fmt.Errorf("go env: %w", err)
 	}
-	version := "go " + strings.TrimPrefix(strings.Fields(env["GOVERSION"])[0], "go") + "\n"
-	delete(env, "GOVERSION")
 	env["GOFLAGS"] += " -trimpath -overlay=" + s.path("overlay.json")
 	env["GOWORK"] = s.path("go.work")
 	for name, value := range env {
 		s.env = append(s.env, name+"="+value)
 	}
+	workspace, err := os.ReadFile(filepath.Join(repo, "go.work"))
+	if err != nil {
+		return err
+	}
+	workspace = workspaceDirPattern.ReplaceAllFunc(workspace, func(dir []byte) []byte {
+		return fmt.Appendf(nil, " %q", filepath.Join(repo, strings.TrimSpace(string(dir))))
+	})
 	client := filepath.Join(repo, "sdk/go/client/client.go") // defines the default address
 	return errors.Join(
 		s.copyFiles(client, "client.go"),
 		os.WriteFile(s.path("overlay.json"), fmt.Appendf(nil, `{"Replace": {%q: %q}}`, client, s.path("client.go")), 0o600),
-		os.WriteFile(s.path("go.work"), fmt.Appendf(nil, "%suse ./example\nuse %q\n", version, repo), 0o600),
-		s.write("example/go.mod", "module example\n\n"+version),
+		os.WriteFile(s.path("go.work"), append(workspace, "use ./example\n"...), 0o600),
+		s.write("example/go.mod", "module example\n\n"+string(goDirectivePattern.Find(workspace))),
 	)
 }
 

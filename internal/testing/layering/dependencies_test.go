@@ -55,7 +55,7 @@ func checkDependenciesDocumented(doc string, mod, tools modFile, node packageJSO
 	var known []string
 	for _, r := range mod.Require {
 		known = append(known, r.Path)
-		if !r.Indirect {
+		if !r.Indirect && !isInModule(r.Path) {
 			want(r.Path, "requirement in go.mod")
 		}
 	}

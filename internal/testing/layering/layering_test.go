@@ -45,6 +45,7 @@ func isTestSupport(rel string) bool {
 type listedPackage struct {
 	ImportPath   string
 	Name         string
+	Module       struct{ Path string }
 	Dir          string
 	GoFiles      []string
 	TestGoFiles  []string
@@ -207,14 +208,14 @@ func TestEveryPackageHasADoc(t *testing.T) {
 	}
 }
 
-// listPackages returns all packages in the module, as reported by `go list`.
+// listPackages returns all packages in the workspace, as reported by `go list`.
 func listPackages(t *testing.T) []listedPackage {
 	t.Helper()
 	if listedPackages != nil {
 		return listedPackages
 	}
 	addSourcesToTestCacheKey(t)
-	out := runGoCommand(t, "list", "-e", "-json=ImportPath,Name,Dir,GoFiles,TestGoFiles,XTestGoFiles,Imports,Deps,TestImports,XTestImports", "./...")
+	out := runGoCommand(t, "list", "-e", "-json=ImportPath,Name,Module,Dir,GoFiles,TestGoFiles,XTestGoFiles,Imports,Deps,TestImports,XTestImports", "work")
 	var pkgs []listedPackage
 	dec := json.NewDecoder(bytes.NewReader(out))
 	for {
@@ -253,7 +254,7 @@ func addSourcesToTestCacheKey(t *testing.T) {
 			return err
 		case d.IsDir() && name != repoRoot && (strings.HasPrefix(d.Name(), ".") || d.Name() == "orrery-data"):
 			return filepath.SkipDir
-		case filepath.Ext(name) == ".go":
+		case filepath.Ext(name) == ".go", d.Name() == "go.mod":
 			_, _ = os.Stat(name)
 		}
 		return nil

@@ -6,44 +6,54 @@ import (
 	"testing"
 )
 
-// TestSDKModuleDependencies checks that a program that uses the Go SDK has to download only a few
-// allowed modules. The check includes the test dependencies of each Orrery package that the SDK
-// imports, because "go mod tidy" downloads those too.
-func TestSDKModuleDependencies(t *testing.T) {
-	own := map[string]listedPackage{}
-	for _, p := range listPackages(t) {
-		own[p.ImportPath] = p
-	}
-	base := []string{modulePath, "github.com/go-json-experiment/json", "github.com/philhofer/fwd", "github.com/tinylib/msgp"}
-	agent := slices.Concat(base, []string{"github.com/coder/websocket"})
-	for pkg, allowed := range map[string][]string{
-		"sdk/go/client":          base,
-		"sdk/go/agent":           agent,
-		"sdk/go/agent/agenttest": agent,
-	} {
-		p, ok := own[modulePath+"/"+pkg]
-		if !ok {
-			t.Fatalf("%s does not exist", pkg)
-		}
-		for _, dep := range depsIncludingTests(own, p) {
-			host, _, _ := strings.Cut(dep, "/")
-			providesDep := func(module string) bool { return strings.HasPrefix(dep+"/", module+"/") }
-			if strings.Contains(host, ".") && !slices.ContainsFunc(allowed, providesDep) {
-				t.Errorf("%s depends on %s, directly or through an imported package or test, which is not allowed", pkg, dep)
+// sdkModules maps the directory of each module of the Go SDK to the libraries that it may require.
+// Every requirement can upgrade a user's application, even if only a test imports it.
+var sdkModules = map[string][]string{
+	"api":               {jsonLibrary},
+	"internal/shared":   clientLibraries,
+	"sdk/go":            agentLibraries,
+	"sdk/go/otelorrery": slices.Concat(agentLibraries, []string{"github.com/go-logr", "go.opentelemetry.io/otel"}),
+}
+
+const jsonLibrary = "github.com/go-json-experiment/json"
+
+var (
+	clientLibraries = []string{jsonLibrary, "github.com/philhofer/fwd", "github.com/tinylib/msgp"}
+	agentLibraries  = slices.Concat(clientLibraries, []string{"github.com/coder/websocket"})
+)
+
+func TestSDKModulesRequireFewLibraries(t *testing.T) {
+	for dir, allowed := range sdkModules {
+		for _, r := range readModFile(t, dir+"/go.mod").Require {
+			if sdkModules[trimModulePath(r.Path)] == nil && !isUnderAny(r.Path, allowed) {
+				t.Errorf("%s/go.mod requires %s, which is not allowed", dir, r.Path)
 			}
 		}
 	}
 }
 
-// depsIncludingTests returns the dependencies of p, of its tests, and of the tests of its dependencies
-// in this module.
-func depsIncludingTests(own map[string]listedPackage, p listedPackage) []string {
-	deps := append([]string{p.ImportPath}, p.Deps...)
-	for _, dep := range slices.Clone(deps) {
-		for _, imported := range slices.Concat(own[dep].TestImports, own[dep].XTestImports) {
-			deps = append(append(deps, imported), own[imported].Deps...)
+// TestSDKModulesImportOnlyTheirRequirements finds imports that resolve in the workspace, but would not
+// resolve in a published module.
+func TestSDKModulesImportOnlyTheirRequirements(t *testing.T) {
+	for dir := range sdkModules {
+		available := []string{modulePath + "/" + dir}
+		for _, r := range readModFile(t, dir+"/go.mod").Require {
+			available = append(available, r.Path)
+		}
+		for _, p := range listPackages(t) {
+			if trimModulePath(p.Module.Path) != dir {
+				continue
+			}
+			for _, imported := range slices.Concat(p.Imports, p.TestImports, p.XTestImports) {
+				host, _, _ := strings.Cut(imported, "/")
+				if strings.Contains(host, ".") && !isUnderAny(imported, available) {
+					t.Errorf("%s or its tests import %s, which %s/go.mod does not provide", p.relativePath(), imported, dir)
+				}
+			}
 		}
 	}
-	slices.Sort(deps)
-	return slices.Compact(deps)
+}
+
+func isUnderAny(importPath string, roots []string) bool {
+	return slices.ContainsFunc(roots, func(root string) bool { return strings.HasPrefix(importPath+"/", root+"/") })
 }

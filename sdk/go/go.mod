@@ -1,0 +1,20 @@
+module github.com/orrery-io/orrery/sdk/go
+
+go 1.26.0
+
+require (
+	github.com/coder/websocket v1.8.14
+	github.com/go-json-experiment/json v1.27.0
+	github.com/orrery-io/orrery/api v0.1.0
+	github.com/orrery-io/orrery/internal/shared v0.1.0
+)
+
+require (
+	github.com/philhofer/fwd v1.2.0 // indirect
+	github.com/tinylib/msgp v1.4.0 // indirect
+)
+
+replace (
+	github.com/orrery-io/orrery/api => ../../api
+	github.com/orrery-io/orrery/internal/shared => ../../internal/shared
+)
