@@ -7,8 +7,10 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/overload/disk"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
+	"github.com/orrery-io/orrery/internal/wording"
 )
 
 // errMemoryFull rejects commands that create work while the leader is at its memory limit.
@@ -128,7 +130,7 @@ func (f commandFilter) rejectionFor(it *command.Item) *job.Error {
 	}
 	switch k := it.Command.Kind(); {
 	case f.olderClusterSchema != 0 && command.MinSchemaVersion(it.Command) > f.olderClusterSchema:
-		return command.ErrTooNew(k)
+		return wording.Error(fact.CommandTooNew.Reject(k))
 	case f.diskLevel != disk.OK && f.allowedOnFullDisk(it): // exempt from the next two cases
 	case f.diskLevel == disk.Full, f.newWorkRejection != nil && k.IsNewWork():
 		return f.newWorkRejection

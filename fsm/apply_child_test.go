@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/apply/jobs"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -109,7 +110,7 @@ func TestNoDescendantStartsDuringCancellation(t *testing.T) {
 	grandchild := last.spawn(last.childPage(job.StepInvoke, 1))[0]
 	last.suspend("s")
 	f.complete("1")
-	f.mustReject(&command.Dispatch{Job: grandchild, Assign: testAssignment()}, jobs.CodeRunStopping)
+	f.mustReject(&command.Dispatch{Job: grandchild, Assign: testAssignment()}, fact.CodeRunStopping)
 	f.mustApply(&command.Delete{Jobs: []job.ID{f.id}})
 	f.reopen()
 	if due, _, _ := f.machine.Query().JobIDsDueForCheck(t.Context(), 1, 10); !slices.Equal(due, []job.ID{f.id}) {

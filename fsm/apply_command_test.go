@@ -7,6 +7,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/testing/testenv"
 )
@@ -38,7 +39,7 @@ func TestCommandsRequireTheirSchema(t *testing.T) {
 	a := h.machine.state.newApplier()
 	a.Begin(1, h.now)
 	err := a.ApplyCommand(&command.Item{Command: new(gatedCommand)}, new(command.Result))
-	if want := command.ErrTooNew(command.KindVerifyState); err == nil || err.Error() != want.Error() {
+	if want := fact.CommandTooNew.Reject(command.KindVerifyState); err == nil || err.Error() != want.Error() {
 		t.Errorf("got %v, want %v", err, want)
 	}
 	for _, k := range command.Kinds() {

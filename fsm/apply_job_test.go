@@ -6,7 +6,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/internal/apply/jobs"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -201,7 +201,7 @@ func TestSetQueue(t *testing.T) {
 		h.reopen()
 	}
 	id := h.mustApply(submitCommand(func(s *model.Spec) { s.Queue = "q" })).Job
-	h.mustReject(&command.Dispatch{Job: id, Assign: testAssignment()}, jobs.CodeDispatchPaused)
+	h.mustReject(&command.Dispatch{Job: id, Assign: testAssignment()}, fact.CodeDispatchPaused)
 	h.mustApply(&command.PauseQueue{Queue: "q"})
 	h.dispatch(id)
 	if q, _ := h.machine.Queue("q"); q.Paused || q.Reason != "" || q.PausedAt != 0 {

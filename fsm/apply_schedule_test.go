@@ -8,7 +8,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/feed"
-	"github.com/orrery-io/orrery/fsm/internal/apply/runs"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -446,8 +445,8 @@ func TestScheduleDoesNotStartDeletedWorkflow(t *testing.T) {
 	if s, got := h.scheduleRow("s"), h.tickActions("s"); s.Open != 0 || !slices.Equal(got, want) {
 		t.Errorf("got history %v, want %v; schedule %+v", got, want, s)
 	}
-	h.mustReject(&command.TriggerSchedule{Schedule: "s", RunSpec: run}, runs.ErrNoWorkflow("w").Code)
-	h.mustReject(&command.TriggerSchedule{Schedule: "s", RunSpec: run, BackfillTimes: []job.Time{5}}, runs.ErrNoWorkflow("w").Code)
+	h.mustReject(&command.TriggerSchedule{Schedule: "s", RunSpec: run}, ErrNoWorkflow("w").Code)
+	h.mustReject(&command.TriggerSchedule{Schedule: "s", RunSpec: run, BackfillTimes: []job.Time{5}}, ErrNoWorkflow("w").Code)
 }
 
 func TestTimedPauseEnd(t *testing.T) {

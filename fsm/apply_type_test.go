@@ -5,7 +5,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/internal/apply/jobs"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -60,7 +60,7 @@ func TestAPausedTypeIsNotDispatched(t *testing.T) {
 	id := h.mustApply(submitCommand(nil)).Job
 	h.mustApply(&command.PauseJobType{Name: "email.send", Paused: true})
 	to := command.Assignment{Agent: "a", Session: "s", Node: "n"}
-	h.mustReject(&command.Dispatch{Job: id, Assign: to}, jobs.CodeDispatchPaused)
+	h.mustReject(&command.Dispatch{Job: id, Assign: to}, fact.CodeDispatchPaused)
 	c := submitCommand(nil)
 	c.Assign = &to
 	if r := h.mustApply(c); r.Dispatched {

@@ -2,10 +2,13 @@ package fsm
 
 import (
 	"context"
+	"errors"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/apply/jobs"
+	"github.com/orrery-io/orrery/internal/fact"
+	"github.com/orrery-io/orrery/internal/wording"
 )
 
 // DryRunSubmit predicts the result of applying a submission at time now, based on this node's
@@ -23,8 +26,12 @@ func (m *Machine) DryRunSubmit(ctx context.Context, namespace string, c *command
 	a.Namespace = namespace
 	own := *c
 	r, err := a.Submissions.DryRunSubmit(&own)
+	if rejection, ok := errors.AsType[*job.Error](err); ok && fact.In(rejection.Message) {
+		return nil, wording.Error(rejection)
+	}
 	if err != nil {
 		return nil, m.liveStore.HandleReadError(err)
 	}
+	r.Job = wording.Job(r.Job)
 	return r, nil
 }

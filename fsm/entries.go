@@ -30,7 +30,7 @@ func (m *Machine) Apply(entries []Entry) ([][]command.Result, error) {
 			m.stopWithError(err)
 			return nil, m.fatalError()
 		}
-		all[i] = results
+		all[i] = wordResults(results)
 	}
 	return all, nil
 }

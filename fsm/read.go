@@ -8,10 +8,10 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
 	"github.com/orrery-io/orrery/fsm/internal/apply/resources"
-	"github.com/orrery-io/orrery/fsm/internal/apply/store"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/wording"
 )
 
 // memory returns the current tables, for reading rows that are in memory. A snapshot may replace the
@@ -68,12 +68,13 @@ func (m *Machine) UptimeRecordDue(now job.Time, term uint64) bool {
 
 // Job returns the newest version of a job, or job.ErrJobNotFound.
 func (m *Machine) Job(ctx context.Context, id job.ID) (*model.Job, error) {
-	return m.liveStore.Job(ctx, id)
+	j, err := m.liveStore.Job(ctx, id)
+	return wording.Job(j), err
 }
 
 // JobInMemory is like Job, but never reads from disk. It returns nil if the job is not in memory.
 func (m *Machine) JobInMemory(id job.ID) *model.Job {
-	return m.memory().Jobs.Row(id)
+	return wording.Job(m.memory().Jobs.Row(id))
 }
 
 // HasIdempotencyKey reports whether an idempotency key is in use, according to this node's state.
@@ -240,7 +241,7 @@ func (m *Machine) CountBatches() (n [job.BatchCancelled + 1]int64) {
 
 // Operations returns all bulk operations, newest first.
 func (m *Machine) Operations() []*model.Operation {
-	list := entry.AllRows(m.memory().Operations)
+	list := wording.InPlace(entry.AllRows(m.memory().Operations), wording.Operation)
 	slices.SortFunc(list, func(a, b *model.Operation) int { return int(b.ID - a.ID) })
 	return list
 }
@@ -251,7 +252,7 @@ func (m *Machine) Operation(key model.Key) (*model.Operation, error) {
 	if o == nil {
 		return nil, job.ErrOperationNotFound
 	}
-	return o, nil
+	return wording.Operation(o), nil
 }
 
 // Schedules returns all schedules, sorted by key.
@@ -259,13 +260,21 @@ func (m *Machine) Schedules() []*model.Schedule { return slices.Collect(m.Schedu
 
 // SchedulesFrom iterates over the schedules in order of namespace and name, starting at key.
 func (m *Machine) SchedulesFrom(key model.Key) iter.Seq[*model.Schedule] {
-	return m.memory().Schedules.RowsFrom(key)
+	rows := m.memory().Schedules.RowsFrom(key)
+	return func(yield func(*model.Schedule) bool) {
+		for s := range rows {
+			if !yield(wording.Schedule(s)) {
+				return
+			}
+		}
+	}
 }
 
 // LocalSchedules returns all local schedules, in unspecified order. A local schedule is one that is
 // assigned to a specific agent and fires on that agent.
 func (m *Machine) LocalSchedules() []*model.Schedule {
-	return entry.RowsWhere(m.memory().Schedules.Table, func(x *model.Schedule) bool { return x.Agent != "" })
+	local := entry.RowsWhere(m.memory().Schedules.Table, func(x *model.Schedule) bool { return x.Agent != "" })
+	return wording.InPlace(local, wording.Schedule)
 }
 
 // Schedule returns the newest version of a schedule, or job.ErrScheduleNotFound.
@@ -274,7 +283,7 @@ func (m *Machine) Schedule(key model.Key) (*model.Schedule, error) {
 	if s == nil {
 		return nil, job.ErrScheduleNotFound
 	}
-	return s, nil
+	return wording.Schedule(s), nil
 }
 
 // Workflow returns a workflow, or nil if it does not exist.
@@ -310,15 +319,15 @@ func (m *Machine) WorkflowRun(ctx context.Context, id job.ID) (*model.Run, error
 		return nil, m.liveStore.HandleReadError(err)
 	}
 	if r == nil || m.liveStore.Tables.InDeletedNamespace(r.Namespace, id) {
-		return nil, store.ErrNoRun(id)
+		return nil, ErrNoRun(id)
 	}
-	return r, nil
+	return wording.Run(r), nil
 }
 
 // RunInMemory is like WorkflowRun, but never reads from disk. It returns nil if the run is not in
 // memory.
 func (m *Machine) RunInMemory(id job.ID) *model.Run {
-	return m.memory().Runs.Row(id)
+	return wording.Run(m.memory().Runs.Row(id))
 }
 
 // RunItem returns one item of a loop step, or nil if the item has not started.

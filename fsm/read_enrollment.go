@@ -6,6 +6,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/apply/agents"
 	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/wording"
 )
 
 // JoinToken returns the join token with the given ID, or nil if there is none. It may have expired.
@@ -53,5 +54,6 @@ func (m *Machine) selectEnrollments(match func(*model.Enrollment) bool) (list []
 // CheckEnrollment returns the existing enrollment if c repeats an earlier command, nil if c would
 // create an enrollment, or the error that would reject c.
 func (m *Machine) CheckEnrollment(namespace string, c *command.EnrollAgent, now job.Time) (*model.Enrollment, *job.Error) {
-	return agents.CheckEnrollment(m.memory(), namespace, c, now)
+	existing, err := agents.CheckEnrollment(m.memory(), namespace, c, now)
+	return existing, wording.Error(err)
 }

@@ -4,6 +4,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/internal/apply/store"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/wording"
 )
 
 // Quotas returns the quotas of a namespace. "" is the default namespace.
@@ -31,5 +32,5 @@ func (m *Machine) QuotaUsage(namespace string, now job.Time) model.QuotaLimits {
 // workflow step may start, not even for cleanup.
 func (m *Machine) CheckStorageCeiling(namespace string) *job.Error {
 	t := m.memory()
-	return store.CheckStorageCeiling(t.Quota(namespace), t.StoredBytes, namespace, store.StorageCleanup, 0)
+	return wording.Error(store.CheckStorageCeiling(t.Quota(namespace), t.StoredBytes, namespace, store.StorageCleanup, 0))
 }

@@ -7,7 +7,9 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/wording"
 )
 
 // Resident rows, such as schedules, queues and agents, stay in memory until they are deleted. Their
@@ -50,7 +52,7 @@ func (m *Machine) CheckResidentMemory(it *command.Item) *job.Error {
 	}
 	if q := t.Quota(namespace); subjectToQuota && q != nil && q.Limits.ResidentBytes > 0 {
 		if used := t.Usage(namespace).ResidentBytes.Load(); used >= q.Limits.ResidentBytes {
-			return model.ErrQuotaExceeded(namespace, job.QuotaResidentBytes, used, q.Limits.ResidentBytes, "delete unused schedules, job types, queues and agents")
+			return wording.Error(fact.QuotaExceeded.Reject(job.QuotaResidentBytes, namespace, used, q.Limits.ResidentBytes))
 		}
 	}
 	return nil

@@ -2,11 +2,12 @@ package fsm
 
 import (
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm/internal/apply/agents"
 	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
 	"github.com/orrery-io/orrery/fsm/internal/apply/jobs"
 	"github.com/orrery-io/orrery/fsm/internal/apply/runs"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/wording"
 )
 
 // The leader predicts some results of apply before it proposes a command. This file gives it the
@@ -19,11 +20,11 @@ const (
 	MaxRelatedBytes = jobs.MaxRelatedBytes
 
 	// CodeDispatchPaused rejects the dispatch of a job whose cluster, queue, type or limit is paused.
-	CodeDispatchPaused = jobs.CodeDispatchPaused
+	CodeDispatchPaused = fact.CodeDispatchPaused
 	// CodeRunStopping rejects the dispatch of a job that its run or parent is about to cancel.
-	CodeRunStopping = jobs.CodeRunStopping
+	CodeRunStopping = fact.CodeRunStopping
 	// CodeInvalidJoinToken rejects a join token that is unknown, expired or used up.
-	CodeInvalidJoinToken = agents.CodeInvalidJoinToken
+	CodeInvalidJoinToken = fact.CodeInvalidJoinToken
 )
 
 // EntryTime returns the timestamp of an entry. Timestamps decrease only if the clock was set back.
@@ -31,4 +32,6 @@ func EntryTime(leaderClock, previous job.Time) job.Time { return entry.Time(lead
 
 // StepEndedMessage returns the inbox message that reports a finished job's outcome to its run. j
 // must be in a terminal state and have a RunStep.
-func StepEndedMessage(j *model.Job) *model.RunMessage { return runs.StepEndedMessage(j) }
+func StepEndedMessage(j *model.Job) *model.RunMessage {
+	return wording.RunMessage(runs.StepEndedMessage(j))
+}

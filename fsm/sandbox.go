@@ -65,5 +65,5 @@ func (s *Sandbox) Apply(ctx context.Context, now job.Time, items ...command.Item
 		a.ApplyItem(&item, &results[i])
 	}
 	m.setAppliedPosition(a.Index, m.state.appliedTerm)
-	return results, nil
+	return wordResults(results), nil
 }

@@ -2,8 +2,6 @@ package command
 
 import (
 	"fmt"
-
-	"github.com/orrery-io/orrery/api/job"
 )
 
 // Kind identifies the type of a command in the log. Values are never reused.
@@ -314,9 +312,3 @@ func (k Kind) IsNewWork() bool { return k.info().class == newWork }
 // MinSchemaVersion returns the schema version that introduced the kind, or zero if the kind is
 // unknown.
 func (k Kind) MinSchemaVersion() int { return k.info().minSchemaVersion }
-
-// ErrTooNew returns the error for a command that some nodes in the cluster do not support yet.
-func ErrTooNew(k Kind) *job.Error {
-	return job.Errorf(job.Unavailable, "schema_too_old", "a node in this cluster runs a version that does not support the command %s", k).
-		WithHint("upgrade all nodes, then try again")
-}

@@ -3,8 +3,6 @@ package feed
 import (
 	"context"
 	"database/sql/driver"
-	"fmt"
-	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
@@ -121,34 +119,6 @@ func (f *Feed) Write(tx *database.Tx, entries []*Entry, trimmed, restoreIndex ui
 	}
 	f.deletedThroughIndex = trimmed
 	return f.storedBytesAfterFlush, tx.Exec(sqlTrimFeed, through)
-}
-
-// JobEvents returns the retained events of a job, oldest first.
-func (f *Feed) JobEvents(ctx context.Context, j *model.Job) ([]model.Event, error) {
-	var events []model.Event
-	pick := func(entry *Entry) {
-		for _, e := range entry.events {
-			if e.Job == j.ID {
-				e.Row = nil
-				events = append(events, e)
-			}
-		}
-	}
-	indexes := slices.Compact(slices.Clone(j.EventIndexes))
-	for _, index := range indexes {
-		if index <= f.trimmedThroughIndex.Load() {
-			continue
-		}
-		if entry := f.ring.entryAt(index); entry != nil {
-			pick(entry)
-			continue
-		}
-		err := f.eachStoredFeedEntry(ctx, index, index, func(entry *Entry) bool { pick(entry); return true })
-		if err != nil {
-			return nil, fmt.Errorf("read events of job %d: %w", j.ID, err)
-		}
-	}
-	return events, nil
 }
 
 // CommitStoredSize updates the value of SizeOnDisk. It must be called after the transaction passed

@@ -6,6 +6,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/wording"
 )
 
 // Subscription is a cursor into the feed. It reads from the in-memory ring, or from SQLite if it
@@ -144,7 +145,7 @@ func (s *Subscription) Poll(ctx context.Context) ([]model.Event, error) {
 		events = s.copyWithoutRows(events)
 	}
 	s.cursor = events[len(events)-1].ID
-	return events, nil
+	return wording.Each(events, wording.Event), nil
 }
 
 // copyWithoutRows copies events to s.rowlessEventBuf and clears the Row field of each copy. It

@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/wording"
 )
 
 const (
@@ -50,7 +51,7 @@ func (rd *Reader) AuditEntries(ctx context.Context, f *AuditFilter, before job.I
 		case scanned == maxScannedRows, len(list) == limit && f.matches(e):
 			next = before
 		case f.matches(e):
-			list = append(list, e)
+			list = append(list, wording.AuditEntry(e))
 		}
 		before, scanned = e.ID, scanned+1
 		return next == 0, nil

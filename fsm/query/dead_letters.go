@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/wording"
 )
 
 // DeadLetterGroup describes the dead letters of one type that failed in the same way.
@@ -128,7 +129,7 @@ func (rd *Reader) tryGroupFromCounters(f *model.JobFilter, g *deadLetterGrouper)
 		listed := emptyOrContains(f.Queues, group.Queue) && emptyOrContains(f.Types, group.Type) && emptyOrContains(f.ErrorKinds, group.ErrorKind)
 		if listed && zeroOrEqual(f.ErrorGroup, group.ID) {
 			g.add(DeadLetterGroup{
-				ID: group.ID, Type: group.Type, ErrorKind: group.ErrorKind, NewestMessage: group.NewestMessage, Count: group.Count, FirstFailedAt: group.FirstFailedAt, LastFailedAt: group.LastFailedAt, NewestJob: group.NewestJob,
+				ID: group.ID, Type: group.Type, ErrorKind: group.ErrorKind, NewestMessage: wording.Text(group.NewestMessage), Count: group.Count, FirstFailedAt: group.FirstFailedAt, LastFailedAt: group.LastFailedAt, NewestJob: group.NewestJob,
 				Owned: group.Owned, Trend: record.ShiftTrend(group.Trend, group.LastFailedAt, group.LastFailedAt),
 			})
 		}

@@ -7,6 +7,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/wording"
 )
 
 // LogQuery selects lines of a job's log.
@@ -156,6 +157,9 @@ func (rd *Reader) appendAttemptLog(ctx context.Context, rows []JobLogLine, j *mo
 				continue
 			}
 			r := JobLogLine{Attempt: a.Number, Fence: a.Fence, LogLine: line}
+			if line.DroppedLines > 0 { // apply may have added the line to mark the gap
+				r.Text = wording.Text(line.Text)
+			}
 			if i == head.HeadChunkCount && n == 0 {
 				r.DroppedLines += head.DroppedLines
 				r.DroppedBytes += head.DroppedBytes

@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/wording"
 )
 
 // Reader runs queries on the state of one node. It is safe for concurrent use.
@@ -55,12 +56,14 @@ func (rd *Reader) ids(ctx context.Context, query string, args ...any) ([]job.ID,
 
 // job returns the latest version of a job, or nil.
 func (rd *Reader) job(ctx context.Context, id job.ID) (*model.Job, error) {
-	return readLocked(rd, func() (*model.Job, error) { return rd.live.Tables.Jobs.Get(ctx, id) })
+	row, err := readLocked(rd, func() (*model.Job, error) { return rd.live.Tables.Jobs.Get(ctx, id) })
+	return wording.Job(row), err
 }
 
 // run returns the latest version of a run, or nil.
 func (rd *Reader) run(ctx context.Context, id job.ID) (*model.Run, error) {
-	return readLocked(rd, func() (*model.Run, error) { return rd.live.Tables.Runs.Get(ctx, id) })
+	row, err := readLocked(rd, func() (*model.Run, error) { return rd.live.Tables.Runs.Get(ctx, id) })
+	return wording.Run(row), err
 }
 
 // emptyOrContains, zeroOrEqual and containsAll match one field of a filter.

@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/wording"
 )
 
 // Queries on pending jobs. Like the queries in due.go, they reflect only the last flush.
@@ -167,7 +168,7 @@ func (rd *Reader) ReadyJobs(ctx context.Context, group ReadyGroup, after ReadyCu
 		indexed := readyPosOf(j)
 		j = t.CacheIfAbsent(j.ID, j)
 		if pending := j != nil && j.State == job.Pending; pending && ReadyGroupOf(j) == group && readyPosOf(j) == indexed {
-			jobs = append(jobs, ReadyJobOf(j))
+			jobs = append(jobs, ReadyJobOf(wording.Job(j)))
 		}
 		return len(jobs) < limit, nil
 	}

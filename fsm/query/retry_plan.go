@@ -3,11 +3,13 @@ package query
 import (
 	"cmp"
 	"context"
+	"errors"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/retryplan"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/wording"
 )
 
 // RetryPlan returns what a retry of the finished job j would do now. It returns the errors of retryplan.Build.
@@ -18,7 +20,18 @@ func (rd *Reader) RetryPlan(ctx context.Context, j *model.Job, o retryplan.Optio
 		plan, rejection = retryplan.Build(src, j, o)
 		return plan, src.err
 	})
-	return plan, cmp.Or(err, rejection)
+	return plan, cmp.Or(err, wordRejection(rejection))
+}
+
+func wordRejection(err error) error {
+	if refusal, ok := errors.AsType[*retryplan.Refusal](err); ok {
+		refusal.Err = wording.Error(refusal.Err)
+		return refusal
+	}
+	if rejection, ok := errors.AsType[*job.Error](err); ok {
+		return wording.Error(rejection)
+	}
+	return err
 }
 
 // rowSource implements retryplan.Source, and keeps the first read error. SwapMu must be held.

@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/wording"
 )
 
 // RunFilter selects workflow runs. Every field that is set must match. The zero filter selects the
@@ -196,5 +197,6 @@ func runSummary(r *model.Run) *model.Run {
 // AllRuns lists the flushed runs of all namespaces in ID order, starting after the given ID. It is
 // meant for tests, and does not limit the size of the result.
 func (rd *Reader) AllRuns(ctx context.Context, after job.ID, limit int) ([]*model.Run, error) {
-	return collect(ctx, rd, database.Document[model.Run], sqlRunsAfterID, after, limit)
+	runs, err := collect(ctx, rd, database.Document[model.Run], sqlRunsAfterID, after, limit)
+	return wording.InPlace(runs, wording.Run), err
 }

@@ -11,7 +11,9 @@ import (
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/internal/segment"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/wording"
 )
 
 // jobSearch iterates over the jobs that match a filter, in ascending or descending ID order. It
@@ -245,7 +247,7 @@ func (js *jobSearch) scanPacked(s *sourceCursor) error {
 		if !js.rawDocMayMatch(doc) {
 			continue
 		}
-		j, err := record.DecodeDoc[model.Job](doc)
+		j, err := decodeJob(doc)
 		if err != nil {
 			return err
 		}
@@ -330,7 +332,7 @@ func (js *jobSearch) readRows(ctx context.Context, s *sourceCursor) error {
 		if err != nil || !js.rawDocMayMatch(doc) {
 			return true, err
 		}
-		j, err := record.DecodeDoc[model.Job](doc)
+		j, err := decodeJob(doc)
 		if err != nil || js.needsDocument() && !js.filter.Matches(j) {
 			return true, err
 		}
@@ -364,7 +366,10 @@ func (js *jobSearch) readRows(ctx context.Context, s *sourceCursor) error {
 func (js *jobSearch) rawDocMayMatch(doc []byte) bool {
 	f := js.filter
 	has := func(text string) bool { return bytes.Contains(doc, []byte(text)) }
-	if !has(f.CorrelationID) || !js.mayContainFold(doc, f.Text) {
+	if !has(f.CorrelationID) {
+		return false
+	}
+	if !js.mayContainFold(doc, f.Text) && !fact.InDocument(doc) { // the text may be in the wording of a fact
 		return false
 	}
 	hasAny := func(list []string) bool { return len(list) == 0 || slices.ContainsFunc(list, has) }
@@ -408,4 +413,9 @@ func lowerASCII(c byte) byte {
 		return c + 'a' - 'A'
 	}
 	return c
+}
+
+func decodeJob(doc []byte) (*model.Job, error) {
+	j, err := record.DecodeDoc[model.Job](doc)
+	return wording.Job(j), err
 }

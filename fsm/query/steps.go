@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/jobcodec"
+	"github.com/orrery-io/orrery/internal/wording"
 )
 
 // maxStepPageBytes limits a page of steps or children, unless it has only one entry.
@@ -29,12 +30,18 @@ func (rd *Reader) JobStep(ctx context.Context, j *model.Job, name string) (*job.
 	if s := j.Steps.ChildStep(name); s != nil {
 		return new(s.AsStep()), nil
 	}
-	return readLocked(rd, func() (*job.Step, error) { return rd.live.Tables.FinishedStep(ctx, j, name) })
+	step, err := readLocked(rd, func() (*job.Step, error) { return rd.live.Tables.FinishedStep(ctx, j, name) })
+	return wording.Step(step), err
 }
 
 // JobSteps returns a page of at most limit finished steps of j, after skipping offset steps. The page can
 // be shorter even if there are more steps.
 func (rd *Reader) JobSteps(ctx context.Context, j *model.Job, offset, limit int) ([]job.Step, error) {
+	page, err := rd.storedSteps(ctx, j, offset, limit)
+	return wording.Each(page, wording.Step), err
+}
+
+func (rd *Reader) storedSteps(ctx context.Context, j *model.Job, offset, limit int) ([]job.Step, error) {
 	s := cmp.Or(j.Steps, new(job.Steps))
 	if offset < len(s.Done) {
 		return slices.Clone(s.Done[offset:min(offset+limit, len(s.Done))]), nil
@@ -110,7 +117,7 @@ func (rd *Reader) JobChildren(ctx context.Context, parent job.ID, step string, o
 		if size += (*jobcodec.Child)(c).Msgsize(); size > maxStepPageBytes && len(page) > 0 {
 			break
 		}
-		page = append(page, *c)
+		page = append(page, *wording.Child(c))
 	}
 	return page, nil
 }
@@ -137,5 +144,6 @@ func readStepPage[T, E any, P record.DocumentPtr[T]](ctx context.Context, rd *Re
 // NotableChildren returns at most limit children of a step that have not completed: first those that
 // failed, then the unfinished ones, and then the cancelled ones. It reads the state as of the last flush.
 func (rd *Reader) NotableChildren(ctx context.Context, parent job.ID, step string, limit int) ([]job.Child, error) {
-	return readStepPage(ctx, rd, publicChild, sqlNotableChildren, parent, step, limit)
+	page, err := readStepPage(ctx, rd, publicChild, sqlNotableChildren, parent, step, limit)
+	return wording.Each(page, wording.Child), err
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -18,14 +19,7 @@ const MaxEventDetailBytes = 256
 // TruncateEventDetail returns s unchanged if it fits in MaxEventDetailBytes. Otherwise it truncates s at
 // a rune boundary and appends an ellipsis.
 func TruncateEventDetail(s string) string {
-	if len(s) <= MaxEventDetailBytes {
-		return s
-	}
-	n := MaxEventDetailBytes
-	for n > MaxEventDetailBytes-4 && s[n]&0xc0 == 0x80 {
-		n--
-	}
-	return s[:n] + "…"
+	return fact.Truncate(s, MaxEventDetailBytes)
 }
 
 // JSONOrNull returns payload, or the JSON value null if it is empty.

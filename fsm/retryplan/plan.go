@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -41,21 +42,18 @@ type Plan struct {
 func Build(src Source, j *model.Job, o Options) (*Plan, error) {
 	switch step := src.Step(j, o.Step()); {
 	case o.From != "" && o.Only != "":
-		return nil, job.Errorf(job.Invalid, "invalid_value", "a retry cannot have both from and only")
+		return nil, fact.RetryFromAndOnly.Reject()
 	case o.Step() != "" && step == nil && !isUnfinished(j, o.Step()):
-		return nil, job.Errorf(job.Invalid, "unknown_step", "job %d has no step named %q", j.ID, o.Step()).
-			WithHint("`orrery job show %d` lists its steps", j.ID)
+		return nil, fact.UnknownStep.Reject(j.ID, o.Step())
 	case o.Only != "" && step != nil && step.Error == nil:
-		return nil, job.Errorf(job.Conflict, "step_completed", "step %q of job %d has completed, and later steps may depend on its result", o.Only, j.ID).
-			WithHint("to repeat them too, run `orrery job retry %d --from %q`", j.ID, o.Only)
+		return nil, fact.StepCompleted.Reject(o.Only, j.ID)
 	}
 	first := planJob(src, j, o, true)
 	plan := &Plan{Jobs: []*JobPlan{first}}
 	for child := j; child.Parent != nil; {
 		parent := src.Job(child.Parent.Job)
 		if !canResume(src, parent, child) {
-			return nil, job.Errorf(job.Conflict, "job_owned_by_parent", "job %d cannot be retried because its parent, job %d, has not failed or no longer needs it", child.ID, child.Parent.Job).
-				WithHint("submit a new job")
+			return nil, fact.ParentNotResumable.Reject(child.ID, child.Parent.Job)
 		}
 		inherited := Options{Only: child.Parent.Step}
 		if o.From != "" {
@@ -75,8 +73,7 @@ func Build(src Source, j *model.Job, o Options) (*Plan, error) {
 	}
 	c := checker{src: src, budget: maxCheckedChildren}
 	if cause := c.failedStep(first); o.UseRecorded && cause != nil && cause.Children != nil && cause.Error.Kind == job.DivergedKind {
-		return nil, job.Errorf(job.Conflict, "child_diverged", "job %d has not diverged, but its child, job %d, has", j.ID, cause.Children.Child).
-			WithHint("run `orrery job retry %d --use-recorded`", cause.Children.Child)
+		return nil, fact.ChildDiverged.Reject(j.ID, cause.Children.Child)
 	}
 	if refusal := c.check(first); refusal != nil {
 		return nil, refusal

@@ -5,11 +5,12 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
 // CodeNeedsStep is the error code of a Refusal.
-const CodeNeedsStep = "retry_needs_step"
+const CodeNeedsStep = fact.CodeNeedsStep
 
 // CleanupSkippedKind is the error kind of a job whose cancellation may have prevented its own cleanup.
 const CleanupSkippedKind = "cleanup_skipped"
@@ -44,12 +45,12 @@ type checker struct {
 // check returns the outermost obstacle to p. A parent that has reacted may have reversed more than its child.
 func (c *checker) check(p *JobPlan) *Refusal {
 	if p.From == "" && hasSkippedStep(p.Job) {
-		err := job.Errorf(job.Conflict, CodeNeedsStep, "job %d ran step %q before it failed outside any step, and its handler now skips that step", p.Job.ID, p.Job.Error.Step)
+		err := fact.RetrySkipsStep.Reject(p.Job.ID, p.Job.Error.Step)
 		return refuseUnlessFrom(p.Job.ID, p.Job.Error.Step, err)
 	}
 	if cause := c.failedStep(p); cause != nil && p.From == "" {
 		if !p.Removes(cause.Name) && model.DeliveredCancellation(cause) {
-			err := job.Errorf(job.Conflict, CodeNeedsStep, "job %d was cancelled at step %q, so it would only be cancelled again", p.Job.ID, cause.Name)
+			err := fact.RetryCancelledAgain.Reject(p.Job.ID, cause.Name)
 			return refuseUnlessFrom(p.Job.ID, cause.Name, err)
 		}
 		if !p.Removes(cause.Name) {
@@ -104,8 +105,8 @@ func (c *checker) checkChildren(parent job.ID, step *job.Step, mustResume bool) 
 		}
 		child := c.src.Job(record.ID)
 		if child != nil && child.CleaningUp() { // it could reverse the work of its successor
-			err := job.Errorf(job.Conflict, CodeNeedsStep, "job %d, a child in step %q of job %d, is still cleaning up", child.ID, step.Name, parent)
-			return &Refusal{Job: parent, Step: step.Name, Err: err.WithHint("wait for it with `orrery job wait %d`", child.ID)}
+			err := fact.ChildCleaningUp.Reject(child.ID, step.Name, parent)
+			return &Refusal{Job: parent, Step: step.Name, Err: err}
 		}
 		if !mustResume {
 			continue
@@ -133,17 +134,14 @@ func CheckChild(src Source, parent job.ID, step string, c *job.Child) *Refusal {
 	r := &Refusal{Job: parent, Step: step, AllowsOnly: true}
 	switch {
 	case run == nil:
-		r.Err = job.Errorf(job.Conflict, CodeNeedsStep, "child %d in step %q of job %d has been deleted, and a new child would repeat its completed steps", c.ID, step, parent).
-			WithHint("to repeat them, run `orrery job retry %d --only %q`", parent, step)
+		r.Err = fact.ChildDeleted.Reject(c.ID, step, parent)
 	case c.State.Terminal() && !run.State.Ended(), run.State == job.RunCompleted, run.HasUnprocessedRetry(): // an operator has resumed it
 		return nil
 	case isFinal(run):
-		r.Err = job.Errorf(job.Conflict, CodeNeedsStep, "run %d in step %q of job %d cannot be resumed after its rollback or termination, and a new run would repeat its completed steps", c.ID, step, parent).
-			WithHint("to start a new run, run `orrery job retry %d --only %q`", parent, step)
+		r.Err = fact.ChildRunFinal.Reject(c.ID, step, parent)
 	default:
 		r.Run = run.ID
-		r.Err = job.Errorf(job.Conflict, CodeNeedsStep, "run %d in step %q of job %d did not complete, and a new run would repeat its completed steps", c.ID, step, parent).
-			WithHint("first resume it with `orrery run retry %d`, or start a new run with `orrery job retry %d --only %q`", c.ID, parent, step)
+		r.Err = fact.ChildRunIncomplete.Reject(c.ID, step, parent)
 	}
 	r.Err.Job = parent
 	return r
@@ -166,31 +164,25 @@ func hasSkippedStep(j *model.Job) bool {
 func checkOnly(p *JobPlan) *Refusal {
 	isCancellation := func(c Change) bool { return c.Step.Name == p.Only && model.DeliveredCancellation(&c.Step) }
 	isSignal := func(s job.Step) bool { return s.Signal != "" && s.Error == nil }
-	problem := ""
 	switch {
 	case p.Only == "":
 		return nil
 	case slices.ContainsFunc(p.Finished, isCancellation):
-		problem = "was cancelled at"
+		return refuseUnlessFrom(p.Job.ID, p.Only, fact.OnlyAfterCancellation.Reject(p.Job.ID, p.Only))
 	case slices.ContainsFunc(p.Reactions, isSignal):
-		problem = "received a signal after"
+		return refuseUnlessFrom(p.Job.ID, p.Only, fact.OnlyAfterSignal.Reject(p.Job.ID, p.Only))
 	default:
 		return nil
 	}
-	err := job.Errorf(job.Conflict, CodeNeedsStep, "job %d %s step %q, so the later steps cannot be kept", p.Job.ID, problem, p.Only)
-	return refuseUnlessFrom(p.Job.ID, p.Only, err)
 }
-
-const reversalHint = "if the handler has reversed earlier work, as with a refund, pass the first reversed step to --from; otherwise "
 
 func refuseUnlessFrom(id job.ID, step string, err *job.Error) *Refusal {
 	err.Job = id
-	return &Refusal{Job: id, Step: step, Err: err.WithHint(reversalHint+"run `orrery job retry %d --from %q`", id, step)}
+	return &Refusal{Job: id, Step: step, Err: err}
 }
 
 func refuseHandled(id job.ID, step string) *Refusal {
-	err := job.Errorf(job.Conflict, CodeNeedsStep, "job %d ran more steps after step %q failed, so this retry would end with the same error", id, step).
-		WithHint(reversalHint+"`orrery job retry %d --only %q` keeps all completed work, and `orrery job retry %[1]d --from %[2]q` repeats it from that step on", id, step)
+	err := fact.FailureHandled.Reject(id, step)
 	err.Job = id
 	return &Refusal{Job: id, Step: step, AllowsOnly: true, Err: err}
 }

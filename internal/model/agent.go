@@ -59,7 +59,8 @@ type Agent struct {
 	// PendingStop is the stop request that the agent has not carried out yet.
 	PendingStop *PendingStop `json:"pending_stop,omitempty" msg:"or,omitempty"`
 
-	// History holds up to MaxAgentHistory of the most recent changes, oldest first.
+	// History holds up to MaxAgentHistory of the most recent changes, oldest first. Their details
+	// hold facts; see wording.AgentChange.
 	History []job.AgentChange `json:"-" msg:"hi,omitempty"`
 
 	// FirstSeenAt is when the agent first connected. All of an agent's times use the leader's clock.

@@ -2,11 +2,11 @@ package model
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/fact"
 )
 
 //go:generate go run ../cmd/msgpgen audit.go
@@ -63,7 +63,7 @@ func (e *AuditEntry) AddRequesters(names ...string) {
 func (r *Run) StepAuditEntry(step string) AuditEntry {
 	e := AuditEntry{
 		Category: job.AuditExecution, Identity: r.RunAs, Namespace: cmp.Or(r.Namespace, job.DefaultNamespace),
-		Subject: DescribeStep(step) + " of " + r.AuditSubject(),
+		Subject: fact.AuditStep.Text(step, r.AuditSubject()),
 	}
 	e.AddRequesters(r.ReopenedBy, r.CreatedBy)
 	e.AddRequesters(r.Initiators...)
@@ -72,18 +72,18 @@ func (r *Run) StepAuditEntry(step string) AuditEntry {
 
 // AuditSubject describes the run and its origin.
 func (r *Run) AuditSubject() string {
-	text := fmt.Sprintf("run %d of workflow %s version %d", r.ID, r.Workflow, r.Version)
+	text := fact.AuditRun.Text(r.ID, r.Workflow, r.Version)
 	if r.Cause.Kind != "" && r.Cause.Kind != "run" {
-		text += ", from " + r.Cause.Kind + " " + r.Cause.Name
+		text += ", " + fact.AuditCause.Text(r.Cause.Kind, r.Cause.Name)
 	}
 	if r.Chain != nil && r.Chain.Root != 0 {
-		text += fmt.Sprintf(", from run %d (%s)", r.Chain.Root, strings.Join(r.Chain.AncestorWorkflows, ", "))
+		text += ", " + fact.AuditChain.Text(r.Chain.Root, strings.Join(r.Chain.AncestorWorkflows, ", "))
 	}
 	return text
 }
 
 // AuditSubject describes the kind of job, without its payload.
-func (s *Spec) AuditSubject() string { return "type " + s.Type + " in queue " + s.Queue }
+func (s *Spec) AuditSubject() string { return fact.AuditJob.Text(s.Type, s.Queue) }
 
 // AuditStream tracks the audit entries of one identity in one category. The entries have
 // consecutive sequence numbers, so that the oldest can be deleted without a query.

@@ -61,9 +61,3 @@ type Channel struct {
 
 // Key returns the channel's storage key.
 func (c *Channel) Key() Key { return KeyOf(c.Namespace, c.Name) }
-
-// ErrNoChannel returns the error for a channel that does not exist.
-func ErrNoChannel(name string) *job.Error {
-	return job.Errorf(job.NotFound, "channel_not_found", "channel %q not found", name).
-		WithHint("list the channels with `orrery channel ls`, or create one with `orrery channel set`")
-}

@@ -1,6 +1,9 @@
 package model
 
-import "github.com/orrery-io/orrery/api/job"
+import (
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/fact"
+)
 
 //go:generate go run ../cmd/msgpgen job.go
 
@@ -305,12 +308,12 @@ func (j *Job) RequiredVersion() string {
 }
 
 // CheckPayloadChange returns an error if the job's saved progress prevents a change to its payload.
+// The error holds a fact; see wording.Error.
 func (j *Job) CheckPayloadChange() *job.Error {
 	if !j.HasSavedProgress() {
 		return nil
 	}
-	return job.Errorf(job.Conflict, "job_has_progress", "cannot change the payload of job %d because it has saved steps or a checkpoint for its current payload", j.ID).
-		WithHint("omit the payload to let the job resume; to start over with a new payload, submit a new job and cancel or delete job %d", j.ID)
+	return fact.JobHasProgress.Reject(j.ID)
 }
 
 // EverStarted reports whether the job has had an attempt. A revoked attempt counts only if it saved

@@ -1,8 +1,6 @@
 package model
 
 import (
-	"cmp"
-
 	"github.com/orrery-io/orrery/api/job"
 )
 
@@ -44,12 +42,4 @@ func (q *Quota) RecentSubmissions(now job.Time) int64 {
 // WithSubmissions returns a copy of q that counts n more submissions.
 func (q *Quota) WithSubmissions(n int, now job.Time) *Quota {
 	return &Quota{Limits: q.Limits, RateLevel: q.rateLevel(now) + int64(n)*int64(job.Minute), RateLevelAt: now}
-}
-
-// ErrQuotaExceeded returns the error for a request that does not fit into the named quota. The
-// advice tells the client how to lower the usage.
-func ErrQuotaExceeded(namespace, quota string, used, limit int64, advice string) *job.Error {
-	namespace = cmp.Or(namespace, job.DefaultNamespace)
-	return job.Errorf(job.Overloaded, job.CodeQuotaExceeded, "the %s quota of namespace %s does not allow this: %d of %d are used", quota, namespace, used, limit).
-		WithHint("%s; `orrery namespace quota %s` shows the quotas, and a cluster administrator can raise them", advice, namespace)
 }

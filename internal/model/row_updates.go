@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/fact"
 )
 
 // CopyRelations returns a copy of the job's relations, to be edited and passed to SetRelations.
@@ -61,7 +62,7 @@ func TruncateReason(reason string) string {
 	if len(reason) <= job.MaxShortReasonBytes {
 		return reason
 	}
-	return strings.ToValidUTF8(reason[:job.MaxShortReasonBytes-len(ellipsis)], "") + ellipsis
+	return fact.Truncate(reason, job.MaxShortReasonBytes-len(ellipsis))
 }
 
 // nilIfEmpty returns nil for an empty list. Rows must never contain a list that is empty but not

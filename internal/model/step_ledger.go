@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/fact"
 )
 
 // StepLedger is the bookkeeping for a job's steps and children that clients do not see.
@@ -143,12 +144,12 @@ func (j *Job) AwaitingStep(child *job.Parent) *job.ChildStep {
 }
 
 // CheckStepKind returns an error if a handler has reached a stored step as another kind of step.
+// The error holds a fact; see wording.Error.
 func CheckStepKind(name string, stored, reached job.StepKind) *job.Error {
 	if stored == reached {
 		return nil
 	}
-	return job.Errorf(job.Conflict, "step_changed", "step %q was recorded with the kind %s, but now has the kind %s", name, stored, reached).
-		WithHint("give the new step another name, or pin the handler's jobs to its version")
+	return fact.StepKindChanged.Reject(name, stored, reached)
 }
 
 // AcceptsInput reports whether a handler that passes the given digest may continue s.

@@ -171,12 +171,6 @@ func TransitionAllowed(s job.State, a JobAction, next job.State) bool {
 // ActionAllowed reports whether action a is allowed for a job in state s.
 func ActionAllowed(s job.State, a JobAction) bool { return stateTransitions[s][a] != 0 }
 
-// WrongStateError returns the error for an action that is not allowed in the job's state.
-func WrongStateError(id job.ID, s job.State, a JobAction) *job.Error {
-	return job.Errorf(job.Conflict, "wrong_state", "job %d %s and cannot be %s", id, textutil.StatePhrase(s.String()), a).
-		WithHint("check the job's current state with GET /v1/jobs/%d", id)
-}
-
 // bulkActionRules has two values for each bulk action. The first is the action to apply to each
 // job. The second lists the job states to select if the filter specifies none.
 var bulkActionRules = [...]struct {

@@ -34,12 +34,6 @@ func TestStateTable(t *testing.T) {
 			}
 		}
 	})
-	t.Run("the error includes the job's state", func(t *testing.T) {
-		t.Parallel()
-		if got := WrongStateError(7, job.Completed, ActCancel).Error(); got != "job 7 is completed and cannot be cancelled" {
-			t.Fatal(got)
-		}
-	})
 }
 
 func TestStates(t *testing.T) {

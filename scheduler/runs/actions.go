@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/internal/auth/secret"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
+	"github.com/orrery-io/orrery/internal/wording"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
@@ -87,10 +88,10 @@ func (t *leaderTerm) renderAction(ctx context.Context, a *leaderAction) (rendere
 	switch {
 	case rendered == nil:
 	case rendered.Call != nil:
-		rendered.Call.Audit = r.StepAuditEntry(a.step)
+		rendered.Call.Audit = *wording.AuditEntry(new(r.StepAuditEntry(a.step)))
 		rendered.Call.Traceparent = t.Tracer.StepTraceparent(r, a.step)
 	case rendered.Notify != nil:
-		rendered.Notify.Audit = r.StepAuditEntry(a.step)
+		rendered.Notify.Audit = *wording.AuditEntry(new(r.StepAuditEntry(a.step)))
 		rendered.Notify.Traceparent = t.Tracer.StepTraceparent(r, a.step)
 	}
 	return rendered, e.firstErr

@@ -4,7 +4,9 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/wording"
 )
 
 // ResolveChannel returns the current definition of a channel that is about to receive a message.
@@ -14,7 +16,7 @@ import (
 func ResolveChannel(m *fsm.Machine, namespace, name string) (*model.Channel, *job.Error) {
 	c := m.Channel(model.KeyOf(namespace, name))
 	if c == nil {
-		return nil, model.ErrNoChannel(name)
+		return nil, wording.Error(fact.ChannelNotFound.Reject(name))
 	}
 	sendsSecret := c.PasswordSecret != "" || c.RoutingKeySecret != "" && c.URL != ""
 	if sendsSecret && !access.Resolve(m, c.UpdatedBy).Can(access.Operate, access.Target{Namespace: namespace}) {

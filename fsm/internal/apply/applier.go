@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/apply/schedules"
 	"github.com/orrery-io/orrery/fsm/internal/apply/store"
 	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -120,7 +121,7 @@ func (a *Applier) applyCommandSideEffects() {
 // handler.
 func (a *Applier) ApplyCommand(it *command.Item, r *command.Result) *job.Error {
 	if !a.Catalog.HasNamespace(it.Namespace) {
-		return entry.ErrNoNamespace(it.Namespace)
+		return fact.NamespaceNotFound.Reject(it.Namespace)
 	}
 	c := it.Command
 	k := c.Kind()
@@ -128,7 +129,7 @@ func (a *Applier) ApplyCommand(it *command.Item, r *command.Result) *job.Error {
 		entry.Abort(fmt.Errorf("command %T (kind %d) is not supported by this version of Orrery", c, k))
 	}
 	if a.SchemaVersion < a.MaxSchemaVersion && a.SchemaVersion < command.MinSchemaVersion(c) {
-		return command.ErrTooNew(k)
+		return fact.CommandTooNew.Reject(k)
 	}
 	return a.handlers[k].Apply(c, r)
 }

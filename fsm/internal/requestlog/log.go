@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -123,14 +124,11 @@ func (l *Log) isFullFor(it *command.Item) bool {
 
 func errRequestReused(key string) *job.Error {
 	_, id := model.Key(key).Split()
-	return job.Errorf(job.IdempotencyMismatch, "request_id_reused", "request ID %q was already used for a different request", id).
-		WithHint("use a new ID for each request, and retry a request with exactly the same method, path and body")
+	return fact.RequestIDReused.Reject(id)
 }
 
 func errRequestsFull(limit int64) *job.Error {
-	return job.Errorf(job.Overloaded, "request_ids_full", "the cluster's storage for request IDs is full (%d MiB); new request IDs are rejected until older ones expire", limit>>20).
-		WithHint("try again in a few seconds, submit many jobs in one request, " +
-			"or omit Orrery-Request-Id from requests that are safe to repeat")
+	return fact.RequestIDsFull.Reject(limit >> 20)
 }
 
 // clockAt computes the request log's time for a new log entry with the given timestamp. The expiry

@@ -17,6 +17,7 @@ import (
 	"github.com/orrery-io/orrery/internal/lang/selector"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/wire"
+	"github.com/orrery-io/orrery/internal/wording"
 )
 
 // Scheduler is the part of the scheduler that this package uses.
@@ -204,7 +205,7 @@ func (h *Handler) getAgentHistory(x *rest.Exchange) (*api.AgentHistory, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &api.AgentHistory{Changes: append([]job.AgentChange{}, agent.History...)}, nil
+	return &api.AgentHistory{Changes: append([]job.AgentChange{}, wording.Each(agent.History, wording.AgentChange)...)}, nil
 }
 
 // Hub accepts WebSocket connections from agents.

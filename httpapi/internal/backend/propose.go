@@ -12,6 +12,8 @@ import (
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/fact"
+	"github.com/orrery-io/orrery/internal/wording"
 )
 
 // ProposeTimeout limits how long a request waits for its commands to be committed.
@@ -114,7 +116,7 @@ func (b *Backend) CheckCommandSupported(ctx context.Context, c command.Command) 
 	if err := b.Machine.Flush(ctx); err != nil || supported() {
 		return err
 	}
-	return command.ErrTooNew(c.Kind())
+	return wording.Error(fact.CommandTooNew.Reject(c.Kind()))
 }
 
 // CheckRelatedJobsSize enforces the related_jobs limit on a whole request. It adds up the sizes of

@@ -12,8 +12,10 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/auth/secret"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/model/channel"
+	"github.com/orrery-io/orrery/internal/wording"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
@@ -87,7 +89,7 @@ func (h *Handler) listChannels(x *rest.Exchange) (*api.ChannelList, error) {
 func (h *Handler) getChannel(x *rest.Exchange) (*job.Channel, error) {
 	c := h.Machine.Channel(x.Key())
 	if c == nil {
-		return nil, model.ErrNoChannel(x.Name)
+		return nil, wording.Error(fact.ChannelNotFound.Reject(x.Name))
 	}
 	return c.Public(), nil
 }

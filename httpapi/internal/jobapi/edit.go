@@ -9,8 +9,10 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/httpapi/internal/submission"
 	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/jsonscan"
+	"github.com/orrery-io/orrery/internal/wording"
 )
 
 func (h *Handler) jobEditRoutes() []rest.Route {
@@ -131,7 +133,7 @@ func (h *Handler) deleteJob(x *rest.Exchange) error {
 			return job.Errorf(job.Conflict, "job_has_dependents", "cannot delete job %d because dependent jobs are waiting for it to be retried", x.ID).
 				WithHint("retry the job, or cancel its dependents; GET /v1/jobs?state=scheduled lists waiting jobs")
 		}
-		return model.WrongStateError(x.ID, j.State, model.ActDelete).WithHint("cancel the job first with POST /v1/jobs/%d/cancel", x.ID)
+		return wording.Error(fact.WrongState.Reject(x.ID, j.State, model.ActDelete)).WithHint("cancel the job first with POST /v1/jobs/%d/cancel", x.ID)
 	}
 	return nil
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/submission"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/wording"
 	"github.com/orrery-io/orrery/scheduler/admission"
 )
 
@@ -45,7 +46,7 @@ func (r *deadLetterRequest) admitEdit(edit *admission.EditAdmitter, j *model.Job
 		return nil
 	}
 	if len(r.change.Payload) > 0 {
-		if err := j.CheckPayloadChange(); err != nil {
+		if err := wording.Error(j.CheckPayloadChange()); err != nil {
 			return err
 		}
 	}

@@ -7,8 +7,9 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/auth/access"
-	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/overload/connlimit"
+	"github.com/orrery-io/orrery/internal/wording"
 )
 
 // maxWatchersPerToken limits the streams that one watch token has on a node.
@@ -108,7 +109,7 @@ func (x *Exchange) admitLongRequest(namespace string) error {
 	case watchers && s.longRequests[requestGroup{token: x.WatchToken}] >= maxWatchersPerToken:
 		return errTooManyWatchers
 	case quota > 0 && open >= quota:
-		return model.ErrQuotaExceeded(namespace, job.QuotaStreams, open, quota, "close some streams, calls or waiting requests, or use another node")
+		return wording.Error(fact.QuotaExceeded.Reject(job.QuotaStreams, namespace, open, quota))
 	case exhausted, limit > 0 && s.longRequests[requestGroup{watchers: watchers, wholeNode: true}] >= int64(limit):
 		return ErrTooManyStreams
 	case watchers && !connlimit.MarkGuest(x.Request): // last, so that a rejected watcher's connection can be evicted

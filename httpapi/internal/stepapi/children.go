@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/wire"
+	"github.com/orrery-io/orrery/internal/wording"
 )
 
 // startChildren proposes the page in m if it is the next one, and reports the state of the step.
@@ -88,7 +89,7 @@ func (s *Session) reportChildren(ctx context.Context, j *model.Job, m *wire.Step
 		ack.Pending = ack.Outcome == nil
 		return err
 	}
-	if err := cmp.Or(model.CheckStepKind(m.Name, step.Kind, m.Children.Kind), checkWithinLimits(step)); err != nil {
+	if err := cmp.Or(wording.Error(model.CheckStepKind(m.Name, step.Kind, m.Children.Kind)), checkWithinLimits(step)); err != nil {
 		return err
 	}
 	ack.Pending = true

@@ -40,13 +40,7 @@ func CheckAgentID(owner string, key model.Key, row *model.Agent, enrollment *mod
 		return job.Errorf(job.Forbidden, CodeDenied, "%s is not enrolled as agent %q in this namespace", owner, id).
 			WithHint("start the agent with the ID under which it enrolled")
 	case enrollment != nil && owner != enrolled, row != nil && row.Identity != owner:
-		return ErrAgentIDTaken(id)
+		return errAgentIDTaken(id)
 	}
 	return nil
-}
-
-// ErrAgentIDTaken returns the error for an agent ID that belongs to another identity.
-func ErrAgentIDTaken(id string) *job.Error {
-	return job.Errorf(job.Forbidden, "agent_id_taken", "the agent ID %q belongs to another identity", id).
-		WithHint("use another ID, or ask an administrator to free this one with `orrery agent rm` or `orrery agent enrollment rm`")
 }

@@ -37,20 +37,6 @@ func JobTarget(namespace string, s *model.Spec) Target {
 	return Target{Namespace: namespace, Queue: s.Queue, Type: s.Type}
 }
 
-// String describes the target, as in `queue "mail" in namespace default`.
-func (t Target) String() string {
-	if t.Namespace == AllNamespaces {
-		return "all namespaces (*)"
-	}
-	var b strings.Builder
-	for _, part := range [][2]string{{"workflow", t.Workflow}, {"job type", t.Type}, {"queue", t.Queue}} {
-		if part[1] != "" {
-			fmt.Fprintf(&b, "%s %q in ", part[0], textutil.Excerpt(part[1]))
-		}
-	}
-	return b.String() + "namespace " + cmp.Or(t.Namespace, job.DefaultNamespace)
-}
-
 func isNarrowed(b *model.RoleBinding) bool { return len(b.Queues)+len(b.Types)+len(b.Workflows) > 0 }
 
 func appliesIn(b *model.RoleBinding, namespace string) bool {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -21,7 +22,7 @@ func (p Principal) CheckJobOfType(namespace string, s *model.Spec, fairnessFrom 
 	t := JobTarget(namespace, s)
 	if err != nil {
 		if s.Queue == d.Queue && !p.Can(View, t) { // the principal may not learn the type's defaults
-			return p.DeniedFor(Submit, "the default queue of "+Target{Namespace: namespace, Type: s.Type}.String())
+			return p.DeniedFor(Submit, fact.DefaultQueueOf.Text(Target{Namespace: namespace, Type: s.Type}.fact()))
 		}
 		return err
 	}
@@ -29,7 +30,7 @@ func (p Principal) CheckJobOfType(namespace string, s *model.Spec, fairnessFrom 
 		return nil
 	}
 	if field := overriddenDefault(s, fairnessFrom, d); field != "" {
-		return p.Denied(Operate, t).WithHint("the job overrides its type's default %s, which needs the operator role; omit the field", field)
+		return p.word(fact.DefaultOverridden.Wrap(p.denial(Operate, t), field))
 	}
 	return nil
 }
@@ -107,12 +108,12 @@ func (p Principal) CheckTypeDefaults(namespace, jobType string, old, next *job.D
 		return nil
 	}
 	if old.Queue != next.Queue || old.Requires != next.Requires {
-		return p.Denied(Operate, whole).WithHint("the defaults for queue and requires determine which agents receive other identities' jobs and secrets, so a narrowed role cannot change or remove them")
+		return p.word(fact.RoutingDefaultsDenied.Wrap(p.denial(Operate, whole)))
 	}
 	sameLimits := slices.Equal(old.Concurrency, next.Concurrency) && slices.Equal(old.Rate, next.Rate)
 	sameFairness := old.FairnessKey == next.FairnessKey && old.FairnessKeyFrom == next.FairnessKeyFrom
 	if !sameLimits || !sameFairness {
-		return p.Denied(Operate, whole).WithHint("jobs of other types can share limit keys, so a narrowed role cannot change the default concurrency, rate or fairness key")
+		return p.word(fact.LimitDefaultsDenied.Wrap(p.denial(Operate, whole)))
 	}
 	return nil
 }

@@ -1,10 +1,10 @@
 package access
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -25,6 +25,8 @@ type Principal struct {
 	Name string
 	// Bindings includes the bindings of the identity's groups. Do not modify it.
 	Bindings []model.RoleBinding
+
+	codedErrors bool // see WithCodedErrors
 }
 
 var everyPermission = []model.RoleBinding{{Role: RoleAdmin, Namespace: AllNamespaces}}
@@ -101,13 +103,12 @@ func (p Principal) Check(required Permission, t Target) *job.Error {
 
 // Denied returns the error for a missing permission.
 func (p Principal) Denied(required Permission, t Target) *job.Error {
-	return p.DeniedFor(required, t.String())
+	return p.word(p.denial(required, t))
 }
 
 // DeniedFor is like Denied, but takes a description of the resource, such as "job 7".
 func (p Principal) DeniedFor(required Permission, resource string) *job.Error {
-	return job.Errorf(job.Forbidden, CodeDenied, "%s lacks the %q permission for %s", cmp.Or(p.Name, "an anonymous client"), required, resource).
-		WithHint("`orrery whoami` shows your roles; an administrator can add a role with `orrery identity grant`")
+	return p.word(fact.Denied.Reject(p.Name, required, resource))
 }
 
 // CheckJob returns an error unless the principal may submit the job. Pass the final job, after
@@ -118,7 +119,7 @@ func (p Principal) CheckJob(namespace string, s *model.Spec) *job.Error {
 		return err
 	}
 	if Matches(privilegedTypes, s.Type) {
-		return p.checkPrivileged(t, "this job type controls an agent's machine")
+		return p.checkPrivileged(t, fact.PrivilegedType.Text())
 	}
 	return p.Check(Submit, t)
 }
@@ -133,8 +134,7 @@ func (p Principal) CheckSecrets(t Target, names []string) *job.Error {
 	}
 	for _, name := range names {
 		if !p.anyBinding(Submit, func(b *model.RoleBinding) bool { return covers(b, t) && Matches(b.Secrets, name) }) {
-			return job.Errorf(job.Forbidden, CodeDenied, "%s, and has no role that lists the secret %.100q for %s", p.Denied(Operate, whole).Message, name, t).
-				WithHint("an administrator can repeat the role's `orrery identity grant` command, with the same --queue, --type and --workflow flags, and add --secret")
+			return p.word(fact.SecretDenied.Wrap(p.denial(Operate, whole), fact.Truncate(name, 100), t.fact()))
 		}
 	}
 	return nil
@@ -143,7 +143,7 @@ func (p Principal) CheckSecrets(t Target, names []string) *job.Error {
 // CheckCall returns an error unless the principal may call a handler on agents. A call has no queue
 // and can reach any agent in the namespace, so a role that is narrowed to queues never allows it.
 func (p Principal) CheckCall(namespace, jobType string) *job.Error {
-	return p.checkPrivileged(Target{Namespace: namespace, Type: jobType}, "a call can reach any agent in the namespace")
+	return p.checkPrivileged(Target{Namespace: namespace, Type: jobType}, fact.PrivilegedCall.Text())
 }
 
 // checkPrivileged requires the Operate permission, or a submitter role that lists the target's job
@@ -152,7 +152,7 @@ func (p Principal) checkPrivileged(t Target, reason string) *job.Error {
 	if p.Can(Operate, t) || p.anyBinding(Submit, func(b *model.RoleBinding) bool { return covers(b, t) && namesType(b, t.Type) }) {
 		return nil
 	}
-	return p.Denied(Operate, t).WithHint("%s, so it needs the operator role, or a submitter role that lists the type explicitly", reason)
+	return p.word(fact.PrivilegeDenied.Wrap(p.denial(Operate, t), reason))
 }
 
 // CheckOwned returns an error unless the principal may act on a job, run or batch with the given
@@ -164,7 +164,7 @@ func (p Principal) CheckOwned(t Target, creator string) *job.Error {
 	if p.Can(Operate, t) {
 		return nil
 	}
-	return p.Denied(Operate, t).WithHint("you need the operator role to change another identity's job, run or batch")
+	return p.word(fact.NotOwner.Wrap(p.denial(Operate, t)))
 }
 
 // CheckRunAs returns an error unless the principal may save a definition in the namespace that runs
@@ -175,11 +175,10 @@ func (p Principal) CheckRunAs(store IdentityStore, namespace, name string) *job.
 		return nil
 	}
 	if t := (Target{Namespace: namespace}); !p.Can(Admin, t) {
-		return p.Denied(Admin, t).WithHint("only an administrator can set run_as to another identity; remove run_as to run as yourself")
+		return p.word(fact.RunAsDenied.Wrap(p.denial(Admin, t)))
 	}
 	if store.Identity(name) == nil {
-		return job.Errorf(job.Invalid, "unknown_identity", "run_as names the identity %q, which does not exist", name).
-			WithHint("create it with `orrery identity grant`")
+		return p.word(fact.UnknownRunAs.Reject(name))
 	}
 	return nil
 }

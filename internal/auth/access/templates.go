@@ -2,6 +2,7 @@ package access
 
 import (
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -25,7 +26,7 @@ func (p Principal) CheckSchedule(namespace string, s *model.ScheduleSpec, d *job
 	if s.Agent != "" {
 		// An agent executes a local schedule regardless of the template's queue, as it does a call.
 		t := Target{Namespace: namespace, Type: s.Template.Type}
-		if err := p.checkPrivileged(t, "a local schedule can run on any agent in the namespace"); err != nil {
+		if err := p.checkPrivileged(t, fact.PrivilegedSchedule.Text()); err != nil {
 			return err
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
 	"github.com/orrery-io/orrery/fsm/internal/apply/store"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -59,14 +60,14 @@ func (a *agentApplier) labelAgents(c *command.LabelAgents, r *command.Result) *j
 	for _, id := range c.IDs {
 		old := a.rows.Row(model.Key(id))
 		if old != nil && len(labels(old)) > job.MaxLabels {
-			return job.Errorf(job.Invalid, "too_many_labels", "agent %s would have more than %d server-assigned labels", old.ID, job.MaxLabels)
+			return fact.TooManyLabels.Reject(old.ID, job.MaxLabels)
 		}
 	}
 	changes := store.LabelPairs(c.Set)
 	for _, key := range c.RemoveKeys {
 		changes = append(changes, "!"+key)
 	}
-	detail := record.TruncateEventDetail("labels " + strings.Join(changes, ", "))
+	detail := record.TruncateEventDetail(fact.LabelsChanged.Text(strings.Join(changes, ", ")))
 	a.updateAgents(c.IDs, r, job.AgentChanged, func(next *model.Agent) (string, bool) {
 		was := next.ServerLabels
 		next.ServerLabels = labels(next)
@@ -80,7 +81,7 @@ func (a *agentApplier) clearServerLabels(key model.Key) {
 	a.updateAgents([]string{string(key)}, new(command.Result), job.AgentChanged, func(row *model.Agent) (string, bool) {
 		hadLabels := len(row.ServerLabels) > 0
 		row.ServerLabels = nil
-		return "labels removed, because a new key enrolled", hadLabels
+		return fact.LabelsReset.Text(), hadLabels
 	})
 }
 
@@ -118,7 +119,7 @@ func (a *agentApplier) uncordonIfUpgraded(old *model.Agent) {
 	a.updateAgents([]string{string(old.Key())}, new(command.Result), job.AgentUncordoned, func(next *model.Agent) (string, bool) {
 		next.Cordoned, next.PinnedOnly = nil, false
 		isGone := func(c job.Capability) bool { return c.Pin && !slices.Contains(next.Capabilities, c) }
-		return "a handler's version changed", slices.ContainsFunc(old.Capabilities, isGone)
+		return fact.HandlerVersionChanged.Text(), slices.ContainsFunc(old.Capabilities, isGone)
 	})
 }
 
@@ -132,7 +133,7 @@ func (a *agentApplier) setOrClearAgentOrders(c *command.RequestAgentAction, r *c
 			if next.PendingStop == nil || next.PendingStop.LogIndex != c.CompletedOrderIndex {
 				return "", false
 			}
-			detail := "completed: " + next.PendingStop.Action.String()
+			detail := fact.StopCompleted.Text(next.PendingStop.Action)
 			next.PendingStop = nil
 			return detail, true
 		})

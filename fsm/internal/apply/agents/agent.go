@@ -2,7 +2,6 @@ package agents
 
 import (
 	"cmp"
-	"fmt"
 	"reflect"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -12,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -39,7 +39,7 @@ func (a *agentApplier) commands() []entry.Handler {
 // setAgent creates or updates an agent's row, preserving the settings made by operators.
 func (a *agentApplier) setAgent(c *command.SetAgent) *job.Error {
 	if !a.Catalog.HasNamespace(c.Agent.Namespace) {
-		return entry.ErrNoNamespace(c.Agent.Namespace) // the namespace was deleted while the agent was connecting
+		return fact.NamespaceNotFound.Reject(c.Agent.Namespace) // the namespace was deleted while the agent was connecting
 	}
 	old := a.rows.Row(c.Agent.Key())
 	if err := access.CheckAgentID(c.Agent.Identity, c.Agent.Key(), old, a.findEnrollment(c.Agent.Key())); err != nil {
@@ -84,17 +84,17 @@ func (a *agentApplier) setAgent(c *command.SetAgent) *job.Error {
 // status. old is nil for a new agent.
 func (a *agentApplier) recordConnectionHistory(old, next *model.Agent) {
 	if old != nil && old.Version != next.Version {
-		a.appendAgentHistory(next, "upgraded", fmt.Sprintf("from version %s to %s", cmp.Or(old.Version, "unknown"), cmp.Or(next.Version, "unknown")))
+		a.appendAgentHistory(next, "upgraded", fact.AgentUpgraded.Text(cmp.Or(old.Version, "unknown"), cmp.Or(next.Version, "unknown")))
 	}
 	switch {
 	case old == nil:
-		a.appendAgentHistory(next, "connected", "for the first time")
+		a.appendAgentHistory(next, "connected", fact.FirstConnection.Text())
 	case old.Session == next.Session && !old.Status.Offline():
 		if old.Status != next.Status {
-			a.appendAgentHistory(next, next.Status.String(), "reported by the agent")
+			a.appendAgentHistory(next, next.Status.String(), fact.ReportedByAgent.Text())
 		}
 	case old.Node != next.Node:
-		a.appendAgentHistory(next, "moved", "from node "+old.Node)
+		a.appendAgentHistory(next, "moved", fact.AgentMoved.Text(old.Node))
 	default:
 		a.appendAgentHistory(next, "connected", "")
 	}
@@ -107,9 +107,9 @@ func (a *agentApplier) appendAgentHistory(next *model.Agent, event, detail strin
 
 // disconnectReasons maps each offline status to the detail recorded in the agent's history.
 var disconnectReasons = map[job.AgentStatus]string{
-	job.AgentDisconnected: "the connection closed",
-	job.AgentLost:         "no heartbeat before the lease expired",
-	job.AgentLeft:         "the agent shut down cleanly",
+	job.AgentDisconnected: fact.ConnectionClosed.Text(),
+	job.AgentLost:         fact.LeaseExpired.Text(),
+	job.AgentLeft:         fact.AgentShutDown.Text(),
 }
 
 // recordAgentSessionEnd marks an agent as offline, unless it has since started a newer session.

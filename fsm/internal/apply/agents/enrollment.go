@@ -3,12 +3,14 @@ package agents
 import (
 	"bytes"
 	"crypto/subtle"
+	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/tokenid"
 )
@@ -38,19 +40,9 @@ func (a *EnrollmentApplier) commands() []entry.Handler {
 // maxJoinTokensPerNamespace limits the unexpired join tokens, because they stay in memory.
 const maxJoinTokensPerNamespace = 1000
 
-// CodeInvalidJoinToken is the code of the error for a join token that is unknown, expired or used up.
-const CodeInvalidJoinToken = "invalid_join_token" //nolint:gosec // an error code, not a credential
+var errKeyInUse = fact.AgentKeyInUse.Reject()
 
-var errKeyInUse = job.Errorf(job.Forbidden, "key_in_use", "the agent's key already belongs to another agent or identity").
-	WithHint("give each agent its own key file")
-
-var errKeyRevoked = job.Errorf(job.Forbidden, "enrollment_revoked", "the agent's key was revoked, so it cannot enroll again").
-	WithHint("delete the agent's key file and restart the agent, which then generates a new key")
-
-// ErrNoEnrollment returns the error for an agent that is not enrolled.
-func ErrNoEnrollment(agent string) *job.Error {
-	return job.Errorf(job.NotFound, "enrollment_not_found", "agent %q is not enrolled", agent)
-}
+var errKeyRevoked = fact.AgentKeyRevoked.Reject()
 
 func (a *EnrollmentApplier) createJoinToken(c *command.CreateJoinToken) *job.Error {
 	if a.tables.JoinToken(c.Token.ID) != nil {
@@ -58,8 +50,7 @@ func (a *EnrollmentApplier) createJoinToken(c *command.CreateJoinToken) *job.Err
 	}
 	count := entry.CountWhere(a.tables.JoinTokens, func(t *model.JoinToken) bool { return t.Namespace == a.Namespace && t.ExpiresAt > a.Now })
 	if count >= maxJoinTokensPerNamespace {
-		return job.Errorf(job.Conflict, "too_many_tokens", "the namespace already has %d join tokens, which is the limit", count).
-			WithHint("revoke a join token that you no longer need")
+		return fact.TooManyJoinTokens.Reject(count)
 	}
 	tables.RemoveWhere(a.tables.JoinTokens, func(t *model.JoinToken) bool { return t.ExpiresAt <= a.Now })
 	next := new(c.Token)
@@ -70,7 +61,7 @@ func (a *EnrollmentApplier) createJoinToken(c *command.CreateJoinToken) *job.Err
 
 func (a *EnrollmentApplier) revokeJoinToken(c *command.RevokeJoinToken) *job.Error {
 	if t := a.tables.JoinToken(c.ID); t == nil || t.Namespace != a.Namespace {
-		return ErrNoToken(c.ID)
+		return fact.TokenNotFound.Reject(c.ID)
 	}
 	a.tables.JoinTokens.Remove(model.Key(c.ID))
 	return nil
@@ -85,47 +76,35 @@ func CheckEnrollment(s *tables.Set, namespace string, c *command.EnrollAgent, no
 	old := s.Enrollment(key)
 	if old != nil && subtle.ConstantTimeCompare(old.KeyHash, c.KeyHash) == 1 {
 		if old.State == job.EnrollmentRevoked {
-			return nil, errEnrollmentRevoked(c.Agent)
+			return nil, fact.EnrollmentRevoked.Reject(c.Agent)
 		}
 		return old, nil
-	}
-	invalid := func(format string, args ...any) *job.Error {
-		return job.Errorf(job.Unauthorized, CodeInvalidJoinToken, format, args...).
-			WithHint("ask an administrator to run `orrery agent join-token create`")
 	}
 	row := s.Agents.Row(key)
 	revokedKey := s.RevokedKeys.Row(model.Key(tokenid.Of(c.KeyHash)))
 	switch t := s.JoinToken(tokenid.Of(c.JoinTokenHash)); {
 	case t == nil || t.Namespace != namespace || subtle.ConstantTimeCompare(t.Hash, c.JoinTokenHash) != 1:
-		return nil, invalid("the join token has expired or was revoked, or this cluster did not issue it")
+		return nil, fact.JoinTokenUnknown.Reject()
 	case t.ExpiresAt <= now:
-		return nil, invalid("the join token expired at %s", t.ExpiresAt)
+		return nil, fact.JoinTokenExpired.Reject(t.ExpiresAt)
 	case !access.Resolve(s, t.CreatedBy).Can(access.Admin, access.Target{Namespace: namespace}):
-		return nil, invalid("the join token's creator is no longer an administrator of the namespace")
+		return nil, fact.JoinTokenOrphaned.Reject()
 	case len(t.Grant.IDs) > 0 && !access.Matches(t.Grant.IDs, c.Agent):
-		return nil, job.Errorf(job.Forbidden, access.CodeDenied, "the join token does not grant the agent ID %q", c.Agent).
-			WithHint("start the agent with an ID that matches one of %.200q", t.Grant.IDs)
+		return nil, fact.AgentIDNotGranted.Reject(c.Agent, strings.Join(t.Grant.IDs, " "))
 	case old != nil && old.State == job.EnrollmentRevoked:
-		return nil, errEnrollmentRevoked(c.Agent)
+		return nil, fact.EnrollmentRevoked.Reject(c.Agent)
 	case old != nil:
-		return nil, job.Errorf(job.Forbidden, "agent_id_taken", "agent %q is already enrolled with another key", c.Agent).
-			WithHint("start the agent with its key file, or use another ID; if the key is lost, an administrator can run " +
-				"`orrery agent enrollment revoke` and then `orrery agent enrollment rm`")
+		return nil, fact.EnrolledWithOtherKey.Reject(c.Agent)
 	case row != nil && row.Identity != access.AgentIdentity(namespace, c.Agent):
-		return nil, access.ErrAgentIDTaken(c.Agent)
+		return nil, fact.AgentIDTaken.Reject(c.Agent)
 	case revokedKey != nil:
 		return nil, errKeyRevoked
 	case t.Uses >= t.MaxUses:
-		return nil, invalid("the join token has reached its limit of %d uses", t.MaxUses)
+		return nil, fact.JoinTokenUsedUp.Reject(t.MaxUses)
 	case s.Token(tokenid.Of(c.KeyHash)) != nil || bytes.Equal(c.KeyHash, c.JoinTokenHash):
 		return nil, errKeyInUse
 	}
 	return nil, nil
-}
-
-func errEnrollmentRevoked(agent string) *job.Error {
-	return job.Errorf(job.Forbidden, "enrollment_revoked", "the enrollment of agent %q was revoked", agent).
-		WithHint("to enroll it again, delete its key file if it has one, and ask an administrator to run `orrery agent enrollment rm`")
 }
 
 func (a *EnrollmentApplier) enrollAgent(c *command.EnrollAgent) *job.Error {
@@ -153,12 +132,11 @@ func (a *EnrollmentApplier) approveEnrollment(c *command.ApproveEnrollment) *job
 	old := a.tables.Enrollment(a.NamespacedKey(c.Agent))
 	switch {
 	case old == nil:
-		return ErrNoEnrollment(c.Agent)
+		return fact.EnrollmentNotFound.Reject(c.Agent)
 	case old.State == job.EnrollmentApproved:
 		return nil
 	case old.State == job.EnrollmentRevoked:
-		return job.Errorf(job.Conflict, "enrollment_revoked", "the enrollment of agent %q was revoked, so it cannot be approved", c.Agent).
-			WithHint("run `orrery agent enrollment rm`, and enroll the agent again")
+		return fact.RevokedEnrollmentApproved.Reject(c.Agent)
 	case a.Catalog.Token(old.KeyID) != nil:
 		return errKeyInUse
 	}
@@ -172,7 +150,7 @@ func (a *EnrollmentApplier) approveEnrollment(c *command.ApproveEnrollment) *job
 func (a *EnrollmentApplier) revokeEnrollment(c *command.RevokeEnrollment) *job.Error {
 	old := a.tables.Enrollment(a.NamespacedKey(c.Agent))
 	if old == nil {
-		return ErrNoEnrollment(c.Agent)
+		return fact.EnrollmentNotFound.Reject(c.Agent)
 	}
 	next := new(*old)
 	next.State, next.DecidedBy = job.EnrollmentRevoked, a.Actor
@@ -186,10 +164,9 @@ func (a *EnrollmentApplier) deleteEnrollment(c *command.DeleteEnrollment) *job.E
 	old := a.tables.Enrollment(a.NamespacedKey(c.Agent))
 	switch {
 	case old == nil:
-		return ErrNoEnrollment(c.Agent)
+		return fact.EnrollmentNotFound.Reject(c.Agent)
 	case old.State != job.EnrollmentRevoked:
-		return job.Errorf(job.Conflict, "enrollment_active", "the enrollment of agent %q is %s, and only a revoked enrollment can be deleted", c.Agent, old.State).
-			WithHint("run `orrery agent enrollment revoke` first")
+		return fact.EnrollmentActive.Reject(c.Agent, old.State)
 	}
 	a.removeEnrollment(old)
 	return nil

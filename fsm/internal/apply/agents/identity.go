@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/apply/store"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/tokenid"
 )
@@ -40,28 +41,17 @@ func (a *IdentityApplier) commands() []entry.Handler {
 // in memory.
 const maxTokensPerIdentity = 100
 
-// ErrNoIdentity returns the error for an identity that does not exist.
-func ErrNoIdentity(name string) *job.Error {
-	return job.Errorf(job.NotFound, "identity_not_found", "identity %q not found", name)
-}
-
-// ErrNoToken returns the error for a token ID that does not exist.
-func ErrNoToken(id string) *job.Error {
-	return job.Errorf(job.NotFound, "token_not_found", "token %q not found", id)
-}
-
 func (a *IdentityApplier) setIdentity(c *command.SetIdentity, r *command.Result) *job.Error {
 	next := &model.Identity{Name: c.Name, CreatedAt: a.Now, CreatedBy: a.Actor}
 	if old := a.Catalog.Identity(c.Name); old != nil {
 		*next, r.Existing = *old, true
 	}
 	if !c.Precondition.Holds(next.Rev) {
-		return job.Errorf(job.Conflict, "revision_conflict", "identity %s has been created, modified or deleted since you read it", c.Name).
-			WithHint("fetch the identity again and reapply your change")
+		return fact.IdentityModified.Reject(c.Name)
 	}
 	for i := range c.Roles {
 		if ns := c.Roles[i].Namespace; ns != access.AllNamespaces && ns != job.DefaultNamespace && !a.Catalog.HasNamespace(ns) {
-			return entry.ErrNoNamespace(ns)
+			return fact.NamespaceNotFound.Reject(ns)
 		}
 	}
 	next.Description, next.Roles = c.Description, c.Roles
@@ -81,7 +71,7 @@ func (a *IdentityApplier) storeIdentity(next *model.Identity) {
 
 func (a *IdentityApplier) deleteIdentity(c *command.DeleteIdentity) *job.Error {
 	if a.Catalog.Identity(c.Name) == nil {
-		return ErrNoIdentity(c.Name)
+		return fact.IdentityNotFound.Reject(c.Name)
 	}
 	a.rows.Remove(model.Key(c.Name))
 	a.owners.Remove("identity", "", c.Name)
@@ -115,14 +105,13 @@ func (a *IdentityApplier) createToken(c *command.CreateToken) *job.Error {
 	case next.Kind == model.TokenKindSession:
 		return a.createSession(c)
 	case a.Catalog.Identity(next.Identity) == nil:
-		return ErrNoIdentity(next.Identity)
+		return fact.IdentityNotFound.Reject(next.Identity)
 	}
 	count := entry.CountWhere(a.tokens, func(t *model.Token) bool {
 		return t.Identity == next.Identity && t.Kind == next.Kind && !t.ExpiredAt(a.Now)
 	})
 	if count >= maxTokensPerIdentity {
-		return job.Errorf(job.Conflict, "too_many_tokens", "identity %s already has %d tokens, which is the limit", next.Identity, count).
-			WithHint("revoke a token that you no longer need")
+		return fact.TooManyTokens.Reject(next.Identity, count)
 	}
 	tables.RemoveWhere(a.tokens, func(t *model.Token) bool { return t.ExpiredAt(a.Now) })
 	next.CreatedAt, next.CreatedBy = a.Now, a.Actor
@@ -136,7 +125,7 @@ func (a *IdentityApplier) createToken(c *command.CreateToken) *job.Error {
 func (a *IdentityApplier) revokeToken(c *command.RevokeToken) *job.Error {
 	switch old := a.Catalog.Token(c.ID); {
 	case old == nil:
-		return ErrNoToken(c.ID)
+		return fact.TokenNotFound.Reject(c.ID)
 	case old.Kind == tokenid.AgentKeyKind:
 		a.recordRevokedKey(c.ID, old.Identity)
 	}

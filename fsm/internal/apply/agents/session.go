@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -26,7 +27,7 @@ func (a *IdentityApplier) createSession(c *command.CreateToken) *job.Error {
 	default:
 		parent := a.Catalog.Token(next.Parent)
 		if parent == nil || parent.ExpiredAt(a.Now) || parent.Identity != next.Identity {
-			return ErrNoToken(next.Parent)
+			return fact.TokenNotFound.Reject(next.Parent)
 		}
 		if parent.ExpiresAt != 0 {
 			next.ExpiresAt = min(next.ExpiresAt, parent.ExpiresAt)

@@ -2,11 +2,11 @@ package agents
 
 import (
 	"bytes"
-	"fmt"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/validate"
 )
@@ -25,8 +25,8 @@ func (a *TwinApplier) commands() []entry.Handler {
 // changeTwin patches the desired or reported state of several twins atomically. All changes are
 // computed before any is stored.
 func (a *TwinApplier) changeTwin(c *command.ChangeTwin, r *command.Result) *job.Error {
-	if problem := validate.TwinState(c.Patch); problem != "" {
-		return job.Errorf(job.Invalid, "invalid_twin", "twin state %s", problem)
+	if validate.TwinState(c.Patch) != "" {
+		return fact.InvalidTwin.Reject()
 	}
 	changed := make([]*model.Twin, 0, len(c.Agents))
 	for _, key := range c.Agents {
@@ -53,7 +53,7 @@ func (a *TwinApplier) putTwin(t *model.Twin, side model.TwinSide) {
 	if side == model.TwinReported {
 		event = job.TwinReportedSet
 	}
-	a.Events.Emit(event, t.Key(), fmt.Sprintf("version %d", t.Side(side).Version))
+	a.Events.Emit(event, t.Key(), fact.Version.Text(t.Side(side).Version))
 }
 
 // requireTwinConfirmation marks the twin of an agent that has opened a new session as unconfirmed.
@@ -71,12 +71,12 @@ func (a *TwinApplier) requireTwinConfirmation(key model.Key) {
 func (a *TwinApplier) patchedTwin(key model.Key, c *command.ChangeTwin) (*model.Twin, *job.Error) {
 	namespace, id := key.Split()
 	if !a.Catalog.HasNamespace(namespace) {
-		return nil, entry.ErrNoNamespace(namespace)
+		return nil, fact.NamespaceNotFound.Reject(namespace)
 	}
 	if c.Session != "" {
 		agent := a.findAgent(key)
 		if agent == nil || agent.Session != c.Session {
-			return nil, job.Errorf(job.Unavailable, "unavailable", "the report is not from the latest session of agent %s", id)
+			return nil, fact.StaleSession.Reject(id)
 		}
 	}
 	next := &model.Twin{Namespace: namespace, Agent: id}
@@ -86,10 +86,9 @@ func (a *TwinApplier) patchedTwin(key model.Key, c *command.ChangeTwin) (*model.
 	side := next.Side(c.Side)
 	if !c.Precondition.Holds(side.Version) {
 		if side.Version == 0 {
-			return nil, ErrNoTwin(id)
+			return nil, fact.TwinNotFound.Reject(id)
 		}
-		return nil, job.Errorf(job.Conflict, "revision_conflict", "the %s state of agent %s has been modified and is now at version %d", c.Side, id, side.Version).
-			WithHint("fetch the twin again and reapply your change")
+		return nil, fact.TwinModified.Reject(c.Side, id, side.Version)
 	}
 	before := side.State
 	if c.Replace {
@@ -97,7 +96,7 @@ func (a *TwinApplier) patchedTwin(key model.Key, c *command.ChangeTwin) (*model.
 	}
 	state := before.MergePatch(c.Patch)
 	if len(state) > job.MaxTwinStateBytes {
-		return nil, job.Errorf(job.TooLarge, "twin_too_large", "the %s state of agent %s would have %d bytes; the limit is %d", c.Side, id, len(state), job.MaxTwinStateBytes)
+		return nil, fact.TwinTooLarge.Reject(c.Side, id, len(state), job.MaxTwinStateBytes)
 	}
 	same := bytes.Equal(side.State, state)
 	if side.Version == 0 {
@@ -146,7 +145,7 @@ func (a *TwinApplier) deleteTwin(c *command.DeleteTwin) *job.Error {
 	old := a.rows.Row(c.Agent)
 	if old == nil {
 		_, id := c.Agent.Split()
-		return ErrNoTwin(id)
+		return fact.TwinNotFound.Reject(id)
 	}
 	a.rows.Remove(c.Agent)
 	a.Events.Emit(job.TwinDeleted, c.Agent, "")
@@ -158,12 +157,6 @@ func (a *TwinApplier) deleteTwinUnlessDesired(key model.Key) {
 	if old := a.rows.Row(key); old != nil && old.Desired.Version == 0 {
 		a.rows.Remove(key)
 	}
-}
-
-// ErrNoTwin returns the error for an agent that has neither a desired nor a reported state.
-func ErrNoTwin(agent string) *job.Error {
-	return job.Errorf(job.NotFound, "twin_not_found", "agent %s has no twin", agent).
-		WithHint("create one with PATCH /v1/agents/%s/twin/desired; the agent does not need to have connected yet", agent)
 }
 
 // RebaseTwins raises the versions of twins to this entry's log index.

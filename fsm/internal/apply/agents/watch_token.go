@@ -5,6 +5,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
 	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/tokenid"
 )
@@ -29,11 +30,10 @@ func (a *watchTokenApplier) create(c *command.CreateWatchToken) *job.Error {
 func (a *watchTokenApplier) revoke(c *command.RevokeWatchToken) *job.Error {
 	t := entry.Load(a.rows.Get, model.Key(c.ID))
 	if t == nil || t.Namespace != a.Namespace {
-		return job.Errorf(job.NotFound, "token_not_found", "watch token %q not found", c.ID).
-			WithHint("it has expired, was already revoked or belongs to another namespace")
+		return fact.WatchTokenNotFound.Reject(c.ID)
 	}
 	if p := a.PrincipalNamed(a.Actor); t.CreatedBy != a.Actor && !a.OperatesNamespace(p) {
-		return p.DeniedFor(access.Operate, "another identity's watch token")
+		return p.DeniedFor(access.Operate, fact.WatchTokenOfOther.Text())
 	}
 	a.rows.Remove(model.Key(c.ID))
 	a.RevokedWatchTokens = append(a.RevokedWatchTokens, c.ID)

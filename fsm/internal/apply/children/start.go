@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/apply/store"
 	"github.com/orrery-io/orrery/fsm/retryplan"
 	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -147,11 +148,11 @@ func (a *childStarter) checkTreeLimits(j *model.Job, n int, from lineage) *job.E
 	switch {
 	case n <= 0:
 	case from.depth > job.MaxChildDepth:
-		return job.Errorf(job.TooLarge, "children_too_deep", "the children would exceed the child_depth limit of %d levels; check for endless recursion, or use continue-as-new", job.MaxChildDepth)
+		return fact.ChildrenTooDeep.Reject(job.MaxChildDepth)
 	case j.Ledger.Children+n > job.MaxChildren:
-		return job.Errorf(job.TooLarge, "too_many_children", "the job would exceed the children limit of %d; give each child a chunk of the items", job.MaxChildren)
+		return fact.TooManyChildren.Reject(job.MaxChildren)
 	case entry.CopyOrZero(root.Ledger).Descendants+n > job.MaxDescendants:
-		return job.Errorf(job.TooLarge, "too_many_children", "job %d would exceed the descendants limit of %d; give each child a chunk of the items", from.root, job.MaxDescendants)
+		return fact.TooManyDescendants.Reject(from.root, job.MaxDescendants)
 	}
 	return nil
 }
@@ -159,12 +160,11 @@ func (a *childStarter) checkTreeLimits(j *model.Job, n int, from lineage) *job.E
 // checkPage rejects a child that could cancel its own parent, or that a retry cannot resume.
 func (a *childStarter) checkPage(j *model.Job, s *job.ChildStep, c *command.StartChildren) *job.Error {
 	if c.Count != s.Children.Count {
-		return job.Errorf(job.Conflict, "step_changed", "step %q was recorded with %d children, but now has %d", s.Name, s.Children.Count, c.Count).
-			WithHint("compute the inputs in a step, so that every attempt gets the same ones")
+		return fact.ChildCountChanged.Reject(s.Name, s.Children.Count, c.Count)
 	}
 	for i, child := range c.Children {
 		if key := displacingKey(j.Spec, child.Job); key != "" {
-			return job.Errorf(job.Invalid, "invalid_child", "a child shares the concurrency key %q with its parent, and when_full would cancel one of them; use different keys", key)
+			return fact.ChildSharesKey.Reject(key)
 		}
 		if err := a.checkResumable(j, s, c.Offset+i, child); err != nil {
 			return err
@@ -191,8 +191,7 @@ func (a *childStarter) checkResumable(j *model.Job, s *job.ChildStep, index int,
 		}
 	}
 	if child.Job == nil && child.Run == nil {
-		return job.Errorf(job.Conflict, retryplan.CodeNeedsStep, "the recorded input of child %d in step %q is not stored", index, s.Name).
-			WithHint("to use the new input, run `orrery job retry %d --from %q`", j.ID, s.Name)
+		return fact.ChildInputNotStored.Reject(index, s.Name, j.ID)
 	}
 	return nil
 }
@@ -266,11 +265,11 @@ func (a *childStarter) refreshChild(j *model.Job, ref *job.Parent) (_ *job.Child
 func (a *childStarter) blocker(j *model.Job, s *job.ChildStep, old *job.Child, c command.Child) string {
 	isCancelling := slices.ContainsFunc(j.Ledger.Cancellations, func(x model.Cancellation) bool { return x.Step == s.Name })
 	if isCancelling || old != nil && !old.State.Terminal() {
-		return "the step's earlier children are still stopping"
+		return fact.ChildrenStopping.Text()
 	}
 	if old != nil && old.Workflow != "" {
 		if run := a.runs.Find(old.ID); run != nil && run.HasUnprocessedRetry() {
-			return "a workflow run is being retried"
+			return fact.ChildRunRetrying.Text()
 		}
 	}
 	err := a.quotas.CheckStoredBytes(a.Namespace, store.StorageAcceptedWork)
@@ -371,8 +370,7 @@ func (a *childStarter) detach(c *command.StartChildren, from lineage) *job.Error
 	case child.Run != nil:
 		r.Job = a.startRun(child.Run, nil, from).ID
 	case r.Job == c.Job, r.Job == 0 && a.mergesInto(child.Job, c.Job):
-		return job.Errorf(job.Conflict, "duplicate_of_caller", "the detached job has the same unique or idempotency key as job %d, which starts it, so it would never run", c.Job).
-			WithHint("use continue-as-new, which keeps the job and its keys, or set unique.on_conflict to replace")
+		return fact.DuplicateOfCaller.Reject(c.Job)
 	case r.Job == 0: // no job has its idempotency key
 		child.Job.Initiators = from.initiators
 		a.submissions.RecordSubmission(child.Job, &r)

@@ -2,7 +2,6 @@ package children
 
 import (
 	"cmp"
-	"fmt"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -11,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/apply/runs"
 	"github.com/orrery-io/orrery/fsm/internal/apply/store"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -61,7 +61,7 @@ func (a *Tracker) TrackJob(old, next *model.Job) {
 	for i := range next.EditSteps().Steps.ChildSteps {
 		if s := &next.Steps.ChildSteps[i]; s.State == job.ChildStepWaiting {
 			s.State = job.ChildStepCancelled
-			a.history.StopWaiting(next, s, fmt.Sprintf("its parent, job %d, finished (state: %s)", next.ID, next.State))
+			a.history.StopWaiting(next, s, fact.ParentFinished.Text(next.ID, next.State))
 		}
 	}
 }
@@ -88,7 +88,7 @@ func childOfJob(j *model.Job) *job.Child {
 		c.Error = jobs.ChildFailure(j.Error.Kind, j.Error.Message)
 		c.Error.ExitCode, c.Error.HTTPStatus = j.Error.ExitCode, j.Error.HTTPStatus
 	default:
-		c.Error = jobs.ChildFailure(j.State.String(), cmp.Or(j.CancelReason, "the job finished with the state "+j.State.String()))
+		c.Error = jobs.ChildFailure(j.State.String(), cmp.Or(j.CancelReason, fact.ChildFinished.Text(j.State)))
 	}
 	return c
 }
@@ -103,11 +103,11 @@ func childOfRun(r *model.Run) *job.Child {
 	case !r.State.Ended():
 		c.State = job.Pending
 	case r.State == job.RunCompleted && r.OutputOmitted:
-		c.State, c.Error = job.Completed, jobs.ChildFailure("result_too_large", "the run completed, but its output was too large to store")
+		c.State, c.Error = job.Completed, jobs.ChildFailure("result_too_large", fact.ChildOutputTooLarge.Text())
 	case r.State == job.RunCompleted:
 		c.State, c.Result = job.Completed, r.Output
 	case r.State == job.RunCancelled:
-		c.State, c.Error = job.Cancelled, jobs.ChildFailure(r.State.String(), "the run was cancelled")
+		c.State, c.Error = job.Cancelled, jobs.ChildFailure(r.State.String(), fact.ChildRunCancelled.Text())
 	default:
 		e := entry.CopyOrZero(r.Error)
 		c.Error = jobs.ChildFailure(cmp.Or(e.Kind, r.State.String()), e.Message)
@@ -192,7 +192,7 @@ func (a *Tracker) countChild(j *model.Job, s *job.ChildStep, c *job.Child) (ende
 		// outcome, and the handler's next request about it is rejected.
 		s.State = job.ChildStepCancelled
 		s.Error = c.Error
-		a.history.StopWaiting(j, s, fmt.Sprintf("the history of its parent, job %d, is full", j.ID))
+		a.history.StopWaiting(j, s, fact.ParentHistoryFull.Text(j.ID))
 		return true
 	default:
 		s.Children.Failed++
@@ -248,7 +248,7 @@ func (a *Tracker) expireStep(old *model.Job, name string) {
 	a.steps.EndEarlierWaits(j, name)
 	if s := j.Steps.ChildStep(name); s != nil {
 		unfinished := s.Children.Count - s.Children.Completed - s.Children.Failed
-		a.history.FailChildStep(j, s, jobs.ChildFailure("timeout", fmt.Sprintf("%d of %d children had not finished by the step's deadline", unfinished, s.Children.Count)))
+		a.history.FailChildStep(j, s, jobs.ChildFailure("timeout", fact.ChildrenTimedOut.Text(unfinished, s.Children.Count)))
 	}
 	a.storeAndWake(old, j, name, true)
 }

@@ -4,6 +4,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -70,7 +71,7 @@ func (a *Context) NamespacedKey(name string) model.Key { return model.KeyOf(a.Na
 
 // PrincipalNamed returns the current roles of an identity.
 func (a *Context) PrincipalNamed(name string) access.Principal {
-	return access.Resolve(a.Catalog, name)
+	return access.Resolve(a.Catalog, name).WithCodedErrors()
 }
 
 // OperatesNamespace reports whether p may act on everything in the command's namespace.
@@ -109,7 +110,7 @@ func IsStaleResume(until, pausedUntil job.Time) bool { return until != 0 && unti
 // leader's services rely on built-in events to describe real changes.
 func (a *Context) EmitCustomEvent(c *command.EmitEvent, r *command.Result) *job.Error {
 	if t := job.EventType(c.Event.Type); !t.IsCustom() {
-		return job.Errorf(job.Invalid, "invalid_value", "%s is a built-in event type, which only Orrery can emit", t)
+		return fact.BuiltInEventType.Reject(t)
 	}
 	r.EventPosition = a.Events.nextID().N
 	a.Events.EmitCustom(a.Namespace, &c.Event, 0)

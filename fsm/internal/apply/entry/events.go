@@ -2,10 +2,10 @@ package entry
 
 import (
 	"cmp"
-	"fmt"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -95,22 +95,11 @@ func (buf *eventBuffer) EmitScheduleFired(s *model.Schedule, j *model.Job) {
 // EmitUnfiredTicks appends an event about ticks that have not created a job, such as skipped or
 // queued ticks.
 func (buf *eventBuffer) EmitUnfiredTicks(t job.EventType, s *model.Schedule, tick *model.Tick) {
-	text := tick.Action.String() + " " + tick.Planned.String()
-	if tick.Through != 0 {
-		text += " to " + tick.Through.String()
+	count := ""
+	if tick.CountIsLowerBound || tick.Count > 1 {
+		count = fact.TickCount.Text(tick.Count, fact.Optional(tick.CountIsLowerBound))
 	}
-	switch {
-	case tick.CountIsLowerBound && tick.Count == 1:
-		text += ", at least 1 tick"
-	case tick.CountIsLowerBound:
-		text += fmt.Sprintf(", at least %d ticks", tick.Count)
-	case tick.Count > 1:
-		text += fmt.Sprintf(", %d ticks", tick.Count)
-	}
-	if tick.Reason != "" {
-		text += ": " + tick.Reason
-	}
-	buf.Emit(t, s.Key(), text)
+	buf.Emit(t, s.Key(), fact.UnfiredTicks.Text(tick.Action, tick.Planned, fact.Optional(tick.Through), count, tick.Reason))
 }
 
 func (buf *eventBuffer) nextID() job.EventID {

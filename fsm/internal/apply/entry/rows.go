@@ -65,23 +65,6 @@ func CopyOrZero[V any](row *V) *V {
 	return new(*row)
 }
 
-// ErrTooMany rejects a new row in a namespace that has reached its limit for that kind of row.
-func ErrTooMany(noun string, limit int) *job.Error {
-	return job.Errorf(job.Conflict, "too_many_"+noun+"s", "the namespace already has %d %ss, which is the limit", limit, noun).
-		WithHint("delete a %s that you no longer need", noun)
-}
-
-// ErrClusterLimit rejects a new row of a kind whose number is limited across all namespaces.
-func ErrClusterLimit(noun string, limit int, hint string) *job.Error {
-	return job.Errorf(job.Overloaded, "too_many_"+noun+"s", "cannot create another %s: the maximum of %d has been reached", noun, limit).WithHint("%s", hint)
-}
-
-// ErrRevisionConflict rejects a change that expected another revision than rev.
-func ErrRevisionConflict(noun, name string, rev uint64) *job.Error {
-	return job.Errorf(job.Conflict, "revision_conflict", "%s %s has been modified and is now at revision %d", noun, name, rev).
-		WithHint("fetch the %s again and reapply your change", noun)
-}
-
 // WithoutID returns a copy of ids with id removed.
 func WithoutID(ids []job.ID, id job.ID) []job.ID {
 	var rest []job.ID
@@ -97,10 +80,4 @@ func WithoutID(ids []job.ID, id job.ID) []job.ID {
 func AppendKeepingLast[T any](list []T, x T, n int) []T {
 	kept := list[max(0, len(list)+1-n):]
 	return append(append(make([]T, 0, len(kept)+1), kept...), x)
-}
-
-// ErrNoNamespace returns the error for a namespace that does not exist.
-func ErrNoNamespace(name string) *job.Error {
-	return job.Errorf(job.NotFound, "namespace_not_found", "namespace %q not found", name).
-		WithHint("create it with PUT /v1/namespaces/%s, or omit the namespace to use the default", name)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -72,24 +73,15 @@ func (a *BatchApplier) requireAcceptingBatch(caller string, id job.ID, from *com
 	case b.State == job.BatchOpen:
 		return b, nil
 	case b.State == job.BatchCancelling, b.State == job.BatchCancelled:
-		return nil, job.Errorf(job.Conflict, "batch_cancelled", "cannot add to batch %d because it was cancelled", id)
+		return nil, fact.BatchCancelled.Reject(id)
 	case from == nil:
-		return nil, job.Errorf(job.Conflict, "batch_closed", "batch %d is closed", id).
-			WithHint("add jobs before closing the batch; after it is closed, only a running job in the batch can add jobs, " +
-				"and that job must pass its own ID as from_job")
+		return nil, fact.BatchClosed.Reject(id)
 	}
 	j, err := a.jobs.RequireCallerAttempt(from)
 	if err == nil && j.Batch != id {
-		err = job.Errorf(job.Conflict, "batch_closed", "batch %d is closed, and job %d cannot add to it because the job is not in the batch", id, j.ID).
-			WithHint("set from_job to a running job in the batch")
+		err = fact.JobNotInBatch.Reject(id, j.ID)
 	}
 	return b, err
-}
-
-func errNoBatch(id job.ID) *job.Error {
-	e := *job.ErrBatchNotFound
-	e.Message = "batch " + id.String() + " not found"
-	return &e
 }
 
 // checkAccepts rejects a submission to a batch that does not accept new jobs.
@@ -113,15 +105,14 @@ func (a *BatchApplier) checkExistingJobInBatch(c *command.Submit, id job.ID) *jo
 	if j != nil && j.Batch == c.Spec.Batch {
 		return nil
 	}
-	return job.Errorf(job.IdempotencyMismatch, "idempotency_key_reused", "idempotency key %q belongs to job %d, which is not in the batch", c.Spec.IdempotencyKey, id).
-		WithHint("use a new key for a new job")
+	return fact.KeyOwnerNotInBatch.Reject(c.Spec.IdempotencyKey, id)
 }
 
 // requireBatch returns a batch in the command's namespace, or a rejection if there is none.
 func (a *BatchApplier) requireBatch(id job.ID) (*model.Batch, *job.Error) {
 	b := a.find(id)
 	if b == nil || b.Namespace != a.Namespace || a.Catalog.InDeletedNamespace(b.Namespace, id) {
-		return nil, errNoBatch(id)
+		return nil, fact.BatchNotFound.Reject(id)
 	}
 	return b, nil
 }
@@ -150,7 +141,7 @@ func (a *BatchApplier) cancelBatch(c *command.CancelBatch) *job.Error {
 	case old.State == job.BatchCancelling:
 		return nil // already requested
 	case old.State.Ended():
-		return job.Errorf(job.Conflict, "batch_ended", "batch %d has already ended (state: %s)", c.Batch, old.State)
+		return fact.BatchEnded.Reject(c.Batch, old.State)
 	}
 	b := a.edit(c.Batch)
 	if b.ClosedAt == 0 {
@@ -206,6 +197,5 @@ func (a *BatchApplier) checkMayAddToBatch(name string, b *model.Batch, from *com
 			return nil
 		}
 	}
-	return p.Denied(access.Operate, access.Target{Namespace: a.Namespace}).
-		WithHint("another identity created batch %d; a running job of the batch can add to it by passing from_job and fence, with a token that has the agent and submitter roles", b.ID)
+	return fact.BatchOfOtherIdentity.Wrap(p.Denied(access.Operate, access.Target{Namespace: a.Namespace}), b.ID)
 }

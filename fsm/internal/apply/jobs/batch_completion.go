@@ -1,10 +1,9 @@
 package jobs
 
 import (
-	"fmt"
-
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -131,10 +130,7 @@ func batchEndDetail(b *model.Batch) string {
 	case b.State == job.BatchCancelled && b.CancelReason != "":
 		text += ": " + b.CancelReason
 	case b.State == job.BatchFailed:
-		text += fmt.Sprintf(": %d of %d jobs did not complete", b.Jobs.Total()-b.Jobs[job.Completed], b.Jobs.Total())
-		if b.Batches.Failed > 0 {
-			text += fmt.Sprintf(", and %d of its child batches failed", b.Batches.Failed)
-		}
+		text += ": " + fact.BatchFailed.Text(b.Jobs.Total()-b.Jobs[job.Completed], b.Jobs.Total(), fact.Optional(b.Batches.Failed))
 	}
 	return text
 }

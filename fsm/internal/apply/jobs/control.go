@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/retryplan"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -53,7 +54,7 @@ func (a *Controller) markJobsReady(c *command.MarkPending, r *command.Result) *j
 			continue
 		}
 		if old.Paused != nil {
-			a.resumeJob(old, "the pause expired")
+			a.resumeJob(old, fact.PauseExpired.Text())
 			r.AffectedCount++
 			continue
 		}
@@ -122,7 +123,7 @@ func (a *Controller) Stop(old *model.Job, c *command.Cancel) *job.Error {
 		a.jobs.Store(old, j)
 		a.Events.EmitAttempt(job.JobCancelRequested, j).Detail = record.TruncateEventDetail(c.Reason)
 	default:
-		return model.WrongStateError(old.ID, old.State, model.ActCancel)
+		return fact.WrongState.Reject(old.ID, old.State, model.ActCancel)
 	}
 	return nil
 }
@@ -137,7 +138,7 @@ func (a *Controller) expireJob(c *command.Expire, r *command.Result) *job.Error 
 		return err
 	}
 	if d := record.StartDeadline(old); d == 0 || d > a.Now {
-		return job.Errorf(job.Conflict, "not_expired", "job %d has no start deadline, or the deadline has not passed", c.Job)
+		return fact.NotExpired.Reject(c.Job)
 	}
 	j := new(*old)
 	j.State, j.FinishedAt = job.Expired, a.Now
@@ -181,8 +182,7 @@ func (a *Controller) planRetry(j *model.Job, o retryplan.Options) (*retryplan.Pl
 	case !j.State.Terminal() && isPlain:
 		return &retryplan.Plan{Jobs: []*retryplan.JobPlan{{Job: j}}}, nil
 	case !j.State.Terminal():
-		return nil, job.Errorf(job.Conflict, "wrong_state", "job %d has not finished, so its recorded steps cannot be changed", j.ID).
-			WithHint("cancel the job first")
+		return nil, fact.StepsOfUnfinishedJob.Reject(j.ID)
 	case j.RunStep != nil:
 		return nil, errCannotRetryStepJob(j)
 	case j.Parent != nil && isPlain:
@@ -200,7 +200,7 @@ func (a *Controller) checkRetry(j *model.Job) *job.Error {
 		return errCannotRetryUnvalidatedJob(j)
 	}
 	if other := a.dedup.jobBlockingRetry(j); other != 0 {
-		return a.dedup.ErrUniqueKeyHeld(other, "prevents job "+j.ID.String()+" from being retried")
+		return a.dedup.ErrUniqueKeyHeld(other, fact.BlocksRetry.Text(j.ID))
 	}
 	return a.checkMayResubmit(j, j.Spec)
 }
@@ -394,18 +394,15 @@ func (a *Controller) trimJob(old *model.Job) {
 //   - The run could not compensate for the retried work.
 //   - A later retry of the run would execute the step yet again.
 func errCannotRetryStepJob(j *model.Job) *job.Error {
-	return job.Errorf(job.Conflict, "job_owned_by_run", "job %d cannot be retried on its own because it executed %s of run %d", j.ID, model.DescribeStep(j.RunStep.Step), j.RunStep.Run).
-		WithHint("retry the step with `orrery run retry %d`; if that run was terminated, start a new run instead", j.RunStep.Run)
+	return fact.RetryOfStepJob.Reject(j.ID, j.RunStep.Step, j.RunStep.Run)
 }
 
 // errCannotRetryChild rejects a retry of a finished child, whose parent has already recorded its outcome.
 func errCannotRetryChild(j *model.Job) *job.Error {
-	return job.Errorf(job.Conflict, "job_owned_by_parent", "job %d cannot be retried on its own because it is a child of job %d", j.ID, j.Parent.Job).
-		WithHint("if job %d failed, `orrery job retry %[1]d` reruns its failed descendants and keeps those that succeeded; otherwise, submit a new job", j.Parent.Root)
+	return fact.RetryOfChild.Reject(j.ID, j.Parent.Job, j.Parent.Root)
 }
 
 // errCannotRetryUnvalidatedJob rejects a retry of a job whose input came from an agent. See job.Job.UnvalidatedInput.
 func errCannotRetryUnvalidatedJob(j *model.Job) *job.Error {
-	return job.Errorf(job.Conflict, "schedule_mismatch", "job %d cannot be retried: the job type or payload that its agent reported does not match schedule %s", j.ID, j.Schedule).
-		WithHint("run the current definition with `orrery schedule run %s`, or submit a new job", j.Schedule)
+	return fact.RetryOfUnvalidatedJob.Reject(j.ID, j.Schedule)
 }

@@ -1,8 +1,6 @@
 package jobs
 
 import (
-	"fmt"
-
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
@@ -10,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -26,9 +25,8 @@ type Deduplicator struct {
 	reacquireQueue []job.ID // unique jobs that may get their keys back after the current command
 }
 
-func errNotUnique(id job.ID, format string, args ...any) *job.Error {
-	e := job.Errorf(job.Conflict, "not_unique", "job %d has the same unique key and %s", id, fmt.Sprintf(format, args...)).
-		WithHint("see the existing job with GET /v1/jobs/%d; set unique.on_conflict to choose how duplicates are handled", id)
+func errNotUnique(id job.ID, effect string) *job.Error {
+	e := fact.NotUnique.Reject(id, effect)
 	e.Job = id
 	return e
 }
@@ -37,9 +35,9 @@ func errNotUnique(id job.ID, format string, args ...any) *job.Error {
 func (a *Deduplicator) ErrUniqueKeyHeld(holder job.ID, effect string) *job.Error {
 	j := a.jobs.Find(holder)
 	if p := a.PrincipalNamed(a.Actor); j != nil && !p.Can(access.View, access.JobTarget(j.Namespace, j.Spec)) {
-		return ErrKeyHeldByOther(p, "unique key")
+		return ErrKeyHeldByOther(p, fact.UniqueKey.Text())
 	}
-	return errNotUnique(holder, "%s", effect)
+	return errNotUnique(holder, effect)
 }
 
 // checkUniqueConflict rejects a submission that duplicates a unique job and cannot be merged into
@@ -49,23 +47,23 @@ func (a *Deduplicator) checkUniqueConflict(s *model.Spec) *job.Error {
 	if id == 0 {
 		return nil
 	}
-	if err := a.checkMayShareKey(s, id, "unique, debounce or collect key"); err != nil {
+	if err := a.checkMayShareKey(s, id, fact.DeduplicationKey.Text()); err != nil {
 		return err
 	}
 	if s.Unique == nil || s.Unique.OnConflict == job.ConflictReturn {
 		return nil
 	}
 	if s.Unique.OnConflict == job.ConflictReject {
-		return errNotUnique(id, "blocks this submission")
+		return errNotUnique(id, fact.BlocksSubmission.Text())
 	}
 	j := a.jobs.Find(id)
 	switch {
 	case j == nil:
 		return nil
 	case j.State.Terminal():
-		return errNotUnique(id, "cannot be replaced because it has already finished (state: %s)", j.State)
+		return errNotUnique(id, fact.AlreadyFinished.Text(j.State))
 	case j.State == job.Pending && !j.HasSavedProgress() && model.ConstraintKeyOf(j.Spec) != model.ConstraintKeyOf(s):
-		return errNotUnique(id, "is pending with different limits; to replace that job, submit the new job with the same limits")
+		return errNotUnique(id, fact.HasOtherLimits.Text())
 	}
 	return nil
 }
@@ -167,7 +165,7 @@ func (a *Deduplicator) replaceJob(old *model.Job, c *command.Submit) {
 	a.jobs.Store(old, j)
 	a.audit.RecordChangedJob(j, j.CreatedBy)
 	e := a.Events.EmitJob(job.JobMerged, j)
-	e.Detail = "replaced by a newer submission"
+	e.Detail = fact.Replaced.Text()
 	if j.Queue != old.Queue {
 		e.FromQueue = old.Queue
 	}
@@ -197,7 +195,7 @@ func (a *Deduplicator) collectPayload(old *model.Job, payload job.JSON) bool {
 	a.jobs.Store(old, j)
 	if fits {
 		e := a.Events.EmitJob(job.JobMerged, j)
-		e.Detail = fmt.Sprintf("collected %d payloads", n)
+		e.Detail = fact.PayloadsCollected.Text(n)
 		e.Row = nil // omit the job's row, because it may be large and every collected payload emits an event
 	}
 	if j.State == job.Pending {

@@ -7,6 +7,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -103,8 +104,7 @@ func (a *Deduplicator) checkMayShareKey(s *model.Spec, id job.ID, key string) *j
 // ErrKeyHeldByOther returns the error for a key that is held by a job or run that p may not act on. The
 // error does not identify the holder, because p might lack the permission to view it.
 func ErrKeyHeldByOther(p access.Principal, key string) *job.Error {
-	return job.Errorf(job.Forbidden, access.CodeDenied, "%s lacks the %q permission for the job or run that has the same %s", p.Name, access.Operate, key).
-		WithHint("use a key that other identities do not use, for example by starting it with your name")
+	return fact.KeyHeldByOther.Reject(p.Name, access.Operate, key)
 }
 
 // TrackJob updates a job's collected payloads and deduplication key when

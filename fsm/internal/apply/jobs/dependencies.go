@@ -2,7 +2,6 @@ package jobs
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -11,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/apply/store"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -155,7 +155,7 @@ func (a *DependencyApplier) notifyDependents(id job.ID) {
 	model.SetRelations(j, relations)
 	if rest := len(relations.Dependents); rest > 0 {
 		j.EventIndexes = store.AppendEventIndex(j.EventIndexes, a.Index)
-		a.Events.EmitJob(job.JobReleasingDependents, j).Detail = fmt.Sprintf("%d dependent jobs remain to be notified", rest)
+		a.Events.EmitJob(job.JobReleasingDependents, j).Detail = fact.DependentsRemain.Text(rest)
 	}
 	a.jobs.Put(done, j)
 }
@@ -171,11 +171,11 @@ func (a *DependencyApplier) notifyDependent(id job.ID, done *model.Job) (waits b
 	a.notifyCostInEntry += 1 + record.JobSize(old)/BytesPerNotifyCost
 	j := new(*old)
 	event := job.JobDependenciesChanged
-	text := fmt.Sprintf("job %d finished (state: %s)", done.ID, done.State)
+	text := fact.DependencyFinished.Text(done.ID, done.State)
 	switch statusOfDependency(done, old.Spec) {
 	case dependencyPending:
 		waits = true
-		text += "; waiting until that job is retried and completes"
+		text = fact.DependencyAwaitsRetry.Text(done.ID, done.State)
 	case dependencyFailed:
 		a.failByDependency(j, done)
 		event = job.JobFailed
@@ -236,7 +236,7 @@ func statusOfDependency(on *model.Job, s *model.Spec) dependencyStatus {
 // been stored yet.
 func (a *DependencyApplier) failByDependency(j, on *model.Job) {
 	j.State, j.FinishedAt = job.Failed, a.Now
-	j.Error = &job.Failure{Kind: "dependency", Message: fmt.Sprintf("dependency job %d did not complete (state: %s)", on.ID, on.State)}
+	j.Error = &job.Failure{Kind: "dependency", Message: fact.DependencyFailed.Text(on.ID, on.State)}
 }
 
 // LoadDependency is like store.Jobs.find, but also keeps the loaded rows in dependencyCache until the end
@@ -327,7 +327,7 @@ func (a *DependencyApplier) check(c *command.Submit, itemIndex int) *job.Error {
 	}
 	for _, i := range d.Items {
 		if i < 0 || i >= itemIndex {
-			return job.Errorf(job.Invalid, "unknown_dependency", "depends_on.items contains index %d, which does not refer to an earlier job in the same atomic batch", i)
+			return fact.UnknownDependencyIndex.Reject(i)
 		}
 	}
 	by := a.PrincipalNamed(c.Spec.CreatedBy)
@@ -338,12 +338,9 @@ func (a *DependencyApplier) check(c *command.Submit, itemIndex int) *job.Error {
 		j := a.LoadDependency(id)
 		switch {
 		case j == nil || j.Namespace != a.Namespace || !by.Can(access.View, access.JobTarget(j.Namespace, j.Spec)):
-			return job.Errorf(job.Invalid, "unknown_dependency", "job %d in depends_on does not exist", id).
-				WithHint("submit dependencies first, or submit all the jobs in one atomic batch; " +
-					"finished jobs are deleted after their retention period")
+			return fact.UnknownDependency.Reject(id)
 		case j.Relations != nil && len(j.Relations.Dependents)+len(j.Relations.DependentsAwaitingRetry) >= job.MaxDependents:
-			return job.Errorf(job.Overloaded, "too_many_dependents", "the limit of %d dependents has been reached for job %d", job.MaxDependents, id).
-				WithHint("add one intermediate job that depends on that job, and make the other jobs depend on the intermediate job")
+			return fact.TooManyDependents.Reject(job.MaxDependents, id)
 		}
 	}
 	return nil

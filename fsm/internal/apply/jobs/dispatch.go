@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/apply/store"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -29,14 +30,6 @@ func (a *dispatchApplier) commands() []entry.Handler {
 	return []entry.Handler{entry.WithResult(a.dispatchJob), entry.NoResult(a.pruneStickyKeys)}
 }
 
-// CodeDispatchPaused is the error code for a dispatch that is rejected because the cluster or the
-// job's queue, type or limit is paused. The job remains pending.
-const CodeDispatchPaused = "held"
-
-// CodeRunStopping is the error code for a dispatch that is rejected because a run or parent is about
-// to cancel the job. The job remains pending until then.
-const CodeRunStopping = "run_stopping"
-
 // dispatchJob assigns a pending job to an agent and starts a new attempt.
 func (a *dispatchApplier) dispatchJob(c *command.Dispatch, r *command.Result) *job.Error {
 	old, err := a.jobs.Require(c.Job)
@@ -47,10 +40,10 @@ func (a *dispatchApplier) dispatchJob(c *command.Dispatch, r *command.Result) *j
 		return err
 	}
 	if movedToOtherQueue(old, c) {
-		return job.Errorf(job.Conflict, "job_moved", "job %d has been moved to queue %s", old.ID, old.Queue)
+		return fact.JobMoved.Reject(old.ID, old.Queue)
 	}
 	if old.PinnedVersion != c.ExpectedPin {
-		return job.Errorf(job.Conflict, "job_moved", "the pinned version of job %d has changed", old.ID)
+		return fact.JobRepinned.Reject(old.ID)
 	}
 	if err := cmp.Or(a.checkRunNotStopping(old), a.checkAncestorsWait(old)); err != nil {
 		return err
@@ -74,23 +67,18 @@ func (a *dispatchApplier) canDispatchNewJob(j *model.Job, run *model.Run) bool {
 // checkNotPaused returns an error that names the paused cluster, queue, type or limit blocking j, or nil if
 // there is none.
 func (a *dispatchApplier) checkNotPaused(j *model.Job) *job.Error {
-	resource := ""
+	switch {
+	case a.Settings.Paused:
+		return fact.ClusterPaused.Reject()
+	case a.queueRows.IsPaused(j.QueueKey()):
+		return fact.ResourcePaused.Reject("queue", j.Queue)
+	case a.typePaused(j):
+		return fact.ResourcePaused.Reject("type", j.Type)
+	}
 	if l := a.limits.pausedLimitFor(j); l != nil {
-		resource = "limit " + l.Key
+		return fact.ResourcePaused.Reject("limit", l.Key)
 	}
-	if a.typePaused(j) {
-		resource = "type " + j.Type
-	}
-	if a.queueRows.IsPaused(j.QueueKey()) {
-		resource = "queue " + j.Queue
-	}
-	if a.Settings.Paused {
-		resource = "the cluster"
-	}
-	if resource == "" {
-		return nil
-	}
-	return job.Errorf(job.Conflict, CodeDispatchPaused, "%s is paused", resource)
+	return nil
 }
 
 // movedToOtherQueue reports whether a job was moved to another queue after the leader chose an
@@ -113,7 +101,7 @@ func (a *dispatchApplier) checkRunNotStopping(j *model.Job) *job.Error {
 	if blocker == nil {
 		return nil
 	}
-	return job.Errorf(job.Conflict, CodeRunStopping, "job %d cannot start because run %d is cancelling it", j.ID, blocker.ID)
+	return fact.RunStopping.Reject(j.ID, blocker.ID)
 }
 
 // checkAncestorsWait returns a rejection if a cancellation is on its way from one of j's ancestors. It ends at a
@@ -123,7 +111,7 @@ func (a *dispatchApplier) checkAncestorsWait(j *model.Job) *job.Error {
 		ref := child.Parent
 		parent := a.jobs.Find(ref.Job)
 		if parent.AwaitingStep(ref) == nil || parent.CancelRequested {
-			return job.Errorf(job.Conflict, CodeRunStopping, "job %d cannot start because job %d is cancelling it", j.ID, ref.Job)
+			return fact.ParentStopping.Reject(j.ID, ref.Job)
 		}
 		child = parent
 	}

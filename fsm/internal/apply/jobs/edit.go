@@ -2,7 +2,6 @@ package jobs
 
 import (
 	"cmp"
-	"fmt"
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -10,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/apply/store"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -24,8 +24,7 @@ func (a *Controller) editWaitingJob(c *command.EditJob, r *command.Result) *job.
 		return err
 	}
 	if old.Collected != nil && c.Change.SetsPayload() {
-		return job.Errorf(job.Conflict, "job_collecting", "cannot change the payload of job %d while it is collecting payloads", c.Job).
-			WithHint("promote the job first to stop collecting and finalize its payload")
+		return fact.JobCollecting.Reject(c.Job)
 	}
 	if c.Change.SetsPayload() {
 		if cause := old.CheckPayloadChange(); cause != nil {
@@ -46,8 +45,7 @@ func (a *Controller) editWaitingJob(c *command.EditJob, r *command.Result) *job.
 	changedInput := c.Change.SetsPayload() || j.Queue != old.Queue
 	a.assignResponsibility(j, changedInput)
 	if d := record.StartDeadline(j); d != 0 && j.ReadyAt >= d {
-		return job.Errorf(job.Conflict, "expires_before", "job %d would expire at %s, before its new run time", j.ID, d).
-			WithHint("choose an earlier run time, or submit a new job")
+		return fact.ExpiresBeforeStart.Reject(j.ID, d)
 	}
 	a.jobs.Store(old, j)
 	if changedInput {
@@ -69,12 +67,11 @@ func checkEditable(j *model.Job, c *job.JobChange) *job.Error {
 		action = model.ActRepin
 	}
 	if err := store.CheckAction(j, action); err != nil {
-		return err.WithHint("only scheduled or pending jobs can be edited; cancel the job or wait for it to finish")
+		return fact.NotEditable.Wrap(err)
 	}
 	keepsPin := j.HasSavedProgress() || j.Parent != nil && j.Parent.Pinned
 	if c.PinnedVersion != "" && c.PinnedVersion != job.Unpinned && !keepsPin {
-		return job.Errorf(job.Conflict, "job_has_no_progress", "cannot pin job %d because it has no saved steps or checkpoint", j.ID).
-			WithHint("any version can start the job; to choose a version, cordon the agents of the other versions")
+		return fact.NothingToPin.Reject(j.ID)
 	}
 	return nil
 }
@@ -84,7 +81,7 @@ func checkEditable(j *model.Job, c *job.JobChange) *job.Error {
 // It also protects the payload of a child job.
 func checkOwnedJobEdit(j *model.Job, c *job.JobChange) *job.Error {
 	if j.Parent != nil && c.SetsPayload() {
-		return job.Errorf(job.Conflict, "job_owned_by_parent", "cannot change the payload of job %d because its parent, job %d, waits for the result", j.ID, j.Parent.Job)
+		return fact.EditOfChild.Reject(j.ID, j.Parent.Job)
 	}
 	if j.RunStep == nil {
 		return nil
@@ -96,8 +93,7 @@ func checkOwnedJobEdit(j *model.Job, c *job.JobChange) *job.Error {
 		}
 		field = "queue"
 	}
-	return job.Errorf(job.Conflict, "job_owned_by_run", "cannot change the %s of job %d because it executes %s of run %d", field, j.ID, model.DescribeStep(j.RunStep.Step), j.RunStep.Run).
-		WithHint("you can change only the priority, start time and pinned version of a job that executes a step; for other changes, cancel the run and start a new run")
+	return fact.EditOfStepJob.Reject(field, j.ID, j.RunStep.Step, j.RunStep.Run)
 }
 
 // unpin removes the pin of j, which must be a copy. A pin from a later dispatch then needs saved progress again.
@@ -112,22 +108,21 @@ func unpin(j *model.Job) {
 // applyJobChange applies c to j, which must be a copy. It returns a description of
 // each field that changed.
 func (a *Controller) applyJobChange(j *model.Job, c *job.JobChange) (changes []string) {
-	addChange := func(format string, args ...any) { changes = append(changes, fmt.Sprintf(format, args...)) }
 	if c.Priority != nil && *c.Priority != j.Priority {
-		addChange("priority %d (was %d)", *c.Priority, j.Priority)
+		changes = append(changes, fact.PriorityChanged.Text(*c.Priority, j.Priority))
 		j.MutableSpec().Priority = *c.Priority
 	}
 	if c.Queue != "" && c.Queue != j.Queue {
-		addChange("queue %s (was %s)", c.Queue, j.Queue)
+		changes = append(changes, fact.QueueChanged.Text(c.Queue, j.Queue))
 		j.MutableSpec().Queue = c.Queue
 	}
 	if c.SetsPayload() {
-		addChange("payload replaced")
+		changes = append(changes, fact.PayloadReplaced.Text())
 		own := j.MutableSpec()
 		own.Payload, own.PayloadBytes = c.Payload, c.PayloadBytes
 	}
 	if was := cmp.Or(j.PinnedVersion, job.Unpinned); c.PinnedVersion != "" && c.PinnedVersion != was {
-		addChange("pinned version %s (was %s)", c.PinnedVersion, was)
+		changes = append(changes, fact.PinChanged.Text(c.PinnedVersion, was))
 		j.PinnedVersion = c.PinnedVersion
 		if c.PinnedVersion == job.Unpinned {
 			unpin(j)
@@ -141,16 +136,16 @@ func (a *Controller) applyJobChange(j *model.Job, c *job.JobChange) (changes []s
 	case at == 0:
 	case len(j.WaitingFor) > 0: // ReadyAt is not set until the dependencies are satisfied
 		if at != j.RunAt {
-			addChange("runs no earlier than %s", at)
+			changes = append(changes, fact.RunsNoEarlier.Text(at))
 			j.MutableSpec().RunAt = at
 		}
 	case at > a.LeaderClock:
 		if at != j.ReadyAt {
-			addChange("runs at %s", at)
+			changes = append(changes, fact.RunsAt.Text(at))
 			j.State, j.MutableSpec().RunAt, j.ReadyAt = job.Scheduled, at, at
 		}
 	case j.State == job.Scheduled && (j.Paused == nil || j.ReadyAt > a.Now):
-		addChange("runs now")
+		changes = append(changes, fact.RunsNow.Text())
 		j.MutableSpec().RunAt = at
 		a.jobs.MakeReadyUnlessPaused(j)
 	}

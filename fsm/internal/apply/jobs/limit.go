@@ -2,6 +2,7 @@ package jobs
 
 import (
 	"cmp"
+	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -9,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/apply/store"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -68,7 +70,7 @@ func (a *LimitApplier) setLimit(c *command.SetLimit, r *command.Result) *job.Err
 	next := c.Limit
 	next.Namespace = a.Namespace
 	if fieldErrs := model.ValidateLimit(&next); len(fieldErrs) > 0 {
-		return job.Errorf(job.Invalid, "invalid_limit", "%s", fieldErrs[0].Error())
+		return fact.InvalidLimit.Reject(fieldErrs[0].Pointer)
 	}
 	old := a.rows.Row(next.ID())
 	if err := cmp.Or(checkLimitRevision(old, c.ExpectedRev, next.Key), a.checkLimitCount(old)); err != nil {
@@ -77,7 +79,7 @@ func (a *LimitApplier) setLimit(c *command.SetLimit, r *command.Result) *job.Err
 	next.Paused = entry.CopyOrZero(old).Paused
 	next.Rev, next.UpdatedAt, next.UpdatedBy = a.Index, a.Now, a.Actor
 	a.storeOrRemoveLimit(&next)
-	a.Events.Emit(job.LimitSet, next.ID(), next.Summary())
+	a.Events.Emit(job.LimitSet, next.ID(), limitDetail(&next))
 	r.Existing = old != nil && old.Declared()
 	return nil
 }
@@ -88,7 +90,7 @@ func (a *LimitApplier) checkLimitCount(old *model.Limit) *job.Error {
 	if old != nil || entry.CountWhere(a.rows, entry.EveryRow) < MaxDeclaredLimits {
 		return nil
 	}
-	return entry.ErrClusterLimit("limit", MaxDeclaredLimits, "use a pattern such as tenant:* to cover many keys with one limit")
+	return fact.TooManyLimits.Reject(MaxDeclaredLimits)
 }
 
 // storeOrRemoveLimit stores a limit, or deletes its row if it is neither declared nor paused.
@@ -105,7 +107,7 @@ func (a *LimitApplier) storeOrRemoveLimit(l *model.Limit) {
 func (a *LimitApplier) pauseOrResumeLimit(c *command.PauseLimit) *job.Error {
 	probe := model.Limit{Namespace: a.Namespace, Key: c.Key}
 	if fieldErrs := model.ValidateLimit(&probe); len(fieldErrs) > 0 {
-		return job.Errorf(job.Invalid, "invalid_limit", "%s", fieldErrs[0].Error())
+		return fact.InvalidLimit.Reject(fieldErrs[0].Pointer)
 	}
 	old := a.rows.Row(probe.ID())
 	if err := checkLimitRevision(old, c.ExpectedRev, c.Key); err != nil {
@@ -147,7 +149,7 @@ func (a *LimitApplier) deleteLimit(c *command.DeleteLimit) *job.Error {
 	id := a.NamespacedKey(c.Key)
 	old := a.rows.Row(id)
 	if old == nil || !old.Declared() {
-		return ErrNoLimit(c.Key).WithHint("GET /v1/limits lists the limits; only a declared limit can be deleted")
+		return fact.LimitNotDeletable.Wrap(fact.LimitNotFound.Reject(c.Key))
 	}
 	if err := checkLimitRevision(old, c.ExpectedRev, c.Key); err != nil {
 		return err
@@ -171,17 +173,11 @@ func checkLimitRevision(old *model.Limit, rev uint64, key string) *job.Error {
 	case rev == 0:
 		return nil
 	case old == nil:
-		return ErrNoLimit(key)
+		return fact.LimitNotFound.Reject(key)
 	case old.Rev != rev:
-		return entry.ErrRevisionConflict("limit", key, old.Rev)
+		return fact.RevisionConflict.Reject("limit", key, old.Rev)
 	}
 	return nil
-}
-
-// ErrNoLimit returns the error for a key that has no declared limit.
-func ErrNoLimit(key string) *job.Error {
-	return job.Errorf(job.NotFound, "limit_not_found", "no limit is declared for %q", key).
-		WithHint("declare it with PUT /v1/limits/KEY; limits specified on individual jobs do not need to be declared")
 }
 
 // RewindRates releases the rate limits that would wait for a clock that was set back to catch up.
@@ -192,4 +188,19 @@ func (a *LimitApplier) RewindRates() {
 		wait := max(0, old.NextStartMicros-old.LastStartMicros)
 		a.rates.Put(key, &record.RateLimiterRow{NextStartMicros: nowMicros + wait, LastStartMicros: nowMicros, LastUnits: old.LastUnits})
 	}
+}
+
+// limitDetail returns the detail of the event for a declared limit.
+func limitDetail(l *model.Limit) string {
+	var parts []string
+	if l.Concurrency > 0 {
+		parts = append(parts, fact.LimitConcurrency.Text(l.Concurrency))
+	}
+	if l.Rate != nil {
+		parts = append(parts, l.Rate.String())
+	}
+	if l.Weight > 0 {
+		parts = append(parts, fact.LimitWeight.Text(l.Weight))
+	}
+	return cmp.Or(strings.Join(parts, ", "), fact.Unlimited.Text())
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -74,5 +75,5 @@ func (a *LogApplier) requireLogAttempt(c *command.AppendLog) (*model.Job, int, *
 			return j, i, nil
 		}
 	}
-	return nil, 0, job.ErrStaleFence
+	return nil, 0, fact.StaleFence.Reject()
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -124,6 +125,6 @@ func (a *LogApplier) MarkMissingTail(j *model.Job, last int64) {
 		return
 	}
 	a.Append(j, i, []job.LogLine{{
-		Seq: last + 1, Time: a.Now, Level: "warn", Text: "[the last log lines were not received]", DroppedLines: last - stored,
+		Seq: last + 1, Time: a.Now, Level: "warn", Text: fact.LogLinesLost.Text(), DroppedLines: last - stored,
 	}})
 }

@@ -2,7 +2,6 @@ package jobs
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -13,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/retryplan"
 	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -38,7 +38,7 @@ func (a *operationApplier) commands() []entry.Handler {
 // startOperation creates a bulk operation. Jobs are processed later, by advanceOperation.
 func (a *operationApplier) startOperation(c *command.StartOperation, r *command.Result) *job.Error {
 	if c.Action < job.BulkCancel || c.Action > job.BulkSet {
-		return job.Errorf(job.Invalid, "unknown_action", "unknown bulk operation action %d", c.Action)
+		return fact.UnknownOperationAction.Reject(int(c.Action))
 	}
 	running := entry.CountWhere(a.rows, func(o *model.Operation) bool {
 		// Bulk deletions have their own quota of running operations, and all other actions share a
@@ -47,7 +47,7 @@ func (a *operationApplier) startOperation(c *command.StartOperation, r *command.
 		return o.State == job.OperationRunning && (o.Action == job.BulkDelete) == (c.Action == job.BulkDelete)
 	})
 	if running >= job.MaxRunningOperations {
-		return entry.ErrClusterLimit("operation", job.MaxRunningOperations, "wait for an operation to finish, or cancel one")
+		return fact.TooManyOperations.Reject(job.MaxRunningOperations)
 	}
 	id := a.IssueID()
 	o := &model.Operation{
@@ -55,7 +55,7 @@ func (a *operationApplier) startOperation(c *command.StartOperation, r *command.
 		State: job.OperationRunning, Rev: 1, CreatedAt: a.Now, CreatedBy: a.Actor, MaxJobID: id - 1, Total: c.MatchedJobCount, TotalIsLowerBound: c.TotalIsLowerBound,
 	}
 	a.rows.Put(o.Key(), o)
-	a.Events.EmitOperation(job.OperationStarted, o, fmt.Sprintf("%s %s", o.Action, o.Filter))
+	a.Events.EmitOperation(job.OperationStarted, o, o.Action.String()+" "+o.Filter)
 	r.Job = o.ID
 	return nil
 }
@@ -65,9 +65,9 @@ func (a *operationApplier) requireRunningOperation(id job.ID) (*model.Operation,
 	o := a.rows.Row(model.BulkOperationKey(a.Namespace, id))
 	switch {
 	case o == nil:
-		return nil, job.ErrOperationNotFound
+		return nil, fact.OperationNotFound.Reject()
 	case o.State != job.OperationRunning:
-		return nil, job.Errorf(job.Conflict, "operation_ended", "operation %d is no longer running (state: %s)", id, o.State)
+		return nil, fact.OperationEnded.Reject(id, o.State)
 	}
 	return o, nil
 }
@@ -82,7 +82,7 @@ func (a *operationApplier) advanceOperation(c *command.AdvanceOperation, r *comm
 		return err
 	}
 	if old.Rev != c.ExpectedRev || len(c.Jobs) != len(c.JobRevs) || len(c.Jobs) > model.MaxAcceptedOperationJobs {
-		return job.Errorf(job.Conflict, "revision_conflict", "operation %d has advanced to revision %d", old.ID, old.Rev)
+		return fact.OperationAdvanced.Reject(old.ID, old.Rev)
 	}
 	o := new(*old)
 	o.Rev = a.NextRev(o.ID, o.Rev)
@@ -153,7 +153,7 @@ func (a *operationApplier) retry(o *model.Operation, id job.ID) *job.Error {
 		return err
 	}
 	if _, refusal := a.control.planRetry(j, retryplan.Options{}); refusal != nil {
-		return job.Errorf(refusal.Kind, refusal.Code, "the job needs --from or --only; `orrery job explain %d` names the step", id)
+		return fact.BulkRetryNeedsStep.Wrap(refusal, id)
 	}
 	return nil
 }
@@ -176,7 +176,7 @@ func (a *operationApplier) markOperationEnded(o *model.Operation, s job.Operatio
 	if len(o.Set.Payload)+len(o.Set.PayloadBytes) > maxEndedOperationPayloadBytes {
 		o.Set.Payload, o.Set.PayloadBytes = nil, nil
 	}
-	text := fmt.Sprintf("%s: %d done, %d skipped, %d failed", s, o.Done, o.Skipped, o.Failed)
+	text := fact.OperationTotals.Text(s, o.Done, o.Skipped, o.Failed)
 	if o.Error != "" {
 		text += "; " + o.Error
 	}

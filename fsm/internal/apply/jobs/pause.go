@@ -4,6 +4,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -26,9 +27,9 @@ func (a *Controller) pauseOrResumeJob(c *command.PauseJob, r *command.Result) *j
 		action = model.ActPause
 	}
 	if !model.ActionAllowed(old.State, action) {
-		cause := model.WrongStateError(c.Job, old.State, action)
+		cause := fact.WrongState.Reject(c.Job, old.State, action)
 		if old.State.Active() {
-			cause = cause.WithHint("cancel the job, or pause its queue or type to hold back its next attempt")
+			cause = fact.NotPausable.Wrap(cause)
 		}
 		return cause
 	}
@@ -64,6 +65,5 @@ func rejectIfPaused(j *model.Job) *job.Error {
 	if j.Paused == nil {
 		return nil
 	}
-	return job.Errorf(job.Conflict, "job_paused", "job %d is paused", j.ID).
-		WithHint("resume it first: POST /v1/jobs/%d/resume", j.ID)
+	return fact.JobPaused.Reject(j.ID)
 }

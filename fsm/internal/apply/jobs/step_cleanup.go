@@ -2,13 +2,13 @@ package jobs
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
 	"github.com/orrery-io/orrery/fsm/retryplan"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -61,7 +61,7 @@ func (a *DurableStepApplier) requestCleanup(j *model.Job) {
 
 // deliverCancellation fails the named steps, which need not be stored, and all other unfinished steps.
 func (a *DurableStepApplier) deliverCancellation(j *model.Job, names []string) {
-	cause := &job.Failure{Kind: job.JobCancelledKind, Message: cmp.Or(j.CancelReason, "the job was cancelled")}
+	cause := &job.Failure{Kind: job.JobCancelledKind, Message: cmp.Or(j.CancelReason, fact.JobCancelled.Text())}
 	seen := j.Steps.FinishedCount()
 	names = slices.Clone(names)
 	for _, step := range model.UnfinishedSteps(j.Steps) {
@@ -102,7 +102,7 @@ func (a *DurableStepApplier) CleanupTimeout(j *model.Job) *job.Failure {
 	if !j.CleaningUp() || j.Steps.CleanupDeadline() > a.LeaderClock {
 		return nil
 	}
-	return &job.Failure{Kind: job.CleanupTimeoutKind, Message: fmt.Sprintf("the handler did not finish its cleanup within %s", j.Steps.Cleanup.Timeout)}
+	return &job.Failure{Kind: job.CleanupTimeoutKind, Message: fact.CleanupTimedOut.Text(j.Steps.Cleanup.Timeout)}
 }
 
 // CleanupResult returns the error with which c ends the cleanup of j, or nil if c is an ordinary outcome. It also
@@ -129,7 +129,7 @@ func (a *DurableStepApplier) CleanupResult(j *model.Job, c *command.FinishAttemp
 	if step := a.possibleCleanup(j, cancellation); step != nil && !c.Shielded {
 		return &job.Failure{
 			Kind: retryplan.CleanupSkippedKind, Step: step.Name, Permanent: true,
-			Message: fmt.Sprintf("the cancellation stopped step %q, which may be part of the cleanup; put all cleanup steps inside shield", step.Name),
+			Message: fact.CleanupSkipped.Text(step.Name),
 		}, job.OutcomeFailed
 	}
 	if step := a.failedCleanup(j, cancellation); step != nil {

@@ -1,12 +1,12 @@
 package jobs
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/apply/store"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -23,7 +23,7 @@ func (a *Controller) continueJob(c *command.ContinueJob) *job.Error {
 		spec := *old.Spec
 		spec.Payload, spec.PayloadBytes = c.Next.Payload, c.Next.PayloadBytes
 		if err := a.PrincipalNamed(a.Actor).CheckJobOfType(j.Namespace, &spec, "", a.TypeDefaults(j.Namespace, j.Type)); err != nil {
-			return err.WithHint("an agent passes new input as its own identity; %s", err.Hint)
+			return fact.ContinueDenied.Wrap(err)
 		}
 		if err := a.quotas.CheckStoredBytes(j.Namespace, store.StorageAcceptedWork); err != nil {
 			return err
@@ -42,7 +42,7 @@ func (a *DurableStepApplier) continueAsNew(j *model.Job) {
 	if j.Steps.Cleanup != nil && j.Steps.Cleanup.Step != "" {
 		return // the new history would not contain the cancellation
 	}
-	reason := fmt.Sprintf("its parent, job %d, continued as new", j.ID)
+	reason := fact.ParentContinued.Text(j.ID)
 	for _, step := range model.UnfinishedSteps(j.Steps) {
 		a.history.discardChildren(j, &step, reason)
 	}

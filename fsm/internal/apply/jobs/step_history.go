@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 )
@@ -30,8 +31,7 @@ type StepHistory struct {
 // MaxInlineStepBytes limits the finished steps in a job's row, which travel with each dispatch.
 const MaxInlineStepBytes = 32 << 10
 
-var ErrHistoryTooLarge = job.Errorf(job.TooLarge, model.HistoryLimitErrorKind,
-	"the results of the job's steps and children would exceed the history_size limit of %d MiB; store large results elsewhere, return references, and submit a new job", job.MaxHistoryBytes>>20)
+var ErrHistoryTooLarge = fact.HistoryTooLarge.Reject(job.MaxHistoryBytes >> 20)
 
 // Finished returns the finished step with the given name, or nil.
 func (h *StepHistory) Finished(j *model.Job, name string) *job.Step {
@@ -46,9 +46,9 @@ func ResultFits(j *model.Job, result job.JSON) bool {
 func checkNewStep(j *model.Job, kind job.StepKind) *job.Error {
 	switch total := model.DurableStepCount(j.Steps); {
 	case total >= job.MaxSteps:
-		return job.Errorf(job.TooLarge, "too_many_steps", "the job has reached the steps limit of %d, which includes sleeps and waits; use continue-as-new to start a new history", job.MaxSteps)
+		return fact.TooManySteps.Reject(job.MaxSteps)
 	case kind != job.StepFunction && total-j.Steps.FinishedCount()-backoffCount(j.Steps) >= job.MaxPendingSteps:
-		return job.Errorf(job.TooLarge, "too_many_steps", "the job has reached the pending_steps limit of %d unfinished sleeps, waits and child steps; use map to wait for many children", job.MaxPendingSteps)
+		return fact.TooManyPendingSteps.Reject(job.MaxPendingSteps)
 	}
 	return nil
 }
@@ -145,7 +145,7 @@ func removeChildStep(j *model.Job, name string) {
 func (h *StepHistory) Win(j *model.Job, s *job.ChildStep, child job.ID, index int) job.Step {
 	s.Children.Child, s.Children.Index = child, index
 	s.Error = nil
-	h.StopWaiting(j, s, fmt.Sprintf("another branch won step %q of job %d", s.Name, j.ID))
+	h.StopWaiting(j, s, fact.RaceLost.Text(s.Name, j.ID))
 	return s.AsStep()
 }
 
@@ -153,7 +153,7 @@ func (h *StepHistory) Win(j *model.Job, s *job.ChildStep, child job.ID, index in
 func (h *StepHistory) FailChildStep(j *model.Job, s *job.ChildStep, cause *job.Failure) {
 	s.Children.Child, s.Children.Index = 0, 0
 	s.Error = cause
-	h.StopWaiting(j, s, fmt.Sprintf("%s in parent job %d, step %q", cause.Kind, j.ID, s.Name))
+	h.StopWaiting(j, s, fact.ParentStepFailed.Text(cause.Kind, j.ID, s.Name))
 	h.Finalize(j, s.AsStep())
 }
 

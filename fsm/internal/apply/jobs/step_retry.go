@@ -3,13 +3,13 @@ package jobs
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
 	"github.com/orrery-io/orrery/fsm/retryplan"
 	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -141,7 +141,7 @@ func hasRunFunction(step *job.Step) bool {
 }
 
 func retriedReason(j *model.Job) string {
-	return fmt.Sprintf("its parent, job %d, was retried from an earlier step", j.ID)
+	return fact.ParentRetried.Text(j.ID)
 }
 
 // reopenedChildStep returns a step that waits for the handler to send its children again; see addPage.

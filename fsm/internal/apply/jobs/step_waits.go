@@ -5,6 +5,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -103,7 +104,7 @@ func (a *DurableStepApplier) endWait(j *model.Job, due model.DueWait) {
 		step := a.outcomeOf(w)
 		step.Result = consumeSignal(j, due.Signal)
 		if w.Signal != "" && due.Signal < 0 {
-			step.Error = &job.Failure{Kind: "timeout", Message: "no signal was received"}
+			step.Error = &job.Failure{Kind: "timeout", Message: fact.NoSignal.Text()}
 		}
 		a.history.Append(j, step)
 	}
@@ -126,16 +127,16 @@ func (a *DurableStepApplier) signalJob(c *command.SignalJob, r *command.Result) 
 		return err
 	}
 	if old.State.Terminal() {
-		return job.Errorf(job.Conflict, "wrong_state", "job %d has finished (state: %s) and cannot receive signals", old.ID, old.State)
+		return fact.SignalToFinishedJob.Reject(old.ID, old.State)
 	}
 	j := new(*old)
 	j.Steps = model.CopyDurableSteps(old)
 	if unclaimedSignalCount(j.Steps, c.Name) > job.MaxSignals {
-		return job.Errorf(job.TooLarge, "too_many_signals", "job %d already has %d signals that it is not waiting for, which is the limit", old.ID, job.MaxSignals)
+		return fact.TooManySignals.Reject(old.ID, job.MaxSignals)
 	}
 	j.Steps.Signals = append(j.Steps.Signals, job.Signal{Name: c.Name, Payload: c.Payload, At: a.Now, By: a.Actor})
 	if size := model.DurableStepsSize(&job.Steps{Signals: j.Steps.Signals}); size > job.MaxSignalBytes {
-		return job.Errorf(job.TooLarge, "signals_too_large", "the job's stored signals would total %d bytes, but the limit is %d", size, job.MaxSignalBytes)
+		return fact.SignalsTooLarge.Reject(size, job.MaxSignalBytes)
 	}
 	if exceeded := a.quotas.CheckSignalStorage(j.Namespace, c.Payload); exceeded != nil {
 		return exceeded

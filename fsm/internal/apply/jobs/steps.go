@@ -5,6 +5,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
 	"github.com/orrery-io/orrery/fsm/internal/apply/store"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
 )
@@ -189,10 +190,7 @@ func DropWaitsAndSignals(j *model.Job) {
 }
 
 func ChildFailure(kind, message string) *job.Failure {
-	if len(message) > maxChildErrorBytes {
-		message = textutil.ValidUTF8Prefix(message, maxChildErrorBytes) + "…"
-	}
-	return &job.Failure{Kind: kind, Message: message}
+	return &job.Failure{Kind: kind, Message: fact.Truncate(message, maxChildErrorBytes)}
 }
 
 // maxChildErrorBytes limits the error message in the record of a child.

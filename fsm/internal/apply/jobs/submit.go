@@ -2,7 +2,6 @@ package jobs
 
 import (
 	"bytes"
-	"fmt"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -11,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/apply/store"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -73,8 +73,7 @@ func (a *SubmissionApplier) checkDedupAndDependencies(c *command.Submit, itemInd
 		return nil
 	}
 	if c.Spec.Batch != 0 && mayMerge(&c.Spec) {
-		return job.Errorf(job.Invalid, "deduplication_in_batch", "a job in a batch cannot be merged into an existing job, because the batch would not wait for that job").
-			WithHint("remove the debounce and collect fields; if you use the unique field, set unique.on_conflict to reject")
+		return fact.DeduplicationInBatch.Reject()
 	}
 	if err := a.Dedup.checkUniqueConflict(&c.Spec); err != nil {
 		return err
@@ -114,7 +113,7 @@ func (a *SubmissionApplier) submitAll(c *command.SubmitAll, r *command.Result) *
 			err = checkDedupKeyWithinRequest(dedupKeys, i, &s.Spec)
 		}
 		if err != nil {
-			return wrapBatchItemError(i, err)
+			return fact.ItemRejected.Wrap(err, i)
 		}
 		ids[i] = first
 		if s.Spec.IdempotencyKey == "" {
@@ -127,7 +126,7 @@ func (a *SubmissionApplier) submitAll(c *command.SubmitAll, r *command.Result) *
 		if !again {
 			keys[s.Spec.IdempotencyKey] = i
 		} else if !bytes.Equal(c.Jobs[k].BodyHash, s.BodyHash) || c.Jobs[k].Spec.Batch != s.Spec.Batch {
-			return wrapBatchItemError(i, ErrIdempotencyKeyReused(s.Spec.IdempotencyKey))
+			return fact.ItemRejected.Wrap(fact.IdempotencyKeyReused.Reject(s.Spec.IdempotencyKey), i)
 		}
 	}
 	if err := a.admitSubmissions(ids, c.Jobs...); err != nil {
@@ -166,7 +165,7 @@ func checkDedupKeyWithinRequest(dedupIndexes map[string]int, i int, s *model.Spe
 	case !again:
 		dedupIndexes[key] = i
 	case !mayMerge(s):
-		return job.Errorf(job.Conflict, "not_unique", "it has the same unique key as the job at index %d", k)
+		return fact.DuplicateInRequest.Reject(k)
 	}
 	return nil
 }
@@ -187,13 +186,6 @@ func resolveItemDependencies(c *command.Submit, ids []job.ID) {
 	c.Spec.DependsOn = &d
 }
 
-// wrapBatchItemError adds the index of the rejected job to a rejection.
-func wrapBatchItemError(i int, err *job.Error) *job.Error {
-	cause := *err
-	cause.Message = fmt.Sprintf("job at index %d of the batch: %s", i, cause.Message)
-	return &cause
-}
-
 // findByIdempotencyKey returns the job that already has the submission's idempotency key, or 0. It
 // rejects a reuse of the key with a different body.
 func (a *SubmissionApplier) findByIdempotencyKey(c *command.Submit) (job.ID, *job.Error) {
@@ -205,19 +197,13 @@ func (a *SubmissionApplier) findByIdempotencyKey(c *command.Submit) (job.ID, *jo
 	if owner.ID == 0 {
 		return 0, nil
 	}
-	if err := a.Dedup.checkMayShareKey(&c.Spec, owner.ID, "idempotency key"); err != nil {
+	if err := a.Dedup.checkMayShareKey(&c.Spec, owner.ID, fact.IdempotencyKey.Text()); err != nil {
 		return 0, err
 	}
 	if !owner.MatchesBody(c.BodyHash) {
-		return 0, ErrIdempotencyKeyReused(key)
+		return 0, fact.IdempotencyKeyReused.Reject(key)
 	}
 	return owner.ID, a.batches.checkExistingJobInBatch(c, owner.ID)
-}
-
-func ErrIdempotencyKeyReused(key string) *job.Error {
-	return job.Errorf(job.IdempotencyMismatch, "idempotency_key_reused",
-		"idempotency key %q was already used with a different request body", key).
-		WithHint("use a new key for a new job, or resend exactly the same body")
 }
 
 // InsertJob stores a new job. If predecessor is nonzero, the new job must wait for the job with

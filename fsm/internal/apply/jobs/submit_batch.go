@@ -5,6 +5,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -17,8 +18,7 @@ func (a *SubmissionApplier) createBatch(c *command.CreateBatch, r *command.Resul
 			return err
 		}
 		if depth = parent.Depth + 1; depth > job.MaxBatchDepth {
-			return job.Errorf(job.Conflict, "batch_too_deep", "batch %d is already at the maximum nesting depth of %d", parent.ID, parent.Depth).
-				WithHint("create the batch without a parent, or choose a parent that is less deeply nested")
+			return fact.BatchTooDeep.Reject(parent.ID, parent.Depth)
 		}
 	}
 	b := &model.Batch{
@@ -64,16 +64,16 @@ func (a *SubmissionApplier) checkBatchJobs(batch job.ID, jobs []command.Submit) 
 		s := &jobs[i]
 		s.Spec.Batch = batch
 		if err := cmp.Or(a.checkDedupAndDependencies(s, i), checkDedupKeyWithinRequest(dedupIndexes, i, &s.Spec)); err != nil {
-			return wrapBatchItemError(i, err)
+			return fact.ItemRejected.Wrap(err, i)
 		}
 		if s.Spec.IdempotencyKey == "" {
 			continue
 		}
 		if _, err := a.findByIdempotencyKey(s); err != nil {
-			return wrapBatchItemError(i, err)
+			return fact.ItemRejected.Wrap(err, i)
 		}
 		if seen[s.Spec.IdempotencyKey] {
-			return wrapBatchItemError(i, ErrIdempotencyKeyReused(s.Spec.IdempotencyKey))
+			return fact.ItemRejected.Wrap(fact.IdempotencyKeyReused.Reject(s.Spec.IdempotencyKey), i)
 		}
 		seen[s.Spec.IdempotencyKey] = true
 	}

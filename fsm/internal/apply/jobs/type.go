@@ -1,13 +1,12 @@
 package jobs
 
 import (
-	"fmt"
-
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
 	"github.com/orrery-io/orrery/fsm/internal/apply/store"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -37,17 +36,10 @@ func (a *typeApplier) typeIfMatch(name string, cond command.Precondition) (*mode
 	case cond.Holds(rev):
 		return t, nil
 	case t == nil:
-		return nil, ErrNoType(name)
+		return nil, fact.TypeNotFound.Reject(name)
 	default:
-		return nil, entry.ErrRevisionConflict("job type", name, rev)
+		return nil, fact.RevisionConflict.Reject(fact.JobTypeKind.Text(), name, rev)
 	}
-}
-
-// ErrNoType returns the error for a job type that has no definition.
-func ErrNoType(name string) *job.Error {
-	e := *job.ErrTypeNotFound
-	e.Message = fmt.Sprintf("job type %q is not defined", name)
-	return &e
 }
 
 // setType creates or replaces the definition of a job type.
@@ -70,7 +62,7 @@ func (a *typeApplier) setType(c *command.SetJobType, r *command.Result) *job.Err
 	a.rows.Put(next.Key(), next)
 	a.Events.Emit(job.TypeSet, next.Key(), detail)
 	if !next.CircuitBreaker {
-		a.storeCircuit(next, false, "the circuit breaker was turned off")
+		a.storeCircuit(next, false, fact.CircuitBreakerOff.Text())
 	}
 	return nil
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
 	"github.com/orrery-io/orrery/fsm/internal/apply/store"
 	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/shared/textutil"
 )
 
 // alertApplier owns the definitions and states of alerts.
@@ -34,10 +34,6 @@ func (a *alertApplier) commands() []entry.Handler {
 	}
 }
 
-// ErrNoAlert returns the error for an alert that does not exist.
-func ErrNoAlert(name string) *job.Error {
-	return job.Errorf(job.NotFound, "alert_not_found", "alert %q not found", name)
-}
 
 func (a *alertApplier) setAlert(c *command.SetAlert, r *command.Result) *job.Error {
 	next := &model.Alert{
@@ -52,8 +48,7 @@ func (a *alertApplier) setAlert(c *command.SetAlert, r *command.Result) *job.Err
 		next.State, next.Version = old.State, max(old.Version+1, a.Index)
 		next.MutedFrom, next.MutedUntil = old.MutedFrom, old.MutedUntil
 	} else if entry.CountInNamespace(a.rows, a.Namespace) >= job.MaxAlertsPerNamespace {
-		return entry.ErrTooMany("alert", job.MaxAlertsPerNamespace).
-			WithHint("delete an alert that you no longer need; one alert without filters covers all schedules and queues")
+		return fact.TooManyAlerts.Reject(job.MaxAlertsPerNamespace)
 	}
 	if old == nil || !old.WatchesEvents() {
 		next.State.Cursor = a.Index
@@ -77,19 +72,15 @@ func (a *alertApplier) checkMayChangeAlerts(alerts ...*model.Alert) *job.Error {
 // checkAlertReferences rejects a channel, schedule or workflow that does not exist. Queues and job
 // types are not checked, because they exist only after their first use.
 func (a *alertApplier) checkAlertReferences(s *model.AlertSpec) *job.Error {
-	unknown := func(noun, name string) *job.Error {
-		return job.Errorf(job.Invalid, "unknown_"+noun, "the alert names the %s %q, which does not exist", noun, name).
-			WithHint("check the spelling with `orrery %s ls`", noun)
-	}
 	if a.findChannel(a.NamespacedKey(s.Channel)) == nil {
-		return unknown("channel", s.Channel)
+		return fact.UnknownAlertChannel.Reject(s.Channel)
 	}
 	schedule := a.findSchedule(a.NamespacedKey(s.Schedule))
 	if schedule == nil && s.Schedule != "" {
-		return unknown("schedule", s.Schedule)
+		return fact.UnknownAlertSchedule.Reject(s.Schedule)
 	}
 	if a.findWorkflow(a.NamespacedKey(s.Workflow)) == nil && s.Workflow != "" {
-		return unknown("workflow", s.Workflow)
+		return fact.UnknownAlertWorkflow.Reject(s.Workflow)
 	}
 	if schedule != nil {
 		return checkAlertMatchesSchedule(s, schedule)
@@ -108,8 +99,7 @@ func checkAlertMatchesSchedule(s *model.AlertSpec, schedule *model.Schedule) *jo
 	if otherFilters == "" && (len(s.Events) == 0 || slices.ContainsFunc(s.Events, canMatch)) {
 		return nil
 	}
-	return job.Errorf(job.Invalid, "invalid_value", "the alert would never fire, because it selects %ss and schedule %q starts %ss", other, s.Schedule, starts).
-		WithHint("filter only by the schedule, and report its conditions or %s.failed events", starts)
+	return fact.AlertNeverFires.Reject(other, s.Schedule, starts)
 }
 
 // checkChannelUnused rejects the deletion of a channel that an alert sends to.
@@ -121,14 +111,13 @@ func (a *alertApplier) checkChannelUnused(channel string) *job.Error {
 	if len(names) == 0 {
 		return nil
 	}
-	return job.Errorf(job.Conflict, "channel_in_use", "channel %q is used by these alerts: %s", channel, textutil.ListNames(names)).
-		WithHint("give the alerts another channel, or delete them with `orrery alert rm` if you no longer need them")
+	return fact.ChannelInUse.Reject(channel, fact.Names(names))
 }
 
 func (a *alertApplier) deleteAlert(c *command.DeleteAlert) *job.Error {
 	old := a.rows.Row(a.NamespacedKey(c.Name))
 	if old == nil {
-		return ErrNoAlert(c.Name)
+		return fact.AlertNotFound.Reject(c.Name)
 	}
 	if err := a.checkMayChangeAlerts(old); err != nil {
 		return err
@@ -141,7 +130,7 @@ func (a *alertApplier) deleteAlert(c *command.DeleteAlert) *job.Error {
 func (a *alertApplier) muteAlert(c *command.MuteAlert) *job.Error {
 	old := a.rows.Row(a.NamespacedKey(c.Name))
 	if old == nil {
-		return ErrNoAlert(c.Name)
+		return fact.AlertNotFound.Reject(c.Name)
 	}
 	if err := a.checkMayChangeAlerts(old); err != nil {
 		return err
@@ -156,7 +145,7 @@ func (a *alertApplier) muteAlert(c *command.MuteAlert) *job.Error {
 func (a *alertApplier) advanceAlert(c *command.AdvanceAlert) *job.Error {
 	old := a.rows.Row(a.NamespacedKey(c.Name))
 	if old == nil || old.Version != c.ExpectedVersion {
-		return job.Errorf(job.Conflict, "alert_changed", "alert %q has changed since its state was computed", c.Name)
+		return fact.AlertChanged.Reject(c.Name)
 	}
 	next := new(*old)
 	next.State, next.Version = c.State, max(old.Version+1, a.Index)

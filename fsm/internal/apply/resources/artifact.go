@@ -6,6 +6,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -32,7 +33,7 @@ func (a *artifactApplier) commands() []entry.Handler {
 // receiving node could not delete a failed upload itself, for example because it crashed.
 const uploadIdleTimeout = 3 * job.Minute
 
-var errInvalidUpload = job.Errorf(job.Invalid, "invalid_value", "the upload has an invalid ID, digest or size")
+var errInvalidUpload = fact.InvalidUpload.Reject()
 
 // findArtifact returns the row for a digest or an upload ID, or nil if there is none.
 func (a *artifactApplier) findArtifact(name string) *model.Artifact {
@@ -53,21 +54,17 @@ func (a *artifactApplier) startUpload(c *command.StartUpload, r *command.Result)
 	sizeLimit := a.Settings.RetentionBytes
 	switch used := a.usageOf(a.Namespace).Bytes; {
 	case existing != nil && existing.Size != c.Size:
-		return job.Errorf(job.Invalid, "checksum_mismatch", "the upload has %d bytes, but the content with digest %s has %d", c.Size, c.Digest, existing.Size)
+		return fact.UploadSizeMismatch.Reject(c.Size, c.Digest, existing.Size)
 	case existing != nil:
 		a.renewArtifact(existing, a.Now.Add(c.Retention))
 		r.Existing = true
 		return nil
 	case c.Size > c.QuotaBytes-used:
-		return job.Errorf(job.Conflict, "artifact_quota_exceeded", "cannot store another %d bytes: the namespace's artifacts and unfinished uploads use %d of its %d bytes",
-			c.Size, used, c.QuotaBytes).
-			WithHint("delete artifacts with `orrery artifact rm`, or raise the artifact_quota setting")
+		return fact.ArtifactBytesExceeded.Reject(c.Size, used, c.QuotaBytes)
 	case a.usageOf(a.Namespace).Count >= maxArtifacts(c.QuotaBytes):
-		return job.Errorf(job.Conflict, "artifact_quota_exceeded", "the namespace has reached its limit of %d artifacts", maxArtifacts(c.QuotaBytes)).
-			WithHint("delete artifacts with `orrery artifact rm`, or raise the artifact_quota setting, which allows one artifact per KiB")
+		return fact.TooManyArtifacts.Reject(maxArtifacts(c.QuotaBytes))
 	case sizeLimit != model.SettingOff && c.Size > sizeLimit/2-a.artifactBytes():
-		return job.Errorf(job.Conflict, "artifact_quota_exceeded", "cannot store another %d bytes: the artifacts of all namespaces may use %d bytes, which is half of retention_size", c.Size, sizeLimit/2).
-			WithHint("delete artifacts with `orrery artifact rm`, or raise the retention_size setting")
+		return fact.ClusterArtifactBytesExceeded.Reject(c.Size, sizeLimit/2)
 	}
 	row := &model.Artifact{
 		Namespace: a.Namespace, Digest: c.Digest, Name: c.Name, Upload: c.Upload, Size: c.Size, Retention: c.Retention,
@@ -85,7 +82,7 @@ func (a *artifactApplier) appendUpload(c *command.AppendUpload) *job.Error {
 	case upload == nil && existing != nil && c.Offset+int64(len(c.Data)) == existing.Size:
 		return nil // the last chunk was repeated
 	case upload == nil || c.Offset > upload.Received:
-		return job.Errorf(job.Unavailable, "upload_interrupted", "the upload has expired, or a restore has discarded it").WithHint("upload the file again")
+		return fact.UploadInterrupted.Reject()
 	case c.Offset < upload.Received:
 		return nil // an earlier chunk was repeated
 	case upload.Complete || c.Digest != upload.Digest || int64(len(c.Data)) != min(model.ArtifactChunkBytes, upload.Size-c.Offset):
@@ -113,7 +110,7 @@ func (a *artifactApplier) appendUpload(c *command.AppendUpload) *job.Error {
 func (a *artifactApplier) deleteArtifact(c *command.DeleteArtifact) *job.Error {
 	row := a.findArtifact(c.Name)
 	if row == nil {
-		return job.Errorf(job.NotFound, "artifact_not_found", "artifact %s not found", c.Name)
+		return fact.ArtifactNotFound.Reject(c.Name)
 	}
 	a.removeArtifact(row)
 	return nil

@@ -5,6 +5,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
 	"github.com/orrery-io/orrery/fsm/internal/apply/store"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -28,7 +29,7 @@ func (a *channelApplier) setChannel(c *command.SetChannel, r *command.Result) *j
 	}
 	r.Existing = a.rows.Row(next.Key()) != nil
 	if !r.Existing && entry.CountInNamespace(a.rows, a.Namespace) >= job.MaxChannelsPerNamespace {
-		return entry.ErrTooMany("channel", job.MaxChannelsPerNamespace)
+		return fact.TooManyChannels.Reject(job.MaxChannelsPerNamespace)
 	}
 	a.rows.Put(next.Key(), next)
 	return nil
@@ -37,7 +38,7 @@ func (a *channelApplier) setChannel(c *command.SetChannel, r *command.Result) *j
 func (a *channelApplier) deleteChannel(c *command.DeleteChannel) *job.Error {
 	key := a.NamespacedKey(c.Name)
 	if a.rows.Row(key) == nil {
-		return model.ErrNoChannel(c.Name)
+		return fact.ChannelNotFound.Reject(c.Name)
 	}
 	if err := a.alerts.checkChannelUnused(c.Name); err != nil {
 		return err

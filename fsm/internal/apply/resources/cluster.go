@@ -7,6 +7,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
 	"github.com/orrery-io/orrery/fsm/internal/apply/schedules"
 	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -37,7 +38,7 @@ func (a *ClusterApplier) commands() []entry.Handler {
 // initCluster sets the ID of a cluster that is new or has just been recovered.
 func (a *ClusterApplier) initCluster(c *command.InitCluster) *job.Error {
 	if a.meta.ClusterID != c.PreviousClusterID {
-		return job.Errorf(job.Conflict, "already_initialized", "the cluster is already initialized with ID %s", a.meta.ClusterID)
+		return fact.AlreadyInitialized.Reject(a.meta.ClusterID)
 	}
 	a.meta.ClusterID = c.ClusterID
 	if c.DefaultRetentionBytes != 0 {

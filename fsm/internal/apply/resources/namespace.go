@@ -12,8 +12,8 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/apply/runs"
 	"github.com/orrery-io/orrery/fsm/internal/apply/store"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/shared/textutil"
 )
 
 // namespaceApplier owns namespaces. It has all tables, because deleting a namespace inspects or
@@ -74,7 +74,7 @@ func (a *namespaceApplier) setNamespace(c *command.SetNamespace, r *command.Resu
 	next := &model.Namespace{Name: c.Name, Description: c.Description, CreatedAt: a.Now, CreatedBy: a.Actor}
 	switch r.Existing = old != nil; {
 	case c.Name == job.DefaultNamespace:
-		return job.Errorf(job.Conflict, "default_namespace", "namespace %s is built in and cannot be created or modified", c.Name)
+		return fact.DefaultNamespaceModified.Reject(c.Name)
 	case old != nil && old.Description == c.Description:
 		return nil
 	case old != nil:
@@ -83,7 +83,7 @@ func (a *namespaceApplier) setNamespace(c *command.SetNamespace, r *command.Resu
 	default:
 		next.CreatedAfterID, next.CreatedIndex = *a.LastID, a.Index
 		if entry.CountWhere(a.tables.Namespaces, entry.EveryRow) >= MaxNamespaces {
-			return entry.ErrClusterLimit("namespace", MaxNamespaces, "delete a namespace that you no longer need")
+			return fact.TooManyNamespaces.Reject(MaxNamespaces)
 		}
 	}
 	a.tables.Namespaces.Put(key, next)
@@ -99,9 +99,9 @@ func (a *namespaceApplier) deleteNamespace(c *command.DeleteNamespace) *job.Erro
 	row := a.tables.Namespaces.Row(key)
 	switch {
 	case c.Name == job.DefaultNamespace:
-		return job.Errorf(job.Conflict, "default_namespace", "namespace %s cannot be deleted", c.Name)
+		return fact.DefaultNamespaceDeleted.Reject(c.Name)
 	case row == nil:
-		return entry.ErrNoNamespace(c.Name)
+		return fact.NamespaceNotFound.Reject(c.Name)
 	}
 	has := []NamespaceInfo{{Namespace: *row}}
 	CountNamespaceResources(a.tables, has)
@@ -142,7 +142,7 @@ func (a *namespaceApplier) checkNamespaceEmpty(n *NamespaceInfo) *job.Error {
 	var has []string
 	addCount := func(count int64, noun string) {
 		if count > 0 {
-			has = append(has, textutil.FormatCount(count, noun))
+			has = append(has, fact.ResourceCount.Text(count, noun))
 		}
 	}
 	addCount(int64(n.Schedules), "schedule")
@@ -151,28 +151,25 @@ func (a *namespaceApplier) checkNamespaceEmpty(n *NamespaceInfo) *job.Error {
 	for _, w := range a.workflows.GeneratedWorkflows(n.Name) {
 		rollouts += max(w.Runs.Open(), min(1, w.OpenChildRunCount))
 	}
-	addCount(rollouts, "unfinished rollout")
+	addCount(rollouts, fact.UnfinishedRolloutKind.Text())
 	addCount(int64(n.Types), "type")
 	addCount(entry.CountInNamespace(a.tables.Alerts, n.Name), "alert")
 	addCount(entry.CountInNamespace(a.tables.Channels, n.Name), "channel")
 	addCount(n.Artifacts, "artifact")
-	addCount(int64(n.Agents), "connected agent")
+	addCount(int64(n.Agents), fact.ConnectedAgentKind.Text())
 	for _, s := range job.States {
-		addCount(n.Jobs[s], s.String()+" job")
+		addCount(n.Jobs[s], fact.JobKind.Text(s))
 	}
 	if len(has) == 0 {
 		return nil
 	}
-	return job.Errorf(job.Conflict, "namespace_not_empty", "namespace %q is not empty: it contains %s", n.Name, strings.Join(has, ", ")).
-		WithHint("delete its schedules, workflows, types, alerts, channels and artifacts, stop its agents, cancel its waiting jobs and purge its " +
-			"dead-letter queue; other finished jobs are deleted when their retention period ends")
+	return fact.NamespaceNotEmpty.Reject(n.Name, strings.Join(has, ", "))
 }
 
 func (a *namespaceApplier) setNamespaceRetention(keep *job.Retention) *job.Error {
 	old := a.tables.Namespaces.Row(model.Key(a.Namespace))
 	if old == nil {
-		return job.Errorf(job.Conflict, "default_namespace", "retention for namespace %s is controlled by the cluster settings", job.DefaultNamespace).
-			WithHint("change retention_completed and the other retention settings with PATCH /v1/settings")
+		return fact.DefaultNamespaceRetention.Reject(job.DefaultNamespace)
 	}
 	next := new(*old)
 	next.Retention = keep

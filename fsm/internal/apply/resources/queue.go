@@ -1,7 +1,6 @@
 package resources
 
 import (
-	"fmt"
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -10,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/apply/store"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/fact"
 )
 
 // queueApplier owns the pauses and retention policies of queues.
@@ -33,7 +33,7 @@ func (a *queueApplier) commands() []entry.Handler {
 func (a *queueApplier) pauseOrResumeQueue(c *command.PauseQueue) *job.Error {
 	key := a.NamespacedKey(c.Queue)
 	if _, ok := a.rows.Get(key); !ok && !c.Paused {
-		return errNoQueue(c.Queue)
+		return fact.QueueNotFound.Reject(c.Queue)
 	}
 	old := a.rows.EnsureQueue(key)
 	if !c.Paused && entry.IsStaleResume(c.Until, old.PausedUntil) {
@@ -64,7 +64,7 @@ func (a *queueApplier) deleteQueue(c *command.DeleteQueue) *job.Error {
 	key := a.NamespacedKey(c.Queue)
 	info, ok := a.rows.Get(key)
 	if !ok {
-		return errNoQueue(c.Queue)
+		return fact.QueueNotFound.Reject(c.Queue)
 	}
 	if err := checkQueueEmpty(&info); err != nil {
 		return err
@@ -82,28 +82,14 @@ func checkQueueEmpty(q *record.QueueInfo) *job.Error {
 	open, dead := false, false
 	for _, s := range job.States {
 		if n := q.CountsByState[s]; n != 0 && (!s.Terminal() || s.DeadLetter()) {
-			has = append(has, fmt.Sprintf("%d %s", n, s))
+			has = append(has, fact.JobsInState.Text(n, s))
 			open, dead = open || !s.Terminal(), dead || s.DeadLetter()
 		}
 	}
 	if len(has) == 0 {
 		return nil
 	}
-	var hints []string
-	if open {
-		hints = append(hints, "cancel its jobs or wait for them to finish")
-	}
-	if dead {
-		hints = append(hints, "retry or purge its dead-letter jobs")
-	}
-	return job.Errorf(job.Conflict, "queue_not_empty", "queue %q still has jobs (%s)", q.Name, strings.Join(has, ", ")).
-		WithHint("%s, then delete the queue", strings.Join(hints, ", "))
-}
-
-func errNoQueue(name string) *job.Error {
-	e := *job.ErrQueueNotFound
-	e.Message = fmt.Sprintf("queue %q not found", name)
-	return &e
+	return fact.QueueNotEmpty.Reject(q.Name, strings.Join(has, ", "), fact.Optional(open), fact.Optional(dead))
 }
 
 // setRetention sets how long the finished jobs of a queue or namespace are kept.
@@ -114,7 +100,7 @@ func (a *queueApplier) setRetention(c *command.SetRetention) *job.Error {
 	}
 	key := a.NamespacedKey(c.Queue)
 	if _, ok := a.rows.Get(key); !ok && keep == nil {
-		return errNoQueue(c.Queue)
+		return fact.QueueNotFound.Reject(c.Queue)
 	}
 	next := new(*a.rows.EnsureQueue(key))
 	next.Retention = keep
@@ -128,11 +114,11 @@ func describeRetention(r *job.Retention) string {
 	var parts []string
 	for _, s := range job.States {
 		if d := r.ForState(s); d != 0 {
-			parts = append(parts, s.String()+" jobs are kept for "+d.String())
+			parts = append(parts, fact.Retention.Text(s, d))
 		}
 	}
 	if len(parts) == 0 {
-		return "retention policy removed"
+		return fact.RetentionRemoved.Text()
 	}
 	return strings.Join(parts, ", ")
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -28,7 +29,7 @@ func (a *secretApplier) setSecret(c *command.SetSecret, r *command.Result) *job.
 	old := a.rows.Row(next.Key())
 	r.Existing = old != nil
 	if old == nil && entry.CountInNamespace(a.rows, a.Namespace) >= job.MaxSecretsPerNamespace {
-		return entry.ErrTooMany("secret", job.MaxSecretsPerNamespace)
+		return fact.TooManySecrets.Reject(job.MaxSecretsPerNamespace)
 	}
 	if old != nil && bytes.Equal(old.Ciphertext, c.Ciphertext) {
 		return nil // a new UpdatedAt would make nodes withhold the output of running attempts
@@ -40,7 +41,7 @@ func (a *secretApplier) setSecret(c *command.SetSecret, r *command.Result) *job.
 func (a *secretApplier) deleteSecret(c *command.DeleteSecret) *job.Error {
 	key := a.NamespacedKey(c.Name)
 	if a.rows.Row(key) == nil {
-		return job.Errorf(job.NotFound, "secret_not_found", "secret %q not found", c.Name)
+		return fact.SecretNotFound.Reject(c.Name)
 	}
 	a.rows.Remove(key)
 	return nil

@@ -7,6 +7,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -15,8 +16,7 @@ import (
 func (a *ClusterApplier) setSettings(c *command.SetSettings) *job.Error {
 	old := a.settingsRow()
 	if c.CheckRev && c.ExpectedRev != old.Rev {
-		return job.Errorf(job.Conflict, "revision_conflict", "the settings have been modified and are now at revision %d", old.Rev).
-			WithHint("fetch the settings again and reapply your change")
+		return fact.SettingsModified.Reject(old.Rev)
 	}
 	next := new(*old)
 	next.Rev, next.UpdatedAt, next.UpdatedBy, next.Overrides = a.Index, a.Now, a.Actor, slices.Clone(old.Overrides)
@@ -74,7 +74,7 @@ func (a *ClusterApplier) resumeCluster(c *command.ResumeCluster) *job.Error {
 	if old.Paused {
 		a.schedules.SkipDueTicks()
 	}
-	a.Events.Emit(job.SettingsChanged, "", "the cluster was resumed").Subject.Namespace = ""
+	a.Events.Emit(job.SettingsChanged, "", fact.ClusterResumed.Text()).Subject.Namespace = ""
 	return nil
 }
 
@@ -92,7 +92,7 @@ func describeSettingsChange(old, next *model.SettingsRow) string {
 func formatSetting(row *model.SettingsRow, s *model.SettingDefinition) string {
 	v, set := row.Value(s.Name)
 	if !set {
-		return s.Format(row.Default(s)) + " (default)"
+		return fact.Default.Text(s.Format(row.Default(s)))
 	}
 	return s.Format(v)
 }

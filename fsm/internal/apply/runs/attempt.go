@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/apply/jobs"
 	"github.com/orrery-io/orrery/fsm/internal/apply/store"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -149,7 +150,7 @@ func (a *attemptApplier) finishAttempt(c *command.FinishAttempt, r *command.Resu
 		return err
 	}
 	if c.Outcome == 0 || int(c.Outcome) >= len(actionByOutcome) {
-		return job.Errorf(job.Invalid, "invalid_outcome", "invalid attempt outcome %d", c.Outcome)
+		return fact.InvalidOutcome.Reject(int(c.Outcome))
 	}
 	c = a.adjustForSteps(old, c)
 	action, next := actionByOutcome[c.Outcome], c.NextState
@@ -159,7 +160,7 @@ func (a *attemptApplier) finishAttempt(c *command.FinishAttempt, r *command.Resu
 		action, next = model.ActConfirmCancel, job.Cancelled
 	}
 	if !model.TransitionAllowed(old.State, action, next) {
-		return model.WrongStateError(c.Job, old.State, action)
+		return fact.WrongState.Reject(c.Job, old.State, action)
 	}
 	j := new(*old)
 	j.Attempts = slices.Clone(old.Attempts)

@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
 	"github.com/orrery-io/orrery/fsm/internal/apply/store"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -50,9 +51,6 @@ func newRunChainLimiter(origin *model.Run, findRun func(job.ID) (*model.Run, err
 	return &runChainLimiter{causingRun: origin, childPosition: link, totals: *entry.CopyOrZero(root.ChainTotals)}, nil
 }
 
-// runChainLimitHint is appended to the error for a chain that is too deep or too recursive.
-const runChainLimitHint = "check for a cycle of steps and triggers; if the repetition is intended, use repeat or foreach within one run, or a schedule"
-
 // admit adds a new workflow run to the chain's totals and returns the run's position in the chain.
 // It returns an error if the new run would exceed one of the chain's limits.
 func (c *runChainLimiter) admit(spec *model.RunSpec, now job.Time) (*model.RunChain, *job.Error) {
@@ -60,22 +58,19 @@ func (c *runChainLimiter) admit(spec *model.RunSpec, now job.Time) (*model.RunCh
 		c.totals.RecursiveRuns++ // after this increment, startsNewChain returns false, so no second run can start a new chain
 		return c.causingRun.Chain, nil
 	}
-	exceeds := func(limit int, description string) *job.Error {
-		return job.Errorf(job.Conflict, job.CodeChainLimit, "workflow %s was not started: the chain caused by run %d reached its limit of %d %s",
-			spec.Workflow, c.childPosition.Root, limit, description)
-	}
+	root := c.childPosition.Root
 	recursive := spec.LoopStep == "" && slices.Contains(c.childPosition.AncestorWorkflows, spec.Workflow)
 	switch {
 	case c.childPosition.Depth > job.MaxChainDepth:
-		return nil, exceeds(job.MaxChainDepth, "runs in sequence; "+runChainLimitHint)
+		return nil, fact.ChainTooDeep.Reject(spec.Workflow, root, job.MaxChainDepth)
 	case recursive && c.totals.RecursiveRuns >= job.MaxChainRecursion:
-		return nil, exceeds(job.MaxChainRecursion, "recursive runs; "+runChainLimitHint)
+		return nil, fact.ChainTooRecursive.Reject(spec.Workflow, root, job.MaxChainRecursion)
 	case c.totals.Runs >= job.MaxChainRuns:
-		return nil, exceeds(job.MaxChainRuns, "runs; divide the work among several runs, or lower the `retention` of a workflow that repeats")
+		return nil, fact.ChainTooLong.Reject(spec.Workflow, root, job.MaxChainRuns)
 	case c.totals.OpenRuns >= job.MaxChainOpenRuns:
-		return nil, exceeds(job.MaxChainOpenRuns, "unfinished runs; lower the `limit` field of the workflow's loops")
+		return nil, fact.ChainTooManyOpenRuns.Reject(spec.Workflow, root, job.MaxChainOpenRuns)
 	case c.totals.OpenSteps+spec.StepCount > job.MaxChainOpenSteps:
-		return nil, exceeds(job.MaxChainOpenSteps, "steps in unfinished runs; lower the `limit` field of the workflow's loops, or use fewer steps in the loops")
+		return nil, fact.ChainTooManyOpenSteps.Reject(spec.Workflow, root, job.MaxChainOpenSteps)
 	}
 	c.totals.Runs++
 	c.totals.OpenRuns++ // this in-memory count is only for later calls to admit; store.Runs.store updates the count in the root run's row

@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/apply/store"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -189,12 +190,10 @@ func (a *Inbox) sendRunMessage(c *command.SendRunMessage, r *command.Result) *jo
 		}
 	}
 	if isStaleVote(old, &c.Message) {
-		return job.Errorf(job.Conflict, "no_pending_approval", "the request of step %s was decided or replaced before the vote arrived", c.Message.Step).
-			WithHint("review the run again with `orrery run show %d`", old.ID)
+		return fact.StaleVote.Reject(c.Message.Step, old.ID)
 	}
 	if countsTowardInboxLimit(c.Message.Kind) && inboxFull(old.Inbox, len(c.Message.Payload)) {
-		return job.Errorf(job.Overloaded, "run_busy", "run %d has too many unprocessed messages", old.ID).
-			WithHint("try again shortly")
+		return fact.RunBusy.Reject(old.ID)
 	}
 	if err := a.quotas.AdmitRunMessage(old, &c.Message); err != nil {
 		return err
@@ -231,7 +230,7 @@ func (a *Inbox) copyOutputs(run *model.Run, c *command.AdvanceRun) *job.Error {
 			output = &c.Transition.ChangedSteps[ref.TargetIndex].Output
 		}
 		if output == nil || ref.InboxIndex < 0 || ref.InboxIndex >= len(run.Inbox) {
-			return job.Errorf(job.Invalid, "invalid_transition", "a transition of run %d has an invalid output reference: %+v", run.ID, ref)
+			return fact.InvalidOutputReference.Reject(run.ID, ref)
 		}
 		m := &run.Inbox[ref.InboxIndex]
 		if *output = m.Payload; m.SpilledPayloadRow != 0 {
@@ -258,6 +257,5 @@ func (a *Inbox) checkParentNotPaused(r *model.Run) *job.Error {
 	if origin == r {
 		return nil
 	}
-	return job.Errorf(job.Conflict, "parent_paused", "run %d cannot be resumed, because it is part of run %d, which is paused", r.ID, origin.ID).
-		WithHint("resume run %d instead", origin.ID)
+	return fact.ParentRunPaused.Reject(r.ID, origin.ID)
 }

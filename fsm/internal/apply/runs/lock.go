@@ -2,7 +2,6 @@ package runs
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -10,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/apply/store"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -95,12 +95,12 @@ func (a *rolloutLocker) stepStartTime(ref *job.StepRef) job.Time {
 }
 
 func supersededError(target *model.Run, rollout, newer job.ID) *job.RunError {
-	text := fmt.Sprintf("superseded by rollout %d, which is newer and has the same lock", newer)
+	text := fact.SupersededByRollout.Text(newer)
 	if newer == rollout {
-		text = fmt.Sprintf("superseded by a later step of run %d that has the same lock", newer)
+		text = fact.SupersededByStep.Text(newer)
 	}
 	if target.CompensationRequested {
-		text += fmt.Sprintf("; roll that one back first, or overwrite its work with `orrery rollout rollback %d --yes`", rollout)
+		text = fact.RollbackSuperseded.Text(text, rollout)
 	}
 	return &job.RunError{Kind: model.SupersededErrorKind, Message: text}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -44,7 +45,7 @@ func (a *runApplier) startRun(c *command.StartRun, r *command.Result) *job.Error
 				return err
 			}
 			if !owner.MatchesBody(c.BodyHash) {
-				return jobs.ErrIdempotencyKeyReused(c.IdempotencyKey)
+				return fact.IdempotencyKeyReused.Reject(c.IdempotencyKey)
 			}
 			r.Job, r.Existing = owner.ID, true
 			return nil
@@ -141,7 +142,7 @@ func (a *runApplier) checkMayShareRunKey(key string, id job.ID) *job.Error {
 	}
 	r := a.runs.Find(id)
 	if r != nil && p.CheckOwned(access.Target{Namespace: r.Namespace, Workflow: r.Workflow}, r.CreatedBy) != nil {
-		return jobs.ErrKeyHeldByOther(p, "idempotency key")
+		return jobs.ErrKeyHeldByOther(p, fact.IdempotencyKey.Text())
 	}
 	return nil
 }

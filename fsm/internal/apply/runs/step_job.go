@@ -3,11 +3,11 @@ package runs
 import (
 	"cmp"
 	"encoding/json"
-	"fmt"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -37,7 +37,7 @@ func StepEndedMessage(j *model.Job) *model.RunMessage {
 		m.State = job.StepTimedOut
 	}
 	if m.State != job.StepCompleted {
-		m.Error = &job.RunError{Kind: j.State.String(), Message: cmp.Or(j.CancelReason, fmt.Sprintf("job %d finished with state %s", j.ID, j.State))}
+		m.Error = &job.RunError{Kind: j.State.String(), Message: cmp.Or(j.CancelReason, fact.StepJobFinished.Text(j.ID, j.State))}
 		if j.Error != nil && j.State != job.Cancelled {
 			m.Error = &job.RunError{
 				Kind: j.Error.Kind, BaseKinds: j.Error.BaseKinds, Message: record.TruncateEventDetail(j.Error.Message),
@@ -93,7 +93,15 @@ func StepOutput(j *model.Job) job.JSON {
 
 func stepEventDetail(m *model.RunMessage) string {
 	if m.Item > 0 {
-		return fmt.Sprintf("item %d of %s %s", m.Item, m.Step, m.State)
+		return fact.ItemEnded.Text(m.Item, m.Step, m.State)
 	}
-	return model.StepLabel(m.Step) + " " + m.State.String()
+	return stepLabel(m.Step) + " " + m.State.String()
+}
+
+// stepLabel identifies a step in the detail of an event.
+func stepLabel(id string) string {
+	if id == model.RecoveryStepID {
+		return fact.RecoveryStep.Text()
+	}
+	return id
 }

@@ -1,7 +1,6 @@
 package runs
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
@@ -11,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/apply/jobs"
 	"github.com/orrery-io/orrery/fsm/internal/apply/store"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -78,10 +78,10 @@ func (a *transitionApplier) advanceRun(c *command.AdvanceRun, r *command.Result)
 		return err
 	}
 	if old.TransitionCount != c.ExpectedTransitionCount {
-		return job.Errorf(job.Conflict, "run_advanced", "run %d has advanced since this transition was computed", old.ID)
+		return fact.RunAdvanced.Reject(old.ID)
 	}
 	if a.reopensRunWithoutWorkflow(old, c) {
-		return ErrNoWorkflow(old.Workflow)
+		return fact.WorkflowNotFound.Reject(old.Workflow)
 	}
 	if err := a.inbox.copyOutputs(old, c); err != nil {
 		return err
@@ -215,7 +215,7 @@ func (a *transitionApplier) emitStepEvents(r *model.Run, events []model.CustomEv
 // been sent that job's result.
 func (a *transitionApplier) cancelJobsAndMessageRuns(run *model.Run, c *command.AdvanceRun) {
 	for _, id := range c.JobsToCancel {
-		_ = a.control.CancelJob(&command.Cancel{Job: id, Reason: fmt.Sprintf("cancelled by run %d", c.Run)}, new(command.Result))
+		_ = a.control.CancelJob(&command.Cancel{Job: id, Reason: fact.CancelledByRun.Text(c.Run)}, new(command.Result))
 	}
 	for i := range c.MessagesToRuns {
 		x := &c.MessagesToRuns[i]
@@ -261,7 +261,7 @@ func transitionEventDetail(steps []model.RunStep, r *model.Run) string {
 		if b.Len() > record.MaxEventDetailBytes {
 			break
 		}
-		b.WriteString(model.StepLabel(steps[i].ID))
+		b.WriteString(stepLabel(steps[i].ID))
 		b.WriteByte(' ')
 		b.WriteString(steps[i].State.String())
 	}
@@ -275,7 +275,7 @@ func (a *transitionApplier) claimRequest(c *command.ClaimRequest) *job.Error {
 		return err
 	}
 	if s := old.Step(c.Step); s == nil || s.AttemptID != c.AttemptID || s.Unsent == c.Release {
-		return job.Errorf(job.Conflict, "wrong_state", "step %s of run %d has no unsent request for attempt %d", c.Step, c.Run, c.AttemptID)
+		return fact.NoUnsentRequest.Reject(c.Step, c.Run, c.AttemptID)
 	}
 	next := new(*old)
 	next.Steps = slices.Clone(old.Steps)

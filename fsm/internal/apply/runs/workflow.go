@@ -3,7 +3,6 @@ package runs
 import (
 	"bytes"
 	"cmp"
-	"fmt"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -12,8 +11,8 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/apply/store"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/shared/textutil"
 )
 
 // WorkflowApplier owns workflow definitions, their versions and their counts of runs.
@@ -36,15 +35,9 @@ func (a *WorkflowApplier) commands() []entry.Handler {
 	}
 }
 
-// ErrNoWorkflow returns the error for a workflow that does not exist.
-func ErrNoWorkflow(name string) *job.Error {
-	return job.Errorf(job.NotFound, "workflow_not_found", "workflow %q not found", name).
-		WithHint("list the available workflows with GET /v1/workflows")
-}
-
 // ErrNoWorkflowVersion returns the error for a version that a workflow does not have.
 func ErrNoWorkflowVersion(w *model.Workflow, version int) *job.Error {
-	return job.Errorf(job.NotFound, "version_not_found", "workflow %s has no version %d; the newest is %d", w.Name, version, w.Version)
+	return fact.WorkflowVersionNotFound.Reject(w.Name, version, w.Version)
 }
 
 // workflowIfMatch returns the workflow with the given name, or nil if there is none. It returns a
@@ -56,9 +49,9 @@ func (a *WorkflowApplier) workflowIfMatch(name string, cond command.Precondition
 	case cond.Holds(rev):
 		return w, nil
 	case w == nil:
-		return nil, ErrNoWorkflow(name)
+		return nil, fact.WorkflowNotFound.Reject(name)
 	default:
-		return nil, entry.ErrRevisionConflict("workflow", name, rev)
+		return nil, fact.RevisionConflict.Reject("workflow", name, rev)
 	}
 }
 
@@ -93,7 +86,7 @@ func (a *WorkflowApplier) setWorkflow(c *command.SetWorkflow, r *command.Result)
 	v := &model.WorkflowVersion{Namespace: a.Namespace, Name: c.Name, Version: next.Version, Source: c.Source, CreatedAt: a.Now, CreatedBy: a.Actor, RunAs: c.RunAs, LogIndex: a.Index}
 	a.versions.Put(v.Key(), v)
 	if !generated {
-		a.Events.Emit(job.WorkflowSet, next.Key(), fmt.Sprintf("version %d", next.Version))
+		a.Events.Emit(job.WorkflowSet, next.Key(), fact.Version.Text(next.Version))
 	}
 	return nil
 }
@@ -101,7 +94,7 @@ func (a *WorkflowApplier) setWorkflow(c *command.SetWorkflow, r *command.Result)
 // chargeWorkflowVersion counts a new version of w toward its namespace's limits.
 func (a *WorkflowApplier) chargeWorkflowVersion(w *model.Workflow, size int64) *job.Error {
 	if w.Version == 0 && entry.CountWhere(a.rows, func(x *model.Workflow) bool { return !model.IsGeneratedWorkflow(x.Name) }) >= job.MaxWorkflows {
-		return entry.ErrClusterLimit("workflow", job.MaxWorkflows, "delete a workflow that you no longer need")
+		return fact.TooManyWorkflows.Reject(job.MaxWorkflows)
 	}
 	if exceeded := a.quotas.CheckStoredBytes(a.Namespace, store.StorageNewInput); exceeded != nil {
 		return exceeded
@@ -121,12 +114,10 @@ func (a *WorkflowApplier) deleteWorkflow(c *command.DeleteWorkflow) *job.Error {
 		return err
 	}
 	if n := old.Runs.Open() + old.OpenChildRunCount; n > 0 {
-		return job.Errorf(job.Conflict, "workflow_has_active_runs", "workflow %s has %s", c.Name, textutil.FormatCount(n, "unfinished run")).
-			WithHint("cancel each unfinished run or wait until it finishes; the count includes runs that were started as children of other runs; terminate a run whose compensations or finally steps do not finish")
+		return fact.WorkflowHasRuns.Reject(c.Name, n)
 	}
 	if n := old.RetainingRunCount; n > 0 {
-		return job.Errorf(job.Conflict, "workflow_has_active_runs", "%s may still need the definition of workflow %s for a rollback", textutil.FormatCount(n, "run"), c.Name).
-			WithHint("retry or delete the runs of this workflow and its parent workflows whose rollback is incomplete, such as those that failed with compensation_failed; wait for the other runs of its parent workflows to finish, or cancel them")
+		return fact.WorkflowNeededForRollback.Reject(n, c.Name)
 	}
 	a.RemoveWorkflow(old)
 	a.owners.Remove("workflow", a.Namespace, c.Name)
@@ -251,7 +242,7 @@ func (a *WorkflowApplier) CheckExists(namespace string, spec *model.RunSpec) *jo
 		return nil
 	}
 	if w := a.rows.Row(model.KeyOf(namespace, spec.Workflow)); w == nil || spec.Version != 0 && !w.HasVersion(spec.Version) {
-		return ErrNoWorkflow(spec.Workflow)
+		return fact.WorkflowNotFound.Reject(spec.Workflow)
 	}
 	return nil
 }

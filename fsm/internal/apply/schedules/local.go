@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/apply/store"
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -57,7 +58,7 @@ func (a *localTickApplier) reportTicks(c *command.ReportTicks) *job.Error {
 		return err
 	}
 	if old.ID != c.ScheduleID || old.Agent != c.Agent {
-		return job.ErrScheduleNotFound
+		return fact.ScheduleNotFound.Reject()
 	}
 	if slices.ContainsFunc(c.Ticks, func(t command.LocalTick) bool { return len(t.Attempts) > 0 && t.Tick.Planned > old.TickCursor }) {
 		if exceeded := a.quotas.CheckStoredBytes(a.Namespace, store.StorageNewInput); exceeded != nil {
@@ -87,7 +88,7 @@ func (a *localTickApplier) recordLocalTick(s *model.Schedule, c *command.LocalTi
 	if c.PreviousCursor > s.TickCursor {
 		a.outcomes.recordUnfiredTicks(s, model.Tick{
 			Planned: c.PreviousCursor, Count: 1, CountIsLowerBound: true, Action: job.TickUnknown,
-			Reason: "the agent processed ticks up to this time, but its reports were lost",
+			Reason: fact.TickReportsLost.Text(),
 		})
 	}
 	s.TickCursor = max(t.Planned, t.Through)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -30,7 +31,7 @@ func (a *Applier) rewindSchedule(key model.Key) {
 	clampOutcomes(editOutcomes(s), a.Now)
 	s.Rev = a.Index // rejects ticks that were decided before the clock changed
 	a.rows.Put(key, s)
-	a.Events.Emit(job.ScheduleSet, key, "rewound, because the clock was set back")
+	a.Events.Emit(job.ScheduleSet, key, fact.ScheduleRewound.Text())
 }
 
 func wasProcessedEarly(s *model.Schedule, tick job.Time) bool {

@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/apply/store"
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -36,7 +37,7 @@ func (a *Applier) require(name string, rev uint64) (*model.Schedule, *job.Error)
 	s := a.rows.Row(a.NamespacedKey(name))
 	switch {
 	case s == nil:
-		return nil, job.ErrScheduleNotFound
+		return nil, fact.ScheduleNotFound.Reject()
 	case rev != 0 && rev != s.Rev:
 		return nil, errScheduleRevision(s)
 	}
@@ -44,7 +45,7 @@ func (a *Applier) require(name string, rev uint64) (*model.Schedule, *job.Error)
 }
 
 func errScheduleRevision(s *model.Schedule) *job.Error {
-	return entry.ErrRevisionConflict("schedule", s.Name, s.Rev)
+	return fact.RevisionConflict.Reject("schedule", s.Name, s.Rev)
 }
 
 // setSchedule creates a schedule or replaces its definition.
@@ -56,7 +57,7 @@ func (a *Applier) setSchedule(c *command.SetSchedule, r *command.Result) *job.Er
 	var next *model.Schedule
 	if old == nil {
 		if c.ExpectedRev != 0 {
-			return job.ErrScheduleNotFound
+			return fact.ScheduleNotFound.Reject()
 		}
 		next = &model.Schedule{ID: a.IssueID(), Namespace: a.Namespace, Name: c.Name, CreatedAt: a.Now, IntervalAnchor: c.IntervalAnchor}
 	} else {
@@ -108,9 +109,9 @@ func (a *Applier) setSchedule(c *command.SetSchedule, r *command.Result) *job.Er
 // The recorded count is only a lower bound. An exact count would require evaluating the old cron
 // expressions.
 func (a *Applier) recordSupersededTicks(old, next *model.Schedule) {
-	t := model.Tick{Planned: old.Next, Count: 1, CountIsLowerBound: true, Action: job.TickChanged, Reason: "the schedule's timing changed before the tick fired"}
+	t := model.Tick{Planned: old.Next, Count: 1, CountIsLowerBound: true, Action: job.TickChanged, Reason: fact.TimingChanged.Text()}
 	if old.Paused || old.Next <= old.LastResumedAt {
-		t.Action, t.Reason = job.TickPaused, "the schedule's timing changed while the tick was blocked by a pause"
+		t.Action, t.Reason = job.TickPaused, fact.TimingChangedInPause.Text()
 	}
 	a.outcomes.recordUnfiredTicks(next, t)
 }
@@ -134,7 +135,7 @@ func (a *Applier) pauseOrResumeSchedule(c *command.PauseSchedule) *job.Error {
 			next.PausedAt = a.Now
 		}
 		if next.Queued != 0 {
-			a.outcomes.recordUnfiredTicks(next, model.Tick{Planned: next.Queued, Count: 1, Action: job.TickPaused, Reason: "the schedule was paused while the tick was queued"})
+			a.outcomes.recordUnfiredTicks(next, model.Tick{Planned: next.Queued, Count: 1, Action: job.TickPaused, Reason: fact.PausedWhileQueued.Text()})
 			next.Queued, next.QueuedRun = 0, nil
 		}
 	} else {
@@ -180,15 +181,14 @@ func (a *Applier) deleteSchedule(c *command.DeleteSchedule) *job.Error {
 // schedules. For a new schedule, old is nil.
 func (a *Applier) checkLocalSchedule(old *model.Schedule, c *command.SetSchedule) *job.Error {
 	if old != nil && old.Agent != c.Spec.Agent {
-		return job.Errorf(job.Conflict, "schedule_agent_immutable", "cannot change the agent of schedule %s, because the same tick could then run twice", c.Name).
-			WithHint("create a new schedule and delete this one")
+		return fact.ScheduleAgentImmutable.Reject(c.Name)
 	}
 	if old != nil || c.Spec.Agent == "" {
 		return nil
 	}
 	n := entry.CountWhere(a.rows.Table, func(s *model.Schedule) bool { return s.Agent == c.Spec.Agent && s.Namespace == a.Namespace })
 	if n >= job.MaxLocalSchedules {
-		return job.Errorf(job.Conflict, "too_many_schedules", "agent %s already has the maximum of %d local schedules", c.Spec.Agent, n)
+		return fact.TooManyLocalSchedules.Reject(c.Spec.Agent, n)
 	}
 	return nil
 }
@@ -204,7 +204,7 @@ func (a *Applier) editLocalTimes(s *model.Schedule, c *command.SetSchedule) {
 	if unconfirmed != 0 && unconfirmed <= c.TickCursor { // the agent will never receive those times, so it cannot report their ticks
 		a.outcomes.recordUnfiredTicks(s, model.Tick{
 			Planned: unconfirmed, Count: 1, CountIsLowerBound: true, Action: job.TickChanged,
-			Reason: "these times were replaced before the agent confirmed them; any tick that the agent did run has its own entry",
+			Reason: fact.TicksUnconfirmed.Text(),
 		})
 	}
 	s.TimesEditedAt, s.UnconfirmedTick = c.TickCursor, c.NextTickAt

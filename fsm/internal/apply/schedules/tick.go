@@ -2,7 +2,6 @@ package schedules
 
 import (
 	"cmp"
-	"fmt"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -12,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/apply/store"
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -44,18 +44,18 @@ func (a *TickApplier) recordTick(c *command.RecordTick, r *command.Result) *job.
 		return err
 	}
 	if c.Planned <= old.TickCursor {
-		return job.Errorf(job.Conflict, "tick_decided", "schedule %s has already processed its ticks up to %s", c.Schedule, old.TickCursor)
+		return fact.TickDecided.Reject(c.Schedule, old.TickCursor)
 	}
 	if c.RequiredCursor > old.TickCursor {
-		return job.Errorf(job.Conflict, "tick_out_of_order", "schedule %s has unprocessed ticks before %s", c.Schedule, c.Planned)
+		return fact.TickOutOfOrder.Reject(c.Schedule, c.Planned)
 	}
 	if wasProcessedEarly(old, c.Planned) && (c.Action.Fires() || c.Action == job.TickQueued) {
 		c = new(*c)
-		c.Action, c.Reason = job.TickSkipped, "already processed while the clock was ahead"
+		c.Action, c.Reason = job.TickSkipped, fact.TickProcessedEarly.Text()
 	}
 	fires := c.Action.Fires()
 	if fires && old.Overlap != job.OverlapAllow && old.Open > 0 {
-		return job.Errorf(job.Conflict, "jobs_open", "schedule %s has %d unfinished jobs", c.Schedule, old.Open)
+		return fact.ScheduleHasOpenJobs.Reject(c.Schedule, old.Open)
 	}
 	if fires {
 		reason, rejected := a.tickSkipReason(old, c.RunSpec)
@@ -91,7 +91,7 @@ func (a *TickApplier) recordTick(c *command.RecordTick, r *command.Result) *job.
 	case job.TickSkipped, job.TickMissed, job.TickPaused:
 		a.outcomes.recordUnfiredTicks(s, t)
 	default:
-		return job.Errorf(job.Invalid, "unknown_action", "invalid tick action %s", c.Action)
+		return fact.UnknownTickAction.Reject(c.Action)
 	}
 	a.scheduleRows.Put(s.Key(), s)
 	return nil
@@ -105,7 +105,7 @@ func (a *TickApplier) recordTick(c *command.RecordTick, r *command.Result) *job.
 // especially while the tick is queued. For example, the workflow may have been deleted.
 func (a *TickApplier) tickSkipReason(s *model.Schedule, run *model.RunSpec) (reason string, rejected bool) {
 	if !matchesScheduleTarget(s, run) {
-		return "the schedule's target changed while the tick was queued", false
+		return fact.TargetChanged.Text(), false
 	}
 	if err := cmp.Or(a.checkScheduleIdentity(s), a.workflows.CheckExists(s.Namespace, run), a.quotas.CheckTicks(s, run, 1)); err != nil {
 		return err.Message, true
@@ -118,7 +118,7 @@ func (a *TickApplier) tickSkipReason(s *model.Schedule, run *model.RunSpec) (rea
 }
 
 func duplicateTickReason(holder job.ID) string {
-	return fmt.Sprintf("job %d has the same unique key", holder)
+	return fact.DuplicateTick.Text(holder)
 }
 
 // queueTick queues a tick until all of the schedule's jobs have finished. The new tick replaces any
@@ -126,7 +126,7 @@ func duplicateTickReason(holder job.ID) string {
 // the current command.
 func (a *TickApplier) queueTick(s *model.Schedule, planned job.Time) {
 	if s.Queued != 0 {
-		a.outcomes.recordUnfiredTicks(s, model.Tick{Planned: s.Queued, Count: 1, Action: job.TickSkipped, Reason: "replaced by a newer tick while queued"})
+		a.outcomes.recordUnfiredTicks(s, model.Tick{Planned: s.Queued, Count: 1, Action: job.TickSkipped, Reason: fact.TickReplaced.Text()})
 	}
 	s.Queued = planned
 	if s.Open == 0 {
@@ -145,7 +145,7 @@ func (a *TickApplier) FireQueuedTicks() {
 		}
 		reason, rejected := a.tickSkipReason(old, old.QueuedRun)
 		s := new(*old)
-		t := model.Tick{Planned: s.Queued, Count: 1, Action: job.TickFired, Reason: "the previous jobs have finished"}
+		t := model.Tick{Planned: s.Queued, Count: 1, Action: job.TickFired, Reason: fact.PreviousJobsFinished.Text()}
 		run := s.QueuedRun
 		s.Queued, s.QueuedRun, s.QueuedTraceparent = 0, nil, ""
 		if reason != "" {
@@ -254,17 +254,16 @@ func (a *TickApplier) triggerScheduleManually(c *command.TriggerSchedule, r *com
 		return errScheduleRevision(old)
 	}
 	if denied := a.checkScheduleIdentity(old); denied != nil {
-		return denied.WithHint("the schedule runs as that identity; restore its role, or set the schedule's run_as field to another identity")
+		return fact.ScheduleIdentityDenied.Wrap(denied)
 	}
 	if err := a.workflows.CheckExists(old.Namespace, c.RunSpec); err != nil {
 		return err
 	}
 	if other := a.dedup.JobHoldingKey(old.Namespace, &old.Template.Spec); other != 0 {
-		return a.dedup.ErrUniqueKeyHeld(other, "blocks this submission")
+		return a.dedup.ErrUniqueKeyHeld(other, fact.BlocksSubmission.Text())
 	}
 	if len(c.BackfillTimes) > 1 && old.Template.Unique != nil {
-		return job.Errorf(job.Conflict, "not_unique", "schedule %s creates unique jobs, so only one tick can be backfilled at a time", c.Schedule).
-			WithHint("backfill the ticks one by one, or remove unique from the job template")
+		return fact.BackfillNotUnique.Reject(c.Schedule)
 	}
 	ticks := max(len(c.BackfillTimes), 1)
 	if exceeded := a.quotas.CheckTicks(old, c.RunSpec, ticks); exceeded != nil {

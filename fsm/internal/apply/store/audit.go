@@ -9,8 +9,8 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
 	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/shared/textutil"
 )
 
 // AuditLog appends to the audit log and keeps it within its limits.
@@ -42,8 +42,8 @@ func (a *AuditLog) append(e model.AuditEntry) {
 	state.AuditEntries++
 	a.setAccessState(state)
 
-	e.ID, e.Time, e.Detail = state.LastAuditID, a.Now, textutil.Truncate(e.Detail, job.MaxAuditTextBytes)
-	e.Subject = textutil.Truncate(e.Subject, job.MaxAuditTextBytes)
+	e.ID, e.Time, e.Detail = state.LastAuditID, a.Now, fact.Truncate(e.Detail, job.MaxAuditTextBytes)
+	e.Subject = fact.Truncate(e.Subject, job.MaxAuditTextBytes)
 	owner := e.Identity
 	if len(e.RequestedBy) > 0 {
 		owner = e.RequestedBy[0] // so that a workflow's users cannot evict each other's entries
@@ -108,7 +108,7 @@ func (a *AuditLog) RecordNewJob(j *model.Job, run *model.Run) {
 
 // RecordScheduledJob records a new job of s. See startScheduledRun for requestedBy.
 func (a *AuditLog) RecordScheduledJob(j *model.Job, s *model.Schedule, requestedBy string) {
-	e := model.AuditEntry{Identity: j.CreatedBy, Subject: "schedule " + s.Name}
+	e := model.AuditEntry{Identity: j.CreatedBy, Subject: fact.AuditSchedule.Text(s.Name)}
 	e.AddRequesters(requestedBy, s.UpdatedBy)
 	a.recordJob("createPrivilegedJob", j, e)
 }
@@ -132,7 +132,7 @@ func (a *AuditLog) recordJob(action string, j *model.Job, e model.AuditEntry) {
 	}
 	e.Category, e.Namespace = job.AuditExecution, cmp.Or(j.Namespace, job.DefaultNamespace)
 	e.Target, e.Result = "/v1/jobs/"+j.ID.String(), job.AuditOK
-	e.Subject = j.AuditSubject() + clause(", for ", e.Subject) + clause(", on agents ", j.Requires)
+	e.Subject = fact.AuditExecution.Text(j.AuditSubject(), e.Subject, j.Requires)
 	if j.State == job.Failed && j.Error != nil && j.Error.Kind == access.CodeDenied {
 		e.Result = job.AuditDenied
 	}

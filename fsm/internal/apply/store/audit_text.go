@@ -3,7 +3,6 @@ package store
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -11,8 +10,8 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/shared/textutil"
 	"github.com/orrery-io/orrery/internal/shared/tokenid"
 )
 
@@ -65,7 +64,7 @@ func (a *AuditDescriber) describeWork(c command.Command) string {
 		return c.Action.String() + " " + c.Filter
 	case *command.StopOperation:
 		if o := a.tables.Operations.Row(model.BulkOperationKey(a.Namespace, c.Operation)); o != nil {
-			return o.Action.String() + " " + o.Filter + clause(", created by ", o.CreatedBy)
+			return fact.AuditCreated.Text(o.Action.String()+" "+o.Filter, o.CreatedBy)
 		}
 	}
 	return ""
@@ -75,7 +74,7 @@ func (a *AuditDescriber) describeWork(c command.Command) string {
 func (a *AuditDescriber) describeResource(c command.Command) string {
 	switch c := c.(type) {
 	case *command.SetWorkflow:
-		return "workflow " + c.Name + clause(", run as ", c.RunAs)
+		return fact.AuditWorkflow.Text(c.Name, c.RunAs)
 	case *command.SetSchedule:
 		return describeSchedule(&c.Spec, cmp.Or(c.Spec.RunAs, a.Actor))
 	case *command.TriggerSchedule:
@@ -84,7 +83,7 @@ func (a *AuditDescriber) describeResource(c command.Command) string {
 		}
 	case *command.RevokeToken:
 		if t := a.Catalog.Token(c.ID); t != nil {
-			return t.Kind + " token of " + t.Identity
+			return fact.AuditToken.Text(t.Kind, t.Identity)
 		}
 	case *command.RevokeJoinToken:
 		return a.describeJoinToken(c.ID)
@@ -104,19 +103,19 @@ func (a *AuditDescriber) describeResource(c command.Command) string {
 
 func (a *AuditDescriber) describeJobs(ids ...job.ID) string {
 	return describeRows(a, ids, a.tables.Jobs.Get, func(j *model.Job) (string, string) {
-		return j.Namespace, j.AuditSubject() + clause(", created by ", j.CreatedBy)
+		return j.Namespace, fact.AuditCreated.Text(j.AuditSubject(), j.CreatedBy)
 	})
 }
 
 func (a *AuditDescriber) describeRuns(ids ...job.ID) string {
 	return describeRows(a, ids, a.tables.Runs.Get, func(r *model.Run) (string, string) {
-		return r.Namespace, r.AuditSubject() + clause(", created by ", r.CreatedBy)
+		return r.Namespace, fact.AuditCreated.Text(r.AuditSubject(), r.CreatedBy)
 	})
 }
 
 func (a *AuditDescriber) describeBatches(ids ...job.ID) string {
 	return describeRows(a, ids, a.tables.Batches.Get, func(b *model.Batch) (string, string) {
-		return b.Namespace, "batch" + clause(" ", b.Description) + clause(", created by ", b.CreatedBy)
+		return b.Namespace, fact.AuditCreated.Text(fact.AuditBatch.Text(b.Description), b.CreatedBy)
 	})
 }
 
@@ -133,20 +132,23 @@ func describeRows[T any](a *AuditDescriber, ids []job.ID, get func(context.Conte
 		}
 	}
 	if more := len(ids) - maxDescribedRows; more > 0 {
-		texts = append(texts, fmt.Sprintf("%d more", more))
+		texts = append(texts, fact.AuditMoreRows.Text(more))
 	}
 	return strings.Join(texts, "; ")
 }
 
 func (a *AuditDescriber) describeJoinToken(id string) string {
 	if t := a.tables.JoinToken(id); t != nil && t.Namespace == a.Namespace {
-		return "join token" + clause(" created by ", t.CreatedBy)
+		return fact.AuditJoinToken.Text(t.CreatedBy)
 	}
 	return ""
 }
 
 func describeSchedule(s *model.ScheduleSpec, runAs string) string {
-	return cmp.Or(clause("workflow ", s.Workflow), "type "+s.Template.Type) + clause(", run as ", runAs)
+	if s.Workflow != "" {
+		return fact.AuditWorkflow.Text(s.Workflow, runAs)
+	}
+	return fact.AuditType.Text(s.Template.Type, runAs)
 }
 
 func describeAgents[K ~string](keys []K) string {
@@ -154,7 +156,7 @@ func describeAgents[K ~string](keys []K) string {
 	for i, key := range keys {
 		_, ids[i] = model.Key(key).Split()
 	}
-	return "agents " + textutil.ListNames(ids)
+	return fact.AuditAgents.Text(fact.Names(ids))
 }
 
 // AuditDetail returns the Detail field for a successful command. It holds information that is not in
@@ -165,47 +167,34 @@ func AuditDetail(c command.Command, r *command.Result) string {
 		roles := make([]string, len(c.Roles))
 		for i := range c.Roles {
 			b := &c.Roles[i]
-			roles[i] = b.Role + " in " + b.Namespace
-			if narrowedTo := slices.Concat(b.Queues, b.Types, b.Workflows); len(narrowedTo) > 0 {
-				roles[i] += " (" + strings.Join(narrowedTo, " ") + ")"
-			}
-			if len(b.Secrets) > 0 {
-				roles[i] += " with secrets " + strings.Join(b.Secrets, " ")
-			}
+			narrowedTo := slices.Concat(b.Queues, b.Types, b.Workflows)
+			roles[i] = fact.AuditRole.Text(b.Role, b.Namespace, strings.Join(narrowedTo, " "), strings.Join(b.Secrets, " "))
 		}
-		return "roles: " + cmp.Or(strings.Join(roles, ", "), "none")
+		return fact.AuditRoles.Text(strings.Join(roles, ", "))
 	case *command.SetResourceOwner:
-		return fmt.Sprintf("%s=%s set=%s", c.ResourceKind, c.Name, c.Set)
+		return fact.AuditOwner.Text(c.ResourceKind, c.Name, c.Set)
 	case *command.SetQuotas:
 		l := &c.Limits
-		return strings.ReplaceAll(fmt.Sprintf("pending_jobs=%d unfinished_runs=%d submissions_per_minute=%d stored_bytes=%d resident_bytes=%d agents=%d streams=%d",
-			l.PendingJobs, l.UnfinishedRuns, l.SubmissionsPerMinute, l.StoredBytes, l.ResidentBytes, l.Agents, l.Streams), "=0", "=none")
+		return fact.AuditQuotas.Text(l.PendingJobs, l.UnfinishedRuns, l.SubmissionsPerMinute, l.StoredBytes, l.ResidentBytes, l.Agents, l.Streams)
 	case *command.MuteAlert:
 		if c.Until == 0 {
 			return ""
 		}
-		return fmt.Sprintf("from=%s until=%s", c.From, c.Until)
+		return fact.AuditMute.Text(c.From, c.Until)
 	case *command.SetAlert:
-		return fmt.Sprintf("channel=%s run_as=%s all_namespaces=%t", c.Spec.Channel, c.Spec.RunAs, c.Spec.AllNamespaces)
+		return fact.AuditAlert.Text(c.Spec.Channel, c.Spec.RunAs, c.Spec.AllNamespaces)
 	case *command.CreateJoinToken:
-		return "join token " + c.Token.ID + clause(", labels ", labelsText(c.Token.Grant.Labels)) + clause(", group ", c.Token.Grant.Group)
+		return fact.AuditNewJoinToken.Text(c.Token.ID, labelsText(c.Token.Grant.Labels), c.Token.Grant.Group)
 	case *command.EnrollAgent:
-		return "key " + tokenid.Of(c.KeyHash) + " with join token " + tokenid.Of(c.JoinTokenHash)
+		return fact.AuditEnrollment.Text(tokenid.Of(c.KeyHash), tokenid.Of(c.JoinTokenHash))
 	case *command.CreateToken:
-		return c.Token.Kind + " token " + c.Token.ID + " for " + c.Token.Identity + clause(" in groups ", strings.Join(c.Groups, ", "))
+		return fact.AuditNewToken.Text(c.Token.Kind, c.Token.ID, c.Token.Identity, strings.Join(c.Groups, ", "))
 	case *command.LabelAgents:
-		return "labels" + clause(" set: ", labelsText(c.Set)) + clause(" removed: ", strings.Join(c.RemoveKeys, " "))
+		return fact.AuditLabels.Text(labelsText(c.Set), strings.Join(c.RemoveKeys, " "))
 	case *command.SetSettings:
-		return "settings" + clause(" set: ", settingsText(c.Set)) + clause(" reset: ", strings.Join(c.ResetNames, " "))
+		return fact.AuditSettings.Text(settingsText(c.Set), strings.Join(c.ResetNames, " "))
 	}
-	text := c.Kind().String()
-	if id := cmp.Or(r.Job, r.Run); id != 0 {
-		text += fmt.Sprintf(", ID %d", id)
-	}
-	if r.AffectedCount > 0 {
-		text += fmt.Sprintf(", %d affected", r.AffectedCount)
-	}
-	return text + clause(", ", auditedOption(c))
+	return fact.AuditCommand.Text(c.Kind(), fact.Optional(cmp.Or(r.Job, r.Run)), fact.Optional(r.AffectedCount), auditedOption(c))
 }
 
 // auditedOption names an option that makes a command repeat or skip work, or returns "".
@@ -213,16 +202,16 @@ func auditedOption(c command.Command) string {
 	switch c := c.(type) {
 	case *command.Retry:
 		if c.UseRecorded {
-			return "with recorded input"
+			return fact.AuditRecordedInput.Text()
 		}
-		return clause("from step ", c.From) + clause("only step ", c.Only)
+		return fact.AuditRetry.Text(c.From, c.Only)
 	case *command.Cancel:
 		if c.Force {
-			return "forced"
+			return fact.AuditForced.Text()
 		}
 	case *command.StartOperation:
 		if c.Force {
-			return "forced"
+			return fact.AuditForced.Text()
 		}
 	}
 	return ""
@@ -245,12 +234,4 @@ func settingsText(values []model.SettingValue) string {
 		}
 	}
 	return strings.Join(parts, " ")
-}
-
-// clause returns prefix followed by value, or "" if value is empty.
-func clause(prefix, value string) string {
-	if value == "" {
-		return ""
-	}
-	return prefix + value
 }

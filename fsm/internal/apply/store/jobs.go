@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -42,7 +43,7 @@ func (a *Jobs) Peek(id job.ID) (*model.Job, bool) { return a.rows.Peek(id) }
 func (a *Jobs) Require(id job.ID) (*model.Job, *job.Error) {
 	j := a.Find(id)
 	if j == nil {
-		return nil, job.ErrJobNotFound
+		return nil, fact.JobNotFound.Reject()
 	}
 	return j, nil
 }
@@ -52,11 +53,10 @@ func (a *Jobs) Require(id job.ID) (*model.Job, *job.Error) {
 func (a *Jobs) RequireAtRev(id job.ID, rev uint64) (*model.Job, *job.Error) {
 	j, err := a.Require(id)
 	if err == nil && j.Namespace != a.Namespace {
-		return nil, job.ErrJobNotFound
+		return nil, fact.JobNotFound.Reject()
 	}
 	if err == nil && rev != 0 && rev != j.Rev {
-		err = job.Errorf(job.Conflict, "revision_conflict", "job %d has been modified and is now at revision %d", id, j.Rev).
-			WithHint("fetch the job again and retry with its current revision")
+		err = fact.JobModified.Reject(id, j.Rev)
 	}
 	return j, err
 }
@@ -66,7 +66,7 @@ func (a *Jobs) RequireAtRev(id job.ID, rev uint64) (*model.Job, *job.Error) {
 func (a *Jobs) RequireAttempt(id job.ID, fence job.Fence) (*model.Job, *job.Error) {
 	j, err := a.Require(id)
 	if err == nil && (j.Fence != fence || !j.State.Active()) {
-		err = job.ErrStaleFence
+		err = fact.StaleFence.Reject()
 	}
 	return j, err
 }
@@ -80,7 +80,7 @@ func (a *Jobs) RequireCallerAttempt(at *command.AttemptRef) (*model.Job, *job.Er
 		return nil, err
 	}
 	if j.Namespace != a.Namespace {
-		return nil, job.ErrStaleFence
+		return nil, fact.StaleFence.Reject()
 	}
 	return a.RequireAttempt(j.ID, cmp.Or(at.Fence, j.Fence))
 }
@@ -88,7 +88,7 @@ func (a *Jobs) RequireCallerAttempt(at *command.AttemptRef) (*model.Job, *job.Er
 // CheckAction rejects an action that j's state does not allow.
 func CheckAction(j *model.Job, action model.JobAction) *job.Error {
 	if !model.ActionAllowed(j.State, action) {
-		return model.WrongStateError(j.ID, j.State, action)
+		return fact.WrongState.Reject(j.ID, j.State, action)
 	}
 	return nil
 }

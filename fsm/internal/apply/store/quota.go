@@ -2,12 +2,12 @@ package store
 
 import (
 	"cmp"
-	"fmt"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -44,7 +44,7 @@ func (a *Quotas) setQuotas(c *command.SetQuotas) *job.Error {
 	} else {
 		a.rows.Put(model.Key(a.Namespace), next)
 	}
-	a.Events.Emit(job.NamespaceSet, model.Key(cmp.Or(a.Namespace, job.DefaultNamespace)), "quotas changed").Subject.Namespace = ""
+	a.Events.Emit(job.NamespaceSet, model.Key(cmp.Or(a.Namespace, job.DefaultNamespace)), fact.QuotasChanged.Text()).Subject.Namespace = ""
 	return nil
 }
 
@@ -64,20 +64,20 @@ func (a *Quotas) Check(namespace string, jobs, runs int) *job.Error {
 		return nil
 	}
 	u := a.usage(namespace)
-	check := func(name string, used int64, more int, limit int64, advice string) *job.Error {
+	check := func(name string, used int64, more int, limit int64) *job.Error {
 		if limit == 0 || more == 0 || used+int64(more) <= limit {
 			return nil
 		}
 		if int64(more) > limit {
-			advice = fmt.Sprintf("the request needs %d, which is more than the whole quota, so split it up", more)
+			return fact.LargerThanQuota.Reject(name, namespace, used, limit, more)
 		}
-		return model.ErrQuotaExceeded(namespace, name, used, limit, advice)
+		return fact.QuotaExceeded.Reject(name, namespace, used, limit)
 	}
 	return cmp.Or(
 		a.CheckStoredBytes(namespace, StorageNewInput),
-		check(job.QuotaUnfinishedRuns, u.UnfinishedRuns.Load(), runs, q.Limits.UnfinishedRuns, "wait for runs to finish, or cancel some"),
-		check(job.QuotaPendingJobs, u.PendingJobs.Load(), max(jobs, 1), q.Limits.PendingJobs, "wait for jobs to start, or cancel some"),
-		check(job.QuotaSubmissionsPerMinute, q.RecentSubmissions(a.Now), jobs+runs, q.Limits.SubmissionsPerMinute, "submit more slowly"),
+		check(job.QuotaUnfinishedRuns, u.UnfinishedRuns.Load(), runs, q.Limits.UnfinishedRuns),
+		check(job.QuotaPendingJobs, u.PendingJobs.Load(), max(jobs, 1), q.Limits.PendingJobs),
+		check(job.QuotaSubmissionsPerMinute, q.RecentSubmissions(a.Now), jobs+runs, q.Limits.SubmissionsPerMinute),
 	)
 }
 
@@ -86,7 +86,7 @@ func (a *Quotas) Check(namespace string, jobs, runs int) *job.Error {
 func (a *Quotas) CheckDetachStep() *job.Error {
 	if q := a.Catalog.Quota(a.Namespace); q != nil {
 		if used, limit := q.RecentSubmissions(a.Now), q.Limits.SubmissionsPerMinute; limit > 0 && used >= limit {
-			return model.ErrQuotaExceeded(a.Namespace, job.QuotaSubmissionsPerMinute, used, limit, "submit more slowly")
+			return fact.QuotaExceeded.Reject(job.QuotaSubmissionsPerMinute, a.Namespace, used, limit)
 		}
 	}
 	return a.CheckStoredBytes(a.Namespace, StorageAcceptedWork)
@@ -125,7 +125,7 @@ func (a *Quotas) CheckDetachedRun(parent *model.Run, spec *model.RunSpec, unstor
 	if used < 2*q.Limits.UnfinishedRuns || a.runs.isWithinCleanup(parent, spec.Cause.Name) {
 		return nil
 	}
-	return model.ErrQuotaExceeded(parent.Namespace, job.QuotaUnfinishedRuns, used, q.Limits.UnfinishedRuns, "wait for runs to finish, or cancel some")
+	return fact.QuotaExceeded.Reject(job.QuotaUnfinishedRuns, parent.Namespace, used, q.Limits.UnfinishedRuns)
 }
 
 // CountSubmissions charges n new jobs or runs to the namespace's submission rate.
@@ -163,7 +163,7 @@ func (a *Quotas) CheckAgent(old, next *model.Agent) *job.Error {
 		return nil
 	}
 	if used := a.usage(next.Namespace).Agents.Load(); used >= q.Limits.Agents {
-		return model.ErrQuotaExceeded(next.Namespace, job.QuotaAgents, used, q.Limits.Agents, "stop another agent")
+		return fact.QuotaExceeded.Reject(job.QuotaAgents, next.Namespace, used, q.Limits.Agents)
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -24,11 +25,6 @@ type Runs struct {
 	Observers []func(old, next *model.Run)
 }
 
-// ErrNoRun returns the error for a run that does not exist.
-func ErrNoRun(id job.ID) *job.Error {
-	return job.Errorf(job.NotFound, "run_not_found", "run %d not found", id)
-}
-
 // Find returns a run, or nil if it does not exist.
 func (a *Runs) Find(id job.ID) *model.Run { return entry.Must(a.Read(id)) }
 
@@ -41,7 +37,7 @@ func (a *Runs) Read(id job.ID) (*model.Run, error) {
 func (a *Runs) Require(id job.ID) (*model.Run, *job.Error) {
 	r := a.Find(id)
 	if r == nil || r.Namespace != a.Namespace || a.Catalog.InDeletedNamespace(r.Namespace, id) {
-		return nil, ErrNoRun(id)
+		return nil, fact.RunNotFound.Reject(id)
 	}
 	return r, nil
 }

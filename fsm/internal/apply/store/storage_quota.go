@@ -3,6 +3,7 @@ package store
 import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -52,7 +53,7 @@ func CheckStorageCeiling(q *model.Quota, stored *tables.StoredBytesTable, namesp
 	}
 	headroom := [...]int64{StorageAcceptedWork: StorageHeadroomBytes, StorageCleanup: cleanupHeadroomBytes}[class]
 	if used := stored.Total(namespace); used+int64(more) >= int64(class)*q.Limits.StoredBytes+headroom {
-		return model.ErrQuotaExceeded(namespace, job.QuotaStoredBytes, used, q.Limits.StoredBytes, "delete finished jobs and runs, or shorten their retention")
+		return fact.QuotaExceeded.Reject(job.QuotaStoredBytes, namespace, used, q.Limits.StoredBytes)
 	}
 	return nil
 }

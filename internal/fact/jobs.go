@@ -1,0 +1,50 @@
+package fact
+
+import "github.com/orrery-io/orrery/api/job"
+
+// Rejections that concern existing jobs and bulk operations.
+var (
+	ClusterPaused          = define("cluster_paused").rejects(job.Conflict, CodeDispatchPaused)
+	EditOfChild            = define("edit_of_child", "job", "parent").rejects(job.Conflict, "job_owned_by_parent")
+	EditOfStepJob          = define("edit_of_step_job", "field", "job", "step", "run").rejects(job.Conflict, "job_owned_by_run")
+	ExpiresBeforeStart     = define("expires_before_start", "job", "deadline").rejects(job.Conflict, "expires_before")
+	JobCollecting          = define("job_collecting", "job").rejects(job.Conflict, "job_collecting")
+	JobHasProgress         = define("job_has_progress", "job").rejects(job.Conflict, "job_has_progress")
+	JobModified            = define("job_modified", "job", "revision").rejects(job.Conflict, "revision_conflict")
+	JobMoved               = define("job_moved", "job", "queue").rejects(job.Conflict, "job_moved")
+	JobNotFound            = define("job_not_found").rejects(job.NotFound, "job_not_found")
+	JobPaused              = define("job_paused", "job").rejects(job.Conflict, "job_paused")
+	JobRepinned            = define("job_repinned", "job").rejects(job.Conflict, "job_moved")
+	NotExpired             = define("not_expired", "job").rejects(job.Conflict, "not_expired")
+	NothingToPin           = define("nothing_to_pin", "job").rejects(job.Conflict, "job_has_no_progress")
+	OperationAdvanced      = define("operation_advanced", "operation", "revision").rejects(job.Conflict, "revision_conflict")
+	OperationEnded         = define("operation_ended", "operation", "state").rejects(job.Conflict, "operation_ended")
+	OperationNotFound      = define("operation_not_found").rejects(job.NotFound, "operation_not_found")
+	ParentStopping         = define("parent_stopping", "job", "parent").rejects(job.Conflict, CodeRunStopping)
+	ResourcePaused         = define("resource_paused", "kind", "name").rejects(job.Conflict, CodeDispatchPaused)
+	RetryOfChild           = define("retry_of_child", "job", "parent", "root").rejects(job.Conflict, "job_owned_by_parent")
+	RetryOfStepJob         = define("retry_of_step_job", "job", "step", "run").rejects(job.Conflict, "job_owned_by_run")
+	RetryOfUnvalidatedJob  = define("retry_of_unvalidated_job", "job", "schedule").rejects(job.Conflict, "schedule_mismatch")
+	RunStopping            = define("run_stopping", "job", "run").rejects(job.Conflict, CodeRunStopping)
+	StaleFence             = define("stale_fence").rejects(job.Conflict, "stale_fence")
+	StepsOfUnfinishedJob   = define("steps_of_unfinished_job", "job").rejects(job.Conflict, "wrong_state")
+	UnknownOperationAction = define("unknown_operation_action", "action").rejects(job.Invalid, "unknown_action")
+	WrongState             = define("wrong_state", "job", "state", "action").rejects(job.Conflict, "wrong_state")
+)
+
+// Other facts about existing jobs and bulk operations.
+var (
+	BlocksRetry     = define("blocks_retry", "job")
+	LogLinesLost    = define("log_lines_lost")
+	NotEditable     = define("not_editable", "cause")
+	NotPausable     = define("not_pausable", "cause")
+	OperationTotals = define("operation_totals", "state", "done", "skipped", "failed")
+	PauseExpired    = define("pause_expired")
+	PayloadReplaced = define("payload_replaced")
+	PinChanged      = define("pin_changed", "new", "old")
+	PriorityChanged = define("priority_changed", "new", "old")
+	QueueChanged    = define("queue_changed", "new", "old")
+	RunsAt          = define("runs_at", "time")
+	RunsNoEarlier   = define("runs_no_earlier", "time")
+	RunsNow         = define("runs_now")
+)

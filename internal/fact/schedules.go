@@ -1,0 +1,33 @@
+package fact
+
+import "github.com/orrery-io/orrery/api/job"
+
+// Rejections that concern schedules and ticks.
+var (
+	BackfillNotUnique      = define("backfill_not_unique", "schedule").rejects(job.Conflict, "not_unique")
+	ScheduleAgentImmutable = define("schedule_agent_immutable", "schedule").rejects(job.Conflict, "schedule_agent_immutable")
+	ScheduleHasOpenJobs    = define("schedule_has_open_jobs", "schedule", "count").rejects(job.Conflict, "jobs_open")
+	ScheduleNotFound       = define("schedule_not_found").rejects(job.NotFound, "schedule_not_found")
+	TickDecided            = define("tick_decided", "schedule", "cursor").rejects(job.Conflict, "tick_decided")
+	TickOutOfOrder         = define("tick_out_of_order", "schedule", "planned").rejects(job.Conflict, "tick_out_of_order")
+	TooManyLocalSchedules  = define("too_many_local_schedules", "agent", "limit").rejects(job.Conflict, "too_many_schedules")
+	UnknownTickAction      = define("unknown_tick_action", "action").rejects(job.Invalid, "unknown_action")
+)
+
+// Other facts about schedules and ticks.
+var (
+	DuplicateTick          = define("duplicate_tick", "job")
+	PausedWhileQueued      = define("paused_while_queued")
+	PreviousJobsFinished   = define("previous_jobs_finished")
+	ScheduleIdentityDenied = define("schedule_identity_denied", "cause")
+	ScheduleRewound        = define("schedule_rewound")
+	TargetChanged          = define("target_changed")
+	TickCount              = define("tick_count", "count", "more")
+	TickProcessedEarly     = define("tick_processed_early")
+	TickReplaced           = define("tick_replaced")
+	TickReportsLost        = define("tick_reports_lost")
+	TicksUnconfirmed       = define("ticks_unconfirmed")
+	TimingChanged          = define("timing_changed")
+	TimingChangedInPause   = define("timing_changed_in_pause")
+	UnfiredTicks           = define("unfired_ticks", "action", "planned", "through", "count", "reason")
+)

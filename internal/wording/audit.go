@@ -1,0 +1,36 @@
+package wording
+
+import "github.com/orrery-io/orrery/internal/fact"
+
+var auditCatalog = map[*fact.Code]message{
+	fact.AuditAgents:        {text: "agents {agents}"},
+	fact.AuditAlert:         {text: "channel={channel} run_as={identity} all_namespaces={all}"},
+	fact.AuditBatch:         {text: "batch< {description}>"},
+	fact.AuditCause:         {text: "from {kind} {name}"},
+	fact.AuditChain:         {text: "from run {root} ({workflows})"},
+	fact.AuditCommand:       {text: "{command}<, ID {id}><, {count} affected><, {option}>"},
+	fact.AuditCreated:       {text: "{subject}<, created by {creator}>"},
+	fact.AuditEnrollment:    {text: "key {key} with join token {token}"},
+	fact.AuditExecution:     {text: "{job}<, for {origin}><, on agents {selector}>"},
+	fact.AuditForced:        {text: "forced"},
+	fact.AuditJob:           {text: "type {type} in queue {queue}"},
+	fact.AuditJoinToken:     {text: "join token< created by {creator}>"},
+	fact.AuditLabels:        {text: "labels< set: {set}>< removed: {removed}>"},
+	fact.AuditMoreRows:      {text: "{count} more"},
+	fact.AuditMute:          {text: "from={from} until={until}"},
+	fact.AuditNewJoinToken:  {text: "join token {token}<, labels {labels}><, group {group}>"},
+	fact.AuditNewToken:      {text: "{kind} token {token} for {identity}< in groups {groups}>"},
+	fact.AuditOwner:         {text: "{kind}={name} set={set}"},
+	fact.AuditQuotas:        {text: "pending_jobs={jobs|none} unfinished_runs={runs|none} submissions_per_minute={rate|none} stored_bytes={stored|none} resident_bytes={resident|none} agents={agents|none} streams={streams|none}"},
+	fact.AuditRecordedInput: {text: "with recorded input"},
+	fact.AuditRetry:         {text: "<from step {from}><only step {only}>"},
+	fact.AuditRole:          {text: "{role} in {namespace}< ({scope})>< with secrets {secrets}>"},
+	fact.AuditRoles:         {text: "roles: {roles|none}"},
+	fact.AuditRun:           {text: "run {run} of workflow {workflow} version {version}"},
+	fact.AuditSchedule:      {text: "schedule {schedule}"},
+	fact.AuditSettings:      {text: "settings< set: {set}>< reset: {reset}>"},
+	fact.AuditStep:          {text: "{step|step} of {run}"},
+	fact.AuditToken:         {text: "{kind} token of {identity}"},
+	fact.AuditType:          {text: "type {type}<, run as {identity}>"},
+	fact.AuditWorkflow:      {text: "workflow {workflow}<, run as {identity}>"},
+}

@@ -1,0 +1,40 @@
+package wording
+
+import (
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/fact"
+)
+
+var schedulesCatalog = map[*fact.Code]message{
+	fact.BackfillNotUnique: {
+		text: "schedule {schedule} creates unique jobs, so only one tick can be backfilled at a time",
+		hint: "backfill the ticks one by one, or remove unique from the job template",
+	},
+	fact.DuplicateTick:        {text: "job {job} has the same unique key"},
+	fact.PausedWhileQueued:    {text: "the schedule was paused while the tick was queued"},
+	fact.PreviousJobsFinished: {text: "the previous jobs have finished"},
+	fact.ScheduleAgentImmutable: {
+		text: "cannot change the agent of schedule {schedule}, because the same tick could then run twice",
+		hint: "create a new schedule and delete this one",
+	},
+	fact.ScheduleHasOpenJobs: {text: "schedule {schedule} has {count} unfinished jobs"},
+	fact.ScheduleIdentityDenied: {
+		text: "{cause}",
+		hint: "the schedule runs as that identity; restore its role, or set the schedule's run_as field to another identity",
+	},
+	fact.ScheduleNotFound:      {text: job.ErrScheduleNotFound.Message},
+	fact.ScheduleRewound:       {text: "rewound, because the clock was set back"},
+	fact.TargetChanged:         {text: "the schedule's target changed while the tick was queued"},
+	fact.TickCount:             {text: "<{more|if}at least >{count} tick{count|s}"},
+	fact.TickDecided:           {text: "schedule {schedule} has already processed its ticks up to {cursor}"},
+	fact.TickOutOfOrder:        {text: "schedule {schedule} has unprocessed ticks before {planned}"},
+	fact.TickProcessedEarly:    {text: "already processed while the clock was ahead"},
+	fact.TickReplaced:          {text: "replaced by a newer tick while queued"},
+	fact.TickReportsLost:       {text: "the agent processed ticks up to this time, but its reports were lost"},
+	fact.TicksUnconfirmed:      {text: "these times were replaced before the agent confirmed them; any tick that the agent did run has its own entry"},
+	fact.TimingChanged:         {text: "the schedule's timing changed before the tick fired"},
+	fact.TimingChangedInPause:  {text: "the schedule's timing changed while the tick was blocked by a pause"},
+	fact.TooManyLocalSchedules: {text: "agent {agent} already has the maximum of {limit} local schedules"},
+	fact.UnfiredTicks:          {text: "{action} {planned}< to {through}><, {count}><: {reason}>"},
+	fact.UnknownTickAction:     {text: "invalid tick action {action}"},
+}
