@@ -60,7 +60,8 @@ func (m *Machine) BackupFromWriter(ctx context.Context, path string, createdAt t
 // writeBackup calls copyTo to copy the database, turns the copy into a backup file and logs the
 // result.
 func (m *Machine) writeBackup(ctx context.Context, path string, opts backupfile.Options, copyTo func(string) error) (backupfile.Info, error) {
-	opts.Diverged, opts.Recipients = m.MayHaveDiverged(), m.cfg.BackupRecipients
+	opts.Diverged = m.MayHaveDiverged()
+	opts.Recipients = m.cfg.BackupRecipients
 	start, lastChange := time.Now(), m.LastEntryTime().Time()
 	info, err := backupfile.Create(ctx, path, opts, copyTo, func(err error) error {
 		return m.liveStore.HandleReadError(database.ExplainError(m.liveStore.DB.Path, err)) // a corrupt copy means that the live database is corrupt too

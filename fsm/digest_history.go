@@ -37,7 +37,8 @@ func (h *digestHistory) add(d Digest, terms TermHistory) {
 func (h *digestHistory) reset(d Digest, terms TermHistory) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.digests, h.terms = []Digest{d}, slices.Clone(terms)
+	h.digests = []Digest{d}
+	h.terms = slices.Clone(terms)
 }
 
 // Digest returns the digest of the latest applied entry at or before the given log index. It never

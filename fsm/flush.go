@@ -200,9 +200,13 @@ func (m *Machine) collectDirty(f *flushBatch, opts flushOptions) bool {
 	}
 	f.metaRow, f.restoreIndex = s.metaRow, s.tables.SettingsRow().RestoreIndex
 	f.terms = slices.Clone(s.terms)
-	f.snapshotMarker, f.migrateToVersion = opts.snapshotMarker, s.PendingSchemaVersion
+	f.snapshotMarker = opts.snapshotMarker
+	f.migrateToVersion = s.PendingSchemaVersion
 	s.PendingSchemaVersion = 0
-	f.feedEntries, s.unflushedFeedEntries, s.unflushedFeedBytes = s.unflushedFeedEntries, f.feedEntries[:0], 0
+	spare := f.feedEntries[:0] // apply reuses the buffer of the previous flush
+	f.feedEntries = s.unflushedFeedEntries
+	s.unflushedFeedEntries = spare
+	s.unflushedFeedBytes = 0
 	f.rowCount = len(f.feedEntries) + s.requestLog.TakeDirty() + s.tables.TakeDirty(tables.FlushInfo{LastEntryTime: s.LastEntryTime, LastIssuedID: s.LastIssuedID})
 	return true
 }

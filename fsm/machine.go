@@ -89,13 +89,15 @@ func Open(ctx context.Context, cfg Config) (*Machine, error) {
 		currentGeneration = database.FindCurrentGeneration
 	}
 	var err error
-	if m.dbGeneration, err = currentGeneration(cfg.Dir); err != nil {
+	m.dbGeneration, err = currentGeneration(cfg.Dir)
+	if err != nil {
 		return nil, err
 	}
 	if err := m.openGeneration(ctx); err != nil {
 		return nil, err
 	}
-	if err = m.dbGeneration.CheckCurrentFile(m.appliedIndex.Load() == 0); err == nil && !cfg.ReadOnly {
+	err = m.dbGeneration.CheckCurrentFile(m.appliedIndex.Load() == 0)
+	if err == nil && !cfg.ReadOnly {
 		err = m.dbGeneration.FinishStartup()
 	}
 	if err != nil {
@@ -128,7 +130,10 @@ func (m *Machine) openGeneration(ctx context.Context) error {
 		return err
 	}
 	m.liveStore.ApplyMu.Lock()
-	m.liveStore.DB, m.liveStore.Tables, m.state, m.snapshotMarker = st, s.tables, s, marker
+	m.liveStore.DB = st
+	m.liveStore.Tables = s.tables
+	m.state = s
+	m.snapshotMarker = marker
 	m.adoptMarkerRaftConfig(marker)
 	m.digests.reset(s.digest, s.terms)
 	m.setAppliedPosition(s.appliedIndex, s.appliedTerm)
@@ -203,7 +208,8 @@ func (m *Machine) StateLoadCount() uint64 { return m.stateLoadCount.Load() }
 
 // setAppliedPosition records the last applied entry. The caller must hold liveStore.ApplyMu.
 func (m *Machine) setAppliedPosition(index, term uint64) {
-	m.state.appliedIndex, m.state.appliedTerm = index, term
+	m.state.appliedIndex = index
+	m.state.appliedTerm = term
 	m.appliedPos.Store(&logPosition{index, term, m.state.LastEntryTime})
 	m.appliedIndex.Store(index)
 }

@@ -23,13 +23,15 @@ const (
 func loadState(ctx context.Context, db *database.DB, cfg *Config) (s *state, marker SnapshotMarker, feedBytes int64, err error) {
 	s = new(state)
 	s.SchemaVersion, s.MaxSchemaVersion = db.SchemaVersion(), schema.LastVersionOf(cfg.migrations)
-	if marker, feedBytes, err = s.loadMeta(ctx, db); err != nil {
+	marker, feedBytes, err = s.loadMeta(ctx, db)
+	if err != nil {
 		return nil, marker, 0, fmt.Errorf("load state: %w", database.ExplainError(db.Path, err))
 	}
 	if s.appliedIndex < marker.Index {
 		return nil, marker, 0, database.DamagedError(db.Path, fmt.Sprintf("its applied index %d is below its snapshot marker at index %d", s.appliedIndex, marker.Index))
 	}
-	if s.digest, s.terms, err = loadDigest(ctx, db); err != nil {
+	s.digest, s.terms, err = loadDigest(ctx, db)
+	if err != nil {
 		return nil, marker, 0, fmt.Errorf("load digest: %w", database.ExplainError(db.Path, err))
 	}
 	if len(s.terms) == 0 {
@@ -39,10 +41,12 @@ func loadState(ctx context.Context, db *database.DB, cfg *Config) (s *state, mar
 		MaxCachedJobs: cfg.MaxCachedJobs, MaxJobCacheBytes: cfg.MaxJobCacheBytes, MaxLogCacheBytes: cfg.MaxLogCacheBytes,
 		MaxKeyIndexBytes: cfg.MaxKeyIndexBytes, NoSegments: cfg.noSegments,
 	}
-	if s.tables, err = tables.Load(ctx, db, limits); err != nil {
+	s.tables, err = tables.Load(ctx, db, limits)
+	if err != nil {
 		return nil, marker, 0, err
 	}
-	if s.requestLog, err = requestlog.Load(ctx, db, cfg.maxRequestLogBytes); err != nil {
+	s.requestLog, err = requestlog.Load(ctx, db, cfg.maxRequestLogBytes)
+	if err != nil {
 		return nil, marker, 0, err
 	}
 	s.applier = s.newApplier()
@@ -57,7 +61,8 @@ func (s *state) loadMeta(ctx context.Context, db *database.DB) (marker SnapshotM
 	if err != nil {
 		return marker, 0, err
 	}
-	if s.raftConfig.encoded, err = record.VerifyChecksum(s.raftConfig.encoded); err == nil {
+	s.raftConfig.encoded, err = record.VerifyChecksum(s.raftConfig.encoded)
+	if err == nil {
 		marker.Configuration, err = record.VerifyChecksum(marker.Configuration)
 	}
 	return marker, feedBytes, err
@@ -96,7 +101,8 @@ func loadDigest(ctx context.Context, db *database.DB) (d Digest, terms TermHisto
 	if err := db.LookupRow(ctx, "SELECT digest FROM meta", nil, &doc); err != nil || doc == nil {
 		return d, nil, err
 	}
-	if doc, err = record.VerifyChecksum(doc); err != nil {
+	doc, err = record.VerifyChecksum(doc)
+	if err != nil {
 		return d, nil, err
 	}
 	var head [3]uint64
@@ -105,7 +111,8 @@ func loadDigest(ctx context.Context, db *database.DB) (d Digest, terms TermHisto
 		return d, nil, err
 	}
 	d = Digest{Index: head[0], Term: head[1], Sum: head[2]}
-	if terms = make(TermHistory, len(doc[n:])/binary.Size(TermSpan{})); len(terms) > 0 {
+	terms = make(TermHistory, len(doc[n:])/binary.Size(TermSpan{}))
+	if len(terms) > 0 {
 		_, err = binary.Decode(doc[n:], binary.BigEndian, terms)
 		d.Origin = terms[len(terms)-1].Origin
 	}

@@ -82,7 +82,8 @@ func restoreAndExercise(ctx context.Context, workDir string, info backupfile.Inf
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, m.Close()) }()
-	if found, err = integrity.FindAnomaliesAndCorrections(ctx, m.liveStore.DB, info.AppliedIndex); err != nil {
+	found, err = integrity.FindAnomaliesAndCorrections(ctx, m.liveStore.DB, info.AppliedIndex)
+	if err != nil {
 		return nil, err
 	}
 	run, cancel := context.WithCancel(ctx)

@@ -28,7 +28,9 @@ func (m *Machine) NewSandbox() *Sandbox {
 	const cacheBytes = 1 << 20
 	set := m.liveStore.Tables.CopyConfiguration(tables.Config{MaxCachedJobs: 1024, MaxJobCacheBytes: cacheBytes, MaxLogCacheBytes: cacheBytes, MaxKeyIndexBytes: cacheBytes})
 	c := &Machine{cfg: m.cfg, log: m.log, queryReader: m.queryReader, stoppedCh: m.stoppedCh}
-	c.liveStore.Tables, c.liveStore.MachineErr, c.liveStore.OnDamage = set, m.fatalError, func(error) {}
+	c.liveStore.Tables = set
+	c.liveStore.MachineErr = m.fatalError
+	c.liveStore.OnDamage = func(error) {}
 	c.flusher.flushedIndex.Store(math.MaxUint64) // makes Flush return immediately
 	c.clusterID.Store(m.clusterID.Load())
 

@@ -188,7 +188,8 @@ func (m *Machine) Reset(ctx context.Context) (quarantined string, err error) {
 	defer m.liveStore.SwapMu.Unlock()
 	m.unpinDatabaseFiles()
 	m.liveStore.DB.Close()
-	if quarantined, err = m.replaceWithEmpty(ctx); err != nil {
+	quarantined, err = m.replaceWithEmpty(ctx)
+	if err != nil {
 		err = fmt.Errorf("reset to an empty database: %w", err)
 		m.stopWithError(err)
 		return "", err
@@ -201,7 +202,8 @@ func (m *Machine) Reset(ctx context.Context) (quarantined string, err error) {
 
 // replaceWithEmpty quarantines the closed database and opens an empty one.
 func (m *Machine) replaceWithEmpty(ctx context.Context) (quarantined string, err error) {
-	if quarantined, err = database.Quarantine(m.cfg.Dir); err != nil {
+	quarantined, err = database.Quarantine(m.cfg.Dir)
+	if err != nil {
 		return "", err
 	}
 	// Don't keep an empty database in quarantine. An earlier reset may have quarantined a corrupt
@@ -213,7 +215,8 @@ func (m *Machine) replaceWithEmpty(ctx context.Context) (quarantined string, err
 		}
 		quarantined = ""
 	}
-	if m.dbGeneration, err = database.CurrentGeneration(m.cfg.Dir); err != nil {
+	m.dbGeneration, err = database.CurrentGeneration(m.cfg.Dir)
+	if err != nil {
 		return "", err
 	}
 	if err := m.openGeneration(ctx); err != nil {

@@ -27,9 +27,11 @@ func keepAgentOwners(ctx context.Context, tx *sql.Tx, running *database.DB) erro
 		hasNewKey := e != nil && e.KeyID != cmp.Or(old[a.Key()], new(model.Enrollment)).KeyID
 		switch {
 		case current != nil && (hasNewKey || current.Identity != a.Identity):
-			a.Identity, a.ServerLabels = current.Identity, current.ServerLabels
+			a.Identity = current.Identity
+			a.ServerLabels = current.ServerLabels
 		case hasNewKey:
-			a.Identity, a.ServerLabels = access.AgentIdentity(a.Namespace, a.ID), nil
+			a.Identity = access.AgentIdentity(a.Namespace, a.ID)
+			a.ServerLabels = nil
 		}
 	})
 }

@@ -147,7 +147,8 @@ func decompressTo(ctx context.Context, dst io.Writer, src io.Reader, checkSpace 
 			return errDamagedBackup(ctx, readErr)
 		}
 		var matches bool
-		if unreadMagic, matches = strings.CutPrefix(unreadMagic, string(chunk[:min(n, len(unreadMagic))])); !matches {
+		unreadMagic, matches = strings.CutPrefix(unreadMagic, string(chunk[:min(n, len(unreadMagic))]))
+		if !matches {
 			return errNotABackup()
 		}
 		if err := checkSpace(int64(n)); err != nil {
@@ -196,7 +197,8 @@ func readFormerIDsFrame(path string) (ids []string, compressed bool, err error) 
 	if _, err := f.ReadAt(body, int64(header.HeaderSize)); err != nil {
 		return nil, true, err
 	}
-	if body, err = record.VerifyChecksum(body); err != nil {
+	body, err = record.VerifyChecksum(body)
+	if err != nil {
 		return nil, true, err
 	}
 	return strings.Split(string(body), "\n"), true, nil

@@ -104,7 +104,8 @@ func Create(ctx context.Context, path string, opts Options, copyTo func(path str
 	if err := convertToBackup(ctx, part, opts); err != nil {
 		return info, fmt.Errorf("convert the database copy to a backup: %w", database.ExplainError(part, err))
 	}
-	if info, err = readBackupInfo(ctx, part); err != nil {
+	info, err = readBackupInfo(ctx, part)
+	if err != nil {
 		return info, err
 	}
 	if err := zeroFreePages(ctx, part); err != nil {
@@ -123,7 +124,8 @@ func Create(ctx context.Context, path string, opts Options, copyTo func(path str
 	info.SizeBytes += TrailerSize
 	info.Diverged = opts.Diverged
 	if opts.Compress {
-		if info.SizeBytes, err = Compress(ctx, part, opts.Recipients...); err != nil {
+		info.SizeBytes, err = Compress(ctx, part, opts.Recipients...)
+		if err != nil {
 			return info, err
 		}
 	}

@@ -19,7 +19,8 @@ func Pause(ctx context.Context, path string) error {
 			editSettings(ctx, tx, func(row *model.SettingsRow) { row.Paused = true }),
 			editDocs(ctx, tx, "schedules", func(s *model.Schedule) {
 				if s.Queued != 0 { // it would fire as soon as the previous tick's job ends
-					s.Queued, s.QueuedRun = 0, nil
+					s.Queued = 0
+					s.QueuedRun = nil
 					s.Ticks.Paused++
 				}
 			}))

@@ -91,7 +91,8 @@ func ConvertToSnapshot(ctx context.Context, path string, to RestoreTarget) error
 				to.RestoreHoldDuration = max(to.RestoreHoldDuration, own, job.MaxAutomaticLease)
 				// The two clusters may have issued the same job IDs and fencing tokens, so no agent may
 				// claim the backup's attempts or bring attempts from the backup's clusters.
-				row.ForeignRestoreIndex, row.FormerClusterIDs = to.Index, nil
+				row.ForeignRestoreIndex = to.Index
+				row.FormerClusterIDs = nil
 				if row.Rev != 0 {
 					row.Rev = to.Index // see bumpRowVersions
 				}
@@ -103,7 +104,9 @@ func ConvertToSnapshot(ctx context.Context, path string, to RestoreTarget) error
 				row.LongestLease = to.LongestLease
 			}
 			row.DefaultRetentionBytes = max(row.DefaultRetentionBytes, to.DefaultRetentionBytes)
-			row.RestoreIndex, row.RestoredAt, row.RestoreHoldDuration = to.Index, to.Now, to.RestoreHoldDuration
+			row.RestoreIndex = to.Index
+			row.RestoredAt = to.Now
+			row.RestoreHoldDuration = to.RestoreHoldDuration
 		}))
 		if err == nil && (!foreign || slices.Contains(to.FormerClusterIDs, sourceClusterID)) { // the run IDs are comparable
 			err = keepRolloutLocks(ctx, tx, exists, to.RolloutLocks)

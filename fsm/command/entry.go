@@ -90,7 +90,8 @@ func (e *Entry) Append(b []byte) ([]byte, error) {
 	var err error
 	var before *Item
 	for i := range e.Items {
-		if b, err = e.Items[i].append(b, before); err != nil {
+		b, err = e.Items[i].append(b, before)
+		if err != nil {
 			return nil, fmt.Errorf("encode item %d: %w", i, err)
 		}
 		before = &e.Items[i]
@@ -129,7 +130,8 @@ func Decode(b []byte) (*Entry, error) {
 		return nil, fmt.Errorf("entry time: %w", err)
 	}
 	e := &Entry{LeaderTime: job.Time(t)}
-	if e.WriterVersion, b, err = msgp.ReadStringBytes(b); err != nil {
+	e.WriterVersion, b, err = msgp.ReadStringBytes(b)
+	if err != nil {
 		return nil, fmt.Errorf("entry version: %w", err)
 	}
 	n, b, err := msgp.ReadArrayHeaderBytes(b)
@@ -142,7 +144,8 @@ func Decode(b []byte) (*Entry, error) {
 	e.Items = make([]Item, n)
 	var before *Item
 	for i := range e.Items {
-		if b, err = e.Items[i].decode(b, before, e.WriterVersion); err != nil {
+		b, err = e.Items[i].decode(b, before, e.WriterVersion)
+		if err != nil {
 			return nil, fmt.Errorf("entry item %d: %w", i, err)
 		}
 		before = &e.Items[i]
@@ -162,10 +165,12 @@ func (it *Item) decode(b []byte, before *Item, version string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if b, err = it.decodeRequest(b, before); err != nil {
+	b, err = it.decodeRequest(b, before)
+	if err != nil {
 		return nil, err
 	}
-	if it.Command = newPooled(Kind(k)); it.Command == nil {
+	it.Command = newPooled(Kind(k))
+	if it.Command == nil {
 		return nil, &UnknownKindError{Kind: Kind(k), WriterVersion: version}
 	}
 	return it.Command.UnmarshalMsg(b)

@@ -79,7 +79,8 @@ func (it *Item) decodeRequest(b []byte, before *Item) ([]byte, error) {
 		if err != nil || !same || !before.hasNextPart() {
 			return nil, errMalformedEntry
 		}
-		it.Request, it.RequestPart = before.Request, before.RequestPart+1
+		it.Request = before.Request
+		it.RequestPart = before.RequestPart + 1
 		return b, nil
 	}
 	n, b, err := msgp.ReadArrayHeaderBytes(b)
@@ -87,7 +88,8 @@ func (it *Item) decodeRequest(b []byte, before *Item) ([]byte, error) {
 		return nil, errMalformedEntry
 	}
 	r := &IdempotentRequest{}
-	if r.ID, b, err = msgp.ReadStringBytes(b); err != nil {
+	r.ID, b, err = msgp.ReadStringBytes(b)
+	if err != nil {
 		return nil, err
 	}
 	digest, b, err := msgp.ReadBytesZC(b)
@@ -98,7 +100,8 @@ func (it *Item) decodeRequest(b []byte, before *Item) ([]byte, error) {
 		return nil, errMalformedEntry
 	}
 	copy(r.Digest[:], digest)
-	if it.RequestPart, b, err = msgp.ReadUint32Bytes(b); err != nil {
+	it.RequestPart, b, err = msgp.ReadUint32Bytes(b)
+	if err != nil {
 		return nil, err
 	}
 	ttl, b, err := msgp.ReadInt64Bytes(b)

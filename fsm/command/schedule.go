@@ -131,7 +131,10 @@ func TemplateKeysIfChanged(stored, admitted *model.Template) *TemplateKeys {
 // StoreIn writes the keys to t. It does nothing if k is nil.
 func (k *TemplateKeys) StoreIn(t *model.Template) {
 	if k != nil {
-		t.Concurrency, t.Rate, t.FairnessKey, t.FairnessKeyFrom = k.ConcurrencyLimits, k.RateLimits, k.FairnessKey, k.FairnessKeyFrom
+		t.Concurrency = k.ConcurrencyLimits
+		t.Rate = k.RateLimits
+		t.FairnessKey = k.FairnessKey
+		t.FairnessKeyFrom = k.FairnessKeyFrom
 	}
 }
 

@@ -62,6 +62,9 @@ func (it *Item) decodeScope(b []byte, before *Item) (_ []byte, err error) {
 	} else {
 		s = before.inheritedScope()
 	}
-	it.Namespace, it.Actor, it.Credential, it.Audit = s.Namespace, s.Actor, s.Credential, s.Audit
+	it.Namespace = s.Namespace
+	it.Actor = s.Actor
+	it.Credential = s.Credential
+	it.Audit = s.Audit
 	return b, cmp.Or(err, s.checkNames())
 }

@@ -24,7 +24,8 @@ type ReadTx struct {
 func (d *DB) BeginSnapshot(ctx context.Context) (*ReadTx, error) {
 	r := &ReadTx{databasePath: d.Path, pool: openPool(readerDSN(d.Path), 1)}
 	var err error
-	if r.Conn, err = r.pool.Conn(ctx); err == nil {
+	r.Conn, err = r.pool.Conn(ctx)
+	if err == nil {
 		_, err = r.ExecContext(ctx, "BEGIN")
 	}
 	if err == nil { // read a row now, because SQLite does not take the snapshot until the first read

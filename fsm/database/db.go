@@ -118,7 +118,9 @@ func Open(ctx context.Context, path string, list []schema.Migration) (*DB, error
 // and returns d.
 func (d *DB) connect(ctx context.Context, wdsn, rdsn string) (*DB, error) {
 	d.writerStatements, d.lookupStatements = map[string]*Statement{}, map[string]*sql.Stmt{}
-	d.writerPool, d.lookupPool, d.ScanPool = openPool(wdsn, 1), openPool(rdsn, lookupPoolSize), openPool(rdsn, scanPoolSize)
+	d.writerPool = openPool(wdsn, 1)
+	d.lookupPool = openPool(rdsn, lookupPoolSize)
+	d.ScanPool = openPool(rdsn, scanPoolSize)
 	if err := d.connectWriter(ctx); err != nil {
 		err = ExplainError(d.Path, err)
 		d.Close()
@@ -128,7 +130,8 @@ func (d *DB) connect(ctx context.Context, wdsn, rdsn string) (*DB, error) {
 }
 
 func (d *DB) connectWriter(ctx context.Context) (err error) {
-	if d.writerConn, err = d.writerPool.Conn(ctx); err != nil {
+	d.writerConn, err = d.writerPool.Conn(ctx)
+	if err != nil {
 		return err
 	}
 	err = d.writerConn.Raw(func(c any) error {

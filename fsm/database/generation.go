@@ -64,13 +64,15 @@ func FindCurrentGeneration(dir string) (Generation, error) {
 			return g, job.Errorf(job.Unavailable, "current_missing",
 				"the file %s is missing; %s", filepath.Join(dir, CurrentFileName), g.adviceForBadCurrentFile(found))
 		}
-		g.Number, g.currentFileUnwritten = 1, true
+		g.Number = 1
+		g.currentFileUnwritten = true
 		return g, nil
 	case err != nil:
 		return g, job.Errorf(job.Unavailable, "data_unreadable",
 			"cannot read the file %s (%s); make the data directory readable for the user that runs this node", filepath.Join(dir, CurrentFileName), PathErrorReason(err))
 	}
-	if g.Number = parseGeneration(strings.TrimSpace(string(current))); g.Number == 0 {
+	g.Number = parseGeneration(strings.TrimSpace(string(current)))
+	if g.Number == 0 {
 		return g, job.Errorf(job.Unavailable, "current_damaged",
 			"the file %s contains %.40q instead of the name of a gen- directory; %s", filepath.Join(dir, CurrentFileName), current, g.adviceForBadCurrentFile(found))
 	}

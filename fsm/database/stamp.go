@@ -182,7 +182,8 @@ func readWALStamps(path string) (first, last fileStamp, ok bool, err error) {
 		sum.byteOrder = binary.BigEndian
 	}
 	validSize := size >= 512 && size <= 1<<16
-	if sum.add(header[:24]); word&^1 != magic || !validSize || !sum.matches(header[24:]) {
+	sum.add(header[:24])
+	if word&^1 != magic || !validSize || !sum.matches(header[24:]) {
 		return first, last, false, nil
 	}
 	frame := make([]byte, 24+size)
@@ -202,7 +203,10 @@ func readWALStamps(path string) (first, last fileStamp, ok bool, err error) {
 		if binary.BigEndian.Uint32(frame[4:]) == 0 {
 			continue
 		}
-		first, last, ok = cmp.Or(first, current), current, true // this frame commits a transaction
+		// This frame commits a transaction.
+		first = cmp.Or(first, current)
+		last = current
+		ok = true
 	}
 }
 

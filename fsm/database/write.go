@@ -212,7 +212,8 @@ func (d *DB) queryRaw(query string, args []int64, f func([]driver.Value) error) 
 	defer rows.Close() // do not add a second Close call: it would cause a double free in the driver
 	values := make([]driver.Value, len(rows.Columns()))
 	for {
-		if err = rows.Next(values); err == nil {
+		err = rows.Next(values)
+		if err == nil {
 			err = f(values)
 		}
 		if err != nil {

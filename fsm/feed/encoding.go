@@ -172,15 +172,19 @@ func (r *eventReader) read(e *model.Event) {
 		e.JobType, e.Queue = r.readString(), r.readString()
 	}
 	if fields&fieldAttempt != 0 {
-		e.Fence, e.Attempt, e.Agent = job.Fence(next(r, msgp.ReadUint64Bytes)), next(r, msgp.ReadIntBytes), r.readString()
+		e.Fence = job.Fence(next(r, msgp.ReadUint64Bytes))
+		e.Attempt = next(r, msgp.ReadIntBytes)
+		e.Agent = r.readString()
 	}
-	if e.Subject.ID = e.Job; fields&fieldSubjectID != 0 {
+	e.Subject.ID = e.Job
+	if fields&fieldSubjectID != 0 {
 		e.Subject.ID = job.ID(next(r, msgp.ReadInt64Bytes))
 	}
 	if fields&fieldNamespace != 0 {
 		r.previousNamespace = r.readString()
 	}
-	e.Subject.Kind, e.Subject.Namespace = e.Type.Kind(), r.previousNamespace
+	e.Subject.Kind = e.Type.Kind()
+	e.Subject.Namespace = r.previousNamespace
 	for i, s := range optionalStrings(e) {
 		if fields&(fieldFirstString<<i) != 0 {
 			*s = r.readString()
@@ -204,6 +208,7 @@ func (r *eventReader) readString() string {
 // next reads one value. After an error, it marks the row as malformed.
 func next[T any](r *eventReader, read func([]byte) (T, []byte, error)) T {
 	v, rest, err := read(r.rest)
-	r.rest, r.malformed = rest, r.malformed || err != nil
+	r.rest = rest
+	r.malformed = r.malformed || err != nil
 	return v
 }

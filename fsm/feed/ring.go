@@ -94,7 +94,9 @@ func (r *eventRing) wakeAll() {
 // reset empties the ring. All events up to the given log index must already be in SQLite.
 func (r *eventRing) reset(base uint64) {
 	r.mu.Lock()
-	r.entries, r.eventCount, r.retainedBytes = nil, 0, 0
+	r.entries = nil
+	r.eventCount = 0
+	r.retainedBytes = 0
 	r.evictedThroughIndex, r.lastEventID = base, lastEventIDOfEntry(base)
 	r.wakeAll()
 	r.mu.Unlock()

@@ -121,12 +121,14 @@ func (s *Subscription) Poll(ctx context.Context) ([]model.Event, error) {
 	}
 	limit, maxData := maxEventsPerRead, maxDataBytesPerRead
 	if s.omitJobRows {
-		limit, maxData = maxRowlessEventsPerRead, maxRowlessDataBytesPerRead
+		limit = maxRowlessEventsPerRead
+		maxData = maxRowlessDataBytesPerRead
 	}
 	events, base, ok := s.feed.ring.eventsAfter(&s.cursor, s.typeFilter, limit)
 	if !ok {
 		var err error
-		if events, err = s.readFromDatabase(ctx, base, limit, maxData); err != nil {
+		events, err = s.readFromDatabase(ctx, base, limit, maxData)
+		if err != nil {
 			return nil, err
 		}
 		if len(events) == 0 {
@@ -155,10 +157,12 @@ func (s *Subscription) copyWithoutRows(events []model.Event) []model.Event {
 	clear(s.rowlessEventBuf)
 	buf, size := s.rowlessEventBuf[:0], 0
 	for i := 0; i < len(events) && size < maxRowlessDataBytesPerRead; i++ {
-		buf, size = append(buf, events[i]), size+len(events[i].Data)
+		buf = append(buf, events[i])
+		size = size + len(events[i].Data)
 		buf[i].Row = nil
 	}
-	s.rowlessEventBuf, s.reachedDataLimit = buf, size >= maxRowlessDataBytesPerRead
+	s.rowlessEventBuf = buf
+	s.reachedDataLimit = size >= maxRowlessDataBytesPerRead
 	return buf
 }
 

@@ -49,7 +49,9 @@ func (c *checker) checkArtifacts(ctx context.Context, v *dbView) error {
 }
 
 func (c *checker) checkArtifactContent(ctx context.Context, v *dbView, a *model.Artifact) error {
-	sum, size, valid := sha256.New(), int64(0), true
+	sum := sha256.New()
+	size := int64(0)
+	valid := true
 	err := database.QueryRows(ctx, v, "SELECT seq, doc FROM artifact_chunks WHERE upload = ? ORDER BY seq", []any{a.Upload}, func(r database.RowScanner) (bool, error) {
 		var seq int64
 		chunk, err := database.DecodeRow[model.ArtifactChunk](r, &seq)

@@ -77,7 +77,8 @@ func (h *stateHash) addTable(ctx context.Context, tx database.Queryer, query str
 		columns, err := database.ScanAll[sql.RawBytes](r)
 		if err == nil && table != "meta" { // the other tables end with a document
 			doc := &columns[len(columns)-1]
-			if *doc, err = record.VerifyChecksum(*doc); err == nil {
+			*doc, err = record.VerifyChecksum(*doc)
+			if err == nil {
 				*doc, err = record.DecompressDoc(*doc)
 			}
 		}

@@ -52,7 +52,8 @@ func (x *retentionIndexCheck) addRun(ctx context.Context, v *dbView, r *model.Ru
 }
 
 func (x *retentionIndexCheck) addRunItem(ctx context.Context, v *dbView, item *model.RunItem) (err error) {
-	if x.doc, err = item.MarshalMsg(x.doc[:0]); err != nil || !expiry.MayHaveDigests(x.doc) {
+	x.doc, err = item.MarshalMsg(x.doc[:0])
+	if err != nil || !expiry.MayHaveDigests(x.doc) {
 		return err
 	}
 	var namespace *string

@@ -40,7 +40,8 @@ func (c *checker) checkWorkflows(ctx context.Context, view *dbView) error {
 			if g.LastBefore < last || g.FirstAfter <= g.LastBefore || g.FirstAfter > w.Version {
 				return fmt.Errorf("workflow %.40q has invalid version numbers", key)
 			}
-			want, last = want-(g.FirstAfter-g.LastBefore-1), g.FirstAfter
+			want = want - (g.FirstAfter - g.LastBefore - 1)
+			last = g.FirstAfter
 		}
 		if versions[key] != want {
 			return fmt.Errorf("expected %d versions of workflow %.40q, found %d", want, key, versions[key])

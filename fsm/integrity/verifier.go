@@ -92,7 +92,8 @@ func (v *Verifier) Start(db *database.DB, index uint64, finish func(context.Cont
 		if err == nil {
 			x.Anomalies, err = Check(ctx, tx, index)
 		}
-		if x.Err = finish(ctx, x.Anomalies, database.ExplainError(db.Path, err)); x.Err == nil {
+		x.Err = finish(ctx, x.Anomalies, database.ExplainError(db.Path, err))
+		if x.Err == nil {
 			x.StateHash = hash
 		}
 	}()

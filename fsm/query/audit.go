@@ -40,7 +40,8 @@ func (rd *Reader) AuditEntries(ctx context.Context, f *AuditFilter, before job.I
 	before = cmp.Or(before, math.MaxInt64)
 	query, args := sqlAudit, []any{before, maxScannedRows + 1}
 	if f.Namespace != "" {
-		query, args = sqlAuditOfNamespace, []any{before, f.Namespace, maxScannedRows + 1}
+		query = sqlAuditOfNamespace
+		args = []any{before, f.Namespace, maxScannedRows + 1}
 	}
 	scanned := 0
 	err = rd.live.QueryRows(ctx, query, args, func(r database.RowScanner) (bool, error) {
@@ -53,7 +54,8 @@ func (rd *Reader) AuditEntries(ctx context.Context, f *AuditFilter, before job.I
 		case f.matches(e):
 			list = append(list, wording.AuditEntry(e))
 		}
-		before, scanned = e.ID, scanned+1
+		before = e.ID
+		scanned = scanned + 1
 		return next == 0, nil
 	})
 	return list, next, err

@@ -103,7 +103,9 @@ func (g *deadLetterGrouper) add(group DeadLetterGroup) {
 	}
 	old.FirstFailedAt = min(old.FirstFailedAt, group.FirstFailedAt)
 	if group.LastFailedAt > old.LastFailedAt || group.LastFailedAt == old.LastFailedAt && group.NewestJob > old.NewestJob {
-		old.LastFailedAt, old.NewestJob, old.NewestMessage = group.LastFailedAt, group.NewestJob, group.NewestMessage
+		old.LastFailedAt = group.LastFailedAt
+		old.NewestJob = group.NewestJob
+		old.NewestMessage = group.NewestMessage
 	}
 }
 
@@ -112,7 +114,11 @@ func (g *deadLetterGrouper) add(group DeadLetterGroup) {
 // letters do not belong to an error group.
 func (rd *Reader) tryGroupFromCounters(f *model.JobFilter, g *deadLetterGrouper) bool {
 	remaining := *f
-	remaining.States, remaining.Queues, remaining.Types, remaining.ErrorKinds, remaining.ErrorGroup = nil, nil, nil, nil, ""
+	remaining.States = nil
+	remaining.Queues = nil
+	remaining.Types = nil
+	remaining.ErrorKinds = nil
+	remaining.ErrorGroup = ""
 	if remaining.String() != "" {
 		return false
 	}

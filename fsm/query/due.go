@@ -66,7 +66,8 @@ func (rd *Reader) scanTimeIndex(ctx context.Context, query string, until job.Tim
 			if j == nil {
 				return true, nil
 			}
-			if when = at(j); when == 0 {
+			when = at(j)
+			if when == 0 {
 				return true, nil
 			}
 		}

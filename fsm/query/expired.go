@@ -172,7 +172,9 @@ func (rd *Reader) eachExpiredInGroup(ctx context.Context, s *Sweep, kind expiry.
 		page, err := rd.expiryEntries(ctx, kind, sqlExpiredEntries, g.Place, g.Class, from, through,
 			int64(from), int64(after), int64(s.Now.Add(-keep)), int64(s.Now), expiryPageSize)
 		for _, e := range page {
-			if from, after = e.At, e.ID; err == nil && s.expired(kind, e) { // f may have replaced the rules
+			from = e.At
+			after = e.ID
+			if err == nil && s.expired(kind, e) { // f may have replaced the rules
 				err = f(e.ID)
 			}
 		}
@@ -238,7 +240,8 @@ func (rd *Reader) eachOfDeletedNamespaces(ctx context.Context, index namespaceIn
 			var page []RowSize
 			page, err = rd.rowSizes(ctx, index.rows, major, minor, after, expiryPageSize)
 			for _, row := range page {
-				if after = row.ID; err == nil && deleted(row.ID) {
+				after = row.ID
+				if err == nil && deleted(row.ID) {
 					err = f(row)
 				}
 			}

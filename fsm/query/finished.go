@@ -77,7 +77,9 @@ func (rd *Reader) EachFinished(ctx context.Context, scan *FinishedScan, by job.T
 			if err != nil {
 				return err
 			}
-			if scan.previous, scan.last = scan.last, e; !f(&work) {
+			scan.previous = scan.last
+			scan.last = e
+			if !f(&work) {
 				return nil
 			}
 		}
@@ -93,13 +95,15 @@ func (rd *Reader) readFinished(ctx context.Context, e finishedEntry, by job.Time
 	}
 	switch e.kind {
 	case expiry.Run:
-		if f.Run, err = rd.live.Tables.Runs.Get(ctx, e.id); err != nil || f.Run == nil || f.Run.FinishedAt != e.at {
+		f.Run, err = rd.live.Tables.Runs.Get(ctx, e.id)
+		if err != nil || f.Run == nil || f.Run.FinishedAt != e.at {
 			return Finished{}, err
 		}
 		err = rd.live.DB.ScanPool.QueryRowContext(ctx, sqlRunTreeBytes, e.id).Scan(&f.Bytes)
 		f.Bytes += int64(f.Run.Msgsize())
 	case expiry.Batch:
-		if f.Batch, err = rd.live.Tables.Batches.Get(ctx, e.id); err != nil || f.Batch == nil || f.Batch.FinishedAt != e.at {
+		f.Batch, err = rd.live.Tables.Batches.Get(ctx, e.id)
+		if err != nil || f.Batch == nil || f.Batch.FinishedAt != e.at {
 			return Finished{}, err
 		}
 		f.Bytes = record.StoredBatchSize(f.Batch)
@@ -107,7 +111,8 @@ func (rd *Reader) readFinished(ctx context.Context, e finishedEntry, by job.Time
 		err = segment.EachJob(ctx, rd.live.DB.ScanPool, e.id, add)
 	case expiry.Job:
 		var j *model.Job
-		if j, err = rd.live.Tables.Jobs.Get(ctx, e.id); j != nil {
+		j, err = rd.live.Tables.Jobs.Get(ctx, e.id)
+		if j != nil {
 			add(j)
 		}
 	}
@@ -122,7 +127,8 @@ func (rd *Reader) describeFinishedJobs(ctx context.Context, jobs []*model.Job) (
 	needed, err := database.Collect(ctx, rd.live.DB.ScanPool, database.Column[job.ID], sqlOpenDependencies, jobs[0].ID, jobs[len(jobs)-1].ID)
 	for _, j := range jobs {
 		resumable, rootErr := rd.neededByRoot(ctx, j)
-		if err = cmp.Or(err, rootErr); resumable || slices.Contains(needed, j.ID) || j.HasDependents() {
+		err = cmp.Or(err, rootErr)
+		if resumable || slices.Contains(needed, j.ID) || j.HasDependents() {
 			f.NeededJobs++
 			continue
 		}

@@ -40,7 +40,8 @@ func (rd *Reader) PendingTypes(ctx context.Context, queue model.Key) iter.Seq2[s
 	return func(yield func(string, error) bool) {
 		for g := (ReadyGroup{Queue: queue}); ; {
 			found, err := rd.seekReadyGroup(ctx, &g, sqlNextReadyGroup, record.QueueTypeColumn(queue, g.Type), record.QueueUpperBound(queue))
-			if err = cmp.Or(err, ctx.Err()); err != nil {
+			err = cmp.Or(err, ctx.Err())
+			if err != nil {
 				yield("", err)
 				return
 			}
@@ -77,7 +78,8 @@ func (rd *Reader) FirstPendingJobs(ctx context.Context, queue model.Key, jobType
 			i, groups = len(groups), append(groups, PendingGroup{Selector: constraints.AgentSelector, PinnedVersion: constraints.PinnedVersion, ReadyAt: record.NeverReadyTime})
 		}
 		g := &groups[i]
-		if g.Count++; c.at >= g.ReadyAt {
+		g.Count++
+		if c.at >= g.ReadyAt {
 			continue
 		}
 		j, err := rd.job(ctx, c.id) // only the document shows whether the job was paused or lost an attempt

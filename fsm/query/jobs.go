@@ -105,7 +105,8 @@ func (rd *Reader) SelectJobRevisions(ctx context.Context, f model.JobFilter, aft
 				return nil
 			}
 			reached = j.ID
-			if j = rd.live.Tables.Jobs.CacheIfAbsent(j.ID, j); j != nil && f.Matches(j) {
+			j = rd.live.Tables.Jobs.CacheIfAbsent(j.ID, j)
+			if j != nil && f.Matches(j) {
 				jobs = append(jobs, JobRevision{j.ID, j.Rev})
 			}
 			if len(jobs) == limit {
@@ -149,10 +150,12 @@ func (rd *Reader) CountJobsWithin(ctx context.Context, f model.JobFilter, timeou
 // that chunk that match the filter.
 func (js *jobSearch) countNextChunk(ctx context.Context, s *sourceCursor) (n int64, err error) {
 	if s.segmentScan != nil || js.needsDocument() {
-		if err = js.readNextChunk(ctx, s); err == nil {
+		err = js.readNextChunk(ctx, s)
+		if err == nil {
 			err = js.scanPacked(s)
 		}
-		n, s.bufferedMatches = int64(len(s.bufferedMatches)), nil
+		n = int64(len(s.bufferedMatches))
+		s.bufferedMatches = nil
 		return n, err
 	}
 	n, last, err := js.countIndexRange(ctx, s, s.readThroughID, s.endID, rowsPerChunk)
@@ -164,7 +167,8 @@ func (js *jobSearch) countNextChunk(ctx context.Context, s *sourceCursor) (n int
 		query := "SELECT count(*)" + s.fromWhereSQL + s.residualWhereSQL + js.idRangeSQL()
 		err = js.readTx.QueryRowContext(ctx, query, slices.Concat(s.args, s.residualWhereArgs, []any{s.readThroughID, last})...).Scan(&n)
 	}
-	s.readThroughID, s.exhausted = last, all
+	s.readThroughID = last
+	s.exhausted = all
 	return n, err
 }
 
@@ -192,7 +196,10 @@ func sumStateCounts(counts *[10]int64, states []job.State) (n int64) {
 // that the counters do not track, or if some jobs are not counted by type.
 func (rd *Reader) countFromCounters(f model.JobFilter) (n int64, ok bool) {
 	rest := f
-	if rest.States, rest.Queues, rest.Types = nil, nil, nil; rest.String() != "" {
+	rest.States = nil
+	rest.Queues = nil
+	rest.Types = nil
+	if rest.String() != "" {
 		return 0, false
 	}
 	rd.live.SwapMu.RLock()
@@ -206,7 +213,8 @@ func (rd *Reader) countFromCounters(f model.JobFilter) (n int64, ok bool) {
 	for _, c := range rd.live.Tables.TypeCounts.InNamespace(f.Namespace) {
 		if emptyOrContains(f.Queues, c.Queue) {
 			count := sumStateCounts(&c.CountsByState, f.States)
-			if uncounted -= count; slices.Contains(f.Types, c.Type) {
+			uncounted -= count
+			if slices.Contains(f.Types, c.Type) {
 				n += count
 			}
 		}

@@ -37,7 +37,8 @@ type listSpec[T any] struct {
 // cursor is 0 before the first page and after the last one.
 func listPage[T any](ctx context.Context, rd *Reader, after job.ID, limit int, l listSpec[T]) (list []*T, next job.ID, err error) {
 	const chunk = 200 // rows per query
-	if next = after; next <= 0 {
+	next = after
+	if next <= 0 {
 		next = math.MaxInt64
 	}
 	for size, scanned := 0, 0; len(list) < limit && size < l.maxBytes && scanned < maxScannedRows; {
@@ -62,12 +63,14 @@ func listPage[T any](ctx context.Context, rd *Reader, after job.ID, limit int, l
 			if err != nil {
 				return nil, 0, err
 			}
-			if next = id; row != nil && l.matches(row) {
+			next = id
+			if row != nil && l.matches(row) {
 				list = append(list, row)
 				size += l.size(row)
 			}
 		}
-		if scanned += len(ids); len(ids) < chunk {
+		scanned += len(ids)
+		if len(ids) < chunk {
 			return list, 0, nil
 		}
 	}

@@ -51,7 +51,8 @@ func (rd *Reader) JobLog(ctx context.Context, id job.ID, q LogQuery) ([]JobLogLi
 		switch {
 		case !a.HasLog:
 		case q.AttemptNumber < 0, q.AttemptNumber == a.Number, q.AttemptNumber == 0 && i == len(j.Attempts)-1:
-			if rows, err = rd.appendAttemptLog(ctx, rows, j, i, q); err != nil {
+			rows, err = rd.appendAttemptLog(ctx, rows, j, i, q)
+			if err != nil {
 				return nil, rd.live.HandleReadError(err)
 			}
 		}
@@ -85,7 +86,8 @@ func (rd *Reader) FindLogTail(ctx context.Context, j *model.Job, n int) (attempt
 	rd.live.SwapMu.RLock()
 	defer rd.live.SwapMu.RUnlock()
 	for i, a := range slices.Backward(j.Attempts) {
-		attempt, lines = a.Number, n
+		attempt = a.Number
+		lines = n
 		if !a.HasLog {
 			continue
 		}
@@ -123,7 +125,8 @@ func seqBeforeTail(ctx context.Context, head *record.LogManifest, getChunk logCh
 			if q.BeforeSeq > 0 && line.Seq >= q.BeforeSeq {
 				continue
 			}
-			if left--; left == 0 {
+			left--
+			if left == 0 {
 				return max(q.AfterSeq, line.Seq-1), nil
 			}
 		}
@@ -139,7 +142,8 @@ func (rd *Reader) appendAttemptLog(ctx context.Context, rows []JobLogLine, j *mo
 		return rows, err
 	}
 	if q.TailLines > 0 {
-		if q.AfterSeq, err = seqBeforeTail(ctx, head, getChunk, q); err != nil {
+		q.AfterSeq, err = seqBeforeTail(ctx, head, getChunk, q)
+		if err != nil {
 			return nil, err
 		}
 	}

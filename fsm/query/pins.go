@@ -30,7 +30,8 @@ func (rd *Reader) Pins(ctx context.Context, queue model.Key) (pins []Pin, err er
 	for last := (Pin{}); ; last = pins[len(pins)-1] {
 		// SQLite would implement ">" by scanning the equal rows, so seek to the next possible version.
 		next, err := collect(ctx, rd, scan, sqlNextPin, record.QueueTypeColumn(queue, last.Type), last.Version+"\x01", record.QueueUpperBound(queue))
-		if err = cmp.Or(err, ctx.Err()); err != nil || len(next) == 0 {
+		err = cmp.Or(err, ctx.Err())
+		if err != nil || len(next) == 0 {
 			return pins, err
 		}
 		pins = append(pins, next[0])

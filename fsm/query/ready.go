@@ -117,14 +117,16 @@ func (rd *Reader) OldestReadyTimeOfType(ctx context.Context, queue model.Key, ty
 			return 0, err
 		}
 		if len(first) > 0 {
-			below, oldest = first[0].Priority, min(cmp.Or(oldest, first[0].ReadyAt), first[0].ReadyAt)
+			below = first[0].Priority
+			oldest = min(cmp.Or(oldest, first[0].ReadyAt), first[0].ReadyAt)
 			continue
 		}
 		found, err := rd.advanceReadyGroup(ctx, &group, record.QueueUpperBound(queue))
 		if err != nil || !found || !zeroOrEqual(typ, group.Type) {
 			return oldest, err
 		}
-		below, seeks = job.MaxPriority+1, seeks-1
+		below = job.MaxPriority + 1
+		seeks = seeks - 1
 	}
 	return oldest, nil
 }

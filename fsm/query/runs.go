@@ -105,7 +105,8 @@ func (rd *Reader) RunItems(ctx context.Context, run job.ID, step string, states 
 			return false, err
 		}
 		item, err := record.DecodeDoc[model.RunItem](doc)
-		list, size = append(list, item), size+len(doc)
+		list = append(list, item)
+		size = size + len(doc)
 		return size < maxRunPageBytes, err
 	})
 	if err != nil {

@@ -107,7 +107,9 @@ func (js *jobSearch) openCursors(ctx context.Context) error {
 		js.highID = math.MaxInt64
 	}
 	remaining := *js.filter
-	remaining.States, remaining.Schedules, remaining.Batches = nil, nil, nil
+	remaining.States = nil
+	remaining.Schedules = nil
+	remaining.Batches = nil
 	js.filtersBeyondState = remaining.String() != ""
 	low, high, err := js.idBoundsByCreation(ctx, sqlSearchByCreationTime)
 	if err != nil {
@@ -117,7 +119,8 @@ func (js *jobSearch) openCursors(ctx context.Context) error {
 	for _, from := range sources {
 		s := &sourceCursor{candidateSource: from, readThroughID: high, endID: low + 1, maxMatchesPerRead: js.maxJobs/len(sources) + 1}
 		if js.ascending {
-			s.readThroughID, s.endID = low, high-1
+			s.readThroughID = low
+			s.endID = high - 1
 		}
 		if from.isSegments {
 			if err := js.openSegments(ctx, s); err != nil {
@@ -187,7 +190,8 @@ func (js *jobSearch) nextMatch(ctx context.Context) (j *model.Job, at job.ID, mo
 		case lagging == nil && first == nil:
 			return nil, 0, false, nil
 		case lagging == nil || first != nil && !js.precedes(lagging.readThroughID, first.bufferedMatches[0].ID):
-			j, first.bufferedMatches = first.bufferedMatches[0], first.bufferedMatches[1:]
+			j = first.bufferedMatches[0]
+			first.bufferedMatches = first.bufferedMatches[1:]
 			return j, j.ID, true, nil
 		case js.pastDeadline() && js.precedes(js.startID(), lagging.readThroughID):
 			return nil, lagging.readThroughID, true, nil
@@ -219,7 +223,8 @@ func (js *jobSearch) readNextChunk(ctx context.Context, s *sourceCursor) error {
 		return err
 	}
 	s.unscannedSegmentJobs = jobs
-	s.readThroughID, s.exhausted = s.segmentScan.StartAfterID, len(s.unscannedSegmentJobs) == 0
+	s.readThroughID = s.segmentScan.StartAfterID
+	s.exhausted = len(s.unscannedSegmentJobs) == 0
 	return nil
 }
 
@@ -229,7 +234,8 @@ func (js *jobSearch) readNextChunk(ctx context.Context, s *sourceCursor) error {
 func (js *jobSearch) scanPacked(s *sourceCursor) error {
 	for len(s.bufferedMatches) == 0 && len(s.unscannedSegmentJobs) > 0 && s.bytesSinceDeadlineCheck < deadlineCheckBytes {
 		p := s.unscannedSegmentJobs[0]
-		s.unscannedSegmentJobs, s.readThroughID = s.unscannedSegmentJobs[1:], p.ID
+		s.unscannedSegmentJobs = s.unscannedSegmentJobs[1:]
+		s.readThroughID = p.ID
 		if len(s.unscannedSegmentJobs) == 0 {
 			s.readThroughID = s.segmentScan.StartAfterID
 		}
@@ -320,7 +326,8 @@ func (js *jobSearch) readRows(ctx context.Context, s *sourceCursor) error {
 	err = database.QueryRows(ctx, js.readTx, query, slices.Concat(s.args, s.residualWhereArgs, []any{s.readThroughID, end}), func(r database.RowScanner) (bool, error) {
 		if s.bytesSinceDeadlineCheck >= deadlineCheckBytes {
 			s.bytesSinceDeadlineCheck = 0
-			if stopped = js.pastDeadline() || ctx.Err() != nil; stopped {
+			stopped = js.pastDeadline() || ctx.Err() != nil
+			if stopped {
 				return false, context.Cause(ctx)
 			}
 		}
@@ -348,7 +355,8 @@ func (js *jobSearch) readRows(ctx context.Context, s *sourceCursor) error {
 		s.maxMatchesPerRead *= 2
 	}
 	if !stopped {
-		s.readThroughID, s.exhausted = end, all
+		s.readThroughID = end
+		s.exhausted = all
 		return nil
 	}
 	s.readThroughID = id

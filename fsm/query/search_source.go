@@ -120,7 +120,8 @@ func (js *jobSearch) queueTypeSources(ctx context.Context) (list []candidateSour
 	var state job.State
 	seeks := 0
 	seek := func(query string, bound any) bool {
-		if seeks++; err != nil || seeks > maxIndexSeeks {
+		seeks++
+		if err != nil || seeks > maxIndexSeeks {
 			return false
 		}
 		found := false
@@ -158,7 +159,8 @@ func (js *jobSearch) stateSources() (list []candidateSource) {
 
 // widenCreationBounds sets createdAfter and createdBefore so that neither splits the repeated time.
 func (js *jobSearch) widenCreationBounds(repeated model.TimeRange) {
-	js.createdAfter, js.createdBefore = js.filter.CreatedAfter, js.filter.CreatedBefore
+	js.createdAfter = js.filter.CreatedAfter
+	js.createdBefore = js.filter.CreatedBefore
 	if repeated.Contains(js.createdAfter) {
 		js.createdAfter = repeated.From
 	}
@@ -171,7 +173,8 @@ func (js *jobSearch) widenCreationBounds(repeated model.TimeRange) {
 // IDs. The range excludes both low and high. The query argument must be sqlSearchByCreationTime or
 // sqlSearchSegmentsByCreationTime.
 func (js *jobSearch) idBoundsByCreation(ctx context.Context, query string) (low, high job.ID, err error) {
-	low, high = js.lowID, js.highID
+	low = js.lowID
+	high = js.highID
 	around := func(t job.Time) (before, next job.ID) {
 		if t != 0 && err == nil {
 			err = js.readTx.QueryRowContext(ctx, query, t).Scan(&before, &next)
@@ -255,7 +258,12 @@ func placeSource(place string, s job.State, pinnedVersion string) candidateSourc
 	}
 	return candidateSource{
 		fromWhereSQL: from + strconv.Itoa(int(s)), args: args, inNamespace: true,
-		covered: func(f *model.JobFilter) { f.Queues, f.Types, f.States, f.PinnedVersion = nil, nil, nil, "" },
+		covered: func(f *model.JobFilter) {
+			f.Queues = nil
+			f.Types = nil
+			f.States = nil
+			f.PinnedVersion = ""
+		},
 	}
 }
 

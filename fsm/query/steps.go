@@ -46,7 +46,8 @@ func (rd *Reader) storedSteps(ctx context.Context, j *model.Job, offset, limit i
 	if offset < len(s.Done) {
 		return slices.Clone(s.Done[offset:min(offset+limit, len(s.Done))]), nil
 	}
-	if limit = min(limit, len(s.Done)+s.More-offset); limit <= 0 {
+	limit = min(limit, len(s.Done)+s.More-offset)
+	if limit <= 0 {
 		return nil, nil
 	}
 	if s.FinishedCount()-offset <= min(limit, maxRecentSteps) {
@@ -59,7 +60,8 @@ func (rd *Reader) storedSteps(ctx context.Context, j *model.Job, offset, limit i
 	}
 	page, err := readStepPage(ctx, rd, publicStep, sqlJobSteps, j.ID, offset, limit)
 	if err == nil && len(page) == 0 {
-		if err = rd.flush(ctx); err == nil {
+		err = rd.flush(ctx)
+		if err == nil {
 			return readStepPage(ctx, rd, publicStep, sqlJobSteps, j.ID, offset, limit)
 		}
 	}
@@ -114,7 +116,8 @@ func (rd *Reader) JobChildren(ctx context.Context, parent job.ID, step string, o
 		if c == nil {
 			break
 		}
-		if size += (*jobcodec.Child)(c).Msgsize(); size > maxStepPageBytes && len(page) > 0 {
+		size += (*jobcodec.Child)(c).Msgsize()
+		if size > maxStepPageBytes && len(page) > 0 {
 			break
 		}
 		page = append(page, *wording.Child(c))
@@ -132,7 +135,8 @@ func readStepPage[T, E any, P record.DocumentPtr[T]](ctx context.Context, rd *Re
 		if err != nil {
 			return false, err
 		}
-		if size += P(row).Msgsize(); size > maxStepPageBytes && len(page) > 0 {
+		size += P(row).Msgsize()
+		if size > maxStepPageBytes && len(page) > 0 {
 			return false, nil
 		}
 		page = append(page, public(row))

@@ -59,7 +59,9 @@ func (h *Histogram) addTotals(count int64, sum, low, high job.Duration) {
 	if h.Count == 0 || low < h.Min {
 		h.Min = low
 	}
-	h.Count, h.Sum, h.Max = h.Count+count, h.Sum+sum, max(h.Max, high)
+	h.Count = h.Count + count
+	h.Sum = h.Sum + sum
+	h.Max = max(h.Max, high)
 }
 
 // addToBin merges an element into Bins, at or after position i, and returns its position.
@@ -105,7 +107,8 @@ func (h *Histogram) Percentile(percent int64) job.Duration {
 		count := bin >> binIndexBits
 		if rank <= count {
 			low, high := binRange(bin & binIndexMask)
-			low, high = max(low, h.Min), min(high, h.Max)
+			low = max(low, h.Min)
+			high = min(high, h.Max)
 			return low + (high-low+1)*job.Duration(2*rank-1)/job.Duration(2*count)
 		}
 		rank -= count

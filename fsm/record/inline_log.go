@@ -38,7 +38,8 @@ type inlineLogReader struct {
 func (r *inlineLogReader) number() int64 {
 	x, n := binary.Varint(r.rest)
 	if n <= 0 {
-		r.rest, r.err = nil, errDamagedInlineLog
+		r.rest = nil
+		r.err = errDamagedInlineLog
 		return 0
 	}
 	r.rest = r.rest[n:]
@@ -48,10 +49,12 @@ func (r *inlineLogReader) number() int64 {
 func (r *inlineLogReader) bytes() (b []byte) {
 	size, n := binary.Uvarint(r.rest)
 	if n <= 0 || size > uint64(len(r.rest[n:])) {
-		r.rest, r.err = nil, errDamagedInlineLog
+		r.rest = nil
+		r.err = errDamagedInlineLog
 		return nil
 	}
-	b, r.rest = r.rest[n:][:size], r.rest[n:][size:]
+	b = r.rest[n:][:size]
+	r.rest = r.rest[n:][size:]
 	return b
 }
 
@@ -122,7 +125,8 @@ func SetInlineLog(j *model.Job, i int, lines []job.LogLine) {
 	}
 	encoded, previous := make([]byte, 0, 2048), j.Attempts[i].DispatchedAt
 	for k := range lines {
-		encoded, previous = appendInlineLine(encoded, &lines[k], previous), lines[k].Time
+		encoded = appendInlineLine(encoded, &lines[k], previous)
+		previous = lines[k].Time
 	}
 	b := append(make([]byte, 0, len(before)+len(encoded)+len(after)+8), before...)
 	b = binary.AppendVarint(b, int64(j.AttemptsDropped+i))

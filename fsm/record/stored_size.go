@@ -16,7 +16,8 @@ const (
 
 // Add adds bytes, which may be negative, to the usage. If live is set, they count as LiveBytes too.
 func (r *StoredBytesRow) Add(bytes int64, live bool) {
-	if r.Bytes += bytes; live {
+	r.Bytes += bytes
+	if live {
 		r.LiveBytes += bytes
 	}
 }

@@ -90,7 +90,9 @@ func (a *Applier) ApplyItem(it *command.Item, r *command.Result) {
 		return
 	}
 	r.Index = a.Index
-	a.Actor, a.Namespace, a.AuditClient = it.Actor, it.Namespace, it.Audit
+	a.Actor = it.Actor
+	a.Namespace = it.Namespace
+	a.AuditClient = it.Audit
 	firstEvent := len(a.Events.Events)
 	subject := a.subjects.Describe(it) // before the command can delete it
 	if err := a.ApplyCommand(it, r); err != nil {

@@ -106,7 +106,8 @@ func OfJob(j *model.Job) Entry {
 	if j.IdempotencyKey != "" {
 		e.Class |= hasKey
 	}
-	if e.UniqueUntil = record.DedupKeyExpiry(j); e.UniqueUntil != 0 || j.IdempotencyKey != "" {
+	e.UniqueUntil = record.DedupKeyExpiry(j)
+	if e.UniqueUntil != 0 || j.IdempotencyKey != "" {
 		e.At = j.CreatedAt
 		e.Class |= hoursBetween(e.At, e.Base)<<baseShift | hoursBetween(e.At, e.UniqueUntil)<<uniqueShift
 	}
@@ -185,7 +186,9 @@ func (s *Summary) Add(j *model.Job) {
 	}
 	for i := range *s {
 		if x := &(*s)[i]; x.Group == e.Group {
-			x.At, x.Base, x.UniqueUntil = min(x.At, e.At), min(x.Base, e.Base), min(x.UniqueUntil, e.UniqueUntil)
+			x.At = min(x.At, e.At)
+			x.Base = min(x.Base, e.Base)
+			x.UniqueUntil = min(x.UniqueUntil, e.UniqueUntil)
 			return
 		}
 	}

@@ -93,7 +93,8 @@ func (d *directory) loadChanges(ctx context.Context, q database.Queryer) error {
 func changeRange(buckets []bucket) (oldest, newest uint64) {
 	oldest = ^uint64(0)
 	for i := range buckets {
-		oldest, newest = min(oldest, buckets[i].lastChange), max(newest, buckets[i].lastChange)
+		oldest = min(oldest, buckets[i].lastChange)
+		newest = max(newest, buckets[i].lastChange)
 	}
 	return oldest, newest
 }

@@ -109,7 +109,8 @@ func upsert(entries, changes []Entry) []Entry {
 		}
 		merged -= len(larger) + 1
 		copy(entries[merged+1:], larger)
-		entries[merged], unmerged = change, at
+		entries[merged] = change
+		unmerged = at
 	}
 	return slices.Delete(entries, unmerged, merged)
 }

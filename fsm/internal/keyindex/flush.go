@@ -64,7 +64,8 @@ func (x *Index) rotationChanges() int {
 func (x *Index) TakeDirty() int {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.flushing, x.dirty = x.dirty, changeSet{}
+	x.flushing = x.dirty
+	x.dirty = changeSet{}
 	return len(x.flushing.entries)
 }
 
@@ -174,7 +175,8 @@ func (w *writer) takeBuckets(group []bucket) error {
 			return errBucketMismatch
 		}
 		row.merge(group[0].pending)
-		w.entries, group = append(w.entries, row.entries...), group[1:]
+		w.entries = append(w.entries, row.entries...)
+		group = group[1:]
 		return nil
 	})
 	if err != nil {
@@ -195,7 +197,8 @@ func (w *writer) addBuckets(firstPrefix, lastPrefix uint64) ([]bucket, error) {
 			n++ // a prefix belongs to only one bucket
 		}
 		row := block{header{firstPrefix, lastPrefix, w.lastChange}, rest[:n]}
-		if rest = rest[n:]; len(rest) > 0 {
+		rest = rest[n:]
+		if len(rest) > 0 {
 			firstPrefix = rest[0].Key.prefix
 			row.lastPrefix = firstPrefix - 1
 		}

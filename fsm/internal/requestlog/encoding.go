@@ -63,7 +63,10 @@ func (s *storedResult) resultFor(part uint32) command.Result {
 	if part != s.firstPart {
 		r.Job += job.ID(part - s.firstPart)
 	}
-	r.Replayed, r.Dispatched, r.Run, r.Transitioned = true, false, 0, false
+	r.Replayed = true
+	r.Dispatched = false
+	r.Run = 0
+	r.Transitioned = false
 	return r
 }
 
@@ -103,7 +106,11 @@ func encodeResults(at requestTime, list []storedResult) ([]byte, error) {
 		b = binary.AppendUvarint(b, uint64(result.partCount))
 		b = binary.AppendVarint(b, int64(result.expiresAt-at.expiryClock))
 		r := result.firstPartResult
-		r.Index, r.Dispatched, r.Run, r.Transitioned = 0, false, 0, false // do not store these: Index is already the row's key, and a retry never returns the other three
+		// Index is already the row's key, and a retry never returns the other three fields.
+		r.Index = 0
+		r.Dispatched = false
+		r.Run = 0
+		r.Transitioned = false
 		switch {
 		case isJobOnlyResult(&r):
 			b = append(b, encodingJobID)
@@ -118,7 +125,8 @@ func encodeResults(at requestTime, list []storedResult) ([]byte, error) {
 			b = append(b, encodingFullResult)
 		}
 		var err error
-		if b, err = r.MarshalMsg(b); err != nil {
+		b, err = r.MarshalMsg(b)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -176,7 +184,8 @@ type resultReader struct {
 
 func (r *resultReader) bytes(n int) []byte {
 	if len(r.unread) < n {
-		r.malformed, r.unread = true, nil
+		r.malformed = true
+		r.unread = nil
 		return nil
 	}
 	x := r.unread[:n]
@@ -194,7 +203,8 @@ func (r *resultReader) byte() byte {
 func (r *resultReader) uvarint() uint64 {
 	x, n := binary.Uvarint(r.unread)
 	if n <= 0 {
-		r.malformed, r.unread = true, nil
+		r.malformed = true
+		r.unread = nil
 		return 0
 	}
 	r.unread = r.unread[n:]
@@ -204,7 +214,8 @@ func (r *resultReader) uvarint() uint64 {
 func (r *resultReader) varint() int64 {
 	x, n := binary.Varint(r.unread)
 	if n <= 0 {
-		r.malformed, r.unread = true, nil
+		r.malformed = true
+		r.unread = nil
 		return 0
 	}
 	r.unread = r.unread[n:]
@@ -224,14 +235,16 @@ func (r *resultReader) readResult(to *command.Result) {
 	case encodingJobRange, encodingFullResult:
 		var first, n uint64
 		if kind == encodingJobRange {
-			if first, n = r.uvarint(), r.uvarint(); n > command.MaxItemsPerEntry {
+			first, n = r.uvarint(), r.uvarint()
+			if n > command.MaxItemsPerEntry {
 				r.malformed = true
 				return
 			}
 		}
 		rest, err := to.UnmarshalMsg(r.unread)
 		if err != nil {
-			r.malformed, r.unread = true, nil
+			r.malformed = true
+			r.unread = nil
 			return
 		}
 		r.unread = rest

@@ -55,7 +55,8 @@ func (g *indexGeneration) homeSlot(hash uint32) int {
 func (g *indexGeneration) put(slot uint64) {
 	i := g.homeSlot(uint32(slot >> 32))
 	for g.slots[i] != 0 {
-		if i++; i == len(g.slots) {
+		i++
+		if i == len(g.slots) {
 			i = 0
 		}
 	}
@@ -85,7 +86,8 @@ func (r *requestIndex) candidateRows(to []int64, key requestKey, dropped int64) 
 					to = append(to, row)
 				}
 			}
-			if i++; i == len(g.slots) {
+			i++
+			if i == len(g.slots) {
 				i = 0
 			}
 		}

@@ -143,9 +143,12 @@ func (l *Log) lookUpAndCacheResults(id string, now requestTime) error {
 	if l.lastLookup.id == id {
 		return nil
 	}
-	l.lastLookup.id, l.lastLookup.key, l.lastLookup.results = "", keyOfRequest(id), l.lastLookup.results[:0]
+	l.lastLookup.id = ""
+	l.lastLookup.key = keyOfRequest(id)
+	l.lastLookup.results = l.lastLookup.results[:0]
 	var err error
-	if l.lastLookup.results, err = l.findStoredResults(l.lastLookup.results, l.lastLookup.key, now.expiryClock); err != nil {
+	l.lastLookup.results, err = l.findStoredResults(l.lastLookup.results, l.lastLookup.key, now.expiryClock)
+	if err != nil {
 		return err
 	}
 	for i := range l.currentEntryResults {
@@ -195,7 +198,8 @@ func (l *Log) Add(it *command.Item, r *command.Result, now job.Time) {
 //     minClockStepWhenFull.
 func (l *Log) FinishEntry(index uint64, now job.Time) error {
 	next, full := l.clockAt(now), l.entryHadFullRejection
-	l.lastLookup.id, l.entryHadFullRejection = "", false
+	l.lastLookup.id = ""
+	l.entryHadFullRejection = false
 	if len(l.currentEntryResults) == 0 && (!full || next.expiryClock < l.lastRecordedAt.expiryClock+minClockStepWhenFull) {
 		return nil
 	}
@@ -243,7 +247,8 @@ func (l *Log) dropExpiredRows() {
 	if n == 0 {
 		return
 	}
-	if l.rowSummaries = l.rowSummaries[n:]; len(l.rowSummaries) == 0 {
+	l.rowSummaries = l.rowSummaries[n:]
+	if len(l.rowSummaries) == 0 {
 		l.rowSummaries = nil
 	}
 	l.index.dropExpiredGenerations(l.expiredThroughIndex)

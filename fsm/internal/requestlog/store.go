@@ -18,7 +18,8 @@ const (
 
 // TakeDirty collects the changes for the next Write and returns the number of new rows.
 func (l *Log) TakeDirty() int {
-	l.flushingRows, l.flushingExpiredThrough = l.uncommittedRows, l.expiredThroughIndex
+	l.flushingRows = l.uncommittedRows
+	l.flushingExpiredThrough = l.expiredThroughIndex
 	return len(l.flushingRows)
 }
 
@@ -68,7 +69,8 @@ func (l *Log) indexLoadedRow(row int64, doc []byte) error {
 	if err != nil {
 		return fmt.Errorf("log entry %d: %w", row, err)
 	}
-	sum.recordedAt, l.lastRecordedAt = at, at
+	sum.recordedAt = at
+	l.lastRecordedAt = at
 	l.appendSummary(sum)
 	return nil
 }

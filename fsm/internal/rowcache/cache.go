@@ -160,8 +160,11 @@ func (c *cache[K]) putDirty(key K, row any, size int, stored bool) (replaced any
 		s.add(e)
 	}
 	old, wasClean := e.rowBytes, e.flushGen != c.nextFlushGen
-	replaced, growth = e.row, size-old
-	e.row, e.flushGen, e.rowBytes = row, c.nextFlushGen, size
+	replaced = e.row
+	growth = size - old
+	e.row = row
+	e.flushGen = c.nextFlushGen
+	e.rowBytes = size
 	s.mu.Unlock()
 	c.recordRowResize(old, size)
 	if wasClean {
@@ -180,7 +183,9 @@ func (c *cache[K]) takeDirty(visit func(*entry[K])) {
 		e.mayExistOnDisk = true
 	}
 	clear(c.dirtyEntries)
-	c.dirtyEntries, c.dirtyRowCount, c.dirtyBytes = c.dirtyEntries[:0], 0, 0
+	c.dirtyEntries = c.dirtyEntries[:0]
+	c.dirtyRowCount = 0
+	c.dirtyBytes = 0
 	c.nextFlushGen++
 }
 
@@ -273,7 +278,8 @@ func (p *readerPins) add(gen uint64) (remove func()) {
 	return func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		if p.readerCountByGen[gen]--; p.readerCountByGen[gen] == 0 {
+		p.readerCountByGen[gen]--
+		if p.readerCountByGen[gen] == 0 {
 			delete(p.readerCountByGen, gen)
 		}
 	}

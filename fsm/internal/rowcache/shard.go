@@ -39,7 +39,8 @@ func (s *shard[K]) remove(e *entry[K]) {
 	delete(s.entries, e.key)
 	end := len(s.evictionRing) - 1
 	last := s.evictionRing[end]
-	s.evictionRing[e.ringIndex], last.ringIndex = last, e.ringIndex
+	s.evictionRing[e.ringIndex] = last
+	last.ringIndex = e.ringIndex
 	s.evictionRing[end] = nil
 	s.evictionRing = s.evictionRing[:end]
 }

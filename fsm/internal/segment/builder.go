@@ -126,8 +126,10 @@ func (b *segmentBuilder) indexJob(j *model.Job, size int) {
 	b.docEndOffsets = append(b.docEndOffsets, len(b.uncompressedDocs))
 	b.index.add(j)
 	b.lastID = j.ID
-	b.createdFrom, b.createdTo = min(b.createdFrom, j.CreatedAt), max(b.createdTo, j.CreatedAt)
-	b.finishedFrom, b.finishedTo = min(b.finishedFrom, j.FinishedAt), max(b.finishedTo, j.FinishedAt)
+	b.createdFrom = min(b.createdFrom, j.CreatedAt)
+	b.createdTo = max(b.createdTo, j.CreatedAt)
+	b.finishedFrom = min(b.finishedFrom, j.FinishedAt)
+	b.finishedTo = max(b.finishedTo, j.FinishedAt)
 	b.queues.add(string(j.QueueKey()))
 	b.types.add(j.Type)
 	b.expiry.Add(j)
@@ -177,5 +179,9 @@ func (b *segmentBuilder) summaryColumnValues() [segmentColumnCount]any {
 // reset empties the builder but keeps its buffers.
 func (b *segmentBuilder) reset() {
 	b.index.reset()
-	b.jobCount, b.encodedJobIndex, b.uncompressedDocs, b.docEndOffsets, b.searchTermHashes = 0, b.encodedJobIndex[:0], b.uncompressedDocs[:0], b.docEndOffsets[:0], b.searchTermHashes[:0]
+	b.jobCount = 0
+	b.encodedJobIndex = b.encodedJobIndex[:0]
+	b.uncompressedDocs = b.uncompressedDocs[:0]
+	b.docEndOffsets = b.docEndOffsets[:0]
+	b.searchTermHashes = b.searchTermHashes[:0]
 }

@@ -124,7 +124,8 @@ func decodeSegment(id job.ID, sealed []byte) ([]PackedJob, error) {
 	for i := range list {
 		if in == nil || in.decompressedSize >= targetBlockBytes {
 			in = new(compressedBlock)
-			if in.compressed, err = rest.next(); err != nil {
+			in.compressed, err = rest.next()
+			if err != nil {
 				return nil, err
 			}
 		}

@@ -34,9 +34,15 @@ type Scan struct {
 
 // nextSegment returns the ID of the next segment that may match, or -1 if there is none.
 func (s *Scan) nextSegment(ctx context.Context) (job.ID, error) {
-	query, owned, args, direction := sqlSegmentsDescending, sqlOwnedDescending, []any{s.StartAfterID}, " DESC"
+	query := sqlSegmentsDescending
+	owned := sqlOwnedDescending
+	args := []any{s.StartAfterID}
+	direction := " DESC"
 	if s.Ascending {
-		query, owned, args, direction = sqlSegmentsAscending, sqlOwnedAscending, []any{RangeStart(s.StartAfterID + 1), s.StartAfterID}, ""
+		query = sqlSegmentsAscending
+		owned = sqlOwnedAscending
+		args = []any{RangeStart(s.StartAfterID + 1), s.StartAfterID}
+		direction = ""
 	}
 	found := job.ID(-1)
 	seek := func(query, column string, owner ...any) error {
@@ -98,7 +104,8 @@ func (s *Scan) NextRange(ctx context.Context) (jobs []PackedJob, _ error) {
 		}
 		jobs = slices.DeleteFunc(slices.Concat(segments...), func(p PackedJob) bool { return p.ID == s.StartAfterID || (p.ID < s.StartAfterID) == s.Ascending })
 		sortPackedByID(jobs)
-		if s.StartAfterID = end - 1; !s.Ascending {
+		s.StartAfterID = end - 1
+		if !s.Ascending {
 			slices.Reverse(jobs)
 			s.StartAfterID = start
 		}
@@ -124,7 +131,8 @@ func EachDoc(ctx context.Context, q database.Queryer, first, end job.ID, f func(
 		err := scanSegment(r, &jobs)
 		for i := 0; i < len(jobs) && err == nil; i++ {
 			var doc []byte
-			if doc, err = jobs[i].Doc(); err == nil {
+			doc, err = jobs[i].Doc()
+			if err == nil {
 				err = f(jobs[i].ID, doc)
 			}
 		}

@@ -31,7 +31,8 @@ func DeleteJobRows(tx *database.Tx, ids []job.ID) (n int, err error) {
 		}
 		var dropped int64
 		dropped, err = tx.ExecCount(sqlDeleteJobRows, int64(ids[0]), int64(ids[row-1]))
-		n, ids = n+int(dropped), ids[row:]
+		n = n + int(dropped)
+		ids = ids[row:]
 	}
 	return n, err
 }
@@ -191,7 +192,8 @@ func (s *Store) Read(ctx context.Context, db *database.DB, id job.ID, epoch uint
 		if p == nil {
 			return true, nil
 		}
-		if j, err = p.Decode(); err != nil {
+		j, err = p.Decode()
+		if err != nil {
 			return false, err
 		}
 		block := p.block

@@ -34,7 +34,10 @@ func addCounters[K comparable, V any, P record.DocumentPtr[V]](s *Set, st storag
 		s.residentBytes.Add(int64(n) * counterRowBytes)
 		onResize(key, n)
 	}}
-	markClean := func() { c.dirty, c.last = map[K]bool{}, nil }
+	markClean := func() {
+		c.dirty = map[K]bool{}
+		c.last = nil
+	}
 	var flushing []rowcache.Change[K, V]
 	s.add(table{
 		Spec: st.Spec,
@@ -70,7 +73,9 @@ func updateRow[K comparable, V any](c *counters[K, V], key K, change func(*V) (k
 			c.rows[key] = new(V)
 			c.onResize(key, 1)
 		}
-		c.lastKey, c.last, c.dirty[key] = key, c.rows[key], true
+		c.lastKey = key
+		c.last = c.rows[key]
+		c.dirty[key] = true
 	}
 	if !change(c.last) {
 		delete(c.rows, key)

@@ -107,7 +107,8 @@ func (t *ErrorGroupTable) UpdateForJobChange(old, next *model.Job, now job.Time)
 	trend := record.ShiftTrend(g.Trend, g.LastFailedAt, now)
 	trend[0]++
 	g.Trend = trend[:]
-	g.LastFailedAt, g.NewestJob = now, next.ID
+	g.LastFailedAt = now
+	g.NewestJob = next.ID
 	if f := next.Error; f != nil {
 		g.ErrorKind, g.NewestMessage = f.Kind, record.TruncateEventDetail(f.Message)
 	}
@@ -122,7 +123,9 @@ func (t *ErrorGroupTable) RemoveNamespace(namespace string) {
 // keepEmpty stores g as an empty group. If there are then too many, it removes the one that failed
 // least recently.
 func (t *ErrorGroupTable) keepEmpty(key model.Key, g record.DeadLetterGroup) {
-	g.Count, g.Owned, g.NewestMessage = 0, 0, ""
+	g.Count = 0
+	g.Owned = 0
+	g.NewestMessage = ""
 	t.Put(key, &g)
 	if len(t.empty) > maxEmptyGroups {
 		t.Remove(slices.MinFunc(t.empty, func(a, b *record.DeadLetterGroup) int {

@@ -63,7 +63,8 @@ func (s *Set) addHistoryTable() {
 		dirtyBytes: func() int { return historyRowSize * (len(t.dirtySeries) + len(t.unflushed.rows)) },
 		takeDirty: func() int {
 			t.queueDirtySeries()
-			t.flushing, t.unflushed = t.unflushed, historyChanges{}
+			t.flushing = t.unflushed
+			t.unflushed = historyChanges{}
 			return len(t.flushing.rows)
 		},
 	})
@@ -134,7 +135,8 @@ func (t *HistoryTable) queueRow(s *series, resolution int) {
 func (t *HistoryTable) Edit(key record.SeriesKey) *record.HistoryStats {
 	s := t.lastUsed
 	if s == nil || s.key != key {
-		if s = t.byKey[key]; s == nil {
+		s = t.byKey[key]
+		if s == nil {
 			s = t.ensureSeries(t.keyWithinLimit(key))
 		}
 		t.lastUsed = s
@@ -153,7 +155,8 @@ func (t *HistoryTable) keyWithinLimit(key record.SeriesKey) record.SeriesKey {
 		key.Schedule = record.OverflowName
 	}
 	if key.Type != "" && len(t.byKey) >= MaxHistorySeries && t.byKey[key] == nil {
-		key.Type, key.Queue = record.OverflowName, record.OverflowName
+		key.Type = record.OverflowName
+		key.Queue = record.OverflowName
 	}
 	return key
 }

@@ -45,7 +45,8 @@ func (s *Set) addHistoryPeriodTable() {
 		Spec: t.Spec, load: t.load, write: t.write,
 		dirtyBytes: func() int { return 64 * len(t.dirty) },
 		takeDirty: func() int {
-			t.flushing, t.dirty = t.dirty, nil
+			t.flushing = t.dirty
+			t.dirty = nil
 			return len(t.flushing)
 		},
 	})
@@ -61,7 +62,8 @@ func (t *HistoryPeriodTable) RecordUptime(now job.Time, term, restoreIndex uint6
 	case p.seq == 0 || restoreIndex != p.RestoreIndex || !p.Continues(now, term):
 		t.openNext(p, record.HistoryPeriod{Start: now, End: now, Term: term, RestoreIndex: restoreIndex})
 	case term != p.Term || now >= p.End.Add(uptimePrecision):
-		p.End, p.Term = max(p.End, now), term
+		p.End = max(p.End, now)
+		p.Term = term
 		t.dirty = append(t.dirty, *p)
 	}
 }

@@ -65,7 +65,8 @@ func (w *payloadWriter) isMostlyRandomPayload(j *model.Job) bool {
 }
 
 func (w *payloadWriter) prepare(tx *database.Tx, jobColumns []string) (err error) {
-	if w.insertJobStmt, err = tx.Prepare(insertJobsSQL(append(slices.Clone(jobColumns), "payload_at"), 1)); err != nil {
+	w.insertJobStmt, err = tx.Prepare(insertJobsSQL(append(slices.Clone(jobColumns), "payload_at"), 1))
+	if err != nil {
 		return err
 	}
 	w.putPayloadStmt, err = tx.Prepare(sqlPutPayload)

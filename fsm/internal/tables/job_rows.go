@@ -46,7 +46,8 @@ func (w *jobWriter) prepareStatements(tx *database.Tx) error {
 	for i, column := range commonColumnIndexes {
 		plain[i] = all[column]
 	}
-	w.scratchRow, w.commonColumnsInserter.columnIndexes = make([]driver.NamedValue, len(all)), commonColumnIndexes
+	w.scratchRow = make([]driver.NamedValue, len(all))
+	w.commonColumnsInserter.columnIndexes = commonColumnIndexes
 	if err := w.payloads.prepare(tx, all); err != nil {
 		return err
 	}
@@ -57,7 +58,8 @@ func (w *jobWriter) prepareStatements(tx *database.Tx) error {
 }
 
 func (b *jobInsertBuffer) prepare(tx *database.Tx, columns []string) (err error) {
-	if b.insertOneStmt, err = tx.Prepare(insertJobsSQL(columns, 1)); err != nil {
+	b.insertOneStmt, err = tx.Prepare(insertJobsSQL(columns, 1))
+	if err != nil {
 		return err
 	}
 	b.insertManyStmt, err = tx.Prepare(insertJobsSQL(columns, jobsPerInsert))
@@ -110,7 +112,8 @@ func (b *jobInsertBuffer) put(row []driver.NamedValue) error {
 		}
 		to[i].Value = row[from].Value
 	}
-	if b.bufferedRowCount++; b.bufferedRowCount < jobsPerInsert {
+	b.bufferedRowCount++
+	if b.bufferedRowCount < jobsPerInsert {
 		return nil
 	}
 	b.bufferedRowCount = 0

@@ -69,7 +69,10 @@ func (t *QueueTable) Put(key model.Key, settings *model.Queue) {
 
 // Remove deletes a queue and resets its settings.
 func (t *QueueTable) Remove(key model.Key) {
-	t.update(key, func(q *record.QueueInfo) { q.Queue, q.Removed = EmptyQueue(key), true })
+	t.update(key, func(q *record.QueueInfo) {
+		q.Queue = EmptyQueue(key)
+		q.Removed = true
+	})
 }
 
 // UpdateJobCounts adjusts the counts, given the old and new versions of a job. Either version may

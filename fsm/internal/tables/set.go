@@ -238,7 +238,8 @@ func (s *Set) Enrollment(agent model.Key) *model.Enrollment {
 	row, _ := s.Enrollments.Peek(agent)
 	if row != nil && row.State == job.EnrollmentApproved && s.Token(row.KeyID) == nil {
 		row = new(*row)
-		row.State, row.DecidedBy = job.EnrollmentRevoked, ""
+		row.State = job.EnrollmentRevoked
+		row.DecidedBy = ""
 	}
 	return row
 }

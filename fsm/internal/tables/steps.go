@@ -39,7 +39,8 @@ func (s *Set) addStepTables(cfg Config) {
 // FinishedStep returns the finished step of j with the given name, or nil.
 func (s *Set) FinishedStep(ctx context.Context, j *model.Job, name string) (step *job.Step, err error) {
 	if j.Steps != nil {
-		if step = j.Steps.Finished(name); step == nil && j.Steps.More > 0 {
+		step = j.Steps.Finished(name)
+		if step == nil && j.Steps.More > 0 {
 			row, err := s.JobSteps.Get(ctx, StepKey{Job: j.ID, Step: name})
 			return (*job.Step)(row), err
 		}

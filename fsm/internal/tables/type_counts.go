@@ -57,7 +57,9 @@ func (t *TypeCountTable) UpdateJobCounts(old, next *model.Job, now job.Time) {
 	}
 	if next != nil && !next.ExcludedFromTypeCounts {
 		updateRow(t.counters, typeKeyOf(next), func(c *record.JobTypeCounts) bool {
-			c.Namespace, c.Queue, c.Type = next.Namespace, next.Queue, next.Type
+			c.Namespace = next.Namespace
+			c.Queue = next.Queue
+			c.Type = next.Type
 			c.CountsByState[next.State]++
 			switch {
 			case next.State == job.Completed:

@@ -93,7 +93,8 @@ func (a *agentApplier) cordonOrUncordonAgents(c *command.CordonAgents, r *comman
 				return "", false
 			}
 			changed := next.Cordoned != nil || c.Until == 0 && next.PendingStop != nil
-			next.Cordoned, next.PinnedOnly = nil, false
+			next.Cordoned = nil
+			next.PinnedOnly = false
 			if c.Until == 0 {
 				next.PendingStop = nil
 			}
@@ -107,7 +108,8 @@ func (a *agentApplier) cordonOrUncordonAgents(c *command.CordonAgents, r *comman
 		if same || c.PinnedOnly && next.CordonBlocks(true) {
 			return "", false
 		}
-		next.Cordoned, next.PinnedOnly = p, c.PinnedOnly
+		next.Cordoned = p
+		next.PinnedOnly = c.PinnedOnly
 		return record.TruncateEventDetail(c.Reason), true
 	})
 	return nil
@@ -117,7 +119,8 @@ func (a *agentApplier) cordonOrUncordonAgents(c *command.CordonAgents, r *comman
 // draining. Otherwise, an agent that is upgraded in place would never receive a job again.
 func (a *agentApplier) uncordonIfUpgraded(old *model.Agent) {
 	a.updateAgents([]string{string(old.Key())}, new(command.Result), job.AgentUncordoned, func(next *model.Agent) (string, bool) {
-		next.Cordoned, next.PinnedOnly = nil, false
+		next.Cordoned = nil
+		next.PinnedOnly = false
 		isGone := func(c job.Capability) bool { return c.Pin && !slices.Contains(next.Capabilities, c) }
 		return fact.HandlerVersionChanged.Text(), slices.ContainsFunc(old.Capabilities, isGone)
 	})

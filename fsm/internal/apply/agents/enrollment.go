@@ -54,7 +54,10 @@ func (a *EnrollmentApplier) createJoinToken(c *command.CreateJoinToken) *job.Err
 	}
 	tables.RemoveWhere(a.tables.JoinTokens, func(t *model.JoinToken) bool { return t.ExpiresAt <= a.Now })
 	next := new(c.Token)
-	next.Namespace, next.CreatedAt, next.CreatedBy, next.ExpiresAt = a.Namespace, a.Now, a.Actor, a.Now.Add(c.ExpiresIn)
+	next.Namespace = a.Namespace
+	next.CreatedAt = a.Now
+	next.CreatedBy = a.Actor
+	next.ExpiresAt = a.Now.Add(c.ExpiresIn)
 	a.tables.JoinTokens.Put(model.Key(next.ID), next)
 	return nil
 }
@@ -153,7 +156,8 @@ func (a *EnrollmentApplier) revokeEnrollment(c *command.RevokeEnrollment) *job.E
 		return fact.EnrollmentNotFound.Reject(c.Agent)
 	}
 	next := new(*old)
-	next.State, next.DecidedBy = job.EnrollmentRevoked, a.Actor
+	next.State = job.EnrollmentRevoked
+	next.DecidedBy = a.Actor
 	a.identities.deleteAgentIdentity(next)
 	a.identities.recordRevokedKey(next.KeyID, access.AgentIdentity(a.Namespace, c.Agent))
 	a.tables.Enrollments.Put(next.Key(), next)

@@ -54,14 +54,16 @@ func (a *IdentityApplier) setIdentity(c *command.SetIdentity, r *command.Result)
 			return fact.NamespaceNotFound.Reject(ns)
 		}
 	}
-	next.Description, next.Roles = c.Description, c.Roles
+	next.Description = c.Description
+	next.Roles = c.Roles
 	a.storeIdentity(next)
 	return nil
 }
 
 // storeIdentity stores a new version of an identity at a new revision.
 func (a *IdentityApplier) storeIdentity(next *model.Identity) {
-	next.Rev, a.AccessChanged = a.Index, true
+	next.Rev = a.Index
+	a.AccessChanged = true
 	a.rows.Put(model.Key(next.Name), next)
 	if state := a.accessState(); !state.HadIdentities {
 		state.HadIdentities = true
@@ -114,7 +116,8 @@ func (a *IdentityApplier) createToken(c *command.CreateToken) *job.Error {
 		return fact.TooManyTokens.Reject(next.Identity, count)
 	}
 	tables.RemoveWhere(a.tokens, func(t *model.Token) bool { return t.ExpiredAt(a.Now) })
-	next.CreatedAt, next.CreatedBy = a.Now, a.Actor
+	next.CreatedAt = a.Now
+	next.CreatedBy = a.Actor
 	if c.ExpiresIn > 0 {
 		next.ExpiresAt = a.Now.Add(c.ExpiresIn)
 	}

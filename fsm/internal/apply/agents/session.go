@@ -18,7 +18,9 @@ import (
 // or to a single sign-on.
 func (a *IdentityApplier) createSession(c *command.CreateToken) *job.Error {
 	next := new(c.Token)
-	next.CreatedAt, next.CreatedBy, next.ExpiresAt = a.Now, a.Actor, a.Now.Add(c.ExpiresIn)
+	next.CreatedAt = a.Now
+	next.CreatedBy = a.Actor
+	next.ExpiresAt = a.Now.Add(c.ExpiresIn)
 	switch {
 	case strings.HasPrefix(next.Identity, access.FilePrefix):
 		// Each node checks the session's proof against its own token file.

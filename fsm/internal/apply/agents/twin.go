@@ -106,7 +106,8 @@ func (a *TwinApplier) patchedTwin(key model.Key, c *command.ChangeTwin) (*model.
 		*side = job.TwinState{Version: a.Index, State: state, UpdatedAt: a.Now, UpdatedBy: a.Actor}
 	}
 	if next.Unconfirmed && a.confirmsReportedState(c, next) {
-		same, next.Unconfirmed = false, false
+		same = false
+		next.Unconfirmed = false
 	}
 	if a.isValidTwinVersion(c.SeenDesiredVersion) {
 		failure := c.Error
@@ -114,7 +115,8 @@ func (a *TwinApplier) patchedTwin(key model.Key, c *command.ChangeTwin) (*model.
 			failure = "" // the desired state was deleted, so no later report would clear the error
 		}
 		same = same && next.ObservedVersion == c.SeenDesiredVersion && next.Error == failure
-		next.ObservedVersion, next.Error = c.SeenDesiredVersion, failure
+		next.ObservedVersion = c.SeenDesiredVersion
+		next.Error = failure
 	}
 	if same || next.Desired.Version == 0 && next.Reported.Version == 0 {
 		return a.rows.Row(key), nil

@@ -22,7 +22,9 @@ func (a *watchTokenApplier) commands() []entry.Handler {
 
 func (a *watchTokenApplier) create(c *command.CreateWatchToken) *job.Error {
 	t := new(c.Token)
-	t.Namespace, t.CreatedBy, t.RestoreIndex = a.Namespace, a.Actor, a.Settings.RestoreIndex
+	t.Namespace = a.Namespace
+	t.CreatedBy = a.Actor
+	t.RestoreIndex = a.Settings.RestoreIndex
 	a.rows.Put(model.Key(tokenid.Of(t.Hash)), t)
 	return nil
 }

@@ -45,11 +45,14 @@ func (a *childStarter) lineageOf(j *model.Job) lineage {
 		if run == nil {
 			break
 		}
-		ref, parent, names = run.Parent, run.ParentJob, append(append(names, run.CreatedBy), run.Initiators...)
+		ref = run.Parent
+		parent = run.ParentJob
+		names = append(append(names, run.CreatedBy), run.Initiators...)
 	}
 	l := lineage{root: j.ID, depth: 1}
 	if parent != nil {
-		l.root, l.depth = parent.Root, parent.Depth+1
+		l.root = parent.Root
+		l.depth = parent.Depth + 1
 	}
 	for _, name := range names {
 		if name != "" && name != a.Actor && !slices.Contains(l.initiators, name) {
@@ -218,7 +221,8 @@ func (a *childStarter) addPage(j *model.Job, c *command.StartChildren, from line
 		var old *job.Child
 		if ref.Index < s.Children.Stored {
 			var resumed bool
-			if old, resumed = a.refreshChild(j, ref); resumed {
+			old, resumed = a.refreshChild(j, ref)
+			if resumed {
 				s.Children.Created++
 				continue
 			}
@@ -230,7 +234,8 @@ func (a *childStarter) addPage(j *model.Job, c *command.StartChildren, from line
 			}
 			continue
 		}
-		if s.Blocked = a.blocker(j, s, old, child); s.Blocked != "" {
+		s.Blocked = a.blocker(j, s, old, child)
+		if s.Blocked != "" {
 			return false
 		}
 		s.Children.Created++
@@ -325,7 +330,8 @@ func (a *childStarter) retryChild(old *model.Job, c command.Child) *model.Job {
 		}
 	}
 	if !old.EverStarted() && j.RunAt > a.LeaderClock {
-		j.State, j.ReadyAt = job.Scheduled, j.RunAt
+		j.State = job.Scheduled
+		j.ReadyAt = j.RunAt
 	}
 	a.jobs.Store(old, j)
 	a.audit.RecordRetriedJob(j)

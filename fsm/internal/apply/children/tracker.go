@@ -83,10 +83,12 @@ func childOfJob(j *model.Job) *job.Child {
 	case !j.State.Terminal():
 		c.State = job.Pending
 	case j.State == job.Completed:
-		c.Result, c.Binary = runs.StepOutput(j), len(j.ResultBytes) > 0
+		c.Result = runs.StepOutput(j)
+		c.Binary = len(j.ResultBytes) > 0
 	case j.State.DeadLetter() && j.Error != nil:
 		c.Error = jobs.ChildFailure(j.Error.Kind, j.Error.Message)
-		c.Error.ExitCode, c.Error.HTTPStatus = j.Error.ExitCode, j.Error.HTTPStatus
+		c.Error.ExitCode = j.Error.ExitCode
+		c.Error.HTTPStatus = j.Error.HTTPStatus
 	default:
 		c.Error = jobs.ChildFailure(j.State.String(), cmp.Or(j.CancelReason, fact.ChildFinished.Text(j.State)))
 	}
@@ -105,7 +107,8 @@ func childOfRun(r *model.Run) *job.Child {
 	case r.State == job.RunCompleted && r.OutputOmitted:
 		c.State, c.Error = job.Completed, jobs.ChildFailure("result_too_large", fact.ChildOutputTooLarge.Text())
 	case r.State == job.RunCompleted:
-		c.State, c.Result = job.Completed, r.Output
+		c.State = job.Completed
+		c.Result = r.Output
 	case r.State == job.RunCancelled:
 		c.State, c.Error = job.Cancelled, jobs.ChildFailure(r.State.String(), fact.ChildRunCancelled.Text())
 	default:
@@ -183,7 +186,9 @@ func (a *Tracker) countChild(j *model.Job, s *job.ChildStep, c *job.Child) (ende
 	case c.Error == nil: // move the result to the step, so that a replay need not read the child's record
 		s.Children.Completed++
 		step, emptied := a.history.Win(j, s, c.ID, c.Index), *c
-		step.Result, step.Binary, emptied.Result = c.Result, c.Binary, nil
+		step.Result = c.Result
+		step.Binary = c.Binary
+		emptied.Result = nil
 		a.history.PutChild(j, s.Name, c, &emptied)
 		a.history.Finalize(j, step)
 		return true
@@ -197,7 +202,9 @@ func (a *Tracker) countChild(j *model.Job, s *job.ChildStep, c *job.Child) (ende
 	default:
 		s.Children.Failed++
 		if s.Error == nil {
-			s.Children.Child, s.Children.Index, s.Error = c.ID, c.Index, c.Error
+			s.Children.Child = c.ID
+			s.Children.Index = c.Index
+			s.Error = c.Error
 		}
 	}
 	return a.endIfAllFinished(j, s)
@@ -208,7 +215,8 @@ func (a *Tracker) endIfAllFinished(j *model.Job, s *job.ChildStep) bool {
 	if s.Children.Completed+s.Children.Failed < s.Children.Count || s.Children.Count == 0 && len(s.Waits) > 0 {
 		return false
 	}
-	s.At, s.Blocked = a.Now, ""
+	s.At = a.Now
+	s.Blocked = ""
 	a.history.Finalize(j, s.AsStep())
 	return true
 }

@@ -52,21 +52,25 @@ func (buf *eventBuffer) EmitJob(t job.EventType, j *model.Job) *model.Event {
 // EmitAttempt appends an event about a job's latest attempt.
 func (buf *eventBuffer) EmitAttempt(t job.EventType, j *model.Job) *model.Event {
 	e := buf.EmitJob(t, j)
-	e.Fence, e.Attempt, e.Agent = j.Fence, j.LatestAttemptNumber(), j.Agent
+	e.Fence = j.Fence
+	e.Attempt = j.LatestAttemptNumber()
+	e.Agent = j.Agent
 	return e
 }
 
 // EmitBatch appends an event about a batch.
 func (buf *eventBuffer) EmitBatch(t job.EventType, b *model.Batch, text string) {
 	e := buf.Emit(t, model.KeyOf(b.Namespace, ""), text)
-	e.Subject.ID, e.Initiator = b.ID, b.CreatedBy
+	e.Subject.ID = b.ID
+	e.Initiator = b.CreatedBy
 }
 
 // EmitRun appends an event about a run. The subject includes the workflow name as well as the run
 // ID.
 func (buf *eventBuffer) EmitRun(t job.EventType, r *model.Run, text string) {
 	e := buf.Emit(t, model.KeyOf(r.Namespace, r.Workflow), text)
-	e.Subject.ID, e.Initiator = r.ID, r.CreatedBy
+	e.Subject.ID = r.ID
+	e.Initiator = r.CreatedBy
 	if r.Cause.Kind == record.RunCauseSchedule {
 		e.Schedule = r.Cause.Name
 	}
@@ -75,7 +79,8 @@ func (buf *eventBuffer) EmitRun(t job.EventType, r *model.Run, text string) {
 // EmitCustom appends a custom event. The run is zero unless an "emit" step emitted the event.
 func (buf *eventBuffer) EmitCustom(namespace string, c *model.CustomEvent, run job.ID) *model.Event {
 	e := buf.Emit(job.EventType(c.Type), model.KeyOf(namespace, c.Subject), "")
-	if e.Run = run; len(c.Data) > 0 {
+	e.Run = run
+	if len(c.Data) > 0 {
 		e.Data = c.Data
 	}
 	return e
@@ -83,12 +88,17 @@ func (buf *eventBuffer) EmitCustom(namespace string, c *model.CustomEvent, run j
 
 func (buf *eventBuffer) EmitOperation(t job.EventType, o *model.Operation, text string) {
 	e := buf.Emit(t, model.KeyOf(o.Namespace, ""), text)
-	e.Subject.ID, e.Initiator = o.ID, o.CreatedBy
+	e.Subject.ID = o.ID
+	e.Initiator = o.CreatedBy
 }
 
 func (buf *eventBuffer) EmitScheduleFired(s *model.Schedule, j *model.Job) {
 	e := buf.Emit(job.ScheduleFired, s.Key(), j.Tick.String())
-	e.Job, e.JobType, e.Queue, e.State, e.Row = j.ID, j.Type, j.Queue, j.State, j
+	e.Job = j.ID
+	e.JobType = j.Type
+	e.Queue = j.Queue
+	e.State = j.State
+	e.Row = j
 	e.Initiator = s.ResponsibleIdentity()
 }
 

@@ -111,7 +111,9 @@ func (a *BatchApplier) createCallback(b *model.Batch, t *model.Template) {
 	j.CallbackOf, j.MutableSpec().Batch = b.ID, b.Parent
 	denied := a.PrincipalNamed(t.CreatedBy).CheckTemplate(b.Namespace, t, a.TypeDefaults(b.Namespace, t.Type))
 	if denied != nil {
-		j.State, j.FinishedAt, j.Error = job.Failed, a.Now, &job.Failure{Kind: denied.Code, Message: denied.Message}
+		j.State = job.Failed
+		j.FinishedAt = a.Now
+		j.Error = &job.Failure{Kind: denied.Code, Message: denied.Message}
 	}
 	a.CountJob(nil, j)
 	a.jobs.Insert(j)

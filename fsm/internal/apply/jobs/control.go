@@ -105,7 +105,8 @@ func (a *Controller) Stop(old *model.Job, c *command.Cancel) *job.Error {
 	}
 	switch {
 	case model.TransitionAllowed(old.State, model.ActCancel, job.Cancelled):
-		j.State, j.FinishedAt = job.Cancelled, a.Now
+		j.State = job.Cancelled
+		j.FinishedAt = a.Now
 		j.Error = cmp.Or(a.steps.CleanupTimeout(old), j.Error)
 		if c.AgentUnreachable {
 			j.Error = &job.Failure{Kind: model.AgentUnreachableErrorKind, Message: c.Reason}
@@ -141,7 +142,8 @@ func (a *Controller) expireJob(c *command.Expire, r *command.Result) *job.Error 
 		return fact.NotExpired.Reject(c.Job)
 	}
 	j := new(*old)
-	j.State, j.FinishedAt = job.Expired, a.Now
+	j.State = job.Expired
+	j.FinishedAt = a.Now
 	a.jobs.Store(old, j)
 	a.Events.EmitJob(job.JobExpired, j)
 	r.Job = j.ID
@@ -212,14 +214,18 @@ func (a *Controller) ResetForRetry(p *retryplan.JobPlan) *model.Job {
 	old := p.Job
 	if !old.State.Terminal() {
 		j := new(*old)
-		j.State, j.ReadyAt = job.Pending, a.Now
+		j.State = job.Pending
+		j.ReadyAt = a.Now
 		a.steps.skipBackoffs(j)
 		return j
 	}
 	j := a.steps.rewind(p)
-	j.State, j.ReadyAt = job.Pending, a.Now
+	j.State = job.Pending
+	j.ReadyAt = a.Now
 	j.FinishedAt = 0
-	j.Failures, j.Lost, j.Snoozed = 0, 0, 0
+	j.Failures = 0
+	j.Lost = 0
+	j.Snoozed = 0
 	if !j.CleaningUp() {
 		j.CancelReason = ""
 	}
@@ -240,7 +246,8 @@ func (a *Controller) promoteJob(c *command.Promote, r *command.Result) *job.Erro
 		return err
 	}
 	j := new(*old)
-	j.State, j.ReadyAt = job.Pending, a.Now
+	j.State = job.Pending
+	j.ReadyAt = a.Now
 	a.steps.endWaitsEarly(j)
 	a.jobs.Store(old, j)
 	a.Events.EmitJob(job.JobPromoted, j)
@@ -299,7 +306,8 @@ func (a *Controller) canRetryDeadLetter(j *model.Job) bool {
 func applyRetryChanges(j *model.Job, c *command.RetryDeadLetters) {
 	if len(c.NewPayload) > 0 {
 		own := j.MutableSpec()
-		own.Payload, own.PayloadBytes = c.NewPayload, nil
+		own.Payload = c.NewPayload
+		own.PayloadBytes = nil
 	}
 	if c.NewQueue != "" {
 		j.MutableSpec().Queue = c.NewQueue
@@ -370,7 +378,8 @@ func (a *Controller) deleteOrTrimJob(old *model.Job, trim bool) {
 	a.jobs.UpdateCounters(old, nil)
 	a.jobs.Put(old, nil)
 	e := a.Events.EmitJob(job.JobDeleted, old)
-	e.State, e.Row = 0, nil
+	e.State = 0
+	e.Row = nil
 }
 
 // trimJob removes the content of a completed job whose log chunks have been deleted. It emits no
@@ -379,9 +388,15 @@ func (a *Controller) trimJob(old *model.Job) {
 	j := old.Clone()
 	j.Trimmed, j.Rev = true, a.NextRev(old.ID, old.Rev)
 	spec := j.MutableSpec()
-	spec.Payload, spec.PayloadBytes = nil, nil
-	j.Result, j.ResultBytes, j.InlineLogs, j.Progress, j.Checkpoint = nil, nil, nil, nil, nil
-	j.Steps, j.Ledger = nil, nil
+	spec.Payload = nil
+	spec.PayloadBytes = nil
+	j.Result = nil
+	j.ResultBytes = nil
+	j.InlineLogs = nil
+	j.Progress = nil
+	j.Checkpoint = nil
+	j.Steps = nil
+	j.Ledger = nil
 	for i := range j.Attempts {
 		j.Attempts[i].HasLog = false
 	}

@@ -130,7 +130,9 @@ func (a *Deduplicator) mergeIntoDuplicate(c *command.Submit, r *command.Result) 
 		a.jobs.Put(m.existingJob, j)
 		return j.ID
 	}
-	r.Job, r.Existing, r.DedupOutcome = m.ExistingID, true, m.Outcome
+	r.Job = m.ExistingID
+	r.Existing = true
+	r.DedupOutcome = m.Outcome
 	return 0
 }
 
@@ -143,13 +145,18 @@ func (a *Deduplicator) replaceJob(old *model.Job, c *command.Submit) {
 	a.jobs.ResolveDelays(c)
 	j := new(*old)
 	spec := c.Spec
-	spec.IdempotencyKey, spec.DependsOn, spec.Batch = old.IdempotencyKey, old.DependsOn, old.Batch
+	spec.IdempotencyKey = old.IdempotencyKey
+	spec.DependsOn = old.DependsOn
+	spec.Batch = old.Batch
 	if u := old.Unique; u != nil {
 		spec.Unique = new(*c.Spec.Unique)
-		spec.Unique.States, spec.Unique.Period = u.States, u.Period
+		spec.Unique.States = u.States
+		spec.Unique.Period = u.Period
 	}
 	j.Spec = &spec
-	j.Failures, j.Lost, j.Snoozed = 0, 0, 0
+	j.Failures = 0
+	j.Lost = 0
+	j.Snoozed = 0
 	switch {
 	case j.Debounce != nil:
 		j.ReadyAt = a.LeaderClock.Add(j.Debounce.Wait)
@@ -158,7 +165,8 @@ func (a *Deduplicator) replaceJob(old *model.Job, c *command.Submit) {
 		}
 	case len(j.WaitingFor) > 0: // keep waiting for the dependencies
 	case j.RunAt > a.LeaderClock:
-		j.State, j.ReadyAt = job.Scheduled, j.RunAt
+		j.State = job.Scheduled
+		j.ReadyAt = j.RunAt
 	case old.State != job.Pending || old.Priority != j.Priority:
 		a.jobs.MakeReadyUnlessPaused(j)
 	}
@@ -181,15 +189,18 @@ func (a *Deduplicator) collectPayload(old *model.Job, payload job.JSON) bool {
 	got := *old.Collected
 	size, fits := collectedPayloadSize(old, payload)
 	if fits {
-		got.Payloads, got.Bytes = append(got.Payloads, record.JSONOrNull(payload)), size
+		got.Payloads = append(got.Payloads, record.JSONOrNull(payload))
+		got.Bytes = size
 		j.Collected = &got
 	}
 	n := len(got.Payloads)
 	full := !fits || old.Collect == nil || n >= old.Collect.Max
 	if full {
-		if a.jobs.MakeReadyUnlessPaused(j); j.Paused != nil { // the job is full, so it must stop collecting payloads even if a pause keeps it scheduled
+		a.jobs.MakeReadyUnlessPaused(j)
+		if j.Paused != nil { // the job is full, so it must stop collecting payloads even if a pause keeps it scheduled
 			a.release(j)
-			j.MutableSpec().Payload, j.Collected = record.CollectedPayload(j.Collected), nil
+			j.MutableSpec().Payload = record.CollectedPayload(j.Collected)
+			j.Collected = nil
 		}
 	}
 	a.jobs.Store(old, j)

@@ -111,7 +111,8 @@ func ErrKeyHeldByOther(p access.Principal, key string) *job.Error {
 // its state changes. next must not have been stored yet.
 func (a *Deduplicator) TrackJob(old, next *model.Job) {
 	if next.Collected != nil && next.State != job.Scheduled {
-		next.MutableSpec().Payload, next.Collected = record.CollectedPayload(next.Collected), nil
+		next.MutableSpec().Payload = record.CollectedPayload(next.Collected)
+		next.Collected = nil
 	}
 	switch {
 	case hasDedupKey(next) && !retainsDedupKey(next):

@@ -80,7 +80,8 @@ func (a *DependencyApplier) TrackJob(old, next *model.Job) {
 			a.finishedWithDependents = append(a.finishedWithDependents, next.ID)
 		} else { // the job is being retried, so notify all its dependents again when it finishes
 			relations := model.CopyRelations(next)
-			relations.Dependents, relations.DependentsAwaitingRetry = slices.Concat(relations.DependentsAwaitingRetry, relations.Dependents), nil
+			relations.Dependents = slices.Concat(relations.DependentsAwaitingRetry, relations.Dependents)
+			relations.DependentsAwaitingRetry = nil
 			model.SetRelations(next, relations)
 		}
 	}
@@ -185,14 +186,16 @@ func (a *DependencyApplier) notifyDependent(id job.ID, done *model.Job) (waits b
 			}
 		}
 	case dependencySatisfied:
-		if j.WaitingFor = entry.WithoutID(old.WaitingFor, done.ID); len(j.WaitingFor) > 0 {
+		j.WaitingFor = entry.WithoutID(old.WaitingFor, done.ID)
+		if len(j.WaitingFor) > 0 {
 			break
 		}
 		if j.RunAt > a.LeaderClock {
 			j.ReadyAt = j.RunAt
 			break
 		}
-		if a.jobs.MakeReadyUnlessPaused(j); j.State == job.Pending {
+		a.jobs.MakeReadyUnlessPaused(j)
+		if j.State == job.Pending {
 			event = job.JobReady
 		}
 	}
@@ -235,7 +238,8 @@ func statusOfDependency(on *model.Job, s *model.Spec) dependencyStatus {
 // failByDependency marks j as failed because a dependency finished unsuccessfully. j must not have
 // been stored yet.
 func (a *DependencyApplier) failByDependency(j, on *model.Job) {
-	j.State, j.FinishedAt = job.Failed, a.Now
+	j.State = job.Failed
+	j.FinishedAt = a.Now
 	j.Error = &job.Failure{Kind: "dependency", Message: fact.DependencyFailed.Text(on.ID, on.State)}
 }
 
@@ -305,7 +309,8 @@ func (a *DependencyApplier) link(j *model.Job, on []job.ID, again bool) {
 		}
 		a.storeRelations(x, relations)
 	}
-	j.State, j.ReadyAt = job.Scheduled, 0
+	j.State = job.Scheduled
+	j.ReadyAt = 0
 }
 
 func jobIDs(jobs []*model.Job) (ids []job.ID) {

@@ -55,7 +55,8 @@ func (a *dispatchApplier) dispatchJob(c *command.Dispatch, r *command.Result) *j
 	a.openAttempt(j, &c.Assign)
 	a.jobs.Store(old, j)
 	a.Events.EmitAttempt(job.JobDispatched, j)
-	r.Job, r.Dispatched = j.ID, true
+	r.Job = j.ID
+	r.Dispatched = true
 	return nil
 }
 

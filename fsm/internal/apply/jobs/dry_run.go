@@ -44,11 +44,13 @@ func (a *SubmissionApplier) DryRunSubmit(c *command.Submit) (_ *DryRunResult, er
 	a.jobs.ResolveDelays(c)
 	j := a.jobs.NewJobWithoutID(a.Namespace, &c.Spec)
 	waits, failed := a.dependencies.pending(j.Spec, record.JobsToWaitFor(j.Spec, predecessor, c.CompletedDeps))
-	switch j.WaitingFor = jobIDs(waits); {
+	j.WaitingFor = jobIDs(waits)
+	switch {
 	case failed != nil:
 		a.dependencies.failByDependency(j, failed)
 	case len(waits) > 0:
-		j.State, j.ReadyAt = job.Scheduled, 0
+		j.State = job.Scheduled
+		j.ReadyAt = 0
 	}
 	a.Dedup.startDebounceOrCollect(j)
 	return &DryRunResult{Job: j}, nil

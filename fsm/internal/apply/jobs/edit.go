@@ -119,7 +119,8 @@ func (a *Controller) applyJobChange(j *model.Job, c *job.JobChange) (changes []s
 	if c.SetsPayload() {
 		changes = append(changes, fact.PayloadReplaced.Text())
 		own := j.MutableSpec()
-		own.Payload, own.PayloadBytes = c.Payload, c.PayloadBytes
+		own.Payload = c.Payload
+		own.PayloadBytes = c.PayloadBytes
 	}
 	if was := cmp.Or(j.PinnedVersion, job.Unpinned); c.PinnedVersion != "" && c.PinnedVersion != was {
 		changes = append(changes, fact.PinChanged.Text(c.PinnedVersion, was))
@@ -142,7 +143,9 @@ func (a *Controller) applyJobChange(j *model.Job, c *job.JobChange) (changes []s
 	case at > a.LeaderClock:
 		if at != j.ReadyAt {
 			changes = append(changes, fact.RunsAt.Text(at))
-			j.State, j.MutableSpec().RunAt, j.ReadyAt = job.Scheduled, at, at
+			j.State = job.Scheduled
+			j.MutableSpec().RunAt = at
+			j.ReadyAt = at
 		}
 	case j.State == job.Scheduled && (j.Paused == nil || j.ReadyAt > a.Now):
 		changes = append(changes, fact.RunsNow.Text())

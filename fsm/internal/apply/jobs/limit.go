@@ -77,7 +77,9 @@ func (a *LimitApplier) setLimit(c *command.SetLimit, r *command.Result) *job.Err
 		return err
 	}
 	next.Paused = entry.CopyOrZero(old).Paused
-	next.Rev, next.UpdatedAt, next.UpdatedBy = a.Index, a.Now, a.Actor
+	next.Rev = a.Index
+	next.UpdatedAt = a.Now
+	next.UpdatedBy = a.Actor
 	a.storeOrRemoveLimit(&next)
 	a.Events.Emit(job.LimitSet, next.ID(), limitDetail(&next))
 	r.Existing = old != nil && old.Declared()

@@ -46,7 +46,8 @@ func (a *LogApplier) appendLog(c *command.AppendLog, r *command.Result) *job.Err
 	}
 	j := old.Clone()
 	lastSeq, jobChanged := a.Append(j, i, c.Lines)
-	r.Job, r.LastLogLineSeq = c.Job, lastSeq
+	r.Job = c.Job
+	r.LastLogLineSeq = lastSeq
 	a.LoggedJobs = append(a.LoggedJobs, c.Job)
 	if jobChanged {
 		a.jobs.Put(old, j) // log lines do not need an event or a new revision

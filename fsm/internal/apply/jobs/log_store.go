@@ -35,7 +35,8 @@ func (a *LogApplier) Append(j *model.Job, i int, lines []job.LogLine) (lastSeq i
 	all = slices.Grow(all, len(lines))
 	for _, line := range lines {
 		if acceptLogLine(&line, lastSeq) {
-			all, lastSeq = append(all, line), line.Seq
+			all = append(all, line)
+			lastSeq = line.Seq
 		}
 	}
 	if len(all) == stored {

@@ -109,7 +109,8 @@ func (w *attemptLogWriter) frozenChunkCount() int {
 func (w *attemptLogWriter) storeCurrentChunk() {
 	if w.currentChunk != nil {
 		w.logs.chunks.Put(w.currentChunkRef.ID, w.currentChunk)
-		w.currentChunk, w.currentChunkRef = nil, nil
+		w.currentChunk = nil
+		w.currentChunkRef = nil
 	}
 }
 

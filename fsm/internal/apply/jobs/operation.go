@@ -87,13 +87,15 @@ func (a *operationApplier) advanceOperation(c *command.AdvanceOperation, r *comm
 	o := new(*old)
 	o.Rev = a.NextRev(o.ID, o.Rev)
 	if denied := a.PrincipalNamed(o.CreatedBy).Check(access.Operate, access.Target{Namespace: o.Namespace}); denied != nil {
-		o.Error, r.Job = record.TruncateEventDetail(denied.Message), o.ID
+		o.Error = record.TruncateEventDetail(denied.Message)
+		r.Job = o.ID
 		a.markOperationEnded(o, job.OperationFailed)
 		a.rows.Put(o.Key(), o)
 		return nil //nolint:nilerr // the operation fails, but the command succeeds
 	}
 	a.Actor = o.CreatedBy
-	o.Position, o.JobsToRevisit = min(max(old.Position, c.ScannedThroughID), old.MaxJobID), nil
+	o.Position = min(max(old.Position, c.ScannedThroughID), old.MaxJobID)
+	o.JobsToRevisit = nil
 	for _, e := range c.RejectedJobs {
 		recordOperationFailure(o, e.Job, e.Message)
 	}
@@ -106,7 +108,8 @@ func (a *operationApplier) advanceOperation(c *command.AdvanceOperation, r *comm
 		a.applyOperationToJob(o, id)
 		a.dependencies.DrainRelationUpdates() // apply this job's effects on related jobs now, because the next job in c.Jobs may be its duplicate or its dependent
 	}
-	r.Job, r.AffectedCount = o.ID, int(o.Done-old.Done)
+	r.Job = o.ID
+	r.AffectedCount = int(o.Done - old.Done)
 	if c.IsLastStep && len(o.JobsToRevisit) == 0 {
 		a.markOperationEnded(o, job.OperationCompleted)
 	}
@@ -172,9 +175,12 @@ const maxEndedOperationPayloadBytes = 1 << 10
 // markOperationEnded moves o to terminal state s. o must not have been stored yet. A large payload
 // is discarded, because an ended operation stays in memory for a week.
 func (a *operationApplier) markOperationEnded(o *model.Operation, s job.OperationState) {
-	o.State, o.FinishedAt, o.JobsToRevisit = s, a.Now, nil
+	o.State = s
+	o.FinishedAt = a.Now
+	o.JobsToRevisit = nil
 	if len(o.Set.Payload)+len(o.Set.PayloadBytes) > maxEndedOperationPayloadBytes {
-		o.Set.Payload, o.Set.PayloadBytes = nil, nil
+		o.Set.Payload = nil
+		o.Set.PayloadBytes = nil
 	}
 	text := fact.OperationTotals.Text(s, o.Done, o.Skipped, o.Failed)
 	if o.Error != "" {

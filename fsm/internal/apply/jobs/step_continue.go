@@ -21,7 +21,8 @@ func (a *Controller) continueJob(c *command.ContinueJob) *job.Error {
 	if c.Next.SetsPayload() {
 		// The job may next run on another agent, with its secrets, so new input is like a submission.
 		spec := *old.Spec
-		spec.Payload, spec.PayloadBytes = c.Next.Payload, c.Next.PayloadBytes
+		spec.Payload = c.Next.Payload
+		spec.PayloadBytes = c.Next.PayloadBytes
 		if err := a.PrincipalNamed(a.Actor).CheckJobOfType(j.Namespace, &spec, "", a.TypeDefaults(j.Namespace, j.Type)); err != nil {
 			return fact.ContinueDenied.Wrap(err)
 		}
@@ -52,7 +53,8 @@ func (a *DurableStepApplier) continueAsNew(j *model.Job) {
 	j.Steps = &job.Steps{Signals: j.Steps.Signals, Cleanup: j.Steps.Cleanup, Continuations: j.Steps.Continuations + 1}
 	if next := j.Ledger.Next; next.SetsPayload() {
 		spec := j.MutableSpec()
-		spec.Payload, spec.PayloadBytes = next.Payload, next.PayloadBytes
+		spec.Payload = next.Payload
+		spec.PayloadBytes = next.PayloadBytes
 	}
 	j.Ledger.Epoch++
 	j.Ledger.Reacted = 0

@@ -143,7 +143,8 @@ func removeChildStep(j *model.Job, name string) {
 // Win stops the other branches of s, and returns its record without a result. child is zero if a signal or
 // timer has won.
 func (h *StepHistory) Win(j *model.Job, s *job.ChildStep, child job.ID, index int) job.Step {
-	s.Children.Child, s.Children.Index = child, index
+	s.Children.Child = child
+	s.Children.Index = index
 	s.Error = nil
 	h.StopWaiting(j, s, fact.RaceLost.Text(s.Name, j.ID))
 	return s.AsStep()
@@ -151,7 +152,8 @@ func (h *StepHistory) Win(j *model.Job, s *job.ChildStep, child job.ID, index in
 
 // FailChildStep ends s for a reason other than the failure of a child.
 func (h *StepHistory) FailChildStep(j *model.Job, s *job.ChildStep, cause *job.Failure) {
-	s.Children.Child, s.Children.Index = 0, 0
+	s.Children.Child = 0
+	s.Children.Index = 0
 	s.Error = cause
 	h.StopWaiting(j, s, fact.ParentStepFailed.Text(cause.Kind, j.ID, s.Name))
 	h.Finalize(j, s.AsStep())

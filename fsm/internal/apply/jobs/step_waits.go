@@ -194,7 +194,8 @@ func (a *DurableStepApplier) SuspendJob(j *model.Job, names []string, isShielded
 		j.ReadyAt = a.LeaderClock
 	}
 	waits := slices.Concat(steps.AbandonedWaits, steps.Waits)
-	steps.Waits, steps.AbandonedWaits = nil, nil
+	steps.Waits = nil
+	steps.AbandonedWaits = nil
 	for _, w := range waits {
 		if isNamed[w.Step] {
 			steps.Waits = append(steps.Waits, w)

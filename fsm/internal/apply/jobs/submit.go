@@ -44,7 +44,8 @@ func (a *SubmissionApplier) submitJob(c *command.Submit, r *command.Result) *job
 		return err
 	}
 	if first != 0 {
-		r.Job, r.Existing = first, true
+		r.Job = first
+		r.Existing = true
 		return nil
 	}
 	if err := a.admitSubmissions(nil, *c); err != nil {
@@ -57,7 +58,8 @@ func (a *SubmissionApplier) submitJob(c *command.Submit, r *command.Result) *job
 // CheckSubmission validates a submission against the current state. It returns the ID of the job
 // that already has the submission's idempotency key, or zero.
 func (a *SubmissionApplier) CheckSubmission(c *command.Submit, itemIndex int) (first job.ID, err *job.Error) {
-	if first, err = a.findByIdempotencyKey(c); err != nil || first != 0 {
+	first, err = a.findByIdempotencyKey(c)
+	if err != nil || first != 0 {
 		return first, err
 	}
 	if err := a.batches.checkAccepts(c); err != nil {
@@ -91,7 +93,8 @@ func mayMerge(s *model.Spec) bool {
 func (a *SubmissionApplier) RecordSubmission(c *command.Submit, r *command.Result) {
 	var predecessor job.ID
 	if c.Spec.Deduplicates() {
-		if predecessor = a.Dedup.mergeIntoDuplicate(c, r); r.Existing {
+		predecessor = a.Dedup.mergeIntoDuplicate(c, r)
+		if r.Existing {
 			return
 		}
 	}
@@ -149,7 +152,9 @@ func (a *SubmissionApplier) submitAll(c *command.SubmitAll, r *command.Result) *
 			r.Duplicates = append(r.Duplicates, command.Duplicate{Item: i, Outcome: one.DedupOutcome})
 		}
 	}
-	r.Jobs, r.Existing, r.AffectedCount = ids, len(r.Duplicates) == len(ids), len(ids)-len(r.Duplicates)
+	r.Jobs = ids
+	r.Existing = len(r.Duplicates) == len(ids)
+	r.AffectedCount = len(ids) - len(r.Duplicates)
 	return nil
 }
 
@@ -219,17 +224,20 @@ func (a *SubmissionApplier) InsertJob(c *command.Submit, predecessor job.ID, run
 		a.linkNewJob(j, predecessor, c.CompletedDeps)
 	}
 	j.RunStep = c.RunStep
-	j.Parent, j.Initiators = c.Parent, c.Initiators
+	j.Parent = c.Parent
+	j.Initiators = c.Initiators
 	j.PinnedVersion = c.PinnedVersion
 	if run != nil {
-		j.Schedule, j.Tick = run.Schedule, run.Tick
+		j.Schedule = run.Schedule
+		j.Tick = run.Tick
 	}
 	if j.IdempotencyKey != "" {
 		a.keys.Put(a.NamespacedKey(j.IdempotencyKey), j.ID, c.BodyHash)
 	}
 	a.audit.RecordNewJob(j, run)
 	a.Events.EmitJob(job.JobSubmitted, j)
-	if dispatched = c.Assign != nil && a.dispatcher.canDispatchNewJob(j, run); dispatched {
+	dispatched = c.Assign != nil && a.dispatcher.canDispatchNewJob(j, run)
+	if dispatched {
 		a.dispatcher.openAttempt(j, c.Assign)
 		j.Rev++
 	}

@@ -17,7 +17,8 @@ func (a *SubmissionApplier) createBatch(c *command.CreateBatch, r *command.Resul
 		if err != nil {
 			return err
 		}
-		if depth = parent.Depth + 1; depth > job.MaxBatchDepth {
+		depth = parent.Depth + 1
+		if depth > job.MaxBatchDepth {
 			return fact.BatchTooDeep.Reject(parent.ID, parent.Depth)
 		}
 	}
@@ -26,13 +27,15 @@ func (a *SubmissionApplier) createBatch(c *command.CreateBatch, r *command.Resul
 		CreatedAt: a.Now, CreatedBy: a.Actor, Depth: depth,
 	}
 	if !c.KeepOpen {
-		b.State, b.ClosedAt = job.BatchRunning, a.Now
+		b.State = job.BatchRunning
+		b.ClosedAt = a.Now
 	}
 	err := a.checkBatchJobs(b.ID, c.Jobs)
 	if err != nil {
 		return err
 	}
-	if err = a.quotas.AdmitBatch(c); err != nil {
+	err = a.quotas.AdmitBatch(c)
+	if err != nil {
 		return err
 	}
 	for _, queue := range c.CallbackQueues() { // create them now, because a callback cannot be rejected
@@ -48,7 +51,8 @@ func (a *SubmissionApplier) createBatch(c *command.CreateBatch, r *command.Resul
 		resolveItemDependencies(s, r.Jobs)
 		r.Jobs[i], _ = a.InsertJob(s, 0, nil)
 	}
-	r.Job, r.AffectedCount = b.ID, len(r.Jobs)
+	r.Job = b.ID
+	r.AffectedCount = len(r.Jobs)
 	return nil
 }
 

@@ -58,7 +58,8 @@ func (a *typeApplier) setType(c *command.SetJobType, r *command.Result) *job.Err
 	} else if model.TypeSpecsEqual(&old.TypeSpec, &c.Spec) {
 		return nil
 	}
-	next.TypeSpec, next.UpdatedBy = c.Spec, a.Actor
+	next.TypeSpec = c.Spec
+	next.UpdatedBy = a.Actor
 	a.rows.Put(next.Key(), next)
 	a.Events.Emit(job.TypeSet, next.Key(), detail)
 	if !next.CircuitBreaker {
@@ -74,7 +75,8 @@ func (a *typeApplier) newTypeRevision(name string, old *model.Type) *model.Type 
 	if old != nil {
 		*next = *old
 	}
-	next.Rev, next.UpdatedAt = a.Index, a.Now
+	next.Rev = a.Index
+	next.UpdatedAt = a.Now
 	return next
 }
 
@@ -106,14 +108,20 @@ func (a *typeApplier) pauseOrResumeType(c *command.PauseJobType) *job.Error {
 		return nil
 	}
 	next, event := a.newTypeRevision(c.Name, old), job.TypeResumed
-	next.Paused, next.PauseReason, next.PausedUntil, next.PausedBy = c.Paused, c.Reason, c.Until, a.Actor
+	next.Paused = c.Paused
+	next.PauseReason = c.Reason
+	next.PausedUntil = c.Until
+	next.PausedBy = a.Actor
 	if c.Paused {
 		event = job.TypePaused
 		if old == nil || !old.Paused {
 			next.PausedAt = a.Now
 		}
 	} else {
-		next.PausedAt, next.PauseReason, next.PausedUntil, next.PausedBy = 0, "", 0, ""
+		next.PausedAt = 0
+		next.PauseReason = ""
+		next.PausedUntil = 0
+		next.PausedBy = ""
 	}
 	a.rows.Put(next.Key(), next)
 	a.Events.Emit(event, next.Key(), c.Reason)
@@ -135,10 +143,12 @@ func (a *typeApplier) storeCircuit(old *model.Type, open bool, reason string) {
 	}
 	next := new(*old)
 	if open {
-		next.CircuitOpenedAt, next.CircuitError = a.Now, reason
+		next.CircuitOpenedAt = a.Now
+		next.CircuitError = reason
 		a.Events.Emit(job.TypeCircuitOpened, next.Key(), "")
 	} else {
-		next.CircuitOpenedAt, next.CircuitError = 0, ""
+		next.CircuitOpenedAt = 0
+		next.CircuitError = ""
 		a.Events.Emit(job.TypeCircuitClosed, next.Key(), reason)
 	}
 	a.rows.Put(next.Key(), next)

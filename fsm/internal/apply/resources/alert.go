@@ -34,7 +34,6 @@ func (a *alertApplier) commands() []entry.Handler {
 	}
 }
 
-
 func (a *alertApplier) setAlert(c *command.SetAlert, r *command.Result) *job.Error {
 	next := &model.Alert{
 		Namespace: a.Namespace, Name: c.Name, AlertSpec: c.Spec, UpdatedAt: a.Now, UpdatedBy: a.Actor, Version: a.Index,
@@ -44,9 +43,12 @@ func (a *alertApplier) setAlert(c *command.SetAlert, r *command.Result) *job.Err
 	if err := cmp.Or(a.checkMayChangeAlerts(old, next), a.checkAlertReferences(&c.Spec)); err != nil {
 		return err
 	}
-	if r.Existing = old != nil; r.Existing {
-		next.State, next.Version = old.State, max(old.Version+1, a.Index)
-		next.MutedFrom, next.MutedUntil = old.MutedFrom, old.MutedUntil
+	r.Existing = old != nil
+	if r.Existing {
+		next.State = old.State
+		next.Version = max(old.Version+1, a.Index)
+		next.MutedFrom = old.MutedFrom
+		next.MutedUntil = old.MutedUntil
 	} else if entry.CountInNamespace(a.rows, a.Namespace) >= job.MaxAlertsPerNamespace {
 		return fact.TooManyAlerts.Reject(job.MaxAlertsPerNamespace)
 	}
@@ -91,9 +93,13 @@ func (a *alertApplier) checkAlertReferences(s *model.AlertSpec) *job.Error {
 // checkAlertMatchesSchedule rejects an alert that selects only the jobs of a schedule that starts runs,
 // or the reverse.
 func checkAlertMatchesSchedule(s *model.AlertSpec, schedule *model.Schedule) *job.Error {
-	starts, other, otherFilters := job.KindJob, job.KindRun, s.Workflow
+	starts := job.KindJob
+	other := job.KindRun
+	otherFilters := s.Workflow
 	if schedule.Workflow != "" {
-		starts, other, otherFilters = job.KindRun, job.KindJob, s.Queue+s.Type
+		starts = job.KindRun
+		other = job.KindJob
+		otherFilters = s.Queue + s.Type
 	}
 	canMatch := func(event string) bool { return !strings.HasPrefix(event, other+".") }
 	if otherFilters == "" && (len(s.Events) == 0 || slices.ContainsFunc(s.Events, canMatch)) {
@@ -136,7 +142,9 @@ func (a *alertApplier) muteAlert(c *command.MuteAlert) *job.Error {
 		return err
 	}
 	next := new(*old)
-	next.MutedFrom, next.MutedUntil, next.Version = c.From, c.Until, max(old.Version+1, a.Index)
+	next.MutedFrom = c.From
+	next.MutedUntil = c.Until
+	next.Version = max(old.Version+1, a.Index)
 	a.rows.Put(next.Key(), next)
 	return nil
 }
@@ -148,7 +156,8 @@ func (a *alertApplier) advanceAlert(c *command.AdvanceAlert) *job.Error {
 		return fact.AlertChanged.Reject(c.Name)
 	}
 	next := new(*old)
-	next.State, next.Version = c.State, max(old.Version+1, a.Index)
+	next.State = c.State
+	next.Version = max(old.Version+1, a.Index)
 	a.rows.Put(next.Key(), next)
 	return nil
 }

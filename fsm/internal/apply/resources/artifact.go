@@ -92,7 +92,9 @@ func (a *artifactApplier) appendUpload(c *command.AppendUpload) *job.Error {
 	next.Received += int64(len(c.Data))
 	next.ExpiresAt = a.Now.Add(uploadIdleTimeout)
 	if next.Received == next.Size {
-		next.Complete, next.CreatedAt, next.ExpiresAt = true, a.Now, a.Now.Add(next.Retention)
+		next.Complete = true
+		next.CreatedAt = a.Now
+		next.ExpiresAt = a.Now.Add(next.Retention)
 		if existing != nil { // a concurrent upload finished first
 			a.removeArtifact(upload)
 			a.renewArtifact(existing, next.ExpiresAt)
@@ -148,7 +150,8 @@ func (a *artifactApplier) removeArtifact(row *model.Artifact) {
 
 func (a *artifactApplier) addArtifactUsage(count, bytes int64) {
 	u := a.usageOf(a.Namespace)
-	u.Count, u.Bytes = u.Count+count, u.Bytes+bytes
+	u.Count = u.Count + count
+	u.Bytes = u.Bytes + bytes
 	if u.Count == 0 {
 		a.usage.Remove(model.Key(a.Namespace))
 	} else {

@@ -62,7 +62,8 @@ func (a *ClusterApplier) migrateSchema(c *command.Migrate) *job.Error {
 	if c.ToVersion > a.MaxSchemaVersion {
 		entry.Abort(schema.NewSchemaTooNewError(c.ToVersion, a.MaxSchemaVersion))
 	}
-	a.SchemaVersion, a.PendingSchemaVersion = c.ToVersion, c.ToVersion
+	a.SchemaVersion = c.ToVersion
+	a.PendingSchemaVersion = c.ToVersion
 	return nil
 }
 

@@ -72,7 +72,8 @@ func (a *namespaceApplier) setNamespace(c *command.SetNamespace, r *command.Resu
 	key := model.Key(c.Name)
 	old := a.tables.Namespaces.Row(key)
 	next := &model.Namespace{Name: c.Name, Description: c.Description, CreatedAt: a.Now, CreatedBy: a.Actor}
-	switch r.Existing = old != nil; {
+	r.Existing = old != nil
+	switch {
 	case c.Name == job.DefaultNamespace:
 		return fact.DefaultNamespaceModified.Reject(c.Name)
 	case old != nil && old.Description == c.Description:
@@ -81,7 +82,8 @@ func (a *namespaceApplier) setNamespace(c *command.SetNamespace, r *command.Resu
 		*next = *old
 		next.Description = c.Description
 	default:
-		next.CreatedAfterID, next.CreatedIndex = *a.LastID, a.Index
+		next.CreatedAfterID = *a.LastID
+		next.CreatedIndex = a.Index
 		if entry.CountWhere(a.tables.Namespaces, entry.EveryRow) >= MaxNamespaces {
 			return fact.TooManyNamespaces.Reject(MaxNamespaces)
 		}

@@ -40,9 +40,13 @@ func (a *queueApplier) pauseOrResumeQueue(c *command.PauseQueue) *job.Error {
 		return nil
 	}
 	next := tables.EmptyQueue(key)
-	next.Paused, next.Retention = c.Paused, old.Retention
+	next.Paused = c.Paused
+	next.Retention = old.Retention
 	if c.Paused {
-		next.Reason, next.PausedAt, next.PausedBy, next.PausedUntil = c.Reason, a.Now, a.Actor, c.Until
+		next.Reason = c.Reason
+		next.PausedAt = a.Now
+		next.PausedBy = a.Actor
+		next.PausedUntil = c.Until
 		if old.Paused {
 			next.PausedAt = old.PausedAt
 		}

@@ -50,7 +50,8 @@ func (a *secretApplier) deleteSecret(c *command.DeleteSecret) *job.Error {
 func (a *secretApplier) reencryptSecret(c *command.ReencryptSecret) *job.Error {
 	if old := a.rows.Row(model.KeyOf(c.Namespace, c.Name)); old != nil && bytes.Equal(old.Ciphertext, c.OldCiphertext) {
 		next := new(*old)
-		next.KeyID, next.Ciphertext = c.KeyID, c.Ciphertext
+		next.KeyID = c.KeyID
+		next.Ciphertext = c.Ciphertext
 		a.rows.Put(next.Key(), next)
 	}
 	return nil

@@ -19,7 +19,10 @@ func (a *ClusterApplier) setSettings(c *command.SetSettings) *job.Error {
 		return fact.SettingsModified.Reject(old.Rev)
 	}
 	next := new(*old)
-	next.Rev, next.UpdatedAt, next.UpdatedBy, next.Overrides = a.Index, a.Now, a.Actor, slices.Clone(old.Overrides)
+	next.Rev = a.Index
+	next.UpdatedAt = a.Now
+	next.UpdatedBy = a.Actor
+	next.Overrides = slices.Clone(old.Overrides)
 	for _, v := range c.Set {
 		next.Set(v.Name, v.Value)
 	}

@@ -46,7 +46,8 @@ func (a *attemptApplier) markAttemptRunning(c *command.StartAttempt, r *command.
 		return err
 	}
 	j := new(*old)
-	j.State, j.Attempts = job.Running, slices.Clone(old.Attempts)
+	j.State = job.Running
+	j.Attempts = slices.Clone(old.Attempts)
 	a.recordStart(j, c.Elapsed)
 	a.jobs.Store(old, j)
 	a.Events.EmitAttempt(job.JobStarted, j)
@@ -157,7 +158,8 @@ func (a *attemptApplier) finishAttempt(c *command.FinishAttempt, r *command.Resu
 	if old.CancelRequested && next.Waiting() {
 		// The leader decided to run the job again, but a cancellation request was applied before
 		// this command. Cancel the job instead of retrying it.
-		action, next = model.ActConfirmCancel, job.Cancelled
+		action = model.ActConfirmCancel
+		next = job.Cancelled
 	}
 	if !model.TransitionAllowed(old.State, action, next) {
 		return fact.WrongState.Reject(c.Job, old.State, action)
@@ -255,9 +257,11 @@ func ShortenOldErrors(attempts []job.Attempt) {
 		if f == nil {
 			continue
 		}
-		if newer++; newer > MaxAttemptsWithFullError && (f.Stack != "" || len(f.Message) > record.MaxEventDetailBytes+len("…")) {
+		newer++
+		if newer > MaxAttemptsWithFullError && (f.Stack != "" || len(f.Message) > record.MaxEventDetailBytes+len("…")) {
 			short := *f
-			short.Message, short.Stack = record.TruncateEventDetail(f.Message), ""
+			short.Message = record.TruncateEventDetail(f.Message)
+			short.Stack = ""
 			attempts[i].Error = &short
 		}
 	}
@@ -298,7 +302,9 @@ func (a *attemptApplier) setNextReadyTime(j *model.Job, c *command.FinishAttempt
 // request.
 func setResultOrError(j *model.Job, c *command.FinishAttempt) {
 	if c.Outcome == job.OutcomeCompleted {
-		j.Result, j.ResultBytes, j.Error = c.Result, c.ResultBytes, nil
+		j.Result = c.Result
+		j.ResultBytes = c.ResultBytes
+		j.Error = nil
 	} else if c.Error != nil && !c.Replay {
 		j.Error = c.Error
 	}

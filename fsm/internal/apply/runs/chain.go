@@ -44,7 +44,8 @@ func newRunChainLimiter(origin *model.Run, findRun func(job.ID) (*model.Run, err
 			root = r
 		}
 	}
-	link.Root, link.Depth = root.ID, link.Depth+1
+	link.Root = root.ID
+	link.Depth = link.Depth + 1
 	if !slices.Contains(link.AncestorWorkflows, origin.Workflow) {
 		link.AncestorWorkflows = append(slices.Clip(link.AncestorWorkflows), origin.Workflow)
 	}
@@ -100,7 +101,10 @@ const causeKindDetachedRun = "run"
 // chain's root run. It does nothing if c is nil.
 func (a *runChainer) saveChainTotals(c *runChainLimiter) {
 	if c != nil {
-		a.updateChainTotals(c.childPosition.Root, func(t *model.ChainTotals) { t.Runs, t.RecursiveRuns = c.totals.Runs, c.totals.RecursiveRuns })
+		a.updateChainTotals(c.childPosition.Root, func(t *model.ChainTotals) {
+			t.Runs = c.totals.Runs
+			t.RecursiveRuns = c.totals.RecursiveRuns
+		})
 	}
 }
 
@@ -122,7 +126,10 @@ func (a *runChainer) CountRun(old, next *model.Run) {
 	if store.IsOpenRun(old) {
 		n = -1
 	}
-	a.updateChainTotals(r.Chain.Root, func(t *model.ChainTotals) { t.OpenRuns, t.OpenSteps = t.OpenRuns+n, t.OpenSteps+n*r.StepCount })
+	a.updateChainTotals(r.Chain.Root, func(t *model.ChainTotals) {
+		t.OpenRuns = t.OpenRuns + n
+		t.OpenSteps = t.OpenSteps + n*r.StepCount
+	})
 }
 
 // updateChainTotals calls change to modify the totals stored in a chain's root run. It does nothing
@@ -203,7 +210,9 @@ func (a *runChainer) newChildRuns(parent *model.Run, c *command.AdvanceRun) (ch 
 			detached++
 		}
 		child := a.runs.NewRun(spec, "")
-		child.Chain, child.CreatedBy, child.ReopenedBy = link, parent.CreatedBy, parent.ReopenedBy
+		child.Chain = link
+		child.CreatedBy = parent.CreatedBy
+		child.ReopenedBy = parent.ReopenedBy
 		child.InheritSchedule(parent)
 		inheritInitiators(child, parent)
 		children = append(children, child)

@@ -152,7 +152,8 @@ func inboxFull(inbox []model.RunMessage, size int) bool {
 	n := 0
 	for i := range inbox {
 		if countsTowardInboxLimit(inbox[i].Kind) {
-			n, size = n+1, size+len(inbox[i].Payload)
+			n = n + 1
+			size = size + len(inbox[i].Payload)
 		}
 	}
 	return n >= maxInboxMessages || n > 0 && size > job.MaxRunSignalBytes
@@ -199,7 +200,8 @@ func (a *Inbox) sendRunMessage(c *command.SendRunMessage, r *command.Result) *jo
 		return err
 	}
 	m := c.Message
-	m.By, m.At = a.Actor, a.Now
+	m.By = a.Actor
+	m.At = a.Now
 	if m.Kind == model.RunAdmit && old.HasRolloutLock() {
 		a.locks.take(old, &m)
 	}
@@ -233,7 +235,8 @@ func (a *Inbox) copyOutputs(run *model.Run, c *command.AdvanceRun) *job.Error {
 			return fact.InvalidOutputReference.Reject(run.ID, ref)
 		}
 		m := &run.Inbox[ref.InboxIndex]
-		if *output = m.Payload; m.SpilledPayloadRow != 0 {
+		*output = m.Payload
+		if m.SpilledPayloadRow != 0 {
 			row := entry.Load(a.items.Get, model.SpilledPayloadItemRef(run.ID, m.SpilledPayloadRow))
 			if row != nil {
 				*output = row.Output

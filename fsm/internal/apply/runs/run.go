@@ -47,7 +47,8 @@ func (a *runApplier) startRun(c *command.StartRun, r *command.Result) *job.Error
 			if !owner.MatchesBody(c.BodyHash) {
 				return fact.IdempotencyKeyReused.Reject(c.IdempotencyKey)
 			}
-			r.Job, r.Existing = owner.ID, true
+			r.Job = owner.ID
+			r.Existing = true
 			return nil
 		}
 	}
@@ -60,7 +61,8 @@ func (a *runApplier) startRun(c *command.StartRun, r *command.Result) *job.Error
 	}
 	a.quotas.CountSubmissions(a.Namespace, 1)
 	run := a.runs.NewRun(&c.Spec, c.IdempotencyKey)
-	run.Chain, run.CreatedBy = link, cmp.Or(c.CreatedBy, a.Actor)
+	run.Chain = link
+	run.CreatedBy = cmp.Or(c.CreatedBy, a.Actor)
 	a.addStartInitiators(run, c)
 	a.claimRunKey(run, c.BodyHash)
 	a.runs.Store(nil, run)

@@ -29,7 +29,8 @@ func StepEndedMessage(j *model.Job) *model.RunMessage {
 	case job.Completed:
 		m.State, m.Payload = job.StepCompleted, StepOutput(j)
 		if len(m.Payload) > job.MaxStepOutputBytes {
-			m.Payload, m.OutputOmitted = nil, true
+			m.Payload = nil
+			m.OutputOmitted = true
 		}
 	case job.Cancelled:
 		m.State = job.StepCancelled
@@ -49,11 +50,14 @@ func StepEndedMessage(j *model.Job) *model.RunMessage {
 		}
 		// A handler can also report this kind, but then the job has started.
 		if j.Error != nil && j.Error.Kind == model.AgentUnreachableErrorKind {
-			if m.State, m.Error.Kind = job.StepFailed, model.AgentUnreachableErrorKind; j.EverStarted() {
+			m.State = job.StepFailed
+			m.Error.Kind = model.AgentUnreachableErrorKind
+			if j.EverStarted() {
 				m.Error.Kind = model.AgentLostErrorKind
 			}
 		}
-		m.Error.Step, m.Error.Item = j.RunStep.Step, j.RunStep.Item
+		m.Error.Step = j.RunStep.Step
+		m.Error.Item = j.RunStep.Item
 	}
 	if hasDurableWork(j.Steps) {
 		m.Flags |= model.HasDurableWork

@@ -66,7 +66,9 @@ func (a *transitionApplier) applyPrepared(c *command.AdvanceRun, id job.ID, r *c
 	if err := a.advanceRun(c, &own); err != nil {
 		return err
 	}
-	r.Run, r.Transitioned, r.Dispatched = id, true, own.Dispatched
+	r.Run = id
+	r.Transitioned = true
+	r.Dispatched = own.Dispatched
 	return nil
 }
 
@@ -114,7 +116,8 @@ func (a *transitionApplier) advanceRun(c *command.AdvanceRun, r *command.Result)
 // startWorkAndStore creates the jobs and child runs of a transition, links them to their steps in next,
 // and stores next. A step whose work cannot start gets a failure in the inbox.
 func (a *transitionApplier) startWorkAndStore(old, next *model.Run, c *command.AdvanceRun, r *command.Result) {
-	r.Job, r.Dispatched = next.ID, len(c.JobsToSubmit) > 0
+	r.Job = next.ID
+	r.Dispatched = len(c.JobsToSubmit) > 0
 	find := next.StepFinder(len(c.JobsToSubmit) + len(c.RunsToStart) + len(c.MessagesToRuns) + len(c.StepEndedMessages))
 	rejected := a.insertStepJobs(next, find, c, r)
 	for i := range c.MessagesToRuns {
@@ -190,7 +193,8 @@ func (a *transitionApplier) linkStepToJobOrRun(run *model.Run, find func(string)
 		return
 	}
 	if s := find(ref.Step); s != nil {
-		s.Job, s.Run = id, child
+		s.Job = id
+		s.Run = child
 	}
 }
 
@@ -235,7 +239,8 @@ func (a *transitionApplier) reparentRun(parent *model.Run, x *command.MessageToR
 		return
 	}
 	next := new(*old)
-	next.Parent, next.ReopenedBy = x.NewParentStep, parent.ReopenedBy
+	next.Parent = x.NewParentStep
+	next.ReopenedBy = parent.ReopenedBy
 	a.runs.Store(old, next)
 }
 

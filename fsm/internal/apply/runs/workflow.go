@@ -63,7 +63,8 @@ func (a *WorkflowApplier) setWorkflow(c *command.SetWorkflow, r *command.Result)
 		return err
 	}
 	next := &model.Workflow{Namespace: a.Namespace, Name: c.Name, CreatedAt: a.Now, CreatedAfterID: *a.LastID}
-	if r.Existing = old != nil; old != nil {
+	r.Existing = old != nil
+	if old != nil {
 		newest := entry.Load(a.versions.Get, model.WorkflowVersionKey(old.Key(), old.Version))
 		if newest != nil && bytes.Equal(newest.Source, c.Source) && newest.RunAs == c.RunAs {
 			return nil
@@ -80,8 +81,11 @@ func (a *WorkflowApplier) setWorkflow(c *command.SetWorkflow, r *command.Result)
 	if !next.HasTriggers {
 		next.TriggerCursor = a.Index // new triggers ignore events that occurred before this log entry
 	}
-	next.Description, next.HasTriggers = c.Description, c.HasTriggers
-	next.Rev, next.UpdatedAt, next.UpdatedBy = a.Index, a.Now, a.Actor
+	next.Description = c.Description
+	next.HasTriggers = c.HasTriggers
+	next.Rev = a.Index
+	next.UpdatedAt = a.Now
+	next.UpdatedBy = a.Actor
 	a.rows.Put(next.Key(), next)
 	v := &model.WorkflowVersion{Namespace: a.Namespace, Name: c.Name, Version: next.Version, Source: c.Source, CreatedAt: a.Now, CreatedBy: a.Actor, RunAs: c.RunAs, LogIndex: a.Index}
 	a.versions.Put(v.Key(), v)
@@ -218,7 +222,8 @@ func (a *WorkflowApplier) advanceTriggerCursors(c *command.AdvanceTriggerCursor)
 			continue
 		}
 		next := new(*w)
-		next.TriggerError, next.TriggerErrorAt = record.TruncateEventDetail(x.Text), a.Now
+		next.TriggerError = record.TruncateEventDetail(x.Text)
+		next.TriggerErrorAt = a.Now
 		a.rows.Put(next.Key(), next)
 		if !x.SuppressEvent {
 			a.Events.Emit(job.WorkflowTriggerFailed, next.Key(), x.Text)

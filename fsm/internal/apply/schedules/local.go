@@ -127,26 +127,36 @@ func (a *localTickApplier) insertLocalJob(s *model.Schedule, c *command.LocalTic
 	if slices.Contains(s.FormerTypes, c.Type) { // an agent must not forge the events of other job types, which can start workflows
 		created.Type = c.Type
 	}
-	created.Payload, created.PayloadBytes, created.MaxAttempts = c.Payload, c.PayloadBytes, c.MaxAttempts
+	created.Payload = c.Payload
+	created.PayloadBytes = c.PayloadBytes
+	created.MaxAttempts = c.MaxAttempts
 	a.jobs.UpdateCounters(nil, created)
 
 	j := new(*created)
 	j.Attempts, j.AttemptsDropped = slices.Clone(c.Attempts), c.Attempts[len(c.Attempts)-1].Number-len(c.Attempts)
-	j.State, j.Agent, j.Fence, j.StartedAt, j.FinishedAt = c.FinalJobState, s.Agent, job.Fence(a.Index), a.Now, a.Now
+	j.State = c.FinalJobState
+	j.Agent = s.Agent
+	j.Fence = job.Fence(a.Index)
+	j.StartedAt = a.Now
+	j.FinishedAt = a.Now
 	// The agent ran these attempts on its own, so they have no fencing tokens yet. Number them
 	// backward from this entry's log index. For example, at index 100, three attempts get the
 	// tokens 98, 99 and 100.
 	fence := j.Fence
 	for i := range slices.Backward(j.Attempts) {
 		at := &j.Attempts[i]
-		at.Agent, at.Fence, at.StartedAt = s.Agent, fence, at.DispatchedAt
+		at.Agent = s.Agent
+		at.Fence = fence
+		at.StartedAt = at.DispatchedAt
 		fence = max(fence-1, 1)
 		runs.IncrementOutcomeCounter(j, at.Outcome)
 		a.history.RecordAttempt(j, i)
 	}
 	runs.ShortenOldErrors(j.Attempts)
 	last := &j.Attempts[len(j.Attempts)-1]
-	j.Result, j.ResultBytes, j.Error = c.Result, c.ResultBytes, last.Error
+	j.Result = c.Result
+	j.ResultBytes = c.ResultBytes
+	j.Error = last.Error
 	last.HasLog = false
 	a.logs.Append(j, len(j.Attempts)-1, c.LogLines)
 	a.jobs.AssignErrorGroup(j, c.ErrorPattern)

@@ -96,12 +96,14 @@ func addScheduleResult(o *job.ScheduleOutcomes, r job.ScheduleResult, message st
 	case r.Succeeded():
 		o.Successes++
 		if supersedes(r, o.LastSuccess) {
-			o.LastSuccess, evictedFailures = &r, 0
+			o.LastSuccess = &r
+			evictedFailures = 0
 		}
 	case r.Failed():
 		o.Failures++
 		if supersedes(r, o.LastFailure) {
-			o.LastFailure, o.LastError = &r, message
+			o.LastFailure = &r
+			o.LastError = message
 		}
 	case slices.ContainsFunc(o.Recent, isEarlierResult):
 		return // cancelling a retry does not undo the earlier result
@@ -166,16 +168,22 @@ func overlapsByDelay(s *model.Schedule) bool {
 func (a *outcomeRecorder) recordOverrun(s *model.Schedule, t *model.Tick) {
 	o := editOutcomes(s)
 	o.OverrunTicks += int64(t.Count)
-	o.OverrunSince, o.LastOverrun = cmp.Or(o.OverrunSince, t.Planned), min(max(t.Planned, t.Through), a.LeaderClock)
+	o.OverrunSince = cmp.Or(o.OverrunSince, t.Planned)
+	o.LastOverrun = min(max(t.Planned, t.Through), a.LeaderClock)
 }
 
-func clearOverrun(o *job.ScheduleOutcomes) { o.OverrunTicks, o.OverrunSince, o.LastOverrun = 0, 0, 0 }
+func clearOverrun(o *job.ScheduleOutcomes) {
+	o.OverrunTicks = 0
+	o.OverrunSince = 0
+	o.LastOverrun = 0
+}
 
 func (a *outcomeRecorder) recordMissedTicks(s *model.Schedule, t *model.Tick) {
 	o := editOutcomes(s)
 	o.MissedTicks += int64(t.Count)
 	o.MissedSince = cmp.Or(o.MissedSince, t.Planned)
-	s.LastMiss, s.LastMissAt = &model.Tick{Planned: t.Planned, Count: t.Count, Action: t.Action, Reason: record.TruncateEventDetail(t.Reason)}, a.LeaderClock
+	s.LastMiss = &model.Tick{Planned: t.Planned, Count: t.Count, Action: t.Action, Reason: record.TruncateEventDetail(t.Reason)}
+	s.LastMissAt = a.LeaderClock
 }
 
 // recordBlockedTick counts a duplicate or obsolete tick as missed, unless the result of one of the
@@ -193,7 +201,8 @@ func (a *outcomeRecorder) recordBlockedTick(s *model.Schedule, t *model.Tick) {
 func (a *outcomeRecorder) recordScheduleStart(s *model.Schedule, id job.ID, planned job.Time) {
 	s.LastJob = id
 	if o := editOutcomes(s); planned == 0 || planned >= min(o.MissedSince, s.TickCursor) {
-		o.MissedTicks, o.MissedSince = 0, 0
+		o.MissedTicks = 0
+		o.MissedSince = 0
 	}
 }
 
@@ -235,7 +244,8 @@ func (a *outcomeRecorder) recordUnfiredTicks(s *model.Schedule, t model.Tick) {
 // modifies s, which the caller must store.
 func (a *outcomeRecorder) appendTickHistory(s *model.Schedule, t model.Tick) {
 	s.LastHistorySeq++
-	t.Seq, t.At = s.LastHistorySeq, a.Now
+	t.Seq = s.LastHistorySeq
+	t.At = a.Now
 	a.tickRows.Put(record.TickKey{Schedule: s.Key(), Seq: s.LastHistorySeq}, &t)
 	if gone := s.LastHistorySeq - job.MaxTicksKept; gone > 0 {
 		a.tickRows.Remove(record.TickKey{Schedule: s.Key(), Seq: gone})

@@ -25,9 +25,12 @@ func (a *Applier) rewindSchedule(key model.Key) {
 		s.ProcessedEarly = slices.DeleteFunc(slices.Clone(s.ProcessedEarly), func(r model.TimeRange) bool { return r.Through <= s.MissedTime.From })
 		s.ProcessedEarly = append(s.ProcessedEarly, model.TimeRange{From: s.MissedTime.Through + 1, Through: s.TickCursor})
 	}
-	s.TickCursor, s.Next = s.MissedTime.From, s.FirstMissed
-	s.MissedTime, s.LastResumedAt = model.TimeRange{}, min(s.LastResumedAt, a.Now)
-	s.LastTick, s.LastMissAt = min(s.LastTick, a.Now), min(s.LastMissAt, a.Now)
+	s.TickCursor = s.MissedTime.From
+	s.Next = s.FirstMissed
+	s.MissedTime = model.TimeRange{}
+	s.LastResumedAt = min(s.LastResumedAt, a.Now)
+	s.LastTick = min(s.LastTick, a.Now)
+	s.LastMissAt = min(s.LastMissAt, a.Now)
 	clampOutcomes(editOutcomes(s), a.Now)
 	s.Rev = a.Index // rejects ticks that were decided before the clock changed
 	a.rows.Put(key, s)
@@ -44,11 +47,14 @@ func clampOutcomes(o *job.ScheduleOutcomes, now job.Time) {
 	clamp := func(r *job.ScheduleResult) *job.ScheduleResult {
 		if r != nil {
 			r = new(*r)
-			r.PlannedAt, r.FinishedAt = min(r.PlannedAt, now), min(r.FinishedAt, now)
+			r.PlannedAt = min(r.PlannedAt, now)
+			r.FinishedAt = min(r.FinishedAt, now)
 		}
 		return r
 	}
-	o.LastSuccess, o.LastFailure, o.Recent = clamp(o.LastSuccess), clamp(o.LastFailure), slices.Clone(o.Recent)
+	o.LastSuccess = clamp(o.LastSuccess)
+	o.LastFailure = clamp(o.LastFailure)
+	o.Recent = slices.Clone(o.Recent)
 	for i := range o.Recent {
 		o.Recent[i] = *clamp(&o.Recent[i])
 	}

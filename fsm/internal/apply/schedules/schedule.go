@@ -78,7 +78,8 @@ func (a *Applier) setSchedule(c *command.SetSchedule, r *command.Result) *job.Er
 	next.ScheduleSpec = c.Spec
 	a.outcomes.adjustOutcomesForEdit(old, next)
 	next.UpdatedBy, next.FormerTypes = a.Actor, formerTypes(old, &c.Spec)
-	next.Rev, next.UpdatedAt = a.Index, a.Now
+	next.Rev = a.Index
+	next.UpdatedAt = a.Now
 	if next.Queued != 0 {
 		next.QueuedRun = c.QueuedRunSpec // a queued tick uses the new definition
 	}
@@ -90,7 +91,8 @@ func (a *Applier) setSchedule(c *command.SetSchedule, r *command.Result) *job.Er
 		if old != nil && old.Next > old.TickCursor && old.Next <= c.TickCursor {
 			a.recordSupersededTicks(old, next)
 		}
-		next.TickCursor, next.Next = max(next.TickCursor, c.TickCursor), c.NextTickAt
+		next.TickCursor = max(next.TickCursor, c.TickCursor)
+		next.Next = c.NextTickAt
 	}
 	a.rows.Put(next.Key(), next)
 	detail := "changed"
@@ -126,8 +128,12 @@ func (a *Applier) pauseOrResumeSchedule(c *command.PauseSchedule) *job.Error {
 		return nil
 	}
 	next := new(*old)
-	next.Rev, next.UpdatedAt = a.Index, a.Now
-	next.Paused, next.PauseReason, next.PausedUntil, next.PausedBy = c.Paused, c.Reason, c.Until, a.Actor
+	next.Rev = a.Index
+	next.UpdatedAt = a.Now
+	next.Paused = c.Paused
+	next.PauseReason = c.Reason
+	next.PausedUntil = c.Until
+	next.PausedBy = a.Actor
 	t := job.ScheduleResumed
 	if c.Paused {
 		t = job.SchedulePaused
@@ -136,10 +142,14 @@ func (a *Applier) pauseOrResumeSchedule(c *command.PauseSchedule) *job.Error {
 		}
 		if next.Queued != 0 {
 			a.outcomes.recordUnfiredTicks(next, model.Tick{Planned: next.Queued, Count: 1, Action: job.TickPaused, Reason: fact.PausedWhileQueued.Text()})
-			next.Queued, next.QueuedRun = 0, nil
+			next.Queued = 0
+			next.QueuedRun = nil
 		}
 	} else {
-		next.PausedAt, next.PauseReason, next.PausedUntil, next.PausedBy = 0, "", 0, ""
+		next.PausedAt = 0
+		next.PauseReason = ""
+		next.PausedUntil = 0
+		next.PausedBy = ""
 		next.LastResumedAt = a.LeaderClock
 		if old.PausedUntil != 0 {
 			// The pause may have expired long ago, while there was no leader. Ticks after its expiry
@@ -156,7 +166,9 @@ func (a *Applier) pauseOrResumeSchedule(c *command.PauseSchedule) *job.Error {
 func (a *Applier) SkipDueTicks() {
 	for _, old := range slices.Collect(a.rows.RowsFrom("")) {
 		next := new(*old)
-		next.Rev, next.UpdatedAt, next.LastResumedAt = a.Index, a.Now, a.LeaderClock
+		next.Rev = a.Index
+		next.UpdatedAt = a.Now
+		next.LastResumedAt = a.LeaderClock
 		a.rows.Put(next.Key(), next)
 	}
 }
@@ -207,7 +219,8 @@ func (a *Applier) editLocalTimes(s *model.Schedule, c *command.SetSchedule) {
 			Reason: fact.TicksUnconfirmed.Text(),
 		})
 	}
-	s.TimesEditedAt, s.UnconfirmedTick = c.TickCursor, c.NextTickAt
+	s.TimesEditedAt = c.TickCursor
+	s.UnconfirmedTick = c.NextTickAt
 }
 
 // RebaseLocalSchedules is like RebaseTwins, for the revisions of local schedules.

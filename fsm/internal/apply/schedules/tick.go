@@ -61,13 +61,17 @@ func (a *TickApplier) recordTick(c *command.RecordTick, r *command.Result) *job.
 		reason, rejected := a.tickSkipReason(old, c.RunSpec)
 		if reason != "" {
 			c = new(*c)
-			c.Action, c.Reason, c.Rejected = job.TickSkipped, reason, rejected
+			c.Action = job.TickSkipped
+			c.Reason = reason
+			c.Rejected = rejected
 		}
 	}
 	s := new(*old)
-	s.TickCursor, s.Next = max(c.Planned, c.LastPlanned), c.NextTickAt
+	s.TickCursor = max(c.Planned, c.LastPlanned)
+	s.Next = c.NextTickAt
 	if c.Action == job.TickMissed {
-		s.MissedTime, s.FirstMissed = model.TimeRange{From: old.TickCursor, Through: s.TickCursor}, c.Planned
+		s.MissedTime = model.TimeRange{From: old.TickCursor, Through: s.TickCursor}
+		s.FirstMissed = c.Planned
 	}
 	c.TemplateKeys.StoreIn(&s.Template)
 	t := model.Tick{Planned: c.Planned, Through: c.LastPlanned, Count: max(1, c.Count), CountIsLowerBound: c.CountIsLowerBound, Action: c.Action, Reason: c.Reason}
@@ -82,10 +86,12 @@ func (a *TickApplier) recordTick(c *command.RecordTick, r *command.Result) *job.
 	switch c.Action {
 	case job.TickFired, job.TickCaughtUp:
 		a.createTickJobOrRun(s, &t, c.RunSpec, c.Traceparent)
-		r.Job, r.Run = t.Job, t.Run
+		r.Job = t.Job
+		r.Run = t.Run
 	case job.TickQueued:
 		a.queueTick(s, c.Planned)
-		s.QueuedRun, s.QueuedTraceparent = c.RunSpec, c.Traceparent
+		s.QueuedRun = c.RunSpec
+		s.QueuedTraceparent = c.Traceparent
 		a.Events.EmitUnfiredTicks(job.ScheduleQueued, s, &t)
 		a.outcomes.appendTickHistory(s, t)
 	case job.TickSkipped, job.TickMissed, job.TickPaused:
@@ -147,9 +153,12 @@ func (a *TickApplier) FireQueuedTicks() {
 		s := new(*old)
 		t := model.Tick{Planned: s.Queued, Count: 1, Action: job.TickFired, Reason: fact.PreviousJobsFinished.Text()}
 		run := s.QueuedRun
-		s.Queued, s.QueuedRun, s.QueuedTraceparent = 0, nil, ""
+		s.Queued = 0
+		s.QueuedRun = nil
+		s.QueuedTraceparent = ""
 		if reason != "" {
-			t.Action, t.Reason = job.TickSkipped, reason
+			t.Action = job.TickSkipped
+			t.Reason = reason
 			if rejected {
 				a.outcomes.recordRejectedTick(s, &t)
 			} else {
@@ -205,7 +214,9 @@ func (a *TickApplier) startScheduledWork(s *model.Schedule, t *model.Tick, plann
 // the schedule manually, or "" for a regular tick.
 func (a *TickApplier) startScheduledRun(s *model.Schedule, planned job.Time, spec *model.RunSpec, requestedBy, traceparent string) job.ID {
 	own := *spec
-	own.Schedule, own.Tick, own.Traceparent = s.Name, planned, traceparent
+	own.Schedule = s.Name
+	own.Tick = planned
+	own.Traceparent = traceparent
 	own.Cause = model.RunCause{Kind: record.RunCauseSchedule, Name: s.Name}
 	if planned != 0 {
 		own.Cause.ID = planned.String()
@@ -236,7 +247,8 @@ func (a *TickApplier) insertScheduledJob(s *model.Schedule, planned job.Time, re
 // manually or retried.
 func (a *TickApplier) newScheduledJob(s *model.Schedule, planned job.Time, requestedBy string) *model.Job {
 	j := a.jobs.NewFromTemplate(s.Namespace, &s.Template, s.ResponsibleIdentity())
-	j.Schedule, j.Tick = s.Name, planned
+	j.Schedule = s.Name
+	j.Tick = planned
 	if s.Agent != "" {
 		j.Requires = "id=" + s.Agent
 	}
@@ -275,7 +287,9 @@ func (a *TickApplier) triggerScheduleManually(c *command.TriggerSchedule, r *com
 	// A backfill is one history entry, because thousands of entries would evict the rest of the history.
 	t, times := model.Tick{Planned: a.Now, Count: ticks, Action: job.TickManual, Reason: c.Reason}, []job.Time{0}
 	if len(c.BackfillTimes) > 0 {
-		t.Planned, t.Action, times = c.BackfillTimes[0], job.TickBackfilled, c.BackfillTimes
+		t.Planned = c.BackfillTimes[0]
+		t.Action = job.TickBackfilled
+		times = c.BackfillTimes
 	}
 	if ticks > 1 {
 		t.Through = times[ticks-1]

@@ -42,7 +42,9 @@ func (a *AuditLog) append(e model.AuditEntry) {
 	state.AuditEntries++
 	a.setAccessState(state)
 
-	e.ID, e.Time, e.Detail = state.LastAuditID, a.Now, fact.Truncate(e.Detail, job.MaxAuditTextBytes)
+	e.ID = state.LastAuditID
+	e.Time = a.Now
+	e.Detail = fact.Truncate(e.Detail, job.MaxAuditTextBytes)
 	e.Subject = fact.Truncate(e.Subject, job.MaxAuditTextBytes)
 	owner := e.Identity
 	if len(e.RequestedBy) > 0 {
@@ -84,7 +86,9 @@ func (a *AuditLog) RecordItem(it *command.Item, subject string, r *command.Resul
 		return // the node that serves the request records the denial, subject to its rate limit
 	}
 	e := *it.Audit
-	e.Subject, e.Result, e.Detail = subject, job.AuditOK, AuditDetail(it.Command, r)
+	e.Subject = subject
+	e.Result = job.AuditOK
+	e.Detail = AuditDetail(it.Command, r)
 	if r.Err != nil {
 		e.Result, e.Detail = job.AuditFailed, r.Err.Code // the message could quote the request
 	}
@@ -130,17 +134,21 @@ func (a *AuditLog) recordJob(action string, j *model.Job, e model.AuditEntry) {
 	if !access.IsAuditedJob(j.Spec) {
 		return
 	}
-	e.Category, e.Namespace = job.AuditExecution, cmp.Or(j.Namespace, job.DefaultNamespace)
-	e.Target, e.Result = "/v1/jobs/"+j.ID.String(), job.AuditOK
+	e.Category = job.AuditExecution
+	e.Namespace = cmp.Or(j.Namespace, job.DefaultNamespace)
+	e.Target = "/v1/jobs/" + j.ID.String()
+	e.Result = job.AuditOK
 	e.Subject = fact.AuditExecution.Text(j.AuditSubject(), e.Subject, j.Requires)
 	if j.State == job.Failed && j.Error != nil && j.Error.Kind == access.CodeDenied {
 		e.Result = job.AuditDenied
 	}
 	if client := a.AuditClient; client != nil && client.Identity == e.Identity {
-		e.TokenID, e.Address = client.TokenID, client.Address
+		e.TokenID = client.TokenID
+		e.Address = client.Address
 	}
 	if len(j.Secrets) > 0 {
-		e.Action, e.Detail = "useSecrets", strings.Join(j.Secrets, " ")
+		e.Action = "useSecrets"
+		e.Detail = strings.Join(j.Secrets, " ")
 		a.append(e)
 	}
 	if access.IsAuditedType(j.Type) {
@@ -159,7 +167,8 @@ func (a *AuditLog) Prune(limit int64) {
 		var count int64
 		a.streams.Each(func(name model.Key, s *model.AuditStream) {
 			if s.Count > count || s.Count == count && name < largest {
-				largest, count = name, s.Count
+				largest = name
+				count = s.Count
 			}
 		})
 		if count == 0 {

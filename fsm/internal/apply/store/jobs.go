@@ -112,7 +112,8 @@ func (a *Jobs) NewJobWithoutID(namespace string, spec *model.Spec) *model.Job {
 		ReadyAt:   a.Now,
 	}
 	if j.RunAt > a.LeaderClock {
-		j.State, j.ReadyAt = job.Scheduled, j.RunAt
+		j.State = job.Scheduled
+		j.ReadyAt = j.RunAt
 	}
 	return j
 }

@@ -37,7 +37,8 @@ func (a *Quotas) commands() []entry.Handler {
 func (a *Quotas) setQuotas(c *command.SetQuotas) *job.Error {
 	next := &model.Quota{Limits: c.Limits}
 	if old := a.Catalog.Quota(a.Namespace); old != nil && old.Limits.SubmissionsPerMinute == c.Limits.SubmissionsPerMinute {
-		next.RateLevel, next.RateLevelAt = old.RateLevel, old.RateLevelAt
+		next.RateLevel = old.RateLevel
+		next.RateLevelAt = old.RateLevelAt
 	}
 	if c.Limits == (model.QuotaLimits{}) {
 		a.RemoveQuotas(a.Namespace)
