@@ -1,6 +1,7 @@
 package proposer
 
 import (
+	"encoding/json"
 	"errors"
 
 	"github.com/tinylib/msgp/msgp"
@@ -12,7 +13,8 @@ import (
 
 // A forwarded request is a sequence of MessagePack byte strings, each holding one call as a
 // command.Entry. The response is the leader's applied index, followed for each call by either true and
-// a job.Error, or false and one command.Result per item.
+// a job.Error, or false and one command.Result per item. Each result with an error is followed by the
+// parts of its hint, which the stored encoding of a result omits.
 
 func encodeRequest(calls []*call, version string) (b []byte, err error) {
 	var encoded []byte
@@ -63,7 +65,7 @@ func appendOutcome(b []byte, results []command.Result, failure error) (_ []byte,
 		return (*jobcodec.Error)(e).MarshalMsg(b)
 	}
 	for i := 0; i < len(results) && err == nil; i++ {
-		b, err = results[i].MarshalMsg(b)
+		b, err = appendResult(b, &results[i])
 	}
 	return b, err
 }
@@ -87,7 +89,28 @@ func (c *call) decodeOutcome(b []byte) ([]byte, error) {
 	}
 	c.results = make([]command.Result, len(c.items))
 	for i := 0; i < len(c.results) && err == nil; i++ {
-		b, err = c.results[i].UnmarshalMsg(b)
+		b, err = decodeResult(b, &c.results[i])
 	}
 	return b, err
+}
+
+func appendResult(b []byte, r *command.Result) ([]byte, error) {
+	b, err := r.MarshalMsg(b)
+	if err != nil || r.Err == nil {
+		return b, err
+	}
+	parts, err := json.Marshal(r.Err.HintParts)
+	return msgp.AppendBytes(b, parts), err
+}
+
+func decodeResult(b []byte, r *command.Result) ([]byte, error) {
+	b, err := r.UnmarshalMsg(b)
+	if err != nil || r.Err == nil {
+		return b, err
+	}
+	parts, b, err := msgp.ReadBytesZC(b)
+	if err != nil {
+		return b, err
+	}
+	return b, json.Unmarshal(parts, &r.Err.HintParts)
 }
