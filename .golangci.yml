@@ -45,6 +45,7 @@ linters:
             - "!$test"
           allow:
             - github.com/orrery-io/orrery/internal/auth/access # pure permission checks
+            - github.com/orrery-io/orrery/internal/fact
             - github.com/orrery-io/orrery/internal/model
             - github.com/orrery-io/orrery/internal/shared/jobcodec
             - github.com/orrery-io/orrery/internal/shared/textutil # pure string functions

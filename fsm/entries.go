@@ -97,15 +97,10 @@ func (m *Machine) applyLocked(e *Entry, a *apply.Applier, items []command.Item) 
 	if e.Term < m.state.appliedTerm {
 		return nil, nil, false, fmt.Errorf("log entry %d has term %d, but term %d was already applied: the log does not belong to this database", e.Index, e.Term, m.state.appliedTerm)
 	}
-	a.AdvanceClock(e.Term)
-	results, err := a.ApplyItems(items)
+	results, err := a.ApplyEntry(e.Term, items)
 	if err != nil {
 		return nil, nil, false, fmt.Errorf("apply entry %d: %w", e.Index, err)
 	}
-	if err := m.state.requestLog.FinishEntry(e.Index, a.Now); err != nil {
-		return nil, nil, false, err
-	}
-	m.state.LastEntryTime = a.Now
 	m.state.extendDigest(e, results, a.Events.Events)
 	m.digests.add(m.state.digest, m.state.terms)
 	if id := m.state.ClusterID; id != *m.clusterID.Load() {

@@ -197,7 +197,7 @@ func TestJobRetryDoesNotSuggestResumingRolledBackRun(t *testing.T) {
 		succeeds(f.Wait(t.Context(), id))(t)
 		_, err := f.Retry(t.Context(), id)
 		e, _ := errors.AsType[*client.Error](err)
-		if e == nil || strings.Contains(e.Hint, "run retry") || !strings.Contains(e.Hint, `--only "sub"`) {
+		if e == nil || strings.Contains(e.Hint, "run retry") || !strings.Contains(e.Hint, "--only sub") {
 			t.Errorf("the retry returned %#v, want a refusal that suggests only a new run", e)
 		}
 	})

@@ -53,8 +53,8 @@ func (a *Applier) End() {
 	a.children.EndEntry()
 }
 
-// AdvanceClock moves the state to the time of the entry, which has the given Raft term.
-func (a *Applier) AdvanceClock(term uint64) {
+// advanceClock moves the state to the time of the entry, which has the given Raft term.
+func (a *Applier) advanceClock(term uint64) {
 	if previous := a.state.Meta.LastEntryTime; a.Now < previous {
 		a.cluster.RecordClockReset(previous)
 		a.limits.RewindRates()
@@ -63,9 +63,10 @@ func (a *Applier) AdvanceClock(term uint64) {
 	a.history.Advance(term)
 }
 
-// ApplyItems applies all items, in order.
-func (a *Applier) ApplyItems(items []command.Item) (_ []command.Result, err error) {
+// ApplyEntry applies the items of an entry with the given Raft term, in order.
+func (a *Applier) ApplyEntry(term uint64, items []command.Item) (_ []command.Result, err error) {
 	defer entry.CatchAbort(&err)
+	a.advanceClock(term)
 	results := make([]command.Result, len(items))
 	for i := range items {
 		a.ApplyItem(&items[i], &results[i])
@@ -73,6 +74,10 @@ func (a *Applier) ApplyItems(items []command.Item) (_ []command.Result, err erro
 	a.batches.StoreEditedBatch()
 	a.state.Tables.StoredBytes.StorePending()
 	a.Audit.FinishEntry()
+	if err := a.state.RequestLog.FinishEntry(a.Index, a.Now); err != nil {
+		return nil, err
+	}
+	a.state.Meta.LastEntryTime = a.Now
 	return results, nil
 }
 

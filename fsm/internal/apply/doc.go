@@ -24,6 +24,9 @@
 // run in the handlers too, so that the state cannot change between a check and its effect. A row that
 // cannot be read is not a rejection: it aborts the entry and stops the node (see entry/abort.go).
 //
+// Apply contains no sentences. The message of a rejection, and any other text that apply composes, is a
+// code with arguments from package fact.
+//
 // # Determinism
 //
 // Apply must be a pure function of the state and the log entry. It must not depend

@@ -40,6 +40,7 @@ var formatSources = []formatSource{
 	{dir: "fsm/command", structTags: []string{"msg"}, includeEnums: true},
 	{dir: "api/job", structTags: []string{"msg"}, includeEnums: true},
 	{dir: "internal/model", structTags: []string{"msg"}, includeEnums: true},
+	{dir: "internal/fact"},
 	{dir: "fsm", structTags: []string{"msg", "json"}},
 	{dir: "internal/shared/wire", structTags: []string{"msg"}}, // nodes relay agent messages to each other
 	{dir: "agentconn/relay", structTags: []string{"msg", "json"}},
@@ -87,6 +88,8 @@ func readFormats(t *testing.T) formatListing {
 						protocol = types.ExprString(node.Values[0])
 					} else if strings.HasPrefix(strings.ToLower(name), "method") && len(node.Values) == 1 {
 						f.lines = append(f.lines, "method "+types.ExprString(node.Values[0]))
+					} else if file.Name.Name == "fact" && len(node.Values) == 1 {
+						f.lines = append(f.lines, "fact "+types.ExprString(node.Values[0]))
 					}
 				}
 			}

@@ -24,26 +24,27 @@ import (
 // applyPackages lists the packages whose code runs while a log entry is applied. All their files
 // are checked, except for filesOutsideApply.
 var applyPackages = []string{
-	"api/job", "internal/auth/access", "internal/model", "internal/shared/jobcodec", "internal/shared/textutil", "internal/shared/tokenid", "internal/shared/validate",
-	"fsm", "fsm/command", "fsm/feed", "fsm/record", "fsm/retryplan", "fsm/schema",
-	"fsm/internal/apply", "fsm/internal/apply/entry", "fsm/internal/apply/store", "fsm/internal/apply/jobs", "fsm/internal/apply/runs", "fsm/internal/apply/children", "fsm/internal/apply/schedules", "fsm/internal/apply/agents", "fsm/internal/apply/resources",
+	"api/job", "internal/auth/access", "internal/fact", "internal/model",
+	"internal/shared/jobcodec", "internal/shared/textutil", "internal/shared/tokenid", "internal/shared/validate",
+	"fsm/command", "fsm/feed", "fsm/record", "fsm/retryplan", "fsm/schema",
+	"fsm/internal/apply", "fsm/internal/apply/entry", "fsm/internal/apply/store", "fsm/internal/apply/jobs",
+	"fsm/internal/apply/runs", "fsm/internal/apply/children", "fsm/internal/apply/schedules",
+	"fsm/internal/apply/agents", "fsm/internal/apply/resources",
 	"fsm/internal/expiry", "fsm/internal/keyindex", "fsm/internal/notify", "fsm/internal/requestlog", "fsm/internal/rowcache", "fsm/internal/segment", "fsm/internal/tables",
 }
 
 // filesOutsideApply lists the files in applyPackages that do not compute replicated state.
-var filesOutsideApply = []string{
-	"fsm/backup.go", "fsm/config.go", "fsm/disk.go", "fsm/entries.go", "fsm/events.go", "fsm/flush.go", "fsm/machine.go",
-	"fsm/restore_dry_run.go", "fsm/snapshot.go", "fsm/verify.go", "fsm/feed/subscription.go",
-}
+var filesOutsideApply = []string{"fsm/feed/job_events.go", "fsm/feed/subscription.go"}
 
 // applyImportExceptions lists the exceptions to the import rules, by file or by package.
 var applyImportExceptions = map[string][]string{
 	"internal/model/filter.go":     {"net/url"},      // only escapes and parses strings
 	"fsm/internal/tables/table.go": {"hash/maphash"}, // the seed affects only the layout in memory
 
-	// These files and packages need the database to load rows that are not in memory.
-	"fsm/state.go":            {modulePath + "/fsm/database"},
-	"fsm/meta.go":             {modulePath + "/fsm/database"},
+	// Apply turns the wording off with Principal.WithCodedErrors.
+	"internal/auth/access/denial.go": {modulePath + "/internal/wording"},
+
+	// These packages need the database to load rows that are not in memory.
 	"fsm/feed":                {modulePath + "/fsm/database"},
 	"fsm/internal/keyindex":   {modulePath + "/fsm/database"},
 	"fsm/internal/requestlog": {modulePath + "/fsm/database"},
@@ -159,6 +160,7 @@ func TestNondeterminismIsDetected(t *testing.T) {
 		{"environment", `import "os"; var v = os.Args`, "imports os"},
 		{"logging", `import "log/slog"; func f() { slog.Info("x") }`, "log/slog"},
 		{"pure package", `import "` + modulePath + `/internal/model"`, ""},
+		{"wording", `import "` + modulePath + `/internal/wording"`, "internal/wording"},
 		{"logging package", `import "` + modulePath + `/internal/telemetry/obs"`, "internal/telemetry/obs"},
 		{"clock package", `import "` + modulePath + `/internal/shared/wallclock"`, "internal/shared/wallclock"},
 		{"import allowed only in another file", `import "hash/maphash"`, "hash/maphash"},
@@ -172,7 +174,7 @@ func TestNondeterminismIsDetected(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			got := findNondeterminism(fset, "fsm/apply.go", f)
+			got := findNondeterminism(fset, "fsm/internal/apply/applier.go", f)
 			switch {
 			case tt.wants == "" && len(got) != 0:
 				t.Errorf("got %q, want no messages", got)

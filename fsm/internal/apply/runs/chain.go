@@ -74,7 +74,7 @@ func (c *runChainLimiter) admit(spec *model.RunSpec, now job.Time) (*model.RunCh
 		return nil, fact.ChainTooManyOpenSteps.Reject(spec.Workflow, root, job.MaxChainOpenSteps)
 	}
 	c.totals.Runs++
-	c.totals.OpenRuns++ // this in-memory count is only for later calls to admit; store.Runs.store updates the count in the root run's row
+	c.totals.OpenRuns++ // this in-memory count is only for later calls to admit; Runs.Store updates the count in the root run's row
 	c.totals.OpenSteps += spec.StepCount
 	if recursive {
 		c.totals.RecursiveRuns++
