@@ -52,7 +52,8 @@ func (m *Machine) Run(ctx context.Context) error {
 		flushed := m.flusher.flushDone.WaitChan()
 		changed, due := m.flusher.wakeCh, (<-chan time.Time)(nil)
 		if m.flusher.flushedIndex.Load() < m.appliedIndex.Load() {
-			changed, due = nil, time.After(m.cfg.FlushInterval)
+			changed = nil
+			due = time.After(m.cfg.FlushInterval)
 		}
 		select {
 		case <-ctx.Done():
@@ -198,7 +199,8 @@ func (m *Machine) collectDirty(f *flushBatch, opts flushOptions) bool {
 	case <-m.flusher.urgentWakeCh: // this flush satisfies any pending urgent request
 	default:
 	}
-	f.metaRow, f.restoreIndex = s.metaRow, s.tables.SettingsRow().RestoreIndex
+	f.metaRow = s.metaRow
+	f.restoreIndex = s.tables.SettingsRow().RestoreIndex
 	f.terms = slices.Clone(s.terms)
 	f.snapshotMarker = opts.snapshotMarker
 	f.migrateToVersion = s.PendingSchemaVersion

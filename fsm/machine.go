@@ -81,7 +81,8 @@ func Open(ctx context.Context, cfg Config) (*Machine, error) {
 		flusher:   flushState{wakeCh: make(chan struct{}, 1), urgentWakeCh: make(chan struct{}, 1)},
 		stoppedCh: make(chan struct{}),
 	}
-	m.liveStore.MachineErr, m.liveStore.OnDamage = m.fatalError, func(err error) { m.cfg.OnDamage(err) }
+	m.liveStore.MachineErr = m.fatalError
+	m.liveStore.OnDamage = func(err error) { m.cfg.OnDamage(err) }
 	m.feed = feed.New(&m.liveStore, cfg.MaxEventRingBytes)
 	m.queryReader = query.NewReader(&m.liveStore, m.Flush)
 	currentGeneration := database.CurrentGeneration

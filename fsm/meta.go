@@ -22,7 +22,8 @@ const (
 // loadState reads the meta row, the resident tables and the request log from the database.
 func loadState(ctx context.Context, db *database.DB, cfg *Config) (s *state, marker SnapshotMarker, feedBytes int64, err error) {
 	s = new(state)
-	s.SchemaVersion, s.MaxSchemaVersion = db.SchemaVersion(), schema.LastVersionOf(cfg.migrations)
+	s.SchemaVersion = db.SchemaVersion()
+	s.MaxSchemaVersion = schema.LastVersionOf(cfg.migrations)
 	marker, feedBytes, err = s.loadMeta(ctx, db)
 	if err != nil {
 		return nil, marker, 0, fmt.Errorf("load state: %w", database.ExplainError(db.Path, err))

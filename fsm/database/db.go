@@ -117,7 +117,8 @@ func Open(ctx context.Context, path string, list []schema.Migration) (*DB, error
 // connect opens the write connection and the read pools with the given DSNs, checks the database
 // and returns d.
 func (d *DB) connect(ctx context.Context, wdsn, rdsn string) (*DB, error) {
-	d.writerStatements, d.lookupStatements = map[string]*Statement{}, map[string]*sql.Stmt{}
+	d.writerStatements = map[string]*Statement{}
+	d.lookupStatements = map[string]*sql.Stmt{}
 	d.writerPool = openPool(wdsn, 1)
 	d.lookupPool = openPool(rdsn, lookupPoolSize)
 	d.ScanPool = openPool(rdsn, scanPoolSize)

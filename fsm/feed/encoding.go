@@ -160,16 +160,20 @@ func (r *eventReader) read(e *model.Event) {
 	code, fields := next(r, msgp.ReadUint8Bytes), next(r, msgp.ReadUint16Bytes)
 	var known bool
 	if code == 0 {
-		e.Type, e.Run = job.EventType(r.readString()), job.ID(next(r, msgp.ReadInt64Bytes))
-		e.Data, known = append(e.Data, next(r, msgp.ReadBytesZC)...), e.Type.IsCustom()
+		e.Type = job.EventType(r.readString())
+		e.Run = job.ID(next(r, msgp.ReadInt64Bytes))
+		e.Data = append(e.Data, next(r, msgp.ReadBytesZC)...)
+		known = e.Type.IsCustom()
 	} else {
 		e.Type, known = model.EventTypeOfCode(code)
 	}
 	r.malformed = r.malformed || !known
 	if fields&fieldJob != 0 {
 		r.previousJobID += job.ID(next(r, msgp.ReadInt64Bytes))
-		e.Job, e.State = r.previousJobID, job.State(next(r, msgp.ReadUint8Bytes))
-		e.JobType, e.Queue = r.readString(), r.readString()
+		e.Job = r.previousJobID
+		e.State = job.State(next(r, msgp.ReadUint8Bytes))
+		e.JobType = r.readString()
+		e.Queue = r.readString()
 	}
 	if fields&fieldAttempt != 0 {
 		e.Fence = job.Fence(next(r, msgp.ReadUint64Bytes))

@@ -97,7 +97,8 @@ func (r *eventRing) reset(base uint64) {
 	r.entries = nil
 	r.eventCount = 0
 	r.retainedBytes = 0
-	r.evictedThroughIndex, r.lastEventID = base, lastEventIDOfEntry(base)
+	r.evictedThroughIndex = base
+	r.lastEventID = lastEventIDOfEntry(base)
 	r.wakeAll()
 	r.mu.Unlock()
 }

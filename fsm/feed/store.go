@@ -26,7 +26,8 @@ func (f *Feed) storedEvents(ctx context.Context, cursor job.EventID, last uint64
 	var events []model.Event
 	err := f.eachStoredFeedEntry(ctx, cursor.Index, last, func(e *Entry) bool {
 		rest := eventsAfterCursor(e, cursor)
-		events, maxData = append(events, rest...), maxData-customEventBytes(rest)
+		events = append(events, rest...)
+		maxData = maxData - customEventBytes(rest)
 		return len(events) < limit && maxData > 0
 	})
 	return events, err

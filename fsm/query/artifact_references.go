@@ -118,7 +118,8 @@ func (s *referenceScan) scanReferrer(ctx context.Context, kind expiry.Kind, id j
 	}
 	query, scan := sqlRunDoc, s.scanRun
 	if kind == expiry.Batch {
-		query, scan = sqlBatchDoc, scanRow(s, func(b *model.Batch) string { return b.Namespace })
+		query = sqlBatchDoc
+		scan = scanRow(s, func(b *model.Batch) string { return b.Namespace })
 	}
 	return s.inReadTx(ctx, func() error {
 		return s.eachDoc(ctx, scan, query, id)

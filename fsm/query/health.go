@@ -75,7 +75,8 @@ func (rd *Reader) FirstPendingJobs(ctx context.Context, queue model.Key, jobType
 			return g.Selector == constraints.AgentSelector && g.PinnedVersion == constraints.PinnedVersion
 		})
 		if i < 0 {
-			i, groups = len(groups), append(groups, PendingGroup{Selector: constraints.AgentSelector, PinnedVersion: constraints.PinnedVersion, ReadyAt: record.NeverReadyTime})
+			i = len(groups)
+			groups = append(groups, PendingGroup{Selector: constraints.AgentSelector, PinnedVersion: constraints.PinnedVersion, ReadyAt: record.NeverReadyTime})
 		}
 		g := &groups[i]
 		g.Count++
@@ -87,7 +88,8 @@ func (rd *Reader) FirstPendingJobs(ctx context.Context, queue model.Key, jobType
 			return nil, err
 		}
 		if j != nil && j.WaitingSince() < g.ReadyAt {
-			g.Job, g.ReadyAt = j.ID, j.WaitingSince()
+			g.Job = j.ID
+			g.ReadyAt = j.WaitingSince()
 		}
 	}
 	groups = slices.DeleteFunc(groups, func(g PendingGroup) bool { return g.Job == 0 }) // removed since the first query

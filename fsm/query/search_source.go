@@ -254,7 +254,8 @@ func nextOrEnd[T ~string](names []T, after T) T {
 func placeSource(place string, s job.State, pinnedVersion string) candidateSource {
 	from, args := sqlFromQueueType, []any{place}
 	if pinnedVersion != "" {
-		from, args = sqlFromPin, append(args, pinnedVersion)
+		from = sqlFromPin
+		args = append(args, pinnedVersion)
 	}
 	return candidateSource{
 		fromWhereSQL: from + strconv.Itoa(int(s)), args: args, inNamespace: true,

@@ -107,7 +107,8 @@ func visitInlineLog(j *model.Job, i int, visit func(line job.LogLine, text []byt
 			line.Level = inlineLevels[level]
 		}
 		if flags&lineAfterGap != 0 {
-			line.DroppedLines, line.DroppedBytes = r.number(), r.number()
+			line.DroppedLines = r.number()
+			line.DroppedBytes = r.number()
 			line.Seq += line.DroppedLines
 		}
 		visit(line, r.bytes())

@@ -161,7 +161,8 @@ func decodeResults(index int64, b []byte, f func(at requestTime, result *storedR
 		result = storedResult{}
 		copy(result.key[:], r.bytes(len(result.key)))
 		copy(result.requestDigest[:], r.bytes(len(result.requestDigest)))
-		result.firstPart, result.partCount = r.uint32(), r.uint32()
+		result.firstPart = r.uint32()
+		result.partCount = r.uint32()
 		result.expiresAt = at.expiryClock + job.Duration(r.varint())
 		r.readResult(&result.firstPartResult)
 		result.firstPartResult.Index = uint64(index) //nolint:gosec // a log index
@@ -235,7 +236,8 @@ func (r *resultReader) readResult(to *command.Result) {
 	case encodingJobRange, encodingFullResult:
 		var first, n uint64
 		if kind == encodingJobRange {
-			first, n = r.uvarint(), r.uvarint()
+			first = r.uvarint()
+			n = r.uvarint()
 			if n > command.MaxItemsPerEntry {
 				r.malformed = true
 				return

@@ -108,7 +108,8 @@ func (s *Store) compactRange(tx *database.Tx, start job.ID) (int, error) {
 	}
 	var old []PackedJob
 	for _, x := range segmentsToMerge(list, docBytes(jobs)) {
-		old, jobs = append(old, x[0]), append(jobs, x...)
+		old = append(old, x[0])
+		jobs = append(jobs, x...)
 	}
 	sortPackedByID(jobs)
 	return len(jobs), s.rewriteSegments(tx, old, jobs)
@@ -151,7 +152,8 @@ func takePackableRows(tx *database.Tx, start job.ID) (jobs []PackedJob, err erro
 		p := packedFromDoc(job.ID(id), doc)
 		j, err := p.Decode()
 		if err == nil && IsPackable(j) {
-			jobs, ids = append(jobs, p), append(ids, p.ID)
+			jobs = append(jobs, p)
+			ids = append(ids, p.ID)
 		}
 		return err
 	})

@@ -110,7 +110,8 @@ func (t *ErrorGroupTable) UpdateForJobChange(old, next *model.Job, now job.Time)
 	g.LastFailedAt = now
 	g.NewestJob = next.ID
 	if f := next.Error; f != nil {
-		g.ErrorKind, g.NewestMessage = f.Kind, record.TruncateEventDetail(f.Message)
+		g.ErrorKind = f.Kind
+		g.NewestMessage = record.TruncateEventDetail(f.Message)
 	}
 	t.Put(key, g)
 }

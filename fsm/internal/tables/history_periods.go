@@ -83,7 +83,8 @@ func (t *HistoryPeriodTable) load(ctx context.Context) error {
 		var step, seq int64
 		row, err := database.DecodeRow[record.HistoryPeriod](r, &step, &seq)
 		if p := byStep[job.Duration(step)]; err == nil && p != nil {
-			p.seq, p.HistoryPeriod = seq, *row
+			p.seq = seq
+			p.HistoryPeriod = *row
 		}
 		return err
 	})

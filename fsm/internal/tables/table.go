@@ -118,7 +118,8 @@ func writeChanges[K comparable, V any, P record.DocumentPtr[V]](tx *database.Tx,
 			if st.index != nil {
 				columns = append(columns, st.index(c.Row)...)
 			}
-			query, columns = putSQL, append(columns, record.AppendChecksum(doc))
+			query = putSQL
+			columns = append(columns, record.AppendChecksum(doc))
 		}
 		if err := tx.Exec(query, columns...); err != nil {
 			return err

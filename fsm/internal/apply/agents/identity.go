@@ -44,7 +44,8 @@ const maxTokensPerIdentity = 100
 func (a *IdentityApplier) setIdentity(c *command.SetIdentity, r *command.Result) *job.Error {
 	next := &model.Identity{Name: c.Name, CreatedAt: a.Now, CreatedBy: a.Actor}
 	if old := a.Catalog.Identity(c.Name); old != nil {
-		*next, r.Existing = *old, true
+		*next = *old
+		r.Existing = true
 	}
 	if !c.Precondition.Holds(next.Rev) {
 		return fact.IdentityModified.Reject(c.Name)

@@ -105,7 +105,8 @@ func childOfRun(r *model.Run) *job.Child {
 	case !r.State.Ended():
 		c.State = job.Pending
 	case r.State == job.RunCompleted && r.OutputOmitted:
-		c.State, c.Error = job.Completed, jobs.ChildFailure("result_too_large", fact.ChildOutputTooLarge.Text())
+		c.State = job.Completed
+		c.Error = jobs.ChildFailure("result_too_large", fact.ChildOutputTooLarge.Text())
 	case r.State == job.RunCompleted:
 		c.State = job.Completed
 		c.Result = r.Output
@@ -172,7 +173,8 @@ func (a *Tracker) notifyParent(ref *job.Parent, outcome *job.Child) {
 // recordOutcome replaces the record of a child, and returns the new record. It omits a result that does not fit.
 func (a *Tracker) recordOutcome(j *model.Job, step string, old, next *job.Child) *job.Child {
 	if len(next.Result) > 0 && !jobs.ResultFits(j, next.Result) {
-		next.Result, next.Error = nil, jobs.ChildFailure(jobs.ErrHistoryTooLarge.Code, jobs.ErrHistoryTooLarge.Message)
+		next.Result = nil
+		next.Error = jobs.ChildFailure(jobs.ErrHistoryTooLarge.Code, jobs.ErrHistoryTooLarge.Message)
 	}
 	a.history.PutChild(j, step, old, next)
 	return next

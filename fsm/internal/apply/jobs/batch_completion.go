@@ -108,7 +108,8 @@ func (a *BatchApplier) reserveCallbackJobIDs(b *model.Batch, first bool) (list [
 // If the batch's creator may no longer submit the callback, the job is created in the failed state.
 func (a *BatchApplier) createCallback(b *model.Batch, t *model.Template) {
 	j := a.jobs.NewFromTemplate(b.Namespace, t, t.CreatedBy)
-	j.CallbackOf, j.MutableSpec().Batch = b.ID, b.Parent
+	j.CallbackOf = b.ID
+	j.MutableSpec().Batch = b.Parent
 	denied := a.PrincipalNamed(t.CreatedBy).CheckTemplate(b.Namespace, t, a.TypeDefaults(b.Namespace, t.Type))
 	if denied != nil {
 		j.State = job.Failed

@@ -386,7 +386,8 @@ func (a *Controller) deleteOrTrimJob(old *model.Job, trim bool) {
 // event, because events take up space too.
 func (a *Controller) trimJob(old *model.Job) {
 	j := old.Clone()
-	j.Trimmed, j.Rev = true, a.NextRev(old.ID, old.Rev)
+	j.Trimmed = true
+	j.Rev = a.NextRev(old.ID, old.Rev)
 	spec := j.MutableSpec()
 	spec.Payload = nil
 	spec.PayloadBytes = nil

@@ -228,7 +228,8 @@ func (a *Deduplicator) startCollecting(j *model.Job) {
 	first := record.JSONOrNull(j.Payload)
 	j.Collected = &model.Collected{Payloads: []job.JSON{first}, Bytes: len(first) + 2}
 	j.MutableSpec().Payload = nil
-	j.State, j.ReadyAt = job.Scheduled, a.LeaderClock.Add(j.Collect.Wait)
+	j.State = job.Scheduled
+	j.ReadyAt = a.LeaderClock.Add(j.Collect.Wait)
 }
 
 // startDebounceOrCollect schedules a new debounced or collecting job to wait for more submissions.
@@ -238,6 +239,7 @@ func (a *Deduplicator) startDebounceOrCollect(j *model.Job) {
 	case j.Collect != nil:
 		a.startCollecting(j)
 	case j.Debounce != nil:
-		j.State, j.ReadyAt = job.Scheduled, a.LeaderClock.Add(j.Debounce.Wait)
+		j.State = job.Scheduled
+		j.ReadyAt = a.LeaderClock.Add(j.Debounce.Wait)
 	}
 }

@@ -115,7 +115,8 @@ func (a *DependencyApplier) unlinkDependent(u pendingDependencyCleanup) {
 			continue
 		}
 		relations := model.CopyRelations(old)
-		relations.Dependents, relations.DependentsAwaitingRetry = entry.WithoutID(relations.Dependents, u.dependentID), entry.WithoutID(relations.DependentsAwaitingRetry, u.dependentID)
+		relations.Dependents = entry.WithoutID(relations.Dependents, u.dependentID)
+		relations.DependentsAwaitingRetry = entry.WithoutID(relations.DependentsAwaitingRetry, u.dependentID)
 		a.storeRelations(old, relations)
 		if old.Unique != nil {
 			a.dedup.queueReacquire(id) // the dependent may have taken this job's deduplication key, so this job may need to reacquire it

@@ -229,7 +229,8 @@ func (a *operationApplier) cancelOrFailOperation(c *command.StopOperation, r *co
 	o.Rev = a.NextRev(o.ID, o.Rev)
 	state := job.OperationCancelled
 	if c.Error != "" {
-		state, o.Error = job.OperationFailed, record.TruncateEventDetail(c.Error)
+		state = job.OperationFailed
+		o.Error = record.TruncateEventDetail(c.Error)
 	}
 	a.markOperationEnded(o, state)
 	a.rows.Put(o.Key(), o)

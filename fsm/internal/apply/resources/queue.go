@@ -87,7 +87,8 @@ func checkQueueEmpty(q *record.QueueInfo) *job.Error {
 	for _, s := range job.States {
 		if n := q.CountsByState[s]; n != 0 && (!s.Terminal() || s.DeadLetter()) {
 			has = append(has, fact.JobsInState.Text(n, s))
-			open, dead = open || !s.Terminal(), dead || s.DeadLetter()
+			open = open || !s.Terminal()
+			dead = dead || s.DeadLetter()
 		}
 	}
 	if len(has) == 0 {

@@ -27,7 +27,8 @@ func StepEndedMessage(j *model.Job) *model.RunMessage {
 	m := &model.RunMessage{Kind: model.RunStepEnded, Step: j.RunStep.Step, Item: j.RunStep.Item, Job: j.ID, State: job.StepFailed}
 	switch j.State { //nolint:exhaustive // only terminal states occur here
 	case job.Completed:
-		m.State, m.Payload = job.StepCompleted, StepOutput(j)
+		m.State = job.StepCompleted
+		m.Payload = StepOutput(j)
 		if len(m.Payload) > job.MaxStepOutputBytes {
 			m.Payload = nil
 			m.OutputOmitted = true

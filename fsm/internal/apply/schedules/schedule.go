@@ -77,7 +77,8 @@ func (a *Applier) setSchedule(c *command.SetSchedule, r *command.Result) *job.Er
 	}
 	next.ScheduleSpec = c.Spec
 	a.outcomes.adjustOutcomesForEdit(old, next)
-	next.UpdatedBy, next.FormerTypes = a.Actor, formerTypes(old, &c.Spec)
+	next.UpdatedBy = a.Actor
+	next.FormerTypes = formerTypes(old, &c.Spec)
 	next.Rev = a.Index
 	next.UpdatedAt = a.Now
 	if next.Queued != 0 {
@@ -113,7 +114,8 @@ func (a *Applier) setSchedule(c *command.SetSchedule, r *command.Result) *job.Er
 func (a *Applier) recordSupersededTicks(old, next *model.Schedule) {
 	t := model.Tick{Planned: old.Next, Count: 1, CountIsLowerBound: true, Action: job.TickChanged, Reason: fact.TimingChanged.Text()}
 	if old.Paused || old.Next <= old.LastResumedAt {
-		t.Action, t.Reason = job.TickPaused, fact.TimingChangedInPause.Text()
+		t.Action = job.TickPaused
+		t.Reason = fact.TimingChangedInPause.Text()
 	}
 	a.outcomes.recordUnfiredTicks(next, t)
 }

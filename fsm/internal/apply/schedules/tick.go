@@ -51,7 +51,8 @@ func (a *TickApplier) recordTick(c *command.RecordTick, r *command.Result) *job.
 	}
 	if wasProcessedEarly(old, c.Planned) && (c.Action.Fires() || c.Action == job.TickQueued) {
 		c = new(*c)
-		c.Action, c.Reason = job.TickSkipped, fact.TickProcessedEarly.Text()
+		c.Action = job.TickSkipped
+		c.Reason = fact.TickProcessedEarly.Text()
 	}
 	fires := c.Action.Fires()
 	if fires && old.Overlap != job.OverlapAllow && old.Open > 0 {
@@ -222,7 +223,8 @@ func (a *TickApplier) startScheduledRun(s *model.Schedule, planned job.Time, spe
 		own.Cause.ID = planned.String()
 	}
 	run := a.runs.NewRun(&own, "")
-	run.Namespace, run.CreatedBy = s.Namespace, s.ResponsibleIdentity()
+	run.Namespace = s.Namespace
+	run.CreatedBy = s.ResponsibleIdentity()
 	runs.AddInitiators(run, requestedBy, s.UpdatedBy)
 	a.runs.Store(nil, run)
 	a.Events.EmitRun(job.RunSubmitted, run, run.Workflow)

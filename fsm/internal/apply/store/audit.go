@@ -152,7 +152,8 @@ func (a *AuditLog) recordJob(action string, j *model.Job, e model.AuditEntry) {
 		a.append(e)
 	}
 	if access.IsAuditedType(j.Type) {
-		e.Action, e.Detail = action, j.AuditSubject()
+		e.Action = action
+		e.Detail = j.AuditSubject()
 		a.append(e)
 	}
 }

@@ -96,7 +96,8 @@ func CheckAction(j *model.Job, action model.JobAction) *job.Error {
 // NewJob allocates an ID and returns a new job with a copy of spec, without storing it.
 func (a *Jobs) NewJob(namespace string, spec *model.Spec) *model.Job {
 	j := a.NewJobWithoutID(namespace, spec)
-	j.ID, j.EventIndexes = a.IssueID(), AppendEventIndex(nil, a.Index)
+	j.ID = a.IssueID()
+	j.EventIndexes = AppendEventIndex(nil, a.Index)
 	return j
 }
 
@@ -123,7 +124,8 @@ func (a *Jobs) NewJobWithoutID(namespace string, spec *model.Spec) *model.Job {
 func (a *Jobs) NewFromTemplate(namespace string, t *model.Template, creator string) *model.Job {
 	defaults := a.TypeDefaults(namespace, t.Type)
 	spec, unevaluated := model.InstantiateTemplate(t, a.LeaderClock, defaults), model.TemplateSpecWithDefaults(t, defaults)
-	spec.CreatedBy, spec.DisplacementScope = creator, a.PrincipalNamed(creator).DisplacementScope(namespace, &unevaluated, defaults)
+	spec.CreatedBy = creator
+	spec.DisplacementScope = a.PrincipalNamed(creator).DisplacementScope(namespace, &unevaluated, defaults)
 	return a.NewJob(namespace, &spec)
 }
 
