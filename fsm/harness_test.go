@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"math"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/dbtest"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -47,8 +49,19 @@ func (ha *harness) snapshotRows() {
 	}
 	for i := 0; i < len(events) && len(ha.rowSnapshots) < maxRowSnapshots; i++ {
 		if row := events[i].Row; row != nil {
-			ha.rowSnapshots = append(ha.rowSnapshots, rowSnapshot{row, ha.encodeJob(row)})
+			doc := ha.encodeJob(row)
+			ha.rowSnapshots = append(ha.rowSnapshots, rowSnapshot{row, doc})
+			if fact.InDocument(doc) {
+				ha.checkWorded(row)
+			}
 		}
+	}
+}
+
+// checkWorded checks that no field that clients see holds a fact, whose delimiters are not valid UTF-8.
+func (ha *harness) checkWorded(row *model.Job) {
+	if text, _ := json.Marshal(row); bytes.Contains(text, []byte(`\ufffd`)) {
+		ha.t.Errorf("job %d has a fact in a field that wording.Job omits: %.2000s", row.ID, text)
 	}
 }
 

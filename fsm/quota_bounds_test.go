@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/wording"
 )
 
 // commandsByBound says why a namespace that is over its quotas cannot keep growing by repeating a
@@ -188,7 +189,7 @@ func TestResidentQuotaAllowsUrgentAndNeutralChanges(t *testing.T) {
 
 func TestAuditShowsQuotas(t *testing.T) {
 	t.Parallel()
-	got := store.AuditDetail(&command.SetQuotas{Limits: model.QuotaLimits{StoredBytes: 100}}, new(command.Result))
+	got := wording.Text(store.AuditDetail(&command.SetQuotas{Limits: model.QuotaLimits{StoredBytes: 100}}, new(command.Result)))
 	if !strings.Contains(got, "stored_bytes=100 resident_bytes=none") {
 		t.Errorf("got %q", got)
 	}

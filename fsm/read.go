@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/apply/resources"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/wording"
 )
@@ -350,5 +351,18 @@ func (m *Machine) LastID() job.ID {
 // ResultLogs returns copies of the matching result logs, in no particular order. match blocks the state
 // machine, and must not keep or modify its argument.
 func (m *Machine) ResultLogs(match func(*record.ResultLog) bool) []record.ResultLog {
-	return m.memory().ResultLogs.Matching(match)
+	logs := m.memory().ResultLogs.Matching(match)
+	for i := range logs {
+		logs[i].Counts = wording.Each(logs[i].Counts, wordResultCount)
+	}
+	return logs
+}
+
+func wordResultCount(c *record.ResultCount) *record.ResultCount {
+	if !fact.In(c.Error) {
+		return c
+	}
+	worded := *c
+	worded.Error = wording.Text(c.Error)
+	return &worded
 }

@@ -39,7 +39,7 @@ CREATE TABLE meta (
 	marker_term INTEGER NOT NULL DEFAULT 0,
 	marker_conf_index INTEGER NOT NULL DEFAULT 0,
 	marker_conf BLOB,
-	-- The running checksum of command results (fsm/apply_digest.go) and the term history. It is NULL
+	-- The running checksum of command results (fsm/internal/apply/digest.go) and the term history. It is NULL
 	-- in a new or newly restored database.
 	digest BLOB
 );
