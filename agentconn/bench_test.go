@@ -197,7 +197,7 @@ func BenchmarkIdleAgent(b *testing.B) {
 		}
 	}
 	used := float64(memoryInUse() - before)
-	for b.Loop() { //nolint:revive // only memory is measured
+	for b.Loop() { // only memory is measured
 	}
 	b.ReportMetric(used/agents, "B/agent")
 	b.ReportMetric(0, "ns/op")

@@ -79,7 +79,7 @@ func (a *app) chooseLoginContext() (string, error) {
 func (a *app) promptForToken(ctx context.Context) (string, error) {
 	read := func() ([]byte, error) { return bufio.NewReader(io.LimitReader(a.stdin, 4<<10)).ReadBytes('\n') }
 	if f, ok := a.stdin.(*os.File); ok {
-		fd := int(f.Fd()) //nolint:gosec // a file descriptor
+		fd := int(f.Fd())
 		if state, err := term.GetState(fd); err == nil {
 			defer term.Restore(fd, state) //nolint:errcheck // turns the echo back on after Ctrl-C
 			defer a.out.StderrPrintf("\n")

@@ -16,7 +16,7 @@ import (
 // --set.
 func (a *app) buildRunInput(ctx context.Context, workflow, text string, values map[string]string) (any, error) {
 	if text == "" && len(values) == 0 {
-		return nil, nil //nolint:nilnil // the definition has its defaults
+		return nil, nil // the definition has its defaults
 	}
 	input := map[string]any{}
 	if text != "" {

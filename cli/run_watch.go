@@ -151,11 +151,11 @@ func runProgressHash(r *api.Run) (sum uint64) {
 		s := &r.Steps[i]
 		sum = sum*31 + uint64(s.State)<<32 + uint64(s.StartCount)
 		if s.Loop != nil {
-			sum = sum*31 + uint64(s.Loop.Completed+s.Loop.Failed+s.Loop.Cancelled) //nolint:gosec // counts
+			sum = sum*31 + uint64(s.Loop.Completed+s.Loop.Failed+s.Loop.Cancelled)
 		}
 	}
 	for _, w := range r.Waiting {
-		sum = sum*31 + uint64(w.Run) + uint64(w.Iteration) //nolint:gosec // never negative
+		sum = sum*31 + uint64(w.Run) + uint64(w.Iteration)
 	}
 	return sum
 }

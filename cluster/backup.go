@@ -238,7 +238,7 @@ func (re *restorer) runRestoreRequest(ctx context.Context, r *raft.Raft, req *re
 
 func (re *restorer) restoreThroughRaft(ctx context.Context, r *raft.Raft, req *restoreRequest, f *os.File) error {
 	before, _ := re.cfg.Machine.AppliedPosition()
-	base, err := re.cfg.logIndexAfterRestore(max(r.LastIndex(), req.backupInfo.AppliedIndex, uint64(req.backupInfo.LastID))) //nolint:gosec // IDs are positive
+	base, err := re.cfg.logIndexAfterRestore(max(r.LastIndex(), req.backupInfo.AppliedIndex, uint64(req.backupInfo.LastID)))
 	if err != nil {
 		return err
 	}
@@ -275,5 +275,5 @@ func (re *restorer) restoreThroughRaft(ctx context.Context, r *raft.Raft, req *r
 // recovery. The result is greater than both the given index and the last ID that this node's state
 // machine has assigned.
 func (cfg *Config) logIndexAfterRestore(known uint64) (uint64, error) {
-	return cfg.nextCounterBase(max(known, uint64(cfg.Machine.LastID())), cfg.Clock.Now()) //nolint:gosec // IDs are positive
+	return cfg.nextCounterBase(max(known, uint64(cfg.Machine.LastID())), cfg.Clock.Now())
 }

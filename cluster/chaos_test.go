@@ -43,7 +43,7 @@ func runRandomFaults(t *testing.T, seed uint64) {
 		cfg.TrailingLogs, cfg.SnapshotThresholdBytes, cfg.SnapshotInterval = 1, 4<<10, 2*time.Second
 		cfg.LeaderWaitTimeout = time.Second
 	})
-	r := rand.New(rand.NewPCG(seed, 1)) //nolint:gosec // reproducible
+	r := rand.New(rand.NewPCG(seed, 1))
 	acked := map[job.ID]string{}
 	var mu sync.Mutex
 	ctx, stop := context.WithCancel(t.Context())

@@ -69,7 +69,7 @@ func TestCrashDuringSnapshotInstall(t *testing.T) {
 			add(l, 15)
 			c.compactLogs(t)
 			add(l, 5)
-			armed.Store(int32(offline + 1)) //nolint:gosec // small
+			armed.Store(int32(offline + 1))
 			c.start(t, offline)
 			n := c.node(offline)
 			n.expectRunError = true

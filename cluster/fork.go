@@ -82,7 +82,7 @@ func (n *Node) logTermHistory() (history fsm.TermHistory, applied fsm.TermSpan, 
 		}
 		history = history.Extend(&fsm.Entry{Index: next, Term: first.Term, Data: first.Data})
 		// Skip to the last command of the term.
-		end := next + uint64(sort.Search(int(last-next), func(i int) bool { return read(next+1+uint64(i)).Term != first.Term })) //nolint:gosec // a number of entries
+		end := next + uint64(sort.Search(int(last-next), func(i int) bool { return read(next+1+uint64(i)).Term != first.Term }))
 		for end > next && read(end).Type != raft.LogCommand {
 			end--
 		}

@@ -29,7 +29,7 @@ func TestRandomMembershipChanges(t *testing.T) {
 		}
 	}
 	for seed := first; seed < first+seeds; seed++ {
-		runSynctestCase(t, fmt.Sprintf("seed %d", seed), func(t *testing.T) { testRandomMembershipChanges(t, uint64(seed)) }) //nolint:gosec // small
+		runSynctestCase(t, fmt.Sprintf("seed %d", seed), func(t *testing.T) { testRandomMembershipChanges(t, uint64(seed)) })
 	}
 }
 
@@ -48,7 +48,7 @@ func testRandomMembershipChanges(t *testing.T, seed uint64) {
 	short := func(cfg *Config) {
 		cfg.TrailingLogs, cfg.SnapshotInterval, cfg.SnapshotLogRetention = 8, 3*time.Second, 2*time.Second
 	}
-	f := &membershipFuzzer{memCluster: newMemCluster(t, 3, short), rnd: rand.New(rand.NewPCG(seed, 0)), removedNodes: map[string]bool{}, configure: short} //nolint:gosec // a test
+	f := &membershipFuzzer{memCluster: newMemCluster(t, 3, short), rnd: rand.New(rand.NewPCG(seed, 0)), removedNodes: map[string]bool{}, configure: short}
 	f.submitJob("start")
 	for range testenv.NormalOrLong(30, 60) {
 		f.randomAction()

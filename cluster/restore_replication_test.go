@@ -38,8 +38,8 @@ func TestRestoreWithoutDiskSpace(t *testing.T) {
 		path, before, after := backUpBetweenSubmissions(t, c)
 		l := c.awaitLeaderIndex(t)
 		other := (l + 1) % 3
-		full.Store(int32(other + 1)) //nolint:gosec // small
-		time.Sleep(time.Second)      // wait until the node has reported its disk space to the leader
+		full.Store(int32(other + 1))
+		time.Sleep(time.Second) // wait until the node has reported its disk space to the leader
 		_, err := c.node(l).Restore(t.Context(), path, RestoreOptions{})
 		if job.KindOf(err) != job.Unavailable || !strings.Contains(err.Error(), string(dbNodeID(other))+" (20 MiB free)") {
 			t.Errorf("Restore returned %v, want an error that names the node with the full disk", err)

@@ -238,7 +238,7 @@ func (n *Node) takeSnapshot(r *raft.Raft) error {
 		trailing = n.cfg.TrailingLogs
 	}
 	average := max(size/max(entries, 1), 1)
-	trailing = min(trailing, max(minTrailingLogs, uint64(n.cfg.SnapshotThresholdBytes/2/average))) //nolint:gosec // positive
+	trailing = min(trailing, max(minTrailingLogs, uint64(n.cfg.SnapshotThresholdBytes/2/average)))
 	n.reconfigureRaft(r, func(c *raft.ReloadableConfig) { c.TrailingLogs = trailing })
 	err := r.Snapshot().Error()
 	if errors.Is(err, raft.ErrNothingNewToSnapshot) || errors.Is(err, raft.ErrRaftShutdown) {

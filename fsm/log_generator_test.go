@@ -518,7 +518,7 @@ func (a *logGenerator) applyRandomEntries(entries int) {
 			if a.oneIn(6) {
 				items[i].Request = command.NewIdempotentRequest(fmt.Sprint("request-", a.rng.IntN(400)), []byte{byte(a.rng.IntN(2))})
 				items[i].Request.TTL = job.Duration(a.rng.IntN(60))
-				items[i].RequestPart = uint32(a.rng.IntN(4)) //nolint:gosec // small
+				items[i].RequestPart = uint32(a.rng.IntN(4))
 			}
 		}
 		for i, r := range a.modelHarness.applyItems(items...) {

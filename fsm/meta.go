@@ -73,15 +73,15 @@ func (s *state) loadMeta(ctx context.Context, db *database.DB) (marker SnapshotM
 // the flushed rows.
 func (f *flushBatch) writeMeta(tx *database.Tx, feedBytes int64) error {
 	if m := f.snapshotMarker; m != nil {
-		if err := tx.Exec(sqlPutMarker, int64(m.Index), int64(m.Term), int64(m.ConfigurationIndex), record.CopyWithChecksum(m.Configuration)); err != nil { //nolint:gosec // log indexes
+		if err := tx.Exec(sqlPutMarker, int64(m.Index), int64(m.Term), int64(m.ConfigurationIndex), record.CopyWithChecksum(m.Configuration)); err != nil {
 			return err
 		}
 	}
 	if err := writeDigest(tx, f.digest, f.terms); err != nil {
 		return err
 	}
-	return tx.Exec(sqlPutMeta, int64(f.appliedIndex), int64(f.appliedTerm), int64(f.LastEntryTime), int64(f.LastIssuedID), f.LastLogChunkID, f.ClusterID, //nolint:gosec // log indexes
-		int64(f.FeedTrimmedIndex), feedBytes, int64(f.raftConfig.logIndex), record.CopyWithChecksum(f.raftConfig.encoded)) //nolint:gosec // log indexes
+	return tx.Exec(sqlPutMeta, int64(f.appliedIndex), int64(f.appliedTerm), int64(f.LastEntryTime), int64(f.LastIssuedID), f.LastLogChunkID, f.ClusterID,
+		int64(f.FeedTrimmedIndex), feedBytes, int64(f.raftConfig.logIndex), record.CopyWithChecksum(f.raftConfig.encoded))
 }
 
 // writeDigest stores the digest, followed by the term history. Both must match the stored rows, so

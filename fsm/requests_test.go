@@ -23,7 +23,7 @@ func submitsSharingRequestID(id string, n int) []command.Item {
 	items := make([]command.Item, n)
 	r := command.NewIdempotentRequest(id, []byte("batch"))
 	for i := range items {
-		items[i] = command.Item{Request: r, RequestPart: uint32(i), Command: submitCommand(nil)} //nolint:gosec // small
+		items[i] = command.Item{Request: r, RequestPart: uint32(i), Command: submitCommand(nil)}
 	}
 	return items
 }
@@ -336,7 +336,7 @@ func BenchmarkRequests(b *testing.B) {
 						items[i].Request = command.NewIdempotentRequest(fmt.Sprintf("single-request-of-%d", n))
 						n++
 					case "batch":
-						items[i].Request, items[i].RequestPart = r, uint32(i) //nolint:gosec // small
+						items[i].Request, items[i].RequestPart = r, uint32(i)
 					}
 				}
 				entries := []Entry{g.encodeEntry(b, items)}

@@ -20,7 +20,7 @@ func BenchmarkReadSegmentJobs(b *testing.B) {
 		n = 100_000
 	}
 	m := benchMachine(b)
-	r := rand.New(rand.NewPCG(1, 2)) //nolint:gosec // a benchmark
+	r := rand.New(rand.NewPCG(1, 2))
 	g := &lifecycleGenerator{lastIndex: 1, now: 1_700_000_000_000}
 	for done := 0; done < n; done += jobsPerEntry {
 		applyAll(b, m, g.nextWithPayload(b, func() job.JSON {

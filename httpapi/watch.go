@@ -48,7 +48,7 @@ func askToReconnect(x *rest.Exchange, err error) bool {
 		return false
 	}
 	startEmptyStream(x)
-	_, _ = fmt.Fprintf(x, ": %s\nretry: %d\n\n", p.Code, 1000+rand.N(2000)) //nolint:gosec // the delay only spreads out the clients
+	_, _ = fmt.Fprintf(x, ": %s\nretry: %d\n\n", p.Code, 1000+rand.N(2000)) // the delay only spreads out the clients
 	return true
 }
 

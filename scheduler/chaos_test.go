@@ -175,7 +175,7 @@ func TestChaosKeepsGuarantees(t *testing.T) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			runWithHarness(t, Config{}, func(h *harness) {
 				c := &chaosDriver{
-					harness: h, rnd: rand.New(rand.NewPCG(seed, 99)), //nolint:gosec // not a secret
+					harness: h, rnd: rand.New(rand.NewPCG(seed, 99)),
 					atMostOnce: make(map[job.ID]bool), startCountByJob: make(map[job.ID]int),
 				}
 				for i := range 4 {

@@ -70,7 +70,7 @@ func (c *circuit) chooseProbe(g *readyGroup, now time.Duration) (window.Job, boo
 	if len(jobs) == 0 {
 		return window.Job{}, false
 	}
-	if i := rand.IntN(2 * len(jobs)); i < len(jobs) { //nolint:gosec // not a secret
+	if i := rand.IntN(2 * len(jobs)); i < len(jobs) {
 		return jobs[i], true
 	}
 	return slices.MaxFunc(jobs, func(a, b window.Job) int { return cmp.Compare(a.ID, b.ID) }), true
@@ -234,7 +234,7 @@ func (t *leaderTerm) allowProbe(c *circuit, now time.Duration) {
 	if len(candidates) == 0 {
 		return
 	}
-	g := candidates[rand.IntN(len(candidates))] //nolint:gosec // not a secret
+	g := candidates[rand.IntN(len(candidates))]
 	c.probeGroup = g
 	if g.blockedBy == &t.gates.blocker {
 		t.limiters.stopWaiting(g)

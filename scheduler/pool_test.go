@@ -107,7 +107,7 @@ func TestAgentSelectors(t *testing.T) {
 func TestRequiresMatchesReferenceModel(t *testing.T) {
 	t.Parallel()
 	runWithHarness(t, Config{}, func(h *harness) {
-		r := rand.New(rand.NewPCG(1, 2)) //nolint:gosec // a test repeats itself
+		r := rand.New(rand.NewPCG(1, 2))
 		label := func() string { return fmt.Sprint("v", r.IntN(4)) }
 		requires := func() string {
 			return []string{"", "x=" + label(), "x!=" + label(), "x=" + label() + ",y=" + label(), fmt.Sprint("id=a", r.IntN(12)), "group=" + label(), "y", `labels.x == "` + label() + `" || id == "a1"`}[r.IntN(8)]

@@ -144,6 +144,6 @@ const refillPageSize = 4 << 10
 func windowJobOf(r query.ReadyJob) window.Job {
 	return window.Job{
 		ID: r.ID, ReadyAt: r.ReadyAt, StartDeadline: r.StartDeadline, NeedsFreeSlot: r.NeedsFreeSlot, AtMostOnce: r.AtMostOnce,
-		Priority: int8(r.Priority), SizeKiB: uint32(r.MemoryBytes >> 10), //nolint:gosec // 0 to 9; megabytes
+		Priority: int8(r.Priority), SizeKiB: uint32(r.MemoryBytes >> 10), // 0 to 9; megabytes
 	}
 }

@@ -172,5 +172,5 @@ func jittered(d job.Duration, exact bool) job.Duration {
 	if exact || d <= 0 {
 		return d
 	}
-	return max(1, job.Duration(float64(d)*(0.75+0.5*rand.Float64()))) //nolint:gosec // not a secret
+	return max(1, job.Duration(float64(d)*(0.75+0.5*rand.Float64())))
 }

@@ -151,7 +151,7 @@ func TestCanceledJobsReleaseTheirGroupsAndPools(t *testing.T) {
 }
 
 // The test measures the heap, so it must not run in parallel.
-func TestGroupEstimateCoversRetainedHeap(t *testing.T) { //nolint:paralleltest // see above
+func TestGroupEstimateCoversRetainedHeap(t *testing.T) {
 	testenv.SkipIfShort(t)
 	heap := func() int {
 		var m runtime.MemStats

@@ -114,6 +114,14 @@ shell_scripts() {
 	git grep -nIE --untracked '^#(!.*[/ ]| shellcheck shell=)(ba)?sh( |$)' | awk -F: '$2 == 1 { print $1 }'
 }
 
+# stale_nolint prints the nolint comments that name no linter, or one that .golangci.yml does not
+# enable. The nolintlint linter ignores the latter.
+stale_nolint() {
+	local enabled
+	enabled=$(sed -n '/^  enable:/,/^$/s/^    - //p' .golangci.yml | paste -sd '|' -)
+	git grep -nE --untracked -e '// ?nolint' --and --not -e "//nolint:(($enabled),?)+( |\$)" -- '*.go'
+}
+
 step_lint() {
 	local unformatted shellcheck
 	unformatted=$(files '*.go' ':!*_gen.go' ':!*_gen_test.go' | xargs -0 -r env GOWORK=off go tool -modfile=tools.mod gofumpt -l)

@@ -30,7 +30,7 @@ func (s *Server) attemptSecrets(ctx context.Context, namespace string, id job.ID
 	case err != nil && !errors.Is(err, job.ErrJobNotFound):
 		return nil, err
 	case err != nil || j.Namespace != namespace || len(j.Secrets) == 0:
-		return nil, nil //nolint:nilnil // there is nothing to mask, and the leader discards the messages for an unknown job
+		return nil, nil // there is nothing to mask, and the leader discards the messages for an unknown job
 	}
 	i := slices.IndexFunc(j.Attempts, func(a job.Attempt) bool { return a.Fence == fence })
 	values, err := s.secrets.Keys.Values(s.stateMachine, namespace, j.Secrets...)

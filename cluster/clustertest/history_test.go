@@ -154,12 +154,12 @@ func (h *clientHistory) runWithClients(seed uint64, writers, readers int, f func
 	ctx, cancel := context.WithCancel(context.Background())
 	var all sync.WaitGroup
 	for i := range writers {
-		all.Go(func() { h.writeLoop(ctx, i, rand.New(rand.NewPCG(seed, uint64(i)+10))) }) //nolint:gosec // reproducible
+		all.Go(func() { h.writeLoop(ctx, i, rand.New(rand.NewPCG(seed, uint64(i)+10))) })
 	}
 	for i := range readers {
-		all.Go(func() { h.readLoop(ctx, rand.New(rand.NewPCG(seed, uint64(i)+1000))) }) //nolint:gosec // reproducible
+		all.Go(func() { h.readLoop(ctx, rand.New(rand.NewPCG(seed, uint64(i)+1000))) })
 	}
-	f(rand.New(rand.NewPCG(seed, 2))) //nolint:gosec // reproducible
+	f(rand.New(rand.NewPCG(seed, 2)))
 	cancel()
 	all.Wait()
 }

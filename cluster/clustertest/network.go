@@ -49,7 +49,7 @@ type endpoint struct {
 // jitter of faults that are added later.
 func NewNetwork(seed uint64) *Network {
 	return &Network{
-		rand:      rand.New(rand.NewPCG(seed, 1)), //nolint:gosec // reproducible on purpose
+		rand:      rand.New(rand.NewPCG(seed, 1)),
 		endpoints: map[string]*endpoint{}, faults: map[directedLink]LinkFaults{},
 		raftBlockedNodes: map[string]bool{}, callCountByMethod: map[string]int{},
 	}

@@ -65,7 +65,7 @@ func saltFromPrefix(prefix []byte) saltedChecksummer {
 
 func (s saltedChecksummer) checksum(data []byte, offset int64) []byte {
 	nonce := make([]byte, s.gmac.NonceSize())
-	byteOrder.PutUint64(nonce, uint64(offset)) //nolint:gosec // not negative
+	byteOrder.PutUint64(nonce, uint64(offset))
 	return s.gmac.Seal(nil, nonce, nil, data)
 }
 
@@ -111,8 +111,8 @@ func appendRecord(b []byte, logs []*raft.Log) []byte {
 		b = binary.AppendUvarint(b, uint64(len(l.Extensions)))
 		b = append(b, l.Extensions...)
 	}
-	byteOrder.PutUint32(b[start+magicAndSaltBytes:], uint32(len(b)-start-recordHeaderBytes)) //nolint:gosec // larger records bypass the journal
-	byteOrder.PutUint32(b[start+magicAndSaltBytes+4:], uint32(len(logs)))                    //nolint:gosec // a length
+	byteOrder.PutUint32(b[start+magicAndSaltBytes:], uint32(len(b)-start-recordHeaderBytes)) // larger records bypass the journal
+	byteOrder.PutUint32(b[start+magicAndSaltBytes+4:], uint32(len(logs)))
 	padded := (len(b) + checksumBytes + journalPageBytes - 1) / journalPageBytes * journalPageBytes
 	return append(b, make([]byte, padded-len(b))...)
 }

@@ -18,7 +18,7 @@ import (
 func makeEntries(term, from, to uint64, size int) (logs []*raft.Log) {
 	for i := from; i <= to; i++ {
 		data := bytes.Repeat([]byte{byte(i)}, size)
-		logs = append(logs, &raft.Log{Index: i, Term: term, Data: data, Extensions: CommandChecksum(data), AppendedAt: time.Unix(int64(i), 5)}) //nolint:gosec // small
+		logs = append(logs, &raft.Log{Index: i, Term: term, Data: data, Extensions: CommandChecksum(data), AppendedAt: time.Unix(int64(i), 5)})
 	}
 	return logs
 }

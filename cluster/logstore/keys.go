@@ -102,7 +102,7 @@ func (s *Store) LatestRaftConfiguration() ([]byte, error) {
 // backup's snapshot marker and the size of the backup.
 func (s *Store) SetPendingRestore(marker uint64, size int64) error {
 	b := binary.BigEndian.AppendUint64(nil, marker)
-	return s.Set(KeyPendingRestore, binary.BigEndian.AppendUint64(b, uint64(size))) //nolint:gosec // not negative
+	return s.Set(KeyPendingRestore, binary.BigEndian.AppendUint64(b, uint64(size)))
 }
 
 // PendingRestore returns the values stored by SetPendingRestore, or zeros if no restore is pending.
@@ -111,7 +111,7 @@ func (s *Store) PendingRestore() (marker uint64, size int64, _ error) {
 	if err != nil || len(b) != 16 {
 		return 0, 0, err
 	}
-	return binary.BigEndian.Uint64(b), int64(binary.BigEndian.Uint64(b[8:])), nil //nolint:gosec // a size
+	return binary.BigEndian.Uint64(b), int64(binary.BigEndian.Uint64(b[8:])), nil
 }
 
 func getOrZero[T any](get func([]byte) (T, error), key []byte) (T, error) {

@@ -25,7 +25,7 @@ const sigevSignal = 0 // SIGEV_SIGNAL: send a signal to the process
 func newKillTimer() (killTimer, error) {
 	t := &kernelTimer{}
 	event := sigevent{signo: int32(unix.SIGKILL), notify: sigevSignal}
-	_, _, errno := unix.Syscall(unix.SYS_TIMER_CREATE, unix.CLOCK_MONOTONIC, uintptr(unsafe.Pointer(&event)), uintptr(unsafe.Pointer(&t.id))) //nolint:gosec // the kernel's interface
+	_, _, errno := unix.Syscall(unix.SYS_TIMER_CREATE, unix.CLOCK_MONOTONIC, uintptr(unsafe.Pointer(&event)), uintptr(unsafe.Pointer(&t.id)))
 	if errno != 0 {
 		return nil, fmt.Errorf("create a timer: %w", errno)
 	}
@@ -34,7 +34,7 @@ func newKillTimer() (killTimer, error) {
 
 func (t *kernelTimer) reset(d time.Duration) error {
 	when := unix.ItimerSpec{Value: unix.NsecToTimespec(d.Nanoseconds())}
-	_, _, errno := unix.Syscall6(unix.SYS_TIMER_SETTIME, uintptr(t.id), 0, uintptr(unsafe.Pointer(&when)), 0, 0, 0) //nolint:gosec // the kernel's interface
+	_, _, errno := unix.Syscall6(unix.SYS_TIMER_SETTIME, uintptr(t.id), 0, uintptr(unsafe.Pointer(&when)), 0, 0, 0)
 	if errno != 0 {
 		return fmt.Errorf("set a timer: %w", errno)
 	}

@@ -50,7 +50,7 @@ func writeHello(w io.Writer, h hello) error {
 	if err != nil {
 		return err
 	}
-	frame := binary.BigEndian.AppendUint16(nil, uint16(len(body))) //nolint:gosec // a few IDs and an address
+	frame := binary.BigEndian.AppendUint16(nil, uint16(len(body)))
 	_, err = w.Write(append(frame, body...))
 	return err
 }

@@ -39,7 +39,7 @@ func keepClusterAccess(ctx context.Context, tx *sql.Tx, to *RestoreTarget, exist
 
 // replaceTable replaces all rows of a table with those of the same table in another database.
 func replaceTable(ctx context.Context, tx *sql.Tx, from *database.DB, table string) error {
-	if _, err := tx.ExecContext(ctx, "DELETE FROM "+table); err != nil { //nolint:gosec // a constant table name
+	if _, err := tx.ExecContext(ctx, "DELETE FROM "+table); err != nil {
 		return err
 	}
 	return copyRows(ctx, tx, from, table)
@@ -52,7 +52,7 @@ func copyRows(ctx context.Context, tx *sql.Tx, from *database.DB, table string) 
 		if err != nil {
 			return err
 		}
-		_, err = tx.ExecContext(ctx, "INSERT OR REPLACE INTO "+table+" VALUES (?"+strings.Repeat(", ?", len(values)-1)+")", values...) //nolint:gosec // a constant table name
+		_, err = tx.ExecContext(ctx, "INSERT OR REPLACE INTO "+table+" VALUES (?"+strings.Repeat(", ?", len(values)-1)+")", values...)
 		return err
 	})
 }

@@ -48,7 +48,7 @@ func encodeTrailer(n int64, sum []byte, diverged bool) []byte {
 	if diverged {
 		magic = divergedMagic
 	}
-	b := binary.BigEndian.AppendUint64([]byte(magic), uint64(n)) //nolint:gosec // a size
+	b := binary.BigEndian.AppendUint64([]byte(magic), uint64(n))
 	return append(b, sum...)
 }
 

@@ -86,7 +86,7 @@ func (e *Entry) Append(b []byte) ([]byte, error) {
 	b = append(b, entryFormatByte)
 	b = msgp.AppendInt64(b, int64(e.LeaderTime))
 	b = msgp.AppendString(b, e.WriterVersion)
-	b = msgp.AppendArrayHeader(b, uint32(len(e.Items))) //nolint:gosec // bounded by MaxItemsPerEntry
+	b = msgp.AppendArrayHeader(b, uint32(len(e.Items))) // bounded by MaxItemsPerEntry
 	var err error
 	var before *Item
 	for i := range e.Items {

@@ -115,8 +115,8 @@ func TestEntry(t *testing.T) {
 	t.Run("every kind survives a round trip", func(t *testing.T) {
 		e := &Entry{LeaderTime: 1_700_000_000_000, WriterVersion: "v1.2.3"}
 		for i, c := range sampleCommands() {
-			e.Items = append(e.Items, Item{Request: NewIdempotentRequest(fmt.Sprint("request-", i)), RequestPart: uint32(i), Command: c}, //nolint:gosec // small
-				Item{Request: NewIdempotentRequest(fmt.Sprint("request-", i)), RequestPart: uint32(i + 1), Command: c}, Item{Command: c}) //nolint:gosec // small
+			e.Items = append(e.Items, Item{Request: NewIdempotentRequest(fmt.Sprint("request-", i)), RequestPart: uint32(i), Command: c},
+				Item{Request: NewIdempotentRequest(fmt.Sprint("request-", i)), RequestPart: uint32(i + 1), Command: c}, Item{Command: c})
 		}
 		b := mustEncodeEntry(t, e)
 		got, err := Decode(b)
@@ -284,7 +284,7 @@ func FuzzDecode(f *testing.F) {
 	all := &Entry{LeaderTime: 5, WriterVersion: "v"}
 	for i, c := range sampleCommands() {
 		f.Add(mustEncodeEntry(f, &Entry{LeaderTime: job.Time(i), Items: []Item{{Request: NewIdempotentRequest("r"), Command: c}}}))
-		all.Items = append(all.Items, Item{Command: c}, Item{Request: NewIdempotentRequest("q"), RequestPart: uint32(i), Command: c}) //nolint:gosec // small
+		all.Items = append(all.Items, Item{Command: c}, Item{Request: NewIdempotentRequest("q"), RequestPart: uint32(i), Command: c})
 	}
 	f.Add(mustEncodeEntry(f, all))
 	f.Add(mustEncodeEntry(f, scopedEntry()))

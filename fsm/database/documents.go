@@ -88,7 +88,7 @@ func EditDoc[T any, P record.DocumentPtr[T]](ctx context.Context, tx *sql.Tx, ta
 	case err != nil:
 		return err
 	case !change(row):
-		_, err := tx.ExecContext(ctx, "DELETE FROM "+table+where, key...) //nolint:gosec // constant names
+		_, err := tx.ExecContext(ctx, "DELETE FROM "+table+where, key...)
 		return err
 	case found:
 		return WriteDoc(ctx, tx, "UPDATE "+table+" SET doc = ?"+where, P(row), key...)

@@ -15,7 +15,7 @@ func preallocate(path string, size int64) error {
 		return err
 	}
 	for {
-		err = unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, max(size, 1)) //nolint:gosec // a file descriptor
+		err = unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, max(size, 1))
 		if !errors.Is(err, unix.EINTR) {
 			break
 		}

@@ -137,7 +137,7 @@ func decodeEntry(index uint64, b []byte) (*Entry, error) {
 	entry.events = make([]model.Event, n)
 	for i := range entry.events {
 		e := &entry.events[i]
-		e.ID, e.Time = job.EventID{Index: index, N: uint32(i)}, entry.time //nolint:gosec // below len(b)
+		e.ID, e.Time = job.EventID{Index: index, N: uint32(i)}, entry.time
 		r.read(e)
 	}
 	if r.malformed || len(r.rest) != 0 {

@@ -35,7 +35,7 @@ func (f *Feed) storedEvents(ctx context.Context, cursor job.EventID, last uint64
 
 // storesEventsThrough reports whether SQLite contains any events at or before the given log index.
 func (f *Feed) storesEventsThrough(ctx context.Context, index uint64) (found bool, err error) {
-	err = f.liveStore.QueryRows(ctx, sqlFeedHasRowThrough, []any{int64(index)}, func(database.RowScanner) (bool, error) { //nolint:gosec // a log index
+	err = f.liveStore.QueryRows(ctx, sqlFeedHasRowThrough, []any{int64(index)}, func(database.RowScanner) (bool, error) {
 		found = true
 		return false, nil
 	})
@@ -45,13 +45,13 @@ func (f *Feed) storesEventsThrough(ctx context.Context, index uint64) (found boo
 // eachStoredFeedEntry calls visit for each stored entry in an inclusive range of log indexes, until
 // visit returns false.
 func (f *Feed) eachStoredFeedEntry(ctx context.Context, first, last uint64, visit func(*Entry) bool) error {
-	return f.liveStore.QueryRows(ctx, sqlReadFeed, []any{int64(first), int64(min(last, 1<<63-1))}, func(r database.RowScanner) (bool, error) { //nolint:gosec // log indexes
+	return f.liveStore.QueryRows(ctx, sqlReadFeed, []any{int64(first), int64(min(last, 1<<63-1))}, func(r database.RowScanner) (bool, error) {
 		var index int64
 		doc, err := r.ScanDoc(&index)
 		if err != nil {
 			return false, err
 		}
-		e, err := decodeEntry(uint64(index), doc) //nolint:gosec // a log index
+		e, err := decodeEntry(uint64(index), doc)
 		if err != nil {
 			return false, err
 		}
@@ -72,7 +72,7 @@ func (f *Feed) TrimIndexForSize(limit int64) (through uint64, err error) {
 		if err := r.Scan(&index, &n); err != nil {
 			return false, err
 		}
-		through = uint64(index) //nolint:gosec // a log index
+		through = uint64(index)
 		excess -= n
 		return excess > 0, nil
 	})
@@ -96,7 +96,7 @@ func (f *Feed) Write(tx *database.Tx, entries []*Entry, trimmed, restoreIndex ui
 	for _, e := range entries {
 		doc = record.AppendChecksum(appendEntry(doc[:0], e))
 		f.storedBytesAfterFlush += int64(len(doc))
-		if err := tx.Exec(sqlPutFeed, int64(e.logIndex), doc); err != nil { //nolint:gosec // a log index
+		if err := tx.Exec(sqlPutFeed, int64(e.logIndex), doc); err != nil {
 			return 0, err
 		}
 	}
@@ -109,7 +109,7 @@ func (f *Feed) Write(tx *database.Tx, entries []*Entry, trimmed, restoreIndex ui
 	if trimmed <= max(f.deletedThroughIndex, restoreIndex) {
 		return f.storedBytesAfterFlush, nil
 	}
-	through := int64(trimmed) //nolint:gosec // a log index
+	through := int64(trimmed)
 	err = tx.Query(sqlFeedBytesThrough, []int64{through}, func(row []driver.Value) error {
 		n, _ := row[0].(int64)
 		f.storedBytesAfterFlush -= n

@@ -8,7 +8,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-const sqlExpiredWatchTokens = `SELECT name FROM watch_tokens INDEXED BY watch_tokens_due WHERE due <= ? ORDER BY due LIMIT ?` //nolint:gosec // not a credential
+const sqlExpiredWatchTokens = `SELECT name FROM watch_tokens INDEXED BY watch_tokens_due WHERE due <= ? ORDER BY due LIMIT ?`
 
 // WatchToken returns the watch token with the given ID, or nil. The token may no longer be valid.
 func (rd *Reader) WatchToken(ctx context.Context, id string) (*model.WatchToken, error) {

@@ -21,7 +21,7 @@ const (
 )
 
 func binOf(d job.Duration) int64 {
-	shift := max(bits.Len64(uint64(d/binsPerDoubling))-1, 0) //nolint:gosec // samples are not negative
+	shift := max(bits.Len64(uint64(d/binsPerDoubling))-1, 0)
 	return int64(shift)*binsPerDoubling + int64(d>>shift)
 }
 

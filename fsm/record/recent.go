@@ -15,10 +15,10 @@ const (
 // LastMinute returns the total count for the last minute. It adds up the six most recent complete
 // ten-second slots, so the result omits up to ten seconds before now.
 func (c SlidingWindowCounts) LastMinute(now job.Time) (n int64) {
-	slot := uint64(now / job.Time(RecentSlotWidth)) //nolint:gosec // timestamps are not negative
+	slot := uint64(now / job.Time(RecentSlotWidth))
 	for _, v := range c {
 		if at := v >> 32; at < slot && at+RecentSlotCount > slot {
-			n += int64(v & (1<<32 - 1)) //nolint:gosec // 32 bits
+			n += int64(v & (1<<32 - 1))
 		}
 	}
 	return n
@@ -26,7 +26,7 @@ func (c SlidingWindowCounts) LastMinute(now job.Time) (n int64) {
 
 // CountRecent adds an event to counts that have the layout of SlidingWindowCounts.
 func CountRecent(c *[RecentSlotCount]uint64, now job.Time) {
-	slot := uint64(now / job.Time(RecentSlotWidth)) //nolint:gosec // timestamps are not negative
+	slot := uint64(now / job.Time(RecentSlotWidth))
 	at := &c[slot%RecentSlotCount]
 	if *at>>32 != slot {
 		*at = slot << 32

@@ -145,7 +145,7 @@ func checkWaiterRetainsNoRow(t *testing.T, query string) {
 		runtime.GC()
 		var m runtime.MemStats
 		runtime.ReadMemStats(&m)
-		return int64(m.HeapAlloc) //nolint:gosec // the heap is far smaller than MaxInt64
+		return int64(m.HeapAlloc)
 	}
 	before := live()
 	defer fill(inFlight, memory.Output)()

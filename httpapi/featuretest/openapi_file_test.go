@@ -38,7 +38,7 @@ func TestOpenAPIFile(t *testing.T) {
 func checkGeneratedFile(t *testing.T, path string, served []byte) {
 	t.Helper()
 	if *updateOpenAPIFile {
-		if err := os.WriteFile(path, served, 0o644); err != nil { //nolint:gosec // a public document
+		if err := os.WriteFile(path, served, 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}

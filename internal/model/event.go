@@ -90,7 +90,7 @@ var (
 	eventTypeCodes        = func() map[job.EventType]uint8 {
 		codes := make(map[job.EventType]uint8)
 		for i, name := range builtinEventTypeNames {
-			codes[job.EventType(name)] = uint8(i + 1) //nolint:gosec // there are fewer than 256 built-in types
+			codes[job.EventType(name)] = uint8(i + 1) // there are fewer than 256 built-in types
 		}
 		return codes
 	}()

@@ -108,7 +108,7 @@ func (a *approvalStep) outputJSON(votes []job.Vote) job.JSON {
 			out.Form = votes[i].Form
 		}
 	}
-	raw, _ := json.Marshal(out) //nolint:errchkjson // the form is valid JSON
+	raw, _ := json.Marshal(out) // the form is valid JSON
 	return orNull(raw)
 }
 
@@ -174,7 +174,7 @@ func (d *Definition) RouteVote(r *model.Run, w Env, m *model.RunMessage) (job.ID
 	}
 	st := waiting[0].stepState(s)
 	m.AttemptID = st.AttemptID
-	return waiting[0].run.ID, s.handler.(*approvalStep).checkVote(st, m, (*schema.Schema).Check) //nolint:forcetypeassert // checked by Approval
+	return waiting[0].run.ID, s.handler.(*approvalStep).checkVote(st, m, (*schema.Schema).Check) // checked by Approval
 }
 
 func ambiguousVoteError(s *step, waiting []*runView) *job.Error {

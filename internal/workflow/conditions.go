@@ -58,7 +58,7 @@ func (c *EventConditionCache) ConditionForStep(d *Definition, stepID string, loa
 		c.countedDefinitions[d] = struct{}{}
 		c.retainedBytes += d.estimatedHeapBytes
 	}
-	x := new(*s.handler.(*waitStep).event) //nolint:forcetypeassert // checked by waitsForEvent
+	x := new(*s.handler.(*waitStep).event) // checked by waitsForEvent
 	x.waitingStep = s
 	c.retainedBytes += conditionOverheadBytes
 	if x.condition == nil || x.condition.readsOnly(triggerPayloadRoot) {

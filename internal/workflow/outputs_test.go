@@ -227,7 +227,7 @@ func TestLargeValuesHaveLimits(t *testing.T) {
 	}
 }
 
-func TestHigherWorkLimitRequiresALargeHeap(t *testing.T) { //nolint:paralleltest // changes the heap size of the process
+func TestHigherWorkLimitRequiresALargeHeap(t *testing.T) { // not parallel, because it changes the heap size of the process
 	defer budget.ResizeSemaphoresForHeap(math.MaxInt64)
 	for heap, want := range map[int64]job.RunState{100 << 20: job.RunFailed, 400 << 20: job.RunCompleted} {
 		budget.ResizeSemaphoresForHeap(heap)

@@ -515,7 +515,7 @@ func (s *step) batchRowStep() string { return s.id + ".batch" }
 // putBatch stores the members of a batch, unless members is nil.
 func (ev *evaluator) putBatch(s *step, batch int64, members []int64) {
 	if members != nil {
-		raw, _ := json.Marshal(members) //nolint:errchkjson // integers can always be encoded
+		raw, _ := json.Marshal(members) // integers can always be encoded
 		ev.putItem(s.batchRowStep(), batch, model.RunItem{State: job.StepCompleted, Output: raw})
 	}
 }

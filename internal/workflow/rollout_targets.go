@@ -181,7 +181,7 @@ func (sc *evalScope) agentJSON() (job.JSON, *evalError) {
 	if a == nil {
 		return nil, evalErrorf(`agent is only available in a step with "agents", and in the steps and workflows that it runs`)
 	}
-	labels, _ := json.Marshal(a.Labels.Map()) //nolint:errchkjson // strings can always be encoded
+	labels, _ := json.Marshal(a.Labels.Map()) // strings can always be encoded
 	if len(a.Labels) == 0 {
 		labels = []byte("{}")
 	}
@@ -212,7 +212,7 @@ func (sc *evalScope) batchJSON() (job.JSON, *evalError) {
 			}
 		}
 	}
-	raw, _ := json.Marshal(map[string]any{"number": r.Batch, "agents": ids, "canary": !r.CanaryPassed()}) //nolint:errchkjson // as above
+	raw, _ := json.Marshal(map[string]any{"number": r.Batch, "agents": ids, "canary": !r.CanaryPassed()})
 	sc.raiseLimitIfLarge(len(raw))
 	sc.expressionBudget.Spend(len(targets))
 	return raw, nil

@@ -54,8 +54,6 @@ func replaceOutputsWithInboxRefs(c *command.AdvanceRun, inbox []model.RunMessage
 
 // resumeParkedLoop queues the runs that wait for disk space when the level improves, until ctx is done. Polling
 // the runs themselves would keep the shards too busy to process a cancellation.
-//
-//nolint:forcetypeassert // see leaderTerm.parkedRuns
 func (t *leaderTerm) resumeParkedLoop(ctx context.Context, _ uint64) error {
 	for ctxutil.Tick(ctx, time.Second) {
 		level := t.DiskLevel()

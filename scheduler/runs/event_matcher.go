@@ -244,7 +244,7 @@ func (t *leaderTerm) matchEvent(ctx context.Context, m *eventMatcher, e *model.E
 			if isItem {
 				return append(rest, list[i:]...), nil
 			}
-			text, _ = json.Marshal(e) //nolint:errchkjson // nothing in an event can fail
+			text, _ = json.Marshal(e) // an event can always be encoded
 		}
 		matches, failed, err := t.evaluateCondition(ctx, m, w, text)
 		if err != nil {

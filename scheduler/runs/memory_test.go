@@ -26,7 +26,7 @@ func inOwnProcessElseRerun(t *testing.T) bool {
 	if os.Getenv(variable) != "" {
 		return true
 	}
-	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.run=^"+t.Name()+"$") //nolint:gosec // the test binary
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.run=^"+t.Name()+"$")
 	cmd.Env = append(os.Environ(), variable+"=1")
 	out, err := cmd.CombinedOutput()
 	t.Logf("%s", out)
@@ -41,7 +41,7 @@ func liveHeapBytes() int {
 	runtime.GC() // empties sync.Pools
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
-	return int(m.HeapAlloc) //nolint:gosec // far below the limit
+	return int(m.HeapAlloc)
 }
 
 func TestWaitsRetainBoundedHeap(t *testing.T) {

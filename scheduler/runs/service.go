@@ -190,7 +190,7 @@ func (t *leaderTerm) enqueue(id job.ID) {
 }
 
 func (t *leaderTerm) shardOf(id job.ID) *runQueue {
-	return t.shards[uint64(id)%numShards] //nolint:gosec // ids are positive
+	return t.shards[uint64(id)%numShards]
 }
 
 // await waits for a signal. It returns false if ctx has ended.

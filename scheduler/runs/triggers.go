@@ -223,7 +223,7 @@ func (t *leaderTerm) fireTriggers(ctx context.Context, list []eventTrigger, e *m
 	if err != nil {
 		return &leader.ReadError{Err: err}
 	}
-	text, _ := json.Marshal(e) //nolint:errchkjson // nothing in an event can fail
+	text, _ := json.Marshal(e) // an event can always be encoded
 	for _, trigger := range list {
 		namespace, name := trigger.workflow.Split()
 		if !listens(trigger) || causedByWorkflow(e, origin, name) {

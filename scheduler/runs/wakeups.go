@@ -46,7 +46,7 @@ func (w wakeupHeap) Less(i, j int) bool { return w[i].WakeAt < w[j].WakeAt }
 func (w wakeupHeap) Swap(i, j int)      { w[i], w[j] = w[j], w[i] }
 
 // Push and Pop implement heap.Interface.
-func (w *wakeupHeap) Push(x any) { *w = append(*w, x.(query.DueRun)) } //nolint:forcetypeassert // the heap holds only DueRun values
+func (w *wakeupHeap) Push(x any) { *w = append(*w, x.(query.DueRun)) }
 
 func (w *wakeupHeap) Pop() any {
 	last := (*w)[len(*w)-1]
@@ -81,7 +81,7 @@ func (q *wakeupQueue) popDue(now job.Time) (due query.DueRun, wait time.Duration
 	if left := q.heap[0].WakeAt.Sub(now); left > 0 {
 		return due, min(left.Duration(), time.Second) // wait at most a second, in case the wall clock jumps
 	}
-	return heap.Pop(&q.heap).(query.DueRun), 0 //nolint:forcetypeassert // the heap holds only DueRun values
+	return heap.Pop(&q.heap).(query.DueRun), 0
 }
 
 // wakeupLoop enqueues each run when its wake-up time arrives.

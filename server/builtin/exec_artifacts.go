@@ -81,7 +81,7 @@ func createCacheDir(name string) (string, error) {
 	dir := filepath.Join(os.TempDir(), fmt.Sprintf("orrery-artifacts-%d-%s", os.Geteuid(), name))
 	_ = os.Mkdir(dir, 0o700)
 	info, err := os.Lstat(dir)
-	if err != nil || !info.IsDir() || !isOwnedBy(info, uint32(os.Geteuid())) { //nolint:gosec // user IDs have 32 bits
+	if err != nil || !info.IsDir() || !isOwnedBy(info, uint32(os.Geteuid())) {
 		return "", fmt.Errorf("cannot use %s as the cache directory; set XDG_CACHE_HOME or HOME to a writable directory", dir)
 	}
 	return dir, nil
@@ -93,7 +93,7 @@ func freeDiskBytes(dir string) int64 {
 	if err != nil || usage.Total == 0 {
 		return math.MaxInt64
 	}
-	return int64(min(usage.Free, math.MaxInt64)) //nolint:gosec // limited by min
+	return int64(min(usage.Free, math.MaxInt64))
 }
 
 func (s *artifactStore) newClient(ctx context.Context) (*client.Client, error) {

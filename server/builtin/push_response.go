@@ -76,7 +76,7 @@ func (e *pushEndpoint) outcome(j *agent.RawJob, r *pushResponse, deadline time.T
 	m, err := parseMessage(r.body)
 	switch {
 	case r.status == http.StatusNoContent:
-		return nil, nil //nolint:nilnil // the job has no result
+		return nil, nil // the job has no result
 	case err == nil && m.Error != nil:
 		_, err = m.outcome()
 	case err == nil && m.Result != nil && r.status == http.StatusOK:

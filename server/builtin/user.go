@@ -36,7 +36,7 @@ func resolveUser(name, group string, allowed []string) (*processUser, error) {
 		}
 	}
 	if name == "" && group == "" {
-		return nil, nil //nolint:nilnil // nil means the agent's user
+		return nil, nil // nil means the agent's user
 	}
 	own, err := user.Current()
 	if err != nil {
@@ -53,7 +53,7 @@ func resolveUser(name, group string, allowed []string) (*processUser, error) {
 		}
 	}
 	if u.Uid == own.Uid && group == "" {
-		return nil, nil //nolint:nilnil // nil means the agent's user
+		return nil, nil // nil means the agent's user
 	}
 	if os.Geteuid() != 0 {
 		return nil, notAllowedError("the agent runs as %s, but must run as root to start programs as another user or group", own.Username)

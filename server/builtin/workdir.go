@@ -158,7 +158,7 @@ func (w *workdir) remove() {
 	}
 	_ = filepath.WalkDir(w.path, func(name string, d fs.DirEntry, _ error) error {
 		if d != nil && d.IsDir() {
-			_ = os.Chmod(name, 0o700) //nolint:gosec // a directory needs the execute bit
+			_ = os.Chmod(name, 0o700)
 		}
 		return nil
 	})

@@ -43,7 +43,7 @@ func TestSmallNodeHoldsThousandsOfAgents(t *testing.T) {
 		return wire.Message{}, err
 	}
 	runConcurrently(agents, 64, func(i int) {
-		c, _, err := websocket.Dial(t.Context(), "ws://"+n.httpAddr+"/v1/agents/connect", &websocket.DialOptions{Subprotocols: []string{wire.Msgpack.Subprotocol()}}) //nolint:bodyclose // the connection owns the body
+		c, _, err := websocket.Dial(t.Context(), "ws://"+n.httpAddr+"/v1/agents/connect", &websocket.DialOptions{Subprotocols: []string{wire.Msgpack.Subprotocol()}}) // the connection owns the body
 		if err != nil {
 			return
 		}
@@ -92,7 +92,7 @@ func TestSmallNodeServesThousandsOfStreams(t *testing.T) {
 		if err != nil {
 			return
 		}
-		if resp, err := http.ReadResponse(bufio.NewReader(c), nil); err == nil && resp.StatusCode == http.StatusOK { //nolint:bodyclose // the connection is closed
+		if resp, err := http.ReadResponse(bufio.NewReader(c), nil); err == nil && resp.StatusCode == http.StatusOK {
 			bodies <- resp.Body
 		}
 	})

@@ -76,7 +76,7 @@ func TestMetricsDocument(t *testing.T) {
 		}
 		text := renderMetricsDocument(t, all)
 		if *updateDocs {
-			if err := os.WriteFile(metricsDocumentPath, text, 0o644); err != nil { //nolint:gosec // public documentation
+			if err := os.WriteFile(metricsDocumentPath, text, 0o644); err != nil {
 				t.Fatal(err)
 			}
 		}

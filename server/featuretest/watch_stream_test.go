@@ -40,7 +40,7 @@ func (p *watchPage) request(method string, n *simtest.Node, status int) {
 	p.t.Helper()
 	req := succeeds(http.NewRequestWithContext(p.t.Context(), method, "http://"+n.Config.HTTP+"/v1/watch?token="+p.token, nil))(p.t)
 	req.Host, req.Header = "jobs.example", http.Header{"Origin": {"https://app.example"}, "Sec-Fetch-Site": {"cross-site"}, "Last-Event-Id": {p.lastID}}
-	resp := succeeds(p.http.Do(req))(p.t) //nolint:bodyclose // closed when the test ends
+	resp := succeeds(p.http.Do(req))(p.t) // closed when the test ends
 	p.t.Cleanup(func() { resp.Body.Close() })
 	equal(p.t, resp.StatusCode, status)
 	equal(p.t, resp.Header.Get("Access-Control-Allow-Origin"), "*")

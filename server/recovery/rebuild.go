@@ -151,7 +151,7 @@ func (r *Recovery) validateBackup(ctx context.Context, path string) (backupfile.
 		err = info.CheckNotDiverged()
 	}
 	if err == nil { // reject a backup with too few IDs left now, before it is installed
-		_, err = fsm.NextCounterBase(max(info.AppliedIndex+1, uint64(info.LastID)), time.Now()) //nolint:gosec // IDs are positive
+		_, err = fsm.NextCounterBase(max(info.AppliedIndex+1, uint64(info.LastID)), time.Now())
 	}
 	if err == nil && r.cfg.Paused {
 		err = backupfile.Pause(ctx, path)

@@ -125,7 +125,7 @@ func (n *Node) Launch() error {
 	n.Components = components
 	n.process = startProcess(host, s.Run)
 	transport := n.cluster.Host.Transport()
-	transport.TLSClientConfig = &tls.Config{InsecureSkipVerify: true} //nolint:gosec // tests of TLS use NewClient
+	transport.TLSClientConfig = &tls.Config{InsecureSkipVerify: true} // tests of TLS use NewClient
 	n.Client = n.cluster.NewClient(client.Config{Addr: s.URL(), Token: n.token(), Insecure: true, HTTP: &http.Client{Transport: transport}})
 	return nil
 }

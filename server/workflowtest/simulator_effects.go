@@ -269,7 +269,7 @@ func (si *Simulator) PublishEvent(e job.JSON) {
 		return // an event that is not an object has no type, and matches no step
 	}
 	fields["id"] = fmt.Appendf(nil, `"%d.0"`, len(si.events)+1)
-	e, _ = json.Marshal(fields) //nolint:errchkjson // the fields are valid JSON
+	e, _ = json.Marshal(fields) // the fields are valid JSON
 	si.events = append(si.events, e)
 	for _, id := range slices.Sorted(maps.Keys(si.runs)) {
 		r := si.runs[id]
@@ -283,7 +283,7 @@ func (r *simulatedRun) emit(e *model.CustomEvent) {
 	for origin.LoopStep != "" {
 		origin = r.sim.runs[origin.Parent.Run].runRow
 	}
-	text, _ := json.Marshal(job.Event{ //nolint:errchkjson // nothing in an event can fail
+	text, _ := json.Marshal(job.Event{ // an event can always be encoded
 		Time: r.sim.Now(), Type: job.EventType(e.Type), Data: e.Data, Run: origin.ID,
 		Subject: job.Subject{Kind: job.KindCustom, Namespace: job.DefaultNamespace, Name: e.Subject},
 	})

@@ -161,7 +161,7 @@ func (r *replay) applySegments(ctx context.Context, segments []Object) error {
 			return err
 		}
 		r.index = o.Last
-		r.cfg.Progress("replaying the log", int64(r.index-first), int64(max(r.index, r.minIndex)-first)) //nolint:gosec // log indexes
+		r.cfg.Progress("replaying the log", int64(r.index-first), int64(max(r.index, r.minIndex)-first))
 	}
 	if r.index < r.catalog.lastIndex {
 		return r.catalog.errGap(r.index)

@@ -43,7 +43,7 @@ func Digests(doc []byte) iter.Seq[string] {
 // because hashes can collide and entries may stay until their row is deleted. Check the row itself.
 func ReferenceHash(namespace, digest string) int64 {
 	sum := sha256.Sum256([]byte(namespace + " " + digest))
-	return int64(binary.BigEndian.Uint64(sum[:])) //nolint:gosec // only the bit pattern matters
+	return int64(binary.BigEndian.Uint64(sum[:])) // only the bit pattern matters
 }
 
 // IndexedDigests returns the digests under which a document is indexed.

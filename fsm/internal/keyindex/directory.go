@@ -156,4 +156,4 @@ func ForEach(ctx context.Context, q database.Queryer, f func(*Entry)) error {
 	return err
 }
 
-func sqlInt(n uint64) int64 { return int64(n) } //nolint:gosec // prefixes and change numbers have at most 63 bits
+func sqlInt(n uint64) int64 { return int64(n) } // prefixes and change numbers have at most 63 bits

@@ -63,7 +63,7 @@ func (o Owner) MatchesBody(hash []byte) bool { return o == NewOwner(o.ID, hash) 
 // ExpiresAt returns when a deduplication key expires. It returns 0 if the key has no fixed expiry,
 // in which case the key is released by a change in its job's state.
 func (o Owner) ExpiresAt() job.Time {
-	return job.Time(binary.BigEndian.Uint64(o.BodyHashOrExpiry[:])) //nolint:gosec // encoded from a job.Time
+	return job.Time(binary.BigEndian.Uint64(o.BodyHashOrExpiry[:]))
 }
 
 // Entry is a key and its owner.
@@ -79,14 +79,14 @@ const entrySize = 32
 func (e *Entry) Append(b []byte) []byte {
 	b = binary.BigEndian.AppendUint64(b, e.Key.prefix)
 	b = binary.BigEndian.AppendUint64(b, e.Key.suffix)
-	b = binary.BigEndian.AppendUint64(b, uint64(e.Owner.ID)) //nolint:gosec // not negative
+	b = binary.BigEndian.AppendUint64(b, uint64(e.Owner.ID))
 	return append(b, e.Owner.BodyHashOrExpiry[:]...)
 }
 
 func decodeEntry(b []byte) Entry {
 	return Entry{
 		Key:   Digest{prefix: binary.BigEndian.Uint64(b), suffix: binary.BigEndian.Uint64(b[8:])},
-		Owner: Owner{ID: job.ID(binary.BigEndian.Uint64(b[16:])), BodyHashOrExpiry: [8]byte(b[24:])}, //nolint:gosec // encoded from a job.ID
+		Owner: Owner{ID: job.ID(binary.BigEndian.Uint64(b[16:])), BodyHashOrExpiry: [8]byte(b[24:])},
 	}
 }
 

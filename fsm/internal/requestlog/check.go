@@ -21,7 +21,7 @@ func Check(ctx context.Context, q database.Queryer, lastIndex uint64, lastID job
 		if err != nil {
 			return err
 		}
-		good := index > 0 && uint64(index) <= lastIndex //nolint:gosec // positive
+		good := index > 0 && uint64(index) <= lastIndex
 		at, err := decodeResults(index, doc, func(at requestTime, result *storedResult) {
 			validTTL := result.expiresAt >= at.expiryClock && result.expiresAt-at.expiryClock <= command.RequestTTL
 			good = good && validTTL && idsWereIssued(lastID, &result.firstPartResult, result.partCount)

@@ -114,11 +114,11 @@ func encodeResults(at requestTime, list []storedResult) ([]byte, error) {
 		switch {
 		case isJobOnlyResult(&r):
 			b = append(b, encodingJobID)
-			b = binary.AppendUvarint(b, uint64(r.Job)) //nolint:gosec // not negative
+			b = binary.AppendUvarint(b, uint64(r.Job))
 			continue
 		case areConsecutive(r.Jobs):
 			b = append(b, encodingJobRange)
-			b = binary.AppendUvarint(b, uint64(r.Jobs[0])) //nolint:gosec // not negative
+			b = binary.AppendUvarint(b, uint64(r.Jobs[0]))
 			b = binary.AppendUvarint(b, uint64(len(r.Jobs)))
 			r.Jobs = nil
 		default:
@@ -165,7 +165,7 @@ func decodeResults(index int64, b []byte, f func(at requestTime, result *storedR
 		result.partCount = r.uint32()
 		result.expiresAt = at.expiryClock + job.Duration(r.varint())
 		r.readResult(&result.firstPartResult)
-		result.firstPartResult.Index = uint64(index) //nolint:gosec // a log index
+		result.firstPartResult.Index = uint64(index)
 		if r.malformed || result.partCount == 0 {
 			break
 		}
@@ -226,13 +226,13 @@ func (r *resultReader) varint() int64 {
 func (r *resultReader) uint32() uint32 {
 	x := r.uvarint()
 	r.malformed = r.malformed || x > 1<<32-1
-	return uint32(x) //nolint:gosec // checked
+	return uint32(x)
 }
 
 func (r *resultReader) readResult(to *command.Result) {
 	switch kind := r.byte(); kind {
 	case encodingJobID:
-		to.Job = job.ID(r.uvarint()) //nolint:gosec // encoded from a job ID
+		to.Job = job.ID(r.uvarint())
 	case encodingJobRange, encodingFullResult:
 		var first, n uint64
 		if kind == encodingJobRange {
@@ -251,7 +251,7 @@ func (r *resultReader) readResult(to *command.Result) {
 		}
 		r.unread = rest
 		for i := range n {
-			to.Jobs = append(to.Jobs, job.ID(first+i)) //nolint:gosec // encoded from a job ID
+			to.Jobs = append(to.Jobs, job.ID(first+i))
 		}
 	default:
 		r.malformed = true

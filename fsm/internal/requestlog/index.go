@@ -41,7 +41,7 @@ func (r *requestIndex) add(key requestKey, row int64, now job.Duration) {
 	if g.usedSlots >= len(g.slots)/8*7 {
 		g.grow()
 	}
-	g.put(uint64(key.hash())<<32 | uint64(row-g.firstLogIndex+1)) //nolint:gosec // rows only grow
+	g.put(uint64(key.hash())<<32 | uint64(row-g.firstLogIndex+1)) // rows only grow
 	g.usedSlots++
 	g.lastLogIndex = row
 }
@@ -49,7 +49,7 @@ func (r *requestIndex) add(key requestKey, row int64, now job.Duration) {
 // homeSlot returns the slot at which probing for hash starts. Larger hashes map to later slots.
 // This order lets the grow method read and write memory sequentially.
 func (g *indexGeneration) homeSlot(hash uint32) int {
-	return int(uint64(hash) * uint64(len(g.slots)) >> 32) //nolint:gosec // less than the length
+	return int(uint64(hash) * uint64(len(g.slots)) >> 32)
 }
 
 func (g *indexGeneration) put(slot uint64) {

@@ -209,9 +209,9 @@ func (l *Log) FinishEntry(index uint64, now job.Time) error {
 	if err != nil {
 		return err
 	}
-	row := unflushedRow{logIndex: int64(index), doc: doc} //nolint:gosec // a log index
+	row := unflushedRow{logIndex: int64(index), doc: doc}
 	l.uncommittedRows = append(l.uncommittedRows, row)
-	sum := requestRowSummary{logIndex: row.logIndex, recordedAt: l.lastRecordedAt, bytes: int32(len(doc) + record.ChecksumSize + sqliteRowOverhead)} //nolint:gosec // bounded by the size of a log entry
+	sum := requestRowSummary{logIndex: row.logIndex, recordedAt: l.lastRecordedAt, bytes: int32(len(doc) + record.ChecksumSize + sqliteRowOverhead)} // bounded by the size of a log entry
 	for i := range l.currentEntryResults {
 		l.indexResult(&sum, &l.currentEntryResults[i])
 	}

@@ -38,7 +38,7 @@ func (l *Log) Write(tx *database.Tx) error {
 
 // MarkFlushed releases the rows up to the given log index, which have been committed to SQLite.
 func (l *Log) MarkFlushed(index uint64) {
-	l.uncommittedRows = slices.DeleteFunc(l.uncommittedRows, func(r unflushedRow) bool { return r.logIndex <= int64(index) }) //nolint:gosec // a log index
+	l.uncommittedRows = slices.DeleteFunc(l.uncommittedRows, func(r unflushedRow) bool { return r.logIndex <= int64(index) })
 }
 
 // Load builds a Log from the request results stored in db. The Log rejects new requests once its
@@ -61,7 +61,7 @@ func Load(ctx context.Context, db *database.DB, maxBytes int64) (*Log, error) {
 
 // indexLoadedRow adds a row from SQLite to the index. Rows must be added oldest first.
 func (l *Log) indexLoadedRow(row int64, doc []byte) error {
-	sum := requestRowSummary{logIndex: row, bytes: int32(len(doc) + record.ChecksumSize + sqliteRowOverhead)} //nolint:gosec // bounded by the size of a log entry
+	sum := requestRowSummary{logIndex: row, bytes: int32(len(doc) + record.ChecksumSize + sqliteRowOverhead)} // bounded by the size of a log entry
 	at, err := decodeResults(row, doc, func(at requestTime, r *storedResult) {
 		sum.recordedAt = at
 		l.indexResult(&sum, r)

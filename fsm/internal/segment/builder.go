@@ -120,8 +120,8 @@ func (b *segmentBuilder) indexJob(j *model.Job, size int) {
 			queues: nameSet{names: b.queues.names[:0]}, types: nameSet{names: b.types.names[:0]},
 		}
 	}
-	b.encodedJobIndex = binary.AppendUvarint(b.encodedJobIndex, uint64(j.ID-b.lastID)) //nolint:gosec // IDs are ascending
-	b.encodedJobIndex = binary.AppendUvarint(b.encodedJobIndex, uint64(size))          //nolint:gosec // a length
+	b.encodedJobIndex = binary.AppendUvarint(b.encodedJobIndex, uint64(j.ID-b.lastID)) // IDs are ascending
+	b.encodedJobIndex = binary.AppendUvarint(b.encodedJobIndex, uint64(size))
 	b.jobCount++
 	b.docEndOffsets = append(b.docEndOffsets, len(b.uncompressedDocs))
 	b.index.add(j)
@@ -139,7 +139,7 @@ func (b *segmentBuilder) indexJob(j *model.Job, size int) {
 // encode returns the segment's document, which is valid until the next call. The first block holds
 // the job count and the index, and the remaining blocks hold the job documents.
 func (b *segmentBuilder) encode() []byte {
-	b.headerBuf = binary.AppendUvarint(b.headerBuf[:0], uint64(b.jobCount)) //nolint:gosec // a count
+	b.headerBuf = binary.AppendUvarint(b.headerBuf[:0], uint64(b.jobCount))
 	b.headerBuf = append(b.headerBuf, b.encodedJobIndex...)
 	b.encodedBuf = b.encodedBuf[:0]
 	b.appendCompressedBlock(b.headerBuf)
@@ -160,7 +160,7 @@ func (b *segmentBuilder) appendCompressedBlock(plain []byte) {
 	at := len(b.encodedBuf)
 	b.encodedBuf = append(b.encodedBuf, make([]byte, blockHeaderBytes)...)
 	b.encodedBuf = record.AppendFrame(b.encodedBuf, plain)
-	binary.BigEndian.PutUint32(b.encodedBuf[at:], uint32(len(b.encodedBuf)-at-blockHeaderBytes)) //nolint:gosec // a block is a few KiB
+	binary.BigEndian.PutUint32(b.encodedBuf[at:], uint32(len(b.encodedBuf)-at-blockHeaderBytes)) // a block is a few KiB
 }
 
 // segmentColumnCount is the number of columns in a segment row, not counting the search terms. The

@@ -30,7 +30,7 @@ const blockHeaderBytes = 4
 
 // packedFromDoc returns a PackedJob for a job that is not in a segment yet.
 func packedFromDoc(id job.ID, doc []byte) PackedJob {
-	size := int32(len(doc)) //nolint:gosec // a document
+	size := int32(len(doc))
 	return PackedJob{id, &compressedBlock{decompressed: doc, decompressedSize: size}, 0, size}
 }
 
@@ -113,7 +113,7 @@ func decodeSegment(id job.ID, sealed []byte) ([]PackedJob, error) {
 			return 0
 		}
 		index = index[n:]
-		return int32(x) //nolint:gosec // bounded
+		return int32(x)
 	}
 	count := int(number())
 	if err != nil || count == 0 || count > len(index)/2 {

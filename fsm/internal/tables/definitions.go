@@ -68,7 +68,7 @@ func (s *Set) addWatchTokenTable() {
 func (s *Set) addLogTables(cfg Config) {
 	s.LogHeads = addCache(s, storage[record.AttemptKey, record.LogManifest]{
 		Spec: Spec{"log_heads", "job, fence", ""},
-		key:  func(k record.AttemptKey) []any { return []any{int64(k.Job), int64(k.Fence)} }, //nolint:gosec // a log index
+		key:  func(k record.AttemptKey) []any { return []any{int64(k.Job), int64(k.Fence)} },
 	}, rowcache.Config[record.AttemptKey, record.LogManifest]{
 		Hash:     func(k record.AttemptKey) uint32 { return hashID(k.Job) },
 		RowBytes: RowBytes[record.LogManifest], MaxRows: 4096,

@@ -212,7 +212,7 @@ func (h *Handler) proposeAgentChunks(x *rest.Exchange, chunks [][]string, newCom
 			// Derive the request part number from the chunk. The high 16 bits are a checksum of the
 			// chunk's agent keys. The low 16 bits are the chunk's position, so that two chunks of
 			// the same try cannot get the same number.
-			part = crc32.ChecksumIEEE([]byte(strings.Join(chunk, "\n")))<<16 | uint32(i+1) //nolint:gosec // a small index
+			part = crc32.ChecksumIEEE([]byte(strings.Join(chunk, "\n")))<<16 | uint32(i+1)
 		}
 		if finished { // do not change additional agents that match the selector by now
 			_, recorded, err := h.RecordedResult(x, part)

@@ -30,7 +30,7 @@ import (
 // provider therefore needs only one redirect URL, and a session never appears in a URL.
 const (
 	SSOStartPath = "/sso/start"
-	SSOTokenPath = "/sso/token" //nolint:gosec // a path, not a credential
+	SSOTokenPath = "/sso/token"
 )
 
 const (

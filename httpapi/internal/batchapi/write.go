@@ -91,7 +91,7 @@ func (h *Handler) batchWriteRoutes() []rest.Route {
 // parseCallerAttempt returns the job attempt that is identified by the from_job and fence
 // parameters, or nil if from_job is absent.
 func parseCallerAttempt(q *rest.Query) *command.AttemptRef {
-	at := &command.AttemptRef{Job: job.ID(q.Integer("from_job", 0, 1, 1<<62)), Fence: job.Fence(q.Integer("fence", 0, 1, 1<<62))} //nolint:gosec // not negative
+	at := &command.AttemptRef{Job: job.ID(q.Integer("from_job", 0, 1, 1<<62)), Fence: job.Fence(q.Integer("fence", 0, 1, 1<<62))}
 	switch {
 	case at.Job != 0:
 		return at

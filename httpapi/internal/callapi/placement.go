@@ -120,7 +120,7 @@ func (r *roundRobinCounters) rotate(agents []*model.Agent, n int) []*model.Agent
 	for _, a := range agents {
 		set = crc32.Update(set, crc32.IEEETable, []byte(a.Key()))
 	}
-	step := uint64(n) //nolint:gosec // a positive count
+	step := uint64(n)
 	first := (r[set%uint32(len(r))].Add(step) - step) % uint64(len(agents))
 	return slices.Concat(agents[first:], agents[:first])
 }

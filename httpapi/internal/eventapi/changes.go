@@ -222,7 +222,7 @@ func (c *changeAggregator) takeChanges() *api.ChangeSummary {
 	changes := &api.ChangeSummary{Events: map[string]int64{}, Changed: map[string][]string{}}
 	for code, n := range c.eventCountsByCode {
 		if n > 0 {
-			t, _ := model.EventTypeOfCode(uint8(code)) //nolint:gosec // the code is less than 256
+			t, _ := model.EventTypeOfCode(uint8(code)) // the code is less than 256
 			changes.Events[cmp.Or(t.String(), job.KindCustom)] = n
 		}
 	}

@@ -112,7 +112,7 @@ func (h *Handler) typeStats(ctx context.Context, text string, types []record.Job
 		t.from = append(t.from, *c)
 		for state, n := range c.CountsByState {
 			t.counts[state] += n
-			if !job.State(state).Terminal() { //nolint:gosec // state is less than 10
+			if !job.State(state).Terminal() { // state is less than 10
 				t.open += n
 			}
 		}

@@ -109,5 +109,5 @@ func IsRequestIDError(err error) bool {
 // ItemPartNumber returns the part number for the item at the given index of a non-atomic bulk
 // request. The cluster deduplicates each part of a request separately.
 func ItemPartNumber(index int) uint32 {
-	return uint32(index) //nolint:gosec // at most job.MaxBatchJobs
+	return uint32(index) // at most job.MaxBatchJobs
 }

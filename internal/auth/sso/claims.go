@@ -65,7 +65,7 @@ func (sets claimSets) value(name string) (any, error) {
 			WithHint("verify your address at the provider, or ask an administrator to choose another claim with --oidc-username-claim")
 	}
 	if i < 0 {
-		return nil, nil //nolint:nilnil // nil is the value of a missing claim
+		return nil, nil // nil is the value of a missing claim
 	}
 	return sets[i][name], nil
 }

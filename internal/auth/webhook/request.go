@@ -60,6 +60,6 @@ func HeadersJSON(h http.Header) []byte {
 			visible[name] = strings.Join(values, ", ")
 		}
 	}
-	text, _ := json.Marshal(visible) //nolint:errchkjson // a map of strings cannot fail
+	text, _ := json.Marshal(visible) // a map of strings cannot fail
 	return text
 }

@@ -85,7 +85,7 @@ func Parse(text string) (*Selector, error) { return parse(text, nil) }
 
 func parse(text string, b *budget.Budget) (*Selector, error) {
 	if strings.TrimSpace(text) == "" {
-		return nil, nil //nolint:nilnil // a nil selector matches every agent
+		return nil, nil // a nil selector matches every agent
 	}
 	switch {
 	case len(text) > MaxSelectorBytes:

@@ -88,7 +88,7 @@ func (b *Budget) WatchHeap(ctx context.Context) error {
 			live = samples[2].Value.Uint64()
 		}
 		live += samples[3].Value.Uint64() // goroutine stacks are much of a connection's memory
-		b.observeHeap(int64(live))        //nolint:gosec // the heap size is far below MaxInt64
+		b.observeHeap(int64(live))
 		if n := samples[1].Value.Uint64(); n != cycles {
 			cycles, since = n, time.Now()
 		} else if b.heapNearLimit.Load() && time.Since(since) > forceGCAfter {

@@ -15,7 +15,7 @@ const MediaType = "application/vnd.orrery.jobs+msgpack"
 
 // AppendList appends jobs to b in the MediaType encoding.
 func AppendList(b []byte, jobs []*job.Job) (_ []byte, err error) {
-	b = msgp.AppendArrayHeader(b, uint32(len(jobs))) //nolint:gosec // at most MaxBatchJobs
+	b = msgp.AppendArrayHeader(b, uint32(len(jobs))) // at most MaxBatchJobs
 	for _, j := range jobs {
 		if b, err = (*Job)(j).MarshalMsg(b); err != nil {
 			return nil, fmt.Errorf("encode job %d: %w", j.ID, err)

@@ -175,7 +175,7 @@ func (h *Host) StartServer(tb testing.TB, handler http.Handler) *httptest.Server
 	if err != nil {
 		tb.Fatal(err)
 	}
-	s := &httptest.Server{Listener: l, Config: &http.Server{Handler: handler}} //nolint:gosec // tests need no timeouts
+	s := &httptest.Server{Listener: l, Config: &http.Server{Handler: handler}}
 	s.Start()
 	s.Client().Transport = h.Transport()
 	tb.Cleanup(func() {

@@ -29,7 +29,7 @@ type route struct{ from, to netip.Addr }
 // New returns a network without faults or delays. The seed selects the delays after SetDelay.
 func New(seed uint64) *Network {
 	return &Network{
-		random:      rand.New(rand.NewPCG(seed, 0)), //nolint:gosec // must be reproducible
+		random:      rand.New(rand.NewPCG(seed, 0)),
 		cut:         map[route]bool{},
 		isolated:    map[netip.Addr]bool{},
 		healed:      make(chan struct{}),

@@ -22,7 +22,7 @@ func Fingerprint(der []byte) string {
 func ClusterTLS(fingerprint string) *tls.Config {
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS12,
-		InsecureSkipVerify: true, //nolint:gosec // VerifyConnection verifies the chain instead
+		InsecureSkipVerify: true, // VerifyConnection verifies the chain instead
 		VerifyConnection: func(s tls.ConnectionState) error {
 			roots, intermediates := x509.NewCertPool(), x509.NewCertPool()
 			for _, c := range s.PeerCertificates[1:] {

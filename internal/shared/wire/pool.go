@@ -19,7 +19,7 @@ var messageSlicePools [listSizeClassCount]sync.Pool // each pool holds *[]Messag
 // listSizeClass returns the index and capacity of the smallest size class that has room for n
 // messages. n must be positive.
 func listSizeClass(n int) (size, capacity int) {
-	size = (bits.Len(uint(n-1)) + 1) / 2 //nolint:gosec // positive
+	size = (bits.Len(uint(n-1)) + 1) / 2
 	return size, 1 << (2 * size)
 }
 

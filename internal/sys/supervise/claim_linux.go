@@ -20,7 +20,7 @@ var lockSocketsByName sync.Map // string → *os.File
 // without the lock.
 func (p *Pool) Claim(name string, timeout time.Duration) bool {
 	if f, ok := lockSocketsByName.Load(name); ok {
-		p.lockSocket = f.(*os.File) //nolint:forcetypeassert // the map holds only *os.File values
+		p.lockSocket = f.(*os.File)
 		return true
 	}
 	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)

@@ -141,7 +141,7 @@ func startSupervisor(claim *os.File) (*supervisorConn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("create the supervisor socket: %w", err)
 	}
-	c := &supervisorConn{conn: conn.(*net.UnixConn), receivedFrames: make(chan frame, 4), exited: make(chan struct{})} //nolint:forcetypeassert // socketPair creates Unix sockets
+	c := &supervisorConn{conn: conn.(*net.UnixConn), receivedFrames: make(chan frame, 4), exited: make(chan struct{})} // socketPair creates Unix sockets
 	// Do not use exec.CommandContext, because cancelling the context would kill the supervisor
 	// without cleanup. The supervisor cleans up and exits when the socket closes.
 	c.supervisorCmd = &exec.Cmd{

@@ -166,7 +166,7 @@ func TestGeneratedInputsStayWithinLimits(t *testing.T) {
 	for seed := range seeds {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			c.t = t
-			c.checkGenerated(seed, inputGenerator{rand.New(rand.NewPCG(uint64(seed), 0))}) //nolint:gosec // reproducible on purpose
+			c.checkGenerated(seed, inputGenerator{rand.New(rand.NewPCG(uint64(seed), 0))})
 		})
 	}
 	t.Logf("peak usage: %v of CPU time, %d MB", c.worstUsage.cpuTime, c.worstUsage.memoryBytes>>20)
@@ -283,6 +283,6 @@ func FuzzGrammar(f *testing.F) {
 	f.Add(uint8(0), []byte("choices"))
 	f.Fuzz(func(t *testing.T, kind uint8, data []byte) {
 		c := &limitChecker{t: t, outcomeCounts: make(map[string]int)}
-		c.checkGenerated(int(kind), inputGenerator{rand.New(&fuzzSource{data: data})}) //nolint:gosec // reproducible on purpose
+		c.checkGenerated(int(kind), inputGenerator{rand.New(&fuzzSource{data: data})})
 	})
 }

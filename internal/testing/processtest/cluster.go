@@ -95,7 +95,7 @@ func FreePort() (int, error) {
 	var lc net.ListenConfig
 	for range 1000 {
 		if portBlocks.next%portsPerBlock == 0 {
-			first := 20_000 + portsPerBlock*rand.IntN(12_000/portsPerBlock) //nolint:gosec // not a secret
+			first := 20_000 + portsPerBlock*rand.IntN(12_000/portsPerBlock)
 			claim, err := lc.Listen(context.Background(), "tcp", "127.0.0.1:"+strconv.Itoa(first))
 			if err != nil {
 				continue

@@ -216,7 +216,7 @@ func input(p string) job.JSON { return fmt.Appendf(nil, `{"p":%q}`, p) }
 // send delivers a command if the API would accept it.
 func (r *engineRun) send(c referencetest.Command) {
 	if c.Kind == "event" {
-		event, _ := json.Marshal(job.Event{ //nolint:errchkjson // nothing in an event can fail
+		event, _ := json.Marshal(job.Event{ // an event can always be encoded
 			Time: r.Now(), Type: job.EventType(c.Name), Data: quoted(c.Value),
 			Subject: job.Subject{Kind: job.KindCustom, Namespace: job.DefaultNamespace, Name: c.Subject},
 		})

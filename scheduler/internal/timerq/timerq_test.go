@@ -8,7 +8,7 @@ import (
 
 func TestTimersFireInOrder(t *testing.T) {
 	t.Parallel()
-	rnd := rand.New(rand.NewPCG(5, 6)) //nolint:gosec // not a secret
+	rnd := rand.New(rand.NewPCG(5, 6))
 	var q Queue
 	all := make([]Timer, 200)
 	set := map[*Timer]time.Duration{}

@@ -81,7 +81,7 @@ func TestWindow(t *testing.T) {
 
 	t.Run("truncates itself when it grows too large", func(t *testing.T) {
 		w := Window{HoldsAllJobs: true}
-		perm := rand.New(rand.NewPCG(1, 2)).Perm(6 * MaxCapacity) //nolint:gosec // not a secret
+		perm := rand.New(rand.NewPCG(1, 2)).Perm(6 * MaxCapacity)
 		for _, n := range perm {
 			w.Add(Job{ID: job.ID(n + 1), ReadyAt: job.Time(n + 1)})
 		}
@@ -179,7 +179,7 @@ func TestWindow(t *testing.T) {
 
 func TestWindowAgreesWithSortedList(t *testing.T) {
 	t.Parallel()
-	rnd := rand.New(rand.NewPCG(3, 4)) //nolint:gosec // not a secret
+	rnd := rand.New(rand.NewPCG(3, 4))
 	w := Window{HoldsAllJobs: true}
 	model := map[job.ID]Job{}
 	for range 50_000 {

@@ -243,7 +243,7 @@ func (d *Dir) findCompetingRescueFile(db RescuableDatabase) (RescueFile, bool) {
 // The path includes the log position, so that an operator can compare the backups of several nodes.
 // File times are misleading, because a lagging node may be the last to write its backup.
 func (d *Dir) saveRescueBackup(db RescuableDatabase) (string, error) {
-	name := fmt.Sprintf(rescueNameFormat, db.Index, db.Term, db.ClusterID, d.NodeID(), dataDirTag(d.path), rand.Uint32()) //nolint:gosec // only avoids name clashes
+	name := fmt.Sprintf(rescueNameFormat, db.Index, db.Term, db.ClusterID, d.NodeID(), dataDirTag(d.path), rand.Uint32()) // only avoids name clashes
 	var markers, failures []string
 	for _, parent := range rescueDirCandidates(d.path) {
 		dir := filepath.Join(parent, name)

@@ -109,7 +109,7 @@ func liveHeapBytes() int64 {
 	runtime.GC() // empties sync.Pools
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
-	return int64(m.HeapAlloc + m.StackInuse) //nolint:gosec // far below the limit
+	return int64(m.HeapAlloc + m.StackInuse)
 }
 
 // stalledConn returns a fixed response once a request has been written. It then signals stalled,

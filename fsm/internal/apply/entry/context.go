@@ -124,7 +124,7 @@ func (a *Context) EmitCustomEvent(c *command.EmitEvent, r *command.Result) *job.
 // the backup holds at revision 5. To avoid issuing revisions 6 and 7 again, NextRev returns at
 // least RestoreIndex for a row that was created before the last restore.
 func (a *Context) NextRev(id job.ID, rev uint64) uint64 {
-	if base := a.Settings.RestoreIndex; uint64(id) <= base { //nolint:gosec // IDs are positive
+	if base := a.Settings.RestoreIndex; uint64(id) <= base {
 		return max(rev+1, base)
 	}
 	return rev + 1

@@ -113,7 +113,7 @@ func (buf *eventBuffer) EmitUnfiredTicks(t job.EventType, s *model.Schedule, tic
 }
 
 func (buf *eventBuffer) nextID() job.EventID {
-	return job.EventID{Index: buf.logIndex, N: uint32(len(buf.Events))} //nolint:gosec // bounded by the entry
+	return job.EventID{Index: buf.logIndex, N: uint32(len(buf.Events))}
 }
 
 // eventSubject returns the subject of an event about a named resource.

@@ -18,7 +18,7 @@ func (a *Deduplicator) Acquire(j *model.Job) {
 	model.SetRelations(j, relations)
 	var expiry []byte
 	if until := record.DedupKeyExpiry(j); until != 0 {
-		expiry = binary.BigEndian.AppendUint64(nil, uint64(until)) //nolint:gosec // not negative
+		expiry = binary.BigEndian.AppendUint64(nil, uint64(until))
 	}
 	a.keys.Put(model.KeyOf(j.Namespace, relations.DedupKey), j.ID, expiry)
 }

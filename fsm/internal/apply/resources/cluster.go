@@ -84,7 +84,7 @@ func (a *ClusterApplier) requestVerification(*command.VerifyState) *job.Error {
 // keeps the cluster from reusing IDs and revisions that were issued by log entries lost in the
 // recovery. For a restore, backupToSnapshot does the same.
 func (a *ClusterApplier) rebaseAfterRecovery(c *command.InitCluster) {
-	a.meta.LastIssuedID = max(a.meta.LastIssuedID, job.ID(a.Index)) //nolint:gosec // see maxRestorableID
+	a.meta.LastIssuedID = max(a.meta.LastIssuedID, job.ID(a.Index)) // see maxRestorableID
 	a.meta.FeedTrimmedIndex = a.Index
 	a.twins.RebaseTwins()
 	a.schedules.RebaseLocalSchedules()

@@ -90,7 +90,7 @@ func (a *Inbox) Append(id job.ID, m *model.RunMessage, text string) {
 	if m.Kind == model.RunRetry || m.Kind == model.RunCompensate {
 		next.ReopenedBy = cmp.Or(m.By, old.ReopenedBy)
 	}
-	next.Inbox = append(old.Inbox, *m) //nolint:gocritic // versions share the array, and none reads past its own length
+	next.Inbox = append(old.Inbox, *m) // versions share the array, and none reads past its own length
 	next.NoteInboxMessage(m)
 	a.runs.Grow(next, record.InboxMessageSize(m))
 	a.Events.EmitRun(job.RunNotified, next, text)

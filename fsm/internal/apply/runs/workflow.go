@@ -77,7 +77,7 @@ func (a *WorkflowApplier) setWorkflow(c *command.SetWorkflow, r *command.Result)
 			return err
 		}
 	}
-	model.AdvanceWorkflowVersion(next, int(a.Settings.RestoreIndex)) //nolint:gosec // see maxRestorableID
+	model.AdvanceWorkflowVersion(next, int(a.Settings.RestoreIndex)) // see maxRestorableID
 	if !next.HasTriggers {
 		next.TriggerCursor = a.Index // new triggers ignore events that occurred before this log entry
 	}

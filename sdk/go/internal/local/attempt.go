@@ -174,7 +174,7 @@ func (e *tickEntry) countOutcomeAndPlanRetry(result *wire.Result) (job.Duration,
 	case e.Spec.Retry.NoJitter:
 		return e.Spec.Retry.Delay(e.FailureCount), true
 	}
-	return job.Duration(float64(e.Spec.Retry.Delay(e.FailureCount)) * (0.75 + 0.5*rand.Float64())), true //nolint:gosec // not a secret
+	return job.Duration(float64(e.Spec.Retry.Delay(e.FailureCount)) * (0.75 + 0.5*rand.Float64())), true
 }
 
 // supersede cancels a tick's job because a newer tick is replacing it. The job is not retried.
