@@ -75,7 +75,7 @@ function ClusterDetails({ cluster: c }) {
     </div>`;
 }
 
-/** @param {{member: Api<"Member">, here: boolean, many: boolean}} props */
+/** @param {{member: Api<"Server"> & Partial<Api<"Member">>, here: boolean, many: boolean}} props */
 function Member({ member: m, here, many }) {
   const state = m.leader ? "leader" : m.alive === false ? "unreachable" : (m.state ?? "ready");
   return html`<${Card}
@@ -107,7 +107,7 @@ function Member({ member: m, here, many }) {
   </>`;
 }
 
-/** @param {Api<"Member">} member */
+/** @param {Api<"Server"> & Partial<Api<"Member">>} member */
 function memberActions({ id, leader, draining, voter, alive }) {
   /**
    * @template {"transfer" | "drain" | "remove"} Verb
