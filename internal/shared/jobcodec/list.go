@@ -17,7 +17,8 @@ const MediaType = "application/vnd.orrery.jobs+msgpack"
 func AppendList(b []byte, jobs []*job.Job) (_ []byte, err error) {
 	b = msgp.AppendArrayHeader(b, uint32(len(jobs))) // at most MaxBatchJobs
 	for _, j := range jobs {
-		if b, err = (*Job)(j).MarshalMsg(b); err != nil {
+		b, err = (*Job)(j).MarshalMsg(b)
+		if err != nil {
 			return nil, fmt.Errorf("encode job %d: %w", j.ID, err)
 		}
 	}
@@ -39,7 +40,8 @@ func DecodeList(b []byte) ([]*job.Job, error) {
 	jobs := make([]*job.Job, n)
 	for i := range jobs {
 		jobs[i] = new(job.Job)
-		if b, err = (*Job)(jobs[i]).UnmarshalMsg(b); err != nil {
+		b, err = (*Job)(jobs[i]).UnmarshalMsg(b)
+		if err != nil {
 			return nil, err
 		}
 		if jobs[i].Spec == nil {

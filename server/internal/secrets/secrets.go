@@ -65,7 +65,8 @@ func (s *Secrets) load(ctx context.Context) (err error) {
 	cfg := &s.cfg
 	switch {
 	case cfg.TokenFile != "":
-		if s.Tokens, err = tokenset.Load(cfg.TokenFile); err != nil {
+		s.Tokens, err = tokenset.Load(cfg.TokenFile)
+		if err != nil {
 			return err
 		}
 		s.warnIfWorldAccessible(ctx, "the token file", cfg.TokenFile)
