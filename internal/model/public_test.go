@@ -95,8 +95,16 @@ func TestRowAndPublicTypeEncodeToSameJSON(t *testing.T) {
 func TestBinaryResponseHasEveryPublicField(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	for range 200 {
-		var row Job
-		fillRandomly(reflect.ValueOf(&row).Elem(), random, 0)
+		var filled, row Job
+		fillRandomly(reflect.ValueOf(&filled).Elem(), random, 0)
+		// Use the row as it is read from storage, where empty lists are nil.
+		stored, err := filled.MarshalMsg(nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := row.UnmarshalMsg(stored); err != nil {
+			t.Fatal(err)
+		}
 		want, err := json.Marshal([]*Job{&row})
 		if err != nil {
 			t.Fatal(err)
