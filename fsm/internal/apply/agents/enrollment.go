@@ -40,10 +40,6 @@ func (a *EnrollmentApplier) commands() []entry.Handler {
 // maxJoinTokensPerNamespace limits the unexpired join tokens, because they stay in memory.
 const maxJoinTokensPerNamespace = 1000
 
-var errKeyInUse = fact.AgentKeyInUse.Reject()
-
-var errKeyRevoked = fact.AgentKeyRevoked.Reject()
-
 func (a *EnrollmentApplier) createJoinToken(c *command.CreateJoinToken) *job.Error {
 	if a.tables.JoinToken(c.Token.ID) != nil {
 		return nil
@@ -101,11 +97,11 @@ func CheckEnrollment(s *tables.Set, namespace string, c *command.EnrollAgent, no
 	case row != nil && row.Identity != access.AgentIdentity(namespace, c.Agent):
 		return nil, fact.AgentIDTaken.Reject(c.Agent)
 	case revokedKey != nil:
-		return nil, errKeyRevoked
+		return nil, fact.AgentKeyRevoked.Reject()
 	case t.Uses >= t.MaxUses:
 		return nil, fact.JoinTokenUsedUp.Reject(t.MaxUses)
 	case s.Token(tokenid.Of(c.KeyHash)) != nil || bytes.Equal(c.KeyHash, c.JoinTokenHash):
-		return nil, errKeyInUse
+		return nil, fact.AgentKeyInUse.Reject()
 	}
 	return nil, nil
 }
@@ -141,7 +137,7 @@ func (a *EnrollmentApplier) approveEnrollment(c *command.ApproveEnrollment) *job
 	case old.State == job.EnrollmentRevoked:
 		return fact.RevokedEnrollmentApproved.Reject(c.Agent)
 	case a.Catalog.Token(old.KeyID) != nil:
-		return errKeyInUse
+		return fact.AgentKeyInUse.Reject()
 	}
 	next := new(*old)
 	next.DecidedBy = a.Actor

@@ -183,7 +183,7 @@ func (a *childStarter) checkResumable(j *model.Job, s *job.ChildStep, index int,
 		if old.State == job.Completed {
 			return nil
 		}
-		if refusal := retryplan.CheckChild(jobs.RetrySource{a.steps}, j.ID, s.Name, old); refusal != nil && s.Reuse != job.ReuseResumable {
+		if refusal := retryplan.CheckChild(a.steps.RetrySource(), j.ID, s.Name, old); refusal != nil && s.Reuse != job.ReuseResumable {
 			return refusal.Err
 		}
 		if old.Workflow != "" {
@@ -316,7 +316,7 @@ func (a *childStarter) startChild(c command.Child, old *job.Child, ref *job.Pare
 // retryChild runs a job again. It gets the options of the new submission in c, unless its saved progress is
 // for another payload.
 func (a *childStarter) retryChild(old *model.Job, c command.Child) *model.Job {
-	j := a.control.ResetForRetry(retryplan.Resume(jobs.RetrySource{a.steps}, old))
+	j := a.control.ResetForRetry(retryplan.Resume(a.steps.RetrySource(), old))
 	if c.Job != nil && c.Job.Spec.Type == old.Type {
 		isSameInput := bytes.Equal(c.Job.Spec.Payload, old.Payload) && bytes.Equal(c.Job.Spec.PayloadBytes, old.PayloadBytes)
 		if isSameInput || !old.HasSavedProgress() {

@@ -49,6 +49,7 @@ type catalog interface {
 // that does not exist.
 type Lookup[V any] = func(model.Key) *V
 
+// IssueID returns the next unused ID.
 func (a *Context) IssueID() job.ID {
 	*a.LastID++
 	return *a.LastID

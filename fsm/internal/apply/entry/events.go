@@ -86,12 +86,14 @@ func (buf *eventBuffer) EmitCustom(namespace string, c *model.CustomEvent, run j
 	return e
 }
 
+// EmitOperation appends an event about a bulk operation.
 func (buf *eventBuffer) EmitOperation(t job.EventType, o *model.Operation, text string) {
 	e := buf.Emit(t, model.KeyOf(o.Namespace, ""), text)
 	e.Subject.ID = o.ID
 	e.Initiator = o.CreatedBy
 }
 
+// EmitScheduleFired appends an event about a tick that created j.
 func (buf *eventBuffer) EmitScheduleFired(s *model.Schedule, j *model.Job) {
 	e := buf.Emit(job.ScheduleFired, s.Key(), j.Tick.String())
 	e.Job = j.ID

@@ -35,10 +35,13 @@ func RowsWhere[V any](t Table[V], matches func(*V) bool) (rows []*V) {
 	return rows
 }
 
+// AllRows returns all rows.
 func AllRows[V any](t Table[V]) []*V { return RowsWhere(t, EveryRow) }
 
+// EveryRow matches any row.
 func EveryRow[V any](*V) bool { return true }
 
+// CountWhere counts the matching rows.
 func CountWhere[V any](t Table[V], matches func(*V) bool) (n int64) {
 	t.Each(func(_ model.Key, row *V) {
 		if matches(row) {
@@ -48,6 +51,7 @@ func CountWhere[V any](t Table[V], matches func(*V) bool) (n int64) {
 	return n
 }
 
+// CountInNamespace counts the rows of a namespace.
 func CountInNamespace[V any](t Table[V], namespace string) (n int64) {
 	t.Each(func(key model.Key, _ *V) {
 		if owner, _ := key.Split(); owner == namespace {

@@ -78,6 +78,7 @@ func (a *Controller) CancelJob(c *command.Cancel, r *command.Result) *job.Error 
 	return a.Cancel(old, c)
 }
 
+// Cancel applies a cancellation to a job that has already been loaded.
 func (a *Controller) Cancel(old *model.Job, c *command.Cancel) *job.Error {
 	if c.Force || c.AgentUnreachable || !wantsCleanup(old) {
 		return a.Stop(old, c)

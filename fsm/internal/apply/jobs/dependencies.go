@@ -244,7 +244,7 @@ func (a *DependencyApplier) failByDependency(j, on *model.Job) {
 	j.Error = &job.Failure{Kind: "dependency", Message: fact.DependencyFailed.Text(on.ID, on.State)}
 }
 
-// LoadDependency is like store.Jobs.find, but also keeps the loaded rows in dependencyCache until the end
+// LoadDependency is like store.Jobs.Find, but also keeps the loaded rows in dependencyCache until the end
 // of the entry. The jobs of a batch may share more dependencies than fit in the row cache. Without
 // dependencyCache, those dependencies would be loaded again for every job in the batch.
 func (a *DependencyApplier) LoadDependency(id job.ID) *model.Job {

@@ -162,6 +162,7 @@ func (a *LimitApplier) deleteLimit(c *command.DeleteLimit) *job.Error {
 	return nil
 }
 
+// RemoveNamespace deletes the limits of a namespace.
 func (a *LimitApplier) RemoveNamespace(name string) {
 	tables.RemoveInNamespace(a.rows, name)
 	tables.RemoveInNamespace(a.rates, name)

@@ -31,6 +31,7 @@ type StepHistory struct {
 // MaxInlineStepBytes limits the finished steps in a job's row, which travel with each dispatch.
 const MaxInlineStepBytes = 32 << 10
 
+// ErrHistoryTooLarge rejects a result that does not fit into the history of its job.
 var ErrHistoryTooLarge = fact.HistoryTooLarge.Reject(job.MaxHistoryBytes >> 20)
 
 // Finished returns the finished step with the given name, or nil.
@@ -38,6 +39,7 @@ func (h *StepHistory) Finished(j *model.Job, name string) *job.Step {
 	return entry.Must(h.lookUp(context.Background(), j, name))
 }
 
+// ResultFits reports whether the history of j has room for a result.
 func ResultFits(j *model.Job, result job.JSON) bool {
 	return j.Ledger.ResultBytes+len(result) <= job.MaxHistoryBytes
 }

@@ -13,22 +13,25 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// RetrySource implements retryplan.Source. A row that cannot be read aborts the entry.
-type RetrySource struct{ A *DurableStepApplier }
+// retrySource implements retryplan.Source. A row that cannot be read aborts the entry.
+type retrySource struct{ a *DurableStepApplier }
 
-func (s RetrySource) Job(id job.ID) *model.Job { return s.A.jobs.Find(id) }
+// RetrySource returns the rows from which a retry is planned.
+func (a *DurableStepApplier) RetrySource() retryplan.Source { return retrySource{a} }
 
-func (s RetrySource) Run(id job.ID) *model.Run { return s.A.runs.Find(id) }
+func (s retrySource) Job(id job.ID) *model.Job { return s.a.jobs.Find(id) }
 
-func (s RetrySource) Step(j *model.Job, name string) *job.Step { return s.A.history.Finished(j, name) }
+func (s retrySource) Run(id job.ID) *model.Run { return s.a.runs.Find(id) }
 
-func (s RetrySource) Child(parent job.ID, step string, index int) *job.Child {
-	return s.A.history.FindChild(parent, step, index)
+func (s retrySource) Step(j *model.Job, name string) *job.Step { return s.a.history.Finished(j, name) }
+
+func (s retrySource) Child(parent job.ID, step string, index int) *job.Child {
+	return s.a.history.FindChild(parent, step, index)
 }
 
 // planRetry plans a retry of the finished job j, and checks that the actor may override recorded steps.
 func (a *DurableStepApplier) planRetry(j *model.Job, o retryplan.Options) (*retryplan.Plan, *job.Error) {
-	plan, err := retryplan.Build(RetrySource{a}, j, o)
+	plan, err := retryplan.Build(retrySource{a}, j, o)
 	if rejection, ok := errors.AsType[*job.Error](err); ok {
 		return nil, rejection
 	}

@@ -39,6 +39,7 @@ func (a *DurableStepApplier) PredatesRestore(fence job.Fence) bool {
 	return uint64(fence) < a.Settings.RestoreIndex
 }
 
+// NewWait returns the stored form of a step's sleep or wait.
 func (a *DurableStepApplier) NewWait(step string, c command.Wait) job.StepWait {
 	w := job.StepWait{Step: step, Signal: c.Signal, StartedAt: a.Now}
 	if c.Timeout > 0 || c.Signal == "" {

@@ -189,6 +189,7 @@ func DropWaitsAndSignals(j *model.Job) {
 	}
 }
 
+// ChildFailure returns a failure whose message is short enough for the record of a child or step.
 func ChildFailure(kind, message string) *job.Failure {
 	return &job.Failure{Kind: kind, Message: fact.Truncate(message, maxChildErrorBytes)}
 }

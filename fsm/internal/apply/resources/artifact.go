@@ -33,8 +33,6 @@ func (a *artifactApplier) commands() []entry.Handler {
 // receiving node could not delete a failed upload itself, for example because it crashed.
 const uploadIdleTimeout = 3 * job.Minute
 
-var errInvalidUpload = fact.InvalidUpload.Reject()
-
 // findArtifact returns the row for a digest or an upload ID, or nil if there is none.
 func (a *artifactApplier) findArtifact(name string) *model.Artifact {
 	return entry.Load(a.rows.Get, a.NamespacedKey(name))
@@ -45,7 +43,7 @@ func maxArtifacts(quotaBytes int64) int64 { return max(100, quotaBytes>>10) }
 
 func (a *artifactApplier) startUpload(c *command.StartUpload, r *command.Result) *job.Error {
 	if hasNames := c.Upload != "" && c.Digest != "" && c.Upload != c.Digest; !hasNames || c.Size < 0 {
-		return errInvalidUpload
+		return fact.InvalidUpload.Reject()
 	}
 	if a.findArtifact(c.Upload) != nil {
 		return nil
@@ -86,7 +84,7 @@ func (a *artifactApplier) appendUpload(c *command.AppendUpload) *job.Error {
 	case c.Offset < upload.Received:
 		return nil // an earlier chunk was repeated
 	case upload.Complete || c.Digest != upload.Digest || int64(len(c.Data)) != min(model.ArtifactChunkBytes, upload.Size-c.Offset):
-		return errInvalidUpload
+		return fact.InvalidUpload.Reject()
 	}
 	next := *upload
 	next.Received += int64(len(c.Data))

@@ -267,6 +267,7 @@ func ShortenOldErrors(attempts []job.Attempt) {
 	}
 }
 
+// IncrementOutcomeCounter counts the outcome of an attempt in its job.
 func IncrementOutcomeCounter(j *model.Job, o job.Outcome) {
 	switch o {
 	case job.OutcomeFailed, job.OutcomeTimedOut:

@@ -85,6 +85,7 @@ func hasDurableWork(s *job.Steps) bool {
 	return s.More > 0 || s.Continuations > 0 || slices.ContainsFunc(s.Done, didWork) || slices.ContainsFunc(s.ChildSteps, hasChildren)
 }
 
+// StepOutput returns the result of j as the output of a step.
 func StepOutput(j *model.Job) job.JSON {
 	if len(j.ResultBytes) == 0 {
 		return j.Result

@@ -129,6 +129,7 @@ func (a *WorkflowApplier) deleteWorkflow(c *command.DeleteWorkflow) *job.Error {
 	return nil
 }
 
+// RemoveWorkflow deletes a workflow and its versions.
 func (a *WorkflowApplier) RemoveWorkflow(w *model.Workflow) {
 	for v := w.Version; v > 0; v = w.VersionBefore(v) {
 		a.versions.Remove(model.WorkflowVersionKey(w.Key(), v))

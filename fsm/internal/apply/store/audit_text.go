@@ -219,6 +219,7 @@ func auditedOption(c command.Command) string {
 
 func labelsText(labels job.Labels) string { return strings.Join(LabelPairs(labels), " ") }
 
+// LabelPairs formats each label as key=value.
 func LabelPairs(labels job.Labels) (pairs []string) {
 	for _, l := range labels {
 		pairs = append(pairs, l.Key+"="+l.Value)

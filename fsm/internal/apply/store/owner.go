@@ -18,6 +18,7 @@ func (a *Owners) commands() []entry.Handler {
 	return []entry.Handler{entry.NoResult(a.setResourceOwner)}
 }
 
+// OwnerKey returns the key of the row that names a resource's owner.
 func OwnerKey(kind, namespace, name string) model.Key { return model.KeyOf(namespace, kind+"/"+name) }
 
 func (a *Owners) setResourceOwner(c *command.SetResourceOwner) *job.Error {

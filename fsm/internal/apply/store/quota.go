@@ -49,6 +49,7 @@ func (a *Quotas) setQuotas(c *command.SetQuotas) *job.Error {
 	return nil
 }
 
+// RemoveQuotas deletes the quotas of a namespace.
 func (a *Quotas) RemoveQuotas(namespace string) {
 	if a.Catalog.Quota(namespace) != nil {
 		a.rows.Remove(model.Key(namespace))

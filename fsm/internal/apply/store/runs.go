@@ -91,6 +91,7 @@ func (a *Runs) Grow(next *model.Run, extraBytes int) {
 	a.rows.PutGrown(next.ID, next, extraBytes)
 }
 
+// IsOpenRun reports whether r exists and has not ended.
 func IsOpenRun(r *model.Run) bool { return r != nil && !r.State.Ended() }
 
 // PutItem stores an item of a run, or deletes it if item is nil. It updates run.ItemBytes, so run

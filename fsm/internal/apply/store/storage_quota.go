@@ -47,6 +47,7 @@ func (a *Quotas) CheckStoredBytesAfter(namespace string, class storageClass, mor
 	return CheckStorageCeiling(q, a.storedBytes, namespace, class, more)
 }
 
+// CheckStorageCeiling rejects more bytes of a storage class if q, which may be nil, does not allow them.
 func CheckStorageCeiling(q *model.Quota, stored *tables.StoredBytesTable, namespace string, class storageClass, more int) *job.Error {
 	if q == nil || q.Limits.StoredBytes == 0 {
 		return nil
