@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/wording"
 )
 
 func TestAgentHistory(t *testing.T) {
@@ -31,7 +32,7 @@ func TestAgentHistory(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return row.History
+		return wording.Each(row.History, wording.AgentChange)
 	}
 	var got []string
 	for _, c := range history() {

@@ -66,6 +66,9 @@ func (g *valueGenerator) fill(v reflect.Value, depth int) {
 			if !field.IsExported() {
 				g.t.Fatalf("%s.%s is unexported, so it would be lost when the value is stored", v.Type(), field.Name)
 			}
+			if v.Type() == reflect.TypeFor[job.Error]() && field.Name == "HintParts" {
+				continue // a rejection is stored before it gets its hint
+			}
 			g.fill(value, depth+1)
 		}
 	case reflect.Array:

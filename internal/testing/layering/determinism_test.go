@@ -38,6 +38,7 @@ var filesOutsideApply = []string{"fsm/feed/job_events.go", "fsm/feed/subscriptio
 
 // applyImportExceptions lists the exceptions to the import rules, by file or by package.
 var applyImportExceptions = map[string][]string{
+	"api/job/action.go":            {"net/url"},      // only escapes strings
 	"internal/model/filter.go":     {"net/url"},      // only escapes and parses strings
 	"fsm/internal/tables/table.go": {"hash/maphash"}, // the seed affects only the layout in memory
 
