@@ -228,7 +228,7 @@ func (p *parser) errorAt(e *pendingExpression, line, column int, format string, 
 
 func (p *parser) reportCompileError(e *pendingExpression, err *expr.Error) {
 	p.spendOrAbort(0) // if an exhausted budget caused the error, abort the parse; the expression itself may be valid
-	p.errorAt(e, err.Line, err.Column-1, "%s", p.rewriteCELError(err.Message))
+	p.errorAt(e, err.Line, err.Column-1, "%s", p.rewriteCELError(err))
 	e.program.errorReported = true
 }
 
@@ -301,7 +301,8 @@ func (p *parser) unknownFunctionMessage(name string) string {
 }
 
 // rewriteCELError replaces common CEL compilation errors with messages that explain the fix.
-func (p *parser) rewriteCELError(message string) string {
+func (p *parser) rewriteCELError(err *expr.Error) string {
+	message := err.Message
 	if m := undeclaredNamePattern().FindStringSubmatch(message); m != nil {
 		return p.unknownFunctionMessage(m[1])
 	}
@@ -316,7 +317,7 @@ func (p *parser) rewriteCELError(message string) string {
 	if message == expr.SingleEqualsMessage {
 		return "a single = is not an operator; use == to compare values"
 	}
-	if strings.HasPrefix(message, "the ") { // Orrery's own messages start with "the"; only CEL's messages get the prefix below
+	if !err.FromCEL {
 		return message
 	}
 	return "invalid expression: " + message

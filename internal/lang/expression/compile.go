@@ -186,6 +186,8 @@ type Error struct {
 	// Line and Column count from 1. They are zero if the position is unknown.
 	Line, Column int
 	Message      string
+	// FromCEL reports that the message is that of CEL's parser or type checker.
+	FromCEL bool
 }
 
 // Error returns the message.
@@ -194,6 +196,12 @@ func (e *Error) Error() string { return e.Message }
 // maxMessageBytes is the maximum length of an error message. A message can be long because it may
 // quote a value.
 const maxMessageBytes = 500
+
+func celError(issue *common.Error) *Error {
+	err := errorAt(issue.Location, issue.Message)
+	err.FromCEL = true
+	return err
+}
 
 func errorAt(l common.Location, message string) *Error {
 	message = textutil.Truncate(message, maxMessageBytes)
@@ -254,7 +262,7 @@ func (e *Env) Parse(text string, b *budget.Budget) (*Tree, *Error) {
 	source := common.NewTextSource(maskedText)
 	parsed, issues := e.parser.Parse(source)
 	if all := issues.GetErrors(); len(all) > 0 {
-		err := errorAt(all[0].Location, all[0].Message)
+		err := celError(all[0])
 		if rest := text[errorOffset(text, err):]; strings.HasPrefix(rest, "=") && !strings.HasPrefix(rest, "==") {
 			err.Message = SingleEqualsMessage
 		}
@@ -369,7 +377,7 @@ func (e *Env) TypeCheck(t *Tree) *Error {
 	defer t.hideNumberLiterals()()
 	checked, issues := checker.Check(t.AST, t.source, e.checker)
 	if all := issues.GetErrors(); len(all) > 0 {
-		return errorAt(all[0].Location, all[0].Message)
+		return celError(all[0])
 	}
 	t.AST = checked
 	return nil
