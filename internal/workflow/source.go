@@ -3,6 +3,7 @@ package workflow
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
 	"iter"
 	"slices"
@@ -16,7 +17,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/lang/budget"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
-	"github.com/orrery-io/orrery/internal/text/lazyregexp"
 	"github.com/orrery-io/orrery/internal/text/yamldoc"
 )
 
@@ -74,14 +74,11 @@ func readSource(text []byte) (*source, *yaml.Node) {
 	return s, nil
 }
 
-// yamlLinePattern matches the line number at the start of a YAML parser error.
-var yamlLinePattern = lazyregexp.New(`^line (\d+): `)
-
 func (s *source) reportSyntaxError(err error) {
 	message, line := err.Error(), 1
-	if m := yamlLinePattern().FindStringSubmatch(message); m != nil {
-		line, _ = strconv.Atoi(m[1])
-		message = message[len(m[0]):]
+	if e, ok := errors.AsType[*yamldoc.LineError](err); ok {
+		line = e.Line
+		message = e.Describe(0)
 	}
 	s.addProblem(line, 1, "", "the definition is not valid YAML or JSON: %s", message)
 }

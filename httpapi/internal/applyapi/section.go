@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"regexp"
-	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/orrery-io/orrery/internal/text/yamldoc"
 )
 
 // section is the text of at most one YAML document. Parsing a file by section limits the memory that
@@ -72,17 +72,10 @@ func (s section) location(line int) string {
 	return fmt.Sprintf("%s:%d", s.path, s.linesBefore+max(line, 1))
 }
 
-// lineNumber matches the positions in a YAML error.
-var lineNumber = regexp.MustCompile(`^line \d+|line \d+$`)
-
 // describe returns the location and message of an error from parse.
 func (s section) describe(err error) (location, message string) {
-	message = lineNumber.ReplaceAllStringFunc(err.Error(), func(m string) string {
-		line, _ := strconv.Atoi(strings.TrimPrefix(m, "line ")) // the pattern matched digits
-		return "line " + strconv.Itoa(s.linesBefore+line)
-	})
-	if m := linePrefix.FindStringSubmatch(message); m != nil {
-		return s.path + ":" + m[1], message[len(m[0]):]
+	if e, ok := errors.AsType[*yamldoc.LineError](err); ok {
+		return s.location(e.Line), e.Describe(s.linesBefore)
 	}
-	return s.location(1), message
+	return s.location(1), err.Error()
 }

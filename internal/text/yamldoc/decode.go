@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"reflect"
 	"slices"
 	"strings"
@@ -79,9 +78,9 @@ func (d *decoder) decode(n *yaml.Node, v reflect.Value) {
 	case kind == reflect.Struct && n.Kind == yaml.MappingNode:
 		d.decodeStruct(n, v)
 	case kind == reflect.Bool && n.Tag != "!!bool": // the library would accept "yes" and "no"
-		d.report(fmt.Errorf("line %d: the value must be true or false", n.Line))
+		d.report(lineErrorf(n.Line, "the value must be true or false"))
 	case n.Kind != yaml.ScalarNode:
-		d.report(fmt.Errorf("line %d: the value must be %s", n.Line, describeGoType(v.Type().String())))
+		d.report(lineErrorf(n.Line, "the value must be %s", describeGoType(v.Type().String())))
 	default:
 		d.report(n.Decode(v.Addr().Interface()))
 	}
@@ -95,7 +94,7 @@ func (d *decoder) decodeStruct(n *yaml.Node, v reflect.Value) {
 			return f.IsExported() && name != "-" && cmp.Or(name, strings.ToLower(f.Name)) == pair[0].Value
 		})
 		if i < 0 {
-			d.report(fmt.Errorf("line %d: unknown field %.100q", pair[0].Line, pair[0].Value))
+			d.report(lineErrorf(pair[0].Line, "unknown field %.100q", pair[0].Value))
 			continue
 		}
 		d.decode(pair[1], v.FieldByIndex(fields[i].Index))

@@ -2,13 +2,39 @@ package yamldoc
 
 import (
 	"errors"
+	"fmt"
 	"regexp"
+	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 )
 
+// LineError is an error at a known line of the text.
+type LineError struct {
+	Line    int
+	Message string
+	// EarlierLine is the line that first sets a duplicate field, or zero.
+	EarlierLine int
+}
+
+func lineErrorf(line int, format string, args ...any) error {
+	return &LineError{Line: line, Message: fmt.Sprintf(format, args...)}
+}
+
+// Error returns the line and the description.
+func (e *LineError) Error() string { return fmt.Sprintf("line %d: %s", e.Line, e.Describe(0)) }
+
+// Describe returns the problem without its own line, for a text that follows linesBefore other lines in its file.
+func (e *LineError) Describe(linesBefore int) string {
+	if e.EarlierLine == 0 {
+		return e.Message
+	}
+	return fmt.Sprintf("%s; it is already set on line %d", e.Message, linesBefore+e.EarlierLine)
+}
+
 var (
+	linePattern               = regexp.MustCompile(`^line (\d+): `) // the parser has no typed errors
 	tabIndentPattern          = regexp.MustCompile(`(?m)^ *\t`)
 	unquotedExpressionPattern = regexp.MustCompile(`[:,\[][^"'\n]*\$\{\{`)
 	wrongTypePattern          = regexp.MustCompile(`(?s)^(line \d+): cannot unmarshal .* into (.*)$`)
@@ -24,6 +50,10 @@ func describeSyntaxError(err error, text []byte) error {
 		message += "; indent with spaces, not tabs"
 	case strings.Contains(message, "did not find expected ','") && unquotedExpressionPattern.Match(text):
 		message += `; inside {...} or [...], put quotes around a value that contains an expression: "${{ ... }}"`
+	}
+	if m := linePattern.FindStringSubmatch(message); m != nil {
+		line, _ := strconv.Atoi(m[1]) // the pattern matched digits
+		return lineErrorf(line, "%s", message[len(m[0]):])
 	}
 	return errors.New(message)
 }

@@ -63,10 +63,10 @@ func keyLines(n *yaml.Node) (map[string]int, error) {
 	for pair := range slices.Chunk(n.Content, 2) {
 		key := pair[0]
 		if key.Kind != yaml.ScalarNode {
-			return nil, fmt.Errorf("line %d: a field name must be a scalar; put quotes around a value that contains braces", key.Line)
+			return nil, lineErrorf(key.Line, "a field name must be a scalar; put quotes around a value that contains braces")
 		}
 		if first, ok := lines[key.Value]; ok {
-			return nil, fmt.Errorf("line %d: duplicate field %.100q; it is already set on line %d", key.Line, key.Value, first)
+			return nil, &LineError{Line: key.Line, Message: fmt.Sprintf("duplicate field %.100q", key.Value), EarlierLine: first}
 		}
 		lines[key.Value] = key.Line
 	}
@@ -85,7 +85,7 @@ func expandMergeKey(n *yaml.Node, at int, lines map[string]int) error {
 	n.Content = slices.Delete(n.Content, at, at+2)
 	for _, source := range sources {
 		if source.Kind != yaml.MappingNode {
-			return fmt.Errorf("line %d: the value of << must be a mapping or a list of mappings", key.Line)
+			return lineErrorf(key.Line, "the value of << must be a mapping or a list of mappings")
 		}
 		for pair := range slices.Chunk(source.Content, 2) {
 			if _, ok := lines[pair[0].Value]; !ok {

@@ -31,7 +31,7 @@ func DefaultLimits() Limits { return Limits{MaxValues: 200_000, MaxBytes: 4 << 2
 var tagDirectivePattern = regexp.MustCompile(`%TAG[ \t]+!`)
 
 // Read parses all documents in text and returns their document nodes. If the position of an error
-// is known, the error starts with "line N: ".
+// is known, the error is a [LineError].
 //
 // The nodes contain no aliases, merge keys, duplicate keys or non-scalar keys. An alias is replaced
 // by its target, so a node can have several parents and callers must not modify it. The tag of every
@@ -119,11 +119,11 @@ func (c *expansionCounter) countAndCheckLimits(n *yaml.Node, depth int) error {
 	c.scalarBytes += len(n.Value)
 	switch {
 	case depth > MaxDepth:
-		return fmt.Errorf("line %d: the YAML is nested more than %d levels deep", line, MaxDepth)
+		return lineErrorf(line, "the YAML is nested more than %d levels deep", MaxDepth)
 	case c.valueCount > c.limits.MaxValues:
-		return fmt.Errorf("line %d: the YAML has more than %d values after aliases are expanded", line, c.limits.MaxValues)
+		return lineErrorf(line, "the YAML has more than %d values after aliases are expanded", c.limits.MaxValues)
 	case c.scalarBytes > c.limits.MaxBytes:
-		return fmt.Errorf("line %d: the YAML has more than %d MiB of data after aliases are expanded", line, c.limits.MaxBytes>>20)
+		return lineErrorf(line, "the YAML has more than %d MiB of data after aliases are expanded", c.limits.MaxBytes>>20)
 	}
 	for _, child := range n.Content {
 		if err := c.countAndCheckLimits(child, depth+1); err != nil {
