@@ -67,9 +67,9 @@ type BatchExplanation struct {
 	// Stuck is true if the batch cannot finish without intervention.
 	Stuck bool `json:"stuck"`
 	// Sentences that explain why the batch is unfinished, or how it finished.
-	Reasons []string `json:"reasons"`
+	Reasons []Reason `json:"reasons"`
 	// Suggested actions, one sentence each. Empty if no action is needed.
-	Suggestions []string `json:"suggestions"`
+	Suggestions []job.Advice `json:"suggestions"`
 	// Warnings holds the reasons that an operator caused, even if they end automatically: a paused queue, type
 	// or limit, or cordons on all eligible agents.
 	Warnings []string `json:"warnings,omitempty"`

@@ -83,9 +83,9 @@ type Explanation struct {
 	// Stuck is true if the job cannot make progress until an operator intervenes or a suitable agent connects.
 	Stuck bool `json:"stuck"`
 	// Sentences that explain why the job is not running, or how it finished.
-	Reasons []string `json:"reasons"`
+	Reasons []Reason `json:"reasons"`
 	// Suggested actions, one sentence each. Empty if no action is needed.
-	Suggestions []string `json:"suggestions"`
+	Suggestions []job.Advice `json:"suggestions"`
 	// Warnings holds the reasons that an operator caused, even if they end automatically: a paused queue, type
 	// or limit, or cordons on all eligible agents.
 	Warnings []string `json:"warnings,omitempty"`

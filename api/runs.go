@@ -97,7 +97,7 @@ type RunExplanation struct {
 	// State is the run's current state.
 	State job.RunState `json:"state"`
 	// Sentences that explain why the run is unfinished and what you can do, or how it finished.
-	Reasons []string `json:"reasons"`
+	Reasons []Reason `json:"reasons"`
 }
 
 // VoteRequest is the body of a request to approve or reject an approval step.

@@ -192,9 +192,9 @@ type SubmissionDryRun struct {
 	// connects.
 	Stuck bool `json:"stuck"`
 	// Sentences that explain the predicted outcome.
-	Reasons []string `json:"reasons"`
+	Reasons []Reason `json:"reasons"`
 	// Suggested actions, one sentence each. Empty if no action is needed.
-	Suggestions []string `json:"suggestions"`
+	Suggestions []job.Advice `json:"suggestions"`
 	// Agent is the agent that would receive the job.
 	Agent string `json:"agent,omitempty"`
 	// Job is the ID of the existing job that the submission matches.

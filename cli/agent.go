@@ -35,7 +35,7 @@ that time, so you can use this command to upgrade agents.`),
 	cmd.Args = func(_ *cobra.Command, args []string) error {
 		if len(args) == 0 {
 			return exit.Usagef("`orrery agent` needs a subcommand").
-				WithHint("to run an agent, use `orrery agent start`; `orrery agent --help` lists the other commands")
+				WithHint("to run an agent, use " + a.command("agent start") + "; `orrery agent --help` lists the other commands")
 		}
 		return nil
 	}
@@ -60,7 +60,7 @@ use and 3 more jobs are waiting on the agent.`,
 }
 
 func (a *app) listAgents(cmd *cobra.Command, selector string) error {
-	empty := "no agents have connected yet; start one with `orrery agent start`"
+	empty := "no agents have connected yet; start one with " + a.command("agent start")
 	if selector != "" {
 		empty = "no agents match the selector"
 	}

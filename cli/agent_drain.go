@@ -75,7 +75,7 @@ func (a *app) awaitDrained(ctx context.Context, selector string, ids []string) e
 			return !found
 		}))
 		if left == 0 && len(failed) > 0 {
-			return exit.Failuref("check the machines, or list their jobs with `orrery job ls`", "these agents did not finish draining: %s", strings.Join(failed, ", "))
+			return exit.Failuref("check the machines, or list their jobs with "+a.command("job ls"), "these agents did not finish draining: %s", strings.Join(failed, ", "))
 		}
 		if left == 0 {
 			a.out.PrintfUnlessJSON("all agents are drained\n")

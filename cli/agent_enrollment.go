@@ -31,7 +31,8 @@ own key. See /docs/operations/agent-enrollment.`,
 		RowCells: func(t *job.JoinToken) []any {
 			return []any{t.ID, fmt.Sprintf("%d/%d", t.Uses, t.MaxUses), t.ExpiresAt.String(), grantText(&t.Grant), t.CreatedBy, t.Description}
 		},
-		EmptyMessage: "no join tokens; create one with `orrery agent join-token create`",
+		EmptyMessage: "no join tokens; create one with",
+		EmptyCommand: "agent join-token create",
 	}), &cobra.Command{
 		Use:   "revoke ID...",
 		Short: "Revoke join tokens",
@@ -138,7 +139,8 @@ func newEnrollmentCmd(a *app) *cobra.Command {
 		RowCells: func(e *job.Enrollment) []any {
 			return []any{e.Agent, e.State, e.KeyID, e.Address, e.JoinToken, grantText(&e.Grant), output.FormatAge(e.CreatedAt, time.Now())}
 		},
-		EmptyMessage: "no agents have enrolled; start with `orrery agent join-token create`",
+		EmptyMessage: "no agents have enrolled; start with",
+		EmptyCommand: "agent join-token create",
 	}), &cobra.Command{
 		Use:   "approve ID...",
 		Short: "Approve pending agents",

@@ -76,7 +76,7 @@ flags are reset to their defaults.`,
 			spec = old.AlertSpec
 		}
 		if spec.Channel == "" {
-			return exit.Usagef("--channel is required; `orrery channel ls` lists the channels")
+			return exit.Usagef("--channel is required; %s lists the channels", a.command("channel ls"))
 		}
 		alert, err := a.client.SetAlert(ctx, args[0], spec)
 		if err != nil {
@@ -193,7 +193,8 @@ func newAlertLsCmd(a *app) *cobra.Command {
 		RowCells: func(x *api.Alert) []any {
 			return []any{x.Name, x.Status, x.Channel, alertDeliveryText(x), alertSelectionText(&x.AlertSpec)}
 		},
-		EmptyMessage: "no alerts yet; create one with `orrery alert set NAME --channel CHANNEL`",
+		EmptyMessage: "no alerts yet; create one with",
+		EmptyCommand: "alert set NAME --channel CHANNEL",
 	})
 }
 

@@ -69,7 +69,7 @@ type app struct {
 
 func newApp(env Env) *app {
 	a := &app{stdin: env.In, getenv: env.Getenv, hangupHandler: env.HangupHandler, newServer: server.New}
-	a.out = &output.Printer{Stdout: env.Out, Stderr: env.Err, StderrRewriter: a.rewriteHintForCLI}
+	a.out = &output.Printer{Stdout: env.Out, Stderr: env.Err, FormatCommand: a.command}
 	return a
 }
 

@@ -89,7 +89,7 @@ func newBatchShowCmd(a *app) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				reasons = e.Reasons
+				reasons = a.reasonLines(e.Reasons)
 			}
 			return a.printBatchDetails(b, reasons, time.Now())
 		}),
@@ -184,7 +184,7 @@ The exit code is 0 if the batch succeeded, and 3 if it failed or was cancelled.`
 		Args:    oneArg("a batch ID"),
 		RunE: withID("batch", func(ctx context.Context, id job.ID) error {
 			if timeout > 0 {
-				timeoutErr := exit.Failuref(fmt.Sprintf("run `orrery batch show %d` to see what it is waiting for", id), "batch %d did not finish within %s", id, job.DurationOf(timeout))
+				timeoutErr := exit.Failuref("run "+a.command("batch show %d", id)+" to see what it is waiting for", "batch %d did not finish within %s", id, job.DurationOf(timeout))
 				var cancel context.CancelFunc
 				ctx, cancel = context.WithTimeoutCause(ctx, timeout, timeoutErr)
 				defer cancel()
@@ -217,12 +217,12 @@ func (a *app) waitBatch(ctx context.Context, id job.ID) error {
 	e := &exit.Error{Code: exit.JobFailed, Message: fmt.Sprintf("batch %d %s: %d of %s did not complete", id, b.State, bad, textutil.FormatCount(b.Progress.Total, "job"))}
 	if bad == 0 && b.Batches.Failed > 0 {
 		e.Message = fmt.Sprintf("batch %d %s: %s", id, b.State, batchProgressText(b))
-		e.Hint = fmt.Sprintf("list the failed batches with `orrery batch ls --parent %d --state failed,cancelled`", id)
+		e.Hint = "list the failed batches with " + a.command("batch ls --parent %d --state failed,cancelled", id)
 	}
 	e.Message += nestedBatchesSuffix(b)
 	if b.State == job.BatchFailed && bad > 0 {
-		e.Hint = fmt.Sprintf("list these jobs with `orrery job ls --batch %d --state failed,timed_out,cancelled,expired`; "+
-			"if you retry them and they all complete, the batch succeeds", id)
+		e.Hint = fmt.Sprintf("list these jobs with %s; if you retry them and they all complete, the batch succeeds",
+			a.command("job ls --batch %d --state failed,timed_out,cancelled,expired", id))
 	}
 	return e
 }

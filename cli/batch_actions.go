@@ -41,7 +41,7 @@ as a JSON object. Each callback job is submitted only once.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 && !f.Open {
 				return exit.Usagef("no jobs specified; provide a file, or - to read stdin").
-					WithHint("to create an empty batch and add jobs later with `orrery batch add`, use --open")
+					WithHint("to create an empty batch and add jobs later with " + a.command("batch add") + ", use --open")
 			}
 			for _, x := range []struct {
 				flag, text string
@@ -106,7 +106,7 @@ func (a *app) createBatch(ctx context.Context, f *batchCreateFlags, args []strin
 		return err
 	}
 	if accepted, _, err := addRemainingJobs(ctx, a.client, b.ID, from, f.jobInputFlags.submitterAttempt); err != nil {
-		return partialBatchError(b.ID, accepted, err)
+		return a.partialBatchError(b.ID, accepted, err)
 	}
 	last := &b.Batch
 	if d.Open != f.Open {
@@ -115,7 +115,7 @@ func (a *app) createBatch(ctx context.Context, f *batchCreateFlags, args []strin
 		last, err = a.client.Batch(ctx, b.ID)
 	}
 	if err != nil {
-		return partialBatchError(b.ID, from.jobsRead, err)
+		return a.partialBatchError(b.ID, from.jobsRead, err)
 	}
 	switch {
 	case a.out.JSONMode && !f.waitForEnd:
@@ -142,7 +142,7 @@ func (a *app) warnStuckBatch(ctx context.Context, b *api.Batch) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	if e, err := a.client.ExplainBatch(ctx, b.ID); err == nil {
-		a.warnWhyBlocked(e.Stuck, e.Reasons, e.Warnings)
+		a.warnWhyBlocked(e.Stuck, a.reasonLines(e.Reasons), e.Warnings)
 	}
 }
 
@@ -168,9 +168,9 @@ func addRemainingJobs(ctx context.Context, c *client.Client, id job.ID, from *su
 }
 
 // partialBatchError returns the error for a batch that received only the first n jobs.
-func partialBatchError(id job.ID, n int, err error) error {
-	return exit.Failuref(fmt.Sprintf("the batch is still open; cancel it with `orrery batch cancel %d`, "+
-		"or add the remaining jobs and run `orrery batch close %d`", id, id),
+func (a *app) partialBatchError(id job.ID, n int, err error) error {
+	return exit.Failuref(fmt.Sprintf("the batch is still open; cancel it with %s, or add the remaining jobs and run %s",
+		a.command("batch cancel %d", id), a.command("batch close %d", id)),
 		"batch %d contains only the first %s: %s", id, textutil.FormatCount(n, "job"), err)
 }
 

@@ -301,9 +301,9 @@ func (c *callPrinter) reportFailures() error {
 	for _, t := range c.endSummary.Targets {
 		status[t.Agent] = t.Status
 		if t.Status == api.TargetUnreachable {
-			hint = "use --offline skip or --offline wait, or remove a retired agent with `orrery agent rm`"
+			hint = "use --offline skip or --offline wait, or remove a retired agent with " + c.app.command("agent rm")
 			if c.opts.Offline == "wait" {
-				hint = "use a longer --timeout or --offline skip, or remove a retired agent with `orrery agent rm`"
+				hint = "use a longer --timeout or --offline skip, or remove a retired agent with " + c.app.command("agent rm")
 			}
 		}
 	}

@@ -121,7 +121,7 @@ func (a *app) runDeadLetterBulkByFilter(ctx context.Context, f *deadLetterFlags,
 	if !query.Has("state") {
 		f.bulk.filterExprs = append(f.bulk.filterExprs, "state=failed,timed_out")
 	} else if states := strings.Join(query["state"], ","); !deadLetterStates.MatchString(states) {
-		return exit.Usagef("--filter has state=%s, but dead letters are failed or timed_out", states).WithHint("use `orrery job " + f.action.String() + " --filter` for other jobs")
+		return exit.Usagef("--filter has state=%s, but dead letters are failed or timed_out", states).WithHint("use " + a.command("job %s --filter", f.action) + " for other jobs")
 	}
 	f.bulk.skipConfirmation = f.skipConfirmation
 	f.bulk.dryRun = f.dryRun
@@ -178,11 +178,11 @@ Unless you pass IDs or --yes, the command shows how many match and asks for conf
 func (a *app) retryOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, args []string) error {
 	do := a.client.Purge
 	done := "permanently deleted"
-	explain := explainUnpurgedJob
+	explain := a.explainUnpurgedJob
 	if f.action == job.BulkRetry {
 		do = a.client.RetryDeadLetters
 		done = "retried"
-		explain = explainOwnedJob
+		explain = a.explainOwnedJob
 	}
 	ids, err := parseIDs("job", args)
 	if err != nil {
@@ -212,7 +212,7 @@ func (a *app) retryOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, arg
 		return exit.Usagef("specify only one of job IDs, filter flags or --all")
 	case len(ids) == 0 && !filtered && !f.selectAll:
 		return exit.Usagef("no dead letters selected; specify job IDs, a filter flag such as --type, or --all").
-			WithHint("run `orrery dead ls` to list the dead letters")
+			WithHint("run " + a.command("dead ls") + " to list the dead letters")
 	case len(ids) == 0:
 		sel.Filter = &f.filter
 	}
@@ -224,7 +224,7 @@ func (a *app) retryOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, arg
 		}
 		a.noteOwnedJobs(r.Owned)
 		if len(r.NeedStep) > 0 {
-			a.out.StderrPrintf("%v\n", needStepError(r.NeedStep))
+			a.out.StderrPrintf("%v\n", a.needStepError(r.NeedStep))
 		}
 		switch {
 		case f.dryRun && a.out.JSONMode:
@@ -253,7 +253,7 @@ func (a *app) retryOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, arg
 		a.out.StderrPrintf("%d skipped: %s\n", skipped, retrySkipReasons)
 	}
 	if len(r.NeedStep) > 0 {
-		return needStepError(r.NeedStep)
+		return a.needStepError(r.NeedStep)
 	}
 	if missed := int64(len(ids)) - r.Changed; missed > 0 {
 		subject := fmt.Sprintf("%d of the %d jobs were", missed, len(ids))
@@ -265,7 +265,7 @@ func (a *app) retryOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, arg
 		if err := explain(cmd.Context(), a.client, ids); err != nil {
 			return err
 		}
-		return exit.Failuref("run `orrery dead ls` to list the dead letters", "%s not in the dead-letter queue", subject)
+		return exit.Failuref("run "+a.command("dead ls")+" to list the dead letters", "%s not in the dead-letter queue", subject)
 	}
 	return nil
 }
@@ -273,7 +273,7 @@ func (a *app) retryOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, arg
 // noteOwnedJobs explains why n matching jobs will not be retried.
 func (a *app) noteOwnedJobs(n int64) {
 	if n > 0 {
-		a.out.StderrPrintf("skipping %s that can be retried only through a run or root job; see `orrery job ls --filter owned=true`\n", textutil.FormatCount(n, "job"))
+		a.out.StderrPrintf("skipping %s that can be retried only through a run or root job; see %s\n", textutil.FormatCount(n, "job"), a.command("job ls --filter owned=true"))
 	}
 }
 
@@ -283,14 +283,14 @@ const retrySkipReasons = "a child job runs again only with the job at the top of
 
 // explainOwnedJob returns an error for the first of the jobs that has a parent or executed a workflow
 // step. A retry skips such jobs. It returns nil if it finds none.
-func explainOwnedJob(ctx context.Context, c *client.Client, ids []job.ID) error {
+func (a *app) explainOwnedJob(ctx context.Context, c *client.Client, ids []job.ID) error {
 	for _, id := range ids {
 		switch j, err := c.Get(ctx, id); {
 		case err != nil || !j.State.Terminal():
 		case j.Parent != nil:
-			return exit.Failuref(childRetryHint(j.Parent), "job %d cannot be retried because it is a child of job %d", id, j.Parent.Job)
+			return exit.Failuref(a.childRetryHint(j.Parent), "job %d cannot be retried because it is a child of job %d", id, j.Parent.Job)
 		case j.RunStep != nil:
-			hint := fmt.Sprintf("retry the step with `orrery run retry %d`; if that run was terminated, start a new run instead", j.RunStep.Run)
+			hint := "retry the step with " + a.command("run retry %d", j.RunStep.Run) + "; if that run was terminated, start a new run instead"
 			return exit.Failuref(hint, "job %d cannot be retried because it executed a step of run %d", id, j.RunStep.Run)
 		}
 	}
@@ -299,10 +299,10 @@ func explainOwnedJob(ctx context.Context, c *client.Client, ids []job.ID) error 
 
 // explainUnpurgedJob returns an error for the first of the jobs that is still a dead letter. A purge
 // skips a dead letter only if it has dependents. It returns nil if it finds none.
-func explainUnpurgedJob(ctx context.Context, c *client.Client, ids []job.ID) error {
+func (a *app) explainUnpurgedJob(ctx context.Context, c *client.Client, ids []job.ID) error {
 	for _, id := range ids {
 		if j, err := c.Get(ctx, id); err == nil && j.State.DeadLetter() {
-			return exit.Failuref("retry the job, or cancel its dependents; `orrery job ls --state scheduled` lists waiting jobs",
+			return exit.Failuref("retry the job, or cancel its dependents; "+a.command("job ls --state scheduled")+" lists waiting jobs",
 				"cannot delete job %d because dependent jobs are waiting for it to be retried", id)
 		}
 	}

@@ -9,7 +9,7 @@
 //   - app.go: state shared by all commands, and the client configuration
 //   - command.go: building blocks for groups and for list, show and action commands
 //   - args.go, input.go, apply.go: arguments, payloads, prompts and definition files
-//   - errors.go, hints.go, suggestions.go, synonyms.go: error messages, hints and "did you mean"
+//   - errors.go, advice.go, suggestions.go, synonyms.go: error messages, hints and "did you mean"
 //   - completion.go: shell completion
 //   - node.go, daemon.go, signals.go: running a node or an agent as a process
 //

@@ -17,13 +17,14 @@ import (
 )
 
 // reportError prints err with its hint and returns the exit code.
-func reportError(w io.Writer, err error, rewriteHint func(string) string) int {
+func (a *app) reportError(err error) int {
+	w := a.out.Stderr
 	if err == nil {
 		return exit.OK
 	}
 	if e, ok := errors.AsType[*exit.Error](err); ok {
 		if e.Message != "" {
-			printError(w, e.Message, rewriteHint(e.Hint))
+			printError(w, e.Message, e.Hint)
 		}
 		return e.Code
 	}
@@ -31,7 +32,7 @@ func reportError(w io.Writer, err error, rewriteHint func(string) string) int {
 		// If err wraps the client error with extra context, as in "schedule nightly: ...", keep
 		// that prefix. Print it before the client error's message.
 		prefix, _ := strings.CutSuffix(err.Error(), e.Error())
-		printError(w, prefix+e.Message(), rewriteHint(clientErrorHint(e)))
+		printError(w, prefix+e.Message(), a.clientErrorHint(e))
 		if e.Kind() == job.Invalid && e.Status <= http.StatusBadRequest {
 			return exit.Usage // the node rejected an invalid argument
 		}
@@ -46,7 +47,7 @@ func reportError(w io.Writer, err error, rewriteHint func(string) string) int {
 }
 
 // clientErrorHint returns a CLI-specific hint for e if there is one, and otherwise the SDK's hint.
-func clientErrorHint(e *client.Error) string {
+func (a *app) clientErrorHint(e *client.Error) string {
 	op, _ := errors.AsType[*net.OpError](e)
 	switch {
 	case op != nil && op.Op == "proxyconnect":
@@ -62,23 +63,23 @@ func clientErrorHint(e *client.Error) string {
 	switch e.Code {
 	case job.ErrJobNotFound.Code:
 		return "jobs are deleted some time after they finish, and a restore or recovery can discard them; " +
-			"`orrery job ls` lists the jobs that still exist"
+			a.command("job ls") + " lists the jobs that still exist"
 	case job.ErrAgentNotFound.Code:
-		return "run `orrery agent ls` to list the agents"
+		return "run " + a.command("agent ls") + " to list the agents"
 	case job.ErrQueueNotFound.Code:
-		return "a queue is created by its first job; run `orrery queue ls` to list the queues"
+		return "a queue is created by its first job; run " + a.command("queue ls") + " to list the queues"
 	case job.ErrOperationNotFound.Code:
-		return "run `orrery operation ls` to list the operations"
+		return "run " + a.command("operation ls") + " to list the operations"
 	case job.ErrScheduleNotFound.Code:
-		return "run `orrery schedule ls` to list the schedules"
+		return "run " + a.command("schedule ls") + " to list the schedules"
 	case job.ErrBatchNotFound.Code:
-		return "batches are deleted some time after they finish; run `orrery batch ls` to list the existing ones"
+		return "batches are deleted some time after they finish; run " + a.command("batch ls") + " to list the existing ones"
 	case "namespace_not_found":
 		return "list the namespaces with `orrery namespace ls`, or create one with `orrery namespace create NAME`"
 	case client.CodeEventsTrimmed:
 		return "run the command again; if you passed --after, omit it"
 	}
-	return e.Hint
+	return a.adviceText(job.Advice{Text: e.Hint, Parts: e.HintParts})
 }
 
 func printError(w io.Writer, text, hint string) {

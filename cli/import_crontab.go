@@ -169,7 +169,7 @@ func (a *app) printImportedCrontabs(importer *crontab.Importer, cfg *crontab.Con
 	a.out.StderrPrintf("schedules: %d, alerts: %d, dialect: %s, default time zone: %s\n", len(importer.Schedules), len(importer.Alerts), cfg.Dialect, cfg.Timezone)
 	a.out.StderrPrintf("the machine needs an agent with `--exec --slots 64` that runs as root or as the crontab's user\n")
 	a.out.StderrPrintf("for the agent service, set `exec: true` and `slots: 64` in /etc/orrery/agent.yaml, change its user and restart it; see /docs/getting-started/from-cron\n")
-	a.out.StderrPrintf("give that agent a fixed --id, and label it with `orrery agent label AGENT_ID host=%s`\n", cfg.Host)
+	a.out.StderrPrintf("give that agent a fixed --id, and label it with %s\n", a.command("agent label AGENT_ID host=%s", cfg.Host))
 	a.out.StderrPrintf("remove the entries from cron when you apply the schedules, or the commands will run twice\n")
 	if a.out.JSONMode {
 		return output.PrintJSONLines(a.out, importer.Resources())

@@ -87,7 +87,7 @@ func (a *app) applyToEachJob(do func(context.Context, *client.Client, job.ID) (*
 				return err
 			case err != nil:
 				refused++
-				reportError(a.out.Stderr, fmt.Errorf("job %d: %w", id, err), a.rewriteHintForCLI)
+				a.reportError(fmt.Errorf("job %d: %w", id, err))
 			case a.out.JSONMode:
 				if err := a.out.PrintJSONLine(j); err != nil {
 					return err

@@ -103,7 +103,7 @@ func (a *app) runBulkOperation(ctx context.Context, f *bulkFlags, b client.Bulk,
 		return err
 	}
 	if f.skipWaiting {
-		return a.out.PrintResult(o, "operation %d started; check its progress with `orrery operation show %d`\n", o.ID, o.ID)
+		return a.out.PrintResult(o, "operation %d started; check its progress with %s\n", o.ID, a.command("operation show %d", o.ID))
 	}
 	return a.followOperation(ctx, o, done)
 }
@@ -127,7 +127,7 @@ func (a *app) followOperation(ctx context.Context, o *api.Operation, done string
 		next, err := a.client.Operation(ctx, id, operationLongPollTimeout)
 		if err != nil {
 			if errors.Is(err, exit.ErrInterrupted) || ctx.Err() != nil {
-				a.out.StderrPrintf("\noperation %d is still running; stop it with `orrery operation cancel %d`\n", id, id)
+				a.out.StderrPrintf("\noperation %d is still running; stop it with %s\n", id, a.command("operation cancel %d", id))
 			}
 			return err
 		}
@@ -143,7 +143,7 @@ func (a *app) followOperation(ctx context.Context, o *api.Operation, done string
 	if err := a.out.PrintResult(o, "%s %s%s\n", textutil.FormatCount(o.Done, "job"), done, skippedAndFailedSuffix(o)); err != nil {
 		return err
 	}
-	return bulkOperationError(o)
+	return a.bulkOperationError(o)
 }
 
 func skippedAndFailedSuffix(o *api.Operation) (text string) {
@@ -160,8 +160,8 @@ func skippedAndFailedSuffix(o *api.Operation) (text string) {
 
 // bulkOperationError returns an error if the bulk operation was cancelled, if it failed, or if it
 // reported an error for any job.
-func bulkOperationError(o *api.Operation) error {
-	hint := fmt.Sprintf("run `orrery operation show %d` for details", o.ID)
+func (a *app) bulkOperationError(o *api.Operation) error {
+	hint := "run " + a.command("operation show %d", o.ID) + " for details"
 	switch {
 	case o.State == job.OperationCancelled:
 		return exit.Failuref(hint, "operation %d was cancelled", o.ID)

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"strings"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -27,8 +26,7 @@ func newJobExplainCmd(a *app) *cobra.Command {
 				return a.out.PrintJSON(e)
 			}
 			a.out.Printf("job %d %s\n", e.Job, textutil.StatePhrase(e.State.String()))
-			a.out.PrintSection("reasons", strings.Join(e.Reasons, "\n"))
-			a.out.PrintSection("suggestions", a.rewriteHintForCLI(strings.Join(e.Suggestions, "\n")))
+			a.printExplanation(e.Reasons, e.Suggestions)
 			return nil
 		}),
 	}
@@ -56,7 +54,6 @@ func (a *app) explainSubmission(ctx context.Context, s api.Submission) error {
 	default:
 		a.out.Printf("the job would wait\n")
 	}
-	a.out.PrintSection("reasons", strings.Join(r.Reasons, "\n"))
-	a.out.PrintSection("suggestions", a.rewriteHintForCLI(strings.Join(r.Suggestions, "\n")))
+	a.printExplanation(r.Reasons, r.Suggestions)
 	return nil
 }

@@ -136,7 +136,7 @@ func (a *app) prepareToFollowLog(ctx context.Context, id job.ID) bool {
 		return true // the request for the log will report the same problem
 	}
 	if j.LatestAttemptNumber() == 0 && j.State.Waiting() {
-		a.out.StderrPrintf("job %d is %s and has not started; run `orrery job show %d` to see why\n", id, j.State, id)
+		a.out.StderrPrintf("job %d is %s and has not started; run %s to see why\n", id, j.State, a.command("job show %d", id))
 	}
 	return !j.Trimmed
 }
@@ -150,9 +150,9 @@ func (a *app) explainEmptyLog(ctx context.Context, id job.ID, attempt int) error
 	newest := attempt == 0 || attempt == j.LatestAttemptNumber()
 	switch {
 	case j.LatestAttemptNumber() == 0 && j.State.Waiting():
-		a.out.StderrPrintf("job %d is %s and has not started, so it has no log; run `orrery job show %d` to see why\n", id, j.State, id)
+		a.out.StderrPrintf("job %d is %s and has not started, so it has no log; run %s to see why\n", id, j.State, a.command("job show %d", id))
 	case j.LatestAttemptNumber() == 0:
-		a.out.StderrPrintf("job %d never started, so it has no log; run `orrery job show %d` for details\n", id, id)
+		a.out.StderrPrintf("job %d never started, so it has no log; run %s for details\n", id, a.command("job show %d", id))
 	case newest && j.State.Active():
 		a.out.StderrPrintf("job %d is %s and has no log output yet; use --follow to stream it\n", id, j.State)
 	case attempt == 0 && j.Steps == nil && j.LatestAttemptNumber() > 1:

@@ -121,11 +121,11 @@ func (a *app) showRetryPlan(plan *api.RetryPlan) error {
 }
 
 // needStepError reports the dead letters that a retry has skipped because they need --from.
-func needStepError(ids []job.ID) error {
+func (a *app) needStepError(ids []job.ID) error {
 	names := make([]string, len(ids))
 	for i, id := range slices.Sorted(slices.Values(ids)) {
 		names[i] = id.String()
 	}
-	hint := fmt.Sprintf("`orrery job explain %s` names the step", names[0])
-	return exit.Failuref(hint, "these jobs can be retried only with `orrery job retry ID --from STEP`: %s", strings.Join(names, ", "))
+	hint := a.command("job explain %s", names[0]) + " names the step"
+	return exit.Failuref(hint, "these jobs can be retried only with %s: %s", a.command("job retry ID --from STEP"), strings.Join(names, ", "))
 }

@@ -52,7 +52,7 @@ and --children for complete lists.`,
 				if err != nil {
 					return err
 				}
-				reasons = e.Reasons
+				reasons = a.reasonLines(e.Reasons)
 			}
 			return a.showJob(ctx, j, time.Now(), reasons)
 		}),

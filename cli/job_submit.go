@@ -101,7 +101,7 @@ The following flags take comma-separated options. For details, see
 func (a *app) submitJob(ctx context.Context, s api.Submission, f submitFlags) error {
 	j, outcome, err := a.client.SubmitWithOutcome(ctx, s)
 	if err != nil {
-		return submitInterruptedError(ctx, s, err)
+		return a.submitInterruptedError(ctx, s, err)
 	}
 	if outcome != 0 && !f.printOnlyID && !a.out.JSONMode {
 		a.out.StderrPrintf("deduplicated: job %d %s\n", j.ID, deduplicationText(outcome))
@@ -129,7 +129,7 @@ func (a *app) reportSubmittedJob(ctx context.Context, j *job.Job, f submitFlags)
 	if !a.out.JSONMode && !f.printOnlyID {
 		a.out.Printf("job %d %s: %s in queue %s%s\n", j.ID, j.State, j.Type, j.Queue, jobReadyAtSuffix(j))
 		if err := a.out.Err(); err != nil {
-			return idNotPrintedError(j.ID, err)
+			return a.idNotPrintedError(j.ID, err)
 		}
 	}
 	if !a.out.JSONMode && !f.printOnlyID || f.waits() {
@@ -137,25 +137,25 @@ func (a *app) reportSubmittedJob(ctx context.Context, j *job.Job, f submitFlags)
 	}
 	if f.followLog && !a.out.JSONMode { // JSON output must be a single document
 		if err := a.showLog(ctx, j.ID, client.LogOptions{Follow: true}, false); err != nil {
-			return waitInterruptedError(ctx, j.ID, err)
+			return a.waitInterruptedError(ctx, j.ID, err)
 		}
 	}
 	if f.waits() && !j.State.Terminal() {
 		id := j.ID
 		j, err = a.client.Wait(ctx, id)
 		if err != nil {
-			return waitInterruptedError(ctx, id, fmt.Errorf("job %d was submitted, but waiting for it failed: %w", id, err))
+			return a.waitInterruptedError(ctx, id, fmt.Errorf("job %d was submitted, but waiting for it failed: %w", id, err))
 		}
 	}
 	switch {
 	case a.out.JSONMode:
 		if err := a.out.PrintJSON(j); err != nil {
-			return idNotPrintedError(j.ID, err)
+			return a.idNotPrintedError(j.ID, err)
 		}
 	case f.printOnlyID:
 		a.out.Printf("%d\n", j.ID)
 		if err := a.out.Err(); err != nil {
-			return idNotPrintedError(j.ID, err)
+			return a.idNotPrintedError(j.ID, err)
 		}
 	}
 	if f.waits() {
@@ -173,7 +173,7 @@ func (a *app) warnStuckJob(ctx context.Context, j *job.Job) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	if e, err := a.client.Explain(ctx, j.ID); err == nil {
-		a.warnWhyBlocked(e.Stuck, e.Reasons, e.Warnings)
+		a.warnWhyBlocked(e.Stuck, a.reasonLines(e.Reasons), e.Warnings)
 	}
 }
 
@@ -201,32 +201,32 @@ func jobReadyAtSuffix(j *job.Job) string {
 // submitInterruptedError returns the error to report for a failed submission. If the user
 // interrupted the submission, the error explains that the job may or may not have been submitted.
 // Otherwise, the result is err.
-func submitInterruptedError(ctx context.Context, s api.Submission, err error) error {
+func (a *app) submitInterruptedError(ctx context.Context, s api.Submission, err error) error {
 	if ctx.Err() == nil {
 		return err
 	}
 	return &exit.Error{
 		Code: exit.Interrupted, Message: "interrupted before the node responded; the job may have been submitted",
-		Hint: fmt.Sprintf("run `orrery job ls --type %s` to check", s.Type),
+		Hint: "run " + a.command("job ls --type %s", s.Type) + " to check",
 	}
 }
 
 // idNotPrintedError returns the error to report when a job was submitted, but writing the job's ID
 // to stdout failed. The message states that the submission succeeded, so that the user does not
 // assume a rejection and submit a duplicate job.
-func idNotPrintedError(id job.ID, err error) error {
-	return exit.Failuref(fmt.Sprintf("do not submit it again; see `orrery job show %d`", id), "job %d was submitted, but its ID could not be printed: %s", id, err)
+func (a *app) idNotPrintedError(id job.ID, err error) error {
+	return exit.Failuref("do not submit it again; see "+a.command("job show %d", id), "job %d was submitted, but its ID could not be printed: %s", id, err)
 }
 
 // waitInterruptedError returns the error to report when waiting for a job fails. If the user
 // interrupted the wait, the error explains that the job was not cancelled. Otherwise, the result is
 // err.
-func waitInterruptedError(ctx context.Context, id job.ID, err error) error {
+func (a *app) waitInterruptedError(ctx context.Context, id job.ID, err error) error {
 	if ctx.Err() == nil {
 		return err
 	}
 	return &exit.Error{
 		Code: exit.Interrupted, Message: fmt.Sprintf("interrupted; job %d was not cancelled", id),
-		Hint: fmt.Sprintf("wait for it with `orrery job wait %d`, or cancel it with `orrery job cancel %d`", id, id),
+		Hint: fmt.Sprintf("wait for it with %s, or cancel it with %s", a.command("job wait %d", id), a.command("job cancel %d", id)),
 	}
 }

@@ -202,7 +202,7 @@ func TestJobShow(t *testing.T) {
 
 func TestJobExplain(t *testing.T) {
 	f := newFixture(t)
-	f.stubResponse("GET /v1/jobs/7/explain", 200, `{"job":7,"state":"pending","reasons":["agent a is busy","agent b is busy"],"suggestions":["more agents help"]}`)
+	f.stubResponse("GET /v1/jobs/7/explain", 200, `{"job":7,"state":"pending","reasons":[{"text":"agent a is busy"},{"text":"agent b is busy"}],"suggestions":[{"text":"more agents help"}]}`)
 	code, out, _ := f.runCLI("job", "explain", "7")
 	if want := "job 7 is pending\n\nreasons\n  agent a is busy\n  agent b is busy\n\nsuggestions\n  more agents help\n"; code != 0 || out != want {
 		t.Errorf("got exit code %d and output:\n%s\nwant:\n%s", code, out, want)
@@ -318,7 +318,7 @@ func TestJobSubmit_warnsWhenStuck(t *testing.T) {
 	for flags, warned := range map[string]bool{"": true, "--wait": true, "--wait --json": true, "--wait -q": true, "--json": false, "-q": false} {
 		f := newFixture(t)
 		f.stubResponse("POST /v1/jobs", 201, `{"id":7,"type":"ech","queue":"default","state":"pending","created_at":"2027-01-31T08:00:00.000Z"}`)
-		f.stubResponse("GET /v1/jobs/7/explain", 200, `{"job":7,"state":"pending","stuck":true,"reasons":["no agent handles jobs of type ech"],"suggestions":[]}`)
+		f.stubResponse("GET /v1/jobs/7/explain", 200, `{"job":7,"state":"pending","stuck":true,"reasons":[{"text":"no agent handles jobs of type ech"}],"suggestions":[]}`)
 		f.stubResponse("GET /v1/jobs/7", 200, completedJobJSON)
 		code, _, errs := f.runCLI(strings.Fields("job submit ech " + flags)...)
 		if code != exit.OK || strings.Contains(errs, "no agent handles jobs of type ech") != warned {
@@ -329,7 +329,7 @@ func TestJobSubmit_warnsWhenStuck(t *testing.T) {
 
 func TestJobSubmit_explain(t *testing.T) {
 	f := newFixture(t)
-	f.stubResponse("POST /v1/explain", 200, `{"outcome":"wait","reasons":["queue slow is paused"],"suggestions":["POST /v1/queues/slow/resume resumes it"]}`)
+	f.stubResponse("POST /v1/explain", 200, `{"outcome":"wait","reasons":[{"text":"queue slow is paused"}],"suggestions":[{"parts":[{"action":{"command":["queue","resume","slow"]}},{"text":" resumes it"}]}]}`)
 	code, out, errs := f.runCLI("job", "submit", "x", "--queue", "slow", "--explain")
 	if want := "the job would wait\n\nreasons\n  queue slow is paused\n\nsuggestions\n  `orrery queue resume slow` resumes it\n"; code != exit.OK || out != want {
 		t.Errorf("got exit code %d and unexpected output:\n%s%s", code, out, errs)
@@ -342,7 +342,7 @@ func TestJobSubmit_explain(t *testing.T) {
 	}
 
 	f = newFixture(t)
-	f.stubResponse("POST /v1/explain", 200, `{"outcome":"reject","reasons":["priority is 10"],"suggestions":[],"problem":{"status":400,"code":"invalid_value","detail":"priority is 10"}}`)
+	f.stubResponse("POST /v1/explain", 200, `{"outcome":"reject","reasons":[{"text":"priority is 10"}],"suggestions":[],"problem":{"status":400,"code":"invalid_value","detail":"priority is 10"}}`)
 	if code, _, errs := f.runCLI("job", "submit", "x", "--priority", "9", "--explain"); code != exit.Usage || errs != "orrery: priority is 10\n" {
 		t.Errorf("got exit code %d and unexpected output:\n%s", code, errs)
 	}

@@ -115,6 +115,6 @@ func parentText(p *job.Parent) string {
 	return text
 }
 
-func childRetryHint(p *job.Parent) string {
-	return fmt.Sprintf("a child is retried through its root job; if that has failed, `orrery job explain %d` shows how", p.Root)
+func (a *app) childRetryHint(p *job.Parent) string {
+	return "a child is retried through its root job; if that has failed, " + a.command("job explain %d", p.Root) + " shows how"
 }

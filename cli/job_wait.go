@@ -28,14 +28,14 @@ cancelled.`,
 		RunE: withID("job", func(ctx context.Context, id job.ID) error {
 			waitCtx := ctx
 			if timeout > 0 {
-				timeoutErr := exit.Failuref(fmt.Sprintf("run `orrery job show %d` for details", id), "job %d did not finish within %s", id, job.DurationOf(timeout))
+				timeoutErr := exit.Failuref("run "+a.command("job show %d", id)+" for details", "job %d did not finish within %s", id, job.DurationOf(timeout))
 				var cancel context.CancelFunc
 				waitCtx, cancel = context.WithTimeoutCause(ctx, timeout, timeoutErr)
 				defer cancel()
 			}
 			j, err := a.client.Wait(waitCtx, id)
 			if err != nil {
-				return waitInterruptedError(ctx, id, err)
+				return a.waitInterruptedError(ctx, id, err)
 			}
 			if a.out.JSONMode {
 				if err := a.out.PrintJSON(j); err != nil {
@@ -64,19 +64,19 @@ func (a *app) reportJobOutcome(j *job.Job, shown bool) error {
 	}
 	e := &exit.Error{Code: exit.JobFailed, Message: fmt.Sprintf("job %d %s", j.ID, jobFailureText(j))}
 	if j.State.DeadLetter() {
-		e.Hint = fmt.Sprintf("view its log with `orrery job logs %d`, or retry it with `orrery job retry %d`", j.ID, j.ID)
+		e.Hint = fmt.Sprintf("view its log with %s, or retry it with %s", a.command("job logs %d", j.ID), a.command("job retry %d", j.ID))
 		switch {
 		case j.Parent != nil:
-			e.Hint = childRetryHint(j.Parent)
+			e.Hint = a.childRetryHint(j.Parent)
 		case j.Error == nil:
 		case j.Error.Step != "" || j.Error.Kind == "child_failed":
-			e.Hint = fmt.Sprintf("find the failed step with `orrery job show %d`, and how to retry it with `orrery job explain %d`", j.ID, j.ID)
+			e.Hint = fmt.Sprintf("find the failed step with %s, and how to retry it with %s", a.command("job show %d", j.ID), a.command("job explain %d", j.ID))
 		case j.Error.Kind == "bad_payload":
-			e.Hint = fmt.Sprintf("retry it with a corrected payload: `orrery dead retry %d --payload JSON`", j.ID)
+			e.Hint = "retry it with a corrected payload: " + a.command("dead retry %d --payload JSON", j.ID)
 		case j.Error.Stack != "":
-			e.Hint = fmt.Sprintf("view its stack trace with `orrery job show %d`, or retry it with `orrery job retry %d`", j.ID, j.ID)
+			e.Hint = fmt.Sprintf("view its stack trace with %s, or retry it with %s", a.command("job show %d", j.ID), a.command("job retry %d", j.ID))
 		case j.Error.Kind == "error": // a handler that returns an error may have an empty log, so suggest `job show` instead of `job logs`
-			e.Hint = fmt.Sprintf("view the details with `orrery job show %d`, or retry it with `orrery job retry %d`", j.ID, j.ID)
+			e.Hint = fmt.Sprintf("view the details with %s, or retry it with %s", a.command("job show %d", j.ID), a.command("job retry %d", j.ID))
 		}
 	}
 	return e

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -94,7 +93,7 @@ func (w *jobWatch) showRaw(id job.ID, p *api.JobPart) error {
 	case len(w.printed) > 0 && (!w.printed[p.Attempt] || p.State.Waiting()):
 		return &exit.Error{
 			Code: exit.JobFailed, Message: "the output is incomplete, because the attempt that sent it did not complete",
-			Hint: fmt.Sprintf("run `orrery job show %d` for details", id),
+			Hint: "run " + w.app.command("job show %d", id) + " for details",
 		}
 	case p.Missing > 0:
 		return missingOutputError(p.Missing)

@@ -82,10 +82,10 @@ func newLimitLsCmd(a *app) *cobra.Command {
 					concurrency, rate := effectiveLimitTexts(&l)
 					return []any{l.Key, concurrency, rate, output.NumberOrEmpty(l.Weight), running, waiting, declared, l.Description}
 				},
-				EmptyMessage: "no limits yet; declare one with `orrery limit set KEY --concurrency N`, or set limits when you submit jobs",
+				EmptyMessage: "no limits yet; declare one with " + a.command("limit set KEY --concurrency N") + ", or set limits when you submit jobs",
 			}.Print(a.out, output.SliceSeq(limits, err))
 			if err == nil && !a.out.JSONMode && more > 0 {
-				a.out.StderrPrintf("%s in use but not shown; narrow the list with `orrery limit ls PREFIX`\n", textutil.FormatCount(more, "more key"))
+				a.out.StderrPrintf("%s in use but not shown; narrow the list with %s\n", textutil.FormatCount(more, "more key"), a.command("limit ls PREFIX"))
 			}
 			return err
 		}),
@@ -153,7 +153,7 @@ were submitted with applies.`,
 				change.Description = &description
 			}
 			if change == (client.LimitChange{}) {
-				return exit.Usagef("no changes specified; use --concurrency, --rate or --weight, or delete the limit with `orrery limit rm`")
+				return exit.Usagef("no changes specified; use --concurrency, --rate or --weight, or delete the limit with %s", a.command("limit rm"))
 			}
 			if fieldErrs := model.ValidateLimit(&model.Limit{Key: args[0]}); len(fieldErrs) > 0 {
 				return exit.Usagef("the limit key %s", fieldErrs[0].Detail)

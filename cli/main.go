@@ -50,5 +50,5 @@ func (a *app) execute(ctx context.Context, args []string) int {
 	if err == nil {
 		err = a.out.Err()
 	}
-	return reportError(a.out.Stderr, err, a.rewriteHintForCLI)
+	return a.reportError(err)
 }

@@ -52,7 +52,7 @@ func newQueuePauseCmd(a *app) *cobra.Command {
   orrery queue pause email --for 2h`,
 		Args: oneOrMore("queue names"),
 		RunE: a.withEachName(func(ctx context.Context, name string) error {
-			_, lookupErr := findQueue(a.client, ctx, name)
+			_, lookupErr := a.findQueue(a.client, ctx, name)
 			if err := a.client.PauseQueueUntil(ctx, name, f.reason, f.until); err != nil {
 				return err
 			}
@@ -74,7 +74,7 @@ func newQueueResumeCmd(a *app) *cobra.Command {
 		Example: `  orrery queue resume email`,
 		Args:    oneOrMore("queue names"),
 		RunE: a.runEForEachName("queue %s resumed\n", func(c *client.Client, ctx context.Context, name string) error {
-			if _, err := findQueue(c, ctx, name); err != nil {
+			if _, err := a.findQueue(c, ctx, name); err != nil {
 				return err
 			}
 			return c.ResumeQueue(ctx, name)
@@ -101,7 +101,7 @@ Submitting a job to a deleted queue creates the queue again.`,
 func (a *app) removeQueue(ctx context.Context, name string) error {
 	err := a.client.DeleteQueue(ctx, name)
 	if errors.Is(err, job.ErrQueueNotFound) {
-		if _, err := findQueue(a.client, ctx, name); err != nil {
+		if _, err := a.findQueue(a.client, ctx, name); err != nil {
 			return err
 		}
 	}
@@ -119,7 +119,7 @@ func (a *app) removeQueue(ctx context.Context, name string) error {
 }
 
 // findQueue returns a queue. If there is none, it returns an *exit.Error that suggests a similar name.
-func findQueue(c *client.Client, ctx context.Context, name string) (*api.Queue, error) {
+func (a *app) findQueue(c *client.Client, ctx context.Context, name string) (*api.Queue, error) {
 	q, err := c.Queue(ctx, name, false)
 	if !errors.Is(err, job.ErrQueueNotFound) {
 		return q, err
@@ -129,5 +129,5 @@ func findQueue(c *client.Client, ctx context.Context, name string) (*api.Queue, 
 	for i := range queues {
 		known = append(known, queues[i].Name)
 	}
-	return nil, exit.Failuref("run `orrery queue ls` to list the queues", "queue %s does not exist%s", name, textutil.DidYouMean(name, known))
+	return nil, exit.Failuref("run "+a.command("queue ls")+" to list the queues", "queue %s does not exist%s", name, textutil.DidYouMean(name, known))
 }

@@ -21,7 +21,7 @@ func newQueueShowCmd(a *app) *cobra.Command {
 are listed in the order in which they will be served.`,
 		Example: `  orrery queue show email`,
 		Args:    oneArg("a queue name"),
-		RunE:    runEShowByName(a, findQueue, a.showQueue),
+		RunE:    runEShowByName(a, a.findQueue, a.showQueue),
 	}
 }
 

@@ -101,7 +101,7 @@ The exit code is 0 if the rollout completed within its budgets, and 3 otherwise.
   orrery rollout watch 42 --json | jq '.steps[].targets[]'`,
 		Args: oneArg("a rollout ID"),
 		RunE: withID("rollout", func(ctx context.Context, id job.ID) error {
-			return a.watchRollout(ctx, id, rolloutOutcome)
+			return a.watchRollout(ctx, id, a.rolloutOutcome)
 		}),
 	}
 }
@@ -147,7 +147,7 @@ The exit code is 3 if a target could not be restored.`,
 			case detach:
 				return a.out.PrintResult(r, "rollout %d is being rolled back\n", id)
 			}
-			return a.watchRollout(ctx, id, rollbackOutcome)
+			return a.watchRollout(ctx, id, a.rollbackOutcome)
 		}),
 	}
 	cmd.Flags().StringVar(&reason, "reason", "", "`reason` to record on the rollout")
@@ -163,7 +163,7 @@ func (a *app) confirmIfSuperseded(ctx context.Context, id job.ID) (asked bool, e
 	if err != nil {
 		return false, err
 	}
-	changed, err := changedAgents(ctx, a.client, r)
+	changed, err := a.changedAgents(ctx, r)
 	if err != nil {
 		return false, err
 	}
@@ -175,7 +175,7 @@ func (a *app) confirmIfSuperseded(ctx context.Context, id job.ID) (asked bool, e
 		if err != nil {
 			return false, err
 		}
-		agents, err := changedAgents(ctx, a.client, newer)
+		agents, err := a.changedAgents(ctx, newer)
 		if err != nil {
 			return false, err
 		}
@@ -189,8 +189,8 @@ func (a *app) confirmIfSuperseded(ctx context.Context, id job.ID) (asked bool, e
 }
 
 // changedAgents returns the agents on which a rollout has started work that it has not rolled back.
-func changedAgents(ctx context.Context, c *client.Client, r *api.Run) (map[string]bool, error) {
-	status, err := loadRolloutStatus(ctx, c, r)
+func (a *app) changedAgents(ctx context.Context, r *api.Run) (map[string]bool, error) {
+	status, err := a.loadRolloutStatus(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -227,9 +227,9 @@ the retry repeats only their rollback.`,
 			case detach:
 				return a.out.PrintResult(r, "rollout %d is being retried\n", id)
 			case isRollbackIncomplete(before):
-				return a.watchRollout(ctx, id, rollbackOutcome)
+				return a.watchRollout(ctx, id, a.rollbackOutcome)
 			}
-			return a.watchRollout(ctx, id, rolloutOutcome)
+			return a.watchRollout(ctx, id, a.rolloutOutcome)
 		}),
 	}
 	cmd.Flags().BoolVarP(&detach, "detach", "d", false, "return without waiting for the rollout to finish")

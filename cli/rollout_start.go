@@ -132,14 +132,14 @@ func (a *app) startRollout(ctx context.Context, req api.RolloutRequest, detach b
 	case err != nil && ctx.Err() != nil:
 		return &exit.Error{
 			Code: exit.Interrupted, Message: "interrupted before the node responded; the rollout may have started",
-			Hint: "run `orrery rollout ls` to check",
+			Hint: "run " + a.command("rollout ls") + " to check",
 		}
 	case err != nil:
 		return err
 	case detach:
 		return a.out.PrintResult(r, "%d\n", r.ID)
 	}
-	return a.watchRollout(ctx, r.ID, rolloutOutcome)
+	return a.watchRollout(ctx, r.ID, a.rolloutOutcome)
 }
 
 func (a *app) showRolloutPlan(ctx context.Context, req api.RolloutRequest) error {

@@ -37,14 +37,14 @@ func loopSteps(r *api.Run) []job.RunStep {
 	})
 }
 
-func loadRolloutStatus(ctx context.Context, c *client.Client, r *api.Run) (*rolloutStatus, error) {
+func (a *app) loadRolloutStatus(ctx context.Context, r *api.Run) (*rolloutStatus, error) {
 	isTarget := r.Parent != nil && len(loopSteps(r)) == 0 // a target's run inherits the tag
 	if isTarget || !slices.Contains(r.Tags, api.RolloutTag) {
-		return nil, exit.Failuref(fmt.Sprintf("use `orrery run watch %d`", r.ID), "run %d is not a rollout", r.ID)
+		return nil, exit.Failuref("use "+a.command("run watch %d", r.ID), "run %d is not a rollout", r.ID)
 	}
 	status := &rolloutStatus{Run: r, Steps: []*api.RolloutTargets{}}
 	for _, s := range loopSteps(r) {
-		targets, err := c.RunTargets(ctx, r.ID, s.ID)
+		targets, err := a.client.RunTargets(ctx, r.ID, s.ID)
 		if e, ok := errors.AsType[*client.Error](err); ok && e.Code == "step_not_found" {
 			continue // a foreach step
 		}
@@ -75,7 +75,7 @@ func (a *app) watchRollout(ctx context.Context, id job.ID, outcome func(*rollout
 		if !r.State.Ended() && time.Since(loadedAt) < targetsRefreshInterval {
 			return nil
 		}
-		status, err = loadRolloutStatus(ctx, a.client, r)
+		status, err = a.loadRolloutStatus(ctx, r)
 		if err == nil && !a.out.JSONMode {
 			progress.print(status)
 		}
@@ -86,7 +86,7 @@ func (a *app) watchRollout(ctx context.Context, id job.ID, outcome func(*rollout
 	case err != nil && ctx.Err() != nil:
 		return &exit.Error{
 			Code: exit.Interrupted, Message: fmt.Sprintf("interrupted; rollout %d was not stopped", id),
-			Hint: fmt.Sprintf("follow it with `orrery rollout watch %d`, or stop it with `orrery rollout abort %d`", id, id),
+			Hint: fmt.Sprintf("follow it with %s, or stop it with %s", a.command("rollout watch %d", id), a.command("rollout abort %d", id)),
 		}
 	case err != nil:
 		return err
@@ -117,7 +117,7 @@ func newRolloutProgress(a *app) *rolloutProgress {
 func (p *rolloutProgress) printIfChanged(key, subject, text string) {
 	if p.lastPrinted[key] != text && text != "" {
 		p.lastPrintedAt = time.Now()
-		p.app.out.StderrPrintf("%s %s\n", p.lastPrintedAt.Format(time.TimeOnly), output.Sanitize(subject+p.app.rewriteHintForCLI(text)))
+		p.app.out.StderrPrintf("%s %s\n", p.lastPrintedAt.Format(time.TimeOnly), output.Sanitize(subject+text))
 	}
 	p.lastPrinted[key] = text
 }
@@ -141,7 +141,7 @@ func (p *rolloutProgress) print(s *rolloutStatus) {
 		waiting := slices.DeleteFunc(slices.Clone(step.Targets), func(t api.RolloutTarget) bool { return t.State != "waiting" })
 		p.printIfChanged(step.Step+" waiting", s.prefix(step)+"waiting for: ", output.CollapseAndTruncate(strings.Join(agentIDs(waiting), ", "), 200))
 	}
-	p.printIfChanged("status", name, rolloutWaitText(r))
+	p.printIfChanged("status", name, p.app.rolloutWaitText(r))
 	if time.Since(p.lastPrintedAt) >= quietPeriod && p.lastPrinted["status"] == "" {
 		p.printIfChanged("slow", name, slowTargetsText(s))
 	}
@@ -166,21 +166,21 @@ func slowTargetsText(s *rolloutStatus) string {
 
 // rolloutWaitText describes what an operator must do for a rollout to continue. It is empty if the
 // rollout needs no action.
-func rolloutWaitText(r *api.Run) string {
+func (a *app) rolloutWaitText(r *api.Run) string {
 	switch {
 	case r.State.Ended():
 		return ""
 	case r.PausedAt != 0:
-		return fmt.Sprintf("%s; continue with `orrery rollout resume %d`", strings.TrimSuffix("is paused: "+r.Reason, ": "), r.ID)
+		return fmt.Sprintf("%s; continue with %s", strings.TrimSuffix("is paused: "+r.Reason, ": "), a.command("rollout resume %d", r.ID))
 	case r.State == job.RunCompensating:
 		return "is rolling back"
 	case len(r.Waiting) == 0:
 		return ""
 	case r.Waiting[0].Signal != "":
-		return fmt.Sprintf("is waiting for a signal; send it with `orrery run signal %d %s`", r.ID, r.Waiting[0].Signal)
+		return "is waiting for a signal; send it with " + a.command("run signal %d %s", r.ID, r.Waiting[0].Signal)
 	}
 	w := r.Waiting[0]
-	return fmt.Sprintf("is waiting for approval: %q; use `orrery run approve %d --request %s` or `orrery run reject %[2]d --request %[3]s`", w.Message, w.Run, w.Request)
+	return fmt.Sprintf("is waiting for approval: %q; use %s or %s", w.Message, a.command("run approve %d --request %s", w.Run, w.Request), a.command("run reject %d --request %s", w.Run, w.Request))
 }
 
 // groupByBatch returns the targets indexed by batch number. The entry at index 0 always exists, and
@@ -281,13 +281,13 @@ func isRollbackIncomplete(r *api.Run) bool {
 }
 
 // rolloutOutcome returns an error unless the rollout completed.
-func rolloutOutcome(s *rolloutStatus) error {
+func (a *app) rolloutOutcome(s *rolloutStatus) error {
 	r := s.Run
 	if r.State == job.RunCompleted {
 		return nil
 	}
 	if isRollbackIncomplete(r) {
-		return rollbackOutcome(s)
+		return a.rollbackOutcome(s)
 	}
 	e := &exit.Error{Code: exit.JobFailed, Message: fmt.Sprintf("rollout %d %s", r.ID, textutil.StatePhrase(r.State.String()))}
 	if r.Error != nil {
@@ -304,17 +304,17 @@ func rolloutOutcome(s *rolloutStatus) error {
 	case isRolledBack(r):
 		return e.WithHint("it was rolled back, so it cannot be retried; start a new rollout")
 	}
-	return e.WithHint(fmt.Sprintf("retry the targets that did not succeed with `orrery rollout retry %d`", r.ID))
+	return e.WithHint("retry the targets that did not succeed with " + a.command("rollout retry %d", r.ID))
 }
 
 // rollbackOutcome returns an error unless the rollout was rolled back completely.
-func rollbackOutcome(s *rolloutStatus) error {
+func (a *app) rollbackOutcome(s *rolloutStatus) error {
 	r := s.Run
 	switch {
 	case isRollbackIncomplete(r):
 		return &exit.Error{
 			Code: exit.JobFailed, Message: fmt.Sprintf("the rollback of rollout %d is incomplete: %s", r.ID, runErrorMessage(r.Error)),
-			Hint: fmt.Sprintf("fix the cause, and then finish the rollback with `orrery rollout retry %d`", r.ID),
+			Hint: "fix the cause, and then finish the rollback with " + a.command("rollout retry %d", r.ID),
 		}
 	case isTerminated(r):
 		return &exit.Error{Code: exit.JobFailed, Message: fmt.Sprintf("rollout %d was terminated before its rollback finished", r.ID)}

@@ -93,14 +93,14 @@ func newRunShowCmd(a *app) *cobra.Command {
 			case a.out.JSONMode:
 				return a.out.PrintJSON(r)
 			}
-			var reasons []string
+			var reasons []api.Reason
 			if !r.State.Ended() {
 				reasons, err = a.client.ExplainRun(ctx, id)
 				if err != nil {
 					return err
 				}
 			}
-			return a.showRun(r, reasons, time.Now())
+			return a.showRun(r, a.reasonLines(reasons), time.Now())
 		}),
 	}
 }
@@ -242,16 +242,16 @@ func (a *app) reportRunOutcome(r *api.Run) error {
 		e.Message += ": " + runErrorText(r.Error)
 	}
 	if r.LoopStep != "" {
-		return e.WithHint(fmt.Sprintf("this run is an iteration of a loop; see the parent run with `orrery run show %d`", r.Parent.Run))
+		return e.WithHint("this run is an iteration of a loop; see the parent run with " + a.command("run show %d", r.Parent.Run))
 	}
 	if r.Parent != nil {
-		return e.WithHint(fmt.Sprintf("this run is a child run; see its parent with `orrery run show %d`", r.Parent.Run))
+		return e.WithHint("this run is a child run; see its parent with " + a.command("run show %d", r.Parent.Run))
 	}
 	if r.ParentJob != nil && (isTerminated(r) || isRolledBack(r)) {
-		return e.WithHint(childRetryHint(r.ParentJob))
+		return e.WithHint(a.childRetryHint(r.ParentJob))
 	}
 	if r.ParentJob != nil {
-		return e.WithHint(fmt.Sprintf("run `orrery run retry %d`; if the root job has failed, then run `orrery job retry %d`", r.ID, r.ParentJob.Root))
+		return e.WithHint(fmt.Sprintf("run %s; if the root job has failed, then run %s", a.command("run retry %d", r.ID), a.command("job retry %d", r.ParentJob.Root)))
 	}
 	if isTerminated(r) {
 		return e.WithHint("a terminated run cannot be retried; start a new run")
@@ -260,9 +260,9 @@ func (a *app) reportRunOutcome(r *api.Run) error {
 		return e.WithHint("its steps were rolled back, so it cannot be retried; fix the cause, and then start a new run")
 	}
 	if r.Error != nil && slices.ContainsFunc(r.Graph, func(s api.WorkflowStep) bool { return s.ID == r.Error.Step && s.Kind == "fail" }) {
-		return e.WithHint(fmt.Sprintf("a plain retry would return to the fail step; repeat an earlier step or a whole race with `orrery run retry %d --from STEP`", r.ID))
+		return e.WithHint("a plain retry would return to the fail step; repeat an earlier step or a whole race with " + a.command("run retry %d --from STEP", r.ID))
 	}
-	e.Hint = fmt.Sprintf("resume it from the point of failure with `orrery run retry %d`", r.ID)
+	e.Hint = "resume it from the point of failure with " + a.command("run retry %d", r.ID)
 	return e
 }
 
@@ -304,7 +304,7 @@ func newRunExplainCmd(a *app) *cobra.Command {
 			if a.out.JSONMode {
 				return a.out.PrintJSON(reasons)
 			}
-			a.out.Printf("%s\n", a.rewriteHintForCLI(strings.Join(reasons, "\n")))
+			a.out.Printf("%s\n", strings.Join(a.reasonLines(reasons), "\n"))
 			return a.out.Err()
 		}),
 	}

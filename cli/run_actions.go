@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/orrery-io/orrery/api"
@@ -23,7 +22,7 @@ func (a *app) newRunSubcommands() []*cobra.Command {
 		a.newRunActionCmd("run", "terminate ID...", "End runs without running compensations or finally steps", "is being terminated", func(ctx context.Context, c *client.Client, id job.ID, reason string) error {
 			r, err := c.TerminateRun(ctx, id, reason)
 			if err == nil && r.State.Ended() && !isTerminated(r) {
-				return exit.Failuref(fmt.Sprintf("see its result with `orrery run show %d`", id), "run %d was not terminated, because it had already finished with state %s", id, r.State)
+				return exit.Failuref("see its result with "+a.command("run show %d", id), "run %d was not terminated, because it had already finished with state %s", id, r.State)
 			}
 			return err
 		}),
@@ -140,7 +139,7 @@ func newRunApprovalCmd(a *app, verb, short, done string, vote func(*client.Clien
 			}
 			if step == "" {
 				var err error
-				step, err = pendingApprovalStep(ctx, a.client, id, v.Request)
+				step, err = a.pendingApprovalStep(ctx, id, v.Request)
 				if err != nil {
 					return err
 				}
@@ -164,16 +163,16 @@ func newRunApprovalCmd(a *app, verb, short, done string, vote func(*client.Clien
 //
 // A step that is waiting in several iterations of a loop counts as one step here. The server then
 // rejects the vote and lists the iterations.
-func pendingApprovalStep(ctx context.Context, c *client.Client, id job.ID, request string) (string, error) {
-	r, err := c.GetRun(ctx, id)
+func (a *app) pendingApprovalStep(ctx context.Context, id job.ID, request string) (string, error) {
+	r, err := a.client.GetRun(ctx, id)
 	if err != nil {
 		return "", err
 	}
 	if r.State.Ended() {
-		return "", exit.Failuref("run `orrery run show "+id.String()+"` to see its outcome", "run %d %s and has no pending approval", id, textutil.StatePhrase(r.State.String()))
+		return "", exit.Failuref("run "+a.command("run show %d", id)+" to see its outcome", "run %d %s and has no pending approval", id, textutil.StatePhrase(r.State.String()))
 	}
 	i := slices.IndexFunc(r.Waiting, func(w api.WaitingStep) bool { return w.Signal == "" && (request == "" || request == w.Request) })
-	hint := fmt.Sprintf("run `orrery run show %d` to see what it is waiting for", id)
+	hint := "run " + a.command("run show %d", id) + " to see what it is waiting for"
 	switch {
 	case i < 0 && request != "":
 		return "", exit.Failuref(hint, "run %d has no pending approval with the request ID %q", id, request)

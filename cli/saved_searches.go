@@ -131,7 +131,7 @@ Relative times, such as 1h, are evaluated each time you use the search.`,
 				all[name] = strings.Join(parts, "&")
 				return nil
 			})
-			return a.confirmUnless(err, "search saved; use it with `orrery job ls @%s`\n", name)
+			return a.confirmUnless(err, "search saved; use it with %s\n", a.command("job ls @%s", name))
 		},
 	}
 }

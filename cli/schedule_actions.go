@@ -160,7 +160,7 @@ func (a *app) backfillSchedule(ctx context.Context, name string, b api.BackfillR
 	}
 	a.out.Printf("%s submitted%s\n", textutil.FormatCount(len(res.Jobs), scheduledWorkNoun(res.Workflow)), backfillRangeText(res))
 	if n := len(res.Jobs); n > 0 {
-		a.out.StderrPrintf("%s IDs %d to %d; run `orrery schedule show %s` to see how many are unfinished\n", scheduledWorkNoun(res.Workflow), res.Jobs[0], res.Jobs[n-1], name)
+		a.out.StderrPrintf("%s IDs %d to %d; run %s to see how many are unfinished\n", scheduledWorkNoun(res.Workflow), res.Jobs[0], res.Jobs[n-1], a.command("schedule show %s", name))
 	}
 	return nil
 }

@@ -53,7 +53,7 @@ Arguments after "--" become the command of an exec job, as in "orrery job submit
 					WithHint(fmt.Sprintf("for example: orrery schedule create %s '0 3 * * *' …", args[0]))
 			case d.Template.Type == "" && d.Workflow == "":
 				return exit.Usagef("nothing to run; specify --type, --workflow or a command after --").
-					WithHint("run `orrery agent ls` to see which job types the agents handle")
+					WithHint("run " + a.command("agent ls") + " to see which job types the agents handle")
 			case dryRun:
 				return a.previewSchedule(cmd.Context(), args[0], d)
 			}
@@ -79,7 +79,7 @@ func (a *app) createSchedule(ctx context.Context, name string, d api.ScheduleDef
 		}
 		return a.out.PrintResult(s, "schedule %s already exists and was not changed: %s\n", name, s.Summary)
 	case isScheduleExistsError(err):
-		return exit.Failuref("use --replace to overwrite it, --if-not-exists to keep it, or `orrery schedule edit` to change individual fields",
+		return exit.Failuref("use --replace to overwrite it, --if-not-exists to keep it, or "+a.command("schedule edit")+" to change individual fields",
 			"schedule %s already exists", name)
 	case err != nil:
 		return annotateCronError(err, d.Expressions, d.Exclude)
@@ -102,7 +102,7 @@ func (a *app) reportScheduleSaved(ctx context.Context, s *api.Schedule, outcome 
 	}
 	a.printWarnings(s.Warnings)
 	if next.Paused {
-		a.out.Printf("the schedule is paused%s; resume it with `orrery schedule resume %s`\n", untilSuffix(next.PausedUntil), s.Name)
+		a.out.Printf("the schedule is paused%s; resume it with %s\n", untilSuffix(next.PausedUntil), a.command("schedule resume %s", s.Name))
 	}
 	return a.showUpcomingTicks("next", next.Next, time.Now())
 }

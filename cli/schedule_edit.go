@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/cli/internal/exit"
@@ -38,7 +37,7 @@ workflow, specify --type or --workflow.`,
 			}
 			if len(patch) == 0 {
 				return exit.Usagef("no changes specified; provide an expression or at least one flag").
-					WithHint(fmt.Sprintf("run `orrery schedule show %s` to see the current definition", args[0]))
+					WithHint("run " + a.command("schedule show %s", args[0]) + " to see the current definition")
 			}
 			if len(d.Input) > 0 && d.Workflow == "" {
 				if err := checkScheduleTakesInput(cmd.Context(), a.client, args[0]); err != nil {

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"strconv"
@@ -30,7 +31,7 @@ func annotateCronError(err error, expressions, exclude []string) error {
 			fields = append(fields, strings.TrimLeft(f.Pointer, "/")+": "+f.Detail)
 			continue
 		}
-		_, message, _ := strings.Cut(f.Detail, ": ")
+		message := cmp.Or(f.Message, f.Detail)
 		annotations = append(annotations, output.Sanitize(line), strings.Repeat(" ", f.Position-1)+"^ "+message)
 	}
 	if len(annotations) == 0 {

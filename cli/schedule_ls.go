@@ -22,7 +22,7 @@ func newScheduleLsCmd(a *app) *cobra.Command {
   orrery schedule ls --text report --json | jq -r .name`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			empty := "no schedules yet; create one with `orrery schedule create`"
+			empty := "no schedules yet; create one with " + a.command("schedule create")
 			if suffix := emptyListFilterSuffix(cmd); suffix != "" {
 				empty = "no schedules" + suffix
 			}

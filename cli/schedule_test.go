@@ -111,8 +111,8 @@ func TestScheduleCreate_alreadyExists(t *testing.T) {
 
 func TestScheduleExpressionErrors(t *testing.T) {
 	f := newFixture(t)
-	f.stubResponse("PUT /v1/schedules/s", 400, `{"code":"invalid_schedule","detail":"invalid schedule","errors":[{"pointer":"/expressions/1","detail":"at position 4: ü is not an hour","position":4},`+
-		`{"pointer":"/timezone","detail":"\"x\" is not a time zone"},{"pointer":"/exclude/0","detail":"at position 1: no day","position":1}]}`)
+	f.stubResponse("PUT /v1/schedules/s", 400, `{"code":"invalid_schedule","detail":"invalid schedule","errors":[{"pointer":"/expressions/1","detail":"at position 4: ü is not an hour","message":"ü is not an hour","position":4},`+
+		`{"pointer":"/timezone","detail":"\"x\" is not a time zone"},{"pointer":"/exclude/0","detail":"at position 1: no day","message":"no day","position":1}]}`)
 	code, out, errs := f.runCLI("schedule", "create", "s", "@daily", "0 ü\u001b ä * *", "--exclude", "32-24", "--type", "x")
 	want := "orrery: invalid schedule:\n  timezone: \"x\" is not a time zone\n  0 ü· ä * *\n     ^ ü is not an hour\n  32-24\n  ^ no day\nhint: nothing was changed"
 	if code != exit.Failure || out != "" || !strings.HasPrefix(errs, want) {

@@ -39,7 +39,7 @@ func newScheduleNextCmd(a *app) *cobra.Command {
 				a.out.StderrPrintf("schedule %s is paused%s\n", args[0], untilSuffix(next.PausedUntil))
 			}
 			if len(next.Next) == 0 {
-				a.out.StderrPrintf("no upcoming ticks; run `orrery schedule show %s` for details\n", args[0])
+				a.out.StderrPrintf("no upcoming ticks; run %s for details\n", a.command("schedule show %s", args[0]))
 				return nil
 			}
 			now := time.Now()

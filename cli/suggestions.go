@@ -31,7 +31,7 @@ func explainFlagError(cmd *cobra.Command, err error) error {
 	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
 		e.Message = fmt.Sprintf("--%s: %s", invalid.GetFlag().Name, invalidValueText(invalid))
 		typed := fmt.Sprintf("%s --%s %s", commandPath(cmd), invalid.GetFlag().Name, invalid.GetValue())
-		e.Hint = cmp.Or(advice[typed], e.Hint)
+		e.Hint = cmp.Or(mistakeHint(cmd, typed), e.Hint)
 	}
 	return e
 }
@@ -48,7 +48,7 @@ func unknownFlagError(cmd *cobra.Command, e *exit.Error, unknown *pflag.NotExist
 	if shorthands != "" && strings.Contains(cmd.Use, "-- ") { // as in "orrery exec ls -la"
 		e.Hint += "; put the command to run and its flags after --"
 	}
-	return e.WithHint(cmp.Or(advice[commandPath(cmd)+" "+typed], e.Hint))
+	return e.WithHint(cmp.Or(mistakeHint(cmd, commandPath(cmd)+" "+typed), e.Hint))
 }
 
 // invalidValueText explains why a flag's value is invalid.
@@ -78,7 +78,7 @@ func invalidValueText(invalid *pflag.InvalidValueError) string {
 // unknownCommandError returns the usage error for args, which start with an unknown subcommand of cmd.
 func unknownCommandError(cmd *cobra.Command, args []string) error {
 	word := output.CollapseAndTruncate(args[0], 40)
-	hint := advice[strings.TrimSpace(commandPath(cmd)+" "+word)]
+	hint := mistakeHint(cmd, strings.TrimSpace(commandPath(cmd)+" "+word))
 	switch guess := guessCommand(cmd, args); {
 	case guess != nil && (hint == "" || guess.Parent() != cmd): // a two-word guess is more precise than advice
 		hint = fmt.Sprintf("did you mean `%s`?", guess.CommandPath())

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/spf13/cobra"
 )
 
 // synonyms has one line for each command, flag or state that other tools name differently. The
@@ -83,24 +84,29 @@ failed: failure error
 cancelled: revoked
 `
 
-const purgeAdvice = "cancel the waiting jobs with `orrery job cancel --filter 'queue=NAME&state=pending,scheduled'`"
-
-// advice holds the hints for mistakes that a synonym cannot correct, keyed by the words that the user typed.
-var advice = map[string]string{
-	"agents":                 "did you mean `orrery agent ls`?",
-	"worker":                 "did you mean `orrery agent start`?",
-	"dashboard":              "open a node's address in a browser, such as http://127.0.0.1:7700",
-	"settings ls":            "`orrery settings` lists the settings",
-	"settings get":           "`orrery settings` lists the settings",
-	"queue create":           "a queue is created by its first job: `orrery job submit TYPE --queue NAME`",
-	"queue purge":            purgeAdvice,
-	"purge":                  purgeAdvice,
-	"job purge":              purgeAdvice,
-	"job ls --state dead":    "list the dead-letter queue with `orrery dead ls`, or use --state failed,timed_out",
-	"job submit --retries":   "use --max-attempts, which also counts the first attempt",
-	"job submit --type":      "the job type is an argument: `orrery job submit TYPE`",
-	"job submit --cron":      "for a recurring job, use `orrery schedule create`",
-	"schedule create --cron": "the cron expression is an argument: `orrery schedule create NAME '0 9 * * *'`",
+// mistakeHint returns the hint for a mistake that a synonym cannot correct, or "" if it has none for the
+// words that the user typed.
+func mistakeHint(cmd *cobra.Command, typed string) string {
+	namespace, _ := cmd.Root().PersistentFlags().GetString("namespace") // the flag always exists
+	command := func(args string) string { return formatCommand(namespace, args) }
+	purgeAdvice := "cancel the waiting jobs with " + command("job cancel --filter 'queue=NAME&state=pending,scheduled'")
+	hints := map[string]string{
+		"agents":                 "did you mean " + command("agent ls") + "?",
+		"worker":                 "did you mean " + command("agent start") + "?",
+		"dashboard":              "open a node's address in a browser, such as http://127.0.0.1:7700",
+		"settings ls":            "`orrery settings` lists the settings",
+		"settings get":           "`orrery settings` lists the settings",
+		"queue create":           "a queue is created by its first job: " + command("job submit TYPE --queue NAME"),
+		"queue purge":            purgeAdvice,
+		"purge":                  purgeAdvice,
+		"job purge":              purgeAdvice,
+		"job ls --state dead":    "list the dead-letter queue with " + command("dead ls") + ", or use --state failed,timed_out",
+		"job submit --retries":   "use --max-attempts, which also counts the first attempt",
+		"job submit --type":      "the job type is an argument: " + command("job submit TYPE"),
+		"job submit --cron":      "for a recurring job, use " + command("schedule create"),
+		"schedule create --cron": "the cron expression is an argument: " + command("schedule create NAME '0 9 * * *'"),
+	}
+	return hints[typed]
 }
 
 // guessName returns the known name that the user probably meant by word, or "" if there is none.

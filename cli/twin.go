@@ -67,7 +67,8 @@ func newTwinLsCmd(a *app) *cobra.Command {
 			}
 			return []any{s.Agent, as, output.FormatAge(s.UpdatedAt, time.Now()), s.Error}
 		},
-		EmptyMessage: "no twins yet; create one with `orrery twin set AGENT FIELD=VALUE`",
+		EmptyMessage: "no twins yet; create one with",
+		EmptyCommand: "twin set AGENT FIELD=VALUE",
 	})
 }
 

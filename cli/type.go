@@ -70,7 +70,8 @@ func newTypeLsCmd(a *app) *cobra.Command {
 					}
 					return []any{t.Name, t.Agents, schema, typeDefaultsText(t.Defaults), output.NumberOrEmpty(len(t.ErrorRules)), typePauseText(t, time.Now()), circuitText(t, time.Now()), t.Description}
 				},
-				EmptyMessage: "no job types are defined; define them with `orrery type apply -f FILE`",
+				EmptyMessage: "no job types are defined; define them with",
+				EmptyCommand: "type apply -f FILE",
 			}.Print(a.out, a.client.Types(ctx, client.TypeOptions{}))
 		}),
 	}

@@ -125,7 +125,8 @@ func newWorkflowLsCmd(a *app) *cobra.Command {
 		RowCells: func(w *api.Workflow) []any {
 			return []any{w.Name, w.Version, w.Runs.Open(), w.Runs[job.RunCompleted], w.Runs[job.RunFailed] + w.Runs[job.RunTimedOut], output.FormatAge(w.UpdatedAt, time.Now()), w.Description}
 		},
-		EmptyMessage: "no workflows; create one with `orrery workflow apply -f FILE`",
+		EmptyMessage: "no workflows; create one with",
+		EmptyCommand: "workflow apply -f FILE",
 	})
 }
 
@@ -270,10 +271,10 @@ func (a *app) reportStartedRun(ctx context.Context, r *api.Run, f submitFlags) e
 		a.out.Printf("%d\n", r.ID)
 		return nil
 	case r.IdempotencyKey != "": // an earlier command may have started the run
-		a.out.Printf("run %d of %s: %s; follow it with `orrery run watch %d`\n", r.ID, r.Workflow, runStateText(r), r.ID)
+		a.out.Printf("run %d of %s: %s; follow it with %s\n", r.ID, r.Workflow, runStateText(r), a.command("run watch %d", r.ID))
 		return nil
 	}
-	a.out.Printf("started run %d of %s; follow it with `orrery run watch %d`\n", r.ID, r.Workflow, r.ID)
+	a.out.Printf("started run %d of %s; follow it with %s\n", r.ID, r.Workflow, a.command("run watch %d", r.ID))
 	return nil
 }
 

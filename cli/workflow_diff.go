@@ -38,7 +38,7 @@ With -f, show the changes that "orrery workflow apply" would make.`,
 			for i, text := range args[1:] {
 				versions[i], err = strconv.Atoi(text)
 				if err != nil || versions[i] < 1 {
-					return exit.Usagef("invalid version %q; list the versions with `orrery workflow versions %s`", text, args[0])
+					return exit.Usagef("invalid version %q; list the versions with %s", text, a.command("workflow versions %s", args[0]))
 				}
 			}
 			next, err := a.client.Workflow(ctx, args[0], versions[1])

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
@@ -82,7 +83,7 @@ var circuitTests = map[string]func(*circuitTest){
 		if failures != circuitFailures-1 {
 			c.t.Errorf("%d failures were charged, want %d", failures, circuitFailures-1)
 		}
-		if r, err := c.scheduler.Explain(c.t.Context(), c.submitJob(model.Spec{})); len(r) != 1 || r[0].Kind != CircuitOpen || !strings.HasSuffix(r[0].Text, "without an error message") {
+		if r, err := c.scheduler.Explain(c.t.Context(), c.submitJob(model.Spec{})); len(r) != 1 || r[0].Kind != api.ReasonCircuitOpen || !strings.HasSuffix(r[0].Text, "without an error message") {
 			c.t.Errorf("Explain() = %v, %v", r, err)
 		}
 	},

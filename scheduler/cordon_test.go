@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
@@ -34,7 +35,7 @@ func TestCordon(t *testing.T) {
 			id := h.submitJob(model.Spec{})
 			a.completeAttempt(d)
 			h.wantJobState(id, job.Pending)
-			if reasons, err := h.scheduler.Explain(h.t.Context(), id); err != nil || len(reasons) != 1 || reasons[0].Kind != AgentCordoned || !strings.HasSuffix(reasons[0].Text, "Z: new disk") {
+			if reasons, err := h.scheduler.Explain(h.t.Context(), id); err != nil || len(reasons) != 1 || reasons[0].Kind != api.ReasonAgentCordoned || !strings.HasSuffix(reasons[0].Text, "Z: new disk") {
 				t.Errorf("Explain() = %+v, %v; want one AgentCordoned reason", reasons, err)
 			}
 			h.mustApply(&command.CordonAgents{IDs: []string{"a"}})

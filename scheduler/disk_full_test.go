@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
@@ -26,7 +27,7 @@ func TestFullDiskStopsDispatchButNotResults(t *testing.T) {
 		h.wantJobState(first, job.Completed)
 		h.advanceClock(time.Second)
 		h.wantJobState(second, job.Pending)
-		if reasons, err := h.scheduler.Explain(h.t.Context(), second); err != nil || len(reasons) != 1 || reasons[0].Kind != DiskFull {
+		if reasons, err := h.scheduler.Explain(h.t.Context(), second); err != nil || len(reasons) != 1 || reasons[0].Kind != api.ReasonDiskFull {
 			t.Errorf("Explain() = %v, %v; want one DiskFull reason", reasons, err)
 		}
 

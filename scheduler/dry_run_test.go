@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
@@ -14,7 +15,7 @@ import (
 func TestDryRun(t *testing.T) {
 	t.Parallel()
 	runWithHarness(t, Config{}, func(h *harness) {
-		dryRun := func(s model.Spec) (agent string, kinds []WaitReasonKind) {
+		dryRun := func(s model.Spec) (agent string, kinds []api.ReasonKind) {
 			t.Helper()
 			s.Type = "work"
 			model.NormalizeSpec(&s)
@@ -27,7 +28,7 @@ func TestDryRun(t *testing.T) {
 			}
 			return result.Agent, kinds
 		}
-		check := func(s model.Spec, agent string, want ...WaitReasonKind) {
+		check := func(s model.Spec, agent string, want ...api.ReasonKind) {
 			t.Helper()
 			got, kinds := dryRun(s)
 			if got != agent || !slices.Equal(kinds, want) {
@@ -38,14 +39,14 @@ func TestDryRun(t *testing.T) {
 				t.Errorf("job %d is %s, which contradicts the prediction", id, h.getJob(id).State)
 			}
 		}
-		check(model.Spec{}, "", NoAgent)
+		check(model.Spec{}, "", api.ReasonNoAgent)
 		h.connectAgent("x", 3)
 		check(model.Spec{}, "x") // x also receives the pending job that the previous check submitted
 		check(concurrencyLimitedSpec("k", 1), "x")
-		check(concurrencyLimitedSpec("k", 1), "", LimitFull, AgentBusy)
+		check(concurrencyLimitedSpec("k", 1), "", api.ReasonLimitFull, api.ReasonAgentBusy)
 		h.mustApply(&command.PauseQueue{Queue: "default", Paused: true})
 		h.connectAgent("y", 9)
-		check(model.Spec{}, "", QueuePaused)
+		check(model.Spec{}, "", api.ReasonQueuePaused)
 		h.mustApply(&command.PauseQueue{Queue: "default"})
 		if agent, reasons := dryRun(model.Spec{}); agent != "y" || reasons != nil {
 			t.Errorf("got agent %q and reasons %v, want y and no reasons", agent, reasons)

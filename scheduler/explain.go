@@ -8,65 +8,16 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/lang/selector"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
 )
 
-// WaitReasonKind classifies the reasons why a job is waiting.
-type WaitReasonKind string
-
-// Kinds of wait reasons.
-const (
-	// ClusterPaused means that the cluster was restored in the paused state and has not been resumed.
-	ClusterPaused WaitReasonKind = "cluster_paused"
-	// QueuePaused means that the job's queue is paused.
-	QueuePaused WaitReasonKind = "queue_paused"
-	// TypePaused means that the job's type is paused.
-	TypePaused WaitReasonKind = "type_paused"
-	// CircuitOpen means that the circuit breaker of the job's type has stopped dispatch.
-	CircuitOpen WaitReasonKind = "circuit_open"
-	// KeyPaused means that a limit that applies to the job is paused.
-	KeyPaused WaitReasonKind = "key_paused"
-	// RestoreHold means that dispatching is suspended after a restore or recovery. The cluster is
-	// waiting for the leases that it granted earlier to expire.
-	RestoreHold WaitReasonKind = "restored"
-	// DiskFull means that the cluster has too little disk space to dispatch jobs or store
-	// results.
-	DiskFull WaitReasonKind = "disk_full"
-	// HandlerStuck means that a handler is still running after its timeout or cancellation and the
-	// grace period.
-	HandlerStuck WaitReasonKind = "handler_stuck"
-	// LeaseWait means that the attempt's agent is disconnected, and may still be running it.
-	LeaseWait WaitReasonKind = "lease_wait"
-	// LimitFull means that one of the job's concurrency limits has been reached. RateLimited means
-	// that one of its rate limits has been reached.
-	LimitFull   WaitReasonKind = "limit_full"
-	RateLimited WaitReasonKind = "rate_full"
-	// FairnessWait means that the job is waiting for its turn, because other tenants or groups of
-	// jobs in its queue are served first.
-	FairnessWait WaitReasonKind = "others_turn"
-	// NoAgent means that no connected agent matches the job's type, queue and selector.
-	NoAgent WaitReasonKind = "no_agent"
-	// VersionGone means that no connected agent has the handler version that the job is pinned to.
-	VersionGone WaitReasonKind = "version_gone"
-	// InvalidSelector means that the job was stored with a selector that this version of Orrery
-	// rejects. The condition is permanent.
-	InvalidSelector WaitReasonKind = "invalid_selector"
-	// Each of the remaining kinds describes one agent that matches the job, and explains why that
-	// agent cannot receive the job now.
-	AgentDraining WaitReasonKind = "agent_draining"
-	AgentCordoned WaitReasonKind = "agent_cordoned"
-	AgentHeldBack WaitReasonKind = "agent_held_back"
-	AgentNotReady WaitReasonKind = "handler_not_ready"
-	AgentRejected WaitReasonKind = "agent_rejected"
-	AgentBusy     WaitReasonKind = "agent_busy"
-)
-
 // WaitReason describes one condition that prevents a job from being dispatched.
 type WaitReason struct {
-	Kind WaitReasonKind `json:"kind"`
+	Kind api.ReasonKind `json:"kind"`
 	// Text describes the condition in a sentence without a final period.
 	Text string `json:"text"`
 	// Key is the key of the limit involved, if any.
@@ -83,9 +34,9 @@ type WaitReason struct {
 // IsPersistent reports whether the condition is expected to last until an operator intervenes.
 func (r *WaitReason) IsPersistent() bool {
 	switch r.Kind {
-	case ClusterPaused, QueuePaused, TypePaused, KeyPaused:
+	case api.ReasonClusterPaused, api.ReasonQueuePaused, api.ReasonTypePaused, api.ReasonKeyPaused:
 		return r.Until == 0
-	case NoAgent, VersionGone, InvalidSelector:
+	case api.ReasonNoAgent, api.ReasonVersionGone, api.ReasonInvalidSelector:
 		return true
 	default:
 		return false
@@ -132,15 +83,15 @@ func (t *leaderTerm) explainActiveJob(id job.ID) []WaitReason {
 	switch att := t.attempts.byJobID[id]; {
 	case att == nil:
 	case att.diskFullRejections.resultRejected:
-		return []WaitReason{{Kind: DiskFull, Text: "the handler has finished, but the cluster has no disk space for the result, so the agent is keeping it; " +
+		return []WaitReason{{Kind: api.ReasonDiskFull, Text: "the handler has finished, but the cluster has no disk space for the result, so the agent is keeping it; " +
 			"add space, or delete artifacts, finished jobs and runs"}}
 	case !att.agent.connected():
 		lease := max(att.agent.lease.expiresAt-att.agent.lease.renewedAt, att.jobLeaseDuration)
 		left := max(att.agent.lease.renewedAt+lease-t.clock.now(), 0).Round(time.Second)
-		return []WaitReason{{Kind: LeaseWait, Agent: att.agent.id, Text: fmt.Sprintf("agent %s is disconnected, but may still be running the job; "+
+		return []WaitReason{{Kind: api.ReasonLeaseWait, Agent: att.agent.id, Text: fmt.Sprintf("agent %s is disconnected, but may still be running the job; "+
 			"the attempt ends when its lease of %s expires in %s, or when the agent restarts with the same ID", att.agent.id, job.DurationOf(lease.Round(time.Second)), job.DurationOf(left))}}
 	case att.overdueReason != "":
-		return []WaitReason{{Kind: HandlerStuck, Agent: att.agent.id, Text: att.overdueReason + "; the attempt ends when the handler returns or the agent exits"}}
+		return []WaitReason{{Kind: api.ReasonHandlerStuck, Agent: att.agent.id, Text: att.overdueReason + "; the attempt ends when the handler returns or the agent exits"}}
 	}
 	return nil
 }
@@ -171,7 +122,7 @@ func (ex *waitExplainer) explainPendingJob(row *model.Job, matches selectorMatch
 	} else if ex.readyGroups.memoryBudget.mayBeSpilled(k) {
 		reasons = ex.explainNewGroup(k)
 		if k.constraintKey != "" {
-			reasons = append(reasons, WaitReason{Kind: FairnessWait, Text: "queue " + row.Queue + " has more distinct selectors and keys than fit in the leader's memory, so its jobs are loaded and dispatched in rotation"})
+			reasons = append(reasons, WaitReason{Kind: api.ReasonFairnessWait, Text: "queue " + row.Queue + " has more distinct selectors and keys than fit in the leader's memory, so its jobs are loaded and dispatched in rotation"})
 		}
 	}
 	agentReasons, _ := ex.findAgentOrReasons(row, matches)
@@ -180,29 +131,29 @@ func (ex *waitExplainer) explainPendingJob(row *model.Job, matches selectorMatch
 
 // explainGates returns a reason for each gate that blocks a group, and for the first limit that does.
 func (ex *waitExplainer) explainGates(g *readyGroup) (reasons []WaitReason) {
-	addPause := func(kind WaitReasonKind, subject, key string, p *job.Pause) {
+	addPause := func(kind api.ReasonKind, subject, key string, p *job.Pause) {
 		reasons = append(reasons, WaitReason{Kind: kind, Key: key, Text: subject + " has been paused" + describePause(p), Until: p.Until})
 	}
 	if ex.gates.clusterPaused {
-		reasons = append(reasons, WaitReason{Kind: ClusterPaused, Text: "the cluster is paused after a restore"})
+		reasons = append(reasons, WaitReason{Kind: api.ReasonClusterPaused, Text: "the cluster is paused after a restore"})
 	}
 	if ex.gates.diskFull {
-		reasons = append(reasons, WaitReason{Kind: DiskFull, Text: "no jobs are dispatched while the cluster's disks are almost full; add space, cancel and delete runs, or delete jobs"})
+		reasons = append(reasons, WaitReason{Kind: api.ReasonDiskFull, Text: "no jobs are dispatched while the cluster's disks are almost full; add space, cancel and delete runs, or delete jobs"})
 	}
 	if q, err := ex.store.Queue(g.key.queue); err == nil && q.Paused {
-		addPause(QueuePaused, "queue "+q.Name, "", &job.Pause{At: q.PausedAt, By: q.PausedBy, Until: q.PausedUntil, Reason: q.Reason})
+		addPause(api.ReasonQueuePaused, "queue "+q.Name, "", &job.Pause{At: q.PausedAt, By: q.PausedBy, Until: q.PausedUntil, Reason: q.Reason})
 	}
 	if t := ex.store.Type(g.key.typeKey()); t != nil && t.Paused {
-		addPause(TypePaused, "type "+t.Name, "", &job.Pause{At: t.PausedAt, By: t.PausedBy, Until: t.PausedUntil, Reason: t.PauseReason})
+		addPause(api.ReasonTypePaused, "type "+t.Name, "", &job.Pause{At: t.PausedAt, By: t.PausedBy, Until: t.PausedUntil, Reason: t.PauseReason})
 	}
 	if t := ex.store.Type(g.key.typeKey()); t != nil && t.CircuitOpenedAt != 0 {
-		reasons = append(reasons, WaitReason{Kind: CircuitOpen, Text: "the circuit of type " + t.Name + " has been open since " + t.CircuitOpenedAt.String() + ", because most of its jobs failed: " + strings.Join(strings.Fields(t.CircuitError), " ")})
+		reasons = append(reasons, WaitReason{Kind: api.ReasonCircuitOpen, Text: "the circuit of type " + t.Name + " has been open since " + t.CircuitOpenedAt.String() + ", because most of its jobs failed: " + strings.Join(strings.Fields(t.CircuitError), " ")})
 	}
 	if l := ex.gates.pausedLimit(g.constraints); l != nil {
-		addPause(KeyPaused, "limit "+l.Key, l.Key, l.Paused)
+		addPause(api.ReasonKeyPaused, "limit "+l.Key, l.Key, l.Paused)
 	}
 	if until := ex.gates.restoreHoldEnd; until != 0 {
-		reasons = append(reasons, WaitReason{Kind: RestoreHold, Until: until, Text: "dispatch is on hold until " + until.String() + ", because agents may still be running attempts from before the restore or recovery"})
+		reasons = append(reasons, WaitReason{Kind: api.ReasonRestoreHold, Until: until, Text: "dispatch is on hold until " + until.String() + ", because agents may still be running attempts from before the restore or recovery"})
 	}
 	if b := ex.limiters.blockerFor(g); b != nil {
 		switch l := b.limiter.(type) {
@@ -243,7 +194,7 @@ func (ex *waitExplainer) explainSemaphore(s *semaphore) WaitReason {
 	if len(waiting) > 0 {
 		text += "; free units are reserved for " + formatJobIDs(waiting)
 	}
-	return WaitReason{Kind: LimitFull, Text: text, Key: name}
+	return WaitReason{Kind: api.ReasonLimitFull, Text: text, Key: name}
 }
 
 func formatJobIDs(ids []job.ID) string {
@@ -271,7 +222,7 @@ func (ex *waitExplainer) explainRateLimit(l *rateLimiter) WaitReason {
 	if first := l.blockedGroups.nextLink(); first != nil {
 		text += fmt.Sprintf("; the next job can start in %s", job.DurationOf(l.waitFor(first.group)))
 	}
-	return WaitReason{Kind: RateLimited, Text: text, Key: name}
+	return WaitReason{Kind: api.ReasonRateLimited, Text: text, Key: name}
 }
 
 // explainFairness returns a FairnessWait reason if the fair queue q would serve another tenant
@@ -287,7 +238,7 @@ func (rg *readyGroups) explainFairness(g *readyGroup, q *fairQueue) []WaitReason
 	if first == own || rg.blockerFor(next) != nil {
 		return nil
 	}
-	return []WaitReason{{Kind: FairnessWait, Text: fmt.Sprintf("queue %s is serving other tenants first: %s has %s in progress, and %s has %d",
+	return []WaitReason{{Kind: api.ReasonFairnessWait, Text: fmt.Sprintf("queue %s is serving other tenants first: %s has %s in progress, and %s has %d",
 		nameWithoutNamespace(g.key.queue), describeTenant(own), textutil.FormatCount(own.inflight, "job"), describeTenant(first), first.inflight)}}
 }
 
@@ -334,7 +285,7 @@ func describeStickyKey(placement string) string {
 // findAgentOrReasons returns the agent that would receive a job, or the reasons why no agent would.
 func (ex *waitExplainer) findAgentOrReasons(row *model.Job, matches selectorMatchResult) (agentReasons []WaitReason, free *agent) {
 	if matches.parseErr != nil {
-		return []WaitReason{{Kind: InvalidSelector, Text: "no agent can run the job because its selector (requires) " + matches.parseErr.Error()}}, nil
+		return []WaitReason{{Kind: api.ReasonInvalidSelector, Text: "no agent can run the job because its selector (requires) " + matches.parseErr.Error()}}, nil
 	}
 	candidates := ex.agents.serving(row)
 	if len(candidates) == 0 && row.PinnedVersion != "" {
@@ -347,7 +298,7 @@ func (ex *waitExplainer) findAgentOrReasons(row *model.Job, matches selectorMatc
 		}
 		candidates = slices.DeleteFunc(candidates, func(a *agent) bool { return !matches.matchedByAgentID[a.id] })
 		if len(candidates) == 0 && holder == "" && matches.mismatchText != "" {
-			return []WaitReason{{Kind: NoAgent, Text: matches.mismatchText}}, nil
+			return []WaitReason{{Kind: api.ReasonNoAgent, Text: matches.mismatchText}}, nil
 		}
 	}
 	if len(candidates) == 0 && holder == "" {
@@ -355,7 +306,7 @@ func (ex *waitExplainer) findAgentOrReasons(row *model.Job, matches selectorMatc
 		if text == "" {
 			text = "no agent is connected"
 		}
-		return []WaitReason{{Kind: NoAgent, Text: text}}, nil
+		return []WaitReason{{Kind: api.ReasonNoAgent, Text: text}}, nil
 	}
 	slices.SortFunc(candidates, func(a, b *agent) int {
 		// List draining agents last. They matter only if no other agent could run the job.
@@ -381,7 +332,7 @@ func (ex *waitExplainer) findAgentOrReasons(row *model.Job, matches selectorMatc
 		return nil, ex.placement.preferredAgent(row, ready)
 	}
 	if holder != "" && len(agentReasons) == 0 {
-		agentReasons = append(agentReasons, WaitReason{Kind: AgentBusy, Agent: holder, Text: fmt.Sprintf("agent %s is temporarily unavailable; the job must wait for this agent, which owns %s", holder, describeStickyKey(row.Placement))})
+		agentReasons = append(agentReasons, WaitReason{Kind: api.ReasonAgentBusy, Agent: holder, Text: fmt.Sprintf("agent %s is temporarily unavailable; the job must wait for this agent, which owns %s", holder, describeStickyKey(row.Placement))})
 	}
 	return agentReasons, nil
 }
@@ -396,23 +347,23 @@ func (ex *waitExplainer) explainAgentUnavailable(a *agent, row *model.Job) (r Wa
 	}
 	switch av := ex.rejectBackoffs.byJob[row.ID]; {
 	case a.registration.PendingStop != nil && row.RestoresAgent != a.id:
-		return WaitReason{Kind: AgentDraining, Text: fmt.Sprintf("agent %s is not accepting new jobs because a %s was requested", a.id, a.registration.PendingStop.Action)}, false
+		return WaitReason{Kind: api.ReasonAgentDraining, Text: fmt.Sprintf("agent %s is not accepting new jobs because a %s was requested", a.id, a.registration.PendingStop.Action)}, false
 	case a.registration.CordonBlocks(row.PinnedVersion != "") && row.RestoresAgent != a.id:
-		return WaitReason{Kind: AgentCordoned, Agent: a.id, Text: "agent " + a.id + " has been cordoned" + describePause(a.registration.Cordoned), Until: a.registration.Cordoned.Until}, false
+		return WaitReason{Kind: api.ReasonAgentCordoned, Agent: a.id, Text: "agent " + a.id + " has been cordoned" + describePause(a.registration.Cordoned), Until: a.registration.Cordoned.Until}, false
 	case a.registration.Status == job.AgentDraining:
-		return WaitReason{Kind: AgentDraining, Text: fmt.Sprintf("agent %s is draining and does not accept new jobs", a.id)}, false
+		return WaitReason{Kind: api.ReasonAgentDraining, Text: fmt.Sprintf("agent %s is draining and does not accept new jobs", a.id)}, false
 	case a.handlerPausedBy(row.Type) != nil:
-		return WaitReason{Kind: AgentNotReady, Text: fmt.Sprintf("the handler on agent %s is not ready: %.200s", a.id, a.handlerPausedBy(row.Type).Message)}, false
+		return WaitReason{Kind: api.ReasonAgentNotReady, Text: fmt.Sprintf("the handler on agent %s is not ready: %.200s", a.id, a.handlerPausedBy(row.Type).Message)}, false
 	case av != nil && av.untilByAgent[a.id] > now:
 		retryIn := job.DurationOf(av.untilByAgent[a.id] - now).Duration().Round(time.Second)
-		return WaitReason{Kind: AgentRejected, Text: fmt.Sprintf("agent %s did not accept the job%s; the job can be offered to this agent again in %s", a.id, reasonSuffix(lastErrorOnAgent(row, a.id)), max(retryIn, time.Second))}, false
+		return WaitReason{Kind: api.ReasonAgentRejected, Text: fmt.Sprintf("agent %s did not accept the job%s; the job can be offered to this agent again in %s", a.id, reasonSuffix(lastErrorOnAgent(row, a.id)), max(retryIn, time.Second))}, false
 	case ex.credits.availableCredit(a) > 0 && ex.credits.mayDispatchNow(a, row.Type, constraints, row.NeedsFreeSlot() || row.WasInterrupted()):
 		return WaitReason{}, true
 	case ex.credits.backoffStatus(a) != nil:
-		return WaitReason{Kind: AgentHeldBack, Text: fmt.Sprintf("dispatch to agent %s is throttled because the agent repeatedly failed to accept jobs", a.id)}, false
+		return WaitReason{Kind: api.ReasonAgentHeldBack, Text: fmt.Sprintf("dispatch to agent %s is throttled because the agent repeatedly failed to accept jobs", a.id)}, false
 	}
 	text := fmt.Sprintf("agent %s is busy: it has %s and %s", a.id, textutil.FormatCount(a.inflightJobs(), "job"), textutil.FormatCount(a.registration.Slots, "slot"))
-	return WaitReason{Kind: AgentBusy, Text: text}, false
+	return WaitReason{Kind: api.ReasonAgentBusy, Text: text}, false
 }
 
 // lastErrorOnAgent returns the error message of the job's latest failed attempt on the agent, or

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
@@ -96,7 +97,7 @@ func TestExplainSeesEarlierWrites(t *testing.T) {
 		h.advanceClock(time.Second)
 		h.mustApply(&command.PauseQueue{Queue: "default", Paused: true})
 		reasons, err := h.scheduler.Explain(h.t.Context(), h.submitJob(model.Spec{}))
-		if err != nil || len(reasons) != 1 || reasons[0].Kind != QueuePaused {
+		if err != nil || len(reasons) != 1 || reasons[0].Kind != api.ReasonQueuePaused {
 			t.Errorf("got %v, %v; want the pause as the only reason", reasons, err)
 		}
 	})
@@ -109,7 +110,7 @@ func TestDryRunSeesEarlierWrites(t *testing.T) {
 		h.advanceClock(time.Second)
 		h.mustApply(&command.PauseQueue{Queue: "default", Paused: true})
 		got, err := h.scheduler.DryRun(h.t.Context(), "", new(specWithTestDefaults(model.Spec{})))
-		if err != nil || len(got.Reasons) != 1 || got.Reasons[0].Kind != QueuePaused {
+		if err != nil || len(got.Reasons) != 1 || got.Reasons[0].Kind != api.ReasonQueuePaused {
 			t.Errorf("got %+v, %v; want the pause as the only reason", got, err)
 		}
 	})

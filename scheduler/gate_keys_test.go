@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
@@ -29,7 +30,7 @@ func TestPausedLimitKeyBlocksDispatch(t *testing.T) {
 					row, _ := h.machine.Limit(model.Key(key))
 					want := "limit " + key + " has been paused since " + row.Paused.At.String() + " by ci: moving"
 					reasons, err := h.scheduler.Explain(h.t.Context(), id)
-					if err != nil || len(reasons) != 1 || reasons[0].Kind != KeyPaused || reasons[0].Text != want {
+					if err != nil || len(reasons) != 1 || reasons[0].Kind != api.ReasonKeyPaused || reasons[0].Text != want {
 						t.Errorf("Explain() = %+v, %v; want %s", reasons, err, want)
 					}
 					h.restartTerm() // the pause survives a leader change

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -28,7 +29,7 @@ func TestDispatchIsHeldAfterRestore(t *testing.T) {
 		id := h.submitJob(model.Spec{})
 		h.advanceClock(19 * time.Second)
 		h.wantJobState(id, job.Pending)
-		if reasons, err := h.scheduler.Explain(h.t.Context(), id); err != nil || len(reasons) != 1 || reasons[0].Kind != RestoreHold {
+		if reasons, err := h.scheduler.Explain(h.t.Context(), id); err != nil || len(reasons) != 1 || reasons[0].Kind != api.ReasonRestoreHold {
 			t.Errorf("Explain() = %v, %v; want one RestoreHold reason", reasons, err)
 		} else if want := m.settings.RestoredAt.Add(20 * job.Second); reasons[0].Until != want {
 			t.Errorf("the hold ends at %s, want %s", reasons[0].Until, want)

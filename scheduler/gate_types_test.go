@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
@@ -23,7 +24,7 @@ func TestPausedType(t *testing.T) {
 		h.wantJobState(id, job.Pending)
 		reasons, err := h.scheduler.Explain(h.t.Context(), id)
 		want := "type work has been paused since " + h.machine.Type("work").PausedAt.String() + " by ci: moving"
-		if err != nil || len(reasons) != 1 || reasons[0].Kind != TypePaused || reasons[0].Text != want {
+		if err != nil || len(reasons) != 1 || reasons[0].Kind != api.ReasonTypePaused || reasons[0].Text != want {
 			t.Errorf("Explain() = %+v, %v; want one TypePaused reason", reasons, err)
 		}
 		h.restartTerm() // the pause survives a leader change

@@ -3,6 +3,7 @@ package scheduler
 import (
 	"fmt"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -59,6 +60,6 @@ func (rg *readyGroups) removeRepinnedJob(queue model.Key, row *model.Job) {
 
 // VersionGoneReason returns the reason why a pinned job waits if no connected agent has its version.
 func VersionGoneReason(row *model.Job) WaitReason {
-	return WaitReason{Kind: VersionGone, Text: fmt.Sprintf("the job is pinned to version %s of %s, and no connected agent that serves queue %s has that version",
+	return WaitReason{Kind: api.ReasonVersionGone, Text: fmt.Sprintf("the job is pinned to version %s of %s, and no connected agent that serves queue %s has that version",
 		row.PinnedVersion, row.Type, row.Queue)}
 }

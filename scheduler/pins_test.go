@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
@@ -46,7 +47,7 @@ func TestPinnedJobWaitsForItsVersion(t *testing.T) {
 			h.advanceClock(2 * time.Second)
 			h.restartTerm()
 			a.announceSession()
-			if reasons, _ := h.scheduler.Explain(h.t.Context(), id); len(reasons) != 1 || reasons[0].Kind != VersionGone {
+			if reasons, _ := h.scheduler.Explain(h.t.Context(), id); len(reasons) != 1 || reasons[0].Kind != api.ReasonVersionGone {
 				h.t.Errorf("Explain() = %+v, want one VersionGone reason", reasons)
 			}
 			b := h.connectAgent("b", 1).upgrade("1")

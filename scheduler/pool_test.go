@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/lang/selector"
@@ -94,7 +95,7 @@ func TestAgentSelectors(t *testing.T) {
 				`labels.env == "prod"`: `(labels.env == "prod") matches no connected agent that could run it (2 agents checked): env is "dev" (a, b)`,
 			} {
 				reasons, err := h.scheduler.Explain(h.t.Context(), h.submitJob(model.Spec{Requires: requires}))
-				if err != nil || len(reasons) != 1 || reasons[0].Kind != NoAgent || !strings.Contains(reasons[0].Text, want) {
+				if err != nil || len(reasons) != 1 || reasons[0].Kind != api.ReasonNoAgent || !strings.Contains(reasons[0].Text, want) {
 					t.Errorf("%s: unexpected Explain() = %+v, %v", requires, reasons, err)
 				}
 			}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/wire"
@@ -80,7 +81,7 @@ func TestStoredSelectorOverTheLimitAffectsOnlyItsJob(t *testing.T) {
 	runWithHarness(t, Config{}, func(h *harness) {
 		poison := h.submitJob(model.Spec{Requires: "[[1]]" + strings.Repeat(".map(a,[a,a,a,a,a,a,a,a])", 12) + ".all(a,a==a)"})
 		h.restartTerm()
-		if reasons, err := h.scheduler.Explain(h.t.Context(), poison); err != nil || len(reasons) != 1 || reasons[0].Kind != InvalidSelector {
+		if reasons, err := h.scheduler.Explain(h.t.Context(), poison); err != nil || len(reasons) != 1 || reasons[0].Kind != api.ReasonInvalidSelector {
 			t.Errorf("without agents: Explain() = %+v, %v; want one InvalidSelector reason", reasons, err)
 		}
 		a := h.connectAgent("a", 5)

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/lang/selector"
@@ -85,7 +86,7 @@ func TestUnservedGroupsAreSpilledUntilAnAgentConnects(t *testing.T) {
 			if _, _, spilled := h.groupBytesPoolsAndSpills(); groups > 15 || spilled != 0 {
 				t.Fatalf("got %d groups and %d spilled queues, want at most 15 and 0", groups, spilled)
 			}
-			if reasons, err := h.scheduler.Explain(h.t.Context(), first); err != nil || len(reasons) == 0 || reasons[0].Kind == FairnessWait {
+			if reasons, err := h.scheduler.Explain(h.t.Context(), first); err != nil || len(reasons) == 0 || reasons[0].Kind == api.ReasonFairnessWait {
 				t.Errorf("Explain() = %+v, %v; want a reason other than FairnessWait", reasons, err)
 			}
 			other := h.connectAgent("other", 5)
@@ -116,7 +117,7 @@ func TestSpilledQueueLeavesSpaceForOtherQueues(t *testing.T) {
 		for i := range 30 {
 			last = h.submitJob(model.Spec{Queue: "crowded", Requires: fmt.Sprint("env=", i)})
 		}
-		if reasons, err := h.scheduler.Explain(h.t.Context(), last); err != nil || len(reasons) == 0 || reasons[0].Kind != FairnessWait {
+		if reasons, err := h.scheduler.Explain(h.t.Context(), last); err != nil || len(reasons) == 0 || reasons[0].Kind != api.ReasonFairnessWait {
 			t.Errorf("Explain() = %+v, %v; want FairnessWait", reasons, err)
 		}
 		a := h.connectAgent("a", 5)

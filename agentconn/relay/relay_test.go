@@ -10,11 +10,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/wire"
 	"github.com/orrery-io/orrery/internal/testing/testenv"
-	"github.com/orrery-io/orrery/scheduler"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
@@ -110,7 +110,7 @@ func TestJobsRunOnAgentsOfEveryNode(t *testing.T) {
 		id := c.submit(model.Spec{Queue: "elsewhere"})
 		for _, n := range c.nodes {
 			reasons, err := n.relay.Explain(c.t.Context(), id)
-			if err != nil || len(reasons) != 1 || reasons[0].Kind != scheduler.NoAgent {
+			if err != nil || len(reasons) != 1 || reasons[0].Kind != api.ReasonNoAgent {
 				t.Errorf("%s: Explain = %v, %v; want NoAgent", n.id, reasons, err)
 			}
 			dryRun, err := n.relay.DryRun(c.t.Context(), "", c.getJob(id).Spec)

@@ -54,17 +54,20 @@ const (
 	ActionDeleteAgent   ActionKind = "delete_agent"
 	ActionSetTwin       ActionKind = "set_twin"
 
-	ActionListWorkflows ActionKind = "list_workflows"
-	ActionListRuns      ActionKind = "list_runs"
-	ActionShowRun       ActionKind = "show_run"
-	ActionExplainRun    ActionKind = "explain_run"
-	ActionResumeRun     ActionKind = "resume_run"
-	ActionRetryRun      ActionKind = "retry_run"
-	ActionRetryRunFrom  ActionKind = "retry_run_from"
-	ActionTerminateRun  ActionKind = "terminate_run"
-	ActionSignalRun     ActionKind = "signal_run"
-	ActionApproveStep   ActionKind = "approve_step"
-	ActionWatchRollout  ActionKind = "watch_rollout"
+	ActionListWorkflows     ActionKind = "list_workflows"
+	ActionListRuns          ActionKind = "list_runs"
+	ActionShowRun           ActionKind = "show_run"
+	ActionExplainRun        ActionKind = "explain_run"
+	ActionResumeRun         ActionKind = "resume_run"
+	ActionRetryRun          ActionKind = "retry_run"
+	ActionRetryRunFrom      ActionKind = "retry_run_from"
+	ActionForceRetryRun     ActionKind = "force_retry_run"
+	ActionForceRetryRunFrom ActionKind = "force_retry_run_from"
+	ActionTerminateRun      ActionKind = "terminate_run"
+	ActionSignalRun         ActionKind = "signal_run"
+	ActionApproveStep       ActionKind = "approve_step"
+	ActionApproveRequest    ActionKind = "approve_request"
+	ActionWatchRollout      ActionKind = "watch_rollout"
 
 	ActionListAlerts     ActionKind = "list_alerts"
 	ActionListDeliveries ActionKind = "list_deliveries"
@@ -74,6 +77,7 @@ const (
 	ActionTestChannel    ActionKind = "test_channel"
 
 	ActionCreateNamespace ActionKind = "create_namespace"
+	ActionShowQuotas      ActionKind = "show_quotas"
 	ActionChangeSetting   ActionKind = "change_setting"
 	ActionShowCluster     ActionKind = "show_cluster"
 	ActionResumeCluster   ActionKind = "resume_cluster"
@@ -90,7 +94,7 @@ type actionForm struct {
 }
 
 // actionForms defines every action. A new one also needs a case in cli/advice_test.go and in the
-// dashboard's lib/advice.js; tests fail without them.
+// dashboard's lib/advice-kinds.js; tests fail without them.
 var actionForms = map[ActionKind]actionForm{
 	ActionListJobs:         {request: "GET /v1/jobs", command: "job ls", filters: []string{"batch", "state", "type", "queue"}},
 	ActionShowJob:          {request: "GET /v1/jobs/<ID>", command: "job show", operands: "<ID>"},
@@ -134,24 +138,27 @@ var actionForms = map[ActionKind]actionForm{
 	ActionDeleteSchedule: {request: "DELETE /v1/schedules/<NAME>", command: "schedule rm", operands: "<NAME>"},
 
 	ActionListAgents:    {request: "GET /v1/agents", command: "agent ls"},
-	ActionLabelAgent:    {request: "PATCH /v1/agents/<ID>", body: `{"labels":{"<LABEL>":"<VALUE>"}}`, command: "agent label", operands: "<ID> <LABEL>=<VALUE>"},
+	ActionLabelAgent:    {request: "PATCH /v1/agents/<ID>", body: `{"server_labels":{"<LABEL>":"<VALUE>"}}`, command: "agent label", operands: "<ID> <LABEL>=<VALUE>"},
 	ActionUncordonAgent: {request: "POST /v1/agents/<ID>/uncordon", command: "agent uncordon", operands: "<ID>"},
 	ActionRestartAgent:  {request: "POST /v1/agents/<ID>/restart", body: `{"now":true}`, command: "agent restart", operands: "<ID>", flags: "--now"},
 	ActionShutDownAgent: {request: "POST /v1/agents/<ID>/shutdown", command: "agent shutdown", operands: "<ID>"},
 	ActionDeleteAgent:   {request: "DELETE /v1/agents/<ID>", command: "agent rm", operands: "<ID>"},
 	ActionSetTwin:       {request: "PATCH /v1/agents/<ID>/twin/desired", body: `{"<FIELD>":"<VALUE>"}`, command: "twin set", operands: "<ID> <FIELD>=<VALUE>"},
 
-	ActionListWorkflows: {request: "GET /v1/workflows", command: "workflow ls"},
-	ActionListRuns:      {request: "GET /v1/runs", command: "run ls", filters: []string{"state"}},
-	ActionShowRun:       {request: "GET /v1/runs/<ID>", command: "run show", operands: "<ID>"},
-	ActionExplainRun:    {request: "GET /v1/runs/<ID>/explain", command: "run explain", operands: "<ID>"},
-	ActionResumeRun:     {request: "POST /v1/runs/<ID>/resume", command: "run resume", operands: "<ID>"},
-	ActionRetryRun:      {request: "POST /v1/runs/<ID>/retry", command: "run retry", operands: "<ID>"},
-	ActionRetryRunFrom:  {request: "POST /v1/runs/<ID>/retry", body: `{"from":"<STEP>"}`, command: "run retry", operands: "<ID>", flags: "--from <STEP>"},
-	ActionTerminateRun:  {request: "POST /v1/runs/<ID>/terminate", command: "run terminate", operands: "<ID>"},
-	ActionSignalRun:     {request: "POST /v1/runs/<ID>/signals/<SIGNAL>", command: "run signal", operands: "<ID> <SIGNAL>"},
-	ActionApproveStep:   {request: "POST /v1/runs/<ID>/steps/<STEP>/approve", command: "run approve", operands: "<ID>", flags: "--step <STEP>"},
-	ActionWatchRollout:  {request: "GET /v1/runs/<ID>/targets", command: "rollout watch", operands: "<ID>"},
+	ActionListWorkflows:     {request: "GET /v1/workflows", command: "workflow ls"},
+	ActionListRuns:          {request: "GET /v1/runs", command: "run ls", filters: []string{"state"}},
+	ActionShowRun:           {request: "GET /v1/runs/<ID>", command: "run show", operands: "<ID>"},
+	ActionExplainRun:        {request: "GET /v1/runs/<ID>/explain", command: "run explain", operands: "<ID>"},
+	ActionResumeRun:         {request: "POST /v1/runs/<ID>/resume", command: "run resume", operands: "<ID>"},
+	ActionRetryRun:          {request: "POST /v1/runs/<ID>/retry", command: "run retry", operands: "<ID>"},
+	ActionRetryRunFrom:      {request: "POST /v1/runs/<ID>/retry", body: `{"from":"<STEP>"}`, command: "run retry", operands: "<ID>", flags: "--from <STEP>"},
+	ActionForceRetryRun:     {request: "POST /v1/runs/<ID>/retry", body: `{"force":true}`, command: "run retry", operands: "<ID>", flags: "--force"},
+	ActionForceRetryRunFrom: {request: "POST /v1/runs/<ID>/retry", body: `{"from":"<STEP>","force":true}`, command: "run retry", operands: "<ID>", flags: "--from <STEP> --force"},
+	ActionTerminateRun:      {request: "POST /v1/runs/<ID>/terminate", command: "run terminate", operands: "<ID>"},
+	ActionSignalRun:         {request: "POST /v1/runs/<ID>/signals/<SIGNAL>", command: "run signal", operands: "<ID> <SIGNAL>"},
+	ActionApproveStep:       {request: "POST /v1/runs/<ID>/steps/<STEP>/approve", command: "run approve", operands: "<ID>", flags: "--step <STEP>"},
+	ActionApproveRequest:    {request: "POST /v1/runs/<ID>/steps/<STEP>/approve", body: `{"request":"<REQUEST>"}`, command: "run approve", operands: "<ID>", flags: "--step <STEP> --request <REQUEST>"},
+	ActionWatchRollout:      {request: "GET /v1/runs/<ID>/targets", command: "rollout watch", operands: "<ID>"},
 
 	ActionListAlerts:     {request: "GET /v1/alerts", command: "alert ls"},
 	ActionListDeliveries: {request: "GET /v1/alerts/<NAME>/deliveries", command: "alert deliveries", operands: "<NAME>"},
@@ -161,6 +168,7 @@ var actionForms = map[ActionKind]actionForm{
 	ActionTestChannel:    {request: "POST /v1/channels/<NAME>/test", command: "channel test", operands: "<NAME>"},
 
 	ActionCreateNamespace: {request: "PUT /v1/namespaces/<NAME>", command: "namespace create", operands: "<NAME>", clusterWide: true},
+	ActionShowQuotas:      {request: "GET /v1/namespaces/<NAME>/quotas", command: "namespace quota", operands: "<NAME>", clusterWide: true},
 	ActionChangeSetting:   {request: "PATCH /v1/settings", body: `{"<NAME>":"<VALUE>"}`, command: "settings set", operands: "<NAME>=<VALUE>", clusterWide: true},
 	ActionShowCluster:     {request: "GET /v1/cluster", command: "cluster status", clusterWide: true},
 	ActionResumeCluster:   {request: "POST /v1/cluster/resume", command: "cluster resume", clusterWide: true},

@@ -21,6 +21,7 @@
 //   - state.go: [State]
 //   - values.go: [Time], [Duration], [JSON] and [Labels]
 //   - errors.go: [Error] and the sentinel errors
+//   - advice.go, action.go, action_kinds.go: [Advice], and each [Action] that it can suggest
 //   - event.go: the event types
 //
 // The package does no I/O and reads no clock. Validation, defaults and the state transition table

@@ -83,6 +83,10 @@ type FieldError struct {
 	// Position is the 1-based character position of the error in the field's value. Omitted if the error
 	// applies to the whole field.
 	Position int `json:"position,omitempty"`
+	// Line is the 1-based line of the error in a workflow definition.
+	Line int `json:"line,omitempty"`
+	// Message is the description without its location. Present only if detail starts with a line or a position.
+	Message string `json:"message,omitempty"`
 }
 
 // Error returns the pointer followed by the detail.

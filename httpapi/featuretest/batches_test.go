@@ -169,7 +169,7 @@ func TestExplainBatchCancellationBlockedByCallback(t *testing.T) {
 
 		var e api.BatchExplanation
 		a.get(at + "/explain").wantStatus(200).decode(&e)
-		text := strings.Join(append(e.Reasons, e.Suggestions...), "\n")
+		text := fmt.Sprint(e.Reasons, e.Suggestions)
 		cancel := fmt.Sprintf("/v1/jobs/%d/cancel", callback)
 		for _, want := range []string{fmt.Sprintf("job %d is a callback of batch %d", callback, nested.ID), cancel} {
 			if !strings.Contains(text, want) {
@@ -193,7 +193,7 @@ func TestExplainBatch(t *testing.T) {
 			a.get(at + "/explain").wantStatus(200).decode(&e)
 			return e
 		}
-		if e := explain(); !e.Stuck || len(e.Reasons) != 1 || !strings.Contains(e.Suggestions[0], at+"/close") {
+		if e := explain(); !e.Stuck || len(e.Reasons) != 1 || !strings.Contains(e.Suggestions[0].Text, at+"/close") {
 			t.Errorf("open: %+v", e)
 		}
 		var result api.BatchResult
@@ -201,9 +201,9 @@ func TestExplainBatch(t *testing.T) {
 		nested := a.post("/v1/batches", fmt.Sprintf(`{"parent":%d,"open":true}`, batch.ID)).wantStatus(201).batch()
 		a.post(at+"/close", "").wantStatus(200)
 		id := result.Items[0].ID
-		a.explainer[id] = []scheduler.WaitReason{{Kind: scheduler.NoAgent, Text: "no agent handles echo"}}
+		a.explainer[id] = []scheduler.WaitReason{{Kind: api.ReasonNoAgent, Text: "no agent handles echo"}}
 		e := explain()
-		text := strings.Join(append(e.Reasons, e.Suggestions...), "\n")
+		text := fmt.Sprint(e.Reasons, e.Suggestions)
 		for _, want := range []string{"1 of its jobs is pending", "no agent handles echo", "start an agent", "1 of its nested batches", fmt.Sprintf("parent=%d", batch.ID)} {
 			if !strings.Contains(text, want) {
 				t.Errorf("%q is missing from %s", want, text)
@@ -211,7 +211,7 @@ func TestExplainBatch(t *testing.T) {
 		}
 		a.finishJob(id, a.dispatchJob(id), job.Failed)
 		a.post(fmt.Sprintf("/v1/batches/%d/close", nested.ID), "").wantStatus(200)
-		if e := explain(); e.State != job.BatchFailed || !strings.Contains(e.Suggestions[0], "state=failed,timed_out") {
+		if e := explain(); e.State != job.BatchFailed || !strings.Contains(e.Suggestions[0].Text, "state=failed,timed_out") {
 			t.Errorf("ended: %+v", e)
 		}
 		a.propose(&command.Retry{Job: id})

@@ -50,14 +50,14 @@ func TestSubmissionDryRun(t *testing.T) {
 			if a.node.proposedCount() != proposed {
 				t.Error("the dry run proposed a command")
 			}
-			if run.Outcome != tt.outcome || !strings.Contains(strings.Join(run.Reasons, "; "), tt.reason) {
+			if run.Outcome != tt.outcome || !strings.Contains(joinSentences(run.Reasons), tt.reason) {
 				t.Errorf("%+v", run)
 			}
 			if run.Problem != nil && run.Problem.Status != tt.status {
 				t.Errorf("the dry run predicted the wrong status, %d", run.Problem.Status)
 			}
 			for _, next := range run.Suggestions {
-				if strings.Contains(next, "/jobs/0/") {
+				if strings.Contains(next.Text, "/jobs/0/") {
 					t.Errorf("suggestion %q refers to a job that does not exist", next)
 				}
 			}
@@ -86,14 +86,14 @@ func TestSubmissionDryRunUsesScheduler(t *testing.T) {
 			a.post("/v1/explain", body).wantStatus(http.StatusOK).decode(&r)
 			return r
 		}
-		if r := dryRun(`{"type":"x"}`); r.Outcome != "wait" || r.Reasons[0] != "no leader is available, and jobs are not dispatched without one" {
+		if r := dryRun(`{"type":"x"}`); r.Outcome != "wait" || r.Reasons[0].Text != "no leader is available, and jobs are not dispatched without one" {
 			t.Errorf("%+v", r)
 		}
-		a.explainer[0] = []scheduler.WaitReason{{Kind: scheduler.NoAgent, Text: "no agent handles x"}}
-		if r := dryRun(`{"type":"x"}`); r.Outcome != "wait" || !r.Stuck || r.Reasons[0] != "no agent handles x" || !strings.HasPrefix(r.Suggestions[0], "start an agent") {
+		a.explainer[0] = []scheduler.WaitReason{{Kind: api.ReasonNoAgent, Text: "no agent handles x"}}
+		if r := dryRun(`{"type":"x"}`); r.Outcome != "wait" || !r.Stuck || r.Reasons[0].Text != "no agent handles x" || !strings.HasPrefix(r.Suggestions[0].Text, "start an agent") {
 			t.Errorf("%+v", r)
 		}
-		if r := dryRun(`{"type":"x","delay":"1h"}`); len(r.Reasons) != 2 || !strings.HasSuffix(r.Reasons[1], "even if the job were ready now, it could not start: no agent handles x") {
+		if r := dryRun(`{"type":"x","delay":"1h"}`); len(r.Reasons) != 2 || !strings.HasSuffix(r.Reasons[1].Text, "even if the job were ready now, it could not start: no agent handles x") {
 			t.Errorf("%+v", r)
 		}
 		// The result includes the defaults of the job type.

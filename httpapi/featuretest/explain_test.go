@@ -26,7 +26,7 @@ func TestExplain(t *testing.T) {
 		}
 		check := func(e api.Explanation, stuck bool, want string) {
 			t.Helper()
-			if got := strings.Join(e.Reasons, "; "); got != want || e.Stuck != stuck {
+			if got := joinSentences(e.Reasons); got != want || e.Stuck != stuck {
 				t.Errorf("got stuck=%v and reasons %q, want reasons %q", e.Stuck, got, want)
 			}
 		}
@@ -35,8 +35,8 @@ func TestExplain(t *testing.T) {
 		check(explain(id), false, "no leader is available, and jobs are not dispatched without one")
 
 		gpu := a.submitJob(func(s *model.Spec) { s.Requires = "gpu=yes" })
-		a.explainer[gpu] = []scheduler.WaitReason{{Kind: scheduler.NoAgent, Text: "no agent"}}
-		if got := explain(gpu).Suggestions; len(got) == 0 || !strings.Contains(got[0], "gpu=yes") {
+		a.explainer[gpu] = []scheduler.WaitReason{{Kind: api.ReasonNoAgent, Text: "no agent"}}
+		if got := explain(gpu).Suggestions; len(got) == 0 || !strings.Contains(got[0].Text, "gpu=yes") {
 			t.Errorf("got suggestions %q, want the selector in the first", got)
 		}
 
@@ -48,31 +48,31 @@ func TestExplain(t *testing.T) {
 			next    string // the expected prefix of the suggestions, once they are joined with "; "
 		}{
 			{nil, false, free, ""},
-			{[]scheduler.WaitReason{{Kind: scheduler.InvalidSelector, Text: "invalid"}}, true, "invalid", "POST /v1/jobs/" + id.String() + "/cancel"},
-			{[]scheduler.WaitReason{{Kind: scheduler.NoAgent, Text: "no agent"}}, true, "no agent", "start an agent that handles job type email.send"},
-			{[]scheduler.WaitReason{{Kind: scheduler.AgentDraining, Text: drains}}, true, drains, "start an agent"},
-			{[]scheduler.WaitReason{{Kind: scheduler.AgentBusy, Text: busy}, {Kind: scheduler.AgentDraining, Text: drains}}, false, busy + "; " + drains, "the job will start when a slot is free"},
-			{[]scheduler.WaitReason{{Kind: scheduler.QueuePaused, Text: "paused"}, {Kind: scheduler.AgentBusy, Text: busy}}, true, "paused; " + busy, "POST /v1/queues/default/resume"},
+			{[]scheduler.WaitReason{{Kind: api.ReasonInvalidSelector, Text: "invalid"}}, true, "invalid", "POST /v1/jobs/" + id.String() + "/cancel"},
+			{[]scheduler.WaitReason{{Kind: api.ReasonNoAgent, Text: "no agent"}}, true, "no agent", "start an agent that handles job type email.send"},
+			{[]scheduler.WaitReason{{Kind: api.ReasonAgentDraining, Text: drains}}, true, drains, "start an agent"},
+			{[]scheduler.WaitReason{{Kind: api.ReasonAgentBusy, Text: busy}, {Kind: api.ReasonAgentDraining, Text: drains}}, false, busy + "; " + drains, "the job will start when a slot is free"},
+			{[]scheduler.WaitReason{{Kind: api.ReasonQueuePaused, Text: "paused"}, {Kind: api.ReasonAgentBusy, Text: busy}}, true, "paused; " + busy, "POST /v1/queues/default/resume"},
 		} {
 			a.explainer[id] = tt.reasons
 			e := explain(id)
 			check(e, tt.stuck, tt.want)
-			if next := strings.Join(e.Suggestions, "; "); !strings.HasPrefix(next, tt.next) || tt.next == "" && next != "" {
+			if next := joinSentences(e.Suggestions); !strings.HasPrefix(next, tt.next) || tt.next == "" && next != "" {
 				t.Errorf("%s: got suggestions %q, want the prefix %q", tt.want, next, tt.next)
 			}
 		}
 
 		later := a.submitJob(func(s *model.Spec) { s.RunAt = job.TimeOf(time.Now().Add(time.Hour)) })
-		if e := explain(later); e.Stuck || e.State != job.Scheduled || !strings.Contains(e.Reasons[0], "the job is scheduled for later") || len(e.Suggestions) != 1 {
+		if e := explain(later); e.Stuck || e.State != job.Scheduled || !strings.Contains(e.Reasons[0].Text, "the job is scheduled for later") || len(e.Suggestions) != 1 {
 			t.Errorf("%+v", e)
 		}
 		// This job's RunAt is more than 292 years away, which is more than a time.Duration can hold.
 		far := a.submitJob(func(s *model.Spec) { s.RunAt = job.TimeOf(time.Date(2500, 1, 1, 0, 0, 0, 0, time.UTC)) })
-		if e := explain(far); !regexp.MustCompile(`it will be ready at 2500-01-01T00:00:00.000Z \(in 1[0-9]{5}d\)$`).MatchString(e.Reasons[0]) {
+		if e := explain(far); !regexp.MustCompile(`it will be ready at 2500-01-01T00:00:00.000Z \(in 1[0-9]{5}d\)$`).MatchString(e.Reasons[0].Text) {
 			t.Errorf("%+v", e)
 		}
 		dead := a.createDeadLetter()
-		if e := explain(dead); e.Stuck || e.Reasons[0] != "the job finished with state failed" || len(e.Suggestions) != 1 {
+		if e := explain(dead); e.Stuck || e.Reasons[0].Text != "the job finished with state failed" || len(e.Suggestions) != 1 {
 			t.Errorf("%+v", e)
 		}
 		a.get("/v1/jobs/999/explain").wantProblem(http.StatusNotFound, "job_not_found")
@@ -81,9 +81,9 @@ func TestExplain(t *testing.T) {
 
 func TestExplanationWarnsAboutPausesAndCordons(t *testing.T) {
 	t.Parallel()
-	paused := scheduler.WaitReason{Kind: scheduler.TypePaused, Text: "p", Until: 1}
-	cordoned := scheduler.WaitReason{Kind: scheduler.AgentCordoned, Text: "c", Until: 1}
-	busy := scheduler.WaitReason{Kind: scheduler.AgentBusy, Text: "b"}
+	paused := scheduler.WaitReason{Kind: api.ReasonTypePaused, Text: "p", Until: 1}
+	cordoned := scheduler.WaitReason{Kind: api.ReasonAgentCordoned, Text: "c", Until: 1}
+	busy := scheduler.WaitReason{Kind: api.ReasonAgentBusy, Text: "b"}
 	for want, reasons := range map[string][]scheduler.WaitReason{"p": {paused, busy}, "c c": {cordoned, cordoned}, "": {cordoned, busy}} {
 		var e jobapi.Explainer
 		e.ExplainPending(&model.Job{Spec: new(model.Spec)}, reasons, nil)
@@ -107,7 +107,7 @@ func TestExplainRescheduledJob(t *testing.T) {
 		j.State, j.ReadyAt = job.Scheduled, later
 		var e jobapi.Explainer
 		new(jobapi.Handler).ExplainJobState(t.Context(), access.Local(), &e, j, now)
-		if got := strings.Join(e.Reasons, "; "); !strings.Contains(got, later.String()) {
+		if got := joinSentences(e.Reasons); !strings.Contains(got, later.String()) {
 			t.Errorf("%s: %q does not mention %s", name, got, later)
 		}
 	}
@@ -117,8 +117,8 @@ func TestExplainClusterWideHold(t *testing.T) {
 	t.Parallel()
 	until := job.TimeOf(time.Now())
 	for want, reason := range map[string]scheduler.WaitReason{
-		"wait until " + until.String(): {Kind: scheduler.RestoreHold, Until: until},
-		"disk space":                   {Kind: scheduler.DiskFull},
+		"wait until " + until.String(): {Kind: api.ReasonRestoreHold, Until: until},
+		"disk space":                   {Kind: api.ReasonDiskFull},
 	} {
 		var e jobapi.Explainer
 		e.ExplainPending(&model.Job{Spec: &model.Spec{}}, []scheduler.WaitReason{reason}, nil)
@@ -126,4 +126,12 @@ func TestExplainClusterWideHold(t *testing.T) {
 			t.Errorf("%s: got suggestions %s, want one with %q", reason.Kind, got, want)
 		}
 	}
+}
+
+func joinSentences[T fmt.Stringer](sentences []T) string {
+	var texts []string
+	for _, s := range sentences {
+		texts = append(texts, s.String())
+	}
+	return strings.Join(texts, "; ")
 }

@@ -187,7 +187,7 @@ func TestPauseJobs(t *testing.T) {
 		}
 		var e api.Explanation
 		a.get(path + "/explain").wantStatus(http.StatusOK).decode(&e)
-		if !e.Stuck || e.Reasons[0] != "the job was paused at "+j.Paused.At.String()+": the customer asked" || e.Suggestions[0] != "POST "+path+"/resume resumes the job" {
+		if !e.Stuck || e.Reasons[0].Text != "the job was paused at "+j.Paused.At.String()+": the customer asked" || e.Suggestions[0].Text != "POST "+path+"/resume resumes the job" {
 			t.Errorf("%+v", e)
 		}
 		a.post(path+"/promote", "").wantProblem(http.StatusConflict, "job_paused")

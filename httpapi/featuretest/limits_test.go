@@ -50,10 +50,10 @@ func TestPauseLimit(t *testing.T) {
 		}
 		a.get("/v1/limits/tenant:*").wantStatus(http.StatusOK)
 		id := a.submitJob(func(s *model.Spec) { s.FairnessKey = "tenant:a" })
-		a.explainer[id] = []scheduler.WaitReason{{Kind: scheduler.KeyPaused, Key: "tenant:*", Text: "limit tenant:* is paused"}}
+		a.explainer[id] = []scheduler.WaitReason{{Kind: api.ReasonKeyPaused, Key: "tenant:*", Text: "limit tenant:* is paused"}}
 		var e api.Explanation
 		a.get("/v1/jobs/" + id.String() + "/explain").wantStatus(http.StatusOK).decode(&e)
-		if !e.Stuck || len(e.Suggestions) != 1 || !strings.HasPrefix(e.Suggestions[0], "POST /v1/limits/tenant:%2A/resume") && !strings.HasPrefix(e.Suggestions[0], "POST /v1/limits/tenant:*/resume") {
+		if !e.Stuck || len(e.Suggestions) != 1 || !strings.HasPrefix(e.Suggestions[0].Text, "POST /v1/limits/tenant:%2A/resume") && !strings.HasPrefix(e.Suggestions[0].Text, "POST /v1/limits/tenant:*/resume") {
 			t.Errorf("%+v", e)
 		}
 		// The key stays paused even if a limit is declared for it and then deleted.

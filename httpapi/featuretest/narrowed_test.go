@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
@@ -30,12 +31,12 @@ func TestNarrowedRoleLearnsNothingOutsideItsScope(t *testing.T) {
 		a.put("/v1/schedules/own", typo).wantStatus(201)
 		a.put("/v1/types/bonus", `{"defaults":{"queue":"finance"}}`).wantStatus(201)
 		a.explainer[0] = nil
-		a.explainer[2] = []scheduler.WaitReason{{Kind: scheduler.TypePaused}}
+		a.explainer[2] = []scheduler.WaitReason{{Kind: api.ReasonTypePaused}}
 		a.explainer[3] = []scheduler.WaitReason{
-			{Kind: scheduler.FairnessWait, Text: "tenant globex"},
-			{Kind: scheduler.NoAgent, Text: "env is prod"},
-			{Kind: scheduler.AgentCordoned, Agent: "vault", Text: "vault"},
-			{Kind: scheduler.AgentBusy, Text: "vault"},
+			{Kind: api.ReasonFairnessWait, Text: "tenant globex"},
+			{Kind: api.ReasonNoAgent, Text: "env is prod"},
+			{Kind: api.ReasonAgentCordoned, Agent: "vault", Text: "vault"},
+			{Kind: api.ReasonAgentBusy, Text: "vault"},
 		}
 
 		for _, tt := range []struct{ method, path, body, fact string }{

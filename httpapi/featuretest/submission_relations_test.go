@@ -146,7 +146,7 @@ func TestExplainJobRelations(t *testing.T) {
 		}
 		check := func(e api.Explanation, stuck bool, reason, next string) {
 			t.Helper()
-			if e.Stuck != stuck || !strings.Contains(strings.Join(e.Reasons, "; "), reason) || !strings.Contains(strings.Join(e.Suggestions, "; "), next) {
+			if e.Stuck != stuck || !strings.Contains(joinSentences(e.Reasons), reason) || !strings.Contains(joinSentences(e.Suggestions), next) {
 				t.Errorf("got %+v, want %q and %q", e, reason, next)
 			}
 		}

@@ -53,8 +53,9 @@ var resourcesCatalog = map[*fact.Code]message{
 	fact.JobTypeKind:   {text: "job type"},
 	fact.JobsInState:   {text: "{count} {state}"},
 	fact.LargerThanQuota: {
-		text: "the {quota} quota of namespace {namespace|namespace} does not allow this: {used} of {limit} are used",
-		hint: "the request needs {needed}, which is more than the whole quota, so split it up; `orrery namespace quota {namespace|namespace}` shows the quotas, and a cluster administrator can raise them",
+		text:    "the {quota} quota of namespace {namespace|namespace} does not allow this: {used} of {limit} are used",
+		hint:    "the request needs {needed}, which is more than the whole quota, so split it up; {0} shows the quotas, and a cluster administrator can raise them",
+		actions: []action{command(job.ActionShowQuotas, "{namespace|namespace}")},
 	},
 	fact.LimitConcurrency: {text: "concurrency {units}"},
 	fact.LimitNotDeletable: {
@@ -84,8 +85,9 @@ var resourcesCatalog = map[*fact.Code]message{
 	},
 	fact.QueueNotFound: {text: "queue {queue|quote} not found"},
 	fact.QuotaExceeded: {
-		text: "the {quota} quota of namespace {namespace|namespace} does not allow this: {used} of {limit} are used",
-		hint: "{quota|remedy}; `orrery namespace quota {namespace|namespace}` shows the quotas, and a cluster administrator can raise them",
+		text:    "the {quota} quota of namespace {namespace|namespace} does not allow this: {used} of {limit} are used",
+		hint:    "{quota|remedy}; {0} shows the quotas, and a cluster administrator can raise them",
+		actions: []action{command(job.ActionShowQuotas, "{namespace|namespace}")},
 	},
 	fact.QuotasChanged: {text: "quotas changed"},
 	fact.RequestIDReused: {

@@ -68,8 +68,8 @@ func (v *runView) requestID(s *step) string {
 }
 
 // describeRequest returns the message of the approval step s, and the command that approves it.
-func (v *runView) describeRequest(s *step) string {
-	return fmt.Sprintf("%q with `orrery run approve %d --step %s --request %s`", v.stepState(s).Reason, v.run.ID, s.id, v.requestID(s))
+func (v *runView) describeRequest(s *step) job.Advice {
+	return job.Advisef("%q with %s", v.stepState(s).Reason, job.ActionApproveRequest.On(v.run.ID).With("step", s.id).With("request", v.requestID(s)).AsCommand())
 }
 
 // mayHaveAskedBefore reports whether a step of v may have made another request for approval within
@@ -159,10 +159,10 @@ func (d *Definition) RouteVote(r *model.Run, w Env, m *model.RunMessage) (job.ID
 	switch {
 	case len(waiting) == 0 && m.Name != "":
 		return 0, job.Errorf(job.Conflict, "no_pending_approval", "request %.40q is not waiting for approval; it may have been decided or replaced", m.Name).
-			WithHint("review the current request with `orrery run show %d`", r.ID)
+			WithHint("review the current request with %s", job.ActionShowRun.On(r.ID).AsCommand())
 	case len(waiting) == 0:
 		return 0, job.Errorf(job.Conflict, "no_pending_approval", "the run has no matching step that is waiting for approval").
-			WithHint("use `orrery run explain %d` to list the waiting steps", r.ID)
+			WithHint("use %s to list the waiting steps", job.ActionExplainRun.On(r.ID).AsCommand())
 	case len(waiting) > 1:
 		return 0, ambiguousVoteError(s, waiting)
 	case m.Name == "" && waiting[0].mayHaveAskedBefore(r.ID):
@@ -186,7 +186,7 @@ func ambiguousVoteError(s *step, waiting []*runView) *job.Error {
 		choices = append(choices, "and more")
 	}
 	return job.Errorf(job.Conflict, "ambiguous_approval", "step %s is waiting in several iterations of a loop: %s", s.id, strings.Join(choices, ", ")).
-		WithHint("send the vote to one of them, as in `orrery run approve %d --step %s`", waiting[0].run.ID, s.id)
+		WithHint("send the vote to one of them, as in %s", job.ActionApproveStep.On(waiting[0].run.ID).With("step", s.id).AsCommand())
 }
 
 // eachRunOf calls f for each run that executes the definition d. If d is v's own definition, it

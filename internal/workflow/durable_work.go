@@ -25,12 +25,12 @@ func (d *Definition) CheckDurableWork(r *model.Run, env ClusterEnv, m *model.Run
 	if path == "" {
 		return nil
 	}
-	options := "--force"
+	retry := job.ActionForceRetryRun.On(r.ID)
 	if m.Step != "" {
-		options = "--from " + m.Step + " --force"
+		retry = job.ActionForceRetryRunFrom.On(r.ID).With("step", m.Step)
 	}
 	return job.Errorf(job.Conflict, "retry_needs_force", "run %d cannot continue without starting %s again, which could repeat completed durable steps or child jobs", r.ID, path).
-		WithHint("if it is safe to repeat them, run `orrery run retry %d %s`", r.ID, options)
+		WithHint("if it is safe to repeat them, run %s", retry.AsCommand())
 }
 
 // findRepeatedWork tries a retry on a copy of r. It describes the first execution whose durable work the retry would

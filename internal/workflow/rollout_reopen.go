@@ -82,7 +82,7 @@ func (ev *evaluator) reopenCompletedRollout(id string) *job.Error {
 		if ranToItsEnd && st.Loop.Completed < st.Loop.Total {
 			if later := ev.laterChange(s); later != nil {
 				return job.Errorf(job.Conflict, "wrong_state", "step %s of run %d cannot be retried, because its work would happen after that of the later step %s", s.id, ev.run.ID, later.id).
-					WithHint("start a new run for the agents that did not succeed; if the last step is an agents step, you can also retry it alone with `orrery run retry %d --from STEP`", ev.run.ID)
+					WithHint("start a new run for the agents that did not succeed; if the last step is an agents step, you can also retry it alone with %s", job.ActionRetryRunFrom.On(ev.run.ID).AsCommand())
 			}
 			for ; s != nil; s = s.parentGroup {
 				ev.markInterrupted(s)

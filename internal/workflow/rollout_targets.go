@@ -224,7 +224,7 @@ func (v *runView) hasTargetSucceeded(s *step, n int64) bool {
 }
 
 // describeRollout returns the sentences that explain an unfinished rollout or its compensation.
-func (v *runView) describeRollout(s *step) string {
+func (v *runView) describeRollout(s *step) job.Advice {
 	l := v.loopOf(s)
 	text := fmt.Sprintf("%d of %d agents completed, %d failed and %d running", l.Completed, l.Total, l.Failed, l.Running)
 	if s.compensatedStep == nil {
@@ -233,5 +233,5 @@ func (v *runView) describeRollout(s *step) string {
 	if l.Rollout.Phase == model.RolloutInGate {
 		text += fmt.Sprintf(". The steps after batch %d are running", l.Rollout.Batch)
 	}
-	return text + fmt.Sprintf(". To list the agents, use `orrery rollout watch %d`.", v.run.ID) + v.describeFirstRunningItem(s)
+	return job.Advisef("%s. To list the agents, use %s.%s", text, job.ActionWatchRollout.On(v.run.ID).AsCommand(), v.describeFirstRunningItem(s))
 }

@@ -1,6 +1,7 @@
 package runs
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -32,7 +33,7 @@ func TestRunKeepsTheConcurrencyOfItsVersion(t *testing.T) {
 					h.t.Errorf("states = %s and %s, want %s and %s", oldRun.State, newRun.State, tt.wantOld, tt.wantNew)
 				}
 				lines, err := h.definitions.ExplainRun(h.t.Context(), newRun)
-				if err != nil || !strings.Contains(strings.Join(lines, " "), tt.wantExplanation) {
+				if err != nil || !strings.Contains(fmt.Sprint(lines), tt.wantExplanation) {
 					h.t.Errorf("explanation = %q, %v; want it to contain %q", lines, err, tt.wantExplanation)
 				}
 			})

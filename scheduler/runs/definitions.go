@@ -255,10 +255,10 @@ func (e *RunInputError) Error() string {
 }
 
 // ExplainRun returns human-readable sentences that explain why a run has not finished.
-func (d *DefinitionCache) ExplainRun(ctx context.Context, r *model.Run) ([]string, error) {
+func (d *DefinitionCache) ExplainRun(ctx context.Context, r *model.Run) ([]api.Reason, error) {
 	def, err := d.ForRun(ctx, r)
 	if e, ok := errors.AsType[*job.Error](err); ok {
-		return []string{e.Message}, nil
+		return []api.Reason{api.Reasonf(api.ReasonUnknown, "%s", e.Message)}, nil
 	}
 	if err != nil {
 		return nil, err
@@ -267,7 +267,8 @@ func (d *DefinitionCache) ExplainRun(ctx context.Context, r *model.Run) ([]strin
 	env := d.readOnlyEnv(ctx, r)
 	reasons := workflow.Explain(def, r, env)
 	if d.machine.Settings().Paused && !r.State.Ended() {
-		reasons = slices.Insert(reasons, 0, "The cluster is paused after a restore. The run continues, or finishes being cancelled, after `orrery cluster resume`.")
+		reasons = slices.Insert(reasons, 0, api.Reasonf(api.ReasonClusterPaused,
+			"The cluster is paused after a restore. The run continues, or finishes being cancelled, after %s.", job.ActionResumeCluster.Action().AsCommand()))
 	}
 	return reasons, env.firstErr
 }

@@ -31,7 +31,7 @@ func (d *DefinitionCache) RouteMessage(ctx context.Context, r *model.Run, m *mod
 		return r.ID, d.validateMessage(ctx, r, m)
 	}
 	if r.State.Ended() {
-		return 0, wrongStateError(r, "no longer accepts votes", "GET /v1/runs/"+r.ID.String()+" lists the votes that were cast")
+		return 0, wrongStateError(r, "no longer accepts votes").WithHint("%s lists the votes that were cast", job.ActionShowRun.On(r.ID))
 	}
 	def, err := d.ForRun(ctx, r)
 	if err != nil {
@@ -86,8 +86,8 @@ func childRunError(r, ancestor *model.Run, action string) *job.Error {
 	return job.Errorf(job.Conflict, "run_is_child", "run %d cannot be %s directly, because it is part of run %d", r.ID, action, ancestor.ID)
 }
 
-func wrongStateError(r *model.Run, problem, hint string) error {
-	return job.Errorf(job.Conflict, "wrong_state", "run %d %s and %s", r.ID, textutil.StatePhrase(r.State.String()), problem).WithHint("%s", hint)
+func wrongStateError(r *model.Run, problem string) *job.Error {
+	return job.Errorf(job.Conflict, "wrong_state", "run %d %s and %s", r.ID, textutil.StatePhrase(r.State.String()), problem)
 }
 
 // validateMessage returns an error if r cannot accept m in its current state.
@@ -96,19 +96,19 @@ func (d *DefinitionCache) validateMessage(ctx context.Context, r *model.Run, m *
 	ended := r.State.Ended()
 	switch {
 	case m.Kind == model.RunRetry && !ended:
-		return wrongStateError(r, "cannot be retried", "only a finished run can be retried; resume it if it is paused, wait for it, or cancel it first")
+		return wrongStateError(r, "cannot be retried").WithHint("only a finished run can be retried; resume it if it is paused, wait for it, or cancel it first")
 	case m.Kind == model.RunRetry:
 		return d.validateRetry(ctx, r, m)
 	case m.Kind == model.RunPause && ended:
-		return wrongStateError(r, "cannot be paused", "only an unfinished run can be paused")
+		return wrongStateError(r, "cannot be paused").WithHint("only an unfinished run can be paused")
 	case m.Kind == model.RunResume && ended:
-		return wrongStateError(r, "cannot be resumed", d.finishedRunHint(ctx, r))
+		return wrongStateError(r, "cannot be resumed").WithHint("%s", d.finishedRunHint(ctx, r))
 	case m.Kind == model.RunResume && r.PausedAt == 0:
-		return wrongStateError(r, "cannot be resumed, because it is not paused", "GET /v1/runs/"+r.ID.String()+"/explain shows what the run is waiting for")
+		return wrongStateError(r, "cannot be resumed, because it is not paused").WithHint("%s shows what the run is waiting for", job.ActionExplainRun.On(r.ID))
 	case m.Kind == model.RunCancel && ended:
-		return wrongStateError(r, "cannot be stopped", "the run has already finished, so no action is needed")
+		return wrongStateError(r, "cannot be stopped").WithHint("the run has already finished, so no action is needed")
 	case ended:
-		return wrongStateError(r, "no longer accepts signals or commands", d.finishedRunHint(ctx, r))
+		return wrongStateError(r, "no longer accepts signals or commands").WithHint("%s", d.finishedRunHint(ctx, r))
 	case m.Kind == model.RunSignal:
 		return d.checkSignalBuffer(ctx, r, m)
 	}
@@ -132,8 +132,8 @@ func (d *DefinitionCache) checkSignalBuffer(ctx context.Context, r *model.Run, m
 	if env.firstErr != nil {
 		return env.firstErr
 	}
-	return wrongStateError(r, fmt.Sprintf("cannot store another signal, because it already holds %d signals (%d KiB) that no step has consumed", len(r.Signals), size>>10),
-		"send the signal when a step is waiting for it")
+	return wrongStateError(r, fmt.Sprintf("cannot store another signal, because it already holds %d signals (%d KiB) that no step has consumed", len(r.Signals), size>>10)).
+		WithHint("send the signal when a step is waiting for it")
 }
 
 // finishedRunHint returns the hint for the error that rejects a command because run r has already

@@ -167,7 +167,7 @@ func TestMessagesDoNotShowInternalStepIDs(t *testing.T) {
 		synctest.Wait()
 		for _, run := range []job.ID{id, child} {
 			lines, err := h.definitions.ExplainRun(h.t.Context(), h.getRun(run))
-			if text := strings.Join(lines, " "); err != nil || strings.Contains(text, job.CompensationPrefix) {
+			if text := fmt.Sprint(lines); err != nil || strings.Contains(text, job.CompensationPrefix) {
 				h.t.Errorf("the explanation of run %d is %q (error %v), want no internal step IDs", run, text, err)
 			}
 		}

@@ -2,6 +2,7 @@ package runs
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -25,7 +26,7 @@ func TestTerminateEndsCleanupThatCannotBeCancelled(t *testing.T) {
 				h.executeAllJobs()
 				h.sendRunMessage(id, model.RunCancel, "")
 				synctest.Wait()
-				if lines, err := h.definitions.ExplainRun(h.t.Context(), h.getRun(id)); err != nil || !strings.Contains(strings.Join(lines, " "), "orrery run terminate") {
+				if lines, err := h.definitions.ExplainRun(h.t.Context(), h.getRun(id)); err != nil || !strings.Contains(fmt.Sprint(lines), "orrery run terminate") {
 					h.t.Errorf("explanation = %q, %v; want the advice to terminate the run", lines, err)
 				}
 

@@ -5,6 +5,7 @@ package chaos
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -38,7 +39,7 @@ func (ha *harness) waitForRuns(ctx context.Context) {
 	}
 	for _, r := range open {
 		reason, err := c.ExplainRun(ctx, r.ID)
-		ha.violations.add(20, "run %d of %s is still %s after %s: %s %v", r.ID, r.Workflow, r.State, allWorkFinishTimeout, strings.Join(reason, "; "), err)
+		ha.violations.add(20, "run %d of %s is still %s after %s: %s %v", r.ID, r.Workflow, r.State, allWorkFinishTimeout, fmt.Sprint(reason), err)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"iter"
 	"net/http"
 	"os"
@@ -185,7 +186,7 @@ func exerciseRuns(t *testing.T, c *client.Client) {
 	}
 	awaitReview()
 	equal(t, count(c.RunItems(ctx, id, "build")), 2)
-	equal(t, strings.Contains(strings.Join(must(c.ExplainRun(ctx, id)), " "), "review"), true)
+	equal(t, strings.Contains(fmt.Sprint(must(c.ExplainRun(ctx, id))), "review"), true)
 	must(c.PauseRun(ctx, id, ""))
 	must(c.ResumeRun(ctx, id))
 	must(c.Reject(ctx, id, "review", api.VoteRequest{}))

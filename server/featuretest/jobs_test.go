@@ -64,7 +64,7 @@ func TestStuckHandlerIsExplained(t *testing.T) {
 		id := must(c.Submit(ctx, api.Submission{Type: "stuck", Timeout: time.Second})).ID
 		sim.Eventually("the advice to restart the agent", func() error {
 			got := must(c.Explain(ctx, id)).Suggestions
-			return errUnless(strings.Contains(strings.Join(got, " "), "/v1/agents/a1/restart"), got)
+			return errUnless(strings.Contains(fmt.Sprint(got), "/v1/agents/a1/restart"), got)
 		})
 		equal(t, must(c.Get(ctx, id)).State, job.Running)
 		release()

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -197,9 +198,9 @@ func (v *unfinishedWorkView) stuckPaths() (paths []string) {
 // of the true reasons for the wait.
 func (v *unfinishedWorkView) checkExplanations() {
 	for path, causes := range v.waitCausesByPath {
-		var x struct{ Reasons []string }
+		var x struct{ Reasons []api.Reason }
 		v.get(v.namespace, path+"/explain", &x)
-		text := strings.Join(x.Reasons, " ")
+		text := fmt.Sprint(x.Reasons)
 		if !slices.ContainsFunc(causes, func(c string) bool { return strings.Contains(text, c) }) {
 			v.failf("the explanation of %s in namespace %s mentions none of %q: %s\n%s", path, v.namespace, causes, text, v.getBody(path))
 		}

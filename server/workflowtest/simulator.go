@@ -204,7 +204,11 @@ func (si *Simulator) Transitions() int { return si.transitionCount }
 // must exist.
 func (si *Simulator) Explain(id job.ID) []string {
 	r := si.runs[id]
-	return workflow.Explain(r.definition, r.runRow, r)
+	var lines []string
+	for _, reason := range workflow.Explain(r.definition, r.runRow, r) {
+		lines = append(lines, reason.Text)
+	}
+	return lines
 }
 
 // Send adds a message to a run's inbox and schedules the run to process it at the current time. A

@@ -10,6 +10,8 @@ type ListFormat[T any] struct {
 	// EmptyMessage is printed to stderr instead of a table when there are no items. If EmptyMessage
 	// is "", an empty list is printed as a table with only a header.
 	EmptyMessage string
+	// EmptyCommand, if set, is a command to suggest at the end of EmptyMessage, such as "type apply".
+	EmptyCommand string
 	// MaxItems is the maximum number of items to print, or 0 for no limit. If Print receives more
 	// items, it adds a note that the list was truncated. Callers should therefore fetch one extra
 	// item; see LimitPlusOne.
@@ -38,6 +40,8 @@ func (l ListFormat[T]) Print(p *Printer, items iter.Seq2[T, error]) error {
 	switch {
 	case p.JSONMode:
 		return nil
+	case n == 0 && l.EmptyCommand != "":
+		p.StderrPrintf("%s %s\n", l.EmptyMessage, p.FormatCommand("%s", l.EmptyCommand))
 	case n == 0 && l.EmptyMessage != "":
 		p.StderrPrintf("%s\n", l.EmptyMessage)
 		return nil

@@ -17,8 +17,8 @@ type Printer struct {
 	Stdout, Stderr io.Writer
 	// JSONMode is set by --json.
 	JSONMode bool
-	// StderrRewriter, if not nil, is applied to the text that StderrPrintf writes.
-	StderrRewriter func(string) string
+	// FormatCommand formats a suggested command. Only lists with an EmptyCommand need it.
+	FormatCommand func(format string, args ...any) string
 
 	writeErr atomic.Pointer[error]
 }
@@ -60,11 +60,7 @@ func (p *Printer) PrintfUnlessJSON(format string, args ...any) {
 
 // StderrPrintf writes a warning, prompt or other remark to stderr.
 func (p *Printer) StderrPrintf(format string, args ...any) {
-	text := fmt.Sprintf(format, args...)
-	if p.StderrRewriter != nil {
-		text = p.StderrRewriter(text)
-	}
-	fmt.Fprint(p.Stderr, text)
+	fmt.Fprintf(p.Stderr, format, args...)
 }
 
 // PrintJSON writes v as an indented JSON document.

@@ -241,7 +241,7 @@ func (h *Handler) deleteAgent(x *rest.Exchange) error {
 		if _, err := h.Machine.Agent(x.Key()); err != nil {
 			return err
 		}
-		return job.Errorf(job.Conflict, "agent_connected", "cannot delete agent %s because it is connected", x.Name).WithHint("shut it down first with POST /v1/agents/%s/shutdown", x.Name)
+		return job.Errorf(job.Conflict, "agent_connected", "cannot delete agent %s because it is connected", x.Name).WithHint("shut it down first with %s", job.ActionShutDownAgent.On(x.Name))
 	}
 	return nil
 }

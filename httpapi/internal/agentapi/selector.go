@@ -96,7 +96,7 @@ func UndecidedError(t selector.Targets) error {
 // UnregisteredError returns an error with the given code that names the agents in ids.
 func UnregisteredError(code string, ids []string) error {
 	return job.Errorf(job.NotFound, code, "the selector names agents that are not registered: %s", textutil.ListNames(ids)).
-		WithHint("correct or remove these IDs; list agents with GET /v1/agents")
+		WithHint("correct or remove these IDs; list agents with %s", job.ActionListAgents.Action())
 }
 
 // NoAgentForCallError returns an error that explains why none of the agents can accept a call of
@@ -119,17 +119,17 @@ func (h *Handler) NoAgentForCallError(ctx context.Context, typ string, s *select
 		return err
 	case !slices.Contains(types, typ):
 		return job.Errorf(job.NotFound, "no_agent", "no connected agent handles job type %q%s", typ, textutil.DidYouMean(typ, types)).
-			WithHint("list agents and their job types with GET /v1/agents")
+			WithHint("list agents and their job types with %s", job.ActionListAgents.Action())
 	case len(matches) == 0:
 		reason := s.DescribeUnknownNames(connected)
 		if reason != "" {
 			reason = ": " + reason
 		}
 		return job.Errorf(job.NotFound, "no_agent", "the selector matches no connected agent%s", reason).
-			WithHint("list agents and their labels with GET /v1/agents")
+			WithHint("list agents and their labels with %s", job.ActionListAgents.Action())
 	}
 	return job.Errorf(job.NotFound, "no_agent", "no agent that matches the selector handles job type %q", typ).
-		WithHint("list agents and their job types with GET /v1/agents")
+		WithHint("list agents and their job types with %s", job.ActionListAgents.Action())
 }
 
 // MatchingAgentIDs implements the method of workflow.Env for a namespace.

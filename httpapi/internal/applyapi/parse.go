@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -52,9 +51,6 @@ func (p *plan) problemsError() error {
 	}
 	return &rest.HTTPError{Cause: job.Errorf(errorKind, "invalid_resources", "nothing was changed: %s: %s", first.Pointer, first.Detail), FieldErrors: p.problems}
 }
-
-// linePrefix matches the position at the start of a YAML or workflow error.
-var linePrefix = regexp.MustCompile(`^line (\d+)(?:, column \d+)?: `)
 
 // parseFiles returns the well-formed documents in dependency order, and reports the others.
 func (p *plan) parseFiles(ctx context.Context) (list []*document, _ error) {
@@ -184,8 +180,8 @@ func (d *document) readHeader(defaultKind, namespace string) (at, problem string
 
 // locateError returns the file and line of a validation error.
 func (d *document) locateError(e job.FieldError) string {
-	if m := linePrefix.FindStringSubmatch(e.Detail); m != nil && d.source != "" {
-		return d.path + ":" + m[1]
+	if e.Line > 0 && d.source != "" {
+		return fmt.Sprintf("%s:%d", d.path, e.Line)
 	}
 	return d.locate(e.Pointer)
 }

@@ -116,8 +116,8 @@ func (p *plan) report(r ref, locate func(job.FieldError) string, err error) erro
 	p.denied = p.denied || problem.Status == http.StatusForbidden
 	for _, f := range problem.Errors {
 		message := rest.FormatFieldError(f)
-		if r.kind == kindWorkflow && linePrefix.MatchString(f.Detail) {
-			message = linePrefix.ReplaceAllString(f.Detail, "")
+		if f.Line > 0 {
+			message = f.Message
 		}
 		p.problems.add(locate(f), fmt.Sprintf("%s: %s", r, message))
 	}

@@ -20,7 +20,7 @@ const (
 )
 
 var errStale = job.Errorf(job.Unavailable, job.ErrNotLeader.Code, "this node cannot catch up with a leader, so its data may be stale").
-	WithHint("retry, or use another node; `orrery cluster status` shows whether the cluster has a quorum")
+	WithHint("retry, or use another node; %s shows whether the cluster has a quorum", job.ActionShowCluster.Action().AsCommand())
 
 // BeginRead waits until this node has applied every committed write. If that is not possible, it marks
 // the response as stale, or rejects a request that needs current data. The router calls it for every read.

@@ -2,7 +2,6 @@ package batchapi
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/orrery-io/orrery/api"
@@ -18,7 +17,7 @@ func (h *Handler) explainBatch(x *rest.Exchange) (*api.BatchExplanation, error) 
 	if err != nil {
 		return nil, err
 	}
-	e := &batchExplainer{Batch: b.ID, State: b.State, Reasons: []string{}, Suggestions: []string{}}
+	e := &batchExplainer{Batch: b.ID, State: b.State, Reasons: []api.Reason{}, Suggestions: []job.Advice{}}
 	if b.State.Ended() {
 		e.explainFinishedBatch(b)
 	} else if err := h.explainUnfinishedBatch(x.Context(), x.Principal, e, b); err != nil {
@@ -30,25 +29,25 @@ func (h *Handler) explainBatch(x *rest.Exchange) (*api.BatchExplanation, error) 
 // batchExplainer builds the explanation of a batch.
 type batchExplainer api.BatchExplanation
 
-func (e *batchExplainer) addReason(format string, args ...any) {
-	e.Reasons = append(e.Reasons, fmt.Sprintf(format, args...))
+func (e *batchExplainer) addReason(kind api.ReasonKind, format string, args ...any) {
+	e.Reasons = append(e.Reasons, api.Reasonf(kind, format, args...))
 }
 
 func (e *batchExplainer) addNextStep(format string, args ...any) {
-	e.Suggestions = append(e.Suggestions, fmt.Sprintf(format, args...))
+	e.Suggestions = append(e.Suggestions, job.Advisef(format, args...))
 }
 
 // explainFinishedBatch explains the outcome of a finished batch.
 func (e *batchExplainer) explainFinishedBatch(b *model.Batch) {
-	e.addReason("the batch finished with state %s, and %d of %d jobs completed", b.State, b.Jobs[job.Completed], b.Jobs.Total())
+	e.addReason(api.ReasonFinished, "the batch finished with state %s, and %d of %d jobs completed", b.State, b.Jobs[job.Completed], b.Jobs.Total())
 	if n := b.Jobs.Unfinished(); n > 0 {
-		e.addReason("%d of its jobs have since been retried and are unfinished", n)
+		e.addReason(api.ReasonChildren, "%d of its jobs have since been retried and are unfinished", n)
 	}
 	if b.Jobs[job.Failed]+b.Jobs[job.TimedOut] > 0 && b.State == job.BatchFailed {
-		e.addNextStep("GET /v1/jobs?batch=%d&state=failed,timed_out lists the failed jobs; the batch succeeds if you retry them and they all complete", b.ID)
+		e.addNextStep("%s lists the failed jobs; the batch succeeds if you retry them and they all complete", job.ActionListJobs.Action().With("batch", b.ID).With("state", "failed,timed_out"))
 	}
 	if b.Batches.Failed > 0 {
-		e.addNextStep("GET /v1/batches?parent=%d&state=failed,cancelled lists the nested batches that failed", b.ID)
+		e.addNextStep("%s lists the nested batches that failed", job.ActionListBatches.Action().With("parent", b.ID).With("state", "failed,cancelled"))
 	}
 }
 
@@ -56,11 +55,11 @@ func (e *batchExplainer) explainFinishedBatch(b *model.Batch) {
 func (h *Handler) explainUnfinishedBatch(ctx context.Context, p access.Principal, e *batchExplainer, b *model.Batch) error {
 	switch b.State {
 	case job.BatchOpen:
-		e.addReason("the batch is open and cannot finish until it is closed")
-		e.addNextStep("POST /v1/batches/%d/close closes the batch", b.ID)
+		e.addReason(api.ReasonBatchOpen, "the batch is open and cannot finish until it is closed")
+		e.addNextStep("%s closes the batch", job.ActionCloseBatch.On(b.ID))
 		e.Stuck = b.Unfinished() == 0
 	case job.BatchCancelling:
-		e.addReason("the batch's jobs are being cancelled; the callback jobs of its nested batches are not cancelled")
+		e.addReason(api.ReasonStopping, "the batch's jobs are being cancelled; the callback jobs of its nested batches are not cancelled")
 	default:
 	}
 	for _, s := range job.States {
@@ -69,17 +68,17 @@ func (h *Handler) explainUnfinishedBatch(ctx context.Context, p access.Principal
 			if n == 1 {
 				verb = "is"
 			}
-			e.addReason("%d of its jobs %s %s", n, verb, s)
+			e.addReason(api.ReasonChildren, "%d of its jobs %s %s", n, verb, s)
 		}
 	}
 	if n := b.Batches.Unfinished; n > 0 {
-		e.addReason("%d of its nested batches have not finished", n)
-		e.addNextStep("GET /v1/batches?parent=%d&state=open,running,cancelling lists the unfinished batches", b.ID)
+		e.addReason(api.ReasonChildren, "%d of its nested batches have not finished", n)
+		e.addNextStep("%s lists the unfinished batches", job.ActionListBatches.Action().With("parent", b.ID).With("state", "open,running,cancelling"))
 	}
 	if b.Jobs.Unfinished() == 0 {
 		return nil
 	}
-	e.addNextStep("GET /v1/jobs?batch=%d&state=scheduled,pending,dispatched,running lists the unfinished jobs", b.ID)
+	e.addNextStep("%s lists the unfinished jobs", job.ActionListJobs.Action().With("batch", b.ID).With("state", "scheduled,pending,dispatched,running"))
 	// Explain only one of the waiting jobs. The jobs in a batch usually all wait for the same
 	// reason.
 	if err := h.Machine.Flush(ctx); err != nil {
@@ -91,16 +90,16 @@ func (h *Handler) explainUnfinishedBatch(ctx context.Context, p access.Principal
 		return err
 	}
 	if j := jobs[0]; b.State == job.BatchCancelling && j.CallbackOf != 0 {
-		e.addReason("job %d is a callback of batch %d and must finish first, because callbacks may perform cleanup", j.ID, j.CallbackOf)
-		e.addNextStep("POST /v1/jobs/%d/cancel cancels the callback", j.ID)
+		e.addReason(api.ReasonChildren, "job %d is a callback of batch %d and must finish first, because callbacks may perform cleanup", j.ID, j.CallbackOf)
+		e.addNextStep("%s cancels the callback", job.ActionCancelJob.On(j.ID))
 	}
 	one := &jobapi.Explainer{}
 	h.JobHandler.ExplainJobState(ctx, p, one, jobs[0], h.Machine.Now())
 	for _, reason := range one.Reasons {
-		text := fmt.Sprintf("job %d in the batch is waiting: %s", jobs[0].ID, reason)
-		e.Reasons = append(e.Reasons, text)
-		if slices.Contains(one.Warnings, reason) {
-			e.Warnings = append(e.Warnings, text)
+		nested := reason.Prefixed("job %d in the batch is waiting: ", jobs[0].ID).About(job.Subject{Kind: "job", ID: jobs[0].ID})
+		e.Reasons = append(e.Reasons, nested)
+		if slices.Contains(one.Warnings, reason.Text) {
+			e.Warnings = append(e.Warnings, nested.Text)
 		}
 	}
 	e.Suggestions = append(e.Suggestions, one.Suggestions...)

@@ -89,7 +89,7 @@ func (h *Handler) checkPlacementGauge(agents []*model.Agent, p *model.Placement)
 		return nil
 	}
 	return job.Errorf(job.NotFound, "no_agent", "no matching agent reports the gauge %q%s", p.Argument, textutil.DidYouMean(p.Argument, slices.Sorted(maps.Keys(reported)))).
-		WithHint("list agents and their gauges with GET /v1/agents")
+		WithHint("list agents and their gauges with %s", job.ActionListAgents.Action())
 }
 
 // rankByLoad ranks an agent by its jobs or gauges. Lower ranks are preferred.

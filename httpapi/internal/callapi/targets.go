@@ -105,7 +105,7 @@ func (h *Handler) callCandidates(ctx context.Context, namespace, typ string, s *
 	}
 	slices.Sort(unavailable)
 	return found, job.Errorf(job.NotFound, "no_agent", "every matching agent that handles job type %q is offline or draining: %s", typ, textutil.ListNames(unavailable)).
-		WithHint("list agents and their states with GET /v1/agents")
+		WithHint("list agents and their states with %s", job.ActionListAgents.Action())
 }
 
 // chooseTargets chooses n of the candidates, which are in order of preference. It chooses offline

@@ -131,9 +131,9 @@ func (h *Handler) deleteJob(x *rest.Exchange) error {
 		}
 		if j.State.Terminal() {
 			return job.Errorf(job.Conflict, "job_has_dependents", "cannot delete job %d because dependent jobs are waiting for it to be retried", x.ID).
-				WithHint("retry the job, or cancel its dependents; GET /v1/jobs?state=scheduled lists waiting jobs")
+				WithHint("retry the job, or cancel its dependents; %s lists waiting jobs", job.ActionListJobs.Action().With("state", "scheduled"))
 		}
-		return wording.Error(fact.WrongState.Reject(x.ID, j.State, model.ActDelete)).WithHint("cancel the job first with POST /v1/jobs/%d/cancel", x.ID)
+		return wording.Error(fact.WrongState.Reject(x.ID, j.State, model.ActDelete)).WithHint("cancel the job first with %s", job.ActionCancelJob.On(x.ID))
 	}
 	return nil
 }

@@ -1,10 +1,8 @@
 package jobapi
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"net/url"
 	"slices"
 	"strings"
 
@@ -33,7 +31,7 @@ func (h *Handler) explainJob(x *rest.Exchange) (*api.Explanation, error) {
 	if err != nil {
 		return nil, err
 	}
-	e := &Explainer{Job: x.ID, State: j.State, Reasons: []string{}, Suggestions: []string{}}
+	e := &Explainer{Job: x.ID, State: j.State, Reasons: []api.Reason{}, Suggestions: []job.Advice{}}
 	h.ExplainJobState(x.Context(), x.Principal, e, j, h.Machine.Now())
 	return (*api.Explanation)(e), nil
 }
@@ -41,13 +39,12 @@ func (h *Handler) explainJob(x *rest.Exchange) (*api.Explanation, error) {
 // Explainer collects the reasons for a job's state and the suggested next steps.
 type Explainer api.Explanation
 
-// AddReason appends a formatted reason.
-func (e *Explainer) AddReason(format string, args ...any) {
-	e.Reasons = append(e.Reasons, fmt.Sprintf(format, args...))
+func (e *Explainer) addReason(kind api.ReasonKind, format string, args ...any) {
+	e.Reasons = append(e.Reasons, api.Reasonf(kind, format, args...))
 }
 
 func (e *Explainer) addNextStep(format string, args ...any) {
-	e.Suggestions = append(e.Suggestions, fmt.Sprintf(format, args...))
+	e.Suggestions = append(e.Suggestions, job.Advisef(format, args...))
 }
 
 // explainRetryFilters explains why j failed even though it had attempts left. It adds a reason only
@@ -70,9 +67,9 @@ func (e *Explainer) explainRetryFilters(j *model.Job) {
 		failure += fmt.Sprintf(", HTTP status %d", f.HTTPStatus)
 	}
 	if f.Matches(j.Retry.Except...) {
-		e.AddReason("the job was not retried because its error (%s) matches retry.except: %s", failure, strings.Join(j.Retry.Except, ", "))
+		e.addReason(api.ReasonNotRetryable, "the job was not retried because its error (%s) matches retry.except: %s", failure, strings.Join(j.Retry.Except, ", "))
 	} else {
-		e.AddReason("the job was not retried because its error (%s) does not match retry.on: %s", failure, strings.Join(j.Retry.On, ", "))
+		e.addReason(api.ReasonNotRetryable, "the job was not retried because its error (%s) does not match retry.on: %s", failure, strings.Join(j.Retry.On, ", "))
 	}
 }
 
@@ -80,7 +77,7 @@ func (e *Explainer) explainRetryFilters(j *model.Job) {
 func (h *Handler) ExplainJobState(ctx context.Context, p access.Principal, e *Explainer, j *model.Job, now job.Time) {
 	switch delayed := j.State == job.Scheduled && j.ReadyAt > now; {
 	case j.State.Terminal():
-		e.AddReason("the job finished with state %s", j.State) // keep this reason first, because the dashboard relies on its position to hide it
+		e.addReason(api.ReasonFinished, "the job finished with state %s", j.State)
 		if j.State.DeadLetter() {
 			e.explainRetryFilters(j)
 		}
@@ -103,11 +100,11 @@ func (h *Handler) ExplainJobState(ctx context.Context, p access.Principal, e *Ex
 		if j.LatestAttemptNumber() > 0 {
 			reason = describeLastAttempt(j) + ", and the next attempt is not due yet"
 		}
-		e.AddReason("%s; it will be ready at %s (in %s)", reason, j.ReadyAt, j.ReadyAt.Sub(now).Short())
+		e.addReason(api.ReasonNotDue, "%s; it will be ready at %s (in %s)", reason, j.ReadyAt, j.ReadyAt.Sub(now).Short())
 		if j.LatestAttemptNumber() > 0 {
-			e.suggestJobAction(j, "retry", "runs the job now")
+			e.suggestJobAction(j, job.ActionRetryJob, "runs the job now")
 		} else {
-			e.suggestJobAction(j, "promote", "runs the job now")
+			e.suggestJobAction(j, job.ActionPromoteJob, "runs the job now")
 		}
 	default:
 		// The job is ready, so only the scheduler can explain why it has not been dispatched.
@@ -123,7 +120,7 @@ func (h *Handler) ExplainJobState(ctx context.Context, p access.Principal, e *Ex
 // explainPin reports a missing version before the job is ready, and so before the scheduler would.
 func (e *Explainer) explainPin(j *model.Job, agents []*model.Agent) {
 	if !slices.ContainsFunc(agents, func(a *model.Agent) bool { return a.CanContinue(j) }) {
-		e.AddReason("%s", scheduler.VersionGoneReason(j).Text)
+		e.Reasons = append(e.Reasons, PublicReason(j, scheduler.VersionGoneReason(j)))
 		e.suggestVersion(j)
 	}
 }
@@ -131,18 +128,18 @@ func (e *Explainer) explainPin(j *model.Job, agents []*model.Agent) {
 func (e *Explainer) suggestVersion(j *model.Job) {
 	e.Stuck = j.State.Waiting()
 	e.addNextStep("start an agent that has version %s of %s and serves queue %s", j.PinnedVersion, j.Type, j.Queue)
-	e.addNextStep(`PATCH /v1/jobs/%d {"pinned_version":"VERSION"} moves the job to another version, which runs any renamed step again`, j.ID)
+	e.addNextStep("%s moves the job to another version, which runs any renamed step again", job.ActionPinJob.On(j.ID))
 }
 
 // concealedAgentReasons replaces the reasons that describe agents, for a client that may not view them.
-var concealedAgentReasons = map[scheduler.WaitReasonKind]string{
-	scheduler.NoAgent:       "no connected agent matches the job's type, queue and selector",
-	scheduler.AgentDraining: "a suitable agent is draining",
-	scheduler.AgentCordoned: "a suitable agent is cordoned",
-	scheduler.AgentHeldBack: "dispatch to a suitable agent is throttled",
-	scheduler.AgentNotReady: "the handler on a suitable agent is not ready",
-	scheduler.AgentRejected: "a suitable agent did not accept the job",
-	scheduler.AgentBusy:     "a suitable agent is busy",
+var concealedAgentReasons = map[api.ReasonKind]string{
+	api.ReasonNoAgent:       "no connected agent matches the job's type, queue and selector",
+	api.ReasonAgentDraining: "a suitable agent is draining",
+	api.ReasonAgentCordoned: "a suitable agent is cordoned",
+	api.ReasonAgentHeldBack: "dispatch to a suitable agent is throttled",
+	api.ReasonAgentNotReady: "the handler on a suitable agent is not ready",
+	api.ReasonAgentRejected: "a suitable agent did not accept the job",
+	api.ReasonAgentBusy:     "a suitable agent is busy",
 }
 
 // VisibleReasons returns the reasons why j waits, without the agents and tenants that p may not view.
@@ -150,9 +147,9 @@ func VisibleReasons(p access.Principal, j *model.Job, reasons []scheduler.WaitRe
 	for _, r := range reasons {
 		if text, ok := concealedAgentReasons[r.Kind]; ok && !p.CanViewAgents(j.Namespace) {
 			r.Text = text
-			r.Agent = "ID"
+			r.Agent = ""
 		}
-		if r.Kind == scheduler.FairnessWait && !p.Can(access.View, access.Target{Namespace: j.Namespace, Queue: j.Queue}) {
+		if r.Kind == api.ReasonFairnessWait && !p.Can(access.View, access.Target{Namespace: j.Namespace, Queue: j.Queue}) {
 			r.Text = "queue " + j.Queue + " is serving other jobs first"
 		}
 		if !slices.Contains(visible, r) {
@@ -162,19 +159,35 @@ func VisibleReasons(p access.Principal, j *model.Job, reasons []scheduler.WaitRe
 	return visible
 }
 
+// PublicReason converts one of the scheduler's reasons why j waits to its form in the API.
+func PublicReason(j *model.Job, r scheduler.WaitReason) api.Reason {
+	reason := api.Reasonf(r.Kind, "%s", r.Text)
+	switch {
+	case r.Agent != "":
+		return reason.About(job.Subject{Kind: "agent", Name: r.Agent})
+	case r.Key != "":
+		return reason.About(job.Subject{Kind: "limit", Name: r.Key})
+	case r.Kind == api.ReasonQueuePaused, r.Kind == api.ReasonFairnessWait:
+		return reason.About(job.Subject{Kind: "queue", Name: j.Queue})
+	case r.Kind == api.ReasonTypePaused, r.Kind == api.ReasonCircuitOpen:
+		return reason.About(job.Subject{Kind: "type", Name: j.Type})
+	}
+	return reason
+}
+
 // explainActiveJob explains a job that is assigned to an agent. It asks the leader only if the attempt
 // may be overdue, or its agent may be disconnected.
 func (h *Handler) explainActiveJob(ctx context.Context, e *Explainer, j *model.Job, now job.Time) {
 	elapsed := now.Sub(j.DispatchedAt())
 	switch {
 	case j.CancelRequested:
-		e.AddReason("cancellation was requested, and agent %s has not stopped the job yet", j.Agent)
+		e.addReason(api.ReasonStopping, "cancellation was requested, and agent %s has not stopped the job yet", j.Agent)
 	case j.Steps != nil: // the attempt's number would count the suspensions
-		e.AddReason("the job has been on agent %s for %s", j.Agent, elapsed)
+		e.addReason(api.ReasonInProgress, "the job has been on agent %s for %s", j.Agent, elapsed)
 	case j.StartedAt == 0:
-		e.AddReason("attempt %d was dispatched to agent %s %s ago", j.LatestAttemptNumber(), j.Agent, elapsed)
+		e.addReason(api.ReasonInProgress, "attempt %d was dispatched to agent %s %s ago", j.LatestAttemptNumber(), j.Agent, elapsed)
 	default:
-		e.AddReason("agent %s has been running attempt %d for %s", j.Agent, j.LatestAttemptNumber(), now.Sub(j.StartedAt))
+		e.addReason(api.ReasonInProgress, "agent %s has been running attempt %d for %s", j.Agent, j.LatestAttemptNumber(), now.Sub(j.StartedAt))
 	}
 	timedOut, diskLow := j.Timeout > 0 && elapsed > j.Timeout, h.DiskLow != nil && h.DiskLow()
 	agent, err := h.Machine.Agent(j.AgentKey())
@@ -184,18 +197,18 @@ func (h *Handler) explainActiveJob(ctx context.Context, e *Explainer, j *model.J
 	}
 	reasons, _ := h.Scheduler.Explain(ctx, j.ID) // on error, omit the extra reasons
 	for _, r := range reasons {
-		e.AddReason("%s", r.Text)
-		if r.Kind == scheduler.HandlerStuck {
-			e.addNextStep(`POST /v1/agents/%s/restart {"now":true} restarts the agent, which stops the handler`, url.PathEscape(r.Agent))
+		e.Reasons = append(e.Reasons, PublicReason(j, r))
+		if r.Kind == api.ReasonHandlerStuck {
+			e.addNextStep("%s restarts the agent, which stops the handler", job.ActionRestartAgent.On(r.Agent))
 		}
 	}
 }
 
-// suggestJobAction suggests a POST request that performs an action on the job. In a dry run, the
+// suggestJobAction suggests an action on the job. In a dry run, the
 // job does not exist and has no ID, so suggestJobAction does nothing.
-func (e *Explainer) suggestJobAction(j *model.Job, verb, effect string) {
+func (e *Explainer) suggestJobAction(j *model.Job, kind job.ActionKind, effect string) {
 	if j.ID != 0 {
-		e.addNextStep("POST /v1/jobs/%d/%s %s", j.ID, verb, effect)
+		e.addNextStep("%s %s", kind.On(j.ID), effect)
 	}
 }
 
@@ -224,8 +237,8 @@ func (e *Explainer) explainPausedJob(j *model.Job) {
 	if j.Paused.Reason != "" {
 		text += ": " + j.Paused.Reason
 	}
-	e.AddReason("%s", text)
-	e.suggestJobAction(j, "resume", "resumes the job")
+	e.addReason(api.ReasonPaused, "%s", text)
+	e.suggestJobAction(j, job.ActionResumeJob, "resumes the job")
 	e.Stuck = j.Paused.Until == 0
 }
 
@@ -234,60 +247,60 @@ func (e *Explainer) explainPausedJob(j *model.Job) {
 func (e *Explainer) ExplainPending(j *model.Job, reasons []scheduler.WaitReason, err error) {
 	switch {
 	case err != nil && job.KindOf(err) == job.Invalid:
-		e.AddReason("the cause cannot be determined: %s", err)
+		e.addReason(api.ReasonUnknown, "the cause cannot be determined: %s", err)
 		return
 	case err != nil:
-		e.AddReason("no leader is available, and jobs are not dispatched without one")
+		e.addReason(api.ReasonUnknown, "no leader is available, and jobs are not dispatched without one")
 		return
 	case len(reasons) == 0:
-		e.AddReason("an agent has a free slot, and the job is about to be dispatched")
+		e.addReason(api.ReasonReady, "an agent has a free slot, and the job is about to be dispatched")
 		return
 	}
 	e.Warnings = pauseWarnings(reasons)
 	start, wait := false, false
 	for _, r := range reasons {
-		e.AddReason("%s", r.Text)
+		e.Reasons = append(e.Reasons, PublicReason(j, r))
 		switch r.Kind {
-		case scheduler.QueuePaused:
+		case api.ReasonQueuePaused:
 			e.Stuck = e.Stuck || r.Until == 0
-			e.addNextStep("POST /v1/queues/%s/resume resumes the queue", j.Queue)
-		case scheduler.LimitFull:
+			e.addNextStep("%s resumes the queue", job.ActionResumeQueue.On(j.Queue))
+		case api.ReasonLimitFull:
 			wait = true
-			e.addNextStep(`PATCH /v1/limits/%s {"concurrency":N} raises the concurrency limit`, url.PathEscape(r.Key))
-		case scheduler.RateLimited:
+			e.addNextStep("%s raises the concurrency limit", job.ActionSetConcurrency.On(r.Key))
+		case api.ReasonRateLimited:
 			wait = true
-			e.addNextStep(`PATCH /v1/limits/%s {"rate":{"n":N,"per":"1s"}} raises the rate limit`, url.PathEscape(r.Key))
-		case scheduler.FairnessWait:
+			e.addNextStep("%s raises the rate limit", job.ActionSetRate.On(r.Key))
+		case api.ReasonFairnessWait:
 			wait = true
-			e.addNextStep(`PATCH /v1/limits/%s {"weight":N} gives the tenant a larger share of the queue`, url.PathEscape(cmp.Or(j.FairnessKey, "KEY")))
-		case scheduler.ClusterPaused:
+			e.addNextStep("%s gives the tenant a larger share of the queue", job.ActionSetWeight.On(j.FairnessKey))
+		case api.ReasonClusterPaused:
 			e.Stuck = true
-			e.addNextStep("POST /v1/cluster/resume resumes the cluster")
-		case scheduler.TypePaused:
+			e.addNextStep("%s resumes the cluster", job.ActionResumeCluster.Action())
+		case api.ReasonTypePaused:
 			e.Stuck = e.Stuck || r.Until == 0
-			e.addNextStep("POST /v1/types/%s/resume resumes the job type", j.Type)
-		case scheduler.CircuitOpen:
+			e.addNextStep("%s resumes the job type", job.ActionResumeType.On(j.Type))
+		case api.ReasonCircuitOpen:
 			e.addNextStep("fix the cause of the failures; dispatching resumes automatically when a probe job succeeds")
-		case scheduler.AgentNotReady:
+		case api.ReasonAgentNotReady:
 			e.addNextStep("fix the endpoint or the agent's --push URL; dispatching then resumes automatically")
-		case scheduler.KeyPaused:
+		case api.ReasonKeyPaused:
 			e.Stuck = e.Stuck || r.Until == 0
-			e.addNextStep("POST /v1/limits/%s/resume resumes the jobs with this key", url.PathEscape(r.Key))
-		case scheduler.AgentCordoned:
+			e.addNextStep("%s resumes the jobs with this key", job.ActionResumeLimit.On(r.Key))
+		case api.ReasonAgentCordoned:
 			start = start || r.Until == 0
 			wait = wait || r.Until != 0
-			e.addNextStep("POST /v1/agents/%s/uncordon lets the agent receive jobs again", r.Agent)
-		case scheduler.RestoreHold:
+			e.addNextStep("%s lets the agent receive jobs again", job.ActionUncordonAgent.On(r.Agent))
+		case api.ReasonRestoreHold:
 			e.addNextStep("wait until %s, when dispatching resumes automatically", r.Until)
-		case scheduler.DiskFull:
+		case api.ReasonDiskFull:
 			wait = true
 			e.addNextStep("free or add disk space on the nodes; dispatching then resumes automatically")
-		case scheduler.VersionGone:
+		case api.ReasonVersionGone:
 			e.suggestVersion(j)
-		case scheduler.InvalidSelector:
+		case api.ReasonInvalidSelector:
 			e.Stuck = true
-			e.suggestJobAction(j, "cancel", "cancels the job; its selector cannot be edited, so submit it again with a valid selector")
-		case scheduler.NoAgent, scheduler.AgentDraining:
+			e.suggestJobAction(j, job.ActionCancelJob, "cancels the job; its selector cannot be edited, so submit it again with a valid selector")
+		case api.ReasonNoAgent, api.ReasonAgentDraining:
 			start = true
 		default:
 			wait = true
@@ -302,7 +315,7 @@ func (e *Explainer) ExplainPending(j *model.Job, reasons []scheduler.WaitReason,
 			e.addNextStep("start an agent that handles job type %s and serves queue %s", j.Type, j.Queue)
 		} else {
 			e.addNextStep("start an agent that handles job type %s, serves queue %s and has labels that match %s", j.Type, j.Queue, j.Requires)
-			e.addNextStep("PATCH /v1/agents/ID adds labels to an agent that does not match the job's selector")
+			e.addNextStep("%s adds labels to an agent that does not match the job's selector", job.ActionLabelAgent.Action())
 		}
 	case !e.Stuck && len(e.Suggestions) == 0:
 		e.addNextStep("the job will start when a slot is free and the jobs ahead of it have started; add slots or agents to shorten the wait")
@@ -312,9 +325,9 @@ func (e *Explainer) ExplainPending(j *model.Job, reasons []scheduler.WaitReason,
 // pauseWarnings returns the text of the reasons that describe a pause. It returns all reasons if
 // they all describe cordoned agents.
 func pauseWarnings(reasons []scheduler.WaitReason) (warnings []string) {
-	allCordoned := !slices.ContainsFunc(reasons, func(r scheduler.WaitReason) bool { return r.Kind != scheduler.AgentCordoned })
+	allCordoned := !slices.ContainsFunc(reasons, func(r scheduler.WaitReason) bool { return r.Kind != api.ReasonAgentCordoned })
 	for _, r := range reasons {
-		paused := slices.Contains([]scheduler.WaitReasonKind{scheduler.ClusterPaused, scheduler.QueuePaused, scheduler.TypePaused, scheduler.KeyPaused}, r.Kind)
+		paused := slices.Contains([]api.ReasonKind{api.ReasonClusterPaused, api.ReasonQueuePaused, api.ReasonTypePaused, api.ReasonKeyPaused}, r.Kind)
 		if allCordoned || paused {
 			warnings = append(warnings, r.Text)
 		}

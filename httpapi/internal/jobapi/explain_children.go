@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/auth/access"
@@ -24,26 +25,27 @@ func (h *Handler) explainChildSteps(ctx context.Context, p access.Principal, e *
 		} else if at := model.ChildStepDeadline(s); at != 0 {
 			timeout = "; the timer expires at " + describeDeadline(at, now)
 		}
-		e.AddReason("the job is %s%s", model.DescribeChildWait(s), timeout)
+		e.addReason(api.ReasonChildren, "the job is %s%s", model.DescribeChildWait(s), timeout)
 		for _, w := range s.Waits {
 			e.suggestSignal(j, w)
 		}
 	}
 	if more := len(steps) - maxExplainedWaits; more > 0 {
-		e.AddReason("%d more steps are waiting for children", more)
+		e.addReason(api.ReasonChildren, "%d more steps are waiting for children", more)
 	}
 	switch d := h.newTreeReader(p, j).awaitedDescendant(ctx, j); {
 	case d.run != nil:
-		e.AddReason("run %d of workflow %s has not finished", d.run.ID, d.run.Workflow)
-		e.addNextStep("GET /v1/runs/%d/explain explains the state of that run", d.run.ID)
+		reason := api.Reasonf(api.ReasonChildren, "run %d of workflow %s has not finished", d.run.ID, d.run.Workflow)
+		e.Reasons = append(e.Reasons, reason.About(job.Subject{Kind: "run", ID: d.run.ID}))
+		e.addNextStep("%s explains the state of that run", job.ActionExplainRun.On(d.run.ID))
 	case d.job != j:
 		var inner Explainer
 		h.ExplainJobState(ctx, p, &inner, d.job, now)
 		for _, reason := range inner.Reasons {
-			e.AddReason("job %d (%s): %s", d.job.ID, d.job.Type, reason)
+			e.Reasons = append(e.Reasons, reason.Prefixed("job %d (%s): ", d.job.ID, d.job.Type).About(job.Subject{Kind: "job", ID: d.job.ID}))
 		}
 		e.Suggestions = append(e.Suggestions, inner.Suggestions...)
-		e.addNextStep("GET /v1/jobs/%d shows the descendant that the job is waiting for", d.job.ID)
+		e.addNextStep("%s shows the descendant that the job is waiting for", job.ActionShowJob.On(d.job.ID))
 		e.Stuck = inner.Stuck && !d.optional
 		e.Warnings = inner.Warnings
 	}

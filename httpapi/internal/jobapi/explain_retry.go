@@ -2,7 +2,6 @@ package jobapi
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 
 	"github.com/orrery-io/orrery/api"
@@ -16,13 +15,13 @@ import (
 func (h *Handler) suggestRetry(ctx context.Context, p access.Principal, e *Explainer, j *model.Job) {
 	switch {
 	case j.Parent != nil:
-		e.AddReason("a child job can be retried only together with its root, job %d", j.Parent.Root)
+		e.addReason(api.ReasonNotRetryable, "a child job can be retried only together with its root, job %d", j.Parent.Root)
 		root, err := h.Machine.Job(ctx, j.Parent.Root)
 		if err == nil && isUnsuccessful(root) && mayView(p, root) {
 			h.suggestRetry(ctx, p, e, root)
 		}
 	case j.RunStep != nil:
-		e.addNextStep("GET /v1/runs/%d/explain explains the run, through which you can retry the job", j.RunStep.Run)
+		e.addNextStep("%s explains the run, through which you can retry the job", job.ActionExplainRun.On(j.RunStep.Run))
 	default:
 		h.suggestRetryOfRoot(ctx, p, e, j)
 	}
@@ -41,11 +40,11 @@ func (h *Handler) suggestRetryOfRoot(ctx context.Context, p access.Principal, e 
 			e.explainRefusal(refusal)
 		}
 	case err != nil:
-		e.AddReason("a retry cannot be planned: %s", err)
+		e.addReason(api.ReasonNotRetryable, "a retry cannot be planned: %s", err)
 	case root.Steps != nil:
 		e.advise(api.RetryAdvice{Job: root.ID}, "resumes the job, and keeps the steps and children that completed")
 		if origin.Error != nil && step == nil && origin.Steps.FinishedCount() > 0 && mayView(p, origin) {
-			e.addNextStep(`if a recorded outcome causes the error, POST /v1/jobs/%d/retry {"from":"STEP"} runs that step again`, origin.ID)
+			e.addNextStep("if a recorded outcome causes the error, %s runs that step again", job.ActionRetryJobFrom.On(origin.ID))
 		}
 	default:
 		e.advise(api.RetryAdvice{Job: root.ID}, "runs the job again")
@@ -72,12 +71,12 @@ func (h *Handler) checkVisible(ctx context.Context, p access.Principal, e *Expla
 	if j, err := h.Machine.Job(ctx, id); err == nil && mayView(p, j) {
 		return true
 	}
-	e.AddReason("a plain retry cannot help, because of a descendant that you may not view")
+	e.addReason(api.ReasonNotRetryable, "a plain retry cannot help, because of a descendant that you may not view")
 	return false
 }
 
 func (e *Explainer) explainDivergence(j *model.Job, step *job.Step) {
-	e.AddReason("the handler of job %d no longer matches its recorded step %q, so a plain retry helps only after you fix the handler", j.ID, j.Error.Step)
+	e.addReason(api.ReasonNotRetryable, "the handler of job %d no longer matches its recorded step %q, so a plain retry helps only after you fix the handler", j.ID, j.Error.Step)
 	// Recorded input cannot help a step that has none.
 	if step == nil || step.Digest == "" {
 		e.adviseRetryFrom(j.ID, j.Error.Step)
@@ -90,9 +89,9 @@ func (e *Explainer) explainDivergence(j *model.Job, step *job.Step) {
 }
 
 func (e *Explainer) explainRefusal(r *retryplan.Refusal) {
-	e.AddReason("%s", r.Err.Message)
+	e.addReason(api.ReasonNotRetryable, "%s", r.Err.Message)
 	if r.Run != 0 {
-		e.addNextStep("GET /v1/runs/%d/explain explains the run; after you retry the run, a plain retry of the job keeps the run's steps", r.Run)
+		e.addNextStep("%s explains the run; after you retry the run, a plain retry of the job keeps the run's steps", job.ActionExplainRun.On(r.Run))
 	}
 	e.adviseRetryFrom(r.Job, r.Step)
 	if r.AllowsOnly {
@@ -103,7 +102,7 @@ func (e *Explainer) explainRefusal(r *retryplan.Refusal) {
 func (e *Explainer) adviseRetryFrom(id job.ID, step string) {
 	advice := api.RetryAdvice{Job: id}
 	advice.From = step
-	e.addNextStep(`if the handler has reversed earlier work, as with a refund, pass the first reversed step to POST /v1/jobs/%d/retry {"from":"STEP"}`, id)
+	e.addNextStep("if the handler has reversed earlier work, as with a refund, pass the first reversed step to %s", job.ActionRetryJobFrom.On(id))
 	e.advise(advice, "repeats that step and the later steps; use it only if no earlier step was reversed")
 }
 
@@ -114,9 +113,14 @@ func (e *Explainer) advise(advice api.RetryAdvice, effect string) {
 }
 
 func (e *Explainer) suggest(id job.ID, how api.JobRetryRequest, effect string) {
-	if how != (api.JobRetryRequest{}) {
-		body, _ := json.Marshal(how) // strings and a bool always encode
-		effect = string(body) + " " + effect
+	action := job.ActionRetryJob.On(id)
+	switch {
+	case how.From != "":
+		action = job.ActionRetryJobFrom.On(id).With("step", how.From)
+	case how.Only != "":
+		action = job.ActionRetryJobOnly.On(id).With("step", how.Only)
+	case how.UseRecorded:
+		action = job.ActionRetryJobRecorded.On(id)
 	}
-	e.addNextStep("POST /v1/jobs/%d/retry %s", id, effect)
+	e.addNextStep("%s %s", action, effect)
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -19,27 +20,27 @@ func describeDeadline(at, now job.Time) string {
 func (e *Explainer) explainSuspension(j *model.Job, now job.Time) {
 	waits := j.Steps.Waits
 	for _, w := range waits[:min(len(waits), maxExplainedWaits)] {
-		e.AddReason("step %q of the job's handler is %s", w.Step, model.DescribeWait(w, describeDeadline(w.Until, now)))
+		e.addReason(api.ReasonStepWait, "step %q of the job's handler is %s", w.Step, model.DescribeWait(w, describeDeadline(w.Until, now)))
 		e.suggestSignal(j, w)
 	}
 	if more := len(waits) - maxExplainedWaits; more > 0 {
-		e.AddReason("%d more steps are sleeping or waiting", more)
+		e.addReason(api.ReasonStepWait, "%d more steps are sleeping or waiting", more)
 	}
 	endsWait := slices.ContainsFunc(waits, func(w job.StepWait) bool { return w.Until == j.ReadyAt })
 	endsChildStep := slices.ContainsFunc(j.Steps.ChildSteps, func(s job.ChildStep) bool { return model.ChildStepDeadline(&s) == j.ReadyAt })
 	if j.ReadyAt > now && !endsWait && !endsChildStep {
-		e.AddReason("the job was rescheduled; it will be ready at %s", describeDeadline(j.ReadyAt, now))
+		e.addReason(api.ReasonNotDue, "the job was rescheduled; it will be ready at %s", describeDeadline(j.ReadyAt, now))
 	}
 	if slices.ContainsFunc(waits, func(w job.StepWait) bool { return w.Retry != nil }) {
-		e.suggestJobAction(j, "retry", "retries the failed steps now")
+		e.suggestJobAction(j, job.ActionRetryJob, "retries the failed steps now")
 	} else if len(waits) > 0 {
-		e.suggestJobAction(j, "promote", "ends the sleeps and waits, and runs the job now")
+		e.suggestJobAction(j, job.ActionPromoteJob, "ends the sleeps and waits, and runs the job now")
 	}
 }
 
 func (e *Explainer) suggestSignal(j *model.Job, w job.StepWait) {
 	if w.Signal != "" {
-		e.suggestJobAction(j, "signals/"+w.Signal, "sends the signal")
+		e.addNextStep("%s sends the signal", job.ActionSignalJob.On(j.ID).With("signal", w.Signal))
 	}
 }
 
@@ -48,12 +49,12 @@ func (e *Explainer) explainCleanup(j *model.Job, now job.Time) {
 	switch deadline := j.Steps.CleanupDeadline(); {
 	case deadline == 0, j.CancelRequested:
 	case j.CleaningUp():
-		e.AddReason("the job was cancelled, and its handler may clean up until %s", describeDeadline(deadline, now))
-		e.suggestJobAction(j, "cancel", `{"force":true} stops the job without finishing the cleanup`)
+		e.addReason(api.ReasonStopping, "the job was cancelled, and its handler may clean up until %s", describeDeadline(deadline, now))
+		e.suggestJobAction(j, job.ActionForceCancelJob, "stops the job without finishing the cleanup")
 	case j.State.DeadLetter():
-		e.AddReason("the job was cancelled, and then failed before its cleanup was complete")
+		e.addReason(api.ReasonFailure, "the job was cancelled, and then failed before its cleanup was complete")
 	case cleanupTimedOut(j):
-		e.AddReason("%s", j.Error.Message)
+		e.addReason(api.ReasonFailure, "%s", j.Error.Message)
 	}
 }
 

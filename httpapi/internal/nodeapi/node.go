@@ -125,7 +125,7 @@ func (h *Handler) serveReadiness(x *rest.Exchange) (*api.Health, error) {
 		return nil, job.ErrNotLeader
 	case st.JoinPendingReason != "":
 		return nil, job.Errorf(job.Unavailable, "node_joining", "this node has not finished joining the cluster: %s", st.JoinPendingReason).
-			WithHint("do not stop another node yet; `orrery cluster status` shows the progress")
+			WithHint("do not stop another node yet; %s shows the progress", job.ActionShowCluster.Action().AsCommand())
 	case h.Draining():
 		return nil, job.Errorf(job.Unavailable, "draining", "this node is being drained").WithHint("use another node, or stop the drain with `orrery cluster drain %s --off`", st.ID)
 	}

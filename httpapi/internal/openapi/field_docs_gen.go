@@ -1485,6 +1485,8 @@ var fieldDocs = map[string]string{
 
 	"api.Condition.kind": "The kind of problem, such as disk_low or schedule_failing.",
 
+	"api.Condition.reason": "Why the jobs cannot run, for the kinds no_agent, version_gone, backlog_old and failure_rate. Absent if it is unknown, or if a summary's conditions have different reasons.",
+
 	"api.Condition.cause": "What is wrong.",
 
 	"api.Condition.fix": "What to do about it.",
@@ -1524,6 +1526,8 @@ var fieldDocs = map[string]string{
 	"api.Condition.new_error_at": "For failure_rate, dead_letters and runs_failing: when the error first occurred, if it is a new kind.",
 
 	"api.Condition.pinned_version": "For version_gone: the handler version that the jobs are pinned to.",
+
+	"api.Condition.selector": "For the reason selector_unmatched: the jobs' selector, shortened to 100 characters.",
 
 	"api.Condition.disk_free_bytes": "For disk_low: the node's free disk space.",
 
@@ -1858,6 +1862,10 @@ var fieldDocs = map[string]string{
 	"api.TenantStatus.waiting": "The number of the tenant's jobs that are ready to run.",
 
 	"api.TenantStatus.waiting_is_lower_bound": "True if counting stopped early, so more jobs may be waiting than the `waiting` field reports.",
+
+	"api.Reason.kind": "Classifies the reason, such as queue_paused or finished. Later versions may add kinds.",
+
+	"api.Reason.subject": "The other resource that the reason is about, if any, such as the paused queue.",
 
 	"api.RolloutRequest.match": "A selector, such as env=prod. Every registered agent that matches is a target, even if it is offline. Use id=* for all agents.",
 
@@ -2806,6 +2814,10 @@ var fieldDocs = map[string]string{
 	"job.FieldError.detail": "A description of the error.",
 
 	"job.FieldError.position": "The 1-based character position of the error in the field's value. Omitted if the error applies to the whole field.",
+
+	"job.FieldError.line": "The 1-based line of the error in a workflow definition.",
+
+	"job.FieldError.message": "The description without its location. Present only if detail starts with a line or a position.",
 
 	"job.Steps.done": "The first finished steps, in order, up to about 32 KiB. GET /v1/jobs/{id}/steps lists all.",
 

@@ -30,11 +30,12 @@ func newSchemaRegistry(resources []rest.Resource) huma.Registry {
 	for from, to := range map[reflect.Type]reflect.Type{
 		reflect.TypeFor[api.ScheduleTemplate](): template,
 
-		reflect.TypeFor[model.Job]():    reflect.TypeFor[job.Job](), // has the same JSON encoding
-		reflect.TypeFor[job.JSON]():     reflect.TypeFor[rest.AnyJSONSchema](),
-		reflect.TypeFor[job.Time]():     reflect.TypeFor[rest.TimestampSchema](),
-		reflect.TypeFor[job.Duration](): reflect.TypeFor[rest.DurationSchema](),
-		reflect.TypeFor[job.Labels]():   reflect.TypeFor[rest.LabelsSchema](),
+		reflect.TypeFor[model.Job]():      reflect.TypeFor[job.Job](), // has the same JSON encoding
+		reflect.TypeFor[job.JSON]():       reflect.TypeFor[rest.AnyJSONSchema](),
+		reflect.TypeFor[job.Time]():       reflect.TypeFor[rest.TimestampSchema](),
+		reflect.TypeFor[job.Duration]():   reflect.TypeFor[rest.DurationSchema](),
+		reflect.TypeFor[job.ActionKind](): reflect.TypeFor[actionKindSchema](),
+		reflect.TypeFor[job.Labels]():     reflect.TypeFor[rest.LabelsSchema](),
 
 		reflect.TypeFor[time.Time]():           reflect.TypeFor[rest.TimestampSchema](),
 		reflect.TypeFor[time.Duration]():       reflect.TypeFor[rest.DurationSchema](),
@@ -80,6 +81,18 @@ func (enumSchema[T, P]) Schema(huma.Registry) *huma.Schema {
 	s := &huma.Schema{Type: huma.TypeString}
 	for _, name := range rest.EnumNames[T, P]() {
 		s.Enum = append(s.Enum, name)
+	}
+	return s
+}
+
+// actionKindSchema lists the kinds of action, so that a client's type checker can find a missing case.
+type actionKindSchema struct{}
+
+// Schema implements huma.SchemaProvider.
+func (actionKindSchema) Schema(huma.Registry) *huma.Schema {
+	s := &huma.Schema{Type: huma.TypeString}
+	for _, kind := range job.ActionKinds() {
+		s.Enum = append(s.Enum, string(kind))
 	}
 	return s
 }

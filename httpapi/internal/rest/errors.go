@@ -67,16 +67,16 @@ func statusForKind(k job.ErrorKind) int {
 	return http.StatusInternalServerError
 }
 
-// defaultHints holds hints for the error codes of the lower layers, which must not mention API routes.
-var defaultHints = map[string]string{
-	job.ErrJobNotFound.Code:       "the job may be in another namespace, and finished jobs are deleted after their retention period; list jobs with GET /v1/jobs",
-	job.ErrAgentNotFound.Code:     "list agents with GET /v1/agents",
-	job.ErrQueueNotFound.Code:     "a queue is created when its first job is submitted; list queues with GET /v1/queues",
-	job.ErrTypeNotFound.Code:      "list defined job types with GET /v1/types; a type does not need a definition for its jobs to run",
-	job.ErrScheduleNotFound.Code:  "list schedules with GET /v1/schedules",
-	job.ErrBatchNotFound.Code:     "the batch may be in another namespace, and finished batches are deleted after their retention period; list batches with GET /v1/batches",
-	job.ErrOperationNotFound.Code: "operations are deleted a week after they finish; list the remaining operations with GET /v1/operations",
-	"events_trimmed":              "resume with after=oldest, and fetch the jobs directly to recover the state that you missed",
+// defaultHints holds hints for the errors that have none of their own, by code.
+var defaultHints = map[string]job.Advice{
+	job.ErrJobNotFound.Code:       job.Advisef("the job may be in another namespace, and finished jobs are deleted after their retention period; list jobs with %s", job.ActionListJobs.Action()),
+	job.ErrAgentNotFound.Code:     job.Advisef("list agents with %s", job.ActionListAgents.Action()),
+	job.ErrQueueNotFound.Code:     job.Advisef("a queue is created when its first job is submitted; list queues with %s", job.ActionListQueues.Action()),
+	job.ErrTypeNotFound.Code:      job.Advisef("list defined job types with %s; a type does not need a definition for its jobs to run", job.ActionListTypes.Action()),
+	job.ErrScheduleNotFound.Code:  job.Advisef("list schedules with %s", job.ActionListSchedules.Action()),
+	job.ErrBatchNotFound.Code:     job.Advisef("the batch may be in another namespace, and finished batches are deleted after their retention period; list batches with %s", job.ActionListBatches.Action()),
+	job.ErrOperationNotFound.Code: job.Advisef("operations are deleted a week after they finish; list the remaining operations with %s", job.ActionListOperations.Action()),
+	"events_trimmed":              job.Advisef("resume with after=oldest, and fetch the jobs directly to recover the state that you missed"),
 }
 
 // BadRequest returns a 400 error.
@@ -175,7 +175,6 @@ func ProblemFromError(err error) (*api.Problem, bool) {
 	p.Status = statusForKind(e.Kind)
 	p.Code = e.Code
 	p.Detail = e.Message
-	p.Hint = e.Hint
 	p.Job = e.Job
 	if isHTTPError {
 		p.Errors = f.FieldErrors
@@ -186,9 +185,12 @@ func ProblemFromError(err error) (*api.Problem, bool) {
 	if p.Code == "" {
 		p.Code = "error"
 	}
-	if p.Hint == "" {
-		p.Hint = defaultHints[p.Code]
+	hint := e.Advice()
+	if hint.Text == "" {
+		hint = defaultHints[p.Code]
 	}
+	p.Hint = hint.Text
+	p.HintParts = hint.Parts
 	setTypeAndTitle(p)
 	return p, true
 }

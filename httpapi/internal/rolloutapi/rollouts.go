@@ -90,7 +90,7 @@ func (h *Handler) plan(x *rest.Exchange, req *request) ([]api.RolloutTarget, err
 	}
 	if len(selected.Matching) == 0 && (len(selected.Unregistered) == 0 || req.Agents.Offline != "wait") {
 		return nil, job.Errorf(job.NotFound, "no_agent", "no registered agent matches the selector %.200q", req.Agents.Match).
-			WithHint("list agents and their labels with GET /v1/agents")
+			WithHint("list agents and their labels with %s", job.ActionListAgents.Action())
 	}
 	options, err := json.Marshal(req.Agents)
 	if err != nil {

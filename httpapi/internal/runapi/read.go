@@ -305,11 +305,11 @@ func (h *Handler) explainRun(x *rest.Exchange) (*api.RunExplanation, error) {
 	switch {
 	case h.DiskLow == nil || !h.DiskLow() || run.State.Ended():
 	case run.HasMessage(model.RunCancel):
-		reasons = slices.Insert(reasons, 0, "The run was cancelled, but the cancellation may not take effect until more disk space is free. "+
-			"Delete artifacts, finished jobs and runs, or add disk space; `orrery cluster status` shows which nodes are low on space.")
+		reasons = slices.Insert(reasons, 0, api.Reasonf(api.ReasonDiskFull, "The run was cancelled, but the cancellation may not take effect until more disk space is free. "+
+			"Delete artifacts, finished jobs and runs, or add disk space; `orrery cluster status` shows which nodes are low on space."))
 	default:
-		reasons = slices.Insert(reasons, 0, "Disk space is low, so the run may be paused and may not have processed its latest signals and results. "+
-			"Cancel and delete runs, delete artifacts and finished jobs, or add disk space; `orrery cluster status` shows which nodes are low on space.")
+		reasons = slices.Insert(reasons, 0, api.Reasonf(api.ReasonDiskFull, "Disk space is low, so the run may be paused and may not have processed its latest signals and results. "+
+			"Cancel and delete runs, delete artifacts and finished jobs, or add disk space; `orrery cluster status` shows which nodes are low on space."))
 	}
 	return &api.RunExplanation{State: run.State, Reasons: reasons}, nil
 }

@@ -160,7 +160,7 @@ func (h *Handler) deleteRun(x *rest.Exchange) error {
 				WithHint("cancel each unfinished run or wait until it finishes; terminate a run whose compensations or finally steps do not finish")
 		}
 		return job.Errorf(job.Conflict, "run_not_ended", "cannot delete run %d because it is %s", x.ID, run.State).
-			WithHint("wait for it to finish, or cancel it first; if its compensations or finally steps do not finish, use POST /v1/runs/%d/terminate", x.ID)
+			WithHint("wait for it to finish, or cancel it first; if its compensations or finally steps do not finish, use %s", job.ActionTerminateRun.On(x.ID))
 	}
 	return nil
 }

@@ -64,6 +64,7 @@ func cronFieldErrors(cronErr *cron.Error, s *model.ScheduleSpec) []job.FieldErro
 			e.Pointer += "/" + strconv.Itoa(f.Index)
 			e.Position = runePosition(list[f.Index], f.Offset)
 			e.Detail = fmt.Sprintf("at position %d: %s", e.Position, f.Message)
+			e.Message = f.Message
 		} else if f.Field != cron.FieldZone { // the detail must read as a sentence after the field's name; a time zone message already does
 			e.Detail = "is invalid: " + f.Message
 		}

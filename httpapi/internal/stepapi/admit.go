@@ -60,7 +60,7 @@ func (s *Session) childError(ctx context.Context, index int, err error) error {
 	e.Message = fmt.Sprintf("child %d: %s", index, e.Message)
 	if e.Code == access.CodeDenied {
 		s.RecordDenial(ctx, new(*s.client), e.Code)
-		e.Hint = "an agent submits children as its own identity; " + e.Hint
+		return e.WithHint("an agent submits children as its own identity; %s", e.Advice())
 	}
 	return &e
 }

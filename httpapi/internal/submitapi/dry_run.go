@@ -27,9 +27,9 @@ func (h *Handler) explainSubmission(x *rest.Exchange) (*api.SubmissionDryRun, er
 		if !ok || p.Status >= http.StatusInternalServerError {
 			return nil, err
 		}
-		run = &api.SubmissionDryRun{Outcome: "reject", Reasons: []string{p.Detail}, Suggestions: []string{}, Job: p.Job, Problem: p}
+		run = &api.SubmissionDryRun{Outcome: "reject", Reasons: []api.Reason{api.Reasonf(api.ReasonRejected, "%s", p.Detail)}, Suggestions: []job.Advice{}, Job: p.Job, Problem: p}
 		if p.Hint != "" {
-			run.Suggestions = append(run.Suggestions, p.Hint)
+			run.Suggestions = append(run.Suggestions, job.Advice{Text: p.Hint, Parts: p.HintParts})
 		}
 	}
 	return run, nil
@@ -56,7 +56,7 @@ func (h *Handler) dryRunSubmission(x *rest.Exchange, body []byte, now job.Time) 
 	if err != nil {
 		return nil, err
 	}
-	run := &api.SubmissionDryRun{Outcome: "deduplicate", Reasons: []string{}, Suggestions: []string{}, Job: result.ExistingJob}
+	run := &api.SubmissionDryRun{Outcome: "deduplicate", Reasons: []api.Reason{}, Suggestions: []job.Advice{}, Job: result.ExistingJob}
 	if result.Job != nil {
 		h.explainPredictedJob(x.Context(), x.Principal, run, result.Job, now)
 		return run, nil
@@ -64,8 +64,9 @@ func (h *Handler) dryRunSubmission(x *rest.Exchange, body []byte, now job.Time) 
 	if result.DedupOutcome != 0 {
 		run.DedupOutcome = result.DedupOutcome
 	}
-	run.Reasons = append(run.Reasons, describeDryRunDeduplication(result.ExistingJob, result.DedupOutcome))
-	run.Suggestions = append(run.Suggestions, "GET /v1/jobs/"+result.ExistingJob.String()+"/explain explains the state of the existing job")
+	reason := api.Reasonf(api.ReasonDuplicate, "%s", describeDryRunDeduplication(result.ExistingJob, result.DedupOutcome))
+	run.Reasons = append(run.Reasons, reason.About(job.Subject{Kind: "job", ID: result.ExistingJob}))
+	run.Suggestions = append(run.Suggestions, job.Advisef("%s explains the state of the existing job", job.ActionExplainJob.On(result.ExistingJob)))
 	return run, nil
 }
 
@@ -94,8 +95,8 @@ func (h *Handler) explainPredictedJob(ctx context.Context, p access.Principal, r
 	run.Submission = spec.Public()
 	if j.State == job.Failed {
 		run.Outcome = "fail"
-		run.Reasons = append(run.Reasons, j.Error.Message)
-		run.Suggestions = append(run.Suggestions, "to keep the job from failing, set depends_on.on_failure to wait or continue")
+		run.Reasons = append(run.Reasons, api.Reasonf(api.ReasonFailure, "%s", j.Error.Message))
+		run.Suggestions = append(run.Suggestions, job.Advisef("to keep the job from failing, set depends_on.on_failure to wait or continue"))
 		return
 	}
 	explainer := &jobapi.Explainer{Reasons: run.Reasons, Suggestions: run.Suggestions}
@@ -106,20 +107,21 @@ func (h *Handler) explainPredictedJob(ctx context.Context, p access.Principal, r
 		explainer.ExplainPending(j, prediction.Reasons, err)
 		if prediction.Agent != "" {
 			run.Outcome = "start"
-			explainer.Reasons = []string{"an agent has a free slot"}
-		}
-		if prediction.Agent != "" && p.CanViewAgents(j.Namespace) {
-			run.Agent = prediction.Agent
-			explainer.Reasons = []string{"agent " + prediction.Agent + " has a free slot"}
-			if prediction.PlacementReason != "" {
-				explainer.Reasons[0] += ", and " + prediction.PlacementReason
+			text := "an agent has a free slot"
+			if p.CanViewAgents(j.Namespace) {
+				run.Agent = prediction.Agent
+				text = "agent " + prediction.Agent + " has a free slot"
+				if prediction.PlacementReason != "" {
+					text += ", and " + prediction.PlacementReason
+				}
 			}
+			explainer.Reasons = []api.Reason{api.Reasonf(api.ReasonReady, "%s", text)}
 		}
 	} else {
 		h.JobHandler.ExplainJobState(ctx, p, explainer, j, now)
 		for _, r := range prediction.Reasons {
 			if r.IsPersistent() {
-				explainer.AddReason("even if the job were ready now, it could not start: %s", r.Text)
+				explainer.Reasons = append(explainer.Reasons, jobapi.PublicReason(j, r).Prefixed("even if the job were ready now, it could not start: "))
 			}
 		}
 	}

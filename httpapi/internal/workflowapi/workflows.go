@@ -226,11 +226,12 @@ func (h *Handler) parseDefinition(ctx context.Context, namespace string, source 
 func errInvalidDefinition(problems []api.WorkflowProblem) error {
 	var fields []job.FieldError
 	for _, p := range problems[:min(len(problems), rest.MaxFieldErrors)] {
-		text := p.Message
+		field := job.FieldError{Pointer: p.Path, Detail: p.Message, Line: p.Line}
 		if p.Line > 0 {
-			text = fmt.Sprintf("line %d, column %d: %s", p.Line, p.Column, p.Message)
+			field.Message = p.Message
+			field.Detail = fmt.Sprintf("line %d, column %d: %s", p.Line, p.Column, p.Message)
 		}
-		fields = append(fields, job.FieldError{Pointer: p.Path, Detail: text})
+		fields = append(fields, field)
 	}
 	e := rest.InvalidFields("invalid_workflow", fields)
 	e.Cause.Message = fields[0].Detail

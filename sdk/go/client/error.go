@@ -57,6 +57,8 @@ type Error struct {
 	Code string `json:"code,omitempty"`
 	// Hint suggests how to fix the problem. It may be empty.
 	Hint string `json:"hint,omitempty"`
+	// HintParts holds the hint, split around its actions. It is empty if the hint has none.
+	HintParts []job.AdvicePart `json:"hint_parts,omitempty"`
 	// Job is the ID of the existing job that the request conflicts with, or of a job that was
 	// stored but could not be read back. Otherwise it is zero.
 	Job job.ID `json:"job,omitempty"`
@@ -75,7 +77,7 @@ type Error struct {
 // ProblemError converts an api.Problem to an error. Use it for a problem inside a successful
 // response, such as a rejected item of a batch.
 func ProblemError(p *api.Problem) *Error {
-	return &Error{Status: p.Status, Type: p.Type, Title: p.Title, Detail: p.Detail, Code: p.Code, Hint: p.Hint, Job: p.Job, Errors: p.Errors}
+	return &Error{Status: p.Status, Type: p.Type, Title: p.Title, Detail: p.Detail, Code: p.Code, Hint: p.Hint, HintParts: p.HintParts, Job: p.Job, Errors: p.Errors}
 }
 
 // Message returns a one-line description of the error. The description includes the field errors in

@@ -9,8 +9,8 @@ import (
 )
 
 func TestExplainSubmission(t *testing.T) {
-	s := newFakeServer(t, respondWith(200, `{"outcome":"deduplicate","reasons":["job 7 is the same"],"suggestions":[],"job":7,"deduplication":"returned"}`),
-		respondWith(200, `{"outcome":"reject","reasons":["no"],"suggestions":[],"problem":{"status":400,"code":"invalid_value","detail":"no"}}`))
+	s := newFakeServer(t, respondWith(200, `{"outcome":"deduplicate","reasons":[{"text":"job 7 is the same"}],"suggestions":[],"job":7,"deduplication":"returned"}`),
+		respondWith(200, `{"outcome":"reject","reasons":[{"text":"no"}],"suggestions":[],"problem":{"status":400,"code":"invalid_value","detail":"no"}}`))
 	r, err := s.client.ExplainSubmission(t.Context(), api.Submission{Type: "a", Delay: time.Second, Unique: &api.UniquePolicy{}})
 	if err != nil || r.Outcome != "deduplicate" || r.Job != 7 || r.DedupOutcome != job.DedupReturned {
 		t.Errorf("ExplainSubmission() = %+v, %v; want deduplication into job 7", r, err)

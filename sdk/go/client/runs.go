@@ -142,7 +142,7 @@ func (c *Client) DeleteRun(ctx context.Context, id job.ID) error {
 
 // ExplainRun returns human-readable sentences that explain why a run has not finished and suggest
 // what to do next.
-func (c *Client) ExplainRun(ctx context.Context, id job.ID) ([]string, error) {
+func (c *Client) ExplainRun(ctx context.Context, id job.ID) ([]api.Reason, error) {
 	var e api.RunExplanation
 	err := c.do(ctx, get(runPath(id)+"/explain", nil), &e)
 	return e.Reasons, err

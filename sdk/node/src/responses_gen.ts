@@ -4,6 +4,37 @@ import type { ID } from "./scalars.js";
 
 export interface components {
     schemas: {
+        Action: {
+            /** @description The other arguments that are known, such as a step's name or a list's filters. */
+            args?: {
+                [key: string]: string;
+            };
+            /** @description The request's JSON text, if it has a body. */
+            body?: string;
+            /** @description The arguments of the equivalent orrery command, without the namespace. */
+            command: string[];
+            /**
+             * @description What to do. Later versions may add kinds.
+             * @enum {string}
+             */
+            kind: "approve_request" | "approve_step" | "cancel_job" | "change_setting" | "close_batch" | "create_namespace" | "declare_limit" | "delete_agent" | "delete_alert" | "delete_schedule" | "explain_job" | "explain_run" | "force_cancel_job" | "force_retry_run" | "force_retry_run_from" | "label_agent" | "list_agents" | "list_alerts" | "list_batches" | "list_channels" | "list_dead_letters" | "list_deliveries" | "list_jobs" | "list_limits" | "list_operations" | "list_queues" | "list_retrying_jobs" | "list_runs" | "list_schedules" | "list_ticks" | "list_types" | "list_workflows" | "pause_type" | "pin_job" | "promote_job" | "restart_agent" | "resume_cluster" | "resume_job" | "resume_limit" | "resume_queue" | "resume_run" | "resume_type" | "retry_dead_letters" | "retry_job" | "retry_job_from" | "retry_job_only" | "retry_job_recorded" | "retry_run" | "retry_run_from" | "run_schedule" | "set_concurrency" | "set_rate" | "set_twin" | "set_weight" | "show_channel" | "show_cluster" | "show_job" | "show_quotas" | "show_run" | "show_schedule" | "shut_down_agent" | "signal_job" | "signal_run" | "terminate_run" | "test_channel" | "uncordon_agent" | "wait_for_job" | "watch_rollout";
+            /** @description The method of the HTTP request that performs the action. */
+            method: string;
+            /** @description The namespace to act in. If omitted, it is that of the request that returned the action. */
+            namespace?: string;
+            /** @description The request's path and query, without the namespace. */
+            path: string;
+            /** @description The words, such as STEP, that the user must replace in the request or the command. */
+            placeholders?: string[];
+            /** @description The ID or name of the resource to act on. Omitted if there is none, or the user must choose it. */
+            subject?: string;
+        };
+        AdvicePart: {
+            /** @description What the text stands for. A client can show it in its own way, such as with a button. */
+            action?: components["schemas"]["Action"];
+            /** @description The part's wording. For an action, it is an HTTP request or a command line. */
+            text: string;
+        };
         Agent: {
             capabilities: components["schemas"]["Capability"][];
             /**
@@ -819,6 +850,13 @@ export interface components {
         FieldError: {
             /** @description A description of the error. */
             detail: string;
+            /**
+             * Format: int64
+             * @description The 1-based line of the error in a workflow definition.
+             */
+            line?: number;
+            /** @description The description without its location. Present only if detail starts with a line or a position. */
+            message?: string;
             /** @description The location of the error: a JSON pointer into the body, ?name for a query parameter, or the name of a header. */
             pointer: string;
             /**
@@ -1382,6 +1420,8 @@ export interface components {
             errors?: components["schemas"]["FieldError"][];
             /** @description A suggestion for how to fix the problem. */
             hint?: string;
+            /** @description The hint, split around its actions. Omitted if it has none. */
+            hint_parts?: components["schemas"]["AdvicePart"][];
             /**
              * Format: int64
              * @description The ID of the job that the request conflicts with.
@@ -1523,6 +1563,16 @@ export interface components {
              * @enum {string}
              */
             when_full?: "queue" | "drop" | "cancel_oldest" | "keep_newest";
+        };
+        Reason: {
+            /** @description Classifies the reason, such as queue_paused or finished. Later versions may add kinds. */
+            kind: string;
+            /** @description The same sentence, split around its actions. Omitted if it has none. */
+            parts?: components["schemas"]["AdvicePart"][];
+            /** @description The other resource that the reason is about, if any, such as the paused queue. */
+            subject?: components["schemas"]["Subject"];
+            /** @description The whole sentence. */
+            text: string;
         };
         Retention: {
             /**
@@ -1784,7 +1834,7 @@ export interface components {
         };
         RunExplanation: {
             /** @description Sentences that explain why the run is unfinished and what you can do, or how it finished. */
-            reasons: string[];
+            reasons: components["schemas"]["Reason"][];
             /**
              * @description The run's current state.
              * @enum {string}
@@ -2913,6 +2963,7 @@ export const idFields: ReadonlySet<string> = new Set([
 
 /** The names of fields whose keys the user chooses. Nothing inside them is converted. */
 export const freeFormFields: ReadonlySet<string> = new Set([
+    "args",
     "data",
     "difference",
     "form",

@@ -20,7 +20,7 @@ func (n *Network) DrainPeer(ctx context.Context, id string, on bool) error {
 	}
 	if !slices.ContainsFunc(members, func(m api.Member) bool { return m.ID == id }) {
 		return job.Errorf(job.NotFound, "node_not_found", "this cluster has no node with ID %q", id).
-			WithHint("list the nodes with GET /v1/cluster")
+			WithHint("list the nodes with %s", job.ActionShowCluster.Action())
 	}
 	_, err = n.linkMesh.Call(ctx, id, drainRPCMethod, strconv.AppendBool(nil, on))
 	return err

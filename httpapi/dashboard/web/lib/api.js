@@ -28,6 +28,7 @@ export class Problem extends Error {
     this.status = p.status;
     this.code = p.code || "";
     this.hint = p.hint || "";
+    this.hintParts = p.hint_parts || [];
     this.reference = p.reference || "";
     this.errors = p.errors || [];
     /** True if the error is temporary because the node or the leader is unavailable. */

@@ -2,6 +2,43 @@
 
 export interface components {
     schemas: {
+        Action: {
+            /** @description The other arguments that are known, such as a step's name or a list's filters. */
+            args?: {
+                [key: string]: string;
+            };
+            /** @description The request's JSON text, if it has a body. */
+            body?: string;
+            /** @description The arguments of the equivalent orrery command, without the namespace. */
+            command: string[];
+            /**
+             * @description What to do. Later versions may add kinds.
+             * @enum {string}
+             */
+            kind: "approve_request" | "approve_step" | "cancel_job" | "change_setting" | "close_batch" | "create_namespace" | "declare_limit" | "delete_agent" | "delete_alert" | "delete_schedule" | "explain_job" | "explain_run" | "force_cancel_job" | "force_retry_run" | "force_retry_run_from" | "label_agent" | "list_agents" | "list_alerts" | "list_batches" | "list_channels" | "list_dead_letters" | "list_deliveries" | "list_jobs" | "list_limits" | "list_operations" | "list_queues" | "list_retrying_jobs" | "list_runs" | "list_schedules" | "list_ticks" | "list_types" | "list_workflows" | "pause_type" | "pin_job" | "promote_job" | "restart_agent" | "resume_cluster" | "resume_job" | "resume_limit" | "resume_queue" | "resume_run" | "resume_type" | "retry_dead_letters" | "retry_job" | "retry_job_from" | "retry_job_only" | "retry_job_recorded" | "retry_run" | "retry_run_from" | "run_schedule" | "set_concurrency" | "set_rate" | "set_twin" | "set_weight" | "show_channel" | "show_cluster" | "show_job" | "show_quotas" | "show_run" | "show_schedule" | "shut_down_agent" | "signal_job" | "signal_run" | "terminate_run" | "test_channel" | "uncordon_agent" | "wait_for_job" | "watch_rollout";
+            /** @description The method of the HTTP request that performs the action. */
+            method: string;
+            /** @description The namespace to act in. If omitted, it is that of the request that returned the action. */
+            namespace?: string;
+            /** @description The request's path and query, without the namespace. */
+            path: string;
+            /** @description The words, such as STEP, that the user must replace in the request or the command. */
+            placeholders?: string[];
+            /** @description The ID or name of the resource to act on. Omitted if there is none, or the user must choose it. */
+            subject?: string;
+        };
+        Advice: {
+            /** @description The same sentence, split around its actions. Omitted if it has none. */
+            parts?: components["schemas"]["AdvicePart"][];
+            /** @description The whole sentence. */
+            text: string;
+        };
+        AdvicePart: {
+            /** @description What the text stands for. A client can show it in its own way, such as with a button. */
+            action?: components["schemas"]["Action"];
+            /** @description The part's wording. For an action, it is an HTTP request or a command line. */
+            text: string;
+        };
         Agent: {
             capabilities: components["schemas"]["Capability"][];
             /**
@@ -901,13 +938,13 @@ export interface components {
             /** Format: int64 */
             batch: number;
             /** @description Sentences that explain why the batch is unfinished, or how it finished. */
-            reasons: string[];
+            reasons: components["schemas"]["Reason"][];
             /** @enum {string} */
             state: "open" | "running" | "cancelling" | "succeeded" | "failed" | "cancelled";
             /** @description True if the batch cannot finish without intervention. */
             stuck: boolean;
             /** @description Suggested actions, one sentence each. Empty if no action is needed. */
-            suggestions: string[];
+            suggestions: components["schemas"]["Advice"][];
             /** @description The reasons that an operator caused, even if they end automatically: a paused queue, type or limit, or cordons on all eligible agents. */
             warnings?: string[];
         };
@@ -1351,6 +1388,7 @@ export interface components {
             commit: number;
             /**
              * Format: date-time
+             * @description Set for a while after a restore or recovery. No job starts before this time, because disconnected agents may still be running attempts that the cluster has no record of.
              * @example 2027-01-31T08:00:00.000Z
              */
             dispatch_held_until?: string;
@@ -1476,6 +1514,8 @@ export interface components {
             error_group?: string;
             /** @description What to do about it. */
             fix: string;
+            /** @description The fix, split around its actions. Omitted if it has none. */
+            fix_parts?: components["schemas"]["AdvicePart"][];
             /** @description Identifies the problem for as long as it lasts, on every node. */
             id: string;
             /**
@@ -1509,12 +1549,19 @@ export interface components {
             /** @description The affected queue. */
             queue?: string;
             /**
+             * @description Why the jobs cannot run, for the kinds no_agent, version_gone, backlog_old and failure_rate. Absent if it is unknown, or if a summary's conditions have different reasons.
+             * @enum {string}
+             */
+            reason?: "no_handler" | "agents_offline" | "agents_cordoned" | "selector_invalid" | "selector_unmatched" | "version_gone" | "attempts_exhausted";
+            /**
              * Format: int64
              * @description An example of an affected run.
              */
             run?: number;
             /** @description The affected schedule. */
             schedule?: string;
+            /** @description For the reason selector_unmatched: the jobs' selector, shortened to 100 characters. */
+            selector?: string;
             /** @enum {string} */
             severity: "info" | "warning" | "critical";
             /**
@@ -2080,7 +2127,7 @@ export interface components {
             /** Format: int64 */
             job: number;
             /** @description Sentences that explain why the job is not running, or how it finished. */
-            reasons: string[];
+            reasons: components["schemas"]["Reason"][];
             /** @description The retry that can recover an unsuccessful job. Omitted if there is none. */
             retry?: components["schemas"]["RetryAdvice"];
             /** @enum {string} */
@@ -2088,7 +2135,7 @@ export interface components {
             /** @description True if the job cannot make progress until an operator intervenes or a suitable agent connects. */
             stuck: boolean;
             /** @description Suggested actions, one sentence each. Empty if no action is needed. */
-            suggestions: string[];
+            suggestions: components["schemas"]["Advice"][];
             /** @description The reasons that an operator caused, even if they end automatically: a paused queue, type or limit, or cordons on all eligible agents. */
             warnings?: string[];
         };
@@ -2119,6 +2166,13 @@ export interface components {
         FieldError: {
             /** @description A description of the error. */
             detail: string;
+            /**
+             * Format: int64
+             * @description The 1-based line of the error in a workflow definition.
+             */
+            line?: number;
+            /** @description The description without its location. Present only if detail starts with a line or a position. */
+            message?: string;
             /** @description The location of the error: a JSON pointer into the body, ?name for a query parameter, or the name of a header. */
             pointer: string;
             /**
@@ -3482,6 +3536,8 @@ export interface components {
             errors?: components["schemas"]["FieldError"][];
             /** @description A suggestion for how to fix the problem. */
             hint?: string;
+            /** @description The hint, split around its actions. Omitted if it has none. */
+            hint_parts?: components["schemas"]["AdvicePart"][];
             /**
              * Format: int64
              * @description The ID of the job that the request conflicts with.
@@ -3749,6 +3805,16 @@ export interface components {
              * @example 1h30m
              */
             per: string;
+        };
+        Reason: {
+            /** @description Classifies the reason, such as queue_paused or finished. Later versions may add kinds. */
+            kind: string;
+            /** @description The same sentence, split around its actions. Omitted if it has none. */
+            parts?: components["schemas"]["AdvicePart"][];
+            /** @description The other resource that the reason is about, if any, such as the paused queue. */
+            subject?: components["schemas"]["Subject"];
+            /** @description The whole sentence. */
+            text: string;
         };
         ReasonRequest: {
             /** @description The reason for the action. */
@@ -4183,7 +4249,7 @@ export interface components {
         };
         RunExplanation: {
             /** @description Sentences that explain why the run is unfinished and what you can do, or how it finished. */
-            reasons: string[];
+            reasons: components["schemas"]["Reason"][];
             /**
              * @description The run's current state.
              * @enum {string}
@@ -5359,13 +5425,13 @@ export interface components {
             /** @description The error that POST /v1/jobs would return. */
             problem?: components["schemas"]["Problem"];
             /** @description Sentences that explain the predicted outcome. */
-            reasons: string[];
+            reasons: components["schemas"]["Reason"][];
             /** @description True if the job could not make progress until an operator intervenes or a suitable agent connects. */
             stuck: boolean;
             /** @description The submission as it would be stored, with the job type's defaults applied and without the payload. */
             submission?: components["schemas"]["Spec"];
             /** @description Suggested actions, one sentence each. Empty if no action is needed. */
-            suggestions: string[];
+            suggestions: components["schemas"]["Advice"][];
         };
         SystemLimit: {
             /** @description A description of the limit. */

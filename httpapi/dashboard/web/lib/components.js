@@ -1,6 +1,7 @@
 // Shared components: loading and error states, state badges, cards, page headers and detail lists.
 
 import { cx, html } from "./ui.js";
+import { AdviceActions } from "./advice.js";
 
 /** @import { Children } from "./ui.js" */
 
@@ -11,10 +12,12 @@ export const Loading = () => html`<p class="loading" role="status">Loading…</p
  * @param {{error: Error, retry?: () => void}} props
  */
 export function ErrorMessage({ error, retry }) {
-  const { hint, reference, status } = /** @type {import("./api.js").Problem} */ (error);
+  const { hint, hintParts, reference, status } = /** @type {import("./api.js").Problem} */ (error);
   return html`<div class="failure" role="alert">
     <p><strong>${error.message}</strong></p>
-    ${hint && html`<p>${hint}</p>`} ${reference && html`<p>For details, search the node's log for ${reference}.</p>`}
+    ${hint && html`<p>${hint}</p>`}
+    <${AdviceActions} parts=${hintParts} />
+    ${reference && html`<p>For details, search the node's log for ${reference}.</p>`}
     ${retry && status !== 404 && html`<button type="button" onClick=${retry}>Try again</button>`}
   </div>`;
 }

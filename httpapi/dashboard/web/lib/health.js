@@ -1,6 +1,7 @@
 // The health report: the banner above every page, and the row that shows a condition.
 
 import { html, signal, useEffect } from "./ui.js";
+import { AdviceActions } from "./advice.js";
 import { get, namespace } from "./api.js";
 import { autoRefresh } from "./auto-refresh.js";
 import { now, Time } from "./format.js";
@@ -104,6 +105,7 @@ export const ConditionRow = ({ of: c, action }) =>
       <p>
         ${withCode(c.fix)}${" "}<a href=${"docs/operations/health#" + c.kind} target="_blank" rel="noopener">Runbook</a>
       </p>
+      <${AdviceActions} parts=${c.fix_parts} />
     </details>
     ${c.since && html`<small><${Time} at=${c.since} ago /></small>`} ${action}
     ${c.page && html`<${Link} optional class="button" href=${pageOf(c)}>View</>`}

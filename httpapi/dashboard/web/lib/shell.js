@@ -1,6 +1,7 @@
 // The layout around every page: the menu, the namespace picker and the connection status.
 
 import { cx, html, signal, useEffect, useErrorBoundary, useState } from "./ui.js";
+import { AdviceActions } from "./advice.js";
 import { sitemap } from "./sitemap.js";
 import { hasPermission, principal, principalError } from "./access.js";
 import { namespace, stale } from "./api.js";
@@ -94,7 +95,7 @@ function Shell() {
       ${stale.value && html`<p class="stale" role="status">This node is out of sync, so this page may be stale.</p>`}
       ${found ? html`<${PageView} key=${currentRoute.value.path + namespace.value} page=${found.page} params=${found.params} />` : html`<${NotFoundPage} />`}
     </main>
-    <${Toasts} /><${Dialogs} />`;
+    <${Toasts} HintActions=${AdviceActions} /><${Dialogs} />`;
 }
 
 /** @param {Event} e */

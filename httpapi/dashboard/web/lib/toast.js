@@ -11,6 +11,7 @@ import { Icon } from "./icons.js";
  * @property {Children} text
  * @property {"done" | "error" | "busy"} [kind]
  * @property {Children} [detail]
+ * @property {import("./api.js").Problem["hintParts"]} [hintParts]
  * @property {number} [progress]  The completed fraction, from 0 to 1.
  * @property {{label: string, run: () => void}} [action]  An optional button, such as Undo, Stop or View.
  */
@@ -46,17 +47,27 @@ export function toast(toast) {
  */
 export function toastError(err, actionName) {
   const p = /** @type {import("./api.js").Problem} */ (err);
-  toast({ kind: "error", text: actionName ? `${actionName}: ${p.message}` : p.message, detail: p.hint });
+  toast({
+    kind: "error",
+    text: actionName ? `${actionName}: ${p.message}` : p.message,
+    detail: p.hint,
+    hintParts: p.hintParts,
+  });
 }
 
-/** Renders the toasts. Mount this component only once in the application. */
-export const Toasts = () =>
+/**
+ * Renders the toasts. Mount this component only once in the application.
+ * @param {{HintActions?: Function}} props  HintActions renders the actions of an error. It cannot be imported
+ *   here, because actions show toasts.
+ */
+export const Toasts = ({ HintActions }) =>
   html`<div class="toasts" role="status" aria-live="polite">
     ${toasts.value.map(
       ({ id, toast: t }) =>
         html`<div key=${id} class=${"toast " + (t.kind ?? "done")}>
           <div>
             ${t.text} ${t.detail && html`<small>${t.detail}</small>`}
+            ${HintActions && html`<${HintActions} parts=${t.hintParts} />`}
             ${t.progress !== undefined && html`<progress max="1" value=${t.progress} aria-label="Progress"></progress>`}
           </div>
           ${t.action && html`<button type="button" onClick=${() => dismiss(id, t.action?.run)}>${t.action.label}</button>`}

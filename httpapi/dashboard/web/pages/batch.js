@@ -1,16 +1,16 @@
 // The batch page: a batch's progress, the reasons it has not finished, and its callback jobs.
 
 import { h, html } from "../lib/ui.js";
+import { Reasons } from "../lib/advice.js";
 import { principal } from "../lib/access.js";
 import { Actions } from "../lib/action.js";
 import { path, request } from "../lib/api.js";
 import { useResource } from "../lib/resource.js";
 import { link } from "../lib/router.js";
 import { Card, DetailList, PageHeader, loaded, StateBadge } from "../lib/components.js";
-import { Sentence, Time, Elapsed, formatCount, formatNumber } from "../lib/format.js";
+import { Time, Elapsed, formatCount, formatNumber } from "../lib/format.js";
 import { Link, returnToList } from "../lib/link.js";
 import { StateCountsBar, sumStates } from "./state-counts.js";
-import { Suggestions } from "./suggestions.js";
 
 /** @import { Children } from "../lib/ui.js" */
 /** @import { Api } from "../lib/api_gen.js" */
@@ -76,7 +76,7 @@ function BatchDetails({ batch: b }) {
       <${StateCountsBar} counts=${b.jobs} total=${b.progress.total} words />
       ${bad > 0 && html`<p><${Link} optional href=${link("dead-letters", { filter: "batch=" + b.id })}>View ${formatCount(bad, "failed job")}</></p>`}
     </>
-    ${!!why?.reasons.length && html`<section class="card why" aria-label="Why the batch has not finished">${why.reasons.map((r) => html`<p><${Sentence} text=${r} /></p>`)}<${Suggestions} of=${why.suggestions} subject=${b.id} /></section>`}
+    ${!!why?.reasons.length && html`<section class="card why" aria-label="Why the batch has not finished"><${Reasons} reasons=${why.reasons} suggestions=${why.suggestions} /></section>`}
     <${Card} title="Details">
       <${DetailList}
         of=${[

@@ -186,7 +186,7 @@ function DryRunPreview({ job }) {
   }[seen.outcome];
   return html`<section class=${"card why " + look} role="status" aria-label="Dry run result">
     <p><b>${summary}</b></p>
-    ${[...seen.reasons, ...seen.suggestions].map((r) => html`<p>${r}</p>`)}
+    ${[...seen.reasons, ...seen.suggestions].map((r) => html`<p>${r.text}</p>`)}
     ${seen.outcome === "reject" && html`<p>${seen.problem?.detail}</p>`}
   </section>`;
 }

@@ -1,6 +1,7 @@
 // The job page: a job's state, attempts, log, payload and result.
 
 import { h, html, useState } from "../lib/ui.js";
+import { Reasons } from "../lib/advice.js";
 import { jobTarget, hasPermission, principal } from "../lib/access.js";
 import { Actions } from "../lib/action.js";
 import { path } from "../lib/api.js";
@@ -8,7 +9,7 @@ import { JsonView } from "../lib/json-view.js";
 import { useResource } from "../lib/resource.js";
 import { link } from "../lib/router.js";
 import { Card, DetailList, PageHeader, loaded, Loading, StateBadge } from "../lib/components.js";
-import { formatBytes, formatDuration, now, Sentence, Time } from "../lib/format.js";
+import { formatBytes, formatDuration, now, Time } from "../lib/format.js";
 import { Link } from "../lib/link.js";
 import { isCleaningUp, jobActions } from "./job-actions.js";
 import { Attempts } from "./job-attempts.js";
@@ -17,7 +18,6 @@ import { useJobStream } from "./job-stream.js";
 import { Log } from "./job-log.js";
 import { Output } from "./job-output.js";
 import { Ancestors, Steps } from "./job-steps.js";
-import { Suggestions } from "./suggestions.js";
 import { WatchTokenAction } from "./watch-token.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
@@ -101,15 +101,14 @@ function Explanation({ job, why }) {
   const bad = ["failed", "timed_out"].includes(job.state);
   const e = job.error;
   const delay = job.ready_at && !job.finished_at && !job.steps?.suspended ? Date.parse(job.ready_at) - now.value : 0;
-  // The first reason for a failed job only repeats the job's state.
-  const reasons = data?.reasons.slice(bad && data.state === job.state ? 1 : 0) ?? [];
+  // The error of a failed job already shows that it has finished.
+  const reasons = data?.reasons.filter((r) => !(bad && r.kind === "finished")) ?? [];
   return html`<section
     class=${"card why " + (bad ? "bad" : data?.stuck ? "waiting" : "")}
     aria-label="Why the job is not running"
   >
     ${bad && e && html`<p class="error-text"><b>${e.kind}</b> ${e.message}</p>`}
-    ${reasons.map((r) => html`<p><${Sentence} text=${r} /></p>`)}
-    <${Suggestions} of=${data?.suggestions ?? []} subject=${job.id} />
+    <${Reasons} reasons=${reasons} suggestions=${data?.suggestions} />
     ${delay > 0 && html`<p>The job is eligible to run in ${formatDuration(delay)}.</p>`}
     ${
       e?.stack &&

@@ -2,6 +2,7 @@
 // is waiting for, the targets of its rollouts, and the available actions.
 
 import { h, html, useEffect } from "../lib/ui.js";
+import { Reasons } from "../lib/advice.js";
 import { runTarget } from "../lib/access.js";
 import { Actions } from "../lib/action.js";
 import { cliFlags, path, request } from "../lib/api.js";
@@ -9,7 +10,7 @@ import { JsonView } from "../lib/json-view.js";
 import { useResource } from "../lib/resource.js";
 import { navigate, link, setQuery } from "../lib/router.js";
 import { Card, DetailList, PageHeader, loaded, StateBadge } from "../lib/components.js";
-import { Sentence, Time, Elapsed } from "../lib/format.js";
+import { Time, Elapsed } from "../lib/format.js";
 import { Link } from "../lib/link.js";
 import { Graph } from "./workflow-graph.js";
 import { PendingInputs } from "./run-approvals.js";
@@ -281,6 +282,6 @@ function RunExplanation({ run }) {
   const { data } = useResource(path("/v1/runs/{id}/explain", run.id), { watch: ["run:" + run.id] });
   if (!data?.reasons.length) return null;
   return html`<section class="card why" aria-label="Why the run has not finished">
-    ${data.reasons.map((r) => html`<p><${Sentence} text=${r} /></p>`)}
+    <${Reasons} reasons=${data.reasons} />
   </section>`;
 }

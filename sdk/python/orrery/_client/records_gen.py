@@ -8,6 +8,41 @@ from typing import Any, Literal
 from .record import JobBase, Record, Waitable
 
 
+class Action(Record):
+    args: dict[str, str]
+    """The other arguments that are known, such as a step's name or a list's filters."""
+    body: str | None
+    """The request's JSON text, if it has a body."""
+    command: list[str]
+    """The arguments of the equivalent orrery command, without the namespace."""
+    kind: Literal["approve_request", "approve_step", "cancel_job", "change_setting", "close_batch", "create_namespace", "declare_limit", "delete_agent", "delete_alert", "delete_schedule", "explain_job", "explain_run", "force_cancel_job", "force_retry_run", "force_retry_run_from", "label_agent", "list_agents", "list_alerts", "list_batches", "list_channels", "list_dead_letters", "list_deliveries", "list_jobs", "list_limits", "list_operations", "list_queues", "list_retrying_jobs", "list_runs", "list_schedules", "list_ticks", "list_types", "list_workflows", "pause_type", "pin_job", "promote_job", "restart_agent", "resume_cluster", "resume_job", "resume_limit", "resume_queue", "resume_run", "resume_type", "retry_dead_letters", "retry_job", "retry_job_from", "retry_job_only", "retry_job_recorded", "retry_run", "retry_run_from", "run_schedule", "set_concurrency", "set_rate", "set_twin", "set_weight", "show_channel", "show_cluster", "show_job", "show_quotas", "show_run", "show_schedule", "shut_down_agent", "signal_job", "signal_run", "terminate_run", "test_channel", "uncordon_agent", "wait_for_job", "watch_rollout"]
+    """What to do. Later versions may add kinds."""
+    method: str
+    """The method of the HTTP request that performs the action."""
+    namespace: str | None
+    """The namespace to act in. If omitted, it is that of the request that returned the action."""
+    path: str
+    """The request's path and query, without the namespace."""
+    placeholders: list[str]
+    """The words, such as STEP, that the user must replace in the request or the command."""
+    subject: str | None
+    """The ID or name of the resource to act on. Omitted if there is none, or the user must choose it."""
+
+
+class Advice(Record):
+    parts: list[AdvicePart]
+    """The same sentence, split around its actions. Omitted if it has none."""
+    text: str
+    """The whole sentence."""
+
+
+class AdvicePart(Record):
+    action: Action | None
+    """What the text stands for. A client can show it in its own way, such as with a button."""
+    text: str
+    """The part's wording. For an action, it is an HTTP request or a command line."""
+
+
 class AgentActionResult(Record):
     agents: list[str]
     """The IDs of the matching agents."""
@@ -416,14 +451,14 @@ class Event(Record):
 
 class Explanation(Record):
     job: int
-    reasons: list[str]
+    reasons: list[Reason]
     """Sentences that explain why the job is not running, or how it finished."""
     retry: RetryAdvice | None
     """The retry that can recover an unsuccessful job. Omitted if there is none."""
     state: Literal["scheduled", "pending", "dispatched", "running", "completed", "failed", "timed_out", "cancelled", "expired"]
     stuck: bool
     """True if the job cannot make progress until an operator intervenes or a suitable agent connects."""
-    suggestions: list[str]
+    suggestions: list[Advice]
     """Suggested actions, one sentence each. Empty if no action is needed."""
     warnings: list[str]
     """The reasons that an operator caused, even if they end automatically: a paused queue, type or limit,
@@ -453,6 +488,10 @@ class FailureRecord(Record):
 class FieldError(Record):
     detail: str
     """A description of the error."""
+    line: int | None
+    """The 1-based line of the error in a workflow definition."""
+    message: str | None
+    """The description without its location. Present only if detail starts with a line or a position."""
     pointer: str
     """The location of the error: a JSON pointer into the body, ?name for a query parameter, or the name of
     a header."""
@@ -797,6 +836,8 @@ class Problem(Record):
     """The validation errors of the request."""
     hint: str | None
     """A suggestion for how to fix the problem."""
+    hint_parts: list[AdvicePart]
+    """The hint, split around its actions. Omitted if it has none."""
     job: int | None
     """The ID of the job that the request conflicts with."""
     reference: str | None
@@ -881,6 +922,17 @@ class Rate(Record):
     """The number of units that the job uses. Defaults to 1."""
     when_full: Literal["queue", "drop", "cancel_oldest", "keep_newest"] | None
     """The action if the rate limit is reached: queue (the default) or drop."""
+
+
+class Reason(Record):
+    kind: str
+    """Classifies the reason, such as queue_paused or finished. Later versions may add kinds."""
+    parts: list[AdvicePart]
+    """The same sentence, split around its actions. Omitted if it has none."""
+    subject: Subject | None
+    """The other resource that the reason is about, if any, such as the paused queue."""
+    text: str
+    """The whole sentence."""
 
 
 class Retention(Record):
@@ -1099,7 +1151,7 @@ class RunError(Record):
 
 
 class RunExplanation(Record):
-    reasons: list[str]
+    reasons: list[Reason]
     """Sentences that explain why the run is unfinished and what you can do, or how it finished."""
     state: Literal["pending", "running", "paused", "stopping", "compensating", "finishing", "completed", "failed", "cancelled", "timed_out"]
     """The run's current state."""

@@ -1,0 +1,48 @@
+package cli
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// adviceText returns a node's sentence with its actions as commands, which keep the user's namespace.
+func (a *app) adviceText(advice job.Advice) string {
+	return advice.Render(func(action job.Action) string {
+		if action.Namespace == "" && a.namespaceFlag != "" {
+			action = action.In(a.namespaceFlag)
+		}
+		return action.AsCommand().Text
+	})
+}
+
+func (a *app) reasonLines(reasons []api.Reason) []string {
+	var lines []string
+	for _, reason := range reasons {
+		lines = append(lines, a.adviceText(reason.Advice))
+	}
+	return lines
+}
+
+func (a *app) printExplanation(reasons []api.Reason, suggestions []job.Advice) {
+	var lines []string
+	for _, suggestion := range suggestions {
+		lines = append(lines, a.adviceText(suggestion))
+	}
+	a.out.PrintSection("reasons", strings.Join(a.reasonLines(reasons), "\n"))
+	a.out.PrintSection("suggestions", strings.Join(lines, "\n"))
+}
+
+// command formats a command for one of the CLI's own hints, in backticks and with the user's namespace.
+func (a *app) command(format string, args ...any) string {
+	return formatCommand(a.namespaceFlag, fmt.Sprintf(format, args...))
+}
+
+func formatCommand(namespace, args string) string {
+	if namespace != "" {
+		args += " --namespace " + quoteForShell(namespace)
+	}
+	return "`orrery " + args + "`"
+}
