@@ -2,12 +2,10 @@ package fsm
 
 import (
 	"context"
-	"errors"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/apply/jobs"
-	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/wording"
 )
 
@@ -26,11 +24,8 @@ func (m *Machine) DryRunSubmit(ctx context.Context, namespace string, c *command
 	a.Namespace = namespace
 	own := *c
 	r, err := a.Submissions.DryRunSubmit(&own)
-	if rejection, ok := errors.AsType[*job.Error](err); ok && fact.In(rejection.Message) {
-		return nil, wording.Error(rejection)
-	}
 	if err != nil {
-		return nil, m.liveStore.HandleReadError(err)
+		return nil, m.liveStore.HandleReadError(wordError(err))
 	}
 	r.Job = wording.Job(r.Job)
 	return r, nil

@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"errors"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/apply/runs"
@@ -70,4 +72,12 @@ func wordResults(results []command.Result) []command.Result {
 		results[i].Err = wording.Error(results[i].Err)
 	}
 	return results
+}
+
+// wordError words err if it is a rejection, and returns any other error unchanged.
+func wordError(err error) error {
+	if rejection, ok := errors.AsType[*job.Error](err); ok && fact.In(rejection.Message) {
+		return wording.Error(rejection)
+	}
+	return err
 }

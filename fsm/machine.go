@@ -18,6 +18,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
+	"github.com/orrery-io/orrery/internal/wording"
 )
 
 // Machine is the replicated state machine and its database. Create it with Open, call Run in a
@@ -311,7 +312,8 @@ func (m *Machine) RecordedRequestResult(r *command.IdempotentRequest, part uint3
 	defer m.liveStore.ApplyMu.Unlock()
 	result, ok, err := m.state.requestLog.Result(r, part, m.state.LastEntryTime)
 	if err != nil {
-		err = m.liveStore.HandleReadError(err)
+		err = m.liveStore.HandleReadError(wordError(err))
 	}
+	result.Err = wording.Error(result.Err)
 	return result, ok, err
 }
