@@ -18,5 +18,6 @@
 // # Files
 //
 //   - transport.go implements raft.Transport.
+//   - split.go divides large requests, so that each part arrives within the timeout.
 //   - stream_layer.go implements the connections and their timeouts.
 package transport

@@ -133,13 +133,28 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, addr raft.ServerAddr
 	return raftquirks.CloseOnFailure(p), nil
 }
 
-// AppendEntries implements raft.Transport. If the node is unreachable, AppendEntries waits for a
+// AppendEntries implements raft.Transport. It sends a large request in parts, and reports success
+// only if the node has accepted all of them.
+func (t *Transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	for _, part := range splitAppend(req) {
+		*resp = raft.AppendEntriesResponse{}
+		if err := t.sendAppend(id, addr, part, resp); err != nil {
+			return err
+		}
+		if !resp.Success {
+			break
+		}
+	}
+	return nil
+}
+
+// sendAppend sends a request as one message. If the node is unreachable, sendAppend waits for a
 // heartbeat to the node to succeed and then resends the request. Heartbeats themselves are not
 // resent.
 //
 // Raft would also retry the request, but its backoff grows to ten seconds. A node that has come
 // back could wait that long for its entries.
-func (t *Transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+func (t *Transport) sendAppend(id raft.ServerID, addr raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	send := func() error { return t.NetworkTransport.AppendEntries(id, t.encodeTarget(id, addr, 0), req, resp) }
 	if !raftquirks.IsHeartbeat(req) {
 		return t.retryAfterHeartbeat(string(id), send)
