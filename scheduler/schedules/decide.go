@@ -17,8 +17,6 @@ type tickDecider struct {
 	schedule *model.Schedule
 	cronRule *cron.Rule
 	now      job.Time
-	// isCancelling reports whether cancellation of a job or run was already requested.
-	isCancelling func(job.ID) bool
 
 	commands []command.Command
 	// tickCursor predicts the schedule's cursor after the commands collected so far are applied. It
@@ -70,9 +68,7 @@ func (d *tickDecider) applyOverlapPolicy(planned job.Time) {
 		// immediately, so the tick must already be in the queue.
 		d.addTick(&command.RecordTick{Planned: planned, Action: job.TickQueued, Reason: "waiting because " + d.describeOpenJobs() + " not finished; cancellation was requested"})
 		for _, id := range row.OpenJobs {
-			if !d.isCancelling(id) {
-				d.addCommand(&command.Cancel{Job: id, Reason: replacedByTickReason(row)})
-			}
+			d.addCommand(&command.Cancel{Job: id, Reason: replacedByTickReason(row)})
 		}
 	default:
 		d.addTick(&command.RecordTick{Planned: planned, Action: job.TickQueued, Reason: "waiting because " + d.describeOpenJobs() + " not finished"})

@@ -155,7 +155,7 @@ func (t *leaderTerm) addScheduleCommands(ctx context.Context, e *scheduleEntry, 
 		t.log.ErrorContext(ctx, "schedule cannot fire because its cron rule is invalid", obs.Schedule(string(e.key)), obs.Err(err))
 		return nil
 	}
-	d := tickDecider{schedule: row, cronRule: rule, now: now, isCancelling: func(id job.ID) bool { return t.isCancelling(ctx, id) }}
+	d := tickDecider{schedule: row, cronRule: rule, now: now}
 	var admitted *jobOrRunAdmission // computed once, then reused for this schedule's other ticks in this pass
 	for _, c := range d.decide() {
 		at := job.Time(0)
@@ -167,6 +167,9 @@ func (t *leaderTerm) addScheduleCommands(ctx context.Context, e *scheduleEntry, 
 			c, err = t.cancelJobOrRunCommand(ctx, v)
 			if err != nil {
 				return err
+			}
+			if c == nil {
+				continue
 			}
 		case *command.RecordTick:
 			if b.full() {
@@ -194,28 +197,31 @@ func (t *leaderTerm) addScheduleCommands(ctx context.Context, e *scheduleEntry, 
 	return nil
 }
 
-// isCancelling reports whether the job or workflow run with the given ID is already being
-// cancelled. It looks up the ID first as a job, and then as a run. The ID can be of either kind,
-// because a schedule can be edited to start a workflow instead of a job, or the reverse.
-func (t *leaderTerm) isCancelling(ctx context.Context, id job.ID) bool {
-	if j, err := t.machine.Job(ctx, id); err == nil {
-		return j.Stopping()
+// cancelJobOrRunCommand returns a command that cancels the job or workflow run whose ID is c.Job. The
+// ID can be of either kind, because a schedule can be edited to start a workflow instead of a job, or
+// the reverse.
+//
+// The command is nil if the job or run is deleted or already stopping. Cancelling a run again would
+// end an operator's pause.
+func (t *leaderTerm) cancelJobOrRunCommand(ctx context.Context, c *command.Cancel) (cancel command.Command, _ error) {
+	j, err := t.machine.Job(ctx, c.Job)
+	if err == nil {
+		if !j.Stopping() {
+			cancel = c
+		}
+		return cancel, nil
 	}
-	r, err := t.machine.WorkflowRun(ctx, id)
-	return err == nil && r.State == job.RunStopping
-}
-
-// cancelJobOrRunCommand returns a command that cancels the job or workflow run whose ID is c.Job.
-// For a job, it returns c itself. For a run, it returns a SendRunMessage command.
-func (t *leaderTerm) cancelJobOrRunCommand(ctx context.Context, c *command.Cancel) (command.Command, error) {
-	_, err := t.machine.WorkflowRun(ctx, c.Job)
-	if job.KindOf(err) == job.NotFound {
-		return c, nil
-	}
-	if err != nil {
+	if job.KindOf(err) != job.NotFound {
 		return nil, err
 	}
-	return &command.SendRunMessage{Run: c.Job, Message: model.RunMessage{Kind: model.RunCancel, Text: c.Reason}}, nil
+	r, err := t.machine.WorkflowRun(ctx, c.Job)
+	if err != nil && job.KindOf(err) != job.NotFound {
+		return nil, err
+	}
+	if r != nil && r.State != job.RunStopping {
+		cancel = &command.SendRunMessage{Run: c.Job, Message: model.RunMessage{Kind: model.RunCancel, Text: c.Reason}}
+	}
+	return cancel, nil
 }
 
 // jobOrRunAdmission is the result of admitting the job or run that a schedule starts.

@@ -34,3 +34,22 @@ func TestTickWaitsForAnUnreadableWorkflow(t *testing.T) {
 		h.wantTickHistory("s", "fired 00:00:10")
 	})
 }
+
+func TestUnreadableJobIsNotCancelled(t *testing.T) {
+	runTest(t, func(h *harness) {
+		h.putSchedule("s", "@every 10s", func(*model.ScheduleSpec) {})
+		h.advanceClock(10 * time.Second)
+		cancel := &command.Cancel{Job: h.firstPendingJob()}
+		h.stopTerm()
+		term := h.service.newTerm(1)
+
+		repair := h.FailReads("jobs")
+		if c, err := term.cancelJobOrRunCommand(h.t.Context(), cancel); err == nil {
+			h.t.Errorf("got the command %v for an unreadable job, want an error", c)
+		}
+		repair()
+		if c, err := term.cancelJobOrRunCommand(h.t.Context(), cancel); err != nil || c != cancel {
+			h.t.Errorf("got %v, %v after the repair, want the cancellation", c, err)
+		}
+	})
+}
