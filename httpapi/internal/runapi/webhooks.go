@@ -188,13 +188,14 @@ func (h *Handler) readDelivery(x *rest.Exchange, hook *workflow.WebhookTrigger, 
 // findWebhookTrigger finds the workflow that uses the named webhook. It returns the workflow's name
 // and the matching trigger. The trigger is nil if no workflow uses the webhook.
 func (h *Handler) findWebhookTrigger(ctx context.Context, namespace, name string) (string, *workflow.Trigger, error) {
+	var readErr error // matters only if no readable workflow uses the webhook
 	for _, row := range h.Machine.Workflows() {
 		if !row.HasTriggers || row.Namespace != namespace {
 			continue
 		}
 		d, err := h.Definitions.Get(ctx, row.Key(), row.Version)
 		if leader.IsReadError(err) {
-			return "", nil, err
+			readErr = err
 		}
 		if err != nil {
 			continue // an unusable definition must not disable the webhooks of other workflows
@@ -205,7 +206,7 @@ func (h *Handler) findWebhookTrigger(ctx context.Context, namespace, name string
 			}
 		}
 	}
-	return "", nil, nil
+	return "", nil, readErr
 }
 
 // CheckWebhooksUnique returns an error if another workflow in the namespace already uses one of the
