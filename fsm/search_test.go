@@ -10,6 +10,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/testing/testenv"
 )
@@ -160,6 +161,31 @@ func (ha *harness) listAllPages(f model.JobFilter, timeout time.Duration) (ids [
 			ha.t.Fatalf("the cursor did not advance: %d is followed by %d", after, page.NextAfterID)
 		}
 		after = page.NextAfterID
+	}
+}
+
+func TestBulkSelectionMatchesSentencesAndCachesFacts(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t, Config{})
+	dependency := h.mustApply(submitCommand(nil)).Job
+	id := h.mustApply(dependentSubmit(dependency)).Job
+	h.mustApply(&command.Cancel{Job: dependency})
+	h.wantJobState(id, job.Failed)
+	filter := model.JobFilter{Text: h.job(id).Error.Message}
+	h.flush()
+	h.reopen()
+	for _, cache := range []string{"cold", "warm"} {
+		selected, _, err := h.machine.Query().SelectJobRevisions(t.Context(), filter, 0, id, 10, time.Minute)
+		if err != nil || len(selected) != 1 || selected[0].ID != id {
+			t.Errorf("%s cache: selected %v (error %v), want job %d", cache, selected, err, id)
+		}
+		stored, err := h.machine.liveStore.Job(t.Context(), id)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !fact.In(stored.Error.Message) {
+			t.Errorf("%s cache: apply would read %q, want a fact", cache, stored.Error.Message)
+		}
 	}
 }
 

@@ -163,7 +163,7 @@ func (rd *Reader) groupDeadLettersByScan(ctx context.Context, f *model.JobFilter
 				one := DeadLetterGroup{ID: j.ErrorGroup, Type: j.Type, Count: 1, FirstFailedAt: j.FinishedAt, LastFailedAt: j.FinishedAt, NewestJob: j.ID, Trend: record.ErrorTrend{1}}
 				if j.Error != nil {
 					one.ErrorKind = j.Error.Kind
-					one.NewestMessage = record.TruncateEventDetail(j.Error.Message)
+					one.NewestMessage = wording.Text(record.TruncateEventDetail(j.Error.Message))
 				}
 				if j.Owned() {
 					one.Owned = 1

@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/wording"
 )
 
 // maxJobPageBytes is a soft limit on the total size of a page of jobs. A page can exceed it by one
@@ -57,7 +58,7 @@ func (rd *Reader) ListJobs(ctx context.Context, f model.JobFilter, after job.ID,
 				page.NextAfterID = page.Jobs[n-1].ID
 				return nil
 			}
-			page.Jobs = append(page.Jobs, j)
+			page.Jobs = append(page.Jobs, wording.Job(j))
 			size += record.JobSize(j)
 		}
 	})
@@ -106,7 +107,7 @@ func (rd *Reader) SelectJobRevisions(ctx context.Context, f model.JobFilter, aft
 			}
 			reached = j.ID
 			j = rd.live.Tables.Jobs.CacheIfAbsent(j.ID, j)
-			if j != nil && f.Matches(j) {
+			if j != nil && s.matches(j) {
 				jobs = append(jobs, JobRevision{j.ID, j.Rev})
 			}
 			if len(jobs) == limit {

@@ -253,16 +253,20 @@ func (js *jobSearch) scanPacked(s *sourceCursor) error {
 		if !js.rawDocMayMatch(doc) {
 			continue
 		}
-		j, err := decodeJob(doc)
+		j, err := record.DecodeDoc[model.Job](doc)
 		if err != nil {
 			return err
 		}
-		if js.filter.Matches(j) {
+		if js.matches(j) {
 			s.bufferedMatches = append(s.bufferedMatches, j)
 		}
 	}
 	return nil
 }
+
+// matches tests a stored row as users see it. The search itself returns rows as they are stored, because
+// they may enter the job cache, and apply would then store sentences on this node only.
+func (js *jobSearch) matches(j *model.Job) bool { return js.filter.Matches(wording.Job(j)) }
 
 // needsDocument reports whether the filter can be evaluated only by decoding job documents.
 func (js *jobSearch) needsDocument() bool { return len(js.filter.Metadata) > 0 || js.filter.Text != "" }
@@ -339,8 +343,8 @@ func (js *jobSearch) readRows(ctx context.Context, s *sourceCursor) error {
 		if err != nil || !js.rawDocMayMatch(doc) {
 			return true, err
 		}
-		j, err := decodeJob(doc)
-		if err != nil || js.needsDocument() && !js.filter.Matches(j) {
+		j, err := record.DecodeDoc[model.Job](doc)
+		if err != nil || js.needsDocument() && !js.matches(j) {
 			return true, err
 		}
 		s.bufferedMatches = append(s.bufferedMatches, j)
@@ -421,9 +425,4 @@ func lowerASCII(c byte) byte {
 		return c + 'a' - 'A'
 	}
 	return c
-}
-
-func decodeJob(doc []byte) (*model.Job, error) {
-	j, err := record.DecodeDoc[model.Job](doc)
-	return wording.Job(j), err
 }
