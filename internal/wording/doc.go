@@ -1,5 +1,6 @@
 // Package wording is the catalog of sentences and advice for the codes in package fact. The state machine
-// never stores its output, so a change here needs no cluster version.
+// never stores its output, so a change here needs no cluster version. However, the errors that durable
+// steps replay must never change; TestReplayedErrorsKeepTheirWording lists them.
 //
 // Package fsm words results, rows and events before it returns them, so its callers see ordinary text.
 // The exception is an agent's history, which has only one reader.

@@ -65,6 +65,34 @@ func TestText(t *testing.T) {
 	}
 }
 
+// These facts can be the recorded error of a step or child. A handler may pass the message to a later
+// step, so rewording one would break guarantee 10 for unfinished jobs. Add a new code instead.
+func TestReplayedErrorsKeepTheirWording(t *testing.T) {
+	t.Parallel()
+	for _, tc := range []struct{ stored, want string }{
+		{fact.CancelledByRun.Text(7), "cancelled by run 7"},
+		{fact.ChildFinished.Text("expired"), "the job finished with the state expired"},
+		{fact.ChildOutputTooLarge.Text(), "the run completed, but its output was too large to store"},
+		{fact.ChildRunCancelled.Text(), "the run was cancelled"},
+		{fact.ChildrenTimedOut.Text(2, 3), "2 of 3 children had not finished by the step's deadline"},
+		{fact.CleanupSkipped.Text("a"), `the cancellation stopped step "a", which may be part of the cleanup; put all cleanup steps inside shield`},
+		{fact.CleanupTimedOut.Text("1m"), "the handler did not finish its cleanup within 1m"},
+		{fact.HistoryTooLarge.Text(8), "the results of the job's steps and children would exceed the history_size limit of 8 MiB; store large results elsewhere, return references, and submit a new job"},
+		{fact.JobCancelled.Text(), "the job was cancelled"},
+		{fact.NoSignal.Text(), "no signal was received"},
+		{fact.ParentContinued.Text(7), "its parent, job 7, continued as new"},
+		{fact.ParentFinished.Text(7, "failed"), "its parent, job 7, finished (state: failed)"},
+		{fact.ParentHistoryFull.Text(7), "the history of its parent, job 7, is full"},
+		{fact.ParentRetried.Text(7), "its parent, job 7, was retried from an earlier step"},
+		{fact.ParentStepFailed.Text("timeout", 7, "a"), `timeout in parent job 7, step "a"`},
+		{fact.RaceLost.Text("a", 7), `another branch won step "a" of job 7`},
+	} {
+		if got := Text(tc.stored); got != tc.want {
+			t.Errorf("a replay would give %q, but earlier attempts got %q", got, tc.want)
+		}
+	}
+}
+
 func TestWrappedRejectionKeepsItsCodeAndAction(t *testing.T) {
 	t.Parallel()
 	err := Error(fact.ItemRejected.Wrap(fact.JobPaused.Reject(7), 2))
