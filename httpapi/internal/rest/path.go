@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -109,6 +110,9 @@ func (x *Exchange) ParsePath() error {
 		default:
 			return InvalidName(text, p.noun, problem)
 		}
+	}
+	if !utf8.ValidString(x.Request.URL.Path) { // it could be mistaken for a fact
+		return BadRequest("invalid_name", "the URL's path must be valid UTF-8")
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
@@ -23,7 +24,7 @@ type Query struct {
 }
 
 // ParseQuery parses a query string. It rejects any parameter that is not in the list of known
-// names.
+// names, and invalid UTF-8, which could be mistaken for a fact.
 func ParseQuery(raw string, known []string) (*Query, error) {
 	values, err := url.ParseQuery(raw)
 	if err != nil {
@@ -33,6 +34,8 @@ func ParseQuery(raw string, known []string) (*Query, error) {
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		if !MatchesNameOrWildcard(known, name) {
 			q.AddErrorf("unknown_parameter", name, "is not a known parameter%s", SpellingHint(q.errorCollector.FieldErrors, name, known))
+		} else if !utf8.ValidString(strings.Join(values[name], ",")) {
+			q.AddErrorf("invalid_value", name, "must be valid UTF-8")
 		}
 	}
 	return q, q.Err()
