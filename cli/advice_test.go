@@ -225,6 +225,23 @@ func (n *actionNode) sendRequest(action job.Action) string {
 	return string(body)
 }
 
+func TestMentionedCommandsKeepTheNamespace(t *testing.T) {
+	t.Parallel()
+	a := &app{namespaceFlag: "team"}
+	for want, advice := range map[string]job.Advice{
+		"run `orrery --namespace team agent enrollment revoke` first": {Text: "run `orrery agent enrollment revoke` first"},
+		"`orrery --namespace team rollout rollback 7 --yes`":          {Text: "`orrery rollout rollback 7 --yes`"},
+		"`orrery secret set s --namespace other`":                     {Text: "`orrery secret set s --namespace other`"},
+		"`orrery identity grant`":                                     {Text: "`orrery identity grant`"},
+
+		"`orrery channel ls --namespace team` or `orrery --namespace team channel set`": job.Advisef("%s or `orrery channel set`", job.ActionListChannels.Action()),
+	} {
+		if got := a.adviceText(advice); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
 // TestDashboardActionsFile checks the file that gives the same actions to the dashboard's tests.
 func TestDashboardActionsFile(t *testing.T) {
 	t.Parallel()

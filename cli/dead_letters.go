@@ -250,7 +250,7 @@ func (a *app) retryOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, arg
 		return err
 	}
 	if skipped := r.Matched - r.Changed - int64(len(r.NeedStep)); sel.Filter != nil && f.action == job.BulkRetry && skipped > 0 {
-		a.out.StderrPrintf("%d skipped: %s\n", skipped, retrySkipReasons)
+		a.out.StderrPrintf("%d skipped: %s\n", skipped, a.qualifyMentions(retrySkipReasons))
 	}
 	if len(r.NeedStep) > 0 {
 		return a.needStepError(r.NeedStep)

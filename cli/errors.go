@@ -24,7 +24,7 @@ func (a *app) reportError(err error) int {
 	}
 	if e, ok := errors.AsType[*exit.Error](err); ok {
 		if e.Message != "" {
-			printError(w, e.Message, e.Hint)
+			printError(w, a.qualifyMentions(e.Message), a.qualifyMentions(e.Hint))
 		}
 		return e.Code
 	}
@@ -32,7 +32,7 @@ func (a *app) reportError(err error) int {
 		// If err wraps the client error with extra context, as in "schedule nightly: ...", keep
 		// that prefix. Print it before the client error's message.
 		prefix, _ := strings.CutSuffix(err.Error(), e.Error())
-		printError(w, prefix+e.Message(), a.clientErrorHint(e))
+		printError(w, prefix+a.qualifyMentions(e.Message()), a.clientErrorHint(e))
 		if e.Kind() == job.Invalid && e.Status <= http.StatusBadRequest {
 			return exit.Usage // the node rejected an invalid argument
 		}

@@ -143,12 +143,12 @@ func (p *rolloutProgress) print(s *rolloutStatus) {
 	}
 	p.printIfChanged("status", name, p.app.rolloutWaitText(r))
 	if time.Since(p.lastPrintedAt) >= quietPeriod && p.lastPrinted["status"] == "" {
-		p.printIfChanged("slow", name, slowTargetsText(s))
+		p.printIfChanged("slow", name, p.app.slowTargetsText(s))
 	}
 }
 
 // slowTargetsText names the running targets. They may be waiting for a lock, an approval or a cordoned agent.
-func slowTargetsText(s *rolloutStatus) string {
+func (a *app) slowTargetsText(s *rolloutStatus) string {
 	var running []api.RolloutTarget
 	for _, step := range s.Steps {
 		running = append(running, slices.DeleteFunc(slices.Clone(step.Targets), func(t api.RolloutTarget) bool { return t.State != api.TargetRunning })...)
@@ -156,11 +156,11 @@ func slowTargetsText(s *rolloutStatus) string {
 	if len(running) == 0 {
 		return ""
 	}
-	command := fmt.Sprint("orrery run explain ", running[0].Run)
+	command := a.command("run explain %d", running[0].Run)
 	if running[0].Job != 0 {
-		command = fmt.Sprint("orrery job explain ", running[0].Job)
+		command = a.command("job explain %d", running[0].Job)
 	}
-	return fmt.Sprintf("is still working on %s; to see what %s is doing, use `%s`",
+	return fmt.Sprintf("is still working on %s; to see what %s is doing, use %s",
 		output.CollapseAndTruncate(strings.Join(agentIDs(running), ", "), 200), running[0].Agent, command)
 }
 
@@ -257,7 +257,7 @@ func (a *app) printTargetGroups(targets []api.RolloutTarget, describe func(api.R
 		label, err := describe(t)
 		g := group{label: label}
 		if err != nil {
-			g.errorText = runErrorMessage(err)
+			g.errorText = a.qualifyMentions(runErrorMessage(err))
 		}
 		if label == "" {
 			continue
