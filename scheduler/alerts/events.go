@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
 // feedTypes maps the event types that only alerts have to the types in the feed.
@@ -146,10 +147,16 @@ func reportsFailure(e *model.Event) bool {
 // subjectName returns the name to display for the subject of e. It also reports whether that is the
 // internal run of a loop item, which would be mistaken for a run of the whole workflow.
 func (t *term) subjectName(ctx context.Context, e *model.Event) (name string, isIteration bool) {
-	if e.Subject.Kind == job.KindRun {
-		if r, err := t.cfg.Machine.WorkflowRun(ctx, e.Subject.ID); err == nil {
-			return r.Title(), r.LoopStep != ""
-		}
+	if e.Subject.Kind != job.KindRun {
+		return e.Subject.Name, false
+	}
+	r, err := t.cfg.Machine.WorkflowRun(ctx, e.Subject.ID)
+	if err == nil {
+		return r.Title(), r.LoopStep != ""
+	}
+	// The event is reported anyway. Waiting for one unreadable run would block every alert on events.
+	if job.KindOf(err) != job.NotFound && ctx.Err() == nil {
+		t.cfg.Log.ErrorContext(ctx, "failed to read a run for an alert", obs.RunID(e.Subject.ID), obs.Err(err))
 	}
 	return e.Subject.Name, false
 }
