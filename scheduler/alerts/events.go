@@ -139,9 +139,10 @@ func (t *term) countEvent(ctx context.Context, e *model.Event, subscribers []sub
 	}
 }
 
-// reportsFailure examines a run.ended or batch.ended event, whose detail starts with the final state.
+// reportsFailure examines a run.ended or batch.ended event.
 func reportsFailure(e *model.Event) bool {
-	return strings.HasPrefix(e.Detail, job.RunFailed.String()) || strings.HasPrefix(e.Detail, job.RunTimedOut.String())
+	state, _ := e.Ending()
+	return state == job.RunFailed.String() || state == job.RunTimedOut.String()
 }
 
 // subjectName returns the name to display for the subject of e. It also reports whether that is the
@@ -183,10 +184,13 @@ func eventProblem(kind, subject string, e *model.Event) model.AlertProblem {
 	case job.KindSchedule:
 		p.Schedule = subject
 	}
-	detail, _, _ := strings.Cut(strings.TrimSpace(e.Detail), "\n")
+	detail := e.Detail
 	if kind == job.AlertRunFailed {
-		detail = strings.TrimPrefix(detail, "failed: ")
+		if state, cause := e.Ending(); state == job.RunFailed.String() {
+			detail = cmp.Or(cause, state)
+		}
 	}
+	detail, _, _ = strings.Cut(strings.TrimSpace(detail), "\n")
 	p.Cause = plainCause(joinNonEmpty(": ", subject, detail))
 	p.ID = problemID(kind, p.Namespace, p.Type, p.Workflow, p.Schedule, model.NormalizeErrorMessage(detail))
 	return p

@@ -131,9 +131,9 @@ func batchEndDetail(b *model.Batch) string {
 	text := b.State.String()
 	switch {
 	case b.State == job.BatchCancelled && b.CancelReason != "":
-		text += ": " + b.CancelReason
+		text += model.EndingSeparator + b.CancelReason
 	case b.State == job.BatchFailed:
-		text += ": " + fact.BatchFailed.Text(b.Jobs.Total()-b.Jobs[job.Completed], b.Jobs.Total(), fact.Optional(b.Batches.Failed))
+		text += model.EndingSeparator + fact.BatchFailed.Text(b.Jobs.Total()-b.Jobs[job.Completed], b.Jobs.Total(), fact.Optional(b.Batches.Failed))
 	}
 	return text
 }
