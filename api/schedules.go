@@ -81,6 +81,8 @@ type Schedule struct {
 	Summary string `json:"summary"`
 	// Warnings about potentially surprising behavior of the schedule. Omitted in schedule lists.
 	Warnings []string `json:"warnings,omitempty"`
+	// The warning that explains why the schedule's job or run would be rejected, if any.
+	Rejection string `json:"rejection,omitempty"`
 }
 
 // ScheduleList is a page of schedules, ordered by name.

@@ -2095,6 +2095,8 @@ var fieldDocs = map[string]string{
 
 	"api.Schedule.warnings": "Warnings about potentially surprising behavior of the schedule. Omitted in schedule lists.",
 
+	"api.Schedule.rejection": "The warning that explains why the schedule's job or run would be rejected, if any.",
+
 	"api.ScheduleList.next_cursor": "Pass this value as the cursor parameter to get the next page. Absent on the last page.",
 
 	"api.SchedulePreviewRequest.name": "The name that the schedule will have. Hashed (H) expressions and jitter depend on it.",

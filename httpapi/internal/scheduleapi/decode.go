@@ -39,7 +39,7 @@ func writableScheduleFields() []string { return scheduleFields(new(model.Schedul
 func readOnlyScheduleFields() []string {
 	return []string{
 		"id", "namespace", "name", "revision", "created_at", "updated_at", "updated_by", "anchor", "paused", "pause_reason", "paused_at", "paused_until", "paused_by",
-		"next_at", "queued", "open", "open_jobs", "ticks", "last_tick", "last_job", "outcomes", "overdue", "state", "summary", "warnings", "agent_revision",
+		"next_at", "queued", "open", "open_jobs", "ticks", "last_tick", "last_job", "outcomes", "overdue", "state", "summary", "warnings", "rejection", "agent_revision",
 	}
 }
 

@@ -36,7 +36,8 @@ func (h *Handler) previewSchedule(x *rest.Exchange, body rest.Body[api.ScheduleP
 	if p.from != 0 {
 		after = p.from - 1 // include a tick that falls exactly at p.from
 	}
-	resp := api.SchedulePreview{Summary: rule.Describe(), ExpandedExpressions: rule.Expressions(), Warnings: h.scheduleWarnings(x.Principal, rule, preview, now)}
+	resp := api.SchedulePreview{Summary: rule.Describe(), ExpandedExpressions: rule.Expressions()}
+	resp.Warnings, _ = h.scheduleWarnings(x.Principal, rule, preview, now)
 	if resp.Warnings == nil {
 		resp.Warnings = []string{}
 	}

@@ -1,6 +1,7 @@
 package scheduleapi
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -66,7 +67,7 @@ func (h *Handler) scheduleView(p access.Principal, row *model.Schedule, now job.
 		s.NextAt = due.NextTick(rule, max(row.PausedUntil, row.TickCursor))
 	}
 	if warn {
-		s.Warnings = h.scheduleWarnings(p, rule, effective, now)
+		s.Warnings, s.Rejection = h.scheduleWarnings(p, rule, effective, now)
 	}
 	return s
 }
@@ -75,33 +76,37 @@ func (h *Handler) scheduleView(p access.Principal, row *model.Schedule, now job.
 const maxRecheckedPayloadBytes = 16 << 10
 
 // scheduleWarnings returns warnings about a valid schedule. It checks the schedule's timing, and
-// the job or workflow run that the next tick would create.
-func (h *Handler) scheduleWarnings(p access.Principal, rule *cron.Rule, s *model.Schedule, now job.Time) []string {
-	list := rule.Warnings(now.Time())
+// the job or workflow run that the next tick would create. If that would be rejected, rejection repeats
+// the first warning that says why.
+func (h *Handler) scheduleWarnings(p access.Principal, rule *cron.Rule, s *model.Schedule, now job.Time) (list []string, rejection string) {
+	list = rule.Warnings(now.Time())
 	if denied := h.Admitter.CheckSchedule(access.Resolve(h.Machine, s.ResponsibleIdentity()), s.Namespace, &s.ScheduleSpec); denied != nil {
 		list = append(list, "the schedule cannot fire: "+denied.Message)
 	}
 	if s.Workflow != "" {
 		if _, err := h.runSpecForSchedule(context.Background(), s.Namespace, &s.ScheduleSpec); err != nil {
-			list = append(list, "the schedule's workflow can no longer be started: "+err.Error())
+			rejection = "the schedule's workflow can no longer be started: " + err.Error()
+			list = append(list, rejection)
 		}
-		return list
+		return list, rejection
 	}
 	list = append(list, h.agentWarnings(p, s, now)...)
 	admitter := h.Admitter
 	if len(s.Template.Payload) > maxRecheckedPayloadBytes {
 		admitter = admitter.WithoutBuiltinPayloads()
 	}
-	if _, rejection := admitter.AdmitJob(access.Local(), s.Namespace, &s.Template, now); rejection != nil {
+	if _, invalid := admitter.AdmitJob(access.Local(), s.Namespace, &s.Template, now); invalid != nil {
 		problem := "the schedule's job template is no longer valid: "
-		if rejection.Code == admission.CodeInvalidPayload && h.Admitter.HasSchema(s.Namespace, s.Template.Type) {
+		if invalid.Code == admission.CodeInvalidPayload && h.Admitter.HasSchema(s.Namespace, s.Template.Type) {
 			problem = "the payload no longer matches the schema of job type " + s.Template.Type + ": "
 		}
-		for _, f := range rejection.Fields {
-			list = append(list, problem+rest.FormatFieldError(f))
+		for _, f := range invalid.Fields {
+			warning := problem + rest.FormatFieldError(f)
+			list = append(list, warning)
+			rejection = cmp.Or(rejection, warning)
 		}
 	}
-	return list
+	return list, rejection
 }
 
 // agentWarnings warns if no agent can run the schedule's jobs, without the details that p may not view.

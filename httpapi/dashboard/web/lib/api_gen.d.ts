@@ -4538,6 +4538,8 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             queued?: string;
+            /** @description The warning that explains why the schedule's job or run would be rejected, if any. */
+            rejection?: string;
             /**
              * Format: int64
              * @description Changes when the schedule is edited, paused or resumed, but not when it fires. The ETag starts with this value.

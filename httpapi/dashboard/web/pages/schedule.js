@@ -22,9 +22,6 @@ import { scheduleAlertAction } from "./alert-form.js";
 
 const maxUpcomingTicks = 1000;
 
-/** Matches the warnings that mean that the node would reject the schedule's job or run. */
-const blockingWarning = /^the (schedule's workflow can|schedule's job template is|payload) no longer /;
-
 /** @param {{params: Record<string, string>}} props */
 export default function Schedule({ params }) {
   const name = params["name"] ?? "";
@@ -97,7 +94,7 @@ function ScheduleActions({ schedule: s }) {
   const target = { workflow: s.workflow, queue: s.template?.queue ?? "default", type: s.template?.type };
   // A local schedule runs regardless of its queue, so a role that is narrowed to queues cannot start it.
   const start = { ...target, ...(s.agent && { queue: "" }), secrets: s.template?.secrets };
-  const unavailable = s.warnings?.find((w) => blockingWarning.test(w));
+  const unavailable = s.rejection;
   return html`<${Actions}
     on=${target}
     of=${[

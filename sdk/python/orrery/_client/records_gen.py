@@ -1297,6 +1297,8 @@ class Schedule(Record):
     """The time at which the schedule resumes automatically. Omitted if the pause is indefinite."""
     queued: datetime | None
     """The planned time of the tick that is waiting for earlier jobs or runs to finish."""
+    rejection: str | None
+    """The warning that explains why the schedule's job or run would be rejected, if any."""
     revision: int
     """Changes when the schedule is edited, paused or resumed, but not when it fires. The ETag starts with
     this value."""
