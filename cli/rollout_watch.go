@@ -177,7 +177,7 @@ func (a *app) rolloutWaitText(r *api.Run) string {
 	case len(r.Waiting) == 0:
 		return ""
 	case r.Waiting[0].Signal != "":
-		return "is waiting for a signal; send it with " + a.command("run signal %d %s", r.ID, r.Waiting[0].Signal)
+		return "is waiting for a signal; send it with " + a.adviceText(job.ActionSignalRun.On(r.ID).With("signal", r.Waiting[0].Signal).AsCommand())
 	}
 	w := r.Waiting[0]
 	return fmt.Sprintf("is waiting for approval: %q; use %s or %s", w.Message, a.command("run approve %d --request %s", w.Run, w.Request), a.command("run reject %d --request %s", w.Run, w.Request))
