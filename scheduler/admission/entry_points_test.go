@@ -44,14 +44,14 @@ var admissionTestByEntryPoint = map[string]string{
 	"stepapi.startCommand":               "TestAdmissionOfChildren",
 	"runs.buildTransition":               "TestRejectedStepFailsAlone",
 
-	"scheduler.handleTicks":   "records jobs that an agent has already run; see TestReportedJobMustMatchScheduleToRunAgain",
-	"fsm.runSmokeTest":        "submits a fixed job to a throwaway copy of a backup",
-	"fsm.applyOperationToJob": "applies the change that operations.proposeStep admitted",
-	"fsm.retry":               "applies the change that operations.proposeStep admitted",
-	"fsm.insertJob":           "creates the job of an admitted Submit",
-	"fsm.newFromTemplate":     "creates a job from an admitted template",
-	"fsm.newScheduledJob":     "uses the template admitted with the tick or the last edit",
-	"fsm.createCallback":      "uses the template admitted with the batch",
+	"scheduler.handleTicks":     "records jobs that an agent has already run; see TestReportedJobMustMatchScheduleToRunAgain",
+	"fsm.runSmokeTest":          "submits a fixed job to a throwaway copy of a backup",
+	"jobs.applyOperationToJob":  "applies the change that operations.proposeStep admitted",
+	"jobs.retry":                "applies the change that operations.proposeStep admitted",
+	"jobs.InsertJob":            "creates the job of an admitted Submit",
+	"store.NewFromTemplate":     "creates a job from an admitted template",
+	"schedules.newScheduledJob": "uses the template admitted with the tick or the last edit",
+	"jobs.createCallback":       "uses the template admitted with the batch",
 }
 
 // carriesJobInput reports whether a value of type t can hold a job, a template or a payload.
@@ -118,7 +118,7 @@ func isEntryPoint(fn *ast.FuncDecl, carriers map[string]bool) (found bool) {
 			case *ast.Ident:
 				found = found || f.Name == "new" && isCarrier(n.Args[0])
 			case *ast.SelectorExpr:
-				found = found || f.Sel.Name == "newJob" || f.Sel.Name == "newFromTemplate"
+				found = found || f.Sel.Name == "NewJob" || f.Sel.Name == "NewFromTemplate"
 			}
 		}
 		return !found
