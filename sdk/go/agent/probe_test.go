@@ -11,7 +11,7 @@ import (
 
 // TestProbeLeaderless checks that probeLeaderless returns false when the agent should disconnect
 // from an unresponsive node. The opposite case, in which the agent stays connected, is covered by
-// server.TestCallsWorkWithoutQuorum.
+// TestCallsWorkWithoutQuorum in server/featuretest.
 func TestProbeLeaderless(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		host := nettest.New(1).Host("127.0.0.1")
