@@ -1,20 +1,21 @@
-package fsm
+package fsm_test
 
 import (
 	"database/sql"
 	"database/sql/driver"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/tinylib/msgp/msgp"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/integrity"
+	"github.com/orrery-io/orrery/fsm/internal/machinetest"
 	"github.com/orrery-io/orrery/fsm/internal/segment"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/query"
@@ -25,104 +26,43 @@ import (
 )
 
 // populatedHarness returns a harness whose database has rows in most tables.
-func populatedHarness(t *testing.T, seed uint64) *harness {
+func populatedHarness(t *testing.T, seed uint64) *machinetest.Harness {
 	t.Helper()
-	h := newHarness(t, Config{})
-	h.mustApply(&command.InitCluster{ClusterID: "c"})
-	h.setSetting("attempt_log_size", 16<<10)
+	h := machinetest.New(t, fsm.Config{})
+	h.MustApply(&command.InitCluster{ClusterID: "c"})
+	h.SetSetting("attempt_log_size", 16<<10)
 	g := newLogGenerator(seed, h)
 	g.applyRandomEntries(25)
-	h.flush()
-	h.submitAndCompleteJobs(segment.MinJobsPerSegment)
+	h.Flush()
+	h.SubmitAndCompleteJobs(segment.MinJobsPerSegment)
 	for i := range 3 {
-		id := h.mustApply(idempotentSubmit(fmt.Sprint("k", i), "h")).Job
-		h.mustApply(&command.PauseQueue{Queue: h.job(id).Queue})
-		fence := h.dispatch(id)
+		id := h.MustApply(machinetest.IdempotentSubmit(fmt.Sprint("k", i), "h")).Job
+		h.MustApply(&command.PauseQueue{Queue: h.Job(id).Queue})
+		fence := h.Dispatch(id)
 		for range i + 1 {
-			h.mustApply(&command.AppendLog{Job: id, Fence: fence, Lines: logLines(int(h.lastLogLineSeq(id, fence))+1, 40, 200)})
+			h.MustApply(&command.AppendLog{Job: id, Fence: fence, Lines: machinetest.LogLines(int(lastLogLineSeq(h, id, fence))+1, 40, 200)})
 		}
 	}
-	schedule := &command.SetSchedule{Name: "every", TickCursor: h.now, NextTickAt: h.now + 1, Spec: model.ScheduleSpec{
+	schedule := &command.SetSchedule{Name: "every", TickCursor: h.Now, NextTickAt: h.Now + 1, Spec: model.ScheduleSpec{
 		Expressions: []string{"@daily"}, Template: model.Template{Spec: model.Spec{Type: "x"}},
 	}}
 	model.NormalizeScheduleSpec(&schedule.Spec)
-	h.mustApply(schedule)
-	h.mustApply(&command.TriggerSchedule{Schedule: "every"})
-	h.mustApply(&command.SetAgent{Agent: model.Agent{ID: "agent-1", Session: "s1", Status: job.AgentReady, Slots: 2, ConnectedAt: h.now}})
-	h.mustApply(createBatchCommand(2))
-	h.mustApply(&command.StartOperation{Action: job.BulkCancel, Filter: "type=none"})
-	h.markSnapshot(h.lastIndex)
+	h.MustApply(schedule)
+	h.MustApply(&command.TriggerSchedule{Schedule: "every"})
+	h.MustApply(&command.SetAgent{Agent: model.Agent{ID: "agent-1", Session: "s1", Status: job.AgentReady, Slots: 2, ConnectedAt: h.Now}})
+	h.MustApply(machinetest.CreateBatchCommand(2))
+	h.MustApply(&command.StartOperation{Action: job.BulkCancel, Filter: "type=none"})
+	markSnapshot(h, h.LastIndex)
 	return h
 }
 
-// submitAndCompleteJobs submits, dispatches and completes n jobs, using one log entry for each
-// stage.
-func (ha *harness) submitAndCompleteJobs(n int) (ids []job.ID) {
-	ha.t.Helper()
-	submits, dispatches, ends := make([]command.Command, n), make([]command.Command, n), make([]command.Command, n)
-	for i := range submits {
-		submits[i] = submitCommand(nil)
-	}
-	for i, r := range ha.apply(submits...) {
-		ids = append(ids, r.Job)
-		dispatches[i] = &command.Dispatch{Job: r.Job, Assign: testAssignment()}
-	}
-	fence := job.Fence(ha.apply(dispatches...)[0].Index)
-	for i, id := range ids {
-		ends[i] = &command.FinishAttempt{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed}
-	}
-	ha.apply(ends...)
-	ha.flush()
-	return ids
-}
-
-func (ha *harness) lastLogLineSeq(id job.ID, fence job.Fence) int64 {
-	ha.t.Helper()
-	n, err := ha.machine.LastLogLineSeq(ha.t.Context(), id, fence)
+func lastLogLineSeq(ha *machinetest.Harness, id job.ID, fence job.Fence) int64 {
+	ha.T.Helper()
+	n, err := ha.Machine.LastLogLineSeq(ha.T.Context(), id, fence)
 	if err != nil {
-		ha.t.Fatal(err)
+		ha.T.Fatal(err)
 	}
 	return n
-}
-
-// alteredBackup writes a copy of a backup, calls the change function to modify the copy, and
-// updates the copy's checksum. It returns the path of the copy.
-func alteredBackup(t *testing.T, content []byte, change func(*sql.DB)) string {
-	t.Helper()
-	path := filepath.Join(t.TempDir(), "altered")
-	writeFile(t, path, string(content))
-	editBackupFile(t, path, func() {
-		db, err := sql.Open("sqlite", path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		db.SetMaxOpenConns(1)
-		change(db)
-		if err := db.Close(); err != nil {
-			t.Fatal(err)
-		}
-	})
-	return path
-}
-
-func mustExecSQL(t *testing.T, db *sql.DB, query string, args ...any) {
-	t.Helper()
-	if _, err := db.ExecContext(t.Context(), query, args...); err != nil {
-		t.Fatalf("%s: %v", query, err)
-	}
-}
-
-// validateBackup runs the checks that a restore performs before it changes any state.
-func validateBackup(t *testing.T, path string) (backupfile.Info, error) {
-	t.Helper()
-	info, err := backupfile.Verify(t.Context(), path)
-	if err == nil {
-		info.Anomalies, err = DryRunRestore(t.Context(), path, info)
-	}
-	if err != nil && job.KindOf(err) != job.Invalid {
-		t.Fatalf("got error %v, want kind Invalid", err)
-	}
-	return info, err
 }
 
 // restoreAndUseAlteredBackup restores a backup and exercises the result. It finishes the active
@@ -130,43 +70,43 @@ func validateBackup(t *testing.T, path string) (backupfile.Info, error) {
 // this may stop the state machine.
 func restoreAndUseAlteredBackup(t *testing.T, path string, info backupfile.Info) {
 	t.Helper()
-	h := newHarness(t, Config{})
-	h.allowAnomalies = info.Anomalies.Count > 0
-	if _, err := h.machine.InstallSnapshot(t.Context(), path, SnapshotMarker{Index: info.AppliedIndex + 1, Term: 1}); err != nil {
+	h := machinetest.New(t, fsm.Config{})
+	h.AllowAnomalies = info.Anomalies.Count > 0
+	if _, err := h.Machine.InstallSnapshot(t.Context(), path, fsm.SnapshotMarker{Index: info.AppliedIndex + 1, Term: 1}); err != nil {
 		t.Fatal(err)
 	}
-	h.lastIndex, h.now = info.AppliedIndex+1, h.machine.LastEntryTime()
-	h.mustApply(&command.PauseQueue{Queue: "new", Paused: true}) // make sure that the queue exists before resuming it
-	h.mustApply(&command.PauseQueue{Queue: "new"})
-	id := h.mustApply(submitCommand(func(s *model.Spec) { s.Queue = "new" })).Job
-	fence := h.dispatch(id)
-	h.mustApply(&command.FinishAttempt{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
+	h.LastIndex, h.Now = info.AppliedIndex+1, h.Machine.LastEntryTime()
+	h.MustApply(&command.PauseQueue{Queue: "new", Paused: true}) // make sure that the queue exists before resuming it
+	h.MustApply(&command.PauseQueue{Queue: "new"})
+	id := h.MustApply(machinetest.SubmitCommand(func(s *model.Spec) { s.Queue = "new" })).Job
+	fence := h.Dispatch(id)
+	h.MustApply(&command.FinishAttempt{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
 	for i := range min(id, 1000) + 1 { // visit at most 1,000 jobs, because an altered backup may have a huge ID counter
-		j, err := h.machine.Job(t.Context(), i)
+		j, err := h.Machine.Job(t.Context(), i)
 		if err != nil {
 			continue
 		}
 		if j.State.Active() {
-			h.apply(&command.AppendLog{Job: i, Fence: j.Fence, Lines: logLines(int(h.lastLogLineSeq(i, j.Fence))+1, 30, 400)})
-			h.apply(&command.FinishAttempt{Job: i, Fence: j.Fence, Outcome: job.OutcomeFailed, NextState: job.Failed, LastLogLineSeq: h.lastLogLineSeq(i, j.Fence) + 2})
+			h.Apply(&command.AppendLog{Job: i, Fence: j.Fence, Lines: machinetest.LogLines(int(lastLogLineSeq(h, i, j.Fence))+1, 30, 400)})
+			h.Apply(&command.FinishAttempt{Job: i, Fence: j.Fence, Outcome: job.OutcomeFailed, NextState: job.Failed, LastLogLineSeq: lastLogLineSeq(h, i, j.Fence) + 2})
 		}
-		if _, err := h.machine.Query().JobLog(t.Context(), i, query.LogQuery{AttemptNumber: -1}); err != nil {
+		if _, err := h.Machine.Query().JobLog(t.Context(), i, query.LogQuery{AttemptNumber: -1}); err != nil {
 			t.Fatal(err)
 		}
 		if j.IdempotencyKey != "" {
-			h.apply(idempotentSubmit(j.IdempotencyKey, "h"))
+			h.Apply(machinetest.IdempotentSubmit(j.IdempotencyKey, "h"))
 		}
 	}
 	for i := range min(id, 1000) + 1 {
-		h.apply(&command.CloseBatch{Batch: i}, &command.CancelBatch{Batch: i})
+		h.Apply(&command.CloseBatch{Batch: i}, &command.CancelBatch{Batch: i})
 	}
-	for _, s := range h.machine.Schedules() {
-		h.apply(&command.TriggerSchedule{Schedule: s.Name}, &command.PauseSchedule{Name: s.Name, ExpectedRev: s.Rev, Paused: true})
+	for _, s := range h.Machine.Schedules() {
+		h.Apply(&command.TriggerSchedule{Schedule: s.Name}, &command.PauseSchedule{Name: s.Name, ExpectedRev: s.Rev, Paused: true})
 	}
-	h.apply(&command.Retry{Job: 1}, &command.Delete{Jobs: []job.ID{1, 2, 3, 4, 5, 6, 7, 8, id}})
-	h.reopen()
-	h.verifyAndHash()
-	if found, err := integrity.FindAnomaliesAndCorrections(t.Context(), h.machine.liveStore.DB, h.lastIndex); err != nil || found.HasCorrections() {
+	h.Apply(&command.Retry{Job: 1}, &command.Delete{Jobs: []job.ID{1, 2, 3, 4, 5, 6, 7, 8, id}})
+	h.Reopen()
+	h.VerifyAndHash()
+	if found, err := integrity.FindAnomaliesAndCorrections(t.Context(), h.Live().DB, h.LastIndex); err != nil || found.HasCorrections() {
 		t.Errorf("after using the restored database: got %+v, %v; want no corrections", found, err)
 	}
 }
@@ -175,7 +115,7 @@ func TestAlteredBackups(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t)
 	b := populatedHarness(t, 1)
-	content, err := os.ReadFile(b.writeBackupFile())
+	content, err := os.ReadFile(b.WriteBackupFile())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -292,9 +232,9 @@ func TestAlteredBackups(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			path := alteredBackup(t, content, func(db *sql.DB) {
+			path := machinetest.AlteredBackup(t, content, func(db *sql.DB) {
 				query := strings.Replace(tt.query, "rowid_is_not_there", "(job, fence) = (SELECT job, fence FROM log_heads ORDER BY job LIMIT 1)", 1)
-				mustExecSQL(t, db, query)
+				machinetest.MustExecSQL(t, db, query)
 				if tt.table != "" {
 					alterDocument(t, db, tt.table, tt.change)
 				}
@@ -302,7 +242,7 @@ func TestAlteredBackups(t *testing.T) {
 					alterJob(t, db, tt.job)
 				}
 			})
-			info, err := validateBackup(t, path)
+			info, err := machinetest.ValidateBackup(t, path)
 			got := harmless
 			if err != nil {
 				got = rejected
@@ -312,7 +252,7 @@ func TestAlteredBackups(t *testing.T) {
 			if got != tt.want {
 				t.Fatalf("got %s (error %v, anomalies %+v), want %s", got, err, info.Anomalies, tt.want)
 			}
-			if err == nil && i%testenv.NormalOrLong(8, 1) == 0 { // validateBackup has already run one job on each backup
+			if err == nil && i%testenv.NormalOrLong(8, 1) == 0 { // ValidateBackup has already run one job on each backup
 				restoreAndUseAlteredBackup(t, path, info)
 			}
 		})
@@ -324,7 +264,7 @@ func TestNonTextKeysAreInconsistent(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t)
 	h := populatedHarness(t, 1)
-	db, err := sql.Open("sqlite", h.copyDatabase())
+	db, err := sql.Open("sqlite", copyDatabase(h))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -332,17 +272,17 @@ func TestNonTextKeysAreInconsistent(t *testing.T) {
 	db.SetMaxOpenConns(1)
 	for _, table := range tables.Specs(schema.NewestSupportedVersion) {
 		for column := range strings.SplitSeq(table.KeyColumns, ", ") {
-			mustExecSQL(t, db, "BEGIN")
+			machinetest.MustExecSQL(t, db, "BEGIN")
 			result, err := db.ExecContext(t.Context(), fmt.Sprintf("UPDATE %s SET %s = CAST(%[2]s AS BLOB) WHERE typeof(%[2]s) = 'text'", table.Name, column))
 			if err != nil {
 				t.Fatal(err)
 			}
 			if changed, _ := result.RowsAffected(); changed > 0 {
-				if _, err := integrity.Check(t.Context(), db, h.lastIndex); err == nil || !strings.Contains(err.Error(), "is not text") {
+				if _, err := integrity.Check(t.Context(), db, h.LastIndex); err == nil || !strings.Contains(err.Error(), "is not text") {
 					t.Errorf("%s.%s: got %v, want an error about the key", table.Name, column, err)
 				}
 			}
-			mustExecSQL(t, db, "ROLLBACK")
+			machinetest.MustExecSQL(t, db, "ROLLBACK")
 		}
 	}
 }
@@ -372,7 +312,7 @@ func alterDocument(t *testing.T, db *sql.DB, table string, change func(map[strin
 	if err != nil {
 		t.Fatal(err)
 	}
-	mustExecSQL(t, db, fmt.Sprintf("UPDATE %s SET doc = ? WHERE %s = ?", table, key), record.AppendChecksum(b), id)
+	machinetest.MustExecSQL(t, db, fmt.Sprintf("UPDATE %s SET doc = ? WHERE %s = ?", table, key), record.AppendChecksum(b), id)
 }
 
 func decodeDocumentFields(t *testing.T, sealed []byte) map[string]any {
@@ -425,16 +365,16 @@ func putJob(t *testing.T, db *sql.DB, id int64, j *model.Job) {
 	for i := range bound {
 		args[i] = bound[i].Value
 	}
-	mustExecSQL(t, db, "DELETE FROM jobs WHERE id = ?", id)
-	mustExecSQL(t, db, "INSERT INTO jobs ("+columns+") VALUES (?"+strings.Repeat(", ?", len(args)-1)+")", args...)
+	machinetest.MustExecSQL(t, db, "DELETE FROM jobs WHERE id = ?", id)
+	machinetest.MustExecSQL(t, db, "INSERT INTO jobs ("+columns+") VALUES (?"+strings.Repeat(", ?", len(args)-1)+")", args...)
 }
 
 // A user's paused queue must not block the test job that DryRunRestore submits.
 func TestRestoreCheckWithPausedQueue(t *testing.T) {
 	t.Parallel()
-	h := newHarness(t, Config{})
-	h.mustApply(&command.PauseQueue{Queue: "trial", Paused: true})
-	if _, err := validateBackup(t, h.writeBackupFile()); err != nil {
+	h := machinetest.New(t, fsm.Config{})
+	h.MustApply(&command.PauseQueue{Queue: "trial", Paused: true})
+	if _, err := machinetest.ValidateBackup(t, h.WriteBackupFile()); err != nil {
 		t.Error(err)
 	}
 }

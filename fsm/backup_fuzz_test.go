@@ -1,4 +1,4 @@
-package fsm
+package fsm_test
 
 import (
 	"database/sql"
@@ -11,9 +11,11 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/tinylib/msgp/msgp"
+
+	"github.com/orrery-io/orrery/fsm/internal/machinetest"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/testing/testenv"
-	"github.com/tinylib/msgp/msgp"
 )
 
 // rowMutator makes random changes to the rows of a backup.
@@ -167,7 +169,7 @@ func TestRandomlyAlteredBackups(t *testing.T) {
 	s := testenv.NormalOrLong(1, rand.Uint64())
 	t.Logf("seed %d", s)
 	h := populatedHarness(t, s)
-	content, err := os.ReadFile(h.writeBackupFile())
+	content, err := os.ReadFile(h.WriteBackupFile())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -175,7 +177,7 @@ func TestRandomlyAlteredBackups(t *testing.T) {
 	rejected, restored := 0, 0
 	for i := range n {
 		var mutations []string
-		path := alteredBackup(t, content, func(db *sql.DB) {
+		path := machinetest.AlteredBackup(t, content, func(db *sql.DB) {
 			m := &rowMutator{t: t, rng: random, db: db}
 			for range 1 + random.IntN(2) {
 				mutations = append(mutations, m.mutateRandomRow())
@@ -192,7 +194,7 @@ func TestRandomlyAlteredBackups(t *testing.T) {
 					t.Logf("mutations: %q", mutations)
 				}
 			}()
-			info, err := validateBackup(t, path)
+			info, err := machinetest.ValidateBackup(t, path)
 			if err != nil {
 				rejected++
 				return

@@ -1,8 +1,11 @@
-package fsm
+package fsm_test
 
 import (
 	"syscall"
 	"testing"
+
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/internal/machinetest"
 )
 
 // TestBackupReleasesPreallocatedSpace checks that a backup does not occupy much more disk space
@@ -18,11 +21,11 @@ func TestBackupReleasesPreallocatedSpace(t *testing.T) {
 		return s.Size, s.Blocks * 512
 	}
 
-	h := newHarness(t, Config{})
+	h := machinetest.New(t, fsm.Config{})
 	for range 100 {
-		h.mustApply(submitCommand(nil))
+		h.MustApply(machinetest.SubmitCommand(nil))
 	}
-	if size, given := allocation(h.writeBackupFile()); given > size+1<<20 {
+	if size, given := allocation(h.WriteBackupFile()); given > size+1<<20 {
 		t.Errorf("a backup of %d bytes occupies %d bytes on disk", size, given)
 	}
 }

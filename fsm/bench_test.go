@@ -1,4 +1,4 @@
-package fsm
+package fsm_test
 
 import (
 	"context"
@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/machinetest"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -34,7 +36,7 @@ type lifecycleGenerator struct {
 	now       job.Time
 }
 
-func (g *lifecycleGenerator) encodeEntry(b testing.TB, items []command.Item) Entry {
+func (g *lifecycleGenerator) encodeEntry(b testing.TB, items []command.Item) fsm.Entry {
 	g.lastIndex++
 	g.now++
 	e := command.Entry{LeaderTime: g.now, WriterVersion: "test", Items: items}
@@ -42,16 +44,16 @@ func (g *lifecycleGenerator) encodeEntry(b testing.TB, items []command.Item) Ent
 	if err != nil {
 		b.Fatal(err)
 	}
-	return Entry{Index: g.lastIndex, Term: 1, Data: data}
+	return fsm.Entry{Index: g.lastIndex, Term: 1, Data: data}
 }
 
-func (g *lifecycleGenerator) nextLifecycleEntries(b testing.TB) []Entry {
+func (g *lifecycleGenerator) nextLifecycleEntries(b testing.TB) []fsm.Entry {
 	return g.nextWithPayload(b, func() job.JSON { return payloadOf200Bytes })
 }
 
 // nextWithPayload returns the next three log entries, which submit, dispatch and complete
 // jobsPerEntry jobs. It calls the payload function to get each job's payload.
-func (g *lifecycleGenerator) nextWithPayload(b testing.TB, payload func() job.JSON) []Entry {
+func (g *lifecycleGenerator) nextWithPayload(b testing.TB, payload func() job.JSON) []fsm.Entry {
 	submit := make([]command.Item, jobsPerEntry)
 	dispatch := make([]command.Item, jobsPerEntry)
 	finish := make([]command.Item, jobsPerEntry)
@@ -62,12 +64,12 @@ func (g *lifecycleGenerator) nextWithPayload(b testing.TB, payload func() job.JS
 		finish[i].Command = &command.FinishAttempt{Job: id, Fence: job.Fence(g.lastIndex + 2), Outcome: job.OutcomeCompleted, NextState: job.Completed, Result: job.JSON("null")}
 	}
 	g.lastJobID += jobsPerEntry
-	return []Entry{g.encodeEntry(b, submit), g.encodeEntry(b, dispatch), g.encodeEntry(b, finish)}
+	return []fsm.Entry{g.encodeEntry(b, submit), g.encodeEntry(b, dispatch), g.encodeEntry(b, finish)}
 }
 
 // benchMachine returns a machine without the overhead of the harness.
-func benchMachine(b *testing.B) *Machine {
-	m, err := Open(b.Context(), Config{Dir: b.TempDir()})
+func benchMachine(b *testing.B) *fsm.Machine {
+	m, err := fsm.Open(b.Context(), fsm.Config{Dir: b.TempDir()})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -77,7 +79,7 @@ func benchMachine(b *testing.B) *Machine {
 	if err != nil {
 		b.Fatal(err)
 	}
-	if _, err := m.Apply([]Entry{{Index: 1, Term: 1, Data: data}}); err != nil {
+	if _, err := m.Apply([]fsm.Entry{{Index: 1, Term: 1, Data: data}}); err != nil {
 		b.Fatal(err)
 	}
 	return m
@@ -160,7 +162,7 @@ func BenchmarkApplyOnly(b *testing.B) {
 
 // timeFlushes repeatedly calls the prepare function and measures only the flush that follows each
 // call. The function must return the number of jobs that it changed.
-func timeFlushes(b *testing.B, prepare func(m *Machine, g *lifecycleGenerator) (jobs int)) {
+func timeFlushes(b *testing.B, prepare func(m *fsm.Machine, g *lifecycleGenerator) (jobs int)) {
 	m := benchMachine(b)
 	g := &lifecycleGenerator{lastIndex: 1, now: 1_700_000_000_000}
 	t := &benchTimer{b: b}
@@ -178,7 +180,7 @@ func timeFlushes(b *testing.B, prepare func(m *Machine, g *lifecycleGenerator) (
 	t.report()
 }
 
-func applyAll(b *testing.B, m *Machine, entries []Entry) {
+func applyAll(b *testing.B, m *fsm.Machine, entries []fsm.Entry) {
 	if _, err := m.Apply(entries); err != nil {
 		b.Fatal(err)
 	}
@@ -188,7 +190,7 @@ func applyAll(b *testing.B, m *Machine, entries []Entry) {
 // their events. Each flush writes 2,000 jobs, which is the number that arrive in 20 ms at 100,000
 // jobs/s.
 func BenchmarkFlush(b *testing.B) {
-	timeFlushes(b, func(m *Machine, g *lifecycleGenerator) int {
+	timeFlushes(b, func(m *fsm.Machine, g *lifecycleGenerator) int {
 		for range 4 {
 			applyAll(b, m, g.nextLifecycleEntries(b))
 		}
@@ -199,8 +201,8 @@ func BenchmarkFlush(b *testing.B) {
 // BenchmarkFlushPendingJobs measures flushes of jobs that are written twice. Each flush inserts a
 // new group of pending jobs, and updates the previous group from pending to completed.
 func BenchmarkFlushPendingJobs(b *testing.B) {
-	var rest []Entry
-	timeFlushes(b, func(m *Machine, g *lifecycleGenerator) int {
+	var rest []fsm.Entry
+	timeFlushes(b, func(m *fsm.Machine, g *lifecycleGenerator) int {
 		applyAll(b, m, rest)
 		entries := g.nextLifecycleEntries(b)
 		applyAll(b, m, entries[:1])
@@ -212,7 +214,7 @@ func BenchmarkFlushPendingJobs(b *testing.B) {
 // BenchmarkFlushCompletionOfStoredJobs flushes the completion of jobs that were pending at the
 // previous flush and therefore already have rows.
 func BenchmarkFlushCompletionOfStoredJobs(b *testing.B) {
-	timeFlushes(b, func(m *Machine, g *lifecycleGenerator) int {
+	timeFlushes(b, func(m *fsm.Machine, g *lifecycleGenerator) int {
 		entries := g.nextLifecycleEntries(b)
 		applyAll(b, m, entries[:1])
 		if err := m.Flush(b.Context()); err != nil {
@@ -248,11 +250,11 @@ func BenchmarkReadJobByID(b *testing.B) {
 // BenchmarkCommandToEventLatency measures the time from applying one command to reading its events
 // on an idle system.
 func BenchmarkCommandToEventLatency(b *testing.B) {
-	bb := newHarness(b, Config{FlushInterval: 20 * time.Millisecond})
-	s := bb.machine.Feed().Subscribe(bb.machine.Feed().LastEvent())
+	bb := machinetest.New(b, fsm.Config{FlushInterval: 20 * time.Millisecond})
+	s := bb.Machine.Feed().Subscribe(bb.Machine.Feed().LastEvent())
 	b.ReportAllocs()
 	for b.Loop() {
-		bb.mustApply(submitCommand(nil))
+		bb.MustApply(machinetest.SubmitCommand(nil))
 		if _, err := s.Next(b.Context()); err != nil {
 			b.Fatal(err)
 		}
@@ -280,7 +282,7 @@ func BenchmarkDelete(b *testing.B) {
 		}
 		entry := g.encodeEntry(b, []command.Item{{Command: del}})
 		t.start()
-		results, err := m.Apply([]Entry{entry})
+		results, err := m.Apply([]fsm.Entry{entry})
 		if err != nil || results[0][0].AffectedCount != jobsPerEntry {
 			b.Fatal(results, err)
 		}
@@ -310,7 +312,7 @@ func BenchmarkVerify(b *testing.B) {
 	for index := uint64(1 << 40); b.Loop(); index++ {
 		b.StopTimer()
 		t.start()
-		if err := m.startVerification(index); err != nil { // in production, this call blocks Apply, but WaitForStateHash below does not
+		if err := m.StartVerification(index); err != nil { // in production, this call blocks Apply, but WaitForStateHash below does not
 			b.Fatal(err)
 		}
 		if _, err := m.WaitForStateHash(b.Context(), index); err != nil {

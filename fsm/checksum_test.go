@@ -1,4 +1,4 @@
-package fsm
+package fsm_test
 
 import (
 	"database/sql"
@@ -7,8 +7,10 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/internal/machinetest"
 	"github.com/orrery-io/orrery/fsm/internal/segment"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -36,13 +38,13 @@ func TestRowChecksums(t *testing.T) {
 	t.Parallel()
 	t.Run("a flipped bit in a job is detected on read", func(t *testing.T) {
 		dir := newDataDirWithJob(t)
-		flipBit(t, firstGenerationDBPath(dir), "jobs")
+		flipBit(t, machinetest.FirstGenerationDBPath(dir), "jobs")
 		var damageErrs []error
-		h := newHarness(t, Config{Dir: dir, OnDamage: func(err error) { damageErrs = append(damageErrs, err) }})
-		if _, err := h.machine.Job(t.Context(), 1); !database.IsMissingOrDamaged(err) {
+		h := machinetest.New(t, fsm.Config{Dir: dir, OnDamage: func(err error) { damageErrs = append(damageErrs, err) }})
+		if _, err := h.Machine.Job(t.Context(), 1); !database.IsMissingOrDamaged(err) {
 			t.Errorf("Job: got error %v, want a corruption error", err)
 		}
-		if _, _, err := h.machine.Query().ListJobsWithoutTimeout(t.Context(), model.JobFilter{}, 0, 10); !database.IsMissingOrDamaged(err) {
+		if _, _, err := h.Machine.Query().ListJobsWithoutTimeout(t.Context(), model.JobFilter{}, 0, 10); !database.IsMissingOrDamaged(err) {
 			t.Errorf("ListJobs: got error %v, want a corruption error", err)
 		}
 		if len(damageErrs) != 2 || !database.IsMissingOrDamaged(damageErrs[0]) {
@@ -51,13 +53,13 @@ func TestRowChecksums(t *testing.T) {
 	})
 	t.Run("an index that does not match its table is detected by verification", func(t *testing.T) {
 		var damageErrs []error
-		h := newHarness(t, Config{OnDamage: func(err error) { damageErrs = append(damageErrs, err) }})
-		h.mustApply(submitCommand(nil))
-		h.flush()
+		h := machinetest.New(t, fsm.Config{OnDamage: func(err error) { damageErrs = append(damageErrs, err) }})
+		h.MustApply(machinetest.SubmitCommand(nil))
+		h.Flush()
 		// Corrupt an index by changing its definition without rebuilding it. The new definition
 		// covers the pending job, but the index has no entry for that job.
-		execSQLOnFile(t, firstGenerationDBPath(h.machine.cfg.Dir), `PRAGMA writable_schema = on; UPDATE sqlite_schema SET sql = 'CREATE INDEX jobs_due ON jobs (ready_at) WHERE state = 2' WHERE name = 'jobs_due'`)
-		if _, err := h.machine.WaitForStateHash(t.Context(), h.mustApply(&command.VerifyState{}).Index); !database.IsMissingOrDamaged(err) {
+		machinetest.ExecSQLOnFile(t, machinetest.FirstGenerationDBPath(h.Config.Dir), `PRAGMA writable_schema = on; UPDATE sqlite_schema SET sql = 'CREATE INDEX jobs_due ON jobs (ready_at) WHERE state = 2' WHERE name = 'jobs_due'`)
+		if _, err := h.Machine.WaitForStateHash(t.Context(), h.MustApply(&command.VerifyState{}).Index); !database.IsMissingOrDamaged(err) {
 			t.Errorf("WaitForStateHash: got error %v, want a corruption error", err)
 		}
 		if len(damageErrs) != 1 || !database.IsMissingOrDamaged(damageErrs[0]) {
@@ -66,11 +68,11 @@ func TestRowChecksums(t *testing.T) {
 	})
 	t.Run("a flipped bit in a job is detected by verification", func(t *testing.T) {
 		dir := newDataDirWithJob(t)
-		flipBit(t, firstGenerationDBPath(dir), "jobs")
+		flipBit(t, machinetest.FirstGenerationDBPath(dir), "jobs")
 		var damageErrs []error
-		h := newHarness(t, Config{Dir: dir, OnDamage: func(err error) { damageErrs = append(damageErrs, err) }})
-		h.lastIndex, _ = h.machine.AppliedPosition()
-		if _, err := h.machine.WaitForStateHash(t.Context(), h.mustApply(&command.VerifyState{}).Index); !database.IsMissingOrDamaged(err) {
+		h := machinetest.New(t, fsm.Config{Dir: dir, OnDamage: func(err error) { damageErrs = append(damageErrs, err) }})
+		h.LastIndex, _ = h.Machine.AppliedPosition()
+		if _, err := h.Machine.WaitForStateHash(t.Context(), h.MustApply(&command.VerifyState{}).Index); !database.IsMissingOrDamaged(err) {
 			t.Errorf("WaitForStateHash: got error %v, want a corruption error", err)
 		}
 		if len(damageErrs) != 1 || !database.IsMissingOrDamaged(damageErrs[0]) {
@@ -78,34 +80,34 @@ func TestRowChecksums(t *testing.T) {
 		}
 	})
 	t.Run("a flipped bit in a segment is detected", func(t *testing.T) {
-		h := newHarness(t, Config{})
-		id := h.submitAndCompleteJobs(segment.MinJobsPerSegment)[3]
-		h.close()
-		flipBit(t, firstGenerationDBPath(h.cfg.Dir), "segments")
-		h.open()
-		if _, err := h.machine.Job(t.Context(), id); !database.IsMissingOrDamaged(err) {
+		h := machinetest.New(t, fsm.Config{})
+		id := h.SubmitAndCompleteJobs(segment.MinJobsPerSegment)[3]
+		h.Close()
+		flipBit(t, machinetest.FirstGenerationDBPath(h.Config.Dir), "segments")
+		h.Open()
+		if _, err := h.Machine.Job(t.Context(), id); !database.IsMissingOrDamaged(err) {
 			t.Errorf("Job: got error %v, want a corruption error", err)
 		}
-		if _, _, err := h.machine.Query().ListJobsWithoutTimeout(t.Context(), model.JobFilter{}, 0, 10); !database.IsMissingOrDamaged(err) {
+		if _, _, err := h.Machine.Query().ListJobsWithoutTimeout(t.Context(), model.JobFilter{}, 0, 10); !database.IsMissingOrDamaged(err) {
 			t.Errorf("ListJobs: got error %v, want a corruption error", err)
 		}
-		if _, err := h.machine.WaitForStateHash(t.Context(), h.mustApply(&command.VerifyState{}).Index); !database.IsMissingOrDamaged(err) {
+		if _, err := h.Machine.WaitForStateHash(t.Context(), h.MustApply(&command.VerifyState{}).Index); !database.IsMissingOrDamaged(err) {
 			t.Errorf("WaitForStateHash: got error %v, want a corruption error", err)
 		}
 	})
 	t.Run("a flipped bit in an event is detected", func(t *testing.T) {
 		dir := newDataDirWithJob(t)
-		flipBit(t, firstGenerationDBPath(dir), "feed")
-		h := newHarness(t, Config{Dir: dir})
-		s := h.machine.Feed().Subscribe(job.EventID{})
+		flipBit(t, machinetest.FirstGenerationDBPath(dir), "feed")
+		h := machinetest.New(t, fsm.Config{Dir: dir})
+		s := h.Machine.Feed().Subscribe(job.EventID{})
 		if _, err := s.Next(t.Context()); !database.IsMissingOrDamaged(err) {
 			t.Errorf("Next: got error %v, want a corruption error", err)
 		}
 	})
 	t.Run("a flipped bit in a resident table is detected on open", func(t *testing.T) {
 		dir := newDataDirWithJob(t)
-		flipBit(t, firstGenerationDBPath(dir), "queues")
-		m, err := Open(t.Context(), Config{Dir: dir})
+		flipBit(t, machinetest.FirstGenerationDBPath(dir), "queues")
+		m, err := fsm.Open(t.Context(), fsm.Config{Dir: dir})
 		if err == nil {
 			_ = m.Close()
 		}
@@ -121,14 +123,14 @@ func TestRaftConfigurationChecksum(t *testing.T) {
 	t.Parallel()
 	for _, column := range []string{"conf", "marker_conf"} {
 		t.Run(column, func(t *testing.T) {
-			h := newHarness(t, Config{Dir: t.TempDir()})
-			h.mustApply(submitCommand(nil))
-			h.machine.StoreConfiguration(1, []byte("servers"))
-			h.markSnapshot(h.lastIndex)
-			h.close()
-			execSQLOnFile(t, firstGenerationDBPath(h.cfg.Dir), "UPDATE meta SET "+column+" = x'736572766572730a0a0a0a'")
-			_, err := Open(t.Context(), h.cfg)
-			wantCode(t, err, "database_damaged")
+			h := machinetest.New(t, fsm.Config{Dir: t.TempDir()})
+			h.MustApply(machinetest.SubmitCommand(nil))
+			h.Machine.StoreConfiguration(1, []byte("servers"))
+			markSnapshot(h, h.LastIndex)
+			h.Close()
+			machinetest.ExecSQLOnFile(t, machinetest.FirstGenerationDBPath(h.Config.Dir), "UPDATE meta SET "+column+" = x'736572766572730a0a0a0a'")
+			_, err := fsm.Open(t.Context(), h.Config)
+			machinetest.WantCode(t, err, "database_damaged")
 			if !database.IsMissingOrDamaged(err) {
 				t.Error("IsMissingOrDamaged = false, want true")
 			}
@@ -145,19 +147,19 @@ func TestGenerationsAreKeptUntilOneOpens(t *testing.T) {
 	if err := os.Mkdir(other, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	good, err := os.ReadFile(firstGenerationDBPath(dir))
+	good, err := os.ReadFile(machinetest.FirstGenerationDBPath(dir))
 	if err != nil {
 		t.Fatal(err)
 	}
-	writeFile(t, firstGenerationDBPath(dir), "this is not a database, and it is too short")
-	if _, err := Open(t.Context(), Config{Dir: dir}); !database.IsMissingOrDamaged(err) {
+	machinetest.WriteFile(t, machinetest.FirstGenerationDBPath(dir), "this is not a database, and it is too short")
+	if _, err := fsm.Open(t.Context(), fsm.Config{Dir: dir}); !database.IsMissingOrDamaged(err) {
 		t.Fatalf("Open: got error %v, want a corruption error", err)
 	}
 	if _, err := os.Stat(other); err != nil {
 		t.Error("the other generation was deleted although the current one failed to open")
 	}
-	writeFile(t, firstGenerationDBPath(dir), string(good))
-	newHarness(t, Config{Dir: dir})
+	machinetest.WriteFile(t, machinetest.FirstGenerationDBPath(dir), string(good))
+	machinetest.New(t, fsm.Config{Dir: dir})
 	if _, err := os.Stat(other); err == nil {
 		t.Error("the other generation was not deleted")
 	}

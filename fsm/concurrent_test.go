@@ -1,4 +1,4 @@
-package fsm
+package fsm_test
 
 import (
 	"context"
@@ -9,7 +9,9 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/machinetest"
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -19,20 +21,20 @@ import (
 // detector to find unsynchronized access.
 func TestConcurrentReaders(t *testing.T) {
 	t.Parallel()
-	reference := newHarness(t, Config{})
-	work := func(h *harness, n int) {
+	reference := machinetest.New(t, fsm.Config{})
+	work := func(h *machinetest.Harness, n int) {
 		for range n {
-			id := h.mustApply(submitCommand(nil)).Job
-			h.dispatch(id)
-			h.finishAttempt(id, job.OutcomeCompleted, job.Completed, nil)
+			id := h.MustApply(machinetest.SubmitCommand(nil)).Job
+			h.Dispatch(id)
+			h.FinishAttempt(id, job.OutcomeCompleted, job.Completed, nil)
 		}
 	}
 	work(reference, 100)
-	reference.markSnapshot(reference.lastIndex)
-	snapshot := reference.copyDatabase()
+	markSnapshot(reference, reference.LastIndex)
+	snapshot := copyDatabase(reference)
 
-	h := newHarness(t, Config{FlushInterval: 1, MaxCachedJobs: 64, MaxDirtyJobs: 20})
-	h.replay(reference.appliedEntries[:30])
+	h := machinetest.New(t, fsm.Config{FlushInterval: 1, MaxCachedJobs: 64, MaxDirtyJobs: 20})
+	h.Replay(reference.AppliedEntries[:30])
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
 	runQuery := func(queryFn func() error) {
@@ -48,14 +50,14 @@ func TestConcurrentReaders(t *testing.T) {
 	last := job.ID(0)
 	runQuery(func() error {
 		last = last%150 + 1
-		j, err := h.machine.Job(ctx, last)
+		j, err := h.Machine.Job(ctx, last)
 		if err == nil && j.ID != last {
 			return errors.New("got a job with the wrong ID")
 		}
 		return err
 	})
 	runQuery(func() error {
-		jobs, _, err := h.machine.Query().ListJobsWithoutTimeout(ctx, model.JobFilter{States: []job.State{job.Pending, job.Completed}}, 0, 20)
+		jobs, _, err := h.Machine.Query().ListJobsWithoutTimeout(ctx, model.JobFilter{States: []job.State{job.Pending, job.Completed}}, 0, 20)
 		for i := 1; i < len(jobs); i++ {
 			if jobs[i].ID >= jobs[i-1].ID {
 				return errors.New("jobs are not in descending ID order")
@@ -64,29 +66,29 @@ func TestConcurrentReaders(t *testing.T) {
 		return err
 	})
 	runQuery(func() error {
-		_, err := h.machine.Query().ReadyJobs(ctx, query.ReadyGroup{Queue: "default", Type: "email.send"}, query.ReadyCursor{}, 20)
+		_, err := h.Machine.Query().ReadyJobs(ctx, query.ReadyGroup{Queue: "default", Type: "email.send"}, query.ReadyCursor{}, 20)
 		return err
 	})
 	runQuery(func() error {
-		_, err := h.activeJobs(ctx)
+		_, err := h.ActiveJobs(ctx)
 		return err
 	})
 	runQuery(func() error {
-		index, _ := h.machine.AppliedPosition()
-		if err := h.machine.Flush(ctx); err != nil {
+		index, _ := h.Machine.AppliedPosition()
+		if err := h.Machine.Flush(ctx); err != nil {
 			return err
 		}
-		if s := h.machine.Stats(); s.FlushedIndex < index || s.AppliedIndex < s.FlushedIndex {
+		if s := h.Machine.Stats(); s.FlushedIndex < index || s.AppliedIndex < s.FlushedIndex {
 			return errors.New("the flushed index is stale or ahead of the applied index")
 		}
-		h.machine.Queues()
-		h.machine.Agents()
-		h.machine.SyncedIndex()
-		h.machine.LatestSnapshotMarker()
-		h.machine.FeedTrimIndex(math.MaxUint64)
-		return h.machine.WaitApplied(ctx, index)
+		h.Machine.Queues()
+		h.Machine.Agents()
+		h.Machine.SyncedIndex()
+		h.Machine.LatestSnapshotMarker()
+		h.Machine.FeedTrimIndex(math.MaxUint64)
+		return h.Machine.WaitApplied(ctx, index)
 	})
-	feed := h.machine.Feed().Subscribe(job.EventID{})
+	feed := h.Machine.Feed().Subscribe(job.EventID{})
 	seen := job.EventID{}
 	runQuery(func() error {
 		events, err := feed.Next(ctx)
@@ -99,16 +101,16 @@ func TestConcurrentReaders(t *testing.T) {
 		}
 		return err
 	})
-	h.replay(reference.appliedEntries[30:60])
-	if _, err := h.machine.InstallSnapshot(t.Context(), snapshot, SnapshotMarker{}); err != nil {
+	h.Replay(reference.AppliedEntries[30:60])
+	if _, err := h.Machine.InstallSnapshot(t.Context(), snapshot, fsm.SnapshotMarker{}); err != nil {
 		t.Fatal(err)
 	}
-	h.lastIndex = reference.lastIndex
-	h.now = reference.now
+	h.LastIndex = reference.LastIndex
+	h.Now = reference.Now
 	for range 3 {
 		work(h, 30)
-		h.markSnapshot(h.lastIndex)
-		if _, err := h.machine.CopyDatabaseTo(t.Context(), filepath.Join(t.TempDir(), "copy")); err != nil {
+		markSnapshot(h, h.LastIndex)
+		if _, err := h.Machine.CopyDatabaseTo(t.Context(), filepath.Join(t.TempDir(), "copy")); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -120,15 +122,15 @@ func TestConcurrentReaders(t *testing.T) {
 // detector can check the access. The ID must be visible as soon as the entry has been applied.
 func TestClusterIDDuringInit(t *testing.T) {
 	t.Parallel()
-	h := newHarness(t, Config{})
+	h := machinetest.New(t, fsm.Config{})
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		for h.machine.ClusterID() == "" && t.Context().Err() == nil {
+		for h.Machine.ClusterID() == "" && t.Context().Err() == nil {
 		}
 	})
-	h.mustApply(&command.InitCluster{ClusterID: "c1"})
+	h.MustApply(&command.InitCluster{ClusterID: "c1"})
 	wg.Wait()
-	if id := h.machine.ClusterID(); id != "c1" {
+	if id := h.Machine.ClusterID(); id != "c1" {
 		t.Errorf("got cluster ID %q, want \"c1\"", id)
 	}
 }

@@ -1,4 +1,4 @@
-package fsm
+package fsm_test
 
 import (
 	"errors"
@@ -8,14 +8,16 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/machinetest"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
 func TestNextCounterBase(t *testing.T) {
 	next := func(known uint64, now time.Time) uint64 {
 		t.Helper()
-		base, err := NextCounterBase(known, now)
+		base, err := fsm.NextCounterBase(known, now)
 		if err != nil || base <= known || model.RaftGroupOf(job.ID(base)) != 0 {
 			t.Fatalf("NextCounterBase(%d, %s) = %d, %v", known, now, base, err)
 		}
@@ -25,13 +27,13 @@ func TestNextCounterBase(t *testing.T) {
 	for _, year := range []int{1970, 2000, 2027, 2051, 2060, 9999} {
 		now := time.Date(year, 6, 1, 0, 0, 0, 0, time.UTC)
 		first := next(1000, now)
-		if first < 1000+minCounterBaseJump {
+		if first < 1000+fsm.MinCounterBaseJump {
 			t.Errorf("year %d: base %d is too close to the known index", year, first)
 		}
 		if second := next(1000, now.Add(time.Second)); second <= first+perSecond {
 			t.Errorf("year %d: two restores of one backup start too close together, at %d and %d", year, first, second)
 		}
-		next(maxRestorableID, now)
+		next(fsm.MaxRestorableID, now)
 	}
 
 	now := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -40,69 +42,69 @@ func TestNextCounterBase(t *testing.T) {
 	if old := next(1000, now.Add(2*time.Second)); old <= repeated+perSecond {
 		t.Errorf("an old backup starts at %d after a repeated recovery reached %d", old, repeated)
 	}
-	if behind := next(first, now.Add(-time.Hour)); behind < first+minCounterBaseJump {
+	if behind := next(first, now.Add(-time.Hour)); behind < first+fsm.MinCounterBaseJump {
 		t.Errorf("with a slow clock: base %d is too close to the known index %d", behind, first)
 	}
-	_, err := NextCounterBase(maxRestorableID+1, now)
-	wantCode(t, err, "ids_exhausted")
+	_, err := fsm.NextCounterBase(fsm.MaxRestorableID+1, now)
+	machinetest.WantCode(t, err, "ids_exhausted")
 }
 
 func TestRecoveredInit(t *testing.T) {
-	h := newHarness(t, Config{})
-	h.mustApply(&command.InitCluster{ClusterID: "old"})
-	id := h.mustApply(submitCommand(nil)).Job
-	cursor := h.machine.Feed().LastEvent()
+	h := machinetest.New(t, fsm.Config{})
+	h.MustApply(&command.InitCluster{ClusterID: "old"})
+	id := h.MustApply(machinetest.SubmitCommand(nil)).Job
+	cursor := h.Machine.Feed().LastEvent()
 
 	const base = 1 << 42
-	h.lastIndex = base - 1
-	h.mustApply(&command.InitCluster{ClusterID: "new", PreviousClusterID: "old", AfterRecovery: true})
-	h.reopen()
+	h.LastIndex = base - 1
+	h.MustApply(&command.InitCluster{ClusterID: "new", PreviousClusterID: "old", AfterRecovery: true})
+	h.Reopen()
 
-	_, err := h.machine.Feed().Subscribe(cursor).Next(t.Context())
-	wantCode(t, err, "events_trimmed")
+	_, err := h.Machine.Feed().Subscribe(cursor).Next(t.Context())
+	machinetest.WantCode(t, err, "events_trimmed")
 	problem, _ := errors.AsType[*job.Error](err)
 	resume, err := job.ParseEventID(strings.TrimPrefix(problem.Hint, "reload the current state, then resume after event "))
 	if err == nil {
-		_, err = h.machine.Feed().Subscribe(resume).Poll(t.Context())
+		_, err = h.Machine.Feed().Subscribe(resume).Poll(t.Context())
 	}
 	if err != nil {
 		t.Errorf("following the hint %q: %v", problem.Hint, err)
 	}
-	events, err := h.machine.Feed().SubscribeIncludingTrimmed(job.EventID{}, job.JobSubmitted).Poll(t.Context())
+	events, err := h.Machine.Feed().SubscribeIncludingTrimmed(job.EventID{}, job.JobSubmitted).Poll(t.Context())
 	if err != nil || len(events) != 1 || events[0].Job != id {
 		t.Errorf("trigger subscription returned %v, %v; want the submission of job %d", events, err, id)
 	}
-	if row := h.machine.Settings(); row.RestoreHoldDuration != row.EffectiveSettings().Lease {
+	if row := h.Machine.Settings(); row.RestoreHoldDuration != row.EffectiveSettings().Lease {
 		t.Errorf("dispatch is on hold for %s, want one lease", row.RestoreHoldDuration)
 	}
-	fresh := h.mustApply(submitCommand(nil)).Job
+	fresh := h.MustApply(machinetest.SubmitCommand(nil)).Job
 	if fresh <= base {
 		t.Errorf("new ID %d is not above the base", fresh)
 	}
 	for id, want := range map[job.ID]uint64{id: base, fresh: 2} {
-		h.dispatch(id)
-		if j, err := h.machine.Job(t.Context(), id); err != nil || j.Rev != want {
+		h.Dispatch(id)
+		if j, err := h.Machine.Job(t.Context(), id); err != nil || j.Rev != want {
 			t.Errorf("job %d: %+v, %v; want revision %d", id, j, err, want)
 		}
 	}
 }
 
 func TestRecoveryAndRestoreRecordOriginOfAttempts(t *testing.T) {
-	source := newHarness(t, Config{})
-	source.mustApply(&command.InitCluster{ClusterID: "first"})
-	source.mustApply(&command.InitCluster{ClusterID: "recovered", PreviousClusterID: "first", AfterRecovery: true})
-	source.reopen()
-	if got := source.machine.Settings().FormerClusterIDs; !slices.Equal(got, []string{"first"}) {
+	source := machinetest.New(t, fsm.Config{})
+	source.MustApply(&command.InitCluster{ClusterID: "first"})
+	source.MustApply(&command.InitCluster{ClusterID: "recovered", PreviousClusterID: "first", AfterRecovery: true})
+	source.Reopen()
+	if got := source.Machine.Settings().FormerClusterIDs; !slices.Equal(got, []string{"first"}) {
 		t.Errorf("after the recovery: got former clusters %q, want first", got)
 	}
-	h := newHarness(t, Config{})
-	h.mustApply(&command.InitCluster{ClusterID: "target"})
-	restore := func(from *harness, index uint64) *model.SettingsRow {
+	h := machinetest.New(t, fsm.Config{})
+	h.MustApply(&command.InitCluster{ClusterID: "target"})
+	restore := func(from *machinetest.Harness, index uint64) *model.SettingsRow {
 		t.Helper()
-		if _, err := h.machine.InstallSnapshot(t.Context(), from.writeBackupFile(), SnapshotMarker{Index: index, Term: 1, Configuration: []byte("conf")}); err != nil {
+		if _, err := h.Machine.InstallSnapshot(t.Context(), from.WriteBackupFile(), fsm.SnapshotMarker{Index: index, Term: 1, Configuration: []byte("conf")}); err != nil {
 			t.Fatal(err)
 		}
-		return h.machine.Settings()
+		return h.Machine.Settings()
 	}
 	if got := restore(h, 500); got.ForeignRestoreIndex != 0 {
 		t.Errorf("after restoring the cluster's own backup: got foreign restore index %d, want 0", got.ForeignRestoreIndex)

@@ -1,6 +1,6 @@
 //go:build unix
 
-package fsm
+package fsm_test
 
 import (
 	"syscall"

@@ -58,5 +58,6 @@
 //   - command: the commands and the encoding of log entries
 //   - record: stored rows and columns; schema: migrations
 //
-// Most tests are in this package, because they check the layers through a whole Machine.
+// Most tests check the layers through a whole Machine, with the harness in internal/machinetest.
+// Storage tests are here. Tests of commands and queries are in internal/apply/featuretest.
 package fsm

@@ -1,4 +1,4 @@
-package fsm
+package fsm_test
 
 import (
 	"reflect"
@@ -7,8 +7,10 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/apply/jobs"
+	"github.com/orrery-io/orrery/fsm/internal/machinetest"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/testing/testenv"
 )
@@ -17,24 +19,26 @@ import (
 // the command refers to. This keeps the memory used by one log entry bounded.
 func TestFitEntry(t *testing.T) {
 	t.Parallel()
-	h := newHarness(t, Config{})
-	id := h.mustApply(submitCommand(func(s *model.Spec) { s.Payload = job.JSON(`"` + strings.Repeat("x", 2*copyOfLargeRowBytes) + `"`) })).Job
+	h := machinetest.New(t, fsm.Config{})
+	id := h.MustApply(machinetest.SubmitCommand(func(s *model.Spec) {
+		s.Payload = job.JSON(`"` + strings.Repeat("x", 2*machinetest.CopyOfLargeRowBytes) + `"`)
+	})).Job
 	for _, k := range command.Kinds() {
 		c := command.New(k)
 		v := reflect.ValueOf(c).Elem()
 		want := 0
 		if f := v.FieldByName("Job"); f.IsValid() && f.Type() == reflect.TypeFor[job.ID]() {
 			f.Set(reflect.ValueOf(id))
-			want = copyOfLargeRowBytes
+			want = machinetest.CopyOfLargeRowBytes
 		}
 		if f := v.FieldByName("Jobs"); f.IsValid() && f.Type() == reflect.TypeFor[[]job.ID]() {
 			f.Set(reflect.ValueOf([]job.ID{id, id}))
-			want = 2 * copyOfLargeRowBytes
+			want = 2 * machinetest.CopyOfLargeRowBytes
 		}
 		if k == command.KindAppendLog || k == command.KindDelete {
 			want = 0 // these commands keep no job row in memory
 		}
-		if _, got := h.machine.ItemsFittingInEntry([]command.Item{{Command: c}}, jobs.MaxRelatedBytes); got < want || want == 0 && got != 0 {
+		if _, got := h.Machine.ItemsFittingInEntry([]command.Item{{Command: c}}, jobs.MaxRelatedBytes); got < want || want == 0 && got != 0 {
 			t.Errorf("%s costs %d bytes, want %d or more", k, got, want)
 		}
 	}
@@ -42,22 +46,22 @@ func TestFitEntry(t *testing.T) {
 
 func TestFitEntryCountsRelatedJobs(t *testing.T) {
 	t.Parallel()
-	h := newHarness(t, Config{})
-	const size = 2 * copyOfLargeRowBytes
+	h := machinetest.New(t, fsm.Config{})
+	const size = 2 * machinetest.CopyOfLargeRowBytes
 	payload := job.JSON(`"` + strings.Repeat("x", size) + `"`)
 	debounce := &job.Debounce{Key: "k", Wait: job.Hour}
-	large := h.mustApply(submitCommand(func(s *model.Spec) { s.Payload, s.Debounce = payload, debounce })).Job
+	large := h.MustApply(machinetest.SubmitCommand(func(s *model.Spec) { s.Payload, s.Debounce = payload, debounce })).Job
 	dependent := func() *command.Submit {
-		return submitCommand(func(s *model.Spec) { s.DependsOn = &job.DependsOn{Jobs: []job.ID{large}} })
+		return machinetest.SubmitCommand(func(s *model.Spec) { s.DependsOn = &job.DependsOn{Jobs: []job.ID{large}} })
 	}
 	for name, c := range map[string]command.Command{
 		"dependent":    dependent(),
-		"debounced":    submitCommand(func(s *model.Spec) { s.Debounce = debounce }),
+		"debounced":    machinetest.SubmitCommand(func(s *model.Spec) { s.Debounce = debounce }),
 		"atomic batch": &command.SubmitAll{Jobs: []command.Submit{*dependent(), *dependent()}},
 		"new batch":    &command.CreateBatch{Jobs: []command.Submit{*dependent(), *dependent()}},
-		"cancellation": &command.Cancel{Job: h.mustApply(dependent()).Job},
+		"cancellation": &command.Cancel{Job: h.MustApply(dependent()).Job},
 	} {
-		if _, got := h.machine.ItemsFittingInEntry([]command.Item{{Command: c}}, jobs.MaxRelatedBytes); got < size || got >= 2*size {
+		if _, got := h.Machine.ItemsFittingInEntry([]command.Item{{Command: c}}, jobs.MaxRelatedBytes); got < size || got >= 2*size {
 			t.Errorf("%s costs %d bytes, want one row of about %d", name, got, size)
 		}
 	}
@@ -66,21 +70,21 @@ func TestFitEntryCountsRelatedJobs(t *testing.T) {
 func TestFitEntryCountsSharedJobsOnce(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t)
-	h := newHarness(t, Config{})
+	h := machinetest.New(t, fsm.Config{})
 	const size = 1_000_000
 	const fit = jobs.MaxRelatedBytes / size
 	payload := job.JSON(`"` + strings.Repeat("x", size) + `"`)
 	var submits, cancels []command.Item
 	for range fit + 1 {
-		large := h.mustApply(submitCommand(func(s *model.Spec) { s.Payload = payload })).Job
-		c := submitCommand(func(s *model.Spec) { s.DependsOn = &job.DependsOn{Jobs: []job.ID{large}} })
+		large := h.MustApply(machinetest.SubmitCommand(func(s *model.Spec) { s.Payload = payload })).Job
+		c := machinetest.SubmitCommand(func(s *model.Spec) { s.DependsOn = &job.DependsOn{Jobs: []job.ID{large}} })
 		submits = append(submits, command.Item{Command: c})
-		cancels = append(cancels, command.Item{Command: &command.Cancel{Job: h.mustApply(c).Job}})
+		cancels = append(cancels, command.Item{Command: &command.Cancel{Job: h.MustApply(c).Job}})
 	}
 	for name, items := range map[string][]command.Item{"submissions": submits, "cancellations": cancels} {
 		const limit, rounds = 2 << 20, 20
 		items = append(slices.Repeat(items[:fit], rounds), items[fit])
-		if got, _ := h.machine.ItemsFittingInEntry(items, limit); got != fit*rounds {
+		if got, _ := h.Machine.ItemsFittingInEntry(items, limit); got != fit*rounds {
 			t.Errorf("%d %s share an entry, want %d", got, name, fit*rounds)
 		}
 	}
@@ -89,17 +93,17 @@ func TestFitEntryCountsSharedJobsOnce(t *testing.T) {
 func TestFailureCascadeCountsOtherDependencies(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t)
-	h := newHarness(t, Config{})
+	h := machinetest.New(t, fsm.Config{})
 	const size = 1_000_000
 	const perEntry = 1 + jobs.MaxNotifyCostPerEntry/(1+size/jobs.BytesPerNotifyCost) // the number of large dependencies that fit within one log entry's memory limit
-	root := h.mustApply(submitCommand(nil)).Job
+	root := h.MustApply(machinetest.SubmitCommand(nil)).Job
 	payload := job.JSON(`"` + strings.Repeat("x", size) + `"`)
 	for range perEntry + 1 {
-		large := h.mustApply(submitCommand(func(s *model.Spec) { s.Payload = payload })).Job
-		h.mustApply(submitCommand(func(s *model.Spec) { s.DependsOn = &job.DependsOn{Jobs: []job.ID{root, large}} }))
+		large := h.MustApply(machinetest.SubmitCommand(func(s *model.Spec) { s.Payload = payload })).Job
+		h.MustApply(machinetest.SubmitCommand(func(s *model.Spec) { s.DependsOn = &job.DependsOn{Jobs: []job.ID{root, large}} }))
 	}
-	h.mustApply(&command.Cancel{Job: root})
-	j, err := h.machine.Job(t.Context(), root)
+	h.MustApply(&command.Cancel{Job: root})
+	j, err := h.Machine.Job(t.Context(), root)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -110,14 +114,14 @@ func TestFailureCascadeCountsOtherDependencies(t *testing.T) {
 
 func TestEntryLoadsDependencyOnce(t *testing.T) {
 	t.Parallel()
-	h := newHarness(t, Config{MaxJobCacheBytes: 1 << 20})
+	h := machinetest.New(t, fsm.Config{MaxJobCacheBytes: 1 << 20})
 	payload := job.JSON(`"` + strings.Repeat("x", 100_000) + `"`)
 	var ids []job.ID
 	for range 40 {
-		ids = append(ids, h.mustApply(submitCommand(func(s *model.Spec) { s.Payload = payload })).Job)
+		ids = append(ids, h.MustApply(machinetest.SubmitCommand(func(s *model.Spec) { s.Payload = payload })).Job)
 	}
-	h.reopen()
-	a := h.machine.state.newApplier()
+	h.Reopen()
+	a := h.Machine.Internals().NewApplier()
 	a.Begin(0, 0)
 	loaded := map[*model.Job]bool{}
 	for _, id := range slices.Repeat(ids, 3) {

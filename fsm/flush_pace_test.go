@@ -1,4 +1,4 @@
-package fsm
+package fsm_test
 
 import (
 	"context"
@@ -6,16 +6,18 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/machinetest"
 )
 
 func TestFlushesAreRareUnlessNeeded(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		h := newHarness(t, Config{})
-		m, seen := h.machine, map[uint64]bool{}
+		h := machinetest.New(t, fsm.Config{})
+		m, seen := h.Machine, map[uint64]bool{}
 		for range 100 {
-			h.apply(submitCommand(nil))
+			h.Apply(machinetest.SubmitCommand(nil))
 			time.Sleep(99 * time.Millisecond)
 			seen[m.Stats().FlushedIndex] = true
 		}
@@ -24,27 +26,27 @@ func TestFlushesAreRareUnlessNeeded(t *testing.T) {
 		}
 		expect := func(flush func(context.Context) error, cooldown, wait time.Duration, flushed bool) {
 			t.Helper()
-			h.apply(submitCommand(nil))
+			h.Apply(machinetest.SubmitCommand(nil))
 			start := time.Now()
-			m.flusher.cooldownEnd.Store(new(start.Add(cooldown)))
+			m.SetCooldownEnd(start.Add(cooldown))
 			err := flush(t.Context())
-			if got := m.Stats().FlushedIndex == h.lastIndex; err != nil || got != flushed || time.Since(start) != wait {
+			if got := m.Stats().FlushedIndex == h.LastIndex; err != nil || got != flushed || time.Since(start) != wait {
 				t.Errorf("got flushed=%t and %v after %s, want %t after %s", got, err, time.Since(start), flushed, wait)
 			}
 		}
-		expect(m.Flush, maxCooldown, 0, true)
+		expect(m.Flush, fsm.MaxCooldown, 0, true)
 		expect(m.TryFlush, 0, 0, true)
-		expect(m.TryFlush, maxCooldown, 0, false)
+		expect(m.TryFlush, fsm.MaxCooldown, 0, false)
 		expect(m.WaitFlushed, 0, 0, true)
-		expect(m.WaitFlushed, maxCooldown, maxCooldown, true)
+		expect(m.WaitFlushed, fsm.MaxCooldown, fsm.MaxCooldown, true)
 	})
 }
 
 func TestClusterIDIsFlushedImmediately(t *testing.T) {
 	t.Parallel()
-	h := newHarness(t, Config{FlushInterval: time.Hour})
-	h.mustApply(&command.InitCluster{ClusterID: "c1"})
-	if got := h.machine.Stats().FlushedIndex; got != h.lastIndex {
-		t.Errorf("flushed up to index %d, want %d", got, h.lastIndex)
+	h := machinetest.New(t, fsm.Config{FlushInterval: time.Hour})
+	h.MustApply(&command.InitCluster{ClusterID: "c1"})
+	if got := h.Machine.Stats().FlushedIndex; got != h.LastIndex {
+		t.Errorf("flushed up to index %d, want %d", got, h.LastIndex)
 	}
 }

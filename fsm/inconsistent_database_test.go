@@ -1,4 +1,4 @@
-package fsm
+package fsm_test
 
 import (
 	"database/sql"
@@ -9,8 +9,10 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/integrity"
+	"github.com/orrery-io/orrery/fsm/internal/machinetest"
 	"github.com/orrery-io/orrery/fsm/internal/segment"
 )
 
@@ -25,21 +27,21 @@ func TestInconsistentDatabaseIsReported(t *testing.T) {
 		"UPDATE segments SET types = '|x|'",
 	} {
 		t.Run(change, func(t *testing.T) {
-			h := newHarness(t, Config{})
-			h.machine.cfg.OnDamage = func(err error) { t.Errorf("OnDamage was called, so the node would discard its database: %v", err) }
-			h.submitAndCompleteJobs(segment.MinJobsPerSegment)
-			h.mustApply(idempotentSubmit("k", "h"))
-			h.verifyAndHash()
-			db, err := sql.Open("sqlite", h.machine.liveStore.DB.Path)
+			h := machinetest.New(t, fsm.Config{})
+			h.Machine.SetOnDamage(func(err error) { t.Errorf("OnDamage was called, so the node would discard its database: %v", err) })
+			h.SubmitAndCompleteJobs(segment.MinJobsPerSegment)
+			h.MustApply(machinetest.IdempotentSubmit("k", "h"))
+			h.VerifyAndHash()
+			db, err := sql.Open("sqlite", h.Live().DB.Path)
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer db.Close()
-			mustExecSQL(t, db, change)
+			machinetest.MustExecSQL(t, db, change)
 
 			path := filepath.Join(t.TempDir(), "backup")
-			_, verified := h.machine.WaitForStateHash(t.Context(), h.mustApply(&command.VerifyState{}).Index)
-			_, saved := h.machine.Backup(t.Context(), path, time.Now(), "v")
+			_, verified := h.Machine.WaitForStateHash(t.Context(), h.MustApply(&command.VerifyState{}).Index)
+			_, saved := h.Machine.Backup(t.Context(), path, time.Now(), "v")
 			for _, err := range []error{verified, saved} {
 				if e, ok := errors.AsType[*job.Error](err); !ok || e.Code != integrity.CodeInconsistent {
 					t.Errorf("got error %v, want code CodeInconsistent", err)

@@ -1,10 +1,11 @@
-package fsm
+package fsm_test
 
 import (
 	"fmt"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/machinetest"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -40,7 +41,7 @@ func (a *logGenerator) batchCommand() command.Command {
 // schedule's current state.
 func (a *logGenerator) scheduleCommand() command.Command {
 	name := fmt.Sprint("schedule-", a.rng.IntN(4))
-	s, err := a.modelHarness.machine.Schedule(model.Key(name))
+	s, err := a.modelHarness.Machine.Schedule(model.Key(name))
 	if err != nil || a.oneIn(30) {
 		s = &model.Schedule{}
 	}
@@ -54,7 +55,7 @@ func (a *logGenerator) scheduleCommand() command.Command {
 		}
 		model.NormalizeScheduleSpec(&c.Spec)
 		if s.Rev == 0 || a.oneIn(2) {
-			c.TickCursor, c.NextTickAt = a.modelHarness.now, a.nearFuture()
+			c.TickCursor, c.NextTickAt = a.modelHarness.Now, a.nearFuture()
 		}
 		return c
 	case n < 6:
@@ -75,11 +76,11 @@ func (a *logGenerator) scheduleCommand() command.Command {
 		after := s.TickCursor + job.Time(a.rng.IntN(3)) - 1
 		return &command.ReportTicks{
 			Schedule: name, ScheduleID: s.ID, Agent: s.Agent, AgentRev: s.Rev, NextTickAt: a.nearFuture(),
-			Ticks: []command.LocalTick{executedTick(after, after+1, pick(a, job.Completed, job.Failed))},
+			Ticks: []command.LocalTick{machinetest.ExecutedTick(after, after+1, pick(a, job.Completed, job.Failed))},
 		}
 	default:
 		return &command.RecordTick{
-			Schedule: name, ScheduleRev: s.Rev, Planned: max(s.TickCursor, a.modelHarness.now-5) + job.Time(a.rng.IntN(4)), Count: 1 + a.rng.IntN(3),
+			Schedule: name, ScheduleRev: s.Rev, Planned: max(s.TickCursor, a.modelHarness.Now-5) + job.Time(a.rng.IntN(4)), Count: 1 + a.rng.IntN(3),
 			Action: job.TickAction(1 + a.rng.IntN(7)), Reason: "so", NextTickAt: a.nearFuture(),
 		}
 	}

@@ -1,4 +1,4 @@
-package fsm
+package fsm_test
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/machinetest"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -20,13 +21,13 @@ import (
 // proposing it, so a real log has no invalid commands.
 type logGenerator struct {
 	rng              *rand.Rand
-	modelHarness     *harness
+	modelHarness     *machinetest.Harness
 	lastJobID        job.ID
 	createdBatches   []job.ID
 	rejectionsByCode map[string]int
 }
 
-func newLogGenerator(seed uint64, b *harness) *logGenerator {
+func newLogGenerator(seed uint64, b *machinetest.Harness) *logGenerator {
 	return &logGenerator{rng: rand.New(rand.NewPCG(seed, 42)), modelHarness: b, rejectionsByCode: make(map[string]int)}
 }
 
@@ -56,7 +57,7 @@ func (a *logGenerator) randomJobID() job.ID {
 func (a *logGenerator) jobInState(states ...job.State) job.ID {
 	for range 8 {
 		id := a.randomJobID()
-		j, err := a.modelHarness.machine.Job(context.Background(), id)
+		j, err := a.modelHarness.Machine.Job(context.Background(), id)
 		if err == nil && (len(states) == 0 || slices.Contains(states, j.State)) {
 			return id
 		}
@@ -65,18 +66,23 @@ func (a *logGenerator) jobInState(states ...job.State) job.ID {
 }
 
 func (a *logGenerator) randomFence(id job.ID) job.Fence {
-	j, err := a.modelHarness.machine.Job(context.Background(), id)
+	j, err := a.modelHarness.Machine.Job(context.Background(), id)
 	if err != nil || a.oneIn(15) {
 		return job.Fence(a.rng.Uint64N(100))
 	}
 	return j.Fence
 }
 
-func (a *logGenerator) nearFuture() job.Time         { return a.modelHarness.now + job.Time(a.rng.IntN(30)) }
+func (a *logGenerator) nearFuture() job.Time { return a.modelHarness.Now + job.Time(a.rng.IntN(30)) }
+
 func (a *logGenerator) randomDuration() job.Duration { return job.Duration(1 + a.rng.IntN(20)) }
-func (a *logGenerator) randomQueue() string          { return fmt.Sprint("queue-", a.rng.IntN(3)) }
-func (a *logGenerator) randomJobType() string        { return fmt.Sprint("type-", a.rng.IntN(2)) }
-func (a *logGenerator) randomKey() string            { return fmt.Sprint("key-", a.rng.IntN(2)) }
+
+func (a *logGenerator) randomQueue() string { return fmt.Sprint("queue-", a.rng.IntN(3)) }
+
+func (a *logGenerator) randomJobType() string { return fmt.Sprint("type-", a.rng.IntN(2)) }
+
+func (a *logGenerator) randomKey() string { return fmt.Sprint("key-", a.rng.IntN(2)) }
+
 func (a *logGenerator) randomFailure() *job.Failure {
 	return &job.Failure{Kind: pick(a, "exit", "smtp"), Message: a.randomKey()}
 }
@@ -91,7 +97,7 @@ func (a *logGenerator) randomPayload() job.JSON {
 // randomSpec returns a valid job spec with a random combination of options.
 func (a *logGenerator) randomSpec() model.Spec {
 	for {
-		s := submitCommand(nil).Spec
+		s := machinetest.SubmitCommand(nil).Spec
 		s.Type, s.Queue, s.Priority, s.Payload = a.randomJobType(), a.randomQueue(), a.rng.IntN(10), a.randomPayload()
 		if a.oneIn(20) {
 			s.Queue = a.rarelyUsedQueue()
@@ -100,10 +106,10 @@ func (a *logGenerator) randomSpec() model.Spec {
 			s.Payload, s.PayloadBytes = nil, []byte{1, 2, 3}
 		}
 		if a.oneIn(4) {
-			s.RunAt = a.modelHarness.now + job.Time(a.rng.IntN(40)) - 10
+			s.RunAt = a.modelHarness.Now + job.Time(a.rng.IntN(40)) - 10
 		}
 		if a.oneIn(5) {
-			s.ExpiresAt = a.modelHarness.now + job.Time(a.rng.IntN(30))
+			s.ExpiresAt = a.modelHarness.Now + job.Time(a.rng.IntN(30))
 		}
 		if a.oneIn(3) {
 			s.IdempotencyKey = fmt.Sprint("key-", a.rng.IntN(60))
@@ -191,7 +197,7 @@ func (a *logGenerator) randomSubmit() *command.Submit {
 	}
 	if d := c.Spec.DependsOn; d != nil {
 		for _, id := range d.Jobs {
-			if j, err := a.modelHarness.machine.Job(context.Background(), id); err == nil && j.State == job.Completed && a.oneIn(2) {
+			if j, err := a.modelHarness.Machine.Job(context.Background(), id); err == nil && j.State == job.Completed && a.oneIn(2) {
 				c.CompletedDeps = append(c.CompletedDeps, id)
 			}
 		}
@@ -220,7 +226,7 @@ func (a *logGenerator) randomSubmitGroup() (list []command.Submit) {
 }
 
 func (a *logGenerator) randomAssignment() command.Assignment {
-	to := testAssignment()
+	to := machinetest.Assignment()
 	if a.oneIn(4) {
 		to.RateCharges = []command.RateLimitUpdate{{Key: model.Key(a.randomKey()), DelayMicros: a.rng.Int64N(1e9)}}
 	}
@@ -250,7 +256,7 @@ func (a *logGenerator) randomCommand() command.Command {
 		return &command.MarkPending{Jobs: []job.ID{a.jobInState(job.Scheduled), a.jobInState(job.Scheduled), a.jobInState(job.Scheduled)}}
 	case 6, 7, 8, 9:
 		c := &command.Dispatch{Job: a.jobInState(job.Pending), Assign: a.randomAssignment()}
-		if j, err := a.modelHarness.machine.Job(context.Background(), c.Job); err == nil && !a.oneIn(5) {
+		if j, err := a.modelHarness.Machine.Job(context.Background(), c.Job); err == nil && !a.oneIn(5) {
 			c.ExpectedQueue = j.Queue
 		}
 		return c
@@ -285,13 +291,13 @@ func (a *logGenerator) randomCommand() command.Command {
 			return &command.StopChildren{Job: id}
 		}
 		kind := []job.StepKind{job.StepMap, job.StepRace, job.StepDetach}[a.rng.IntN(3)]
-		child := command.Child{Job: submitCommand(nil)}
+		child := command.Child{Job: machinetest.SubmitCommand(nil)}
 		return &command.StartChildren{
 			Job: id, Fence: a.randomFence(id), Name: string(kind), StepKind: kind, Count: 2 + a.rng.IntN(2),
 			Timeout: job.Duration(a.rng.IntN(3)), Children: []command.Child{child, child},
 		}
 	case 13:
-		return &command.AppendLog{Job: id, Fence: a.randomFence(id), Lines: logLines(1+a.rng.IntN(50), a.rng.IntN(30), a.rng.IntN(400))}
+		return &command.AppendLog{Job: id, Fence: a.randomFence(id), Lines: machinetest.LogLines(1+a.rng.IntN(50), a.rng.IntN(30), a.rng.IntN(400))}
 	case 14, 15, 16, 17, 18:
 		return a.randomFinish(a.jobInState(job.Dispatched, job.Running))
 	case 19:
@@ -356,7 +362,7 @@ func (a *logGenerator) randomJobChange() (c job.JobChange) {
 	case 1:
 		c.Delay = a.randomDuration()
 	case 2:
-		c.RunAt = a.modelHarness.now + job.Time(a.rng.IntN(30)) - 15
+		c.RunAt = a.modelHarness.Now + job.Time(a.rng.IntN(30)) - 15
 	case 3:
 		c.Payload = a.randomPayload()
 	case 4:
@@ -371,7 +377,7 @@ func (a *logGenerator) randomJobChange() (c job.JobChange) {
 // operationCommand returns a command for a bulk operation, or one that edits a single waiting job.
 // Most of the bulk commands advance the newest operation by one step.
 func (a *logGenerator) operationCommand() command.Command {
-	all := a.modelHarness.machine.Operations()
+	all := a.modelHarness.Machine.Operations()
 	n := a.rng.IntN(40)
 	switch {
 	case n < 15:
@@ -396,7 +402,7 @@ func (a *logGenerator) operationCommand() command.Command {
 	for range a.rng.IntN(6) {
 		id := a.randomJobID()
 		rev := a.rng.Uint64N(5)
-		if j, err := a.modelHarness.machine.Job(context.Background(), id); err == nil && !a.oneIn(8) {
+		if j, err := a.modelHarness.Machine.Job(context.Background(), id); err == nil && !a.oneIn(8) {
 			rev = j.Rev
 		}
 		c.Jobs, c.JobRevs = append(c.Jobs, id), append(c.JobRevs, rev)
@@ -429,7 +435,7 @@ func (a *logGenerator) declarationCommand() command.Command {
 	case 10:
 		return &command.DeleteLimit{Key: a.randomKey()}
 	case 11:
-		return &command.PruneRateLimiters{BeforeMicros: int64(a.modelHarness.now) * 1000}
+		return &command.PruneRateLimiters{BeforeMicros: int64(a.modelHarness.Now) * 1000}
 	case 12, 13:
 		return &command.PauseLimit{Key: pick(a, a.randomKey(), "key-*"), Paused: a.oneIn(3), Reason: "why", Until: a.nearFuture()}
 	case 16, 17, 18:
@@ -440,7 +446,7 @@ func (a *logGenerator) declarationCommand() command.Command {
 	case 19:
 		return &command.DeleteTwin{Agent: model.Key(a.randomKey())}
 	case 20:
-		return &command.PruneStickyKeys{UnusedSince: a.modelHarness.now}
+		return &command.PruneStickyKeys{UnusedSince: a.modelHarness.Now}
 	case 14:
 		return &command.DeleteNamespace{Name: pick(a, "team-a", "team-b")}
 	default:
@@ -458,7 +464,7 @@ func (a *logGenerator) rareCommand() command.Command {
 		}
 		return c
 	case 1, 9, 10, 11, 12:
-		return &command.SetAgent{Agent: model.Agent{ID: agent, Session: session, Status: job.AgentReady, ConnectedAt: a.modelHarness.now}}
+		return &command.SetAgent{Agent: model.Agent{ID: agent, Session: session, Status: job.AgentReady, ConnectedAt: a.modelHarness.Now}}
 	case 2, 13, 14, 15, 16:
 		return &command.EndAgentSession{AgentKey: agent, Session: session, Status: job.AgentLost}
 	case 3:
@@ -466,10 +472,10 @@ func (a *logGenerator) rareCommand() command.Command {
 	case 4:
 		return &command.VerifyState{}
 	case 5:
-		return &command.TrimFeed{ThroughIndex: a.modelHarness.lastIndex - min(a.modelHarness.lastIndex, a.rng.Uint64N(200))}
+		return &command.TrimFeed{ThroughIndex: a.modelHarness.LastIndex - min(a.modelHarness.LastIndex, a.rng.Uint64N(200))}
 	case 17:
 		size := model.SettingValue{Name: "attempt_log_size", Value: int64(16+a.rng.IntN(24)) << 10}
-		return &command.SetSettings{Set: []model.SettingValue{size}, CheckRev: a.oneIn(4), ExpectedRev: a.modelHarness.machine.Settings().Rev}
+		return &command.SetSettings{Set: []model.SettingValue{size}, CheckRev: a.oneIn(4), ExpectedRev: a.modelHarness.Machine.Settings().Rev}
 	case 18, 19, 20, 21, 22:
 		return &command.DeleteQueue{Queue: a.rarelyUsedQueue()}
 	case 23, 24:
@@ -477,13 +483,13 @@ func (a *logGenerator) rareCommand() command.Command {
 	case 25, 26:
 		return &command.NotifyDependents{Job: a.randomJobID()}
 	case 27:
-		return &command.ConfirmShorterLease{SettingsRev: a.modelHarness.machine.Settings().Rev}
+		return &command.ConfirmShorterLease{SettingsRev: a.modelHarness.Machine.Settings().Rev}
 	case 28:
 		return pick[command.Command](a,
 			&command.LabelAgents{IDs: []string{agent}, Set: job.Labels{{Key: a.randomKey(), Value: "v"}}, RemoveKeys: []string{a.randomKey()}},
 			&command.CordonAgents{IDs: []string{agent}, Cordoned: a.oneIn(2), Reason: "why", Until: a.nearFuture()},
 			&command.RequestAgentAction{IDs: []string{agent}, Action: job.StopRestart},
-			&command.RequestAgentAction{IDs: []string{agent}, CompletedOrderIndex: a.modelHarness.lastIndex},
+			&command.RequestAgentAction{IDs: []string{agent}, CompletedOrderIndex: a.modelHarness.LastIndex},
 		)
 	default:
 		return &command.InitCluster{ClusterID: fmt.Sprint("cluster-", a.rng.IntN(3))}
@@ -495,7 +501,7 @@ func (a *logGenerator) rareCommand() command.Command {
 func (a *logGenerator) namespaceFor(c command.Command) string {
 	if !a.oneIn(12) {
 		if f := reflect.ValueOf(c).Elem().FieldByName("Job"); f.IsValid() {
-			if j, err := a.modelHarness.machine.Job(context.Background(), job.ID(f.Int())); err == nil {
+			if j, err := a.modelHarness.Machine.Job(context.Background(), job.ID(f.Int())); err == nil {
 				return j.Namespace
 			}
 		}
@@ -507,7 +513,7 @@ func (a *logGenerator) namespaceFor(c command.Command) string {
 }
 
 // applyRandomEntries generates random log entries and applies them to the reference machine.
-// Afterward, the generated log is in a.modelHarness.appliedEntries.
+// Afterward, the generated log is in a.modelHarness.AppliedEntries.
 func (a *logGenerator) applyRandomEntries(entries int) {
 	for range entries {
 		items := make([]command.Item, 1+a.rng.IntN(12))
@@ -521,13 +527,13 @@ func (a *logGenerator) applyRandomEntries(entries int) {
 				items[i].RequestPart = uint32(a.rng.IntN(4))
 			}
 		}
-		for i, r := range a.modelHarness.applyItems(items...) {
+		for i, r := range a.modelHarness.ApplyItems(items...) {
 			if r.Err != nil {
 				a.rejectionsByCode[r.Err.Code]++
 			} else if _, made := items[i].Command.(*command.CreateBatch); made && !r.Replayed {
 				a.createdBatches = append(a.createdBatches, r.Job)
 			}
 		}
-		a.lastJobID = a.modelHarness.machine.state.LastIssuedID
+		a.lastJobID = a.modelHarness.Machine.LastID()
 	}
 }

@@ -1,4 +1,4 @@
-package fsm
+package fsm_test
 
 import (
 	"fmt"
@@ -6,8 +6,11 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/machinetest"
 	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/fact"
 )
 
 // futureMigrations returns the real migrations followed by two that simulate a later release.
@@ -21,61 +24,61 @@ func futureMigrations() []schema.Migration {
 
 func TestMigrate(t *testing.T) {
 	t.Parallel()
-	version := func(h *harness) (v int) {
-		if err := h.machine.liveStore.DB.ScanPool.QueryRowContext(h.t.Context(), "PRAGMA user_version").Scan(&v); err != nil {
-			h.t.Fatal(err)
+	version := func(h *machinetest.Harness) (v int) {
+		if err := h.Live().DB.ScanPool.QueryRowContext(h.T.Context(), "PRAGMA user_version").Scan(&v); err != nil {
+			h.T.Fatal(err)
 		}
 		return v
 	}
 	t.Run("a new database starts at version 1", func(t *testing.T) {
-		h := newHarness(t, Config{Dir: t.TempDir(), migrations: futureMigrations()})
-		if h.machine.SchemaVersion() != 1 || version(h) != 1 {
-			t.Errorf("got version %d, stored version %d; want 1", h.machine.SchemaVersion(), version(h))
+		h := machinetest.New(t, fsm.Config{Dir: t.TempDir()}.WithMigrations(futureMigrations()))
+		if h.Machine.SchemaVersion() != 1 || version(h) != 1 {
+			t.Errorf("got version %d, stored version %d; want 1", h.Machine.SchemaVersion(), version(h))
 		}
 	})
 	t.Run("the migration and the rows of its entry are written in one transaction", func(t *testing.T) {
-		h := newHarness(t, Config{migrations: futureMigrations()})
-		first := h.mustApply(submitCommand(nil)).Job
-		r := h.apply(submitCommand(nil), &command.Migrate{ToVersion: schema.NewestSupportedVersion + 2}, submitCommand(nil))
-		if r[1].Err != nil || h.machine.SchemaVersion() != schema.NewestSupportedVersion+2 {
-			t.Fatalf("migration failed: results %+v, version %d", r, h.machine.SchemaVersion())
+		h := machinetest.New(t, fsm.Config{}.WithMigrations(futureMigrations()))
+		first := h.MustApply(machinetest.SubmitCommand(nil)).Job
+		r := h.Apply(machinetest.SubmitCommand(nil), &command.Migrate{ToVersion: schema.NewestSupportedVersion + 2}, machinetest.SubmitCommand(nil))
+		if r[1].Err != nil || h.Machine.SchemaVersion() != schema.NewestSupportedVersion+2 {
+			t.Fatalf("migration failed: results %+v, version %d", r, h.Machine.SchemaVersion())
 		}
 		for range 2 {
 			var name string
-			if err := h.machine.liveStore.DB.ScanPool.QueryRowContext(t.Context(), "SELECT name FROM two WHERE id = 7").Scan(&name); err != nil || name != "seven" {
+			if err := h.Live().DB.ScanPool.QueryRowContext(t.Context(), "SELECT name FROM two WHERE id = 7").Scan(&name); err != nil || name != "seven" {
 				t.Errorf("got %q, %v; want \"seven\"", name, err)
 			}
-			if version(h) != schema.NewestSupportedVersion+2 || h.machine.SchemaVersion() != schema.NewestSupportedVersion+2 {
-				t.Errorf("got version %d, stored version %d; want the migrated version", h.machine.SchemaVersion(), version(h))
+			if version(h) != schema.NewestSupportedVersion+2 || h.Machine.SchemaVersion() != schema.NewestSupportedVersion+2 {
+				t.Errorf("got version %d, stored version %d; want the migrated version", h.Machine.SchemaVersion(), version(h))
 			}
 			for id := first; id < first+3; id++ {
-				h.job(id)
+				h.Job(id)
 			}
-			h.reopen()
+			h.Reopen()
 		}
-		h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion + 1}) // ignored, because the version never decreases
-		if h.machine.SchemaVersion() != schema.NewestSupportedVersion+2 {
-			t.Errorf("a migration to an older version changed the version to %d", h.machine.SchemaVersion())
+		h.MustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion + 1}) // ignored, because the version never decreases
+		if h.Machine.SchemaVersion() != schema.NewestSupportedVersion+2 {
+			t.Errorf("a migration to an older version changed the version to %d", h.Machine.SchemaVersion())
 		}
-		h.dispatch(first) // prepared statements still work after the migration
-		h.reopen()
+		h.Dispatch(first) // prepared statements still work after the migration
+		h.Reopen()
 	})
 	t.Run("one version at a time", func(t *testing.T) {
-		h := newHarness(t, Config{migrations: futureMigrations()})
-		h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion + 1})
-		h.reopen()
-		h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion + 2})
-		h.reopen()
-		if h.machine.SchemaVersion() != schema.NewestSupportedVersion+2 {
-			t.Errorf("got version %d, want the last migration's", h.machine.SchemaVersion())
+		h := machinetest.New(t, fsm.Config{}.WithMigrations(futureMigrations()))
+		h.MustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion + 1})
+		h.Reopen()
+		h.MustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion + 2})
+		h.Reopen()
+		if h.Machine.SchemaVersion() != schema.NewestSupportedVersion+2 {
+			t.Errorf("got version %d, want the last migration's", h.Machine.SchemaVersion())
 		}
 	})
 	t.Run("an older binary rejects a newer database", func(t *testing.T) {
-		h := newHarness(t, Config{migrations: futureMigrations()})
-		h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion + 2})
-		h.close()
-		_, err := Open(t.Context(), Config{Dir: h.cfg.Dir})
-		wantCode(t, err, "schema_too_new")
+		h := machinetest.New(t, fsm.Config{}.WithMigrations(futureMigrations()))
+		h.MustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion + 2})
+		h.Close()
+		_, err := fsm.Open(t.Context(), fsm.Config{Dir: h.Config.Dir})
+		machinetest.WantCode(t, err, "schema_too_new")
 		if !strings.Contains(err.Error(), fmt.Sprint("version ", schema.NewestSupportedVersion+2)) || !strings.Contains(err.Error(), fmt.Sprint("up to ", schema.NewestSupportedVersion)) {
 			t.Errorf("error %q does not mention both schema versions", err)
 		}
@@ -83,19 +86,19 @@ func TestMigrate(t *testing.T) {
 	t.Run("a failed migration leaves the database unchanged", func(t *testing.T) {
 		list := append(schema.Migrations(), schema.Migration{Version: schema.NewestSupportedVersion + 1, SQL: "CREATE TABLE two (id INTEGER); CREATE TABLE jobs (id INTEGER)"})
 		dir := t.TempDir()
-		m, err := Open(t.Context(), Config{Dir: dir, migrations: list})
+		m, err := fsm.Open(t.Context(), fsm.Config{Dir: dir}.WithMigrations(list))
 		if err != nil {
 			t.Fatal(err)
 		}
-		h := &harness{t: t, machine: m, now: 1}
-		h.mustApply(submitCommand(nil))
-		h.flush()
-		e := command.Entry{LeaderTime: 5, Items: []command.Item{{Command: submitCommand(nil)}, {Command: &command.Migrate{ToVersion: schema.NewestSupportedVersion + 1}}}}
+		h := &machinetest.Harness{T: t, Machine: m, Now: 1}
+		h.MustApply(machinetest.SubmitCommand(nil))
+		h.Flush()
+		e := command.Entry{LeaderTime: 5, Items: []command.Item{{Command: machinetest.SubmitCommand(nil)}, {Command: &command.Migrate{ToVersion: schema.NewestSupportedVersion + 1}}}}
 		data, err := e.Append(nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := m.Apply([]Entry{{Index: 2, Term: 1, Data: data}}); err == nil || !strings.Contains(err.Error(), fmt.Sprint("version ", schema.NewestSupportedVersion+1)) {
+		if _, err := m.Apply([]fsm.Entry{{Index: 2, Term: 1, Data: data}}); err == nil || !strings.Contains(err.Error(), fmt.Sprint("version ", schema.NewestSupportedVersion+1)) {
 			t.Errorf("Apply returned %v, want an error that names the schema version", err)
 		}
 		if err := m.Run(t.Context()); err == nil {
@@ -104,9 +107,32 @@ func TestMigrate(t *testing.T) {
 		if err := m.Close(); err != nil {
 			t.Error(err)
 		}
-		h = newHarness(t, Config{Dir: dir, migrations: list})
-		if index, _ := h.machine.AppliedPosition(); index != 1 || version(h) != 1 || h.machine.Stats().Jobs[job.Pending] != 1 {
-			t.Errorf("got applied index %d, version %d and job counts %v; want the state before the migration", index, version(h), h.machine.Stats().Jobs)
+		h = machinetest.New(t, fsm.Config{Dir: dir}.WithMigrations(list))
+		if index, _ := h.Machine.AppliedPosition(); index != 1 || version(h) != 1 || h.Machine.Stats().Jobs[job.Pending] != 1 {
+			t.Errorf("got applied index %d, version %d and job counts %v; want the state before the migration", index, version(h), h.Machine.Stats().Jobs)
 		}
 	})
+}
+
+// gatedCommand stands in for a command that a future release adds.
+type gatedCommand struct{ command.VerifyState }
+
+func (*gatedCommand) MinSchemaVersion() int { return schema.NewestSupportedVersion + 1 }
+
+// TestCommandsRequireTheirSchema checks that a command is rejected if the schema is older than the
+// version that introduced the command.
+func TestCommandsRequireTheirSchema(t *testing.T) {
+	t.Parallel()
+	h := machinetest.New(t, fsm.Config{}.WithMigrations(futureMigrations()))
+	a := h.Machine.Internals().NewApplier()
+	a.Begin(1, h.Now)
+	err := a.ApplyCommand(&command.Item{Command: new(gatedCommand)}, new(command.Result))
+	if want := fact.CommandTooNew.Reject(command.KindVerifyState); err == nil || err.Error() != want.Error() {
+		t.Errorf("got %v, want %v", err, want)
+	}
+	for _, k := range command.Kinds() {
+		if k.MinSchemaVersion() > schema.NewestSupportedVersion {
+			t.Errorf("command %s requires a schema newer than the newest supported version", k)
+		}
+	}
 }

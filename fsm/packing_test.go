@@ -1,4 +1,4 @@
-package fsm
+package fsm_test
 
 import (
 	"bytes"
@@ -13,69 +13,61 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/apply/jobs"
+	"github.com/orrery-io/orrery/fsm/internal/machinetest"
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/testing/testenv"
 	"github.com/orrery-io/orrery/internal/workload"
 )
 
-// selectNumber flushes and runs a query that returns one number.
-func (ha *harness) selectNumber(query string) (n int) {
-	ha.t.Helper()
-	ha.flush()
-	if err := ha.machine.liveStore.DB.ScanPool.QueryRowContext(ha.t.Context(), query).Scan(&n); err != nil {
-		ha.t.Fatal(err)
-	}
-	return n
-}
-
 // compactSegments lets enough time pass for the waiting ID ranges to be compacted.
-func (ha *harness) compactSegments() {
-	ha.t.Helper()
+func compactSegments(ha *machinetest.Harness) {
+	ha.T.Helper()
 	for range 3 {
-		ha.now += 61_000
-		ha.apply()
-		ha.flush()
+		ha.Now += 61_000
+		ha.Apply()
+		ha.Flush()
 	}
 }
 
-func (ha *harness) checkRestorable() {
-	ha.t.Helper()
-	path := filepath.Join(ha.t.TempDir(), "backup")
-	if _, err := ha.machine.Backup(ha.t.Context(), path, time.Now(), "test"); err != nil {
-		ha.t.Fatal(err)
+func checkRestorable(ha *machinetest.Harness) {
+	ha.T.Helper()
+	path := filepath.Join(ha.T.TempDir(), "backup")
+	if _, err := ha.Machine.Backup(ha.T.Context(), path, time.Now(), "test"); err != nil {
+		ha.T.Fatal(err)
 	}
-	info, err := backupfile.Verify(ha.t.Context(), path)
+	info, err := backupfile.Verify(ha.T.Context(), path)
 	if err == nil {
-		err = strictDryRunRestore(ha.t.Context(), path, info)
+		err = machinetest.StrictDryRunRestore(ha.T.Context(), path, info)
 	}
 	if err != nil {
-		ha.t.Error(err)
+		ha.T.Error(err)
 	}
 }
 
 // runRealisticJob runs a job with a key, a log, progress and a result, and returns that content.
 // Each step has its own log entry and time.
-func (ha *harness) runRealisticJob(g *workload.Generator, rng *rand.Rand) (content []byte) {
-	ha.t.Helper()
+func runRealisticJob(ha *machinetest.Harness, g *workload.Generator, rng *rand.Rand) (content []byte) {
+	ha.T.Helper()
 	key, payload, result := g.Key(), g.JSON(200), g.JSON(1024)
-	submit := idempotentSubmit(key, g.Key()[:16])
+	submit := machinetest.IdempotentSubmit(key, g.Key()[:16])
 	submit.Spec.Payload = payload
-	id := ha.mustApply(submit).Job
-	fence := ha.dispatch(id)
+	id := ha.MustApply(submit).Job
+	fence := ha.Dispatch(id)
 	content = slices.Concat([]byte(key), payload, result)
 	lines := make([]job.LogLine, 10)
 	for i := range lines {
-		ha.now += job.Time(rng.IntN(5))
-		lines[i] = job.LogLine{Time: ha.now, Level: "info", Text: g.LogLine()}
+		ha.Now += job.Time(rng.IntN(5))
+		lines[i] = job.LogLine{Time: ha.Now, Level: "info", Text: g.LogLine()}
 		content = append(content, lines[i].Text...)
 	}
-	ha.mustApply(&command.AppendLog{Job: id, Fence: fence, Lines: lines})
-	ha.mustApply(&command.SetProgress{Job: id, Fence: fence, Progress: job.Progress{Percent: 50}})
-	ha.mustApply(&command.FinishAttempt{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed, Result: result, LastLogLineSeq: 10})
+	ha.MustApply(&command.AppendLog{Job: id, Fence: fence, Lines: lines})
+	ha.MustApply(&command.SetProgress{Job: id, Fence: fence, Progress: job.Progress{Percent: 50}})
+	ha.MustApply(&command.FinishAttempt{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed, Result: result, LastLogLineSeq: 10})
 	return content
 }
 
@@ -93,21 +85,21 @@ func TestStorageOverhead(t *testing.T) {
 	for name, jobsPerFlush := range loads {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			h := newHarness(t, Config{FlushInterval: time.Hour}) // background flushes would make the sizes depend on timing
-			h.now = 1_800_000_000_000
-			empty := h.selectNumber(usedBytes + "NOT LIKE 'key%'")
+			h := machinetest.New(t, fsm.Config{FlushInterval: time.Hour}) // background flushes would make the sizes depend on timing
+			h.Now = 1_800_000_000_000
+			empty := h.SelectNumber(usedBytes + "NOT LIKE 'key%'")
 			g, rng := workload.New(1), rand.New(rand.NewPCG(1, 2))
 			var content []byte
 			for i := range jobs {
-				content = append(content, h.runRealisticJob(g, rng)...)
+				content = append(content, runRealisticJob(h, g, rng)...)
 				if i%jobsPerFlush == 0 {
-					h.flush()
+					h.Flush()
 				}
 			}
-			h.mustApply(submitCommand(nil))
-			h.reopen()
-			h.compactSegments()
-			if n := h.selectNumber("SELECT count(*) FROM jobs WHERE state = 5"); n != 0 {
+			h.MustApply(machinetest.SubmitCommand(nil))
+			h.Reopen()
+			compactSegments(h)
+			if n := h.SelectNumber("SELECT count(*) FROM jobs WHERE state = 5"); n != 0 {
 				t.Errorf("%d completed jobs are not packed", n)
 			}
 			encoder, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1))
@@ -115,9 +107,9 @@ func TestStorageOverhead(t *testing.T) {
 				t.Fatal(err)
 			}
 			compressed := len(encoder.EncodeAll(content, nil)) / jobs
-			stored := (h.selectNumber(usedBytes+"NOT LIKE 'key%'") - empty) / jobs
+			stored := (h.SelectNumber(usedBytes+"NOT LIKE 'key%'") - empty) / jobs
 			t.Logf("bytes per job: content %d, compressed %d, stored %d (segment documents %d), key index %d", len(content)/jobs, compressed, stored,
-				h.selectNumber("SELECT sum(length(doc)) FROM segments")/jobs, h.selectNumber(usedBytes+"LIKE 'key%'")/jobs)
+				h.SelectNumber("SELECT sum(length(doc)) FROM segments")/jobs, h.SelectNumber(usedBytes+"LIKE 'key%'")/jobs)
 			if stored-compressed > 120 {
 				t.Errorf("the overhead is %d bytes per job without the key index, want at most 120", stored-compressed)
 			}
@@ -128,80 +120,80 @@ func TestStorageOverhead(t *testing.T) {
 func TestInlineLogsReadLikeChunkedLogs(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t)
-	c := &segmentComparison{t: t, withoutSegments: newHarness(t, Config{}), withSegments: newHarness(t, Config{})}
+	c := &segmentComparison{t: t, withoutSegments: machinetest.New(t, fsm.Config{}), withSegments: machinetest.New(t, fsm.Config{})}
 	chunked, h := c.withoutSegments, c.withSegments
 	rng := rand.New(rand.NewPCG(1, 2))
-	id := h.mustApply(submitCommand(nil)).Job
-	chunked.mustApply(submitCommand(func(s *model.Spec) { s.Payload, s.PayloadBytes = nil, make([]byte, jobs.MaxJobBytesWithInlineLogs) })) // too large for inline logs
+	id := h.MustApply(machinetest.SubmitCommand(nil)).Job
+	chunked.MustApply(machinetest.SubmitCommand(func(s *model.Spec) { s.Payload, s.PayloadBytes = nil, make([]byte, jobs.MaxJobBytesWithInlineLogs) })) // too large for inline logs
 	for attempt := range job.MaxAttemptsKept + 3 {
-		fence := job.Fence(c.apply(&command.Dispatch{Job: id, Assign: testAssignment()})[0].Index)
+		fence := job.Fence(c.apply(&command.Dispatch{Job: id, Assign: machinetest.Assignment()})[0].Index)
 		var seq int64
 		for range max(1, 8-attempt) {
-			lines := logLines(max(1, int(seq)+rng.IntN(4)), 3, []int{10, 600}[attempt%2])
+			lines := machinetest.LogLines(max(1, int(seq)+rng.IntN(4)), 3, []int{10, 600}[attempt%2])
 			lines[0].DroppedLines, lines[0].DroppedBytes = 3, 90
 			lines[1].Level, lines[1].Continued, lines[2].Time = "custom", true, job.Time(rng.Int64())
 			seq = c.apply(&command.AppendLog{Job: id, Fence: fence, Lines: lines})[0].LastLogLineSeq
 		}
-		if got := h.lastLogLineSeq(id, fence); got != seq {
+		if got := lastLogLineSeq(h, id, fence); got != seq {
 			t.Fatalf("got last line %d, want %d", got, seq)
 		}
 		c.apply(&command.FinishAttempt{Job: id, Fence: fence, Outcome: job.OutcomeLost, NextState: job.Pending, LastLogLineSeq: seq + rng.Int64N(2)})
-		if attempt < 2 && h.selectNumber("SELECT count(*) FROM log_heads") != attempt {
+		if attempt < 2 && h.SelectNumber("SELECT count(*) FROM log_heads") != attempt {
 			t.Error("want a short log in the job's row and a long log in chunks")
 		}
 		if attempt > testenv.NormalOrLong(2, 8) && attempt < job.MaxAttemptsKept {
 			continue
 		}
-		h.reopen()
+		h.Reopen()
 		for _, q := range []query.LogQuery{{AttemptNumber: -1}, {TailLines: 2}, {AfterSeq: 2, Limit: 3}} {
-			if !slices.Equal(h.readJobLog(id, q), chunked.readJobLog(id, q)) {
+			if !slices.Equal(h.ReadJobLog(id, q), chunked.ReadJobLog(id, q)) {
 				t.Fatalf("attempt %d: the logs differ for %+v", attempt+1, q)
 			}
 		}
 	}
-	if got := h.selectNumber("SELECT max(length(doc)) FROM log_chunks"); got > 600 {
+	if got := h.SelectNumber("SELECT max(length(doc)) FROM log_chunks"); got > 600 {
 		t.Errorf("a chunk with several 600-byte lines takes %d bytes, want it compressed", got)
 	}
-	h.checkRestorable()
+	checkRestorable(h)
 }
 
 // runOwnedJobs completes the jobs of a batch and of two schedules in random order. Every job logs.
-func (ha *harness) runOwnedJobs(jobsPerFlush int) (batch job.ID, ids []job.ID) {
-	ha.t.Helper()
-	ha.mustApply(createBatchCommand(100))
+func runOwnedJobs(ha *machinetest.Harness, jobsPerFlush int) (batch job.ID, ids []job.ID) {
+	ha.T.Helper()
+	ha.MustApply(machinetest.CreateBatchCommand(100))
 	for _, name := range []string{"a", "ab"} {
-		c := &command.SetSchedule{Name: name, TickCursor: ha.now, NextTickAt: ha.now + 1, Spec: model.ScheduleSpec{
+		c := &command.SetSchedule{Name: name, TickCursor: ha.Now, NextTickAt: ha.Now + 1, Spec: model.ScheduleSpec{
 			Expressions: []string{"@daily"}, Overlap: job.OverlapAllow, Template: model.Template{Spec: model.Spec{Type: "x"}},
 		}}
 		model.NormalizeScheduleSpec(&c.Spec)
-		ha.mustApply(c)
+		ha.MustApply(c)
 	}
 	for i := range 100 {
-		ha.mustApply(&command.TriggerSchedule{Schedule: "ab"[:1+i%2]})
+		ha.MustApply(&command.TriggerSchedule{Schedule: "ab"[:1+i%2]})
 		if i == 50 {
-			ha.submitAndCompleteJobs(1024)
+			ha.SubmitAndCompleteJobs(1024)
 		}
 	}
-	ha.submitAndCompleteJobs(1024)
-	ids = ha.listJobIDsInPages(model.JobFilter{States: []job.State{job.Pending}})
+	ha.SubmitAndCompleteJobs(1024)
+	ids = listJobIDsInPages(ha, model.JobFilter{States: []job.State{job.Pending}})
 	for n, i := range rand.New(rand.NewPCG(1, 2)).Perm(len(ids)) {
-		fence := ha.dispatch(ids[i])
-		ha.mustApply(&command.AppendLog{Job: ids[i], Fence: fence, Lines: logLines(1, 1+100*(i%50/49), 100)})
-		ha.finishAttempt(ids[i], job.OutcomeCompleted, job.Completed, nil)
+		fence := ha.Dispatch(ids[i])
+		ha.MustApply(&command.AppendLog{Job: ids[i], Fence: fence, Lines: machinetest.LogLines(1, 1+100*(i%50/49), 100)})
+		ha.FinishAttempt(ids[i], job.OutcomeCompleted, job.Completed, nil)
 		if n%jobsPerFlush == 0 {
-			ha.flush()
+			ha.Flush()
 		}
 	}
-	return ha.job(ids[len(ids)-1]).Batch, ids
+	return ha.Job(ids[len(ids)-1]).Batch, ids
 }
 
-func (ha *harness) listJobIDsInPages(f model.JobFilter) (ids []job.ID) {
-	ha.t.Helper()
-	ha.flush()
+func listJobIDsInPages(ha *machinetest.Harness, f model.JobFilter) (ids []job.ID) {
+	ha.T.Helper()
+	ha.Flush()
 	for after := job.ID(0); ; {
-		jobs, next, err := ha.machine.Query().ListJobsWithoutTimeout(ha.t.Context(), f, after, 17)
+		jobs, next, err := ha.Machine.Query().ListJobsWithoutTimeout(ha.T.Context(), f, after, 17)
 		if err != nil {
-			ha.t.Fatal(err)
+			ha.T.Fatal(err)
 		}
 		for _, j := range jobs {
 			ids = append(ids, j.ID)
@@ -212,16 +204,16 @@ func (ha *harness) listJobIDsInPages(f model.JobFilter) (ids []job.ID) {
 	}
 }
 
-func (ha *harness) checkOwnedJobLists(batch job.ID, ids []job.ID) {
-	ha.t.Helper()
+func checkOwnedJobLists(ha *machinetest.Harness, batch job.ID, ids []job.ID) {
+	ha.T.Helper()
 	for _, f := range []model.JobFilter{{Batches: []job.ID{batch}}, {Schedules: []string{"a"}}, {Schedules: []string{"ab", "none", "a"}}} {
-		want := slices.DeleteFunc(slices.Clone(ids), func(id job.ID) bool { return !f.Matches(ha.job(id)) })
-		if got := ha.listJobIDsInPages(f); len(want) == 0 || !slices.Equal(got, want) {
-			ha.t.Errorf("%+v: got jobs %v, want %v", f, got, want)
+		want := slices.DeleteFunc(slices.Clone(ids), func(id job.ID) bool { return !f.Matches(ha.Job(id)) })
+		if got := listJobIDsInPages(ha, f); len(want) == 0 || !slices.Equal(got, want) {
+			ha.T.Errorf("%+v: got jobs %v, want %v", f, got, want)
 		}
-		selected, _, err := ha.machine.Query().SelectJobRevisions(ha.t.Context(), f, 0, ids[0], 1000, time.Minute)
+		selected, _, err := ha.Machine.Query().SelectJobRevisions(ha.T.Context(), f, 0, ids[0], 1000, time.Minute)
 		if err != nil || len(selected) != len(want) {
-			ha.t.Errorf("%+v: selected %d jobs (error %v), want %d", f, len(selected), err, len(want))
+			ha.T.Errorf("%+v: selected %d jobs (error %v), want %d", f, len(selected), err, len(want))
 		}
 	}
 }
@@ -231,24 +223,24 @@ func TestPackedJobsOfSchedulesAndBatches(t *testing.T) {
 	testenv.SkipIfShort(t)
 	var hashes [][]byte
 	for _, jobsPerFlush := range []int{5, 70} {
-		h := newHarness(t, Config{})
-		batch, ids := h.runOwnedJobs(jobsPerFlush)
-		h.checkOwnedJobLists(batch, ids)
-		late := h.job(ids[150])
-		h.mustApply(&command.AppendLog{Job: late.ID, Fence: late.Fence, Agent: late.Agent, Lines: logLines(2, 1, 10)})
-		h.mustApply(&command.Delete{Jobs: ids[:10]})
-		h.checkRestorable()
-		hashes = append(hashes, h.stateHashAt(h.mustApply(&command.VerifyState{}).Index))
-		h.compactSegments()
-		h.checkOwnedJobLists(batch, ids[10:])
-		if n := h.selectNumber("SELECT count(*) FROM jobs WHERE schedule IS NOT NULL OR batch IS NOT NULL"); n != 0 {
+		h := machinetest.New(t, fsm.Config{})
+		batch, ids := runOwnedJobs(h, jobsPerFlush)
+		checkOwnedJobLists(h, batch, ids)
+		late := h.Job(ids[150])
+		h.MustApply(&command.AppendLog{Job: late.ID, Fence: late.Fence, Agent: late.Agent, Lines: machinetest.LogLines(2, 1, 10)})
+		h.MustApply(&command.Delete{Jobs: ids[:10]})
+		checkRestorable(h)
+		hashes = append(hashes, h.StateHashAt(h.MustApply(&command.VerifyState{}).Index))
+		compactSegments(h)
+		checkOwnedJobLists(h, batch, ids[10:])
+		if n := h.SelectNumber("SELECT count(*) FROM jobs WHERE schedule IS NOT NULL OR batch IS NOT NULL"); n != 0 {
 			t.Errorf("%d jobs are not packed", n)
 		}
-		if got := h.readJobLog(late.ID, query.LogQuery{}); len(got) != 2 {
+		if got := h.ReadJobLog(late.ID, query.LogQuery{}); len(got) != 2 {
 			t.Errorf("got log %v, want a second line", got)
 		}
-		h.mustApply(&command.Delete{Jobs: ids})
-		if n := h.selectNumber("SELECT (SELECT count(*) FROM segment_owners) + (SELECT count(*) FROM log_chunks)"); n != 0 {
+		h.MustApply(&command.Delete{Jobs: ids})
+		if n := h.SelectNumber("SELECT (SELECT count(*) FROM segment_owners) + (SELECT count(*) FROM log_chunks)"); n != 0 {
 			t.Errorf("deleted jobs left %d rows behind", n)
 		}
 	}
@@ -264,20 +256,20 @@ func TestFinishedRowsAreCompressed(t *testing.T) {
 		{Outcome: job.OutcomeCompleted, NextState: job.Completed, ResultBytes: []byte(text)},
 		{Outcome: job.OutcomeFailed, NextState: job.Failed, Error: &job.Failure{Kind: "error", Stack: text}},
 	} {
-		h := newHarness(t, Config{})
-		id := h.mustApply(submitCommand(nil)).Job
-		finish.Job, finish.Fence = id, h.dispatch(id)
-		h.mustApply(&finish)
-		want := h.job(id)
-		if n := h.selectNumber("SELECT length(doc) FROM jobs"); n > 1000 {
+		h := machinetest.New(t, fsm.Config{})
+		id := h.MustApply(machinetest.SubmitCommand(nil)).Job
+		finish.Job, finish.Fence = id, h.Dispatch(id)
+		h.MustApply(&finish)
+		want := h.Job(id)
+		if n := h.SelectNumber("SELECT length(doc) FROM jobs"); n > 1000 {
 			t.Errorf("the %s job takes %d bytes", want.State, n)
 		}
-		if n := h.machine.liveStore.Tables.Jobs.JobBytesWithoutLoading(id); n < len(text) {
+		if n := h.Live().Tables.Jobs.JobBytesWithoutLoading(id); n < len(text) {
 			t.Errorf("loading the job is estimated at %d bytes, want its uncompressed size", n)
 		}
-		if !reflect.DeepEqual(h.job(id), want) || len(h.listJobIDsInPages(model.JobFilter{Types: []string{want.Type}})) != 1 {
+		if !reflect.DeepEqual(h.Job(id), want) || len(listJobIDsInPages(h, model.JobFilter{Types: []string{want.Type}})) != 1 {
 			t.Errorf("the %s job cannot be read back", want.State)
 		}
-		h.checkRestorable()
+		checkRestorable(h)
 	}
 }

@@ -1,4 +1,4 @@
-package fsm
+package fsm_test
 
 import (
 	"os"
@@ -7,8 +7,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/internal/machinetest"
 )
 
 func TestQuarantine(t *testing.T) {
@@ -16,8 +18,8 @@ func TestQuarantine(t *testing.T) {
 	t.Run("a corrupt database is moved aside and replaced by an empty one", func(t *testing.T) {
 		dir := newDataDirWithJob(t)
 		file := filepath.Join(dir, "gen-1", database.FileName)
-		writeFile(t, file, strings.Repeat("damaged ", 1000))
-		_, err := Open(t.Context(), Config{Dir: dir})
+		machinetest.WriteFile(t, file, strings.Repeat("damaged ", 1000))
+		_, err := fsm.Open(t.Context(), fsm.Config{Dir: dir})
 		if !database.IsMissingOrDamaged(err) {
 			t.Fatalf("Open: got error %v, want a corruption error", err)
 		}
@@ -28,13 +30,13 @@ func TestQuarantine(t *testing.T) {
 		if b, err := os.ReadFile(filepath.Join(path, "gen-1", database.FileName)); err != nil || !strings.HasPrefix(string(b), "damaged") {
 			t.Errorf("the corrupt file was not preserved: %.20q, %v", b, err)
 		}
-		b := newHarness(t, Config{Dir: dir})
-		if index, _ := b.machine.AppliedPosition(); index != 0 {
+		b := machinetest.New(t, fsm.Config{Dir: dir})
+		if index, _ := b.Machine.AppliedPosition(); index != 0 {
 			t.Errorf("got applied index %d, want 0", index)
 		}
-		b.mustApply(submitCommand(nil))
-		b.reopen()
-		b.job(1)
+		b.MustApply(machinetest.SubmitCommand(nil))
+		b.Reopen()
+		b.Job(1)
 	})
 	t.Run("an empty or missing directory is left alone", func(t *testing.T) {
 		for _, dir := range []string{t.TempDir(), filepath.Join(t.TempDir(), "none")} {
@@ -54,7 +56,7 @@ func TestQuarantine(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if m, err := Open(t.Context(), Config{Dir: dir}); err == nil {
+			if m, err := fsm.Open(t.Context(), fsm.Config{Dir: dir}); err == nil {
 				if index, _ := m.AppliedPosition(); index == 0 && len(moved) == 1 {
 					t.Error("a database without a CURRENT file was opened as empty")
 				}
@@ -67,8 +69,8 @@ func TestQuarantine(t *testing.T) {
 			if _, err := database.Quarantine(dir); err != nil {
 				t.Fatal(err)
 			}
-			b := newHarness(t, Config{Dir: dir})
-			if index, _ := b.machine.AppliedPosition(); index != 0 {
+			b := machinetest.New(t, fsm.Config{Dir: dir})
+			if index, _ := b.Machine.AppliedPosition(); index != 0 {
 				t.Errorf("after moving %q: got applied index %d, want 0", moved, index)
 			}
 		}
@@ -77,49 +79,49 @@ func TestQuarantine(t *testing.T) {
 
 func TestReset(t *testing.T) {
 	t.Parallel()
-	h := newHarness(t, Config{})
-	h.mustApply(submitCommand(nil))
-	h.markSnapshot(1)
-	quarantined, err := h.machine.Reset(t.Context())
+	h := machinetest.New(t, fsm.Config{})
+	h.MustApply(machinetest.SubmitCommand(nil))
+	markSnapshot(h, 1)
+	quarantined, err := h.Machine.Reset(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(filepath.Join(quarantined, "gen-1", database.FileName)); err != nil {
 		t.Error(err)
 	}
-	if _, err := h.machine.Job(t.Context(), 1); err == nil {
+	if _, err := h.Machine.Job(t.Context(), 1); err == nil {
 		t.Error("the job still exists after Reset")
 	}
-	if _, ok := h.machine.LatestSnapshotMarker(); ok {
+	if _, ok := h.Machine.LatestSnapshotMarker(); ok {
 		t.Error("the snapshot marker still exists after Reset")
 	}
 	for range 2 {
-		h.lastIndex, h.appliedEntries = 0, nil
-		h.replay(nil)
-		if index, _ := h.machine.AppliedPosition(); index != 0 {
+		h.LastIndex, h.AppliedEntries = 0, nil
+		h.Replay(nil)
+		if index, _ := h.Machine.AppliedPosition(); index != 0 {
 			t.Errorf("got applied index %d, want 0", index)
 		}
-		h.reopen()
+		h.Reopen()
 	}
-	h.mustApply(submitCommand(nil))
-	h.flush()
-	h.reopen()
-	h.job(1)
+	h.MustApply(machinetest.SubmitCommand(nil))
+	h.Flush()
+	h.Reopen()
+	h.Job(1)
 }
 
 func TestTimeNeverGoesBack(t *testing.T) {
 	t.Parallel()
-	h := newHarness(t, Config{})
-	first := h.now + 1
-	id := h.mustApply(submitCommand(nil)).Job
-	h.now -= 1000 // simulate a new leader whose clock is one second behind
-	again := h.mustApply(submitCommand(nil)).Job
-	if got := h.job(again).CreatedAt; got != first || h.machine.LastEntryTime() != first {
+	h := machinetest.New(t, fsm.Config{})
+	first := h.Now + 1
+	id := h.MustApply(machinetest.SubmitCommand(nil)).Job
+	h.Now -= 1000 // simulate a new leader whose clock is one second behind
+	again := h.MustApply(machinetest.SubmitCommand(nil)).Job
+	if got := h.Job(again).CreatedAt; got != first || h.Machine.LastEntryTime() != first {
 		t.Errorf("job %d was created at %d, want the same time as the earlier job %d (%d)", again, got, id, first)
 	}
-	h.now += 5000
-	h.mustApply(&command.PauseQueue{Queue: "q", Paused: true})
-	if got := h.machine.LastEntryTime(); got != h.now || got <= first {
+	h.Now += 5000
+	h.MustApply(&command.PauseQueue{Queue: "q", Paused: true})
+	if got := h.Machine.LastEntryTime(); got != h.Now || got <= first {
 		t.Errorf("got last entry time %v, want the leader's current time", got)
 	}
 }
@@ -127,15 +129,15 @@ func TestTimeNeverGoesBack(t *testing.T) {
 func TestResetKeepsEveryQuarantine(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	h := newHarness(t, Config{Dir: dir})
+	h := machinetest.New(t, fsm.Config{Dir: dir})
 	for _, name := range []string{"quarantine-2", "quarantine-9"} {
 		if err := os.Mkdir(filepath.Join(dir, name), 0o700); err != nil {
 			t.Fatal(err)
 		}
 	}
-	h.mustApply(submitCommand(nil))
+	h.MustApply(machinetest.SubmitCommand(nil))
 	for range 2 { // the second Reset runs on an empty database
-		if _, err := h.machine.Reset(t.Context()); err != nil {
+		if _, err := h.Machine.Reset(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		got, _ := filepath.Glob(filepath.Join(dir, "quarantine-*"))

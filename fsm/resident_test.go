@@ -1,4 +1,4 @@
-package fsm
+package fsm_test
 
 import (
 	"fmt"
@@ -6,23 +6,25 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/machinetest"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
 func TestResidentMemoryFull(t *testing.T) {
 	t.Parallel()
-	h := newHarness(t, Config{MaxResidentBytes: 20_000})
+	h := machinetest.New(t, fsm.Config{MaxResidentBytes: 20_000})
 	agent := func(id string, bytes int) *command.SetAgent {
 		return &command.SetAgent{Agent: model.Agent{ID: id, Session: "s", Status: job.AgentLost, Labels: job.Labels{{Key: "k", Value: strings.Repeat("x", bytes)}}}}
 	}
-	h.mustApply(agent("a", 9_000))
-	h.mustApply(&command.PauseQueue{Queue: "q", Paused: true})
-	if h.machine.ResidentMemoryFull() {
+	h.MustApply(agent("a", 9_000))
+	h.MustApply(&command.PauseQueue{Queue: "q", Paused: true})
+	if h.Machine.ResidentMemoryFull() {
 		t.Error("ResidentMemoryFull = true at half of the limit")
 	}
-	h.mustApply(agent("b", 17_000))
-	if !h.machine.ResidentMemoryFull() {
+	h.MustApply(agent("b", 17_000))
+	if !h.Machine.ResidentMemoryFull() {
 		t.Error("ResidentMemoryFull = false above the limit")
 	}
 	for c, want := range map[command.Command]bool{
@@ -41,30 +43,30 @@ func TestResidentMemoryFull(t *testing.T) {
 		&command.Submit{Spec: model.Spec{Queue: job.DefaultQueue}}:                                                   false,
 		&command.CreateBatch{Jobs: []command.Submit{{Spec: model.Spec{Queue: "new"}}}}:                               true,
 	} {
-		if got := h.machine.CheckResidentMemory(&command.Item{Command: c}) != nil; got != want {
+		if got := h.Machine.CheckResidentMemory(&command.Item{Command: c}) != nil; got != want {
 			t.Errorf("%s: rejected = %v, want %v", c.Kind(), got, want)
 		}
 	}
-	h.mustApply(&command.PruneAgents{IDs: []string{"a", "b"}})
-	h.flush()
-	if h.machine.ResidentMemoryFull() {
+	h.MustApply(&command.PruneAgents{IDs: []string{"a", "b"}})
+	h.Flush()
+	if h.Machine.ResidentMemoryFull() {
 		t.Error("deleted agents still count toward the limit")
 	}
 	for i := range 60 {
-		h.mustApply(&command.SetNamespace{Name: fmt.Sprint("n", i), Description: strings.Repeat("x", 200)})
+		h.MustApply(&command.SetNamespace{Name: fmt.Sprint("n", i), Description: strings.Repeat("x", 200)})
 	}
-	if !h.machine.ResidentMemoryFull() {
+	if !h.Machine.ResidentMemoryFull() {
 		t.Error("namespaces do not count toward the limit")
 	}
 }
 
 func TestOtherRowsCannotLockOutAgents(t *testing.T) {
 	t.Parallel()
-	h := newHarness(t, Config{MaxResidentBytes: 20 << 10})
-	for i := 0; !h.machine.ResidentMemoryFull(); i++ {
-		h.mustApply(&command.PauseQueue{Queue: fmt.Sprint("q", i), Paused: true})
+	h := machinetest.New(t, fsm.Config{MaxResidentBytes: 20 << 10})
+	for i := 0; !h.Machine.ResidentMemoryFull(); i++ {
+		h.MustApply(&command.PauseQueue{Queue: fmt.Sprint("q", i), Paused: true})
 	}
-	if h.machine.CheckResidentMemory(&command.Item{Command: &command.SetAgent{Agent: model.Agent{ID: "first"}}}) != nil {
+	if h.Machine.CheckResidentMemory(&command.Item{Command: &command.SetAgent{Agent: model.Agent{ID: "first"}}}) != nil {
 		t.Error("the first agent would be rejected because other rows fill the limit")
 	}
 }

@@ -1,4 +1,4 @@
-package fsm
+package fsm_test
 
 import (
 	"fmt"
@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/model"
@@ -34,7 +35,7 @@ func BenchmarkList(b *testing.B) {
 			}
 			items[i].Command = &command.Submit{Spec: s}
 		}
-		if _, err := m.Apply([]Entry{g.encodeEntry(b, items)}); err != nil {
+		if _, err := m.Apply([]fsm.Entry{g.encodeEntry(b, items)}); err != nil {
 			b.Fatal(err)
 		}
 	}

@@ -1,4 +1,4 @@
-package fsm
+package fsm_test
 
 import (
 	"bytes"
@@ -11,7 +11,9 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/machinetest"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/testing/testenv"
 )
@@ -21,8 +23,8 @@ import (
 type segmentComparison struct {
 	t               *testing.T
 	rng             *rand.Rand
-	withoutSegments *harness
-	withSegments    *harness
+	withoutSegments *machinetest.Harness
+	withSegments    *machinetest.Harness
 	activeAttempts  map[job.ID]job.Fence // fencing tokens of dispatched jobs
 	lastID          job.ID
 	waitingJobs     []job.ID
@@ -30,13 +32,13 @@ type segmentComparison struct {
 
 func newSegmentComparison(t *testing.T) *segmentComparison {
 	t.Helper()
-	c := &segmentComparison{t: t, rng: rand.New(rand.NewPCG(1, 2)), withoutSegments: newHarness(t, Config{noSegments: true}), withSegments: newHarness(t, Config{}), activeAttempts: map[job.ID]job.Fence{}}
+	c := &segmentComparison{t: t, rng: rand.New(rand.NewPCG(1, 2)), withoutSegments: machinetest.New(t, fsm.Config{}.WithoutSegments()), withSegments: machinetest.New(t, fsm.Config{}), activeAttempts: map[job.ID]job.Fence{}}
 	return c
 }
 
 func (c *segmentComparison) apply(commands ...command.Command) []command.Result {
 	c.t.Helper()
-	a, b := c.withoutSegments.apply(commands...), c.withSegments.apply(commands...)
+	a, b := c.withoutSegments.Apply(commands...), c.withSegments.Apply(commands...)
 	if !reflect.DeepEqual(a, b) {
 		c.t.Fatalf("%+v\n%+v", a, b)
 	}
@@ -48,7 +50,7 @@ func (c *segmentComparison) runWorkload(n int) {
 	c.t.Helper()
 	var submits []command.Command
 	for range n {
-		submits = append(submits, submitCommand(func(s *model.Spec) {
+		submits = append(submits, machinetest.SubmitCommand(func(s *model.Spec) {
 			s.Type = fmt.Sprint("type", c.rng.IntN(3))
 			s.Queue = []string{"default", "mail", "reports"}[c.rng.IntN(3)]
 			s.MaxAttempts = 1
@@ -76,7 +78,7 @@ func (c *segmentComparison) runWorkload(n int) {
 	keep := len(c.waitingJobs) / 10
 	var dispatches, ends []command.Command
 	for _, id := range c.waitingJobs[keep:] {
-		dispatches = append(dispatches, &command.Dispatch{Job: id, Assign: testAssignment()})
+		dispatches = append(dispatches, &command.Dispatch{Job: id, Assign: machinetest.Assignment()})
 	}
 	fence := job.Fence(c.apply(dispatches...)[0].Index)
 	for _, id := range c.waitingJobs[keep:] {
@@ -91,13 +93,13 @@ func (c *segmentComparison) runWorkload(n int) {
 	}
 	c.apply(ends...)
 	if c.rng.IntN(2) == 0 {
-		c.withSegments.flush()
+		c.withSegments.Flush()
 	}
 	// Give a few jobs their first log line. Some of these jobs may already be finished and packed
 	// into a segment, which must then be rewritten.
 	for range 5 {
 		id := c.waitingJobs[keep+c.rng.IntN(len(c.waitingJobs)-keep)]
-		c.apply(&command.AppendLog{Job: id, Fence: fence, Agent: testAssignment().Agent, Lines: []job.LogLine{{Seq: 1, Text: "late"}}})
+		c.apply(&command.AppendLog{Job: id, Fence: fence, Agent: machinetest.Assignment().Agent, Lines: []job.LogLine{{Seq: 1, Text: "late"}}})
 	}
 	c.waitingJobs = c.waitingJobs[:keep]
 }
@@ -106,8 +108,8 @@ func (c *segmentComparison) runWorkload(n int) {
 // number of completed jobs that are still stored as individual rows.
 func (c *segmentComparison) countSegments() (segments, loose int) {
 	c.t.Helper()
-	c.withSegments.flush()
-	err := c.withSegments.machine.liveStore.DB.ScanPool.QueryRowContext(c.t.Context(), "SELECT (SELECT count(*) FROM segments), (SELECT count(*) FROM jobs WHERE state = 5)").Scan(&segments, &loose)
+	c.withSegments.Flush()
+	err := c.withSegments.Live().DB.ScanPool.QueryRowContext(c.t.Context(), "SELECT (SELECT count(*) FROM segments), (SELECT count(*) FROM jobs WHERE state = 5)").Scan(&segments, &loose)
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -117,13 +119,13 @@ func (c *segmentComparison) countSegments() (segments, loose int) {
 // compareQueryResults runs every multi-job query on both machines and compares the results.
 func (c *segmentComparison) compareQueryResults() {
 	c.t.Helper()
-	c.withoutSegments.flush()
-	c.withSegments.flush()
+	c.withoutSegments.Flush()
+	c.withSegments.Flush()
 	index := c.apply(&command.VerifyState{})[0].Index
-	if !bytes.Equal(c.withoutSegments.stateHashAt(index), c.withSegments.stateHashAt(index)) {
+	if !bytes.Equal(c.withoutSegments.StateHashAt(index), c.withSegments.StateHashAt(index)) {
 		c.t.Error("the state hashes differ with and without segments")
 	}
-	mid := c.withoutSegments.now - 5
+	mid := c.withoutSegments.Now - 5
 	for _, f := range []model.JobFilter{
 		{},
 		{States: []job.State{job.Completed}},
@@ -148,14 +150,14 @@ func (c *segmentComparison) compareQueryResults() {
 		{Text: "LONGLONG"},
 		{Text: "type0", States: []job.State{job.Completed}},
 	} {
-		a, _, err := c.withoutSegments.machine.Query().CountJobsWithin(c.t.Context(), f, 0)
-		b, _, err2 := c.withSegments.machine.Query().CountJobsWithin(c.t.Context(), f, 0)
+		a, _, err := c.withoutSegments.Machine.Query().CountJobsWithin(c.t.Context(), f, 0)
+		b, _, err2 := c.withSegments.Machine.Query().CountJobsWithin(c.t.Context(), f, 0)
 		if a != b || err != nil || err2 != nil {
 			c.t.Errorf("%+v: counted %d jobs without segments and %d with; errors %v, %v", f, a, b, err, err2)
 		}
 		for after, page := job.ID(0), 0; page < testenv.NormalOrLong(2, 4); page++ {
-			a, nextA, err := c.withoutSegments.machine.Query().ListJobsWithoutTimeout(c.t.Context(), f, after, 100)
-			b, nextB, err2 := c.withSegments.machine.Query().ListJobsWithoutTimeout(c.t.Context(), f, after, 100)
+			a, nextA, err := c.withoutSegments.Machine.Query().ListJobsWithoutTimeout(c.t.Context(), f, after, 100)
+			b, nextB, err2 := c.withSegments.Machine.Query().ListJobsWithoutTimeout(c.t.Context(), f, after, 100)
 			if err != nil || err2 != nil || !reflect.DeepEqual(a, b) || nextA != nextB {
 				c.t.Errorf("%+v after %d: pages differ: %d and %d jobs, cursors %d and %d, errors %v, %v", f, after, len(a), len(b), nextA, nextB, err, err2)
 			}
@@ -166,12 +168,12 @@ func (c *segmentComparison) compareQueryResults() {
 	}
 	for range testenv.NormalOrLong(5, 20) {
 		after, through := job.ID(c.rng.Int64N(int64(c.lastID))), 1+job.ID(c.rng.Int64N(int64(c.lastID)))
-		f := model.JobFilter{CreatedAfter: 1 + job.Time(c.rng.Int64N(int64(c.withoutSegments.now))), CreatedBefore: 1 + job.Time(c.rng.Int64N(int64(c.withoutSegments.now)))}
+		f := model.JobFilter{CreatedAfter: 1 + job.Time(c.rng.Int64N(int64(c.withoutSegments.Now))), CreatedBefore: 1 + job.Time(c.rng.Int64N(int64(c.withoutSegments.Now)))}
 		if c.rng.IntN(2) == 0 {
 			f.CreatedBefore = 0
 		}
-		a, _, err := c.withoutSegments.machine.Query().SelectJobRevisions(c.t.Context(), f, after, through, 300, time.Minute)
-		b, _, err2 := c.withSegments.machine.Query().SelectJobRevisions(c.t.Context(), f, after, through, 300, time.Minute)
+		a, _, err := c.withoutSegments.Machine.Query().SelectJobRevisions(c.t.Context(), f, after, through, 300, time.Minute)
+		b, _, err2 := c.withSegments.Machine.Query().SelectJobRevisions(c.t.Context(), f, after, through, 300, time.Minute)
 		if err != nil || err2 != nil || !slices.Equal(a, b) {
 			c.t.Errorf("%+v after %d through %d: selections differ: %d and %d jobs, errors %v, %v", f, after, through, len(a), len(b), err, err2)
 		}
@@ -183,8 +185,8 @@ func (c *segmentComparison) compareQueryResults() {
 	}
 	for range testenv.NormalOrLong(50, 300) {
 		id := 1 + job.ID(c.rng.Int64N(int64(c.lastID)))
-		a, err := c.withoutSegments.machine.Job(c.t.Context(), id)
-		b, err2 := c.withSegments.machine.Job(c.t.Context(), id)
+		a, err := c.withoutSegments.Machine.Job(c.t.Context(), id)
+		b, err2 := c.withSegments.Machine.Job(c.t.Context(), id)
 		if !reflect.DeepEqual(a, b) || (err == nil) != (err2 == nil) {
 			c.t.Errorf("job %d differs:\n%+v, %v\n%+v, %v", id, a, err, b, err2)
 		}
@@ -193,14 +195,14 @@ func (c *segmentComparison) compareQueryResults() {
 
 // jobsPastRetention lists the completed jobs whose retention period has expired. The parameter
 // "keep" is the default retention period.
-func jobsPastRetention(h *harness, keep job.Duration) (ids []job.ID) {
-	h.t.Helper()
-	for _, j := range finishedJobs(h, false) {
+func jobsPastRetention(h *machinetest.Harness, keep job.Duration) (ids []job.ID) {
+	h.T.Helper()
+	for _, j := range machinetest.FinishedJobs(h, false) {
 		until := j.FinishedAt.Add(keep)
 		if j.Retention != 0 {
 			until = j.FinishedAt.Add(j.Retention)
 		}
-		if j.State == job.Completed && until <= h.now {
+		if j.State == job.Completed && until <= h.Now {
 			ids = append(ids, j.ID)
 		}
 	}
@@ -231,30 +233,30 @@ func TestSegments(t *testing.T) {
 	for ids := range slices.Chunk(all, 500) {
 		c.apply(&command.Delete{Jobs: ids})
 		if c.rng.IntN(3) == 0 {
-			c.withSegments.flush()
+			c.withSegments.Flush()
 		}
 	}
 	if testenv.IsLongRun() {
 		c.compareQueryResults()
 	}
-	c.withSegments.reopen()
+	c.withSegments.Reopen()
 	c.compareQueryResults()
 
 	// Jobs that complete one at a time are stored as individual rows at first. They are packed into
 	// a segment once enough of them have accumulated.
 	before, _ := c.countSegments()
 	for i := range testenv.NormalOrLong(300, 6000) {
-		id := c.apply(submitCommand(nil))[0].Job
-		fence := c.apply(&command.Dispatch{Job: id, Assign: testAssignment()})[0].Index
+		id := c.apply(machinetest.SubmitCommand(nil))[0].Job
+		fence := c.apply(&command.Dispatch{Job: id, Assign: machinetest.Assignment()})[0].Index
 		c.apply(&command.FinishAttempt{Job: id, Fence: job.Fence(fence), Outcome: job.OutcomeCompleted, NextState: job.Completed})
 		c.lastID = id
 		if i%20 == 0 {
-			c.withSegments.flush()
+			c.withSegments.Flush()
 		}
 	}
 	if n, loose := c.countSegments(); n <= before || loose > testenv.NormalOrLong(256, 5000) {
 		t.Errorf("got %d segments (previously %d) and %d unpacked completed jobs, want more jobs packed", n, before, loose)
 	}
 	c.compareQueryResults()
-	c.withSegments.checkRestorable()
+	checkRestorable(c.withSegments)
 }

@@ -1,4 +1,4 @@
-package fsm
+package fsm_test
 
 import (
 	"bytes"
@@ -6,8 +6,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/integrity"
+	"github.com/orrery-io/orrery/fsm/internal/machinetest"
 )
 
 func TestHarmlessChangesBySQLiteTools(t *testing.T) {
@@ -21,28 +23,28 @@ func TestHarmlessChangesBySQLiteTools(t *testing.T) {
 		"while stopped": {stopped: additions + "PRAGMA journal_mode = DELETE; PRAGMA page_size = 8192; PRAGMA auto_vacuum = NONE; VACUUM"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			h := newHarness(t, Config{})
-			h.mustApply(submitCommand(nil))
-			want, path := h.verifyAndHash(), firstGenerationDBPath(h.cfg.Dir)
-			h.markSnapshot(h.lastIndex)
-			h.close()
-			execSQLOnFile(t, path, "SELECT 1;"+tt.stopped)
-			h.open()
+			h := machinetest.New(t, fsm.Config{})
+			h.MustApply(machinetest.SubmitCommand(nil))
+			want, path := h.VerifyAndHash(), machinetest.FirstGenerationDBPath(h.Config.Dir)
+			markSnapshot(h, h.LastIndex)
+			h.Close()
+			machinetest.ExecSQLOnFile(t, path, "SELECT 1;"+tt.stopped)
+			h.Open()
 			if tt.live != "" { // the write-ahead log starts with the tool's transactions
-				execSQLOnFile(t, path, "PRAGMA wal_checkpoint(TRUNCATE);"+tt.live)
+				machinetest.ExecSQLOnFile(t, path, "PRAGMA wal_checkpoint(TRUNCATE);"+tt.live)
 			}
-			newHarness(t, Config{Dir: h.copyDirAsAfterCrash()}).job(1)
-			h.checkRestorable()
-			if _, err := newHarness(t, Config{}).machine.InstallSnapshot(t.Context(), h.copyDatabase(), SnapshotMarker{}); err != nil {
+			machinetest.New(t, fsm.Config{Dir: copyDirAsAfterCrash(h)}).Job(1)
+			checkRestorable(h)
+			if _, err := machinetest.New(t, fsm.Config{}).Machine.InstallSnapshot(t.Context(), copyDatabase(h), fsm.SnapshotMarker{}); err != nil {
 				t.Error(err)
 			}
-			if !bytes.Equal(h.verifyAndHash(), want) {
+			if !bytes.Equal(h.VerifyAndHash(), want) {
 				t.Error("the state hash changed")
 			}
-			if n := h.selectNumber("SELECT count(*) FROM sqlite_schema WHERE name = 'by_type' OR name LIKE 'sqlite_stat%'"); n != 0 {
+			if n := h.SelectNumber("SELECT count(*) FROM sqlite_schema WHERE name = 'by_type' OR name LIKE 'sqlite_stat%'"); n != 0 {
 				t.Errorf("%d objects that change query plans remain", n)
 			}
-			if newHarness(t, Config{Dir: h.copyDirAsAfterCrash()}).selectNumber(`SELECT count(*) FROM "my ""notes", ids`) != 1 {
+			if machinetest.New(t, fsm.Config{Dir: copyDirAsAfterCrash(h)}).SelectNumber(`SELECT count(*) FROM "my ""notes", ids`) != 1 {
 				t.Error("the tool's rows were deleted")
 			}
 		})
@@ -64,13 +66,13 @@ func TestVerifyReportsWhatBreaksBackupAndRestart(t *testing.T) {
 		"PRAGMA application_id = 7",
 	} {
 		t.Run(change, func(t *testing.T) {
-			h := newHarness(t, Config{OnDamage: func(err error) { t.Errorf("the node would discard its database: %v", err) }})
-			execSQLOnFile(t, firstGenerationDBPath(h.cfg.Dir), change)
-			_, err := h.machine.WaitForStateHash(t.Context(), h.mustApply(&command.VerifyState{}).Index)
-			wantCode(t, err, integrity.CodeInconsistent)
-			_, err = h.machine.Backup(t.Context(), filepath.Join(t.TempDir(), "b"), time.Now(), "")
-			wantCode(t, err, integrity.CodeInconsistent)
-			if m, err := Open(t.Context(), Config{Dir: h.copyDirAsAfterCrash()}); err == nil {
+			h := machinetest.New(t, fsm.Config{OnDamage: func(err error) { t.Errorf("the node would discard its database: %v", err) }})
+			machinetest.ExecSQLOnFile(t, machinetest.FirstGenerationDBPath(h.Config.Dir), change)
+			_, err := h.Machine.WaitForStateHash(t.Context(), h.MustApply(&command.VerifyState{}).Index)
+			machinetest.WantCode(t, err, integrity.CodeInconsistent)
+			_, err = h.Machine.Backup(t.Context(), filepath.Join(t.TempDir(), "b"), time.Now(), "")
+			machinetest.WantCode(t, err, integrity.CodeInconsistent)
+			if m, err := fsm.Open(t.Context(), fsm.Config{Dir: copyDirAsAfterCrash(h)}); err == nil {
 				t.Errorf("Open succeeded; Close returned %v", m.Close())
 			}
 		})

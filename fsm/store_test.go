@@ -1,7 +1,6 @@
-package fsm
+package fsm_test
 
 import (
-	"database/sql"
 	"errors"
 	"fmt"
 	"os"
@@ -10,8 +9,10 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/internal/machinetest"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -19,26 +20,11 @@ import (
 func newDataDirWithJob(t *testing.T) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
-	h := newHarness(t, Config{Dir: dir})
-	h.mustApply(submitCommand(nil))
-	h.close()
+	h := machinetest.New(t, fsm.Config{Dir: dir})
+	h.MustApply(machinetest.SubmitCommand(nil))
+	h.Close()
 	return dir
 }
-
-// execSQLOnFile runs SQL on a database that no machine has open.
-func execSQLOnFile(t *testing.T, path, query string) {
-	t.Helper()
-	db, err := sql.Open("sqlite", path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer db.Close()
-	if _, err := db.ExecContext(t.Context(), query); err != nil {
-		t.Fatal(err)
-	}
-}
-
-func firstGenerationDBPath(dir string) string { return filepath.Join(dir, "gen-1", database.FileName) }
 
 func TestOpenRejectsBadDatabases(t *testing.T) {
 	t.Parallel()
@@ -48,40 +34,40 @@ func TestOpenRejectsBadDatabases(t *testing.T) {
 		code   string
 	}{
 		{"not a database", func(t *testing.T, dir string) {
-			writeFile(t, firstGenerationDBPath(dir), strings.Repeat("this is not a database\n", 1000))
+			machinetest.WriteFile(t, machinetest.FirstGenerationDBPath(dir), strings.Repeat("this is not a database\n", 1000))
 		}, "database_damaged"},
 		{"corrupt pages", func(t *testing.T, dir string) {
-			b, err := os.ReadFile(firstGenerationDBPath(dir))
+			b, err := os.ReadFile(machinetest.FirstGenerationDBPath(dir))
 			if err != nil {
 				t.Fatal(err)
 			}
 			for i := 4096; i < len(b); i++ {
 				b[i] ^= 0x5a
 			}
-			writeFile(t, firstGenerationDBPath(dir), string(b))
+			machinetest.WriteFile(t, machinetest.FirstGenerationDBPath(dir), string(b))
 		}, "database_damaged"},
 		{"truncated file", func(t *testing.T, dir string) {
-			if err := os.Truncate(firstGenerationDBPath(dir), 8192); err != nil {
+			if err := os.Truncate(machinetest.FirstGenerationDBPath(dir), 8192); err != nil {
 				t.Fatal(err)
 			}
 		}, "database_damaged"},
 		{"another program's database", func(t *testing.T, dir string) {
-			execSQLOnFile(t, firstGenerationDBPath(dir), "PRAGMA application_id = 7")
+			machinetest.ExecSQLOnFile(t, machinetest.FirstGenerationDBPath(dir), "PRAGMA application_id = 7")
 		}, "database_foreign"},
 		{"extra trigger", func(t *testing.T, dir string) {
-			execSQLOnFile(t, firstGenerationDBPath(dir), "CREATE TRIGGER x AFTER INSERT ON jobs BEGIN DELETE FROM jobs; END")
+			machinetest.ExecSQLOnFile(t, machinetest.FirstGenerationDBPath(dir), "CREATE TRIGGER x AFTER INSERT ON jobs BEGIN DELETE FROM jobs; END")
 		}, "database_damaged"},
 		{"flipped bit in the schema", func(t *testing.T, dir string) {
-			execSQLOnFile(t, firstGenerationDBPath(dir), "PRAGMA writable_schema = ON; UPDATE sqlite_schema SET sql = replace(sql, 'priority', 'pbiority') WHERE name = 'jobs'")
+			machinetest.ExecSQLOnFile(t, machinetest.FirstGenerationDBPath(dir), "PRAGMA writable_schema = ON; UPDATE sqlite_schema SET sql = replace(sql, 'priority', 'pbiority') WHERE name = 'jobs'")
 		}, "database_damaged"},
 		{"applied index below the marker", func(t *testing.T, dir string) {
-			execSQLOnFile(t, firstGenerationDBPath(dir), "UPDATE meta SET marker_index = 50")
+			machinetest.ExecSQLOnFile(t, machinetest.FirstGenerationDBPath(dir), "UPDATE meta SET marker_index = 50")
 		}, "database_damaged"},
 		{"newer schema", func(t *testing.T, dir string) {
-			execSQLOnFile(t, firstGenerationDBPath(dir), "PRAGMA user_version = 99")
+			machinetest.ExecSQLOnFile(t, machinetest.FirstGenerationDBPath(dir), "PRAGMA user_version = 99")
 		}, "schema_too_new"},
 		{"missing database file", func(t *testing.T, dir string) {
-			if err := os.Remove(firstGenerationDBPath(dir)); err != nil {
+			if err := os.Remove(machinetest.FirstGenerationDBPath(dir)); err != nil {
 				t.Fatal(err)
 			}
 		}, "database_missing"},
@@ -96,13 +82,13 @@ func TestOpenRejectsBadDatabases(t *testing.T) {
 			}
 		}, "current_missing"},
 		{"invalid CURRENT file", func(t *testing.T, dir string) {
-			writeFile(t, filepath.Join(dir, database.CurrentFileName), "../../etc")
+			machinetest.WriteFile(t, filepath.Join(dir, database.CurrentFileName), "../../etc")
 		}, "current_damaged"},
 		{"empty CURRENT file", func(t *testing.T, dir string) {
-			writeFile(t, filepath.Join(dir, database.CurrentFileName), "")
+			machinetest.WriteFile(t, filepath.Join(dir, database.CurrentFileName), "")
 		}, "current_damaged"},
 		{"the database file is a directory", func(t *testing.T, dir string) {
-			if err := errors.Join(os.Remove(firstGenerationDBPath(dir)), os.Mkdir(firstGenerationDBPath(dir), 0o700)); err != nil {
+			if err := errors.Join(os.Remove(machinetest.FirstGenerationDBPath(dir)), os.Mkdir(machinetest.FirstGenerationDBPath(dir), 0o700)); err != nil {
 				t.Fatal(err)
 			}
 		}, "database_unreadable"},
@@ -110,19 +96,19 @@ func TestOpenRejectsBadDatabases(t *testing.T) {
 			if err := os.RemoveAll(dir); err != nil {
 				t.Fatal(err)
 			}
-			writeFile(t, dir, "")
+			machinetest.WriteFile(t, dir, "")
 		}, "data_unreadable"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			dir := newDataDirWithJob(t)
 			tt.damage(t, dir)
-			m, err := Open(t.Context(), Config{Dir: dir})
+			m, err := fsm.Open(t.Context(), fsm.Config{Dir: dir})
 			if err == nil {
 				m.Close()
 				t.Fatal("Open succeeded, want an error")
 			}
-			wantCode(t, err, tt.code)
+			machinetest.WantCode(t, err, tt.code)
 			if text := err.Error(); !strings.Contains(text, dir) && tt.code != "schema_too_new" || strings.Contains(text, "\n") {
 				t.Errorf("got error %q, want a single line that includes the path", text)
 			}
@@ -130,17 +116,10 @@ func TestOpenRejectsBadDatabases(t *testing.T) {
 	}
 }
 
-func writeFile(t *testing.T, path, content string) {
-	t.Helper()
-	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
-		t.Fatal(err)
-	}
-}
-
 func TestOpenUnreadable(t *testing.T) {
 	t.Parallel()
 	dir := newDataDirWithJob(t)
-	path := firstGenerationDBPath(dir)
+	path := machinetest.FirstGenerationDBPath(dir)
 	if err := os.Chmod(path, 0o400); err != nil {
 		t.Fatal(err)
 	}
@@ -152,19 +131,19 @@ func TestOpenUnreadable(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	_, err := Open(t.Context(), Config{Dir: dir})
-	wantCode(t, err, "database_unreadable")
+	_, err := fsm.Open(t.Context(), fsm.Config{Dir: dir})
+	machinetest.WantCode(t, err, "database_unreadable")
 }
 
 func TestOpenContinuesAnInterruptedFirstStart(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	h := newHarness(t, Config{Dir: dir})
-	h.close()
+	h := machinetest.New(t, fsm.Config{Dir: dir})
+	h.Close()
 	if err := os.Remove(filepath.Join(dir, database.CurrentFileName)); err != nil {
 		t.Fatal(err)
 	}
-	h.open()
+	h.Open()
 	if _, err := os.Stat(filepath.Join(dir, database.CurrentFileName)); err != nil {
 		t.Error(err)
 	}
@@ -175,38 +154,38 @@ func TestOpenContinuesAnInterruptedFirstStart(t *testing.T) {
 func TestFullDisk(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	m, err := Open(t.Context(), Config{Dir: dir})
+	m, err := fsm.Open(t.Context(), fsm.Config{Dir: dir})
 	if err != nil {
 		t.Fatal(err)
 	}
-	h := &harness{t: t, machine: m, now: 1}
-	h.mustApply(submitCommand(nil))
-	h.flush()
+	h := &machinetest.Harness{T: t, Machine: m, Now: 1}
+	h.MustApply(machinetest.SubmitCommand(nil))
+	h.Flush()
 	var pages int
-	if err := m.liveStore.DB.ScanPool.QueryRowContext(t.Context(), "PRAGMA page_count").Scan(&pages); err != nil {
+	if err := m.Internals().Live().DB.ScanPool.QueryRowContext(t.Context(), "PRAGMA page_count").Scan(&pages); err != nil {
 		t.Fatal(err)
 	}
 	limit := func(tx *database.Tx) error { return tx.Exec(fmt.Sprintf("PRAGMA max_page_count = %d", pages+2)) }
-	if err := m.liveStore.DB.Write(database.WriteOptions{}, limit); err != nil {
+	if err := m.Internals().Live().DB.Write(database.WriteOptions{}, limit); err != nil {
 		t.Fatal(err)
 	}
 	done := make(chan error, 1)
 	go func() { done <- m.Run(t.Context()) }()
-	big := submitCommand(func(s *model.Spec) { s.Payload = job.JSON(`"` + strings.Repeat("x", 100_000) + `"`) })
+	big := machinetest.SubmitCommand(func(s *model.Spec) { s.Payload = job.JSON(`"` + strings.Repeat("x", 100_000) + `"`) })
 	e := command.Entry{LeaderTime: 5, Items: []command.Item{{Command: big}}}
 	data, err := e.Append(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := m.Apply([]Entry{{Index: 2, Term: 1, Data: data}}); err != nil {
+	if _, err := m.Apply([]fsm.Entry{{Index: 2, Term: 1, Data: data}}); err != nil {
 		t.Fatal(err)
 	}
 	err = <-done
-	wantCode(t, err, "disk_full")
+	machinetest.WantCode(t, err, "disk_full")
 	if !strings.Contains(err.Error(), "free some space") {
 		t.Errorf("error %q does not suggest a fix", err)
 	}
-	if _, again := m.Apply([]Entry{{Index: 3, Term: 1, Data: data}}); !errors.Is(again, err) {
+	if _, again := m.Apply([]fsm.Entry{{Index: 3, Term: 1, Data: data}}); !errors.Is(again, err) {
 		t.Errorf("Apply returned %v, want the original error", again)
 	}
 	if again := m.Flush(t.Context()); !errors.Is(again, err) {
@@ -215,11 +194,11 @@ func TestFullDisk(t *testing.T) {
 	if err := m.Close(); err != nil {
 		t.Error(err)
 	}
-	h = newHarness(t, Config{Dir: dir})
-	if index, _ := h.machine.AppliedPosition(); index != 1 {
+	h = machinetest.New(t, fsm.Config{Dir: dir})
+	if index, _ := h.Machine.AppliedPosition(); index != 1 {
 		t.Errorf("got applied index %d after the restart, want 1 so that the unflushed entry is replayed", index)
 	}
-	if err := database.IntegrityCheck(t.Context(), h.machine.liveStore.DB.ScanPool, dir); err != nil {
+	if err := database.IntegrityCheck(t.Context(), h.Live().DB.ScanPool, dir); err != nil {
 		t.Error(err)
 	}
 }
@@ -227,27 +206,27 @@ func TestFullDisk(t *testing.T) {
 func TestPathsWithOddCharacters(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "a b?c#d%20'e")
-	h := newHarness(t, Config{Dir: dir})
-	id := h.mustApply(submitCommand(nil)).Job
-	h.reopen()
-	h.job(id)
-	if _, err := os.Stat(firstGenerationDBPath(dir)); err != nil {
+	h := machinetest.New(t, fsm.Config{Dir: dir})
+	id := h.MustApply(machinetest.SubmitCommand(nil)).Job
+	h.Reopen()
+	h.Job(id)
+	if _, err := os.Stat(machinetest.FirstGenerationDBPath(dir)); err != nil {
 		t.Error(err)
 	}
 }
 
 func TestApplyStopsInsteadOfDiverging(t *testing.T) {
 	t.Parallel()
-	entry := func(t *testing.T, index, term uint64, c command.Command) Entry {
+	entry := func(t *testing.T, index, term uint64, c command.Command) fsm.Entry {
 		e := command.Entry{LeaderTime: 1, WriterVersion: "v9", Items: []command.Item{{Command: c}}}
 		data, err := e.Append(nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return Entry{Index: index, Term: term, Data: data}
+		return fsm.Entry{Index: index, Term: term, Data: data}
 	}
-	open := func(t *testing.T) *Machine {
-		m, err := Open(t.Context(), Config{Dir: t.TempDir()})
+	open := func(t *testing.T) *fsm.Machine {
+		m, err := fsm.Open(t.Context(), fsm.Config{Dir: t.TempDir()})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -258,11 +237,11 @@ func TestApplyStopsInsteadOfDiverging(t *testing.T) {
 		m := open(t)
 		e := entry(t, 1, 1, &command.VerifyState{})
 		e.Data[len(e.Data)-3] = 127 // the command kind is the third byte from the end, before an empty request ID and an empty map
-		_, err := m.Apply([]Entry{e})
+		_, err := m.Apply([]fsm.Entry{e})
 		if unknown, ok := errors.AsType[*command.UnknownKindError](err); !ok || unknown.Kind != 127 || unknown.WriterVersion != "v9" {
 			t.Fatalf("got error %v, want an UnknownKindError", err)
 		}
-		if _, again := m.Apply([]Entry{entry(t, 2, 1, &command.VerifyState{})}); !errors.Is(again, err) {
+		if _, again := m.Apply([]fsm.Entry{entry(t, 2, 1, &command.VerifyState{})}); !errors.Is(again, err) {
 			t.Errorf("the next Apply returned %v, want the original error", again)
 		}
 		if again := m.Run(t.Context()); !errors.Is(again, err) {
@@ -271,29 +250,29 @@ func TestApplyStopsInsteadOfDiverging(t *testing.T) {
 	})
 	t.Run("a corrupt entry", func(t *testing.T) {
 		m := open(t)
-		if _, err := m.Apply([]Entry{{Index: 1, Term: 1, Data: []byte{1, 2, 3}}}); err == nil {
+		if _, err := m.Apply([]fsm.Entry{{Index: 1, Term: 1, Data: []byte{1, 2, 3}}}); err == nil {
 			t.Error("Apply accepted a corrupt entry")
 		}
 	})
 	t.Run("a decreasing term", func(t *testing.T) {
 		m := open(t)
-		if _, err := m.Apply([]Entry{entry(t, 1, 5, submitCommand(nil))}); err != nil {
+		if _, err := m.Apply([]fsm.Entry{entry(t, 1, 5, machinetest.SubmitCommand(nil))}); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := m.Apply([]Entry{entry(t, 2, 4, submitCommand(nil))}); err == nil {
+		if _, err := m.Apply([]fsm.Entry{entry(t, 2, 4, machinetest.SubmitCommand(nil))}); err == nil {
 			t.Error("Apply accepted an entry with a lower term")
 		}
 	})
 	t.Run("an unsupported schema version", func(t *testing.T) {
 		m := open(t)
-		_, err := m.Apply([]Entry{entry(t, 1, 1, &command.Migrate{ToVersion: 99})})
-		wantCode(t, err, "schema_too_new")
+		_, err := m.Apply([]fsm.Entry{entry(t, 1, 1, &command.Migrate{ToVersion: 99})})
+		machinetest.WantCode(t, err, "schema_too_new")
 	})
 	t.Run("an already applied entry is skipped", func(t *testing.T) {
 		m := open(t)
-		e := entry(t, 3, 1, submitCommand(nil))
+		e := entry(t, 3, 1, machinetest.SubmitCommand(nil))
 		for i := range 2 {
-			results, err := m.Apply([]Entry{e})
+			results, err := m.Apply([]fsm.Entry{e})
 			if err != nil || len(results) != 1 || (len(results[0]) == 0) != (i == 1) {
 				t.Errorf("call %d: Apply = %v, %v; want results only from the first call", i, results, err)
 			}

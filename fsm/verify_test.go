@@ -1,45 +1,47 @@
-package fsm
+package fsm_test
 
 import (
 	"bytes"
 	"testing"
 
+	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/machinetest"
 )
 
 func TestStateHash(t *testing.T) {
 	t.Parallel()
-	h := newHarness(t, Config{})
+	h := machinetest.New(t, fsm.Config{})
 	for range 50 {
-		h.mustApply(submitCommand(nil))
+		h.MustApply(machinetest.SubmitCommand(nil))
 	}
-	first := h.mustApply(&command.VerifyState{}).Index
+	first := h.MustApply(&command.VerifyState{}).Index
 	for range 200 { // apply more entries while the hash is being computed
-		h.mustApply(submitCommand(nil))
+		h.MustApply(machinetest.SubmitCommand(nil))
 	}
-	second := h.mustApply(&command.VerifyState{}).Index
-	third := h.mustApply(&command.VerifyState{}).Index // no rows change between second and third, so their hashes must match
-	a := h.stateHashAt(first)
-	if c := h.stateHashAt(second); bytes.Equal(a, c) {
+	second := h.MustApply(&command.VerifyState{}).Index
+	third := h.MustApply(&command.VerifyState{}).Index // no rows change between second and third, so their hashes must match
+	a := h.StateHashAt(first)
+	if c := h.StateHashAt(second); bytes.Equal(a, c) {
 		t.Error("the hash did not change after rows were added")
 	}
-	if !bytes.Equal(h.stateHashAt(second), h.stateHashAt(third)) {
+	if !bytes.Equal(h.StateHashAt(second), h.StateHashAt(third)) {
 		t.Error("a verification changed the hash")
 	}
 	// Compute the first hash again without concurrent writes.
-	c := newHarness(t, Config{})
-	c.replay(h.appliedEntries[:first])
-	if !bytes.Equal(c.stateHashAt(first), a) {
+	c := machinetest.New(t, fsm.Config{})
+	c.Replay(h.AppliedEntries[:first])
+	if !bytes.Equal(c.StateHashAt(first), a) {
 		t.Error("the hash includes entries applied after the VerifyState command")
 	}
 	for _, index := range []uint64{1, second - 1} {
-		_, err := h.machine.WaitForStateHash(t.Context(), index)
-		wantCode(t, err, "hash_not_found")
+		_, err := h.Machine.WaitForStateHash(t.Context(), index)
+		machinetest.WantCode(t, err, "hash_not_found")
 	}
-	for range copyOfMaxVerifications {
-		h.mustApply(&command.VerifyState{})
+	for range machinetest.CopyOfMaxVerifications {
+		h.MustApply(&command.VerifyState{})
 	}
-	_, err := h.machine.WaitForStateHash(t.Context(), first)
-	wantCode(t, err, "hash_not_found")
-	h.mustApply(&command.VerifyState{}) // nothing waits for this verification, so it may still be running during Close
+	_, err := h.Machine.WaitForStateHash(t.Context(), first)
+	machinetest.WantCode(t, err, "hash_not_found")
+	h.MustApply(&command.VerifyState{}) // nothing waits for this verification, so it may still be running during Close
 }

@@ -1,4 +1,4 @@
-package fsm
+package fsm_test
 
 import (
 	"os"
@@ -6,8 +6,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/internal/machinetest"
 	"github.com/orrery-io/orrery/internal/testing/testenv"
 )
 
@@ -17,19 +19,19 @@ func TestWALCheckpointThresholdFollowsLoad(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
-		h := newHarness(t, Config{FlushInterval: time.Second / 2})
+		h := machinetest.New(t, fsm.Config{FlushInterval: time.Second / 2})
 		longest := func(flushes, jobs int) (pages int64) {
 			t.Helper()
 			for range flushes {
 				list := make([]command.Command, jobs)
 				for i := range list {
-					list[i] = submitCommand(nil)
+					list[i] = machinetest.SubmitCommand(nil)
 				}
-				h.apply(list...)
+				h.Apply(list...)
 				time.Sleep(time.Second / 2)
 				synctest.Wait()
 			}
-			info, err := os.Stat(h.machine.liveStore.DB.Path + "-wal") // the file never shrinks, so this is its peak size
+			info, err := os.Stat(h.Live().DB.Path + "-wal") // the file never shrinks, so this is its peak size
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -38,7 +40,7 @@ func TestWALCheckpointThresholdFollowsLoad(t *testing.T) {
 		if n := longest(150, 1); n > 2*database.IdleCheckpointPages {
 			t.Errorf("idle: the WAL has %d pages, want at most twice IdleCheckpointPages", n)
 		}
-		if n := longest(6, busyRowsPerSecond); n < 2*database.IdleCheckpointPages {
+		if n := longest(6, fsm.BusyRowsPerSecond); n < 2*database.IdleCheckpointPages {
 			t.Errorf("busy: the WAL has %d pages, want at least twice IdleCheckpointPages", n)
 		}
 	})

@@ -13,6 +13,8 @@
 //   - agents: agents, identities and tokens
 //   - resources: the cluster, namespaces, queues and all other resources
 //
+// The tests of all commands are in featuretest.
+//
 // # Components
 //
 // Each resource has a component that owns its rules, such as jobs.BatchApplier. Its

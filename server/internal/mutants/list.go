@@ -95,7 +95,7 @@ func (p *Proposer) encodeEntry(`},
 	},
 	{
 		name: "callback", removedSafeguard: "a batch fires its callbacks again when it ends a second time",
-		testPackage: "./fsm", testNamePrefix: "TestBatchEndsAgainAfterRetry",
+		testPackage: "./fsm/internal/apply/featuretest", testNamePrefix: "TestBatchEndsAgainAfterRetry",
 		sourceEdits: []sourceEdit{{"fsm/internal/apply/jobs/batch_completion.go", "	first := !old.State.Ended()\n", "	first := MUTATED || !old.State.Ended()\n"}},
 	},
 	{

@@ -1,0 +1,162 @@
+package machinetest
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/query"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// SubmitCommand returns a normalized submission, as the API would build it. If the change function
+// is not nil, it is called to modify the spec first.
+func SubmitCommand(change func(*model.Spec)) *command.Submit {
+	s := model.Spec{Type: "email.send", Payload: job.JSON(`{"to":"a@example.com"}`), Priority: job.DefaultPriority}
+	if change != nil {
+		change(&s)
+	}
+	model.NormalizeSpec(&s)
+	return &command.Submit{Spec: s}
+}
+
+func Assignment() command.Assignment {
+	return command.Assignment{Agent: "agent-1", Session: "s1", Node: "n1"}
+}
+
+// FinishAttempt finishes a job's current attempt. The last argument is an optional callback that
+// can modify the command before it is applied.
+func (ha *Harness) FinishAttempt(id job.ID, o job.Outcome, next job.State, change func(*command.FinishAttempt)) {
+	ha.T.Helper()
+	c := &command.FinishAttempt{Job: id, Fence: ha.Job(id).Fence, Outcome: o, NextState: next}
+	if change != nil {
+		change(c)
+	}
+	ha.MustApply(c)
+}
+
+func (ha *Harness) Dispatch(id job.ID) job.Fence {
+	ha.T.Helper()
+	ha.MustApply(&command.Dispatch{Job: id, Assign: Assignment()})
+	return ha.Job(id).Fence
+}
+
+func CallbackTemplate(typ string) *model.Template {
+	t := &model.Template{Spec: model.Spec{Type: typ, Priority: job.DefaultPriority}}
+	model.NormalizeSpec(&t.Spec)
+	return t
+}
+
+// CreateBatchCommand returns a command that creates a batch with n jobs and all three callbacks.
+func CreateBatchCommand(n int) *command.CreateBatch {
+	c := &command.CreateBatch{Spec: model.BatchSpec{OnSuccess: CallbackTemplate("on-success"), OnFailure: CallbackTemplate("on-failure"), OnComplete: CallbackTemplate("on-complete")}}
+	for range n {
+		c.Jobs = append(c.Jobs, *SubmitCommand(nil))
+	}
+	return c
+}
+
+// DependentSubmit returns a submission that depends on the given jobs.
+func DependentSubmit(on ...job.ID) *command.Submit {
+	return DependentSubmitWithPolicy(job.DependencyFailureFail, on...)
+}
+
+func DependentSubmitWithPolicy(f job.DependencyFailurePolicy, on ...job.ID) *command.Submit {
+	return SubmitCommand(func(s *model.Spec) { s.DependsOn = &job.DependsOn{Jobs: on, OnFailure: f} })
+}
+
+// WantJobState checks a job's state and the dependencies that it is waiting for.
+func (ha *Harness) WantJobState(id job.ID, want job.State, on ...job.ID) {
+	ha.T.Helper()
+	if j := ha.Job(id); j.State != want || !slices.Equal(j.WaitingFor, on) {
+		ha.T.Errorf("job %d is %s and waiting for %v, want %s and %v", id, j.State, j.WaitingFor, want, on)
+	}
+}
+
+func LogLines(from, n int, size int) []job.LogLine {
+	list := make([]job.LogLine, n)
+	for i := range list {
+		seq := int64(from + i)
+		text := fmt.Sprintf("%06d ", seq)
+		list[i] = job.LogLine{Seq: seq, Time: 1000, Level: "info", Text: text + strings.Repeat("x", max(0, size-len(text)))}
+	}
+	return list
+}
+
+func (ha *Harness) ReadJobLog(id job.ID, q query.LogQuery) []query.JobLogLine {
+	ha.T.Helper()
+	rows, err := ha.Machine.Query().JobLog(ha.T.Context(), id, q)
+	if err != nil {
+		ha.T.Fatal(err)
+	}
+	return rows
+}
+
+// CompleteJob dispatches a job and finishes it successfully.
+func (ha *Harness) CompleteJob(id job.ID) {
+	ha.T.Helper()
+	ha.Dispatch(id)
+	ha.MustApply(&command.FinishAttempt{Job: id, Fence: ha.Job(id).Fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
+}
+
+func IdempotentSubmit(key, hash string) *command.Submit {
+	s := SubmitCommand(func(spec *model.Spec) { spec.IdempotencyKey = key })
+	s.BodyHash = []byte(hash)
+	return s
+}
+
+// SubmitAndCompleteJobs submits, dispatches and completes n jobs, using one log entry for each
+// stage.
+func (ha *Harness) SubmitAndCompleteJobs(n int) (ids []job.ID) {
+	ha.T.Helper()
+	submits := make([]command.Command, n)
+	dispatches := make([]command.Command, n)
+	ends := make([]command.Command, n)
+	for i := range submits {
+		submits[i] = SubmitCommand(nil)
+	}
+	for i, r := range ha.Apply(submits...) {
+		ids = append(ids, r.Job)
+		dispatches[i] = &command.Dispatch{Job: r.Job, Assign: Assignment()}
+	}
+	fence := job.Fence(ha.Apply(dispatches...)[0].Index)
+	for i, id := range ids {
+		ends[i] = &command.FinishAttempt{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed}
+	}
+	ha.Apply(ends...)
+	ha.Flush()
+	return ids
+}
+
+func (ha *Harness) CompleteAndDelete(ids []job.ID) {
+	ha.T.Helper()
+	for _, id := range ids {
+		ha.CompleteJob(id)
+	}
+	ha.MustApply(&command.Delete{Jobs: ids})
+}
+
+func FinishedJobs(h *Harness, failed bool) (jobs []*model.Job) {
+	h.T.Helper()
+	err := h.Machine.Query().EachFinished(h.T.Context(), &query.FinishedScan{Failed: failed}, h.Now, func(f *query.Finished) bool {
+		for _, j := range f.Jobs {
+			jobs = append(jobs, j.Job)
+		}
+		return true
+	})
+	if err != nil {
+		h.T.Fatal(err)
+	}
+	return jobs
+}
+
+func (ha *Harness) ActiveJobs(ctx context.Context) (jobs []*model.Job, err error) {
+	err = ha.Machine.Query().EachActiveJob(ctx, func(j *model.Job) error {
+		jobs = append(jobs, j)
+		return nil
+	})
+	return jobs, err
+}
