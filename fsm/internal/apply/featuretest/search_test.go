@@ -172,7 +172,7 @@ func TestBulkSelectionMatchesSentencesAndCachesFacts(t *testing.T) {
 	dependency := h.MustApply(machinetest.SubmitCommand(nil)).Job
 	id := h.MustApply(machinetest.DependentSubmit(dependency)).Job
 	h.MustApply(&command.Cancel{Job: dependency})
-	h.WantJobState(id, job.Failed)
+	h.WantJobState(id, job.Failed, dependency)
 	filter := model.JobFilter{Text: h.Job(id).Error.Message}
 	h.Flush()
 	h.Reopen()
