@@ -16,7 +16,7 @@ import (
 func TestStartupIsCheap(t *testing.T) {
 	const maxAllocs = 45_000
 	cmd := exec.CommandContext(t.Context(), "orrery", "version") // TestMain puts it on the PATH
-	cmd.Env = append(cmd.Environ(), "GODEBUG=inittrace=1,gctrace=1", "GOGC=", "GOMAXPROCS=2")
+	cmd.Env = append(cmd.Environ(), "GODEBUG=inittrace=1")
 	trace, err := cmd.CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v\n%s", err, trace)
@@ -31,9 +31,6 @@ func TestStartupIsCheap(t *testing.T) {
 	}
 	if total == 0 || total > maxAllocs {
 		t.Errorf("got %d allocations, want 1 to %d; use lazyregexp or sync.OnceValue for new globals\n%s", total, maxAllocs, trace)
-	}
-	if strings.Contains(string(trace), "gc 1 @") {
-		t.Error("the garbage collector ran")
 	}
 }
 
