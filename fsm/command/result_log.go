@@ -13,7 +13,7 @@ type CheckpointResults struct {
 	ExpectedVersion uint64              `msg:"v"`
 	// Covered holds the values that the log's counts had when the leader read them. Later results remain.
 	Covered    []int64 `msg:"n,omitempty"`
-	Checkpoint []byte  `msg:"c,omitempty"`
+	Checkpoint []byte  `msg:"c,omitempty,limit=67108864"`
 }
 
 // Kind implements Command.

@@ -126,7 +126,7 @@ func (z *CheckpointResults) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Checkpoint")
 				return
 			}
-			if zb0003 > z06db5572limitArrays {
+			if zb0003 > 67108864 {
 				err = msgp.ErrLimitExceeded
 				return
 			}
