@@ -33,7 +33,7 @@ func (m *Machine) CheckResidentMemory(it *command.Item) *job.Error {
 	case *command.SetAgent, *command.EnrollAgent:
 		// Accepted jobs need agents, so agents have another quarter of the limit to themselves.
 		grows = grows && t.Agents.Stats.Bytes()+t.Enrollments.Stats.Bytes() >= limit/4
-		limit = limit + limit/4
+		limit += limit / 4
 		subjectToQuota = false
 	case *command.SetNamespace, *command.PauseJobType, *command.PauseLimit, *command.AdvanceRun:
 		subjectToQuota = false

@@ -27,7 +27,7 @@ func (f *Feed) storedEvents(ctx context.Context, cursor job.EventID, last uint64
 	err := f.eachStoredFeedEntry(ctx, cursor.Index, last, func(e *Entry) bool {
 		rest := eventsAfterCursor(e, cursor)
 		events = append(events, rest...)
-		maxData = maxData - customEventBytes(rest)
+		maxData -= customEventBytes(rest)
 		return len(events) < limit && maxData > 0
 	})
 	return events, err

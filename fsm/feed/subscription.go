@@ -158,7 +158,7 @@ func (s *Subscription) copyWithoutRows(events []model.Event) []model.Event {
 	buf, size := s.rowlessEventBuf[:0], 0
 	for i := 0; i < len(events) && size < maxRowlessDataBytesPerRead; i++ {
 		buf = append(buf, events[i])
-		size = size + len(events[i].Data)
+		size += len(events[i].Data)
 		buf[i].Row = nil
 	}
 	s.rowlessEventBuf = buf

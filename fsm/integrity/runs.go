@@ -40,7 +40,7 @@ func (c *checker) checkWorkflows(ctx context.Context, view *dbView) error {
 			if g.LastBefore < last || g.FirstAfter <= g.LastBefore || g.FirstAfter > w.Version {
 				return fmt.Errorf("workflow %.40q has invalid version numbers", key)
 			}
-			want = want - (g.FirstAfter - g.LastBefore - 1)
+			want -= g.FirstAfter - g.LastBefore - 1
 			last = g.FirstAfter
 		}
 		if versions[key] != want {

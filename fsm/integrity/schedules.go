@@ -118,7 +118,7 @@ func (c *checker) reconcileSchedules() {
 		if s := c.openJobsBySchedule[key]; s.unmatchedCount != 0 || len(s.confirmedOpenIDs) != len(s.listedJobIDs) {
 			c.reportByKey("schedule", key, "has an incorrect count or list of unfinished jobs", restoreRepairAdvice)
 			addCorrection(&c.Findings, "schedules", "name", []any{key}, func(schedule *model.Schedule) bool {
-				schedule.Open = schedule.Open - s.unmatchedCount
+				schedule.Open -= s.unmatchedCount
 				schedule.OpenJobs = slices.Sorted(slices.Values(s.confirmedOpenIDs))
 				return true
 			})

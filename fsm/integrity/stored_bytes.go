@@ -29,8 +29,8 @@ func (c *checker) reconcileStoredBytes() {
 		}
 		c.reportAnomaly(fmt.Sprintf("namespace %.200q", cmp.Or(namespace, job.DefaultNamespace)), fmt.Sprintf("has a stored_bytes usage that is off by %d", cmp.Or(excess.Bytes, excess.LiveBytes)), restoreRepairAdvice)
 		addCorrection(&c.Findings, "stored_bytes", "name", []any{namespace}, func(row *record.StoredBytesRow) bool {
-			row.Bytes = row.Bytes - excess.Bytes
-			row.LiveBytes = row.LiveBytes - excess.LiveBytes
+			row.Bytes -= excess.Bytes
+			row.LiveBytes -= excess.LiveBytes
 			return row.Bytes != 0
 		})
 	}

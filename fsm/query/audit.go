@@ -55,7 +55,7 @@ func (rd *Reader) AuditEntries(ctx context.Context, f *AuditFilter, before job.I
 			list = append(list, wording.AuditEntry(e))
 		}
 		before = e.ID
-		scanned = scanned + 1
+		scanned++
 		return next == 0, nil
 	})
 	return list, next, err

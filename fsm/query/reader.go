@@ -85,7 +85,7 @@ type conditions struct {
 
 func (c *conditions) addIf(applies bool, sql string, args ...any) {
 	if applies {
-		c.sql = c.sql + " AND " + sql
+		c.sql += " AND " + sql
 		c.args = append(c.args, args...)
 	}
 }

@@ -126,7 +126,7 @@ func (rd *Reader) OldestReadyTimeOfType(ctx context.Context, queue model.Key, ty
 			return oldest, err
 		}
 		below = job.MaxPriority + 1
-		seeks = seeks - 1
+		seeks--
 	}
 	return oldest, nil
 }

@@ -106,7 +106,7 @@ func (rd *Reader) RunItems(ctx context.Context, run job.ID, step string, states 
 		}
 		item, err := record.DecodeDoc[model.RunItem](doc)
 		list = append(list, item)
-		size = size + len(doc)
+		size += len(doc)
 		return size < maxRunPageBytes, err
 	})
 	if err != nil {

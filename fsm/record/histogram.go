@@ -59,8 +59,8 @@ func (h *Histogram) addTotals(count int64, sum, low, high job.Duration) {
 	if h.Count == 0 || low < h.Min {
 		h.Min = low
 	}
-	h.Count = h.Count + count
-	h.Sum = h.Sum + sum
+	h.Count += count
+	h.Sum += sum
 	h.Max = max(h.Max, high)
 }
 

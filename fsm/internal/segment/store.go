@@ -31,7 +31,7 @@ func DeleteJobRows(tx *database.Tx, ids []job.ID) (n int, err error) {
 		}
 		var dropped int64
 		dropped, err = tx.ExecCount(sqlDeleteJobRows, int64(ids[0]), int64(ids[row-1]))
-		n = n + int(dropped)
+		n += int(dropped)
 		ids = ids[row:]
 	}
 	return n, err

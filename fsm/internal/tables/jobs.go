@@ -159,8 +159,8 @@ func enoughToPack(changes []jobChange) bool {
 		if c.Row == nil || !segment.IsPackable(c.Row) {
 			continue
 		}
-		jobs = jobs + 1
-		bytes = bytes + min(record.StoredJobSize(c.Row), segment.MaxPackedJobBytes)
+		jobs++
+		bytes += min(record.StoredJobSize(c.Row), segment.MaxPackedJobBytes)
 		if jobs >= segment.MinJobsPerSegment || bytes >= segment.MinBytesPerSegment {
 			return true
 		}

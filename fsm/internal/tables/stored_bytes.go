@@ -35,8 +35,8 @@ func (t *StoredBytesTable) StorePending() {
 	}
 	key, next := model.Key(t.pendingNamespace), t.pending
 	if old, _ := t.rows.Peek(key); old != nil {
-		next.Bytes = next.Bytes + old.Bytes
-		next.LiveBytes = next.LiveBytes + old.LiveBytes
+		next.Bytes += old.Bytes
+		next.LiveBytes += old.LiveBytes
 	}
 	if next == zero {
 		t.rows.Remove(key)

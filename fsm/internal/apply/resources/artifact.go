@@ -148,8 +148,8 @@ func (a *artifactApplier) removeArtifact(row *model.Artifact) {
 
 func (a *artifactApplier) addArtifactUsage(count, bytes int64) {
 	u := a.usageOf(a.Namespace)
-	u.Count = u.Count + count
-	u.Bytes = u.Bytes + bytes
+	u.Count += count
+	u.Bytes += bytes
 	if u.Count == 0 {
 		a.usage.Remove(model.Key(a.Namespace))
 	} else {

@@ -45,7 +45,7 @@ func newRunChainLimiter(origin *model.Run, findRun func(job.ID) (*model.Run, err
 		}
 	}
 	link.Root = root.ID
-	link.Depth = link.Depth + 1
+	link.Depth++
 	if !slices.Contains(link.AncestorWorkflows, origin.Workflow) {
 		link.AncestorWorkflows = append(slices.Clip(link.AncestorWorkflows), origin.Workflow)
 	}
@@ -127,8 +127,8 @@ func (a *runChainer) CountRun(old, next *model.Run) {
 		n = -1
 	}
 	a.updateChainTotals(r.Chain.Root, func(t *model.ChainTotals) {
-		t.OpenRuns = t.OpenRuns + n
-		t.OpenSteps = t.OpenSteps + n*r.StepCount
+		t.OpenRuns += n
+		t.OpenSteps += n * r.StepCount
 	})
 }
 

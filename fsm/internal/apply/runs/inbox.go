@@ -152,8 +152,8 @@ func inboxFull(inbox []model.RunMessage, size int) bool {
 	n := 0
 	for i := range inbox {
 		if countsTowardInboxLimit(inbox[i].Kind) {
-			n = n + 1
-			size = size + len(inbox[i].Payload)
+			n++
+			size += len(inbox[i].Payload)
 		}
 	}
 	return n >= maxInboxMessages || n > 0 && size > job.MaxRunSignalBytes
