@@ -132,7 +132,7 @@ func serverSourceFiles(t *testing.T) (files []string) {
 	t.Helper()
 	const root = "../.."
 	// These directories contain only clients, codecs and test suites.
-	skipped := []string{"api/job", "cli", "cluster/clustertest", "fsm/command", "internal/shared", "scripts", "sdk", "server/builtin", "server/chaos", "server/simulation", "server/workflowtest"}
+	skipped := []string{"api/job", "cli", "cluster/clustertest", "fsm/command", "fsm/internal/machinetest", "internal/shared", "scripts", "sdk", "server/builtin", "server/chaos", "server/simulation", "server/workflowtest"}
 	err := fs.WalkDir(os.DirFS(root), ".", func(name string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:

@@ -18,7 +18,9 @@ var genericMethodPattern = regexp.MustCompile(regexp.QuoteMeta(modulePath) + `/f
 // the pattern only on the last symbol before each list of type arguments.
 func findGenericMethod(archive []byte) []byte {
 	for part := range bytes.SplitAfterSeq(archive, []byte("[go.shape.")) {
-		if method := genericMethodPattern.Find(part[max(0, len(part)-150):]); method != nil {
+		method := genericMethodPattern.Find(part[max(0, len(part)-150):])
+		// Strings have no separators, so an import path can run into a symbol of another package.
+		if method != nil && !bytes.Contains(method, []byte("sync/atomic.")) {
 			return method
 		}
 	}
