@@ -30,4 +30,4 @@
 // server/featuretest has this package's tests.
 package server
 
-//go:generate go test -run ^TestMetricsDocument$ -update ./featuretest
+//go:generate go test ./featuretest -run ^TestMetricsDocument$ -update
