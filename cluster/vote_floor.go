@@ -111,7 +111,7 @@ func (n *Node) ResyncIfDamaged(err error) error {
 // markForResync first, so that the node fetches a new database at its next start. The node does not
 // fetch the database right away, because an operator should check the disk first.
 func (n *Node) corruptDatabaseError(err error) error {
-	return job.Errorf(job.Unavailable, "database_damaged", "this node's database is damaged: %s; check the disk, then restart the node to fetch a new copy from the leader", database.WithoutAdvice(err))
+	return job.Errorf(job.Unavailable, "database_damaged", "this node's database is damaged: %s; check the disk, then restart the node to fetch a new copy from the leader", database.Problem(err))
 }
 
 // markForResync stores a flag that tells the node to fetch the database from the leader at its next
@@ -184,7 +184,7 @@ func OpenOrQuarantineMachine(ctx context.Context, cfg fsm.Config, raftDir, id st
 		return nil, errors.Join(err, failed)
 	}
 	log := obs.OrDiscard(cfg.Log)
-	log.WarnContext(ctx, "the database cannot be used and was quarantined", obs.Reason(database.WithoutAdvice(err)), obs.Path(quarantined))
+	log.WarnContext(ctx, "the database cannot be used and was quarantined", obs.Reason(database.Problem(err)), obs.Path(quarantined))
 	return fsm.Open(ctx, cfg)
 }
 

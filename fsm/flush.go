@@ -163,9 +163,11 @@ func (m *Machine) flushLocked(opts flushOptions) error {
 	m.flusher.cooldownEnd.Store(new(time.Now().Add(min(cooldownFactor*time.Since(start), maxCooldown))))
 	m.flusher.writeInProgress.Store(false)
 	if err != nil {
-		err = fmt.Errorf("flush up to log index %d: %w", f.appliedIndex, err)
+		operation := fmt.Sprintf("flush up to log index %d", f.appliedIndex)
+		reason := operation + ": " + database.Problem(err)
+		err = fmt.Errorf("%s: %w", operation, err)
 		m.stopWithError(err)
-		m.log.Error("failed to write to the database; stopping the node", obs.Reason(database.WithoutAdvice(err)))
+		m.log.Error("failed to write to the database; stopping the node", obs.Reason(reason))
 		return err
 	}
 	if f.migrateToVersion != 0 {

@@ -19,7 +19,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/schema"
-	"github.com/orrery-io/orrery/internal/text/remedy"
 )
 
 // DB is an open state database. It has one write connection and two pools of read connections.
@@ -207,8 +206,8 @@ func (d *DB) initOrCheckSchema(ctx context.Context, list []schema.Migration) (in
 		return 1, d.createInitialSchema(ctx, list)
 	}
 	if app != schema.ApplicationID {
-		return 0, job.Errorf(job.Unavailable, "database_foreign",
-			"%s is a SQLite database that belongs to another program; put the original file back if you have it; otherwise, %s", d.Path, remedy.LostDatabaseAdvice)
+		return 0, errReplaced("database_foreign",
+			"%s is a SQLite database that belongs to another program; put the original file back if you have it", d.Path)
 	}
 	if version > schema.LastVersionOf(list) {
 		return 0, schema.NewSchemaTooNewError(version, schema.LastVersionOf(list))

@@ -50,8 +50,8 @@ func ExplainError(path string, err error) error {
 		return fmt.Errorf("%w (%s)", job.Errorf(job.Unavailable, "disk_error",
 			"I/O error on the disk that holds %s; check the disk and restart this node", path), text)
 	case sqlite3.SQLITE_NOTADB:
-		return job.Errorf(job.Unavailable, "database_damaged",
-			"%s is not a SQLite database; %s", path, remedy.LostDatabaseAdvice)
+		return errLost("database_damaged",
+			"%s is not a SQLite database", path)
 	case sqlite3.SQLITE_CORRUPT:
 		return DamagedError(path, text)
 	case sqlite3.SQLITE_CANTOPEN, sqlite3.SQLITE_PERM, sqlite3.SQLITE_READONLY:
@@ -68,14 +68,37 @@ func ExplainError(path string, err error) error {
 
 // DamagedError returns the error for a damaged database.
 func DamagedError(path, detail string) error {
-	return job.Errorf(job.Unavailable, "database_damaged",
-		"the database %s is damaged (%s); %s", path, strings.Join(strings.Fields(detail), " "), remedy.LostDatabaseAdvice)
+	return errLost("database_damaged",
+		"the database %s is damaged (%s)", path, strings.Join(strings.Fields(detail), " "))
 }
 
-// WithoutAdvice returns the message of err without remedy.LostDatabaseAdvice, which does not apply to a
-// node that can replace its own database.
-func WithoutAdvice(err error) string {
-	return strings.NewReplacer("; "+remedy.LostDatabaseAdvice, "", "; otherwise, "+remedy.LostDatabaseAdvice, "").Replace(err.Error())
+// lostError reports a database that must be replaced.
+type lostError struct {
+	code    string
+	problem string
+	advice  string // how an operator replaces the database
+}
+
+func (e *lostError) Error() string { return e.problem + "; " + e.advice }
+
+func (e *lostError) Unwrap() error { return job.Errorf(job.Unavailable, e.code, "%s", e.Error()) }
+
+func errLost(code, format string, args ...any) error {
+	return &lostError{code: code, problem: fmt.Sprintf(format, args...), advice: remedy.LostDatabaseAdvice}
+}
+
+// errReplaced is like errLost, for a message that ends by asking for the original file.
+func errReplaced(code, format string, args ...any) error {
+	return &lostError{code: code, problem: fmt.Sprintf(format, args...), advice: "otherwise, " + remedy.LostDatabaseAdvice}
+}
+
+// Problem describes err for a node that can replace its own database. If the database is lost, it
+// returns the cause without the advice on replacing it by hand. Otherwise it returns err's message.
+func Problem(err error) string {
+	if e, ok := errors.AsType[*lostError](err); ok {
+		return e.problem
+	}
+	return err.Error()
 }
 
 func errDiskFull(path string) *job.Error {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	durable "github.com/orrery-io/orrery/internal/shared/atomicfs"
-	"github.com/orrery-io/orrery/internal/text/remedy"
 )
 
 // Generation is one database in the data directory, stored at gen-N/state.db. The file CURRENT
@@ -61,8 +60,8 @@ func FindCurrentGeneration(dir string) (Generation, error) {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		if len(found) > 1 || len(found) == 1 && found[0] != 1 {
-			return g, job.Errorf(job.Unavailable, "current_missing",
-				"the file %s is missing; %s", filepath.Join(dir, CurrentFileName), g.adviceForBadCurrentFile(found))
+			return g, g.errBadCurrentFile(found, "current_missing",
+				"the file %s is missing", filepath.Join(dir, CurrentFileName))
 		}
 		g.Number = 1
 		g.currentFileUnwritten = true
@@ -73,28 +72,29 @@ func FindCurrentGeneration(dir string) (Generation, error) {
 	}
 	g.Number = parseGeneration(strings.TrimSpace(string(current)))
 	if g.Number == 0 {
-		return g, job.Errorf(job.Unavailable, "current_damaged",
-			"the file %s contains %.40q instead of the name of a gen- directory; %s", filepath.Join(dir, CurrentFileName), current, g.adviceForBadCurrentFile(found))
+		return g, g.errBadCurrentFile(found, "current_damaged",
+			"the file %s contains %.40q instead of the name of a gen- directory", filepath.Join(dir, CurrentFileName), current)
 	}
 	if _, err := os.Stat(g.DatabasePath()); errors.Is(err, fs.ErrNotExist) {
-		return g, job.Errorf(job.Unavailable, "database_missing",
-			"the database %s is missing; %s", g.DatabasePath(), g.adviceForBadCurrentFile(found))
+		return g, g.errBadCurrentFile(found, "database_missing",
+			"the database %s is missing", g.DatabasePath())
 	}
 	return g, nil
 }
 
-// adviceForBadCurrentFile returns advice for an operator whose CURRENT file does not point to a
+// errBadCurrentFile returns the error for a CURRENT file that does not point to a
 // database. The slice lists the existing generation numbers in ascending order.
 //
 // The advice is to point CURRENT at the newest generation that contains a database file. If there
-// is no such generation, the result is remedy.LostDatabaseAdvice.
-func (g Generation) adviceForBadCurrentFile(found []int) string {
+// is no such generation, the database is lost.
+func (g Generation) errBadCurrentFile(found []int, code, format string, args ...any) error {
 	for _, g.Number = range slices.Backward(found) {
 		if _, err := os.Stat(g.DatabasePath()); err == nil {
-			return fmt.Sprintf("write the text %s into the file %s and try again", g.DirName(), filepath.Join(g.DataDir, CurrentFileName))
+			return job.Errorf(job.Unavailable, code, "%s; write the text %s into the file %s and try again",
+				fmt.Sprintf(format, args...), g.DirName(), filepath.Join(g.DataDir, CurrentFileName))
 		}
 	}
-	return remedy.LostDatabaseAdvice
+	return errLost(code, format, args...)
 }
 
 // listGenerationNumbers returns the numbers of the gen-N directories in ascending order.
@@ -178,8 +178,8 @@ func (g Generation) CheckCurrentFile(empty bool) error {
 	if !g.currentFileUnwritten || empty {
 		return nil
 	}
-	return job.Errorf(job.Unavailable, "current_missing",
-		"the file %s/%s is missing, but a database exists; %s", g.DataDir, CurrentFileName, g.adviceForBadCurrentFile([]int{g.Number}))
+	return g.errBadCurrentFile([]int{g.Number}, "current_missing",
+		"the file %s/%s is missing, but a database exists", g.DataDir, CurrentFileName)
 }
 
 // FinishStartup completes the setup of the data directory. Call it after opening the generation's

@@ -14,7 +14,6 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/text/remedy"
 )
 
 // After an unclean shutdown, part of a database's content is in its write-ahead log (WAL). SQLite
@@ -74,9 +73,9 @@ func (d *DB) readStamp(ctx context.Context) error {
 // errBackupAsDatabase returns the error to report when someone has replaced a node's database file
 // with a backup file.
 func errBackupAsDatabase(path string) error {
-	return job.Errorf(job.Unavailable, "database_damaged",
+	return errReplaced("database_damaged",
 		"%s is a backup, not a node's database; move it out of the data directory, "+
-			"then put the original file back if you have it; otherwise, %s", path, remedy.LostDatabaseAdvice)
+			"then put the original file back if you have it", path)
 }
 
 // AssignNewStamp gives a closed database file a new random file ID, so that no existing write-ahead
@@ -102,9 +101,9 @@ func CheckWALMatches(path string) error {
 	}
 	sameFile := have.sameFile(first) && have.sameFile(last)
 	if n := have.transactionCount(); !sameFile || n+1 < first.transactionCount() || n > last.transactionCount() {
-		return job.Errorf(job.Unavailable, "database_damaged",
+		return errReplaced("database_damaged",
 			"the write-ahead log %s-wal does not belong to the database %s, so one of the two files was replaced; "+
-				"put the original back if you have it; otherwise, %s", path, path, remedy.LostDatabaseAdvice)
+				"put the original back if you have it", path, path)
 	}
 	return nil
 }
