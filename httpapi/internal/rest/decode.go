@@ -100,7 +100,11 @@ func (d *Decoder) Err() error {
 	if len(d.FieldErrors) == 0 {
 		return nil
 	}
-	return InvalidFields(d.errorCode, d.FieldErrors)
+	err := InvalidFields(d.errorCode, d.FieldErrors)
+	if d.FieldErrors[0].Pointer == "" {
+		return err.AboutBody()
+	}
+	return err
 }
 
 // ForEachFieldIndex calls the callback for each field of a JSON object. The names slice lists the

@@ -101,13 +101,17 @@ func InvalidFields(code string, fields []job.FieldError) *HTTPError {
 // FormatFieldError returns the text of a validation error, prefixed with the name of the field. An
 // example is "priority is 10; it must be 0 to 9".
 func FormatFieldError(e job.FieldError) string {
-	switch field := strings.TrimLeft(e.Pointer, "/?"); {
-	case field != "":
+	if field := strings.TrimLeft(e.Pointer, "/?"); field != "" {
 		return field + " " + e.Detail
-	case strings.HasPrefix(e.Detail, "must be "), strings.HasPrefix(e.Detail, "has "):
-		return "the body " + e.Detail
 	}
 	return e.Detail
+}
+
+// AboutBody makes the request body the subject of e's message, and returns e. It is for an error
+// with an empty pointer and a detail such as "must be an object".
+func (e *HTTPError) AboutBody() *HTTPError {
+	e.Cause.Message = "the body " + e.Cause.Message
+	return e
 }
 
 // TooLarge returns a 413 error for the field at the given JSON pointer, or for the whole body if

@@ -293,7 +293,7 @@ func (b bulkBody) splitItems() (items [][]byte, _ error) {
 	}
 	body = jsonscan.Trim(body)
 	if body[0] != '[' {
-		return nil, rest.InvalidField("wrong_type", "", "must be an array of jobs, not "+rest.JSONTypeName(body))
+		return nil, rest.InvalidField("wrong_type", "", "must be an array of jobs, not "+rest.JSONTypeName(body)).AboutBody()
 	}
 	for _, item := range jsonscan.Elements(body) {
 		items = append(items, item)
@@ -305,7 +305,7 @@ func (b bulkBody) splitItems() (items [][]byte, _ error) {
 }
 
 func errTooManyJobs() error {
-	return rest.TooLarge("", fmt.Sprintf("has more than %d jobs; split them across several requests", job.MaxBatchJobs))
+	return rest.TooLarge("", fmt.Sprintf("has more than %d jobs; split them across several requests", job.MaxBatchJobs)).AboutBody()
 }
 
 // fieldErrorsOf converts the rejection of one job to field errors, which an atomic request combines
@@ -428,7 +428,7 @@ func CheckDependencyCount(submits []*command.Submit) error {
 	if n <= job.MaxBatchJobs {
 		return nil
 	}
-	return rest.TooLarge("", fmt.Sprintf("has %d dependencies in total; the limit is %d", n, job.MaxBatchJobs))
+	return rest.TooLarge("", fmt.Sprintf("has %d dependencies in total; the limit is %d", n, job.MaxBatchJobs)).AboutBody()
 }
 
 // BatchTarget is the batch that a bulk submission adds its jobs to. The zero value means no batch.
