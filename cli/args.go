@@ -18,7 +18,7 @@ func requireArgCount(minArgs, maxArgs int, usage string) cobra.PositionalArgs {
 		if len(args) >= minArgs && (maxArgs < 0 || len(args) <= maxArgs) {
 			return nil
 		}
-		e := exit.Usagef("`%s` takes %s", cmd.CommandPath(), usage)
+		e := exit.Usagef("`%s` takes %s", cmd.CommandPath(), usage).AsVerbatim()
 		if len(args) > maxArgs && maxArgs >= 0 && len(args) > 0 {
 			e.Message += fmt.Sprintf("; unexpected argument %.40q", args[maxArgs])
 		}
@@ -34,7 +34,7 @@ func noArgsExceptFileFlag(cmd *cobra.Command, args []string) error {
 		return nil
 	}
 	file := output.CollapseAndTruncate(args[0], 200)
-	return exit.Usagef("`%s` takes no arguments; unexpected argument %q", cmd.CommandPath(), file).
+	return exit.Usagef("`%s` takes no arguments; unexpected argument %q", cmd.CommandPath(), file).AsVerbatim().
 		WithHint(fmt.Sprintf("pass each file with -f: `%s -f %s`", cmd.CommandPath(), file))
 }
 

@@ -23,8 +23,12 @@ func (a *app) reportError(err error) int {
 		return exit.OK
 	}
 	if e, ok := errors.AsType[*exit.Error](err); ok {
-		if e.Message != "" {
-			printError(w, a.qualifyMentions(e.Message), a.qualifyMentions(e.Hint))
+		message := e.Message
+		if !e.Verbatim {
+			message = a.qualifyMentions(message)
+		}
+		if message != "" {
+			printError(w, message, a.qualifyMentions(e.Hint))
 		}
 		return e.Code
 	}

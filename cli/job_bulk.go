@@ -51,7 +51,7 @@ func (a *app) allowFilter(cmd *cobra.Command, b *client.Bulk, done string) *cobr
 		case len(f.filterExprs) > 0:
 			return a.runBulkOperation(cmd.Context(), &f, *b, done)
 		case len(args) == 0:
-			return exit.Usagef("`%s` takes one or more job IDs, or --filter", cmd.CommandPath()).
+			return exit.Usagef("`%s` takes one or more job IDs, or --filter", cmd.CommandPath()).AsVerbatim().
 				WithHint(fmt.Sprintf("run `%s --help` for usage", cmd.CommandPath()))
 		}
 		for _, name := range []string{"dry-run", "background", "per-second"} {

@@ -92,7 +92,7 @@ func unknownCommandError(cmd *cobra.Command, args []string) error {
 		hint = "start a workflow with `orrery workflow run NAME`, or a job with `orrery job submit TYPE`\n" +
 			"      `orrery run` manages existing runs; " + hint
 	}
-	return exit.Usagef("unknown command %q for `%s`", word, cmd.CommandPath()).WithHint(hint)
+	return exit.Usagef("unknown command %q for `%s`", word, cmd.CommandPath()).AsVerbatim().WithHint(hint)
 }
 
 // guessFlag returns the flag that the user probably meant, or "" if there is none. If the user
