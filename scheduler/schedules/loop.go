@@ -164,11 +164,12 @@ func (t *leaderTerm) addScheduleCommands(ctx context.Context, e *scheduleEntry, 
 			if admitted != nil && admitted.rejectReason != "" {
 				continue // the tick was skipped, so do not cancel the unfinished jobs
 			}
-			c, err = t.cancelJobOrRunCommand(ctx, v)
+			var ok bool
+			c, ok, err = t.cancelJobOrRunCommand(ctx, v)
 			if err != nil {
 				return err
 			}
-			if c == nil {
+			if !ok {
 				continue
 			}
 		case *command.RecordTick:
@@ -201,27 +202,27 @@ func (t *leaderTerm) addScheduleCommands(ctx context.Context, e *scheduleEntry, 
 // ID can be of either kind, because a schedule can be edited to start a workflow instead of a job, or
 // the reverse.
 //
-// The command is nil if the job or run is deleted or already stopping. Cancelling a run again would
+// It reports false if the job or run is deleted or already stopping. Cancelling a run again would
 // end an operator's pause.
-func (t *leaderTerm) cancelJobOrRunCommand(ctx context.Context, c *command.Cancel) (cancel command.Command, _ error) {
+func (t *leaderTerm) cancelJobOrRunCommand(ctx context.Context, c *command.Cancel) (cancel command.Command, ok bool, err error) {
 	j, err := t.machine.Job(ctx, c.Job)
 	if err == nil {
-		if !j.Stopping() {
-			cancel = c
+		if j.Stopping() {
+			return nil, false, nil
 		}
-		return cancel, nil
+		return c, true, nil
 	}
 	if job.KindOf(err) != job.NotFound {
-		return nil, err
+		return nil, false, err
 	}
 	r, err := t.machine.WorkflowRun(ctx, c.Job)
 	if err != nil && job.KindOf(err) != job.NotFound {
-		return nil, err
+		return nil, false, err
 	}
-	if r != nil && r.State != job.RunStopping {
-		cancel = &command.SendRunMessage{Run: c.Job, Message: model.RunMessage{Kind: model.RunCancel, Text: c.Reason}}
+	if r == nil || r.State == job.RunStopping {
+		return nil, false, nil
 	}
-	return cancel, nil
+	return &command.SendRunMessage{Run: c.Job, Message: model.RunMessage{Kind: model.RunCancel, Text: c.Reason}}, true, nil
 }
 
 // jobOrRunAdmission is the result of admitting the job or run that a schedule starts.

@@ -44,12 +44,12 @@ func TestUnreadableJobIsNotCancelled(t *testing.T) {
 		term := h.service.newTerm(1)
 
 		repair := h.FailReads("jobs")
-		if c, err := term.cancelJobOrRunCommand(h.t.Context(), cancel); err == nil {
+		if c, _, err := term.cancelJobOrRunCommand(h.t.Context(), cancel); err == nil {
 			h.t.Errorf("got the command %v for an unreadable job, want an error", c)
 		}
 		repair()
-		if c, err := term.cancelJobOrRunCommand(h.t.Context(), cancel); err != nil || c != cancel {
-			h.t.Errorf("got %v, %v after the repair, want the cancellation", c, err)
+		if c, ok, err := term.cancelJobOrRunCommand(h.t.Context(), cancel); err != nil || !ok || c != cancel {
+			h.t.Errorf("got %v, %t, %v after the repair, want the cancellation", c, ok, err)
 		}
 	})
 }
