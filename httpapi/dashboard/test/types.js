@@ -20,7 +20,7 @@ get("/v1/jobs/{id}");
 // @ts-expect-error: a method that the route does not have
 request("PUT", job);
 // @ts-expect-error: a misspelled query parameter
-useResource("/v1/jobs", { query: { limit: 1, breif: true } });
+useResource("/v1/jobs", { query: { limit: 1, terse: true } });
 // @ts-expect-error: a misspelled field of a request
 request("PATCH", job, { body: { queue: "mail", priorty: 1 } });
 // @ts-expect-error: a misspelled field of a response
