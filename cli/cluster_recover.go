@@ -168,7 +168,7 @@ func (a *app) recoverCluster(cmd *cobra.Command, cfg recovery.Config, yes bool) 
 	if r.Backup != nil && r.BackupSettings.Paused {
 		a.out.Printf("%s\n", clusterPausedText)
 	} else {
-		a.out.Printf("no job starts for the next %s%s", job.MaxAutomaticLease, dispatchHeldText)
+		a.out.Printf("no job starts for the next %s%s", done.DispatchHold, dispatchHeldText)
 	}
 	return nil
 }

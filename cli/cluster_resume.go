@@ -31,8 +31,8 @@ retention settings first.
 Schedules skip the ticks since the backup; use "orrery schedule backfill" to run them.
 Queues, types and schedules that were paused individually stay paused.
 
-After a recovery, no job starts for five minutes, because a disconnected agent may still be
-running it. If every agent has stopped or reconnected, --force ends that wait.`,
+After a recovery, no job starts for at least five minutes, because a disconnected agent may
+still be running it. If every agent has stopped or reconnected, --force ends that wait.`,
 		Args: noArgs,
 		RunE: withArgs(func(ctx context.Context, _ []string) error {
 			resume := a.client.ResumeCluster

@@ -47,6 +47,7 @@ type Machine interface {
 	InstallSnapshot(ctx context.Context, path string, at fsm.SnapshotMarker) (fsm.SnapshotMarker, error)
 	Reset(ctx context.Context) (quarantined string, err error)
 	Backup(ctx context.Context, path string, madeAt time.Time, version string) (backupfile.Info, error)
+	RecoveryDispatchHold(ctx context.Context) (job.Duration, error)
 	SyncedIndex() uint64
 	Flushing() bool
 	WaitForStateHash(ctx context.Context, index uint64) ([]byte, error)

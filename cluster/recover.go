@@ -33,6 +33,8 @@ type RecoveryResult struct {
 	// committed after that time.
 	LastIndex     uint64
 	LastEntryTime job.Time
+	// DispatchHold is how long after the recovery no job starts.
+	DispatchHold job.Duration
 	// RemovedServers lists the former members, which are not part of the new cluster.
 	RemovedServers []api.Server
 	// MovedAsidePaths lists the files and directories that Recover could not use and therefore
@@ -257,11 +259,15 @@ func (n *Node) initRecoveredCluster(ctx context.Context, rec *RecoveryResult) er
 	if err != nil {
 		return err
 	}
+	hold, err := n.cfg.Machine.RecoveryDispatchHold(ctx)
+	if err != nil {
+		return fmt.Errorf("find the longest lease: %w", err)
+	}
 	conf := raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(n.cfg.ID), Address: address}}})
 	e := command.Entry{LeaderTime: job.TimeOf(n.cfg.Clock.Now()), WriterVersion: n.cfg.Version, Items: []command.Item{
 		{Command: &command.InitCluster{
 			ClusterID: rec.ClusterID, PreviousClusterID: n.cfg.Machine.ClusterID(),
-			AfterRecovery: true, DispatchHold: job.MaxAutomaticLease,
+			AfterRecovery: true, DispatchHold: hold,
 		}},
 	}}
 	data, err := e.Append(nil)
@@ -297,6 +303,7 @@ func (n *Node) initRecoveredCluster(ctx context.Context, rec *RecoveryResult) er
 	if err := results[0][0].Error(); err != nil {
 		return err
 	}
+	rec.DispatchHold = n.cfg.Machine.Settings().RestoreHoldDuration
 	n.cfg.Machine.StoreConfiguration(base, conf)
 	if err := n.snapshotStore.SetMarker(ctx, fsm.SnapshotMarker{Index: base, Term: term, ConfigurationIndex: base, Configuration: conf}); err != nil {
 		return err

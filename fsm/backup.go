@@ -144,6 +144,16 @@ func (m *Machine) longestActiveLease(ctx context.Context) (longest job.Duration,
 	return longest, err
 }
 
+// RecoveryDispatchHold returns how long no job may start if a cluster is recovered from the current state.
+func (m *Machine) RecoveryDispatchHold(ctx context.Context) (job.Duration, error) {
+	if err := m.Flush(ctx); err != nil {
+		return 0, err
+	}
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	return backupfile.DispatchHold(ctx, m.liveStore.DB.ScanPool)
+}
+
 // OpenForReplay moves the backup at path, which must have passed backupfile.Verify, into dir and opens
 // it. Unlike a restore, it changes no replicated state, so applying the cluster's later log entries
 // reproduces the cluster's state exactly.

@@ -85,10 +85,17 @@ func ConvertToSnapshot(ctx context.Context, path string, to RestoreTarget) error
 			return err
 		}
 		foreign := sourceClusterID != to.ClusterID
+		if foreign {
+			hold, err := DispatchHold(ctx, tx)
+			if err != nil {
+				return err
+			}
+			to.RestoreHoldDuration = max(to.RestoreHoldDuration, hold)
+		}
 		err = errors.Join(bumpRowVersions(ctx, tx, to.Index, foreign), editSettings(ctx, tx, func(row *model.SettingsRow) {
 			own := row.EffectiveSettings().LongestLease
 			if foreign { // the backup is from another cluster, whose agents may still be running its jobs
-				to.RestoreHoldDuration = max(to.RestoreHoldDuration, own, job.MaxAutomaticLease)
+				to.RestoreHoldDuration = max(to.RestoreHoldDuration, own)
 				// The two clusters may have issued the same job IDs and fencing tokens, so no agent may
 				// claim the backup's attempts or bring attempts from the backup's clusters.
 				row.ForeignRestoreIndex = to.Index

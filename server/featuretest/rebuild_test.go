@@ -215,6 +215,44 @@ func TestRebuildWaitsForGrownLease(t *testing.T) {
 	})
 }
 
+func TestDispatchHoldCoversExplicitLeases(t *testing.T) {
+	const lease = 20 * time.Minute
+	export := api.Submission{Type: "export", Lease: lease}
+	sources := map[string]func(context.Context, *client.Client) (any, error){
+		"pending job": func(ctx context.Context, c *client.Client) (any, error) { return c.Submit(ctx, export) },
+		"delayed job": func(ctx context.Context, c *client.Client) (any, error) {
+			return c.Submit(ctx, api.Submission{Type: "export", Lease: lease, Delay: time.Minute})
+		},
+		"type": func(ctx context.Context, c *client.Client) (any, error) {
+			return c.PutType(ctx, "export", api.JobTypeDefinition{Defaults: &api.TypeDefaults{Lease: lease}}, client.Precondition{})
+		},
+		"schedule": func(ctx context.Context, c *client.Client) (any, error) {
+			d := api.ScheduleDefinition{Expressions: []string{"@yearly"}, Template: api.ScheduleTemplate{Type: "export", Lease: lease}}
+			return c.PutSchedule(ctx, "export", d, client.Precondition{})
+		},
+	}
+	for name, create := range sources {
+		t.Run(name, func(t *testing.T) {
+			runRecoveryTest(t, func(t *testing.T, c clusterTest) {
+				recovered, ctx := c.StartStandalone(), t.Context()
+				succeeds(create(ctx, recovered.Client))(t)
+				backup := c.backUp(recovered)
+				recovered.Stop()
+				mustSucceed(t, recoverDir(t, recovered.Config.Data))
+				recovered.Start()
+				restored := c.StartStandalone()
+				succeeds(restored.Client.Restore(ctx, backup, client.RestoreOptions{}))(t)
+				for after, cl := range map[string]*client.Client{"recovery": recovered.Client, "restore": restored.Client} {
+					until := succeeds(cl.ResumeCluster(ctx))(t).DispatchHeldUntil
+					if left := time.Until(until.Time()); left < lease-time.Minute || left > lease {
+						t.Errorf("jobs wait for %s after the %s, want %s", left, after, lease)
+					}
+				}
+			})
+		})
+	}
+}
+
 func TestOnlyForcedResumeEndsDispatchHold(t *testing.T) {
 	runRecoveryTest(t, func(t *testing.T, c clusterTest) {
 		n, ctx := c.StartStandalone(), t.Context()

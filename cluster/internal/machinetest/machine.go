@@ -426,3 +426,8 @@ func (m *Machine) FailApplyOnCommands(f func(command.Command) bool) {
 // SetDivergenceAlarm implements cluster.Machine. It does nothing, because the alarm is used to mark
 // backups, which the fake does not support.
 func (m *Machine) SetDivergenceAlarm(bool) {}
+
+// RecoveryDispatchHold returns the hold of a state without explicit leases.
+func (*Machine) RecoveryDispatchHold(context.Context) (job.Duration, error) {
+	return job.MaxAutomaticLease, nil
+}

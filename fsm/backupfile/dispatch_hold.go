@@ -1,0 +1,46 @@
+package backupfile
+
+import (
+	"context"
+	"errors"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+var sqlUnfinishedJobs = []string{
+	record.WithJobPayloads(`SELECT doc FROM jobs INDEXED BY jobs_ready WHERE state = 2`),
+	record.WithJobPayloads(`SELECT doc FROM jobs INDEXED BY jobs_open WHERE state <> 2 AND state <> 5 AND state < 5`),
+}
+
+// DispatchHold returns how long a cluster that continues from an outdated database must wait before it
+// starts jobs. The lost log entries may have dispatched any unfinished job, or any job that a schedule or
+// a run will create again. The result is the longest lease that such an attempt could have.
+func DispatchHold(ctx context.Context, q database.Queryer) (job.Duration, error) {
+	hold := job.MaxAutomaticLease
+	for _, query := range sqlUnfinishedJobs {
+		err := database.ForEachRow(ctx, q, query, func(r database.RowScanner) error {
+			// A damaged job cannot start, and must not prevent the recovery of the others.
+			if j, err := database.DecodeRow[model.Job](r); err == nil {
+				hold = max(hold, j.Lease)
+			}
+			return nil
+		})
+		if err != nil {
+			return 0, err
+		}
+	}
+	typesErr := database.EachNamedDoc(ctx, q, "types", func(_ model.Key, t *model.Type) error {
+		if t.Defaults != nil {
+			hold = max(hold, t.Defaults.Lease)
+		}
+		return nil
+	})
+	schedulesErr := database.EachNamedDoc(ctx, q, "schedules", func(_ model.Key, s *model.Schedule) error {
+		hold = max(hold, s.Template.Lease)
+		return nil
+	})
+	return hold, errors.Join(typesErr, schedulesErr)
+}
