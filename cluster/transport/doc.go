@@ -19,5 +19,6 @@
 //
 //   - transport.go implements raft.Transport.
 //   - split.go divides large requests, so that each part arrives within the timeout.
+//   - pipeline.go does the same for pipelined requests, which limits their memory.
 //   - stream_layer.go implements the connections and their timeouts.
 package transport

@@ -4,9 +4,7 @@ import "github.com/hashicorp/raft"
 
 // maxAppendBytes limits the entries in one message, unless it has only one entry. Raft limits only
 // their number, and repeats a request that timed out without making it smaller. A follower behind a
-// slow link would therefore never catch up on large entries.
-//
-// Pipelined requests are not split. If one times out, Raft falls back to ordinary requests.
+// slow link would therefore never catch up on large entries. A follower also holds a whole message in memory.
 const maxAppendBytes = 4 << 20
 
 // splitAppend divides req into consecutive requests that the leader could have sent instead. It

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -12,6 +13,74 @@ import (
 )
 
 func TestLargeAppendReachesASlowFollowerInParts(t *testing.T) {
+	testAppendInParts(t, func(leader *Transport, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+		return leader.AppendEntries("n1", "n1", req, resp)
+	})
+}
+
+func TestLargePipelinedAppendIsSentInParts(t *testing.T) {
+	testAppendInParts(t, func(leader *Transport, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+		pipe, err := leader.AppendEntriesPipeline("n1", "n1")
+		if err != nil {
+			return err
+		}
+		defer pipe.Close()
+		if _, err := pipe.AppendEntries(req, resp); err != nil {
+			return err
+		}
+		returned := time.Now()
+		f := <-pipe.Consumer()
+		if time.Since(returned) > 0 {
+			return errors.New("the pipeline let Raft read more entries while a large request was in flight")
+		}
+		if f.Request() != req || f.Response() != resp {
+			return errors.New("the future does not belong to Raft's request")
+		}
+		return f.Error()
+	})
+}
+
+func TestPipelineKeepsTheOrderOfSmallAndLargeRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var p network
+		follower, leader := p.transport(t, "n1", nil), p.transport(t, "n2", nil)
+		go func() {
+			for {
+				select {
+				case rpc := <-follower.Consumer():
+					rpc.Respond(&raft.AppendEntriesResponse{Term: 1, Success: true}, nil)
+				case <-follower.ctx.Done():
+					return
+				}
+			}
+		}()
+		pipe, err := leader.AppendEntriesPipeline("n1", "n1")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer pipe.Close()
+		var requests []*raft.AppendEntriesRequest
+		for _, size := range []int{1, 1, maxAppendBytes, maxAppendBytes, 1} {
+			entries := []*raft.Log{{Data: make([]byte, size)}, {Data: []byte{0}}}
+			requests = append(requests, &raft.AppendEntriesRequest{RPCHeader: transporttest.RPCHeader("n2"), Term: 1, Entries: entries})
+		}
+		go func() {
+			for _, req := range requests {
+				if _, err := pipe.AppendEntries(req, new(raft.AppendEntriesResponse)); err != nil {
+					t.Error(err)
+				}
+			}
+		}()
+		for i, req := range requests {
+			if f := <-pipe.Consumer(); f.Error() != nil || f.Request() != req {
+				t.Errorf("response %d is out of order or failed: %v", i, f.Error())
+			}
+		}
+	})
+}
+
+func testAppendInParts(t *testing.T, send func(*Transport, *raft.AppendEntriesRequest, *raft.AppendEntriesResponse) error) {
+	t.Helper()
 	type part struct{ prevIndex, prevTerm, lastIndex, commitIndex uint64 }
 	parts := []part{{10, 1, 11, 10}, {11, 2, 13, 10}, {13, 4, 14, 20}}
 	accepted := raft.AppendEntriesResponse{Term: 5, Success: true}
@@ -57,7 +126,7 @@ func TestLargeAppendReachesASlowFollowerInParts(t *testing.T) {
 				},
 			}
 			var resp raft.AppendEntriesResponse
-			err := leader.AppendEntries("n1", "n1", req, &resp)
+			err := send(leader, req, &resp)
 			if (err == nil) != (c.secondErr == nil) || resp.Success != c.secondResponse.Success || resp.Term != c.secondResponse.Term {
 				t.Fatalf("AppendEntries = %+v, %v; want %+v, %v", resp, err, c.secondResponse, c.secondErr)
 			}

@@ -130,7 +130,7 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, addr raft.ServerAddr
 	if err != nil {
 		return nil, err
 	}
-	return raftquirks.CloseOnFailure(p), nil
+	return raftquirks.CloseOnFailure(startSplittingPipeline(p)), nil
 }
 
 // AppendEntries implements raft.Transport. It sends a large request in parts, and reports success
