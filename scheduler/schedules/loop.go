@@ -41,7 +41,7 @@ const (
 	// proposeRetryDelay is the delay after a failed proposal.
 	proposeRetryDelay = 50 * time.Millisecond
 	// readRetryDelay is the delay before a schedule's ticks are decided again after a failed read.
-	readRetryDelay = 500 * time.Millisecond
+	readRetryDelay = 500 * job.Millisecond
 	// diskFullRetryDelay is how long schedules wait after a rejection for lack of disk space.
 	diskFullRetryDelay = job.Second
 )
@@ -79,8 +79,6 @@ type tickBatch struct {
 	items     []command.Item
 	sources   []commandSource // parallel to items
 	sizeBytes int
-	// readFailed is set if a schedule added no commands because of a failed read. That schedule is still due.
-	readFailed bool
 }
 
 // commandSource records which schedule produced a command in a tickBatch.
@@ -108,7 +106,7 @@ func (t *leaderTerm) nextTickBatch(ctx context.Context, now job.Time) (*tickBatc
 		before := *b
 		if err := t.addScheduleCommands(ctx, e, now, b); err != nil {
 			*b = before // a tick must not be proposed without its cancellations
-			b.readFailed = true
+			e.readFailed = true
 			if ctx.Err() == nil {
 				t.log.WarnContext(ctx, "failed to decide schedule ticks; retrying", obs.Schedule(string(e.key)), obs.Err(err))
 			}
@@ -133,9 +131,6 @@ func (t *leaderTerm) commitBatch(ctx context.Context, b *tickBatch) {
 		case t.recordTickOutcomes(ctx, b, results):
 			ctxutil.Sleep(ctx, proposeRetryDelay)
 		}
-	}
-	if b.readFailed {
-		ctxutil.Sleep(ctx, readRetryDelay)
 	}
 	for _, e := range b.entries {
 		t.updateDueTime(e)

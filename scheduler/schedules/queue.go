@@ -29,6 +29,8 @@ type scheduleEntry struct {
 	// rejectedForDiskFull is set if a command in the schedule's latest batch was rejected for lack
 	// of disk space.
 	rejectedForDiskFull bool
+	// readFailed is set if the schedule added no commands to its latest batch because of a failed read.
+	readFailed bool
 
 	// compiledRule is the cron rule compiled from revision ruleRev of the schedule. It is nil if
 	// the rule has not been needed yet or is too large to cache.
@@ -138,12 +140,15 @@ func (q *scheduleQueue) requeue(entries []*scheduleEntry, now job.Time) {
 			delete(q.byKey, e.key)
 		case e.rejectedForDiskFull:
 			q.put(e, now.Add(diskFullRetryDelay))
+		case e.readFailed:
+			q.put(e, now.Add(readRetryDelay))
 		default:
 			q.put(e, max(e.dueAt, now))
 		}
 		e.changedWhileDequeued = false
 		e.deleted = false
 		e.rejectedForDiskFull = false
+		e.readFailed = false
 	}
 }
 

@@ -53,3 +53,31 @@ func TestUnreadableJobIsNotCancelled(t *testing.T) {
 		}
 	})
 }
+
+func TestUnreadableWorkflowsDoNotDelayOtherSchedules(t *testing.T) {
+	runTest(t, func(h *harness) {
+		h.stopTerm()
+		h.service.newRunSpec = func(context.Context, string, string, job.JSON) (*model.RunSpec, error) {
+			return nil, &leader.ReadError{Err: errors.New("disk I/O error")}
+		}
+		h.applyCommands(&command.SetWorkflow{Name: "w", Source: []byte("workflow: w")})
+		row := h.putSchedule("s", "@every 10s", func(*model.ScheduleSpec) {})
+		spec := row.ScheduleSpec
+		spec.Template = model.Template{}
+		spec.Workflow = "w"
+		h.applyCommands(&command.SetSchedule{Name: "s", ExpectedRev: row.Rev, Spec: spec})
+		h.advanceClock(10 * time.Second)
+
+		term := h.service.newTerm(1)
+		term.queue.requeue([]*scheduleEntry{{key: row.Key()}}, h.Machine.Now())
+		b, _ := term.nextTickBatch(h.t.Context(), h.Machine.Now())
+		start := time.Now()
+		term.commitBatch(h.t.Context(), b)
+		if took := time.Since(start); took > 0 {
+			h.t.Errorf("the loop that all schedules share was blocked for %s", took)
+		}
+		if e, wait := term.queue.popDue(h.Machine.Now()); e != nil || wait != 500*time.Millisecond {
+			h.t.Errorf("the schedule is retried after %s, want 500ms", wait)
+		}
+	})
+}
