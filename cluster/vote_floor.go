@@ -95,6 +95,11 @@ func (n *Node) ReportCorruption(err error) {
 	})
 }
 
+// IsDataLost reports whether a read failed because of damage that no other node can repair.
+func (n *Node) IsDataLost(err error) bool {
+	return database.IsMissingOrDamaged(err) && !n.canResync()
+}
+
 // ResyncIfDamaged takes the error that stopped the state machine, and returns the error to report. If
 // the database is damaged and the cluster has other members, the next start fetches a new copy.
 func (n *Node) ResyncIfDamaged(err error) error {

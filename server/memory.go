@@ -66,6 +66,7 @@ func withRunsMemoryLimits(b *memory.Budget, cfg runs.Config) runs.Config {
 func (s *Server) createCaches() {
 	s.admitter = admission.NewWithCacheSize(s.stateMachine, 3*memoryShareBytes(s.memoryBudget, 128, 1, 32))
 	s.workflowDefinitionCache = runs.NewDefinitionCache(s.stateMachine, workflow.ParseOptions{ParseSubmission: httpapi.DecodeStepTemplate}, memoryShareBytes(s.memoryBudget, 32, 4, 128))
+	s.workflowDefinitionCache.IsDataLost = func(err error) bool { return s.raftNode.IsDataLost(err) } // raftNode is created later
 }
 
 // pruneCaches periodically releases the cached data of deleted workflows and job types, until ctx ends.

@@ -131,11 +131,19 @@ func (l *FakeRaftLog) StartLeaderService(lead func(ctx context.Context, term uin
 func (l *FakeRaftLog) FailReads(table string) (repair func()) {
 	l.t.Helper()
 	l.Restore(l.Backup())
-	l.renameTable(table, "hidden")
-	return func() { l.renameTable("hidden", table) }
+	l.execSQL("ALTER TABLE " + table + " RENAME TO hidden")
+	return func() { l.execSQL("ALTER TABLE hidden RENAME TO " + table) }
 }
 
-func (l *FakeRaftLog) renameTable(from, to string) {
+// DamageRows evicts all cached rows, and overwrites the rows of a table that match a SQL condition.
+// Stop all services before you call it.
+func (l *FakeRaftLog) DamageRows(table, condition string) {
+	l.t.Helper()
+	l.Restore(l.Backup())
+	l.execSQL("UPDATE " + table + " SET doc = zeroblob(length(doc)) WHERE " + condition)
+}
+
+func (l *FakeRaftLog) execSQL(statement string) {
 	l.t.Helper()
 	g, err := database.FindCurrentGeneration(l.dir)
 	if err != nil {
@@ -146,7 +154,7 @@ func (l *FakeRaftLog) renameTable(from, to string) {
 		l.t.Fatal(err)
 	}
 	defer db.Close()
-	if _, err := db.ExecContext(l.t.Context(), "ALTER TABLE "+from+" RENAME TO "+to); err != nil {
+	if _, err := db.ExecContext(l.t.Context(), statement); err != nil {
 		l.t.Fatal(err)
 	}
 }

@@ -4,7 +4,8 @@ import "errors"
 
 // ReadError marks a failed read of this node's database, for a function that also returns rejections.
 // The read may succeed later or on another node, so the caller must retry instead of recording an
-// outcome, such as a skipped tick or a failed step.
+// outcome, such as a skipped tick or a failed step. Damage to the only copy of a row is not a
+// ReadError, because the retries would never end.
 type ReadError struct{ Err error }
 
 func (e *ReadError) Error() string { return e.Err.Error() }

@@ -21,6 +21,10 @@ import (
 
 // DefinitionCache parses and caches stored workflow definitions. It is safe for concurrent use.
 type DefinitionCache struct {
+	// IsDataLost reports whether a read failed because the only copy of a row is damaged, so that a
+	// retry cannot help. If it is nil, every failed read is retried. Set it before the first use.
+	IsDataLost func(error) bool
+
 	machine      *fsm.Machine
 	parseOptions workflow.ParseOptions
 	cache        memory.Cache[workflowVersionKey, cachedDefinition]
@@ -96,7 +100,7 @@ func (d *DefinitionCache) Get(ctx context.Context, name model.Key, version int) 
 func (d *DefinitionCache) getCacheEntry(ctx context.Context, name model.Key, version int) (*cachedDefinition, error) {
 	row, err := d.machine.WorkflowVersion(ctx, name, version)
 	if err != nil {
-		return nil, &leader.ReadError{Err: err}
+		return nil, d.classifyReadError(err)
 	}
 	if row == nil {
 		_, text := name.Split()
@@ -133,6 +137,14 @@ func (d *DefinitionCache) getCacheEntry(ctx context.Context, name model.Key, ver
 	x := &cachedDefinition{read, row.Source, row.RunAs, runIDReferencePattern.Match(row.Source), err}
 	d.cache.Put(key, x, x.memoryBytes())
 	return x, err
+}
+
+// classifyReadError wraps the error of a read in a [leader.ReadError], unless it is nil or the data is lost.
+func (d *DefinitionCache) classifyReadError(err error) error {
+	if err == nil || d.IsDataLost != nil && d.IsDataLost(err) {
+		return err
+	}
+	return &leader.ReadError{Err: err}
 }
 
 // matchesSource reports whether d was parsed from the source in the given row. It returns false if

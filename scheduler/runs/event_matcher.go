@@ -1,6 +1,7 @@
 package runs
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"maps"
@@ -13,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
+	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
 const (
@@ -221,6 +223,7 @@ func (w *eventWaitRegistry) waitsForEventType(m *eventMatcher, typ job.EventType
 // that remain unresolved.
 func (t *leaderTerm) matchEvent(ctx context.Context, m *eventMatcher, e *model.Event, list []*eventWait) ([]*eventWait, error) {
 	var text job.JSON
+	var runIsLost *job.RunError // fails the matching waits, because the event may be about a loop item
 	rest := list[:0]
 	m.sliceCostUsed += len(list) / eventCompareCost
 	for i, w := range list {
@@ -238,8 +241,11 @@ func (t *leaderTerm) matchEvent(ctx context.Context, m *eventMatcher, e *model.E
 		if text == nil {
 			m.sliceCostUsed += eventEncodeCost
 			isItem, err := t.isItemRunEvent(ctx, e)
-			if err != nil {
+			if leader.IsReadError(err) {
 				return nil, err
+			}
+			if err != nil {
+				runIsLost = &job.RunError{Kind: "unknown", Message: "cannot read the run that caused event " + e.ID.String() + ": " + err.Error()}
 			}
 			if isItem {
 				return append(rest, list[i:]...), nil
@@ -252,7 +258,7 @@ func (t *leaderTerm) matchEvent(ctx context.Context, m *eventMatcher, e *model.E
 		}
 		w.lastComparedEvent = e.ID
 		if matches && failed == nil {
-			failed = t.checkEventDelivery(w.run)
+			failed = cmp.Or(t.checkEventDelivery(w.run), runIsLost)
 		}
 		switch {
 		case failed != nil:

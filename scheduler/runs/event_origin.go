@@ -20,12 +20,13 @@ type eventOrigin struct {
 
 // originOf reads the origin of an event. After an error, the event must not start a run: both
 // safeguards against loops, causedByWorkflow and the limits of the chain, depend on the origin.
+// The error is a leader.ReadError if a retry may succeed.
 func (t *leaderTerm) originOf(ctx context.Context, e *model.Event) (*eventOrigin, error) {
 	origin := &eventOrigin{job: e.Row}
 	if origin.job == nil && e.Job != 0 {
 		j, err := t.Machine.Job(ctx, e.Job)
 		if ignoreNotFound(err) != nil {
-			return nil, err
+			return nil, t.Definitions.classifyReadError(err)
 		}
 		origin.job = j
 	}
@@ -90,5 +91,5 @@ func (t *leaderTerm) findRun(ctx context.Context, id job.ID) (r *model.Run, err 
 	if id != 0 {
 		r, err = t.Machine.WorkflowRun(ctx, id)
 	}
-	return r, ignoreNotFound(err)
+	return r, t.Definitions.classifyReadError(ignoreNotFound(err))
 }

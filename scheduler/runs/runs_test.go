@@ -11,6 +11,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/fsmtest"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/overload/disk"
@@ -63,6 +64,7 @@ func runTestOnce(t *testing.T, source string, prepared bool, f func(h *harness))
 	t.Helper()
 	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		h := &harness{FakeRaftLog: l, t: t, usePrepareHook: prepared, failingJobTypes: map[string]bool{}, definitions: NewDefinitionCache(l.Machine, workflow.ParseOptions{ParseSubmission: fakeParseSubmission}, 0)}
+		h.definitions.IsDataLost = database.IsMissingOrDamaged // as on a single node
 		d, problems := h.definitions.Parse(t.Context(), []byte(source))
 		if d == nil {
 			t.Fatal(problems)

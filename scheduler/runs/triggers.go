@@ -59,7 +59,7 @@ var triggerChangeEvents = []job.EventType{job.WorkflowSet, job.WorkflowDeleted}
 
 // loadTriggers returns the event triggers that apply to the next unprocessed events. It also returns
 // the log index at which to start reading the feed, and the event types to subscribe to. If a
-// workflow's definition is missing or invalid, loadTriggers records a trigger error on that workflow.
+// workflow's definition is missing, lost or invalid, loadTriggers records a trigger error on that workflow.
 func (t *leaderTerm) loadTriggers(ctx context.Context) (list []eventTrigger, from uint64, types []job.EventType, _ error) {
 	types = slices.Clone(triggerChangeEvents)
 	from, _ = t.Machine.AppliedPosition()
@@ -70,10 +70,10 @@ func (t *leaderTerm) loadTriggers(ctx context.Context) (list []eventTrigger, fro
 		// Read from the cursor even if this version has no event triggers, because the next version may.
 		from = min(from, w.TriggerCursor)
 		version, err := t.versionAtCursor(ctx, w)
-		if err != nil {
-			return nil, 0, nil, &leader.ReadError{Err: err}
+		var d *cachedDefinition
+		if err == nil {
+			d, err = t.Definitions.getCacheEntry(ctx, w.Key(), version)
 		}
-		d, err := t.Definitions.getCacheEntry(ctx, w.Key(), version)
 		if leader.IsReadError(err) {
 			return nil, 0, nil, err
 		}
@@ -101,7 +101,7 @@ func (t *leaderTerm) loadTriggers(ctx context.Context) (list []eventTrigger, fro
 func (t *leaderTerm) versionAtCursor(ctx context.Context, w *model.Workflow) (version int, err error) {
 	storedAfterCursor := func(n int) bool {
 		row, readErr := t.Machine.WorkflowVersion(ctx, w.Key(), w.VersionBefore(n+1)) // n may be in a gap
-		err = cmp.Or(err, readErr)
+		err = cmp.Or(err, t.Definitions.classifyReadError(readErr))
 		return row != nil && row.LogIndex > w.TriggerCursor
 	}
 	if !storedAfterCursor(w.Version) {
@@ -212,16 +212,19 @@ func (t *leaderTerm) fireTriggers(ctx context.Context, list []eventTrigger, e *m
 	if !slices.ContainsFunc(list, listens) {
 		return nil
 	}
-	isItem, err := t.isItemRunEvent(ctx, e)
-	if err != nil {
-		return &leader.ReadError{Err: err}
-	}
+	isItem, originErr := t.isItemRunEvent(ctx, e)
 	if isItem {
 		return nil
 	}
-	origin, err := t.originOf(ctx, e)
-	if err != nil {
-		return &leader.ReadError{Err: err}
+	var origin *eventOrigin
+	if originErr == nil {
+		origin, originErr = t.originOf(ctx, e)
+	}
+	if leader.IsReadError(originErr) {
+		return originErr
+	}
+	if originErr != nil {
+		origin = new(eventOrigin) // it is lost, so each matching trigger reports an error instead of starting a run
 	}
 	text, _ := json.Marshal(e) // an event can always be encoded
 	for _, trigger := range list {
@@ -240,9 +243,17 @@ func (t *leaderTerm) fireTriggers(ctx context.Context, list []eventTrigger, e *m
 		}
 		c.Spec.Workflow = name
 		c.Spec.Cause = model.RunCause{Kind: "event", Name: trigger.name, ID: e.ID.String()}
-		if err != nil {
+		if originErr != nil {
+			// The lost run may have handled a trigger error. An event for another error could then cause a loop.
+			c.AfterTriggerError = true
+		}
+		switch {
+		case err != nil:
 			out.addStartError(namespace, c, err)
-		} else if matches {
+		case matches && originErr != nil:
+			t.log.ErrorContext(ctx, "trigger skipped an event whose job or run is damaged", obs.Workflow(name), obs.LogIndex(e.ID.Index), obs.Err(originErr))
+			out.addStartError(namespace, c, fmt.Errorf("cannot read the job or run that caused the event: %w", originErr))
+		case matches:
 			c.Spec.Traceparent = t.triggeredRunTraceparent(origin, name)
 			out.addStart(namespace, c)
 		}

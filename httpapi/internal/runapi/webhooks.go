@@ -2,6 +2,7 @@ package runapi
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -10,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/auth/webhook"
@@ -100,7 +102,7 @@ func (h *Handler) startDelivery(x *rest.Exchange, owner string, trigger *workflo
 		return x.WriteJSON(http.StatusOK, &api.WebhookResult{Skipped: api.WebhookFiltered})
 	default:
 		spec, err = h.Definitions.TriggeredRunSpec(x.Context(), x.Namespace, owner, trigger, data)
-		if leader.IsReadError(err) {
+		if leader.IsReadError(err) || database.IsMissingOrDamaged(err) {
 			return err
 		}
 		if err != nil {
@@ -188,7 +190,7 @@ func (h *Handler) readDelivery(x *rest.Exchange, hook *workflow.WebhookTrigger, 
 // findWebhookTrigger finds the workflow that uses the named webhook. It returns the workflow's name
 // and the matching trigger. The trigger is nil if no workflow uses the webhook.
 func (h *Handler) findWebhookTrigger(ctx context.Context, namespace, name string) (string, *workflow.Trigger, error) {
-	var readErr error // matters only if no readable workflow uses the webhook
+	var readErr, lostErr error // these matter only if no readable workflow uses the webhook
 	for _, row := range h.Machine.Workflows() {
 		if !row.HasTriggers || row.Namespace != namespace {
 			continue
@@ -196,6 +198,8 @@ func (h *Handler) findWebhookTrigger(ctx context.Context, namespace, name string
 		d, err := h.Definitions.Get(ctx, row.Key(), row.Version)
 		if leader.IsReadError(err) {
 			readErr = err
+		} else if database.IsMissingOrDamaged(err) {
+			lostErr = err
 		}
 		if err != nil {
 			continue // an unusable definition must not disable the webhooks of other workflows
@@ -206,7 +210,7 @@ func (h *Handler) findWebhookTrigger(ctx context.Context, namespace, name string
 			}
 		}
 	}
-	return "", nil, readErr
+	return "", nil, cmp.Or(readErr, lostErr)
 }
 
 // CheckWebhooksUnique returns an error if another workflow in the namespace already uses one of the
@@ -217,7 +221,7 @@ func (h *Handler) CheckWebhooksUnique(ctx context.Context, by access.Principal, 
 			continue
 		}
 		owner, trigger, err := h.findWebhookTrigger(ctx, namespace, t.Webhook.Name)
-		if err != nil {
+		if leader.IsReadError(err) { // a lost definition must not block the webhooks of other workflows
 			return err
 		}
 		if trigger != nil && owner != d.Name {
