@@ -39,6 +39,8 @@ type TreeNode struct {
 	State string `json:"state"`
 	// Detail is a short text for people: an error, the reason for a wait, or the start of a result.
 	Detail string `json:"detail,omitempty"`
+	// FailedStep is the name of the step that caused a job's error, if any.
+	FailedStep string `json:"failed_step,omitempty"`
 	// StartedAt is when the job or run was created, or when the step began.
 	StartedAt job.Time `json:"started_at"`
 	// FinishedAt is when the job, run or step finished. Omitted if it has not.

@@ -45,6 +45,9 @@ func jobNode(j *model.Job, now job.Time) *api.TreeNode {
 		n.Detail = "on " + j.Agent
 	default:
 		n.Detail = outcomeDetail(nil, j.Error)
+		if j.Error != nil {
+			n.FailedStep = j.Error.Step
+		}
 	}
 	return n
 }

@@ -55,7 +55,7 @@ const takeOrders = (t) =>
 const takeGroups = (t) =>
   connectAgent(t, "group", ({ dispatch, step_ack }, reply) => {
     const jobs = dispatch?.payload;
-    const error = step_ack?.outcome?.error && { kind: "child_failed", message: 'step "all": a child failed' };
+    const error = step_ack?.outcome?.error && { kind: "child_failed", message: "a child failed", step: "all" };
     if (jobs) reply("step", { name: "all", children: { kind: "map", count: jobs.length, jobs } });
     else if (step_ack.pending) reply("result", { outcome: "snoozed", waits: ["all"] });
     else reply("result", { outcome: error ? "failed" : "completed", error });

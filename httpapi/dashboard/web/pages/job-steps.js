@@ -105,7 +105,7 @@ function NodeRow({ node: n, owner, axis }) {
   const isGroup = ["invoke", "map", "race"].includes(n.kind);
   // An error is spelled out only where it began, because each ancestor repeats it.
   const isCause =
-    hasFailed(n) && !n.nodes?.some((below) => hasFailed(below) && (!n.id || n.detail?.includes(below.name)));
+    hasFailed(n) && !n.nodes?.some((below) => hasFailed(below) && (!n.id || below.name === n.failed_step));
   const isWait = n.state === "waiting" && !n.id && (!isGroup || n.kind === "race");
   const detail = isCause || isWait || (n.id && hasFailed(n)) ? "" : n.detail;
   const note = [n.deleted && "deleted", !["job", "step"].includes(n.kind) && n.kind, detail]
