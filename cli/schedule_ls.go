@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -27,11 +26,11 @@ func newScheduleLsCmd(a *app) *cobra.Command {
 				empty = "no schedules" + suffix
 			}
 			return output.ListFormat[*api.Schedule]{
-				Header: []string{"NAME", "SCHEDULE", "TIMEZONE", "NEXT", "LAST", "RESULT", "SUCCEEDED", "UNFINISHED", "STATE"},
+				Header: []string{"NAME", "SCHEDULE", "NEXT", "LAST", "RESULT", "SUCCEEDED", "UNFINISHED", "STATE"},
 				RowCells: func(s *api.Schedule) []any {
 					now := time.Now()
 					return []any{
-						s.Name, scheduleSummaryText(s), s.Timezone, output.FormatTimeUntil(s.NextAt, now), output.FormatAge(s.LastTick, now),
+						s.Name, s.Summary, output.FormatTimeUntil(s.NextAt, now), output.FormatAge(s.LastTick, now),
 						scheduleResultColumn(s), output.FormatAge(lastSuccessTime(s), now), s.Open, scheduleStateColumn(s, now),
 					}
 				},
@@ -49,12 +48,6 @@ func newScheduleLsCmd(a *app) *cobra.Command {
 	flags.StringSliceVar(&opts.Tags, "tag", nil, "filter by comma-separated job `tags`")
 	flagtypes.CompleteChoices(cmd, "state", "active", "paused", "ended")
 	return cmd
-}
-
-// scheduleSummaryText returns the schedule's summary with the time zone removed, because the table
-// shows the time zone in a separate column.
-func scheduleSummaryText(s *api.Schedule) string {
-	return strings.TrimSuffix(strings.Replace(s.Summary+", ", ", "+s.Timezone+", ", ", ", 1), ", ")
 }
 
 // scheduleStateColumn returns the schedule's state. If the schedule is paused, the text also says

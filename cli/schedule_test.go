@@ -293,17 +293,3 @@ func TestScheduleCompletion(t *testing.T) {
 		}
 	}
 }
-
-func TestScheduleSummaryText(t *testing.T) {
-	for summary, want := range map[string]string{
-		"every hour":                            "every hour",
-		"at 03:00, UTC":                         "at 03:00",
-		"at 03:00, UTC, starting at 2027-01-31": "at 03:00, starting at 2027-01-31",
-	} {
-		s := api.Schedule{Summary: summary}
-		s.Timezone = "UTC"
-		if got := scheduleSummaryText(&s); got != want {
-			t.Errorf("scheduleSummaryText(%q) = %q, want %q", summary, got, want)
-		}
-	}
-}
