@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -172,8 +171,10 @@ func (a *app) loadConfig(cmd *cobra.Command, file *string, excluded ...string) e
 // fillUnsetFlags is like config.FillUnsetFlags, but returns a usage error.
 func fillUnsetFlags(flags *pflag.FlagSet, src config.Sources) error {
 	err := config.FillUnsetFlags(flags, src)
-	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
-		return exit.Usagef("%s%s", strings.TrimSuffix(err.Error(), invalid.Error()), invalidValueText(invalid))
+	if e, ok := errors.AsType[*config.ValueError](err); ok {
+		if invalid, ok := errors.AsType[*pflag.InvalidValueError](e); ok {
+			return exit.Usagef("%s: %s", e.Source, invalidValueText(invalid))
+		}
 	}
 	if err != nil {
 		return exit.Usagef("%s", err)

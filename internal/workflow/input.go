@@ -237,7 +237,7 @@ func (d *Definition) ValidateInputWithin(input job.JSON, b *budget.Budget) (job.
 	var fieldErrs []job.FieldError
 	for i, f := range in.schema.CheckWithin(filled, b) {
 		detail := f.Detail
-		if detail == "is not a known field" && i < maxInputFieldSuggestions {
+		if f.IsUnknownField() && i < maxInputFieldSuggestions {
 			detail += textutil.DidYouMean(f.Pointer[strings.LastIndexByte(f.Pointer, '/')+1:], in.fieldNames)
 		}
 		fieldErrs = append(fieldErrs, job.FieldError{Pointer: f.Pointer, Detail: detail})

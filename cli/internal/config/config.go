@@ -22,6 +22,20 @@ type Sources struct {
 	ExcludedFlags []string
 }
 
+// ValueError reports an invalid value of a setting.
+type ValueError struct {
+	// Source names the environment variable or the line of the file.
+	Source string
+	// Err is a *pflag.InvalidValueError if the flag rejected the value.
+	Err error
+}
+
+// Error returns the source and the problem.
+func (e *ValueError) Error() string { return e.Source + ": " + e.Err.Error() }
+
+// Unwrap returns Err.
+func (e *ValueError) Unwrap() error { return e.Err }
+
 // EnvVarForFlag returns the name of the environment variable for a flag.
 func EnvVarForFlag(flag string) string {
 	return "ORRERY_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
@@ -31,7 +45,7 @@ func EnvVarForFlag(flag string) string {
 // It marks each flag that it sets as changed.
 //
 // The errors are meant for users, and name the environment variable or the line of the file that is
-// wrong. If a value is invalid, the error wraps a *pflag.InvalidValueError.
+// wrong. If a value is invalid, the error is a *ValueError.
 func FillUnsetFlags(flags *pflag.FlagSet, src Sources) error {
 	var names []string
 	flags.VisitAll(func(f *pflag.Flag) {
@@ -56,14 +70,14 @@ func FillUnsetFlags(flags *pflag.FlagSet, src Sources) error {
 			variable := EnvVarForFlag(src.EnvPrefix + name)
 			if text := src.Getenv(variable); text != "" {
 				if err := flags.Set(name, text); err != nil {
-					return fmt.Errorf("%s=%s in the environment: %w", variable, textutil.TruncateRunes(text, 40), err)
+					return &ValueError{Source: fmt.Sprintf("%s=%s in the environment", variable, textutil.TruncateRunes(text, 40)), Err: err}
 				}
 				continue
 			}
 		}
 		if s, ok := file[name]; ok {
 			if err := s.applyToFlag(flags, f); err != nil {
-				return fmt.Errorf("%s:%d: %s: %w", src.YAMLPath, s.lineNumber, name, err)
+				return &ValueError{Source: fmt.Sprintf("%s:%d: %s", src.YAMLPath, s.lineNumber, name), Err: err}
 			}
 		}
 	}

@@ -99,7 +99,11 @@ func parseMetadataFilter(q *rest.Query) job.Labels {
 	}
 	labels := job.LabelsOf(m)
 	for _, e := range validate.Labels("", labels) {
-		q.AddErrorf("invalid_value", metadataParamPrefix+"*", "%s", strings.TrimPrefix(e.Error(), ": "))
+		detail := e.Detail
+		if e.Pointer != "" { // the pointer names the key
+			detail = e.Error()
+		}
+		q.AddErrorf("invalid_value", metadataParamPrefix+"*", "%s", detail)
 	}
 	return labels
 }

@@ -15,6 +15,11 @@ import (
 	"github.com/orrery-io/orrery/internal/shared/textutil"
 )
 
+const unknownFieldDetail = "is not a known field"
+
+// IsUnknownField reports whether the error is about a field that the schema does not allow.
+func (e FieldError) IsUnknownField() bool { return e.Detail == unknownFieldDetail }
+
 // describeErrors converts the validator's error tree to a list of readable errors, sorted by JSON
 // pointer.
 func describeErrors(e *jsonschema.ValidationError) []FieldError {
@@ -61,7 +66,7 @@ func collectErrors(list []FieldError, e *jsonschema.ValidationError) []FieldErro
 	case *kind.DependentRequired:
 		fields(k.Missing, "is required together with "+textutil.Truncate(k.Prop, maxQuotedBytes))
 	case *kind.AdditionalProperties:
-		fields(k.Properties, "is not a known field")
+		fields(k.Properties, unknownFieldDetail)
 	default:
 		list = append(list, FieldError{at, describeViolation(k)})
 	}
