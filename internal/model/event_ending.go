@@ -7,6 +7,7 @@ import "strings"
 const EndingSeparator = ": "
 
 // Ending returns the final state in a run.ended or batch.ended event, and its cause if there is one.
+// The state is a code that apply stores, such as "failed", and is never reworded. Only the cause is prose.
 func (e *Event) Ending() (state, cause string) {
 	state, cause, _ = strings.Cut(e.Detail, EndingSeparator)
 	return state, cause
