@@ -229,12 +229,13 @@ func TestMentionedCommandsKeepTheNamespace(t *testing.T) {
 	t.Parallel()
 	a := &app{namespaceFlag: "team"}
 	for want, advice := range map[string]job.Advice{
-		"run `orrery --namespace team agent enrollment revoke` first": {Text: "run `orrery agent enrollment revoke` first"},
-		"`orrery --namespace team rollout rollback 7 --yes`":          {Text: "`orrery rollout rollback 7 --yes`"},
+		"run `orrery --namespace team agent enrollment revoke` first": job.Advisef("run %s first", job.Mention("agent enrollment revoke")),
+		"`orrery --namespace team rollout rollback 7 --yes`":          job.Mention("rollout rollback 7 --yes"),
+		"`orrery --namespace other export`":                           job.Mention("export").MentionsIn("other"),
 		"`orrery secret set s --namespace other`":                     {Text: "`orrery secret set s --namespace other`"},
 		"`orrery identity grant`":                                     {Text: "`orrery identity grant`"},
 
-		"`orrery channel ls --namespace team` or `orrery --namespace team channel set`": job.Advisef("%s or `orrery channel set`", job.ActionListChannels.Action()),
+		"`orrery channel ls --namespace team` or `orrery --namespace team channel set`": job.Advisef("%s or %s", job.ActionListChannels.Action(), job.Mention("channel set")),
 	} {
 		if got := a.adviceText(advice); got != want {
 			t.Errorf("got %q, want %q", got, want)

@@ -34,7 +34,7 @@ that time, so you can use this command to upgrade agents.`),
 	// Other groups print their help and succeed, which would hide a mistake in a service's command line.
 	cmd.Args = func(_ *cobra.Command, args []string) error {
 		if len(args) == 0 {
-			return exit.Usagef("`orrery agent` needs a subcommand").AsVerbatim().
+			return exit.Usagef("`orrery agent` needs a subcommand").
 				WithHint("to run an agent, use " + a.command("agent start") + "; `orrery agent --help` lists the other commands")
 		}
 		return nil

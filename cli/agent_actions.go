@@ -93,7 +93,7 @@ func (a *app) applyToSelectedAgents(ctx context.Context, s *client.SelectedAgent
 	case err != nil:
 		return err
 	case len(r.Agents) == 0 && !s.DryRun:
-		return exit.Failuref("", "no agents match the selector").WithHint(`list agents with "orrery agent ls"`)
+		return exit.Failuref("", "no agents match the selector").WithHint("list agents with " + a.command("agent ls"))
 	case a.out.JSONMode:
 		return a.out.PrintJSON(r)
 	case len(r.Agents) == 0:

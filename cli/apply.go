@@ -126,7 +126,7 @@ func (a *app) applyFiles(ctx context.Context, o *applyOptions) (*api.ApplyResult
 	result, err := a.client.Apply(ctx, o.request)
 	if e, ok := errors.AsType[*client.Error](err); ok && e.Code == client.CodeInvalidResources && !a.out.JSONMode {
 		for _, f := range e.Errors {
-			a.out.StderrPrintf("%s: %s\n", f.Pointer, a.qualifyMentions(f.Detail))
+			a.out.StderrPrintf("%s: %s\n", f.Pointer, f.Detail)
 		}
 		return nil, exit.Usagef("found %s; nothing was changed", textutil.FormatCount(len(e.Errors), "problem"))
 	}

@@ -18,7 +18,7 @@ func requireArgCount(minArgs, maxArgs int, usage string) cobra.PositionalArgs {
 		if len(args) >= minArgs && (maxArgs < 0 || len(args) <= maxArgs) {
 			return nil
 		}
-		e := exit.Usagef("`%s` takes %s", cmd.CommandPath(), usage).AsVerbatim()
+		e := exit.Usagef("`%s` takes %s", cmd.CommandPath(), usage)
 		if len(args) > maxArgs && maxArgs >= 0 && len(args) > 0 {
 			e.Message += fmt.Sprintf("; unexpected argument %.40q", args[maxArgs])
 		}
@@ -34,8 +34,8 @@ func noArgsExceptFileFlag(cmd *cobra.Command, args []string) error {
 		return nil
 	}
 	file := output.CollapseAndTruncate(args[0], 200)
-	return exit.Usagef("`%s` takes no arguments; unexpected argument %q", cmd.CommandPath(), file).AsVerbatim().
-		WithHint(fmt.Sprintf("pass each file with -f: `%s -f %s`", cmd.CommandPath(), file))
+	return exit.Usagef("`%s` takes no arguments; unexpected argument %q", cmd.CommandPath(), file).
+		WithHint("pass each file with -f: " + suggestCommand(cmd, commandPath(cmd)+" -f "+file))
 }
 
 // requireNameArg returns a validator that requires at least one positional argument. Arguments

@@ -232,7 +232,7 @@ func (a *app) restoreBackup(ctx context.Context, source, path string, yes bool, 
 	opts.Progress = show.Update
 	cl, err := a.client.Restore(ctx, path, opts)
 	show.Clear()
-	const hint = "before you retry, check the cluster with `orrery cluster status` and `orrery job ls`"
+	hint := "before you retry, check the cluster with `orrery cluster status` and " + a.command("job ls")
 	e, ok := errors.AsType[*client.Error](err)
 	switch {
 	case ok && e.Kind() == job.Unknown:

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/base64"
-	"fmt"
 	"reflect"
 	"strings"
 
@@ -104,7 +103,7 @@ func (a *app) setChannel(ctx context.Context, name string, f *channelFlags) erro
 	for _, secretName := range spec.SecretNames() {
 		if value, ok := secrets[secretName]; ok {
 			if err := a.client.SetSecret(ctx, secretName, value); err != nil {
-				return fmt.Errorf("storing secret %s: %w", secretName, err)
+				return wrapf(err, "storing secret %s", secretName)
 			}
 			a.out.PrintfUnlessJSON("secret %s set\n", secretName)
 		}

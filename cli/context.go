@@ -95,7 +95,7 @@ func (a *app) applyContext(cmd *cobra.Command) error {
 	switch {
 	case ignoresContexts(cmd):
 		if a.contextFlag != "" && cmd.Name() != "login" {
-			return exit.Usagef("`%s` does not use saved contexts; remove --context", cmd.CommandPath()).AsVerbatim()
+			return exit.Usagef("`%s` does not use saved contexts; remove --context", cmd.CommandPath())
 		}
 		return nil
 	case a.contextFlag != "" && len(a.addrsFlag) > 0:

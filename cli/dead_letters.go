@@ -250,7 +250,7 @@ func (a *app) retryOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, arg
 		return err
 	}
 	if skipped := r.Matched - r.Changed - int64(len(r.NeedStep)); sel.Filter != nil && f.action == job.BulkRetry && skipped > 0 {
-		a.out.StderrPrintf("%d skipped: %s\n", skipped, a.qualifyMentions(retrySkipReasons))
+		a.out.StderrPrintf("%d skipped: %s\n", skipped, a.retrySkipReasons())
 	}
 	if len(r.NeedStep) > 0 {
 		return a.needStepError(r.NeedStep)
@@ -278,8 +278,10 @@ func (a *app) noteOwnedJobs(n int64) {
 }
 
 // retrySkipReasons lists the usual reasons why a retry changes fewer jobs than its filter matches.
-const retrySkipReasons = "a child job runs again only with the job at the top of its tree, and the job of a workflow step only with `orrery run retry`; " +
-	"duplicates of unique jobs are also skipped"
+func (a *app) retrySkipReasons() string {
+	return "a child job runs again only with the job at the top of its tree, and the job of a workflow step only with " +
+		a.command("run retry") + "; duplicates of unique jobs are also skipped"
+}
 
 // explainOwnedJob returns an error for the first of the jobs that has a parent or executed a workflow
 // step. A retry skips such jobs. It returns nil if it finds none.

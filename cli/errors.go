@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"strings"
 	"syscall"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -23,20 +22,13 @@ func (a *app) reportError(err error) int {
 		return exit.OK
 	}
 	if e, ok := errors.AsType[*exit.Error](err); ok {
-		message := e.Message
-		if !e.Verbatim {
-			message = a.qualifyMentions(message)
-		}
-		if message != "" {
-			printError(w, message, a.qualifyMentions(e.Hint))
+		if e.Message != "" {
+			printError(w, e.Message, e.Hint)
 		}
 		return e.Code
 	}
 	if e, ok := errors.AsType[*client.Error](err); ok {
-		// If err wraps the client error with extra context, as in "schedule nightly: ...", keep
-		// that prefix. Print it before the client error's message.
-		prefix, _ := strings.CutSuffix(err.Error(), e.Error())
-		printError(w, prefix+a.qualifyMentions(e.Message()), a.clientErrorHint(e))
+		printError(w, messageWithoutHint(err), a.clientErrorHint(e))
 		if e.Kind() == job.Invalid && e.Status <= http.StatusBadRequest {
 			return exit.Usage // the node rejected an invalid argument
 		}
@@ -48,6 +40,30 @@ func (a *app) reportError(err error) int {
 	}
 	printError(w, err.Error(), "")
 	return exit.Failure
+}
+
+// operationError adds the failed operation to an error. Unlike fmt.Errorf, it keeps the two apart, so that
+// the hint of a client error can be printed on its own line.
+type operationError struct {
+	operation string
+	cause     error
+}
+
+func wrapf(cause error, format string, args ...any) error {
+	return &operationError{operation: fmt.Sprintf(format, args...), cause: cause}
+}
+
+func (e *operationError) Error() string { return e.operation + ": " + e.cause.Error() }
+func (e *operationError) Unwrap() error { return e.cause }
+
+func messageWithoutHint(err error) string {
+	switch e := err.(type) { //nolint:errorlint // skipping a wrapper would lose its text
+	case *operationError:
+		return e.operation + ": " + messageWithoutHint(e.cause)
+	case *client.Error:
+		return e.Message()
+	}
+	return err.Error()
 }
 
 // clientErrorHint returns a CLI-specific hint for e if there is one, and otherwise the SDK's hint.

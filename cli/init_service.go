@@ -168,7 +168,7 @@ func (a *app) readAgentConnection(ctx context.Context, cfg *install.Agent) (err 
 	}
 	join, ok := token.ParseJoin(cfg.JoinToken)
 	if !ok {
-		return exit.Usagef("the token is not a join token").WithHint("create one with `orrery agent join-token create`")
+		return exit.Usagef("the token is not a join token").WithHint("create one with " + a.command("agent join-token create"))
 	}
 	if namespace := a.activeNamespace(); namespace != "" && namespace != join.Namespace {
 		return exit.Usagef("the join token is for namespace %s, not %s", join.Namespace, namespace)

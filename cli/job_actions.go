@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
@@ -87,7 +86,7 @@ func (a *app) applyToEachJob(do func(context.Context, *client.Client, job.ID) (*
 				return err
 			case err != nil:
 				refused++
-				a.reportError(fmt.Errorf("job %d: %w", id, err))
+				a.reportError(wrapf(err, "job %d", id))
 			case a.out.JSONMode:
 				if err := a.out.PrintJSONLine(j); err != nil {
 					return err

@@ -51,7 +51,7 @@ func (a *app) allowFilter(cmd *cobra.Command, b *client.Bulk, done string) *cobr
 		case len(f.filterExprs) > 0:
 			return a.runBulkOperation(cmd.Context(), &f, *b, done)
 		case len(args) == 0:
-			return exit.Usagef("`%s` takes one or more job IDs, or --filter", cmd.CommandPath()).AsVerbatim().
+			return exit.Usagef("`%s` takes one or more job IDs, or --filter", cmd.CommandPath()).
 				WithHint(fmt.Sprintf("run `%s --help` for usage", cmd.CommandPath()))
 		}
 		for _, name := range []string{"dry-run", "background", "per-second"} {
@@ -140,15 +140,15 @@ func (a *app) followOperation(ctx context.Context, o *api.Operation, done string
 	if shown {
 		a.out.StderrPrintf("\r%40s\r", "")
 	}
-	if err := a.out.PrintResult(o, "%s %s%s\n", textutil.FormatCount(o.Done, "job"), done, skippedAndFailedSuffix(o)); err != nil {
+	if err := a.out.PrintResult(o, "%s %s%s\n", textutil.FormatCount(o.Done, "job"), done, a.skippedAndFailedSuffix(o)); err != nil {
 		return err
 	}
 	return a.bulkOperationError(o)
 }
 
-func skippedAndFailedSuffix(o *api.Operation) (text string) {
+func (a *app) skippedAndFailedSuffix(o *api.Operation) (text string) {
 	if o.Skipped > 0 && o.Action == job.BulkRetry {
-		text += fmt.Sprintf(", %d skipped (%s)", o.Skipped, retrySkipReasons)
+		text += fmt.Sprintf(", %d skipped (%s)", o.Skipped, a.retrySkipReasons())
 	} else if o.Skipped > 0 {
 		text += fmt.Sprintf(", %d skipped because they changed in the meantime", o.Skipped)
 	}

@@ -41,7 +41,7 @@ expired jobs.`,
 }
 
 func (a *app) importJobs(ctx context.Context) error {
-	jobs, err := readListedJobs(a.stdin, cmp.Or(a.activeNamespace(), job.DefaultNamespace))
+	jobs, err := readListedJobs(a.stdin, a.activeNamespace())
 	if err != nil {
 		return err
 	}
@@ -51,7 +51,7 @@ func (a *app) importJobs(ctx context.Context) error {
 			im.Rejected++
 			a.out.StderrPrintf("job %d: %s\n", j.ID, output.Sanitize(err.Error()))
 		} else if err != nil {
-			return fmt.Errorf("import job %d: %w", j.ID, err)
+			return wrapf(err, "import job %d", j.ID)
 		}
 	}
 	err = a.out.PrintResult(im, "%s imported, %d already in the cluster, %d skipped as completed, cancelled or expired\n",
@@ -72,7 +72,8 @@ func rejectsOneJob(err error) bool {
 
 // readListedJobs decodes the jobs of one namespace, and returns them oldest first.
 func readListedJobs(r io.Reader, namespace string) (jobs []*job.Job, err error) {
-	const hint = "pipe the output of `orrery job ls --json` into this command"
+	hint := "pipe the output of " + formatCommand(namespace, "job ls --json") + " into this command"
+	namespace = cmp.Or(namespace, job.DefaultNamespace)
 	for dec := json.NewDecoder(r); ; {
 		j := new(job.Job)
 		err := dec.Decode(j)

@@ -144,7 +144,7 @@ func (a *app) reportSubmittedJob(ctx context.Context, j *job.Job, f submitFlags)
 		id := j.ID
 		j, err = a.client.Wait(ctx, id)
 		if err != nil {
-			return a.waitInterruptedError(ctx, id, fmt.Errorf("job %d was submitted, but waiting for it failed: %w", id, err))
+			return a.waitInterruptedError(ctx, id, wrapf(err, "job %d was submitted, but waiting for it failed", id))
 		}
 	}
 	switch {

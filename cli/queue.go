@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -111,7 +110,7 @@ func (a *app) removeQueue(ctx context.Context, name string) error {
 	a.out.PrintfUnlessJSON("queue %s deleted\n", name)
 	for s, err := range a.client.Schedules(ctx, client.ScheduleOptions{Queues: []string{name}, States: []string{"active", "paused"}}) {
 		if err != nil {
-			return fmt.Errorf("the queue was deleted, but this command could not check whether any schedule still uses the queue: %w", err)
+			return wrapf(err, "the queue was deleted, but this command could not check whether any schedule still uses the queue")
 		}
 		a.out.StderrPrintf("warning: schedule %s will recreate the queue with its next job\n", s.Name)
 	}

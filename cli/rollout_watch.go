@@ -257,7 +257,7 @@ func (a *app) printTargetGroups(targets []api.RolloutTarget, describe func(api.R
 		label, err := describe(t)
 		g := group{label: label}
 		if err != nil {
-			g.errorText = a.qualifyMentions(runErrorMessage(err))
+			g.errorText = runErrorMessage(err)
 		}
 		if label == "" {
 			continue

@@ -208,7 +208,7 @@ func newRunItemsCmd(a *app) *cobra.Command {
 func (a *app) waitRun(ctx context.Context, id job.ID) error {
 	r, err := a.client.WaitRun(ctx, id)
 	if err != nil {
-		return fmt.Errorf("wait for run %d: %w", id, err)
+		return wrapf(err, "wait for run %d", id)
 	}
 	if a.out.JSONMode {
 		if err := a.out.PrintJSON(r); err != nil {

@@ -81,7 +81,7 @@ func unknownCommandError(cmd *cobra.Command, args []string) error {
 	hint := mistakeHint(cmd, strings.TrimSpace(commandPath(cmd)+" "+word))
 	switch guess := guessCommand(cmd, args); {
 	case guess != nil && (hint == "" || guess.Parent() != cmd): // a two-word guess is more precise than advice
-		hint = fmt.Sprintf("did you mean `%s`?", guess.CommandPath())
+		hint = "did you mean " + suggestCommand(cmd, commandPath(guess)) + "?"
 	case hint != "":
 	case cmd.HasParent():
 		hint = "its commands are " + strings.Join(subcommandNames(cmd), ", ")
@@ -89,10 +89,10 @@ func unknownCommandError(cmd *cobra.Command, args []string) error {
 		hint = "run `orrery help all` to list the commands"
 	}
 	if commandPath(cmd) == "run" {
-		hint = "start a workflow with `orrery workflow run NAME`, or a job with `orrery job submit TYPE`\n" +
+		hint = "start a workflow with " + suggestCommand(cmd, "workflow run NAME") + ", or a job with " + suggestCommand(cmd, "job submit TYPE") + "\n" +
 			"      `orrery run` manages existing runs; " + hint
 	}
-	return exit.Usagef("unknown command %q for `%s`", word, cmd.CommandPath()).AsVerbatim().WithHint(hint)
+	return exit.Usagef("unknown command %q for `%s`", word, cmd.CommandPath()).WithHint(hint)
 }
 
 // guessFlag returns the flag that the user probably meant, or "" if there is none. If the user

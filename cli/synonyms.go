@@ -87,8 +87,7 @@ cancelled: revoked
 // mistakeHint returns the hint for a mistake that a synonym cannot correct, or "" if it has none for the
 // words that the user typed.
 func mistakeHint(cmd *cobra.Command, typed string) string {
-	namespace, _ := cmd.Root().PersistentFlags().GetString("namespace") // the flag always exists
-	command := func(args string) string { return formatCommand(namespace, args) }
+	command := func(args string) string { return suggestCommand(cmd, args) }
 	purgeAdvice := "cancel the waiting jobs with " + command("job cancel --filter 'queue=NAME&state=pending,scheduled'")
 	hints := map[string]string{
 		"agents":                 "did you mean " + command("agent ls") + "?",

@@ -114,7 +114,7 @@ every connected node rejects the token and closes its streams and agent connecti
 		RunE: func(cmd *cobra.Command, args []string) error {
 			for i, arg := range args {
 				if token.HasKind(arg, token.KindJoin) {
-					return exit.Usagef("that is a join token; revoke it with `orrery agent join-token revoke`")
+					return exit.Usagef("that is a join token; revoke it with %s", a.command("agent join-token revoke"))
 				}
 				if token.HasKind(arg, token.KindWatch) != watch && token.IsIssued(arg) {
 					return exit.Usagef("argument %d is the wrong kind of token; use --watch for watch tokens, and only for them", i+1)

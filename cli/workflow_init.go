@@ -82,5 +82,5 @@ func (a *app) writeTemplate(t templates.Template, path string) error {
 	if err != nil {
 		return err
 	}
-	return a.out.PrintResult(map[string]string{"template": t.Name, "file": path}, "created %s; edit it, and then run `orrery workflow apply -f %[1]s`\n", path)
+	return a.out.PrintResult(map[string]string{"template": t.Name, "file": path}, "created %s; edit it, and then run %s\n", path, a.command("workflow apply -f %s", path))
 }

@@ -66,7 +66,7 @@ func (a *admissionControl) checkUploadsFit(items []command.Item) error {
 		limit := a.unmeasuredWrites.diskAllowance.Load().MaxUploadBytes(a.cfg.DiskReserveBytes())
 		if c.Size > limit && !a.cfg.Machine.HasArtifact(items[i].Namespace, c.Digest) {
 			return job.Errorf(job.Overloaded, "disk_low", "the artifact has %s, but the cluster has disk space for only %s", textutil.FormatBytes(c.Size), textutil.FormatBytes(limit)).
-				WithHint("add disk space, or delete other artifacts with `orrery artifact rm`; an upload needs three times its size above the disk reserve")
+				WithHint("add disk space, or delete other artifacts with %s; an upload needs three times its size above the disk reserve", job.Mention("artifact rm"))
 		}
 	}
 	return nil

@@ -90,7 +90,7 @@ func (a *API) authorize(x *rest.Exchange, checkTarget targetCheck) (err error) {
 	if !allowed && (checkTarget == nil || !p.CanInPartOf(rt.Permission, x.Namespace)) {
 		denied := p.Denied(rt.Permission, whole)
 		if rt.Tag == "dead-letters" && p.CanInPartOf(rt.Permission, x.Namespace) {
-			return denied.WithHint("your role is narrowed, so use `orrery job ls`, `orrery job retry ID` or `orrery job delete ID` instead")
+			return denied.WithHint("your role is narrowed, so use %s, %s or %s instead", job.Mention("job ls"), job.Mention("job retry ID"), job.Mention("job delete ID"))
 		}
 		if isApply {
 			return denied.WithHint("use --namespace to select a namespace in which you are an operator (or a viewer, for a diff), even if the files name their own; `orrery whoami` shows your roles")

@@ -74,7 +74,7 @@ func (a Action) String() string {
 
 // CommandLine returns the action's command, quoted for a POSIX shell.
 func (a Action) CommandLine() string {
-	words := append([]string{"orrery"}, a.Command...)
+	words := slices.Clone(a.Command)
 	if a.Namespace != "" {
 		endOfFlags := slices.Index(words, "--")
 		if endOfFlags < 0 {
@@ -82,6 +82,11 @@ func (a Action) CommandLine() string {
 		}
 		words = slices.Insert(words, endOfFlags, "--namespace", a.Namespace)
 	}
+	return commandLine(words)
+}
+
+func commandLine(args []string) string {
+	words := append([]string{"orrery"}, args...)
 	for i, word := range words {
 		if word == "" || strings.Trim(word, shellSafeCharacters) != "" {
 			words[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"

@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,16 +12,44 @@ import (
 type Advice struct {
 	// Text is the whole sentence.
 	Text string `json:"text"`
-	// Parts holds the same sentence, split around its actions. Omitted if it has none.
+	// Parts holds the same sentence, split around its actions and commands. Omitted if it has none.
 	Parts []AdvicePart `json:"parts,omitempty"`
 }
 
-// AdvicePart is plain text, or the mention of one action.
+// AdvicePart is plain text, or the mention of one action or command.
 type AdvicePart struct {
 	// Text is the part's wording. For an action, it is an HTTP request or a command line.
 	Text string `json:"text"`
 	// Action is what the text stands for. A client can show it in its own way, such as with a button.
 	Action *Action `json:"action,omitempty"`
+	// Command holds the arguments of an orrery command that has no equivalent action, and may be incomplete.
+	// It applies to the namespace of the request.
+	Command []string `json:"command,omitempty"`
+}
+
+// Mention words a command that acts on a namespace but has no [Action], for use as an argument of [Advisef].
+// The arguments are separated by spaces, as in "secret set".
+func Mention(args string) Advice {
+	command := strings.Fields(args)
+	text := "`" + commandLine(command) + "`"
+	return Advice{Text: text, Parts: []AdvicePart{{Text: text, Command: command}}}
+}
+
+// MentionsIn returns a copy of a in which each [Mention] is plain text that names the namespace.
+func (a Advice) MentionsIn(namespace string) Advice {
+	// The flag comes first, because the user may have to complete the command.
+	flag := []string{"--namespace", cmp.Or(namespace, DefaultNamespace)}
+	var result Advice
+	for _, part := range a.split() {
+		next := Advice{Text: part.Text}
+		if part.Action != nil {
+			next.Parts = []AdvicePart{part}
+		} else if len(part.Command) > 0 {
+			next.Text = "`" + commandLine(slices.Concat(flag, part.Command)) + "`"
+		}
+		result = result.Append(next)
+	}
+	return result
 }
 
 // Advisef formats a sentence like [fmt.Sprintf], and keeps track of the actions in it. An [Action]

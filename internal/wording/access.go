@@ -5,7 +5,7 @@ import "github.com/orrery-io/orrery/internal/fact"
 var accessCatalog = map[*fact.Code]message{
 	fact.AgentIDTaken: {
 		text: "the agent ID {agent|quote} belongs to another identity",
-		hint: "use another ID, or ask an administrator to free this one with `orrery agent rm` or `orrery agent enrollment rm`",
+		hint: "use another ID, or ask an administrator to free this one with {orrery agent rm} or {orrery agent enrollment rm}",
 	},
 	fact.AllNamespaces: {text: "all namespaces (*)"},
 	fact.DefaultOverridden: {

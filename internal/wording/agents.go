@@ -24,35 +24,35 @@ var agentsCatalog = map[*fact.Code]message{
 	fact.ConnectionClosed: {text: "the connection closed"},
 	fact.EnrolledWithOtherKey: {
 		text: "agent {agent|quote} is already enrolled with another key",
-		hint: "start the agent with its key file, or use another ID; if the key is lost, an administrator can run `orrery agent enrollment revoke` and then `orrery agent enrollment rm`",
+		hint: "start the agent with its key file, or use another ID; if the key is lost, an administrator can run {orrery agent enrollment revoke} and then {orrery agent enrollment rm}",
 	},
 	fact.EnrollmentActive: {
 		text: "the enrollment of agent {agent|quote} is {state}, and only a revoked enrollment can be deleted",
-		hint: "run `orrery agent enrollment revoke` first",
+		hint: "run {orrery agent enrollment revoke} first",
 	},
 	fact.EnrollmentNotFound: {text: "agent {agent|quote} is not enrolled"},
 	fact.EnrollmentRevoked: {
 		text: "the enrollment of agent {agent|quote} was revoked",
-		hint: "to enroll it again, delete its key file if it has one, and ask an administrator to run `orrery agent enrollment rm`",
+		hint: "to enroll it again, delete its key file if it has one, and ask an administrator to run {orrery agent enrollment rm}",
 	},
 	fact.FirstConnection:       {text: "for the first time"},
 	fact.HandlerVersionChanged: {text: "a handler's version changed"},
 	fact.InvalidTwin:           {text: "twin state is not a JSON object within the limits on size and depth"},
 	fact.JoinTokenExpired: {
 		text: "the join token expired at {time}",
-		hint: "ask an administrator to run `orrery agent join-token create`",
+		hint: "ask an administrator to run {orrery agent join-token create}",
 	},
 	fact.JoinTokenOrphaned: {
 		text: "the join token's creator is no longer an administrator of the namespace",
-		hint: "ask an administrator to run `orrery agent join-token create`",
+		hint: "ask an administrator to run {orrery agent join-token create}",
 	},
 	fact.JoinTokenUnknown: {
 		text: "the join token has expired or was revoked, or this cluster did not issue it",
-		hint: "ask an administrator to run `orrery agent join-token create`",
+		hint: "ask an administrator to run {orrery agent join-token create}",
 	},
 	fact.JoinTokenUsedUp: {
 		text: "the join token has reached its limit of {limit} uses",
-		hint: "ask an administrator to run `orrery agent join-token create`",
+		hint: "ask an administrator to run {orrery agent join-token create}",
 	},
 	fact.LabelsChanged:   {text: "labels {changes}"},
 	fact.LabelsReset:     {text: "labels removed, because a new key enrolled"},
@@ -60,7 +60,7 @@ var agentsCatalog = map[*fact.Code]message{
 	fact.ReportedByAgent: {text: "reported by the agent"},
 	fact.RevokedEnrollmentApproved: {
 		text: "the enrollment of agent {agent|quote} was revoked, so it cannot be approved",
-		hint: "run `orrery agent enrollment rm`, and enroll the agent again",
+		hint: "run {orrery agent enrollment rm}, and enroll the agent again",
 	},
 	fact.StaleSession:  {text: "the report is not from the latest session of agent {agent}"},
 	fact.StopCompleted: {text: "completed: {action}"},

@@ -14,6 +14,7 @@ import (
 //	{step|quote}   an argument, passed through one of the filters
 //	{cause|hint}   the hint of the rejection in an argument
 //	{0}            the first action
+//	{orrery a b}   in a hint, a command that acts on a namespace but has no action
 //	<, by {name}>  a clause that is omitted if an argument in it is empty
 type message struct {
 	text, hint string
@@ -151,6 +152,9 @@ func (r *renderer) expandClause(clause string) (result job.Advice, complete bool
 }
 
 func (r *renderer) value(placeholder string) (_ job.Advice, present bool) {
+	if args, isCommand := strings.CutPrefix(placeholder, "orrery "); isCommand {
+		return job.Mention(args), true
+	}
 	name, filter, _ := strings.Cut(placeholder, "|")
 	i := slices.Index(r.params, name)
 	switch {

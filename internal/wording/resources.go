@@ -15,23 +15,23 @@ var resourcesCatalog = map[*fact.Code]message{
 	fact.AlreadyInitialized: {text: "the cluster is already initialized with ID {cluster}"},
 	fact.ArtifactBytesExceeded: {
 		text: "cannot store another {bytes} bytes: the namespace's artifacts and unfinished uploads use {used} of its {limit} bytes",
-		hint: "delete artifacts with `orrery artifact rm`, or raise the artifact_quota setting",
+		hint: "delete artifacts with {orrery artifact rm}, or raise the artifact_quota setting",
 	},
 	fact.ArtifactNotFound: {text: "artifact {artifact} not found"},
 	fact.BuiltInEventType: {text: "{type} is a built-in event type, which only Orrery can emit"},
 	fact.ChannelInUse: {
 		text: "channel {channel|quote} is used by these alerts: {alerts}",
-		hint: "give the alerts another channel, or delete them with `orrery alert rm` if you no longer need them",
+		hint: "give the alerts another channel, or delete them with {orrery alert rm} if you no longer need them",
 	},
 	fact.ChannelNotFound: {
 		text:    "channel {channel|quote} not found",
-		hint:    "list the channels with {0}, or create one with `orrery channel set`",
+		hint:    "list the channels with {0}, or create one with {orrery channel set}",
 		actions: []action{command(job.ActionListChannels, "")},
 	},
 	fact.CircuitBreakerOff: {text: "the circuit breaker was turned off"},
 	fact.ClusterArtifactBytesExceeded: {
 		text: "cannot store another {bytes} bytes: the artifacts of all namespaces may use {limit} bytes, which is half of retention_size",
-		hint: "delete artifacts with `orrery artifact rm`, or raise the retention_size setting",
+		hint: "delete artifacts with {orrery artifact rm}, or raise the retention_size setting",
 	},
 	fact.ClusterResumed: {text: "the cluster was resumed"},
 	fact.CommandTooNew: {
@@ -116,7 +116,7 @@ var resourcesCatalog = map[*fact.Code]message{
 	},
 	fact.TooManyArtifacts: {
 		text: "the namespace has reached its limit of {limit} artifacts",
-		hint: "delete artifacts with `orrery artifact rm`, or raise the artifact_quota setting, which allows one artifact per KiB",
+		hint: "delete artifacts with {orrery artifact rm}, or raise the artifact_quota setting, which allows one artifact per KiB",
 	},
 	fact.TooManyChannels: {
 		text: "the namespace already has {limit} channels, which is the limit",

@@ -22,7 +22,7 @@ var runsCatalog = map[*fact.Code]message{
 		hint: "resume run {parent} instead",
 	},
 	fact.RecoveryStep:       {text: model.StepLabel(model.RecoveryStepID)},
-	fact.RollbackSuperseded: {text: "{cause}; roll that one back first, or overwrite its work with `orrery rollout rollback {rollout} --yes`"},
+	fact.RollbackSuperseded: {text: "{cause}; roll that one back first, or overwrite its work by repeating the rollback of rollout {rollout} with --yes"},
 	fact.RunAdvanced:        {text: "run {run} has advanced since this transition was computed"},
 	fact.RunBusy: {
 		text: "run {run} has too many unprocessed messages",

@@ -236,7 +236,8 @@ func checkNotGenerated(name string) *job.Error {
 	if !model.IsGeneratedWorkflow(name) {
 		return nil
 	}
-	return job.Errorf(job.Conflict, "workflow_reserved", "the workflow name %s is reserved for rollouts; use `orrery rollout start` or POST /v1/rollouts", name)
+	return job.Errorf(job.Conflict, "workflow_reserved", "the workflow name %s is reserved for rollouts", name).
+		WithHint("use %s or POST /v1/rollouts", job.Mention("rollout start"))
 }
 
 // NewRolloutSpec is like NewRunSpecWithin, for the generated workflow of a rollout. The run uses the

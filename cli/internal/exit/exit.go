@@ -33,8 +33,6 @@ type Error struct {
 	Code    int
 	Message string
 	Hint    string
-	// Verbatim is set if Message names the command that was typed, so --namespace must not be added to it.
-	Verbatim bool
 }
 
 // Error returns Message.
@@ -49,12 +47,6 @@ func Usagef(format string, args ...any) *Error {
 // empty.
 func Failuref(hint, format string, args ...any) *Error {
 	return &Error{Code: Failure, Message: fmt.Sprintf(format, args...), Hint: hint}
-}
-
-// AsVerbatim sets Verbatim and returns e.
-func (e *Error) AsVerbatim() *Error {
-	e.Verbatim = true
-	return e
 }
 
 // WithHint sets the hint and returns e.

@@ -136,7 +136,7 @@ func (c *copier) applyOfflinePolicy(ctx context.Context) (skip bool, _ error) {
 // error that explains how to enable file transfers on the agent. Otherwise, it returns err.
 func (c *copier) addErrorHint(err error) error {
 	if hasKind(err, "no_handler") {
-		return exit.Failuref("start the agent with `orrery agent start --file DIR`", "agent %s does not have file transfers enabled", c.agentID)
+		return exit.Failuref("restart the agent with --file DIR", "agent %s does not have file transfers enabled", c.agentID)
 	}
 	return err
 }

@@ -122,15 +122,29 @@ func (p *plan) report(r ref, locate func(job.FieldError) string, err error) erro
 		p.problems.add(locate(f), fmt.Sprintf("%s: %s", r, message))
 	}
 	if len(problem.Errors) == 0 {
+		hint := p.hintText(r, job.Advice{Text: problem.Hint, Parts: problem.HintParts})
 		if problem.Code == "namespace_not_found" {
-			problem.Hint = `define it in a document with "kind: namespace"`
+			hint = `define it in a document with "kind: namespace"`
 		}
-		p.problems.add(locate(job.FieldError{}), strings.TrimSuffix(fmt.Sprintf("%s: %s; %s", r, problem.Detail, problem.Hint), "; "))
+		p.problems.add(locate(job.FieldError{}), strings.TrimSuffix(fmt.Sprintf("%s: %s; %s", r, problem.Detail, hint), "; "))
 	}
 	if errors.Is(err, errLockout) { // every later request would be denied
 		return p.problemsError()
 	}
 	return nil
+}
+
+// hintText returns a hint whose commands name the resource's namespace, which may differ from the caller's.
+func (p *plan) hintText(r ref, hint job.Advice) string {
+	if r.namespace == "" && p.caller.Namespace == "" {
+		return hint.Text
+	}
+	return hint.MentionsIn(r.namespace).Render(func(action job.Action) string {
+		if action.Namespace == "" {
+			action = action.In(r.namespace)
+		}
+		return action.AsCommand().Text
+	})
 }
 
 // matchesExport reports whether the document only repeats what is stored. Such a document is not
@@ -195,8 +209,10 @@ func (p *plan) save(ctx context.Context, d *document) (err error) {
 		return err
 	}
 	if inOtherSet := owner != "" && owner != p.set; inOtherSet && p.set != "" && !p.request.TakeOver {
-		return conflictf("the set %s manages it; use another name, or move it with `orrery apply -f FILE --set %s --take-over` "+
-			"(if you have no file, copy only this definition from `orrery export`)", p.describeSet(owner), p.request.Set)
+		takeOver := job.Mention("apply -f FILE --set " + p.request.Set + " --take-over").MentionsIn(p.caller.Namespace)
+		export := job.Mention("export").MentionsIn(d.namespace)
+		return conflictf("the set %s manages it; use another name, or move it with %s "+
+			"(if you have no file, copy only this definition from %s)", p.describeSet(owner), takeOver, export)
 	}
 	if name := omittedRetention(before, d.fields); name != "" {
 		return conflictf("omitting %s would reset it, which can delete stored data; add its current value, or set it to null to reset it", name)

@@ -85,7 +85,7 @@ func (p *plan) checkPrunable(ctx context.Context, t *Target, r ref) error {
 		return conflictf("removing its %s field can delete finished jobs or other data; first apply it with \"%s: null\"", retention, retention)
 	case r.kind == kindType:
 		if row := m.Type(r.key()); row != nil && row.Paused {
-			return conflictf("it is paused, and deleting it would start its jobs; first resume it with `orrery type resume`")
+			return conflictf("it is paused, and deleting it would start its jobs; first resume it with %s", job.ActionResumeType.On(r.name).In(r.namespace).AsCommand())
 		}
 	case r.kind == kindNamespace && r != defaultNamespace && !p.asViewer:
 		return checkNamespaceUnused(m, r.name)

@@ -118,7 +118,7 @@ func (h *Handler) putChannel(x *rest.Exchange, body rest.Body[job.ChannelSpec]) 
 func (h *Handler) checkSecretsExist(namespace string, s *model.ChannelSpec) error {
 	for _, f := range []struct{ pointer, name string }{{"/url_secret", s.URLSecret}, {"/signing_secret", s.SigningSecret}, {"/password_secret", s.PasswordSecret}, {"/routing_key_secret", s.RoutingKeySecret}} {
 		if f.name != "" && h.Machine.Secret(model.KeyOf(namespace, f.name)) == nil {
-			return rest.InvalidField("invalid_value", f.pointer, "names a secret that does not exist; create it with `orrery secret set`")
+			return rest.InvalidField("invalid_value", f.pointer, "names a secret that does not exist; create it with "+job.Mention("secret set").MentionsIn(namespace).Text)
 		}
 	}
 	return nil

@@ -179,7 +179,7 @@ func (h *Handler) checkWorkflows(x *rest.Exchange, req *request) error {
 		}
 		if !d.CanRunPerTarget() {
 			return rest.InvalidField("invalid_value", "/workflow", fmt.Sprintf(
-				"has its own agents step, so it is already a rollout; start it with `orrery workflow run %s`", req.Workflow))
+				"has its own agents step, so it is already a rollout; start it with %s", job.Mention("workflow run "+req.Workflow).MentionsIn(x.Namespace)))
 		}
 	}
 	if req.healthWorkflow == "" {

@@ -245,7 +245,7 @@ func (h *Handler) identifyDelivery(namespace string, hook *workflow.WebhookTrigg
 	values, err := h.SecretKeys.Values(h.Machine, namespace, hook.SecretName)
 	if err != nil {
 		return webhook.Delivery{}, job.Errorf(job.Unavailable, "no_secret", "the webhook's secret does not exist, or this node cannot decrypt it").
-			WithHint("create it with `orrery secret set`, and start every node with the same --secrets-key-file")
+			WithHint("create it with %s, and start every node with the same --secrets-key-file", job.Mention("secret set"))
 	}
 	delivery, err := hook.Scheme.Verify([]byte(values[hook.SecretName]), header, body, h.Machine.Now().Time())
 	if err != nil {

@@ -191,7 +191,7 @@ func (k *Keyring) Decrypt(s *model.Secret) (string, error) {
 		}
 		value, err := x.aead.Open(nil, nil, s.Ciphertext, []byte(s.Key()))
 		if err != nil {
-			return "", fmt.Errorf("secret %s is damaged; set it again with `orrery secret set`", s.Name)
+			return "", fmt.Errorf("secret %s is damaged; set it again with %s", s.Name, job.Mention("secret set "+s.Name).MentionsIn(s.Namespace))
 		}
 		return string(value), nil
 	}
