@@ -1621,6 +1621,8 @@ var fieldDocs = map[string]string{
 
 	"api.TreeNode.detail": "A short text for people: an error, the reason for a wait, or the start of a result.",
 
+	"api.TreeNode.failed_step": "The name of the step that caused a job's error, if any.",
+
 	"api.TreeNode.started_at": "When the job or run was created, or when the step began.",
 
 	"api.TreeNode.finished_at": "When the job, run or step finished. Omitted if it has not.",
@@ -2399,11 +2401,13 @@ var fieldDocs = map[string]string{
 
 	"job.Advice.text": "The whole sentence.",
 
-	"job.Advice.parts": "The same sentence, split around its actions. Omitted if it has none.",
+	"job.Advice.parts": "The same sentence, split around its actions and commands. Omitted if it has none.",
 
 	"job.AdvicePart.text": "The part's wording. For an action, it is an HTTP request or a command line.",
 
 	"job.AdvicePart.action": "What the text stands for. A client can show it in its own way, such as with a button.",
+
+	"job.AdvicePart.command": "The arguments of an orrery command that has no equivalent action, and may be incomplete. It applies to the namespace of the request.",
 
 	"job.Capability.pin": "Whether a job that this handler has started can continue only on the same version.",
 

@@ -28,7 +28,7 @@ export interface components {
             subject?: string;
         };
         Advice: {
-            /** @description The same sentence, split around its actions. Omitted if it has none. */
+            /** @description The same sentence, split around its actions and commands. Omitted if it has none. */
             parts?: components["schemas"]["AdvicePart"][];
             /** @description The whole sentence. */
             text: string;
@@ -36,6 +36,8 @@ export interface components {
         AdvicePart: {
             /** @description What the text stands for. A client can show it in its own way, such as with a button. */
             action?: components["schemas"]["Action"];
+            /** @description The arguments of an orrery command that has no equivalent action, and may be incomplete. It applies to the namespace of the request. */
+            command?: string[];
             /** @description The part's wording. For an action, it is an HTTP request or a command line. */
             text: string;
         };
@@ -3809,7 +3811,7 @@ export interface components {
         Reason: {
             /** @description Classifies the reason, such as queue_paused or finished. Later versions may add kinds. */
             kind: string;
-            /** @description The same sentence, split around its actions. Omitted if it has none. */
+            /** @description The same sentence, split around its actions and commands. Omitted if it has none. */
             parts?: components["schemas"]["AdvicePart"][];
             /** @description The other resource that the reason is about, if any, such as the paused queue. */
             subject?: components["schemas"]["Subject"];
@@ -5806,6 +5808,8 @@ export interface components {
             deleted?: boolean;
             /** @description A short text for people: an error, the reason for a wait, or the start of a result. */
             detail?: string;
+            /** @description The name of the step that caused a job's error, if any. */
+            failed_step?: string;
             /**
              * Format: date-time
              * @description When the job, run or step finished. Omitted if it has not.

@@ -31,7 +31,7 @@ class Action(Record):
 
 class Advice(Record):
     parts: list[AdvicePart]
-    """The same sentence, split around its actions. Omitted if it has none."""
+    """The same sentence, split around its actions and commands. Omitted if it has none."""
     text: str
     """The whole sentence."""
 
@@ -39,6 +39,9 @@ class Advice(Record):
 class AdvicePart(Record):
     action: Action | None
     """What the text stands for. A client can show it in its own way, such as with a button."""
+    command: list[str]
+    """The arguments of an orrery command that has no equivalent action, and may be incomplete. It applies
+    to the namespace of the request."""
     text: str
     """The part's wording. For an action, it is an HTTP request or a command line."""
 
@@ -928,7 +931,7 @@ class Reason(Record):
     kind: str
     """Classifies the reason, such as queue_paused or finished. Later versions may add kinds."""
     parts: list[AdvicePart]
-    """The same sentence, split around its actions. Omitted if it has none."""
+    """The same sentence, split around its actions and commands. Omitted if it has none."""
     subject: Subject | None
     """The other resource that the reason is about, if any, such as the paused queue."""
     text: str
