@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
@@ -43,7 +44,7 @@ func actionCases() []actionCase {
 	return []actionCase{
 		{action: job.ActionListJobs.Action().With("state", "failed").With("type", "flaky").With("queue", "default"), setup: failedJob, want: "flaky"},
 		{action: job.ActionShowJob.On(1), setup: delayedJob, want: "scheduled"},
-		{action: job.ActionExplainJob.On(1), setup: delayedJob, want: "scheduled for later"},
+		{action: job.ActionExplainJob.On(1), setup: delayedJob, want: string(api.ReasonNotDue)},
 		{action: job.ActionWaitForJob.On(1), setup: "job submit ok", want: "done"},
 		{action: job.ActionPromoteJob.On(1), setup: delayedJob, check: "job show 1", want: `"state":"completed"`},
 		{action: job.ActionResumeJob.On(1), setup: "job submit ok --delay 3s; job pause 1", check: "job show 1", want: `"state":"completed"`},
