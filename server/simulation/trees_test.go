@@ -211,6 +211,31 @@ func (r *treeRun) exhaustQuotas() {
 	r.must(http.MethodPut, "/v1/namespaces/default/quotas", "{}")
 }
 
+// The random trees reach this state only at a few of their boundaries.
+func TestRetryKeepsCompletedChildrenOfUnfinishedStep(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := &treeRun{episode: newEpisode(t, 0), slots: 8}
+		r.startCluster(1)
+		defer r.stop()
+		r.startTreeAgent()
+		r.must(http.MethodPost, "/v1/jobs", `{"type": "conformance.steps", "payload": {"steps": [
+			{"name": "s", "map": [{"type": "conformance.steps", "payload": {}},
+				{"type": "conformance.steps", "payload": {"steps": [{"name": "w", "signal": "go"}]}}]}]}}`)
+		for _, action := range []string{"1/cancel", "1/retry", "3/signals/go"} {
+			time.Sleep(time.Second)
+			r.must(http.MethodPost, "/v1/jobs/"+action, "")
+		}
+		var parent, first job.Job
+		r.get("", "/v1/jobs/1?wait=1m", &parent)
+		r.get("", "/v1/jobs/2", &first)
+		if parent.State != job.Completed || len(first.Attempts) != 1 {
+			t.Errorf("the parent is %s and its first child has %d attempts, want completed and 1", parent.State, len(first.Attempts))
+		}
+		r.checkState()
+	})
+}
+
 // A retried parent waits for a run that an operator has resumed, and cancels it like any other child.
 func TestRetryAdoptsResumedRun(t *testing.T) {
 	t.Parallel()

@@ -331,7 +331,7 @@ func (d *DefinitionCache) since(name model.Key) job.ID {
 	},
 	{
 		name: "child-rerun", removedSafeguard: "a retry of a parent reruns the children that completed",
-		testPackage: "./server/simulation", testNamePrefix: "TestRandomTrees",
+		testPackage: "./server/simulation", testNamePrefix: "TestRetryKeepsCompletedChildren",
 		sourceEdits: []sourceEdit{{"fsm/internal/apply/children/start.go", "old != nil && old.State == job.Completed", "!MUTATED && old != nil && old.State == job.Completed"}},
 	},
 	{
