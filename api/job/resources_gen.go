@@ -716,6 +716,8 @@ type Job struct {
 	Tick Time `json:"tick,omitempty,omitzero"`
 	// RunStep is the workflow step that the job executes. Omitted if the job is not part of a run.
 	RunStep *StepRef `json:"run_step,omitempty"`
+	// Workflow is the workflow that run_step belongs to. Omitted for the steps of a rollout.
+	Workflow string `json:"workflow,omitempty"`
 	// Parent is the durable step that created the job and waits for it. Omitted if there is none.
 	Parent *Parent `json:"parent,omitempty"`
 	// CallbackOf is the batch that created this job as a callback.

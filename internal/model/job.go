@@ -201,6 +201,8 @@ type Job struct {
 	Tick job.Time `json:"tick,omitempty,omitzero" msg:"tk,omitempty"`
 	// RunStep is the workflow step that the job executes. Omitted if the job is not part of a run.
 	RunStep *job.StepRef `json:"run_step,omitempty" msg:"of,omitempty"`
+	// Workflow is the workflow that run_step belongs to. Omitted for the steps of a rollout.
+	Workflow string `json:"workflow,omitempty" msg:"wo,omitempty"`
 	// Parent is the durable step that created the job and waits for it. Omitted if there is none.
 	Parent *job.Parent `json:"parent,omitempty" msg:"pa,omitempty"`
 	// CallbackOf is the batch that created this job as a callback.

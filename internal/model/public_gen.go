@@ -567,6 +567,7 @@ func (r *Job) publicValue() job.Job {
 		Schedule:        r.Schedule,
 		Tick:            r.Tick,
 		RunStep:         r.RunStep,
+		Workflow:        r.Workflow,
 		Parent:          r.Parent,
 		CallbackOf:      r.CallbackOf,
 		Checkpoint:      r.Checkpoint.Public(),

@@ -457,6 +457,8 @@ var fieldDocs = map[string]string{
 
 	"job.Job.run_step": "The workflow step that the job executes. Omitted if the job is not part of a run.",
 
+	"job.Job.workflow": "The workflow that run_step belongs to. Omitted for the steps of a rollout.",
+
 	"job.Job.parent": "The durable step that created the job and waits for it. Omitted if there is none.",
 
 	"job.Job.callback_of": "The batch that created this job as a callback.",

@@ -230,6 +230,9 @@ func (a *SubmissionApplier) InsertJob(c *command.Submit, predecessor job.ID, run
 	if run != nil {
 		j.Schedule = run.Schedule
 		j.Tick = run.Tick
+		if !model.IsGeneratedWorkflow(run.Workflow) {
+			j.Workflow = run.Workflow
+		}
 	}
 	if j.IdempotencyKey != "" {
 		a.keys.Put(a.NamespacedKey(j.IdempotencyKey), j.ID, c.BodyHash)
