@@ -109,6 +109,7 @@ function Input({ schema: s, value, onChange, id, about, invalid, required }) {
   const common = { id, "aria-describedby": about, "aria-invalid": invalid || undefined, required };
   // Keep a secret out of the browser's form history and away from its spelling service.
   if (s.format === "password") Object.assign(common, { spellcheck: false, autocomplete: "off" });
+  if (s.format === "code") Object.assign(common, { spellcheck: false, autocapitalize: "off", class: "code" });
   const set = (/** @type {FieldEvent} */ e) => onChange(e.target.value === "" ? undefined : e.target.value);
   if (s.enum) {
     return html`<select
@@ -144,7 +145,7 @@ function Input({ schema: s, value, onChange, id, about, invalid, required }) {
   }
   if (type === "string") {
     const example = s.examples?.[0];
-    const long = (s.maxLength ?? 0) > 300 || String(value ?? "").includes("\n");
+    const long = s.format === "code" || (s.maxLength ?? 0) > 300 || String(value ?? "").includes("\n");
     if (long) return html`<textarea ...${common} rows="3" value=${value ?? ""} onInput=${set}></textarea>`;
     return html`<input
       ...${common}

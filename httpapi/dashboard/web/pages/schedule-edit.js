@@ -12,6 +12,7 @@ import { toast } from "../lib/toast.js";
 import { Time } from "../lib/format.js";
 import { Link } from "../lib/link.js";
 import { Calendar } from "./schedule-calendar.js";
+import { CommandFields } from "./schedule-command.js";
 import { useUnsavedChanges } from "../lib/unsaved.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
@@ -23,6 +24,7 @@ import { useUnsavedChanges } from "../lib/unsaved.js";
 
 /** The most commonly used job fields. The others are listed under "More job options". */
 const commonTemplateFields = ["type", "payload", "queue", "max_attempts", "timeout"];
+const commonCommandFields = ["max_attempts", "timeout"];
 
 /** A schedule that starts a workflow has these fields instead of a job template. */
 const workflowFields = ["workflow", "input"];
@@ -68,7 +70,11 @@ function Form({ name, body: before, revision, schemas }) {
   const [to, setTo] = useState(name ?? "");
   const [body, setBody] = useState(before);
   const [problem, setProblem] = useState(/** @type {Problem | null} */ (null));
-  const [runs, setRuns] = useState(!!before.workflow);
+  const isCommand = !name || before.template?.type === "exec";
+  const [target, setTarget] = useState(before.workflow ? "Workflow" : isCommand ? "Command" : "Job");
+  const runs = target === "Workflow";
+  const commonFields = target === "Command" ? commonCommandFields : commonTemplateFields;
+  const omittedFields = ["type", "payload_bytes", ...commonFields];
   const { template, workflow, input, ...times } = body;
   const meant = runs ? { ...times, workflow, input } : { ...times, template };
   const markSaved = useUnsavedChanges(to !== (name ?? "") || JSON.stringify(body) !== JSON.stringify(before));
@@ -95,6 +101,7 @@ function Form({ name, body: before, revision, schemas }) {
       <${Card} title="Schedule">
         <div class="fields">
           ${!name && html`<${SchemaField} schema=${{ type: "string", examples: ["nightly-backup"] }} name="Name" required value=${to} onChange=${(/** @type {string} */ v) => setTo(v ?? "")} />`}
+          <${SchemaField} schema=${{ type: "string" }} name="Description" pointer="/description" errors=${errors} value=${body.description} onChange=${set("description")} />
           <${SchemaField}
             schema=${{ type: "array", items: { type: "string" }, description: "A cron expression with 5 or 6 fields, or a shorthand such as @daily, @every 90s or @at 2027-01-31T08:00:00Z. Enter one per line." }}
             name="Cron expression"
@@ -109,9 +116,9 @@ function Form({ name, body: before, revision, schemas }) {
           </div>
           <${SchemaField} schema=${{ type: "string", description: "The time zone in which the expressions are evaluated, such as Europe/Berlin." }} name="Time zone" pointer="/timezone" errors=${errors} value=${body.timezone} onChange=${set("timezone")} />
           <div class="tabs" role="group" aria-label="Schedule target">
-            <button type="button" aria-pressed=${!runs} onClick=${() => setRuns(false)}>Job</button>
-            <button type="button" aria-pressed=${runs} onClick=${() => setRuns(true)}>Workflow</button>
+            ${["Command", "Job", "Workflow"].map((t) => html`<button type="button" aria-pressed=${t === target} onClick=${() => setTarget(t)}>${t}</button>`)}
           </div>
+          ${target === "Command" && html`<${CommandFields} value=${template} saved=${before.template} local=${!!body.agent} errors=${errors} onChange=${set("template")} />`}
           ${
             runs
               ? html`<${SchemaField}
@@ -121,7 +128,7 @@ function Form({ name, body: before, revision, schemas }) {
                   onChange=${setBody}
                 />`
               : html`<${SchemaField}
-                  schema=${pickProperties(schemas[1], (n) => commonTemplateFields.includes(n))}
+                  schema=${pickProperties(schemas[1], (n) => commonFields.includes(n))}
                   pointer="/template"
                   errors=${errors}
                   value=${body.template}
@@ -130,11 +137,11 @@ function Form({ name, body: before, revision, schemas }) {
           }
           <details class="more">
             <summary>More schedule options</summary>
-            <${SchemaField} schema=${pickProperties(schemas[0], (n) => !["expressions", "timezone", "template", ...workflowFields].includes(n))} errors=${errors} value=${body} onChange=${setBody} />
+            <${SchemaField} schema=${pickProperties(schemas[0], (n) => !["description", "expressions", "timezone", "template", ...workflowFields].includes(n))} errors=${errors} value=${body} onChange=${setBody} />
           </details>
           <details class="more" hidden=${runs}>
             <summary>More job options</summary>
-            <${SchemaField} schema=${pickProperties(schemas[1], (n) => !commonTemplateFields.includes(n) && n !== "payload_bytes")} pointer="/template" errors=${errors} value=${body.template} onChange=${set("template")} />
+            <${SchemaField} schema=${pickProperties(schemas[1], (n) => !omittedFields.includes(n))} pointer="/template" errors=${errors} value=${body.template} onChange=${set("template")} />
           </details>
           ${problem && html`<${ErrorMessage} error=${problem} />`}
           <div class="actions">
