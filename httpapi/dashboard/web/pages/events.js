@@ -10,6 +10,7 @@ import { ErrorMessage, PageHeader } from "../lib/components.js";
 import { isGenerated } from "./run-start.js";
 import { table } from "../lib/table.js";
 import { TextWithTimes, Time } from "../lib/format.js";
+import { jobTitle } from "../lib/job-title.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 
@@ -179,7 +180,12 @@ export default function Events({ query }) {
           width: "1fr",
           cell: (e) => html`<a href=${eventLink(e)}>${subjectName(e.subject)}</a>`,
         },
-        { title: "Job type", width: "1fr", wide: true, cell: (e) => e.job_type },
+        {
+          title: "Job type",
+          width: "1fr",
+          wide: true,
+          cell: (e) => e.job_type && jobTitle({ ...e, type: e.job_type }),
+        },
         {
           title: "Detail",
           width: "2fr",

@@ -7,6 +7,7 @@ import { Actions } from "../lib/action.js";
 import { path } from "../lib/api.js";
 import { JsonView } from "../lib/json-view.js";
 import { useResource } from "../lib/resource.js";
+import { jobTitle } from "../lib/job-title.js";
 import { link } from "../lib/router.js";
 import { Card, DetailList, PageHeader, loaded, Loading, StateBadge } from "../lib/components.js";
 import { formatBytes, formatDuration, now, Time } from "../lib/format.js";
@@ -46,8 +47,10 @@ function JobPage({ job }) {
     watch: [`job:${job.id}`],
     every: 5000,
   });
+  const attempts = h(Attempts, { job });
+  const logFirst = job.type === "exec"; // a command's output explains its failure
   return html`<${PageHeader}
-      title=${html`${job.type} <span class="dim">#${job.id}</span> <${StateBadge} of=${job.state} />`}
+      title=${html`${jobTitle(job)} <span class="dim">#${job.id}</span> <${StateBadge} of=${job.state} />`}
       note=${html`Queue <${Link} href=${link("jobs", { filter: `queue=${job.queue}` })}>${job.queue}</>, created${" "}
         <${Time}
           at=${job.created_at}
@@ -59,8 +62,9 @@ function JobPage({ job }) {
     <${Progress} job=${job} />
     ${!fine && html`<${Explanation} job=${job} why=${why} />`}
     <${Steps} key=${job.id} job=${job} />
-    <${Attempts} job=${job} />
+    ${!logFirst && attempts}
     ${job.trimmed ? html`<${TrimmedNotice} />` : html`<${Log} job=${job} feed=${feed} attempt=${attempt} onAttempt=${setAttempt} />`}
+    ${logFirst && attempts}
     <div class="cards">
       ${!job.trimmed && html`<${Payload} title="Payload" job=${job} part="payload" />`}
       ${(job.result !== undefined || job.result_bytes) && html`<${Payload} title="Result" job=${job} part="result" />`}
@@ -163,6 +167,7 @@ function Details({ job }) {
   return html`<${Card} title="Details" actions=${actions}>
     <${DetailList}
       of=${[
+        jobTitle(job) !== job.type && ["Type", job.type],
         ["Created", html`<${Time} at=${job.created_at} />`],
         ["Created by", job.created_by],
         ["Last started", job.started_at && html`<${Time} at=${job.started_at} />`],

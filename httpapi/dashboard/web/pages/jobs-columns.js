@@ -2,6 +2,7 @@
 
 import { html, useState } from "../lib/ui.js";
 import { openDialog } from "../lib/dialog.js";
+import { jobTitle } from "../lib/job-title.js";
 import { link } from "../lib/router.js";
 import { StateBadge } from "../lib/components.js";
 import { Time, Elapsed, elapsed, formatDuration, parseDuration } from "../lib/format.js";
@@ -65,7 +66,12 @@ export const columns = [
     width: "6.5rem",
     cell: (j) => html`<${StateBadge} of=${j.paused ? "paused" : j.state} />`,
   },
-  { title: "Type", sort: (j) => j.type, width: "2fr", cell: (j) => j.type },
+  {
+    title: "Type",
+    sort: jobTitle,
+    width: "2fr",
+    cell: (j) => html`${jobTitle(j)}${jobTitle(j) !== j.type && html` <small>${j.type}</small>`}`,
+  },
   { title: "Queue", sort: (j) => j.queue, wide: true, cell: (j) => j.queue },
   { title: "Priority", sort: (j) => j.priority, width: "4rem", wide: true, end: true, cell: (j) => j.priority },
   { title: "Agent", sort: (j) => j.agent, wide: true, cell: (j) => j.agent },
