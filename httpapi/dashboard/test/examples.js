@@ -74,6 +74,7 @@ export async function makeExamples(api, text) {
     "workflows/:name/edit": ["workflows/greet/edit"],
     "runs/:id": [`runs/${run.id}?step=each`, `runs/${rollout.id}`],
     "artifacts/:digest": [`artifacts/${artifact}`],
+    schedules: ["schedules", "schedules?view=timeline"],
     "schedules/:name": ["schedules/nightly"],
     "schedules/:name/edit": ["schedules/nightly/edit"],
     "queues/:name": ["queues/held"],

@@ -42,6 +42,14 @@ steps:
   - {id: production, needs: [approve], job: deploy}
 `;
 
+/** A script that gets slower each time, and fails the eighth time. */
+const dumpDatabase = `#!/bin/sh
+echo >>dumps
+n=$(wc -l <dumps)
+for table in customers products orders; do echo "dumping table $table"; sleep 0.$n; done
+[ $n -lt 8 ] || { echo "pg_dump: error: could not write to file: No space left on device" >&2; exit 1; }
+`;
+
 const [cluster, browser] = await Promise.all([startCluster(), openBrowser()]);
 try {
   const [url, source] = [cluster.nodes[0]?.url ?? "", mkdtempSync(join(cluster.data, "history-"))];
@@ -70,12 +78,20 @@ try {
     type: "invoice.render",
     payload: { order: 7312, ms: 1500, fails: 2, error: "storage: 503 Service Unavailable" },
   });
-  await api("PUT", "/v1/schedules/invoices", {
-    expressions: ["0 8-18/2 * * mon-fri"],
+  writeFileSync(join(cluster.data, "dump-database"), dumpDatabase, { mode: 0o700 });
+  await api("PUT", "/v1/schedules/backup", {
+    description: "Nightly dump of the shop's database",
+    expressions: ["30 3 * * *"],
     timezone: "Asia/Tokyo",
-    template: { type: "invoice.render" },
+    overlap: "skip",
+    template: {
+      type: "exec",
+      requires: "id=web-1",
+      max_attempts: 1,
+      payload: { argv: ["sh", "-c", "./dump-database shop --to /var/backups --keep 14"], dir: cluster.data },
+    },
   });
-  await api("POST", "/v1/schedules/invoices/run");
+  await api("POST", "/v1/schedules/backup/backfill", { from: new Date(Date.now() - 8 * 86_400_000).toISOString() });
   await api("PUT", "/v1/limits/smtp", { concurrency: 5, description: "The mail relay" });
   await api("PUT", "/v1/agents/web-1/twin/desired", { log_level: "debug" });
   await api("POST", "/v1/rollouts", { match: "group=web", batch: ["1"], command: ["echo", "installed"] });
@@ -98,7 +114,7 @@ try {
     jobs: job.id,
     workflows: "release",
     runs: run.id,
-    schedules: "invoices",
+    schedules: "backup",
     queues: "default",
     types: "invoice.render?since=7d",
     limits: "smtp",

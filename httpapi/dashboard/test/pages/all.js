@@ -54,7 +54,7 @@ export async function keep_markup_as_text_and_fit_a_phone_in_both_directions({ p
   // pass the escaping check without being tested. The regular expression below matches the exempt
   // pages, which show only names and numbers or keep the markup inside form fields.
   const without =
-    /^(runs|schedules|queues|types|cluster|quotas|enrollment|secrets|alerts|audit|\w+\/new|schedules\/\w+\/edit)$/;
+    /^(runs|schedules\?view=timeline|queues|types|cluster|quotas|enrollment|secrets|alerts|audit|\w+\/new|schedules\/\w+\/edit)$/;
   await page.setViewportSize({ width: 360, height: 740 });
   const tooWide = [];
   for (const path of await makeExamples(api, markup)) {

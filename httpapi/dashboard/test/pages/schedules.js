@@ -1,6 +1,7 @@
 // Tests of the schedule pages.
 
 import assert from "node:assert/strict";
+import { until } from "../harness.js";
 
 /** @typedef {import("../pages.test.js").Tools} Tools */
 
@@ -10,6 +11,7 @@ export async function schedule_of_jobs({ page, api, visit, expectText, runAction
   await page.getByLabel("Name *").fill("new"); // this name collides with the form's own route, schedules/new
   await page.getByLabel(/^Cron expression/).fill("0 9 * * mon-fri");
   await expectText("at 09:00 Monday through Friday");
+  await button("Job").click();
   await page.getByLabel(/^type/).fill("echo");
   await button("Save").click();
   await page.locator(".calendar .fires").first().waitFor();
@@ -85,4 +87,124 @@ export async function schedule_shows_whether_the_backup_succeeded({ page, api, v
   await api("POST", at + "/run");
   await state("active");
   await api("DELETE", at);
+}
+
+/**
+ * Returns a schedule like those that `orrery import crontab` writes. It never fires during a test.
+ * @param {string} command
+ * @param {string} [requires]
+ */
+const cronEntry = (command, requires) => ({
+  expressions: ["@every 2h"],
+  template: { type: "exec", requires, max_attempts: 1, payload: { argv: ["/bin/sh", "-c", command] } },
+});
+
+/** @param {Tools} t */
+export async function a_failed_command_is_found_by_name_and_shows_its_output({ page, api, visit, button, expectText }) {
+  const backup = cronEntry("echo $((6 * 7)) tables; echo disk' 'full >&2; exit 1");
+  await api("PUT", "/v1/schedules/backup", { ...backup, description: "Dumps the shop" });
+  await api("PUT", "/v1/schedules/rotate", cronEntry("logrotate app.conf", "host=web1"));
+  const job = await api("POST", "/v1/schedules/backup/run");
+  const listsOnly = (/** @type {string} */ name) =>
+    until(async () => (await page.locator(".rows a").allInnerTexts()).join() === name);
+  for (const filter of ["app.conf", "web1"]) {
+    await visit("schedules?filter=" + filter);
+    await listsOnly("rotate");
+    await page.getByRole("row", { name: "logrotate app.conf web1" }).waitFor();
+  }
+  await button("Clear filter").click();
+  await button("Failing").click();
+  await listsOnly("backup");
+  await expectText("Dumps the shop");
+  await page.locator('[data-label="Duration"]', { hasText: /\d m?s/ }).waitFor();
+
+  await button("Timeline").click();
+  await page
+    .getByRole("group", { name: /1 failed.*1 planned/ })
+    .getByRole("link", { name: "1 failed" })
+    .click();
+  await page.getByRole("heading", { name: `backup #${job.id}` }).waitFor();
+  await page.getByRole("log").getByText("42 tables").waitFor();
+  await visit("jobs");
+  await page.getByRole("gridcell", { name: "backup exec" }).waitFor();
+
+  await visit("schedules/backup");
+  await page.reload(); // loads the health report again
+  await page.getByRole("log").getByText("42 tables").waitFor();
+  assert.equal(await page.locator("main > :not(.last-output)", { hasText: "disk full" }).count(), 1);
+}
+
+/** @param {Tools} t */
+export async function a_workflow_schedule_shows_the_output_of_its_failed_step({ page, api, visit }) {
+  const steps = [{ id: "dump", job: "exec", max_attempts: 1, with: { argv: ["sh", "-c", "echo dumping; exit 1"] } }];
+  await api("PUT", "/v1/workflows/backup", { workflow: "backup", steps });
+  await api("PUT", "/v1/schedules/nightly", { expressions: ["@every 2h"], workflow: "backup" });
+  await api("POST", "/v1/schedules/nightly/run");
+  await visit("schedules/nightly");
+  await page.getByRole("log").getByText("dumping").waitFor();
+  await page.getByRole("heading", { name: "Last output" }).getByRole("link").click();
+  await page.getByRole("heading", { name: "backup/dump" }).waitFor();
+}
+
+/** @param {Tools} t */
+export async function maintenance_leaves_earlier_pauses_alone({ page, api, visit, runAction, expectText }) {
+  for (const [name, host] of Object.entries({ a: "db1", b: "db1", c: "web1" }))
+    await api("PUT", "/v1/schedules/" + name, cronEntry("true", "host=" + host));
+  await api("POST", "/v1/schedules/a/pause");
+  const paused = async () =>
+    (await api("GET", "/v1/schedules?state=paused")).schedules.map((/** @type {any} */ s) => s.name);
+  await visit("schedules?filter=host%3Ddb1");
+  await runAction("Pause matching", { Reason: "new disks" });
+  await expectText("new disks");
+  assert.deepEqual(await paused(), ["a", "b"]);
+  await runAction("End maintenance", {});
+  await expectText("1 schedule resumed");
+  await expectText("Still paused: a");
+  assert.deepEqual(await paused(), ["a"]);
+
+  await visit("schedules");
+  await page.getByLabel("Select c").check();
+  await runAction("Pause selected", { "Resume after": "1h" });
+  await expectText("The pause ends at");
+  assert.deepEqual(await paused(), ["a", "c"]);
+}
+
+/** @param {Tools} t */
+export async function the_command_field_keeps_the_rest_of_an_entry({ page, api, visit, button, state }) {
+  const [command, host] = [page.getByLabel("Command *"), page.getByLabel("Host", { exact: true })];
+  const at = "/v1/schedules/entry";
+  const save = async () => {
+    await button("Save").click();
+    await state("active");
+    return (await api("GET", at)).template;
+  };
+  await visit("schedules/new");
+  await page.getByLabel("Name *").fill("entry");
+  await page.getByLabel(/^Cron expression/).fill("@every 2h");
+  await command.fill("ls | wc -l");
+  await host.pressSequentially("db1");
+  const created = await save();
+  assert.deepEqual([created.payload, created.requires], [{ argv: ["/bin/sh", "-c", "ls | wc -l"] }, "host=db1"]);
+
+  const payload = {
+    argv: ["/bin/bash", "-c", `psql "$DB"`],
+    user: "postgres",
+    env: { DB: "shop" },
+    stdin: "vacuum;\n",
+    keep_background: true,
+  };
+  const imported = (await api("PATCH", at, { template: { payload, expires_in: "5m" } })).template;
+  await visit("schedules/entry/edit");
+  assert.deepEqual([await command.inputValue(), await host.inputValue()], [`psql "$DB"`, "db1"]);
+  await command.fill("");
+  await command.fill("psql -q");
+  assert.deepEqual(await save(), { ...imported, payload: { ...payload, argv: ["/bin/bash", "-c", "psql -q"] } });
+
+  const template = { payload: { argv: ["python3", "-c", "print(1)"] }, requires: "host=db1,rack=2" };
+  const direct = (await api("PATCH", at, { template })).template;
+  await visit("schedules/entry/edit");
+  assert.equal(await page.getByLabel("Agent selector").inputValue(), template.requires);
+  await command.fill("a change that is undone");
+  await command.fill("python3 -c 'print(1)'");
+  assert.deepEqual(await save(), direct);
 }

@@ -79,6 +79,8 @@ export function LinkedProblem() {
   const here = currentRoute.value;
   const found = currentReport()?.conditions.find((c) => {
     const { path, query } = parseRoute(pageOf(c));
+    // A failing schedule links to its own page or to that of a job or run, which already show the error.
+    if (c.kind === "schedule_failing") return false;
     return c.error && path === here.path && query["filter"] === here.query["filter"];
   });
   if (!found) return null;

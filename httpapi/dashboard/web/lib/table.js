@@ -14,6 +14,8 @@ import { fieldOf } from "./json.js";
  * @typedef {object} Column
  * @property {string} title
  * @property {(row: Row) => Children} cell
+ * @property {(row: Row) => Children} [note]  Returns the cell's second line, which makes every row taller.
+ * @property {Children} [head]  The content to show instead of the title.
  * @property {(row: Row) => string | number | null | undefined} [sort]  Returns the value to sort by. If it is
  *   omitted, the column is not sortable.
  * @property {string} [width]  A CSS grid track size, such as "7rem" or "2fr". The default is "1fr".
@@ -23,6 +25,7 @@ import { fieldOf } from "./json.js";
 
 /** The heights of a row in pixels. They must match .row in style.css. */
 const [lineHeight, cardHeight] = [36, 76];
+const noteHeight = 18;
 
 /** On a narrow screen, each row is a card with three lines. */
 const narrowScreen = matchMedia("(max-width: 760px)");
@@ -43,6 +46,10 @@ addEventListener("keydown", (e) => {
 
 /** @param {Column<never>} c */
 const cellClass = (c) => cx(c.end && "end", c.wide && "wide", c.wide && /^[2-9]fr$/.test(c.width ?? "") && "long");
+
+/** @param {Children} note */
+const renderNote = (note) =>
+  html`<small class="note" title=${typeof note === "string" ? note : undefined}>${note}</small>`;
 
 /** @param {string} [width] */
 const gridTrack = (width = "1fr") => (width.endsWith("fr") ? `minmax(0,${width})` : width);
@@ -80,7 +87,8 @@ function Table({ label, columns, rows: given, rowKey, onOpen, selected, onSelect
   const [view, setView] = useState({ top: 0, height: 800 });
   const [active, setActive] = useState(/** @type {string | null} */ (null));
   const id = useId();
-  const rowHeight = narrowScreen.matches ? cardHeight : lineHeight;
+  const hasNotes = columns.some((c) => c.note);
+  const rowHeight = (narrowScreen.matches ? cardHeight : lineHeight) + (hasNotes ? noteHeight : 0);
   const first = Math.max(0, Math.floor(view.top / rowHeight) - 5);
   const last = Math.min(rows.length, Math.ceil((view.top + view.height) / rowHeight) + 5);
 
@@ -150,10 +158,10 @@ function Table({ label, columns, rows: given, rowKey, onOpen, selected, onSelect
   const activeAt = rows.findIndex((r) => rowKey(r) === active);
   const header = (/** @type {Column<Row>} */ c) =>
     html`<span role="columnheader" aria-sort=${sort.direction(c)} class=${cx(c.end && "end", c.wide && "wide")}>
-      ${c.sort ? html`<button type="button" class="sort" aria-label=${"Sort by " + c.title} onClick=${() => sort.toggle(c)}>${c.title}</button>` : c.title}
+      ${c.sort ? html`<button type="button" class="sort" aria-label=${"Sort by " + c.title} onClick=${() => sort.toggle(c)}>${c.title}</button>` : (c.head ?? c.title)}
     </span>`;
   const grid = html`<div
-    class="table"
+    class=${cx("table", hasNotes && "has-notes")}
     role="grid"
     tabindex="0"
     aria-label=${label}
@@ -199,7 +207,7 @@ function Table({ label, columns, rows: given, rowKey, onOpen, selected, onSelect
                 />
               </span>`
             }
-            ${columns.map((c) => html`<span role="gridcell" class=${cellClass(c)} data-label=${c.title}>${c.cell(row)}</span>`)}
+            ${columns.map((c) => html`<span role="gridcell" class=${cellClass(c)} data-label=${c.title}>${c.cell(row)}${c.note && renderNote(c.note(row))}</span>`)}
           </div>`;
         })}
       </div>`

@@ -79,12 +79,13 @@ async function downloadLog(job, attempt) {
 
 /**
  * @param {object} props
+ * @param {import("../lib/ui.js").Children} [props.title]
  * @param {Api<"Job">} props.job
  * @param {import("./job-stream.js").JobStream & {earlier: (() => void) | null}} props.feed
  * @param {number} props.attempt  The attempt to show, or 0 for the latest attempt and any later ones.
  * @param {(attempt: number) => void} props.onAttempt
  */
-export function Log({ job, feed, attempt, onAttempt }) {
+export function Log({ title = "Log", job, feed, attempt, onAttempt }) {
   const [search, setSearch] = useState("");
   const [wrap, setWrap] = useState(() => loadPreference("log.wrap", true));
   const [follows, setFollows] = useState(true);
@@ -173,7 +174,7 @@ export function Log({ job, feed, attempt, onAttempt }) {
       <${Icon} name="terminal" />
     </button>
   </div>`;
-  return html`<${Card} title="Log" class="log-card" actions=${total > 0 && tools}>
+  return html`<${Card} title=${title} class="log-card" actions=${total > 0 && tools}>
     ${feed.error && html`<${ErrorMessage} error=${feed.error} />`}
     ${feed.loading && html`<${Loading} />`}
     ${

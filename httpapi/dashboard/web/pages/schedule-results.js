@@ -1,8 +1,8 @@
 // How a schedule's jobs or runs have ended.
 
 import { html } from "../lib/ui.js";
-import { Card, StateBadge } from "../lib/components.js";
-import { Time, formatCount, formatTime } from "../lib/format.js";
+import { Card } from "../lib/components.js";
+import { Time, formatDuration, formatTime, parseDuration } from "../lib/format.js";
 import { Link } from "../lib/link.js";
 import { link } from "../lib/router.js";
 import { table } from "../lib/table.js";
@@ -23,10 +23,13 @@ export function scheduleStatus({ state, overdue, overlap, outcomes }) {
 }
 
 /** @param {Result} r */
-const resultColor = (r) => (r.state === "completed" ? "good" : r.state === "cancelled" ? "quiet" : "bad");
+function resultColor({ state, warning }) {
+  if (state === "completed") return warning ? "waiting" : "good";
+  return state === "cancelled" ? "quiet" : "bad";
+}
 
-/** @param {{of: Result}} props */
-const ResultBadge = ({ of }) => html`<span class=${"state " + resultColor(of)}>${of.state.replace("_", " ")}</span>`;
+/** @param {Result} r */
+const resultText = (r) => r.state.replace("_", " ") + (r.warning ? " with a warning" : "");
 
 /**
  * Renders the latest result and its age. An earlier success is hidden while the latest job is unfinished.
@@ -35,9 +38,9 @@ const ResultBadge = ({ of }) => html`<span class=${"state " + resultColor(of)}>$
 export function LastResult({ schedule }) {
   const last = schedule.outcomes?.recent?.[0];
   const latestIsOpen = schedule.open_jobs?.some((id) => id === schedule.last_job);
-  if (latestIsOpen && !schedule.outcomes?.consecutive_failures) return html`<${StateBadge} of="unfinished" />`;
-  if (!last) return "–";
-  return html`<${ResultBadge} of=${last} /> <${Time} at=${last.finished_at} ago />`;
+  if (latestIsOpen && !schedule.outcomes?.consecutive_failures) return "unfinished";
+  if (!last) return "none yet";
+  return html`${resultText(last)} <${Time} at=${last.finished_at} ago />`;
 }
 
 /**
@@ -46,48 +49,54 @@ export function LastResult({ schedule }) {
  */
 export function ResultStrip({ schedule }) {
   const results = [...(schedule.outcomes?.recent ?? [])].reverse();
-  const label = results.map((r) => r.state).join(", ") || "no results";
+  const label = results.map(resultText).join(", ") || "no results";
   return html`<span class="result-strip" role="img" aria-label=${label}>
-    ${results.map((r) => html`<span class=${resultColor(r)} title=${`${formatTime(r.planned_at)}: ${r.state}`} />`)}
+    ${results.map((r) => html`<span class=${resultColor(r)} title=${`${formatTime(r.planned_at)}: ${resultText(r)}`} />`)}
   </span>`;
 }
 
-/** @param {Result} r */
-const resultLink = (r) =>
-  r.run
-    ? html`<${Link} href=${link(["runs", r.run])}>${r.run}</>`
-    : r.job && html`<${Link} href=${link(["jobs", r.job])}>${r.job}</>`;
+/**
+ * Returns the URL of a tick's or result's run or job, or "" if it has neither.
+ * @param {Pick<Result, "job" | "run">} work
+ */
+export const workLink = ({ job, run }) => (run ? link(["runs", run]) : job ? link(["jobs", job]) : "");
 
 /**
- * Renders the schedule's current failures and its recent results.
- * @param {{schedule: Api<"Schedule">}} props
+ * Renders the recent results, with a bar for the duration of each.
+ * @param {{results: Result[]}} props
  */
-export function Results({ schedule: { outcomes: o } }) {
-  if (!o?.recent) return null;
-  const success = o.last_success
-    ? html`<span>last success <${Time} at=${o.last_success.finished_at} ago /></span>`
-    : html`<span>no success yet</span>`;
-  const failing = html`<div class="card why bad">
-    <p>${formatCount(o.consecutive_failures, "failure")} since <${Time} at=${o.failing_since} />.</p>
-    ${o.last_error && html`<pre>${o.last_error}</pre>`}
-  </div>`;
-  return html`${o.consecutive_failures > 0 && failing}
-    <${Card} title="Recent results" class="holds-table" actions=${success}>
-      ${table({
-        label: "Recent results",
-        sortParam: "results-sort",
-        rows: o.recent,
-        rowKey: (r) => String(r.run ?? r.job ?? r.planned_at),
-        columns: [
-          {
-            title: "Scheduled for",
-            cell: (r) => html`<${Time} at=${r.planned_at} />${r.manual && " (on request)"}`,
-          },
-          { title: "Result", width: "6.5rem", cell: (r) => html`<${ResultBadge} of=${r} />` },
-          { title: "Finished", wide: true, cell: (r) => html`<${Time} at=${r.finished_at} />` },
-          { title: "Duration", width: "7rem", end: true, wide: true, cell: (r) => r.duration },
-          { title: "Job or run", width: "8.5rem", end: true, cell: resultLink },
-        ],
-      })}
-    </>`;
+export function Results({ results }) {
+  const longest = Math.max(1, ...results.map((r) => parseDuration(r.duration)));
+  const bar = (/** @type {Result} */ r) =>
+    html`<div class="track">
+      <i class=${r.state} style=${{ width: (100 * parseDuration(r.duration)) / longest + "%" }} />
+    </div>`;
+  return html`<${Card} title="Recent results" class="holds-table">
+    ${table({
+      label: "Recent results",
+      rows: results,
+      rowKey: (r) => String(r.run ?? r.job ?? r.planned_at),
+      columns: [
+        {
+          title: "Scheduled for",
+          width: "14rem",
+          cell: (r) => html`<${Time} at=${r.planned_at} />${r.manual && " (on request)"}`,
+        },
+        { title: "Result", cell: (r) => html`<span class=${"state " + resultColor(r)}>${resultText(r)}</span>` },
+        {
+          title: "Duration",
+          width: "5rem",
+          end: true,
+          cell: (r) => r.duration && formatDuration(parseDuration(r.duration)),
+        },
+        { title: "Relative to the longest", width: "2fr", wide: true, cell: (r) => r.duration && bar(r) },
+        {
+          title: "Job or run",
+          width: "7rem",
+          end: true,
+          cell: (r) => workLink(r) && html`<${Link} href=${workLink(r)}>${r.run ?? r.job}</>`,
+        },
+      ],
+    })}
+  </>`;
 }

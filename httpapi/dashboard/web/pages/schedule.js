@@ -1,8 +1,9 @@
-// The schedule page: a schedule's upcoming ticks, configuration, history and actions.
+// The schedule page: a schedule's command, last output, results, history and actions.
 
-import { h, html } from "../lib/ui.js";
+import { h, html, useState } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
 import { cliFlags, path, request } from "../lib/api.js";
+import { Sparkline } from "../lib/chart.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { JsonView } from "../lib/json-view.js";
 import { useList } from "../lib/list.js";
@@ -11,11 +12,14 @@ import { navigate, link } from "../lib/router.js";
 import { Card, DetailList, PageHeader, loaded, StateBadge } from "../lib/components.js";
 import { table } from "../lib/table.js";
 import { toast } from "../lib/toast.js";
-import { Time, formatCount, formatNumber } from "../lib/format.js";
+import { Time, formatCount, formatDuration, formatNumber, parseDuration } from "../lib/format.js";
 import { Link, returnToList } from "../lib/link.js";
 import { HistoryCharts } from "./history.js";
+import { Log } from "./job-log.js";
+import { useJobStream } from "./job-stream.js";
+import { PauseText } from "./schedules-pause.js";
 import { Calendar } from "./schedule-calendar.js";
-import { Results, scheduleStatus } from "./schedule-results.js";
+import { Results, scheduleStatus, workLink } from "./schedule-results.js";
 import { scheduleAlertAction } from "./alert-form.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
@@ -40,27 +44,19 @@ function ScheduleDetails({ schedule: s }) {
       <${ScheduleActions} schedule=${s} />
     </>
     ${s.warnings?.map((w) => html`<p class="card why waiting" key=${w}>${w}</p>`)}
-    ${
-      s.paused &&
-      html`<p class="card why waiting">
-        Paused${s.paused_by && ` by ${s.paused_by}`}${" "}
-        <${Time} at=${s.paused_at} ago />${s.pause_reason && `: ${s.pause_reason}`}.
-        ${s.paused_until && html` Resumes at <${Time} at=${s.paused_until} />.`}
-      </p>`
-    }
-    <${Results} schedule=${s} />
+    ${s.pauses?.map((p) => html`<p class="card why waiting"><${PauseText} pause=${p} /></p>`)}
+    ${s.outcomes && h(Failure, { outcomes: s.outcomes })}
+    <${Summary} schedule=${s} />
+    <${LastOutput} schedule=${s} />
+    ${s.outcomes?.recent && h(Results, { results: s.outcomes.recent })}
+    <${HistoryCharts} scope=${{ schedule: s.name }} runs=${!!s.workflow} />
     <div class="beside">
-      <${Card} title="Upcoming ticks" actions=${s.next_at && html`<span>next <${Time} at=${s.next_at} ago /></span>`}>
+      <${Card} title="Upcoming ticks">
         ${next && html`<${Calendar} next=${next.next} more=${next.next.length === maxUpcomingTicks} />`}
       </>
       <${Card} title="Details">
         <${DetailList}
           of=${[
-            s.workflow && ["Workflow", html`<${Link} href=${link(["workflows", s.workflow])}>${s.workflow}</>`],
-            s.template && [
-              "Job type",
-              html`<${Link} href=${link("jobs", { filter: "schedule=" + s.name })}>${s.template.type}</>`,
-            ],
             ["Queue", s.template?.queue],
             ["Cron expression", html`<code>${s.expressions.join(", ")}</code>`],
             ["Time zone", s.timezone],
@@ -82,8 +78,70 @@ function ScheduleDetails({ schedule: s }) {
         }
       </>
     </div>
-    <${Card} title="History" class="holds-table"><${History} name=${s.name} /></>
-    <${HistoryCharts} scope=${{ schedule: s.name }} runs=${!!s.workflow} />`;
+    <${Card} title="History" class="holds-table"><${History} name=${s.name} /></>`;
+}
+
+/** @param {{outcomes: Api<"ScheduleOutcomes">}} props */
+function Failure({ outcomes: o }) {
+  if (!o.consecutive_failures) return null;
+  return html`<div class="card why bad">
+    <p>${formatCount(o.consecutive_failures, "failure")} since <${Time} at=${o.failing_since} />.</p>
+    ${o.last_error && html`<pre>${o.last_error}</pre>`}
+  </div>`;
+}
+
+/** @param {{schedule: Api<"Schedule">}} props */
+function Summary({ schedule: s }) {
+  const success = s.outcomes?.last_success;
+  const durations = (s.outcomes?.durations ?? []).map(parseDuration).reverse();
+  const range = `${formatDuration(Math.min(...durations))} to ${formatDuration(Math.max(...durations))}`;
+  return html`<section class="card" aria-label="Summary">
+    ${s.command && html`<div class="command"><pre>${s.command}</pre></div>`}
+    <${DetailList}
+      of=${[
+        s.workflow && ["Workflow", html`<${Link} href=${link(["workflows", s.workflow])}>${s.workflow}</>`],
+        s.template && [
+          "Job type",
+          html`<${Link} href=${link("jobs", { filter: "schedule=" + s.name })}>${s.template.type}</>`,
+        ],
+        s.host ? ["Host", s.host] : ["Agent selector", s.template?.requires],
+        ["Last success", success ? html`<${Time} at=${success.finished_at} ago />` : "none yet"],
+        ["Next tick", html`<${Time} at=${s.next_at} ago />`],
+        durations.length > 1 && [`Last ${durations.length} successes`, range],
+        durations.length > 1 && [
+          "Duration trend",
+          h(Sparkline, { label: durations.map(formatDuration).join(", "), values: durations, look: "accent" }),
+        ],
+      ]}
+    />
+  </section>`;
+}
+
+/**
+ * Renders the log of the latest job or, while the schedule is failing, of the latest failure. For a
+ * workflow, that is the job of the run's failed or last step.
+ * @param {{schedule: Api<"Schedule">}} props
+ */
+function LastOutput({ schedule: s }) {
+  const result = s.outcomes?.consecutive_failures ? s.outcomes.last_failure : s.outcomes?.recent?.[0];
+  const open = !s.outcomes?.consecutive_failures && s.open_jobs?.[0];
+  const runId = s.workflow && (open || result?.run);
+  const run = useResource(runId ? path("/v1/runs/{id}", runId) : null, { watch: ["run:" + runId] }).data;
+  const steps = run?.steps?.filter((step) => step.job) ?? [];
+  const step = steps.find((step) => step.id === run?.error?.step) ?? steps.at(-1);
+  const id = s.workflow ? step?.job : open || result?.job;
+  const job = useResource(id ? path("/v1/jobs/{id}", id) : null, { watch: ["job:" + id] });
+  if (job.error?.status === 404 || job.data?.trimmed)
+    return html`<p class="card dim">The last output is no longer stored.</p>`;
+  return id && loaded(job, (job) => h(JobLog, { job, key: id }));
+}
+
+/** @param {{job: Api<"Job">}} props */
+function JobLog({ job }) {
+  const [attempt, setAttempt] = useState(0);
+  const feed = useJobStream(job, attempt);
+  const title = html`Last output <small>of <${Link} href=${link(["jobs", job.id])}>job ${job.id}</></small> <${StateBadge} of=${job.state} />`;
+  return html`<div class="last-output">${h(Log, { title, job, feed, attempt, onAttempt: setAttempt })}</div>`;
 }
 
 /** @param {{schedule: Api<"Schedule">}} props */
@@ -213,13 +271,6 @@ async function backfill(name, workflow) {
 }
 
 /**
- * Returns the URL of the workflow run or job that a tick created. If the tick created nothing,
- * returns "".
- * @param {Api<"Tick">} t
- */
-const tickLink = (t) => (t.run ? link(["runs", t.run]) : t.job ? link(["jobs", t.job]) : "");
-
-/**
  * Maps each value of a tick's `action` field to a color class. A tick that fired has no color, because
  * its job may have failed.
  * @type {Record<string, string>}
@@ -243,7 +294,7 @@ function History({ name }) {
     list,
     rows: list.rows,
     rowKey: (t) => String(t.seq),
-    onOpen: (t) => tickLink(t) && navigate(tickLink(t)),
+    onOpen: (t) => workLink(t) && navigate(workLink(t)),
     empty: "This schedule has not fired yet.",
     columns: [
       {
@@ -269,7 +320,7 @@ function History({ name }) {
         title: "Job or run",
         width: "5rem",
         end: true,
-        cell: (t) => tickLink(t) && html`<a href=${tickLink(t)}>${t.run ?? t.job}</a>`,
+        cell: (t) => workLink(t) && html`<a href=${workLink(t)}>${t.run ?? t.job}</a>`,
       },
     ],
   });
