@@ -1,7 +1,12 @@
 package job
 
+import "slices"
+
 // MaxRecentResults is the maximum length of ScheduleOutcomes.Recent.
 const MaxRecentResults = 10
+
+// MaxRecentDurations is the maximum length of ScheduleOutcomes.Durations.
+const MaxRecentDurations = 30
 
 // ResultRejected is the ScheduleResult.State of a tick that could not create its job or run, for
 // example because a quota was exceeded.
@@ -16,6 +21,9 @@ type ScheduleOutcomes struct {
 	// Recent holds the 10 results with the latest planned times, newest first. When a retried job or run
 	// finishes, its result is replaced.
 	Recent []ScheduleResult `json:"recent,omitempty" msg:"r,omitempty"`
+	// Durations holds the run times of the last 30 successes, most recently finished first. It is cleared when
+	// the schedule's job type or workflow changes.
+	Durations []Duration `json:"durations,omitempty" msg:"d,omitempty"`
 	// LastSuccess is the successful result with the latest planned time.
 	LastSuccess *ScheduleResult `json:"last_success,omitempty" msg:"ls,omitempty"`
 	// LastFailure is the failure with the latest planned time.
@@ -44,6 +52,14 @@ type ScheduleOutcomes struct {
 	LastOverrun Time `json:"last_overrun,omitempty,omitzero" msg:"lo,omitempty"`
 	// The schedule has had unfinished jobs or runs continuously since this time. Absent if it has none.
 	OpenSince Time `json:"open_since,omitempty,omitzero" msg:"op,omitempty"`
+}
+
+// UsualDuration returns the median of o.Durations. It returns false until there are five.
+func (o ScheduleOutcomes) UsualDuration() (Duration, bool) {
+	if len(o.Durations) < 5 {
+		return 0, false
+	}
+	return slices.Sorted(slices.Values(o.Durations))[len(o.Durations)/2], true
 }
 
 // ScheduleResult describes how one job or run of a schedule ended.

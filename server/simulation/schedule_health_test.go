@@ -21,6 +21,9 @@ func (e *episode) checkScheduleOutcomes(s *job.Schedule) {
 			failures++
 		}
 	}
+	if int64(len(o.Durations)) > min(o.Successes, job.MaxRecentDurations) {
+		e.failf("schedule %s has %d durations for %d successes", s.Name, len(o.Durations), o.Successes)
+	}
 	unreported := s.LastJob != 0 && s.Open == 0 && len(o.Recent) == 0
 	if unreported || len(o.Recent) > job.MaxRecentResults || o.ConsecutiveFailures < failures || o.ConsecutiveFailures > o.Failures || (o.OpenSince != 0) != (s.Open > 0) {
 		e.failf("schedule %s has %d open jobs and inconsistent outcomes: %+v", s.Name, s.Open, o)

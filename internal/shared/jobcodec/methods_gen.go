@@ -2955,8 +2955,8 @@ func (z *Failure) Msgsize() (s int) {
 func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(35)
-	var zb0001Mask uint64 /* 35 bits */
+	zb0001Len := uint32(36)
+	var zb0001Mask uint64 /* 36 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -3050,33 +3050,37 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8000000
 	}
-	if z.Parent == nil {
+	if z.Workflow == "" {
 		zb0001Len--
 		zb0001Mask |= 0x10000000
 	}
-	if z.CallbackOf == 0 {
+	if z.Parent == nil {
 		zb0001Len--
 		zb0001Mask |= 0x20000000
 	}
-	if z.Checkpoint == nil {
+	if z.CallbackOf == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40000000
 	}
-	if z.Steps == nil {
+	if z.Checkpoint == nil {
 		zb0001Len--
 		zb0001Mask |= 0x80000000
 	}
-	if z.PinnedVersion == "" {
+	if z.Steps == nil {
 		zb0001Len--
 		zb0001Mask |= 0x100000000
 	}
-	if len(z.WaitingFor) == 0 {
+	if z.PinnedVersion == "" {
 		zb0001Len--
 		zb0001Mask |= 0x200000000
 	}
-	if z.Collected == nil {
+	if len(z.WaitingFor) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400000000
+	}
+	if z.Collected == nil {
+		zb0001Len--
+		zb0001Mask |= 0x800000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -3261,6 +3265,11 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
+			// string "wo"
+			o = append(o, 0xa2, 0x77, 0x6f)
+			o = msgp.AppendString(o, z.Workflow)
+		}
+		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
 			// string "pa"
 			o = append(o, 0xa2, 0x70, 0x61)
 			if z.Parent == nil {
@@ -3273,12 +3282,12 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
 			// string "cb"
 			o = append(o, 0xa2, 0x63, 0x62)
 			o = msgp.AppendInt64(o, int64(z.CallbackOf))
 		}
-		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
 			// string "ck"
 			o = append(o, 0xa2, 0x63, 0x6b)
 			if z.Checkpoint == nil {
@@ -3291,7 +3300,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
 			// string "sp"
 			o = append(o, 0xa2, 0x73, 0x70)
 			if z.Steps == nil {
@@ -3304,12 +3313,12 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
 			// string "pv"
 			o = append(o, 0xa2, 0x70, 0x76)
 			o = msgp.AppendString(o, z.PinnedVersion)
 		}
-		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
 			// string "wf"
 			o = append(o, 0xa2, 0x77, 0x66)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.WaitingFor)))
@@ -3317,7 +3326,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendInt64(o, int64(z.WaitingFor[za0002]))
 			}
 		}
-		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000000) == 0 { // if not omitted
 			// string "cl"
 			o = append(o, 0xa2, 0x63, 0x6c)
 			if z.Collected == nil {
@@ -3624,6 +3633,12 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "wo":
+			z.Workflow, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Workflow")
+				return
+			}
 		case "pa":
 			if msgp.IsNil(bts) {
 				bts, err = msgp.ReadNilBytes(bts)
@@ -3779,7 +3794,7 @@ func (z *Job) Msgsize() (s int) {
 	} else {
 		s += (*StepRef)(z.RunStep).Msgsize()
 	}
-	s += 3
+	s += 3 + msgp.StringPrefixSize + len(z.Workflow) + 3
 	if z.Parent == nil {
 		s += msgp.NilSize
 	} else {
@@ -5538,64 +5553,68 @@ func (z *RunError) Msgsize() (s int) {
 func (z *ScheduleOutcomes) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(14)
-	var zb0001Mask uint16 /* 14 bits */
+	zb0001Len := uint32(15)
+	var zb0001Mask uint16 /* 15 bits */
 	_ = zb0001Mask
 	if len(z.Recent) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1
 	}
-	if z.LastSuccess == nil {
+	if len(z.Durations) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.LastFailure == nil {
+	if z.LastSuccess == nil {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.LastError == "" {
+	if z.LastFailure == nil {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.ConsecutiveFailures == 0 {
+	if z.LastError == "" {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.FailingSince == 0 {
+	if z.ConsecutiveFailures == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.Successes == 0 {
+	if z.FailingSince == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.Failures == 0 {
+	if z.Successes == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.MissedTicks == 0 {
+	if z.Failures == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.MissedSince == 0 {
+	if z.MissedTicks == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.OverrunTicks == 0 {
+	if z.MissedSince == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.OverrunSince == 0 {
+	if z.OverrunTicks == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.LastOverrun == 0 {
+	if z.OverrunSince == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.OpenSince == 0 {
+	if z.LastOverrun == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000
+	}
+	if z.OpenSince == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x4000
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -5615,6 +5634,14 @@ func (z *ScheduleOutcomes) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "d"
+			o = append(o, 0xa1, 0x64)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Durations)))
+			for za0002 := range z.Durations {
+				o = msgp.AppendInt64(o, int64(z.Durations[za0002]))
+			}
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "ls"
 			o = append(o, 0xa2, 0x6c, 0x73)
 			if z.LastSuccess == nil {
@@ -5627,7 +5654,7 @@ func (z *ScheduleOutcomes) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x4) == 0 { // if not omitted
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "lf"
 			o = append(o, 0xa2, 0x6c, 0x66)
 			if z.LastFailure == nil {
@@ -5640,57 +5667,57 @@ func (z *ScheduleOutcomes) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x8) == 0 { // if not omitted
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "le"
 			o = append(o, 0xa2, 0x6c, 0x65)
 			o = msgp.AppendString(o, z.LastError)
 		}
-		if (zb0001Mask & 0x10) == 0 { // if not omitted
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "cf"
 			o = append(o, 0xa2, 0x63, 0x66)
 			o = msgp.AppendInt64(o, z.ConsecutiveFailures)
 		}
-		if (zb0001Mask & 0x20) == 0 { // if not omitted
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "fs"
 			o = append(o, 0xa2, 0x66, 0x73)
 			o = msgp.AppendInt64(o, int64(z.FailingSince))
 		}
-		if (zb0001Mask & 0x40) == 0 { // if not omitted
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "s"
 			o = append(o, 0xa1, 0x73)
 			o = msgp.AppendInt64(o, z.Successes)
 		}
-		if (zb0001Mask & 0x80) == 0 { // if not omitted
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "f"
 			o = append(o, 0xa1, 0x66)
 			o = msgp.AppendInt64(o, z.Failures)
 		}
-		if (zb0001Mask & 0x100) == 0 { // if not omitted
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "m"
 			o = append(o, 0xa1, 0x6d)
 			o = msgp.AppendInt64(o, z.MissedTicks)
 		}
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "ms"
 			o = append(o, 0xa2, 0x6d, 0x73)
 			o = msgp.AppendInt64(o, int64(z.MissedSince))
 		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "o"
 			o = append(o, 0xa1, 0x6f)
 			o = msgp.AppendInt64(o, z.OverrunTicks)
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "os"
 			o = append(o, 0xa2, 0x6f, 0x73)
 			o = msgp.AppendInt64(o, int64(z.OverrunSince))
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "lo"
 			o = append(o, 0xa2, 0x6c, 0x6f)
 			o = msgp.AppendInt64(o, int64(z.LastOverrun))
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "op"
 			o = append(o, 0xa2, 0x6f, 0x70)
 			o = msgp.AppendInt64(o, int64(z.OpenSince))
@@ -5734,6 +5761,29 @@ func (z *ScheduleOutcomes) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if err != nil {
 					err = msgp.WrapError(err, "Recent", za0001)
 					return
+				}
+			}
+		case "d":
+			var zb0003 uint32
+			zb0003, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Durations")
+				return
+			}
+			if cap(z.Durations) >= int(zb0003) {
+				z.Durations = (z.Durations)[:zb0003]
+			} else {
+				z.Durations = make([]job.Duration, zb0003)
+			}
+			for za0002 := range z.Durations {
+				{
+					var zb0004 int64
+					zb0004, bts, err = msgp.ReadInt64Bytes(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "Durations", za0002)
+						return
+					}
+					z.Durations[za0002] = job.Duration(zb0004)
 				}
 			}
 		case "ls":
@@ -5784,13 +5834,13 @@ func (z *ScheduleOutcomes) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "fs":
 			{
-				var zb0003 int64
-				zb0003, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0005 int64
+				zb0005, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "FailingSince")
 					return
 				}
-				z.FailingSince = job.Time(zb0003)
+				z.FailingSince = job.Time(zb0005)
 			}
 		case "s":
 			z.Successes, bts, err = msgp.ReadInt64Bytes(bts)
@@ -5812,13 +5862,13 @@ func (z *ScheduleOutcomes) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "ms":
 			{
-				var zb0004 int64
-				zb0004, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0006 int64
+				zb0006, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "MissedSince")
 					return
 				}
-				z.MissedSince = job.Time(zb0004)
+				z.MissedSince = job.Time(zb0006)
 			}
 		case "o":
 			z.OverrunTicks, bts, err = msgp.ReadInt64Bytes(bts)
@@ -5828,33 +5878,33 @@ func (z *ScheduleOutcomes) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "os":
 			{
-				var zb0005 int64
-				zb0005, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0007 int64
+				zb0007, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "OverrunSince")
 					return
 				}
-				z.OverrunSince = job.Time(zb0005)
+				z.OverrunSince = job.Time(zb0007)
 			}
 		case "lo":
 			{
-				var zb0006 int64
-				zb0006, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0008 int64
+				zb0008, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "LastOverrun")
 					return
 				}
-				z.LastOverrun = job.Time(zb0006)
+				z.LastOverrun = job.Time(zb0008)
 			}
 		case "op":
 			{
-				var zb0007 int64
-				zb0007, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0009 int64
+				zb0009, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "OpenSince")
 					return
 				}
-				z.OpenSince = job.Time(zb0007)
+				z.OpenSince = job.Time(zb0009)
 			}
 		default:
 			bts, err = msgp.Skip(bts)
@@ -5874,7 +5924,7 @@ func (z *ScheduleOutcomes) Msgsize() (s int) {
 	for za0001 := range z.Recent {
 		s += (*ScheduleResult)(&z.Recent[za0001]).Msgsize()
 	}
-	s += 3
+	s += 2 + msgp.ArrayHeaderSize + (len(z.Durations) * (msgp.Int64Size)) + 3
 	if z.LastSuccess == nil {
 		s += msgp.NilSize
 	} else {

@@ -284,6 +284,7 @@ type Job struct {
 	Schedule        string          `msg:"sc,omitempty"`
 	Tick            job.Time        `msg:"tk,omitempty"`
 	RunStep         *job.StepRef    `msg:"of,omitempty"`
+	Workflow        string          `msg:"wo,omitempty"`
 	Parent          *job.Parent     `msg:"pa,omitempty"`
 	CallbackOf      job.ID          `msg:"cb,omitempty"`
 	Checkpoint      *job.Checkpoint `msg:"ck,omitempty"`
@@ -448,6 +449,7 @@ type RunError struct {
 // ScheduleOutcomes mirrors [job.ScheduleOutcomes].
 type ScheduleOutcomes struct {
 	Recent              []job.ScheduleResult `msg:"r,omitempty"`
+	Durations           []job.Duration       `msg:"d,omitempty"`
 	LastSuccess         *job.ScheduleResult  `msg:"ls,omitempty"`
 	LastFailure         *job.ScheduleResult  `msg:"lf,omitempty"`
 	LastError           string               `msg:"le,omitempty"`

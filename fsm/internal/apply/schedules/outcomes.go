@@ -34,6 +34,7 @@ func (a *outcomeRecorder) recordJobResult(s *model.Schedule, j *model.Job) {
 	if n := len(j.Attempts); n > 0 {
 		last := &j.Attempts[n-1]
 		r.Duration = j.RunTime(n - 1)
+		recordDuration(s, r)
 		if s.Agent != "" { // the agent may report the job long after it ran
 			r.FinishedAt = min(r.FinishedAt, last.FinishedAt)
 		}
@@ -50,12 +51,22 @@ func (a *outcomeRecorder) recordRunResult(s *model.Schedule, run *model.Run) {
 	r := job.ScheduleResult{State: run.State.String(), PlannedAt: cmp.Or(run.Tick, run.CreatedAt), FinishedAt: a.LeaderClock, Run: run.ID, Manual: run.Tick == 0}
 	if store.HasMeasurableDuration(run) {
 		r.Duration = max(0, run.FinishedAt.Sub(run.StartedAt))
+		recordDuration(s, r)
 	}
 	var message string
 	if run.Error != nil && run.Workflow == s.Workflow {
 		message = run.Error.Message
 	}
 	a.recordScheduleResult(s, r, message)
+}
+
+// recordDuration records the duration of r if it is a success.
+func recordDuration(s *model.Schedule, r job.ScheduleResult) {
+	if r.Succeeded() {
+		o := editOutcomes(s)
+		kept := o.Durations[:min(len(o.Durations), job.MaxRecentDurations-1)]
+		o.Durations = append([]job.Duration{r.Duration}, kept...)
+	}
 }
 
 // scheduleTarget returns the target that a role must cover to view s. The schedule stores an error
@@ -214,6 +225,9 @@ func (a *outcomeRecorder) adjustOutcomesForEdit(old, next *model.Schedule) {
 	o := editOutcomes(next)
 	if old.Overlap != next.Overlap || !slices.Equal(old.Expressions, next.Expressions) {
 		clearOverrun(o)
+	}
+	if old.Template.Type != next.Template.Type || old.Workflow != next.Workflow {
+		o.Durations = nil
 	}
 	if a.scheduleTarget(old) != a.scheduleTarget(next) {
 		o.LastError = ""
