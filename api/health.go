@@ -44,6 +44,9 @@ const (
 	ConditionScheduleFailing     = "schedule_failing"
 	ConditionScheduleMissed      = "schedule_missed"
 	ConditionScheduleOverrunning = "schedule_overrunning"
+	ConditionScheduleBlocked     = "schedule_blocked"
+	ConditionScheduleHung        = "schedule_hung"
+	ConditionJobsHung            = "jobs_hung"
 	ConditionDeliveryFailing     = "delivery_failing"
 	ConditionQueuePaused         = "queue_paused"
 	ConditionTypePaused          = "type_paused"
@@ -59,6 +62,8 @@ const (
 	HealthReasonSelectorUnmatched = "selector_unmatched"
 	HealthReasonVersionGone       = "version_gone"
 	HealthReasonAttemptsExhausted = "attempts_exhausted"
+	HealthReasonSlotsHung         = "slots_hung"
+	HealthReasonPaused            = "paused"
 )
 
 // HealthReport is the response to GET /v1/health.
@@ -93,9 +98,9 @@ type Condition struct {
 	// Kind is the kind of problem, such as disk_low or schedule_failing.
 	Kind     string `json:"kind"`
 	Severity string `json:"severity" enum:"info,warning,critical"`
-	// Reason is why the jobs cannot run, for the kinds no_agent, version_gone, backlog_old and failure_rate.
+	// Reason is why the jobs cannot run, for the kinds no_agent, version_gone, backlog_old, jobs_expired, schedule_blocked and failure_rate.
 	// Absent if it is unknown, or if a summary's conditions have different reasons.
-	Reason string `json:"reason,omitempty" enum:"no_handler,agents_offline,agents_cordoned,selector_invalid,selector_unmatched,version_gone,attempts_exhausted"`
+	Reason string `json:"reason,omitempty" enum:"no_handler,agents_offline,agents_cordoned,selector_invalid,selector_unmatched,version_gone,attempts_exhausted,slots_hung,paused"`
 	// Cause is what is wrong.
 	Cause string `json:"cause"`
 	// Fix is what to do about it.

@@ -92,6 +92,10 @@ const (
 	// ReasonHandlerStuck means that a handler is still running after its timeout or cancellation and the
 	// grace period.
 	ReasonHandlerStuck ReasonKind = "handler_stuck"
+	// ReasonHung means that a job or run is taking much longer than usual.
+	ReasonHung ReasonKind = "hung"
+	// ReasonSlotsHung means that hung jobs hold most or all of the slots that the job could use.
+	ReasonSlotsHung ReasonKind = "slots_hung"
 	// ReasonLeaseWait means that the attempt's agent is disconnected, and may still be running it.
 	ReasonLeaseWait ReasonKind = "lease_wait"
 	// ReasonLimitFull means that one of the job's concurrency limits has been reached. ReasonRateLimited means

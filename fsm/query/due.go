@@ -87,7 +87,11 @@ func (rd *Reader) scanTimeIndex(ctx context.Context, query string, until job.Tim
 // EachActiveJob calls f for every dispatched or running job in ID order, until f returns an error.
 // Jobs that were dispatched since the last flush may be missed.
 func (rd *Reader) EachActiveJob(ctx context.Context, f func(*model.Job) error) error {
-	ids, err := rd.ids(ctx, sqlActiveJobs)
+	return rd.eachActiveJob(ctx, f, sqlActiveJobs)
+}
+
+func (rd *Reader) eachActiveJob(ctx context.Context, f func(*model.Job) error, query string, args ...any) error {
+	ids, err := rd.ids(ctx, query, args...)
 	slices.Sort(ids)
 	for _, id := range ids {
 		j, err := rd.job(ctx, id)

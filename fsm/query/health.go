@@ -13,11 +13,13 @@ import (
 )
 
 // Queries for the health checks. They do not see changes that have not been flushed to SQLite, and
-// read at most healthSampleSize rows.
+// read a limited number of rows.
 const (
 	healthSampleSize = 100
 
 	sqlFirstPendingJobs = `SELECT id, ready_at, claims FROM jobs INDEXED BY jobs_place WHERE state NOT IN (3, 4) AND place = ? AND state = ? ORDER BY id LIMIT ?`
+
+	sqlOldestRunningJobs = `SELECT id FROM jobs INDEXED BY jobs_open WHERE state <> 2 AND state <> 5 AND state = 4 ORDER BY id LIMIT ?`
 
 	sqlOrderedConstraints = `SELECT claims FROM jobs INDEXED BY jobs_ready WHERE state = 2 AND place = ? ORDER BY claims`
 	sqlSameConstraints    = `SELECT (` + sqlOrderedConstraints + ` LIMIT 1) IS (` + sqlOrderedConstraints + ` DESC LIMIT 1)`
@@ -106,4 +108,9 @@ func (rd *Reader) PendingJobsAreAlike(ctx context.Context, queue model.Key, jobT
 	place := record.QueueTypeColumn(queue, jobType)
 	alike, err := collect(ctx, rd, database.Column[int64], sqlSameConstraints, place, place)
 	return slices.Contains(alike, 1), err
+}
+
+// EachOldestRunningJob calls f for up to limit running jobs in ID order, until f returns an error.
+func (rd *Reader) EachOldestRunningJob(ctx context.Context, limit int, f func(*model.Job) error) error {
+	return rd.eachActiveJob(ctx, f, sqlOldestRunningJobs, limit)
 }

@@ -69,6 +69,7 @@ func TestQueryPlans(t *testing.T) {
 		{Name: "next row that refers to an artifact", SQL: sqlNextReferrer},
 		{Name: "expiring jobs", SQL: sqlExpiringJobs},
 		{Name: "active jobs", SQL: sqlActiveJobs},
+		{Name: "oldest running jobs", SQL: sqlOldestRunningJobs},
 		{Name: "finished work", SQL: sqlFinishedWork},
 		{Name: "open dependencies", SQL: sqlOpenDependencies},
 		{Name: "list of all jobs", SQL: all},

@@ -123,7 +123,7 @@ func (t *term) observeConditions(ctx context.Context, all []*tracker) {
 			current = append(current, p)
 		}
 		current = append(current, t.reports.uncheckedProblems(k, now)...)
-		current = slices.DeleteFunc(current, func(p *model.AlertProblem) bool { return k.find(p.ID) == nil && recovery.mayPass(k, p) })
+		current = slices.DeleteFunc(current, func(p *model.AlertProblem) bool { return k.find(p.ID) == nil && recovery.mayPass(ctx, k, p) })
 		k.updateConditions(ctx, current, recovery)
 		k.announceNewMembers(current, t.reports.appearedAt)
 	}

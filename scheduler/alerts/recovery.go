@@ -46,6 +46,10 @@ func (r *recoveryCheck) isHidden(p *model.AlertProblem, allNamespaces bool) bool
 		return true
 	case p.ID == uncheckedID(p):
 		return false
+	case r.overrunIsExplained(p):
+		return true
+	case health.ExplainsOverrun(p.Kind) && p.Job+p.Run != 0:
+		return false
 	case p.Kind == api.ConditionDeliveryFailing:
 		a := r.alert(p, "")
 		return a != nil && a.State.PendingDelivery() != nil && a.State.PendingDelivery().CreatedAt <= p.Since
@@ -59,7 +63,7 @@ func (r *recoveryCheck) isHidden(p *model.AlertProblem, allNamespaces bool) bool
 	}
 	// A schedule stays paused until the leader updates it, which can be later than LastResumedAt.
 	mayHaveBeenPaused := s.LastResumedAt != 0 && s.UpdatedAt >= r.report.CheckedAt
-	// An overdue tick is reported as one of three kinds, depending on the state of the schedule's agent.
+	// An overdue tick is reported as one of four kinds, depending on the state of the schedule's agent.
 	return s.Paused || mayHaveBeenPaused || health.IsOverdue(r.machine, s, r.now)
 }
 
@@ -105,6 +109,8 @@ func (r *recoveryCheck) endReason(ctx context.Context, p *model.AlertProblem) st
 		return reasonUnless(r.workflowWasRestored(p), scheduleEndReason(r.schedule(p), p))
 	case api.ConditionNoAgent, api.ConditionBacklogOld:
 		return r.waitingJobsEndReason(ctx, p)
+	case api.ConditionScheduleHung, api.ConditionScheduleBlocked, api.ConditionJobsHung:
+		return r.openWorkEndReason(ctx, p)
 	case api.ConditionCircuitOpen:
 		return r.circuitEndReason(p)
 	case api.ConditionVersionGone:

@@ -1,6 +1,8 @@
 package alerts
 
 import (
+	"context"
+
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
@@ -11,7 +13,7 @@ const restartGraces = 5
 
 // mayPass reports whether a problem is likely to end by itself. An alert waits for such a problem to
 // persist, unless it names the kind or the schedule.
-func (r *recoveryCheck) mayPass(k *tracker, p *model.AlertProblem) bool {
+func (r *recoveryCheck) mayPass(ctx context.Context, k *tracker, p *model.AlertProblem) bool {
 	if len(k.row.Conditions) > 0 || k.row.Schedule != "" {
 		return false
 	}
@@ -19,6 +21,8 @@ func (r *recoveryCheck) mayPass(k *tracker, p *model.AlertProblem) bool {
 	case api.ConditionNoAgent, api.ConditionAgentsOffline:
 		startIsKnown := p.Since < r.now && p.ID != uncheckedID(p)
 		return startIsKnown && r.now.Sub(p.Since) < restartGraces*r.machine.Settings().EffectiveSettings().HealthGrace
+	case api.ConditionScheduleMissed, api.ConditionScheduleOverrunning:
+		return r.lateTickMayPass(ctx, p)
 	case api.ConditionScheduleFailing:
 		s := r.schedule(p)
 		return s != nil && p.Job+p.Run != 0 && isIsolatedFailure(s, func() bool { return r.failureStats(p).LatestErrorIsKnown() })

@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/scheduler/runs"
 )
 
 // These constants limit the cost of finding workflow runs that are waiting for approval. Such runs
@@ -111,7 +112,7 @@ func (c *Checker) scanApprovals(ctx context.Context, namespace string) (sinceByR
 			read = maxApprovalScanRuns
 		}
 		for _, r := range running {
-			since, ok := c.awaitsApproval(ctx, r)
+			since, ok := awaitsApproval(ctx, c.cfg.Definitions, r)
 			for ok && r.LoopStep != "" {
 				r, err = c.cfg.Machine.WorkflowRun(ctx, r.Parent.Run)
 				if err != nil && job.KindOf(err) != job.NotFound {
@@ -129,7 +130,7 @@ func (c *Checker) scanApprovals(ctx context.Context, namespace string) (sinceByR
 }
 
 // awaitsApproval reports whether a step of r is waiting for approval, and when that step started.
-func (c *Checker) awaitsApproval(ctx context.Context, r *model.Run) (since job.Time, ok bool) {
+func awaitsApproval(ctx context.Context, definitions *runs.DefinitionCache, r *model.Run) (since job.Time, ok bool) {
 	for i := range r.Steps {
 		s := &r.Steps[i]
 		if s.State != job.StepWaiting {
@@ -137,7 +138,7 @@ func (c *Checker) awaitsApproval(ctx context.Context, r *model.Run) (since job.T
 		}
 		// If the workflow definition cannot be loaded, ignore the error and skip the step. Without
 		// the definition, nobody could approve the step anyway.
-		if d, err := c.cfg.Definitions.ForRun(ctx, r); err == nil && d.ApprovalSettings(s.ID) != nil {
+		if d, err := definitions.ForRun(ctx, r); err == nil && d.ApprovalSettings(s.ID) != nil {
 			return s.StartedAt, true
 		}
 	}

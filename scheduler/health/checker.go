@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/lang/selector"
 	"github.com/orrery-io/orrery/internal/model"
@@ -60,12 +61,15 @@ type Checker struct {
 	selectors       selector.Cache
 	gaps            gapCache
 	approvals       approvalCache
-	costByNamespace map[string]time.Duration // how long the latest checks took
+	hangs           HangFinder
+	openWork        map[string]map[job.ID]openWork // by namespace and schedule
+	round           uint64                         // counts the calls of checkOpenWork
+	costByNamespace map[string]time.Duration       // how long the latest checks took
 }
 
 // New returns a Checker. Its reports have the status unknown unless Run is running.
 func New(cfg Config) *Checker {
-	return &Checker{cfg: cfg, gaps: gapCache{}, requests: make(chan chan *findings), selectors: selector.Cache{MaxBytes: 1 << 20}}
+	return &Checker{cfg: cfg, gaps: gapCache{}, openWork: map[string]map[job.ID]openWork{}, requests: make(chan chan *findings), selectors: selector.Cache{MaxBytes: 1 << 20}}
 }
 
 // Run serves Check until ctx ends, and then returns nil. It checks namespaces only on demand. It checks

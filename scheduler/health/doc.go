@@ -21,5 +21,8 @@
 //   - fleet.go: finds the agents that can take a job
 //   - pins.go: jobs that are pinned to a version that no agent has
 //   - schedules.go: schedules that fail, miss ticks or overrun
+//   - open_work.go: schedules whose jobs or runs are hung or cannot start
+//   - durations.go, hangs.go: how long work usually takes, and which work takes much longer
+//   - slots.go: hung jobs by type, and the slots that they hold
 //   - approvals.go: runs that wait for an approval
 package health

@@ -32,7 +32,11 @@ type demand struct {
 }
 
 // supply counts the agents that have a job's queue and handler, by whether they can take the job.
-type supply struct{ usable, cordoned, offline, mismatched int }
+type supply struct {
+	usable, cordoned, offline, mismatched int
+	// returning counts the cordoned agents whose cordon has an end time.
+	returning int
+}
 
 func (s supply) connected() int { return s.usable + s.cordoned + s.mismatched }
 
@@ -101,7 +105,7 @@ func (c *Checker) supplyFor(n *namespace, queue string, h handler, requires stri
 				p.supplies[d] = s
 			}
 		}
-		sum = supply{sum.usable + s.usable, sum.cordoned + s.cordoned, sum.offline + s.offline, sum.mismatched + s.mismatched}
+		sum = supply{sum.usable + s.usable, sum.cordoned + s.cordoned, sum.offline + s.offline, sum.mismatched + s.mismatched, sum.returning + s.returning}
 		if sum.usable >= enoughAgents {
 			break
 		}
@@ -125,6 +129,9 @@ func (n *namespace) countSupply(agents []*model.Agent, pinned bool, matches func
 			s.mismatched++
 		case a.CordonBlocks(pinned) && n.now.Sub(a.Cordoned.At) >= grace:
 			s.cordoned++
+			if a.Cordoned.Until != 0 {
+				s.returning++
+			}
 		default:
 			s.usable++
 		}

@@ -26,6 +26,7 @@ var subjectsByKind = map[string][]string{
 	api.ConditionVersionGone: {"queue", "type"}, api.ConditionQueuePaused: {"queue"}, api.ConditionTypePaused: {"type"}, api.ConditionApprovalsPending: {"workflow"},
 	api.ConditionFailureRate: {"queue", "type"}, api.ConditionRunsFailing: {"workflow"},
 	api.ConditionScheduleFailing: allSubjects, api.ConditionScheduleMissed: allSubjects, api.ConditionScheduleOverrunning: allSubjects,
+	api.ConditionScheduleHung: allSubjects, api.ConditionScheduleBlocked: allSubjects, api.ConditionJobsHung: {"queue", "type"},
 }
 
 var allSubjects = []string{"schedule", "queue", "type", "workflow"}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -29,6 +30,8 @@ var namespaceChecks = []struct {
 	{[]string{api.ConditionDeliveryFailing}, (*Checker).checkDeliveries},
 	{[]string{api.ConditionNoAgent, api.ConditionBacklogOld, api.ConditionQueuePaused, api.ConditionTypePaused}, (*Checker).checkPendingJobs},
 	{[]string{api.ConditionVersionGone}, (*Checker).checkPinnedJobs},
+	{[]string{api.ConditionScheduleHung, api.ConditionScheduleBlocked}, (*Checker).checkOpenWork},
+	{[]string{api.ConditionJobsHung}, (*Checker).checkHungJobs},
 	{[]string{api.ConditionApprovalsPending}, (*Checker).checkApprovals},
 }
 
@@ -95,6 +98,9 @@ func (c *Checker) checkNamespaces(ctx context.Context) *findings {
 		}
 	}
 	c.costByNamespace = costs
+	maps.DeleteFunc(c.openWork, func(name string, _ map[job.ID]openWork) bool {
+		return !c.cfg.Machine.HasNamespace(model.StoredNamespace(name))
+	})
 	return all
 }
 

@@ -39,6 +39,10 @@ func Page(c *api.Condition) string {
 		return itemPage(c, "queues", c.Queue)
 	case api.ConditionScheduleFailing, api.ConditionScheduleMissed, api.ConditionScheduleOverrunning:
 		return itemPage(c, "schedules", c.Schedule)
+	case api.ConditionScheduleHung, api.ConditionScheduleBlocked:
+		return openWorkPage(c)
+	case api.ConditionJobsHung:
+		return listPage(c, "jobs", "state=running"+jobs)
 	case api.ConditionClusterPaused, api.ConditionDispatchHeld:
 		return "/#/"
 	case api.ConditionAgentsOffline, api.ConditionAgentsOldCA:
@@ -47,6 +51,17 @@ func Page(c *api.Condition) string {
 		return listPage(c, "alerts", "")
 	}
 	return "/#/cluster"
+}
+
+// openWorkPage returns the page of a schedule's hung or blocked job or run, which explains its state.
+func openWorkPage(c *api.Condition) string {
+	switch {
+	case c.Schedule != "" && c.Run != 0:
+		return itemPage(c, "runs", c.Run.String())
+	case c.Schedule != "" && c.Job != 0:
+		return itemPage(c, "jobs", c.Job.String())
+	}
+	return itemPage(c, "schedules", c.Schedule)
 }
 
 // term formats a term of a dashboard filter, with a leading space. It returns "" if there is no value.

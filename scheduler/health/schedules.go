@@ -237,10 +237,14 @@ func checkNextTick(m *fsm.Machine, s *model.Schedule, now job.Time) (api.Conditi
 			"Restore the identity's role, or set the schedule's run_as field to another identity.")
 	}
 	cause := fmt.Sprintf("Agent %s has not reported the ticks of schedule %s since the one planned for %s.", s.Agent, s.Name, next)
+	hang := Hang{StartedAt: next.Add(s.Jitter), baseline: scheduleBaseline(s)}
 	a, err := m.Agent(model.KeyOf(s.Namespace, s.Agent))
 	switch {
 	case err != nil, s.AgentRev == 0, a.Status != job.AgentReady && a.Status != job.AgentDraining && now.Sub(a.DisconnectedAt) >= m.Settings().EffectiveSettings().HealthGrace:
 		return found(api.ConditionScheduleMissed, cause, "Make sure that the agent is connected and was started with --outbox. An offline agent reports its ticks when it reconnects.")
+	case hang.exceeds(now, hangSlack):
+		return found(api.ConditionScheduleHung, fmt.Sprintf("Schedule %s may be hung: its job on agent %s %s.", s.Name, s.Agent, hang.Describe(now)),
+			"Check the job on the agent's machine. If it is stuck, end its process or run %s.", job.ActionRestartAgent.On(s.Agent).In(s.Namespace).AsCommand())
 	case isLate(following): // an agent reports a tick only when its job has finished
 		return found(api.ConditionScheduleOverrunning, cause, "The agent is connected. Check whether the job is stuck there, and whether the agent was started with --outbox.")
 	}

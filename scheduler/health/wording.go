@@ -23,6 +23,10 @@ func becauseClause(c *api.Condition) string {
 		return " because the selector in requires is invalid"
 	case api.HealthReasonSelectorUnmatched:
 		return fmt.Sprintf(" because no connected agent matches the selector %q", c.Selector)
+	case api.HealthReasonSlotsHung:
+		return " because hung jobs hold the slots"
+	case api.HealthReasonPaused:
+		return " because dispatch is paused"
 	case api.HealthReasonVersionGone:
 		return " because no connected agent has the pinned version " + c.PinnedVersion
 	}

@@ -86,6 +86,7 @@ func (h *Handler) ExplainJobState(ctx context.Context, p access.Principal, e *Ex
 		}
 	case j.State.Active():
 		h.explainActiveJob(ctx, e, j, now)
+		h.explainHang(ctx, p, e, j, now)
 	case j.Paused != nil:
 		e.explainPausedJob(j)
 	case j.State == job.Scheduled && j.Steps.IsSuspended():
@@ -109,6 +110,7 @@ func (h *Handler) ExplainJobState(ctx context.Context, p access.Principal, e *Ex
 	default:
 		// The job is ready, so only the scheduler can explain why it has not been dispatched.
 		reasons, err := h.Scheduler.Explain(ctx, j.ID)
+		h.ExplainBusyAgents(ctx, p, e, j, reasons)
 		e.ExplainPending(j, VisibleReasons(p, j, reasons), err)
 	}
 	e.explainCleanup(j, now)

@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/scheduler"
 	"github.com/orrery-io/orrery/scheduler/admission"
+	"github.com/orrery-io/orrery/scheduler/health"
 )
 
 // Scheduler is the part of the scheduler that this package uses.
@@ -29,6 +30,8 @@ type Handler struct {
 	Scheduler Scheduler
 	// DiskLow reports whether disk space is low. It may be nil.
 	DiskLow func() bool
+
+	hangs health.HangFinder
 }
 
 // Resource returns the routes and documentation for jobs.

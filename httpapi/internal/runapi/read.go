@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/scheduler/health"
 )
 
 // RunView converts a workflow run to its API form.
@@ -300,6 +301,9 @@ func (h *Handler) explainRun(x *rest.Exchange) (*api.RunExplanation, error) {
 	reasons, err := h.Definitions.ExplainRun(x.Context(), run)
 	if err != nil {
 		return nil, err
+	}
+	if hang, hung := health.FindHungRun(x.Context(), h.Machine, h.Definitions, run); hung {
+		reasons = append(reasons, api.Reasonf(api.ReasonHung, "The run may be hung. It %s.", hang.Describe(h.Machine.Now())))
 	}
 	run = displayedRun(run)
 	switch {

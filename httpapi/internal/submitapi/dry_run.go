@@ -104,6 +104,7 @@ func (h *Handler) explainPredictedJob(ctx context.Context, p access.Principal, r
 	prediction.Reasons = jobapi.VisibleReasons(p, j, prediction.Reasons)
 	run.Outcome = "wait"
 	if j.State == job.Pending {
+		h.JobHandler.ExplainBusyAgents(ctx, p, explainer, j, prediction.Reasons)
 		explainer.ExplainPending(j, prediction.Reasons, err)
 		if prediction.Agent != "" {
 			run.Outcome = "start"

@@ -1,0 +1,77 @@
+package alerts
+
+import (
+	"context"
+	"slices"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/scheduler/health"
+)
+
+// lateTickMayPass implements mayPass for schedule_missed and schedule_overrunning.
+func (r *recoveryCheck) lateTickMayPass(ctx context.Context, p *model.AlertProblem) bool {
+	s := r.schedule(p)
+	if s == nil {
+		return false
+	}
+	o, grace := s.OutcomesOrZero(), health.StartGrace(r.machine.Settings().EffectiveSettings())
+	_, hasBaseline := o.UsualDuration()
+	recent := r.now.Sub(p.Since) < grace
+	switch {
+	case s.Agent != "" && o.MissedTicks == 0 && health.IsOverdue(r.machine, s, r.now):
+		return recent // the agent may be rebooting, and reports its ticks afterward
+	case p.Kind == api.ConditionScheduleMissed:
+		return false
+	case s.Open > int64(len(s.OpenJobs)): // the health check cannot examine the oldest jobs
+		return recent
+	case !r.isStillOverrunning(ctx, s):
+		return true
+	case s.Overlap == job.OverlapAllow && s.Template.Unique == nil: // no tick is lost, so only a hang matters
+		return recent || hasBaseline
+	}
+	madeUpSoon := s.Overlap == job.OverlapQueueOne || s.Next != 0 && s.Next.Sub(o.LastOverrun) < grace
+	return recent && madeUpSoon
+}
+
+// isStillOverrunning is false if the work that overran has finished, or if it was only waiting to start,
+// which schedule_blocked reports.
+func (r *recoveryCheck) isStillOverrunning(ctx context.Context, s *model.Schedule) bool {
+	if s.Agent != "" || s.Overlap == job.OverlapCancelRunning { // the row does not list that work
+		return true
+	}
+	o := s.OutcomesOrZero()
+	if len(s.OpenJobs) == 0 || o.OpenSince > o.LastOverrun {
+		return false
+	}
+	j, err := r.machine.Job(ctx, s.OpenJobs[0])
+	if err != nil { // it may be a run
+		return true
+	}
+	return j.State == job.Scheduled || slices.ContainsFunc(j.Attempts, func(a job.Attempt) bool {
+		return a.Outcome != job.OutcomeRevoked && a.Outcome != job.OutcomeLost && a.DispatchedAt <= o.LastOverrun
+	})
+}
+
+// overrunIsExplained reports whether a more specific condition has replaced the overrun p.
+func (r *recoveryCheck) overrunIsExplained(p *model.AlertProblem) bool {
+	return p.Kind == api.ConditionScheduleOverrunning && slices.ContainsFunc(r.conditions[p.Namespace], func(c *model.AlertProblem) bool {
+		return c.Schedule == p.Schedule && health.ExplainsOverrun(c.Kind)
+	})
+}
+
+// openWorkEndReason handles the conditions about a job or run that was hung or could not start.
+func (r *recoveryCheck) openWorkEndReason(ctx context.Context, p *model.AlertProblem) string {
+	if p.Job == 0 {
+		return scheduleEndReason(r.schedule(p), p)
+	}
+	switch j, err := r.machine.Job(ctx, p.Job); {
+	case err != nil:
+		return unreadableJobReason(p.Job, err)
+	case p.Kind == api.ConditionScheduleBlocked:
+		return jobEndReason(j, p)
+	default:
+		return reasonUnless(j.State == job.Completed, "the state of job "+j.ID.String()+" is "+j.State.String())
+	}
+}

@@ -1,0 +1,227 @@
+package health
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/query"
+	"github.com/orrery-io/orrery/internal/lang/selector"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/scheduler/runs"
+)
+
+const (
+	// maxScannedJobs limits a scan to the cluster's oldest running jobs. A hung job becomes one of those
+	// as the others finish. The jobs of schedules are also checked separately.
+	maxScannedJobs = 2000
+	// scanLifetimePerJob determines how long the result of a scan is reused.
+	scanLifetimePerJob = 10 * time.Millisecond
+
+	// typeHistory is the period that a type's baseline covers.
+	typeHistory = 14 * job.Day
+	// typeBaselineLifetime is how long a type's baseline is reused.
+	typeBaselineLifetime = 5 * time.Minute
+	// maxTypeBaselines limits the cached baselines, and so the history queries per lifetime.
+	maxTypeBaselines = 200
+)
+
+// Hang describes a job or run that is taking much longer than usual.
+type Hang struct {
+	// Job is nil for a run.
+	Job *model.Job
+	// Step is the step that a run is stuck in.
+	Step      string
+	StartedAt job.Time
+	baseline  baseline
+}
+
+// Describe returns a phrase such as "has been running for 40m, but usually takes 2m".
+func (h *Hang) Describe(now job.Time) string {
+	usual := "under a second"
+	if h.baseline.usual >= job.Second {
+		usual = h.baseline.usual.Short()
+	}
+	if h.Job != nil && h.Job.RunStep != nil && isTimedBySchedule(h.Job) {
+		usual += " together with the other steps"
+	}
+	text := fmt.Sprintf("has been running for %s, but usually takes %s", now.Sub(h.StartedAt).Short(), usual)
+	if h.Step != "" {
+		text += "; it is in step " + h.Step
+	}
+	return text
+}
+
+func (h *Hang) exceeds(now job.Time, slack job.Duration) bool {
+	return h.StartedAt != 0 && h.baseline.isExceeded(now.Sub(h.StartedAt), slack)
+}
+
+// HangFinder finds hung jobs, and caches what it reads. The zero value is ready for concurrent use with one machine.
+type HangFinder struct {
+	selectors selector.Cache
+
+	mu              sync.Mutex
+	types           map[model.Key]cachedBaseline
+	slowByNamespace map[string][]Hang
+	scanExpiresAt   time.Time
+}
+
+type cachedBaseline struct {
+	baseline
+	expiresAt time.Time
+}
+
+// Job reports whether j is hung.
+func (f *HangFinder) Job(ctx context.Context, m *fsm.Machine, j *model.Job) (Hang, bool, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.examine(ctx, m, j, hangSlack)
+}
+
+// examine compares j with the earlier jobs of its schedule, or else of its type. The caller must hold f.mu.
+func (f *HangFinder) examine(ctx context.Context, m *fsm.Machine, j *model.Job, slack job.Duration) (h Hang, hung bool, err error) {
+	h = Hang{Job: j, StartedAt: j.StartedAt}
+	now := m.Now()
+	switch {
+	case j.State != job.Running, now.Sub(j.StartedAt) <= slack:
+	case isTimedBySchedule(j):
+		if s, _ := m.Schedule(model.KeyOf(j.Namespace, j.Schedule)); s != nil {
+			h.baseline = scheduleBaseline(s)
+		}
+	case !job.IsGenericType(j.Type):
+		h.baseline, err = f.baselineOfType(ctx, m, j)
+	}
+	return h, h.exceeds(now, slack), err
+}
+
+// isTimedBySchedule reports whether a schedule's durations include j's run time. They omit child jobs.
+func isTimedBySchedule(j *model.Job) bool { return j.Schedule != "" && j.Parent == nil }
+
+func (f *HangFinder) baselineOfType(ctx context.Context, m *fsm.Machine, j *model.Job) (baseline, error) {
+	key, start := model.KeyOf(j.Namespace, j.Type), time.Now()
+	if cached := f.types[key]; start.Before(cached.expiresAt) {
+		return cached.baseline, nil
+	}
+	maps.DeleteFunc(f.types, func(_ model.Key, b cachedBaseline) bool { return !start.Before(b.expiresAt) })
+	if len(f.types) >= maxTypeBaselines {
+		return baseline{}, nil
+	}
+	now := m.Now()
+	history, err := m.Query().History(ctx, &query.HistoryQuery{
+		Namespace: j.Namespace, Types: []string{j.Type}, TimeRange: query.TimeRange{Since: now.Add(-typeHistory), Until: now}, Step: 6 * job.Hour, Now: now,
+	})
+	if err != nil {
+		return baseline{}, err
+	}
+	if f.types == nil {
+		f.types = map[model.Key]cachedBaseline{}
+	}
+	b := typeBaseline(&history.Series[0].Total)
+	f.types[key] = cachedBaseline{b, start.Add(typeBaselineLifetime)}
+	return b, nil
+}
+
+// slowJobs returns a namespace's jobs that exceed their baseline by holderSlack, oldest first.
+func (f *HangFinder) slowJobs(ctx context.Context, m *fsm.Machine, namespace string) ([]Hang, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if time.Now().Before(f.scanExpiresAt) {
+		return f.slowByNamespace[namespace], nil
+	}
+	slow := map[string][]Hang{}
+	lifetime := scanLifetimePerJob
+	err := m.Query().EachOldestRunningJob(ctx, maxScannedJobs, func(j *model.Job) error {
+		lifetime += scanLifetimePerJob
+		h, isSlow, err := f.examine(ctx, m, j, holderSlack)
+		if isSlow {
+			slow[j.Namespace] = append(slow[j.Namespace], h)
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	f.slowByNamespace = slow
+	f.scanExpiresAt = time.Now().Add(lifetime)
+	return slow[namespace], nil
+}
+
+// FindHungRun reports whether a schedule started r, and r is hung. One step must have lasted longer than a
+// whole run usually does, so that an earlier pause or approval does not count.
+func FindHungRun(ctx context.Context, m *fsm.Machine, definitions *runs.DefinitionCache, r *model.Run) (Hang, bool) {
+	s, _ := m.Schedule(model.KeyOf(r.Namespace, r.Schedule))
+	if s == nil || r.Parent != nil || s.Workflow != r.Workflow || r.State.Ended() {
+		return Hang{}, false
+	}
+	h, now := Hang{StartedAt: max(r.StartedAt, r.RetriedAt), baseline: scheduleBaseline(s)}, m.Now()
+	if !h.exceeds(now, hangSlack) {
+		return Hang{}, false
+	}
+	for i := range r.Steps {
+		step := &r.Steps[i]
+		openEnded := step.State == job.StepRunning || step.State == job.StepWaiting && step.Until == 0
+		if openEnded && now.Sub(step.StartedAt) > h.baseline.usual+hangSlack {
+			h.Step = step.ID
+			return h, !awaitsPerson(ctx, m, definitions, r)
+		}
+	}
+	return Hang{}, false
+}
+
+// awaitsPerson reports whether r or one of its child runs is paused or needs an approval.
+func awaitsPerson(ctx context.Context, m *fsm.Machine, definitions *runs.DefinitionCache, r *model.Run) bool {
+	tree, _, _ := openWorkOfRun(ctx, m, r) // a child that cannot be read excuses nothing
+	for _, run := range tree {
+		if _, ok := awaitsApproval(ctx, definitions, run); ok || run.State == job.RunPaused {
+			return true
+		}
+	}
+	return false
+}
+
+// maxRunSample limits the steps that openWorkOfRun follows.
+const maxRunSample = 20
+
+// openWorkOfRun returns root and a sample of its unfinished child runs, and a sample of their jobs. It follows
+// only a loop's first unfinished item, because the others may be waiting for that one's slot.
+func openWorkOfRun(ctx context.Context, m *fsm.Machine, root *model.Run) (tree []*model.Run, jobs []job.ID, err error) {
+	tree = []*model.Run{root}
+	for next := 0; next < len(tree); next++ {
+		r := tree[next]
+		for i := range r.Steps {
+			step := &r.Steps[i]
+			if step.State != job.StepRunning || len(tree)+len(jobs) >= maxRunSample {
+				continue
+			}
+			jobID, childID, err := workOfStep(ctx, m, r.ID, step)
+			switch {
+			case err != nil:
+				return tree, jobs, err
+			case jobID != 0:
+				jobs = append(jobs, jobID)
+			case childID != 0:
+				child, err := m.WorkflowRun(ctx, childID)
+				if err != nil {
+					return tree, jobs, err
+				}
+				tree = append(tree, child)
+			}
+		}
+	}
+	return tree, jobs, nil
+}
+
+func workOfStep(ctx context.Context, m *fsm.Machine, run job.ID, step *model.RunStep) (jobID, childID job.ID, err error) {
+	if step.Loop == nil {
+		return step.Job, step.Run, nil
+	}
+	items, _, err := m.Query().RunItems(ctx, run, step.ID, []job.RunStepState{job.StepRunning}, 0, 1)
+	if len(items) == 0 {
+		return 0, 0, err
+	}
+	return items[0].Job, items[0].Child, err
+}

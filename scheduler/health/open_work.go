@@ -1,0 +1,242 @@
+package health
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/query"
+	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/lang/budget"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
+)
+
+// maxExaminedSchedules limits the schedules of a namespace whose jobs one check reads. The others keep
+// their previous results until it is their turn.
+const maxExaminedSchedules = 2000
+
+// StartGrace returns how late a schedule's job may start. By default, that is long enough for a reboot, and
+// short enough for an alert to arrive within five minutes.
+func StartGrace(s *model.Settings) job.Duration { return 3*job.Minute + s.HealthGrace }
+
+// openWork is the result of examining a schedule's unfinished jobs or runs.
+type openWork struct {
+	// round numbers the check that examined them. It is zero if none has.
+	round      uint64
+	conditions []api.Condition
+}
+
+// checkOpenWork reports the schedules whose jobs or runs are hung or cannot start.
+func (c *Checker) checkOpenWork(ctx context.Context, n *namespace) error {
+	var candidates []*model.Schedule
+	results := map[job.ID]openWork{}
+	for _, s := range n.schedules {
+		if s.Open > 0 && n.now.Sub(s.OutcomesOrZero().OpenSince) >= min(StartGrace(n.settings), hangSlack) {
+			candidates = append(candidates, s)
+			results[s.ID] = c.openWork[n.name][s.ID]
+		}
+	}
+	c.openWork[n.name] = results
+	c.round++
+	slices.SortFunc(candidates, func(a, b *model.Schedule) int { return cmp.Compare(results[a.ID].round, results[b.ID].round) })
+	var firstErr error
+	for _, s := range candidates[:min(len(candidates), maxExaminedSchedules)] {
+		if ctx.Err() != nil {
+			break
+		}
+		conditions, err := c.examineOpenWork(ctx, n, s)
+		firstErr = cmp.Or(firstErr, err)
+		if err == nil {
+			results[s.ID] = openWork{c.round, conditions}
+		}
+	}
+	for _, result := range results {
+		if result.round == 0 {
+			n.skip(api.ConditionScheduleHung, api.ConditionScheduleBlocked)
+		}
+		for _, found := range result.conditions {
+			n.add(found)
+		}
+	}
+	n.dropExplainedOverruns()
+	return firstErr
+}
+
+// ExplainsOverrun reports whether a kind of condition replaces its schedule's schedule_overrunning.
+func ExplainsOverrun(kind string) bool {
+	return kind == api.ConditionScheduleHung || kind == api.ConditionScheduleBlocked
+}
+
+func (n *namespace) dropExplainedOverruns() {
+	explained := map[string]bool{}
+	for i := range n.conditions {
+		if c := &n.conditions[i]; ExplainsOverrun(c.Kind) {
+			explained[c.Schedule] = true
+		}
+	}
+	n.conditions = slices.DeleteFunc(n.conditions, func(c api.Condition) bool {
+		return c.Kind == api.ConditionScheduleOverrunning && explained[c.Schedule]
+	})
+}
+
+// examineOpenWork returns a condition for the oldest hung job or run of s, and one for the oldest that cannot start.
+func (c *Checker) examineOpenWork(ctx context.Context, n *namespace, s *model.Schedule) (list []api.Condition, _ error) {
+	examine := c.examineJob
+	if s.Workflow != "" {
+		examine = c.examineRun
+	}
+	for _, id := range s.OpenJobs {
+		found, err := examine(ctx, n, s, id)
+		switch {
+		case err != nil && job.KindOf(err) != job.NotFound:
+			return nil, err
+		case found.Kind == api.ConditionScheduleBlocked && s.Paused:
+			return list, nil
+		case found.Kind == api.ConditionScheduleBlocked:
+			return append(list, found), nil // the later ones wait behind it
+		case found.Kind == api.ConditionScheduleHung && list == nil:
+			list = append(list, found)
+		}
+	}
+	return list, nil
+}
+
+func (c *Checker) newWorkCondition(kind string, s *model.Schedule, since job.Time) api.Condition {
+	found := newScheduleCondition(kind, s)
+	found.Queue = access.ScheduleTarget(s.Namespace, &s.ScheduleSpec, typeDefaults(c.cfg.Machine, s)).Queue
+	found.Page = "" // it depends on the job or run
+	found.Since = since
+	found.Count = 1
+	if kind == api.ConditionScheduleBlocked {
+		found.Count = s.Open
+	}
+	return found
+}
+
+// examineJob returns the zero condition if the job is neither hung nor blocked.
+func (c *Checker) examineJob(ctx context.Context, n *namespace, s *model.Schedule, id job.ID) (api.Condition, error) {
+	j, err := c.cfg.Machine.Job(ctx, id)
+	if err != nil {
+		return api.Condition{}, err
+	}
+	if n.isLateToStart(j) {
+		return c.scheduleBlocked(ctx, n, s, j), nil
+	}
+	h, hung, err := c.hangs.Job(ctx, c.cfg.Machine, j)
+	if !hung {
+		return api.Condition{}, err
+	}
+	found := c.newWorkCondition(api.ConditionScheduleHung, s, h.StartedAt)
+	found.Job = id
+	found.Cause = fmt.Sprintf("Schedule %s may be hung: job %d on agent %s %s.", s.Name, id, j.Agent, h.Describe(n.now))
+	n.adviseOnHungJob(&found)
+	return found, nil
+}
+
+// examineRun is like examineJob. A run is also blocked if the job of one of its steps is.
+func (c *Checker) examineRun(ctx context.Context, n *namespace, s *model.Schedule, id job.ID) (found api.Condition, _ error) {
+	m := c.cfg.Machine
+	r, err := m.WorkflowRun(ctx, id)
+	if err != nil || r.State == job.RunPaused {
+		return found, err
+	}
+	_, jobs, err := openWorkOfRun(ctx, m, r)
+	if err != nil {
+		return found, err
+	}
+	var late []*model.Job
+	for _, jobID := range jobs {
+		j, err := m.Job(ctx, jobID)
+		if err != nil {
+			return found, err
+		}
+		if n.isLateToStart(j) {
+			late = append(late, j)
+		}
+	}
+	explain := n.command(job.ActionExplainRun.On(id))
+	switch h, hung := FindHungRun(ctx, m, c.cfg.Definitions, r); {
+	case len(late) > 0 && len(late) == len(jobs): // otherwise the run may be waiting for its own slots
+		found = c.scheduleBlocked(ctx, n, s, late[0])
+	case r.State == job.RunPending && n.now.Sub(max(r.CreatedAt, r.RetriedAt)) >= StartGrace(n.settings):
+		found = c.newWorkCondition(api.ConditionScheduleBlocked, s, max(r.CreatedAt, r.RetriedAt))
+		found.Cause = fmt.Sprintf("Schedule %s is late: run %d has waited %s to start.", s.Name, id, n.age(found.Since))
+		setFix(&found, "Find out why with %s.", explain)
+	case hung:
+		found = c.newWorkCondition(api.ConditionScheduleHung, s, h.StartedAt)
+		found.Cause = fmt.Sprintf("Schedule %s may be hung: run %d of workflow %s %s.", s.Name, id, displayName(r.Workflow), h.Describe(n.now))
+		setFix(&found, "See what it is waiting for with %s. If it is stuck, cancel it. To stop such runs automatically, give the step a timeout.", explain)
+	}
+	found.Run = id
+	return found, nil
+}
+
+// isLateToStart includes a dispatched job, which may be waiting in its agent's queue.
+func (n *namespace) isLateToStart(j *model.Job) bool {
+	waiting := j.State == job.Pending && j.Paused == nil || j.State == job.Dispatched && n.now.Sub(j.DispatchedAt()) >= n.settings.Lease
+	return waiting && n.now.Sub(j.WaitingSince()) >= StartGrace(n.settings)
+}
+
+func (c *Checker) scheduleBlocked(ctx context.Context, n *namespace, s *model.Schedule, j *model.Job) api.Condition {
+	found := c.newWorkCondition(api.ConditionScheduleBlocked, s, j.WaitingSince())
+	found.Job = j.ID
+	if !c.blamePause(n, &found, j) && !c.blameAgents(ctx, n, &found, j) && !c.blameHungJobs(ctx, n, &found, j) {
+		setFix(&found, "Find out which agents or limits are busy with %s.", n.command(job.ActionExplainJob.On(j.ID)))
+		if n.settings.HealthBacklogAge == model.SettingOff { // long waits are normal
+			found.Severity = api.SeverityInfo
+		}
+	}
+	work := "job " + j.ID.String()
+	if j.RunStep != nil {
+		work = fmt.Sprintf("step %s of run %d", j.RunStep.Step, j.RunStep.Run)
+	}
+	found.Cause = fmt.Sprintf("Schedule %s is late: %s has waited %s to start%s.", s.Name, work, n.age(found.Since), becauseClause(&found))
+	return found
+}
+
+// blamePause is like blameHungJobs. A pause with an end time is planned maintenance, but one without
+// may have been forgotten. A paused cluster has a condition of its own.
+func (c *Checker) blamePause(n *namespace, found *api.Condition, j *model.Job) bool {
+	var resume job.Action
+	var planned bool
+	q, err := c.cfg.Machine.Queue(model.KeyOf(j.Namespace, j.Queue))
+	switch t := c.cfg.Machine.Type(model.KeyOf(j.Namespace, j.Type)); {
+	case n.settings.Paused:
+		resume, planned = job.ActionResumeCluster.Action(), true
+	case err == nil && q.Paused:
+		resume, planned = job.ActionResumeQueue.On(j.Queue), q.PausedUntil != 0
+	case t != nil && t.Paused:
+		resume, planned = job.ActionResumeType.On(j.Type), t.PausedUntil != 0
+	default:
+		return false
+	}
+	found.Reason = api.HealthReasonPaused
+	if planned {
+		found.Severity = api.SeverityInfo
+	}
+	setFix(found, "To end the pause, run %s.", n.command(resume))
+	return true
+}
+
+// blameAgents is like blameHungJobs, for a job that no agent can take.
+func (c *Checker) blameAgents(ctx context.Context, n *namespace, found *api.Condition, j *model.Job) bool {
+	work := budget.New(ctx, selectorBudget)
+	agents, invalid := c.supplyFor(n, j.Queue, handler{j.Type, j.PinnedVersion}, j.Requires, work)
+	reason, fix := explainNoAgent(&query.PendingGroup{PinnedVersion: j.PinnedVersion}, agents, invalid)
+	if reason == "" || work.Err() != nil {
+		return false
+	}
+	found.Reason = reason
+	if reason == api.HealthReasonSelectorUnmatched {
+		found.Selector = textutil.TruncateRunes(j.Requires, maxSelectorRunes)
+	}
+	if reason == api.HealthReasonAgentsCordoned && agents.returning > 0 {
+		found.Severity = api.SeverityInfo
+	}
+	setFix(found, "%s For details, run %s.", fix, n.command(job.ActionExplainJob.On(j.ID)))
+	return true
+}

@@ -1,0 +1,117 @@
+package health
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/lang/budget"
+	"github.com/orrery-io/orrery/internal/lang/selector"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
+)
+
+// SlotHolders returns the hung jobs on the agents that could run j, oldest first, if they hold more than
+// half of those agents' slots. The agents are those of j's namespace. The result only improves advice, so
+// it is empty after an error.
+func (f *HangFinder) SlotHolders(ctx context.Context, m *fsm.Machine, agents []*model.Agent, j *model.Job) (holders []*model.Job) {
+	slow, _ := f.slowJobs(ctx, m, j.Namespace)
+	if len(slow) == 0 {
+		return nil
+	}
+	work := budget.New(ctx, selectorBudget)
+	requires, err := f.selectors.ParseWithin(j.Requires, work)
+	if err != nil {
+		return nil
+	}
+	suitable, slots := map[string]bool{}, 0
+	for _, a := range agents {
+		if !a.CanContinue(j) || a.CordonBlocks(j.PinnedVersion != "") {
+			continue
+		}
+		if j.Requires == "" || requires.MatchesWithin(selector.AgentAttributes{Agent: a}, work) {
+			suitable[a.ID] = true
+			slots += a.Slots
+		}
+	}
+	for _, h := range slow {
+		if suitable[h.Job.Agent] {
+			holders = append(holders, h.Job)
+		}
+	}
+	if 2*len(holders) <= slots || work.Err() != nil {
+		return nil
+	}
+	return holders
+}
+
+// NameJobs lists jobs by ID. It adds the schedule or the type of those that the reader may view.
+func NameJobs(jobs []*model.Job, mayView func(*model.Job) bool) string {
+	names := make([]string, len(jobs))
+	for i, j := range jobs {
+		names[i] = "job " + j.ID.String()
+		switch {
+		case !mayView(j):
+		case j.Schedule != "":
+			names[i] += " of schedule " + j.Schedule
+		default:
+			names[i] += " of type " + j.Type
+		}
+	}
+	return textutil.ListNames(names)
+}
+
+// blameHungJobs sets a condition's reason and fix if hung jobs keep j from starting, and reports whether they do.
+func (c *Checker) blameHungJobs(ctx context.Context, n *namespace, found *api.Condition, j *model.Job) bool {
+	holders := c.hangs.SlotHolders(ctx, c.cfg.Machine, n.agents, j)
+	if len(holders) == 0 {
+		return false
+	}
+	found.Reason = api.HealthReasonSlotsHung
+	// A reader's role may cover only the condition's own queue and type.
+	names := NameJobs(holders, func(h *model.Job) bool { return h.Queue == found.Queue && h.Type == found.Type })
+	setFix(found, "Check the hung jobs: %s. Free their slots, starting with %s.", names, n.command(job.ActionCancelJob.On(holders[0].ID)))
+	return true
+}
+
+// checkHungJobs reports the hung jobs that belong to no schedule, by queue and type. It also corrects
+// the advice of earlier checks, because more agents do not help against hung jobs.
+func (c *Checker) checkHungJobs(ctx context.Context, n *namespace) error {
+	if n.jobCounts[job.Running] == 0 {
+		return nil
+	}
+	slow, err := c.hangs.slowJobs(ctx, c.cfg.Machine, n.storedName)
+	if len(slow) == 0 {
+		return err
+	}
+	for i := range n.conditions {
+		found := &n.conditions[i]
+		if found.Kind != api.ConditionBacklogOld && found.Kind != api.ConditionJobsExpired || found.Reason != "" || ctx.Err() != nil {
+			continue
+		}
+		example, err := c.cfg.Machine.Job(ctx, found.Job)
+		if err != nil {
+			example = &model.Job{Namespace: n.storedName, Spec: &model.Spec{Queue: found.Queue, Type: found.Type}}
+		}
+		if c.blameHungJobs(ctx, n, found, example) {
+			found.Cause += " Hung jobs hold the slots."
+		}
+	}
+	hung := slices.DeleteFunc(slices.Clone(slow), func(h Hang) bool { return isTimedBySchedule(h.Job) || !h.exceeds(n.now, hangSlack) })
+	for _, list := range groupBy(hung, func(h Hang) string { return h.Job.Queue + " " + h.Job.Type }) {
+		j := list[0].Job
+		found := api.Condition{Kind: api.ConditionJobsHung, Severity: api.SeverityWarning, Queue: j.Queue, Type: j.Type, Job: j.ID, Count: int64(len(list)), Since: j.StartedAt}
+		found.Cause = fmt.Sprintf("%s of type %s in queue %s may be hung. Job %d %s.", textutil.FormatCount(len(list), "job"), j.Type, j.Queue, j.ID, list[0].Describe(n.now))
+		n.adviseOnHungJob(&found)
+		n.add(found)
+	}
+	return nil
+}
+
+func (n *namespace) adviseOnHungJob(c *api.Condition) {
+	setFix(c, "Check its progress with %s. If it is stuck, run %s. To stop such jobs automatically, set a timeout.",
+		n.command(job.ActionShowJob.On(c.Job)), n.command(job.ActionCancelJob.On(c.Job)))
+}
