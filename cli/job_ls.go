@@ -123,13 +123,13 @@ func jobNoteColumn(j *job.Job, now time.Time) string {
 	case isCleaningUp(j):
 		return "cleanup times out " + output.FormatAge(j.Steps.CleanupDeadline(), now)
 	case cleanupTimedOut(j):
-		return j.Error.Message
+		return j.Error.Summary()
 	case j.State == job.Scheduled && j.Steps.IsSuspended():
 		return suspensionText(j.Steps, now)
 	case j.State == job.Scheduled && j.ReadyAt == 0:
 		return dependencyText(j)
 	case j.State == job.Scheduled && j.Error != nil:
-		return fmt.Sprintf("retries %s; %s", output.FormatAge(j.ReadyAt, now), j.Error.Message)
+		return fmt.Sprintf("retries %s; %s", output.FormatAge(j.ReadyAt, now), j.Error.Summary())
 	case j.State == job.Scheduled:
 		return "runs " + output.FormatAge(j.ReadyAt, now)
 	case j.Trimmed:
@@ -141,7 +141,7 @@ func jobNoteColumn(j *job.Job, now time.Time) string {
 	case j.State.Active() && j.Progress != nil:
 		return jobProgressText(*j.Progress)
 	case j.State != job.Completed && !j.State.Active() && j.Error != nil:
-		return j.Error.Message
+		return j.Error.Summary()
 	case j.Lost > 0:
 		return textutil.FormatCount(j.Lost, "attempt") + " lost"
 	}

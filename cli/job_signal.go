@@ -62,7 +62,7 @@ func stepWaitText(w job.StepWait, now time.Time) string {
 	}
 	text := fmt.Sprintf("step %s retries %s (attempt %d)", w.Step, output.FormatAge(w.Until, now), w.Retry.Attempts+1)
 	if w.Retry.Error != nil {
-		text += "; " + w.Retry.Error.Message
+		text += "; " + w.Retry.Error.Summary()
 	}
 	return text
 }

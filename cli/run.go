@@ -66,7 +66,7 @@ func (a *app) listRuns(cmd *cobra.Command, opts client.RunListOptions) error {
 				}
 			}
 			if r.Error != nil {
-				errorText = r.Error.Message
+				errorText = r.Error.Summary()
 			}
 			if r.FinishedAt != 0 {
 				elapsed = output.FormatElapsed(r.FinishedAt.Sub(r.CreatedAt).Duration())
@@ -162,7 +162,7 @@ func runStateText(r *api.Run) string {
 
 // runErrorMessage returns an error's message, with its exit code and HTTP status.
 func runErrorMessage(e *job.RunError) string {
-	return e.Message + errorCodesText(e.Message, e.ExitCode, e.HTTPStatus)
+	return e.Summary() + errorCodesText(e.Summary(), e.ExitCode, e.HTTPStatus)
 }
 
 // runErrorText formats a run's error, prefixed with the step and item that failed.

@@ -161,7 +161,7 @@ func (cb *circuitBreakers) recordFailure(att *attempt, failure *job.Failure) (in
 		c.recent = c.recent<<1 | 1
 	}
 	if c.shouldOpen(att) {
-		cb.setOpen(c, true, failure.Message)
+		cb.setOpen(c, true, failure.Summary())
 	}
 	return c.open
 }

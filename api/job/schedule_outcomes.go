@@ -28,7 +28,7 @@ type ScheduleOutcomes struct {
 	LastSuccess *ScheduleResult `json:"last_success,omitempty" msg:"ls,omitempty"`
 	// LastFailure is the failure with the latest planned time.
 	LastFailure *ScheduleResult `json:"last_failure,omitempty" msg:"lf,omitempty"`
-	// LastError is the first 256 bytes of the error message of last_failure.
+	// LastError is the first 256 bytes of the summary of the error of last_failure.
 	LastError string `json:"last_error,omitempty" msg:"le,omitempty"`
 	// ConsecutiveFailures is the number of failures that were planned after the last success. Every state
 	// except completed and cancelled is a failure.

@@ -72,7 +72,7 @@ func DescribeWait(w job.StepWait, deadline string) string {
 		text += " until " + deadline
 	}
 	if w.Retry != nil && w.Retry.Error != nil {
-		text += "; last error: " + cmp.Or(w.Retry.Error.Message, w.Retry.Error.Kind)
+		text += "; last error: " + cmp.Or(w.Retry.Error.Summary(), w.Retry.Error.Kind)
 	}
 	return text
 }

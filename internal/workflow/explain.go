@@ -60,7 +60,7 @@ func Explain(d *Definition, r *model.Run, w Env) (lines []api.Reason) {
 	case job.RunCompleted, job.RunFailed, job.RunCancelled, job.RunTimedOut:
 		addLine(api.ReasonFinished, "The run finished in the state %s.", r.State)
 		if e := r.Error; e != nil {
-			addLine(api.ReasonFailure, "%s%s", formatStepPrefix(e.Step, e.Item), e.Message)
+			addLine(api.ReasonFailure, "%s%s", formatStepPrefix(e.Step, e.Item), e.Summary())
 			if r.State == job.RunCancelled && e.Kind == model.CompensationFailedErrorKind { // see cancelQueuedRetry
 				addLine(api.ReasonFailure, "Its retry was cancelled before it started%s.", describeActor("", r.Reason))
 			}

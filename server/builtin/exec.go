@@ -18,6 +18,7 @@ import (
 	"github.com/orrery-io/orrery/internal/payloads"
 	"github.com/orrery-io/orrery/internal/shared/traceparent"
 	"github.com/orrery-io/orrery/internal/sys/supervise"
+	"github.com/orrery-io/orrery/internal/text/errorline"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
@@ -87,7 +88,7 @@ const previousAgentWarningDelay = 2 * time.Second
 // reads the payload's stdin field first, and then the input that the caller streams.
 //
 // The result has the form {"exit_code":0,"stdout":"…","stderr":"…"}. A nonzero exit code fails the
-// attempt with the error kind "exit". The error message includes the last lines of stderr. Output
+// attempt with the error kind "exit". The message starts with the error that the program printed. Output
 // is also streamed to the job's log, with the levels "stdout" and "stderr". If stdout exceeds
 // [ExecConfig.MaxOutput], the result has the field "stdout_truncated" instead of "stdout".
 //
@@ -328,7 +329,7 @@ func (h *execHandler) buildResult(ctx context.Context, payload *payloads.Exec, p
 			text += "the agent killed the program and all of its descendants"
 		}
 		h.cfg.Log.With(traceparent.LogAttr(p.job.Traceparent)).Error("a program's supervisor process was killed", "job_id", int64(p.job.ID), "fence", uint64(p.job.Fence), "outcome", text)
-		return nil, &agent.Error{Kind: "supervisor_killed", Message: p.failureMessage(text)}
+		return nil, &agent.Error{Kind: "supervisor_killed", Message: killedMessage(text, p.findError())}
 	}
 	// Return an error if the program was stopped.
 	//
@@ -338,9 +339,11 @@ func (h *execHandler) buildResult(ctx context.Context, payload *payloads.Exec, p
 	if cause := context.Cause(ctx); p.exitStatus.Stopped || cause != nil && streamsOutput {
 		switch {
 		case errors.Is(cause, errPayloadTimeout):
-			return nil, &agent.Error{Kind: "timeout", Message: p.failureMessage(errPayloadTimeout.Error())}
-		case errors.Is(cause, agent.ErrTimeout) && p.stderr.lastLines() != "":
-			return nil, &agent.Error{Message: p.stderr.lastLines()}
+			return nil, &agent.Error{Kind: "timeout", Message: killedMessage(errPayloadTimeout.Error(), p.findError())}
+		case errors.Is(cause, agent.ErrTimeout):
+			if output := killedMessage("", p.findError()); output != "" { // the SDK prepends the reason
+				return nil, &agent.Error{Message: output}
+			}
 		}
 		return nil, fmt.Errorf("the program was stopped: %w", cause)
 	}
@@ -348,10 +351,10 @@ func (h *execHandler) buildResult(ctx context.Context, payload *payloads.Exec, p
 		p.job.LogLine("warn", "killed processes that were still running after the program exited")
 	}
 	if p.exitStatus.Code != 0 && supervise.OutOfMemory(p.cgroupPath) {
-		return nil, &agent.Error{Kind: "out_of_memory", Message: p.failureMessage("the program was killed because it exceeded its memory limit of " + p.limits.Memory.String()), ExitCode: &p.exitStatus.Code}
+		return nil, &agent.Error{Kind: "out_of_memory", Message: killedMessage("the program was killed because it exceeded its memory limit of "+p.limits.Memory.String(), p.findError()), ExitCode: &p.exitStatus.Code}
 	}
 	if p.exitStatus.Code != 0 {
-		return nil, &agent.Error{Kind: "exit", Message: p.failureMessage(describeExit(p.exitStatus)), ExitCode: &p.exitStatus.Code}
+		return nil, &agent.Error{Kind: "exit", Message: exitMessage(p.exitStatus, describeExit(p.exitStatus), p.findError()), ExitCode: &p.exitStatus.Code}
 	}
 	out := execResult{}
 	if len(payload.Outputs) > 0 {
@@ -369,12 +372,9 @@ func (h *execHandler) buildResult(ctx context.Context, payload *payloads.Exec, p
 	return out.encodeToFit(h.cfg.MaxOutput, p.stdout, p.stderr)
 }
 
-// failureMessage returns the last lines of the program's stderr, followed by exitText.
-func (p *execProcess) failureMessage(exitText string) string {
-	if last := p.stderr.lastLines(); last != "" {
-		return last + "\n" + exitText
-	}
-	return exitText
+// findError searches the program's output for the cause of its failure.
+func (p *execProcess) findError() errorline.Report {
+	return errorline.Find(p.stdout.lastLines(), p.stderr.lastLines())
 }
 
 // encodeToFit encodes the result as JSON, with at most maxBytes each of stdout and stderr. JSON

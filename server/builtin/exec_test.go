@@ -194,7 +194,14 @@ func TestExec(t *testing.T) {
 	t.Run("a nonzero exit code fails with the last lines of stderr", func(t *testing.T) {
 		n.t = t
 		o := n.runJob("exec", `{"argv":["sh","-c","echo no >&2; echo luck >&2; exit 3"]}`)
-		if o.Outcome != "failed" || o.Error.Kind != "exit" || *o.Error.ExitCode != 3 || o.Error.Message != "no\nluck\nexit status 3" || o.Error.Permanent {
+		if o.Outcome != "failed" || o.Error.Kind != "exit" || *o.Error.ExitCode != 3 || o.Error.Message != "luck\nno\nexit status 3" || o.Error.Permanent {
+			t.Errorf("got %s, %+v", o.Outcome, o.Error)
+		}
+	})
+	t.Run("an error on stdout leads the message", func(t *testing.T) {
+		n.t = t
+		o := n.runJob("exec", `{"argv":["sh","-c","echo connecting >&2; echo ERROR: disk full; echo bye; exit 3"]}`)
+		if o.Error == nil || o.Error.Message != "ERROR: disk full\nconnecting\nexit status 3" {
 			t.Errorf("got %s, %+v", o.Outcome, o.Error)
 		}
 	})
@@ -202,7 +209,7 @@ func TestExec(t *testing.T) {
 		n.t = t
 		o := n.runJob("exec", `{"argv":["sh","-c","i=0; while [ $i -lt 900 ]; do printf äöü; i=$((i+1)); done >&2; exit 3"]}`)
 		last, exitText, _ := strings.Cut(o.Error.Message, "\n")
-		if exitText != "exit status 3" || len(last) > stderrTailBytes || len(last) < stderrTailBytes-4 || strings.TrimRight(last, "äöü") != "…" {
+		if exitText != "exit status 3" || len(last) > 1024 || len(last) < 1020 || strings.TrimLeft(last, "äöü") != "…" {
 			t.Errorf("got %d bytes, %q", len(last), o.Error.Message)
 		}
 	})

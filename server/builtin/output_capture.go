@@ -11,11 +11,8 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
-const (
-	// stderrTailLines and stderrTailBytes limit how much of stderr appears in an error message.
-	stderrTailLines = 10
-	stderrTailBytes = 2 << 10
-)
+// errorSearchBytes is how much of a stream's end is searched for the error. It fits a long stack trace.
+const errorSearchBytes = 64 << 10
 
 // rawOutputWriter streams a program's output as raw bytes with RawJob.Send.
 type rawOutputWriter struct{ job *agent.RawJob }
@@ -84,7 +81,7 @@ func (c *outputCapture) truncatedText(maxBytes int) string {
 	return toValidUTF8(string(head)) + fmt.Sprintf("\n[… %d bytes omitted …]\n", c.totalBytes-len(head)-len(tail)) + toValidUTF8(string(tail))
 }
 
-// lastLines returns the end of the output, limited to stderrTailLines and stderrTailBytes.
+// lastLines returns the end of the output, limited to errorSearchBytes.
 // An ellipsis marks a partial first line, so that the node can mask the rest of a secret there.
 func (c *outputCapture) lastLines() string {
 	b, isCut := c.tail, c.totalBytes > len(c.head)+len(c.tail)
@@ -92,11 +89,10 @@ func (c *outputCapture) lastLines() string {
 		b = slices.Concat(c.head, c.tail)
 	}
 	b = bytes.TrimRight(b, "\r\n\t ")
-	if isCut || len(b) > stderrTailBytes {
-		b = append([]byte("…"), trimPartialRuneStart(b[max(0, len(b)+len("…")-stderrTailBytes):])...)
+	if isCut || len(b) > errorSearchBytes {
+		b = append([]byte("…"), trimPartialRuneStart(b[max(0, len(b)+len("…")-errorSearchBytes):])...)
 	}
-	lines := strings.Split(toValidUTF8(string(b)), "\n")
-	return strings.Join(lines[max(0, len(lines)-stderrTailLines):], "\n")
+	return toValidUTF8(string(b))
 }
 
 func toValidUTF8(s string) string { return strings.ToValidUTF8(s, "\uFFFD") }

@@ -62,7 +62,7 @@ func TestOutputCapture(t *testing.T) {
 			if got := s.truncatedText(20); !strings.HasPrefix(got, "0000\n0001\n\n[… 9980") || !strings.HasSuffix(got, "1998\n1999\n") {
 				t.Errorf("with a limit of 20 bytes, got %q", got)
 			}
-			if got := s.lastLines(); !strings.HasSuffix(got, "1998\n1999") || strings.Count(got, "\n") != stderrTailLines-1 {
+			if got := s.lastLines(); !strings.HasSuffix(got, "1998\n1999") || !strings.HasPrefix(got, "…") {
 				t.Errorf("unexpected last lines %q", got)
 			}
 		}

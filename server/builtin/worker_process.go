@@ -9,13 +9,13 @@ import (
 	"io"
 	"os"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/sys/supervise"
+	"github.com/orrery-io/orrery/internal/text/errorline"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
@@ -145,10 +145,10 @@ func (p *workerProcess) waitReady(ctx context.Context) error {
 	return p.exitError("the worker exited before announcing its job types")
 }
 
-// exitError describes the exit, after the last lines of stderr from the current assignment.
+// exitError describes the exit, after the error on stderr during the current assignment.
 func (p *workerProcess) exitError(summary string) error {
-	tail := p.assignment.Load().stderr.lastLines()
-	return errors.New(strings.TrimSpace(tail + "\n" + summary + ": " + describeExit(p.exitStatus)))
+	output := errorline.Find("", p.assignment.Load().stderr.lastLines())
+	return errors.New(exitMessage(p.exitStatus, summary+": "+describeExit(p.exitStatus), output))
 }
 
 // assign ends the current assignment and starts one for j. Pass nil to mark the process as idle.

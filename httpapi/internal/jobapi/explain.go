@@ -220,7 +220,7 @@ func describeLastAttempt(j *model.Job) string {
 	if n := len(j.Attempts); n > 0 && j.Attempts[n-1].Outcome == job.OutcomeSnoozed {
 		text := fmt.Sprintf("attempt %d was snoozed (snooze %d)", j.LatestAttemptNumber(), j.Snoozed)
 		if f := j.Attempts[n-1].Error; f != nil {
-			text += " (" + f.Message + ")"
+			text += " (" + f.Summary() + ")"
 		}
 		return text
 	}

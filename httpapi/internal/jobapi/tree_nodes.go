@@ -55,7 +55,7 @@ func jobNode(j *model.Job, now job.Time) *api.TreeNode {
 func outcomeDetail(result job.JSON, f *job.Failure) string {
 	switch {
 	case f != nil:
-		return textutil.Truncate(cmp.Or(f.Message, f.Kind), maxDetailBytes)
+		return textutil.Truncate(cmp.Or(f.Summary(), f.Kind), maxDetailBytes)
 	case string(result) == "null":
 		return ""
 	}

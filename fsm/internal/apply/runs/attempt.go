@@ -192,7 +192,7 @@ func (a *attemptApplier) finishAttempt(c *command.FinishAttempt, r *command.Resu
 	a.jobs.Store(old, j)
 	e := a.Events.EmitAttempt(FinishEventType(c.Outcome, next), j)
 	if c.Error != nil {
-		e.Detail = record.TruncateEventDetail(c.Error.Message)
+		e.Detail = record.TruncateEventDetail(c.Error.Summary())
 	}
 	r.Job = j.ID
 	if j.RunStep == nil {

@@ -41,7 +41,7 @@ func (a *outcomeRecorder) recordJobResult(s *model.Schedule, j *model.Job) {
 	}
 	var message string
 	if j.Error != nil && a.scheduleTarget(s) == access.JobTarget(j.Namespace, j.Spec) {
-		message = j.Error.Message
+		message = j.Error.Summary()
 	}
 	a.recordScheduleResult(s, r, message)
 }
@@ -55,7 +55,7 @@ func (a *outcomeRecorder) recordRunResult(s *model.Schedule, run *model.Run) {
 	}
 	var message string
 	if run.Error != nil && run.Workflow == s.Workflow {
-		message = run.Error.Message
+		message = run.Error.Summary()
 	}
 	a.recordScheduleResult(s, r, message)
 }

@@ -49,7 +49,7 @@ func (a *resultRecorder) addJobFailure(j *model.Job, r record.Result, pattern st
 	err := cmp.Or(j.Error, &job.Failure{})
 	r.ErrorGroup = cmp.Or(j.ErrorGroup, model.ErrorGroupOf(j.Type, err.Kind, pattern))
 	r.Final = j.State.Terminal()
-	a.add(j.Namespace, subjectOf(j), r, j.ID, err.Message)
+	a.add(j.Namespace, subjectOf(j), r, j.ID, err.Summary())
 }
 
 // wasRetriedManually reports whether j has failed attempts from before a manual retry.
@@ -115,6 +115,6 @@ func (a *resultRecorder) RecordRun(old, r *model.Run) {
 	default:
 		err := cmp.Or(r.Error, &job.RunError{})
 		result := record.Result{Kind: record.ResultRunFailed, ErrorGroup: model.ErrorGroupOf(err.Step, err.Kind, ""), Retried: r.Retries > 0, Final: true}
-		a.add(r.Namespace, subject, result, r.ID, err.Message)
+		a.add(r.Namespace, subject, result, r.ID, err.Summary())
 	}
 }

@@ -169,3 +169,17 @@ export const Sentence = ({ text }) =>
   (text.charAt(0).toUpperCase() + text.slice(1) + (/[.!?]$/.test(text) ? "" : "."))
     .split(/`([^`]+)`/)
     .map((part, i) => (i % 2 ? html`<code>${part}</code>` : html`<${TextWithTimes} text=${part} />`));
+
+/**
+ * Returns the text for an error that is shown without its kind, like `Failure.Summary` in Go.
+ * @param {{kind: string, message: string, base_kinds?: string[]} | null} [error]
+ */
+export function errorSummary(error) {
+  if (!error) return undefined;
+  const { kind, message, base_kinds: bases = [] } = error;
+  if (kind === "exit") return message.split("\n")[0];
+  if (bases.includes("Failure") || bases.includes("JobError")) return message;
+  const name = kind === "error" ? bases[0] : kind !== kind.toLowerCase() && kind;
+  if (!name || name === "Error" || name === "Exception" || message.includes(name)) return message;
+  return message ? `${name}: ${message}` : name;
+}

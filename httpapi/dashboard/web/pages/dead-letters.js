@@ -14,7 +14,7 @@ import { navigate, link, setQuery } from "../lib/router.js";
 import { Card, ErrorMessage, PageHeader } from "../lib/components.js";
 import { table } from "../lib/table.js";
 import { toastError, toast } from "../lib/toast.js";
-import { Time, formatCount, formatNumber } from "../lib/format.js";
+import { Time, formatCount, formatNumber, errorSummary } from "../lib/format.js";
 import { hasPermission } from "../lib/access.js";
 import { Sparkline } from "../lib/chart.js";
 import { CountedNotice } from "./history-notice.js";
@@ -327,7 +327,7 @@ function DeadLetterTable({ list }) {
         cell: (j) => html`<a href=${link(["jobs", j.id])}>${j.id}</a>`,
       },
       { title: "Type", width: "1fr", cell: (j) => j.type },
-      { title: "Error", width: "3fr", wide: true, cell: (j) => j.error?.message },
+      { title: "Error", width: "3fr", wide: true, cell: (j) => errorSummary(j.error) },
       {
         title: "Failures",
         sort: (j) => j.failures,

@@ -5,7 +5,7 @@ import { openDialog } from "../lib/dialog.js";
 import { jobTitle } from "../lib/job-title.js";
 import { link } from "../lib/router.js";
 import { StateBadge } from "../lib/components.js";
-import { Time, Elapsed, elapsed, formatDuration, parseDuration } from "../lib/format.js";
+import { Time, Elapsed, elapsed, formatDuration, parseDuration, errorSummary } from "../lib/format.js";
 
 /** @import { JobRow } from "../lib/routes.js" */
 /** @import { Column } from "../lib/table.js" */
@@ -16,7 +16,7 @@ import { Time, Elapsed, elapsed, formatDuration, parseDuration } from "../lib/fo
  * @param {JobRow} j
  */
 const latestMessage = (j) =>
-  j.error?.message ??
+  errorSummary(j.error) ??
   (j.finished_at ? undefined : j.progress?.message) ??
   j.paused?.reason ??
   j.cancel_reason ??
@@ -136,7 +136,7 @@ export const retryingColumns = [
     title: "Last error",
     width: "5fr",
     wide: true,
-    cell: (j) => html`<span title=${j.error?.message}>${j.error?.message}</span>`,
+    cell: (j) => html`<span title=${j.error?.message}>${errorSummary(j.error)}</span>`,
   },
   {
     title: "Next attempt",

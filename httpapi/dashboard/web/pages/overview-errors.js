@@ -3,7 +3,7 @@
 import { html } from "../lib/ui.js";
 import { Card, loaded } from "../lib/components.js";
 import { withTerm } from "../lib/filter-syntax.js";
-import { clusterNow, formatCompact, Time } from "../lib/format.js";
+import { clusterNow, formatCompact, Time, errorSummary } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { link } from "../lib/router.js";
 
@@ -22,7 +22,7 @@ function retryingRows({ jobs, previews, next_cursor }) {
   /** @type {Map<string, {job: Api<"Job">, message: string | undefined, count: number}>} */
   const groups = new Map();
   for (const [i, job] of jobs.entries()) {
-    const message = job.error ? job.error.message : previews?.[i]?.waiting; // only the preview has the error of a step
+    const message = errorSummary(job.error) ?? previews?.[i]?.waiting; // only the preview has the error of a step
     const filter = withTerm(`retrying=true type=${job.type}`, "error_kind", job.error?.kind ?? "");
     const group = groups.get(filter) ?? { job, message, count: 0 };
     group.count++;

@@ -9,7 +9,7 @@ import { JsonView } from "../lib/json-view.js";
 import { useResource } from "../lib/resource.js";
 import { link } from "../lib/router.js";
 import { Card, DetailList, StateBadge } from "../lib/components.js";
-import { Time, Elapsed, formatNumber } from "../lib/format.js";
+import { Time, Elapsed, formatNumber, errorSummary } from "../lib/format.js";
 import { stepKindLabel } from "./workflow-graph.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
@@ -220,7 +220,7 @@ function StepItems({ run, step }) {
           html`<li key=${i.item}>
             <span class="num">${formatNumber(i.item)}</span> <${StateBadge} of=${i.state} />
             <span class="text"
-              >${i.error ? i.error.message : i.output !== undefined ? JSON.stringify(i.output) : i.output_omitted ? "The output is too large." : ""}</span
+              >${i.error ? errorSummary(i.error) : i.output !== undefined ? JSON.stringify(i.output) : i.output_omitted ? "The output is too large." : ""}</span
             >
             ${i.job && html`<a href=${link(["jobs", i.job])}>job ${i.job}</a>`}
             ${i.child && html`<a href=${link(["runs", i.child])}>run ${i.child}</a>`}

@@ -8,7 +8,7 @@ import { navigate, link, setQuery } from "../lib/router.js";
 import { PageHeader, StateBadge } from "../lib/components.js";
 import { useList } from "../lib/list.js";
 import { table } from "../lib/table.js";
-import { Time, Elapsed, elapsed } from "../lib/format.js";
+import { Time, Elapsed, elapsed, errorSummary } from "../lib/format.js";
 import { Link } from "../lib/link.js";
 import { mayList, narrowFilter, ScopeNotice } from "../lib/list-scope.js";
 import { retryRuns } from "./outage.js";
@@ -106,7 +106,7 @@ export function RunTable({
 function currentSteps(r) {
   if (r.error)
     return html`<span class="wrong" title=${r.error.message}
-      >${r.error.step && `${r.error.step}: `}${r.error.message}</span
+      >${r.error.step && `${r.error.step}: `}${errorSummary(r.error)}</span
     >`;
   const open = r.steps.filter((s) => !s.finished_at).map((s) => s.id);
   return open.join(", ");

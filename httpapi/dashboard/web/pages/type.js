@@ -1,5 +1,6 @@
 // The page of a job type: its history and its errors. A type needs no definition to have a page.
 
+import { errorSummary } from "../lib/format.js";
 import { html } from "../lib/ui.js";
 import { hasPermission } from "../lib/access.js";
 import { path } from "../lib/api.js";
@@ -43,6 +44,6 @@ function Circuit({ type, open }) {
   const example = snoozed.data?.jobs.find((j) => j.error);
   return html`<p role="status">
     <strong>Circuit open.</strong> Most jobs failed, so dispatch has stopped until a probe job succeeds.${" "}
-    ${example && html`<a href=${link("jobs/" + example.id)}>${example.error?.message}</a>`}
+    ${example && html`<a href=${link("jobs/" + example.id)}>${errorSummary(example.error)}</a>`}
   </p>`;
 }
