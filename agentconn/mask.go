@@ -136,6 +136,7 @@ func (k *attemptMask) apply(m *wire.Message) (rejection *wire.Message) {
 		m.Result.Result = k.maskJSON(m.Result.Result)
 		k.maskBytes(m.Result.ResultBytes)
 		k.maskFailure(m.Result.Error)
+		m.Result.Warning = k.maskText(m.Result.Warning, secret.Edges{})
 		if f := m.Result.Error; f != nil && k.rejectedProgress {
 			// The SDKs treat the rejection as permanent, but the next attempt receives the current values.
 			f.Kind = secret.ErrorKind

@@ -160,6 +160,7 @@ func (s *session) recordTwinVersion(version uint64) {
 // sanitizeResult normalizes a result in place, and converts an invalid result to a permanent
 // failure. It returns the error kind of that failure, or "" if the result was valid.
 func sanitizeResult(r *wire.Result) string {
+	r.Warning = sanitizeText(r.Warning, job.MaxWarningBytes)
 	if !areStepNames(r.Waits) || len(r.Waits) > 0 && r.Outcome != job.OutcomeSnoozed.String() {
 		return replaceWithPermanentFailure(r, errorKindResultInvalid, "the result has an invalid waits field; the field requires the outcome snoozed, and may list at most %d step names", job.MaxSteps)
 	}

@@ -86,5 +86,6 @@ func validateTickJob(j *wire.TickJob) string {
 		at.Error = r.Error
 	}
 	j.Result, j.ResultBytes = r.Result, r.ResultBytes
+	j.Warning = sanitizeText(j.Warning, job.MaxWarningBytes)
 	return ""
 }

@@ -232,7 +232,7 @@ func (c *callPrinter) printAndTallyCallPart(p *api.CallPart) {
 		if !p.Line.Continued {
 			text += "\n"
 		}
-		c.print(agentStream{agent: p.Agent, stderr: p.Line.Level == "stderr" || !c.isExec}, text)
+		c.print(agentStream{agent: p.Agent, stderr: p.Line.Level != "stdout" || !c.isExec}, text)
 	case p.Progress != nil:
 	default:
 		c.printData(p.Agent, p.Data, p.DataBytes)

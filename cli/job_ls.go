@@ -142,6 +142,8 @@ func jobNoteColumn(j *job.Job, now time.Time) string {
 		return jobProgressText(*j.Progress)
 	case j.State != job.Completed && !j.State.Active() && j.Error != nil:
 		return j.Error.Summary()
+	case j.State == job.Completed && j.Warning != "":
+		return "warning: " + j.Warning
 	case j.Lost > 0:
 		return textutil.FormatCount(j.Lost, "attempt") + " lost"
 	}

@@ -120,6 +120,9 @@ func (a *app) showJob(ctx context.Context, j *job.Job, now time.Time, reasons []
 		}
 		a.out.PrintSection("pending signals", pendingSignalsText(j.Steps, now))
 	}
+	if j.State != job.Completed { // otherwise the warning is the note
+		a.out.PrintSection("warning", j.Warning)
+	}
 	a.out.PrintSection("payload", jobPayloadText(j))
 	a.out.PrintSection("result", jobResultText(j))
 	if j.Error != nil && j.State != job.Completed && !j.State.Active() {

@@ -59,6 +59,9 @@ func (a *app) reportJobOutcome(j *job.Job, shown bool) error {
 			a.out.Printf("%s\n", output.Sanitize(text))
 		}
 	}
+	if j.Warning != "" {
+		a.out.StderrPrintf("warning: %s\n", output.Sanitize(j.Warning))
+	}
 	if j.State == job.Completed {
 		return nil
 	}

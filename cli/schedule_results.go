@@ -20,9 +20,16 @@ func scheduleResultColumn(s *api.Schedule) string {
 	case o.MissedTicks > 0:
 		return "missed"
 	case len(o.Recent) > 0:
-		return o.Recent[0].State
+		return scheduleResultText(o.Recent[0])
 	}
 	return ""
+}
+
+func scheduleResultText(r job.ScheduleResult) string {
+	if r.Warning {
+		return r.State + " with a warning"
+	}
+	return r.State
 }
 
 // lastSuccessTime returns when the schedule last succeeded, or zero.
@@ -62,7 +69,7 @@ func (a *app) showScheduleResults(results []job.ScheduleResult) error {
 		if r.Manual {
 			id += " (manual)"
 		}
-		t.AddRow(r.PlannedAt, r.State, output.FormatElapsed(r.Duration.Duration()), id)
+		t.AddRow(r.PlannedAt, scheduleResultText(r), output.FormatElapsed(r.Duration.Duration()), id)
 	}
 	return t.Flush()
 }

@@ -78,6 +78,7 @@ func (t *leaderTerm) handleResult(env wire.Envelope, res *wire.Result, now time.
 	fin.LastLogLineSeq = res.LastLogSeq
 	fin.OutputBytes = res.TotalOutputBytes
 	fin.RunMicros = res.RunMicros
+	fin.Warning = res.Warning
 	t.proposeFinish(att, fin, fx, func(accepted bool, reason string, fx *deferredEffects) {
 		if !accepted {
 			t.scheduler.metrics.rejectedResults.Inc()

@@ -109,6 +109,9 @@ type Attempt struct {
 	KeptRunning bool `json:"kept_running,omitempty" msg:"kr,omitempty"`
 }
 
+// MaxWarningBytes is the maximum length of a job's warning. A longer one is truncated.
+const MaxWarningBytes = 512
+
 // Failure describes why an attempt or a job was unsuccessful.
 type Failure struct {
 	// Kind is the category of the failure: error, panic, timeout, exit, lost, no_handler, dependency, or a

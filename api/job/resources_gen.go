@@ -690,6 +690,8 @@ type Job struct {
 	ResultBytes []byte `json:"result_bytes,omitempty"`
 	// Error is why the job or its last attempt did not succeed.
 	Error *Failure `json:"error,omitempty"`
+	// Warning is a problem that the last finished attempt reported, and that did not affect its outcome.
+	Warning string `json:"warning,omitempty"`
 	// ErrorGroup is an identifier shared by jobs in the dead-letter queue that failed in the same way. Omitted
 	// for other jobs.
 	ErrorGroup string `json:"error_group,omitempty"`

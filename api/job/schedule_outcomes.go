@@ -76,6 +76,8 @@ type ScheduleResult struct {
 	Job ID `json:"job,omitempty" msg:"j,omitempty"`
 	// Run is the ID of the run, which may have been deleted since.
 	Run ID `json:"run,omitempty" msg:"r,omitempty"`
+	// Warning is true if the job has a warning.
+	Warning bool `json:"warning,omitempty" msg:"wn,omitempty"`
 	// Manual is true if the schedule was run manually.
 	Manual bool `json:"manual,omitempty" msg:"m,omitempty"`
 }

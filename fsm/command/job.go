@@ -219,6 +219,7 @@ type FinishAttempt struct {
 
 	Result      job.JSON     `msg:"re,omitempty,limit=67108864"`
 	ResultBytes []byte       `msg:"rb,omitempty,limit=67108864"`
+	Warning     string       `msg:"wn,omitempty"`
 	Error       *job.Failure `msg:"e,omitempty"`
 
 	// RunMicros is how long the handler ran, or zero if the agent did not report that.

@@ -197,6 +197,7 @@ type LocalTick struct {
 	// These fields describe the last attempt, as in Finish and AppendLog.
 	Result       job.JSON      `msg:"re,omitempty,limit=67108864"`
 	ResultBytes  []byte        `msg:"rb,omitempty,limit=67108864"`
+	Warning      string        `msg:"wn,omitempty"`
 	ErrorPattern string        `msg:"pt,omitempty"`
 	LogLines     []job.LogLine `msg:"l,omitempty"`
 }

@@ -99,8 +99,8 @@ func (z DeleteSchedule) Msgsize() (s int) {
 func (z *LocalTick) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(12)
-	var zb0001Mask uint16 /* 12 bits */
+	zb0001Len := uint32(13)
+	var zb0001Mask uint16 /* 13 bits */
 	_ = zb0001Mask
 	if len(z.Attempts) == 0 {
 		zb0001Len--
@@ -134,13 +134,17 @@ func (z *LocalTick) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.ErrorPattern == "" {
+	if z.Warning == "" {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if len(z.LogLines) == 0 {
+	if z.ErrorPattern == "" {
 		zb0001Len--
 		zb0001Mask |= 0x800
+	}
+	if len(z.LogLines) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x1000
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -208,11 +212,16 @@ func (z *LocalTick) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendBytes(o, z.ResultBytes)
 		}
 		if (zb0001Mask & 0x400) == 0 { // if not omitted
+			// string "wn"
+			o = append(o, 0xa2, 0x77, 0x6e)
+			o = msgp.AppendString(o, z.Warning)
+		}
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "pt"
 			o = append(o, 0xa2, 0x70, 0x74)
 			o = msgp.AppendString(o, z.ErrorPattern)
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "l"
 			o = append(o, 0xa1, 0x6c)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.LogLines)))
@@ -412,6 +421,12 @@ func (z *LocalTick) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 			copy(z.ResultBytes, bts[:zb0010])
 			bts = bts[zb0010:]
+		case "wn":
+			z.Warning, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Warning")
+				return
+			}
 		case "pt":
 			z.ErrorPattern, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
@@ -459,7 +474,7 @@ func (z *LocalTick) Msgsize() (s int) {
 	for za0001 := range z.Attempts {
 		s += (*jobcodec.Attempt)(&z.Attempts[za0001]).Msgsize()
 	}
-	s += 3 + msgp.Uint8Size + 2 + msgp.StringPrefixSize + len(z.Type) + 2 + msgp.BytesPrefixSize + len([]byte(z.Payload)) + 3 + msgp.BytesPrefixSize + len(z.PayloadBytes) + 3 + msgp.IntSize + 3 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 3 + msgp.BytesPrefixSize + len(z.ResultBytes) + 3 + msgp.StringPrefixSize + len(z.ErrorPattern) + 2 + msgp.ArrayHeaderSize
+	s += 3 + msgp.Uint8Size + 2 + msgp.StringPrefixSize + len(z.Type) + 2 + msgp.BytesPrefixSize + len([]byte(z.Payload)) + 3 + msgp.BytesPrefixSize + len(z.PayloadBytes) + 3 + msgp.IntSize + 3 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 3 + msgp.BytesPrefixSize + len(z.ResultBytes) + 3 + msgp.StringPrefixSize + len(z.Warning) + 3 + msgp.StringPrefixSize + len(z.ErrorPattern) + 2 + msgp.ArrayHeaderSize
 	for za0002 := range z.LogLines {
 		s += (*jobcodec.LogLine)(&z.LogLines[za0002]).Msgsize()
 	}

@@ -168,6 +168,8 @@ type Job struct {
 	ResultBytes []byte `json:"result_bytes,omitempty" msg:"rb,omitempty"`
 	// Error is why the job or its last attempt did not succeed.
 	Error *job.Failure `json:"error,omitempty" msg:"er,omitempty"`
+	// Warning is a problem that the last finished attempt reported, and that did not affect its outcome.
+	Warning string `json:"warning,omitempty" msg:"wn,omitempty"`
 	// ErrorGroup is an identifier shared by jobs in the dead-letter queue that failed in the same way. Omitted
 	// for other jobs.
 	//

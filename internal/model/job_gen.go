@@ -12,8 +12,8 @@ import (
 func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(45)
-	var zb0001Mask uint64 /* 45 bits */
+	zb0001Len := uint32(47)
+	var zb0001Mask uint64 /* 47 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -71,109 +71,117 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
-	if z.ErrorGroup == "" {
+	if z.Warning == "" {
 		zb0001Len--
 		zb0001Mask |= 0x80000
 	}
-	if z.Progress == nil {
+	if z.ErrorGroup == "" {
 		zb0001Len--
 		zb0001Mask |= 0x100000
 	}
-	if z.Trimmed == false {
+	if z.Progress == nil {
 		zb0001Len--
 		zb0001Mask |= 0x200000
 	}
-	if z.CancelRequested == false {
+	if z.Trimmed == false {
 		zb0001Len--
 		zb0001Mask |= 0x400000
 	}
-	if z.CancelReason == "" {
+	if z.CancelRequested == false {
 		zb0001Len--
 		zb0001Mask |= 0x800000
 	}
-	if z.Paused == nil {
+	if z.CancelReason == "" {
 		zb0001Len--
 		zb0001Mask |= 0x1000000
 	}
-	if z.Schedule == "" {
+	if z.Paused == nil {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
 	}
-	if z.Tick == 0 {
+	if z.Schedule == "" {
 		zb0001Len--
 		zb0001Mask |= 0x4000000
 	}
-	if z.RunStep == nil {
+	if z.Tick == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8000000
 	}
-	if z.Parent == nil {
+	if z.RunStep == nil {
 		zb0001Len--
 		zb0001Mask |= 0x10000000
 	}
-	if z.CallbackOf == 0 {
+	if z.Workflow == "" {
 		zb0001Len--
 		zb0001Mask |= 0x20000000
 	}
-	if z.Checkpoint == nil {
+	if z.Parent == nil {
 		zb0001Len--
 		zb0001Mask |= 0x40000000
 	}
-	if z.Steps == nil {
+	if z.CallbackOf == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80000000
 	}
-	if z.PinnedVersion == "" {
+	if z.Checkpoint == nil {
 		zb0001Len--
 		zb0001Mask |= 0x100000000
 	}
-	if len(z.WaitingFor) == 0 {
+	if z.Steps == nil {
 		zb0001Len--
 		zb0001Mask |= 0x200000000
 	}
-	if z.Collected == nil {
+	if z.PinnedVersion == "" {
 		zb0001Len--
 		zb0001Mask |= 0x400000000
 	}
-	if z.Relations == nil {
+	if len(z.WaitingFor) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800000000
 	}
-	if z.Ledger == nil {
+	if z.Collected == nil {
 		zb0001Len--
 		zb0001Mask |= 0x1000000000
 	}
-	if len(z.Initiators) == 0 {
+	if z.Relations == nil {
 		zb0001Len--
 		zb0001Mask |= 0x2000000000
 	}
-	if z.QueueChanged == false {
+	if z.Ledger == nil {
 		zb0001Len--
 		zb0001Mask |= 0x4000000000
 	}
-	if z.ResumedAt == 0 {
+	if len(z.Initiators) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8000000000
 	}
-	if z.DroppedRunTime == 0 {
+	if z.QueueChanged == false {
 		zb0001Len--
 		zb0001Mask |= 0x10000000000
 	}
-	if z.ExcludedFromTypeCounts == false {
+	if z.ResumedAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20000000000
 	}
-	if z.UnvalidatedInput == false {
+	if z.DroppedRunTime == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40000000000
 	}
-	if len(z.InlineLogs) == 0 {
+	if z.ExcludedFromTypeCounts == false {
 		zb0001Len--
 		zb0001Mask |= 0x80000000000
 	}
-	if len(z.EventIndexes) == 0 {
+	if z.UnvalidatedInput == false {
 		zb0001Len--
 		zb0001Mask |= 0x100000000000
+	}
+	if len(z.InlineLogs) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x200000000000
+	}
+	if len(z.EventIndexes) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x400000000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -289,11 +297,16 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+			// string "wn"
+			o = append(o, 0xa2, 0x77, 0x6e)
+			o = msgp.AppendString(o, z.Warning)
+		}
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "eg"
 			o = append(o, 0xa2, 0x65, 0x67)
 			o = msgp.AppendString(o, z.ErrorGroup)
 		}
-		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000) == 0 { // if not omitted
 			// string "pg"
 			o = append(o, 0xa2, 0x70, 0x67)
 			if z.Progress == nil {
@@ -306,22 +319,22 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x200000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000) == 0 { // if not omitted
 			// string "tm"
 			o = append(o, 0xa2, 0x74, 0x6d)
 			o = msgp.AppendBool(o, z.Trimmed)
 		}
-		if (zb0001Mask & 0x400000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000) == 0 { // if not omitted
 			// string "cr"
 			o = append(o, 0xa2, 0x63, 0x72)
 			o = msgp.AppendBool(o, z.CancelRequested)
 		}
-		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
 			// string "cx"
 			o = append(o, 0xa2, 0x63, 0x78)
 			o = msgp.AppendString(o, z.CancelReason)
 		}
-		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
 			// string "pz"
 			o = append(o, 0xa2, 0x70, 0x7a)
 			if z.Paused == nil {
@@ -334,17 +347,17 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
 			// string "sc"
 			o = append(o, 0xa2, 0x73, 0x63)
 			o = msgp.AppendString(o, z.Schedule)
 		}
-		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
 			// string "tk"
 			o = append(o, 0xa2, 0x74, 0x6b)
 			o = msgp.AppendInt64(o, int64(z.Tick))
 		}
-		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
 			// string "of"
 			o = append(o, 0xa2, 0x6f, 0x66)
 			if z.RunStep == nil {
@@ -357,7 +370,12 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
+			// string "wo"
+			o = append(o, 0xa2, 0x77, 0x6f)
+			o = msgp.AppendString(o, z.Workflow)
+		}
+		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
 			// string "pa"
 			o = append(o, 0xa2, 0x70, 0x61)
 			if z.Parent == nil {
@@ -370,12 +388,12 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
 			// string "cb"
 			o = append(o, 0xa2, 0x63, 0x62)
 			o = msgp.AppendInt64(o, int64(z.CallbackOf))
 		}
-		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
 			// string "ck"
 			o = append(o, 0xa2, 0x63, 0x6b)
 			if z.Checkpoint == nil {
@@ -388,7 +406,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
 			// string "sp"
 			o = append(o, 0xa2, 0x73, 0x70)
 			if z.Steps == nil {
@@ -401,12 +419,12 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
 			// string "pv"
 			o = append(o, 0xa2, 0x70, 0x76)
 			o = msgp.AppendString(o, z.PinnedVersion)
 		}
-		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000000) == 0 { // if not omitted
 			// string "wf"
 			o = append(o, 0xa2, 0x77, 0x66)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.WaitingFor)))
@@ -414,7 +432,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendInt64(o, int64(z.WaitingFor[za0002]))
 			}
 		}
-		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000000) == 0 { // if not omitted
 			// string "cl"
 			o = append(o, 0xa2, 0x63, 0x6c)
 			if z.Collected == nil {
@@ -427,7 +445,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x800000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000000) == 0 { // if not omitted
 			// string "ti"
 			o = append(o, 0xa2, 0x74, 0x69)
 			if z.Relations == nil {
@@ -440,7 +458,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x1000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000000) == 0 { // if not omitted
 			// string "sl"
 			o = append(o, 0xa2, 0x73, 0x6c)
 			if z.Ledger == nil {
@@ -453,7 +471,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x2000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000000) == 0 { // if not omitted
 			// string "in"
 			o = append(o, 0xa2, 0x69, 0x6e)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Initiators)))
@@ -461,37 +479,37 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendString(o, z.Initiators[za0003])
 			}
 		}
-		if (zb0001Mask & 0x4000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000000) == 0 { // if not omitted
 			// string "mv"
 			o = append(o, 0xa2, 0x6d, 0x76)
 			o = msgp.AppendBool(o, z.QueueChanged)
 		}
-		if (zb0001Mask & 0x8000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000000) == 0 { // if not omitted
 			// string "rsa"
 			o = append(o, 0xa3, 0x72, 0x73, 0x61)
 			o = msgp.AppendInt64(o, int64(z.ResumedAt))
 		}
-		if (zb0001Mask & 0x10000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000000) == 0 { // if not omitted
 			// string "drt"
 			o = append(o, 0xa3, 0x64, 0x72, 0x74)
 			o = msgp.AppendInt64(o, int64(z.DroppedRunTime))
 		}
-		if (zb0001Mask & 0x20000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000000) == 0 { // if not omitted
 			// string "uc"
 			o = append(o, 0xa2, 0x75, 0x63)
 			o = msgp.AppendBool(o, z.ExcludedFromTypeCounts)
 		}
-		if (zb0001Mask & 0x40000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000000000) == 0 { // if not omitted
 			// string "ua"
 			o = append(o, 0xa2, 0x75, 0x61)
 			o = msgp.AppendBool(o, z.UnvalidatedInput)
 		}
-		if (zb0001Mask & 0x80000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000000000) == 0 { // if not omitted
 			// string "il"
 			o = append(o, 0xa2, 0x69, 0x6c)
 			o = msgp.AppendBytes(o, z.InlineLogs)
 		}
-		if (zb0001Mask & 0x100000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000000000) == 0 { // if not omitted
 			// string "tr"
 			o = append(o, 0xa2, 0x74, 0x72)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.EventIndexes)))
@@ -702,6 +720,12 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "wn":
+			z.Warning, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Warning")
+				return
+			}
 		case "eg":
 			z.ErrorGroup, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
@@ -792,6 +816,12 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "RunStep")
 					return
 				}
+			}
+		case "wo":
+			z.Workflow, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Workflow")
+				return
 			}
 		case "pa":
 			if msgp.IsNil(bts) {
@@ -1046,7 +1076,7 @@ func (z *Job) Msgsize() (s int) {
 	} else {
 		s += (*jobcodec.Failure)(z.Error).Msgsize()
 	}
-	s += 3 + msgp.StringPrefixSize + len(z.ErrorGroup) + 3
+	s += 3 + msgp.StringPrefixSize + len(z.Warning) + 3 + msgp.StringPrefixSize + len(z.ErrorGroup) + 3
 	if z.Progress == nil {
 		s += msgp.NilSize
 	} else {
@@ -1064,7 +1094,7 @@ func (z *Job) Msgsize() (s int) {
 	} else {
 		s += (*jobcodec.StepRef)(z.RunStep).Msgsize()
 	}
-	s += 3
+	s += 3 + msgp.StringPrefixSize + len(z.Workflow) + 3
 	if z.Parent == nil {
 		s += msgp.NilSize
 	} else {

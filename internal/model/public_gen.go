@@ -558,6 +558,7 @@ func (r *Job) publicValue() job.Job {
 		Result:          r.Result,
 		ResultBytes:     r.ResultBytes,
 		Error:           r.Error,
+		Warning:         r.Warning,
 		ErrorGroup:      r.ErrorGroup,
 		Progress:        r.Progress,
 		Trimmed:         r.Trimmed,

@@ -42,7 +42,7 @@ func SpecSize(s *Spec) int {
 // JobHistorySize estimates the size in bytes of the variable-length fields that are filled in after
 // a job is submitted, such as its attempts and result. It omits the checkpoint and the dependents.
 func JobHistorySize(j *Job) int {
-	n := len(j.Result) + len(j.ResultBytes) + len(j.CancelReason) + failureSize(j.Error) + 8*(len(j.WaitingFor)+len(j.EventIndexes))
+	n := len(j.Result) + len(j.ResultBytes) + len(j.Warning) + len(j.CancelReason) + failureSize(j.Error) + 8*(len(j.WaitingFor)+len(j.EventIndexes))
 	for i := range j.Attempts {
 		at := &j.Attempts[i]
 		n += 100 + len(at.Agent) + len(at.Node) + failureSize(at.Error)

@@ -25,6 +25,8 @@ type Exec struct {
 	// If Raw is true, stdout is streamed as raw bytes and appears in neither the log nor the
 	// result. For a call, the bytes go to the caller. For a job, they go to the job's output.
 	Raw bool `json:"raw"`
+	// KeepBackground lets background processes live after the program exits normally, as cron does.
+	KeepBackground bool `json:"keep_background"`
 	// Files holds the files to write to a temporary working directory before the program starts.
 	// Outputs lists the files to read from that directory afterward. If both fields are empty, the
 	// directory is not created.
@@ -73,6 +75,9 @@ func (p *Exec) validate(d *decoder) {
 	if p.NeedsWorkdir() && path.Clean(p.Dir) != "." && escapesDir(p.Dir) {
 		d.reject("/dir", `must be a relative path inside the program's temporary directory, such as "src", `+
 			"because the payload has files, outputs, inputs or artifacts")
+	}
+	if p.KeepBackground && p.NeedsWorkdir() {
+		d.reject("/keep_background", "cannot be combined with files, outputs, inputs or artifacts, whose directory is deleted when the program exits")
 	}
 	p.validateFiles(d)
 	p.Limits.validateAt(d, "/limits")

@@ -116,7 +116,8 @@ const previousAgentWarningDelay = 2 * time.Second
 //   - The cluster revokes the attempt.
 //   - The agent's process exits.
 //
-// When a program exits, any processes that it left running are killed too. The internal package
+// When a program exits, any processes that it left running are killed too, and the job gets a
+// warning. The payload's keep_background field lets them live instead. The internal package
 // supervise documents the mechanism and its system requirements.
 //
 // Each program is watched by a supervisor process. If the supervisor is killed, the agent takes
@@ -236,7 +237,9 @@ type execProcess struct {
 
 // cleanup removes the program's cgroup and temporary directory.
 func (p *execProcess) cleanup() {
-	supervise.RemoveCgroup(p.cgroupPath)
+	if !p.exitStatus.Detached {
+		supervise.RemoveCgroup(p.cgroupPath)
+	}
 	if p.workdir != nil {
 		p.workdir.remove()
 	}
@@ -283,6 +286,10 @@ func (h *execHandler) runSupervised(ctx context.Context, payload *payloads.Exec,
 	if err != nil {
 		return err
 	}
+	var detach *supervise.Detach
+	if payload.KeepBackground {
+		detach = pipes.detach()
+	}
 	p.exitStatus, err = h.supervisorPool.Run(cmd, supervise.Lifetime{
 		Deadline: func() (supervise.Time, <-chan struct{}) {
 			now := supervise.Now()
@@ -294,6 +301,7 @@ func (h *execHandler) runSupervised(ctx context.Context, payload *payloads.Exec,
 		OnStarted:          pipes.closeChildEnds,
 		OutputDrained:      pipes.outputDrained,
 		OutputDrainTimeout: h.cfg.Grace + time.Second,
+		Detach:             detach,
 	})
 	pipes.drainAndClose(h.cfg.Grace + time.Second)
 	p.stdout.flush()
@@ -348,7 +356,7 @@ func (h *execHandler) buildResult(ctx context.Context, payload *payloads.Exec, p
 		return nil, fmt.Errorf("the program was stopped: %w", cause)
 	}
 	if p.exitStatus.KilledLeftoverChildren {
-		p.job.LogLine("warn", "killed processes that were still running after the program exited")
+		p.job.SetWarning(`background processes were killed when the command exited; end the script with "wait", or set keep_background in the payload`)
 	}
 	if p.exitStatus.Code != 0 && supervise.OutOfMemory(p.cgroupPath) {
 		return nil, &agent.Error{Kind: "out_of_memory", Message: killedMessage("the program was killed because it exceeded its memory limit of "+p.limits.Memory.String(), p.findError()), ExitCode: &p.exitStatus.Code}

@@ -273,3 +273,42 @@ func TestExecWaitsForPreviousAgentProcesses(t *testing.T) {
 		t.Errorf("the new agent connected while %d processes of the previous agent were still running", len(left))
 	}
 }
+
+func TestKeptBackgroundWorkOutlivesLaterJobsAndTheAgent(t *testing.T) {
+	t.Parallel()
+	p := startAgentProcess(t, time.Hour, nil)
+	dir := t.TempDir()
+	script := "(until [ -e go ]; do sleep 0.05; done; seq 100000 && seq 100000 >&2 && touch done) & echo started"
+	o := p.runJob("exec", fmt.Sprintf(`{"argv":["sh","-c",%q,%q],"dir":%q,"keep_background":true}`, script, p.argvMarker, dir))
+	if o.Outcome != "completed" || o.Warning != "" {
+		t.Fatalf("got %+v, want a completion without a warning", o)
+	}
+	if o := p.runJob("exec", p.shellScriptPayload("sleep MARK >&- 2>&- &")); o.Outcome != "completed" || o.Warning == "" {
+		t.Errorf("without keep_background, got %+v, want a completion with a warning", o)
+	}
+	_ = p.cmd.Process.Kill()
+	_ = p.cmd.Wait()
+	if err := os.WriteFile(filepath.Join(dir, "go"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	p.waitForProcesses(0)
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
+		_, err := os.Stat(filepath.Join(dir, "done"))
+		if err == nil {
+			return
+		}
+		if time.Now().After(deadline) {
+			t.Fatalf("the background work did not finish: %v", err)
+		}
+	}
+}
+
+func TestTimeoutKillsKeptBackgroundWork(t *testing.T) {
+	t.Parallel()
+	p := startAgentProcess(t, time.Hour, nil)
+	script := "trap 'exit 0' TERM; (trap '' TERM; sleep $0) >&- 2>&- & wait"
+	o := p.runJob("exec", fmt.Sprintf(`{"argv":["sh","-c",%q,%q],"timeout":"300ms","keep_background":true}`, script, p.argvMarker))
+	if alive := p.livePIDs(); o.Error == nil || o.Error.Kind != "timeout" || len(alive) > 0 {
+		t.Errorf("got %+v and the processes %v, want a timeout and none", o.Error, alive)
+	}
+}

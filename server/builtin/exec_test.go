@@ -378,7 +378,7 @@ func TestExecKillsProcessGroup(t *testing.T) {
 		if out := execResultOf(t, o); !strings.Contains(out.Stdout, "done\n") {
 			t.Errorf("got %+v", out)
 		}
-		if last := o.logLines[len(o.logLines)-1]; last.Level != "warn" || !strings.Contains(last.Text, "still running after the program exited") {
+		if last := o.logLines[len(o.logLines)-1]; last.Level != "warn" || last.Text != o.Warning || !strings.Contains(last.Text, "background processes were killed") {
 			t.Errorf("got last log line %+v, want a warning about leftover processes", last)
 		}
 		expectProcessesDead(t, *ids)

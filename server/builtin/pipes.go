@@ -121,6 +121,11 @@ func (p *stdioPipes) drainAndClose(timeout time.Duration) {
 	p.closeAll()
 }
 
+// detach returns the handover of the output pipes to the supervisor.
+func (p *stdioPipes) detach() *supervise.Detach {
+	return &supervise.Detach{Output: p.parentEnds[:2], StopReading: func() { p.drainAndClose(0) }}
+}
+
 func (p *stdioPipes) closeAll() {
 	for _, f := range append(p.childEnds, p.parentEnds...) {
 		_ = f.Close()

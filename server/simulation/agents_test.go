@@ -197,6 +197,7 @@ func runJobScript(ctx context.Context, j *agent.Job[job.JSON]) (result any, err 
 		j.Logf("attempt %d", j.Attempt)
 	case "progress":
 		j.Progress(50, text)
+		j.SetWarning(text)
 	case "step": // the step's result is null if OutputBytes is 0
 		result, err = agent.Step(ctx, "first", func(context.Context) ([]string, error) { return slices.Collect(strings.Lines(text)), nil })
 	case "ignore cancellation":

@@ -264,7 +264,7 @@ func (p *fileParser) parseCommand(rest string) (*Payload, error) {
 	shell := p.env["SHELL"]
 	p.warnAboutBackgroundProcesses(command, shell)
 	return &Payload{
-		Argv: []text{shell, "-c", text(command)}, User: text(user), Dir: p.env["HOME"], Env: maps.Clone(p.env), Stdin: text(stdin),
+		Argv: []text{shell, "-c", text(command)}, User: text(user), Dir: p.env["HOME"], Env: maps.Clone(p.env), Stdin: text(stdin), KeepBackground: true,
 	}, nil
 }
 
@@ -272,19 +272,13 @@ func (p *fileParser) warnAboutBackgroundProcesses(command string, shell text) {
 	operators := backgroundOperators(command)
 	switch {
 	case operators["&"]:
-		p.warnf(`"&" starts a background process, which is killed when the shell exits; remove the "&", or end the command with "wait"`)
+		p.warnf(`"&" starts a background process, whose failure the job cannot report; remove the "&", or end the command with "wait"`)
 	case operators["&>"] && p.dialect == Debian && strings.HasSuffix(string(shell), "/sh"):
-		p.warnf(`in Debian's /bin/sh, "&>FILE" starts a background process, which is killed when the shell exits; write ">FILE 2>&1"`)
-	}
-	// Every descendant inherits descriptor 9, so cat runs until the last one exits.
-	const waitForAll = "9>&1 | cat"
-	if operators[">("] && !strings.Contains(command, waitForAll) {
-		p.warnf(`">(...)" starts a background process, which is killed when the shell exits and can lose its output; `+
-			`in Bash, write "( COMMAND ) %s; exit $PIPESTATUS" to wait for it`, waitForAll)
+		p.warnf(`in Debian's /bin/sh, "&>FILE" starts a background process, whose failure the job cannot report; write ">FILE 2>&1"`)
 	}
 	for _, program := range []string{"coproc", "screen", "setsid", "tmux"} {
 		if operators[program] {
-			p.warnf("%s starts a background process, which is killed when the shell exits; run the command in the foreground", program)
+			p.warnf("%s starts a background process, whose failure the job cannot report; run the command in the foreground", program)
 		}
 	}
 }

@@ -57,6 +57,8 @@ type Payload struct {
 	Dir   text          `yaml:"dir,omitempty" json:"dir,omitempty"`
 	Env   map[text]text `yaml:"env" json:"env"`
 	Stdin text          `yaml:"stdin,omitempty" json:"stdin,omitempty"`
+	// KeepBackground is always true, because cron lets background processes live.
+	KeepBackground bool `yaml:"keep_background" json:"keep_background"`
 }
 
 // Alert is the resource that replaces mail for one crontab entry.

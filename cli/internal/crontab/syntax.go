@@ -17,7 +17,7 @@ var (
 	commandPattern = lazyregexp.New(`^(?:\\.?|[^%\\])*`)
 	// shellTokenPattern matches escapes, strings, comments, "wait", "sh -c", the operators that contain
 	// "&", and other ways to start a background process.
-	shellTokenPattern = lazyregexp.New(`\\.|'[^']*'|"(?:\\.|[^"\\])*"|\s#.*|\swait\s*(?:;|$)|[&<>|]&|&>?|sh\s+-\w*c\b|>\(|` +
+	shellTokenPattern = lazyregexp.New(`\\.|'[^']*'|"(?:\\.|[^"\\])*"|\s#.*|\swait\s*(?:;|$)|[&<>|]&|&>?|sh\s+-\w*c\b|` +
 		`\b(?:coproc|setsid\s+(?:-f|--fork)|screen\s+-d\s*-?m\w*|tmux\s+new(?:-session)?)\s`)
 )
 
@@ -74,9 +74,9 @@ func backgroundOperators(command string) map[string]bool {
 	for _, token := range shellTokenPattern().FindAllString(command, -1) {
 		word, _ := cutWord(strings.Trim(token, blanks+";"))
 		switch word {
-		case "&", "&>", ">(", "coproc", "setsid", "screen", "tmux":
+		case "&", "&>", "coproc", "setsid", "screen", "tmux":
 			found[word] = true
-		case "wait": // does not cover a daemon, or a process substitution in a pipeline
+		case "wait": // does not cover a daemon
 			delete(found, "&")
 			delete(found, "&>")
 			delete(found, "coproc")

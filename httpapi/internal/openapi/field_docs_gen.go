@@ -439,6 +439,8 @@ var fieldDocs = map[string]string{
 
 	"job.Job.error": "Why the job or its last attempt did not succeed.",
 
+	"job.Job.warning": "A problem that the last finished attempt reported, and that did not affect its outcome.",
+
 	"job.Job.error_group": "An identifier shared by jobs in the dead-letter queue that failed in the same way. Omitted for other jobs.",
 
 	"job.Job.progress": "The latest progress that the handler reported.",
@@ -1487,7 +1489,7 @@ var fieldDocs = map[string]string{
 
 	"api.Condition.kind": "The kind of problem, such as disk_low or schedule_failing.",
 
-	"api.Condition.reason": "Why the jobs cannot run, for the kinds no_agent, version_gone, backlog_old and failure_rate. Absent if it is unknown, or if a summary's conditions have different reasons.",
+	"api.Condition.reason": "Why the jobs cannot run, for the kinds no_agent, version_gone, backlog_old, jobs_expired, schedule_blocked and failure_rate. Absent if it is unknown, or if a summary's conditions have different reasons.",
 
 	"api.Condition.cause": "What is wrong.",
 
@@ -2777,11 +2779,13 @@ var fieldDocs = map[string]string{
 
 	"job.ScheduleOutcomes.recent": "The 10 results with the latest planned times, newest first. When a retried job or run finishes, its result is replaced.",
 
+	"job.ScheduleOutcomes.durations": "The run times of the last 30 successes, most recently finished first. It is cleared when the schedule's job type or workflow changes.",
+
 	"job.ScheduleOutcomes.last_success": "The successful result with the latest planned time.",
 
 	"job.ScheduleOutcomes.last_failure": "The failure with the latest planned time.",
 
-	"job.ScheduleOutcomes.last_error": "The first 256 bytes of the error message of last_failure.",
+	"job.ScheduleOutcomes.last_error": "The first 256 bytes of the summary of the error of last_failure.",
 
 	"job.ScheduleOutcomes.consecutive_failures": "The number of failures that were planned after the last success. Every state except completed and cancelled is a failure.",
 
@@ -2814,6 +2818,8 @@ var fieldDocs = map[string]string{
 	"job.ScheduleResult.job": "The ID of the job, which may have been deleted since.",
 
 	"job.ScheduleResult.run": "The ID of the run, which may have been deleted since.",
+
+	"job.ScheduleResult.warning": "True if the job has a warning.",
 
 	"job.ScheduleResult.manual": "True if the schedule was run manually.",
 

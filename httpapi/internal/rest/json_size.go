@@ -8,7 +8,7 @@ import (
 
 // EstimateJobJSONSize estimates the size of a job as JSON, in bytes.
 func EstimateJobJSONSize(j *model.Job) int {
-	n := 512 + model.SpecSize(j.Spec) + len(j.PayloadBytes)/3 + len(j.Result) + len(j.ResultBytes)*4/3 + EstimateFailureJSONSize(j.Error)
+	n := 512 + model.SpecSize(j.Spec) + len(j.PayloadBytes)/3 + len(j.Result) + len(j.ResultBytes)*4/3 + EstimateFailureJSONSize(j.Error) + len(j.Warning)
 	for i := range j.Attempts {
 		n += 200 + EstimateFailureJSONSize(j.Attempts[i].Error)
 	}

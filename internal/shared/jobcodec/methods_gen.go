@@ -2955,8 +2955,8 @@ func (z *Failure) Msgsize() (s int) {
 func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(36)
-	var zb0001Mask uint64 /* 36 bits */
+	zb0001Len := uint32(37)
+	var zb0001Mask uint64 /* 37 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -3014,73 +3014,77 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
-	if z.ErrorGroup == "" {
+	if z.Warning == "" {
 		zb0001Len--
 		zb0001Mask |= 0x80000
 	}
-	if z.Progress == nil {
+	if z.ErrorGroup == "" {
 		zb0001Len--
 		zb0001Mask |= 0x100000
 	}
-	if z.Trimmed == false {
+	if z.Progress == nil {
 		zb0001Len--
 		zb0001Mask |= 0x200000
 	}
-	if z.CancelRequested == false {
+	if z.Trimmed == false {
 		zb0001Len--
 		zb0001Mask |= 0x400000
 	}
-	if z.CancelReason == "" {
+	if z.CancelRequested == false {
 		zb0001Len--
 		zb0001Mask |= 0x800000
 	}
-	if z.Paused == nil {
+	if z.CancelReason == "" {
 		zb0001Len--
 		zb0001Mask |= 0x1000000
 	}
-	if z.Schedule == "" {
+	if z.Paused == nil {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
 	}
-	if z.Tick == 0 {
+	if z.Schedule == "" {
 		zb0001Len--
 		zb0001Mask |= 0x4000000
 	}
-	if z.RunStep == nil {
+	if z.Tick == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8000000
 	}
-	if z.Workflow == "" {
+	if z.RunStep == nil {
 		zb0001Len--
 		zb0001Mask |= 0x10000000
 	}
-	if z.Parent == nil {
+	if z.Workflow == "" {
 		zb0001Len--
 		zb0001Mask |= 0x20000000
 	}
-	if z.CallbackOf == 0 {
+	if z.Parent == nil {
 		zb0001Len--
 		zb0001Mask |= 0x40000000
 	}
-	if z.Checkpoint == nil {
+	if z.CallbackOf == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80000000
 	}
-	if z.Steps == nil {
+	if z.Checkpoint == nil {
 		zb0001Len--
 		zb0001Mask |= 0x100000000
 	}
-	if z.PinnedVersion == "" {
+	if z.Steps == nil {
 		zb0001Len--
 		zb0001Mask |= 0x200000000
 	}
-	if len(z.WaitingFor) == 0 {
+	if z.PinnedVersion == "" {
 		zb0001Len--
 		zb0001Mask |= 0x400000000
 	}
-	if z.Collected == nil {
+	if len(z.WaitingFor) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800000000
+	}
+	if z.Collected == nil {
+		zb0001Len--
+		zb0001Mask |= 0x1000000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -3196,11 +3200,16 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+			// string "wn"
+			o = append(o, 0xa2, 0x77, 0x6e)
+			o = msgp.AppendString(o, z.Warning)
+		}
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "eg"
 			o = append(o, 0xa2, 0x65, 0x67)
 			o = msgp.AppendString(o, z.ErrorGroup)
 		}
-		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000) == 0 { // if not omitted
 			// string "pg"
 			o = append(o, 0xa2, 0x70, 0x67)
 			if z.Progress == nil {
@@ -3213,22 +3222,22 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x200000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000) == 0 { // if not omitted
 			// string "tm"
 			o = append(o, 0xa2, 0x74, 0x6d)
 			o = msgp.AppendBool(o, z.Trimmed)
 		}
-		if (zb0001Mask & 0x400000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000) == 0 { // if not omitted
 			// string "cr"
 			o = append(o, 0xa2, 0x63, 0x72)
 			o = msgp.AppendBool(o, z.CancelRequested)
 		}
-		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
 			// string "cx"
 			o = append(o, 0xa2, 0x63, 0x78)
 			o = msgp.AppendString(o, z.CancelReason)
 		}
-		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
 			// string "pz"
 			o = append(o, 0xa2, 0x70, 0x7a)
 			if z.Paused == nil {
@@ -3241,17 +3250,17 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
 			// string "sc"
 			o = append(o, 0xa2, 0x73, 0x63)
 			o = msgp.AppendString(o, z.Schedule)
 		}
-		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
 			// string "tk"
 			o = append(o, 0xa2, 0x74, 0x6b)
 			o = msgp.AppendInt64(o, int64(z.Tick))
 		}
-		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
 			// string "of"
 			o = append(o, 0xa2, 0x6f, 0x66)
 			if z.RunStep == nil {
@@ -3264,12 +3273,12 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
 			// string "wo"
 			o = append(o, 0xa2, 0x77, 0x6f)
 			o = msgp.AppendString(o, z.Workflow)
 		}
-		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
 			// string "pa"
 			o = append(o, 0xa2, 0x70, 0x61)
 			if z.Parent == nil {
@@ -3282,12 +3291,12 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
 			// string "cb"
 			o = append(o, 0xa2, 0x63, 0x62)
 			o = msgp.AppendInt64(o, int64(z.CallbackOf))
 		}
-		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
 			// string "ck"
 			o = append(o, 0xa2, 0x63, 0x6b)
 			if z.Checkpoint == nil {
@@ -3300,7 +3309,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
 			// string "sp"
 			o = append(o, 0xa2, 0x73, 0x70)
 			if z.Steps == nil {
@@ -3313,12 +3322,12 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
 			// string "pv"
 			o = append(o, 0xa2, 0x70, 0x76)
 			o = msgp.AppendString(o, z.PinnedVersion)
 		}
-		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000000) == 0 { // if not omitted
 			// string "wf"
 			o = append(o, 0xa2, 0x77, 0x66)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.WaitingFor)))
@@ -3326,7 +3335,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendInt64(o, int64(z.WaitingFor[za0002]))
 			}
 		}
-		if (zb0001Mask & 0x800000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000000) == 0 { // if not omitted
 			// string "cl"
 			o = append(o, 0xa2, 0x63, 0x6c)
 			if z.Collected == nil {
@@ -3541,6 +3550,12 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "Error")
 					return
 				}
+			}
+		case "wn":
+			z.Warning, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Warning")
+				return
 			}
 		case "eg":
 			z.ErrorGroup, bts, err = msgp.ReadStringBytes(bts)
@@ -3776,7 +3791,7 @@ func (z *Job) Msgsize() (s int) {
 	} else {
 		s += (*Failure)(z.Error).Msgsize()
 	}
-	s += 3 + msgp.StringPrefixSize + len(z.ErrorGroup) + 3
+	s += 3 + msgp.StringPrefixSize + len(z.Warning) + 3 + msgp.StringPrefixSize + len(z.ErrorGroup) + 3
 	if z.Progress == nil {
 		s += msgp.NilSize
 	} else {
@@ -5944,8 +5959,8 @@ func (z *ScheduleOutcomes) Msgsize() (s int) {
 func (z *ScheduleResult) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(7)
-	var zb0001Mask uint8 /* 7 bits */
+	zb0001Len := uint32(8)
+	var zb0001Mask uint8 /* 8 bits */
 	_ = zb0001Mask
 	if z.Duration == 0 {
 		zb0001Len--
@@ -5959,9 +5974,13 @@ func (z *ScheduleResult) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.Manual == false {
+	if z.Warning == false {
 		zb0001Len--
 		zb0001Mask |= 0x40
+	}
+	if z.Manual == false {
+		zb0001Len--
+		zb0001Mask |= 0x80
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -5993,6 +6012,11 @@ func (z *ScheduleResult) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, int64(z.Run))
 		}
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "wn"
+			o = append(o, 0xa2, 0x77, 0x6e)
+			o = msgp.AppendBool(o, z.Warning)
+		}
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "m"
 			o = append(o, 0xa1, 0x6d)
 			o = msgp.AppendBool(o, z.Manual)
@@ -6075,6 +6099,12 @@ func (z *ScheduleResult) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.Run = job.ID(zb0006)
 			}
+		case "wn":
+			z.Warning, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Warning")
+				return
+			}
 		case "m":
 			z.Manual, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
@@ -6095,7 +6125,7 @@ func (z *ScheduleResult) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *ScheduleResult) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.State) + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.BoolSize
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.State) + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.BoolSize + 2 + msgp.BoolSize
 	return
 }
 

@@ -275,6 +275,7 @@ type Job struct {
 	Result          job.JSON        `msg:"re,omitempty"`
 	ResultBytes     []byte          `msg:"rb,omitempty"`
 	Error           *job.Failure    `msg:"er,omitempty"`
+	Warning         string          `msg:"wn,omitempty"`
 	ErrorGroup      string          `msg:"eg,omitempty"`
 	Progress        *job.Progress   `msg:"pg,omitempty"`
 	Trimmed         bool            `msg:"tm,omitempty"`
@@ -475,6 +476,7 @@ type ScheduleResult struct {
 	Duration   job.Duration `msg:"d,omitempty"`
 	Job        job.ID       `msg:"j,omitempty"`
 	Run        job.ID       `msg:"r,omitempty"`
+	Warning    bool         `msg:"wn,omitempty"`
 	Manual     bool         `msg:"m,omitempty"`
 }
 

@@ -86,9 +86,10 @@ type TickJob struct {
 	PayloadBytes []byte        `json:"payload_bytes,omitempty" msg:"payload_bytes,omitempty"`
 	MaxAttempts  int           `json:"max_attempts" msg:"max_attempts"`
 	Attempts     []TickAttempt `json:"attempts" msg:"attempts"`
-	// Result, ResultBytes and LogLines belong to the last attempt.
+	// Result, ResultBytes, Warning and LogLines belong to the last attempt.
 	Result      job.JSON  `json:"result,omitempty" msg:"result,omitempty"`
 	ResultBytes []byte    `json:"result_bytes,omitempty" msg:"result_bytes,omitempty"`
+	Warning     string    `json:"warning,omitempty" msg:"warning,omitempty"`
 	LogLines    []LogLine `json:"lines,omitempty" msg:"lines,omitempty"`
 }
 

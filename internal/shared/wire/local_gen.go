@@ -600,8 +600,8 @@ func (z *TickAttempt) Msgsize() (s int) {
 func (z *TickJob) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(8)
-	var zb0001Mask uint8 /* 8 bits */
+	zb0001Len := uint32(9)
+	var zb0001Mask uint16 /* 9 bits */
 	_ = zb0001Mask
 	if z.Payload == nil {
 		zb0001Len--
@@ -619,9 +619,13 @@ func (z *TickJob) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.LogLines == nil {
+	if z.Warning == "" {
 		zb0001Len--
 		zb0001Mask |= 0x80
+	}
+	if z.LogLines == nil {
+		zb0001Len--
+		zb0001Mask |= 0x100
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -665,6 +669,11 @@ func (z *TickJob) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendBytes(o, z.ResultBytes)
 		}
 		if (zb0001Mask & 0x80) == 0 { // if not omitted
+			// string "warning"
+			o = append(o, 0xa7, 0x77, 0x61, 0x72, 0x6e, 0x69, 0x6e, 0x67)
+			o = msgp.AppendString(o, z.Warning)
+		}
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "lines"
 			o = append(o, 0xa5, 0x6c, 0x69, 0x6e, 0x65, 0x73)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.LogLines)))
@@ -761,6 +770,12 @@ func (z *TickJob) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "ResultBytes")
 				return
 			}
+		case "warning":
+			z.Warning, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Warning")
+				return
+			}
 		case "lines":
 			var zb0005 uint32
 			zb0005, bts, err = msgp.ReadArrayHeaderBytes(bts)
@@ -798,7 +813,7 @@ func (z *TickJob) Msgsize() (s int) {
 	for za0001 := range z.Attempts {
 		s += z.Attempts[za0001].Msgsize()
 	}
-	s += 7 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 13 + msgp.BytesPrefixSize + len(z.ResultBytes) + 6 + msgp.ArrayHeaderSize
+	s += 7 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 13 + msgp.BytesPrefixSize + len(z.ResultBytes) + 8 + msgp.StringPrefixSize + len(z.Warning) + 6 + msgp.ArrayHeaderSize
 	for za0002 := range z.LogLines {
 		s += z.LogLines[za0002].Msgsize()
 	}

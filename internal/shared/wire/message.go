@@ -425,6 +425,8 @@ type Result struct {
 	Result      job.JSON `json:"result,omitempty" msg:"result,omitempty"`
 	ResultBytes []byte   `json:"result_bytes,omitempty" msg:"result_bytes,omitempty"`
 	Error       *Failure `json:"error,omitempty" msg:"error,omitempty"`
+	// Warning describes a problem that does not affect the outcome.
+	Warning string `json:"warning,omitempty" msg:"warning,omitempty"`
 	// RunMicros is how long the handler ran, and at least 1. It is zero if the handler never started.
 	// An agent that omits it receives no prefetched jobs.
 	RunMicros int64 `json:"running_us,omitempty" msg:"running_us,omitempty"`

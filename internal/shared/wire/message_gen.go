@@ -6609,8 +6609,8 @@ func (z *Reply) Msgsize() (s int) {
 func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(15)
-	var zb0001Mask uint16 /* 15 bits */
+	zb0001Len := uint32(16)
+	var zb0001Mask uint16 /* 16 bits */
 	_ = zb0001Mask
 	if z.Result == nil {
 		zb0001Len--
@@ -6624,44 +6624,48 @@ func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.RunMicros == 0 {
+	if z.Warning == "" {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.SnoozeMillis == 0 {
+	if z.RunMicros == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.Waits == nil {
+	if z.SnoozeMillis == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.Shielded == false {
+	if z.Waits == nil {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.Unhandled == 0 {
+	if z.Shielded == false {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.Replay == false {
+	if z.Unhandled == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.HasChildren == false {
+	if z.Replay == false {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.LastLogSeq == 0 {
+	if z.HasChildren == false {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.TotalOutputBytes == 0 {
+	if z.LastLogSeq == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
+	if z.TotalOutputBytes == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x8000
+	}
 	// variable map header, size zb0001Len
-	o = append(o, 0x80|uint8(zb0001Len))
+	o = msgp.AppendMapHeader(o, zb0001Len)
 
 	// skip if no fields are to be emitted
 	if zb0001Len != 0 {
@@ -6698,16 +6702,21 @@ func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "warning"
+			o = append(o, 0xa7, 0x77, 0x61, 0x72, 0x6e, 0x69, 0x6e, 0x67)
+			o = msgp.AppendString(o, z.Warning)
+		}
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "running_us"
 			o = append(o, 0xaa, 0x72, 0x75, 0x6e, 0x6e, 0x69, 0x6e, 0x67, 0x5f, 0x75, 0x73)
 			o = msgp.AppendInt64(o, z.RunMicros)
 		}
-		if (zb0001Mask & 0x80) == 0 { // if not omitted
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "snooze_ms"
 			o = append(o, 0xa9, 0x73, 0x6e, 0x6f, 0x6f, 0x7a, 0x65, 0x5f, 0x6d, 0x73)
 			o = msgp.AppendInt64(o, z.SnoozeMillis)
 		}
-		if (zb0001Mask & 0x100) == 0 { // if not omitted
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "waits"
 			o = append(o, 0xa5, 0x77, 0x61, 0x69, 0x74, 0x73)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Waits)))
@@ -6715,32 +6724,32 @@ func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendString(o, z.Waits[za0001])
 			}
 		}
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "shielded"
 			o = append(o, 0xa8, 0x73, 0x68, 0x69, 0x65, 0x6c, 0x64, 0x65, 0x64)
 			o = msgp.AppendBool(o, z.Shielded)
 		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "unhandled"
 			o = append(o, 0xa9, 0x75, 0x6e, 0x68, 0x61, 0x6e, 0x64, 0x6c, 0x65, 0x64)
 			o = msgp.AppendInt(o, z.Unhandled)
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "replay"
 			o = append(o, 0xa6, 0x72, 0x65, 0x70, 0x6c, 0x61, 0x79)
 			o = msgp.AppendBool(o, z.Replay)
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "has_children"
 			o = append(o, 0xac, 0x68, 0x61, 0x73, 0x5f, 0x63, 0x68, 0x69, 0x6c, 0x64, 0x72, 0x65, 0x6e)
 			o = msgp.AppendBool(o, z.HasChildren)
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "log_seq"
 			o = append(o, 0xa7, 0x6c, 0x6f, 0x67, 0x5f, 0x73, 0x65, 0x71)
 			o = msgp.AppendInt64(o, z.LastLogSeq)
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "output_size"
 			o = append(o, 0xab, 0x6f, 0x75, 0x74, 0x70, 0x75, 0x74, 0x5f, 0x73, 0x69, 0x7a, 0x65)
 			o = msgp.AppendInt64(o, z.TotalOutputBytes)
@@ -6826,6 +6835,12 @@ func (z *Result) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "warning":
+			z.Warning, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Warning")
+				return
+			}
 		case "running_us":
 			z.RunMicros, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
@@ -6907,13 +6922,13 @@ func (z *Result) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Result) Msgsize() (s int) {
-	s = 1 + 4 + msgp.Int64Size + 6 + msgp.Uint64Size + 8 + msgp.StringPrefixSize + len(z.Outcome) + 7 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 13 + msgp.BytesPrefixSize + len(z.ResultBytes) + 6
+	s = 3 + 4 + msgp.Int64Size + 6 + msgp.Uint64Size + 8 + msgp.StringPrefixSize + len(z.Outcome) + 7 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 13 + msgp.BytesPrefixSize + len(z.ResultBytes) + 6
 	if z.Error == nil {
 		s += msgp.NilSize
 	} else {
 		s += z.Error.Msgsize()
 	}
-	s += 11 + msgp.Int64Size + 10 + msgp.Int64Size + 6 + msgp.ArrayHeaderSize
+	s += 8 + msgp.StringPrefixSize + len(z.Warning) + 11 + msgp.Int64Size + 10 + msgp.Int64Size + 6 + msgp.ArrayHeaderSize
 	for za0001 := range z.Waits {
 		s += msgp.StringPrefixSize + len(z.Waits[za0001])
 	}

@@ -36,6 +36,12 @@
 // On other Unix systems, only the command's process group is killed. Non-Unix systems have no
 // supervisor, and the agent kills only the command's own process.
 //
+// # Background processes
+//
+// With [Lifetime.Detach], the processes that a command leaves after a normal exit may outlive the agent.
+// Their supervisor leaves the pool and remains their parent, so no other command's cleanup finds them.
+// It also reads their output, so that they neither block nor receive SIGPIPE.
+//
 // # When the supervisor is killed
 //
 // The agent is a subreaper too, so it adopts the processes of a dead supervisor. The agent then
@@ -56,6 +62,7 @@
 //   - supervise.go: the types of the API.
 //   - pool_unix.go, process_unix.go, orphans_unix.go: the agent's side.
 //   - main_unix.go, supervisor_unix.go: the supervisor process.
+//   - detach_unix.go: lets background processes live.
 //   - protocol_unix.go: the messages between the agent and the supervisor.
 //   - start_unix.go: sets resource limits before the command starts.
 //   - cgroup_linux.go, system_linux.go: Linux support.

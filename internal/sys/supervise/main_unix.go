@@ -21,6 +21,9 @@ const ProcessTitle = "orrery-exec"
 // socketFD is the file descriptor of the supervisor's socket to the agent.
 const socketFD = 3
 
+// lockFD is the file descriptor of the lock socket from Pool.Claim, if there is one.
+const lockFD = socketFD + 1
+
 var mainCalled atomic.Bool
 
 // Main must be called at the very start of the program's main function. If the process was started
@@ -56,7 +59,7 @@ func Main() {
 	}
 	if err == nil {
 		unix.CloseOnExec(socketFD)
-		unix.CloseOnExec(socketFD + 1) // the lock socket from Pool.Claim, if any
+		unix.CloseOnExec(lockFD)
 		err = s.run()
 	}
 	if err != nil {

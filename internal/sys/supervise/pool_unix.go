@@ -54,7 +54,7 @@ type supervisorConn struct {
 	idleTimer *time.Timer
 }
 
-// Run runs a command and waits until all of its processes have exited. It returns an error only if
+// Run runs a command and waits until all of its processes have exited or are detached. It returns an error only if
 // the command could not be started. The returned Exit lists any processes that could not be killed.
 func (p *Pool) Run(c *Command, lifetime Lifetime) (Exit, error) {
 	for {
@@ -66,8 +66,12 @@ func (p *Pool) Run(c *Command, lifetime Lifetime) (Exit, error) {
 		pid, err := conn.startCommand(c, deadline)
 		if err == nil {
 			lifetime.OnStarted()
-			exit := (&runningCommand{supervisor: conn, pid: pid, lifetime: lifetime, deadlineChanged: deadlineChanged}).wait()
-			if exit.SupervisorLost || len(exit.UnkillableProcesses) > 0 {
+			command := &runningCommand{supervisor: conn, pid: pid, lifetime: lifetime, deadlineChanged: deadlineChanged}
+			exit := command.wait()
+			if exit.Detached {
+				lifetime.Detach.StopReading() // the supervisor starts to read when the connection closes
+			}
+			if command.detachRequested || exit.SupervisorLost || len(exit.UnkillableProcesses) > 0 {
 				conn.close()
 			} else {
 				p.release(conn)

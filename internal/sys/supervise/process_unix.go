@@ -4,6 +4,10 @@ package supervise
 
 import "time"
 
+// settleTime is how long leftover processes have to exit after they close the command's output. A filter
+// such as tee closes its output just before it exits.
+const settleTime = 100 * time.Millisecond
+
 // runningCommand is the agent's view of a running command.
 type runningCommand struct {
 	supervisor *supervisorConn
@@ -14,7 +18,9 @@ type runningCommand struct {
 	// mainProcessExited is set once the command's own process has exited. stopRequested is set if a
 	// stop was requested while that process was still running.
 	mainProcessExited, stopRequested bool
-	exitStatus                       Exit
+	// detachRequested is set if the supervisor may hold the output pipes, so that it cannot be reused.
+	detachRequested bool
+	exitStatus      Exit
 }
 
 // wait waits until the supervisor reports that all of the command's processes have exited. In the
@@ -36,10 +42,16 @@ func (c *runningCommand) wait() (exit Exit) {
 			if !ok || !c.handleFrame(f) {
 				return c.supervisor.killOrphanedProcesses(c.pid)
 			}
-			if f.messageType == eventAllExited {
+			if f.messageType == eventFinished {
 				return c.exitStatus
 			}
 			linger, drained = time.After(c.lifetime.OutputDrainTimeout), c.lifetime.OutputDrained
+			if c.lifetime.Detach != nil && !c.stopRequested && c.exitStatus.Signal == 0 {
+				c.detachRequested = true
+				if c.supervisor.requestDetach(c.lifetime.Detach.Output) != nil {
+					kill()
+				}
+			}
 		case <-c.deadlineChanged:
 			if !c.sendDeadline() {
 				kill()
@@ -53,7 +65,7 @@ func (c *runningCommand) wait() (exit Exit) {
 				kill()
 			}
 		case <-drained:
-			kill()
+			linger, drained = time.After(settleTime), nil
 		case <-linger:
 			kill()
 		case <-overdue:
@@ -67,7 +79,7 @@ func (c *runningCommand) wait() (exit Exit) {
 
 // handleFrame handles a frame from the supervisor. It returns false if the frame is invalid.
 func (c *runningCommand) handleFrame(f frame) bool {
-	if f.messageType != eventMainProcessExited && f.messageType != eventAllExited {
+	if f.messageType != eventMainProcessExited && f.messageType != eventFinished {
 		return false
 	}
 	exit, err := decodeBody[Exit](f.body)

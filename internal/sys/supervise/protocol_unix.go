@@ -20,12 +20,13 @@ const (
 	cmdDeadline = 'u' // body: a Time
 	cmdStop     = 't' // body: the grace period in nanoseconds
 	cmdKill     = 'k'
+	cmdDetach   = 'd' // carries the read ends of the output pipes
 
 	// Sent by the supervisor.
 	eventStarted           = 'p'
 	eventStartFailed       = 'e' // body: an errno
 	eventMainProcessExited = 'x' // body: an Exit; sent if the main process exits while other processes are still running
-	eventAllExited         = 'g' // body: an Exit
+	eventFinished          = 'g' // body: an Exit
 )
 
 // errDeadlinePassed is the errno reported if the deadline passed before the command could start.

@@ -56,6 +56,9 @@ type Exit struct {
 	// KilledLeftoverChildren reports that the command left processes behind, which were then
 	// killed.
 	KilledLeftoverChildren bool
+	// Detached reports that the command left processes behind, which live on. Their supervisor will remove
+	// the command's cgroup.
+	Detached bool
 	// DeadlineExceeded reports that the command was killed, or not started, because the deadline
 	// had passed.
 	DeadlineExceeded bool
@@ -91,6 +94,18 @@ type Lifetime struct {
 	// OutputDrainTimeout has passed. It then kills any leftover processes.
 	OutputDrained      <-chan struct{}
 	OutputDrainTimeout time.Duration
+	// Detach, if not nil, lets leftover processes live after the command's own process exits with any code.
+	// They are still killed if that process was stopped or died from a signal.
+	Detach *Detach
+}
+
+// Detach hands a command's output over to its supervisor, so that background processes can keep writing.
+type Detach struct {
+	// Output holds the read ends of the output pipes. They must stay open until StopReading is called or
+	// Run returns.
+	Output []*os.File
+	// StopReading reads the output so far. The supervisor discards the rest.
+	StopReading func()
 }
 
 // Cgroups creates a cgroup v2 control group for each command, under one parent directory.

@@ -34,6 +34,8 @@ type supervisor struct {
 	// agentGone is set when the connection to the agent has closed.
 	agentGone      bool
 	currentCommand *supervisedCommand
+	// detachedCommand is a command whose background processes live on. No other command follows it.
+	detachedCommand *supervisedCommand
 }
 
 // supervisedCommand tracks a command from its start until all of its processes have exited.
@@ -71,6 +73,9 @@ func (s *supervisor) run() error {
 			s.reapAndEnforceDeadline()
 		}
 		if s.agentGone && s.currentCommand == nil {
+			if s.detachedCommand != nil {
+				s.outliveDetached()
+			}
 			return nil
 		}
 	}
@@ -173,6 +178,13 @@ func (s *supervisor) receiveFDs(oob []byte) error {
 	return nil
 }
 
+func (s *supervisor) closeReceivedFDs() {
+	for _, fd := range s.receivedFDs {
+		_ = unix.Close(fd)
+	}
+	s.receivedFDs = nil
+}
+
 // handleFrame executes a request from the agent.
 func (s *supervisor) handleFrame(f frame) error {
 	switch f.messageType {
@@ -191,6 +203,9 @@ func (s *supervisor) handleFrame(f frame) error {
 			c.terminateWithGrace(time.Duration(n))
 		}
 		return nil
+	case cmdDetach:
+		s.detach()
+		return nil
 	case cmdKill:
 		if s.currentCommand != nil {
 			s.currentCommand.startKilling(Now())
@@ -206,12 +221,7 @@ func (s *supervisor) startCommand(body []byte) error {
 	if err != nil || s.currentCommand != nil || len(s.receivedFDs) < 2 {
 		return errMalformedFrame
 	}
-	defer func() {
-		for _, fd := range s.receivedFDs {
-			_ = unix.Close(fd)
-		}
-		s.receivedFDs = nil
-	}()
+	defer s.closeReceivedFDs()
 	files := []uintptr{0, uintptr(s.receivedFDs[0]), uintptr(s.receivedFDs[1])}
 	if len(s.receivedFDs) > 2 {
 		files[0] = uintptr(s.receivedFDs[2])
@@ -279,7 +289,7 @@ func (s *supervisor) reportFinalExit(survivors []string) {
 		RemoveCgroup(s.currentCommand.cgroupDir)
 	}
 	s.currentCommand.exitStatus.UnkillableProcesses = survivors
-	s.send(eventAllExited, encodeBody(s.currentCommand.exitStatus))
+	s.send(eventFinished, encodeBody(s.currentCommand.exitStatus))
 	if s.currentCommand.pidfd >= 0 {
 		_ = unix.Close(s.currentCommand.pidfd)
 	}

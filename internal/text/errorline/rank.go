@@ -3,7 +3,8 @@ package errorline
 import (
 	"regexp"
 	"strings"
-	"sync"
+
+	"github.com/orrery-io/orrery/internal/text/lazyregexp"
 )
 
 // rank is how well a line explains a failure.
@@ -20,7 +21,7 @@ const (
 
 // anyOf compiles its patterns on first use.
 func anyOf(patterns ...string) func() *regexp.Regexp {
-	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile("(?:" + strings.Join(patterns, ")|(?:") + ")") })
+	return lazyregexp.New("(?:" + strings.Join(patterns, ")|(?:") + ")")
 }
 
 var (

@@ -60,6 +60,7 @@ type attempt struct {
 	logBuffer    logBuffer
 	checkpoints  checkpointState
 	outputStream outputStream
+	warning      pendingWarning
 	// handlerCtx is the context that is passed to the handler. It carries a pointer to this
 	// attempt, so that the functions for durable steps can find the attempt from the context.
 	handlerCtx attemptContext

@@ -231,6 +231,7 @@ func (e *executor) runWorker() {
 func (e *executor) finishAttempt(at *attempt, result *wire.Result) {
 	at.logBuffer.close()
 	at.outputStream.close()
+	at.warning.addTo(result)
 	if result != nil {
 		result.LastLogSeq = at.logBuffer.lastLineSeq
 		result.TotalOutputBytes = at.outputStream.nextByteOffset

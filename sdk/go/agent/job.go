@@ -85,6 +85,7 @@ type RawJob struct {
 type handlerSink interface {
 	appendLogLine(l wire.LogLine)
 	reportProgress(p wire.Progress)
+	setWarning(text string)
 	// sendChunk sends one part of the output, waiting for credit if necessary.
 	sendChunk(m *wire.Chunk) error
 	// cancellationCause returns the cause of the handler's context, or nil if it has not ended.

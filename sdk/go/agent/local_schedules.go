@@ -61,6 +61,7 @@ type localAttempt struct {
 	*local.Attempt
 	ctx       context.Context //nolint:containedctx // Send and Checkpoint must fail when it is cancelled
 	logBuffer logBuffer
+	warning   pendingWarning
 }
 
 // localAttemptContextKey is a context key that is set only for the handler of a local schedule's
@@ -89,7 +90,10 @@ func (a *Agent) executeLocal(ctx context.Context, of *local.Attempt) {
 			return nil, Permanent(&Error{Kind: "no_handler", Message: fmt.Sprintf("the agent has no handler for the type %q", spec.Type)})
 		}
 		return h(context.WithValue(ctx, localAttemptContextKey{}, true), raw)
-	}, func(r *wire.Result) { of.Finish(r, at.logBuffer.unackedLines()) })
+	}, func(r *wire.Result) {
+		at.warning.addTo(r)
+		of.Finish(r, at.logBuffer.unackedLines())
+	})
 }
 
 // appendLogLine implements handlerSink. If the log grows beyond maxLocalLogBytes, it drops lines

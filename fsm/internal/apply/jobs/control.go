@@ -394,6 +394,7 @@ func (a *Controller) trimJob(old *model.Job) {
 	spec.PayloadBytes = nil
 	j.Result = nil
 	j.ResultBytes = nil
+	j.Warning = ""
 	j.InlineLogs = nil
 	j.Progress = nil
 	j.Checkpoint = nil

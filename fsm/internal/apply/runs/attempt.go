@@ -309,6 +309,7 @@ func setResultOrError(j *model.Job, c *command.FinishAttempt) {
 	} else if c.Error != nil && !c.Replay {
 		j.Error = c.Error
 	}
+	j.Warning = c.Warning
 	j.CancelRequested = false
 	if j.State != job.Cancelled && !j.CleaningUp() {
 		j.CancelReason = ""

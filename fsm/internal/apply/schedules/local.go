@@ -157,6 +157,7 @@ func (a *localTickApplier) insertLocalJob(s *model.Schedule, c *command.LocalTic
 	j.Result = c.Result
 	j.ResultBytes = c.ResultBytes
 	j.Error = last.Error
+	j.Warning = c.Warning
 	last.HasLog = false
 	a.logs.Append(j, len(j.Attempts)-1, c.LogLines)
 	a.jobs.AssignErrorGroup(j, c.ErrorPattern)

@@ -31,6 +31,7 @@ func editOutcomes(s *model.Schedule) *job.ScheduleOutcomes {
 // recordJobResult records the result of a finished job that s created.
 func (a *outcomeRecorder) recordJobResult(s *model.Schedule, j *model.Job) {
 	r := job.ScheduleResult{State: j.State.String(), PlannedAt: cmp.Or(j.Tick, j.CreatedAt), FinishedAt: a.LeaderClock, Job: j.ID, Manual: j.Tick == 0}
+	r.Warning = j.Warning != ""
 	if n := len(j.Attempts); n > 0 {
 		last := &j.Attempts[n-1]
 		r.Duration = j.RunTime(n - 1)

@@ -17,6 +17,7 @@ import { Time, Elapsed, elapsed, formatDuration, parseDuration, errorSummary } f
  */
 const latestMessage = (j) =>
   errorSummary(j.error) ??
+  (j.warning && `warning: ${j.warning}`) ??
   (j.finished_at ? undefined : j.progress?.message) ??
   j.paused?.reason ??
   j.cancel_reason ??

@@ -131,6 +131,7 @@ func (r *Runner) finishAttempt(e *tickEntry, result *wire.Result) {
 	last.Outcome = result.Outcome
 	last.Error = result.Error
 	e.Tick.Job.Result, e.Tick.Job.ResultBytes = result.Result, result.ResultBytes
+	e.Tick.Job.Warning = result.Warning
 	if delay, again := e.countOutcomeAndPlanRetry(result); again && !e.superseded {
 		e.NotBefore = r.now().Add(delay)
 	} else {
