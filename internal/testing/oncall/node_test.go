@@ -17,6 +17,7 @@ import (
 	"github.com/orrery-io/orrery/scheduler/alerts"
 	"github.com/orrery-io/orrery/scheduler/detector"
 	"github.com/orrery-io/orrery/scheduler/health"
+	"github.com/orrery-io/orrery/scheduler/retention"
 	"github.com/orrery-io/orrery/scheduler/runs"
 	"github.com/orrery-io/orrery/scheduler/schedules"
 )
@@ -29,6 +30,8 @@ type node struct {
 	epoch       time.Time
 	definitions *runs.DefinitionCache
 	stops       []func() // of the running services
+	// check runs a health check for the alert service, and may delay it.
+	check func(context.Context, *health.Checker) api.HealthReport
 
 	mu   sync.Mutex
 	sent []*message
@@ -68,15 +71,26 @@ func (n *node) start() {
 		n.StartLeaderService(func(ctx context.Context, _ uint64) error { return checker.Run(ctx) }),
 		n.StartLeaderService(workflows.Lead),
 		n.StartLeaderService(detector.New(detector.Config{Machine: m, Propose: n.Propose}).Lead),
-		n.StartLeaderService(schedules.New(schedules.Config{Machine: m, Propose: n.Propose}).Lead),
-		n.StartLeaderService(alerts.New(alerts.Config{
-			Machine: m, Propose: n.Propose, NodeStatuses: checker.NodeStatuses, Send: n.send,
-			CheckHealth: func(ctx context.Context) api.HealthReport {
-				n.paceChecks(ctx)
-				return checker.Check(ctx)
+		n.StartLeaderService(schedules.New(schedules.Config{
+			Machine: m, Propose: n.Propose,
+			NewRunSpec: func(ctx context.Context, namespace, name string, input job.JSON) (*model.RunSpec, error) {
+				return n.definitions.NewRunSpec(ctx, namespace, name, 0, input)
 			},
 		}).Lead),
+		n.StartLeaderService(alerts.New(alerts.Config{
+			Machine: m, Propose: n.Propose, NodeStatuses: checker.NodeStatuses, Send: n.send,
+			CheckHealth: func(ctx context.Context) api.HealthReport { return n.check(ctx, checker) },
+		}).Lead),
 	}
+}
+
+// startRetention deletes old jobs and events until stop is called or the leader changes.
+func (n *node) startRetention() (stop func()) {
+	stop = n.StartLeaderService(retention.New(retention.Config{
+		Machine: n.Machine, Propose: n.Propose, SchedulerFeedIndex: func() uint64 { return n.Machine.Feed().LastEvent().Index },
+	}).Lead)
+	n.stops = append(n.stops, stop)
+	return stop
 }
 
 func (n *node) stop() {
@@ -93,13 +107,14 @@ func (n *node) failover() {
 
 // paceChecks slows the alert service to one check a minute, because checks would otherwise take most
 // of the test's time. The service keeps its own pace during deployments and when an incident begins.
-func (n *node) paceChecks(ctx context.Context) {
+func (n *node) paceChecks(ctx context.Context, checker *health.Checker) api.HealthReport {
 	now := n.now()
 	isRecent := func(start time.Duration) bool { return start <= now && now <= start+maxReportDelay }
 	beginning := slices.ContainsFunc(incidents, func(in incident) bool { return isRecent(in.start) })
 	if !*everyCheck && !beginning && !isRecent(now.Truncate(day)+deploymentTime) {
 		ctxutil.Sleep(ctx, time.Minute-now%time.Minute+time.Second)
 	}
+	return checker.Check(ctx)
 }
 
 // setDefaultAlert does the same as `orrery alert set health --channel ops`.

@@ -93,6 +93,7 @@ func TestDefaultAlert(t *testing.T) {
 	}
 	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		n := &node{FakeRaftLog: l, t: t, epoch: time.Now()}
+		n.check = n.paceChecks
 		time.Sleep(warmUp)
 		n.start()
 		defer n.stop()
