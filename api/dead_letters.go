@@ -79,6 +79,9 @@ type DeadLetterResult struct {
 	Owned int64 `json:"owned,omitempty"`
 	// Changed is the number of jobs that were retried or purged. It is 0 in a dry run.
 	Changed int64 `json:"changed"`
+	// AwaitingTurn is the number of retried jobs that are waiting because of their schedule's overlap policy.
+	// Each schedule runs them one at a time.
+	AwaitingTurn int64 `json:"awaiting_turn,omitempty"`
 	// NeedStep holds the IDs of the first 100 jobs that a retry skips because they can be retried only from a
 	// step. GET /v1/jobs/{id}/explain names the step.
 	NeedStep []job.ID `json:"need_step,omitempty"`

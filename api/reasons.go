@@ -59,7 +59,8 @@ const (
 	ReasonChildren ReasonKind = "children"
 	// ReasonBatchOpen means that the batch has not been closed.
 	ReasonBatchOpen ReasonKind = "batch_open"
-	// ReasonQueued means that the run is waiting for a lock or its concurrency limit.
+	// ReasonQueued means that the run is waiting for a lock or its concurrency limit, or that the job or run
+	// awaits its turn under its schedule's overlap policy.
 	ReasonQueued ReasonKind = "queued"
 	// ReasonDeadline means that the run has a timeout.
 	ReasonDeadline ReasonKind = "deadline"

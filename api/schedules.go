@@ -32,7 +32,7 @@ type ScheduleDefinition struct {
 	// Overlap is how to handle a tick while earlier jobs of the schedule are unfinished. With 'allow' (the
 	// default), the tick submits another job. With 'skip', the tick is skipped. With 'queue_one', one tick
 	// waits for the earlier jobs to finish. With 'cancel_running', the earlier jobs are cancelled and then the
-	// tick fires.
+	// tick fires. Except with 'allow', retries, manual runs and backfills wait and run one at a time.
 	Overlap job.OverlapPolicy `json:"overlap,omitempty"`
 	// Template is the job that each tick submits. It accepts the same fields as POST /v1/jobs, except run_at,
 	// expires_at, idempotency_key, debounce, collect, depends_on and batch. Required unless the workflow field

@@ -246,7 +246,7 @@ func (a *app) retryOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, arg
 	if r.Operation != nil {
 		return a.followOperation(cmd.Context(), r.Operation, done)
 	}
-	if err := a.out.PrintResult(r, "%s %s\n", textutil.FormatCount(r.Changed, "dead letter"), done); err != nil {
+	if err := a.out.PrintResult(r, "%s %s%s\n", textutil.FormatCount(r.Changed, "dead letter"), done, awaitingTurnSuffix(r.AwaitingTurn)); err != nil {
 		return err
 	}
 	if skipped := r.Matched - r.Changed - int64(len(r.NeedStep)); sel.Filter != nil && f.action == job.BulkRetry && skipped > 0 {

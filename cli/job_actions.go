@@ -35,6 +35,7 @@ func newJobPromoteCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:     "promote ID...",
 		Short:   "Run delayed jobs now",
+		Long:    "Run delayed jobs now. This overrides their dependencies and their schedule's overlap policy.",
 		Example: `  orrery job promote 42 43`,
 		Args:    oneOrMore("job IDs"),
 		RunE: a.applyToEachJob(func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {

@@ -146,7 +146,15 @@ func (a *app) followOperation(ctx context.Context, o *api.Operation, done string
 	return a.bulkOperationError(o)
 }
 
+func awaitingTurnSuffix(n int64) string {
+	if n == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" (%d queued, because a schedule's overlap policy allows one job at a time)", n)
+}
+
 func (a *app) skippedAndFailedSuffix(o *api.Operation) (text string) {
+	text = awaitingTurnSuffix(o.AwaitingTurn)
 	if o.Skipped > 0 && o.Action == job.BulkRetry {
 		text += fmt.Sprintf(", %d skipped (%s)", o.Skipped, a.retrySkipReasons())
 	} else if o.Skipped > 0 {

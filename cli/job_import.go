@@ -118,6 +118,9 @@ func (im *jobImporter) add(ctx context.Context, j *job.Job) error {
 	case j.Paused != nil:
 		return job.Errorf(job.Invalid, "not_importable", `it was paused; to let it run, remove its "paused" field from the input`)
 	}
+	if err := im.checkOverlap(ctx, j); err != nil {
+		return err
+	}
 	s, err := im.submissionFor(j)
 	if err != nil {
 		return err
@@ -133,6 +136,21 @@ func (im *jobImporter) add(ctx context.Context, j *job.Job) error {
 		im.Existing++
 	}
 	return nil
+}
+
+// checkOverlap rejects a job whose copy, which belongs to no schedule, would escape an overlap policy.
+func (im *jobImporter) checkOverlap(ctx context.Context, j *job.Job) error {
+	if j.Schedule == "" {
+		return nil
+	}
+	switch s, err := im.client.Schedule(ctx, j.Schedule); {
+	case errors.Is(err, job.ErrScheduleNotFound):
+		return nil
+	case err != nil || s.Overlap == job.OverlapAllow:
+		return err
+	}
+	return job.Errorf(job.Invalid, "not_importable",
+		`it could overlap other jobs of schedule %s; run or backfill the schedule, or remove the job's "schedule" field from the input to allow that`, j.Schedule)
 }
 
 // submissionFor returns the submission that recreates j. It never replaces a newer job's payload.

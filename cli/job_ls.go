@@ -124,6 +124,8 @@ func jobNoteColumn(j *job.Job, now time.Time) string {
 		return "cleanup times out " + output.FormatAge(j.Steps.CleanupDeadline(), now)
 	case cleanupTimedOut(j):
 		return j.Error.Summary()
+	case j.AwaitsTurn:
+		return turnText(j)
 	case j.State == job.Scheduled && j.Steps.IsSuspended():
 		return suspensionText(j.Steps, now)
 	case j.State == job.Scheduled && j.ReadyAt == 0:
@@ -149,6 +151,8 @@ func jobNoteColumn(j *job.Job, now time.Time) string {
 	}
 	return ""
 }
+
+func turnText(j *job.Job) string { return "waiting for earlier jobs of schedule " + j.Schedule }
 
 // dependencyText describes the jobs that j is waiting for.
 func dependencyText(j *job.Job) string {

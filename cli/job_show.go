@@ -160,6 +160,9 @@ func jobStateText(j *job.Job) string {
 	if j.Paused != nil {
 		return "paused" + untilSuffix(j.Paused.Until)
 	}
+	if j.AwaitsTurn {
+		return j.State.String() + ", " + turnText(j)
+	}
 	return j.State.String()
 }
 

@@ -192,6 +192,8 @@ func jobReadyAtSuffix(j *job.Job) string {
 	switch {
 	case j.State != job.Scheduled:
 		return ""
+	case j.AwaitsTurn:
+		return ", " + turnText(j)
 	case j.ReadyAt == 0:
 		return ", " + dependencyText(j)
 	}

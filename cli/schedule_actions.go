@@ -93,7 +93,9 @@ func newScheduleRmCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "rm NAME...",
 		Short: "Delete schedules and their history but keep their jobs and runs",
-		Args:  oneOrMore("schedule names"),
+		Long: `Delete schedules and their history. Their jobs and runs are kept, but those that are still
+waiting because of the overlap policy are cancelled.`,
+		Args: oneOrMore("schedule names"),
 		RunE: a.runEForEachName("schedule %s deleted\n", func(c *client.Client, ctx context.Context, name string) error {
 			return c.DeleteSchedule(ctx, name, client.Precondition{})
 		}),
@@ -107,7 +109,7 @@ func newScheduleBackfillCmd(a *app) *cobra.Command {
 		Use:   "backfill NAME --from TIME [--to TIME]",
 		Short: "Submit a schedule's jobs or runs for a past time range",
 		Long: `Submit one job for each planned tick in a past time range, whether or not the tick fired.
-The overlap policy does not apply, so all of the jobs start as soon as agents are available.
+The jobs run one at a time, unless the overlap policy is "allow".
 A schedule that starts a workflow gets one run for each tick instead.
 
 The command shows the number of jobs or runs and asks for confirmation.`,

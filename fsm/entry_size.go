@@ -171,7 +171,11 @@ func (r *rowTotals) addSubmissions(it *command.Item) {
 // copiedBytes returns the size of the copies that an item makes of a schedule's template or a payload.
 func copiedBytes(t *tables.Set, it *command.Item) int {
 	schedule := func(name string) int {
-		n, _ := t.Schedules.CachedRowBytes(model.KeyOf(it.Namespace, name))
+		key := model.KeyOf(it.Namespace, name)
+		n, _ := t.Schedules.CachedRowBytes(key)
+		if s := t.Schedules.Row(key); s != nil && len(s.Waiting) > 0 {
+			return s.ScheduleSpec.Msgsize() // the list can be long, and is not copied
+		}
 		return n
 	}
 	switch c := it.Command.(type) {

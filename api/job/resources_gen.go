@@ -716,6 +716,9 @@ type Job struct {
 	// Tick is the scheduled time of the tick that created the job or its run. Omitted for a job that was
 	// started manually.
 	Tick Time `json:"tick,omitempty,omitzero"`
+	// AwaitsTurn reports whether the overlap policy of the job's schedule keeps the job in the scheduled state
+	// until the schedule's earlier jobs have finished. Promoting the job overrides the policy.
+	AwaitsTurn bool `json:"awaits_turn,omitempty"`
 	// RunStep is the workflow step that the job executes. Omitted if the job is not part of a run.
 	RunStep *StepRef `json:"run_step,omitempty"`
 	// Workflow is the workflow that run_step belongs to. Omitted for the steps of a rollout.
@@ -920,6 +923,8 @@ type Operation struct {
 	TotalIsLowerBound bool `json:"total_is_lower_bound,omitempty"`
 	// Done is the number of jobs that were changed.
 	Done int64 `json:"done"`
+	// AwaitingTurn is the number of retried jobs that had to wait because of their schedule's overlap policy.
+	AwaitingTurn int64 `json:"awaiting_turn,omitempty"`
 	// Skipped is the number of jobs that were skipped because the action no longer applied to their state.
 	Skipped int64 `json:"skipped"`
 	// Failed is the number of jobs that could not be changed.
@@ -949,6 +954,10 @@ type Run struct {
 	// Steps holds the steps that have started or were skipped, in chronological order. A compensation has the
 	// ID of the step that it rolls back, prefixed with ~.
 	Steps []RunStep `json:"steps"`
+
+	// AwaitsTurn reports whether the overlap policy of the run's schedule keeps the run pending until the
+	// schedule's earlier runs have finished.
+	AwaitsTurn bool `json:"awaits_turn,omitempty"`
 
 	// CreatedAt is the time at which the run was created.
 	CreatedAt Time `json:"created_at"`
@@ -1013,7 +1022,7 @@ type RunCause struct {
 
 // RunStatus is the part of a run that changes as it executes, apart from its steps.
 type RunStatus struct {
-	// State is the run's state. A pending run is waiting for other runs with the same concurrency key. A
+	// State is the run's state. A pending run is waiting for other runs with the same schedule or concurrency key. A
 	// paused run starts no new steps. A stopping run is waiting for its active steps to finish. A compensating
 	// run is rolling back its completed steps.
 	State RunState `json:"state"`

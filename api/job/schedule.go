@@ -33,7 +33,7 @@ type CatchUp struct {
 }
 
 // OverlapPolicy selects how a tick is handled while earlier jobs of the same schedule are
-// unfinished.
+// unfinished. Except with OverlapAllow, retries, manual runs and backfills wait and run one at a time.
 type OverlapPolicy uint8
 
 // Overlap policies. The numeric values are stored and must not change.

@@ -122,7 +122,7 @@ func (c *checker) checkJobs(ctx context.Context, s *dbView) error {
 			}
 		}
 		if !j.State.Terminal() {
-			c.subtractFromSchedule(j.ScheduleKey(), j.ID)
+			c.subtractFromSchedule(j.ScheduleKey(), j.ID, j.AwaitsTurn)
 		}
 		return c.retention.addJob(ctx, s, j)
 	})

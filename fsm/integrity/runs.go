@@ -82,7 +82,7 @@ func (c *checker) checkRuns(ctx context.Context, s *dbView) error {
 			addToHash(&c.jobKeyBalance, keyOwnedBy(record.RunIdempotencyKey(run.Namespace, run.IdempotencyKey), run.ID))
 		}
 		if run.Cause.Kind == record.RunCauseSchedule && !run.State.Ended() {
-			c.subtractFromSchedule(model.KeyOf(namespace, run.Cause.Name), id)
+			c.subtractFromSchedule(model.KeyOf(namespace, run.Cause.Name), id, run.AwaitsTurn)
 		}
 		if w := c.workflowsToReconcile[model.KeyOf(namespace, workflow)]; w != nil && w.OwnsRun(run) {
 			model.AdjustRunCount(w, run, -1)

@@ -21,6 +21,8 @@ type scheduleOpenJobs struct {
 	unmatchedCount   int64
 	listedJobIDs     []job.ID
 	confirmedOpenIDs []job.ID // the IDs from listedJobIDs whose job rows are in fact unfinished
+	// listedWaiting is the schedule's Waiting field, and foundWaiting holds the rows that await their turn.
+	listedWaiting, foundWaiting []job.ID
 }
 
 func (c *checker) checkSchedules(ctx context.Context, v *dbView) error {
@@ -29,7 +31,7 @@ func (c *checker) checkSchedules(ctx context.Context, v *dbView) error {
 			return fmt.Errorf("schedule %.40q %s", key, problem)
 		}
 		c.reportByKey("schedule", key, scheduleAnomaly(schedule), scheduleRepairAdvice)
-		c.openJobsBySchedule[key] = &scheduleOpenJobs{scheduleID: schedule.ID, unmatchedCount: schedule.Open, listedJobIDs: schedule.OpenJobs}
+		c.openJobsBySchedule[key] = &scheduleOpenJobs{scheduleID: schedule.ID, unmatchedCount: schedule.Open, listedJobIDs: schedule.OpenJobs, listedWaiting: schedule.Waiting}
 		return nil
 	})
 }
@@ -115,10 +117,14 @@ const sqlTickRows = "SELECT schedule, seq, doc FROM ticks ORDER BY schedule, seq
 
 func (c *checker) reconcileSchedules() {
 	for _, key := range slices.Sorted(maps.Keys(c.openJobsBySchedule)) {
-		if s := c.openJobsBySchedule[key]; s.unmatchedCount != 0 || len(s.confirmedOpenIDs) != len(s.listedJobIDs) {
+		s := c.openJobsBySchedule[key]
+		slices.Sort(s.foundWaiting)
+		sameWaiting := slices.Equal(s.foundWaiting, slices.Sorted(slices.Values(s.listedWaiting)))
+		if !sameWaiting || s.unmatchedCount != 0 || len(s.confirmedOpenIDs) != len(s.listedJobIDs) {
 			c.reportByKey("schedule", key, "has an incorrect count or list of unfinished jobs", restoreRepairAdvice)
 			addCorrection(&c.Findings, "schedules", "name", []any{key}, func(schedule *model.Schedule) bool {
 				schedule.Open -= s.unmatchedCount
+				schedule.Waiting = s.foundWaiting
 				schedule.OpenJobs = slices.Sorted(slices.Values(s.confirmedOpenIDs))
 				return true
 			})
@@ -128,9 +134,12 @@ func (c *checker) reconcileSchedules() {
 
 // subtractFromSchedule counts an unfinished job or run. One that is older than the schedule belongs to
 // a deleted schedule that had the same name.
-func (c *checker) subtractFromSchedule(key model.Key, id job.ID) {
+func (c *checker) subtractFromSchedule(key model.Key, id job.ID, awaitsTurn bool) {
 	if s := c.openJobsBySchedule[key]; s != nil && id > s.scheduleID {
 		s.unmatchedCount--
+		if awaitsTurn {
+			s.foundWaiting = append(s.foundWaiting, id)
+		}
 		if slices.Contains(s.listedJobIDs, id) {
 			s.confirmedOpenIDs = append(s.confirmedOpenIDs, id)
 		}

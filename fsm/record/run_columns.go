@@ -30,9 +30,9 @@ func RunWakeTime(r *model.Run) job.Time {
 }
 
 // RunConcurrencyKeyColumn returns the value of the "key" column, which groups the active workflow
-// runs that share a concurrency key. The value is nil if r has no concurrency key or is not active.
+// runs that share a concurrency key. The value is nil if r has no concurrency key, awaits its turn or is not active.
 func RunConcurrencyKeyColumn(r *model.Run) any {
-	if r.ConcurrencyKey == "" || r.State.Ended() {
+	if r.ConcurrencyKey == "" || r.AwaitsTurn || r.State.Ended() {
 		return nil
 	}
 	return EncodeRunConcurrencyKey(r.ConcurrencyScope(), r.ConcurrencyKey)

@@ -4,14 +4,16 @@ import "github.com/orrery-io/orrery/api/job"
 
 // Rejections that concern schedules and ticks.
 var (
-	BackfillNotUnique      = define("backfill_not_unique", "schedule").rejects(job.Conflict, "not_unique")
-	ScheduleAgentImmutable = define("schedule_agent_immutable", "schedule").rejects(job.Conflict, "schedule_agent_immutable")
-	ScheduleHasOpenJobs    = define("schedule_has_open_jobs", "schedule", "count").rejects(job.Conflict, "jobs_open")
-	ScheduleNotFound       = define("schedule_not_found").rejects(job.NotFound, "schedule_not_found")
-	TickDecided            = define("tick_decided", "schedule", "cursor").rejects(job.Conflict, "tick_decided")
-	TickOutOfOrder         = define("tick_out_of_order", "schedule", "planned").rejects(job.Conflict, "tick_out_of_order")
-	TooManyLocalSchedules  = define("too_many_local_schedules", "agent", "limit").rejects(job.Conflict, "too_many_schedules")
-	UnknownTickAction      = define("unknown_tick_action", "action").rejects(job.Invalid, "unknown_action")
+	BackfillNotUnique         = define("backfill_not_unique", "schedule").rejects(job.Conflict, "not_unique")
+	ScheduleAgentImmutable    = define("schedule_agent_immutable", "schedule").rejects(job.Conflict, "schedule_agent_immutable")
+	ScheduleDeletedBeforeTurn = define("schedule_deleted_before_turn", "schedule")
+	ScheduleHasBacklog        = define("schedule_has_backlog", "schedule", "count").rejects(job.Conflict, "jobs_open")
+	ScheduleHasOpenJobs       = define("schedule_has_open_jobs", "schedule", "count").rejects(job.Conflict, "jobs_open")
+	ScheduleNotFound          = define("schedule_not_found").rejects(job.NotFound, "schedule_not_found")
+	TickDecided               = define("tick_decided", "schedule", "cursor").rejects(job.Conflict, "tick_decided")
+	TickOutOfOrder            = define("tick_out_of_order", "schedule", "planned").rejects(job.Conflict, "tick_out_of_order")
+	TooManyLocalSchedules     = define("too_many_local_schedules", "agent", "limit").rejects(job.Conflict, "too_many_schedules")
+	UnknownTickAction         = define("unknown_tick_action", "action").rejects(job.Invalid, "unknown_action")
 )
 
 // Other facts about schedules and ticks.

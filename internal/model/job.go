@@ -201,6 +201,9 @@ type Job struct {
 	// Tick is the scheduled time of the tick that created the job or its run. Omitted for a job that was
 	// started manually.
 	Tick job.Time `json:"tick,omitempty,omitzero" msg:"tk,omitempty"`
+	// AwaitsTurn reports whether the overlap policy of the job's schedule keeps the job in the scheduled state
+	// until the schedule's earlier jobs have finished. Promoting the job overrides the policy.
+	AwaitsTurn bool `json:"awaits_turn,omitempty" msg:"awt,omitempty"`
 	// RunStep is the workflow step that the job executes. Omitted if the job is not part of a run.
 	RunStep *job.StepRef `json:"run_step,omitempty" msg:"of,omitempty"`
 	// Workflow is the workflow that run_step belongs to. Omitted for the steps of a rollout.
@@ -240,7 +243,7 @@ type Job struct {
 	// dispatch.
 	QueueChanged bool `json:"-" msg:"mv,omitempty"`
 
-	// ResumedAt is when the job's latest pause ended, or zero.
+	// ResumedAt is when the job's latest pause, or its wait for its turn, ended. It may be zero.
 	ResumedAt job.Time `json:"-" msg:"rsa,omitempty"`
 	// DroppedRunTime is the part of RunTime that comes from attempts that are no longer kept.
 	DroppedRunTime job.Duration `json:"-" msg:"drt,omitempty"`
@@ -427,10 +430,13 @@ func attemptDuration(a *job.Attempt) job.Duration {
 }
 
 // WakesAt returns the time at which a scheduled job stops waiting. For a paused job, that is the
-// end of the pause. For any other job, it is ReadyAt. Zero means that no such time is set.
+// end of the pause. Otherwise, it is ReadyAt, unless the job awaits its turn. Zero means that no such time is set.
 func (j *Job) WakesAt() job.Time {
 	if j.Paused != nil {
 		return j.Paused.Until
+	}
+	if j.AwaitsTurn {
+		return 0
 	}
 	return j.ReadyAt
 }

@@ -66,6 +66,8 @@ type Operation struct {
 	TotalIsLowerBound bool `json:"total_is_lower_bound,omitempty" msg:"al,omitempty"`
 	// Done is the number of jobs that were changed.
 	Done int64 `json:"done" msg:"d,omitempty"`
+	// AwaitingTurn is the number of retried jobs that had to wait because of their schedule's overlap policy.
+	AwaitingTurn int64 `json:"awaiting_turn,omitempty" msg:"awt,omitempty"`
 	// Skipped is the number of jobs that were skipped because the action no longer applied to their state.
 	Skipped int64 `json:"skipped" msg:"sk,omitempty"`
 	// Failed is the number of jobs that could not be changed.

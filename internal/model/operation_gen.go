@@ -12,8 +12,8 @@ import (
 func (z *Operation) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(23)
-	var zb0001Mask uint32 /* 23 bits */
+	zb0001Len := uint32(24)
+	var zb0001Mask uint32 /* 24 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -63,21 +63,25 @@ func (z *Operation) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
-	if z.Skipped == 0 {
+	if z.AwaitingTurn == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80000
 	}
-	if z.Failed == 0 {
+	if z.Skipped == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100000
 	}
-	if len(z.Errors) == 0 {
+	if z.Failed == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200000
 	}
-	if z.Error == "" {
+	if len(z.Errors) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400000
+	}
+	if z.Error == "" {
+		zb0001Len--
+		zb0001Mask |= 0x800000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -173,16 +177,21 @@ func (z *Operation) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, z.Done)
 		}
 		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+			// string "awt"
+			o = append(o, 0xa3, 0x61, 0x77, 0x74)
+			o = msgp.AppendInt64(o, z.AwaitingTurn)
+		}
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "sk"
 			o = append(o, 0xa2, 0x73, 0x6b)
 			o = msgp.AppendInt64(o, z.Skipped)
 		}
-		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000) == 0 { // if not omitted
 			// string "fl"
 			o = append(o, 0xa2, 0x66, 0x6c)
 			o = msgp.AppendInt64(o, z.Failed)
 		}
-		if (zb0001Mask & 0x200000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000) == 0 { // if not omitted
 			// string "e"
 			o = append(o, 0xa1, 0x65)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Errors)))
@@ -194,7 +203,7 @@ func (z *Operation) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x400000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000) == 0 { // if not omitted
 			// string "er"
 			o = append(o, 0xa2, 0x65, 0x72)
 			o = msgp.AppendString(o, z.Error)
@@ -380,6 +389,12 @@ func (z *Operation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Done")
 				return
 			}
+		case "awt":
+			z.AwaitingTurn, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "AwaitingTurn")
+				return
+			}
 		case "sk":
 			z.Skipped, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
@@ -431,7 +446,7 @@ func (z *Operation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Operation) Msgsize() (s int) {
-	s = 3 + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.Uint8Size + 2 + msgp.StringPrefixSize + len(z.Filter) + 2 + (*jobcodec.JobChange)(&z.Set).Msgsize() + 2 + msgp.StringPrefixSize + len(z.Reason) + 3 + msgp.BoolSize + 3 + msgp.IntSize + 3 + msgp.Uint8Size + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.CreatedBy) + 3 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize + (len(z.JobsToRevisit) * (msgp.Int64Size)) + 2 + msgp.Int64Size + 3 + msgp.BoolSize + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.ArrayHeaderSize
+	s = 3 + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.Uint8Size + 2 + msgp.StringPrefixSize + len(z.Filter) + 2 + (*jobcodec.JobChange)(&z.Set).Msgsize() + 2 + msgp.StringPrefixSize + len(z.Reason) + 3 + msgp.BoolSize + 3 + msgp.IntSize + 3 + msgp.Uint8Size + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.CreatedBy) + 3 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize + (len(z.JobsToRevisit) * (msgp.Int64Size)) + 2 + msgp.Int64Size + 3 + msgp.BoolSize + 2 + msgp.Int64Size + 4 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.ArrayHeaderSize
 	for za0002 := range z.Errors {
 		s += (*jobcodec.JobError)(&z.Errors[za0002]).Msgsize()
 	}

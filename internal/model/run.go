@@ -73,6 +73,12 @@ type Run struct {
 	CancelInInbox    bool `json:"-" msg:"ci,omitempty"`
 	TerminateInInbox bool `json:"-" msg:"ti,omitempty"`
 
+	// AwaitsTurn reports whether the overlap policy of the run's schedule keeps the run pending until the
+	// schedule's earlier runs have finished.
+	AwaitsTurn bool `json:"awaits_turn,omitempty" msg:"awt,omitempty"`
+	// WaitedForTurn is set once that wait has ended. Newer runs may have taken the concurrency key meanwhile.
+	WaitedForTurn bool `json:"-" msg:"wft,omitempty"`
+
 	// HasItemRows is set once a transition has stored a RunItem for the run.
 	HasItemRows bool `json:"-" msg:"ir,omitempty"`
 	// ItemBytes is the size of the run's item rows, for the stored_bytes quota. It is kept here so
@@ -219,7 +225,7 @@ type RunCause struct {
 //
 //apigen:public
 type RunStatus struct {
-	// State is the run's state. A pending run is waiting for other runs with the same concurrency key. A
+	// State is the run's state. A pending run is waiting for other runs with the same schedule or concurrency key. A
 	// paused run starts no new steps. A stopping run is waiting for its active steps to finish. A compensating
 	// run is rolling back its completed steps.
 	State job.RunState `json:"state" msg:"s"`

@@ -750,8 +750,8 @@ func (z RollbackRecovery) Msgsize() (s int) {
 func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(21)
-	var zb0001Mask uint32 /* 21 bits */
+	zb0001Len := uint32(23)
+	var zb0001Mask uint32 /* 23 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -777,49 +777,57 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.HasItemRows == false {
+	if z.AwaitsTurn == false {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.ItemBytes == 0 {
+	if z.WaitedForTurn == false {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.MayUndoThrough == 0 {
+	if z.HasItemRows == false {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if len(z.RetainedWorkflows) == 0 {
+	if z.ItemBytes == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.Chain == nil {
+	if z.MayUndoThrough == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.ChainTotals == nil {
+	if len(z.RetainedWorkflows) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.CreatedBy == "" {
+	if z.Chain == nil {
+		zb0001Len--
+		zb0001Mask |= 0x8000
+	}
+	if z.ChainTotals == nil {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.ParentJob == nil {
-		zb0001Len--
-		zb0001Mask |= 0x20000
-	}
-	if len(z.Initiators) == 0 {
+	if z.CreatedBy == "" {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
-	if z.ReopenedBy == "" {
+	if z.ParentJob == nil {
 		zb0001Len--
 		zb0001Mask |= 0x80000
 	}
-	if z.IdempotencyKey == "" {
+	if len(z.Initiators) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100000
+	}
+	if z.ReopenedBy == "" {
+		zb0001Len--
+		zb0001Mask |= 0x200000
+	}
+	if z.IdempotencyKey == "" {
+		zb0001Len--
+		zb0001Mask |= 0x400000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -888,21 +896,31 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendBool(o, z.TerminateInInbox)
 		}
 		if (zb0001Mask & 0x200) == 0 { // if not omitted
+			// string "awt"
+			o = append(o, 0xa3, 0x61, 0x77, 0x74)
+			o = msgp.AppendBool(o, z.AwaitsTurn)
+		}
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
+			// string "wft"
+			o = append(o, 0xa3, 0x77, 0x66, 0x74)
+			o = msgp.AppendBool(o, z.WaitedForTurn)
+		}
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "ir"
 			o = append(o, 0xa2, 0x69, 0x72)
 			o = msgp.AppendBool(o, z.HasItemRows)
 		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "ib"
 			o = append(o, 0xa2, 0x69, 0x62)
 			o = msgp.AppendInt64(o, z.ItemBytes)
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "mu"
 			o = append(o, 0xa2, 0x6d, 0x75)
 			o = msgp.AppendInt64(o, int64(z.MayUndoThrough))
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "rw"
 			o = append(o, 0xa2, 0x72, 0x77)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.RetainedWorkflows)))
@@ -916,7 +934,7 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendInt64(o, int64(z.RetainedWorkflows[za0003].Run))
 			}
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "ch"
 			o = append(o, 0xa2, 0x63, 0x68)
 			if z.Chain == nil {
@@ -929,7 +947,7 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "cd"
 			o = append(o, 0xa2, 0x63, 0x64)
 			if z.ChainTotals == nil {
@@ -945,12 +963,12 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "ca"
 		o = append(o, 0xa2, 0x63, 0x61)
 		o = msgp.AppendInt64(o, int64(z.CreatedAt))
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "cb"
 			o = append(o, 0xa2, 0x63, 0x62)
 			o = msgp.AppendString(o, z.CreatedBy)
 		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "pj"
 			o = append(o, 0xa2, 0x70, 0x6a)
 			if z.ParentJob == nil {
@@ -963,7 +981,7 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "it"
 			o = append(o, 0xa2, 0x69, 0x74)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Initiators)))
@@ -971,12 +989,12 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendString(o, z.Initiators[za0004])
 			}
 		}
-		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000) == 0 { // if not omitted
 			// string "ro"
 			o = append(o, 0xa2, 0x72, 0x6f)
 			o = msgp.AppendString(o, z.ReopenedBy)
 		}
-		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000) == 0 { // if not omitted
 			// string "ik"
 			o = append(o, 0xa2, 0x69, 0x6b)
 			o = msgp.AppendString(o, z.IdempotencyKey)
@@ -1085,6 +1103,18 @@ func (z *Run) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			z.TerminateInInbox, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "TerminateInInbox")
+				return
+			}
+		case "awt":
+			z.AwaitsTurn, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "AwaitsTurn")
+				return
+			}
+		case "wft":
+			z.WaitedForTurn, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "WaitedForTurn")
 				return
 			}
 		case "ir":
@@ -1281,7 +1311,7 @@ func (z *Run) Msgsize() (s int) {
 	for za0002 := range z.Inbox {
 		s += z.Inbox[za0002].Msgsize()
 	}
-	s += 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize
+	s += 3 + msgp.BoolSize + 3 + msgp.BoolSize + 4 + msgp.BoolSize + 4 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize
 	for za0003 := range z.RetainedWorkflows {
 		s += 1 + 2 + msgp.StringPrefixSize + len(z.RetainedWorkflows[za0003].Name) + 2 + msgp.Int64Size
 	}

@@ -130,6 +130,12 @@ func (r *Run) ConcurrencyScope() Key {
 	return KeyOf(r.Namespace, r.Workflow)
 }
 
+// RunTurnDetail is the detail of the job.RunNotified event that ends a run's wait for its turn.
+const RunTurnDetail = "turn"
+
+// ReopensAsPending reports whether a retry or rollback of r must wait for a RunAdmit message.
+func (r *Run) ReopensAsPending() bool { return r.ConcurrencyKey != "" || r.Cause.Kind == "schedule" }
+
 // HasRolloutLock reports whether r works on a target of a rollout that has a lock.
 func (r *Run) HasRolloutLock() bool { return r.LoopStep != "" && r.ConcurrencyKey != "" }
 

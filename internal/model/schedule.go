@@ -174,6 +174,8 @@ type Schedule struct {
 	Open int64 `json:"open" msg:"op,omitempty"`
 	// OpenJobs holds the IDs of the 100 most recent unfinished jobs or runs, oldest first.
 	OpenJobs []job.ID `json:"open_jobs,omitempty" msg:"oj,omitempty"`
+	// Waiting holds the IDs of the unfinished jobs and runs that await their turn, in order of arrival.
+	Waiting []job.ID `json:"-" msg:"wt,omitempty"`
 
 	// Ticks is the number of ticks by outcome.
 	Ticks job.TickCounts `json:"ticks" msg:"tc"`

@@ -12,8 +12,8 @@ import (
 func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(36)
-	var zb0001Mask uint64 /* 36 bits */
+	zb0001Len := uint32(37)
+	var zb0001Mask uint64 /* 37 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -103,21 +103,25 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x40000000
 	}
-	if z.LastTick == 0 {
+	if len(z.Waiting) == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x100000000
+		zb0001Mask |= 0x80000000
 	}
-	if z.LastJob == 0 {
+	if z.LastTick == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200000000
 	}
-	if z.Outcomes == nil {
+	if z.LastJob == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400000000
 	}
-	if z.LastHistorySeq == 0 {
+	if z.Outcomes == nil {
 		zb0001Len--
 		zb0001Mask |= 0x800000000
+	}
+	if z.LastHistorySeq == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x1000000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -298,6 +302,14 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendInt64(o, int64(z.OpenJobs[za0003]))
 			}
 		}
+		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
+			// string "wt"
+			o = append(o, 0xa2, 0x77, 0x74)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Waiting)))
+			for za0004 := range z.Waiting {
+				o = msgp.AppendInt64(o, int64(z.Waiting[za0004]))
+			}
+		}
 		// string "tc"
 		o = append(o, 0xa2, 0x74, 0x63)
 		o, err = (*jobcodec.TickCounts)(&z.Ticks).MarshalMsg(o)
@@ -305,17 +317,17 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 			err = msgp.WrapError(err, "Ticks")
 			return
 		}
-		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
 			// string "lt"
 			o = append(o, 0xa2, 0x6c, 0x74)
 			o = msgp.AppendInt64(o, int64(z.LastTick))
 		}
-		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
 			// string "lj"
 			o = append(o, 0xa2, 0x6c, 0x6a)
 			o = msgp.AppendInt64(o, int64(z.LastJob))
 		}
-		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000000) == 0 { // if not omitted
 			// string "oc"
 			o = append(o, 0xa2, 0x6f, 0x63)
 			if z.Outcomes == nil {
@@ -328,7 +340,7 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x800000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000000) == 0 { // if not omitted
 			// string "sq"
 			o = append(o, 0xa2, 0x73, 0x71)
 			o = msgp.AppendInt64(o, z.LastHistorySeq)
@@ -662,6 +674,29 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					z.OpenJobs[za0003] = job.ID(zb0019)
 				}
 			}
+		case "wt":
+			var zb0020 uint32
+			zb0020, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Waiting")
+				return
+			}
+			if cap(z.Waiting) >= int(zb0020) {
+				z.Waiting = (z.Waiting)[:zb0020]
+			} else {
+				z.Waiting = make([]job.ID, zb0020)
+			}
+			for za0004 := range z.Waiting {
+				{
+					var zb0021 int64
+					zb0021, bts, err = msgp.ReadInt64Bytes(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "Waiting", za0004)
+						return
+					}
+					z.Waiting[za0004] = job.ID(zb0021)
+				}
+			}
 		case "tc":
 			bts, err = (*jobcodec.TickCounts)(&z.Ticks).UnmarshalMsg(bts)
 			if err != nil {
@@ -670,23 +705,23 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "lt":
 			{
-				var zb0020 int64
-				zb0020, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0022 int64
+				zb0022, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "LastTick")
 					return
 				}
-				z.LastTick = job.Time(zb0020)
+				z.LastTick = job.Time(zb0022)
 			}
 		case "lj":
 			{
-				var zb0021 int64
-				zb0021, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0023 int64
+				zb0023, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "LastJob")
 					return
 				}
-				z.LastJob = job.ID(zb0021)
+				z.LastJob = job.ID(zb0023)
 			}
 		case "oc":
 			if msgp.IsNil(bts) {
@@ -745,7 +780,7 @@ func (z *Schedule) Msgsize() (s int) {
 	} else {
 		s += z.QueuedRun.Msgsize()
 	}
-	s += 4 + msgp.StringPrefixSize + len(z.QueuedTraceparent) + 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize + (len(z.OpenJobs) * (msgp.Int64Size)) + 3 + (*jobcodec.TickCounts)(&z.Ticks).Msgsize() + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3
+	s += 4 + msgp.StringPrefixSize + len(z.QueuedTraceparent) + 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize + (len(z.OpenJobs) * (msgp.Int64Size)) + 3 + msgp.ArrayHeaderSize + (len(z.Waiting) * (msgp.Int64Size)) + 3 + (*jobcodec.TickCounts)(&z.Ticks).Msgsize() + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3
 	if z.Outcomes == nil {
 		s += msgp.NilSize
 	} else {

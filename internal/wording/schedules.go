@@ -17,6 +17,11 @@ var schedulesCatalog = map[*fact.Code]message{
 		text: "cannot change the agent of schedule {schedule}, because the same tick could then run twice",
 		hint: "create a new schedule and delete this one",
 	},
+	fact.ScheduleDeletedBeforeTurn: {text: "schedule {schedule} was deleted before its earlier work finished"},
+	fact.ScheduleHasBacklog: {
+		text: "cannot delete schedule {schedule} while {count} of its jobs or runs await their turn",
+		hint: "cancel them first, or pause the schedule until they have finished",
+	},
 	fact.ScheduleHasOpenJobs: {text: "schedule {schedule} has {count} unfinished jobs"},
 	fact.ScheduleIdentityDenied: {
 		text: "{cause}",

@@ -154,7 +154,7 @@ func (ev *evaluator) startRequestedRollback() {
 }
 
 // handleCompensate reopens a finished run at the request of its parent or a user. kind is RunCompensate
-// or RunRecover. A run with a concurrency key becomes pending, and continues when it is admitted.
+// or RunRecover. A run with a concurrency key or a schedule becomes pending, and continues when it is admitted.
 func (ev *evaluator) handleCompensate(kind model.RunMessageKind) {
 	status := ev.status
 	if !status.State.Ended() {
@@ -170,7 +170,7 @@ func (ev *evaluator) handleCompensate(kind model.RunMessageKind) {
 			status.Reason = "a user requested a rollback"
 		}
 	}
-	if ev.run.ConcurrencyKey != "" {
+	if ev.run.ReopensAsPending() {
 		ev.openRun(model.OnRollbackQueued)
 	} else {
 		ev.reopenForRollback()

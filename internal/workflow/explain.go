@@ -36,11 +36,7 @@ func Explain(d *Definition, r *model.Run, w Env) (lines []api.Reason) {
 			addLine(api.ReasonQueued, "The run is waiting for another rollout to release the lock %s.", r.ConcurrencyKey)
 			break
 		}
-		concurrency := cmp.Or(d.Concurrency, &Concurrency{Limit: 1})
-		addLine(api.ReasonQueued, "The run is waiting for other runs with the concurrency key %q to finish. The workflow's concurrency limit is %d.", r.ConcurrencyKey, concurrency.Limit)
-		if concurrency.WhenFull == job.CancelOldest {
-			addLine(api.ReasonQueued, "The cancel_oldest policy waits for cancelled runs to stop. It does not cancel runs of a workflow version that has a different policy.")
-		}
+		lines = append(lines, explainAdmission(d, r)...)
 		if r.PausedAt != 0 {
 			addLine(api.ReasonPaused, "The run is also paused. Resume it with %s.", job.ActionResumeRun.On(r.ID).AsCommand())
 		}
@@ -235,4 +231,18 @@ func (v *runView) describeFirstRunningItem(s *step) (text job.Advice) {
 		return false
 	})
 	return text
+}
+
+// explainAdmission describes the other runs that a pending run is waiting for.
+func explainAdmission(d *Definition, r *model.Run) []api.Reason {
+	if r.AwaitsTurn || r.ConcurrencyKey == "" && r.Schedule != "" {
+		return []api.Reason{api.Reasonf(api.ReasonQueued, "The run awaits its turn, because the overlap policy of schedule %s allows one run at a time. %s lists the unfinished runs.",
+			r.Schedule, job.ActionShowSchedule.On(r.Schedule).AsCommand())}
+	}
+	concurrency := cmp.Or(d.Concurrency, &Concurrency{Limit: 1})
+	lines := []api.Reason{api.Reasonf(api.ReasonQueued, "The run is waiting for other runs with the concurrency key %q to finish. The workflow's concurrency limit is %d.", r.ConcurrencyKey, concurrency.Limit)}
+	if concurrency.WhenFull == job.CancelOldest {
+		lines = append(lines, api.Reasonf(api.ReasonQueued, "The cancel_oldest policy waits for cancelled runs to stop. It does not cancel runs of a workflow version that has a different policy."))
+	}
+	return lines
 }

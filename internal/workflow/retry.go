@@ -35,7 +35,7 @@ func (d *Definition) RetryMayRollBack(r *model.Run, m *model.RunMessage) bool {
 }
 
 // handleRetry continues a finished run from the point where it stopped. A run with a concurrency
-// key becomes pending instead, and continues when it is admitted.
+// key or a schedule becomes pending instead, and continues when it is admitted.
 func (ev *evaluator) handleRetry(m *model.RunMessage) {
 	if !ev.status.State.Ended() {
 		return
@@ -44,7 +44,7 @@ func (ev *evaluator) handleRetry(m *model.RunMessage) {
 	isCompletedChild := ev.status.State == job.RunCompleted && ev.run.Parent != nil
 	if !isCompletedChild && newEvaluator(ev.def, ev.run, nil, ev.now, 0).reopenForRetry(m) == nil {
 		ev.status.CompensationRequested = false
-		if ev.run.ConcurrencyKey != "" {
+		if ev.run.ReopensAsPending() {
 			ev.queueRetry(m)
 		} else {
 			_ = ev.reopenForRetry(m)

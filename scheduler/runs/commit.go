@@ -72,7 +72,7 @@ func (t *leaderTerm) watchRun(ctx context.Context, r *model.Run, wakeAt job.Time
 	if wakeAt != 0 {
 		t.wakeups.schedule(wakeAt, t.wallNow(), r.ID)
 	}
-	if isReopenedAndPending(r) {
+	if isReopenedAndPending(r) && r.ConcurrencyKey != "" {
 		t.concurrencyRechecks.add(true, concurrencyKeyOf(r))
 	}
 	var want []workflow.LeaderAction

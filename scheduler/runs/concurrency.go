@@ -139,7 +139,7 @@ func (t *leaderTerm) recheckConcurrencyKey(ctx context.Context, id job.ID) {
 	switch r, err := t.Machine.WorkflowRun(ctx, id); {
 	case err != nil:
 		t.concurrencyRechecks.requestRecheckAll()
-	case r.ConcurrencyKey != "":
+	case r.ConcurrencyKey != "" && !r.AwaitsTurn:
 		t.concurrencyRechecks.add(awaitsConcurrencySlot(r), concurrencyKeyOf(r))
 	}
 }
@@ -214,17 +214,17 @@ const (
 // If many runs are waiting, the result may omit the newest runs. It still contains enough waiting
 // runs to fill every free slot. It also contains all active runs: runs are admitted in order, so
 // an active run is older than every run that is waiting for its first start. It can be newer than a
-// queued retry or rollback.
+// queued retry or rollback, and than a run that first waited for its schedule's turn.
 func (t *leaderTerm) openRunsForKey(ctx context.Context, k runConcurrencyKey) ([]*model.Run, error) {
 	read := func(limit int) ([]*model.Run, error) {
 		open, err := t.Machine.Query().RunsByConcurrencyKey(ctx, k.workflow, k.key, limit)
-		return slices.DeleteFunc(open, func(r *model.Run) bool { return r.State.Ended() }), err // drop runs that finished since the last flush
+		return slices.DeleteFunc(open, func(r *model.Run) bool { return r.State.Ended() || r.AwaitsTurn }), err // drop runs that finished since the last flush
 	}
 	if w := t.Machine.Workflow(k.workflow); w != nil {
 		d, err := t.Definitions.Get(ctx, k.workflow, w.Version)
 		if err == nil && d.Concurrency != nil && d.Concurrency.WhenFull == job.QueueWhenFull {
 			head, err := read(waitingRunsPageSize + d.Concurrency.Limit)
-			if n := len(head); err != nil || n > d.Concurrency.Limit && awaitsFirstStart(head[n-1]) {
+			if n := len(head); err != nil || n > d.Concurrency.Limit && awaitsFirstStart(head[n-1]) && !head[n-1].WaitedForTurn {
 				return head, err
 			}
 		}

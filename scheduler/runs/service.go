@@ -161,7 +161,7 @@ func (s *Service) Lead(ctx context.Context, number uint64) error {
 //
 //   - When a run is submitted or receives a message, followFeed enqueues the run.
 //   - When a run receives a cancellation or pause, followFeed adds the run to pendingStops.
-//   - When a run is submitted or finishes, followFeed schedules a recheck of its concurrency key.
+//   - When a run is submitted, gets its turn or finishes, followFeed schedules a recheck of its concurrency key.
 func (t *leaderTerm) followFeed(ctx context.Context, sub *feed.Subscription) error {
 	for {
 		events, err := sub.Next(ctx)
@@ -177,7 +177,7 @@ func (t *leaderTerm) followFeed(ctx context.Context, sub *feed.Subscription) err
 			} else {
 				t.loopLists.Delete(events[i].Subject.ID)
 			}
-			if events[i].Type != job.RunNotified {
+			if events[i].Type != job.RunNotified || events[i].Detail == model.RunTurnDetail {
 				t.recheckConcurrencyKey(ctx, events[i].Subject.ID)
 			}
 		}

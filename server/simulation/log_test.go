@@ -141,6 +141,7 @@ type recordedLog struct {
 	highestRevisionByJob map[job.ID]uint64
 	terminations         *terminationChecker
 	children             *childChecker
+	overlaps             overlapChecker
 	approvals            approvalUses
 	outcomes             outcomeCounts
 	// alarm receives a value when the log reaches the length alarmAt.
@@ -187,7 +188,7 @@ func (l *recordedLog) observe(m *fsm.Machine, r *logRecord) {
 	}
 	l.outcomes.addEvents(events)
 	l.checkNoIDOrRevisionReuse(m, r.Index, events)
-	if err := cmp.Or(checkPause(m, r, events), l.terminations.checkEntry(m, events), l.children.checkEntry(m, events), l.approvals.checkEntry(m, events)); err != nil {
+	if err := cmp.Or(checkPause(m, r, events), l.terminations.checkEntry(m, events), l.children.checkEntry(m, events), l.overlaps.checkEntry(m, events), l.approvals.checkEntry(m, events)); err != nil {
 		l.failTest("entry %d: %v", r.Index, err)
 	}
 	if *flagTraceOps {
@@ -230,6 +231,7 @@ func (l *recordedLog) observeRestore(ctx context.Context, m *fsm.Machine, at fsm
 	l.outcomes = l.outcomesInHistory(m)
 	l.terminations.noteRestore()
 	l.children = newChildChecker()
+	l.overlaps = overlapChecker{}
 	clear(l.approvals)
 	return nil
 }

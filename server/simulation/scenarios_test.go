@@ -125,6 +125,16 @@ var scenarios = append([]weightedGenerator{
 		g.sleep(6 * time.Second)
 		g.delete("/v1/schedules/edited")
 	}},
+	{1, func(g *opBuilder) { // manual runs and retries take turns
+		g.put("/v1/schedules/turns", jsonObject{"expressions": "@yearly", "overlap": "skip", "template": jsonObject{"type": "work", "payload": jsonObject{"ms": 500, "end": "permanent"}}})
+		for range 3 {
+			g.post("/v1/schedules/turns/run", nil)
+		}
+		g.sleep(2 * time.Second)
+		g.post("/v1/dead-letters/retry", jsonObject{"filter": jsonObject{"schedule": "turns"}})
+		g.sleep(700 * time.Millisecond)
+		g.delete("/v1/schedules/turns")
+	}},
 	{1, func(g *opBuilder) { // a triggered run and a signaled run
 		trigger := jsonObject{"name": "spare", "event": jsonObject{"type": "limit.set"}}
 		g.put("/v1/workflows/spare", withFields(g.workflowWithMarkerStep("spare", jsonObject{"wait": jsonObject{"signal": "go", "timeout": "2s"}}), jsonObject{"triggers": []jsonObject{trigger}}))

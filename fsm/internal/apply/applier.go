@@ -31,6 +31,7 @@ type Applier struct {
 	Submissions  *jobs.SubmissionApplier
 	schedules    *schedules.Applier
 	ticks        *schedules.TickApplier
+	turns        *schedules.TurnQueue
 	cluster      *resources.ClusterApplier
 
 	state           State
@@ -114,11 +115,14 @@ func (a *Applier) ApplyItem(it *command.Item, r *command.Result) {
 }
 
 // applyCommandSideEffects applies the consequences of jobs that finished during a command. In
-// order, it updates related jobs, fires queued schedule ticks, ends finished batches, and updates
+// order, it updates related jobs, starts the waiting work and queued ticks of schedules, ends finished batches, and updates
 // parents and children, which can finish more jobs.
 func (a *Applier) applyCommandSideEffects() {
 	for more := true; more; more = a.children.Drain() {
 		a.Dependencies.DrainRelationUpdates()
+		for a.turns.Advance() {
+			a.Dependencies.DrainRelationUpdates()
+		}
 		a.ticks.FireQueuedTicks()
 		a.batches.EndFinished()
 	}

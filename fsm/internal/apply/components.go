@@ -45,6 +45,7 @@ func New(s State) *Applier {
 	agentRules := agents.New(ctx, s.Tables, stores)
 	resourceRules := resources.New(ctx, s.Tables, s.Meta, stores, jobRules, runRules, scheduleRules, agentRules)
 
+	stores.Jobs.Gate = scheduleRules.Turns.GateJob
 	stores.Jobs.Observers = []func(old, next *model.Job){
 		scheduleRules.Ticks.TrackJob,
 		jobRules.Batches.CountJob,
@@ -54,6 +55,7 @@ func New(s State) *Applier {
 		childRules.Children.TrackJob,
 	}
 	stores.Runs.Observers = []func(old, next *model.Run){
+		scheduleRules.Turns.GateRun,
 		runRules.Workflows.CountRun,
 		scheduleRules.Ticks.TrackRun,
 		runRules.Chains.CountRun,
@@ -74,6 +76,7 @@ func New(s State) *Applier {
 		Submissions:  jobRules.Submissions,
 		schedules:    scheduleRules.Schedules,
 		ticks:        scheduleRules.Ticks,
+		turns:        scheduleRules.Turns,
 		cluster:      resourceRules.Cluster,
 		state:        s,
 	}

@@ -89,6 +89,8 @@ func (h *Handler) ExplainJobState(ctx context.Context, p access.Principal, e *Ex
 		h.explainHang(ctx, p, e, j, now)
 	case j.Paused != nil:
 		e.explainPausedJob(j)
+	case j.AwaitsTurn:
+		h.explainTurn(e, j)
 	case j.State == job.Scheduled && j.Steps.IsSuspended():
 		e.explainSuspension(j, now)
 		h.explainChildSteps(ctx, p, e, j, now)
@@ -117,6 +119,16 @@ func (h *Handler) ExplainJobState(ctx context.Context, p access.Principal, e *Ex
 	if j.PinnedVersion != "" && j.State != job.Pending && !j.State.Active() {
 		e.explainPin(j, h.AgentsInNamespace(j.Namespace))
 	}
+}
+
+// explainTurn explains a job that the overlap policy of its schedule keeps waiting.
+func (h *Handler) explainTurn(e *Explainer, j *model.Job) {
+	e.addReason(api.ReasonQueued, "the job awaits its turn, because the overlap policy of schedule %s allows one job at a time", j.Schedule)
+	if s, err := h.Machine.Schedule(j.ScheduleKey()); err == nil && s.Overlap == job.OverlapCancelRunning && s.Active() {
+		e.addReason(api.ReasonQueued, "the schedule's next tick cancels its unfinished jobs; pause the schedule to let them finish")
+	}
+	e.addNextStep("%s lists the unfinished jobs", job.ActionShowSchedule.On(j.Schedule))
+	e.suggestJobAction(j, job.ActionPromoteJob, "overrides the policy and runs the job now")
 }
 
 // explainPin reports a missing version before the job is ready, and so before the scheduler would.

@@ -98,6 +98,7 @@ func (h *Handler) jobRoutes() []rest.Route {
 		{
 			Pattern: "POST /v1/jobs/{id}/promote", OperationID: "promoteJob", Permission: access.Submit,
 			Summary:       "Promote a delayed job to run now",
+			Description:   "If the job awaits its turn, this overrides the overlap policy of its schedule.",
 			Revision:      h.revision,
 			Returns:       "The job.",
 			ErrorStatuses: []int{http.StatusConflict},

@@ -457,6 +457,8 @@ var fieldDocs = map[string]string{
 
 	"job.Job.tick": "The scheduled time of the tick that created the job or its run. Omitted for a job that was started manually.",
 
+	"job.Job.awaits_turn": "Whether the overlap policy of the job's schedule keeps the job in the scheduled state until the schedule's earlier jobs have finished. Promoting the job overrides the policy.",
+
 	"job.Job.run_step": "The workflow step that the job executes. Omitted if the job is not part of a run.",
 
 	"job.Job.workflow": "The workflow that run_step belongs to. Omitted for the steps of a rollout.",
@@ -573,6 +575,8 @@ var fieldDocs = map[string]string{
 
 	"job.Operation.done": "The number of jobs that were changed.",
 
+	"job.Operation.awaiting_turn": "The number of retried jobs that had to wait because of their schedule's overlap policy.",
+
 	"job.Operation.skipped": "The number of jobs that were skipped because the action no longer applied to their state.",
 
 	"job.Operation.failed": "The number of jobs that could not be changed.",
@@ -588,6 +592,8 @@ var fieldDocs = map[string]string{
 	"job.Run.namespace": "The namespace of the run and its jobs. Omitted for the default namespace.",
 
 	"job.Run.steps": "The steps that have started or were skipped, in chronological order. A compensation has the ID of the step that it rolls back, prefixed with ~.",
+
+	"job.Run.awaits_turn": "Whether the overlap policy of the run's schedule keeps the run pending until the schedule's earlier runs have finished.",
 
 	"job.Run.created_at": "The time at which the run was created.",
 
@@ -633,7 +639,7 @@ var fieldDocs = map[string]string{
 
 	"job.RunCause.id": "Identifies the tick, event or webhook delivery.",
 
-	"job.RunStatus.state": "The run's state. A pending run is waiting for other runs with the same concurrency key. A paused run starts no new steps. A stopping run is waiting for its active steps to finish. A compensating run is rolling back its completed steps.",
+	"job.RunStatus.state": "The run's state. A pending run is waiting for other runs with the same schedule or concurrency key. A paused run starts no new steps. A stopping run is waiting for its active steps to finish. A compensating run is rolling back its completed steps.",
 
 	"job.RunStatus.outcome": "The terminal state that the run will reach. Omitted until the outcome is decided.",
 
@@ -1395,6 +1401,8 @@ var fieldDocs = map[string]string{
 
 	"api.DeadLetterResult.changed": "The number of jobs that were retried or purged. It is 0 in a dry run.",
 
+	"api.DeadLetterResult.awaiting_turn": "The number of retried jobs that are waiting because of their schedule's overlap policy. Each schedule runs them one at a time.",
+
 	"api.DeadLetterResult.need_step": "The IDs of the first 100 jobs that a retry skips because they can be retried only from a step. GET /v1/jobs/{id}/explain names the step.",
 
 	"api.DeadLetterResult.ids": "The IDs of the first 100 matching jobs.",
@@ -2073,7 +2081,7 @@ var fieldDocs = map[string]string{
 
 	"api.ScheduleDefinition.catch_up": "How to handle ticks that could not fire on time. You can pass just the policy name as a string.",
 
-	"api.ScheduleDefinition.overlap": "How to handle a tick while earlier jobs of the schedule are unfinished. With 'allow' (the default), the tick submits another job. With 'skip', the tick is skipped. With 'queue_one', one tick waits for the earlier jobs to finish. With 'cancel_running', the earlier jobs are cancelled and then the tick fires.",
+	"api.ScheduleDefinition.overlap": "How to handle a tick while earlier jobs of the schedule are unfinished. With 'allow' (the default), the tick submits another job. With 'skip', the tick is skipped. With 'queue_one', one tick waits for the earlier jobs to finish. With 'cancel_running', the earlier jobs are cancelled and then the tick fires. Except with 'allow', retries, manual runs and backfills wait and run one at a time.",
 
 	"api.ScheduleDefinition.template": "The job that each tick submits. It accepts the same fields as POST /v1/jobs, except run_at, expires_at, idempotency_key, debounce, collect, depends_on and batch. Required unless the workflow field is set.",
 

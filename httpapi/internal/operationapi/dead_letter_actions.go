@@ -204,11 +204,23 @@ func (h *Handler) proposeChunks(x *rest.Exchange, request *deadLetterRequest, id
 			return err
 		}
 		addChunk(result, chunk, res.AffectedCount)
+		if request.action == job.BulkRetry {
+			result.AwaitingTurn += h.countAwaitingTurn(x.Context(), chunk)
+		}
 		last := chunk[len(chunk)-1]
 		for len(ids) > 0 && !request.selectsAfter(ids[0], last) {
 			ids = ids[1:]
 		}
 	}
+}
+
+func (h *Handler) countAwaitingTurn(ctx context.Context, ids []job.ID) (n int64) {
+	for _, id := range ids {
+		if j, err := h.Machine.Job(ctx, id); err == nil && j.AwaitsTurn {
+			n++
+		}
+	}
+	return n
 }
 
 func addChunk(result *api.DeadLetterResult, ids []job.ID, changed int) {

@@ -30,7 +30,7 @@ func (h *Handler) scheduleActionRoutes() []rest.Route {
 			Pattern: "POST /v1/schedules/{name}/run", OperationID: "runSchedule", Permission: access.Operate,
 			Summary: "Run a schedule now",
 			Description: "Creates a job or run immediately, in addition to the planned ticks. " +
-				"This ignores the schedule's times and overlap policy, and works even while the schedule is paused. " +
+				"This works even while the schedule is paused. Unless the overlap policy is allow, the job or run waits for the schedule's unfinished ones. " +
 				"To wait for the result, use the wait parameter or the Prefer header.",
 			Params: []rest.Param{
 				rest.WaitParam,
@@ -65,7 +65,7 @@ func (h *Handler) scheduleActionRoutes() []rest.Route {
 			Pattern: "POST /v1/schedules/{name}/backfill", OperationID: "backfillSchedule", Permission: access.Operate,
 			Summary: "Backfill a schedule",
 			Description: fmt.Sprintf("Atomically creates one job or run for each planned time in a past time range, up to %d, "+
-				"including times that have already fired. The overlap policy is ignored. "+
+				"including times that have already fired. Unless the overlap policy is allow, they run one at a time. "+
 				"Returns 422 range_too_expensive if finding the planned times takes too long.", job.MaxBackfillJobs),
 			Returns:       "The number of planned times in the range and the IDs of the jobs or runs that were created.",
 			ErrorStatuses: []int{http.StatusConflict},

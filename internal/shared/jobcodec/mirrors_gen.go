@@ -284,6 +284,7 @@ type Job struct {
 	Paused          *job.Pause      `msg:"pz,omitempty"`
 	Schedule        string          `msg:"sc,omitempty"`
 	Tick            job.Time        `msg:"tk,omitempty"`
+	AwaitsTurn      bool            `msg:"awt,omitempty"`
 	RunStep         *job.StepRef    `msg:"of,omitempty"`
 	Workflow        string          `msg:"wo,omitempty"`
 	Parent          *job.Parent     `msg:"pa,omitempty"`

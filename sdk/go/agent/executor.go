@@ -11,6 +11,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/shared/wire"
+	"github.com/orrery-io/orrery/sdk/go/internal/local"
 )
 
 // executor owns every attempt on the agent, from its dispatch until its result is acknowledged. It
@@ -22,6 +23,8 @@ type executor struct {
 	handlers  map[string]HandlerFunc
 	slotCount int
 	sendQueue *sendQueue
+	// localSchedules is nil if the agent has no outbox directory.
+	localSchedules *local.Runner
 	// baseCtx is the parent of every handler context. It is never cancelled.
 	baseCtx context.Context //nolint:containedctx // handlers outlive the calls that start them
 	// now is a monotonic clock that includes the time the machine was suspended.

@@ -35,6 +35,7 @@ func (a *Agent) openOutboxDir() (io.Closer, error) {
 		_ = lock.Close()
 		return nil, err
 	}
+	a.executor.localSchedules = a.localSchedules
 	return lock, nil
 }
 
@@ -53,6 +54,15 @@ func (a *Agent) forwardToLocalSchedules(m *wire.Message) {
 	if a.localSchedules != nil {
 		a.localSchedules.Receive(m)
 	}
+}
+
+// awaitTurn keeps a dispatched job from overlapping the ticks of its local schedule. See [local.Runner.AwaitTurn].
+func (at *attempt) awaitTurn() (release func(), err error) {
+	runner := at.executor.localSchedules
+	if runner == nil || at.rawJob.Schedule == "" {
+		return func() {}, nil
+	}
+	return runner.AwaitTurn(at.ctx, at.rawJob.Schedule, at.cancelHandler)
 }
 
 // localAttempt is an attempt of a local schedule's job. Its log is buffered and reported with the

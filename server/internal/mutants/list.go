@@ -139,6 +139,11 @@ func (p *Proposer) encodeEntry(`},
 		sourceEdits: []sourceEdit{{"scheduler/confirm.go", "			if err == nil {\n", "			if MUTATED || err == nil {\n"}},
 	},
 	{
+		name: "overlap", removedSafeguard: "retries, manual runs and backfills ignore the overlap policy",
+		testPackage: "./server/featuretest", testNamePrefix: "TestOverlapPolicy",
+		sourceEdits: []sourceEdit{{"fsm/internal/apply/schedules/turns.go", "|| s.Open == 0 {", "|| s.Open == 0 || MUTATED {"}},
+	},
+	{
 		name: "grown-lease", removedSafeguard: "a new leader ignores the length to which a lease has grown",
 		testPackage: "./server/featuretest", testNamePrefix: "TestGrownLeasesNeverOverlap",
 		sourceEdits: []sourceEdit{{"scheduler/term.go", "	att := t.attempts.add(a, row)\n", "	att := t.attempts.add(a, row)\n	if MUTATED { att.jobLeaseDuration, att.hasGrown = row.Lease.Duration(), false }\n"}},

@@ -237,7 +237,8 @@ func (a *Controller) ResetForRetry(p *retryplan.JobPlan) *model.Job {
 	return j
 }
 
-// promoteJob makes a scheduled job pending immediately. It ends the sleeps and waits of a suspended job.
+// promoteJob makes a scheduled job pending immediately. It ends the sleeps and waits of a suspended job,
+// and overrides the overlap policy of the job's schedule.
 func (a *Controller) promoteJob(c *command.Promote, r *command.Result) *job.Error {
 	old, err := a.jobs.RequireAtRev(c.Job, c.ExpectedRev)
 	if err != nil {
@@ -249,6 +250,7 @@ func (a *Controller) promoteJob(c *command.Promote, r *command.Result) *job.Erro
 	j := new(*old)
 	j.State = job.Pending
 	j.ReadyAt = a.Now
+	j.AwaitsTurn = false
 	a.steps.endWaitsEarly(j)
 	a.jobs.Store(old, j)
 	a.Events.EmitJob(job.JobPromoted, j)

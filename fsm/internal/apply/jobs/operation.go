@@ -136,6 +136,9 @@ func (a *operationApplier) applyOperationToJob(o *model.Operation, id job.ID) {
 	switch {
 	case err == nil && len(a.Events.Events) > eventCount: // every action emits an event if it changes the job
 		o.Done++
+		if o.Action == job.BulkRetry && a.jobs.Find(id).AwaitsTurn {
+			o.AwaitingTurn++
+		}
 	case err == nil, err.Code == "wrong_state", err.Kind == job.NotFound:
 		o.Skipped++
 	default:

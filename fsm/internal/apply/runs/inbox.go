@@ -190,6 +190,9 @@ func (a *Inbox) sendRunMessage(c *command.SendRunMessage, r *command.Result) *jo
 			return err
 		}
 	}
+	if c.Message.Kind == model.RunAdmit && old.AwaitsTurn { // the run ended and was reopened after the leader admitted it
+		return fact.RunAdvanced.Reject(old.ID)
+	}
 	if isStaleVote(old, &c.Message) {
 		return fact.StaleVote.Reject(c.Message.Step, old.ID)
 	}

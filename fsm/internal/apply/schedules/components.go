@@ -14,6 +14,7 @@ import (
 type Components struct {
 	Schedules *Applier
 	Ticks     *TickApplier
+	Turns     *TurnQueue
 
 	Handlers []entry.Handler
 }
@@ -21,11 +22,20 @@ type Components struct {
 // New connects the components of this package.
 func New(ctx *entry.Context, t *tables.Set, stores *store.Components, jobRules *jobs.Components, runRules *runs.Components) *Components {
 	outcomes := &outcomeRecorder{Context: ctx, tickRows: t.Ticks}
+	turns := &TurnQueue{
+		Context:      ctx,
+		scheduleRows: t.Schedules,
+		jobs:         stores.Jobs,
+		runs:         stores.Runs,
+		control:      jobRules.Control,
+		inbox:        runRules.Inbox,
+	}
 	schedules := &Applier{
 		Context:  ctx,
 		rows:     t.Schedules,
 		tickRows: t.Ticks,
 		owners:   stores.Owners,
+		turns:    turns,
 		outcomes: outcomes,
 	}
 	ticks := &TickApplier{
@@ -37,6 +47,7 @@ func New(ctx *entry.Context, t *tables.Set, stores *store.Components, jobRules *
 		quotas:       stores.Quotas,
 		dedup:        jobRules.Dedup,
 		workflows:    runRules.Workflows,
+		turns:        turns,
 		outcomes:     outcomes,
 		schedules:    schedules,
 	}
@@ -54,6 +65,7 @@ func New(ctx *entry.Context, t *tables.Set, stores *store.Components, jobRules *
 	return &Components{
 		Schedules: schedules,
 		Ticks:     ticks,
+		Turns:     turns,
 		Handlers: slices.Concat(
 			schedules.commands(),
 			ticks.commands(),

@@ -2,6 +2,7 @@
 //
 //   - schedule.go: definitions and pauses
 //   - tick.go: ticks that the leader fires; local.go: ticks that an agent ran by itself
+//   - turns.go: the overlap policy for retries, manual runs and backfills
 //   - outcomes.go: the results of recent ticks
 //   - rewind.go: recovery after the clock was set back
 package schedules

@@ -21,6 +21,7 @@ type Applier struct {
 
 	owners   *store.Owners
 	outcomes *outcomeRecorder
+	turns    *TurnQueue
 }
 
 func (a *Applier) commands() []entry.Handler {
@@ -96,6 +97,7 @@ func (a *Applier) setSchedule(c *command.SetSchedule, r *command.Result) *job.Er
 		next.Next = c.NextTickAt
 	}
 	a.rows.Put(next.Key(), next)
+	a.turns.recheck(next)
 	detail := "changed"
 	if old == nil {
 		detail = "created"
@@ -181,10 +183,14 @@ func (a *Applier) deleteSchedule(c *command.DeleteSchedule) *job.Error {
 	if err != nil {
 		return err
 	}
+	if len(old.Waiting) > maxWaitingPerCommand {
+		return fact.ScheduleHasBacklog.Reject(c.Name, len(old.Waiting))
+	}
 	for seq := max(1, old.LastHistorySeq-job.MaxTicksKept+1); seq <= old.LastHistorySeq; seq++ {
 		a.tickRows.Remove(record.TickKey{Schedule: old.Key(), Seq: seq})
 	}
 	a.rows.Remove(old.Key())
+	a.turns.cancelWaiting(old)
 	a.owners.Remove("schedule", a.Namespace, c.Name)
 	a.Events.Emit(job.ScheduleDeleted, old.Key(), "")
 	return nil

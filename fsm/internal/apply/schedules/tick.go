@@ -27,6 +27,7 @@ type TickApplier struct {
 	dedup     *jobs.Deduplicator
 	workflows *runs.WorkflowApplier
 	outcomes  *outcomeRecorder
+	turns     *TurnQueue
 	schedules *Applier
 
 	schedulesReadyToFire []model.Key // schedules that can fire a queued tick after the current command
@@ -226,6 +227,10 @@ func (a *TickApplier) startScheduledRun(s *model.Schedule, planned job.Time, spe
 	run.Namespace = s.Namespace
 	run.CreatedBy = s.ResponsibleIdentity()
 	runs.AddInitiators(run, requestedBy, s.UpdatedBy)
+	run.AwaitsTurn = enqueueIfBusy(s, run.ID)
+	if run.AwaitsTurn {
+		run.State = job.RunPending
+	}
 	a.runs.Store(nil, run)
 	a.Events.EmitRun(job.RunSubmitted, run, run.Workflow)
 	a.Events.Emit(job.ScheduleFired, s.Key(), planned.String()).Initiator = run.CreatedBy
@@ -235,6 +240,10 @@ func (a *TickApplier) startScheduledRun(s *model.Schedule, planned job.Time, spe
 func (a *TickApplier) insertScheduledJob(s *model.Schedule, planned job.Time, requestedBy, traceparent string) job.ID {
 	j := a.newScheduledJob(s, planned, requestedBy)
 	j.Traceparent = cmp.Or(traceparent, j.Traceparent)
+	j.AwaitsTurn = enqueueIfBusy(s, j.ID)
+	if j.AwaitsTurn {
+		j.State = job.Scheduled
+	}
 	if j.Unique != nil {
 		a.dedup.Acquire(j)
 	}
@@ -346,6 +355,7 @@ func (a *TickApplier) updateScheduleOpenJobs(key model.Key, id job.ID, ended boo
 		s.Open--
 		s.OpenJobs = entry.WithoutID(s.OpenJobs, id)
 		recordResult(s)
+		a.turns.recheck(s)
 		if s.Open == 0 && s.Queued != 0 {
 			a.schedulesReadyToFire = append(a.schedulesReadyToFire, s.Key())
 		}

@@ -26,6 +26,8 @@ type Jobs struct {
 	history *HistoryRecorder
 	Results *resultRecorder
 
+	// Gate is called first for every change to a job. It may keep next from becoming pending.
+	Gate func(old, next *model.Job)
 	// Observers are called in order when a job changes its state. They may modify next, which has not
 	// been stored yet.
 	Observers []func(old, next *model.Job)
@@ -154,6 +156,7 @@ func (a *Jobs) Insert(j *model.Job) {
 // Store stores next as the new version of the job old. It also updates the job's revision, the
 // counters, and calls the observers.
 func (a *Jobs) Store(old, next *model.Job) {
+	a.Gate(old, next)
 	next.Rev = a.NextRev(old.ID, old.Rev)
 	next.EventIndexes = AppendEventIndex(old.EventIndexes, a.Index)
 	if next.State != job.Scheduled {

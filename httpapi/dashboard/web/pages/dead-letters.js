@@ -70,6 +70,11 @@ function toastResult(response, verb) {
         ? `Open these jobs to retry them from a step: ${response.need_step.join(", ")}.`
         : `${ownerAdvice} A job is also skipped if another job has its unique key.`,
     });
+  else if (response.awaiting_turn)
+    toast({
+      text: `${formatCount(response.changed, "job")} ${verb}`,
+      detail: `${formatNumber(response.awaiting_turn)} queued, because a schedule's overlap policy allows one job at a time.`,
+    });
   else toast({ text: `${formatCount(response.changed, "job")} ${verb}` });
 }
 

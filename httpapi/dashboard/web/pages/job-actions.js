@@ -119,7 +119,8 @@ export function jobActions(job, advice) {
   const hasChildren = job.steps?.child_steps?.some((s) => s.state === "waiting" && s.children.count);
   const waitsOnlyForChildren =
     job.steps?.suspended && !job.steps.waits && !job.steps.child_steps?.some((s) => s.waits?.some((w) => w.until));
-  const isRetrying = job.steps?.suspended ? job.steps.waits?.some((w) => w.retry) : job.failures || job.lost;
+  const isRetrying =
+    !job.awaits_turn && (job.steps?.suspended ? job.steps.waits?.some((w) => w.retry) : job.failures || job.lost);
   const cleanup = job.steps?.cleanup;
   const cancelEffects = [
     cleanup && `The handler has up to ${cleanup.timeout} to clean up.`,
@@ -149,7 +150,10 @@ export function jobActions(job, advice) {
         label: "Run now",
         needs: "submit",
         on: isRetrying ? executionTarget(job) : jobTarget(job),
-        primary: true,
+        primary: !job.awaits_turn,
+        confirm: job.awaits_turn
+          ? `This overrides the overlap policy of schedule ${job.schedule}, so its jobs may run at the same time.`
+          : undefined,
         call: post(isRetrying ? "retry" : "promote"),
         cli: ["job", isRetrying ? "retry" : "promote", id],
         done: `Job ${id} will run as soon as an agent is available`,

@@ -132,6 +132,7 @@ function watchOperation(op, way) {
     }
     unsubscribe();
     const rest = [
+      now.awaiting_turn && `${formatNumber(now.awaiting_turn)} queued by an overlap policy`,
       now.skipped && `${formatNumber(now.skipped)} skipped`,
       now.failed && `${formatNumber(now.failed)} rejected`,
       now.error,

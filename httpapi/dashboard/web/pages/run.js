@@ -196,7 +196,17 @@ function RunActions({ run, open }) {
             ? "The rollback will run again on the targets that were not restored."
             : "The rollout will run again on the targets that did not succeed. Targets that succeeded are not changed."),
       },
+      run.cause?.kind === "schedule" &&
+        !!run.schedule && {
+          label: "Run schedule again", // a copy of the run would escape the overlap policy
+          needs: "operate",
+          on: { workflow: run.workflow },
+          call: request("POST", path("/v1/schedules/{name}/run", run.schedule)),
+          cli: ["schedule", "run", run.schedule],
+          done: `Schedule ${run.schedule} has a new run`,
+        },
       !run.parent &&
+        run.cause?.kind !== "schedule" &&
         !!run.graph &&
         !isGenerated(run.workflow) && {
           label: "Run again",

@@ -81,6 +81,9 @@ func (r *Runner) startRunnableAttempts(ctx context.Context) error {
 // tick too would cause a deadlock: space is freed only when finished ticks are reported, and ticks
 // are reported in order.
 func (r *Runner) nextRunnable(s *schedule, now job.Time) *tickEntry {
+	if r.isBlockedByDispatchedJob(s) {
+		return nil
+	}
 	for _, e := range s.unfinishedTicks {
 		if isDue := r.cancelByRunningTick[e] == nil && e.NotBefore <= now; isDue && (!r.diskQuotaExceeded() || e == s.unackedTicks[0]) {
 			return e

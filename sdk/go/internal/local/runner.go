@@ -68,6 +68,7 @@ type Runner struct {
 	openedAt             time.Time
 	tickBytesOnDisk      int64
 	cancelByRunningTick  map[*tickEntry]context.CancelCauseFunc
+	dispatchedJobs       []*dispatchedJob
 	// While the draining flag is set, no new ticks fire and no new attempts start. The "drained"
 	// channel is closed once draining is true and no attempt is running.
 	draining      bool
@@ -107,6 +108,7 @@ func (r *Runner) Run(ctx context.Context) {
 		case <-timer.C:
 		}
 		r.logErrorOnce(errors.Join(r.processReceived(), r.processDueTicks(ctx)))
+		r.startDispatchedJobs()
 		r.sendRequestsAndReports()
 		if r.draining && len(r.cancelByRunningTick) == 0 && idle != nil {
 			close(idle)

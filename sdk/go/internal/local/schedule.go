@@ -82,7 +82,7 @@ func (r *Runner) enqueueDueTicks(s *schedule, now job.Time) error {
 		if r.diskQuotaExceeded() {
 			return fmt.Errorf("the outbox is full: ticks not yet reported to the cluster have reached the limit of %d bytes", r.cfg.MaxTickBytes)
 		}
-		if t.Action.Fires() && len(s.unfinishedTicks) > 0 {
+		if t.Action.Fires() && (len(s.unfinishedTicks) > 0 || r.isBlockedByDispatchedJob(s)) {
 			r.applyOverlapPolicy(s, &t)
 		}
 		if err := r.enqueueTick(s, s.Cursor, t); err != nil {
@@ -95,18 +95,25 @@ func (r *Runner) enqueueDueTicks(s *schedule, now job.Time) error {
 // applyOverlapPolicy is called when t is due while earlier jobs of the schedule are unfinished.
 // Depending on the policy, it lets t fire, marks t as skipped, or cancels the earlier jobs.
 func (r *Runner) applyOverlapPolicy(s *schedule, t *job.Tick) {
-	newest := s.unfinishedTicks[len(s.unfinishedTicks)-1].plannedAt.String()
+	unfinished, newest := len(s.unfinishedTicks), "a retry, manual run or backfill"
+	if unfinished > 0 {
+		newest = s.unfinishedTicks[unfinished-1].plannedAt.String()
+	}
+	if r.isBlockedByDispatchedJob(s) {
+		unfinished++
+	}
 	switch s.Row.Overlap {
 	case job.OverlapAllow:
 	case job.OverlapSkip:
 		t.Action = job.TickSkipped
 		t.Reason = "the job for " + newest + " has not finished"
 	case job.OverlapQueueOne:
-		if len(s.unfinishedTicks) > 1 {
+		if unfinished > 1 {
 			t.Action = job.TickSkipped
 			t.Reason = "the tick for " + newest + " is already queued"
 		}
 	case job.OverlapCancelRunning:
+		r.supersedeDispatchedJobs(s)
 		for _, e := range slices.Clone(s.unfinishedTicks) {
 			r.supersede(e)
 		}

@@ -1,0 +1,55 @@
+package simulation
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// overlapChecker checks these rules after every log entry:
+//
+//   - A schedule that forbids overlap starts a job or run only if it has no other in progress. The
+//     exceptions are a promoted job, and work that started before the policy was set.
+//   - Work awaits its turn only while other work of its schedule is in progress.
+type overlapChecker struct {
+	seen map[job.ID]int64 // the amount of work in progress after the previous entry, by schedule ID
+}
+
+func (c *overlapChecker) checkEntry(m *fsm.Machine, events []model.Event) error {
+	overridden := map[model.Key]bool{}
+	for _, e := range events {
+		switch {
+		case e.Type == job.ScheduleSet:
+			overridden[e.Subject.Key()] = true
+		case e.Type == job.JobPromoted && e.Row != nil:
+			overridden[e.Row.ScheduleKey()] = true
+		}
+	}
+	previous := c.seen
+	c.seen = map[job.ID]int64{}
+	for _, s := range m.Schedules() {
+		inProgress := s.Open - countHeld(m, s.Waiting)
+		c.seen[s.ID] = inProgress
+		before, known := previous[s.ID]
+		enforced := known && s.Overlap != job.OverlapAllow && !overridden[s.Key()]
+		if enforced && inProgress > max(1, before) || inProgress == 0 && s.Open > 0 {
+			return fmt.Errorf("schedule %s has the overlap policy %s, %d jobs or runs in progress and these waiting: %v", s.Name, s.Overlap, inProgress, s.Waiting)
+		}
+	}
+	return nil
+}
+
+// countHeld counts the jobs and runs that cannot start.
+func countHeld(m *fsm.Machine, ids []job.ID) (n int64) {
+	for _, id := range ids {
+		if j, err := m.Job(context.Background(), id); err == nil && j.State == job.Scheduled {
+			n++
+		} else if r, err := m.WorkflowRun(context.Background(), id); err == nil && r.State == job.RunPending && !r.HasMessage(model.RunAdmit) {
+			n++
+		}
+	}
+	return n
+}
