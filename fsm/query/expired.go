@@ -3,6 +3,7 @@ package query
 import (
 	"context"
 	"math"
+	"slices"
 	"strconv"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -50,6 +51,8 @@ type Sweep struct {
 	Rules RetentionRules
 	// Pause, if not nil, is called after every few hundred groups.
 	Pause func()
+	// Kept, if not nil, is shared by consecutive sweeps.
+	Kept *KeptCache
 }
 
 func (s *Sweep) retention(kind expiry.Kind, g expiry.Group) job.Duration {
@@ -69,44 +72,80 @@ func (s *Sweep) expired(kind expiry.Kind, e expiry.Entry) bool {
 // EachExpiredJob calls f with the finished jobs whose retention period, idempotency key and
 // uniqueness period have all expired. Jobs that are stored together are passed in one call. A job
 // that moves during the search may be reported twice, or be left for the next search. It omits the
-// children that are neededByRoot.
+// children that are neededByRoot, and the jobs that a RecentResult keeps.
 func (rd *Reader) EachExpiredJob(ctx context.Context, s *Sweep, f func(...job.ID) error) error {
-	err := rd.eachExpired(ctx, s, expiry.Job, func(id job.ID) error {
-		j, err := rd.job(ctx, id)
+	err := rd.eachExpired(ctx, s, expiry.Job, func(e expiry.Entry) error {
+		j, err := rd.job(ctx, e.ID)
 		if j == nil {
 			return err
 		}
 		if needed, err := readLocked(rd, func() (bool, error) { return rd.neededByRoot(ctx, j) }); needed || err != nil {
 			return err
 		}
-		return f(id)
+		switch by, err := rd.RecentResultOfJob(ctx, j); {
+		case err != nil:
+			return err
+		case by.ID != 0:
+			s.noteKept(expiry.Job, e, by)
+			return nil
+		}
+		return f(e.ID)
 	})
 	if err != nil {
 		return err
 	}
 	const maxVisited = 1 << 16
 	visited := map[job.ID]bool{} // a segment has an entry in the group of each of its jobs
-	return rd.eachExpired(ctx, s, expiry.Segment, func(id job.ID) error {
-		if visited[id] {
+	return rd.eachExpired(ctx, s, expiry.Segment, func(e expiry.Entry) error {
+		if visited[e.ID] {
 			return nil
 		}
 		if len(visited) == maxVisited {
 			clear(visited)
 		}
-		visited[id] = true
-		var ids []job.ID
-		err := rd.inReadTx(ctx, func(tx database.Queryer) error {
-			return segment.EachJob(ctx, tx, id, func(j *model.Job) {
-				if s.expired(expiry.Job, expiry.OfJob(j)) {
-					ids = append(ids, j.ID)
-				}
-			})
-		})
+		visited[e.ID] = true
+		ids, err := rd.expiredInSegment(ctx, s, e)
 		if err != nil {
 			return err
 		}
 		return f(ids...)
 	})
+}
+
+// expiredInSegment returns the jobs to delete from the segment that e refers to.
+func (rd *Reader) expiredInSegment(ctx context.Context, s *Sweep, e expiry.Entry) (ids []job.ID, _ error) {
+	var scheduled []*model.Job
+	groupIsExpired := true
+	err := rd.inReadTx(ctx, func(tx database.Queryer) error {
+		return segment.EachJob(ctx, tx, e.ID, func(j *model.Job) {
+			switch own := expiry.OfJob(j); {
+			case !s.expired(expiry.Job, own):
+				groupIsExpired = groupIsExpired && own.Group != e.Group
+			case j.Schedule != "":
+				scheduled = append(scheduled, j)
+			default:
+				ids = append(ids, j.ID)
+			}
+		})
+	})
+	if err != nil {
+		return nil, err
+	}
+	var keptBy []RecentResult
+	for _, j := range scheduled {
+		switch by, err := rd.RecentResultOfJob(ctx, j); {
+		case err != nil:
+			return nil, err
+		case by.ID == 0:
+			ids = append(ids, j.ID)
+		case !slices.Contains(keptBy, by):
+			keptBy = append(keptBy, by)
+		}
+	}
+	if groupIsExpired && len(ids) == 0 {
+		s.noteKept(expiry.Segment, e, keptBy...)
+	}
+	return ids, nil
 }
 
 // neededByRoot reports whether a job is an unsuccessful child with saved progress, which a retry of
@@ -120,12 +159,19 @@ func (rd *Reader) neededByRoot(ctx context.Context, j *model.Job) (bool, error) 
 }
 
 // EachExpiredRun calls f for the finished runs whose retention period has expired. It omits the child
-// runs that are known to be kept as long as their parent.
+// runs that are known to be kept as long as their parent, and the recent results of schedules.
 func (rd *Reader) EachExpiredRun(ctx context.Context, s *Sweep, f func(*model.Run) error) error {
-	return rd.eachExpired(ctx, s, expiry.Run, func(id job.ID) error {
-		r, err := rd.run(ctx, id)
+	return rd.eachExpired(ctx, s, expiry.Run, func(e expiry.Entry) error {
+		r, err := rd.run(ctx, e.ID)
 		if r == nil || !r.State.Ended() || !s.expired(expiry.Run, expiry.OfRun(r)) {
 			return err
+		}
+		switch by, err := rd.RecentResultOfRun(ctx, r); {
+		case err != nil:
+			return err
+		case by.ID != 0:
+			s.noteKept(expiry.Run, e, by)
+			return nil
 		}
 		return f(r)
 	})
@@ -133,8 +179,8 @@ func (rd *Reader) EachExpiredRun(ctx context.Context, s *Sweep, f func(*model.Ru
 
 // EachExpiredBatch calls f for the finished batches whose retention period has expired.
 func (rd *Reader) EachExpiredBatch(ctx context.Context, s *Sweep, f func(*model.Batch) error) error {
-	return rd.eachExpired(ctx, s, expiry.Batch, func(id job.ID) error {
-		b, err := rd.batch(ctx, id)
+	return rd.eachExpired(ctx, s, expiry.Batch, func(e expiry.Entry) error {
+		b, err := rd.batch(ctx, e.ID)
 		if b == nil || !b.State.Ended() || !s.expired(expiry.Batch, expiry.OfBatch(b)) {
 			return err
 		}
@@ -142,7 +188,7 @@ func (rd *Reader) EachExpiredBatch(ctx context.Context, s *Sweep, f func(*model.
 	})
 }
 
-func (rd *Reader) eachExpired(ctx context.Context, s *Sweep, kind expiry.Kind, f func(job.ID) error) error {
+func (rd *Reader) eachExpired(ctx context.Context, s *Sweep, kind expiry.Kind, f func(expiry.Entry) error) error {
 	var g expiry.Group
 	for n := 1; ; n++ {
 		first, err := rd.expiryEntries(ctx, kind, sqlNextExpiryClass, g.Place, g.Class)
@@ -162,7 +208,7 @@ func (rd *Reader) eachExpired(ctx context.Context, s *Sweep, kind expiry.Kind, f
 	}
 }
 
-func (rd *Reader) eachExpiredInGroup(ctx context.Context, s *Sweep, kind expiry.Kind, g expiry.Group, from job.Time, f func(job.ID) error) error {
+func (rd *Reader) eachExpiredInGroup(ctx context.Context, s *Sweep, kind expiry.Kind, g expiry.Group, from job.Time, f func(expiry.Entry) error) error {
 	for after := job.ID(0); ; {
 		keep := s.retention(kind, g)
 		through := s.Now.Add(-g.Class.MinAge(keep, s.Rules.IdempotencyKeyLifetime()))
@@ -174,8 +220,8 @@ func (rd *Reader) eachExpiredInGroup(ctx context.Context, s *Sweep, kind expiry.
 		for _, e := range page {
 			from = e.At
 			after = e.ID
-			if err == nil && s.expired(kind, e) { // f may have replaced the rules
-				err = f(e.ID)
+			if err == nil && s.expired(kind, e) && !rd.isStillKept(s, kind, e) { // f may have replaced the rules
+				err = f(e)
 			}
 		}
 		if err != nil || len(page) < expiryPageSize {

@@ -52,7 +52,8 @@ func (e *eviction) collect(ctx context.Context, scan *evictionScan, minAge job.D
 		scan.restart()
 	}
 	keptBefore := e.rowsRead - e.rowsChosen()
-	err := e.service.machine.Query().EachFinished(ctx, &scan.FinishedScan, e.now.Add(-minAge), func(f *query.Finished) bool {
+	reader := e.service.machine.Query()
+	err := reader.EachFinished(ctx, &scan.FinishedScan, e.now.Add(-minAge), func(f *query.Finished) bool {
 		e.rowsRead += max(f.NeededJobs, 1-len(f.Jobs))
 		for _, j := range f.Jobs {
 			if over := e.bytes - min(e.excessBytes, maxEvictionBytes); over >= segmentSlackBytes || over >= 0 && j.Bytes > largeJobBytes {
@@ -60,13 +61,15 @@ func (e *eviction) collect(ctx context.Context, scan *evictionScan, minAge job.D
 				return false
 			}
 			e.rowsRead++
-			e.addJob(ctx, j)
+			if scan.selects(reader.RecentResultOfJob(ctx, j.Job)) {
+				e.addJob(ctx, j)
+			}
 		}
-		if r := f.Run; r != nil && e.mayEvictRun(ctx, r) {
+		if r := f.Run; r != nil && e.mayEvictRun(ctx, r) && scan.selects(reader.RecentResultOfRun(ctx, r)) {
 			e.runs = append(e.runs, r.ID)
 			e.bytes += f.Bytes
 		}
-		if b := f.Batch; b != nil && !e.batchInUse(ctx, b.ID) {
+		if b := f.Batch; b != nil && !scan.evictsRecent && !e.batchInUse(ctx, b.ID) {
 			e.batches = append(e.batches, b.ID)
 			e.bytes += f.Bytes
 		}
@@ -77,6 +80,17 @@ func (e *eviction) collect(ctx context.Context, scan *evictionScan, minAge job.D
 		scan.restartAt = time.Now().Add(min(sweepInterval+time.Duration(scan.keptRows)*rescanDelayPerKeptRow, maxRescanDelay))
 	}
 	return err
+}
+
+// collectFailedThenRecent continues after the first scan, with the work that is evicted last.
+func (e *eviction) collectFailedThenRecent(ctx context.Context, scans []evictionScan) error {
+	if err := e.collect(ctx, &scans[1], minKeepFailed); err != nil || !e.hasRoom() || !e.service.mayEvictRecent(scans) {
+		return err
+	}
+	if err := e.collect(ctx, &scans[2], minKeep); err != nil {
+		return err
+	}
+	return e.collect(ctx, &scans[3], minKeepFailed)
 }
 
 func (e *eviction) keyIsLive(key string, createdAt job.Time) bool {

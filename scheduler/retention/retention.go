@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
@@ -32,6 +33,7 @@ const (
 // sweepLoop periodically deletes expired data. The work is not urgent, so it is paced to limit the
 // load.
 func (s *Service) sweepLoop(ctx context.Context, _ uint64) error {
+	defer func() { s.kept = query.KeptCache{} }()
 	for wait := sweepInterval; ctxutil.Sleep(ctx, wait); {
 		removed, err := s.sweepJobs(ctx)
 		wait = sweepInterval

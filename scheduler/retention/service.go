@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/telemetry/metric"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 	"github.com/orrery-io/orrery/scheduler/leader"
@@ -41,6 +42,8 @@ type Service struct {
 	log                *slog.Logger
 	deletedJobsCounter prometheus.Counter
 	evictionsCounter   prometheus.Counter
+
+	kept query.KeptCache // used only by sweepLoop
 
 	// See SizeStatus.
 	usedBytes      atomic.Int64

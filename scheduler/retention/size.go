@@ -39,6 +39,10 @@ func (s *Service) SizeStatus() (usedBytes int64, limitUnmet bool) {
 type evictionScan struct {
 	query.FinishedScan
 	keptRows int
+	// A scan evicts either the recent results of schedules, or all other work. In the second case, spared
+	// holds the recent results that it has passed.
+	evictsRecent bool
+	spared       map[query.RecentResult]bool
 	// restartAt is when the scan starts over. It is set only after the scan has caught up, so that a
 	// long series of kept rows cannot block progress. It is never postponed, because a steady supply of
 	// kept rows would then prevent the restart.
@@ -49,14 +53,41 @@ type evictionScan struct {
 }
 
 func (s *evictionScan) restart() {
-	*s = evictionScan{FinishedScan: query.FinishedScan{Failed: s.Failed}, limit: s.limit, keyLifetime: s.keyLifetime}
+	*s = evictionScan{FinishedScan: query.FinishedScan{Failed: s.Failed}, evictsRecent: s.evictsRecent, limit: s.limit, keyLifetime: s.keyLifetime}
+}
+
+// selects reports whether the scan may evict a row, given the recent result that keeps the row.
+func (s *evictionScan) selects(keptBy query.RecentResult, err error) bool {
+	isRecent := keptBy.ID != 0
+	if isRecent && !s.evictsRecent {
+		if s.spared == nil {
+			s.spared = map[query.RecentResult]bool{}
+		}
+		s.spared[keptBy] = true
+	}
+	return err == nil && isRecent == s.evictsRecent
+}
+
+// mayEvictRecent reports whether the scans have spared recent results, and all of those are still recent.
+// Otherwise, the scans will find other work to evict when they start over.
+func (s *Service) mayEvictRecent(scans []evictionScan) (found bool) {
+	for i := range scans {
+		for r := range scans[i].spared {
+			if !s.machine.Query().IsRecent(r) {
+				return false
+			}
+			found = true
+		}
+	}
+	return found
 }
 
 // limitSizeLoop keeps the database within the retention_size setting.
 func (s *Service) limitSizeLoop(ctx context.Context, _ uint64) error {
 	defer s.usedBytes.Store(0)
 	defer s.sizeLimitUnmet.Store(false)
-	scans := []evictionScan{{}, {FinishedScan: query.FinishedScan{Failed: true}}}
+	failed := query.FinishedScan{Failed: true}
+	scans := []evictionScan{{}, {FinishedScan: failed}, {evictsRecent: true}, {FinishedScan: failed, evictsRecent: true}} // in order of eviction
 	report := s.newEvictionLog()
 	defer report.flush(ctx)
 	for {
@@ -64,8 +95,9 @@ func (s *Service) limitSizeLoop(ctx context.Context, _ uint64) error {
 		if err != nil && ctx.Err() == nil {
 			s.log.ErrorContext(ctx, "failed to limit the size of the database", obs.Err(err))
 			wait = idleSizeCheckInterval
-			scans[0].restart()
-			scans[1].restart()
+			for i := range scans {
+				scans[i].restart()
+			}
 		}
 		report.flushIfDue(ctx)
 		if !ctxutil.Sleep(ctx, wait) {
@@ -121,7 +153,7 @@ func (s *Service) limitSize(ctx context.Context, scans []evictionScan) (time.Dur
 	err = e.collect(ctx, &scans[0], minKeep)
 	if err == nil && !e.isFull() && used-e.bytes > limit { // evict failed work only down to the limit, not the lower target
 		e.excessBytes = min(used-limit, evictable)
-		err = e.collect(ctx, &scans[1], minKeepFailed)
+		err = e.collectFailedThenRecent(ctx, scans)
 		if err == nil && !e.isFull() && used-e.bytes > limit {
 			s.sizeLimitUnmet.Store(true)
 		}

@@ -154,3 +154,19 @@ func TestOverlapPolicyOverride(t *testing.T) {
 		equal(t, o.wantPeak(2), 3)
 	})
 }
+
+func TestScheduleKeepsRecentRunsWithTheirJobs(t *testing.T) {
+	t.Parallel()
+	runOverlapTest(t, "until it is deleted", `"expressions":"@yearly","workflow":"plain"`, func(t *testing.T, o *overlapTest) {
+		changeSetting(t, o.c, "retention_failed", "1m")
+		run := succeeds(o.c.RunSchedule(t.Context(), "s", ""))(t).Run.ID
+		wantStatus := func(status int) {
+			time.Sleep(4 * time.Minute)
+			o.raw.want(http.MethodGet, fmt.Sprintf("/v1/runs/%d", run), "", status, "")
+			o.raw.want(http.MethodGet, fmt.Sprintf("/v1/jobs/%d", run+1), "", status, "")
+		}
+		wantStatus(http.StatusOK)
+		mustSucceed(t, o.c.DeleteSchedule(t.Context(), "s", client.Precondition{}))
+		wantStatus(http.StatusNotFound)
+	})
+}
