@@ -52,7 +52,8 @@ func (t *leaderTerm) cancelUnlistedOpenJobs(ctx context.Context, key model.Key) 
 	if err != nil || row.Overlap != job.OverlapCancelRunning {
 		return
 	}
-	if row.Queued == 0 || row.Open <= int64(len(row.OpenJobs)) {
+	// A job that got its turn after the tick is listed now, but the tick may not have cancelled it.
+	if row.Queued == 0 || row.Open <= int64(len(row.OpenJobs)) && t.allStopping(ctx, row.OpenJobs) {
 		return
 	}
 	err = t.machine.Flush(ctx)
@@ -79,6 +80,19 @@ func (t *leaderTerm) cancelUnlistedOpenJobs(ctx context.Context, key model.Key) 
 	if err != nil && ctx.Err() == nil {
 		t.log.WarnContext(ctx, "failed to cancel the open jobs of a schedule", obs.Schedule(string(key)), obs.Err(err))
 	}
+}
+
+// allStopping reports whether each of the given jobs and runs has been asked to stop.
+func (t *leaderTerm) allStopping(ctx context.Context, ids []job.ID) bool {
+	for _, id := range ids {
+		if j, err := t.machine.Job(ctx, id); err == nil && !j.State.Terminal() && !j.Stopping() {
+			return false
+		}
+		if r, err := t.machine.WorkflowRun(ctx, id); err == nil && r.Outcome == 0 && !r.CancelInInbox {
+			return false
+		}
+	}
+	return true
 }
 
 // jobsToCancel returns the cancellations for one page of a schedule's unfinished jobs. It also

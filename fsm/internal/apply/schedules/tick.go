@@ -372,5 +372,8 @@ func (a *TickApplier) addOpenJobToSchedule(s *model.Schedule, id job.ID) {
 		editOutcomes(s).OpenSince = a.LeaderClock
 	}
 	s.Open++
-	s.OpenJobs = entry.AppendKeepingLast(s.OpenJobs, id, job.MaxOpenJobs)
+	waits := len(s.Waiting) > 0 && s.Waiting[len(s.Waiting)-1] == id
+	if !waits || len(s.OpenJobs) < job.MaxOpenJobs { // waiting work must not hide the work in progress
+		s.OpenJobs = entry.AppendKeepingLast(s.OpenJobs, id, job.MaxOpenJobs)
+	}
 }

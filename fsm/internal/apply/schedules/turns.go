@@ -58,7 +58,7 @@ func (a *TurnQueue) GateJob(old, next *model.Job) {
 	if next.AwaitsTurn {
 		next.State = job.Scheduled
 	} else if old.AwaitsTurn {
-		a.dequeue(next.ScheduleKey(), next.ID)
+		a.dequeue(next.ScheduleKey(), next.ID, !next.State.Terminal())
 	}
 }
 
@@ -76,7 +76,7 @@ func (a *TurnQueue) GateRun(old, next *model.Run) {
 		next.AwaitsTurn = a.enqueueReopened(key, next.ID)
 	}
 	if old.AwaitsTurn && !next.AwaitsTurn {
-		a.dequeue(key, next.ID)
+		a.dequeue(key, next.ID, !next.State.Ended())
 	}
 	if needsAdmission(next) {
 		a.runsToAdmit = append(a.runsToAdmit, next.ID)
@@ -99,7 +99,8 @@ func (a *TurnQueue) enqueueReopened(key model.Key, id job.ID) bool {
 	return waits
 }
 
-func (a *TurnQueue) dequeue(key model.Key, id job.ID) {
+// dequeue removes a job or run that either starts or has ended.
+func (a *TurnQueue) dequeue(key model.Key, id job.ID, starts bool) {
 	row := a.scheduleRows.Row(key)
 	if row == nil || !slices.Contains(row.Waiting, id) {
 		return
@@ -109,6 +110,9 @@ func (a *TurnQueue) dequeue(key model.Key, id job.ID) {
 		s.Waiting = s.Waiting[1:] // the usual case needs no copy
 	} else {
 		s.Waiting = entry.WithoutID(s.Waiting, id)
+	}
+	if starts && !slices.Contains(s.OpenJobs, id) {
+		s.OpenJobs = entry.AppendKeepingLast(s.OpenJobs, id, job.MaxOpenJobs)
 	}
 	a.scheduleRows.Put(key, s)
 }
@@ -127,7 +131,7 @@ func (a *TurnQueue) Advance() bool {
 	a.schedulesToCheck = nil
 	for _, key := range keys {
 		for _, id := range dueTurns(a.scheduleRows.Row(key)) {
-			a.dequeue(key, id)
+			a.dequeue(key, id, true)
 			a.release(id)
 		}
 	}
