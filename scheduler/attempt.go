@@ -121,6 +121,8 @@ type attemptRetryState struct {
 	attemptTimeout   time.Duration
 	// previousFence identifies the job's previous attempt, or is zero.
 	previousFence job.Fence
+	// hasOwnTitle is set if the job shares only a generic type with others, so its failure says nothing about them.
+	hasOwnTitle bool
 }
 
 // attemptReportState tracks the logs, checkpoints and progress that the agent has reported.

@@ -39,7 +39,7 @@ func (tb *attemptTable) add(a *agent, row *model.Job) *attempt {
 		refundableDispatchAt: row.DispatchedAt(), earlierRunTime: row.RunTimeBefore(len(row.Attempts) - 1).Duration(),
 		attemptRetryState: attemptRetryState{
 			maxAttempts: row.MaxAttempts, failureCount: row.Failures, lostAttemptCount: row.Lost, snoozeCount: row.Snoozed, retryPolicy: row.Retry,
-			attemptTimeout: row.Timeout.Duration(),
+			attemptTimeout: row.Timeout.Duration(), hasOwnTitle: row.Title() != row.Type,
 		},
 		attemptLease: attemptLease{
 			jobLeaseDuration: row.AttemptLease().Duration(), dispatchedAt: row.DispatchedAt(),

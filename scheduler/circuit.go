@@ -149,7 +149,7 @@ func (cb *circuitBreakers) recordSuspension(att *attempt) {
 // open at some time during the attempt.
 func (cb *circuitBreakers) recordFailure(att *attempt, failure *job.Failure) (inOutage bool) {
 	c := cb.find(att.queueAndType())
-	if c == nil {
+	if c == nil || att.hasOwnTitle {
 		return false
 	}
 	c.failedAt = cb.clock.now()

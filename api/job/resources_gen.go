@@ -172,6 +172,8 @@ type AlertProblem struct {
 	Schedule string `json:"schedule,omitempty"`
 	// Workflow is the affected workflow.
 	Workflow string `json:"workflow,omitempty"`
+	// Step is the affected step of the workflow.
+	Step string `json:"step,omitempty"`
 	// Job is an example of an affected job.
 	Job ID `json:"job,omitempty"`
 	// Run is an example of an affected run.
@@ -777,6 +779,18 @@ type Queue struct {
 	PausedUntil Time `json:"paused_until,omitempty,omitzero"`
 	// Retention is how long the queue's finished jobs are kept. If omitted, the namespace's retention applies.
 	Retention *Retention `json:"retention,omitempty"`
+}
+
+// Title names a job's work for people. For a generic type, it is the job's "workflow/step" or else its
+// schedule, if it has one. Otherwise, it is the type.
+func (j *Job) Title() string {
+	switch generic := IsGenericType(j.Type); {
+	case generic && j.Workflow != "" && j.RunStep != nil:
+		return j.Workflow + "/" + j.RunStep.Step
+	case generic && j.Schedule != "":
+		return j.Schedule
+	}
+	return j.Type
 }
 
 // Type is a job type that an operator has defined or paused. A job may also use a type that has

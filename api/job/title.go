@@ -1,9 +1,6 @@
 package job
 
-import (
-	"cmp"
-	"strings"
-)
+import "strings"
 
 // IsGenericType reports whether a job type is one of the built-in types whose payload, rather than its name,
 // says what a job does.
@@ -13,16 +10,4 @@ func IsGenericType(name string) bool {
 		return true
 	}
 	return strings.HasPrefix(name, "service.")
-}
-
-// Title names a job's work for people. For a generic type, it is the job's "workflow/step" or else its
-// schedule, if it has one. Otherwise, it is the type.
-func (j *Job) Title() string {
-	switch {
-	case !IsGenericType(j.Type):
-		return j.Type
-	case j.Workflow != "" && j.RunStep != nil:
-		return j.Workflow + "/" + j.RunStep.Step
-	}
-	return cmp.Or(j.Schedule, j.Type)
 }

@@ -443,3 +443,17 @@ func (j *Job) WakesAt() job.Time {
 
 // RaftGroupOf returns the number of the Raft group that assigned an ID.
 func RaftGroupOf(id job.ID) int { return int(id >> 48) }
+
+// Title names a job's work for people. For a generic type, it is the job's "workflow/step" or else its
+// schedule, if it has one. Otherwise, it is the type.
+//
+//apigen:public
+func (j *Job) Title() string {
+	switch generic := job.IsGenericType(j.Type); {
+	case generic && j.Workflow != "" && j.RunStep != nil:
+		return j.Workflow + "/" + j.RunStep.Step
+	case generic && j.Schedule != "":
+		return j.Schedule
+	}
+	return j.Type
+}
