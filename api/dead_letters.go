@@ -13,6 +13,9 @@ type DeadLetters struct {
 	// Groups holds the matching jobs grouped by type and error, largest group first. At most 200 groups are
 	// listed.
 	Groups []DeadLetterGroup `json:"groups"`
+	// IncidentEndedAt is set if finished_after is the start of an incident that has ended. Pass it as
+	// finished_before to leave out later failures.
+	IncidentEndedAt job.Time `json:"incident_ended_at,omitempty,omitzero"`
 	// TrendSince is the start of the first hour in each group's trend.
 	TrendSince job.Time `json:"trend_since"`
 	// OmittedGroupCount is the number of smaller groups that are not listed.
@@ -25,12 +28,14 @@ type DeadLetters struct {
 	Scanned int64 `json:"scanned,omitempty"`
 }
 
-// DeadLetterGroup counts the dead letters that share a job type, error kind and message pattern.
+// DeadLetterGroup counts the dead letters that share a job type, title, error kind and message pattern.
 type DeadLetterGroup struct {
 	// ErrorGroup is the group's identifier. Pass it as the error_group filter to select the group's jobs.
 	ErrorGroup string `json:"error_group,omitempty"`
 	Type       string `json:"type"`
-	ErrorKind  string `json:"error_kind"`
+	// Title is the schedule or the "workflow/step" of jobs with a generic type such as exec, and otherwise the type.
+	Title     string `json:"title"`
+	ErrorKind string `json:"error_kind"`
 	// Message is the error message of the newest job in the group.
 	Message string `json:"message,omitempty"`
 	Count   int64  `json:"count"`

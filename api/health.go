@@ -127,6 +127,8 @@ type Condition struct {
 	Schedule string `json:"schedule,omitempty"`
 	// Workflow is the affected workflow.
 	Workflow string `json:"workflow,omitempty"`
+	// Step is the affected step of the workflow, for jobs of a generic type such as exec.
+	Step string `json:"step,omitempty"`
 	// Job is an example of an affected job.
 	Job job.ID `json:"job,omitempty"`
 	// Run is an example of an affected run.

@@ -65,7 +65,7 @@ func (a *app) showDeadLetters(d *api.DeadLetters, now time.Time) error {
 	t.DroppableHeaders = []string{"LAST 12H"}
 	for _, g := range d.Groups {
 		trend := output.Sparkline(g.Trend[max(len(g.Trend)-12, 0):])
-		t.AddRow(g.Type, g.ErrorKind, g.Count, output.FormatAge(g.Oldest, now), output.FormatAge(g.Newest, now), trend, g.ErrorGroup, g.Message)
+		t.AddRow(g.Title, g.ErrorKind, g.Count, output.FormatAge(g.Oldest, now), output.FormatAge(g.Newest, now), trend, g.ErrorGroup, g.Message)
 	}
 	if err := t.Flush(); err != nil {
 		return err
@@ -80,7 +80,7 @@ func (a *app) showDeadLetters(d *api.DeadLetters, now time.Time) error {
 	a.out.Printf("\n%s%s; most recent:\n", atLeast, textutil.FormatCount(d.Total, "dead letter"))
 	t = a.out.NewTable("ID", "TYPE", "QUEUE", "ATTEMPT", "AGE", "ERROR")
 	for _, j := range d.Jobs {
-		t.AddRow(j.ID, j.Type, j.Queue, attemptsOfMaxText(j), output.FormatAge(j.FinishedAt, now), failureText(j.Error))
+		t.AddRow(j.ID, j.Title(), j.Queue, attemptsOfMaxText(j), output.FormatAge(j.FinishedAt, now), failureText(j.Error))
 	}
 	return t.Flush()
 }
@@ -189,7 +189,7 @@ func (a *app) retryOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, arg
 		return err
 	}
 	filtered := false
-	for _, name := range []string{"queue", "type", "tag", "meta", "error-kind", "error-group", "since"} {
+	for _, name := range []string{"queue", "type", "schedule", "tag", "meta", "error-kind", "error-group", "since"} {
 		filtered = filtered || cmd.Flags().Changed(name)
 	}
 	sel := client.DeadLetterSelection{IDs: ids, Queue: f.targetQueue}

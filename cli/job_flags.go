@@ -163,6 +163,7 @@ func registerFilterFlags(cmd *cobra.Command, f *client.Filter) {
 	flags := cmd.Flags()
 	flags.StringSliceVar(&f.Queues, "queue", nil, "filter by comma-separated `queues`")
 	flags.StringSliceVar(&f.Types, "type", nil, "filter by comma-separated job `types`")
+	flags.StringSliceVar(&f.Schedules, "schedule", nil, "filter by the `schedules` that created the jobs")
 	flags.StringSliceVar(&f.Tags, "tag", nil, "filter by `tags`; a job must have all of them")
 	flags.Var(flagtypes.KeyValues(&f.Metadata), "meta", "filter by metadata as `key=value`; may be repeated")
 	flags.StringSliceVar(&f.ErrorKinds, "error-kind", nil, "filter by comma-separated error `kinds`")

@@ -50,7 +50,6 @@ func newJobLsCmd(a *app) *cobra.Command {
 	flagtypes.CompleteChoices(cmd, "state", job.States[:]...)
 	flags.BoolVar(&opts.Retrying, "retrying", false, "include only jobs that wait for another attempt after a failure")
 	registerFilterFlags(cmd, &opts.Filter)
-	flags.StringSliceVar(&opts.Schedules, "schedule", nil, "filter by the `schedules` that created the jobs")
 	flags.Var(flagtypes.IDs(&opts.Batches), "batch", "filter by comma-separated batch `ids`")
 	flags.StringSliceVar(&opts.Agents, "agent", nil, "filter by comma-separated agent `ids`")
 	flags.StringVar(&opts.Text, "text", "", "include only jobs that contain this `text`")

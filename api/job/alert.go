@@ -15,6 +15,9 @@ const (
 	// MaxAlertProblems is the number of problems that an alert tracks individually. It summarizes
 	// further problems in one overflow entry per kind.
 	MaxAlertProblems = 20
+	// MaxAlertSubjects is the number of additional problems that an alert tracks individually if they
+	// name a schedule or a workflow.
+	MaxAlertSubjects = 250
 	// MaxAlertDeliveries is the number of deliveries that an alert keeps.
 	MaxAlertDeliveries = 20
 )

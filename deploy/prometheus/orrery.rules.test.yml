@@ -31,6 +31,18 @@ tests:
               summary: Orrery cluster a reports schedule_failing in namespace billing.
               runbook_url: https://github.com/orrery-io/orrery/blob/main/docs/operations/health.md#schedule_failing
 
+  - name: a failing schedule hides no other
+    interval: 1m
+    input_series:
+      - {series: 'orrery_health_conditions{cluster="a", kind="schedule_failing", severity="warning", schedule="thumbnails"}', values: 1+0x30}
+      - {series: 'orrery_health_conditions{cluster="a", kind="schedule_failing", severity="warning", schedule="backup"}', values: _x20 1+0x10}
+    promql_expr_test:
+      - expr: sum by (schedule) (ALERTS{alertname="OrreryHealthCondition", alertstate="firing"})
+        eval_time: 25m
+        exp_samples:
+          - {labels: '{schedule="thumbnails"}', value: 1}
+          - {labels: '{schedule="backup"}', value: 1}
+
   - name: each cluster has its own alerts
     interval: 1m
     input_series:

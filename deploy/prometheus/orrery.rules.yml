@@ -5,10 +5,10 @@ groups:
     rules:
       # The kind, severity and namespace labels come from the condition.
       - alert: OrreryHealthCondition
-        expr: max by (cluster, kind, severity, namespace) (orrery_health_conditions{kind!="quorum_lost", severity!="info"}) > 0
+        expr: max by (cluster, kind, severity, namespace, schedule, workflow) (orrery_health_conditions{kind!="quorum_lost", severity!="info"}) > 0
         for: 1m
         annotations:
-          summary: Orrery cluster {{ $labels.cluster }} reports {{ $labels.kind }}{{ with $labels.namespace }} in namespace {{ . }}{{ end }}.
+          summary: Orrery cluster {{ $labels.cluster }} reports {{ $labels.kind }}{{ with $labels.schedule }} for schedule {{ . }}{{ end }}{{ with $labels.workflow }} in workflow {{ . }}{{ end }}{{ with $labels.namespace }} in namespace {{ . }}{{ end }}.
           runbook_url: https://github.com/orrery-io/orrery/blob/main/docs/operations/health.md#{{ $labels.kind }}
 
       # All scraped nodes must agree, because a single isolated node also reports quorum_lost.

@@ -19,6 +19,7 @@ type DeadLetterGroup struct {
 	// and error kind.
 	ID        string
 	Type      string
+	Title     string
 	ErrorKind string
 	// NewestMessage is the error message of the newest job.
 	NewestMessage string
@@ -71,13 +72,13 @@ func (rd *Reader) DeadLetterGroups(ctx context.Context, f model.JobFilter, timeo
 		g.Groups = append(g.Groups, *x)
 	}
 	slices.SortFunc(g.Groups, func(a, b DeadLetterGroup) int {
-		return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Type, b.Type), cmp.Compare(a.ErrorKind, b.ErrorKind), cmp.Compare(a.ID, b.ID))
+		return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Type, b.Type), cmp.Compare(a.Title, b.Title), cmp.Compare(a.ErrorKind, b.ErrorKind), cmp.Compare(a.ID, b.ID))
 	})
 	return &g.DeadLetterSummary, nil
 }
 
 // deadLetterKey identifies a group of dead letters.
-type deadLetterKey struct{ id, typ, kind string }
+type deadLetterKey struct{ id, typ, title, kind string }
 
 type deadLetterGrouper struct {
 	DeadLetterSummary
@@ -88,7 +89,7 @@ type deadLetterGrouper struct {
 func (g *deadLetterGrouper) add(group DeadLetterGroup) {
 	g.Total += group.Count
 	g.Owned += group.Owned
-	key := deadLetterKey{group.ID, group.Type, group.ErrorKind}
+	key := deadLetterKey{group.ID, group.Type, group.Title, group.ErrorKind}
 	old := g.groupsByKey[key]
 	if old == nil {
 		g.groupsByKey[key] = &group
@@ -135,7 +136,7 @@ func (rd *Reader) tryGroupFromCounters(f *model.JobFilter, g *deadLetterGrouper)
 		listed := emptyOrContains(f.Queues, group.Queue) && emptyOrContains(f.Types, group.Type) && emptyOrContains(f.ErrorKinds, group.ErrorKind)
 		if listed && zeroOrEqual(f.ErrorGroup, group.ID) {
 			g.add(DeadLetterGroup{
-				ID: group.ID, Type: group.Type, ErrorKind: group.ErrorKind, NewestMessage: wording.Text(group.NewestMessage), Count: group.Count, FirstFailedAt: group.FirstFailedAt, LastFailedAt: group.LastFailedAt, NewestJob: group.NewestJob,
+				ID: group.ID, Type: group.Type, Title: group.Title, ErrorKind: group.ErrorKind, NewestMessage: wording.Text(group.NewestMessage), Count: group.Count, FirstFailedAt: group.FirstFailedAt, LastFailedAt: group.LastFailedAt, NewestJob: group.NewestJob,
 				Owned: group.Owned, Trend: record.ShiftTrend(group.Trend, group.LastFailedAt, group.LastFailedAt),
 			})
 		}
@@ -160,7 +161,7 @@ func (rd *Reader) groupDeadLettersByScan(ctx context.Context, f *model.JobFilter
 			}
 			if j != nil {
 				g.ScannedJobCount++
-				one := DeadLetterGroup{ID: j.ErrorGroup, Type: j.Type, Count: 1, FirstFailedAt: j.FinishedAt, LastFailedAt: j.FinishedAt, NewestJob: j.ID, Trend: record.ErrorTrend{1}}
+				one := DeadLetterGroup{ID: j.ErrorGroup, Type: j.Type, Title: j.Title(), Count: 1, FirstFailedAt: j.FinishedAt, LastFailedAt: j.FinishedAt, NewestJob: j.ID, Trend: record.ErrorTrend{1}}
 				if j.Error != nil {
 					one.ErrorKind = j.Error.Kind
 					one.NewestMessage = wording.Text(record.TruncateEventDetail(j.Error.Message))

@@ -93,6 +93,7 @@ type DeadLetterGroup struct {
 	Queue     string `msg:"q"`
 	ID        string `msg:"i"`
 	Type      string `msg:"t"`
+	Title     string `msg:"ti,omitempty"`
 	ErrorKind string `msg:"k,omitempty"`
 	// NewestMessage is the error message of the newest job.
 	NewestMessage string `msg:"m,omitempty"`

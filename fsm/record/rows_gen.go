@@ -11,28 +11,32 @@ import (
 func (z *DeadLetterGroup) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(12)
-	var zb0001Mask uint16 /* 12 bits */
+	zb0001Len := uint32(13)
+	var zb0001Mask uint16 /* 13 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
 		zb0001Mask |= 0x1
 	}
-	if z.ErrorKind == "" {
+	if z.Title == "" {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.NewestMessage == "" {
+	if z.ErrorKind == "" {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
+	if z.NewestMessage == "" {
+		zb0001Len--
+		zb0001Mask |= 0x40
+	}
 	if z.Owned == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x80
+		zb0001Mask |= 0x100
 	}
 	if len(z.Trend) == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x800
+		zb0001Mask |= 0x1000
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -54,11 +58,16 @@ func (z *DeadLetterGroup) MarshalMsg(b []byte) (o []byte, err error) {
 		o = append(o, 0xa1, 0x74)
 		o = msgp.AppendString(o, z.Type)
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "ti"
+			o = append(o, 0xa2, 0x74, 0x69)
+			o = msgp.AppendString(o, z.Title)
+		}
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "k"
 			o = append(o, 0xa1, 0x6b)
 			o = msgp.AppendString(o, z.ErrorKind)
 		}
-		if (zb0001Mask & 0x20) == 0 { // if not omitted
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "m"
 			o = append(o, 0xa1, 0x6d)
 			o = msgp.AppendString(o, z.NewestMessage)
@@ -66,7 +75,7 @@ func (z *DeadLetterGroup) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "c"
 		o = append(o, 0xa1, 0x63)
 		o = msgp.AppendInt64(o, z.Count)
-		if (zb0001Mask & 0x80) == 0 { // if not omitted
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "ow"
 			o = append(o, 0xa2, 0x6f, 0x77)
 			o = msgp.AppendInt64(o, z.Owned)
@@ -80,7 +89,7 @@ func (z *DeadLetterGroup) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "n"
 		o = append(o, 0xa1, 0x6e)
 		o = msgp.AppendInt64(o, int64(z.NewestJob))
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "tr"
 			o = append(o, 0xa2, 0x74, 0x72)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Trend)))
@@ -132,6 +141,12 @@ func (z *DeadLetterGroup) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			z.Type, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Type")
+				return
+			}
+		case "ti":
+			z.Title, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Title")
 				return
 			}
 		case "k":
@@ -221,7 +236,7 @@ func (z *DeadLetterGroup) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *DeadLetterGroup) Msgsize() (s int) {
-	s = 1 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Queue) + 2 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Type) + 2 + msgp.StringPrefixSize + len(z.ErrorKind) + 2 + msgp.StringPrefixSize + len(z.NewestMessage) + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize + (len(z.Trend) * (msgp.Int64Size))
+	s = 1 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Queue) + 2 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Type) + 3 + msgp.StringPrefixSize + len(z.Title) + 2 + msgp.StringPrefixSize + len(z.ErrorKind) + 2 + msgp.StringPrefixSize + len(z.NewestMessage) + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize + (len(z.Trend) * (msgp.Int64Size))
 	return
 }
 

@@ -132,6 +132,8 @@ type AlertProblem struct {
 	Schedule string `json:"schedule,omitempty" msg:"sn,omitempty"`
 	// Workflow is the affected workflow.
 	Workflow string `json:"workflow,omitempty" msg:"w,omitempty"`
+	// Step is the affected step of the workflow.
+	Step string `json:"step,omitempty" msg:"sp,omitempty"`
 	// Job is an example of an affected job.
 	Job job.ID `json:"job,omitempty" msg:"j,omitempty"`
 	// Run is an example of an affected run.

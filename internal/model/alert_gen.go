@@ -472,8 +472,8 @@ func (z *AlertDelivery) Msgsize() (s int) {
 func (z *AlertProblem) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(34)
-	var zb0001Mask uint64 /* 34 bits */
+	zb0001Len := uint32(35)
+	var zb0001Mask uint64 /* 35 bits */
 	_ = zb0001Mask
 	if z.Severity == "" {
 		zb0001Len--
@@ -515,89 +515,93 @@ func (z *AlertProblem) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.Job == 0 {
+	if z.Step == "" {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.Run == 0 {
+	if z.Job == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.Overflow == false {
+	if z.Run == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.Count == 0 {
+	if z.Overflow == false {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
-	if z.Total == 0 {
+	if z.Count == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.LastEvent == 0 {
+	if z.Total == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x40000
+		zb0001Mask |= 0x20000
 	}
-	if z.ResolvedAt == 0 {
+	if z.LastEvent == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80000
 	}
-	if z.EndReason == "" {
+	if z.ResolvedAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100000
 	}
-	if z.Announced == false {
+	if z.EndReason == "" {
 		zb0001Len--
 		zb0001Mask |= 0x200000
 	}
-	if z.NewErrorAt == 0 {
+	if z.Announced == false {
 		zb0001Len--
 		zb0001Mask |= 0x400000
 	}
-	if z.Incident == "" {
+	if z.NewErrorAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800000
 	}
-	if z.Affected == 0 {
+	if z.Incident == "" {
 		zb0001Len--
 		zb0001Mask |= 0x1000000
 	}
-	if z.AffectedIsLowerBound == false {
+	if z.Affected == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
 	}
-	if z.Reason == "" {
+	if z.AffectedIsLowerBound == false {
 		zb0001Len--
 		zb0001Mask |= 0x4000000
 	}
-	if z.Selector == "" {
+	if z.Reason == "" {
 		zb0001Len--
 		zb0001Mask |= 0x8000000
 	}
-	if z.PinnedVersion == "" {
+	if z.Selector == "" {
 		zb0001Len--
 		zb0001Mask |= 0x10000000
 	}
-	if z.DiskFreeBytes == 0 {
+	if z.PinnedVersion == "" {
 		zb0001Len--
 		zb0001Mask |= 0x20000000
 	}
-	if z.CertificateExpiry == 0 {
+	if z.DiskFreeBytes == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40000000
 	}
-	if len(z.OfflineAgents) == 0 {
+	if z.CertificateExpiry == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80000000
 	}
-	if z.ErrorGroup == "" {
+	if len(z.OfflineAgents) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100000000
 	}
-	if z.DeletedWorkflow == "" {
+	if z.ErrorGroup == "" {
 		zb0001Len--
 		zb0001Mask |= 0x200000000
+	}
+	if z.DeletedWorkflow == "" {
+		zb0001Len--
+		zb0001Mask |= 0x400000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -661,26 +665,31 @@ func (z *AlertProblem) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendString(o, z.Workflow)
 		}
 		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+			// string "sp"
+			o = append(o, 0xa2, 0x73, 0x70)
+			o = msgp.AppendString(o, z.Step)
+		}
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "j"
 			o = append(o, 0xa1, 0x6a)
 			o = msgp.AppendInt64(o, int64(z.Job))
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "r"
 			o = append(o, 0xa1, 0x72)
 			o = msgp.AppendInt64(o, int64(z.Run))
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "o"
 			o = append(o, 0xa1, 0x6f)
 			o = msgp.AppendBool(o, z.Overflow)
 		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "n"
 			o = append(o, 0xa1, 0x6e)
 			o = msgp.AppendInt64(o, z.Count)
 		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "to"
 			o = append(o, 0xa2, 0x74, 0x6f)
 			o = msgp.AppendInt64(o, z.Total)
@@ -688,72 +697,72 @@ func (z *AlertProblem) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "si"
 		o = append(o, 0xa2, 0x73, 0x69)
 		o = msgp.AppendInt64(o, int64(z.Since))
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "le"
 			o = append(o, 0xa2, 0x6c, 0x65)
 			o = msgp.AppendInt64(o, int64(z.LastEvent))
 		}
-		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "ra"
 			o = append(o, 0xa2, 0x72, 0x61)
 			o = msgp.AppendInt64(o, int64(z.ResolvedAt))
 		}
-		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000) == 0 { // if not omitted
 			// string "er"
 			o = append(o, 0xa2, 0x65, 0x72)
 			o = msgp.AppendString(o, z.EndReason)
 		}
-		if (zb0001Mask & 0x200000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000) == 0 { // if not omitted
 			// string "a"
 			o = append(o, 0xa1, 0x61)
 			o = msgp.AppendBool(o, z.Announced)
 		}
-		if (zb0001Mask & 0x400000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000) == 0 { // if not omitted
 			// string "ne"
 			o = append(o, 0xa2, 0x6e, 0x65)
 			o = msgp.AppendInt64(o, int64(z.NewErrorAt))
 		}
-		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
 			// string "in"
 			o = append(o, 0xa2, 0x69, 0x6e)
 			o = msgp.AppendString(o, z.Incident)
 		}
-		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
 			// string "af"
 			o = append(o, 0xa2, 0x61, 0x66)
 			o = msgp.AppendInt64(o, z.Affected)
 		}
-		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
 			// string "al"
 			o = append(o, 0xa2, 0x61, 0x6c)
 			o = msgp.AppendBool(o, z.AffectedIsLowerBound)
 		}
-		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
 			// string "rn"
 			o = append(o, 0xa2, 0x72, 0x6e)
 			o = msgp.AppendString(o, z.Reason)
 		}
-		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
 			// string "se"
 			o = append(o, 0xa2, 0x73, 0x65)
 			o = msgp.AppendString(o, z.Selector)
 		}
-		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
 			// string "pv"
 			o = append(o, 0xa2, 0x70, 0x76)
 			o = msgp.AppendString(o, z.PinnedVersion)
 		}
-		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
 			// string "df"
 			o = append(o, 0xa2, 0x64, 0x66)
 			o = msgp.AppendInt64(o, z.DiskFreeBytes)
 		}
-		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
 			// string "ce"
 			o = append(o, 0xa2, 0x63, 0x65)
 			o = msgp.AppendInt64(o, int64(z.CertificateExpiry))
 		}
-		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
 			// string "oa"
 			o = append(o, 0xa2, 0x6f, 0x61)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.OfflineAgents)))
@@ -761,12 +770,12 @@ func (z *AlertProblem) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendString(o, z.OfflineAgents[za0001])
 			}
 		}
-		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
 			// string "eg"
 			o = append(o, 0xa2, 0x65, 0x67)
 			o = msgp.AppendString(o, z.ErrorGroup)
 		}
-		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
 			// string "dw"
 			o = append(o, 0xa2, 0x64, 0x77)
 			o = msgp.AppendString(o, z.DeletedWorkflow)
@@ -863,6 +872,12 @@ func (z *AlertProblem) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			z.Workflow, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Workflow")
+				return
+			}
+		case "sp":
+			z.Step, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Step")
 				return
 			}
 		case "j":
@@ -1052,7 +1067,7 @@ func (z *AlertProblem) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *AlertProblem) Msgsize() (s int) {
-	s = 3 + 3 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Kind) + 2 + msgp.StringPrefixSize + len(z.Severity) + 2 + msgp.StringPrefixSize + len(z.Cause) + 2 + msgp.StringPrefixSize + len(z.Fix) + 2 + msgp.StringPrefixSize + len(z.Error) + 3 + msgp.StringPrefixSize + len(z.Page) + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Queue) + 2 + msgp.StringPrefixSize + len(z.Type) + 3 + msgp.StringPrefixSize + len(z.Schedule) + 2 + msgp.StringPrefixSize + len(z.Workflow) + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.BoolSize + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.EndReason) + 2 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.Incident) + 3 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.Reason) + 3 + msgp.StringPrefixSize + len(z.Selector) + 3 + msgp.StringPrefixSize + len(z.PinnedVersion) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize
+	s = 3 + 3 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Kind) + 2 + msgp.StringPrefixSize + len(z.Severity) + 2 + msgp.StringPrefixSize + len(z.Cause) + 2 + msgp.StringPrefixSize + len(z.Fix) + 2 + msgp.StringPrefixSize + len(z.Error) + 3 + msgp.StringPrefixSize + len(z.Page) + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Queue) + 2 + msgp.StringPrefixSize + len(z.Type) + 3 + msgp.StringPrefixSize + len(z.Schedule) + 2 + msgp.StringPrefixSize + len(z.Workflow) + 3 + msgp.StringPrefixSize + len(z.Step) + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.BoolSize + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.EndReason) + 2 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.Incident) + 3 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.Reason) + 3 + msgp.StringPrefixSize + len(z.Selector) + 3 + msgp.StringPrefixSize + len(z.PinnedVersion) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize
 	for za0001 := range z.OfflineAgents {
 		s += msgp.StringPrefixSize + len(z.OfflineAgents[za0001])
 	}

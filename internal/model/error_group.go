@@ -128,3 +128,12 @@ func ErrorGroupOf(typ, kind, pattern string) string {
 	sum := sha256.Sum256([]byte(typ + "\x00" + kind + "\x00" + pattern))
 	return hex.EncodeToString(sum[:6])
 }
+
+// ErrorGroupFor returns the group of an error of j. Jobs with different titles never share a group.
+func (j *Job) ErrorGroupFor(kind, pattern string) string {
+	work := j.Type
+	if title := j.Title(); title != j.Type {
+		work += " " + title
+	}
+	return ErrorGroupOf(work, kind, pattern)
+}

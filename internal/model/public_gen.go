@@ -108,6 +108,7 @@ func (r *AlertProblem) publicValue() job.AlertProblem {
 		Type:       r.Type,
 		Schedule:   r.Schedule,
 		Workflow:   r.Workflow,
+		Step:       r.Step,
 		Job:        r.Job,
 		Run:        r.Run,
 		Overflow:   r.Overflow,

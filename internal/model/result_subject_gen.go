@@ -7,11 +7,11 @@ import (
 )
 
 // MarshalMsg implements msgp.Marshaler
-func (z ResultSubject) MarshalMsg(b []byte) (o []byte, err error) {
+func (z *ResultSubject) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(3)
-	var zb0001Mask uint8 /* 3 bits */
+	zb0001Len := uint32(5)
+	var zb0001Mask uint8 /* 5 bits */
 	_ = zb0001Mask
 	if z.Queue == "" {
 		zb0001Len--
@@ -21,9 +21,17 @@ func (z ResultSubject) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.Workflow == "" {
+	if z.Schedule == "" {
 		zb0001Len--
 		zb0001Mask |= 0x4
+	}
+	if z.Workflow == "" {
+		zb0001Len--
+		zb0001Mask |= 0x8
+	}
+	if z.Step == "" {
+		zb0001Len--
+		zb0001Mask |= 0x10
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -41,9 +49,19 @@ func (z ResultSubject) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendString(o, z.Type)
 		}
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "sn"
+			o = append(o, 0xa2, 0x73, 0x6e)
+			o = msgp.AppendString(o, z.Schedule)
+		}
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "w"
 			o = append(o, 0xa1, 0x77)
 			o = msgp.AppendString(o, z.Workflow)
+		}
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "s"
+			o = append(o, 0xa1, 0x73)
+			o = msgp.AppendString(o, z.Step)
 		}
 	}
 	return
@@ -79,10 +97,22 @@ func (z *ResultSubject) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Type")
 				return
 			}
+		case "sn":
+			z.Schedule, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Schedule")
+				return
+			}
 		case "w":
 			z.Workflow, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Workflow")
+				return
+			}
+		case "s":
+			z.Step, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Step")
 				return
 			}
 		default:
@@ -98,7 +128,7 @@ func (z *ResultSubject) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z ResultSubject) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.Queue) + 2 + msgp.StringPrefixSize + len(z.Type) + 2 + msgp.StringPrefixSize + len(z.Workflow)
+func (z *ResultSubject) Msgsize() (s int) {
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Queue) + 2 + msgp.StringPrefixSize + len(z.Type) + 3 + msgp.StringPrefixSize + len(z.Schedule) + 2 + msgp.StringPrefixSize + len(z.Workflow) + 2 + msgp.StringPrefixSize + len(z.Step)
 	return
 }

@@ -106,6 +106,7 @@ func SystemLimits() []job.SystemLimit {
 		count("channel_recipients", job.MaxChannelRecipients, "The maximum number of recipients of an email channel."),
 		count("alerts", job.MaxAlertsPerNamespace, "The maximum number of alerts in a namespace."),
 		count("alert_event_types", job.MaxAlertEventTypes, "The maximum number of built-in event types, and of custom event types, in an alert."),
+		count("alert_subjects", job.MaxAlertSubjects, "The number of problems of schedules and workflows that an alert reports by name, in addition to alert_problems."),
 		count("alert_problems", job.MaxAlertProblems, "The number of problems that an alert reports individually. It summarizes the others."),
 		count("alert_deliveries", job.MaxAlertDeliveries, "The number of deliveries kept for each alert."),
 		count("audit_entries", job.MaxAuditEntries, "The number of entries kept in the audit log."),

@@ -89,18 +89,10 @@ func anyMatches(agents []*model.Agent, requires string, work *budget.Budget) boo
 	}) && work.Err() == nil
 }
 
-// failureStats returns the statistics of p's workflow, or else of its queue and job type.
-func (r *recoveryCheck) failureStats(p *model.AlertProblem) *failures.Stats {
-	subject := model.ResultSubject{Queue: p.Queue, Type: p.Type}
-	if p.Workflow != "" {
-		subject = model.ResultSubject{Workflow: p.Workflow}
-	}
-	return failures.Of(r.machine, model.StoredNamespace(p.Namespace), subject)
-}
-
 // failuresEndReason handles the conditions about jobs and runs that failed.
 func (r *recoveryCheck) failuresEndReason(p *model.AlertProblem) string {
-	s := r.failureStats(p)
+	subject := model.ResultSubject{Queue: p.Queue, Type: p.Type, Schedule: p.Schedule, Workflow: p.Workflow, Step: p.Step}
+	s := failures.Of(r.machine, model.StoredNamespace(p.Namespace), subject)
 	if s.AcceptedSince(p.Since) {
 		return "the failure rate has lasted a day, and now counts as usual"
 	}

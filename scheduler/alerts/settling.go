@@ -6,10 +6,17 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/scheduler/health"
 )
 
 // restartGraces is how long a deployment may leave jobs without agents, in multiples of health_grace.
 const restartGraces = 5
+
+// A frequent schedule is reported as soon as most of its last settlingResults results are failures.
+const settlingResults = 5
+
+// flappingWindow is how long a failure counts toward flapping.
+const flappingWindow = 30 * job.Minute
 
 // mayPass reports whether a problem is likely to end by itself. An alert waits for such a problem to
 // persist, unless it names the kind or the schedule.
@@ -25,23 +32,39 @@ func (r *recoveryCheck) mayPass(ctx context.Context, k *tracker, p *model.AlertP
 		return r.lateTickMayPass(ctx, p)
 	case api.ConditionScheduleFailing:
 		s := r.schedule(p)
-		return s != nil && p.Job+p.Run != 0 && isIsolatedFailure(s, func() bool { return r.failureStats(p).LatestErrorIsKnown() })
+		isRecentResult := p.Job+p.Run != 0 && r.now.Sub(p.Since) < health.SettlingTime
+		return s != nil && isRecentResult && isIsolatedFailure(s)
 	}
 	return false
 }
 
 // isIsolatedFailure reports whether a frequent schedule has failed so few times that its next tick should decide.
-func isIsolatedFailure(s *model.Schedule, hasKnownError func() bool) bool {
+func isIsolatedFailure(s *model.Schedule) bool {
 	o := s.OutcomesOrZero()
 	if !s.Active() || o.LastSuccess == nil || len(o.Recent) == 0 {
 		return false
 	}
-	switch interval := s.Next.Sub(o.Recent[0].PlannedAt); {
-	case !o.Recent[0].Succeeded() && !o.Recent[0].Failed():
-		return false
-	case interval <= 2*job.Minute:
-		return o.ConsecutiveFailures < 3
-	default:
-		return interval <= job.Hour && o.ConsecutiveFailures < 2 && hasKnownError()
+	failed := 0
+	for _, result := range o.Recent[:min(len(o.Recent), settlingResults)] {
+		if !result.Succeeded() {
+			failed++
+		}
 	}
+	return failed <= settlingResults/2 && s.Next.Sub(o.Recent[0].PlannedAt) <= health.SettlingTime
+}
+
+// isFlapping reports whether p's schedule has recovered more than once lately. Its problem then stays open,
+// instead of causing two messages for every failure.
+func (r *recoveryCheck) isFlapping(p *model.AlertProblem) bool {
+	s := r.schedule(p)
+	if s == nil || p.Kind != api.ConditionScheduleFailing {
+		return false
+	}
+	recent, recoveries := s.OutcomesOrZero().Recent, 0
+	for i := 1; i < len(recent) && r.now.Sub(recent[i].FinishedAt) < flappingWindow; i++ {
+		if next := recent[i-1]; recent[i].Failed() && next.Succeeded() && !next.Manual {
+			recoveries++
+		}
+	}
+	return recoveries > 1
 }

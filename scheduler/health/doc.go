@@ -16,6 +16,8 @@
 //   - node.go: disk space, backups and certificates
 //   - namespace.go: the list of checks for each namespace; offline agents
 //   - failures.go: failing attempts and runs, dead letters and expired jobs
+//   - subjects.go: the failing jobs of one schedule or workflow step
+//   - incident_jobs.go: the links and filters that select the jobs of one incident
 //   - circuits.go: job types whose circuit is open
 //   - pending.go: pending jobs that are paused, have no agent or have waited too long
 //   - fleet.go: finds the agents that can take a job

@@ -3,6 +3,7 @@ package health
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -19,17 +20,27 @@ func (c *Checker) checkFailures(ctx context.Context, n *namespace) error {
 	for _, row := range c.cfg.Machine.JobCountsByQueueAndType(n.storedName) {
 		counts[[2]string{row.Queue, row.Type}] = row
 	}
+	lastResults := map[[2]string]job.Time{}
 	for _, s := range failures.InNamespace(c.cfg.Machine, n.storedName) {
 		key := [2]string{s.Queue, s.Type}
-		if done := record.SlidingWindowCounts(counts[key].RecentCompleted); done.LastMinute(s.UpdatedAt.Add(-20*job.Second)) > 0 {
-			n.idleSince[key] = s.UpdatedAt
-		}
-		if jobs := counts[key].CountsByState; s.Workflow == "" {
+		lastResults[key] = max(lastResults[key], s.UpdatedAt)
+		switch jobs := counts[key].CountsByState; {
+		case s.Workflow != "" && c.cfg.Machine.Workflow(model.KeyOf(n.storedName, s.Workflow)) == nil:
+		case s.Step != "":
+			c.checkStep(ctx, n, s)
+		case s.Schedule != "":
+			c.checkScheduleRetries(ctx, n, s) // checkSchedules reports final results
+		case s.Workflow != "":
+			c.checkRuns(ctx, n, s)
+		default:
 			n.checkFailureRate(s, jobs)
 			c.checkDeadLetters(ctx, n, s, jobs)
 			n.checkExpiredJobs(s, jobs)
-		} else if c.cfg.Machine.Workflow(model.KeyOf(n.storedName, s.Workflow)) != nil {
-			n.checkRuns(s)
+		}
+	}
+	for key, at := range lastResults {
+		if done := record.SlidingWindowCounts(counts[key].RecentCompleted); done.LastMinute(at.Add(-20*job.Second)) > 0 {
+			n.idleSince[key] = at
 		}
 	}
 	return ctx.Err()
@@ -44,7 +55,7 @@ func (n *namespace) incident(kind string, s *failures.Stats, episodes ...*failur
 		}
 		if first == nil {
 			first = e
-			c = api.Condition{Kind: kind, Severity: api.SeverityWarning, Queue: s.Queue, Type: s.Type, Workflow: s.Workflow, Count: e.Failed, Since: e.Since}
+			c = api.Condition{Kind: kind, Severity: api.SeverityWarning, Queue: s.Queue, Type: s.Type, Schedule: s.Schedule, Workflow: s.Workflow, Step: s.Step, Count: e.Failed, Since: e.Since}
 		} else if e != &s.NewError || e.RaisedAt < first.Since {
 			continue // only an error that appeared during the incident replaces the prevailing one
 		}
@@ -93,8 +104,10 @@ func (n *namespace) checkFailureRate(s *failures.Stats, jobs [10]int64) {
 		return
 	}
 	c.Cause = fmt.Sprintf("Attempts failed for %s of type %s in queue %s%s", textutil.FormatCount(e.Failed, "job"), s.Type, s.Queue, endCause(&c))
-	setFix(&c, "See an example with %s, and fix the cause. To keep jobs from using up their attempts, run %s.",
-		n.command(job.ActionShowJob.On(c.Job)), n.command(job.ActionPauseType.On(s.Type)))
+	setFix(&c, "See an example with %s, and fix the cause.", n.command(job.ActionShowJob.On(c.Job)))
+	if !job.IsGenericType(s.Type) { // a pause would stop unrelated work
+		setFix(&c, "%s To keep jobs from using up their attempts, run %s.", fixOf(&c), n.command(job.ActionPauseType.On(s.Type)))
+	}
 	if e.Example.Final || countUnfinished(jobs) == 0 && jobs[job.Failed]+jobs[job.TimedOut] > 0 {
 		c.Reason = api.HealthReasonAttemptsExhausted
 	}
@@ -117,9 +130,15 @@ func (c *Checker) checkDeadLetters(ctx context.Context, n *namespace, s *failure
 		found.CountIsLowerBound = true
 		found.Cause = fmt.Sprintf("%s of type %s in queue %s had a new kind of error, and at least %d failed permanently.", textutil.FormatCount(e.Failed, "job"), s.Type, s.Queue, dead)
 	}
+	// An outage can have several errors. But only the group separates generic jobs from those of schedules.
+	terms := []string{"type=" + s.Type}
+	if found.ErrorGroup != "" && (job.IsGenericType(s.Type) || e == &s.NewError || s.CountErrorsSince(e.Since) <= 1) {
+		terms = append(terms, "error_group="+found.ErrorGroup)
+	}
+	found.Page = deadLetterPage(&found, strings.Join(terms, " "))
 	list := job.ActionListDeadLetters.Action().With("type", s.Type).With("queue", s.Queue)
 	setFix(&found, "See the errors with %s. After you fix the cause, run %s. %s.",
-		n.command(list), n.command(retryAction(&found, "type="+s.Type)), c.ownedJobAdvice(ctx, n, found.Job))
+		n.command(list), n.command(retryAction(&found, terms...)), c.ownedJobAdvice(ctx, n, found.Job))
 	n.add(found)
 }
 
@@ -149,20 +168,20 @@ func (n *namespace) addUsual(kind string, s *failures.Stats, m *failures.Meter, 
 	n.add(c)
 }
 
-func (n *namespace) checkRuns(s *failures.Stats) {
-	c, e := n.incident(api.ConditionRunsFailing, s, &s.Meters[failures.FailedRuns].Episode, &s.NewError)
+func (c *Checker) checkRuns(ctx context.Context, n *namespace, s *failures.Stats) {
+	found, e := n.incident(api.ConditionRunsFailing, s, &s.Meters[failures.FailedRuns].Episode, &s.NewError)
 	if e == nil {
 		return
 	}
 	// The example is a run, and only jobs can be listed by error group.
-	c.Run = c.Job
-	c.Job = 0
-	c.ErrorGroup = ""
-	c.Cause = fmt.Sprintf("%s of workflow %s failed%s", textutil.FormatCount(e.Failed, "run"), s.Workflow, endCause(&c))
+	found.Run = found.Job
+	found.Job = 0
+	found.ErrorGroup = ""
+	found.Cause = fmt.Sprintf("%s of workflow %s failed%s", textutil.FormatCount(e.Failed, "run"), s.Workflow, endCause(&found))
 	if model.IsGeneratedWorkflow(s.Workflow) {
-		c.Cause = textutil.FormatCount(e.Failed, "rollout") + " failed."
+		found.Cause = textutil.FormatCount(e.Failed, "rollout") + " failed."
 	}
-	setFix(&c, "See an example with %s. After you fix the cause, retry each run, as in %s.",
-		n.command(job.ActionShowRun.On(c.Run)), n.command(job.ActionRetryRun.On(c.Run)))
-	n.add(c)
+	setFix(&found, "See an example with %s. After you fix the cause, retry each run, as in %s.",
+		n.command(job.ActionShowRun.On(found.Run)), n.command(job.ActionRetryRun.On(found.Run)))
+	n.add(c.withFailedStep(ctx, found))
 }

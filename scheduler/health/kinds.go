@@ -22,9 +22,9 @@ func MaxSeverity(kind string) string {
 
 var subjectsByKind = map[string][]string{
 	api.ConditionCircuitOpen: {"type"},
-	api.ConditionNoAgent:     {"queue", "type"}, api.ConditionBacklogOld: {"queue", "type"}, api.ConditionDeadLetters: {"queue", "type"}, api.ConditionJobsExpired: {"queue", "type"},
+	api.ConditionNoAgent:     {"queue", "type"}, api.ConditionBacklogOld: {"queue", "type"}, api.ConditionDeadLetters: {"queue", "type", "workflow"}, api.ConditionJobsExpired: {"queue", "type"},
 	api.ConditionVersionGone: {"queue", "type"}, api.ConditionQueuePaused: {"queue"}, api.ConditionTypePaused: {"type"}, api.ConditionApprovalsPending: {"workflow"},
-	api.ConditionFailureRate: {"queue", "type"}, api.ConditionRunsFailing: {"workflow"},
+	api.ConditionFailureRate: {"queue", "type", "workflow"}, api.ConditionRunsFailing: {"workflow"},
 	api.ConditionScheduleFailing: allSubjects, api.ConditionScheduleMissed: allSubjects, api.ConditionScheduleOverrunning: allSubjects,
 	api.ConditionScheduleHung: allSubjects, api.ConditionScheduleBlocked: allSubjects, api.ConditionJobsHung: {"queue", "type"},
 }

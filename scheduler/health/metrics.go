@@ -10,7 +10,7 @@ import (
 
 var (
 	conditionsDesc = prometheus.NewDesc("orrery_health_conditions", "Current health conditions. The namespace is empty for conditions of the cluster or a node. "+
-		"Except for quorum_lost, a series exists only while it has conditions.", []string{"kind", "severity", "namespace"}, nil)
+		"Except for quorum_lost, a series exists only while it has conditions.", []string{"kind", "severity", "namespace", "schedule", "workflow"}, nil)
 	uncheckedDesc = prometheus.NewDesc("orrery_health_unchecked", "1 if this node could not completely check a kind of condition, and 0 otherwise.", []string{"kind"}, nil)
 )
 
@@ -23,9 +23,9 @@ func (c *Checker) Describe(out chan<- *prometheus.Desc) {
 // Collect implements prometheus.Collector.
 func (c *Checker) Collect(out chan<- prometheus.Metric) {
 	report := c.Check(context.Background())
-	counts := map[[3]string]float64{{api.ConditionQuorumLost, api.SeverityCritical, ""}: 0}
+	counts := map[[5]string]float64{{api.ConditionQuorumLost, api.SeverityCritical}: 0}
 	for _, condition := range report.Conditions {
-		counts[[3]string{condition.Kind, condition.Severity, condition.Namespace}]++
+		counts[[5]string{condition.Kind, condition.Severity, condition.Namespace, condition.Schedule, displayName(condition.Workflow)}]++
 	}
 	for labels, n := range counts {
 		out <- prometheus.MustNewConstMetric(conditionsDesc, prometheus.GaugeValue, n, labels[:]...)

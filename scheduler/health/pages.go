@@ -11,6 +11,10 @@ import (
 
 // Page returns the dashboard page on which an operator can act on a condition.
 func Page(c *api.Condition) string {
+	hasNoFilter := c.Step != "" || c.Kind == api.ConditionFailureRate && job.IsGenericType(c.Type)
+	if hasNoFilter && c.Job != 0 { // a list would include unrelated jobs of the same type
+		return itemPage(c, "jobs", c.Job.String())
+	}
 	jobs := term("type", c.Type) + term("queue", c.Queue)
 	switch c.Kind {
 	case api.ConditionNoAgent, api.ConditionBacklogOld:
@@ -18,16 +22,16 @@ func Page(c *api.Condition) string {
 	case api.ConditionVersionGone:
 		return listPage(c, "jobs", "state=scheduled,pending"+jobs+term("pinned_version", c.PinnedVersion))
 	case api.ConditionJobsExpired:
-		return listPage(c, "jobs", "state=expired"+jobs)
+		return listPage(c, "jobs", "state=expired"+jobs+term("finished_after", c.Since.String()))
 	case api.ConditionFailureRate:
 		if c.Reason == api.HealthReasonAttemptsExhausted {
-			return listPage(c, "dead-letters", jobs)
+			return deadLetterPage(c, term("type", c.Type))
 		}
-		return listPage(c, "jobs", "retrying=true"+jobs)
+		return incidentPage(c, "jobs", "retrying=true"+jobs)
 	case api.ConditionDeadLetters:
-		return listPage(c, "dead-letters", jobs+term("error_group", c.ErrorGroup))
+		return deadLetterPage(c, term("type", c.Type)+term("error_group", c.ErrorGroup))
 	case api.ConditionRunsFailing:
-		return listPage(c, "runs", "state=failed,timed_out"+term("workflow", c.Workflow))
+		return incidentPage(c, "runs", "state=failed,timed_out"+term("workflow", c.Workflow))
 	case api.ConditionApprovalsPending:
 		if c.Run == 0 {
 			return listPage(c, "runs", "state=running")
@@ -40,7 +44,7 @@ func Page(c *api.Condition) string {
 	case api.ConditionScheduleFailing, api.ConditionScheduleMissed, api.ConditionScheduleOverrunning:
 		return itemPage(c, "schedules", c.Schedule)
 	case api.ConditionScheduleHung, api.ConditionScheduleBlocked:
-		return openWorkPage(c)
+		return scheduleWorkPage(c)
 	case api.ConditionJobsHung:
 		return listPage(c, "jobs", "state=running"+jobs)
 	case api.ConditionClusterPaused, api.ConditionDispatchHeld:
@@ -53,8 +57,8 @@ func Page(c *api.Condition) string {
 	return "/#/cluster"
 }
 
-// openWorkPage returns the page of a schedule's hung or blocked job or run, which explains its state.
-func openWorkPage(c *api.Condition) string {
+// scheduleWorkPage returns the page of a schedule's job or run, which shows its output whatever has run since.
+func scheduleWorkPage(c *api.Condition) string {
 	switch {
 	case c.Schedule != "" && c.Run != 0:
 		return itemPage(c, "runs", c.Run.String())

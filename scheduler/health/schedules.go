@@ -37,7 +37,7 @@ func (c *Checker) checkSchedules(ctx context.Context, n *namespace) error {
 		switch {
 		case late.Kind == api.ConditionScheduleFailing:
 		case IsFailing(s, n.now, n.settings.HealthWindow):
-			add(scheduleFailing(s))
+			add(c.withFailedStep(ctx, scheduleFailing(s)))
 		case s.Active() && s.Workflow != "" && c.cfg.Machine.Workflow(model.KeyOf(s.Namespace, s.Workflow)) == nil:
 			add(scheduleWithoutWorkflow(s))
 		case keepsBeingCancelled(s) && isReportable(s, o.Recent[0].FinishedAt, n.now, n.settings.HealthWindow):
@@ -138,6 +138,7 @@ func scheduleFailing(s *model.Schedule) api.Condition {
 	c.Since = o.FailingSince
 	c.Job = o.LastFailure.Job
 	c.Run = o.LastFailure.Run
+	c.Page = scheduleWorkPage(&c)
 	c.Cause = "Schedule " + s.Name + " failed"
 	if c.Count > 1 {
 		c.Cause += fmt.Sprintf(" %d times in a row", c.Count)

@@ -10,6 +10,9 @@ import (
 // maxCausesPerKind limits the conditions of one kind and severity that Summarize returns for a namespace.
 const maxCausesPerKind = 3
 
+// maxScheduleCauses replaces maxCausesPerKind for schedules, whose failures are more often unrelated.
+const maxScheduleCauses = 10
+
 // problem is a set of conditions that are reported as one.
 type problem struct {
 	// members have the same kind and namespace. The one with the most impact is first.
@@ -108,14 +111,27 @@ func subject(c *api.Condition, queue string) string {
 	if c.Kind == api.ConditionAgentsOffline {
 		return offlineAgents
 	}
+	if c.Step != "" {
+		return c.Schedule + " " + c.Workflow + "/" + c.Step
+	}
 	return queue + " " + c.Type + " " + c.Workflow
 }
 
 // limitCauses merges the smallest problems of each kind and severity, so that maxCausesPerKind remain.
 func limitCauses(all []*problem) (kept []*problem) {
-	for _, list := range groupBy(all, func(p *problem) string { return p.members[0].Kind + p.members[0].Severity }) {
+	class := func(p *problem) string {
+		first := p.members[0]
+		if first.Step != "" {
+			return first.ID // as in causeOf
+		}
+		return first.Kind + first.Severity
+	}
+	for _, list := range groupBy(all, class) {
 		slices.SortStableFunc(list, func(a, b *problem) int { return cmp.Compare(total(b.members), total(a.members)) })
 		n := min(len(list), maxCausesPerKind)
+		if list[0].members[0].Schedule != "" {
+			n = min(len(list), maxScheduleCauses)
+		}
 		last := list[n-1]
 		for _, p := range list[n:] {
 			last.members = append(last.members, p.members...)

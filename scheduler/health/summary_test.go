@@ -52,7 +52,7 @@ func TestSummarize(t *testing.T) {
 		},
 		"same ending": {lists{each(2, "dead_letters", "t@", 1, "no such @: 7")}, []string{"dead_letters 0", "dead_letters 0"}},
 		"offline":     {lists{each(1, "agents_offline", "", 9, ""), each(2, "no_agent", "t@", 1, api.HealthReasonAgentsOffline)}, []string{"no_agent 3"}},
-		"schedules":   {lists{each(40, "schedule_failing", "s@", 1, "boom"), each(40, "dead_letters", "s@", 1, "boom")}, []string{`80 40 schedules.*/#/schedules\?`}},
+		"schedules":   {lists{each(40, "schedule_failing", "s@", 1, "boom")}, []string{`40 40 schedules \((s\w\w, ){39}sbn\).*/#/schedules\?`}},
 		"breaker": {
 			lists{each(1, "dead_letters", "t", 7, "x"), each(1, "failure_rate", "t", 90, "x"), each(1, "circuit_open", "t", 1, "")},
 			[]string{"circuit_open 3 .*7 jobs failed permanently.*/#/types/t"},

@@ -60,12 +60,15 @@ func (p *problem) summary() api.Condition {
 	if expired := effects[api.ConditionJobsExpired]; expired != nil {
 		s.Cause += " " + formatTotal(expired) + " expired."
 	}
-	if dead := effects[api.ConditionDeadLetters]; dead != nil && s.Kind != api.ConditionScheduleFailing {
+	if dead := effects[api.ConditionDeadLetters]; dead != nil {
 		s.Cause += " " + formatTotal(dead) + " failed permanently."
 		if !p.advisesRetry() {
 			rootError := errorPattern(dead[0].Error)
 			deadLetters := (&problem{members: dead, rootError: rootError, mixed: p.mixed}).mergeMembers()
 			setFix(&s, "%s %s", fixOf(&s), fixOf(&deadLetters))
+			if s.Kind == api.ConditionFailureRate {
+				s.Page = deadLetters.Page // the list of retrying jobs will soon be empty
+			}
 		}
 	}
 	return s
@@ -170,10 +173,11 @@ func (p *problem) adviseRetry(s *api.Condition, types []string) {
 		filter = term("text", phrase)
 	}
 	retry := retryAction(s, selector).In(s.Namespace).AsCommand()
-	if p.mixed || selector == "" || s.Severity == api.SeverityInfo {
+	isBroad := p.mixed || selector == "" || slices.ContainsFunc(types, job.IsGenericType)
+	if isBroad || s.Severity == api.SeverityInfo {
 		retry = job.Advice{Text: Command(s.Namespace, "dead retry --error-group GROUP")} // no filter selects the jobs of one cause
 	}
-	s.Page = listPage(s, "dead-letters", filter+term("queue", s.Queue))
+	s.Page = deadLetterPage(s, filter)
 	setFix(s, "See the errors with %s. After you fix the cause, run %s. For jobs of workflow steps, retry their runs.",
 		list.In(s.Namespace).AsCommand(), retry)
 }
@@ -182,14 +186,18 @@ func formatTotal(list []*api.Condition) string {
 	return formatJobCount(total(list), slices.ContainsFunc(list, func(c *api.Condition) bool { return c.CountIsLowerBound }))
 }
 
-// formatNames returns a phrase such as "type a" or "9 types (a, b, c, ...)".
+// formatNames returns a phrase such as "type a" or "9 types (a, b, c, ...)". Schedules and workflows are
+// listed in full, because each may have a different owner.
 func formatNames(noun string, names []string) string {
 	if len(names) == 1 {
 		return noun + " " + names[0]
 	}
-	shown := names
-	if len(names) > 3 {
-		shown = append(names[:3:3], "...")
+	shown, limit := names, 3
+	if noun == "schedule" || noun == "workflow" {
+		limit = job.MaxAlertSubjects
+	}
+	if len(names) > limit {
+		shown = append(names[:limit:limit], "...")
 	}
 	return textutil.FormatCount(len(names), noun) + " (" + strings.Join(shown, ", ") + ")"
 }
@@ -204,13 +212,4 @@ func distinct(names []string) (list []string) {
 		}
 	}
 	return list
-}
-
-// retryAction returns the action that retries the matching dead letters of an incident, but no older ones.
-func retryAction(c *api.Condition, filter string) job.Action {
-	if c.Queue != "" {
-		filter += "&queue=" + c.Queue
-	}
-	filter += "&finished_after=" + min(c.Since, cmp.Or(c.NewErrorAt, c.Since)).String()
-	return job.ActionRetryDeadLetters.Action().With("filter", filter)
 }

@@ -26,6 +26,9 @@ type causeKey struct {
 
 func causeOf(c *api.Condition, errs errorIndex) causeKey {
 	key := causeKey{kind: c.Kind, informational: c.Severity == api.SeverityInfo}
+	if c.Step != "" {
+		key.id = c.ID // a summary would name only the job type
+	}
 	switch c.Kind {
 	case api.ConditionNoAgent, api.ConditionVersionGone, api.ConditionBacklogOld, api.ConditionJobsExpired:
 		key.reason = c.Reason
@@ -59,8 +62,6 @@ func accountsFor(cause, effect *api.Condition) bool {
 		return is(api.ConditionFailureRate, api.ConditionDeadLetters, api.ConditionBacklogOld, api.ConditionJobsExpired)
 	case api.ConditionNoAgent, api.ConditionVersionGone: // a few stuck jobs do not explain a large backlog
 		return is(api.ConditionJobsExpired) || is(api.ConditionBacklogOld) && cause.Count >= effect.Count/2
-	case api.ConditionScheduleFailing:
-		return is(api.ConditionDeadLetters, api.ConditionRunsFailing) && cause.Count >= effect.Count
 	}
 	return false
 }
@@ -76,7 +77,7 @@ var (
 // SameOutage reports whether two conditions are symptoms of one outage.
 func SameOutage(a, b *api.Condition) bool {
 	both := func(kinds []string) bool { return slices.Contains(kinds, a.Kind) && slices.Contains(kinds, b.Kind) }
-	sameSubject := a.Kind != b.Kind && [3]string{a.Queue, a.Type, a.Workflow} == [3]string{b.Queue, b.Type, b.Workflow}
+	sameSubject := a.Kind != b.Kind && SameSubject(a, b)
 	concurrent := max(a.Since.Sub(b.Since), b.Since.Sub(a.Since)) < maxSpread
 	switch {
 	case a.Namespace != b.Namespace, a.Severity == api.SeverityInfo, b.Severity == api.SeverityInfo:
@@ -89,6 +90,17 @@ func SameOutage(a, b *api.Condition) bool {
 		return sameSubject || concurrent && SameError(a.Error, b.Error)
 	}
 	return false
+}
+
+// SameSubject reports whether two conditions are about the same work. A workflow includes its steps.
+func SameSubject(a, b *api.Condition) bool {
+	switch {
+	case a.Schedule != b.Schedule, a.Workflow != b.Workflow:
+		return false
+	case a.Workflow != "":
+		return a.Step == b.Step || a.Step == "" || b.Step == ""
+	}
+	return a.Queue == b.Queue && a.Type == b.Type
 }
 
 // CircuitExplains reports whether c is an open circuit and p is its cause or its effect, in any queue.

@@ -49,10 +49,10 @@ func (t *ErrorGroupTable) count(g *record.DeadLetterGroup, sign int) {
 
 // AssignGroupToJob sets the ErrorGroup of a dead letter. Call it before storing the job.
 //
-// A group is normally identified by job type, error kind and the given error message pattern. Two
+// A group is normally identified by job type, title, error kind and the given error message pattern. Two
 // limits restrict the creation of new groups:
 //   - Once there are half of MaxErrorGroups, a new group is identified only by
-//     job type and error kind.
+//     job type, title and error kind.
 //   - Once the limit is reached, no more are created. A job that fits no existing group is left
 //     without one.
 func (t *ErrorGroupTable) AssignGroupToJob(j *model.Job, pattern string) {
@@ -63,7 +63,7 @@ func (t *ErrorGroupTable) AssignGroupToJob(j *model.Job, pattern string) {
 	for _, group := range []struct {
 		id    string
 		limit int
-	}{{model.ErrorGroupOf(j.Type, kind, pattern), MaxErrorGroups / 2}, {model.ErrorGroupOf(j.Type, kind, ""), MaxErrorGroups}} {
+	}{{j.ErrorGroupFor(kind, pattern), MaxErrorGroups / 2}, {j.ErrorGroupFor(kind, ""), MaxErrorGroups}} {
 		row, _ := t.Peek(record.ErrorGroupKey(j.QueueKey(), group.id))
 		if row != nil && row.Count > 0 || t.GroupCount < group.limit {
 			j.ErrorGroup = group.id
@@ -96,7 +96,7 @@ func (t *ErrorGroupTable) UpdateForJobChange(old, next *model.Job, now job.Time)
 		return
 	}
 	key := record.ErrorGroupKey(next.QueueKey(), next.ErrorGroup)
-	g := &record.DeadLetterGroup{Namespace: next.Namespace, Queue: next.Queue, ID: next.ErrorGroup, Type: next.Type, FirstFailedAt: now}
+	g := &record.DeadLetterGroup{Namespace: next.Namespace, Queue: next.Queue, ID: next.ErrorGroup, Type: next.Type, Title: next.Title(), FirstFailedAt: now}
 	if row, _ := t.Peek(key); row != nil {
 		g = new(*row)
 	}

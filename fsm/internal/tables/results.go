@@ -10,7 +10,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// maxResultLogs is the number of rows at which the least recently updated half is deleted.
+// maxResultLogs is the number of rows at which the least recently updated ones are deleted.
 const maxResultLogs = 5000
 
 type resultLogKey struct {
@@ -18,7 +18,7 @@ type resultLogKey struct {
 	model.ResultSubject
 }
 
-// ResultLogTable holds the recent results of job types and workflows. It may be changed only while
+// ResultLogTable holds the recent results of each subject. It may be changed only while
 // applying a log entry. Reads are safe for concurrent use.
 type ResultLogTable struct {
 	*counters[resultLogKey, record.ResultLog]
@@ -38,7 +38,7 @@ func (s *Set) addResultLogTable() {
 	t.counters = addCounters(s, storage[resultLogKey, record.ResultLog]{
 		Spec: Spec{"result_logs", "name", ""}, load: load,
 		key: func(k resultLogKey) []any {
-			return []any{string(model.KeyOf(k.namespace, k.Queue+" "+k.Type+" "+k.Workflow))}
+			return []any{string(model.KeyOf(k.namespace, k.Queue+" "+k.Type+" "+k.Schedule+" "+k.Workflow+" "+k.Step))}
 		},
 	}, func(resultLogKey, int) {})
 	s.ResultLogs = t
@@ -56,12 +56,7 @@ func (t *ResultLogTable) HasVersion(namespace string, subject model.ResultSubjec
 func (t *ResultLogTable) Update(namespace string, subject model.ResultSubject, change func(*record.ResultLog)) {
 	key := resultLogKey{namespace, subject}
 	if len(t.rows) >= maxResultLogs && t.rows[key] == nil {
-		times := make([]job.Time, 0, len(t.rows))
-		for _, row := range t.rows {
-			times = append(times, row.UpdatedAt)
-		}
-		slices.Sort(times)
-		t.remove(func(row *record.ResultLog) bool { return row.UpdatedAt <= times[len(times)/2] })
+		t.evict()
 	}
 	updateRow(t.counters, key, func(row *record.ResultLog) bool {
 		row.Namespace = namespace
@@ -69,6 +64,20 @@ func (t *ResultLogTable) Update(namespace string, subject model.ResultSubject, c
 		change(row)
 		return true
 	})
+}
+
+// evict deletes the older half of either the schedules' rows or the others, whichever are more. Many
+// schedules thus cannot displace the usual failure rates of job types.
+func (t *ResultLogTable) evict() {
+	isScheduled := func(row *record.ResultLog) bool { return row.Subject.Schedule != "" }
+	times := map[bool][]job.Time{}
+	for _, row := range t.rows {
+		times[isScheduled(row)] = append(times[isScheduled(row)], row.UpdatedAt)
+	}
+	scheduled := len(times[true]) > len(times[false])
+	slices.Sort(times[scheduled])
+	median := times[scheduled][len(times[scheduled])/2]
+	t.remove(func(row *record.ResultLog) bool { return isScheduled(row) == scheduled && row.UpdatedAt <= median })
 }
 
 func (t *ResultLogTable) remove(match func(*record.ResultLog) bool) {

@@ -95,6 +95,8 @@ var fieldDocs = map[string]string{
 
 	"job.AlertProblem.workflow": "The affected workflow.",
 
+	"job.AlertProblem.step": "The affected step of the workflow.",
+
 	"job.AlertProblem.job": "An example of an affected job.",
 
 	"job.AlertProblem.run": "An example of an affected run.",
@@ -1361,6 +1363,8 @@ var fieldDocs = map[string]string{
 
 	"api.DeadLetters.groups": "The matching jobs grouped by type and error, largest group first. At most 200 groups are listed.",
 
+	"api.DeadLetters.incident_ended_at": "Set if finished_after is the start of an incident that has ended. Pass it as finished_before to leave out later failures.",
+
 	"api.DeadLetters.trend_since": "The start of the first hour in each group's trend.",
 
 	"api.DeadLetters.omitted_groups": "The number of smaller groups that are not listed.",
@@ -1372,6 +1376,8 @@ var fieldDocs = map[string]string{
 	"api.DeadLetters.scanned": "The number of dead letters that were scanned because no index covers the whole filter.",
 
 	"api.DeadLetterGroup.error_group": "The group's identifier. Pass it as the error_group filter to select the group's jobs.",
+
+	"api.DeadLetterGroup.title": "The schedule or the \"workflow/step\" of jobs with a generic type such as exec, and otherwise the type.",
 
 	"api.DeadLetterGroup.message": "The error message of the newest job in the group.",
 
@@ -1524,6 +1530,8 @@ var fieldDocs = map[string]string{
 	"api.Condition.schedule": "The affected schedule.",
 
 	"api.Condition.workflow": "The affected workflow.",
+
+	"api.Condition.step": "The affected step of the workflow, for jobs of a generic type such as exec.",
 
 	"api.Condition.job": "An example of an affected job.",
 

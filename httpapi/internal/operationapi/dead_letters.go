@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/scheduler/health"
 )
 
 // DeadLetterResource returns the routes and documentation for the dead-letter queue.
@@ -96,6 +97,7 @@ func (h *Handler) listDeadLetters(x *rest.Exchange) (*api.DeadLetters, error) {
 		return nil, err
 	}
 	list := api.DeadLetters{Total: groups.Total, Owned: groups.Owned, TotalIsLowerBound: groups.TotalIsLowerBound, Groups: []api.DeadLetterGroup{}, Scanned: groups.ScannedJobCount}
+	list.IncidentEndedAt = health.IncidentEnd(h.Machine, &f)
 	shown := groups.Groups[:min(len(groups.Groups), maxDeadLetterGroups)]
 	list.OmittedGroupCount = len(groups.Groups) - len(shown)
 	hour := record.StartOfStep(h.Machine.Now(), job.Hour)
@@ -104,7 +106,7 @@ func (h *Handler) listDeadLetters(x *rest.Exchange) (*api.DeadLetters, error) {
 		trend := record.ShiftTrend(g.Trend[:], g.LastFailedAt, hour)
 		slices.Reverse(trend[:])
 		list.Groups = append(list.Groups, api.DeadLetterGroup{
-			ErrorGroup: g.ID, Type: g.Type, ErrorKind: g.ErrorKind, Message: g.NewestMessage, Count: g.Count, Oldest: g.FirstFailedAt, Newest: g.LastFailedAt,
+			ErrorGroup: g.ID, Type: g.Type, Title: g.Title, ErrorKind: g.ErrorKind, Message: g.NewestMessage, Count: g.Count, Oldest: g.FirstFailedAt, Newest: g.LastFailedAt,
 			Owned: g.Owned, Trend: trend[:],
 		})
 	}

@@ -98,4 +98,6 @@ func (s *Stats) add(c *record.ResultCount, now job.Time, settings *model.Setting
 		f.Class = FailedRuns
 	}
 	s.addFailure(f, now, settings)
+	s.recordIncident(&s.Meters[f.Class].Episode, now)
+	s.recordIncident(&s.NewError, now)
 }

@@ -70,6 +70,7 @@ type failure struct {
 func (s *Stats) addSuccess(now job.Time, settings *model.Settings) {
 	s.Results++
 	s.SucceededAt = now
+	s.FailingSince = 0
 	for class := range s.Meters {
 		m := &s.Meters[class]
 		m.closeIfOver(now, settings.HealthWindow)
@@ -83,6 +84,8 @@ func (s *Stats) addSuccess(now job.Time, settings *model.Settings) {
 
 // addFailure counts a failure.
 func (s *Stats) addFailure(f failure, now job.Time, settings *model.Settings) {
+	s.FailingSince = cmp.Or(s.FailingSince, now)
+	s.Latest = f.Example
 	if f.Class == FailedAttempts || f.Class == FailedRuns {
 		s.addError(f, now, settings.HealthWindow)
 		s.Results++
@@ -282,13 +285,14 @@ func (s *Stats) knownError(group string, now job.Time) *KnownError {
 	return &s.KnownErrors[len(s.KnownErrors)-1]
 }
 
-// LatestErrorIsKnown reports whether the latest error had occurred before.
-func (s *Stats) LatestErrorIsKnown() bool {
-	if len(s.KnownErrors) == 0 {
-		return false
+// CountErrorsSince returns the number of error groups that first occurred at or after t.
+func (s *Stats) CountErrorsSince(t job.Time) (n int) {
+	for i := range s.KnownErrors {
+		if s.KnownErrors[i].FirstAt >= t {
+			n++
+		}
 	}
-	latest := slices.MaxFunc(s.KnownErrors, func(a, b KnownError) int { return cmp.Compare(a.LastAt, b.LastAt) })
-	return latest.Count > 1
+	return n
 }
 
 // AcceptedSince reports whether an incident has become the usual rate after t.

@@ -10,8 +10,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// Stats compares the recent failures of a job type in one queue, or of a workflow, with its usual
-// failures. rules.go updates it.
+// Stats compares the recent failures of a subject with its usual failures. rules.go updates it.
 //
 // Other releases read its encoding, and skip unknown keys. If a field changes its type or unit, give it a new key.
 type Stats struct {
@@ -29,6 +28,18 @@ type Stats struct {
 	KnownErrors []KnownError `msg:"k,omitempty"`
 	// NewError counts the failures with the latest new kind of error.
 	NewError Episode `msg:"e"`
+	// FailingSince is the time of the first failure since the last success, or zero.
+	FailingSince job.Time `msg:"fs,omitempty"`
+	// Latest is the latest failure.
+	Latest Example `msg:"l"`
+	// Incidents lists the latest incidents of all classes, oldest first. Overlapping ones are joined.
+	Incidents []Period `msg:"i,omitempty"`
+}
+
+// Period is the time from an incident's first failure to its last.
+type Period struct {
+	Since  job.Time `msg:"s"`
+	LastAt job.Time `msg:"l"`
 }
 
 // Meter detects a rise in one class of failures with a cumulative sum (CUSUM). It counts results

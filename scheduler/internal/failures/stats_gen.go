@@ -595,11 +595,80 @@ func (z *Meter) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
+func (z Period) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// map header, size 2
+	// string "s"
+	o = append(o, 0x82, 0xa1, 0x73)
+	o = msgp.AppendInt64(o, int64(z.Since))
+	// string "l"
+	o = append(o, 0xa1, 0x6c)
+	o = msgp.AppendInt64(o, int64(z.LastAt))
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *Period) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "s":
+			{
+				var zb0002 int64
+				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Since")
+					return
+				}
+				z.Since = job.Time(zb0002)
+			}
+		case "l":
+			{
+				var zb0003 int64
+				zb0003, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "LastAt")
+					return
+				}
+				z.LastAt = job.Time(zb0003)
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z Period) Msgsize() (s int) {
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
 func (z *Stats) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(6)
-	var zb0001Mask uint8 /* 6 bits */
+	zb0001Len := uint32(9)
+	var zb0001Mask uint16 /* 9 bits */
 	_ = zb0001Mask
 	if z.Results == 0 {
 		zb0001Len--
@@ -616,6 +685,14 @@ func (z *Stats) MarshalMsg(b []byte) (o []byte, err error) {
 	if len(z.KnownErrors) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
+	}
+	if z.FailingSince == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x40
+	}
+	if len(z.Incidents) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x100
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -665,6 +742,32 @@ func (z *Stats) MarshalMsg(b []byte) (o []byte, err error) {
 		if err != nil {
 			err = msgp.WrapError(err, "NewError")
 			return
+		}
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "fs"
+			o = append(o, 0xa2, 0x66, 0x73)
+			o = msgp.AppendInt64(o, int64(z.FailingSince))
+		}
+		// string "l"
+		o = append(o, 0xa1, 0x6c)
+		o, err = z.Latest.MarshalMsg(o)
+		if err != nil {
+			err = msgp.WrapError(err, "Latest")
+			return
+		}
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
+			// string "i"
+			o = append(o, 0xa1, 0x69)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Incidents)))
+			for za0003 := range z.Incidents {
+				// map header, size 2
+				// string "s"
+				o = append(o, 0x82, 0xa1, 0x73)
+				o = msgp.AppendInt64(o, int64(z.Incidents[za0003].Since))
+				// string "l"
+				o = append(o, 0xa1, 0x6c)
+				o = msgp.AppendInt64(o, int64(z.Incidents[za0003].LastAt))
+			}
 		}
 	}
 	return
@@ -757,6 +860,78 @@ func (z *Stats) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "NewError")
 				return
 			}
+		case "fs":
+			{
+				var zb0006 int64
+				zb0006, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "FailingSince")
+					return
+				}
+				z.FailingSince = job.Time(zb0006)
+			}
+		case "l":
+			bts, err = z.Latest.UnmarshalMsg(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Latest")
+				return
+			}
+		case "i":
+			var zb0007 uint32
+			zb0007, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Incidents")
+				return
+			}
+			if cap(z.Incidents) >= int(zb0007) {
+				z.Incidents = (z.Incidents)[:zb0007]
+			} else {
+				z.Incidents = make([]Period, zb0007)
+			}
+			for za0003 := range z.Incidents {
+				var zb0008 uint32
+				zb0008, bts, err = msgp.ReadMapHeaderBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Incidents", za0003)
+					return
+				}
+				for zb0008 > 0 {
+					zb0008--
+					field, bts, err = msgp.ReadMapKeyZC(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "Incidents", za0003)
+						return
+					}
+					switch msgp.UnsafeString(field) {
+					case "s":
+						{
+							var zb0009 int64
+							zb0009, bts, err = msgp.ReadInt64Bytes(bts)
+							if err != nil {
+								err = msgp.WrapError(err, "Incidents", za0003, "Since")
+								return
+							}
+							z.Incidents[za0003].Since = job.Time(zb0009)
+						}
+					case "l":
+						{
+							var zb0010 int64
+							zb0010, bts, err = msgp.ReadInt64Bytes(bts)
+							if err != nil {
+								err = msgp.WrapError(err, "Incidents", za0003, "LastAt")
+								return
+							}
+							z.Incidents[za0003].LastAt = job.Time(zb0010)
+						}
+					default:
+						bts, err = msgp.Skip(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Incidents", za0003)
+							return
+						}
+					}
+				}
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -779,6 +954,6 @@ func (z *Stats) Msgsize() (s int) {
 	for za0002 := range z.KnownErrors {
 		s += z.KnownErrors[za0002].Msgsize()
 	}
-	s += 2 + z.NewError.Msgsize()
+	s += 2 + z.NewError.Msgsize() + 3 + msgp.Int64Size + 2 + z.Latest.Msgsize() + 2 + msgp.ArrayHeaderSize + (len(z.Incidents) * (5 + msgp.Int64Size + msgp.Int64Size))
 	return
 }

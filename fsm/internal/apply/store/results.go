@@ -40,16 +40,12 @@ func (a *resultRecorder) add(namespace string, subject model.ResultSubject, r re
 	})
 }
 
-func subjectOf(j *model.Job) model.ResultSubject {
-	return model.ResultSubject{Queue: j.Queue, Type: j.Type}
-}
-
 // addJobFailure counts r with j's error, whose message the leader normalized to pattern.
 func (a *resultRecorder) addJobFailure(j *model.Job, r record.Result, pattern string) {
 	err := cmp.Or(j.Error, &job.Failure{})
-	r.ErrorGroup = cmp.Or(j.ErrorGroup, model.ErrorGroupOf(j.Type, err.Kind, pattern))
+	r.ErrorGroup = cmp.Or(j.ErrorGroup, j.ErrorGroupFor(err.Kind, pattern))
 	r.Final = j.State.Terminal()
-	a.add(j.Namespace, subjectOf(j), r, j.ID, err.Summary())
+	a.add(j.Namespace, j.ResultSubject(), r, j.ID, err.Summary())
 }
 
 // wasRetriedManually reports whether j has failed attempts from before a manual retry.
@@ -93,9 +89,9 @@ func (a *resultRecorder) recordJob(old, j *model.Job) {
 	switch {
 	case old != nil && old.State == j.State:
 	case j.State == job.Completed:
-		a.add(j.Namespace, subjectOf(j), record.Result{Kind: record.ResultCompleted}, 0, "")
+		a.add(j.Namespace, j.ResultSubject(), record.Result{Kind: record.ResultCompleted}, 0, "")
 	case j.State == job.Expired:
-		a.add(j.Namespace, subjectOf(j), record.Result{Kind: record.ResultExpired}, j.ID, "")
+		a.add(j.Namespace, j.ResultSubject(), record.Result{Kind: record.ResultExpired}, j.ID, "")
 	case j.State.DeadLetter():
 		a.addJobFailure(j, record.Result{Kind: record.ResultDeadLetter, Retried: wasRetriedManually(j)}, "")
 	}
@@ -108,6 +104,9 @@ func (a *resultRecorder) RecordRun(old, r *model.Run) {
 		return
 	}
 	subject := model.ResultSubject{Workflow: r.Workflow}
+	if r.Cause.Kind == record.RunCauseSchedule {
+		subject.Schedule = r.Cause.Name
+	}
 	switch {
 	case r.LoopStep != "", r.State == job.RunCancelled, r.CompensationRequested, a.Catalog.InDeletedNamespace(r.Namespace, r.ID):
 	case r.State == job.RunCompleted:

@@ -70,7 +70,7 @@ export function HealthBanner() {
 
 /**
  * Returns the link to the page that shows a condition, or "" if it has none.
- * @param {Condition} c
+ * @param {{page?: string}} c
  */
 export const pageOf = (c) => c.page?.replace(/^[^#]*/, "") ?? "";
 
@@ -81,7 +81,7 @@ export function LinkedProblem() {
     const { path, query } = parseRoute(pageOf(c));
     // A failing schedule links to its own page or to that of a job or run, which already show the error.
     if (c.kind === "schedule_failing") return false;
-    return c.error && path === here.path && query["filter"] === here.query["filter"];
+    return c.error && !/^(jobs|runs)\//.test(path) && path === here.path && query["filter"] === here.query["filter"];
   });
   if (!found) return null;
   return html`<div class="card why bad">

@@ -1,6 +1,6 @@
-// The name under which a job is shown. It matches Job.Title in api/job/title.go.
+// The name under which a job is shown. It matches Job.Title in internal/model/job.go.
 
-const genericType = /^(exec|http|file\.(info|list|get|put|delete)|agent\.update|service\..*)$/;
+export const genericType = /^(exec|http|file\.(info|list|get|put|delete)|agent\.update|service\..*)$/;
 
 /** @param {{type: string, schedule?: string, workflow?: string, run_step?: {step: string}}} job */
 export function jobTitle({ type, schedule, workflow, run_step }) {

@@ -6,7 +6,7 @@ import { cliFlags, path, request } from "../lib/api.js";
 import { Card, DetailList, loaded, PageHeader, StateBadge } from "../lib/components.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { Time, formatNumber } from "../lib/format.js";
-import { withCode } from "../lib/health.js";
+import { pageOf, withCode } from "../lib/health.js";
 import { useResource } from "../lib/resource.js";
 import { link, navigate } from "../lib/router.js";
 import { pollInterval } from "./access-list.js";
@@ -23,6 +23,7 @@ function ProblemItem({ of: p }) {
     <span class="summary">${p.cause}</span>
     ${subjects.map(([kind, id]) => id && html`<a href=${link([kind + "s", id], {}, p.namespace)}>${kind} ${id}</a>`)}
     <small>${p.total && `${formatNumber(p.total)} in total, `}started <${Time} at=${p.since} ago /></small>
+    ${p.page && html`<a class="button" href=${pageOf(p)}>View</a>`}
     ${p.error && html`<div class="detail">${p.error}</div>`}
     ${p.fix && html`<div class="detail dim">${withCode(p.fix)}</div>`}
   </li>`;

@@ -1,13 +1,14 @@
 // The dead-letter queue page. It lists the jobs that have failed permanently, grouped by error. The
 // user can retry or delete these jobs.
 
-import { html, useMemo } from "../lib/ui.js";
+import { html, useEffect, useMemo } from "../lib/ui.js";
 import { Actions, performAction } from "../lib/action.js";
 import { cliFlags, get, queryString, request, send } from "../lib/api.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { StaleSearchNotice } from "../lib/auto-refresh.js";
 import { Filter } from "../lib/filter.js";
 import { toQuery, withTerm } from "../lib/filter-syntax.js";
+import { jobTitle } from "../lib/job-title.js";
 import { useList } from "../lib/list.js";
 import { useResource } from "../lib/resource.js";
 import { navigate, link, setQuery } from "../lib/router.js";
@@ -153,7 +154,11 @@ export default function DeadLetters({ query }) {
   const filter = useMemo(() => toQuery(text), [text]);
   const all = useResource("/v1/dead-letters", { query: { ...filter, limit: 1 }, watch: ["job"] });
   const total = all.data?.total ?? 0;
-  const setFilter = (/** @type {string} */ t) => setQuery({ filter: t, counted: undefined });
+  const setFilter = (/** @type {string} */ t) => setQuery({ filter: t, counted: undefined, incident: undefined });
+  const incidentEnd = query["incident"] && all.data?.incident_ended_at;
+  useEffect(() => {
+    if (incidentEnd) setFilter(withTerm(text, "finished_before", incidentEnd));
+  }, [incidentEnd]);
   const groups = useGroupLifetimes(all.data?.groups, filter);
   const list = useDeadLetters(filter);
   const owned = all.data?.owned ?? 0;
@@ -220,7 +225,7 @@ export default function DeadLetters({ query }) {
 const retryGroup = (group, filter) =>
   performAction({
     label: `Retry ${formatCount(group.count - (group.owned ?? 0), "job")}`,
-    confirm: `This retries the matching ${group.type} jobs that failed with an error like "${group.message ?? group.error_kind}".${skipNotice(group.owned)}`,
+    confirm: `This retries the matching ${group.title} jobs that failed with an error like "${group.message ?? group.error_kind}".${skipNotice(group.owned)}`,
     call: request("POST", "/v1/dead-letters/retry", {
       body: { filter: { ...filter, error_group: group.error_group } },
     }),
@@ -245,9 +250,8 @@ export function ErrorGroups({ title, groups, omitted, filter, onOpen }) {
     {
       title: "Type",
       width: "1.2fr",
-      wide: true,
-      sort: (g) => g.type,
-      cell: (g) => html`<a href=${link(["types", g.type])}>${g.type}</a>`,
+      sort: (g) => g.title,
+      cell: (g) => (g.title === g.type ? html`<a href=${link(["types", g.type])}>${g.type}</a>` : g.title),
     },
     {
       title: "Last 48 hours",
@@ -300,7 +304,7 @@ export function ErrorGroups({ title, groups, omitted, filter, onOpen }) {
       label: "Error groups",
       sortParam: "sort_errors",
       rows: groups,
-      rowKey: (g) => g.error_group ?? g.type + g.error_kind,
+      rowKey: (g) => g.error_group ?? g.title + g.error_kind,
       onOpen: (g) => onOpen(g.error_group ?? ""),
       columns,
     })}
@@ -331,7 +335,7 @@ function DeadLetterTable({ list }) {
         width: "5rem",
         cell: (j) => html`<a href=${link(["jobs", j.id])}>${j.id}</a>`,
       },
-      { title: "Type", width: "1fr", cell: (j) => j.type },
+      { title: "Type", width: "1fr", cell: jobTitle },
       { title: "Error", width: "3fr", wide: true, cell: (j) => errorSummary(j.error) },
       {
         title: "Failures",

@@ -1,18 +1,20 @@
 // Retries everything that an outage affected: retrying jobs together with dead letters, or failed runs.
 
-import { html } from "../lib/ui.js";
+import { html, useEffect } from "../lib/ui.js";
 import { hasPermission } from "../lib/access.js";
 import { get, path, request } from "../lib/api.js";
 import { confirmDialog } from "../lib/dialog.js";
 import { toQuery, withTerm } from "../lib/filter-syntax.js";
 import { formatCount, now, Time } from "../lib/format.js";
 import { currentReport } from "../lib/health.js";
+import { genericType } from "../lib/job-title.js";
 import { useResource } from "../lib/resource.js";
-import { link } from "../lib/router.js";
+import { currentRoute, link } from "../lib/router.js";
 import { toastError } from "../lib/toast.js";
 import { applyToEach, retry, retryMatching } from "./jobs-bulk.js";
 
 const failureKinds = ["failure_rate", "dead_letters", "runs_failing"];
+const outageTerms = ["type", "queue", "error_group", "retrying", "finished_after"];
 const minute = 60_000;
 const hour = 60 * minute;
 
@@ -22,6 +24,8 @@ const hour = 60 * minute;
  * @param {Record<string, string>} query
  */
 function outageStart({ type, workflow }) {
+  const linked = currentRoute.value.query["incident"];
+  if (linked) return linked;
   const failures = currentReport()?.conditions.filter((c) => c.since && failureKinds.includes(c.kind));
   const since = failures?.find((c) => c.type === type && c.workflow === workflow)?.since;
   return new Date(since ? Date.parse(since) - minute : (Math.floor(now.peek() / hour) - 24) * hour).toISOString();
@@ -36,7 +40,10 @@ export function outageFilters(filter) {
   const query = toQuery(filter);
   const dead = withTerm(withTerm(filter, "retrying", ""), "state", "failed,timed_out");
   if (query["retrying"]) return [filter, withTerm(dead, "finished_after", outageStart(query))];
-  return [withTerm(withTerm(filter, "error_group", ""), "retrying", "true"), dead];
+  // Jobs that share only a generic type are unrelated, so their filter is not widened.
+  const finalTerms = genericType.test(query["type"] ?? "") ? [] : ["error_group", "finished_after"];
+  const widened = finalTerms.reduce((text, name) => withTerm(text, name, ""), filter);
+  return [withTerm(widened, "retrying", "true"), dead];
 }
 
 /**
@@ -46,9 +53,17 @@ export function outageFilters(filter) {
 export function OtherFailures({ filter }) {
   const query = toQuery(filter);
   const filters = outageFilters(filter);
+  const incident = currentRoute.value.query["incident"];
+  const end = useResource(incident && query["retrying"] ? "/v1/dead-letters" : null, {
+    query: { ...toQuery(filters[1]), limit: 1 },
+  }).data?.incident_ended_at;
+  useEffect(() => {
+    // What is left of an incident that has ended is in the dead-letter queue.
+    if (end) location.replace(link("dead-letters", { filter: withTerm(filters[1], "finished_before", end) }));
+  }, [end]);
   const other = filters[query["retrying"] ? 1 : 0];
-  const indexed = Object.keys(query).every((name) => ["type", "queue", "error_group", "retrying"].includes(name));
-  const wanted = indexed && hasPermission("view") && !!currentReport();
+  const isOutage = Object.keys(query).every((name) => outageTerms.includes(name));
+  const wanted = isOutage && hasPermission("view") && !!currentReport();
   const { data } = useResource(wanted ? "/v1/jobs" : null, {
     query: { ...toQuery(other), brief: true, limit: 1 },
     watch: ["job"],

@@ -4,6 +4,7 @@ import { html } from "../lib/ui.js";
 import { Card, loaded } from "../lib/components.js";
 import { withTerm } from "../lib/filter-syntax.js";
 import { clusterNow, formatCompact, Time, errorSummary } from "../lib/format.js";
+import { jobTitle } from "../lib/job-title.js";
 import { useResource } from "../lib/resource.js";
 import { link } from "../lib/router.js";
 
@@ -15,27 +16,29 @@ const maxRows = 5;
 const maxRetryingRows = 3;
 
 /**
- * Groups a page of retrying jobs by type and error kind. Only dead letters have stored error groups.
+ * Groups a page of retrying jobs by title and error kind. Only dead letters have stored error groups.
  * @param {Api<"JobList">} page
  */
 function retryingRows({ jobs, previews, next_cursor }) {
-  /** @type {Map<string, {job: Api<"Job">, message: string | undefined, count: number}>} */
+  /** @type {Map<string, {job: Api<"Job">, filter: string, message: string | undefined, count: number}>} */
   const groups = new Map();
   for (const [i, job] of jobs.entries()) {
     const message = errorSummary(job.error) ?? previews?.[i]?.waiting; // only the preview has the error of a step
-    const filter = withTerm(`retrying=true type=${job.type}`, "error_kind", job.error?.kind ?? "");
-    const group = groups.get(filter) ?? { job, message, count: 0 };
+    const work = withTerm(`retrying=true type=${job.type}`, "schedule", job.run_step ? "" : (job.schedule ?? ""));
+    const filter = withTerm(work, "error_kind", job.error?.kind ?? "");
+    const key = `${jobTitle(job)} ${filter}`;
+    const group = groups.get(key) ?? { job, filter, message, count: 0 };
     group.count++;
-    groups.set(filter, group);
+    groups.set(key, group);
   }
   return [...groups]
     .sort(([, a], [, b]) => b.count - a.count)
     .slice(0, maxRetryingRows)
     .map(
-      ([filter, { job, message, count }]) =>
+      ([, { job, filter, message, count }]) =>
         html`<li>
           <a href=${link("jobs", { filter })} title=${message}>${message || "No error message"}</a>
-          <small>${job.type}</small>
+          <small>${jobTitle(job)}</small>
           <span class="state waiting">${count}${next_cursor && "+"} retrying</span>
         </li>`,
     );
@@ -46,7 +49,7 @@ function deadLetterRow(g) {
   const filter = withTerm(`type=${g.type}`, "error_group", g.error_group ?? "");
   return html`<li>
     <a href=${link("dead-letters", { filter })} title=${g.message}>${g.message || g.error_kind}</a>
-    <small>${g.type} · <${Time} at=${g.newest} ago /></small>
+    <small>${g.title} · <${Time} at=${g.newest} ago /></small>
     <span class="state bad">${formatCompact(g.count)} failed</span>
   </li>`;
 }

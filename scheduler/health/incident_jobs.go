@@ -1,0 +1,61 @@
+package health
+
+import (
+	"cmp"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/scheduler/internal/failures"
+)
+
+// A link is written when an incident starts, and may be opened long after it has ended. It therefore holds
+// only the start, and the dashboard asks for the end.
+
+func incidentStart(c *api.Condition) job.Time { return min(c.Since, cmp.Or(c.NewErrorAt, c.Since)) }
+
+// incidentPage is like listPage, but also tells the page when c's incident started.
+func incidentPage(c *api.Condition, path, filter string) string {
+	if c.Since == 0 {
+		return listPage(c, path, filter)
+	}
+	return listPage(c, path, filter) + "&incident=" + url.QueryEscape(incidentStart(c).String())
+}
+
+// deadLetterPage returns the page of an incident's dead letters that match a dashboard filter.
+func deadLetterPage(c *api.Condition, filter string) string {
+	return incidentPage(c, "dead-letters", filter+term("queue", c.Queue)+term("finished_after", incidentStart(c).String()))
+}
+
+// retryAction returns the action that retries the matching dead letters of an incident, but no older ones.
+func retryAction(c *api.Condition, terms ...string) job.Action {
+	if c.Queue != "" {
+		terms = append(terms, "queue="+c.Queue)
+	}
+	terms = append(terms, "finished_after="+incidentStart(c).String())
+	return job.ActionRetryDeadLetters.Action().With("filter", strings.Join(terms, "&"))
+}
+
+// IncidentEnd returns a time just after the last failure of the incident that f's job types had at
+// f.FinishedAfter. It returns zero if there was no such incident, or if it continues.
+func IncidentEnd(m *fsm.Machine, f *model.JobFilter) (end job.Time) {
+	if f.FinishedAfter == 0 {
+		return 0
+	}
+	accepts := func(list []string, name string) bool { return len(list) == 0 || slices.Contains(list, name) }
+	for _, s := range failures.InNamespace(m, f.Namespace) {
+		p, found := s.IncidentDuring(f.FinishedAfter, f.FinishedAfter.Add(maxSpread))
+		switch {
+		case !found, s.Schedule != "", s.Workflow != "", !accepts(f.Types, s.Type), !accepts(f.Queues, s.Queue):
+		case s.IsOngoing(p, m.Now(), m.Settings().EffectiveSettings().HealthWindow):
+			return 0
+		default:
+			end = max(end, p.LastAt.Add(job.Second))
+		}
+	}
+	return end
+}

@@ -1,0 +1,93 @@
+package health
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/scheduler/internal/failures"
+)
+
+// SettlingTime is how long a schedule may take to recover by itself, through a retry or its next ticks.
+// With an alert's default interval, a failure that outlasts it is sent within five minutes.
+const SettlingTime = 3 * job.Minute
+
+// checkScheduleRetries reports a schedule whose job keeps failing, but has attempts left.
+func (c *Checker) checkScheduleRetries(ctx context.Context, n *namespace, stats *failures.Stats) {
+	if stats.FailingSince == 0 || stats.Latest.Final || n.now.Sub(stats.FailingSince) < SettlingTime {
+		return
+	}
+	s, err := c.cfg.Machine.Schedule(model.KeyOf(n.storedName, stats.Schedule))
+	if err != nil || s.Paused {
+		return
+	}
+	j, err := c.cfg.Machine.Job(ctx, stats.Latest.ID)
+	if err != nil || j.State.Terminal() {
+		return
+	}
+	// A long job that was retried at once may be about to succeed. Durable steps start attempts without a failure.
+	retriedLate := j.Steps == nil && j.DispatchedAt().Sub(stats.FailingSince) >= SettlingTime
+	found := newScheduleCondition(api.ConditionScheduleFailing, s)
+	if !j.Retrying() && !retriedLate || slices.ContainsFunc(n.conditions, func(other api.Condition) bool { return other.ID == found.ID }) {
+		return
+	}
+	if s.Workflow == "" {
+		found.Queue = j.Queue
+	}
+	found.Count = 1
+	found.Since = stats.FailingSince
+	found.Job = j.ID
+	found.Page = scheduleWorkPage(&found)
+	found.Error = singleLine(stats.Latest.Error)
+	found.Cause = fmt.Sprintf("Schedule %s failed and is still retrying: %s.", s.Name, found.Error)
+	setFix(&found, "See the attempts with %s, and fix the cause.", n.command(job.ActionShowJob.On(j.ID)))
+	n.add(found)
+}
+
+// checkStep reports the failures of a workflow step's generic jobs, unless its schedule reports them.
+func (c *Checker) checkStep(ctx context.Context, n *namespace, s *failures.Stats) {
+	report := func(kind, format string, episodes ...*failures.Episode) {
+		found, e := n.incident(kind, s, episodes...)
+		if e == nil || c.scheduleFailedSince(n, s.Schedule, e.Since) {
+			return
+		}
+		jobs := fmt.Sprintf("%s of step %s/%s", textutil.FormatCount(e.Failed, "job"), s.Workflow, s.Step)
+		found.Cause = fmt.Sprintf(format, jobs) + endCause(&found)
+		setFix(&found, "See an example with %s, and fix the cause.", n.command(job.ActionShowJob.On(found.Job)))
+		if kind == api.ConditionDeadLetters {
+			setFix(&found, "%s.", c.ownedJobAdvice(ctx, n, found.Job))
+		}
+		n.add(found)
+	}
+	if s.Schedule != "" {
+		c.checkScheduleRetries(ctx, n, s)
+	} else {
+		report(api.ConditionFailureRate, "Attempts failed for %s", &s.Meters[failures.FailedAttempts].Episode, &s.Meters[failures.LostAttempts].Episode, &s.NewError)
+	}
+	report(api.ConditionDeadLetters, "%s failed permanently", &s.Meters[failures.DeadLetters].Episode)
+	report(api.ConditionJobsExpired, "%s expired without starting", &s.Meters[failures.ExpiredJobs].Episode)
+}
+
+func (c *Checker) scheduleFailedSince(n *namespace, name string, t job.Time) bool {
+	s, err := c.cfg.Machine.Schedule(model.KeyOf(n.storedName, name))
+	if err != nil {
+		return false
+	}
+	last := s.OutcomesOrZero().LastFailure
+	return last != nil && last.FinishedAt >= t
+}
+
+// withFailedStep adds the step at which a condition's example run failed to its cause.
+func (c *Checker) withFailedStep(ctx context.Context, found api.Condition) api.Condition {
+	if found.Run == 0 || model.IsGeneratedWorkflow(found.Workflow) {
+		return found
+	}
+	if r, err := c.cfg.Machine.WorkflowRun(ctx, found.Run); err == nil && r.Error != nil && r.Error.Step != "" {
+		found.Cause += fmt.Sprintf(" Run %d failed at step %s/%s.", r.ID, r.Workflow, r.Error.Step)
+	}
+	return found
+}
