@@ -35,7 +35,7 @@ type problemIndex map[string][]*model.AlertProblem
 func (x problemIndex) add(c *api.Condition, now job.Time) {
 	p := &model.AlertProblem{
 		ID: problemID(c.ID), Kind: c.Kind, Severity: c.Severity, Cause: plainCause(c.Cause), Fix: truncateFix(c.Fix),
-		Namespace: c.Namespace, Queue: c.Queue, Type: c.Type, Schedule: c.Schedule, Workflow: c.Workflow, Job: c.Job, Run: c.Run, Since: cmp.Or(c.Since, now),
+		Namespace: c.Namespace, Queue: c.Queue, Type: c.Type, Schedule: c.Schedule, Workflow: c.Workflow, Step: c.Step, Job: c.Job, Run: c.Run, Since: cmp.Or(c.Since, now),
 		NewErrorAt: c.NewErrorAt, DiskFreeBytes: c.DiskFreeBytes, CertificateExpiry: c.CertificateExpiry, OfflineAgents: c.OfflineAgents, DeletedWorkflow: c.DeletedWorkflow,
 		Error: plainCause(c.Error), ErrorGroup: c.ErrorGroup, Page: c.Page, Affected: c.Count, AffectedIsLowerBound: c.CountIsLowerBound,
 		Reason: c.Reason, Selector: c.Selector, PinnedVersion: c.PinnedVersion,
@@ -201,6 +201,7 @@ func (k *tracker) updateConditions(ctx context.Context, current []*model.AlertPr
 		n := members[e.ID]
 		disappeared, announcedOverflow := n == 0 && !isResolved(*e), e.Overflow && e.Announced
 		switch {
+		case disappeared && recovery.isFlapping(e):
 		case disappeared && !recovery.isHidden(e, k.row.AllNamespaces) && !k.outageContinues(e, members):
 			e.ResolvedAt = recovery.now
 			e.EndReason = recovery.endReason(ctx, e)

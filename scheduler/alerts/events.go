@@ -148,6 +148,9 @@ func reportsFailure(e *model.Event) bool {
 // subjectName returns the name to display for the subject of e. It also reports whether that is the
 // internal run of a loop item, which would be mistaken for a run of the whole workflow.
 func (t *term) subjectName(ctx context.Context, e *model.Event) (name string, isIteration bool) {
+	if e.Subject.Kind == job.KindJob {
+		return t.jobTitle(ctx, e), false
+	}
 	if e.Subject.Kind != job.KindRun {
 		return e.Subject.Name, false
 	}
@@ -162,6 +165,17 @@ func (t *term) subjectName(ctx context.Context, e *model.Event) (name string, is
 	return e.Subject.Name, false
 }
 
+// jobTitle returns the title of an event's job, as far as it is still known.
+func (t *term) jobTitle(ctx context.Context, e *model.Event) string {
+	if !job.IsGenericType(e.JobType) {
+		return e.JobType
+	}
+	if j, err := t.cfg.Machine.Job(ctx, e.Job); err == nil {
+		return j.Title()
+	}
+	return cmp.Or(e.Schedule, e.JobType)
+}
+
 // eventProblem describes an event. Events that belong to the same group get the same ID.
 func eventProblem(kind, subject string, e *model.Event) model.AlertProblem {
 	p := model.AlertProblem{
@@ -171,9 +185,10 @@ func eventProblem(kind, subject string, e *model.Event) model.AlertProblem {
 	if e.Subject.ID != 0 {
 		p.Fix = fmt.Sprintf("Inspect the latest %[1]s with `orrery %[1]s show %d%s`.", e.Subject.Kind, e.Subject.ID, namespaceFlag(p.Namespace))
 	}
+	var jobTitle string
 	switch e.Subject.Kind {
 	case job.KindJob:
-		subject = e.JobType
+		jobTitle = subject
 	case job.KindRun, "workflow":
 		p.Workflow = e.Subject.Name
 		p.Run = e.Subject.ID
@@ -192,7 +207,7 @@ func eventProblem(kind, subject string, e *model.Event) model.AlertProblem {
 	}
 	detail, _, _ = strings.Cut(strings.TrimSpace(detail), "\n")
 	p.Cause = plainCause(joinNonEmpty(": ", subject, detail))
-	p.ID = problemID(kind, p.Namespace, p.Type, p.Workflow, p.Schedule, model.NormalizeErrorMessage(detail))
+	p.ID = problemID(kind, p.Namespace, p.Type, jobTitle, p.Workflow, p.Schedule, model.NormalizeErrorMessage(detail))
 	return p
 }
 

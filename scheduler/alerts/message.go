@@ -3,6 +3,7 @@ package alerts
 import (
 	"cmp"
 	"fmt"
+	"html"
 	"regexp"
 	"slices"
 	"strings"
@@ -48,13 +49,26 @@ func newMessage(row *model.Alert, d *model.AlertDelivery, baseURL string) *Messa
 		footer = fmt.Sprintf("Still unresolved: %s. See `orrery alert show %s%s`.",
 			textutil.FormatCount(d.StillFiring, "other problem"), row.Name, namespaceFlag(m.Data.Namespace))
 	}
-	m.Text = joinNonEmpty("\n\n", describeAll(problems, baseURL), footer)
+	m.Text = joinNonEmpty("\n\n", describeAll(d.Problems, baseURL), footer)
 	m.ChatText = m.Text
-	if len(m.Text) > workflow.MaxChatTextBytes {
+	if !fitsInChat(m.Text) {
 		footer = m.Link + "\n" + cmp.Or(footer, fmt.Sprintf("For details, see `orrery alert show %s%s`.", row.Name, namespaceFlag(m.Data.Namespace)))
-		m.ChatText = shorten(problems, workflow.MaxChatTextBytes-len(footer)) + footer
+		m.ChatText = shortChatText(d.Problems, baseURL, footer)
 	}
 	return m
+}
+
+// fitsInChat allows for the characters that Slack needs escaped.
+func fitsInChat(text string) bool { return len(html.EscapeString(text)) <= workflow.MaxChatTextBytes }
+
+// shortChatText drops the fixes, and then the links, but keeps the names of schedules and workflows.
+func shortChatText(problems []model.AlertProblem, baseURL, footer string) string {
+	names, merged := listNames(problems), merge(problems)
+	text := joinNonEmpty("\n", names, listLinks(slices.Concat(merged, mergedSchedules(problems, merged)), baseURL), footer)
+	if names != "" && fitsInChat(text) {
+		return text
+	}
+	return joinNonEmpty("\n", names, shorten(merged, workflow.MaxChatTextBytes-len(names+"\n"+footer))+footer)
 }
 
 // shorten returns one line for each problem, without its fix. The lines share maxBytes.
@@ -69,7 +83,7 @@ func shorten(problems []model.AlertProblem, maxBytes int) string {
 		}
 		p.Fix = ""
 		share := (maxBytes - b.Len()) / (len(problems) - i)
-		b.WriteString(textutil.Truncate(prefix+strings.ReplaceAll(describe(&p, ""), "\n", " | "), share-len("…\n")) + "\n")
+		b.WriteString(textutil.Truncate(prefix+strings.ReplaceAll(describe(&p, ""), "\n", " | "), max(share-len("…\n"), 0)) + "\n")
 	}
 	return b.String()
 }
@@ -167,12 +181,14 @@ func page(p *model.AlertProblem) string {
 
 var severityLabels = map[string]string{api.SeverityInfo: "Info", api.SeverityWarning: "Warning", api.SeverityCritical: "Critical"}
 
+// describeAll merges problems, and returns their paragraphs.
 func describeAll(problems []model.AlertProblem, baseURL string) string {
 	var paragraphs []string
-	for _, p := range problems {
+	merged := merge(problems)
+	for _, p := range merged {
 		paragraphs = append(paragraphs, describe(&p, baseURL+page(&p)))
 	}
-	return strings.Join(paragraphs, "\n\n")
+	return joinNonEmpty("\n\n", append(paragraphs, listLinks(mergedSchedules(problems, merged), baseURL))...)
 }
 
 // describe returns the paragraph for a problem.

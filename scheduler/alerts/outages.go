@@ -21,13 +21,23 @@ func isWorse(p, e *model.AlertProblem) bool {
 	return severityRank[p.Severity] > severityRank[e.Severity] || p.NewErrorAt > e.NewErrorAt && !health.SameError(p.Error, e.Error)
 }
 
-// joinOutage treats a new entry as announced if a message has reported its outage. An open circuit breaker
-// always gets a message, because it stops jobs.
+// addsNews reports whether e needs a message although a symptom of the same outage has been sent.
+func addsNews(e, sent *model.AlertProblem) bool {
+	switch {
+	case isWorse(e, sent), e.Schedule != "":
+		return true
+	case e.Kind == api.ConditionCircuitOpen, e.Kind == api.ConditionDeadLetters: // jobs have stopped, or need a retry
+		return true
+	}
+	return e.Workflow != "" && !health.SameSubject(new(asCondition(e)), new(asCondition(sent)))
+}
+
+// joinOutage treats a new entry as announced if a message has reported its outage.
 func (k *tracker) joinOutage(e *model.AlertProblem) {
 	i := slices.IndexFunc(k.state.Problems, func(other model.AlertProblem) bool {
-		return !hasChanged(other) && sameOutage(e, &other) && !isWorse(e, &other)
+		return !hasChanged(other) && sameOutage(e, &other) && !addsNews(e, &other)
 	})
-	if i >= 0 && e.Kind != api.ConditionCircuitOpen {
+	if i >= 0 {
 		e.Announced = true
 		e.Incident = k.state.Problems[i].Incident
 	}
@@ -35,6 +45,9 @@ func (k *tracker) joinOutage(e *model.AlertProblem) {
 
 // outageContinues reports whether another symptom of e's outage is among the reported problems.
 func (k *tracker) outageContinues(e *model.AlertProblem, reported map[string]int64) bool {
+	if e.Schedule != "" && e.Step == "" {
+		return false // an entry that outlived the schedule's recovery would hide its next failure
+	}
 	return slices.ContainsFunc(k.state.Problems, func(other model.AlertProblem) bool {
 		if reported[other.ID] > 0 {
 			return sameOutage(e, &other)

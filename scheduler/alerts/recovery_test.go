@@ -267,7 +267,7 @@ func TestOneMessageForEachErrorOfAnOutage(t *testing.T) {
 		dead := rate
 		dead.ID, dead.Kind = "dead", api.ConditionDeadLetters
 		step(1, rate)
-		step(0, rate, dead)
+		step(1, rate, dead) // dead letters need a retry, which the first message did not say
 		dead.Error, dead.ErrorGroup = "disk full", "disk"
 		step(0, rate, dead) // the error prevails before it is recognized as new
 		dead.NewErrorAt = h.Machine.Now()

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -144,7 +145,21 @@ func (k *tracker) excludes(p model.AlertProblem) bool {
 	case p.LastEvent != 0:
 		return !slices.Contains(s.Events, p.Kind) && !slices.Contains(s.CustomEvents, p.Kind)
 	}
-	return s.WatchesEvents() || len(s.Conditions) > 0 && !slices.Contains(s.Conditions, p.Kind)
+	return s.WatchesEvents() || len(s.Conditions) > 0 && !slices.ContainsFunc(s.Conditions, func(kind string) bool { return countsAs(&p, kind) })
+}
+
+// countsAs reports whether an alert for a kind of condition covers p. A schedule's dead letters and failed
+// runs have no condition but schedule_failing.
+func countsAs(p *model.AlertProblem, kind string) bool {
+	switch {
+	case p.Kind == kind:
+		return true
+	case p.Kind != api.ConditionScheduleFailing:
+		return false
+	case p.Workflow != "":
+		return kind == api.ConditionRunsFailing || kind == api.ConditionDeadLetters
+	}
+	return kind == api.ConditionDeadLetters
 }
 
 // problemID returns a short ID for the given parts.
@@ -172,17 +187,21 @@ func (k *tracker) existingEntry(p *model.AlertProblem) *model.AlertProblem {
 }
 
 // entryFor returns the entry that tracks p, and adds one if necessary. The result is valid until the
-// next call. An overflow entry keeps its members when there is room again, because it would otherwise
+// next call. An overflow entry keeps its unnamed members when there is room again, because it would otherwise
 // be reported as resolved.
 func (k *tracker) entryFor(p *model.AlertProblem) *model.AlertProblem {
-	if e := k.existingEntry(p); e != nil {
+	if e := k.find(p.ID); e != nil {
 		return e
 	}
-	added := model.AlertProblem{ID: p.ID, Since: p.Since}
-	if n := len(k.state.Problems); n >= maxEntries {
+	added, named := model.AlertProblem{ID: p.ID, Since: p.Since}, k.countNamed()
+	switch overflow, others := k.existingEntry(p), len(k.state.Problems)-named; {
+	case nameOf(p) != "" && named < job.MaxAlertSubjects:
+	case overflow != nil:
+		return overflow
+	case others >= maxEntries:
 		added.ID = sharedOverflowID(p.Kind)
 		added.Overflow = true
-	} else if n >= job.MaxAlertProblems {
+	case others >= job.MaxAlertProblems, nameOf(p) != "":
 		added.ID = namespaceOverflowID(p)
 		added.Overflow = true
 	}
@@ -252,7 +271,8 @@ func (k *tracker) createMessageIfDue(now job.Time) {
 	}
 	if due && s.PendingDelivery() == nil {
 		// Every message postpones the next reminder, so with reminders, it has to list every problem.
-		k.createMessage(now, func(p model.AlertProblem) bool { return reminds || isNews(p) })
+		postponed := k.excessNames()
+		k.createMessage(now, func(p model.AlertProblem) bool { return (reminds || isNews(p)) && !postponed[p.ID] })
 	}
 }
 

@@ -42,7 +42,10 @@ func (e *episode) checkAlerts(namespace string) {
 	for _, a := range listAll[api.Alert](e, namespace, "/v1/alerts", "alerts") {
 		seen, individual := map[string]bool{}, 0
 		for _, p := range a.Problems {
-			if !p.Overflow {
+			if p.Overflow && p.Schedule != "" && len(a.Problems) < job.MaxAlertSubjects {
+				e.failf("alert %s in namespace %s does not track schedule %s by name", a.Name, namespace, p.Schedule)
+			}
+			if !p.Overflow && p.Schedule+p.Workflow == "" {
 				individual++
 			}
 			if seen[p.ID] || p.Count > p.Total || individual > job.MaxAlertProblems {

@@ -1,0 +1,83 @@
+package alerts
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/workflow"
+)
+
+func failingSchedule(name, message string) api.Condition {
+	return api.Condition{
+		ID: name, Kind: api.ConditionScheduleFailing, Severity: api.SeverityWarning, Namespace: job.DefaultNamespace, Queue: "default", Type: "exec",
+		Schedule: name, Count: 1, Job: 1, Cause: "Schedule " + name + " failed: " + message, Error: message, Page: "/#/jobs/of-" + name,
+	}
+}
+
+func TestScheduleIsAnnouncedDuringAnOutage(t *testing.T) {
+	run(t, func(_ *testing.T, h *harness) {
+		h.set(model.AlertSpec{})
+		first, second := failingSchedule("first", "refused"), failingSchedule("second", "refused")
+		h.setConditions(first)
+		h.want(2*time.Minute, "Warning: Schedule first")
+		h.setConditions(first, second)
+		h.want(2*time.Minute, "Warning: Schedule second")
+		h.setConditions(first)
+		h.want(2*time.Minute, "No longer reported (the schedule was deleted): Schedule second")
+	})
+}
+
+func TestAlertForDeadLettersCoversSchedules(t *testing.T) {
+	run(t, func(_ *testing.T, h *harness) {
+		h.set(model.AlertSpec{Conditions: []string{api.ConditionDeadLetters}})
+		h.setConditions(failingSchedule("backup", "refused"))
+		h.want(time.Minute, "Warning: Schedule backup")
+	})
+}
+
+func TestEveryFormatNamesEverySchedule(t *testing.T) {
+	for name, tt := range map[string]struct{ schedules, nameBytes, errors, messages int }{
+		"one error":   {60, 20, 1, 1},
+		"many errors": {60, 20, 60, 1},
+		"long names":  {60, 120, 60, 2},
+		"the limit":   {job.MaxAlertSubjects, 20, 5, 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(t *testing.T, h *harness) {
+				h.set(model.AlertSpec{})
+				var list []api.Condition
+				for i := range tt.schedules {
+					list = append(list, failingSchedule(fmt.Sprintf("s%0*d", tt.nameBytes, i), strings.Repeat("<x>", 1+i%tt.errors)))
+				}
+				h.setConditions(list...)
+				texts, messages := map[string]string{}, h.take(2*time.Minute)
+				for _, m := range messages {
+					texts["text"] += m.Text
+					texts["chat"] += m.ChatText[:min(len(m.ChatText), workflow.MaxChatTextBytes)]
+					for _, x := range m.Incidents {
+						texts["incidents"] += x.Details[:min(len(x.Details), workflow.MaxMessageTextBytes)]
+					}
+				}
+				if len(messages) != tt.messages {
+					t.Errorf("got %d messages, want %d", len(messages), tt.messages)
+				}
+				for _, c := range list {
+					for format, text := range texts {
+						if !strings.Contains(text, c.Schedule) {
+							t.Fatalf("%s does not name %s", format, c.Schedule)
+						}
+					}
+					if !strings.Contains(texts["text"], c.Page) {
+						t.Fatalf("the text does not link to %s", c.Page)
+					}
+				}
+				h.want(10 * time.Minute)
+			})
+		})
+	}
+}
