@@ -33,6 +33,17 @@ type HTTP struct {
 	Timeout        job.Duration     `json:"timeout"`
 }
 
+// RequestMethod returns the method, which defaults to POST if there is a body, and to GET otherwise.
+func (p *HTTP) RequestMethod() string {
+	switch {
+	case p.Method != "":
+		return strings.ToUpper(p.Method)
+	case p.JSON != nil || p.Body != nil:
+		return "POST"
+	}
+	return "GET"
+}
+
 func (p *HTTP) validate(d *decoder) {
 	p.URL.validateAt(d, "/url")
 	if p.Method != "" && !isToken(p.Method) {

@@ -107,14 +107,11 @@ func (h *httpHandler) run(ctx context.Context, j *agent.RawJob, p *payloads.HTTP
 }
 
 func buildRequest(ctx context.Context, p *payloads.HTTP, j *agent.RawJob) (*http.Request, error) {
-	body, method := []byte(p.Body), http.MethodGet
+	body := []byte(p.Body)
 	if p.JSON != nil {
 		body = p.JSON
 	}
-	if body != nil {
-		method = http.MethodPost
-	}
-	req, err := http.NewRequestWithContext(ctx, cmp.Or(strings.ToUpper(p.Method), method), p.URL.Parsed.String(), bytes.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, p.RequestMethod(), p.URL.Parsed.String(), bytes.NewReader(body))
 	if err != nil {
 		return nil, badPayloadError("has an invalid URL") // err would repeat the URL, which may contain secrets
 	}
