@@ -1258,6 +1258,9 @@ type Schedule struct {
 	PausedBy string `json:"paused_by,omitempty"`
 	// PausedUntil is the time at which the schedule resumes automatically. Omitted if the pause is indefinite.
 	PausedUntil Time `json:"paused_until,omitempty,omitzero"`
+	// Pauses holds the schedule's own pause and its maintenance windows, oldest first. The schedule is paused
+	// until all of them have ended. The other pause fields describe the one that lasts longest.
+	Pauses []SchedulePause `json:"pauses,omitempty"`
 
 	// Next is the planned time of the next tick, or zero if there is none.
 	Next Time `json:"next_at,omitempty,omitzero"`
@@ -1276,6 +1279,20 @@ type Schedule struct {
 	LastJob ID `json:"last_job,omitempty"`
 	// Outcomes is how the schedule's jobs or runs have ended. Omitted until the first tick or manual run.
 	Outcomes *ScheduleOutcomes `json:"outcomes,omitempty"`
+}
+
+// SchedulePause is one of the pauses of a schedule.
+type SchedulePause struct {
+	// Window is the name of the maintenance window. Omitted for the schedule's own pause.
+	Window string `json:"window,omitempty"`
+	// At is when the pause started.
+	At Time `json:"at"`
+	// By is the identity that requested the pause. Omitted if no token was used.
+	By string `json:"by,omitempty"`
+	// Reason is the reason given for the pause.
+	Reason string `json:"reason,omitempty"`
+	// Until is when the pause expires. Omitted if it is indefinite.
+	Until Time `json:"until,omitempty,omitzero"`
 }
 
 // OutcomesOrZero returns the schedule's outcomes, or the zero value if it has none yet.

@@ -113,6 +113,10 @@ const (
 	MaxOpenJobs = 100
 	// MaxTicksKept is the maximum number of entries kept in a schedule's history.
 	MaxTicksKept = 200
+	// MaxScheduleWindows is the maximum number of maintenance windows that pause one schedule at a time.
+	// MaxWindowSchedules is the maximum number of schedules that one request pauses or resumes.
+	MaxScheduleWindows = 8
+	MaxWindowSchedules = 10_000
 	// MaxBackfillJobs is the maximum number of jobs that one backfill submits.
 	MaxBackfillJobs = MaxBatchJobs
 	// MaxLocalSchedules is the maximum number of local schedules per agent. MaxLocalScheduleBytes

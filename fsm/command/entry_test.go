@@ -89,6 +89,7 @@ func sampleCommands() []Command {
 				Template: model.Template{Spec: spec, Delay: 6, ExpiresIn: 7, OmittedFields: model.FieldQueue},
 			},
 		},
+		&PauseSchedules{Names: []string{"n"}, Window: "w", Paused: true, Reason: "r", Until: 5, FilterHash: "f"},
 		&PauseSchedule{Name: "n", Paused: true, Reason: "r", Until: 5, ExpectedRev: 6},
 		&DeleteSchedule{Name: "n", ExpectedRev: 6},
 		&RecordTick{Schedule: "n", Rejected: true, Traceparent: "p", TemplateKeys: &TemplateKeys{ConcurrencyLimits: []job.Concurrency{{Key: "c"}}, RateLimits: []job.Rate{{Key: "r"}}, FairnessKey: "f", FairnessKeyFrom: "queue"}, ScheduleRev: 1, RequiredCursor: 1, Planned: 2, LastPlanned: 3, Count: 4, CountIsLowerBound: true, Action: job.TickMissed, Reason: "r", NextTickAt: 5, RunSpec: &model.RunSpec{Workflow: "w", Version: 1}},

@@ -122,6 +122,7 @@ const (
 	KindExtendLease
 	KindMarkKeptRunning
 	KindCheckpointResults
+	KindPauseSchedules
 
 	kindEnd // add new kinds above this line and to kindTable
 )
@@ -174,6 +175,7 @@ var kindTable = [kindEnd]kindInfo{
 	KindVerifyState:          {"verify_state", newCommand[VerifyState], essential, 1},
 	KindSetSchedule:          {"set_schedule", newCommand[SetSchedule], newWork, 1},
 	KindPauseSchedule:        {"pause_schedule", newCommand[PauseSchedule], ordinary, 1},
+	KindPauseSchedules:       {"pause_schedules", newCommand[PauseSchedules], ordinary, 1},
 	KindDeleteSchedule:       {"delete_schedule", newCommand[DeleteSchedule], essential, 1},
 	KindRecordTick:           {"record_tick", newCommand[RecordTick], newWork, 1},
 	KindTriggerSchedule:      {"trigger_schedule", newCommand[TriggerSchedule], newWork, 1},

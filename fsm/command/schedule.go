@@ -40,7 +40,7 @@ type SetSchedule struct {
 // Kind implements Command.
 func (*SetSchedule) Kind() Kind { return KindSetSchedule }
 
-// PauseSchedule pauses or resumes a schedule.
+// PauseSchedule sets a schedule's own pause, or ends all of its pauses.
 type PauseSchedule struct {
 	Name   string `msg:"n"`
 	Paused bool   `msg:"p,omitempty"`
@@ -53,6 +53,21 @@ type PauseSchedule struct {
 
 // Kind implements Command.
 func (*PauseSchedule) Kind() Kind { return KindPauseSchedule }
+
+// PauseSchedules starts or ends a maintenance window for some schedules. It leaves their other pauses
+// unchanged, and ignores schedules that no longer exist.
+type PauseSchedules struct {
+	Names  []string `msg:"n"`
+	Window string   `msg:"w"`
+	Paused bool     `msg:"p,omitempty"`
+	// The remaining fields are those of model.SchedulePause.
+	Reason     string   `msg:"r,omitempty"`
+	Until      job.Time `msg:"u,omitempty"`
+	FilterHash string   `msg:"f,omitempty"`
+}
+
+// Kind implements Command.
+func (*PauseSchedules) Kind() Kind { return KindPauseSchedules }
 
 // DeleteSchedule deletes a schedule and its history, but not its jobs.
 type DeleteSchedule struct {

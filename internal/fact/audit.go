@@ -31,5 +31,6 @@ var (
 	AuditStep          = define("audit_step", "step", "run")
 	AuditToken         = define("audit_token", "kind", "identity")
 	AuditType          = define("audit_type", "type", "identity")
+	AuditWindow        = define("audit_window", "window", "schedules")
 	AuditWorkflow      = define("audit_workflow", "workflow", "identity")
 )

@@ -13,6 +13,7 @@ var (
 	TickDecided               = define("tick_decided", "schedule", "cursor").rejects(job.Conflict, "tick_decided")
 	TickOutOfOrder            = define("tick_out_of_order", "schedule", "planned").rejects(job.Conflict, "tick_out_of_order")
 	TooManyLocalSchedules     = define("too_many_local_schedules", "agent", "limit").rejects(job.Conflict, "too_many_schedules")
+	TooManyWindows            = define("too_many_windows", "schedule", "limit").rejects(job.Conflict, "too_many_windows")
 	UnknownTickAction         = define("unknown_tick_action", "action").rejects(job.Invalid, "unknown_action")
 )
 

@@ -961,6 +961,7 @@ func (r *Schedule) publicValue() job.Schedule {
 		PausedAt:       r.PausedAt,
 		PausedBy:       r.PausedBy,
 		PausedUntil:    r.PausedUntil,
+		Pauses:         convertSlice(r.Pauses, (*SchedulePause).publicValue),
 		Next:           r.Next,
 		Queued:         r.Queued,
 		Open:           r.Open,
@@ -969,6 +970,24 @@ func (r *Schedule) publicValue() job.Schedule {
 		LastTick:       r.LastTick,
 		LastJob:        r.LastJob,
 		Outcomes:       r.Outcomes,
+	}
+}
+
+// Public returns the row as the API shows it, or nil for a nil row. The result shares memory with the row.
+func (r *SchedulePause) Public() *job.SchedulePause {
+	if r == nil {
+		return nil
+	}
+	return new(r.publicValue())
+}
+
+func (r *SchedulePause) publicValue() job.SchedulePause {
+	return job.SchedulePause{
+		Window: r.Window,
+		At:     r.At,
+		By:     r.By,
+		Reason: r.Reason,
+		Until:  r.Until,
 	}
 }
 

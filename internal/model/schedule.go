@@ -3,6 +3,7 @@ package model
 import (
 	"cmp"
 	"reflect"
+	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 )
@@ -144,6 +145,9 @@ type Schedule struct {
 	PausedBy string `json:"paused_by,omitempty" msg:"pb,omitempty"`
 	// PausedUntil is the time at which the schedule resumes automatically. Omitted if the pause is indefinite.
 	PausedUntil job.Time `json:"paused_until,omitempty,omitzero" msg:"pu,omitempty"`
+	// Pauses holds the schedule's own pause and its maintenance windows, oldest first. The schedule is paused
+	// until all of them have ended. The other pause fields describe the one that lasts longest.
+	Pauses []SchedulePause `json:"pauses,omitempty" msg:"ps,omitempty"`
 	// LastResumedAt is when the schedule was last resumed. A tick does not fire if its planned time
 	// is at or before LastResumedAt.
 	LastResumedAt job.Time `json:"-" msg:"pt,omitempty"`
@@ -187,6 +191,31 @@ type Schedule struct {
 	Outcomes *job.ScheduleOutcomes `json:"outcomes,omitempty" msg:"oc,omitempty"`
 	// LastHistorySeq is the sequence number of the latest history entry.
 	LastHistorySeq int64 `json:"-" msg:"sq,omitempty"`
+}
+
+// SchedulePause is one of the pauses of a schedule.
+//
+//apigen:public
+type SchedulePause struct {
+	// Window is the name of the maintenance window. Omitted for the schedule's own pause.
+	Window string `json:"window,omitempty" msg:"w,omitempty"`
+	// At is when the pause started.
+	At job.Time `json:"at" msg:"a"`
+	// By is the identity that requested the pause. Omitted if no token was used.
+	By string `json:"by,omitempty" msg:"b,omitempty"`
+	// Reason is the reason given for the pause.
+	Reason string `json:"reason,omitempty" msg:"r,omitempty"`
+	// Until is when the pause expires. Omitted if it is indefinite.
+	Until job.Time `json:"until,omitempty,omitzero" msg:"u,omitempty"`
+	// FilterHash identifies the filter that selected the window's schedules.
+	FilterHash string `json:"-" msg:"f,omitempty"`
+	// Overlapped is true if another window has started during this pause.
+	Overlapped bool `json:"-" msg:"o,omitempty"`
+}
+
+// PausesAt returns a copy of the pauses that have not expired by now.
+func (s *Schedule) PausesAt(now job.Time) []SchedulePause {
+	return slices.DeleteFunc(slices.Clone(s.Pauses), func(p SchedulePause) bool { return p.Until != 0 && p.Until <= now })
 }
 
 // ResponsibleIdentity returns the name of the identity that the schedule runs as.

@@ -12,8 +12,8 @@ import (
 func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(37)
-	var zb0001Mask uint64 /* 37 bits */
+	zb0001Len := uint32(38)
+	var zb0001Mask uint64 /* 38 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -59,69 +59,73 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if z.LastResumedAt == 0 {
+	if len(z.Pauses) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
-	if z.LastMiss == nil {
+	if z.LastResumedAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80000
 	}
-	if z.LastMissAt == 0 {
+	if z.LastMiss == nil {
 		zb0001Len--
 		zb0001Mask |= 0x100000
 	}
-	if z.FirstMissed == 0 {
+	if z.LastMissAt == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x800000
+		zb0001Mask |= 0x200000
 	}
-	if len(z.ProcessedEarly) == 0 {
+	if z.FirstMissed == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000000
 	}
-	if z.Next == 0 {
+	if len(z.ProcessedEarly) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
 	}
-	if z.Queued == 0 {
+	if z.Next == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000000
 	}
-	if z.QueuedRun == nil {
+	if z.Queued == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8000000
 	}
-	if z.QueuedTraceparent == "" {
+	if z.QueuedRun == nil {
 		zb0001Len--
 		zb0001Mask |= 0x10000000
 	}
-	if z.Open == 0 {
+	if z.QueuedTraceparent == "" {
 		zb0001Len--
 		zb0001Mask |= 0x20000000
 	}
-	if len(z.OpenJobs) == 0 {
+	if z.Open == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40000000
 	}
-	if len(z.Waiting) == 0 {
+	if len(z.OpenJobs) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80000000
 	}
-	if z.LastTick == 0 {
+	if len(z.Waiting) == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x200000000
+		zb0001Mask |= 0x100000000
 	}
-	if z.LastJob == 0 {
+	if z.LastTick == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400000000
 	}
-	if z.Outcomes == nil {
+	if z.LastJob == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800000000
 	}
-	if z.LastHistorySeq == 0 {
+	if z.Outcomes == nil {
 		zb0001Len--
 		zb0001Mask |= 0x1000000000
+	}
+	if z.LastHistorySeq == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x2000000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -212,11 +216,23 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, int64(z.PausedUntil))
 		}
 		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+			// string "ps"
+			o = append(o, 0xa2, 0x70, 0x73)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Pauses)))
+			for za0002 := range z.Pauses {
+				o, err = z.Pauses[za0002].MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Pauses", za0002)
+					return
+				}
+			}
+		}
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "pt"
 			o = append(o, 0xa2, 0x70, 0x74)
 			o = msgp.AppendInt64(o, int64(z.LastResumedAt))
 		}
-		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "lms"
 			o = append(o, 0xa3, 0x6c, 0x6d, 0x73)
 			if z.LastMiss == nil {
@@ -229,7 +245,7 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000) == 0 { // if not omitted
 			// string "lma"
 			o = append(o, 0xa3, 0x6c, 0x6d, 0x61)
 			o = msgp.AppendInt64(o, int64(z.LastMissAt))
@@ -244,34 +260,34 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 			err = msgp.WrapError(err, "MissedTime")
 			return
 		}
-		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
 			// string "fms"
 			o = append(o, 0xa3, 0x66, 0x6d, 0x73)
 			o = msgp.AppendInt64(o, int64(z.FirstMissed))
 		}
-		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
 			// string "pea"
 			o = append(o, 0xa3, 0x70, 0x65, 0x61)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.ProcessedEarly)))
-			for za0002 := range z.ProcessedEarly {
-				o, err = z.ProcessedEarly[za0002].MarshalMsg(o)
+			for za0003 := range z.ProcessedEarly {
+				o, err = z.ProcessedEarly[za0003].MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "ProcessedEarly", za0002)
+					err = msgp.WrapError(err, "ProcessedEarly", za0003)
 					return
 				}
 			}
 		}
-		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
 			// string "nx"
 			o = append(o, 0xa2, 0x6e, 0x78)
 			o = msgp.AppendInt64(o, int64(z.Next))
 		}
-		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
 			// string "qu"
 			o = append(o, 0xa2, 0x71, 0x75)
 			o = msgp.AppendInt64(o, int64(z.Queued))
 		}
-		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
 			// string "qr"
 			o = append(o, 0xa2, 0x71, 0x72)
 			if z.QueuedRun == nil {
@@ -284,30 +300,30 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
 			// string "qtp"
 			o = append(o, 0xa3, 0x71, 0x74, 0x70)
 			o = msgp.AppendString(o, z.QueuedTraceparent)
 		}
-		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
 			// string "op"
 			o = append(o, 0xa2, 0x6f, 0x70)
 			o = msgp.AppendInt64(o, z.Open)
 		}
-		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
 			// string "oj"
 			o = append(o, 0xa2, 0x6f, 0x6a)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.OpenJobs)))
-			for za0003 := range z.OpenJobs {
-				o = msgp.AppendInt64(o, int64(z.OpenJobs[za0003]))
+			for za0004 := range z.OpenJobs {
+				o = msgp.AppendInt64(o, int64(z.OpenJobs[za0004]))
 			}
 		}
-		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
 			// string "wt"
 			o = append(o, 0xa2, 0x77, 0x74)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Waiting)))
-			for za0004 := range z.Waiting {
-				o = msgp.AppendInt64(o, int64(z.Waiting[za0004]))
+			for za0005 := range z.Waiting {
+				o = msgp.AppendInt64(o, int64(z.Waiting[za0005]))
 			}
 		}
 		// string "tc"
@@ -317,17 +333,17 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 			err = msgp.WrapError(err, "Ticks")
 			return
 		}
-		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
 			// string "lt"
 			o = append(o, 0xa2, 0x6c, 0x74)
 			o = msgp.AppendInt64(o, int64(z.LastTick))
 		}
-		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000000) == 0 { // if not omitted
 			// string "lj"
 			o = append(o, 0xa2, 0x6c, 0x6a)
 			o = msgp.AppendInt64(o, int64(z.LastJob))
 		}
-		if (zb0001Mask & 0x800000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000000) == 0 { // if not omitted
 			// string "oc"
 			o = append(o, 0xa2, 0x6f, 0x63)
 			if z.Outcomes == nil {
@@ -340,7 +356,7 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x1000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000000) == 0 { // if not omitted
 			// string "sq"
 			o = append(o, 0xa2, 0x73, 0x71)
 			o = msgp.AppendInt64(o, z.LastHistorySeq)
@@ -520,15 +536,34 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.PausedUntil = job.Time(zb0010)
 			}
+		case "ps":
+			var zb0011 uint32
+			zb0011, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Pauses")
+				return
+			}
+			if cap(z.Pauses) >= int(zb0011) {
+				z.Pauses = (z.Pauses)[:zb0011]
+			} else {
+				z.Pauses = make([]SchedulePause, zb0011)
+			}
+			for za0002 := range z.Pauses {
+				bts, err = z.Pauses[za0002].UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Pauses", za0002)
+					return
+				}
+			}
 		case "pt":
 			{
-				var zb0011 int64
-				zb0011, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0012 int64
+				zb0012, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "LastResumedAt")
 					return
 				}
-				z.LastResumedAt = job.Time(zb0011)
+				z.LastResumedAt = job.Time(zb0012)
 			}
 		case "lms":
 			if msgp.IsNil(bts) {
@@ -549,23 +584,23 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "lma":
 			{
-				var zb0012 int64
-				zb0012, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0013 int64
+				zb0013, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "LastMissAt")
 					return
 				}
-				z.LastMissAt = job.Time(zb0012)
+				z.LastMissAt = job.Time(zb0013)
 			}
 		case "cu":
 			{
-				var zb0013 int64
-				zb0013, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0014 int64
+				zb0014, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "TickCursor")
 					return
 				}
-				z.TickCursor = job.Time(zb0013)
+				z.TickCursor = job.Time(zb0014)
 			}
 		case "mtm":
 			bts, err = z.MissedTime.UnmarshalMsg(bts)
@@ -575,52 +610,52 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "fms":
 			{
-				var zb0014 int64
-				zb0014, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0015 int64
+				zb0015, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "FirstMissed")
 					return
 				}
-				z.FirstMissed = job.Time(zb0014)
+				z.FirstMissed = job.Time(zb0015)
 			}
 		case "pea":
-			var zb0015 uint32
-			zb0015, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0016 uint32
+			zb0016, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "ProcessedEarly")
 				return
 			}
-			if cap(z.ProcessedEarly) >= int(zb0015) {
-				z.ProcessedEarly = (z.ProcessedEarly)[:zb0015]
+			if cap(z.ProcessedEarly) >= int(zb0016) {
+				z.ProcessedEarly = (z.ProcessedEarly)[:zb0016]
 			} else {
-				z.ProcessedEarly = make([]TimeRange, zb0015)
+				z.ProcessedEarly = make([]TimeRange, zb0016)
 			}
-			for za0002 := range z.ProcessedEarly {
-				bts, err = z.ProcessedEarly[za0002].UnmarshalMsg(bts)
+			for za0003 := range z.ProcessedEarly {
+				bts, err = z.ProcessedEarly[za0003].UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "ProcessedEarly", za0002)
+					err = msgp.WrapError(err, "ProcessedEarly", za0003)
 					return
 				}
 			}
 		case "nx":
 			{
-				var zb0016 int64
-				zb0016, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0017 int64
+				zb0017, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Next")
 					return
 				}
-				z.Next = job.Time(zb0016)
+				z.Next = job.Time(zb0017)
 			}
 		case "qu":
 			{
-				var zb0017 int64
-				zb0017, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0018 int64
+				zb0018, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Queued")
 					return
 				}
-				z.Queued = job.Time(zb0017)
+				z.Queued = job.Time(zb0018)
 			}
 		case "qr":
 			if msgp.IsNil(bts) {
@@ -652,49 +687,49 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "oj":
-			var zb0018 uint32
-			zb0018, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0019 uint32
+			zb0019, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "OpenJobs")
 				return
 			}
-			if cap(z.OpenJobs) >= int(zb0018) {
-				z.OpenJobs = (z.OpenJobs)[:zb0018]
+			if cap(z.OpenJobs) >= int(zb0019) {
+				z.OpenJobs = (z.OpenJobs)[:zb0019]
 			} else {
-				z.OpenJobs = make([]job.ID, zb0018)
+				z.OpenJobs = make([]job.ID, zb0019)
 			}
-			for za0003 := range z.OpenJobs {
+			for za0004 := range z.OpenJobs {
 				{
-					var zb0019 int64
-					zb0019, bts, err = msgp.ReadInt64Bytes(bts)
+					var zb0020 int64
+					zb0020, bts, err = msgp.ReadInt64Bytes(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "OpenJobs", za0003)
+						err = msgp.WrapError(err, "OpenJobs", za0004)
 						return
 					}
-					z.OpenJobs[za0003] = job.ID(zb0019)
+					z.OpenJobs[za0004] = job.ID(zb0020)
 				}
 			}
 		case "wt":
-			var zb0020 uint32
-			zb0020, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0021 uint32
+			zb0021, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Waiting")
 				return
 			}
-			if cap(z.Waiting) >= int(zb0020) {
-				z.Waiting = (z.Waiting)[:zb0020]
+			if cap(z.Waiting) >= int(zb0021) {
+				z.Waiting = (z.Waiting)[:zb0021]
 			} else {
-				z.Waiting = make([]job.ID, zb0020)
+				z.Waiting = make([]job.ID, zb0021)
 			}
-			for za0004 := range z.Waiting {
+			for za0005 := range z.Waiting {
 				{
-					var zb0021 int64
-					zb0021, bts, err = msgp.ReadInt64Bytes(bts)
+					var zb0022 int64
+					zb0022, bts, err = msgp.ReadInt64Bytes(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "Waiting", za0004)
+						err = msgp.WrapError(err, "Waiting", za0005)
 						return
 					}
-					z.Waiting[za0004] = job.ID(zb0021)
+					z.Waiting[za0005] = job.ID(zb0022)
 				}
 			}
 		case "tc":
@@ -705,23 +740,23 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "lt":
 			{
-				var zb0022 int64
-				zb0022, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0023 int64
+				zb0023, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "LastTick")
 					return
 				}
-				z.LastTick = job.Time(zb0022)
+				z.LastTick = job.Time(zb0023)
 			}
 		case "lj":
 			{
-				var zb0023 int64
-				zb0023, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0024 int64
+				zb0024, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "LastJob")
 					return
 				}
-				z.LastJob = job.ID(zb0023)
+				z.LastJob = job.ID(zb0024)
 			}
 		case "oc":
 			if msgp.IsNil(bts) {
@@ -764,15 +799,19 @@ func (z *Schedule) Msgsize() (s int) {
 	for za0001 := range z.FormerTypes {
 		s += msgp.StringPrefixSize + len(z.FormerTypes[za0001])
 	}
-	s += 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.PauseReason) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.PausedBy) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 4
+	s += 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.PauseReason) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.PausedBy) + 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize
+	for za0002 := range z.Pauses {
+		s += z.Pauses[za0002].Msgsize()
+	}
+	s += 3 + msgp.Int64Size + 4
 	if z.LastMiss == nil {
 		s += msgp.NilSize
 	} else {
 		s += z.LastMiss.Msgsize()
 	}
 	s += 4 + msgp.Int64Size + 3 + msgp.Int64Size + 4 + z.MissedTime.Msgsize() + 4 + msgp.Int64Size + 4 + msgp.ArrayHeaderSize
-	for za0002 := range z.ProcessedEarly {
-		s += z.ProcessedEarly[za0002].Msgsize()
+	for za0003 := range z.ProcessedEarly {
+		s += z.ProcessedEarly[za0003].Msgsize()
 	}
 	s += 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3
 	if z.QueuedRun == nil {
@@ -787,6 +826,165 @@ func (z *Schedule) Msgsize() (s int) {
 		s += (*jobcodec.ScheduleOutcomes)(z.Outcomes).Msgsize()
 	}
 	s += 3 + msgp.Int64Size
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z *SchedulePause) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(7)
+	var zb0001Mask uint8 /* 7 bits */
+	_ = zb0001Mask
+	if z.Window == "" {
+		zb0001Len--
+		zb0001Mask |= 0x1
+	}
+	if z.By == "" {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	if z.Reason == "" {
+		zb0001Len--
+		zb0001Mask |= 0x8
+	}
+	if z.Until == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x10
+	}
+	if z.FilterHash == "" {
+		zb0001Len--
+		zb0001Mask |= 0x20
+	}
+	if z.Overlapped == false {
+		zb0001Len--
+		zb0001Mask |= 0x40
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		if (zb0001Mask & 0x1) == 0 { // if not omitted
+			// string "w"
+			o = append(o, 0xa1, 0x77)
+			o = msgp.AppendString(o, z.Window)
+		}
+		// string "a"
+		o = append(o, 0xa1, 0x61)
+		o = msgp.AppendInt64(o, int64(z.At))
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "b"
+			o = append(o, 0xa1, 0x62)
+			o = msgp.AppendString(o, z.By)
+		}
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "r"
+			o = append(o, 0xa1, 0x72)
+			o = msgp.AppendString(o, z.Reason)
+		}
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "u"
+			o = append(o, 0xa1, 0x75)
+			o = msgp.AppendInt64(o, int64(z.Until))
+		}
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
+			// string "f"
+			o = append(o, 0xa1, 0x66)
+			o = msgp.AppendString(o, z.FilterHash)
+		}
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "o"
+			o = append(o, 0xa1, 0x6f)
+			o = msgp.AppendBool(o, z.Overlapped)
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *SchedulePause) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "w":
+			z.Window, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Window")
+				return
+			}
+		case "a":
+			{
+				var zb0002 int64
+				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "At")
+					return
+				}
+				z.At = job.Time(zb0002)
+			}
+		case "b":
+			z.By, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "By")
+				return
+			}
+		case "r":
+			z.Reason, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Reason")
+				return
+			}
+		case "u":
+			{
+				var zb0003 int64
+				zb0003, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Until")
+					return
+				}
+				z.Until = job.Time(zb0003)
+			}
+		case "f":
+			z.FilterHash, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "FilterHash")
+				return
+			}
+		case "o":
+			z.Overlapped, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Overlapped")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *SchedulePause) Msgsize() (s int) {
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Window) + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.By) + 2 + msgp.StringPrefixSize + len(z.Reason) + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.FilterHash) + 2 + msgp.BoolSize
 	return
 }
 

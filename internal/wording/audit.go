@@ -32,5 +32,6 @@ var auditCatalog = map[*fact.Code]message{
 	fact.AuditStep:          {text: "{step|step} of {run}"},
 	fact.AuditToken:         {text: "{kind} token of {identity}"},
 	fact.AuditType:          {text: "type {type}<, run as {identity}>"},
+	fact.AuditWindow:        {text: "window {window}, schedules {schedules}"},
 	fact.AuditWorkflow:      {text: "workflow {workflow}<, run as {identity}>"},
 }

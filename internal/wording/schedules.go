@@ -40,6 +40,7 @@ var schedulesCatalog = map[*fact.Code]message{
 	fact.TimingChanged:         {text: "the schedule's timing changed before the tick fired"},
 	fact.TimingChangedInPause:  {text: "the schedule's timing changed while the tick was blocked by a pause"},
 	fact.TooManyLocalSchedules: {text: "agent {agent} already has the maximum of {limit} local schedules"},
+	fact.TooManyWindows:        {text: "schedule {schedule} is already in the maximum of {limit} maintenance windows", hint: "end one of them first"},
 	fact.UnfiredTicks:          {text: "{action} {planned}< to {through}><, {count}><: {reason}>"},
 	fact.UnknownTickAction:     {text: "invalid tick action {action}"},
 }

@@ -29,7 +29,7 @@ var commandsByBound = map[string]string{
 	"evicts older rows":              "start_operation stop_operation emit_event record_audit",
 	"adds only what an admitted job or batch declared, and at most MaxAttemptsKept attempts": "dispatch close_batch cancel_batch",
 	"overwrites fields of limited size": `mark_pending start_attempt set_progress cancel expire retry promote end_agent_session
-		pause_schedule notify_dependents pause_job cordon_agents request_agent_action advance_trigger_cursor claim_request
+		pause_schedule pause_schedules notify_dependents pause_job cordon_agents request_agent_action advance_trigger_cursor claim_request
 		approve_enrollment advance_alert mute_alert set_circuit revoke_join_token stop_children record_token_use extend_lease mark_kept_running checkpoint_results`,
 	"only removes data": `delete prune_agents trim_feed delete_schedule delete_queue delete_batches delete_job_type prune_operations
 		delete_limit prune_rate_limiters delete_twin delete_workflow delete_runs prune_sticky_keys delete_artifact expire_artifact

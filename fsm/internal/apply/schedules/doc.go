@@ -1,6 +1,6 @@
 // Package schedules applies the commands for schedules and their ticks.
 //
-//   - schedule.go: definitions and pauses
+//   - schedule.go: definitions; pause.go: pauses and maintenance windows
 //   - tick.go: ticks that the leader fires; local.go: ticks that an agent ran by itself
 //   - turns.go: the overlap policy for retries, manual runs and backfills
 //   - outcomes.go: the results of recent ticks

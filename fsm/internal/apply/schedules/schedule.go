@@ -28,6 +28,7 @@ func (a *Applier) commands() []entry.Handler {
 	return []entry.Handler{
 		entry.WithResult(a.setSchedule),
 		entry.NoResult(a.pauseOrResumeSchedule),
+		entry.WithResult(a.startOrEndWindow),
 		entry.NoResult(a.deleteSchedule),
 	}
 }
@@ -120,50 +121,6 @@ func (a *Applier) recordSupersededTicks(old, next *model.Schedule) {
 		t.Reason = fact.TimingChangedInPause.Text()
 	}
 	a.outcomes.recordUnfiredTicks(next, t)
-}
-
-// pauseOrResumeSchedule pauses or resumes a schedule. Pausing discards a queued tick.
-func (a *Applier) pauseOrResumeSchedule(c *command.PauseSchedule) *job.Error {
-	old, err := a.require(c.Name, c.ExpectedRev)
-	if err != nil {
-		return err
-	}
-	if !c.Paused && !old.Paused {
-		return nil
-	}
-	next := new(*old)
-	next.Rev = a.Index
-	next.UpdatedAt = a.Now
-	next.Paused = c.Paused
-	next.PauseReason = c.Reason
-	next.PausedUntil = c.Until
-	next.PausedBy = a.Actor
-	t := job.ScheduleResumed
-	if c.Paused {
-		t = job.SchedulePaused
-		if !old.Paused {
-			next.PausedAt = a.Now
-		}
-		if next.Queued != 0 {
-			a.outcomes.recordUnfiredTicks(next, model.Tick{Planned: next.Queued, Count: 1, Action: job.TickPaused, Reason: fact.PausedWhileQueued.Text()})
-			next.Queued = 0
-			next.QueuedRun = nil
-		}
-	} else {
-		next.PausedAt = 0
-		next.PauseReason = ""
-		next.PausedUntil = 0
-		next.PausedBy = ""
-		next.LastResumedAt = a.LeaderClock
-		if old.PausedUntil != 0 {
-			// The pause may have expired long ago, while there was no leader. Ticks after its expiry
-			// follow the catch-up policy.
-			next.LastResumedAt = min(a.LeaderClock, max(old.PausedUntil, old.LastResumedAt))
-		}
-	}
-	a.rows.Put(next.Key(), next)
-	a.Events.Emit(t, next.Key(), c.Reason)
-	return nil
 }
 
 // SkipDueTicks makes every schedule treat the ticks up to now as paused.

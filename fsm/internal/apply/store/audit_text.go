@@ -81,6 +81,8 @@ func (a *AuditDescriber) describeResource(c command.Command) string {
 		if s := a.tables.Schedules.Row(a.NamespacedKey(c.Schedule)); s != nil {
 			return describeSchedule(&s.ScheduleSpec, s.ResponsibleIdentity())
 		}
+	case *command.PauseSchedules:
+		return fact.AuditWindow.Text(c.Window, fact.Names(c.Names))
 	case *command.RevokeToken:
 		if t := a.Catalog.Token(c.ID); t != nil {
 			return fact.AuditToken.Text(t.Kind, t.Identity)

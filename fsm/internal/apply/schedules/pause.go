@@ -1,0 +1,118 @@
+package schedules
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/fact"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+func (a *Applier) pauseOrResumeSchedule(c *command.PauseSchedule) *job.Error {
+	s, err := a.require(c.Name, c.ExpectedRev)
+	switch {
+	case err != nil:
+		return err
+	case c.Paused:
+		a.addPause(s, model.SchedulePause{Reason: c.Reason, Until: c.Until})
+	case s.Paused:
+		a.resume(s)
+	}
+	return nil
+}
+
+func (a *Applier) startOrEndWindow(c *command.PauseSchedules, r *command.Result) *job.Error {
+	for _, name := range c.Names {
+		if s := a.rows.Row(a.NamespacedKey(name)); s != nil && c.Paused && len(a.pausesExcept(s, "", c.Window)) >= job.MaxScheduleWindows {
+			return fact.TooManyWindows.Reject(name, job.MaxScheduleWindows)
+		}
+	}
+	for _, name := range c.Names {
+		switch s := a.rows.Row(a.NamespacedKey(name)); {
+		case s == nil:
+		case c.Paused:
+			a.addPause(s, model.SchedulePause{Window: c.Window, Reason: c.Reason, Until: c.Until, FilterHash: c.FilterHash})
+			r.AffectedCount++
+		case indexOfWindow(s.Pauses, c.Window) >= 0:
+			a.setPauses(s, a.pausesExcept(s, c.Window))
+			r.AffectedCount++
+		}
+	}
+	return nil
+}
+
+func indexOfWindow(pauses []model.SchedulePause, window string) int {
+	return slices.IndexFunc(pauses, func(p model.SchedulePause) bool { return p.Window == window })
+}
+
+// pausesExcept returns the unexpired pauses of s that belong to none of the windows.
+func (a *Applier) pausesExcept(s *model.Schedule, windows ...string) []model.SchedulePause {
+	return slices.DeleteFunc(s.PausesAt(a.LeaderClock), func(p model.SchedulePause) bool { return slices.Contains(windows, p.Window) })
+}
+
+// addPause adds p to the pauses of s, or replaces the pause that has the same window.
+func (a *Applier) addPause(s *model.Schedule, p model.SchedulePause) {
+	p.At = a.Now
+	p.By = a.Actor
+	pauses := s.PausesAt(a.LeaderClock)
+	if i := indexOfWindow(pauses, p.Window); i >= 0 {
+		p.At = pauses[i].At
+		p.Overlapped = pauses[i].Overlapped
+		pauses[i] = p
+	} else {
+		for i := range pauses {
+			pauses[i].Overlapped = pauses[i].Overlapped || p.Window != ""
+		}
+		pauses = append(pauses, p)
+	}
+	a.setPauses(s, pauses)
+}
+
+// setPauses replaces a schedule's pauses, and resumes it if there are none. Pausing discards a queued tick.
+func (a *Applier) setPauses(old *model.Schedule, pauses []model.SchedulePause) {
+	if len(pauses) == 0 {
+		a.resume(old)
+		return
+	}
+	next := a.withPause(old, slices.MaxFunc(pauses, func(x, y model.SchedulePause) int {
+		return cmp.Compare(cmp.Or(x.Until, math.MaxInt64), cmp.Or(y.Until, math.MaxInt64))
+	}))
+	next.Paused = true
+	next.Pauses = pauses
+	if next.Queued != 0 {
+		a.outcomes.recordUnfiredTicks(next, model.Tick{Planned: next.Queued, Count: 1, Action: job.TickPaused, Reason: fact.PausedWhileQueued.Text()})
+		next.Queued = 0
+		next.QueuedRun = nil
+	}
+	a.rows.Put(next.Key(), next)
+	a.Events.Emit(job.SchedulePaused, next.Key(), pauses[len(pauses)-1].Reason)
+}
+
+func (a *Applier) resume(old *model.Schedule) {
+	next := a.withPause(old, model.SchedulePause{})
+	next.Paused = false
+	next.Pauses = nil
+	next.LastResumedAt = a.LeaderClock
+	if old.PausedUntil != 0 {
+		// The pause may have expired long ago, while there was no leader. Ticks after its expiry
+		// follow the catch-up policy.
+		next.LastResumedAt = min(a.LeaderClock, max(old.PausedUntil, old.LastResumedAt))
+	}
+	a.rows.Put(next.Key(), next)
+	a.Events.Emit(job.ScheduleResumed, next.Key(), "")
+}
+
+// withPause returns a new revision of a schedule whose pause fields describe p.
+func (a *Applier) withPause(old *model.Schedule, p model.SchedulePause) *model.Schedule {
+	next := new(*old)
+	next.Rev = a.Index
+	next.UpdatedAt = a.Now
+	next.PausedAt = p.At
+	next.PausedBy = p.By
+	next.PauseReason = p.Reason
+	next.PausedUntil = p.Until
+	return next
+}
