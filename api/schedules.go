@@ -77,6 +77,16 @@ type Schedule struct {
 	// Overdue reports whether a tick should have been recorded by now, for example by the agent of a local
 	// schedule. The health report gives the cause.
 	Overdue bool `json:"overdue,omitempty"`
+	// Failing is true if the schedule has failed since its last success, has missed its latest tick, or is overdue.
+	Failing bool `json:"failing,omitempty"`
+	// Command is a one-line description of a job of a built-in type, such as its command line or its HTTP method
+	// and URL. Omitted for other types and for workflows.
+	Command string `json:"command,omitempty"`
+	// Host is the agent of a local schedule, or the host label, agent ID or agent name that the job template
+	// requires. Omitted if the schedule is not tied to one host.
+	Host string `json:"host,omitempty"`
+	// LastDuration is the run time of the latest finished job or run that has one.
+	LastDuration job.Duration `json:"last_duration,omitempty"`
 	// Summary is a plain-English description of when the schedule fires.
 	Summary string `json:"summary"`
 	// Warnings about potentially surprising behavior of the schedule. Omitted in schedule lists.
@@ -90,6 +100,88 @@ type ScheduleList struct {
 	Schedules []*Schedule `json:"schedules"`
 	// Pass this value as the cursor parameter to get the next page. Absent on the last page.
 	NextCursor string `json:"next_cursor,omitempty"`
+}
+
+// MaintenanceResult is the result of pausing or resuming multiple schedules.
+type MaintenanceResult struct {
+	// Window is the name of the maintenance window. Omitted if there was no window to end.
+	Window string `json:"window,omitempty"`
+	// Schedules holds the names of the schedules for which the window starts or ends.
+	Schedules []string `json:"schedules"`
+	// Changed is the number of schedules that changed. Unlike the lists, it is the same for a resent request.
+	Changed int `json:"changed"`
+	// AlsoPaused holds the matching schedules that have other pauses, and so stay paused after the window.
+	AlsoPaused []PausedSchedule `json:"also_paused,omitempty"`
+	// Denied holds the names of the matching schedules that you may view but not change.
+	Denied []string `json:"denied,omitempty"`
+	// DryRun is true if this was a dry run and nothing was changed.
+	DryRun bool `json:"dry_run,omitempty"`
+}
+
+// PausedSchedule lists the pauses of a schedule that a request left unchanged.
+type PausedSchedule struct {
+	// Name is the schedule's name.
+	Name string `json:"name"`
+	// Pauses holds the unchanged pauses, oldest first.
+	Pauses []job.SchedulePause `json:"pauses"`
+}
+
+// ScheduleTimeline shows the last day and the next hours of a page of schedules.
+type ScheduleTimeline struct {
+	// Since is the start of the first slot.
+	Since job.Time `json:"since"`
+	// Now is the cluster's current time.
+	Now job.Time `json:"now"`
+	// Until is the end of the last slot.
+	Until job.Time `json:"until"`
+	// Step is the length of a slot.
+	Step job.Duration `json:"step"`
+	// Schedules holds one row for each schedule, ordered by name.
+	Schedules []*TimelineRow `json:"schedules"`
+	// Pass this value as the cursor parameter to get the next page. Absent on the last page.
+	NextCursor string `json:"next_cursor,omitempty"`
+}
+
+// TimelineRow is the timeline of one schedule.
+type TimelineRow struct {
+	// Name is the schedule's name.
+	Name string `json:"name"`
+	// NextAt is the planned time of the next tick, which may be after the end of the timeline.
+	NextAt job.Time `json:"next_at,omitempty,omitzero"`
+	// Before this time, the slots may lack ticks or results, usually because the tick history has been truncated.
+	// Omitted if the row is complete.
+	IncompleteBefore job.Time `json:"incomplete_before,omitempty,omitzero"`
+	// Slots holds the slots that are not empty, oldest first.
+	Slots []TimelineSlot `json:"slots"`
+}
+
+// TimelineSlot counts a schedule's ticks by their planned time, and its results by the time they finished.
+// For a schedule that fires more than once a minute, the counts of ticks that have not fired are lower bounds.
+type TimelineSlot struct {
+	// At is the start of the slot.
+	At job.Time `json:"at"`
+	// Started is the number of jobs or runs that were created, including manual runs and backfills.
+	Started int64 `json:"started,omitempty"`
+	// Running is the number of those jobs or runs that have not finished.
+	Running int64 `json:"running,omitempty"`
+	// Completed is the number of jobs or runs that succeeded.
+	Completed int64 `json:"completed,omitempty"`
+	// Failed is the number of jobs or runs that failed, timed out, expired or were rejected.
+	Failed int64 `json:"failed,omitempty"`
+	// Skipped is the number of ticks that were skipped, usually by the overlap policy.
+	Skipped int64 `json:"skipped,omitempty"`
+	// Missed is the number of ticks that were too late to fire.
+	Missed int64 `json:"missed,omitempty"`
+	// Paused is the number of past or future ticks that fall within a pause.
+	Paused int64 `json:"paused,omitempty"`
+	// Unknown is the number of past ticks whose outcome has not been reported.
+	Unknown int64 `json:"unknown,omitempty"`
+	// Planned is the number of ticks that are expected to fire.
+	Planned int64 `json:"planned,omitempty"`
+	// Job is the ID of one of the slot's jobs, if any is known. If the slot has failures, it is one of them.
+	Job job.ID `json:"job,omitempty"`
+	// Run is like the job field, for a schedule that starts a workflow.
+	Run job.ID `json:"run,omitempty"`
 }
 
 // SchedulePreviewRequest is the body of POST /v1/schedules/preview.

@@ -120,7 +120,7 @@ type targetCheck func(response *rest.Exchange, required access.Permission) error
 var checkedByHandler = []string{
 	"submitJob", "submitBatch", "createBatch", "explainSubmission", "callAgent", "callAgents",
 	"connectAgent", "previewSchedule", "validateWorkflow", "getWorkflowSchema", "getArtifact", "downloadArtifact", "uploadArtifact",
-	"applyResources", "getResourceSchema", "createWatchToken", "revokeWatchToken",
+	"applyResources", "getResourceSchema", "createWatchToken", "revokeWatchToken", "pauseSchedules", "resumeSchedules",
 }
 
 // targetCheckFor returns a route's targetCheck. It returns nil if the route needs a permission for

@@ -94,6 +94,7 @@ func TestOpenAPIListsEveryRoute(t *testing.T) {
 			"POST /v1/queues/{name}/pause", "POST /v1/queues/{name}/resume", "DELETE /v1/queues/{name}",
 			"GET /v1/schedules", "PUT /v1/schedules/{name}", "PATCH /v1/schedules/{name}", "GET /v1/schedules/{name}", "DELETE /v1/schedules/{name}",
 			"POST /v1/schedules/{name}/run", "POST /v1/schedules/{name}/pause", "POST /v1/schedules/{name}/resume", "POST /v1/schedules/{name}/backfill",
+			"GET /v1/schedule-timeline", "POST /v1/schedules/pause", "POST /v1/schedules/resume",
 			"GET /v1/schedules/{name}/next", "GET /v1/schedules/{name}/ticks", "POST /v1/schedules/preview", "GET /v1/dead-letters", "POST /v1/dead-letters/retry",
 			"POST /v1/dead-letters/purge", "GET /v1/operations", "POST /v1/operations", "GET /v1/operations/{id}", "POST /v1/operations/{id}/cancel",
 			"POST /v1/explain", "GET /v1/limits", "GET /v1/limits/{key}", "PUT /v1/limits/{key}", "DELETE /v1/limits/{key}", "POST /v1/limits/{key}/pause", "POST /v1/limits/{key}/resume", "GET /v1/types", "PUT /v1/types/{name}",
@@ -241,6 +242,9 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 		a.patch("/v1/schedules/s", `{"timezone":"Europe/Berlin"}`).wantStatus(200)
 		a.get("/v1/schedules/s").wantStatus(200)
 		a.get("/v1/schedules?limit=1").wantStatus(200)
+		a.post("/v1/schedules/pause?all=true", `{"reason":"r","for":"1h"}`).wantStatus(200)
+		a.post("/v1/schedules/resume?all=true", "").wantStatus(200)
+		a.get("/v1/schedule-timeline").wantStatus(200)
 		a.get("/v1/schedules/s/next").wantStatus(200)
 		a.get("/v1/schedules/s/ticks?consistency=linearizable").wantStatus(200)
 		a.post("/v1/schedules/preview", nightlyScheduleJSON).wantStatus(200)

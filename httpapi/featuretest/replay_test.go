@@ -108,6 +108,8 @@ func runReplayCases() []replayCase {
 		{operation: "runSchedule", request: `POST /v1/schedules/s/run`, between: `DELETE /v1/schedules/s`},
 		{operation: "pauseSchedule", request: `POST /v1/schedules/s/pause` + pauseBriefly},
 		{operation: "resumeSchedule", before: `POST /v1/schedules/s/pause`, request: `POST /v1/schedules/s/resume`, between: `POST /v1/schedules/s/pause`},
+		{operation: "pauseSchedules", request: `POST /v1/schedules/pause?name=s` + pauseBriefly, between: `DELETE /v1/schedules/s`, contains: `"changed":1`},
+		{operation: "resumeSchedules", before: `POST /v1/schedules/pause?all=true`, request: `POST /v1/schedules/resume?all=true`, between: `POST /v1/schedules/pause?all=true`, contains: `"changed":1`},
 		{operation: "backfillSchedule", request: `POST /v1/schedules/s/backfill {"from":"1999-12-30T00:00:00Z"}`, between: `DELETE /v1/schedules/s`, sameBody: true},
 	}
 }

@@ -3,8 +3,9 @@
 import { allowShorthand, header, isDuration, refName, selectSchemas } from "./schemas.js";
 
 const responses = `AgentActionResult Artifact BackfillResult Batch CallResult CreatedBatch DeadLetterResult DeadLetters
-  Event Explanation Job LogLine NextTicks Queue RolloutTargets Run RunExplanation RunItem Schedule SchedulePreview
-  StartRunResult Tick Twin TwinSummary WatchToken Workflow WorkflowDiff WorkflowPlan WorkflowValidation WorkflowVersion`.split(/\s+/);
+  Event Explanation Job LogLine MaintenanceResult NextTicks Queue RolloutTargets Run RunExplanation RunItem Schedule
+  SchedulePreview StartRunResult Tick TimelineRow Twin TwinSummary WatchToken Workflow WorkflowDiff
+  WorkflowPlan WorkflowValidation WorkflowVersion`.split(/\s+/);
 
 // orrery.Job and orrery.Failure belong to the agent, so their records need other names.
 const recordNames = { Job: "JobRecord", Failure: "FailureRecord" };

@@ -14,7 +14,7 @@ const responseSchemas = [
   ...["Job", "BatchResult", "CreatedBatch", "LogLine", "Event", "Problem", "Artifact", "WatchToken"],
   ...["Agent", "AgentActionResult", "CallResult", "Twin", "TwinSummary"],
   ...["Queue", "DeadLetters", "DeadLetterResult"],
-  ...["Schedule", "SchedulePreview", "BackfillResult", "NextTicks", "Tick"],
+  ...["Schedule", "SchedulePreview", "BackfillResult", "NextTicks", "Tick", "MaintenanceResult", "TimelineRow"],
   ...["Workflow", "WorkflowDiff", "WorkflowPlan", "WorkflowValidation", "WorkflowVersion"],
   ...["Run", "RunExplanation", "RunItem", "RolloutTargets", "StartRunResult"],
 ];

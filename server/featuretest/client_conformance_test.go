@@ -132,6 +132,12 @@ func exerciseSchedules(t *testing.T, c *client.Client) {
 	equal(t, must(c.Schedule(ctx, name)).Timezone, "Asia/Tokyo")
 	equal(t, must(c.PauseSchedule(ctx, name, "", time.Time{})).Paused, true)
 	equal(t, must(c.ResumeSchedule(ctx, name)).Paused, false)
+	maintenance := client.MaintenanceOptions{Filter: client.ScheduleOptions{Names: []string{name}}}
+	equal(t, must(c.PauseSchedules(ctx, maintenance, "", time.Time{})).Changed, 1)
+	equal(t, must(c.ResumeSchedules(ctx, maintenance)).Changed, 1)
+	for row, err := range c.ScheduleTimeline(ctx, maintenance.Filter) {
+		equal(t, must(row, err).Name, name)
+	}
 	equal(t, len(must(c.NextTicks(ctx, name, 2, time.Time{})).Next), 2)
 	equal(t, must(c.RunSchedule(ctx, name, "")).Job.Type, "ok")
 	from := time.Date(1996, 1, 1, 0, 0, 0, 0, time.UTC)

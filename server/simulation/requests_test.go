@@ -298,6 +298,10 @@ var scheduleRequests = []weightedGenerator{
 		g.post(pick(g, g.schedulePath(), g.schedulePath(), "/v1/schedules/local")+"/run", g.randomReasonBody())
 	}},
 	{2, func(g *opBuilder) {
+		g.post("/v1/schedules/pause?"+pick(g, "all=true", "prefix=s", "host="+edgeAgent), jsonObject{"for": pick(g, "3s", "20s")})
+	}},
+	{2, func(g *opBuilder) { g.post("/v1/schedules/resume?"+pick(g, "all=true", "prefix=s"), nil) }},
+	{2, func(g *opBuilder) {
 		g.post(g.schedulePath()+"/backfill", jsonObject{"from": timePlaceholder(-8), "to": timePlaceholder(-g.IntN(8))})
 	}},
 	{6, func(g *opBuilder) { g.delete(pick(g, g.schedulePath(), "/v1/schedules/local")) }},

@@ -114,6 +114,8 @@ var scenarios = append([]weightedGenerator{
 		g.sleep(5 * time.Second)
 		g.post("/v1/schedules/spare/run", nil)
 		g.post("/v1/schedules/spare/pause", nil)
+		g.post("/v1/schedules/pause?prefix=spare", nil)
+		g.post("/v1/schedules/resume?prefix=spare", nil)
 		g.delete("/v1/schedules/spare")
 		g.delete("/v1/schedules/spare-local")
 	}},

@@ -803,6 +803,8 @@ var fieldDocs = map[string]string{
 
 	"job.Schedule.paused_until": "The time at which the schedule resumes automatically. Omitted if the pause is indefinite.",
 
+	"job.Schedule.pauses": "The schedule's own pause and its maintenance windows, oldest first. The schedule is paused until all of them have ended. The other pause fields describe the one that lasts longest.",
+
 	"job.Schedule.next_at": "The planned time of the next tick, or zero if there is none.",
 
 	"job.Schedule.queued": "The planned time of the tick that is waiting for earlier jobs or runs to finish.",
@@ -818,6 +820,16 @@ var fieldDocs = map[string]string{
 	"job.Schedule.last_job": "The ID of the most recent job or run that the schedule created.",
 
 	"job.Schedule.outcomes": "How the schedule's jobs or runs have ended. Omitted until the first tick or manual run.",
+
+	"job.SchedulePause.window": "The name of the maintenance window. Omitted for the schedule's own pause.",
+
+	"job.SchedulePause.at": "When the pause started.",
+
+	"job.SchedulePause.by": "The identity that requested the pause. Omitted if no token was used.",
+
+	"job.SchedulePause.reason": "The reason given for the pause.",
+
+	"job.SchedulePause.until": "When the pause expires. Omitted if it is indefinite.",
 
 	"job.Tick.seq": "The entry's sequence number within the schedule.",
 
@@ -2113,6 +2125,14 @@ var fieldDocs = map[string]string{
 
 	"api.Schedule.overdue": "Whether a tick should have been recorded by now, for example by the agent of a local schedule. The health report gives the cause.",
 
+	"api.Schedule.failing": "True if the schedule has failed since its last success, has missed its latest tick, or is overdue.",
+
+	"api.Schedule.command": "A one-line description of a job of a built-in type, such as its command line or its HTTP method and URL. Omitted for other types and for workflows.",
+
+	"api.Schedule.host": "The agent of a local schedule, or the host label, agent ID or agent name that the job template requires. Omitted if the schedule is not tied to one host.",
+
+	"api.Schedule.last_duration": "The run time of the latest finished job or run that has one.",
+
 	"api.Schedule.summary": "A plain-English description of when the schedule fires.",
 
 	"api.Schedule.warnings": "Warnings about potentially surprising behavior of the schedule. Omitted in schedule lists.",
@@ -2120,6 +2140,66 @@ var fieldDocs = map[string]string{
 	"api.Schedule.rejection": "The warning that explains why the schedule's job or run would be rejected, if any.",
 
 	"api.ScheduleList.next_cursor": "Pass this value as the cursor parameter to get the next page. Absent on the last page.",
+
+	"api.MaintenanceResult.window": "The name of the maintenance window. Omitted if there was no window to end.",
+
+	"api.MaintenanceResult.schedules": "The names of the schedules for which the window starts or ends.",
+
+	"api.MaintenanceResult.changed": "The number of schedules that changed. Unlike the lists, it is the same for a resent request.",
+
+	"api.MaintenanceResult.also_paused": "The matching schedules that have other pauses, and so stay paused after the window.",
+
+	"api.MaintenanceResult.denied": "The names of the matching schedules that you may view but not change.",
+
+	"api.MaintenanceResult.dry_run": "True if this was a dry run and nothing was changed.",
+
+	"api.PausedSchedule.name": "The schedule's name.",
+
+	"api.PausedSchedule.pauses": "The unchanged pauses, oldest first.",
+
+	"api.ScheduleTimeline.since": "The start of the first slot.",
+
+	"api.ScheduleTimeline.now": "The cluster's current time.",
+
+	"api.ScheduleTimeline.until": "The end of the last slot.",
+
+	"api.ScheduleTimeline.step": "The length of a slot.",
+
+	"api.ScheduleTimeline.schedules": "One row for each schedule, ordered by name.",
+
+	"api.ScheduleTimeline.next_cursor": "Pass this value as the cursor parameter to get the next page. Absent on the last page.",
+
+	"api.TimelineRow.name": "The schedule's name.",
+
+	"api.TimelineRow.next_at": "The planned time of the next tick, which may be after the end of the timeline.",
+
+	"api.TimelineRow.incomplete_before": "Before this time, the slots may lack ticks or results, usually because the tick history has been truncated. Omitted if the row is complete.",
+
+	"api.TimelineRow.slots": "The slots that are not empty, oldest first.",
+
+	"api.TimelineSlot.at": "The start of the slot.",
+
+	"api.TimelineSlot.started": "The number of jobs or runs that were created, including manual runs and backfills.",
+
+	"api.TimelineSlot.running": "The number of those jobs or runs that have not finished.",
+
+	"api.TimelineSlot.completed": "The number of jobs or runs that succeeded.",
+
+	"api.TimelineSlot.failed": "The number of jobs or runs that failed, timed out, expired or were rejected.",
+
+	"api.TimelineSlot.skipped": "The number of ticks that were skipped, usually by the overlap policy.",
+
+	"api.TimelineSlot.missed": "The number of ticks that were too late to fire.",
+
+	"api.TimelineSlot.paused": "The number of past or future ticks that fall within a pause.",
+
+	"api.TimelineSlot.unknown": "The number of past ticks whose outcome has not been reported.",
+
+	"api.TimelineSlot.planned": "The number of ticks that are expected to fire.",
+
+	"api.TimelineSlot.job": "The ID of one of the slot's jobs, if any is known. If the slot has failures, it is one of them.",
+
+	"api.TimelineSlot.run": "Like the job field, for a schedule that starts a workflow.",
 
 	"api.SchedulePreviewRequest.name": "The name that the schedule will have. Hashed (H) expressions and jitter depend on it.",
 

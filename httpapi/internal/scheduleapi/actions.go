@@ -47,7 +47,7 @@ func (h *Handler) scheduleActionRoutes() []rest.Route {
 			Summary: "Pause a schedule",
 			Description: "A paused schedule does not fire until you resume it or the pause expires. " +
 				"Ticks that are due during the pause never fire, even after the schedule resumes, but the tick history counts them. " +
-				"Pausing a schedule again replaces the reason and the expiration time.",
+				"Pausing a schedule again replaces the reason and the expiration time, but does not affect its maintenance windows.",
 			Revision: h.revision, BodyOptional: true,
 			Returns:     "The updated schedule.",
 			CurlExample: `$ORRERY/v1/schedules/nightly/pause --json '{"reason":"migration","for":"2h"}'`,
@@ -56,6 +56,7 @@ func (h *Handler) scheduleActionRoutes() []rest.Route {
 		{
 			Pattern: "POST /v1/schedules/{name}/resume", OperationID: "resumeSchedule", Permission: access.Operate,
 			Summary:     "Resume a schedule",
+			Description: "Ends the schedule's own pause, and removes the schedule from all maintenance windows.",
 			Revision:    h.revision,
 			Returns:     "The updated schedule.",
 			CurlExample: `-X POST $ORRERY/v1/schedules/nightly/resume`,

@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/httpapi/internal/runapi"
 	"github.com/orrery-io/orrery/httpapi/internal/submitapi"
+	"github.com/orrery-io/orrery/internal/lang/selector"
 	"github.com/orrery-io/orrery/scheduler/admission"
 	"github.com/orrery-io/orrery/scheduler/runs"
 )
@@ -23,6 +24,8 @@ type Handler struct {
 	Definitions   *runs.DefinitionCache
 	SubmitHandler *submitapi.Handler
 	RunHandler    *runapi.Handler
+
+	selectors selector.Cache
 }
 
 // Resource returns the routes and documentation for schedules.
@@ -38,7 +41,7 @@ func (h *Handler) Resource() rest.Resource {
 }
 
 func (h *Handler) scheduleRoutes() []rest.Route {
-	return slices.Concat(h.scheduleReadRoutes(), h.scheduleWriteRoutes(), h.scheduleActionRoutes())
+	return slices.Concat(h.scheduleReadRoutes(), h.scheduleWriteRoutes(), h.scheduleActionRoutes(), h.maintenanceRoutes(), h.timelineRoutes())
 }
 
 // expressionsSchema describes the expressions field in the OpenAPI document. The field accepts a

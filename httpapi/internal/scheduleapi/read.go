@@ -2,8 +2,6 @@ package scheduleapi
 
 import (
 	"net/http"
-	"slices"
-	"strings"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -19,14 +17,7 @@ func (h *Handler) scheduleReadRoutes() []rest.Route {
 			Summary: "List schedules",
 			Description: "Returns schedules sorted by name. A schedule must match all of the filter parameters that you set. " +
 				"Separate multiple values of one parameter with commas.",
-			Params: []rest.Param{
-				{Name: "state", Kind: "list", Doc: "Return only schedules in one of these states.", Enum: scheduleStates(), Example: "active,paused"},
-				{Name: "prefix", Doc: "Return only schedules whose name starts with this prefix."},
-				{Name: "text", Doc: "Return only schedules whose name, description, job type or workflow contains this string, ignoring case."},
-				{Name: "type", Kind: "list", Doc: "Return only schedules that create jobs of one of these types."},
-				{Name: "queue", Kind: "list", Doc: "Return only schedules that create jobs in one of these queues."},
-				{Name: "tag", Kind: "list", Doc: "Return only schedules whose jobs have all of these tags."},
-			},
+			Params:      filterParams(),
 			Paged:       true,
 			Returns:     "A page of schedules. The Link header with rel=next points to the next page.",
 			CurlExample: `"$ORRERY/v1/schedules?state=paused"`,
@@ -78,36 +69,6 @@ func (h *Handler) getSchedule(x *rest.Exchange) (*api.Schedule, error) {
 	return h.scheduleView(x.Principal, row, h.Machine.Now(), true), nil
 }
 
-// scheduleFilter selects schedules. The zero value matches all schedules.
-type scheduleFilter struct {
-	states                 []string
-	namePrefix, searchText string
-	jobTypes, queues, tags []string
-}
-
-func parseScheduleFilter(q *rest.Query) (f scheduleFilter) {
-	f.states = q.Choices("state", "a schedule state", scheduleStates())
-	f.namePrefix = q.NonEmptyString("prefix", job.MaxNameBytes)
-	f.searchText = strings.ToLower(q.NonEmptyString("text", rest.MaxSearchTextBytes))
-	f.jobTypes = q.ValidatedNames("type")
-	f.queues = q.ValidatedNames("queue")
-	f.tags = q.List("tag")
-	return f
-}
-
-func (f *scheduleFilter) matches(s *model.Schedule) bool {
-	t := &s.Template
-	for _, tag := range f.tags {
-		if !slices.Contains(t.Tags, tag) {
-			return false
-		}
-	}
-	in := func(s string) bool { return strings.Contains(strings.ToLower(s), f.searchText) }
-	hasText := strings.HasPrefix(s.Name, f.namePrefix) && slices.ContainsFunc([]string{s.Name, s.Description, t.Type, s.Workflow}, in)
-	hasJob := rest.Allows(f.jobTypes, t.Type) && rest.Allows(f.queues, t.Queue)
-	return hasText && hasJob && rest.Allows(f.states, scheduleState(s))
-}
-
 // emptyScheduleSize is the size that Schedule.Msgsize reports for an empty schedule. listSchedules
 // subtracts it from each schedule's size when it estimates the size of a page, because a response
 // omits empty fields.
@@ -118,13 +79,7 @@ func (h *Handler) listSchedules(x *rest.Exchange) (*api.ScheduleList, error) {
 	p := x.Query.ParsePage("schedules")
 	list := api.ScheduleList{Schedules: []*api.Schedule{}}
 	now, size := h.Machine.Now(), 0
-	for row := range h.Machine.SchedulesFrom(x.NamespacedKey(p.After)) {
-		if row.Namespace != x.Namespace {
-			break
-		}
-		if row.Name == p.After || !f.matches(row) {
-			continue
-		}
+	for row := range h.matchingSchedules(x, &f, p.After) {
 		if n := len(list.Schedules); n == p.Limit || size >= rest.MaxPageBytes {
 			list.NextCursor = x.LinkNextNamePage(list.Schedules[n-1].Name, p.CursorScope)
 			break

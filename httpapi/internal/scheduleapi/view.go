@@ -12,13 +12,11 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/cron"
 	"github.com/orrery-io/orrery/internal/shared/due"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 	"github.com/orrery-io/orrery/scheduler"
 	"github.com/orrery-io/orrery/scheduler/admission"
 	"github.com/orrery-io/orrery/scheduler/health"
 )
-
-// scheduleStates returns the values that scheduleState can return.
-func scheduleStates() []string { return []string{"active", "paused", "ended"} }
 
 func scheduleState(row *model.Schedule) string {
 	switch {
@@ -50,7 +48,14 @@ func (h *Handler) withTypeDefaults(row *model.Schedule) *model.Schedule {
 // of scheduleWarnings.
 func (h *Handler) scheduleView(p access.Principal, row *model.Schedule, now job.Time, warn bool) *api.Schedule {
 	effective := h.withTypeDefaults(row)
+	effective.Pauses = row.PausesAt(now)
 	s := &api.Schedule{Schedule: *effective.Public(), State: scheduleState(row), NextAt: row.Next, Overdue: health.IsOverdue(h.Machine, row, now)}
+	s.Failing = h.isFailing(row, now)
+	s.Command = textutil.Truncate(commandOf(row), job.MaxDescriptionBytes)
+	s.Host = h.hostOf(effective)
+	for _, r := range row.OutcomesOrZero().Recent {
+		s.LastDuration = cmp.Or(s.LastDuration, r.Duration)
+	}
 	rule, err := compileCronRule(row)
 	if err != nil {
 		// The schedule passed validation when it was saved, but it can fail to compile now if it
@@ -59,17 +64,22 @@ func (h *Handler) scheduleView(p access.Principal, row *model.Schedule, now job.
 		return s
 	}
 	s.Summary = rule.Describe()
-	switch {
-	case !row.Paused:
-	case row.PausedUntil == 0:
-		s.NextAt = 0
-	default:
-		s.NextAt = due.NextTick(rule, max(row.PausedUntil, row.TickCursor))
-	}
+	s.NextAt = nextUnpausedTick(row, rule)
 	if warn {
 		s.Warnings, s.Rejection = h.scheduleWarnings(p, rule, effective, now)
 	}
 	return s
+}
+
+// nextUnpausedTick returns the planned time of the next tick that will fire, or zero.
+func nextUnpausedTick(row *model.Schedule, rule *cron.Rule) job.Time {
+	switch {
+	case !row.Paused:
+		return row.Next
+	case row.PausedUntil == 0:
+		return 0
+	}
+	return due.NextTick(rule, max(row.PausedUntil, row.TickCursor))
 }
 
 // maxRecheckedPayloadBytes is the largest payload of a built-in handler that each read validates again.

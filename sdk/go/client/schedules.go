@@ -18,10 +18,12 @@ func schedulePath(name string) string { return "/v1/schedules/" + url.PathEscape
 // ScheduleOptions holds the filters and paging options for [Client.Schedules]. The zero value lists
 // all schedules.
 type ScheduleOptions struct {
-	// States selects schedules in any of these states: "active", "paused" or "ended".
+	// States selects schedules in any of these states: "active", "paused", "ended" or "failing".
 	States []string
+	// Names selects schedules by name, and Hosts by the host that they are tied to.
+	Names, Hosts []string
 	// Prefix selects schedules whose names start with this string. Text selects schedules that
-	// contain this string in their name, description, job type or workflow.
+	// contain this string in their name, description, command, host, job type or workflow.
 	Prefix, Text        string
 	Types, Queues, Tags []string
 	// Limit is the maximum number of schedules to return. Zero means no limit.
@@ -34,7 +36,7 @@ type ScheduleOptions struct {
 
 func (o *ScheduleOptions) query() url.Values {
 	return params{
-		"state": o.States, "prefix": o.Prefix, "text": o.Text,
+		"state": o.States, "name": o.Names, "host": o.Hosts, "prefix": o.Prefix, "text": o.Text,
 		"type": o.Types, "queue": o.Queues, "tag": o.Tags,
 		"consistency": consistency(o.Linearizable),
 	}.encode()
@@ -45,6 +47,14 @@ func (o *ScheduleOptions) query() url.Values {
 func (c *Client) Schedules(ctx context.Context, opts ScheduleOptions) iter.Seq2[*api.Schedule, error] {
 	return paginate(ctx, c, get("/v1/schedules", opts.query()), opts.Limit, opts.PageSize, func(l *api.ScheduleList) ([]*api.Schedule, string) {
 		return l.Schedules, l.NextCursor
+	})
+}
+
+// ScheduleTimeline returns an iterator over the matching schedules' ticks and results, for the last 24
+// hours and the next 3, in slots of 10 minutes. It stops after yielding an error.
+func (c *Client) ScheduleTimeline(ctx context.Context, opts ScheduleOptions) iter.Seq2[*api.TimelineRow, error] {
+	return paginate(ctx, c, get("/v1/schedule-timeline", opts.query()), opts.Limit, opts.PageSize, func(t *api.ScheduleTimeline) ([]*api.TimelineRow, string) {
+		return t.Schedules, t.NextCursor
 	})
 }
 
@@ -144,9 +154,40 @@ func (c *Client) PauseSchedule(ctx context.Context, name, reason string, until t
 	return fetch[api.Schedule](ctx, c, post(schedulePath(name)+"/pause", api.PauseRequest{Reason: reason, Until: until}))
 }
 
-// ResumeSchedule resumes a paused schedule. Ticks that were due during the pause do not fire.
+// ResumeSchedule ends all of a schedule's pauses. Ticks that were due during the pause do not fire.
 func (c *Client) ResumeSchedule(ctx context.Context, name string) (*api.Schedule, error) {
 	return fetch[api.Schedule](ctx, c, post(schedulePath(name)+"/resume", nil))
+}
+
+// MaintenanceOptions holds the options for [Client.PauseSchedules] and [Client.ResumeSchedules].
+type MaintenanceOptions struct {
+	// Filter selects the schedules. Its Limit, PageSize and Linearizable fields are ignored.
+	Filter ScheduleOptions
+	// All must be set to select all schedules with an empty filter.
+	All bool
+	// Window is the optional name of the maintenance window. It suffices for resuming.
+	Window string
+	// DryRun returns the matching schedules without changing them.
+	DryRun bool
+}
+
+func (c *Client) changeWindow(ctx context.Context, path string, opts MaintenanceOptions, body any) (*api.MaintenanceResult, error) {
+	opts.Filter.Linearizable = false
+	r := post(path, body)
+	r.query = params{"all": opts.All, "window": opts.Window, "dry_run": opts.DryRun}.addTo(opts.Filter.query())
+	return fetch[api.MaintenanceResult](ctx, c, r)
+}
+
+// PauseSchedules atomically starts a maintenance window for the matching schedules. Their existing pauses
+// are unchanged. If until is nonzero, the window ends automatically at that time.
+func (c *Client) PauseSchedules(ctx context.Context, opts MaintenanceOptions, reason string, until time.Time) (*api.MaintenanceResult, error) {
+	return c.changeWindow(ctx, "/v1/schedules/pause", opts, api.PauseRequest{Reason: reason, Until: until})
+}
+
+// ResumeSchedules ends one maintenance window, identified by its name or by the filter that started it.
+// Schedules that have other pauses stay paused.
+func (c *Client) ResumeSchedules(ctx context.Context, opts MaintenanceOptions) (*api.MaintenanceResult, error) {
+	return c.changeWindow(ctx, "/v1/schedules/resume", opts, nil)
 }
 
 // BackfillSchedule creates a job or run for each tick of a schedule in a past time range. One call

@@ -13,7 +13,7 @@ export type { Batches, FromAttempt } from "./client/batches.js";
 export type { DeadLetterRetryOptions, DeadLetterSelection, DeadLetters, PurgeOptions } from "./client/dead-letters.js";
 export type { Queues, RetentionPolicy } from "./client/queues.js";
 export type { RunFilter, Runs } from "./client/runs.js";
-export type { MergePatch, ScheduleFilter, Schedules } from "./client/schedules.js";
+export type { MaintenanceOptions, MergePatch, ScheduleFilter, Schedules } from "./client/schedules.js";
 export type { Twins } from "./client/twins.js";
 export type { WorkflowSource, Workflows } from "./client/workflows.js";
 export type { ClientOptions } from "./client/transport.js";

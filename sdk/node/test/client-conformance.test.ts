@@ -164,6 +164,9 @@ it("manages schedules", async () => {
 	);
 	assert.equal((await schedules.pause("yearly", { for: hour })).paused, true);
 	assert.equal((await schedules.resume("yearly")).paused, false);
+	const { window } = await schedules.pauseMany({ name: "yearly" }, { reason: "upgrade" });
+	assert.deepEqual((await schedules.resumeMany({ window })).schedules, ["yearly"]);
+	assert.equal((await schedules.timeline({ name: "yearly" }).next()).done, false);
 	await schedules.patch("yearly", { template: { timeout: null }, jitter: hour });
 	const { jitter, template } = await schedules.get("yearly", { linearizable });
 	assert.deepEqual([jitter, template?.timeout], ["1h", undefined]);

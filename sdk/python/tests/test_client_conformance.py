@@ -173,6 +173,9 @@ def schedules(client: Client) -> None:
     assert client.backfill_schedule("yearly", start, start.replace(year=2022)).count == 2
     assert client.pause_schedule("yearly", until=datetime.now() + HOUR).paused
     assert not client.resume_schedule("yearly").paused
+    window = client.pause_schedules("upgrade", name="yearly", until=HOUR).window
+    assert client.resume_schedules(window=window).changed == 1
+    assert [row.name for row in client.schedule_timeline(name="yearly")] == ["yearly"]
     client.patch_schedule("yearly", {"template": None, "workflow": "wait", "jitter": HOUR})
     assert client.schedule("yearly").jitter == HOUR
     assert isinstance(client.run_schedule("yearly"), records.Run)

@@ -5,6 +5,7 @@ import type {
 	BackfillRequest,
 	BackfillResult,
 	Job,
+	MaintenanceResult,
 	NextTicks,
 	PauseRequest,
 	Run,
@@ -13,6 +14,7 @@ import type {
 	SchedulePreview,
 	SchedulePreviewRequest,
 	Tick,
+	TimelineRow,
 } from "../types.js";
 import type { Abortable } from "./abort.js";
 import { segment, type API, type PutOptions, type ReasonOptions, type UpdateOptions } from "./api.js";
@@ -20,13 +22,24 @@ import { filterQuery, toQuery, type ListOptions, type OneOrMany, type ReadOption
 
 /** Selects schedules. `type`, `queue` and `tag` refer to the job template. */
 export interface ScheduleFilter {
-	state?: OneOrMany<Schedule["state"]>;
+	state?: OneOrMany<Schedule["state"] | "failing">;
+	name?: OneOrMany<string>;
+	host?: OneOrMany<string>;
 	/** The start of the schedule's name. */
 	prefix?: string;
 	text?: string;
 	type?: OneOrMany<string>;
 	queue?: OneOrMany<string>;
 	tag?: OneOrMany<string>;
+}
+
+/** Selects the schedules of a maintenance window. */
+export interface MaintenanceOptions extends ScheduleFilter, Abortable {
+	/** Required to select all schedules without a filter. */
+	all?: boolean;
+	/** The name of the window. It suffices for resuming. */
+	window?: string;
+	dry_run?: boolean;
 }
 
 /** A JSON merge patch (RFC 7396): omitted fields are unchanged, and null removes a field. */
@@ -73,6 +86,11 @@ export class Schedules {
 		yield* this.#api.paginate<Schedule>("/v1/schedules", "schedules", filter, filterQuery(filter));
 	}
 
+	/** Yields the matching schedules' ticks and results for the last 24 hours and the next 3, in 10-minute slots. */
+	async *timeline(filter: ScheduleFilter & ListOptions = {}): AsyncGenerator<TimelineRow> {
+		yield* this.#api.paginate<TimelineRow>("/v1/schedule-timeline", "schedules", filter, filterQuery(filter));
+	}
+
 	/** Deletes a schedule. */
 	async delete(name: string, options: UpdateOptions = {}): Promise<void> {
 		return this.#api.write("DELETE", path(name), options);
@@ -91,6 +109,17 @@ export class Schedules {
 	/** Resumes a paused schedule. */
 	async resume(name: string, options: UpdateOptions = {}): Promise<Schedule> {
 		return this.#api.post(`${path(name)}/resume`, options);
+	}
+
+	/** Starts a maintenance window for the matching schedules. Their existing pauses are unchanged. */
+	async pauseMany({ signal, ...query }: MaintenanceOptions, pause: PauseRequest = {}): Promise<MaintenanceResult> {
+		const content = { query: toQuery(query), body: requestBody("PauseRequest", pause) };
+		return this.#api.write("POST", "/v1/schedules/pause", { signal }, content);
+	}
+
+	/** Ends the window that has the given name or filter. Schedules that have other pauses stay paused. */
+	async resumeMany({ signal, ...query }: MaintenanceOptions): Promise<MaintenanceResult> {
+		return this.#api.write("POST", "/v1/schedules/resume", { signal }, { query: toQuery(query) });
 	}
 
 	/** Runs the ticks of a past period. With `dry_run`, it only counts them. */

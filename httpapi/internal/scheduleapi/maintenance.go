@@ -1,0 +1,223 @@
+package scheduleapi
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"maps"
+	"net/http"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
+)
+
+func (h *Handler) maintenanceRoutes() []rest.Route {
+	params := func(windowDoc string) []rest.Param {
+		return append(filterParams(),
+			rest.Param{Name: "all", Kind: "boolean", Doc: "Select all schedules in the namespace. Required if there is no filter."},
+			rest.Param{Name: "window", Doc: windowDoc},
+			rest.Param{Name: "dry_run", Kind: "boolean", Doc: "Return the matching schedules without changing them."})
+	}
+	return []rest.Route{
+		{
+			Pattern: "POST /v1/schedules/pause", OperationID: "pauseSchedules", Permission: access.Operate,
+			Summary: "Pause multiple schedules",
+			Description: fmt.Sprintf("Atomically starts a maintenance window for up to %d matching schedules that your roles cover. ", job.MaxWindowSchedules) +
+				"Their existing pauses are unchanged, and each schedule stays paused until all of its pauses have ended. " +
+				"Starting a window again replaces its reason and expiration time.",
+			Params:        params("The name of the window. The default is derived from your identity, the filter and the reason."),
+			BodyOptional:  true,
+			Returns:       "The window and its schedules.",
+			ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
+			CurlExample:   `"$ORRERY/v1/schedules/pause?host=db1" --json '{"reason":"new disk","for":"2h"}'`,
+			Handler:       rest.InOut(h.pauseSchedules),
+		},
+		{
+			Pattern: "POST /v1/schedules/resume", OperationID: "resumeSchedules", Permission: access.Operate,
+			Summary: "Resume multiple schedules",
+			Description: "Ends one maintenance window for the matching schedules that your roles cover, and leaves their other pauses unchanged. " +
+				"By default, that is the window that was started with the same filter, or else the only window of the matching schedules, " +
+				"unless it was already open when another window started. Returns 409 ambiguous_window if there are several.",
+			Params:        params("The name of the window to end. It needs no filter."),
+			Returns:       "The window, its schedules, and the schedules that stay paused.",
+			ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
+			CurlExample:   `-X POST "$ORRERY/v1/schedules/resume?host=db1"`,
+			Handler:       rest.Out(h.resumeSchedules),
+		},
+	}
+}
+
+// maintenance is a request to start or end a maintenance window.
+type maintenance struct {
+	command.PauseSchedules
+	filter scheduleFilter
+	now    job.Time
+}
+
+func (h *Handler) pauseSchedules(x *rest.Exchange, body rest.Body[api.PauseRequest]) (*api.MaintenanceResult, error) {
+	p, err := h.DecodePause(x, body.RawJSON)
+	if err != nil {
+		return nil, err
+	}
+	return h.changeWindow(x, command.PauseSchedules{Paused: true, Reason: p.Reason, Until: p.Until})
+}
+
+func (h *Handler) resumeSchedules(x *rest.Exchange) (*api.MaintenanceResult, error) {
+	return h.changeWindow(x, command.PauseSchedules{})
+}
+
+// changeWindow completes c from the request's query, and commits it.
+func (h *Handler) changeWindow(x *rest.Exchange, c command.PauseSchedules) (*api.MaintenanceResult, error) {
+	m := &maintenance{PauseSchedules: c, now: h.Machine.Now()}
+	result := &api.MaintenanceResult{Schedules: []string{}, DryRun: x.Query.Boolean("dry_run", false)}
+	if err := m.parseQuery(x.Query); err != nil {
+		return nil, err
+	}
+	if err := h.CatchUpOnce(x); err != nil {
+		return nil, err
+	}
+	rejection := h.planMaintenance(x, m, result)
+	if result.DryRun {
+		return result, rejection
+	}
+	m.Names = result.Schedules
+	res, err := h.ProposeChecked(x, 0, &m.PauseSchedules, rejection)
+	if res.Replayed && !m.Paused { // the window has ended, so the plan may be for another one
+		result = &api.MaintenanceResult{Schedules: []string{}}
+	}
+	result.Changed = res.AffectedCount
+	return result, err
+}
+
+func (m *maintenance) parseQuery(q *rest.Query) error {
+	m.filter = parseScheduleFilter(q)
+	m.FilterHash = m.filter.hash()
+	if windows := q.ValidatedNames("window"); len(windows) > 1 {
+		q.AddErrorf("invalid_value", "window", "has %d names; specify one", len(windows))
+	} else if len(windows) == 1 {
+		m.Window = windows[0]
+	}
+	selects := q.Boolean("all", false) || !reflect.ValueOf(m.filter).IsZero() || !m.Paused && m.Window != ""
+	if !selects && q.Err() == nil {
+		q.AddErrorf("missing_parameter", "all", "must be true if there is no filter")
+	}
+	return q.Err()
+}
+
+// planMaintenance chooses the window, and fills in the result.
+func (h *Handler) planMaintenance(x *rest.Exchange, m *maintenance, result *api.MaintenanceResult) (err error) {
+	if err := h.checkNamedSchedules(x, m.filter.names); err != nil {
+		return err
+	}
+	var rows []*model.Schedule
+	rows, result.Denied = h.maintenanceTargets(x, m)
+	switch {
+	case m.Window != "":
+	case m.Paused:
+		m.Window = shortHash(x.Principal.Name, m.FilterHash, m.Reason)
+	default:
+		m.Window, err = m.chooseWindow(rows)
+	}
+	if err != nil {
+		return err
+	}
+	result.Window = m.Window
+	for _, row := range rows {
+		pauses := row.PausesAt(m.now)
+		var others []job.SchedulePause
+		for _, p := range pauses {
+			if p.Window == "" || p.Window != m.Window {
+				others = append(others, *p.Public())
+			}
+		}
+		if m.Paused || len(others) < len(pauses) {
+			result.Schedules = append(result.Schedules, row.Name)
+		}
+		if len(others) > 0 {
+			result.AlsoPaused = append(result.AlsoPaused, api.PausedSchedule{Name: row.Name, Pauses: others})
+		}
+	}
+	if n := len(result.Schedules); n > job.MaxWindowSchedules {
+		return rest.BadRequest("out_of_range", "%d schedules match, but the limit is %d; use a narrower filter", n, job.MaxWindowSchedules)
+	}
+	return nil
+}
+
+// checkNamedSchedules returns an error unless all of the schedules exist and the client may change them.
+func (h *Handler) checkNamedSchedules(x *rest.Exchange, names []string) error {
+	for _, name := range names {
+		row, err := h.Machine.Schedule(x.NamespacedKey(name))
+		if err != nil {
+			return job.Errorf(job.NotFound, job.ErrScheduleNotFound.Code, "schedule %q not found", name)
+		}
+		if !x.Principal.Can(access.Operate, h.ScheduleTarget(row.Namespace, &row.ScheduleSpec)) {
+			return x.Principal.DeniedFor(access.Operate, "schedule "+name)
+		}
+	}
+	return nil
+}
+
+// maintenanceTargets returns the selected schedules that the client may change, and the names of those
+// that it may only view. For resuming, a filter also selects the schedules that it paused and no longer matches.
+func (h *Handler) maintenanceTargets(x *rest.Exchange, m *maintenance) (rows []*model.Schedule, denied []string) {
+	for row := range h.matchingSchedules(x, new(scheduleFilter), "") {
+		selected := h.matches(&m.filter, row)
+		if !m.Paused {
+			selected = selected && row.Paused || slices.ContainsFunc(row.PausesAt(m.now), m.hasSameFilter)
+		}
+		switch target := h.ScheduleTarget(row.Namespace, &row.ScheduleSpec); {
+		case !selected:
+		case x.Principal.Can(access.Operate, target):
+			rows = append(rows, row)
+		case x.Principal.Can(access.View, target):
+			denied = append(denied, row.Name)
+		}
+	}
+	return rows, denied
+}
+
+func (m *maintenance) hasSameFilter(p model.SchedulePause) bool { return p.FilterHash == m.FilterHash }
+
+// chooseWindow returns the window to end if the request names none, or "".
+//
+// A window that another one has overlapped must be identified by its filter. Otherwise, a request that is
+// meant for the later window, but arrives after its end, would resume schedules that were already paused.
+func (m *maintenance) chooseWindow(rows []*model.Schedule) (string, error) {
+	var pauses []model.SchedulePause
+	for _, row := range rows {
+		pauses = append(pauses, row.PausesAt(m.now)...)
+	}
+	byFilter := slices.ContainsFunc(pauses, m.hasSameFilter)
+	windows := map[string]string{} // descriptions by name
+	var chosen string
+	var overlapped bool
+	for _, p := range pauses {
+		if p.Window != "" && byFilter == m.hasSameFilter(p) {
+			windows[p.Window] = fmt.Sprintf("%s (%s)", p.Window, cmp.Or(p.Reason, "started "+p.At.String()))
+			chosen = p.Window
+			overlapped = overlapped || p.Overlapped
+		}
+	}
+	switch {
+	case len(windows) > 1:
+		return "", job.Errorf(job.Conflict, "ambiguous_window", "the schedules are in %d maintenance windows: %s", len(windows), textutil.ListNames(slices.Sorted(maps.Values(windows)))).
+			WithHint("nothing was resumed; name the window to end, as in %s", job.Mention("schedule resume --window NAME"))
+	case overlapped && !byFilter:
+		return "", nil
+	}
+	return chosen, nil
+}
+
+func shortHash(parts ...string) string {
+	sum := sha256.Sum256([]byte(strings.Join(parts, "\x00")))
+	return hex.EncodeToString(sum[:4])
+}
