@@ -42,6 +42,7 @@ var commonFlags = map[string]string{
 	"rollout start":   "on batch health-command rollback tolerate dry-run",
 	"schedule create": "type payload workflow every timezone overlap dry-run",
 	"schedule edit":   "type payload every timezone overlap",
+	"schedule pause":  "reason for all host dry-run",
 	"server":          "config data http token-file tls-cert tls-key cluster cluster-key-file join bootstrap-expect",
 }
 

@@ -29,17 +29,7 @@ the job completed.`,
 			if opts.Attempt < 0 || opts.Tail < 0 {
 				return exit.Usagef("--attempt and --tail cannot be negative")
 			}
-			if opts.Follow {
-				opts.Follow = a.prepareToFollowLog(ctx, id)
-			}
-			if err := a.showLog(ctx, id, opts, raw); err != nil || !opts.Follow {
-				return err
-			}
-			j, err := a.client.Get(ctx, id)
-			if err != nil || j.State.Waiting() || j.State.Active() {
-				return err
-			}
-			return a.reportJobOutcome(j, false)
+			return a.showJobLog(ctx, id, opts, raw)
 		}),
 	}
 	flags := cmd.Flags()
@@ -48,6 +38,21 @@ the job completed.`,
 	flags.IntVar(&opts.Attempt, "attempt", 0, "`number` of the only attempt to show, starting at 1")
 	flags.BoolVar(&raw, "raw", false, "print the text unchanged, without timestamps or levels; fail if lines were dropped")
 	return cmd
+}
+
+// showJobLog prints a log. After following it, showJobLog also reports how the job ended.
+func (a *app) showJobLog(ctx context.Context, id job.ID, opts client.LogOptions, raw bool) error {
+	if opts.Follow {
+		opts.Follow = a.prepareToFollowLog(ctx, id)
+	}
+	if err := a.showLog(ctx, id, opts, raw); err != nil || !opts.Follow {
+		return err
+	}
+	j, err := a.client.Get(ctx, id)
+	if err != nil || j.State.Waiting() || j.State.Active() {
+		return err
+	}
+	return a.reportJobOutcome(j, false)
 }
 
 func (a *app) showLog(ctx context.Context, id job.ID, opts client.LogOptions, raw bool) error {

@@ -86,10 +86,10 @@ func (a *app) listJobs(cmd *cobra.Command, opts client.ListOptions) error {
 	opts.Limit = output.LimitPlusOne(limit)
 	opts.PageSize = 500
 	return output.ListFormat[*job.Job]{
-		Header: []string{"ID", "TYPE", "QUEUE", "STATE", "PRI", "ATTEMPT", "AGE", "DURATION", "AGENT", "NOTE"},
+		Header: []string{"ID", "NAME", "QUEUE", "STATE", "PRI", "ATTEMPT", "AGE", "DURATION", "AGENT", "NOTE"},
 		RowCells: func(j *job.Job) []any {
 			now := time.Now()
-			return []any{j.ID, j.Type, j.Queue, j.State, j.Priority, attemptsOfMaxText(j), output.FormatAge(j.CreatedAt, now), lastAttemptDurationText(j, now), j.Agent, jobNoteColumn(j, now)}
+			return []any{j.ID, j.Title(), j.Queue, j.State, j.Priority, attemptsOfMaxText(j), output.FormatAge(j.CreatedAt, now), lastAttemptDurationText(j, now), j.Agent, jobNoteColumn(j, now)}
 		},
 		EmptyMessage: "no jobs" + emptyListFilterSuffix(cmd),
 		MaxItems:     limit,

@@ -151,7 +151,7 @@ func TestJobLs(t *testing.T) {
 	f.stubResponse("GET /v1/jobs", 200, `{"jobs":[`+failedJobJSON+`,`+completedJobJSON+`]}`)
 	code, out, errs := f.runCLI("job", "ls", "--limit", "1", "--type", "a,b", "--state", "failed", "--state", "completed", "--meta", "k=v")
 	rows := strings.Split(out, "\n")
-	if code != 0 || !strings.HasPrefix(rows[0], "ID  TYPE  QUEUE") || !strings.HasPrefix(rows[1], "8   fail  default  failed") || len(rows) != 3 {
+	if code != 0 || !strings.HasPrefix(rows[0], "ID  NAME  QUEUE") || !strings.HasPrefix(rows[1], "8   fail  default  failed") || len(rows) != 3 {
 		t.Errorf("got exit code %d and unexpected output:\n%s", code, out)
 	}
 	if errs != "more results are available; use --limit 0 to show all\n" {

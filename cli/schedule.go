@@ -16,7 +16,7 @@ func newScheduleCmd(a *app) *cobra.Command {
 a fixed interval, or at one specific time. Each firing is called a tick.`,
 	},
 		newScheduleCreateCmd(a), newScheduleEditCmd(a), newKindApplyCmd(a, "schedule"), newScheduleLsCmd(a), newScheduleShowCmd(a), newScheduleNextCmd(a),
-		newScheduleTicksCmd(a), newScheduleRunCmd(a), newSchedulePauseCmd(a), newScheduleResumeCmd(a), newScheduleBackfillCmd(a), newScheduleRmCmd(a),
+		newScheduleTicksCmd(a), newScheduleLogsCmd(a), newScheduleRunCmd(a), newSchedulePauseCmd(a), newScheduleResumeCmd(a), newScheduleBackfillCmd(a), newScheduleRmCmd(a),
 	)
 }
 

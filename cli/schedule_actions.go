@@ -8,7 +8,6 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
-	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
@@ -40,53 +39,6 @@ func newScheduleRunCmd(a *app) *cobra.Command {
 	flags.BoolVar(&f.followLog, "follow", false, "like --wait, but also stream the job's log or show the run's progress")
 	flags.BoolVarP(&f.printOnlyID, "quiet", "q", false, "print only the ID of the job or run")
 	return cmd
-}
-
-func newSchedulePauseCmd(a *app) *cobra.Command {
-	var f pauseFlags
-	cmd := &cobra.Command{
-		Use:   "pause NAME...",
-		Short: "Pause schedules",
-		Long: `Pause schedules until you resume them, or until the time set by --for or --until. Jobs that
-were already submitted are not affected.
-
-Ticks that fall within the pause are counted in the schedule's history, but do not fire
-later. Use "orrery schedule backfill" to run them.`,
-		Example: `  orrery schedule pause nightly --reason 'warehouse migration'
-  orrery schedule pause nightly --for 2h
-  orrery schedule pause nightly --until 2027-02-01T00:00:00Z`,
-		Args: oneOrMore("schedule names"),
-		RunE: a.withEachName(func(ctx context.Context, name string) error {
-			s, err := a.client.PauseSchedule(ctx, name, f.reason, f.until)
-			if err != nil {
-				return err
-			}
-			a.out.PrintfUnlessJSON("schedule %s is paused%s\n", name, untilSuffix(s.PausedUntil))
-			return nil
-		}),
-	}
-	f.register(cmd, "schedule")
-	return cmd
-}
-
-func newScheduleResumeCmd(a *app) *cobra.Command {
-	return &cobra.Command{
-		Use:   "resume NAME...",
-		Short: "Resume paused schedules",
-		Args:  oneOrMore("schedule names"),
-		RunE: a.withEachName(func(ctx context.Context, name string) error {
-			s, err := a.client.ResumeSchedule(ctx, name)
-			if err != nil {
-				return err
-			}
-			next := "it has no upcoming ticks"
-			if s.NextAt != 0 {
-				next = "next tick " + output.FormatTimeUntil(s.NextAt, time.Now())
-			}
-			a.out.PrintfUnlessJSON("schedule %s resumed; %s\n", name, next)
-			return nil
-		}),
-	}
 }
 
 func newScheduleRmCmd(a *app) *cobra.Command {

@@ -2,6 +2,8 @@ package cli
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -47,10 +49,22 @@ func scheduleFailuresText(s *api.Schedule, now time.Time) string {
 		return ""
 	}
 	text := textutil.FormatCount(o.ConsecutiveFailures, "failure") + " since " + output.FormatTimestampWithAge(o.FailingSince, now)
-	if o.LastError != "" {
+	isWarning := slices.ContainsFunc(s.Warnings, func(w string) bool { return strings.Contains(w, o.LastError) })
+	if o.LastError != "" && !isWarning {
 		text += ": " + o.LastError
 	}
 	return text
+}
+
+// withoutRepeatedError replaces the reasons of the ticks that were rejected with the schedule's current error.
+func withoutRepeatedError(s *api.Schedule, ticks []*api.Tick) []*api.Tick {
+	o := s.OutcomesOrZero()
+	for _, t := range ticks {
+		if o.ConsecutiveFailures > 0 && o.LastError != "" && strings.HasPrefix(t.Reason, o.LastError) {
+			t.Reason = "see the error above"
+		}
+	}
+	return ticks
 }
 
 func (a *app) showScheduleResults(results []job.ScheduleResult) error {

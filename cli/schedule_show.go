@@ -51,8 +51,11 @@ func (a *app) showSchedule(s *api.Schedule, next *api.NextTicks, ticks []*api.Ti
 	err := a.out.PrintFields(
 		"schedule", s.Name,
 		"description", s.Description,
+		"command", s.Command,
+		"host", scheduleHostText(s),
 		"fires", s.Summary,
 		"state", scheduleStateText(s, now),
+		"pauses", windowsText(s),
 		"failing", scheduleFailuresText(s, now),
 		"succeeded", output.FormatTimestampWithAge(lastSuccessTime(s), now),
 		"expressions", strings.Join(s.Expressions, "  |  "),
@@ -101,7 +104,7 @@ func (a *app) showSchedule(s *api.Schedule, next *api.NextTicks, ticks []*api.Ti
 		return err
 	}
 	a.out.Printf("\nhistory\n")
-	return a.showTicks(ticks)
+	return a.showTicks(withoutRepeatedError(s, ticks))
 }
 
 func scheduleStateText(s *api.Schedule, now time.Time) string {

@@ -176,10 +176,10 @@ func TestScheduleLs(t *testing.T) {
 	f.stubResponse("GET /v1/schedules", 200, `{"schedules":[`+nightlyScheduleJSON+`,`+pausedScheduleJSON+`]}`)
 	code, out, _ := f.runCLI("schedule", "ls", "--state", "active,paused", "--text", "x")
 	rows := strings.Split(out, "\n")
-	if code != 0 || !strings.Contains(rows[1], "at 03:00 every day  Europe/Berlin  in ") || !strings.HasSuffix(rows[1], "7           active") {
+	if code != 0 || !strings.Contains(rows[1], "at 03:00 every day  Europe/Berlin  in ") || !strings.HasSuffix(rows[1], "7           active             report") {
 		t.Errorf("got exit code %d and unexpected output:\n%s", code, out)
 	}
-	if got := strings.Join(strings.Fields(rows[2]), " "); got != "old at 00:00 every day UTC - - - - 0 paused (too loud)" {
+	if got := strings.Join(strings.Fields(rows[2]), " "); got != "old - at 00:00 every day UTC - - - - - 0 paused (too loud) x" {
 		t.Errorf("unexpected row for the paused schedule: %s", got)
 	}
 	if f.requestLog[0] != "GET /v1/schedules?limit=500&state=active%2Cpaused&text=x" {
@@ -219,6 +219,7 @@ func TestScheduleShow(t *testing.T) {
 func TestScheduleActionCommands(t *testing.T) {
 	f := newFixture(t)
 	f.stubResponse("POST /v1/schedules/{name}/pause", 200, pausedScheduleJSON)
+	f.stubResponse("POST /v1/schedules/pause", 200, `{"window":"w","schedules":["a","b"],"changed":2}`)
 	f.stubResponse("POST /v1/schedules/{name}/resume", 200, nightlyScheduleJSON)
 	f.stubResponse("DELETE /v1/schedules/{name}", 204, "")
 	for _, tt := range []struct {
@@ -226,7 +227,7 @@ func TestScheduleActionCommands(t *testing.T) {
 		out  string
 		sent string
 	}{
-		{[]string{"pause", "a", "b", "--reason", "why"}, "schedule a is paused\nschedule b is paused\n", `POST /v1/schedules/a/pause {"reason":"why"}|POST /v1/schedules/b/pause {"reason":"why"}`},
+		{[]string{"pause", "a", "b", "--reason", "why"}, "schedule a is paused\nschedule b is paused\n", `POST /v1/schedules/pause?name=a%2Cb {"reason":"why"}`},
 		{[]string{"pause", "a", "--until", "2027-01-31T08:00:00Z"}, "schedule a is paused\n", `POST /v1/schedules/a/pause {"until":"2027-01-31T08:00:00Z"}`},
 		{[]string{"rm", "a", "b"}, "schedule a deleted\nschedule b deleted\n", "DELETE /v1/schedules/a|DELETE /v1/schedules/b"},
 		{[]string{"rm", "a", "--json"}, "", "DELETE /v1/schedules/a"},

@@ -5,6 +5,8 @@ import "iter"
 // ListFormat describes how a list command prints items of type T.
 type ListFormat[T any] struct {
 	Header []string
+	// DroppableHeaders is passed to the Table.
+	DroppableHeaders []string
 	// RowCells returns the cells of an item, in the order of Header.
 	RowCells func(T) []any
 	// EmptyMessage is printed to stderr instead of a table when there are no items. If EmptyMessage
@@ -21,6 +23,7 @@ type ListFormat[T any] struct {
 // Print writes items as a table, or streams them as lines of JSON. It stops at the first error.
 func (l ListFormat[T]) Print(p *Printer, items iter.Seq2[T, error]) error {
 	t := p.NewTable(l.Header...)
+	t.DroppableHeaders = l.DroppableHeaders
 	n, truncated := 0, false
 	for item, err := range items {
 		if err != nil {

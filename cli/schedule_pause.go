@@ -1,0 +1,232 @@
+package cli
+
+import (
+	"context"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/spf13/cobra"
+)
+
+// maintenanceFlags select the schedules to pause or resume.
+type maintenanceFlags struct{ client.MaintenanceOptions }
+
+func (f *maintenanceFlags) register(cmd *cobra.Command) {
+	registerScheduleFilter(cmd, &f.Filter)
+	flags := cmd.Flags()
+	flags.BoolVar(&f.All, "all", false, "select all schedules in the namespace")
+	flags.StringVar(&f.Window, "window", "", "`name` of the maintenance window")
+	flags.BoolVar(&f.DryRun, "dry-run", false, "list the schedules without changing them")
+}
+
+// selects reports whether --all or a filter is set.
+func (f *maintenanceFlags) selects() bool { return f.All || !reflect.ValueOf(f.Filter).IsZero() }
+
+func (f *maintenanceFlags) options(names []string) client.MaintenanceOptions {
+	opts := f.MaintenanceOptions
+	opts.Filter.Names = names
+	return opts
+}
+
+func newSchedulePauseCmd(a *app) *cobra.Command {
+	var f pauseFlags
+	var m maintenanceFlags
+	cmd := &cobra.Command{
+		Use:   "pause [NAME...]",
+		Short: "Pause schedules",
+		Long: `Pause schedules until you resume them, or until the time set by --for or --until. Jobs that
+were already submitted are not affected.
+
+Several names, --all or a filter start a maintenance window. A schedule that is already
+paused keeps that pause too, and fires again when all of its pauses have ended.
+
+Ticks that fall within the pause are counted in the schedule's history, but do not fire
+later. Use "orrery schedule backfill" to run them.`,
+		Example: `  orrery schedule pause nightly --until 2027-02-01T00:00:00Z
+  orrery schedule pause --host db1 --for 2h --reason 'new disk'
+  orrery schedule pause --all --dry-run`,
+		Args: cobra.ArbitraryArgs,
+		RunE: withArgs(func(ctx context.Context, names []string) error {
+			switch {
+			case m.selects():
+			case len(names) == 0:
+				return exit.Usagef("specify schedule names, a filter such as --host, or --all")
+			case len(names) == 1 && m.Window == "":
+				return a.pauseSchedule(ctx, names[0], f, m.DryRun)
+			}
+			return a.startWindow(ctx, m.options(names), f)
+		}),
+	}
+	f.register(cmd, "schedule")
+	m.register(cmd)
+	return cmd
+}
+
+func newScheduleResumeCmd(a *app) *cobra.Command {
+	var m maintenanceFlags
+	cmd := &cobra.Command{
+		Use:   "resume [NAME...]",
+		Short: "Resume paused schedules",
+		Long: `Resume paused schedules. To end a maintenance window, repeat the names or filters that
+started it, or use --window. Schedules that have another pause stay paused.
+
+With a single name, the command ends all of that schedule's pauses.`,
+		Example: `  orrery schedule resume nightly
+  orrery schedule resume --host db1
+  orrery schedule resume --all`,
+		Args: cobra.ArbitraryArgs,
+		RunE: withArgs(func(ctx context.Context, names []string) error {
+			onlyNames := !m.selects() && m.Window == ""
+			switch {
+			case onlyNames && len(names) == 0:
+				return exit.Usagef("specify schedule names, a filter such as --host, --window or --all")
+			case onlyNames && len(names) == 1:
+				return a.resumeSchedule(ctx, names[0], m.DryRun)
+			}
+			res, err := a.client.ResumeSchedules(ctx, m.options(names))
+			if err != nil {
+				return err
+			}
+			if onlyNames && werePausedOneByOne(res, len(names)) {
+				return forEachArg(ctx, a, names, func(ctx context.Context, name string) error { return a.resumeSchedule(ctx, name, m.DryRun) })
+			}
+			return a.reportEndedWindow(res)
+		}),
+	}
+	m.register(cmd)
+	return cmd
+}
+
+// werePausedOneByOne reports whether all n selected schedules are paused, and none is in a window.
+func werePausedOneByOne(res *api.MaintenanceResult, n int) bool {
+	return res.Window == "" && len(res.AlsoPaused) == n && !slices.ContainsFunc(res.AlsoPaused, func(s api.PausedSchedule) bool { return hasWindow(s.Pauses) })
+}
+
+func (a *app) pauseSchedule(ctx context.Context, name string, f pauseFlags, dryRun bool) error {
+	if dryRun {
+		_, err := a.client.Schedule(ctx, name)
+		return a.confirmUnless(err, "schedule %s would be paused\n", name)
+	}
+	s, err := a.client.PauseSchedule(ctx, name, f.reason, f.until)
+	if err != nil {
+		return err
+	}
+	a.out.PrintfUnlessJSON("schedule %s is paused%s\n", name, untilSuffix(s.PausedUntil))
+	return nil
+}
+
+func (a *app) resumeSchedule(ctx context.Context, name string, dryRun bool) error {
+	if dryRun {
+		_, err := a.client.Schedule(ctx, name)
+		return a.confirmUnless(err, "schedule %s would be resumed\n", name)
+	}
+	s, err := a.client.ResumeSchedule(ctx, name)
+	if err != nil {
+		return err
+	}
+	next := "it has no upcoming ticks"
+	if s.NextAt != 0 {
+		next = "next tick " + output.FormatTimeUntil(s.NextAt, time.Now())
+	}
+	a.out.PrintfUnlessJSON("schedule %s resumed; %s\n", name, next)
+	return nil
+}
+
+func (a *app) startWindow(ctx context.Context, opts client.MaintenanceOptions, f pauseFlags) error {
+	res, err := a.client.PauseSchedules(ctx, opts, f.reason, f.until)
+	if err != nil {
+		return err
+	}
+	if len(res.Schedules)+len(res.Denied) == 0 && !opts.All { // a mistyped host must stop a maintenance script
+		return exit.Failuref("run "+a.command("schedule ls")+" to list the schedules and their hosts", "no schedules match the filters")
+	}
+	verb := "is paused"
+	if res.DryRun {
+		verb = "would be paused"
+	}
+	a.printWindowSchedules(res, verb+untilSuffix(job.TimeOf(f.until)), "was already paused")
+	if !res.DryRun && !a.out.JSONMode {
+		a.out.StderrPrintf("maintenance window %s has %s; end it with %s\n", res.Window, textutil.FormatCount(res.Changed, "schedule"), a.command("schedule resume --window %s", res.Window))
+	}
+	return a.finishWindowReport(res)
+}
+
+func (a *app) reportEndedWindow(res *api.MaintenanceResult) error {
+	verb := "resumed"
+	if res.DryRun {
+		verb = "would be resumed"
+	}
+	a.printWindowSchedules(res, verb, "stays paused")
+	switch {
+	case a.out.JSONMode:
+	case res.Changed > 0:
+		a.out.StderrPrintf("the maintenance window has ended for %s\n", textutil.FormatCount(res.Changed, "schedule"))
+	case len(res.Schedules) == 0:
+		a.out.StderrPrintf("no matching maintenance window is open; end any other pause with %s or %s\n", a.command("schedule resume NAME"), a.command("schedule resume --window NAME"))
+	}
+	return a.finishWindowReport(res)
+}
+
+// printWindowSchedules prints one line for each schedule, ending with those that have other pauses.
+func (a *app) printWindowSchedules(res *api.MaintenanceResult, verb, alsoPausedVerb string) {
+	for _, name := range res.Schedules {
+		if !slices.ContainsFunc(res.AlsoPaused, func(s api.PausedSchedule) bool { return s.Name == name }) {
+			a.out.PrintfUnlessJSON("schedule %s %s\n", name, verb)
+		}
+	}
+	for _, s := range res.AlsoPaused {
+		a.out.PrintfUnlessJSON("schedule %s %s: %s\n", s.Name, alsoPausedVerb, output.Sanitize(schedulePausesText(s.Pauses)))
+	}
+}
+
+// finishWindowReport prints res in JSON mode, and fails if the user's roles exclude any of the schedules.
+func (a *app) finishWindowReport(res *api.MaintenanceResult) error {
+	if a.out.JSONMode {
+		if err := a.out.PrintJSON(res); err != nil {
+			return err
+		}
+	}
+	if len(res.Denied) > 0 {
+		return exit.Failuref("", "your roles do not allow you to change %s: %s", textutil.FormatCount(len(res.Denied), "matching schedule"), textutil.ListNames(res.Denied))
+	}
+	return nil
+}
+
+func hasWindow(pauses []job.SchedulePause) bool {
+	return slices.ContainsFunc(pauses, func(p job.SchedulePause) bool { return p.Window != "" })
+}
+
+// windowsText lists a schedule's pauses if it is in a maintenance window. Otherwise, its state describes the pause.
+func windowsText(s *api.Schedule) string {
+	if !hasWindow(s.Pauses) {
+		return ""
+	}
+	return schedulePausesText(s.Pauses)
+}
+
+func schedulePausesText(pauses []job.SchedulePause) string {
+	var texts []string
+	for _, p := range pauses {
+		text := "its own pause"
+		if p.Window != "" {
+			text = "window " + p.Window
+		}
+		if p.By != "" {
+			text += " by " + p.By
+		}
+		text += untilSuffix(p.Until)
+		if p.Reason != "" {
+			text += " (" + p.Reason + ")"
+		}
+		texts = append(texts, text)
+	}
+	return strings.Join(texts, "; ")
+}
