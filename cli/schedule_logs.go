@@ -46,6 +46,10 @@ then 3 unless it completed.`,
 			if err != nil {
 				return err
 			}
+			s.OpenJobs, err = l.startedJobs(ctx, s)
+			if err != nil {
+				return err
+			}
 			return l.print(ctx, s)
 		}),
 	}
@@ -56,6 +60,33 @@ then 3 unless it completed.`,
 	flags.IntVar(&l.opts.Tail, "tail", 0, "`number` of lines to show from the end of each log")
 	flags.BoolVar(&l.raw, "raw", false, "print the text unchanged, without timestamps or levels; fail if lines were dropped")
 	return cmd
+}
+
+// startedJobs returns the schedule's unfinished jobs or runs that have started, so that those that wait for
+// an agent or for their turn do not hide the latest output. If none has started, --follow gets the oldest.
+func (l *scheduleLogs) startedJobs(ctx context.Context, s *api.Schedule) (ids []job.ID, _ error) {
+	for _, id := range s.OpenJobs {
+		started, err := l.hasStarted(ctx, s, id)
+		if err != nil && !isDeleted(err) {
+			return nil, err
+		}
+		if started {
+			ids = append(ids, id)
+		}
+	}
+	if len(ids) == 0 && (l.opts.Follow || len(s.OutcomesOrZero().Recent) == 0) {
+		return s.OpenJobs[:min(1, len(s.OpenJobs))], nil
+	}
+	return ids, nil
+}
+
+func (l *scheduleLogs) hasStarted(ctx context.Context, s *api.Schedule, id job.ID) (bool, error) {
+	if s.Workflow != "" {
+		r, err := l.client.GetRun(ctx, id)
+		return err == nil && r.StartedAt != 0, err
+	}
+	j, err := l.client.Get(ctx, id)
+	return err == nil && j.LatestAttemptNumber() > 0, err
 }
 
 // candidates returns the jobs or runs to choose from, newest first. Unfinished ones have no state.
@@ -163,9 +194,14 @@ func (l *scheduleLogs) printItem(ctx context.Context, item *job.RunItem, step st
 		l.out.StderrPrintf("step %s, job %d\n", step, id)
 		err = l.showLog(ctx, id, l.opts, l.raw)
 	}
-	if e, ok := errors.AsType[*client.Error](err); ok && (e.Status == http.StatusNotFound || e.Status == http.StatusGone) {
+	if isDeleted(err) {
 		l.out.StderrPrintf("the log of step %s has been deleted\n", step)
 		return nil
 	}
 	return err
+}
+
+func isDeleted(err error) bool {
+	e, ok := errors.AsType[*client.Error](err)
+	return ok && (e.Status == http.StatusNotFound || e.Status == http.StatusGone)
 }
