@@ -83,6 +83,9 @@ type RunList struct {
 	Runs []*Run `json:"runs"`
 	// Pass this value as the cursor parameter to get the next page. Absent on the last page.
 	NextCursor string `json:"next_cursor,omitempty"`
+	// IncidentEndedAt is set if finished_after is the start of an incident that has ended. Pass it as
+	// finished_before to leave out later failures.
+	IncidentEndedAt job.Time `json:"incident_ended_at,omitempty,omitzero"`
 }
 
 // RunItems is a page of the items of a loop step.

@@ -25,6 +25,8 @@ type RunFilter struct {
 	// you must also set States, and States must not include job.RunCompleted.
 	AnyParent bool
 	Tags      []string // a run must have all of these tags
+	// The bounds select finished runs, and are half-open. Zero means no bound.
+	FinishedAfter, FinishedBefore job.Time
 }
 
 // matches reports whether a run satisfies the filter.
@@ -34,7 +36,8 @@ func (f *RunFilter) matches(r *model.Run) bool {
 		parentMatches = r.Parent != nil
 	}
 	inScope := parentMatches && r.Namespace == f.Namespace && zeroOrEqual(f.Workflow, r.Workflow)
-	return inScope && emptyOrContains(f.States, r.State) && containsAll(r.Tags, f.Tags)
+	inTime := model.InTimeRange(r.FinishedAt, f.FinishedAfter, f.FinishedBefore)
+	return inScope && inTime && emptyOrContains(f.States, r.State) && containsAll(r.Tags, f.Tags)
 }
 
 // These queries read workflow runs and their items. To list workflow runs, append sqlNewestFirst to

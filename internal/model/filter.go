@@ -210,7 +210,7 @@ func (f *JobFilter) Matches(j *Job) bool {
 		return false
 	case f.PinnedVersion != "" && f.PinnedVersion != j.PinnedVersion, f.Retrying && !j.Retrying(), f.Owned && !j.Owned():
 		return false
-	case !inTimeRange(j.CreatedAt, f.CreatedAfter, f.CreatedBefore), !inTimeRange(j.FinishedAt, f.FinishedAfter, f.FinishedBefore):
+	case !InTimeRange(j.CreatedAt, f.CreatedAfter, f.CreatedBefore), !InTimeRange(j.FinishedAt, f.FinishedAfter, f.FinishedBefore):
 		return false
 	case f.CorrelationID != "" && f.CorrelationID != j.CorrelationID, !containsAll(j.Tags, f.Tags), !containsAll(j.Metadata, f.Metadata):
 		return false
@@ -253,9 +253,9 @@ func containsAll[T comparable](list, wanted []T) bool {
 	return !slices.ContainsFunc(wanted, func(x T) bool { return !slices.Contains(list, x) })
 }
 
-// inTimeRange reports whether after <= t < before. A zero bound is ignored. A zero t, such as the
+// InTimeRange reports whether after <= t < before. A zero bound is ignored. A zero t, such as the
 // finish time of an unfinished job, is in range only if both bounds are zero.
-func inTimeRange(t, after, before job.Time) bool {
+func InTimeRange(t, after, before job.Time) bool {
 	if t == 0 {
 		return after == 0 && before == 0
 	}

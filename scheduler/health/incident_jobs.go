@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/scheduler/internal/failures"
 )
@@ -42,15 +43,28 @@ func retryAction(c *api.Condition, terms ...string) job.Action {
 
 // IncidentEnd returns a time just after the last failure of the incident that f's job types had at
 // f.FinishedAfter. It returns zero if there was no such incident, or if it continues.
-func IncidentEnd(m *fsm.Machine, f *model.JobFilter) (end job.Time) {
-	if f.FinishedAfter == 0 {
+func IncidentEnd(m *fsm.Machine, f *model.JobFilter) job.Time {
+	accepts := func(list []string, name string) bool { return len(list) == 0 || slices.Contains(list, name) }
+	return incidentEnd(m, f.Namespace, f.FinishedAfter, func(s model.ResultSubject) bool {
+		return s.Workflow == "" && accepts(f.Types, s.Type) && accepts(f.Queues, s.Queue)
+	})
+}
+
+// RunIncidentEnd is like IncidentEnd, but for runs.
+func RunIncidentEnd(m *fsm.Machine, f *query.RunFilter) job.Time {
+	return incidentEnd(m, f.Namespace, f.FinishedAfter, func(s model.ResultSubject) bool {
+		return s.Type == "" && (f.Workflow == "" || f.Workflow == s.Workflow)
+	})
+}
+
+func incidentEnd(m *fsm.Machine, namespace string, start job.Time, selected func(model.ResultSubject) bool) (end job.Time) {
+	if start == 0 {
 		return 0
 	}
-	accepts := func(list []string, name string) bool { return len(list) == 0 || slices.Contains(list, name) }
-	for _, s := range failures.InNamespace(m, f.Namespace) {
-		p, found := s.IncidentDuring(f.FinishedAfter, f.FinishedAfter.Add(maxSpread))
+	for _, s := range failures.InNamespace(m, namespace) {
+		p, found := s.IncidentDuring(start, start.Add(maxSpread))
 		switch {
-		case !found, s.Schedule != "", s.Workflow != "", !accepts(f.Types, s.Type), !accepts(f.Queues, s.Queue):
+		case !found, s.Schedule != "", !selected(s.ResultSubject):
 		case s.IsOngoing(p, m.Now(), m.Settings().EffectiveSettings().HealthWindow):
 			return 0
 		default:

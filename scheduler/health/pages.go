@@ -31,7 +31,7 @@ func Page(c *api.Condition) string {
 	case api.ConditionDeadLetters:
 		return deadLetterPage(c, term("type", c.Type)+term("error_group", c.ErrorGroup))
 	case api.ConditionRunsFailing:
-		return incidentPage(c, "runs", "state=failed,timed_out"+term("workflow", c.Workflow))
+		return incidentPage(c, "runs", "state=failed,timed_out"+term("workflow", c.Workflow)+term("finished_after", incidentStart(c).String()))
 	case api.ConditionApprovalsPending:
 		if c.Run == 0 {
 			return listPage(c, "runs", "state=running")

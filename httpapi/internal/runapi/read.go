@@ -53,6 +53,8 @@ func (h *Handler) runReadRoutes() []rest.Route {
 				{Name: "workflow", Doc: "Return only runs of this workflow."},
 				{Name: "state", Kind: "list", Doc: "Return only runs in one of these states.", Enum: rest.EnumNames[job.RunState]()},
 				{Name: "tag", Kind: "list", Doc: "Return only runs that have all of these tags."},
+				{Name: "finished_after", Kind: "moment", Doc: "Return only runs that finished at or after this time."},
+				{Name: "finished_before", Kind: "moment", Doc: "Return only runs that finished before this time."},
 				{Name: "parent", Kind: "integer", Doc: "Return only the child runs of the run with this ID."},
 			},
 			Paged:       true,
@@ -107,6 +109,7 @@ func (h *Handler) listRuns(x *rest.Exchange) (*api.RunList, error) {
 	q := x.Query
 	f := query.RunFilter{
 		Namespace: x.Namespace, Workflow: q.NonEmptyString("workflow", job.MaxNameBytes), Parent: job.ID(q.Integer("parent", 0, 1, 1<<62)), Tags: q.List("tag"),
+		FinishedAfter: q.Timestamp("finished_after", h.Machine.Now()), FinishedBefore: q.Timestamp("finished_before", h.Machine.Now()),
 	}
 	f.States = rest.ParseEnumListParam[job.RunState](q, "state")
 	p := q.ParsePage("runs")
@@ -128,7 +131,7 @@ func (h *Handler) listRuns(x *rest.Exchange) (*api.RunList, error) {
 		views = append(views, visibleRun(x.Principal, &brief))
 		views[i].AwaitingApproval = h.awaitsApproval(x.Context(), row)
 	}
-	return &api.RunList{Runs: views, NextCursor: x.LinkNextPage(next, p.CursorScope)}, nil
+	return &api.RunList{Runs: views, IncidentEndedAt: health.RunIncidentEnd(h.Machine, &f), NextCursor: x.LinkNextPage(next, p.CursorScope)}, nil
 }
 
 // awaitsApproval reports whether an approval is pending in a run, in its loops or in a workflow that one

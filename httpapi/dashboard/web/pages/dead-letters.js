@@ -1,7 +1,7 @@
 // The dead-letter queue page. It lists the jobs that have failed permanently, grouped by error. The
 // user can retry or delete these jobs.
 
-import { html, useEffect, useMemo } from "../lib/ui.js";
+import { html, useMemo } from "../lib/ui.js";
 import { Actions, performAction } from "../lib/action.js";
 import { cliFlags, get, queryString, request, send } from "../lib/api.js";
 import { openFormDialog } from "../lib/form-dialog.js";
@@ -19,7 +19,7 @@ import { Time, formatCount, formatNumber, errorSummary } from "../lib/format.js"
 import { hasPermission } from "../lib/access.js";
 import { Sparkline } from "../lib/chart.js";
 import { CountedNotice } from "./history-notice.js";
-import { OtherFailures } from "./outage.js";
+import { OtherFailures, useIncidentEnd } from "./outage.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 /** @import { Column } from "../lib/table.js" */
@@ -155,10 +155,7 @@ export default function DeadLetters({ query }) {
   const all = useResource("/v1/dead-letters", { query: { ...filter, limit: 1 }, watch: ["job"] });
   const total = all.data?.total ?? 0;
   const setFilter = (/** @type {string} */ t) => setQuery({ filter: t, counted: undefined, incident: undefined });
-  const incidentEnd = query["incident"] && all.data?.incident_ended_at;
-  useEffect(() => {
-    if (incidentEnd) setFilter(withTerm(text, "finished_before", incidentEnd));
-  }, [incidentEnd]);
+  useIncidentEnd(text, all.data?.incident_ended_at);
   const groups = useGroupLifetimes(all.data?.groups, filter);
   const list = useDeadLetters(filter);
   const owned = all.data?.owned ?? 0;

@@ -9,7 +9,7 @@ import { formatCount, now, Time } from "../lib/format.js";
 import { currentReport } from "../lib/health.js";
 import { genericType } from "../lib/job-title.js";
 import { useResource } from "../lib/resource.js";
-import { currentRoute, link } from "../lib/router.js";
+import { currentRoute, link, setQuery } from "../lib/router.js";
 import { toastError } from "../lib/toast.js";
 import { applyToEach, retry, retryMatching } from "./jobs-bulk.js";
 
@@ -44,6 +44,18 @@ export function outageFilters(filter) {
   const finalTerms = genericType.test(query["type"] ?? "") ? [] : ["error_group", "finished_after"];
   const widened = finalTerms.reduce((text, name) => withTerm(text, name, ""), filter);
   return [withTerm(widened, "retrying", "true"), dead];
+}
+
+/**
+ * On a list that an alert links to, leaves out what failed after the alert's incident had ended.
+ * @param {string} filter
+ * @param {string | undefined} end  The incident_ended_at field of the list.
+ */
+export function useIncidentEnd(filter, end) {
+  const incident = currentRoute.value.query["incident"];
+  useEffect(() => {
+    if (incident && end) setQuery({ filter: withTerm(filter, "finished_before", end), incident: undefined });
+  }, [incident, end]);
 }
 
 /**
@@ -85,11 +97,11 @@ export async function retryRuns(query) {
   const since = outageStart(query);
   try {
     const { runs, next_cursor } = await get("/v1/runs", { ...query, limit: 500 });
-    const ids = runs.filter((r) => !r.parent && (r.finished_at ?? "") >= since).map((r) => String(r.id));
+    const ids = runs.filter((r) => !r.parent && (query["finished_after"] || (r.finished_at ?? "") >= since)).map((r) => String(r.id));
     if (!ids.length) throw new Error("No top-level run has failed recently. Open a run to retry it.");
     const retryRun = (/** @type {string} */ id) => request("POST", path("/v1/runs/{id}/retry", id));
     const title = `Retry ${formatCount(ids.length, "run")}`;
-    const text = html`This retries the runs that have failed since <${Time} at=${since} />.${" "}
+    const text = html`This retries the ${query["finished_after"] ? "listed runs" : html`runs that have failed since <${Time} at=${since} />`}.${" "}
       ${next_cursor && `Only the newest ${formatCount(runs.length, "run")} were checked, so repeat it for the rest.`}`;
     if ((await confirmDialog({ title, text, yes: title })) !== null) await applyToEach(ids, retry, retryRun, "run");
   } catch (err) {

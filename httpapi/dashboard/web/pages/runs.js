@@ -7,11 +7,12 @@ import { toQuery } from "../lib/filter-syntax.js";
 import { navigate, link, setQuery } from "../lib/router.js";
 import { PageHeader, StateBadge } from "../lib/components.js";
 import { useList } from "../lib/list.js";
+import { useResource } from "../lib/resource.js";
 import { table } from "../lib/table.js";
 import { Time, Elapsed, elapsed, errorSummary } from "../lib/format.js";
 import { Link } from "../lib/link.js";
 import { mayList, narrowFilter, ScopeNotice } from "../lib/list-scope.js";
-import { retryRuns } from "./outage.js";
+import { retryRuns, useIncidentEnd } from "./outage.js";
 import { runState } from "./run-start.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
@@ -22,6 +23,8 @@ import { runState } from "./run-start.js";
 export default function Runs({ query }) {
   const filter = narrowFilter("workflows", query["filter"]);
   const { workflow, state } = toQuery(filter);
+  const linked = useResource(query["incident"] ? "/v1/runs" : null, { query: { ...toQuery(filter), limit: 1 } });
+  useIncidentEnd(filter, linked.data?.incident_ended_at);
   const retryable = workflow && /^failed(,timed_out)?$/.test(state ?? "") && hasPermission("operate", { workflow });
   return html`<${PageHeader} title="Runs">
       <div class="actions">
@@ -34,7 +37,7 @@ export default function Runs({ query }) {
         path="/v1/runs"
         value=${filter}
         placeholder="workflow=deploy-app state=failed …"
-        onChange=${(/** @type {string} */ text) => setQuery({ filter: text })}
+        onChange=${(/** @type {string} */ text) => setQuery({ filter: text, incident: undefined })}
       />
     </div>
     <${ScopeNotice} part="workflows" filter=${filter} />
