@@ -8,7 +8,8 @@ import (
 )
 
 // String returns the expression in canonical form, with numbers instead of names. The seconds field
-// is omitted if it is just 0.
+// is omitted if it is just 0. A weekday before "#" or "L" is a name, because the schedulers that have
+// this syntax disagree about the numbers.
 func (c *calendarExpr) String() string {
 	fields := []string{
 		formatMinutesOrSeconds(c.minuteWildcardStep, c.minuteBits), formatSet(uint64(c.hourBits), &hourFieldSpec),
@@ -103,10 +104,10 @@ func (f *dayOfWeekField) String() string {
 	}
 	items := formatSetItems(uint64(f.weekdays))
 	for i := range setBits(f.nthWeekdayBits) {
-		items = append(items, fmt.Sprintf("%d#%d", i/8, i%8))
+		items = append(items, fmt.Sprintf("%s#%d", weekdayNames[i/8], i%8))
 	}
 	for i := range setBits(f.lastWeekdaysOfMonth) {
-		items = append(items, strconv.Itoa(i)+"L")
+		items = append(items, weekdayNames[i]+"L")
 	}
 	return strings.Join(items, ",")
 }

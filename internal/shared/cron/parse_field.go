@@ -106,7 +106,7 @@ func (p *parser) parseDayOfWeek(t token) (d dayOfWeekField) {
 				d.nthWeekdayBits |= 1 << (8*(day%7) + n)
 			}
 		case strings.EqualFold(item.text, "L"):
-			p.addError(item.offset, "L must follow a day of the week; use 5L for the last Friday of the month, or SAT for every Saturday")
+			p.addError(item.offset, "L must follow a day of the week; use FRIL for the last Friday of the month, or SAT for every Saturday")
 		case len(item.text) > 1 && strings.EqualFold(item.text[len(item.text)-1:], "L"):
 			if day, ok := p.parseValue(&weekdayFieldSpec, token{item.text[:len(item.text)-1], item.offset}); ok {
 				d.lastWeekdaysOfMonth |= 1 << (day % 7)

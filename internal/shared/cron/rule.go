@@ -193,7 +193,7 @@ func (r *Rule) lastTickWithin(tick int64, seconds int) int64 {
 // Location returns the rule's time zone.
 func (r *Rule) Location() *time.Location { return r.zone.loc }
 
-// Expressions returns the rule's expressions in canonical form. Month names, weekday names and "H"
+// Expressions returns the rule's expressions in canonical form. Month names, plain weekdays and "H"
 // are replaced by numbers, and "@at" times are in UTC. Compiling the result with the same zone,
 // anchor, bounds and exclusions produces a rule with the same ticks.
 func (r *Rule) Expressions() []string {

@@ -141,7 +141,7 @@ func (c *calendarExpr) describeMissingDays() string {
 	switch {
 	case c.dayOfMonth.wildcard:
 		day := bits.TrailingZeros64(c.dayOfWeek.nthWeekdayBits) / 8
-		return fmt.Sprintf("%s; use %dL for the last %s of the month", c.dayOfWeek.describe(), day, time.Weekday(day))
+		return fmt.Sprintf("%s; use %sL for the last %s of the month", c.dayOfWeek.describe(), weekdayNames[day], time.Weekday(day))
 	case c.dayOfMonth.dayBits == 0 && c.dayOfMonth.offsetsFromLastDay == 0:
 		return c.dayOfMonth.describe() + "; use LW for the last weekday of the month"
 	}

@@ -47,7 +47,7 @@ func TestWarnings(t *testing.T) {
 			`"0 0 31W * *" skips 5 of the next 12 months because it fires only on the weekday nearest to day 31; use LW for the last weekday of the month`,
 		}},
 		{"the fifth Friday", configOf("0 0 * * FRI#5"), "2026-11-28T12:00:00Z", []string{
-			`"0 0 * * FRI#5" skips 8 of the next 12 months because it fires only on the fifth Friday of the month; use 5L for the last Friday of the month`,
+			`"0 0 * * FRI#5" skips 8 of the next 12 months because it fires only on the fifth Friday of the month; use FRIL for the last Friday of the month`,
 		}},
 		{"both day fields", configOf("0 0 13 * FRI"), "2026-11-28T12:00:00Z", []string{
 			`"0 0 13 * FRI" restricts both the day of the month and the day of the week, so it fires when either field matches: on day 13 of the month, and also on Friday`,
