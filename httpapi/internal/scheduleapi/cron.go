@@ -4,12 +4,14 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 	"unicode/utf8"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/crondialect"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/cron"
@@ -24,6 +26,24 @@ func compileCronRule(row *model.Schedule) (*cron.Rule, error) {
 		return nil, rest.InvalidFields("invalid_schedule", cronFieldErrors(cronErr, &row.ScheduleSpec))
 	}
 	return rule, err
+}
+
+// checkDialect rejects expressions that were written for another scheduler. It accepts those that the
+// old schedule, which may be nil, already has, so that a stricter release cannot break a deployment.
+func checkDialect(s *model.ScheduleSpec, old *model.Schedule) error {
+	var fields []job.FieldError
+	for i, expression := range s.Expressions {
+		if old != nil && slices.Contains(old.Expressions, expression) {
+			continue
+		}
+		if problem := crondialect.Check(expression); problem != "" {
+			fields = append(fields, job.FieldError{Pointer: "/expressions/" + strconv.Itoa(i), Detail: "is invalid: " + problem})
+		}
+	}
+	if len(fields) == 0 {
+		return nil
+	}
+	return rest.InvalidFields("invalid_schedule", fields)
 }
 
 // initialLease returns the shortest time between the next few ticks, up to the longest automatic lease. Waiting

@@ -1,6 +1,7 @@
 package scheduleapi
 
 import (
+	"errors"
 	"slices"
 	"strings"
 
@@ -79,11 +80,18 @@ func decodeScheduleWithExtraFields(raw []byte, extra rest.Fields) (*model.Schedu
 	return s, d.Err()
 }
 
-// checkScheduleTimes compiles the schedule's cron rule and adds any errors to d. If d already has
-// an error for a field, no second error is added for that field.
+// checkScheduleTimes compiles the schedule's cron rule and adds any errors to d. A translation from
+// another scheduler's syntax takes the place of the expression's syntax errors.
 func checkScheduleTimes(d *rest.Decoder, s *model.ScheduleSpec) {
-	_, err := compileCronRule(&model.Schedule{ScheduleSpec: *s})
-	httpErr, ok := err.(*rest.HTTPError) //nolint:errorlint // compileCronRule never wraps this error
+	if _, err := compileCronRule(&model.Schedule{ScheduleSpec: *s}); err != nil {
+		addNewFieldErrors(d, checkDialect(s, nil))
+		addNewFieldErrors(d, err)
+	}
+}
+
+// addNewFieldErrors adds the field errors in err to d, except for fields that already have an error.
+func addNewFieldErrors(d *rest.Decoder, err error) {
+	httpErr, ok := errors.AsType[*rest.HTTPError](err)
 	if !ok {
 		return
 	}

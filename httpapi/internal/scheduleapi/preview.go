@@ -24,8 +24,12 @@ func (h *Handler) previewSchedule(x *rest.Exchange, body rest.Body[api.ScheduleP
 	}
 	now := h.Machine.Now()
 	anchor := now - now%job.Time(job.Second)
-	if row, err := h.Machine.Schedule(x.NamespacedKey(p.scheduleName)); err == nil {
-		anchor = row.IntervalAnchor // as in a PUT request, "@every" intervals keep counting from the existing schedule's start time
+	old, err := h.Machine.Schedule(x.NamespacedKey(p.scheduleName))
+	if err == nil {
+		anchor = old.IntervalAnchor // as in a PUT request, "@every" intervals keep counting from the existing schedule's start time
+	}
+	if err := checkDialect(p.spec, old); err != nil {
+		return nil, err
 	}
 	preview := &model.Schedule{Namespace: x.Namespace, Name: p.scheduleName, IntervalAnchor: anchor, UpdatedBy: x.Principal.Name, ScheduleSpec: *p.spec}
 	rule, err := compileCronRule(preview)

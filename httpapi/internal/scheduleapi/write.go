@@ -82,6 +82,9 @@ func (h *Handler) admitSchedule(x *rest.Exchange, name string, old *model.Schedu
 	if err != nil {
 		return nil, err
 	}
+	if err := checkDialect(spec, old); err != nil {
+		return nil, err
+	}
 	if err := h.authorizeStart(x, spec); err != nil {
 		return nil, err
 	}
