@@ -154,7 +154,7 @@ func (a *app) readCrontabs(importer *crontab.Importer, f *importCrontabFlags, pa
 }
 
 func (a *app) printImportedCrontabs(importer *crontab.Importer, cfg *crontab.Config) error {
-	for _, d := range importer.Warnings {
+	for _, d := range slices.Concat(importer.LostMail, importer.Warnings) {
 		a.out.StderrPrintf("warning: %s\n", d)
 	}
 	for _, d := range importer.Errors {
@@ -170,6 +170,8 @@ func (a *app) printImportedCrontabs(importer *crontab.Importer, cfg *crontab.Con
 	a.out.StderrPrintf("the machine needs an agent with `--exec --slots 64` that runs as root or as the crontab's user\n")
 	a.out.StderrPrintf("for the agent service, set `exec: true` and `slots: 64` in /etc/orrery/agent.yaml, change its user and restart it; see /docs/getting-started/from-cron\n")
 	a.out.StderrPrintf("give that agent a fixed --id, and label it with %s\n", a.command("agent label AGENT_ID host=%s", cfg.Host))
+	a.out.StderrPrintf("apply the output with %s, which also removes entries that are gone or renamed after another import\n",
+		a.command("apply -f FILE --set %s --prune", importer.SetName()))
 	a.out.StderrPrintf("remove the entries from cron when you apply the schedules, or the commands will run twice\n")
 	if a.out.JSONMode {
 		return output.PrintJSONLines(a.out, importer.Resources())

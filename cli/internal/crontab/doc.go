@@ -3,7 +3,11 @@
 //   - importer.go reads a crontab line by line and reports warnings and errors.
 //   - times.go translates the five time fields.
 //   - syntax.go parses variable assignments and commands.
-//   - resources.go builds, names and encodes schedules and alerts.
+//   - shell.go finds the programs that a command runs, and where their output goes.
+//   - purpose.go and names.go name schedules after those programs.
+//   - comments.go turns comments into descriptions.
+//   - mail.go reports mail that no longer reaches anyone.
+//   - resources.go builds and encodes schedules and alerts.
 //   - system.go finds crontabs and detects the settings of the local machine.
 //
 // scripts/crontab.sh compares imported jobs with the jobs that Debian's cron runs.

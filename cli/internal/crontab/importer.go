@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
@@ -70,12 +71,15 @@ type Importer struct {
 	Alerts    []*Alert
 	// Warnings lists behavior that is not preserved or is likely to be unintended.
 	Warnings []Diagnostic
+	// LostMail lists the entries whose mail no alert replaces.
+	LostMail []Diagnostic
 	// Errors lists invalid lines. If there are any, the resources must not be used.
 	Errors []Diagnostic
 
-	cfg        Config
-	zone       *time.Location
-	nameCounts map[string]int
+	cfg     Config
+	zone    *time.Location
+	entries []*entry
+	sources map[string]bool
 }
 
 // NewImporter returns an error if the dialect, host or time zone is invalid.
@@ -90,7 +94,7 @@ func NewImporter(cfg Config) (*Importer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Importer{cfg: cfg, zone: zone, nameCounts: map[string]int{}}, nil
+	return &Importer{cfg: cfg, zone: zone, sources: map[string]bool{}}, nil
 }
 
 // loadZone accepts the same names as a schedule's timezone field.
@@ -112,9 +116,12 @@ type fileParser struct {
 	zone    *time.Location
 	// delayMinutes is the value of RANDOM_DELAY.
 	delayMinutes int
+	comments     comments
+	// mailOnlyFailures is set if the entry has cronie's option -n.
+	mailOnlyFailures bool
 }
 
-// Add converts one crontab.
+// Add converts one crontab. It can rename the resources of earlier crontabs to keep all names unique.
 func (im *Importer) Add(file File, content string) {
 	p := fileParser{out: im, dialect: im.cfg.Dialect, file: file, zone: im.zone}
 	p.env = map[text]text{"SHELL": "/bin/sh", "PATH": "/usr/bin:/bin"}
@@ -130,6 +137,9 @@ func (im *Importer) Add(file File, content string) {
 			im.Errors = append(im.Errors, Diagnostic{file.Path, p.line, err.Error()})
 		}
 	}
+	im.sources[file.User+":"+filepath.Base(file.Path)] = true
+	assignNames(im.entries)
+	im.Alerts = alertsFor(im.entries)
 }
 
 func (p *fileParser) warnf(format string, args ...any) {
@@ -139,7 +149,11 @@ func (p *fileParser) warnf(format string, args ...any) {
 func (p *fileParser) parseLine(line string) error {
 	line, terminated := strings.CutSuffix(strings.TrimLeft(line, blanks), "\n")
 	switch {
-	case line == "" || line[0] == '#':
+	case line == "":
+		p.comments.skipBlankLine()
+		return nil
+	case line[0] == '#':
+		p.comments.add(line)
 		return nil
 	case !utf8.ValidString(line) || strings.Contains(line, "\x00"):
 		return errors.New("the line is not UTF-8 text; convert the file, for example with iconv")
@@ -150,8 +164,11 @@ func (p *fileParser) parseLine(line string) error {
 	}
 	match := assignmentPattern().FindStringSubmatch(line)
 	if match == nil {
-		return p.parseEntry(line)
+		err := p.parseEntry(line)
+		p.comments = comments{}
+		return err
 	}
+	p.comments.skipVariable()
 	if p.dialect == Debian && len(line) > maxTextBytes {
 		return fmt.Errorf("the assignment exceeds cron's limit of %d bytes; set the variable in a script", maxTextBytes)
 	}
@@ -186,12 +203,6 @@ func (p *fileParser) setVariable(name, value string) error {
 		p.warnf("as in cron, TZ affects only the commands; the schedules use %s", p.zone)
 	case (name == "SHELL" || name == "HOME") && !strings.HasPrefix(value, "/"):
 		return fmt.Errorf("%s is %q; use an absolute path", name, value)
-	case name == "MAILTO":
-		for _, to := range splitRecipients(value) {
-			if p.out.cfg.Channels[to] == "" {
-				p.warnf("output goes to the job's log and is not mailed to %q; to be alerted of failures, pass --mailto %q", to, to+"=CHANNEL")
-			}
-		}
 	case secretPattern().MatchString(name), urlPasswordPattern().MatchString(value):
 		p.warnf("anyone who can view the schedules can read %q; consider moving it to a secret with `orrery secret set`", name)
 	case name == "PATH" && strings.ContainsAny(value, "$~"):
@@ -220,8 +231,8 @@ func (p *fileParser) parseEntry(line string) error {
 	if err != nil {
 		return err
 	}
-	name := p.scheduleName(fields, command)
-	times, err := p.parseTimes(fields, name)
+	identity := fmt.Sprintf("%s %q %q %q %q", p.out.cfg.Host, fields, command.User, command.Argv[2], command.Stdin)
+	times, err := p.parseTimes(fields, identity)
 	if err != nil {
 		return err
 	}
@@ -232,7 +243,7 @@ func (p *fileParser) parseEntry(line string) error {
 	if times.differsAtClockChange(p.out.cfg.Now.In(p.zone)) {
 		p.warnf("when daylight saving time starts or ends in %s, %q can fire more or less often than in cron", p.zone, strings.Join(fields, " "))
 	}
-	return p.addSchedule(name, times, command)
+	return p.addSchedule(identity, times, command)
 }
 
 // parseCommand parses the text after the time fields.
@@ -246,8 +257,10 @@ func (p *fileParser) parseCommand(rest string) (*Payload, error) {
 	} else if first == "root" || first == "www-data" || first == user {
 		p.warnf("the command starts with the user name %q; if the crontab has a user column, pass --system", first)
 	}
-	if first, after := cutWord(rest); p.dialect == Cronie && first == "-n" {
-		rest = after // restricts mail to failures, which is how alerts work
+	option, afterOption := cutWord(rest)
+	p.mailOnlyFailures = p.dialect == Cronie && option == "-n"
+	if p.mailOnlyFailures {
+		rest = afterOption
 	}
 	switch {
 	case rest == "":

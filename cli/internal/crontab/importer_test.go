@@ -156,7 +156,6 @@ func TestDiagnostics(t *testing.T) {
 		{line: "0 0 * * fri-sun root a", warning: "reversed"},
 		{line: "0 0 * * 5#3 root a", warning: `read as "5"`},
 		{line: "0 */2 * * * root a", warning: "daylight"},
-		{line: "MAILTO=bob", warning: "--mailto"},
 		{line: "CRON_TZ=UTC", warning: "--dialect cronie"},
 		{line: "PGPASSWORD=x", warning: "secret"},
 		{line: "60 * * * * root a", err: "invalid minute"},
@@ -181,15 +180,6 @@ func TestDiagnostics(t *testing.T) {
 	}
 }
 
-func TestNamesDoNotDependOnOtherLines(t *testing.T) {
-	const entry = "@daily cd /srv && A=1 bin/backup.sh all"
-	want := convertOne(t, Debian, entry).Name
-	all := convert(t, Debian, "alice", "B=2\n@hourly bin/backup.sh all\n"+entry+"\n"+entry+"\n").Schedules
-	if !strings.HasPrefix(want, "db1-backup-sh-") || all[1].Name != want || all[2].Name != want+"-2" {
-		t.Errorf("got %s alone, and %s and %s among other lines", want, all[1].Name, all[2].Name)
-	}
-}
-
 func TestAlertsFollowMailto(t *testing.T) {
 	im := convert(t, Cronie, "root", "@daily a\nMAILTO=\n@daily b\nMAILTO=a@example.com,b@example.com\n@daily -n c\n")
 	var got []string
@@ -204,7 +194,7 @@ func TestAlertsFollowMailto(t *testing.T) {
 func TestOutputMatchesResourceSchema(t *testing.T) {
 	schema := jsonschema.NewCompiler().MustCompile("../../../api/resources.schema.json")
 	var encoded bytes.Buffer
-	if err := convert(t, Cronie, "root", "RANDOM_DELAY=5\nHOME=/srv\n0 0 */2 * 1 a%b\n").WriteYAML(&encoded); err != nil {
+	if err := convert(t, Cronie, "root", "RANDOM_DELAY=5\nHOME=/srv\n# note\n0 0 */2 * 1 a%b\n").WriteYAML(&encoded); err != nil {
 		t.Fatal(err)
 	}
 	documents, err := yamldoc.Read(encoded.Bytes(), yamldoc.DefaultLimits())

@@ -5,8 +5,6 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"io"
-	"path"
-	"path/filepath"
 	"slices"
 	"strings"
 	"unicode"
@@ -31,6 +29,7 @@ type Header struct {
 // Schedule is the resource for one crontab entry.
 type Schedule struct {
 	Header      `yaml:",inline"`
+	Description text     `yaml:"description,omitempty" json:"description,omitempty"`
 	Expressions string   `yaml:"expressions" json:"expressions"`
 	Exclude     []string `yaml:"exclude,omitempty,flow" json:"exclude,omitempty"`
 	Timezone    string   `yaml:"timezone" json:"timezone"`
@@ -84,37 +83,13 @@ func (t text) MarshalYAML() (any, error) {
 	return string(t), nil
 }
 
-var (
-	nonAlphanumeric = lazyregexp.New(`[^a-z0-9]+`)
-	// preamblePattern matches a change of directory or variable assignments at the start of a command.
-	preamblePattern = lazyregexp.New(`^(?:cd\s[^&;]*[&;]+\s*|\w+=\S*\s+)*`)
-)
+var nonAlphanumeric = lazyregexp.New(`[^a-z0-9]+`)
 
-// scheduleName returns HOST-FILE-HASH for a system crontab, and HOST-PROGRAM-HASH for a user crontab.
-// Other lines do not affect the name, except that identical entries are numbered.
-//
-// Do not change this format. A repeated import would then create a second schedule for every entry.
-func (p *fileParser) scheduleName(fields []string, command *Payload) string {
-	label := filepath.Base(p.file.Path)
-	if p.file.User != "" {
-		program, _ := cutWord(preamblePattern().ReplaceAllString(string(command.Argv[2]), ""))
-		label = path.Base(program)
-	}
-	hash := sha256.Sum256(fmt.Appendf(nil, "%s\x00%s\x00%s\x00%s\x00%s", label, fields, command.User, command.Argv[2], command.Stdin))
-	label = nonAlphanumeric().ReplaceAllString(strings.ToLower(label), "-")
-	label = cmp.Or(strings.Trim(label[:min(len(label), 24)], "-"), "cron")
-	name := fmt.Sprintf("%s-%s-%x", p.out.cfg.Host, label, hash[:3])
-	p.out.nameCounts[name]++
-	if n := p.out.nameCounts[name]; n > 1 {
-		p.warnf("an earlier entry has the same times, user and command; as in cron, both run")
-		return fmt.Sprintf("%s-%d", name, n)
-	}
-	return name
-}
-
-func (p *fileParser) addSchedule(name string, times *entryTimes, command *Payload) error {
+// addSchedule adds a schedule without a name.
+func (p *fileParser) addSchedule(identity string, times *entryTimes, command *Payload) error {
 	s := &Schedule{
-		Header: Header{"schedule", name, p.out.cfg.Namespace}, Timezone: p.zone.String(), CatchUp: "none", Overlap: "allow",
+		Header: Header{Kind: "schedule", Namespace: p.out.cfg.Namespace}, Timezone: p.zone.String(), CatchUp: "none", Overlap: "allow",
+		Description: p.comments.description(string(command.Argv[2])),
 		Template: Template{
 			Type: "exec", Requires: "host=" + p.out.cfg.Host, MaxAttempts: 1,
 			ExpiresIn: jobExpiry, Payload: command,
@@ -128,28 +103,41 @@ func (p *fileParser) addSchedule(name string, times *entryTimes, command *Payloa
 		s.Jitter = fmt.Sprintf("%dm", p.delayMinutes)
 	}
 	p.out.Schedules = append(p.out.Schedules, s)
-	p.addAlerts(s)
+	if slices.ContainsFunc(p.out.entries, func(e *entry) bool { return e.identity == identity }) {
+		p.warnf("an earlier entry has the same times, user and command; as in cron, both run")
+	}
+	invocations := findInvocations(p.expandVariables(command.Argv[2]), invocation{output: streams{stdout: true, stderr: true, onlyOnFailure: p.mailOnlyFailures}})
+	p.out.entries = append(p.out.entries, &entry{
+		schedule: s, identity: identity, times: times, baseName: p.baseName(invocations), details: detailWords(invocations),
+		channels: p.routeMail(command.User, invocations),
+	})
 	return nil
 }
 
-// addAlerts adds an alert for each channel that stands for a recipient of the entry's mail.
-func (p *fileParser) addAlerts(s *Schedule) {
-	mailto, isSet := p.env["MAILTO"]
-	if !isSet {
-		mailto = s.Template.Payload.User
-	}
-	var channels []string
-	for _, to := range splitRecipients(string(mailto)) {
-		channel := p.out.cfg.Channels[to]
-		if channel == "" || slices.Contains(channels, channel) {
-			continue
+var referencePattern = lazyregexp.New(`\$\w+|\$\{\w+}`)
+
+// expandVariables substitutes the crontab's variables, except secrets, for findInvocations.
+func (p *fileParser) expandVariables(command text) string {
+	return referencePattern().ReplaceAllStringFunc(string(command), func(reference string) string {
+		name := strings.Trim(reference, "${}")
+		if value, ok := p.env[text(name)]; ok && !secretPattern().MatchString(name) {
+			return string(value)
 		}
-		channels = append(channels, channel)
-		p.out.Alerts = append(p.out.Alerts, &Alert{
-			Header: Header{"alert", alertName(s.Name, channel), s.Namespace}, Channel: channel, Schedule: s.Name,
-			Events: []string{"job.failed", "job.timed_out", "job.expired"},
-		})
+		return reference
+	})
+}
+
+// alertsFor returns an alert for each channel that stands for a recipient of an entry's mail.
+func alertsFor(entries []*entry) (alerts []*Alert) {
+	for _, e := range entries {
+		for _, channel := range e.channels {
+			alerts = append(alerts, &Alert{
+				Header: Header{"alert", alertName(e.schedule.Name, channel), e.schedule.Namespace}, Channel: channel, Schedule: e.schedule.Name,
+				Events: []string{"job.failed", "job.timed_out", "job.expired"},
+			})
+		}
 	}
+	return alerts
 }
 
 // alertName returns SCHEDULE-CHANNEL, adapted to the stricter rules for alert names.

@@ -1,0 +1,57 @@
+package crontab
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// routeMail returns the channels that replace an entry's recipients, and reports the mail that they
+// do not replace.
+func (p *fileParser) routeMail(user text, invocations []invocation) (channels []string) {
+	mailto, isSet := p.env["MAILTO"]
+	if !isSet {
+		mailto = user
+	}
+	recipients := slices.DeleteFunc(splitRecipients(string(mailto)), func(to string) bool { return to == "/dev/null" })
+	var unreached, flags []string
+	for _, to := range recipients {
+		if channel := p.out.cfg.Channels[to]; channel == "" {
+			unreached = append(unreached, to)
+			flags = append(flags, fmt.Sprintf("--mailto %q", to+"=CHANNEL"))
+		} else if !slices.Contains(channels, channel) {
+			channels = append(channels, channel)
+		}
+	}
+	mailed, what := mailedOutput(invocations), "output"
+	if !mailed.stdout {
+		what = "error output"
+	}
+	switch {
+	case len(recipients) == 0, !mailed.stdout && !mailed.stderr:
+	case len(unreached) > 0:
+		p.reportLostMail("this entry's %s is no longer mailed to %s; to be alerted when it fails, pass %s", what, strings.Join(unreached, ", "), strings.Join(flags, " "))
+	case !mailed.onlyOnFailure:
+		p.reportLostMail("when this entry succeeds, its %s is no longer mailed to %s; if anyone reads it, pipe it to mail(1), or exit with an error to send an alert",
+			what, strings.Join(recipients, ", "))
+	}
+	return channels
+}
+
+func (p *fileParser) reportLostMail(format string, args ...any) {
+	p.out.LostMail = append(p.out.LostMail, Diagnostic{p.file.Path, p.line, fmt.Sprintf(format, args...)})
+}
+
+// mailedOutput combines the output of a command's programs. It ignores guards, and the errors of filters.
+func mailedOutput(invocations []invocation) streams {
+	all := streams{onlyOnFailure: true}
+	for _, in := range invocations {
+		stderr := in.output.stderr && in.role() != roleHelper
+		if (in.role() != roleGuard || len(invocations) == 1) && (in.output.stdout || stderr) {
+			all.stdout = all.stdout || in.output.stdout
+			all.stderr = all.stderr || stderr
+			all.onlyOnFailure = all.onlyOnFailure && in.output.onlyOnFailure
+		}
+	}
+	return all
+}

@@ -1,0 +1,160 @@
+package crontab
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/orrery-io/orrery/internal/shared/textutil"
+)
+
+// entry holds the facts about a crontab line from which its schedule's name and alerts are derived.
+type entry struct {
+	schedule *Schedule
+	// identity is equal for lines with the same times, user and command.
+	identity string
+	// baseName depends on no other line, and not on times, options, wrappers or redirections.
+	baseName string
+	details  []string
+	times    *entryTimes
+	channels []string
+}
+
+// scope distinguishes a crontab from the machine's other crontabs, which may be imported separately.
+// It is empty for root's crontab.
+func (f File) scope() []string {
+	switch name := filepath.Base(f.Path); {
+	case f.User == "root":
+		return nil
+	case f.User != "":
+		return splitWords(f.User)
+	case name == "crontab", name == "<stdin>":
+		return []string{"system"}
+	default:
+		return splitWords(strings.TrimSuffix(name, filepath.Ext(name)))
+	}
+}
+
+// baseName returns HOST-SCOPE-PURPOSE.
+func (p *fileParser) baseName(invocations []invocation) string {
+	scope := p.file.scope()
+	purpose := slices.DeleteFunc(purposeWords(invocations), func(word string) bool { return slices.Contains(scope, word) })
+	return p.out.cfg.Host + "-" + cmp.Or(strings.Trim(joinWords(scope, 20)+"-"+joinWords(purpose, 40), "-"), "cron")
+}
+
+// joinWords joins as many distinct words as fit, with hyphens.
+func joinWords(words []string, maxBytes int) string {
+	var kept []string
+	for _, word := range words {
+		if len(kept) > 0 && len(strings.Join(kept, "-"))+len(word) >= maxBytes {
+			break
+		}
+		if !slices.Contains(kept, word) {
+			kept = append(kept, word)
+		}
+	}
+	return textutil.ValidUTF8Prefix(strings.Join(kept, "-"), maxBytes)
+}
+
+// assignNames gives every schedule a unique name that does not depend on the order of the lines.
+// Entries with the same base name get the most readable suffix that tells them apart.
+func assignNames(entries []*entry) {
+	for _, e := range entries {
+		e.schedule.Name = e.baseName
+	}
+	for _, suffixes := range []func([]*entry) []string{
+		distinctDetails,
+		eachEntry(func(e *entry) string { return joinWords(splitWords(string(e.schedule.Template.Payload.User)), 12) }),
+		eachEntry(func(e *entry) string { return e.times.period() }),
+		eachEntry(func(e *entry) string { return e.times.firstTimeOfDay() }),
+		eachEntry(func(e *entry) string { return shortHash(e.identity, e.schedule.Template.Payload.Env) }),
+	} {
+		for _, group := range groupByName(entries) {
+			list := suffixes(group)
+			if slices.Min(list) == slices.Max(list) {
+				continue
+			}
+			for i, e := range group {
+				e.schedule.Name = strings.TrimSuffix(e.schedule.Name+"-"+list[i], "-")
+			}
+		}
+	}
+	// The remaining entries are interchangeable. No other suffix has a period, so these are unique.
+	for _, group := range groupByName(entries) {
+		for i, e := range group[1:] {
+			e.schedule.Name += "." + strconv.Itoa(i+2)
+		}
+	}
+}
+
+func groupByName(entries []*entry) map[string][]*entry {
+	groups := map[string][]*entry{}
+	for _, e := range entries {
+		groups[e.schedule.Name] = append(groups[e.schedule.Name], e)
+	}
+	return groups
+}
+
+func eachEntry(suffix func(*entry) string) func([]*entry) []string {
+	return func(group []*entry) (list []string) {
+		for _, e := range group {
+			list = append(list, suffix(e))
+		}
+		return list
+	}
+}
+
+// distinctDetails returns, for each entry, the first words of its command that not all entries have.
+func distinctDetails(group []*entry) []string {
+	counts := map[string]int{}
+	for _, e := range group {
+		for _, word := range slices.Compact(slices.Sorted(slices.Values(e.details))) {
+			counts[word]++
+		}
+	}
+	return eachEntry(func(e *entry) string {
+		return joinWords(slices.DeleteFunc(slices.Clone(e.details), func(word string) bool { return counts[word] == len(group) }), 24)
+	})(group)
+}
+
+func (t *entryTimes) period() string {
+	switch {
+	case len(t.month.values) == 1:
+		return "yearly"
+	case t.day.String() != "*":
+		return "monthly"
+	case len(t.weekday.values) == 1:
+		return weekdaySpec.names[t.weekday.values[0]]
+	case slices.Equal(t.weekday.values, []int{1, 2, 3, 4, 5}):
+		return "weekdays"
+	case slices.Equal(t.weekday.values, []int{0, 6}):
+		return "weekends"
+	case t.weekday.String() != "*":
+		return "weekly"
+	case len(t.minute.values) > 1:
+		return "frequent"
+	case t.hour.String() == "*":
+		return "hourly"
+	}
+	return "daily"
+}
+
+func (t *entryTimes) firstTimeOfDay() string {
+	return fmt.Sprintf("%02d%02d", slices.Min(t.hour.values), slices.Min(t.minute.values))
+}
+
+func shortHash(values ...any) string {
+	hash := sha256.Sum256(fmt.Appendf(nil, "%q", values))
+	return fmt.Sprintf("%x", hash[:3])
+}
+
+// SetName returns the name of the resource set for "orrery apply". It depends only on the host and on
+// which crontabs were added, so pruning the set cannot delete the schedules of another crontab.
+func (im *Importer) SetName() string {
+	return "cron-" + joinWords(splitWords(im.cfg.Host), 40) + "-" + shortHash(im.cfg.Host, slices.Sorted(maps.Keys(im.sources)))
+}

@@ -1,0 +1,171 @@
+package crontab
+
+import (
+	"cmp"
+	"net/url"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/internal/text/lazyregexp"
+)
+
+// role ranks programs by how likely they are to be the purpose of an entry.
+type role int
+
+const (
+	roleGuard   role = iota // prepares or tests something, and normally prints nothing
+	roleHelper              // formats or reports
+	roleUtility             // a general tool, whose operand says more than its name
+	roleTask
+)
+
+var (
+	guardPattern = lazyregexp.New(`^(\[|:|test|cd|pushd|popd|sleep|true|false|exit|set|umask|ulimit|wait|trap|command|which|type|hash|` +
+		`pgrep|pidof|mountpoint|on_ac_power|mkdir|logger|mailx?|sendmail|\.|source|workon|deactivate)$`)
+	helperPattern  = lazyregexp.New(`^(echo|printf|date|cat|ps|e?grep|awk|sed|tee|ts|ping|perl|python[\d.]*|conda|nvm|shuf|expr)$`)
+	utilityPattern = lazyregexp.New(`^(curl|wget|lynx|find|rm|cp|mv|touch|chmod|chown|tar|zip|gzip|rsync|scp|truncate|git|run-parts)$`)
+	// launcherPattern matches programs whose subcommand is a sufficient name.
+	launcherPattern = lazyregexp.New(`^(manage\.py|django-admin(\.py)?|artisan|rake|rails|runner|console|yii|flask|npm|yarn|pnpm|systemctl)$`)
+	// genericPattern matches names that mean little without their directory.
+	genericPattern    = lazyregexp.New(`^(main|index|run|start|app|cli|cron|cronjob|job|script|update|hourly|daily|weekly|monthly)$`)
+	genericDirPattern = lazyregexp.New(`^([.~]*|s?bin|usr|local|etc|opt|srv|var|lib|home|root|src|dist|scripts?|cli|admin|www|html|htdocs|public(_html)?|current|cron|api|v\d)$`)
+	extensionPattern  = lazyregexp.New(`(?i)(\.(sh|bash|py|php|phar|pl|rb|[cm]?js|ts|jar|r|lua|dll|exe|cgi|aspx?|html?)|:latest)$`)
+	subcommandPattern = lazyregexp.New(`^[A-Za-z][\w:.-]*$`)
+	wordPattern       = lazyregexp.New(`^([a-z]{1,24}\d{0,3}[a-z]*|\d{1,4})$`)
+	camelCasePattern  = lazyregexp.New(`([a-z]{2})([A-Z][a-z])`)
+	credentialPattern = lazyregexp.New(`(?i)pass|pwd|secret|token|key|auth|^-[pa]|^(-u|--user)$`)
+	monitorPattern    = lazyregexp.New(`hc-ping\.com|hchk\.io|cronitor\.link|nosnch\.in|/ping/|/api/push/`)
+)
+
+func (in invocation) role() role {
+	switch program := in.program(); {
+	case guardPattern().MatchString(program):
+		return roleGuard
+	case helperPattern().MatchString(program):
+		return roleHelper
+	case !utilityPattern().MatchString(program) && !in.piped:
+		return roleTask
+	case slices.ContainsFunc(in.args, monitorPattern().MatchString):
+		return roleHelper
+	}
+	return roleUtility
+}
+
+// purposeWords returns a few words for what a command does.
+func purposeWords(all []invocation) []string {
+	if len(all) == 0 {
+		return nil
+	}
+	main := slices.MaxFunc(all, func(a, b invocation) int { return cmp.Compare(a.role(), b.role()) })
+	if main.role() == roleGuard {
+		main = all[len(all)-1]
+	}
+	dir := ""
+	if i := slices.IndexFunc(all, func(in invocation) bool { return in.program() == "cd" }); i >= 0 {
+		dir = path.Join(all[i].args[1:]...)
+	}
+	return main.words(dir)
+}
+
+func (in invocation) words(dir string) []string {
+	program, args := in.program(), in.args[1:]
+	operands := slices.DeleteFunc(slices.Clone(args), func(arg string) bool { return arg == "" || arg[0] == '-' })
+	switch {
+	case len(operands) == 0:
+	case program == "run-parts", program == ".", program == "source":
+		return pathWords(operands[len(operands)-1])
+	case program == "curl", program == "wget", program == "lynx":
+		if i := slices.IndexFunc(operands, isURL); i >= 0 {
+			return urlWords(operands[i])
+		}
+	case program == "find" && (slices.Contains(args, "-delete") || slices.Contains(args, "rm")):
+		return append([]string{"clean"}, pathWords(operands[0])...)
+	case utilityPattern().MatchString(program) && program != "git":
+		i := slices.IndexFunc(operands, func(arg string) bool { return strings.ContainsAny(arg, "/.") && !strings.Contains(arg, " ") })
+		return append([]string{program}, pathWords(operands[max(i, 0)])...)
+	case launcherPattern().MatchString(program):
+		if operands[0] == "run" || operands[0] == "runner" {
+			args = args[slices.Index(args, operands[0])+1:]
+		}
+		if words := subcommandWords(args); len(words) > 0 {
+			return words
+		}
+	}
+	return append(pathWords(dir+"/"+in.args[0]), subcommandWords(args)...)
+}
+
+// subcommandWords returns the words of the first one or two adjacent arguments that look like names and
+// cannot be an option's value.
+func subcommandWords(args []string) []string {
+	var found []string
+	isValue := false
+	for _, arg := range args {
+		if !isValue && subcommandPattern().MatchString(arg) {
+			found = append(found, extensionPattern().ReplaceAllString(arg, ""))
+		} else if len(found) > 0 {
+			break
+		}
+		isValue = strings.HasPrefix(arg, "-") && !strings.Contains(arg, "=") && !slices.Contains([]string{"-q", "--quiet", "--silent", "-v", "-y"}, arg)
+	}
+	return readableWords(strings.Join(found[:min(len(found), 2)], " "))
+}
+
+// pathWords returns the words of a file's name. It puts the directory before a name such as main.py.
+func pathWords(file string) (words []string) {
+	for _, element := range slices.Backward(strings.Split(file, "/")) {
+		if len(words) > 0 && genericDirPattern().MatchString(element) || strings.HasPrefix(element, "*") {
+			continue
+		}
+		words = append(splitWords(extensionPattern().ReplaceAllString(element, "")), words...)
+		if len(words) > 1 || len(words) == 1 && !genericPattern().MatchString(words[0]) {
+			break
+		}
+	}
+	return words
+}
+
+func isURL(arg string) bool { return strings.Contains(arg, "://") }
+
+// urlWords returns a URL's site and the end of its path, without tokens.
+func urlWords(text string) []string {
+	u, err := url.Parse(text)
+	if err != nil {
+		return []string{"http"}
+	}
+	site, _, _ := strings.Cut(strings.TrimPrefix(u.Hostname(), "www."), ".")
+	if site == "localhost" || strings.Trim(site, "0123456789") == "" {
+		site = "http"
+	}
+	readable := slices.DeleteFunc(strings.Split(u.Path, "/"), func(element string) bool { return len(readableWords(element)) == 0 })
+	return append(splitWords(site), pathWords(path.Join(readable...))...)
+}
+
+// detailWords returns the words of all arguments, except those that could be credentials.
+func detailWords(all []invocation) (words []string) {
+	for _, in := range all {
+		afterCredentialOption := false
+		for _, arg := range in.args {
+			for _, part := range strings.FieldsFunc(urlPasswordPattern().ReplaceAllString(arg, "/"), func(r rune) bool { return strings.ContainsRune("/?&", r) }) {
+				if !afterCredentialOption && !credentialPattern().MatchString(part) {
+					words = append(words, readableWords(extensionPattern().ReplaceAllString(part, ""))...)
+				}
+			}
+			afterCredentialOption = strings.HasPrefix(arg, "-") && !strings.Contains(arg, "=") && credentialPattern().MatchString(arg)
+		}
+	}
+	return words
+}
+
+func splitWords(s string) []string {
+	return strings.Fields(nonAlphanumeric().ReplaceAllString(strings.ToLower(camelCasePattern().ReplaceAllString(s, "$1 $2")), " "))
+}
+
+// readableWords is like splitWords, but returns nothing for text that looks like a token.
+func readableWords(s string) []string {
+	words := splitWords(s)
+	if slices.ContainsFunc(words, func(word string) bool { return !wordPattern().MatchString(word) }) {
+		return nil
+	}
+	return words
+}

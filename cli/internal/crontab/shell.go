@@ -1,0 +1,224 @@
+package crontab
+
+import (
+	"path"
+	"slices"
+	"strings"
+
+	"mvdan.cc/sh/v3/syntax"
+
+	"github.com/orrery-io/orrery/internal/text/lazyregexp"
+)
+
+// invocation is a program that a shell command runs, without its wrappers and interpreter.
+type invocation struct {
+	// args starts with the program or script. Variables and substitutions are omitted.
+	args []string
+	// piped is set for a program that reads a pipe.
+	piped  bool
+	output streams
+}
+
+func (in invocation) program() string { return path.Base(in.args[0]) }
+
+// streams describes which of a program's output reaches cron.
+type streams struct {
+	stdout, stderr bool
+	onlyOnFailure  bool
+}
+
+// findInvocations returns the programs in a shell command, in order. The result is a heuristic for
+// names and warnings, and never affects what runs.
+func findInvocations(command string, outer invocation) []invocation {
+	file, err := syntax.NewParser().Parse(strings.NewReader(command), "")
+	if err != nil { // another shell's syntax, or a command that a percent sign cut short
+		outer.args = strings.Fields(command)
+		return outer.unwrap()
+	}
+	return invocationsIn(file, outer)
+}
+
+func invocationsIn(root syntax.Node, outer invocation) (found []invocation) {
+	syntax.Walk(root, func(node syntax.Node) bool {
+		in := outer
+		switch node := node.(type) {
+		case *syntax.Stmt:
+			for _, r := range node.Redirs {
+				in.output.redirect(r)
+			}
+			if call, ok := node.Cmd.(*syntax.CallExpr); ok && len(call.Args) == 1 && call.Args[0].Lit() == "exec" {
+				outer.output = in.output
+			} else if node.Cmd != nil {
+				found = append(found, invocationsIn(node.Cmd, in)...)
+			}
+		case *syntax.BinaryCmd:
+			right := outer
+			if node.Op == syntax.Pipe || node.Op == syntax.PipeAll {
+				in.output.stdout = false
+				in.output.stderr = in.output.stderr && node.Op == syntax.Pipe
+				right.piped = true
+			}
+			found = slices.Concat(found, invocationsIn(node.X, in), invocationsIn(node.Y, right))
+		case *syntax.CallExpr:
+			if len(node.Args) == 0 {
+				outer.output.stdout = false // as in OUTPUT=$(program)
+				return true
+			}
+			in.args = nil
+			for _, word := range node.Args {
+				in.args = append(in.args, literalText(word.Parts))
+			}
+			found = append(found, in.unwrap()...)
+		case *syntax.Word:
+			_, inAssignment := root.(*syntax.CallExpr)
+			return inAssignment
+		default:
+			return true
+		}
+		return false
+	})
+	return found
+}
+
+func literalText(parts []syntax.WordPart) string {
+	var b strings.Builder
+	for _, part := range parts {
+		switch part := part.(type) {
+		case *syntax.Lit:
+			b.WriteString(strings.ReplaceAll(part.Value, `\`, ""))
+		case *syntax.SglQuoted:
+			b.WriteString(part.Value)
+		case *syntax.DblQuoted:
+			b.WriteString(literalText(part.Parts))
+		}
+	}
+	return b.String()
+}
+
+func (s *streams) redirect(r *syntax.Redirect) {
+	operator, target := r.Op.String(), literalText(r.Word.Parts)
+	if operator == ">&" {
+		target = "&" + target
+	}
+	reachesCron := (target == "&1" || target == "/dev/stdout") && s.stdout || (target == "&2" || target == "/dev/stderr") && s.stderr
+	switch {
+	case operator[0] == '<':
+	case operator[0] == '&', operator == ">&" && strings.Trim(target, "&-0123456789") != "":
+		s.stdout, s.stderr = reachesCron, reachesCron
+	case r.N == nil || r.N.Value == "1":
+		s.stdout = reachesCron
+	case r.N.Value == "2":
+		s.stderr = reachesCron
+	}
+}
+
+// wrapper describes a program whose arguments name the program that does the work.
+type wrapper struct {
+	// names is a comma-separated list. A name may include a subcommand.
+	names string
+	// valueOptions lists the options that consume the next argument.
+	valueOptions string
+	// operands is the number of other arguments before the command.
+	operands int
+	// takesScript is set if -c introduces a shell command.
+	takesScript bool
+}
+
+var wrappers = []wrapper{
+	{names: "sh,bash,dash,ash,ksh,zsh", valueOptions: "-o", takesScript: true},
+	{names: "flock", valueOptions: "-w -E --wait --timeout --conflict-exit-code", operands: 1, takesScript: true},
+	{names: "su,runuser", valueOptions: "-s -g -u --shell", operands: 1, takesScript: true},
+	{names: "sudo,doas,chpst", valueOptions: "-u -g -iu -Hu --user --group"},
+	{names: "env", valueOptions: "-u -C"},
+	{names: "nice,ionice", valueOptions: "-n -c --adjustment --class --classdata"},
+	{names: "timeout", valueOptions: "-s -k --signal --kill-after", operands: 1},
+	{names: "time,stdbuf,systemd-cat,runitor", valueOptions: "-f -o -p -t -uuid -slug -ping-key"},
+	{names: "exec,nohup,setsid,chronic,cronic,run-one,nocache,xvfb-run,busybox,lockrun,npx"},
+	{names: "chroot,chrt,taskset,setlock,lockf,lckdo,envdir,gosu,su-exec,setuidgid,s6-setuidgid,cronitor exec", valueOptions: "-t", operands: 1},
+	{names: "ssh", valueOptions: "-i -p -o -l -F -J", operands: 1},
+	{names: "bundle exec,rbenv exec,pyenv exec,poetry run,pipenv run,uv run,conda run,deno run,go run", valueOptions: "-n -p --name --project --directory --with"},
+	{
+		names:        "docker exec,docker run,podman exec,podman run,docker compose exec,docker compose run,docker-compose exec,docker-compose run,kubectl exec",
+		valueOptions: "-u -e -w -v -f -p -n -c --user --env --env-file --workdir --volume --volumes-from --mount --name --net --network --file --namespace --project-directory",
+		operands:     1,
+	},
+	{names: "python,pypy,perl,ruby,node,nodejs,Rscript,lua,dotnet,mono,pwsh", valueOptions: "-W -X -I"},
+	{names: "php,php-cli,php-cgi", valueOptions: "-c -d --define"},
+	{names: "java", valueOptions: "-cp -classpath"},
+}
+
+var (
+	scriptOptionPattern = lazyregexp.New(`^(-[a-z]*c|--command)$`)
+	variablePattern     = lazyregexp.New(`^\w+=`)
+)
+
+// unwrap replaces a wrapper by the programs that it runs.
+func (in invocation) unwrap() []invocation {
+	// An empty program is an unknown variable, such as $PYTHON.
+	for len(in.args) > 0 && (in.args[0] == "" || in.args[0][0] == '-') {
+		in.args = in.args[1:]
+	}
+	if len(in.args) == 0 {
+		return nil
+	}
+	program := strings.TrimRight(in.program(), "0123456789.")
+	if program == "chronic" || program == "cronic" {
+		in.output.onlyOnFailure = true
+	}
+	for _, w := range wrappers {
+		for name := range strings.SplitSeq(w.names, ",") {
+			if words := strings.Fields(name); words[0] == program {
+				if inner := w.unwrap(in, words[1:]); len(inner) > 0 {
+					return inner
+				}
+			}
+		}
+	}
+	return []invocation{in}
+}
+
+// unwrap returns nothing if the invocation lacks the subcommands or does not name a program.
+func (w wrapper) unwrap(in invocation, subcommands []string) []invocation {
+	isContainer := len(subcommands) > 0 && w.operands > 0
+	for i := 1; i < len(in.args); i++ {
+		switch arg := in.args[i]; {
+		case w.takesScript && scriptOptionPattern().MatchString(arg) && i+1 < len(in.args):
+			return findInvocations(in.args[i+1], in)
+		case slices.Contains(strings.Fields(w.valueOptions), arg):
+			i++
+		case arg == "--":
+			w.operands = 0
+		case strings.HasPrefix(arg, "-"), variablePattern().MatchString(arg):
+		case len(subcommands) > 0:
+			if arg != subcommands[0] {
+				return nil
+			}
+			subcommands = subcommands[1:]
+		case w.operands > 0 && (!isContainer || i+1 < len(in.args)): // without a command, the image is the program
+			w.operands--
+		case in.program() == "ssh":
+			return findInvocations(strings.Join(in.args[i:], " "), in)
+		case strings.ContainsAny(arg, "(;"): // an interpreter's inline code
+			return nil
+		default:
+			in.args = in.args[i:]
+			return in.unwrap()
+		}
+	}
+	return nil
+}
+
+// trailingComment returns the text after a command's unquoted "#".
+func trailingComment(command string) (comment string) {
+	file, err := syntax.NewParser(syntax.KeepComments(true)).Parse(strings.NewReader(command), "")
+	if err != nil {
+		return ""
+	}
+	syntax.Walk(file, func(node syntax.Node) bool {
+		if c, ok := node.(*syntax.Comment); ok {
+			comment = strings.Trim(c.Text, "#")
+		}
+		return true
+	})
+	return comment
+}
