@@ -91,6 +91,7 @@ func (p *plan) build(ctx context.Context) error {
 			return err
 		}
 	}
+	p.warnAboutDuplicateCommands(documents)
 	return p.problemsError()
 }
 
