@@ -61,7 +61,7 @@ func newDeadLsCmd(a *app) *cobra.Command {
 }
 
 func (a *app) showDeadLetters(d *api.DeadLetters, now time.Time) error {
-	t := a.out.NewTable("TYPE", "ERROR", "COUNT", "OLDEST", "NEWEST", "LAST 12H", "GROUP", "MESSAGE")
+	t := a.out.NewTable("NAME", "ERROR", "COUNT", "OLDEST", "NEWEST", "LAST 12H", "GROUP", "MESSAGE")
 	t.DroppableHeaders = []string{"LAST 12H"}
 	for _, g := range d.Groups {
 		trend := output.Sparkline(g.Trend[max(len(g.Trend)-12, 0):])
@@ -78,7 +78,7 @@ func (a *app) showDeadLetters(d *api.DeadLetters, now time.Time) error {
 		atLeast = "at least "
 	}
 	a.out.Printf("\n%s%s; most recent:\n", atLeast, textutil.FormatCount(d.Total, "dead letter"))
-	t = a.out.NewTable("ID", "TYPE", "QUEUE", "ATTEMPT", "AGE", "ERROR")
+	t = a.out.NewTable("ID", "NAME", "QUEUE", "ATTEMPT", "AGE", "ERROR")
 	for _, j := range d.Jobs {
 		t.AddRow(j.ID, j.Title(), j.Queue, attemptsOfMaxText(j), output.FormatAge(j.FinishedAt, now), failureText(j.Error))
 	}
