@@ -182,6 +182,8 @@ type RunListOptions struct {
 	Tags   []string
 	// If Parent is nonzero, only the child runs of the run with this ID are listed.
 	Parent job.ID
+	// FinishedAfter and FinishedBefore have the same meaning as in [Filter].
+	FinishedAfter, FinishedBefore time.Time
 	// Limit, PageSize and Linearizable have the same meaning as in [ListOptions].
 	Limit        int
 	PageSize     int
@@ -193,6 +195,7 @@ type RunListOptions struct {
 func (c *Client) Runs(ctx context.Context, opts RunListOptions) iter.Seq2[*api.Run, error] {
 	q := params{
 		"workflow": opts.Workflow, "state": stringsOf(opts.States), "tag": opts.Tags, "parent": opts.Parent,
+		"finished_after": opts.FinishedAfter, "finished_before": opts.FinishedBefore,
 		"consistency": consistency(opts.Linearizable),
 	}.encode()
 	return paginate(ctx, c, get("/v1/runs", q), opts.Limit, opts.PageSize, func(l *api.RunList) ([]*api.Run, string) {

@@ -14,10 +14,10 @@ import type {
 import { encodeData } from "../value.js";
 import type { Abortable } from "./abort.js";
 import { segment, type API, type ReasonOptions } from "./api.js";
-import { filterQuery, idList, type ListOptions, type OneOrMany, type ReadOptions } from "./queries.js";
+import { filterQuery, type JobFilter, idList, type ListOptions, type OneOrMany, type ReadOptions } from "./queries.js";
 
 /** Selects runs. A run must match every field that is set. */
-export interface RunFilter {
+export interface RunFilter extends Pick<JobFilter, "finished_after" | "finished_before"> {
 	workflow?: string;
 	state?: OneOrMany<Run["state"]>;
 	tag?: OneOrMany<string>;
