@@ -22,6 +22,8 @@ type recoveryCheck struct {
 	conditions problemIndex
 	nodes      func() map[string]*health.NodeStatus
 	now        job.Time
+	// scheduledJobs counts the schedules' unfinished jobs by type. It is nil until it is needed.
+	scheduledJobs map[model.Key]int64
 }
 
 // schedule returns the schedule that p names, or nil.
@@ -49,7 +51,7 @@ func (r *recoveryCheck) isHidden(p *model.AlertProblem, allNamespaces bool) bool
 	case r.overrunIsExplained(p):
 		return true
 	case health.ExplainsOverrun(p.Kind) && p.Job+p.Run != 0:
-		return false
+		return r.keepsExpiring(p)
 	case p.Kind == api.ConditionDeliveryFailing:
 		a := r.alert(p, "")
 		return a != nil && a.State.PendingDelivery() != nil && a.State.PendingDelivery().CreatedAt <= p.Since

@@ -24,6 +24,9 @@ func (r *recoveryCheck) mayPass(ctx context.Context, k *tracker, p *model.AlertP
 	if len(k.row.Conditions) > 0 || k.row.Schedule != "" {
 		return false
 	}
+	if k.row.MinSeverity != api.SeverityCritical && r.onlySchedulesWait(ctx, p) {
+		return true
+	}
 	switch p.Kind {
 	case api.ConditionNoAgent, api.ConditionAgentsOffline:
 		startIsKnown := p.Since < r.now && p.ID != uncheckedID(p)

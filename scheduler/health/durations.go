@@ -45,6 +45,12 @@ func scheduleBaseline(s *model.Schedule) baseline {
 	return baseline{known: true, usual: usual, tolerated: min(max(usual*5/2, longest*3/2), usual*3), precedent: second}
 }
 
+// IsUsualDuration reports whether a job or run of s is known to take as long as elapsed at times.
+func IsUsualDuration(s *model.Schedule, elapsed job.Duration) bool {
+	b := scheduleBaseline(s)
+	return b.known && !b.isExceeded(elapsed, 0)
+}
+
 func typeBaseline(s *record.HistoryStats) baseline {
 	if s.Completed < minTypeSamples {
 		return baseline{}

@@ -141,7 +141,7 @@ func (c *Checker) examineJob(ctx context.Context, n *namespace, s *model.Schedul
 func (c *Checker) examineRun(ctx context.Context, n *namespace, s *model.Schedule, id job.ID) (found api.Condition, _ error) {
 	m := c.cfg.Machine
 	r, err := m.WorkflowRun(ctx, id)
-	if err != nil || r.State == job.RunPaused {
+	if err != nil || r.State == job.RunPaused || r.AwaitsTurn {
 		return found, err
 	}
 	_, jobs, err := openWorkOfRun(ctx, m, r)
@@ -162,7 +162,7 @@ func (c *Checker) examineRun(ctx context.Context, n *namespace, s *model.Schedul
 	switch h, hung := FindHungRun(ctx, m, c.cfg.Definitions, r); {
 	case len(late) > 0 && len(late) == len(jobs): // otherwise the run may be waiting for its own slots
 		found = c.scheduleBlocked(ctx, n, s, late[0])
-	case r.State == job.RunPending && n.now.Sub(max(r.CreatedAt, r.RetriedAt)) >= StartGrace(n.settings):
+	case r.State == job.RunPending && r.ConcurrencyKey != "" && n.now.Sub(max(r.CreatedAt, r.RetriedAt)) >= StartGrace(n.settings):
 		found = c.newWorkCondition(api.ConditionScheduleBlocked, s, max(r.CreatedAt, r.RetriedAt))
 		found.Cause = fmt.Sprintf("Schedule %s is late: run %d has waited %s to start.", s.Name, id, n.age(found.Since))
 		setFix(&found, "Find out why with %s.", explain)

@@ -30,7 +30,7 @@ func causeOf(c *api.Condition, errs errorIndex) causeKey {
 		key.id = c.ID // a summary would name only the job type
 	}
 	switch c.Kind {
-	case api.ConditionNoAgent, api.ConditionVersionGone, api.ConditionBacklogOld, api.ConditionJobsExpired:
+	case api.ConditionNoAgent, api.ConditionVersionGone, api.ConditionBacklogOld, api.ConditionJobsExpired, api.ConditionScheduleBlocked:
 		key.reason = c.Reason
 		key.selector = c.Selector
 		key.pinnedVersion = c.PinnedVersion
@@ -71,7 +71,7 @@ const maxSpread = 15 * job.Minute
 
 var (
 	failingKinds = []string{api.ConditionFailureRate, api.ConditionDeadLetters, api.ConditionRunsFailing, api.ConditionScheduleFailing, api.ConditionCircuitOpen}
-	waitingKinds = []string{api.ConditionNoAgent, api.ConditionBacklogOld, api.ConditionJobsExpired}
+	waitingKinds = []string{api.ConditionNoAgent, api.ConditionBacklogOld, api.ConditionJobsExpired, api.ConditionJobsHung}
 )
 
 // SameOutage reports whether two conditions are symptoms of one outage.

@@ -21,7 +21,8 @@ func (r *recoveryCheck) lateTickMayPass(ctx context.Context, p *model.AlertProbl
 	recent := r.now.Sub(p.Since) < grace
 	switch {
 	case s.Agent != "" && o.MissedTicks == 0 && health.IsOverdue(r.machine, s, r.now):
-		return recent // the agent may be rebooting, and reports its ticks afterward
+		// The agent may be rebooting or still running the job, and reports its ticks afterward.
+		return recent || p.Kind == api.ConditionScheduleOverrunning && health.IsUsualDuration(s, r.now.Sub(p.Since))
 	case p.Kind == api.ConditionScheduleMissed:
 		return false
 	case s.Open > int64(len(s.OpenJobs)): // the health check cannot examine the oldest jobs
@@ -30,9 +31,44 @@ func (r *recoveryCheck) lateTickMayPass(ctx context.Context, p *model.AlertProbl
 		return true
 	case s.Overlap == job.OverlapAllow && s.Template.Unique == nil: // no tick is lost, so only a hang matters
 		return recent || hasBaseline
+	case s.Overlap != job.OverlapQueueOne && (s.Next == 0 || s.Next.Sub(o.LastOverrun) >= job.Hour):
+		return false // no tick will make up for this one soon
+	case len(o.Recent) == job.MaxRecentResults && o.Recent[len(o.Recent)-1].PlannedAt >= o.OverrunSince:
+		return recent // the schedule overruns every time
+	case s.Agent != "" && s.Overlap != job.OverlapCancelRunning:
+		return true // the agent reported the skipped ticks, so the job has finished
 	}
-	madeUpSoon := s.Overlap == job.OverlapQueueOne || s.Next != 0 && s.Next.Sub(o.LastOverrun) < grace
-	return recent && madeUpSoon
+	return recent || s.Overlap != job.OverlapCancelRunning && health.IsUsualDuration(s, r.now.Sub(o.OpenSince))
+}
+
+// onlySchedulesWait reports whether schedules account for all the jobs of a backlog. Their own conditions
+// then report it, by name.
+func (r *recoveryCheck) onlySchedulesWait(ctx context.Context, p *model.AlertProblem) bool {
+	if p.Kind != api.ConditionNoAgent && p.Kind != api.ConditionBacklogOld {
+		return false
+	}
+	j, err := r.machine.Job(ctx, p.Job)
+	if err != nil || j.Schedule == "" || j.Owned() {
+		return false
+	}
+	if r.scheduledJobs == nil {
+		r.scheduledJobs = map[model.Key]int64{}
+		for _, s := range r.machine.Schedules() {
+			r.scheduledJobs[model.KeyOf(s.Namespace, s.Template.Type)] += s.Open
+		}
+	}
+	s, _ := r.machine.Schedule(j.ScheduleKey())
+	return s != nil && p.Affected <= r.scheduledJobs[model.KeyOf(j.Namespace, j.Type)]
+}
+
+// keepsExpiring reports whether a blocked schedule's latest job expired, which does not end the problem.
+func (r *recoveryCheck) keepsExpiring(p *model.AlertProblem) bool {
+	s := r.schedule(p)
+	if s == nil || p.Kind != api.ConditionScheduleBlocked || !s.Active() {
+		return false
+	}
+	recent := s.OutcomesOrZero().Recent
+	return len(recent) > 0 && recent[0].State == job.Expired.String()
 }
 
 // isStillOverrunning is false if the work that overran has finished, or if it was only waiting to start,
