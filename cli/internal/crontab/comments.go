@@ -40,7 +40,7 @@ func (c *comments) add(line string) {
 	if disabledPattern().MatchString(line) || boilerplatePattern().MatchString(line) {
 		c.lines = nil
 	} else if strings.ContainsFunc(line, unicode.IsLetter) {
-		c.lines = append(c.lines, strings.Trim(toolPrefixPattern().ReplaceAllString(line, ""), "#=-*"+blanks))
+		c.lines = append(c.lines, strings.Trim(toolPrefixPattern().ReplaceAllString(line, ""), "#=-*─═"+blanks))
 	}
 }
 

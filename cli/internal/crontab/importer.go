@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
@@ -79,7 +78,6 @@ type Importer struct {
 	cfg     Config
 	zone    *time.Location
 	entries []*entry
-	sources map[string]bool
 }
 
 // NewImporter returns an error if the dialect, host or time zone is invalid.
@@ -94,7 +92,7 @@ func NewImporter(cfg Config) (*Importer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Importer{cfg: cfg, zone: zone, sources: map[string]bool{}}, nil
+	return &Importer{cfg: cfg, zone: zone}, nil
 }
 
 // loadZone accepts the same names as a schedule's timezone field.
@@ -137,7 +135,6 @@ func (im *Importer) Add(file File, content string) {
 			im.Errors = append(im.Errors, Diagnostic{file.Path, p.line, err.Error()})
 		}
 	}
-	im.sources[file.User+":"+filepath.Base(file.Path)] = true
 	assignNames(im.entries)
 	im.Alerts = alertsFor(im.entries)
 }
@@ -275,18 +272,23 @@ func (p *fileParser) parseCommand(rest string) (*Payload, error) {
 		p.warnf(`as in cron, the text after the first %% is standard input; write \%% for a literal percent sign`)
 	}
 	shell := p.env["SHELL"]
-	p.warnAboutBackgroundProcesses(command, shell)
+	p.warnAboutBackgroundProcesses(command)
 	return &Payload{
 		Argv: []text{shell, "-c", text(command)}, User: text(user), Dir: p.env["HOME"], Env: maps.Clone(p.env), Stdin: text(stdin), KeepBackground: true,
 	}, nil
 }
 
-func (p *fileParser) warnAboutBackgroundProcesses(command string, shell text) {
+// usesDash reports whether the shell is Debian's /bin/sh, which reads "&>" as two operators.
+func (p *fileParser) usesDash() bool {
+	return p.dialect == Debian && strings.HasSuffix(string(p.env["SHELL"]), "/sh")
+}
+
+func (p *fileParser) warnAboutBackgroundProcesses(command string) {
 	operators := backgroundOperators(command)
 	switch {
 	case operators["&"]:
 		p.warnf(`"&" starts a background process, whose failure the job cannot report; remove the "&", or end the command with "wait"`)
-	case operators["&>"] && p.dialect == Debian && strings.HasSuffix(string(shell), "/sh"):
+	case operators["&>"] && p.usesDash():
 		p.warnf(`in Debian's /bin/sh, "&>FILE" starts a background process, whose failure the job cannot report; write ">FILE 2>&1"`)
 	}
 	for _, program := range []string{"coproc", "screen", "setsid", "tmux"} {

@@ -5,6 +5,12 @@ import (
 	"testing"
 )
 
+func TestDashDoesNotRedirectWithAmpersand(t *testing.T) {
+	if got := convert(t, Debian, "alice", "@daily a &>/dev/null\n").LostMail; len(got) != 1 {
+		t.Errorf("got %v, want one warning", got)
+	}
+}
+
 func TestReportsLostMail(t *testing.T) {
 	for _, c := range []struct{ content, want string }{
 		{"@daily a", `--mailto "alice=CHANNEL"`},

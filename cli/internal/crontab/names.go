@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"fmt"
-	"maps"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -62,7 +61,8 @@ func joinWords(words []string, maxBytes int) string {
 }
 
 // assignNames gives every schedule a unique name that does not depend on the order of the lines.
-// Entries with the same base name get the most readable suffix that tells them apart.
+// Entries with the same base name get the most readable suffix that tells them apart. None keeps the
+// base name, so a new entry cannot take over the schedule and history of an older one.
 func assignNames(entries []*entry) {
 	for _, e := range entries {
 		e.schedule.Name = e.baseName
@@ -80,7 +80,7 @@ func assignNames(entries []*entry) {
 				continue
 			}
 			for i, e := range group {
-				e.schedule.Name = strings.TrimSuffix(e.schedule.Name+"-"+list[i], "-")
+				e.schedule.Name += "-" + cmp.Or(list[i], "default")
 			}
 		}
 	}
@@ -153,8 +153,8 @@ func shortHash(values ...any) string {
 	return fmt.Sprintf("%x", hash[:3])
 }
 
-// SetName returns the name of the resource set for "orrery apply". It depends only on the host and on
-// which crontabs were added, so pruning the set cannot delete the schedules of another crontab.
-func (im *Importer) SetName() string {
-	return "cron-" + joinWords(splitWords(im.cfg.Host), 40) + "-" + shortHash(im.cfg.Host, slices.Sorted(maps.Keys(im.sources)))
+// SetName returns the name of the resource set for "orrery apply". The sources identify the files and
+// directories that were imported, so that pruning the set spares the schedules of other imports.
+func SetName(host string, sources []string) string {
+	return "cron-" + joinWords(splitWords(host), 40) + "-" + shortHash(host, slices.Sorted(slices.Values(sources)))
 }

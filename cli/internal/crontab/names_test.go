@@ -38,6 +38,14 @@ func TestNamesSayWhatEntriesDo(t *testing.T) {
 		{"out=$(/opt/audit 2>&1) || echo $out", "audit"},
 		{"$PHP -q $DIR/poll.php", "poll"},
 		{"$TASK $API_TOKEN", "sync"},
+		{"docker exec -u www wiki php /var/www/cron.php", "wiki-cron"},
+		{"php /srv/shop/current/artisan schedule:run", "shop-schedule-run"},
+		{"wget -O - example.com/index.php?task=digest", "example-digest"},
+		{`psql -d shop -c "DELETE FROM carts"`, "psql-delete-from-carts"},
+		{"mysqldump -u app -pabc shop", "mysqldump-shop"},
+		{"systemctl is-active relay || systemctl restart relay", "restart-relay"},
+		{">/var/log/relay.log", "truncate-relay-log"},
+		{"cd /srv && python report.py --day $(date +%F)", "report"},
 		{"$UNKNOWN", "cron"},
 	} {
 		if got := namesOf(t, "root", "TASK=/opt/sync", "API_TOKEN=abc", "@daily "+c.command)[0]; got != c.want {
@@ -58,6 +66,7 @@ func TestSimilarEntriesGetDistinctNamesInAnyOrder(t *testing.T) {
 	for want, lines := range map[string][]string{
 		"[a-eu a-us]":     {"@daily a --password one --region eu", "@daily a --password two --region us"},
 		"[a-shop a-blog]": {"@daily cd /shop && a", "@daily cd /blog && a"},
+		"[a-default a-x]": {"@daily a", "@daily a -x"},
 		"[a-daily a-sun]": {"@daily a", "@weekly a"},
 		"[a-0600 a-1830]": {"0 6 * * * a", "30 18 * * * a"},
 	} {

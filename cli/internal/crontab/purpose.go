@@ -23,7 +23,7 @@ const (
 var (
 	guardPattern = lazyregexp.New(`^(\[|:|test|cd|pushd|popd|sleep|true|false|exit|set|umask|ulimit|wait|trap|command|which|type|hash|` +
 		`pgrep|pidof|mountpoint|on_ac_power|mkdir|logger|mailx?|sendmail|\.|source|workon|deactivate)$`)
-	helperPattern  = lazyregexp.New(`^(echo|printf|date|cat|ps|e?grep|awk|sed|tee|ts|ping|perl|python[\d.]*|conda|nvm|shuf|expr)$`)
+	helperPattern  = lazyregexp.New(`^(echo|printf|date|cat|ps|e?grep|awk|sed|tee|ts|ping|perl|python[\d.]*|conda|nvm|shuf|expr|head|tail|cut|sort|tr|wc)$`)
 	utilityPattern = lazyregexp.New(`^(curl|wget|lynx|find|rm|cp|mv|touch|chmod|chown|tar|zip|gzip|rsync|scp|truncate|git|run-parts)$`)
 	// launcherPattern matches programs whose subcommand is a sufficient name.
 	launcherPattern = lazyregexp.New(`^(manage\.py|django-admin(\.py)?|artisan|rake|rails|runner|console|yii|flask|npm|yarn|pnpm|systemctl)$`)
@@ -31,16 +31,19 @@ var (
 	genericPattern    = lazyregexp.New(`^(main|index|run|start|app|cli|cron|cronjob|job|script|update|hourly|daily|weekly|monthly)$`)
 	genericDirPattern = lazyregexp.New(`^([.~]*|s?bin|usr|local|etc|opt|srv|var|lib|home|root|src|dist|scripts?|cli|admin|www|html|htdocs|public(_html)?|current|cron|api|v\d)$`)
 	extensionPattern  = lazyregexp.New(`(?i)(\.(sh|bash|py|php|phar|pl|rb|[cm]?js|ts|jar|r|lua|dll|exe|cgi|aspx?|html?)|:latest)$`)
-	subcommandPattern = lazyregexp.New(`^[A-Za-z][\w:.-]*$`)
+	subcommandPattern = lazyregexp.New(`^[A-Za-z][\w:.-]*(\[.*])?$`)
 	wordPattern       = lazyregexp.New(`^([a-z]{1,24}\d{0,3}[a-z]*|\d{1,4})$`)
 	camelCasePattern  = lazyregexp.New(`([a-z]{2})([A-Z][a-z])`)
 	credentialPattern = lazyregexp.New(`(?i)pass|pwd|secret|token|key|auth|^-[pa]|^(-u|--user)$`)
+	urlPattern        = lazyregexp.New(`^(\w+://|(localhost|\w[\w-]*\.[\w.-]+)(:\d+)?/)`)
+	// inlineCodePattern matches programs whose option -c, -e or -r takes code.
+	inlineCodePattern = lazyregexp.New(`^(psql|mysql|mariadb|python|php|ruby|perl|node)[\d.]*$`)
 	monitorPattern    = lazyregexp.New(`hc-ping\.com|hchk\.io|cronitor\.link|nosnch\.in|/ping/|/api/push/`)
 )
 
 func (in invocation) role() role {
 	switch program := in.program(); {
-	case guardPattern().MatchString(program):
+	case guardPattern().MatchString(program), slices.Contains(in.args, "is-active"):
 		return roleGuard
 	case helperPattern().MatchString(program):
 		return roleHelper
@@ -65,18 +68,25 @@ func purposeWords(all []invocation) []string {
 	if i := slices.IndexFunc(all, func(in invocation) bool { return in.program() == "cd" }); i >= 0 {
 		dir = path.Join(all[i].args[1:]...)
 	}
-	return main.words(dir)
+	return main.words(main.place + "/" + dir)
 }
 
 func (in invocation) words(dir string) []string {
 	program, args := in.program(), in.args[1:]
 	operands := slices.DeleteFunc(slices.Clone(args), func(arg string) bool { return arg == "" || arg[0] == '-' })
+	code := 1 + slices.IndexFunc(args, func(arg string) bool { return arg == "-c" || arg == "-e" || arg == "-r" })
 	switch {
 	case len(operands) == 0:
+	case inlineCodePattern().MatchString(program) && code > 0 && code < len(args):
+		return splitWords(program + " " + args[code][:strings.IndexAny(args[code]+"'", `'"`)]) // strings may be secret
+	case program == "mysqldump" && !strings.HasPrefix(args[len(args)-1], "-"):
+		return append([]string{program}, readableWords(args[len(args)-1])...)
+	case operands[0] == "schedule:run": // every Laravel application has this entry
+		return append(pathWords(strings.TrimSuffix(path.Dir(dir+"/"+in.args[0]), "/current")), "schedule", "run")
 	case program == "run-parts", program == ".", program == "source":
 		return pathWords(operands[len(operands)-1])
 	case program == "curl", program == "wget", program == "lynx":
-		if i := slices.IndexFunc(operands, isURL); i >= 0 {
+		if i := slices.IndexFunc(operands, urlPattern().MatchString); i >= 0 {
 			return urlWords(operands[i])
 		}
 	case program == "find" && (slices.Contains(args, "-delete") || slices.Contains(args, "rm")):
@@ -125,10 +135,11 @@ func pathWords(file string) (words []string) {
 	return words
 }
 
-func isURL(arg string) bool { return strings.Contains(arg, "://") }
-
 // urlWords returns a URL's site and the end of its path, without tokens.
 func urlWords(text string) []string {
+	if !strings.Contains(text, "://") {
+		text = "http://" + text
+	}
 	u, err := url.Parse(text)
 	if err != nil {
 		return []string{"http"}
@@ -137,15 +148,20 @@ func urlWords(text string) []string {
 	if site == "localhost" || strings.Trim(site, "0123456789") == "" {
 		site = "http"
 	}
-	readable := slices.DeleteFunc(strings.Split(u.Path, "/"), func(element string) bool { return len(readableWords(element)) == 0 })
+	query := u.Query()
+	route := u.Path + "/" + cmp.Or(query.Get("action"), query.Get("task"), query.Get("job"), query.Get("route"))
+	readable := slices.DeleteFunc(strings.Split(route, "/"), func(element string) bool { return len(readableWords(element)) == 0 })
 	return append(splitWords(site), pathWords(path.Join(readable...))...)
 }
 
 // detailWords returns the words of all arguments, except those that could be credentials.
 func detailWords(all []invocation) (words []string) {
 	for _, in := range all {
+		if in.role() == roleGuard && in.program() != "cd" {
+			continue
+		}
 		afterCredentialOption := false
-		for _, arg := range in.args {
+		for _, arg := range append([]string{in.place}, in.args...) {
 			for _, part := range strings.FieldsFunc(urlPasswordPattern().ReplaceAllString(arg, "/"), func(r rune) bool { return strings.ContainsRune("/?&", r) }) {
 				if !afterCredentialOption && !credentialPattern().MatchString(part) {
 					words = append(words, readableWords(extensionPattern().ReplaceAllString(part, ""))...)

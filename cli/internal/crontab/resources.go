@@ -106,7 +106,11 @@ func (p *fileParser) addSchedule(identity string, times *entryTimes, command *Pa
 	if slices.ContainsFunc(p.out.entries, func(e *entry) bool { return e.identity == identity }) {
 		p.warnf("an earlier entry has the same times, user and command; as in cron, both run")
 	}
-	invocations := findInvocations(p.expandVariables(command.Argv[2]), invocation{output: streams{stdout: true, stderr: true, onlyOnFailure: p.mailOnlyFailures}})
+	script := p.expandVariables(command.Argv[2])
+	if p.usesDash() && backgroundOperators(script)["&>"] {
+		script = strings.ReplaceAll(script, "&>", "& : >")
+	}
+	invocations := findInvocations(script, invocation{output: streams{stdout: true, stderr: true, onlyOnFailure: p.mailOnlyFailures}})
 	p.out.entries = append(p.out.entries, &entry{
 		schedule: s, identity: identity, times: times, baseName: p.baseName(invocations), details: detailWords(invocations),
 		channels: p.routeMail(command.User, invocations),

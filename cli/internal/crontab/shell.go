@@ -14,6 +14,8 @@ import (
 type invocation struct {
 	// args starts with the program or script. Variables and substitutions are omitted.
 	args []string
+	// place is the container or host in which the program runs, if any.
+	place string
 	// piped is set for a program that reads a pipe.
 	piped  bool
 	output streams
@@ -30,8 +32,9 @@ type streams struct {
 // findInvocations returns the programs in a shell command, in order. The result is a heuristic for
 // names and warnings, and never affects what runs.
 func findInvocations(command string, outer invocation) []invocation {
-	file, err := syntax.NewParser().Parse(strings.NewReader(command), "")
-	if err != nil { // another shell's syntax, or a command that a percent sign cut short
+	const maxMissingTokens = 3 // a percent sign often cuts a command short
+	file, err := syntax.NewParser(syntax.RecoverErrors(maxMissingTokens)).Parse(strings.NewReader(command), "")
+	if err != nil { // another shell's syntax
 		outer.args = strings.Fields(command)
 		return outer.unwrap()
 	}
@@ -50,6 +53,9 @@ func invocationsIn(root syntax.Node, outer invocation) (found []invocation) {
 				outer.output = in.output
 			} else if node.Cmd != nil {
 				found = append(found, invocationsIn(node.Cmd, in)...)
+			} else if len(node.Redirs) > 0 {
+				in.args = []string{"truncate", literalText(node.Redirs[0].Word.Parts)}
+				found = append(found, in)
 			}
 		case *syntax.BinaryCmd:
 			right := outer
@@ -129,6 +135,7 @@ var wrappers = []wrapper{
 	{names: "flock", valueOptions: "-w -E --wait --timeout --conflict-exit-code", operands: 1, takesScript: true},
 	{names: "su,runuser", valueOptions: "-s -g -u --shell", operands: 1, takesScript: true},
 	{names: "sudo,doas,chpst", valueOptions: "-u -g -iu -Hu --user --group"},
+	{names: "sshpass,screen", valueOptions: "-p -f -S -dmS"},
 	{names: "env", valueOptions: "-u -C"},
 	{names: "nice,ionice", valueOptions: "-n -c --adjustment --class --classdata"},
 	{names: "timeout", valueOptions: "-s -k --signal --kill-after", operands: 1},
@@ -196,6 +203,9 @@ func (w wrapper) unwrap(in invocation, subcommands []string) []invocation {
 			subcommands = subcommands[1:]
 		case w.operands > 0 && (!isContainer || i+1 < len(in.args)): // without a command, the image is the program
 			w.operands--
+			if isContainer || in.program() == "ssh" {
+				in.place = arg
+			}
 		case in.program() == "ssh":
 			return findInvocations(strings.Join(in.args[i:], " "), in)
 		case strings.ContainsAny(arg, "(;"): // an interpreter's inline code
