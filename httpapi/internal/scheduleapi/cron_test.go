@@ -59,3 +59,13 @@ func TestNextTicksSearchIsBounded(t *testing.T) {
 		t.Errorf("got %v, want range_too_expensive", err)
 	}
 }
+
+func TestDialectCheckSparesStoredExpressions(t *testing.T) {
+	spec := model.ScheduleSpec{Expressions: []string{"0 0 9 ? * 2"}}
+	if err := checkDialect(&spec, &model.Schedule{ScheduleSpec: spec}); err != nil {
+		t.Errorf("a stored expression was rejected: %v", err)
+	}
+	if checkDialect(&spec, &model.Schedule{}) == nil {
+		t.Error("a new expression was accepted")
+	}
+}
