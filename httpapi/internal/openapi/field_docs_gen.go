@@ -2063,6 +2063,8 @@ var fieldDocs = map[string]string{
 
 	"api.RunList.next_cursor": "Pass this value as the cursor parameter to get the next page. Absent on the last page.",
 
+	"api.RunList.incident_ended_at": "Set if finished_after is the start of an incident that has ended. Pass it as finished_before to leave out later failures.",
+
 	"api.RunItems.next_after": "Pass this value as the after parameter to get the next page. Absent on the last page.",
 
 	"api.RunExplanation.state": "The run's current state.",

@@ -301,7 +301,7 @@ export interface components {
              */
             jitter?: Duration;
             /**
-             * @description How to handle a tick while earlier jobs of the schedule are unfinished. With 'allow' (the default), the tick submits another job. With 'skip', the tick is skipped. With 'queue_one', one tick waits for the earlier jobs to finish. With 'cancel_running', the earlier jobs are cancelled and then the tick fires.
+             * @description How to handle a tick while earlier jobs of the schedule are unfinished. With 'allow' (the default), the tick submits another job. With 'skip', the tick is skipped. With 'queue_one', one tick waits for the earlier jobs to finish. With 'cancel_running', the earlier jobs are cancelled and then the tick fires. Except with 'allow', retries, manual runs and backfills wait and run one at a time.
              * @enum {string}
              */
             overlap?: "allow" | "skip" | "queue_one" | "cancel_running";
@@ -366,7 +366,7 @@ export interface components {
             /** @description The name that the schedule will have. Hashed (H) expressions and jitter depend on it. */
             name?: string;
             /**
-             * @description How to handle a tick while earlier jobs of the schedule are unfinished. With 'allow' (the default), the tick submits another job. With 'skip', the tick is skipped. With 'queue_one', one tick waits for the earlier jobs to finish. With 'cancel_running', the earlier jobs are cancelled and then the tick fires.
+             * @description How to handle a tick while earlier jobs of the schedule are unfinished. With 'allow' (the default), the tick submits another job. With 'skip', the tick is skipped. With 'queue_one', one tick waits for the earlier jobs to finish. With 'cancel_running', the earlier jobs are cancelled and then the tick fires. Except with 'allow', retries, manual runs and backfills wait and run one at a time.
              * @enum {string}
              */
             overlap?: "allow" | "skip" | "queue_one" | "cancel_running";

@@ -683,11 +683,18 @@ export interface components {
              * @description How many of the jobs can be retried only through their run or root job.
              */
             owned?: number;
+            /** @description The schedule or the "workflow/step" of jobs with a generic type such as exec, and otherwise the type. */
+            title: string;
             /** @description The number of jobs that entered the group in each of the last 48 hours, oldest first. The first hour starts at trend_since, and the last is the current hour. */
             trend: number[];
             type: string;
         };
         DeadLetterResult: {
+            /**
+             * Format: int64
+             * @description The number of retried jobs that are waiting because of their schedule's overlap policy. Each schedule runs them one at a time.
+             */
+            awaiting_turn?: number;
             /**
              * Format: int64
              * @description The number of jobs that were retried or purged. It is 0 in a dry run.
@@ -714,6 +721,12 @@ export interface components {
         DeadLetters: {
             /** @description The matching jobs grouped by type and error, largest group first. At most 200 groups are listed. */
             groups: components["schemas"]["DeadLetterGroup"][];
+            /**
+             * Format: date-time
+             * @description Set if finished_after is the start of an incident that has ended. Pass it as finished_before to leave out later failures.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            incident_ended_at?: string;
             /** @description One page of the matching jobs, newest first. */
             jobs: components["schemas"]["Job"][];
             /** @description Pass this value as the cursor parameter to get the next page. Absent on the last page. */
@@ -877,6 +890,8 @@ export interface components {
              * @description The number of older attempts that are no longer stored.
              */
             attempts_dropped?: number;
+            /** @description Whether the overlap policy of the job's schedule keeps the job in the scheduled state until the schedule's earlier jobs have finished. Promoting the job overrides the policy. */
+            awaits_turn?: boolean;
             /**
              * Format: int64
              * @description The ID of the batch that the job belongs to. The batch must be open when the job is submitted.
@@ -1069,6 +1084,10 @@ export interface components {
             unique?: components["schemas"]["UniquePolicy"];
             /** @description The dependencies that the job is still waiting for, or was waiting for when it finished. */
             waiting_for?: ID[];
+            /** @description A problem that the last finished attempt reported, and that did not affect its outcome. */
+            warning?: string;
+            /** @description The workflow that run_step belongs to. Omitted for the steps of a rollout. */
+            workflow?: string;
         };
         JobChange: {
             /**
@@ -1176,6 +1195,23 @@ export interface components {
             /** Format: int64 */
             waiting?: number;
         };
+        MaintenanceResult: {
+            /** @description The matching schedules that have other pauses, and so stay paused after the window. */
+            also_paused?: components["schemas"]["PausedSchedule"][];
+            /**
+             * Format: int64
+             * @description The number of schedules that changed. Unlike the lists, it is the same for a resent request.
+             */
+            changed: number;
+            /** @description The names of the matching schedules that you may view but not change. */
+            denied?: string[];
+            /** @description True if this was a dry run and nothing was changed. */
+            dry_run?: boolean;
+            /** @description The names of the schedules for which the window starts or ends. */
+            schedules: string[];
+            /** @description The name of the maintenance window. Omitted if there was no window to end. */
+            window?: string;
+        };
         NestedCounts: {
             /**
              * Format: int64
@@ -1211,6 +1247,11 @@ export interface components {
              * @enum {string}
              */
             action: "cancel" | "retry" | "delete" | "set";
+            /**
+             * Format: int64
+             * @description The number of retried jobs that had to wait because of their schedule's overlap policy.
+             */
+            awaiting_turn?: number;
             /**
              * Format: date-time
              * @description The time at which the operation was started.
@@ -1347,6 +1388,12 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             until?: string;
+        };
+        PausedSchedule: {
+            /** @description The schedule's name. */
+            name: string;
+            /** @description The unchanged pauses, oldest first. */
+            pauses: components["schemas"]["SchedulePause"][];
         };
         PendingStop: {
             action: string;
@@ -1671,6 +1718,8 @@ export interface components {
             agent?: components["schemas"]["RunAgent"];
             /** @description Whether a step of the run, or of one of its loops, is waiting for approval. */
             awaiting_approval?: boolean;
+            /** @description Whether the overlap policy of the run's schedule keeps the run pending until the schedule's earlier runs have finished. */
+            awaits_turn?: boolean;
             /** @description The trigger that started the run. Omitted if a client started it directly. */
             cause?: components["schemas"]["RunCause"];
             /** @description Set if the parent run or a user has asked this finished run to roll back, or to repeat the compensations that failed. */
@@ -1762,7 +1811,7 @@ export interface components {
              */
             started_at?: string;
             /**
-             * @description The run's state. A pending run is waiting for other runs with the same concurrency key. A paused run starts no new steps. A stopping run is waiting for its active steps to finish. A compensating run is rolling back its completed steps.
+             * @description The run's state. A pending run is waiting for other runs with the same schedule or concurrency key. A paused run starts no new steps. A stopping run is waiting for its active steps to finish. A compensating run is rolling back its completed steps.
              * @enum {string}
              */
             state: "pending" | "running" | "paused" | "stopping" | "compensating" | "finishing" | "completed" | "failed" | "cancelled" | "timed_out";
@@ -1990,6 +2039,8 @@ export interface components {
             anchor: string;
             /** @description The policy for ticks that could not fire on time. */
             catch_up: components["schemas"]["CatchUp"];
+            /** @description A one-line description of a job of a built-in type, such as its command line or its HTTP method and URL. Omitted for other types and for workflows. */
+            command?: string;
             /**
              * Format: date-time
              * @description The time at which the schedule was created.
@@ -2008,6 +2059,10 @@ export interface components {
             exclude?: string[];
             /** @description The expressions that define when the schedule fires. A time that matches several expressions fires only once. */
             expressions: string[];
+            /** @description True if the schedule has failed since its last success, has missed its latest tick, or is overdue. */
+            failing?: boolean;
+            /** @description The agent of a local schedule, or the host label, agent ID or agent name that the job template requires. Omitted if the schedule is not tied to one host. */
+            host?: string;
             /**
              * Format: int64
              * @description The schedule's ID. IDs increase in creation order.
@@ -2020,6 +2075,11 @@ export interface components {
              * @example 1h30m
              */
             jitter?: string;
+            /**
+             * @description The run time of the latest finished job or run that has one.
+             * @example 1h30m
+             */
+            last_duration?: string;
             /**
              * Format: int64
              * @description The ID of the most recent job or run that the schedule created.
@@ -2075,6 +2135,8 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             paused_until?: string;
+            /** @description The schedule's own pause and its maintenance windows, oldest first. The schedule is paused until all of them have ended. The other pause fields describe the one that lasts longest. */
+            pauses?: components["schemas"]["SchedulePause"][];
             /**
              * Format: date-time
              * @description The planned time of the tick that is waiting for earlier jobs or runs to finish.
@@ -2128,6 +2190,8 @@ export interface components {
              * @description The number of failures that were planned after the last success. Every state except completed and cancelled is a failure.
              */
             consecutive_failures: number;
+            /** @description The run times of the last 30 successes, most recently finished first. It is cleared when the schedule's job type or workflow changes. */
+            durations?: string[];
             /**
              * Format: date-time
              * @description When consecutive_failures last rose above zero. Absent while it is zero.
@@ -2139,7 +2203,7 @@ export interface components {
              * @description The total number of failures, including those that were retried later.
              */
             failures: number;
-            /** @description The first 256 bytes of the error message of last_failure. */
+            /** @description The first 256 bytes of the summary of the error of last_failure. */
             last_error?: string;
             /** @description The failure with the latest planned time. */
             last_failure?: components["schemas"]["ScheduleResult"];
@@ -2187,6 +2251,26 @@ export interface components {
              */
             successes: number;
         };
+        SchedulePause: {
+            /**
+             * Format: date-time
+             * @description When the pause started.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            at: string;
+            /** @description The identity that requested the pause. Omitted if no token was used. */
+            by?: string;
+            /** @description The reason given for the pause. */
+            reason?: string;
+            /**
+             * Format: date-time
+             * @description When the pause expires. Omitted if it is indefinite.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            until?: string;
+            /** @description The name of the maintenance window. Omitted for the schedule's own pause. */
+            window?: string;
+        };
         SchedulePreview: {
             /** @description The upcoming ticks, in order. If there are fewer than requested, the schedule has no further ticks. */
             next: components["schemas"]["PlannedTime"][];
@@ -2232,6 +2316,8 @@ export interface components {
              * @enum {string}
              */
             state: "completed" | "failed" | "timed_out" | "expired" | "cancelled" | "rejected";
+            /** @description True if the job has a warning. */
+            warning?: boolean;
         };
         Signal: {
             /**
@@ -2606,6 +2692,87 @@ export interface components {
             /**
              * Format: int64
              * @description Ticks of a local schedule that the agent may or may not have run.
+             */
+            unknown?: number;
+        };
+        TimelineRow: {
+            /**
+             * Format: date-time
+             * @description Before this time, the slots may lack ticks or results, usually because the tick history has been truncated. Omitted if the row is complete.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            incomplete_before?: string;
+            /** @description The schedule's name. */
+            name: string;
+            /**
+             * Format: date-time
+             * @description The planned time of the next tick, which may be after the end of the timeline.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            next_at?: string;
+            /** @description The slots that are not empty, oldest first. */
+            slots: components["schemas"]["TimelineSlot"][];
+        };
+        TimelineSlot: {
+            /**
+             * Format: date-time
+             * @description The start of the slot.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            at: string;
+            /**
+             * Format: int64
+             * @description The number of jobs or runs that succeeded.
+             */
+            completed?: number;
+            /**
+             * Format: int64
+             * @description The number of jobs or runs that failed, timed out, expired or were rejected.
+             */
+            failed?: number;
+            /**
+             * Format: int64
+             * @description The ID of one of the slot's jobs, if any is known. If the slot has failures, it is one of them.
+             */
+            job?: ID;
+            /**
+             * Format: int64
+             * @description The number of ticks that were too late to fire.
+             */
+            missed?: number;
+            /**
+             * Format: int64
+             * @description The number of past or future ticks that fall within a pause.
+             */
+            paused?: number;
+            /**
+             * Format: int64
+             * @description The number of ticks that are expected to fire.
+             */
+            planned?: number;
+            /**
+             * Format: int64
+             * @description Like the job field, for a schedule that starts a workflow.
+             */
+            run?: ID;
+            /**
+             * Format: int64
+             * @description The number of those jobs or runs that have not finished.
+             */
+            running?: number;
+            /**
+             * Format: int64
+             * @description The number of ticks that were skipped, usually by the overlap policy.
+             */
+            skipped?: number;
+            /**
+             * Format: int64
+             * @description The number of jobs or runs that were created, including manual runs and backfills.
+             */
+            started?: number;
+            /**
+             * Format: int64
+             * @description The number of past ticks whose outcome has not been reported.
              */
             unknown?: number;
         };

@@ -174,7 +174,7 @@ class ScheduleDefinition(TypedDict, total=False):
     """How to handle a tick while earlier jobs of the schedule are unfinished. With 'allow' (the default),
     the tick submits another job. With 'skip', the tick is skipped. With 'queue_one', one tick waits for
     the earlier jobs to finish. With 'cancel_running', the earlier jobs are cancelled and then the tick
-    fires."""
+    fires. Except with 'allow', retries, manual runs and backfills wait and run one at a time."""
     run_as: str
     """The identity that is responsible for the schedule's jobs and runs. The default is the identity that
     last changed the definition. Only an administrator can name another identity."""

@@ -351,6 +351,8 @@ class DeadLetterGroup(Record):
     been retried or deleted still count."""
     owned: int | None
     """How many of the jobs can be retried only through their run or root job."""
+    title: str
+    """The schedule or the "workflow/step" of jobs with a generic type such as exec, and otherwise the type."""
     trend: list[int]
     """The number of jobs that entered the group in each of the last 48 hours, oldest first. The first hour
     starts at trend_since, and the last is the current hour."""
@@ -358,6 +360,9 @@ class DeadLetterGroup(Record):
 
 
 class DeadLetterResult(Record):
+    awaiting_turn: int | None
+    """The number of retried jobs that are waiting because of their schedule's overlap policy. Each schedule
+    runs them one at a time."""
     changed: int
     """The number of jobs that were retried or purged. It is 0 in a dry run."""
     dry_run: bool
@@ -379,6 +384,9 @@ class DeadLetterResult(Record):
 class DeadLetters(Record):
     groups: list[DeadLetterGroup]
     """The matching jobs grouped by type and error, largest group first. At most 200 groups are listed."""
+    incident_ended_at: datetime | None
+    """Set if finished_after is the start of an incident that has ended. Pass it as finished_before to leave
+    out later failures."""
     jobs: list[JobRecord]
     """One page of the matching jobs, newest first."""
     next_cursor: str | None
@@ -511,6 +519,9 @@ class JobRecord(JobBase):
     running."""
     attempts_dropped: int | None
     """The number of older attempts that are no longer stored."""
+    awaits_turn: bool
+    """Whether the overlap policy of the job's schedule keeps the job in the scheduled state until the
+    schedule's earlier jobs have finished. Promoting the job overrides the policy."""
     batch: int | None
     """The ID of the batch that the job belongs to. The batch must be open when the job is submitted."""
     callback_of: int | None
@@ -647,6 +658,10 @@ class JobRecord(JobBase):
     payload."""
     waiting_for: list[int]
     """The dependencies that the job is still waiting for, or was waiting for when it finished."""
+    warning: str | None
+    """A problem that the last finished attempt reported, and that did not affect its outcome."""
+    workflow: str | None
+    """The workflow that run_step belongs to. Omitted for the steps of a rollout."""
 
 
 class JobChange(Record):
@@ -709,6 +724,21 @@ class LoopProgress(Record):
     waiting: int | None
 
 
+class MaintenanceResult(Record):
+    also_paused: list[PausedSchedule]
+    """The matching schedules that have other pauses, and so stay paused after the window."""
+    changed: int
+    """The number of schedules that changed. Unlike the lists, it is the same for a resent request."""
+    denied: list[str]
+    """The names of the matching schedules that you may view but not change."""
+    dry_run: bool
+    """True if this was a dry run and nothing was changed."""
+    schedules: list[str]
+    """The names of the schedules for which the window starts or ends."""
+    window: str | None
+    """The name of the maintenance window. Omitted if there was no window to end."""
+
+
 class NestedCounts(Record):
     failed: int | None
     """The number of nested batches that failed or were cancelled."""
@@ -731,6 +761,8 @@ class NextTicks(Record):
 class Operation(Record):
     action: Literal["cancel", "retry", "delete", "set"]
     """The action to apply to each job."""
+    awaiting_turn: int | None
+    """The number of retried jobs that had to wait because of their schedule's overlap policy."""
     created_at: datetime
     """The time at which the operation was started."""
     created_by: str | None
@@ -802,6 +834,13 @@ class Paused(Record):
     """The reason given for the pause."""
     until: datetime | None
     """When the pause expires. Omitted if it is indefinite."""
+
+
+class PausedSchedule(Record):
+    name: str
+    """The schedule's name."""
+    pauses: list[SchedulePause]
+    """The unchanged pauses, oldest first."""
 
 
 class PlannedStep(Record):
@@ -1025,6 +1064,9 @@ class Run(Waitable):
     that agent, unless their step has "pin: false"."""
     awaiting_approval: bool
     """Whether a step of the run, or of one of its loops, is waiting for approval."""
+    awaits_turn: bool
+    """Whether the overlap policy of the run's schedule keeps the run pending until the schedule's earlier
+    runs have finished."""
     cause: RunCause | None
     """The trigger that started the run. Omitted if a client started it directly."""
     compensation_requested: bool
@@ -1092,9 +1134,9 @@ class Run(Waitable):
     started_at: datetime | None
     """The time at which the run started. Omitted while it is pending."""
     state: Literal["pending", "running", "paused", "stopping", "compensating", "finishing", "completed", "failed", "cancelled", "timed_out"]
-    """The run's state. A pending run is waiting for other runs with the same concurrency key. A paused run
-    starts no new steps. A stopping run is waiting for its active steps to finish. A compensating run is
-    rolling back its completed steps."""
+    """The run's state. A pending run is waiting for other runs with the same schedule or concurrency key. A
+    paused run starts no new steps. A stopping run is waiting for its active steps to finish. A
+    compensating run is rolling back its completed steps."""
     steps: list[RunStep]
     """The steps that have started or were skipped, in chronological order. A compensation has the ID of the
     step that it rolls back, prefixed with ~."""
@@ -1248,6 +1290,9 @@ class Schedule(Record):
     """The time from which intervals are measured."""
     catch_up: CatchUp
     """The policy for ticks that could not fire on time."""
+    command: str | None
+    """A one-line description of a job of a built-in type, such as its command line or its HTTP method and
+    URL. Omitted for other types and for workflows."""
     created_at: datetime
     """The time at which the schedule was created."""
     description: str | None
@@ -1259,6 +1304,11 @@ class Schedule(Record):
     expressions: list[str]
     """The expressions that define when the schedule fires. A time that matches several expressions fires
     only once."""
+    failing: bool
+    """True if the schedule has failed since its last success, has missed its latest tick, or is overdue."""
+    host: str | None
+    """The agent of a local schedule, or the host label, agent ID or agent name that the job template
+    requires. Omitted if the schedule is not tied to one host."""
     id: int
     """The schedule's ID. IDs increase in creation order."""
     input: Any
@@ -1266,6 +1316,8 @@ class Schedule(Record):
     jitter: timedelta | None
     """Delays each tick by a pseudorandom amount less than this duration. The delay is deterministic for a
     given tick."""
+    last_duration: timedelta | None
+    """The run time of the latest finished job or run that has one."""
     last_job: int | None
     """The ID of the most recent job or run that the schedule created."""
     last_tick: datetime | None
@@ -1298,6 +1350,9 @@ class Schedule(Record):
     """The identity that paused the schedule. Omitted if no token was used."""
     paused_until: datetime | None
     """The time at which the schedule resumes automatically. Omitted if the pause is indefinite."""
+    pauses: list[SchedulePause]
+    """The schedule's own pause and its maintenance windows, oldest first. The schedule is paused until all
+    of them have ended. The other pause fields describe the one that lasts longest."""
     queued: datetime | None
     """The planned time of the tick that is waiting for earlier jobs or runs to finish."""
     rejection: str | None
@@ -1335,12 +1390,15 @@ class ScheduleOutcomes(Record):
     consecutive_failures: int
     """The number of failures that were planned after the last success. Every state except completed and
     cancelled is a failure."""
+    durations: list[timedelta]
+    """The run times of the last 30 successes, most recently finished first. It is cleared when the
+    schedule's job type or workflow changes."""
     failing_since: datetime | None
     """When consecutive_failures last rose above zero. Absent while it is zero."""
     failures: int
     """The total number of failures, including those that were retried later."""
     last_error: str | None
-    """The first 256 bytes of the error message of last_failure."""
+    """The first 256 bytes of the summary of the error of last_failure."""
     last_failure: ScheduleResult | None
     """The failure with the latest planned time."""
     last_overrun: datetime | None
@@ -1363,6 +1421,19 @@ class ScheduleOutcomes(Record):
     result is replaced."""
     successes: int
     """The total number of successful results."""
+
+
+class SchedulePause(Record):
+    at: datetime
+    """When the pause started."""
+    by: str | None
+    """The identity that requested the pause. Omitted if no token was used."""
+    reason: str | None
+    """The reason given for the pause."""
+    until: datetime | None
+    """When the pause expires. Omitted if it is indefinite."""
+    window: str | None
+    """The name of the maintenance window. Omitted for the schedule's own pause."""
 
 
 class SchedulePreview(Record):
@@ -1391,6 +1462,8 @@ class ScheduleResult(Record):
     """The ID of the run, which may have been deleted since."""
     state: Literal["completed", "failed", "timed_out", "expired", "cancelled", "rejected"]
     """The final state of the job or run, or rejected if the tick could not create one."""
+    warning: bool
+    """True if the job has a warning."""
 
 
 class Signal(Record):
@@ -1647,6 +1720,45 @@ class TickCounts(Record):
     """Ticks that were skipped because of unfinished jobs or a newer tick."""
     unknown: int | None
     """Ticks of a local schedule that the agent may or may not have run."""
+
+
+class TimelineRow(Record):
+    incomplete_before: datetime | None
+    """Before this time, the slots may lack ticks or results, usually because the tick history has been
+    truncated. Omitted if the row is complete."""
+    name: str
+    """The schedule's name."""
+    next_at: datetime | None
+    """The planned time of the next tick, which may be after the end of the timeline."""
+    slots: list[TimelineSlot]
+    """The slots that are not empty, oldest first."""
+
+
+class TimelineSlot(Record):
+    at: datetime
+    """The start of the slot."""
+    completed: int | None
+    """The number of jobs or runs that succeeded."""
+    failed: int | None
+    """The number of jobs or runs that failed, timed out, expired or were rejected."""
+    job: int | None
+    """The ID of one of the slot's jobs, if any is known. If the slot has failures, it is one of them."""
+    missed: int | None
+    """The number of ticks that were too late to fire."""
+    paused: int | None
+    """The number of past or future ticks that fall within a pause."""
+    planned: int | None
+    """The number of ticks that are expected to fire."""
+    run: int | None
+    """Like the job field, for a schedule that starts a workflow."""
+    running: int | None
+    """The number of those jobs or runs that have not finished."""
+    skipped: int | None
+    """The number of ticks that were skipped, usually by the overlap policy."""
+    started: int | None
+    """The number of jobs or runs that were created, including manual runs and backfills."""
+    unknown: int | None
+    """The number of past ticks whose outcome has not been reported."""
 
 
 class Twin(Record):

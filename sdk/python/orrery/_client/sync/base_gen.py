@@ -122,13 +122,13 @@ class BaseClient:
         return transport.send(Request(method, path, body, **options))
 
     def _paginate(
-        self, record: type[R], path: str, query: Mapping[str, Any], limit: int | None, page_size: int = 100
+        self, record: type[R], path: str, query: Mapping[str, Any], limit: int | None, page_size: int = 100, key: str = ""
     ) -> Generator[R, None, None]:
-        """Yields a list's items. In each page, they are under the last segment of the path."""
+        """Yields a list's items. In each page, they are under `key`, or else the last segment of the path."""
         remaining = math.inf if limit is None else limit
         while remaining > 0:
             page = self._send("GET", path, query={**query, "limit": min(page_size, remaining)})
-            for item in page[path.rpartition("/")[2]] or ():
+            for item in page[key or path.rpartition("/")[2]] or ():
                 remaining -= 1
                 yield record(item)
             if page.get("next_cursor"):

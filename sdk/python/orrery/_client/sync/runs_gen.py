@@ -5,6 +5,7 @@
 from __future__ import annotations
 
 from collections.abc import Generator, Sequence
+from datetime import datetime
 from typing import Any
 
 from ... import _text
@@ -63,11 +64,14 @@ class RunMethods(BaseClient):
         state: str | Sequence[str] | None = None,
         tag: str | Sequence[str] | None = None,
         parent: int | None = None,
+        finished_after: datetime | str | None = None,
+        finished_before: datetime | str | None = None,
         limit: int | None = None,
     ) -> Generator[Run, None, None]:
         """Yields the runs that match every filter, newest first. `parent` is the ID of a parent run."""
         query = {"workflow": workflow, "state": state, "tag": tag, "parent": parent}
-        return self._paginate(Run, "/v1/runs", query, limit)
+        period = {"finished_after": finished_after, "finished_before": finished_before}
+        return self._paginate(Run, "/v1/runs", {**query, **period}, limit)
 
     def pause_run(self, id: int, reason: str = "") -> Run:
         """Stops a run from starting steps. Steps that have started continue."""

@@ -9,7 +9,18 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from ..._submission_gen import ScheduleDefinition
-from ...records import BackfillResult, JobRecord, NextTicks, Run, Schedule, SchedulePreview, Submission, Tick
+from ...records import (
+    BackfillResult,
+    JobRecord,
+    MaintenanceResult,
+    NextTicks,
+    Run,
+    Schedule,
+    SchedulePreview,
+    Submission,
+    Tick,
+    TimelineRow,
+)
 from ..request import api_path, precondition
 from ..values import json_object, payload_fields, to_json_value
 from .base_gen import BaseClient
@@ -52,6 +63,8 @@ class ScheduleMethods(BaseClient):
         self,
         *,
         state: str | Sequence[str] | None = None,
+        name: str | Sequence[str] | None = None,
+        host: str | Sequence[str] | None = None,
         prefix: str | None = None,
         text: str | None = None,
         type: str | Sequence[str] | None = None,
@@ -64,7 +77,16 @@ class ScheduleMethods(BaseClient):
         `prefix` applies to the name, and `type`, `queue` and `tag` apply to the job template.
         """
         query = {"state": state, "prefix": prefix, "text": text, "type": type, "queue": queue, "tag": tag}
-        return self._paginate(Schedule, "/v1/schedules", query, limit)
+        return self._paginate(Schedule, "/v1/schedules", {**query, "name": name, "host": host}, limit)
+
+    def schedule_timeline(
+        self, *, limit: int | None = None, **filters: str | Sequence[str]
+    ) -> Generator[TimelineRow, None, None]:
+        """Yields each schedule's ticks and results for the last 24 hours and the next 3, in slots of 10 minutes.
+
+        The filters are those of `schedules`.
+        """
+        return self._paginate(TimelineRow, "/v1/schedule-timeline", filters, limit, key="schedules")
 
     def delete_schedule(self, name: str, *, if_revision: int | None = None) -> None:
         """Deletes a schedule. The jobs that it has created are not affected."""
@@ -80,6 +102,34 @@ class ScheduleMethods(BaseClient):
     def resume_schedule(self, name: str) -> Schedule:
         """Resumes a paused schedule. Ticks that were due during the pause do not fire."""
         return Schedule(self._send("POST", api_path("schedules", name, "resume")))
+
+    def pause_schedules(
+        self,
+        reason: str = "",
+        *,
+        until: datetime | timedelta | None = None,
+        all: bool = False,
+        window: str | None = None,
+        dry_run: bool = False,
+        **filters: str | Sequence[str],
+    ) -> MaintenanceResult:
+        """Starts a maintenance window for `all` schedules, or for those that match the filters of `schedules`.
+
+        Their existing pauses are unchanged.
+        """
+        query = {**filters, "all": all, "window": window, "dry_run": dry_run}
+        body = json_object({"reason": reason, "for" if isinstance(until, timedelta) else "until": until})
+        return MaintenanceResult(self._send("POST", "/v1/schedules/pause", body, query=query))
+
+    def resume_schedules(
+        self, *, all: bool = False, window: str | None = None, dry_run: bool = False, **filters: str | Sequence[str]
+    ) -> MaintenanceResult:
+        """Ends the maintenance window that has the given name or filters. Schedules with other pauses stay paused.
+
+        Raises Conflict if several windows match.
+        """
+        query = {**filters, "all": all, "window": window, "dry_run": dry_run}
+        return MaintenanceResult(self._send("POST", "/v1/schedules/resume", query=query))
 
     def run_schedule(self, name: str, reason: str = "") -> JobRecord | Run:
         """Immediately submits a schedule's job or starts its workflow. Regular ticks are not affected."""
