@@ -208,3 +208,15 @@ export async function the_command_field_keeps_the_rest_of_an_entry({ page, api, 
   await command.fill("python3 -c 'print(1)'");
   assert.deepEqual(await save(), direct);
 }
+
+/** @param {Tools} t */
+export async function a_hung_schedule_is_not_shown_as_active({ page, api, visit, state, expectText }) {
+  await api("PUT", "/v1/schedules/backup", cronEntry("true"));
+  // A real hang takes minutes to detect.
+  const hung = { id: "1", kind: "schedule_hung", severity: "warning", schedule: "backup", cause: "It hangs.", fix: "" };
+  await page.route(/\/v1\/health/, (r) => r.fulfill({ json: { status: "warning", conditions: [hung] } }));
+  await visit("schedules");
+  await page.getByRole("gridcell", { name: "hung" }).click();
+  await state("hung");
+  await expectText(hung.cause);
+}

@@ -56,6 +56,8 @@ const stateColors = {
   failed: "bad",
   timed_out: "bad",
   failing: "bad",
+  hung: "bad",
+  blocked: "bad",
   missed: "bad",
   overdue: "waiting",
   overrunning: "waiting",

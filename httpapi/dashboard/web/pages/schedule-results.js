@@ -3,6 +3,7 @@
 import { html } from "../lib/ui.js";
 import { Card } from "../lib/components.js";
 import { Time, formatDuration, formatTime, parseDuration } from "../lib/format.js";
+import { currentReport } from "../lib/health.js";
 import { Link } from "../lib/link.js";
 import { link } from "../lib/router.js";
 import { table } from "../lib/table.js";
@@ -11,12 +12,23 @@ import { table } from "../lib/table.js";
 /** @typedef {Api<"ScheduleResult">} Result */
 
 /**
+ * Returns the health condition of a schedule whose job hangs or cannot start.
+ * @param {string} name
+ */
+export const stallOf = (name) =>
+  currentReport()?.conditions.find(
+    (c) => c.schedule === name && ["schedule_hung", "schedule_blocked"].includes(c.kind),
+  );
+
+/**
  * Returns the schedule's state, or its most serious problem if it is active.
  * @param {Api<"Schedule">} s
  */
-export function scheduleStatus({ state, overdue, overlap, outcomes }) {
+export function scheduleStatus({ name, state, overdue, overlap, outcomes }) {
   if (state !== "active") return state;
   if (outcomes?.consecutive_failures) return "failing";
+  const stall = stallOf(name);
+  if (stall) return stall.kind === "schedule_hung" ? "hung" : "blocked";
   if (overdue) return "overdue";
   if (outcomes?.missed_ticks) return "missed";
   return outcomes?.overrun_ticks && overlap !== "allow" ? "overrunning" : state;
@@ -32,7 +44,7 @@ function resultColor({ state, warning }) {
 const resultText = (r) => r.state.replace("_", " ") + (r.warning ? " with a warning" : "");
 
 /**
- * Renders the latest result and its age. An earlier success is hidden while the latest job is unfinished.
+ * Renders the age of the latest result. An earlier success is hidden while the latest job is unfinished.
  * @param {{schedule: Api<"Schedule">}} props
  */
 export function LastResult({ schedule }) {
@@ -40,7 +52,7 @@ export function LastResult({ schedule }) {
   const latestIsOpen = schedule.open_jobs?.some((id) => id === schedule.last_job);
   if (latestIsOpen && !schedule.outcomes?.consecutive_failures) return "unfinished";
   if (!last) return "none yet";
-  return html`${resultText(last)} <${Time} at=${last.finished_at} ago />`;
+  return html`<${Time} at=${last.finished_at} ago />`;
 }
 
 /**

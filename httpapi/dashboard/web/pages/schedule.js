@@ -5,6 +5,7 @@ import { Actions } from "../lib/action.js";
 import { cliFlags, path, request } from "../lib/api.js";
 import { Sparkline } from "../lib/chart.js";
 import { openFormDialog } from "../lib/form-dialog.js";
+import { ConditionRow } from "../lib/health.js";
 import { JsonView } from "../lib/json-view.js";
 import { useList } from "../lib/list.js";
 import { useResource } from "../lib/resource.js";
@@ -19,7 +20,7 @@ import { Log } from "./job-log.js";
 import { useJobStream } from "./job-stream.js";
 import { PauseText } from "./schedules-pause.js";
 import { Calendar } from "./schedule-calendar.js";
-import { Results, scheduleStatus, workLink } from "./schedule-results.js";
+import { Results, scheduleStatus, stallOf, workLink } from "./schedule-results.js";
 import { scheduleAlertAction } from "./alert-form.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
@@ -39,6 +40,7 @@ function ScheduleDetails({ schedule: s }) {
     query: { n: maxUpcomingTicks },
     watch: ["schedule:" + s.name],
   }).data;
+  const stall = stallOf(s.name);
   const given = s.workflow ? s.input : s.template?.payload;
   return html`<${PageHeader} title=${s.name} note=${html`<${StateBadge} of=${scheduleStatus(s)} /> ${s.summary}${s.description && ` · ${s.description}`}`}>
       <${ScheduleActions} schedule=${s} />
@@ -46,6 +48,12 @@ function ScheduleDetails({ schedule: s }) {
     ${s.warnings?.map((w) => html`<p class="card why waiting" key=${w}>${w}</p>`)}
     ${s.pauses?.map((p) => html`<p class="card why waiting"><${PauseText} pause=${p} /></p>`)}
     ${s.outcomes && h(Failure, { outcomes: s.outcomes })}
+    ${
+      stall &&
+      html`<ul class="card attention">
+        <${ConditionRow} of=${stall} />
+      </ul>`
+    }
     <${Summary} schedule=${s} />
     <${LastOutput} schedule=${s} />
     ${s.outcomes?.recent && h(Results, { results: s.outcomes.recent })}

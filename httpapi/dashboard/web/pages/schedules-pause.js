@@ -80,11 +80,11 @@ export function MaintenanceWindows({ schedules }) {
   });
 }
 
-/** @param {import("../lib/routes.js").ResponseOf<"POST", "/v1/schedules/resume">} result */
-function reportResumed({ schedules, also_paused = [] }) {
-  const paused = also_paused.map((s) => s.name);
+/** @param {Api<"MaintenanceResult">} result */
+function reportResumed({ changed, schedules, also_paused = [] }) {
+  const paused = also_paused.map((s) => s.name).filter((name) => schedules.includes(name));
   toast({
-    text: formatCount(schedules.filter((name) => !paused.includes(name)).length, "schedule") + " resumed",
+    text: formatCount(changed - paused.length, "schedule") + " resumed",
     detail: paused.length ? "Still paused: " + listNames(paused) : "",
   });
 }

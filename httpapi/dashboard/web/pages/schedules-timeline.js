@@ -12,7 +12,7 @@ import { workLink } from "./schedule-results.js";
 /** @import { Api } from "../lib/api_gen.js" */
 /** @import { Column } from "../lib/table.js" */
 /** @typedef {Api<"ScheduleTimeline">} Day */
-/** @typedef {Day["schedules"][0]} Row */
+/** @typedef {Api<"TimelineRow">} Row */
 
 /** The counts of a slot. The first one that is not zero determines the slot's mark. */
 const kinds = /** @type {const} */ ([
@@ -121,16 +121,20 @@ function Track({ day, row: { name, slots, incomplete_before } }) {
   const step = parseDuration(day.step);
   // A row can have over a hundred marks, so only its latest problem is a tab stop.
   const lastProblem = slots.findLast((s) => s.failed || s.missed);
+  const createsJobs = slots.some((s) => s.job);
   const style = { "--now": position(day, Date.parse(day.now)), "--slot": position(day, Date.parse(day.since) + step) };
   return html`<div class="day" role="group" aria-label=${describe(slots) || "No ticks"} style=${style}>
     ${incomplete_before && html`<i class="partial" style=${{ width: position(day, Date.parse(incomplete_before)) }} />`}
     ${slots.map((slot) => {
       const at = Date.parse(slot.at);
+      // Results outlive the tick history, which has the IDs.
+      const searchable = createsJobs && (slot.failed || slot.completed);
+      const filter = `schedule=${name} finished_after=${slot.at} finished_before=${new Date(at + step).toISOString()}`;
       return html`<a
         key=${at}
         class=${"slot " + kinds.find((kind) => slot[kind])}
         style=${{ left: position(day, at) }}
-        href=${workLink(slot) || link(["schedules", name])}
+        href=${workLink(slot) || (searchable ? link("jobs", { filter }) : link(["schedules", name]))}
         title=${`${formatPeriod(at, at + step)}: ${describe([slot])}`}
         tabindex=${slot === lastProblem ? 0 : -1}
       />`;

@@ -30,7 +30,7 @@ const columns = [
     sort: targetOf,
     width: "3fr",
     wide: true,
-    cell: (s) => (s.command ? html`<code title=${s.command}>${s.command}</code>` : targetOf(s)),
+    cell: (s) => (s.command ? html`<code class="two-lines" title=${s.command}>${s.command}</code>` : targetOf(s)),
     note: (s) => s.description,
   },
   {
@@ -49,7 +49,7 @@ const columns = [
   {
     title: "Last result",
     sort: (s) => s.outcomes?.recent?.[0]?.finished_at,
-    width: "7.8rem",
+    width: "5.2rem",
     cell: (s) => html`<${ResultStrip} schedule=${s} />`,
     note: (s) => html`<${LastResult} schedule=${s} />`,
   },
@@ -83,7 +83,7 @@ export default function Schedules({ query: { filter = "", view = "" } }) {
   return html`<${PageHeader} title="Schedules">
       <div class="actions"><${Actions} of=${[list.rows.length > 0 && pauseAction(query, [...selected], deselect)]} />${create}</div>
     </>
-    <div class="bar">
+    <div class="bar schedule-tools">
       ${tabs("States", { All: "", Failing: "failing", Paused: "paused" }, query["state"] ?? "", (state) => show({ filter: withTerm(filter, "state", state) }))}
       <${Filter} path="/v1/schedules" value=${filter} placeholder="backup.sh host=db1 …" onChange=${(/** @type {string} */ filter) => show({ filter })} />
       ${tabs("View", { List: "", Timeline: "timeline" }, view, (view) => show({ view }))}
