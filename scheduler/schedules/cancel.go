@@ -45,7 +45,7 @@ func (t *leaderTerm) cancelUnlistedJobsLoop(ctx context.Context, queued *feed.Su
 
 // cancelUnlistedOpenJobs cancels all unfinished jobs and workflow runs of a schedule, so that the
 // schedule's queued tick can fire. It is needed only if there are more of them than the schedule's
-// OpenJobs field lists. Otherwise, it does nothing. After an error, the schedule's next tick tries
+// OpenJobs field listed at the tick. After an error, the schedule's next tick tries
 // the cancellation again.
 func (t *leaderTerm) cancelUnlistedOpenJobs(ctx context.Context, key model.Key) {
 	row, err := t.machine.Schedule(key)
