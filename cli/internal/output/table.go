@@ -127,13 +127,13 @@ func shrinkColumns(columns []int, width int) {
 		}
 		// In each round, shrink the widest column only as far as the second-widest column. This
 		// spreads the truncation evenly across the wide columns.
+		i := slices.Index(others, widest)
 		next := minColumnWidth
-		for _, n := range others {
-			if n < widest {
+		for j, n := range others {
+			if j != i {
 				next = max(next, n)
 			}
 		}
-		i := slices.Index(others, widest)
 		others[i] -= max(1, min(over, widest-next))
 	}
 }

@@ -80,3 +80,11 @@ func TestTable(t *testing.T) {
 		t.Errorf("got\n%s\nwant\n%s", b.String(), want)
 	}
 }
+
+func TestWideColumnsShrinkEvenly(t *testing.T) {
+	columns := []int{6, 60, 62}
+	shrinkColumns(columns, 70)
+	if columns[1] != 30 || columns[2] != 30 {
+		t.Errorf("got the widths %v, want 30 for both wide columns", columns)
+	}
+}
