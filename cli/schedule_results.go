@@ -2,7 +2,6 @@ package cli
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -49,7 +48,7 @@ func scheduleFailuresText(s *api.Schedule, now time.Time) string {
 		return ""
 	}
 	text := textutil.FormatCount(o.ConsecutiveFailures, "failure") + " since " + output.FormatTimestampWithAge(o.FailingSince, now)
-	isWarning := slices.ContainsFunc(s.Warnings, func(w string) bool { return strings.Contains(w, o.LastError) })
+	isWarning := s.Rejection != "" && o.LastFailure != nil && o.LastFailure.State == job.ResultRejected
 	if o.LastError != "" && !isWarning {
 		text += ": " + o.LastError
 	}
