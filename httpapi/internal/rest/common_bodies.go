@@ -62,8 +62,12 @@ func (RetentionSchema) Schema(r huma.Registry) *huma.Schema {
 // field. The text explains how that field is set instead. It is "" for most fields.
 func readOnlyFieldHint(name string) string {
 	switch name {
-	case "paused", "pause_reason", "paused_until":
+	case "paused", "pause_reason", "paused_until", "pauses":
 		return " and use POST …/pause or …/resume instead"
+	case "command":
+		return " and set template.payload instead"
+	case "host":
+		return " and set template.requires instead"
 	case "name":
 		return " because the URL path sets it"
 	}

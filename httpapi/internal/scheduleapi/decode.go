@@ -41,6 +41,7 @@ func readOnlyScheduleFields() []string {
 	return []string{
 		"id", "namespace", "name", "revision", "created_at", "updated_at", "updated_by", "anchor", "paused", "pause_reason", "paused_at", "paused_until", "paused_by",
 		"next_at", "queued", "open", "open_jobs", "ticks", "last_tick", "last_job", "outcomes", "overdue", "state", "summary", "warnings", "rejection", "agent_revision",
+		"pauses", "failing", "command", "host", "last_duration",
 	}
 }
 
