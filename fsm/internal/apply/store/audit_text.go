@@ -82,7 +82,9 @@ func (a *AuditDescriber) describeResource(c command.Command) string {
 			return describeSchedule(&s.ScheduleSpec, s.ResponsibleIdentity())
 		}
 	case *command.PauseSchedules:
-		return fact.AuditWindow.Text(c.Window, fact.Names(c.Names))
+		if len(c.Names) > 0 {
+			return fact.AuditWindow.Text(c.Window, fact.Names(c.Names))
+		}
 	case *command.RevokeToken:
 		if t := a.Catalog.Token(c.ID); t != nil {
 			return fact.AuditToken.Text(t.Kind, t.Identity)
