@@ -176,10 +176,10 @@ func TestScheduleLs(t *testing.T) {
 	f.stubResponse("GET /v1/schedules", 200, `{"schedules":[`+nightlyScheduleJSON+`,`+pausedScheduleJSON+`]}`)
 	code, out, _ := f.runCLI("schedule", "ls", "--state", "active,paused", "--text", "x")
 	rows := strings.Split(out, "\n")
-	if code != 0 || !strings.Contains(rows[1], "at 03:00 every day  Europe/Berlin  in ") || !strings.HasSuffix(rows[1], "7           active             report") {
+	if code != 0 || !strings.Contains(rows[1], "at 03:00 every day, Europe/Berlin  in ") || !strings.HasSuffix(rows[1], "7           active             report") {
 		t.Errorf("got exit code %d and unexpected output:\n%s", code, out)
 	}
-	if got := strings.Join(strings.Fields(rows[2]), " "); got != "old - at 00:00 every day UTC - - - - - 0 paused (too loud) x" {
+	if got := strings.Join(strings.Fields(rows[2]), " "); got != "old - at 00:00 every day - - - - - 0 paused (too loud) x" {
 		t.Errorf("unexpected row for the paused schedule: %s", got)
 	}
 	if f.requestLog[0] != "GET /v1/schedules?limit=500&state=active%2Cpaused&text=x" {
