@@ -60,7 +60,12 @@ function JobPage({ job }) {
       <${Actions} of=${jobActions(job, job.finished_at && !fine ? why.data?.retry : undefined)} on=${jobTarget(job)} />
     </>
     <${Progress} job=${job} />
-    ${job.warning && html`<section class="card why waiting" aria-label="Warning"><p><b>Warning:</b> ${job.warning}</p></section>`}
+    ${
+      job.warning &&
+      html`<section class="card why waiting" aria-label="Warning">
+        <p><b>Warning:</b> ${job.warning}</p>
+      </section>`
+    }
     ${!fine && html`<${Explanation} job=${job} why=${why} />`}
     <${Steps} key=${job.id} job=${job} />
     ${!logFirst && attempts}

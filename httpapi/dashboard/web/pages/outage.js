@@ -97,12 +97,15 @@ export async function retryRuns(query) {
   const since = outageStart(query);
   try {
     const { runs, next_cursor } = await get("/v1/runs", { ...query, limit: 500 });
-    const ids = runs.filter((r) => !r.parent && (query["finished_after"] || (r.finished_at ?? "") >= since)).map((r) => String(r.id));
+    const ids = runs
+      .filter((r) => !r.parent && (query["finished_after"] || (r.finished_at ?? "") >= since))
+      .map((r) => String(r.id));
     if (!ids.length) throw new Error("No top-level run has failed recently. Open a run to retry it.");
     const retryRun = (/** @type {string} */ id) => request("POST", path("/v1/runs/{id}/retry", id));
     const title = `Retry ${formatCount(ids.length, "run")}`;
-    const text = html`This retries the ${query["finished_after"] ? "listed runs" : html`runs that have failed since <${Time} at=${since} />`}.${" "}
-      ${next_cursor && `Only the newest ${formatCount(runs.length, "run")} were checked, so repeat it for the rest.`}`;
+    const text = html`This retries the
+    ${query["finished_after"] ? "listed runs" : html`runs that have failed since <${Time} at=${since} />`}.${" "}
+    ${next_cursor && `Only the newest ${formatCount(runs.length, "run")} were checked, so repeat it for the rest.`}`;
     if ((await confirmDialog({ title, text, yes: title })) !== null) await applyToEach(ids, retry, retryRun, "run");
   } catch (err) {
     toastError(err, "Retry");
