@@ -15,7 +15,7 @@ var rejected = map[string][]string{
 	"0 0 8 1/1 * MON":          {`"0 8 * * MON";`},
 	"0 0 8 13 * 5L":            {"no equivalent", `"0 8 * * FRIL"`},
 	"H 8 13 * 1-5":             {"Jenkins", `"H 8 13 * *" and set exclude to "sun,sat"`},
-	"0 15 10 ? * 6L 2027-2029": {"Quartz", `"15 10 * * FRIL" and set start to 2027-01-01 and end to 2030-01-01`},
+	"0 15 10 ? * 6L 2027-2029": {"Quartz", `"15 10 * * FRIL" and set start to 2027-01-01T00:00:00Z and end to 2030-01-01T00:00:00Z`},
 	"0 0 9 * * 2 *":            {`"0 9 * * MON"`, `"0 9 * * TUE"`},
 	"0 12 * * ? *":             {"AWS", `"0 12 * * *"`},
 	"cron(0 18 ? * 2-6 *)":     {"AWS", `"0 18 * * MON-FRI"`},

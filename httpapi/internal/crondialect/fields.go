@@ -180,7 +180,7 @@ func (r *reading) limitToYears(years string) {
 	switch last, err := strconv.Atoi(through); {
 	case years == "*":
 	case err == nil && len(from) == len("2006"):
-		r.settings = append(r.settings, fmt.Sprintf("start to %s-01-01 and end to %d-01-01", from, last+1))
+		r.settings = append(r.settings, fmt.Sprintf("start to %s-01-01T00:00:00Z and end to %d-01-01T00:00:00Z", from, last+1))
 	default:
 		r.settings = append(r.settings, "start, end and exclude to select the years "+years)
 	}
