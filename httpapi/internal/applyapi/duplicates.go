@@ -36,7 +36,7 @@ func (p *plan) warnAboutDuplicateCommands(documents []*document) {
 		}
 		key := commandKeyOf(s)
 		if c := created[key]; c != nil {
-			remove := p.hintText(other, job.Advisef("%s", job.ActionDeleteSchedule.On(s.Name)))
+			remove := job.ActionDeleteSchedule.On(s.Name).In(s.Namespace).AsCommand()
 			c.warnings = append(c.warnings, fmt.Sprintf("%s runs the same command as %s, which is not in these files; if you renamed it, run %s", c.ref, other, remove))
 			delete(created, key)
 		}
