@@ -16,7 +16,7 @@ import (
 func TestPauseIsNotARecovery(t *testing.T) {
 	run(t, func(t *testing.T, h *harness) {
 		h.createSchedule()
-		h.set(model.AlertSpec{})
+		h.set(model.AlertSpec{Conditions: []string{warning("x").Kind, api.ConditionScheduleOverrunning}})
 		overrun, pause := warning("y"), warning("x")
 		overrun.Kind, overrun.Schedule = api.ConditionScheduleOverrunning, "backup"
 		pause.ID, pause.Kind, pause.Severity = "pause", api.ConditionQueuePaused, api.SeverityInfo

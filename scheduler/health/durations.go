@@ -45,10 +45,11 @@ func scheduleBaseline(s *model.Schedule) baseline {
 	return baseline{known: true, usual: usual, tolerated: min(max(usual*5/2, longest*3/2), usual*3), precedent: second}
 }
 
-// IsUsualDuration reports whether a job or run of s is known to take as long as elapsed at times.
+// IsUsualDuration reports whether a job or run of s may take as long as elapsed, given how much its
+// durations vary. Unlike the limit for a hang, it adds no slack for short jobs.
 func IsUsualDuration(s *model.Schedule, elapsed job.Duration) bool {
 	b := scheduleBaseline(s)
-	return b.known && !b.isExceeded(elapsed, 0)
+	return b.known && elapsed <= max(b.tolerated, 2*b.precedent)
 }
 
 func typeBaseline(s *record.HistoryStats) baseline {
