@@ -246,7 +246,7 @@ func TestExec(t *testing.T) {
 		{"no program", `{}`, "bad_payload", "must specify a program"},
 		{"an empty program", `{"argv":[""]}`, "bad_payload", "must specify a program"},
 		{"a command line", `{"argv":"ls -l"}`, "bad_payload", `payload/argv is a JSON string; it must be an array`},
-		{"an unknown field", `{"argv":["ls"],"cwd":"/"}`, "bad_payload", `cwd is an unknown field; valid fields: argv, env, dir, stdin, timeout, user, group, limits, raw, files, outputs`},
+		{"an unknown field", `{"argv":["ls"],"cwd":"/"}`, "bad_payload", `cwd is an unknown field; valid fields: argv, env, dir, stdin, timeout, user, group, limits, raw, keep_background, files, outputs`},
 		{"a misspelled field", `{"argv":["ls"],"time_out":"3s"}`, "bad_payload", `time_out is an unknown field (did you mean "timeout"?); valid fields: argv`},
 		{"a NUL byte", `{"argv":["ls","a\u0000b"]}`, "bad_payload", "argv/1 contains a NUL byte"},
 		{"a bad variable", `{"argv":["ls"],"env":{"A=B":"c"}}`, "bad_payload", `"A=B"`},
@@ -273,7 +273,7 @@ func TestExecTimeoutErrorIncludesStderr(t *testing.T) {
 	} {
 		ctx, cancel := context.WithCancelCause(t.Context())
 		cancel(cause)
-		p := &execProcess{stderr: newOutputCapture(100, new(closeRecorder)), exitStatus: supervise.Exit{Stopped: true}}
+		p := &execProcess{stdout: new(outputCapture), stderr: newOutputCapture(100, new(closeRecorder)), exitStatus: supervise.Exit{Stopped: true}}
 		fmt.Fprintln(p.stderr, "stuck")
 		_, err := new(execHandler).buildResult(ctx, &payloads.Exec{}, p)
 		if e, ok := errors.AsType[*agent.Error](err); !ok || e.Message != want {

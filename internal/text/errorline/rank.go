@@ -32,7 +32,7 @@ var (
 	afterSource = anyOf(`^\s*\^+\s*$`, `^\t\S+\.(go|s):\d+`)
 
 	noiseLine = anyOf(
-		`^[^\pL\pN]*$`,
+		`^[^\pL\pN*]*$`, `^\*{4,}$`, // three asterisks are a masked secret
 		`^\s+(at |from \S+:\d|thrown in |\.\.\. \d+ )`, `^\t\S+\.(go|s):\d+`, `^\t.* called at `, `^#\d+ (/|\{main|\[internal)`,
 		`Traceback \(most recent call last\):$`, `^(PHP )?Stack trace:$`, `^goroutine \d+ `,
 		`^During handling of the above exception`, `^The above exception was`,
