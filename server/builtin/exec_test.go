@@ -268,7 +268,7 @@ func TestExec(t *testing.T) {
 func TestExecTimeoutErrorIncludesStderr(t *testing.T) {
 	t.Parallel()
 	for cause, want := range map[error]string{
-		errPayloadTimeout: "stuck\nthe program took longer than the payload's timeout",
+		errPayloadTimeout: "the program took longer than the payload's timeout\nstuck",
 		agent.ErrTimeout:  "stuck", // the agent adds the cause
 	} {
 		ctx, cancel := context.WithCancelCause(t.Context())
