@@ -27,7 +27,7 @@ func (p period) contains(t time.Duration) bool { return p.from <= t && t < p.to 
 type cronIncident struct {
 	name string
 	period
-	// errors holds, by schedule, the error of the attempts that start during the incident.
+	// errors holds, by schedule, the line that the agent reports for the attempts that start during the incident.
 	errors map[string]string
 	// failsLate makes those attempts fail after their normal duration instead of immediately.
 	failsLate bool
@@ -38,15 +38,12 @@ type cronIncident struct {
 	clusterDown        bool
 }
 
-const (
-	psqlRefused = `psql: error: connection to server at "10.0.2.11", port 5432 failed: Connection refused`
-	traceback   = "Traceback (most recent call last):\n  File \"/opt/app/main.py\", line 88, in <module>\n    main()\n"
-)
+const psqlRefused = `psql: error: connection to server at "10.0.2.11", port 5432 failed: Connection refused`
 
 var cronIncidents = []*cronIncident{
 	{
 		name: "release breaks a per-minute script", period: period{at(3, 1, 38), at(3, 4, 10)},
-		errors: map[string]string{"app1-outbox": traceback + "ModuleNotFoundError: No module named 'jinja2'"},
+		errors: map[string]string{"app1-outbox": "ModuleNotFoundError: No module named 'jinja2'"},
 	},
 	{
 		name: "nightly backup fails for two nights", period: period{at(3, 2, 0), at(4, 9, 0)}, failsLate: true,
@@ -60,7 +57,7 @@ var cronIncidents = []*cronIncident{
 	{name: "host dies at night", period: period{at(9, 3, 33), at(9, 8, 14)}, deadHost: "mail1"},
 	{
 		name: "weekly report fails once", period: period{at(9, 7, 30), at(9, 8, 0)}, failsLate: true,
-		errors: map[string]string{"etl1-kpi-report": traceback + "KeyError: 'region'"},
+		errors: map[string]string{"etl1-kpi-report": "KeyError: 'region'"},
 	},
 	{
 		name: "disk fills up", period: period{at(14, 0, 52), at(14, 6, 40)},
@@ -82,7 +79,7 @@ var cronIncidents = []*cronIncident{
 			"app1-outbox": psqlRefused, "app1-expire-carts": psqlRefused, "app1-exchange-rates": psqlRefused,
 			"app2-close-books": psqlRefused, "db1-refresh-views": psqlRefused, "db1-wal-ship": psqlRefused,
 			"db2-check-lag": psqlRefused, "etl1-load-orders": psqlRefused, "etl1-load-clicks": psqlRefused,
-			"mail1-bounces":   traceback + "psycopg.OperationalError: connection refused",
+			"mail1-bounces":   "psycopg.OperationalError: connection refused",
 			"web2-cache-warm": "503 Service Unavailable", "app2-stock-feed": "503 Service Unavailable",
 		},
 	},
