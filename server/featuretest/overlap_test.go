@@ -145,6 +145,20 @@ func TestOverlapPolicySeparatesTicksFromManualRuns(t *testing.T) {
 	}
 }
 
+func TestExpiryCountsFromTheTurn(t *testing.T) {
+	t.Parallel()
+	const definition = `"expressions":"@yearly","overlap":"skip","template":{"type":%q,"max_attempts":1,"expires_in":"5s"}`
+	runOverlapTest(t, "with an agent", fmt.Sprintf(definition, "sync"), func(t *testing.T, o *overlapTest) {
+		o.runThreeTimes()
+		equal(t, o.wantPeak(1), 3)
+	})
+	runOverlapTest(t, "without an agent", fmt.Sprintf(definition, "unhandled"), func(t *testing.T, o *overlapTest) {
+		jobs, _ := o.runThreeTimes()
+		time.Sleep(time.Minute)
+		equal(t, succeeds(o.c.Get(t.Context(), jobs[2]))(t).State, job.Expired)
+	})
+}
+
 func TestOverlapPolicyOverride(t *testing.T) {
 	t.Parallel()
 	runOverlapTest(t, "promote", `"expressions":"@yearly","overlap":"skip",`+overlapTemplate, func(t *testing.T, o *overlapTest) {

@@ -242,7 +242,7 @@ func (a *TickApplier) insertScheduledJob(s *model.Schedule, planned job.Time, re
 	j.Traceparent = cmp.Or(traceparent, j.Traceparent)
 	j.AwaitsTurn = enqueueIfBusy(s, j.ID)
 	if j.AwaitsTurn {
-		j.State = job.Scheduled
+		holdJob(j)
 	}
 	if j.Unique != nil {
 		a.dedup.Acquire(j)

@@ -56,9 +56,17 @@ func (a *TurnQueue) GateJob(old, next *model.Job) {
 		next.AwaitsTurn = a.enqueueReopened(next.ScheduleKey(), next.ID)
 	}
 	if next.AwaitsTurn {
-		next.State = job.Scheduled
+		holdJob(next)
 	} else if old.AwaitsTurn {
 		a.dequeue(next.ScheduleKey(), next.ID, !next.State.Terminal())
+	}
+}
+
+// holdJob keeps a job from starting, and from expiring, until releaseJob.
+func holdJob(j *model.Job) {
+	j.State = job.Scheduled
+	if j.ExpiresAt != 0 {
+		j.MutableSpec().ExpiresAt = 0
 	}
 }
 
@@ -169,11 +177,14 @@ func (a *TurnQueue) release(id job.ID) {
 	}
 }
 
-// releaseJob makes a job pending, unless it is also paused or delayed.
+// releaseJob makes a job pending, unless it is also paused or delayed. Its time to start counts from now.
 func (a *TurnQueue) releaseJob(old *model.Job) {
 	j := new(*old)
 	j.AwaitsTurn = false
 	j.ResumedAt = a.Now
+	if s := a.scheduleRows.Row(j.ScheduleKey()); s != nil && s.Template.ExpiresIn != 0 && !j.EverStarted() {
+		j.MutableSpec().ExpiresAt = max(a.LeaderClock, j.RunAt).Add(s.Template.ExpiresIn)
+	}
 	event := job.JobDependenciesChanged
 	if j.Paused == nil && j.ReadyAt != 0 && j.ReadyAt <= a.Now {
 		j.State = job.Pending
