@@ -159,6 +159,19 @@ func TestExpiryCountsFromTheTurn(t *testing.T) {
 	})
 }
 
+func TestTimeoutExcludesTheWaitForALocalTick(t *testing.T) {
+	t.Parallel()
+	const definition = `"expressions":"*/5 * * * *","overlap":"skip","agent":"a","template":{"type":"sync","max_attempts":1,"timeout":"11s"}`
+	runOverlapTest(t, "manual run", definition, func(t *testing.T, o *overlapTest) {
+		changeSetting(t, o.c, "cancel_grace", "1s")
+		tick := time.Now().Truncate(5 * time.Minute).Add(5 * time.Minute)
+		time.Sleep(time.Until(tick) + time.Second)
+		id := succeeds(o.c.RunSchedule(t.Context(), "s", ""))(t).Job.ID
+		equal(t, o.wantPeak(1), 2)
+		o.raw.want(http.MethodGet, fmt.Sprintf("/v1/jobs/%d", id), "", http.StatusOK, "broken")
+	})
+}
+
 func TestOverlapPolicyOverride(t *testing.T) {
 	t.Parallel()
 	runOverlapTest(t, "promote", `"expressions":"@yearly","overlap":"skip",`+overlapTemplate, func(t *testing.T, o *overlapTest) {
