@@ -12,10 +12,21 @@ import (
 
 // exitMessage returns the error message of a program that ended by itself. exitText describes the exit.
 func exitMessage(exit supervise.Exit, exitText string, output errorline.Report) string {
-	if output.Error == "" || output.IsGuess && exit.Signal != 0 {
+	if output.Error == "" || output.IsGuess && wasInterrupted(exit) {
 		return killedMessage(exitText, output)
 	}
 	return joinLines(output.Error, strings.Join(output.Context, "\n"), exitText)
+}
+
+// wasInterrupted reports whether the program, or a command that it ran, was probably killed. Its last line
+// then shows only how far it got.
+func wasInterrupted(exit supervise.Exit) bool {
+	const (
+		timedOut   = 124 // from timeout(1)
+		signalBase = 128 // a shell adds the number of the signal that killed its command
+		maxSignal  = 31
+	)
+	return exit.Signal != 0 || exit.Code == timedOut || exit.Code > signalBase && exit.Code <= signalBase+maxSignal
 }
 
 // killedMessage returns the error message of a program that was stopped for the given reason.
