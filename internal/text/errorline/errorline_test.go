@@ -69,6 +69,7 @@ func TestChoosesAmongLines(t *testing.T) {
 		{"", "KeyError: 'codec'\nERROR: backup failed", "KeyError: 'codec'"},
 		{"", "ERROR: retrying\n" + strings.Repeat("working\n", maxCandidates) + "gave up", "gave up"},
 		{"", "\x1b[31mError:\x1b[0m\r\n  no quota\r\n", "Error: no quota"},
+		{"", "git@host: Permission denied (publickey).\nfatal: Could not read from remote repository.", "git@host: Permission denied (publickey)."},
 		{"", "start of a secret\rits end", "…its end"},
 	} {
 		if got := Find(tt.stdout, tt.stderr).Error; got != tt.want {

@@ -53,6 +53,7 @@ var (
 		`(?i)\bexit(ed with|ing with)? (status|code):? \d+\W*$`, `(?i)^(error: )?[\w ./-]* failed[.!]?$`,
 		`previous errors`, `^rsync error: `, `^rsync: connection unexpectedly closed`, `^make\S* \*\*\* \[`, `^tar: (Error is not|Child returned)`,
 		`^(BEGIN|Compilation) failed`, `^Execution of .* aborted`, `^npm (ERR!|error) `,
+		`^fatal: Could not read from remote repository`,
 	)
 	exceptionLine = anyOf(
 		`^[ |]*[\w.\\$]*(Error|Exception)( \[\w+\])?(:|$)`, `^Exception in thread `,
