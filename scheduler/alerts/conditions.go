@@ -188,7 +188,7 @@ func (k *tracker) updateConditions(ctx context.Context, current []*model.AlertPr
 		if members[e.ID] > 1 {
 			continue
 		}
-		isNew, worse := e.Kind == "", isWorse(p, e)
+		isNew, worse := e.Kind == "", isWorse(p, e) || recovery.failedDifferently(p, e)
 		k.mustSave = k.mustSave || worse || isResolved(*e)
 		e.Announced = e.Announced && !worse
 		refresh(e, *p)

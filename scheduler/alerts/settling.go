@@ -71,3 +71,21 @@ func (r *recoveryCheck) isFlapping(p *model.AlertProblem) bool {
 	}
 	return recoveries > 1
 }
+
+// rareResults is the time between a schedule's results above which each new error gets a message.
+const rareResults = 2 * job.Hour
+
+// failedDifferently reports whether an infrequent schedule has failed again, with another error than that of
+// its entry e. The first cause may have been fixed long ago, with no tick since to prove it.
+func (r *recoveryCheck) failedDifferently(p, e *model.AlertProblem) bool {
+	failedAgain := e.Kind == api.ConditionScheduleFailing && !e.Overflow && p.Job+p.Run > e.Job+e.Run
+	if !failedAgain || p.Error == "" || health.SameError(p.Error, e.Error) {
+		return false
+	}
+	s := r.schedule(p)
+	if s == nil {
+		return false
+	}
+	recent := s.OutcomesOrZero().Recent
+	return len(recent) > 1 && recent[0].PlannedAt.Sub(recent[1].PlannedAt) > rareResults
+}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
@@ -80,4 +81,45 @@ func TestEveryFormatNamesEverySchedule(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestNewErrorOfAnInfrequentScheduleIsAnnounced(t *testing.T) {
+	run(t, func(_ *testing.T, h *harness) {
+		h.createSchedule()
+		h.set(model.AlertSpec{})
+		h.MustApply(&command.PauseSchedule{Name: "backup", Paused: true}) // without ticks, it would count as ended
+		h.runSchedule("tape 1 jammed")
+		h.want(3*time.Hour, "Warning: Schedule backup failed: tape 1 jammed")
+		h.runSchedule("tape 2 jammed")
+		h.want(3 * time.Hour)
+		h.runSchedule("disk full")
+		h.want(5*time.Minute, "Warning: Schedule backup failed: disk full")
+		h.runSchedule("soon afterward")
+		h.want(5 * time.Minute)
+	})
+}
+
+func TestFlappingScheduleStaysOneProblem(t *testing.T) {
+	run(t, func(_ *testing.T, h *harness) {
+		h.createSchedule()
+		h.set(model.AlertSpec{})
+		ticks := func(results string) {
+			for _, result := range results {
+				time.Sleep(time.Minute)
+				s, _ := h.Machine.Schedule("backup")
+				now := h.Machine.Now()
+				h.MustApply(&command.RecordTick{Schedule: "backup", ScheduleRev: s.Rev, Planned: now, NextTickAt: now.Add(job.Minute), Action: job.TickFired})
+				s, _ = h.Machine.Schedule("backup")
+				h.finish(s.LastJob, map[rune]string{'x': "refused"}[result])
+			}
+		}
+		ticks(".x....")
+		h.want(0)
+		ticks("x.x.x.")
+		h.want(0, "Warning: Schedule backup")
+		ticks("xx..x.xxx.")
+		h.want(0)
+		ticks("..........")
+		h.want(0, "Resolved: Schedule backup")
+	})
 }

@@ -45,7 +45,7 @@ func TestGenericJobsAreReportedByScheduleOrStep(t *testing.T) {
 		}
 		run := l.MustApply(&command.SetWorkflow{Name: "etl", Source: []byte("x")}, &command.StartRun{Spec: model.RunSpec{Workflow: "etl", Version: 1}})[1].Job
 		l.MustApply(&command.AdvanceRun{
-			Run: run, Transition: model.RunTransition{Status: model.RunStatus{State: job.RunRunning}},
+			Run: run, Transition: model.RunTransition{Status: model.RunStatus{State: job.RunRunning}, ChangedSteps: []model.RunStep{{ID: "load", State: job.StepRunning}}},
 			JobsToSubmit: []command.Submit{{Spec: spec, RunStep: &job.StepRef{Run: run, Step: "load"}}},
 		})
 		jobs["etl/load"] = failAttempt(t, l, run+1, job.Failed)
