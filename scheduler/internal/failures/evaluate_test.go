@@ -52,3 +52,18 @@ func TestIncidentSpansResultsThatShareACount(t *testing.T) {
 		t.Errorf("got an incident from %d to %d, want it from the first failure to the last", m.Since, m.LastAt)
 	}
 }
+
+func TestFirstDeadLetterOfAnIncidentIsReported(t *testing.T) {
+	const now = 1_700_000_000_000
+	for group, want := range map[string]bool{"refused": true, "unrelated": false} {
+		var l record.ResultLog
+		l.Add(record.Result{Kind: record.ResultCompleted}, 0, "", now)
+		for range 10 {
+			l.Add(record.Result{Kind: record.ResultAttemptFailed, ErrorGroup: "refused"}, 1, "", now)
+		}
+		l.Add(record.Result{Kind: record.ResultDeadLetter, ErrorGroup: group}, 1, "", now)
+		if got := Evaluate(&l, &model.Settings{HealthWindow: job.Hour}).Meters[DeadLetters].IsIncident(now, job.Hour); got != want {
+			t.Errorf("%s: got incident=%v, want %v", group, got, want)
+		}
+	}
+}

@@ -104,7 +104,7 @@ func (s *Stats) addFailure(f failure, now job.Time, settings *model.Settings) {
 	if f.InOutage {
 		m.Excess = max(m.Excess, 1) // keeps the episode open until a job succeeds
 	}
-	high := m.Excess >= rule.limit || unbroken || rare
+	high := m.Excess >= rule.limit || unbroken || rare || s.isLostToIncident(f, now, settings.HealthWindow)
 	if !high && (f.Repeated || m.RaisedAt != 0) {
 		return
 	}
@@ -114,6 +114,13 @@ func (s *Stats) addFailure(f failure, now job.Time, settings *model.Settings) {
 		m.RaisedAt = cmp.Or(m.RaisedAt, now)
 		m.Excess = rule.limit + 2*oneFailure
 	}
+}
+
+// isLostToIncident reports whether f is a dead letter with the error of an open incident. Even one needs a retry.
+func (s *Stats) isLostToIncident(f failure, now job.Time, window job.Duration) bool {
+	attempts := &s.Meters[FailedAttempts]
+	isNewDeadLetter := f.Class == DeadLetters && !f.Repeated
+	return isNewDeadLetter && f.Group == attempts.Example.Group && attempts.IsIncident(now, window)
 }
 
 // extendSurge counts a failure, and detects that an open incident has become much worse.
