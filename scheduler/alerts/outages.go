@@ -49,6 +49,10 @@ func (k *tracker) outageContinues(e *model.AlertProblem, reported map[string]int
 		return false // an entry that outlived the schedule's recovery would hide its next failure
 	}
 	return slices.ContainsFunc(k.state.Problems, func(other model.AlertProblem) bool {
+		if e.Kind == api.ConditionAgentsOffline { // ends with the backlog that it was announced with
+			sentTogether := e.Incident != "" && other.Incident == e.Incident && other.Kind == api.ConditionNoAgent
+			return sentTogether && !isResolved(other) && (reported[other.ID] > 0 || k.outageContinues(&other, reported))
+		}
 		if reported[other.ID] > 0 {
 			return sameOutage(e, &other)
 		}
