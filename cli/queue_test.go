@@ -80,7 +80,7 @@ func TestDeadPurgeWithoutTerminal(t *testing.T) {
 
 func TestDeadLs(t *testing.T) {
 	f := newFixture(t)
-	f.stubResponse("GET /v1/dead-letters", 200, `{"groups":[{"type":"fail","error_kind":"exit","message":"exit code 3","count":12}],"total":12,"jobs":[`+failedJobJSON+`]}`)
+	f.stubResponse("GET /v1/dead-letters", 200, `{"groups":[{"type":"fail","title":"fail","error_kind":"exit","message":"exit code 3","count":12}],"total":12,"jobs":[`+failedJobJSON+`]}`)
 	code, out, _ := f.runCLI("dead", "ls", "--since", "1h")
 	if code != 0 || !strings.Contains(out, "fail  exit   12 ") || !strings.Contains(out, "\n12 dead letters; most recent:\n") || !strings.Contains(out, "exit: exit code 3") {
 		t.Errorf("got exit code %d and unexpected output:\n%s", code, out)
