@@ -43,7 +43,7 @@ func newSchedulePauseCmd(a *app) *cobra.Command {
 		Use:   "pause [NAME...]",
 		Short: "Pause schedules",
 		Long: `Pause schedules until you resume them, or until the time set by --for or --until. Jobs that
-were already submitted are not affected.
+were already submitted still run, and the command reports the schedules that have any.
 
 Several names, --all or a filter start a maintenance window. A schedule that is already
 paused keeps that pause too, and fires again when all of its pauses have ended.
@@ -112,7 +112,10 @@ func werePausedOneByOne(res *api.MaintenanceResult, n int) bool {
 
 func (a *app) pauseSchedule(ctx context.Context, name string, f pauseFlags, dryRun bool) error {
 	if dryRun {
-		_, err := a.client.Schedule(ctx, name)
+		s, err := a.client.Schedule(ctx, name)
+		if err == nil {
+			a.warnOfUnfinishedWork(s)
+		}
 		return a.confirmUnless(err, "schedule %s would be paused\n", name)
 	}
 	s, err := a.client.PauseSchedule(ctx, name, f.reason, f.until)
@@ -120,7 +123,36 @@ func (a *app) pauseSchedule(ctx context.Context, name string, f pauseFlags, dryR
 		return err
 	}
 	a.out.PrintfUnlessJSON("schedule %s is paused%s\n", name, untilSuffix(s.PausedUntil))
+	a.warnOfUnfinishedWork(s)
 	return nil
+}
+
+// warnOfUnfinishedWork reports the jobs or runs of s that a pause does not stop.
+func (a *app) warnOfUnfinishedWork(s *api.Schedule) {
+	if s.Open == 0 {
+		return
+	}
+	noun := "job"
+	if s.Workflow != "" {
+		noun = "run"
+	}
+	a.out.StderrPrintf("warning: schedule %s has %s running or waiting to start, which a pause does not stop; see %s\n",
+		s.Name, textutil.FormatCount(s.Open, noun), a.command("schedule show %s", s.Name))
+}
+
+// warnOfWorkInWindow reports the unfinished work of a window's schedules. The pause has already
+// succeeded, so an error is only a warning.
+func (a *app) warnOfWorkInWindow(ctx context.Context, names []string) {
+	// The window's filter cannot be reused, because it may select a state that the pause has changed.
+	for s, err := range a.client.Schedules(ctx, client.ScheduleOptions{PageSize: 500}) {
+		if err != nil {
+			a.out.StderrPrintf("warning: cannot check the schedules for unfinished jobs: %s\n", output.Sanitize(err.Error()))
+			return
+		}
+		if slices.Contains(names, s.Name) {
+			a.warnOfUnfinishedWork(s)
+		}
+	}
 }
 
 func (a *app) resumeSchedule(ctx context.Context, name string, dryRun bool) error {
@@ -153,6 +185,7 @@ func (a *app) startWindow(ctx context.Context, opts client.MaintenanceOptions, f
 		verb = "would be paused"
 	}
 	a.printWindowSchedules(res, verb+untilSuffix(job.TimeOf(f.until)), "was already paused")
+	a.warnOfWorkInWindow(ctx, res.Schedules)
 	if !res.DryRun && !a.out.JSONMode {
 		a.out.StderrPrintf("maintenance window %s has %s; end it with %s\n", res.Window, textutil.FormatCount(res.Changed, "schedule"), a.command("schedule resume --window %s", res.Window))
 	}

@@ -220,6 +220,7 @@ func TestScheduleActionCommands(t *testing.T) {
 	f := newFixture(t)
 	f.stubResponse("POST /v1/schedules/{name}/pause", 200, pausedScheduleJSON)
 	f.stubResponse("POST /v1/schedules/pause", 200, `{"window":"w","schedules":["a","b"],"changed":2}`)
+	f.stubResponse("GET /v1/schedules", 200, `{"schedules":[]}`)
 	f.stubResponse("POST /v1/schedules/{name}/resume", 200, nightlyScheduleJSON)
 	f.stubResponse("DELETE /v1/schedules/{name}", 204, "")
 	for _, tt := range []struct {
@@ -227,7 +228,7 @@ func TestScheduleActionCommands(t *testing.T) {
 		out  string
 		sent string
 	}{
-		{[]string{"pause", "a", "b", "--reason", "why"}, "schedule a is paused\nschedule b is paused\n", `POST /v1/schedules/pause?name=a%2Cb {"reason":"why"}`},
+		{[]string{"pause", "a", "b", "--reason", "why"}, "schedule a is paused\nschedule b is paused\n", `POST /v1/schedules/pause?name=a%2Cb {"reason":"why"}|GET /v1/schedules?limit=500`},
 		{[]string{"pause", "a", "--until", "2027-01-31T08:00:00Z"}, "schedule a is paused\n", `POST /v1/schedules/a/pause {"until":"2027-01-31T08:00:00Z"}`},
 		{[]string{"rm", "a", "b"}, "schedule a deleted\nschedule b deleted\n", "DELETE /v1/schedules/a|DELETE /v1/schedules/b"},
 		{[]string{"rm", "a", "--json"}, "", "DELETE /v1/schedules/a"},
