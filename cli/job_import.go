@@ -21,7 +21,8 @@ import (
 )
 
 func newJobImportCmd(a *app) *cobra.Command {
-	return &cobra.Command{
+	var allowOverlap bool
+	cmd := &cobra.Command{
 		Use:   "import",
 		Short: "Submit deleted jobs again, from an open backup",
 		Long: `Read the output of "orrery job ls --json" or "orrery job show --json" from stdin, and submit
@@ -36,16 +37,18 @@ expired jobs.`,
 		Example: `  orrery --context backup job ls --queue mail --limit 0 --json | orrery job import
   orrery --context backup job show 42 --json | orrery job import`,
 		Args: noArgs,
-		RunE: withArgs(func(ctx context.Context, _ []string) error { return a.importJobs(ctx) }),
+		RunE: withArgs(func(ctx context.Context, _ []string) error { return a.importJobs(ctx, allowOverlap) }),
 	}
+	cmd.Flags().BoolVar(&allowOverlap, "allow-overlap", false, "import a schedule's jobs even though its overlap policy does not apply to the copies")
+	return cmd
 }
 
-func (a *app) importJobs(ctx context.Context) error {
+func (a *app) importJobs(ctx context.Context, allowOverlap bool) error {
 	jobs, err := readListedJobs(a.stdin, a.activeNamespace())
 	if err != nil {
 		return err
 	}
-	im := jobImporter{client: a.client, NewIDs: map[job.ID]job.ID{}}
+	im := jobImporter{client: a.client, allowOverlap: allowOverlap, NewIDs: map[job.ID]job.ID{}}
 	for _, j := range jobs {
 		if err := im.add(ctx, j); rejectsOneJob(err) {
 			im.Rejected++
@@ -94,7 +97,9 @@ func readListedJobs(r io.Reader, namespace string) (jobs []*job.Job, err error) 
 
 // jobImporter submits copies of jobs. Its exported fields are the command's JSON output.
 type jobImporter struct {
-	client   *client.Client
+	client       *client.Client
+	allowOverlap bool
+
 	Imported int               `json:"imported"`
 	Existing int               `json:"existing"`
 	Skipped  int               `json:"skipped"`
@@ -140,7 +145,7 @@ func (im *jobImporter) add(ctx context.Context, j *job.Job) error {
 
 // checkOverlap rejects a job whose copy, which belongs to no schedule, would escape an overlap policy.
 func (im *jobImporter) checkOverlap(ctx context.Context, j *job.Job) error {
-	if j.Schedule == "" {
+	if j.Schedule == "" || im.allowOverlap {
 		return nil
 	}
 	switch s, err := im.client.Schedule(ctx, j.Schedule); {
@@ -150,7 +155,7 @@ func (im *jobImporter) checkOverlap(ctx context.Context, j *job.Job) error {
 		return err
 	}
 	return job.Errorf(job.Invalid, "not_importable",
-		`it could overlap other jobs of schedule %s; run or backfill the schedule, or remove the job's "schedule" field from the input to allow that`, j.Schedule)
+		"it could overlap other jobs of schedule %s; run or backfill the schedule, or pass --allow-overlap", j.Schedule)
 }
 
 // submissionFor returns the submission that recreates j. It never replaces a newer job's payload.
