@@ -3,6 +3,7 @@ package schedules
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -21,13 +22,21 @@ func replacedByTickReason(row *model.Schedule) string {
 	return "replaced by the next tick of schedule " + row.Name
 }
 
+// listedInProgress returns the jobs and runs in row.OpenJobs that a tick replaces under cancel_running.
+// Work that awaits its turn overlaps nothing, so the tick queues behind it.
+func listedInProgress(row *model.Schedule) []job.ID {
+	return slices.DeleteFunc(slices.Clone(row.OpenJobs), func(id job.ID) bool { return awaitsTurn(row, id) })
+}
+
+func awaitsTurn(row *model.Schedule, id job.ID) bool { return slices.Contains(row.Waiting, id) }
+
 // cancelUnlistedJobsLoop helps to enforce the cancel_running policy for schedules that have many
 // unfinished jobs.
 //
 // A schedule's row lists only a limited number of unfinished jobs. The schedule can have more, for
-// example after a backfill. A tick cancels only the listed jobs, because querying the database for
-// the rest would delay other schedules. This loop cancels the rest in the background. The
-// subscription notifies the loop whenever a tick is queued.
+// example if it allowed overlap earlier. A tick cancels only the listed jobs, because querying the
+// database for the rest would delay other schedules. This loop cancels the rest in the background.
+// The subscription notifies the loop whenever a tick is queued.
 func (t *leaderTerm) cancelUnlistedJobsLoop(ctx context.Context, queued *feed.Subscription) error {
 	for _, row := range t.machine.Schedules() {
 		t.cancelUnlistedOpenJobs(ctx, row.Key())
@@ -43,7 +52,7 @@ func (t *leaderTerm) cancelUnlistedJobsLoop(ctx context.Context, queued *feed.Su
 	}
 }
 
-// cancelUnlistedOpenJobs cancels all unfinished jobs and workflow runs of a schedule, so that the
+// cancelUnlistedOpenJobs cancels all jobs and runs that a schedule has in progress, so that the
 // schedule's queued tick can fire. It is needed only if there are more of them than the schedule's
 // OpenJobs field listed at the tick. After an error, the schedule's next tick tries
 // the cancellation again.
@@ -52,8 +61,8 @@ func (t *leaderTerm) cancelUnlistedOpenJobs(ctx context.Context, key model.Key) 
 	if err != nil || row.Overlap != job.OverlapCancelRunning {
 		return
 	}
-	// A job that got its turn after the tick is listed now, but the tick may not have cancelled it.
-	if row.Queued == 0 || row.Open <= int64(len(row.OpenJobs)) && t.allStopping(ctx, row.OpenJobs) {
+	inProgress := int(row.Open) - len(row.Waiting)
+	if row.Queued == 0 || inProgress <= len(listedInProgress(row)) {
 		return
 	}
 	err = t.machine.Flush(ctx)
@@ -82,20 +91,7 @@ func (t *leaderTerm) cancelUnlistedOpenJobs(ctx context.Context, key model.Key) 
 	}
 }
 
-// allStopping reports whether each of the given jobs and runs has been asked to stop.
-func (t *leaderTerm) allStopping(ctx context.Context, ids []job.ID) bool {
-	for _, id := range ids {
-		if j, err := t.machine.Job(ctx, id); err == nil && !j.State.Terminal() && !j.Stopping() {
-			return false
-		}
-		if r, err := t.machine.WorkflowRun(ctx, id); err == nil && r.Outcome == 0 && !r.CancelInInbox {
-			return false
-		}
-	}
-	return true
-}
-
-// jobsToCancel returns the cancellations for one page of a schedule's unfinished jobs. It also
+// jobsToCancel returns the cancellations for one page of a schedule's jobs in progress. It also
 // returns the cursor of the next page, or zero after the last page.
 //
 // It skips any job whose ID is lower than the schedule's ID. Such a job is older than the schedule,
@@ -104,7 +100,8 @@ func (t *leaderTerm) jobsToCancel(ctx context.Context, row *model.Schedule, afte
 	open := []job.State{job.Scheduled, job.Pending, job.Dispatched, job.Running}
 	jobs, next, err := t.machine.Query().ListJobsWithoutTimeout(ctx, model.JobFilter{Namespace: row.Namespace, States: open, Schedules: []string{row.Name}}, after, cancelPageSize)
 	for _, j := range jobs {
-		if j.ID > row.ID && !j.Stopping() {
+		spared := j.AwaitsTurn || awaitsTurn(row, j.ID) // its turn may have come since the tick
+		if j.ID > row.ID && !j.Stopping() && !spared {
 			cancels = append(cancels, &command.Cancel{Job: j.ID, Reason: replacedByTickReason(row)})
 		}
 	}
@@ -118,7 +115,8 @@ func (t *leaderTerm) runsToCancel(ctx context.Context, row *model.Schedule, afte
 	open := []job.RunState{job.RunPending, job.RunRunning, job.RunPaused}
 	runs, next, err := t.machine.Query().Runs(ctx, query.RunFilter{Namespace: row.Namespace, States: open}, after, cancelPageSize)
 	for _, r := range runs {
-		if r.ID > row.ID && r.Cause.Kind == record.RunCauseSchedule && r.Cause.Name == row.Name {
+		owned := r.ID > row.ID && r.Cause.Kind == record.RunCauseSchedule && r.Cause.Name == row.Name
+		if owned && !r.AwaitsTurn && !awaitsTurn(row, r.ID) {
 			cancels = append(cancels, &command.SendRunMessage{Run: r.ID, Message: model.RunMessage{Kind: model.RunCancel, Text: replacedByTickReason(row)}})
 		}
 	}

@@ -63,11 +63,11 @@ func (d *tickDecider) applyOverlapPolicy(planned job.Time) {
 	case row.Overlap == job.OverlapQueueOne && row.Queued != 0:
 		d.addTick(&command.RecordTick{Planned: planned, Action: job.TickSkipped, Reason: "the tick planned for " + row.Queued.String() + " is already queued"})
 	case row.Overlap == job.OverlapCancelRunning:
-		// Queue the tick first, and then cancel the unfinished jobs. The state machine fires a
+		// Queue the tick first, and then cancel the jobs in progress. The state machine fires a
 		// queued tick when the schedule's last unfinished job ends. A cancellation can end a job
 		// immediately, so the tick must already be in the queue.
 		d.addTick(&command.RecordTick{Planned: planned, Action: job.TickQueued, Reason: "waiting because " + d.describeOpenJobs() + " not finished; cancellation was requested"})
-		for _, id := range row.OpenJobs {
+		for _, id := range listedInProgress(row) {
 			d.addCommand(&command.Cancel{Job: id, Reason: replacedByTickReason(row)})
 		}
 	default:

@@ -142,6 +142,31 @@ func TestCancelRunningAfterChangeToWorkflow(t *testing.T) {
 	})
 }
 
+func TestCancelRunningSparesWaitingJobs(t *testing.T) {
+	for _, count := range []job.ID{3, job.MaxOpenJobs + 3} {
+		runTest(t, func(h *harness) {
+			h.putSchedule("s", "@every 10s", func(s *model.ScheduleSpec) { s.Overlap = job.OverlapCancelRunning })
+			backfill := &command.TriggerSchedule{Schedule: "s"}
+			for i := range count {
+				backfill.BackfillTimes = append(backfill.BackfillTimes, job.Time(1000*(i+1)))
+			}
+			h.applyCommands(backfill)
+			first := h.getSchedule("s").ID + 1
+			h.advanceClock(11 * time.Second)
+			h.restartTerm()
+			h.advanceClock(time.Second)
+			h.wantJobState(first, job.Cancelled)
+			h.wantJobState(first+1, job.Pending)
+			for id := first + 2; id < first+count; id++ {
+				h.wantJobState(id, job.Scheduled)
+			}
+			if h.getSchedule("s").Queued == 0 {
+				h.t.Error("the tick is not queued behind the backfill")
+			}
+		})
+	}
+}
+
 // A schedule's row lists only its newest unfinished jobs, but cancel_running must also cancel the
 // older jobs.
 func TestCancelRunningAfterALargeBackfill(t *testing.T) {
@@ -155,7 +180,7 @@ func TestCancelRunningAfterALargeBackfill(t *testing.T) {
 			h.applyCommands(&command.SetWorkflow{Name: "w", Source: []byte("workflow: w")})
 			backfill := &command.TriggerSchedule{Schedule: "s"}
 			h.putSchedule("s", "@every 10s", func(s *model.ScheduleSpec) {
-				if s.Overlap = job.OverlapCancelRunning; workflow != "" {
+				if s.Overlap = job.OverlapAllow; workflow != "" {
 					s.Template, s.Workflow, backfill.RunSpec = model.Template{}, workflow, &model.RunSpec{Workflow: workflow, Version: 1}
 				}
 			})
@@ -164,6 +189,13 @@ func TestCancelRunningAfterALargeBackfill(t *testing.T) {
 				backfill.BackfillTimes = append(backfill.BackfillTimes, job.Time(1000*(i+1)))
 			}
 			h.applyCommands(backfill)
+			row, err := h.Machine.Schedule("s")
+			if err != nil {
+				h.t.Fatal(err)
+			}
+			spec := row.ScheduleSpec
+			spec.Overlap = job.OverlapCancelRunning
+			h.applyCommands(&command.SetSchedule{Name: "s", ExpectedRev: row.Rev, Spec: spec})
 			first := h.getSchedule("s").ID + 1
 			h.advanceClock(11 * time.Second)
 			for id := first; id < first+open; id++ {

@@ -3,6 +3,8 @@ package simulation
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
@@ -14,8 +16,10 @@ import (
 //   - A schedule that forbids overlap starts a job or run only if it has no other in progress. The
 //     exceptions are a promoted job, and work that started before the policy was set.
 //   - Work awaits its turn only while other work of its schedule is in progress.
+//   - A tick does not cancel a job that awaits its first turn.
 type overlapChecker struct {
-	seen map[job.ID]int64 // the amount of work in progress after the previous entry, by schedule ID
+	waiting []job.ID         // the work that awaited its turn after the previous entry
+	seen    map[job.ID]int64 // the amount of work in progress after the previous entry, by schedule ID
 }
 
 func (c *overlapChecker) checkEntry(m *fsm.Machine, events []model.Event) error {
@@ -26,11 +30,15 @@ func (c *overlapChecker) checkEntry(m *fsm.Machine, events []model.Event) error 
 			overridden[e.Subject.Key()] = true
 		case e.Type == job.JobPromoted && e.Row != nil:
 			overridden[e.Row.ScheduleKey()] = true
+		case e.Row != nil && replacedBeforeStart(e.Row) && slices.Contains(c.waiting, e.Row.ID):
+			return fmt.Errorf("a tick of schedule %s cancelled job %d, which awaited its turn", e.Row.Schedule, e.Row.ID)
 		}
 	}
 	previous := c.seen
 	c.seen = map[job.ID]int64{}
+	c.waiting = nil
 	for _, s := range m.Schedules() {
+		c.waiting = append(c.waiting, s.Waiting...)
 		inProgress := s.Open - countHeld(m, s.Waiting)
 		c.seen[s.ID] = inProgress
 		before, known := previous[s.ID]
@@ -40,6 +48,10 @@ func (c *overlapChecker) checkEntry(m *fsm.Machine, events []model.Event) error 
 		}
 	}
 	return nil
+}
+
+func replacedBeforeStart(j *model.Job) bool {
+	return j.State == job.Cancelled && !j.EverStarted() && strings.HasPrefix(j.CancelReason, "replaced by the next tick")
 }
 
 // countHeld counts the jobs and runs that cannot start.

@@ -125,7 +125,7 @@ func (h *Handler) ExplainJobState(ctx context.Context, p access.Principal, e *Ex
 func (h *Handler) explainTurn(e *Explainer, j *model.Job) {
 	e.addReason(api.ReasonQueued, "the job awaits its turn, because the overlap policy of schedule %s allows one job at a time", j.Schedule)
 	if s, err := h.Machine.Schedule(j.ScheduleKey()); err == nil && s.Overlap == job.OverlapCancelRunning && s.Active() {
-		e.addReason(api.ReasonQueued, "the schedule's next tick cancels its unfinished jobs; pause the schedule to let them finish")
+		e.addReason(api.ReasonQueued, "each tick cancels the job in progress, but no waiting job; pause the schedule to let every job finish")
 	}
 	e.addNextStep("%s lists the unfinished jobs", job.ActionShowSchedule.On(j.Schedule))
 	e.suggestJobAction(j, job.ActionPromoteJob, "overrides the policy and runs the job now")
