@@ -61,6 +61,7 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 	workflows := &workflowapi.Handler{Backend: b, Admitter: cfg.Admitter, Definitions: cfg.WorkflowDefinitions, RunHandler: runs, MatchingAgentIDs: a.MatchingAgentIDs}
 	schedules := &scheduleapi.Handler{
 		Backend: b, Admitter: cfg.Admitter, Definitions: cfg.WorkflowDefinitions, SubmitHandler: submissions, RunHandler: runs,
+		CheckHealth: cfg.CheckHealth,
 	}
 
 	a.agentHandler = &agentapi.Handler{Backend: b, Scheduler: cfg.Scheduler, WebSocketHandler: cfg.Hub, Steps: stepapi.New(b, cfg.Admitter, cfg.WorkflowDefinitions)}

@@ -23,6 +23,11 @@ const maxExaminedSchedules = 2000
 // short enough for an alert to arrive within five minutes.
 func StartGrace(s *model.Settings) job.Duration { return 3*job.Minute + s.HealthGrace }
 
+// MayBeStuck reports whether s has had unfinished work for long enough to be hung or blocked.
+func MayBeStuck(s *model.Schedule, settings *model.Settings, now job.Time) bool {
+	return s.Open > 0 && now.Sub(s.OutcomesOrZero().OpenSince) >= min(StartGrace(settings), hangSlack)
+}
+
 // openWork is the result of examining a schedule's unfinished jobs or runs.
 type openWork struct {
 	// round numbers the check that examined them. It is zero if none has.
@@ -35,7 +40,7 @@ func (c *Checker) checkOpenWork(ctx context.Context, n *namespace) error {
 	var candidates []*model.Schedule
 	results := map[job.ID]openWork{}
 	for _, s := range n.schedules {
-		if s.Open > 0 && n.now.Sub(s.OutcomesOrZero().OpenSince) >= min(StartGrace(n.settings), hangSlack) {
+		if MayBeStuck(s, n.settings, n.now) {
 			candidates = append(candidates, s)
 			results[s.ID] = c.openWork[n.name][s.ID]
 		}

@@ -81,6 +81,18 @@ func (s *hangScenario) wantExplanation(id job.ID, text string) {
 	}
 }
 
+func (s *hangScenario) wantFailing(want ...string) {
+	s.t.Helper()
+	var got []string
+	for schedule, err := range s.node.Client.Schedules(s.t.Context(), client.ScheduleOptions{States: []string{"failing"}}) {
+		mustSucceed(s.t, err)
+		got = append(got, schedule.Name)
+	}
+	if !slices.Equal(got, want) {
+		s.t.Errorf("got the failing schedules %q, want %q", got, want)
+	}
+}
+
 func TestHangsAreReported(t *testing.T) {
 	t.Parallel()
 	for want, target := range map[string]string{"on agent web1": workTemplate, "in step dump": `"workflow":"w"`} {
@@ -93,6 +105,7 @@ func TestHangsAreReported(t *testing.T) {
 			s.hanging.Store(true)
 			s.must(s.RunSchedule(t.Context(), "backup", ""))
 			s.wantMessagesAfter(10*time.Minute, 0)
+			s.wantFailing()
 			s.node.Crash()
 			s.node.Start()
 			s.wantAlertWithin(4*time.Minute, "Schedule backup may be hung")
@@ -102,6 +115,7 @@ func TestHangsAreReported(t *testing.T) {
 			s.must(s.RunSchedule(t.Context(), "report", ""))
 			s.wantAlertWithin(5*time.Minute, "Schedule report is late")
 			s.wantExplanation(s.reported(api.ConditionScheduleBlocked, "hung jobs hold the slots").Job, "of schedule backup")
+			s.wantFailing("backup", "report")
 		})
 	}
 	for _, overlap := range []string{"skip", "allow"} {

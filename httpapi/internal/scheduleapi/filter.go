@@ -9,7 +9,6 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/payloads"
-	"github.com/orrery-io/orrery/scheduler/health"
 )
 
 // stateFailing is accepted by the state filter, although a schedule in any state can be failing.
@@ -59,19 +58,19 @@ func (f *scheduleFilter) hash() string {
 }
 
 // matchingSchedules yields the schedules of the request's namespace that match f and follow the given name.
-func (h *Handler) matchingSchedules(x *rest.Exchange, f *scheduleFilter, after string) iter.Seq[*model.Schedule] {
+func (h *Handler) matchingSchedules(x *rest.Exchange, f *scheduleFilter, isFailing failingTest, after string) iter.Seq[*model.Schedule] {
 	return func(yield func(*model.Schedule) bool) {
 		for row := range h.Machine.SchedulesFrom(x.NamespacedKey(after)) {
-			if row.Namespace != x.Namespace || row.Name != after && h.matches(f, row) && !yield(row) {
+			if row.Namespace != x.Namespace || row.Name != after && h.matches(f, isFailing, row) && !yield(row) {
 				return
 			}
 		}
 	}
 }
 
-func (h *Handler) matches(f *scheduleFilter, row *model.Schedule) bool {
+func (h *Handler) matches(f *scheduleFilter, isFailing failingTest, row *model.Schedule) bool {
 	hasName := strings.HasPrefix(row.Name, f.namePrefix) && rest.Allows(f.names, row.Name)
-	hasState := rest.Allows(f.states, scheduleState(row)) || slices.Contains(f.states, stateFailing) && h.isFailing(row, h.Machine.Now())
+	hasState := rest.Allows(f.states, scheduleState(row)) || slices.Contains(f.states, stateFailing) && isFailing(row)
 	if !hasName || !hasState {
 		return false
 	}
@@ -84,11 +83,6 @@ func (h *Handler) matches(f *scheduleFilter, row *model.Schedule) bool {
 	}
 	hasText := func(s string) bool { return strings.Contains(strings.ToLower(s), f.searchText) }
 	return slices.ContainsFunc([]string{s.Name, s.Description, t.Type, s.Workflow, s.Agent, t.Requires}, hasText) || hasText(commandOf(s))
-}
-
-func (h *Handler) isFailing(s *model.Schedule, now job.Time) bool {
-	o := s.OutcomesOrZero()
-	return o.ConsecutiveFailures > 0 || o.MissedTicks > 0 || health.IsOverdue(h.Machine, s, now)
 }
 
 func commandOf(s *model.Schedule) string {

@@ -1,6 +1,7 @@
 package scheduleapi
 
 import (
+	"context"
 	"reflect"
 	"slices"
 
@@ -24,6 +25,8 @@ type Handler struct {
 	Definitions   *runs.DefinitionCache
 	SubmitHandler *submitapi.Handler
 	RunHandler    *runapi.Handler
+	// CheckHealth may be nil.
+	CheckHealth func(context.Context) api.HealthReport
 
 	selectors selector.Cache
 }

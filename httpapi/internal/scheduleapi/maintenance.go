@@ -169,8 +169,9 @@ func (h *Handler) checkNamedSchedules(x *rest.Exchange, names []string) error {
 // maintenanceTargets returns the selected schedules that the client may change, and the names of those
 // that it may only view. For resuming, a filter also selects the schedules that it paused and no longer matches.
 func (h *Handler) maintenanceTargets(x *rest.Exchange, m *maintenance) (rows []*model.Schedule, denied []string) {
-	for row := range h.matchingSchedules(x, new(scheduleFilter), "") {
-		selected := h.matches(&m.filter, row)
+	isFailing := h.newFailingTest(x)
+	for row := range h.matchingSchedules(x, new(scheduleFilter), isFailing, "") {
+		selected := h.matches(&m.filter, isFailing, row)
 		if !m.Paused {
 			selected = selected && row.Paused || slices.ContainsFunc(row.PausesAt(m.now), m.hasSameFilter)
 		}

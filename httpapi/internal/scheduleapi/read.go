@@ -66,7 +66,7 @@ func (h *Handler) getSchedule(x *rest.Exchange) (*api.Schedule, error) {
 		return nil, err
 	}
 	x.SetETagRevision(row.Rev)
-	return h.scheduleView(x.Principal, row, h.Machine.Now(), true), nil
+	return h.scheduleView(x.Principal, row, h.newFailingTest(x), h.Machine.Now(), true), nil
 }
 
 // emptyScheduleSize is the size that Schedule.Msgsize reports for an empty schedule. listSchedules
@@ -79,12 +79,13 @@ func (h *Handler) listSchedules(x *rest.Exchange) (*api.ScheduleList, error) {
 	p := x.Query.ParsePage("schedules")
 	list := api.ScheduleList{Schedules: []*api.Schedule{}}
 	now, size := h.Machine.Now(), 0
-	for row := range h.matchingSchedules(x, &f, p.After) {
+	isFailing := h.newFailingTest(x)
+	for row := range h.matchingSchedules(x, &f, isFailing, p.After) {
 		if n := len(list.Schedules); n == p.Limit || size >= rest.MaxPageBytes {
 			list.NextCursor = x.LinkNextNamePage(list.Schedules[n-1].Name, p.CursorScope)
 			break
 		}
-		list.Schedules = append(list.Schedules, h.scheduleView(x.Principal, row, now, false))
+		list.Schedules = append(list.Schedules, h.scheduleView(x.Principal, row, isFailing, now, false))
 		size += 1024 + h.withTypeDefaults(row).Msgsize() - emptyScheduleSize
 	}
 	return &list, nil

@@ -46,7 +46,7 @@ func (h *Handler) getTimeline(x *rest.Exchange) (*api.ScheduleTimeline, error) {
 	p := x.Query.ParsePage("schedule-timeline")
 	limit := min(p.Limit, maxTimelineRows)
 	var rows []*model.Schedule
-	for row := range h.matchingSchedules(x, &f, p.After) {
+	for row := range h.matchingSchedules(x, &f, h.newFailingTest(x), p.After) {
 		rows = append(rows, row)
 		if len(rows) > limit {
 			break

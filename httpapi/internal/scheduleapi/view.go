@@ -46,11 +46,11 @@ func (h *Handler) withTypeDefaults(row *model.Schedule) *model.Schedule {
 
 // scheduleView returns the API representation of a schedule. If warn is set, it includes the result
 // of scheduleWarnings.
-func (h *Handler) scheduleView(p access.Principal, row *model.Schedule, now job.Time, warn bool) *api.Schedule {
+func (h *Handler) scheduleView(p access.Principal, row *model.Schedule, isFailing failingTest, now job.Time, warn bool) *api.Schedule {
 	effective := h.withTypeDefaults(row)
 	effective.Pauses = row.PausesAt(now)
 	s := &api.Schedule{Schedule: *effective.Public(), State: scheduleState(row), NextAt: row.Next, Overdue: health.IsOverdue(h.Machine, row, now)}
-	s.Failing = h.isFailing(row, now)
+	s.Failing = isFailing(row)
 	s.Command = textutil.Truncate(commandOf(row), job.MaxDescriptionBytes)
 	s.Host = h.hostOf(effective)
 	for _, r := range row.OutcomesOrZero().Recent {
