@@ -63,6 +63,7 @@ func TestFindsTheErrorOfRealPrograms(t *testing.T) {
 func TestChoosesAmongLines(t *testing.T) {
 	for _, tt := range []struct{ stdout, stderr, want string }{
 		{"", "warning: low memory", ""},
+		{"", "{\n  \"error\": \"no quota\"\n}", `"error": "no quota"`},
 		{"ERROR: disk full\nbye", "connecting", "ERROR: disk full"},
 		{"ERROR: row skipped", "cp: cannot stat 'a'", "cp: cannot stat 'a'"},
 		{"0 errors\nlogs/error.log", "the lock is held", "the lock is held"},

@@ -92,7 +92,7 @@ func (r *ranker) rank(text, next string) rank {
 		result = rankByWords(text)
 	}
 	r.previous = result
-	r.followsText = text != ""
+	r.followsText = text != "" && text != "{" // the fields of a JSON object are not continuations
 	r.inPythonTrace = isPythonFrame || r.inPythonTrace && isIndented && result == noise
 	r.inRubyTrace = isRubyError || r.inRubyTrace && (isIndented || result <= plain)
 	return result
