@@ -98,9 +98,10 @@ func TestExecOutputIsMaskedAfterTruncationAndEncoding(t *testing.T) {
 	ctx, c := t.Context(), startExecAgent(t, builtin.ExecConfig{MaxOutput: 8000})
 	mustSucceed(t, c.SetSecret(ctx, "K", "ab"+canaryMarker+"'yz"))
 	for script, want := range map[string]string{
-		`printf '%s%02036d' $K 0 >&2; exit 1`:         `…***0`,
-		`printf '%03988d%s%s%03988d' 0 $K $K 0; : >f`: `0***\n[… 2 bytes omitted …]\n***0`,
-		`printf '\377%s\377\377\377\377' $K >f`:       `"f":"***"`,
+		`printf '%01009d%s%0100d' 0 $K 0 >&2; exit 1`:  `0***…`,
+		`printf '%08000d%s%03988d' 0 $K 0 >&2; exit 1`: `…***0`,
+		`printf '%03988d%s%s%03988d' 0 $K $K 0; : >f`:  `0***\n[… 2 bytes omitted …]\n***0`,
+		`printf '\377%s\377\377\377\377' $K >f`:        `"f":"***"`,
 	} {
 		payload := job.JSON(fmt.Sprintf(`{"argv":["sh","-c",%q],"outputs":["f"]}`, script))
 		j, err := c.SubmitAndWait(ctx, api.Submission{Type: "exec", Secrets: []string{"K"}, MaxAttempts: 1, Payload: payload})
