@@ -27,7 +27,7 @@ type runningCommand struct {
 // meantime, it forwards deadline changes and stop requests to the supervisor.
 func (c *runningCommand) wait() (exit Exit) {
 	stop, drained := c.lifetime.Stop, (<-chan struct{})(nil)
-	var linger, overdue <-chan time.Time
+	var settled, linger, overdue <-chan time.Time
 	kill := func() {
 		_ = c.supervisor.send(cmdKill, nil)
 		if overdue == nil {
@@ -45,12 +45,16 @@ func (c *runningCommand) wait() (exit Exit) {
 			if f.messageType == eventFinished {
 				return c.exitStatus
 			}
-			linger, drained = time.After(c.lifetime.OutputDrainTimeout), c.lifetime.OutputDrained
 			if c.lifetime.Detach != nil && !c.stopRequested && c.exitStatus.Signal == 0 {
-				c.detachRequested = true
-				if c.supervisor.requestDetach(c.lifetime.Detach.Output) != nil {
-					kill()
-				}
+				settled = time.After(settleTime) // a filter that is about to exit is not background work
+			} else {
+				linger, drained = time.After(c.lifetime.OutputDrainTimeout), c.lifetime.OutputDrained
+			}
+		case <-settled:
+			c.detachRequested = true
+			linger = time.After(startResponseTimeout)
+			if c.supervisor.requestDetach(c.lifetime.Detach.Output) != nil {
+				kill()
 			}
 		case <-c.deadlineChanged:
 			if !c.sendDeadline() {
