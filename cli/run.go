@@ -100,12 +100,26 @@ func newRunShowCmd(a *app) *cobra.Command {
 					return err
 				}
 			}
-			return a.showRun(r, a.reasonLines(reasons), time.Now())
+			return a.showRun(r, a.reasonLines(reasons), a.stepWarnings(ctx, r), time.Now())
 		}),
 	}
 }
 
-func (a *app) showRun(r *api.Run, reasons []string, now time.Time) error {
+// stepWarnings returns the warnings of the finished steps' jobs. It skips jobs that cannot be read,
+// because a run can outlive its jobs, and the caller may have access only to the run.
+func (a *app) stepWarnings(ctx context.Context, r *api.Run) (warnings []string) {
+	for _, s := range r.Steps {
+		if s.Job == 0 || !s.State.Ended() {
+			continue
+		}
+		if j, err := a.client.Get(ctx, s.Job); err == nil && j.Warning != "" {
+			warnings = append(warnings, fmt.Sprintf("step %s: %s", s.ID, j.Warning))
+		}
+	}
+	return warnings
+}
+
+func (a *app) showRun(r *api.Run, reasons, warnings []string, now time.Time) error {
 	cause, reason := "", r.Reason
 	if r.Cause.Kind != "" {
 		cause = strings.TrimSpace(r.Cause.Kind + " " + r.Cause.Name + " " + r.Cause.ID)
@@ -138,6 +152,7 @@ func (a *app) showRun(r *api.Run, reasons []string, now time.Time) error {
 		return err
 	}
 	a.out.PrintSection("steps", strings.TrimSuffix(formatWorkflowGraph(r.Graph, r, now), "\n"))
+	a.out.PrintSection("warnings", strings.Join(warnings, "\n"))
 	a.out.PrintSection("input", string(r.RunSpec.Input))
 	a.out.PrintSection("output", string(r.Output))
 	if r.OutputOmitted {
