@@ -358,6 +358,11 @@ func (h *execHandler) buildResult(ctx context.Context, payload *payloads.Exec, p
 	if p.exitStatus.KilledLeftoverChildren {
 		p.job.SetWarning(`background processes were killed when the command exited; end the script with "wait", or set keep_background in the payload`)
 	}
+	if p.exitStatus.Detached {
+		if warning := serviceKillWarning(ctx, p.cgroupPath); warning != "" {
+			p.job.SetWarning(warning)
+		}
+	}
 	if p.exitStatus.Code != 0 && supervise.OutOfMemory(p.cgroupPath) {
 		return nil, &agent.Error{Kind: "out_of_memory", Message: killedMessage("the program was killed because it exceeded its memory limit of "+p.limits.Memory.String(), p.findError()), ExitCode: &p.exitStatus.Code}
 	}

@@ -280,8 +280,8 @@ func TestKeptBackgroundWorkOutlivesLaterJobsAndTheAgent(t *testing.T) {
 	dir := t.TempDir()
 	script := "(until [ -e go ]; do sleep 0.05; done; seq 100000 && seq 100000 >&2 && touch done) & echo started"
 	o := p.runJob("exec", fmt.Sprintf(`{"argv":["sh","-c",%q,%q],"dir":%q,"keep_background":true}`, script, p.argvMarker, dir))
-	if o.Outcome != "completed" || o.Warning != "" {
-		t.Fatalf("got %+v, want a completion without a warning", o)
+	if o.Outcome != "completed" || o.Warning != serviceKillWarning(t.Context(), "") {
+		t.Fatalf("got %+v, want a completion, with a warning only under a systemd service", o)
 	}
 	if o := p.runJob("exec", p.shellScriptPayload("sleep MARK >&- 2>&- &")); o.Outcome != "completed" || o.Warning == "" {
 		t.Errorf("without keep_background, got %+v, want a completion with a warning", o)
@@ -310,5 +310,31 @@ func TestTimeoutKillsKeptBackgroundWork(t *testing.T) {
 	o := p.runJob("exec", fmt.Sprintf(`{"argv":["sh","-c",%q,%q],"timeout":"300ms","keep_background":true}`, script, p.argvMarker))
 	if alive := p.livePIDs(); o.Error == nil || o.Error.Kind != "timeout" || len(alive) > 0 {
 		t.Errorf("got %+v and the processes %v, want a timeout and none", o.Error, alive)
+	}
+}
+
+func TestInterruptionKillsKeptBackgroundWork(t *testing.T) {
+	testenv.RequireProgram(t, "setsid")
+	t.Parallel()
+	for _, tt := range []struct {
+		name  string
+		lease time.Duration
+		end   func(*agentProcess)
+	}{
+		{"cancellation", time.Hour, func(p *agentProcess) { p.sendCancel(1) }},
+		{"lost lease", shortLease(), func(p *agentProcess) { p.stopHeartbeatAcks() }},
+		{"frozen agent", shortLease(), func(p *agentProcess) { _ = p.cmd.Process.Signal(syscall.SIGSTOP) }},
+		{"killed agent", time.Hour, func(p *agentProcess) { _ = p.cmd.Process.Kill() }},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			p := startAgentProcess(t, tt.lease, nil)
+			// The script turns SIGTERM into a normal exit, and its children never receive the signal.
+			script := `trap 'exit 0' TERM; setsid sh -c "sleep $0; :" >&- 2>&- & wait`
+			p.dispatchJob("exec", fmt.Sprintf(`{"argv":["sh","-c",%q,%q],"keep_background":true}`, script, p.argvMarker))
+			p.waitForProcesses(3)
+			tt.end(p)
+			p.waitForProcesses(0)
+		})
 	}
 }
