@@ -46,6 +46,8 @@ func TestNamesSayWhatEntriesDo(t *testing.T) {
 		{"systemctl is-active relay || systemctl restart relay", "restart-relay"},
 		{">/var/log/relay.log", "truncate-relay-log"},
 		{"cd /srv && python report.py --day $(date +%F)", "report"},
+		{"python /srv/billing/service/runner.py", "billing-runner"},
+		{"/srv/shop/deploy/cron.sh", "shop-cron"},
 		{"$UNKNOWN", "cron"},
 	} {
 		if got := namesOf(t, "root", "TASK=/opt/sync", "API_TOKEN=abc", "@daily "+c.command)[0]; got != c.want {

@@ -28,8 +28,8 @@ var (
 	// launcherPattern matches programs whose subcommand is a sufficient name.
 	launcherPattern = lazyregexp.New(`^(manage\.py|django-admin(\.py)?|artisan|rake|rails|runner|console|yii|flask|npm|yarn|pnpm|systemctl)$`)
 	// genericPattern matches names that mean little without their directory.
-	genericPattern    = lazyregexp.New(`^(main|index|run|start|app|cli|cron|cronjob|job|script|update|hourly|daily|weekly|monthly)$`)
-	genericDirPattern = lazyregexp.New(`^([.~]*|s?bin|usr|local|etc|opt|srv|var|lib|home|root|src|dist|scripts?|cli|admin|www|html|htdocs|public(_html)?|current|cron|api|v\d)$`)
+	genericPattern    = lazyregexp.New(`^(main|index|run|runner|start|app|cli|cron|cronjob|job|script|update|hourly|daily|weekly|monthly)$`)
+	genericDirPattern = lazyregexp.New(`^([.~]*|s?bin|usr|local|etc|opt|srv|var|lib|home|root|src|dist|deploy|service|scripts?|cli|admin|www|html|htdocs|public(_html)?|current|cron|api|v\d)$`)
 	extensionPattern  = lazyregexp.New(`(?i)(\.(sh|bash|py|php|phar|pl|rb|[cm]?js|ts|jar|r|lua|dll|exe|cgi|aspx?|html?)|:latest)$`)
 	subcommandPattern = lazyregexp.New(`^[A-Za-z][\w:.-]*(\[.*])?$`)
 	wordPattern       = lazyregexp.New(`^([a-z]{1,24}\d{0,3}[a-z]*|\d{1,4})$`)
