@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 	"github.com/spf13/cobra"
 )
 
@@ -173,6 +174,10 @@ func (a *app) printImportedCrontabs(importer *crontab.Importer, cfg *crontab.Con
 		return exit.Failuref("correct or comment out those lines, or check --dialect", "nothing was converted, because some lines are invalid in the %s dialect", cfg.Dialect)
 	case len(importer.Schedules) == 0:
 		return exit.Failuref("", "found no crontab entries that can be converted")
+	}
+	if importer.Redirected > 0 {
+		a.out.StderrPrintf("warning: the output of %s is redirected, so logs and alerts cannot show it; to see it there, remove redirections such as `>>FILE 2>&1`\n",
+			textutil.FormatCount(importer.Redirected, "schedule"))
 	}
 	a.out.StderrPrintf("schedules: %d, alerts: %d, dialect: %s, default time zone: %s\n", len(importer.Schedules), len(importer.Alerts), cfg.Dialect, cfg.Timezone)
 	a.out.StderrPrintf("the machine needs an agent with `--exec --slots 64` that runs as root or as the crontab's user\n")

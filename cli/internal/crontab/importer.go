@@ -70,6 +70,8 @@ type Importer struct {
 	Alerts    []*Alert
 	// Warnings lists behavior that is not preserved or is likely to be unintended.
 	Warnings []Diagnostic
+	// Redirected is the number of schedules whose commands send all of their output elsewhere.
+	Redirected int
 	// LostMail lists the entries whose mail no alert replaces.
 	LostMail []Diagnostic
 	// Errors lists invalid lines. If there are any, the resources must not be used.

@@ -39,6 +39,14 @@ func (f File) scope() []string {
 	}
 }
 
+// source identifies a crontab across imports, even if it is read from another directory.
+func (f File) source(host string) string {
+	if f.User != "" {
+		return f.User + "@" + host
+	}
+	return host + ":" + filepath.Base(f.Path)
+}
+
 // baseName returns HOST-SCOPE-PURPOSE.
 func (p *fileParser) baseName(invocations []invocation) string {
 	scope := p.file.scope()

@@ -46,6 +46,8 @@ type Template struct {
 	MaxAttempts int      `yaml:"max_attempts" json:"max_attempts"`
 	ExpiresIn   string   `yaml:"expires_in" json:"expires_in"`
 	Payload     *Payload `yaml:"payload" json:"payload"`
+	// Metadata names the crontab, so that "orrery apply" can report the schedules of removed entries.
+	Metadata map[text]text `yaml:"metadata" json:"metadata"`
 }
 
 // Payload is the payload of an exec job. The agent derives HOME, LOGNAME, USER and the default working
@@ -93,6 +95,7 @@ func (p *fileParser) addSchedule(identity string, times *entryTimes, command *Pa
 		Template: Template{
 			Type: "exec", Requires: "host=" + p.out.cfg.Host, MaxAttempts: 1,
 			ExpiresIn: jobExpiry, Payload: command,
+			Metadata: map[text]text{"crontab": text(p.file.source(p.out.cfg.Host))},
 		},
 	}
 	s.Expressions, s.Exclude = times.translate()
@@ -111,6 +114,9 @@ func (p *fileParser) addSchedule(identity string, times *entryTimes, command *Pa
 		script = strings.ReplaceAll(script, "&>", "& : >")
 	}
 	invocations := findInvocations(script, invocation{output: streams{stdout: true, stderr: true, onlyOnFailure: p.mailOnlyFailures}})
+	if output := mailedOutput(invocations); !output.stdout && !output.stderr {
+		p.out.Redirected++
+	}
 	p.out.entries = append(p.out.entries, &entry{
 		schedule: s, identity: identity, times: times, baseName: p.baseName(invocations), details: detailWords(invocations),
 		channels: p.routeMail(command.User, invocations),

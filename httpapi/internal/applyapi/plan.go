@@ -92,6 +92,7 @@ func (p *plan) build(ctx context.Context) error {
 		}
 	}
 	p.warnAboutDuplicateCommands(documents)
+	p.warnAboutRemovedEntries(documents)
 	return p.problemsError()
 }
 
