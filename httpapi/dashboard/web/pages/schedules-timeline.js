@@ -110,7 +110,7 @@ function hourLabels(day) {
   const labels = [];
   // The margins leave room for the first label and for "now".
   for (let at = new Date(day.since).setMinutes(0, 0, 0) + 2 * hour; at < now - 3 * hour; at += hour) {
-    if (new Date(at).getHours() % 4 === 0)
+    if (new Date(at).getHours() % 6 === 0)
       labels.push(html`<span style=${{ left: position(day, at) }}>${hourFormat.format(at)}</span>`);
   }
   return html`<div class="day-axis">${labels}<b style=${{ left: position(day, now) }}>now</b></div>`;
