@@ -77,7 +77,7 @@ type Schedule struct {
 	// Overdue reports whether a tick should have been recorded by now, for example by the agent of a local
 	// schedule. The health report gives the cause.
 	Overdue bool `json:"overdue,omitempty"`
-	// Failing is true if the schedule has failed since its last success, has missed its latest tick, or is overdue.
+	// Failing is true if the schedule has failed since its last success, has missed its latest tick, or is overdue, hung or blocked.
 	Failing bool `json:"failing,omitempty"`
 	// Command is a one-line description of a job of a built-in type, such as its command line or its HTTP method
 	// and URL. Omitted for other types and for workflows.
