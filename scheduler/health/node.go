@@ -164,7 +164,7 @@ func (f *clusterFindings) checkBackups(node string, s *NodeStatus) {
 		c.Cause = fmt.Sprintf("The newest automatic backup of node %s is %s old, but one is due every %s.", node, f.age(s.LastBackup), s.BackupInterval)
 	}
 	if s.BackupError != "" {
-		c.Cause += " The last attempt failed: " + s.BackupError + "."
+		c.Cause += " The last attempt failed: " + withPeriod(s.BackupError)
 	}
 	f.add(c)
 }
@@ -181,7 +181,7 @@ func (f *clusterFindings) checkContinuousBackup(leader string) {
 	}
 	switch mismatch := f.describeBackupMismatch(leader, b.Location); {
 	case b.Error != "":
-		c.Cause = fmt.Sprintf("The continuous backup to %s is failing on node %s, and is %s behind: %s.", b.Location, leader, b.Lag.Short(), b.Error)
+		c.Cause = fmt.Sprintf("The continuous backup to %s is failing on node %s, and is %s behind: %s", b.Location, leader, b.Lag.Short(), withPeriod(b.Error))
 	case b.Location != "" && b.Index == 0:
 		c.Cause = fmt.Sprintf("The continuous backup to %s has been waiting for a full copy of the database for %s.", b.Location, b.Lag.Short())
 	case b.Lag > maxBackupLag:

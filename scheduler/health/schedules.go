@@ -143,7 +143,7 @@ func scheduleFailing(s *model.Schedule) api.Condition {
 	if c.Count > 1 {
 		c.Cause += fmt.Sprintf(" %d times in a row", c.Count)
 	}
-	c.Cause += failureDetail(o) + "."
+	c.Cause = withPeriod(c.Cause + failureDetail(o))
 	c.Error = singleLine(o.LastError)
 	var orWait string
 	if s.Active() {

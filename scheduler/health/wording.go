@@ -33,6 +33,9 @@ func becauseClause(c *api.Condition) string {
 	return ""
 }
 
+// withPeriod ends a sentence whose last part, such as an error message, may already have a period.
+func withPeriod(text string) string { return strings.TrimSuffix(text, ".") + "." }
+
 // setFix formats a condition's fix with job.Advisef.
 func setFix(c *api.Condition, format string, args ...any) {
 	advice := job.Advisef(format, args...)
