@@ -153,7 +153,7 @@ func (k *TemplateKeys) StoreIn(t *model.Template) {
 	}
 }
 
-// TriggerSchedule triggers a schedule manually, ignoring its timing and overlap policy.
+// TriggerSchedule triggers a schedule manually. Its job or run may have to wait for its turn.
 type TriggerSchedule struct {
 	Schedule string `msg:"s"`
 	// ExpectedRev is the schedule revision that was used to compute BackfillTimes and RunSpec. The

@@ -9,7 +9,7 @@
 //   - service.go: the loop, and saving the state
 //   - tracker.go: the problems of one alert, and when they become a message
 //   - conditions.go, events.go: the sources of problems
-//   - settling.go, outages.go: problems that need no message of their own
+//   - settling.go, late_schedules.go, outages.go: problems that need no message of their own
 //   - recovery.go, job_recovery.go: whether a condition that has left the health report has recovered
 //   - incidents.go: merging the problems that share a cause; mute.go: muted alerts
 //   - subjects.go: keeping the name of every schedule and workflow in a message
