@@ -31,9 +31,6 @@ func confidentialParts(value string) []string {
 	return parts
 }
 
-// colorCode matches the terminal codes that the exec handler removes from error messages.
-var colorCode = regexp.MustCompile(`\x1b\[[0-9;]*[A-Za-z]`)
-
 // textForms returns the ways in which programs commonly print a value. Logs are split into lines, so
 // each line of the value is a form too, unless it is only structure.
 func textForms(value string) []string {
@@ -51,7 +48,6 @@ func textForms(value string) []string {
 			continue
 		}
 		list = append(list, line, strings.ReplaceAll(line, "'", `'\''`), strings.ReplaceAll(line, "'", `'"'"'`))
-		list = append(list, strings.TrimSpace(colorCode.ReplaceAllString(line, "")))
 	}
 	for _, form := range list {
 		list = append(list, strings.ReplaceAll(form, `\`, "")) // see decodeBackslashes

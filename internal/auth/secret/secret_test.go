@@ -179,10 +179,3 @@ func FuzzMaskJSON(f *testing.F) {
 		}
 	})
 }
-
-func TestValueIsMaskedWithoutItsColorCodes(t *testing.T) {
-	m := new(Masker).With(map[string]string{"K": "\x1b[32mhunter22\x1b[0m"})
-	if got := m.Text("bad token hunter22", Edges{}); got != "bad token ***" {
-		t.Errorf("got %q, want the value masked", got)
-	}
-}
