@@ -64,6 +64,7 @@ func TestChoosesAmongLines(t *testing.T) {
 	for _, tt := range []struct{ stdout, stderr, want string }{
 		{"", "warning: low memory", ""},
 		{"", "{\n  \"error\": \"no quota\"\n}", `"error": "no quota"`},
+		{"{\n  \"error\": {\n    \"code\": 403,\n    \"message\": \"no quota\"\n  }\n}", "", `"message": "no quota"`},
 		{"ERROR: disk full\nbye", "connecting", "ERROR: disk full"},
 		{"ERROR: row skipped", "cp: cannot stat 'a'", "cp: cannot stat 'a'"},
 		{"0 errors\nlogs/error.log", "the lock is held", "the lock is held"},

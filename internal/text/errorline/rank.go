@@ -28,6 +28,8 @@ var (
 	colorCode   = anyOf(`\x1b\[[0-9;]*[A-Za-z]`)
 	pythonFrame = anyOf(`^[ |]+File ".*", line \d+`)
 	rubyError   = anyOf(`^\S+:\d+:in .*: `)
+	jsonError   = anyOf(`(?i)^\s+"errors?": ?[{\[]$`)
+	jsonMessage = anyOf(`(?i)^\s+"message": ?"`)
 	// afterSource matches the line below a line of source code: a caret, or the location of a Go frame.
 	afterSource = anyOf(`^\s*\^+\s*$`, `^\t\S+\.(go|s):\d+`)
 
@@ -72,6 +74,7 @@ type ranker struct {
 	previous                   rank
 	followsText                bool
 	inPythonTrace, inRubyTrace bool
+	inJSONError                bool
 }
 
 // rank returns the rank of a line, given the line after it.
@@ -86,6 +89,8 @@ func (r *ranker) rank(text, next string) rank {
 		result = aside
 	case exceptionLine().MatchString(text), isRubyError, r.inPythonTrace && !isIndented:
 		result = certain
+	case r.inJSONError && jsonMessage().MatchString(text):
+		result = likely
 	case isIndented && r.followsText && r.previous != plain: // a continuation
 		result = min(r.previous, aside)
 	default:
@@ -95,6 +100,7 @@ func (r *ranker) rank(text, next string) rank {
 	r.followsText = text != "" && text != "{" // the fields of a JSON object are not continuations
 	r.inPythonTrace = isPythonFrame || r.inPythonTrace && isIndented && result == noise
 	r.inRubyTrace = isRubyError || r.inRubyTrace && (isIndented || result <= plain)
+	r.inJSONError = jsonError().MatchString(text) || r.inJSONError && isIndented
 	return result
 }
 
