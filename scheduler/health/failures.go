@@ -55,7 +55,10 @@ func (n *namespace) incident(kind string, s *failures.Stats, episodes ...*failur
 		}
 		if first == nil {
 			first = e
-			c = api.Condition{Kind: kind, Severity: api.SeverityWarning, Queue: s.Queue, Type: s.Type, Schedule: s.Schedule, Workflow: s.Workflow, Step: s.Step, Count: e.Failed, Since: e.Since}
+			c = api.Condition{
+				Kind: kind, Severity: api.SeverityWarning, Count: e.Failed, Since: e.Since,
+				Namespace: n.name, Queue: s.Queue, Type: s.Type, Schedule: s.Schedule, Workflow: s.Workflow, Step: s.Step,
+			}
 		} else if e != &s.NewError || e.RaisedAt < first.Since {
 			continue // only an error that appeared during the incident replaces the prevailing one
 		}
