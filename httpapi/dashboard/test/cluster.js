@@ -2,11 +2,44 @@
 
 import assert from "node:assert/strict";
 import { makeExamples } from "./examples.js";
-import { transferLeadership } from "./harness.js";
+import { transferLeadership, until } from "./harness.js";
 
 /** @typedef {import("./pages.test.js").Tools} Tools */
 
-export const clusterTests = [pages_and_actions_survive_node_failures, verify_back_up_drain_and_remove_a_node];
+export const clusterTests = [
+  an_old_alert_retries_only_its_own_incident,
+  pages_and_actions_survive_node_failures,
+  verify_back_up_drain_and_remove_a_node,
+];
+
+/** @param {Tools} t */
+async function an_old_alert_retries_only_its_own_incident(t) {
+  const { page, url, api, button, confirm, expectText } = t;
+  const fail = () => api("POST", "/v1/jobs?wait=30s", { type: "fail", payload: { permanent: true } });
+  const own = await fail();
+  const condition = await until(async () =>
+    (await api("GET", "/v1/health?namespace=" + t.namespace)).conditions.find(
+      (/** @type {any} */ c) => c.kind === "dead_letters",
+    ),
+  );
+  await api("PATCH", "/v1/settings", { health_window: "1s" }); // ends the incident
+  try {
+    await until(() => Date.now() > Date.parse(own.finished_at) + 2000);
+    const later = [await fail(), await fail()];
+    await page.goto(url + condition.page);
+    await expectText("1 job failed with no attempts left");
+    const listed = page.getByRole("grid", { name: "Dead-letter queue" }).getByRole("link");
+    await until(async () => (await listed.allInnerTexts()).join() === String(own.id));
+    await button("Retry").click();
+    await confirm();
+    await expectText("1 job retried");
+    const attempts = async (/** @type {any} */ job) => (await api("GET", "/v1/jobs/" + job.id)).attempts.length;
+    await until(async () => (await attempts(own)) === 2);
+    assert.deepEqual(await Promise.all(later.map(attempts)), [1, 1]);
+  } finally {
+    await api("PATCH", "/v1/settings", { health_window: null });
+  }
+}
 
 /**
  * Transfers leadership to a node other than the one that serves the page. Returns the node that

@@ -96,23 +96,3 @@ export async function a_paused_cluster_is_resumed_from_the_overview({ page, visi
   await confirm();
   await expectText("Cluster resumed");
 }
-
-/** @param {import("../pages.test.js").Tools} t */
-export async function an_old_alert_retries_only_its_own_incident(t) {
-  const { page, url, api, button, dialog, expectText } = t;
-  const fail = () => api("POST", "/v1/jobs?wait=30s", { type: "fail", payload: { permanent: true } });
-  await fail();
-  const condition = await until(async () =>
-    (await api("GET", "/v1/health?namespace=" + t.namespace)).conditions.find(
-      (/** @type {any} */ c) => c.kind === "dead_letters",
-    ),
-  );
-  const later = await fail();
-  const json = { ...(await api("GET", "/v1/dead-letters")), incident_ended_at: later.created_at };
-  await page.route(/v1\/dead-letters\?(?!.*finished_before)/, (route) => route.fulfill({ json }));
-  await page.goto(url + condition.page);
-  await expectText("1 job failed with no attempts left");
-  await button(/^Retry$/).click();
-  await button(/^Retry/, dialog).click();
-  await expectText("1 job retried");
-}
