@@ -125,6 +125,8 @@ export async function a_failed_command_is_found_by_name_and_shows_its_output({ p
     .click();
   await page.getByRole("heading", { name: `backup #${job.id}` }).waitFor();
   await page.getByRole("log").getByText("42 tables").waitFor();
+  assert.equal(await page.locator(".error-text").innerText(), "disk full\nexit status 1");
+  assert.equal(await page.locator(".attempts .wrong").innerText(), "disk full");
   await visit("jobs");
   await page.getByRole("gridcell", { name: "backup exec" }).waitFor();
 

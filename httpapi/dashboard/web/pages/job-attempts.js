@@ -3,7 +3,7 @@
 import { cx, html, useState } from "../lib/ui.js";
 import { link } from "../lib/router.js";
 import { Card, StateBadge } from "../lib/components.js";
-import { formatCount, formatDuration, now, Time, Elapsed } from "../lib/format.js";
+import { errorSummary, formatCount, formatDuration, now, Time, Elapsed } from "../lib/format.js";
 import { Link } from "../lib/link.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
@@ -45,7 +45,7 @@ export function Attempts({ job }) {
               <${Link} href=${link(["agents", a.agent])}>${a.agent}</>${" "}
               <small>via ${a.node}, <${Time} at=${a.dispatched_at} /></small>
             </p>
-            ${a.error && html`<p class="wrong clip" title=${a.error.message}>${a.error.kind}: ${a.error.message}</p>`}
+            ${a.error && html`<p class="wrong clip" title=${a.error.message}>${a.error.kind === "exit" ? errorSummary(a.error) : `${a.error.kind}: ${a.error.message}`}</p>`}
             ${a.kept_running && html`<p class="wrong">The handler kept running after its lease expired.</p>`}
           </li>`,
       )}

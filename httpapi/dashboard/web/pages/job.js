@@ -117,7 +117,7 @@ function Explanation({ job, why }) {
     class=${"card why " + (bad ? "bad" : data?.stuck ? "waiting" : "")}
     aria-label="Why the job is not running"
   >
-    ${bad && e && html`<p class="error-text"><b>${e.kind}</b> ${e.message}</p>`}
+    ${bad && e && html`<p class="error-text">${e.kind !== "exit" && html`<b>${e.kind}</b>${" "}`}${e.message}</p>`}
     <${Reasons} reasons=${reasons} suggestions=${data?.suggestions} />
     ${delay > 0 && html`<p>The job is eligible to run in ${formatDuration(delay)}.</p>`}
     ${
