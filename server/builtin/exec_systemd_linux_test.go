@@ -45,7 +45,7 @@ func TestKeptBackgroundWorkInACgroup(t *testing.T) {
 	if err != nil {
 		t.Skipf("cgroup v2 is not mounted: %v", err)
 	}
-	service, err := os.MkdirTemp(filepath.Join(strings.TrimSpace(string(mount)), ownSystemdCgroup()), "orrery-test-*.service")
+	service, err := os.MkdirTemp(filepath.Join(strings.TrimSpace(string(mount)), ownSystemdCgroup()), "orrery-test-*.service") //nolint:usetesting // the directory is a cgroup
 	if err != nil {
 		t.Skipf("cgroups are not writable: %v", err)
 	}
