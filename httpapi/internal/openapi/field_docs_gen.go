@@ -1103,7 +1103,7 @@ var fieldDocs = map[string]string{
 
 	"api.ApplyResult.unchanged": "The number of resources that already match the files.",
 
-	"api.ApplyResult.warnings": "Describes what a viewer's dry run did not compare.",
+	"api.ApplyResult.warnings": "Names leftover imported schedules, and what a viewer's dry run did not compare.",
 
 	"api.ResourceChange.action": "The type of change. adopt adds a resource to the set without changing its definition.",
 
@@ -2127,7 +2127,7 @@ var fieldDocs = map[string]string{
 
 	"api.Schedule.overdue": "Whether a tick should have been recorded by now, for example by the agent of a local schedule. The health report gives the cause.",
 
-	"api.Schedule.failing": "True if the schedule has failed since its last success, has missed its latest tick, or is overdue.",
+	"api.Schedule.failing": "True if the schedule has failed since its last success, has missed its latest tick, or is overdue, hung or blocked.",
 
 	"api.Schedule.command": "A one-line description of a job of a built-in type, such as its command line or its HTTP method and URL. Omitted for other types and for workflows.",
 

@@ -2059,7 +2059,7 @@ export interface components {
             exclude?: string[];
             /** @description The expressions that define when the schedule fires. A time that matches several expressions fires only once. */
             expressions: string[];
-            /** @description True if the schedule has failed since its last success, has missed its latest tick, or is overdue. */
+            /** @description True if the schedule has failed since its last success, has missed its latest tick, or is overdue, hung or blocked. */
             failing?: boolean;
             /** @description The agent of a local schedule, or the host label, agent ID or agent name that the job template requires. Omitted if the schedule is not tied to one host. */
             host?: string;

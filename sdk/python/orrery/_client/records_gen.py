@@ -1305,7 +1305,8 @@ class Schedule(Record):
     """The expressions that define when the schedule fires. A time that matches several expressions fires
     only once."""
     failing: bool
-    """True if the schedule has failed since its last success, has missed its latest tick, or is overdue."""
+    """True if the schedule has failed since its last success, has missed its latest tick, or is overdue,
+    hung or blocked."""
     host: str | None
     """The agent of a local schedule, or the host label, agent ID or agent name that the job template
     requires. Omitted if the schedule is not tied to one host."""
