@@ -50,7 +50,8 @@ const signatures: [target: object, methods: string, ...args: unknown[]][] = [
 	[client.runs, "get wait explain pause resume cancel terminate rollBack retry targets delete", "1"],
 	[client.runs, "approve reject items", "1", "name"],
 	[client.runs, "signal", "1", "name", null],
-	[client.schedules, "list"],
+	[client.schedules, "list timeline"],
+	[client.schedules, "pauseMany resumeMany", { all: true }],
 	[client.schedules, "preview", {}],
 	[client.schedules, "put patch", "name", {}],
 	[client.schedules, "get delete run pause resume backfill next ticks", "name"],
@@ -147,7 +148,7 @@ it("aborts many waits with one signal and one listener", async () => {
 
 it("rejects an unknown option, or sends it for the node to validate, in every method", async () => {
 	const sentToNode =
-		/\.(enqueue|list|summary|items|start|plan|approve|reject|backfill|purge)$|(Runs|DeadLetters).retry|(Queues|Schedules).pause/;
+		/\.(enqueue|list|timeline|summary|items|start|plan|approve|reject|backfill|purge)$|(Runs|DeadLetters).retry|(Queues|Schedules).pause/;
 	for (const { label, args, call } of methods) {
 		await assert.rejects(
 			call(...args, { misspelled: 1 }),

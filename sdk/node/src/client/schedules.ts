@@ -34,7 +34,7 @@ export interface ScheduleFilter {
 }
 
 /** Selects the schedules of a maintenance window. */
-export interface MaintenanceOptions extends ScheduleFilter, Abortable {
+export interface MaintenanceOptions extends ScheduleFilter {
 	/** Required to select all schedules without a filter. */
 	all?: boolean;
 	/** The name of the window. It suffices for resuming. */
@@ -112,14 +112,17 @@ export class Schedules {
 	}
 
 	/** Starts a maintenance window for the matching schedules. Their existing pauses are unchanged. */
-	async pauseMany({ signal, ...query }: MaintenanceOptions, pause: PauseRequest = {}): Promise<MaintenanceResult> {
-		const content = { query: toQuery(query), body: requestBody("PauseRequest", pause) };
+	async pauseMany(
+		query: MaintenanceOptions,
+		{ signal, ...pause }: PauseRequest & Abortable = {},
+	): Promise<MaintenanceResult> {
+		const content = { query: toQuery({ ...query }), body: requestBody("PauseRequest", pause) };
 		return this.#api.write("POST", "/v1/schedules/pause", { signal }, content);
 	}
 
 	/** Ends the window that has the given name or filter. Schedules that have other pauses stay paused. */
-	async resumeMany({ signal, ...query }: MaintenanceOptions): Promise<MaintenanceResult> {
-		return this.#api.write("POST", "/v1/schedules/resume", { signal }, { query: toQuery(query) });
+	async resumeMany(query: MaintenanceOptions, options: Abortable = {}): Promise<MaintenanceResult> {
+		return this.#api.write("POST", "/v1/schedules/resume", options, { query: toQuery({ ...query }) });
 	}
 
 	/** Runs the ticks of a past period. With `dry_run`, it only counts them. */

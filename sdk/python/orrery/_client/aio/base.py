@@ -120,7 +120,13 @@ class BaseClient:
         return await transport.send(Request(method, path, body, **options))
 
     async def _paginate(
-        self, record: type[R], path: str, query: Mapping[str, Any], limit: int | None, page_size: int = 100, key: str = ""
+        self,
+        record: type[R],
+        path: str,
+        query: Mapping[str, Any],
+        limit: int | None,
+        page_size: int = 100,
+        key: str = "",
     ) -> AsyncGenerator[R, None]:
         """Yields a list's items. In each page, they are under `key`, or else the last segment of the path."""
         remaining = math.inf if limit is None else limit
