@@ -79,7 +79,8 @@ type Agent struct {
 	middleware    []Middleware
 	onMessage     func(ctx context.Context, m Message)
 	capabilities  []job.Capability
-	// remoteTimeouts holds the arguments of MarkRemote.
+	// remoteTimeouts holds the arguments of MarkRemote. Run adds a zero entry for every other handler,
+	// which takes precedence over a wider pattern.
 	remoteTimeouts map[string]time.Duration
 	// servesTaskQueues is set if Config.Queues was empty, so that Handle adds to cfg.Queues.
 	servesTaskQueues bool
@@ -107,6 +108,7 @@ func New(cfg Config) (*Agent, error) {
 		drainRequested: make(chan struct{}),
 		runReturned:    make(chan struct{}),
 		handlers:       make(map[string]HandlerFunc),
+		remoteTimeouts: make(map[string]time.Duration),
 	}
 	a.usesDefaultTrust = usesDefaultTrust
 	a.servesTaskQueues = servesTaskQueues
@@ -295,6 +297,9 @@ func (a *Agent) finalizeHandlers(ctx context.Context) error {
 			h = mw(h)
 		}
 		handlers[typ] = h
+		if _, isRemote := a.remoteTimeouts[typ]; !isRemote {
+			a.remoteTimeouts[typ] = 0
+		}
 		a.capabilities = append(a.capabilities, job.Capability{
 			Type: typ, Version: a.cfg.Versions[typ], Pin: slices.Contains(a.cfg.Pinned, typ),
 			RemoteTimeoutMillis: ceilMillis(a.remoteTimeouts[typ]),

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/shared/atomicfs"
@@ -29,6 +30,7 @@ func (a *Agent) openOutboxDir() (io.Closer, error) {
 		a.localSchedules, err = local.Open(local.Config{
 			Dir: dir, MaxTickBytes: a.cfg.OutboxSize, MaxConcurrentAttempts: a.cfg.Slots, ExecuteAttempt: a.executeLocal, SendToNode: a.executor.sendQueue.queueControl, Log: a.log,
 			IsHandlerReady:  a.executor.pollReadiness,
+			RemoteTimeout:   func(jobType string) time.Duration { return job.LookupType(a.remoteTimeouts, jobType) },
 			SupersededCause: &stopCause{sentinel: ErrCancelled, reason: "superseded by the schedule's next tick"},
 		})
 	}
@@ -58,12 +60,14 @@ func (a *Agent) forwardToLocalSchedules(m *wire.Message) {
 }
 
 // awaitTurn keeps a dispatched job from overlapping the ticks of its local schedule. See [local.Runner.AwaitTurn].
-func (at *attempt) awaitTurn() (release func(), err error) {
+func (at *attempt) awaitTurn() (release func(*wire.Result), err error) {
 	runner := at.executor.localSchedules
 	if runner == nil || at.rawJob.Schedule == "" {
-		return func() {}, nil
+		return func(*wire.Result) {}, nil
 	}
-	return runner.AwaitTurn(at.ctx, at.rawJob.Schedule, at.cancelHandler)
+	return runner.AwaitTurn(at.ctx, local.Dispatch{
+		ScheduleName: at.rawJob.Schedule, Type: at.rawJob.Type, Timeout: job.DurationOf(at.rawJob.Timeout), Cancel: at.cancelHandler,
+	})
 }
 
 // localAttempt is an attempt of a local schedule's job. Its log is buffered and reported with the

@@ -17,9 +17,6 @@ func (a *Agent) MarkRemote(jobType string, defaultTimeout time.Duration) {
 		if a.handlers[jobType] == nil || defaultTimeout <= 0 {
 			panic(fmt.Sprintf("agent: MarkRemote(%q, %s) needs a registered handler and a positive timeout", jobType, defaultTimeout))
 		}
-		if a.remoteTimeouts == nil {
-			a.remoteTimeouts = make(map[string]time.Duration)
-		}
 		a.remoteTimeouts[jobType] = defaultTimeout
 	})
 }

@@ -113,6 +113,7 @@ func (r *Runner) startAttempt(ctx context.Context, e *tickEntry) error {
 		}
 	}
 	j.Attempts = append(j.Attempts, wire.TickAttempt{Number: number, StartedUnixMillis: int64(max(r.now(), 0))})
+	e.RemoteDeadline = r.remoteDeadline(e.Spec.Type, e.Spec.Timeout)
 	if err := r.saveTick(e); err != nil {
 		*j = before
 		return err
@@ -128,6 +129,11 @@ func (r *Runner) startAttempt(ctx context.Context, e *tickEntry) error {
 // finishAttempt records the outcome of a job's current attempt. It then either schedules a retry or
 // finishes the job. A nil result records the attempt as lost.
 func (r *Runner) finishAttempt(e *tickEntry, result *wire.Result) {
+	heldUntil := r.mayRunUntil(result, e.RemoteDeadline)
+	if heldUntil > e.schedule.HeldUntil { // the tick's file may be deleted before the hold ends
+		e.schedule.HeldUntil = heldUntil
+		r.saveHold(e.schedule)
+	}
 	if result == nil {
 		result = &wire.Result{Outcome: job.OutcomeLost.String(), Error: &wire.Failure{
 			Kind: "lost", Message: "the agent stopped during the attempt; its outcome is unknown",
@@ -140,12 +146,8 @@ func (r *Runner) finishAttempt(e *tickEntry, result *wire.Result) {
 	e.Tick.Job.Result, e.Tick.Job.ResultBytes = result.Result, result.ResultBytes
 	e.Tick.Job.ResultDiscarded = result.ResultDiscarded
 	e.Tick.Job.Warning = result.Warning
-	hold := job.Duration(result.MayRunMillis)
-	if hold > 0 {
-		e.schedule.heldUntil = max(e.schedule.heldUntil, r.now().Add(hold))
-	}
 	if delay, again := e.countOutcomeAndPlanRetry(result); again && !e.superseded {
-		e.NotBefore = r.now().Add(max(delay, hold))
+		e.NotBefore = max(r.now().Add(delay), heldUntil)
 	} else {
 		e.markFinished()
 	}
@@ -162,6 +164,9 @@ func (e *tickEntry) countOutcomeAndPlanRetry(result *wire.Result) (job.Duration,
 	switch outcome := result.Outcome; {
 	case outcome == job.OutcomeCompleted.String():
 		return 0, false
+	case outcome == job.OutcomeLost.String() && e.RemoteDeadline != 0: // the work did not stop with the agent
+		e.FailureCount++
+		return 0, e.FailureCount < e.Spec.MaxAttempts
 	case outcome == job.OutcomeLost.String():
 		e.LostAttemptCount++
 		return 0, e.Spec.MaxAttempts > 1 && e.LostAttemptCount <= job.DefaultMaxLost

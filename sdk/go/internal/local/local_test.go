@@ -43,6 +43,22 @@ type runnerFixture struct {
 	lastReport         *wire.TickReport
 }
 
+func newRunnerFixture(t *testing.T) *runnerFixture {
+	t.Helper()
+	f := &runnerFixture{t: t, startedAt: now(), scheduleRow: receivedSchedule{Schedule: job.Schedule{ID: 7, Name: "s"}}}
+	f.scheduleRow.Expressions, f.scheduleRow.Template.Type = []string{"* * * * *"}, "t"
+	f.scheduleRow.Timezone = "UTC"
+	f.scheduleRow.CatchUp = job.CatchUp{Window: job.DefaultCatchUpWindow, Max: job.DefaultCatchUpMax}
+	f.scheduleRow.Template.MaxAttempts = job.DefaultMaxAttempts
+	f.cfg = Config{
+		RemoteTimeout:  func(string) time.Duration { return 0 },
+		IsHandlerReady: func(string) bool { return true },
+		Dir:            t.TempDir(), MaxTickBytes: 1 << 20, MaxConcurrentAttempts: 4, ExecuteAttempt: f.fakeExecuteAttempt, SendToNode: f.captureReport,
+		SupersededCause: errors.New("superseded"), Log: slog.New(slog.DiscardHandler),
+	}
+	return f
+}
+
 func (f *runnerFixture) must(err error) {
 	f.t.Helper()
 	if err != nil {
@@ -541,16 +557,7 @@ func TestRunner(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				f := &runnerFixture{t: t, startedAt: now(), scheduleRow: receivedSchedule{Schedule: job.Schedule{ID: 7, Name: "s"}}}
-				f.scheduleRow.Expressions, f.scheduleRow.Template.Type = []string{"* * * * *"}, "t"
-				f.scheduleRow.Timezone = "UTC"
-				f.scheduleRow.CatchUp = job.CatchUp{Window: job.DefaultCatchUpWindow, Max: job.DefaultCatchUpMax}
-				f.scheduleRow.Template.MaxAttempts = job.DefaultMaxAttempts
-				f.cfg = Config{
-					IsHandlerReady: func(string) bool { return true },
-					Dir:            t.TempDir(), MaxTickBytes: 1 << 20, MaxConcurrentAttempts: 4, ExecuteAttempt: f.fakeExecuteAttempt, SendToNode: f.captureReport,
-					SupersededCause: errors.New("superseded"), Log: slog.New(slog.DiscardHandler),
-				}
+				f := newRunnerFixture(t)
 				if tt.setup != nil {
 					tt.setup(f)
 				}

@@ -28,6 +28,8 @@ type storedSchedule struct {
 	TimesEditedAt  job.Time `json:"edited,omitzero"`
 	// RestoredAt is the time of the latest restore of the cluster that the agent has handled.
 	RestoredAt job.Time `json:"restored,omitzero"`
+	// HeldUntil is the time until which the remote work of a finished attempt may still run.
+	HeldUntil job.Time `json:"held_until,omitzero"`
 }
 
 // schedule is a local schedule with its queue of ticks.
@@ -42,13 +44,6 @@ type schedule struct {
 	// rejectedTicks counts the ticks that the cluster has rejected since the process started.
 	rejectedTicks int
 	removed       bool
-	// heldUntil is the time until which the remote work of a finished attempt may still run.
-	heldUntil job.Time
-}
-
-// isHeld reports whether starting a job could violate the overlap policy because of remote work.
-func (s *schedule) isHeld(now job.Time) bool {
-	return s.Row.Overlap != job.OverlapAllow && now < s.heldUntil
 }
 
 // decidedThrough returns the time up to which ticks have been processed.
