@@ -36,41 +36,9 @@ type pushProber struct {
 	// openJobs counts the jobs and calls in flight.
 	openJobs atomic.Int64
 
-	backoff  probeBackoff
+	watch    pushWatch // used only before answeredProbe and ranProbe
 	liveness pushLiveness
 	throttle pushThrottle // used only with ranProbe
-}
-
-// probeBackoff spaces out the probes of an endpoint that may be running them as jobs. The same responses
-// can come from a login page or a broken deployment, so jobs must wait, and probes cannot stop entirely.
-type probeBackoff struct {
-	pause time.Duration
-	until time.Time
-	cause error
-}
-
-// check returns the cause during a pause.
-func (b *probeBackoff) check() error {
-	if time.Now().Before(b.until) {
-		return b.cause
-	}
-	return nil
-}
-
-// extend lengthens the pause if a handler may have sent r, and reports whether it did so.
-func (b *probeBackoff) extend(r *pushResponse) bool {
-	switch {
-	case r.isSuccess(), r.status == http.StatusFound, r.status == http.StatusSeeOther:
-		b.pause = min(max(b.pause*4, 5*time.Second), 24*time.Hour)
-	case r.status == http.StatusInternalServerError: // more likely an outage, or a crash before any work
-		b.pause = min(max(b.pause*5/4, time.Second), 5*time.Minute)
-	default:
-		return false
-	}
-	b.until = time.Now().Add(b.pause)
-	b.cause = fmt.Errorf("%s, and may have treated the probe as a job; exempt the route from any login, %s, and restart the agent or wait for the next probe in up to %s",
-		r.describe(), probeHint, b.pause.Round(time.Second))
-	return true
 }
 
 // probe returns nil if the endpoint can receive jobs.
@@ -78,18 +46,19 @@ func (p *pushProber) probe(ctx context.Context) error {
 	if p.ranProbe.Load() {
 		return cmp.Or(p.checkReachable(ctx), p.throttle.check())
 	}
-	if err := p.backoff.check(); err != nil {
+	if p.answeredProbe.Load() {
+		return p.verdict(p.postOverlapping(ctx))
+	}
+	err := p.watch.admit(ctx, p.client)
+	if err != nil {
 		return err
 	}
 	r := p.postOverlapping(ctx)
-	err := p.verdict(r)
-	if err != nil && !r.isUnreachable() && !p.answeredProbe.Load() {
-		extended := p.backoff.extend(r)
-		if extended {
-			return p.backoff.cause
-		}
+	err = p.verdict(r)
+	if err == nil || p.answeredProbe.Load() {
+		return err
 	}
-	return err
+	return cmp.Or(p.watch.record(r), err)
 }
 
 // verdict returns nil if the response to a probe allows jobs to be sent.

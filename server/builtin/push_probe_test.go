@@ -19,9 +19,9 @@ func TestPushLimitsProbesThatMayRunAsJobs(t *testing.T) {
 		answered bool
 		want     int
 	}{
-		{200, "<h1>Sent</h1>", false, 6},
-		{302, "", false, 6},
-		{303, "", false, 6},
+		{200, "<h1>Sent</h1>", false, 3},
+		{302, "", false, 3},
+		{303, "", false, 3},
 		{500, `{"error":"no job"}`, false, 34},
 		{200, "<h1>Maintenance</h1>", true, checks},
 		{500, "", true, checks},
@@ -32,8 +32,10 @@ func TestPushLimitsProbesThatMayRunAsJobs(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			requests := 0
-			p := &pushProber{client: newFakePushClient(func(*http.Request) (*http.Response, error) {
-				requests++
+			p := &pushProber{client: newFakePushClient(func(r *http.Request) (*http.Response, error) {
+				if r.Method == http.MethodPost {
+					requests++
+				}
 				return &http.Response{StatusCode: tt.status, Body: io.NopCloser(strings.NewReader(tt.body))}, nil
 			})}
 			p.answeredProbe.Store(tt.answered)

@@ -42,6 +42,7 @@ type pushResponse struct {
 	// err is set if the connection failed before the final message.
 	err        error
 	status     int
+	mediaType  string
 	retryAfter time.Duration // zero without a Retry-After header
 
 	final    *message   // the handler's result or error
@@ -57,7 +58,8 @@ type pushResponse struct {
 // read handles the body up to the final message.
 func (r *pushResponse) read(ctx context.Context, resp *http.Response) (err error) {
 	r.status = resp.StatusCode
-	r.isStream = resp.ContentLength < 0 || strings.Contains(resp.Header.Get("Content-Type"), "ndjson")
+	r.mediaType = strings.Split(resp.Header.Get("Content-Type"), ";")[0]
+	r.isStream = resp.ContentLength < 0 || strings.Contains(r.mediaType, "ndjson")
 	if wait, ok := retryafter.Parse(resp.Header); ok {
 		r.retryAfter = min(max(wait, time.Millisecond), maxRetryAfter)
 	}

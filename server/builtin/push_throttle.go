@@ -18,7 +18,21 @@ const (
 type pushThrottle struct {
 	mu         sync.Mutex
 	unanswered int
-	backoff    probeBackoff
+	backoff    throttleBackoff
+}
+
+type throttleBackoff struct {
+	pause time.Duration
+	until time.Time
+	cause error
+}
+
+// check returns the cause during a pause.
+func (b *throttleBackoff) check() error {
+	if time.Now().Before(b.until) {
+		return b.cause
+	}
+	return nil
 }
 
 func (t *pushThrottle) recordUnanswered(r *pushResponse) {
@@ -32,7 +46,7 @@ func (t *pushThrottle) reset() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.unanswered = 0
-	t.backoff = probeBackoff{}
+	t.backoff = throttleBackoff{}
 }
 
 // check returns an error during a pause.
