@@ -121,7 +121,7 @@ type attemptRetryState struct {
 	attemptTimeout   time.Duration
 	// remoteTimeout is model.Job.RemoteTimeout.
 	remoteTimeout time.Duration
-	// outcomeUnknown is set if the attempt ends although its work may continue, or may have finished, elsewhere.
+	// outcomeUnknown is set if the agent reports that the work may continue, or may have finished, elsewhere.
 	outcomeUnknown bool
 	// previousFence identifies the job's previous attempt, or is zero.
 	previousFence job.Fence

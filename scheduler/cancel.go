@@ -86,7 +86,6 @@ func (t *leaderTerm) finishIfOverdue(att *attempt, fx *deferredEffects) bool {
 
 // finishWithoutResult ends an attempt that counts toward max_attempts, although its agent reported no result.
 func (t *leaderTerm) finishWithoutResult(att *attempt, outcome job.Outcome, failure *job.Failure, fx *deferredEffects) {
-	att.outcomeUnknown = att.remoteTimeout > 0
 	fin := t.outcomePolicy.finishAfterInterruption(att, outcome, failure, 0)
 	t.holdIfRemote(att, fin)
 	t.proposeFinish(att, fin, fx, nil)

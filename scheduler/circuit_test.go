@@ -63,6 +63,20 @@ func (c *circuitTest) wantOpen(want bool) {
 	}
 }
 
+func (c *circuitTest) wantAttempts(ids []job.ID, want int) {
+	c.t.Helper()
+	for _, id := range ids {
+		if n := len(c.getJob(id).Attempts); n != want {
+			c.t.Fatalf("job %d ran %d times, want %d", id, n, want)
+		}
+	}
+}
+
+func (c *circuitTest) makeRemote() {
+	c.agent.hello.Capabilities = []job.Capability{{Type: "work", RemoteTimeoutMillis: 60_000}}
+	c.agent.connect()
+}
+
 func (c *circuitTest) trip(spec model.Spec) []job.ID {
 	c.t.Helper()
 	ids := c.submit(40, spec, failing)
@@ -86,6 +100,23 @@ var circuitTests = map[string]func(*circuitTest){
 		if r, err := c.scheduler.Explain(c.t.Context(), c.submitJob(model.Spec{})); len(r) != 1 || r[0].Kind != api.ReasonCircuitOpen || !strings.HasSuffix(r[0].Text, "without an error message") {
 			c.t.Errorf("Explain() = %v, %v", r, err)
 		}
+	},
+	"a remote handler uses its attempts, but slowly": func(c *circuitTest) {
+		c.makeRemote()
+		ids := c.trip(model.Spec{MaxAttempts: 2})
+		last := c.getJob(ids[circuitFailures])
+		if wait := last.ReadyAt.Sub(last.Attempts[0].FinishedAt); wait < circuitSnooze/2 {
+			c.t.Errorf("the retry waits %s, want about %s", wait, circuitSnooze)
+		}
+		c.work(10 * time.Minute)
+		c.wantAttempts(ids, 2)
+	},
+	"a remote handler runs at-most-once jobs once": func(c *circuitTest) {
+		c.makeRemote()
+		ids := c.trip(model.Spec{MaxAttempts: 1})
+		clear(c.results)
+		c.work(2 * circuitCooldown)
+		c.wantAttempts(ids, 1)
 	},
 	"three jobs are protected up to max_snoozes": func(c *circuitTest) {
 		c.setSetting("max_snoozes", 3)
@@ -142,11 +173,7 @@ var circuitTests = map[string]func(*circuitTest){
 		clear(c.results)
 		c.work(circuitCooldown)
 		c.wantOpen(false)
-		for _, id := range ids {
-			if n := len(c.getJob(id).Attempts); n != 1 {
-				c.t.Errorf("job %d ran %d times", id, n)
-			}
-		}
+		c.wantAttempts(ids, 1)
 	},
 	"a probe that suspends counts only after failures stop": func(c *circuitTest) {
 		c.trip(model.Spec{})

@@ -130,12 +130,12 @@ func (op *outcomePolicy) finishAfterInterruption(att *attempt, outcome job.Outco
 //   - Otherwise the job is retried with its own backoff, if it has attempts left.
 //
 // While the type's circuit is open, a retryable failure snoozes the job instead of using an attempt, unless
-// the job must run at most once. Neither a circuit nor an error rule snoozes an attempt whose outcome is unknown.
+// the job must run at most once. If the failure must count, a circuit or a snooze rule only delays the retry.
 func (op *outcomePolicy) decideRetry(att *attempt, outcome job.Outcome, failure *job.Failure, passesFilters bool, retryAfter job.Duration) *command.FinishAttempt {
 	last := failure.Permanent || !passesFilters
 	if !last && retryAfter <= 0 && !att.cancelRequested {
 		if p := op.errorPolicyFor(att, failure); p != nil {
-			if p.Action == job.ErrorSnooze && !att.outcomeUnknown {
+			if p.Action == job.ErrorSnooze && !att.failureMustCount() {
 				delay := cmp.Or(p.Delay, att.retryPolicy.Delay(att.failureCount+1))
 				return op.finishAsSnoozed(att, outcome, failure, jittered(delay, att.retryPolicy.NoJitter))
 			}
@@ -144,10 +144,28 @@ func (op *outcomePolicy) decideRetry(att *attempt, outcome job.Outcome, failure 
 		}
 	}
 	inOutage := !last && !att.cancelRequested && outcome != job.OutcomeLost && op.circuits.recordFailure(att, failure)
-	if inOutage && att.maxAttempts > 1 && !att.outcomeUnknown {
-		return op.finishAsSnoozed(att, outcome, failure, max(retryAfter, jittered(circuitSnooze, att.retryPolicy.NoJitter)))
+	if !inOutage {
+		return op.retryOrFail(att, outcome, failure, last, retryAfter)
 	}
-	return op.retryOrFail(att, outcome, failure, last, retryAfter)
+	pause := jittered(circuitSnooze, att.retryPolicy.NoJitter)
+	if att.maxAttempts > 1 && !att.failureMustCount() {
+		return op.finishAsSnoozed(att, outcome, failure, max(retryAfter, pause))
+	}
+	return op.retryOrFail(att, outcome, failure, false, max(att.retryDelay(retryAfter), pause))
+}
+
+// failureMustCount reports whether the attempt may have done work outside its agent. Such work is
+// never repeated beyond max_attempts, because an error does not show how much of it was done.
+func (att *attempt) failureMustCount() bool {
+	return att.remoteTimeout > 0 || att.outcomeUnknown
+}
+
+// retryDelay returns the requested delay, or the job's own backoff if there is none.
+func (att *attempt) retryDelay(requested job.Duration) job.Duration {
+	if requested > 0 {
+		return requested
+	}
+	return jittered(att.retryPolicy.Delay(att.failureCount+1), att.retryPolicy.NoJitter)
 }
 
 // retryOrFail returns a FinishAttempt command that records the attempt as a failure. If the "last"
@@ -162,10 +180,7 @@ func (op *outcomePolicy) retryOrFail(att *attempt, outcome job.Outcome, failure 
 		}
 		return fin
 	}
-	delay := retryAfter
-	if delay <= 0 {
-		delay = jittered(att.retryPolicy.Delay(att.failureCount+1), att.retryPolicy.NoJitter)
-	}
+	delay := att.retryDelay(retryAfter)
 	fin.NextState = job.Pending
 	if delay > 0 {
 		fin.NextState = job.Scheduled

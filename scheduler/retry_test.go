@@ -69,6 +69,33 @@ func TestUndecodablePayloadWaitsForADeployment(t *testing.T) {
 	}
 }
 
+func TestSnoozeRuleCountsOnlyRemoteFailures(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		remote            bool
+		maxAttempts, want int
+	}{
+		"local":               {false, 2, 5},
+		"local, one attempt":  {false, 1, 4},
+		"remote":              {true, 2, 2},
+		"remote, one attempt": {true, 1, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runWithHarness(t, Config{}, func(h *harness) {
+				h.setSetting("max_snoozes", 3)
+				h.mustApply(&command.SetJobType{Name: "work", Spec: job.TypeSpec{ErrorRules: []job.ErrorPolicy{{Match: "error", Action: job.ErrorSnooze}}}})
+				c := &circuitTest{h, h.connectAgent("x", 1), map[job.ID]wire.Result{}}
+				if tt.remote {
+					c.makeRemote()
+				}
+				ids := c.submit(1, model.Spec{MaxAttempts: tt.maxAttempts}, failing)
+				c.work(time.Minute)
+				c.wantAttempts(ids, tt.want)
+			})
+		})
+	}
+}
+
 func TestRetryFilters(t *testing.T) {
 	t.Parallel()
 	runWithHarness(t, Config{}, func(h *harness) {
