@@ -5,6 +5,10 @@ import (
 	"github.com/orrery-io/orrery/internal/fact"
 )
 
+// enrollHint mentions backups because an enrolled agent's join token matters only if its enrollment is lost.
+const enrollHint = "to enroll the agent, ask an administrator to run {orrery agent join-token create}, and restart the agent with the new token " +
+	"and the same ID and key file; after a restore or rebuild, agents that enrolled after the backup must enroll again"
+
 var agentsCatalog = map[*fact.Code]message{
 	fact.AgentIDNotGranted: {
 		text: "the join token does not grant the agent ID {agent|quote}",
@@ -40,19 +44,19 @@ var agentsCatalog = map[*fact.Code]message{
 	fact.InvalidTwin:           {text: "twin state is not a JSON object within the limits on size and depth"},
 	fact.JoinTokenExpired: {
 		text: "the join token expired at {time}",
-		hint: "ask an administrator to run {orrery agent join-token create}",
+		hint: enrollHint,
 	},
 	fact.JoinTokenOrphaned: {
 		text: "the join token's creator is no longer an administrator of the namespace",
-		hint: "ask an administrator to run {orrery agent join-token create}",
+		hint: enrollHint,
 	},
 	fact.JoinTokenUnknown: {
 		text: "the join token has expired or was revoked, or this cluster did not issue it",
-		hint: "ask an administrator to run {orrery agent join-token create}",
+		hint: enrollHint,
 	},
 	fact.JoinTokenUsedUp: {
 		text: "the join token has reached its limit of {limit} uses",
-		hint: "ask an administrator to run {orrery agent join-token create}",
+		hint: enrollHint,
 	},
 	fact.LabelsChanged:   {text: "labels {changes}"},
 	fact.LabelsReset:     {text: "labels removed, because a new key enrolled"},

@@ -63,7 +63,7 @@ func (a *Authenticator) Close() { a.issued.close() }
 // ErrUnknownToken means that this node has no record of a token that looks like an issued one. The
 // token may have just been created through another node.
 var ErrUnknownToken = job.Errorf(job.Unauthorized, "invalid_token", "the token was revoked, or this cluster did not issue it").
-	WithHint("ask an administrator for a new token")
+	WithHint("ask an administrator for a new token from `orrery token create`; a restore or rebuild loses the tokens that are newer than the backup")
 
 // Identify authenticates a request. It sets response.Principal and response.TokenGrant if the
 // request has valid credentials, and response.AuthError otherwise.

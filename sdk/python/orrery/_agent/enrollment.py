@@ -119,7 +119,8 @@ def _fetch_ca(address: str, fingerprint: str) -> bytes:
         if hashlib.sha256(der).hexdigest() == fingerprint:
             return der
     raise ConnectionError(
-        "the node does not have the CA in the join token; if the cluster key was rotated, use a new join token; "
+        "the node does not have the CA in the join token; if the cluster has a new key, "
+        "restart the agent with a token from `orrery agent join-token create`; "
         "otherwise another server may be impersonating the node"
     )
 

@@ -152,7 +152,7 @@ async function fetchCA(addr: string, fingerprint: string, lifetime: AbortSignal)
 	const ca = certificates.find((certificate) => sha256(certificate.raw) === fingerprint);
 	if (!ca) {
 		throw new Error(
-			"the node does not have the CA in the join token; if the cluster key was rotated, use a new join token; otherwise another server may be impersonating the node",
+			"the node does not have the CA in the join token; if the cluster has a new key, restart the agent with a token from `orrery agent join-token create`; otherwise another server may be impersonating the node",
 		);
 	}
 	return ca.toString(); // encode it again, because the received text could contain further certificates
