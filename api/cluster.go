@@ -107,6 +107,8 @@ type Member struct {
 	LastContact time.Time `json:"last_contact,omitzero"`
 	// DiskProblem is a description of a problem with the node's disk. Omitted if there is no known problem.
 	DiskProblem string `json:"disk_problem,omitempty"`
+	// SlowDisk is the typical duration of the node's recent writes to its log. Omitted unless the disk is slow.
+	SlowDisk job.Duration `json:"slow_disk,omitempty,omitzero"`
 	// Divergence is a description of a data mismatch between this node and another node, with the log index
 	// and each node's checksum. Present only while the mismatch is unresolved, which means that neither node's
 	// data matches a majority of the nodes.
@@ -150,7 +152,7 @@ const (
 	MemberInstalling  MemberState = "installing"  // receiving a database snapshot
 	MemberRestoring   MemberState = "restoring"   // restoring a backup
 	MemberDraining    MemberState = "draining"    // moving its agents to other nodes
-	MemberDegraded    MemberState = "degraded"    // the node has a problem, described in Member.DiskProblem, Divergence, Stuck or Conflicts
+	MemberDegraded    MemberState = "degraded"    // the node has a problem, described in Member.DiskProblem, SlowDisk, Divergence, Stuck or Conflicts
 	MemberStopping    MemberState = "stopping"    // shutting down
 	MemberStopped     MemberState = "stopped"     // shut down cleanly
 	MemberUnreachable MemberState = "unreachable" // not responding, for an unknown reason

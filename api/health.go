@@ -26,6 +26,7 @@ const (
 	ConditionClockSkew           = "clock_skew"
 	ConditionNodeDegraded        = "node_degraded"
 	ConditionDiskLow             = "disk_low"
+	ConditionDiskSlow            = "disk_slow"
 	ConditionSizeLimitExceeded   = "size_limit_exceeded"
 	ConditionHistoryEvicted      = "history_evicted"
 	ConditionBackupStale         = "backup_stale"
