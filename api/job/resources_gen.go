@@ -754,6 +754,9 @@ type Job struct {
 	// Collected is the payloads that the job's collect policy has gathered so far. When collection ends, they
 	// become the job's payload.
 	Collected *Collected `json:"collected,omitempty"`
+
+	// Initiators holds the identities whose jobs led to this job. They count as initiators of the runs that it starts.
+	Initiators []string `json:"initiators,omitempty"`
 }
 
 // LatestAttemptNumber returns the number of the latest attempt, starting at 1. It returns zero if

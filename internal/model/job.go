@@ -248,8 +248,8 @@ type Job struct {
 
 	// Ledger is nil until the job has a durable step.
 	Ledger *StepLedger `json:"-" msg:"sl,omitempty"`
-	// Initiators lists the identities, besides CreatedBy, whose jobs led to this job. See Run.Initiators.
-	Initiators []string `json:"-" msg:"in,omitempty"`
+	// Initiators holds the identities whose jobs led to this job. They count as initiators of the runs that it starts.
+	Initiators []string `json:"initiators,omitempty" msg:"in,omitempty"`
 	// QueueChanged is set when a waiting job is moved to another queue, and cleared when the job is
 	// dispatched. The leader may have picked an agent just before the move, and that agent might
 	// not serve the new queue. The state machine uses this flag to detect such an outdated

@@ -580,6 +580,7 @@ func (r *Job) publicValue() job.Job {
 		PinnedVersion:   r.PinnedVersion,
 		WaitingFor:      r.WaitingFor,
 		Collected:       r.Collected.Public(),
+		Initiators:      r.Initiators,
 	}
 }
 

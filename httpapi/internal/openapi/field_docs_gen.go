@@ -483,6 +483,8 @@ var fieldDocs = map[string]string{
 
 	"job.Job.collected": "The payloads that the job's collect policy has gathered so far. When collection ends, they become the job's payload.",
 
+	"job.Job.initiators": "The identities whose jobs led to this job. They count as initiators of the runs that it starts.",
+
 	"job.Queue.namespace": "The queue's namespace. It is \"\" for the default namespace.",
 
 	"job.Queue.reason": "The reason for the pause.",
@@ -1322,6 +1324,8 @@ var fieldDocs = map[string]string{
 	"api.Member.last_contact": "The time of the leader's last contact with the node.",
 
 	"api.Member.disk_problem": "A description of a problem with the node's disk. Omitted if there is no known problem.",
+
+	"api.Member.slow_disk": "The typical duration of the node's recent writes to its log. Omitted unless the disk is slow.",
 
 	"api.Member.divergence": "A description of a data mismatch between this node and another node, with the log index and each node's checksum. Present only while the mismatch is unresolved, which means that neither node's data matches a majority of the nodes.",
 

@@ -2970,8 +2970,8 @@ func (z *Failure) Msgsize() (s int) {
 func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(40)
-	var zb0001Mask uint64 /* 40 bits */
+	zb0001Len := uint32(41)
+	var zb0001Mask uint64 /* 41 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -3112,6 +3112,10 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.Collected == nil {
 		zb0001Len--
 		zb0001Mask |= 0x8000000000
+	}
+	if len(z.Initiators) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x10000000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -3388,6 +3392,14 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "Collected")
 					return
 				}
+			}
+		}
+		if (zb0001Mask & 0x10000000000) == 0 { // if not omitted
+			// string "in"
+			o = append(o, 0xa2, 0x69, 0x6e)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Initiators)))
+			for za0003 := range z.Initiators {
+				o = msgp.AppendString(o, z.Initiators[za0003])
 			}
 		}
 	}
@@ -3825,6 +3837,25 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "in":
+			var zb0016 uint32
+			zb0016, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Initiators")
+				return
+			}
+			if cap(z.Initiators) >= int(zb0016) {
+				z.Initiators = (z.Initiators)[:zb0016]
+			} else {
+				z.Initiators = make([]string, zb0016)
+			}
+			for za0003 := range z.Initiators {
+				z.Initiators[za0003], bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Initiators", za0003)
+					return
+				}
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -3896,6 +3927,10 @@ func (z *Job) Msgsize() (s int) {
 		s += msgp.NilSize
 	} else {
 		s += (*Collected)(z.Collected).Msgsize()
+	}
+	s += 3 + msgp.ArrayHeaderSize
+	for za0003 := range z.Initiators {
+		s += msgp.StringPrefixSize + len(z.Initiators[za0003])
 	}
 	return
 }

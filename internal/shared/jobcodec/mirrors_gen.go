@@ -297,6 +297,7 @@ type Job struct {
 	PinnedVersion   string          `msg:"pv,omitempty"`
 	WaitingFor      []job.ID        `msg:"wf,omitempty"`
 	Collected       *job.Collected  `msg:"cl,omitempty"`
+	Initiators      []string        `msg:"in,omitempty"`
 }
 
 //msgp:replace job.JobChange with:JobChange
