@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"net"
 	"net/http"
@@ -14,6 +13,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	minio "github.com/minio/minio-go/v7"
@@ -26,14 +26,21 @@ const (
 	stallTimeout = 30 * time.Second
 	// connectTimeout limits connecting, and each request for a role's credentials.
 	connectTimeout = 5 * time.Second
-	maxAttempts    = 3
+	// maxAttempts limits the client's own retries, which take about a second and do not cover response bodies.
+	maxAttempts = 3
+	// retryPageSize is the number of objects per page after a failure, because a page cannot be resumed.
+	retryPageSize = 200
 )
 
 // bucket is a Store in an S3-compatible bucket.
 type bucket struct {
-	client *minio.Client
+	client *minio.Core
 	name   string
 	prefix string // empty, or ends with a slash
+
+	maxReadOutage time.Duration
+	onRetry       func(error)
+	reached       atomic.Bool // whether any transfer has made progress
 }
 
 type dialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
@@ -44,52 +51,58 @@ func openBucket(location string, dial dialFunc) (Store, error) {
 	if s3utils.CheckValidBucketName(name) != nil || strings.ContainsAny(location, ":@?") {
 		return nil, errLocation
 	}
-	endpoint := cmp.Or(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"), "https://s3.amazonaws.com")
+	endpoint := cmp.Or(configuredEndpoint(), "https://s3.amazonaws.com")
 	scheme, host, _ := strings.Cut(strings.TrimSuffix(endpoint, "/"), "://")
 	if !slices.Contains([]string{"http", "https"}, scheme) || strings.ContainsAny(host, "/@?") {
 		return nil, errors.New("AWS_ENDPOINT_URL must have the form https://HOST[:PORT], without a bucket or credentials")
 	}
 	transport := newTransport(dial)
-	client, err := minio.New(host, &minio.Options{
+	client, err := minio.NewCore(host, &minio.Options{
 		Secure: scheme == "https", Transport: transport, MaxRetries: maxAttempts,
 		Region: cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION")),
-		Creds: credentials.NewChainCredentials([]credentials.Provider{
-			&credentials.EnvAWS{},
-			&credentials.FileAWSCredentials{},
-			&credentials.IAM{Client: &http.Client{Transport: transport, Timeout: connectTimeout}},
-		}),
+		Creds:  credentials.New(&credentialSource{role: &credentials.IAM{Client: &http.Client{Transport: transport, Timeout: connectTimeout}}}),
 	})
 	if err != nil {
 		return nil, fmt.Errorf("AWS_ENDPOINT_URL: %w", err)
 	}
 	client.SetS3EnableDualstack(false) // private VPC endpoints may serve only the standard host names
-	return &bucket{client, name, strings.TrimLeft(path.Clean("/"+prefix)+"/", "/")}, nil
+	return &bucket{
+		client: client, name: name, prefix: strings.TrimLeft(path.Clean("/"+prefix)+"/", "/"),
+		maxReadOutage: shortOutage, onRetry: func(error) {},
+	}, nil
 }
 
-func (b *bucket) Put(ctx context.Context, name string, r io.Reader, size int64) error {
-	// With checksums, the client uploads one 16 MiB part at a time from a buffer, and can retry it.
-	// Not every server supports the chunked encoding that SHA-256 signatures use.
-	_, err := b.client.PutObject(ctx, b.name, b.prefix+name, r, size, minio.PutObjectOptions{SendContentMd5: true, DisableContentSha256: true})
-	return b.explain("write", name, err)
+func configuredEndpoint() string {
+	return cmp.Or(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"))
 }
 
-func (b *bucket) Get(ctx context.Context, name string) (io.ReadCloser, error) {
-	body, _, _, err := minio.Core{Client: b.client}.GetObject(ctx, b.name, b.prefix+name, minio.GetObjectOptions{})
-	return body, b.explain("read", name, err)
+func (b *bucket) newRetrier(verb, name string, maxOutage time.Duration) *retrier {
+	return &retrier{bucket: b, verb: verb, name: name, maxOutage: maxOutage}
 }
 
 func (b *bucket) List(ctx context.Context, prefix string) ([]Object, error) {
 	var objects []Object
-	for o := range b.client.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: b.prefix + prefix, Recursive: true}) {
-		if o.Err != nil {
-			return nil, b.explain("list", prefix, o.Err)
+	opts := minio.ListObjectsOptions{Prefix: b.prefix + prefix, Recursive: true}
+	retrier := b.newRetrier("list", prefix, b.maxReadOutage)
+	err := retrier.do(ctx, func() error {
+		for o := range b.client.ListObjectsIter(ctx, b.name, opts) {
+			if o.Err != nil {
+				opts.MaxKeys = retryPageSize
+				return o.Err
+			}
+			retrier.noteProgress()
+			opts.StartAfter = o.Key
+			if !strings.HasSuffix(o.Key, "/") { // some tools create objects that stand for directories
+				objects = append(objects, Object{strings.TrimPrefix(o.Key, b.prefix), o.Size})
+			}
 		}
-		if !strings.HasSuffix(o.Key, "/") { // some tools create objects that stand for directories
-			objects = append(objects, Object{strings.TrimPrefix(o.Key, b.prefix), o.Size})
-		}
+		return ctx.Err() // cancellation ends the iterator without an error
+	})
+	if err != nil {
+		return nil, err
 	}
 	slices.SortFunc(objects, compareNames)
-	return objects, b.explain("list", prefix, ctx.Err()) // cancellation ends the iterator without an error
+	return objects, nil
 }
 
 func (b *bucket) Delete(ctx context.Context, name string) error {

@@ -45,6 +45,17 @@ func Open(location string) (Store, error) {
 	return dir(path), err
 }
 
+// OpenForRestore is like Open, but a bucket's downloads and listings survive an outage of five
+// minutes instead of a few seconds. onRetry receives the errors that are retried, possibly concurrently.
+func OpenForRestore(location string, onRetry func(error)) (Store, error) {
+	store, err := Open(location)
+	if b, ok := store.(*bucket); ok {
+		b.maxReadOutage = longOutage
+		b.onRetry = onRetry
+	}
+	return store, err
+}
+
 // urlLike matches URLs and mistyped s3:// URLs, which must not be taken for directories.
 var urlLike = regexp.MustCompile(`(?i)://|^s3(:|//)`)
 

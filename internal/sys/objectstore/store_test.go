@@ -115,7 +115,7 @@ func TestDirectoryRemovesAbandonedFiles(t *testing.T) {
 func TestRealBucket(t *testing.T) {
 	s3test.Start(t)
 	checkStore(t, open(t, "s3://backups"), 100)
-	checkStore(t, open(t, "s3://backups/lo/"), 40<<20) // three parts
+	checkStore(t, open(t, "s3://backups/lo/"), 40<<20) // five parts
 
 	t.Setenv("AWS_REGION", "")
 	s := open(t, "s3://backups/pages")
@@ -173,7 +173,7 @@ func TestCredentialSources(t *testing.T) {
 			}
 		})
 		file, token := filepath.Join(t.TempDir(), "credentials"), filepath.Join(t.TempDir(), "token")
-		must(t, cmp.Or(os.WriteFile(file, []byte("[file]\naws_access_key_id=file\naws_secret_access_key=x\n"), 0o600), os.WriteFile(token, []byte("x"), 0o600)))
+		must(t, cmp.Or(os.WriteFile(file, []byte("[role]\n[file]\naws_access_key_id=file\naws_secret_access_key=x\n"), 0o600), os.WriteFile(token, []byte("x"), 0o600)))
 		for name, value := range map[string]string{
 			"ACCESS_KEY_ID": "", "SECRET_ACCESS_KEY": "", "WEB_IDENTITY_TOKEN_FILE": "", "CONTAINER_CREDENTIALS_RELATIVE_URI": "",
 			"PROFILE": source, "SHARED_CREDENTIALS_FILE": file, "CONFIG_FILE": os.DevNull,
