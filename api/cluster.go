@@ -181,11 +181,24 @@ type Memory struct {
 
 // SnapshotProgress is the progress of a database snapshot transfer, in bytes.
 type SnapshotProgress struct {
-	// Bytes is the number of bytes received so far.
+	// Phase is preparing (the leader is copying its database), receiving, or verifying (the node is checking
+	// and installing the snapshot).
+	Phase SnapshotPhase `json:"phase"`
+	// Bytes is the number of bytes copied or received so far.
 	Bytes int64 `json:"bytes"`
-	// Size is the total size of the snapshot in bytes.
+	// Size is the total size of the snapshot in bytes. It is an estimate while the snapshot is being prepared.
 	Size int64 `json:"size"`
 }
+
+// SnapshotPhase is a step in the transfer of a snapshot.
+type SnapshotPhase string
+
+// The phases of a transfer, in order.
+const (
+	SnapshotPreparing SnapshotPhase = "preparing"
+	SnapshotReceiving SnapshotPhase = "receiving"
+	SnapshotVerifying SnapshotPhase = "verifying"
+)
 
 // Verification is the result of comparing the state of all nodes.
 type Verification struct {
