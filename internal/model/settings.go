@@ -53,7 +53,7 @@ type Settings struct {
 	AttemptLogBytes int64
 	// EventFeedBytes is the maximum stored size of the event feed.
 	EventFeedBytes int64
-	// RemoveDeadNodeAfter is how long a node may be unreachable before the leader removes it.
+	// RemoveDeadNodeAfter is how long a voter must be unreachable before a new node replaces it.
 	// SettingOff means never.
 	RemoveDeadNodeAfter job.Duration
 	// These are the thresholds of the health checks. HealthBacklogAge may be SettingOff.
@@ -170,8 +170,8 @@ var settingDefinitions = [...]SettingDefinition{
 		fieldPointer: func(s *Settings) *int64 { return &s.MaxSnoozes },
 	},
 	{
-		Name: "node_cleanup_after", Default: 3 * day, Min: hour, Max: 366 * day, CanBeOff: true,
-		Description:  "How long a node may be unreachable before the leader removes it from the cluster.",
+		Name: "node_cleanup_after", Default: 10 * minute, Min: minute, Max: 366 * day, CanBeOff: true,
+		Description:  "How long a voter must be unreachable before a node that has joined since then replaces it.",
 		fieldPointer: func(s *Settings) *int64 { return (*int64)(&s.RemoveDeadNodeAfter) },
 	},
 	retentionSetting(job.Cancelled, 7*job.Day),
