@@ -77,107 +77,6 @@ func (z Ack) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z *AgentMessage) MarshalMsg(b []byte) (o []byte, err error) {
-	o = msgp.Require(b, z.Msgsize())
-	// check for omitted fields
-	zb0001Len := uint32(3)
-	var zb0001Mask uint8 /* 3 bits */
-	_ = zb0001Mask
-	if z.Topic == "" {
-		zb0001Len--
-		zb0001Mask |= 0x1
-	}
-	if z.Data == nil {
-		zb0001Len--
-		zb0001Mask |= 0x2
-	}
-	if z.Bytes == nil {
-		zb0001Len--
-		zb0001Mask |= 0x4
-	}
-	// variable map header, size zb0001Len
-	o = append(o, 0x80|uint8(zb0001Len))
-
-	// skip if no fields are to be emitted
-	if zb0001Len != 0 {
-		if (zb0001Mask & 0x1) == 0 { // if not omitted
-			// string "topic"
-			o = append(o, 0xa5, 0x74, 0x6f, 0x70, 0x69, 0x63)
-			o = msgp.AppendString(o, z.Topic)
-		}
-		if (zb0001Mask & 0x2) == 0 { // if not omitted
-			// string "data"
-			o = append(o, 0xa4, 0x64, 0x61, 0x74, 0x61)
-			o = msgp.AppendBytes(o, []byte(z.Data))
-		}
-		if (zb0001Mask & 0x4) == 0 { // if not omitted
-			// string "bytes"
-			o = append(o, 0xa5, 0x62, 0x79, 0x74, 0x65, 0x73)
-			o = msgp.AppendBytes(o, z.Bytes)
-		}
-	}
-	return
-}
-
-// UnmarshalMsg implements msgp.Unmarshaler
-func (z *AgentMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
-	var field []byte
-	_ = field
-	var zb0001 uint32
-	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
-	if err != nil {
-		err = msgp.WrapError(err)
-		return
-	}
-	for zb0001 > 0 {
-		zb0001--
-		field, bts, err = msgp.ReadMapKeyZC(bts)
-		if err != nil {
-			err = msgp.WrapError(err)
-			return
-		}
-		switch msgp.UnsafeString(field) {
-		case "topic":
-			z.Topic, bts, err = msgp.ReadStringBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Topic")
-				return
-			}
-		case "data":
-			{
-				var zb0002 []byte
-				zb0002, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Data))
-				if err != nil {
-					err = msgp.WrapError(err, "Data")
-					return
-				}
-				z.Data = job.JSON(zb0002)
-			}
-		case "bytes":
-			z.Bytes, bts, err = msgp.ReadBytesBytes(bts, z.Bytes)
-			if err != nil {
-				err = msgp.WrapError(err, "Bytes")
-				return
-			}
-		default:
-			bts, err = msgp.Skip(bts)
-			if err != nil {
-				err = msgp.WrapError(err)
-				return
-			}
-		}
-	}
-	o = bts
-	return
-}
-
-// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *AgentMessage) Msgsize() (s int) {
-	s = 1 + 6 + msgp.StringPrefixSize + len(z.Topic) + 5 + msgp.BytesPrefixSize + len([]byte(z.Data)) + 6 + msgp.BytesPrefixSize + len(z.Bytes)
-	return
-}
-
-// MarshalMsg implements msgp.Marshaler
 func (z AttemptLease) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// map header, size 3
@@ -416,179 +315,6 @@ func (z Bye) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z *Call) MarshalMsg(b []byte) (o []byte, err error) {
-	o = msgp.Require(b, z.Msgsize())
-	// check for omitted fields
-	zb0001Len := uint32(9)
-	var zb0001Mask uint16 /* 9 bits */
-	_ = zb0001Mask
-	if z.Payload == nil {
-		zb0001Len--
-		zb0001Mask |= 0x4
-	}
-	if z.PayloadBytes == nil {
-		zb0001Len--
-		zb0001Mask |= 0x8
-	}
-	if z.Traceparent == "" {
-		zb0001Len--
-		zb0001Mask |= 0x20
-	}
-	if z.InitialCreditBytes == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x40
-	}
-	if z.FireAndForget == false {
-		zb0001Len--
-		zb0001Mask |= 0x80
-	}
-	if z.StreamsInput == false {
-		zb0001Len--
-		zb0001Mask |= 0x100
-	}
-	// variable map header, size zb0001Len
-	o = append(o, 0x80|uint8(zb0001Len))
-
-	// skip if no fields are to be emitted
-	if zb0001Len != 0 {
-		// string "call"
-		o = append(o, 0xa4, 0x63, 0x61, 0x6c, 0x6c)
-		o = msgp.AppendUint64(o, z.CallID)
-		// string "type"
-		o = append(o, 0xa4, 0x74, 0x79, 0x70, 0x65)
-		o = msgp.AppendString(o, z.Type)
-		if (zb0001Mask & 0x4) == 0 { // if not omitted
-			// string "payload"
-			o = append(o, 0xa7, 0x70, 0x61, 0x79, 0x6c, 0x6f, 0x61, 0x64)
-			o = msgp.AppendBytes(o, []byte(z.Payload))
-		}
-		if (zb0001Mask & 0x8) == 0 { // if not omitted
-			// string "payload_bytes"
-			o = append(o, 0xad, 0x70, 0x61, 0x79, 0x6c, 0x6f, 0x61, 0x64, 0x5f, 0x62, 0x79, 0x74, 0x65, 0x73)
-			o = msgp.AppendBytes(o, z.PayloadBytes)
-		}
-		// string "timeout_ms"
-		o = append(o, 0xaa, 0x74, 0x69, 0x6d, 0x65, 0x6f, 0x75, 0x74, 0x5f, 0x6d, 0x73)
-		o = msgp.AppendInt64(o, z.TimeoutMillis)
-		if (zb0001Mask & 0x20) == 0 { // if not omitted
-			// string "traceparent"
-			o = append(o, 0xab, 0x74, 0x72, 0x61, 0x63, 0x65, 0x70, 0x61, 0x72, 0x65, 0x6e, 0x74)
-			o = msgp.AppendString(o, z.Traceparent)
-		}
-		if (zb0001Mask & 0x40) == 0 { // if not omitted
-			// string "credit"
-			o = append(o, 0xa6, 0x63, 0x72, 0x65, 0x64, 0x69, 0x74)
-			o = msgp.AppendInt64(o, z.InitialCreditBytes)
-		}
-		if (zb0001Mask & 0x80) == 0 { // if not omitted
-			// string "fire_and_forget"
-			o = append(o, 0xaf, 0x66, 0x69, 0x72, 0x65, 0x5f, 0x61, 0x6e, 0x64, 0x5f, 0x66, 0x6f, 0x72, 0x67, 0x65, 0x74)
-			o = msgp.AppendBool(o, z.FireAndForget)
-		}
-		if (zb0001Mask & 0x100) == 0 { // if not omitted
-			// string "input"
-			o = append(o, 0xa5, 0x69, 0x6e, 0x70, 0x75, 0x74)
-			o = msgp.AppendBool(o, z.StreamsInput)
-		}
-	}
-	return
-}
-
-// UnmarshalMsg implements msgp.Unmarshaler
-func (z *Call) UnmarshalMsg(bts []byte) (o []byte, err error) {
-	var field []byte
-	_ = field
-	var zb0001 uint32
-	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
-	if err != nil {
-		err = msgp.WrapError(err)
-		return
-	}
-	for zb0001 > 0 {
-		zb0001--
-		field, bts, err = msgp.ReadMapKeyZC(bts)
-		if err != nil {
-			err = msgp.WrapError(err)
-			return
-		}
-		switch msgp.UnsafeString(field) {
-		case "call":
-			z.CallID, bts, err = msgp.ReadUint64Bytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "CallID")
-				return
-			}
-		case "type":
-			z.Type, bts, err = msgp.ReadStringBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Type")
-				return
-			}
-		case "payload":
-			{
-				var zb0002 []byte
-				zb0002, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Payload))
-				if err != nil {
-					err = msgp.WrapError(err, "Payload")
-					return
-				}
-				z.Payload = job.JSON(zb0002)
-			}
-		case "payload_bytes":
-			z.PayloadBytes, bts, err = msgp.ReadBytesBytes(bts, z.PayloadBytes)
-			if err != nil {
-				err = msgp.WrapError(err, "PayloadBytes")
-				return
-			}
-		case "timeout_ms":
-			z.TimeoutMillis, bts, err = msgp.ReadInt64Bytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "TimeoutMillis")
-				return
-			}
-		case "traceparent":
-			z.Traceparent, bts, err = msgp.ReadStringBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Traceparent")
-				return
-			}
-		case "credit":
-			z.InitialCreditBytes, bts, err = msgp.ReadInt64Bytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "InitialCreditBytes")
-				return
-			}
-		case "fire_and_forget":
-			z.FireAndForget, bts, err = msgp.ReadBoolBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "FireAndForget")
-				return
-			}
-		case "input":
-			z.StreamsInput, bts, err = msgp.ReadBoolBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "StreamsInput")
-				return
-			}
-		default:
-			bts, err = msgp.Skip(bts)
-			if err != nil {
-				err = msgp.WrapError(err)
-				return
-			}
-		}
-	}
-	o = bts
-	return
-}
-
-// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *Call) Msgsize() (s int) {
-	s = 1 + 5 + msgp.Uint64Size + 5 + msgp.StringPrefixSize + len(z.Type) + 8 + msgp.BytesPrefixSize + len([]byte(z.Payload)) + 14 + msgp.BytesPrefixSize + len(z.PayloadBytes) + 11 + msgp.Int64Size + 12 + msgp.StringPrefixSize + len(z.Traceparent) + 7 + msgp.Int64Size + 16 + msgp.BoolSize + 6 + msgp.BoolSize
-	return
-}
-
-// MarshalMsg implements msgp.Marshaler
 func (z *Cancel) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
@@ -708,82 +434,6 @@ func (z *Cancel) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Cancel) Msgsize() (s int) {
 	s = 1 + 4 + msgp.Int64Size + 6 + msgp.Uint64Size + 7 + msgp.StringPrefixSize + len(z.Reason) + 9 + msgp.Int64Size + 5 + msgp.BoolSize
-	return
-}
-
-// MarshalMsg implements msgp.Marshaler
-func (z CancelCall) MarshalMsg(b []byte) (o []byte, err error) {
-	o = msgp.Require(b, z.Msgsize())
-	// check for omitted fields
-	zb0001Len := uint32(2)
-	var zb0001Mask uint8 /* 2 bits */
-	_ = zb0001Mask
-	if z.Reason == "" {
-		zb0001Len--
-		zb0001Mask |= 0x2
-	}
-	// variable map header, size zb0001Len
-	o = append(o, 0x80|uint8(zb0001Len))
-
-	// skip if no fields are to be emitted
-	if zb0001Len != 0 {
-		// string "call"
-		o = append(o, 0xa4, 0x63, 0x61, 0x6c, 0x6c)
-		o = msgp.AppendUint64(o, z.CallID)
-		if (zb0001Mask & 0x2) == 0 { // if not omitted
-			// string "reason"
-			o = append(o, 0xa6, 0x72, 0x65, 0x61, 0x73, 0x6f, 0x6e)
-			o = msgp.AppendString(o, z.Reason)
-		}
-	}
-	return
-}
-
-// UnmarshalMsg implements msgp.Unmarshaler
-func (z *CancelCall) UnmarshalMsg(bts []byte) (o []byte, err error) {
-	var field []byte
-	_ = field
-	var zb0001 uint32
-	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
-	if err != nil {
-		err = msgp.WrapError(err)
-		return
-	}
-	for zb0001 > 0 {
-		zb0001--
-		field, bts, err = msgp.ReadMapKeyZC(bts)
-		if err != nil {
-			err = msgp.WrapError(err)
-			return
-		}
-		switch msgp.UnsafeString(field) {
-		case "call":
-			z.CallID, bts, err = msgp.ReadUint64Bytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "CallID")
-				return
-			}
-		case "reason":
-			z.Reason, bts, err = msgp.ReadStringBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Reason")
-				return
-			}
-		default:
-			bts, err = msgp.Skip(bts)
-			if err != nil {
-				err = msgp.WrapError(err)
-				return
-			}
-		}
-	}
-	o = bts
-	return
-}
-
-// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z CancelCall) Msgsize() (s int) {
-	s = 1 + 5 + msgp.Uint64Size + 7 + msgp.StringPrefixSize + len(z.Reason)
 	return
 }
 
@@ -988,384 +638,6 @@ func (z *CheckpointAck) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *CheckpointAck) Msgsize() (s int) {
 	s = 1 + 4 + msgp.Int64Size + 6 + msgp.Uint64Size + 4 + msgp.Int64Size + 7 + msgp.StringPrefixSize + len(z.RejectionReason)
-	return
-}
-
-// MarshalMsg implements msgp.Marshaler
-func (z *Chunk) MarshalMsg(b []byte) (o []byte, err error) {
-	o = msgp.Require(b, z.Msgsize())
-	// check for omitted fields
-	zb0001Len := uint32(10)
-	var zb0001Mask uint16 /* 10 bits */
-	_ = zb0001Mask
-	if z.CallID == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x1
-	}
-	if z.Job == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x2
-	}
-	if z.Fence == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x4
-	}
-	if z.OutputOffset == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x8
-	}
-	if z.PrecedingLogSeq == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x10
-	}
-	if z.LogLine == nil {
-		zb0001Len--
-		zb0001Mask |= 0x20
-	}
-	if z.Progress == nil {
-		zb0001Len--
-		zb0001Mask |= 0x40
-	}
-	if z.Data == nil {
-		zb0001Len--
-		zb0001Mask |= 0x80
-	}
-	if z.Bytes == nil {
-		zb0001Len--
-		zb0001Mask |= 0x100
-	}
-	if z.EndOfInput == false {
-		zb0001Len--
-		zb0001Mask |= 0x200
-	}
-	// variable map header, size zb0001Len
-	o = append(o, 0x80|uint8(zb0001Len))
-
-	// skip if no fields are to be emitted
-	if zb0001Len != 0 {
-		if (zb0001Mask & 0x1) == 0 { // if not omitted
-			// string "call"
-			o = append(o, 0xa4, 0x63, 0x61, 0x6c, 0x6c)
-			o = msgp.AppendUint64(o, z.CallID)
-		}
-		if (zb0001Mask & 0x2) == 0 { // if not omitted
-			// string "job"
-			o = append(o, 0xa3, 0x6a, 0x6f, 0x62)
-			o = msgp.AppendInt64(o, int64(z.Job))
-		}
-		if (zb0001Mask & 0x4) == 0 { // if not omitted
-			// string "fence"
-			o = append(o, 0xa5, 0x66, 0x65, 0x6e, 0x63, 0x65)
-			o = msgp.AppendUint64(o, uint64(z.Fence))
-		}
-		if (zb0001Mask & 0x8) == 0 { // if not omitted
-			// string "offset"
-			o = append(o, 0xa6, 0x6f, 0x66, 0x66, 0x73, 0x65, 0x74)
-			o = msgp.AppendInt64(o, z.OutputOffset)
-		}
-		if (zb0001Mask & 0x10) == 0 { // if not omitted
-			// string "log_seq"
-			o = append(o, 0xa7, 0x6c, 0x6f, 0x67, 0x5f, 0x73, 0x65, 0x71)
-			o = msgp.AppendInt64(o, z.PrecedingLogSeq)
-		}
-		if (zb0001Mask & 0x20) == 0 { // if not omitted
-			// string "line"
-			o = append(o, 0xa4, 0x6c, 0x69, 0x6e, 0x65)
-			if z.LogLine == nil {
-				o = msgp.AppendNil(o)
-			} else {
-				o, err = z.LogLine.MarshalMsg(o)
-				if err != nil {
-					err = msgp.WrapError(err, "LogLine")
-					return
-				}
-			}
-		}
-		if (zb0001Mask & 0x40) == 0 { // if not omitted
-			// string "progress"
-			o = append(o, 0xa8, 0x70, 0x72, 0x6f, 0x67, 0x72, 0x65, 0x73, 0x73)
-			if z.Progress == nil {
-				o = msgp.AppendNil(o)
-			} else {
-				o, err = z.Progress.MarshalMsg(o)
-				if err != nil {
-					err = msgp.WrapError(err, "Progress")
-					return
-				}
-			}
-		}
-		if (zb0001Mask & 0x80) == 0 { // if not omitted
-			// string "data"
-			o = append(o, 0xa4, 0x64, 0x61, 0x74, 0x61)
-			o = msgp.AppendBytes(o, []byte(z.Data))
-		}
-		if (zb0001Mask & 0x100) == 0 { // if not omitted
-			// string "bytes"
-			o = append(o, 0xa5, 0x62, 0x79, 0x74, 0x65, 0x73)
-			o = msgp.AppendBytes(o, z.Bytes)
-		}
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
-			// string "end"
-			o = append(o, 0xa3, 0x65, 0x6e, 0x64)
-			o = msgp.AppendBool(o, z.EndOfInput)
-		}
-	}
-	return
-}
-
-// UnmarshalMsg implements msgp.Unmarshaler
-func (z *Chunk) UnmarshalMsg(bts []byte) (o []byte, err error) {
-	var field []byte
-	_ = field
-	var zb0001 uint32
-	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
-	if err != nil {
-		err = msgp.WrapError(err)
-		return
-	}
-	for zb0001 > 0 {
-		zb0001--
-		field, bts, err = msgp.ReadMapKeyZC(bts)
-		if err != nil {
-			err = msgp.WrapError(err)
-			return
-		}
-		switch msgp.UnsafeString(field) {
-		case "call":
-			z.CallID, bts, err = msgp.ReadUint64Bytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "CallID")
-				return
-			}
-		case "job":
-			{
-				var zb0002 int64
-				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Job")
-					return
-				}
-				z.Job = job.ID(zb0002)
-			}
-		case "fence":
-			{
-				var zb0003 uint64
-				zb0003, bts, err = msgp.ReadUint64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Fence")
-					return
-				}
-				z.Fence = job.Fence(zb0003)
-			}
-		case "offset":
-			z.OutputOffset, bts, err = msgp.ReadInt64Bytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "OutputOffset")
-				return
-			}
-		case "log_seq":
-			z.PrecedingLogSeq, bts, err = msgp.ReadInt64Bytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "PrecedingLogSeq")
-				return
-			}
-		case "line":
-			if msgp.IsNil(bts) {
-				bts, err = msgp.ReadNilBytes(bts)
-				if err != nil {
-					return
-				}
-				z.LogLine = nil
-			} else {
-				if z.LogLine == nil {
-					z.LogLine = new(LogLine)
-				}
-				bts, err = z.LogLine.UnmarshalMsg(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "LogLine")
-					return
-				}
-			}
-		case "progress":
-			if msgp.IsNil(bts) {
-				bts, err = msgp.ReadNilBytes(bts)
-				if err != nil {
-					return
-				}
-				z.Progress = nil
-			} else {
-				if z.Progress == nil {
-					z.Progress = new(Progress)
-				}
-				bts, err = z.Progress.UnmarshalMsg(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Progress")
-					return
-				}
-			}
-		case "data":
-			{
-				var zb0004 []byte
-				zb0004, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Data))
-				if err != nil {
-					err = msgp.WrapError(err, "Data")
-					return
-				}
-				z.Data = job.JSON(zb0004)
-			}
-		case "bytes":
-			z.Bytes, bts, err = msgp.ReadBytesBytes(bts, z.Bytes)
-			if err != nil {
-				err = msgp.WrapError(err, "Bytes")
-				return
-			}
-		case "end":
-			z.EndOfInput, bts, err = msgp.ReadBoolBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "EndOfInput")
-				return
-			}
-		default:
-			bts, err = msgp.Skip(bts)
-			if err != nil {
-				err = msgp.WrapError(err)
-				return
-			}
-		}
-	}
-	o = bts
-	return
-}
-
-// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *Chunk) Msgsize() (s int) {
-	s = 1 + 5 + msgp.Uint64Size + 4 + msgp.Int64Size + 6 + msgp.Uint64Size + 7 + msgp.Int64Size + 8 + msgp.Int64Size + 5
-	if z.LogLine == nil {
-		s += msgp.NilSize
-	} else {
-		s += z.LogLine.Msgsize()
-	}
-	s += 9
-	if z.Progress == nil {
-		s += msgp.NilSize
-	} else {
-		s += z.Progress.Msgsize()
-	}
-	s += 5 + msgp.BytesPrefixSize + len([]byte(z.Data)) + 6 + msgp.BytesPrefixSize + len(z.Bytes) + 4 + msgp.BoolSize
-	return
-}
-
-// MarshalMsg implements msgp.Marshaler
-func (z *Credit) MarshalMsg(b []byte) (o []byte, err error) {
-	o = msgp.Require(b, z.Msgsize())
-	// check for omitted fields
-	zb0001Len := uint32(4)
-	var zb0001Mask uint8 /* 4 bits */
-	_ = zb0001Mask
-	if z.CallID == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x1
-	}
-	if z.Job == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x2
-	}
-	if z.Fence == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x4
-	}
-	// variable map header, size zb0001Len
-	o = append(o, 0x80|uint8(zb0001Len))
-
-	// skip if no fields are to be emitted
-	if zb0001Len != 0 {
-		if (zb0001Mask & 0x1) == 0 { // if not omitted
-			// string "call"
-			o = append(o, 0xa4, 0x63, 0x61, 0x6c, 0x6c)
-			o = msgp.AppendUint64(o, z.CallID)
-		}
-		if (zb0001Mask & 0x2) == 0 { // if not omitted
-			// string "job"
-			o = append(o, 0xa3, 0x6a, 0x6f, 0x62)
-			o = msgp.AppendInt64(o, int64(z.Job))
-		}
-		if (zb0001Mask & 0x4) == 0 { // if not omitted
-			// string "fence"
-			o = append(o, 0xa5, 0x66, 0x65, 0x6e, 0x63, 0x65)
-			o = msgp.AppendUint64(o, uint64(z.Fence))
-		}
-		// string "bytes"
-		o = append(o, 0xa5, 0x62, 0x79, 0x74, 0x65, 0x73)
-		o = msgp.AppendInt64(o, z.Bytes)
-	}
-	return
-}
-
-// UnmarshalMsg implements msgp.Unmarshaler
-func (z *Credit) UnmarshalMsg(bts []byte) (o []byte, err error) {
-	var field []byte
-	_ = field
-	var zb0001 uint32
-	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
-	if err != nil {
-		err = msgp.WrapError(err)
-		return
-	}
-	for zb0001 > 0 {
-		zb0001--
-		field, bts, err = msgp.ReadMapKeyZC(bts)
-		if err != nil {
-			err = msgp.WrapError(err)
-			return
-		}
-		switch msgp.UnsafeString(field) {
-		case "call":
-			z.CallID, bts, err = msgp.ReadUint64Bytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "CallID")
-				return
-			}
-		case "job":
-			{
-				var zb0002 int64
-				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Job")
-					return
-				}
-				z.Job = job.ID(zb0002)
-			}
-		case "fence":
-			{
-				var zb0003 uint64
-				zb0003, bts, err = msgp.ReadUint64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Fence")
-					return
-				}
-				z.Fence = job.Fence(zb0003)
-			}
-		case "bytes":
-			z.Bytes, bts, err = msgp.ReadInt64Bytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Bytes")
-				return
-			}
-		default:
-			bts, err = msgp.Skip(bts)
-			if err != nil {
-				err = msgp.WrapError(err)
-				return
-			}
-		}
-	}
-	o = bts
-	return
-}
-
-// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *Credit) Msgsize() (s int) {
-	s = 1 + 5 + msgp.Uint64Size + 4 + msgp.Int64Size + 6 + msgp.Uint64Size + 6 + msgp.Int64Size
 	return
 }
 
@@ -4876,27 +4148,10 @@ func (z *Message) MarshalMsg(b []byte) (o []byte, err error) {
 			if z.CancelCall == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				// check for omitted fields
-				zb0005Len := uint32(2)
-				var zb0005Mask uint8 /* 2 bits */
-				_ = zb0005Mask
-				if z.CancelCall.Reason == "" {
-					zb0005Len--
-					zb0005Mask |= 0x2
-				}
-				// variable map header, size zb0005Len
-				o = append(o, 0x80|uint8(zb0005Len))
-
-				// skip if no fields are to be emitted
-				if zb0005Len != 0 {
-					// string "call"
-					o = append(o, 0xa4, 0x63, 0x61, 0x6c, 0x6c)
-					o = msgp.AppendUint64(o, z.CancelCall.CallID)
-					if (zb0005Mask & 0x2) == 0 { // if not omitted
-						// string "reason"
-						o = append(o, 0xa6, 0x72, 0x65, 0x61, 0x73, 0x6f, 0x6e)
-						o = msgp.AppendString(o, z.CancelCall.Reason)
-					}
+				o, err = z.CancelCall.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "CancelCall")
+					return
 				}
 			}
 		}
@@ -4920,25 +4175,25 @@ func (z *Message) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
-				zb0006Len := uint32(3)
-				var zb0006Mask uint8 /* 3 bits */
-				_ = zb0006Mask
+				zb0005Len := uint32(3)
+				var zb0005Mask uint8 /* 3 bits */
+				_ = zb0005Mask
 				if z.Recall.Reason == "" {
-					zb0006Len--
-					zb0006Mask |= 0x4
+					zb0005Len--
+					zb0005Mask |= 0x4
 				}
-				// variable map header, size zb0006Len
-				o = append(o, 0x80|uint8(zb0006Len))
+				// variable map header, size zb0005Len
+				o = append(o, 0x80|uint8(zb0005Len))
 
 				// skip if no fields are to be emitted
-				if zb0006Len != 0 {
+				if zb0005Len != 0 {
 					// string "job"
 					o = append(o, 0xa3, 0x6a, 0x6f, 0x62)
 					o = msgp.AppendInt64(o, int64(z.Recall.Job))
 					// string "fence"
 					o = append(o, 0xa5, 0x66, 0x65, 0x6e, 0x63, 0x65)
 					o = msgp.AppendUint64(o, uint64(z.Recall.Fence))
-					if (zb0006Mask & 0x4) == 0 { // if not omitted
+					if (zb0005Mask & 0x4) == 0 { // if not omitted
 						// string "reason"
 						o = append(o, 0xa6, 0x72, 0x65, 0x61, 0x73, 0x6f, 0x6e)
 						o = msgp.AppendString(o, z.Recall.Reason)
@@ -5019,42 +4274,10 @@ func (z *Message) MarshalMsg(b []byte) (o []byte, err error) {
 			if z.AgentMessage == nil {
 				o = msgp.AppendNil(o)
 			} else {
-				// check for omitted fields
-				zb0008Len := uint32(3)
-				var zb0008Mask uint8 /* 3 bits */
-				_ = zb0008Mask
-				if z.AgentMessage.Topic == "" {
-					zb0008Len--
-					zb0008Mask |= 0x1
-				}
-				if z.AgentMessage.Data == nil {
-					zb0008Len--
-					zb0008Mask |= 0x2
-				}
-				if z.AgentMessage.Bytes == nil {
-					zb0008Len--
-					zb0008Mask |= 0x4
-				}
-				// variable map header, size zb0008Len
-				o = append(o, 0x80|uint8(zb0008Len))
-
-				// skip if no fields are to be emitted
-				if zb0008Len != 0 {
-					if (zb0008Mask & 0x1) == 0 { // if not omitted
-						// string "topic"
-						o = append(o, 0xa5, 0x74, 0x6f, 0x70, 0x69, 0x63)
-						o = msgp.AppendString(o, z.AgentMessage.Topic)
-					}
-					if (zb0008Mask & 0x2) == 0 { // if not omitted
-						// string "data"
-						o = append(o, 0xa4, 0x64, 0x61, 0x74, 0x61)
-						o = msgp.AppendBytes(o, []byte(z.AgentMessage.Data))
-					}
-					if (zb0008Mask & 0x4) == 0 { // if not omitted
-						// string "bytes"
-						o = append(o, 0xa5, 0x62, 0x79, 0x74, 0x65, 0x73)
-						o = msgp.AppendBytes(o, z.AgentMessage.Bytes)
-					}
+				o, err = z.AgentMessage.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "AgentMessage")
+					return
 				}
 			}
 		}
@@ -5065,28 +4288,28 @@ func (z *Message) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
-				zb0009Len := uint32(2)
-				var zb0009Mask uint8 /* 2 bits */
-				_ = zb0009Mask
+				zb0007Len := uint32(2)
+				var zb0007Mask uint8 /* 2 bits */
+				_ = zb0007Mask
 				if z.Drain.Reason == "" {
-					zb0009Len--
-					zb0009Mask |= 0x1
+					zb0007Len--
+					zb0007Mask |= 0x1
 				}
 				if z.Drain.Restart == false {
-					zb0009Len--
-					zb0009Mask |= 0x2
+					zb0007Len--
+					zb0007Mask |= 0x2
 				}
-				// variable map header, size zb0009Len
-				o = append(o, 0x80|uint8(zb0009Len))
+				// variable map header, size zb0007Len
+				o = append(o, 0x80|uint8(zb0007Len))
 
 				// skip if no fields are to be emitted
-				if zb0009Len != 0 {
-					if (zb0009Mask & 0x1) == 0 { // if not omitted
+				if zb0007Len != 0 {
+					if (zb0007Mask & 0x1) == 0 { // if not omitted
 						// string "reason"
 						o = append(o, 0xa6, 0x72, 0x65, 0x61, 0x73, 0x6f, 0x6e)
 						o = msgp.AppendString(o, z.Drain.Reason)
 					}
-					if (zb0009Mask & 0x2) == 0 { // if not omitted
+					if (zb0007Mask & 0x2) == 0 { // if not omitted
 						// string "restart"
 						o = append(o, 0xa7, 0x72, 0x65, 0x73, 0x74, 0x61, 0x72, 0x74)
 						o = msgp.AppendBool(o, z.Drain.Restart)
@@ -5101,28 +4324,28 @@ func (z *Message) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
-				zb0010Len := uint32(2)
-				var zb0010Mask uint8 /* 2 bits */
-				_ = zb0010Mask
+				zb0008Len := uint32(2)
+				var zb0008Mask uint8 /* 2 bits */
+				_ = zb0008Mask
 				if z.Bye.Reason == "" {
-					zb0010Len--
-					zb0010Mask |= 0x1
+					zb0008Len--
+					zb0008Mask |= 0x1
 				}
 				if z.Bye.Reconnect == false {
-					zb0010Len--
-					zb0010Mask |= 0x2
+					zb0008Len--
+					zb0008Mask |= 0x2
 				}
-				// variable map header, size zb0010Len
-				o = append(o, 0x80|uint8(zb0010Len))
+				// variable map header, size zb0008Len
+				o = append(o, 0x80|uint8(zb0008Len))
 
 				// skip if no fields are to be emitted
-				if zb0010Len != 0 {
-					if (zb0010Mask & 0x1) == 0 { // if not omitted
+				if zb0008Len != 0 {
+					if (zb0008Mask & 0x1) == 0 { // if not omitted
 						// string "reason"
 						o = append(o, 0xa6, 0x72, 0x65, 0x61, 0x73, 0x6f, 0x6e)
 						o = msgp.AppendString(o, z.Bye.Reason)
 					}
-					if (zb0010Mask & 0x2) == 0 { // if not omitted
+					if (zb0008Mask & 0x2) == 0 { // if not omitted
 						// string "reconnect"
 						o = append(o, 0xa9, 0x72, 0x65, 0x63, 0x6f, 0x6e, 0x6e, 0x65, 0x63, 0x74)
 						o = msgp.AppendBool(o, z.Bye.Reconnect)
@@ -5150,37 +4373,37 @@ func (z *Message) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
-				zb0011Len := uint32(3)
-				var zb0011Mask uint8 /* 3 bits */
-				_ = zb0011Mask
+				zb0009Len := uint32(3)
+				var zb0009Mask uint8 /* 3 bits */
+				_ = zb0009Mask
 				if z.TwinAck.DesiredVersion == 0 {
-					zb0011Len--
-					zb0011Mask |= 0x1
+					zb0009Len--
+					zb0009Mask |= 0x1
 				}
 				if z.TwinAck.ReportSeq == 0 {
-					zb0011Len--
-					zb0011Mask |= 0x2
+					zb0009Len--
+					zb0009Mask |= 0x2
 				}
 				if z.TwinAck.RejectionReason == "" {
-					zb0011Len--
-					zb0011Mask |= 0x4
+					zb0009Len--
+					zb0009Mask |= 0x4
 				}
-				// variable map header, size zb0011Len
-				o = append(o, 0x80|uint8(zb0011Len))
+				// variable map header, size zb0009Len
+				o = append(o, 0x80|uint8(zb0009Len))
 
 				// skip if no fields are to be emitted
-				if zb0011Len != 0 {
-					if (zb0011Mask & 0x1) == 0 { // if not omitted
+				if zb0009Len != 0 {
+					if (zb0009Mask & 0x1) == 0 { // if not omitted
 						// string "version"
 						o = append(o, 0xa7, 0x76, 0x65, 0x72, 0x73, 0x69, 0x6f, 0x6e)
 						o = msgp.AppendUint64(o, z.TwinAck.DesiredVersion)
 					}
-					if (zb0011Mask & 0x2) == 0 { // if not omitted
+					if (zb0009Mask & 0x2) == 0 { // if not omitted
 						// string "seq"
 						o = append(o, 0xa3, 0x73, 0x65, 0x71)
 						o = msgp.AppendUint64(o, z.TwinAck.ReportSeq)
 					}
-					if (zb0011Mask & 0x4) == 0 { // if not omitted
+					if (zb0009Mask & 0x4) == 0 { // if not omitted
 						// string "reason"
 						o = append(o, 0xa6, 0x72, 0x65, 0x61, 0x73, 0x6f, 0x6e)
 						o = msgp.AppendString(o, z.TwinAck.RejectionReason)
@@ -5689,39 +4912,10 @@ func (z *Message) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.CancelCall == nil {
 					z.CancelCall = new(CancelCall)
 				}
-				var zb0011 uint32
-				zb0011, bts, err = msgp.ReadMapHeaderBytes(bts)
+				bts, err = z.CancelCall.UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "CancelCall")
 					return
-				}
-				for zb0011 > 0 {
-					zb0011--
-					field, bts, err = msgp.ReadMapKeyZC(bts)
-					if err != nil {
-						err = msgp.WrapError(err, "CancelCall")
-						return
-					}
-					switch msgp.UnsafeString(field) {
-					case "call":
-						z.CancelCall.CallID, bts, err = msgp.ReadUint64Bytes(bts)
-						if err != nil {
-							err = msgp.WrapError(err, "CancelCall", "CallID")
-							return
-						}
-					case "reason":
-						z.CancelCall.Reason, bts, err = msgp.ReadStringBytes(bts)
-						if err != nil {
-							err = msgp.WrapError(err, "CancelCall", "Reason")
-							return
-						}
-					default:
-						bts, err = msgp.Skip(bts)
-						if err != nil {
-							err = msgp.WrapError(err, "CancelCall")
-							return
-						}
-					}
 				}
 			}
 		case "cancel":
@@ -5752,14 +4946,14 @@ func (z *Message) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Recall == nil {
 					z.Recall = new(Reject)
 				}
-				var zb0012 uint32
-				zb0012, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0011 uint32
+				zb0011, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Recall")
 					return
 				}
-				for zb0012 > 0 {
-					zb0012--
+				for zb0011 > 0 {
+					zb0011--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "Recall")
@@ -5768,23 +4962,23 @@ func (z *Message) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					switch msgp.UnsafeString(field) {
 					case "job":
 						{
-							var zb0013 int64
-							zb0013, bts, err = msgp.ReadInt64Bytes(bts)
+							var zb0012 int64
+							zb0012, bts, err = msgp.ReadInt64Bytes(bts)
 							if err != nil {
 								err = msgp.WrapError(err, "Recall", "Job")
 								return
 							}
-							z.Recall.Job = job.ID(zb0013)
+							z.Recall.Job = job.ID(zb0012)
 						}
 					case "fence":
 						{
-							var zb0014 uint64
-							zb0014, bts, err = msgp.ReadUint64Bytes(bts)
+							var zb0013 uint64
+							zb0013, bts, err = msgp.ReadUint64Bytes(bts)
 							if err != nil {
 								err = msgp.WrapError(err, "Recall", "Fence")
 								return
 							}
-							z.Recall.Fence = job.Fence(zb0014)
+							z.Recall.Fence = job.Fence(zb0013)
 						}
 					case "reason":
 						z.Recall.Reason, bts, err = msgp.ReadStringBytes(bts)
@@ -5829,14 +5023,14 @@ func (z *Message) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Nodes == nil {
 					z.Nodes = new(NodeURLs)
 				}
-				var zb0015 uint32
-				zb0015, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0014 uint32
+				zb0014, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Nodes")
 					return
 				}
-				for zb0015 > 0 {
-					zb0015--
+				for zb0014 > 0 {
+					zb0014--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "Nodes")
@@ -5844,16 +5038,16 @@ func (z *Message) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					}
 					switch msgp.UnsafeString(field) {
 					case "nodes":
-						var zb0016 uint32
-						zb0016, bts, err = msgp.ReadArrayHeaderBytes(bts)
+						var zb0015 uint32
+						zb0015, bts, err = msgp.ReadArrayHeaderBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "Nodes", "URLs")
 							return
 						}
-						if cap(z.Nodes.URLs) >= int(zb0016) {
-							z.Nodes.URLs = (z.Nodes.URLs)[:zb0016]
+						if cap(z.Nodes.URLs) >= int(zb0015) {
+							z.Nodes.URLs = (z.Nodes.URLs)[:zb0015]
 						} else {
-							z.Nodes.URLs = make([]string, zb0016)
+							z.Nodes.URLs = make([]string, zb0015)
 						}
 						for za0001 := range z.Nodes.URLs {
 							z.Nodes.URLs[za0001], bts, err = msgp.ReadStringBytes(bts)
@@ -5933,49 +5127,10 @@ func (z *Message) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.AgentMessage == nil {
 					z.AgentMessage = new(AgentMessage)
 				}
-				var zb0017 uint32
-				zb0017, bts, err = msgp.ReadMapHeaderBytes(bts)
+				bts, err = z.AgentMessage.UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "AgentMessage")
 					return
-				}
-				for zb0017 > 0 {
-					zb0017--
-					field, bts, err = msgp.ReadMapKeyZC(bts)
-					if err != nil {
-						err = msgp.WrapError(err, "AgentMessage")
-						return
-					}
-					switch msgp.UnsafeString(field) {
-					case "topic":
-						z.AgentMessage.Topic, bts, err = msgp.ReadStringBytes(bts)
-						if err != nil {
-							err = msgp.WrapError(err, "AgentMessage", "Topic")
-							return
-						}
-					case "data":
-						{
-							var zb0018 []byte
-							zb0018, bts, err = msgp.ReadBytesBytes(bts, []byte(z.AgentMessage.Data))
-							if err != nil {
-								err = msgp.WrapError(err, "AgentMessage", "Data")
-								return
-							}
-							z.AgentMessage.Data = job.JSON(zb0018)
-						}
-					case "bytes":
-						z.AgentMessage.Bytes, bts, err = msgp.ReadBytesBytes(bts, z.AgentMessage.Bytes)
-						if err != nil {
-							err = msgp.WrapError(err, "AgentMessage", "Bytes")
-							return
-						}
-					default:
-						bts, err = msgp.Skip(bts)
-						if err != nil {
-							err = msgp.WrapError(err, "AgentMessage")
-							return
-						}
-					}
 				}
 			}
 		case "drain":
@@ -5989,14 +5144,14 @@ func (z *Message) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Drain == nil {
 					z.Drain = new(Drain)
 				}
-				var zb0019 uint32
-				zb0019, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0016 uint32
+				zb0016, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Drain")
 					return
 				}
-				for zb0019 > 0 {
-					zb0019--
+				for zb0016 > 0 {
+					zb0016--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "Drain")
@@ -6035,14 +5190,14 @@ func (z *Message) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Bye == nil {
 					z.Bye = new(Bye)
 				}
-				var zb0020 uint32
-				zb0020, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0017 uint32
+				zb0017, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Bye")
 					return
 				}
-				for zb0020 > 0 {
-					zb0020--
+				for zb0017 > 0 {
+					zb0017--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "Bye")
@@ -6098,14 +5253,14 @@ func (z *Message) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.TwinAck == nil {
 					z.TwinAck = new(TwinAck)
 				}
-				var zb0021 uint32
-				zb0021, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0018 uint32
+				zb0018, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "TwinAck")
 					return
 				}
-				for zb0021 > 0 {
-					zb0021--
+				for zb0018 > 0 {
+					zb0018--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "TwinAck")
@@ -6316,7 +5471,7 @@ func (z *Message) Msgsize() (s int) {
 	if z.CancelCall == nil {
 		s += msgp.NilSize
 	} else {
-		s += 1 + 5 + msgp.Uint64Size + 7 + msgp.StringPrefixSize + len(z.CancelCall.Reason)
+		s += z.CancelCall.Msgsize()
 	}
 	s += 7
 	if z.Cancel == nil {
@@ -6367,7 +5522,7 @@ func (z *Message) Msgsize() (s int) {
 	if z.AgentMessage == nil {
 		s += msgp.NilSize
 	} else {
-		s += 1 + 6 + msgp.StringPrefixSize + len(z.AgentMessage.Topic) + 5 + msgp.BytesPrefixSize + len([]byte(z.AgentMessage.Data)) + 6 + msgp.BytesPrefixSize + len(z.AgentMessage.Bytes)
+		s += z.AgentMessage.Msgsize()
 	}
 	s += 6
 	if z.Drain == nil {
@@ -6713,149 +5868,6 @@ func (z *Reject) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z Reject) Msgsize() (s int) {
 	s = 1 + 4 + msgp.Int64Size + 6 + msgp.Uint64Size + 7 + msgp.StringPrefixSize + len(z.Reason)
-	return
-}
-
-// MarshalMsg implements msgp.Marshaler
-func (z *Reply) MarshalMsg(b []byte) (o []byte, err error) {
-	o = msgp.Require(b, z.Msgsize())
-	// check for omitted fields
-	zb0001Len := uint32(5)
-	var zb0001Mask uint8 /* 5 bits */
-	_ = zb0001Mask
-	if z.Result == nil {
-		zb0001Len--
-		zb0001Mask |= 0x4
-	}
-	if z.ResultBytes == nil {
-		zb0001Len--
-		zb0001Mask |= 0x8
-	}
-	if z.Error == nil {
-		zb0001Len--
-		zb0001Mask |= 0x10
-	}
-	// variable map header, size zb0001Len
-	o = append(o, 0x80|uint8(zb0001Len))
-
-	// skip if no fields are to be emitted
-	if zb0001Len != 0 {
-		// string "call"
-		o = append(o, 0xa4, 0x63, 0x61, 0x6c, 0x6c)
-		o = msgp.AppendUint64(o, z.CallID)
-		// string "outcome"
-		o = append(o, 0xa7, 0x6f, 0x75, 0x74, 0x63, 0x6f, 0x6d, 0x65)
-		o = msgp.AppendString(o, z.Outcome)
-		if (zb0001Mask & 0x4) == 0 { // if not omitted
-			// string "result"
-			o = append(o, 0xa6, 0x72, 0x65, 0x73, 0x75, 0x6c, 0x74)
-			o = msgp.AppendBytes(o, []byte(z.Result))
-		}
-		if (zb0001Mask & 0x8) == 0 { // if not omitted
-			// string "result_bytes"
-			o = append(o, 0xac, 0x72, 0x65, 0x73, 0x75, 0x6c, 0x74, 0x5f, 0x62, 0x79, 0x74, 0x65, 0x73)
-			o = msgp.AppendBytes(o, z.ResultBytes)
-		}
-		if (zb0001Mask & 0x10) == 0 { // if not omitted
-			// string "error"
-			o = append(o, 0xa5, 0x65, 0x72, 0x72, 0x6f, 0x72)
-			if z.Error == nil {
-				o = msgp.AppendNil(o)
-			} else {
-				o, err = z.Error.MarshalMsg(o)
-				if err != nil {
-					err = msgp.WrapError(err, "Error")
-					return
-				}
-			}
-		}
-	}
-	return
-}
-
-// UnmarshalMsg implements msgp.Unmarshaler
-func (z *Reply) UnmarshalMsg(bts []byte) (o []byte, err error) {
-	var field []byte
-	_ = field
-	var zb0001 uint32
-	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
-	if err != nil {
-		err = msgp.WrapError(err)
-		return
-	}
-	for zb0001 > 0 {
-		zb0001--
-		field, bts, err = msgp.ReadMapKeyZC(bts)
-		if err != nil {
-			err = msgp.WrapError(err)
-			return
-		}
-		switch msgp.UnsafeString(field) {
-		case "call":
-			z.CallID, bts, err = msgp.ReadUint64Bytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "CallID")
-				return
-			}
-		case "outcome":
-			z.Outcome, bts, err = msgp.ReadStringBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Outcome")
-				return
-			}
-		case "result":
-			{
-				var zb0002 []byte
-				zb0002, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Result))
-				if err != nil {
-					err = msgp.WrapError(err, "Result")
-					return
-				}
-				z.Result = job.JSON(zb0002)
-			}
-		case "result_bytes":
-			z.ResultBytes, bts, err = msgp.ReadBytesBytes(bts, z.ResultBytes)
-			if err != nil {
-				err = msgp.WrapError(err, "ResultBytes")
-				return
-			}
-		case "error":
-			if msgp.IsNil(bts) {
-				bts, err = msgp.ReadNilBytes(bts)
-				if err != nil {
-					return
-				}
-				z.Error = nil
-			} else {
-				if z.Error == nil {
-					z.Error = new(Failure)
-				}
-				bts, err = z.Error.UnmarshalMsg(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Error")
-					return
-				}
-			}
-		default:
-			bts, err = msgp.Skip(bts)
-			if err != nil {
-				err = msgp.WrapError(err)
-				return
-			}
-		}
-	}
-	o = bts
-	return
-}
-
-// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *Reply) Msgsize() (s int) {
-	s = 1 + 5 + msgp.Uint64Size + 8 + msgp.StringPrefixSize + len(z.Outcome) + 7 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 13 + msgp.BytesPrefixSize + len(z.ResultBytes) + 6
-	if z.Error == nil {
-		s += msgp.NilSize
-	} else {
-		s += z.Error.Msgsize()
-	}
 	return
 }
 
