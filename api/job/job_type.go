@@ -70,6 +70,7 @@ const (
 	ErrorFail
 	// ErrorSnooze retries the job after the rule's delay without counting a failure. The
 	// max_snoozes setting limits how often a job can be snoozed.
+	// For a pushed job, it acts like ErrorRetry.
 	ErrorSnooze
 )
 
