@@ -24,6 +24,9 @@ type ClusterInfo struct {
 	// DispatchHeldUntil is set for a while after a restore or recovery. No job starts before this time, because
 	// disconnected agents may still be running attempts that the cluster has no record of.
 	DispatchHeldUntil job.Time `json:"dispatch_held_until,omitempty"`
+	// Overdue is the work that fell due since the backup. Present only in the response to a request to resume
+	// a paused cluster.
+	Overdue *OverdueWork `json:"overdue,omitempty"`
 	// Node is the ID of this node.
 	Node string `json:"node"`
 	// Leader is the ID of the leader. Empty while there is no leader.
@@ -268,4 +271,38 @@ type SnapshotResult struct {
 type Health struct {
 	Status  string `json:"status" example:"ok"`
 	Version string `json:"version,omitempty"`
+}
+
+// OverdueWork lists the ticks and deadlines that take effect when a paused cluster resumes.
+type OverdueWork struct {
+	// Schedules holds every schedule that has overdue ticks and is not paused itself.
+	Schedules []OverdueSchedule `json:"schedules,omitempty"`
+	// Deadlines holds the deadlines of jobs and runs that have passed, or that pass before jobs can start.
+	Deadlines []OverdueDeadline `json:"deadlines,omitempty"`
+	// MoreDeadlines is true if there were too many jobs or runs to list all of the deadlines.
+	MoreDeadlines bool `json:"more_deadlines,omitempty"`
+}
+
+// OverdueSchedule is a schedule with ticks that fell due since the backup.
+type OverdueSchedule struct {
+	// Namespace is the schedule's namespace. Omitted for the default namespace.
+	Namespace string `json:"namespace,omitempty"`
+	// Name is the schedule's name.
+	Name string `json:"name"`
+	// Ticks holds the expected outcomes, oldest first. The schedule's history records the actual ones.
+	Ticks []job.Tick `json:"ticks"`
+}
+
+// OverdueDeadline is a deadline of a job or workflow run.
+type OverdueDeadline struct {
+	// Namespace is the namespace of the job or run. Omitted for the default namespace.
+	Namespace string `json:"namespace,omitempty"`
+	// Job is the ID of the job, if the deadline belongs to one.
+	Job job.ID `json:"job,omitempty"`
+	// Run is the ID of the run, if the deadline belongs to one.
+	Run job.ID `json:"run,omitempty"`
+	// At is the deadline.
+	At job.Time `json:"at"`
+	// Effect is a human-readable description of what the deadline causes.
+	Effect string `json:"effect"`
 }

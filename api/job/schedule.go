@@ -92,8 +92,8 @@ const (
 	TickManual
 	// TickBackfilled means that a backfill submitted the job for a planned time in the past.
 	TickBackfilled
-	// TickUnknown means that the tick may or may not have been executed. It applies only to local
-	// schedules, which an agent runs by itself. A tick is unknown if the agent has no record of it.
+	// TickUnknown means that the tick may or may not have been executed. Either a restore may have
+	// discarded its record, or the agent of a local schedule has no record of it.
 	TickUnknown
 )
 

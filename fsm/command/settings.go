@@ -18,7 +18,7 @@ type SetSettings struct {
 // Kind implements Command.
 func (*SetSettings) Kind() Kind { return KindSetSettings }
 
-// ResumeCluster ends the pause that a restore began. Schedules skip the ticks that were due before it.
+// ResumeCluster ends the pause that a restore began.
 type ResumeCluster struct {
 	// EndHold also ends the wait for the leases from before the restore or recovery.
 	EndHold bool `msg:"h,omitempty"`

@@ -29,6 +29,7 @@ var (
 	TickCount              = define("tick_count", "count", "more")
 	TickProcessedEarly     = define("tick_processed_early")
 	TickReplaced           = define("tick_replaced")
+	TickMayHaveRun         = define("tick_may_have_run")
 	TickReportsLost        = define("tick_reports_lost")
 	TicksUnconfirmed       = define("ticks_unconfirmed")
 	TimingChanged          = define("timing_changed")

@@ -151,6 +151,9 @@ type Schedule struct {
 	// LastResumedAt is when the schedule was last resumed. A tick does not fire if its planned time
 	// is at or before LastResumedAt.
 	LastResumedAt job.Time `json:"-" msg:"pt,omitempty"`
+	// UnknownThrough is the time of the last restore that may have discarded the records of ticks.
+	// Unprocessed ticks up to this time do not fire, because they may have run already.
+	UnknownThrough job.Time `json:"-" msg:"uk,omitempty"`
 
 	// LastMiss describes the latest missed ticks, and LastMissAt is when they were recorded. Both remain
 	// after the schedule fires again, so that alerts can still report the miss.
@@ -216,6 +219,18 @@ type SchedulePause struct {
 // PausesAt returns a copy of the pauses that have not expired by now.
 func (s *Schedule) PausesAt(now job.Time) []SchedulePause {
 	return slices.DeleteFunc(slices.Clone(s.Pauses), func(p SchedulePause) bool { return p.Until != 0 && p.Until <= now })
+}
+
+// AfterClusterPause returns a copy of s as it is if the cluster's pause ends at the given time.
+func (s *Schedule) AfterClusterPause(settings *SettingsRow, now job.Time) *Schedule {
+	next := new(*s)
+	switch {
+	case s.Agent != "": // the agent keeps its own records, and was paused along with the cluster
+		next.LastResumedAt = now
+	case settings.TicksMayHaveRun:
+		next.UnknownThrough = min(settings.RestoredAt, now)
+	}
+	return next
 }
 
 // ResponsibleIdentity returns the name of the identity that the schedule runs as.

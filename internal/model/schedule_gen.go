@@ -12,8 +12,8 @@ import (
 func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(38)
-	var zb0001Mask uint64 /* 38 bits */
+	zb0001Len := uint32(39)
+	var zb0001Mask uint64 /* 39 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -67,65 +67,69 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x80000
 	}
-	if z.LastMiss == nil {
+	if z.UnknownThrough == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100000
 	}
-	if z.LastMissAt == 0 {
+	if z.LastMiss == nil {
 		zb0001Len--
 		zb0001Mask |= 0x200000
 	}
-	if z.FirstMissed == 0 {
+	if z.LastMissAt == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x1000000
+		zb0001Mask |= 0x400000
 	}
-	if len(z.ProcessedEarly) == 0 {
+	if z.FirstMissed == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
 	}
-	if z.Next == 0 {
+	if len(z.ProcessedEarly) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000000
 	}
-	if z.Queued == 0 {
+	if z.Next == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8000000
 	}
-	if z.QueuedRun == nil {
+	if z.Queued == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10000000
 	}
-	if z.QueuedTraceparent == "" {
+	if z.QueuedRun == nil {
 		zb0001Len--
 		zb0001Mask |= 0x20000000
 	}
-	if z.Open == 0 {
+	if z.QueuedTraceparent == "" {
 		zb0001Len--
 		zb0001Mask |= 0x40000000
 	}
-	if len(z.OpenJobs) == 0 {
+	if z.Open == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80000000
 	}
-	if len(z.Waiting) == 0 {
+	if len(z.OpenJobs) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100000000
 	}
-	if z.LastTick == 0 {
+	if len(z.Waiting) == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x400000000
+		zb0001Mask |= 0x200000000
 	}
-	if z.LastJob == 0 {
+	if z.LastTick == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800000000
 	}
-	if z.Outcomes == nil {
+	if z.LastJob == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000000000
 	}
-	if z.LastHistorySeq == 0 {
+	if z.Outcomes == nil {
 		zb0001Len--
 		zb0001Mask |= 0x2000000000
+	}
+	if z.LastHistorySeq == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x4000000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -233,6 +237,11 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, int64(z.LastResumedAt))
 		}
 		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+			// string "uk"
+			o = append(o, 0xa2, 0x75, 0x6b)
+			o = msgp.AppendInt64(o, int64(z.UnknownThrough))
+		}
+		if (zb0001Mask & 0x200000) == 0 { // if not omitted
 			// string "lms"
 			o = append(o, 0xa3, 0x6c, 0x6d, 0x73)
 			if z.LastMiss == nil {
@@ -245,7 +254,7 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x200000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000) == 0 { // if not omitted
 			// string "lma"
 			o = append(o, 0xa3, 0x6c, 0x6d, 0x61)
 			o = msgp.AppendInt64(o, int64(z.LastMissAt))
@@ -260,12 +269,12 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 			err = msgp.WrapError(err, "MissedTime")
 			return
 		}
-		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
 			// string "fms"
 			o = append(o, 0xa3, 0x66, 0x6d, 0x73)
 			o = msgp.AppendInt64(o, int64(z.FirstMissed))
 		}
-		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
 			// string "pea"
 			o = append(o, 0xa3, 0x70, 0x65, 0x61)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.ProcessedEarly)))
@@ -277,17 +286,17 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
 			// string "nx"
 			o = append(o, 0xa2, 0x6e, 0x78)
 			o = msgp.AppendInt64(o, int64(z.Next))
 		}
-		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
 			// string "qu"
 			o = append(o, 0xa2, 0x71, 0x75)
 			o = msgp.AppendInt64(o, int64(z.Queued))
 		}
-		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
 			// string "qr"
 			o = append(o, 0xa2, 0x71, 0x72)
 			if z.QueuedRun == nil {
@@ -300,17 +309,17 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
 			// string "qtp"
 			o = append(o, 0xa3, 0x71, 0x74, 0x70)
 			o = msgp.AppendString(o, z.QueuedTraceparent)
 		}
-		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
 			// string "op"
 			o = append(o, 0xa2, 0x6f, 0x70)
 			o = msgp.AppendInt64(o, z.Open)
 		}
-		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
 			// string "oj"
 			o = append(o, 0xa2, 0x6f, 0x6a)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.OpenJobs)))
@@ -318,7 +327,7 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendInt64(o, int64(z.OpenJobs[za0004]))
 			}
 		}
-		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
 			// string "wt"
 			o = append(o, 0xa2, 0x77, 0x74)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Waiting)))
@@ -333,17 +342,17 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 			err = msgp.WrapError(err, "Ticks")
 			return
 		}
-		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000000) == 0 { // if not omitted
 			// string "lt"
 			o = append(o, 0xa2, 0x6c, 0x74)
 			o = msgp.AppendInt64(o, int64(z.LastTick))
 		}
-		if (zb0001Mask & 0x800000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000000) == 0 { // if not omitted
 			// string "lj"
 			o = append(o, 0xa2, 0x6c, 0x6a)
 			o = msgp.AppendInt64(o, int64(z.LastJob))
 		}
-		if (zb0001Mask & 0x1000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000000) == 0 { // if not omitted
 			// string "oc"
 			o = append(o, 0xa2, 0x6f, 0x63)
 			if z.Outcomes == nil {
@@ -356,7 +365,7 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x2000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000000) == 0 { // if not omitted
 			// string "sq"
 			o = append(o, 0xa2, 0x73, 0x71)
 			o = msgp.AppendInt64(o, z.LastHistorySeq)
@@ -565,6 +574,16 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.LastResumedAt = job.Time(zb0012)
 			}
+		case "uk":
+			{
+				var zb0013 int64
+				zb0013, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "UnknownThrough")
+					return
+				}
+				z.UnknownThrough = job.Time(zb0013)
+			}
 		case "lms":
 			if msgp.IsNil(bts) {
 				bts, err = msgp.ReadNilBytes(bts)
@@ -584,23 +603,23 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "lma":
 			{
-				var zb0013 int64
-				zb0013, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0014 int64
+				zb0014, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "LastMissAt")
 					return
 				}
-				z.LastMissAt = job.Time(zb0013)
+				z.LastMissAt = job.Time(zb0014)
 			}
 		case "cu":
 			{
-				var zb0014 int64
-				zb0014, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0015 int64
+				zb0015, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "TickCursor")
 					return
 				}
-				z.TickCursor = job.Time(zb0014)
+				z.TickCursor = job.Time(zb0015)
 			}
 		case "mtm":
 			bts, err = z.MissedTime.UnmarshalMsg(bts)
@@ -610,25 +629,25 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "fms":
 			{
-				var zb0015 int64
-				zb0015, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0016 int64
+				zb0016, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "FirstMissed")
 					return
 				}
-				z.FirstMissed = job.Time(zb0015)
+				z.FirstMissed = job.Time(zb0016)
 			}
 		case "pea":
-			var zb0016 uint32
-			zb0016, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0017 uint32
+			zb0017, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "ProcessedEarly")
 				return
 			}
-			if cap(z.ProcessedEarly) >= int(zb0016) {
-				z.ProcessedEarly = (z.ProcessedEarly)[:zb0016]
+			if cap(z.ProcessedEarly) >= int(zb0017) {
+				z.ProcessedEarly = (z.ProcessedEarly)[:zb0017]
 			} else {
-				z.ProcessedEarly = make([]TimeRange, zb0016)
+				z.ProcessedEarly = make([]TimeRange, zb0017)
 			}
 			for za0003 := range z.ProcessedEarly {
 				bts, err = z.ProcessedEarly[za0003].UnmarshalMsg(bts)
@@ -639,23 +658,23 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "nx":
 			{
-				var zb0017 int64
-				zb0017, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0018 int64
+				zb0018, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Next")
 					return
 				}
-				z.Next = job.Time(zb0017)
+				z.Next = job.Time(zb0018)
 			}
 		case "qu":
 			{
-				var zb0018 int64
-				zb0018, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0019 int64
+				zb0019, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Queued")
 					return
 				}
-				z.Queued = job.Time(zb0018)
+				z.Queued = job.Time(zb0019)
 			}
 		case "qr":
 			if msgp.IsNil(bts) {
@@ -687,49 +706,49 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "oj":
-			var zb0019 uint32
-			zb0019, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0020 uint32
+			zb0020, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "OpenJobs")
 				return
 			}
-			if cap(z.OpenJobs) >= int(zb0019) {
-				z.OpenJobs = (z.OpenJobs)[:zb0019]
+			if cap(z.OpenJobs) >= int(zb0020) {
+				z.OpenJobs = (z.OpenJobs)[:zb0020]
 			} else {
-				z.OpenJobs = make([]job.ID, zb0019)
+				z.OpenJobs = make([]job.ID, zb0020)
 			}
 			for za0004 := range z.OpenJobs {
 				{
-					var zb0020 int64
-					zb0020, bts, err = msgp.ReadInt64Bytes(bts)
+					var zb0021 int64
+					zb0021, bts, err = msgp.ReadInt64Bytes(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "OpenJobs", za0004)
 						return
 					}
-					z.OpenJobs[za0004] = job.ID(zb0020)
+					z.OpenJobs[za0004] = job.ID(zb0021)
 				}
 			}
 		case "wt":
-			var zb0021 uint32
-			zb0021, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0022 uint32
+			zb0022, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Waiting")
 				return
 			}
-			if cap(z.Waiting) >= int(zb0021) {
-				z.Waiting = (z.Waiting)[:zb0021]
+			if cap(z.Waiting) >= int(zb0022) {
+				z.Waiting = (z.Waiting)[:zb0022]
 			} else {
-				z.Waiting = make([]job.ID, zb0021)
+				z.Waiting = make([]job.ID, zb0022)
 			}
 			for za0005 := range z.Waiting {
 				{
-					var zb0022 int64
-					zb0022, bts, err = msgp.ReadInt64Bytes(bts)
+					var zb0023 int64
+					zb0023, bts, err = msgp.ReadInt64Bytes(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "Waiting", za0005)
 						return
 					}
-					z.Waiting[za0005] = job.ID(zb0022)
+					z.Waiting[za0005] = job.ID(zb0023)
 				}
 			}
 		case "tc":
@@ -740,23 +759,23 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "lt":
 			{
-				var zb0023 int64
-				zb0023, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0024 int64
+				zb0024, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "LastTick")
 					return
 				}
-				z.LastTick = job.Time(zb0023)
+				z.LastTick = job.Time(zb0024)
 			}
 		case "lj":
 			{
-				var zb0024 int64
-				zb0024, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0025 int64
+				zb0025, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "LastJob")
 					return
 				}
-				z.LastJob = job.ID(zb0024)
+				z.LastJob = job.ID(zb0025)
 			}
 		case "oc":
 			if msgp.IsNil(bts) {
@@ -803,7 +822,7 @@ func (z *Schedule) Msgsize() (s int) {
 	for za0002 := range z.Pauses {
 		s += z.Pauses[za0002].Msgsize()
 	}
-	s += 3 + msgp.Int64Size + 4
+	s += 3 + msgp.Int64Size + 3 + msgp.Int64Size + 4
 	if z.LastMiss == nil {
 		s += msgp.NilSize
 	} else {

@@ -39,6 +39,7 @@ var schedulesCatalog = map[*fact.Code]message{
 	fact.TickOutOfOrder:        {text: "schedule {schedule} has unprocessed ticks before {planned}"},
 	fact.TickProcessedEarly:    {text: "already processed while the clock was ahead"},
 	fact.TickReplaced:          {text: "replaced by a newer tick while queued"},
+	fact.TickMayHaveRun:        {text: "may have run between the backup and the restore"},
 	fact.TickReportsLost:       {text: "the agent processed ticks up to this time, but its reports were lost"},
 	fact.TicksUnconfirmed:      {text: "these times were replaced before the agent confirmed them; any tick that the agent did run has its own entry"},
 	fact.TimingChanged:         {text: "the schedule's timing changed before the tick fired"},

@@ -19,11 +19,13 @@ type Progress struct {
 	Cursor job.Time
 	// ResumedAt is when the latest pause ended. Ticks planned at or before that time do not fire.
 	ResumedAt job.Time
+	// Ticks planned at or before UnknownThrough do not fire, because they may have run before a restore.
+	UnknownThrough job.Time
 }
 
 // DecideTicks returns the ticks of a schedule that are due but not yet processed, oldest first. It
-// classifies each tick as paused, missed, fired or caught up. The schedule must not currently be
-// paused. The caller is responsible for applying the overlap policy.
+// classifies each tick as paused, unknown, missed, fired or caught up. The schedule must not currently
+// be paused. The caller is responsible for applying the overlap policy.
 //
 // The result may not cover all due ticks. Advance p.Cursor past the returned ticks, and then
 // call DecideTicks again.
@@ -34,6 +36,11 @@ func DecideTicks(s *job.Schedule, rule *cron.Rule, p Progress, now job.Time) []j
 			return paused
 		}
 		from = p.ResumedAt
+	}
+	if p.UnknownThrough > from {
+		if unknown := SummarizeSkippedTicks(rule, from, p.UnknownThrough, job.TickUnknown, "may have run between the backup and the restore"); unknown != nil {
+			return unknown
+		}
 	}
 	next := NextTick(rule, from)
 	if next == 0 || JitteredFireTime(s, next) > now {
