@@ -22,6 +22,9 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
+// maxBackupAttempts is low because a node keeps no copy to resume from, so each attempt copies its database.
+const maxBackupAttempts = 3
+
 func newBackupCmd(a *app) *cobra.Command {
 	var encryptTo []string
 	cmd := &cobra.Command{
@@ -69,6 +72,11 @@ func (a *app) downloadBackup(ctx context.Context, path string, to backupfile.Rec
 		return err
 	}
 	info, err := a.saveBackup(ctx, path, to, show.Update)
+	for attempt := 1; attempt < maxBackupAttempts && isBrokenDownload(info, err); attempt++ {
+		show.Clear()
+		a.out.StderrPrintf("warning: the download was interrupted after %s; starting a new backup\n", textutil.FormatBytes(info.Size))
+		info, err = a.saveBackup(ctx, path, to, show.Update)
+	}
 	show.Clear()
 	if err != nil {
 		return err
@@ -83,6 +91,11 @@ func (a *app) downloadBackup(ctx context.Context, path string, to backupfile.Rec
 	}
 	a.out.Printf("wrote %s to %s in %s\n", textutil.FormatBytes(info.Size), path, output.FormatElapsed(time.Since(start)))
 	return nil
+}
+
+func isBrokenDownload(info client.BackupInfo, err error) bool {
+	e, ok := errors.AsType[*client.Error](err)
+	return ok && e.Code == client.CodeNoResponse && info.Size > 0
 }
 
 // checkBackupTarget rejects a FILE argument that is probably a mistake.
@@ -122,7 +135,7 @@ func (a *app) saveBackup(ctx context.Context, path string, to backupfile.Recipie
 		info, err = a.streamBackup(ctx, w, to, progress)
 		return err
 	})
-	if stat, err := os.Stat(path); err == nil {
+	if stat, statErr := os.Stat(path); err == nil && statErr == nil {
 		info.Size = stat.Size() // includes the overhead of encryption
 	}
 	return info, err

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -100,7 +101,7 @@ func decryptFile(ctx context.Context, from, to string, keys backupfile.Identitie
 }
 
 func (a *app) replayBackup(ctx context.Context, source, path string, cfg archive.Config) (err error) {
-	cfg.Store, err = objectstore.Open(source)
+	cfg.Store, err = a.openBackupStore(source)
 	if err != nil {
 		return err
 	}
@@ -111,6 +112,20 @@ func (a *app) replayBackup(ctx context.Context, source, path string, cfg archive
 		a.out.StderrPrintf("replayed the backup of cluster %s to %s (log index %d)\n", info.ClusterID, info.CreatedAt, info.AppliedIndex)
 	}
 	return err
+}
+
+// openBackupStore opens a continuous backup. It reports retries at most every ten seconds.
+func (a *app) openBackupStore(location string) (objectstore.Store, error) {
+	var mu sync.Mutex
+	var printed time.Time
+	return objectstore.OpenForRestore(location, func(err error) {
+		mu.Lock()
+		defer mu.Unlock()
+		if time.Since(printed) > 10*time.Second {
+			a.out.StderrPrintf("retrying: %s\n", err)
+			printed = time.Now()
+		}
+	})
 }
 
 // stepProgress returns a function that prints a line for each new step, and every five seconds
@@ -152,7 +167,7 @@ func (a *app) listBackupRanges(ctx context.Context, source string) error {
 	if !isContinuousBackup(source) {
 		return exit.Usagef("%s is not a directory or an s3:// URL; specify the location that the nodes have in --backup-to", source)
 	}
-	store, err := objectstore.Open(source)
+	store, err := a.openBackupStore(source)
 	if err != nil {
 		return err
 	}

@@ -3,8 +3,10 @@ package cli
 import (
 	"io"
 	"net/http"
+	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 )
 
@@ -55,5 +57,18 @@ func TestBackupWarnsAboutDivergence(t *testing.T) {
 				t.Errorf("%v with Orrery-Diverged %q: got exit code %d and unexpected output:\n%s%s", args, diverged, code, out, errs)
 			}
 		}
+	}
+}
+
+func TestInterruptedBackupStartsOver(t *testing.T) {
+	f, path := newFixture(t), filepath.Join(t.TempDir(), "backup.db")
+	var requests atomic.Int32
+	f.stubMux.HandleFunc("POST /v1/cluster/backup", func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Length", "3")
+		io.WriteString(w, "abc"[:requests.Add(1)])
+	})
+	code, _, errs := f.runCLI("backup", path)
+	if got, _ := os.ReadFile(path); code != 0 || string(got) != "abc" {
+		t.Errorf("got exit code %d, the file %q and the output %s", code, got, errs)
 	}
 }
