@@ -70,29 +70,14 @@ The check passes if no node answers, because the cluster may not exist yet or ma
 
 // findClusterView asks every address for its view of the cluster, and returns the most recent one.
 // It prefers a view that has a leader. It also returns each address's error.
-func (a *app) findClusterView(ctx context.Context) (best *api.ClusterInfo, _ []error) {
+func (a *app) findClusterView(ctx context.Context) (best *api.ClusterInfo, errs []error) {
 	cfg, err := a.loadClientConfig()
 	if err != nil {
 		return nil, []error{err}
 	}
-	addrs := cfg.Addrs
-	views, errs := make([]*api.ClusterInfo, len(addrs)), make([]error, len(addrs))
 	for range clusterViewRounds {
-		var wg sync.WaitGroup
-		for i := range addrs {
-			cfg.Addrs = addrs[i : i+1]
-			c, err := newClientFromConfig(cfg)
-			if err != nil {
-				errs[i] = err
-				continue
-			}
-			wg.Go(func() {
-				ctx, cancel := context.WithTimeout(ctx, clusterViewTimeout)
-				defer cancel()
-				views[i], errs[i] = c.Cluster.Get(ctx)
-			})
-		}
-		wg.Wait()
+		var views []*api.ClusterInfo
+		views, errs = fetchClusterViews(ctx, cfg, cfg.Addrs)
 		for _, v := range views {
 			if v != nil && len(v.Servers) > 0 && (best == nil || isBetterView(v, best)) {
 				best = v
@@ -103,6 +88,27 @@ func (a *app) findClusterView(ctx context.Context) (best *api.ClusterInfo, _ []e
 		}
 	}
 	return best, errs
+}
+
+// fetchClusterViews returns a view or an error for each address.
+func fetchClusterViews(ctx context.Context, cfg client.Config, addrs []string) ([]*api.ClusterInfo, []error) {
+	views, errs := make([]*api.ClusterInfo, len(addrs)), make([]error, len(addrs))
+	var wg sync.WaitGroup
+	for i := range addrs {
+		cfg.Addrs = addrs[i : i+1]
+		c, err := newClientFromConfig(cfg)
+		if err != nil {
+			errs[i] = err
+			continue
+		}
+		wg.Go(func() {
+			ctx, cancel := context.WithTimeout(ctx, clusterViewTimeout)
+			defer cancel()
+			views[i], errs[i] = c.Cluster.Get(ctx)
+		})
+	}
+	wg.Wait()
+	return views, errs
 }
 
 func isCredentialError(err error) bool {

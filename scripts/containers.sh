@@ -18,14 +18,16 @@
 #   freeze       the leader stops responding                               (under load)
 #   metrics      Prometheus scrapes the nodes as the PodMonitor describes
 #   recovery     recovering from the loss of two volumes
+#   rebuild      rebuilding a lost cluster from a MinIO bucket
 #
 # Needs Linux, micromamba and Node.js. By default, containers/engines.sh provides the engines and
 # the other tools, which needs root on Debian.
 #
 # To use your own engines, pass all three flags. COMMAND reads the output of `docker save`, and loads it
 # into the cluster. The tests delete their namespaces and containers afterward. You also need docker,
-# docker-compose, kubectl, helm, jq, nginx, haproxy and prometheus on your PATH. The cluster should drop direct
+# docker-compose, kubectl, helm, jq, nginx, haproxy, minio and prometheus on your PATH. The cluster should drop direct
 # connections between pods on port 7700, as in engines.sh. If it does not, set FIREWALL=none.
+# The rebuild scenario needs those connections, so it first runs the command in OPEN_FIREWALL, if any.
 
 set -euo pipefail
 if [[ -n ${ORRERY_BINARY-} ]]; then ORRERY_BINARY=$(realpath "$ORRERY_BINARY"); fi

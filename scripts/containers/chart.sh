@@ -4,7 +4,7 @@ scenario_chart() {
 	local invalid chart=(deploy/helm/orrery --set "image.repository=localhost/orrery,server.keysSecret=orrery-keys")
 	helm lint --strict --quiet "${chart[@]}"
 	for invalid in image.repository= server.keysSecret= server.replicas=2 server.replica=3 podMonitor.enabled=true \
-		podMonitor.enabled=true,podMonitor.tokenSecret=orrery-keys \
+		podMonitor.enabled=true,podMonitor.tokenSecret=orrery-keys server.rebuild.keySecret=k server.rebuild.from=s3://b,server.rebuild.at=10m \
 		agents.a.slots=1 agents.A.tokenSecret=t agents.a.tokenSecret=orrery-keys agents.a.tokenSecret=t,agents.a.{podLabel.a,image.repository}=x; do
 		if helm template "${chart[@]}" --set "$invalid" >/dev/null 2>&1; then fail "the chart accepts $invalid"; fi
 	done

@@ -13,7 +13,7 @@
 
 set -euo pipefail
 
-conda=(kubernetes-{server,node,client}'=1.34' kubernetes-helm=4.2.0 etcd coredns docker-compose jq prometheus)
+conda=(kubernetes-{server,node,client}'=1.34' kubernetes-helm=4.2.0 etcd coredns docker-compose jq minio-server prometheus)
 debian=(catatonit conntrack containerd containernetworking-plugins docker.io haproxy iptables nginx runc tini)
 first_id=1900000000 # of the 131,072 user and group IDs that the namespace uses on the host
 node=192.0.2.1 pods=10.244.0.0/24 services=10.96.0.0/24
@@ -98,6 +98,7 @@ prepare_machine() {
 	echo 1 >/proc/sys/net/ipv4/ip_forward
 	# Pods can reach a node's API only through a Service.
 	iptables -t mangle -A FORWARD -s "$pods" -d "$pods" -p tcp --dport 7700 -m conntrack ! --ctstate DNAT -j DROP
+	export OPEN_FIREWALL="iptables -t mangle -F FORWARD"
 }
 
 start_containerd() {

@@ -59,13 +59,13 @@ clean_up() {
 	if ((status != 0)); then
 		kubectl get pods -o wide
 		kubectl get events --field-selector type=Warning | tail -n 20
-		for pod in $(kubectl get pods -o name); do kubectl logs --prefix --tail 15 "$pod"; done
+		for pod in $(kubectl get pods -o name); do kubectl logs --all-containers --ignore-errors --prefix --tail 15 "$pod"; done
 		compose logs --tail 15
 	fi >&2
 	{
 		compose down --volumes --timeout 0
 		docker rm --force "$name"
-		docker rmi "$image":{1,2,app}
+		docker rmi "$image":{1,2,app,minio}
 		kubectl delete namespace "$name" "$name-host" --wait=false
 	} >/dev/null 2>&1
 }
@@ -75,6 +75,7 @@ clean_up() {
 . containers/kubernetes.sh
 . containers/load.sh
 . containers/podmonitor.sh
+. containers/rebuild.sh
 trap clean_up EXIT
 trap 'exit 1' INT TERM
 trap '((BASH_SUBSHELL)) || echo "FAILED: ${BASH_SOURCE[0]}:$LINENO" >&2' ERR
@@ -85,7 +86,7 @@ docker build --quiet --tag "$image:1" --tag "$image:2" image >/dev/null
 run dev compose
 
 under_load=(upgrade scale token unconnected volume restart freeze)
-if is_selected chart single metrics recovery "${under_load[@]}"; then prepare_namespace; fi
+if is_selected chart single metrics recovery rebuild "${under_load[@]}"; then prepare_namespace; fi
 run chart single
 if is_selected metrics recovery "${under_load[@]}"; then install_cluster; fi
 if is_selected "${under_load[@]}"; then
@@ -93,5 +94,5 @@ if is_selected "${under_load[@]}"; then
 	run "${under_load[@]}"
 	check_ledger
 fi
-run metrics recovery
+run metrics recovery rebuild
 step passed

@@ -50,12 +50,16 @@ The argument has the keys root, name, selector, and layers: a list of values, wi
 {{- define "orrery.server" -}}
 {{- $_ := required "set image.repository to an image that you built with scripts/image.sh" .Values.image.repository }}
 {{- $_ := required "set server.keysSecret to a Secret with the files from deploy/create-keys.sh" .Values.server.keysSecret }}
+{{- $rebuild := .Values.server.rebuild | default dict }}
+{{- if or $rebuild.at $rebuild.keySecret }}
+  {{- $_ := required "set server.rebuild.from to the backup's location, or remove all of server.rebuild" $rebuild.from }}
+{{- end }}
 {{- $image := merge dict .Values.image (dict "tag" .Chart.AppVersion) }}
 {{- include "orrery.component" (dict
   "root" .
   "name" (include "orrery.fullname" .)
   "selector" (dict "app.kubernetes.io/component" "server")
-  "layers" (list .Values.server (dict "image" $image))) }}
+  "layers" (list .Values.server (dict "image" $image "rebuild" $rebuild))) }}
 {{- end }}
 
 {{/* The components of the enabled pools, as a YAML list. */}}

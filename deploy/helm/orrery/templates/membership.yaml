@@ -11,6 +11,11 @@
 {{- range until $replicas }}
   {{- $addresses = append $addresses (printf "%s-%d.%s:7701" $server.name . $domain) }}
 {{- end }}
+{{- /* The Service comes first, because a network policy may block the pods' own addresses. */}}
+{{- $urls := list (printf "https://%s.%s.svc.%s:7700" $server.name $server.namespace .Values.clusterDomain) }}
+{{- range until $maxReplicas }}
+  {{- $urls = append $urls (printf "https://%s-%d.%s:7700" $server.name . $domain) }}
+{{- end }}
 # The options that depend on the number of nodes. They are not in the pod template, so a new number restarts no node.
 apiVersion: v1
 kind: ConfigMap
@@ -19,22 +24,16 @@ metadata:
   namespace: {{ quote $server.namespace }}
   labels: {{ toJson $server.labels }}
 data:
+  rebuild-peers: {{ slice $urls 2 (add1 $replicas) | join "," | quote }}
   {{- range until $maxReplicas }}
   {{ $server.name }}-{{ . }}.yaml: |
-    {{- /* A pod that kubectl scale adds may join the cluster, but must never start another. */}}
-    {{- if lt . $replicas }}
-    bootstrap-expect: {{ $replicas }}
-    {{- end }}
+    {{- /* A pod that kubectl scale adds may join the cluster, but must never start another. Nor may any pod in a rebuild. */}}
+    bootstrap-expect: {{ and (lt . $replicas) (not $server.rebuild.from) | ternary $replicas 0 }}
     {{- if or (gt . 0) (gt $replicas 1) }}
     join: {{ toJson $addresses }}
     {{- end }}
   {{- end }}
 
-{{- /* The Service comes first, because a network policy may block the pods' own addresses. */}}
-{{- $urls := list (printf "https://%s.%s.svc.%s:7700" $server.name $server.namespace .Values.clusterDomain) }}
-{{- range until $maxReplicas }}
-  {{- $urls = append $urls (printf "https://%s-%d.%s:7700" $server.name . $domain) }}
-{{- end }}
 {{- /*
 The hook runs before the release's other objects exist, because Argo CD also runs it for a first installation.
 So it inherits no volumes, containers or variables, and no service account that the chart creates.

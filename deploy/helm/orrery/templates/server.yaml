@@ -23,8 +23,41 @@ affinity:
       {{- end }}
 {{- end }}
 
+{{- /* An init container has no probes, so a rebuild can take any time. */}}
+{{- define "orrery.rebuildContainer" -}}
+{{- $c := omit . "lifecycle" | deepCopy }}
+{{- $_ := set $c.env "PEERS" (dict "configMapKeyRef" (dict "name" (printf "%s-nodes" .name) "key" "rebuild-peers")) }}
+{{- /* The volume is sized for several copies of the database, but the machine's disk may not be. */}}
+{{- $_ := set $c.env "TMPDIR" "/var/lib/orrery" }}
+name: rebuild
+{{ include "orrery.container" $c }}
+command: [/usr/bin/orrery, cluster, rebuild-pod]
+args:
+  - $(POD_NAME)
+  - /var/lib/orrery/data
+  - {{ quote .rebuild.from }}
+  - --peers=$(PEERS)
+  {{- with .rebuild.at }}
+  - --at={{ . }}
+  {{- end }}
+  {{- if .rebuild.keySecret }}
+  - --decrypt-with=/etc/orrery-rebuild/backup.key
+  {{- end }}
+env: {{- include "orrery.env" $c | nindent 2 }}
+volumeMounts:
+  - {name: data, mountPath: /var/lib/orrery}
+  - {name: keys, mountPath: /etc/orrery, readOnly: true}
+  {{- if .rebuild.keySecret }}
+  - {name: rebuild-key, mountPath: /etc/orrery-rebuild, readOnly: true}
+  {{- end }}
+  {{- include "orrery.items" .extraVolumeMounts | nindent 2 }}
+{{- end }}
+
 {{- $server := include "orrery.server" . | fromYaml }}
 {{- $server = include "orrery.serverDefaults" $server | fromYaml | merge $server }}
+{{- if $server.rebuild.from }}
+  {{- $_ := include "orrery.rebuildContainer" $server | fromYaml | append ($server.initContainers | default list) | set $server "initContainers" }}
+{{- end }}
 {{- $domain := include "orrery.nodesDomain" . }}
 {{- $service := printf "%s.%s" (include "orrery.fullname" .) .Release.Namespace }}
 apiVersion: apps/v1
@@ -104,6 +137,10 @@ spec:
         - name: nodes
           configMap: {name: {{ $server.name }}-nodes}
         - {name: tmp, emptyDir: {}}
+        {{- with $server.rebuild.keySecret }}
+        - name: rebuild-key
+          secret: {secretName: {{ quote . }}, optional: true, defaultMode: 0440}
+        {{- end }}
         {{- include "orrery.items" $server.extraVolumes | nindent 8 }}
   volumeClaimTemplates:
     # The API server adds apiVersion and kind. Without them, Argo CD would always report a difference.

@@ -1,0 +1,113 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/internal/shared/atomicfs"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
+	"github.com/orrery-io/orrery/server/recovery"
+)
+
+func newClusterRebuildPodCmd(a *app) *cobra.Command {
+	var source backupSource
+	var peers []string
+	cmd := &cobra.Command{
+		Use:   "rebuild-pod POD DIR SOURCE",
+		Short: "Rebuild a StatefulSet's cluster if no pod has data",
+		Long: `Rebuild a paused cluster from a backup, if POD is the first pod of its StatefulSet, DIR is empty,
+and every peer confirms that it has no cluster. The Helm chart runs this command before each node starts.`,
+		Hidden: true,
+		Args:   cobra.ExactArgs(3),
+		RunE: withArgs(func(ctx context.Context, args []string) error {
+			pod, dir := args[0], filepath.Clean(args[1])
+			reason, err := a.reasonToSkipRebuild(ctx, pod, dir, peers)
+			if err != nil {
+				return err
+			}
+			if reason != "" {
+				a.out.Printf("skipped the rebuild, because %s\n", reason)
+				return nil
+			}
+			path, cleanup, err := source.fetch(ctx, a, args[2])
+			if err != nil {
+				return err
+			}
+			defer cleanup()
+			return a.rebuildAtomically(ctx, dir, path)
+		}),
+	}
+	cmd.Flags().StringSliceVar(&peers, "peers", nil, "`URLs` of all pods except the first")
+	source.addFlags(cmd)
+	return cmd
+}
+
+// reasonToSkipRebuild returns "" if the pod should rebuild the cluster. It waits for unreachable
+// peers, because they may have newer data than the backup.
+func (a *app) reasonToSkipRebuild(ctx context.Context, pod, dir string, peers []string) (string, error) {
+	const needsEmptyVolumes = "; a rebuild needs new volumes for all pods"
+	if !strings.HasSuffix(pod, "-0") {
+		return "only the first pod rebuilds the cluster", nil
+	}
+	entries, err := os.ReadDir(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return "", err
+	}
+	if len(entries) > 0 {
+		return dir + " is not empty" + needsEmptyVolumes, nil
+	}
+	cfg, err := a.loadClientConfig()
+	if err != nil {
+		return "", err
+	}
+	for {
+		views, errs := fetchClusterViews(ctx, cfg, peers)
+		for i, v := range views {
+			if v != nil && (v.ClusterID != "" || len(v.Servers) > 0) {
+				return peers[i] + " already belongs to a cluster" + needsEmptyVolumes, nil
+			}
+		}
+		err := errors.Join(errs...)
+		if err == nil {
+			return "", nil
+		}
+		a.out.StderrPrintf("waiting for the other pods to confirm that they have no data; they must be running and reachable from this pod:\n%v\n", err)
+		if !ctxutil.Sleep(ctx, 3*time.Second) {
+			return "", context.Cause(ctx)
+		}
+	}
+}
+
+// rebuildAtomically creates dir only after the rebuild is complete, so a pod that is killed starts over.
+func (a *app) rebuildAtomically(ctx context.Context, dir, backup string) error {
+	staging := dir + ".rebuilding"
+	if err := os.RemoveAll(staging); err != nil {
+		return err
+	}
+	a.out.StderrPrintf("creating the database\n")
+	r, err := recovery.Open(ctx, recovery.Config{Data: staging, Backup: backup, Paused: true, Version: version()})
+	if err != nil {
+		return exit.Failuref("", "%s", err)
+	}
+	a.warnBackupAnomalies(r.Backup.Anomalies.Count)
+	a.warnIfHistoryExpired(r.BackupSettings, r.LastCommandTime)
+	a.out.StderrPrintf("%s", dataRecencyText(r))
+	done, err := r.Run(ctx)
+	if err := errors.Join(err, r.Close()); err != nil {
+		return err
+	}
+	_ = os.Remove(dir) // Rename does not replace an empty directory
+	if err := errors.Join(os.Rename(staging, dir), atomicfs.SyncDir(filepath.Dir(dir))); err != nil {
+		return err
+	}
+	a.out.Printf("rebuilt the cluster as %s\n%s\n", done.ClusterID, clusterPausedText)
+	return nil
+}
