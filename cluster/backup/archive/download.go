@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"io/fs"
 	"iter"
 	"os"
 	"sync"
@@ -12,20 +13,32 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
+	"github.com/orrery-io/orrery/internal/sys/bulkio"
 )
 
 // prefetchSegments is the number of segments that are downloaded concurrently.
 const prefetchSegments = 16
 
-// read passes an object's decrypted content to use. Given a key, it rejects an unencrypted object,
-// which anyone with write access to the store could have forged.
+// read passes an object's decrypted content to use.
 func (cfg *Config) read(ctx context.Context, o Object, use func(io.Reader) error) error {
 	body, err := cfg.Store.Get(ctx, o.Name())
-	if err != nil {
+	if errors.Is(err, fs.ErrNotExist) {
 		return err
+	} else if err != nil {
+		return environmentError{err}
 	}
 	defer body.Close()
-	stored := bufio.NewReader(ctxutil.NewReader(ctx, body))
+	source := &errorTrackingReader{r: ctxutil.NewReader(ctx, body)}
+	err = cfg.decrypt(bufio.NewReader(source), use)
+	if source.err != nil { // a decoder may have reported it as damage
+		return environmentError{source.err}
+	}
+	return err
+}
+
+// decrypt rejects an unencrypted object if there is a key, because anyone with write access to the
+// store could have forged it.
+func (cfg *Config) decrypt(stored *bufio.Reader, use func(io.Reader) error) error {
 	encrypted := backupfile.StartsEncrypted(stored)
 	plain, err := backupfile.Decrypt(stored, cfg.Keys)
 	if err != nil {
@@ -44,7 +57,7 @@ func (cfg *Config) downloadBase(ctx context.Context, base Object, path string) (
 		return info, err
 	}
 	err = cfg.read(ctx, base, func(r io.Reader) error {
-		_, err := io.Copy(f, io.TeeReader(r, &downloadProgress{report: cfg.Progress, total: base.Size}))
+		_, err := io.Copy(bulkio.NewWriter(f), io.TeeReader(r, &downloadProgress{report: cfg.Progress, total: base.Size}))
 		return err
 	})
 	if err := errors.Join(err, f.Close()); err != nil {

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"sort"
-	"syscall"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
@@ -30,7 +29,7 @@ type Config struct {
 	Warn func(error)
 }
 
-// IncompleteError means that the requested state cannot be restored, but an earlier one can.
+// IncompleteError means that the requested state is damaged or missing, but an earlier one can be restored.
 type IncompleteError struct {
 	Cause error
 	// LastUsable is the time that replay reached. It is a valid Config.At.
@@ -111,7 +110,7 @@ func (r *replay) run(ctx context.Context, dir, path string) (backupfile.Info, er
 	}
 	chain, _ := Chain(base, r.catalog.segments)
 	if err := r.applySegments(ctx, chain); err != nil && !r.reachedTime() {
-		return info, &IncompleteError{Cause: errors.Join(r.baseErr, err), LastUsable: r.time}
+		return info, r.explain(err)
 	}
 	r.warn()
 	r.cfg.Progress("writing the restored state", 0, 0)
@@ -132,7 +131,7 @@ func (r *replay) fetchBase(ctx context.Context, path string) (backupfile.Info, e
 			return backupfile.Info{}, cmp.Or(r.baseErr, fmt.Errorf("the backup has no data for %s; the first usable time is %s", r.cfg.At, earliest))
 		}
 		info, err := r.cfg.downloadBase(ctx, c.bases[i], path)
-		if err == nil || ctx.Err() != nil || isDiskFull(err) {
+		if err == nil || ctx.Err() != nil || isEnvironmental(err) {
 			return info, err
 		}
 		r.baseErr = cmp.Or(r.baseErr, objectError(c.bases[i].Name(), err))
@@ -140,9 +139,13 @@ func (r *replay) fetchBase(ctx context.Context, path string) (backupfile.Info, e
 	}
 }
 
-func isDiskFull(err error) bool {
-	e, ok := errors.AsType[*job.Error](err)
-	return ok && e.Code == "disk_full" || errors.Is(err, syscall.ENOSPC)
+// explain offers an earlier time only if data is lost. Otherwise, that advice would discard intact changes.
+func (r *replay) explain(err error) error {
+	cause := errors.Join(r.baseErr, err)
+	if isEnvironmental(err) || needsOtherKey(err) || needsOtherKey(r.baseErr) {
+		return fmt.Errorf("the replay stopped at %s: %w", r.time, cause)
+	}
+	return &IncompleteError{Cause: cause, LastUsable: r.time}
 }
 
 // applySegments returns nil only if it finds an entry after the requested time, or the archive's end.
@@ -193,9 +196,9 @@ func (r *replay) apply(e fsm.Entry) (done bool, err error) {
 
 func errCannotApply(err error) error {
 	if e, ok := errors.AsType[*command.UnknownKindError](err); ok {
-		return fmt.Errorf("the log has entries from Orrery %s; run this command with that version or a newer one", e.WriterVersion)
+		return environmentError{fmt.Errorf("the log has entries from Orrery %s; run this command with that version or a newer one", e.WriterVersion)}
 	}
-	return fmt.Errorf("cannot replay the log: %w", err)
+	return environmentError{fmt.Errorf("cannot replay the log: %w", err)}
 }
 
 // reachedTime reports whether replay is at the requested time, so that the rest of the archive does

@@ -253,7 +253,8 @@ func TestRestoreStopsAtEntryFromNewerVersion(t *testing.T) {
 	future := command.Entry{LeaderTime: minute(14), WriterVersion: "9.9", Items: []command.Item{{Command: &futureCommand{}}}}
 	entries[1].Data = must(future.Append(nil))
 	f.ship(entries)
-	f.wantError(0, "from Orrery 9.9", 12)
+	f.wantError(0, "from Orrery 9.9", 0)
+	f.wantState(12, 12)
 }
 
 func TestCanceledRestoreLeavesNoFiles(t *testing.T) {
