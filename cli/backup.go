@@ -19,6 +19,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/internal/shared/atomicfs"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/sys/bulkio"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -132,6 +133,9 @@ func (a *app) warnAboutBackup(info client.BackupInfo) {
 // saveBackup is like streamBackup, but atomically replaces a file.
 func (a *app) saveBackup(ctx context.Context, path string, to backupfile.Recipients, progress client.ProgressFunc) (info client.BackupInfo, err error) {
 	err = atomicfs.WriteStream(path, func(w io.Writer) (err error) {
+		if f, ok := w.(bulkio.File); ok {
+			w = bulkio.NewWriter(f) // the file may share a disk with a node
+		}
 		info, err = a.streamBackup(ctx, w, to, progress)
 		return err
 	})

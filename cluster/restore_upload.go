@@ -10,6 +10,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/internal/peers"
+	"github.com/orrery-io/orrery/internal/sys/bulkio"
 )
 
 // A node asks the leader to restore a backup with methodRestore. While it serves that request, the
@@ -64,7 +65,7 @@ func (re *restorer) handleRestore(ctx context.Context, from string, offer restor
 	if err != nil {
 		return reply, err
 	}
-	if err := cmp.Or(re.fetchBackup(ctx, f, from, offer), f.Close()); err != nil {
+	if err := cmp.Or(re.fetchBackup(ctx, bulkio.NewWriter(f), from, offer), f.Close()); err != nil {
 		return reply, errors.Join(err, os.Remove(f.Name()))
 	}
 	reply.AnomalyCount, err = re.restoreOnLeader(ctx, f.Name(), offer.Options)

@@ -17,8 +17,8 @@ import (
 )
 
 // Backup writes a backup to a single file and fsyncs the file. The backup contains all state
-// applied before the call, along with createdAt and version. Backup also checks the rows in the
-// same way as a restore does (see integrity.CodeInconsistent). It is safe to call Apply while
+// applied before the call, along with createdAt and version. Backup also checks the pages,
+// indexes and rows of the copy (see integrity.CheckCopy). It is safe to call Apply while
 // Backup is running.
 //
 // A corrupt row causes an error and is reported to Config.OnDamage. If Backup fails, it keeps any

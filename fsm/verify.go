@@ -92,7 +92,7 @@ func (m *Machine) markIfCorrupt(ctx context.Context, g database.Generation) erro
 		if err := tx.QueryRowContext(ctx, "SELECT applied_index FROM meta").Scan(&index); err != nil {
 			return err
 		}
-		_, err := integrity.Check(ctx, tx, index)
+		_, err := integrity.CheckCopy(ctx, tx, index)
 		return err
 	})
 	if e, ok := errors.AsType[*job.Error](err); !ok || e.Code != integrity.CodeInconsistent {

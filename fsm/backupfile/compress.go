@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
+	"github.com/orrery-io/orrery/internal/sys/bulkio"
 )
 
 // A compressed backup is a Zstandard stream (RFC 8878) of the database and its trailer.
@@ -63,14 +64,16 @@ func compressInPlace(ctx context.Context, path string, prefix []byte, to Recipie
 	}
 	_, _ = out.Write(prefix) // writing to memory cannot fail
 	enc.ResetContentSize(out, stat.Size())
+	src := ctxutil.NewReader(ctx, io.NewSectionReader(f, 0, stat.Size())) // leaves the file offset to dst
+	dst := bulkio.NewWriter(f)
 	for read := int64(0); read < stat.Size(); {
 		// MultiWriter hides the encoder's ReadFrom method, which would end a block for each call.
-		n, err := io.CopyN(io.MultiWriter(enc), ctxutil.NewReader(ctx, f), min(chunkBytes, stat.Size()-read))
+		n, err := io.CopyN(io.MultiWriter(enc), src, min(chunkBytes, stat.Size()-read))
 		if err != nil {
 			return 0, err
 		}
 		read += n
-		written, err := f.WriteAt(pending.Next(int(min(read-size, int64(pending.Len())))), size)
+		written, err := dst.Write(pending.Next(int(min(read-size, int64(pending.Len())))))
 		if err != nil {
 			return 0, err
 		}
@@ -79,11 +82,11 @@ func compressInPlace(ctx context.Context, path string, prefix []byte, to Recipie
 	if err := errors.Join(enc.Close(), out.Close()); err != nil {
 		return 0, err
 	}
-	if _, err := f.WriteAt(pending.Bytes(), size); err != nil {
+	if _, err := dst.Write(pending.Bytes()); err != nil {
 		return 0, err
 	}
 	size += int64(pending.Len())
-	return size, f.Truncate(size)
+	return size, bulkio.Truncate(f, size)
 }
 
 // Decompress replaces a compressed backup with its content. It leaves the file unchanged if the
@@ -117,7 +120,7 @@ func Decompress(ctx context.Context, path string, checkSpace func(bytes int64) e
 		return err
 	}
 	defer os.Remove(dst.Name())
-	if err := decompressTo(ctx, dst, src, checkSpace); err != nil {
+	if err := decompressTo(ctx, bulkio.NewWriter(dst), src, checkSpace); err != nil {
 		_ = dst.Close()
 		return err
 	}

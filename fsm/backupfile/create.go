@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/integrity"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/overload/disk"
+	"github.com/orrery-io/orrery/internal/sys/bulkio"
 )
 
 // These statements create and read the table named "backup". That table marks a database file as a
@@ -94,7 +95,7 @@ func Create(ctx context.Context, path string, opts Options, copyTo func(path str
 	part := path + ".part"
 	defer func() {
 		if err != nil {
-			_ = os.Remove(part)
+			_ = bulkio.Remove(part)
 			_ = os.Remove(part + "-journal")
 		}
 	}()
@@ -112,7 +113,7 @@ func Create(ctx context.Context, path string, opts Options, copyTo func(path str
 		return info, fmt.Errorf("erase the free pages of the backup: %w", err)
 	}
 	consistent := func(ctx context.Context, tx database.Queryer) (err error) {
-		info.Anomalies, err = integrity.Check(ctx, tx, info.AppliedIndex)
+		info.Anomalies, err = integrity.CheckCopy(ctx, tx, info.AppliedIndex)
 		return err
 	}
 	if err := database.RunFileChecks(ctx, part, integrity.CheckRowChecksums, consistent); err != nil {

@@ -4,7 +4,7 @@
 // backup is not tied to a position in any Raft log: its applied index, term and snapshot marker are
 // zero. It also has no stamp (the file ID and transaction count of a live database). A table named
 // "backup" records where it came from. The file ends with a trailer that contains the database's
-// SHA-256. SQLite ignores the trailer.
+// CRC-32C. SQLite ignores the trailer.
 //
 // Nodes compress the backups that they store or send. Call [Decompress] before checking or editing
 // such a file.

@@ -39,6 +39,9 @@ func zeroFreePages(ctx context.Context, path string) (err error) {
 		if _, err := f.WriteAt(zeros[end:], offset+end); err != nil {
 			return err
 		}
+		if err := f.Sync(); err != nil { // a trunk lists about 4 MiB of pages; see package bulkio
+			return err
+		}
 	}
 	return ctx.Err()
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
+	"github.com/orrery-io/orrery/internal/sys/bulkio"
 )
 
 // sqlRestoreBackup updates a backup's metadata so that the backup can be installed at a given index
@@ -151,7 +152,7 @@ func CopyWithoutTrailer(ctx context.Context, from, to string) (err error) {
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(dst, ctxutil.NewReader(ctx, io.LimitReader(src, size)))
+	_, err = io.Copy(bulkio.NewWriter(dst), ctxutil.NewReader(ctx, io.LimitReader(src, size)))
 	return errors.Join(err, dst.Close())
 }
 

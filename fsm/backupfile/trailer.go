@@ -3,9 +3,10 @@ package backupfile
 import (
 	"bytes"
 	"context"
-	"crypto/sha256"
 	"encoding/binary"
 	"errors"
+	"hash"
+	"hash/crc32"
 	"io"
 	"os"
 
@@ -14,7 +15,7 @@ import (
 )
 
 // A backup ends with a trailer that follows the last SQLite page. The trailer consists of
-// trailerMagic, the number of bytes before the trailer, and the SHA-256 of those bytes. SQLite
+// trailerMagic, the number of bytes before the trailer, and the CRC-32C of those bytes. SQLite
 // ignores it, so other programs can still open the file.
 //
 // If the node had a divergence alarm, the trailer starts with divergedMagic instead, which has the
@@ -22,10 +23,12 @@ import (
 const (
 	trailerMagic  = "orrery backup 1\n"
 	divergedMagic = "orrery diverged\n"
-	TrailerSize   = int64(len(trailerMagic)) + 8 + sha256.Size
+	TrailerSize   = int64(len(trailerMagic)) + 8 + crc32.Size
 )
 
-// AddTrailer appends a trailer with the file's size and SHA-256 to the file at path.
+func newChecksum() hash.Hash { return crc32.New(crc32.MakeTable(crc32.Castagnoli)) }
+
+// AddTrailer appends a trailer with the file's size and CRC-32C to the file at path.
 func AddTrailer(ctx context.Context, path string) error { return addTrailer(ctx, path, false) }
 
 func addTrailer(ctx context.Context, path string, diverged bool) (err error) {
@@ -34,7 +37,7 @@ func addTrailer(ctx context.Context, path string, diverged bool) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
-	h := sha256.New()
+	h := newChecksum()
 	n, err := io.Copy(h, ctxutil.NewReader(ctx, f))
 	if err != nil {
 		return err
@@ -76,7 +79,7 @@ func checkTrailer(ctx context.Context, path string) (size int64, diverged bool, 
 		return 0, false, job.Errorf(job.Invalid, "backup_incomplete",
 			"the file has no backup trailer, so it is truncated or is not a backup; use a file created by `orrery backup`")
 	}
-	h := sha256.New()
+	h := newChecksum()
 	if _, err := io.Copy(h, ctxutil.NewReader(ctx, io.LimitReader(f, size))); err != nil {
 		return 0, false, errDamagedBackup(ctx, err)
 	}

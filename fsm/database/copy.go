@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/orrery-io/orrery/internal/overload/disk"
+	"github.com/orrery-io/orrery/internal/sys/bulkio"
 )
 
 // ReadTx is a read transaction on a dedicated connection. It sees the database as it was when
@@ -62,7 +63,7 @@ func (r *ReadTx) CopyTo(ctx context.Context, path string, reserve int64) (size i
 		return 0, err
 	}
 	if err := r.Raw(func(raw any) error { return copyDatabase(ctx, raw, path) }); err != nil {
-		_ = os.Remove(path)
+		_ = bulkio.Remove(path)
 		return 0, fmt.Errorf("copy the database to %s: %w", path, ExplainError(path, err))
 	}
 	if err := SyncPath(path); err != nil {
@@ -89,8 +90,8 @@ func (d *DB) CopyFromWriter(ctx context.Context, path string, checkSpace func(si
 	return d.writerConn.Raw(func(raw any) error { return copyDatabase(ctx, raw, path) })
 }
 
-// pagesPerCopyStep is the number of pages copied between checks for cancellation.
-const pagesPerCopyStep = 2048
+// pagesPerCopyStep is the number of pages copied between syncs and checks for cancellation.
+const pagesPerCopyStep = bulkio.SyncBytes / 4096
 
 // copyDatabase copies the database of a driver connection to a file.
 func copyDatabase(ctx context.Context, raw any, path string) error {
@@ -104,6 +105,9 @@ func copyDatabase(ctx context.Context, raw any, path string) error {
 			break
 		}
 		more, err = b.Step(pagesPerCopyStep)
+		if more && err == nil {
+			err = SyncPath(path) // releases SQLite's lock on the copy, which nothing else has open
+		}
 	}
 	return errors.Join(err, b.Finish())
 }

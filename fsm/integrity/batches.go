@@ -86,14 +86,6 @@ func batchAnomaly(b *model.Batch) string {
 	)
 }
 
-// subtractFromBatch subtracts job j from its batch's job counts in unmatchedBatchCounts. After all
-// jobs have been subtracted, reconcileBatches checks the remaining counts.
-func (c *checker) subtractFromBatch(j *model.Job) {
-	if counts := c.unmatchedBatchCounts[j.Batch]; counts != nil {
-		counts[j.State]--
-	}
-}
-
 // reconcileBatches reports batches with incorrect job counts.
 //
 // For a terminal state, only a count that is too low is an error. The count may exceed the number

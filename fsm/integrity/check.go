@@ -6,6 +6,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/internal/segment"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 	"modernc.org/sqlite"
@@ -24,19 +25,20 @@ const CodeInconsistent = "database_inconsistent"
 type dbView struct {
 	database.Queryer
 	schemaVersion int
+	trustTallies  bool // see CheckCopy
 }
 
 // FindAnomaliesAndCorrections checks the rows of a database as of the given log index. It returns
 // the anomalies found, or an error if the rows are corrupt. The database must not be written during
 // the check.
 func FindAnomaliesAndCorrections(ctx context.Context, db *database.DB, index uint64) (*Findings, error) {
-	return (&dbView{db.ScanPool, db.SchemaVersion()}).inspect(ctx, index)
+	return (&dbView{Queryer: db.ScanPool, schemaVersion: db.SchemaVersion()}).inspect(ctx, index)
 }
 
 // ForEachVerifiedJob calls f for every stored job, and returns an error if a column or segment disagrees with
 // a job's document.
 func ForEachVerifiedJob(ctx context.Context, db *database.DB, f func(*model.Job) error) error {
-	return (&dbView{db.ScanPool, db.SchemaVersion()}).forEachVerifiedJob(ctx, new(retentionIndexCheck), f)
+	return (&dbView{Queryer: db.ScanPool}).visitJobs(ctx, segment.Visitor{Job: f, ExpiryEntry: new(retentionIndexCheck).expectEntry})
 }
 
 func (v *dbView) forEachRow(ctx context.Context, query string, f func(database.RowScanner) error) error {
@@ -47,8 +49,18 @@ func (v *dbView) forEachRow(ctx context.Context, query string, f func(database.R
 // rows are corrupt, it returns an error with CodeInconsistent. The caller must already have
 // verified the rows' checksums.
 func Check(ctx context.Context, q database.Queryer, index uint64) (job.AnomalyReport, error) {
-	v := &dbView{Queryer: q}
-	if err := q.QueryRowContext(ctx, "PRAGMA user_version").Scan(&v.schemaVersion); err != nil {
+	return (&dbView{Queryer: q}).check(ctx, index)
+}
+
+// CheckCopy is like Check, but uses the checksum and the stored tally of each segment instead of
+// decoding its jobs. It finds damage that happened after a segment was written, but not a job that was
+// already invalid or a forged segment. Use it only for a copy of a cluster member's database.
+func CheckCopy(ctx context.Context, q database.Queryer, index uint64) (job.AnomalyReport, error) {
+	return (&dbView{Queryer: q, trustTallies: true}).check(ctx, index)
+}
+
+func (v *dbView) check(ctx context.Context, index uint64) (job.AnomalyReport, error) {
+	if err := v.QueryRowContext(ctx, "PRAGMA user_version").Scan(&v.schemaVersion); err != nil {
 		return job.AnomalyReport{}, err
 	}
 	found, err := v.inspect(ctx, index)

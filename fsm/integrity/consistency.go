@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm/internal/keyindex"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/fsm/internal/tally"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -29,10 +29,7 @@ type checker struct {
 	scheduleByListedID   map[job.ID]model.Key
 	unmatchedBatchCounts map[job.ID]*job.StateCounts      // each batch's stored job counts; the check subtracts each job that it finds
 	workflowsToReconcile map[model.Key]*model.Workflow    // each workflow's stored run counts; the check subtracts each run that it finds
-	jobKeyBalance        multisetHash                     // compares the idempotency and deduplication keys in use with the key index
-	stepRowBalance       multisetHash                     // compares each job's ledger with its rows in job_steps and job_children
-	dependencyBalance    multisetHash                     // checks that whenever job A lists B as a dependent, B lists A as a dependency, and vice versa
-	logHeadBalance       multisetHash                     // compares the attempts that have logs with the log_heads table
+	balance              tally.Balance                    // compares the jobs with their rows in other tables
 	logChunkBalance      multisetHash                     // compares the chunks listed in log heads with the log_chunks table
 	unmatchedBytes       map[string]record.StoredBytesRow // each namespace's usage of the stored_bytes quota; the check subtracts each row that it finds
 	retention            retentionIndexCheck
@@ -60,19 +57,14 @@ func subtractFromHash[T comparable](h *multisetHash, x T) {
 	h.sum -= maphash.Comparable(multisetSeed, x)
 }
 
-// jobKeyPair pairs an idempotency or deduplication key with the job or run that owns the key. It is
-// the element type of checker.jobKeyBalance.
-type jobKeyPair struct {
-	key keyindex.Digest
-	job job.ID
-}
-
-func keyOwnedBy(key model.Key, id job.ID) jobKeyPair { return jobKeyPair{keyindex.DigestOf(key), id} }
-
 // inspect checks the rows as of the given log index. It returns the anomalies found, or an error if
 // the rows are corrupt.
 func (v *dbView) inspect(ctx context.Context, index uint64) (*Findings, error) {
 	c := &checker{lastLogIndex: index, jobCountsByQueue: make(map[model.Key]*[10]int64), openJobsBySchedule: make(map[model.Key]*scheduleOpenJobs), unmatchedBatchCounts: make(map[job.ID]*job.StateCounts)}
+	c.retention.skipSegments = v.trustTallies
+	if !v.trustTallies {
+		c.balance.Salt = maphash.String(multisetSeed, "salt")
+	}
 	if err := c.runAllChecks(ctx, v); err != nil {
 		return nil, err
 	}
@@ -122,23 +114,18 @@ func (v *dbView) checkKeyColumnsAreText(ctx context.Context) error {
 }
 
 // reconcileAll runs after all tables have been read. It reports two kinds of mismatch:
-//   - A row refers to a row of another table that has no match. The checker's multisetHash
-//     fields detect this.
+//   - A row refers to a row of another table that has no match. The checker's balances
+//     detect this.
 //   - A stored counter disagrees with the rows.
 func (c *checker) reconcileAll() error {
-	for _, x := range []struct {
-		tally multisetHash
-		text  string
-	}{
-		{c.jobKeyBalance, "the stored idempotency keys do not match the jobs"},
-		{c.logHeadBalance, "the stored logs do not match the attempts"},
-		{c.logChunkBalance, "the stored log chunks do not match the chunks that the logs reference"},
-	} {
-		if x.tally != (multisetHash{}) {
-			return errors.New(x.text)
-		}
-	}
-	if c.dependencyBalance != (multisetHash{}) {
+	switch {
+	case c.balance.Keys != 0:
+		return errors.New("the stored idempotency keys do not match the jobs")
+	case c.balance.LogHeads != 0:
+		return errors.New("the stored logs do not match the attempts")
+	case c.logChunkBalance != multisetHash{}:
+		return errors.New("the stored log chunks do not match the chunks that the logs reference")
+	case c.balance.Dependencies != 0:
 		c.reportAnomaly("job dependencies", "are recorded on only one of the two jobs involved, so a job may wait forever",
 			"find waiting jobs with `orrery job ls --state scheduled`, and promote or cancel those whose dependencies have finished")
 	}

@@ -8,7 +8,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/internal/tally"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -46,17 +48,17 @@ func (c *checker) loadCounters(ctx context.Context, v *dbView) error {
 	})
 }
 
-// subtractJob subtracts a job from the counters that include it.
-func (c *counterCheck) subtractJob(j *model.Job) {
-	if !j.ExcludedFromTypeCounts {
-		key := record.QueueTypeKey{Queue: j.QueueKey(), Type: j.Type}
+// subtractJobs subtracts jobs from the counters that include them.
+func (c *counterCheck) subtractJobs(state job.State, n tally.Count) {
+	if !n.ExcludedFromTypeCounts {
+		key := record.QueueTypeKey{Queue: n.QueueKey(), Type: n.Type}
 		if c.unmatchedTypeCounts[key] == nil {
 			c.unmatchedTypeCounts[key] = new([10]int64)
 		}
-		c.unmatchedTypeCounts[key][j.State]--
+		c.unmatchedTypeCounts[key][state] -= n.Jobs
 	}
-	if j.ErrorGroup != "" {
-		c.unmatchedGroupCounts[record.ErrorGroupKey(j.QueueKey(), j.ErrorGroup)]--
+	if n.ErrorGroup != "" {
+		c.unmatchedGroupCounts[record.ErrorGroupKey(n.QueueKey(), n.ErrorGroup)] -= n.Jobs
 	}
 }
 

@@ -51,27 +51,29 @@ func (h *stateHash) addRow(table string, columns ...sql.RawBytes) {
 	}
 }
 
-// addAll verifies and adds the rows that must be equal on every node.
-func (h *stateHash) addAll(ctx context.Context, tx database.Queryer) error {
+// rowVisitor receives a row with its document decompressed.
+type rowVisitor func(table string, columns ...sql.RawBytes)
+
+// visitUnpackedRows verifies and visits the rows that must be equal on every node, except for the jobs
+// in segments.
+func visitUnpackedRows(ctx context.Context, tx database.Queryer, visit rowVisitor) error {
 	var version int
 	if err := tx.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version); err != nil {
 		return err
 	}
 	for _, query := range ReplicatedRowQueries(version) {
-		if err := h.addTable(ctx, tx, query); err != nil {
+		if err := visitTable(ctx, tx, query, visit); err != nil {
 			return fmt.Errorf("%s: %w", query, err)
 		}
 	}
-	if err := keyindex.ForEach(ctx, tx, func(e *keyindex.Entry) { h.addRow("keys", e.Append(nil)) }); err != nil {
-		return err
-	}
-	return segment.EachDoc(ctx, tx, math.MinInt64, math.MaxInt64, func(id job.ID, doc []byte) error {
-		h.addRow("jobs", strconv.AppendInt(nil, int64(id), 10), doc)
-		return nil
+	var buf []byte
+	return keyindex.ForEach(ctx, tx, func(e *keyindex.Entry) {
+		buf = e.Append(buf[:0])
+		visit("keys", buf)
 	})
 }
 
-func (h *stateHash) addTable(ctx context.Context, tx database.Queryer, query string) error {
+func visitTable(ctx context.Context, tx database.Queryer, query string, visit rowVisitor) error {
 	table := strings.Fields(query[strings.LastIndex(query, " FROM "):])[1]
 	return database.ForEachRow(ctx, tx, query, func(r database.RowScanner) error {
 		columns, err := database.ScanAll[sql.RawBytes](r)
@@ -82,19 +84,31 @@ func (h *stateHash) addTable(ctx context.Context, tx database.Queryer, query str
 				*doc, err = record.DecompressDoc(*doc)
 			}
 		}
-		h.addRow(table, columns...)
+		visit(table, columns...)
 		return err
 	})
 }
 
-// CheckRowChecksums reads every row and verifies its checksum.
+// CheckRowChecksums reads every row and verifies its checksum. It does not decompress segments.
 func CheckRowChecksums(ctx context.Context, tx database.Queryer) error {
-	return new(stateHash).addAll(ctx, tx)
+	if err := visitUnpackedRows(ctx, tx, func(string, ...sql.RawBytes) {}); err != nil {
+		return err
+	}
+	return database.ForEachRow(ctx, tx, "SELECT doc FROM segments", func(r database.RowScanner) error {
+		_, err := r.ScanDoc()
+		return err
+	})
 }
 
 // StateHash returns the hash that a verification reports for the rows of a database or backup.
 func StateHash(ctx context.Context, tx database.Queryer) ([]byte, error) {
 	var h stateHash
-	err := h.addAll(ctx, tx)
+	if err := visitUnpackedRows(ctx, tx, h.addRow); err != nil {
+		return nil, err
+	}
+	err := segment.EachDoc(ctx, tx, math.MinInt64, math.MaxInt64, func(id job.ID, doc []byte) error {
+		h.addRow("jobs", strconv.AppendInt(nil, int64(id), 10), doc)
+		return nil
+	})
 	return h.sum[:], err
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/internal/keyindex"
 	"github.com/orrery-io/orrery/fsm/internal/segment"
+	"github.com/orrery-io/orrery/fsm/internal/tally"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -97,32 +98,17 @@ func attemptsAnomaly(j *model.Job) string {
 }
 
 func (c *checker) checkJobs(ctx context.Context, s *dbView) error {
-	return s.forEachVerifiedJob(ctx, &c.retention, func(j *model.Job) error {
+	visitor := segment.Visitor{ExpiryEntry: c.retention.expectEntry}
+	if s.trustTallies {
+		visitor.Tally = c.addTally
+	}
+	visitor.Job = func(j *model.Job) error {
 		if problem := jobCorruption(j, c.lastLogIndex); problem != "" {
 			return fmt.Errorf("job %d %s", j.ID, problem)
 		}
 		c.reportByID("job", "delete", j.Namespace, j.ID, jobAnomaly(j))
-		counts := c.jobCountsByQueue[j.QueueKey()]
-		if counts == nil {
-			counts = new([10]int64)
-			c.jobCountsByQueue[j.QueueKey()] = counts
-		}
-		counts[j.State]++
-		c.subtractFromBatch(j)
-		c.counterCheck.subtractJob(j)
-		c.subtractBytes(j.Namespace, record.StoredJobSize(j), !j.State.Terminal())
-		if j.IdempotencyKey != "" {
-			addToHash(&c.jobKeyBalance, keyOwnedBy(model.KeyOf(j.Namespace, j.IdempotencyKey), j.ID))
-		}
-		c.addRelationsToBalances(j)
-		if j.Ledger != nil && j.Ledger.RowBytes != 0 {
-			addToHash(&c.stepRowBalance, stepRowTotal{j.ID, j.Ledger.RowBytes})
-		}
-		for i := range j.Attempts {
-			if j.Attempts[i].HasLog && !record.HasInlineLog(j, i) {
-				addToHash(&c.logHeadBalance, record.AttemptKey{Job: j.ID, Fence: j.Attempts[i].Fence})
-			}
-		}
+		c.countJobs(j.State, tally.CountOf(j))
+		c.balance.AddJob(j)
 		if !j.State.Terminal() {
 			c.subtractFromSchedule(j.ScheduleKey(), j.ID, j.AwaitsTurn)
 			if j.Parent != nil || j.RunStep != nil {
@@ -130,40 +116,36 @@ func (c *checker) checkJobs(ctx context.Context, s *dbView) error {
 			}
 		}
 		return c.retention.addJob(ctx, s, j)
-	})
+	}
+	return s.visitJobs(ctx, visitor)
 }
 
-// addRelationsToBalances adds a job's dependencies and deduplication key to the checker's multiset
-// hashes. Each relation is stored in two places. The checker adds one copy to a hash and subtracts
-// the other, and reconcileAll verifies that they cancel out.
-//
-//   - A dependency is added for the awaited job and subtracted for the waiting job.
-//   - A deduplication key is added here and subtracted when the checker reads the key index.
-//     Keys that expire are skipped.
-func (c *checker) addRelationsToBalances(j *model.Job) {
-	type tie struct{ on, job job.ID }
-	if j.State == job.Scheduled {
-		for _, id := range j.WaitingFor {
-			subtractFromHash(&c.dependencyBalance, tie{id, j.ID})
-		}
-	}
-	if j.Relations == nil {
-		return
-	}
-	for _, id := range slices.Concat(j.Relations.Dependents, j.Relations.DependentsAwaitingRetry) {
-		addToHash(&c.dependencyBalance, tie{j.ID, id})
-	}
-	if j.Relations.DedupKey != "" && record.DedupKeyExpiry(j) == 0 {
-		addToHash(&c.jobKeyBalance, keyOwnedBy(model.KeyOf(j.Namespace, j.Relations.DedupKey), j.ID))
+func (c *checker) addTally(t *tally.Tally) {
+	c.balance.Merge(&t.Balance)
+	for _, n := range t.Counts {
+		c.countJobs(job.Completed, n)
 	}
 }
 
-// forEachVerifiedJob calls f for each job, after checking that the job's columns match its
-// document.
-func (v *dbView) forEachVerifiedJob(ctx context.Context, retention *retentionIndexCheck, f func(*model.Job) error) error {
+// countJobs matches jobs with every counter that includes them.
+func (c *checker) countJobs(state job.State, n tally.Count) {
+	queue := n.QueueKey()
+	if c.jobCountsByQueue[queue] == nil {
+		c.jobCountsByQueue[queue] = new([10]int64)
+	}
+	c.jobCountsByQueue[queue][state] += n.Jobs
+	if counts := c.unmatchedBatchCounts[n.Batch]; counts != nil {
+		counts[state] -= n.Jobs
+	}
+	c.counterCheck.subtractJobs(state, n)
+	c.subtractBytes(n.Namespace, n.Bytes, !state.Terminal())
+}
+
+// visitJobs visits the segments and the job rows, and checks that their columns match their documents.
+func (v *dbView) visitJobs(ctx context.Context, visitor segment.Visitor) error {
 	names := strings.Split(record.JobColumnsSQL, ", ")
 	args := make([]driver.NamedValue, len(names))
-	if err := segment.Check(ctx, v, retention.expectEntry, f); err != nil {
+	if err := segment.Check(ctx, v, visitor); err != nil {
 		return err
 	}
 	names[record.DocColumnIndex] = record.JobDocSQL
@@ -187,7 +169,7 @@ func (v *dbView) forEachVerifiedJob(ctx context.Context, retention *retentionInd
 				return fmt.Errorf("column %s of job %d is %v, but the job's document has %v", names[i], j.ID, have[i], args[i].Value)
 			}
 		}
-		return f(j)
+		return visitor.Job(j)
 	})
 }
 
@@ -197,7 +179,7 @@ func (c *checker) checkIdempotencyKeys(ctx context.Context, v *dbView) error {
 	return keyindex.ForEach(ctx, v, func(e *keyindex.Entry) {
 		expires := e.Key.IsDedupKey() && e.Owner.ExpiresAt() != 0
 		if !expires || e.Owner.ID <= 0 || e.Owner.ID > c.lastID {
-			subtractFromHash(&c.jobKeyBalance, jobKeyPair{e.Key, e.Owner.ID})
+			c.balance.SubtractKey(e.Key, e.Owner.ID)
 		}
 	})
 }

@@ -31,7 +31,7 @@ func (c *checker) checkLogHeads(ctx context.Context, v *dbView) error {
 		if err != nil {
 			return err
 		}
-		subtractFromHash(&c.logHeadBalance, k)
+		c.balance.SubtractLogHead(k)
 		c.subtractBytes(h.Namespace, record.StoredLogSize(h), false)
 		if !c.checkLogHead(h, k.Fence) {
 			return fmt.Errorf("the log of job %d has inconsistent line or byte counts", k.Job)

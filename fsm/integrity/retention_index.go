@@ -18,6 +18,9 @@ type retentionIndexCheck struct {
 	entries, dependencies multisetHash
 	missingReference      bool   // extra references are harmless
 	doc                   []byte // scratch space
+	// skipSegments is set if segments are not decoded. SQLite's integrity check still finds damage to
+	// their entries, because the indexes of the expiry table repeat its columns.
+	skipSegments bool
 }
 
 type expiryRow struct {
@@ -26,7 +29,15 @@ type expiryRow struct {
 }
 
 func (x *retentionIndexCheck) expectEntry(kind expiry.Kind, e expiry.Entry) {
-	addToHash(&x.entries, expiryRow{kind, e})
+	if kind != expiry.Segment || !x.skipSegments {
+		addToHash(&x.entries, expiryRow{kind, e})
+	}
+}
+
+func (x *retentionIndexCheck) subtractEntry(kind expiry.Kind, e expiry.Entry) {
+	if kind != expiry.Segment || !x.skipSegments {
+		subtractFromHash(&x.entries, expiryRow{kind, e})
+	}
 }
 
 func (x *retentionIndexCheck) addJob(ctx context.Context, v *dbView, j *model.Job) error {
@@ -93,7 +104,7 @@ const sqlCheckRunParents = `SELECT
 // checkRetentionIndexes must run after the jobs, runs and batches have been checked.
 func (c *checker) checkRetentionIndexes(ctx context.Context, v *dbView) error {
 	x := &c.retention
-	if err := expiry.ForEach(ctx, v, func(kind expiry.Kind, e expiry.Entry) { subtractFromHash(&x.entries, expiryRow{kind, e}) }); err != nil {
+	if err := expiry.ForEach(ctx, v, x.subtractEntry); err != nil {
 		return err
 	}
 	err := v.forEachRow(ctx, "SELECT job, dependency FROM open_dependencies", func(r database.RowScanner) error {

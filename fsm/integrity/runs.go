@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -57,11 +58,9 @@ func (c *checker) checkWorkflows(ctx context.Context, view *dbView) error {
 // that workflows and schedules store. The checker has a copy of each count, and checkRuns
 // decrements the copy for each matching run.
 func (c *checker) checkRuns(ctx context.Context, s *dbView) error {
-	itemBytes := make(map[job.ID]int64)
-	if err := c.checkRunItems(ctx, s, itemBytes); err != nil {
-		return err
-	}
-	return s.forEachRow(ctx, "SELECT id, namespace, workflow, state, coalesce(parent, 0), coalesce(wake, 0), doc FROM runs ORDER BY id", func(r database.RowScanner) error {
+	var itemBytes map[job.ID]int64
+	nextWindow := job.ID(math.MinInt64)
+	err := s.forEachRow(ctx, "SELECT id, namespace, workflow, state, coalesce(parent, 0), coalesce(wake, 0), doc FROM runs ORDER BY id", func(r database.RowScanner) error {
 		var id, parent job.ID
 		var wake job.Time
 		var namespace, workflow string
@@ -77,9 +76,16 @@ func (c *checker) checkRuns(ctx context.Context, s *dbView) error {
 			return fmt.Errorf("run %d %s", id, problem)
 		}
 		c.reportByID("run", "rm", namespace, id, c.runAnomaly(run))
+		if id >= nextWindow {
+			itemBytes, err = c.checkRunItems(ctx, s, "run >= ? AND run < ?", nextWindow, id+itemWindow)
+			if err != nil {
+				return err
+			}
+			nextWindow = id + itemWindow
+		}
 		c.subtractRun(run, itemBytes[id])
 		if run.IdempotencyKey != "" {
-			addToHash(&c.jobKeyBalance, keyOwnedBy(record.RunIdempotencyKey(run.Namespace, run.IdempotencyKey), run.ID))
+			c.balance.AddKey(record.RunIdempotencyKey(run.Namespace, run.IdempotencyKey), run.ID)
 		}
 		if run.Cause.Kind == record.RunCauseSchedule && !run.State.Ended() {
 			c.subtractFromSchedule(model.KeyOf(namespace, run.Cause.Name), id, run.AwaitsTurn)
@@ -96,11 +102,19 @@ func (c *checker) checkRuns(ctx context.Context, s *dbView) error {
 		}
 		return c.retention.addRun(ctx, s, run)
 	})
+	if err == nil {
+		_, err = c.checkRunItems(ctx, s, "run >= ?", nextWindow)
+	}
+	return err
 }
 
-// checkRunItems validates the items of all runs, and adds up their sizes in bytesByRun.
-func (c *checker) checkRunItems(ctx context.Context, s *dbView, bytesByRun map[job.ID]int64) error {
-	return s.forEachRow(ctx, "SELECT run, step, item, state, doc FROM run_items", func(r database.RowScanner) error {
+// itemWindow is the number of run IDs whose item sizes are in memory at a time.
+const itemWindow = 1 << 16
+
+// checkRunItems validates the items that match a condition, and returns their total size in each run.
+func (c *checker) checkRunItems(ctx context.Context, s *dbView, where string, args ...any) (map[job.ID]int64, error) {
+	bytesByRun := make(map[job.ID]int64)
+	check := func(r database.RowScanner) error {
 		var ref job.StepRef
 		var state job.RunStepState
 		i, err := database.DecodeRow[model.RunItem](r, &ref.Run, &ref.Step, &ref.Item, &state)
@@ -114,7 +128,9 @@ func (c *checker) checkRunItems(ctx context.Context, s *dbView, bytesByRun map[j
 		}
 		bytesByRun[ref.Run] += record.StoredItemSize(i)
 		return c.retention.addRunItem(ctx, s, i)
-	})
+	}
+	query := "SELECT run, step, item, state, doc FROM run_items WHERE " + where
+	return bytesByRun, database.QueryRows(ctx, s, query, args, func(r database.RowScanner) (bool, error) { return true, check(r) })
 }
 
 // runCorruption describes the first corrupt value in a workflow run, or returns "" if there is

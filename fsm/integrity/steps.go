@@ -11,8 +11,7 @@ import (
 	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 )
 
-// stepRowTotal is the size of a job's rows in job_steps and job_children. The checker adds the total in
-// each job's ledger to stepRowBalance, and subtracts the total of the rows.
+// stepRowTotal is the size of a job's rows in job_steps and job_children.
 type stepRowTotal struct {
 	job   job.ID
 	bytes int
@@ -25,7 +24,7 @@ func (c *checker) checkStepRows(ctx context.Context, v *dbView) error {
 	var total stepRowTotal
 	startJob := func(id job.ID) {
 		if total.bytes > 0 {
-			subtractFromHash(&c.stepRowBalance, total)
+			c.balance.SubtractStepRows(total.job, total.bytes)
 		}
 		total = stepRowTotal{job: id}
 	}
@@ -52,7 +51,7 @@ func (c *checker) checkStepRows(ctx context.Context, v *dbView) error {
 		return err
 	})
 	startJob(0) // subtracts the last job
-	if err == nil && c.stepRowBalance != (multisetHash{}) {
+	if err == nil && c.balance.StepRows != 0 {
 		return errors.New("the stored steps and children do not match their jobs")
 	}
 	return err

@@ -15,6 +15,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/integrity"
 	"github.com/orrery-io/orrery/internal/shared/atomicfs"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
+	"github.com/orrery-io/orrery/internal/sys/bulkio"
 	"github.com/orrery-io/orrery/internal/sys/scratch"
 	"github.com/orrery-io/orrery/server/internal/datadir"
 )
@@ -110,7 +111,7 @@ func copyBackup(ctx context.Context, from, to string) error {
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(dst, ctxutil.NewReader(ctx, src))
+	_, err = io.Copy(bulkio.NewWriter(dst), ctxutil.NewReader(ctx, src))
 	err = errors.Join(err, dst.Close())
 	if err != nil {
 		return fmt.Errorf("copy the backup %s: %w", from, err)

@@ -18,6 +18,9 @@ type Digest struct {
 	suffix uint64 // selects the filter bits; the lowest bit marks a deduplication key
 }
 
+// Halves returns the digest as two numbers.
+func (d Digest) Halves() (prefix, suffix uint64) { return d.prefix, d.suffix }
+
 // maxPrefix is the largest integer that SQLite can store.
 const maxPrefix = 1<<63 - 1
 

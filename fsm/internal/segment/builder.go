@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/internal/expiry"
+	"github.com/orrery-io/orrery/fsm/internal/tally"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -52,6 +53,7 @@ type segmentBuilder struct {
 	docEndOffsets    []int // offsets in uncompressedDocs
 	index            indexEntries
 	searchTermHashes searchTermHashes
+	tally            tally.Tally
 	headerBuf        []byte // scratch buffers for encode
 	encodedBuf       []byte
 }
@@ -134,10 +136,11 @@ func (b *segmentBuilder) indexJob(j *model.Job, size int) {
 	b.types.add(j.Type)
 	b.expiry.Add(j)
 	b.searchTermHashes.addJobTerms(j)
+	b.tally.Add(j)
 }
 
 // encode returns the segment's document, which is valid until the next call. The first block holds
-// the job count and the index, and the remaining blocks hold the job documents.
+// the job count and the index, and the next blocks hold the job documents. For the last, see tally.go.
 func (b *segmentBuilder) encode() []byte {
 	b.headerBuf = binary.AppendUvarint(b.headerBuf[:0], uint64(b.jobCount))
 	b.headerBuf = append(b.headerBuf, b.encodedJobIndex...)
@@ -149,6 +152,9 @@ func (b *segmentBuilder) encode() []byte {
 			b.appendCompressedBlock(b.uncompressedDocs[from:end])
 			from = end
 		}
+	}
+	if block := b.tallyBlock(); block != nil {
+		b.appendCompressedBlock(block)
 	}
 	b.encodedBuf = record.AppendChecksum(b.encodedBuf)
 	return b.encodedBuf
@@ -163,22 +169,18 @@ func (b *segmentBuilder) appendCompressedBlock(plain []byte) {
 	binary.BigEndian.PutUint32(b.encodedBuf[at:], uint32(len(b.encodedBuf)-at-blockHeaderBytes)) // a block is a few KiB
 }
 
-// segmentColumnCount is the number of columns in a segment row, not counting the search terms. The
-// document is the last of them.
-const segmentColumnCount = 9
-
-// summaryColumnValues returns the column values of the segment's row, with nil in place of the
-// document.
-func (b *segmentBuilder) summaryColumnValues() [segmentColumnCount]any {
-	return [segmentColumnCount]any{
+// columnValues returns the values of the segment's row, except for the document.
+func (b *segmentBuilder) columnValues() []any {
+	return []any{
 		int64(b.firstID), int64(b.lastID), int64(b.createdFrom), int64(b.createdTo), int64(b.finishedFrom), int64(b.finishedTo),
-		b.queues.columnValue(), b.types.columnValue(), nil,
+		b.queues.columnValue(), b.types.columnValue(), b.searchTermHashes.columnValue(),
 	}
 }
 
 // reset empties the builder but keeps its buffers.
 func (b *segmentBuilder) reset() {
 	b.index.reset()
+	b.tally = tally.Tally{}
 	b.jobCount = 0
 	b.encodedJobIndex = b.encodedJobIndex[:0]
 	b.uncompressedDocs = b.uncompressedDocs[:0]

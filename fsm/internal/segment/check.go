@@ -3,75 +3,149 @@ package segment
 import (
 	"bytes"
 	"context"
+	"database/sql"
 	"fmt"
+	"maps"
+	"slices"
+	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/internal/expiry"
+	"github.com/orrery-io/orrery/fsm/internal/tally"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// Check compares the columns of every segment with its jobs, checks that no job is in two segments,
-// and calls f for each job. It calls expect for each entry that the expiry index should have.
-func Check(ctx context.Context, q database.Queryer, expect func(expiry.Kind, expiry.Entry), f func(*model.Job) error) error {
+// sqlCheckSegments selects the values that are derived from a segment's jobs, and then its document.
+const sqlCheckSegments = `SELECT id, last, created_from, created_to, finished_from, finished_to, queues, types, words,
+	(SELECT jobs FROM segment_members WHERE segment = id),
+	(SELECT coalesce(group_concat(owner, '|' ORDER BY owner), '') FROM segment_owners WHERE segment = id),
+	doc FROM segments ORDER BY id`
+
+var derivedNames = [...]string{"id", "last", "created_from", "created_to", "finished_from", "finished_to", "queues", "types", "words", "members", "owners"}
+
+// derivedValues returns the values that sqlCheckSegments should select before the document.
+func (b *segmentBuilder) derivedValues() []any {
+	var members any
+	if !b.isConsecutive() {
+		members = b.index.members
+	}
+	owners := strings.Join(slices.Sorted(maps.Keys(b.index.owners)), "|")
+	return append(b.columnValues(), members, owners)
+}
+
+// Visitor receives the contents of the segments from Check.
+type Visitor struct {
+	// Tally is optional. If it is set, it receives the tally of each segment whose checksums match, and
+	// only the other segments are decoded.
+	Tally func(*tally.Tally)
+	// Job receives each decoded job.
+	Job func(*model.Job) error
+	// ExpiryEntry receives each entry that the expiry index should have for a decoded segment.
+	ExpiryEntry func(expiry.Kind, expiry.Entry)
+}
+
+// Check verifies the document, columns and index rows of every segment, and checks that no job is in
+// two segments.
+func Check(ctx context.Context, q database.Queryer, v Visitor) error {
 	if err := checkNoOrphanedEntries(ctx, q); err != nil {
 		return err
 	}
-	var block job.ID
-	seen := make(map[job.ID]bool) // jobs seen in the current ID range
-	var rebuilt segmentBuilder    // recomputes the summary from the jobs
-	return database.ForEachRow(ctx, q, "SELECT id, last, created_from, created_to, finished_from, finished_to, queues, types, doc, words FROM segments ORDER BY id", func(r database.RowScanner) error {
-		have, err := database.ScanAll[any](r)
-		if err != nil {
-			return err
-		}
-		id, _ := have[0].(int64)
-		doc, _ := have[segmentColumnCount-1].([]byte)
-		jobs, err := decodeSegment(job.ID(id), doc)
-		if err != nil {
-			return err
-		}
-		if b := RangeStart(job.ID(id)); b != block {
-			block = b
-			clear(seen)
-		}
-		rebuilt.reset()
-		for _, p := range jobs {
-			j, err := p.Decode()
-			if err != nil {
-				return err
-			}
-			if misplaced := j.ID != p.ID || RangeStart(j.ID) != block; misplaced || seen[j.ID] || !IsPackable(j) {
-				return fmt.Errorf("segment %d contains job %d, which does not belong in it", id, p.ID)
-			}
-			seen[j.ID] = true
-			doc, _ := p.Doc() // cannot fail, because Decode succeeded
-			rebuilt.addDoc(j, doc)
-			if err := f(j); err != nil {
-				return err
-			}
-		}
-		for _, e := range rebuilt.expiry {
-			e.ID = rebuilt.firstID
-			expect(expiry.Segment, e)
-		}
-		if err := rebuilt.checkColumns(have); err != nil {
-			return err
-		}
-		return rebuilt.checkIndexEntries(ctx, q)
-	})
+	c := &checker{visitor: v}
+	return database.ForEachRow(ctx, q, sqlCheckSegments, c.checkRow)
 }
 
-// checkColumns compares the stored columns of a segment with the jobs in b.
-func (b *segmentBuilder) checkColumns(have []any) error {
-	if w, ok := have[segmentColumnCount].([]byte); ok && !bytes.Equal(w, b.searchTermHashes) {
-		return fmt.Errorf("the search terms of segment %d do not match its jobs", have[0])
+type checker struct {
+	visitor    Visitor
+	rangeStart job.ID
+	seen       [1 << idRangeBits]bool // the jobs seen in the current ID range
+	rebuilt    segmentBuilder
+}
+
+func (c *checker) checkRow(r database.RowScanner) error {
+	derived := make([]any, len(derivedNames))
+	var dest []any
+	for i := range derived {
+		dest = append(dest, &derived[i])
 	}
-	columns := b.summaryColumnValues()
-	for i, want := range columns[:segmentColumnCount-1] {
-		if have[i] != want {
-			return fmt.Errorf("column %d of segment %d is %v, but the value computed from its jobs is %v", i, have[0], have[i], want)
+	var doc sql.RawBytes
+	if err := r.Scan(append(dest, &doc)...); err != nil {
+		return err
+	}
+	id, _ := derived[0].(int64)
+	jobs, tallyBlock, err := splitSegment(job.ID(id), doc)
+	if err == nil && tallyBlock != nil {
+		tallyBlock, err = decompressBlock(tallyBlock, maxDecompressedBytes)
+	}
+	if err != nil {
+		return err
+	}
+	if err := c.checkIDs(job.ID(id), jobs); err != nil {
+		return err
+	}
+	if t := matchingTally(tallyBlock, derived); t != nil && c.visitor.Tally != nil {
+		c.visitor.Tally(t)
+		return nil
+	}
+	if err := c.rebuild(job.ID(id), jobs); err != nil {
+		return err
+	}
+	for i, want := range c.rebuilt.derivedValues() {
+		if !isSameValue(derived[i], want) {
+			return fmt.Errorf("column %s of segment %d does not match its jobs", derivedNames[i], id)
 		}
 	}
+	if tallyBlock != nil && !bytes.Equal(tallyBlock, c.rebuilt.tallyBlock()) {
+		return fmt.Errorf("the tally of segment %d does not match its jobs", id)
+	}
 	return nil
+}
+
+func (c *checker) checkIDs(segment job.ID, jobs []PackedJob) error {
+	if start := RangeStart(segment); start != c.rangeStart {
+		c.rangeStart = start
+		clear(c.seen[:])
+	}
+	for _, p := range jobs {
+		if RangeStart(p.ID) != c.rangeStart || c.seen[p.ID-c.rangeStart] {
+			return errMisplaced(segment, p.ID)
+		}
+		c.seen[p.ID-c.rangeStart] = true
+	}
+	return nil
+}
+
+// rebuild decodes and visits the jobs of a segment, and collects them in c.rebuilt.
+func (c *checker) rebuild(segment job.ID, jobs []PackedJob) error {
+	c.rebuilt.reset()
+	for _, p := range jobs {
+		j, err := p.Decode()
+		if err != nil {
+			return err
+		}
+		if j.ID != p.ID || !IsPackable(j) {
+			return errMisplaced(segment, p.ID)
+		}
+		if err := c.visitor.Job(j); err != nil {
+			return err
+		}
+		c.rebuilt.indexJob(j, int(p.docEnd-p.docStart))
+	}
+	for _, e := range c.rebuilt.expiry {
+		e.ID = c.rebuilt.firstID
+		c.visitor.ExpiryEntry(expiry.Segment, e)
+	}
+	return nil
+}
+
+func errMisplaced(segment, id job.ID) error {
+	return fmt.Errorf("segment %d contains job %d, which does not belong in it", segment, id)
+}
+
+func isSameValue(have, want any) bool {
+	haveBlob, isBlob := have.([]byte)
+	if wantBlob, ok := want.([]byte); ok {
+		return isBlob && bytes.Equal(haveBlob, wantBlob)
+	}
+	return have == want
 }

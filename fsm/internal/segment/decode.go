@@ -94,9 +94,15 @@ func (r *blockReader) next() ([]byte, error) {
 // The returned jobs are decompressed on demand from the input bytes, so the caller must not modify
 // those bytes.
 func decodeSegment(id job.ID, sealed []byte) ([]PackedJob, error) {
+	jobs, _, err := splitSegment(id, sealed)
+	return jobs, err
+}
+
+// splitSegment is like decodeSegment, but also returns the compressed tally block, if any.
+func splitSegment(id job.ID, sealed []byte) (list []PackedJob, tallyBlock []byte, err error) {
 	doc, err := record.VerifyChecksum(sealed)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	rest := blockReader(doc)
 	index, err := rest.next()
@@ -104,7 +110,7 @@ func decodeSegment(id job.ID, sealed []byte) ([]PackedJob, error) {
 		index, err = decompressBlock(index, maxDecompressedBytes)
 	}
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	number := func() int32 {
 		x, n := binary.Uvarint(index)
@@ -117,30 +123,33 @@ func decodeSegment(id job.ID, sealed []byte) ([]PackedJob, error) {
 	}
 	count := int(number())
 	if err != nil || count == 0 || count > len(index)/2 {
-		return nil, record.ErrDamagedSegment
+		return nil, nil, record.ErrDamagedSegment
 	}
-	list := make([]PackedJob, count)
+	list = make([]PackedJob, count)
 	var in *compressedBlock
 	for i := range list {
 		if in == nil || in.decompressedSize >= targetBlockBytes {
 			in = new(compressedBlock)
 			in.compressed, err = rest.next()
 			if err != nil {
-				return nil, err
+				return nil, nil, err
 			}
 		}
 		id += job.ID(number())
 		from := in.decompressedSize
 		in.decompressedSize += number()
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		list[i] = PackedJob{id, in, from, in.decompressedSize}
 	}
-	if len(index) > 0 || len(rest) > 0 {
-		return nil, record.ErrDamagedSegment
+	if len(rest) > 0 {
+		tallyBlock, err = rest.next()
 	}
-	return list, nil
+	if err != nil || len(index) > 0 || len(rest) > 0 {
+		return nil, nil, record.ErrDamagedSegment
+	}
+	return list, tallyBlock, nil
 }
 
 func sortPackedByID(list []PackedJob) {

@@ -14,5 +14,5 @@
 //   - compact.go: merging rows and small segments
 //   - index.go: finding segments by job, schedule or batch
 //   - scan.go: reading in ID order; terms.go: skipping segments in a search
-//   - check.go: checking segments
+//   - check.go: checking segments; tally.go: checking them without decoding their jobs
 package segment

@@ -3,8 +3,6 @@ package segment
 import (
 	"context"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -89,23 +87,13 @@ func (b *segmentBuilder) writeIndexEntries(tx *database.Tx) error {
 			return err
 		}
 	}
-	if int(b.lastID-b.firstID)+1 == b.jobCount {
+	if b.isConsecutive() {
 		return nil
 	}
 	return tx.Exec(sqlPutMembers, int64(b.firstID), b.index.members)
 }
 
-// checkIndexEntries compares the stored index rows of a segment with the jobs in b.
-func (b *segmentBuilder) checkIndexEntries(ctx context.Context, q database.Queryer) error {
-	var ok bool
-	err := q.QueryRowContext(ctx, `SELECT NOT EXISTS (SELECT 1 FROM segment_members WHERE segment = ?1 AND jobs IS NOT ?2)
-		AND (SELECT coalesce(group_concat(owner, '|' ORDER BY owner), '') FROM segment_owners WHERE segment = ?1) = ?3`,
-		int64(b.firstID), b.index.members, strings.Join(slices.Sorted(maps.Keys(b.index.owners)), "|")).Scan(&ok)
-	if err == nil && !ok {
-		err = fmt.Errorf("the index entries of segment %d do not match its jobs", b.firstID)
-	}
-	return err
-}
+func (b *segmentBuilder) isConsecutive() bool { return int(b.lastID-b.firstID)+1 == b.jobCount }
 
 // checkNoOrphanedEntries checks that every index row refers to a segment.
 func checkNoOrphanedEntries(ctx context.Context, q database.Queryer) error {

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	sqlPutSegment = `INSERT INTO segments (id, last, created_from, created_to, finished_from, finished_to, queues, types, doc, words)
+	sqlPutSegment = `INSERT INTO segments (id, last, created_from, created_to, finished_from, finished_to, queues, types, words, doc)
 		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`
 	sqlDeleteJobRows = "DELETE FROM jobs WHERE id BETWEEN ? AND ?"
 	sqlDeleteSegment = "DELETE FROM segments WHERE id = ?"
@@ -70,9 +70,7 @@ func (s *Store) WriteOpenSegment(tx *database.Tx) error {
 	if err := b.expiry.Insert(tx, b.firstID); err != nil {
 		return err
 	}
-	columns := b.summaryColumnValues()
-	columns[segmentColumnCount-1] = b.encode()
-	return tx.Exec(sqlPutSegment, append(columns[:], b.searchTermHashes.columnValue())...)
+	return tx.Exec(sqlPutSegment, append(b.columnValues(), b.encode())...)
 }
 
 // DeleteJobs removes jobs from their segments. ids must be sorted and belong to one ID range.

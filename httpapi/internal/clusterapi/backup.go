@@ -29,6 +29,7 @@ import (
 	"github.com/orrery-io/orrery/internal/overload/disk"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/sys/bulkio"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 	"github.com/orrery-io/orrery/internal/text/remedy"
 )
@@ -132,7 +133,7 @@ func (h *Handler) downloadBackup(x *rest.Exchange) error {
 	}
 	release := sync.OnceFunc(func() {
 		_ = file.Close() // close first, because the disk budget cannot see a deleted file that is still open
-		_ = os.Remove(file.Name())
+		_ = bulkio.Remove(file.Name())
 		unlock()
 	})
 	defer release()
@@ -299,7 +300,11 @@ func (h *Handler) receiveRestoreFile(x *rest.Exchange, want []byte) (_ string, e
 		}
 	}()
 	sum := sha256.New()
-	size, err := h.copyRestoreBody(x, io.MultiWriter(file, sum))
+	to := io.Writer(bulkio.NewWriter(file))
+	if want != nil {
+		to = io.MultiWriter(to, sum)
+	}
+	size, err := h.copyRestoreBody(x, to)
 	switch {
 	case errors.Is(err, syscall.ENOSPC):
 		return "", newDiskFullError(restoreSpaceHint, "this node ran out of disk space after receiving %s of the backup", textutil.FormatBytes(size))

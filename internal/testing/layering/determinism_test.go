@@ -30,7 +30,7 @@ var applyPackages = []string{
 	"fsm/internal/apply", "fsm/internal/apply/entry", "fsm/internal/apply/store", "fsm/internal/apply/jobs",
 	"fsm/internal/apply/runs", "fsm/internal/apply/children", "fsm/internal/apply/schedules",
 	"fsm/internal/apply/agents", "fsm/internal/apply/resources",
-	"fsm/internal/expiry", "fsm/internal/keyindex", "fsm/internal/notify", "fsm/internal/requestlog", "fsm/internal/rowcache", "fsm/internal/segment", "fsm/internal/tables",
+	"fsm/internal/expiry", "fsm/internal/keyindex", "fsm/internal/notify", "fsm/internal/requestlog", "fsm/internal/rowcache", "fsm/internal/segment", "fsm/internal/tables", "fsm/internal/tally",
 }
 
 // filesOutsideApply lists the files in applyPackages that do not compute replicated state.

@@ -19,6 +19,7 @@ import (
 	"github.com/orrery-io/orrery/internal/shared/blocking"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 	"github.com/orrery-io/orrery/internal/shared/wallclock"
+	"github.com/orrery-io/orrery/internal/sys/bulkio"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 	"github.com/orrery-io/orrery/server/internal/datadir"
 )
@@ -130,7 +131,7 @@ func (s *Service) Write(ctx context.Context, path string, madeAt time.Time) (bac
 	if err != nil {
 		return info, err
 	}
-	defer os.Remove(staged)
+	defer func() { _ = bulkio.Remove(staged) }()
 	return info, copyDurably(ctx, staged, path)
 }
 
@@ -147,7 +148,7 @@ func copyDurably(ctx context.Context, from, to string) error {
 		return err
 	}
 	defer os.Remove(part)
-	_, err = io.Copy(dst, ctxutil.NewReader(ctx, src))
+	_, err = io.Copy(bulkio.NewWriter(dst), ctxutil.NewReader(ctx, src))
 	if err == nil {
 		err = dst.Sync()
 	}
