@@ -47,7 +47,7 @@ func (n *Node) Handlers() map[string]Handler {
 		methodGetTermHistory:   peers.JSONHandler(n.serveTermHistory),
 		methodGetStateHash:     peers.JSONHandler(n.serveStateHash),
 		methodRestore:          peers.JSONHandler(n.restorer.handleRestore),
-		methodReadBackup:       peers.JSONHandler(n.restorer.handleReadBackup),
+		methodReadBackup:       n.restorer.handleReadBackup,
 	}
 	maps.Copy(all, n.membership.Handlers())
 	maps.Copy(all, n.divergenceDetector.handlers())

@@ -47,8 +47,8 @@ func (re *restorer) restoreViaLeader(ctx context.Context, leader string, backup 
 }
 
 // handleReadBackup returns the next chunk of an offered file.
-func (re *restorer) handleReadBackup(_ context.Context, _, id string) ([]byte, error) {
-	offered, _ := re.offeredFiles.Load(id)
+func (re *restorer) handleReadBackup(_ context.Context, _ string, id []byte) ([]byte, error) {
+	offered, _ := re.offeredFiles.Load(string(id))
 	backup, ok := offered.(io.Reader)
 	if !ok {
 		return nil, errRestoreInterrupted
@@ -75,7 +75,7 @@ func (re *restorer) handleRestore(ctx context.Context, from string, offer restor
 
 func (re *restorer) fetchBackup(ctx context.Context, to io.Writer, from string, offer restoreOffer) error {
 	for left := offer.Size; left > 0; {
-		chunk, err := peers.CallJSON[[]byte](ctx, anyNode{re.node}, from, methodReadBackup, offer.ID)
+		chunk, err := anyNode{re.node}.Call(ctx, from, methodReadBackup, []byte(offer.ID))
 		if err != nil || len(chunk) == 0 || ctx.Err() != nil {
 			return errRestoreInterrupted
 		}

@@ -40,6 +40,7 @@ const (
 	// keep a temporary file on disk.
 	TransferChunkTimeout = time.Minute
 	transferChunkBytes   = 1 << 20
+	maxReleaseWait       = 10 * time.Second
 	// restoreTimeout limits the time that a restore may take after the file has been uploaded.
 	restoreTimeout = time.Hour
 )
@@ -185,7 +186,9 @@ func (h *Handler) downloadBackup(x *rest.Exchange) error {
 			panic(http.ErrAbortHandler)
 		}
 		if int64(n) == remaining {
-			release() // a client that has the last chunk may immediately request another backup
+			// A client that has the last chunk may immediately request another backup. However, it must
+			// not time out while a huge file is deleted.
+			runAndWait(release, maxReleaseWait)
 		}
 		_ = rc.SetWriteDeadline(time.Now().Add(TransferChunkTimeout))
 		err = ctx.Err()
@@ -201,8 +204,22 @@ func (h *Handler) downloadBackup(x *rest.Exchange) error {
 		}
 		remaining -= int64(n)
 	}
+	_ = rc.Flush() // the deferred release may block
 	h.Log.InfoContext(x.Context(), "backup sent", obs.Bytes(size), obs.Elapsed(time.Since(start)))
 	return nil
+}
+
+// runAndWait calls f in a new goroutine, and waits until f returns or the timeout passes.
+func runAndWait(f func(), timeout time.Duration) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		f()
+	}()
+	select {
+	case <-done:
+	case <-time.After(timeout):
+	}
 }
 
 // restoreBackup receives a backup file and replaces the cluster's state with it.
