@@ -69,20 +69,23 @@ printf '#!/bin/bash\ncp -a "${@: -1}" %q\n' "$work/image" | install /dev/stdin "
 BUILDER=$work/bin/save-context ORRERY_BINARY=$work/bin/orrery scripts/image.sh
 
 # The application's image has a web client and a worker for each SDK.
-app=$work/app/app
-go build -o "$app/app" scripts/containers/testdata/app.go
-cp -r scripts/containers/testdata/*.{py,mjs} sdk/python/orrery "$app"
-cp -r sdk/node/{src,*.json} "$app/node"
-(cd "$app/node" && npm ci --silent && npm prune --silent --omit dev --ignore-scripts)
-install -D "$(node -p process.execPath)" "$work/app/bin/node"
-# Conda has no extras, and its packages include what the SDK needs.
-# shellcheck disable=SC2016 # a regular expression
-node -p 'fs.readFileSync(0, "utf8").match(/^dependencies = \[$(.*?)^\]/ms)[1].replace(/\[\w+\]|",|[" ]/g, "").trim()' \
-	<sdk/python/pyproject.toml >"$work/requirements.txt"
-python=$(scripts/python-env.sh "$work/requirements.txt")
-"$python/bin/python" -m compileall -q "$app"
-mkdir "$work/app/python"
-tar -c -C "$python" --exclude '*.a' --exclude 'libicu*' --exclude pip bin lib | tar -x -C "$work/app/python"
+prepare_application() {
+	local app=$work/app/app python
+	go build -o "$app/app" scripts/containers/testdata/app.go
+	cp -r scripts/containers/testdata/*.{py,mjs} sdk/python/orrery "$app"
+	cp -r sdk/node/{src,*.json} "$app/node"
+	(cd "$app/node" && npm ci --silent && npm prune --silent --omit dev --ignore-scripts)
+	install -D "$(node -p process.execPath)" "$work/app/bin/node"
+	# Conda has no extras, and its packages include what the SDK needs.
+	# shellcheck disable=SC2016 # a regular expression
+	node -p 'fs.readFileSync(0, "utf8").match(/^dependencies = \[$(.*?)^\]/ms)[1].replace(/\[\w+\]|",|[" ]/g, "").trim()' \
+		<sdk/python/pyproject.toml >"$work/requirements.txt"
+	python=$(scripts/python-env.sh "$work/requirements.txt")
+	"$python/bin/python" -m compileall -q "$app"
+	mkdir "$work/app/python"
+	tar -c -C "$python" --exclude '*.a' --exclude 'libicu*' --exclude pip bin lib | tar -x -C "$work/app/python"
+}
+if grep -qE "^#   ($(tr ' ' '|' <<<"$*")) .*under load" scripts/containers.sh; then prepare_application; fi
 
 if ((${#engines[@]})); then
 	env -C "$work" "${engines[@]}" bash containers/run.sh "$@"
