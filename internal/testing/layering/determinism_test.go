@@ -25,7 +25,7 @@ import (
 // are checked, except for filesOutsideApply.
 var applyPackages = []string{
 	"api/job", "internal/auth/access", "internal/fact", "internal/model",
-	"internal/shared/jobcodec", "internal/shared/textutil", "internal/shared/tokenid", "internal/shared/validate",
+	"internal/shared/jobcodec", "internal/shared/jsonscan", "internal/shared/textutil", "internal/shared/tokenid", "internal/shared/validate",
 	"fsm/command", "fsm/feed", "fsm/record", "fsm/retryplan", "fsm/schema",
 	"fsm/internal/apply", "fsm/internal/apply/entry", "fsm/internal/apply/store", "fsm/internal/apply/jobs",
 	"fsm/internal/apply/runs", "fsm/internal/apply/children", "fsm/internal/apply/schedules",

@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/jsonscan"
 )
 
 // SubmissionApplier creates the jobs and batches that clients and workflow steps submit.
@@ -191,6 +192,18 @@ func resolveItemDependencies(c *command.Submit, ids []job.ID) {
 	c.Spec.DependsOn = &d
 }
 
+// matchesImport reports whether s and j describe the same work, and one of them is an imported copy.
+// Their hashes differ, because a copy spells out the defaults that the original request omitted.
+func matchesImport(s *model.Spec, j *model.Job) bool {
+	if j == nil {
+		return false
+	}
+	_, importing := s.Metadata.Get(model.ImportedFrom)
+	_, imported := j.Metadata.Get(model.ImportedFrom)
+	return (importing || imported) && s.Type == j.Type && bytes.Equal(s.PayloadBytes, j.PayloadBytes) &&
+		bytes.Equal(jsonscan.Canonical(s.Payload), jsonscan.Canonical(j.Payload))
+}
+
 // findByIdempotencyKey returns the job that already has the submission's idempotency key, or 0. It
 // rejects a reuse of the key with a different body.
 func (a *SubmissionApplier) findByIdempotencyKey(c *command.Submit) (job.ID, *job.Error) {
@@ -205,7 +218,7 @@ func (a *SubmissionApplier) findByIdempotencyKey(c *command.Submit) (job.ID, *jo
 	if err := a.Dedup.checkMayShareKey(&c.Spec, owner.ID, fact.IdempotencyKey.Text()); err != nil {
 		return 0, err
 	}
-	if !owner.MatchesBody(c.BodyHash) {
+	if !owner.MatchesBody(c.BodyHash) && !matchesImport(&c.Spec, a.jobs.Find(owner.ID)) {
 		return 0, fact.IdempotencyKeyReused.Reject(key)
 	}
 	return owner.ID, a.batches.checkExistingJobInBatch(c, owner.ID)
