@@ -30,6 +30,7 @@ export default function NewJob({ query }) {
   const [job, setJob] = useState(/** @type {Submission} */ ({ type: query["type"] ?? "" }));
   const [problem, setProblem] = useState(/** @type {import("../lib/api.js").Problem | null} */ (null));
   const [schedule, setSchedule] = useState("");
+  const [hasProgress, setHasProgress] = useState(false);
   const [busy, setBusy] = useState(false);
   const [fields, setFields] = useState(/** @type {Schema | null} */ (null));
   // Keep the same request ID until the user edits the form. If the user submits the form twice, the
@@ -44,6 +45,7 @@ export default function NewJob({ query }) {
         if (j.trimmed) await get(path("/v1/jobs/{id}/payload", from)); // fails with the server's explanation
         setJob(submissionFromJob(j));
         setSchedule(j.schedule ?? "");
+        setHasProgress(!!(j.steps ?? j.checkpoint));
       })
       .catch(setProblem);
   }, [query["from"]]);
@@ -110,6 +112,7 @@ export default function NewJob({ query }) {
         </>
         ${problem && html`<${ErrorMessage} error=${problem} />`}
         ${schedule && html`<p class="warns">This copy ignores the overlap policy of schedule ${schedule}. To avoid an overlap, run the schedule instead.</p>`}
+        ${hasProgress && html`<p class="warns">This copy repeats the work that the original completed. To resume, retry the original instead.</p>`}
         <footer class="actions">
           <button class="primary" disabled=${busy}>Submit</button>
           <button type="button" onClick=${() => showCommands([{ label: "Submit", call, ...submitCommand(job) }])}>Show command</button>
