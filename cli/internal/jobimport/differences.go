@@ -1,0 +1,89 @@
+package jobimport
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// Differences names the ways in which a caller can allow a copy to differ from its original.
+var Differences = []string{"artifacts", "at-most-once", "attempts", "batch", "deduplication", "dependencies", "order", "owner", "pause", "schedule"}
+
+// A difference is one way in which a copy would not behave like its original.
+type difference struct {
+	name   string // one of Differences
+	effect string
+}
+
+// checkCopyable rejects a job for which no copy is safe.
+func checkCopyable(j *job.Job, now job.Time) error {
+	const restore = "finish its work by hand, or restore the whole backup"
+	switch {
+	case j.RunStep != nil:
+		return rejectf("it is a step of run %d, which would not see a copy; retry the run, or restore the whole backup", j.RunStep.Run)
+	case j.Parent != nil:
+		return rejectf("it is a child of job %d, which would not see a copy; retry the parent, or restore the whole backup", j.Parent.Job)
+	case j.Steps != nil:
+		return rejectf("a copy would repeat its completed steps and lose its signals; %s", restore)
+	case j.Checkpoint != nil:
+		return rejectf("a copy would repeat the work before its checkpoint; %s", restore)
+	case j.Trimmed:
+		return rejectf("its payload was removed; open an earlier backup")
+	case j.HeldUntil > now:
+		return rejectf("the work of its last attempt may continue until %s; import it after that", j.HeldUntil)
+	case j.Schedule != "" && hasRun(j): // for a local schedule, an agent may have chosen the type and payload
+		return rejectf("schedule %s already started it; run or backfill the schedule", j.Schedule)
+	}
+	return nil
+}
+
+// differencesOf returns the differences that do not depend on the cluster's contents.
+func differencesOf(j *job.Job, caller string, now job.Time) (found []difference) {
+	add := func(name, format string, args ...any) {
+		found = append(found, difference{name, fmt.Sprintf(format, args...)})
+	}
+	if caller != "" && j.CreatedBy != "" && j.CreatedBy != caller {
+		add("owner", "a copy would be yours, so %[1]s could lose access to it and could approve its runs (import it with a token of %[1]s)", j.CreatedBy)
+	}
+	if i := slices.IndexFunc(j.Initiators, func(name string) bool { return name != caller }); i >= 0 {
+		add("owner", "a job of %[1]s started it, and %[1]s could approve the runs of a copy", j.Initiators[i])
+	}
+	if hasRun(j) {
+		add("attempts", "it has already started or failed, and a copy would start over with a new ID and all of its attempts")
+	}
+	if j.MaxAttempts == 1 && (hasRun(j) || j.ReadyAt <= now) {
+		add("at-most-once", "it must run at most once, and may have run before it was deleted")
+	}
+	if j.Paused != nil && (j.Paused.Until == 0 || j.Paused.Until > now) {
+		add("pause", "it was paused, and a copy would run")
+	}
+	if j.Schedule != "" {
+		add("schedule", "a copy would have no tick and could overlap other jobs of schedule %s (run or backfill the schedule)", j.Schedule)
+	}
+	if j.Batch != 0 || j.CallbackOf != 0 {
+		add("batch", "a copy would not be part of batch %d", max(j.Batch, j.CallbackOf))
+	}
+	if j.Debounce != nil {
+		add("deduplication", "a copy would run in addition to newer jobs with its debounce key")
+	}
+	if j.Unique != nil && j.Unique.Period != 0 {
+		add("deduplication", "a copy would block duplicates for another %s", j.Unique.Period)
+	}
+	for _, c := range j.Concurrency {
+		if c.WhenFull == job.CancelOldest || c.WhenFull == job.KeepNewest {
+			add("order", "a copy would cancel newer jobs with the concurrency key %q", c.Key)
+		}
+	}
+	return found
+}
+
+// hasRun reports whether j has failed, or a handler may have received it.
+func hasRun(j *job.Job) bool {
+	reachedHandler := func(a job.Attempt) bool { return a.Outcome != job.OutcomeRevoked }
+	return !j.State.Waiting() || j.AttemptsDropped > 0 || slices.ContainsFunc(j.Attempts, reachedHandler)
+}
+
+func rejectf(format string, args ...any) error {
+	return job.Errorf(job.Invalid, "not_importable", format, args...)
+}

@@ -1,0 +1,213 @@
+package jobimport
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/sdk/go/client"
+)
+
+// Result is the outcome of an import. Its maps are keyed by the IDs of the originals.
+type Result struct {
+	Imported int               `json:"imported"`
+	Existing int               `json:"existing"`
+	Skipped  int               `json:"skipped"`
+	Rejected map[job.ID]string `json:"rejected"`
+	NewIDs   map[job.ID]job.ID `json:"new_ids"`
+}
+
+// Importer submits copies of jobs.
+type Importer struct {
+	Result Result
+
+	client  *client.Client
+	caller  string
+	ignored []string
+}
+
+// New returns an Importer for a client whose identity is caller. The ignored names are from [Differences].
+func New(c *client.Client, caller string, ignored []string) *Importer {
+	result := Result{Rejected: map[job.ID]string{}, NewIDs: map[job.ID]job.ID{}}
+	return &Importer{Result: result, client: c, caller: caller, ignored: ignored}
+}
+
+// Add imports j and records the outcome. Add jobs oldest first, so that a job follows its
+// dependencies. An error means that the import cannot continue.
+func (im *Importer) Add(ctx context.Context, j *job.Job) error {
+	err := im.add(ctx, j)
+	if !rejectsOneJob(err) {
+		return err
+	}
+	im.Result.Rejected[j.ID] = err.Error()
+	return nil
+}
+
+func rejectsOneJob(err error) bool {
+	return hasStatus(err, http.StatusBadRequest, http.StatusForbidden, http.StatusConflict, http.StatusUnprocessableEntity) ||
+		err != nil && job.KindOf(err) == job.Invalid
+}
+
+func hasStatus(err error, statuses ...int) bool {
+	e, ok := errors.AsType[*client.Error](err)
+	return ok && slices.Contains(statuses, e.Status)
+}
+
+func (im *Importer) add(ctx context.Context, j *job.Job) error {
+	if j.CancelRequested || j.State.Terminal() && !j.State.DeadLetter() {
+		im.Result.Skipped++
+		return nil
+	}
+	switch live, err := im.client.Jobs.Get(ctx, j.ID); {
+	case err == nil && live.CreatedAt == j.CreatedAt: // another cluster may use the ID for another job
+		return im.countExisting(live)
+	case err != nil && !errors.Is(err, job.ErrJobNotFound):
+		return err
+	}
+	s, err := im.prepare(ctx, j)
+	if err != nil {
+		return err
+	}
+	stored, outcome, err := im.client.SubmitWithOutcome(ctx, s)
+	if err != nil {
+		return err
+	}
+	if stored.IdempotencyKey != s.IdempotencyKey {
+		return rejectf("job %d now has its unique key; if you need both, import it after that job has finished", stored.ID)
+	}
+	im.Result.NewIDs[j.ID] = stored.ID
+	if outcome != 0 {
+		return im.countExisting(stored)
+	}
+	im.Result.Imported++
+	return nil
+}
+
+// countExisting counts an original or an earlier copy that is in the cluster, unless it still needs recovery.
+func (im *Importer) countExisting(live *job.Job) error {
+	for _, id := range live.WaitingFor {
+		if copied := im.Result.NewIDs[id]; copied != 0 && copied != id {
+			return rejectf("it depends on job %d, not on its copy; delete job %d and repeat the import", id, live.ID)
+		}
+	}
+	if live.State == job.Cancelled {
+		return rejectf("it is in the cluster, but cancelled; retry job %d instead", live.ID)
+	}
+	im.Result.Existing++
+	return nil
+}
+
+// prepare returns the submission for a copy of j, or the reason to reject j.
+func (im *Importer) prepare(ctx context.Context, j *job.Job) (s api.Submission, err error) {
+	now := job.TimeOf(time.Now())
+	if err := checkCopyable(j, now); err != nil {
+		return s, err
+	}
+	dependsOn, missingJobs, err := im.resolveDependencies(ctx, j)
+	if err != nil {
+		return s, err
+	}
+	missingArtifacts, err := im.missingArtifacts(ctx, j)
+	if err != nil {
+		return s, err
+	}
+	var names, effects []string
+	for _, d := range slices.Concat(differencesOf(j, im.caller, now), missingJobs, missingArtifacts) {
+		if !slices.Contains(im.ignored, d.name) {
+			names = append(names, d.name)
+			effects = append(effects, d.effect)
+		}
+	}
+	if len(names) > 0 {
+		return s, rejectf("%s; to accept that, pass --ignore %s", strings.Join(effects, "; "), strings.Join(slices.Compact(names), ","))
+	}
+	return submissionFor(j, dependsOn)
+}
+
+// resolveDependencies returns j's dependencies under their current IDs. It includes those that have
+// finished, because the handler may read their results.
+func (im *Importer) resolveDependencies(ctx context.Context, j *job.Job) (d job.DependsOn, missing []difference, _ error) {
+	if j.DependsOn == nil {
+		return d, nil, nil
+	}
+	d.OnFailure = j.DependsOn.OnFailure
+	for _, id := range j.DependsOn.Jobs {
+		if im.Result.Rejected[id] != "" && slices.Contains(j.WaitingFor, id) {
+			return d, nil, rejectf("it waits for job %d, which was rejected; recover that job and repeat the import", id)
+		}
+		if copied := im.Result.NewIDs[id]; copied != 0 {
+			d.Jobs = append(d.Jobs, copied)
+			continue
+		}
+		switch live, err := im.client.Jobs.Get(ctx, id); {
+		case err == nil && live.CreatedAt <= j.CreatedAt: // a newer job with the ID is from another cluster
+			d.Jobs = append(d.Jobs, id)
+		case err != nil && !errors.Is(err, job.ErrJobNotFound):
+			return d, nil, err
+		case slices.Contains(j.WaitingFor, id):
+			return d, nil, rejectf("it waits for job %d, which is not in the cluster; import both together", id)
+		default:
+			missing = append(missing, difference{"dependencies", fmt.Sprintf("a copy could not read the result of job %d, which was deleted", id)})
+		}
+	}
+	return d, missing, nil
+}
+
+var artifactDigest = regexp.MustCompile(`"(` + api.DigestPrefix + `[0-9a-f]{64})"`)
+
+// missingArtifacts finds the artifacts in j's payload that are gone, as they may be once j no longer retains them.
+func (im *Importer) missingArtifacts(ctx context.Context, j *job.Job) (missing []difference, _ error) {
+	for _, match := range artifactDigest.FindAllSubmatch(j.Payload, -1) {
+		digest := string(match[1])
+		switch _, err := im.client.Artifacts.Get(ctx, digest); {
+		case hasStatus(err, http.StatusNotFound, http.StatusForbidden):
+			missing = append(missing, difference{"artifacts", "artifact " + digest + " is not available (upload it again)"})
+		case err != nil:
+			return nil, err
+		}
+	}
+	return missing, nil
+}
+
+// submissionFor returns the submission that recreates j. It never replaces a newer job's payload.
+func submissionFor(j *job.Job, dependsOn job.DependsOn) (s api.Submission, err error) {
+	spec := *j.Spec
+	spec.IdempotencyKey = cmp.Or(j.IdempotencyKey, fmt.Sprintf("import-%d-%d", j.ID, j.CreatedAt))
+	spec.RunAt = cmp.Or(j.ReadyAt, j.RunAt)
+	spec.Payload = nil
+	spec.Debounce = nil
+	spec.Collect = nil
+	spec.DependsOn = nil
+	spec.Batch = 0
+	spec.CreatedBy = ""
+	text, err := json.Marshal(spec)
+	err = cmp.Or(err, json.Unmarshal(text, &s))
+	if err != nil {
+		return s, err
+	}
+	if s.Metadata == nil {
+		s.Metadata = map[string]string{}
+	}
+	s.Metadata[model.ImportedFrom] = j.ID.String()
+	s.Payload = json.RawMessage(j.Payload)
+	if j.Collected != nil {
+		s.Payload = j.Collected.Payloads
+	}
+	if s.Unique != nil && s.Unique.OnConflict == job.ConflictReplace {
+		s.Unique.OnConflict = job.ConflictReturn
+	}
+	if len(dependsOn.Jobs) > 0 {
+		s.DependsOn = &dependsOn
+	}
+	return s, nil
+}
