@@ -174,7 +174,7 @@ func memberRole(m api.Member) string {
 func memberState(m api.Member) string {
 	switch {
 	case m.Installing != nil:
-		return "receiving " + snapshotProgressText(m.Installing)
+		return snapshotProgressText(m.Installing)
 	case m.State != "":
 		return string(m.State)
 	case m.Alive: // this member comes from membersOrLocalView, which sets Alive but not State
@@ -184,10 +184,10 @@ func memberState(m api.Member) string {
 }
 
 func snapshotProgressText(in *api.SnapshotProgress) string {
-	if in.Size <= 0 {
-		return textutil.FormatBytes(in.Bytes)
+	if in.Phase == api.SnapshotVerifying {
+		return string(in.Phase)
 	}
-	return fmt.Sprintf("%d%%", 100*in.Bytes/in.Size)
+	return fmt.Sprintf("%s %d%%", in.Phase, 100*in.Bytes/max(in.Size, 1))
 }
 
 // lagWarningThreshold is the replication lag, in log entries, above which a node gets a warning.
@@ -229,10 +229,8 @@ func clusterWarnings(cl *api.ClusterInfo, members []api.Member, now time.Time) [
 	}
 	for _, m := range members {
 		switch {
-		case m.Installing != nil && m.Installing.Size > 0:
-			warnf("%s is receiving a snapshot: %s of %s", m.ID, textutil.FormatBytes(m.Installing.Bytes), textutil.FormatBytes(m.Installing.Size))
 		case m.Installing != nil:
-			warnf("%s is receiving a snapshot: %s so far", m.ID, textutil.FormatBytes(m.Installing.Bytes))
+			warnf("%s is getting a snapshot: %s, %s of %s", m.ID, m.Installing.Phase, textutil.FormatBytes(m.Installing.Bytes), textutil.FormatBytes(m.Installing.Size))
 		case m.State == "stopping":
 			warnf("%s is stopping", m.ID)
 		case m.State == "stopped":

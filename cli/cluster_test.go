@@ -109,8 +109,10 @@ func TestClusterWarnings(t *testing.T) {
 		}},
 		{"no cluster yet", func(c *api.ClusterInfo) { c.ClusterID, c.Leader = "", "" }, nil, []string{"the node is waiting for other nodes"}},
 		{"receiving snapshot", nil, []api.Member{
-			node("a"), node("b"), node("c"), node("d", func(m *api.Member) { m.Voter, m.Installing = false, &api.SnapshotProgress{Bytes: 600e6, Size: 1200e6} }),
-		}, []string{"d is receiving a snapshot: 600 MB of 1.2 GB"}},
+			node("a"), node("b"), node("c"), node("d", func(m *api.Member) {
+				m.Voter, m.Installing = false, &api.SnapshotProgress{Phase: api.SnapshotReceiving, Bytes: 600e6, Size: 1200e6}
+			}),
+		}, []string{"d is getting a snapshot: receiving, 600 MB of 1.2 GB"}},
 		{"joining", nil, []api.Member{node("a"), node("b"), node("c"), node("d", func(m *api.Member) { m.Voter = false })}, []string{"d is joining and will become a voter"}},
 		{"joining without contact", nil, []api.Member{node("a"), node("b"), node("c"), node("d", func(m *api.Member) {
 			m.Voter, m.Alive, m.State = false, false, "joining"

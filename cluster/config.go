@@ -49,6 +49,7 @@ type Machine interface {
 	Backup(ctx context.Context, path string, madeAt time.Time, version string) (backupfile.Info, error)
 	RecoveryDispatchHold(ctx context.Context) (job.Duration, error)
 	SyncedIndex() uint64
+	Stats() fsm.Stats
 	Flushing() bool
 	WaitForStateHash(ctx context.Context, index uint64) ([]byte, error)
 	Anomalies(index uint64) job.AnomalyReport
@@ -150,9 +151,7 @@ type Config struct {
 	// MemoryUsage returns this node's memory limit and usage for status reports. It may be nil.
 	MemoryUsage func() api.Memory
 	// BackupStatus returns the state of the continuous backup, and is nil if there is none.
-	// Compaction keeps about MaxUnshippedBytes of the entries that the backup still needs.
-	BackupStatus      func() *api.BackupStatus
-	MaxUnshippedBytes int64
+	BackupStatus func() *api.BackupStatus
 	// MinVotersAfterCleanup limits the automatic removal of unreachable voters. The leader removes
 	// a voter that has been unreachable for longer than the node_cleanup_after setting, but only if
 	// at least this many voters remain. The default is 3. An unreachable node that never became a
@@ -188,8 +187,11 @@ type Config struct {
 	// limited to half of SnapshotThresholdBytes. The default is 8192. A standalone node keeps only
 	// a few entries.
 	TrailingLogs uint64
+	// MaxRetainedLogBytes limits the older entries that are kept, if the disk has space, for an
+	// unreachable or lagging member and for the continuous backup. Zero keeps none.
+	MaxRetainedLogBytes int64
 	// SnapshotLogRetention is how long the leader keeps the log entries that follow a snapshot that
-	// it has sent. This gives the follower time to catch up. The default is 30s.
+	// it has sent. After that, MaxRetainedLogBytes applies. The default is 30s.
 	SnapshotLogRetention time.Duration
 
 	// MaxEntryItems and MaxEntryBytes limit the size of a log entry. The defaults are 4000 and 1

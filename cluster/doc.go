@@ -93,6 +93,8 @@
 //   - members.go: joining, removal and leadership transfer, implemented by package membership.
 //   - leader_tracker.go, leader_rpc.go: tracking the leader and sending RPCs to it.
 //   - election_timeout.go: when elections start, and how long they may take.
+//   - log_retention.go: keeping entries for an absent member and the continuous backup.
+//   - snapshot_progress.go: reporting the progress of a transfer.
 //   - snapshot_demand.go: copying the database only when a reachable follower needs it.
 //   - restore_upload.go, restore_replication.go: sending a backup to the leader, and abandoning a
 //     restore that no majority accepts.

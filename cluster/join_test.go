@@ -58,7 +58,7 @@ func TestJoin(t *testing.T) {
 		c.start("n2")
 		time.Sleep(20 * time.Second)
 		c.awaitMember("n2", func(m api.Member) bool { return !m.Voter && m.Installing != nil && m.Installing.Bytes == 120e6 })
-		if c.logOutput.Count(`member=n2 reason="it has received 120 MB of a 1.1 GB snapshot"`) == 0 {
+		if c.logOutput.Count(`phase=receiving bytes=120000000 total=1100000000 member=n2`) == 0 {
 			t.Error("the joining node's progress was not logged")
 		}
 		mu.Lock()

@@ -45,6 +45,9 @@ func newMetrics(n *Node, reg prometheus.Registerer) *metrics {
 	metric.GaugeFunc(reg, "orrery_cluster_log_file_bytes",
 		"Size of the Raft log file. The file never shrinks; space freed by compaction is reused.",
 		func() float64 { return float64(logstore.FileSize(n.cfg.LogDir)) })
+	metric.GaugeFunc(reg, "orrery_cluster_log_retained_bytes",
+		"Size of the old log entries that are kept for an unreachable or lagging node, or for the continuous backup.",
+		func() float64 { return float64(n.logStore.RetainedBytes()) })
 	metric.GaugeFunc(reg, "orrery_cluster_is_leader", "1 while this node is the leader.",
 		func() float64 { return boolToFloat(n.IsLeader()) })
 	metric.GaugeFunc(reg, "orrery_cluster_applied_index", "Index of the latest applied log entry.",

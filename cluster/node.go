@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/cluster/internal/logrepeat"
 	"github.com/orrery-io/orrery/cluster/internal/proposer"
 	"github.com/orrery-io/orrery/cluster/internal/snapshot"
 	"github.com/orrery-io/orrery/cluster/logstore"
@@ -43,7 +44,8 @@ type Node struct {
 	raftConfigMu     sync.Mutex                        // held by reconfigureRaft
 	activeLeaderTerm atomic.Uint64                     // this node's term while it is the leader and accepts proposals; zero otherwise
 	voteFloor        atomic.Pointer[logstore.Position] // see vote_floor.go; nil if there is no floor
-	shippedIndex     atomic.Uint64                     // see backup_log.go
+	retention        atomic.Pointer[logRetention]      // nil until planRetention has made a plan
+	repeats          logrepeat.Filter
 	storedRunCtx     atomic.Pointer[context.Context]
 	leaderLoop       *leaderLoop
 	leaderTracker    *leaderTracker
@@ -139,6 +141,7 @@ func (n *Node) logStoreConfig(file logstore.Backend) logstore.Config {
 		Backend: file, Dir: n.cfg.LogDir, FilePins: n.cfg.FilePins, WriteTimeout: n.cfg.LogWriteTimeout, WriteSecondsObserver: n.metrics.logWriteSeconds,
 		AppliedIndex:      func() uint64 { i, _ := n.cfg.Machine.AppliedPosition(); return i },
 		MaxTrimmableIndex: n.maxTrimmableIndex,
+		OnRetentionError:  n.logRetentionError,
 		MarkerIndex:       func() uint64 { return n.snapshotStore.MarkerIndex() },
 		SnapshotTermAt:    func(index uint64) (uint64, bool) { return n.snapshotStore.MarkerOrPinTermAt(index) },
 		OnEntriesStored:   n.commitNotifier.onLogStored, Fail: n.lifecycle.fail, OnDiskHang: n.lifecycle.failOnDiskHang,
@@ -262,11 +265,7 @@ func (n *Node) Status() Status {
 	st.SnapshotIndex = n.snapshotStore.MarkerIndex()
 	st.StallCause = n.lifecycle.stallDetector.currentStallCause()
 	st.AwaitingLostDatabase = st.ClusterID == "" && n.voteFloor.Load() != nil
-	if n.cfg.SnapshotProgress != nil {
-		if got, size := n.cfg.SnapshotProgress(); size > 0 {
-			st.SnapshotProgress = &api.SnapshotProgress{Bytes: got, Size: size}
-		}
-	}
+	st.SnapshotProgress = n.inboundSnapshot()
 	r := n.raft.Load()
 	if r == nil {
 		return st
@@ -287,7 +286,7 @@ func (n *Node) Status() Status {
 		st.State = "follower"
 		st.LastLeaderContact = r.LastContact()
 	}
-	st.FirstLogIndex, _ = n.logStore.FirstIndex() // ignore errors: the indexes are zero if the log is already closed
+	st.FirstLogIndex, _ = n.logStore.FirstReadableIndex() // ignore errors: the indexes are zero if the log is already closed
 	st.LastLogIndex, _ = n.logStore.LastIndex()
 	st.Servers = n.Servers()
 	st.JoinPendingReason = n.membership.JoinPendingReason(st.Servers)

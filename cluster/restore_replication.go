@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/cluster/membership"
@@ -62,7 +63,11 @@ const (
 // the restore if it stalls. The caller cancels ctx when a majority has the backup or leadership is
 // lost.
 func (re *restorer) abandonRestoreIfStalled(ctx context.Context, r *raft.Raft) {
-	maxReceived, last := map[string]int64{}, time.Now() // highest byte count reported by each voter
+	type step struct {
+		voter string
+		phase api.SnapshotPhase
+	}
+	maxBytes, last := map[step]int64{}, time.Now()
 	for ctxutil.Sleep(ctx, membership.PollInterval) {
 		marker := re.node.snapshotStore.MarkerPosition()
 		restored, size, err := re.node.logStore.PendingRestore()
@@ -75,8 +80,8 @@ func (re *restorer) abandonRestoreIfStalled(ctx context.Context, r *raft.Raft) {
 			continue
 		}
 		for _, f := range re.node.membership.PollAll(ctx, r) {
-			if p := f.LastReport.SnapshotProgress; f.Voter && p != nil && p.Bytes > maxReceived[f.ID] {
-				maxReceived[f.ID] = p.Bytes
+			if p := f.LastReport.SnapshotProgress; f.Voter && p != nil && p.Bytes > maxBytes[step{f.ID, p.Phase}] {
+				maxBytes[step{f.ID, p.Phase}] = p.Bytes
 				last = time.Now()
 			}
 		}

@@ -108,6 +108,7 @@ func (n *Node) run(ctx context.Context) error {
 	work.Go(func() { n.admission.runAdmissionChecks(lateCtx) })
 	if n.cfg.Peers != nil {
 		work.Go(func() { n.commitNotifier.run(lateCtx, r) })
+		work.Go(func() { n.logSnapshotProgress(ctx) })
 		work.Go(func() { n.divergenceDetector.run(ctx) })
 	}
 	n.electSelfIfSoleVoter()
@@ -142,6 +143,9 @@ func (n *Node) run(ctx context.Context) error {
 
 // startRaft starts Raft from the stored log and snapshot marker.
 func (n *Node) startRaft() (*raft.Raft, error) {
+	if err := n.logStore.LoadRetained(); err != nil {
+		return nil, fmt.Errorf("open the retained log: %w", err)
+	}
 	n.logCache = logstore.NewCache(n.logStore, n.cfg.MaxLogCacheBytes)
 	conf := raft.DefaultConfig()
 	conf.LocalID = raft.ServerID(n.cfg.ID)
@@ -204,6 +208,9 @@ func (n *Node) runSnapshotLoop(ctx context.Context, r *raft.Raft) {
 	last := time.Now()
 	for ctxutil.Tick(ctx, snapshotCheckInterval) {
 		n.tryLiftVoteFloor()
+		if n.logStore.RetainedBytes() > 0 {
+			n.trimRetainedLog()
+		}
 		if n.logStore.BytesSinceMarker() < n.cfg.SnapshotThresholdBytes && time.Since(last) < n.cfg.SnapshotInterval {
 			continue
 		}
@@ -231,7 +238,7 @@ func (n *Node) Snapshot(context.Context) (index uint64, err error) {
 
 // takeSnapshot sets the snapshot marker to the applied index and compacts the log.
 func (n *Node) takeSnapshot(r *raft.Raft) error {
-	n.refreshShippedIndex()
+	n.planRetention(r)
 	size, entries := n.logStore.TakeWriteCounters()
 	trailing := uint64(singleNodeTrailingLogs)
 	if len(r.GetConfiguration().Configuration().Servers) > 1 {

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -39,15 +40,12 @@ func (n *Node) awaitSnapshotDemand(ctx context.Context) error {
 		if r == nil || r.State() != raft.Leader {
 			return errNoSnapshotDemand
 		}
-		first, err := n.logStore.FirstIndex()
+		first, err := n.firstSendableIndex()
 		if err != nil {
 			return err
 		}
-		if first == 0 {
-			first = n.snapshotStore.MarkerIndex() // installing a snapshot emptied the log
-		}
 		list := n.membership.PollAll(ctx, r)
-		behind := anyFollowerNeedsSnapshot(list, first)
+		behind := slices.ContainsFunc(list, func(f membership.Follower) bool { return f.Alive && needsSnapshot(&f.LastReport, first) })
 		if behind && n.snapshotStore.DiskShortageMessage() == "" {
 			return nil
 		}
@@ -64,12 +62,15 @@ func (n *Node) awaitSnapshotDemand(ctx context.Context) error {
 	}
 }
 
-// anyFollowerNeedsSnapshot reports whether a live follower needs entries that the leader's log no
-// longer has. The "first" argument is the index of the oldest entry in that log.
-func anyFollowerNeedsSnapshot(list []membership.Follower, first uint64) bool {
-	return slices.ContainsFunc(list, func(f membership.Follower) bool {
-		return f.Alive && (f.LastReport.AppliedIndex < first || f.LastReport.LastLogIndex+1 < first)
-	})
+// firstSendableIndex returns the oldest position from which a follower can catch up without a snapshot.
+func (n *Node) firstSendableIndex() (uint64, error) {
+	first, err := n.logStore.FirstReadableIndex()
+	return cmp.Or(first, n.snapshotStore.MarkerIndex()), err // installing a snapshot empties the log
+}
+
+// needsSnapshot reports whether a follower needs entries before first.
+func needsSnapshot(report *membership.StatusReport, first uint64) bool {
+	return report.AppliedIndex < first || report.LastLogIndex+1 < first
 }
 
 // anyStuckOrAllAlive reports whether Raft has probably requested a snapshot for a reachable

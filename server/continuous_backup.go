@@ -44,7 +44,6 @@ func (s *Server) openShipper(conf *cluster.Config) (err error) {
 	}
 	s.leaderServiceList = append(s.leaderServiceList, leader.Service{Name: "continuous backup", Lead: s.shipper.Lead})
 	conf.BackupStatus = s.shipper.Status
-	conf.MaxUnshippedBytes = 4 * s.capToDiskReserve(64*mib)
 	return nil
 }
 

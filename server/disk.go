@@ -41,6 +41,9 @@ func (s *Server) diskFullFunc() func() bool {
 	return func() bool { return s.raftNode.DiskLevel() == disk.Full }
 }
 
+// maxRetainedLogBytes holds more than an hour of the log at 100 jobs per second.
+const maxRetainedLogBytes int64 = 2 << 30
+
 // capToDiskReserve caps limit at one eighth of the disk reserve. The cap is at least 1 MiB. If
 // there is no reserve, limit is returned unchanged.
 //

@@ -98,23 +98,27 @@ func appendRecord(b []byte, logs []*raft.Log) []byte {
 	start := len(b)
 	b = append(b, make([]byte, recordHeaderBytes)...)
 	for _, l := range logs {
-		at := int64(0)
-		if !l.AppendedAt.IsZero() {
-			at = l.AppendedAt.UnixNano()
-		}
-		b = binary.AppendUvarint(b, l.Index)
-		b = binary.AppendUvarint(b, l.Term)
-		b = append(b, byte(l.Type))
-		b = binary.AppendVarint(b, at)
-		b = binary.AppendUvarint(b, uint64(len(l.Data)))
-		b = append(b, l.Data...)
-		b = binary.AppendUvarint(b, uint64(len(l.Extensions)))
-		b = append(b, l.Extensions...)
+		b = appendEntry(b, l)
 	}
 	byteOrder.PutUint32(b[start+magicAndSaltBytes:], uint32(len(b)-start-recordHeaderBytes)) // larger records bypass the journal
 	byteOrder.PutUint32(b[start+magicAndSaltBytes+4:], uint32(len(logs)))
 	padded := (len(b) + checksumBytes + journalPageBytes - 1) / journalPageBytes * journalPageBytes
 	return append(b, make([]byte, padded-len(b))...)
+}
+
+func appendEntry(b []byte, l *raft.Log) []byte {
+	at := int64(0)
+	if !l.AppendedAt.IsZero() {
+		at = l.AppendedAt.UnixNano()
+	}
+	b = binary.AppendUvarint(b, l.Index)
+	b = binary.AppendUvarint(b, l.Term)
+	b = append(b, byte(l.Type))
+	b = binary.AppendVarint(b, at)
+	b = binary.AppendUvarint(b, uint64(len(l.Data)))
+	b = append(b, l.Data...)
+	b = binary.AppendUvarint(b, uint64(len(l.Extensions)))
+	return append(b, l.Extensions...)
 }
 
 // recoverEntries returns the entries after the given log index. It reads them from the contents of

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"sync"
@@ -61,6 +62,9 @@ type Config struct {
 	// OnStableWrite is called with the duration of each write to the stable store, which holds
 	// the term and the vote. It may be nil.
 	OnStableWrite func(time.Duration)
+	// OnRetentionError is called if retained entries cannot be written or read. The Store continues
+	// without them.
+	OnRetentionError func(error)
 	// Fail is called to stop the node. OnDiskHang is called instead if the disk hangs. It stops the
 	// node without waiting for disk operations to finish.
 	Fail, OnDiskHang func(error)
@@ -73,7 +77,8 @@ type Config struct {
 type Store struct {
 	Backend // Store overrides all methods that write
 
-	cfg Config
+	cfg      Config
+	retained retainedLog
 
 	raftStarted        atomic.Bool // see MarkRaftStarted
 	bytesSinceMarker   atomic.Int64
@@ -99,7 +104,7 @@ func New(cfg Config) (*Store, error) {
 	if cfg.WriteSecondsObserver == nil {
 		cfg.WriteSecondsObserver = prometheus.ObserverFunc(func(float64) {})
 	}
-	s := &Store{cfg: cfg, Backend: cfg.Backend}
+	s := &Store{cfg: cfg, Backend: cfg.Backend, retained: retainedLog{dir: filepath.Join(cfg.Dir, retainedDir)}}
 	return s, s.loadLastPosition()
 }
 
@@ -238,7 +243,7 @@ func (s *Store) checkAndAdvanceLastPosition(logs []*raft.Log) error {
 // GetLog implements raft.LogStore. If the entry is not in the log but a snapshot ends at that
 // index, GetLog returns a [raftquirks.TermOnlyEntry].
 func (s *Store) GetLog(index uint64, l *raft.Log) error {
-	err := s.Backend.GetLog(index, l)
+	err := s.readEntry(index, l)
 	if errors.Is(err, raft.ErrLogNotFound) && index > 1 {
 		if term, ok := s.cfg.SnapshotTermAt(index); ok {
 			*l = raftquirks.TermOnlyEntry(index, term)
@@ -257,7 +262,7 @@ func (s *Store) GetLog(index uint64, l *raft.Log) error {
 // PeekLog reads an entry for a caller other than Raft. Like GetLog, it stops the node if the entry
 // is corrupt. Unlike GetLog, it does not terminate the calling goroutine.
 func (s *Store) PeekLog(index uint64, l *raft.Log) error {
-	err := s.Backend.GetLog(index, l)
+	err := s.readEntry(index, l)
 	if errors.Is(err, raft.ErrLogNotFound) || err == nil && checksumMatches(l) {
 		return err
 	}
@@ -313,7 +318,11 @@ func (s *Store) DeleteRange(low, high uint64) error {
 	case s.consumeWipeFlag(high):
 		return s.DeleteAll()
 	case high <= marker && low <= first:
-		return s.deletePrefix(low, min(high, s.cfg.MaxTrimmableIndex()))
+		high = min(high, s.cfg.MaxTrimmableIndex())
+		if err := s.retained.add(s.Backend, low, high); err != nil {
+			s.cfg.OnRetentionError(err)
+		}
+		return s.deletePrefix(low, high)
 	case low > marker && low > s.cfg.AppliedIndex():
 		return s.deleteSuffix(low, high)
 	default:
@@ -373,17 +382,6 @@ func (s *Store) batchEnd(low uint64) uint64 {
 	return min(low+deleteBatchSize-1, s.batchEnds[0])
 }
 
-// IndexBeforeTail returns an index that precedes the newest size bytes of the log, in steps of 8 MiB.
-// It returns zero if the log holds less than that from this process.
-func (s *Store) IndexBeforeTail(size int64) uint64 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if i := len(s.batchEnds) - 1 - int((size+deleteBatchBytes-1)/deleteBatchBytes); i >= 0 {
-		return s.batchEnds[i]
-	}
-	return 0
-}
-
 func (s *Store) deleteSuffix(low, high uint64) error {
 	if err := s.deleteAtomically(low, high); err != nil {
 		return err
@@ -401,6 +399,10 @@ func (s *Store) deleteAtomically(low, high uint64) error {
 
 // DeleteAll deletes all entries. The caller must ensure that they are no longer needed.
 func (s *Store) DeleteAll() error {
+	// The next entries may belong to another history, which the retained entries must not precede.
+	if err := s.retained.clear(); err != nil {
+		return s.failNodeOnStorageError("truncate the log", err)
+	}
 	first, err := s.FirstIndex()
 	if err != nil {
 		return s.failNodeOnStorageError("read the log", err)

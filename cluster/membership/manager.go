@@ -41,6 +41,9 @@ type Node interface {
 	ReadIndex(ctx context.Context) (uint64, error)
 	// StatusReport returns the node's current status.
 	StatusReport() StatusReport
+	// PreparingSnapshotFor returns the progress of the database copy that the sender of the report is
+	// waiting for, or nil.
+	PreparingSnapshotFor(report *StatusReport) *api.SnapshotProgress
 	// Join forwards the request to the current leader.
 	Join(ctx context.Context, j JoinRequest) (JoinReply, error)
 	// MigrateSchema migrates the database schema to the given version.

@@ -225,6 +225,9 @@ func (m *Manager) pollRound(ctx context.Context, r *raft.Raft, h *peerHealth) {
 	for _, id := range h.beginPoll(RaftServers(r), m.cfg.ID, m.node.LastAppliedCommandIndex()) {
 		polls.Go(func() {
 			rep, err := m.fetchStatus(ctx, id)
+			if rep.SnapshotProgress == nil {
+				rep.SnapshotProgress = m.node.PreparingSnapshotFor(&rep)
+			}
 			foreign := rep.ClusterID != "" && rep.ClusterID != m.cfg.Machine.ClusterID()
 			h.recordReport(id, rep, err == nil && rep.ID == id && !foreign)
 		})

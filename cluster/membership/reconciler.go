@@ -11,7 +11,6 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
-	"github.com/orrery-io/orrery/internal/shared/textutil"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
@@ -122,8 +121,7 @@ func (h *peerHealth) promotionBlocker(id, self string, schema int) string {
 	case !s.alive():
 		return "it has stopped responding"
 	case s.LastReport.SnapshotProgress != nil:
-		p := s.LastReport.SnapshotProgress
-		return fmt.Sprintf("it has received %s of a %s snapshot", textutil.FormatBytes(p.Bytes), textutil.FormatBytes(p.Size))
+		return "it has not installed the snapshot yet"
 	case s.LastReport.Stopping:
 		return "it is shutting down"
 	case s.LastReport.DiskProblem != "":

@@ -42,7 +42,8 @@ type StatusReport struct {
 	RestoringBackup bool `json:"restoring,omitempty"`
 	// Stopping is set once the node has started to shut down.
 	Stopping bool `json:"leaving,omitempty"`
-	// SnapshotProgress is set while the node is receiving a snapshot.
+	// SnapshotProgress is set while the node is receiving a snapshot. The leader fills it in while it
+	// prepares one.
 	SnapshotProgress *api.SnapshotProgress `json:"installing,omitempty"`
 	// DiskProblem describes a problem with the node's disk, or is "" if there is none.
 	DiskProblem string `json:"disk_problem,omitempty"`

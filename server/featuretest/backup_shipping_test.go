@@ -31,7 +31,7 @@ func TestShippingSurvivesCompaction(t *testing.T) {
 			nodes := sim.Start(size, func(cfg *server.Config) { cfg.BackupTo, cfg.BackupEncryptTo = dir, []string{key.Recipient().String()} })
 			for _, n := range nodes {
 				n.Stop()
-				overrideRaftConfig(n, func(cfg *cluster.Config) { cfg.TrailingLogs, cfg.MaxUnshippedBytes = 4, 0 })
+				overrideRaftConfig(n, func(cfg *cluster.Config) { cfg.TrailingLogs, cfg.MaxRetainedLogBytes = 4, 1<<20 })
 				n.Start()
 			}
 			store, p := succeeds(objectstore.Open(dir))(t), healthProbe{t, sim, sim.Client()}
@@ -46,8 +46,12 @@ func TestShippingSurvivesCompaction(t *testing.T) {
 					p.submit(api.Submission{Type: "none", Payload: job.JSON(strconv.Quote(base64.StdEncoding.EncodeToString(payload)))})
 				}
 				p.reported("backup_lagging", "not a directory")
-				for _, n := range nodes {
-					p.must(n.RaftNode.Snapshot(ctx))
+				for range 2 { // the second compaction moves the entries to the retained log
+					p.submit(api.Submission{Type: "none"})
+					time.Sleep(time.Second)
+					for _, n := range nodes {
+						p.must(n.RaftNode.Snapshot(ctx))
+					}
 				}
 				crashAndRestartLeader(sim)
 				mustSucceed(t, errors.Join(os.Remove(dir), os.Rename(dir+".away", dir)))
@@ -67,7 +71,7 @@ func TestShippingSurvivesCompaction(t *testing.T) {
 				}
 			}
 			if size == 1 {
-				outage(130<<10, 2) // exceeds the limit, which is checked every 8 MiB
+				outage(130<<10, 2) // exceeds the limit
 			}
 
 			last := p.submit(api.Submission{Type: "none"})

@@ -60,13 +60,18 @@ func (e *episode) addNode() *node {
 	n.Config.BackupTo = e.backupTo
 	n.Config.Log = slog.New(slog.NewMultiHandler(n.Config.Log.Handler(), failOnErrorHandler{e, n}))
 	n.Overrides.SchedulerMaxGroupBytes = e.schedulerMaxGroupBytes
+	retainedBytes := int64(len(e.nodes)%2) << 20
+	if e.backupTo != "" {
+		retainedBytes = 256 << 20
+	}
 	n.Overrides.NewNode = func(cfg cluster.Config) (*cluster.Node, error) {
 		machine := cfg.Machine.(*fsm.Machine)
 		if e.log != nil {
 			cfg.Machine = recordingMachine{machine, e.log, n}
 		}
 		cfg.OnLeadership = e.suspendable(cfg.OnLeadership)
-		cfg.TrailingLogs = 8 // a lagging follower soon needs a snapshot
+		cfg.TrailingLogs = 8 // a lagging follower soon needs retained entries or a snapshot
+		cfg.MaxRetainedLogBytes = retainedBytes
 		raft, err := cluster.New(cfg)
 		n.process.Store(&nodeProcess{n, raft, machine})
 		return raft, err

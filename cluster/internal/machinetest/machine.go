@@ -327,6 +327,9 @@ func (m *Machine) Reset(context.Context) (string, error) {
 	return "quarantine", nil
 }
 
+// Stats implements cluster.Machine. The size is fixed.
+func (m *Machine) Stats() fsm.Stats { return fsm.Stats{DatabaseBytes: 1000} }
+
 // InstallSnapshot implements cluster.Machine.
 func (m *Machine) InstallSnapshot(_ context.Context, path string, at fsm.SnapshotMarker) (fsm.SnapshotMarker, error) {
 	b, err := os.ReadFile(path)

@@ -21,7 +21,7 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/overload/disk"
-	"github.com/orrery-io/orrery/internal/telemetry/obs"
+	"github.com/orrery-io/orrery/internal/sys/bulkio"
 )
 
 // Machine is the subset of *fsm.Machine that this package uses.
@@ -29,6 +29,7 @@ type Machine interface {
 	Apply(entries []fsm.Entry) ([][]command.Result, error)
 	AppliedPosition() (index, term uint64)
 	SyncedIndex() uint64
+	Stats() fsm.Stats
 	LatestSnapshotMarker() (fsm.SnapshotMarker, bool)
 	MarkSnapshot(ctx context.Context, m fsm.SnapshotMarker) error
 	StoreConfiguration(index uint64, conf []byte)
@@ -82,6 +83,7 @@ type Store struct {
 	machine Machine
 	metrics *metrics
 
+	unfinishedCopy   atomic.Pointer[unfinishedCopy]
 	lastFileNumber   atomic.Uint64
 	lastDiskShortage atomic.Pointer[diskShortage]
 
@@ -298,6 +300,7 @@ type sink struct {
 	meta             raft.SnapshotMeta
 	localSnapshot    *localSnapshot
 	receivedDatabase *os.File
+	writer           *bulkio.Writer // writes to receivedDatabase
 	path             string
 	closed           bool
 	closeErr         error
@@ -330,8 +333,9 @@ func (s *sink) Write(b []byte) (int, error) {
 			return 0, err
 		}
 		s.receivedDatabase = f
+		s.writer = bulkio.NewWriter(f)
 	}
-	n, err := s.receivedDatabase.Write(b)
+	n, err := s.writer.Write(b)
 	s.meta.Size += int64(n)
 	return n, err
 }
@@ -427,131 +431,6 @@ func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 		}
 	}
 	return s.openCopy()
-}
-
-// databaseCopy is a copy of the database for other nodes. If a node is unreachable, Raft repeatedly
-// retries sending the snapshot. To avoid copying the database for each retry, a copy is reused for
-// CopyRetention.
-type databaseCopy struct {
-	meta               raft.SnapshotMeta
-	path               string
-	createdAt          time.Time
-	logPin             *logPin
-	openReaders        int
-	lastReaderClosedAt time.Time
-}
-
-func (s *Store) openCopy() (*raft.SnapshotMeta, io.ReadCloser, error) {
-	s.markerMu.Lock()
-	defer s.markerMu.Unlock()
-	s.mu.Lock()
-	c := s.latestCopy
-	if c != nil && time.Since(c.createdAt) < s.cfg.CopyRetention {
-		c.openReaders++
-	} else {
-		c = nil
-	}
-	s.mu.Unlock()
-	if c == nil {
-		var err error
-		c, err = s.makeCopy()
-		s.recordCopyResult(err)
-		if err != nil {
-			return nil, nil, err
-		}
-	}
-	r := &databaseCopyReader{store: s, source: c}
-	f, err := os.Open(c.path)
-	if err != nil {
-		return nil, nil, errors.Join(err, r.Close())
-	}
-	r.File = f
-	meta := c.meta
-	return &meta, r, nil
-}
-
-// makeCopy copies the database. It first pins the log at the current snapshot marker, so that this
-// entry and later entries are not trimmed (see logPin).
-func (s *Store) makeCopy() (_ *databaseCopy, err error) {
-	m, ok := s.machine.LatestSnapshotMarker()
-	if !ok {
-		return nil, errors.New("there is no snapshot yet")
-	}
-	c := &databaseCopy{meta: *snapshotMeta(m), path: s.newPath("copy"), createdAt: time.Now(), logPin: &logPin{index: m.Index, term: m.Term}, openReaders: 1}
-	s.mu.Lock()
-	s.logPins[c.logPin] = struct{}{}
-	s.mu.Unlock()
-	c.meta.Size, err = s.machine.CopyDatabaseTo(s.cfg.RunContext(), c.path)
-	if err != nil {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.discardCopy(c)
-		return nil, fmt.Errorf("copy the database: %w", err)
-	}
-	s.mu.Lock()
-	s.latestCopy = c
-	s.mu.Unlock()
-	s.metrics.databaseCopies.Inc()
-	s.cfg.Log.Info("copied the database for another node", obs.LogIndex(m.Index), slog.Int64("bytes", c.meta.Size), obs.Elapsed(time.Since(c.createdAt)))
-	return c, nil
-}
-
-// discardCopy deletes a copy that has no readers and unpins the log. The caller must hold s.mu.
-func (s *Store) discardCopy(c *databaseCopy) {
-	delete(s.logPins, c.logPin)
-	s.removeCopyFile(c)
-}
-
-// removeCopyFile deletes the copy's file, if the file still exists. The copy must have no readers,
-// and the caller must hold s.mu.
-func (s *Store) removeCopyFile(c *databaseCopy) {
-	if s.latestCopy == c {
-		s.latestCopy = nil
-	}
-	if err := os.Remove(c.path); err != nil && !errors.Is(err, os.ErrNotExist) {
-		s.cfg.Log.Warn("cannot delete a temporary copy of the database", obs.Path(c.path), obs.Err(err))
-	}
-}
-
-// releaseCopy records that a reader has finished with the database copy c.
-//
-// The follower still needs the log entries that come after the copy, so the log is protected from
-// compaction for CopyRetention. The file is kept for the same time, so that a retry or another
-// follower can reuse it. If disk space is low, the file is deleted as soon as it has no readers.
-func (s *Store) releaseCopy(c *databaseCopy) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	c.openReaders--
-	c.lastReaderClosedAt = time.Now()
-	if c.openReaders == 0 && s.cfg.DiskLow != nil && s.cfg.DiskLow() {
-		s.removeCopyFile(c)
-	}
-	time.AfterFunc(s.cfg.CopyRetention, func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		if c.openReaders == 0 && time.Since(c.lastReaderClosedAt) >= s.cfg.CopyRetention {
-			s.discardCopy(c)
-		}
-	})
-}
-
-// databaseCopyReader reads a copy that is being sent to another node.
-type databaseCopyReader struct {
-	*os.File
-	store  *Store
-	source *databaseCopy
-	once   sync.Once
-}
-
-// Close closes the file and releases the copy. It is idempotent.
-func (r *databaseCopyReader) Close() (err error) {
-	r.once.Do(func() {
-		if r.File != nil {
-			err = r.File.Close()
-		}
-		r.store.releaseCopy(r.source)
-	})
-	return err
 }
 
 // newPath returns an unused path in the snapshot directory.

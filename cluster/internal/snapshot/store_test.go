@@ -283,7 +283,7 @@ func TestSnapshots(t *testing.T) {
 			t.Errorf("MaxTrimmableIndex = %d, want 11", got)
 		}
 		s.cfg.CopyRetention = 0
-		s.latestCopy.createdAt = time.Time{}
+		s.latestCopy.finishedAt = time.Time{}
 		_, rc, err := s.Open("1-12")
 		if err != nil {
 			t.Fatal(err)

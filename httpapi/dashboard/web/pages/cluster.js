@@ -93,7 +93,7 @@ function Member({ member: m, here, many }) {
         !m.alive && m.last_contact && ["Last seen", html`<${Time} at=${m.last_contact} ago />`],
         !m.voter && ["Voter", "No (catching up)"],
         m.installing && [
-          "Receiving snapshot",
+          `Snapshot (${m.installing.phase})`,
           `${formatBytes(m.installing.bytes)} of ${formatBytes(m.installing.size)}`,
         ],
       ]}

@@ -1,0 +1,172 @@
+package snapshot
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/orrery-io/orrery/internal/sys/bulkio"
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
+)
+
+// databaseCopy is a copy of the database for other nodes. If a node is unreachable, Raft repeatedly
+// retries sending the snapshot. To avoid copying the database for each retry, a copy is reused for
+// CopyRetention.
+type databaseCopy struct {
+	meta               raft.SnapshotMeta
+	path               string
+	finishedAt         time.Time
+	logPin             *logPin
+	openReaders        int
+	lastReaderClosedAt time.Time
+}
+
+func (s *Store) openCopy() (*raft.SnapshotMeta, io.ReadCloser, error) {
+	s.markerMu.Lock()
+	defer s.markerMu.Unlock()
+	s.mu.Lock()
+	c := s.latestCopy
+	if c != nil && time.Since(c.finishedAt) < s.cfg.CopyRetention {
+		c.openReaders++
+	} else {
+		c = nil
+	}
+	s.mu.Unlock()
+	if c == nil {
+		var err error
+		c, err = s.makeCopy()
+		s.recordCopyResult(err)
+		if err != nil {
+			return nil, nil, err
+		}
+	}
+	r := &databaseCopyReader{store: s, source: c}
+	f, err := os.Open(c.path)
+	if err != nil {
+		return nil, nil, errors.Join(err, r.Close())
+	}
+	r.File = f
+	meta := c.meta
+	return &meta, r, nil
+}
+
+// makeCopy copies the database. It first pins the log at the current snapshot marker, so that this
+// entry and later entries are not trimmed (see logPin).
+func (s *Store) makeCopy() (_ *databaseCopy, err error) {
+	m, ok := s.machine.LatestSnapshotMarker()
+	if !ok {
+		return nil, errors.New("there is no snapshot yet")
+	}
+	c := &databaseCopy{meta: *snapshotMeta(m), path: s.newPath("copy"), logPin: &logPin{index: m.Index, term: m.Term}, openReaders: 1}
+	s.mu.Lock()
+	s.logPins[c.logPin] = struct{}{}
+	s.mu.Unlock()
+	start := time.Now()
+	s.unfinishedCopy.Store(&unfinishedCopy{path: c.path, estimatedSize: s.machine.Stats().DatabaseBytes})
+	defer s.unfinishedCopy.Store(nil)
+	c.meta.Size, err = s.machine.CopyDatabaseTo(s.cfg.RunContext(), c.path)
+	if err != nil {
+		s.discardCopy(c)
+		return nil, fmt.Errorf("copy the database: %w", err)
+	}
+	c.finishedAt = time.Now()
+	s.mu.Lock()
+	s.latestCopy = c
+	s.mu.Unlock()
+	s.metrics.databaseCopies.Inc()
+	s.cfg.Log.Info("copied the database for another node", obs.LogIndex(m.Index), slog.Int64("bytes", c.meta.Size), obs.Elapsed(time.Since(start)))
+	return c, nil
+}
+
+// unfinishedCopy describes the file that makeCopy is writing.
+type unfinishedCopy struct {
+	path          string
+	estimatedSize int64
+}
+
+// CopyProgress returns the bytes written and the estimated size of the database copy that is being
+// made for another node. It returns zeros if there is none.
+func (s *Store) CopyProgress() (copied, size int64) {
+	c := s.unfinishedCopy.Load()
+	if c == nil {
+		return 0, 0
+	}
+	if info, err := os.Stat(c.path); err == nil {
+		copied = info.Size()
+	}
+	return copied, max(copied, c.estimatedSize)
+}
+
+// retireCopy prevents the reuse of a copy that has had no readers for the given time, and reports
+// whether it did. The caller may then delete the file.
+func (s *Store) retireCopy(c *databaseCopy, idle time.Duration) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if c.openReaders > 0 || time.Since(c.lastReaderClosedAt) < idle {
+		return false
+	}
+	if s.latestCopy == c {
+		s.latestCopy = nil
+	}
+	return true
+}
+
+// discardCopy unpins the log and deletes the copy.
+func (s *Store) discardCopy(c *databaseCopy) {
+	s.mu.Lock()
+	delete(s.logPins, c.logPin)
+	s.mu.Unlock()
+	s.removeCopyFile(c)
+}
+
+// removeCopyFile deletes the copy's file, if it still exists. That can take seconds.
+func (s *Store) removeCopyFile(c *databaseCopy) {
+	if err := bulkio.Remove(c.path); err != nil && !errors.Is(err, os.ErrNotExist) {
+		s.cfg.Log.Warn("cannot delete a temporary copy of the database", obs.Path(c.path), obs.Err(err))
+	}
+}
+
+// releaseCopy records that a reader has finished with the database copy c.
+//
+// The follower still needs the log entries that come after the copy, so the log is protected from
+// compaction for CopyRetention. The file is kept for the same time, so that a retry or another
+// follower can reuse it. If disk space is low, the file is deleted as soon as it has no readers.
+func (s *Store) releaseCopy(c *databaseCopy) {
+	s.mu.Lock()
+	c.openReaders--
+	c.lastReaderClosedAt = time.Now()
+	s.mu.Unlock()
+	if s.cfg.DiskLow != nil && s.cfg.DiskLow() && s.retireCopy(c, 0) {
+		s.removeCopyFile(c)
+	}
+	time.AfterFunc(s.cfg.CopyRetention, func() {
+		if s.retireCopy(c, s.cfg.CopyRetention) {
+			s.discardCopy(c)
+		}
+	})
+}
+
+// databaseCopyReader reads a copy that is being sent to another node.
+type databaseCopyReader struct {
+	*os.File
+	store  *Store
+	source *databaseCopy
+	once   sync.Once
+}
+
+// Close closes the file and releases the copy. It is idempotent.
+func (r *databaseCopyReader) Close() (err error) {
+	r.once.Do(func() {
+		if r.File != nil {
+			err = r.File.Close()
+		}
+		r.store.releaseCopy(r.source)
+	})
+	return err
+}
