@@ -42,5 +42,6 @@ test-mutants:
 bench: build
 	scripts/bench.sh ./orrery
 	scripts/bench-backup.sh ./orrery
+	scripts/bench-recovery.py ./orrery
 	ORRERY_BINARY="$(CURDIR)/orrery" scripts/languages.sh --bench
 	scripts/peers.sh

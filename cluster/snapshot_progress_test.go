@@ -1,29 +1,25 @@
 package cluster
 
 import (
-	"context"
 	"os"
 	"testing"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/cluster/internal/machinetest"
 )
-
-// slowCopyMachine pauses for a minute after it has copied 250 bytes.
-type slowCopyMachine struct{ Machine }
-
-func (m slowCopyMachine) CopyDatabaseTo(ctx context.Context, path string) (int64, error) {
-	if err := os.WriteFile(path, make([]byte, 250), 0o600); err != nil {
-		return 0, err
-	}
-	time.Sleep(time.Minute)
-	return m.Machine.CopyDatabaseTo(ctx, path)
-}
 
 func TestSlowSnapshotCopy(t *testing.T) {
 	t.Parallel()
 	runSynctestCase(t, "shows progress and serves both new nodes", func(t *testing.T) {
-		c := newMemCluster(t, 1, func(cfg *Config) { cfg.Machine = slowCopyMachine{cfg.Machine} })
+		slow := machinetest.New(nil)
+		slow.BeforeCopy = func(path string) {
+			if err := os.WriteFile(path, make([]byte, 250), 0o600); err != nil {
+				t.Error(err)
+			}
+			time.Sleep(time.Minute)
+		}
+		c := newMemCluster(t, 1, func(cfg *Config) { cfg.Machine = slow })
 		for i := range 3 {
 			c.submitAndCompact(t, 100*i, "n1")
 		}

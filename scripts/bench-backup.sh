@@ -38,14 +38,6 @@ new_node() {
 	curl -fs --retry 30 --retry-delay 1 --retry-connrefused "$ORRERY_ADDR/readyz" >/dev/null || { tail log >&2 && exit 1; }
 }
 
-# time_restore DESCRIPTION SOURCE rebuilds a node.
-time_restore() {
-	local TIMEFORMAT="restore from $1: %1R s"
-	time "$orrery" cluster recover --data restored --from-backup "$2" --decrypt-with key --yes >log 2>&1 || { tail log >&2 && exit 1; }
-	du -s --block-size=MB "$2" restored
-	rm -r restored
-}
-
 order=(without with)
 for ((round = 0; round < ${ROUNDS:-3}; round++)); do
 	for mode in "${order[@]}"; do
@@ -66,10 +58,9 @@ find offsite -type f -newer idle -printf '%s\n' |
 
 # Each job stores 10 kB.
 "$orrery" bench e2e --realistic --keep --payload 8200B --batch 100 --in-flight 2000 --jobs $((${MEGABYTES:-1000} * 100)) >/dev/null
-sleep 10 &
-"$orrery" backup full >/dev/null
-wait $!
+sleep 10
 stop_node
 rm -r data
-time_restore "a full copy" full
-time_restore "the continuous backup ($(find offsite/base -type f | wc -l) bases)" offsite
+TIMEFORMAT="restore from the continuous backup ($(find offsite -path '*/base/*' -type f | wc -l) bases): %1R s"
+time "$orrery" cluster recover --data restored --from-backup offsite --decrypt-with key --yes >log 2>&1 || { tail log >&2 && exit 1; }
+du -s --block-size=MB offsite restored

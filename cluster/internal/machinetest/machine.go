@@ -54,6 +54,9 @@ type DurableState struct {
 // and checks that the time and term of log entries never decrease. Its state reaches Disk only
 // when it is flushed.
 type Machine struct {
+	// BeforeCopy, if it is set before the machine is used, is called at the start of CopyDatabaseTo.
+	BeforeCopy func(path string)
+
 	Disk           *DurableState
 	InFlush        atomic.Bool   // the result of Flushing
 	ApplyBlockedCh chan struct{} // signaled when Apply starts to block; see BlockApply
@@ -281,6 +284,9 @@ func (m *Machine) Configuration() (index uint64, conf []byte) {
 
 // CopyDatabaseTo implements cluster.Machine.
 func (m *Machine) CopyDatabaseTo(_ context.Context, path string) (int64, error) {
+	if m.BeforeCopy != nil {
+		m.BeforeCopy(path)
+	}
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
 	m.DatabaseCopyCount++
