@@ -14,15 +14,17 @@
 #   scripts/chaos.sh --trees           interrupt random trees of child jobs on all three SDKs
 #   scripts/chaos.sh --push            push jobs through nginx, with restarts, timeouts and cut streams
 #   scripts/chaos.sh --backup          delete every node under load, and rebuild from an S3 bucket
+#   scripts/chaos.sh --power           cut the power under load, during backups and snapshots (needs root)
 #
 #   --seed N          repeat the fault plan of an earlier run (every run prints its seed)
 #   --faults A,B      inject only these faults
+#   --cuts N          number of power cuts for --power (default 100)
 #   --lease D         fix the agents' lease, such as 6s (by default it starts at 3s and varies)
 #   --net NAME        proxies, or spaces (network namespaces, needs root); by default the seed decides
 #   --duration D      duration of the fault phase, or of each of the two rounds of --schedules
 #   --keep DIR        where to save the history of a failed run (default chaos-history)
 #   --overlay FILE    build with replaced source files (go build -overlay)
-#   --program FILE    use this orrery binary instead of building one
+#   --program FILE    use this orrery binary instead of building one (--power also reads ORRERY_BINARY)
 #   --scenarios RE    run only the matching SDK scenarios, such as 'python-sync.*timeout'
 #   --sdk-dir DIR     test the SDKs in this directory, such as another checkout's (default sdk)
 #
@@ -32,12 +34,14 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-mode=quick seed=0 duration=0 kills=30 schedules=10000 faults='' net='' lease=0 keep=chaos-history overlay='' program='' sdk_dir=$PWD/sdk scenarios=''
+mode=quick seed=0 duration=0 kills=30 cuts=100 schedules=10000 faults='' net='' lease=0 keep=chaos-history overlay='' program='' sdk_dir=$PWD/sdk scenarios=''
 while (($# > 0)); do
 	case "$1" in
 	--quick) mode=quick ;;
 	--single) mode=single ;;
 	--sdks | --sdks-full | --trees | --push | --backup) mode=${1#--} ;;
+	--power) mode=power program=${program:-${ORRERY_BINARY:-}} ;;
+	--cuts) cuts=$2 && shift ;;
 	--scenarios) scenarios=$2 && shift ;;
 	--sdk-dir) sdk_dir=$(cd "$2" && pwd) && shift ;;
 	--soak) mode=soak duration=$2 && shift ;;
@@ -101,6 +105,7 @@ if [[ -z $program ]]; then
 	program=$tmp/orrery
 	go build -trimpath -tags chaos ${overlay:+-overlay "$overlay"} -o "$program" .
 fi
+program=$(realpath "$program")
 # Build the test binary. The test also starts copies of the test binary to act as agents.
 go test -c ${overlay:+-overlay "$overlay"} -o "$tmp/chaos.test" ./server/chaos
 if [[ $mode == sdks* || $mode == trees ]]; then install_sdk_agents "$tmp/agents"; fi
@@ -116,7 +121,7 @@ fi
 [[ $mode == backup ]] || cd "$tmp"
 status=0
 "$tmp/chaos.test" -test.run '^TestChaos$' -test.timeout 4h -chaos "$mode" -seed "$seed" -duration "$duration" \
-	-kills "$kills" -schedules "$schedules" -faults "$faults" -lease "$lease" -net "$net" -binary "$program" -keep "$keep" \
+	-kills "$kills" -cuts "$cuts" -schedules "$schedules" -faults "$faults" -lease "$lease" -net "$net" -binary "$program" -keep "$keep" \
 	-folder "$tmp/cluster" -sdk-agents "$tmp/agents" -scenarios "$scenarios" || status=$?
 rmdir --ignore-fail-on-non-empty "$keep" 2>/dev/null || true
 exit $status

@@ -45,7 +45,6 @@ type backupRun struct {
 	bucket   *processtest.Process
 	archive  archive.Config
 	keyFile  string
-	cliEnv   []string
 	running  map[string]*process
 	samples  []stateSample
 	stopLoad func()
@@ -94,20 +93,6 @@ func (r *backupRun) configure() error {
 	store, err := objectstore.Open(backupURL)
 	r.archive = archive.Config{Store: store, Keys: keys}
 	return errors.Join(keygenErr, keyErr, err)
-}
-
-// orrery runs a CLI command. The proxies accept connections only from processes that spawn started.
-func (r *backupRun) orrery(args ...string) error {
-	log := filepath.Join(r.workDir, "cli.log")
-	p, err := spawn(nil, clientsHostName, log, r.cliEnv, append([]string{r.orreryBinary}, args...)...)
-	if err != nil {
-		return err
-	}
-	defer p.kill()
-	if !p.WaitExit(2*time.Minute) || p.ExitErr != nil {
-		return fmt.Errorf("orrery %s failed: %s", args, lastLines(log, 3))
-	}
-	return nil
 }
 
 func (r *backupRun) startLoad(ctx context.Context) error {

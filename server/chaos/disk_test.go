@@ -9,8 +9,11 @@ import (
 	"os/exec"
 	"path/filepath"
 	"syscall"
+	"testing"
 	"time"
 	"unsafe"
+
+	"golang.org/x/sys/unix"
 )
 
 // nodeDisk holds the data of one node. When the suite runs as root, it is a small ext4 file system
@@ -52,8 +55,9 @@ func newDisk(dir, name string) (*nodeDisk, error) {
 // hasOwnFilesystem reports whether the disk is a separate file system, which disk faults require.
 func (d *nodeDisk) hasOwnFilesystem() bool { return d.ext4ImagePath != "" }
 
+// mount disables the flushes with which ext4 would hide a missing sync.
 func (d *nodeDisk) mount() error {
-	if out, err := exec.Command("mount", "-o", "loop", d.ext4ImagePath, d.mountDir).CombinedOutput(); err != nil {
+	if out, err := exec.Command("mount", "-o", "loop,noauto_da_alloc,commit=600", d.ext4ImagePath, d.mountDir).CombinedOutput(); err != nil {
 		return fmt.Errorf("mount %s: %w: %s", d.ext4ImagePath, err, out)
 	}
 	return nil
@@ -70,14 +74,40 @@ func (d *nodeDisk) unmount() error {
 	return fmt.Errorf("unmount %s: %w", d.mountDir, err)
 }
 
-// These are file system ioctl requests. xfstests uses ext4Shutdown with shutdownNoLogFlush to
-// simulate power loss: no further writes reach the device, not even the journal.
+// These are file system ioctl requests.
 const (
-	fiFreeze           = 0xc0045877
-	fiThaw             = 0xc0045878
-	ext4Shutdown       = 0x8004587d
-	shutdownNoLogFlush = 2
+	fiFreeze = 0xc0045877
+	fiThaw   = 0xc0045878
 )
+
+// checkBackedByImage returns an error unless f is on the disk's loop device. If the image were not
+// mounted, an ioctl on f would freeze or shut down the host's file system.
+func (d *nodeDisk) checkBackedByImage(f *os.File) error {
+	var stat unix.Stat_t
+	if err := unix.Fstat(int(f.Fd()), &stat); err != nil {
+		return err
+	}
+	backing, err := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/loop/backing_file", unix.Major(stat.Dev), unix.Minor(stat.Dev)))
+	if err != nil {
+		return fmt.Errorf("%s is not on a loop device: %w", f.Name(), err)
+	}
+	image, err := filepath.EvalSymlinks(d.ext4ImagePath)
+	if err != nil {
+		return err
+	}
+	if string(backing) != image+"\n" {
+		return fmt.Errorf("%s is backed by %q, not by %s", f.Name(), backing, image)
+	}
+	return nil
+}
+
+func TestIoctlRejectsHostFileSystem(t *testing.T) {
+	const getBlockSize = 2 // FIGETBSZ, which is harmless
+	d := &nodeDisk{mountDir: t.TempDir(), ext4ImagePath: os.Args[0]}
+	if d.ioctl(getBlockSize, new(uint32)) == nil {
+		t.Error("the ioctl reached a file system outside the disk's image")
+	}
+}
 
 func (d *nodeDisk) ioctl(request uintptr, arg *uint32) error {
 	f, err := os.Open(d.mountDir)
@@ -85,6 +115,9 @@ func (d *nodeDisk) ioctl(request uintptr, arg *uint32) error {
 		return err
 	}
 	defer f.Close()
+	if err := d.checkBackedByImage(f); err != nil {
+		return err
+	}
 	if _, _, errno := syscall.Syscall(syscall.SYS_IOCTL, f.Fd(), request, uintptr(unsafe.Pointer(arg))); errno != 0 {
 		return fmt.Errorf("ioctl %#x of %s: %w", request, d.mountDir, errno)
 	}
@@ -95,14 +128,8 @@ func (d *nodeDisk) ioctl(request uintptr, arg *uint32) error {
 func (d *nodeDisk) freeze() error { return d.ioctl(fiFreeze, new(uint32)) }
 func (d *nodeDisk) thaw() error   { return d.ioctl(fiThaw, new(uint32)) }
 
-// cutPower immediately makes all further I/O fail, and discards unsynced writes.
-func (d *nodeDisk) cutPower() error {
-	flags := uint32(shutdownNoLogFlush)
-	return d.ioctl(ext4Shutdown, &flags)
-}
-
-// powerOn remounts the file system with the data that reached the device.
-func (d *nodeDisk) powerOn() error {
+// remount syncs the file system, unless it was shut down, and mounts it again.
+func (d *nodeDisk) remount() error {
 	if err := d.unmount(); err != nil {
 		return err
 	}

@@ -35,6 +35,7 @@
 //	trees_test.go     a separate run for child jobs, with agents in all three languages
 //	push*_test.go     a separate run for push delivery through nginx
 //	backup_test.go    a separate run for continuous backup
+//	power*_test.go    a separate run for power loss
 //	proxy_test.go     the network, with netns_test.go
 //
 // Most other files contain one workload each, such as jobs_test.go and schedules_test.go.

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
@@ -38,10 +39,12 @@ func diskFaults() []fault {
 		{name: "hung-disk", baseDuration: time.Second, needsOwnDisk: true, inject: hangDisk},
 		{name: "full-disk", baseDuration: time.Second, needsOwnDisk: true, inject: fillDisk},
 		{name: "power", baseDuration: 500 * time.Millisecond, needsOwnDisk: true, inject: func(ctx context.Context, h *harness, r *rand.Rand, duration time.Duration) error {
-			return cutPower(ctx, h, duration, h.nodes[r.IntN(len(h.nodes))])
+			defer ctxutil.Sleep(ctx, duration)
+			return h.cutPower(r, h.nodes[r.IntN(len(h.nodes))])
 		}},
 		{name: "power-all", baseDuration: 500 * time.Millisecond, needsOwnDisk: true, inject: func(ctx context.Context, h *harness, _ *rand.Rand, duration time.Duration) error {
-			return cutPower(ctx, h, duration, h.nodes...)
+			defer ctxutil.Sleep(ctx, duration)
+			return h.cutPower(nil, h.nodes...)
 		}},
 		{name: "damage-log", baseDuration: time.Second, minNodes: 3, inject: corruptFileFault("raft/raft.db")},
 		{name: "damage-database", baseDuration: time.Second, minNodes: 3, inject: corruptFileFault("db/gen-*/state.db")},
@@ -136,23 +139,15 @@ func fillDisk(ctx context.Context, h *harness, r *rand.Rand, duration time.Durat
 }
 
 // cutPower simulates a simultaneous power loss on the given nodes. It kills their processes and
-// discards their unsynced writes.
-func cutPower(ctx context.Context, h *harness, duration time.Duration, nodes ...*node) error {
+// discards their unsynced writes. If tear is not nil, it selects unsynced pages that survive.
+func (ha *harness) cutPower(tear *rand.Rand, nodes ...*node) error {
 	for _, n := range nodes {
 		n.allowExit()
-		n.process().pause() // pause first, so that the node cannot acknowledge anything after the power cut
+		_ = n.process().Signal(syscall.SIGKILL)
 	}
 	for _, n := range nodes {
-		if err := n.disk.cutPower(); err != nil {
-			return err
-		}
-	}
-	for _, n := range nodes {
-		h.killNode(n)
-	}
-	ctxutil.Sleep(ctx, duration)
-	for _, n := range nodes {
-		if err := n.disk.powerOn(); err != nil {
+		<-n.process().Exited
+		if err := n.disk.loseUnsyncedWrites(tear); err != nil {
 			return err
 		}
 	}

@@ -28,6 +28,7 @@ type runOptions struct {
 	faultPhaseDuration time.Duration
 	nodeCount          int
 	leaderKillCount    int
+	powerCutCount      int
 	// scheduleCount and agentCount apply to the mode "schedules".
 	scheduleCount, agentCount int
 	onlyFaults                []string
@@ -48,11 +49,11 @@ func (o *runOptions) applyDefaults() error {
 	}
 	sizes := map[string]size{
 		"quick": {3, 110 * time.Second}, "soak": {3, 20 * time.Minute}, "failover": {3, time.Hour}, "single": {1, 60 * time.Second}, "schedules": {3, 2 * time.Minute},
-		"sdks": {nodes: 3}, "sdks-full": {nodes: 3}, "trees": {3, time.Minute}, "push": {3, 2 * time.Minute}, "backup": {nodes: 3},
+		"sdks": {nodes: 3}, "sdks-full": {nodes: 3}, "trees": {3, time.Minute}, "push": {3, 2 * time.Minute}, "backup": {nodes: 3}, "power": {nodes: 3},
 	}
 	s, ok := sizes[o.mode]
 	if !ok {
-		return fmt.Errorf("invalid -chaos=%s; use quick, soak, failover, single, schedules, trees, push, backup, sdks or sdks-full", o.mode)
+		return fmt.Errorf("invalid -chaos=%s; use quick, soak, failover, single, schedules, trees, push, backup, power, sdks or sdks-full", o.mode)
 	}
 	if o.nodeCount == 0 {
 		o.nodeCount = s.nodes
@@ -80,6 +81,7 @@ func (o *runOptions) applyDefaults() error {
 type harness struct {
 	runOptions
 	workDir          string
+	cliEnv           []string
 	log              *log.Logger
 	cluster          *cluster
 	net              *network
@@ -364,4 +366,24 @@ func (ha *harness) restartLeader(ctx context.Context) error {
 	}
 	ha.killNode(leader)
 	return ha.healAndCheckRecovery(ctx, "a leader kill")
+}
+
+// startCLI starts a CLI command. The proxies accept connections only from processes that spawn started.
+func (ha *harness) startCLI(args ...string) (*process, error) {
+	return spawn(nil, clientsHostName, ha.cliLog(), ha.cliEnv, append([]string{ha.orreryBinary}, args...)...)
+}
+
+func (ha *harness) cliLog() string { return filepath.Join(ha.workDir, "cli.log") }
+
+// orrery runs a CLI command.
+func (ha *harness) orrery(args ...string) error {
+	p, err := ha.startCLI(args...)
+	if err != nil {
+		return err
+	}
+	defer p.kill()
+	if !p.WaitExit(2*time.Minute) || p.ExitErr != nil {
+		return fmt.Errorf("orrery %s failed: %s", args, lastLines(ha.cliLog(), 3))
+	}
+	return nil
 }

@@ -60,6 +60,7 @@ var invariantDescriptions = [...]string{
 	27: "each tree of child jobs ends as an uninterrupted run could, with no duplicated or orphaned child",
 	28: "the endpoint's ledger confirms the outcome and the limits of each pushed job",
 	29: "the continuous backup loses at most ten seconds of work, and reproduces earlier states",
+	30: "a power cut loses no acknowledged job, result or backup",
 }
 
 // maxReportedViolations is the maximum number of messages kept for each invariant.

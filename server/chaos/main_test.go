@@ -19,7 +19,7 @@ import (
 
 // scripts/chaos.sh sets most of these flags.
 var (
-	flagMode = flag.String("chaos", "", "mode: quick, soak, failover, single (one node), schedules (no faults), trees, push, backup, sdks or sdks-full; "+
+	flagMode = flag.String("chaos", "", "mode: quick, soak, failover, single (one node), schedules (no faults), trees, push, backup, power, sdks or sdks-full; "+
 		"if empty, only the checkers' unit tests run")
 	flagSeed        = flag.Uint64("seed", 0, "seed of the fault plan; 0 derives a seed from the clock")
 	flagDuration    = flag.Duration("duration", 0, "duration of the fault phase; 0 uses the mode's default")
@@ -28,6 +28,7 @@ var (
 	flagFaults      = flag.String("faults", "", "comma-separated list of faults to inject; empty selects all")
 	flagNodes       = flag.Int("nodes", 0, "number of nodes; 0 uses the mode's default")
 	flagLeaderKills = flag.Int("kills", 30, "number of leaders to kill in failover mode")
+	flagPowerCuts   = flag.Int("cuts", 100, "number of power cuts in power mode")
 	flagSchedules   = flag.Int("schedules", 10_000, "number of schedules to create in schedules mode")
 	flagAgentCount  = flag.Int("workers", 3, "number of agents in schedules mode")
 	flagNet         = flag.String("net", "", "network between the nodes: proxies or spaces (network namespaces); if empty, the seed decides")
@@ -65,6 +66,9 @@ func TestMain(m *testing.M) {
 			os.Exit(1)
 		}
 		return
+	case bufferedRole, noSyncRole:
+		fmt.Fprintln(os.Stderr, execFiltered(role, os.Args[1:]))
+		os.Exit(1)
 	case sandboxRole:
 		if err := setUpSandbox(); err != nil {
 			fmt.Fprintln(os.Stderr, "chaos:", err)
@@ -118,7 +122,7 @@ func TestChaos(t *testing.T) {
 	if *flagFaults != "" {
 		only = strings.Split(*flagFaults, ",")
 	}
-	opts := runOptions{mode: *flagMode, seed: seed, faultPhaseDuration: *flagDuration, nodeCount: *flagNodes, leaderKillCount: *flagLeaderKills, scheduleCount: *flagSchedules, agentCount: *flagAgentCount, onlyFaults: only, orreryBinary: *flagBinary, failureArtifactsDir: *flagHistoryDir, networkKind: *flagNet, lease: *flagLease}
+	opts := runOptions{mode: *flagMode, seed: seed, faultPhaseDuration: *flagDuration, nodeCount: *flagNodes, leaderKillCount: *flagLeaderKills, powerCutCount: *flagPowerCuts, scheduleCount: *flagSchedules, agentCount: *flagAgentCount, onlyFaults: only, orreryBinary: *flagBinary, failureArtifactsDir: *flagHistoryDir, networkKind: *flagNet, lease: *flagLease}
 	if err := opts.applyDefaults(); err != nil {
 		t.Fatal(err)
 	}
@@ -129,6 +133,8 @@ func TestChaos(t *testing.T) {
 		runTreeMode(t, opts)
 	case "backup":
 		runBackupMode(t, opts)
+	case "power":
+		runPowerMode(t, opts)
 	case "push":
 		runPushMode(t, opts)
 	case "sdks", "sdks-full":

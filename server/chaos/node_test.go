@@ -57,7 +57,8 @@ type cluster struct {
 	nodes              []*node
 	orreryBinary       string
 	lease              time.Duration
-	useDefaultSettings bool // keep the default snapshot threshold
+	useDefaultSettings bool   // keep the default snapshot threshold
+	filterRole         string // bufferedRole, noSyncRole or empty; applies to nodes that start later
 	clusterKeyFile     string
 	tokenFile          string
 	httpClient         *http.Client
@@ -82,6 +83,10 @@ func (c *cluster) spawnNode(n *node) error {
 		if !c.useDefaultSettings {
 			env = append(env, "ORRERY_CHAOS_SNAPSHOT_BYTES=32768") // small, to compact the log often
 		}
+	}
+	if c.filterRole != "" {
+		argv = append([]string{os.Args[0]}, argv...)
+		env = append(env, roleEnv+"="+c.filterRole)
 	}
 	if n.openFileLimit > 0 {
 		argv = append([]string{"sh", "-c", `ulimit -n "$0" && exec "$@"`, strconv.Itoa(n.openFileLimit)}, argv...)
