@@ -251,6 +251,9 @@ func clusterWarnings(cl *api.ClusterInfo, members []api.Member, now time.Time) [
 		if m.DiskProblem != "" {
 			warnf("%s: %s", m.ID, m.DiskProblem)
 		}
+		if m.SlowDisk != 0 {
+			warnf("%s has a slow disk: a write takes about %s", m.ID, m.SlowDisk)
+		}
 		if m.Stuck != "" {
 			warnf("the write path of %s is stuck: %s; check the node's log, and restart the node if it does not recover", m.ID, m.Stuck)
 		}

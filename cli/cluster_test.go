@@ -15,6 +15,7 @@ import (
 
 	"github.com/clipperhouse/displaywidth"
 	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cluster/keyring"
 )
@@ -123,6 +124,7 @@ func TestClusterWarnings(t *testing.T) {
 		{"behind", nil, []api.Member{node("a"), node("b"), node("c", func(m *api.Member) { m.Lag = 12345 })}, []string{"c is 12345 log entries behind"}},
 		{"diverged", nil, []api.Member{node("a"), node("b"), node("c", func(m *api.Member) { m.Divergence = "rows differ" })}, []string{"c reports diverged replicas without a majority: rows differ"}},
 		{"stuck", nil, []api.Member{node("a"), node("b"), node("c", func(m *api.Member) { m.Stuck = "why" })}, []string{"the write path of c is stuck: why"}},
+		{"slow disk", nil, []api.Member{node("a"), node("b"), node("c", func(m *api.Member) { m.SlowDisk = job.Second })}, []string{"c has a slow disk: a write takes about 1s"}},
 		{"disk problem", nil, []api.Member{node("a"), node("b"), node("c", func(m *api.Member) { m.DiskProblem = "the disk is full" })}, []string{"c: the disk is full"}},
 		{"out of memory", nil, []api.Member{node("a"), node("b"), node("c", func(m *api.Member) { m.Memory = &api.Memory{Limit: 2, Used: 1, Full: true} })}, []string{"c is low on memory"}},
 		{"draining during an upgrade", func(cl *api.ClusterInfo) { cl.Upgrade = &api.Upgrade{Summary: "Upgrade to v2"} }, []api.Member{node("a"), node("b"), node("c", func(m *api.Member) { m.Draining, m.Version = true, "v2" })}, []string{

@@ -88,7 +88,8 @@ type Config struct {
 	// not start another term's work until OnLeadership has returned. If OnLeadership returns an
 	// error before its context is cancelled, the node stops. It may be nil.
 	OnLeadership func(ctx context.Context, term uint64) error
-	// OnDiskHang is called when a write to the log blocks for longer than LogWriteTimeout.
+	// OnDiskHang is called when a write to the log blocks for longer than LogWriteTimeout, and
+	// either the other nodes can take over or this node is stopping.
 	// [Node.Run] then returns without waiting for the write. The process should exit at this point.
 	// Otherwise, the node keeps exchanging heartbeats despite its hung disk, which prevents a
 	// failover. OnDiskHang may be nil.
@@ -152,11 +153,6 @@ type Config struct {
 	MemoryUsage func() api.Memory
 	// BackupStatus returns the state of the continuous backup, and is nil if there is none.
 	BackupStatus func() *api.BackupStatus
-	// MinVotersAfterCleanup limits the automatic removal of unreachable voters. The leader removes
-	// a voter that has been unreachable for longer than the node_cleanup_after setting, but only if
-	// at least this many voters remain. The default is 3. An unreachable node that never became a
-	// voter is removed after an hour.
-	MinVotersAfterCleanup int
 
 	// ElectionTimeout is how long a follower waits for the leader, a candidate for votes, and a leader for
 	// contact with a quorum. Reads do not rely on it. The default is 1s. A candidate waits longer if
@@ -169,8 +165,8 @@ type Config struct {
 	LogWriteTimeout time.Duration
 
 	// WatchdogTimeout makes the kernel kill the process if the process hangs for this long (Linux
-	// only). The process counts as hanging while it is unresponsive, blocked in a write to the log,
-	// or stopped by a signal.
+	// only). The process counts as hanging while it is unresponsive or stopped by a signal. A node
+	// that the quorum depends on is killed only if it has failed and does not exit.
 	//
 	// Use the watchdog only in a process that is dedicated to the node. Set the timeout to a
 	// multiple of LogWriteTimeout. Zero disables the watchdog.
@@ -294,7 +290,6 @@ func (cfg Config) withDefaults() (Config, error) {
 	cfg.Clock = cmp.Or(cfg.Clock, new(wallclock.Clock))
 	cfg.newestSchemaVersion = cmp.Or(cfg.newestSchemaVersion, schema.NewestSupportedVersion)
 	cfg.ElectionTimeout = cmp.Or(cfg.ElectionTimeout, time.Second)
-	cfg.MinVotersAfterCleanup = cmp.Or(cfg.MinVotersAfterCleanup, 3)
 	cfg.LeaderWaitTimeout = cmp.Or(cfg.LeaderWaitTimeout, 5*time.Second)
 	cfg.LogWriteTimeout = cmp.Or(cfg.LogWriteTimeout, 5*time.Second)
 	cfg.SnapshotInterval = cmp.Or(cfg.SnapshotInterval, 2*time.Minute)

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/raft"
 	"github.com/orrery-io/orrery/api/job"
@@ -16,14 +17,16 @@ import (
 	"github.com/orrery-io/orrery/cluster/logstore"
 )
 
-// faultyLogBackend is a log backend whose writes can be blocked or made to fail.
+// faultyLogBackend is a log backend whose writes can be delayed, blocked or made to fail.
 type faultyLogBackend struct {
 	logstore.Backend
-	writeGate atomic.Pointer[chan struct{}]
-	writeErr  atomic.Pointer[error]
+	writeGate  atomic.Pointer[chan struct{}]
+	writeDelay atomic.Int64 // nanoseconds
+	writeErr   atomic.Pointer[error]
 }
 
 func (b *faultyLogBackend) injectFault() error {
+	time.Sleep(time.Duration(b.writeDelay.Load()))
 	if ch := b.writeGate.Load(); ch != nil {
 		<-*ch
 	}
@@ -63,28 +66,6 @@ func startWithFaultyLog(t *testing.T, cfg Config) (n *Node, disk *faultyLogBacke
 		t.Fatalf("the node stopped before it became the leader: %v", err)
 	}
 	return n, disk, ch
-}
-
-func TestHungDisk(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		hangErr := make(chan error, 1)
-		n, disk, ended := startWithFaultyLog(t, Config{OnDiskHang: func(err error) { hangErr <- err }})
-		hold := make(chan struct{})
-		disk.writeGate.Store(&hold)
-		if _, err := n.Propose(t.Context(), newSubmitItem("1")); !errors.Is(err, job.ErrOutcomeUnknown) && !errors.Is(err, job.ErrClosed) {
-			t.Errorf("Propose returned %v, want ErrOutcomeUnknown or ErrClosed", err)
-		}
-		if err := <-hangErr; !strings.Contains(err.Error(), "the disk is not responding") {
-			t.Errorf("OnDiskHang received %v, want a hung disk error", err)
-		}
-		if err := <-ended; err == nil || !strings.Contains(err.Error(), "the disk is not responding: writing the log") {
-			t.Errorf("Run returned %v, want a hung disk error", err)
-		}
-		close(hold) // release the blocked goroutines
-		synctest.Wait()
-		n.closeLog() // Run leaves a hung log open
-	})
 }
 
 func TestFullDisk(t *testing.T) {

@@ -31,6 +31,8 @@ type lifecycle struct {
 	skipLogClose   bool // set if the disk hangs, because closing the log would block
 
 	stallDetector stallDetector
+	overdueWrites atomic.Int32 // see onDiskHang
+	dispensable   atomic.Bool  // true while a quorum of other voters responds
 
 	shutdownPhase   atomic.Int32
 	inflightCallsWG sync.WaitGroup // tracks in-progress calls that might be forwarded to another node

@@ -189,6 +189,7 @@ func (n *Node) statusReport() membership.StatusReport {
 		rep.DiskFreeBytes = max(free, 1)
 		rep.DiskReserveBytes = n.cfg.DiskReserveBytes()
 	}
+	rep.DiskSpeed = n.logStore.DiskSpeed()
 	rep.DiskAllowance = n.cfg.DiskAllowance()
 	rep.DiskLevel = n.cfg.DiskLevel()
 	if rep.DiskLevel != disk.OK {

@@ -53,14 +53,15 @@ func testMembershipLifecycle(t *testing.T) {
 	c.submitJob("3")
 	c.awaitConvergence(rest...)
 
-	// Stop two nodes, one after the other. The leader removes the first node automatically, which
-	// leaves three voters. It keeps the second node, because automatic removal must leave at least
-	// three voters.
+	// Stop two nodes, one after the other. Remove the first. The leader keeps the second, because no
+	// node has replaced it.
 	l := c.awaitLeader().cfg.ID
 	dead := withoutID(rest, l)[0]
 	if err := c.stop(dead); err != nil {
 		t.Fatal(err)
 	}
+	mustSucceed(t, c.awaitLeader().Remove(t.Context(), dead, false))
+	time.Sleep(2 * time.Second)
 	rest = withoutID(rest, dead)
 	c.awaitVoters(rest...)
 	c.submitJob("4")

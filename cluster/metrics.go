@@ -30,7 +30,9 @@ func newMetrics(n *Node, reg prometheus.Registerer) *metrics {
 		"1 while this node and another node have different data, and neither copy matches a majority of the nodes.",
 		func() float64 { return boolToFloat(n.divergenceDetector.alarmReason() != "") })
 	metric.GaugeFunc(reg, "orrery_cluster_write_path_stuck", "1 while a stage of this node's write path makes no progress.",
-		func() float64 { return boolToFloat(n.lifecycle.stallDetector.currentStallCause() != "") })
+		func() float64 { return boolToFloat(n.lifecycle.stallCause() != "") })
+	metric.GaugeFunc(reg, "orrery_cluster_disk_slow", "1 while most of this node's recent writes to the Raft log take 250 ms or more.",
+		func() float64 { return boolToFloat(n.logStore.DiskSpeed().Slow) })
 	metric.GaugeFunc(reg, "orrery_cluster_conflicts",
 		"Misconfigured nodes seen in the last two minutes. Such a node has this cluster's key but belongs to another cluster, has a duplicate ID, or is unknown to the leader.",
 		func() float64 { return float64(len(n.cfg.Conflicts.List())) })

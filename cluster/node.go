@@ -116,7 +116,7 @@ func openNode(cfg Config, openLog func(dir string) (logstore.Backend, error)) (*
 		ID: cfg.ID, Address: cfg.RaftAddress, Version: cfg.Version, NewestSchemaVersion: cfg.newestSchemaVersion,
 		Node: membershipAdapter{n}, Machine: cfg.Machine, LogStore: n.logStore, Peers: cfg.Peers, SeedNodeIDs: cfg.SeedNodeIDs, Conflicts: cfg.Conflicts, WasMember: cfg.WasMember, SaveMembers: cfg.SaveMembers,
 		CheckSplitBrain: cfg.CheckSplitBrain, Handover: cfg.Handover,
-		MinVotersAfterCleanup: cfg.MinVotersAfterCleanup, DeadNodeCleanupAfter: cfg.deadNodeCleanupAfter, Log: n.log,
+		DeadNodeCleanupAfter: cfg.deadNodeCleanupAfter, Log: n.log,
 	})
 	n.snapshotStore = snapshot.New(snapshot.Config{
 		Dir: filepath.Join(cfg.LogDir, "snapshots"), Machine: monitoredMachine{cfg.Machine, &n.lifecycle.stallDetector.applyActivity}, Log: cfg.Log, LogStore: n.logStore, CopyRetention: cfg.SnapshotLogRetention,
@@ -144,7 +144,7 @@ func (n *Node) logStoreConfig(file logstore.Backend) logstore.Config {
 		OnRetentionError:  n.logRetentionError,
 		MarkerIndex:       func() uint64 { return n.snapshotStore.MarkerIndex() },
 		SnapshotTermAt:    func(index uint64) (uint64, bool) { return n.snapshotStore.MarkerOrPinTermAt(index) },
-		OnEntriesStored:   n.commitNotifier.onLogStored, Fail: n.lifecycle.fail, OnDiskHang: n.lifecycle.failOnDiskHang,
+		OnEntriesStored:   n.commitNotifier.onLogStored, Fail: n.lifecycle.fail, OnDiskHang: n.lifecycle.onDiskHang,
 		OnStableWrite: (&electionTimeoutTuner{node: n}).observeStableWrite,
 	}
 }
@@ -263,7 +263,7 @@ func (n *Node) Status() Status {
 	st := Status{ID: n.cfg.ID, ClusterID: n.cfg.Machine.ClusterID(), State: "starting", SyncedIndex: n.cfg.Machine.SyncedIndex()}
 	st.AppliedIndex, _ = n.cfg.Machine.AppliedPosition()
 	st.SnapshotIndex = n.snapshotStore.MarkerIndex()
-	st.StallCause = n.lifecycle.stallDetector.currentStallCause()
+	st.StallCause = n.lifecycle.stallCause()
 	st.AwaitingLostDatabase = st.ClusterID == "" && n.voteFloor.Load() != nil
 	st.SnapshotProgress = n.inboundSnapshot()
 	r := n.raft.Load()

@@ -99,56 +99,6 @@ func TestRemoveMember(t *testing.T) {
 
 func TestDeadServerCleanup(t *testing.T) {
 	t.Parallel()
-	const cleanupAfter = 10 * time.Second
-	quick := func(cfg *Config) { cfg.deadNodeCleanupAfter = cleanupAfter }
-	runSynctestCase(t, "keeps at least three voters by default", func(t *testing.T) {
-		c := newMemCluster(t, 3, quick)
-		c.submitJob("1")
-		dead := withoutID([]string{"n1", "n2", "n3"}, c.awaitLeader().cfg.ID)[0]
-		if err := c.stop(dead); err != nil {
-			t.Fatal(err)
-		}
-		time.Sleep(3 * cleanupAfter)
-		c.awaitVoters("n1", "n2", "n3")
-		c.start(dead)
-		c.submitJob("2")
-		c.awaitConvergence(dead)
-	})
-	runSynctestCase(t, "keeps MinVotersAfterCleanup voters", func(t *testing.T) {
-		c := newMemCluster(t, 5, func(cfg *Config) { cfg.deadNodeCleanupAfter, cfg.MinVotersAfterCleanup = cleanupAfter, 5 })
-		c.submitJob("1")
-		dead := withoutID([]string{"n1", "n2", "n3", "n4", "n5"}, c.awaitLeader().cfg.ID)[0]
-		if err := c.stop(dead); err != nil {
-			t.Fatal(err)
-		}
-		time.Sleep(3 * cleanupAfter)
-		c.awaitVoters("n1", "n2", "n3", "n4", "n5")
-	})
-	runSynctestCase(t, "removes two of five voters unless cleanup is disabled", func(t *testing.T) {
-		for _, after := range []time.Duration{cleanupAfter, -1} {
-			c := newMemCluster(t, 5, func(cfg *Config) { cfg.deadNodeCleanupAfter = after })
-			c.submitJob("1")
-			all := []string{"n1", "n2", "n3", "n4", "n5"}
-			dead := withoutID(all, c.awaitLeader().cfg.ID)[:2]
-			for _, id := range dead {
-				if err := c.stop(id); err != nil {
-					t.Fatal(err)
-				}
-			}
-			time.Sleep(4 * cleanupAfter)
-			if after > 0 {
-				all = withoutID(withoutID(all, dead[0]), dead[1])
-			}
-			c.awaitVoters(all...)
-			for _, id := range all {
-				if n := c.runningNode(id); n != nil {
-					if err := c.stop(id); err != nil {
-						t.Fatal(err)
-					}
-				}
-			}
-		}
-	})
 	runSynctestCase(t, "removes a dead non-voter after an hour", func(t *testing.T) {
 		testenv.SkipIfShort(t)
 		c := newMemCluster(t, 1, nil)

@@ -40,7 +40,7 @@ func (n *Node) Run(ctx context.Context) error {
 	n.storedRunCtx.Store(&ctx)
 	defer context.AfterFunc(n.lifecycle.failureCtx, stop)()
 
-	stopWatchdog := logstore.StartWatchdog(n.lifecycle.failureCtx, n.cfg.WatchdogTimeout, n.log)
+	stopWatchdog := logstore.StartWatchdog(n.lifecycle.failureCtx, n.cfg.WatchdogTimeout, n.lifecycle.dispensable.Load, n.log)
 	err := n.run(ctx)
 
 	n.proposer.Shutdown(job.ErrClosed)
@@ -99,6 +99,7 @@ func (n *Node) run(ctx context.Context) error {
 	work.Go(func() { n.runElectionTimer(ctx, r) })
 	work.Go(func() { n.runSnapshotLoop(ctx, r) })
 	work.Go(func() { n.lifecycle.stallDetector.run(ctx, r) })
+	work.Go(func() { n.logStore.MonitorDisk(ctx, n.log) })
 	work.Go(func() { n.membership.RunAnnouncer(ctx, r) })
 	// The following goroutines keep running during shutdown, until leadership has been transferred.
 	lateCtx, cancelLate := context.WithCancel(context.WithoutCancel(ctx))
@@ -109,6 +110,11 @@ func (n *Node) run(ctx context.Context) error {
 	if n.cfg.Peers != nil {
 		work.Go(func() { n.commitNotifier.run(lateCtx, r) })
 		work.Go(func() { n.logSnapshotProgress(ctx) })
+		work.Go(func() {
+			if err := n.membership.RunSurvey(ctx, r, n.lifecycle.dispensable.Store); err != nil {
+				n.lifecycle.fail(err)
+			}
+		})
 		work.Go(func() { n.divergenceDetector.run(ctx) })
 	}
 	n.electSelfIfSoleVoter()

@@ -35,6 +35,8 @@ func TestWatchdogChild(t *testing.T) {
 	signalReady := func() { _, _ = os.Stdout.WriteString("here\n") }
 	switch mode {
 	case "frozen":
+		n.lifecycle.dispensable.Store(true)
+		time.Sleep(childWatchdogTimeout / 2) // until the watchdog is armed
 		var pipe [2]int
 		if err := syscall.Pipe(pipe[:]); err != nil {
 			t.Fatal(err)
@@ -51,8 +53,9 @@ func TestWatchdogChild(t *testing.T) {
 		hold := make(chan struct{})
 		disk.writeGate.Store(&hold)
 		go func() { _, _ = n.Propose(t.Context(), newSubmitItem("2")) }()
+		time.Sleep(3 * childWatchdogTimeout) // a single node waits for its disk
 		signalReady()
-		time.Sleep(time.Hour) // the write times out, and the process fails to exit
+		os.Exit(0)
 	case "failed":
 		n.lifecycle.fail(errors.New("fatal error"))
 		<-ended
@@ -68,6 +71,7 @@ func TestWatchdogChild(t *testing.T) {
 		n, _, _ = startWithFaultyLog(t, cfg)
 		fallthrough
 	case "healthy":
+		n.lifecycle.dispensable.Store(true)
 		// Run for longer than the watchdog timeout, both before and after the node is closed.
 		for end := time.Now().Add(3 * childWatchdogTimeout / 2); time.Now().Before(end); {
 			if _, err := n.Propose(t.Context(), newSubmitItem("3")); err != nil {
@@ -106,7 +110,7 @@ func TestWatchdog(t *testing.T) {
 			}
 			exit, _ := errors.AsType[*exec.ExitError](err)
 			switch {
-			case mode == "healthy", mode == "restarted":
+			case mode == "healthy", mode == "hung", mode == "restarted":
 				if err != nil {
 					t.Errorf("the %s child exited with %v", mode, err)
 				}

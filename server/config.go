@@ -117,8 +117,8 @@ type Config struct {
 	// the label "_other". Zero means 100. If the value is negative, no queue or job type gets its
 	// own series. Schedules are limited in the same way, but the remaining ones are omitted.
 	MetricsLabelLimit int
-	// Watchdog is how long the Go runtime or a write to the Raft log may hang before the kernel
-	// kills the whole process (Linux only). Time that the process spends stopped by a signal also
+	// Watchdog is how long the Go runtime may hang before the kernel kills the whole process, if other
+	// nodes can take over (Linux only). Time that the process spends stopped by a signal also
 	// counts. Zero disables the watchdog. Set it only in a program that does nothing but run the
 	// node: after Run fails with an error other than ErrRestartRequired, the watchdog may stay
 	// armed, so the program must exit.

@@ -254,7 +254,6 @@ func (s *Server) clusterConfig(prepare func([]command.Item) func([]command.Resul
 		OnDiskHang:            s.cfg.OnHang,
 		JoinedBefore:          s.dataDir.ClusterID() != "",
 		ElectionTimeout:       s.cfg.ElectionTimeout,
-		MinVotersAfterCleanup: max(3, s.cfg.BootstrapExpect),
 		WatchdogTimeout:       s.cfg.Watchdog,
 		Log:                   s.log,
 		Registerer:            s.metricsRegistry,

@@ -21,7 +21,8 @@
 // # Hung disks
 //
 // A leader whose disk hangs still sends heartbeats, so Raft never elects another leader. Every
-// write therefore has a deadline (pause_aware_timer.go), after which the process must exit. The
+// write therefore has a deadline (pause_aware_timer.go), after which the process exits if other
+// nodes can take over. disk_speed.go detects a disk that is merely slow. The
 // deadline alone is not enough, because a page fault in bbolt's memory map can freeze the entire Go
 // runtime. On Linux, a kernel timer sends SIGKILL in that case (watchdog.go).
 //

@@ -47,6 +47,10 @@ var (
 	// KeyDiscardDatabase is 1 if the database must be replaced at the next start, because it is
 	// damaged or has diverged.
 	KeyDiscardDatabase = []byte("OrreryDiscard")
+	// KeySightings holds the configuration in which each member last responded.
+	KeySightings = []byte("OrrerySightings")
+	// keyProbe is written by Store.Probe and never read.
+	keyProbe = []byte("OrreryProbe")
 	// KeyResyncCount holds the number of times that this node has diverged from the majority.
 	KeyResyncCount = []byte("OrreryResyncs")
 )

@@ -65,9 +65,11 @@ type Config struct {
 	// OnRetentionError is called if retained entries cannot be written or read. The Store continues
 	// without them.
 	OnRetentionError func(error)
-	// Fail is called to stop the node. OnDiskHang is called instead if the disk hangs. It stops the
-	// node without waiting for disk operations to finish.
-	Fail, OnDiskHang func(error)
+	// Fail is called to stop the node.
+	Fail func(error)
+	// OnDiskHang is called on a new goroutine for each overdue write. The channel is closed when the
+	// write finishes.
+	OnDiskHang func(err error, finished <-chan struct{})
 	// WriteSecondsObserver receives the duration of each write of entries. It may be nil.
 	WriteSecondsObserver prometheus.Observer
 }
@@ -79,6 +81,7 @@ type Store struct {
 
 	cfg      Config
 	retained retainedLog
+	latency  latencyTracker
 
 	raftStarted        atomic.Bool // see MarkRaftStarted
 	bytesSinceMarker   atomic.Int64
@@ -158,10 +161,14 @@ func (s *Store) EntryTerm(index uint64) (uint64, error) {
 // startWriteTimeout starts the deadline for one write. The caller must call the returned function
 // when the write has finished.
 func (s *Store) startWriteTimeout(op string) func() {
+	finished := make(chan struct{})
 	timer := newPauseAwareTimer(s.cfg.WriteTimeout, func() {
-		s.cfg.OnDiskHang(fmt.Errorf("the disk is not responding: %s has taken more than %s; this process is exiting so that other nodes can take over; check the disk", op, s.cfg.WriteTimeout))
+		s.cfg.OnDiskHang(fmt.Errorf("the disk is not responding: %s has taken more than %s", op, s.cfg.WriteTimeout), finished)
 	})
-	return timer.stop
+	return func() {
+		timer.stop()
+		close(finished)
+	}
 }
 
 // failNodeOnStorageError stops the node after a storage error. If Raft has not started yet, the
@@ -206,7 +213,9 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 	if err != nil {
 		return s.failNodeOnStorageError("write the log", err)
 	}
-	s.cfg.WriteSecondsObserver.Observe(time.Since(start).Seconds())
+	took := time.Since(start)
+	s.latency.observe(took)
+	s.cfg.WriteSecondsObserver.Observe(took.Seconds())
 	size := int64(0)
 	for _, l := range logs {
 		size += int64(len(l.Data))

@@ -21,7 +21,7 @@ func newStoreWithEntries(t *testing.T, n int) *Store {
 	s, err := New(Config{
 		Backend: file, WriteTimeout: time.Minute,
 		MaxTrimmableIndex: func() uint64 { return math.MaxUint64 }, AppliedIndex: func() uint64 { return 0 }, MarkerIndex: func() uint64 { return 0 },
-		SnapshotTermAt: func(uint64) (uint64, bool) { return 0, false }, Fail: func(error) {}, OnDiskHang: func(error) {},
+		SnapshotTermAt: func(uint64) (uint64, bool) { return 0, false }, Fail: func(error) {}, OnDiskHang: func(error, <-chan struct{}) {},
 	})
 	if err != nil {
 		t.Fatal(err)

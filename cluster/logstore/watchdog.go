@@ -19,14 +19,15 @@ import (
 
 // killTimer is a kernel timer that kills the process when it expires.
 type killTimer interface {
-	// reset makes the timer expire after d.
+	// reset makes the timer expire after d, or never if d is zero.
 	reset(d time.Duration) error
 	// disarm deletes the timer.
 	disarm() error
 }
 
 // StartWatchdog makes the kernel kill the process if the Go runtime hangs for longer
-// than the timeout (Linux only). A zero timeout disables the watchdog.
+// than the timeout (Linux only). A zero timeout disables the watchdog. A running node is killed only if
+// dispensable last returned true, which means that the cluster can continue without the node.
 //
 // The caller cancels nodeCtx when the node fails, which includes a hung write to the log.
 // The watchdog then stops resetting the kernel
@@ -34,7 +35,7 @@ type killTimer interface {
 //
 // The returned function stops the watchdog and deletes the timer. If mustExit is true, the timer
 // stays armed instead, so that the kernel kills the process if it hangs while exiting.
-func StartWatchdog(nodeCtx context.Context, timeout time.Duration, log *slog.Logger) (end func(mustExit bool)) {
+func StartWatchdog(nodeCtx context.Context, timeout time.Duration, dispensable func() bool, log *slog.Logger) (end func(mustExit bool)) {
 	if timeout == 0 {
 		return func(bool) {}
 	}
@@ -45,7 +46,7 @@ func StartWatchdog(nodeCtx context.Context, timeout time.Duration, log *slog.Log
 	}
 	stop := make(chan struct{})
 	var wg sync.WaitGroup
-	wg.Go(func() { feedWatchdog(nodeCtx, a, timeout, log, stop) })
+	wg.Go(func() { feedWatchdog(nodeCtx, a, timeout, dispensable, log, stop) })
 	return func(mustExit bool) {
 		close(stop)
 		wg.Wait()
@@ -58,19 +59,27 @@ func StartWatchdog(nodeCtx context.Context, timeout time.Duration, log *slog.Log
 	}
 }
 
-// feedWatchdog resets the timer regularly until the node fails. It returns when stop is
-// closed.
-func feedWatchdog(nodeCtx context.Context, a killTimer, timeout time.Duration, log *slog.Logger, stop <-chan struct{}) {
+// feedWatchdog resets the timer regularly until the node fails or stop is closed. It leaves the timer
+// armed.
+func feedWatchdog(nodeCtx context.Context, a killTimer, timeout time.Duration, dispensable func() bool, log *slog.Logger, stop <-chan struct{}) {
+	reset := func(d time.Duration) {
+		if err := a.reset(d); err != nil {
+			log.ErrorContext(nodeCtx, "cannot reset the watchdog timer", obs.Err(err))
+		}
+	}
+	defer reset(timeout)
 	tick := time.NewTicker(timeout / 4)
 	defer tick.Stop()
 	for {
-		if nodeCtx.Err() == nil {
-			if err := a.reset(timeout); err != nil {
-				log.ErrorContext(nodeCtx, "cannot reset the watchdog timer", obs.Err(err))
-			}
+		if dispensable() {
+			reset(timeout)
+		} else {
+			reset(0)
 		}
 		select {
 		case <-stop:
+			return
+		case <-nodeCtx.Done():
 			return
 		case <-tick.C:
 		}

@@ -13,7 +13,7 @@ import (
 func TestWatchdogKillsProcessThatFailsToExit(t *testing.T) {
 	const childEnv = "ORRERY_TEST_WATCHDOG"
 	if os.Getenv(childEnv) != "" {
-		stop := StartWatchdog(t.Context(), 10*time.Millisecond, slog.Default())
+		stop := StartWatchdog(t.Context(), 10*time.Millisecond, func() bool { return true }, slog.Default())
 		stop(true)
 		time.Sleep(time.Minute)
 		return

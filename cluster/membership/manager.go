@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/internal/logrepeat"
 	"github.com/orrery-io/orrery/cluster/internal/peers"
 	"github.com/orrery-io/orrery/cluster/logstore"
@@ -91,11 +92,9 @@ type Config struct {
 	CheckSplitBrain func() error
 	// Handover may be nil.
 	Handover Handover
-	// MinVotersAfterCleanup is the minimum number of voters that must remain after a dead node is
-	// removed. Tests set DeadNodeCleanupAfter to override the node_cleanup_after setting.
-	MinVotersAfterCleanup int
-	DeadNodeCleanupAfter  time.Duration
-	Log                   *slog.Logger
+	// DeadNodeCleanupAfter overrides the node_cleanup_after setting in tests.
+	DeadNodeCleanupAfter time.Duration
+	Log                  *slog.Logger
 }
 
 // Manager manages cluster membership on one node. On the leader, it adds, promotes and removes
@@ -109,6 +108,7 @@ type Manager struct {
 	peerHealth              atomic.Pointer[peerHealth] // nil unless this node is the leader
 	instanceID              string                     // random; see StatusReport.ProcessInstanceID
 	storedJoinPendingReason atomic.Pointer[string]     // see JoinPendingReason; nil once this node has joined
+	sightings               atomic.Pointer[sightings]  // written only by RunSurvey
 	joinRejection           atomic.Pointer[string]     // see JoinRejection
 }
 
@@ -183,6 +183,8 @@ func (m *Manager) JoinRejection() string {
 func (m *Manager) Handlers() map[string]peers.Handler {
 	return map[string]peers.Handler{
 		methodStatus:       peers.JSONHandler(func(context.Context, string, struct{}) (StatusReport, error) { return m.localStatusReport(), nil }),
+		methodSightings:    peers.JSONHandler(func(context.Context, string, struct{}) (sightings, error) { return m.lastSightings(), nil }),
+		methodProbe:        peers.JSONHandler(m.handleProbe),
 		MethodMembers:      peers.JSONHandler(func(ctx context.Context, _ string, _ struct{}) ([]api.Member, error) { return m.listMembers(ctx) }),
 		methodJoin:         peers.JSONHandler(func(ctx context.Context, _ string, j JoinRequest) (JoinReply, error) { return m.node.Join(ctx, j) }),
 		MethodJoinOnLeader: peers.JSONHandler(func(ctx context.Context, _ string, j JoinRequest) (JoinReply, error) { return m.handleJoin(ctx, j) }),
@@ -249,6 +251,9 @@ func (f *Follower) toMember() api.Member {
 		Divergence: f.LastReport.DivergenceAlarm, Stuck: f.LastReport.StallCause, Conflicts: f.LastReport.Conflicts, Memory: f.LastReport.Memory, Backup: f.LastReport.Backup, State: f.state(),
 		MaxClusterVersion: f.LastReport.MaxSchemaVersion,
 	}
+	if disk := f.LastReport.DiskSpeed; disk.Slow && f.Alive {
+		m.SlowDisk = job.DurationOf(max(disk.Latency, time.Millisecond))
+	}
 	m.Address = AddressUnlessPlaceholder(m.Server)
 	return m
 }
@@ -273,7 +278,7 @@ func (f *Follower) state() api.MemberState {
 		return api.MemberInstalling
 	case f.LastReport.RestoringBackup:
 		return api.MemberRestoring
-	case f.LastReport.DiskProblem != "", f.LastReport.DivergenceAlarm != "", f.LastReport.StallCause != "", len(f.LastReport.Conflicts) > 0:
+	case f.LastReport.DiskProblem != "", f.LastReport.DiskSpeed.Slow, f.LastReport.DivergenceAlarm != "", f.LastReport.StallCause != "", len(f.LastReport.Conflicts) > 0:
 		return api.MemberDegraded
 	case f.LastReport.Draining:
 		return api.MemberDraining

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -18,7 +19,7 @@ const (
 	// promotionStablePeriod is how long a node must respond to every poll before it is promoted to
 	// voter.
 	promotionStablePeriod = 2 * time.Second
-	// nonVoterCleanupAfter caps how long a non-voter may be unresponsive before the leader removes
+	// nonVoterCleanupAfter is how long a non-voter may be unresponsive before the leader removes
 	// it.
 	nonVoterCleanupAfter = time.Hour
 )
@@ -34,7 +35,7 @@ func (m *Manager) StartReconciler(ctx context.Context, r *raft.Raft) (end func()
 		close(h.firstPollDone)
 	} else {
 		work.Go(func() { m.pollLoop(ctx, r, h) })
-		work.Go(func() { (&reconciler{m, r, h}).run(ctx) })
+		work.Go(func() { (&reconciler{manager: m, raft: r, health: h}).run(ctx) })
 	}
 	return func() {
 		cancel()
@@ -49,6 +50,8 @@ type reconciler struct {
 	manager *Manager
 	raft    *raft.Raft
 	health  *peerHealth
+
+	lastHandoverAt time.Time // see handOverIfSlow
 }
 
 // updateOwnAddress corrects the leader's own address in the Raft configuration if it has changed.
@@ -124,6 +127,8 @@ func (h *peerHealth) promotionBlocker(id, self string, schema int) string {
 		return "it has not installed the snapshot yet"
 	case s.LastReport.Stopping:
 		return "it is shutting down"
+	case s.LastReport.StallCause != "":
+		return "its write path is stuck: " + s.LastReport.StallCause
 	case s.LastReport.DiskProblem != "":
 		return "it has a disk problem: " + s.LastReport.DiskProblem
 	case s.LastReport.MaxSchemaVersion < schema:
@@ -138,23 +143,42 @@ func (h *peerHealth) promotionBlocker(id, self string, schema int) string {
 	return ""
 }
 
-// removeDeadServer removes servers that have been unresponsive for too long, one at a time. It
-// removes a voter only if both of these conditions hold:
-//   - At least MinVotersAfterCleanup voters would remain.
-//   - A majority of the remaining voters are alive.
+// removeDeadServer removes at most one server that has been unresponsive for too long. It removes a
+// voter only if the voter has a successor.
 func (r *reconciler) removeDeadServer(ctx context.Context) error {
 	m, conf := r.manager, RaftServers(r.raft)
 	for _, s := range conf {
 		if s.ID == m.cfg.ID || r.deadNodeCleanupAfter() < 0 || !r.isDead(s) {
 			continue
 		}
-		if remaining, alive, _ := m.countVotersExcluding(r.health, conf, s.ID); s.Voter && (remaining < m.cfg.MinVotersAfterCleanup || alive < quorumSize(remaining)) {
-			continue
+		reason := "it never became a voter"
+		if s.Voter {
+			successor := r.successor(s.ID, voterIDs(conf))
+			if successor == "" {
+				continue
+			}
+			reason = "node " + successor + " has replaced it"
 		}
-		m.log.WarnContext(ctx, "removing a node that has been unresponsive for too long", obs.PeerNode(s.ID), obs.Elapsed(r.health.unresponsiveFor(s.ID)))
+		m.log.WarnContext(ctx, "removing a node that has been unresponsive for too long", obs.PeerNode(s.ID), obs.Elapsed(r.health.unresponsiveFor(s.ID)), obs.Reason(reason))
 		return m.removeServer(ctx, r.raft, r.health, s.ID)
 	}
 	return nil
+}
+
+func (r *reconciler) successor(unreachable string, voters []string) string {
+	healthy := []string{r.manager.cfg.ID}
+	for _, f := range r.healthyFollowers(voters) {
+		healthy = append(healthy, f.ID)
+	}
+	return r.manager.lastSightings().successor(unreachable, voters, healthy)
+}
+
+// healthyFollowers returns the voters, other than this node, that would qualify for promotion now.
+func (r *reconciler) healthyFollowers(voters []string) []Follower {
+	m := r.manager
+	return slices.DeleteFunc(m.Followers(), func(f Follower) bool {
+		return !slices.Contains(voters, f.ID) || r.health.promotionBlocker(f.ID, m.cfg.ID, m.cfg.Machine.SchemaVersion()) != ""
+	})
 }
 
 // deadNodeCleanupAfter returns how long a voter must be unresponsive before it is removed. A
@@ -168,7 +192,7 @@ func (r *reconciler) deadNodeCleanupAfter() time.Duration {
 func (r *reconciler) isDead(s api.Server) bool {
 	limit := r.deadNodeCleanupAfter()
 	if !s.Voter {
-		limit = min(limit, nonVoterCleanupAfter)
+		limit = nonVoterCleanupAfter
 	}
 	return r.health.unresponsiveFor(s.ID) >= limit
 }
@@ -210,6 +234,7 @@ func (r *reconciler) run(ctx context.Context) {
 		r.step(ctx, "cannot record this node's address", r.updateOwnAddress)
 		r.step(ctx, "cannot promote node to voter", r.promoteCaughtUpNonVoter)
 		r.step(ctx, "cannot remove dead node", r.removeDeadServer)
+		r.step(ctx, "cannot transfer leadership away from a slow disk", r.handOverIfSlow)
 		r.step(ctx, "schema migration failed", r.migrateSchema)
 	}
 }

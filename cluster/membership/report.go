@@ -4,19 +4,22 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/internal/overload/disk"
 )
 
 // RPC methods for membership. The bodies are JSON, so that a node can ignore unknown fields sent by
 // another version.
 const (
-	methodStatus             = "cluster.status"   // sent to any node, which returns its StatusReport
-	methodJoin               = "cluster.join"     // sent to any member, which forwards the JoinRequest to the leader
-	MethodJoinOnLeader       = "cluster.admit"    // sent to the leader by a member that forwards a JoinRequest
-	MethodMembers            = "cluster.members"  // sent to the leader
-	MethodRemove             = "cluster.remove"   // sent to the leader
-	MethodTransferLeadership = "cluster.transfer" // sent to the leader
-	MethodNotifyRemoved      = "cluster.removed"  // sent by the leader to a node that it has removed
+	methodStatus             = "cluster.status"    // sent to any node, which returns its StatusReport
+	methodSightings          = "cluster.sightings" // sent to any node; see RunSurvey
+	methodProbe              = "cluster.probe"     // sent to any node; see OthersCanTakeOver
+	methodJoin               = "cluster.join"      // sent to any member, which forwards the JoinRequest to the leader
+	MethodJoinOnLeader       = "cluster.admit"     // sent to the leader by a member that forwards a JoinRequest
+	MethodMembers            = "cluster.members"   // sent to the leader
+	MethodRemove             = "cluster.remove"    // sent to the leader
+	MethodTransferLeadership = "cluster.transfer"  // sent to the leader
+	MethodNotifyRemoved      = "cluster.removed"   // sent by the leader to a node that it has removed
 )
 
 // StatusReport is a node's response to a status poll.
@@ -47,6 +50,8 @@ type StatusReport struct {
 	SnapshotProgress *api.SnapshotProgress `json:"installing,omitempty"`
 	// DiskProblem describes a problem with the node's disk, or is "" if there is none.
 	DiskProblem string `json:"disk_problem,omitempty"`
+	// DiskSpeed describes the node's recent writes to its log.
+	DiskSpeed logstore.DiskSpeed `json:"disk_speed,omitzero"`
 	// DivergenceAlarm describes a difference between the replicas' states. It is set only if no
 	// majority of replicas agrees, so that the correct state cannot be determined.
 	DivergenceAlarm string `json:"divergence,omitempty"`

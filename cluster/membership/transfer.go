@@ -14,12 +14,13 @@ import (
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
-// Leadership is transferred in three cases:
+// Leadership is transferred in these cases:
 //   - A client requests the transfer (cluster.Node.TransferLeadership).
 //   - The leader is removed.
 //   - The leader stops (cluster/lifecycle.go).
+//   - The leader is stuck (cluster/stall.go) or has a slow disk (slow_leader.go).
 //
-// All three cases use the same code to choose the next leader and to retry. A stopping leader uses
+// All cases use the same code to retry. A stopping leader uses
 // shorter timeouts. As a last resort, it also accepts a voter that is stopping or has a disk
 // problem.
 
@@ -186,7 +187,7 @@ func validateTransferTarget(conf []api.Server, h *peerHealth, id string) (api.Se
 // A voter is skipped if it does not respond within the time limit, or if its write path is stuck.
 // The remaining voters are ranked in this order:
 //   - Healthy voters.
-//   - Voters that are draining (moving their agents to other nodes).
+//   - Voters that are draining (moving their agents to other nodes) or have a slow disk.
 //   - Voters that are stopping or have a disk problem. These are skipped unless allowUnfit is set.
 //
 // Within the best rank, the voter with the longest log is chosen.
@@ -196,13 +197,13 @@ func (m *Manager) chooseTransferTarget(ctx context.Context, r *raft.Raft, limit 
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	const unfit, draining, healthy = 0, 1, 2
+	const unfit, impaired, healthy = 0, 1, 2
 	rank := func(f Follower) int {
 		switch {
 		case f.LastReport.Stopping, f.LastReport.DiskProblem != "":
 			return unfit
-		case f.LastReport.Draining:
-			return draining
+		case f.LastReport.Draining, f.LastReport.DiskSpeed.Slow:
+			return impaired
 		}
 		return healthy
 	}

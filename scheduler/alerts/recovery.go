@@ -143,7 +143,7 @@ func (r *recoveryCheck) endReason(ctx context.Context, p *model.AlertProblem) st
 		return r.backupEndReason()
 	case api.ConditionSizeLimitExceeded:
 		return r.sizeLimitEndReason()
-	case api.ConditionNodeDown, api.ConditionNodeLagging, api.ConditionNodeDegraded, api.ConditionDiskLow, api.ConditionBackupStale, api.ConditionCertificateExpiring:
+	case api.ConditionNodeDown, api.ConditionNodeLagging, api.ConditionNodeDegraded, api.ConditionDiskLow, api.ConditionDiskSlow, api.ConditionBackupStale, api.ConditionCertificateExpiring:
 		return r.nodeEndReason(p)
 	case api.ConditionClockSkew:
 		if p.ID != p.Kind { // the condition names a node

@@ -23,7 +23,7 @@ const (
 
 // The kinds that depend on the leader's view of a member, and on the member's NodeStatus.
 var (
-	memberKinds = []string{api.ConditionNodeDiverged, api.ConditionNodeLagging, api.ConditionNodeDegraded}
+	memberKinds = []string{api.ConditionNodeDiverged, api.ConditionNodeLagging, api.ConditionNodeDegraded, api.ConditionDiskSlow}
 	statusKinds = []string{api.ConditionDiskLow, api.ConditionSizeLimitExceeded, api.ConditionHistoryEvicted, api.ConditionBackupStale, api.ConditionBackupLagging, api.ConditionCertificateExpiring, api.ConditionClockSkew}
 )
 
@@ -187,6 +187,13 @@ func (f *clusterFindings) checkMember(m *api.Member, reply *statusReply, hasQuor
 			Kind: api.ConditionNodeDiverged, Severity: api.SeverityCritical, Node: m.ID,
 			Cause: fmt.Sprintf("Node %s found that the nodes' data differs, and no majority agrees: %s.", m.ID, m.Divergence),
 			Fix:   "Keep all data directories, start any nodes that are down, and run `orrery cluster verify`.",
+		})
+	}
+	if m.SlowDisk != 0 { // no grace period, because the node reports only sustained slowness
+		f.add(api.Condition{
+			Kind: api.ConditionDiskSlow, Severity: api.SeverityWarning, Node: m.ID,
+			Cause: fmt.Sprintf("Node %s has a slow disk: a write takes about %s.", m.ID, m.SlowDisk),
+			Fix:   "Check the disk for errors, exhausted IOPS or burst credits, and other heavy users, or move the node to a faster disk.",
 		})
 	}
 	switch {

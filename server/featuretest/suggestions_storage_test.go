@@ -100,7 +100,7 @@ func TestSuggestionsForStorage(t *testing.T) {
 			}},
 		},
 		{"full disk", 1, provokeFullDisk, "is full", suggestUndoAndRestart(`free some space and (re)?start`)},
-		{"hung disk", 1, provokeHungDisk, "the disk is not responding", suggestUndoAndRestart(`check the disk`)},
+		{"hung disk", 3, provokeHungDisk, "the disk is not responding", suggestUndoAndRestart(`check the disk`)},
 		{"I/O errors at run time", 1, provokeFailedDisk, "input/output error", suggestUndoAndRestart(`check the disk|mount the volume`)},
 		{"I/O errors at startup", 1, func(in *incident) string {
 			provokeFailedDisk(in)

@@ -34,7 +34,7 @@ func newTestStore(t *testing.T) (*Store, *Applier, *machinetest.Machine) {
 	store, err := logstore.New(logstore.Config{
 		Backend: file, WriteTimeout: time.Minute, AppliedIndex: func() uint64 { return 0 },
 		MarkerIndex: func() uint64 { return s.MarkerIndex() }, MaxTrimmableIndex: func() uint64 { return s.MaxTrimmableIndex() },
-		SnapshotTermAt: func(i uint64) (uint64, bool) { return s.MarkerOrPinTermAt(i) }, Fail: func(error) {}, OnDiskHang: func(error) {},
+		SnapshotTermAt: func(i uint64) (uint64, bool) { return s.MarkerOrPinTermAt(i) }, Fail: func(error) {}, OnDiskHang: func(error, <-chan struct{}) {},
 	})
 	if err != nil {
 		t.Fatal(err)

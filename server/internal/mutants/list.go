@@ -61,6 +61,26 @@ func (p *Proposer) encodeEntry(`},
 		sourceEdits: []sourceEdit{{"cluster/read_index.go", `		if err := rib.confirmQuorum(ctx, r, term); err != nil {`, `		if MUTATED {} else if err := rib.confirmQuorum(ctx, r, term); err != nil {`}},
 	},
 	{
+		name: "voter-count", removedSafeguard: "one new node replaces several voters",
+		testPackage: "./cluster/membership", testNamePrefix: "TestSuccessor",
+		sourceEdits: []sourceEdit{{"cluster/membership/replacement.go", `remaining < last.Size`, `!MUTATED && remaining < last.Size`}},
+	},
+	{
+		name: "voter-successor", removedSafeguard: "a voter is replaced although no new node has caught up",
+		testPackage: "./cluster/membership", testNamePrefix: "TestSuccessor",
+		sourceEdits: []sourceEdit{{"cluster/membership/replacement.go", `!slices.Contains(last.Members, id)`, `MUTATED || !slices.Contains(last.Members, id)`}},
+	},
+	{
+		name: "slow-flap", removedSafeguard: "leadership returns to a disk that was recently slow",
+		testPackage: "./cluster", testNamePrefix: "TestSlowDisk",
+		sourceEdits: []sourceEdit{{"cluster/membership/slow_leader.go", `disk.RecentlySlow`, `!MUTATED && disk.RecentlySlow`}},
+	},
+	{
+		name: "hang-probe", removedSafeguard: "a node with a hung disk exits although the other disks hang too",
+		testPackage: "./cluster", testNamePrefix: "TestHungDisk",
+		sourceEdits: []sourceEdit{{"cluster/membership/survey.go", `m.cfg.LogStore.Probe() == nil`, `(MUTATED || m.cfg.LogStore.Probe() == nil)`}},
+	},
+	{
 		name: "index", removedSafeguard: "a linearizable read waits for the applied index, not the commit index",
 		testPackage: "./cluster", testNamePrefix: "TestThreeNodes",
 		sourceEdits: []sourceEdit{{"cluster/read_index.go", `for i := r.CommitIndex(); i > rib`, `for i := r.CommitIndex(); !MUTATED && i > rib`}},

@@ -99,6 +99,7 @@ function Member({ member: m, here, many }) {
       ]}
     />
     ${m.disk_problem && html`<p class="wrong">${m.disk_problem}</p>`}
+    ${m.slow_disk && html`<p class="wrong">The disk is slow: ${m.slow_disk} per write</p>`}
     ${m.backup?.error && html`<p class="wrong">The continuous backup is failing: ${m.backup.error}</p>`}
     ${m.stuck && html`<p class="wrong">The write path is stuck: ${m.stuck}</p>`}
     ${m.divergence && html`<p class="wrong">Replicas have diverged and no majority agrees: ${m.divergence}</p>`}

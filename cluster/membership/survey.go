@@ -1,0 +1,139 @@
+package membership
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/cluster/internal/peers"
+	"github.com/orrery-io/orrery/cluster/logstore"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
+)
+
+const (
+	surveyInterval = time.Second
+	// diskProbeTimeout is how long another node may take to prove that its disk works.
+	diskProbeTimeout = 3 * time.Second
+)
+
+// RunSurvey exchanges sightings with the other members until ctx is done. Every node stores them, so a
+// replacement survives restarts and leader changes. After each round, RunSurvey reports whether the
+// other voters that responded form a quorum.
+func (m *Manager) RunSurvey(ctx context.Context, r *raft.Raft, report func(othersHaveQuorum bool)) error {
+	if err := m.loadSightings(); err != nil {
+		return err
+	}
+	var index uint64
+	var conf []api.Server
+	for ctxutil.Tick(ctx, surveyInterval) {
+		// Use the applied configuration, because Raft's may be uncommitted. Reading it waits for Apply.
+		if !slices.Equal(conf, RaftServers(r)) {
+			var encoded []byte
+			index, encoded = m.cfg.Machine.Configuration()
+			conf = DecodeServers(encoded)
+		}
+		replies := callOthers[sightings](ctx, m, conf, methodSightings, PollTimeout)
+		responded := slices.Collect(maps.Keys(replies))
+		report(isQuorum(conf, func(id string) bool { return slices.Contains(responded, id) }))
+
+		next := maps.Clone(m.lastSightings())
+		for _, reply := range replies {
+			next.merge(reply)
+		}
+		next.record(m.cfg.ID, index, conf, responded)
+		if err := m.storeSightings(next); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// lastSightings returns a map that the caller must not modify.
+func (m *Manager) lastSightings() sightings {
+	if s := m.sightings.Load(); s != nil {
+		return *s
+	}
+	return sightings{}
+}
+
+func (m *Manager) loadSightings() error {
+	stored, err := m.cfg.LogStore.StringOrEmpty(logstore.KeySightings)
+	if err != nil || stored == "" {
+		return err
+	}
+	var s sightings
+	if err := json.Unmarshal([]byte(stored), &s); err != nil {
+		return fmt.Errorf("decode the log's key %s: %w", logstore.KeySightings, err)
+	}
+	m.sightings.Store(&s)
+	return nil
+}
+
+func (m *Manager) storeSightings(s sightings) error {
+	if maps.EqualFunc(s, m.lastSightings(), func(a, b sighting) bool { return a.compare(b) == 0 }) {
+		return nil
+	}
+	encoded, err := json.Marshal(s)
+	if err != nil {
+		return err
+	}
+	m.sightings.Store(&s)
+	return m.cfg.LogStore.Set(logstore.KeySightings, encoded)
+}
+
+// OthersCanTakeOver reports whether the cluster would accept writes without this node. Each other voter
+// must write to its disk to count: the nodes may share their storage, and the followers of a leader with
+// a hung disk receive no entries that would reveal the state of their own disks.
+func (m *Manager) OthersCanTakeOver(ctx context.Context) bool {
+	r := m.node.Raft()
+	if r == nil || m.cfg.Peers == nil {
+		return false
+	}
+	conf := RaftServers(r)
+	canWrite := callOthers[bool](ctx, m, conf, methodProbe, diskProbeTimeout)
+	return isQuorum(conf, func(id string) bool { return canWrite[id] })
+}
+
+func (m *Manager) handleProbe(context.Context, string, struct{}) (canWrite bool, _ error) {
+	rep := m.node.StatusReport()
+	return !rep.Stopping && rep.StallCause == "" && m.cfg.LogStore.Probe() == nil, nil
+}
+
+// isQuorum reports whether a majority of the voters satisfies the condition.
+func isQuorum(conf []api.Server, counts func(id string) bool) bool {
+	voters, count := voterIDs(conf), 0
+	for _, id := range voters {
+		if counts(id) {
+			count++
+		}
+	}
+	return count >= quorumSize(len(voters))
+}
+
+// callOthers calls the other servers concurrently, and returns the successful replies by ID.
+func callOthers[A any](ctx context.Context, m *Manager, conf []api.Server, method string, timeout time.Duration) map[string]A {
+	replies := map[string]A{}
+	var mu sync.Mutex
+	var calls sync.WaitGroup
+	for _, s := range conf {
+		if s.ID == m.cfg.ID {
+			continue
+		}
+		calls.Go(func() {
+			if reply, err := peers.CallJSONWithin[A](ctx, timeout, m.cfg.Peers, s.ID, method, nil); err == nil {
+				mu.Lock()
+				defer mu.Unlock()
+				replies[s.ID] = reply
+			}
+		})
+	}
+	calls.Wait()
+	return replies
+}
