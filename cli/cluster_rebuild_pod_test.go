@@ -7,7 +7,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 )
 
 func TestPodRebuildsOnlyIfNoPodHasData(t *testing.T) {
@@ -17,20 +16,18 @@ func TestPodRebuildsOnlyIfNoPodHasData(t *testing.T) {
 		{"one volume lost", "o-0", t.TempDir(), threeNodeClusterJSON, "already belongs to a cluster"},
 		{"all volumes lost", "o-0", t.TempDir(), `{}`, "cannot read the backup"},
 	} {
-		synctest.Test(t, func(t *testing.T) {
-			f := newFixture(t)
-			var requests atomic.Int32
-			f.stubMux.HandleFunc("GET /v1/cluster", func(w http.ResponseWriter, _ *http.Request) {
-				w.Header().Set("Content-Type", "application/json")
-				if requests.Add(1) < 50 { // the peer is slow to start
-					w.WriteHeader(http.StatusServiceUnavailable)
-				}
-				io.WriteString(w, tt.peerView)
-			})
-			code, out, errs := f.runCLI("cluster", "rebuild-pod", tt.pod, tt.dir, "missing.db", "--peers", "127.0.0.1:7700")
-			if !strings.Contains(out+errs, tt.want) || (code == 0) != strings.Contains(out, "skipped") {
-				t.Errorf("%s: got exit code %d and output %s%s, want %q", tt.name, code, out, errs, tt.want)
+		f := newFixture(t)
+		var requests atomic.Int32
+		f.stubMux.HandleFunc("GET /v1/cluster", func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Type", "application/json")
+			if requests.Add(1) < 50 { // the peer is slow to start
+				w.WriteHeader(http.StatusServiceUnavailable)
 			}
+			io.WriteString(w, tt.peerView)
 		})
+		code, out, errs := f.runCLI("cluster", "rebuild-pod", tt.pod, tt.dir, "missing.db", "--peers", "127.0.0.1:7700")
+		if !strings.Contains(out+errs, tt.want) || (code == 0) != strings.Contains(out, "skipped") {
+			t.Errorf("%s: got exit code %d and output %s%s, want %q", tt.name, code, out, errs, tt.want)
+		}
 	}
 }
