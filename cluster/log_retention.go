@@ -1,12 +1,14 @@
 package cluster
 
 import (
+	"context"
 	"math"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/internal/overload/disk"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
@@ -59,6 +61,16 @@ func (n *Node) maxTrimmableIndex() uint64 {
 	return min(limit, max(plan.neededIndex, plan.previousMarker+1)-1)
 }
 
+// yieldDiskSpace shrinks the retained log as the disk fills, until ctx is done. The snapshot loop
+// cannot do this, because it blocks while the database is being copied.
+func (n *Node) yieldDiskSpace(ctx context.Context) {
+	for ctxutil.Tick(ctx, snapshotCheckInterval) {
+		if n.logStore.RetainedBytes() > 0 {
+			n.trimRetainedLog()
+		}
+	}
+}
+
 // trimRetainedLog deletes the retained entries that are not needed or do not fit on the disk.
 func (n *Node) trimRetainedLog() {
 	var from uint64
@@ -70,8 +82,7 @@ func (n *Node) trimRetainedLog() {
 	}
 }
 
-// spaceForRetainedLog returns a third of the space that is left for new work, so the retained log
-// shrinks as the disk fills.
+// spaceForRetainedLog returns a third of the space that is left for new work.
 func (n *Node) spaceForRetainedLog() int64 {
 	if n.cfg.DiskLevel() == disk.Full {
 		return 0

@@ -98,6 +98,7 @@ func (n *Node) run(ctx context.Context) error {
 	work.Go(func() { n.runClockSync(ctx) })
 	work.Go(func() { n.runElectionTimer(ctx, r) })
 	work.Go(func() { n.runSnapshotLoop(ctx, r) })
+	work.Go(func() { n.yieldDiskSpace(ctx) })
 	work.Go(func() { n.lifecycle.stallDetector.run(ctx, r) })
 	work.Go(func() { n.logStore.MonitorDisk(ctx, n.log) })
 	work.Go(func() { n.membership.RunAnnouncer(ctx, r) })
@@ -214,9 +215,6 @@ func (n *Node) runSnapshotLoop(ctx context.Context, r *raft.Raft) {
 	last := time.Now()
 	for ctxutil.Tick(ctx, snapshotCheckInterval) {
 		n.tryLiftVoteFloor()
-		if n.logStore.RetainedBytes() > 0 {
-			n.trimRetainedLog()
-		}
 		if n.logStore.BytesSinceMarker() < n.cfg.SnapshotThresholdBytes && time.Since(last) < n.cfg.SnapshotInterval {
 			continue
 		}

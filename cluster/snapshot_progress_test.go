@@ -23,10 +23,8 @@ func TestSlowSnapshotCopy(t *testing.T) {
 		for i := range 3 {
 			c.submitAndCompact(t, 100*i, "n1")
 		}
-		for _, id := range []string{"n2", "n3"} {
-			c.addNode(id, nil)
-			c.start(id)
-		}
+		c.addNode("n2", nil)
+		c.start("n2")
 		want := api.SnapshotProgress{Phase: api.SnapshotPreparing, Bytes: 250, Size: 1000}
 		c.awaitMember("n2", func(m api.Member) bool { return m.Installing != nil && *m.Installing == want })
 		time.Sleep(time.Minute)
@@ -35,6 +33,8 @@ func TestSlowSnapshotCopy(t *testing.T) {
 				t.Errorf("the log lacks %q", line)
 			}
 		}
+		c.addNode("n3", nil)
+		c.start("n3")
 		c.awaitVoters("n1", "n2", "n3")
 		if got := c.countSnapshotCopies("n1"); got != 1 {
 			t.Errorf("the database was copied %d times, want 1", got)

@@ -196,7 +196,9 @@ class Benchmark:
             node.start()
             node.lifetime.close()
             self.run(*REALISTIC, "--batch", 1, "--connections", 2, "--jobs", missed)
-            kept = sum(f.stat().st_size for f in self.leader.data.glob("raft/retained/*"))
+            kept = sum(
+                f.stat().st_size for f in self.leader.data.glob("raft/retained/*")
+            )
             database = node.database()
             seconds, load = self.under_load(node.start)
             source = "the log" if node.database() == database else "a full copy"
