@@ -10,8 +10,8 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/internal/segment"
+	"github.com/orrery-io/orrery/fsm/internal/textsearch"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/wording"
 )
@@ -49,8 +49,7 @@ type jobSearch struct {
 	cursors            []*sourceCursor
 	// scannedCount is the number of jobs that were examined individually.
 	scannedCount int64
-	// lowercaseBuf is a reusable buffer for mayContainFold.
-	lowercaseBuf []byte
+	text         *textsearch.Pattern
 }
 
 // sourceCursor tracks the progress of a search through one source.
@@ -106,6 +105,7 @@ func (js *jobSearch) openCursors(ctx context.Context) error {
 	if js.highID == 0 {
 		js.highID = math.MaxInt64
 	}
+	js.text = textsearch.NewPattern(js.filter.Text)
 	remaining := *js.filter
 	remaining.States = nil
 	remaining.Schedules = nil
@@ -146,7 +146,7 @@ func (js *jobSearch) openSegments(ctx context.Context, s *sourceCursor) error {
 	if js.ascending {
 		s.readThroughID = low
 	}
-	s.segmentScan = &segment.Scan{DB: js.readTx, Ascending: js.ascending, StartAfterID: s.readThroughID}
+	s.segmentScan = &segment.Scan{DB: js.readTx, Ascending: js.ascending, StartAfterID: s.readThroughID, Text: js.text}
 	s.segmentScan.SegmentWhereSQL, s.segmentScan.SegmentWhereArgs = segment.FilterSQL(js.filter)
 	s.segmentScan.Owners = segment.FilterOwners(js.filter)
 	s.segmentScan.SegmentWhereSQL += " AND id >= ? AND id < ?"
@@ -244,6 +244,9 @@ func (js *jobSearch) scanPacked(s *sourceCursor) error {
 		}
 		if js.filtersBeyondState {
 			js.scannedCount++
+		}
+		if p.RuledOut() {
+			continue
 		}
 		doc, err := p.Doc()
 		if err != nil {
@@ -378,14 +381,11 @@ func (js *jobSearch) readRows(ctx context.Context, s *sourceCursor) error {
 func (js *jobSearch) rawDocMayMatch(doc []byte) bool {
 	f := js.filter
 	has := func(text string) bool { return bytes.Contains(doc, []byte(text)) }
-	if !has(f.CorrelationID) {
-		return false
-	}
-	if !js.mayContainFold(doc, f.Text) && !fact.InDocument(doc) { // the text may be in the wording of a fact
+	if !has(f.CorrelationID) || !has(f.PinnedVersion) || !has(f.ErrorGroup) {
 		return false
 	}
 	hasAny := func(list []string) bool { return len(list) == 0 || slices.ContainsFunc(list, has) }
-	if !hasAny(f.Types) || !hasAny(f.Schedules) {
+	if !hasAny(f.Types) || !hasAny(f.Schedules) || !hasAny(f.Agents) || !hasAny(f.ErrorKinds) {
 		return false
 	}
 	for _, t := range f.Tags {
@@ -398,31 +398,5 @@ func (js *jobSearch) rawDocMayMatch(doc []byte) bool {
 			return false
 		}
 	}
-	return true
-}
-
-// mayContainFold reports whether doc may contain text, ignoring case. Its case-insensitive
-// comparison supports only ASCII, so it returns true whenever text has a non-ASCII character.
-func (js *jobSearch) mayContainFold(doc []byte, text string) bool {
-	for i := range len(text) {
-		if text[i] >= 0x80 {
-			return true
-		}
-	}
-	if text == "" {
-		return true
-	}
-	b := append(append(js.lowercaseBuf[:0], text...), doc...)
-	for i, c := range b {
-		b[i] = lowerASCII(c)
-	}
-	js.lowercaseBuf = b
-	return bytes.Contains(b[len(text):], b[:len(text)])
-}
-
-func lowerASCII(c byte) byte {
-	if c >= 'A' && c <= 'Z' {
-		return c + 'a' - 'A'
-	}
-	return c
+	return js.text.MayMatchDoc(doc)
 }

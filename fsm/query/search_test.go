@@ -8,25 +8,31 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/internal/segment"
+	"github.com/orrery-io/orrery/fsm/internal/textsearch"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/workload"
 )
 
-func TestContainsFold(t *testing.T) {
+func TestTextSearchSkipsSegments(t *testing.T) {
 	t.Parallel()
-	for _, tt := range []struct {
-		doc, text string
-		want      bool
-	}{
-		{"a printer ON fire", "Printer on", true},
-		{"a printer", "printers", false},
-		{"", "", true},
-		{"", "a", false},
-		{"aab", "ab", true},
-		{"x", "ü", true}, // a non-ASCII search text is always reported as a possible match
-	} {
-		if got := new(jobSearch).mayContainFold([]byte(tt.doc), tt.text); got != tt.want {
-			t.Errorf("mayContainFold(text %q, doc %q) = %t, want the opposite", tt.text, tt.doc, got)
+	random := workload.New(1)
+	jobs := make([]*model.Job, 1000)
+	for i := range jobs {
+		jobs[i] = testJob(job.ID(i+1), job.Completed, func(s *model.Spec) { s.Payload = random.JSON(200) })
+		jobs[i].Result = random.JSON(1000)
+	}
+	r := newTestReader(t, jobs...)
+	for i := 0; i < len(jobs); i += 37 {
+		page, err := r.ListJobs(t.Context(), model.JobFilter{Text: strings.ToUpper(string(jobs[i].Payload[50:62]))}, 0, 10, 0)
+		if err != nil || len(page.Jobs) != 1 || page.Jobs[0].ID != jobs[i].ID || page.ScannedJobCount != 1000 {
+			t.Fatalf("search for job %d: got %+v, %v", jobs[i].ID, page, err)
 		}
+	}
+	scan := segment.Scan{DB: r.live.DB.ScanPool, Ascending: true, Text: textsearch.NewPattern("no such customer")}
+	packed, err := scan.NextRange(t.Context())
+	if err != nil || len(packed) != len(jobs) || slices.ContainsFunc(packed, func(p segment.PackedJob) bool { return !p.RuledOut() }) {
+		t.Errorf("got %d jobs and error %v, want all jobs to be ruled out", len(packed), err)
 	}
 }
 

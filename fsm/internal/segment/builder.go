@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/internal/expiry"
 	"github.com/orrery-io/orrery/fsm/internal/tally"
+	"github.com/orrery-io/orrery/fsm/internal/textsearch"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -34,6 +35,8 @@ const (
 	// maxNamesPerSegment is the maximum number of queue or type names that a segment lists in its
 	// summary.
 	maxNamesPerSegment = 16
+	// The text filter adds at most one byte for this many bytes of a segment.
+	bytesPerFilterByte = 16
 )
 
 // RangeStart returns the first ID of the range that id belongs to.
@@ -54,6 +57,7 @@ type segmentBuilder struct {
 	index            indexEntries
 	searchTermHashes searchTermHashes
 	tally            tally.Tally
+	text             textsearch.FilterBuilder
 	headerBuf        []byte // scratch buffers for encode
 	encodedBuf       []byte
 }
@@ -136,11 +140,12 @@ func (b *segmentBuilder) indexJob(j *model.Job, size int) {
 	b.types.add(j.Type)
 	b.expiry.Add(j)
 	b.searchTermHashes.addJobTerms(j)
+	b.text.Add(j)
 	b.tally.Add(j)
 }
 
 // encode returns the segment's document, which is valid until the next call. The first block holds
-// the job count and the index, and the next blocks hold the job documents. For the last, see tally.go.
+// the job count and the index, and the next blocks hold the job documents. The trailer follows.
 func (b *segmentBuilder) encode() []byte {
 	b.headerBuf = binary.AppendUvarint(b.headerBuf[:0], uint64(b.jobCount))
 	b.headerBuf = append(b.headerBuf, b.encodedJobIndex...)
@@ -155,9 +160,18 @@ func (b *segmentBuilder) encode() []byte {
 	}
 	if block := b.tallyBlock(); block != nil {
 		b.appendCompressedBlock(block)
+		b.appendTextFilter()
 	}
 	b.encodedBuf = record.AppendChecksum(b.encodedBuf)
 	return b.encodedBuf
+}
+
+// appendTextFilter appends the text filter as an uncompressed block, unless it would be useless.
+func (b *segmentBuilder) appendTextFilter() {
+	if filter := b.text.Build(len(b.encodedBuf) / bytesPerFilterByte); filter != nil {
+		b.encodedBuf = binary.BigEndian.AppendUint32(b.encodedBuf, uint32(len(filter)))
+		b.encodedBuf = append(b.encodedBuf, filter...)
+	}
 }
 
 // appendCompressedBlock compresses the given data and appends it to the segment's document,
@@ -180,6 +194,7 @@ func (b *segmentBuilder) columnValues() []any {
 // reset empties the builder but keeps its buffers.
 func (b *segmentBuilder) reset() {
 	b.index.reset()
+	b.text.Reset()
 	b.tally = tally.Tally{}
 	b.jobCount = 0
 	b.encodedJobIndex = b.encodedJobIndex[:0]

@@ -73,7 +73,8 @@ func (c *checker) checkRow(r database.RowScanner) error {
 		return err
 	}
 	id, _ := derived[0].(int64)
-	jobs, tallyBlock, err := splitSegment(job.ID(id), doc)
+	jobs, stored, err := splitSegment(job.ID(id), doc)
+	tallyBlock := stored.compressedTally
 	if err == nil && tallyBlock != nil {
 		tallyBlock, err = decompressBlock(tallyBlock, maxDecompressedBytes)
 	}
@@ -94,6 +95,9 @@ func (c *checker) checkRow(r database.RowScanner) error {
 		if !isSameValue(derived[i], want) {
 			return fmt.Errorf("column %s of segment %d does not match its jobs", derivedNames[i], id)
 		}
+	}
+	if !bytes.Equal(stored.textFilter, c.rebuilt.text.Build(len(stored.textFilter))) {
+		return fmt.Errorf("the text filter of segment %d does not match its jobs", id)
 	}
 	if tallyBlock != nil && !bytes.Equal(tallyBlock, c.rebuilt.tallyBlock()) {
 		return fmt.Errorf("the tally of segment %d does not match its jobs", id)

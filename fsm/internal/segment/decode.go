@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/internal/textsearch"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -33,6 +34,9 @@ func packedFromDoc(id job.ID, doc []byte) PackedJob {
 	size := int32(len(doc))
 	return PackedJob{id, &compressedBlock{decompressed: doc, decompressedSize: size}, 0, size}
 }
+
+// RuledOut reports whether the job cannot match Scan.Text. Such a job has an ID but no document.
+func (p *PackedJob) RuledOut() bool { return p.block == nil }
 
 // Doc returns the job's document, without a checksum.
 func (p *PackedJob) Doc() ([]byte, error) {
@@ -98,11 +102,17 @@ func decodeSegment(id job.ID, sealed []byte) ([]PackedJob, error) {
 	return jobs, err
 }
 
-// splitSegment is like decodeSegment, but also returns the compressed tally block, if any.
-func splitSegment(id job.ID, sealed []byte) (list []PackedJob, tallyBlock []byte, err error) {
+// trailer holds the blocks that follow a segment's jobs.
+type trailer struct {
+	compressedTally []byte
+	textFilter      textsearch.Filter
+}
+
+// splitSegment is like decodeSegment, but also returns the trailer.
+func splitSegment(id job.ID, sealed []byte) (list []PackedJob, t trailer, err error) {
 	doc, err := record.VerifyChecksum(sealed)
 	if err != nil {
-		return nil, nil, err
+		return nil, trailer{}, err
 	}
 	rest := blockReader(doc)
 	index, err := rest.next()
@@ -110,7 +120,7 @@ func splitSegment(id job.ID, sealed []byte) (list []PackedJob, tallyBlock []byte
 		index, err = decompressBlock(index, maxDecompressedBytes)
 	}
 	if err != nil {
-		return nil, nil, err
+		return nil, trailer{}, err
 	}
 	number := func() int32 {
 		x, n := binary.Uvarint(index)
@@ -123,7 +133,7 @@ func splitSegment(id job.ID, sealed []byte) (list []PackedJob, tallyBlock []byte
 	}
 	count := int(number())
 	if err != nil || count == 0 || count > len(index)/2 {
-		return nil, nil, record.ErrDamagedSegment
+		return nil, trailer{}, record.ErrDamagedSegment
 	}
 	list = make([]PackedJob, count)
 	var in *compressedBlock
@@ -132,24 +142,27 @@ func splitSegment(id job.ID, sealed []byte) (list []PackedJob, tallyBlock []byte
 			in = new(compressedBlock)
 			in.compressed, err = rest.next()
 			if err != nil {
-				return nil, nil, err
+				return nil, trailer{}, err
 			}
 		}
 		id += job.ID(number())
 		from := in.decompressedSize
 		in.decompressedSize += number()
 		if err != nil {
-			return nil, nil, err
+			return nil, trailer{}, err
 		}
 		list[i] = PackedJob{id, in, from, in.decompressedSize}
 	}
 	if len(rest) > 0 {
-		tallyBlock, err = rest.next()
+		t.compressedTally, err = rest.next()
+	}
+	if err == nil && len(rest) > 0 {
+		t.textFilter, err = rest.next()
 	}
 	if err != nil || len(index) > 0 || len(rest) > 0 {
-		return nil, nil, record.ErrDamagedSegment
+		return nil, trailer{}, record.ErrDamagedSegment
 	}
-	return list, tallyBlock, nil
+	return list, t, nil
 }
 
 func sortPackedByID(list []PackedJob) {

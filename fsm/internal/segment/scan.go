@@ -1,13 +1,16 @@
 package segment
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"database/sql"
 	"slices"
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/internal/textsearch"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -29,7 +32,8 @@ type Scan struct {
 	StartAfterID     job.ID
 	SegmentWhereSQL  string // condition that a segment's columns must satisfy
 	SegmentWhereArgs []any
-	Owners           []any // if set, visit only the segments of these schedules or batches; see FilterOwners
+	Owners           []any               // if set, visit only the segments of these schedules or batches; see FilterOwners
+	Text             *textsearch.Pattern // see PackedJob.RuledOut
 }
 
 // nextSegment returns the ID of the next segment that may match, or -1 if there is none.
@@ -98,7 +102,7 @@ func (s *Scan) NextRange(ctx context.Context) (jobs []PackedJob, _ error) {
 		}
 		start := RangeStart(found)
 		end := start + 1<<idRangeBits
-		segments, err := database.Collect(ctx, s.DB, scanSegment, sqlSegmentsInRange+s.ownerCondition()+s.SegmentWhereSQL, slices.Concat([]any{start, end}, s.Owners, s.SegmentWhereArgs)...)
+		segments, err := database.Collect(ctx, s.DB, s.scanCandidates, sqlSegmentsInRange+s.ownerCondition()+s.SegmentWhereSQL, slices.Concat([]any{start, end}, s.Owners, s.SegmentWhereArgs)...)
 		if err != nil {
 			return nil, err
 		}
@@ -111,6 +115,26 @@ func (s *Scan) NextRange(ctx context.Context) (jobs []PackedJob, _ error) {
 		}
 	}
 	return jobs, nil
+}
+
+// scanCandidates is like scanSegment, but keeps only the IDs of jobs that cannot match s.Text.
+func (s *Scan) scanCandidates(r database.RowScanner, jobs *[]PackedJob) error {
+	var id job.ID
+	var doc sql.RawBytes
+	if err := r.Scan(&id, &doc); err != nil {
+		return err
+	}
+	list, t, err := splitSegment(id, doc)
+	mayMatch := t.textFilter.MayMatch(s.Text)
+	for i, p := range list {
+		if !mayMatch {
+			list[i].block = nil
+		} else if p.docStart == 0 {
+			p.block.compressed = bytes.Clone(p.block.compressed) // doc is valid only until the next row
+		}
+	}
+	*jobs = list
+	return err
 }
 
 // scanSegment decodes a row that consists of a segment's ID and document.

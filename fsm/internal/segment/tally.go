@@ -9,7 +9,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/record"
 )
 
-// The last block of a segment's document is its tally block. It holds a checksum of the segment's
+// A segment's tally block follows the blocks of its jobs. It holds a checksum of the segment's
 // other columns and index rows, followed by the tally of its jobs.
 
 // maxTallyGroups limits the size of a tally. A segment with more groups has no tally block.
