@@ -85,6 +85,7 @@ func (a *app) listJobs(cmd *cobra.Command, opts client.ListOptions) error {
 	limit := opts.Limit
 	opts.Limit = output.LimitPlusOne(limit)
 	opts.PageSize = 500
+	opts.OnScan = a.out.NewScanProgress("job", "--since, --state, --type or --queue").Add
 	return output.ListFormat[*job.Job]{
 		Header: []string{"ID", "NAME", "QUEUE", "STATE", "PRI", "ATTEMPT", "AGE", "DURATION", "AGENT", "NOTE"},
 		RowCells: func(j *job.Job) []any {

@@ -27,6 +27,9 @@ func (l ListFormat[T]) Print(p *Printer, items iter.Seq2[T, error]) error {
 	n, truncated := 0, false
 	for item, err := range items {
 		if err != nil {
+			if n > 0 && !p.JSONMode {
+				_ = t.Flush() // show the results of an interrupted search; err is the error that matters
+			}
 			return err
 		}
 		truncated = l.MaxItems > 0 && n == l.MaxItems

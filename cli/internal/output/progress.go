@@ -52,3 +52,31 @@ func (p *TransferProgress) Clear() {
 		p.out.StderrPrintf("\r%-*s\r", p.lastLineWidth, "")
 	}
 }
+
+// scanProgressInterval is the time between the lines of a ScanProgress.
+const scanProgressInterval = 3 * time.Second
+
+// ScanProgress reports a search that takes more than a second. It writes whole lines to stderr, because
+// results may appear between them. In JSON mode, it writes only to a terminal.
+type ScanProgress struct {
+	out        *Printer
+	noun, hint string
+	scanned    int64
+	nextLineAt time.Time
+}
+
+// NewScanProgress starts to time a search. flags lists the flags that make the search faster.
+func (p *Printer) NewScanProgress(noun, flags string) *ScanProgress {
+	return &ScanProgress{out: p, noun: noun, hint: "; narrow the search with " + flags + ", or stop it with Ctrl-C", nextLineAt: time.Now().Add(progressInitialDelay)}
+}
+
+// Add records that n more items were scanned.
+func (p *ScanProgress) Add(n int64) {
+	p.scanned += n
+	if time.Now().Before(p.nextLineAt) || p.out.JSONMode && !IsTerminal(p.out.Stderr) {
+		return
+	}
+	p.out.StderrPrintf("searched %s so far%s\n", textutil.FormatCount(p.scanned, p.noun), p.hint)
+	p.hint = ""
+	p.nextLineAt = time.Now().Add(scanProgressInterval)
+}

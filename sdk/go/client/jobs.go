@@ -201,6 +201,9 @@ type ListOptions struct {
 	PageSize int
 	// Linearizable makes the call fail instead of returning data that may be stale.
 	Linearizable bool
+	// OnScan is optional. If no index covers the filter, it is called with the number of jobs that were
+	// scanned for each page. A page takes about half a second at most, and may have no matches.
+	OnScan func(jobs int64)
 }
 
 // List returns an iterator over the matching jobs, newest first. It fetches pages as needed and
@@ -214,6 +217,9 @@ func (s *JobsService) List(ctx context.Context, opts ListOptions) iter.Seq2[*job
 		q.Set("consistency", "linearizable")
 	}
 	return paginate(ctx, s.client, get("/v1/jobs", q), opts.Limit, opts.PageSize, func(l *api.JobList) ([]*job.Job, string) {
+		if opts.OnScan != nil && l.Scanned > 0 {
+			opts.OnScan(l.Scanned)
+		}
 		return l.Jobs, l.NextCursor
 	})
 }

@@ -102,7 +102,7 @@ export default function Jobs({ query }) {
       })
     }
     <${StaleSearchNotice} />
-    ${filter !== "retrying=true" && list.scanned > list.rows.length && html`<p class="dim">This search scanned ${formatCount(list.scanned, "job")} because no index covers the whole filter.</p>`}`;
+    ${filter !== "retrying=true" && list.scanned > list.rows.length && html`<p class="dim">This search scanned ${formatCount(list.scanned, "job")} because no index covers the whole filter. To narrow it, add a state, type, queue or time range.</p>`}`;
 }
 
 /**
