@@ -69,6 +69,11 @@ func (s *backupSource) fetch(ctx context.Context, a *app, source string) (path s
 	return path, cleanup, nil
 }
 
+// isLatest reports whether fetch returns the latest state of a continuous backup.
+func (s *backupSource) isLatest(source string) bool {
+	return isContinuousBackup(source) && s.at.IsZero()
+}
+
 func isContinuousBackup(source string) bool {
 	info, err := os.Stat(source)
 	return strings.Contains(source, "://") || err == nil && info.IsDir()

@@ -42,7 +42,7 @@ and every peer confirms that it has no cluster. The Helm chart runs this command
 				return err
 			}
 			defer cleanup()
-			return a.rebuildAtomically(ctx, dir, path)
+			return a.rebuildAtomically(ctx, dir, path, source.isLatest(args[2]))
 		}),
 	}
 	cmd.Flags().StringSliceVar(&peers, "peers", nil, "`URLs` of all pods except the first")
@@ -87,13 +87,13 @@ func (a *app) reasonToSkipRebuild(ctx context.Context, pod, dir string, peers []
 }
 
 // rebuildAtomically creates dir only after the rebuild is complete, so a pod that is killed starts over.
-func (a *app) rebuildAtomically(ctx context.Context, dir, backup string) error {
+func (a *app) rebuildAtomically(ctx context.Context, dir, backup string, isLatest bool) error {
 	staging := dir + ".rebuilding"
 	if err := os.RemoveAll(staging); err != nil {
 		return err
 	}
 	a.out.StderrPrintf("creating the database\n")
-	r, err := recovery.Open(ctx, recovery.Config{Data: staging, Backup: backup, Paused: true, Version: version()})
+	r, err := recovery.Open(ctx, recovery.Config{Data: staging, Backup: backup, Paused: true, BackupIsLatest: isLatest, Version: version()})
 	if err != nil {
 		return exit.Failuref("", "%s", err)
 	}

@@ -77,6 +77,7 @@ changes made after the backup are lost.
 				return err
 			}
 			defer cleanup()
+			cfg.BackupIsLatest = source.isLatest(cfg.Backup)
 			cfg.Backup = path
 			cfg.Log = logs.logger(a.out.Stderr)
 			cfg.Version = version()

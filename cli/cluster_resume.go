@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -14,13 +15,13 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-const clusterPausedText = "the cluster is paused, so nothing runs or expires; review its jobs, then run `orrery cluster resume`"
+const clusterPausedText = "the cluster is paused, so nothing runs or expires; review its jobs and `orrery cluster resume --dry-run`, then run `orrery cluster resume`"
 
 const dispatchHeldText = ", because disconnected agents may still be running earlier attempts\n" +
 	"if every agent has stopped or reconnected, including any that this cluster does not list, `orrery cluster resume --force` ends the wait\n"
 
 func newClusterResumeCmd(a *app) *cobra.Command {
-	var force bool
+	var force, dryRun bool
 	cmd := &cobra.Command{
 		Use:   "resume",
 		Short: "Resume a cluster after a restore or recovery",
@@ -28,7 +29,8 @@ func newClusterResumeCmd(a *app) *cobra.Command {
 continue, and overdue deadlines and retention take effect. To keep old history, raise the
 retention settings first.
 
-Schedules skip the ticks since the backup; use "orrery schedule backfill" to run them.
+The command lists the overdue ticks and deadlines. Ticks follow their schedule's catch-up
+policy. Ticks that may have run after the backup was taken are recorded as unknown instead.
 Queues, types and schedules that were paused individually stay paused.
 
 After a recovery, no job starts for at least five minutes, because a disconnected agent may
@@ -38,16 +40,63 @@ still be running it. If every agent has stopped or reconnected, --force ends tha
 			resume := a.client.Cluster.Resume
 			if force {
 				resume = a.client.Cluster.ForceResume
+			} else if dryRun {
+				resume = a.client.Cluster.PreviewResume
 			}
 			cl, err := resume(ctx)
 			if err != nil {
 				return err
 			}
+			if cl.Overdue != nil && !a.out.JSONMode {
+				if err := errors.Join(a.printOverdueTicks(cl.Overdue.Schedules), a.printOverdueDeadlines(cl.Overdue)); err != nil {
+					return err
+				}
+			}
+			if dryRun {
+				return a.out.PrintResult(cl, "dry run: cluster %s was not changed\n", cl.ClusterID)
+			}
 			return a.out.PrintResult(cl, "cluster %s is resumed\n%s", cl.ClusterID, dispatchStatusText(cl))
 		}),
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "start jobs without waiting for the leases from before the restore or recovery")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "list the overdue ticks and deadlines without resuming")
+	cmd.MarkFlagsMutuallyExclusive("force", "dry-run")
 	return cmd
+}
+
+func (a *app) printOverdueTicks(schedules []api.OverdueSchedule) error {
+	if len(schedules) == 0 {
+		return nil
+	}
+	t := a.out.NewTable("NAMESPACE", "SCHEDULE", "FIRST TICK", "LAST TICK", "ACTION", "REASON")
+	for _, s := range schedules {
+		for _, tick := range s.Ticks {
+			t.AddRow(cmp.Or(s.Namespace, job.DefaultNamespace), s.Name, tick.Planned.String(), max(tick.Planned, tick.Through).String(), tickActionText(&tick), tick.Reason)
+		}
+	}
+	err := t.Flush()
+	a.out.Printf("only caught_up ticks run; to run others, use `orrery schedule backfill NAME --from TIME --to TIME`\n\n")
+	return err
+}
+
+func (a *app) printOverdueDeadlines(work *api.OverdueWork) error {
+	if work.MoreDeadlines {
+		a.out.StderrPrintf("warning: not all overdue jobs and runs could be checked, so more deadlines may have passed\n")
+	}
+	if len(work.Deadlines) == 0 {
+		return nil
+	}
+	t := a.out.NewTable("NAMESPACE", "ID", "DEADLINE", "EFFECT")
+	for _, d := range work.Deadlines {
+		id := "job " + d.Job.String()
+		if d.Run != 0 {
+			id = "run " + d.Run.String()
+		}
+		t.AddRow(cmp.Or(d.Namespace, job.DefaultNamespace), id, d.At.String(), d.Effect)
+	}
+	err := t.Flush()
+	a.out.Printf("\n")
+	return err
 }
 
 // dispatchStatusText returns the lines that explain why a cluster starts no jobs, or "" if it does.

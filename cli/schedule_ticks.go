@@ -89,15 +89,9 @@ func newScheduleTicksCmd(a *app) *cobra.Command {
 func (a *app) showTicks(ticks []*api.Tick) error {
 	t := a.out.NewTable("PLANNED", "ACTION", "LATE", "JOB", "REASON")
 	for _, tick := range ticks {
-		action := tick.Action.String()
+		action := tickActionText(&tick.Tick)
 		late := ""
 		id := ""
-		if tick.Count > 1 || tick.CountIsLowerBound {
-			action += fmt.Sprintf(" ×%d", tick.Count)
-			if tick.CountIsLowerBound {
-				action += "+"
-			}
-		}
 		if tick.Action == job.TickFired || tick.Action == job.TickCaughtUp {
 			late = output.FormatElapsed(tick.Late.Duration())
 		}
@@ -113,4 +107,15 @@ func (a *app) showTicks(ticks []*api.Tick) error {
 		t.AddRow(tick.Planned, action, late, id, reason)
 	}
 	return t.Flush()
+}
+
+// tickActionText returns the action of a history entry, and the number of ticks if it covers several.
+func tickActionText(t *job.Tick) string {
+	switch {
+	case t.CountIsLowerBound:
+		return fmt.Sprintf("%s ×%d+", t.Action, t.Count)
+	case t.Count > 1:
+		return fmt.Sprintf("%s ×%d", t.Action, t.Count)
+	}
+	return t.Action.String()
 }

@@ -143,7 +143,7 @@ func (re *restorer) restoreOnLeader(ctx context.Context, path string, opts Resto
 		err = re.checkDiskSpaceOnAllNodes(info.SizeBytes)
 	}
 	if err == nil && opts.Paused {
-		err = backupfile.Pause(ctx, path)
+		err = backupfile.Pause(ctx, path, true)
 	}
 	if err == nil {
 		info.Anomalies, err = fsm.DryRunRestore(ctx, path, info)

@@ -3,7 +3,6 @@ package backupfile
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 
 	"github.com/orrery-io/orrery/fsm/database"
@@ -13,17 +12,15 @@ import (
 
 // Pause edits a backup file so that a cluster that is restored from it is paused until
 // command.ResumeCluster is applied. The file must not be in use.
-func Pause(ctx context.Context, path string) error {
+//
+// Set ticksMayHaveRun unless the backup ends where the cluster stopped. The ticks between the backup and
+// the restore are then recorded as unknown, instead of catching up.
+func Pause(ctx context.Context, path string, ticksMayHaveRun bool) error {
 	err := EditInTx(ctx, path, func(tx *sql.Tx) error {
-		return errors.Join(
-			editSettings(ctx, tx, func(row *model.SettingsRow) { row.Paused = true }),
-			editDocs(ctx, tx, "schedules", func(s *model.Schedule) {
-				if s.Queued != 0 { // it would fire as soon as the previous tick's job ends
-					s.Queued = 0
-					s.QueuedRun = nil
-					s.Ticks.Paused++
-				}
-			}))
+		return editSettings(ctx, tx, func(row *model.SettingsRow) {
+			row.Paused = true
+			row.TicksMayHaveRun = row.TicksMayHaveRun || ticksMayHaveRun
+		})
 	})
 	if err != nil {
 		return fmt.Errorf("mark the backup as paused: %w", err)

@@ -166,7 +166,7 @@ func LatestScheduleMiss(m *fsm.Machine, s *model.Schedule) (api.Condition, bool)
 	c.Since = s.LastMissAt
 	c.Cause = fmt.Sprintf("Schedule %s missed %s, starting at %s.", s.Name, textutil.FormatCount(int64(t.Count), "tick"), t.Planned)
 	if t.Action == job.TickUnknown {
-		c.Cause = fmt.Sprintf("Schedule %s has no record of whether its tick at %s ran.", s.Name, t.Planned)
+		c.Cause = unknownTicksText(s, t) + "."
 	}
 	setFix(&c, "See why with %s.", scheduleCommand(job.ActionListTicks, s))
 	return c, true

@@ -166,10 +166,21 @@ func scheduleMissed(s *model.Schedule) api.Condition {
 		c.Cause += " The latest was skipped because " + t.Reason + "."
 		setFix(&c, "If a stuck job holds the unique key, cancel it. Then run %s.", scheduleCommand(job.ActionRunSchedule, s))
 	} else if t != nil && t.Action == job.TickUnknown {
-		c.Cause = fmt.Sprintf("Schedule %s has no record of whether its tick at %s ran, and has not fired since.", s.Name, t.Planned)
-		setFix(&c, "Check on agent %s whether the job ran. Run %s only if it did not, or if it is safe to repeat.", s.Agent, scheduleCommand(job.ActionRunSchedule, s))
+		c.Cause = unknownTicksText(s, t) + ", and has not fired since."
+		where := "on agent " + s.Agent
+		if s.Agent == "" {
+			where = "outside the restored cluster"
+		}
+		setFix(&c, "Check %s whether the job ran. Run %s only if it did not, or if it is safe to repeat.", where, scheduleCommand(job.ActionRunSchedule, s))
 	}
 	return c
+}
+
+func unknownTicksText(s *model.Schedule, t *model.Tick) string {
+	if t.Count > 1 {
+		return fmt.Sprintf("Schedule %s has no record of whether %d ticks ran, starting at %s", s.Name, t.Count, t.Planned)
+	}
+	return fmt.Sprintf("Schedule %s has no record of whether its tick at %s ran", s.Name, t.Planned)
 }
 
 func scheduleAhead(s *model.Schedule) api.Condition {

@@ -3,7 +3,9 @@ package featuretest_test
 import (
 	"context"
 	"fmt"
+	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -13,6 +15,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/orrery-io/orrery/server/recovery"
 	"github.com/orrery-io/orrery/server/simtest"
 )
 
@@ -87,7 +90,79 @@ func TestPausedRestore(t *testing.T) {
 		node.Start()
 		expect(2*time.Minute, frozen, true)
 		must(c.Cluster.Resume(ctx))
-		expect(70*time.Second, "1 executions: completed pending expired; run completed", false)
-		expect(time.Minute, "3 executions: completed pending expired; run completed", false) // one new tick of each schedule
+		expect(70*time.Second, "2 executions: completed pending expired; run completed", false) // the central schedule catches up
+		expect(time.Minute, "4 executions: completed pending expired; run completed", false)    // one new tick of each schedule
 	})
+}
+
+func TestResumeRunsOrNamesOverdueWork(t *testing.T) {
+	t.Parallel()
+	// The outage covers three ticks, and the pause covers a fourth.
+	for isLatest, want := range map[bool]map[string]string{
+		true:  {"all": "cccc", "last": "mmmc", "none": "mmmm", "window": "mmcc", "once": "c", "flow": "cccc"},
+		false: {"all": "uuuc", "last": "uuuc", "none": "uuum", "window": "uuuc", "once": "u", "flow": "uuuc"},
+	} {
+		simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+			node, ctx, path := sim.StartStandalone(), t.Context(), filepath.Join(t.TempDir(), "backup")
+			c := node.Client
+			succeeds(c.Resources.Apply(ctx, api.ApplyRequest{Files: []api.ResourceFile{{Path: "f", Content: strings.Join([]string{
+				`{workflow: w, timeout: 5m, steps: [{id: nap, delay: 1h}]}`,
+				`{kind: schedule, name: all, expressions: '@every 3m', catch_up: all, template: {type: t}}`,
+				`{kind: schedule, name: last, expressions: '@every 3m', template: {type: t}}`,
+				`{kind: schedule, name: none, expressions: '@every 3m', catch_up: none, template: {type: t}}`,
+				`{kind: schedule, name: window, expressions: '@every 3m', catch_up: {policy: all, window: 6m}, template: {type: t}}`,
+				`{kind: schedule, name: flow, expressions: '@every 3m', catch_up: all, workflow: w}`,
+				`{kind: schedule, name: once, expressions: '@at ` + time.Now().Add(5*time.Minute).UTC().Format(time.RFC3339) + `', template: {type: t}}`,
+				`{kind: schedule, name: queued, expressions: '@at ` + time.Now().Add(5*time.Second).UTC().Format(time.RFC3339) + `', overlap: queue_one, template: {type: t}}`,
+			}, "\n---\n")}}}))(t)
+			succeeds(c.Schedules.Run(ctx, "queued", ""))(t)
+			expiring := succeeds(c.Submit(ctx, api.Submission{Type: "t", ExpiresIn: time.Minute}))(t)
+			run := succeeds(c.Runs.Start(ctx, "w", nil, client.RunOptions{}))(t)
+			time.Sleep(10 * time.Second)
+			succeeds(c.Cluster.Backup(ctx, path, nil))(t)
+			node.Stop()
+			time.Sleep(11 * time.Minute)
+			mustSucceed(t, os.RemoveAll(node.Config.Data))
+			r := succeeds(recovery.Open(ctx, recovery.Config{Data: node.Config.Data, Backup: path, Paused: true, BackupIsLatest: isLatest}))(t)
+			succeeds(r.Run(ctx))(t)
+			mustSucceed(t, r.Close())
+			node.Start()
+			c = node.Client
+			succeeds(c.Jobs.Cancel(ctx, succeeds(c.Schedules.Get(ctx, "queued"))(t).LastJob, ""))(t)
+			time.Sleep(2 * time.Minute)
+
+			if preview := succeeds(c.Cluster.PreviewResume(ctx))(t); !preview.Paused || preview.Overdue == nil {
+				t.Fatalf("the preview is %+v, want a paused cluster with overdue work", preview)
+			}
+			overdue := succeeds(c.Cluster.Resume(ctx))(t).Overdue
+			if d := overdue.Deadlines; len(d) != 2 || d[0].Job != expiring.ID || d[1].Run != run.ID {
+				t.Errorf("got the deadlines %+v, want those of job %d and run %d", d, expiring.ID, run.ID)
+			}
+			time.Sleep(5 * time.Second)
+			initials := func(tick job.Tick) string { return strings.Repeat(tick.Action.String()[:1], tick.Count) }
+			named := map[string]string{}
+			for _, s := range overdue.Schedules {
+				for _, tick := range s.Ticks {
+					named[s.Name] += initials(tick)
+				}
+			}
+			for name, actions := range want {
+				recorded := ""
+				for tick, err := range c.Schedules.Ticks(ctx, name, client.TickOptions{}) {
+					mustSucceed(t, err)
+					recorded = initials(tick.Tick) + recorded
+				}
+				if named[name] != actions || recorded != actions {
+					t.Errorf("latest %t, schedule %s: named %q and recorded %q, want %q", isLatest, name, named[name], recorded, actions)
+				}
+			}
+			if n := succeeds(c.Schedules.Get(ctx, "queued"))(t).Ticks; n.Fired+n.Unknown != 1 || (n.Fired == 1) != isLatest {
+				t.Errorf("latest %t: the queued tick was counted as %+v", isLatest, n)
+			}
+			conditions := succeeds(c.Monitoring.Health(ctx, ""))(t).Conditions
+			if slices.ContainsFunc(conditions, func(c api.Condition) bool { return strings.Contains(c.Cause, "once has no record") }) == isLatest {
+				t.Errorf("latest %t: got the conditions %+v", isLatest, conditions)
+			}
+		})
+	}
 }

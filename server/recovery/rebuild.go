@@ -155,7 +155,7 @@ func (r *Recovery) validateBackup(ctx context.Context, path string) (backupfile.
 		_, err = fsm.NextCounterBase(max(info.AppliedIndex+1, uint64(info.LastID)), time.Now())
 	}
 	if err == nil && r.cfg.Paused {
-		err = backupfile.Pause(ctx, path)
+		err = backupfile.Pause(ctx, path, !r.cfg.BackupIsLatest)
 	}
 	if err == nil {
 		info.Anomalies, err = fsm.DryRunRestore(ctx, path, info)

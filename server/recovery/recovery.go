@@ -34,6 +34,9 @@ type Config struct {
 	Backup string
 	// Paused leaves the cluster that is rebuilt from Backup paused.
 	Paused bool
+	// BackupIsLatest is true if Backup is the latest state of a continuous backup. The ticks after its end
+	// fell due during the outage, so they catch up when a paused cluster resumes.
+	BackupIsLatest bool
 	// AllowDiverged accepts a Backup that was created during a divergence alarm.
 	AllowDiverged bool
 	// DryRun opens the directory for inspection only. No file is changed or created, not even the

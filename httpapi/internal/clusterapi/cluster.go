@@ -179,10 +179,13 @@ func (h *Handler) clusterRoutes() []rest.Route {
 		{
 			Pattern: "POST /v1/cluster/resume", OperationID: "resumeCluster", Permission: access.Admin,
 			Summary: "Resume a paused cluster",
-			Description: "Ends the pause that a restore with paused=true began, or does nothing if there is none. Schedules skip the ticks since the backup. " +
+			Description: "Ends the pause that a restore with paused=true began, or does nothing if there is none. The response lists the overdue ticks and deadlines. " +
 				"Resources that were paused individually stay paused.",
-			Params: []rest.Param{{Name: "force", Kind: "boolean", Doc: "Also start jobs before dispatch_held_until. " +
-				"A job can then overlap an earlier attempt, unless every agent has stopped or reconnected. Defaults to false."}},
+			Params: []rest.Param{
+				{Name: "dry_run", Kind: "boolean", Doc: "List the overdue ticks and deadlines without resuming. Defaults to false."},
+				{Name: "force", Kind: "boolean", Doc: "Also start jobs before dispatch_held_until. " +
+					"A job can then overlap an earlier attempt, unless every agent has stopped or reconnected. Defaults to false."},
+			},
 			Returns:     "The cluster is running.",
 			CurlExample: `-X POST $ORRERY/v1/cluster/resume`,
 			Handler:     rest.Out(h.resumeCluster),
@@ -240,17 +243,6 @@ func (h *Handler) joinNodeByAddress(x *rest.Exchange, body rest.Body[api.JoinReq
 	ctx, cancel := context.WithTimeout(x.Context(), joinTimeout)
 	defer cancel()
 	if err := h.Cluster.Join(ctx, addr); err != nil {
-		return nil, err
-	}
-	return h.getCluster(x)
-}
-
-func (h *Handler) resumeCluster(x *rest.Exchange) (*api.ClusterInfo, error) {
-	force := x.Query.Boolean("force", false)
-	if err := x.Query.Err(); err != nil {
-		return nil, err
-	}
-	if _, err := h.Propose(x, &command.ResumeCluster{EndHold: force}); err != nil {
 		return nil, err
 	}
 	return h.getCluster(x)

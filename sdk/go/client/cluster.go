@@ -86,9 +86,17 @@ func (s *ClusterService) Verify(ctx context.Context) (*api.Verification, error) 
 }
 
 // Resume ends the pause that [RestoreOptions.Paused] began, or does nothing if there is none.
-// Schedules skip the ticks since the backup. Resources that were paused individually stay paused.
+// [api.ClusterInfo.Overdue] lists the ticks and deadlines since the backup. Resources that were paused
+// individually stay paused.
 func (s *ClusterService) Resume(ctx context.Context) (*api.ClusterInfo, error) {
 	return fetch[api.ClusterInfo](ctx, s.client, post("/v1/cluster/resume", nil))
+}
+
+// PreviewResume is like [ClusterService.Resume], but leaves the cluster paused.
+func (s *ClusterService) PreviewResume(ctx context.Context) (*api.ClusterInfo, error) {
+	r := post("/v1/cluster/resume", nil)
+	r.query = params{"dry_run": true}.encode()
+	return fetch[api.ClusterInfo](ctx, s.client, r)
 }
 
 // ForceResume is like [ClusterService.Resume], but also starts jobs before

@@ -18,6 +18,7 @@ type ClusterApplier struct {
 	settingsRow   func() *model.SettingsRow
 
 	schedules *schedules.Applier
+	ticks     *schedules.TickApplier
 	twins     *agents.TwinApplier
 
 	meta *entry.Meta

@@ -55,6 +55,7 @@ func New(ctx *entry.Context, t *tables.Set, meta *entry.Meta, stores *store.Comp
 		settingsTable: t.Settings,
 		settingsRow:   t.SettingsRow,
 		schedules:     scheduleRules.Schedules,
+		ticks:         scheduleRules.Ticks,
 		twins:         agentRules.Twins,
 		meta:          meta,
 	}

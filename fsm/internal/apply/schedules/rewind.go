@@ -28,6 +28,7 @@ func (a *Applier) rewindSchedule(key model.Key) {
 	s.TickCursor = s.MissedTime.From
 	s.Next = s.FirstMissed
 	s.MissedTime = model.TimeRange{}
+	s.UnknownThrough = min(s.UnknownThrough, a.Now)
 	s.LastResumedAt = min(s.LastResumedAt, a.Now)
 	s.LastTick = min(s.LastTick, a.Now)
 	s.LastMissAt = min(s.LastMissAt, a.Now)

@@ -123,17 +123,6 @@ func (a *Applier) recordSupersededTicks(old, next *model.Schedule) {
 	a.outcomes.recordUnfiredTicks(next, t)
 }
 
-// SkipDueTicks makes every schedule treat the ticks up to now as paused.
-func (a *Applier) SkipDueTicks() {
-	for _, old := range slices.Collect(a.rows.RowsFrom("")) {
-		next := new(*old)
-		next.Rev = a.Index
-		next.UpdatedAt = a.Now
-		next.LastResumedAt = a.LeaderClock
-		a.rows.Put(next.Key(), next)
-	}
-}
-
 // deleteSchedule deletes a schedule and its tick history.
 func (a *Applier) deleteSchedule(c *command.DeleteSchedule) *job.Error {
 	old, err := a.require(c.Name, c.ExpectedRev)

@@ -2,6 +2,7 @@ package schedules
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -81,7 +82,8 @@ func (a *TickApplier) recordTick(c *command.RecordTick, r *command.Result) *job.
 	switch {
 	case c.Rejected:
 		a.outcomes.recordRejectedTick(s, &t)
-	case c.Action != job.TickPaused && c.Action != job.TickMissed && overruns(old, t.Planned):
+	case c.Action == job.TickPaused, c.Action == job.TickMissed, c.Action == job.TickUnknown:
+	case overruns(old, t.Planned):
 		a.outcomes.recordOverrun(s, &t)
 	case fires && c.Action == job.TickSkipped:
 		a.outcomes.recordBlockedTick(s, &t)
@@ -97,7 +99,7 @@ func (a *TickApplier) recordTick(c *command.RecordTick, r *command.Result) *job.
 		s.QueuedTraceparent = c.Traceparent
 		a.Events.EmitUnfiredTicks(job.ScheduleQueued, s, &t)
 		a.outcomes.appendTickHistory(s, t)
-	case job.TickSkipped, job.TickMissed, job.TickPaused:
+	case job.TickSkipped, job.TickMissed, job.TickPaused, job.TickUnknown:
 		a.outcomes.recordUnfiredTicks(s, t)
 	default:
 		return fact.UnknownTickAction.Reject(c.Action)
@@ -149,7 +151,7 @@ func (a *TickApplier) queueTick(s *model.Schedule, planned job.Time) {
 func (a *TickApplier) FireQueuedTicks() {
 	for _, key := range a.schedulesReadyToFire {
 		old := a.scheduleRows.Row(key)
-		if old == nil || !canFireQueuedTick(old) {
+		if old == nil || a.Settings.Paused || !canFireQueuedTick(old) {
 			continue
 		}
 		reason, rejected := a.tickSkipReason(old, old.QueuedRun)
@@ -174,6 +176,25 @@ func (a *TickApplier) FireQueuedTicks() {
 		a.scheduleRows.Put(s.Key(), s)
 	}
 	a.schedulesReadyToFire = a.schedulesReadyToFire[:0]
+}
+
+// EndClusterPause updates every schedule when the pause with the given settings ends.
+func (a *TickApplier) EndClusterPause(paused *model.SettingsRow) {
+	for _, old := range slices.Collect(a.scheduleRows.RowsFrom("")) {
+		s := old.AfterClusterPause(paused, a.LeaderClock)
+		s.Rev = a.Index
+		s.UpdatedAt = a.Now
+		if s.Queued != 0 && s.Queued <= s.UnknownThrough {
+			a.outcomes.recordUnfiredTicks(s, model.Tick{Planned: s.Queued, Count: 1, Action: job.TickUnknown, Reason: fact.TickMayHaveRun.Text()})
+			s.Queued = 0
+			s.QueuedRun = nil
+			s.QueuedTraceparent = ""
+		}
+		if canFireQueuedTick(s) {
+			a.schedulesReadyToFire = append(a.schedulesReadyToFire, s.Key())
+		}
+		a.scheduleRows.Put(s.Key(), s)
+	}
 }
 
 func canFireQueuedTick(s *model.Schedule) bool { return s.Queued != 0 && s.Open == 0 && !s.Paused }

@@ -1,0 +1,166 @@
+package clusterapi
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/query"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/fact"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/due"
+	"github.com/orrery-io/orrery/internal/wording"
+)
+
+// maxOverdueRows limits each query for overdue jobs or runs.
+const maxOverdueRows = 1000
+
+func (h *Handler) resumeCluster(x *rest.Exchange) (*api.ClusterInfo, error) {
+	force, dryRun := x.Query.Boolean("force", false), x.Query.Boolean("dry_run", false)
+if err := x.Query.Err(); err != nil {
+return nil, err
+}
+h.TryCatchUp(x.Context()) // without a leader, the proposal fails
+	var overdue *api.OverdueWork
+	if settings := h.Machine.Settings(); settings.Paused {
+		overdue = h.overdueWork(x.Context(), settings, force)
+	}
+	if !dryRun {
+		if _, err := h.Propose(x, &command.ResumeCluster{EndHold: force}); err != nil {
+			return nil, err
+		}
+	}
+	info, err := h.getCluster(x)
+	if err != nil {
+		return nil, err
+	}
+	info.Overdue = overdue
+	return info, nil
+}
+
+func (h *Handler) overdueWork(ctx context.Context, settings *model.SettingsRow, endHold bool) *api.OverdueWork {
+	work, now := &api.OverdueWork{}, h.Machine.Now()
+	for _, s := range h.Machine.Schedules() {
+		if ticks := overdueTicks(s.AfterClusterPause(settings, now), now); len(ticks) > 0 {
+			work.Schedules = append(work.Schedules, api.OverdueSchedule{Namespace: s.Namespace, Name: s.Name, Ticks: ticks})
+		}
+	}
+	firstDispatch := now
+	if !endHold {
+		firstDispatch = max(now, settings.RestoreHoldEnd(now))
+	}
+	err := errors.Join(h.Machine.Flush(ctx), h.addJobDeadlines(ctx, work, firstDispatch), h.addRunDeadlines(ctx, work, firstDispatch))
+	if err != nil { // an unreadable row must not keep the cluster paused
+		work.MoreDeadlines = true
+	}
+	return work
+}
+
+// overdueTicks predicts the outcomes of the due ticks of s. One entry covers all ticks that catch up.
+func overdueTicks(s *model.Schedule, now job.Time) (ticks []job.Tick) {
+	public := s.Public()
+	rule, err := due.CompileRule(public)
+	if err != nil || len(s.PausesAt(now)) > 0 {
+		return nil
+	}
+	if s.Agent != "" {
+		return due.SummarizeSkippedTicks(rule, s.TickCursor, now, job.TickUnknown, "agent "+s.Agent+" skips the ticks that it has not already run")
+	}
+	if s.Queued != 0 && s.Queued <= s.UnknownThrough {
+		ticks = append(ticks, job.Tick{Planned: s.Queued, Count: 1, Action: job.TickUnknown, Reason: wording.Text(fact.TickMayHaveRun.Text())})
+	}
+	caughtUp := job.Tick{Action: job.TickCaughtUp}
+	progress := due.Progress{Cursor: s.TickCursor, ResumedAt: max(s.LastResumedAt, s.PausedUntil), UnknownThrough: s.UnknownThrough}
+	for next := due.DecideTicks(public, rule, progress, now); len(next) > 0; next = due.DecideTicks(public, rule, progress, now) {
+		for _, t := range next {
+			progress.Cursor = max(t.Planned, t.Through)
+			switch {
+			case !t.Action.Fires():
+				ticks = append(ticks, t)
+				continue
+			case caughtUp.Count == 0:
+				caughtUp.Planned = t.Planned
+			default:
+				caughtUp.Through = t.Planned
+			}
+			caughtUp.Count++
+		}
+	}
+	if caughtUp.Count == 0 {
+		return ticks
+	}
+	if overlaps := caughtUp.Count > 1 || s.Open > 0; overlaps && s.Overlap != job.OverlapAllow {
+		caughtUp.Reason = "the overlap policy is " + s.Overlap.String() + ", so ticks may be dropped; check the schedule's history"
+	}
+	return append(ticks, caughtUp)
+}
+
+func (h *Handler) addJobDeadlines(ctx context.Context, work *api.OverdueWork, until job.Time) error {
+	expiring, _, expiringErr := h.Machine.Query().JobIDsDueForCheck(ctx, until, maxOverdueRows)
+	waking, _, wakingErr := h.Machine.Query().DueJobIDs(ctx, until, maxOverdueRows)
+	if max(len(expiring), len(waking)) == maxOverdueRows {
+		work.MoreDeadlines = true
+	}
+	ids := slices.Concat(expiring, waking)
+	slices.Sort(ids)
+	for _, id := range slices.Compact(ids) {
+		j, err := h.Machine.Job(ctx, id)
+		if err != nil {
+			return err
+		}
+		add := deadlineAdder(work, api.OverdueDeadline{Namespace: j.Namespace, Job: id}, until)
+		add(record.StartDeadline(j), "the job expires")
+		add(j.StepDeadline(), "a child step or the cleanup reaches its deadline")
+		if !j.Steps.IsSuspended() {
+			continue
+		}
+		for _, w := range j.Steps.Waits {
+			if w.Signal != "" {
+				add(w.Until, "the wait for signal "+w.Signal+" times out")
+			}
+		}
+	}
+	return errors.Join(expiringErr, wakingErr)
+}
+
+func (h *Handler) addRunDeadlines(ctx context.Context, work *api.OverdueWork, until job.Time) error {
+	waking, err := h.Machine.Query().DueRuns(ctx, until, query.DueRun{}, maxOverdueRows)
+	if len(waking) == maxOverdueRows {
+		work.MoreDeadlines = true
+	}
+	for _, w := range waking {
+		r, err := h.Machine.WorkflowRun(ctx, w.ID)
+		if err != nil {
+			return err
+		}
+		if r.State == job.RunPaused || r.State.Ended() {
+			continue
+		}
+		add := deadlineAdder(work, api.OverdueDeadline{Namespace: r.Namespace, Run: r.ID}, until)
+		add(r.Deadline, "the run times out")
+		for i := range r.Steps {
+			if s := &r.Steps[i]; s.State == job.StepRunning {
+				add(s.Until, "step "+s.ID+" times out")
+			} else if s.State == job.StepWaiting {
+				add(s.Until, "step "+s.ID+" stops waiting")
+			}
+		}
+	}
+	return err
+}
+
+// deadlineAdder returns a function that adds a deadline of the job or run in d, unless it is zero or after until.
+func deadlineAdder(work *api.OverdueWork, d api.OverdueDeadline, until job.Time) func(at job.Time, effect string) {
+	return func(at job.Time, effect string) {
+		if at != 0 && at <= until {
+			d.At = at
+			d.Effect = effect
+			work.Deadlines = append(work.Deadlines, d)
+		}
+	}
+}
