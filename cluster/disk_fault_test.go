@@ -68,6 +68,26 @@ func startWithFaultyLog(t *testing.T, cfg Config) (n *Node, disk *faultyLogBacke
 	return n, disk, ch
 }
 
+func TestStopDoesNotWaitForHungDisk(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		hangErr := make(chan error, 1)
+		n, disk, ended := startWithFaultyLog(t, Config{OnDiskHang: func(err error) { hangErr <- err }})
+		hold := make(chan struct{})
+		disk.writeGate.Store(&hold)
+		time.AfterFunc(time.Minute, n.Close)
+		if _, err := n.Propose(t.Context(), newSubmitItem("1")); !errors.Is(err, job.ErrOutcomeUnknown) && !errors.Is(err, job.ErrClosed) {
+			t.Errorf("Propose returned %v, want ErrOutcomeUnknown or ErrClosed", err)
+		}
+		if err := <-ended; !errors.Is(err, <-hangErr) {
+			t.Errorf("Run returned %v, want the error that OnDiskHang received", err)
+		}
+		close(hold) // release the blocked goroutines
+		synctest.Wait()
+		n.closeLog() // Run leaves a hung log open
+	})
+}
+
 func TestFullDisk(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -37,6 +37,7 @@ func TestSlowDisk(t *testing.T) {
 	}{
 		"leader":       {slow: []int{0}, moves: true},
 		"follower":     {slow: []int{1}},
+		"all":          {slow: []int{0, 1, 2}},
 		"two of three": {slow: []int{0, 1}},
 		"voter down":   {slow: []int{0}, voterDown: true},
 	} {
@@ -62,6 +63,18 @@ func TestSlowDisk(t *testing.T) {
 			}
 		})
 	}
+	runSynctestCase(t, "brief spike", func(t *testing.T) {
+		c, nodes := newFaultyDiskCluster(t, 3)
+		faultyDisk(nodes[0]).writeDelay.Store(delay)
+		for range 15 {
+			c.submitJob("job")
+		}
+		faultyDisk(nodes[0]).writeDelay.Store(0)
+		time.Sleep(20 * time.Second)
+		if !nodes[0].IsLeader() {
+			t.Error("leadership moved")
+		}
+	})
 	runSynctestCase(t, "slowness that follows the leader moves it once", func(t *testing.T) {
 		c, nodes := newFaultyDiskCluster(t, 3)
 		term := nodes[0].Status().Term
