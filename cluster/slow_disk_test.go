@@ -63,6 +63,17 @@ func TestSlowDisk(t *testing.T) {
 			}
 		})
 	}
+	runSynctestCase(t, "a queued write on a slow disk is not a hang", func(t *testing.T) {
+		c, nodes := newFaultyDiskCluster(t, 3)
+		for _, d := range []time.Duration{time.Second, 7 * time.Second, 0} {
+			faultyDisk(nodes[1]).writeDelay.Store(int64(d))
+			c.submitJob("job")
+			time.Sleep(20 * time.Second)
+		}
+		if nodes[1].lifecycle.isClosed() {
+			t.Error("the node has stopped")
+		}
+	})
 	runSynctestCase(t, "brief spike", func(t *testing.T) {
 		c, nodes := newFaultyDiskCluster(t, 3)
 		faultyDisk(nodes[0]).writeDelay.Store(delay)

@@ -2,6 +2,7 @@ package logstore
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"slices"
 	"sync"
@@ -92,7 +93,7 @@ func (s *Store) MonitorDisk(ctx context.Context, log *slog.Logger) {
 	for ctxutil.Tick(ctx, sampleInterval) {
 		if s.latency.needsProbe() {
 			if err := s.Probe(); err != nil {
-				log.WarnContext(ctx, "cannot measure the speed of the disk", obs.Err(err))
+				log.DebugContext(ctx, "cannot measure the speed of the disk", obs.Err(err))
 			}
 		}
 		wasSlow := s.DiskSpeed().Slow
@@ -106,10 +107,14 @@ func (s *Store) MonitorDisk(ctx context.Context, log *slog.Logger) {
 	}
 }
 
-// Probe makes a small durable write. Unlike other writes, it does not stop the node if it fails.
+// Probe makes a small durable write. Like SetSightings, it has no deadline, because Raft does not wait
+// for it. It fails if another probe is in flight.
 func (s *Store) Probe() error {
 	const syncs = 2 // bbolt syncs twice per transaction, and the journal only once per write
-	defer s.startWriteTimeout("a test write")()
+	if !s.probeMu.TryLock() {
+		return errors.New("the previous test write has not finished")
+	}
+	defer s.probeMu.Unlock()
 	start := time.Now()
 	err := s.Backend.SetUint64(keyProbe, 0)
 	s.latency.observe(time.Since(start) / syncs)

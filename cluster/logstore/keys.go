@@ -79,6 +79,14 @@ func (s *Store) SetVoteFloor(p Position) error {
 	return s.Set(KeyVoteFloor, binary.BigEndian.AppendUint64(b, p.Index))
 }
 
+// SetSightings stores KeySightings. The write has no deadline, because Raft does not wait for it.
+func (s *Store) SetSightings(encoded []byte) error {
+	if err := s.Backend.Set(KeySightings, encoded); err != nil {
+		return withStorageHint(fmt.Errorf("write the log's key %s: %w", KeySightings, err))
+	}
+	return nil
+}
+
 // LatestRaftConfiguration returns the newest Raft configuration in the log or, failing that, in the
 // stable store. It returns nil if there is none.
 func (s *Store) LatestRaftConfiguration() ([]byte, error) {

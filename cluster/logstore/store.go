@@ -82,6 +82,7 @@ type Store struct {
 	cfg      Config
 	retained retainedLog
 	latency  latencyTracker
+	probeMu  sync.Mutex
 
 	raftStarted        atomic.Bool // see MarkRaftStarted
 	bytesSinceMarker   atomic.Int64
@@ -162,8 +163,11 @@ func (s *Store) EntryTerm(index uint64) (uint64, error) {
 // when the write has finished.
 func (s *Store) startWriteTimeout(op string) func() {
 	finished := make(chan struct{})
-	timer := newPauseAwareTimer(s.cfg.WriteTimeout, func() {
-		s.cfg.OnDiskHang(fmt.Errorf("the disk is not responding: %s has taken more than %s", op, s.cfg.WriteTimeout), finished)
+	// A slow disk is not a hung disk. A write may queue behind several transactions of two syncs each.
+	const maxQueuedSyncs = 8
+	timeout := s.cfg.WriteTimeout + maxQueuedSyncs*s.DiskSpeed().Latency
+	timer := newPauseAwareTimer(timeout, func() {
+		s.cfg.OnDiskHang(fmt.Errorf("the disk is not responding: %s has taken more than %s", op, timeout.Truncate(time.Second)), finished)
 	})
 	return func() {
 		timer.stop()

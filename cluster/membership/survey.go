@@ -85,7 +85,7 @@ func (m *Manager) storeSightings(s sightings) error {
 		return err
 	}
 	m.sightings.Store(&s)
-	return m.cfg.LogStore.Set(logstore.KeySightings, encoded)
+	return m.cfg.LogStore.SetSightings(encoded)
 }
 
 // OthersCanTakeOver reports whether the cluster would accept writes without this node. Each other voter
