@@ -85,7 +85,7 @@ func (n *Node) Restore(ctx context.Context, path string, opts RestoreOptions) (a
 		if leader == n.cfg.ID && opts.MayMoveFile {
 			if localPath, err := n.snapshotStore.MoveBackupIntoDir(path); err == nil {
 				consumed = true
-				anomalies, err = n.restorer.restoreOnLeader(ctx, localPath, opts)
+				anomalies, err = n.restorer.restoreOnLeader(ctx, localPath, info, opts)
 				return err
 			}
 		}
@@ -130,15 +130,12 @@ type restoreRequest struct {
 	done       chan error // capacity 1
 }
 
-// restoreOnLeader restores the backup file at path, deletes the file, and returns the number of
+// restoreOnLeader restores the verified backup at path, deletes the file, and returns the number of
 // anomalies in the backup. It runs on the leader.
-func (re *restorer) restoreOnLeader(ctx context.Context, path string, opts RestoreOptions) (anomalies int, err error) {
-	info, err := backupfile.Verify(ctx, path)
-	if err == nil {
-		// Check early, so that a rejection usually does not restart the leader's services.
-		// runRestoreRequest checks again.
-		err = re.checkIDReuse(info, opts)
-	}
+func (re *restorer) restoreOnLeader(ctx context.Context, path string, info backupfile.Info, opts RestoreOptions) (anomalies int, err error) {
+	// Check early, so that a rejection usually does not restart the leader's services.
+	// runRestoreRequest checks again.
+	err = re.checkIDReuse(info, opts)
 	if err == nil {
 		err = re.checkDiskSpaceOnAllNodes(info.SizeBytes)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/internal/peers"
+	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/internal/sys/bulkio"
 )
 
@@ -68,7 +69,11 @@ func (re *restorer) handleRestore(ctx context.Context, from string, offer restor
 	if err := cmp.Or(re.fetchBackup(ctx, bulkio.NewWriter(f), from, offer), f.Close()); err != nil {
 		return reply, errors.Join(err, os.Remove(f.Name()))
 	}
-	reply.AnomalyCount, err = re.restoreOnLeader(ctx, f.Name(), offer.Options)
+	info, err := backupfile.Verify(ctx, f.Name())
+	if err != nil {
+		return reply, errors.Join(err, os.Remove(f.Name()))
+	}
+	reply.AnomalyCount, err = re.restoreOnLeader(ctx, f.Name(), info, offer.Options)
 	reply.AppliedIndex, _ = re.cfg.Machine.AppliedPosition()
 	return reply, err
 }

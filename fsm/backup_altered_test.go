@@ -242,6 +242,7 @@ func TestAlteredBackups(t *testing.T) {
 					alterJob(t, db, tt.job)
 				}
 			})
+			checkCopyAgreesWithCheck(t, path, b.LastIndex)
 			info, err := machinetest.ValidateBackup(t, path)
 			got := harmless
 			if err != nil {

@@ -94,6 +94,9 @@ func TestRowChecksums(t *testing.T) {
 		if _, err := h.Machine.WaitForStateHash(t.Context(), h.MustApply(&command.VerifyState{}).Index); !database.IsMissingOrDamaged(err) {
 			t.Errorf("WaitForStateHash: got error %v, want a corruption error", err)
 		}
+		if _, err := h.Machine.Backup(t.Context(), filepath.Join(t.TempDir(), "b"), h.Now.Time(), ""); !database.IsMissingOrDamaged(err) {
+			t.Errorf("Backup: got error %v, want a corruption error", err)
+		}
 	})
 	t.Run("a flipped bit in an event is detected", func(t *testing.T) {
 		dir := newDataDirWithJob(t)

@@ -54,6 +54,7 @@
 //   - internal/tables: the tables in memory; internal/rowcache: their cache
 //   - internal/expiry: the indexes that retention uses
 //   - internal/segment: compressed storage of completed jobs
+//   - internal/tally: what jobs require of the other tables, for checking a database
 //   - database: SQLite connections, transactions and files
 //   - command: the commands and the encoding of log entries
 //   - record: stored rows and columns; schema: migrations

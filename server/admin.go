@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"time"
 
@@ -77,13 +78,13 @@ func (s *Server) setDraining(ctx context.Context, on bool) error {
 }
 
 // Backup implements httpapi.Cluster.
-func (a clusterAdmin) Backup(ctx context.Context) (file *os.File, anomalies int, err error) {
+func (a clusterAdmin) Backup(ctx context.Context, hash io.Writer) (file *os.File, anomalies int, err error) {
 	path := a.dataDir.EntryPath(datadir.ScratchDir) + "/backup-" + time.Now().UTC().Format("20060102T150405.000000000") + ".db"
 	info, err := a.raftNode.Backup(ctx, path)
 	if err != nil {
 		return nil, 0, err
 	}
-	if _, err := backupfile.Compress(ctx, path, a.backupRecipients...); err != nil {
+	if _, err := backupfile.CompressAndHash(ctx, path, hash, a.backupRecipients); err != nil {
 		return nil, 0, errors.Join(err, os.Remove(path))
 	}
 	f, err := os.Open(path)

@@ -8,6 +8,7 @@ import (
 	"math"
 	"os"
 	"strings"
+	"sync"
 
 	"filippo.io/age"
 	"github.com/klauspost/compress/zstd"
@@ -32,15 +33,20 @@ const (
 // there are recipients. It overwrites the file as it reads, so it needs no space for a second copy.
 // After an error or a crash, the file is unusable.
 func Compress(ctx context.Context, path string, to ...age.Recipient) (size int64, err error) {
+	return CompressAndHash(ctx, path, io.Discard, to)
+}
+
+// CompressAndHash is like Compress, but also writes the new content to hash, which must not fail.
+func CompressAndHash(ctx context.Context, path string, hash io.Writer, to Recipients) (size int64, err error) {
 	frame, err := encodeFormerIDsFrame(ctx, path)
 	if err != nil {
 		return 0, err
 	}
-	return compressInPlace(ctx, path, frame, to)
+	return compressInPlace(ctx, path, frame, hash, to)
 }
 
 // compressInPlace replaces a file's content with prefix, followed by the compressed content.
-func compressInPlace(ctx context.Context, path string, prefix []byte, to Recipients) (size int64, err error) {
+func compressInPlace(ctx context.Context, path string, prefix []byte, hash io.Writer, to Recipients) (size int64, err error) {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		return 0, err
@@ -65,7 +71,9 @@ func compressInPlace(ctx context.Context, path string, prefix []byte, to Recipie
 	_, _ = out.Write(prefix) // writing to memory cannot fail
 	enc.ResetContentSize(out, stat.Size())
 	src := ctxutil.NewReader(ctx, io.NewSectionReader(f, 0, stat.Size())) // leaves the file offset to dst
-	dst := bulkio.NewWriter(f)
+	hasher := &backgroundHasher{hash: hash}
+	defer hasher.running.Wait()
+	dst := io.MultiWriter(hasher, bulkio.NewWriter(f))
 	for read := int64(0); read < stat.Size(); {
 		// MultiWriter hides the encoder's ReadFrom method, which would end a block for each call.
 		n, err := io.CopyN(io.MultiWriter(enc), src, min(chunkBytes, stat.Size()-read))
@@ -87,6 +95,21 @@ func compressInPlace(ctx context.Context, path string, prefix []byte, to Recipie
 	}
 	size += int64(pending.Len())
 	return size, bulkio.Truncate(f, size)
+}
+
+// backgroundHasher hashes each chunk while the caller stores it and compresses the next. Without
+// hardware support, SHA-256 takes as long as both.
+type backgroundHasher struct {
+	hash    io.Writer
+	chunk   []byte
+	running sync.WaitGroup
+}
+
+func (h *backgroundHasher) Write(b []byte) (int, error) {
+	h.running.Wait()
+	h.chunk = append(h.chunk[:0], b...)
+	h.running.Go(func() { _, _ = h.hash.Write(h.chunk) })
+	return len(b), nil
 }
 
 // Decompress replaces a compressed backup with its content. It leaves the file unchanged if the

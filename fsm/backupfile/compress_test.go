@@ -26,7 +26,7 @@ func writeTempFile(t testing.TB, content []byte) string {
 func compressBytes(t testing.TB, content []byte) []byte {
 	t.Helper()
 	path := writeTempFile(t, content)
-	size, err := compressInPlace(t.Context(), path, nil, nil)
+	size, err := compressInPlace(t.Context(), path, nil, io.Discard, nil)
 	got, _ := os.ReadFile(path)
 	if err != nil || size != int64(len(got)) {
 		t.Fatalf("reported %d of %d bytes: %v", size, len(got), err)

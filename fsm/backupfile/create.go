@@ -1,6 +1,7 @@
 package backupfile
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
@@ -114,7 +115,10 @@ func Create(ctx context.Context, path string, opts Options, copyTo func(path str
 	}
 	consistent := func(ctx context.Context, tx database.Queryer) (err error) {
 		info.Anomalies, err = integrity.CheckCopy(ctx, tx, info.AppliedIndex)
-		return err
+		if err != nil {
+			return cmp.Or(integrity.CheckSegmentChecksums(ctx, tx), err)
+		}
+		return nil
 	}
 	if err := database.RunFileChecks(ctx, part, integrity.CheckRowChecksums, consistent); err != nil {
 		return info, onCorrupt(err)

@@ -16,7 +16,7 @@ func TestEncryptInPlace(t *testing.T) {
 	content := make([]byte, 2*chunkBytes+1)
 	rand.Read(content)
 	path := writeTempFile(t, content)
-	if _, err := compressInPlace(t.Context(), path, nil, Recipients{key.Recipient()}); err != nil {
+	if _, err := compressInPlace(t.Context(), path, nil, io.Discard, Recipients{key.Recipient()}); err != nil {
 		t.Fatal(err)
 	}
 	decrypt := func(b []byte) ([]byte, error) {

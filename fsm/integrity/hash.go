@@ -89,11 +89,15 @@ func visitTable(ctx context.Context, tx database.Queryer, query string, visit ro
 	})
 }
 
-// CheckRowChecksums reads every row and verifies its checksum. It does not decompress segments.
+// CheckRowChecksums verifies the checksum of every row except for segments, which Check and CheckCopy
+// verify.
 func CheckRowChecksums(ctx context.Context, tx database.Queryer) error {
-	if err := visitUnpackedRows(ctx, tx, func(string, ...sql.RawBytes) {}); err != nil {
-		return err
-	}
+	return visitUnpackedRows(ctx, tx, func(string, ...sql.RawBytes) {})
+}
+
+// CheckSegmentChecksums verifies the checksum of every segment. Call it after an error with
+// CodeInconsistent to find out whether the cause is a damaged segment.
+func CheckSegmentChecksums(ctx context.Context, tx database.Queryer) error {
 	return database.ForEachRow(ctx, tx, "SELECT doc FROM segments", func(r database.RowScanner) error {
 		_, err := r.ScanDoc()
 		return err

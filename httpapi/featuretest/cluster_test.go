@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -84,7 +85,7 @@ func (c *fakeCluster) Verify(context.Context) (api.Verification, error) {
 
 func (c *fakeCluster) Snapshot(context.Context) (uint64, error) { return 7, c.recordCall("snapshot") }
 
-func (c *fakeCluster) Backup(context.Context) (*os.File, int, error) {
+func (c *fakeCluster) Backup(_ context.Context, hash io.Writer) (*os.File, int, error) {
 	if c.backupFunc != nil {
 		f, err := c.backupFunc()
 		return f, 0, err
@@ -93,7 +94,7 @@ func (c *fakeCluster) Backup(context.Context) (*os.File, int, error) {
 	if err != nil {
 		return nil, 0, err
 	}
-	_, err = f.Write(c.backupContent)
+	_, err = io.MultiWriter(f, hash).Write(c.backupContent)
 	_, err2 := f.Seek(0, 0)
 	return f, 2, errors.Join(err, err2, os.Remove(f.Name()), c.recordCall("backup"))
 }

@@ -27,7 +27,6 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/overload/disk"
-	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
 	"github.com/orrery-io/orrery/internal/sys/bulkio"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
@@ -128,7 +127,8 @@ func (h *Handler) downloadBackup(x *rest.Exchange) error {
 	applied, _ := h.Machine.AppliedPosition()
 	ctx, stop := disk.CancelWhenLow(x.Context(), h.tempDirOrDefault(), h.DiskReserveBytes)
 	defer stop()
-	file, anomalies, err := h.Cluster.Backup(ctx)
+	sum := sha256.New()
+	file, anomalies, err := h.Cluster.Backup(ctx, sum)
 	if err != nil {
 		return wrapBackupErrorIfDiskFull(ctx, err)
 	}
@@ -141,8 +141,7 @@ func (h *Handler) downloadBackup(x *rest.Exchange) error {
 	if err := x.CheckNotRevoked(); err != nil { // this node may have caught up since it checked the token
 		return err
 	}
-	sum := sha256.New()
-	size, err := io.Copy(sum, ctxutil.NewReader(ctx, file))
+	size, err := file.Seek(0, io.SeekEnd)
 	if err == nil {
 		_, err = file.Seek(0, io.SeekStart)
 	}

@@ -3,6 +3,7 @@ package clusterapi
 import (
 	"context"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -69,8 +70,8 @@ type Cluster interface {
 	// Snapshot takes a snapshot on this node and returns its log index.
 	Snapshot(ctx context.Context) (index uint64, err error)
 	// Backup returns an open copy of the database, with the file offset at 0. The caller must close
-	// and delete the file.
-	Backup(ctx context.Context) (file *os.File, anomalies int, err error)
+	// and delete the file. Backup also writes the file's content to hash.
+	Backup(ctx context.Context, hash io.Writer) (file *os.File, anomalies int, err error)
 	// Restore validates the backup file at path, and replaces the state of the whole cluster with
 	// the file's contents.
 	Restore(ctx context.Context, path string, how cluster.RestoreOptions) (anomalies int, err error)
