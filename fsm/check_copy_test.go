@@ -101,18 +101,15 @@ func TestRestoreRejectsForgedTally(t *testing.T) {
 		if err := db.QueryRowContext(t.Context(), "SELECT doc FROM segments WHERE id = 1").Scan(&doc); err != nil {
 			t.Fatal(err)
 		}
-		doc = doc[:len(doc)-record.ChecksumSize]
-		lastBlock := 0
-		for at := 0; at < len(doc); at += 4 + int(binary.BigEndian.Uint32(doc[at:])) {
-			lastBlock = at
-		}
-		block, err := record.DecompressDoc(doc[lastBlock+4:])
+		endOfBlock := func(start int) int { return start + 4 + int(binary.BigEndian.Uint32(doc[start:])) }
+		start := endOfBlock(endOfBlock(0)) // after the index and the jobs
+		block, err := record.DecompressDoc(doc[start+4 : endOfBlock(start)])
 		if err != nil {
 			t.Fatal(err)
 		}
 		block[len(block)-2]++ // the size of the jobs
 		frame := record.AppendFrame(nil, block)
-		doc = append(binary.BigEndian.AppendUint32(doc[:lastBlock], uint32(len(frame))), frame...)
+		doc = append(binary.BigEndian.AppendUint32(doc[:start], uint32(len(frame))), frame...)
 		machinetest.MustExecSQL(t, db, "UPDATE segments SET doc = ? WHERE id = 1", record.AppendChecksum(doc))
 	})
 	if _, err := machinetest.ValidateBackup(t, path); err == nil || !strings.Contains(err.Error(), "tally") {

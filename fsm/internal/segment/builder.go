@@ -158,10 +158,8 @@ func (b *segmentBuilder) encode() []byte {
 			from = end
 		}
 	}
-	if block := b.tallyBlock(); block != nil {
-		b.appendCompressedBlock(block)
-		b.appendTextFilter()
-	}
+	b.appendCompressedBlock(b.tallyBlock())
+	b.appendTextFilter()
 	b.encodedBuf = record.AppendChecksum(b.encodedBuf)
 	return b.encodedBuf
 }

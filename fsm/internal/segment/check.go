@@ -75,7 +75,7 @@ func (c *checker) checkRow(r database.RowScanner) error {
 	id, _ := derived[0].(int64)
 	jobs, stored, err := splitSegment(job.ID(id), doc)
 	tallyBlock := stored.compressedTally
-	if err == nil && tallyBlock != nil {
+	if err == nil {
 		tallyBlock, err = decompressBlock(tallyBlock, maxDecompressedBytes)
 	}
 	if err != nil {
@@ -99,7 +99,7 @@ func (c *checker) checkRow(r database.RowScanner) error {
 	if !bytes.Equal(stored.textFilter, c.rebuilt.text.Build(len(stored.textFilter))) {
 		return fmt.Errorf("the text filter of segment %d does not match its jobs", id)
 	}
-	if tallyBlock != nil && !bytes.Equal(tallyBlock, c.rebuilt.tallyBlock()) {
+	if !bytes.Equal(tallyBlock, c.rebuilt.tallyBlock()) {
 		return fmt.Errorf("the tally of segment %d does not match its jobs", id)
 	}
 	return nil

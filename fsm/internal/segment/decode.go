@@ -153,9 +153,7 @@ func splitSegment(id job.ID, sealed []byte) (list []PackedJob, t trailer, err er
 		}
 		list[i] = PackedJob{id, in, from, in.decompressedSize}
 	}
-	if len(rest) > 0 {
-		t.compressedTally, err = rest.next()
-	}
+	t.compressedTally, err = rest.next()
 	if err == nil && len(rest) > 0 {
 		t.textFilter, err = rest.next()
 	}
