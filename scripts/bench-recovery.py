@@ -29,7 +29,10 @@ parser = argparse.ArgumentParser(description=__doc__)
 parser.add_argument("binary", type=os.path.abspath)
 parser.add_argument("--sizes", type=float, nargs="+", default=[1, 3, 10], metavar="GB")
 parser.add_argument(
-    "--data", type=Path, help="a single node's data directory to grow and keep"
+    "--data",
+    type=Path,
+    help="a single node's data directory to grow and keep; use an expendable one, "
+    "because an interrupted run can leave it without a quorum",
 )
 parser.add_argument(
     "--missed",
