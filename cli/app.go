@@ -35,6 +35,8 @@ type app struct {
 	out           *output.Printer
 	getenv        func(string) string
 	hangupHandler *SIGHUPHandler
+	// args is the command line, without the program name.
+	args []string
 	// ownsProcess allows changes to the whole process: signal handlers and garbage collector settings.
 	ownsProcess bool
 	// Tests replace newServer and dial to use an in-memory network. dial is nil by default.

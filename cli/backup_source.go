@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -26,7 +28,7 @@ import (
 
 const backupSourceHelp = `SOURCE is a backup file, or the directory or s3:// URL of a continuous backup. A continuous
 backup is replayed on this machine, which needs space for two copies of the database in
-$TMPDIR (by default, /var/tmp).`
+$TMPDIR (by default, /var/tmp). To choose one of several timelines, use SOURCE/TIMELINE.`
 
 // backupSource holds the flags that select and decrypt a backup.
 type backupSource struct {
@@ -64,7 +66,7 @@ func (s *backupSource) fetch(ctx context.Context, a *app, source string) (path s
 	}
 	if err != nil {
 		cleanup()
-		return "", nil, cmp.Or(context.Cause(ctx), explainSourceError(source, err))
+		return "", nil, cmp.Or(context.Cause(ctx), a.explainSourceError(source, err))
 	}
 	return path, cleanup, nil
 }
@@ -79,8 +81,58 @@ func isContinuousBackup(source string) bool {
 	return strings.Contains(source, "://") || err == nil && info.IsDir()
 }
 
-func explainSourceError(source string, err error) error {
+// timelineChoices describes each timeline, and repeats the command line with that timeline as the source.
+func (a *app) timelineChoices(source string, timelines []*archive.Timeline) string {
+	var b strings.Builder
+	for _, t := range timelines {
+		period := "nothing to restore"
+		if ranges, _ := t.Ranges(); len(ranges) > 0 { // a restore reports the error
+			period = fmt.Sprintf("%s to %s", ranges[0].From, ranges[len(ranges)-1].To)
+		}
+		fmt.Fprintf(&b, "\n\n  %s: %s; %s\n    orrery", t.Name, period, describeOrigin(t.Head.Origin))
+		for _, arg := range replaceSource(a.args, source, strings.TrimSuffix(source, "/")+"/"+t.Name) {
+			b.WriteString(" " + quoteForShell(arg))
+		}
+	}
+	return b.String()
+}
+
+// replaceSource replaces the last match, because a directory may be named like a command, such as "backup".
+func replaceSource(args []string, source, replacement string) []string {
+	args = slices.Clone(args)
+	for i, arg := range slices.Backward(args) {
+		if arg == source || arg == "--from-backup="+source {
+			args[i] = strings.TrimSuffix(arg, source) + replacement
+			return args
+		}
+	}
+	return append(args, "--from-backup", replacement) // the source came from the environment
+}
+
+func describeOrigin(o archive.Origin) string {
+	text := "original cluster"
+	switch {
+	case o.StartedAt == 0:
+		return "unknown origin"
+	case o.BranchIndex != 0:
+		text = fmt.Sprintf("rebuilt from %s at index %d", o.Parent, o.BranchIndex)
+	case o.Parent != "":
+		text = "rebuilt from " + o.Parent
+	}
+	if o.NeverResumed {
+		return text + ", never resumed"
+	}
+	if o.Parent != "" {
+		return text + ", resumed"
+	}
+	return text
+}
+
+func (a *app) explainSourceError(source string, err error) error {
 	hint := "nothing was changed"
+	if e, ok := errors.AsType[*archive.AmbiguousError](err); ok {
+		hint += "; add a timeline to the location (a drill is usually never resumed):" + a.timelineChoices(source, e.Timelines)
+	}
 	if e, ok := errors.AsType[*archive.IncompleteError](err); ok {
 		hint += "; if you cannot fix the problem, pass --at " + e.LastUsable.String() + " to leave out all later changes"
 	}
@@ -156,10 +208,12 @@ func newBackupListCmd(a *app) *cobra.Command {
 		Use:   "ls SOURCE",
 		Short: "List the times that a continuous backup can restore",
 		Long: `List the periods that the continuous backup in a directory or at an s3:// URL can restore.
-Pass any time in a period to --at. A restore, a rebuild or a long outage starts a new period.
+Pass any time in a period to --at. A restore or a long outage starts a new period.
+Each cluster, including a rebuilt one, has its own timeline, at SOURCE/TIMELINE.
 
 The command needs no cluster and no key. It fails if an object that the latest state needs is
-missing. To check the objects' content too, use "orrery cluster recover --dry-run --from-backup".`,
+missing or truncated. To check the objects' content too, use
+"orrery cluster recover --dry-run --from-backup".`,
 		Example: `  orrery backup ls s3://backups/orrery`,
 		Args:    oneArg("a directory or an s3:// URL"),
 		RunE: withArgs(func(ctx context.Context, args []string) error {
@@ -176,16 +230,16 @@ func (a *app) listBackupRanges(ctx context.Context, source string) error {
 	if err != nil {
 		return err
 	}
-	ranges, err := archive.Ranges(ctx, store)
+	ranges, err := archive.Ranges(ctx, store, func(err error) { a.out.StderrPrintf("warning: %s\n", err) })
 	if len(ranges) == 0 {
 		return err
 	}
 	if a.out.JSONMode {
 		return errors.Join(output.PrintJSONLines(a.out, ranges), err)
 	}
-	table := a.out.NewTable("FROM", "TO", "CLUSTER")
+	table := a.out.NewTable("FROM", "TO", "TIMELINE", "ORIGIN")
 	for _, r := range ranges {
-		table.AddRow(r.From.String(), r.To.String(), r.ClusterID)
+		table.AddRow(r.From.String(), r.To.String(), r.Timeline, describeOrigin(r.Origin))
 	}
 	return errors.Join(table.Flush(), err)
 }

@@ -41,6 +41,7 @@ func Run(ctx context.Context, env Env, args []string) int {
 func (a *app) execute(ctx context.Context, args []string) int {
 	defer a.flushOutput() // runs even if the command panics
 	defer a.markStarted()
+	a.args = args
 	root := newRootCmd(a, args...)
 	if slices.Contains(args, cobra.ShellCompRequestCmd) || slices.Contains(args, cobra.ShellCompNoDescRequestCmd) {
 		a.registerCompletions(root) // takes longer than most commands

@@ -4,14 +4,18 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/cluster/backup"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/backupfile"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 	"github.com/orrery-io/orrery/internal/sys/objectstore"
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
 	"github.com/orrery-io/orrery/scheduler/leader"
 	"github.com/orrery-io/orrery/server/internal/datadir"
 )
@@ -27,6 +31,8 @@ func (s *Server) openShipper(conf *cluster.Config) (err error) {
 		WriteBackup: func(ctx context.Context, path string, madeAt time.Time) (backupfile.Info, error) {
 			return s.localBackups.Write(ctx, path, madeAt)
 		},
+		BranchIndex:  func() uint64 { return s.backupState().BranchIndex },
+		UsedLocation: s.usedBackupLocation, ConfirmLeadership: s.confirmLeadership,
 		Log: s.log, Registerer: s.metricsRegistry,
 	}
 	if cfg.Location != "" {
@@ -55,9 +61,35 @@ func isWithin(path, dir string) bool {
 	return err == nil && filepath.IsLocal(rel)
 }
 
-// flushBackupAtShutdown uploads the last entries when ctx ends. By then, the node has stopped serving
-// clients and agents, but has not resigned.
-func (s *Server) flushBackupAtShutdown(ctx context.Context) error {
+func (s *Server) backupState() datadir.BackupState {
+	return s.dataDir.BackupState(s.stateMachine.ClusterID())
+}
+
+func (s *Server) usedBackupLocation() bool { return s.backupState().Location == s.cfg.BackupTo }
+
+// recordBackupLocation waits until the leader has a backup, and stores that fact. If this node later
+// leads and finds the location empty, it can tell a missing mount from a new backup.
+func (s *Server) recordBackupLocation(ctx context.Context) {
+	hasBackup := func(m api.Member) bool {
+		return m.Backup != nil && m.Backup.Location == s.cfg.BackupTo && m.Backup.Index > 0
+	}
+	for s.cfg.BackupTo != "" && !s.usedBackupLocation() && ctxutil.Sleep(ctx, time.Second) {
+		members, _ := s.raftNode.Members(ctx) // the loop retries
+		if !slices.ContainsFunc(members, hasBackup) || s.stateMachine.ClusterID() == "" {
+			continue
+		}
+		state := s.backupState()
+		state.Location = s.cfg.BackupTo
+		if err := s.dataDir.SetBackupState(state); err != nil {
+			s.log.WarnContext(ctx, "node.json could not be updated; retrying", obs.Err(err))
+		}
+	}
+}
+
+// runContinuousBackup runs on every node, and uploads the last entries when ctx ends. By then, the node
+// has stopped serving clients and agents, but has not resigned.
+func (s *Server) runContinuousBackup(ctx context.Context) error {
+	s.recordBackupLocation(ctx)
 	<-ctx.Done()
 	s.shipper.Flush(context.WithoutCancel(ctx))
 	return nil

@@ -23,7 +23,7 @@ func (s *Server) addHeartbeatService() error {
 	if err := h.Validate(); err != nil {
 		return fmt.Errorf("%w: %w", ErrConfig, err)
 	}
-	s.leaderServiceList = append(s.leaderServiceList, leader.Service{Name: "heartbeat", Lead: h.Lead})
+	s.leaderServiceList = append(s.leaderServiceList, s.unlessDrill(leader.Service{Name: "heartbeat", Lead: h.Lead}))
 	return nil
 }
 

@@ -46,11 +46,22 @@ func (s *Server) leaderServices(workflows *runs.Service) []leader.Service {
 		{Name: "retention", Lead: s.retention.Lead},
 		leader.AfterResume(s.stateMachine, leader.Service{Name: "runs", Lead: workflows.Lead}),
 		{Name: "detector", Lead: detector.New(detector.Config{Machine: s.stateMachine, Propose: s.proposeBackground, Log: s.cfg.Log}).Lead},
-		{Name: "alerts", Lead: s.newAlertService().Lead},
+		s.unlessDrill(leader.Service{Name: "alerts", Lead: s.newAlertService().Lead}),
 		{Name: "operations", Lead: operations.New(operations.Config{
 			Machine: s.stateMachine, Admitter: s.admitter, Propose: s.proposeBackground, DiskLow: s.diskLow, Log: s.cfg.Log, Registerer: s.metricsRegistry,
 		}).Lead},
 	}
+}
+
+// unlessDrill holds back a service while a rebuilt cluster is paused. The original may still be running,
+// and a copy must not resolve its incidents or hide its outage from a monitor.
+func (s *Server) unlessDrill(service leader.Service) leader.Service {
+	return leader.Service{Name: service.Name, Lead: func(ctx context.Context, term uint64) error {
+		if len(s.stateMachine.Settings().FormerClusterIDs) == 0 {
+			return service.Lead(ctx, term)
+		}
+		return leader.AfterResume(s.stateMachine, service).Lead(ctx, term)
+	}}
 }
 
 // runLeaderTerm runs the leader's services for one term. A failing service does not stop the node.

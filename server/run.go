@@ -86,7 +86,7 @@ func (s *Server) Run(ctx context.Context) error {
 		s.peerNetwork.StartComponents(start)
 	}
 	start("consensus", s.raftNode.Run)
-	start("continuous backup", s.flushBackupAtShutdown)
+	start("continuous backup", s.runContinuousBackup)
 	start("readiness", s.signalReadyAndPruneQuarantine)
 	start("health", s.healthChecker.Run)
 	start("relay", s.agentRelay.Run)

@@ -54,7 +54,7 @@ func (s guardedStore) Put(ctx context.Context, name string, r io.Reader, size in
 	return err
 }
 
-// Get returns at most 1 MiB, which is enough for the head.
+// Get returns at most 1 MiB, which is enough for a checkpoint.
 func (s guardedStore) Get(ctx context.Context, name string) (io.ReadCloser, error) {
 	return guarded(ctx, s, requestTimeout, func(ctx context.Context) (io.ReadCloser, error) {
 		r, err := s.store.Get(ctx, name)
@@ -69,6 +69,10 @@ func (s guardedStore) Get(ctx context.Context, name string) (io.ReadCloser, erro
 
 func (s guardedStore) List(ctx context.Context, prefix string) ([]objectstore.Object, error) {
 	return guarded(ctx, s, listTimeout, func(ctx context.Context) ([]objectstore.Object, error) { return s.store.List(ctx, prefix) })
+}
+
+func (s guardedStore) Dirs(ctx context.Context, parent string) ([]string, error) {
+	return guarded(ctx, s, requestTimeout, func(ctx context.Context) ([]string, error) { return s.store.Dirs(ctx, parent) })
 }
 
 func (s guardedStore) Delete(ctx context.Context, name string) error {

@@ -8,17 +8,21 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/backup/archive"
 	"github.com/orrery-io/orrery/internal/overload/disk"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
+	"github.com/orrery-io/orrery/internal/sys/bulkio"
+	"github.com/orrery-io/orrery/internal/sys/objectstore"
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
 const (
-	// auditInterval is the longest time between two listings of the segments, which may be many.
-	auditInterval = time.Hour
+	// keptCheckpoints leaves older checkpoints for readers, in case the newest is damaged.
+	keptCheckpoints = 10
 	// A periodic base is postponed while the log since the last base is smaller than
 	// 1/minLogFraction of that base, and has fewer than maxIdleSegments segments. An idle cluster
 	// writes 288 segments a day.
@@ -37,13 +41,13 @@ func (t *term) runBases(ctx context.Context) {
 		if p.logErr != nil || p.head.Index == 0 {
 			continue // the store is unreachable, or is not known to belong to this cluster
 		}
-		if time.Now().Before(auditAt) && p.restorable() && t.exists(ctx, p.base) {
+		if time.Now().Before(auditAt) && p.restorable() && t.baseIsIntact(ctx, p) {
 			continue
 		}
-		err := t.audit(ctx, p.head)
+		err := t.audit(ctx, p)
 		t.report(ctx, &t.progress.baseErr, err)
 		if err == nil {
-			auditAt = time.Now().Add(min(t.cfg.Interval, auditInterval))
+			auditAt = time.Now().Add(min(t.cfg.Interval, auditInterval(len(t.inventory.intact))))
 			backoff = shipInterval
 			continue
 		}
@@ -53,39 +57,62 @@ func (t *term) runBases(ctx context.Context) {
 	}
 }
 
-func (t *term) exists(ctx context.Context, o archive.Object) bool {
-	found, _ := t.baseStore.List(ctx, o.Name()) // the audit reports errors
-	return len(found) > 0
+func (t *term) baseIsIntact(ctx context.Context, p progress) bool {
+	found, _ := objectstore.Sub(t.baseStore, p.timeline).List(ctx, p.base.Name()) // the audit reports errors
+	return len(found) > 0 && found[0].Size == p.base.Size
 }
 
-// audit uploads a base if the head is not restorable or a base is due, and deletes expired objects.
-func (t *term) audit(ctx context.Context, head archive.Head) error {
-	bases, err := t.listOwned(ctx, head, archive.Base)
+// audit reports lost objects, deletes expired ones, and uploads a base if the head is not restorable
+// or a base is due.
+func (t *term) audit(ctx context.Context, p progress) error {
+	tl, err := archive.ReadTimeline(ctx, t.baseStore, p.timeline)
 	if err != nil {
 		return err
 	}
-	segments, err := t.listOwned(ctx, head, archive.Segment)
-	if err != nil {
-		return err
+	if tl.Mixed || tl.Head.Number < p.head.Number { // a copy wrote to the timeline, or the location has changed
+		t.update(func(p *progress) { p.disowned = true })
+		t.syncLog(ctx)
+		return nil
 	}
-	base, log := newestChain(head, bases, segments)
-	t.update(func(p *progress) { p.base = base })
+	base, log := newestChain(p.head, tl.Bases, tl.Segments)
+	t.setBase(tl.Name, base)
+	keepFrom := t.oldestRetainedIndex(tl.Bases)
+	damage := t.inventory.update(tl, keepFrom)
+	hadBase := p.restorable() || slices.ContainsFunc(tl.Bases, func(b archive.Object) bool { return b.Last >= p.head.MinBaseIndex })
+	if damage == nil && base.Last == 0 && hadBase {
+		damage = fmt.Errorf("an object in the timeline %s is missing", tl.Name)
+	}
+	if damage != nil {
+		t.reportDamage(ctx, damage)
+	}
 	// Expire first, because the store may be too full for a new base.
-	expireErr := t.expire(ctx, bases, segments)
+	expireErr := t.expire(ctx, tl, keepFrom)
 	if base.Last == 0 || t.baseDue(base, log) {
 		err = t.shipBase(ctx)
 	}
 	return cmp.Or(err, expireErr)
 }
 
-func (t *term) listOwned(ctx context.Context, head archive.Head, kind archive.Kind) ([]archive.Object, error) {
-	objects, err := archive.List(ctx, t.baseStore, kind)
-	return slices.DeleteFunc(objects, func(o archive.Object) bool { return !head.Owns(o) }), err
+func (t *term) setBase(timeline string, base archive.Object) {
+	t.update(func(p *progress) {
+		if p.timeline == timeline {
+			p.base = base
+		}
+	})
+}
+
+func (t *term) reportDamage(ctx context.Context, damage error) {
+	t.failures.Inc()
+	t.cfg.Log.ErrorContext(ctx, "the continuous backup was damaged; some earlier times may no longer be restorable", obs.Err(damage))
+	t.update(func(p *progress) {
+		p.damage = damage
+		p.damageAt = time.Now()
+	})
 }
 
 // newestChain returns the newest base and the segments that continue it, or zero values if they do
 // not reach the head.
-func newestChain(head archive.Head, bases, segments []archive.Object) (base archive.Object, log []archive.Object) {
+func newestChain(head archive.Checkpoint, bases, segments []archive.Object) (base archive.Object, log []archive.Object) {
 	if len(bases) == 0 {
 		return base, nil
 	}
@@ -106,8 +133,8 @@ func (t *term) baseDue(base archive.Object, log []archive.Object) bool {
 	return changed && t.cfg.Machine.Now().Sub(base.End).Duration().Abs() >= t.cfg.Interval
 }
 
-// expire deletes everything before the base that is needed to restore the oldest retained time.
-func (t *term) expire(ctx context.Context, bases, segments []archive.Object) error {
+// oldestRetainedIndex returns the index of the base that is needed to restore the oldest retained time.
+func (t *term) oldestRetainedIndex(bases []archive.Object) uint64 {
 	cutoff := t.cfg.Machine.Now().Add(-job.DurationOf(t.cfg.Interval) * job.Duration(t.cfg.KeepCount))
 	var keepFrom uint64
 	for _, base := range bases {
@@ -116,17 +143,26 @@ func (t *term) expire(ctx context.Context, bases, segments []archive.Object) err
 		}
 		keepFrom = base.Last
 	}
-	for _, objects := range [][]archive.Object{bases, segments} {
-		for _, o := range objects {
-			if o.Last >= keepFrom {
-				break
-			}
-			if err := t.baseStore.Delete(ctx, o.Name()); err != nil {
-				return fmt.Errorf("delete the expired object %s: %w", o.Name(), err)
-			}
-			if !t.current().restorable() && o.Kind == archive.Segment {
-				return nil // a new base is more urgent
-			}
+	return keepFrom
+}
+
+// expire deletes the objects that end before keepFrom, and old checkpoints.
+func (t *term) expire(ctx context.Context, tl *archive.Timeline, keepFrom uint64) error {
+	var names []string
+	for _, o := range slices.Concat(tl.Bases, tl.Damaged, tl.Segments) {
+		if o.Last < keepFrom {
+			names = append(names, o.Name())
+		}
+	}
+	for _, number := range tl.Checkpoints[:max(len(tl.Checkpoints)-keptCheckpoints, 0)] {
+		names = append(names, archive.CheckpointName(number))
+	}
+	for _, name := range names {
+		if err := objectstore.Sub(t.baseStore, tl.Name).Delete(ctx, name); err != nil {
+			return fmt.Errorf("delete the expired object %s/%s: %w", tl.Name, name, err)
+		}
+		if !t.current().restorable() && !strings.HasPrefix(name, string(archive.Base)) {
+			return nil // a new base is more urgent
 		}
 	}
 	return nil
@@ -141,19 +177,18 @@ func (t *term) shipBase(ctx context.Context) error {
 	ctx, stop := disk.CancelWhenLow(ctx, t.cfg.ScratchDir, t.cfg.DiskReserve)
 	defer stop()
 	path := filepath.Join(t.cfg.ScratchDir, "base"+fileSuffix)
-	defer os.Remove(path)
+	defer func() { _ = bulkio.Remove(path) }()
 	info, err := t.cfg.WriteBackup(ctx, path, t.cfg.Machine.Now().Time())
 	if err != nil {
 		return fmt.Errorf("create a base: %w", cmp.Or(context.Cause(ctx), err))
 	}
 	base := archive.BaseOf(info)
-	for backoff := shipInterval; ; backoff = min(2*backoff, probeInterval) {
+	for backoff := shipInterval; ; backoff = min(2*backoff, time.Minute) {
 		if info.Diverged || t.cfg.Machine.MayHaveDiverged() {
 			return errDiverged
 		}
-		err = t.putFile(ctx, base.Name(), path)
+		err = t.putBase(ctx, base, path)
 		if err == nil {
-			t.update(func(p *progress) { p.base = base })
 			return nil
 		}
 		t.report(ctx, &t.progress.baseErr, err)
@@ -163,7 +198,11 @@ func (t *term) shipBase(ctx context.Context) error {
 	}
 }
 
-func (t *term) putFile(ctx context.Context, name, path string) error {
+func (t *term) putBase(ctx context.Context, base archive.Object, path string) error {
+	// The location may have been unmounted, or the timeline claimed, while the database was copied.
+	if !t.syncLog(ctx) {
+		return context.Cause(ctx)
+	}
 	f, err := os.Open(path)
 	if err != nil {
 		return err
@@ -173,5 +212,12 @@ func (t *term) putFile(ctx context.Context, name, path string) error {
 	if err != nil {
 		return err
 	}
-	return t.baseStore.Put(ctx, name, f, stat.Size())
+	base.Size = stat.Size()
+	timeline := t.current().timeline
+	if err := objectstore.Sub(t.baseStore, timeline).Put(ctx, base.Name(), f, base.Size); err != nil {
+		return err
+	}
+	t.setBase(timeline, base)
+	t.inventory.intact = append(t.inventory.intact, base)
+	return nil
 }

@@ -19,7 +19,6 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/shared/chanutil"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 	"github.com/orrery-io/orrery/internal/sys/objectstore"
 	"github.com/orrery-io/orrery/internal/telemetry/metric"
@@ -29,8 +28,12 @@ import (
 const (
 	// shipInterval leaves time for an election and an upload within the promised ten seconds.
 	shipInterval = 3 * time.Second
-	// probeInterval is how often an idle leader checks that the head and the base still exist.
-	probeInterval = time.Minute
+	// probeInterval is how often an idle leader checks that its checkpoint and its base still exist.
+	probeInterval = 15 * time.Second
+	// checkpointInterval bounds the newest changes that can vanish from the store without a trace.
+	checkpointInterval = time.Minute
+	// damageNotice is how long damage is reported. A new base does not bring back the lost history.
+	damageNotice = time.Hour
 	// flushTimeout limits the last upload before a shutdown.
 	flushTimeout = 3 * time.Second
 )
@@ -53,6 +56,12 @@ type ShipperConfig struct {
 	// EncryptTo lists the age public keys that segments are encrypted to.
 	EncryptTo []string
 	Machine   Machine
+	// BranchIndex returns the value for archive.Origin.BranchIndex.
+	BranchIndex func() uint64
+	// UsedLocation reports whether any leader of this cluster has had a backup at Location.
+	UsedLocation func() bool
+	// ConfirmLeadership is cluster.Node.ConfirmLeadership.
+	ConfirmLeadership func(ctx context.Context, term uint64) error
 	// ReadLog is cluster.Node.ReadLog.
 	ReadLog func(first, last uint64, maxBytes int) ([]fsm.Entry, error)
 	// WriteBackup writes a compressed backup that is encrypted to the same keys.
@@ -77,13 +86,17 @@ type Shipper struct {
 	logStore, baseStore guardedStore
 	failures            prometheus.Counter
 	term                atomic.Pointer[term] // nil on a follower
+	// lastTimeline is the timeline that this process last wrote to. Only runLog uses it.
+	lastTimeline string
 }
 
 // term is the state of one leadership term. A restore ends the term before it changes anything, and
 // the next term starts only when the restore is committed, so a term sees only committed state.
 type term struct {
 	*Shipper
+	number             uint64
 	wakeLog, wakeBases chan struct{}
+	inventory          inventory // only runBases uses it
 
 	mu       sync.Mutex
 	progress progress
@@ -91,7 +104,14 @@ type term struct {
 
 // progress is what a term knows about the store.
 type progress struct {
-	head archive.Head
+	timeline string
+	// head is the end of the timeline. checkpoint is the head that was stored at checkpointAt.
+	head, checkpoint archive.Checkpoint
+	checkpointAt     time.Time
+	// disowned makes runLog claim a timeline again.
+	disowned bool
+	// syncsRequested and syncsDone count the calls of syncLog.
+	syncsRequested, syncsDone uint64
 	// shipped is the last log index that needs no upload. It was the applied index at shippedAt.
 	shipped   uint64
 	shippedAt time.Time
@@ -100,7 +120,12 @@ type progress struct {
 	// safeAt is the latest shippedAt that was restorable, or the start of the term.
 	safeAt          time.Time
 	logErr, baseErr error
+	// damage is the latest loss of an object, which was noticed at damageAt.
+	damage   error
+	damageAt time.Time
 }
+
+func (p progress) syncPending() bool { return p.syncsDone < p.syncsRequested }
 
 func (p progress) restorable() bool { return p.base.Last >= max(p.head.MinBaseIndex, 1) }
 
@@ -117,7 +142,7 @@ func NewShipper(cfg ShipperConfig) (*Shipper, error) {
 	s := &Shipper{
 		cfg: cfg, recipients: recipients,
 		logStore: newGuardedStore(cfg.Store, uploaded), baseStore: newGuardedStore(cfg.Store, uploaded),
-		failures: metric.Counter(cfg.Registerer, "orrery_cluster_backup_errors_total", "Failed attempts to update the continuous backup."),
+		failures: metric.Counter(cfg.Registerer, "orrery_cluster_backup_errors_total", "Failed attempts to update the continuous backup, and checks that found lost or damaged objects."),
 	}
 	if len(recipients) > 0 {
 		s.keysHash = fmt.Sprintf("%.8x", sha256.Sum256(fmt.Append(nil, slices.Sorted(slices.Values(cfg.EncryptTo)))))
@@ -129,8 +154,8 @@ func NewShipper(cfg ShipperConfig) (*Shipper, error) {
 
 // Lead uploads until ctx ends, and then returns nil without waiting for the store. It retries
 // after every error.
-func (s *Shipper) Lead(ctx context.Context, _ uint64) error {
-	t := &term{Shipper: s, wakeLog: make(chan struct{}, 1), wakeBases: make(chan struct{}, 1), progress: progress{safeAt: time.Now()}}
+func (s *Shipper) Lead(ctx context.Context, number uint64) error {
+	t := &term{Shipper: s, number: number, wakeLog: make(chan struct{}, 1), wakeBases: make(chan struct{}, 1), progress: progress{safeAt: time.Now()}}
 	s.term.Store(t)
 	defer s.term.Store(nil)
 	var wg sync.WaitGroup
@@ -150,7 +175,7 @@ func (s *Shipper) Flush(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, flushTimeout)
 	defer cancel()
 	applied := s.appliedIndex()
-	chanutil.Notify(t.wakeLog)
+	t.syncLog(ctx)
 	if !ctxutil.Poll(ctx, 10*time.Millisecond, func() bool { return s.Status().Index >= applied || s.term.Load() != t }) {
 		s.cfg.Log.WarnContext(ctx, "the continuous backup lacks the latest changes; the next leader will upload them")
 	}
@@ -174,6 +199,15 @@ func (s *Shipper) Status() *api.BackupStatus {
 		status.Error = err.Error()
 	}
 	return status
+}
+
+// Damage describes the loss of an object that this leader noticed in the last hour, or returns "".
+func (s *Shipper) Damage() string {
+	t := s.term.Load()
+	if t == nil || time.Since(t.current().damageAt) > damageNotice {
+		return ""
+	}
+	return t.current().damage.Error()
 }
 
 func (s *Shipper) appliedIndex() uint64 {

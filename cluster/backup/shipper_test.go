@@ -35,7 +35,8 @@ type site struct {
 	shipper *Shipper
 	stop    func()
 
-	mu       sync.Mutex
+	mu       *sync.Mutex // shared with clones
+	deposed  bool
 	id       string
 	settings model.SettingsRow
 	applied  uint64
@@ -63,6 +64,9 @@ func (s *site) Put(_ context.Context, name string, r io.Reader, _ int64) (err er
 	if s.reject != "" && strings.HasPrefix(name, s.reject) {
 		return errors.New("access denied")
 	}
+	if s.objects[name] != nil {
+		s.t.Errorf("%s was overwritten", name)
+	}
 	s.objects[name], err = io.ReadAll(r)
 	return err
 }
@@ -84,6 +88,35 @@ func (s *site) List(_ context.Context, prefix string) (list []objectstore.Object
 	}
 	slices.SortFunc(list, func(a, b objectstore.Object) int { return cmp.Compare(a.Name, b.Name) })
 	return list, nil
+}
+
+func (s *site) Dirs(_ context.Context, parent string) (dirs []string, _ error) {
+	for _, o := range s.list(parent) {
+		dir, _, _ := strings.Cut(o.Name[len(parent):], "/")
+		dirs = append(dirs, dir)
+	}
+	return slices.Compact(dirs), nil
+}
+
+func (s *site) list(prefix string) []objectstore.Object {
+	list, _ := s.List(s.t.Context(), prefix)
+	return list
+}
+
+// clone returns a node with a copy of the disk, and the same store.
+func (s *site) clone() *site {
+	defer s.lock()()
+	clone := *s
+	clone.log = maps.Clone(s.log)
+	return &clone
+}
+
+func (s *site) confirmLeadership(context.Context, uint64) error {
+	defer s.lock()()
+	if s.deposed {
+		return errors.New("deposed")
+	}
+	return nil
 }
 
 // Delete accepts a prefix.
@@ -123,6 +156,7 @@ func (s *site) lead(keys ...string) {
 	var err error
 	s.shipper, err = NewShipper(ShipperConfig{
 		Store: s, Machine: s, ReadLog: s.readLog, WriteBackup: s.writeBackup, EncryptTo: keys,
+		Location: "s3://", ConfirmLeadership: s.confirmLeadership, BranchIndex: func() uint64 { return 3 },
 		ScratchDir: s.t.TempDir(), DiskReserve: func() int64 { return 0 }, Interval: time.Hour, KeepCount: 2,
 	})
 	if err != nil {
@@ -139,12 +173,12 @@ func (s *site) lead(keys ...string) {
 func (s *site) wantCurrent(copies int) []archive.Range {
 	s.t.Helper()
 	synctest.Wait()
-	ranges, err := archive.Ranges(s.t.Context(), s)
+	ranges, err := archive.Ranges(s.t.Context(), objectstore.Sub(s, s.shipper.term.Load().current().timeline), nil)
 	if err != nil || ranges[len(ranges)-1].LastIndex != s.applied {
 		s.t.Fatalf("got %+v, %v; want index %d", ranges, err, s.applied)
 	}
 	defer s.with(func() {}) // orders the reads before the shipper's next write
-	if status := *s.shipper.Status(); status != (api.BackupStatus{Index: s.applied}) || s.copies != copies {
+	if status := *s.shipper.Status(); status != (api.BackupStatus{Location: "s3://", Index: s.applied}) || s.copies != copies {
 		s.t.Fatalf("got %+v and %d copies; want index %d and %d copies", status, s.copies, s.applied, copies)
 	}
 	return ranges
@@ -163,34 +197,77 @@ func TestShipper(t *testing.T) {
 		"failover":      func(s *site) { s.apply(25); s.lead(); s.wantCurrent(1) },
 		"compacted log": func(s *site) { s.apply(2); delete(s.log, 4); s.lead(); s.wantCurrent(2) },
 		"restore":       func(s *site) { s.apply(1); s.settings.RestoreIndex = 4; s.lead(); s.wantCurrent(2) },
-		"damaged head":  func(s *site) { s.objects["head"][0]++; s.lead(); s.wantCurrent(2) },
-		"rebuild": func(s *site) {
-			for i, id := range []string{"b", "c"} { // both from a backup of the first cluster
-				s.applied += 100
-				s.id, s.settings = id, model.SettingsRow{RestoreIndex: s.applied, FormerClusterIDs: []string{"a"}}
-				s.lead()
-				s.wantCurrent(2 + i)
-				s.stop()
-			}
+		"damaged checkpoint": func(s *site) {
+			checkpoints := s.list("a/checkpoint/")
+			s.objects[checkpoints[len(checkpoints)-1].Name][0]++
+			s.lead()
+			s.wantCurrent(1)
 		},
 		"restore drill": func(s *site) {
-			s.id, s.applied, s.settings = "drill", 100, model.SettingsRow{RestoreIndex: 100, FormerClusterIDs: []string{"a"}}
-			s.lead()
-			s.stop()
-			s.id, s.applied, s.settings = "a", 3, model.SettingsRow{}
-			s.lead()
-			s.wantError("newer data")
-			if s.stop(); s.objects["fork_drill"] == nil {
-				s.t.Error("the original cluster did not mark the fork")
+			before, drill := s.list("a/"), s.clone()
+			drill.id = "drill"
+			drill.settings = model.SettingsRow{Paused: true, FormerClusterIDs: []string{"a"}}
+			drill.lead()
+			defer drill.stop()
+			for range 5*20 + 10 {
+				drill.apply(1)
+				time.Sleep(3 * time.Minute)
 			}
+			if r := drill.wantCurrent(7)[0]; r.Parent != "a" || r.BranchIndex != 3 || !r.NeverResumed || !slices.Equal(s.list("a/"), before) {
+				s.t.Errorf("the drill has %+v, and production has %v", r, s.list("a/"))
+			}
+			s.apply(1)
+			s.lead()
+			s.wantCurrent(1)
 		},
 		"old copy of the disk": func(s *site) {
-			s.applied = 2
+			clone := s.clone()
+			clone.apply(5)
 			s.lead()
-			s.wantError("newer data")
-			s.apply(5)
+			s.apply(1)
 			time.Sleep(10 * time.Second)
+			for range 2 {
+				clone.lead()
+				clone.wantCurrent(2)
+				clone.stop()
+			}
+			s.wantCurrent(1)
+		},
+		"current copy of the disk": func(s *site) {
+			s.lead()
+			clone := s.clone()
+			clone.apply(1)
+			clone.lead()
+			defer clone.stop()
+			s.apply(2)
+			time.Sleep(time.Minute)
+			clone.wantCurrent(1)
 			s.wantCurrent(2)
+		},
+		"copy of a running process": func(s *site) {
+			s.lead()
+			s.with(func() {
+				s.objects["a/"+archive.Object{Kind: archive.Segment, ClusterID: "a", First: 4, Last: 4, Start: 1, End: 1}.Name()] = []byte{}
+			})
+			s.apply(2)
+			time.Sleep(time.Minute)
+			s.wantCurrent(2)
+			if ranges, err := archive.Ranges(s.t.Context(), objectstore.Sub(s, "a"), nil); err == nil || ranges[0].LastIndex != 3 {
+				s.t.Errorf("the mixed timeline has %+v, %v", ranges, err)
+			}
+		},
+		"deposed leader": func(s *site) {
+			s.lead()
+			next := s.clone()
+			s.with(func() { s.deposed = true })
+			next.apply(2)
+			next.lead()
+			defer next.stop()
+			time.Sleep(time.Minute)
+			next.wantCurrent(1)
+			if extra := s.list("a-"); len(extra) > 0 {
+				s.t.Errorf("the deposed leader wrote %v", extra)
+			}
 		},
 		"new key": func(s *site) {
 			key, _ := age.GenerateHybridIdentity()
@@ -207,25 +284,26 @@ func TestShipper(t *testing.T) {
 				s.t.Error("a leader without the key changed the store")
 			}
 		},
-		"deleted objects": func(s *site) {
+		"lost objects": func(s *site) {
 			s.lead()
-			for i, prefix := range []string{"log/", "base/", ""} {
-				_ = s.Delete(s.t.Context(), prefix)
-				time.Sleep([]time.Duration{auditInterval, 0, 0}[i] + 2*probeInterval)
-				s.wantCurrent(2 + i)
-			}
-		},
-		"unrelated cluster": func(s *site) {
-			s.id = "b"
-			s.apply(5)
-			for range 2 {
-				before := maps.Clone(s.objects)
-				s.lead()
-				s.wantError("another cluster")
-				if s.stop(); !maps.EqualFunc(before, s.objects, bytes.Equal) {
-					s.t.Error("the store changed")
+			copies := 1
+			for _, prefix := range []string{"a/log/", "a/base/"} {
+				for _, damage := range []func(name string){
+					func(name string) { delete(s.objects, name) },
+					func(name string) { s.objects[name] = s.objects[name][:1] },
+					func(string) { clear(s.objects) },
+				} {
+					s.apply(1)
+					time.Sleep(damageNotice)
+					before, objects := s.shipper.Damage(), s.list(prefix)
+					s.with(func() { damage(objects[len(objects)-1].Name) })
+					time.Sleep(time.Minute)
+					if after := s.shipper.Damage(); before != "" || after == "" {
+						s.t.Errorf("case %d: the damage is %q before and %q after", copies, before, after)
+					}
+					copies++
+					s.wantCurrent(copies)
 				}
-				delete(s.objects, "head")
 			}
 		},
 		"diverged": func(s *site) {
@@ -239,12 +317,12 @@ func TestShipper(t *testing.T) {
 		},
 		"rejected base is copied once": func(s *site) {
 			clear(s.objects)
-			s.reject = "base/"
+			s.reject = "a/base/"
 			s.lead()
 			time.Sleep(10 * time.Minute)
 			s.wantError("access denied")
 			s.with(func() { s.reject = "" })
-			time.Sleep(probeInterval)
+			time.Sleep(time.Minute + time.Second)
 			s.wantCurrent(2)
 		},
 		"hung mount": func(s *site) {
@@ -273,7 +351,11 @@ func TestShipper(t *testing.T) {
 				time.Sleep(3 * time.Minute)
 			}
 			r := s.wantCurrent(6)[0]
-			segments, _ := archive.List(s.t.Context(), s, archive.Segment)
+			tl, _ := archive.ReadTimeline(s.t.Context(), s, "a")
+			if damage := s.shipper.Damage(); damage != "" || len(tl.Checkpoints) > keptCheckpoints {
+				s.t.Errorf("got the damage %q and %d checkpoints", damage, len(tl.Checkpoints))
+			}
+			segments := tl.Segments
 			if kept := s.Now().Sub(r.From); kept < 2*job.Hour || kept > 4*job.Hour || segments[0].Last < r.FirstIndex {
 				s.t.Errorf("%s are restorable, from index %d; the first segment is %+v", kept, r.FirstIndex, segments[0])
 			}
@@ -281,7 +363,7 @@ func TestShipper(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s := &site{t: t, id: "a", log: map[uint64][]byte{}, objects: map[string][]byte{}}
+				s := &site{t: t, mu: new(sync.Mutex), id: "a", log: map[uint64][]byte{}, objects: map[string][]byte{}}
 				s.apply(1)
 				s.lead()
 				s.apply(2)

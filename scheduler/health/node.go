@@ -50,6 +50,8 @@ type NodeStatus struct {
 	BackupStarting bool `json:"backup_starting,omitempty"`
 	// ContinuousBackup has no location if the node runs without --backup-to.
 	ContinuousBackup api.BackupStatus `json:"continuous_backup,omitzero"`
+	// BackupDamage describes a recent loss of objects from the continuous backup. Only the leader sets it.
+	BackupDamage string `json:"backup_damage,omitempty"`
 	// ClockSkew is how far the system clock is ahead of the cluster's time, or zero if they agree.
 	ClockSkew time.Duration `json:"clock_skew,omitzero"`
 	// CertificateExpiry is zero without TLS.
@@ -177,6 +179,7 @@ func (f *clusterFindings) checkContinuousBackup(leader string) {
 		return
 	}
 	b := f.statusByNode[leader].ContinuousBackup
+	damage := f.statusByNode[leader].BackupDamage
 	c := api.Condition{
 		Kind: api.ConditionBackupLagging, Severity: api.SeverityWarning,
 		Fix: "Check the location, and the leader's credentials and connection to it. The backup then catches up by itself.",
@@ -191,11 +194,14 @@ func (f *clusterFindings) checkContinuousBackup(leader string) {
 	case mismatch != "":
 		c.Cause = mismatch
 		c.Fix = "Start every node with the same --backup-to."
+	case damage != "":
+		c.Cause = fmt.Sprintf("The continuous backup to %s is up to date, but was damaged in the last hour: %s", b.Location, withPeriod(damage))
+		c.Fix = "Find out what changed the location, such as a lifecycle rule. `orrery backup ls` lists the times that you can still restore."
 	default:
 		return
 	}
 	grace := f.settings.HealthGrace
-	if b.Lag > maxBackupLag+grace { // checks run on demand, so the first one may come late
+	if b.Lag > maxBackupLag+grace || damage != "" { // checks run on demand, so the first one may come late
 		grace = 0
 	}
 	f.addAfter(grace, c)

@@ -160,7 +160,7 @@ func (r *backupRun) awaitBackup(ctx context.Context) error {
 		return err
 	}
 	for ctxutil.Sleep(ctx, 200*time.Millisecond) {
-		if ranges, _ := archive.Ranges(ctx, r.archive.Store); len(ranges) > 0 && ranges[len(ranges)-1].LastIndex >= v.Index {
+		if ranges, _ := archive.Ranges(ctx, r.archive.Store, nil); len(ranges) > 0 && ranges[len(ranges)-1].LastIndex >= v.Index {
 			r.logf("the backup reached index %d in %.1f s", v.Index, time.Since(start).Seconds())
 			return nil
 		}

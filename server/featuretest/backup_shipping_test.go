@@ -4,9 +4,12 @@ import (
 	"crypto/rand"
 	"encoding/base64"
 	"errors"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -19,6 +22,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/internal/sys/objectstore"
 	"github.com/orrery-io/orrery/server"
+	"github.com/orrery-io/orrery/server/recovery"
 	"github.com/orrery-io/orrery/server/simtest"
 )
 
@@ -57,7 +61,7 @@ func TestShippingSurvivesCompaction(t *testing.T) {
 				mustSucceed(t, errors.Join(os.Remove(dir), os.Rename(dir+".away", dir)))
 				time.Sleep(10 * time.Second)
 				p.cleared("backup_lagging")
-				if bases := succeeds(archive.List(ctx, store, archive.Base))(t); len(bases) != wantBases {
+				if bases := succeeds(filepath.Glob(filepath.Join(dir, "*", "base", "*")))(t); len(bases) != wantBases {
 					t.Fatalf("%d nodes: got the bases %v, want %d", size, bases, wantBases)
 				}
 			}
@@ -81,7 +85,7 @@ func TestShippingSurvivesCompaction(t *testing.T) {
 				t.Errorf("after a clean shutdown: got %+v, %v; want job %d", info, err, last)
 			}
 			for _, o := range succeeds(store.List(ctx, ""))(t) {
-				if o.Name != "head" && !backupfile.IsEncrypted(filepath.Join(dir, o.Name)) {
+				if !strings.Contains(o.Name, "/checkpoint/") && !backupfile.IsEncrypted(filepath.Join(dir, o.Name)) {
 					t.Errorf("%s is not encrypted", o.Name)
 				}
 			}
@@ -102,5 +106,68 @@ func TestBackupToIsMissingOnOneNode(t *testing.T) {
 		p.reported("backup_lagging", "runs without --backup-to")
 		p.must(first.RaftNode.TransferLeadership(t.Context(), other.ID()))
 		p.reported("backup_lagging", "will stop if node "+first.ID())
+	})
+}
+
+func TestUnmountedBackupIsReportedByEveryLeader(t *testing.T) {
+	t.Parallel()
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		dir := t.TempDir()
+		nodes := sim.Start(3, func(cfg *server.Config) { cfg.BackupTo = dir })
+		p := healthProbe{t, sim, sim.Client()}
+		p.set("health_grace", "1s")
+		time.Sleep(10 * time.Second)
+		first := sim.Leader()
+		followers := first.Others()
+		for _, n := range nodes {
+			n.Crash()
+		}
+		mustSucceed(t, errors.Join(os.Rename(dir, dir+".away"), os.Mkdir(dir, 0o700)))
+		for _, n := range followers {
+			mustSucceed(t, n.Launch())
+		}
+		for _, n := range followers {
+			n.AwaitReady()
+		}
+		first.Start()
+		p.reported("backup_lagging", "mount its file system")
+		mustSucceed(t, errors.Join(os.Remove(dir), os.Rename(dir+".away", dir))) // fails unless dir is empty
+		p.cleared("backup_lagging")
+
+		mustSucceed(t, os.Truncate(succeeds(filepath.Glob(filepath.Join(dir, "*", "base", "*")))(t)[0], 0))
+		time.Sleep(20 * time.Second)
+		p.reported("backup_lagging", "was damaged")
+	})
+}
+
+func TestRebuiltClusterTakesOverOnlyWhenResumed(t *testing.T) {
+	t.Parallel()
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		var heartbeats atomic.Int64
+		monitor := sim.Host.StartServer(t, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { heartbeats.Add(1) }))
+		n := sim.Start(1, withLocalWebhooks, func(cfg *server.Config) {
+			cfg.BackupTo = t.TempDir()
+			cfg.HeartbeatURLFile, cfg.HeartbeatEvery = tempFile(t, monitor.URL), time.Second
+		})[0]
+		time.Sleep(10 * time.Second)
+		n.Crash()
+		ctx, path := t.Context(), filepath.Join(t.TempDir(), "restored")
+		source := archive.Config{Store: succeeds(objectstore.Open(n.Config.BackupTo))(t)}
+		original := succeeds(archive.Restore(ctx, path, source))(t)
+		mustSucceed(t, os.RemoveAll(n.Config.Data))
+		r := succeeds(recovery.Open(ctx, recovery.Config{Data: n.Config.Data, Backup: path, Paused: true}))(t)
+		succeeds(r.Run(ctx))(t)
+		mustSucceed(t, r.Close())
+		heartbeats.Store(0)
+		n.Start()
+		time.Sleep(10 * time.Second)
+		if _, err := archive.Restore(ctx, path, source); !errors.As(err, new(*archive.AmbiguousError)) || heartbeats.Load() > 0 {
+			t.Errorf("while paused: got %v and %d heartbeats; want a choice and no heartbeats", err, heartbeats.Load())
+		}
+		succeeds(n.Client.Cluster.Resume(ctx))(t)
+		time.Sleep(10 * time.Second)
+		if info := succeeds(archive.Restore(ctx, path, source))(t); info.ClusterID == original.ClusterID || heartbeats.Load() == 0 {
+			t.Errorf("after resuming: got cluster %s and %d heartbeats", info.ClusterID, heartbeats.Load())
+		}
 	})
 }

@@ -281,6 +281,9 @@ func (r *Recovery) formCluster(ctx context.Context) (cluster.RecoveryResult, err
 	if err := r.dataDir.RemoveBootstrapFile(); err != nil {
 		return done, err
 	}
+	if err := r.dataDir.SetBackupState(datadir.BackupState{ClusterID: done.ClusterID, BranchIndex: done.LastIndex}); err != nil {
+		return done, err
+	}
 	return done, r.dataDir.SetClusterID(done.ClusterID)
 }
 

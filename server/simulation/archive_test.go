@@ -44,7 +44,7 @@ func (e *episode) checkArchive() {
 func (e *episode) awaitArchive(store objectstore.Store) (ranges []archive.Range) {
 	index := e.log.lastIndex()
 	e.cluster.Eventually("the continuous backup to catch up", func() (err error) {
-		ranges, err = archive.Ranges(e.t.Context(), store)
+		ranges, err = archive.Ranges(e.t.Context(), store, nil)
 		if err == nil && ranges[len(ranges)-1].LastIndex < index {
 			err = fmt.Errorf("index %d is not in %+v", index, ranges)
 		}

@@ -68,7 +68,7 @@ func (cfg *Config) downloadBase(ctx context.Context, base Object, path string) (
 		return info, err
 	}
 	info, err = backupfile.Verify(ctx, path)
-	if err == nil && BaseOf(info).Name() != base.Name() {
+	if err == nil && BaseOf(info).label() != base.label() {
 		err = errRenamed
 	}
 	return info, err

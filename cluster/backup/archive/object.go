@@ -1,7 +1,6 @@
 package archive
 
 import (
-	"context"
 	"fmt"
 	"strconv"
 	"strings"
@@ -9,7 +8,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/backupfile"
-	"github.com/orrery-io/orrery/internal/sys/objectstore"
 )
 
 // Kind is the type of an object, and the prefix of its name.
@@ -31,29 +29,32 @@ type Object struct {
 	// Start and End are the times of a segment's first and last command. For a base, both are the
 	// time of its state.
 	Start, End job.Time
-	// Size is the stored size in bytes. It is not part of the name.
+	// Size is the stored size in bytes. It is part of the name, so a listing reveals a truncated object.
 	Size int64
 }
 
-// BaseOf describes a backup file as a base. Store the compressed, and optionally encrypted, file
-// under the result's name.
+// BaseOf describes a backup file as a base. Set Size to that of the compressed, and optionally
+// encrypted, file.
 func BaseOf(info backupfile.Info) Object {
 	at := max(info.CreatedAt, info.LastEntryTime)
-	return Object{Kind: Base, ClusterID: info.ClusterID, First: info.AppliedIndex, Last: info.AppliedIndex, Start: at, End: at, Size: info.SizeBytes}
+	return Object{Kind: Base, ClusterID: info.ClusterID, First: info.AppliedIndex, Last: info.AppliedIndex, Start: at, End: at}
 }
 
 // nameTimeLayout has no colons, which some file systems reject.
 const nameTimeLayout = "20060102T150405.000Z"
 
-// Name returns the object's name in the store. The names of one kind sort by First.
-func (o Object) Name() string {
+// Name returns the object's name within its timeline. The names of one kind sort by First.
+func (o Object) Name() string { return fmt.Sprintf("%s_%d", o.label(), o.Size) }
+
+// label is the part of the name that the unencrypted content determines.
+func (o Object) label() string {
 	return fmt.Sprintf("%s%016d_%016d_%s_%s_%s", o.Kind, o.First, o.Last,
 		o.Start.Time().Format(nameTimeLayout), o.End.Time().Format(nameTimeLayout), o.ClusterID)
 }
 
 func parseName(kind Kind, name string) (o Object, ok bool) {
-	parts := strings.SplitN(strings.TrimPrefix(name, string(kind)), "_", 5)
-	if len(parts) != 5 {
+	parts := strings.SplitN(strings.TrimPrefix(name, string(kind)), "_", 6)
+	if len(parts) != 6 {
 		return o, false
 	}
 	// A part that does not parse fails the comparison below.
@@ -61,20 +62,7 @@ func parseName(kind Kind, name string) (o Object, ok bool) {
 	last, _ := strconv.ParseUint(parts[1], 10, 64)
 	start, _ := time.Parse(nameTimeLayout, parts[2])
 	end, _ := time.Parse(nameTimeLayout, parts[3])
-	o = Object{Kind: kind, ClusterID: parts[4], First: first, Last: last, Start: job.TimeOf(start), End: job.TimeOf(end)}
+	size, _ := strconv.ParseInt(parts[5], 10, 64)
+	o = Object{Kind: kind, ClusterID: parts[4], First: first, Last: last, Start: job.TimeOf(start), End: job.TimeOf(end), Size: size}
 	return o, o.Name() == name
-}
-
-// List returns the objects of one kind, from all clusters, ordered by First. It skips names that
-// are not part of the layout.
-func List(ctx context.Context, store objectstore.Store, kind Kind) ([]Object, error) {
-	stored, err := store.List(ctx, string(kind))
-	var objects []Object
-	for _, s := range stored {
-		if o, ok := parseName(kind, s.Name); ok {
-			o.Size = s.Size
-			objects = append(objects, o)
-		}
-	}
-	return objects, err
 }

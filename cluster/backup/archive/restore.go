@@ -9,16 +9,22 @@ import (
 	"path/filepath"
 	"slices"
 	"sort"
+	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 	"github.com/orrery-io/orrery/internal/sys/objectstore"
 )
 
+// maxUploadDelay is how long a healthy cluster may take to upload a change.
+const maxUploadDelay = 10 * time.Second
+
 // Config configures Restore. Only Store is required.
 type Config struct {
+	// Store is a location with any number of timelines, or one timeline.
 	Store objectstore.Store
 	Keys  backupfile.Identities
 	// At is the time to restore, inclusive. Zero means the latest state.
@@ -45,8 +51,8 @@ func (e *IncompleteError) Error() string {
 // CreatedAt and AppliedIndex are the time and index that it reached. It needs space for two copies
 // of the database next to path, and leaves no other file there.
 //
-// If a base is unusable, Restore starts from an older one. It never returns an older state than the
-// requested one; see IncompleteError.
+// If a base is unusable, Restore starts from an older one. It never leaves out a change that the
+// timeline records (see IncompleteError), and never chooses between histories (see AmbiguousError).
 func Restore(ctx context.Context, path string, cfg Config) (info backupfile.Info, err error) {
 	if cfg.Progress == nil {
 		cfg.Progress = func(string, int64, int64) {}
@@ -54,22 +60,17 @@ func Restore(ctx context.Context, path string, cfg Config) (info backupfile.Info
 	if cfg.Warn == nil {
 		cfg.Warn = func(error) {}
 	}
-	c, err := readCatalog(ctx, cfg.Store)
+	t, err := cfg.openTimeline(ctx)
 	if err != nil {
 		return info, err
 	}
-	if err := c.checkFork(ctx, cfg.Store); err != nil {
-		cfg.Warn(err) // not fatal: a lost site that comes back leaves the same mark as a drill
-	}
-	if cfg.At > c.lastTime && c.doubt == nil {
-		return info, fmt.Errorf("the backup ends at %s, before %s; later changes, if any, have not been uploaded; try again, or pass --at %[1]s", c.lastTime, cfg.At)
-	}
+	cfg.Store = objectstore.Sub(cfg.Store, t.Name)
 	dir, err := os.MkdirTemp(filepath.Dir(path), "replay-")
 	if err != nil {
 		return info, err
 	}
 	defer os.RemoveAll(dir)
-	r := &replay{cfg: cfg, catalog: c}
+	r := &replay{cfg: cfg, timeline: t}
 	info, err = r.run(ctx, dir, path)
 	if err != nil && ctx.Err() != nil {
 		err = context.Cause(ctx)
@@ -77,11 +78,30 @@ func Restore(ctx context.Context, path string, cfg Config) (info backupfile.Info
 	return info, err
 }
 
+// openTimeline chooses the timeline, and checks that it reaches cfg.At.
+func (cfg *Config) openTimeline(ctx context.Context) (*Timeline, error) {
+	t, err := chooseTimeline(ctx, cfg.Store, cfg.At)
+	if age := time.Since(cfg.At.Time()); err == nil && cfg.At > t.lastTime && age.Abs() < maxUploadDelay {
+		cfg.Progress("waiting for the latest uploads", 0, 0)
+		ctxutil.Sleep(ctx, maxUploadDelay-age)
+		t, err = chooseTimeline(ctx, cfg.Store, cfg.At)
+	}
+	switch {
+	case err != nil:
+		return nil, err
+	case len(t.Bases) == 0:
+		return nil, t.errNoBase()
+	case cfg.At.Sub(t.lastTime) > maxIdleTime && t.doubt == nil:
+		return nil, fmt.Errorf("the backup ends at %s, before %s, because the cluster or its uploads had stopped; to use its last state, pass --at %[1]s", t.lastTime, cfg.At)
+	}
+	return t, nil
+}
+
 // replay is one call of Restore.
 type replay struct {
-	cfg     Config
-	catalog *catalog
-	machine *fsm.Machine
+	cfg      Config
+	timeline *Timeline
+	machine  *fsm.Machine
 	// minIndex is an index that the result must include. Later entries are included up to cfg.At.
 	minIndex uint64
 	// index and time are the position reached so far.
@@ -108,7 +128,7 @@ func (r *replay) run(ctx context.Context, dir, path string) (backupfile.Info, er
 	if r.cfg.At != 0 && base.End > r.cfg.At { // the cluster was idle before the base was created
 		r.time = info.LastEntryTime
 	}
-	chain, _ := Chain(base, r.catalog.segments)
+	chain, _ := Chain(base, r.timeline.Segments)
 	if err := r.applySegments(ctx, chain); err != nil && !r.reachedTime() {
 		return info, r.explain(err)
 	}
@@ -119,23 +139,23 @@ func (r *replay) run(ctx context.Context, dir, path string) (backupfile.Info, er
 
 // fetchBase downloads the newest usable base that is not past the requested time.
 func (r *replay) fetchBase(ctx context.Context, path string) (backupfile.Info, error) {
-	c := r.catalog
-	earliest := c.bases[0].End
+	t := r.timeline
+	earliest := t.Bases[0].End
 	for {
-		r.minIndex = c.lastIndex
+		r.minIndex = t.LastIndex
 		if r.cfg.At != 0 {
-			r.minIndex = c.indexAt(r.cfg.At)
+			r.minIndex = t.indexAt(r.cfg.At)
 		}
-		i := sort.Search(len(c.bases), func(i int) bool { return c.bases[i].Last > r.minIndex }) - 1
+		i := sort.Search(len(t.Bases), func(i int) bool { return t.Bases[i].Last > r.minIndex }) - 1
 		if i < 0 {
 			return backupfile.Info{}, cmp.Or(r.baseErr, fmt.Errorf("the backup has no data for %s; the first usable time is %s", r.cfg.At, earliest))
 		}
-		info, err := r.cfg.downloadBase(ctx, c.bases[i], path)
+		info, err := r.cfg.downloadBase(ctx, t.Bases[i], path)
 		if err == nil || ctx.Err() != nil || isEnvironmental(err) {
 			return info, err
 		}
-		r.baseErr = cmp.Or(r.baseErr, objectError(c.bases[i].Name(), err))
-		c.bases = slices.Delete(c.bases, i, i+1)
+		r.baseErr = cmp.Or(r.baseErr, objectError(t.Bases[i].Name(), err))
+		t.Bases = slices.Delete(t.Bases, i, i+1)
 	}
 }
 
@@ -166,10 +186,10 @@ func (r *replay) applySegments(ctx context.Context, segments []Object) error {
 		r.index = o.Last
 		r.cfg.Progress("replaying the log", int64(r.index-first), int64(max(r.index, r.minIndex)-first))
 	}
-	if r.index < r.catalog.lastIndex {
-		return r.catalog.errGap(r.index)
+	if r.index < r.timeline.LastIndex {
+		return r.timeline.errGap(r.index)
 	}
-	return r.catalog.doubt
+	return r.timeline.doubt
 }
 
 // apply applies an entry, unless it is past the requested time.
@@ -206,13 +226,16 @@ func errCannotApply(err error) error {
 func (r *replay) reachedTime() bool { return fsm.EntryTime(r.cfg.At, r.time) == r.time }
 
 func (r *replay) warn() {
+	if r.cfg.At > r.timeline.lastTime {
+		r.cfg.Warn(fmt.Errorf("the backup has no changes between %s and %s; the cluster was idle, or its uploads had stopped", r.timeline.lastTime, r.cfg.At))
+	}
 	if r.baseErr != nil {
 		r.cfg.Warn(fmt.Errorf("started from an older base: %w", r.baseErr))
 	}
-	if r.catalog.doubt != nil {
-		r.cfg.Warn(r.catalog.doubt)
+	if r.timeline.doubt != nil {
+		r.cfg.Warn(r.timeline.doubt)
 	}
-	if r.cfg.At != 0 && r.catalog.clockWasAhead(r.cfg.At, r.minIndex) {
+	if r.cfg.At != 0 && r.timeline.clockWasAhead(r.cfg.At, r.minIndex) {
 		r.cfg.Warn(fmt.Errorf("the cluster's clock was set back and passed %s more than once; using the last occurrence", r.cfg.At))
 	}
 }

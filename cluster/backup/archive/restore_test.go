@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -47,7 +48,7 @@ type fixture struct {
 	dir     string
 	key     *age.HybridIdentity
 	machine *fsm.Machine
-	head    Head
+	head    Checkpoint
 	hashes  map[job.Time][]byte // the state hash at each time
 }
 
@@ -86,9 +87,11 @@ func (f *fixture) put(o Object, content []byte) string {
 	w := must(age.Encrypt(&b, f.key.Recipient()))
 	must(w.Write(content))
 	check(w.Close())
-	check(f.store().Put(f.t.Context(), o.Name(), &b, int64(b.Len())))
-	check(PutHead(f.t.Context(), f.store(), f.head))
-	return o.Name()
+	o.Size = int64(b.Len())
+	timeline := objectstore.Sub(f.store(), o.ClusterID)
+	check(timeline.Put(f.t.Context(), o.Name(), &b, o.Size))
+	check(PutCheckpoint(f.t.Context(), timeline, f.head))
+	return o.ClusterID + "/" + o.Name()
 }
 
 func (f *fixture) ship(entries []fsm.Entry) string {
@@ -146,7 +149,7 @@ func TestRestoreToTime(t *testing.T) {
 	f.base()
 	f.ship(entries[:2])
 	f.ship(append(entries[1:], f.submit(18)...)) // overlaps a segment and a base
-	f.head.Index, f.head.FormerClusterIDs = 1000, []string{"one"}
+	f.head = Checkpoint{Index: 1000, Origin: Origin{Parent: "one", BranchIndex: f.head.Index, StartedAt: minute(30)}}
 	f.apply(30, &command.InitCluster{ClusterID: "two", PreviousClusterID: "one", AfterRecovery: true})
 	newest := f.base()
 	f.ship(f.submit(32, 34))
@@ -155,29 +158,32 @@ func TestRestoreToTime(t *testing.T) {
 		f.wantState(at, want)
 	}
 	f.wantError(9, "the first usable time is "+minute(10).String(), 0)
-	f.wantError(25, "has a gap", 18)
-	f.wantError(35, "pass --at "+minute(34).String(), 0)
-	want := []Range{{"one", minute(10), minute(18), 2, 10}, {"two", minute(30), minute(34), 1002, 1006}}
-	if got := must(Ranges(t.Context(), f.store())); !slices.Equal(got, want) {
+	f.wantError(25, "pass --at "+minute(18).String(), 0)
+	if got := f.wantState(39, 34); !strings.Contains(got, "was idle") {
+		t.Errorf("warnings after the last change = %q", got)
+	}
+	f.wantError(41, "pass --at "+minute(34).String(), 0)
+	want := []Range{{"one", Origin{ClusterID: "one"}, minute(10), minute(18), 2, 10}, {"two", f.head.Origin, minute(30), minute(34), 1002, 1006}}
+	if got := must(Ranges(t.Context(), f.store(), nil)); !slices.Equal(got, want) {
 		t.Errorf("ranges = %v, want %v", got, want)
 	}
 
-	check(MarkFork(t.Context(), f.store(), "two", "one"))
-	if got := f.wantState(0, 34); !strings.Contains(got, "fork_two") {
-		t.Errorf("warnings after a fork = %q", got)
-	}
-
 	check(os.Remove(f.path(newest)))
-	f.wantError(0, "is missing", 18)
-	f.wantError(33, "is missing", 18)
-	if got, err := Ranges(t.Context(), f.store()); err == nil || !slices.Equal(got, want[:1]) {
+	f.wantError(0, "2 timelines", 0)
+	f.wantError(33, "2 timelines", 0)
+	if got, err := Ranges(t.Context(), f.store(), nil); err == nil || !slices.Equal(got, want[:1]) {
 		t.Errorf("ranges without the newest base = %v, %v", got, err)
 	}
+}
+
+func withSize(name string, size int) string {
+	return name[:strings.LastIndex(name, "_")+1] + strconv.Itoa(size)
 }
 
 func TestRestoreRejectsBadObjects(t *testing.T) {
 	f := newFixture(t)
 	base, first, middle, last := f.base(), f.ship(f.submit(12)), f.ship(f.submit(14, 16)), f.ship(f.submit(18))
+	checkpoint := "one/" + CheckpointName(0)
 	read := func(name string) []byte { return must(os.ReadFile(f.path(name))) }
 	altered := func(name string) []byte {
 		b := read(name)
@@ -191,24 +197,27 @@ func TestRestoreRejectsBadObjects(t *testing.T) {
 		text    string
 		usable  int
 	}{
-		"missing first":  {first, nil, "is missing", 10},
-		"missing middle": {middle, nil, "is missing", 12},
-		"missing last":   {last, nil, "is missing", 16},
-		"missing head":   {headName, nil, `"head"`, 18},
-		"missing base":   {base, nil, "no base", 0},
-		"altered head":   {headName, altered(headName), "checksum", 18},
-		"altered base":   {base, altered(base), base, 0},
-		"altered":        {middle, altered(middle), middle, 12},
-		"truncated":      {last, read(last)[:200], last, 16},
-		"renamed":        {middle, read(last), "another name", 12},
-		"unencrypted":    {middle, plain, "not encrypted", 12},
-		"foreign":        {last + "x", read(last), "unrelated cluster onex", 18},
+		"missing first":      {first, nil, "is missing", 10},
+		"missing middle":     {middle, nil, "is missing", 12},
+		"missing last":       {last, nil, "is missing", 16},
+		"missing checkpoint": {checkpoint, nil, "checkpoints are missing", 18},
+		"missing base":       {base, nil, "no base", 0},
+		"altered checkpoint": {checkpoint, altered(checkpoint), "checksum", 18},
+		"altered base":       {base, altered(base), filepath.Base(base), 0},
+		"altered":            {middle, altered(middle), filepath.Base(middle), 12},
+		"truncated":          {last, read(last)[:200], "truncated", 16},
+		"renamed":            {middle, read(last), "another name", 12},
+		"unencrypted":        {middle, plain, "not encrypted", 12},
+		"foreign":            {strings.Replace(last, "_one_", "_onex_", 1), read(last), "unrelated cluster onex", 18},
 	} {
 		t.Run(name, func(t *testing.T) {
 			clone := *f
 			clone.t, clone.dir = t, t.TempDir()
 			check(os.CopyFS(clone.dir, os.DirFS(f.dir)))
 			check(os.RemoveAll(clone.path(c.object)))
+			if name == "renamed" || name == "unencrypted" {
+				c.object = withSize(c.object, len(c.content))
+			}
 			if c.content != nil {
 				check(os.WriteFile(clone.path(c.object), c.content, 0o600))
 			}
@@ -223,7 +232,8 @@ func TestRestoreSkipsBadBaseIfLogIsComplete(t *testing.T) {
 	for i := range 2 * prefetchSegments {
 		f.ship(f.submit(11 + i))
 	}
-	check(os.WriteFile(f.path(f.base()), old, 0o600))
+	newest := f.path(f.base())
+	check(errors.Join(os.Remove(newest), os.WriteFile(withSize(newest, len(old)), old, 0o600)))
 	if got := f.wantState(0, 10+2*prefetchSegments); !strings.Contains(got, "another name") {
 		t.Errorf("warnings = %q", got)
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/record"
 )
 
-// A segment is a Zstandard frame followed by its checksum. The frame contains the segment's name,
+// A segment is a Zstandard frame followed by its checksum. The frame contains the segment's label,
 // and then the index, term and data of each command, in MessagePack.
 
 // maxSegmentBytes limits the size of a segment, before and after compression.
@@ -34,7 +34,7 @@ func EncodeSegment(clusterID string, first, last uint64, entries []fsm.Entry) (O
 		return Object{}, nil, err
 	}
 	o := Object{Kind: Segment, ClusterID: clusterID, First: first, Last: last, Start: start, End: end}
-	b := []byte(o.Name())
+	b := []byte(o.label())
 	for _, e := range entries {
 		b = msgp.AppendBytes(msgp.AppendUint64(msgp.AppendUint64(b, e.Index), e.Term), e.Data)
 	}
@@ -55,7 +55,7 @@ func decodeSegment(o Object, b []byte) (entries []fsm.Entry, err error) {
 	if err != nil {
 		return nil, err
 	}
-	b, ok := bytes.CutPrefix(b, []byte(o.Name()))
+	b, ok := bytes.CutPrefix(b, []byte(o.label()))
 	if !ok {
 		return nil, errRenamed
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/orrery-io/orrery/internal/shared/atomicfs"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
+	"github.com/orrery-io/orrery/internal/sys/bulkio"
 )
 
 // partialDir is the subdirectory for objects that are being written.
@@ -46,7 +47,7 @@ func (d dir) Put(ctx context.Context, name string, r io.Reader, size int64) erro
 		return err
 	}
 	defer os.Remove(f.Name())
-	_, err = io.CopyN(f, ctxutil.NewReader(ctx, r), size)
+	_, err = io.CopyN(bulkio.NewWriter(f), ctxutil.NewReader(ctx, r), size)
 	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return err
 	}
@@ -94,6 +95,17 @@ func (d dir) List(ctx context.Context, prefix string) ([]Object, error) {
 	}
 	slices.SortFunc(objects, compareNames)
 	return objects, nil
+}
+
+func (d dir) Dirs(_ context.Context, parent string) (names []string, _ error) {
+	entries, err := os.ReadDir(d.path(parent))
+	for _, e := range entries {
+		info, err := os.Stat(d.path(parent + e.Name())) // follows links
+		if err == nil && info.IsDir() && !strings.HasPrefix(e.Name(), ".") && e.Name() != "lost+found" {
+			names = append(names, e.Name())
+		}
+	}
+	return names, ignoreMissing(err)
 }
 
 func (d dir) Delete(_ context.Context, name string) error {

@@ -105,6 +105,22 @@ func (b *bucket) List(ctx context.Context, prefix string) ([]Object, error) {
 	return objects, nil
 }
 
+func (b *bucket) Dirs(ctx context.Context, parent string) (names []string, _ error) {
+	err := b.newRetrier("list", parent, b.maxReadOutage).do(ctx, func() error {
+		names = nil
+		for o := range b.client.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: b.prefix + parent}) {
+			if o.Err != nil {
+				return o.Err
+			}
+			if name, _, isDir := strings.Cut(strings.TrimPrefix(o.Key, b.prefix+parent), "/"); isDir {
+				names = append(names, name)
+			}
+		}
+		return ctx.Err()
+	})
+	return slices.Compact(names), err // a server may ignore the delimiter
+}
+
 func (b *bucket) Delete(ctx context.Context, name string) error {
 	return ignoreMissing(b.explain("delete", name, b.client.RemoveObject(ctx, b.name, b.prefix+name, minio.RemoveObjectOptions{})))
 }

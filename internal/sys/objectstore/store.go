@@ -19,6 +19,8 @@ type Store interface {
 	Get(ctx context.Context, name string) (io.ReadCloser, error)
 	// List returns the objects whose names start with prefix, sorted by name.
 	List(ctx context.Context, prefix string) ([]Object, error)
+	// Dirs returns the names of the directories in parent, which is empty or ends with a slash.
+	Dirs(ctx context.Context, parent string) ([]string, error)
 	// Delete deletes an object if it exists.
 	Delete(ctx context.Context, name string) error
 }

@@ -68,6 +68,9 @@ func checkStore(t *testing.T, s Store, size int64) {
 		must(t, s.Put(ctx, name, strings.NewReader(name), 3))
 	}
 	wantList("", "[{head 3} {log.x 3} {log/a 3} {log/b 3}]")
+	if got, err := s.Dirs(ctx, ""); err != nil || fmt.Sprint(got) != "[log]" {
+		t.Errorf("Dirs = %v, %v; want [log]", got, err)
+	}
 	wantList("log/", "[{log/a 3} {log/b 3}]")
 	wantList("log/b", "[{log/b 3}]")
 

@@ -42,6 +42,8 @@ type nodeIdentity struct {
 	// operator recovers this node to keep its data after a split brain, the cluster named in
 	// SplitBrainEvidence is added here.
 	DismissedClusterIDs []string `json:"dismissed_clusters,omitempty"`
+	// Backup is empty until the cluster is recovered on this node, or has a continuous backup.
+	Backup BackupState `json:"backup,omitzero"`
 	// WriterVersion is the version of the program that wrote the file.
 	WriterVersion string `json:"version"`
 }

@@ -1,0 +1,133 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/sys/objectstore"
+)
+
+// maxIdleTime is the longest that a running cluster adds nothing to its timeline.
+const maxIdleTime = record.UptimeInterval + job.Minute
+
+var errNoBase = errors.New("the location has no base backup, so no time is usable; specify a backup file, or the location that the nodes have in --backup-to")
+
+// IsTimeline reports whether a location with these subdirectories is a single timeline.
+func IsTimeline(dirs []string) bool {
+	return slices.ContainsFunc(dirs, func(dir string) bool { return dir+"/" == checkpointPrefix || dir+"/" == string(Base) })
+}
+
+// readTimelines returns at least one timeline, oldest first.
+func readTimelines(ctx context.Context, store objectstore.Store) (timelines []*Timeline, _ error) {
+	names, err := store.Dirs(ctx, "")
+	if err != nil {
+		return nil, err
+	}
+	if IsTimeline(names) {
+		names = append(names, "")
+	}
+	for _, name := range names {
+		t, err := ReadTimeline(ctx, store, name)
+		if err != nil {
+			return nil, err
+		}
+		if t.LastIndex > 0 {
+			timelines = append(timelines, t)
+		}
+	}
+	if len(timelines) == 0 {
+		return nil, errNoBase
+	}
+	slices.SortStableFunc(timelines, func(a, b *Timeline) int { return cmp.Compare(a.Head.StartedAt, b.Head.StartedAt) })
+	return timelines, nil
+}
+
+// AmbiguousError means that a location has diverging histories, and the operator must choose one.
+type AmbiguousError struct{ Timelines []*Timeline }
+
+// Error implements error.
+func (e *AmbiguousError) Error() string {
+	return fmt.Sprintf("the location has %d timelines with different histories", len(e.Timelines))
+}
+
+// chooseTimeline returns the only timeline that may hold the state at a time, or the latest state
+// if the time is zero.
+func chooseTimeline(ctx context.Context, store objectstore.Store, at job.Time) (*Timeline, error) {
+	all, err := readTimelines(ctx, store)
+	if err != nil {
+		return nil, err
+	}
+	started := slices.DeleteFunc(slices.Clone(all), func(t *Timeline) bool { return at != 0 && t.startsAfter(at) })
+	if len(started) == 0 {
+		return all[0], nil // Restore reports its first usable time
+	}
+	candidates := withoutSuperseded(started)
+	if len(candidates) > 1 {
+		return nil, &AmbiguousError{candidates}
+	}
+	return candidates[0], nil
+}
+
+// startsAfter also considers the bases, because the clock may have been wrong at the start.
+func (t *Timeline) startsAfter(at job.Time) bool {
+	return t.Head.StartedAt > at && !slices.ContainsFunc(t.Bases, func(b Object) bool { return b.End <= at })
+}
+
+// withoutSuperseded omits each timeline whose entire history a working cluster has inherited.
+func withoutSuperseded(timelines []*Timeline) []*Timeline {
+	superseded := map[*Timeline]bool{}
+	for _, t := range timelines {
+		if superseded[t] || t.Head.NeverResumed || len(t.Bases) == 0 {
+			continue
+		}
+		for p := t.predecessor(timelines); p != nil && p != t && !superseded[p]; p = p.predecessor(timelines) {
+			superseded[p] = true
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(timelines), func(t *Timeline) bool { return superseded[t] })
+}
+
+// predecessor returns the parent's timeline, if it has only one and that one ends at the branch point.
+func (t *Timeline) predecessor(timelines []*Timeline) *Timeline {
+	parents := slices.DeleteFunc(slices.Clone(timelines), func(p *Timeline) bool { return p.Head.ClusterID != t.Head.Parent })
+	if len(parents) != 1 || parents[0].LastIndex > t.Head.BranchIndex {
+		return nil
+	}
+	return parents[0]
+}
+
+// Ranges lists the restorable periods of every timeline, oldest first. It needs no key and does not
+// check the objects' content. If the latest state is not restorable, it returns the periods along with
+// an error. warn receives all other problems, and may be nil.
+func Ranges(ctx context.Context, store objectstore.Store, warn func(error)) (all []Range, _ error) {
+	timelines, err := readTimelines(ctx, store)
+	if err != nil {
+		return nil, err
+	}
+	current := withoutSuperseded(timelines)
+	var errs []error
+	for _, t := range timelines {
+		ranges, err := t.Ranges()
+		all = append(all, ranges...)
+		warnings := t.problems(ranges)
+		likelyDrill := t.Head.NeverResumed && len(current) > 1
+		switch {
+		case err == nil:
+		case slices.Contains(current, t) && !likelyDrill:
+			errs = append(errs, t.wrap(err))
+		default:
+			warnings = append(warnings, err)
+		}
+		for _, w := range warnings {
+			if warn != nil {
+				warn(t.wrap(w))
+			}
+		}
+	}
+	return all, errors.Join(errs...)
+}

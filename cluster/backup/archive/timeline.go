@@ -1,0 +1,244 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/sys/objectstore"
+)
+
+// Timeline is what the names and the newest checkpoint reveal about one history.
+type Timeline struct {
+	// Name is the timeline's directory, or "" if the location is the timeline itself.
+	Name string
+	// Head is the newest readable checkpoint, advanced to the last segment and the highest number.
+	Head        Checkpoint
+	Checkpoints []uint64
+	// Bases and Segments are ordered by First. They exclude the Damaged objects, which have the wrong size.
+	Bases, Segments, Damaged []Object
+	// Mixed is true if two copies of the cluster wrote at the same time. Bases and Segments then end
+	// where the copies diverged.
+	Mixed bool
+	// LastIndex and lastTime are the highest that the checkpoint or any object records.
+	LastIndex uint64
+	lastTime  job.Time
+	// doubt is set if the checkpoint is unusable or an object is foreign, so LastIndex may be wrong.
+	doubt error
+}
+
+// ReadTimeline lists a timeline, which may be empty.
+func ReadTimeline(ctx context.Context, store objectstore.Store, name string) (*Timeline, error) {
+	store = objectstore.Sub(store, name)
+	t := &Timeline{Name: name}
+	err := t.readHead(ctx, store) // first, so that the lists include everything that it records
+	if err == nil {
+		t.Bases, err = t.list(ctx, store, Base)
+	}
+	if err == nil {
+		t.Segments, err = t.list(ctx, store, Segment)
+	}
+	if err != nil {
+		return nil, err
+	}
+	t.dropMixed()
+	return t, nil
+}
+
+func (t *Timeline) readHead(ctx context.Context, store objectstore.Store) (err error) {
+	t.Checkpoints, err = listCheckpoints(ctx, store)
+	if err != nil {
+		return err
+	}
+	if len(t.Checkpoints) == 0 {
+		t.doubt = errors.New("the checkpoints are missing, so the newest changes may be missing too")
+		return nil
+	}
+	for _, number := range slices.Backward(t.Checkpoints) {
+		t.Head, err = GetCheckpoint(ctx, store, number)
+		if err == nil {
+			break
+		}
+		if !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, ErrDamaged) {
+			return err
+		}
+		t.doubt = cmp.Or(t.doubt, err)
+	}
+	t.Head.Number = slices.Max(t.Checkpoints)
+	t.LastIndex = t.Head.Index
+	t.lastTime = t.Head.Time
+	return nil
+}
+
+// list returns the usable objects of one kind, and records how far they reach.
+func (t *Timeline) list(ctx context.Context, store objectstore.Store, kind Kind) (usable []Object, _ error) {
+	stored, err := store.List(ctx, string(kind))
+	for _, s := range stored {
+		o, ok := parseName(kind, s.Name)
+		if !ok {
+			continue
+		}
+		t.Head.ClusterID = cmp.Or(t.Head.ClusterID, o.ClusterID)
+		if o.ClusterID != t.Head.ClusterID {
+			t.doubt = errForeign(s.Name, o.ClusterID)
+			continue
+		}
+		t.LastIndex = max(t.LastIndex, o.Last)
+		t.lastTime = max(t.lastTime, o.Start, o.End)
+		if kind == Segment && o.Last > t.Head.Index {
+			t.Head.Index = o.Last
+			t.Head.Time = o.End
+		}
+		if s.Size == o.Size {
+			usable = append(usable, o)
+		} else {
+			t.Damaged = append(t.Damaged, o)
+		}
+	}
+	return usable, err
+}
+
+// dropMixed ends the timeline where two segments continue the same index with different commands.
+func (t *Timeline) dropMixed() {
+	for i := 1; i < len(t.Segments); i++ {
+		a, b := t.Segments[i-1], t.Segments[i]
+		if a.First == b.First && a.Start != b.Start {
+			diverged := func(o Object) bool { return o.First >= a.First }
+			t.Bases = slices.DeleteFunc(t.Bases, diverged)
+			t.Segments = slices.DeleteFunc(t.Segments, diverged)
+			t.Mixed = true
+			return
+		}
+	}
+}
+
+func (t *Timeline) displayName() string { return cmp.Or(t.Name, t.Head.ClusterID) }
+
+func (t *Timeline) wrap(err error) error { return fmt.Errorf("timeline %s: %w", t.displayName(), err) }
+
+func errWrongSize(o Object) error {
+	return objectError(o.Name(), fmt.Errorf("it should have %d bytes, but was truncated or altered", o.Size))
+}
+
+func errForeign(name, clusterID string) error {
+	return objectError(name, fmt.Errorf("it is from the unrelated cluster %s", clusterID))
+}
+
+// Chain returns the segments that continue a base up to the first gap, and the last log index that
+// they reach. The segments must be ordered by First.
+func Chain(base Object, segments []Object) (chain []Object, last uint64) {
+	last = base.Last
+	for _, s := range segments {
+		if s.First <= last+1 && last < s.Last {
+			chain = append(chain, s)
+			last = s.Last
+		}
+	}
+	return chain, last
+}
+
+// indexAt uses the objects' names to find the highest index that was reached by a time, or 0 if there
+// is none. If the clock passed that time twice, the second pass counts. It ignores names dated over a
+// minute before the closest match, because a high index with such a date comes from a wrong clock.
+func (t *Timeline) indexAt(at job.Time) (index uint64) {
+	indexes := map[job.Time]uint64{}
+	var closest job.Time
+	add := func(when job.Time, i uint64) {
+		if when <= at {
+			indexes[when] = max(indexes[when], i)
+			closest = max(closest, when)
+		}
+	}
+	for _, o := range slices.Concat(t.Bases, t.Segments) {
+		add(o.Start, o.First)
+		add(o.End, o.Last)
+	}
+	for when, i := range indexes {
+		if closest.Sub(when) <= job.Minute {
+			index = max(index, i)
+		}
+	}
+	return index
+}
+
+// clockWasAhead reports whether the cluster's clock had already passed a time before an index.
+func (t *Timeline) clockWasAhead(at job.Time, index uint64) bool {
+	return slices.ContainsFunc(t.Segments, func(s Object) bool { return s.Last < index && s.End.Sub(at) > fsm.MaxClockLag })
+}
+
+// errGap describes the gap that follows an index.
+func (t *Timeline) errGap(index uint64) error {
+	for _, o := range t.Damaged {
+		if o.First <= index+1 && index < o.Last {
+			return errWrongSize(o)
+		}
+	}
+	for _, b := range t.Bases {
+		if b.Last > index {
+			return fmt.Errorf("the backup has a gap from log index %d until %s, because of a restore, an outage or a missing object", index+1, b.End)
+		}
+	}
+	if t.Mixed {
+		return fmt.Errorf("two copies of the cluster wrote different changes after log index %d", index)
+	}
+	return fmt.Errorf("the backup should reach log index %d, but the segment or base that follows index %d is missing or still being uploaded", t.LastIndex, index)
+}
+
+// Range is a period in which every time can be restored. Both ends are inclusive.
+type Range struct {
+	Timeline string `json:"timeline"`
+	Origin
+	From       job.Time `json:"from"`
+	To         job.Time `json:"to"`
+	FirstIndex uint64   `json:"first_index"`
+	LastIndex  uint64   `json:"last_index"`
+}
+
+// Ranges lists the restorable periods in log order, with an error if they do not include the latest state.
+func (t *Timeline) Ranges() ([]Range, error) {
+	if len(t.Bases) == 0 {
+		return nil, t.errNoBase()
+	}
+	var ranges []Range
+	last := &Range{}
+	for _, b := range t.Bases {
+		if b.Last > last.LastIndex {
+			ranges = append(ranges, Range{Timeline: t.displayName(), Origin: t.Head.Origin, From: b.End, FirstIndex: b.Last})
+			last = &ranges[len(ranges)-1]
+		}
+		last.To = b.End
+		last.LastIndex = b.Last
+		chain, _ := Chain(b, t.Segments)
+		for _, s := range chain {
+			last.To = fsm.EntryTime(s.End, last.To)
+			last.LastIndex = s.Last
+		}
+	}
+	if last.LastIndex < t.LastIndex {
+		return ranges, t.errGap(last.LastIndex)
+	}
+	return ranges, t.doubt
+}
+
+func (t *Timeline) errNoBase() error {
+	if len(t.Damaged) > 0 && t.Damaged[0].Kind == Base {
+		return errWrongSize(t.Damaged[0])
+	}
+	return errors.New("the timeline has no base backup, so no time is usable; the base is missing or still being uploaded")
+}
+
+// problems describes the damaged objects, and the gaps between the ranges.
+func (t *Timeline) problems(ranges []Range) (errs []error) {
+	if len(t.Damaged) > 0 {
+		errs = append(errs, fmt.Errorf("%w (damaged objects: %d)", errWrongSize(t.Damaged[0]), len(t.Damaged)))
+	}
+	for i := 1; i < len(ranges); i++ {
+		errs = append(errs, fmt.Errorf("no time between %s and %s is usable: %w", ranges[i-1].To, ranges[i].From, t.errGap(ranges[i-1].LastIndex)))
+	}
+	return errs
+}

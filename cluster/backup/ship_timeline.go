@@ -1,0 +1,185 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cluster/backup/archive"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/sys/objectstore"
+)
+
+// ownsTimeline reports whether this term's last checkpoint is still the newest. It is not if the
+// location was emptied, unmounted or swapped, or if another leader has claimed the timeline.
+func (t *term) ownsTimeline(ctx context.Context) (bool, error) {
+	p := t.current()
+	if p.timeline == "" || p.disowned {
+		return false, nil
+	}
+	store := objectstore.Sub(t.logStore, p.timeline)
+	stored, err := archive.GetCheckpoint(ctx, store, p.checkpoint.Number)
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, archive.ErrDamaged) {
+		return false, nil
+	}
+	if err != nil || stored != p.checkpoint {
+		return false, err
+	}
+	_, err = archive.GetCheckpoint(ctx, store, p.checkpoint.Number+1)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return true, nil
+	case errors.Is(err, archive.ErrDamaged):
+		return false, nil
+	}
+	return false, err
+}
+
+// claimTimeline finds or starts this cluster's timeline, and adds a checkpoint to it.
+func (t *term) claimTimeline(ctx context.Context) error {
+	names, err := t.logStore.Dirs(ctx, "")
+	if err != nil {
+		return err
+	}
+	timelines, err := t.readTimelines(ctx, names, t.cfg.Machine.ClusterID())
+	if err != nil {
+		return err
+	}
+	if err := t.checkLocation(ctx, names, timelines); err != nil {
+		return err
+	}
+	// A deposed leader would take its successor's uploads for those of a copy.
+	if err := t.cfg.ConfirmLeadership(ctx, t.number); err != nil {
+		return err
+	}
+	own := t.findOwn(timelines)
+	if own == nil {
+		own = &archive.Timeline{Name: t.cfg.Machine.ClusterID()}
+		if len(timelines) > 0 {
+			own.Name += "-" + rand.Text()[:6]
+			t.cfg.Log.WarnContext(ctx, "a copy of this cluster's data directory has written a different history to the continuous backup; starting a new timeline", slog.String("timeline", own.Name))
+		}
+	}
+	head := own.Head
+	if head.StartedAt == 0 {
+		head.Origin = t.newOrigin()
+	}
+	if head.MinBaseIndex == 0 || head.Index < t.cfg.Machine.Settings().RestoreIndex {
+		head = t.skipToApplied(head)
+	}
+	return t.putCheckpoint(ctx, own.Name, head)
+}
+
+// readTimelines reads the timelines of one cluster.
+func (t *term) readTimelines(ctx context.Context, names []string, clusterID string) (timelines []*archive.Timeline, _ error) {
+	for _, name := range names {
+		if name != clusterID && !strings.HasPrefix(name, clusterID+"-") {
+			continue
+		}
+		timeline, err := archive.ReadTimeline(ctx, t.logStore, name)
+		if err != nil {
+			return nil, err
+		}
+		timelines = append(timelines, timeline)
+	}
+	return timelines, nil
+}
+
+// checkLocation returns an error if this leader must not write to the location.
+func (t *term) checkLocation(ctx context.Context, names []string, timelines []*archive.Timeline) (err error) {
+	isDirectory := !strings.Contains(t.cfg.Location, "://")
+	switch {
+	case len(timelines) > 0:
+	case archive.IsTimeline(names):
+		return errors.New("the location is a single timeline; set --backup-to to its parent")
+	case isDirectory && (t.current().timeline != "" || t.cfg.UsedLocation()):
+		// Starting over could put the backup on the local disk, below an empty mount point.
+		return fmt.Errorf("this cluster's backup is no longer in the directory; mount its file system, or create the directory %s to start a new backup",
+			filepath.Join(t.cfg.Location, t.cfg.Machine.ClusterID()))
+	case t.keysHash == "":
+		timelines, err = t.readTimelines(ctx, names, t.newOrigin().Parent)
+	}
+	if t.keysHash == "" && slices.ContainsFunc(timelines, func(tl *archive.Timeline) bool { return tl.Head.KeysHash != "" }) {
+		return errors.New("the backup is encrypted, but the leader runs without --backup-encrypt-to; set it on every node, or use a new --backup-to for an unencrypted backup")
+	}
+	return err
+}
+
+// findOwn returns the timeline that this node's log continues, or nil. A cluster ID has several
+// histories if a node was started from a copy of its disk.
+func (t *term) findOwn(timelines []*archive.Timeline) *archive.Timeline {
+	slices.SortFunc(timelines, func(a, b *archive.Timeline) int { return cmp.Compare(b.Head.Index, a.Head.Index) })
+	for _, tl := range timelines {
+		if tl.Mixed || tl.LastIndex > t.appliedIndex() {
+			continue
+		}
+		logged := t.commandTime(tl.Head.Index)
+		if logged == 0 || tl.Head.Time == 0 { // a restore or compaction has removed the evidence
+			if len(timelines) == 1 || tl.Name == t.lastTimeline {
+				return tl
+			}
+		} else if logged == tl.Head.Time {
+			return tl
+		}
+	}
+	return nil
+}
+
+// commandTime returns when the last command up to an index was proposed, or zero if it is not in the log.
+func (t *term) commandTime(index uint64) job.Time {
+	for ; index > 0; index-- {
+		entries, err := t.cfg.ReadLog(index, index, segmentBytes)
+		if err != nil {
+			return 0
+		}
+		if len(entries) == 0 {
+			continue
+		}
+		entry, err := command.Decode(entries[0].Data)
+		if err != nil {
+			return 0
+		}
+		return entry.LeaderTime
+	}
+	return 0
+}
+
+func (t *term) newOrigin() archive.Origin {
+	settings := t.cfg.Machine.Settings()
+	origin := archive.Origin{ClusterID: t.cfg.Machine.ClusterID(), StartedAt: t.cfg.Machine.Now(), NeverResumed: settings.Paused}
+	if former := settings.FormerClusterIDs; len(former) > 0 {
+		origin.Parent = former[len(former)-1]
+		origin.BranchIndex = t.cfg.BranchIndex()
+	}
+	return origin
+}
+
+// putCheckpoint stores head under the next number.
+func (t *term) putCheckpoint(ctx context.Context, timeline string, head archive.Checkpoint) error {
+	head.Number++
+	if err := archive.PutCheckpoint(ctx, objectstore.Sub(t.logStore, timeline), head); err != nil {
+		return err
+	}
+	t.lastTimeline = timeline
+	t.update(func(p *progress) {
+		if timeline != p.timeline || head.Number <= p.head.Number { // the base may not be there
+			p.base = archive.Object{}
+		}
+		p.timeline = timeline
+		p.disowned = false
+		p.head = head
+		p.shipped = head.Index
+		p.checkpoint = head
+		p.checkpointAt = time.Now()
+	})
+	return nil
+}
