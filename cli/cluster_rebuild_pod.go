@@ -6,12 +6,15 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cluster/backup/archive"
+	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/internal/shared/atomicfs"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 	"github.com/orrery-io/orrery/server/recovery"
@@ -19,7 +22,7 @@ import (
 
 func newClusterRebuildPodCmd(a *app) *cobra.Command {
 	var source backupSource
-	var peers []string
+	var peers, ignored []string
 	cmd := &cobra.Command{
 		Use:   "rebuild-pod POD DIR SOURCE",
 		Short: "Rebuild a StatefulSet's cluster if no pod has data",
@@ -42,10 +45,14 @@ and every peer confirms that it has no cluster. The Helm chart runs this command
 				return err
 			}
 			defer cleanup()
-			return a.rebuildAtomically(ctx, dir, path, source.isLatest(args[2]))
+			cfg := recovery.Config{Data: dir, Backup: path, Paused: true, BackupIsLatest: source.isLatest(args[2]), Version: version()}
+			return a.rebuildAtomically(ctx, cfg, func(info *backupfile.Info) error {
+				return a.checkFirstRebuild(ctx, args[2], info, ignored)
+			})
 		}),
 	}
 	cmd.Flags().StringSliceVar(&peers, "peers", nil, "`URLs` of all pods except the first")
+	cmd.Flags().StringSliceVar(&ignored, "ignore-timelines", nil, "`timelines` of earlier rebuilds from the same state, whose changes you do not need")
 	source.addFlags(cmd)
 	return cmd
 }
@@ -86,16 +93,48 @@ func (a *app) reasonToSkipRebuild(ctx context.Context, pod, dir string, peers []
 	}
 }
 
-// rebuildAtomically creates dir only after the rebuild is complete, so a pod that is killed starts over.
-func (a *app) rebuildAtomically(ctx context.Context, dir, backup string, isLatest bool) error {
+// checkFirstRebuild rejects a state from which a cluster has already been rebuilt. Otherwise, values
+// that remain from that rebuild would undo all later changes when the volumes are lost again.
+func (a *app) checkFirstRebuild(ctx context.Context, source string, info *backupfile.Info, ignored []string) error {
+	if !isContinuousBackup(source) {
+		return nil
+	}
+	location, _, _ := strings.Cut(strings.TrimSuffix(source, "/"), "/"+info.ClusterID)
+	store, err := a.openBackupStore(location)
+	if err != nil {
+		return err
+	}
+	ranges, err := archive.Ranges(ctx, store, nil)
+	if len(ranges) == 0 {
+		return err
+	}
+	for _, r := range slices.Backward(ranges) {
+		mayBeSameState := r.Parent == info.ClusterID && (r.BranchIndex == info.AppliedIndex || r.BranchIndex == 0)
+		if mayBeSameState && !slices.Contains(ignored, r.Timeline) {
+			hint := "to keep them, set server.rebuild.from to " + location + "/" + r.Timeline + " and remove server.rebuild.at; " +
+				"to leave them out, as after a drill, add the timeline to server.rebuild.ignoreTimelines"
+			return exit.Failuref(hint, "timeline %s was already rebuilt from this backup, and has changes until %s", r.Timeline, r.To)
+		}
+	}
+	return nil
+}
+
+// rebuildAtomically creates cfg.Data only after the rebuild is complete, so a pod that is killed starts over.
+func (a *app) rebuildAtomically(ctx context.Context, cfg recovery.Config, check func(*backupfile.Info) error) error {
+	dir := cfg.Data
 	staging := dir + ".rebuilding"
 	if err := os.RemoveAll(staging); err != nil {
 		return err
 	}
 	a.out.StderrPrintf("creating the database\n")
-	r, err := recovery.Open(ctx, recovery.Config{Data: staging, Backup: backup, Paused: true, BackupIsLatest: isLatest, Version: version()})
+	cfg.Data = staging
+	r, err := recovery.Open(ctx, cfg)
 	if err != nil {
 		return exit.Failuref("", "%s", err)
+	}
+	if err := check(r.Backup); err != nil {
+		_ = r.Close()
+		return err
 	}
 	a.warnBackupAnomalies(r.Backup.Anomalies.Count)
 	a.warnIfHistoryExpired(r.BackupSettings, r.LastCommandTime)

@@ -27,7 +27,7 @@ server:
   replicas: 5
   antiAffinity: preferred
   storageClass: fast
-  rebuild: {from: "s3://backups/orrery", at: "2027-01-31T08:00:00Z", keySecret: backup-key}
+  rebuild: {from: "s3://backups/orrery", at: "2027-01-31T08:00:00Z", keySecret: backup-key, ignoreTimelines: [DRILL]}
   tlsNames: ["*.example.com"]
   allowFrom: [{namespaceSelector: {matchLabels: {team: web}}}]
   args: [--backup-keep=7]

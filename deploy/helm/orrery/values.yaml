@@ -40,12 +40,14 @@ server:
   # Rebuilds a lost cluster from a continuous backup, if every node's volume is empty. The cluster starts paused.
   # The rebuild uses the nodes' variables, volumes and service account to access the bucket.
   rebuild:
-    # The backup's location, such as s3://BUCKET/PREFIX.
+    # The backup's location, such as s3://BUCKET/PREFIX. To choose a timeline, append /TIMELINE.
     from: ""
     # A time such as "2027-01-31T08:00:00Z". The default is the latest state.
     at: ""
     # A Secret with the private key in backup.key. The nodes do not mount it, and you can delete it afterward.
     keySecret: ""
+    # A second rebuild from the same state fails, unless you list the first one's timeline here.
+    ignoreTimelines: []
   # A node derives its memory budget from the memory limit.
   resources:
     requests: {cpu: 500m, memory: 1Gi}

@@ -37,6 +37,9 @@ args:
   - /var/lib/orrery/data
   - {{ quote .rebuild.from }}
   - --peers=$(PEERS)
+  {{- range .rebuild.ignoreTimelines }}
+  - --ignore-timelines={{ . }}
+  {{- end }}
   {{- with .rebuild.at }}
   - --at={{ . }}
   {{- end }}
