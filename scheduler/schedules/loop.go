@@ -310,8 +310,8 @@ func (t *leaderTerm) recordTickOutcomes(ctx context.Context, b *tickBatch, resul
 			t.log.DebugContext(ctx, "tick was rejected and will be reevaluated", obs.Schedule(c.Schedule), obs.Err(err))
 			continue
 		}
-		t.metrics.ticksByAction[c.Action].Add(float64(c.Count))
-		if c.Action == job.TickMissed {
+		t.metrics.ticks.WithLabelValues(c.Action.String()).Add(float64(c.Count))
+		if c.Action == job.TickMissed || c.Action == job.TickUnknown {
 			t.log.WarnContext(ctx, "schedule missed ticks", obs.Schedule(string(from.entry.key)), obs.Count(c.Count), obs.Reason(c.Reason))
 		}
 		if from.plannedFireAt != 0 {
@@ -331,7 +331,7 @@ func (t *leaderTerm) skipRejectedTick(ctx context.Context, namespace string, c *
 		ctxutil.Sleep(ctx, proposeRetryDelay)
 		return
 	}
-	t.metrics.ticksByAction[job.TickSkipped].Add(float64(c.Count))
+	t.metrics.ticks.WithLabelValues(job.TickSkipped.String()).Add(float64(c.Count))
 }
 
 // updateDueTime sets e.dueAt from the schedule's current row, or marks e as deleted.

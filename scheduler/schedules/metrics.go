@@ -11,7 +11,7 @@ import (
 // metrics holds the Prometheus metrics of this package. The counters advance only while this node
 // is the leader, and the schedule count is zero on a follower.
 type metrics struct {
-	ticksByAction [job.TickPaused + 1]prometheus.Counter
+	ticks         *prometheus.CounterVec
 	rejectedTicks prometheus.Counter
 	tickLag       prometheus.Histogram
 }
@@ -26,10 +26,11 @@ func newMetrics(s *Service, reg prometheus.Registerer) *metrics {
 			Buckets: []float64{.001, .002, .005, .01, .02, .03, .05, .075, .1, .2, .5, 1, 2, 5, 10, 30, 60},
 		}),
 	}
-	ticks := metric.CounterVec(reg, "orrery_scheduler_ticks_total", "Schedule ticks, by action. A tick that had to wait is counted as queued.", []string{"action"})
+	m.ticks = metric.CounterVec(reg, "orrery_scheduler_ticks_total", "Schedule ticks, by action. A tick that had to wait is counted as queued.", []string{"action"})
 	for a := job.TickFired; a <= job.TickPaused; a++ {
-		m.ticksByAction[a] = ticks.WithLabelValues(a.String())
+		m.ticks.WithLabelValues(a.String())
 	}
+	m.ticks.WithLabelValues(job.TickUnknown.String())
 	metric.GaugeFunc(reg, "orrery_scheduler_schedules", "Number of schedules, including paused schedules. Only the leader reports a nonzero value.", func() float64 { return float64(s.scheduleCount()) })
 	return m
 }
