@@ -24,7 +24,8 @@ metadata:
   namespace: {{ quote $server.namespace }}
   labels: {{ toJson $server.labels }}
 data:
-  rebuild-peers: {{ slice $urls 2 (add1 $replicas) | join "," | quote }}
+  # The rebuild's last argument. A single node has no peers, and a flag cannot be empty.
+  rebuild-peers: {{ eq $replicas 1 | ternary "--" (slice $urls 2 (add1 $replicas) | join "," | print "--peers=") | quote }}
   {{- range until $maxReplicas }}
   {{ $server.name }}-{{ . }}.yaml: |
     {{- /* A pod that kubectl scale adds may join the cluster, but must never start another. Nor may any pod in a rebuild. */}}

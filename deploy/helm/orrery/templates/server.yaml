@@ -36,7 +36,6 @@ args:
   - $(POD_NAME)
   - /var/lib/orrery/data
   - {{ quote .rebuild.from }}
-  - --peers=$(PEERS)
   {{- range .rebuild.ignoreTimelines }}
   - --ignore-timelines={{ . }}
   {{- end }}
@@ -46,6 +45,7 @@ args:
   {{- if .rebuild.keySecret }}
   - --decrypt-with=/etc/orrery-rebuild/backup.key
   {{- end }}
+  - $(PEERS)
 env: {{- include "orrery.env" $c | nindent 2 }}
 volumeMounts:
   - {name: data, mountPath: /var/lib/orrery}
