@@ -79,6 +79,12 @@ func (im *Importer) add(ctx context.Context, j *job.Job) error {
 		return err
 	}
 	stored, outcome, err := im.client.SubmitWithOutcome(ctx, s)
+	if hasStatus(err, http.StatusForbidden) { // only an operator may spell out a key that the type computes
+		if t, typeErr := im.client.Types.Get(ctx, s.Type); typeErr == nil && t.Defaults != nil {
+			inheritComputedKeys(&s, t.Defaults)
+			stored, outcome, err = im.client.SubmitWithOutcome(ctx, s)
+		}
+	}
 	if err != nil {
 		return err
 	}
@@ -91,6 +97,31 @@ func (im *Importer) add(ctx context.Context, j *job.Job) error {
 	}
 	im.Result.Imported++
 	return nil
+}
+
+// inheritComputedKeys omits the limits of s that equal the defaults d apart from their computed keys.
+func inheritComputedKeys(s *api.Submission, d *job.Defaults) {
+	sameConcurrency := func(c, want job.Concurrency) bool {
+		if want.KeyFrom != "" {
+			c.Key, c.KeyFrom = want.Key, want.KeyFrom
+		}
+		return c == want
+	}
+	sameRate := func(r, want job.Rate) bool {
+		if want.KeyFrom != "" {
+			r.Key, r.KeyFrom = want.Key, want.KeyFrom
+		}
+		return r == want
+	}
+	if slices.EqualFunc(s.Concurrency, d.Concurrency, sameConcurrency) {
+		s.Concurrency = nil
+	}
+	if slices.EqualFunc(s.Rate, d.Rate, sameRate) {
+		s.Rate = nil
+	}
+	if d.FairnessKeyFrom != "" {
+		s.FairnessKey = ""
+	}
 }
 
 // countExisting counts an original or an earlier copy that is in the cluster, unless it still needs recovery.
