@@ -18,7 +18,7 @@ import (
 const clusterPausedText = "the cluster is paused, so nothing runs or expires; review its jobs and `orrery cluster resume --dry-run`, then run `orrery cluster resume`"
 
 const dispatchHeldText = ", because disconnected agents may still be running earlier attempts\n" +
-	"if every agent has stopped or reconnected, including any that this cluster does not list, `orrery cluster resume --force` ends the wait\n"
+	"if every agent has stopped or reconnected, including any that this cluster does not list, and no push endpoint is still working, `orrery cluster resume --force` ends the wait\n"
 
 func newClusterResumeCmd(a *app) *cobra.Command {
 	var force, dryRun bool
@@ -34,7 +34,8 @@ policy. Ticks that may have run after the backup was taken are recorded as unkno
 Queues, types and schedules that were paused individually stay paused.
 
 After a recovery, no job starts for at least five minutes, because a disconnected agent may
-still be running it. If every agent has stopped or reconnected, --force ends that wait.`,
+still be running it. If every agent has stopped or reconnected, and no push endpoint is still
+working, --force ends that wait.`,
 		Args: noArgs,
 		RunE: withArgs(func(ctx context.Context, _ []string) error {
 			resume := a.client.Cluster.Resume

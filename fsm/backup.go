@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -103,7 +104,7 @@ func (m *Machine) checkBackupSpace(path string) error {
 // NextCounterBase). The caller must hold the flush lock.
 func (m *Machine) backupToSnapshot(ctx context.Context, path string, at SnapshotMarker) error {
 	now := m.Now()
-	hold, err := m.longestActiveLease(ctx)
+	hold, err := m.longestActiveWork(ctx, now)
 	if err != nil {
 		return err
 	}
@@ -128,17 +129,23 @@ func (m *Machine) backupToSnapshot(ctx context.Context, path string, at Snapshot
 	return backupfile.ConvertToSnapshot(ctx, path, target)
 }
 
-// longestActiveLease returns the longest lease of any active job, or 0 if no job is active. This is
-// how long an agent could keep running its current jobs after losing its connection.
-func (m *Machine) longestActiveLease(ctx context.Context) (longest job.Duration, err error) {
+// longestActiveWork returns how long the current attempts could continue without the cluster: until their
+// leases end or, for remote work, until they time out. It returns 0 if no job is active.
+func (m *Machine) longestActiveWork(ctx context.Context, now job.Time) (longest job.Duration, err error) {
 	lease := m.Settings().EffectiveSettings().LongestLease
+	cover := func(j *model.Job) {
+		longest = max(longest, j.AttemptLease(), lease, min(j.HeldUntil.Sub(now), job.MaxDuration))
+		if j.RemoteTimeout > 0 {
+			longest = max(longest, cmp.Or(j.Timeout, j.RemoteTimeout))
+		}
+	}
 	m.liveStore.Tables.Jobs.Each(func(_ job.ID, j *model.Job) { // check the jobs in memory too, because SQLite may not have the latest dispatches yet
 		if j.State.Active() {
-			longest = max(longest, j.AttemptLease(), lease)
+			cover(j)
 		}
 	})
 	err = m.queryReader.EachActiveJob(ctx, func(j *model.Job) error {
-		longest = max(longest, j.AttemptLease(), lease)
+		cover(j)
 		return nil
 	})
 	return longest, err

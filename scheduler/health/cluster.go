@@ -137,7 +137,7 @@ func (f *clusterFindings) checkPause(row *model.SettingsRow) {
 		f.add(api.Condition{
 			Kind: api.ConditionDispatchHeld, Severity: api.SeverityWarning, Since: row.RestoredAt,
 			Cause: "No job starts until " + until.String() + ". Disconnected agents may still be running attempts from before the restore or recovery.",
-			Fix:   "Wait. If every agent has stopped or reconnected, including any that this cluster does not list, you can run `orrery cluster resume --force`.",
+			Fix:   "Wait. If every agent has stopped or reconnected, including any that this cluster does not list, and no push endpoint is still working, you can run `orrery cluster resume --force`.",
 		})
 	}
 }

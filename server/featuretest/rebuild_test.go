@@ -276,3 +276,38 @@ func TestOnlyForcedResumeEndsDispatchHold(t *testing.T) {
 		}
 	})
 }
+
+// The job starts after the backup, and its remote work outlasts every lease.
+func TestDispatchHoldCoversRemoteWork(t *testing.T) {
+	const timeout = 20 * time.Minute
+	for _, rebuild := range []bool{false, true} {
+		t.Run(fmt.Sprint("rebuild=", rebuild), func(t *testing.T) {
+			runRecoveryTest(t, func(t *testing.T, c clusterTest) {
+				n, ctx := c.StartStandalone(), t.Context()
+				c.StartAgent(agent.Config{ID: "push"}, func(a *agent.Agent) {
+					agent.Handle(a, "web.*", func(ctx context.Context, _ *agent.Job[any]) (any, error) {
+						<-ctx.Done()
+						return nil, ctx.Err()
+					})
+					a.MarkRemote("web.*", time.Minute)
+				})
+				succeeds(n.Client.Submit(ctx, api.Submission{Type: "web.export", Timeout: timeout, Delay: 10 * time.Second}))(t)
+				succeeds(n.Client.Submit(ctx, api.Submission{Type: "local", Timeout: time.Hour}))(t)
+				time.Sleep(5 * time.Second)
+				backup := c.backUp(n)
+				time.Sleep(10 * time.Second)
+				if rebuild {
+					c.wipe(n)
+					mustSucceed(t, rebuildDir(t, n.Config.Data, backup))
+					n.Start()
+				} else {
+					succeeds(n.Client.Cluster.Restore(ctx, backup, client.RestoreOptions{}))(t)
+				}
+				until := succeeds(n.Client.Cluster.Resume(ctx))(t).DispatchHeldUntil
+				if left := time.Until(until.Time()); left < timeout-time.Minute || left > timeout {
+					t.Errorf("jobs wait for %s, want %s", left, timeout)
+				}
+			})
+		})
+	}
+}
