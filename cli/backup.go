@@ -182,11 +182,11 @@ anything is replaced.
 All changes made after the backup are lost:
   - Jobs submitted after the backup no longer exist.
   - Jobs that finished after the backup run again.
-  - Schedules fire again for the times since the backup, according to their catch-up
-    policies.
+  - Schedules record the ticks since the backup as unknown, and do not run them again.
+    To run them, use "orrery schedule backfill".
 
 With --paused, nothing runs or expires until "orrery cluster resume", so you can first cancel
-the work that must not repeat. Schedules then skip the ticks since the backup.
+the work that must not repeat.
 
 If the cluster is lost, do not start an empty one. Rebuild it with
 "orrery cluster recover --from-backup" instead.

@@ -140,7 +140,7 @@ func (re *restorer) restoreOnLeader(ctx context.Context, path string, info backu
 		err = re.checkDiskSpaceOnAllNodes(info.SizeBytes)
 	}
 	if err == nil && opts.Paused {
-		err = backupfile.Pause(ctx, path, true)
+		err = backupfile.Pause(ctx, path)
 	}
 	if err == nil {
 		info.Anomalies, err = fsm.DryRunRestore(ctx, path, info)

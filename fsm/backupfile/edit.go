@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"fmt"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
@@ -12,20 +13,24 @@ import (
 
 // Pause edits a backup file so that a cluster that is restored from it is paused until
 // command.ResumeCluster is applied. The file must not be in use.
-//
-// Set ticksMayHaveRun unless the backup ends where the cluster stopped. The ticks between the backup and
-// the restore are then recorded as unknown, instead of catching up.
-func Pause(ctx context.Context, path string, ticksMayHaveRun bool) error {
+func Pause(ctx context.Context, path string) error {
 	err := EditInTx(ctx, path, func(tx *sql.Tx) error {
-		return editSettings(ctx, tx, func(row *model.SettingsRow) {
-			row.Paused = true
-			row.TicksMayHaveRun = row.TicksMayHaveRun || ticksMayHaveRun
-		})
+		return editSettings(ctx, tx, func(row *model.SettingsRow) { row.Paused = true })
 	})
 	if err != nil {
 		return fmt.Errorf("mark the backup as paused: %w", err)
 	}
 	return nil
+}
+
+// MarkTicksUnknown makes a backup's schedules record their ticks up to the given time as unknown, instead of
+// catching up. Use it if the cluster may have kept running after the backup's end.
+func MarkTicksUnknown(ctx context.Context, tx *sql.Tx, through job.Time) error {
+	return editDocs(ctx, tx, "schedules", func(s *model.Schedule) {
+		if s.Agent == "" { // an agent keeps its own records
+			s.UnknownThrough = through
+		}
+	})
 }
 
 // EditInTx calls the change function in a transaction on a backup file and then updates the file's

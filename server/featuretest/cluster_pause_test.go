@@ -166,3 +166,30 @@ func TestResumeRunsOrNamesOverdueWork(t *testing.T) {
 		})
 	}
 }
+
+func TestUnpausedRestoreDoesNotRepeatTicks(t *testing.T) {
+	t.Parallel()
+	for _, rebuild := range []bool{false, true} {
+		simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+			node, ctx, path := sim.StartStandalone(), t.Context(), filepath.Join(t.TempDir(), "backup")
+			d := api.ScheduleDefinition{Expressions: []string{"@every 1m"}, Template: api.ScheduleTemplate{Type: "t"}}
+			succeeds(node.Client.Schedules.Put(ctx, "s", d, client.Precondition{}))(t)
+			succeeds(node.Client.Cluster.Backup(ctx, path, nil))(t)
+			time.Sleep(130 * time.Second)
+			if rebuild {
+				node.Stop()
+				mustSucceed(t, os.RemoveAll(node.Config.Data))
+				r := succeeds(recovery.Open(ctx, recovery.Config{Data: node.Config.Data, Backup: path}))(t)
+				succeeds(r.Run(ctx))(t)
+				mustSucceed(t, r.Close())
+				node.Start()
+			} else {
+				succeeds(node.Client.Cluster.Restore(ctx, path, client.RestoreOptions{}))(t)
+			}
+			time.Sleep(time.Minute)
+			if n := succeeds(node.Client.Schedules.Get(ctx, "s"))(t).Ticks; n.Unknown != 2 || n.Fired != 1 {
+				t.Errorf("rebuild %t: got the ticks %+v, want 2 unknown and 1 fired", rebuild, n)
+			}
+		})
+	}
+}

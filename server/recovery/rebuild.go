@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"io"
@@ -9,6 +10,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/fsm/database"
@@ -155,7 +157,10 @@ func (r *Recovery) validateBackup(ctx context.Context, path string) (backupfile.
 		_, err = fsm.NextCounterBase(max(info.AppliedIndex+1, uint64(info.LastID)), time.Now())
 	}
 	if err == nil && r.cfg.Paused {
-		err = backupfile.Pause(ctx, path, !r.cfg.BackupIsLatest)
+		err = backupfile.Pause(ctx, path)
+	}
+	if err == nil && !r.cfg.BackupIsLatest {
+		err = backupfile.EditInTx(ctx, path, func(tx *sql.Tx) error { return backupfile.MarkTicksUnknown(ctx, tx, job.TimeOf(time.Now())) })
 	}
 	if err == nil {
 		info.Anomalies, err = fsm.DryRunRestore(ctx, path, info)
@@ -182,7 +187,7 @@ func (r *Recovery) installBackupDatabase() error {
 // Unpack turns a backup file into a new data directory for a node with server.Config.ReadOnlyAt.
 // Unlike a rebuild, it ignores rescue files and divergence, and does not advance the cluster's time.
 func Unpack(ctx context.Context, backup, dataDir string) (backupfile.Info, error) {
-	r, err := Open(ctx, Config{Data: dataDir, Backup: backup, AllowDiverged: true})
+	r, err := Open(ctx, Config{Data: dataDir, Backup: backup, AllowDiverged: true, BackupIsLatest: true}) // leave the schedules unchanged
 	if err != nil {
 		return backupfile.Info{}, err
 	}

@@ -35,7 +35,7 @@ type Config struct {
 	// Paused leaves the cluster that is rebuilt from Backup paused.
 	Paused bool
 	// BackupIsLatest is true if Backup is the latest state of a continuous backup. The ticks after its end
-	// fell due during the outage, so they catch up when a paused cluster resumes.
+	// fell due during the outage, so they catch up. Otherwise, they are recorded as unknown.
 	BackupIsLatest bool
 	// AllowDiverged accepts a Backup that was created during a divergence alarm.
 	AllowDiverged bool
