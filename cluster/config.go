@@ -50,7 +50,7 @@ type Machine interface {
 	RecoveryDispatchHold(ctx context.Context) (job.Duration, error)
 	SyncedIndex() uint64
 	Stats() fsm.Stats
-	Flushing() bool
+	FlushProgress() (index uint64, flushing bool)
 	WaitForStateHash(ctx context.Context, index uint64) ([]byte, error)
 	Anomalies(index uint64) job.AnomalyReport
 	Digest(index uint64) fsm.Digest

@@ -98,6 +98,7 @@ func (d *stallDetector) currentStallCause() string {
 // first. The first stuck stage in the list is therefore the root cause.
 func (d *stallDetector) stages() []writeStage {
 	return []writeStage{
+		{stallMessage: "writing to the database is taking too long", sampleProgress: d.cfg.Machine.FlushProgress},
 		{stallMessage: "applying a log entry is taking too long", sampleProgress: func() (uint64, bool) {
 			batches, busy := d.applyActivity.sample()
 			applied, _ := d.cfg.Machine.AppliedPosition() // this index advances even during a single long call to Apply
@@ -114,7 +115,8 @@ func (d *stallDetector) stages() []writeStage {
 func (d *stallDetector) run(ctx context.Context, r *raft.Raft) {
 	stages := d.stages()
 	for ctxutil.Tick(ctx, stallCheckInterval) {
-		cause, flushing := "", d.cfg.Machine.Flushing()
+		cause := ""
+		_, flushing := d.cfg.Machine.FlushProgress()
 		for i := range stages {
 			if stages[i].checkStuck(flushing) && cause == "" {
 				cause = stages[i].stallMessage

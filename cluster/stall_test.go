@@ -113,6 +113,29 @@ func TestLeaderStepsDownIfPreviousTermIsStuck(t *testing.T) {
 	})
 }
 
+// Under light load, Apply never waits for a flush, but queries do.
+func TestLeaderStepsDownIfOnlyItsFlushHangs(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const limit = maxStalledChecksWithFlush * stallCheckInterval
+		c := newMemCluster(t, 3, func(*Config) {})
+		c.submitJob("1")
+		leader := c.awaitLeader()
+		leader.machine.InFlush.Store(true)
+		time.Sleep(stallDetectionWait)
+		leader.machine.FlushedIndex.Add(1)
+		time.Sleep(limit - stallDetectionWait/2)
+		if st := leader.Status(); st.State != "leader" || st.StallCause != "" {
+			t.Fatalf("got status %+v during consecutive flushes, want a healthy leader", st)
+		}
+		time.Sleep(stallDetectionWait)
+		if st := leader.Status(); st.State != "follower" || st.StallCause == "" {
+			t.Fatalf("got status %+v, want a follower with a stall cause", st)
+		}
+		c.submitJob("2")
+	})
+}
+
 func TestSlowLeaderKeepsLeading(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -120,8 +120,11 @@ func (m *Machine) TryFlush(ctx context.Context) error {
 	return m.Flush(ctx)
 }
 
-// Flushing reports whether a flush is writing to SQLite. It never waits.
-func (m *Machine) Flushing() bool { return m.flusher.writeInProgress.Load() }
+// FlushProgress returns the last index written to SQLite, and whether a flush is writing now. It never
+// waits.
+func (m *Machine) FlushProgress() (index uint64, flushing bool) {
+	return m.flusher.flushedIndex.Load(), m.flusher.writeInProgress.Load()
+}
 
 // flushNow waits for any flush in progress and then writes the dirty rows.
 func (m *Machine) flushNow(opts flushOptions) error {
@@ -236,7 +239,7 @@ type flushState struct {
 	reusableBatch   flushBatch // reused for each flush
 	lastFlushAt     time.Time  // when the last flush started
 	cooldownEnd     atomic.Pointer[time.Time]
-	writeInProgress atomic.Bool // see Machine.Flushing
+	writeInProgress atomic.Bool // see Machine.FlushProgress
 
 	// Log indexes.
 	flushedIndex atomic.Uint64 // last entry written to SQLite

@@ -58,7 +58,8 @@ type Machine struct {
 	BeforeCopy func(path string)
 
 	Disk           *DurableState
-	InFlush        atomic.Bool   // the result of Flushing
+	InFlush        atomic.Bool   // a result of FlushProgress
+	FlushedIndex   atomic.Uint64 // a result of FlushProgress
 	ApplyBlockedCh chan struct{} // signaled when Apply starts to block; see BlockApply
 
 	Mu                sync.Mutex // guards the fields below
@@ -311,8 +312,10 @@ func (m *Machine) Digest(uint64) fsm.Digest { return fsm.Digest{} }
 // TermHistory returns an empty history.
 func (m *Machine) TermHistory() fsm.TermHistory { return nil }
 
-// Flushing implements cluster.Machine.
-func (m *Machine) Flushing() bool { return m.InFlush.Load() }
+// FlushProgress implements cluster.Machine.
+func (m *Machine) FlushProgress() (index uint64, flushing bool) {
+	return m.FlushedIndex.Load(), m.InFlush.Load()
+}
 
 // Anomalies implements cluster.Machine.
 func (m *Machine) Anomalies(uint64) job.AnomalyReport { return job.AnomalyReport{} }
