@@ -140,7 +140,7 @@ func TestUnmountedBackupIsReportedByEveryLeader(t *testing.T) {
 	})
 }
 
-func TestRebuiltClusterTakesOverOnlyWhenResumed(t *testing.T) {
+func TestRebuiltClusterIsTreatedAsPossibleDrill(t *testing.T) {
 	t.Parallel()
 	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
 		var heartbeats atomic.Int64
@@ -153,7 +153,7 @@ func TestRebuiltClusterTakesOverOnlyWhenResumed(t *testing.T) {
 		n.Crash()
 		ctx, path := t.Context(), filepath.Join(t.TempDir(), "restored")
 		source := archive.Config{Store: succeeds(objectstore.Open(n.Config.BackupTo))(t)}
-		original := succeeds(archive.Restore(ctx, path, source))(t)
+		succeeds(archive.Restore(ctx, path, source))(t)
 		mustSucceed(t, os.RemoveAll(n.Config.Data))
 		r := succeeds(recovery.Open(ctx, recovery.Config{Data: n.Config.Data, Backup: path, Paused: true}))(t)
 		succeeds(r.Run(ctx))(t)
@@ -166,8 +166,8 @@ func TestRebuiltClusterTakesOverOnlyWhenResumed(t *testing.T) {
 		}
 		succeeds(n.Client.Cluster.Resume(ctx))(t)
 		time.Sleep(10 * time.Second)
-		if info := succeeds(archive.Restore(ctx, path, source))(t); info.ClusterID == original.ClusterID || heartbeats.Load() == 0 {
-			t.Errorf("after resuming: got cluster %s and %d heartbeats", info.ClusterID, heartbeats.Load())
+		if _, err := archive.Restore(ctx, path, source); !errors.As(err, new(*archive.AmbiguousError)) || heartbeats.Load() == 0 {
+			t.Errorf("after resuming: got %v and %d heartbeats; want a choice and heartbeats", err, heartbeats.Load())
 		}
 	})
 }

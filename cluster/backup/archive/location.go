@@ -56,7 +56,7 @@ func (e *AmbiguousError) Error() string {
 }
 
 // chooseTimeline returns the only timeline that may hold the state at a time, or the latest state
-// if the time is zero.
+// if the time is zero. It does not prefer a child to its parent, because a resumed drill looks like a rebuild.
 func chooseTimeline(ctx context.Context, store objectstore.Store, at job.Time) (*Timeline, error) {
 	all, err := readTimelines(ctx, store)
 	if err != nil {
@@ -66,11 +66,10 @@ func chooseTimeline(ctx context.Context, store objectstore.Store, at job.Time) (
 	if len(started) == 0 {
 		return all[0], nil // Restore reports its first usable time
 	}
-	candidates := withoutSuperseded(started)
-	if len(candidates) > 1 {
-		return nil, &AmbiguousError{candidates}
+	if len(started) > 1 {
+		return nil, &AmbiguousError{started}
 	}
-	return candidates[0], nil
+	return started[0], nil
 }
 
 // startsAfter also considers the bases, because the clock may have been wrong at the start.
@@ -78,27 +77,10 @@ func (t *Timeline) startsAfter(at job.Time) bool {
 	return t.Head.StartedAt > at && !slices.ContainsFunc(t.Bases, func(b Object) bool { return b.End <= at })
 }
 
-// withoutSuperseded omits each timeline whose entire history a working cluster has inherited.
-func withoutSuperseded(timelines []*Timeline) []*Timeline {
-	superseded := map[*Timeline]bool{}
-	for _, t := range timelines {
-		if superseded[t] || t.Head.NeverResumed || len(t.Bases) == 0 {
-			continue
-		}
-		for p := t.predecessor(timelines); p != nil && p != t && !superseded[p]; p = p.predecessor(timelines) {
-			superseded[p] = true
-		}
-	}
-	return slices.DeleteFunc(slices.Clone(timelines), func(t *Timeline) bool { return superseded[t] })
-}
-
-// predecessor returns the parent's timeline, if it has only one and that one ends at the branch point.
-func (t *Timeline) predecessor(timelines []*Timeline) *Timeline {
-	parents := slices.DeleteFunc(slices.Clone(timelines), func(p *Timeline) bool { return p.Head.ClusterID != t.Head.Parent })
-	if len(parents) != 1 || parents[0].LastIndex > t.Head.BranchIndex {
-		return nil
-	}
-	return parents[0]
+// inheritedBy reports whether a working cluster started from the end of this timeline.
+func (t *Timeline) inheritedBy(child *Timeline) bool {
+	working := !child.Head.NeverResumed && len(child.Bases) > 0
+	return working && child.Head.Parent == t.Head.ClusterID && child.Head.BranchIndex >= t.LastIndex
 }
 
 // Ranges lists the restorable periods of every timeline, oldest first. It needs no key and does not
@@ -109,16 +91,15 @@ func Ranges(ctx context.Context, store objectstore.Store, warn func(error)) (all
 	if err != nil {
 		return nil, err
 	}
-	current := withoutSuperseded(timelines)
 	var errs []error
 	for _, t := range timelines {
 		ranges, err := t.Ranges()
 		all = append(all, ranges...)
 		warnings := t.problems(ranges)
-		likelyDrill := t.Head.NeverResumed && len(current) > 1
+		likelyDrill := t.Head.NeverResumed && len(timelines) > 1
 		switch {
 		case err == nil:
-		case slices.Contains(current, t) && !likelyDrill:
+		case !likelyDrill && !slices.ContainsFunc(timelines, t.inheritedBy):
 			errs = append(errs, t.wrap(err))
 		default:
 			warnings = append(warnings, err)

@@ -154,23 +154,35 @@ func TestRestoreToTime(t *testing.T) {
 	newest := f.base()
 	f.ship(f.submit(32, 34))
 
-	for at, want := range map[int]int{0: 34, 10: 10, 11: 10, 13: 12, 14: 14, 17: 16, 30: 30, 33: 32} {
+	for at, want := range map[int]int{10: 10, 11: 10, 13: 12, 14: 14, 17: 16} {
 		f.wantState(at, want)
 	}
 	f.wantError(9, "the first usable time is "+minute(10).String(), 0)
 	f.wantError(25, "pass --at "+minute(18).String(), 0)
-	if got := f.wantState(39, 34); !strings.Contains(got, "was idle") {
+	f.wantError(0, "2 timelines", 0) // the second one may be a resumed drill
+	f.wantError(33, "2 timelines", 0)
+
+	second := *f
+	second.dir = f.path("two")
+	for at, want := range map[int]int{0: 34, 30: 30, 33: 32} {
+		second.wantState(at, want)
+	}
+	if got := second.wantState(39, 34); !strings.Contains(got, "was idle") {
 		t.Errorf("warnings after the last change = %q", got)
 	}
-	f.wantError(41, "pass --at "+minute(34).String(), 0)
+	second.wantError(41, "pass --at "+minute(34).String(), 0)
 	want := []Range{{"one", Origin{ClusterID: "one"}, minute(10), minute(18), 2, 10}, {"two", f.head.Origin, minute(30), minute(34), 1002, 1006}}
 	if got := must(Ranges(t.Context(), f.store(), nil)); !slices.Equal(got, want) {
 		t.Errorf("ranges = %v, want %v", got, want)
 	}
 
+	check(os.RemoveAll(f.path("one/checkpoint")))
+	if _, err := Ranges(t.Context(), f.store(), nil); err != nil {
+		t.Errorf("damage to an inherited timeline is an error: %v", err)
+	}
+	check(PutCheckpoint(t.Context(), objectstore.Sub(f.store(), "one"), Checkpoint{}))
 	check(os.Remove(f.path(newest)))
 	f.wantError(0, "2 timelines", 0)
-	f.wantError(33, "2 timelines", 0)
 	if got, err := Ranges(t.Context(), f.store(), nil); err == nil || !slices.Equal(got, want[:1]) {
 		t.Errorf("ranges without the newest base = %v, %v", got, err)
 	}
