@@ -104,10 +104,8 @@ func (t *term) setBase(timeline string, base archive.Object) {
 func (t *term) reportDamage(ctx context.Context, damage error) {
 	t.failures.Inc()
 	t.cfg.Log.ErrorContext(ctx, "the continuous backup was damaged; some earlier times may no longer be restorable", obs.Err(damage))
-	t.update(func(p *progress) {
-		p.damage = damage
-		p.damageAt = time.Now()
-	})
+	noticed := archive.Damage{Message: damage.Error(), NoticedAt: t.cfg.Machine.Now()}
+	t.update(func(p *progress) { p.damage = noticed })
 }
 
 // newestChain returns the newest base and the segments that continue it, or zero values if they do

@@ -93,7 +93,8 @@ func (t *term) shipLog(ctx context.Context, applied uint64) error {
 func (t *term) checkpointIfDue(ctx context.Context, p progress) error {
 	head := p.head
 	head.NeverResumed = head.NeverResumed && t.cfg.Machine.Settings().Paused
-	urgent := p.syncPending() || head.Origin != p.checkpoint.Origin
+	head.Damage = p.damage
+	urgent := p.syncPending() || head.Origin != p.checkpoint.Origin || head.Damage != p.checkpoint.Damage
 	if head == p.checkpoint || !urgent && time.Since(p.checkpointAt) < checkpointInterval {
 		return nil
 	}

@@ -176,6 +176,7 @@ func (t *term) putCheckpoint(ctx context.Context, timeline string, head archive.
 		}
 		p.timeline = timeline
 		p.disowned = false
+		p.damage = cmp.Or(p.damage, head.Damage)
 		p.head = head
 		p.shipped = head.Index
 		p.checkpoint = head

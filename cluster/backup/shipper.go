@@ -120,9 +120,8 @@ type progress struct {
 	// safeAt is the latest shippedAt that was restorable, or the start of the term.
 	safeAt          time.Time
 	logErr, baseErr error
-	// damage is the latest loss of an object, which was noticed at damageAt.
-	damage   error
-	damageAt time.Time
+	// damage is the latest loss of an object. The next checkpoint stores it.
+	damage archive.Damage
 }
 
 func (p progress) syncPending() bool { return p.syncsDone < p.syncsRequested }
@@ -201,13 +200,13 @@ func (s *Shipper) Status() *api.BackupStatus {
 	return status
 }
 
-// Damage describes the loss of an object that this leader noticed in the last hour, or returns "".
+// Damage describes the loss of an object that any leader noticed in the last hour, or returns "".
 func (s *Shipper) Damage() string {
 	t := s.term.Load()
-	if t == nil || time.Since(t.current().damageAt) > damageNotice {
+	if t == nil || s.cfg.Machine.Now().Sub(t.current().damage.NoticedAt).Duration().Abs() > damageNotice {
 		return ""
 	}
-	return t.current().damage.Error()
+	return t.current().damage.Message
 }
 
 func (s *Shipper) appliedIndex() uint64 {

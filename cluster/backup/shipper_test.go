@@ -298,6 +298,8 @@ func TestShipper(t *testing.T) {
 					before, objects := s.shipper.Damage(), s.list(prefix)
 					s.with(func() { damage(objects[len(objects)-1].Name) })
 					time.Sleep(time.Minute)
+					s.stop()
+					s.lead() // the report outlasts a failover
 					if after := s.shipper.Damage(); before != "" || after == "" {
 						s.t.Errorf("case %d: the damage is %q before and %q after", copies, before, after)
 					}

@@ -48,6 +48,14 @@ type Checkpoint struct {
 	// KeysHash identifies the public keys, if any.
 	MinBaseIndex uint64 `json:"min_base_index,omitempty"`
 	KeysHash     string `json:"keys_hash,omitempty"`
+	// Damage is the latest loss of an object, so that later leaders report it too.
+	Damage Damage `json:"damage,omitzero"`
+}
+
+// Damage describes a missing or truncated object.
+type Damage struct {
+	Message   string   `json:"message"`
+	NoticedAt job.Time `json:"noticed_at"`
 }
 
 // CheckpointName returns the name of a checkpoint within its timeline.
