@@ -34,11 +34,9 @@ type Config struct {
 	// LocalMeta returns the metadata that this node advertises; see Gossip.UpdateMeta. Required.
 	LocalMeta func() Meta
 
-	// SeedAddresses lists other nodes to join, as host:port.
-	SeedAddresses []string
-	// KnownAddresses returns additional addresses to join, such as the last known addresses of the
-	// members. It is called on every join attempt and may be nil.
-	KnownAddresses func() []string
+	// SeedAddresses returns other nodes to join, as host:port. It is called on every join attempt and
+	// may be nil.
+	SeedAddresses func() []string
 
 	// ProbeInterval is the time between liveness probes. Zero means 1s. A dead node is detected
 	// after about five intervals.
@@ -55,8 +53,8 @@ type Config struct {
 
 func (cfg Config) withDefaults() Config {
 	cfg.Log = obs.OrDiscard(cfg.Log)
-	if cfg.KnownAddresses == nil {
-		cfg.KnownAddresses = func() []string { return nil }
+	if cfg.SeedAddresses == nil {
+		cfg.SeedAddresses = func() []string { return nil }
 	}
 	cfg.ProbeInterval = cmp.Or(cfg.ProbeInterval, time.Second)
 	cfg.JoinRetryInterval = cmp.Or(cfg.JoinRetryInterval, 500*time.Millisecond)

@@ -19,7 +19,7 @@
 // # Joining
 //
 // A node repeatedly tries every address that has no live peer (join.go). The addresses come from
-// Config.SeedAddresses, Config.KnownAddresses and peers seen earlier. Host names are resolved on
+// Config.SeedAddresses and peers seen earlier. Host names are resolved on
 // each attempt. Retries slow down but never stop, so nodes find each other again after a network
 // partition of any duration.
 //

@@ -40,7 +40,7 @@ func TestNodesFindEachOther(t *testing.T) {
 	})
 	runCase(t, "through known addresses", func(t *testing.T, nw *testNetwork) {
 		a := nw.start(t, "n-a", nodeOptions{})
-		b := nw.start(t, "n-b", nodeOptions{configure: func(cfg *Config) { cfg.KnownAddresses = func() []string { return []string{a.addr()} } }})
+		b := nw.start(t, "n-b", nodeOptions{configure: func(cfg *Config) { cfg.SeedAddresses = func() []string { return []string{a.addr()} } }})
 		b.awaitAlive("n-a")
 	})
 	runCase(t, "over IPv6", func(t *testing.T, nw *testNetwork) {

@@ -39,8 +39,7 @@ func (g *Gossip) joinLoop(ctx context.Context) {
 	}
 }
 
-// TriedAllSeeds reports whether every address in Config.SeedAddresses and Config.KnownAddresses has
-// been tried at least once.
+// TriedAllSeeds reports whether every address in Config.SeedAddresses has been tried at least once.
 func (g *Gossip) TriedAllSeeds() bool { return g.triedAllSeeds.Load() }
 
 // JoinInBackground makes one attempt in the background to join the node at addr. It does not block.
@@ -112,7 +111,7 @@ func resolve(ctx context.Context, addr string) ([]netip.AddrPort, error) {
 // joinUnreached tries the configured addresses and those of dead peers, except where this node or a
 // live peer is listening. It calls onFailure for each configured address that fails.
 func (g *Gossip) joinUnreached(ctx context.Context, onFailure func(addr string, err error)) {
-	configured := slices.Concat(g.cfg.SeedAddresses, g.cfg.KnownAddresses())
+	configured := g.cfg.SeedAddresses()
 	alive, dead := []string{g.cfg.AdvertiseAddress}, []string{}
 	for _, p := range g.Peers() {
 		if p.Alive {

@@ -92,7 +92,7 @@ func (nw *testNetwork) start(t *testing.T, id string, o nodeOptions) *testNode {
 		NodeID: id, AdvertiseAddress: l.Addr().String(), PacketConn: n.udp, Listener: l,
 		Dial:       func(ctx context.Context, addr, _ string) (net.Conn, error) { return host.DialContext(ctx, "tcp", addr) },
 		PacketKeys: func() [][]byte { return [][]byte{testKey('a')} },
-		LocalMeta:  func() Meta { return *n.meta.Load() }, SeedAddresses: o.seedAddresses,
+		LocalMeta:  func() Meta { return *n.meta.Load() }, SeedAddresses: func() []string { return o.seedAddresses },
 		Log:        slog.New(slog.NewTextHandler(n.log, &slog.HandlerOptions{Level: slog.LevelInfo})),
 		Registerer: n.registry,
 	}

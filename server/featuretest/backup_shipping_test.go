@@ -171,3 +171,29 @@ func TestRebuiltClusterIsTreatedAsPossibleDrill(t *testing.T) {
 		}
 	})
 }
+
+func TestDrillContactsProductionOnlyWhenResumed(t *testing.T) {
+	t.Parallel()
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		ctx, path := t.Context(), filepath.Join(t.TempDir(), "backup")
+		production := sim.Start(1)[0]
+		succeeds(production.Client.Cluster.Backup(ctx, path, nil))(t)
+		drill := sim.AddNode(func(cfg *server.Config) { cfg.Join = []string{production.ClusterAddr()} })
+		r := succeeds(recovery.Open(ctx, recovery.Config{Data: drill.Config.Data, Backup: path, Paused: true}))(t)
+		succeeds(r.Run(ctx))(t)
+		mustSucceed(t, r.Close())
+		drill.Start()
+		defer drill.Stop()
+		conflicts := func() []string {
+			time.Sleep(20 * time.Second)
+			return succeeds(production.RaftNode.Members(ctx))(t)[0].Conflicts
+		}
+		if got := conflicts(); len(got) > 0 {
+			t.Errorf("a paused drill caused the conflicts %q", got)
+		}
+		succeeds(drill.Client.Cluster.Resume(ctx))(t)
+		if len(conflicts()) == 0 {
+			t.Error("a resumed drill caused no conflict")
+		}
+	})
+}

@@ -162,8 +162,7 @@ func (n *Network) open() (err error) {
 		Dial:             n.dialGossip,
 		PacketKeys:       n.keyring.GossipKeys,
 		LocalMeta:        n.gossipMeta,
-		SeedAddresses:    cfg.JoinAddrs,
-		KnownAddresses:   n.cfg.DataDir.PeerAddresses,
+		SeedAddresses:    n.seedAddresses,
 		Log:              cfg.Log,
 		Registerer:       cfg.Registerer,
 	})

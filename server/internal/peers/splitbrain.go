@@ -2,6 +2,7 @@ package peers
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -58,6 +59,18 @@ func (c *addressConflict) recentClaimant() (port.PeerMismatch, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.claimant, !c.lastSeenAt.IsZero() && time.Since(c.lastSeenAt) < addressClaimTTL
+}
+
+// seedAddresses returns the --join addresses and the members' last known addresses.
+//
+// A paused node without peers waits to be contacted, because it may be a drill with production's
+// --join. It would raise a conflict in production, and could recruit production's empty nodes.
+func (n *Network) seedAddresses() []string {
+	members := n.cfg.DataDir.PeerAddresses()
+	if len(members) == 0 && n.cfg.Machine.Settings().Paused {
+		return nil
+	}
+	return slices.Concat(n.cfg.JoinAddrs, members)
 }
 
 // onPeerMismatch handles a connection that the cluster port rejected even though the peer has the
