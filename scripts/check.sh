@@ -29,6 +29,7 @@
 #   fuzz             every fuzz test, for ORRERY_FUZZ_TIME each (default 5s)
 #   long-chaos       longer chaos runs, with Go, Python and Node.js agents, push delivery and an S3 backup
 #   long-power       100 power cuts under load (needs root)
+#   long-drill       a restore drill and a rebuild, from a versioned MinIO bucket that drops connections
 #   long-outage      ten-minute jobs in every SDK survive a two-minute outage of all nodes
 #   long-node        every test of the Node.js SDK, and its package in an application
 #   long-python      every test of the Python SDK, and its wheel in the Django and FastAPI examples
@@ -200,6 +201,7 @@ step_long_outage() { use_binary && scripts/outage.sh; }
 step_long_node() { use_binary && ORRERY_TEST_LONG=1 scripts/sdk-node.sh; }
 step_long_chaos() { scripts/chaos.sh --quick && scripts/chaos.sh --sdks-full && scripts/chaos.sh --trees && scripts/chaos.sh --push && scripts/chaos.sh --backup; }
 step_long_power() { ORRERY_BINARY='' scripts/chaos.sh --power; } # a chaos build truncates its log more often
+step_long_drill() { use_binary && scripts/drill.sh; }
 step_long_python() {
 	use_binary
 	ORRERY_TEST_LONG=1 scripts/sdk-python.sh

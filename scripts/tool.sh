@@ -12,12 +12,13 @@ dotnet) version=8.0 bin=lib/dotnet packages=(dotnet-sdk dotnet-aspnetcore) ;;
 golangci-lint) version=2.12.2 ;;
 goreleaser) version=2.11.2 ;;
 helm) version=4.2.0 packages=(kubernetes-helm) ;;
+minio) version=2025.01.20.14.49.07 packages=(minio-server) ;;
 shellcheck) version=0.11.0 ;;
 syft) version=1.44.0 ;;
 twine) version=6.2.0 ;;
 weed) version=4.18 packages=(seaweedfs) ;;
 *)
-	echo "usage: scripts/tool.sh actionlint|dotnet|golangci-lint|goreleaser|helm|shellcheck|syft|twine|weed" >&2
+	echo "usage: scripts/tool.sh actionlint|dotnet|golangci-lint|goreleaser|helm|minio|shellcheck|syft|twine|weed" >&2
 	exit 2
 	;;
 esac
