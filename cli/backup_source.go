@@ -134,7 +134,7 @@ func (a *app) explainSourceError(source string, err error) error {
 		hint += "; add a timeline to the location (a drill is usually never resumed):" + a.timelineChoices(source, e.Timelines)
 	}
 	if e, ok := errors.AsType[*archive.IncompleteError](err); ok {
-		hint += "; if you cannot fix the problem, pass --at " + e.LastUsable.String() + " to leave out all later changes"
+		hint += "; a versioned bucket may have an intact version of the object; if you cannot fix the problem, pass --at " + e.LastUsable.String() + " to leave out all later changes"
 	}
 	return exit.Failuref(hint, "%s: %s", source, err)
 }
