@@ -110,8 +110,10 @@ func TestStorageOverhead(t *testing.T) {
 			stored := (h.SelectNumber(usedBytes+"NOT LIKE 'key%'") - empty) / jobs
 			t.Logf("bytes per job: content %d, compressed %d, stored %d (segment documents %d), key index %d", len(content)/jobs, compressed, stored,
 				h.SelectNumber("SELECT sum(length(doc)) FROM segments")/jobs, h.SelectNumber(usedBytes+"LIKE 'key%'")/jobs)
-			if stored-compressed > 120 {
-				t.Errorf("the overhead is %d bytes per job without the key index, want at most 120", stored-compressed)
+			limit := compressed + 120
+			limit += limit / 16 // the text filter
+			if stored > limit {
+				t.Errorf("a job takes %d bytes without the key index, want at most %d", stored, limit)
 			}
 		})
 	}
