@@ -121,7 +121,7 @@ func openNode(cfg Config, openLog func(dir string) (logstore.Backend, error)) (*
 	n.snapshotStore = snapshot.New(snapshot.Config{
 		Dir: filepath.Join(cfg.LogDir, "snapshots"), Machine: monitoredMachine{cfg.Machine, &n.lifecycle.stallDetector.applyActivity}, Log: cfg.Log, LogStore: n.logStore, CopyRetention: cfg.SnapshotLogRetention,
 		RunContext: n.runCtx, AwaitSnapshotDemand: n.awaitSnapshotDemand, DiskReserveBytes: cfg.DiskReserveBytes, Registerer: cfg.Registerer,
-		DiskLow: func() bool { return cfg.DiskLevel() != disk.OK },
+		DiskLow: func() bool { return cfg.DiskLevel() != disk.OK }, OnCopyError: n.handleCopyError,
 	})
 	n.applier = snapshot.NewApplier(n.snapshotStore, snapshot.ApplierConfig{Fail: n.lifecycle.fail, OnCorruption: n.ResyncIfDamaged, Failpoint: cfg.failpoint})
 	if n.transport == nil {

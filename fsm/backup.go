@@ -38,7 +38,7 @@ func (m *Machine) backupFromReader(ctx context.Context, path string, opts backup
 		return backupfile.Info{}, err
 	}
 	return m.writeBackup(ctx, path, opts, func(part string) error {
-		_, err := m.CopyDatabaseTo(ctx, part)
+		_, err := m.copyDatabase(ctx, part) // backupfile.Create checks the copy
 		return err
 	})
 }

@@ -120,6 +120,27 @@ func TestRowChecksums(t *testing.T) {
 	})
 }
 
+func TestDamagedDatabaseIsNotCopied(t *testing.T) {
+	t.Parallel()
+	for name, damage := range map[string]func(t *testing.T, path string){
+		"segment": func(t *testing.T, path string) { flipBit(t, path, "segments") },
+		"event":   func(t *testing.T, path string) { flipBit(t, path, "feed") },
+		"page": func(t *testing.T, path string) {
+			machinetest.ExecSQLOnFile(t, path, "PRAGMA writable_schema = on; DELETE FROM sqlite_schema WHERE name = 'jobs_due'")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := machinetest.New(t, fsm.Config{OnDamage: func(err error) { t.Errorf("the node would discard its database: %v", err) }})
+			h.SubmitAndCompleteJobs(segment.MinJobsPerSegment)
+			h.Flush()
+			damage(t, h.Live().DB.Path)
+			if _, err := h.Machine.CopyDatabaseTo(t.Context(), filepath.Join(t.TempDir(), "copy")); !database.IsMissingOrDamaged(err) {
+				t.Errorf("got error %v, want a corruption error", err)
+			}
+		})
+	}
+}
+
 // Raft panics if it cannot decode the cluster configuration, so Open must detect the corruption
 // first.
 func TestRaftConfigurationChecksum(t *testing.T) {

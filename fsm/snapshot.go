@@ -9,6 +9,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/integrity"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
@@ -34,7 +35,15 @@ func (m *Machine) MarkSnapshot(ctx context.Context, marker SnapshotMarker) error
 // CopyDatabaseTo writes a consistent copy of the live database to path, replacing any existing
 // file, and returns its size in bytes. The copy contains the snapshot marker, and its rows may be
 // newer than the marker. Apply and flushes can run concurrently.
+//
+// It first checks the pages and checksums, so that damage does not spread to another node. It returns
+// damage as an error without calling Config.OnDamage, because this may be the last database.
 func (m *Machine) CopyDatabaseTo(ctx context.Context, path string) (size int64, err error) {
+	return m.copyDatabase(ctx, path, integrity.CheckPages, integrity.CheckRowChecksums, integrity.CheckSegmentChecksums)
+}
+
+// copyDatabase copies the live database to path if it passes the checks.
+func (m *Machine) copyDatabase(ctx context.Context, path string, checks ...func(context.Context, database.Queryer) error) (size int64, err error) {
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return 0, err
 	}
@@ -44,6 +53,11 @@ func (m *Machine) CopyDatabaseTo(ctx context.Context, path string) (size int64, 
 	}
 	defer m.liveStore.SwapMu.RUnlock()
 	defer func() { err = errors.Join(err, snapshot.Close()) }()
+	for _, check := range checks {
+		if err := check(ctx, snapshot); err != nil {
+			return 0, database.ExplainError(m.liveStore.DB.Path, err)
+		}
+	}
 	return snapshot.CopyTo(ctx, path, m.cfg.DiskReserve())
 }
 

@@ -89,14 +89,26 @@ func visitTable(ctx context.Context, tx database.Queryer, query string, visit ro
 	})
 }
 
+// CheckPages verifies the structure of SQLite's pages. It does not compare indexes with their tables.
+func CheckPages(ctx context.Context, tx database.Queryer) error {
+	var result string
+	if err := tx.QueryRowContext(ctx, "PRAGMA quick_check(1)").Scan(&result); err != nil {
+		return err
+	}
+	if result != "ok" {
+		return record.DamageError(result)
+	}
+	return nil
+}
+
 // CheckRowChecksums verifies the checksum of every row except for segments, which Check and CheckCopy
 // verify.
 func CheckRowChecksums(ctx context.Context, tx database.Queryer) error {
 	return visitUnpackedRows(ctx, tx, func(string, ...sql.RawBytes) {})
 }
 
-// CheckSegmentChecksums verifies the checksum of every segment. Call it after an error with
-// CodeInconsistent to find out whether the cause is a damaged segment.
+// CheckSegmentChecksums verifies the checksum of every segment. Unlike Check and CheckCopy, it
+// reports a mismatch as damage, not with CodeInconsistent.
 func CheckSegmentChecksums(ctx context.Context, tx database.Queryer) error {
 	return database.ForEachRow(ctx, tx, "SELECT doc FROM segments", func(r database.RowScanner) error {
 		_, err := r.ScanDoc()

@@ -73,6 +73,9 @@ func (s *Store) makeCopy() (_ *databaseCopy, err error) {
 	c.meta.Size, err = s.machine.CopyDatabaseTo(s.cfg.RunContext(), c.path)
 	if err != nil {
 		s.discardCopy(c)
+		if s.cfg.OnCopyError != nil {
+			s.cfg.OnCopyError(err)
+		}
 		return nil, fmt.Errorf("copy the database: %w", err)
 	}
 	c.finishedAt = time.Now()

@@ -37,8 +37,8 @@ type Machine interface {
 	InstallSnapshot(ctx context.Context, path string, at fsm.SnapshotMarker) (fsm.SnapshotMarker, error)
 }
 
-// Config configures a Store. All fields except AwaitSnapshotDemand, DiskLow and Registerer are
-// required.
+// Config configures a Store. All fields except AwaitSnapshotDemand, OnCopyError, DiskLow and
+// Registerer are required.
 type Config struct {
 	// Dir is the directory for database copies and received files.
 	Dir      string
@@ -56,6 +56,8 @@ type Config struct {
 	// AwaitSnapshotDemand blocks until another node needs a copy of the database. If it is nil,
 	// copies are created without waiting.
 	AwaitSnapshotDemand func(context.Context) error
+	// OnCopyError is called when the database cannot be copied for another node.
+	OnCopyError func(error)
 	// DiskLow reports whether this node is low on disk space. If it is nil, the disk is assumed to
 	// have enough space.
 	DiskLow func() bool

@@ -61,6 +61,16 @@ func (p *Proposer) encodeEntry(`},
 		sourceEdits: []sourceEdit{{"cluster/read_index.go", `		if err := rib.confirmQuorum(ctx, r, term); err != nil {`, `		if MUTATED {} else if err := rib.confirmQuorum(ctx, r, term); err != nil {`}},
 	},
 	{
+		name: "copy-damage", removedSafeguard: "a leader sends a damaged database",
+		testPackage: "./fsm", testNamePrefix: "TestDamagedDatabaseIsNotCopied",
+		sourceEdits: []sourceEdit{{"fsm/snapshot.go", `check(ctx, snapshot); err != nil`, `check(ctx, snapshot); !MUTATED && err != nil`}},
+	},
+	{
+		name: "tally-forged", removedSafeguard: "a restore accepts a tally that differs from its jobs",
+		testPackage: "./fsm", testNamePrefix: "TestRestoreRejectsForgedTally",
+		sourceEdits: []sourceEdit{{"fsm/internal/segment/check.go", `!bytes.Equal(tallyBlock,`, `!MUTATED && !bytes.Equal(tallyBlock,`}},
+	},
+	{
 		name: "voter-count", removedSafeguard: "one new node replaces several voters",
 		testPackage: "./cluster/membership", testNamePrefix: "TestSuccessor",
 		sourceEdits: []sourceEdit{{"cluster/membership/replacement.go", `remaining < last.Size`, `!MUTATED && remaining < last.Size`}},
