@@ -91,7 +91,10 @@ func (a *app) runBulkOperation(ctx context.Context, f *bulkFlags, b client.Bulk,
 			return err
 		}
 		a.noteOwnedJobs(p.Owned)
-		if f.dryRun || p.Matched == 0 {
+		if p.MatchedIsLowerBound {
+			a.out.StderrPrintf("counting stopped early; for an exact count, narrow the filter with created_after, state, type or queue\n")
+		}
+		if f.dryRun || p.Matched == 0 && !p.MatchedIsLowerBound {
 			return a.out.PrintResult(p, "%s would be %s\n", matchedJobsText(p), done)
 		}
 		if err := a.requireConfirmation(ctx, fmt.Sprintf("%s will be %s. Continue?", matchedJobsText(p), done)); err != nil {

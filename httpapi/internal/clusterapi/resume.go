@@ -22,10 +22,10 @@ const maxOverdueRows = 1000
 
 func (h *Handler) resumeCluster(x *rest.Exchange) (*api.ClusterInfo, error) {
 	force, dryRun := x.Query.Boolean("force", false), x.Query.Boolean("dry_run", false)
-if err := x.Query.Err(); err != nil {
-return nil, err
-}
-h.TryCatchUp(x.Context()) // without a leader, the proposal fails
+	if err := x.Query.Err(); err != nil {
+		return nil, err
+	}
+	h.TryCatchUp(x.Context()) // without a leader, the proposal fails
 	var overdue *api.OverdueWork
 	if settings := h.Machine.Settings(); settings.Paused {
 		overdue = h.overdueWork(x.Context(), settings, force)

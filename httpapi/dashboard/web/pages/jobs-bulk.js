@@ -159,7 +159,7 @@ export async function retryMatching(...filters) {
         filter,
       })),
     );
-    const found = counts.filter((c) => c.matched);
+    const found = counts.filter((c) => c.matched || c.matched_is_lower_bound);
     if (!found.length) throw new Error("No matching job can be retried here. Open one of the jobs to see why.");
     const total = found.reduce((n, c) => n + c.matched, 0);
     const title = `Retry ${formatCount(total, "job")}${found.some((c) => c.matched_is_lower_bound) ? " or more" : ""}`;
@@ -301,7 +301,7 @@ export function BulkActionBar({ jobs, filter, all, onAll, selected, onSelect }) 
         return html`<button
           type="button"
           class=${w.danger ? "danger" : ""}
-          disabled=${all ? !n?.matched : !eligible(w.verb).length}
+          disabled=${all ? !n?.matched && !n?.matched_is_lower_bound : !eligible(w.verb).length}
           onClick=${() => run(w)}
         >
           ${w.label} ${all && html`<small>${formatMatchCount(n)}</small>`}
