@@ -122,18 +122,26 @@ func TestRowChecksums(t *testing.T) {
 
 func TestDamagedDatabaseIsNotCopied(t *testing.T) {
 	t.Parallel()
-	for name, damage := range map[string]func(t *testing.T, path string){
-		"segment": func(t *testing.T, path string) { flipBit(t, path, "segments") },
-		"event":   func(t *testing.T, path string) { flipBit(t, path, "feed") },
-		"page": func(t *testing.T, path string) {
-			machinetest.ExecSQLOnFile(t, path, "PRAGMA writable_schema = on; DELETE FROM sqlite_schema WHERE name = 'jobs_due'")
+	for name, damage := range map[string]func(*testing.T, *machinetest.Harness){
+		"segment": func(t *testing.T, h *machinetest.Harness) { flipBit(t, h.Live().DB.Path, "segments") },
+		"event":   func(t *testing.T, h *machinetest.Harness) { flipBit(t, h.Live().DB.Path, "feed") },
+		"index page": func(t *testing.T, h *machinetest.Harness) {
+			path := h.Live().DB.Path
+			offset := h.SelectNumber("SELECT pgoffset FROM dbstat WHERE name = 'jobs_due'")
+			machinetest.ExecSQLOnFile(t, path, "PRAGMA wal_checkpoint(TRUNCATE)")
+			content, err := os.ReadFile(path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			content[offset] = 0 // the page type
+			machinetest.WriteFile(t, path, string(content))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := machinetest.New(t, fsm.Config{OnDamage: func(err error) { t.Errorf("the node would discard its database: %v", err) }})
 			h.SubmitAndCompleteJobs(segment.MinJobsPerSegment)
 			h.Flush()
-			damage(t, h.Live().DB.Path)
+			damage(t, h)
 			if _, err := h.Machine.CopyDatabaseTo(t.Context(), filepath.Join(t.TempDir(), "copy")); !database.IsMissingOrDamaged(err) {
 				t.Errorf("got error %v, want a corruption error", err)
 			}
