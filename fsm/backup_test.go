@@ -229,6 +229,7 @@ func TestBackupRejectsBadInput(t *testing.T) {
 		{"statistics", file(t, content, "ANALYZE"), "backup_damaged"},
 		{"forged sequence table", file(t, content, "PRAGMA writable_schema = ON; CREATE TABLE sqlite_sequence(name, seq CHECK (seq))"), "backup_damaged"},
 		{"missing index", file(t, content, "DROP INDEX jobs_due"), "backup_damaged"},
+		{"unused page", file(t, content, "CREATE TABLE x (id); PRAGMA writable_schema = ON; DELETE FROM sqlite_schema WHERE name = 'x'"), "backup_damaged"},
 		{"extra trigger", file(t, content, "CREATE TRIGGER x AFTER INSERT ON jobs BEGIN DELETE FROM jobs; END"), "backup_damaged"},
 		{"extra view", file(t, content, "CREATE VIEW x AS SELECT * FROM jobs"), "backup_damaged"},
 		{"renamed column", file(t, content, "ALTER TABLE jobs RENAME COLUMN tags TO taqs"), "backup_damaged"},
