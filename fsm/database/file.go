@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
+	"golang.org/x/sync/errgroup"
 )
 
 // ExecOnFile runs SQL statements in one transaction on a database file. The file must not be open
@@ -38,9 +39,26 @@ func EditFile(ctx context.Context, path string, change func(*sql.Tx) error) (err
 	return tx.Commit()
 }
 
-// RunFileChecks runs checks on a database file and returns the first error. The file must not
-// change while they run.
+// maxConcurrentChecks limits the cores that the checks of a file take from a running node.
+const maxConcurrentChecks = 2
+
+// RunFileChecks runs checks concurrently on a database file, and returns the error of the first one
+// in the list that fails. The file must not change while they run.
 func RunFileChecks(ctx context.Context, path string, checks ...func(context.Context, Queryer) error) error {
+	errs := make([]error, len(checks))
+	var group errgroup.Group
+	group.SetLimit(maxConcurrentChecks)
+	for i, check := range checks {
+		group.Go(func() error {
+			errs[i] = runFileCheck(ctx, path, check)
+			return nil
+		})
+	}
+	_ = group.Wait()
+	return cmp.Or(errs...)
+}
+
+func runFileCheck(ctx context.Context, path string, check func(context.Context, Queryer) error) error {
 	db := OpenImmutable(path)
 	defer db.Close()
 	tx, err := db.BeginTx(ctx, nil)
@@ -48,12 +66,7 @@ func RunFileChecks(ctx context.Context, path string, checks ...func(context.Cont
 		return err
 	}
 	defer func() { _ = tx.Rollback() }()
-	for _, check := range checks {
-		if err := check(ctx, tx); err != nil {
-			return err
-		}
-	}
-	return nil
+	return check(ctx, tx)
 }
 
 // IsBackup reports whether a file is a backup rather than a node's database or a snapshot. It
