@@ -134,7 +134,9 @@ func (a *app) warnAboutBackup(info client.BackupInfo) {
 func (a *app) saveBackup(ctx context.Context, path string, to backupfile.Recipients, progress client.ProgressFunc) (info client.BackupInfo, err error) {
 	err = atomicfs.WriteStream(path, func(w io.Writer) (err error) {
 		if f, ok := w.(bulkio.File); ok {
-			w = bulkio.NewWriter(f) // the file may share a disk with a node
+			paced := bulkio.NewWriter(f) // the file may share a disk with a node
+			defer func() { err = cmp.Or(err, paced.Wait()) }()
+			w = paced
 		}
 		info, err = a.streamBackup(ctx, w, to, progress)
 		return err

@@ -66,7 +66,8 @@ func (re *restorer) handleRestore(ctx context.Context, from string, offer restor
 	if err != nil {
 		return reply, err
 	}
-	if err := cmp.Or(re.fetchBackup(ctx, bulkio.NewWriter(f), from, offer), f.Close()); err != nil {
+	w := bulkio.NewWriter(f)
+	if err := cmp.Or(re.fetchBackup(ctx, w, from, offer), w.Wait(), f.Close()); err != nil {
 		return reply, errors.Join(err, os.Remove(f.Name()))
 	}
 	info, err := backupfile.Verify(ctx, f.Name())

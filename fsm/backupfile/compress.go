@@ -2,6 +2,7 @@ package backupfile
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -73,7 +74,9 @@ func compressInPlace(ctx context.Context, path string, prefix []byte, hash io.Wr
 	src := ctxutil.NewReader(ctx, io.NewSectionReader(f, 0, stat.Size())) // leaves the file offset to dst
 	hasher := &backgroundHasher{hash: hash}
 	defer hasher.running.Wait()
-	dst := io.MultiWriter(hasher, bulkio.NewWriter(f))
+	paced := bulkio.NewWriter(f)
+	defer func() { err = cmp.Or(err, paced.Wait()) }()
+	dst := io.MultiWriter(hasher, paced)
 	for read := int64(0); read < stat.Size(); {
 		// MultiWriter hides the encoder's ReadFrom method, which would end a block for each call.
 		n, err := io.CopyN(io.MultiWriter(enc), src, min(chunkBytes, stat.Size()-read))
@@ -143,7 +146,7 @@ func Decompress(ctx context.Context, path string, checkSpace func(bytes int64) e
 		return err
 	}
 	defer os.Remove(dst.Name())
-	if err := decompressTo(ctx, bulkio.NewWriter(dst), src, checkSpace); err != nil {
+	if err := decompressTo(ctx, dst, src, checkSpace); err != nil {
 		_ = dst.Close()
 		return err
 	}
@@ -153,7 +156,9 @@ func Decompress(ctx context.Context, path string, checkSpace func(bytes int64) e
 	return os.Rename(dst.Name(), path)
 }
 
-func decompressTo(ctx context.Context, dst io.Writer, src io.Reader, checkSpace func(int64) error) error {
+func decompressTo(ctx context.Context, f *os.File, src io.Reader, checkSpace func(int64) error) (err error) {
+	dst := bulkio.NewWriter(f)
+	defer func() { err = cmp.Or(err, dst.Wait()) }()
 	dec, err := zstd.NewReader(ctxutil.NewReader(ctx, src), zstd.WithDecoderConcurrency(1),
 		zstd.WithDecoderMaxWindow(maxWindowBytes), zstd.WithDecoderMaxMemory(maxWindowBytes))
 	if err != nil {

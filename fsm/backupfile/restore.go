@@ -152,7 +152,7 @@ func CopyWithoutTrailer(ctx context.Context, from, to string) (err error) {
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(bulkio.NewWriter(dst), ctxutil.NewReader(ctx, io.LimitReader(src, size)))
+	err = bulkio.Copy(dst, ctxutil.NewReader(ctx, io.LimitReader(src, size)))
 	return errors.Join(err, dst.Close())
 }
 

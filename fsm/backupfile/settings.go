@@ -9,7 +9,6 @@ import (
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/sys/bulkio"
 	"github.com/orrery-io/orrery/internal/sys/scratch"
 )
 
@@ -33,7 +32,7 @@ func ReadSettings(ctx context.Context, path string) (_ *model.Settings, lastChan
 		}
 		path = dst.Name()
 		checkSpace := func(n int64) error { return CheckFreeSpace(path, n, 0) }
-		if err := errors.Join(decompressTo(ctx, bulkio.NewWriter(dst), src, checkSpace), dst.Close()); err != nil {
+		if err := errors.Join(decompressTo(ctx, dst, src, checkSpace), dst.Close()); err != nil {
 			return nil, 0, err
 		}
 	}

@@ -1,6 +1,7 @@
 package database
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -99,6 +100,7 @@ func copyDatabase(ctx context.Context, raw any, path string) error {
 	if err != nil {
 		return err
 	}
+	var syncer bulkio.Syncer
 	for more := true; more && err == nil; {
 		if ctx.Err() != nil {
 			err = context.Cause(ctx)
@@ -106,8 +108,8 @@ func copyDatabase(ctx context.Context, raw any, path string) error {
 		}
 		more, err = b.Step(pagesPerCopyStep)
 		if more && err == nil {
-			err = SyncPath(path) // releases SQLite's lock on the copy, which nothing else has open
+			err = syncer.Start(func() error { return SyncPath(path) }) // releases SQLite's lock on the copy, which nothing else has open
 		}
 	}
-	return errors.Join(err, b.Finish())
+	return errors.Join(cmp.Or(err, syncer.Wait()), b.Finish())
 }

@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"time"
@@ -113,7 +112,7 @@ func copyBackup(ctx context.Context, from, to string) error {
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(bulkio.NewWriter(dst), ctxutil.NewReader(ctx, src))
+	err = bulkio.Copy(dst, ctxutil.NewReader(ctx, src))
 	err = errors.Join(err, dst.Close())
 	if err != nil {
 		return fmt.Errorf("copy the backup %s: %w", from, err)

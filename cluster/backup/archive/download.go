@@ -57,8 +57,7 @@ func (cfg *Config) downloadBase(ctx context.Context, base Object, path string) (
 		return info, err
 	}
 	err = cfg.read(ctx, base, func(r io.Reader) error {
-		_, err := io.Copy(bulkio.NewWriter(f), io.TeeReader(r, &downloadProgress{report: cfg.Progress, total: base.Size}))
-		return err
+		return bulkio.Copy(f, io.TeeReader(r, &downloadProgress{report: cfg.Progress, total: base.Size}))
 	})
 	if err := errors.Join(err, f.Close()); err != nil {
 		return info, err

@@ -6,6 +6,7 @@ import (
 	"os"
 
 	"github.com/orrery-io/orrery/fsm/backupfile"
+	"github.com/orrery-io/orrery/internal/sys/bulkio"
 )
 
 // RestoreSource is a backup file to pass to raft.Restore. Raft blocks while it copies this file to
@@ -43,6 +44,7 @@ func (f *RestoreSource) WriteTo(w io.Writer) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
+	s.writer = bulkio.NewWriter(s.receivedDatabase)
 	f.movedToSink = true
 	s.meta.Size = info.Size()
 	return info.Size(), nil

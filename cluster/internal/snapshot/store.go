@@ -369,7 +369,7 @@ func (s *sink) closeReceived() error {
 	if s.receivedDatabase == nil {
 		return errors.New("received an empty snapshot")
 	}
-	if err := errors.Join(s.receivedDatabase.Sync(), s.receivedDatabase.Close()); err != nil {
+	if err := errors.Join(s.writer.Wait(), s.receivedDatabase.Sync(), s.receivedDatabase.Close()); err != nil {
 		return errors.Join(err, os.Remove(s.path))
 	}
 	s.store.mu.Lock()
@@ -388,7 +388,7 @@ func (s *sink) Cancel() error {
 	if s.receivedDatabase == nil {
 		return nil
 	}
-	return errors.Join(s.receivedDatabase.Close(), os.Remove(s.path))
+	return errors.Join(s.writer.Wait(), s.receivedDatabase.Close(), os.Remove(s.path))
 }
 
 // List implements raft.SnapshotStore. It returns the snapshot marker, if there is one.

@@ -316,11 +316,13 @@ func (h *Handler) receiveRestoreFile(x *rest.Exchange, want []byte) (_ string, e
 		}
 	}()
 	sum := sha256.New()
-	to := io.Writer(bulkio.NewWriter(file))
+	w := bulkio.NewWriter(file)
+	to := io.Writer(w)
 	if want != nil {
 		to = io.MultiWriter(to, sum)
 	}
 	size, err := h.copyRestoreBody(x, to)
+	err = cmp.Or(err, w.Wait())
 	switch {
 	case errors.Is(err, syscall.ENOSPC):
 		return "", newDiskFullError(restoreSpaceHint, "this node ran out of disk space after receiving %s of the backup", textutil.FormatBytes(size))

@@ -1,8 +1,10 @@
 package bulkio
 
 import (
+	"cmp"
 	"io"
 	"os"
+	"sync"
 )
 
 const (
@@ -18,10 +20,33 @@ type File interface {
 	Sync() error
 }
 
-// Writer syncs a file after every [SyncBytes]. It does not buffer. To make the last piece durable,
-// sync the file yourself.
+// Syncer runs one sync at a time in the background, so that the disk stores a piece while the caller
+// produces the next. The zero value is ready to use.
+type Syncer struct {
+	running sync.WaitGroup
+	err     error
+}
+
+// Start waits for the previous sync, and calls syncFile in the background unless that one failed.
+func (s *Syncer) Start(syncFile func() error) error {
+	if err := s.Wait(); err != nil {
+		return err
+	}
+	s.running.Go(func() { s.err = syncFile() })
+	return nil
+}
+
+// Wait waits for the running sync and returns the first error of any sync.
+func (s *Syncer) Wait() error {
+	s.running.Wait()
+	return s.err
+}
+
+// Writer starts a sync after every [SyncBytes]. It does not buffer. To make the last piece durable,
+// call Wait and then sync the file yourself.
 type Writer struct {
 	file     File
+	syncer   Syncer
 	unsynced int
 }
 
@@ -37,10 +62,20 @@ func (w *Writer) Write(b []byte) (written int, err error) {
 		w.unsynced += n
 		if err == nil && w.unsynced == SyncBytes {
 			w.unsynced = 0
-			err = w.file.Sync()
+			err = w.syncer.Start(w.file.Sync)
 		}
 	}
 	return written, err
+}
+
+// Wait must follow the last write, because a later sync may not repeat the error of the running one.
+func (w *Writer) Wait() error { return w.syncer.Wait() }
+
+// Copy copies src to f through a Writer.
+func Copy(f File, src io.Reader) error {
+	w := NewWriter(f)
+	_, err := io.Copy(w, src)
+	return cmp.Or(err, w.Wait())
 }
 
 // Truncate shrinks f to size bytes.

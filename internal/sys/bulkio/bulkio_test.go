@@ -1,43 +1,47 @@
 package bulkio
 
 import (
+	"bytes"
 	"errors"
 	"os"
 	"path/filepath"
-	"slices"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 )
 
+// fakeFile's syncs block until they receive their result.
 type fakeFile struct {
-	size     int
-	syncedAt []int
-	syncErr  error
+	size        atomic.Int64
+	syncResults chan error
 }
 
 func (f *fakeFile) Write(b []byte) (int, error) {
-	f.size += len(b)
+	f.size.Add(int64(len(b)))
 	return len(b), nil
 }
 
-func (f *fakeFile) Sync() error {
-	f.syncedAt = append(f.syncedAt, f.size)
-	return f.syncErr
-}
+func (f *fakeFile) Sync() error { return <-f.syncResults }
 
-func TestWriterSyncsInPieces(t *testing.T) {
-	var f fakeFile
-	w := NewWriter(&f)
-	for _, size := range []int{1, 2 * SyncBytes, 1} {
-		if n, err := w.Write(make([]byte, size)); n != size || err != nil {
-			t.Fatalf("Write = %d, %v; want %d", n, err, size)
-		}
-	}
-	if want := []int{SyncBytes, 2 * SyncBytes}; !slices.Equal(f.syncedAt, want) {
-		t.Errorf("synced at %v, want %v", f.syncedAt, want)
-	}
-	f.syncErr = errors.New("disk failure")
-	if _, err := w.Write(make([]byte, SyncBytes)); !errors.Is(err, f.syncErr) {
-		t.Errorf("got error %v, want %v", err, f.syncErr)
+func TestCopyStaysOnePieceAheadOfTheDisk(t *testing.T) {
+	const size = 3*SyncBytes + 1
+	errDisk := errors.New("disk failure")
+	for _, results := range [][]error{{nil, nil, nil}, {errDisk}, {nil, nil, errDisk}} {
+		synctest.Test(t, func(t *testing.T) {
+			f := &fakeFile{syncResults: make(chan error)}
+			done := make(chan error)
+			go func() { done <- Copy(f, bytes.NewReader(make([]byte, size))) }()
+			for i, result := range results {
+				synctest.Wait()
+				if got, want := int(f.size.Load()), min((i+2)*SyncBytes, size); got != want {
+					t.Errorf("wrote %d bytes during sync %d, want %d", got, i, want)
+				}
+				f.syncResults <- result
+			}
+			if err := <-done; !errors.Is(err, results[len(results)-1]) {
+				t.Errorf("got error %v after the syncs returned %v", err, results)
+			}
+		})
 	}
 }
 

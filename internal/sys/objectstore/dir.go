@@ -47,7 +47,9 @@ func (d dir) Put(ctx context.Context, name string, r io.Reader, size int64) erro
 		return err
 	}
 	defer os.Remove(f.Name())
-	_, err = io.CopyN(bulkio.NewWriter(f), ctxutil.NewReader(ctx, r), size)
+	w := bulkio.NewWriter(f)
+	_, err = io.CopyN(w, ctxutil.NewReader(ctx, r), size)
+	err = cmp.Or(err, w.Wait())
 	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return err
 	}

@@ -3,7 +3,6 @@ package localbackup
 import (
 	"context"
 	"errors"
-	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -148,7 +147,7 @@ func copyDurably(ctx context.Context, from, to string) error {
 		return err
 	}
 	defer os.Remove(part)
-	_, err = io.Copy(bulkio.NewWriter(dst), ctxutil.NewReader(ctx, src))
+	err = bulkio.Copy(dst, ctxutil.NewReader(ctx, src))
 	if err == nil {
 		err = dst.Sync()
 	}
