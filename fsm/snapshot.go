@@ -11,7 +11,9 @@ import (
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/integrity"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/sys/bulkio"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
+	"golang.org/x/sync/errgroup"
 )
 
 // MarkSnapshot turns the database into a Raft snapshot. It writes all dirty rows and the marker in
@@ -36,7 +38,7 @@ func (m *Machine) MarkSnapshot(ctx context.Context, marker SnapshotMarker) error
 // file, and returns its size in bytes. The copy contains the snapshot marker, and its rows may be
 // newer than the marker. Apply and flushes can run concurrently.
 //
-// It first checks the pages and checksums, so that damage does not spread to another node. It returns
+// It also checks the pages and checksums, so that damage does not spread to another node. It returns
 // damage as an error without calling Config.OnDamage, because this may be the last database.
 func (m *Machine) CopyDatabaseTo(ctx context.Context, path string) (size int64, err error) {
 	return m.copyDatabase(ctx, path, integrity.CheckPages, integrity.CheckRowChecksums, integrity.CheckSegmentChecksums)
@@ -47,37 +49,52 @@ func (m *Machine) copyDatabase(ctx context.Context, path string, checks ...func(
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return 0, err
 	}
-	snapshot, err := m.beginReadSnapshot(ctx)
+	toCopy, toCheck, err := m.beginReadSnapshots(ctx)
 	if err != nil {
 		return 0, m.liveStore.HandleReadError(err)
 	}
 	defer m.liveStore.SwapMu.RUnlock()
-	defer func() { err = errors.Join(err, snapshot.Close()) }()
-	for _, check := range checks {
-		if err := check(ctx, snapshot); err != nil {
-			return 0, database.ExplainError(m.liveStore.DB.Path, err)
+	defer func() { err = errors.Join(err, toCopy.Close(), toCheck.Close()) }()
+	group, ctx := errgroup.WithContext(ctx)
+	group.Go(func() error {
+		for _, check := range checks {
+			if err := check(ctx, toCheck); err != nil {
+				return database.ExplainError(m.liveStore.DB.Path, err)
+			}
 		}
+		return nil
+	})
+	group.Go(func() (err error) {
+		size, err = toCopy.CopyTo(ctx, path, m.cfg.DiskReserve())
+		return err
+	})
+	if err := group.Wait(); err != nil {
+		_ = bulkio.Remove(path) // the copy may have finished before a check failed
+		return 0, err
 	}
-	return snapshot.CopyTo(ctx, path, m.cfg.DiskReserve())
+	return size, nil
 }
 
-// beginReadSnapshot flushes and then starts a read transaction that sees everything applied so far.
-// The database is copied within this transaction, because the copy would otherwise start over after
-// every flush.
+// beginReadSnapshots flushes and then starts two read transactions that see the same rows: everything
+// applied so far. Outside a transaction, a copy would start over after every flush.
 //
 // On success, SwapMu is left read-locked, which blocks InstallSnapshot. The caller must unlock it.
-func (m *Machine) beginReadSnapshot(ctx context.Context) (*database.ReadTx, error) {
+func (m *Machine) beginReadSnapshots(ctx context.Context) (first, second *database.ReadTx, err error) {
 	m.flusher.mu.Lock()
 	defer m.flusher.mu.Unlock()
 	if err := m.flushLocked(flushOptions{}); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	m.liveStore.SwapMu.RLock()
-	snapshot, err := m.liveStore.DB.BeginSnapshot(ctx)
+	first, err = m.liveStore.DB.BeginSnapshot(ctx)
 	if err != nil {
-		m.liveStore.SwapMu.RUnlock()
+		return nil, nil, err
 	}
-	return snapshot, err
+	second, err = m.liveStore.DB.BeginSnapshot(ctx)
+	if err != nil {
+		return nil, nil, errors.Join(err, first.Close())
+	}
+	m.liveStore.SwapMu.RLock() // the flush lock has prevented a swap until now
+	return first, second, nil
 }
 
 // InstallSnapshot replaces the database with the file at path. It validates the file, moves it into

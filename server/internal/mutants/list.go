@@ -63,7 +63,7 @@ func (p *Proposer) encodeEntry(`},
 	{
 		name: "copy-damage", removedSafeguard: "a leader sends a damaged database",
 		testPackage: "./fsm", testNamePrefix: "TestDamagedDatabaseIsNotCopied",
-		sourceEdits: []sourceEdit{{"fsm/snapshot.go", `check(ctx, snapshot); err != nil`, `check(ctx, snapshot); !MUTATED && err != nil`}},
+		sourceEdits: []sourceEdit{{"fsm/snapshot.go", `check(ctx, toCheck); err != nil`, `check(ctx, toCheck); !MUTATED && err != nil`}},
 	},
 	{
 		name: "tally-forged", removedSafeguard: "a restore accepts a tally that differs from its jobs",
