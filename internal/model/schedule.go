@@ -222,13 +222,10 @@ func (s *Schedule) PausesAt(now job.Time) []SchedulePause {
 }
 
 // AfterClusterPause returns a copy of s as it is if the cluster's pause ends at the given time.
-func (s *Schedule) AfterClusterPause(settings *SettingsRow, now job.Time) *Schedule {
+func (s *Schedule) AfterClusterPause(now job.Time) *Schedule {
 	next := new(*s)
-	switch {
-	case s.Agent != "": // the agent keeps its own records, and was paused along with the cluster
+	if s.Agent != "" { // the agent keeps its own records, and was paused along with the cluster
 		next.LastResumedAt = now
-	case settings.TicksMayHaveRun:
-		next.UnknownThrough = min(settings.RestoredAt, now)
 	}
 	return next
 }

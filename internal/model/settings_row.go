@@ -35,8 +35,6 @@ type SettingsRow struct {
 	// Paused stops dispatch, schedules, workflow runs, expiry and retention. Only a restore or a rebuild
 	// sets it, so it never becomes true while the leader's services are running.
 	Paused bool `msg:"p,omitempty"`
-	// TicksMayHaveRun is true during the pause if the cluster may have kept running after the backup's end.
-	TicksMayHaveRun bool `msg:"tr,omitempty"`
 	// FormerClusterIDs identifies the clusters whose data this cluster inherited through recoveries,
 	// oldest first. Agents may keep the attempts that those clusters dispatched.
 	FormerClusterIDs []string `msg:"fc,omitempty"`

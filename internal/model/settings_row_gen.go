@@ -72,8 +72,8 @@ func (z SettingValue) Msgsize() (s int) {
 func (z *SettingsRow) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(15)
-	var zb0001Mask uint16 /* 15 bits */
+	zb0001Len := uint32(14)
+	var zb0001Mask uint16 /* 14 bits */
 	_ = zb0001Mask
 	if z.UpdatedAt == 0 {
 		zb0001Len--
@@ -103,25 +103,21 @@ func (z *SettingsRow) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.TicksMayHaveRun == false {
+	if len(z.FormerClusterIDs) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if len(z.FormerClusterIDs) == 0 {
+	if z.ForeignRestoreIndex == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.ForeignRestoreIndex == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x400
-	}
 	if z.DefaultRetentionBytes == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x2000
+		zb0001Mask |= 0x1000
 	}
 	if len(z.Overrides) == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x4000
+		zb0001Mask |= 0x2000
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -167,11 +163,6 @@ func (z *SettingsRow) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendBool(o, z.Paused)
 		}
 		if (zb0001Mask & 0x100) == 0 { // if not omitted
-			// string "tr"
-			o = append(o, 0xa2, 0x74, 0x72)
-			o = msgp.AppendBool(o, z.TicksMayHaveRun)
-		}
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "fc"
 			o = append(o, 0xa2, 0x66, 0x63)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.FormerClusterIDs)))
@@ -179,7 +170,7 @@ func (z *SettingsRow) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendString(o, z.FormerClusterIDs[za0001])
 			}
 		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "fr"
 			o = append(o, 0xa2, 0x66, 0x72)
 			o = msgp.AppendUint64(o, z.ForeignRestoreIndex)
@@ -244,12 +235,12 @@ func (z *SettingsRow) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendInt64(o, int64(z.RepeatedTime.Through))
 			}
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "dr"
 			o = append(o, 0xa2, 0x64, 0x72)
 			o = msgp.AppendInt64(o, z.DefaultRetentionBytes)
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "v"
 			o = append(o, 0xa1, 0x76)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Overrides)))
@@ -347,12 +338,6 @@ func (z *SettingsRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			z.Paused, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Paused")
-				return
-			}
-		case "tr":
-			z.TicksMayHaveRun, bts, err = msgp.ReadBoolBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "TicksMayHaveRun")
 				return
 			}
 		case "fc":
@@ -534,7 +519,7 @@ func (z *SettingsRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *SettingsRow) Msgsize() (s int) {
-	s = 1 + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.UpdatedBy) + 3 + msgp.Int64Size + 2 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.ArrayHeaderSize
+	s = 1 + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.UpdatedBy) + 3 + msgp.Int64Size + 2 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.BoolSize + 3 + msgp.ArrayHeaderSize
 	for za0001 := range z.FormerClusterIDs {
 		s += msgp.StringPrefixSize + len(z.FormerClusterIDs[za0001])
 	}

@@ -46,7 +46,7 @@ func (h *Handler) resumeCluster(x *rest.Exchange) (*api.ClusterInfo, error) {
 func (h *Handler) overdueWork(ctx context.Context, settings *model.SettingsRow, endHold bool) *api.OverdueWork {
 	work, now := &api.OverdueWork{}, h.Machine.Now()
 	for _, s := range h.Machine.Schedules() {
-		if ticks := overdueTicks(s.AfterClusterPause(settings, now), now); len(ticks) > 0 {
+		if ticks := overdueTicks(s.AfterClusterPause(now), now); len(ticks) > 0 {
 			work.Schedules = append(work.Schedules, api.OverdueSchedule{Namespace: s.Namespace, Name: s.Name, Ticks: ticks})
 		}
 	}

@@ -70,13 +70,12 @@ func (a *ClusterApplier) resumeCluster(c *command.ResumeCluster) *job.Error {
 	}
 	next := new(*old)
 	next.Paused = false
-	next.TicksMayHaveRun = false
 	if endsHold {
 		next.RestoreHoldDuration = 0
 	}
 	a.putSettings(next)
 	if old.Paused {
-		a.ticks.EndClusterPause(old)
+		a.ticks.EndClusterPause()
 	}
 	a.Events.Emit(job.SettingsChanged, "", fact.ClusterResumed.Text()).Subject.Namespace = ""
 	return nil

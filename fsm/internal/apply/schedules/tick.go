@@ -178,10 +178,10 @@ func (a *TickApplier) FireQueuedTicks() {
 	a.schedulesReadyToFire = a.schedulesReadyToFire[:0]
 }
 
-// EndClusterPause updates every schedule when the pause with the given settings ends.
-func (a *TickApplier) EndClusterPause(paused *model.SettingsRow) {
+// EndClusterPause updates every schedule when the cluster's pause ends.
+func (a *TickApplier) EndClusterPause() {
 	for _, old := range slices.Collect(a.scheduleRows.RowsFrom("")) {
-		s := old.AfterClusterPause(paused, a.LeaderClock)
+		s := old.AfterClusterPause(a.LeaderClock)
 		s.Rev = a.Index
 		s.UpdatedAt = a.Now
 		if s.Queued != 0 && s.Queued <= s.UnknownThrough {
