@@ -100,7 +100,7 @@ type RecordTick struct {
 	LastPlanned       job.Time `msg:"t,omitempty"`
 	Count             int      `msg:"c"`
 	CountIsLowerBound bool     `msg:"l,omitempty"`
-	// Action is TickFired, TickCaughtUp, TickQueued, TickMissed, TickSkipped or TickPaused.
+	// Action is TickFired, TickCaughtUp, TickQueued, TickMissed, TickSkipped, TickPaused or TickUnknown.
 	//
 	// TickFired and TickCaughtUp create the tick's job. Both are rejected if the schedule forbids
 	// overlap and one of its earlier jobs is still unfinished.
