@@ -14,6 +14,17 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
+// sqlJobExpiry names the expressions of the index jobs_expiry. It is not a view, because a view that
+// comes first in SQLite's hash table makes integrity_check skip the freelist and unused pages.
+const sqlJobExpiry = `SELECT
+	place,
+	(1 << state) + (retention IS NOT NULL) * 1024 + coalesce((keyed & 1) * 2048
+		+ (min(max(finished_at + coalesce(retention, 0) - created_at, 0) / 3600000, 16777215) << 12)
+		+ (min(max((keyed >> 1) - created_at, 0) / 3600000, 16777215) << 36), 0) AS class,
+	CASE WHEN keyed IS NULL THEN finished_at + coalesce(retention, 0) ELSE created_at END AS at,
+	id, finished_at + coalesce(retention, 0) AS base, coalesce(keyed >> 1, 0) AS unique_until
+FROM jobs INDEXED BY jobs_expiry WHERE state >= 5 AND finished_at IS NOT NULL`
+
 // These conditions are appended to expirySourceSQL.
 const (
 	sqlNextExpiryClass = "place = ? AND class > ? ORDER BY class, at LIMIT 1"
@@ -28,7 +39,7 @@ const expiryPageSize = 500
 func expirySourceSQL(kind expiry.Kind) string {
 	const columns = "SELECT place, class, id, at, base, unique_until FROM "
 	if kind == expiry.Job {
-		return columns + "job_expiry WHERE "
+		return columns + "(" + sqlJobExpiry + ") WHERE "
 	}
 	return columns + "expiry INDEXED BY expiry_due WHERE held = 0 AND kind = " + strconv.Itoa(int(kind)) + " AND "
 }

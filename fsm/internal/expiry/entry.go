@@ -97,7 +97,7 @@ func newEntry(id job.ID, place string, state job.State, finishedAt job.Time, ret
 	return e
 }
 
-// OfJob returns the entry of a finished job. The view job_expiry computes the same values in SQL.
+// OfJob returns the entry of a finished job. The index jobs_expiry computes the same values in SQL.
 func OfJob(j *model.Job) Entry {
 	e := newEntry(j.ID, record.QueueTypeColumn(j.QueueKey(), j.Type), j.State, j.FinishedAt, record.OwnRetention(j))
 	if j.Trimmed {

@@ -118,11 +118,8 @@ CREATE INDEX jobs_correlation ON jobs (correlation_id) WHERE correlation_id IS N
 CREATE INDEX jobs_retry ON jobs (retry) WHERE retry IS NOT NULL;
 CREATE INDEX jobs_error_group ON jobs (error_group) WHERE error_group IS NOT NULL;
 
--- Like expiry_due, for the jobs that are stored as rows. The view names the index's expressions, which
--- match expiry.OfJob.
---
--- Keep the view far from the end of the schema. If it comes first in SQLite's hash table, its root page
--- of 0 makes integrity_check skip the freelist and unused pages.
+-- Like expiry_due, for the jobs that are stored as rows. The expressions match expiry.OfJob and
+-- sqlJobExpiry in package query.
 CREATE INDEX jobs_expiry ON jobs (
 	place,
 	(1 << state) + (retention IS NOT NULL) * 1024 + coalesce((keyed & 1) * 2048
@@ -131,14 +128,6 @@ CREATE INDEX jobs_expiry ON jobs (
 	CASE WHEN keyed IS NULL THEN finished_at + coalesce(retention, 0) ELSE created_at END,
 	id, finished_at, retention, keyed, created_at, state
 ) WHERE state >= 5 AND finished_at IS NOT NULL;
-CREATE VIEW job_expiry AS SELECT
-	place,
-	(1 << state) + (retention IS NOT NULL) * 1024 + coalesce((keyed & 1) * 2048
-		+ (min(max(finished_at + coalesce(retention, 0) - created_at, 0) / 3600000, 16777215) << 12)
-		+ (min(max((keyed >> 1) - created_at, 0) / 3600000, 16777215) << 36), 0) AS class,
-	CASE WHEN keyed IS NULL THEN finished_at + coalesce(retention, 0) ELSE created_at END AS at,
-	id, finished_at + coalesce(retention, 0) AS base, coalesce(keyed >> 1, 0) AS unique_until
-FROM jobs INDEXED BY jobs_expiry WHERE state >= 5 AND finished_at IS NOT NULL;
 
 -- A large payload is stored outside its job's document, so that it is written only once.
 CREATE TABLE job_payloads (job INTEGER PRIMARY KEY, payload BLOB NOT NULL);
