@@ -211,8 +211,8 @@ func newBackupListCmd(a *app) *cobra.Command {
 Pass any time in a period to --at. A restore or a long outage starts a new period.
 Each cluster, including a rebuilt one, has its own timeline, at SOURCE/TIMELINE.
 
-The command needs no cluster and no key. It fails if an object that the latest state needs is
-missing or truncated. To check the objects' content too, use
+The command needs no cluster and no key. It fails if any timeline's latest state needs a
+missing or truncated object. To check the objects' content too, use
 "orrery cluster recover --dry-run --from-backup".`,
 		Example: `  orrery backup ls s3://backups/orrery`,
 		Args:    oneArg("a directory or an s3:// URL"),

@@ -151,6 +151,7 @@ def drill() -> None:
     assert len(jobs("type=shop.fulfill", DRILL)) == 3
     assert "3 verified" in orrery("cluster verify")
     print(orrery("doctor"))
+    eventually(lambda: orrery(f"backup ls {LOCATION}"))  # the drill has a base too
     destroy_nodes(DRILL)
 
 

@@ -47,7 +47,7 @@ func readTimelines(ctx context.Context, store objectstore.Store) (timelines []*T
 	return timelines, nil
 }
 
-// AmbiguousError means that a location has diverging histories, and the operator must choose one.
+// AmbiguousError means that a location has several timelines, and the operator must choose one.
 type AmbiguousError struct{ Timelines []*Timeline }
 
 // Error implements error.
@@ -77,15 +77,9 @@ func (t *Timeline) startsAfter(at job.Time) bool {
 	return t.Head.StartedAt > at && !slices.ContainsFunc(t.Bases, func(b Object) bool { return b.End <= at })
 }
 
-// inheritedBy reports whether a working cluster started from the end of this timeline.
-func (t *Timeline) inheritedBy(child *Timeline) bool {
-	working := !child.Head.NeverResumed && len(child.Bases) > 0
-	return working && child.Head.Parent == t.Head.ClusterID && child.Head.BranchIndex >= t.LastIndex
-}
-
 // Ranges lists the restorable periods of every timeline, oldest first. It needs no key and does not
-// check the objects' content. If the latest state is not restorable, it returns the periods along with
-// an error. warn receives all other problems, and may be nil.
+// check the objects' content. If any timeline's latest state is not restorable, it returns the periods
+// along with an error. warn receives all other problems, and may be nil.
 func Ranges(ctx context.Context, store objectstore.Store, warn func(error)) (all []Range, _ error) {
 	timelines, err := readTimelines(ctx, store)
 	if err != nil {
@@ -95,16 +89,10 @@ func Ranges(ctx context.Context, store objectstore.Store, warn func(error)) (all
 	for _, t := range timelines {
 		ranges, err := t.Ranges()
 		all = append(all, ranges...)
-		warnings := t.problems(ranges)
-		likelyDrill := t.Head.NeverResumed && len(timelines) > 1
-		switch {
-		case err == nil:
-		case !likelyDrill && !slices.ContainsFunc(timelines, t.inheritedBy):
+		if err != nil {
 			errs = append(errs, t.wrap(err))
-		default:
-			warnings = append(warnings, err)
 		}
-		for _, w := range warnings {
+		for _, w := range t.problems(ranges) {
 			if warn != nil {
 				warn(t.wrap(w))
 			}

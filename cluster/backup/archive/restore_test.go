@@ -177,8 +177,8 @@ func TestRestoreToTime(t *testing.T) {
 	}
 
 	check(os.RemoveAll(f.path("one/checkpoint")))
-	if _, err := Ranges(t.Context(), f.store(), nil); err != nil {
-		t.Errorf("damage to an inherited timeline is an error: %v", err)
+	if _, err := Ranges(t.Context(), f.store(), nil); err == nil {
+		t.Error("a child timeline hid the damage to its parent")
 	}
 	check(PutCheckpoint(t.Context(), objectstore.Sub(f.store(), "one"), Checkpoint{}))
 	check(os.Remove(f.path(newest)))
