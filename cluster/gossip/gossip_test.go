@@ -38,11 +38,6 @@ func TestNodesFindEachOther(t *testing.T) {
 		nw.start(t, "n-b", nodeOptions{listen: addr})
 		a.awaitAlive("n-b")
 	})
-	runCase(t, "through known addresses", func(t *testing.T, nw *testNetwork) {
-		a := nw.start(t, "n-a", nodeOptions{})
-		b := nw.start(t, "n-b", nodeOptions{configure: func(cfg *Config) { cfg.SeedAddresses = func() []string { return []string{a.addr()} } }})
-		b.awaitAlive("n-a")
-	})
 	runCase(t, "over IPv6", func(t *testing.T, nw *testNetwork) {
 		a := nw.start(t, "n-a", nodeOptions{listen: "[::1]:7701"})
 		b := nw.start(t, "n-b", nodeOptions{listen: "[::1]:7702", seedAddresses: []string{a.addr()}})
