@@ -47,6 +47,7 @@ server:
     # A Secret with the private key in backup.key. The nodes do not mount it, and you can delete it afterward.
     keySecret: ""
     # A second rebuild from the same state fails, unless you list the first one's timeline here.
+    # The list does not choose the timeline to rebuild from.
     ignoreTimelines: []
   # A node derives its memory budget from the memory limit.
   resources:
