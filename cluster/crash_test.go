@@ -212,26 +212,6 @@ func TestLostDatabase(t *testing.T) {
 		})
 	}
 
-	runSynctestCase(t, "a damaged leader stops instead of sending its database", func(t *testing.T) {
-		c := newDBCluster(t, 3, 0, withShortLog)
-		c.submitJob(t, 0, "1")
-		c.compactLogs(t)
-		l := c.awaitLeaderIndex(t)
-		lost := (l + 1) % 3
-		c.stop(t, lost)
-		mustSucceed(t, os.RemoveAll(filepath.Join(c.dataDirs[lost], "db")))
-		flipBitInJobRow(t, file(t, filepath.Join(c.dataDirs[l], "db")))
-		leader := c.node(l)
-		leader.expectRunError = true
-		c.start(t, lost)
-		time.Sleep(time.Minute)
-		if err := leader.stop(); !database.IsMissingOrDamaged(err) {
-			t.Fatalf("Run returned %v, want a corruption error", err)
-		}
-		c.start(t, l)
-		c.verifyReplicasEqual(t)
-	})
-
 	runSynctestCase(t, "a reader detects a flipped bit in a row", func(t *testing.T) {
 		c := newDBCluster(t, 3, 0, withShortLog)
 		id := c.submitJob(t, 0, "1")

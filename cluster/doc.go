@@ -96,6 +96,7 @@
 //   - log_retention.go: keeping entries for an absent member and the continuous backup.
 //   - snapshot_progress.go: reporting the progress of a transfer.
 //   - snapshot_demand.go: copying the database only when a reachable follower needs it.
+//   - snapshot_damage.go: transferring leadership when the database is too damaged to send.
 //   - restore_upload.go, restore_replication.go: sending a backup to the leader, and abandoning a
 //     restore that no majority accepts.
 //   - recover.go: continuing with one node after the majority is lost.

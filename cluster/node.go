@@ -45,6 +45,7 @@ type Node struct {
 	activeLeaderTerm atomic.Uint64                     // this node's term while it is the leader and accepts proposals; zero otherwise
 	voteFloor        atomic.Pointer[logstore.Position] // see vote_floor.go; nil if there is no floor
 	retention        atomic.Pointer[logRetention]      // nil until planRetention has made a plan
+	damagedCopyAt    atomic.Pointer[time.Time]         // when a copy for another node last found damage
 	repeats          logrepeat.Filter
 	storedRunCtx     atomic.Pointer[context.Context]
 	leaderLoop       *leaderLoop

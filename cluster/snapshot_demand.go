@@ -26,7 +26,7 @@ var errNoSnapshotDemand = errors.New("no reachable follower needs a snapshot")
 // snapshot. To cover this case, the function also allows the copy after snapshotDemandTimeout,
 // provided that a live follower has not caught up or all followers are alive.
 //
-// If the previous copy failed for lack of disk space, this function waits for the whole timeout.
+// If the previous copy found damage or ran out of disk space, this function waits for the whole timeout.
 // Raft retries a failed copy immediately, so the wait prevents a busy loop.
 func (n *Node) awaitSnapshotDemand(ctx context.Context) error {
 	if n.cfg.Peers == nil {
@@ -46,12 +46,15 @@ func (n *Node) awaitSnapshotDemand(ctx context.Context) error {
 		}
 		list := n.membership.PollAll(ctx, r)
 		behind := slices.ContainsFunc(list, func(f membership.Follower) bool { return f.Alive && needsSnapshot(&f.LastReport, first) })
-		if behind && n.snapshotStore.DiskShortageMessage() == "" {
+		if behind && n.snapshotStore.DiskShortageMessage() == "" && !n.inDamagedCopyBackoff() {
 			return nil
 		}
 		select {
 		case <-time.After(membership.PollInterval):
 		case <-limit.C:
+			if n.inDamagedCopyBackoff() {
+				return errDamagedCopy
+			}
 			if behind || anyStuckOrAllAlive(list, startIndex) {
 				return nil
 			}

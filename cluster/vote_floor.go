@@ -95,15 +95,6 @@ func (n *Node) ReportCorruption(err error) {
 	})
 }
 
-// handleCopyError stops a leader that is too damaged to send its database, so that an intact node
-// takes over. That requires a voter besides this node and the one that needs the copy. Without one,
-// this node keeps its database, which may be the last.
-func (n *Node) handleCopyError(err error) {
-	if database.IsMissingOrDamaged(err) && len(n.voterIDs()) > 2 {
-		n.ReportCorruption(err)
-	}
-}
-
 // IsDataLost reports whether a read failed because of damage that no other node can repair.
 func (n *Node) IsDataLost(err error) bool {
 	return database.IsMissingOrDamaged(err) && !n.canResync()

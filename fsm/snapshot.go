@@ -38,10 +38,13 @@ func (m *Machine) MarkSnapshot(ctx context.Context, marker SnapshotMarker) error
 // file, and returns its size in bytes. The copy contains the snapshot marker, and its rows may be
 // newer than the marker. Apply and flushes can run concurrently.
 //
-// It also checks the pages and checksums, so that damage does not spread to another node. It returns
-// damage as an error without calling Config.OnDamage, because this may be the last database.
+// It also checks the pages, schema and checksums, so that damage does not spread to another node. It
+// returns damage as an error without calling Config.OnDamage, because this may be the last database.
 func (m *Machine) CopyDatabaseTo(ctx context.Context, path string) (size int64, err error) {
-	return m.copyDatabase(ctx, path, integrity.CheckPages, integrity.CheckRowChecksums, integrity.CheckSegmentChecksums)
+	checkStructure := func(ctx context.Context, q database.Queryer) error {
+		return integrity.CheckStructure(ctx, q, m.cfg.migrations)
+	}
+	return m.copyDatabase(ctx, path, integrity.CheckPages, checkStructure, integrity.CheckRowChecksums, integrity.CheckSegmentChecksums)
 }
 
 // copyDatabase copies the live database to path if it passes the checks.

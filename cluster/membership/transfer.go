@@ -19,6 +19,7 @@ import (
 //   - The leader is removed.
 //   - The leader stops (cluster/lifecycle.go).
 //   - The leader is stuck (cluster/stall.go) or has a slow disk (slow_leader.go).
+//   - The leader's database is too damaged to send (cluster/snapshot_damage.go).
 //
 // All cases use the same code to retry. A stopping leader uses
 // shorter timeouts. As a last resort, it also accepts a voter that is stopping or has a disk
