@@ -557,34 +557,6 @@ func (z *QueuedRetry) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z ResultFlags) MarshalMsg(b []byte) (o []byte, err error) {
-	o = msgp.Require(b, z.Msgsize())
-	o = msgp.AppendUint16(o, uint16(z))
-	return
-}
-
-// UnmarshalMsg implements msgp.Unmarshaler
-func (z *ResultFlags) UnmarshalMsg(bts []byte) (o []byte, err error) {
-	{
-		var zb0001 uint16
-		zb0001, bts, err = msgp.ReadUint16Bytes(bts)
-		if err != nil {
-			err = msgp.WrapError(err)
-			return
-		}
-		(*z) = ResultFlags(zb0001)
-	}
-	o = bts
-	return
-}
-
-// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z ResultFlags) Msgsize() (s int) {
-	s = msgp.Uint16Size
-	return
-}
-
-// MarshalMsg implements msgp.Marshaler
 func (z RetainedWorkflow) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// map header, size 2

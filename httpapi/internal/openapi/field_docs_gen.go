@@ -1261,6 +1261,8 @@ var fieldDocs = map[string]string{
 
 	"api.ClusterInfo.dispatch_held_until": "Set for a while after a restore or recovery. No job starts before this time, because disconnected agents may still be running attempts that the cluster has no record of.",
 
+	"api.ClusterInfo.overdue": "The work that fell due since the backup. Present only in the response to a request to resume a paused cluster.",
+
 	"api.ClusterInfo.node": "The ID of this node.",
 
 	"api.ClusterInfo.leader": "The ID of the leader. Empty while there is no leader.",
@@ -1357,9 +1359,11 @@ var fieldDocs = map[string]string{
 
 	"api.BackupStatus.error": "The reason that the latest attempt failed. Omitted if it succeeded.",
 
-	"api.SnapshotProgress.bytes": "The number of bytes received so far.",
+	"api.SnapshotProgress.phase": "Preparing (the leader is copying its database), receiving, or verifying (the node is checking and installing the snapshot).",
 
-	"api.SnapshotProgress.size": "The total size of the snapshot in bytes.",
+	"api.SnapshotProgress.bytes": "The number of bytes copied or received so far.",
+
+	"api.SnapshotProgress.size": "The total size of the snapshot in bytes. It is an estimate while the snapshot is being prepared.",
 
 	"api.Verification.index": "The log index at which the nodes were compared.",
 
@@ -1390,6 +1394,28 @@ var fieldDocs = map[string]string{
 	"api.TransferResult.leader": "The ID of the new leader.",
 
 	"api.SnapshotResult.index": "The log index up to which all entries are synced to the database on disk.",
+
+	"api.OverdueWork.schedules": "Every schedule that has overdue ticks and is not paused itself.",
+
+	"api.OverdueWork.deadlines": "The deadlines of jobs and runs that have passed, or that pass before jobs can start.",
+
+	"api.OverdueWork.more_deadlines": "True if there were too many jobs or runs to list all of the deadlines.",
+
+	"api.OverdueSchedule.namespace": "The schedule's namespace. Omitted for the default namespace.",
+
+	"api.OverdueSchedule.name": "The schedule's name.",
+
+	"api.OverdueSchedule.ticks": "The expected outcomes, oldest first. The schedule's history records the actual ones.",
+
+	"api.OverdueDeadline.namespace": "The namespace of the job or run. Omitted for the default namespace.",
+
+	"api.OverdueDeadline.job": "The ID of the job, if the deadline belongs to one.",
+
+	"api.OverdueDeadline.run": "The ID of the run, if the deadline belongs to one.",
+
+	"api.OverdueDeadline.at": "The deadline.",
+
+	"api.OverdueDeadline.effect": "A human-readable description of what the deadline causes.",
 
 	"api.DeadLetters.total": "The number of dead letters that match the filter.",
 
