@@ -30,7 +30,8 @@ func newSchemaRegistry(resources []rest.Resource) huma.Registry {
 	for from, to := range map[reflect.Type]reflect.Type{
 		reflect.TypeFor[api.ScheduleTemplate](): template,
 
-		reflect.TypeFor[model.Job]():      reflect.TypeFor[job.Job](), // has the same JSON encoding
+		reflect.TypeFor[model.Job]():      reflect.TypeFor[job.Job](),  // has the same JSON encoding
+		reflect.TypeFor[job.Tick]():       reflect.TypeFor[api.Tick](), // adds only an optional field
 		reflect.TypeFor[job.JSON]():       reflect.TypeFor[rest.AnyJSONSchema](),
 		reflect.TypeFor[job.Time]():       reflect.TypeFor[rest.TimestampSchema](),
 		reflect.TypeFor[job.Duration]():   reflect.TypeFor[rest.DurationSchema](),
