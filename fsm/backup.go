@@ -1,11 +1,11 @@
 package fsm
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"log/slog"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -104,12 +104,16 @@ func (m *Machine) checkBackupSpace(path string) error {
 // NextCounterBase). The caller must hold the flush lock.
 func (m *Machine) backupToSnapshot(ctx context.Context, path string, at SnapshotMarker) error {
 	now := m.Now()
-	hold, err := m.longestActiveWork(ctx, now)
+	hold, err := m.longestActiveLease(ctx)
 	if err != nil {
 		return err
 	}
 	settings := m.Settings()
 	hold = max(hold, settings.RestoreHoldRemaining(now))
+	if slices.ContainsFunc(m.Agents(), hasRemoteHandler) {
+		// Remote work can outlast its attempt, and the scheduler waits for it only after a nonzero hold.
+		hold = max(hold, settings.EffectiveSettings().LongestLease)
+	}
 	m.liveStore.ApplyMu.Lock()
 	s := m.state
 	target := backupfile.RestoreTarget{
@@ -129,23 +133,21 @@ func (m *Machine) backupToSnapshot(ctx context.Context, path string, at Snapshot
 	return backupfile.ConvertToSnapshot(ctx, path, target)
 }
 
-// longestActiveWork returns how long the current attempts could continue without the cluster: until their
-// leases end or, for remote work, until they time out. It returns 0 if no job is active.
-func (m *Machine) longestActiveWork(ctx context.Context, now job.Time) (longest job.Duration, err error) {
+func hasRemoteHandler(a *model.Agent) bool {
+	return slices.ContainsFunc(a.Capabilities, func(c job.Capability) bool { return c.RemoteTimeoutMillis > 0 })
+}
+
+// longestActiveLease returns the longest lease of any active job, or 0 if no job is active. This is
+// how long an agent could keep running its current jobs after losing its connection.
+func (m *Machine) longestActiveLease(ctx context.Context) (longest job.Duration, err error) {
 	lease := m.Settings().EffectiveSettings().LongestLease
-	cover := func(j *model.Job) {
-		longest = max(longest, j.AttemptLease(), lease, min(j.HeldUntil.Sub(now), job.MaxDuration))
-		if j.RemoteTimeout > 0 {
-			longest = max(longest, cmp.Or(j.Timeout, j.RemoteTimeout))
-		}
-	}
 	m.liveStore.Tables.Jobs.Each(func(_ job.ID, j *model.Job) { // check the jobs in memory too, because SQLite may not have the latest dispatches yet
 		if j.State.Active() {
-			cover(j)
+			longest = max(longest, j.AttemptLease(), lease)
 		}
 	})
 	err = m.queryReader.EachActiveJob(ctx, func(j *model.Job) error {
-		cover(j)
+		longest = max(longest, j.AttemptLease(), lease)
 		return nil
 	})
 	return longest, err

@@ -42,6 +42,10 @@ func (t *leaderTerm) dispatchLoop(ctx context.Context) {
 				continue
 			}
 		}
+		if ends := t.remoteHolds(ctx, commands); ends != nil {
+			t.holdRemoteTypes(ctx, ends, decisions)
+			continue
+		}
 		proposedAt := t.clock.now()
 		results, err := t.scheduler.cfg.Propose(ctx, items...)
 		if ctx.Err() != nil {

@@ -17,6 +17,8 @@ type dispatchGates struct {
 	// restoreHoldEnd is set for a while after a restore or recovery. Agents may still be running attempts
 	// that the restored state does not contain, so dispatching waits until the old leases have expired.
 	restoreHoldEnd job.Time
+	// remoteHoldEnds holds the types that wait longer. See gate_remote.go.
+	remoteHoldEnds map[model.Key]job.Time
 	// diskFull leaves the remaining disk space to the results and logs of running jobs.
 	diskFull bool
 	// clusterPaused is set from a paused restore until shortly after the cluster resumes.
@@ -28,7 +30,7 @@ type dispatchGates struct {
 
 func (dg *dispatchGates) blocks(g *readyGroup) bool {
 	blocksAll := dg.diskFull || dg.clusterPaused || dg.restoreHoldEnd != 0
-	return blocksAll || dg.isPaused(g.key, g.constraints) || dg.circuits.blocks(g)
+	return blocksAll || dg.isPaused(g.key, g.constraints) || dg.remoteHoldEnd(g.key) != 0 || dg.circuits.blocks(g)
 }
 
 // isPaused reports whether the queue, the type or one of the limits of a job is paused.

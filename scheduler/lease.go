@@ -178,6 +178,7 @@ func (t *leaderTerm) reloadSettings() {
 	t.setSettings(row)
 	if row.RestoreHoldDuration == 0 { // an operator has ended the hold
 		t.gates.endRestoreHold()
+		t.gates.endRemoteHolds()
 	}
 	chanutil.Notify(t.settingsChanged)
 	t.leaderConfirmQueue.afterConfirmation(func(_ time.Duration, fx *deferredEffects) {

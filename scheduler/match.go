@@ -51,7 +51,10 @@ func newMatcher(cfg matcherConfig) *dispatchMatcher {
 	mt := &dispatchMatcher{clock: cfg.clock, dispatchWakeup: newWakeChannel()}
 	mt.limiters = newLimiters(&cfg, mt.dispatchWakeup)
 	mt.readyGroups = newReadyGroups(&cfg, mt.limiters, mt.dispatchWakeup)
-	mt.gates = &dispatchGates{pausedQueues: make(map[model.Key]bool), pausedTypes: make(map[model.Key]bool), readyGroups: mt.readyGroups}
+	mt.gates = &dispatchGates{
+		pausedQueues: make(map[model.Key]bool), pausedTypes: make(map[model.Key]bool),
+		remoteHoldEnds: make(map[model.Key]job.Time), readyGroups: mt.readyGroups,
+	}
 	mt.gates.circuits = circuitBreakers{byType: make(map[model.Key]*circuit), clock: cfg.clock, timers: cfg.timers, feedCursor: cfg.feedCursor}
 	mt.readyGroups.gates = mt.gates
 	mt.credits = &creditTracker{

@@ -101,9 +101,15 @@ func (e *preparedDispatches) tryAssign(item int, namespace string, sub *command.
 		MemoryBytes: len(sub.Spec.Payload) + len(sub.Spec.PayloadBytes),
 	})
 	if d, ok := t.matcher.matchNewJob(g, j); ok {
-		sub.Assign = new(d.assignment())
-		e.assignments = append(e.assignments, preparedAssignment{item, d})
-	} else if g.lastSkippedByPrepare != e {
+		to := new(d.assignment())
+		if t.remoteHoldEnd(sub.Spec.Timeout, to) == 0 {
+			sub.Assign = to
+			e.assignments = append(e.assignments, preparedAssignment{item, d})
+			return
+		}
+		t.matcher.settle(&d, 0)
+	}
+	if g.lastSkippedByPrepare != e {
 		g.lastSkippedByPrepare = e
 		g.unassignedProposals++
 		e.skippedGroups = append(e.skippedGroups, g)

@@ -277,36 +277,43 @@ func TestOnlyForcedResumeEndsDispatchHold(t *testing.T) {
 	})
 }
 
-// The job starts after the backup, and its remote work outlasts every lease.
-func TestDispatchHoldCoversRemoteWork(t *testing.T) {
-	const timeout = 20 * time.Minute
-	for _, rebuild := range []bool{false, true} {
-		t.Run(fmt.Sprint("rebuild=", rebuild), func(t *testing.T) {
+// The held job is not in the backup, as with a workflow step that started later.
+func TestRemoteWorkHoldsOnlyItsType(t *testing.T) {
+	const timeout = 7 * time.Minute
+	for _, mode := range []string{"restore", "rebuild", "force"} {
+		t.Run(mode, func(t *testing.T) {
 			runRecoveryTest(t, func(t *testing.T, c clusterTest) {
 				n, ctx := c.StartStandalone(), t.Context()
 				c.StartAgent(agent.Config{ID: "push"}, func(a *agent.Agent) {
-					agent.Handle(a, "web.*", func(ctx context.Context, _ *agent.Job[any]) (any, error) {
-						<-ctx.Done()
-						return nil, ctx.Err()
-					})
+					agent.Handle(a, "web.*", func(context.Context, *agent.Job[any]) (any, error) { return "ok", nil })
 					a.MarkRemote("web.*", time.Minute)
 				})
-				succeeds(n.Client.Submit(ctx, api.Submission{Type: "web.export", Timeout: timeout, Delay: 10 * time.Second}))(t)
-				succeeds(n.Client.Submit(ctx, api.Submission{Type: "local", Timeout: time.Hour}))(t)
-				time.Sleep(5 * time.Second)
+				expect := func(id job.ID, want job.State) {
+					t.Helper()
+					time.Sleep(time.Second)
+					if got := succeeds(n.Client.Jobs.Get(ctx, id))(t).State; got != want {
+						t.Fatalf("job %d is %s, want %s", id, got, want)
+					}
+				}
+				expect(succeeds(n.Client.Submit(ctx, api.Submission{Type: "web.export", Timeout: timeout}))(t).ID, job.Completed)
 				backup := c.backUp(n)
-				time.Sleep(10 * time.Second)
-				if rebuild {
+				if mode == "rebuild" {
 					c.wipe(n)
 					mustSucceed(t, rebuildDir(t, n.Config.Data, backup))
 					n.Start()
 				} else {
 					succeeds(n.Client.Cluster.Restore(ctx, backup, client.RestoreOptions{}))(t)
 				}
-				until := succeeds(n.Client.Cluster.Resume(ctx))(t).DispatchHeldUntil
-				if left := time.Until(until.Time()); left < timeout-time.Minute || left > timeout {
-					t.Errorf("jobs wait for %s, want %s", left, timeout)
+				time.Sleep(timeout - time.Minute)
+				long := succeeds(n.Client.Submit(ctx, api.Submission{Type: "web.export", Timeout: timeout}))(t).ID
+				expect(succeeds(n.Client.Submit(ctx, api.Submission{Type: "web.mail"}))(t).ID, job.Completed)
+				expect(long, job.Pending)
+				if mode == "force" {
+					succeeds(n.Client.Cluster.ForceResume(ctx))(t)
+				} else {
+					time.Sleep(time.Minute)
 				}
+				expect(long, job.Completed)
 			})
 		})
 	}

@@ -1,0 +1,96 @@
+package scheduler
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
+)
+
+// A restore discards the record of recent attempts, and remote work does not stop when its lease expires.
+// A remote job therefore waits until its own timeout has passed since the restore. The other jobs of its
+// type wait too, which keeps them in order.
+
+// remoteHoldEnd returns the time until which a job with the given timeout must wait for an assignment,
+// or zero if it may start.
+func (t *leaderTerm) remoteHoldEnd(timeout job.Duration, to *command.Assignment) job.Time {
+	if !t.mayRepeatRemoteWork(to) {
+		return 0
+	}
+	start, now := t.scheduler.machine.Settings().RestoredAt, t.scheduler.machine.Now()
+	end := start.Add(cmp.Or(timeout, to.RemoteTimeout))
+	if now < start || end <= now { // a clock that was set back must not extend the hold
+		return 0
+	}
+	return end
+}
+
+func (t *leaderTerm) mayRepeatRemoteWork(to *command.Assignment) bool {
+	return to.RemoteTimeout > 0 && t.scheduler.machine.Settings().RestoreHoldDuration > 0
+}
+
+// remoteHolds returns the types that must wait because of a job in the batch. It reads jobs, so the
+// caller must not hold the mutex.
+func (t *leaderTerm) remoteHolds(ctx context.Context, batch []command.Dispatch) (ends map[model.Key]job.Time) {
+	for i := range batch {
+		c := &batch[i]
+		if !t.mayRepeatRemoteWork(&c.Assign) {
+			continue
+		}
+		j, err := t.scheduler.machine.Job(ctx, c.Job)
+		if err != nil {
+			continue // the state machine cannot dispatch a missing or unreadable job either
+		}
+		if end := t.remoteHoldEnd(j.Timeout, &c.Assign); end != 0 {
+			if ends == nil {
+				ends = map[model.Key]job.Time{}
+			}
+			key := model.KeyOf(j.Namespace, j.Type)
+			ends[key] = cmp.Or(ends[key], end) // the first in line
+		}
+	}
+	return ends
+}
+
+// holdRemoteTypes blocks each type until its time, and returns the jobs of a batch to their groups.
+func (t *leaderTerm) holdRemoteTypes(ctx context.Context, ends map[model.Key]job.Time, batch []dispatchDecision) {
+	t.withLockThenRunEffects(ctx, func(*deferredEffects) {
+		forced := t.scheduler.machine.Settings().RestoreHoldDuration == 0
+		for key, end := range ends {
+			if forced || t.gates.remoteHoldEnds[key] != 0 {
+				continue
+			}
+			_, jobType := key.Split()
+			left := end.Sub(t.scheduler.machine.Now()).Duration()
+			t.log.WarnContext(ctx, "a job type is on hold, because its endpoint may still be running attempts from before the restore or recovery",
+				obs.JobType(jobType), obs.Elapsed(left))
+			t.gates.remoteHoldEnds[key] = end
+			t.after(left, func() {
+				delete(t.gates.remoteHoldEnds, key)
+				t.gates.recheck()
+			})
+		}
+		for _, d := range batch {
+			t.matcher.settle(&d, 0)
+			t.readyGroups.addToWindow(d.group, d.job)
+		}
+		t.readyGroups.recheckAfterPause()
+	})
+}
+
+func (dg *dispatchGates) remoteHoldEnd(k groupKey) job.Time {
+	if len(dg.remoteHoldEnds) == 0 { // building the key may allocate
+		return 0
+	}
+	return dg.remoteHoldEnds[k.typeKey()]
+}
+
+func (dg *dispatchGates) endRemoteHolds() {
+	if len(dg.remoteHoldEnds) > 0 {
+		clear(dg.remoteHoldEnds)
+		dg.recheck()
+	}
+}
