@@ -18,10 +18,11 @@ import (
 const clusterPausedText = "the cluster is paused, so nothing runs or expires; review its jobs and `orrery cluster resume --dry-run`, then run `orrery cluster resume`"
 
 const dispatchHeldText = ", because disconnected agents may still be running earlier attempts\n" +
+	"a pushed job also waits until its timeout has passed since the restore or recovery\n" +
 	"if every agent has stopped or reconnected, including any that this cluster does not list, and no push endpoint is still working, `orrery cluster resume --force` ends the wait\n"
 
 func newClusterResumeCmd(a *app) *cobra.Command {
-	var force, dryRun bool
+	var force, dryRun, yes bool
 	cmd := &cobra.Command{
 		Use:   "resume",
 		Short: "Resume a cluster after a restore or recovery",
@@ -34,10 +35,15 @@ policy. Ticks that may have run after the backup was taken are recorded as unkno
 Queues, types and schedules that were paused individually stay paused.
 
 After a recovery, no job starts for at least five minutes, because a disconnected agent may
-still be running it. If every agent has stopped or reconnected, and no push endpoint is still
-working, --force ends that wait.`,
+still be running it. A pushed job also waits for the length of its timeout. If every agent has
+stopped or reconnected, and no push endpoint is still working, --force ends both waits.`,
 		Args: noArgs,
 		RunE: withArgs(func(ctx context.Context, _ []string) error {
+			if !dryRun && !yes {
+				if err := a.confirmCatchUp(ctx); err != nil {
+					return err
+				}
+			}
 			resume := a.client.Cluster.Resume
 			if force {
 				resume = a.client.Cluster.ForceResume
@@ -61,8 +67,35 @@ working, --force ends that wait.`,
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "start jobs without waiting for the leases from before the restore or recovery")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "list the overdue ticks and deadlines without resuming")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "run overdue ticks without a confirmation prompt")
 	cmd.MarkFlagsMutuallyExclusive("force", "dry-run")
 	return cmd
+}
+
+// confirmCatchUp prompts before overdue ticks run. Only the operator can distinguish an outage from a
+// continuous backup that stalled while the cluster kept running.
+func (a *app) confirmCatchUp(ctx context.Context) error {
+	cl, err := a.client.Cluster.PreviewResume(ctx)
+	if err != nil || cl.Overdue == nil {
+		return err
+	}
+	mayRepeat := false
+	for _, s := range cl.Overdue.Schedules {
+		for _, tick := range s.Ticks {
+			if tick.Action == job.TickUnknown { // the later ticks fell due after the restore
+				break
+			}
+			if tick.Action == job.TickCaughtUp {
+				mayRepeat = true
+				a.out.StderrPrintf("schedule %s will catch up from %s; to skip those ticks, first run %s\n",
+					s.Name, tick.Planned, formatCommand(cmp.Or(s.Namespace, job.DefaultNamespace), "schedule pause "+s.Name+" --for 1s"))
+			}
+		}
+	}
+	if !mayRepeat {
+		return nil
+	}
+	return a.requireConfirmation(ctx, "if the old cluster kept running after its backup ended, these ticks will run a second time. Continue?")
 }
 
 func (a *app) printOverdueTicks(schedules []api.OverdueSchedule) error {
