@@ -1430,6 +1430,8 @@ export interface components {
             members_error?: string;
             /** @description The ID of this node. */
             node: string;
+            /** @description The work that fell due since the backup. Present only in the response to a request to resume a paused cluster. */
+            overdue?: components["schemas"]["OverdueWork"];
             /** @description True if the cluster was restored with paused=true and has not been resumed. No jobs start, no schedules fire, no workflow runs advance and nothing expires. */
             paused?: boolean;
             /** @description The servers in this node's Raft configuration. */
@@ -2497,6 +2499,8 @@ export interface components {
             id: number;
             /** @description Repeating a submission with the same key and body returns the original job, for as long as that job is retained. Reusing the key with a different body returns 422. You can also send the key in the Idempotency-Key header. */
             idempotency_key?: string;
+            /** @description The identities whose jobs led to this job. They count as initiators of the runs that it starts. */
+            initiators?: string[];
             /**
              * @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows with the time that the attempt has run, up to 5m.
              * @example 1h30m
@@ -3185,6 +3189,11 @@ export interface components {
             max_cluster_version?: number;
             /** @description The node's memory limit and usage. Omitted if the node has not reported them. */
             memory?: components["schemas"]["Memory"];
+            /**
+             * @description The typical duration of the node's recent writes to its log. Omitted unless the disk is slow.
+             * @example 1h30m
+             */
+            slow_disk?: string;
             /** @description True if no leader was available, so this entry reflects only the responding node's view. */
             stale?: boolean;
             /** @description The node's state: ready, joining, installing (receiving a snapshot), restoring, draining, degraded, stopping, stopped, unreachable, or unknown if no leader is available. */
@@ -3479,6 +3488,44 @@ export interface components {
             type: string;
             /** @description The handler version on this agent. Absent if the agent reports no version. */
             version?: string;
+        };
+        OverdueDeadline: {
+            /**
+             * Format: date-time
+             * @description The deadline.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            at: string;
+            /** @description A human-readable description of what the deadline causes. */
+            effect: string;
+            /**
+             * Format: int64
+             * @description The ID of the job, if the deadline belongs to one.
+             */
+            job?: number;
+            /** @description The namespace of the job or run. Omitted for the default namespace. */
+            namespace?: string;
+            /**
+             * Format: int64
+             * @description The ID of the run, if the deadline belongs to one.
+             */
+            run?: number;
+        };
+        OverdueSchedule: {
+            /** @description The schedule's name. */
+            name: string;
+            /** @description The schedule's namespace. Omitted for the default namespace. */
+            namespace?: string;
+            /** @description The expected outcomes, oldest first. The schedule's history records the actual ones. */
+            ticks: components["schemas"]["Tick"][];
+        };
+        OverdueWork: {
+            /** @description The deadlines of jobs and runs that have passed, or that pass before jobs can start. */
+            deadlines?: components["schemas"]["OverdueDeadline"][];
+            /** @description True if there were too many jobs or runs to list all of the deadlines. */
+            more_deadlines?: boolean;
+            /** @description Every schedule that has overdue ticks and is not paused itself. */
+            schedules?: components["schemas"]["OverdueSchedule"][];
         };
         Overview: {
             agents: components["schemas"]["AgentTotals"];
@@ -5155,12 +5202,14 @@ export interface components {
         SnapshotProgress: {
             /**
              * Format: int64
-             * @description The number of bytes received so far.
+             * @description The number of bytes copied or received so far.
              */
             bytes: number;
+            /** @description Preparing (the leader is copying its database), receiving, or verifying (the node is checking and installing the snapshot). */
+            phase: string;
             /**
              * Format: int64
-             * @description The total size of the snapshot in bytes.
+             * @description The total size of the snapshot in bytes. It is an estimate while the snapshot is being prepared.
              */
             size: number;
         };
@@ -6913,7 +6962,7 @@ export interface Routes {
         response: Api<"ClusterInfo">;
     };
     "POST /v1/cluster/resume": {
-        query: "force";
+        query: "dry_run" | "force";
         body: never;
         response: Api<"ClusterInfo">;
     };

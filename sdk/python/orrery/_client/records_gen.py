@@ -580,6 +580,8 @@ class JobRecord(JobBase):
     """Repeating a submission with the same key and body returns the original job, for as long as that job
     is retained. Reusing the key with a different body returns 422. You can also send the key in the
     Idempotency-Key header."""
+    initiators: list[str]
+    """The identities whose jobs led to this job. They count as initiators of the runs that it starts."""
     lease: timedelta | None
     """How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's
     lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows
