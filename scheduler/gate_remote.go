@@ -3,6 +3,7 @@ package scheduler
 import (
 	"cmp"
 	"context"
+	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -13,6 +14,10 @@ import (
 // A restore discards the record of recent attempts, and remote work does not stop when its lease expires.
 // A remote job therefore waits until its own timeout has passed since the restore. The other jobs of its
 // type wait too, which keeps them in order.
+
+// remoteHoldRecheckInterval limits how long a type stays blocked after the job that caused its hold
+// is cancelled or expires.
+const remoteHoldRecheckInterval = time.Minute
 
 // remoteHoldEnd returns the time until which a job with the given timeout must wait for an assignment,
 // or zero if it may start.
@@ -41,8 +46,8 @@ func (t *leaderTerm) remoteHolds(ctx context.Context, batch []command.Dispatch) 
 			continue
 		}
 		j, err := t.scheduler.machine.Job(ctx, c.Job)
-		if err != nil {
-			continue // the state machine cannot dispatch a missing or unreadable job either
+		if err != nil || j.State.Terminal() {
+			continue // the state machine cannot dispatch a missing, unreadable or finished job either
 		}
 		if end := t.remoteHoldEnd(j.Timeout, &c.Assign); end != 0 {
 			if ends == nil {
@@ -55,7 +60,7 @@ func (t *leaderTerm) remoteHolds(ctx context.Context, batch []command.Dispatch) 
 	return ends
 }
 
-// holdRemoteTypes blocks each type until its time, and returns the jobs of a batch to their groups.
+// holdRemoteTypes blocks each type until its next check, and returns the jobs of a batch to their groups.
 func (t *leaderTerm) holdRemoteTypes(ctx context.Context, ends map[model.Key]job.Time, batch []dispatchDecision) {
 	t.withLockThenRunEffects(ctx, func(*deferredEffects) {
 		forced := t.scheduler.machine.Settings().RestoreHoldDuration == 0
@@ -68,7 +73,7 @@ func (t *leaderTerm) holdRemoteTypes(ctx context.Context, ends map[model.Key]job
 			t.log.WarnContext(ctx, "a job type is on hold, because its endpoint may still be running attempts from before the restore or recovery",
 				obs.JobType(jobType), obs.Elapsed(left))
 			t.gates.remoteHoldEnds[key] = end
-			t.after(left, func() {
+			t.after(min(left, remoteHoldRecheckInterval), func() {
 				delete(t.gates.remoteHoldEnds, key)
 				t.gates.recheck()
 			})

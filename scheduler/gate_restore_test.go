@@ -6,6 +6,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -37,5 +38,26 @@ func TestDispatchIsHeldAfterRestore(t *testing.T) {
 		h.advanceClock(2 * time.Second)
 		a.completeAttempt(a.acceptOnlyDispatch())
 		h.wantJobState(id, job.Completed)
+	})
+}
+
+func TestRemoteHoldEndsWithItsJob(t *testing.T) {
+	t.Parallel()
+	runWithWrappedMachine(t, Config{}, func(real stateMachine) stateMachine {
+		restoredAt := job.TimeOf(time.Now().Add(-time.Hour))
+		return &fixedSettingsMachine{real, &model.SettingsRow{RestoredAt: restoredAt, RestoreHoldDuration: job.Minute}}
+	}, func(h *harness) {
+		a := h.connectAgent("x", 1)
+		a.hello.Capabilities = []job.Capability{{Type: "work", RemoteTimeoutMillis: 60_000}}
+		a.connect()
+		long := h.submitJob(model.Spec{Timeout: 30 * job.Day})
+		short := h.submitJob(model.Spec{})
+		h.advanceClock(2*remoteHoldRecheckInterval - time.Second)
+		h.wantJobState(long, job.Pending)
+		h.wantJobState(short, job.Pending)
+		h.mustApply(&command.Cancel{Job: long})
+		h.advanceClock(2 * time.Second)
+		a.completeAttempt(a.acceptOnlyDispatch())
+		h.wantJobState(short, job.Completed)
 	})
 }
