@@ -39,7 +39,7 @@ still be running it. A pushed job also waits for the length of its timeout. If e
 stopped or reconnected, and no push endpoint is still working, --force ends both waits.`,
 		Args: noArgs,
 		RunE: withArgs(func(ctx context.Context, _ []string) error {
-			if !dryRun && !yes {
+			if !dryRun && !yes && a.canPrompt() {
 				if err := a.confirmCatchUp(ctx); err != nil {
 					return err
 				}

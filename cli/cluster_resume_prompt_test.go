@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"os"
 	"strings"
 	"testing"
 )
@@ -23,5 +24,19 @@ func TestResumePromptsBeforeTicksMayRepeat(t *testing.T) {
 		if (code != 0) != c.prompts || strings.Contains(errs, "schedule pause payroll") != c.prompts {
 			t.Errorf("%+v: got status %d and the output %q", c, code, out+errs)
 		}
+	}
+}
+
+func TestResumeWithoutTerminalListsTicksAndProceeds(t *testing.T) {
+	stdin, err := os.Open(os.DevNull)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer stdin.Close()
+	f := newFixture(t)
+	f.stdin = stdin
+	f.stubResponse("POST /", 200, `{"overdue":{"schedules":[{"name":"payroll","ticks":[{"action":"caught_up","count":1}]}]}}`)
+	if code, out, errs := f.runCLI("cluster", "resume"); code != 0 || !strings.Contains(out, "payroll") {
+		t.Errorf("got status %d and the output %q", code, out+errs)
 	}
 }

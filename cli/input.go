@@ -97,7 +97,7 @@ func requireYes(answer string) error {
 
 // ask prompts the user and returns the answer in lower case.
 func (a *app) ask(ctx context.Context, question, choices string) (string, error) {
-	if f, ok := a.stdin.(interface{ Fd() uintptr }); ok && f != nil && !output.IsTerminal(a.stdin) {
+	if !a.canPrompt() {
 		hint := "use --yes to skip the prompt"
 		if effect, ok := strings.CutSuffix(question, ". Continue?"); ok {
 			hint = effect + "; " + hint
@@ -133,4 +133,10 @@ func createFile(path, content string, mode fs.FileMode) error {
 		return errors.Join(err, os.Remove(path))
 	}
 	return nil
+}
+
+// canPrompt returns false if standard input is a file or a pipe instead of a terminal.
+func (a *app) canPrompt() bool {
+	_, isFile := a.stdin.(interface{ Fd() uintptr })
+	return !isFile || output.IsTerminal(a.stdin)
 }

@@ -70,6 +70,6 @@ scenario_recovery() {
 	kubectl delete pod/recovery pvc/data-orrery-{1,2} >/dev/null
 	kubectl scale statefulset orrery --replicas 3 >/dev/null
 	eventually nodes_are_ready admin 3
-	admin cluster resume --force --yes >/dev/null
+	admin cluster resume --force >/dev/null
 	check_jobs admin 2
 }
