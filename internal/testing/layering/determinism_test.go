@@ -31,6 +31,7 @@ var applyPackages = []string{
 	"fsm/internal/apply/runs", "fsm/internal/apply/children", "fsm/internal/apply/schedules",
 	"fsm/internal/apply/agents", "fsm/internal/apply/resources",
 	"fsm/internal/expiry", "fsm/internal/keyindex", "fsm/internal/notify", "fsm/internal/requestlog", "fsm/internal/rowcache", "fsm/internal/segment", "fsm/internal/tables", "fsm/internal/tally",
+	"fsm/internal/textsearch",
 }
 
 // filesOutsideApply lists the files in applyPackages that do not compute replicated state.
