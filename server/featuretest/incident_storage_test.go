@@ -3,9 +3,7 @@
 package featuretest
 
 import (
-	"bytes"
 	"context"
-	"crypto/sha256"
 	"database/sql"
 	"errors"
 	"fmt"
@@ -20,6 +18,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/server/recovery"
 	"golang.org/x/sys/unix"
@@ -454,15 +453,15 @@ func provokeBadBackup(change func([]byte) []byte) func(*incident) string {
 // disagree with the encoded jobs.
 func provokeInconsistentBackup(in *incident) string {
 	return provokeBadBackup(func(b []byte) []byte {
-		size := len(b) / 4096 * 4096 // the size of the database pages, excluding the backup's trailer
-		dir, oldSum := in.t.TempDir(), sha256.Sum256(b[:size])
+		size := len(b) - int(backupfile.TrailerSize)
+		dir := in.t.TempDir()
 		path := filepath.Join(dir, stateDatabasePath)
 		in.must(os.MkdirAll(filepath.Dir(path), 0o700))
 		writeFile(in.t, path, string(b[:size]))
 		in.queryStoppedDatabase(dir, "UPDATE jobs SET state = 5")
+		in.must(backupfile.AddTrailer(in.t.Context(), path))
 		edited, err := os.ReadFile(path)
 		in.must(err)
-		newSum := sha256.Sum256(edited)
-		return append(edited, bytes.Replace(b[size:], oldSum[:], newSum[:], 1)...)
+		return edited
 	})(in)
 }
