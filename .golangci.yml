@@ -48,6 +48,7 @@ linters:
             - github.com/orrery-io/orrery/internal/fact
             - github.com/orrery-io/orrery/internal/model
             - github.com/orrery-io/orrery/internal/shared/jobcodec
+            - github.com/orrery-io/orrery/internal/shared/jsonscan # pure functions
             - github.com/orrery-io/orrery/internal/shared/textutil # pure string functions
             - github.com/orrery-io/orrery/internal/shared/tokenid
             - github.com/orrery-io/orrery/internal/shared/validate

@@ -25,7 +25,12 @@ func Pause(ctx context.Context, path string) error {
 
 // MarkTicksUnknown makes a backup's schedules record their ticks up to the given time as unknown, instead of
 // catching up. Use it if the cluster may have kept running after the backup's end.
-func MarkTicksUnknown(ctx context.Context, tx *sql.Tx, through job.Time) error {
+func MarkTicksUnknown(ctx context.Context, path string, through job.Time) error {
+	return EditInTx(ctx, path, func(tx *sql.Tx) error { return MarkTicksUnknownInTx(ctx, tx, through) })
+}
+
+// MarkTicksUnknownInTx is like MarkTicksUnknown, as part of a larger edit.
+func MarkTicksUnknownInTx(ctx context.Context, tx *sql.Tx, through job.Time) error {
 	return editDocs(ctx, tx, "schedules", func(s *model.Schedule) {
 		if s.Agent == "" { // an agent keeps its own records
 			s.UnknownThrough = through

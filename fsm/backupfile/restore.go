@@ -93,7 +93,7 @@ func ConvertToSnapshot(ctx context.Context, path string, to RestoreTarget) error
 			}
 			to.RestoreHoldDuration = max(to.RestoreHoldDuration, hold)
 		}
-		err = errors.Join(bumpRowVersions(ctx, tx, to.Index, foreign), MarkTicksUnknown(ctx, tx, to.Now), editSettings(ctx, tx, func(row *model.SettingsRow) {
+		err = errors.Join(bumpRowVersions(ctx, tx, to.Index, foreign), MarkTicksUnknownInTx(ctx, tx, to.Now), editSettings(ctx, tx, func(row *model.SettingsRow) {
 			own := row.EffectiveSettings().LongestLease
 			if foreign { // the backup is from another cluster, whose agents may still be running its jobs
 				to.RestoreHoldDuration = max(to.RestoreHoldDuration, own)

@@ -2,7 +2,6 @@ package recovery
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"os"
@@ -159,7 +158,7 @@ func (r *Recovery) validateBackup(ctx context.Context, path string) (backupfile.
 		err = backupfile.Pause(ctx, path)
 	}
 	if err == nil && !r.cfg.BackupIsLatest {
-		err = backupfile.EditInTx(ctx, path, func(tx *sql.Tx) error { return backupfile.MarkTicksUnknown(ctx, tx, job.TimeOf(time.Now())) })
+		err = backupfile.MarkTicksUnknown(ctx, path, job.TimeOf(time.Now()))
 	}
 	if err == nil {
 		info.Anomalies, err = fsm.DryRunRestore(ctx, path, info)

@@ -69,10 +69,9 @@ func TestKeepsMatchesInAnyField(t *testing.T) {
 	j := &model.Job{Spec: &model.Spec{}, Error: &job.Failure{}}
 	values := []any{text, fact.TickReplaced.Text(), []string{text}, []job.Label{{Key: text}}, []job.Label{{Value: text}}}
 	for _, row := range []any{j, j.Spec, j.Error} {
-		fields := reflect.ValueOf(row).Elem()
-		for i := range fields.NumField() {
+		for _, f := range reflect.ValueOf(row).Elem().Fields() {
 			for _, value := range values {
-				if f, v := fields.Field(i), reflect.ValueOf(value); f.CanSet() && v.CanConvert(f.Type()) {
+				if v := reflect.ValueOf(value); f.CanSet() && v.CanConvert(f.Type()) {
 					f.Set(v.Convert(f.Type()))
 					mayMatch(t, j, text)
 					f.SetZero()

@@ -13,7 +13,7 @@ var errReplaced = errors.New("the object was replaced during the download; try a
 
 // A download reads one version of an object. If the connection breaks, it requests the remaining bytes.
 type download struct {
-	ctx     context.Context
+	ctx     context.Context //nolint:containedctx // Read takes no context
 	bucket  *bucket
 	key     string
 	retrier *retrier
