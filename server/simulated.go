@@ -41,6 +41,6 @@ func (s *Server) newRaftNode(cfg cluster.Config) (*cluster.Node, error) {
 	return cluster.New(cfg)
 }
 
-// chaosSnapshotThreshold, if not zero, is the log size that triggers a snapshot. Only a binary built
-// with the chaos tag sets it.
-var chaosSnapshotThreshold int64
+// These sizes in bytes replace the defaults if they are not zero. Only a binary built with the chaos
+// tag sets them.
+var chaosSnapshotThreshold, chaosMaxRetainedLog int64

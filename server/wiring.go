@@ -189,7 +189,7 @@ func (s *Server) openClusterComponents(context.Context) (err error) {
 	}
 	conf.DiskLevel = s.diskBudget.SpaceLevel
 	conf.SnapshotThresholdBytes = cmp.Or(chaosSnapshotThreshold, s.capToDiskReserve(conf.SnapshotThresholdBytes))
-	conf.MaxRetainedLogBytes = cmp.Or(chaosSnapshotThreshold, maxRetainedLogBytes)
+	conf.MaxRetainedLogBytes = cmp.Or(chaosMaxRetainedLog, maxRetainedLogBytes)
 	if err := s.openShipper(&conf); err != nil {
 		return err
 	}

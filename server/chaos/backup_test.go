@@ -71,6 +71,7 @@ func runBackupMode(t *testing.T, o runOptions) {
 	h := newSDKHarness(t, o)
 	h.logf("mode %s, seed %d, directory: %s", o.mode, o.seed, h.workDir)
 	h.cluster.useDefaultSettings = false // compact the log often
+	h.cluster.retainLog = true           // the outage of the bucket must leave no gap
 	r := &backupRun{harness: h, t: t, rand: rand.New(rand.NewPCG(o.seed, 9004)), bucket: s3test.Start(t), running: map[string]*process{}}
 	r.client = newClient(client.Config{Addrs: h.shuffledAddrs(r.rand)})
 	if err := r.configure(); err != nil {

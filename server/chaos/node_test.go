@@ -57,11 +57,13 @@ type cluster struct {
 	nodes              []*node
 	orreryBinary       string
 	lease              time.Duration
-	useDefaultSettings bool   // keep the default snapshot threshold
-	filterRole         string // bufferedRole, noSyncRole or empty; applies to nodes that start later
-	clusterKeyFile     string
-	tokenFile          string
-	httpClient         *http.Client
+	useDefaultSettings bool // keep the default snapshot threshold
+	// retainLog keeps the default limit on the retained log, even without useDefaultSettings.
+	retainLog      bool
+	filterRole     string // bufferedRole, noSyncRole or empty; applies to nodes that start later
+	clusterKeyFile string
+	tokenFile      string
+	httpClient     *http.Client
 }
 
 // spawnNode starts a node's process.
@@ -82,6 +84,9 @@ func (c *cluster) spawnNode(n *node) error {
 			"--join", strings.Join(join, ","), "--bootstrap-expect", strconv.Itoa(len(c.nodes)))
 		if !c.useDefaultSettings {
 			env = append(env, "ORRERY_CHAOS_SNAPSHOT_BYTES=32768") // small, to compact the log often
+		}
+		if !c.useDefaultSettings && !c.retainLog {
+			env = append(env, "ORRERY_CHAOS_RETAINED_BYTES=32768") // a lagging node then needs a snapshot
 		}
 	}
 	if c.filterRole != "" {
