@@ -17,6 +17,12 @@ func TestHoldSurvivesRestart(t *testing.T) {
 		f.must(err)
 		return release
 	}
+	failOnce := func(f *runnerFixture) {
+		f.mu.Lock() // the Runner has already started
+		defer f.mu.Unlock()
+		f.failuresPerJob = 1
+		f.failure = unknown
+	}
 	slowJob := func(attempts int, timeout job.Duration) func(*runnerFixture) {
 		return func(f *runnerFixture) {
 			f.jobDuration = time.Hour
@@ -32,7 +38,7 @@ func TestHoldSurvivesRestart(t *testing.T) {
 		want string
 	}{
 		{"completed tick", func(*runnerFixture) {}, "1|2|3"},
-		{"unknown outcome", func(f *runnerFixture) { f.failuresPerJob, f.failure = 1, unknown }, "1|||2"},
+		{"unknown outcome", failOnce, "1|||2"},
 		{"lost tick", slowJob(1, 0), "1|||2"},
 		{"lost tick with a timeout", slowJob(1, 2*job.Minute), "1||2"},
 		{"lost attempts count", slowJob(2, 0), "1|||1+|||5"},
