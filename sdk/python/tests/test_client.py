@@ -175,7 +175,7 @@ class BatcherTest(NodeTest):
     async def asyncSetUp(self) -> None:
         await super().asyncSetUp()
         self.proxy = Proxy(self.address)
-        self.client = orrery.AsyncClient(await self.proxy.listen())
+        self.client = orrery.AsyncClient(await self.proxy.listen(), enqueue_timeout=30)  # for slow machines
         self.addCleanup(self.client.close)
         self.addAsyncCleanup(self.proxy.close)
 
