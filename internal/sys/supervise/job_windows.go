@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"os/exec"
-	"path/filepath"
 	"runtime"
-	"strings"
 	"syscall"
 	"time"
 	"unsafe"
@@ -58,7 +56,7 @@ func (j jobObject) setLimits(flags uint32) error {
 
 // start starts c in the job object, and returns a channel that receives its exit code.
 func (j jobObject) start(c *Command) (<-chan int, error) {
-	path, err := resolveProgram(c)
+	path, line, err := commandLine(c)
 	if err != nil {
 		return nil, err
 	}
@@ -68,7 +66,7 @@ func (j jobObject) start(c *Command) (<-chan int, error) {
 	}
 	// The process is suspended until it is in the job object, so that it cannot start a child outside. Its own
 	// process group keeps it from receiving the Ctrl-C that drains the agent.
-	cmd.SysProcAttr = &syscall.SysProcAttr{CreationFlags: windows.CREATE_SUSPENDED | windows.CREATE_NEW_PROCESS_GROUP}
+	cmd.SysProcAttr = &syscall.SysProcAttr{CmdLine: line, CreationFlags: windows.CREATE_SUSPENDED | windows.CREATE_NEW_PROCESS_GROUP}
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
@@ -84,29 +82,6 @@ func (j jobObject) start(c *Command) (<-chan int, error) {
 		exitCode <- cmd.ProcessState.ExitCode()
 	}()
 	return exitCode, nil
-}
-
-// resolveProgram returns the absolute path of c's program, with its extension.
-//
-// Windows runs a batch file with cmd.exe, which parses the arguments again and would execute commands in them
-// (CERT VU#123335). resolveProgram rejects such arguments.
-func resolveProgram(c *Command) (string, error) {
-	path := filepath.Clean(c.Path)
-	if filepath.VolumeName(path) == "" && !strings.HasPrefix(path, `\`) {
-		path = filepath.Join(c.Dir, path)
-	}
-	path, err := exec.LookPath(path)
-	if err != nil {
-		return "", err
-	}
-	if ext := strings.ToLower(filepath.Ext(strings.TrimRight(path, ". "))); ext == ".bat" || ext == ".cmd" {
-		for i, arg := range c.Argv[1:] {
-			if at := strings.IndexAny(arg, "\"%&<>^|\r\n"); at >= 0 {
-				return "", fmt.Errorf("argument %d contains %q, which a batch file would interpret; pass the value in an environment variable", i+1, arg[at])
-			}
-		}
-	}
-	return path, nil
 }
 
 func (j jobObject) assignAndResume(process uintptr) error {

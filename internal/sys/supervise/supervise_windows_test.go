@@ -162,21 +162,31 @@ func TestDescendantsEndWithoutTheAgent(t *testing.T) {
 	}
 }
 
-func TestBatchFileArguments(t *testing.T) {
-	c := helperCommand()
-	c.Path = fmt.Sprintf(`.\report-%d`, os.Getpid())
-	script := filepath.Join(c.Dir, c.Path+".cmd")
+func TestShellAndBatchFileArguments(t *testing.T) {
+	name, shell := fmt.Sprintf("./daily report-%d", os.Getpid()), os.Getenv("ComSpec")
+	script := filepath.Join(os.TempDir(), name+".cmd")
 	defer os.Remove(script) // t.TempDir cannot clean up under Wine 8
-	if err := os.WriteFile(script, []byte("@exit %1\r\n"), 0o600); err != nil {
+	if err := os.WriteFile(script, []byte("@exit %2\r\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	var p Pool
-	c.Argv = []string{c.Path, "7"}
-	if exit, err := p.Run(c, renewedLifetime()); err != nil || exit.Code != 7 {
-		t.Errorf("got %+v and %v, want exit code 7", exit, err)
+	run := func(argv ...string) (Exit, error) {
+		c := helperCommand()
+		c.Path, c.Argv = argv[0], argv
+		return p.Run(c, renewedLifetime())
 	}
-	c.Argv = []string{c.Path, "7&whoami"}
-	if _, err := p.Run(c, renewedLifetime()); err == nil {
+	for _, argv := range [][]string{
+		{name, "1 2", "7"},
+		{name, "1=2,3", "7"},
+		{name, "", "7"},
+		{shell, "/C", script, "1 2", "7"},
+		{shell, "/d", "/c", `"` + script + `" "1 2" 7`},
+	} {
+		if exit, err := run(argv...); err != nil || exit.Code != 7 {
+			t.Errorf("%q: got %+v and %v, want exit code 7", argv, exit, err)
+		}
+	}
+	if _, err := run(name, "7&whoami"); err == nil {
 		t.Error("accepted an argument that contains a command")
 	}
 }
