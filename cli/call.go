@@ -293,7 +293,7 @@ func (c *callPrinter) reportFailures() error {
 	if !c.multipleAgents && len(c.failedReplies) == 1 {
 		a := c.failedReplies[0]
 		if a.Error != nil && a.Error.ExitCode != nil && c.isExec {
-			return &exit.Error{Code: *a.Error.ExitCode} // no message: the remote command has already printed its error
+			return exit.Remote(*a.Error.ExitCode)
 		}
 		return exit.Failuref("", "%s", (&client.CallError{Reply: a}).Error())
 	}

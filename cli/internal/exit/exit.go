@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 )
 
 // Exit codes. They are the same for every command.
@@ -47,6 +48,16 @@ func Usagef(format string, args ...any) *Error {
 // empty.
 func Failuref(hint, format string, args ...any) *Error {
 	return &Error{Code: Failure, Message: fmt.Sprintf(format, args...), Hint: hint}
+}
+
+// Remote returns an error with the exit code of a failed remote command, which has printed its own message.
+// Unix keeps only 8 bits, and would turn a Windows code such as 256 into success.
+func Remote(code int) *Error {
+	const maxUnixCode = 255
+	if uint(code) > maxUnixCode && runtime.GOOS != "windows" {
+		return &Error{Code: maxUnixCode, Message: fmt.Sprintf("the command exited with code %d", code)}
+	}
+	return &Error{Code: code}
 }
 
 // WithHint sets the hint and returns e.
