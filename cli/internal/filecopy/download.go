@@ -68,7 +68,7 @@ func (c *copier) downloadDir(ctx context.Context, source string, entries listing
 	dest, existing := localTree{root}, make(listing)
 	switch {
 	case created:
-	case c.opts.DeleteExtraneous:
+	case c.opts.DeleteExtraneous, entries.hasCaseVariants():
 		existing, err = dest.list()
 		if err != nil {
 			return err

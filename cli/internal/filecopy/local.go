@@ -39,6 +39,10 @@ func (t localTree) list() (listing, error) {
 	})
 }
 
+func (t localTree) lookup(_ context.Context, name string) (*entry, error) {
+	return lookupLocal(t.root.Lstat, name), nil
+}
+
 func (t localTree) ensureDir(_ context.Context, name string, mode fs.FileMode) error {
 	defer filetree.SyncDir(t.root, path.Dir(name))
 	return filetree.EnsureDir(t.root, name, mode)

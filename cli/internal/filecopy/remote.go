@@ -117,6 +117,10 @@ func (t remoteTree) list(ctx context.Context, top *entry) (listing, error) {
 	}
 }
 
+func (t remoteTree) lookup(ctx context.Context, name string) (*entry, error) {
+	return t.copier.lookupRemote(ctx, path.Join(t.dir, name), statOptions{})
+}
+
 func (t remoteTree) ensureDir(ctx context.Context, name string, mode fs.FileMode) error {
 	args := map[string]any{"path": filetree.EncodeName(path.Join(t.dir, name)), "directory": true, "mode": formatMode(mode)}
 	_, err := callWithRetry[any](ctx, t.copier, "file.put", args, 0)

@@ -35,8 +35,21 @@ func (l listing) names() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(l)), func(name string) bool { return name == "." })
 }
 
+// byFoldedName returns the paths by their uppercase form. Paths that differ only in case share an element.
+func (l listing) byFoldedName() map[string]string {
+	names := make(map[string]string, len(l))
+	for name := range l {
+		names[strings.ToUpper(name)] = name
+	}
+	return names
+}
+
+func (l listing) hasCaseVariants() bool { return len(l.byFoldedName()) < len(l) }
+
 // A destination is a directory tree that a copy writes to. Names are relative to its top directory.
 type destination interface {
+	// lookup describes a file, or returns nil if it does not exist.
+	lookup(ctx context.Context, name string) (*entry, error)
 	// ensureDir creates a directory if necessary and sets its mode.
 	ensureDir(ctx context.Context, name string, mode fs.FileMode) error
 	// remove deletes a file, or a directory and its contents.
@@ -84,6 +97,7 @@ func (c *copier) copyTree(ctx context.Context, source, existing listing, dest de
 		c.out.StderrPrintf("warning: the destination directory keeps its mode %03o, but the source has the mode %03o\n", top.mode.Perm(), source["."].mode.Perm())
 	}
 	var readOnlyDirs []string
+	aliases := aliasFinder{dest: dest, existing: existing, spellings: existing.byFoldedName()}
 	for _, name := range names {
 		e := source[name]
 		if !e.isCopyable() {
@@ -91,10 +105,8 @@ func (c *copier) copyTree(ctx context.Context, source, existing listing, dest de
 			c.out.StderrPrintf("skipping %q: not a regular file or directory\n", name)
 			continue
 		}
-		if old := existing[name]; old != nil && old.kind != e.kind {
-			if err := c.removeTree(ctx, dest, existing, name); err != nil {
-				return err
-			}
+		if err := c.removeConflict(ctx, aliases, source, name); err != nil {
+			return err
 		}
 		var err error
 		if old := existing[name]; !e.isDir() {
@@ -126,6 +138,45 @@ func (c *copier) copyTree(ctx context.Context, source, existing listing, dest de
 		}
 	}
 	return nil
+}
+
+// aliasFinder detects names that refer to the same file because the destination ignores case, as Windows and
+// macOS usually do.
+type aliasFinder struct {
+	dest     destination
+	existing listing
+	// spellings holds the existing and copied paths by their uppercase form.
+	spellings map[string]string
+}
+
+// add records that name is being copied. It returns the other spelling under which the destination has the
+// file, or "".
+func (f aliasFinder) add(ctx context.Context, name string) (string, error) {
+	folded := strings.ToUpper(name)
+	other := f.spellings[folded]
+	f.spellings[folded] = name
+	if other == "" || other == name || f.existing[name] != nil {
+		return "", nil
+	}
+	if e, err := f.dest.lookup(ctx, name); e == nil {
+		return "", err
+	}
+	return other, nil
+}
+
+// removeConflict removes the destination's entry for name if it has another type or, with --delete, another
+// spelling. Deleting the old spelling later would delete the copy.
+func (c *copier) removeConflict(ctx context.Context, f aliasFinder, source listing, name string) error {
+	alias, err := f.add(ctx, name)
+	switch old := f.existing[name]; {
+	case source[alias] != nil:
+		return exit.Failuref("rename one of them", "cannot copy both %q and %q, because the destination ignores case", alias, name)
+	case alias != "" && c.opts.DeleteExtraneous:
+		return c.removeTree(ctx, f.dest, f.existing, alias)
+	case old != nil && old.kind != source[name].kind:
+		return c.removeTree(ctx, f.dest, f.existing, name)
+	}
+	return err
 }
 
 // checkTree returns an error if part of the source is unreadable, or if an entry of another type is
