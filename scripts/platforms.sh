@@ -45,6 +45,7 @@ create_wine_prefix() {
 part_windows() {
 	local drive=$WINEPREFIX/drive_c suite
 	use_native_binary
+	umask 077 # Wine derives access control lists from file modes, and a Windows profile is private
 	create_wine_prefix
 	GOOS=windows go build -o "$drive/orrery.exe" .
 	GOOS=windows go test -c -vet=off -o "$drive" ./internal/sys/supervise ./internal/testing/smoke

@@ -2,5 +2,5 @@
 
 package install
 
-// protectDir does nothing, because each file's mode protects it.
-func protectDir(string) error { return nil }
+// ProtectDir does nothing, because each file's mode protects it.
+func ProtectDir(string) error { return nil }

@@ -86,7 +86,7 @@ func (t Target) Write(files []File) ([]string, error) {
 }
 
 func (t Target) createDir() error {
-	if err := protectDir(t.Dir); err != nil {
+	if err := ProtectDir(t.Dir); err != nil {
 		return err
 	}
 	if t.gid == 0 && t.StateDir != "" {

@@ -1,0 +1,33 @@
+package smoke
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/windows"
+)
+
+func TestAgentFilesArePrivate(t *testing.T) {
+	public := tempDir(t)
+	everyone, err := windows.SecurityDescriptorFromString("D:(A;OICI;FA;;;WD)")
+	check(t, err)
+	list, _, err := everyone.DACL()
+	check(t, err)
+	check(t, windows.SetNamedSecurityInfo(public, windows.SE_FILE_OBJECT, windows.DACL_SECURITY_INFORMATION, nil, nil, list, nil))
+	for flag, path := range map[string]string{"--outbox": public, "--key-file": filepath.Join(public, "key")} {
+		out, _ := command(t, agentArgs(t, "--addr", "127.0.0.1:1", flag, path)...).CombinedOutput()
+		if !strings.Contains(string(out), "all users of this machine") {
+			t.Errorf("with %s, the agent printed:\n%s", flag, out)
+		}
+	}
+
+	outbox := filepath.Join(public, "outbox")
+	startAgent(t, "--addr", "127.0.0.1:1", "--outbox", outbox)
+	awaitFile(t, filepath.Join(outbox, "owner"))
+	access, err := windows.GetNamedSecurityInfo(outbox, windows.SE_FILE_OBJECT, windows.DACL_SECURITY_INFORMATION)
+	check(t, err)
+	if strings.Contains(access.String(), ";WD)") {
+		t.Errorf("everyone can access the new outbox: %s", access)
+	}
+}
