@@ -169,6 +169,23 @@ func TestFetchedResourceKeepsItsIdentity(t *testing.T) {
 	})
 }
 
+func TestNarrowedOperatorPutsBackUnchanged(t *testing.T) {
+	withAPI(t, func(t *testing.T, a *testAPI) {
+		ann := a.signInAs("ann", "operator")
+		app := a.signInAs("app", `{"role":"operator","namespace":"default","types":["echo"]}`, `{"role":"operator","namespace":"default","workflows":["x"]}`)
+		other := a.signInAs("other", mailOperatorRole, "viewer")
+		for _, c := range []putCase{putCases["putSchedule"], putCases["putWorkflow"]} {
+			for _, author := range [][]string{nil, ann} {
+				fetched := a.put(c.target, c.body, author...).wantStatus(201).body
+				a.put(c.target, string(fetched), other...).wantPermissionDenied()
+				a.put(c.target, string(fetched), app...).wantStatus(200)
+				wantSameJSON(t, c.fetch(a), fetched)
+				a.sendAll("DELETE " + c.target)
+			}
+		}
+	})
+}
+
 func TestFetchedScheduleKeepsFollowingItsType(t *testing.T) {
 	withAPI(t, func(t *testing.T, a *testAPI) {
 		const target = "/v1/schedules/s"

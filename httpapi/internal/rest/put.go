@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/shared/jsonscan"
 )
 
@@ -51,9 +50,7 @@ func Put[Spec, View any](x *Exchange, body RawJSON, get func(*Exchange) (*View, 
 			return nil, err
 		}
 	}
-	// Only put can authorize a client with a narrower role.
-	mayOperate := x.Principal.Can(access.Operate, access.Target{Namespace: x.Namespace})
-	if isLatest && mayOperate && x.Precondition.Holds(x.etagRevision) && SameJSON(sent.writable, current.writable) {
+	if isLatest && x.Precondition.Holds(x.etagRevision) && SameJSON(sent.writable, current.writable) {
 		x.hasETagRevision = true
 		return view, nil
 	}
