@@ -48,6 +48,19 @@ func TestNarrowedOperatorDeclaresOnlyItsSchedules(t *testing.T) {
 	})
 }
 
+func TestNarrowedOperatorCannotJoinAnotherSet(t *testing.T) {
+	withAPI(t, func(t *testing.T, a *testAPI) {
+		shop := a.signInAs("shop", mailOperatorRole)
+		other := a.signInAs("other", `{"role":"operator","namespace":"default","queues":["billing"]}`)
+		withoutPrune := strings.NewReplacer(`"prune":true,`, "").Replace
+		a.post("/v1/apply", declaration(false, "a:mail"), shop...).wantStatus(200)
+		a.post("/v1/apply", withoutPrune(declaration(false, "b:mail")), shop...).wantStatus(200)
+		a.post("/v1/apply", withoutPrune(declaration(false, "c:billing")), other...).wantPermissionDenied()
+		a.post("/v1/apply", declaration(false, "a:mail"), shop...).wantStatus(200)
+		a.get("/v1/schedules/b").wantStatus(404)
+	})
+}
+
 func TestScheduleIsAuthorizedAsStored(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		for _, tt := range []struct{ method, path, body string }{

@@ -57,6 +57,9 @@ func (p *plan) build(ctx context.Context) error {
 	if p.request.Set != "" {
 		p.set = cmp.Or(p.caller.Namespace, job.DefaultNamespace) + "/" + p.request.Set
 	}
+	if err := p.checkMayUseSet(); err != nil {
+		return err
+	}
 	documents, err := p.parseFiles(ctx)
 	if err != nil {
 		return err

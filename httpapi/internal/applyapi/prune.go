@@ -15,12 +15,7 @@ import (
 
 // prune deletes from the sandbox the resources of the set that no document defines.
 func (p *plan) prune(ctx context.Context, documents []*document) error {
-	obsolete := map[ref]bool{}
-	for _, x := range p.sandbox.Machine.ResourcesInSet(p.set) {
-		if k := slices.Index(kindNames(), x.Kind); k >= 0 {
-			obsolete[ref{kind(k), x.Namespace, x.Name}] = true
-		}
-	}
+	obsolete := p.setMembers()
 	for _, d := range documents {
 		delete(obsolete, d.ref)
 	}
@@ -39,8 +34,7 @@ func (p *plan) prune(ctx context.Context, documents []*document) error {
 			return err
 		}
 		if !p.mayPrune(r) {
-			return job.Errorf(job.Forbidden, access.CodeDenied, "the set %s manages resources that you lack the permission to delete", p.set).
-				WithHint("if another application uses this name, choose a different one; otherwise, ask an operator to delete the resources that you no longer declare")
+			return p.foreignSetError()
 		}
 		err = conflicts[r]
 		if err == nil {
@@ -48,6 +42,35 @@ func (p *plan) prune(ctx context.Context, documents []*document) error {
 		}
 		if err := p.report(r, func(job.FieldError) string { return "prune" }, err); err != nil {
 			return err
+		}
+	}
+	return nil
+}
+
+func (p *plan) setMembers() map[ref]bool {
+	members := map[ref]bool{}
+	for _, x := range p.sandbox.Machine.ResourcesInSet(p.set) {
+		if k := slices.Index(kindNames(), x.Kind); k >= 0 {
+			members[ref{kind(k), x.Namespace, x.Name}] = true
+		}
+	}
+	return members
+}
+
+func (p *plan) foreignSetError() error {
+	return job.Errorf(job.Forbidden, access.CodeDenied, "the set %s manages resources that you lack the permission to delete", p.set).
+		WithHint("if another application uses this name, choose a different one; otherwise, ask an operator to delete the resources that you no longer declare")
+}
+
+// checkMayUseSet keeps a narrowed role out of another application's set. That application could not
+// prune the added schedules, so all of its deployments would fail.
+func (p *plan) checkMayUseSet() error {
+	if p.set == "" || p.asViewer || p.caller.Principal.Can(access.Operate, access.Target{Namespace: p.caller.Namespace}) {
+		return nil
+	}
+	for r := range p.setMembers() {
+		if !p.mayPrune(r) {
+			return p.foreignSetError()
 		}
 	}
 	return nil
