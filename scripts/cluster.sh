@@ -4,7 +4,7 @@
 # their data.
 #
 #   scripts/cluster.sh                     run until Ctrl-C
-#   scripts/cluster.sh --data DIR          store data and logs in DIR (default ./orrery-cluster)
+#   scripts/cluster.sh --data DIR          store data and logs in DIR (default ./orrery-local)
 #   scripts/cluster.sh --base-port N       serve HTTP on ports N, N+10 and N+20 (default 7700);
 #                                          each node's cluster port is its HTTP port plus one
 #   scripts/cluster.sh --check             run a smoke test in a temporary directory: submit jobs
@@ -16,7 +16,7 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-data=orrery-cluster
+data=orrery-local
 base=7700
 check=false
 while (($# > 0)); do
