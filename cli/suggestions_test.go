@@ -13,6 +13,7 @@ func TestGuesses(t *testing.T) {
 		"dlq --help":                        "`orrery dead`?",
 		"purge":                             "`orrery job cancel --filter",
 		"purge -Q mail":                     "`orrery job cancel --filter",
+		"del 7":                             "`orrery job delete`?",
 		"watch 7":                           "`orrery job watch`?",
 		"get jobs":                          "`orrery job ls`?",
 		"get worker a":                      "`orrery agent show`?",

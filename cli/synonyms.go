@@ -38,8 +38,8 @@ shutdown: stop kill
 pause: stop disable suspend
 retry: redrive rerun replay requeue restart
 rollback: undo
-rm: remove
-delete: remove clean
+rm: remove del
+delete: remove del clean
 purge: rm delete remove clean clear
 revoke: rm delete remove
 remove: rm delete leave

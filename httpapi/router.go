@@ -164,25 +164,25 @@ func (a *API) unmatchedRouteError(x *rest.Exchange) error {
 	if len(allow) > 0 {
 		return rest.MethodNotAllowed(r.Method, r.URL.Path, strings.Join(allow, ", "))
 	}
-	return rest.RouteNotFound(textutil.Excerpt(r.Method), r.URL.Path, a.suggestRoute(r.URL.Path))
+	return rest.RouteNotFound(textutil.Excerpt(r.Method), r.URL.Path, a.suggestRoute(r.Method, r.URL.Path))
 }
 
 // suggestRoute returns the route that a mistyped path was meant to be, or "" if there is none.
-func (a *API) suggestRoute(path string) string {
+func (a *API) suggestRoute(method, path string) string {
 	path = "/" + strings.Trim(path, "/")
-	return cmp.Or(a.correctPath(path), a.correctPath("/v1"+path)) // clients often omit the prefix
+	return cmp.Or(a.correctPath(method, path), a.correctPath(method, "/v1"+path)) // clients often omit the prefix
 }
 
 // segmentSynonyms maps the names that other tools use for a resource to Orrery's.
-var segmentSynonyms = map[string]string{"workers": "agents", "tasks": "jobs", "crons": "schedules", "dlq": "dead-letters"}
+var segmentSynonyms = map[string]string{"workers": "agents", "tasks": "jobs", "crons": "schedules", "dlq": "dead-letters", "status": "health"}
 
 // correctPath corrects each segment separately, because a shared prefix makes unrelated paths look
 // alike. It returns "" if a segment has no correction.
-func (a *API) correctPath(path string) string {
+func (a *API) correctPath(method, path string) string {
 	var routes [][]string
 	depth := strings.Count(path, "/")
 	for i := range a.routes {
-		if pattern := a.routes[i].Path; strings.Count(pattern, "/") == depth {
+		if pattern := a.routes[i].Path; a.routes[i].Method == method && strings.Count(pattern, "/") == depth {
 			routes = append(routes, strings.Split(rest.FillPathParams(pattern, path), "/"))
 		}
 	}

@@ -100,14 +100,20 @@ func TestUnknownRouteSuggestsNearest(t *testing.T) {
 			"/v1/job":                  "/v1/jobs",
 			"/openapi":                 "/openapi.json",
 			"/v1/deadletters":          "/v1/dead-letters",
-			"/v1/queues/mail/pauze":    "/v1/queues/mail/pause",
+			"/v1/status":               "/v1/health",
 		} {
 			p := decodeProblem(t, a.get(path).wantStatus(404))
 			if !strings.HasPrefix(p.Hint, "did you mean "+want+"?") {
 				t.Errorf("%s: got hint %q, want it to suggest %s", path, p.Hint, want)
 			}
 		}
-		for _, path := range []string{"/v1/brokers", "/v1/pods", "/v1/queues/mail/unpause", "/v1/jobs/42/kill"} {
+		for verb, want := range map[string]bool{"pauze": true, "unpause": false} {
+			p := decodeProblem(t, a.post("/v1/queues/mail/"+verb, "").wantStatus(404))
+			if got := strings.Contains(p.Hint, "/v1/queues/mail/pause?"); got != want {
+				t.Errorf("%s: suggested pause = %t, want %t", verb, got, want)
+			}
+		}
+		for _, path := range []string{"/v1/brokers", "/v1/pods", "/v1/schedules/nightly/runs", "/v1/jobs/42/kill"} {
 			if p := decodeProblem(t, a.get(path).wantStatus(404)); strings.Contains(p.Hint, "did you mean") {
 				t.Errorf("%s: got hint %q, want no suggestion", path, p.Hint)
 			}

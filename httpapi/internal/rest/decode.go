@@ -69,6 +69,7 @@ var fieldSynonyms = map[string]string{
 	"args": "payload", "kwargs": "payload", "data": "payload",
 	"backoff": "retry", "retries": "max_attempts", "attempts": "max_attempts",
 	"cron": "expressions", "tz": "timezone",
+	"status": "state", "page": "cursor", "offset": "cursor",
 }
 
 // AddErrorf records a validation error for the field at p.

@@ -19,9 +19,6 @@ func ClosestMatch(word string, known []string) string {
 	best, bestMatch := "", unrelated
 	for _, k := range known {
 		m := compareSpelling(typed, normalizeSpelling(k[:min(len(k), 2*longest)]))
-		if m == unrelated && hasExtraWord(word, k) {
-			m = extraWord
-		}
 		switch {
 		case m > bestMatch:
 			best, bestMatch = k, m
@@ -46,6 +43,7 @@ const (
 
 func compareSpelling(typed, known string) spellingMatch {
 	missing, isPrefix := strings.CutPrefix(known, typed)
+	suffix, hasSuffix := strings.CutPrefix(typed, known)
 	switch {
 	case typed == known:
 		return sameLetters
@@ -57,6 +55,8 @@ func compareSpelling(typed, known string) spellingMatch {
 		return typo
 	case isPrefix && len(typed) >= 3:
 		return abbreviation
+	case hasSuffix && slices.Contains(neutralSuffixes, suffix):
+		return extraWord
 	}
 	return unrelated
 }
@@ -68,10 +68,8 @@ func differOnlyInNumber(a, b string) bool {
 	return stem != a && stem != b && stem == strings.TrimRight(b, digits)
 }
 
-func hasExtraWord(word, known string) bool {
-	rest, ok := strings.CutPrefix(word, known)
-	return ok && strings.IndexAny(rest, "_-") == 0
-}
+// neutralSuffixes do not change what a name refers to. Most other words do, as in "queue_timeout" and "state_not".
+var neutralSuffixes = []string{"name", "ms", "millis", "sec", "secs", "seconds", "minutes", "hours", "days"}
 
 // isTypo reports whether a and b differ by one added, replaced or transposed letter. Two edits
 // often reach an unrelated word, as from "min_age" to "max_age".

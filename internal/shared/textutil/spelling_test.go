@@ -25,7 +25,7 @@ func TestClosestMatch(t *testing.T) {
 
 func TestClosestMatchIgnoresLookalikes(t *testing.T) {
 	known := []string{"@monthly", "@weekly", "max_age", "set", "batch", "pause", "install", "type", "MAR", "MAY", "retry_min", "retry_max", "web17"}
-	for _, word := range []string{"@minutely", "@biweekly", "min_age", "get", "watch", "unpause", "uninstall", "typescript", "MAI", "retry", "web18", "web1"} {
+	for _, word := range []string{"@minutely", "@biweekly", "min_age", "get", "watch", "unpause", "uninstall", "typescript", "MAI", "retry", "web18", "web1", "type_not", "batch_size", "pause-until"} {
 		if got := ClosestMatch(word, known); got != "" {
 			t.Errorf("ClosestMatch(%q) = %q, want no suggestion", word, got)
 		}
