@@ -7,7 +7,7 @@ set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/node/install.sh"
 
 cp -R "$root"/examples/nestjs/{package.json,tsconfig.json,src} .
-npm pkg delete dependencies.orrery
+npm pkg delete dependencies.@orrery-io/sdk
 install_with_sdk
 npm run --silent build
 node --test --test-reporter=spec nestjs.test.mjs
