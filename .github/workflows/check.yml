@@ -16,7 +16,7 @@ jobs:
     outputs:
       steps: ${{ steps.list.outputs.steps }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with: {persist-credentials: false}
       - id: list
         shell: bash
@@ -36,26 +36,31 @@ jobs:
     # systems, including overlays, whose directories cannot be on the container's own overlay.
     container:
       image: golang:1.26-bookworm
-      options: --init ${{ inputs.group != 'ci' && '--privileged --volume /tmp --volume /var/tmp' || '' }}
+      options: >-
+        --init --shm-size 1g --sysctl net.ipv4.ip_unprivileged_port_start=1024
+        ${{ inputs.group != 'ci' && '--privileged --volume /tmp --volume /var/tmp --volume /lib/modules:/lib/modules:ro' || '' }}
     timeout-minutes: ${{ inputs.group == 'ci' && 45 || 360 }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with: {fetch-depth: 0, persist-credentials: false}
       - name: Trust the checkout
-        run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+        run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - name: Let iptables filter the traffic between pods
+        if: matrix.step == 'long-containers'
+        run: apt-get update -qq && apt-get install -qq kmod && modprobe br_netfilter
       - if: inputs.group == 'ci'
-        uses: actions/cache@v4
+        uses: actions/cache@v5
         with:
           path: |
             /go/pkg/mod
             ~/.cache/go-build
           key: go-${{ matrix.step }}-${{ hashFiles('**/go.sum', 'tools.sum', 'scripts/apicheck.sum') }}
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
       - run: .ci/run "$STEP"
         env:
           STEP: ${{ matrix.step }}
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: failure-${{ matrix.step }}-${{ github.run_attempt }}
           path: |

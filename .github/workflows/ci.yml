@@ -18,6 +18,17 @@ jobs:
     uses: ./.github/workflows/check.yml
     with: {group: ci}
 
+  # The checks run as root, which skips the tests of file permissions.
+  unprivileged:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v6
+        with: {persist-credentials: false}
+      - uses: actions/setup-go@v6
+        with: {go-version: "1.26"}
+      - run: make test
+
   smoke:
     strategy:
       fail-fast: false
@@ -27,9 +38,9 @@ jobs:
     timeout-minutes: 45
     steps:
       - run: git config --global core.autocrlf false
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with: {persist-credentials: false}
-      - uses: actions/setup-go@v5
+      - uses: actions/setup-go@v6
         with: {go-version: "1.26"}
       - run: scripts/smoke.sh
         shell: bash
