@@ -15,6 +15,7 @@ concurrency: release-${{ github.ref }}
 env:
   IMAGE: ${{ vars.IMAGE }}
   CHART_REPOSITORY: ${{ vars.CHART_REPOSITORY }}
+  REGISTRY_USERNAME: ${{ vars.REGISTRY_USERNAME }}
 
 jobs:
   ci:
@@ -27,17 +28,19 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v4
+      - name: Check the repository variables
+        run: echo "${IMAGE:?} ${CHART_REPOSITORY:?} ${REGISTRY_USERNAME:?}"
+      - uses: actions/checkout@v6
         with: {fetch-depth: 0, persist-credentials: false}
-      - uses: actions/setup-go@v5
+      - uses: actions/setup-go@v6
         with: {go-version: "1.26", check-latest: true, cache: false}
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
       - run: scripts/goreleaser.sh release --clean --timeout 80m --snapshot=${{ github.ref_type != 'tag' }}
       - run: scripts/release/test-packages.sh dist
       - run: scripts/release/publish.sh --dry-run
       - name: Remove the unpackaged binaries
         run: rm -r dist/*/
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with: {name: dist, path: dist, compression-level: 0}
 
   # Every job that publishes waits for this one. It runs no code from the repository or its dependencies.
@@ -51,7 +54,7 @@ jobs:
       id-token: write
       attestations: write
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v7
         with: {name: dist, path: dist}
       - uses: actions/attest-build-provenance@v3
         with: {subject-checksums: dist/SHA256SUMS}
@@ -66,26 +69,33 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     environment: release
+    permissions:
+      contents: read
+      id-token: write
+      attestations: write
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with: {persist-credentials: false}
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v7
         with: {name: dist, path: dist}
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
       - if: matrix.destination == 'image'
-        uses: actions/setup-go@v5
+        uses: actions/setup-go@v6
         with: {go-version: "1.26", cache: false}
       - name: Log in to the container registry
         if: matrix.destination == 'image' || matrix.destination == 'chart'
         env:
-          USERNAME: ${{ vars.REGISTRY_USERNAME }}
           PASSWORD: ${{ secrets.REGISTRY_PASSWORD }}
         run: |
-          buildah login --username "$USERNAME" --password-stdin "${IMAGE%%/*}" <<<"$PASSWORD"
-          "$(scripts/tool.sh helm)" registry login --username "$USERNAME" --password-stdin "${CHART_REPOSITORY%%/*}" <<<"$PASSWORD"
+          buildah login --username "$REGISTRY_USERNAME" --password-stdin "${IMAGE%%/*}" <<<"$PASSWORD"
+          "$(scripts/tool.sh helm)" registry login --username "$REGISTRY_USERNAME" --password-stdin "${CHART_REPOSITORY%%/*}" <<<"$PASSWORD"
       - run: scripts/release/publish.sh --upload ${{ matrix.destination }}
         env:
           TWINE_PASSWORD: ${{ matrix.destination == 'pypi' && secrets.PYPI_TOKEN || '' }}
+      - if: matrix.destination == 'image' || matrix.destination == 'chart'
+        uses: actions/attest-build-provenance@v3
+        with:
+          subject-checksums: dist/${{ matrix.destination }}.sha256
 
   # npm authenticates the job itself (trusted publishing), which needs npm 11.5.1 or later.
   publish-npm:
@@ -97,11 +107,11 @@ jobs:
       contents: read
       id-token: write
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with: {persist-credentials: false}
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v7
         with: {name: dist, path: dist}
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v6
         with: {node-version: 24, check-latest: true}
       - run: scripts/release/publish.sh --upload npm
 
@@ -116,7 +126,7 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - run: scripts/release/tag-modules.sh "$GITHUB_REF_NAME"
 
   publish-github:
@@ -127,9 +137,9 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with: {persist-credentials: false}
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v7
         with: {name: dist, path: dist}
       - run: scripts/release/publish.sh --upload github
         env:

@@ -22,6 +22,15 @@ fail() {
 # upload COMMAND... runs the command, or only prints it in a dry run.
 upload() { if $dry_run; then echo "dry run: $*"; else "$@"; fi; }
 
+# record_digest DESTINATION NAME reads the digest of an upload from $tmp/pushed, and writes it to
+# DIST/DESTINATION.sha256 for the workflow to attest.
+record_digest() {
+	local digest
+	if $dry_run; then return; fi
+	digest=$(grep -m 1 -oE 'sha256:[0-9a-f]{64}' "$tmp/pushed") || fail "the upload of $2 reported no digest"
+	echo "${digest#sha256:}  $2" >"$dist/$1.sha256"
+}
+
 publish_image() {
 	local archive arch list=localhost/orrery-release:$$
 	buildah manifest create "$list"
@@ -32,7 +41,8 @@ publish_image() {
 		buildah manifest add "$list" "containers-storage:$list-$arch"
 	done
 	buildah manifest inspect "$list"
-	upload buildah manifest push --all "$list" "docker://$IMAGE:$version"
+	upload buildah manifest push --all --digestfile "$tmp/pushed" "$list" "docker://$IMAGE:$version"
+	record_digest image "$IMAGE"
 	buildah manifest rm "$list"
 }
 
@@ -44,7 +54,8 @@ publish_chart() {
 	sed -i "s|^  repository: \"\"|  repository: $IMAGE|" "$tmp/chart/values.yaml"
 	"$helm" package "$tmp/chart" --destination "$tmp"
 	"$helm" template "$tmp/orrery-$version.tgz" --set server.keysSecret=keys | grep -F "$IMAGE:$version"
-	upload "$helm" push "$tmp/orrery-$version.tgz" "oci://$CHART_REPOSITORY"
+	upload "$helm" push "$tmp/orrery-$version.tgz" "oci://$CHART_REPOSITORY" 2>&1 | tee "$tmp/pushed"
+	record_digest chart "$CHART_REPOSITORY/orrery"
 }
 
 publish_pypi() {

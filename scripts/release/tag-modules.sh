@@ -13,4 +13,8 @@ scripts/release/version.sh "${tag#v}" >/dev/null
 commit=$(git rev-parse --verify "refs/tags/$tag^{commit}")
 refs=()
 for dir in $(scripts/gomod.sh list); do refs+=("$commit:refs/tags/$dir/$tag"); done
-git push --atomic "${2:-origin}" "${refs[@]}"
+if ! git push --atomic "${2:-origin}" "${refs[@]}"; then
+	echo "tag-modules.sh: cannot push the tags. GitHub rejects a workflow's tags if the workflow files have changed" \
+		"since $tag. In that case, check out $tag in your own clone and run: scripts/release/tag-modules.sh $tag" >&2
+	exit 1
+fi
