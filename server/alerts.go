@@ -57,7 +57,7 @@ func (s *Server) sendAlertMessage(ctx context.Context, alert *model.Alert, m *al
 	return s.notifySender.SendMessage(ctx, &workflow.NotifyRequest{
 		Timeout: alertSendTimeout, SecretValues: secrets,
 		Message: &workflow.ChannelMessage{ID: m.ID, Channel: channel, Title: m.Title, Text: text, Data: data, Link: m.Link, Incidents: m.Incidents},
-	})
+	}, m.Accepted)
 }
 
 // checkChannel returns an error if this node's keys or flags prevent every delivery to a channel.

@@ -34,6 +34,17 @@ type attempt struct {
 	number            int
 	started, finished job.Time
 	err               error
+	// accepted lists the recipients that have the message although err is set. It is not saved, so a
+	// new leader sends them a duplicate.
+	accepted []string
+}
+
+// acceptedRecipients returns the recipients that already have a pending delivery's message.
+func (k *tracker) acceptedRecipients(d *model.AlertDelivery) []string {
+	if k.lastAttempt == nil || k.lastAttempt.deliveryID != d.ID {
+		return nil
+	}
+	return k.lastAttempt.accepted
 }
 
 // startAttempts sends the messages that are due.
@@ -59,12 +70,23 @@ func (t *term) startAttempts(ctx context.Context) {
 		}
 		t.sending[row.Key()] = row.Channel
 		a, m := attempt{alert: row.Key(), deliveryID: d.ID, number: d.Attempts + 1, started: now}, newMessage(row, d, t.cfg.BaseURL())
+		m.Accepted = k.acceptedRecipients(d)
 		t.senders.Go(func() {
 			a.err = t.cfg.Send(ctx, row, m)
+			a.accepted = acceptedAfter(m, a.err)
 			a.finished = t.cfg.Machine.Now()
 			t.finished <- a
 		})
 	}
+}
+
+// acceptedAfter returns the recipients that have m after an attempt that failed with err.
+func acceptedAfter(m *Message, err error) []string {
+	var partial interface{ Accepted() []string }
+	if errors.As(err, &partial) && partial.Accepted() != nil {
+		return partial.Accepted()
+	}
+	return m.Accepted
 }
 
 // lastEditTime returns when an alert, its channel or one of the channel's secrets was last saved.
@@ -133,11 +155,8 @@ func (k *tracker) recordAttempt() {
 	d.LastAttemptAt = a.started
 	k.mustSave = true
 	if a.err == nil {
-		d.State = job.DeliveryDelivered
+		markDelivered(d)
 		d.Error = ""
-		d.NextAttemptAt = 0
-		d.Problems = nil
-		d.EndedIncidents = nil
 		return
 	}
 	d.Error = textutil.Truncate(a.err.Error(), maxTextBytes)
@@ -146,4 +165,11 @@ func (k *tracker) recordAttempt() {
 	if errors.As(a.err, &throttled) {
 		d.NextAttemptAt = max(d.NextAttemptAt, job.TimeOf(a.finished.Time().Add(min(throttled.RetryAfter(), maxRetryAfter))))
 	}
+}
+
+func markDelivered(d *model.AlertDelivery) {
+	d.State = job.DeliveryDelivered
+	d.NextAttemptAt = 0
+	d.Problems = nil
+	d.EndedIncidents = nil
 }

@@ -29,6 +29,8 @@ type Message struct {
 	// Link and Incidents are as in workflow.ChannelMessage.
 	Link      string
 	Incidents []workflow.Incident
+	// Accepted lists the recipients to skip, because an earlier attempt reached them.
+	Accepted []string
 }
 
 func newMessage(row *model.Alert, d *model.AlertDelivery, baseURL string) *Message {

@@ -39,7 +39,8 @@ type Config struct {
 	NodeStatuses func() map[string]*health.NodeStatus
 	// Send makes one attempt to deliver a message to the alert's channel. It must enforce
 	// access.CheckAlert and a timeout, and its error must not contain secrets. The error may have a
-	// RetryAfter method, which returns the minimum time.Duration until the next attempt.
+	// RetryAfter method, which returns the minimum time.Duration until the next attempt, and an
+	// Accepted method, which returns Message.Accepted for that attempt, or nil to keep it.
 	Send func(ctx context.Context, alert *model.Alert, m *Message) error
 	// BaseURL returns the scheme and host for links to the dashboard. If it is nil, links are relative.
 	BaseURL func() string

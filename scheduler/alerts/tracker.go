@@ -269,11 +269,22 @@ func (k *tracker) createMessageIfDue(now job.Time) {
 	if s.ChangedAt != 0 {
 		due = hasElapsed(s.ChangedAt, now, k.row.GroupWait) && hasElapsed(previous, now, k.row.Interval)
 	}
-	if due && s.PendingDelivery() == nil {
-		// Every message postpones the next reminder, so with reminders, it has to list every problem.
-		postponed := k.excessNames()
-		k.createMessage(now, func(p model.AlertProblem) bool { return (reminds || isNews(p)) && !postponed[p.ID] })
+	if !due {
+		return
 	}
+	// Every message postpones the next reminder, so with reminders, it has to list every problem.
+	listsAll := reminds
+	if d := s.PendingDelivery(); d != nil {
+		if len(k.acceptedRecipients(d)) == 0 {
+			return
+		}
+		// A rejected recipient must not delay the others. The new message replaces the one that
+		// the recipient has missed.
+		markDelivered(d)
+		listsAll = !muted
+	}
+	postponed := k.excessNames()
+	k.createMessage(now, func(p model.AlertProblem) bool { return (listsAll || isNews(p)) && !postponed[p.ID] })
 }
 
 // createMessage adds a delivery with the selected problems, which must include all resolved ones.

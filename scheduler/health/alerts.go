@@ -67,6 +67,9 @@ func (c *Checker) checkDeliveries(ctx context.Context, n *namespace) error {
 			found.Since = d.CreatedAt
 			found.Cause = fmt.Sprintf("Alert %s has waited %s to deliver a message to channel %s.", a.Name, n.age(d.CreatedAt), a.Channel)
 			setFix(&found, "Find the failing channels with %s, and repair their receivers. A receiver that hangs delays other messages.", n.command(job.ActionListAlerts.Action()))
+		case d != nil && followsPartialDelivery(&a.State):
+			found.Cause = fmt.Sprintf("The previous message of alert %s did not reach every recipient of channel %s.", a.Name, a.Channel)
+			setFix(&found, "See the error with %s, and check the channel's recipients.", n.command(job.ActionListDeliveries.On(a.Name)))
 		case field != "":
 			found.Cause = fmt.Sprintf("Alert %s cannot fire, because schedule %s has changed.", a.Name, a.Schedule)
 			setFix(&found, "Set the alert again. Its %s field %s.", field, mismatch)
@@ -76,6 +79,11 @@ func (c *Checker) checkDeliveries(ctx context.Context, n *namespace) error {
 		n.add(found)
 	}
 	return nil
+}
+
+// followsPartialDelivery reports whether the latest delivery replaced one that was still failing for some recipients.
+func followsPartialDelivery(s *model.AlertState) bool {
+	return len(s.Deliveries) > 1 && s.Deliveries[1].State == job.DeliveryDelivered && s.Deliveries[1].Error != ""
 }
 
 // checkAlertSubject reports an alert whose schedule or workflow was deleted. The condition names the

@@ -19,11 +19,16 @@ import (
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
-// SendMessage sends the Message of an alert's request. Its error has a RetryAfter method.
-func (s *Sender) SendMessage(ctx context.Context, n *workflow.NotifyRequest) error {
+// SendMessage sends the Message of an alert's request, except to the email recipients in accepted. It
+// fails if any recipient is rejected. Its error has RetryAfter and Accepted methods.
+func (s *Sender) SendMessage(ctx context.Context, n *workflow.NotifyRequest, accepted []string) error {
 	ctx, cancel := context.WithTimeout(ctx, n.Timeout.Duration())
 	defer cancel()
-	if _, err := s.deliver(ctx, n.Message, n.SecretValues); err != nil {
+	r, err := s.deliver(ctx, n.Message, n.SecretValues, accepted)
+	if len(r.rejected) > 0 {
+		err = r.partialError(n.Message.Channel.SMTP)
+	}
+	if err != nil {
 		return maskError(err, n.SecretValues)
 	}
 	return nil
@@ -32,33 +37,33 @@ func (s *Sender) SendMessage(ctx context.Context, n *workflow.NotifyRequest) err
 // sendToChannel delivers the message of a step or a channel test, and returns the step's output. The
 // output omits the response, which the sender of a message has no need to read.
 func (s *Sender) sendToChannel(ctx context.Context, m *workflow.ChannelMessage, secrets map[string]string) (job.JSON, error) {
-	rejected, err := s.deliver(ctx, m, secrets)
+	r, err := s.deliver(ctx, m, secrets, nil)
 	isTest := m.ChannelName == "" // only a step refers to its channel by name
 	switch {
 	case err != nil:
 		return nil, err
-	case len(rejected) == 0:
+	case len(r.rejected) == 0:
 		return encodeJSON(object{"id": m.ID})
-	case isTest: // a test is not retried, so it can fail without causing duplicates
-		return nil, &sendError{kind: rejectedKind, message: fmt.Sprintf("mail server %s rejected %s, but accepted the message for the other recipients", m.Channel.SMTP, strings.Join(rejected, ", "))}
+	case isTest, r.deferred: // a step fails only if a retry can help, because a retry sends duplicates
+		return nil, r.partialError(m.Channel.SMTP)
 	}
-	return encodeJSON(object{"id": m.ID, "rejected": rejected})
+	return encodeJSON(object{"id": m.ID, "rejected": r.rejected})
 }
 
-// deliver sends a message, and returns the email recipients that were rejected while others got it.
-func (s *Sender) deliver(ctx context.Context, m *workflow.ChannelMessage, secrets map[string]string) (rejected []string, err error) {
+// deliver sends a message. Only email uses accepted and returns recipients.
+func (s *Sender) deliver(ctx context.Context, m *workflow.ChannelMessage, secrets map[string]string, accepted []string) (r recipients, err error) {
 	switch m.Channel.Type {
 	case job.ChannelPagerDuty:
 		err = s.sendToPagerDuty(ctx, m, secrets)
 	case job.ChannelEmail:
-		rejected, err = s.sendEmail(ctx, m, secrets)
+		r, err = s.sendEmail(ctx, m, secrets, accepted)
 	default:
 		err = s.postMessage(ctx, m, secrets)
 	}
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) { // err may only report a closed connection
 		err = errors.New("timed out waiting for the destination; check its address, port and TLS settings")
 	}
-	return rejected, err
+	return r, err
 }
 
 func (s *Sender) postMessage(ctx context.Context, m *workflow.ChannelMessage, secrets map[string]string) (err error) {

@@ -155,7 +155,7 @@ func TestSendMessageReturnsRetryAfter(t *testing.T) {
 	}))
 	defer receiver.Close()
 	m := &workflow.ChannelMessage{Channel: &model.Channel{ChannelSpec: model.ChannelSpec{Type: job.ChannelSlack, URL: receiver.URL}}}
-	err := senderAllowing(t, "127.0.0.1").SendMessage(t.Context(), &workflow.NotifyRequest{Timeout: job.Minute, Message: m})
+	err := senderAllowing(t, "127.0.0.1").SendMessage(t.Context(), &workflow.NotifyRequest{Timeout: job.Minute, Message: m}, nil)
 	if e, ok := errors.AsType[*sendError](err); !ok || e.RetryAfter() != time.Minute {
 		t.Errorf("got %#v", err)
 	}

@@ -25,80 +25,106 @@ import (
 // client would otherwise buffer a reply of any length.
 const maxSMTPReadBytes = 64 << 10
 
-// sendEmail succeeds if any recipient gets the message, and returns a description of each rejected one.
-// Failing instead would send a duplicate with each retry, and hold back an alert's later messages.
-func (s *Sender) sendEmail(ctx context.Context, m *workflow.ChannelMessage, secrets map[string]string) (rejected []string, err error) {
+// recipients records the mail server's replies to the recipients of one message.
+type recipients struct {
+	// accepted lists the addresses that have the message, including those from earlier attempts.
+	accepted []string
+	// rejected describes the others. It omits the text of the replies, which could quote a secret.
+	rejected []string
+	// deferred is set if a rejection is temporary (4xx), as in greylisting.
+	deferred bool
+}
+
+// partialError returns the error for a message that only some recipients have.
+func (r recipients) partialError(server string) error {
+	return &sendError{
+		kind: rejectedKind, accepted: r.accepted,
+		message: fmt.Sprintf("mail server %s rejected %s, but accepted the message for the other recipients", server, strings.Join(r.rejected, ", ")),
+	}
+}
+
+// sendEmail sends m to the recipients that are not in accepted. It succeeds if any recipient has the message.
+func (s *Sender) sendEmail(ctx context.Context, m *workflow.ChannelMessage, secrets map[string]string, accepted []string) (r recipients, err error) {
 	client, err := s.newMailClient(ctx, m.Channel, secrets[m.Channel.PasswordSecret])
 	if err != nil {
-		return nil, err
+		return r, err
 	}
 	session, err := client.DialToSMTPClientWithContext(ctx)
 	if err == nil {
-		rejected, err = submitEmail(session, m)
+		r, err = submitEmail(session, m, accepted)
 		_ = client.CloseWithSMTPClient(session) // this error must not cause a duplicate
 	}
 	if err == nil {
-		return rejected, nil
+		return r, nil
 	}
 	failure := &sendError{kind: unreachableKind, message: fmt.Sprintf("mail server %s: %v", m.Channel.SMTP, err)}
 	if _, isReply := errors.AsType[*textproto.Error](err); isReply {
 		failure.kind = rejectedKind
 	}
-	return nil, failure
+	return recipients{}, failure
 }
 
 // submitEmail runs one mail transaction. The library's own aborts if any recipient is rejected.
-func submitEmail(session *smtp.Client, m *workflow.ChannelMessage) (rejected []string, err error) {
+func submitEmail(session *smtp.Client, m *workflow.ChannelMessage, accepted []string) (r recipients, err error) {
 	msg, err := newEmail(m)
 	if err != nil {
-		return nil, err
+		return r, err
 	}
-	rejected, err = sendEnvelope(session, msg)
-	if err != nil {
-		return nil, err
+	r, err = sendEnvelope(session, msg, accepted)
+	if err != nil || len(r.accepted) == len(accepted) {
+		return r, err
 	}
 	text := cmp.Or(m.Text, m.Title)
-	if len(rejected) > 0 {
-		text += fmt.Sprintf("\n\nThe mail server rejected this message for %s. Check the recipients of channel %s.", strings.Join(rejected, ", "), m.Channel.Name)
+	if len(r.rejected) > 0 {
+		text += fmt.Sprintf("\n\nThe mail server rejected this message for %s. Check the recipients of channel %s.", strings.Join(r.rejected, ", "), m.Channel.Name)
 	}
 	msg.SetBodyString(mail.TypeTextPlain, text)
 	w, err := session.Data()
 	if err != nil {
-		return nil, err
+		return r, err
 	}
 	if _, err := msg.WriteTo(w); err != nil {
 		_ = session.Close() // any further command would complete the truncated message
-		return nil, err
+		return r, err
 	}
-	return rejected, w.Close()
+	return r, w.Close()
 }
 
-// sendEnvelope sends the sender and the recipients. It fails unless a recipient is accepted. The
-// descriptions of the others omit the text of the server's reply, which could quote a secret.
-func sendEnvelope(session *smtp.Client, msg *mail.Msg) (rejected []string, err error) {
+// sendEnvelope sends the sender, and the recipients that are not in accepted. It fails if every
+// recipient of msg is rejected.
+func sendEnvelope(session *smtp.Client, msg *mail.Msg, accepted []string) (r recipients, err error) {
 	from, err := msg.GetSender(false)
 	if err != nil {
-		return nil, err
+		return r, err
 	}
-	recipients, err := msg.GetRecipients()
+	addresses, err := msg.GetRecipients()
 	if err != nil {
-		return nil, err
+		return r, err
 	}
 	if err := session.Mail(from); err != nil {
-		return nil, fmt.Errorf("sender %s: %w", from, err)
+		return r, fmt.Errorf("sender %s: %w", from, err)
 	}
-	for _, to := range recipients {
+	r.accepted = slices.Clone(accepted)
+	for _, to := range addresses {
+		if slices.Contains(accepted, to) {
+			continue
+		}
 		err := session.Rcpt(to)
-		if reply, ok := errors.AsType[*textproto.Error](err); ok {
-			rejected = append(rejected, fmt.Sprintf("%s (status %d)", to, reply.Code))
-		} else if err != nil {
-			return nil, err
+		if err == nil {
+			r.accepted = append(r.accepted, to)
+			continue
 		}
-		if len(rejected) == len(recipients) {
-			return nil, fmt.Errorf("every recipient was rejected: %s: %w", to, err)
+		reply, ok := errors.AsType[*textproto.Error](err)
+		if !ok {
+			return r, err
+		}
+		r.rejected = append(r.rejected, fmt.Sprintf("%s (status %d)", to, reply.Code))
+		r.deferred = r.deferred || reply.Code/100 == 4
+		if len(r.rejected) == len(addresses) {
+			return r, fmt.Errorf("every recipient was rejected: %s: %w", to, err)
 		}
 	}
-	return rejected, nil
+	return r, nil
 }
 
 // newEmail returns an email without a body.

@@ -71,6 +71,9 @@ func (s *mailSession) Rcpt(to string, _ *smtp.RcptOptions) error {
 	if to == "nobody@example.com" {
 		return &smtp.SMTPError{Code: 550, Message: "no such user"}
 	}
+	if to == "greylisted@example.com" {
+		return &smtp.SMTPError{Code: 450, Message: "try again later"}
+	}
 	s.to = append(s.to, to)
 	return nil
 }
@@ -160,8 +163,8 @@ func TestRejectedRecipientDoesNotBlockOthers(t *testing.T) {
 		ID: "msg_1", Channel: &model.Channel{Name: "ops", ChannelSpec: spec}, Title: "title",
 	}}
 
-	if err := s.SendMessage(t.Context(), n); err != nil {
-		t.Errorf("the alert would be retried: %v", err)
+	if err := s.SendMessage(t.Context(), n, nil); err == nil || !strings.Contains(err.Error(), rejection) {
+		t.Errorf("the alert got %v, want the rejection", err)
 	}
 	wantEmail()
 
@@ -173,6 +176,12 @@ func TestRejectedRecipientDoesNotBlockOthers(t *testing.T) {
 	n.Message.ChannelName = "ops"
 	if output, failed := s.Send(t.Context(), n); failed != nil || !strings.Contains(string(output), rejection) {
 		t.Errorf("the step returned %s and %+v, want the rejection in its output", output, failed)
+	}
+	wantEmail()
+
+	n.Message.Channel.To = append(n.Message.Channel.To, "greylisted@example.com")
+	if _, failed := s.Send(t.Context(), n); failed == nil || !strings.Contains(failed.Message, "status 450") {
+		t.Errorf("the step returned %+v, want a failure to retry", failed)
 	}
 	wantEmail()
 }

@@ -131,12 +131,16 @@ type sendError struct {
 	kind, message string
 	httpStatus    int
 	retryAfter    time.Duration
+	accepted      []string
 }
 
 func (e *sendError) Error() string { return e.message }
 
 // RetryAfter returns the delay that the receiver requested, or zero.
 func (e *sendError) RetryAfter() time.Duration { return e.retryAfter }
+
+// Accepted returns the email recipients that have the message, or nil if the attempt failed as a whole.
+func (e *sendError) Accepted() []string { return e.accepted }
 
 // maskError removes secrets from an error, which can quote any part of a response.
 func maskError(err error, secrets map[string]string) *sendError {
@@ -145,6 +149,7 @@ func maskError(err error, secrets map[string]string) *sendError {
 		masked.kind = e.kind
 		masked.httpStatus = e.httpStatus
 		masked.retryAfter = e.retryAfter
+		masked.accepted = e.accepted
 	}
 	if len(secrets) > 0 {
 		masked.message = new(secret.Masker).With(secrets).Text(masked.message, secret.Edges{})
