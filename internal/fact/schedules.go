@@ -11,6 +11,7 @@ var (
 	ScheduleHasBacklog        = define("schedule_has_backlog", "schedule", "count").rejects(job.Conflict, "jobs_open")
 	ScheduleHasOpenJobs       = define("schedule_has_open_jobs", "schedule", "count").rejects(job.Conflict, "jobs_open")
 	ScheduleNotFound          = define("schedule_not_found").rejects(job.NotFound, "schedule_not_found")
+	ScheduleRerouted          = define("schedule_rerouted", "schedule")
 	TickDecided               = define("tick_decided", "schedule", "cursor").rejects(job.Conflict, "tick_decided")
 	TickOutOfOrder            = define("tick_out_of_order", "schedule", "planned").rejects(job.Conflict, "tick_out_of_order")
 	TooManyLocalSchedules     = define("too_many_local_schedules", "agent", "limit").rejects(job.Conflict, "too_many_schedules")

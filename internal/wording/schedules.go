@@ -22,6 +22,7 @@ var schedulesCatalog = map[*fact.Code]message{
 		hint: "wait for some of them to finish, or cancel them",
 	},
 	fact.ScheduleDeletedBeforeTurn: {text: "schedule {schedule} was deleted before its earlier work finished"},
+	fact.ScheduleRerouted:          {text: "resubmitted because the job type, queue or agent selector of schedule {schedule} changed"},
 	fact.ScheduleHasBacklog: {
 		text: "cannot delete schedule {schedule} while {count} of its jobs or runs await their turn",
 		hint: "cancel them first, or pause the schedule until they have finished",

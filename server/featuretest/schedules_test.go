@@ -1,10 +1,14 @@
 package featuretest_test
 
 import (
+	"context"
+	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/server/simtest"
 )
 
@@ -32,12 +36,53 @@ func TestUniqueTickWithOtherMetadataIsRejected(t *testing.T) {
 	})
 }
 
-func TestScheduleEditWarnsAboutOutdatedJob(t *testing.T) {
+func TestCorrectedScheduleRunsItsBlockedJobs(t *testing.T) {
 	t.Parallel()
 	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
-		c := newRawClient(t, sim, sim.StartStandalone())
-		c.putSchedule(t, "s", `"type": "t"`)
-		time.Sleep(15 * time.Second)
+		n := sim.StartStandalone()
+		c := newRawClient(t, sim, n)
+		var runs atomic.Int64
+		sim.StartAgent(agent.Config{Addrs: []string{n.URL()}, Queues: []string{"default"}}, func(a *agent.Agent) {
+			agent.Handle(a, "t", func(context.Context, *agent.Job[any]) (any, error) { return runs.Add(1), nil })
+		})
+		for _, tc := range []struct {
+			wrong, right string
+			manualRuns   int64
+		}{
+			{`"type": "typo"`, `"type": "t"`, 0},
+			{`"type": "t", "queue": "typo"`, `"type": "t"`, 0},
+			{`"type": "t", "requires": "host=typo"`, `"type": "t"`, 2},
+			{`"type": "t", "requires": "host=typo", "unique": {}`, `"type": "t", "unique": {}`, 0},
+		} {
+			t.Log(tc.wrong)
+			c.putSchedule(t, "s", tc.wrong)
+			time.Sleep(23 * time.Second)
+			for range tc.manualRuns {
+				c.do("POST", "/v1/schedules/s/run", "{}")
+			}
+			equal(t, runs.Load(), 0)
+			c.putSchedule(t, "s", tc.right)
+			time.Sleep(2 * time.Second)
+			equal(t, runs.Swap(0), 1+tc.manualRuns)
+			time.Sleep(10 * time.Second)
+			equal(t, runs.Swap(0), 1)
+			c.do("DELETE", "/v1/schedules/s", "")
+		}
+	})
+}
+
+func TestScheduleEditKeepsStartedJob(t *testing.T) {
+	t.Parallel()
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		n := sim.StartStandalone()
+		c := newRawClient(t, sim, n)
+		sim.StartAgent(agent.Config{Addrs: []string{n.URL()}}, func(a *agent.Agent) {
+			agent.Handle(a, "t", func(context.Context, *agent.Job[any]) (any, error) { return nil, errors.New("failed") })
+		})
+		c.putSchedule(t, "s", `"type": "t", "max_attempts": 20`)
+		time.Sleep(11 * time.Second)
+		c.want("POST", "/v1/queues/default/pause", "{}", 200, "")
+		time.Sleep(time.Minute)
 		warns := func(template string) bool {
 			return strings.Contains(c.putSchedule(t, "s", template), "orrery job cancel ")
 		}

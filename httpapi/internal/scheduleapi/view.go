@@ -121,7 +121,8 @@ func (h *Handler) scheduleWarnings(p access.Principal, rule *cron.Rule, s *model
 }
 
 // outdatedJobWarnings warns if ticks are blocked by a job that still waits for the agents that the
-// schedule selected before an edit. Such agents may not exist.
+// schedule selected before an edit. Such agents may not exist. An edit cannot replace every job, such
+// as one that has already had an attempt.
 func (h *Handler) outdatedJobWarnings(s *model.Schedule) []string {
 	blocksTicks := s.Overlap == job.OverlapSkip || s.Overlap == job.OverlapQueueOne
 	if !blocksTicks || len(s.OpenJobs) == 0 {

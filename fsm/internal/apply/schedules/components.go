@@ -52,6 +52,7 @@ func New(ctx *entry.Context, t *tables.Set, stores *store.Components, jobRules *
 		outcomes:     outcomes,
 		schedules:    schedules,
 	}
+	schedules.afterEdit = ticks.rerouteJobs
 	localTicks := &localTickApplier{
 		Context:      ctx,
 		scheduleRows: t.Schedules,

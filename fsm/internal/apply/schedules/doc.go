@@ -5,6 +5,7 @@
 //   - tick.go: ticks that the leader fires; local.go: ticks that an agent ran by itself
 //   - turns.go: the overlap policy for retries, manual runs and backfills
 //   - stragglers.go: descendants that outlive a job or run and keep its turn; tree.go: the search for them
+//   - reroute.go: replacing the unstarted jobs after an edit of the type, queue or selector
 //   - outcomes.go: the results of recent ticks
 //   - rewind.go: recovery after the clock was set back
 package schedules

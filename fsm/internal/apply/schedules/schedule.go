@@ -22,6 +22,8 @@ type Applier struct {
 	owners   *store.Owners
 	outcomes *outcomeRecorder
 	turns    *TurnQueue
+	// afterEdit is called when a changed definition has been stored.
+	afterEdit func(old, next *model.Schedule)
 }
 
 func (a *Applier) commands() []entry.Handler {
@@ -105,6 +107,9 @@ func (a *Applier) setSchedule(c *command.SetSchedule, r *command.Result) *job.Er
 	}
 	a.Events.Emit(job.ScheduleSet, next.Key(), detail)
 	r.Existing = old != nil
+	if old != nil {
+		a.afterEdit(old, next)
+	}
 	return nil
 }
 
