@@ -33,7 +33,7 @@ func (s *Server) openShipper(conf *cluster.Config) (err error) {
 		},
 		BranchIndex:  func() uint64 { return s.backupState().BranchIndex },
 		UsedLocation: s.usedBackupLocation, UnmountedVolume: datadir.UnmountedVolume, ConfirmLeadership: s.confirmLeadership,
-		Log: s.log, Registerer: s.metricsRegistry,
+		IsLocalDisk: s.isLocalDisk, Log: s.log, Registerer: s.metricsRegistry,
 	}
 	if cfg.Location != "" {
 		if !strings.Contains(cfg.Location, "://") && isWithin(cfg.Location, s.dataDir.EntryPath(".")) {
@@ -59,6 +59,12 @@ func isWithin(path, dir string) bool {
 	dir, _ = filepath.Abs(dir)
 	rel, err := filepath.Rel(dir, path)
 	return err == nil && filepath.IsLocal(rel)
+}
+
+// isLocalDisk reports whether dir is on the data directory's file system, or on the root file system,
+// which is where an empty mount point usually is.
+func (s *Server) isLocalDisk(dir string) bool {
+	return datadir.SameFileSystem(dir, s.dataDir.EntryPath(".")) || datadir.SameFileSystem(dir, "/")
 }
 
 func (s *Server) backupState() datadir.BackupState {

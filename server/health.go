@@ -30,7 +30,8 @@ func (s *Server) nodeStatus() health.NodeStatus {
 		CreatedAt: job.TimeOf(s.dataDir.CreatedAt()), DiskFreeBytes: s.diskBudget.FreeBytes(), DiskRunningLow: s.diskBudget.RunningLow(),
 		BackupInterval: job.DurationOf(backups.Interval), LastBackup: job.TimeOf(backups.Newest), BackupError: backups.LastError, BackupStarting: backups.Starting,
 		SecretKeyIDs: append([]string{}, s.secrets.Keys.IDs()...), ClockSkew: s.clock.Skew(), LastEviction: s.retention.LastEviction(),
-		ContinuousBackup: *s.shipper.Status(), BackupDamage: s.shipper.Damage(), Handlers: s.scheduler.HandlerStatuses(),
+		ContinuousBackup: *s.shipper.Status(), BackupDamage: s.shipper.Damage(), BackupOnLocalDisk: s.shipper.OnLocalDisk(),
+		Handlers: s.scheduler.HandlerStatuses(),
 	}
 	status.DatabaseBytes, status.SizeLimitUnmet = s.retention.SizeStatus()
 	if s.secrets.Certificate != nil {

@@ -105,6 +105,11 @@ func (t *term) readTimelines(ctx context.Context, names []string, clusterID stri
 // checkLocation returns an error if this leader must not write to the location.
 func (t *term) checkLocation(ctx context.Context, names []string, timelines []*archive.Timeline) (err error) {
 	isDirectory := !strings.Contains(t.cfg.Location, "://")
+	if isDirectory {
+		if err := t.detectLocalDisk(ctx); err != nil {
+			return err
+		}
+	}
 	if isDirectory && len(timelines) == 0 {
 		if err := t.checkMounted(ctx); err != nil {
 			return err
@@ -124,6 +129,15 @@ func (t *term) checkLocation(ctx context.Context, names []string, timelines []*a
 	if t.keysHash == "" && slices.ContainsFunc(timelines, func(tl *archive.Timeline) bool { return tl.Head.KeysHash != "" }) {
 		return errors.New("the backup is encrypted, but the leader runs without --backup-encrypt-to; set it on every node, or use a new --backup-to for an unencrypted backup")
 	}
+	return err
+}
+
+// detectLocalDisk updates onLocalDisk. Such a backup continues, because it still protects against mistakes.
+func (t *term) detectLocalDisk(ctx context.Context) error {
+	local, err := guarded(ctx, t.logStore, requestTimeout, func(context.Context) (bool, error) {
+		return t.cfg.IsLocalDisk(t.cfg.Location), nil
+	})
+	t.update(func(p *progress) { p.onLocalDisk = local })
 	return err
 }
 

@@ -62,6 +62,8 @@ type ShipperConfig struct {
 	UsedLocation func() bool
 	// UnmountedVolume returns the mount point of a directory's file system if it is not mounted, or else "".
 	UnmountedVolume func(dir string) string
+	// IsLocalDisk reports whether a directory would be lost with this node.
+	IsLocalDisk func(dir string) bool
 	// ConfirmLeadership is cluster.Node.ConfirmLeadership.
 	ConfirmLeadership func(ctx context.Context, term uint64) error
 	// ReadLog is cluster.Node.ReadLog.
@@ -129,6 +131,8 @@ type progress struct {
 	logErr, baseErr error
 	// damage is the latest loss of an object. The next checkpoint stores it.
 	damage archive.Damage
+	// onLocalDisk is the result of IsLocalDisk when the timeline was last claimed.
+	onLocalDisk bool
 }
 
 func (p progress) syncPending() bool { return p.syncsDone < p.syncsRequested }
@@ -215,6 +219,12 @@ func (s *Shipper) Damage() string {
 		return ""
 	}
 	return t.current().damage.Message
+}
+
+// OnLocalDisk reports whether this node leads and writes the backup to its own disk. It does not access the store.
+func (s *Shipper) OnLocalDisk() bool {
+	t := s.term.Load()
+	return t != nil && t.current().onLocalDisk
 }
 
 func (s *Shipper) appliedIndex() uint64 {

@@ -158,6 +158,7 @@ func (s *site) lead(keys ...string) {
 	var err error
 	s.shipper, err = NewShipper(ShipperConfig{
 		Store: s, Machine: s, ReadLog: s.readLog, WriteBackup: s.writeBackup, EncryptTo: keys,
+		IsLocalDisk:  func(string) bool { return false },
 		UsedLocation: func() bool { return false }, UnmountedVolume: func(string) string { defer s.lock()(); return s.unmounted },
 		Location: s.location, ConfirmLeadership: s.confirmLeadership, BranchIndex: func() uint64 { return 3 },
 		ScratchDir: s.t.TempDir(), DiskReserve: func() int64 { return 0 }, Interval: time.Hour, KeepCount: 2,

@@ -111,6 +111,7 @@ func (c *Checker) checkCluster(ctx context.Context) {
 	f.checkClockReset(c.cfg.Machine.Settings().LastClockReset)
 	f.checkEvictions()
 	f.checkContinuousBackup(c.cfg.Cluster.Leader())
+	f.checkBackupDisk(c.cfg.Cluster.Leader())
 	f.checkPause(c.cfg.Machine.Settings())
 	if index == 0 {
 		cause := fmt.Sprintf("Node %s cannot reach a leader that has a quorum, so it accepts no writes and starts no jobs.", c.cfg.NodeID)

@@ -52,6 +52,8 @@ type NodeStatus struct {
 	ContinuousBackup api.BackupStatus `json:"continuous_backup,omitzero"`
 	// BackupDamage describes a recent loss of objects from the continuous backup. Only the leader sets it.
 	BackupDamage string `json:"backup_damage,omitempty"`
+	// BackupOnLocalDisk is true if the continuous backup would be lost with the node. Only the leader sets it.
+	BackupOnLocalDisk bool `json:"backup_on_local_disk,omitempty"`
 	// ClockSkew is how far the system clock is ahead of the cluster's time, or zero if they agree.
 	ClockSkew time.Duration `json:"clock_skew,omitzero"`
 	// CertificateExpiry is zero without TLS.
@@ -205,6 +207,17 @@ func (f *clusterFindings) checkContinuousBackup(leader string) {
 		grace = 0
 	}
 	f.addAfter(grace, c)
+}
+
+// checkBackupDisk gives its condition a separate ID, so that it cannot hide a failing backup from alerts.
+func (f *clusterFindings) checkBackupDisk(leader string) {
+	if s := f.statusByNode[leader]; s != nil && s.BackupOnLocalDisk {
+		f.add(api.Condition{
+			ID: api.ConditionBackupLagging + "/local_disk", Kind: api.ConditionBackupLagging, Severity: api.SeverityWarning,
+			Cause: fmt.Sprintf("The continuous backup to %s is on the data or root file system of node %s, and would be lost with that node.", s.ContinuousBackup.Location, leader),
+			Fix:   "Mount the backup's volume there, or set --backup-to to a bucket.",
+		})
+	}
 }
 
 func (f *clusterFindings) describeBackupMismatch(leader, location string) string {

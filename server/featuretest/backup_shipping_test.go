@@ -27,6 +27,36 @@ import (
 	"github.com/orrery-io/orrery/server/simtest"
 )
 
+// backupFailure ignores the condition about the local disk, which every temporary directory causes.
+func backupFailure(r *api.HealthReport) string {
+	for i := range r.Conditions {
+		if c := &r.Conditions[i]; c.ID == api.ConditionBackupLagging {
+			return c.Cause
+		}
+	}
+	return ""
+}
+
+func (p healthProbe) backupFails(text string) {
+	p.t.Helper()
+	p.await("a backup failure with "+text, func(r *api.HealthReport) bool { return strings.Contains(backupFailure(r), text) })
+}
+
+func (p healthProbe) backupRecovered() {
+	p.t.Helper()
+	p.await("the backup recovers", func(r *api.HealthReport) bool {
+		return backupFailure(r) == "" && r.Checked(api.ConditionBackupLagging, "")
+	})
+}
+
+func TestBackupOnLocalDiskIsReported(t *testing.T) {
+	t.Parallel()
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		p := startProbedNode(t, sim, func(cfg *server.Config) { cfg.BackupTo = t.TempDir() })
+		p.reported("backup_lagging/local_disk", "would be lost with that node")
+	})
+}
+
 // TestShippingSurvivesCompaction compacts every node's log while the location is unusable.
 func TestShippingSurvivesCompaction(t *testing.T) {
 	t.Parallel()
@@ -50,7 +80,7 @@ func TestShippingSurvivesCompaction(t *testing.T) {
 				for range 70 {
 					p.submit(api.Submission{Type: "none", Payload: job.JSON(strconv.Quote(base64.StdEncoding.EncodeToString(payload)))})
 				}
-				p.reported("backup_lagging", "not a directory")
+				p.backupFails("not a directory")
 				for range 2 { // the second compaction moves the entries to the retained log
 					p.submit(api.Submission{Type: "none"})
 					time.Sleep(time.Second)
@@ -61,7 +91,7 @@ func TestShippingSurvivesCompaction(t *testing.T) {
 				crashAndRestartLeader(sim)
 				mustSucceed(t, errors.Join(os.Remove(dir), os.Rename(dir+".away", dir)))
 				time.Sleep(10 * time.Second)
-				p.cleared("backup_lagging")
+				p.backupRecovered()
 				if bases := succeeds(filepath.Glob(filepath.Join(dir, "*", "base", "*")))(t); len(bases) != wantBases {
 					t.Fatalf("%d nodes: got the bases %v, want %d", size, bases, wantBases)
 				}
@@ -104,9 +134,9 @@ func TestBackupToIsMissingOnOneNode(t *testing.T) {
 		sim.AwaitVoters(first, other)
 		p := healthProbe{t, sim, first.Client}
 		p.set("health_grace", "1s")
-		p.reported("backup_lagging", "runs without --backup-to")
+		p.backupFails("runs without --backup-to")
 		p.must(first.RaftNode.TransferLeadership(t.Context(), other.ID()))
-		p.reported("backup_lagging", "will stop if node "+first.ID())
+		p.backupFails("will stop if node " + first.ID())
 	})
 }
 
@@ -131,13 +161,13 @@ func TestUnmountedBackupIsReportedByEveryLeader(t *testing.T) {
 			n.AwaitReady()
 		}
 		first.Start()
-		p.reported("backup_lagging", "mount its file system")
+		p.backupFails("mount its file system")
 		mustSucceed(t, errors.Join(os.Remove(dir), os.Rename(dir+".away", dir))) // fails unless dir is empty
-		p.cleared("backup_lagging")
+		p.backupRecovered()
 
 		mustSucceed(t, os.Truncate(succeeds(filepath.Glob(filepath.Join(dir, "*", "base", "*")))(t)[0], 0))
 		time.Sleep(20 * time.Second)
-		p.reported("backup_lagging", "was damaged")
+		p.backupFails("was damaged")
 	})
 }
 

@@ -121,7 +121,7 @@ func (s *Service) Write(ctx context.Context, path string, madeAt time.Time) (bac
 	}
 	scratch := s.cfg.DataDir.EntryPath(datadir.ScratchDir)
 	staged := filepath.Join(scratch, filepath.Base(path))
-	if sameFileSystem(scratch, filepath.Dir(path)) || backupfile.CheckFreeSpace(staged, s.requiredFreeBytes(), s.cfg.DiskBudget.ReserveBytes()) != nil {
+	if datadir.SameFileSystem(scratch, filepath.Dir(path)) || backupfile.CheckFreeSpace(staged, s.requiredFreeBytes(), s.cfg.DiskBudget.ReserveBytes()) != nil {
 		return s.cfg.Machine.CompressedBackup(ctx, path, madeAt, s.cfg.ProgramVersion)
 	}
 	ctx, stop := disk.CancelWhenLow(ctx, scratch, s.cfg.DiskBudget.ReserveBytes)

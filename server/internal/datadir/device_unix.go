@@ -1,11 +1,11 @@
 //go:build unix
 
-package localbackup
+package datadir
 
 import "golang.org/x/sys/unix"
 
-// sameFileSystem reports whether two directories exist and are on the same device.
-func sameFileSystem(a, b string) bool {
+// SameFileSystem reports whether two directories exist and are on the same device.
+func SameFileSystem(a, b string) bool {
 	var x, y unix.Stat_t
 	return unix.Stat(a, &x) == nil && unix.Stat(b, &y) == nil && x.Dev == y.Dev
 }

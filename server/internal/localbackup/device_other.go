@@ -1,5 +1,0 @@
-//go:build !unix
-
-package localbackup
-
-func sameFileSystem(_, _ string) bool { return false }
