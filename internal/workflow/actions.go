@@ -140,7 +140,7 @@ func (s *step) title() string {
 	}
 	switch a := s.handler.(type) {
 	case *jobStep:
-		if a.staticTemplate != nil && a.staticTemplate.Type != "computed" {
+		if a.staticTemplate != nil && a.staticTemplate.Type != computedType {
 			return a.staticTemplate.Type
 		}
 	case *workflowStep:

@@ -18,6 +18,9 @@ import (
 	"github.com/orrery-io/orrery/internal/text/yamldoc"
 )
 
+// computedType is the type in jobStep.staticTemplate if an expression computes the real one.
+const computedType = "computed"
+
 // jobStep is a step that submits a job.
 type jobStep struct {
 	// staticTemplate holds the constant fields of the job. It includes the payload only if the
@@ -225,7 +228,7 @@ func (p *parser) parseStaticSubmission(n *yaml.Node, path string, s *jobStep) {
 		case name == "secrets":
 			p.errorf(value, joinPath(path, "secrets"), "secrets cannot contain an expression, because a run's input must not choose a secret; list the names literally")
 		case name == "type":
-			fixed.Content = append(fixed.Content, key, &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: "computed"})
+			fixed.Content = append(fixed.Content, key, &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: computedType})
 		case name == "retry" && isComputedRetry(value):
 			s.computedOptions = append(s.computedOptions, "retry", "max_attempts")
 		case !slices.Contains(dataFields, name):
