@@ -1,6 +1,8 @@
 package runs
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 	"slices"
 
@@ -8,17 +10,39 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/workflow"
+	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
-// childVersion returns the workflow version for a child of e.run, or zero for the latest. The targets of a rollout
-// get the version that was current when the top-level run was created, so that they all run what the canary ran.
+// MayRollOut reports whether the latest version of a workflow has a rollout step, or can reach one through
+// child workflows. It skips versions that are missing or do not parse, because they cannot start.
+func (d *DefinitionCache) MayRollOut(ctx context.Context, name model.Key) (bool, error) {
+	load := workflow.OutlineLoader(func(ref workflow.Ref) (o workflow.Outline, _ error) {
+		w := d.machine.Workflow(ref.Workflow)
+		if w == nil {
+			return o, nil
+		}
+		def, err := d.Get(ctx, ref.Workflow, cmp.Or(ref.Version, w.Version))
+		if leader.IsReadError(err) {
+			return o, err
+		}
+		if def != nil {
+			o = def.Outline(w.Namespace)
+		}
+		return o, nil
+	})
+	return load.MayRollOut(workflow.Ref{Workflow: name})
+}
+
+// childVersion returns the workflow version for a child of e.run, or zero for the latest. Rollouts, their callers
+// and their targets get the version that was current when the top-level run was created, so that all stages and
+// targets run what the canary ran.
 func (e *runEnv) childVersion(c *workflow.ChildRun, inCompensation bool) (int, error) {
 	w := e.term.Machine.Workflow(model.KeyOf(e.run.Namespace, c.Workflow))
 	if w == nil || c.Version != 0 || inCompensation { // an edit must not block a rollback
 		return c.Version, nil
 	}
 	root := e.rolloutRoot(c)
-	if root == nil {
+	if root == nil || c.Detached && c.Workflow == root.Workflow { // a workflow can restart itself to get its edits
 		return 0, nil
 	}
 	if !w.OwnsRun(root) {
@@ -36,10 +60,12 @@ func (e *runEnv) childVersion(c *workflow.ChildRun, inCompensation bool) (int, e
 		"start a new run, or add `allow_old_versions: true` to the workflow and retry to continue with version %d", w.Name, root.ID, version)
 }
 
-// rolloutRoot returns the top-level run if c is part of a target's work, and nil otherwise. "finally" steps do not
-// count, because an edit must not block a cleanup.
+// rolloutRoot returns the top-level run if c can start a rollout or is part of a target's work, and nil otherwise.
+// "finally" steps do not count, because an edit must not block a cleanup.
 func (e *runEnv) rolloutRoot(c *workflow.ChildRun) *model.Run {
-	if !slices.Contains(e.run.Tags, api.RolloutTag) {
+	isStage, err := e.term.Definitions.MayRollOut(e.ctx, model.KeyOf(e.run.Namespace, c.Workflow))
+	e.recordFirstErr(err)
+	if !isStage && !slices.Contains(e.run.Tags, api.RolloutTag) {
 		return nil
 	}
 	isTarget := c.Agent != nil
@@ -60,7 +86,7 @@ func (e *runEnv) rolloutRoot(c *workflow.ChildRun) *model.Run {
 		step = r.Parent.Step
 		r, _ = e.Run(r.Parent.Run)
 	}
-	if !isTarget {
+	if !isStage && !isTarget {
 		return nil
 	}
 	return r
