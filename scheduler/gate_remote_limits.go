@@ -1,7 +1,10 @@
 package scheduler
 
 import (
+	"cmp"
 	"context"
+	"maps"
+	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
@@ -24,7 +27,10 @@ func (t *leaderTerm) holdLimitsAfterRestore(ctx context.Context) error {
 	if len(work.longest) == 0 {
 		return nil
 	}
-	work.addDefinitions(ctx, m, settings.RestoredAt)
+	work.addDefinitions(m, settings.RestoredAt)
+	if err := work.addWorkflows(ctx, m, settings); err != nil {
+		return err
+	}
 	if err := m.EachRestoredJob(ctx, settings, work.addJob); err != nil {
 		return err
 	}
@@ -90,9 +96,9 @@ func (w *remoteWork) addJob(j *model.Job) {
 	}
 }
 
-// addDefinitions adds the jobs that the lost log entries may have created from types, schedules and
-// workflows. It ignores their limits, because a job can get its timeout and its limit from different sources.
-func (w *remoteWork) addDefinitions(ctx context.Context, m stateMachine, restoredAt job.Time) {
+// addDefinitions adds the jobs that the lost log entries may have created from types and
+// schedules. It ignores their limits, because a job can get its timeout and its limit from different sources.
+func (w *remoteWork) addDefinitions(m stateMachine, restoredAt job.Time) {
 	for _, t := range m.Types() {
 		if t.CreatedAt <= restoredAt && t.Defaults != nil {
 			w.add(t.Namespace, t.Name, t.Defaults.Timeout)
@@ -103,26 +109,39 @@ func (w *remoteWork) addDefinitions(ctx context.Context, m stateMachine, restore
 			w.add(s.Namespace, s.Template.Type, s.Template.Timeout)
 		}
 	}
-	for _, row := range m.Workflows() {
-		if row.CreatedAt <= restoredAt && w.typePatterns[row.Namespace] != nil {
-			w.addWorkflow(ctx, m, row)
-		}
-	}
 }
 
-// addWorkflow skips an unreadable workflow, which must not stop the scheduler.
-func (w *remoteWork) addWorkflow(ctx context.Context, m stateMachine, row *model.Workflow) {
-	version, err := m.WorkflowVersion(ctx, row.Key(), row.Version)
-	if err != nil || version == nil {
-		return
+// addWorkflows adds the steps of each workflow's latest version, and of the versions that were still in use.
+func (w *remoteWork) addWorkflows(ctx context.Context, m stateMachine, settings *model.SettingsRow) error {
+	latest := map[model.Key]int{}
+	roots := map[workflow.Ref]bool{}
+	for _, row := range m.Workflows() {
+		if row.CreatedAt <= settings.RestoredAt {
+			latest[row.Key()] = row.Version
+			roots[workflow.Ref{Workflow: row.Key()}] = true
+		}
 	}
-	definition, _ := workflow.ParseContext(ctx, version.Source, workflow.ParseOptions{AlreadyStored: true})
-	if definition == nil {
-		return
+	if err := m.EachRestoredRun(ctx, settings, func(r *model.Run) { roots[workflow.RefOf(r)] = true }); err != nil {
+		return err
 	}
-	for _, e := range definition.Effects() {
-		if e.Job != nil {
-			w.add(row.Namespace, e.Job.Type, e.Job.Timeout)
+	load := workflow.OutlineLoader(func(ref workflow.Ref) (o workflow.Outline, _ error) {
+		// An unreadable workflow must not stop the scheduler.
+		v, _ := m.WorkflowVersion(ctx, ref.Workflow, cmp.Or(ref.Version, latest[ref.Workflow]))
+		if v != nil && w.typePatterns[v.Namespace] != nil {
+			o = workflow.ParseOutline(v)
+		}
+		return o, ctx.Err()
+	})
+	return load.Walk(slices.Collect(maps.Keys(roots)), w.addSteps)
+}
+
+func (w *remoteWork) addSteps(ref workflow.Ref, o workflow.Outline) {
+	namespace, _ := ref.Workflow.Split()
+	for _, j := range o.Jobs {
+		if j.Type == "" { // a computed type may be remote
+			w.longest[namespace] = max(w.longest[namespace], j.Timeout)
+		} else {
+			w.add(namespace, j.Type, j.Timeout)
 		}
 	}
 }

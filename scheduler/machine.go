@@ -26,6 +26,7 @@ type stateMachineReader interface {
 	JobStep(ctx context.Context, j *model.Job, name string) (*job.Step, error)
 	EachActiveJob(ctx context.Context, f func(*model.Job) error) error
 	EachRestoredJob(ctx context.Context, settings *model.SettingsRow, f func(*model.Job)) error
+	EachRestoredRun(ctx context.Context, settings *model.SettingsRow, f func(*model.Run)) error
 	LastLogLineSeq(ctx context.Context, id job.ID, fence job.Fence) (int64, error)
 	Queues() []record.QueueInfo
 	Queue(key model.Key) (record.QueueInfo, error)

@@ -11,6 +11,7 @@ import (
 const (
 	sqlRestoredPendingJobs = `SELECT doc FROM jobs INDEXED BY jobs_ready WHERE state = 2 AND claims IS NOT NULL AND id <= ?`
 	sqlRestoredOtherJobs   = `SELECT doc FROM jobs INDEXED BY jobs_open WHERE state <> 2 AND state <> 5 AND id <= ? AND (state < 5 OR finished_at >= ?)`
+	sqlRestoredRuns        = `SELECT doc FROM runs INDEXED BY runs_state WHERE state <> 7 AND state IN (1, 2, 3, 4, 5, 6, 9) AND id <= ?`
 )
 
 // EachRestoredJob calls f for the jobs that were unfinished at the last restore or recovery, as of the last
@@ -31,4 +32,16 @@ func (rd *Reader) EachRestoredJob(ctx context.Context, settings *model.SettingsR
 		}
 	}
 	return nil
+}
+
+// EachRestoredRun calls f for the runs that were unfinished at the last restore or recovery, and are unfinished
+// or cancelled as of the last flush. It omits damaged runs.
+func (rd *Reader) EachRestoredRun(ctx context.Context, settings *model.SettingsRow, f func(*model.Run)) error {
+	return rd.live.QueryRows(ctx, sqlRestoredRuns, []any{settings.RestoreIndex}, func(row database.RowScanner) (bool, error) {
+		r, err := database.DecodeRow[model.Run](row)
+		if err == nil && (!r.State.Ended() || r.FinishedAt >= settings.RestoredAt) {
+			f(r)
+		}
+		return true, nil
+	})
 }

@@ -22,6 +22,8 @@ func TestRemoteWorkHoldsConcurrencyLimitsAfterRebuild(t *testing.T) {
 		"type":          "{kind: type, name: web.export, defaults: {timeout: 7m}}",
 		"schedule":      "{kind: schedule, name: s, expressions: '@every 1h', template: {type: web.export, timeout: 7m}}",
 		"workflow":      "{workflow: w, steps: [{id: a, job: web.export, timeout: 7m}]}",
+		"computed type": "{workflow: w, steps: [{job: 'web.${{ input.name }}', timeout: 7m}]}",
+		"old version":   "{workflow: w, steps: [{delay: 1h}, {job: web.export, timeout: 7m}]}",
 	} {
 		t.Run(source, func(t *testing.T) {
 			runRecoveryTest(t, func(t *testing.T, c clusterTest) {
@@ -45,6 +47,11 @@ func TestRemoteWorkHoldsConcurrencyLimitsAfterRebuild(t *testing.T) {
 					long = submit(api.Submission{Type: "web.export", Queue: "unserved", Timeout: timeout, Concurrency: limit})
 				} else {
 					succeeds(n.Client.Resources.Apply(ctx, api.ApplyRequest{Files: []api.ResourceFile{{Path: "f", Content: manifest}}}))(t)
+				}
+				if source == "old version" {
+					succeeds(n.Client.Runs.Start(ctx, "w", nil, client.RunOptions{}))(t)
+					edited := api.ResourceFile{Path: "f", Content: "{workflow: w, steps: [{job: local}]}"}
+					succeeds(n.Client.Resources.Apply(ctx, api.ApplyRequest{Files: []api.ResourceFile{edited}}))(t)
 				}
 				expect(submit(api.Submission{Type: "local", Queue: "unserved", Timeout: time.Hour, Concurrency: limit}), job.Pending)
 				backup := c.backUp(n)
