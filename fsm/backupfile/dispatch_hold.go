@@ -3,11 +3,14 @@ package backupfile
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/workflow"
 )
 
 var sqlUnfinishedJobs = []string{
@@ -42,5 +45,22 @@ func DispatchHold(ctx context.Context, q database.Queryer) (job.Duration, error)
 		hold = max(hold, s.Template.Lease)
 		return nil
 	})
-	return hold, errors.Join(typesErr, schedulesErr)
+	stepLease, stepsErr := longestStepLease(ctx, q)
+	return max(hold, stepLease), errors.Join(typesErr, schedulesErr, stepsErr)
+}
+
+// longestStepLease searches the latest version of each workflow, and the versions that are still in use.
+func longestStepLease(ctx context.Context, q database.Queryer) (lease job.Duration, _ error) {
+	runs, runsErr := unfinishedRuns(ctx, q)
+	refs := slices.Collect(maps.Keys(runs))
+	workflowsErr := database.EachNamedDoc(ctx, q, "workflows", func(key model.Key, _ *model.Workflow) error {
+		refs = append(refs, workflow.Ref{Workflow: key})
+		return nil
+	})
+	walkErr := outlineLoader(ctx, q).Walk(refs, func(_ workflow.Ref, o workflow.Outline) {
+		for _, j := range o.Jobs {
+			lease = max(lease, j.Lease)
+		}
+	})
+	return lease, errors.Join(runsErr, workflowsErr, walkErr)
 }

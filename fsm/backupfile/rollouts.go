@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"slices"
 
-	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
@@ -27,39 +26,35 @@ func keepRolloutLocks(ctx context.Context, tx *sql.Tx, exists map[string]bool, l
 }
 
 // TerminateRollouts terminates a backup file's unfinished runs that have a rollout step, even if they have not
-// reached it. Their machines may have received a newer release since, of which no record is left.
+// reached it or it is in a child workflow. Their machines may have received a newer release since,
+// of which no record is left.
 func TerminateRollouts(ctx context.Context, path string) error {
 	return EditInTx(ctx, path, func(tx *sql.Tx) error { return terminateRollouts(ctx, tx) })
 }
 
 func terminateRollouts(ctx context.Context, tx *sql.Tx) error {
-	var ids []job.ID
-	// The first condition selects the index runs_state.
-	err := database.QueryRows(ctx, tx, "SELECT doc FROM runs WHERE state <> 7 AND state < ?", []any{int(job.RunCompleted)}, func(row database.RowScanner) (bool, error) {
-		r, err := database.DecodeRow[model.Run](row)
-		if err == nil && mayRollOut(r) {
-			ids = append(ids, r.ID)
-		}
-		return true, err
-	})
+	runs, err := unfinishedRuns(ctx, tx)
 	if err != nil {
 		return err
 	}
+	outlines := outlineLoader(ctx, tx)
+	var ids []job.ID
+	for ref := range runs {
+		mayRollOut, err := outlines.MayRollOut(ref)
+		if err != nil {
+			return err
+		}
+		if mayRollOut {
+			ids = append(ids, runs[ref]...)
+		}
+	}
+	slices.Sort(ids)
 	for _, id := range ids {
 		if err := terminateRoot(ctx, tx, id); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-func mayRollOut(r *model.Run) bool {
-	return isRollingOut(r) || slices.Contains(r.Tags, api.RolloutTag)
-}
-
-func isRollingOut(r *model.Run) bool {
-	isOpenRollout := func(s model.RunStep) bool { return s.Loop != nil && s.Loop.Rollout != nil && !s.State.Ended() }
-	return model.IsGeneratedWorkflow(r.Workflow) || slices.ContainsFunc(r.Steps, isOpenRollout)
 }
 
 // terminateRoot terminates the top-level run of the given run, because a parent could retry its child.

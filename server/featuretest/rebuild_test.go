@@ -226,6 +226,10 @@ func TestDispatchHoldCoversExplicitLeases(t *testing.T) {
 		"type": func(ctx context.Context, c *client.Client) (any, error) {
 			return c.Types.Put(ctx, "export", api.JobTypeDefinition{Defaults: &api.TypeDefaults{Lease: lease}}, client.Precondition{})
 		},
+		"workflow": func(ctx context.Context, c *client.Client) (any, error) {
+			file := api.ResourceFile{Path: "f", Content: "{workflow: w, steps: [{job: export, lease: 20m}]}"}
+			return c.Resources.Apply(ctx, api.ApplyRequest{Files: []api.ResourceFile{file}})
+		},
 		"schedule": func(ctx context.Context, c *client.Client) (any, error) {
 			d := api.ScheduleDefinition{Expressions: []string{"@yearly"}, Template: api.ScheduleTemplate{Type: "export", Lease: lease}}
 			return c.Schedules.Put(ctx, "export", d, client.Precondition{})
@@ -317,4 +321,30 @@ func TestRemoteWorkHoldsOnlyItsType(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestRestoredJobCannotStartARollout(t *testing.T) {
+	runRecoveryTest(t, func(t *testing.T, c clusterTest) {
+		n, ctx := c.StartStandalone(), t.Context()
+		files := []api.ResourceFile{
+			{Path: "a", Content: "{workflow: deploy, steps: [{agents: {}, steps: [{log: installed}]}]}"},
+			{Path: "b", Content: "{workflow: report, steps: [{log: sent}]}"},
+		}
+		succeeds(n.Client.Resources.Apply(ctx, api.ApplyRequest{Files: files}))(t)
+		submit := func(name string) job.ID {
+			return succeeds(n.Client.Submit(ctx, api.Submission{Type: "start", Payload: name, MaxAttempts: 1}))(t).ID
+		}
+		deploy, report := submit("deploy"), submit("report")
+		succeeds(n.Client.Cluster.Restore(ctx, c.backUp(n), client.RestoreOptions{}))(t)
+		c.StartAgent(agent.Config{ID: "a"}, func(a *agent.Agent) {
+			agent.Handle(a, "start", func(ctx context.Context, j *agent.Job[string]) (any, error) {
+				return agent.Invoke(ctx, "run", agent.Workflow[any](j.Args, nil))
+			})
+		})
+		c.awaitJobState(n, report, job.Completed)
+		c.awaitJobState(n, submit("deploy"), job.Completed)
+		if j := succeeds(n.Client.Jobs.Get(ctx, deploy))(t); j.Error == nil || !strings.Contains(j.Error.Message, "newer release") {
+			t.Errorf("the restored job is %s with the error %v, want a rejected child", j.State, j.Error)
+		}
+	})
 }

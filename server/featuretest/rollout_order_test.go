@@ -104,14 +104,27 @@ func TestOlderRolloutCannotUndoNewer(t *testing.T) {
 			time.Sleep(time.Minute)
 			f.want(id, job.RunCompleted, "a1:3:succeeded a2:0:skipped a3:2:succeeded", "v1@a1")
 		},
-		"restore of a backup that lacks the newer one": func(t *testing.T, f *fleet) {
+		"restore of a backup from before a child workflow": func(t *testing.T, f *fleet) {
+			f.define("child", `steps: [{agents: {match: id=a2}, job: do, with: v1}]`)
+			older := f.start("v1", `steps: [{delay: 5s}, {workflow: child}]`)
+			path := filepath.Join(t.TempDir(), "backup")
+			succeeds(f.Cluster.Backup(t.Context(), path, nil))(t)
+			f.must(f.Runs.Wait(t.Context(), older))
+			f.release("v2", "match: id=a2")
+			succeeds(f.Cluster.Restore(t.Context(), path, client.RestoreOptions{}))(t)
+			time.Sleep(time.Minute)
+			f.want(f.release("v3", "match: id=a1"), job.RunCompleted, "a1:1:succeeded", "v1@a2", "v2@a2", "v3@a1")
+		},
+		"retry after the restore of a backup that lacks the newer one": func(t *testing.T, f *fleet) {
 			f.define("child", `steps: [{agents: {lock: app, batch: 1}, steps: [{job: do, with: v1}]}]`)
-			older := f.start("v1", `steps: [{wait: {signal: go}}, {workflow: child}]`)
+			older := f.start("v1", `steps: [{wait: {signal: go, timeout: 2s}}, {workflow: child}]`)
+			time.Sleep(3 * time.Second)
 			path := filepath.Join(t.TempDir(), "backup")
 			succeeds(f.Cluster.Backup(t.Context(), path, nil))(t)
 			f.release("v2", "match: id=a2")
 			succeeds(f.Cluster.Restore(t.Context(), path, client.RestoreOptions{}))(t)
 			time.Sleep(time.Minute)
+			f.retry(older)
 			f.must(f.Runs.Wait(t.Context(), f.must(f.Runs.Signal(t.Context(), older, "go", nil))))
 			f.want(f.release("v3", "match: id=a1"), job.RunCompleted, "a1:1:succeeded", "v2@a2", "v1@a1", "v1@a3", "v3@a1")
 		},

@@ -106,11 +106,32 @@ func (s *Session) admitRun(ctx context.Context, by access.Principal, work *budge
 	if err != nil {
 		return nil, runapi.InputError(rest.FieldPath{}, err)
 	}
+	if err := s.checkNotStaleRollout(ctx, parent, run.Workflow); err != nil {
+		return nil, err
+	}
 	spec.Traceparent = s.Tracer.ChildTraceparent(parent)
 	if traceparent.Parse(run.Traceparent).IsValid() {
 		spec.Traceparent = run.Traceparent
 	}
 	return spec, nil
+}
+
+// checkNotStaleRollout rejects a rollout whose parent or root job predates the last restore or recovery. A restore
+// terminates the runs that can start a rollout, but cannot inspect a handler's code.
+func (s *Session) checkNotStaleRollout(ctx context.Context, parent *model.Job, workflow string) error {
+	root := parent.ID
+	if parent.Parent != nil {
+		root = parent.Parent.Root
+	}
+	if uint64(root) > s.Machine.Settings().RestoreIndex {
+		return nil
+	}
+	mayRollOut, err := s.Definitions.MayRollOut(ctx, model.KeyOf(s.namespace, workflow))
+	if err != nil || !mayRollOut {
+		return err
+	}
+	return job.Errorf(job.Invalid, "invalid_child", "job %d is from before a restore or recovery, so the rollout in workflow %s could replace a newer release", root, workflow).
+		WithHint("submit a new job")
 }
 
 // checkAwaitable rejects the options with which a child could be merged into another job, or could wait
