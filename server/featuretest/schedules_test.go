@@ -71,6 +71,33 @@ func TestCorrectedScheduleRunsItsBlockedJobs(t *testing.T) {
 	})
 }
 
+func TestScheduleEditKeepsJobThatItCannotReplace(t *testing.T) {
+	t.Parallel()
+	for name, tc := range map[string]struct{ options, method, path, body string }{
+		"unique period":   {options: `, "unique": {"period": "1h"}`},
+		"edited payload":  {"", "PATCH", "/v1/jobs/ID", `{"payload": 1}`},
+		"dependent job":   {"", "POST", "/v1/jobs", `{"type": "t", "depends_on": [ID]}`},
+		"paused schedule": {"", "POST", "/v1/schedules/s/pause", "{}"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+				n := sim.StartStandalone()
+				c := newRawClient(t, sim, n)
+				c.putSchedule(t, "s", `"type": "t", "queue": "typo"`+tc.options)
+				time.Sleep(15 * time.Second)
+				id := succeeds(n.Client.Schedules.Get(t.Context(), "s"))(t).OpenJobs[0].String()
+				if tc.method != "" {
+					withID := strings.NewReplacer("ID", id).Replace
+					status, _ := c.do(tc.method, withID(tc.path), withID(tc.body))
+					equal(t, status/100, 2)
+				}
+				response := c.putSchedule(t, "s", `"type": "t"`+tc.options)
+				equal(t, strings.Contains(response, "pending job "+id), true)
+			})
+		})
+	}
+}
+
 func TestScheduleEditKeepsStartedJob(t *testing.T) {
 	t.Parallel()
 	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {

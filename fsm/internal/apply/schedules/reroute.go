@@ -20,7 +20,7 @@ func (a *TickApplier) templateRoute(s *model.Schedule) route {
 }
 
 // rerouteJobs is called after an edit has been stored. If the edit changed the route, it replaces each
-// job that has not started with a new job for the same tick. The old route may have no agent, and its
+// untouched job with a new job for the same tick. The old route may have no agent, and its
 // jobs would then block the schedule forever. If it cannot replace all of them, it changes nothing.
 func (a *TickApplier) rerouteJobs(old, next *model.Schedule) {
 	dispatchesJobs := next.Workflow == "" && next.Agent == ""
@@ -28,8 +28,8 @@ func (a *TickApplier) rerouteJobs(old, next *model.Schedule) {
 	if !dispatchesJobs || next.Overlap == job.OverlapAllow || from == a.templateRoute(next) {
 		return
 	}
-	outdated := a.unstartedJobs(next, from)
-	if len(outdated) == 0 || !a.canResubmit(next, len(outdated)) {
+	outdated := a.untouchedJobs(next, from)
+	if len(outdated) == 0 || !a.canResubmit(next, outdated) {
 		return
 	}
 	reason := fact.ScheduleRerouted.Text(next.Name)
@@ -37,9 +37,6 @@ func (a *TickApplier) rerouteJobs(old, next *model.Schedule) {
 		_ = a.turns.control.Stop(j, &command.Cancel{Job: j.ID, Reason: reason}) // a waiting job can always be cancelled
 	}
 	s := new(*a.scheduleRows.Row(next.Key()))
-	if a.dedup.JobHoldingKey(s.Namespace, &s.Template.Spec) != 0 {
-		return // the replacement would be a duplicate
-	}
 	a.quotas.CountSubmissions(s.Namespace, len(outdated))
 	t := model.Tick{Planned: a.Now, Count: len(outdated), Action: job.TickManual, Reason: reason}
 	for _, j := range outdated {
@@ -49,25 +46,39 @@ func (a *TickApplier) rerouteJobs(old, next *model.Schedule) {
 	a.scheduleRows.Put(s.Key(), s)
 }
 
-// unstartedJobs returns the jobs of s that wait for their first attempt on a route, oldest first. It
-// omits paused jobs, because their replacements would run.
-func (a *TickApplier) unstartedJobs(s *model.Schedule, r route) (list []*model.Job) {
+// untouchedJobs returns the jobs of s that wait on a route exactly as s created them, oldest first.
+// Replacing any other job could repeat an attempt, discard an edit or a pause, or cancel its dependents.
+func (a *TickApplier) untouchedJobs(s *model.Schedule, r route) (list []*model.Job) {
 	ids := slices.Concat(s.OpenJobs, s.Waiting)
 	slices.Sort(ids)
 	for _, id := range slices.Compact(ids) {
 		j := a.jobs.Find(id)
-		unstarted := j != nil && j.State.Waiting() && !j.EverStarted()
-		if unstarted && j.Paused == nil && routeOf(j.Spec) == r {
+		if j == nil || j.ScheduleKey() != s.Key() {
+			continue // a run or a straggler
+		}
+		if j.Rev == 1 && !j.HasDependents() && routeOf(j.Spec) == r {
 			list = append(list, j)
 		}
 	}
 	return list
 }
 
-func (a *TickApplier) canResubmit(s *model.Schedule, count int) bool {
-	shareUniqueKey := count > 1 && s.Template.Unique != nil
-	if shareUniqueKey || count > maxWaitingPerCommand {
+func (a *TickApplier) canResubmit(s *model.Schedule, outdated []*model.Job) bool {
+	if s.Paused || len(outdated) > maxWaitingPerCommand || a.wouldDuplicate(s, outdated) {
 		return false
 	}
-	return a.checkScheduleIdentity(s) == nil && a.quotas.CheckTicks(s, nil, count) == nil
+	return a.checkScheduleIdentity(s) == nil && a.quotas.CheckTicks(s, nil, len(outdated)) == nil
+}
+
+// wouldDuplicate reports whether a replacement would find its unique key held, even after the outdated
+// jobs were cancelled.
+func (a *TickApplier) wouldDuplicate(s *model.Schedule, outdated []*model.Job) bool {
+	if len(outdated) > 1 {
+		return s.Template.Unique != nil
+	}
+	holder := a.dedup.JobHoldingKey(s.Namespace, &s.Template.Spec)
+	if j := outdated[0]; holder == j.ID {
+		return j.Unique.Period > 0 || j.Unique.BlocksDuplicatesIn(job.Cancelled)
+	}
+	return holder != 0
 }
