@@ -48,6 +48,7 @@ type Machine interface {
 	Reset(ctx context.Context) (quarantined string, err error)
 	Backup(ctx context.Context, path string, madeAt time.Time, version string) (backupfile.Info, error)
 	RecoveryDispatchHold(ctx context.Context) (job.Duration, error)
+	RolloutTerminations(ctx context.Context) ([]command.Item, error)
 	SyncedIndex() uint64
 	Stats() fsm.Stats
 	FlushProgress() (index uint64, flushing bool)

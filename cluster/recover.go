@@ -259,18 +259,8 @@ func (n *Node) initRecoveredCluster(ctx context.Context, rec *RecoveryResult) er
 	if err != nil {
 		return err
 	}
-	hold, err := n.cfg.Machine.RecoveryDispatchHold(ctx)
-	if err != nil {
-		return fmt.Errorf("find the longest lease: %w", err)
-	}
 	conf := raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(n.cfg.ID), Address: address}}})
-	e := command.Entry{LeaderTime: job.TimeOf(n.cfg.Clock.Now()), WriterVersion: n.cfg.Version, Items: []command.Item{
-		{Command: &command.InitCluster{
-			ClusterID: rec.ClusterID, PreviousClusterID: n.cfg.Machine.ClusterID(),
-			AfterRecovery: true, DispatchHold: hold,
-		}},
-	}}
-	data, err := e.Append(nil)
+	data, err := n.recoveryEntry(ctx, rec.ClusterID)
 	if err != nil {
 		return err
 	}
@@ -312,6 +302,26 @@ func (n *Node) initRecoveredCluster(ctx context.Context, rec *RecoveryResult) er
 		return err
 	}
 	return errors.Join(n.logStore.DeleteAll(), n.startupReconciler.recordLogOwner())
+}
+
+// recoveryEntry returns the encoded first entry of a recovered cluster.
+func (n *Node) recoveryEntry(ctx context.Context, clusterID string) ([]byte, error) {
+	hold, err := n.cfg.Machine.RecoveryDispatchHold(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("find the longest lease: %w", err)
+	}
+	terminations, err := n.cfg.Machine.RolloutTerminations(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("find the unfinished rollouts: %w", err)
+	}
+	e := command.Entry{LeaderTime: job.TimeOf(n.cfg.Clock.Now()), WriterVersion: n.cfg.Version, Items: []command.Item{
+		{Command: &command.InitCluster{
+			ClusterID: clusterID, PreviousClusterID: n.cfg.Machine.ClusterID(),
+			AfterRecovery: true, DispatchHold: hold,
+		}},
+	}}
+	e.Items = append(e.Items, terminations...)
+	return e.Append(nil)
 }
 
 // ownAddress returns this node's Raft address from the Config, or else from the stored Raft

@@ -10,6 +10,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/backupfile"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/integrity"
 	"github.com/orrery-io/orrery/fsm/record"
@@ -161,6 +162,22 @@ func (m *Machine) RecoveryDispatchHold(ctx context.Context) (job.Duration, error
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
 	return backupfile.DispatchHold(ctx, m.liveStore.DB.ScanPool)
+}
+
+// RolloutTerminations returns the commands that terminate all rollouts, for a cluster that is recovered from
+// the current state. The lost nodes may have deployed a newer release.
+func (m *Machine) RolloutTerminations(ctx context.Context) ([]command.Item, error) {
+	if err := m.Flush(ctx); err != nil {
+		return nil, err
+	}
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	roots, err := backupfile.RolloutRoots(ctx, m.liveStore.DB.ScanPool)
+	items := make([]command.Item, len(roots))
+	for i, r := range roots {
+		items[i] = command.Item{Namespace: r.Namespace, Command: &command.SendRunMessage{Run: r.ID, Message: backupfile.RolloutTermination()}}
+	}
+	return items, err
 }
 
 // OpenForReplay moves the backup at path, which must have passed backupfile.Verify, into dir and opens

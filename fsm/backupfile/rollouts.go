@@ -1,8 +1,10 @@
 package backupfile
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
+	"maps"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -33,41 +35,64 @@ func TerminateRollouts(ctx context.Context, path string) error {
 }
 
 func terminateRollouts(ctx context.Context, tx *sql.Tx) error {
-	runs, err := unfinishedRuns(ctx, tx)
+	roots, err := RolloutRoots(ctx, tx)
 	if err != nil {
 		return err
 	}
-	outlines := outlineLoader(ctx, tx)
-	var ids []job.ID
-	for ref := range runs {
-		mayRollOut, err := outlines.MayRollOut(ref)
-		if err != nil {
-			return err
-		}
-		if mayRollOut {
-			ids = append(ids, runs[ref]...)
-		}
-	}
-	slices.Sort(ids)
-	for _, id := range ids {
-		if err := terminateRoot(ctx, tx, id); err != nil {
+	for _, r := range roots {
+		m := RolloutTermination()
+		r.Inbox = append(r.Inbox, m)
+		r.NoteInboxMessage(&m)
+		if err := database.WriteDoc(ctx, tx, "UPDATE runs SET doc = ?, wake = ? WHERE id = ?", r, record.RunWakeTime(r), r.ID); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// terminateRoot terminates the top-level run of the given run, because a parent could retry its child.
-func terminateRoot(ctx context.Context, tx *sql.Tx, id job.ID) error {
-	r, found, err := database.ReadDoc[model.Run](ctx, tx, "SELECT doc FROM runs WHERE id = ?", id)
+// RolloutTermination returns the message that terminates one of the RolloutRoots.
+func RolloutTermination() model.RunMessage {
+	const reason = "the rollout is from before a restore or recovery, and could replace a newer release; start a new one"
+	return model.RunMessage{Kind: model.RunCancel, Terminate: true, Text: reason}
+}
+
+// RolloutRoots returns the runs to terminate so that no unfinished run reaches a rollout step, ordered by ID.
+// They are top-level runs, because a parent could retry its child.
+func RolloutRoots(ctx context.Context, q database.Queryer) ([]*model.Run, error) {
+	runs, err := unfinishedRuns(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	outlines := outlineLoader(ctx, q)
+	roots := map[job.ID]*model.Run{}
+	for ref, ids := range runs {
+		mayRollOut, err := outlines.MayRollOut(ref)
+		if err != nil {
+			return nil, err
+		}
+		if !mayRollOut {
+			continue
+		}
+		for _, id := range ids {
+			if err := addRoot(ctx, q, roots, id); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return slices.SortedFunc(maps.Values(roots), func(a, b *model.Run) int { return cmp.Compare(a.ID, b.ID) }), nil
+}
+
+// addRoot adds the top-level run of the given run, unless it has ended or is being terminated.
+func addRoot(ctx context.Context, q database.Queryer, roots map[job.ID]*model.Run, id job.ID) error {
+	r, found, err := database.ReadDoc[model.Run](ctx, q, "SELECT doc FROM runs WHERE id = ?", id)
 	switch {
+	case err != nil && database.IsMissingOrDamaged(database.ExplainError("", err)): // must not prevent a recovery
+		return nil
 	case !found, r.State.Ended(), r.TerminateInInbox:
 		return err
 	case r.Parent != nil:
-		return terminateRoot(ctx, tx, r.Parent.Run)
+		return addRoot(ctx, q, roots, r.Parent.Run)
 	}
-	m := model.RunMessage{Kind: model.RunCancel, Terminate: true, Text: "the rollout was restored from a backup, and could replace a newer release; start a new one"}
-	r.Inbox = append(r.Inbox, m)
-	r.NoteInboxMessage(&m)
-	return database.WriteDoc(ctx, tx, "UPDATE runs SET doc = ?, wake = ? WHERE id = ?", r, record.RunWakeTime(r), r.ID)
+	roots[id] = r
+	return nil
 }

@@ -348,3 +348,25 @@ func TestRestoredJobCannotStartARollout(t *testing.T) {
 		}
 	})
 }
+
+// The survivor may have missed a newer release, so its rollouts are as stale as those of a backup.
+func TestRecoveryTerminatesRollouts(t *testing.T) {
+	runRecoveryTest(t, func(t *testing.T, c clusterTest) {
+		n, ctx := c.StartStandalone(), t.Context()
+		files := []api.ResourceFile{
+			{Path: "a", Content: "{workflow: deploy, steps: [{delay: 1m}, {agents: {}, steps: [{log: installed}]}]}"},
+			{Path: "b", Content: "{workflow: report, steps: [{delay: 1m}]}"},
+		}
+		succeeds(n.Client.Resources.Apply(ctx, api.ApplyRequest{Files: files}))(t)
+		deploy := succeeds(n.Client.Runs.Start(ctx, "deploy", nil, client.RunOptions{}))(t).ID
+		report := succeeds(n.Client.Runs.Start(ctx, "report", nil, client.RunOptions{}))(t).ID
+		n.Stop()
+		mustSucceed(t, recoverDir(t, n.Config.Data))
+		n.Start()
+		for id, want := range map[job.ID]job.RunState{deploy: job.RunCancelled, report: job.RunCompleted} {
+			if r := succeeds(n.Client.Runs.Wait(ctx, id))(t); r.State != want {
+				t.Errorf("the run of %s is %s, want %s", r.Workflow, r.State, want)
+			}
+		}
+	})
+}

@@ -439,6 +439,9 @@ func (m *Machine) FailApplyOnCommands(f func(command.Command) bool) {
 // backups, which the fake does not support.
 func (m *Machine) SetDivergenceAlarm(bool) {}
 
+// RolloutTerminations returns no commands, because the state has no runs.
+func (*Machine) RolloutTerminations(context.Context) ([]command.Item, error) { return nil, nil }
+
 // RecoveryDispatchHold returns the hold of a state without explicit leases.
 func (*Machine) RecoveryDispatchHold(context.Context) (job.Duration, error) {
 	return job.MaxAutomaticLease, nil
