@@ -97,12 +97,13 @@ jobs:
         with:
           subject-checksums: dist/${{ matrix.destination }}.sha256
 
-  # npm authenticates the job itself (trusted publishing), which needs npm 11.5.1 or later.
+  # npm authenticates the job itself (trusted publishing), which needs npm 11.5.1 or later. No other job may use
+  # this environment, because npm would accept its identity token too.
   publish-npm:
     needs: [attest]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
-    environment: release
+    environment: npm
     permissions:
       contents: read
       id-token: write
