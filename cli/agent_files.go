@@ -1,29 +1,12 @@
 package cli
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 
 	"github.com/orrery-io/orrery/cli/internal/exit"
-	"github.com/orrery-io/orrery/cli/internal/install"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
-
-// protectAgentFiles keeps other users from reading the agent's key, and from adding schedules to its outbox.
-func protectAgentFiles(cfg *agent.Config) error {
-	if cfg.KeyFile != "" {
-		if err := install.ProtectDir(filepath.Dir(cfg.KeyFile)); err != nil {
-			return fmt.Errorf("--key-file: %w", err)
-		}
-	}
-	if cfg.Outbox != "" {
-		if err := install.ProtectDir(cfg.Outbox); err != nil {
-			return fmt.Errorf("--outbox: %w", err)
-		}
-	}
-	return nil
-}
 
 // checkFileDir returns an error if the --file directory contains files that would let a client
 // impersonate or take over the agent.

@@ -96,9 +96,6 @@ func newAgentStartCmd(a *app) *cobra.Command {
 				return exit.Usagef("an agent that enrolls with --id needs --key-file, because it could not restart without its key").
 					WithHint("add --key-file agent.key, or remove --id to get a new ID at each start")
 			}
-			if err := protectAgentFiles(&cfg); err != nil {
-				return err
-			}
 			if !a.usesContextToken() {
 				cfg.TokenFile = a.tokenPath()
 			}

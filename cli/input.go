@@ -124,7 +124,7 @@ func (a *app) ask(ctx context.Context, question, choices string) (string, error)
 
 // createFile writes a new file and syncs it. It never replaces an existing file or leaves a partial one.
 func createFile(path, content string, mode fs.FileMode) error {
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, mode)
+	f, err := atomicfs.Create(path, mode)
 	if err != nil {
 		return err
 	}

@@ -86,7 +86,7 @@ func (t Target) Write(files []File) ([]string, error) {
 }
 
 func (t Target) createDir() error {
-	if err := ProtectDir(t.Dir); err != nil {
+	if err := atomicfs.ProtectDir(t.Dir); err != nil {
 		return err
 	}
 	if t.gid == 0 && t.StateDir != "" {

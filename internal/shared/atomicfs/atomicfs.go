@@ -2,6 +2,7 @@ package atomicfs
 
 import (
 	"cmp"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -168,7 +169,7 @@ func MoveAside(path string) (string, error) {
 // WriteStream is like WriteFile, but calls write to produce the content. The temporary file has a
 // unique name, so concurrent calls are safe.
 func WriteStream(name string, write func(io.Writer) error) error {
-	f, err := os.CreateTemp(filepath.Dir(name), "."+filepath.Base(name)+".*")
+	f, err := Create(filepath.Join(filepath.Dir(name), "."+filepath.Base(name)+"."+rand.Text()), 0o600)
 	if err != nil {
 		if at, ok := errors.AsType[*os.PathError](err); ok {
 			at.Path = name // report the caller's path instead of the temporary file's

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -193,6 +194,11 @@ func (a *Agent) Run(ctx context.Context) error {
 	defer a.executor.hookQueue.flush()
 	if err := a.finalizeHandlers(ctx); err != nil {
 		return err
+	}
+	if a.cfg.KeyFile != "" {
+		if err := atomicfs.ProtectDir(filepath.Dir(a.cfg.KeyFile)); err != nil {
+			return fmt.Errorf("agent: key file %s: %w", a.cfg.KeyFile, err)
+		}
 	}
 	if a.cfg.Outbox != "" {
 		lock, err := a.openOutboxDir()

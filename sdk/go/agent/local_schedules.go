@@ -19,6 +19,9 @@ const maxLocalLogBytes = 64 << 10
 // Closing the returned value releases the lock.
 func (a *Agent) openOutboxDir() (io.Closer, error) {
 	dir := a.cfg.Outbox
+	if err := atomicfs.ProtectDir(dir); err != nil {
+		return nil, err
+	}
 	lock, err := atomicfs.LockDir(dir, cmp.Or(a.cfg.Namespace, job.DefaultNamespace)+"/"+a.cfg.ID)
 	if err != nil {
 		return nil, err
