@@ -84,6 +84,9 @@ publish_github() {
 	local files
 	awk -v version="$version" '/^## / { found = $2 == version; next } found' CHANGELOG.md >"$tmp/notes"
 	[[ -s $tmp/notes ]] || fail "CHANGELOG.md has no section for $version; add one"
+	# The changelog's links are relative to the repository.
+	sed -Ei "s|\]\(([^):#][^):]*)\)|](https://github.com/orrery-io/orrery/blob/v$version/\1)|g" "$tmp/notes"
+	printf '\n%s\n' "The image is \`$IMAGE:$version\`, and the Helm chart is \`oci://$CHART_REPOSITORY/orrery\`." >>"$tmp/notes"
 	mapfile -t files < <(awk '{ print $2 }' "$dist/SHA256SUMS")
 	upload gh release create "v$version" --verify-tag --title "Orrery $version" --notes-file "$tmp/notes" \
 		"$dist/SHA256SUMS" "${files[@]/#/$dist/}"

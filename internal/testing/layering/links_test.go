@@ -12,6 +12,9 @@ import (
 	"testing"
 )
 
+// repoFileURL is the prefix of links in the READMEs that npm and PyPI display.
+const repoFileURL = "https://github.com/orrery-io/orrery/blob/main/"
+
 var (
 	mdLink            = regexp.MustCompile(`\]\(([^)\s]+)\)`)
 	mdHeading         = regexp.MustCompile(`\n#+ +(.+)`)
@@ -55,12 +58,15 @@ func findBrokenLinks(docs map[string]string, exists func(name string) bool) (bad
 	}
 	for name, text := range docs {
 		for _, m := range mdLink.FindAllStringSubmatch(mdInlineCode.ReplaceAllString(withoutCodeBlocks(text), ""), -1) {
-			if strings.Contains(m[1], "://") {
+			link, fromRoot := strings.CutPrefix(m[1], repoFileURL)
+			if strings.Contains(link, "://") {
 				continue
 			}
-			file, anchor, _ := strings.Cut(m[1], "#")
+			file, anchor, _ := strings.Cut(link, "#")
 			to := name
-			if file != "" {
+			if fromRoot {
+				to = file
+			} else if file != "" {
 				to = path.Join(path.Dir(name), file)
 			}
 			switch headings, isDoc := anchors[to]; {
