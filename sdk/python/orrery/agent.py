@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import concurrent.futures
 import contextlib
+import gc
 import os
 import re
 import secrets
@@ -14,7 +15,7 @@ import threading
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, NoReturn, TypeVar
 
-from ._agent import health, processes, sockets
+from ._agent import files, health, processes, sockets
 from ._agent.connection import ConnectConfig
 from ._agent.enrollment import Enrollment
 from ._agent.log import log
@@ -385,7 +386,8 @@ class Agent:
         Raises:
             RejectedError: A node rejected the agent permanently.
             OSError: The agent cannot listen at health_addr.
-            RuntimeError: The agent has already been started, or its supervisor process has died.
+            RuntimeError: The agent has already been started, an SQLite database is open in WAL mode,
+                or the supervisor process has died.
             NotImplementedError: The platform is Windows, and isolate is true.
         """
         self._run(launcher=None)
@@ -403,16 +405,25 @@ class Agent:
         self._run_isolated(self._finish_setup(), launcher)
 
     def _start_supervisor(self, config: WorkerConfig, launcher: Launcher | None) -> Supervisor:
+        gc.collect()  # closes unreachable connections
         connections = sockets.connections()
-        peers = ", ".join(sorted({connection.peer for connection in connections}))
+        open_files = files.readable()
+        databases = {file.path for file in open_files if file.is_wal_database}
+        peers = ", ".join(sorted(databases | {connection.peer for connection in connections}))
         # A second import could not listen at the same address.
-        if connections and launcher and not sockets.has_listener():
+        if peers and launcher and not sockets.has_listener():
             log.info("each worker imports the app again, because the import connected to %s", peers)
             agent_pid = os.getpid()
             return Supervisor(lambda link: launcher.exec(Handoff(self.id, agent_pid, link)))
+        if databases:
+            raise files.OpenDatabaseError(
+                f"the SQLite database {min(databases)} is open, so forked workers could lose writes; close it before "
+                "the agent starts (in SQLAlchemy, call engine.dispose()), and open it in on_worker_start or a handler"
+            )
 
         def run_forked(link: WorkerLink) -> None:
             sockets.disconnect(connections)
+            files.unshare_positions(open_files)
             ProcessWorker(*link.open(), config).run()
 
         supervisor = Supervisor(run_forked)
@@ -420,6 +431,8 @@ class Agent:
             log.warning(
                 "workers do not inherit the connections to %s; open any that they need in on_worker_start", peers
             )
+        if shared := sorted({file.path for file in open_files if file.writable and file.status.st_nlink}):
+            log.warning("workers share the open files %s; open any that they update in on_worker_start", shared)
         names = [thread.name for thread in threading.enumerate() if thread is not threading.current_thread()]
         # OpenTelemetry restarts its own threads after a fork.
         if threads := [name for name in names if not name.startswith("Otel")]:

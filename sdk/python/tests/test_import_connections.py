@@ -1,4 +1,4 @@
-"""Tests that workers never share a connection that the application opened at import."""
+"""Tests that workers never share a connection, or their position in a file, that the application opened at import."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ import logging.handlers
 import os
 import signal
 import socket
+import sqlite3
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -46,14 +47,14 @@ def server(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[socket.s
 
 
 @contextlib.contextmanager
-def start(source: str, *arguments: str) -> Iterator[None]:
+def start(source: str, *arguments: str) -> Iterator[subprocess.Popen[bytes]]:
     Path("shop").mkdir()
     Path("shop/__init__.py").touch()
     Path("shop/tasks.py").write_text(source)
     Path("settings.py").write_text("INSTALLED_APPS = ['orrery.django', 'shop']")
-    with subprocess.Popen([sys.executable, *arguments]) as process:
+    with subprocess.Popen([sys.executable, *arguments], stdout=subprocess.PIPE) as process:
         try:
-            yield
+            yield process
         finally:
             process.terminate()
 
@@ -128,3 +129,56 @@ def test_standard_output_is_shared(server: socket.socket) -> None:
     program = "import os; from orrery._agent import sockets; os.dup(1); assert not sockets.connections()"
     with socket.create_connection(server.getsockname()) as journal:
         subprocess.run([sys.executable, "-c", program], stdout=journal.fileno(), check=True)
+
+
+DATABASE = """
+import signal, sqlite3, orrery
+app = orrery.App()
+database = sqlite3.connect("shop.db", isolation_level=None)
+database.executescript("PRAGMA journal_mode = WAL; CREATE TABLE IF NOT EXISTS orders (id)")
+
+def close(*_):
+    database.close()
+    print("closed", flush=True)
+
+signal.signal(signal.SIGHUP, close)
+
+@app.task(name="order")
+def order():
+    database.execute("INSERT INTO orders VALUES (1)")
+"""
+
+
+def test_commits_survive_when_the_agent_closes_its_sqlite_connection(orrery_client: orrery.Client) -> None:
+    with start(DATABASE, *COMMAND) as agent:
+        run(orrery_client, "order")
+        agent.send_signal(signal.SIGHUP)
+        assert agent.stdout and agent.stdout.readline() == b"closed\n"
+        run(orrery_client, "order")
+    with contextlib.closing(sqlite3.connect("shop.db")) as database:
+        assert database.execute("SELECT count(*) FROM orders").fetchone() == (2,)
+
+
+def test_fork_with_an_open_wal_is_rejected(capfd: pytest.CaptureFixture[str]) -> None:
+    with start(DATABASE + "app.agent().run()", "shop/tasks.py") as agent:
+        assert agent.wait(TIMEOUT) == 1
+    assert "shop.db is open" in capfd.readouterr().err
+
+
+def test_workers_read_independently_and_share_output(orrery_client: orrery.Client) -> None:
+    Path("input").write_text("header,body")
+    source = """
+import orrery
+app = orrery.App()
+source = open("input", "rb", buffering=0)
+source.seek(len("header,"))
+output = open("output", "wb", buffering=0)
+
+@app.task(name="copy")
+def copy():
+    output.write(source.read())
+"""
+    with start(source, *COMMAND, "--max-jobs-per-worker=1"):
+        run(orrery_client, "copy")
+        run(orrery_client, "copy")
+    assert Path("output").read_text() == "bodybody"
