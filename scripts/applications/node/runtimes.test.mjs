@@ -54,6 +54,12 @@ for (const command of runtimes) {
 	});
 }
 
+for (const runtime of ["node", "bun", "deno run -A"]) {
+	test(`${runtime}: all threads show the same lease time`, { timeout }, async (t) => {
+		assert.deepEqual(await launch(t, `${runtime} clock.mjs`).closed, [0, null]);
+	});
+}
+
 test("a parallel saga sees every booking on Deno, and is rejected on Bun", { timeout }, async (t) => {
 	const [bun, deno] = await Promise.all(runtimes.map((command) => start(t, command)));
 	assert.deepEqual(await deno.run("saga"), ["hotel"]);

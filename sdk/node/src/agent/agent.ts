@@ -9,7 +9,7 @@ import { RejectedError } from "../errors.js";
 import type { Task } from "../task.js";
 import { withTimeout } from "../timers.js";
 import { Callbacks, encodeTwinState } from "./callbacks.js";
-import { LeaseClock } from "./clock.js";
+import { createLeaseClock } from "./clock.js";
 import { entryFile, startThread } from "./entry-files.js";
 import { compose, loadMiddleware, type Handler, type Middleware, type Parser } from "./host/handlers.js";
 import { runExitHooks } from "./host/hooks.js";
@@ -344,7 +344,7 @@ export class Agent {
 
 	/** Starts the core thread, and runs function handlers on this thread until the agent has stopped. */
 	async #runCore(modules: Modules, handlers: Map<string, Handler>): Promise<void> {
-		const clock = new LeaseClock();
+		const clock = createLeaseClock();
 		const { port1: port, port2: hostPort } = new MessageChannel();
 		const config: CoreConfig = {
 			settings: this.#settings,

@@ -8,6 +8,45 @@ import { hrtime } from "../real-time.js";
  */
 const maxClockDrift = 100;
 
+/** On Bun and Deno, the system's uptime is rounded to this many milliseconds. */
+const uptimeResolution = 1000;
+
+/**
+ * The clock that measures leases, in milliseconds. The cluster can reassign jobs while this machine
+ * is suspended, so suspended time must count against the lease.
+ */
+export interface LeaseClock {
+	/** Pass this value to the clocks of other threads and processes, so that they show the same time. */
+	readonly origin: number;
+	now(): number;
+}
+
+export function createLeaseClock(origin?: number): LeaseClock {
+	return process.versions["bun"] || process.versions["deno"] ? new UptimeClock(origin) : new MonotonicClock(origin);
+}
+
+/**
+ * The lease clock of Bun and Deno, whose monotonic clocks start at zero in each thread and can pause
+ * during suspend. It follows the wall clock, but stays within a second of the system's uptime, which
+ * includes suspended time and does not change when the wall clock is set.
+ */
+export class UptimeClock implements LeaseClock {
+	readonly origin: number;
+
+	constructor(
+		origin?: number,
+		readonly read = () => ({ wall: Date.now(), sinceBoot: uptime() * 1000 }),
+	) {
+		const { wall, sinceBoot } = read();
+		this.origin = origin ?? wall - sinceBoot;
+	}
+
+	now(): number {
+		const { wall, sinceBoot } = this.read();
+		return Math.min(Math.max(wall - this.origin, sinceBoot - uptimeResolution), sinceBoot + uptimeResolution);
+	}
+}
+
 /** Returns the system's monotonic time in milliseconds. Unlike `performance.now`, it is the same in all processes. */
 function monotonicTime(): number {
 	const [seconds, nanoseconds] = hrtime();
@@ -15,17 +54,13 @@ function monotonicTime(): number {
 }
 
 /**
- * The clock that measures leases, in milliseconds.
- *
- * The cluster can reassign jobs while this machine is suspended, so suspended time must count
- * against the lease. On Linux, the monotonic clock pauses during suspend. LeaseClock therefore adds
- * the suspended time to the monotonic clock. The clocks of macOS (mach_continuous_time) and Windows
- * (QueryPerformanceCounter) keep running.
+ * The lease clock of Node.js. On Linux, the monotonic clock pauses during suspend, so this class adds
+ * the suspended time. The clocks of macOS (mach_continuous_time) and Windows (QueryPerformanceCounter)
+ * keep running.
  */
-export class LeaseClock {
+export class MonotonicClock implements LeaseClock {
 	#drift = Infinity;
 	#suspendedSinceOrigin = 0;
-	/** Pass this value to the clocks of other threads and processes, so that they show the same time. */
 	readonly origin: number;
 
 	/**

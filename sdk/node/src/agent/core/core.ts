@@ -2,7 +2,7 @@ import type { ClientOptions } from "ws";
 
 import { RejectedError } from "../../errors.js";
 import { maxTimerDelay, withTimeout } from "../../timers.js";
-import { LeaseClock } from "../clock.js";
+import { createLeaseClock } from "../clock.js";
 import type { Logger } from "../logger.js";
 import type { CoreConfig, ToApplication, ToCore } from "../messages.js";
 import { trustsAddress, type Settings } from "../options.js";
@@ -75,7 +75,7 @@ export class Core implements ToCore {
 
 	constructor(private readonly config: CoreConfig) {
 		const s = (this.#settings = config.settings);
-		const clock = new LeaseClock(config.clockOrigin);
+		const clock = createLeaseClock(config.clockOrigin);
 		const send = (message: string) => this.#sendQueue.send(message);
 		this.application = new Peer(
 			this,

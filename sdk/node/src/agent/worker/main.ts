@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { MessageChannel } from "node:worker_threads";
 
-import { LeaseClock } from "../clock.js";
+import { createLeaseClock } from "../clock.js";
 import { startThread } from "../entry-files.js";
 import { compose, loadMiddleware, loadModule, type Handler } from "../host/handlers.js";
 import { runExitHooks } from "../host/hooks.js";
@@ -33,7 +33,7 @@ async function main(): Promise<void> {
 	const [{ modules, clockOrigin, maxMemory = Infinity }] = (await once(watchdog, "message")) as [WorkerConfig];
 	let exiting: Promise<void> | undefined;
 	const host: Host = new Host({
-		clock: new LeaseClock(clockOrigin),
+		clock: createLeaseClock(clockOrigin),
 		port,
 		write,
 		onExit: (awaitKill) => void (exiting ??= exit(host, awaitKill)),

@@ -5,7 +5,7 @@
 import { writeFileSync } from "node:fs";
 import { parentPort, workerData, type MessagePort } from "node:worker_threads";
 
-import { LeaseClock } from "../clock.js";
+import { createLeaseClock, type LeaseClock } from "../clock.js";
 import {
 	watchdogInputFD,
 	workerOutputFD,
@@ -98,7 +98,7 @@ readPipe(watchdogInputFD, (line) => {
 		core.receive(line);
 	} else {
 		const config = JSON.parse(line) as WorkerConfig;
-		clock = new LeaseClock(config.clockOrigin);
+		clock = createLeaseClock(config.clockOrigin);
 		parentPort!.postMessage(config);
 		checkLease();
 	}
