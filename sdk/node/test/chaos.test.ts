@@ -27,7 +27,7 @@ describe("fault tolerance", { concurrency: 2, timeout: 300_000 }, () => {
 	it("resumes a killed agent's job from its checkpoint on another agent", async () => {
 		const node = await startNode();
 		const client = new Client({ addrs: node.addr });
-		run("settings", "set", "lease=2s", "--addr", node.addr);
+		await run("settings", "set", "lease=2s", "--addr", node.addr);
 		const { worker, events } = workerPool(node.addr, node.dir);
 		const one = worker("one");
 		const { id } = await client.submit({ type: "rows", payload: 200 });
@@ -45,7 +45,7 @@ describe("fault tolerance", { concurrency: 2, timeout: 300_000 }, () => {
 	it("never runs a job on two agents concurrently, even if one is suspended past its lease", async () => {
 		const node = await startNode();
 		const client = new Client({ addrs: node.addr });
-		run("settings", "set", "lease=2s", "--addr", node.addr);
+		await run("settings", "set", "lease=2s", "--addr", node.addr);
 		const { worker, events } = workerPool(node.addr, node.dir);
 		const one = worker("one");
 		const { id } = await client.submit({ type: "endless" });
@@ -85,7 +85,9 @@ describe("fault tolerance", { concurrency: 2, timeout: 300_000 }, () => {
 		await until("two jobs have started", () => events().filter((line) => line.includes("begins")).length === 2);
 		const end = once(one, "exit");
 		one.kill("SIGTERM");
-		await until("the first agent is draining", () => run("agent", "ls", "--addr", node.addr).includes("draining"));
+		await until("the first agent is draining", async () =>
+			(await run("agent", "ls", "--addr", node.addr)).includes("draining"),
+		);
 		worker("two");
 		assert.deepEqual(await end, [0, null]);
 		const results = await Promise.all(jobs.map((job) => client.result<string>(job.id)));

@@ -1,4 +1,4 @@
-import { execFileSync, spawn, type ChildProcess } from "node:child_process";
+import { execFile, execFileSync, spawn, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -6,6 +6,7 @@ import { dirname, join } from "node:path";
 import { createInterface } from "node:readline";
 import { after } from "node:test";
 import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
 
 /** The package's root directory. The compiled tests run from test/dist. */
 export const packageDir = join(dirname(fileURLToPath(import.meta.url)), "../..");
@@ -22,6 +23,9 @@ after(async () => {
 	await Promise.all([...children].map((child) => kill(child)));
 	rmSync(tempDir, { recursive: true, force: true, maxRetries: 5 });
 });
+
+// A synchronous call would block concurrent tests, whose requests would then time out.
+const execute = promisify(execFile);
 
 let built: string | undefined;
 
@@ -65,15 +69,14 @@ export interface Node {
 }
 
 /** Starts a cluster of `count` nodes and resolves when they are ready. */
-export function startCluster(count: number): Promise<Node[]> {
+export async function startCluster(count: number): Promise<Node[]> {
 	const dir = mkdtempSync(join(tempDir, "cluster-"));
 	const prebuilt = process.env["ORRERY_TEST_CLUSTER_PLAN"];
 	const goArgs = prebuilt ? [] : ["run", "scripts/cluster-plan.go"];
-	const plan = execFileSync(prebuilt || "go", [...goArgs, binary(), dir, String(count)], {
+	const plan = await execute(prebuilt || "go", [...goArgs, binary(), dir, String(count)], {
 		cwd: repositoryDir,
-		encoding: "utf8",
 	});
-	const nodes = plan
+	const nodes = plan.stdout
 		.trimEnd()
 		.split("\n")
 		.map((line) => line.split("\t"));
@@ -100,8 +103,8 @@ export async function launchNode(node: Omit<Node, "child">): Promise<Node> {
 }
 
 /** Runs an orrery command and returns its standard output. */
-export function run(...args: string[]): string {
-	return execFileSync(binary(), args, { encoding: "utf8" });
+export async function run(...args: string[]): Promise<string> {
+	return (await execute(binary(), args)).stdout;
 }
 
 /** Polls until `condition` is true. Throws after a minute. */

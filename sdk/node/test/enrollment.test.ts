@@ -14,8 +14,8 @@ import { binary, kill, run, start, until } from "./cluster.js";
 it("enrolls with a join token over pinned TLS", { timeout: 120_000 }, async (t) => {
 	const dir = mkdtempSync(join(tmpdir(), "orrery-enroll-"));
 	const [clusterKey, ca, keyFile] = [join(dir, "cluster.key"), join(dir, "ca.pem"), join(dir, "agent.key")];
-	run("cluster", "key", "--out", clusterKey);
-	writeFileSync(ca, run("cluster", "ca", clusterKey));
+	await run("cluster", "key", "--out", clusterKey);
+	writeFileSync(ca, await run("cluster", "ca", clusterKey));
 	const admin = { ORRERY_TOKEN: "0123456789abcdef".repeat(2) };
 	const server = start(
 		binary(),

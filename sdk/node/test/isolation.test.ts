@@ -19,7 +19,7 @@ const isAlive = (pid: number) =>
 
 async function startNodeWithShortLease(): Promise<Node> {
 	const node = await startNode();
-	run("settings", "set", `lease=${lease}ms`, "cancel_grace=1s", "--addr", node.addr);
+	await run("settings", "set", `lease=${lease}ms`, "cancel_grace=1s", "--addr", node.addr);
 	return node;
 }
 

@@ -47,7 +47,7 @@ describe("durable steps and twins", { concurrency: true, timeout: 120_000 }, () 
 			return [date, kind, await job.waitFor("packing", "packed").catch(() => "the suspension was ignored")];
 		});
 		await suspended(id);
-		cli("job", "signal", id, "packed", "--payload", "7");
+		await cli("job", "signal", id, "packed", "--payload", "7");
 		assert.deepEqual([await client.result(id), calls], [[new Date(0).toJSON(), "declined", 7], 2]);
 	});
 
@@ -61,7 +61,7 @@ describe("durable steps and twins", { concurrency: true, timeout: 120_000 }, () 
 			]),
 		);
 		await suspended(id);
-		cli("job", "promote", id);
+		await cli("job", "promote", id);
 		assert.deepEqual(await client.result(id), [null, 1]);
 	});
 
@@ -76,7 +76,7 @@ describe("durable steps and twins", { concurrency: true, timeout: 120_000 }, () 
 			return [winner, await job.waitFor("late", "go")];
 		});
 		await suspended(id);
-		cli("job", "signal", id, "go", "--payload", "1");
+		await cli("job", "signal", id, "go", "--payload", "1");
 		assert.deepEqual(await client.result(id), ["deadline", 1]);
 	});
 
@@ -94,7 +94,7 @@ describe("durable steps and twins", { concurrency: true, timeout: 120_000 }, () 
 			};
 		await agent.report({ serial: "A", fan: { rpm: 1 } });
 		for (const desired of [{ mode: "day", fan: { speed: 3 } }, { mode: "night" }]) {
-			cli("twin", "set", agent.id, "--replace", JSON.stringify(desired));
+			await cli("twin", "set", agent.id, "--replace", JSON.stringify(desired));
 			await until("the twin has converged", async () => !(await twin()).difference);
 		}
 		await agent.report({ serial: null });
