@@ -3,7 +3,7 @@
     ORRERY_ADDR=http://127.0.0.1:7700 python3 agent.py"""
 
 import asyncio, collections, json, os, random, signal, socket, sys, time
-from websocket import WebSocket
+from websocket import WebSocket, is_ready
 
 HANDLERS = {"echo": lambda payload: asyncio.sleep(0, payload), "sleep": lambda payload: asyncio.sleep(payload["s"])}
 Key = collections.namedtuple("Key", "job fence")  # identifies an attempt
@@ -88,6 +88,9 @@ class Agent:
             self.heartbeat()
         elif kind == "heartbeat_ack":
             self.base = max(self.base, self.sent[m["seq"]])
+            for one in m.get("leases") or ():
+                if task := self.held.get(Key(one["job"], one["fence"])):
+                    task.lease = max(task.lease, one["lease_ms"] - self.margin)
         elif kind == "dispatch":
             self.dispatch(key, m)
         elif kind == "result_ack":
@@ -121,9 +124,12 @@ class Agent:
         self.heartbeat()
         self.send("bye", reason="done")
 
-    async def stay_connected(self, pause=0.1, address=None):
+    async def stay_connected(self, pause=0.1, address=None, untried=()):
         while True:
-            address = random.choice([one for one in self.nodes if one != address] or self.nodes)
+            # Configured addresses come first, because they may be load balancers.
+            address, *untried = untried or sorted(self.nodes, key=lambda one: (one not in self.given, one == address, random.random()))
+            if address not in self.given and not await asyncio.to_thread(is_ready, address):
+                continue
             began, ws = clock(), None
             try:
                 ws = await WebSocket.connect(address, "/v1/agents/connect", "orrery.v1.json")
@@ -132,6 +138,7 @@ class Agent:
                     for message in json.loads(await asyncio.wait_for(ws.read(), None if self.ws else 10)):
                         if "welcome" in message and not self.ws:
                             self.ws, self.base, self.welcomed = ws, max(self.base, began), clock()
+                            untried = ()
                         self.take(*next(iter(message.items())))
             except (OSError, EOFError, asyncio.TimeoutError) as why:
                 print(f"{address}: {why}", file=sys.stderr)

@@ -1,11 +1,20 @@
-"""A minimal WebSocket client (RFC 6455)."""
+"""A minimal WebSocket client (RFC 6455) and readiness check."""
 
 import asyncio
 import base64
 import os
 from urllib.parse import urlsplit
+from urllib.request import ProxyHandler, build_opener
 
 CLOSE, PING, PONG = 8, 9, 10
+
+
+def is_ready(address):
+    try:
+        with build_opener(ProxyHandler({})).open(f"{address}/readyz", timeout=1):
+            return True
+    except Exception:
+        return False
 
 
 class WebSocket:
