@@ -556,7 +556,7 @@ def logs(job: BlockingJob) -> None:
 
 @handler
 def resubmits(job: BlockingJob) -> None:
-    successor = orrery.Submission(job.type, job.payload, queue=job.queue, unique=True)
+    successor = orrery.Submission(job.type, job.payload, queue=job.queue, metadata=job.metadata, unique=True)
     with orrery.Client() as client:
         if job.payload == "bulk":
             client.submit_many([successor])
