@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { homedir } from "node:os";
 import { it } from "node:test";
 import { setImmediate, setTimeout } from "node:timers/promises";
 
@@ -98,4 +99,12 @@ it("rejects module handlers on Windows", async (t) => {
 	t.after(() => void Object.defineProperty(process, "platform", { value: platform }));
 	Object.defineProperty(process, "platform", { value: "win32" });
 	await assert.rejects(agent.run({ signal: AbortSignal.timeout(1000) }), /resize needs Linux or macOS/);
+});
+
+it("rejects a key file outside the user's profile on Windows", (t) => {
+	const { platform } = process;
+	t.after(() => void Object.defineProperty(process, "platform", { value: platform }));
+	Object.defineProperty(process, "platform", { value: "win32" });
+	assert.doesNotThrow(() => new Agent({ id: "a", keyFile: `${homedir()}/agent.key` }));
+	assert.throws(() => new Agent({ id: "a", keyFile: `${homedir()}/../agent.key` }), /other users could read/);
 });

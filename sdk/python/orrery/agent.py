@@ -129,7 +129,8 @@ class Agent:
                 for each connection, so you can rotate the token without a restart.
             key_file: The file in which an agent with a join token keeps its own key. It is
                 created with mode 600, and requires `id`. By default, the key is kept in memory,
-                so the agent must enroll under a new ID each time it starts.
+                so the agent must enroll under a new ID each time it starts. On Windows, the
+                file must be in the user's profile directory.
             ca_file: A PEM file with the CA certificates to trust instead of the system's.
             ssl_context: A custom TLS context. It cannot be combined with ca_file.
             insecure: Allows the token to be sent over plain HTTP to other machines.

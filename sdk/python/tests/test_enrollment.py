@@ -14,6 +14,7 @@ from client_fixtures import Connect, connect  # noqa: F401
 from nodes import TIMEOUT, binary, free_ports
 
 import orrery
+from orrery._agent.enrollment import Enrollment
 from orrery.agent import RejectedError
 
 Cli = Callable[..., str]
@@ -84,3 +85,11 @@ def test_clients_verify_the_certificate(node: tuple[str, Cli], connect: Connect,
     assert b"".join(client.stream_artifact(client.upload_artifact(content).digest)) == content
     with pytest.raises(orrery.TooLarge):
         client.submit("nobody", bytes(8 << 20))
+
+
+def test_key_file_on_windows_must_be_in_the_profile(monkeypatch: pytest.MonkeyPatch) -> None:
+    with monkeypatch.context() as patch:
+        patch.setattr("sys.platform", "win32")
+        Enrollment("a", Path.home() / "agent.key")
+        with pytest.raises(ValueError, match="other users could read"):
+            Enrollment("a", Path.home() / ".." / "agent.key")

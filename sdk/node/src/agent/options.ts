@@ -1,5 +1,6 @@
 import { randomBytes } from "node:crypto";
-import { availableParallelism, hostname } from "node:os";
+import { availableParallelism, homedir, hostname } from "node:os";
+import { resolve as resolvePath, sep } from "node:path";
 
 import { checkSecure, checkToken, isLoopback, isSecure, normalizeAddresses } from "../address.js";
 import { checkMilliseconds } from "../check-options.js";
@@ -18,7 +19,7 @@ export interface AgentOptions extends ConnectOptions {
 	/**
 	 * The file in which an agent keeps its own key, if `token` is a join token. It is created with mode
 	 * 600, and requires `id`. By default, the key is kept in memory, so the agent must enroll under a
-	 * new ID each time it starts.
+	 * new ID each time it starts. On Windows, the file must be in the user's profile directory.
 	 */
 	keyFile?: string;
 	/** A display name. Defaults to the host name. */
@@ -176,6 +177,9 @@ export function resolveOptions(o: AgentOptions): Settings {
 	if (o.keyFile && o.id === undefined) {
 		throw new TypeError("keyFile requires id, because the key is valid only for the ID under which it enrolled");
 	}
+	if (o.keyFile && process.platform === "win32") {
+		checkInUserProfile(o.keyFile);
+	}
 	checkName("agent name", resolved.name);
 	if (!Array.isArray(resolved.queues)) {
 		throw new TypeError(`queues is ${JSON.stringify(o.queues)}; it must be an array of names`);
@@ -255,4 +259,12 @@ export function trustsAddress(s: Settings, advertised: string, source: string): 
 		return isSecure(advertised) && isSecure(source);
 	}
 	return isSecure(advertised) || !s.hasToken || s.insecure === true || isLoopback(advertised);
+}
+
+/** Windows ignores file modes, and a file outside the profile is readable by all users by default. */
+function checkInUserProfile(keyFile: string): void {
+	const profile = homedir() + sep;
+	if (!resolvePath(keyFile).toLowerCase().startsWith(profile.toLowerCase())) {
+		throw new TypeError(`other users could read the keyFile ${keyFile}; specify a path in ${profile}`);
+	}
 }

@@ -12,8 +12,10 @@ import json
 import os
 import secrets
 import ssl
+import sys
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 from typing import Any
 
 from .._client.endpoint import exchange
@@ -32,6 +34,9 @@ class Enrollment:
     """Holds the agent's own key, and enrolls it when needed."""
 
     def __init__(self, agent_id: str, key_file: str | os.PathLike[str] | None) -> None:
+        # Windows ignores file modes, and a file outside the profile is readable by all users by default.
+        if sys.platform == "win32" and key_file and not Path(key_file).resolve().is_relative_to(Path.home().resolve()):
+            raise ValueError(f"other users could read the key_file {key_file}; specify a path in {Path.home()}")
         self._id = agent_id
         self._key_file = key_file
         self._key = ""
