@@ -407,17 +407,23 @@ class Agent:
 
     def _start_supervisor(self, config: WorkerConfig, launcher: Launcher | None) -> Supervisor:
         gc.collect()  # closes unreachable connections
+        files.flush()
         connections = sockets.connections()
         open_files = files.readable()
         databases = {file.path for file in open_files if file.is_wal_database}
         peers = ", ".join(sorted(databases | {connection.peer for connection in connections}))
         # A second import could not listen at the same address.
         if peers and launcher and not sockets.has_listener():
+            if truncated := files.truncated():
+                raise files.OpenFileError(
+                    f"each worker must import the app again to connect to {peers}, which would erase "
+                    f'{min(truncated)}; open that file in mode "a" instead of "w"'
+                )
             log.info("each worker imports the app again, because the import connected to %s", peers)
             agent_pid = os.getpid()
             return Supervisor(lambda link: launcher.exec(Handoff(self.id, agent_pid, link)))
         if databases:
-            raise files.OpenDatabaseError(
+            raise files.OpenFileError(
                 f"the SQLite database {min(databases)} is open, so forked workers could lose writes; close it before "
                 "the agent starts (in SQLAlchemy, call engine.dispose()), and open it in on_worker_start or a handler"
             )
@@ -427,6 +433,7 @@ class Agent:
             files.unshare_positions(open_files)
             ProcessWorker(*link.open(), config).run()
 
+        names = [thread.name for thread in threading.enumerate() if thread is not threading.current_thread()]
         supervisor = Supervisor(run_forked)
         if connections:
             log.warning(
@@ -434,7 +441,6 @@ class Agent:
             )
         if shared := sorted({file.path for file in open_files if file.writable and file.status.st_nlink}):
             log.warning("workers share the open files %s; open any that they update in on_worker_start", shared)
-        names = [thread.name for thread in threading.enumerate() if thread is not threading.current_thread()]
         # OpenTelemetry restarts its own threads after a fork.
         if threads := [name for name in names if not name.startswith("Otel")]:
             log.warning("workers do not inherit the threads %s; start any that they need in on_worker_start", threads)

@@ -182,3 +182,27 @@ def copy():
         run(orrery_client, "copy")
         run(orrery_client, "copy")
     assert Path("output").read_text() == "bodybody"
+
+
+REPORT = """
+report = open("report", "w")
+report.write("header,")
+
+@app.task(name="row")
+def row():
+    report.write("row,")
+"""
+
+
+def test_buffered_output_is_written_once(orrery_client: orrery.Client) -> None:
+    with start("import orrery; app = orrery.App()" + REPORT, *COMMAND, "--max-jobs-per-worker=1"):
+        run(orrery_client, "row")
+        run(orrery_client, "row")
+    assert Path("report").read_text() == "header,row,row,"
+
+
+def test_reimport_that_would_erase_a_file_is_rejected(capfd: pytest.CaptureFixture[str]) -> None:
+    temporary = "import tempfile; certificate = tempfile.NamedTemporaryFile('w')"
+    with start(DATABASE + REPORT + temporary, *COMMAND) as agent:
+        assert agent.wait(TIMEOUT) == 1
+    assert "would erase report;" in capfd.readouterr().err

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import contextlib
+import gc
+import io
 import os
 import stat
 import sys
+import weakref
 from collections.abc import Iterable
 from dataclasses import dataclass
 
@@ -17,9 +20,12 @@ _SQLITE_MAGIC = b"SQLite format 3\0"
 _HEADER_BYTES = 20
 _WAL_VERSIONS = b"\2\2"
 
+# A worker inherits this set, because gc.get_objects omits the objects that were frozen before the fork.
+_streams: weakref.WeakSet[io.IOBase] = weakref.WeakSet()
 
-class OpenDatabaseError(RuntimeError):
-    """Forking would endanger an open SQLite database."""
+
+class OpenFileError(RuntimeError):
+    """Starting workers could lose writes to an open file."""
 
 
 @dataclass(frozen=True)
@@ -54,6 +60,37 @@ def unshare_positions(inherited: Iterable[OpenFile]) -> None:
         if not file.writable:
             with contextlib.suppress(OSError):  # a library's fork hook may have closed it
                 _reopen(file)
+
+
+def flush() -> None:
+    """Writes buffered data, which a fork would duplicate and os._exit would discard."""
+    for stream in _writers():
+        with contextlib.suppress(OSError, ValueError):
+            stream.flush()
+
+
+def truncated() -> list[str]:
+    """Returns the paths that are open in mode "w". Temporary files are omitted, because they are also readable."""
+    raw = [stream for stream in _writers() if isinstance(stream, io.FileIO) and stream.mode == "wb"]
+    return [str(file.name) for file in raw if file.fileno() > 2 and file.name != file.fileno() and _is_write_only(file)]
+
+
+def _is_write_only(file: io.FileIO) -> bool:
+    return fcntl.fcntl(file, fcntl.F_GETFL) & os.O_ACCMODE == os.O_WRONLY
+
+
+def _writers() -> list[io.IOBase]:
+    """Returns the streams that write to regular files. isinstance would evaluate the application's lazy objects."""
+    kinds = io.TextIOWrapper, io.BufferedWriter, io.BufferedRandom, io.FileIO
+    _streams.update(value for value in gc.get_objects() if issubclass(type(value), kinds))
+    return [stream for stream in _streams if _writes_to_file(stream)]
+
+
+def _writes_to_file(stream: io.IOBase) -> bool:
+    try:
+        return stream.writable() and stat.S_ISREG(os.fstat(stream.fileno()).st_mode)
+    except (OSError, ValueError, AttributeError):  # it is closed, or has no descriptor
+        return False
 
 
 def _reopen(file: OpenFile) -> None:

@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from .._agent import reimport
-from .._agent.files import OpenDatabaseError
+from .._agent.files import OpenFileError
 from .._agent.health import ListenError
 from ..agent import RejectedError
 from ..errors import Error
@@ -130,7 +130,7 @@ def run(load: Callable[[], App], flags: Mapping[str, Any], from_command_line: bo
         log.info("schedules: %s; workers do not store them, so run --apply-schedules", ", ".join(app._schedules))
     try:
         agent._run(launcher)
-    except (RejectedError, ListenError, OpenDatabaseError, NotImplementedError) as exc:
+    except (RejectedError, ListenError, OpenFileError, NotImplementedError) as exc:
         sys.exit(f"orrery-worker: {exc}")
 
 

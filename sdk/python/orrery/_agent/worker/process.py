@@ -21,7 +21,7 @@ from typing import Any
 
 from ... import _tracing
 from ...outcomes import Failure, Stopped, StopReason
-from .. import channel, clock, describe, processes, signals
+from .. import channel, clock, describe, files, processes, signals
 from ..lease import ms_to_seconds
 from ..steps.introspection import current_task
 from ..supervisor import JOB_LEASE, STOP_AT
@@ -92,6 +92,7 @@ class ProcessWorker(Worker):
             thread_loop().run_until_complete(hook)
         _tracing.hooks.flush()
         logging.shutdown()
+        files.flush()
 
     def _prepare_process(self) -> None:
         self._socket.setblocking(True)
