@@ -81,6 +81,11 @@ func restoreAndUseAlteredBackup(t *testing.T, path string, info backupfile.Info)
 	id := h.MustApply(machinetest.SubmitCommand(func(s *model.Spec) { s.Queue = "new" })).Job
 	fence := h.Dispatch(id)
 	h.MustApply(&command.FinishAttempt{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
+	if strings.Contains(fmt.Sprint(info.Anomalies), "restored unchanged") { // see integrity.CheckForRestore
+		_, err := h.Machine.WaitForStateHash(t.Context(), h.MustApply(&command.VerifyState{}).Index)
+		machinetest.WantCode(t, err, integrity.CodeInconsistent)
+		return
+	}
 	for i := range min(id, 1000) + 1 { // visit at most 1,000 jobs, because an altered backup may have a huge ID counter
 		j, err := h.Machine.Job(t.Context(), i)
 		if err != nil {

@@ -161,7 +161,8 @@ func backupFuzzIterations(t *testing.T, n int) int {
 }
 
 // This test modifies random rows of a backup and recomputes its checksum. The backup may be
-// rejected. If it is accepted, the restored database must open, pass verification and run jobs.
+// rejected. If it is accepted, the restored database must open and run jobs. It must also pass
+// verification, unless the restore reported corrupt jobs.
 func TestRandomlyAlteredBackups(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t)

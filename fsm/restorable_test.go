@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/integrity"
 	"github.com/orrery-io/orrery/fsm/internal/machinetest"
 	"github.com/orrery-io/orrery/fsm/internal/segment"
@@ -29,6 +30,19 @@ const jobsBlock, tallyBlock = 1, 2
 // alterSegmentBlock changes the nth block of the first segment, and keeps its checksum valid.
 func alterSegmentBlock(t *testing.T, h *machinetest.Harness, n int, change func([]byte)) {
 	t.Helper()
+	alterSegmentFrame(t, h, n, func(frame []byte) []byte {
+		block, err := record.DecompressDoc(frame)
+		if err != nil {
+			t.Fatal(err)
+		}
+		change(block)
+		return record.AppendFrame(nil, block)
+	})
+}
+
+// alterSegmentFrame is like alterSegmentBlock, but replaces the compressed bytes.
+func alterSegmentFrame(t *testing.T, h *machinetest.Harness, n int, change func([]byte) []byte) {
+	t.Helper()
 	var doc []byte
 	if err := h.Live().DB.ScanPool.QueryRowContext(t.Context(), "SELECT doc FROM segments WHERE id = 1").Scan(&doc); err != nil {
 		t.Fatal(err)
@@ -38,12 +52,7 @@ func alterSegmentBlock(t *testing.T, h *machinetest.Harness, n int, change func(
 		start = end
 		end += 4 + int(binary.BigEndian.Uint32(doc[start:]))
 	}
-	block, err := record.DecompressDoc(doc[start+4 : end])
-	if err != nil {
-		t.Fatal(err)
-	}
-	change(block)
-	frame := record.AppendFrame(nil, block)
+	frame := change(doc[start+4 : end])
 	doc = slices.Concat(doc[:start], binary.BigEndian.AppendUint32(nil, uint32(len(frame))), frame, doc[end:len(doc)-record.ChecksumSize])
 	machinetest.ExecSQLOnFile(t, h.Live().DB.Path, fmt.Sprintf("UPDATE segments SET doc = x'%x' WHERE id = 1", record.AppendChecksum(doc)))
 }
@@ -79,6 +88,23 @@ func TestRestoreReportsInvalidSegment(t *testing.T) {
 			machinetest.WantCode(t, err, integrity.CodeInconsistent)
 		})
 	}
+}
+
+// After a restore, every node has the same segment, so none may stop or discard its database.
+func TestInvalidBlockIsNotDamage(t *testing.T) {
+	t.Parallel()
+	h := packedHarness(t)
+	alterSegmentFrame(t, h, jobsBlock, func(frame []byte) []byte { return frame[:len(frame)-1] })
+	h.Reopen()
+	if _, err := h.Machine.Job(t.Context(), 1); err == nil || database.IsMissingOrDamaged(err) {
+		t.Errorf("reading the job returned %v, want an error that is not damage", err)
+	}
+	for range 40 { // enough small segments for a compaction
+		h.SubmitAndCompleteJobs(segment.MinJobsPerSegment)
+		h.Flush()
+	}
+	_, err := h.Machine.WaitForStateHash(t.Context(), h.MustApply(&command.VerifyState{}).Index)
+	machinetest.WantCode(t, err, integrity.CodeInconsistent)
 }
 
 type oneDayRules struct{}

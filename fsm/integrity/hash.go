@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"database/sql"
+	"errors"
 	"fmt"
 	"math"
 	"strconv"
@@ -132,5 +133,8 @@ func StateHash(ctx context.Context, tx database.Queryer) ([]byte, error) {
 		h.addRow("jobs", strconv.AppendInt(nil, int64(id), 10), doc)
 		return nil
 	})
+	if errors.Is(err, segment.ErrInvalidBlock) {
+		return nil, errInconsistent(err.Error())
+	}
 	return h.sum[:], err
 }

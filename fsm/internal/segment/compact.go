@@ -108,11 +108,19 @@ func (s *Store) compactRange(tx *database.Tx, start job.ID) (int, error) {
 	}
 	var old []PackedJob
 	for _, x := range segmentsToMerge(list, docBytes(jobs)) {
+		if slices.ContainsFunc(x, isUndecodable) { // rewriting the segment would stop the node
+			continue
+		}
 		old = append(old, x[0])
 		jobs = append(jobs, x...)
 	}
 	sortPackedByID(jobs)
 	return len(jobs), s.rewriteSegments(tx, old, jobs)
+}
+
+func isUndecodable(p PackedJob) bool {
+	_, err := p.Decode()
+	return err != nil
 }
 
 // segmentsToMerge selects the segments to merge with new jobs of the given size. A segment is

@@ -3,6 +3,7 @@ package segment
 import (
 	"cmp"
 	"encoding/binary"
+	"errors"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -55,15 +56,19 @@ func (p *PackedJob) Decode() (*model.Job, error) {
 	return record.DecodeDoc[model.Job](doc)
 }
 
+// ErrInvalidBlock is returned for jobs that cannot be decompressed although their segment's checksum matches.
+// It is not a record.DamageError, which discards the database, because after a restore every node has that segment.
+var ErrInvalidBlock = errors.New("a block of completed jobs cannot be decompressed")
+
 func (b *compressedBlock) decompress() (err error) {
 	if b.decompressed == nil {
 		b.decompressed, err = decompressBlock(b.compressed, int(b.decompressedSize))
 		b.compressed = nil
 	}
-	if err == nil && len(b.decompressed) != int(b.decompressedSize) {
-		err = record.ErrDamagedSegment
+	if err != nil || len(b.decompressed) != int(b.decompressedSize) {
+		return ErrInvalidBlock
 	}
-	return err
+	return nil
 }
 
 // maxDecompressedBytes guards against damaged segments. It limits the decompressed size of a
