@@ -40,7 +40,7 @@ func TestLargeRestart(t *testing.T) {
 		jobs[i] = api.Submission{Type: "nobody.does", PayloadBytes: payload}
 	}
 	var last job.ID
-	submit := func() error {
+	submit := func(ctx context.Context) error {
 		res, err := c.SubmitBatch(ctx, jobs, client.BatchOptions{})
 		if err != nil {
 			return err
@@ -49,24 +49,30 @@ func TestLargeRestart(t *testing.T) {
 		return nil
 	}
 	for databaseSizeBytes(t, data) < largeDatabase {
-		if err := submit(); err != nil {
+		if err := submit(ctx); err != nil {
 			t.Fatal(err)
 		}
 	}
 	var took []time.Duration
 	for range 5 {
-		failed := make(chan struct{})
+		// The client would keep retrying the last request after the kill, so cancel that request.
+		writing, stopWriting := context.WithCancel(ctx)
+		defer stopWriting()
+		failed := make(chan error, 1)
 		go func() {
-			defer close(failed)
-			for submit() == nil {
+			var err error
+			for err == nil {
+				err = submit(writing)
 			}
+			failed <- err
 		}()
 		select {
 		case <-time.After(time.Duration(50+random.Uint64()%200) * time.Millisecond):
-		case <-failed:
-			t.Fatal("submitting ended before the node was killed")
+		case err := <-failed:
+			t.Fatalf("submitting ended before the node was killed: %v", err)
 		}
 		node.Kill()
+		stopWriting()
 		<-failed
 		node = startChild(t, options...)
 		took = append(took, node.startupTime)

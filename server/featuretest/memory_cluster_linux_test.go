@@ -193,7 +193,8 @@ func TestLowMemoryCluster(t *testing.T) {
 	c.laggingFollower.signal(syscall.SIGCONT)
 	c.submitLargeJobs(t.Context(), largeJobCount/4, c.leaderNode, c.follower)
 	targetIndex := max(c.leaderNode.fetchClusterInfoOrEmpty().Applied, c.follower.fetchClusterInfoOrEmpty().Applied)
-	c.eventually("the paused node has caught up", func() (bool, string) {
+	// The log is truncated only after 2 GiB, so the snapshot takes minutes on a slow machine.
+	c.eventuallyWithin(5*testTimeout, "the paused node has caught up", func() (bool, string) {
 		at := c.laggingFollower.fetchClusterInfoOrEmpty()
 		return at.Applied >= targetIndex, fmt.Sprintf("applied %d of %d, %+v", at.Applied, targetIndex, at)
 	})

@@ -132,7 +132,12 @@ func waitForNodesReady(t testing.TB, list ...*testNode) {
 // fails the test with the last state that ok returned.
 func (t *testCluster) eventually(description string, ok func() (bool, string)) {
 	t.t.Helper()
-	limit := time.After(testTimeout)
+	t.eventuallyWithin(testTimeout, description, ok)
+}
+
+func (t *testCluster) eventuallyWithin(timeout time.Duration, description string, ok func() (bool, string)) {
+	t.t.Helper()
+	limit := time.After(timeout)
 	for {
 		good, state := ok()
 		if good {
