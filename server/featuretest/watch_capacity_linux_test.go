@@ -96,7 +96,12 @@ func (n *lowMemoryNode) openWatch(id job.ID) (*bufio.Scanner, error) {
 	if err != nil {
 		return nil, err
 	}
-	return bufio.NewScanner(c), c.SetDeadline(time.Now().Add(5 * time.Minute))
+	if err := c.SetDeadline(time.Now().Add(5 * time.Minute)); err != nil {
+		return nil, err
+	}
+	// Wait for the response. Otherwise, unauthenticated connections pile up on a busy node, which evicts them.
+	lines := bufio.NewScanner(c)
+	return lines, scanForAll(lines, "200 OK")
 }
 
 // scanForAll reads until each text has appeared in a line.
