@@ -25,11 +25,18 @@ export async function first_steps_and_what_needs_attention({ page, api, visit, e
   await expectText("1 job of type video.encode in queue default cannot start");
   await page.locator(".top-errors").getByText("out of paper").waitFor();
   const live = page.getByRole("slider", { name: "Jobs per second" });
-  // Step back through the seconds since the page opened.
-  await until(async () => {
-    const text = (await live.getAttribute("aria-valuetext")) ?? "";
-    return /failed [1-9]/.test(text) || live.press(text.endsWith("no data") ? "End" : "ArrowLeft");
-  });
+  // Step back through the seconds since the page opened. Do that inside the page, because on a slow
+  // machine the chart scrolls faster than the test can send keys.
+  await until(() =>
+    live.evaluate(async (chart) => {
+      for (const key of ["End", ...Array(120).fill("ArrowLeft")]) {
+        chart.dispatchEvent(new KeyboardEvent("keydown", { key }));
+        await new Promise((resolve) => setTimeout(resolve));
+        if (/failed [1-9]/.test(chart.getAttribute("aria-valuetext") ?? "")) return true;
+      }
+      return false;
+    }),
+  );
 
   await visit("events?filter=types%3Dqueue.paused");
   await api("POST", "/v1/queues/default/pause", { reason: "for lunch" });
