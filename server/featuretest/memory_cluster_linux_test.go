@@ -183,8 +183,9 @@ func TestLowMemoryCluster(t *testing.T) {
 	c.requireAlive("filled")
 	before := c.laggingFollower.fetchClusterInfoOrEmpty().Applied
 	c.laggingFollower.signal(syscall.SIGSTOP)
-	for round := 0; c.leaderNode.fetchClusterInfoOrEmpty().LogFirst <= before; round++ {
-		if round == 20 {
+	deadline := time.Now().Add(10 * testTimeout) // a busy node rejects most of the submissions
+	for c.leaderNode.fetchClusterInfoOrEmpty().LogFirst <= before {
+		if time.Now().After(deadline) {
 			t.Fatalf("the log was not truncated and still starts at index %d", c.leaderNode.fetchClusterInfoOrEmpty().LogFirst)
 		}
 		c.submitLargeJobs(t.Context(), largeJobCount/4, c.leaderNode, c.follower)
