@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -37,7 +38,7 @@ func checkWatcherCapacity(t *testing.T, n, agentNode *lowMemoryNode) {
 	const watchers, jobs = 10_000, 5000
 	finish := startWatchedAgent(t, agentNode.httpAddr, jobs)
 	n.submitUntilAccepted(jobs, 128, `{"type":"story"}`)
-	streams := make([]*bufio.Scanner, watchers)
+	streams := make([]*resumingWatch, watchers)
 	forEach := func(check func(i int) error) {
 		runConcurrently(watchers, 256, func(i int) {
 			if t.Failed() {
@@ -52,7 +53,7 @@ func checkWatcherCapacity(t *testing.T, n, agentNode *lowMemoryNode) {
 		streams[i], err = n.openWatch(n.ackedJobIDs[i%jobs])
 		return err
 	})
-	forEach(func(i int) error { return scanForAll(streams[i], `"running"`, `"percent":50`, `{"data":"first"}`) })
+	forEach(func(i int) error { return streams[i].scanForAll(`"running"`, `"percent":50`, `{"data":"first"}`) })
 
 	const idle = 10 * time.Second
 	before := n.metricValue("process_cpu_seconds_total")
@@ -63,7 +64,7 @@ func checkWatcherCapacity(t *testing.T, n, agentNode *lowMemoryNode) {
 
 	finish()
 	forEach(func(i int) error {
-		return scanForAll(streams[i], `{"data":"last"}`, fmt.Sprintf(`{"state":"completed","result":%d}`, n.ackedJobIDs[i%jobs]))
+		return streams[i].scanForAll(`{"data":"last"}`, fmt.Sprintf(`{"state":"completed","result":%d}`, n.ackedJobIDs[i%jobs]))
 	})
 	n.checkWithinMemory("after all watchers ended")
 }
@@ -87,30 +88,63 @@ func startWatchedAgent(t *testing.T, addr string, slots int) (finish func()) {
 	return finish
 }
 
-func (n *lowMemoryNode) openWatch(id job.ID) (*bufio.Scanner, error) {
+// resumingWatch reconnects like a browser's EventSource. A follower ends its streams if it falls a few
+// seconds behind the leader, which happens on a slow machine when all jobs finish together.
+type resumingWatch struct {
+	node        *lowMemoryNode
+	token       string
+	conn        net.Conn
+	lines       *bufio.Scanner
+	lastEventID string
+	reconnects  int
+}
+
+func (n *lowMemoryNode) openWatch(id job.ID) (*resumingWatch, error) {
 	token, err := n.client.WatchTokens.Create(n.t.Context(), api.WatchTokenRequest{Job: id, Output: true, Result: true})
 	if err != nil {
 		return nil, err
 	}
-	c, err := n.dialAndSend("GET /v1/watch?token=" + token.Token + " HTTP/1.0\r\n\r\n") // HTTP/1.0 has no chunked encoding
+	w := &resumingWatch{node: n, token: token.Token}
+	return w, w.connect()
+}
+
+func (w *resumingWatch) connect() error {
+	// HTTP/1.0 has no chunked encoding.
+	c, err := w.node.dialAndSend("GET /v1/watch?token=" + w.token + " HTTP/1.0\r\nLast-Event-ID: " + w.lastEventID + "\r\n\r\n")
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if err := c.SetDeadline(time.Now().Add(5 * time.Minute)); err != nil {
-		return nil, err
+		return err
 	}
 	// Wait for the response. Otherwise, unauthenticated connections pile up on a busy node, which evicts them.
-	lines := bufio.NewScanner(c)
-	return lines, scanForAll(lines, "200 OK")
+	w.conn, w.lines = c, bufio.NewScanner(c)
+	if !w.lines.Scan() || !strings.HasSuffix(w.lines.Text(), "200 OK") {
+		return errors.Join(fmt.Errorf("unexpected response %q", w.lines.Text()), w.lines.Err())
+	}
+	return nil
 }
 
 // scanForAll reads until each text has appeared in a line.
-func scanForAll(lines *bufio.Scanner, texts ...string) error {
-	for len(texts) > 0 {
-		if !lines.Scan() {
-			return errors.Join(fmt.Errorf("the stream ended without %q", texts), lines.Err())
+func (w *resumingWatch) scanForAll(texts ...string) error {
+	for {
+		for w.lines.Scan() {
+			line := w.lines.Text()
+			if id, ok := strings.CutPrefix(line, "id: "); ok {
+				w.lastEventID = id
+			}
+			texts = slices.DeleteFunc(texts, func(text string) bool { return strings.Contains(line, text) })
+			if len(texts) == 0 {
+				return nil
+			}
 		}
-		texts = slices.DeleteFunc(texts, func(text string) bool { return strings.Contains(lines.Text(), text) })
+		if w.lines.Err() != nil || w.reconnects == 3 {
+			return errors.Join(fmt.Errorf("the stream ended without %q", texts), w.lines.Err())
+		}
+		w.conn.Close()
+		w.reconnects++
+		if err := w.connect(); err != nil {
+			return fmt.Errorf("reconnect for %q: %w", texts, err)
+		}
 	}
-	return nil
 }
