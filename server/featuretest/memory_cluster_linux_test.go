@@ -171,7 +171,8 @@ func (n *lowMemoryNode) fetchClusterInfoOrEmpty() *api.ClusterInfo {
 // TestLowMemoryCluster puts every kind of load on three nodes with little memory at the same time.
 // One node is paused for so long that it needs a snapshot to catch up.
 func TestLowMemoryCluster(t *testing.T) {
-	c := newLowMemoryCluster(t)
+	// With the default limit of 2 GiB, the test would need 18 GB of disk space.
+	c := newLowMemoryCluster(t, func(c *childConfig) { c.MaxRetainedLogBytes = 256 << 20 })
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	var all sync.WaitGroup
@@ -194,7 +195,6 @@ func TestLowMemoryCluster(t *testing.T) {
 	c.laggingFollower.signal(syscall.SIGCONT)
 	c.submitLargeJobs(t.Context(), largeJobCount/4, c.leaderNode, c.follower)
 	targetIndex := max(c.leaderNode.fetchClusterInfoOrEmpty().Applied, c.follower.fetchClusterInfoOrEmpty().Applied)
-	// The log is truncated only after 2 GiB, so the snapshot takes minutes on a slow machine.
 	c.eventuallyWithin(5*testTimeout, "the paused node has caught up", func() (bool, string) {
 		at := c.laggingFollower.fetchClusterInfoOrEmpty()
 		return at.Applied >= targetIndex, fmt.Sprintf("applied %d of %d, %+v", at.Applied, targetIndex, at)

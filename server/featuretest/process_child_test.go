@@ -2,6 +2,7 @@ package featuretest
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -17,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/internal/overload/gctune"
 	"github.com/orrery-io/orrery/internal/overload/memory"
 	"github.com/orrery-io/orrery/internal/testing/processtest"
@@ -25,6 +27,7 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/server"
 	"github.com/orrery-io/orrery/server/builtin"
+	"github.com/orrery-io/orrery/server/internal/seam"
 )
 
 // The tests in process_*_test.go cover what only a real process can show. They run one at a time, and
@@ -50,6 +53,8 @@ type childConfig struct {
 	UID           int
 	TempDir       string
 	Program       string // another build of the test binary to run instead
+
+	MaxRetainedLogBytes int64
 }
 
 // option changes the configuration of a child process.
@@ -138,7 +143,10 @@ func runChildNode(ctx context.Context, child childConfig) error {
 	cfg.Version = "test"
 	cfg.Log = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: child.LogLevel}))
 	cfg.OnHang = exitChild
-	s, err := server.New(cfg)
+	s, _, err := server.NewSimulated(cfg, seam.Overrides{NewNode: func(c cluster.Config) (*cluster.Node, error) {
+		c.MaxRetainedLogBytes = cmp.Or(child.MaxRetainedLogBytes, c.MaxRetainedLogBytes)
+		return cluster.New(c)
+	}})
 	if err != nil {
 		return err
 	}
