@@ -1,7 +1,11 @@
 // Tests that every action that a node can suggest becomes a button or a link that works.
 
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { readFileSync } from "node:fs";
+import { createServer } from "node:http";
+import { text } from "node:stream/consumers";
+import { until } from "../harness.js";
 
 /** @typedef {import("../pages.test.js").Tools} Tools */
 
@@ -30,15 +34,38 @@ async function createSubjects(api) {
   return { jobs: job.id, runs: run.id, batches: batch.id };
 }
 
+/**
+ * Pushes a job to an endpoint that responds with a gateway timeout, and returns its ID once it is held.
+ * @param {Tools["api"]} api
+ * @param {Tools["startAgent"]} startAgent
+ * @returns {Promise<number>}
+ */
+async function createHeldJob(api, startAgent) {
+  const endpoint = createServer(async (request, response) => {
+    if (JSON.parse(await text(request)).probe) response.end('{"ready":true}');
+    else response.writeHead(504).end();
+  }).unref();
+  await once(endpoint.listen(0, "127.0.0.1"), "listening");
+  const { port } = /** @type {import("node:net").AddressInfo} */ (endpoint.address());
+  const kill = await startAgent("pusher", "--push", `pushed=http://127.0.0.1:${port}/`);
+  const { id } = await api("POST", "/v1/jobs", { type: "pushed", timeout: "10m" });
+  await until(async () => (await api("GET", `/v1/jobs/${id}`)).held_until);
+  await kill();
+  endpoint.close();
+  return id;
+}
+
 /** @param {Tools} t */
-export async function every_action_is_a_button_or_a_link({ page, api, visit, dialog, confirm }) {
+export async function every_action_is_a_button_or_a_link({ page, api, visit, dialog, confirm, startAgent }) {
+  const heldJob = await createHeldJob(api, startAgent);
   const ids = await createSubjects(api);
   const { id } = await api("POST", "/v1/jobs", { type: "ok", delay: "1h" });
   let json = {};
   await page.route(`**/v1/jobs/${id}/explain`, (route) => route.fulfill({ json }));
   for (const line of actions) {
     const { kind, path } = JSON.parse(line);
-    const action = JSON.parse(line.replace(/(?<=["/])1(?=["/])/g, String(ids[path.split("/")[2]])));
+    const subject = kind === "release_job" ? heldJob : ids[path.split("/")[2]];
+    const action = JSON.parse(line.replace(/(?<=["/])1(?=["/])/g, String(subject)));
     if (kind === "resume_job") await api("POST", `/v1/jobs/${action.subject}/pause`);
     // The wording is arbitrary, because the dashboard must not depend on it.
     json = {
