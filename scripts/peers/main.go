@@ -77,7 +77,7 @@ func run(ctx context.Context, args []string) error {
 		return errors.New("the selected systems run none of the selected shapes; see --help")
 	}
 	setup, err := describeSetup(ctx, cfg.Duration)
-	if err := errors.Join(err, rejectRAMDisk(cfg.Dir)); err != nil {
+	if err := errors.Join(err, rejectRAMDisk(cfg.Dir), checkCloudProfile(ctx, plan)); err != nil {
 		return err
 	}
 	if *keep && r.Setup != setup {
@@ -85,6 +85,18 @@ func run(ctx context.Context, args []string) error {
 	}
 	r.Setup = setup
 	return runPlan(ctx, slices.Repeat(plan, *rounds), cfg, r, *out)
+}
+
+// checkCloudProfile returns an error if the plan needs the cloud profile and this machine cannot run it.
+func checkCloudProfile(ctx context.Context, plan [][]row) error {
+	if !slices.ContainsFunc(slices.Concat(plan...), func(r row) bool { return r.Profile == cloudProfile }) {
+		return nil
+	}
+	output, err := exec.CommandContext(ctx, "scripts/cloud.sh", "true").CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("%scannot run the cloud profile: %w; to skip it, pass --profiles local", output, err)
+	}
+	return nil
 }
 
 // runPlan measures the tables in order. A failed trial is recorded, and does not stop the others.
