@@ -217,7 +217,7 @@ func (a *app) isInsecure() bool {
 // configFilePath returns the path of a file in the user's configuration directory.
 func (a *app) configFilePath(name string) (string, error) {
 	dir := a.getenv("XDG_CONFIG_HOME")
-	if home := a.getenv("HOME"); dir == "" && home != "" {
+	if home := cmp.Or(a.getenv("HOME"), a.getenv("USERPROFILE")); dir == "" && home != "" {
 		dir = filepath.Join(home, ".config")
 	}
 	if dir == "" {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 
 	"github.com/orrery-io/orrery/internal/shared/atomicfs"
 )
@@ -16,7 +17,11 @@ const rootPattern, lockName, dirName = "orrery-scratch-*", "lock", "files"
 // a small file system in memory. If the process is killed before it calls remove, a later call of
 // Dir deletes the directory.
 func Dir() (dir string, remove func(), err error) {
-	root, err := os.MkdirTemp(cmp.Or(os.Getenv("TMPDIR"), "/var/tmp"), rootPattern)
+	parent := "/var/tmp"
+	if runtime.GOOS == "windows" {
+		parent = os.TempDir() // any user could create \var\tmp and read what it contains
+	}
+	root, err := os.MkdirTemp(cmp.Or(os.Getenv("TMPDIR"), parent), rootPattern)
 	if err != nil {
 		root, err = os.MkdirTemp("", rootPattern)
 	}
