@@ -407,6 +407,11 @@ class Agent:
 
     def _start_supervisor(self, config: WorkerConfig, launcher: Launcher | None) -> Supervisor:
         gc.collect()  # closes unreachable connections
+        if path := files.single_writer():
+            raise files.OpenFileError(
+                f"{path} is open for writing, and worker processes would corrupt it; close it before the agent "
+                "starts or open it read-only, and let handlers write to separate files or a database"
+            )
         files.flush()
         connections = sockets.connections()
         open_files = files.readable()
@@ -414,10 +419,10 @@ class Agent:
         peers = ", ".join(sorted(databases | {connection.peer for connection in connections}))
         # A second import could not listen at the same address.
         if peers and launcher and not sockets.has_listener():
-            if truncated := files.truncated():
+            if overwritten := files.overwritten():
                 raise files.OpenFileError(
-                    f"each worker must import the app again to connect to {peers}, which would erase "
-                    f'{min(truncated)}; open that file in mode "a" instead of "w"'
+                    f"each worker must import the app again to connect to {peers}, which would overwrite "
+                    f'{min(overwritten)}; open that file in mode "a" or "r", or in a handler'
                 )
             log.info("each worker imports the app again, because the import connected to %s", peers)
             agent_pid = os.getpid()
@@ -428,9 +433,12 @@ class Agent:
                 "the agent starts (in SQLAlchemy, call engine.dispose()), and open it in on_worker_start or a handler"
             )
 
+        random_access = files.random_access()
+
         def run_forked(link: WorkerLink) -> None:
             sockets.disconnect(connections)
             files.unshare_positions(open_files)
+            files.close(random_access)
             ProcessWorker(*link.open(), config).run()
 
         names = [thread.name for thread in threading.enumerate() if thread is not threading.current_thread()]
@@ -439,7 +447,12 @@ class Agent:
             log.warning(
                 "workers do not inherit the connections to %s; open any that they need in on_worker_start", peers
             )
-        if shared := sorted({file.path for file in open_files if file.writable and file.status.st_nlink}):
+        closed = {file.path for file in open_files for stream in random_access if stream.fileno() == file.fd}
+        if closed:
+            log.warning(
+                'workers find the files %s closed; open them in mode "a" or "r", or in a handler', sorted(closed)
+            )
+        if shared := sorted({file.path for file in open_files if file.writable and file.status.st_nlink} - closed):
             log.warning("workers share the open files %s; open any that they update in on_worker_start", shared)
         # OpenTelemetry restarts its own threads after a fork.
         if threads := [name for name in names if not name.startswith("Otel")]:

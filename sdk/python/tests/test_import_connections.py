@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import logging.handlers
 import os
+import re
 import signal
 import socket
 import sqlite3
@@ -201,8 +202,46 @@ def test_buffered_output_is_written_once(orrery_client: orrery.Client) -> None:
     assert Path("report").read_text() == "header,row,row,"
 
 
-def test_reimport_that_would_erase_a_file_is_rejected(capfd: pytest.CaptureFixture[str]) -> None:
-    temporary = "import tempfile; certificate = tempfile.NamedTemporaryFile('w')"
-    with start(DATABASE + REPORT + temporary, *COMMAND) as agent:
+@pytest.mark.parametrize("mode", ["w", "w+", "wb+"])
+def test_reimport_that_would_overwrite_a_file_is_rejected(capfd: pytest.CaptureFixture[str], mode: str) -> None:
+    temporary = "import tempfile; files = tempfile.NamedTemporaryFile('w'), tempfile.TemporaryFile()"
+    with start(f"{DATABASE}report = open('report', {mode!r}); {temporary}", *COMMAND) as agent:
         assert agent.wait(TIMEOUT) == 1
-    assert "would erase report;" in capfd.readouterr().err
+    assert "would overwrite report;" in capfd.readouterr().err
+
+
+@pytest.mark.parametrize(
+    "opener",
+    ["gzip.open", "bz2.open", "lzma.open", "tarfile.open", "zipfile.ZipFile", "dbm.dumb.open", "dbm.ndbm.open"],
+)
+def test_open_archive_or_shelf_is_rejected(capfd: pytest.CaptureFixture[str], opener: str) -> None:
+    module = opener.rpartition(".")[0]
+    pytest.importorskip(module)
+    mode = {"dbm.dumb": "c", "dbm.ndbm": "c", "tarfile": "w|gz"}.get(module, "w")
+    opening = f"old = {opener}('old', {mode!r}); old.close(); files = {opener}('old', 'r'), {opener}('new', {mode!r})"
+    with start(f"import {module}, orrery; app = orrery.App(); {opening}" + REPORT, *COMMAND) as agent:
+        assert agent.wait(TIMEOUT) == 1
+    assert re.search(r"new\S* is open for writing", capfd.readouterr().err)
+
+
+def test_forked_workers_cannot_move_each_others_position(orrery_client: orrery.Client) -> None:
+    Path("journal").write_text("a")
+    source = """
+import logging, tempfile, orrery
+app = orrery.App()
+records, certificate = open("records", "w+"), tempfile.NamedTemporaryFile()
+certificate.write(b"key")
+log = logging.FileHandler("log", "w+")
+logging.getLogger("audit").addHandler(log)
+journal = open("journal", "a+")
+journal.seek(0)
+
+@app.task(name="look")
+def look():
+    seen = journal.read()
+    print(end="b", file=journal, flush=True)
+    return records.closed, log.stream.closed, open(certificate.name).read(), seen
+"""
+    with start(source, *COMMAND, "--max-jobs-per-worker=1"):
+        assert run(orrery_client, "look") == [True, False, "key", "a"]
+        assert run(orrery_client, "look") == [True, False, "key", "ab"]

@@ -11,6 +11,9 @@ import sys
 import weakref
 from collections.abc import Iterable
 from dataclasses import dataclass
+from typing import Any
+
+from . import sockets
 
 if sys.platform != "win32":
     import fcntl
@@ -19,6 +22,10 @@ if sys.platform != "win32":
 _SQLITE_MAGIC = b"SQLite format 3\0"
 _HEADER_BYTES = 20
 _WAL_VERSIONS = b"\2\2"
+
+# The magic numbers of GNU dbm, without their last byte, and of Berkeley DB hash files. See file(1)'s Magdir/database.
+_GDBM_MAGIC = 0x13579A
+_BERKELEY_MAGIC = 0x061561
 
 # A worker inherits this set, because gc.get_objects omits the objects that were frozen before the fork.
 _streams: weakref.WeakSet[io.IOBase] = weakref.WeakSet()
@@ -48,6 +55,12 @@ class OpenFile:
         """
         return self.header.startswith(_SQLITE_MAGIC) and self.header.endswith(_WAL_VERSIONS)
 
+    @property
+    def is_dbm(self) -> bool:
+        """Whether this is a database of dbm.gnu or dbm.ndbm, which shelve may use."""
+        first, fourth = (int.from_bytes(self.header[at : at + 4], sys.byteorder) for at in (0, 12))
+        return first >> 8 == _GDBM_MAGIC or _BERKELEY_MAGIC in (int.from_bytes(self.header[:4], "big"), fourth)
+
 
 def readable() -> list[OpenFile]:
     """Omits write-only files, whose shared position keeps workers from overwriting each other's output."""
@@ -55,11 +68,22 @@ def readable() -> list[OpenFile]:
 
 
 def unshare_positions(inherited: Iterable[OpenFile]) -> None:
-    """Gives this process its own position in each read-only file."""
+    """Gives this process its own position in each file that it can only read or append to."""
     for file in inherited:
-        if not file.writable:
-            with contextlib.suppress(OSError):  # a library's fork hook may have closed it
+        with contextlib.suppress(OSError):  # a library's fork hook may have closed it
+            if not file.writable or _appends(file.fd):
                 _reopen(file)
+
+
+def close(streams: Iterable[io.FileIO]) -> None:
+    """Makes the streams raise an error when they are used. Their descriptors stay open, so that no file reuses them."""
+    for stream in streams:
+        if not stream.closed:  # a library's fork hook may have closed it
+            fd = stream.fileno()
+            copy = os.dup(fd)
+            stream.close()
+            os.dup2(copy, fd, inheritable=False)
+            os.close(copy)
 
 
 def flush() -> None:
@@ -69,14 +93,49 @@ def flush() -> None:
             stream.flush()
 
 
-def truncated() -> list[str]:
-    """Returns the paths that are open in mode "w". Temporary files are omitted, because they are also readable."""
-    raw = [stream for stream in _writers() if isinstance(stream, io.FileIO) and stream.mode == "wb"]
-    return [str(file.name) for file in raw if file.fileno() > 2 and file.name != file.fileno() and _is_write_only(file)]
+def overwritten() -> list[str]:
+    """Returns the paths that a second import would overwrite. It would create its own temporary files."""
+    temporary = {file.name for file in _instances("tempfile._TemporaryFileWrapper")}
+    named = [file for file in _positioned_writers() if file.name != file.fileno() and os.fstat(file.fileno()).st_nlink]
+    return [str(file.name) for file in named if file.fileno() > 2 and file.name not in temporary]
 
 
-def _is_write_only(file: io.FileIO) -> bool:
-    return fcntl.fcntl(file, fcntl.F_GETFL) & os.O_ACCMODE == os.O_WRONLY
+def random_access() -> list[io.FileIO]:
+    """Returns the streams in mode "r+" or "w+", except logs. Reads would need separate positions, and writes one."""
+    outputs = sockets.output_descriptors()
+    return [file for file in _positioned_writers() if file.readable() and file.fileno() not in outputs]
+
+
+def single_writer() -> str | None:
+    """Describes an open archive or shelf. Its state is partly in memory, so a second process would corrupt it."""
+    for stream in _instances("gzip.GzipFile", "bz2.BZ2File", "lzma.LZMAFile", "compression.zstd.ZstdFile"):
+        if _writes_to_file(stream):
+            return _path(stream.fileno())
+    for archive in _instances("zipfile.ZipFile"):
+        if archive.fp and archive.mode != "r":
+            return archive.filename or "a zip archive"
+    for archive in _instances("tarfile.TarFile"):
+        if not getattr(archive, "closed", True) and archive.mode != "r":  # it has no such attribute if opening failed
+            return archive.name or "a tar archive"
+    for database in _instances("dbm.dumb._Database"):
+        if database._index is not None and not database._readonly:
+            return os.fsdecode(database._datfile)
+    return next((file.path for file in readable() if file.writable and file.is_dbm), None)
+
+
+def _instances(*classes: str) -> list[Any]:
+    """Finds the objects of the named classes, without importing their modules."""
+    names = [name.rpartition(".") for name in classes]
+    kinds = tuple(kind for module, _, name in names if (kind := getattr(sys.modules.get(module), name, None)))
+    return [value for value in gc.get_objects() if issubclass(type(value), kinds)]
+
+
+def _positioned_writers() -> list[io.FileIO]:
+    return [file for file in _writers() if isinstance(file, io.FileIO) and not _appends(file.fileno())]
+
+
+def _appends(fd: int) -> bool:
+    return bool(fcntl.fcntl(fd, fcntl.F_GETFL) & os.O_APPEND)
 
 
 def _writers() -> list[io.IOBase]:
@@ -95,7 +154,8 @@ def _writes_to_file(stream: io.IOBase) -> bool:
 
 def _reopen(file: OpenFile) -> None:
     # On Linux, /dev/fd also opens a file that has been replaced. On macOS, it only duplicates the descriptor.
-    with open(f"/dev/fd/{file.fd}" if sys.platform == "linux" else file.path, "rb", buffering=0) as copy:
+    path = f"/dev/fd/{file.fd}" if sys.platform == "linux" else file.path
+    with open(os.open(path, os.O_RDWR | os.O_APPEND if file.writable else os.O_RDONLY), "rb", buffering=0) as copy:
         if all(os.path.samestat(os.fstat(fd), file.status) for fd in (file.fd, copy.fileno())):
             copy.seek(file.position)
             os.dup2(copy.fileno(), file.fd, os.get_inheritable(file.fd))

@@ -6,6 +6,7 @@ import contextlib
 import os
 import socket
 import stat
+import sys
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
@@ -24,7 +25,7 @@ class OpenSocket:
 
 def connections() -> list[OpenSocket]:
     """Returns the connections, except those of the standard streams and logging handlers, which get no responses."""
-    outputs = {_inspect(fd) for fd in (0, 1, 2, *_logging_descriptors())}
+    outputs = {_inspect(fd) for fd in output_descriptors()}
     return [sock for sock in _open_sockets() if sock.peer and sock not in outputs]
 
 
@@ -48,8 +49,12 @@ def _open_sockets() -> list[OpenSocket]:
     return [sock for name in os.listdir("/dev/fd") if (sock := _inspect(int(name)))]
 
 
-def _logging_descriptors() -> list[int]:
-    found = []
+def output_descriptors() -> list[int]:
+    """Returns the descriptors of the standard streams and logging handlers, which all workers share."""
+    found = [0, 1, 2]
+    for stream in sys.stdout, sys.stderr:
+        with contextlib.suppress(AttributeError, OSError, ValueError):
+            found.append(stream.fileno())
     for handler in processes.logging_handlers():
         for name in "socket", "sock", "stream":  # SysLogHandler, SocketHandler and StreamHandler
             with contextlib.suppress(AttributeError, OSError, ValueError):
