@@ -25,7 +25,7 @@ import (
 var (
 	firstSeed      = flag.Uint64("seed", 1, "the seed of the first program")
 	programCount   = flag.Uint64("programs", 0, "the number of programs, instead of the test's default")
-	programTimeout = flag.Duration("program-timeout", 3*time.Minute, "the time after which a program counts as stuck")
+	programTimeout = flag.Duration("program-timeout", 3*time.Minute, "the time without an effect after which a program counts as stuck")
 	showMessages   = flag.Bool("messages", false, "print the protocol messages of a failed program")
 )
 

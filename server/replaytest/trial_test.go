@@ -32,6 +32,7 @@ type trial struct {
 	reports  []report
 	problems []string
 	messages []string
+	stuck    *time.Timer // ends the trial
 }
 
 // A report is the request that a step's function sends.
@@ -50,8 +51,12 @@ func newTrial(c *client.Client, p *program, seed uint64, replayPercent int) *tri
 
 // run submits the program, and returns the ways in which it differed from the prediction.
 func (tr *trial) run(ctx context.Context) []string {
-	ctx, cancel := context.WithTimeout(ctx, *programTimeout)
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	tr.mu.Lock()
+	tr.stuck = time.AfterFunc(*programTimeout, cancel)
+	tr.mu.Unlock()
+	defer tr.stuck.Stop()
 	j, err := tr.client.Submit(ctx, api.Submission{
 		Type: jobType, Payload: tr.program, MaxAttempts: rootAttempts, Retry: api.RetryPolicy{Initial: 5 * time.Millisecond},
 	})
@@ -102,6 +107,9 @@ func (tr *trial) awaitChildren(ctx context.Context) error {
 func (tr *trial) perform(ctx context.Context, r report) string {
 	tr.mu.Lock()
 	tr.reports = append(tr.reports, r)
+	if len(tr.reports) <= len(tr.want.effects) { // an endless loop is not progress
+		tr.stuck.Reset(*programTimeout)
+	}
 	tr.mu.Unlock()
 	s := tr.statement(r.stepID)
 	if r.Attempt <= s.Failures {
