@@ -73,8 +73,14 @@ func silentAddress(s *scenario) {
 	for range 5 {
 		d.expect("later", "")
 	}
-	if n := len(silent.matching("later")); n > 1 { // a pause of the machine can cause one
-		s.t.Errorf("%d later requests went to the silent address", n)
+	// If the node is slow, a client rightly hedges its request to the silent address.
+	isHedge := func(e exchange) bool {
+		return slices.ContainsFunc(healthy.matching("later"), func(first exchange) bool {
+			return first.requestID == e.requestID && first.at.Before(e.at)
+		})
+	}
+	if n := len(slices.DeleteFunc(silent.matching("later"), isHedge)); n > 1 { // a pause of the machine can reorder tries
+		s.t.Errorf("%d later requests went to the silent address first", n)
 	}
 	s.expectJobCount(7)
 }

@@ -42,6 +42,7 @@ type exchange struct {
 	path, requestID, token, body string
 	// conn numbers the proxy's connections, starting at 1.
 	conn int
+	at   time.Time
 }
 
 // A fault handles a request in the proxy's place. It may call forward to pass the request to the node.
@@ -158,7 +159,7 @@ func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	r.Body = io.NopCloser(bytes.NewReader(body))
 	p.mu.Lock()
-	p.exchanges = append(p.exchanges, exchange{r.URL.Path, r.Header.Get("Orrery-Request-Id"), bearerToken(r), string(body), connNumber(r)})
+	p.exchanges = append(p.exchanges, exchange{r.URL.Path, r.Header.Get("Orrery-Request-Id"), bearerToken(r), string(body), connNumber(r), time.Now()})
 	fault := p.fault
 	p.mu.Unlock()
 	if fault == nil {
