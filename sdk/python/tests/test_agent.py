@@ -177,8 +177,10 @@ class AgentTest(unittest.IsolatedAsyncioTestCase):
             return job.attempt
 
         self.cluster.request("PATCH", "/v1/settings", {"lease": "4s"})
+        # Submit first. The client shares the event loop, so the handler could delay it past its deadline.
+        submitted = await self.submit("block")
         await self.start_agent()
-        job = await self.run_job("block")
+        job = await self.client.wait(submitted.id, timeout=TIMEOUT)
         self.assertEqual((job.result, job.lost), (1, 0))
 
     async def test_blocked_event_loop_does_not_cause_a_burst_of_rate_limited_jobs(self) -> None:
