@@ -161,14 +161,18 @@ func (j *randomJob) runStatement(ctx context.Context, s statement, name, ownSign
 		return "", j.checkWakeTime(name, s.duration, func() error { return agent.Sleep(ctx, name, s.duration) })
 	case "timeout":
 		return "", j.checkWakeTime(name, s.duration, func() error {
-			_, err := agent.WaitForTimeout(ctx, name, "never", s.duration)
+			_, err := agent.WaitForTimeout(ctx, name, ownSignal+".never", s.duration)
 			if errors.Is(err, agent.ErrNoSignal) {
 				return nil
 			}
 			return errors.Join(errPlanned, err)
 		})
-	case "wait", "shared wait":
-		payload, err := agent.WaitFor(ctx, name, map[string]string{"wait": ownSignal, "shared wait": sharedSignal}[s.kind])
+	case "wait":
+		payload, err := agent.WaitFor(ctx, name, ownSignal)
+		return string(payload), err
+	case "shared wait": // WaitFor rejects concurrent waits for one signal
+		var payload job.JSON
+		_, err := agent.Race(ctx, name, agent.Branches{"signal": agent.Signal(sharedSignal, &payload)})
 		return string(payload), err
 	case "loop":
 		if err := j.runList(ctx, s.lists[0], name+"#1", ownSignal, out); err != nil {

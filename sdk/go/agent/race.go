@@ -69,6 +69,9 @@ func Race(ctx context.Context, name string, branches Branches) (winner string, e
 	if err != nil {
 		return "", s.failJob("race %q %w", name, err)
 	}
+	if err := s.listenFor(s.request.Waits...); err != nil {
+		return "", err
+	}
 	outcome, err := s.run()
 	if err != nil {
 		return "", err

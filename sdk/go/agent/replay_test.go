@@ -177,7 +177,7 @@ func TestReminderLoopReceivesItsSignal(t *testing.T) {
 func TestLoserOfSelectCannotSwallowASignal(t *testing.T) {
 	t.Parallel()
 	j := agenttest.Job{Signals: map[string][]any{"stop": {agenttest.After(30*time.Hour, nil)}}}
-	for want, cancelsLoser := range map[string]bool{"completed": true, `failed [day 0 remind 0] 24h0m0s error at "stop 1"`: false} {
+	for want, cancelsLoser := range map[string]bool{"completed": true, `failed [day 0 remind 0] 24h0m0s error at "stop `: false} {
 		expectRun(t, j, want, func(ctx context.Context) error {
 			for i := range 3 {
 				round, cancel := context.WithCancel(ctx)
@@ -196,7 +196,6 @@ func TestLoserOfSelectCannotSwallowASignal(t *testing.T) {
 				if cancelsLoser {
 					cancel()
 				}
-				time.Sleep(time.Millisecond) // a real step takes time
 				_ = constantStep(ctx, fmt.Sprint("remind ", i), 1)
 			}
 			return errors.New("the signal was lost")

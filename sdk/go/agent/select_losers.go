@@ -3,6 +3,7 @@ package agent
 import (
 	"slices"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
@@ -13,26 +14,37 @@ type selectCandidates struct {
 	sleeps []*wire.CompletedStep
 }
 
-// listenFor sets the wait's signal, which is empty for a sleep. It returns the name of a wait for the same
-// signal that appears to have lost a select against a sleep, or "". Nothing would receive that wait's signal.
-func (c *stepCall) listenFor(signal string) (loser string) {
+// listenFor fails the job if the step would compete with another for a signal, unless both are races. A wait
+// may have lost a select, which the agent cannot tell from a live branch.
+func (c *stepCall) listenFor(waits ...wire.StepWait) error {
+	for _, w := range waits {
+		if rival := c.addSignal(w.Signal); rival != "" {
+			return c.failJob("the steps %q and %q compete for the signal %q; use Race instead of select, wait in sequence, or give each goroutine its own signal", rival, c.name, w.Signal)
+		}
+	}
+	return nil
+}
+
+// addSignal returns the name of a step that competes for the signal, or "". A timer's signal is empty.
+func (c *stepCall) addSignal(signal string) (rival string) {
 	s := c.steps
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	c.signal = signal
-	if signal == "" || c.outcome != nil || len(s.selects.sleeps) == 0 {
+	if signal == "" || !c.isPending() {
 		return ""
 	}
-	// Replayed outcomes arrive so quickly that they can fall between waits that begin together.
-	replayed := len(s.dispatch.CompletedSteps) + s.dispatch.MoreSteps
 	for _, other := range s.calls {
-		isPending := other.signal == signal && other.outcome == nil && other.ctx.Err() == nil
-		if isPending && c.after > max(other.after, replayed) {
+		areRaces := c.kind == job.StepRace && other.kind == job.StepRace
+		if !areRaces && slices.Contains(other.awaitedSignals, signal) && other.isPending() {
 			return other.name
 		}
 	}
+	c.awaitedSignals = append(c.awaitedSignals, signal)
 	return ""
 }
+
+// isPending reports whether the step has neither ended nor been cancelled. The caller holds steps.mu.
+func (c *stepCall) isPending() bool { return c.outcome == nil && c.ctx.Err() == nil }
 
 // checkSelectLosers fails the job if a wait that appears to have lost a select could take a signal from the
 // next round. A wait that has ended may have been joined, so it proves nothing. The caller holds s.mu.
@@ -43,7 +55,7 @@ func (s *stepState) checkSelectLosers() {
 	}
 	s.awaitReplay(func() bool { return len(s.unreached) == 0 })
 	for _, wait := range s.selects.waits {
-		if wait.ctx.Err() == nil && wait.outcome == nil {
+		if wait.isPending() {
 			s.endLocked(mistakeAt(wait.name, "the wait %q outlived a concurrent sleep, so ContinueAsNew could lose its signal; use Race instead of select, or cancel the wait's context", wait.name))
 			return
 		}

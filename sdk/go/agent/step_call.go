@@ -50,6 +50,8 @@ type stepCall struct {
 	outcome *wire.CompletedStep
 	phase   stepPhase
 	wakeAt  time.Time // zero if the phase has no deadline
+	// awaitedSignals holds the signals that a wait or a race can consume.
+	awaitedSignals []string
 	// lastSeq identifies the latest request. An outcome answers it, however that outcome arrives.
 	lastSeq uint64
 	// inCancelPoll is set once the cluster may have recorded the job's cancellation for this step.

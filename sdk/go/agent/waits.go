@@ -45,6 +45,9 @@ func Sleep(ctx context.Context, name string, d time.Duration) error {
 // one that arrived before the call. No other wait receives the same signal. The cluster records the
 // payload under the given step name, and later attempts get the recorded payload.
 //
+// Do not abandon a wait in a select, because it still consumes a signal. To catch that mistake, the job fails
+// if another wait or race for the same signal runs concurrently. A wait whose context is cancelled does not count.
+//
 // The rules of [Step] for names and nesting apply. Like [Sleep], WaitFor can suspend the job and
 // return [ErrSuspended]. Use [WaitForTimeout] to limit the wait, and [Race] to wait for one of several
 // events. In the handler of a call and in the job of a local schedule, WaitFor returns an error.
@@ -85,8 +88,9 @@ func (at *attempt) wait(ctx context.Context, name string, w wire.StepWait) (job.
 		return nil, err
 	}
 	defer c.finish()
-	if loser := c.listenFor(w.Signal); loser != "" {
-		return nil, c.failJob("step %q waits for the signal %q, but the earlier wait %q would consume it; use Race instead of select, or cancel the earlier wait's context", name, w.Signal, loser)
+	c.signal = w.Signal
+	if err := c.listenFor(w); err != nil {
+		return nil, err
 	}
 	c.hasTimeout = w.Signal == "" || w.TimeoutMillis > 0
 	outcome, err := c.resolve(func() {
