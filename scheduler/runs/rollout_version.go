@@ -13,9 +13,9 @@ import (
 	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
-// MayRollOut reports whether the latest version of a workflow has a rollout step, or can reach one through
-// child workflows. It skips versions that are missing or do not parse, because they cannot start.
-func (d *DefinitionCache) MayRollOut(ctx context.Context, name model.Key) (bool, error) {
+// MayRollOut reports whether a version of a workflow (zero for the latest) has a rollout step, or can reach one
+// through child workflows. It skips versions that are missing or do not parse, because they cannot start.
+func (d *DefinitionCache) MayRollOut(ctx context.Context, name model.Key, version int) (bool, error) {
 	load := workflow.OutlineLoader(func(ref workflow.Ref) (o workflow.Outline, _ error) {
 		w := d.machine.Workflow(ref.Workflow)
 		if w == nil {
@@ -30,7 +30,7 @@ func (d *DefinitionCache) MayRollOut(ctx context.Context, name model.Key) (bool,
 		}
 		return o, nil
 	})
-	return load.MayRollOut(workflow.Ref{Workflow: name})
+	return load.MayRollOut(workflow.Ref{Workflow: name, Version: version})
 }
 
 // childVersion returns the workflow version for a child of e.run, or zero for the latest. Rollouts, their callers
@@ -63,7 +63,7 @@ func (e *runEnv) childVersion(c *workflow.ChildRun, inCompensation bool) (int, e
 // rolloutRoot returns the top-level run if c can start a rollout or is part of a target's work, and nil otherwise.
 // "finally" steps do not count, because an edit must not block a cleanup.
 func (e *runEnv) rolloutRoot(c *workflow.ChildRun) *model.Run {
-	isStage, err := e.term.Definitions.MayRollOut(e.ctx, model.KeyOf(e.run.Namespace, c.Workflow))
+	isStage, err := e.term.Definitions.MayRollOut(e.ctx, model.KeyOf(e.run.Namespace, c.Workflow), 0)
 	e.recordFirstErr(err)
 	if !isStage && !slices.Contains(e.run.Tags, api.RolloutTag) {
 		return nil

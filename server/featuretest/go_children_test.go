@@ -117,6 +117,28 @@ steps:
 	})
 }
 
+func TestHandlerPinsWorkflowVersion(t *testing.T) {
+	t.Parallel()
+	runOnOneSlot(t, func(ctx context.Context, j *agent.Job[int]) (int, error) {
+		return agent.Invoke(ctx, "run", agent.WorkflowVersion[int]("stage", j.Args, nil))
+	}, func(t *testing.T, c *client.Client) {
+		put := func(fields string) {
+			succeeds(c.Workflows.Put(t.Context(), "stage", []byte("{workflow: stage, steps: [{delay: 1ms}], "+fields+"}"), client.Precondition{}))(t)
+		}
+		put("output: 1")
+		put("output: 2")
+		if j := finishNumberJob(t, c, 1, time.Second); j.Error == nil || !strings.Contains(j.Error.Message, "allow_old_versions") {
+			t.Errorf("got %s, %+v; want the old version to be rejected", j.Result, j.Error)
+		}
+		put("output: 3, allow_old_versions: true")
+		for version, want := range []string{"3", "1", "2", "3"} {
+			if j := finishNumberJob(t, c, version, time.Second); string(j.Result) != want {
+				t.Errorf("version %d: got %s, %+v; want %s", version, j.Result, j.Error, want)
+			}
+		}
+	})
+}
+
 func TestLongHistoryIsReplayed(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {

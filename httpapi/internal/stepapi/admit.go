@@ -95,18 +95,23 @@ func (s *Session) admitChild(ctx context.Context, by access.Principal, work *bud
 
 func (s *Session) admitRun(ctx context.Context, by access.Principal, work *budget.Budget, parent *model.Job, body rest.RawJSON) (*model.RunSpec, error) {
 	var run model.RunSpec
-	fields := rest.Fields{rest.NameField("workflow", &run.Workflow), rest.RawJSONField("input", &run.Input), rest.StringField("traceparent", &run.Traceparent)}
+	fields := rest.Fields{
+		rest.NameField("workflow", &run.Workflow),
+		rest.IntField("version", &run.Version, 1, job.HighestWorkflowVersion),
+		rest.RawJSONField("input", &run.Input),
+		rest.StringField("traceparent", &run.Traceparent),
+	}
 	if err := body.Decode(fields); err != nil {
 		return nil, err
 	}
 	if err := by.Check(access.Submit, access.Target{Namespace: s.namespace, Workflow: run.Workflow}); err != nil {
 		return nil, err
 	}
-	spec, err := s.Definitions.NewRunSpecWithin(ctx, s.namespace, run.Workflow, 0, run.Input, work)
+	spec, err := s.Definitions.NewRunSpecWithin(ctx, s.namespace, run.Workflow, run.Version, run.Input, work)
 	if err != nil {
 		return nil, runapi.InputError(rest.FieldPath{}, err)
 	}
-	if err := s.checkNotStaleRollout(ctx, parent, run.Workflow); err != nil {
+	if err := s.checkNotStaleRollout(ctx, parent, spec); err != nil {
 		return nil, err
 	}
 	spec.Traceparent = s.Tracer.ChildTraceparent(parent)
@@ -118,7 +123,7 @@ func (s *Session) admitRun(ctx context.Context, by access.Principal, work *budge
 
 // checkNotStaleRollout rejects a rollout whose parent or root job predates the last restore or recovery. A restore
 // terminates the runs that can start a rollout, but cannot inspect a handler's code.
-func (s *Session) checkNotStaleRollout(ctx context.Context, parent *model.Job, workflow string) error {
+func (s *Session) checkNotStaleRollout(ctx context.Context, parent *model.Job, run *model.RunSpec) error {
 	root := parent.ID
 	if parent.Parent != nil {
 		root = parent.Parent.Root
@@ -126,11 +131,11 @@ func (s *Session) checkNotStaleRollout(ctx context.Context, parent *model.Job, w
 	if uint64(root) > s.Machine.Settings().RestoreIndex {
 		return nil
 	}
-	mayRollOut, err := s.Definitions.MayRollOut(ctx, model.KeyOf(s.namespace, workflow))
+	mayRollOut, err := s.Definitions.MayRollOut(ctx, model.KeyOf(s.namespace, run.Workflow), run.Version)
 	if err != nil || !mayRollOut {
 		return err
 	}
-	return job.Errorf(job.Invalid, "invalid_child", "job %d is from before a restore or recovery, so the rollout in workflow %s could replace a newer release", root, workflow).
+	return job.Errorf(job.Invalid, "invalid_child", "job %d is from before a restore or recovery, so the rollout in workflow %s could replace a newer release", root, run.Workflow).
 		WithHint("submit a new job")
 }
 

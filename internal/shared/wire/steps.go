@@ -123,7 +123,7 @@ type StepChildren struct {
 	// TimeoutMillis limits the whole step, counting from its first message. Zero means no limit.
 	TimeoutMillis int64 `json:"timeout_ms,omitempty" msg:"timeout_ms,omitempty"`
 	// Jobs is an array of the children from position Offset on, or empty. A child is a body for
-	// POST /v1/jobs, or an object with the fields "workflow" and "input".
+	// POST /v1/jobs, or an object with the fields "workflow", "version" and "input".
 	Offset int      `json:"offset,omitempty" msg:"offset,omitempty"`
 	Jobs   job.JSON `json:"jobs,omitempty" msg:"jobs,omitempty"`
 }

@@ -17,9 +17,10 @@ func encodeChild[Out any](c task.Child[Out], traceparent string) ([]byte, error)
 	if c.Options == nil {
 		return jsonvalue.Encode(struct {
 			Workflow    string `json:"workflow"`
+			Version     int    `json:"version,omitempty"`
 			Input       any    `json:"input,omitempty"`
 			Traceparent string `json:"traceparent,omitempty"`
-		}{c.Name, c.Input, traceparent})
+		}{c.Name, c.WorkflowVersion, c.Input, traceparent})
 	}
 	s := *c.Options
 	s.Payload = c.Input

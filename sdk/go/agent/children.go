@@ -16,9 +16,15 @@ type StepOption struct{ timeoutMillis int64 }
 // is recorded when the handler first reaches the step. By default, there is no limit.
 func StepTimeout(d time.Duration) StepOption { return StepOption{max(1, ceilMillis(d))} }
 
-// Workflow returns a child that runs the named workflow. Its result is the run's output.
+// Workflow returns a child that runs the latest version of the named workflow. Its result is the run's output.
 func Workflow[Out any](name string, input any) task.Child[Out] {
 	return task.Child[Out]{Name: name, Input: input}
+}
+
+// WorkflowVersion is like [Workflow], but runs the given version. If that is not the latest, and the latest
+// does not set allow_old_versions, the parent job fails.
+func WorkflowVersion[Out any](name string, version int, input any) task.Child[Out] {
+	return task.Child[Out]{Name: name, Input: input, WorkflowVersion: version}
 }
 
 // Invoke runs a child job or workflow as a durable step, and returns its result or a [*ChildError].

@@ -12,6 +12,8 @@ type Child[Out any] struct {
 	Input any
 	// Options holds a job's other fields, and may be shared with other children. It is nil for a workflow.
 	Options *api.Submission
+	// WorkflowVersion is the version of a workflow to run, or zero for the latest. A job ignores it.
+	WorkflowVersion int
 }
 
 // With returns a child job with the given payload.

@@ -1,3 +1,4 @@
+import { checkOptions } from "./check-options.js";
 import type { PayloadArguments } from "./payload.js";
 import type { Duration } from "./scalars.js";
 import type { JobOptions, Task } from "./task.js";
@@ -5,14 +6,20 @@ import type { JobOptions, Task } from "./task.js";
 /** A stored workflow that a handler can run as a child. Create one with {@link workflow}. */
 export interface WorkflowRef<Input = unknown, Output = unknown> {
 	readonly workflow: string;
+	/** Defaults to the latest. An older version fails the parent job, unless the latest sets `allow_old_versions`. */
+	readonly version?: number | undefined;
 	/** Never set. It carries the types. */
 	readonly "~workflow"?: (input: Input) => Output;
 }
 
 /** Refers to a stored workflow, for use in place of a task in `job.invoke` and the other child steps. */
-export const workflow = <Input = unknown, Output = unknown>(name: string): WorkflowRef<Input, Output> => ({
-	workflow: name,
-});
+export const workflow = <Input = unknown, Output = unknown>(
+	name: string,
+	options: Pick<WorkflowRef, "version"> = {},
+): WorkflowRef<Input, Output> => {
+	checkOptions(options, ["version"]);
+	return { ...options, workflow: name };
+};
 
 /** What a child runs: a task, a workflow, or the name of a job type, whose handler can be in any language. */
 export type ChildTarget<Input = unknown, Result = unknown> =

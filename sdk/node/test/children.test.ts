@@ -84,6 +84,14 @@ describe("child jobs on one slot", { timeout: 120_000 }, () => {
 		);
 	});
 
+	it("pins a workflow's version", async () => {
+		for (const output of [1, 2]) {
+			const source = `{workflow: stage, steps: [{delay: 1ms}], output: ${output}, allow_old_versions: true}`;
+			await node.client.workflows.put("stage", source);
+		}
+		assert.equal(await result((job) => job.invoke("run", workflow("stage", { version: 1 }))), 1);
+	});
+
 	it("repeats only the unhandled failure when a dead parent is retried", async () => {
 		const calls: string[] = [];
 		const failOnce = (name: string) =>

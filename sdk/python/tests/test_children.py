@@ -118,6 +118,11 @@ def test_waiting_child_suspends_its_parent_or_times_out() -> None:
     assert run_handler(parent, children=children, signals={"approved": ["yes"]}).result == b"yes"
 
 
+def test_workflow_version_is_sent_only_if_pinned() -> None:
+    assert orrery.workflow("review", version=2).body() == {"workflow": "review", "version": 2}
+    assert orrery.workflow("review").body() == {"workflow": "review"}
+
+
 def test_workflow_rejects_job_options() -> None:
     review = orrery.workflow("review")
     review.delay = 3600

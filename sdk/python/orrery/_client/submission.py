@@ -63,19 +63,23 @@ class Submission(SubmissionOptions, Generic[R]):
         return self.payload if self._positional is None else {**self.payload, POSITIONAL_KEY: self._positional}
 
 
+@dataclass
 class _WorkflowSubmission(Submission[Any]):
+    _version: int | None = field(default=None, kw_only=True)
+
     def body(self) -> dict[str, Any]:
         if options := super().body().keys() - {"type", "payload", "payload_bytes"}:
             raise ValueError(f"a workflow takes no options; remove {', '.join(sorted(options))}")
-        return json_object({"workflow": self.type, "input": self.payload})
+        return json_object({"workflow": self.type, "version": self._version, "input": self.payload})
 
 
-def workflow(name: str, input: Any = None) -> Submission[Any]:
+def workflow(name: str, input: Any = None, *, version: int | None = None) -> Submission[Any]:
     """Describes a run of a stored workflow, for use only with a job's invoke, map, race and detach.
 
-    `input` is a JSON value. The child's result is the run's output.
+    `input` is a JSON value. The child's result is the run's output. `version` defaults to the latest.
+    An older version fails the parent job, unless the latest sets `allow_old_versions`.
     """
-    return _WorkflowSubmission(name, input)
+    return _WorkflowSubmission(name, input, _version=version)
 
 
 def as_submission(job: Submission | str, payload: Any) -> Submission:

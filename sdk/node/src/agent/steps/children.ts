@@ -50,7 +50,7 @@ async function encodeChild(
 	}
 	if ("workflow" in task) {
 		return {
-			body: encodeData(withTraceparent({ ...shared, ...options, workflow: task.workflow, input: payload }))!,
+			body: encodeData(withTraceparent({ ...shared, ...options, ...task, input: payload }))!,
 			type: `workflow ${task.workflow}`,
 		};
 	}
