@@ -178,3 +178,25 @@ func TestLongHistoryIsReplayed(t *testing.T) {
 		})
 	}
 }
+
+func TestAbandonedWaitForASignalFailsTheJob(t *testing.T) {
+	t.Parallel()
+	runOnOneSlot(t, func(ctx context.Context, _ *agent.Job[int]) (int, error) {
+		for i := range 3 {
+			ended := make(chan error, 2)
+			go func() {
+				_, err := agent.WaitFor(ctx, fmt.Sprint("stop ", i), "stop")
+				ended <- err
+			}()
+			go func() { ended <- agent.Sleep(ctx, fmt.Sprint("pause ", i), 2*time.Second) }()
+			if err := <-ended; err != nil {
+				return 0, err
+			}
+		}
+		return 0, nil
+	}, func(t *testing.T, c *client.Client) {
+		if j := finishNumberJob(t, c, 0, 30*time.Second); j.State != job.Failed || !strings.Contains(j.Error.Message, "Race") {
+			t.Errorf("got %s, %+v; want a failure that recommends Race", j.State, j.Error)
+		}
+	})
+}
