@@ -347,14 +347,14 @@ func checkExecutions(records []executionRecord, dispatches map[attemptKey]dispat
 				if y.key == x.key {
 					l.add(3, "attempt %d of job %d was started by two processes", x.key.fence, x.key.job)
 				}
-				if y.key.fence < x.key.fence && !wasPaused(pauses[y.agent], x.startedAt, y.startedAt) {
+				if y.key.fence < x.key.fence && !overlapsAny(pauses[y.agent], x.startedAt, y.startedAt) {
 					l.add(3, "agent %s started attempt %d of job %d after the newer attempt %d had started", y.agent, y.key.fence, y.key.job, x.key.fence)
 				}
 				for _, at := range x.activityTimes {
 					if at <= y.startedAt {
 						continue
 					}
-					if wasPaused(pauses[x.agent], x.startedAt, at) {
+					if overlapsAny(pauses[x.agent], x.startedAt, at) {
 						late++
 						continue
 					}
@@ -367,9 +367,9 @@ func checkExecutions(records []executionRecord, dispatches map[attemptKey]dispat
 	return len(all), late
 }
 
-// wasPaused reports whether any pause overlaps the given interval.
-func wasPaused(pauses []monotonicRange, from, to int64) bool {
-	return slices.ContainsFunc(pauses, func(r monotonicRange) bool { return r.from < to && (r.to == 0 || r.to > from) })
+// overlapsAny reports whether any of the periods overlaps the given interval.
+func overlapsAny(periods []monotonicRange, from, to int64) bool {
+	return slices.ContainsFunc(periods, func(r monotonicRange) bool { return r.from < to && (r.to == 0 || r.to > from) })
 }
 
 // copyOutcomes returns a copy of the submission outcomes recorded so far.

@@ -24,9 +24,13 @@ const logReaderCount = 4
 // every job with an attempt that logged more than 10 lines, and one in eight of the other jobs.
 func (ha *harness) checkLogs(ctx context.Context, jobs []*job.Job, records []executionRecord) {
 	logged := map[attemptKey]int{}
+	endedOnFullDisk := map[attemptKey]bool{}
 	for _, r := range records {
 		k := attemptKey{r.Job, r.Fence}
 		logged[k] = max(logged[k], r.LoggedLineCount)
+		if r.Phase == "end" || r.Phase == "quit" {
+			endedOnFullDisk[k] = overlapsAny(ha.fullDiskPeriods, r.MonotonicNanos, r.MonotonicNanos)
+		}
 	}
 	c := newClient(client.Config{Addr: ha.nodes[0].httpAddr})
 	work := make(chan *job.Job)
@@ -43,7 +47,12 @@ func (ha *harness) checkLogs(ctx context.Context, jobs []*job.Job, records []exe
 						ha.violations.add(10, "read the log of attempt %d of job %d: %v", a.Number, j.ID, err)
 						continue
 					}
-					checkAttemptLog(j, a, got, logged[attemptKey{int64(j.ID), uint64(a.Fence)}], ha.violations)
+					k := attemptKey{int64(j.ID), uint64(a.Fence)}
+					want := logged[k]
+					if endedOnFullDisk[k] {
+						got, want = excludeReportedTail(got, want)
+					}
+					checkAttemptLog(j, a, got, want, ha.violations)
 					mu.Lock()
 					attempts, lines = attempts+1, lines+len(got)
 					mu.Unlock()
@@ -73,6 +82,16 @@ func readAttemptLog(ctx context.Context, c *client.Client, id job.ID, attempt in
 		lines = append(lines, l)
 	}
 	return lines, nil
+}
+
+// excludeReportedTail removes the warning about missing lines from the end of a log, and subtracts
+// those lines from the number logged. A cluster with a full disk stores results but no log lines.
+func excludeReportedTail(lines []api.LogLine, logged int) ([]api.LogLine, int) {
+	last := len(lines) - 1
+	if last < 0 || lines[last].Text != "[the last log lines were not received]" {
+		return lines, logged
+	}
+	return lines[:last], logged - int(lines[last].DroppedLines)
 }
 
 // checkAttemptLog checks the stored log of an attempt. The "logged" parameter is the number of

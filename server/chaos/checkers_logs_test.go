@@ -40,3 +40,16 @@ func TestCheckLog(t *testing.T) {
 		})
 	}
 }
+
+func TestReportedTailMustAccountForEveryMissingLine(t *testing.T) {
+	for dropped, want := range map[int64]string{1: "10", 2: "", 3: "10"} {
+		lines, logged := excludeReportedTail([]api.LogLine{
+			{LogLine: job.LogLine{Seq: 1, Text: expectedLogLine(7, 1)}},
+			{LogLine: job.LogLine{Seq: 4, Text: "[the last log lines were not received]", DroppedLines: dropped}},
+		}, 3)
+		at := &job.Attempt{Number: 1, Fence: 7, Outcome: job.OutcomeCompleted}
+		if got := violatedInvariants(func(l *violationLog) { checkAttemptLog(&job.Job{ID: 1}, at, lines, logged, l) }); got != want {
+			t.Errorf("%d of 2 missing lines reported: got violations %q, want %q", dropped, got, want)
+		}
+	}
+}

@@ -119,6 +119,10 @@ func awaitExitAfterHang(ctx context.Context, h *harness, n *node) error {
 func fillDisk(ctx context.Context, h *harness, r *rand.Rand, duration time.Duration) error {
 	n := h.nodes[r.IntN(len(h.nodes))]
 	n.allowExit()
+	if len(h.nodes) == 1 {
+		from := monotonicNow()
+		defer func() { h.fullDiskPeriods = append(h.fullDiskPeriods, monotonicRange{from, monotonicNow()}) }()
+	}
 	if err := n.disk.fill(); err != nil {
 		return err
 	}
