@@ -2,6 +2,7 @@ package keyring
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -29,14 +30,25 @@ func (r *Ring) Reload() (changed bool, err error) {
 	if r.keyFilePath == "" {
 		return false, nil
 	}
-	keys, err := readFile(r.keyFilePath)
+	data, err := readFile(r.keyFilePath)
 	if err != nil {
 		return false, err
 	}
+	r.reloadMu.Lock()
+	defer r.reloadMu.Unlock()
+	hash := sha256.Sum256(data)
+	if hash == r.fileHash {
+		return false, nil // parsing is slow, because it signs two certificates for each key
+	}
+	keys, err := parseFile(r.keyFilePath, data)
+	if err != nil {
+		return false, err
+	}
+	r.fileHash = hash
 	return r.replace(keys), nil
 }
 
-func readFile(path string) ([]*clusterKey, error) {
+func readFile(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -52,7 +64,7 @@ func readFile(path string) ([]*clusterKey, error) {
 	if len(data) > maxKeyFileBytes {
 		return nil, fmt.Errorf("%s is not a cluster key file: it is larger than %d bytes", path, maxKeyFileBytes)
 	}
-	return parseFile(path, data)
+	return data, nil
 }
 
 // keyFileAdvice is the advice for a key file with unusable content. It suggests copying the file

@@ -1,6 +1,7 @@
 package keyring
 
 import (
+	"crypto/sha256"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -13,6 +14,9 @@ import (
 // the keys from other nodes. The methods of Ring are safe for concurrent use.
 type Ring struct {
 	keyFilePath string // "" unless the ring was created by Load
+
+	reloadMu sync.Mutex
+	fileHash [sha256.Size]byte // of the last valid key file
 
 	updateMu    sync.Mutex // held while currentKeys is replaced
 	currentKeys atomic.Pointer[keySet]
