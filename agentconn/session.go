@@ -16,6 +16,7 @@ import (
 
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/wire"
+	"github.com/orrery-io/orrery/internal/sys/syncmap"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
@@ -44,7 +45,7 @@ type session struct {
 	currentFrameReservation frameReservation // owned by the reader
 	droppedLogBytes         int              // since the last pause; owned by the reader
 
-	stepsInProgress sync.Map // by stepKey; see serveStep
+	stepsInProgress syncmap.Map // by stepKey; see serveStep
 
 	// upstreamMu is held while sending to the leader, so that envelopes stay in order.
 	upstreamMu        sync.Mutex

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -18,6 +17,7 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/fsm/integrity"
+	"github.com/orrery-io/orrery/internal/sys/syncmap"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 	"github.com/orrery-io/orrery/internal/text/remedy"
 )
@@ -105,7 +105,7 @@ type restorer struct {
 	nodeDeps
 	requests          chan *restoreRequest // executed by the leader loop while its services are stopped
 	restoreInProgress atomic.Bool
-	offeredFiles      sync.Map // the io.Reader of each restoreOffer in flight, by ID
+	offeredFiles      syncmap.Map // the io.Reader of each restoreOffer in flight, by ID
 }
 
 // RestoreOptions configures [Node.Restore].

@@ -274,7 +274,7 @@ func (m *Machine) SchedulesFrom(key model.Key) iter.Seq[*model.Schedule] {
 // LocalSchedules returns all local schedules, in unspecified order. A local schedule is one that is
 // assigned to a specific agent and fires on that agent.
 func (m *Machine) LocalSchedules() []*model.Schedule {
-	local := entry.RowsWhere(m.memory().Schedules.Table, func(x *model.Schedule) bool { return x.Agent != "" })
+	local := entry.RowsWhere(m.memory().Schedules.TableOf, func(x *model.Schedule) bool { return x.Agent != "" })
 	return wording.InPlace(local, wording.Schedule)
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/overload/memory"
 	"github.com/orrery-io/orrery/internal/shared/wire"
+	"github.com/orrery-io/orrery/internal/sys/syncmap"
 	"github.com/orrery-io/orrery/scheduler"
 )
 
@@ -84,7 +85,7 @@ type Relay struct {
 
 	leadershipSnapshot atomic.Pointer[leadershipView]
 	agentLoadCache     agentLoadCache
-	callInputs         sync.Map // *agentconn.CallInputReader by ID, until the agents' node fetches it
+	callInputs         syncmap.Map // *agentconn.CallInputReader by ID, until the agents' node fetches it
 	heartbeats         heartbeatBatch
 
 	// These channels ask the Run method to resynchronize sessions. After a signal on resyncSoon,

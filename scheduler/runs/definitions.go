@@ -32,7 +32,7 @@ type DefinitionCache struct {
 
 // cachedDefinition is the result of parsing one version of a workflow.
 type cachedDefinition struct {
-	*workflow.Definition
+	definition *workflow.Definition
 	// source is the text that was parsed. A cache entry is valid only while the stored source
 	// equals this field. The workflow's name and version number are not enough. They can refer to
 	// different text after a restore, or after the workflow is deleted and recreated.
@@ -42,16 +42,16 @@ type cachedDefinition struct {
 	// usesRunID is set if the definition may refer to the ID of its run.
 	usesRunID bool
 	// parseErr is set if the stored source does not parse, for example because it exceeds newer
-	// limits. Definition is then nil.
+	// limits. The definition is then nil.
 	parseErr error
 }
 
 func (d *cachedDefinition) memoryBytes() int {
 	const entryBytes = 512
-	if d.Definition == nil {
+	if d.definition == nil {
 		return entryBytes + len(d.source)
 	}
-	return entryBytes + len(d.source) + d.EstimatedHeapBytes()
+	return entryBytes + len(d.source) + d.definition.EstimatedHeapBytes()
 }
 
 // runIDReferencePattern matches expressions that may read the run's ID. False positives are
@@ -92,7 +92,7 @@ func (d *DefinitionCache) Get(ctx context.Context, name model.Key, version int) 
 	if err != nil {
 		return nil, err
 	}
-	return x.Definition, nil
+	return x.definition, nil
 }
 
 // getCacheEntry is like Get, but returns the cache entry. As long as the caller holds a reference
@@ -218,11 +218,12 @@ func (d *DefinitionCache) newRunSpec(ctx context.Context, namespace, name string
 	if err := d.checkVersionAllowed(ctx, row, version); err != nil {
 		return nil, err
 	}
-	def, err := d.getCacheEntry(ctx, key, version)
+	cached, err := d.getCacheEntry(ctx, key, version)
 	if err != nil {
 		return nil, err
 	}
-	spec := &model.RunSpec{Workflow: name, Version: version, RunAs: def.runAs, Depth: 1, Retention: def.Retention, StepCount: def.StepCount()}
+	def := cached.definition
+	spec := &model.RunSpec{Workflow: name, Version: version, RunAs: cached.runAs, Depth: 1, Retention: def.Retention, StepCount: def.StepCount()}
 	if def.IsRollout() {
 		spec.Tags = []string{api.RolloutTag}
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"sync"
 	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -18,6 +17,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/overload/disk"
 	"github.com/orrery-io/orrery/internal/overload/memory"
+	"github.com/orrery-io/orrery/internal/sys/syncmap"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 	"github.com/orrery-io/orrery/internal/telemetry/tracing"
 	"github.com/orrery-io/orrery/internal/workflow"
@@ -109,9 +109,9 @@ type leaderTerm struct {
 	// loopLists holds the item lists of a run's loops between transitions.
 	loopLists memory.Cache[job.ID, workflow.LoopCache]
 	// parkedRuns maps the ID of each run that waits for disk space to the disk.SpaceLevel at which it was parked.
-	parkedRuns sync.Map
+	parkedRuns syncmap.Map
 	// targetWatches has a *targetWatch key for each rollout that is running and not paused.
-	targetWatches sync.Map
+	targetWatches syncmap.Map
 	// lastChainLimitMessage is the last message that reportChainLimit logged.
 	lastChainLimitMessage atomic.Pointer[string]
 	// quotaLogMinute is the Unix minute in which a run that waits for a quota was last logged.

@@ -85,7 +85,7 @@ func (t *leaderTerm) loadTriggers(ctx context.Context) (list []eventTrigger, fro
 			t.proposeIdempotent(ctx, command.Item{Command: &command.AdvanceTriggerCursor{Errors: []command.TriggerError{triggerErr}}})
 			continue
 		}
-		for _, of := range d.Triggers {
+		for _, of := range d.definition.Triggers {
 			if of.Event != nil {
 				trigger := eventTrigger{workflow: w.Key(), startLogIndex: w.TriggerCursor, workflowVersion: version, name: strings.Clone(of.Name), eventTypes: eventTypesOf(of.Event)}
 				list = append(list, trigger)
@@ -306,11 +306,11 @@ func (t *leaderTerm) matchTrigger(ctx context.Context, trigger *eventTrigger, ev
 	if err != nil {
 		return false, ignoreNotFound(err)
 	}
-	i := slices.IndexFunc(d.Triggers, func(of workflow.Trigger) bool { return of.Name == trigger.name && of.Event != nil })
+	i := slices.IndexFunc(d.definition.Triggers, func(of workflow.Trigger) bool { return of.Name == trigger.name && of.Event != nil })
 	if i < 0 {
 		return false, nil // the workflow was deleted and created again without the trigger
 	}
-	of := &d.Triggers[i]
+	of := &d.definition.Triggers[i]
 	namespace, name := trigger.workflow.Split()
 	if err := checkTrigger(access.Resolve(t.Machine, d.runAs), namespace, name, of); err != nil {
 		return false, explainDenial(err, triggerDeniedMessage)

@@ -22,4 +22,7 @@
 // instance of that type, even through an unexported field. The state machine has about twenty row
 // types, and most of the server imports it. Methods on Table would therefore dominate the build
 // time.
+//
+// Those packages would also compile a wrapper for each method that a row's struct gets from an embedded
+// field. A pointer as the type argument avoids that, so Table is an alias for TableOf.
 package rowcache

@@ -9,11 +9,14 @@ import (
 
 // SortedTable is a Table that can also list its rows in key order. Use it for tables that are
 // entirely in memory and too large to sort for each request.
-type SortedTable[K comparable, V any] struct {
-	*Table[K, V]
+type SortedTable[K comparable, V any] = SortedTableOf[K, *V]
+
+// SortedTableOf is a [SortedTable] whose rows have the pointer type P.
+type SortedTableOf[K comparable, P any] struct {
+	*TableOf[K, P]
 	// RowsFrom returns a snapshot of the rows whose keys are greater than or equal to key. It is
 	// safe for concurrent use, and a slow consumer does not block the writer.
-	RowsFrom func(key K) iter.Seq[*V]
+	RowsFrom func(key K) iter.Seq[P]
 }
 
 // WithSortedIndex adds a sorted index to t. The table must be empty and must never evict rows.
@@ -30,7 +33,7 @@ func WithSortedIndex[K comparable, V any](t *Table[K, V], compare func(a, b K) i
 			index.ReplaceOrInsert(indexItem[K]{key, row})
 		}
 	})
-	return SortedTable[K, V]{Table: t, RowsFrom: func(key K) iter.Seq[*V] {
+	return SortedTable[K, V]{TableOf: t, RowsFrom: func(key K) iter.Seq[*V] {
 		mu.Lock()
 		defer mu.Unlock()
 		tree := index.Clone() // copy-on-write

@@ -22,30 +22,36 @@ type Config[K comparable, V any] struct {
 }
 
 // Change is a row that a flush must write or delete.
-type Change[K comparable, V any] struct {
+type Change[K comparable, V any] = ChangeOf[K, *V]
+
+// ChangeOf is a [Change] whose row has the pointer type P.
+type ChangeOf[K comparable, P any] struct {
 	Key K
 	// Row is the new version, or nil if the row was deleted.
-	Row *V
+	Row P
 	// MayExistOnDisk is false if SQLite is known to have no version of the row.
 	MayExistOnDisk bool
 }
 
 // Table is the cache of one SQLite table. Create it with [New].
-type Table[K comparable, V any] struct {
+type Table[K comparable, V any] = TableOf[K, *V]
+
+// TableOf is a [Table] whose rows have the pointer type P. See "Compile time" in the package comment.
+type TableOf[K comparable, P any] struct {
 	// These functions are safe for concurrent use.
 
 	// Get returns the latest version of a row, loading it if necessary, or nil if the row does
 	// not exist. Errors come from Config.Load and are not cached.
-	Get func(context.Context, K) (*V, error)
+	Get func(context.Context, K) (P, error)
 	// Peek returns a row if it is in memory. It does not load the row from SQLite. If the row was
 	// deleted but the deletion has not been flushed yet, Peek returns nil and true.
-	Peek func(K) (row *V, ok bool)
+	Peek func(K) (row P, ok bool)
 	// Row is like Peek, but returns only the row. For a table that is entirely in memory, nil means
 	// that the row does not exist.
-	Row func(K) *V
+	Row func(K) P
 	// Each calls a function for every row in memory, in unspecified order. The function must
 	// not use the table.
-	Each func(func(K, *V))
+	Each func(func(K, P))
 	// PinFlushedRows prevents the eviction of rows that are flushed after the call, until unpin is
 	// called. Call it before running a query whose results you will pass to CacheIfAbsent.
 	//
@@ -55,7 +61,7 @@ type Table[K comparable, V any] struct {
 	PinFlushedRows func() (unpin func())
 	// CacheIfAbsent caches a row that was read from SQLite, unless a version is already in memory. It
 	// returns the latest version, which is nil if the row has been deleted.
-	CacheIfAbsent func(K, *V) *V
+	CacheIfAbsent func(K, P) P
 	// CachedRowBytes returns the size of a row in bytes, if the row is in memory.
 	CachedRowBytes func(K) (size int, ok bool)
 	// Stats reports the table's memory use and hit rate.
@@ -65,27 +71,27 @@ type Table[K comparable, V any] struct {
 	// while the writer is stopped.
 
 	// Put stores a new version of a row.
-	Put func(K, *V)
+	Put func(K, P)
 	// PutGrown is like Put for a version that is extraBytes larger than the latest one. It does not
 	// measure the whole row again if the latest version is in memory.
-	PutGrown func(key K, row *V, extraBytes int)
+	PutGrown func(key K, row P, extraBytes int)
 	// Insert is like Put, but the key must never have existed. The flush can then skip looking for
 	// an existing row.
-	Insert func(K, *V)
+	Insert func(K, P)
 	// Observe registers a function that is called after a row is loaded, replaced or removed. Either
 	// version may be nil, and growth is in bytes. The table must be empty and must never evict rows.
-	Observe func(func(key K, old, next *V, growth int))
+	Observe func(func(key K, old, next P, growth int))
 	// Remove deletes a row.
 	Remove func(K)
 	// EachDirty calls a function for every change since the last TakeDirty.
-	EachDirty func(func(Change[K, V]))
+	EachDirty func(func(ChangeOf[K, P]))
 	// TakeDirty appends all changes to a slice and starts the next flush generation.
-	TakeDirty func(into []Change[K, V]) []Change[K, V]
+	TakeDirty func(into []ChangeOf[K, P]) []ChangeOf[K, P]
 
 	// MarkFlushed tells the table that SQLite has committed the changes returned by the latest
 	// TakeDirty. It evicts the deleted and cold rows among those changes. It then evicts more rows
 	// if the table exceeds its limits. MarkFlushed may run concurrently with the writer.
-	MarkFlushed func([]Change[K, V])
+	MarkFlushed func([]ChangeOf[K, P])
 }
 
 // New returns an empty table.

@@ -3,7 +3,6 @@ package tables
 import (
 	"context"
 	"fmt"
-	"sync"
 	"sync/atomic"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -12,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/jobcodec"
+	"github.com/orrery-io/orrery/internal/sys/syncmap"
 )
 
 // Set holds every table of one database.
@@ -66,7 +66,7 @@ type Set struct {
 
 	db            *database.DB
 	tables        []*table
-	usage         sync.Map // *Usage by namespace
+	usage         syncmap.Map // *Usage by namespace
 	residentBytes atomic.Int64
 
 	// StandInIdentity, if set, is the result of Identity for every name. Only a sandbox sets it.

@@ -51,6 +51,10 @@ func TestGenericCodeIsCompiledOnce(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		// This package declares no sync.Map, but reaches the state machine, the hub and the run service.
+		if trimModulePath(path) == "httpapi/internal/runapi" && bytes.Contains(archive, []byte("HashTrieMap[go.shape.interface {}")) {
+			t.Errorf("%s compiles sync.Map, because it can reach a field of that type. Use syncmap.Map.", trimModulePath(path))
+		}
 		switch method := findGenericMethod(archive); {
 		case trimModulePath(path) == owner && method == nil:
 			t.Errorf("found no generic methods in %s, so the pattern %s is out of date", owner, genericMethodPattern)

@@ -126,7 +126,7 @@ func (a *namespaceApplier) deleteNamespace(c *command.DeleteNamespace) *job.Erro
 	for _, w := range a.workflows.GeneratedWorkflows(c.Name) {
 		a.workflows.RemoveWorkflow(w)
 	}
-	tables.RemoveInNamespace(a.tables.Agents.Table, c.Name)
+	tables.RemoveInNamespace(a.tables.Agents.TableOf, c.Name)
 	tables.RemoveInNamespace(a.tables.Operations, c.Name)
 	tables.RemoveInNamespace(a.tables.Twins, c.Name)
 	tables.RemoveInNamespace(a.tables.Secrets, c.Name)

@@ -11,7 +11,7 @@ import (
 
 // RewindSchedules releases the schedules that would wait for a clock that was set back to catch up.
 func (a *Applier) RewindSchedules() {
-	for _, key := range entry.KeysWhere(a.rows.Table, func(s *model.Schedule) bool { return s.MissedTime.Contains(a.Now) }) {
+	for _, key := range entry.KeysWhere(a.rows.TableOf, func(s *model.Schedule) bool { return s.MissedTime.Contains(a.Now) }) {
 		a.rewindSchedule(key)
 	}
 }

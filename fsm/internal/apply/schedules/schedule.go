@@ -157,7 +157,7 @@ func (a *Applier) checkLocalSchedule(old *model.Schedule, c *command.SetSchedule
 	if old != nil || c.Spec.Agent == "" {
 		return nil
 	}
-	n := entry.CountWhere(a.rows.Table, func(s *model.Schedule) bool { return s.Agent == c.Spec.Agent && s.Namespace == a.Namespace })
+	n := entry.CountWhere(a.rows.TableOf, func(s *model.Schedule) bool { return s.Agent == c.Spec.Agent && s.Namespace == a.Namespace })
 	if n >= job.MaxLocalSchedules {
 		return fact.TooManyLocalSchedules.Reject(c.Spec.Agent, n)
 	}

@@ -138,7 +138,7 @@ func (a *AuditDescriber) addSecret(f auditFields, key model.Key) {
 }
 
 func (a *AuditDescriber) addSchedule(f auditFields, name string) {
-	s := rowOrZero(a, a.tables.Schedules.Table, name)
+	s := rowOrZero(a, a.tables.Schedules.TableOf, name)
 	s.RunAs = s.ResponsibleIdentity()
 	f.add("", s.ScheduleSpec)
 }
