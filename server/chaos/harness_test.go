@@ -105,7 +105,7 @@ type harness struct {
 	faultCounts               map[string]int // by fault name
 	leaderKills               []leaderKill   // used to measure failover time
 	recoveryTimes             []time.Duration
-	// fullDiskPeriods holds the times when a majority of the nodes had no disk space.
+	// fullDiskPeriods holds the times when the only node had no disk space.
 	fullDiskPeriods []monotonicRange
 	// overdueCommands counts the calls of startOverdueCommand.
 	overdueCommands atomic.Int64
