@@ -109,6 +109,21 @@ func (in *incident) moveToExt4() (image, mount string) {
 	return image, mount
 }
 
+// moveSubdirToExt4 is like moveToExt4, but moves only one subdirectory of the data directory.
+func (in *incident) moveSubdirToExt4(name string) (image, mount string) {
+	n := in.nodes[0]
+	in.stop(n)
+	mount = filepath.Join(n.dataDir, name)
+	saved := filepath.Join(in.t.TempDir(), name)
+	in.runCommand("cp", "-a", mount, saved)
+	image = in.mountExt4(mount)
+	in.runCommand("cp", "-aT", saved, mount)
+	in.runCommand("sync", "-f", mount)
+	in.start(n)
+	in.submit(n)
+	return image, mount
+}
+
 // submitToBrokenDisk sends a job to the first node, which must not acknowledge it.
 func (in *incident) submitToBrokenDisk() {
 	ctx, cancel := context.WithTimeout(in.t.Context(), 2*time.Second)
@@ -118,9 +133,12 @@ func (in *incident) submitToBrokenDisk() {
 	}
 }
 
-// provokeHungDisk freezes the first node's file system until the node reports the hang.
+// provokeHungDisk freezes the file system of the first node's log until the node reports the hang.
+//
+// The database stays on another file system. A write to its memory-mapped WAL index would block the
+// whole process, which then logs nothing. logstore.StartWatchdog handles that case.
 func provokeHungDisk(in *incident) string {
-	_, mount := in.moveToExt4()
+	_, mount := in.moveSubdirToExt4("raft")
 	n := in.nodes[0]
 	in.runCommand("fsfreeze", "--freeze", mount)
 	defer in.runCommand("fsfreeze", "--unfreeze", mount)
@@ -157,15 +175,7 @@ func provokeFailedDisk(in *incident) string {
 // and makes the database's file system fail.
 func provokeFailedDatabaseDisk(in *incident) string {
 	n := in.nodes[0]
-	in.stop(n)
-	db, saved := filepath.Join(n.dataDir, "db"), filepath.Join(in.t.TempDir(), "db")
-	in.runCommand("cp", "-a", db, saved)
-	image := in.mountExt4(db)
-	in.runCommand("cp", "-aT", saved, db)
-	in.runCommand("sync", "-f", db)
-	in.start(n)
-	in.submit(n)
-	in.failExt4(image, db)
+	in.failExt4(in.moveSubdirToExt4("db"))
 	ctx, cancel := context.WithCancel(timeoutContext(in.t))
 	defer cancel()
 	go func(exited <-chan struct{}) { <-exited; cancel() }(n.Exited)
