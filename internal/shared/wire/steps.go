@@ -22,6 +22,9 @@ type CompletedStep struct {
 	Number int          `json:"number,omitempty" msg:"number,omitempty"`
 	Name   string       `json:"name,omitempty" msg:"name,omitempty"`
 	Kind   job.StepKind `json:"kind,omitempty" msg:"kind,omitempty"`
+	// After is the recorded Step.After, which is less than Number. For a step that was cancelled before the
+	// cluster stored it, After is the length of the history at the cancellation.
+	After int `json:"after,omitempty" msg:"after,omitempty"`
 	// Signal is the name of the signal that a wait was for.
 	Signal string `json:"signal,omitempty" msg:"signal,omitempty"`
 	// Digest is the recorded Step.Digest. An empty one matches any input.
@@ -178,7 +181,7 @@ func (m *Step) Ack() *StepAck {
 
 // CompletedStepOf converts a stored step. It leaves out what only operators need, such as a stack trace.
 func CompletedStepOf(s *job.Step) CompletedStep {
-	done := CompletedStep{Number: s.Number, Name: s.Name, Kind: s.Kind, Digest: s.Digest, Result: s.Result, Binary: s.Binary, Error: FailureOf(s.Error)}
+	done := CompletedStep{Number: s.Number, Name: s.Name, Kind: s.Kind, After: s.After, Digest: s.Digest, Result: s.Result, Binary: s.Binary, Error: FailureOf(s.Error)}
 	if done.Error != nil {
 		done.Error.Stack = ""
 	}

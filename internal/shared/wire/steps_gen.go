@@ -11,8 +11,8 @@ import (
 func (z *CompletedStep) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(11)
-	var zb0001Mask uint16 /* 11 bits */
+	zb0001Len := uint32(12)
+	var zb0001Mask uint16 /* 12 bits */
 	_ = zb0001Mask
 	if z.Number == 0 {
 		zb0001Len--
@@ -26,37 +26,41 @@ func (z *CompletedStep) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.Signal == "" {
+	if z.After == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.Digest == "" {
+	if z.Signal == "" {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if len(z.Result) == 0 {
+	if z.Digest == "" {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.Binary == false {
+	if len(z.Result) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.Error == nil {
+	if z.Binary == false {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.Child == 0 {
+	if z.Error == nil {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.Index == 0 {
+	if z.Child == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.Count == 0 {
+	if z.Index == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400
+	}
+	if z.Count == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x800
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -79,26 +83,31 @@ func (z *CompletedStep) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendString(o, string(z.Kind))
 		}
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "after"
+			o = append(o, 0xa5, 0x61, 0x66, 0x74, 0x65, 0x72)
+			o = msgp.AppendInt(o, z.After)
+		}
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "signal"
 			o = append(o, 0xa6, 0x73, 0x69, 0x67, 0x6e, 0x61, 0x6c)
 			o = msgp.AppendString(o, z.Signal)
 		}
-		if (zb0001Mask & 0x10) == 0 { // if not omitted
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "digest"
 			o = append(o, 0xa6, 0x64, 0x69, 0x67, 0x65, 0x73, 0x74)
 			o = msgp.AppendString(o, z.Digest)
 		}
-		if (zb0001Mask & 0x20) == 0 { // if not omitted
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "result"
 			o = append(o, 0xa6, 0x72, 0x65, 0x73, 0x75, 0x6c, 0x74)
 			o = msgp.AppendBytes(o, []byte(z.Result))
 		}
-		if (zb0001Mask & 0x40) == 0 { // if not omitted
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "binary"
 			o = append(o, 0xa6, 0x62, 0x69, 0x6e, 0x61, 0x72, 0x79)
 			o = msgp.AppendBool(o, z.Binary)
 		}
-		if (zb0001Mask & 0x80) == 0 { // if not omitted
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "error"
 			o = append(o, 0xa5, 0x65, 0x72, 0x72, 0x6f, 0x72)
 			if z.Error == nil {
@@ -111,17 +120,17 @@ func (z *CompletedStep) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x100) == 0 { // if not omitted
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "child"
 			o = append(o, 0xa5, 0x63, 0x68, 0x69, 0x6c, 0x64)
 			o = msgp.AppendInt64(o, int64(z.Child))
 		}
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "index"
 			o = append(o, 0xa5, 0x69, 0x6e, 0x64, 0x65, 0x78)
 			o = msgp.AppendInt(o, z.Index)
 		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "count"
 			o = append(o, 0xa5, 0x63, 0x6f, 0x75, 0x6e, 0x74)
 			o = msgp.AppendInt(o, z.Count)
@@ -169,6 +178,12 @@ func (z *CompletedStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 				z.Kind = job.StepKind(zb0002)
+			}
+		case "after":
+			z.After, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "After")
+				return
 			}
 		case "signal":
 			z.Signal, bts, err = msgp.ReadStringBytes(bts)
@@ -251,7 +266,7 @@ func (z *CompletedStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *CompletedStep) Msgsize() (s int) {
-	s = 1 + 7 + msgp.IntSize + 5 + msgp.StringPrefixSize + len(z.Name) + 5 + msgp.StringPrefixSize + len(string(z.Kind)) + 7 + msgp.StringPrefixSize + len(z.Signal) + 7 + msgp.StringPrefixSize + len(z.Digest) + 7 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 7 + msgp.BoolSize + 6
+	s = 1 + 7 + msgp.IntSize + 5 + msgp.StringPrefixSize + len(z.Name) + 5 + msgp.StringPrefixSize + len(string(z.Kind)) + 6 + msgp.IntSize + 7 + msgp.StringPrefixSize + len(z.Signal) + 7 + msgp.StringPrefixSize + len(z.Digest) + 7 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 7 + msgp.BoolSize + 6
 	if z.Error == nil {
 		s += msgp.NilSize
 	} else {
