@@ -7,13 +7,6 @@ import (
 	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
-// selectCandidates holds the waits that began, and the sleeps that ended, outside the handler's own goroutine.
-// The agent cannot see a select between them, so it infers one from their order.
-type selectCandidates struct {
-	waits  []*stepCall
-	sleeps []*wire.CompletedStep
-}
-
 // listenFor fails the job if the step would compete with another for a signal, unless both are races. A wait
 // may have lost a select, which the agent cannot tell from a live branch.
 func (c *stepCall) listenFor(waits ...wire.StepWait) error {
@@ -45,19 +38,3 @@ func (c *stepCall) addSignal(signal string) (rival string) {
 
 // isPending reports whether the step has neither ended nor been cancelled. The caller holds steps.mu.
 func (c *stepCall) isPending() bool { return c.outcome == nil && c.ctx.Err() == nil }
-
-// checkSelectLosers fails the job if a wait that appears to have lost a select could take a signal from the
-// next round. A wait that has ended may have been joined, so it proves nothing. The caller holds s.mu.
-func (s *stepState) checkSelectLosers() {
-	hasExpired := func(sleep *wire.CompletedStep) bool { return sleep.Error == nil }
-	if !slices.ContainsFunc(s.selects.sleeps, hasExpired) {
-		return
-	}
-	s.awaitReplay(func() bool { return len(s.unreached) == 0 })
-	for _, wait := range s.selects.waits {
-		if wait.isPending() {
-			s.endLocked(mistakeAt(wait.name, "the wait %q outlived a concurrent sleep, so ContinueAsNew could lose its signal; use Race instead of select, or cancel the wait's context", wait.name))
-			return
-		}
-	}
-}

@@ -22,8 +22,7 @@ import (
 // ContinueAsNew returns nil if it succeeds, so that code that compensates for errors does not run. If the handler
 // then begins another step, for example in a deferred function, the job fails instead of skipping that step.
 //
-// ContinueAsNew also fails the job if an uncancelled [WaitFor] is still open after a concurrent [Sleep], as the loser of a
-// select does, because its signal could be lost. Use [Race] instead.
+// A [WaitFor] that has lost a select stays open, and can consume a signal that the next round needs. Use [Race] instead.
 //
 // In the handler of a call and in the job of a local schedule, ContinueAsNew returns a permanent error.
 func (j *Job[In]) ContinueAsNew(ctx context.Context, args In) error {
@@ -72,7 +71,6 @@ func (s *stepState) beginContinuation() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.checkMustReach()
-	s.checkSelectLosers()
 	if s.isFinishing {
 		return false
 	}

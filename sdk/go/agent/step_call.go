@@ -120,9 +120,6 @@ func (c *stepCall) deliver(o *wire.CompletedStep) (*wire.CompletedStep, error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if c.isConcurrent && c.kind == job.StepSleep {
-		s.selects.sleeps = append(s.selects.sleeps, o)
-	}
 	if o.Error != nil {
 		s.noteFailure(o)
 	}

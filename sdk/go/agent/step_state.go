@@ -37,7 +37,6 @@ type stepState struct {
 	unreached map[string]bool
 	// isConcurrent is set once a step has begun outside the handler's own goroutine.
 	isConcurrent bool
-	selects      selectCandidates
 	// version grows whenever a step begins, changes its phase or finishes.
 	version         int
 	hasMonitor      bool
@@ -135,9 +134,6 @@ func (s *stepState) admit(c *stepCall) bool {
 	c.isShielded = c.ctx.Value(shieldKey{}) != nil
 	s.reached[c.name] = true
 	s.calls[c.name] = c
-	if c.isConcurrent && c.kind == job.StepSignal {
-		s.selects.waits = append(s.selects.waits, c)
-	}
 	delete(s.unreached, c.name)
 	s.isConcurrent = s.isConcurrent || c.isConcurrent
 	s.logs.reachStep(isNew || len(s.unreached) == 0)
