@@ -21,8 +21,8 @@ type order struct {
 func fulfill(ctx context.Context, j *agent.Job[order]) (tracking string, err error) {
 	step := func(ctx context.Context, action string) (string, error) {
 		return agent.Step(ctx, action, func(ctx context.Context) (string, error) {
-			return callService(j, action, agent.StepKey(ctx))
-		})
+			return callService(ctx, j, action, agent.StepKey(ctx))
+		}, agent.Timeout(30*time.Second))
 	}
 	// Deferred functions also run when the job is suspended, but no step starts then.
 	compensate := func(action string) {
@@ -50,8 +50,11 @@ func fulfill(ctx context.Context, j *agent.Job[order]) (tracking string, err err
 }
 
 // callService stands in for a request to a payment provider, a warehouse or a carrier. A real service uses
-// the idempotency key to ignore a repeated request.
-func callService(j *agent.Job[order], action, key string) (reference string, err error) {
+// the idempotency key to ignore a repeated request. Pass ctx to the request, so that the step's timeout can end it.
+func callService(ctx context.Context, j *agent.Job[order], action, key string) (reference string, err error) {
+	if err := ctx.Err(); err != nil {
+		return "", err
+	}
 	if action == "ship" && j.Args.Address == "" {
 		return "", agent.Permanent(errors.New("the order has no address"))
 	}

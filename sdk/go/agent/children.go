@@ -13,7 +13,7 @@ type StepOption struct{ timeoutMillis int64 }
 
 // StepTimeout limits the whole step to d, including the time that its children spend in queues and
 // retries. The cluster then cancels the children, and the step returns a [*ChildError]. The deadline
-// is recorded when the handler first reaches the step. By default, there is no limit.
+// is recorded when the handler first reaches the step. By default, there is no limit. For [Step], use [Timeout].
 func StepTimeout(d time.Duration) StepOption { return StepOption{max(1, ceilMillis(d))} }
 
 // Workflow returns a child that runs the latest version of the named workflow. Its result is the run's output.

@@ -2,7 +2,6 @@ package agent
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -32,16 +31,9 @@ type functionStep struct {
 	ignoresResult bool
 }
 
-func newFunctionStep(c *stepCall, options []RetryOption) *functionStep {
+func newFunctionStep(c *stepCall, options RetryOption) *functionStep {
 	d := c.steps.dispatch
-	f := &functionStep{stepCall: c, epoch: d.Epoch}
-	for _, o := range options {
-		f.options.maxAttempts = cmp.Or(o.maxAttempts, f.options.maxAttempts)
-		f.options.err = cmp.Or(o.err, f.options.err)
-		if o.policy != nil {
-			f.options.policy = o.policy
-		}
-	}
+	f := &functionStep{stepCall: c, options: options, epoch: d.Epoch}
 	for _, retry := range d.StepRetries {
 		if retry.Name == c.name {
 			f.attempts = retry.Attempts
@@ -55,7 +47,7 @@ func newFunctionStep(c *stepCall, options []RetryOption) *functionStep {
 // run returns the step's final error, or nil once its result has been decoded.
 func (f *functionStep) run() error {
 	if f.options.err != nil {
-		return f.failJob("the retry policy of step %q is invalid: %w", f.name, f.options.err)
+		return f.failJob(invalidOptionFormat, f.name, f.options.err)
 	}
 	f.startsWork = true
 	outcome, err := f.resolve(f.advance)

@@ -1,12 +1,14 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -37,32 +39,38 @@ import (
 // The context must be derived from the handler's context. If the handler cancels it, or a deadline that the
 // handler has set expires, a step of any kind ends with a recorded StepError of the kind "step_cancelled".
 // If the cause is another step's error, as in an errgroup, the step returns that error instead. To limit
-// each call of fn rather than the whole step, set the deadline inside fn. If such a deadline is the only
+// each call of fn rather than the whole step, use [Timeout]. If a context's deadline is the only
 // time limit of a wait or child step, the job fails permanently instead of being suspended.
 //
 // Several goroutines may run steps concurrently. A step that has begun runs to its final outcome even if
 // the handler returns first. Once a step or a child has failed, new steps and children wait for the calls
 // of Step that were then in progress, so that a compensation never overtakes the work that it rolls back.
 //
-// In the handler of a call, Step just calls fn once. In the job of a local schedule, Step
+// In the handler of a call, Step just calls fn once, with its timeout. In the job of a local schedule, Step
 // returns a permanent error.
 func Step[T any](ctx context.Context, name string, fn func(ctx context.Context) (T, error), options ...RetryOption) (T, error) {
 	var zero, out T
+	merged := mergeOptions(options)
 	at := attemptFromContext(ctx)
 	if at == nil {
 		if ctx.Value(localAttemptContextKey{}) != nil {
 			return zero, Permanent(errors.New("agent: jobs of local schedules do not support steps; use Checkpoint"))
 		}
-		return fn(ctx)
+		if merged.err != nil {
+			return zero, mistakeAt(name, invalidOptionFormat, name, merged.err)
+		}
+		return callWithTimeout(ctx, name, merged.timeout, fn)
 	}
+
 	c, err := at.steps.begin(ctx, name, job.StepFunction)
 	if err != nil {
 		return zero, err
 	}
 	defer c.finish()
-	f := newFunctionStep(c, options)
+
+	f := newFunctionStep(c, merged)
 	_, f.ignoresResult = any(zero).(struct{})
-	f.call = func(ctx context.Context) (any, error) { return fn(ctx) }
+	f.call = func(ctx context.Context) (any, error) { return callWithTimeout(ctx, name, merged.timeout, fn) }
 	f.decode = func(result job.JSON) error {
 		out = zero
 		return decodeStepResult(result, &out)
@@ -77,7 +85,23 @@ func Step[T any](ctx context.Context, name string, fn func(ctx context.Context) 
 type RetryOption struct {
 	maxAttempts int
 	policy      job.JSON
+	timeout     time.Duration
 	err         error
+}
+
+const invalidOptionFormat = "step %q has an invalid option: %w"
+
+// mergeOptions lets later options override earlier ones.
+func mergeOptions(options []RetryOption) (merged RetryOption) {
+	for _, o := range options {
+		merged.maxAttempts = cmp.Or(o.maxAttempts, merged.maxAttempts)
+		merged.timeout = cmp.Or(o.timeout, merged.timeout)
+		merged.err = cmp.Or(o.err, merged.err)
+		if o.policy != nil {
+			merged.policy = o.policy
+		}
+	}
+	return merged
 }
 
 // MaxAttempts limits a step to n attempts, from 1 to 100, instead of the job's maximum.
