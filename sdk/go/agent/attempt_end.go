@@ -130,6 +130,7 @@ func (s *stepState) conclude(r *wire.Result) *wire.Result {
 	s.isFinishing = true
 	s.noteProgress()
 	if r != nil && r.Outcome == "completed" {
+		s.hasSucceeded = true
 		s.checkMustReach()
 	}
 	s.awaitRetriedSteps()

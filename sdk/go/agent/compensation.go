@@ -13,6 +13,12 @@ func (s *stepState) noteFailure(o *wire.CompletedStep) {
 	if endedWith(o, job.StepCancelledKind) || endedWith(o, job.JobCancelledKind) {
 		return
 	}
+
+	// The handler can no longer react. Do not wait for other steps' backoffs, because a replay could
+	// deliver this failure before the handler returns, and so complete the job.
+	if s.hasSucceeded {
+		s.endLocked(recordedError(o))
+	}
 	if o.Kind != job.StepSignal {
 		s.callsBeforeFailure = len(s.reached)
 	}

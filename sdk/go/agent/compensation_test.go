@@ -124,3 +124,40 @@ func TestContinueAsNewWaitsForRetriedStep(t *testing.T) {
 		})
 	}
 }
+
+func TestFailureAfterTheHandlerEndsFailsTheJob(t *testing.T) {
+	t.Parallel()
+	for ending, want := range map[string]string{
+		"return":   `failed [report] 0s error at "report": step "report" failed: down`,
+		"continue": `failed [report] 0s error at "report": step "report" failed: down`,
+		"fail":     `failed [report] 0s error at "": out of stock`,
+		"cancel":   "completed [report] 0s",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			o := agenttest.Run(t, func(ctx context.Context, j *agent.Job[int]) (any, error) {
+				branch, cancel := context.WithCancel(ctx)
+				go func() {
+					defer cancel()
+					_, _ = agent.Step(branch, "report", func(context.Context) (any, error) {
+						time.Sleep(time.Second)
+						return nil, errors.New("down")
+					}, once)
+				}()
+				time.Sleep(time.Millisecond)
+
+				switch ending {
+				case "continue":
+					return nil, j.ContinueAsNew(ctx, 1)
+				case "fail":
+					return nil, agent.Permanent(errors.New("out of stock"))
+				case "cancel":
+					cancel()
+				}
+				return 1, nil
+			}, agenttest.Job{})
+			if got := summarize(o); got != want {
+				t.Errorf("%s: got %s, want %s", ending, got, want)
+			}
+		})
+	}
+}

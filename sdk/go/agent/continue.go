@@ -17,7 +17,7 @@ import (
 //
 // The job keeps its ID, its keys and the signals that it has not received yet. Its checkpoint is deleted, its
 // unfinished children are cancelled, and each [StepKey] changes. Each [Step] that has begun first runs to its
-// final outcome, including its retries.
+// final outcome, including its retries. If one fails, so does the job.
 //
 // ContinueAsNew returns nil if it succeeds, so that code that compensates for errors does not run. If the handler
 // then begins another step, for example in a deferred function, the job fails instead of skipping that step.
@@ -75,6 +75,7 @@ func (s *stepState) beginContinuation() bool {
 		return false
 	}
 	s.isFinishing = true
+	s.hasSucceeded = true
 	s.noteProgress()
 	s.awaitRetriedSteps()
 	for _, c := range s.calls {

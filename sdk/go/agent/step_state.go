@@ -49,7 +49,9 @@ type stepState struct {
 	hasAwaitedRetries bool
 	// isFinishing is set once the handler has returned or called ContinueAsNew.
 	isFinishing bool
-	end         attemptEnd
+	// hasSucceeded is like isFinishing, but stays false if the handler has returned an error.
+	hasSucceeded bool
+	end          attemptEnd
 }
 
 // load prepares the replay of earlier attempts. It reads the outcomes that did not fit in the dispatch.

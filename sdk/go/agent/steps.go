@@ -43,7 +43,8 @@ import (
 // time limit of a wait or child step, the job fails permanently instead of being suspended.
 //
 // Several goroutines may run steps concurrently. A step that has begun runs to its final outcome even if
-// the handler returns first. Once a step or a child has failed, new steps and children wait for the calls
+// the handler returns first. If it then fails, so does the job, without further retries of other steps.
+// Once a step or a child has failed, new steps and children wait for the calls
 // of Step that were then in progress, so that a compensation never overtakes the work that it rolls back.
 //
 // In the handler of a call, Step just calls fn once, with its timeout. In the job of a local schedule, Step
