@@ -1,33 +1,29 @@
 """Converts a task's arguments and result to and from JSON, according to its type annotations.
 
-Only this module and compare.py import Pydantic. They are loaded when a task is first used.
+This module imports Pydantic, so it is loaded when a task is first used.
 """
 
 from __future__ import annotations
 
 import inspect
-import json
 import re
 import typing
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from enum import Enum
 from inspect import Parameter
-from types import GenericAlias, SimpleNamespace, UnionType
+from types import GenericAlias
 from typing import Any
 
-from pydantic import BaseModel, ConfigDict, PydanticSchemaGenerationError, RootModel, TypeAdapter, ValidationError
-from typing_extensions import TypedDict
+from pydantic import BaseModel, ConfigDict, PydanticSchemaGenerationError
 
-from .. import _tagged, _text
+from .. import _compare, _text
 from .._client.submission import POSITIONAL_KEY
-from . import compare
+from .._codec import CONFIG, ObjectCodec, resolve_annotation
 from .calls import Call
 from .signature import MAYBE_INJECTED, POSITIONAL, VARIADIC, caller_signature, is_required, may_shift_arguments
 
-_CONFIG = ConfigDict(ser_json_bytes="base64", val_json_bytes="base64", ser_json_inf_nan="constants")
 # Ignoring a dataclass's unknown field would let an old worker run a job with part of its arguments.
-_ARGUMENTS_CONFIG: ConfigDict = {**_CONFIG, "extra": "forbid"}
-_MAX_REPORTED_ERRORS = 5
+_ARGUMENTS_CONFIG: ConfigDict = {**CONFIG, "extra": "forbid"}
 _PAYLOAD_FIELD = re.compile(r"""\bpayload(?:\.\??|\[\??["'])(\w+)""")
 # The payload field for positional arguments whose parameters a decorator hides.
 _UNNAMED_KEY = "orrery.args"
@@ -46,9 +42,9 @@ class TaskCodec:
         self._variadic = {p.kind: p.name for p in parameters if p.kind in VARIADIC}
         try:
             types = {p.name: _field_type(function, p) for p in parameters}
-            self._arguments = _ObjectCodec(types | {_UNNAMED_KEY: list[Any]}, _ARGUMENTS_CONFIG)
-            result = _annotation(function, "return")
-            self._result = _ObjectCodec({"result": None if result is typing.NoReturn else result})
+            self._arguments = ObjectCodec(types | {_UNNAMED_KEY: list[Any]}, _ARGUMENTS_CONFIG)
+            result = resolve_annotation(function, "return")
+            self._result = ObjectCodec({"result": None if result is typing.NoReturn else result})
         except NameError as exc:
             raise TypeError(f"{exc.name!r} is undefined; import it at module level, outside TYPE_CHECKING") from None
         except PydanticSchemaGenerationError as exc:
@@ -183,18 +179,9 @@ def _key_fields(options: Any) -> Iterator[str]:
                 yield from _key_fields(value)
 
 
-def _annotation(function: Callable[..., Any], name: str) -> Any:
-    """Resolves one annotation, because that of an injected parameter may exist only under TYPE_CHECKING."""
-    holder = SimpleNamespace(__annotations__={name: getattr(function, "__annotations__", {}).get(name, Any)})
-    original = inspect.unwrap(function)
-    type_parameters = {p.__name__: p for p in getattr(original, "__type_params__", ())}
-    scope = getattr(original, "__globals__", {})
-    return typing.get_type_hints(holder, scope, type_parameters, include_extras=True)[name]
-
-
 def _is_sendable(function: Callable[..., Any], name: str) -> bool:
     try:
-        _ObjectCodec({name: _annotation(function, name)})
+        ObjectCodec({name: resolve_annotation(function, name)})
     except (NameError, PydanticSchemaGenerationError):
         return False
     return True
@@ -202,7 +189,7 @@ def _is_sendable(function: Callable[..., Any], name: str) -> bool:
 
 def _field_type(function: Callable[..., Any], parameter: Parameter) -> Any:
     built_by_decorator = hasattr(function, "__wrapped__") and not _is_sendable(function, parameter.name)
-    annotation: Any = Any if built_by_decorator else _annotation(function, parameter.name)
+    annotation: Any = Any if built_by_decorator else resolve_annotation(function, parameter.name)
     if parameter.default is None and annotation is not Any:  # as in `limit: int = None`
         return typing.Optional[annotation]
     if parameter.kind not in VARIADIC:
@@ -212,126 +199,11 @@ def _field_type(function: Callable[..., Any], parameter: Parameter) -> Any:
     return GenericAlias(dict, (str, annotation))
 
 
-def _leaf_types(annotation: Any) -> list[Any]:
-    """Returns the types inside an annotation's unions and JSON containers. A bare container holds Any."""
-    origin = typing.get_origin(annotation) or annotation
-    arguments = typing.get_args(annotation) or (Any,)
-    if origin in (dict, Mapping):
-        return _leaf_types(arguments[-1])
-    if origin in (list, tuple, Sequence, typing.Union, UnionType):
-        return [leaf for argument in arguments if argument is not ... for leaf in _leaf_types(argument)]
-    return [Any if annotation is object else annotation]
-
-
-def _needs_tags(annotation: Any) -> bool:
-    """Reports whether an annotation describes JSON with values of any type, as dict[str, Any] does."""
-    leaves = _leaf_types(annotation)
-    return Any in leaves and all(leaf in (Any, *_text.SCALARS) for leaf in leaves)
-
-
-class _ObjectCodec:
-    """Converts a dictionary whose keys are optional and whose values have the given types."""
-
-    def __init__(self, types: dict[str, Any], config: ConfigDict = _CONFIG) -> None:
-        fields = TypedDict("fields", types, total=False)  # type: ignore[misc]
-        # Serializers ignore a TypedDict's own configuration, and TypeAdapter accepts none for a
-        # bare TypedDict. The union lets one configuration apply in both directions.
-        self._adapter: TypeAdapter[Any] = TypeAdapter(typing.cast(Any, fields | None), config=config)
-        self._adapter.rebuild()  # raises NameError if a nested annotation is undefined
-        self._types = types
-        self._forbids_extra = config.get("extra") == "forbid"
-        self._tagged = {name for name, annotation in types.items() if _needs_tags(annotation)}
-
-    def _are_plain(self, values: dict[str, Any]) -> bool:
-        """Reports whether each value is a JSON scalar of exactly its annotated type, and so needs no conversion."""
-        return all(type(value) is self._types[name] and type(value) in _text.SCALARS for name, value in values.items())
-
-    def encode(self, values: dict[str, Any]) -> dict[str, Any]:
-        try:
-            if self._are_plain(values):
-                return self._validate(values)  # rejects NaN and lone surrogates
-            values = self._convert_tagged(_tagged.tag, values)
-            for name, value in values.items():
-                if isinstance(value, tuple) and typing.get_origin(self._types[name]) in (Sequence, tuple):
-                    values[name] = tuple(value)  # Pydantic rejects a named tuple as a Sequence
-            validated = self._adapter.validate_python(values, strict=True, by_name=True)
-            encoded: dict[str, Any] = self._adapter.dump_python(
-                values, mode="json", by_alias=False, round_trip=True, warnings="error"
-            )
-            # Decode the values too, so that the sender gets the error instead of the receiver.
-            decoded = self._validate(encoded)
-            for name, value in values.items():
-                compare.check_validation(name, value, validated[name])
-                compare.check_equal(name, validated[name], decoded.get(name))
-            self._check_known_fields(encoded, decoded)
-        except ValueError as exc:
-            raise TypeError(_describe(exc)) from None
-        _sort_sets(values, encoded)
-        return encoded
-
-    def decode(self, encoded: dict[str, Any]) -> dict[str, Any]:
-        try:
-            values = self._validate(encoded)
-            self._check_known_fields(encoded, values)
-            return self._convert_tagged(_tagged.untag, values)
-        except ValueError as exc:
-            raise TypeError(_describe(exc)) from None
-
-    def _validate(self, encoded: dict[str, Any]) -> dict[str, Any]:
-        text = _text.encode_json(encoded)
-        # Strict models accept strings for types such as datetime only in JSON mode.
-        return encoded if self._are_plain(encoded) else self._adapter.validate_json(text, by_name=True)
-
-    def _check_known_fields(self, encoded: dict[str, Any], values: dict[str, Any]) -> None:
-        if self._forbids_extra:
-            for name in values.keys() - self._tagged:
-                compare.check_known_fields(name, encoded.get(name), values[name])
-
-    def _convert_tagged(self, convert: Callable[[Any], Any], values: dict[str, Any]) -> dict[str, Any]:
-        return {name: convert(value) if name in self._tagged else value for name, value in values.items()}
-
-
 def _without_defaults(value: Any, encoded: Any) -> Any:
     if isinstance(encoded, list) and isinstance(value, (list, tuple)):
         return list(map(_without_defaults, value, encoded))
     if not isinstance(encoded, dict):
         return encoded
     unset = type(value).model_fields.keys() - value.model_fields_set if isinstance(value, BaseModel) else set()
-    fields = value if isinstance(value, Mapping) else compare.fields(value) or {}
+    fields = value if isinstance(value, Mapping) else _compare.fields(value) or {}
     return {name: _without_defaults(fields.get(name), item) for name, item in encoded.items() if name not in unset}
-
-
-def _sort_sets(value: Any, encoded: Any) -> None:
-    """Sorts, in place, the arrays in encoded that represent sets in value.
-
-    A set's iteration order differs between processes, but idempotency keys and unique jobs need
-    equal arguments to produce equal payloads.
-    """
-    if not isinstance(encoded, (list, dict)):
-        return
-    if isinstance(value, RootModel):
-        _sort_sets(value.root, encoded)
-    elif isinstance(encoded, list):
-        if isinstance(value, Collection):
-            for pair in zip(value, encoded):
-                _sort_sets(*pair)
-        if isinstance(value, (set, frozenset)):
-            encoded.sort(key=lambda item: json.dumps(item, sort_keys=True))
-    elif isinstance(value, Mapping):
-        # Keys that are not strings change in JSON, but keep their positions.
-        for (key, item), same_position in zip(value.items(), encoded.values()):
-            _sort_sets(item, encoded.get(key, same_position))
-    else:
-        for name, item in (compare.fields(value) or {}).items():
-            _sort_sets(item, encoded.get(name))
-
-
-def _describe(error: ValueError) -> str:
-    if isinstance(error, UnicodeDecodeError):
-        return f'{error}; for binary data in a Pydantic model, set its ser_json_bytes and val_json_bytes to "base64"'
-    if not isinstance(error, ValidationError):
-        return str(error)
-    return "; ".join(
-        f"{'.'.join(map(str, item['loc']))}: {item['msg']} (got {type(item['input']).__name__})"
-        for item in error.errors(include_url=False)[:_MAX_REPORTED_ERRORS]
-    )

@@ -10,7 +10,7 @@ from typing import Any
 
 from pydantic import AliasChoices, AliasPath, BaseModel, RootModel, Secret, SecretBytes, SecretStr
 
-from .._text import SCALARS
+from ._text import SCALARS
 
 
 def check_equal(path: str, sent: Any, received: Any) -> None:
