@@ -308,6 +308,7 @@ step_long_drill() { use_binary && scripts/drill.sh; }
 step_long_python() {
 	use_binary
 	ORRERY_TEST_LONG=1 scripts/sdk-python.sh
+	scripts/sdk-python.sh --runtimes
 	timeout --foreground -k 10 900 scripts/python-wheel.sh
 }
 step_long_docs() {

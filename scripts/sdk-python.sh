@@ -6,6 +6,8 @@
 #   scripts/sdk-python.sh             run all checks and tests
 #   scripts/sdk-python.sh --short     run the checks and the main tests
 #   scripts/sdk-python.sh test_agent  run only these tests
+#   scripts/sdk-python.sh --runtimes  run the step tests on the oldest and newest Python, with uvloop
+#                                     and under coverage.py (needs micromamba)
 #
 # ORRERY_BINARY is the binary to test with. It is built if the variable is not set.
 # ORRERY_TEST_LONG=1 adds the combinations that mostly repeat other tests.
@@ -55,12 +57,21 @@ run() {
 	PYTHONPATH=$PWD:$PWD/tests python -m pytest -q --shard="${2:-1}/${3:-1}" "${names[@]/%/.py}"
 }
 
+# on_runtime VERSION asyncio|uvloop|coverage runs the tests of durable steps.
+on_runtime() {
+	local env
+	env=$(../../scripts/python-env.sh sdk/python/requirements-runtimes.txt "$1") || return
+	PATH=$env/bin:$PATH ORRERY_TEST_RUNTIME=$2 run test_children,test_discarded_results,test_durable,test_testing
+}
+
 # Files that finish faster than pytest starts share a process.
 unit_tests=test_imports,test_log,test_loops,test_submission,test_testing,test_transport,test_units
 
 # The slowest steps start first.
 if [[ ${1-} == --short ]]; then
 	steps=("run test_conformance "{1,2}" 2" random_handlers "connection_faults "{sync,async} types "run test_"{agent,app,children,client,tasks,values,steps_and_twins} "run $unit_tests" format)
+elif [[ ${1-} == --runtimes ]]; then
+	steps=("on_runtime "{3.10,3.15}" "{asyncio,uvloop,coverage})
 elif (($# > 0)); then
 	steps=("${@/#/run }")
 else
@@ -82,7 +93,7 @@ report() {
 	fi
 }
 export tmp
-export -f format types random_handlers connection_faults run report
+export -f format types random_handlers connection_faults run on_runtime report
 
 # The steps spend much of their time waiting. Running all of them together would starve the agents
 # of CPU time, and their short leases would expire.

@@ -16,7 +16,7 @@ def fulfill(id: str, address: str) -> str:
         job.step("reserve", call_service, "reserve", id)
         compensations.append("release")
         job.durable_sleep("packing", 10)
-        return job.step("ship", ship, id, address)
+        return job.step(orrery.Step("ship", timeout=30), ship, id, address)
     except (orrery.StepError, orrery.JobCancelled):
         with job.shield():  # a cancellation must not interrupt the rollback
             for action in reversed(compensations):

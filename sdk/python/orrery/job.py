@@ -4,22 +4,24 @@ from __future__ import annotations
 
 import asyncio
 import contextvars
+import functools
 import inspect
 import logging
 import uuid
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Iterator, Mapping
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta, timezone
-from typing import Any, Literal, NoReturn, ParamSpec, TypeVar, cast, overload
+from typing import Any, Literal, ParamSpec, TypeVar, cast, overload
 
 from . import _text
 from ._agent.chunks import EncodedChunk
 from ._agent.log_buffer import MAX_PROGRESS_BYTES
 from ._agent.result import seconds_to_ms
-from ._agent.steps import digest, reports, shielding
+from ._agent.steps import deadline, digest, reports
 from ._agent.steps.children import Children, Race, encode_body
 from ._agent.steps.operations import RunningStep, Steps, running_step
+from ._agent.steps.return_type import ReturnType
 from ._agent.steps.step import StepState
 from ._agent.worker.backend import Backend
 from ._agent.worker.offline import OfflineBackend
@@ -137,13 +139,9 @@ class Attempt:
         Use `with job.shield():` around cleanup, also in an async handler. It covers steps of every
         kind and the tasks that the block creates, but another thread needs its own block. It has no
         effect without allow_cleanup(), whose timeout still applies, or on asyncio's own cancellation.
-
-        Function and child steps are shielded automatically in __exit__ and __aexit__, and in except and
-        finally blocks whose source file is available.
         """
-        if steps := self._backend.steps():
-            steps.note_shield()
-        return shielding.setting(shielding.explicit, True)
+        steps = self._backend.steps()
+        return steps.shield() if steps else nullcontext()
 
     def log(self, text: str, level: str = "info") -> None:
         """Writes text to the job's log.
@@ -212,19 +210,25 @@ class Attempt:
     async def _step(
         self, name: str | Step, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]
     ) -> Any:
-        async def call() -> Any:
-            value = function(*args, **kwargs)
-            return await value if isinstance(self, Job) and inspect.isawaitable(value) else value
-
-        options = {}
-        if isinstance(name, Step):
-            options = json_object({"max_attempts": name.max_attempts, "retry": name.retry})
-            name = name.name
+        step = name if isinstance(name, Step) else Step(name)
+        call = functools.partial(self._call_function, step, lambda: function(*args, **kwargs))
         steps = self._backend.steps()
         if steps is None:
-            return await self._unrecorded_step(name, call)
-        inputs = digest.of_arguments(args, kwargs, self.secrets.values())
-        return await steps.run(StepState(name, "step", digest=inputs), call, options)
+            return await self._unrecorded_step(step.name, call)
+
+        state = StepState(step.name, "step", digest=digest.of_arguments(args, kwargs, self.secrets.values()))
+        options = json_object({"max_attempts": step.max_attempts, "retry": step.retry})
+        return await steps.run(state, call, options, ReturnType(function, step.returns))
+
+    async def _call_function(self, step: Step, function: Callable[[], Any]) -> Any:
+        if step.timeout is None:
+            value = function()
+            return await value if isinstance(self, Job) and inspect.isawaitable(value) else value
+
+        limit = deadline.Deadline(step.name, _timeout_ms(step.timeout) / 1000)
+        with limit.applied():
+            value = limit.call(function, self._backend.on_alarm)
+            return await limit.wait(value) if isinstance(self, Job) and inspect.isawaitable(value) else value
 
     async def _unrecorded_step(self, name: str, call: Callable[[], Awaitable[Any]]) -> Any:
         token = running_step.set(RunningStep(self._backend, uuid.uuid4().hex, StepState(name, "step", attempts=1)))
@@ -269,7 +273,7 @@ class Attempt:
         if steps := self._backend.steps():
             await steps.allow_cleanup(_timeout_ms(timeout))
 
-    async def _continue_as_new(self, payload: Any) -> NoReturn:
+    async def _continue_as_new(self, payload: Any) -> None:
         steps = self._require_steps("continue as new")
         try:
             fields = {} if payload is ... else self._encode_next_payload(payload)
@@ -360,17 +364,19 @@ class Job(Attempt):
         The function also runs again after a crash, so pass step_key to the services that it calls.
         In a call, the function runs once and nothing is recorded.
 
-        The job fails permanently if the name is invalid, the step is nested in another
-        step, or a replay passes other arguments. Only plain data is compared, not other objects.
+        The handler receives a failure only when no other step function or child is in progress.
+
+        The job fails permanently if the name is invalid or the step is nested in another step. If a
+        replay passes other arguments, the job gets a warning. Only plain data is compared.
         If the result cannot be stored, the step still completes, and using the result fails the job.
 
         Args:
-            name: 1 to 200 bytes, unique among the job's steps, sleeps and waits. To override the
-                job's max_attempts or retry policy, pass an orrery.Step.
-            function: A function that runs on the event loop and may be async. It must return a
-                JSON value, which may contain UUID, datetime, date, time, Decimal and bytes values.
-                Every attempt gets the decoded copy, so a tuple becomes a list. The
-                result may have 1 MiB. A job may have 10,000 steps with 64 MiB of results.
+            name: 1 to 200 bytes, unique among the job's steps, sleeps and waits. To set a timeout,
+                retries or the result's type, pass an orrery.Step.
+            function: A function that runs on the event loop and may be async. As with a task, its result
+                keeps the type of its return annotation. If that is missing or does not fit, the result must
+                be a JSON value, which may contain UUID, datetime, date, time, Decimal and bytes values.
+                The result may have 1 MiB. A job may have 10,000 steps with 64 MiB of results.
 
         Raises:
             StepError: The function failed its last attempt.
@@ -391,7 +397,8 @@ class Job(Attempt):
 
         The cluster records the payload under `name`, which follows the rules of step(). Until a
         signal arrives, the job is suspended as in durable_sleep(). If an asyncio timeout is the only
-        time limit of a wait or child step, the job fails permanently instead.
+        time limit of a wait or child step, the job fails permanently instead. It also fails if another
+        step is waiting for the same signal.
 
         Raises:
             NoSignal: The job was promoted, or `timeout` (seconds or a timedelta) has passed since
@@ -481,19 +488,17 @@ class Job(Attempt):
         Running step functions and shielded steps (see shield) finish first. Every branch of the handler
         can then run more steps, until `timeout` (seconds or a timedelta) has passed or the job is
         cancelled with force. In a call, it has no effect.
-
-        The job fails if the calling function awaits a step in an except clause for only
-        asyncio.CancelledError, because the job's cancellation would skip that clause.
         """
         await self._allow_cleanup(timeout)
 
-    async def continue_as_new(self, payload: Any = ...) -> NoReturn:
-        """Ends the attempt like a suspension, and restarts the job without its steps and checkpoint.
+    async def continue_as_new(self, payload: Any = ...) -> Any:
+        """Makes the job restart without its steps and checkpoint when the handler returns.
+
+        Write `return await job.continue_as_new(...)`. A later step fails the job, even in a finally
+        block. If the handler raises instead of returning, the call has no effect.
 
         The job keeps its ID, options, keys and undelivered signals. Its unfinished children are cancelled.
         Function steps that have begun first reach their outcomes, with retries if necessary.
-        No later step can run, so a step in an enclosing finally or with block fails the job.
-        So does a context manager with a call after a bare yield, which would be skipped.
 
         Args:
             payload: The new payload, or task.submission(...) of the job's own task, of which only the
@@ -541,12 +546,16 @@ class BlockingJob(Attempt):
     """
 
     def check(self) -> None:
-        """Raises Stopped if the handler has been asked to stop."""
+        """Raises Stopped if the handler has been asked to stop, or the calling step has exceeded its timeout."""
         self._backend.check()
+        deadline.check()
 
     def sleep(self, seconds: float) -> None:
-        """Sleeps in this attempt. Raises Stopped as soon as the handler is asked to stop."""
+        """Sleeps in this attempt. Raises Stopped as soon as check() would."""
+        if limit := deadline.current.get():
+            seconds = min(seconds, limit.remaining + 0.01)  # the agent's timer can fire slightly early
         self._backend.call("sleep", max(0.0, float(seconds)))
+        deadline.check()
 
     def log(self, text: str, level: str = "info") -> None:
         """Writes text to the job's log like Attempt.log, but blocks while the log buffer is full."""
@@ -628,7 +637,7 @@ class BlockingJob(Attempt):
         """Lets the handler run steps after a cancellation. This is the blocking version of Job.allow_cleanup."""
         _complete(self._allow_cleanup(timeout))
 
-    def continue_as_new(self, payload: Any = ...) -> NoReturn:
+    def continue_as_new(self, payload: Any = ...) -> Any:
         """Restarts the job with an empty history. This is the blocking version of Job.continue_as_new."""
         _complete(self._continue_as_new(payload))
 

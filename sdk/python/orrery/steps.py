@@ -25,19 +25,29 @@ class Step:
     Attributes:
         max_attempts: How often the function may fail. The default is the job's max_attempts.
         retry: The errors to retry and the backoff. The default is the job's retry policy.
+        timeout: The time limit of each try, in seconds or as a timedelta. By default, there is none.
+            An async function is cancelled, and a synchronous one receives SoftTimeLimitExceeded.
+            A thread cannot be interrupted, except in job.check() and job.sleep(), so the step waits
+            for it. If the function then raises, the try fails with the kind "timeout". If it
+            returns, the step succeeds.
+        returns: The type of the result, for a function without a return annotation, such as a lambda.
 
     Example:
-        job.step(orrery.Step("ship", max_attempts=10, retry={"initial": "1m"}), ship, order)
+        job.step(orrery.Step("ship", max_attempts=10, timeout=30), ship, order)
     """
 
     name: str
     _: KW_ONLY
     max_attempts: int | None = None
     retry: RetryPolicy | None = None
+    timeout: Duration | None = None
+    returns: Any = None
 
     def __post_init__(self) -> None:
         if self.max_attempts is not None and (type(self.max_attempts) is not int or self.max_attempts < 1):
             raise ValueError(f"max_attempts is {self.max_attempts!r}; use an integer of at least 1")
+        if self.timeout is not None and _seconds(self.timeout) <= 0:
+            raise ValueError(f"timeout is {self.timeout!r}; use a positive duration, or None for no limit")
 
 
 class Winner(NamedTuple, Generic[K, T]):

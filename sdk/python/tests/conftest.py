@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+import runtime
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

@@ -4,14 +4,20 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import enum
+import functools
 import os
 import sys
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+import time
+from collections.abc import Awaitable, Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any, TypeVar
 
+import anyio
 import orrery
+import pydantic
+import runtime
 from orrery import BlockingJob, Job
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -90,7 +96,8 @@ def cancelled_before_cleanup(job: BlockingJob) -> None:
     try:
         cancel_during(job, "work")
     finally:
-        step(job, "delete")
+        with job.shield():
+            step(job, "delete")
     job.durable_sleep("rest", DAY)
 
 
@@ -103,18 +110,13 @@ async def cancelled_during_cleanup(job: Job) -> None:
             with job.shield():
                 await job.durable_sleep("drain", SUSPENSION)
                 await step(job, "delete", 1)
+        case "task":
+            with job.shield():
+                await asyncio.gather(slow_retry(job, "delete"))
         case "finally":
             try:
                 pass
             finally:
-                await asyncio.gather(slow_retry(job, "delete"))
-        case "exit":
-            async with contextlib.AsyncExitStack() as stack:
-                stack.push_async_callback(slow_retry, job, "delete")
-        case "except":
-            try:
-                await job.wait_for("approval", "go", 0.01)
-            except orrery.NoSignal:
                 await slow_retry(job, "delete")
     await job.durable_sleep("rest", DAY)
 
@@ -124,35 +126,12 @@ async def cancelled_after_error(job: Job) -> None:
     await job.allow_cleanup()
     with contextlib.suppress(orrery.StepError):
         await step(job, "lookup", 1, max_attempts=1)
-    if "shield" in job.payload:
-        with job.shield():
-            pass
-    gather = eval("lambda work: asyncio.gather(work)") if "no source" in job.payload else asyncio.gather
     with contextlib.suppress(orrery.JobCancelled):
-        await gather(slow_retry(job, "work"))
-    await step(job, "report")
+        await slow_retry(job, "work")
+    with job.shield():
+        await step(job, "report")
     if "continue" in job.payload:
         await job.continue_as_new()
-
-
-@handler
-def cleanup_in_thread(job: BlockingJob) -> None:
-    job.allow_cleanup()
-    try:
-        step(job, "create")
-    finally:
-        with ThreadPoolExecutor() as executor:
-            executor.submit(slow_retry, job, "delete").result()
-
-
-@handler
-async def catches_wrong_cancellation(job: Job) -> None:
-    await job.allow_cleanup()
-    try:
-        await step(job, "acquire")
-    except asyncio.CancelledError:
-        await asyncio.shield(slow_retry(job, "release"))
-        raise
 
 
 @handler
@@ -185,58 +164,93 @@ async def trip(job: Job) -> None:
         await flight
         await hotel
     except orrery.StepError:
-        await step(job, "unbook")
-        raise
+        await step(job, "train")
+    except orrery.JobCancelled:
+        with job.shield():
+            await step(job, "unbook")
+
+
+async def join(style: str, branches: list[Callable[[], Any]]) -> None:
+    """Runs branches concurrently, and raises the first error that it sees."""
+    if style == "anyio":
+        async with anyio.create_task_group() as nursery:
+            for branch in branches:
+                nursery.start_soon(branch)
+        return
+    if sys.version_info >= (3, 11) and style == "TaskGroup":
+        async with asyncio.TaskGroup() as group:
+            for branch in branches:
+                group.create_task(branch())
+        return
+
+    tasks = [asyncio.create_task(branch()) for branch in branches]
+    match style:
+        case "in turn":
+            for task in tasks:
+                await task
+        case "as_completed":
+            for future in asyncio.as_completed(tasks):
+                await future
+        case "wait":
+            done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_EXCEPTION)
+            await asyncio.gather(*done)
+        case "shield":
+            await asyncio.gather(*map(asyncio.shield, tasks))
+        case _:
+            await asyncio.gather(*tasks)
 
 
 @handler
-async def undoes_booked_steps(job: Job) -> None:
+async def parallel_saga(job: Job) -> None:
     booked = []
 
-    async def book(*names: str) -> None:
-        for name in names:
+    async def book() -> None:
+        for name in "hotel", "car":
             booked.append(await slow_retry(job, name))
 
-    async def fly() -> None:
-        await step(job, "flight", job.payload, max_attempts=1)
-        raise LookupError("sold out")
-
     try:
-        await asyncio.gather(asyncio.gather(book("hotel", "car"), job.wait_for("approval", "go")), fly())
+        await join(job.payload, [functools.partial(step, job, "flight", 1, max_attempts=1), book])
     except Exception:
-        await asyncio.gather(*(step(job, f"undo-{name}") for name in booked))
+        await job.durable_sleep("replay", SUSPENSION)
+        for name in booked:
+            await step(job, f"undo-{name}")
 
 
 @handler
-async def leaves_branch_behind(job: Job) -> None:
-    driven = asyncio.Event()
+async def slow_to_replay(job: Job) -> None:
+    async def book() -> None:
+        if job.attempt > 1:
+            await asyncio.sleep(0.02)
+        await slow_retry(job, "hotel")
 
-    async def drive() -> None:
-        await job.wait_for("delivery", "go")
-        await step(job, "car")
-        driven.set()
-
-    driving = asyncio.create_task(drive())
+    hotel = asyncio.create_task(book())
     try:
-        await asyncio.gather(driving, step(job, "flight", 1, max_attempts=1))
+        await step(job, "flight", 1, max_attempts=1)
     except orrery.StepError:
-        await (driving if job.payload else driven.wait())
+        await step(job, "undo" if hotel.done() else "skip")
+    await job.durable_sleep("replay", SUSPENSION)
 
 
 @handler
-async def task_group_cleanup(job: Job) -> None:
-    async def lease(name: str, failures: int) -> None:
-        try:
-            await job.durable_sleep(f"lease {name}", DAY)
-        finally:
-            await step(job, f"stop-{name}", failures)
-            await step(job, f"delete-{name}")
+async def endless_sibling(job: Job) -> int:
+    polls = 0
 
-    await job.allow_cleanup()
-    if sys.version_info >= (3, 11):
-        async with asyncio.TaskGroup() as group:
-            group.create_task(lease("a", 0))
-            group.create_task(lease("b", 2))
+    async def poll() -> None:
+        nonlocal polls
+        while True:
+            await job.step(f"poll {polls}", asyncio.sleep, 0.001)
+            polls += 1
+
+    with contextlib.suppress(orrery.StepError):
+        await asyncio.gather(step(job, "validate", 1, max_attempts=1), poll())
+    return polls
+
+
+@handler
+async def forgets_a_step(job: Job) -> None:
+    asyncio.create_task(step(job, "mail", 1, max_attempts=1))
+    if job.payload == "continue":
+        await job.continue_as_new("second round")
 
 
 @handler
@@ -249,71 +263,21 @@ async def ignores_failed_cleanup(job: Job) -> None:
 
 
 @handler
-def continues_in_try(job: BlockingJob) -> None:
-    if job.payload == "second round":
-        return
-    step(job, "lock")
-    try:
-        job.continue_as_new("second round")
-    except BaseException:
-        step(job, "alert")
-        raise
-    finally:
-        if job.payload == "finally":
-            step(job, "unlock")
-
-
-@handler
-async def continues_in_async_try(job: Job) -> None:
-    if job.payload == "second round":
-        return
-    await step(job, "lock")
-    try:
-        await job.continue_as_new("second round")
-    except BaseException:
-        await asyncio.gather(step(job, "alert"))
-        raise
-    finally:
-        if job.payload == "finally":
-            await asyncio.gather(step(job, "unlock"))
-
-
-@contextlib.contextmanager
-def unlocking(job: BlockingJob) -> Iterator[None]:
-    yield
-    step(job, "unlock")
-
-
-@contextlib.asynccontextmanager
-async def unlocking_async(job: Job) -> AsyncIterator[None]:
-    yield
-    await step(job, "unlock")
-
-
-@contextlib.contextmanager
-def alerting(job: Job | BlockingJob) -> Iterator[None]:
-    try:
-        yield
-    except Exception:
-        step(job, "alert")
-        raise
-
-
-@handler
 def continues_in_with(job: BlockingJob) -> None:
-    if job.payload != "second round":
-        with unlocking(job) if job.payload == "unlock" else alerting(job):
-            job.continue_as_new("second round")
+    @contextlib.contextmanager
+    def transaction() -> Iterator[None]:
+        yield
+        do(job, "commit")
+        if job.payload == "step":
+            step(job, "unlock")
+        if job.payload == "raise":
+            raise orrery.Failure("conflict", permanent=True)
 
-
-@handler
-async def continues_in_async_with(job: Job) -> None:
-    if job.payload != "second round":
-        async with contextlib.AsyncExitStack() as stack:
-            stack.enter_context(alerting(job))
-            if job.payload == "unlock":
-                await stack.enter_async_context(unlocking_async(job))
-            await job.continue_as_new("second round")
+    if job.payload == "second round":
+        step(job, "again")
+        return
+    with transaction():
+        job.continue_as_new("second round")
 
 
 @handler
@@ -337,7 +301,8 @@ async def parallel_logs(job: Job) -> None:
 async def task_set(job: Job) -> None:
     await job.step("uses a task", lambda: asyncio.create_task(asyncio.sleep(0)))
     done, _ = await asyncio.wait([asyncio.create_task(job.step(f"load {i}", int, i)) for i in range(40)])
-    await job.step("mail", len, [task.result() for task in done])
+    order = [task.result() for task in done]
+    assert await job.step("mail", lambda: order) == order
     await job.wait_for("approval", "go")
 
 
@@ -348,7 +313,8 @@ def cancelled_while_charging(job: BlockingJob) -> None:
     try:
         step(job, "ship")
     except orrery.JobCancelled:
-        step(job, "refund")
+        with job.shield():
+            step(job, "refund")
 
 
 @handler
@@ -367,59 +333,80 @@ def threads(job: BlockingJob) -> list[str]:
 
 
 @handler
-async def task_group(job: Job) -> None:
-    async def book() -> None:
-        do(job, "booking")
+def hangs(job: BlockingJob) -> Any:
+    def ship() -> None:
+        do(job, "ship")
+        while True:
+            with contextlib.suppress(Exception):
+                (job.sleep if job.payload == "cooperative" else time.sleep)(DAY)
+
+    try:
+        job.step(orrery.Step("ship", timeout=0.5, max_attempts=2), ship)
+    except orrery.StepError as error:
+        step(job, "refund")
+        return [error.kind, error.message]
+
+
+@handler
+async def async_hangs(job: Job) -> Any:
+    def late() -> None:
+        time.sleep(1)
+        do(job, "shipped")
+
+    async def two_threads() -> None:
+        await asyncio.to_thread(late)
+        await asyncio.to_thread(late)
         await asyncio.sleep(DAY)
 
-    if sys.version_info >= (3, 11):
-        try:
-            async with asyncio.TaskGroup() as group:
-                group.create_task(job.step("hotel", book))
-                group.create_task(job.wait_for("approval", "approved"))
-                await asyncio.sleep(0)
-                await step(job, "flight", 1, max_attempts=1)
-        except ExceptionGroup:
-            await job.durable_sleep("replay", SUSPENSION)
-            await step(job, "refund")
+    functions: dict[str, Callable[[], Any]] = {
+        "async": lambda: asyncio.sleep(DAY),
+        "blocking": lambda: time.sleep(DAY),
+        "thread": lambda: asyncio.to_thread(late),
+        "threads": two_threads,
+    }
+    try:
+        await job.step(orrery.Step("ship", timeout=0.5, max_attempts=1), functions[job.payload])
+    except orrery.StepError as error:
+        await step(job, f"refund-{error.kind}")
+
+
+class Verdict(str, enum.Enum):
+    FRAUD = "fraud"
+
+
+class Payment(pydantic.BaseModel):
+    verdict: Verdict
 
 
 @handler
-async def interrupted_task_group(job: Job) -> None:
-    async def validate() -> None:
-        if job.payload == "endless":
-            await step(job, "validate", 1, max_attempts=1)
-        raise ValueError("invalid")
+def typed(job: BlockingJob) -> None:
+    payment = Payment(verdict=Verdict.FRAUD)
 
-    if sys.version_info >= (3, 11):
-        with contextlib.suppress(ExceptionGroup):
-            async with asyncio.TaskGroup() as group:
-                group.create_task(validate())
-                for i in range(1000):
-                    await job.step(f"poll {i}", asyncio.sleep, 0.001)
+    def charge(value: Any) -> Payment:
+        return value  # type: ignore[no-any-return]
+
+    assert job.step("model", charge, payment) == payment
+    assert job.step("partial", functools.partial(charge, payment)) == payment
+    assert job.step(orrery.Step("lambda", returns=Verdict), lambda: Verdict.FRAUD) is Verdict.FRAUD
+    for misfit in {"verdict": "fraud"}, None, b"bytes":
+        assert repr(job.step(f"misfit {misfit!r}", charge, misfit)) == repr(misfit)
+    assert job.step(orrery.Step("unsupported", returns=Job), lambda: 1) == 1
+    job.durable_sleep("replay", SUSPENSION)
 
 
 @handler
-async def task_group_saga(job: Job) -> None:
-    undo = []
+async def slow_winner(job: Job) -> None:
+    decided = asyncio.Event()
 
-    async def pay() -> None:
-        await slow_retry(job, "charge")
-        undo.append("refund")
+    async def fast() -> None:
+        await asyncio.sleep(0.02)
+        await job.step("fast", int)
 
-    if sys.version_info >= (3, 11):
-        try:
-            async with asyncio.TaskGroup() as group:
-                group.create_task(job.wait_for("approval", "approved"))
-                group.create_task(step(job, "ship", 1, max_attempts=1))
-                if job.payload == "body":
-                    await pay()
-                else:
-                    group.create_task(pay())
-        except ExceptionGroup:
-            await job.durable_sleep("replay", SUSPENSION)
-            for name in undo:
-                await step(job, name)
+    slow = asyncio.create_task(job.step("slow", decided.wait))
+    done, _ = await asyncio.wait([slow, asyncio.create_task(fast())], return_when=asyncio.FIRST_COMPLETED)
+    await step(job, "ship" if slow in done else "refund")
+    decided.set()
+    await job.durable_sleep("replay", SUSPENSION)
 
 
 @handler
@@ -454,10 +441,7 @@ async def reminders(job: Job) -> None:
         if day == 0 or job.payload != "reuse":
             stop = asyncio.create_task(job.wait_for(f"stop {day}", "go"))
         tasks = [stop, asyncio.create_task(job.durable_sleep(f"day {day}", seconds))]
-        if job.payload == "as_completed":
-            await next(iter(asyncio.as_completed(tasks)))
-        else:
-            await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+        await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
         if stop.done():
             return
         if job.payload == "cancel":

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
 from datetime import datetime, timezone
@@ -130,34 +129,23 @@ def test_cancellation_lets_the_running_step_finish(runner: Runner) -> None:
 
 
 @on_node
-def test_cancellation_spares_a_finally_block(runner: Runner) -> None:
+def test_cancellation_spares_a_shielded_block(runner: Runner) -> None:
     assert runner.run(handlers.cancelled_before_cleanup)[:2] == ("cancelled", "work delete")
 
 
-@pytest.mark.parametrize("style", ["shield", "finally", "exit", "except"])
+@pytest.mark.parametrize("style", ["shield", "task"])
 def test_shielded_step_delays_the_cancellation(runner: Runner, style: str) -> None:
     job = runner.run(handlers.cancelled_during_cleanup, style, cancel=True)
     assert job[:2] == ("cancelled", "create delete! delete")
 
 
-@pytest.mark.parametrize("traits", [[], ["continue"], ["no source", "shield"]], ids=str)
+@pytest.mark.parametrize("traits", [[], ["continue"]], ids=str)
 def test_cancellation_stops_ordinary_work_after_a_caught_error(runner: Runner, traits: list[str]) -> None:
     assert runner.run(handlers.cancelled_after_error, traits, cancel=True)[:2] == ("cancelled", "lookup! work! report")
 
 
-def test_cancelled_step_without_source_fails_the_job(runner: Runner) -> None:
-    job = runner.run(handlers.cancelled_after_error, ["no source"], cancel=True)
-    assert (job.state, job.effects, job.error["kind"]) == ("failed", "lookup! work! report", "cleanup_skipped")
-
-
-def test_cleanup_after_cancelled_error_is_rejected(runner: Runner) -> None:
-    job = runner.run(handlers.catches_wrong_cancellation)
-    assert job[:2] == ("failed", "")
-    assert "JobCancelled" in job.error["message"]
-
-
 def test_skipped_cleanup_fails_the_job(runner: Runner) -> None:
-    job = runner.run(handlers.cleanup_in_thread, cancel=True)
+    job = runner.run(handlers.cancelled_during_cleanup, "finally", cancel=True)
     assert (job.state, job.effects, job.error["kind"]) == ("failed", "create delete!", "cleanup_skipped")
 
 
@@ -174,29 +162,32 @@ def test_failed_cleanup_of_a_branch_fails_the_job(runner: Runner) -> None:
     assert runner.run(handlers.parallel_cleanup, 1, cancel=True)[:2] == ("failed", "stop! stop delete!")
 
 
-@pytest.mark.parametrize("cancel", [False, True])
-def test_compensation_waits_for_a_sibling(runner: Runner, cancel: bool) -> None:
-    assert runner.run(handlers.trip, cancel=cancel)[:2] == ("failed", "hotel! flight! hotel unbook")
+def test_fallback_waits_for_a_sibling(runner: Runner) -> None:
+    assert runner.run(handlers.trip)[:2] == ("completed", "hotel! flight! hotel train")
 
 
-@pytest.mark.parametrize("failures, flight", [(1, "flight!"), (0, "flight")])
-def test_gather_raises_after_the_work_of_all_branches(runner: Runner, failures: int, flight: str) -> None:
-    job = runner.run(handlers.undoes_booked_steps, failures)
-    assert job[:2] == ("completed", f"hotel! {flight} hotel car! car undo-hotel undo-car")
+def test_cancellation_replaces_a_withheld_failure(runner: Runner) -> None:
+    assert runner.run(handlers.trip, cancel=True)[:2] == ("cancelled", "hotel! flight! unbook")
 
 
-def test_branch_that_outlives_its_gather_fails_the_job(runner: Runner) -> None:
-    assert runner.run(handlers.leaves_branch_behind, False, signals=[None]).error["kind"] == "late_steps"
+@pytest.mark.parametrize("join", ["gather", "in turn", "as_completed", "wait", "shield", "TaskGroup", "anyio"])
+def test_saga_compensates_however_it_is_joined(runner: Runner, join: str) -> None:
+    job = runner.run(handlers.parallel_saga, join)
+    assert job[:2] == ("completed", "flight! hotel! hotel car! car undo-hotel undo-car")
 
 
-def test_handler_may_await_a_branch_after_its_gather_has_raised(runner: Runner) -> None:
-    assert runner.run(handlers.leaves_branch_behind, True, signals=[None])[:2] == ("completed", "flight! car")
+def test_replayed_failure_waits_for_an_unreached_sibling(runner: Runner) -> None:
+    assert runner.run(handlers.slow_to_replay)[:2] == ("completed", "flight! hotel! hotel undo")
 
 
-@pytest.mark.skipif(sys.version_info < (3, 11), reason="needs TaskGroup")
-def test_task_group_finishes_the_cleanup_of_all_branches(runner: Runner) -> None:
-    job = runner.run(handlers.task_group_cleanup, cancel=True)
-    assert job.state == "cancelled" and {"delete-a", "delete-b"} <= set(job.effects.split())
+def test_failure_waits_for_25_further_steps(runner: Runner) -> None:
+    assert runner.run(handlers.endless_sibling).result == 1 + 25
+
+
+@pytest.mark.parametrize("ending", ["return", "continue"])
+def test_failure_after_the_handler_has_returned_fails_the_job(runner: Runner, ending: str) -> None:
+    job = runner.run(handlers.forgets_a_step, ending)
+    assert (job.state, job.effects, job.error["kind"]) == ("failed", "mail!", "ConnectionError")
 
 
 def test_ignored_failure_of_a_cleanup_fails_the_job(runner: Runner) -> None:
@@ -204,21 +195,14 @@ def test_ignored_failure_of_a_cleanup_fails_the_job(runner: Runner) -> None:
     assert (job.state, job.error["kind"]) == ("failed", "ConnectionError")
 
 
-@pytest.mark.parametrize("handler", [handlers.continues_in_try, handlers.continues_in_async_try])
-def test_continuation_rejects_a_step_in_finally(runner: Runner, handler: Handler) -> None:
-    assert runner.run(handler, "except")[:2] == ("completed", "lock")
-    job = runner.run(handler, "finally")
-    assert job[:2] == ("failed", "lock lock")
-    assert "step 'unlock' cannot run after continue_as_new" in job.error["message"]
+def test_continuation_takes_effect_when_the_handler_returns(runner: Runner) -> None:
+    assert runner.run(handlers.continues_in_with)[:2] == ("completed", "commit again")
 
 
-@pytest.mark.parametrize("handler", [handlers.continues_in_with, handlers.continues_in_async_with])
-def test_continuation_rejects_a_step_after_a_bare_yield(runner: Runner, handler: Handler) -> None:
-    assert runner.run(handler, "alert").state == "completed"
-    job = runner.run(handler, "unlock")
-    assert job.state == "failed"
-    assert "durable_agent.py" in job.error["message"] and "after the with block" in job.error["message"]
-    assert sys.getprofile() is None
+@pytest.mark.parametrize("cause, message", [("step", "cannot run after continue_as_new"), ("raise", "conflict")])
+def test_step_or_error_prevents_the_continuation(runner: Runner, cause: str, message: str) -> None:
+    job = runner.run(handlers.continues_in_with, cause)
+    assert job[:2] == ("failed", "commit") and message in job.error["message"]
 
 
 def test_continuation_waits_for_a_step_in_backoff(runner: Runner) -> None:
@@ -257,7 +241,7 @@ def test_compensated_job_is_retried_from_a_step(runner: NodeRunner) -> None:
     assert runner.wait()[:2] == ("completed", f"{failed.effects} charge ship notify")
 
 
-def test_sibling_reaches_its_outcome_but_no_new_step_starts(runner: Runner) -> None:
+def test_sibling_finishes_before_the_job_fails(runner: Runner) -> None:
     assert runner.run(handlers.siblings)[:2] == ("failed", "flight! hotel! hotel car")
 
 
@@ -272,27 +256,35 @@ def test_threads_retry_their_own_steps(runner: Runner) -> None:
     assert runner.run(handlers.threads).result == list("abcd")
 
 
-@pytest.mark.skipif(sys.version_info < (3, 11), reason="requires asyncio.TaskGroup")
-def test_step_that_a_task_group_cancelled_never_runs_again(runner: Runner) -> None:
-    job = runner.run(handlers.task_group)
-    assert job[:2] == ("failed", "booking flight! refund")
-    assert job.error["kind"] == "late_steps" and "hotel" in job.error["message"]
+@pytest.mark.parametrize(
+    "runner, style",
+    [("isolated", "blocking"), ("simulated", "blocking"), ("isolated", "cooperative"), ("in-process", "cooperative")],
+    indirect=["runner"],
+)
+def test_timeout_interrupts_a_synchronous_function(runner: Runner, style: str) -> None:
+    job = runner.run(handlers.hangs, style)
+    assert job[:3] == ("completed", "ship ship refund", ["timeout", 'step "ship" exceeded its timeout of 0.5s'])
 
 
-@pytest.mark.skipif(sys.version_info < (3, 11), reason="requires asyncio.TaskGroup")
-@pytest.mark.parametrize("place", ["task", "body"])
-def test_task_group_raises_after_the_work_of_all_branches(runner: Runner, place: str) -> None:
-    job = runner.run(handlers.task_group_saga, place)
-    assert job.state == "completed" and job.effects.endswith("charge refund")
+@pytest.mark.parametrize(
+    "style, effects",
+    [("async", "refund-timeout"), ("thread", "shipped"), ("threads", "shipped shipped refund-timeout")],
+)
+def test_timeout_cancels_a_task_but_waits_for_its_threads(runner: Runner, style: str, effects: str) -> None:
+    assert runner.run(handlers.async_hangs, style)[:2] == ("completed", effects)
 
 
-@pytest.mark.skipif(sys.version_info < (3, 11), reason="requires asyncio.TaskGroup")
-@pytest.mark.parametrize("cause", ["error outside steps", "endless"])
-def test_step_that_a_task_group_interrupts_fails_the_job(runner: Runner, cause: str) -> None:
-    assert runner.run(handlers.interrupted_task_group, cause).error["kind"] == "late_steps"
+@pytest.mark.parametrize("runner", ["isolated", "simulated"], indirect=True)
+def test_timeout_interrupts_a_function_that_blocks_the_event_loop(runner: Runner) -> None:
+    assert runner.run(handlers.async_hangs, "blocking")[:2] == ("completed", "refund-timeout")
 
 
-@pytest.mark.parametrize("handler", [handlers.native_race, handlers.native_timeout])
+def test_result_keeps_its_declared_type(runner: Runner) -> None:
+    job = runner.run(handlers.typed)
+    assert (job.state, job.error) == ("completed", None)
+
+
+@pytest.mark.parametrize("handler", [handlers.native_race, handlers.native_timeout, handlers.slow_winner])
 def test_replay_keeps_the_winner(runner: Runner, handler: Handler) -> None:
     assert runner.run(handler)[:2] == ("completed", "refund")
 
@@ -302,17 +294,14 @@ def test_race_consumes_a_signal_only_if_it_wins(runner: Runner) -> None:
     assert runner.run(handlers.approval, 0.01, signals=[1]).result == ["late", None, 1]
 
 
-@pytest.mark.parametrize("loser", ["abandon", "cancel", "reuse"])
+@pytest.mark.parametrize("loser", ["cancel", "reuse"])
 def test_reminder_loop_receives_its_signal(runner: Runner, loser: str) -> None:
     assert runner.run(handlers.reminders, loser, signals=[None])[:2] == ("completed", "remind0 remind1")
 
 
-def test_wait_left_in_as_completed_is_rejected(runner: Runner) -> None:
-    assert "job.race" in runner.run(handlers.reminders, "as_completed").error["message"]
-
-
-def test_concurrent_waits_share_a_signal_name(runner: Runner) -> None:
-    assert runner.run(handlers.two_approvals, signals=[1, 2]).result == [1, 2]
+@pytest.mark.parametrize("handler", [handlers.reminders, handlers.two_approvals])
+def test_competing_waits_fail_the_job(runner: Runner, handler: Handler) -> None:
+    assert "compete for the signal 'go'" in runner.run(handler).error["message"]
 
 
 def test_key_survives_a_retry_but_not_a_continuation(runner: Runner) -> None:
@@ -335,12 +324,12 @@ def test_ignored_timeout_neither_starts_a_step_nor_completes(runner: Runner) -> 
     assert runner.run(handlers.ignores_timeout)[:2] == ("timed_out", "")
 
 
-def test_changed_argument_fails_the_job(runner: Runner) -> None:
-    error = runner.run(handlers.changing).error
-    assert error["kind"] == "diverged" and "'mail' differs from its recorded input in 'row';" in error["message"]
+def test_changed_argument_only_warns(runner: Runner) -> None:
+    job = runner.run(handlers.changing)
+    assert job.result["row"] == 1
+    assert job.logs == ["step 'mail' kept its recorded outcome, although its input has changed in 'row'"]
     if isinstance(runner, NodeRunner):
-        runner.client.retry(runner.id, use_recorded=True)
-        assert runner.wait().result["row"] == 1
+        assert runner.client.get(runner.id).warning == job.logs[0]
 
 
 @on_node

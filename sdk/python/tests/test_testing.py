@@ -10,7 +10,6 @@ import functools
 import itertools
 import logging
 import uuid
-from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 from typing import Any
 
@@ -52,8 +51,8 @@ def test_jobs_work_without_an_agent() -> None:
     "handler, message",
     [
         (lambda job: job.step("a", set), "cannot be encoded"),
-        (lambda job: job.step("a", dataclasses.make_dataclass("Receipt", [])), "Receipt.*asdict"),
-        (lambda job: job.step("a", lambda: [pydantic.create_model("Receipt")()]), "Receipt.*model_dump"),
+        (lambda job: job.step("a", dataclasses.make_dataclass("Receipt", [])), "Receipt.*return annotation"),
+        (lambda job: job.step("a", lambda: [pydantic.create_model("Receipt")()]), "Receipt.*returns="),
         (lambda job: job.step("a", asyncio.sleep, 0), "never awaited.*async def"),
         (lambda job: job.step("a", lambda: "x" * 2_000_000), "1048576.*store it elsewhere"),
         (lambda job: job.step("", int), "1 to 200 bytes"),
@@ -114,7 +113,7 @@ async def decline() -> None:
     raise ValueError("declined")
 
 
-@pytest.mark.parametrize("pause", [None, 0, 0.05])
+@pytest.mark.parametrize("pause", [None, 0])
 def test_step_failure_in_an_unawaited_task_fails_the_attempt(pause: float | None) -> None:
     async def handler(job: orrery.Job) -> None:
         asyncio.create_task(job.step("charge", decline))
@@ -129,12 +128,24 @@ def test_handled_or_cancelled_steps_do_not_fail_the_attempt() -> None:
         await asyncio.gather(job.step("a", decline), job.step("b", decline), return_exceptions=True)
         with pytest.raises(orrery.StepError):
             await asyncio.create_task(job.step("c", decline))
-        loser = asyncio.create_task(job.step("loser", asyncio.sleep, 60))
         with pytest.raises(orrery.StepError):
             await asyncio.gather(job.step("d", decline), job.step("e", lambda: 1 / 0))
+        loser = asyncio.create_task(job.step("loser", asyncio.sleep, 60))
+        await job.step("winner", int)
         loser.cancel()
 
     assert run_handler(handler, max_attempts=1).outcome == "completed"
+
+
+@pytest.mark.parametrize("kind, seconds", [("invoke", 60), ("map", 60), ("race", 1), ("detach", 1)])
+def test_failure_waits_for_children_unless_they_race_or_are_detached(kind: str, seconds: int) -> None:
+    async def handler(job: orrery.Job) -> None:
+        child: orrery.Submission = orrery.Submission("pack")
+        sibling = getattr(job, kind)("pack", [child] if kind in ("map", "race") else child)
+        await asyncio.gather(sibling, job.wait_for("approval", "go", timeout=1))
+
+    run = run_handler(handler, children={"pack": lambda job: job.durable_sleep("packing", 60)})
+    assert (type(run.error), run.elapsed.total_seconds()) == (orrery.NoSignal, seconds)
 
 
 def test_error_in_cleanup_fails_the_job() -> None:
@@ -151,7 +162,7 @@ def test_error_in_cleanup_fails_the_job() -> None:
 def test_recorded_cancellation_is_replayed_as_a_cancellation(monkeypatch: pytest.MonkeyPatch) -> None:
     async def handler(job: orrery.Job) -> None:
         optional = asyncio.create_task(job.step("optional", asyncio.sleep, 60))
-        await asyncio.gather(job.step(orrery.Step("card", max_attempts=1), decline), return_exceptions=True)
+        await job.step("card", int)
         if job.payload == "cancel":
             optional.cancel()
         with contextlib.suppress(asyncio.CancelledError):
@@ -326,8 +337,8 @@ def test_cancelled_compensation_outranks_the_original_error() -> None:
         try:
             job.step(orrery.Step("ship", max_attempts=1), lambda: 1 / 0)
         except orrery.StepError:
-            with ThreadPoolExecutor() as executor:  # the except block does not shield another thread
-                executor.submit(job.step, "refund", lambda: 1 / 0).exception()
+            with contextlib.suppress(orrery.JobCancelled):
+                job.step("refund", lambda: 1 / 0)
             raise
 
     run = run_handler(handler, cancel_after=0.5)

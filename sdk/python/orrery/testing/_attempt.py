@@ -36,6 +36,7 @@ class _InlineWorker:
     def __init__(self, invocation: Invocation, output: OfflineBackend) -> None:
         self._invocation = invocation
         self._output = output
+        self.on_alarm = output.on_alarm
 
     def send(self, *message: Any) -> None:
         match message:

@@ -7,6 +7,8 @@ import copy
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from pydantic_core import to_jsonable_python
+
 from .. import _tagged, _text
 from .._agent.worker.handlers import is_async
 from .._tasks.task import Task
@@ -59,8 +61,8 @@ def encode_outcome(value: Any) -> dict[str, Any]:
         return {}  # a map, which reads its results separately
     try:
         text = _text.encode_json(value)
-    except TypeError:  # the test wrote a value such as a datetime, instead of its recorded form
-        text = _text.encode_json(_tagged.tag(value))
+    except TypeError:  # the test wrote a value such as a datetime or a model, instead of its recorded form
+        text = _text.encode_json(to_jsonable_python(_tagged.tag(value), by_alias=False))
     return {"result": _text.decode_json(text)}
 
 

@@ -45,6 +45,7 @@ class SimulatedJob:
         self._signals = sorted(signals, key=lambda signal: signal.at)
         self._child_types = child_types
         self._retry_at: dict[str, float] = {}
+        self._after: dict[str, int] = {}
         self._failures: Counter[str] = Counter()
         self._given_winners: dict[str, Winner[Any, Any]] = {}
         self._last_poll: Message = {}
@@ -145,6 +146,7 @@ class SimulatedJob:
         self._epoch += 1
         self.continuation = None
         self.awaited = []
+        self._after.clear()
         for state in self.history, self.pending, self.map_results, self.step_attempts, self._retry_at, self._failures:
             state.clear()
 
@@ -153,6 +155,7 @@ class SimulatedJob:
     def handle(self, message: Message) -> Message:
         """Returns the acknowledgment of a step message."""
         name = message["name"]
+        self._after.setdefault(name, message.get("after", 0))
         match message:
             case {"poll": poll}:
                 return self._poll(poll)
@@ -247,5 +250,6 @@ class SimulatedJob:
     def _record(self, name: str, fields: Message) -> Message:
         self._retry_at.pop(name, None)
         identity = self.pending.pop(name).identity if name in self.pending else {}
-        self.history[name] = {"number": len(self.history) + 1, "name": name, **identity, **fields}
+        after = self._after.pop(name, len(self.history))
+        self.history[name] = {"number": len(self.history) + 1, "name": name, "after": after, **identity, **fields}
         return {"outcome": self.history[name]}

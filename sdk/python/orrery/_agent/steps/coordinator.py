@@ -9,9 +9,9 @@ from typing import Protocol
 
 from .. import clock
 from .ending import Ending
+from .failures import Failures
 from .gate import Gate
-from .gathers import Gathers
-from .history import STEP_CANCELLED, History, Message, has_error
+from .history import JOB_CANCELLED, STEP_CANCELLED, History, Message, has_error
 from .host import Host
 from .poller import POLL_INTERVAL, Poller
 from .requests import JOB, Requests
@@ -19,6 +19,7 @@ from .step import StepState, Waiter
 
 _GAP_DELAY = 0.005  # seconds for other acknowledgments to fill a gap in the history
 _BRANCH_CHECK_INTERVAL = 0.05  # seconds between checks of whether the other branches have ended
+_ORDER_DELAY = 0.25  # seconds for a replay to reach an earlier step, which a changed handler may never do
 _RECANCEL_DELAY = 1.0  # seconds for a replay to cancel a step that an earlier attempt cancelled
 
 
@@ -30,8 +31,6 @@ class Branches(Protocol):
 
     def idle(self) -> bool:
         """Reports whether the handler can do nothing until a step ends."""
-
-    def wake(self) -> None: ...
 
     def has_timers(self) -> bool: ...
 
@@ -47,9 +46,8 @@ class Coordinator:
 
     def __init__(self, host: Host, branches: Branches) -> None:
         self.history = History(host.message)
-        self.failures: list[Message] = []  # the failed outcomes that were delivered
-        # The steps on which the handler is blocked, in call order. Each is also in one of the next
-        # four collections, or has a request in flight.
+        # The steps on which the handler is blocked, in call order, except for withheld failures. Each is
+        # also in one of the next four collections, or has a request in flight.
         self.active: dict[str, StepState] = {}
         self._unstarted: dict[str, StepState] = {}
         self._running: set[str] = set()
@@ -63,13 +61,16 @@ class Coordinator:
         self._poller = Poller(self.history, self._requests)
         self._job_requests: deque[tuple[Message, Waiter]] = deque()
         self._deadline: float = host.received_at + (host.message.get("timeout_ms") or math.inf) / 1000
-        self.gate = Gate(host.message, self.history, self.active)
-        self.gathers = Gathers(self.active, self.gate, host.main_branch, branches.wake)
+        self._listeners: dict[str, list[StepState]] = {}  # by signal; some may have ended
+        self.gate = Gate(host.message, self.history)
+        self.failures = Failures(self.active)
+        self._keeps_order = True  # until one delay has expired, so that an attempt pays for at most one
         self.delivered = 0  # the highest number
         self._reacting = False  # the handler has not blocked since the last delivery
         self._changed_at = clock.now()
         self._closer: Waiter | None = None  # set once the handler has returned or raised
-        self._continuation: Message | None = None  # set once the handler has called continue_as_new
+        self.late_failure: StepState | None = None  # the first step that has failed since then
+        self.continuation: Message | None = None  # set once the handler has called continue_as_new
         self.ending = Ending(host, self._requests)
 
     @property
@@ -80,7 +81,7 @@ class Coordinator:
 
     @property
     def _handler_ended(self) -> bool:
-        return self._closer is not None or self._continuation is not None
+        return self._closer is not None
 
     @property
     def _accepts_steps(self) -> bool:
@@ -90,16 +91,18 @@ class Coordinator:
     # Events from the handler.
 
     def reach(self, step: StepState) -> None:
-        if self._continuation is not None and not self._accepts_steps:
-            self.ending.fail(step.name, f"step {step.name!r} cannot run after continue_as_new; first await its task")
+        if self.continuation is not None and not self.gate.cleaning_up:
+            advice = "write `return job.continue_as_new(...)` after all steps, including those in finally blocks"
+            self.ending.fail(step.name, f"step {step.name!r} cannot run after continue_as_new; {advice}")
         if not self._accepts_steps or self.ending.decided:
             return  # the caller stays blocked until the attempt ends
+
         self._changed_at = clock.now()
         self.history.reach(step.name)
-        self.gate.reach(step)
-        self.gathers.reach(step)
+        self.failures.reach(step)
         self.active[step.name] = step
         step.after = self.delivered
+
         retry = self.history.retries.get(step.name)
         step.epoch = (retry or self._host.message).get("epoch", 0)
         if step.name in self.history.outcomes:
@@ -118,17 +121,17 @@ class Coordinator:
 
     def cancel(self, step: StepState) -> None:
         """Records that the handler has cancelled a step. No other step starts until that is stored."""
-        if self.active.get(step.name) is not step and step.outcome is None:
+        if self.active.get(step.name) is not step and step.outcome is None and step not in self.failures.withheld:
             return
-        self.gathers.cancel(step)
         self.drop(step)
         step.cancelled_by_timing = not self._reacting or step.outcome is not None
         if step.name in self.history.outcomes:
             self._check_cancellation(step)
             return
+
         step.cancellation = {"kind": STEP_CANCELLED, "message": "the handler cancelled the step"}
-        if self.failures and self.failures[-1].get("number", 0) > step.after:
-            step.cancellation["step"] = self.failures[-1]["name"]
+        if len(self.failures.received) > step.earlier_failures:
+            step.cancellation["step"] = self.failures.received[-1]["name"]
         self._cancelling[step.name] = step
         if "attempt" not in self._requests.get(step.name):  # the function's own outcome takes precedence
             self._send(step, {"error": step.cancellation})
@@ -137,22 +140,13 @@ class Coordinator:
         """Stops tracking a step, without recording anything."""
         self._changed_at = clock.now()
         self._running.discard(step.name)
+        self.failures.discard(step)
         for steps in self.active, self._unstarted, self._pending:
             steps.pop(step.name, None)
 
     def request(self, fields: Message, waiter: Waiter) -> None:
         """Queues a request that concerns the whole job. Its acknowledgment releases the waiter."""
         self._job_requests.append((fields, waiter))
-
-    def continue_as_new(self, payload: Message) -> None:
-        """Continues the job once the steps that outlive the handler have ended."""
-        self.require_earlier_path()
-        if self._handler_ended:
-            return
-        self._continuation = payload
-        self._abandon_waits()
-        for step in self.active.values():
-            step.shielded = True  # only the continued handler can still react to a cancellation
 
     def require_earlier_path(self) -> None:
         """Fails the job if the handler has skipped a step with which a failed attempt ended."""
@@ -166,15 +160,14 @@ class Coordinator:
     def close(self, waiter: Waiter) -> None:
         """Releases the waiter once the steps that outlive the handler have ended."""
         self._closer = waiter
-        self._abandon_waits()
-
-    def _abandon_waits(self) -> None:
         if self._accepts_steps:
             return
         for step in list(self.active.values()):
             if not step.outlives_handler:
                 self.drop(step)
                 self._requests.discard(step.name)
+            elif self.continuation is not None:
+                step.shielded = True  # only the continued handler can still react to a cancellation
 
     # Acknowledgments.
 
@@ -264,10 +257,7 @@ class Coordinator:
             self._handle_ack(self._host.step_acks.popleft())
         if self._host.stop_cause is not None:
             return self._await_last_reports()
-        if self.gathers.release():
-            self._reacting = True
-            self._changed_at = clock.now()
-            return 0
+
         self._requests.resend()
         wake_at = math.inf
         if not self.ending.decided:
@@ -278,13 +268,16 @@ class Coordinator:
         return min(wake_at, self._requests.resend_at)
 
     def _advance_steps(self) -> float:
+        if failure := self.failures.due():
+            return self._release_failure(*failure)
         while self._ended and self._ended[0][1] not in self.active:
             heapq.heappop(self._ended)
         if self._ended:
-            return self._deliver(*self._ended[0])
+            return self._take_outcome(*self._ended[0])
+
         if self._cancelling:
             return math.inf
-        if self._handler_ended and all(step.is_abandoned() for step in self.active.values()):
+        if self._handler_ended and not self.active:
             return self._finish()
         if self.history.has_gap:  # a missing outcome may belong to a step that looks new
             return math.inf
@@ -295,11 +288,9 @@ class Coordinator:
         between_steps = self._accepts_steps and self._branches.concurrent and not self._branches.idle()
         if between_steps and clock.now() < self._changed_at + self._host.suspension_delays.concurrent:
             return clock.now() + _BRANCH_CHECK_INTERVAL
-        if self._continuation is not None and self.gathers.late_steps:
-            self.ending.fail(JOB, self.gathers.describe_late_steps(), "late_steps")
-        elif self._continuation is not None:
+        if self.continuation is not None and self.late_failure is None:
             # After a cancellation, the continuation is the job's final result.
-            self.ending.continue_as_new(self._continuation, self.gate.cleaning_up and self.gate.spared_cleanup)
+            self.ending.continue_as_new(self.continuation, self.gate.cleaning_up and self.gate.spared_cleanup)
         elif self._closer:
             self._closer.release()
         return math.inf
@@ -321,7 +312,8 @@ class Coordinator:
         self._pending.pop(name, None)
         heapq.heappush(self._ended, (self.history.outcomes[name].get("number", 0), name))
 
-    def _deliver(self, number: int, name: str) -> float:
+    def _take_outcome(self, number: int, name: str) -> float:
+        """Delivers or withholds the earliest outcome that the handler is waiting for."""
         step = self.active[name]
         outcome = self.history.outcomes[name]
         if number > self.history.seen or name in self._running:
@@ -335,16 +327,43 @@ class Coordinator:
             return math.inf
         if has_error(outcome, STEP_CANCELLED) and self._may_cancel_again():
             return clock.now() + _RECANCEL_DELAY
+        if self._awaits_earlier_step(number, is_failure=False):
+            return self._changed_at + _ORDER_DELAY
+
         self.drop(step)
-        self.delivered = max(self.delivered, number)
+        if step.is_failure(outcome):
+            self.failures.withheld[step] = outcome
+            if self._handler_ended:
+                self.late_failure = self.late_failure or step
+            return 0
+        if has_error(outcome, JOB_CANCELLED):
+            self.gate.cleaning_up = True
+            self.failures.cancel(outcome)
+        return self._deliver(step, outcome)
+
+    def _release_failure(self, step: StepState, outcome: Message) -> float:
+        if self._awaits_earlier_step(max(self.delivered, outcome.get("number", 0)), step.is_failure(outcome)):
+            return self._changed_at + _ORDER_DELAY
+        self.failures.release(step)
+        return self._deliver(step, outcome)
+
+    def _awaits_earlier_step(self, number: int, is_failure: bool) -> bool:
+        """Reports whether a delivery must wait for a branch that is still between its replayed steps."""
+        if not self._keeps_order or not self.history.lags_behind(number, is_failure):
+            return False
+        self._keeps_order = clock.now() < self._changed_at + _ORDER_DELAY and not self._branches.idle()
+        return self._keeps_order
+
+    def _deliver(self, step: StepState, outcome: Message) -> float:
+        self.delivered = max(self.delivered, outcome.get("number", 0))
+        self._changed_at = clock.now()
         self._reacting = True
         if outcome.get("error"):
-            self.failures.append(outcome)
-        self.gate.deliver(step, outcome)
-        self.gathers.deliver(step, number, bool(outcome.get("error")))
+            self.failures.received.append(outcome)
+
         step.outcome = outcome
         step.waiter.release()
-        return 0 if self.active or self._handler_ended or self.gathers.withholding else math.inf
+        return 0 if self.active or self._handler_ended or self.failures.withheld else math.inf
 
     def _may_cancel_again(self) -> bool:
         """Reports whether to wait for the cause of a recorded cancellation, such as asyncio.timeout, to recur."""
@@ -369,13 +388,27 @@ class Coordinator:
         self._unstarted.pop(step.name, None)
         self._pending.pop(step.name, None)
         step.started = True
+        step.deferred = False
         step.restart_at = math.inf
         if step.kind == "step":
             step.attempts += 1
             self._running.add(step.name)
             step.waiter.release()
         else:
+            self._listen(step)
             self._send(step, step.registration())
+
+    def _listen(self, step: StepState) -> None:
+        """Fails the job if two steps wait for one signal, unless both are races. One may have lost a native race."""
+        for signal in step.signals:
+            rivals = [other for other in self._listeners.get(signal, ()) if other.name in self.active]
+            self._listeners[signal] = [*rivals, step]
+            if rivals and "wait" in (step.kind, rivals[0].kind):
+                message = (
+                    f"the steps {rivals[0].name!r} and {step.name!r} compete for the signal {signal!r}; "
+                    "use job.race, wait in sequence, or give each branch its own signal"
+                )
+                self.ending.fail(step.name, message)
 
     def _back_off(self, step: StepState, until: float) -> None:
         step.due_at = step.restart_at = until
@@ -396,15 +429,16 @@ class Coordinator:
         blocked = len(self._pending) + len(self._unstarted)
         if not blocked or self._requests.has_registrations:
             return math.inf
-        # A wait that nothing awaits must not consume a signal.
-        awaited = [step for step in self.active.values() if not (step.signals and step.lost_native_race())]
+
+        awaited = list(self.active.values())
         polled = [step for step in awaited if step.name in self._pending and math.isinf(step.restart_at)]
         now = clock.now()
-        if not awaited or blocked < len(self.active) or self._job_requests:
+        if blocked < len(self.active) or self._job_requests:
             return min(self._poller.poll(polled), now + POLL_INTERVAL)
         suspend_at = self._changed_at + min(self._suspension_delay(), (self._deadline - self._changed_at) / 2)
         if now < suspend_at:
             return min(self._poller.poll(polled), suspend_at)
+
         shielded = any(step.shielded for step in awaited)
         if self.gate.must_cancel and not shielded:
             return self._poller.cancel(awaited)
@@ -412,7 +446,8 @@ class Coordinator:
         soon = now + min(self._host.suspension_delays.short_wait, (self._deadline - now) / 2)
         if not self._poller.is_current(polled) or any(step.due_at <= soon for step in waits):
             return self._poller.poll(polled)
-        shielded |= len(waits) < len(awaited)  # the cluster cannot cancel a held step, which it has not seen
+
+        shielded |= len(waits) < len(awaited)  # the cluster cannot cancel a step that it has not seen
         self._reject_native_timeouts(polled)
         self.ending.suspend([step.name for step in waits], shielded and self.gate.cleanup_ms > 0)
         return math.inf

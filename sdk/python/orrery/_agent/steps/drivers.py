@@ -143,10 +143,6 @@ class LoopDriver(Driver):
         if not waiter.released:
             event.wait()
 
-    def release_all(self) -> None:
-        super().release_all()
-        self.coordinator.gathers.close()
-
     def close(self) -> None:
         super().close()
         self._closed = True

@@ -10,14 +10,13 @@ from .requests import JOB, Requests
 
 
 class Ending:
-    """The decision that an attempt must end. The first decision is final, except for a continuation."""
+    """The decision that an attempt must end. The first decision is final, unless the cluster rejects a continuation."""
 
     def __init__(self, host: Host, requests: Requests) -> None:
         self._host = host
         self._requests = requests
         self._outcome: Outcome | None = None
         self._continuation: Message | None = None  # the new payload, until the cluster has stored it
-        self.has_continued = False
 
     @property
     def decided(self) -> bool:
@@ -43,15 +42,6 @@ class Ending:
         if reason := ack.get("reason"):
             self._outcome = None
             self.fail(JOB, f"continue_as_new was rejected: {reason}")
-        else:
-            self.has_continued = True
-
-    def withdraw_continuation(self, step: str, message: str) -> None:
-        """Fails a job that has continued as new. The cluster then keeps its history."""
-        self.has_continued = False
-        self._outcome = None
-        self.fail(step, message)
-        self.advance()
 
     def advance(self) -> None:
         """Acts on the decision, if any, once all outcomes are stored. No step function may be running."""

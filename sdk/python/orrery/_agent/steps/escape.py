@@ -28,12 +28,12 @@ def raise_after_lines(error: BaseException, lines: int) -> None:
                 raise error  # this also turns tracing off
         return trace
 
-    for frame in handler_frames():
+    for frame in _handler_frames():
         frame.f_trace = trace
     sys.settrace(lambda *_: None)
 
 
-def handler_frames() -> Iterator[FrameType]:
+def _handler_frames() -> Iterator[FrameType]:
     """Yields the frames of the calling branch, innermost first and without the SDK's own."""
     for frame, _ in traceback.walk_stack(sys._getframe(1)):
         module = frame.f_globals.get("__name__", "")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import heapq
 from typing import Any
 
 Message = dict[str, Any]  # a JSON object of the agent protocol
@@ -13,6 +14,10 @@ JOB_CANCELLED = "job_cancelled"
 def has_error(outcome: Message, kind: str) -> bool:
     """Reports whether the step itself, and not one of its children, ended with this kind of error."""
     return (outcome.get("error") or {}).get("kind") == kind and not outcome.get("child")
+
+
+def is_cancellation(outcome: Message) -> bool:
+    return has_error(outcome, STEP_CANCELLED) or has_error(outcome, JOB_CANCELLED)
 
 
 def _is_reported(outcome: Message) -> bool:
@@ -35,6 +40,7 @@ class History:
         self._dispatched_length: int = len(recorded) + dispatch.get("more_steps", 0)
         self._names: dict[int, str] = {}  # by number
         self._last_reported = 0  # the number of the last outcome that a function of an earlier attempt produced
+        self._unreached: list[tuple[int, str]] = []  # a heap of the recorded steps' `after` and names
         self._caught_up = False
         for outcome in recorded:
             self.add(outcome)
@@ -44,6 +50,8 @@ class History:
         self.has_job_cancellation |= has_error(outcome, JOB_CANCELLED)
         if number := outcome.get("number"):  # after a restore, a function's outcome has none
             self._names[number] = outcome["name"]
+            if outcome["name"] not in self.reached:
+                heapq.heappush(self._unreached, (outcome.get("after", 0), outcome["name"]))
             if number <= self._dispatched_length and _is_reported(outcome):
                 self._last_reported = max(self._last_reported, number)
         while self.seen + 1 in self._names:
@@ -52,6 +60,15 @@ class History:
     def reach(self, name: str) -> None:
         self.reached.add(name)
         self.unreached_waits.discard(name)
+
+    def lags_behind(self, number: int, is_failure: bool) -> bool:
+        """Reports whether the handler has yet to reach a step that it once called before receiving this outcome."""
+        while self._unreached and self._unreached[0][1] in self.reached:
+            heapq.heappop(self._unreached)
+        if self._unreached:
+            return self._unreached[0][0] < number
+        # A dispatch does not show when the unfinished steps began. A failure may have been waiting for them.
+        return is_failure and not self.resumed <= self.reached
 
     def end_replay(self) -> None:
         self._caught_up = True

@@ -1,4 +1,4 @@
-"""Finds out what a handler's tasks are doing.
+"""Finds out what a handler's tasks are doing, to time suspensions and to report timeouts around waits.
 
 asyncio has no public API for most of this, so only this module reads its private attributes. Each
 function has a conservative result for an implementation that lacks them, such as uvloop.
@@ -7,11 +7,9 @@ function has a conservative result for an implementation that lacks them, such a
 from __future__ import annotations
 
 import asyncio
-import inspect
 import threading
-from collections.abc import Callable, Collection, Iterable, Iterator
-from types import FrameType
-from typing import Any, NamedTuple
+from collections.abc import Iterable, Iterator
+from typing import Any
 
 
 def current_task() -> asyncio.Task[Any] | None:
@@ -41,68 +39,6 @@ def context_value(callback: asyncio.Handle, variable: Any) -> Any:
 def cancel_requests(task: Any) -> int | None:
     """Returns Task.cancelling(), or None in Python 3.10 and outside a task."""
     return task.cancelling() if hasattr(task, "cancelling") else None
-
-
-def has_unretrieved_exception(task: Any) -> bool:
-    return getattr(task, "_log_traceback", False)
-
-
-def is_awaited(task: Any) -> bool:
-    """Reports whether anything waits for a task, apart from the SDK's own tracking."""
-    return any(name != "set.discard" for name in _callback_names(task))
-
-
-def is_in_as_completed(task: Any) -> bool:
-    return any(name.startswith(("as_completed.", "_AsCompletedIterator.")) for name in _callback_names(task))
-
-
-def _callback_names(task: Any) -> list[str]:
-    return [getattr(callback, "__qualname__", "") for callback, _ in getattr(task, "_callbacks", None) or ()]
-
-
-class Gather(NamedTuple):
-    """A call of asyncio.gather without return_exceptions, or a TaskGroup."""
-
-    future: Any  # the gather's future, or the TaskGroup
-    branches: Collection[asyncio.Future[Any]]
-    callback: Callable[[asyncio.Future[Any]], None]  # receives each branch when it is done
-
-
-def enclosing_gathers(future: Any) -> Iterator[Gather]:
-    """Yields the gathers that wait for a future directly, or through other tasks and gathers."""
-    for callback, _ in list(getattr(future, "_callbacks", None) or ()):
-        name = getattr(callback, "__qualname__", "")
-        if name == "gather.<locals>._done_callback":
-            variables = inspect.getclosurevars(callback).nonlocals
-            outer = variables.get("outer")
-            if outer and not variables.get("return_exceptions", True):
-                yield Gather(outer, outer._children, callback)
-            yield from enclosing_gathers(outer)
-        elif name == "TaskGroup._on_task_done":
-            yield Gather(callback.__self__, callback.__self__._tasks, callback)
-            yield from enclosing_gathers(callback.__self__._parent_task)
-        elif isinstance(waiter := getattr(callback, "__self__", None), asyncio.Task):
-            yield from enclosing_gathers(waiter)
-
-
-def body_task(gather: Gather) -> Any:
-    """Returns the task that runs the body of a TaskGroup, or None for asyncio.gather."""
-    return getattr(gather.future, "_parent_task", None)
-
-
-def is_aborted_by_error(group: Gather) -> bool:
-    """Reports whether a TaskGroup is cancelling its tasks because its body or one of them has raised."""
-    if not getattr(group.future, "_aborting", False):
-        return False
-    body_has_raised = bool(group.branches) and not cancel_requests(body_task(group))
-    return bool(group.future._errors) or body_has_raised  # a group that has ended has neither tasks nor errors
-
-
-def task_groups_in(frames: Iterable[FrameType]) -> Iterator[Gather]:
-    for frame in frames:
-        for value in frame.f_locals.values():
-            if type(value) is getattr(asyncio, "TaskGroup", None):
-                yield Gather(value, value._tasks, value._on_task_done)
 
 
 def is_blocked(task: Any) -> bool:

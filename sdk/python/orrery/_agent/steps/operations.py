@@ -14,18 +14,17 @@ import re
 from collections.abc import Awaitable, Callable, Iterator
 from typing import Any, NamedTuple, NoReturn
 
-from ... import _tagged, _text
+from ... import _text
 from ...outcomes import ChildError, Failure, JobCancelled, NoSignal, RecordedError, StepError, Stopped, StopReason
 from .. import clock, result
-from . import discarded, escape, introspection, reports, shielding
+from . import digest, discarded, escape, introspection, reports
 from .coordinator import Coordinator
 from .drivers import LoopDriver, ThreadDriver
 from .history import JOB_CANCELLED, STEP_CANCELLED, Message, has_error
 from .host import Host
 from .introspection import current_branch, current_task
-from .shielding import Origin
+from .return_type import ReturnType
 from .step import StepState, Waiter
-from .unwinding import ExitWatcher
 
 _MAX_NAME_BYTES = 200
 _SIGNAL_NAME = re.compile(r"[A-Za-z0-9._:/@-]{1,200}")
@@ -47,6 +46,7 @@ class RunningStep(NamedTuple):
 
 
 running_step: contextvars.ContextVar[RunningStep | None] = contextvars.ContextVar("orrery_step", default=None)
+_in_shield = contextvars.ContextVar("orrery_shield", default=False)
 
 
 def recorded_error(outcome: Message, kind: str) -> RecordedError:
@@ -70,12 +70,10 @@ class Steps:
         self._host = host
         self._history = self.driver.coordinator.history
         self._gate = self.driver.coordinator.gate
-        self._failed_steps: list[StepState] = []  # those that ran in a task of their own
         self._cleanup_tasks: list[asyncio.Task[Any]] = []  # those that received the job's cancellation
         self._stops: dict[object, int] = {}  # how often each branch has received the end of the attempt
         self._finished = False
-        self._warning = ""  # about the latest discarded result
-        self._exits = ExitWatcher()
+        self._warnings: dict[str, str] = {}  # one for each kind of problem
 
     @property
     def replaying(self) -> bool:
@@ -83,26 +81,33 @@ class Steps:
         repeated = self.driver.coordinator.replaying or self._host.stop_cause is StopReason.SUSPENDED
         return repeated and self._enclosing_step() is None
 
-    @property
-    def allows_cleanup(self) -> bool:
-        return self._gate.cleanup_ms > 0
-
-    async def run(self, step: StepState, function: Callable[[], Awaitable[Any]], options: Message) -> Any:
+    async def run(
+        self, step: StepState, function: Callable[[], Awaitable[Any]], options: Message, returns: ReturnType
+    ) -> Any:
         """Calls a function until it has a final outcome, and returns its result."""
         with self._recording_cancellation(step):
             await self._reach(step)
             while step.outcome is None:
-                await self._execute(step, function, options)
+                await self._execute(step, function, options, returns)
                 await self._block(step.waiter)
+
+        self._warn_of_changed_input(step, step.outcome)
         value = self._unwrap(step).get("result")
         if isinstance(value, dict) and discarded.KEY in value:
             return await self._replace_discarded(step.name, value)
-        return _tagged.untag(value)
+        return returns.decode(value)
+
+    def _warn_of_changed_input(self, step: StepState, outcome: Message) -> None:
+        if "input" not in self._warnings and (changed := digest.difference(outcome.get("digest", ""), step.digest)):
+            warning = f"step {step.name!r} kept its recorded outcome, although its input has changed in {changed}"
+            self._warnings["input"] = warning
+            self._host.notify("write_log", "warn", [warning])  # the job may not complete for a long time
 
     async def _replace_discarded(self, name: str, marker: Message) -> discarded.DiscardedResult:
         """Returns a placeholder, or fails the job if none is safe."""
-        self._warning = f"step {name!r} completed, but its result was discarded: {marker[discarded.KEY]}"
-        message = f"{self._warning}; to run the step again, retry the job with --from"
+        warning = f"step {name!r} completed, but its result was discarded: {marker[discarded.KEY]}"
+        self._warnings["result"] = warning
+        message = f"{warning}; to run the step again, retry the job with --from"
 
         def fail() -> NoReturn:
             # The work is done, so a handler that catches the error must not compensate for it.
@@ -127,17 +132,16 @@ class Steps:
             await self.fail(step.name, message, error["kind"])
         return self._unwrap(step)
 
-    def note_shield(self) -> None:
-        with self._locked():
-            self._gate.uses_shield = True
+    @contextlib.contextmanager
+    def shield(self) -> Iterator[None]:
+        self._gate.uses_shield = True
+        token = _in_shield.set(True)
+        try:
+            yield
+        finally:
+            _in_shield.reset(token)
 
     async def allow_cleanup(self, timeout_ms: int) -> None:
-        if line := shielding.find_misplaced_cleanup():
-            message = (
-                f"the except clause on line {line} runs a step after asyncio.CancelledError, but a cancelled job "
-                "raises orrery.JobCancelled; catch JobCancelled in that clause"
-            )
-            await self.fail("", message)
         if timeout_ms != self._gate.cleanup_ms:
             waiter = Waiter()
             with self._locked() as coordinator:
@@ -145,18 +149,15 @@ class Steps:
             await self._block(waiter)
             self._gate.cleanup_ms = timeout_ms
 
-    async def continue_as_new(self, payload: Message) -> NoReturn:
+    async def continue_as_new(self, payload: Message) -> None:
         if outer := self._enclosing_step():
             await self.fail(outer.name, f"continue_as_new was called in step {outer.name!r}; call it after the step")
+        if self.driver.coordinator.continuation is not None:
+            await self.fail("", "continue_as_new was called twice; write `return job.continue_as_new(...)`")
+
         await self.driver.settle()  # a new task has not reached its step yet
-        with self._locked() as coordinator:
-            coordinator.continue_as_new(payload)
-        branches = introspection.with_dependencies([self._host.main_branch])
-        try:
-            await self._await_end()
-        finally:
-            if coordinator.ending.has_continued and not self._finished:
-                self._exits.start(current_branch(), *branches)
+        self._check_stop()
+        self.driver.coordinator.continuation = payload
 
     async def fail(self, name: str, message: str, kind: str = "error") -> NoReturn:
         """Fails the job permanently. The handler cannot catch the failure."""
@@ -168,7 +169,6 @@ class Steps:
 
     async def finish(self, returned: bool) -> None:
         """Waits for the steps that the handler left behind. Raises if the handler's outcome does not count."""
-        self._reject_skipped_exit()
         waiter = Waiter()
         ended_tasks = {task for task in self._cleanup_tasks if task.done()}
         try:
@@ -176,61 +176,56 @@ class Steps:
             with self._locked() as coordinator:
                 if returned:
                     coordinator.require_earlier_path()
+                else:
+                    coordinator.continuation = None
+                for step in coordinator.failures.withheld:
+                    self._warnings["failure"] = f"step {step.name!r} failed, but the handler did not wait for its error"
                 coordinator.close(waiter)
                 if self._host.stop_cause is None:
                     self.driver.expect(waiter)
+
             with self._blocking():
                 await self.driver.block(waiter)
-                if returned and (self._stops or coordinator.active):
+                # If the attempt was stopped, the handler's return must not complete a job that has work left.
+                if returned and (self._stops or coordinator.active or coordinator.continuation is not None):
                     self._check_stop()
         finally:
             self._finished = True
-            self._exits.stop()
             self.driver.close()
+
         self._raise_failed_cleanup(ended_tasks)
-        if returned:
-            self._raise_ignored_failure()
-            if coordinator.gathers.late_steps:
-                raise Failure(coordinator.gathers.describe_late_steps(), kind="late_steps", permanent=True)
+        if returned and (late := coordinator.late_failure):
+            raise recorded_error(self._history.outcomes[late.name], late.kind)
 
     def annotate(self, fields: Message) -> None:
         """Adds what the cluster needs to know about the steps to the attempt's outcome."""
-        gathers = self.driver.coordinator.gathers
-        spared_cleanup = self._gate.spared_cleanup
-        if fields["outcome"] == "completed" and self._warning:
-            warning = "; ".join(filter(None, [self._warning, fields.get("warning")]))
+        if fields["outcome"] == "completed" and self._warnings:
+            warning = "; ".join(filter(None, [*self._warnings.values(), fields.get("warning")]))
             fields["warning"] = _text.truncate(warning, result.MAX_WARNING)
+
         if fields["outcome"] == "failed":
-            failure = fields["error"]
-            if step := self._quoted_step(failure["message"]):
-                failure.setdefault("step", step)
-            if gathers.late_steps and failure["kind"] != "late_steps":
-                failure["message"] += "\n" + gathers.describe_late_steps()
-            if gathers.unhandled:
-                fields["unhandled"] = gathers.unhandled
-            if failure["kind"] != JOB_CANCELLED:  # the handler may have been compensating outside an except block
-                spared_cleanup = self._gate.uses_shield
-        if self.allows_cleanup and spared_cleanup and fields["outcome"] in ("completed", "failed"):
+            if step := self._quoted_step(fields["error"]["message"]):
+                fields["error"].setdefault("step", step)
+            if unhandled := self.driver.coordinator.failures.unhandled:
+                fields["unhandled"] = unhandled
+
+        if self._gate.spared_cleanup and fields["outcome"] in ("completed", "failed"):
             fields["shielded"] = True
 
     def _quoted_step(self, message: str) -> str | None:
         """Returns the name of the latest failed step whose error an error message contains."""
-        for outcome in reversed(self.driver.coordinator.failures):
+        for outcome in reversed(self.driver.coordinator.failures.received):
             quote = outcome["error"].get("message")
             if quote and quote in message:
                 return str(outcome["name"])
         return None
 
     async def _reach(self, step: StepState) -> None:
-        self._reject_skipped_cleanup(step)
         self._check_stop()
-        origin = self._caller_origin() if step.has_effects else Origin.ORDINARY
-        step.shielded = origin >= Origin.EXCEPT or shielding.explicit.get()
-        step.may_be_cleanup = origin is Origin.UNKNOWN
+        step.shielded = _in_shield.get()
         if current_branch() != self._host.main_branch:
             self.driver.concurrent = True
-            step.task = current_task()
-            step.lost_native_race()  # notes whether the task is awaited
+
         with self._locked() as coordinator:
             problem = self._find_misuse(step)
             if problem is None:
@@ -239,35 +234,6 @@ class Steps:
         if problem:
             await self.fail(step.name, problem)
         await self._block(step.waiter)
-
-    def _reject_skipped_cleanup(self, step: StepState) -> None:
-        """Fails the job if continue_as_new has led to a step in a finally block, which would never run."""
-        with self._locked() as coordinator:
-            if coordinator.ending.has_continued and shielding.caller_origin() in (Origin.FINALLY, Origin.UNKNOWN):
-                message = (
-                    f"step {step.name!r} cannot run after continue_as_new; call continue_as_new after the "
-                    "finally or with block, or use `except Exception` if the step is only for errors and cancellation"
-                )
-                coordinator.ending.withdraw_continuation(step.name if _is_valid_name(step.name) else "", message)
-
-    def _reject_skipped_exit(self) -> None:
-        """Fails the job if continue_as_new has made a context manager skip code, such as a step or a commit."""
-        with self._locked() as coordinator:
-            if coordinator.ending.has_continued and self._exits.skipped_call:
-                message = (
-                    f"continue_as_new would skip a context manager's code at {self._exits.skipped_call}; call "
-                    "continue_as_new after the with block, or put that code in a finally block if it runs no step"
-                )
-                coordinator.ending.withdraw_continuation("", message)
-
-    def _caller_origin(self) -> Origin:
-        if not self.allows_cleanup:
-            return Origin.UNKNOWN  # other handlers do not pay for the inspection
-        origin = shielding.caller_origin()
-        in_task = self.driver.cancellable and current_task() is not None
-        if in_task or current_branch() == self._host.main_branch:
-            return origin
-        return max(origin, Origin.UNKNOWN)  # a cleanup block may have started this thread
 
     def _find_misuse(self, step: StepState) -> str | None:
         name = step.name
@@ -284,23 +250,14 @@ class Steps:
             for check in step_checks:
                 if problem := check():
                     return f"step {name!r} {problem}"
-        return next(filter(None, map(self._find_signal_misuse, step.signals)), None)
-
-    def _find_signal_misuse(self, signal: str) -> str | None:
-        if not isinstance(signal, str) or not _SIGNAL_NAME.fullmatch(signal):
-            return f"the signal name {signal!r:.100} must have 1 to 200 letters, digits or any of ._-:/@"
-        # Unlike asyncio.wait, as_completed leaves no trace when the handler stops listening.
-        coordinator = self.driver.coordinator
-        for older in coordinator.active.values():
-            left_behind = older.after < coordinator.delivered and introspection.is_in_as_completed(older.task)
-            if left_behind and signal in older.signals:
-                return (
-                    f"wait {older.name!r} is still pending in asyncio.as_completed, and would consume the "
-                    f"signal {signal!r}; use job.race, which cancels the losers"
-                )
+        for signal in step.signals:
+            if not isinstance(signal, str) or not _SIGNAL_NAME.fullmatch(signal):
+                return f"the signal name {signal!r:.100} must have 1 to 200 letters, digits or any of ._-:/@"
         return None
 
-    async def _execute(self, step: StepState, function: Callable[[], Awaitable[Any]], options: Message) -> None:
+    async def _execute(
+        self, step: StepState, function: Callable[[], Awaitable[Any]], options: Message, returns: ReturnType
+    ) -> None:
         """Calls a step's function once, and reports its result or error."""
         self._host.poll()  # a stop message may be waiting behind code that blocked the event loop
         self._check_stop()
@@ -321,7 +278,7 @@ class Steps:
                 self._host.log_failure(report["error"], exc, step.name)
         else:
             try:
-                report = reports.success(step.name, value)
+                report = reports.success(step.name, value, returns)
             except Failure as exc:
                 await self.fail(step.name, str(exc))
         finally:
@@ -341,10 +298,8 @@ class Steps:
         if not step.outcome.get("error") or step.returns_results(step.outcome):
             return step.outcome
         error = recorded_error(step.outcome, step.kind)
-        if step.task and isinstance(error, (StepError, ChildError)) and not step.lost_native_race():
-            self._failed_steps.append(step)
-        if step.task and isinstance(error, JobCancelled):
-            self._cleanup_tasks.append(step.task)
+        if isinstance(error, JobCancelled) and (task := current_task()):
+            self._cleanup_tasks.append(task)
         raise error
 
     def _raise_failed_cleanup(self, ended_tasks: set[asyncio.Task[Any]]) -> None:
@@ -353,11 +308,6 @@ class Steps:
             if task not in ended_tasks and task.done() and not task.cancelled():
                 with contextlib.suppress(JobCancelled):
                     task.result()
-
-    def _raise_ignored_failure(self) -> None:
-        for step in self._failed_steps:
-            if step.task and introspection.has_unretrieved_exception(step.task):
-                step.task.result()
 
     def _enclosing_step(self) -> StepState | None:
         running = running_step.get()

@@ -5,16 +5,17 @@ from __future__ import annotations
 import inspect
 from typing import Any
 
-from ... import _tagged, _text
+from ... import _text
 from ...outcomes import Failure
 from .. import describe, result
 from . import discarded
 from .history import Message
+from .return_type import ReturnType
 
-_CONVERSION_HINT = '; convert it, for example with model_dump(mode="json") or dataclasses.asdict()'
+_CONVERSION_HINT = "; declare its exact type with a return annotation or Step(returns=...), or convert it"
 
 
-def success(name: str, value: Any) -> Message:
+def success(name: str, value: Any, returns: ReturnType) -> Message:
     """Returns the fields that report a result. Raises Failure if the value shows that the work is unfinished."""
     if inspect.iscoroutine(value):
         value.close()
@@ -23,7 +24,7 @@ def success(name: str, value: Any) -> Message:
             "await it in an async def handler, or call asyncio.run in the step's function"
         )
     try:
-        return {"result": _text.decode_json(result.encode_result(_tagged.tag(value)))}
+        return {"result": _text.decode_json(result.encode_result(returns.encode(value)))}
     except Exception as exc:  # the value's own methods may raise anything
         result.check_finished(value, f"step {name!r}")
         hint = _CONVERSION_HINT if isinstance(exc.__cause__, TypeError) else ""

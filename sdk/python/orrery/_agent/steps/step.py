@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-import asyncio
 import math
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Any
 
-from . import digest, introspection
+from . import digest
 from .children import Children
-from .history import JOB_CANCELLED, STEP_CANCELLED, Message, has_error
+from .history import Message, is_cancellation
 
 
 class Waiter:
@@ -38,11 +36,10 @@ class StepState:
 
     # The waiter is released when the function must run, and when the outcome is delivered.
     waiter: Waiter = field(default_factory=Waiter)
-    task: asyncio.Task[Any] | None = None  # None for the handler's own task, and for threads
     after: int = 0  # the highest number that had been delivered when the handler reached the step
-    earlier_failures: int = 0  # how many functions and child steps had failed by then
+    earlier_failures: int = 0  # how many failures it had received by then
     shielded: bool = False  # delays the job's cancellation instead of receiving it
-    may_be_cleanup: bool = False  # not all of its callers could be inspected
+    deferred: bool = False  # starts only after the withheld failures have been delivered
     started: bool = False  # in this attempt
     outcome: Message | None = None  # set on delivery
     results: list[Message] = field(default_factory=list)  # of a map's children
@@ -53,7 +50,6 @@ class StepState:
     restart_at: float = math.inf  # when to call the function again, or to resend a page of children
     cancellation: Message | None = None  # the error to record, once the handler has cancelled the step
     cancelled_by_timing: bool = False  # no outcome caused the cancellation, so a replay may not repeat it
-    _was_awaited: bool = False
 
     @property
     def signals(self) -> set[str]:
@@ -82,15 +78,14 @@ class StepState:
         """Whether the step must still reach its outcome after the handler has returned or raised."""
         return self.kind in ("step", "detach")
 
-    def lost_native_race(self) -> bool:
-        """Reports whether the handler has stopped awaiting the step's task, as after asyncio.wait."""
-        awaited = self.task is None or introspection.is_awaited(self.task)
-        self._was_awaited |= awaited
-        return self._was_awaited and not awaited
+    @property
+    def delays_failures(self) -> bool:
+        """Whether other steps' failures wait for this one. A race does not, because it may be waiting for a signal."""
+        return self.kind in ("step", "invoke", "map")
 
-    def is_abandoned(self) -> bool:
-        """Reports whether the attempt may end without the step's outcome."""
-        return not self.outlives_handler and self.lost_native_race()
+    def is_failure(self, outcome: Message) -> bool:
+        """Reports whether the step raises an error that is not a cancellation."""
+        return bool(outcome.get("error")) and not is_cancellation(outcome) and not self.returns_results(outcome)
 
     def registration(self) -> Message:
         """Returns the request that registers a sleep or wait, or creates the next page of children."""
@@ -103,8 +98,8 @@ class StepState:
         return self.kind == "map" and (not outcome.get("error") or (self.settled and outcome.get("child", 0) > 0))
 
     def divergence(self, recorded: Message) -> str | None:
-        """Describes how the step differs from its record, if it does."""
-        if has_error(recorded, STEP_CANCELLED) or has_error(recorded, JOB_CANCELLED):
+        """Describes how the step differs from its record, if that must fail the job."""
+        if is_cancellation(recorded):
             return None
         signal: str = self.request.get("signal", "")
         old = _describe_kind(recorded.get("kind", self.kind), recorded.get("signal", signal))
@@ -114,7 +109,9 @@ class StepState:
                 f"step {self.name!r} was recorded with the kind {old}, but now has the kind {new}; "
                 "give the changed step a new name, or pin jobs to the handler's version"
             )
-        if changed := digest.difference(recorded.get("digest", ""), self.digest):
+
+        # A deployment may change a function's arguments, such as a prompt, so that only gives a warning.
+        if self.kind != "step" and (changed := digest.difference(recorded.get("digest", ""), self.digest)):
             return (
                 f"the input of step {self.name!r} differs from its recorded input in {changed}; "
                 "compute that value in a step, so that every replay gets the same one"

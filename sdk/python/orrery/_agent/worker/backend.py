@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
 from typing import Any
 
 from ...outcomes import Stopped, StopReason
@@ -14,6 +15,8 @@ class Backend:
 
     stop_cause: StopReason | None = None
     main_branch: object = None  # the handler's own task or thread, as returned by current_branch()
+    # The signal handler for a step's timeout, or None if a synchronous function cannot be interrupted.
+    on_alarm: Callable[..., None] | None = None
 
     def notify(self, method: str, *args: Any) -> None:
         """Starts an operation that has no reply."""

@@ -52,6 +52,7 @@ class Worker:
 
     # Defers the exception that interrupts a handler, so that it cannot corrupt a message.
     uninterrupted: contextlib.AbstractContextManager[None] = contextlib.nullcontext()
+    on_alarm: Function | None = None  # see Backend
 
     def __init__(self, sock: socket.socket, config: WorkerConfig) -> None:
         self.closed = False

@@ -15,7 +15,7 @@ import subprocess
 import threading
 import traceback
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import CancelledError, Future, InvalidStateError
 from typing import Any, Protocol
 
@@ -47,6 +47,7 @@ _request_ids = itertools.count(1)
 
 class _Worker(Protocol):
     uninterrupted: contextlib.AbstractContextManager[None]
+    on_alarm: Callable[..., None] | None
 
     @property
     def in_forked_child(self) -> bool: ...
@@ -83,6 +84,7 @@ class Invocation(Backend):
         self.id, self.handler, self.message = id, handler, message
         self.received_at = clock.now()
         self.uninterrupted = worker.uninterrupted
+        self.on_alarm = worker.on_alarm
         self.step_acks: deque[dict[str, Any]] = deque()
         self._steps: Steps | None = None  # most handlers use none
         self._steps_lock = threading.Lock()
@@ -180,10 +182,6 @@ class Invocation(Backend):
 
     def has_completed(self, outcome: result.Outcome | None) -> bool:
         return outcome is not None and outcome.fields["outcome"] == "completed" and self.stop_cause is None
-
-    @property
-    def allows_cleanup(self) -> bool:
-        return self._steps is not None and self._steps.allows_cleanup
 
     def _begin(self) -> Attempt | None:
         if self._start_deadline is not None:

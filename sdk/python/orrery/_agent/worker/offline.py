@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import base64
+import signal
 from typing import Any
 
 from ... import _text
 from ..chunks import EncodedChunk
+from ..steps import deadline
 from ..twin import merge_patch
 from .backend import Backend
 
@@ -15,6 +17,7 @@ class OfflineBackend(Backend):
     """Records what a handler does, apart from its steps. Sleeps end immediately."""
 
     def __init__(self) -> None:
+        self.on_alarm = deadline.interrupt if hasattr(signal, "SIGALRM") else None
         self.input: list[Any] = []
         self.desired: dict[str, Any] | None = None
         self.logs: list[tuple[str, str]] = []

@@ -23,6 +23,7 @@ from ... import _tracing
 from ...outcomes import Failure, Stopped, StopReason
 from .. import channel, clock, describe, files, processes, signals
 from ..lease import ms_to_seconds
+from ..steps.deadline import interrupt as interrupt_overdue_step
 from ..steps.introspection import current_task
 from ..supervisor import JOB_LEASE, STOP_AT
 from . import tracking
@@ -68,7 +69,7 @@ class ProcessWorker(Worker):
 
     def __init__(self, sock: socket.socket, status: memoryview[float], config: WorkerConfig) -> None:
         super().__init__(sock, config)
-        self.uninterrupted = self._gate = _SignalGate(self._interrupt)
+        self.uninterrupted = self.on_alarm = self._gate = _SignalGate(self._interrupt)
         self._status = status
         self._read_lock = threading.Lock()
         self._next: Invocation | None = None
@@ -184,14 +185,21 @@ class ProcessWorker(Worker):
                     invocation.stop(StopReason.LEASE_LOST)
 
     def _interrupt(self) -> None:
-        """Raises an exception in the handler that occupies the main thread, if it must stop."""
+        """Raises an exception in the handler that occupies the main thread, if it or its step must stop."""
         if self.in_forked_child:
             return
         self.poll()
         invocation = current_invocation()
-        if invocation is None or invocation.stop_cause is None or not invocation.interruptible:
+        if invocation is None or not invocation.interruptible:
             return
-        if self._loop is None or current_task() is invocation.main_branch:
+
+        if invocation.stop_cause is None:
+            try:
+                interrupt_overdue_step()
+            except Stopped:
+                invocation.interrupted = True
+                raise
+        elif self._loop is None or current_task() is invocation.main_branch:
             invocation.interruptible, invocation.interrupted = False, True
             raise asyncio.CancelledError if self._loop else Stopped(invocation.stop_cause)
 

@@ -22,9 +22,8 @@ from collections.abc import Callable, Iterable
 from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 from typing import Any
 
-from ...outcomes import StopReason
 from .. import processes
-from ..steps import shielding
+from ..steps import deadline
 from ..supervisor import ACTIVE_RUN
 from . import task_factory
 from .invocation import Invocation, current_invocation
@@ -54,14 +53,17 @@ def _track(futures: set[Any], future: asyncio.Future[Any] | concurrent.futures.F
     future.add_done_callback(futures.discard)
 
 
+def _track_executor_call(invocation: Invocation, running: concurrent.futures.Future[None]) -> None:
+    future = asyncio.wrap_future(running)
+    _track(invocation.executor_calls, future)
+    if limit := deadline.current.get():
+        _track(limit.executor_calls, future)
+
+
 def _create_task(original: Callable[..., Any], *args: Any, **options: Any) -> Any:
-    if (invocation := current_invocation()) is None:
-        return original(*args, **options)
-    may_be_cleanup = invocation.allows_cleanup or invocation.stop_cause is StopReason.SUSPENDED
-    origin = shielding.caller_origin() if may_be_cleanup else None
-    with shielding.setting(shielding.task_origin, origin) if origin else contextlib.nullcontext():
-        task = original(*args, **options)
-    _track(invocation.tasks, task)
+    task = original(*args, **options)
+    if invocation := current_invocation():
+        _track(invocation.tasks, task)
     return task
 
 
@@ -77,7 +79,7 @@ def _run_in_executor(original: Callable[..., Any], executor: Any, func: Callable
         submitted = executor.submit(func, *args)
         submitted.add_done_callback(lambda _: running.cancel())
         future = asyncio.wrap_future(submitted)
-    _track(invocation.executor_calls, asyncio.wrap_future(running))
+    _track_executor_call(invocation, running)
     return future
 
 
@@ -105,7 +107,7 @@ def _track_anyio_threads() -> None:
         if invocation is None or asyncio.get_running_loop() not in _tracked_loops:
             return await original(func, *args, **options)
         running: concurrent.futures.Future[None] = concurrent.futures.Future()
-        _track(invocation.executor_calls, asyncio.wrap_future(running))
+        _track_executor_call(invocation, running)
         try:
             return await original(functools.partial(_call_unless_cancelled, running, func), *args, **options)
         finally:
