@@ -19,6 +19,8 @@ import {
 	type StepContext,
 } from "@orrery-io/sdk";
 import { runHandler } from "@orrery-io/sdk/testing";
+import pLimit from "p-limit";
+import pMap from "p-map";
 
 import { until } from "./cluster.js";
 import { startFixture } from "./durable-fixture.js";
@@ -41,6 +43,7 @@ type Run = (
 ) => Promise<{
 	outcome: string;
 	result?: unknown;
+	warning?: string;
 	error?: { kind?: string; message: string; step?: string };
 	lines: () => Promise<string[]>;
 }>;
@@ -127,6 +130,22 @@ function reminders(unsubscribed: (job: RunningJob, day: number, delay: number) =
 		return day;
 	};
 }
+
+type Branch = () => Promise<unknown>;
+
+const joins: Record<string, (branches: Branch[]) => Promise<unknown>> = {
+	"Promise.all": (branches) => Promise.all(branches.map((branch) => branch())),
+	"p-limit": (branches) => pLimit(2).map(branches, (branch) => branch()),
+	"p-map": (branches) => pMap(branches, (branch) => branch(), { concurrency: 2 }),
+	async "awaiting in turn"(branches) {
+		const started = branches.map((branch) => branch());
+		started.forEach((promise) => void promise.catch(() => {}));
+		for (const promise of started) {
+			await promise;
+		}
+	},
+	callbacks: (branches) => new Promise((_, reject) => branches.forEach((branch) => void branch().catch(reject))),
+};
 
 for (const [where, run] of [
 	["on a node", onNode],
@@ -225,16 +244,101 @@ for (const [where, run] of [
 			assert.deepEqual([outcome, effects], ["cancelled", ["stop", "delete"]]);
 		});
 
-		for (const event of [undefined, "cancel"] as const) {
-			it(`compensates after a retrying sibling has ended${event ? ", despite a cancellation" : ""}`, async () => {
-				const effects: string[] = [];
-				await run(
-					saga(effects, (job) => Promise.race([flaky(job, "hotel", effects), job.step("flight", decline)])),
-					event,
-				);
-				assert.deepEqual(effects, ["charge", "hotel", "refund", "audit"]);
-			});
+		for (const [style, join] of Object.entries(joins)) {
+			for (const cancel of [false, true]) {
+				it(`compensates a ${cancel ? "cancelled" : "failed"} saga that joins with ${style}`, async () => {
+					const effects: string[] = [];
+					const { outcome } = await run(
+						async (job) => {
+							await job.allowCleanup();
+							const booked: string[] = [];
+							const stay = async () => {
+								await job.step("charge", () => sleep(30).then(() => effects.push("charge")));
+								booked.push("charge");
+								await flaky(job, "hotel", effects);
+								booked.push("hotel");
+							};
+							try {
+								await join([() => job.step("flight", decline), stay]);
+							} catch (error) {
+								const undo = (name: string) => job.step(`undo ${name}`, () => effects.push(`undo ${name}`));
+								await job.shield(() => Promise.all([...booked.map(undo), job.invoke("notify", "echo")]));
+								throw error;
+							}
+						},
+						cancel ? "cancel" : { name: "unused" },
+					);
+					assert.deepEqual(
+						[outcome, ...effects],
+						cancel
+							? ["cancelled", "charge", "undo charge"]
+							: ["failed", "charge", "hotel", "undo charge", "undo hotel"],
+					);
+				});
+			}
 		}
+
+		it("does not run the fallback of a withheld failure in a cancelled job", async () => {
+			const effects: string[] = [];
+			const { outcome } = await run(async (job) => {
+				await job.allowCleanup();
+				const fallback = (error: unknown) =>
+					error instanceof StepError ? job.step("train", () => effects.push("train")) : Promise.reject(error);
+				await Promise.all([job.step("flight", decline).catch(fallback), job.invoke("hotel", "stuck")]).finally(() =>
+					job.shield(() => job.step("audit", () => {})),
+				);
+			}, "cancel");
+			assert.deepEqual([outcome, effects], ["cancelled", []]);
+		});
+
+		it("withholds a failure in a replay until a slow branch has reached its unfinished step", async () => {
+			const effects: string[] = [];
+			await run(
+				async (job) => {
+					const hotel = async () => {
+						if (job.attempt > 1) {
+							await sleep(10);
+						}
+						await flaky(job, "hotel", effects);
+					};
+					await Promise.all([job.step("flight", decline), hotel()]).catch(() => effects.push("catch"));
+				},
+				{ name: "unused" },
+			);
+			assert.deepEqual(effects, ["hotel", "catch"]);
+		});
+
+		it("times out each attempt of a function, and compensates after it has ended", async () => {
+			const effects: string[] = [];
+			const hang = ({ signal }: StepContext) =>
+				sleep(60_000, null, { signal }).finally(() => sleep(30).then(() => effects.push("stopped")));
+			const { error } = await run(saga(effects, (job) => job.step("ship", hang, { timeout: 20, maxAttempts: 2 })));
+			assert.deepEqual(effects, ["charge", "stopped", "stopped", "refund", "audit"]);
+			assert.equal(error?.kind, "timeout");
+			assert.match(error.message, /step "ship" exceeded its timeout of 20ms/);
+		});
+
+		it("keeps a result or permanent error that follows a step's timeout", async () => {
+			const { result } = await run(async (job) => [
+				await job.step("late", ({ signal }) => once(signal, "abort").then(() => "shipped"), { timeout: 1 }),
+				await job
+					.step("final", ({ signal }) => once(signal, "abort").then(decline), { timeout: 1 })
+					.catch((error: StepError) => error.kind),
+			]);
+			assert.deepEqual(result, ["shipped", "declined"]);
+		});
+
+		it("distinguishes undefined from null in every attempt", async () => {
+			const results: unknown[] = [];
+			await run(
+				async (job) => {
+					results.push(await job.step("void", (): unknown => undefined), await job.step("null", () => null));
+					await job.waitFor("pause", "go");
+				},
+				{ name: "go" },
+			);
+			assert.deepEqual(results, [undefined, null, undefined, null]);
+		});
 
 		it("rejects Promise.all after the functions and children of all branches have ended", async () => {
 			const effects: string[] = [];
@@ -262,20 +366,26 @@ for (const [where, run] of [
 			assert.deepEqual([outcome, effects], ["cancelled", ["charge", "refund cancelled order", "audit"]]);
 		});
 
-		for (const waitsAgain of [false, true]) {
-			it(`${waitsAgain ? "accepts" : "rejects"} a step that outlives its Promise.all${waitsAgain ? ", if the handler waits for it" : ""}`, async () => {
+		for (const continues of [false, true]) {
+			it(`fails if a step fails after the handler has ${continues ? "continued as new" : "returned"}`, async () => {
 				const { outcome, error } = await run(async (job) => {
-					const branches = [
-						job.step("flight", () => {}).then(() => assert.fail("sold out")),
-						(async () => {
-							await flaky(job, "hotel", []);
-						})(),
-					];
-					await Promise.all(branches).catch(() => Promise.allSettled(waitsAgain ? branches : []));
+					await Promise.race([
+						job.step("mail", (step) => Promise.resolve(failOnce(step)).then(decline)),
+						job.step("bill", () => {}),
+					]);
+					return continues ? job.continueAsNew() : "done";
 				});
-				assert.deepEqual([outcome, error?.kind], waitsAgain ? ["completed", undefined] : ["failed", "late_steps"]);
+				assert.deepEqual([outcome, error?.kind, error?.step], ["failed", "declined", "mail"]);
 			});
 		}
+
+		it("warns about a failure that was withheld when the handler returned", async () => {
+			const { result, warning } = await run((job) =>
+				Promise.any([job.step("first", decline), job.step("second", failOnce)]),
+			);
+			assert.equal(result, 2);
+			assert.match(warning!, /step "first": no funds/);
+		});
 
 		it("delivers a failure to a branch that another is waiting for", async () => {
 			const { outcome } = await run(async (job) => {
@@ -288,23 +398,6 @@ for (const [where, run] of [
 				await Promise.all([poll(), job.step("work", decline).catch(() => (done = true))]);
 			});
 			assert.equal(outcome, "completed");
-		});
-
-		it("rejects a branch that continues after Promise.all has rejected", async () => {
-			const { error } = await run(
-				async (job) => {
-					let finish!: () => void;
-					const driven = new Promise<void>((resolve) => (finish = resolve));
-					const drive = async () => {
-						await job.waitFor("delivery", "go");
-						await job.step("car", () => {});
-						finish();
-					};
-					await Promise.all([drive(), job.step("flight", decline)]).catch(() => driven);
-				},
-				{ name: "go" },
-			);
-			assert.equal(error?.kind, "late_steps");
 		});
 
 		it("lets a timer win a race against Promise.all", async () => {
@@ -390,7 +483,7 @@ for (const [where, run] of [
 				});
 				await job.step("next", () => effects.push("next"));
 			};
-			const { error } = await run((job) => Promise.race([job.step("card", decline), branch(job)]));
+			const { error } = await run((job) => Promise.race([job.step("card", () => {}).then(decline), branch(job)]));
 			assert.deepEqual([error?.kind, effects], ["declined", ["attempt 2"]]);
 		});
 
@@ -406,11 +499,11 @@ for (const [where, run] of [
 			}
 		});
 
-		it("keeps the winner of Promise.race in a replay", async () => {
+		it("keeps the winner of Promise.race in a replay that reaches it late", async () => {
 			const winners: string[] = [];
 			await run(
 				async (job) => {
-					const fast = async () => job.step("fast", () => "fast");
+					const fast = () => sleep(20).then(() => job.step("fast", () => "fast"));
 					const slow = () => until("the race is decided", () => winners.length > 0).then(() => "slow");
 					winners.push(await Promise.race([job.step("slow", slow), fast()]));
 					await job.waitFor("pause", "go");
@@ -438,14 +531,8 @@ for (const [where, run] of [
 
 		const stop = { name: "stop", payload: true };
 		const loops: Record<string, Handler> = {
-			"Promise.race": reminders((job, day, delay) =>
-				Promise.race([job.waitFor(`stop ${day}`, "stop"), job.sleep(`day ${day}`, delay)]),
-			),
-			"Promise.any and then": reminders((job, day, delay) =>
-				Promise.any([
-					job.waitFor(`stop ${day}`, "stop").then(() => true),
-					job.sleep(`day ${day}`, delay).then(() => false),
-				]),
+			"job.race": reminders(
+				async (job, day, delay) => (await job.race(`day ${day}`, [signal("stop"), timer(delay)])).value,
 			),
 			"one shared wait": (job) => {
 				const stopped = job.waitFor("stop", "stop");
@@ -457,13 +544,13 @@ for (const [where, run] of [
 				assert.equal((await run(loop, stop)).result, 2));
 		}
 
-		it("fails if a loser that an async function hides takes the signal", async () => {
-			const wait = async (job: RunningJob, day: number) => await job.waitFor(`stop ${day}`, "stop");
+		it("fails if a wait competes with the loser of Promise.race", async () => {
 			const { error } = await run(
-				reminders((job, day, delay) => Promise.race([wait(job, day), job.sleep(`day ${day}`, delay)])),
-				stop,
+				reminders((job, day, delay) =>
+					Promise.race([job.waitFor(`stop ${day}`, "stop"), job.sleep(`day ${day}`, delay)]),
+				),
 			);
-			assert.match(error!.message, /"stop 0" received the signal .* use job\.race/);
+			assert.match(error!.message, /"stop 0" and "stop 1" compete for the signal "stop"; use job\.race/);
 		});
 
 		it("cancels steps of every kind with an AbortSignal", async () => {
@@ -536,8 +623,10 @@ it("resumes a branch of Promise.all in a plain retry, although its sibling has c
 });
 
 describe("durable handlers and clients", { concurrency: true, timeout: 90_000 }, () => {
-	it("gives concurrent waits for one signal a payload each", async () => {
-		const id = await submit((job) => Promise.all([job.waitFor("a", "vote"), job.waitFor("b", "vote")]));
+	it("gives concurrent races for one signal a payload each", async () => {
+		const id = await submit((job) =>
+			Promise.all(["a", "b"].map(async (name) => (await job.race(name, [signal("vote")])).value)),
+		);
 		await client.signal(id, "vote", 1);
 		await client.signal(id, "vote", 2);
 		assert.deepEqual(await client.result(id), [1, 2]);

@@ -19,7 +19,7 @@ it("fails the attempt if an unawaited step fails before or after the handler ret
 	}
 });
 
-it("completes the attempt if a failed step is caught or loses a race", async () => {
+it("completes the attempt if a failed step is caught later", async () => {
 	const catchLater = async (job: RunningJob) => {
 		const step = charge(job);
 		await setImmediate();
@@ -27,14 +27,7 @@ it("completes the attempt if a failed step is caught or loses a race", async () 
 			await step;
 		} catch {}
 	};
-	for (const handler of [
-		catchLater,
-		(job: RunningJob) => void charge(job).catch(() => {}),
-		// oxlint-disable-next-line typescript/await-thenable -- the mistake under test
-		(job: RunningJob) => Promise.race([charge(job), undefined]),
-	]) {
-		assert.equal((await runHandler(handler)).outcome, "completed");
-	}
+	assert.equal((await runHandler(catchLater)).outcome, "completed");
 });
 
 it("rejects values that JSON would discard", async () => {

@@ -86,6 +86,15 @@ describe("durable steps and twins", { concurrency: true, timeout: 120_000 }, () 
 		assert.deepEqual(await client.invoke("steps", handlers.indexOf(handler)), [null, 1]);
 	});
 
+	it("times out a step in a call", async () => {
+		const handler: Handler = (job) =>
+			job
+				.step("hang", ({ signal }) => sleep(60_000, null, { signal }), { timeout: 5, maxAttempts: 1 })
+				.catch((error: StepError) => error.kind);
+		await client.wait(await submit(handler));
+		assert.equal(await client.invoke("steps", handlers.indexOf(handler)), "timeout");
+	});
+
 	it("retries the twin handler, and combines its result with reported fields", async () => {
 		const twin = async () =>
 			(await (await fetch(`${node.addr}/v1/agents/${agent.id}/twin`)).json()) as {
@@ -210,6 +219,7 @@ describe("runHandler", () => {
 			[/compute the value in a step/, (job) => job.map("mapped", "t", [1])],
 			[/at least one branch/, (job) => job.race("a", [])],
 			[/use child\(task, payload\), signal/, (job) => job.race("a", [Promise.resolve() as never])],
+			[/use a positive duration/, (job) => job.step("a", () => 1, { timeout: -1 })],
 			[/needs a function/, (job) => job.step("a", Promise.resolve() as never)],
 			[/unknown option "retries"/, (job) => job.step("a", () => 1, { retries: 1 } as never)],
 			[/continueAsNew is nested in step "a"/, (job) => job.step("a", () => job.continueAsNew())],

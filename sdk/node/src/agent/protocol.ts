@@ -86,6 +86,8 @@ export type StepKind = "step" | "sleep" | "wait" | ChildStepKind;
 /** The outcome of a step, or of one child of a map. */
 export interface StepOutcome {
 	number?: number;
+	/** The highest number of an outcome that the handler had received when it called the step. */
+	after?: number;
 	name?: string;
 	kind?: StepKind;
 	signal?: string;

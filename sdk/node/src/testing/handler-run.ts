@@ -64,7 +64,7 @@ export interface HandlerRun<Result = unknown> {
 	outcome: Outcome["outcome"] | "suspended" | "continued" | "abandoned";
 	/** A JSON copy of the handler's result, or a Buffer for a binary result. */
 	result?: Result;
-	/** Why the result of a completed job was discarded. Reading `result` then throws. */
+	/** The warning of a completed job. If its result was discarded, reading `result` throws. */
 	warning?: string;
 	/** The error as the cluster would record it. */
 	error?: RecordedError;

@@ -13,7 +13,7 @@ import { Simulation } from "./simulation.js";
  *
  * The job is suspended at every sleep, wait, child step and backoff, and the handler then runs again from
  * the top. Time is virtual, so a long sleep ends immediately. Steps are retried, but an error or snooze
- * outside a step ends the run.
+ * outside a step ends the run. The `timeout` of a step's function passes in real time.
  *
  * Children run one at a time, under the same rules. A child without a handler in `children` fails its
  * parent, unless it is detached. A cancelled child can clean up. Its parent does not wait for that, but

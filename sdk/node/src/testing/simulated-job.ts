@@ -301,8 +301,10 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 		const data: unknown = result && JSON.parse(result);
 		this.run.outcome = outcome;
 		this.run.result = decodeValue({ data, bytes });
-		if (reported?.result_discarded) {
+		if (reported?.warning) {
 			this.run.warning = reported.warning;
+		}
+		if (reported?.result_discarded) {
 			Object.defineProperty(this.run, "result", {
 				enumerable: false,
 				get() {

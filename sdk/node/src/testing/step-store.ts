@@ -1,6 +1,7 @@
 import type { Failure } from "../agent/outcomes.js";
 import type { Dispatch, Step, StepAck, StepChildren, StepOutcome, StepPoll, StepWait } from "../agent/protocol.js";
 import { cancellationOf } from "../agent/steps/errors.js";
+import { isRecordedNull, recordedNull } from "../agent/steps/results.js";
 import { parseResponse } from "../json.js";
 import { camelCase } from "../names.js";
 import type { Retry } from "../types.js";
@@ -32,6 +33,8 @@ export class StepStore {
 	/** When the job's cancellation was delivered. */
 	cancelledAt: number | undefined;
 	readonly #recorded = new Map<string, RecordedStep>();
+	/** The `after` of each step's first message. */
+	readonly #calledAfter = new Map<string, number>();
 	readonly #pending = new Map<string, PendingStep>();
 	readonly #retries = new Map<string, { attempts: number; failures: number; dueAt: number }>();
 
@@ -70,6 +73,9 @@ export class StepStore {
 		if (recorded) {
 			return read ? { page: { outcomes: recorded.outcomes } } : { outcome: recorded };
 		}
+		if (!this.#calledAfter.has(name)) {
+			this.#calledAfter.set(name, step.after ?? 0);
+		}
 		if (wait) {
 			return this.#register(name, wait);
 		}
@@ -79,7 +85,11 @@ export class StepStore {
 		if (error && error.kind !== "step_cancelled") {
 			return this.#fail(step, error);
 		}
-		return { outcome: this.#record(error ? { name, error } : { name, kind: "step", result }) };
+		return {
+			outcome: this.#record(
+				error ? { name, error } : { name, kind: "step", result: isRecordedNull(result) ? null : (result ?? undefined) },
+			),
+		};
 	}
 
 	/** Ends the first of the polled steps that is due, or cancels all of them. */
@@ -210,15 +220,18 @@ export class StepStore {
 		const { name } = fields;
 		const pending = this.#pending.get(name);
 		const outcome = copy({ ...pending?.identity, ...fields, number: this.history.length + 1 });
-		this.history.push(outcome);
+		// Tests read and supply a function's null as it is. Only the agent sees its recorded form.
+		const result = outcome.kind === "step" && outcome.result === null ? recordedNull : outcome.result;
+		const stored = { after: this.#calledAfter.get(name) ?? this.history.length, ...outcome, result };
+		this.history.push(stored);
 		this.reported.push(renameErrors(outcome, camelCase));
-		this.#recorded.set(name, outcome);
+		this.#recorded.set(name, stored);
 		this.#pending.delete(name);
 		this.#retries.delete(name);
 		pending?.children.forEach((child) => child.cancel());
 		if (pending?.identity.kind === "sleep" && !outcome.error) {
 			this.owner.run.sleeps.push({ name, duration: pending.waits[0]!.timeout_ms! });
 		}
-		return outcome;
+		return stored;
 	}
 }

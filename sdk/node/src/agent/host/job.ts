@@ -298,12 +298,12 @@ export class RunningJob<Payload = unknown> {
 	 * backoff, and a long backoff suspends the job like {@link sleep}. `fn` also runs again if the agent
 	 * crashes before the result is recorded, so pass its `key` to the services that it calls.
 	 *
-	 * Every attempt, including the first, gets a JSON copy of the result: a Date becomes a string, and
-	 * undefined becomes null. A result may have 1 MiB, and a job 10,000 steps with 64 MiB of results.
+	 * Every attempt, including the first, gets a JSON copy of the result: a Date becomes a string, but a result
+	 * of undefined is kept. A result may have 1 MiB, and a job 10,000 steps with 64 MiB of results.
 	 * In a call, nothing is recorded or retried.
 	 *
-	 * After a step or child has failed, new functions and children wait for the function steps that were called
-	 * earlier, so that a compensation never overtakes the work that it reverses.
+	 * The handler receives a step's failure only when no other function, {@link invoke} or {@link map} is in progress,
+	 * so `fn` must not wait for another step. A step that fails after the handler has returned fails the job.
 	 *
 	 * An invalid or repeated name, or a step inside a step, fails the job permanently. The handler cannot catch
 	 * that failure. If the result cannot be recorded, the step still completes. An object then fails the job in
@@ -338,6 +338,8 @@ export class RunningJob<Payload = unknown> {
 	 * Waits for a signal from a client and resolves with its JSON payload, which is recorded under
 	 * `name`. It consumes the oldest stored signal named `signalName`, and suspends the job like
 	 * {@link sleep}. Calls cannot wait for signals.
+	 *
+	 * Concurrent waits for one signal fail the job. A wait that loses a Promise.race stays open, so use {@link race}.
 	 *
 	 * @throws {@link NoSignalError} if the timeout passes or the suspended job is promoted.
 	 */

@@ -6,21 +6,22 @@ import type { Duration } from "../../scalars.js";
 import { maxTimerDelay, sleep } from "../../timers.js";
 import { outcomeFromError } from "../outcomes.js";
 import { cancelledByHandler, StepError } from "./errors.js";
-import { eitherSignal } from "./function-step.js";
-import { parseDuration, type Cancellable, type StepFunction } from "./options.js";
+import { eitherSignal, limitTime } from "./function-step.js";
+import { parseDuration, type Cancellable, type StepFunction, type StepOptions } from "./options.js";
 import { recordResult, restoreResult } from "./results.js";
 
 /** Runs a step's function once. `stop` is the call's signal. */
 export async function stepInCall(
 	name: string,
 	fn: StepFunction,
-	options: Cancellable,
+	options: StepOptions,
 	stop: AbortSignal,
 ): Promise<unknown> {
 	const signal = eitherSignal(stop, options.signal);
+	const limited = limitTime(name, fn, options.timeout);
 	try {
 		signal.throwIfAborted();
-		const value = await fn({ key: randomBytes(16).toString("hex"), attempt: 1, signal });
+		const value = await limited({ key: randomBytes(16).toString("hex"), attempt: 1, signal });
 		return restoreResult(name, recordResult(name, value));
 	} catch (error) {
 		stop.throwIfAborted();

@@ -1,24 +1,20 @@
 import { nextTick, queueMicrotask } from "../../real-time.js";
 
-/** Whether async stack traces show the code that waits for a step. Bun's omit Promise.all, and end at `then`. */
-export const hasCompleteTraces = process.versions["bun"] === undefined;
-
-/** What the async stack trace shows about the code that waits for a step. */
+/** What the async stack trace shows about the code that waits for a step. It only affects how soon a job is suspended. */
 export interface Callers {
 	/** Whether the trace leads to `RunningJob.callOrreryHandler`. It ends early at a promise that has settled or has several reactions. */
 	awaited: boolean;
 	/** Whether the trace passes through Promise.all or a similar method. */
 	combined: boolean;
-	/** Whether it passes through Promise.all, which does not wait for its other branches after a rejection. */
-	joined: boolean;
-	/** Whether a rejection would reach Promise.all before a method that waits for all branches. */
-	failsFast: boolean;
-	/** Whether the trace ends at Promise.all, as it does once that has rejected. */
-	endsAtJoin: boolean;
 }
 
 /** Inspects the async stack trace. Await it from the async function that the handler awaits. */
 export async function inspectCallers(): Promise<Callers> {
+	if (process.versions["bun"]) {
+		// Bun's traces omit Promise.all, so any step may have a sibling branch.
+		return { awaited: false, combined: true };
+	}
+
 	// The chain of promises is complete only when no microtask is left. A tick that is
 	// requested from a microtask runs at that point.
 	await new Promise((resolve) => queueMicrotask(() => nextTick(resolve)));
@@ -30,12 +26,5 @@ export async function inspectCallers(): Promise<Callers> {
 	const [stack = "", outer] = String(new Error().stack).split("callOrreryHandler");
 	Reflect.set(Error, "stackTraceLimit", limit);
 	Reflect.set(Error, "prepareStackTrace", format);
-	const combinators: string[] = stack.match(/\bPromise\.(all|allSettled|any)(?= \(index)/g) ?? [];
-	return {
-		awaited: outer !== undefined,
-		combined: combinators.length > 0,
-		joined: combinators.includes("Promise.all"),
-		failsFast: combinators[0] === "Promise.all",
-		endsAtJoin: /\bPromise\.all \(index \d+\)\s*$/.test(stack),
-	};
+	return { awaited: outer !== undefined, combined: /\bPromise\.(all|allSettled|any) \(index/.test(stack) };
 }

@@ -4,12 +4,14 @@ import { checkOptions } from "../../check-options.js";
 import { requestBody } from "../../encode.js";
 import { catchRejection } from "../../promises.js";
 import { performance } from "../../real-time.js";
-import { outcomeFromError } from "../outcomes.js";
+import type { Duration } from "../../scalars.js";
+import { deadline } from "../../timers.js";
+import { findCause, JobError, outcomeFromError } from "../outcomes.js";
 import type { Dispatch, Step, StepOutcome } from "../protocol.js";
 import { failed, type AttemptContext } from "./context.js";
 import { StepError } from "./errors.js";
 import type { Operation, Pause, Send } from "./open-step.js";
-import type { StepContext, StepFunction, StepOptions } from "./options.js";
+import { parseDuration, type StepContext, type StepFunction, type StepOptions } from "./options.js";
 import { describeDiscarded, recordResult, restoreResult } from "./results.js";
 import type { Scheduler } from "./scheduler.js";
 import { withoutSteps } from "./scope.js";
@@ -31,6 +33,7 @@ export class FunctionStep implements Operation {
 	readonly cancel: AbortSignal | undefined;
 	readonly firstPause: Pause | undefined;
 	readonly #policy: Pick<Step, "max_attempts" | "retry">;
+	readonly #fn: StepFunction;
 	readonly #epoch: number;
 	#attempt: number;
 	/** The result of this attempt's call, which the acknowledgment does not repeat. */
@@ -38,13 +41,14 @@ export class FunctionStep implements Operation {
 
 	constructor(
 		private readonly name: string,
-		private readonly fn: StepFunction,
+		fn: StepFunction,
 		options: StepOptions,
 		private readonly owner: StepOwner,
 	) {
 		checkArguments(name, fn, options);
 		const { maxAttempts, retry, signal } = options;
 		const earlier = owner.dispatch.retries?.find((step) => step.name === name);
+		this.#fn = limitTime(name, fn, options.timeout);
 		this.cancel = signal;
 		this.firstPause = earlier && {
 			phase: "backoff",
@@ -66,7 +70,7 @@ export class FunctionStep implements Operation {
 
 	async load({ result }: StepOutcome): Promise<void> {
 		const { name, owner } = this;
-		const recorded = result ?? this.#result ?? null;
+		const recorded = result ?? this.#result;
 		owner.warning ??= describeDiscarded(name, recorded);
 		// The work is done, so a handler that catches a placeholder's error must not compensate for it.
 		this.#result = restoreResult(name, recorded, (error) => owner.scheduler.end(failed(error, name)));
@@ -84,7 +88,7 @@ export class FunctionStep implements Operation {
 		let value: unknown;
 		try {
 			value = await withoutSteps(this.owner.context.token, `step "${this.name}"`, () =>
-				this.fn.call(undefined, this.#argument()),
+				this.#fn.call(undefined, this.#argument()),
 			);
 		} catch (error) {
 			return this.#describeFailure(error);
@@ -120,12 +124,40 @@ export class FunctionStep implements Operation {
 export const eitherSignal = (stop: AbortSignal, cancel: AbortSignal | undefined): AbortSignal =>
 	cancel ? AbortSignal.any([stop, cancel]) : stop;
 
+/**
+ * Returns a function that aborts the signal of `fn` after `timeout`. It still waits for `fn`, whose effect
+ * could otherwise follow its own retry or compensation.
+ */
+export function limitTime(name: string, fn: StepFunction, timeout: Duration | undefined): StepFunction {
+	if (timeout === undefined) {
+		return fn;
+	}
+	const ms = parseDuration(timeout);
+	if (ms === 0) {
+		throw new TypeError(`the timeout of step "${name}" is ${timeout}; use a positive duration`);
+	}
+	const message = `step "${name}" exceeded its timeout of ${typeof timeout === "string" ? timeout : `${ms}ms`}`;
+
+	return async (step) => {
+		const expiry = new AbortController();
+		const stopTimer = deadline(ms, () => expiry.abort(new JobError(message, { kind: "timeout" })));
+		try {
+			return await fn({ ...step, signal: eitherSignal(step.signal, expiry.signal) });
+		} catch (cause) {
+			const timedOut = expiry.signal.aborted && !findCause(cause, JobError)?.permanent;
+			throw timedOut ? new JobError(message, { kind: "timeout", cause }) : cause;
+		} finally {
+			stopTimer();
+		}
+	};
+}
+
 function checkArguments(name: string, fn: StepFunction, options: StepOptions): void {
 	if (typeof fn !== "function") {
 		catchRejection(fn);
 		throw new TypeError(`step "${name}" needs a function, as in job.step(name, () => charge(order))`);
 	}
-	checkOptions(options, ["maxAttempts", "retry", "signal"]);
+	checkOptions(options, ["maxAttempts", "retry", "timeout", "signal"]);
 	const { maxAttempts = 1 } = options;
 	if (!Number.isSafeInteger(maxAttempts) || maxAttempts < 1) {
 		throw new TypeError(`maxAttempts of step "${name}" is ${maxAttempts}; use a positive integer`);

@@ -1,7 +1,7 @@
 import { performance } from "../../real-time.js";
 import type { Step, StepAck, StepKind, StepOutcome } from "../protocol.js";
 import type { Callers } from "./callers.js";
-import type { Listeners } from "./listeners.js";
+import type { RecordedError } from "./errors.js";
 import { isTimeoutSignal } from "./timeout-signal.js";
 
 /**
@@ -51,18 +51,6 @@ export interface Operation {
 	decode(outcome: StepOutcome): unknown;
 }
 
-/** Where the handler called a step. */
-export interface Placement {
-	/** The number of the call, starting at 1. */
-	readonly position: number;
-	/** The function steps up to this position must end before the step starts. */
-	readonly barrier: number;
-	/** Whether the job's cancellation waits for the step instead of interrupting it. */
-	readonly shielded: boolean;
-	/** Whether the handler had received the job's cancellation. */
-	readonly isCleanup: boolean;
-}
-
 /** A step that the handler has called, and whose outcome it has not received. */
 export class OpenStep {
 	phase: Phase = "busy";
@@ -71,8 +59,10 @@ export class OpenStep {
 	outcome: StepOutcome | undefined;
 	/** Set once the step has blocked the handler. */
 	callers: Callers | undefined;
-	/** What waited for the step when it began. It is set only in a handler with concurrent steps. */
-	origin: Callers | undefined;
+	/** What the step throws. It is set before the phase becomes "ended". */
+	error: RecordedError | undefined;
+	/** Whether any code has awaited the step's promise or attached a callback. */
+	used = false;
 	/** Determined early, because `AbortSignal.any` holds its sources weakly. */
 	readonly #hasTimeoutSignal: boolean;
 	#paused: { resolve(): void; reject(reason: unknown): void } | undefined;
@@ -80,8 +70,8 @@ export class OpenStep {
 	constructor(
 		readonly name: string,
 		readonly operation: Operation,
-		readonly listeners: Listeners,
-		readonly placement: Placement,
+		/** Whether the job's cancellation waits for the step instead of interrupting it. */
+		readonly shielded: boolean,
 	) {
 		this.#hasTimeoutSignal = isTimeoutSignal(operation.cancel);
 	}
@@ -99,9 +89,15 @@ export class OpenStep {
 		return this.operation.cancel?.aborted ?? false;
 	}
 
-	/** Whether this is a sleep or wait that has lost a race. It must not consume a signal or wake the job. */
-	get dormant(): boolean {
-		return (this.operation.kind === "sleep" || this.operation.kind === "wait") && this.listeners.abandoned;
+	/** Whether the failures of other steps wait for this one. */
+	get delaysFailures(): boolean {
+		const { kind } = this.operation;
+		return kind === "step" || kind === "invoke" || kind === "map";
+	}
+
+	/** Whether the step may start, or run again, while the job's cancellation is undelivered. */
+	get runsWhileCancelling(): boolean {
+		return this.shielded || this.phase === "waiting" || this.operation.passive === true;
 	}
 
 	/** Whether a suspension would discard the step's only time limit. */

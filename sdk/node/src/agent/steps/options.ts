@@ -23,6 +23,12 @@ export interface StepOptions extends Cancellable {
 	maxAttempts?: number;
 	/** The backoff between the function's attempts. Defaults to the job's `retry`. */
 	retry?: Retry;
+	/**
+	 * Limits each attempt of the function, in milliseconds or as a string such as "30s". When it passes, the
+	 * function's `signal` is aborted, and the step waits for the function to end. An error then counts as a failed
+	 * attempt of the kind "timeout", unless it is permanent. A result still counts. The default is no limit.
+	 */
+	timeout?: Duration;
 }
 
 /** The argument of a step's function. */
@@ -34,7 +40,7 @@ export interface StepContext {
 	readonly key: string;
 	/** The step's attempt number, starting at 1. */
 	readonly attempt: number;
-	/** Aborted if the handler must stop, or has cancelled this step. */
+	/** Aborted if the handler must stop or has cancelled this step, or if the step's `timeout` has passed. */
 	readonly signal: AbortSignal;
 }
 

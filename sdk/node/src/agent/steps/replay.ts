@@ -1,7 +1,11 @@
+import { performance } from "../../real-time.js";
 import type { Dispatch, StepOutcome } from "../protocol.js";
 import { cancellationOf } from "./errors.js";
 
 const maxHeldLines = 1000;
+
+/** How long an outcome waits for the handler to reach an earlier step, in milliseconds. */
+const reachTimeout = 250;
 
 /** Tracks how far the handler has retraced earlier attempts, and drops the log lines that they have already written. */
 export class Replay {
@@ -11,6 +15,14 @@ export class Replay {
 	readonly #pending: ReadonlySet<string>;
 	readonly #unreachedWaits: Set<string>;
 	#unreachedOutcomes = new Set<string>();
+	readonly #unreachedPending: Set<string>;
+	/** The recorded steps that may be unreached. The one that was called first comes last. */
+	#calls: StepOutcome[] = [];
+	#recorded = 0;
+	/** When the current wait for an unreached step expires. */
+	#reachDeadline: number | undefined;
+	/** Set once such a wait has expired. The handler's code has probably changed. */
+	#gaveUp = false;
 	#lastRecorded = "";
 	/** An earlier attempt has reacted to the outcomes up to this number. */
 	#covered = 0;
@@ -20,10 +32,15 @@ export class Replay {
 	 */
 	#heldLines: (() => void)[] | undefined;
 
-	constructor({ waits = [], retries = [], must_reach }: Dispatch) {
+	constructor(
+		{ waits = [], retries = [], must_reach }: Dispatch,
+		/** Limits the wait for an unfinished step, in milliseconds. */
+		private readonly pendingTimeout = reachTimeout,
+	) {
 		this.mustReach = must_reach;
 		this.#pending = new Set([...waits, ...retries.map(({ name }) => name)]);
 		this.#unreachedWaits = new Set(waits);
+		this.#unreachedPending = new Set(this.#pending);
 	}
 
 	get hasUnreachedWaits(): boolean {
@@ -41,6 +58,8 @@ export class Replay {
 
 	begin(history: readonly StepOutcome[]): void {
 		this.#unreachedOutcomes = new Set(history.map(({ name }) => name!));
+		this.#calls = history.toSorted((a, b) => (b.after ?? 0) - (a.after ?? 0));
+		this.#recorded = history.length;
 		this.#lastRecorded = history.at(-1)?.name ?? "";
 		// Only a function's outcome proves that the handler was running. If nothing follows that
 		// outcome, the attempt may have ended before the handler received it.
@@ -54,10 +73,38 @@ export class Replay {
 			this.#heldLines = [];
 		}
 		this.#unreachedWaits.delete(name);
-		this.#unreachedOutcomes.delete(name);
+		this.#unreachedPending.delete(name);
+		const wasRecorded = this.#unreachedOutcomes.delete(name);
+		if (wasRecorded || this.#pending.has(name)) {
+			this.#reachDeadline = undefined;
+		}
 		if (name === this.mustReach) {
 			this.mustReach = undefined;
 		}
+	}
+
+	/**
+	 * Returns until when a delivery at this position of the history waits for a step that an earlier attempt had
+	 * called by then, or undefined if it can proceed. `failure` is the outcome's number if it is a failure.
+	 */
+	delayUntil(position: number, failure = Infinity): number | undefined {
+		while (this.#calls.length > 0 && !this.#unreachedOutcomes.has(this.#calls.at(-1)!.name!)) {
+			this.#calls.pop();
+		}
+
+		// Nothing records when an unfinished step was called, so it may be the sibling for which the failure was withheld.
+		const first = this.#calls.at(-1);
+		const isBehind = first
+			? (first.after ?? 0) < position
+			: failure <= this.#recorded && this.#unreachedPending.size > 0;
+		if (!isBehind || this.#gaveUp) {
+			return undefined;
+		}
+
+		const now = performance.now();
+		this.#reachDeadline ??= now + (first ? reachTimeout : this.pendingTimeout);
+		this.#gaveUp = now >= this.#reachDeadline;
+		return this.#gaveUp ? undefined : this.#reachDeadline;
 	}
 
 	/** Ends the replay if the handler has caught up. `next` is the number of the next outcome to deliver. */

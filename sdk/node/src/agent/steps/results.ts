@@ -5,10 +5,16 @@ import { encoding, placeholder } from "../placeholder.js";
 const markerKey = "$orrery.discarded";
 const maxReasonBytes = 250;
 
+/** The cluster stores a missing result as null. That stands for undefined, which functions return far more often. */
+export const recordedNull = { "$orrery.null": true };
+
+export const isRecordedNull = (recorded: unknown): boolean => Object(recorded)["$orrery.null"] === true;
+
 /** Returns a JSON copy of a function's result, or a marker if it has none. Throws if the work is unfinished. */
 export function recordResult(name: string, value: unknown): unknown {
 	try {
-		return JSON.parse(encoding(() => toJSON(value, maxResultBytes)) ?? "null");
+		const json = encoding(() => toJSON(value, maxResultBytes));
+		return json === undefined ? null : (JSON.parse(json) ?? recordedNull);
 	} catch (error) {
 		const mistake = describeUnfinished(value);
 		if (mistake) {
@@ -35,7 +41,7 @@ export function describeDiscarded(name: string, recorded: unknown): string | und
 export function restoreResult(name: string, recorded: unknown, onUse?: (error: JobError) => void): unknown {
 	const warning = describeDiscarded(name, recorded);
 	if (!warning) {
-		return recorded;
+		return isRecordedNull(recorded) ? null : (recorded ?? undefined);
 	}
 	const advice = onUse ? "; to run the step again, retry the job with --from" : "";
 	const error = new JobError(warning + advice, { kind: "result_discarded", permanent: true });

@@ -1,14 +1,14 @@
 import { never } from "../../promises.js";
 import { clearTimeout, performance, setImmediate, setTimeout } from "../../real-time.js";
 import { maxTimerDelay } from "../../timers.js";
+import { outcomeFromError } from "../outcomes.js";
 import type { Dispatch, Step, StepAck, StepOutcome } from "../protocol.js";
 import { inspectCallers } from "./callers.js";
 import { Channel } from "./channel.js";
-import { Compensation, heldSteps, isShielded, parkedSteps } from "./compensation.js";
 import { failed, rejected, stopped, suspended, type AttemptContext, type Ending } from "./context.js";
-import { diverged } from "./errors.js";
+import { cancellationOf, diverged } from "./errors.js";
+import { Failures } from "./failures.js";
 import { History } from "./history.js";
-import { Joins } from "./joins.js";
 import type { OpenStep, Pause } from "./open-step.js";
 import { Poller } from "./poller.js";
 import { Replay } from "./replay.js";
@@ -21,6 +21,7 @@ const deadlockTimeout = 5000;
 const unwindTimeout = 2000;
 
 const namesOf = (steps: readonly OpenStep[]) => steps.map(({ name }) => name);
+const isShielded = ({ shielded }: OpenStep) => shielded;
 
 /**
  * - "running": the handler has not returned.
@@ -50,12 +51,9 @@ interface Continuation {
 export class Scheduler {
 	readonly channel: Channel;
 	readonly replay: Replay;
-	readonly compensation = new Compensation();
-	readonly joins = new Joins();
+	readonly failures = new Failures();
 	/** The highest number of an outcome that the handler has received. */
 	delivered = 0;
-	/** Whether several steps have ever been open together. */
-	isConcurrent = false;
 	readonly #history: History;
 	readonly #poller: Poller;
 	readonly #policy: SuspensionPolicy;
@@ -68,6 +66,8 @@ export class Scheduler {
 	#state: State = { phase: "running" };
 	#handlerSettled = false;
 	#cancelRequested: boolean;
+	/** Whether the handler has received the job's cancellation. */
+	#cleaningUp = false;
 	/** The number of `configure` calls that have not returned. */
 	#configuring = 0;
 	#turnQueued = false;
@@ -78,7 +78,7 @@ export class Scheduler {
 		private readonly context: AttemptContext,
 	) {
 		this.channel = new Channel((step) => context.sendStep(step));
-		this.replay = new Replay(dispatch);
+		this.replay = new Replay(dispatch, context.gracePeriods?.concurrent);
 		this.#history = new History(this.channel);
 		this.#poller = new Poller(this.channel, this.wake);
 		this.#policy = new SuspensionPolicy(this.replay, context.timeoutAt, context.gracePeriods);
@@ -98,13 +98,21 @@ export class Scheduler {
 		);
 	}
 
+	/** Whether the handler has returned a result or continued as new, and the attempt is waiting for its steps. */
+	get hasSucceeded(): boolean {
+		const state = this.#state;
+		return (
+			state.phase === "returned" && (state.continuation !== undefined || state.ending.outcome?.outcome === "completed")
+		);
+	}
+
 	openSteps(): Iterable<OpenStep> {
 		return this.#open.values();
 	}
 
 	/** After a cancellation, the first branch to rethrow it ends the handler while the others are still cleaning up. */
 	get acceptsSteps(): boolean {
-		return this.phase === "running" || (this.phase === "returned" && this.compensation.cleaningUp);
+		return this.phase === "running" || (this.phase === "returned" && this.#cleaningUp);
 	}
 
 	/** Loads the history. It rejects if the attempt is ending, whose outcome then overrides the error. */
@@ -128,7 +136,7 @@ export class Scheduler {
 
 	add(step: OpenStep): void {
 		this.#open.set(step.name, step);
-		this.isConcurrent ||= this.#open.size > 1;
+		this.failures.noteCall(step);
 		this.replay.reach(step.name);
 		this.#policy.noteActivity(this.#open.size);
 		const { cancel } = step.operation;
@@ -263,19 +271,21 @@ export class Scheduler {
 		}
 		this.context.checkStopped();
 		const [next] = this.#ended;
-		this.replay.advance(next?.number);
+		const failure = this.failures.due(this.phase === "returned" ? this.#liveSteps() : this.openSteps());
+		this.replay.advance((failure ?? next)?.number);
+
 		if (this.#state.phase === "ending") {
 			this.#drain(this.#state.ending);
 		} else if (this.#state.phase === "unwinding") {
 			this.#awaitReturn(this.#state.request, this.#state.until);
-		} else if (!this.context.stopCause && this.#releaseFailure()) {
-			this.wake();
+		} else if (failure && !this.context.stopCause) {
+			this.#release(failure);
 		} else if (this.#state.phase === "returned" && this.#liveSteps().length === 0) {
 			this.#conclude(this.#state.ending, this.#state.continuation);
 		} else if (this.context.stopCause) {
 			this.#abandonIfBlocked();
 		} else if (next) {
-			this.#deliver(next);
+			this.#take(next);
 		} else if (this.#configuring === 0) {
 			const steps = this.#liveSteps();
 			const runnable = this.#runnableSteps(steps);
@@ -286,21 +296,10 @@ export class Scheduler {
 		}
 	}
 
-	/** Delivers a withheld failure, and reports whether one was due. */
-	#releaseFailure(): boolean {
-		const step = this.joins.release(this.openSteps());
-		if (step) {
-			this.#policy.noteActivity(this.#open.size);
-			step.resume();
-		}
-		return step !== undefined;
-	}
-
 	/** Acts on the handler's outcome, now that all its steps have ended. */
 	#conclude(ending: Ending, continuation: Continuation | undefined): void {
-		const override = this.#checkBranches(ending);
-		if (override || !continuation) {
-			void this.#close(override ?? ending);
+		if (!continuation) {
+			void this.#close(ending);
 			return;
 		}
 		const now = performance.now();
@@ -311,18 +310,6 @@ export class Scheduler {
 		};
 		continuation.resume();
 		this.wake();
-	}
-
-	/** Returns how the job fails if its handler has missed the work of a branch. */
-	#checkBranches({ outcome, error }: Ending): Ending | undefined {
-		const late = outcome && !this.context.stopCause ? this.joins.lateStepsError(this.openSteps()) : undefined;
-		if (late && outcome?.error) {
-			return {
-				outcome: { ...outcome, error: { ...outcome.error, message: `${outcome.error.message}\n${late.message}` } },
-				error,
-			};
-		}
-		return late && failed(late);
 	}
 
 	#awaitReturn(request: Step, until: number): void {
@@ -336,34 +323,77 @@ export class Scheduler {
 	/** Returns the open steps that the attempt still has to work on. */
 	#liveSteps(): OpenStep[] {
 		return [...this.#open.values()].filter(
-			(step) => step.cancelled || (this.phase === "returned" ? this.#outlivesHandler(step) : !step.dormant),
+			(step) => step.cancelled || this.phase !== "returned" || this.#outlivesHandler(step),
 		);
 	}
 
 	#outlivesHandler(step: OpenStep): boolean {
-		const resumesBranch = step.outcome !== undefined || (step.listeners.used && !step.dormant);
-		return step.outlivesHandler || (this.compensation.cleaningUp && resumesBranch);
+		const resumesBranch = step.outcome !== undefined || step.used;
+		return step.outlivesHandler || (this.#cleaningUp && resumesBranch);
 	}
 
-	/** Omits the steps that wait for an earlier function or for the cancellation. */
+	/** Omits the steps that wait for the delivery of a failure or of the cancellation. */
 	#runnableSteps(steps: readonly OpenStep[]): OpenStep[] {
-		const held = heldSteps(steps).filter(({ name }) => !this.replay.wasStarted(name));
-		const parked = this.#cancelling ? parkedSteps(steps) : [];
-		const omitted = new Set([...held, ...parked]);
-		return steps.filter((step) => step.cancelled || !omitted.has(step));
+		// The cancellation waits for shielded steps, and a failure may wait for the cancellation, so deferring one would deadlock.
+		return steps.filter(
+			(step) => step.cancelled || (this.#cancelling ? step.runsWhileCancelling : !this.failures.deferred.has(step)),
+		);
+	}
+
+	/** Takes the next outcome from the history, and delivers it unless it is a failure. */
+	#take(step: OpenStep): void {
+		if (step.number > this.#history.length) {
+			this.#history.fillGaps();
+			return;
+		}
+		if (step.phase !== "ended" || this.#awaitsReplay(step.number)) {
+			return;
+		}
+
+		this.#ended.shift();
+		this.#open.delete(step.name);
+		const cancellation = cancellationOf(step.outcome!);
+		if (step.error && !cancellation) {
+			this.#withhold(step);
+			return;
+		}
+
+		if (cancellation === "job_cancelled" && !this.#cleaningUp) {
+			this.#cleaningUp = true;
+			this.failures.cancel(step.error!);
+		}
+		this.#deliver(step);
+	}
+
+	#withhold(step: OpenStep): void {
+		// The handler can no longer react, so its success would hide that this work has failed.
+		if (this.hasSucceeded && !step.operation.passive) {
+			const error = { ...outcomeFromError(step.error, undefined)!.error!, step: step.name };
+			this.#state = { phase: "returned", ending: { outcome: { outcome: "failed", error }, error: step.error } };
+		}
+		this.failures.withheld.push(step);
+		this.wake();
+	}
+
+	#release(step: OpenStep): void {
+		if (!this.#awaitsReplay(Math.max(this.delivered, step.number), step.number)) {
+			this.failures.release();
+			this.#deliver(step);
+		}
+	}
+
+	/** Reports whether a delivery has to wait for a branch that is slower than in an earlier attempt. */
+	#awaitsReplay(position: number, failure?: number): boolean {
+		const until = this.acceptsSteps ? this.replay.delayUntil(position, failure) : undefined;
+		this.#wakeAt(until ?? Infinity);
+		return until !== undefined;
 	}
 
 	#deliver(step: OpenStep): void {
-		if (step.number > this.#history.length) {
-			this.#history.fillGaps();
-		} else if (step.phase === "ended") {
-			this.#ended.shift();
-			this.#open.delete(step.name);
-			this.delivered = Math.max(this.delivered, step.number);
-			this.#policy.noteActivity(this.#open.size);
-			step.resume();
-			this.wake();
-		}
+		this.delivered = Math.max(this.delivered, step.number);
+		this.#policy.noteActivity(this.#open.size);
+		step.resume();
+		this.wake();
 	}
 
 	get #cancelling(): boolean {
@@ -421,11 +451,10 @@ export class Scheduler {
 
 	/** Cancels, fails or suspends a handler that cannot continue. Returns when to check again. */
 	#handleBlocked(steps: readonly OpenStep[], runnable: readonly OpenStep[]): number {
-		const returned = this.phase === "returned";
-		if (steps.some(({ active }) => active) || (!returned && steps.every(({ listeners }) => listeners.abandoned))) {
+		if (steps.length === 0 || steps.some(({ active }) => active)) {
 			return Infinity;
 		}
-		const blockedAt = returned ? 0 : this.#policy.blockedAt(steps);
+		const blockedAt = this.phase === "returned" ? 0 : this.#policy.blockedAt(steps);
 		if (blockedAt > performance.now()) {
 			return blockedAt;
 		}
@@ -454,14 +483,14 @@ export class Scheduler {
 
 	/** Ends an attempt that must stop. A handler that is working outside steps keeps its slot until it returns or awaits a step. */
 	#abandonIfBlocked(): void {
-		const awaitsStep = [...this.#open.values()].some(({ listeners }) => listeners.used && !listeners.abandoned);
-		if (awaitsStep || this.joins.isWithholding || this.#configuring > 0 || this.phase === "returned") {
+		const awaitsStep = [...this.#open.values(), ...this.failures.withheld].some(({ used }) => used);
+		if (awaitsStep || this.#configuring > 0 || this.phase === "returned") {
 			this.end(stopped(this.context.stopCause!));
 		}
 	}
 
 	#drain(ending: Ending): void {
-		const steps = [...this.#open.values()];
+		const steps = [...this.#open.values(), ...this.failures.withheld];
 		if (steps.some(({ phase }) => phase === "running")) {
 			// A function that awaits another step's promise would otherwise hold the slot forever.
 			this.#timer = setTimeout(() => steps.forEach((step) => step.interrupt(ending.error)), deadlockTimeout);

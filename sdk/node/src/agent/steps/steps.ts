@@ -1,15 +1,13 @@
 import { types } from "node:util";
 
 import { checkOptions } from "../../check-options.js";
-import { mayIgnore, never } from "../../promises.js";
+import { catchRejection, mayIgnore, never } from "../../promises.js";
 import { performance, setImmediate } from "../../real-time.js";
 import { encodeData } from "../../value.js";
 import { describe, JobError, maxWarningBytes, truncate, type Outcome } from "../outcomes.js";
 import type { Dispatch, Step, StepOutcome } from "../protocol.js";
 import { Attribution } from "./attribution.js";
-import { inspectCallers, hasCompleteTraces } from "./callers.js";
 import { maxPayloadBytes } from "./children.js";
-import { isFailedWork } from "./compensation.js";
 import { failed, type AttemptContext, type Ending } from "./context.js";
 import {
 	cancellationOf,
@@ -20,12 +18,10 @@ import {
 	type RecordedError,
 } from "./errors.js";
 import type { StepOwner } from "./function-step.js";
-import { Listeners } from "./listeners.js";
 import { OpenStep, type Operation, type Pause, type Send } from "./open-step.js";
 import { parseTimeout, type CleanupOptions } from "./options.js";
 import { Scheduler } from "./scheduler.js";
 import { enclosingFunction, isInShield, withShield } from "./scope.js";
-import { SignalGuard } from "./signal-guard.js";
 
 /**
  * Runs the steps of one attempt. The handler receives only recorded outcomes. If the attempt must end
@@ -37,7 +33,6 @@ export class Steps implements StepOwner {
 	warning: string | undefined;
 	readonly #usedNames = new Set<string>();
 	readonly #attribution = new Attribution();
-	readonly #signalGuard = new SignalGuard();
 	#cleanupTimeout: number | undefined;
 	#usedShield = false;
 
@@ -57,22 +52,9 @@ export class Steps implements StepOwner {
 			`step "${truncate(name, 200)}"`,
 			() => {
 				this.#claim(name);
-				this.#checkConcurrency(name);
-				const operation = create(this);
-				const listeners = new Listeners(() => {
-					this.unawaited.delete(promise);
-					this.scheduler.wake();
-				});
-				const placement = this.scheduler.compensation.place(operation, isInShield(this.context.token));
-				const step = new OpenStep(name, operation, listeners, placement);
-				this.#signalGuard.begin(name, operation.signals ?? []);
-				this.scheduler.joins.noteCall();
+				const step = new OpenStep(name, create(this), isInShield(this.context.token));
 				this.scheduler.add(step);
-				const promise: Promise<unknown> = listeners.observe(this.#run(step));
-				if (operation.kind !== "sleep" && operation.kind !== "wait") {
-					this.unawaited.add(promise);
-				}
-				return promise;
+				return this.#trackUse(step, this.#run(step));
 			},
 			truncate(name, 200),
 		);
@@ -97,8 +79,8 @@ export class Steps implements StepOwner {
 
 	/** Adds what the cluster needs to know about the handler's cleanup and its reactions to failures. */
 	annotate(outcome: Outcome | undefined): void {
-		if (outcome?.outcome === "failed" && this.scheduler.joins.unhandled) {
-			outcome.unhandled = this.scheduler.joins.unhandled;
+		if (outcome?.outcome === "failed" && this.scheduler.failures.unhandled) {
+			outcome.unhandled = this.scheduler.failures.unhandled;
 		}
 		if (outcome?.outcome === "completed" && this.warning) {
 			outcome.warning ??= truncate(this.warning, maxWarningBytes);
@@ -162,28 +144,46 @@ export class Steps implements StepOwner {
 		}
 		if (this.#usedNames.has(name)) {
 			throw new Error(
-				`the name "${name}" is used twice; give each step, sleep and wait its own name, and in a loop add an index`,
+				`the name "${name}" is used twice; give each step, sleep and wait its own name, and in a loop add the item's key`,
 			);
 		}
 		this.#usedNames.add(name);
 	}
 
-	/** Rejects concurrent steps where `Joins` cannot work, because a saga would skip compensations. */
-	#checkConcurrency(name: string): void {
-		if (hasCompleteTraces) return;
-		const [other] = this.scheduler.openSteps();
-		if (other) {
-			throw new Error(
-				`step "${name}" started before "${other.name}" finished, and concurrent steps are not supported on Bun; await each step, use job.map or job.race, or run the agent on Node.js or Deno`,
-			);
+	/** Returns the promise for the handler. It detects its use in the same way as `trackUnawaited`. */
+	#trackUse(step: OpenStep, source: Promise<unknown>): Promise<unknown> {
+		let isOwnUse = false;
+		const promise: Promise<unknown> = source.catch((error: unknown) => {
+			isOwnUse = true;
+			catchRejection(promise);
+			isOwnUse = false;
+			throw error;
+		});
+		if (step.operation.kind !== "sleep" && step.operation.kind !== "wait") {
+			this.unawaited.add(promise);
 		}
+
+		const get = () => {
+			if (!isOwnUse) {
+				step.used = true;
+				this.unawaited.delete(promise);
+				this.scheduler.wake();
+			}
+			return Promise;
+		};
+		return Object.defineProperty(promise, "constructor", { get });
 	}
 
 	async #run(step: OpenStep): Promise<unknown> {
+		let result: unknown;
 		try {
 			await this.#reachOutcome(step);
+			try {
+				result = decode(step, step.outcome!);
+			} catch (error) {
+				step.error = error as RecordedError;
+			}
 			await this.scheduler.pause(step, { phase: "ended" });
-			this.#signalGuard.end(step.name, step.operation.kind === "wait" ? await lostSignal(step) : undefined);
 		} catch (error) {
 			if (!step.active) {
 				throw error; // the scheduler has interrupted the pause
@@ -191,48 +191,27 @@ export class Steps implements StepOwner {
 			this.scheduler.end(failed(error, step.name));
 			await step.pause({ phase: "ended" }); // an ending attempt delivers nothing
 		}
-		let result: unknown;
-		try {
-			result = decode(step, step.outcome!);
-		} catch (error) {
-			await this.#prepareFailure(step, error as RecordedError);
-			throw error;
+		if (!step.error) {
+			return result;
 		}
-		if (step.origin && !step.placement.isCleanup) {
-			this.scheduler.joins.noteSuccess(step, await inspectCallers(), this.scheduler.openSteps());
-		}
-		return result;
-	}
 
-	/** Resolves when the handler may receive a step's error. */
-	async #prepareFailure(step: OpenStep, error: RecordedError): Promise<void> {
-		const { compensation, joins } = this.scheduler;
-		const callers = step.origin && !(error instanceof JobCancelledError) ? await inspectCallers() : undefined;
-		if (callers?.failsFast && isFailedWork(error)) {
-			joins.withhold(step);
-			await step.pause({ phase: "ended" });
+		if (this.scheduler.hasSucceeded && !cancellationOf(step.outcome!)) {
+			this.warning ??= `the handler returned before it received the failure of step "${step.name}": ${step.outcome!.error!.message}`;
 		}
-		this.#attribution.add(error);
-		compensation.noteError(error);
-		joins.noteError(step, callers);
+		this.#attribution.add(step.error);
+		throw step.error;
 	}
 
 	async #reachOutcome(step: OpenStep): Promise<void> {
 		const { name, operation } = step;
 		const after = this.scheduler.delivered || undefined;
 		const send: Send = (request) => this.scheduler.channel.send({ name, after, ...request });
-		await Promise.resolve(); // the handler may be starting several branches
-		const { isConcurrent } = this.scheduler;
-		if (isConcurrent || operation.kind === "wait") {
-			const callers = await inspectCallers(); // before another step can win a race
-			step.origin = isConcurrent ? callers : undefined;
-			step.callers = operation.kind === "wait" ? callers : undefined;
-		}
 		await operation.prepare?.();
 		let pause: Pause = operation.firstPause ?? { phase: "ready" };
 		while (!step.outcome) {
 			await this.scheduler.pause(step, pause);
 			if (!step.outcome) {
+				checkRivals(step, this.scheduler.openSteps());
 				pause = await (step.cancelled ? this.#cancel(operation, send) : operation.advance(send));
 			}
 		}
@@ -259,17 +238,25 @@ function decode({ name, operation }: OpenStep, outcome: StepOutcome): unknown {
 	}
 }
 
-/** Returns the signal that a wait has received, if the handler awaited the wait at first and no longer does. */
-async function lostSignal({ outcome, callers, listeners, operation }: OpenStep): Promise<string | undefined> {
-	if (!outcome!.error && !hasCompleteTraces) {
-		return operation.signals![0]; // any wait may have lost a race
+/** Throws if an earlier step could take this step's signal. It may have lost a Promise.race, which the agent cannot see. */
+function checkRivals(step: OpenStep, open: Iterable<OpenStep>): void {
+	const { kind, signals } = step.operation;
+	if (!signals?.length || step.cancelled) {
+		return;
 	}
-	// The stack trace of a promise that is used more than once is always incomplete.
-	if (outcome!.error || !callers!.awaited || listeners.reused) {
-		return undefined;
+
+	for (const other of open) {
+		if (other === step) {
+			return;
+		}
+		const signal = other.operation.signals?.find((name) => signals.includes(name));
+		const areRaces = kind === "race" && other.operation.kind === "race";
+		if (signal && !areRaces && !other.outcome && !other.cancelled) {
+			throw new Error(
+				`the steps "${other.name}" and "${step.name}" compete for the signal "${signal}"; use job.race instead of Promise.race, wait in sequence, or give each branch its own signal`,
+			);
+		}
 	}
-	const { awaited } = await inspectCallers();
-	return awaited ? undefined : operation.signals![0];
 }
 
 const describeKind = (kind: string, signal: string | undefined) =>
