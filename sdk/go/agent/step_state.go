@@ -118,7 +118,7 @@ func (s *stepState) admit(c *stepCall) bool {
 		c.heldBelow = s.callsBeforeFailure
 	}
 	if s.reached[c.name] {
-		s.endLocked(mistakeAt(c.name, "the name %q is used twice; give each step, sleep and wait its own name, and in a loop add an index, as in fmt.Sprintf(%q, i)", c.name, c.name+" %d"))
+		s.endLocked(mistakeAt(c.name, "the name %q is used twice; give each step, sleep and wait its own name, and in a loop add the item's key, as in fmt.Sprintf(%q, i)", c.name, c.name+" %d"))
 	}
 	s.endIfStopped()
 	if s.end.err != nil {

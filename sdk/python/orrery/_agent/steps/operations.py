@@ -244,7 +244,7 @@ class Steps:
         if name in self._history.reached:
             return (
                 f"the name {name!r} is used twice; give each step, sleep and wait its own name, "
-                "and in a loop add an index"
+                "and in a loop add the item's key"
             )
         if step.kind not in ("sleep", "wait") and name not in self._history.outcomes:
             for check in step_checks:
