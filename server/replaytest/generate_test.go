@@ -21,13 +21,19 @@ func generate(id string, seed uint64, nativeRaces bool) *program {
 	random := rand.New(rand.NewPCG(seed, 0))
 	for {
 		g := &generator{Rand: random}
-		if p := g.program(id, nativeRaces); len(predict(p).steps) <= maxSteps {
+		if p := g.program(id, nativeRaces, needsKill(seed)); len(predict(p).steps) <= maxSteps {
 			return p
 		}
 	}
 }
 
-func (g *generator) program(id string, nativeRaces bool) *program {
+// needsKill reports whether the seed's program finishes only after its agent is killed.
+func needsKill(seed uint64) bool { return seed%7 == 0 }
+
+func (g *generator) program(id string, nativeRaces, isKilled bool) *program {
+	if isKilled || g.oneIn(4) {
+		return g.sagaProgram(id, isKilled)
+	}
 	switch g.IntN(5) {
 	case 0:
 		return g.cancelledProgram(id)
@@ -176,10 +182,18 @@ func (g *generator) gather() statement {
 	sequence := g.named(opLoop)
 	sequence.Count = 2
 	sequence.Body = []statement{pick(g, g.recoveringStep(), g.invoke(g.recoveringStep()))}
+	return g.gatherOf(g.shuffled(first, g.recoveringStep(), sequence)...)
+}
+
+func (g *generator) gatherOf(branches ...statement) statement {
 	s := g.named(opGather)
-	s.Body = g.shuffled(first, g.recoveringStep(), sequence)
+	s.Body = branches
+	s.Join = pick(g, "plain", "in_turn", "as_completed", "limited")
 	return s
 }
+
+// timeout returns a step's timeout in milliseconds, or zero for none.
+func (g *generator) timeout() int { return pick(g, 0, 0, 0, 0, 1, 10) }
 
 // delay returns milliseconds that are sometimes enough to suspend the job.
 func (g *generator) delay() int { return pick(g, 1, 1, 2, 5, 10, 20, 50, 1200) }
@@ -188,6 +202,7 @@ func (g *generator) unreliableStep() statement {
 	s := g.named(opStep)
 	s.Failures = pick(g, 0, 0, 1, 1, 2, 4)
 	s.Permanent = g.oneIn(6)
+	s.TimeoutMillis = g.timeout()
 	if g.oneIn(2) {
 		s.MaxAttempts = 1 + g.IntN(5)
 		s.Millis = 5
@@ -199,6 +214,7 @@ func (g *generator) recoveringStep() statement {
 	s := g.named(opStep)
 	s.Failures = g.IntN(2)
 	s.MaxAttempts = 2
+	s.TimeoutMillis = g.timeout()
 	s.Millis = g.delay()
 	return s
 }
@@ -289,7 +305,7 @@ func (g *generator) nativeRace() []statement {
 		s.Then = []statement{g.named(opStep)}
 	}
 	s.Body = g.shuffled(g.wait(signal), winner)
-	s.Losers = pick(g, "await", "await", "cancel", "abandon")
+	s.Losers = pick(g, "await", "await", "cancel")
 	if s.Losers == "await" {
 		return []statement{s, g.named(opStep)}
 	}

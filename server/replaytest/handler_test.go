@@ -53,6 +53,9 @@ func (h handler) execute(ctx context.Context, s *statement, suffix string, t *tr
 	switch s.Op {
 	case opThrow:
 		return newError(s.Name, s.Permanent)
+	case opPause:
+		time.Sleep(s.duration())
+		return nil
 	case opTry:
 		return h.try(ctx, s, suffix, t)
 	case opLoop:
@@ -102,6 +105,10 @@ func (h handler) all(ctx context.Context, s *statement, suffix string, t *trace)
 	wg.Wait()
 	if s.Op == opGather {
 		t.add(fmt.Sprint("done:", len(slices.DeleteFunc(slices.Clone(errs), func(err error) bool { return err != nil }))))
+		// Go withholds no failure, so the handler itself prefers the cancellation.
+		if i := slices.IndexFunc(errs, func(err error) bool { return errors.Is(err, agent.ErrCancelled) }); i >= 0 {
+			return errs[i]
+		}
 	}
 	if err := cmp.Or(errs...); err != nil {
 		return err
@@ -129,9 +136,15 @@ func (h handler) step(ctx context.Context, s *statement, name, seen string) (str
 	if s.MaxAttempts > 0 {
 		options = append(options, agent.MaxAttempts(s.MaxAttempts), agent.Retry(api.RetryPolicy{Initial: s.duration()}))
 	}
-	return agent.Step(ctx, name, func(ctx context.Context) (string, error) {
-		e := effect{stepID{h.job.Args.ID, name}, agent.StepAttempt(ctx), seen}
-		value := h.trial.perform(ctx, report{e, h.job.ID, agent.StepKey(ctx)})
+	if s.TimeoutMillis > 0 {
+		options = append(options, agent.Timeout(time.Duration(s.TimeoutMillis)*time.Millisecond))
+	}
+	return agent.Step(ctx, name, func(call context.Context) (string, error) {
+		if s.TimeoutMillis > 0 {
+			<-call.Done()
+		}
+		e := effect{stepID{h.job.Args.ID, name}, agent.StepAttempt(call), seen}
+		value := h.trial.perform(ctx, report{e, h.job.ID, agent.StepKey(call)})
 		if value == "" {
 			return "", newError("unavailable", s.Permanent)
 		}
@@ -157,7 +170,7 @@ func (h handler) race(ctx context.Context, s *statement, name string) (string, e
 }
 
 func (h handler) child(s *statement, name string) task.Child[string] {
-	return task.Definition[program, string]{Type: jobType, MaxAttempts: 1}.With(program{ID: h.job.Args.ID + "/" + name, Body: s.Child.Body})
+	return task.Definition[program, string]{Type: jobType, MaxAttempts: cmp.Or(s.MaxAttempts, 1)}.With(program{ID: h.job.Args.ID + "/" + name, Body: s.Child.Body})
 }
 
 func (s *statement) duration() time.Duration { return time.Duration(s.Millis) * time.Millisecond }
@@ -171,6 +184,9 @@ func newError(message string, permanent bool) error {
 
 func describe(err error) string {
 	if e, ok := errors.AsType[*agent.StepError](err); ok {
+		if e.Failure.Kind == "timeout" {
+			return e.Step + ":timeout"
+		}
 		return e.Step
 	}
 	if e, ok := errors.AsType[*agent.ChildError](err); ok {

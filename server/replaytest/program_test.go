@@ -2,7 +2,7 @@ package replaytest
 
 const (
 	jobType = "replay.program"
-	// rootAttempts is the max_attempts of a submitted program. A child has one attempt.
+	// rootAttempts is the max_attempts of a submitted program. By default, a child has one attempt.
 	rootAttempts = 3
 	// neverMillis is a duration that no test outlasts.
 	neverMillis = 3_600_000
@@ -26,17 +26,18 @@ const (
 	opStep   op = "step"   // reports an effect, with up to MaxAttempts and a backoff of Millis
 	opSleep  op = "sleep"  // sleeps for Millis
 	opWait   op = "wait"   // waits for Signal, with a timeout of Millis
-	opInvoke op = "invoke" // runs Child
+	opInvoke op = "invoke" // runs Child, with up to MaxAttempts
 	opRace   op = "race"   // races the sleeps, waits and invokes in Body, as branches of one step
 )
 
 // These statements use the constructs of the handler's language.
 const (
 	opThrow  op = "throw"  // throws Name
+	opPause  op = "pause"  // waits for Millis on a native timer
 	opTry    op = "try"    // runs Body, Catch and Finally, and treats an error as OnError specifies
 	opLoop   op = "loop"   // runs Body Count times, and adds the iteration to the names of its steps
 	opAll    op = "all"    // runs Body concurrently, and throws the leftmost error when all have ended
-	opGather op = "gather" // runs Body with Promise.all or asyncio.gather, and traces how many branches succeeded
+	opGather op = "gather" // runs Body concurrently until Join throws, and traces how many branches succeeded
 	opFirst  op = "first"  // races the steps in Body natively, runs Then, and treats the rest as Losers specifies
 )
 
@@ -49,18 +50,28 @@ type statement struct {
 	MaxAttempts int         `json:"max_attempts,omitempty"`
 	Permanent   bool        `json:"permanent,omitempty"` // applies to the error of a step or throw
 	OnError     string      `json:"on_error,omitempty"`  // swallow, rethrow or reword
-	Losers      string      `json:"losers,omitempty"`    // await, cancel or abandon
+	Losers      string      `json:"losers,omitempty"`    // await or cancel
 	Child       *program    `json:"child,omitempty"`
 	Body        []statement `json:"body,omitempty"`
 	Then        []statement `json:"then,omitempty"`
 	Catch       []statement `json:"catch,omitempty"`
 	Finally     []statement `json:"finally,omitempty"`
+	// Join is the spelling of a gather: plain, in_turn, as_completed or limited. Go always awaits every branch.
+	Join string `json:"join,omitempty"`
+	// TimeoutMillis is a step's timeout. Each call hangs until it is cancelled, and only then has its effect.
+	TimeoutMillis int `json:"timeout_ms,omitempty"`
 
 	// The remaining fields describe the outside world, and handlers ignore them. Each event has a cause
 	// in the program, so that no outcome depends on the machine's speed.
 
 	// Failures is the number of calls of a step's function that fail.
 	Failures int `json:"failures,omitempty"`
+	// AfterCallOf and AfterOutcomeOf name another statement. They block a step's function until that
+	// statement's function has been called, or its outcome has been recorded.
+	AfterCallOf    string `json:"after_call_of,omitempty"`
+	AfterOutcomeOf string `json:"after_outcome_of,omitempty"`
+	// Killed blocks the first call of a step's function until its agent is killed.
+	Killed bool `json:"killed,omitempty"`
 	// WhileRunning occurs in a step's function.
 	WhileRunning event `json:"while_running,omitzero"`
 	// WhenSuspended occurs when the agent first suspends the job for this step.

@@ -172,6 +172,9 @@ func (p *proxy) interceptAck(ctx context.Context, ack *wire.StepAck) *wire.StepA
 	a := p.attempt(ack.Job, ack.Fence)
 	id := stepID{a.programID, ack.Name}
 	s := a.statement(id)
+	if ack.Outcome != nil {
+		a.recorded.open(s.Name)
+	}
 	started := p.isFirst(milestone{id, "started"})
 	if started && s.AfterDeadline != (event{}) {
 		time.Sleep(5 * time.Millisecond)

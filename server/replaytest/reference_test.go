@@ -12,6 +12,8 @@ import (
 // A prediction describes an uninterrupted run of a program and its children.
 type prediction struct {
 	effects []effect
+	// killedCalls counts the effects whose functions are running when the agent is killed.
+	killedCalls int
 	// steps holds the steps that the run starts.
 	steps   map[stepID]*statement
 	state   job.State
@@ -86,6 +88,8 @@ func (j *referenceJob) execute(s *statement, suffix string, t *trace) *failure {
 	switch s.Op {
 	case opThrow:
 		return &failure{description: s.Name}
+	case opPause:
+		return nil
 	case opTry:
 		f := j.tryAndCatch(s, suffix, t)
 		return cmp.Or(j.block(s.Finally, suffix, t), f)
@@ -140,6 +144,9 @@ func (j *referenceJob) all(s *statement, suffix string, t *trace) (leftmost *fai
 			done++
 		}
 		leftmost = cmp.Or(leftmost, f)
+		if s.Op == opGather && f != nil && f.description == "cancelled" {
+			leftmost = f // the cancellation replaces a withheld failure
+		}
 		joined.add(branch...)
 	}
 	if s.Op == opGather {
@@ -216,7 +223,7 @@ func (j *referenceJob) outcome(s *statement, name, seen string) (string, *failur
 		j.signals[s.Signal] = queue[1:]
 		return queue[0], nil
 	case opInvoke:
-		child := &referenceJob{prediction: j.prediction, maxAttempts: 1, signals: map[string][]string{}}
+		child := &referenceJob{prediction: j.prediction, maxAttempts: cmp.Or(s.MaxAttempts, 1), signals: map[string][]string{}}
 		result, f := child.run(j.programID+"/"+name, s.Child)
 		if f != nil {
 			return "", &failure{name, name}
@@ -232,13 +239,22 @@ func (j *referenceJob) outcome(s *statement, name, seen string) (string, *failur
 }
 
 func (j *referenceJob) callFunction(s *statement, name, seen string) (string, *failure) {
+	description := name
+	if s.TimeoutMillis > 0 && !s.Permanent {
+		description += ":timeout"
+	}
+	if s.Killed { // the call is repeated, and does not count as an attempt
+		j.prediction.effects = append(j.prediction.effects, effect{stepID{j.programID, name}, 1, seen})
+		j.prediction.killedCalls++
+	}
+
 	for attempt := 1; ; attempt++ {
 		j.prediction.effects = append(j.prediction.effects, effect{stepID{j.programID, name}, attempt, seen})
 		if attempt > s.Failures {
 			return fmt.Sprint(name, "#", attempt), nil
 		}
 		if s.Permanent || attempt == cmp.Or(s.MaxAttempts, j.maxAttempts) {
-			return "", &failure{name, name}
+			return "", &failure{description, name}
 		}
 	}
 }

@@ -8,7 +8,10 @@ import (
 	"net/http/httptest"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -29,8 +32,13 @@ var (
 	showMessages   = flag.Bool("messages", false, "print the protocol messages of a failed program")
 )
 
-// concurrentTrials is also the agent's number of slots.
-const concurrentTrials = 32
+const (
+	concurrentTrials = 32
+	// agentSlots lets the functions of a parent and its child wait for each other in every trial.
+	agentSlots = 2 * concurrentTrials
+	// agentID survives a restart, so that the node need not wait for the old process's lease.
+	agentID = "interpreter"
+)
 
 func TestMain(m *testing.M) { os.Exit(testenv.RunMain(m)) }
 
@@ -38,13 +46,14 @@ func TestGoHandlers(t *testing.T) {
 	simtest.Run(t, func(t *testing.T, c *simtest.Cluster) {
 		c.StartStandalone()
 		p := &proxy{nodeURL: c.URLs()[0], httpClient: c.Host.HTTPClient()}
-		cfg := agent.Config{Addrs: []string{c.Host.StartServer(t, p.handler()).URL}, Slots: concurrentTrials}
-		c.StartAgent(cfg, func(a *agent.Agent) {
+		cfg := agent.Config{ID: agentID, Addrs: []string{c.Host.StartServer(t, p.handler()).URL}, Slots: agentSlots}
+		register := func(a *agent.Agent) {
 			agent.Handle(a, jobType, func(ctx context.Context, j *agent.Job[program]) (string, error) {
 				return handler{job: j, trial: p.trial(j.Args.ID)}.run(ctx)
 			})
-		})
-		suite{proxy: p, client: c.Client(), programs: testenv.NormalOrLong[uint64](testenv.ShortOrNormal[uint64](10, 50), 3000)}.run(t.Context(), t)
+		}
+		start := func() func() { return c.StartAgent(cfg, register).Crash }
+		suite{proxy: p, startAgent: start, client: c.Client(), programs: testenv.NormalOrLong[uint64](testenv.ShortOrNormal[uint64](10, 70), 3000)}.run(t.Context(), t)
 	})
 }
 
@@ -58,17 +67,28 @@ func TestAgentProcess(t *testing.T) {
 	server := httptest.NewServer(p.handler())
 	t.Cleanup(server.Close)
 
-	cmd := exec.CommandContext(t.Context(), flag.Arg(0), flag.Args()[1:]...)
-	cmd.Env = append(os.Environ(), "ORRERY_ADDR="+server.URL, fmt.Sprint("ORRERY_AGENT_SLOTS=", concurrentTrials))
-	cmd.Stderr = t.Output()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	process, err := processtest.Start(cmd, cancel) // the trials fail immediately if the agent exits
-	if err != nil {
-		t.Fatal(err)
+	start := func() func() {
+		cmd := exec.CommandContext(t.Context(), flag.Arg(0), flag.Args()[1:]...)
+		cmd.Env = append(os.Environ(), "ORRERY_ADDR="+server.URL, "ORRERY_AGENT_ID="+agentID, fmt.Sprint("ORRERY_AGENT_SLOTS=", agentSlots))
+		cmd.Stderr = t.Output()
+		var isKilled atomic.Bool
+		process, err := processtest.Start(cmd, func() {
+			if !isKilled.Load() {
+				cancel() // the trials fail immediately if the agent exits by itself
+			}
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(process.Kill)
+		return func() {
+			isKilled.Store(true)
+			process.Kill()
+		}
 	}
-	t.Cleanup(process.Kill)
-	suite{proxy: p, client: node.Client, programs: testenv.NormalOrLong[uint64](30, 600), nativeRaces: true}.run(ctx, t)
+	suite{proxy: p, startAgent: start, client: node.Client, programs: testenv.NormalOrLong[uint64](40, 600), nativeRaces: true}.run(ctx, t)
 }
 
 type suite struct {
@@ -76,34 +96,72 @@ type suite struct {
 	client      *client.Client
 	programs    uint64
 	nativeRaces bool
+	startAgent  func() (kill func())
 }
 
 func (s suite) run(ctx context.Context, t *testing.T) {
 	t.Helper()
+	kill := s.startAgent()
+	var killedSeeds []uint64
 	var trials errgroup.Group
 	trials.SetLimit(concurrentTrials)
 	for i := range cmp.Or(*programCount, s.programs) {
 		if t.Failed() {
 			break
 		}
+		seed := *firstSeed + i
+		if needsKill(seed) {
+			killedSeeds = append(killedSeeds, seed)
+			continue
+		}
 		trials.Go(func() error {
-			s.runTrial(ctx, t, *firstSeed+i)
+			s.runTrial(ctx, t, seed, nil)
 			return nil
 		})
 	}
 	_ = trials.Wait()
+
+	for seeds := range slices.Chunk(killedSeeds, concurrentTrials) {
+		if t.Failed() {
+			break
+		}
+		s.runAcrossRestart(ctx, t, seeds, func() {
+			kill()
+			kill = s.startAgent()
+		})
+	}
+
 	t.Logf("%d replays and %d suspensions", s.proxy.replays.Load(), s.proxy.suspensions.Load())
 	if *programCount == 0 && s.proxy.replays.Load() == 0 {
 		t.Error("no handler was replayed")
 	}
 }
 
-func (s suite) runTrial(ctx context.Context, t *testing.T, seed uint64) {
+// runAcrossRestart restarts the agent when every trial is blocked, so that the repeated effects are predictable.
+func (s suite) runAcrossRestart(ctx context.Context, t *testing.T, seeds []uint64, restart func()) {
+	t.Helper()
+	var ready, finished sync.WaitGroup
+	defer finished.Wait()
+	ready.Add(len(seeds))
+	for _, seed := range seeds {
+		finished.Go(func() {
+			markReady := sync.OnceFunc(ready.Done)
+			defer markReady() // a failed trial may never block
+			s.runTrial(ctx, t, seed, markReady)
+		})
+	}
+
+	ready.Wait()
+	restart()
+}
+
+func (s suite) runTrial(ctx context.Context, t *testing.T, seed uint64, readyForKill func()) {
 	t.Helper()
 	// Some programs get fewer replays, so that their concurrent steps overlap more.
 	replayPercent := []int{100, 25, 100, 0}[seed%4]
 	p := generate(fmt.Sprint(seed), seed, s.nativeRaces)
 	tr := newTrial(s.client, p, seed, replayPercent)
+	tr.readyForKill = readyForKill
 	s.proxy.trials.Store(p.ID, tr)
 	if problems := tr.run(ctx); len(problems) > 0 {
 		t.Errorf("with replays at %d%% of the boundaries (repeat with -seed %d -programs 1 -messages):\n%s\nprogram: %s\n%s",

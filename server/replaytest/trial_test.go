@@ -25,14 +25,19 @@ type trial struct {
 	want    *prediction
 	// replayPercent is the share of boundaries at which the handler is replayed.
 	replayPercent int
+	// called and recorded have a gate for each statement's name.
+	called, recorded gates
+	// readyForKill is called once all the functions that the kill must interrupt are running.
+	readyForKill func()
 
-	mu       sync.Mutex
-	rand     *rand.Rand
-	jobs     map[job.ID]bool
-	reports  []report
-	problems []string
-	messages []string
-	stuck    *time.Timer // ends the trial
+	mu          sync.Mutex
+	rand        *rand.Rand
+	jobs        map[job.ID]bool
+	reports     []report
+	killedCalls int
+	problems    []string
+	messages    []string
+	stuck       *time.Timer // ends the trial
 }
 
 // A report is the request that a step's function sends.
@@ -106,17 +111,42 @@ func (tr *trial) awaitChildren(ctx context.Context) error {
 // perform records a call of a step's function. It returns the function's result, or "" if it must fail.
 func (tr *trial) perform(ctx context.Context, r report) string {
 	tr.mu.Lock()
+	isFirstCall := !slices.ContainsFunc(tr.reports, func(earlier report) bool { return earlier.stepID == r.stepID })
 	tr.reports = append(tr.reports, r)
 	if len(tr.reports) <= len(tr.want.effects) { // an endless loop is not progress
 		tr.stuck.Reset(*programTimeout)
 	}
 	tr.mu.Unlock()
+
 	s := tr.statement(r.stepID)
+	tr.called.open(s.Name)
+	if s.AfterCallOf != "" {
+		tr.called.await(ctx, s.AfterCallOf)
+	}
+	if s.AfterOutcomeOf != "" {
+		tr.recorded.await(ctx, s.AfterOutcomeOf)
+		time.Sleep(20 * time.Millisecond) // lets a faulty SDK deliver that outcome
+	}
+	if s.Killed && isFirstCall {
+		tr.awaitKill(ctx)
+		return ""
+	}
+
 	if r.Attempt <= s.Failures {
 		return ""
 	}
 	tr.send(ctx, r.Job, s.WhileRunning, r.Step)
 	return fmt.Sprint(r.Step, "#", r.Attempt)
+}
+
+func (tr *trial) awaitKill(ctx context.Context) {
+	tr.mu.Lock()
+	tr.killedCalls++
+	if tr.killedCalls == tr.want.killedCalls {
+		tr.readyForKill()
+	}
+	tr.mu.Unlock()
+	<-ctx.Done()
 }
 
 // statement returns an empty statement for a step that the prediction lacks.

@@ -1,4 +1,6 @@
 // An agent that interprets the random programs of server/replaytest. See program_test.go there.
+import { once } from "node:events";
+import { setTimeout as pause } from "node:timers/promises";
 import {
 	Agent,
 	child,
@@ -32,7 +34,9 @@ interface Statement {
 	max_attempts?: number;
 	permanent?: boolean;
 	on_error: "swallow" | "rethrow" | "reword";
-	losers: "await" | "cancel" | "abandon";
+	losers: "await" | "cancel";
+	join: "plain" | "in_turn" | "as_completed" | "limited";
+	timeout_ms?: number;
 	child: Program;
 	body: Statement[];
 	then: Statement[];
@@ -42,7 +46,11 @@ interface Statement {
 
 type Job = RunningJob<Program>;
 
+/** The steps of each attempt whose functions are running. */
+const running = new WeakMap<Job, Set<string>>();
+
 async function runProgram(job: Job): Promise<string> {
+	running.set(job, new Set());
 	if (job.payload.allow_cleanup) {
 		await job.allowCleanup();
 	}
@@ -55,6 +63,9 @@ async function runBlock(job: Job, block: Statement[], suffix: string, trace: str
 		switch (s.op) {
 			case "throw":
 				throw new JobError(s.name, { permanent: s.permanent });
+			case "pause":
+				await pause(s.ms);
+				break;
 			case "try":
 				await runTry(job, s, suffix, trace);
 				break;
@@ -84,9 +95,40 @@ async function runBlock(job: Job, block: Statement[], suffix: string, trace: str
 
 async function runGather(job: Job, s: Statement, suffix: string, trace: string[]): Promise<void> {
 	let done = 0;
-	const branches = s.body.map((b) => runBlock(job, [b], suffix, []).then((entries) => (done++, entries)));
-	const traces = await Promise.all(branches).finally(() => trace.push(`done:${done}`));
+	const branches = s.body.map((b) => () => runBlock(job, [b], suffix, []).then((entries) => (done++, entries)));
+	const traces = await join(s.join, branches).finally(() => trace.push(`done:${done}`));
 	trace.push(...traces.flat());
+}
+
+/** Throws a branch's error without waiting for the other branches. */
+async function join<T>(spelling: Statement["join"], branches: (() => Promise<T>)[]): Promise<T[]> {
+	const promises = branches.map(spelling === "limited" ? limiter<T>(2) : (start) => start());
+	if (spelling === "in_turn") {
+		void Promise.allSettled(promises); // an unhandled rejection would end the process
+		for (const promise of promises) {
+			await promise;
+		}
+	} else if (spelling === "as_completed") {
+		const pending = new Map(promises.map((promise, i) => [i, promise.then(() => i)]));
+		while (pending.size > 0) {
+			pending.delete(await Promise.race(pending.values()));
+		}
+	}
+	return Promise.all(promises);
+}
+
+/** Like p-limit, watches each promise in order to start the next branch. */
+function limiter<T>(free: number): (start: () => Promise<T>) => Promise<T> {
+	const queue: (() => void)[] = [];
+	const release = () => queue.shift()?.();
+	return async (start) => {
+		if (free-- <= 0) {
+			await new Promise<void>((resolve) => queue.push(resolve));
+		}
+		const promise = start();
+		promise.then(release, release);
+		return promise;
+	};
 }
 
 async function runTry(job: Job, s: Statement, suffix: string, trace: string[]): Promise<void> {
@@ -120,6 +162,18 @@ async function runFirst(job: Job, s: Statement, suffix: string, trace: string[])
 /** Returns the SDK's own promise, as a handler would pass it to Promise.race. A sleep has no value. */
 function runStep(job: Job, s: Statement, suffix: string, seen: string, abort?: AbortSignal): Promise<string> {
 	const name = s.name + suffix;
+	const step = callStep(job, s, name, seen, abort);
+	step.catch(async (error: unknown) => {
+		const siblings = [...running.get(job)!];
+		const isFailure = [StepError, ChildError, NoSignalError].some((type) => error instanceof type);
+		if (isFailure && !abort?.aborted && siblings.length > 0) {
+			await report(job, { step: `${name} failed during ${siblings.join()}` }); // no prediction has this effect
+		}
+	});
+	return step;
+}
+
+function callStep(job: Job, s: Statement, name: string, seen: string, abort?: AbortSignal): Promise<string> {
 	switch (s.op) {
 		case "sleep":
 			return job.sleep(name, s.ms, { signal: abort }) as Promise<never>;
@@ -127,7 +181,7 @@ function runStep(job: Job, s: Statement, suffix: string, seen: string, abort?: A
 			return job.waitFor(name, s.signal, { timeout: s.ms, signal: abort });
 		case "invoke":
 			return job.invoke<string>(name, jobType, childPayload(job, s, name), {
-				job: { maxAttempts: 1 },
+				job: { maxAttempts: s.max_attempts ?? 1 },
 				signal: abort,
 			});
 		case "race":
@@ -135,10 +189,13 @@ function runStep(job: Job, s: Statement, suffix: string, seen: string, abort?: A
 				.race(name, Object.fromEntries(s.body.map((b) => [b.name, toBranch(job, b, name)])))
 				.then(({ key, value }) => `${key}=${(value as string | null) ?? "slept"}`);
 	}
-	const perform = async ({ key, attempt }: { key: string; attempt: number }) => {
-		const body = JSON.stringify({ job: job.id, program: job.payload.id, step: name, attempt, trace: seen, key });
-		const response = await fetch(`${addr}/effects`, { method: "POST", body });
-		const value = (await response.json()) as string;
+	const perform = async (call: { key: string; attempt: number; signal: AbortSignal }) => {
+		running.get(job)!.add(name);
+		if (s.timeout_ms) {
+			await once(call.signal, "abort");
+		}
+		const value = await report(job, { step: name, attempt: call.attempt, trace: seen, key: call.key });
+		running.get(job)!.delete(name);
 		if (!value) {
 			throw new JobError("unavailable", { permanent: s.permanent });
 		}
@@ -146,9 +203,16 @@ function runStep(job: Job, s: Statement, suffix: string, seen: string, abort?: A
 	};
 	return job.step(name, perform, {
 		maxAttempts: s.max_attempts,
+		timeout: s.timeout_ms,
 		retry: s.ms ? { initial: `${s.ms}ms` } : undefined,
 		signal: abort,
 	});
+}
+
+async function report(job: Job, effect: object): Promise<string> {
+	const body = JSON.stringify({ job: job.id, program: job.payload.id, ...effect });
+	const response = await fetch(`${addr}/effects`, { method: "POST", body });
+	return (await response.json()) as string;
 }
 
 function toBranch(job: Job, s: Statement, name: string) {
@@ -163,6 +227,9 @@ function childPayload(job: Job, s: Statement, name: string): Program {
 }
 
 function describe(error: Error): string {
+	if (error instanceof StepError && error.kind === "timeout") {
+		return `${error.step}:timeout`;
+	}
 	if (error instanceof StepError || error instanceof ChildError) {
 		return error.step;
 	}
@@ -174,6 +241,7 @@ function describe(error: Error): string {
 
 const agent = new Agent({
 	addrs: addr,
+	id: process.env["ORRERY_AGENT_ID"]!,
 	slots: Number(process.env["ORRERY_AGENT_SLOTS"]),
 	logger: { info() {}, warn() {} },
 });

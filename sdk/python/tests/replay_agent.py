@@ -8,6 +8,10 @@ import http.client
 import json
 import logging
 import os
+import warnings
+from collections.abc import Awaitable
+from concurrent.futures import ThreadPoolExecutor
+from contextvars import ContextVar
 from typing import Any
 
 import orrery
@@ -17,11 +21,14 @@ ADDR = os.environ["ORRERY_ADDR"]
 
 Statement = dict[str, Any]
 
-agent = orrery.Agent(ADDR, slots=int(os.environ["ORRERY_AGENT_SLOTS"]))
+agent = orrery.Agent(ADDR, id=os.environ["ORRERY_AGENT_ID"], slots=int(os.environ["ORRERY_AGENT_SLOTS"]))
+reporters = ThreadPoolExecutor(256)  # effects wait for each other, so the default pool would deadlock
+running: ContextVar[set[str]] = ContextVar("running")  # the attempt's steps whose functions are running
 
 
 @agent.handler(JOB_TYPE)
 async def run_program(job: orrery.Job) -> str:
+    running.set(set())
     if job.payload.get("allow_cleanup"):
         await job.allow_cleanup()
     trace: list[str] = []
@@ -36,6 +43,8 @@ async def run_block(job: orrery.Job, block: list[Statement], suffix: str, trace:
         match s["op"]:
             case "throw":
                 raise orrery.Failure(s["name"], permanent="permanent" in s)
+            case "pause":
+                await asyncio.sleep(seconds(s))
             case "try":
                 await run_try(job, s, suffix, trace)
             case "loop":
@@ -62,10 +71,31 @@ async def run_gather(job: orrery.Job, s: Statement, suffix: str, trace: list[str
         return entries
 
     try:
-        traces = await asyncio.gather(*map(run_branch, s["body"]))
+        traces = await join(s["join"], [run_branch(b) for b in s["body"]])
     finally:
         trace.append(f"done:{done}")
     trace += [entry for entries in traces for entry in entries]
+
+
+async def join(spelling: str, branches: list[Awaitable[list[str]]]) -> list[list[str]]:
+    """Raises a branch's error without waiting for the other branches."""
+    if spelling == "plain":
+        return await asyncio.gather(*branches)
+
+    if spelling == "limited":
+        semaphore = asyncio.Semaphore(2)
+
+        async def limit(branch: Awaitable[list[str]]) -> list[str]:
+            async with semaphore:
+                return await asyncio.shield(branch)
+
+        return await asyncio.gather(*map(limit, branches))
+
+    tasks = [asyncio.ensure_future(branch) for branch in branches]
+    if spelling == "as_completed":
+        for completed in asyncio.as_completed(tasks):
+            await completed
+    return [await task for task in tasks]
 
 
 async def run_try(job: orrery.Job, s: Statement, suffix: str, trace: list[str]) -> None:
@@ -79,7 +109,8 @@ async def run_try(job: orrery.Job, s: Statement, suffix: str, trace: list[str]) 
         if s["on_error"] == "reword":
             raise orrery.Failure(s["name"], permanent=True) from None
     finally:
-        await run_block(job, s.get("finally", []), suffix, trace)
+        with job.shield():
+            await run_block(job, s.get("finally", []), suffix, trace)
 
 
 async def run_all(job: orrery.Job, s: Statement, suffix: str) -> list[str]:
@@ -105,6 +136,15 @@ async def run_first(job: orrery.Job, s: Statement, suffix: str, trace: list[str]
 
 async def run_step(job: orrery.Job, s: Statement, suffix: str, seen: str) -> Any:
     name = s["name"] + suffix
+    try:
+        return await call_step(job, s, name, seen)
+    except (orrery.StepError, orrery.ChildError, orrery.NoSignal):
+        if siblings := running.get():  # no prediction has this effect
+            report({"program": job.payload["id"], "step": f"{name} failed during {siblings}"})
+        raise
+
+
+async def call_step(job: orrery.Job, s: Statement, name: str, seen: str) -> Any:
     match s["op"]:
         case "sleep":
             await job.durable_sleep(name, seconds(s))
@@ -117,17 +157,35 @@ async def run_step(job: orrery.Job, s: Statement, suffix: str, seen: str) -> Any
             key, value = await job.race(name, {b["name"]: to_branch(job, b, name) for b in s["body"]})
             return f"{key}={value or 'slept'}"
 
-    async def perform() -> Any:
-        effect = {"program": job.payload["id"], "step": name, "attempt": job.step_attempt, "trace": seen}
-        value = await asyncio.to_thread(report, {**effect, "job": str(job.id), "key": job.step_key})
-        if not value:
-            raise orrery.Failure("unavailable", permanent="permanent" in s)
-        return value
-
+    options: dict[str, Any] = {}
     if "max_attempts" in s:
-        step = orrery.Step(name, max_attempts=s["max_attempts"], retry={"initial": f"{s['ms']}ms"})
-        return await job.step(step, perform)
-    return await job.step(name, perform)
+        options.update(max_attempts=s["max_attempts"], retry={"initial": f"{s['ms']}ms"})
+    if "timeout_ms" in s:
+        options.update(timeout=s["timeout_ms"] / 1000)
+
+    async def track() -> Any:
+        running.get().add(name)
+        try:
+            return await perform(job, s, name, seen)
+        finally:
+            running.get().remove(name)
+
+    return await job.step(orrery.Step(name, **options), track)
+
+
+async def perform(job: orrery.Job, s: Statement, name: str, seen: str) -> Any:
+    error: BaseException = orrery.Failure("unavailable")
+    if "timeout_ms" in s:
+        try:
+            await asyncio.Event().wait()
+        except asyncio.CancelledError as cancellation:
+            error = cancellation
+
+    effect = {"program": job.payload["id"], "step": name, "attempt": job.step_attempt, "trace": seen}
+    value = await asyncio.wrap_future(reporters.submit(report, {**effect, "job": str(job.id), "key": job.step_key}))
+    if not value:
+        raise orrery.Failure("unavailable", permanent=True) if "permanent" in s else error
+    return value
 
 
 def to_branch(job: orrery.Job, s: Statement, name: str) -> Any:
@@ -136,7 +194,8 @@ def to_branch(job: orrery.Job, s: Statement, name: str) -> Any:
             return orrery.timer(seconds(s))
         case "wait":
             return orrery.signal(s["signal"])
-    return orrery.Submission(type=JOB_TYPE, payload={**s["child"], "id": f"{job.payload['id']}/{name}"}, max_attempts=1)
+    payload = {**s["child"], "id": f"{job.payload['id']}/{name}"}
+    return orrery.Submission(type=JOB_TYPE, payload=payload, max_attempts=s.get("max_attempts", 1))
 
 
 def seconds(s: Statement) -> float:
@@ -151,6 +210,8 @@ def report(effect: dict[str, Any]) -> Any:
 
 def describe(error: BaseException) -> str:
     match error:
+        case orrery.StepError(kind="timeout"):
+            return f"{error.step}:timeout"
         case orrery.StepError() | orrery.ChildError():
             return error.step
         case orrery.NoSignal():
@@ -162,4 +223,5 @@ def describe(error: BaseException) -> str:
 
 if __name__ == "__main__":
     logging.disable()  # most programs fail on purpose
+    warnings.filterwarnings("ignore", "coroutine .* was never awaited")  # a suspension interrupts the joins
     agent.run()
