@@ -86,7 +86,7 @@ type ChildStep struct {
 	Error *Failure `json:"error,omitempty" msg:"e,omitempty"`
 	// Blocked is why the remaining children cannot be created yet, such as a quota.
 	Blocked string `json:"blocked,omitempty" msg:"b,omitempty"`
-	// Awaited reports whether the job was waiting for this step when it was last suspended.
+	// Awaited reports whether the step is new since the last suspension, or that suspension waited for it.
 	Awaited bool `json:"awaited,omitempty" msg:"aw,omitempty"`
 	// Waits holds the signals and timers of a race.
 	Waits []StepWait `json:"waits,omitempty" msg:"ws,omitempty"`

@@ -71,7 +71,7 @@ func SignalForWait(s *job.Steps, w job.StepWait, now job.Time) int {
 }
 
 // AwaitedSteps names the unfinished steps that the handler was waiting for when it was last suspended, and
-// the waits that it has begun since.
+// those that it has begun since.
 func AwaitedSteps(s *job.Steps) (names []string) {
 	for _, w := range s.Waits {
 		names = append(names, w.Step)

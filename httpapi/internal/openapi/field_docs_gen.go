@@ -2659,7 +2659,7 @@ var fieldDocs = map[string]string{
 
 	"job.ChildStep.blocked": "Why the remaining children cannot be created yet, such as a quota.",
 
-	"job.ChildStep.awaited": "Whether the job was waiting for this step when it was last suspended.",
+	"job.ChildStep.awaited": "Whether the step is new since the last suspension, or that suspension waited for it.",
 
 	"job.ChildStep.waits": "The signals and timers of a race.",
 

@@ -107,6 +107,7 @@ func (a *childStarter) startChildren(c *command.StartChildren) *job.Error {
 // begin stores the parameters of a step that is new, or that a retry has reopened.
 func (a *childStarter) begin(j *model.Job, s *job.ChildStep, c *command.StartChildren) {
 	s.Reopened = false
+	s.Awaited = true // if the attempt is lost, the next one must know that this step is in progress
 	s.Children.Count = c.Count
 	s.Digest = c.Digest
 	s.After = max(s.After, jobs.ClampAfter(j, c.After))

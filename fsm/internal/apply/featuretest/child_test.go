@@ -220,3 +220,16 @@ func TestArtifactsInChildResultsAreReferenced(t *testing.T) {
 	f.MustApply(&command.Delete{Jobs: []job.ID{f.id}})
 	wantUnreferenced(len(keys))
 }
+
+func TestChildStepIsAwaitedUntilASuspensionOmitsIt(t *testing.T) {
+	f := newStepsFixture(t)
+	f.spawn(f.childPage(job.StepInvoke, 1))
+	if got := model.AwaitedSteps(f.Job(f.id).Steps); !slices.Equal(got, []string{"s"}) {
+		t.Errorf("before any suspension, the awaited steps are %q, want s", got)
+	}
+
+	f.suspend("other")
+	if got := model.AwaitedSteps(f.Job(f.id).Steps); len(got) > 0 {
+		t.Errorf("after the suspension, the awaited steps are %q, want none", got)
+	}
+}

@@ -1311,7 +1311,7 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             at?: string;
-            /** @description Whether the job was waiting for this step when it was last suspended. */
+            /** @description Whether the step is new since the last suspension, or that suspension waited for it. */
             awaited?: boolean;
             /** @description Why the remaining children cannot be created yet, such as a quota. */
             blocked?: string;

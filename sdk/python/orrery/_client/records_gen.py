@@ -246,7 +246,7 @@ class ChildStep(Record):
     at: datetime | None
     """When the step was cancelled."""
     awaited: bool
-    """Whether the job was waiting for this step when it was last suspended."""
+    """Whether the step is new since the last suspension, or that suspension waited for it."""
     blocked: str | None
     """Why the remaining children cannot be created yet, such as a quota."""
     children: Children
