@@ -396,6 +396,11 @@ func (d *DefinitionCache) since(name model.Key) job.ID {
 		sourceEdits: []sourceEdit{{"sdk/python/orrery/_agent/steps/coordinator.py", "*self._ended[0]", "*next(e for n in self.active for e in self._ended if e[1] == n)"}},
 	},
 	{
+		name: "step-withhold", removedSafeguard: "Python delivers a step's failure while a sibling is in progress",
+		testPackage: "./server/replaytest", testNamePrefix: "TestAgentProcess",
+		sourceEdits: []sourceEdit{{"sdk/python/orrery/_agent/steps/failures.py", "if not self._releasing and", "if False and"}},
+	},
+	{
 		name: "race-late", removedSafeguard: "a late signal beats an expired timer",
 		testPackage: "./server/replaytest", testNamePrefix: "TestGoHandlers",
 		sourceEdits: []sourceEdit{{"internal/model/due_waits.go", `(isOpen ||`, `(MUTATED || isOpen ||`}},
