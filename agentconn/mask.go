@@ -221,7 +221,12 @@ func (k *attemptMask) nextOutput(c *wire.Chunk) (flushed wire.Chunk) {
 	}
 	o := k.output
 	if len(c.Data) == 0 && len(c.Bytes) > 0 {
-		c.OutputOffset, c.Bytes = o.stream.Next(k.masker, c.OutputOffset, c.Bytes)
+		offset, masked := o.stream.Next(k.masker, c.OutputOffset, c.Bytes)
+
+		// Bytes that were held back get their own chunk, because a retry may keep them and discard c.
+		held := min(max(c.OutputOffset-offset, 0), int64(len(masked)))
+		flushed = wire.Chunk{Job: c.Job, Fence: c.Fence, PrecedingLogSeq: o.logSeq, OutputOffset: offset, Bytes: masked[:held]}
+		c.OutputOffset, c.Bytes = offset+held, masked[held:]
 	} else {
 		o.stream.Next(k.masker, c.OutputOffset, nil) // detects a gap
 		flushed = wire.Chunk{Job: c.Job, Fence: c.Fence, PrecedingLogSeq: o.logSeq}

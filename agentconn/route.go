@@ -56,9 +56,6 @@ func (s *session) routeMessages(ctx context.Context, msgs []wire.Message) (forLe
 			s.serveStep(ctx, m.Step)
 			continue
 		}
-		if m.Step != nil && m.Step.Error != nil {
-			m.Step.HasOutput = s.hasOutput(attemptKey{m.Step.Job, m.Step.Fence})
-		}
 		if kind == wire.KindResult {
 			s.endOutput(attemptKey{m.Result.Job, m.Result.Fence})
 		}

@@ -46,6 +46,7 @@ func describeDurableStepError(m *wire.Step) string {
 		return describeWaitError(m.Wait)
 	default:
 		*m = in
+		m.OutputBytes = min(max(in.OutputBytes, 0), maxLogSeq)
 		return describeFunctionError(m)
 	}
 	return ""

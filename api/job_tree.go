@@ -34,7 +34,7 @@ type TreeNode struct {
 	Deleted bool `json:"deleted,omitempty"`
 	// Number is a finished step's position in GET /v1/jobs/{id}/steps, starting at 1.
 	Number int `json:"number,omitempty"`
-	// State is the state of the job or run, or waiting for a suspended job. A step is waiting, completed,
+	// State is the state of the job or run, or suspended. A step is waiting, completed,
 	// failed or cancelled.
 	State string `json:"state"`
 	// Detail is a short text for people: an error, the reason for a wait, or the start of a result.

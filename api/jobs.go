@@ -80,6 +80,8 @@ type PauseRequest struct {
 type Explanation struct {
 	Job   job.ID    `json:"job"`
 	State job.State `json:"state"`
+	// Suspended is true if the job is scheduled because it waits for a durable step.
+	Suspended bool `json:"suspended,omitempty"`
 	// Stuck is true if the job cannot make progress until an operator intervenes or a suitable agent connects.
 	Stuck bool `json:"stuck"`
 	// Sentences that explain why the job is not running, or how it finished.
@@ -157,6 +159,9 @@ type JobPart struct {
 	// Missing is the number of output bytes that were skipped at this point because they are no longer
 	// available.
 	Missing int64 `json:"missing,omitempty"`
+	// Discard is the number of bytes at the end of this attempt's output that the next attempt replaces: those
+	// since the last completed step, including any that were missing.
+	Discard int64 `json:"discard,omitempty"`
 	// End is how the job finished. This is the last event of the stream.
 	End *JobEnd `json:"end,omitempty"`
 }
@@ -199,6 +204,8 @@ func (p *JobPart) String() string {
 		return strconv.FormatFloat(p.Progress.Percent, 'f', -1, 64) + " % " + escapeNewlines(p.Progress.Message)
 	case p.Missing > 0:
 		return fmt.Sprintf("… %d bytes of output are missing here", p.Missing)
+	case p.Discard > 0:
+		return fmt.Sprintf("… the next attempt replaces the last %d bytes of output", p.Discard)
 	case p.End != nil && p.End.Error != nil:
 		return p.End.State.String() + ": " + escapeNewlines(p.End.Error.Message)
 	case p.End != nil:

@@ -25,24 +25,25 @@ If you read the output more slowly than the handler sends it, the handler has to
 --drop-if-slow to drop output instead.
 
 The exit code is 0 if the job completed, and 3 if it finished in any other state. It is 1 if
-the job completed, but output is missing or stdout includes the output of a failed attempt.
+the job completed, but output is missing or stdout includes output that a retry replaced.
+A retry replaces the output since the last completed step, or all of it if there is none.
 
-With --raw, the command stops as soon as output is missing (exit code 1) or the attempt that
-sent the output ends without completing (exit code 3).`,
+With --raw, the command stops as soon as output is missing (exit code 1) or replaced (exit
+code 3).`,
 		Example: `  orrery job watch 42
   orrery job watch 42 --raw > dump.sql
   orrery job watch 42 --json | jq -c .progress`,
 		Args: oneArg("a job ID"),
 		RunE: withID("job", func(ctx context.Context, id job.ID) error {
-			w := jobWatch{app: a, opts: opts, raw: raw, printed: map[int]bool{}}
+			w := jobWatch{app: a, opts: opts, raw: raw, printed: map[int]bool{}, replaced: map[int]bool{}}
 			return w.run(ctx, a.client, id)
 		}),
 	}
 	flags := cmd.Flags()
-	flags.IntVar(&opts.Attempt, "attempt", 0, "attempt `number` to start streaming from (default: the latest)")
+	flags.IntVar(&opts.Attempt, "attempt", 0, "attempt `number` to start streaming from (default: where the current output begins)")
 	flags.StringVar(&opts.After, "after", "", "resume after the stream event with this `id`, as shown by --json")
 	flags.BoolVar(&opts.DropIfSlow, "drop-if-slow", false, "drop output that is read too slowly instead of slowing down the handler")
-	flags.BoolVar(&raw, "raw", false, "print only the output of one attempt, without state changes, log or progress")
+	flags.BoolVar(&raw, "raw", false, "print only the output, without state changes, log or progress")
 	return cmd
 }
 
@@ -53,6 +54,7 @@ type jobWatch struct {
 	raw  bool
 
 	printed      map[int]bool // the attempts whose output was printed
+	replaced     map[int]bool // the attempts with a discard event
 	missingBytes int64
 }
 
@@ -62,7 +64,7 @@ func (w *jobWatch) run(ctx context.Context, c *client.Client, id job.ID) error {
 			return err
 		}
 		if w.raw {
-			err = w.showRaw(id, &p)
+			err = w.showRaw(ctx, id, &p)
 		} else {
 			err = w.showJobWatchEvent(&p)
 		}
@@ -70,6 +72,9 @@ func (w *jobWatch) run(ctx context.Context, c *client.Client, id job.ID) error {
 			return err
 		}
 		w.missingBytes += p.Missing
+		if p.Discard > 0 {
+			w.replaced[p.Attempt] = true
+		}
 		if len(p.Data)+len(p.DataBytes) > 0 {
 			w.printed[p.Attempt] = true
 		}
@@ -88,9 +93,19 @@ func (w *jobWatch) run(ctx context.Context, c *client.Client, id job.ID) error {
 }
 
 // showRaw prints the output in p. It fails as soon as the output can no longer be complete.
-func (w *jobWatch) showRaw(id job.ID, p *api.JobPart) error {
+func (w *jobWatch) showRaw(ctx context.Context, id job.ID, p *api.JobPart) error {
+	isReplaced := p.Discard > 0
+	if p.State.Waiting() && len(w.printed) > 0 {
+		// A job without steps keeps no output, so there is no need to wait for its next attempt.
+		j, err := w.client.Jobs.Get(ctx, id)
+		if err != nil {
+			return err
+		}
+		isReplaced = !j.UsesSteps()
+	}
+
 	switch {
-	case len(w.printed) > 0 && (!w.printed[p.Attempt] || p.State.Waiting()):
+	case isReplaced:
 		return &exit.Error{
 			Code: exit.JobFailed, Message: "the output is incomplete, because the attempt that sent it did not complete",
 			Hint: "run " + w.app.command("job show %d", id) + " for details",
@@ -109,16 +124,13 @@ func (w *jobWatch) checkOutput(j *job.Job) error {
 	}
 	choseStart := w.opts.Attempt > 0 || w.opts.After != ""
 	for _, at := range j.Attempts {
-		switch at.Outcome {
-		case job.OutcomeCompleted:
-		case job.OutcomeSnoozed: // the next attempt continues the work
+		switch {
+		case at.Outcome == job.OutcomeSnoozed && !j.UsesSteps(): // the next attempt continues the work
 			if at.OutputBytes > 0 && !w.printed[at.Number] && !choseStart {
 				return exit.Failuref("choose where to start with --attempt", "the output is incomplete: attempt %d sent output before it was snoozed", at.Number)
 			}
-		default:
-			if w.printed[at.Number] && !w.out.JSONMode { // JSON events name their attempt
-				return exit.Failuref("run the command again to get only the last attempt", "job %d completed, but stdout includes output from attempt %d, which did not", j.ID, at.Number)
-			}
+		case w.printed[at.Number] && w.replaced[at.Number] && !w.out.JSONMode: // JSON has the discard events
+			return exit.Failuref("run the command again to get only the final output", "job %d completed, but stdout includes output from attempt %d, which a retry replaced", j.ID, j.AttemptCountAt(at.Number))
 		}
 	}
 	return nil
@@ -147,6 +159,8 @@ func (a *app) showJobWatchEvent(p *api.JobPart) error {
 		a.out.StderrPrintf("%s\n", jobProgressText(*p.Progress))
 	case p.Missing > 0:
 		a.out.StderrPrintf("… %d bytes of output dropped\n", p.Missing)
+	case p.Discard > 0:
+		a.out.StderrPrintf("%s\n", p)
 	case p.End != nil:
 		a.out.StderrPrintf("%s\n", p.End.State)
 	case p.State != 0:

@@ -12,6 +12,7 @@ func TestJobWatchChecksOutput(t *testing.T) {
 	const (
 		first   = `{"attempt":1,"data":1} `
 		second  = `{"attempt":2,"data":2} `
+		discard = `{"attempt":1,"discard":2} `
 		gap     = `{"attempt":2,"missing":9} `
 		backoff = `{"attempt":1,"state":"scheduled"} `
 		end     = `{"attempt":2,"end":{"state":"completed"}}`
@@ -25,23 +26,24 @@ func TestJobWatchChecksOutput(t *testing.T) {
 		{"--raw", second + end, "failed", "failed", exit.JobFailed, "2\n"},
 		{"--raw", end, "failed", "cancelled", exit.JobFailed, ""},
 		{"--raw", first + backoff, "failed", "scheduled", exit.JobFailed, "1\n"},
-		{"--raw", first + second + end, "lost", "completed", exit.JobFailed, "1\n"},
+		{"--raw", first + discard + second + end, "lost", "completed", exit.JobFailed, "1\n"},
+		{"--raw", first + second + end, "lost", "completed", exit.OK, "1\n2\n"}, // a completed step sent the first part
 		{"--raw", gap + second + end, "failed", "completed", exit.Failure, ""},
 		{"--raw --drop-if-slow", second + gap + end, "failed", "completed", exit.Failure, "2\n"},
 		{"--raw", second + end, "snoozed", "completed", exit.Failure, "2\n"},
 		{"--raw --attempt 2", second + end, "snoozed", "completed", exit.OK, "2\n"},
 		{"", gap + second + end, "failed", "completed", exit.Failure, "2\n"},
 		{"--drop-if-slow", gap + second + end, "failed", "completed", exit.OK, "2\n"},
-		{"", first + second + end, "failed", "completed", exit.Failure, "1\n2\n"},
-		{"", first + second + end, "snoozed", "completed", exit.OK, "1\n2\n"},
+		{"", first + discard + second + end, "failed", "completed", exit.Failure, "1\n2\n"},
+		{"", first + discard + second + end, "snoozed", "completed", exit.OK, "1\n2\n"},
 		{"--json", gap + end, "failed", "completed", exit.Failure, ""},
-		{"--json", first + second + end, "failed", "completed", exit.OK, ""},
+		{"--json", first + discard + second + end, "failed", "completed", exit.OK, ""},
 	} {
 		f := newFixture(t)
 		const prefix = "event: part\ndata: "
 		f.stubResponse("GET /v1/jobs/7/stream", 200, prefix+strings.Join(strings.Fields(tt.parts), "\n\n"+prefix)+"\n\n")
 		f.stubResponse("GET /v1/jobs/7", 200, `{"id":7,"state":"`+tt.state+`","attempts":[`+
-			`{"number":1,"output_size":2,"outcome":"`+tt.firstOutcome+`"},{"number":2,"outcome":"completed"}]}`)
+			`{"number":1,"output_size":2,"error":{},"outcome":"`+tt.firstOutcome+`"},{"number":2,"outcome":"completed"}]}`)
 		code, out, errs := f.runCLI(strings.Fields("job watch 7 " + tt.flags)...)
 		if code != tt.wantCode || tt.flags != "--json" && out != tt.wantOut {
 			t.Errorf("%+v: got exit code %d and output %q, %q", tt, code, out, errs)

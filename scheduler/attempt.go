@@ -140,8 +140,6 @@ type attemptReportState struct {
 	// lowestReceivedLogSeq is the first line that any log message in this term contained or
 	// reported as dropped. It is set only for an attempt that predates a restore or recovery.
 	lowestReceivedLogSeq int64
-	// outputReplaced is set if the agent was asked to end the attempt; see wire.OutputReplacedKind.
-	outputReplaced bool
 	// savingCheckpoint is set while a checkpoint is being committed.
 	savingCheckpoint bool
 	nextLogResendAt  time.Duration

@@ -63,10 +63,7 @@ func (op *outcomePolicy) finishFromResult(att *attempt, res *wire.Result) *comma
 		return op.finishAfterInterruption(att, job.OutcomeFailed, failure, retryAfter)
 	case job.OutcomeSnoozed.String():
 		if res.Replay {
-			if att.outputReplaced {
-				failure = &job.Failure{Kind: wire.OutputReplacedKind, Message: "a step failed after the attempt had streamed output"}
-			}
-			return &command.FinishAttempt{Outcome: job.OutcomeSnoozed, NextState: job.Scheduled, Replay: true, Error: failure}
+			return &command.FinishAttempt{Outcome: job.OutcomeSnoozed, NextState: job.Scheduled, Replay: true}
 		}
 		if len(res.Waits) > 0 {
 			op.circuits.recordSuspension(att)

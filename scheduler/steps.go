@@ -31,21 +31,22 @@ func (buf *reportProposer) handleStep(a *agent, m *wire.Step, policy *outcomePol
 	}
 	c := &command.SaveStep{
 		Job: m.Job, Fence: m.Fence, Name: m.Name, Result: m.Result, RunTime: job.Duration(m.RunMillis),
-		After: m.After, Digest: m.Digest, Attempt: m.Attempt,
+		After: m.After, Digest: m.Digest, Attempt: m.Attempt, OutputBytes: m.OutputBytes,
 	}
+	discardsOutput := false
 	if m.Error != nil {
 		row := buf.activeRow(att)
 		if row == nil {
 			return
 		}
 		policy.decideStepRetry(att, row, m, c)
+		discardsOutput = m.OutputBytes > row.Attempts[len(row.Attempts)-1].KeptOutputBytes
 	}
 	size := c.Msgsize()
 	if !buf.fits(size) {
 		return
 	}
 	buf.usedBytes += size
-	hasOutput := m.HasOutput
 	fx.queueProposal(c, func(r command.Result, err error, fx *deferredEffects) {
 		buf.usedBytes -= size
 		switch {
@@ -57,9 +58,8 @@ func (buf *reportProposer) handleStep(a *agent, m *wire.Step, policy *outcomePol
 			return
 		case ack.Outcome != nil && c.Error == nil:
 			ack.Outcome.Result = nil // the agent has it
-		case ack.Pending && hasOutput: // clients can discard the output of an attempt, but not of a step
+		case ack.Pending && discardsOutput: // clients discard output only between attempts
 			ack.Replay = true
-			att.outputReplaced = true
 		}
 		fx.sendToAgent(a, wire.Message{StepAck: ack})
 	})

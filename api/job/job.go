@@ -101,6 +101,9 @@ type Attempt struct {
 	Error   *Failure `json:"error,omitempty" msg:"er,omitempty"`
 	// OutputBytes is the size of the output that the handler streamed, in bytes.
 	OutputBytes int64 `json:"output_size,omitempty" msg:"se,omitempty"`
+	// KeptOutputBytes is the size of the output when the attempt last completed a step's function, or continued as
+	// new. The next attempt replaces only the output after that point.
+	KeptOutputBytes int64 `json:"output_kept,omitempty" msg:"ok,omitempty"`
 	// HasLog is set once the attempt has a log.
 	HasLog bool `json:"has_log,omitempty" msg:"lg,omitempty"`
 	// Lease is the length to which the attempt's lease has grown. It is omitted until the first extension.
@@ -108,6 +111,10 @@ type Attempt struct {
 	// KeptRunning is set if the handler did not stop when its lease expired, so it may have overlapped a retry.
 	KeptRunning bool `json:"kept_running,omitempty" msg:"kr,omitempty"`
 }
+
+// IsSuspension reports whether the attempt ended only so that the next one could resume the job's durable
+// steps. A snooze has the same outcome, but always has an error.
+func (a Attempt) IsSuspension() bool { return a.Outcome == OutcomeSnoozed && a.Error == nil }
 
 // MaxWarningBytes is the maximum length of a job's warning. A longer one is truncated.
 const MaxWarningBytes = 512

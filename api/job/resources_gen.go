@@ -786,6 +786,46 @@ func (j *Job) LatestAttemptNumber() int {
 	return j.AttemptsDropped
 }
 
+// UsesSteps reports whether the job has durable steps, or was suspended before its steps were trimmed.
+func (j *Job) UsesSteps() bool {
+	for _, at := range j.Attempts {
+		if at.IsSuspension() {
+			return true
+		}
+	}
+	return j.Steps != nil
+}
+
+// AttemptCount returns the attempt number to show to people. Unlike LatestAttemptNumber, it does not
+// increase when a suspended job resumes.
+func (j *Job) AttemptCount() int { return j.AttemptCountAt(j.LatestAttemptNumber()) }
+
+// AttemptCountAt returns what AttemptCount was during the attempt with the given number. If the job uses
+// steps, attempts that are no longer stored are taken to be suspensions.
+func (j *Job) AttemptCountAt(number int) int {
+	if number == 0 || !j.UsesSteps() {
+		return number
+	}
+	count := 1
+	for _, at := range j.Attempts {
+		if at.Number < number && !at.IsSuspension() && at.Outcome != OutcomeRevoked {
+			count++
+		}
+	}
+	return count
+}
+
+// IsSuspended reports whether the job is scheduled because it waits for a durable step.
+func (j *Job) IsSuspended() bool { return j.State == Scheduled && j.Steps.IsSuspended() }
+
+// StateLabel returns the state to show to people: "suspended" if IsSuspended, and otherwise the name of State.
+func (j *Job) StateLabel() string {
+	if j.IsSuspended() {
+		return "suspended"
+	}
+	return j.State.String()
+}
+
 // FinalAttempt returns the number of the last attempt that a job gets if the current attempt and all
 // later ones fail. It can exceed MaxAttempts, which counts only failures.
 func (s *Spec) FinalAttempt(current, failures int) int {

@@ -22,11 +22,12 @@ type SaveStep struct {
 	Name   string       `msg:"n"`
 	Result job.JSON     `msg:"r,omitempty"`
 	Error  *job.Failure `msg:"e,omitempty"`
-	// RunTime, After, Digest and Attempt are explained in wire.Step.
-	RunTime job.Duration `msg:"d,omitempty"`
-	After   int          `msg:"af,omitempty"`
-	Digest  string       `msg:"dg,omitempty"`
-	Attempt int          `msg:"a,omitempty"`
+	// RunTime, After, Digest, Attempt and OutputBytes are explained in wire.Step.
+	RunTime     job.Duration `msg:"d,omitempty"`
+	After       int          `msg:"af,omitempty"`
+	Digest      string       `msg:"dg,omitempty"`
+	Attempt     int          `msg:"a,omitempty"`
+	OutputBytes int64        `msg:"o,omitempty"`
 	// RetryAt is when the function runs again. If it is zero, the outcome is final.
 	RetryAt job.Time `msg:"ra,omitempty"`
 	// Snoozed is set if the retry does not count as a failure.

@@ -467,8 +467,8 @@ func (z *EndWaits) Msgsize() (s int) {
 func (z *SaveStep) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(12)
-	var zb0001Mask uint16 /* 12 bits */
+	zb0001Len := uint32(13)
+	var zb0001Mask uint16 /* 13 bits */
 	_ = zb0001Mask
 	if len(z.Result) == 0 {
 		zb0001Len--
@@ -494,17 +494,21 @@ func (z *SaveStep) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.RetryAt == 0 {
+	if z.OutputBytes == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.Snoozed == false {
+	if z.RetryAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.ErrorPattern == "" {
+	if z.Snoozed == false {
 		zb0001Len--
 		zb0001Mask |= 0x800
+	}
+	if z.ErrorPattern == "" {
+		zb0001Len--
+		zb0001Mask |= 0x1000
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -559,16 +563,21 @@ func (z *SaveStep) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt(o, z.Attempt)
 		}
 		if (zb0001Mask & 0x200) == 0 { // if not omitted
+			// string "o"
+			o = append(o, 0xa1, 0x6f)
+			o = msgp.AppendInt64(o, z.OutputBytes)
+		}
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "ra"
 			o = append(o, 0xa2, 0x72, 0x61)
 			o = msgp.AppendInt64(o, int64(z.RetryAt))
 		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "sn"
 			o = append(o, 0xa2, 0x73, 0x6e)
 			o = msgp.AppendBool(o, z.Snoozed)
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "pt"
 			o = append(o, 0xa2, 0x70, 0x74)
 			o = msgp.AppendString(o, z.ErrorPattern)
@@ -676,6 +685,12 @@ func (z *SaveStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Attempt")
 				return
 			}
+		case "o":
+			z.OutputBytes, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "OutputBytes")
+				return
+			}
 		case "ra":
 			{
 				var zb0006 int64
@@ -718,7 +733,7 @@ func (z *SaveStep) Msgsize() (s int) {
 	} else {
 		s += (*jobcodec.Failure)(z.Error).Msgsize()
 	}
-	s += 2 + msgp.Int64Size + 3 + msgp.IntSize + 3 + msgp.StringPrefixSize + len(z.Digest) + 2 + msgp.IntSize + 3 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.ErrorPattern)
+	s += 2 + msgp.Int64Size + 3 + msgp.IntSize + 3 + msgp.StringPrefixSize + len(z.Digest) + 2 + msgp.IntSize + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.ErrorPattern)
 	return
 }
 

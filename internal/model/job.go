@@ -319,6 +319,56 @@ func (j *Job) LatestAttemptNumber() int {
 	return j.AttemptsDropped
 }
 
+// UsesSteps reports whether the job has durable steps, or was suspended before its steps were trimmed.
+//
+//apigen:public
+func (j *Job) UsesSteps() bool {
+	for _, at := range j.Attempts {
+		if at.IsSuspension() {
+			return true
+		}
+	}
+	return j.Steps != nil
+}
+
+// AttemptCount returns the attempt number to show to people. Unlike LatestAttemptNumber, it does not
+// increase when a suspended job resumes.
+//
+//apigen:public
+func (j *Job) AttemptCount() int { return j.AttemptCountAt(j.LatestAttemptNumber()) }
+
+// AttemptCountAt returns what AttemptCount was during the attempt with the given number. If the job uses
+// steps, attempts that are no longer stored are taken to be suspensions.
+//
+//apigen:public
+func (j *Job) AttemptCountAt(number int) int {
+	if number == 0 || !j.UsesSteps() {
+		return number
+	}
+	count := 1
+	for _, at := range j.Attempts {
+		if at.Number < number && !at.IsSuspension() && at.Outcome != job.OutcomeRevoked {
+			count++
+		}
+	}
+	return count
+}
+
+// IsSuspended reports whether the job is scheduled because it waits for a durable step.
+//
+//apigen:public
+func (j *Job) IsSuspended() bool { return j.State == job.Scheduled && j.Steps.IsSuspended() }
+
+// StateLabel returns the state to show to people: "suspended" if IsSuspended, and otherwise the name of State.
+//
+//apigen:public
+func (j *Job) StateLabel() string {
+	if j.IsSuspended() {
+		return "suspended"
+	}
+	return j.State.String()
+}
+
 // HasSavedProgress reports whether the job is half-finished: its next attempt would resume from a
 // recorded step, a pending sleep or wait, a continuation or a checkpoint. Stored signals are not progress.
 //

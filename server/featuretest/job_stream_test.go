@@ -87,7 +87,7 @@ func TestJobStreamHasAllPartsInOrder(t *testing.T) {
 				want = append(want, fmt.Sprintf("%d line %d", attempt, i), fmt.Sprintf("%d %d", attempt, i), fmt.Sprintf("%d raw %d", attempt, i))
 			}
 		}
-		want = append(want, "2 completed")
+		want = append(want, "1 discard", "2 completed")
 		// An output chunk must arrive after the log lines that were written before it. The reverse
 		// is not guaranteed: a log line may overtake a chunk that was written earlier.
 		for i, x := range got {
@@ -179,6 +179,8 @@ func describePart(p *api.JobPart) string {
 	switch {
 	case p.Line != nil:
 		return text + p.Line.Text
+	case p.Discard > 0:
+		return text + "discard"
 	case p.End != nil:
 		return text + p.End.State.String()
 	case p.Missing > 0:

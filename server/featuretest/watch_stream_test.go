@@ -105,9 +105,9 @@ func TestWatchResumesAcrossNodesAndAttempts(t *testing.T) {
 			outcome error
 			events  []string
 		}{
-			{errors.New("private"), []string{`restart {"attempt":2}`, `output {"data":"one"}`}},
+			{errors.New("private"), []string{`restart {}`, `output {"data":"one"}`}},
 			{nil, []string{`output {"data":"two"}`}}, // a suspension continues the output
-			{errors.New("private"), []string{`restart {"attempt":4}`, `missing {}`, `output {"data":"two"}`}},
+			{errors.New("private"), []string{`restart {}`, `output {"data":"two"}`}},
 			{nil, []string{`progress {"percent":100`, `end {"state":"completed","result":"done"}`}},
 		} {
 			p.token = newWatchPage(t, sim, api.WatchTokenRequest{Job: id, Output: true, Result: true}).token
@@ -124,6 +124,74 @@ func TestWatchResumesAcrossNodesAndAttempts(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		p.expectRetry(nodes[2], job.ErrNotLeader.Code)
 	})
+}
+
+func TestRetryKeepsOutputOfCompletedSteps(t *testing.T) {
+	t.Parallel()
+	for name, interrupt := range map[string]func(context.Context, func() error) error{
+		"step error": func(ctx context.Context, draft func() error) error {
+			_, err := agent.Step(ctx, "two", func(context.Context) (any, error) { return nil, draft() })
+			return err
+		},
+		"handler error": func(_ context.Context, draft func() error) error { return draft() },
+		"suspension": func(ctx context.Context, draft func() error) error {
+			_ = draft()
+			return agent.Sleep(ctx, "pause", 20*time.Second)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+				n := sim.StartStandalone()
+				sim.StartAgent(agent.Config{}, func(a *agent.Agent) {
+					agent.Handle(a, "story", func(ctx context.Context, j *agent.Job[job.JSON]) (any, error) {
+						if _, err := agent.Step(ctx, "one", func(context.Context) (any, error) { return nil, j.Send("one") }); err != nil {
+							return nil, err
+						}
+						return nil, interrupt(ctx, func() error {
+							if j.Attempt > 1 {
+								return j.Send("two")
+							}
+							defer time.Sleep(time.Second)
+							return errors.Join(j.Send("tw"), errors.New("overloaded"))
+						})
+					})
+				})
+				id := succeeds(n.Client.Submit(t.Context(), api.Submission{Type: "story"}))(t).ID
+				open := func() *watchPage {
+					p := newWatchPage(t, sim, api.WatchTokenRequest{Job: id, Output: true})
+					p.request("GET", n, 200)
+					return p
+				}
+				stream := func() (output string, discarded int64) {
+					for p, err := range n.Client.Jobs.Watch(t.Context(), id, client.WatchOptions{}) {
+						mustSucceed(t, err)
+						output += string(p.Data)
+						discarded += p.Discard
+					}
+					return output, discarded
+				}
+				const one, draft, restart, two = `output {"data":"one"}`, `output {"data":"tw"}`, `restart {"offset":6}`, `output {"data":"two"}`
+
+				live, offline := open(), open()
+				offline.expect(one, draft)
+				output, discarded := stream()
+				equal(t, output, `"one""tw""two"`)
+				equal(t, discarded, 5)
+				live.expect(one, draft, restart, two, "end")
+
+				offline.request("GET", n, 200)
+				offline.expect(restart, two, "end")
+
+				open().expect(one, two, "end")
+				output, discarded = stream()
+				equal(t, output, `"one""two"`)
+				equal(t, discarded, 0)
+
+				time.Sleep(2 * time.Minute)
+				open().expect(`missing {"bytes":6}`, `missing {"bytes":6}`, "end")
+			})
+		})
+	}
 }
 
 func TestWatchRunAndRejections(t *testing.T) {

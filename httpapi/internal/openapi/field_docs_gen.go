@@ -1717,7 +1717,7 @@ var fieldDocs = map[string]string{
 
 	"api.TreeNode.number": "A finished step's position in GET /v1/jobs/{id}/steps, starting at 1.",
 
-	"api.TreeNode.state": "The state of the job or run, or waiting for a suspended job. A step is waiting, completed, failed or cancelled.",
+	"api.TreeNode.state": "The state of the job or run, or suspended. A step is waiting, completed, failed or cancelled.",
 
 	"api.TreeNode.detail": "A short text for people: an error, the reason for a wait, or the start of a result.",
 
@@ -1793,6 +1793,8 @@ var fieldDocs = map[string]string{
 
 	"api.PauseRequest.for": "How long to pause, counted from now. Use it instead of the until field.",
 
+	"api.Explanation.suspended": "True if the job is scheduled because it waits for a durable step.",
+
 	"api.Explanation.stuck": "True if the job cannot make progress until an operator intervenes or a suitable agent connects.",
 
 	"api.Explanation.reasons": "Sentences that explain why the job is not running, or how it finished.",
@@ -1838,6 +1840,8 @@ var fieldDocs = map[string]string{
 	"api.JobPart.data_bytes": "A chunk of the handler's streamed output, as base64-encoded bytes.",
 
 	"api.JobPart.missing": "The number of output bytes that were skipped at this point because they are no longer available.",
+
+	"api.JobPart.discard": "The number of bytes at the end of this attempt's output that the next attempt replaces: those since the last completed step, including any that were missing.",
 
 	"api.JobPart.end": "How the job finished. This is the last event of the stream.",
 
@@ -2748,6 +2752,8 @@ var fieldDocs = map[string]string{
 	"job.Attempt.outcome": "How the attempt finished. Omitted while it is in progress.",
 
 	"job.Attempt.output_size": "The size of the output that the handler streamed, in bytes.",
+
+	"job.Attempt.output_kept": "The size of the output when the attempt last completed a step's function, or continued as new. The next attempt replaces only the output after that point.",
 
 	"job.Attempt.has_log": "Set once the attempt has a log.",
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"net/http"
 	"runtime"
 	"time"
@@ -45,16 +46,16 @@ func (h *Handler) jobStreamRoute() rest.Route {
 			"that were logged before it. Logs are stored, but output is not. The node that the agent is connected to buffers the last 1 MiB of output, and discards it one minute after " +
 			"the attempt finishes. A slow client slows down the handler's output. A client that stops reading blocks the output for up to 10 seconds.",
 		Params: []rest.Param{
-			{Name: "attempt", Kind: "integer", Doc: "The attempt to start with. Defaults to the latest attempt."},
+			{Name: "attempt", Kind: "integer", Doc: "The attempt to start with. Defaults to the first one with output from a completed step, or else the latest."},
 			{Name: "drop_if_slow", Kind: "boolean", Doc: "If true, drop output that you read too slowly instead of blocking the handler."},
 			{Name: "Last-Event-ID", In: "header", Doc: "Resume the stream after the part with this ID. You can resume on any node. Output that is no longer available is reported as missing."},
 		},
 		SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The stream.", DocsByMediaType: map[string]string{
 			rest.MediaNDJSON: "One JobPart per line.",
-			rest.MediaSSE:    "Events named state, line, progress, data and missing, followed by a final end event. The data of each is a JobPart.",
+			rest.MediaSSE:    "Events named state, line, progress, data, missing and discard, followed by a final end event. The data of each is a JobPart.",
 			rest.MediaText:   "One part per line.",
-			rest.MediaBinary: "The handler's output, without state changes, log lines or progress. The response covers a single attempt, and skips unsuccessful attempts that have no output. Binary output is sent unchanged, and JSON values are written one per line. " +
-				"The response is aborted if any output is missing or the attempt does not complete.",
+			rest.MediaBinary: "The handler's output, without state changes, log lines or progress. Binary output is sent unchanged, and JSON values are written one per line. " +
+				"The response is aborted if any output is missing, a retry would replace some of it, or the job does not complete.",
 		}}},
 		CurlExample: `-N "$ORRERY/v1/jobs/42/stream"`,
 		Handler:     rest.Raw(h.streamJob),
@@ -73,6 +74,7 @@ func (h *Handler) streamJob(x *rest.Exchange) error {
 	}
 	s := &jobStream{dropOutputWhenSlow: x.Query.Boolean("drop_if_slow", false)}
 	s.logTailer = logTailer{h: h, jobID: x.ID, currentAttempt: int(x.Query.Integer("attempt", 0, 1, 1<<30)), sink: s}
+	s.choseAttempt = s.currentAttempt != 0
 	resume, err := h.resumePosition(x, "1.42.4096")
 	if err != nil {
 		return err
@@ -112,6 +114,9 @@ type jobStream struct {
 	liveLogSubscriber  *agentconn.LogSubscriber
 	jobWatcher         *backend.Watcher
 	dropOutputWhenSlow bool
+	choseAttempt       bool
+	// outputLimit is the offset from which the attempt's output is left out.
+	outputLimit int64
 	// lastSentState is the most recent job state that was sent to the client.
 	//
 	// outputOffset is the stream's position in the attempt's output, in bytes.
@@ -139,7 +144,7 @@ func (s *jobStream) run(ctx context.Context) error {
 			return err
 		}
 		if s.currentAttempt == 0 {
-			s.currentAttempt = j.LatestAttemptNumber()
+			s.currentAttempt = firstAttemptToStream(j)
 		}
 		if s.onlyAttempt < s.currentAttempt {
 			if err := s.streamAttempt(ctx, j); err != nil || ctx.Err() != nil {
@@ -147,16 +152,17 @@ func (s *jobStream) run(ctx context.Context) error {
 			}
 			continue
 		}
-		if s.stream.MediaType == rest.MediaBinary && s.outputOffset > 0 {
+		replaced := s.outputOffset - AttemptOf(j, s.currentAttempt).KeptOutputBytes
+		if s.stream.MediaType == rest.MediaBinary && replaced > 0 {
 			return s.end(j) // a later attempt would repeat the output
 		}
 		if err := s.sendState(j); err != nil {
 			return err
 		}
 		if s.currentAttempt < j.LatestAttemptNumber() {
-			s.currentAttempt++
-			s.lastSentSeq = 0
-			s.outputOffset = 0
+			if err := s.nextAttempt(replaced); err != nil {
+				return err
+			}
 			continue
 		}
 		if j.State.Terminal() {
@@ -166,6 +172,39 @@ func (s *jobStream) run(ctx context.Context) error {
 			return err
 		}
 	}
+}
+
+// firstAttemptToStream returns the number of the attempt with which the job's output begins.
+func firstAttemptToStream(j *model.Job) int {
+	for _, at := range j.Attempts {
+		if at.KeptOutputBytes > 0 {
+			return at.Number
+		}
+	}
+	return j.LatestAttemptNumber()
+}
+
+// nextAttempt moves to the next attempt, which replaces the given number of bytes that were already sent.
+func (s *jobStream) nextAttempt(replaced int64) error {
+	part := &api.JobPart{Attempt: s.currentAttempt, Discard: replaced}
+	s.currentAttempt++
+	s.lastSentSeq = 0
+	s.outputOffset = 0
+	if replaced <= 0 {
+		return nil
+	}
+
+	// The ID is in the next attempt, so that a client that resumes from it does not discard twice.
+	part.ID = s.lastEventID()
+	return s.stream.WriteEvent(part.ID, "discard", part)
+}
+
+// outputLimitOf spares a client that catches up with a durable job the output that a retry has replaced.
+func (s *jobStream) outputLimitOf(j *model.Job) int64 {
+	if s.choseAttempt || !j.UsesSteps() || s.currentAttempt == j.LatestAttemptNumber() {
+		return math.MaxInt64
+	}
+	return AttemptOf(j, s.currentAttempt).KeptOutputBytes
 }
 
 // end finishes the stream. A raw stream is complete only if its attempt completed the job.
@@ -185,6 +224,7 @@ func (s *jobStream) streamAttempt(ctx context.Context, j *model.Job) error {
 		}
 	}
 	s.onlyAttempt = s.currentAttempt
+	s.outputLimit = s.outputLimitOf(j)
 	output := s.h.OpenOutput(ctx, j, s.currentAttempt, agentconn.OutputOptions{Offset: s.outputOffset, Lossy: s.dropOutputWhenSlow})
 	defer output.Close()
 	parts := output.Chunks
@@ -206,7 +246,9 @@ func (s *jobStream) streamAttempt(ctx context.Context, j *model.Job) error {
 		if ended {
 			output.MarkRecorded()
 			if parts == nil && s.chunkAwaitingLogLines == nil {
-				return s.reportMissing(AttemptOf(j, s.currentAttempt).OutputBytes - s.outputOffset)
+				at := AttemptOf(j, s.currentAttempt)
+				size := max(at.OutputBytes, at.KeptOutputBytes) // a lost attempt reports no total
+				return s.reportMissing(min(size, s.outputLimit) - s.outputOffset)
 			}
 		}
 		linesOverdue := ended || s.linesOverdue == nil
@@ -375,6 +417,9 @@ func (s *jobStream) sendProgress(p *job.Progress) error {
 
 // sendChunk sends an output chunk. If there is a gap before the chunk, it reports the gap first.
 func (s *jobStream) sendChunk(c *wire.Chunk) error {
+	if c.OutputOffset >= s.outputLimit {
+		return nil
+	}
 	missing := c.OutputOffset - s.outputOffset
 	if err := s.reportMissing(missing); err != nil {
 		return err

@@ -145,7 +145,7 @@ func minimalJobCopy(j *model.Job) *model.Job {
 	skeleton := &model.Job{ID: j.ID, State: j.State, Attempts: make([]job.Attempt, len(j.Attempts))}
 	for i := range j.Attempts {
 		at := &j.Attempts[i]
-		skeleton.Attempts[i] = job.Attempt{Number: at.Number, Fence: at.Fence, FinishedAt: at.FinishedAt, OutputBytes: at.OutputBytes, HasLog: at.HasLog}
+		skeleton.Attempts[i] = job.Attempt{Number: at.Number, Fence: at.Fence, FinishedAt: at.FinishedAt, OutputBytes: at.OutputBytes, KeptOutputBytes: at.KeptOutputBytes, HasLog: at.HasLog}
 	}
 	return skeleton
 }

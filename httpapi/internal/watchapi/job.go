@@ -3,6 +3,7 @@ package watchapi
 import (
 	"cmp"
 	"context"
+	"math"
 	"slices"
 
 	"github.com/orrery-io/orrery/agentconn"
@@ -19,6 +20,8 @@ type jobWatch struct {
 	// output reads the attempt with the number openedAttempt. It is zero once that output has ended.
 	output        outputapi.Fetch
 	openedAttempt int
+	// limit is the offset at which a later attempt replaces that output.
+	limit int64
 }
 
 func (w *jobWatch) run(ctx context.Context, changed <-chan struct{}) error {
@@ -53,11 +56,11 @@ func (w *jobWatch) refresh(ctx context.Context) (ended bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	if err := cmp.Or(w.restartIfRetried(j), w.advanceOutput(ctx, j)); err != nil {
+	if err := w.advanceOutput(ctx, j); err != nil {
 		return false, err
 	}
 	if !j.State.Terminal() {
-		return false, cmp.Or(w.sendState(j.State, j.LatestAttemptNumber()), w.sendProgress(j.Progress))
+		return false, cmp.Or(w.sendState(j.State, j.AttemptCount()), w.sendProgress(j.Progress))
 	}
 	if err := w.sendProgress(j.Progress); err != nil || w.output.Chunks != nil {
 		return false, err
@@ -65,43 +68,34 @@ func (w *jobWatch) refresh(ctx context.Context) (ended bool, err error) {
 	return true, w.sendEnd(j.State, event{Result: j.Result, ResultBytes: j.ResultBytes, ResultDiscarded: j.ResultDiscarded || j.Trimmed})
 }
 
-// restartIfRetried skips the attempts whose output a later attempt replaces.
-func (w *jobWatch) restartIfRetried(j *model.Job) error {
-	first, previous := firstCurrentAttempt(j), w.attempt
-	if previous >= first {
-		return nil
-	}
-	w.output.Close()
-	w.attempt = first
-	w.offset = 0
-	if previous == 0 {
-		return nil
-	}
-	return w.send("restart", event{Attempt: first})
-}
-
 // advanceOutput moves past the attempts whose output has been sent, and opens the next one.
 func (w *jobWatch) advanceOutput(ctx context.Context, j *model.Job) error {
 	if !w.grant.Output {
-		w.attempt = j.LatestAttemptNumber()
 		return nil
 	}
+	if err := w.leaveEarlierAttempts(j); err != nil {
+		return err
+	}
+
 	at := outputapi.AttemptOf(j, w.attempt)
+	isLatest := w.attempt == j.LatestAttemptNumber()
+	w.limit = math.MaxInt64
+	if !isLatest {
+		w.limit = at.KeptOutputBytes
+	}
+
 	switch {
 	case w.openedAttempt < w.attempt:
 		w.openedAttempt = w.attempt
 		w.output = w.h.Output.OpenOutput(ctx, j, w.attempt, agentconn.OutputOptions{Offset: w.offset, Lossy: true})
-		if w.offset == 0 && w.attempt == firstCurrentAttempt(j) && skipsEarlierOutput(j, at) {
+		if w.offset == 0 && isLatest && checkpointSkipsOutput(j) {
 			return w.send("missing", event{})
 		}
 	case at.FinishedAt == 0:
 	case w.output.Chunks != nil:
 		w.output.MarkRecorded()
-	case w.attempt < j.LatestAttemptNumber():
-		err := w.skipTo(at.OutputBytes)
-		w.attempt++
-		w.offset = 0
-		return cmp.Or(err, w.advanceOutput(ctx, j))
+	case !isLatest:
+		return cmp.Or(w.skipTo(w.limit), w.advanceOutput(ctx, j))
 	case j.State.Terminal() && (at.Outcome == job.OutcomeLost || at.OutputBytes < w.offset):
 		return w.send("missing", event{}) // the agent never reported the size of the output
 	default:
@@ -110,7 +104,34 @@ func (w *jobWatch) advanceOutput(ctx context.Context, j *model.Job) error {
 	return nil
 }
 
+// leaveEarlierAttempts moves to the first attempt that has kept output left to send, or else to the latest. A
+// client that has received more than an attempt keeps gets a restart event.
+func (w *jobWatch) leaveEarlierAttempts(j *model.Job) (err error) {
+	for err == nil && w.attempt < j.LatestAttemptNumber() {
+		sent, kept := w.offset, outputapi.AttemptOf(j, w.attempt).KeptOutputBytes
+		if sent < kept {
+			break
+		}
+		isDropped := max(w.attempt, 1) <= j.AttemptsDropped
+
+		w.output.Close()
+		w.attempt = max(w.attempt, j.AttemptsDropped) + 1
+		w.offset = 0
+
+		switch {
+		case isDropped && j.UsesSteps(): // it is no longer known how much output was kept
+			err = w.send("missing", event{})
+		case sent > kept:
+			err = w.send("restart", event{Offset: kept})
+		}
+	}
+	return err
+}
+
 func (w *jobWatch) sendChunk(c *wire.Chunk) error {
+	if c.OutputOffset >= w.limit {
+		return nil
+	}
 	err := w.skipTo(c.OutputOffset)
 	w.offset = c.OutputOffset + c.OutputLength()
 	return cmp.Or(err, w.send("output", event{Data: c.Data, DataBytes: c.Bytes}))
@@ -126,26 +147,10 @@ func (w *jobWatch) skipTo(offset int64) error {
 	return w.send("missing", event{Bytes: gap})
 }
 
-// firstCurrentAttempt returns the number of the attempt with which the job's current output began.
-// A durable job continues its output after a suspension, because it does not repeat its steps.
-func firstCurrentAttempt(j *model.Job) int {
-	n := j.LatestAttemptNumber()
-	for ; ; n-- {
-		previous := outputapi.AttemptOf(j, n-1)
-		isReplaced := previous.Error != nil && previous.Error.Kind == wire.OutputReplacedKind
-		hasSteps := j.Steps != nil && model.DurableStepCount(j.Steps)+j.Steps.Continuations > 0
-		suspended := previous.Outcome == job.OutcomeSnoozed && hasSteps && !isReplaced
-		if !suspended && previous.Outcome != job.OutcomeRevoked {
-			return n
-		}
-	}
-}
-
-// skipsEarlierOutput reports whether an attempt resumed after work that may have had output.
-func skipsEarlierOutput(j *model.Job, at job.Attempt) bool {
-	afterStep := j.Steps != nil && len(j.Steps.Done) > 0 && j.Steps.Done[0].At <= at.DispatchedAt
-	hadOutput := j.AttemptsDropped > 0 || slices.ContainsFunc(j.Attempts, func(earlier job.Attempt) bool {
-		return earlier.Number < at.Number && (earlier.OutputBytes > 0 || earlier.Outcome == job.OutcomeLost)
+// checkpointSkipsOutput reports whether the latest attempt may resume after work whose output was discarded.
+func checkpointSkipsOutput(j *model.Job) bool {
+	discarded := slices.ContainsFunc(j.Attempts, func(at job.Attempt) bool {
+		return at.Number < j.LatestAttemptNumber() && (at.OutputBytes > at.KeptOutputBytes || at.Outcome == job.OutcomeLost)
 	})
-	return hadOutput && (afterStep || j.Checkpoint != nil)
+	return j.Checkpoint != nil && (discarded || j.AttemptsDropped > 0)
 }

@@ -16,7 +16,8 @@ import (
 	"github.com/orrery-io/orrery/internal/shared/tokenid"
 )
 
-// endID is the ID of the end event. Other IDs have the form "attempt.offset.scope".
+// endID is the ID of the end event. Other IDs have the form "attempt.offset.scope", on which
+// clients rely to apply a restart event.
 const endID = "end"
 
 func (h *Handler) streamRoute() rest.Route {
@@ -33,7 +34,9 @@ func (h *Handler) streamRoute() rest.Route {
 		},
 		SuccessResponses: []rest.ResponseSpec{
 			{Status: http.StatusOK, Doc: "The stream.", DocsByMediaType: map[string]string{
-				rest.MediaSSE: "Events named state, progress, output, missing and restart, followed by a final end event. Each connection repeats the current state and progress.",
+				rest.MediaSSE: "Events named state, progress, output, missing and restart, followed by a final end event. Each connection repeats the current state and progress. " +
+					"The ID of an output event begins with ATTEMPT.END, where END is a byte offset in that attempt's output. " +
+					"A restart event discards the output of the last such attempt after its offset field, which defaults to 0.",
 			}},
 			{Status: http.StatusNoContent, Doc: "The client has already received the end event."},
 		},
@@ -69,6 +72,7 @@ type event struct {
 	Data            job.JSON `json:"data,omitempty"`
 	DataBytes       []byte   `json:"data_bytes,omitempty"`
 	Bytes           int64    `json:"bytes,omitzero"`
+	Offset          int64    `json:"offset,omitzero"`
 	Result          job.JSON `json:"result,omitempty"`
 	ResultBytes     []byte   `json:"result_bytes,omitempty"`
 	ResultDiscarded bool     `json:"result_discarded,omitzero"`

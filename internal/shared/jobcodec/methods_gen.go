@@ -130,8 +130,8 @@ func (z *AgentChange) Msgsize() (s int) {
 func (z *Attempt) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(14)
-	var zb0001Mask uint16 /* 14 bits */
+	zb0001Len := uint32(15)
+	var zb0001Mask uint16 /* 15 bits */
 	_ = zb0001Mask
 	if z.Node == "" {
 		zb0001Len--
@@ -161,17 +161,21 @@ func (z *Attempt) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.HasLog == false {
+	if z.KeptOutputBytes == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.Lease == 0 {
+	if z.HasLog == false {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.KeptRunning == false {
+	if z.Lease == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000
+	}
+	if z.KeptRunning == false {
+		zb0001Len--
+		zb0001Mask |= 0x4000
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -234,16 +238,21 @@ func (z *Attempt) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, z.OutputBytes)
 		}
 		if (zb0001Mask & 0x800) == 0 { // if not omitted
+			// string "ok"
+			o = append(o, 0xa2, 0x6f, 0x6b)
+			o = msgp.AppendInt64(o, z.KeptOutputBytes)
+		}
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "lg"
 			o = append(o, 0xa2, 0x6c, 0x67)
 			o = msgp.AppendBool(o, z.HasLog)
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "le"
 			o = append(o, 0xa2, 0x6c, 0x65)
 			o = msgp.AppendInt64(o, int64(z.Lease))
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "kr"
 			o = append(o, 0xa2, 0x6b, 0x72)
 			o = msgp.AppendBool(o, z.KeptRunning)
@@ -371,6 +380,12 @@ func (z *Attempt) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "OutputBytes")
 				return
 			}
+		case "ok":
+			z.KeptOutputBytes, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "KeptOutputBytes")
+				return
+			}
 		case "lg":
 			z.HasLog, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
@@ -413,7 +428,7 @@ func (z *Attempt) Msgsize() (s int) {
 	} else {
 		s += (*Failure)(z.Error).Msgsize()
 	}
-	s += 3 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.BoolSize
+	s += 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.BoolSize
 	return
 }
 

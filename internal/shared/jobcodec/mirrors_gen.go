@@ -19,20 +19,21 @@ type AgentChange struct {
 
 // Attempt mirrors [job.Attempt].
 type Attempt struct {
-	Number       int          `msg:"n"`
-	Fence        job.Fence    `msg:"f"`
-	Agent        string       `msg:"a"`
-	Node         string       `msg:"no,omitempty"`
-	Wait         job.Duration `msg:"w,omitempty"`
-	DispatchedAt job.Time     `msg:"d"`
-	StartedAt    job.Time     `msg:"s,omitempty"`
-	FinishedAt   job.Time     `msg:"e,omitempty"`
-	Outcome      job.Outcome  `msg:"o,omitempty"`
-	Error        *job.Failure `msg:"er,omitempty"`
-	OutputBytes  int64        `msg:"se,omitempty"`
-	HasLog       bool         `msg:"lg,omitempty"`
-	Lease        job.Duration `msg:"le,omitempty"`
-	KeptRunning  bool         `msg:"kr,omitempty"`
+	Number          int          `msg:"n"`
+	Fence           job.Fence    `msg:"f"`
+	Agent           string       `msg:"a"`
+	Node            string       `msg:"no,omitempty"`
+	Wait            job.Duration `msg:"w,omitempty"`
+	DispatchedAt    job.Time     `msg:"d"`
+	StartedAt       job.Time     `msg:"s,omitempty"`
+	FinishedAt      job.Time     `msg:"e,omitempty"`
+	Outcome         job.Outcome  `msg:"o,omitempty"`
+	Error           *job.Failure `msg:"er,omitempty"`
+	OutputBytes     int64        `msg:"se,omitempty"`
+	KeptOutputBytes int64        `msg:"ok,omitempty"`
+	HasLog          bool         `msg:"lg,omitempty"`
+	Lease           job.Duration `msg:"le,omitempty"`
+	KeptRunning     bool         `msg:"kr,omitempty"`
 }
 
 //msgp:replace job.Backoff with:uint8

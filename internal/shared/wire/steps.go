@@ -73,8 +73,8 @@ type Step struct {
 	Retry       job.JSON `json:"retry,omitempty" msg:"retry,omitempty"`
 	// SnoozeMillis accompanies an Error, and asks for a retry that does not count as a failure.
 	SnoozeMillis int64 `json:"snooze_ms,omitempty" msg:"snooze_ms,omitempty"`
-	// HasOutput is set by the agent's node if the attempt has streamed output before an Error.
-	HasOutput bool `json:"-" msg:"has_output,omitempty"`
+	// OutputBytes is the size of the attempt's output so far. It matters only with an Error or a Result.
+	OutputBytes int64 `json:"output_size,omitempty" msg:"output_size,omitempty"`
 
 	// The first of these fields that is set determines the request. Poll, Continue and CleanupMillis need no
 	// Name. CleanupMillis sets job.Cleanup.Timeout. Error and Result report how the step's function ended.
@@ -210,7 +210,3 @@ func (a *StepAck) ReportPending(deadline, now job.Time) {
 		a.RemainingMillis = max(1, int64(deadline.Sub(now)))
 	}
 }
-
-// OutputReplacedKind is the error kind of an attempt that ended so that the retry of a step could start the
-// job's streamed output again.
-const OutputReplacedKind = "step_retried"

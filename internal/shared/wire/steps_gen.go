@@ -315,7 +315,7 @@ func (z *Step) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.HasOutput == false {
+	if z.OutputBytes == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
@@ -406,9 +406,9 @@ func (z *Step) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, z.SnoozeMillis)
 		}
 		if (zb0001Mask & 0x800) == 0 { // if not omitted
-			// string "has_output"
-			o = append(o, 0xaa, 0x68, 0x61, 0x73, 0x5f, 0x6f, 0x75, 0x74, 0x70, 0x75, 0x74)
-			o = msgp.AppendBool(o, z.HasOutput)
+			// string "output_size"
+			o = append(o, 0xab, 0x6f, 0x75, 0x74, 0x70, 0x75, 0x74, 0x5f, 0x73, 0x69, 0x7a, 0x65)
+			o = msgp.AppendInt64(o, z.OutputBytes)
 		}
 		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "read"
@@ -643,10 +643,10 @@ func (z *Step) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "SnoozeMillis")
 				return
 			}
-		case "has_output":
-			z.HasOutput, bts, err = msgp.ReadBoolBytes(bts)
+		case "output_size":
+			z.OutputBytes, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "HasOutput")
+				err = msgp.WrapError(err, "OutputBytes")
 				return
 			}
 		case "read":
@@ -866,7 +866,7 @@ func (z *Step) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Step) Msgsize() (s int) {
-	s = 3 + 4 + msgp.Int64Size + 6 + msgp.Uint64Size + 5 + msgp.StringPrefixSize + len(z.Name) + 4 + msgp.Uint64Size + 7 + msgp.Int64Size + 6 + msgp.IntSize + 7 + msgp.StringPrefixSize + len(z.Digest) + 8 + msgp.IntSize + 13 + msgp.IntSize + 6 + msgp.BytesPrefixSize + len([]byte(z.Retry)) + 10 + msgp.Int64Size + 11 + msgp.BoolSize + 5
+	s = 3 + 4 + msgp.Int64Size + 6 + msgp.Uint64Size + 5 + msgp.StringPrefixSize + len(z.Name) + 4 + msgp.Uint64Size + 7 + msgp.Int64Size + 6 + msgp.IntSize + 7 + msgp.StringPrefixSize + len(z.Digest) + 8 + msgp.IntSize + 13 + msgp.IntSize + 6 + msgp.BytesPrefixSize + len([]byte(z.Retry)) + 10 + msgp.Int64Size + 12 + msgp.Int64Size + 5
 	if z.Read == nil {
 		s += msgp.NilSize
 	} else {

@@ -82,6 +82,12 @@ func (s *outputStream) addCredit(bytes int64) {
 	chanutil.Notify(s.creditAdded)
 }
 
+func (s *outputStream) size() int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.nextByteOffset
+}
+
 // close makes further sends fail.
 func (s *outputStream) close() {
 	s.mu.Lock()

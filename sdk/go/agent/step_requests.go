@@ -54,6 +54,7 @@ func (s *stepState) request(ctx context.Context, m wire.Step, isStale func() boo
 	m.Job = s.at.id()
 	m.Fence = s.at.fence()
 	m.Seq = seq
+	m.OutputBytes = s.at.outputStream.size()
 	for resend := true; resend; {
 		s.at.queueUnlessAbandoned(wire.Message{Step: &m})
 		select {

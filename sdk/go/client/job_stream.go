@@ -12,9 +12,10 @@ import (
 )
 
 // WatchOptions holds the options for [JobsService.Watch] and [JobsService.Output]. The zero value starts at
-// the job's latest attempt.
+// the attempt with which the job's current output begins.
 type WatchOptions struct {
-	// Attempt is the number of the attempt to start at. Zero means the latest attempt.
+	// Attempt is the number of the attempt to start at. Zero means the first one with output from a
+	// completed step, or else the latest.
 	Attempt int
 	// After makes the stream resume after the part with this ID. The ID remains valid even if you
 	// received it from a different node.
@@ -37,11 +38,11 @@ func (s *JobsService) Watch(ctx context.Context, id job.ID, opts WatchOptions) i
 	return followJSON(ctx, s.client, r, func(p api.JobPart) bool { return p.End != nil })
 }
 
-// Output returns a reader for the raw output that the handler streams during one attempt of a job.
+// Output returns a reader for the raw output that the handler streams.
 // Unsuccessful attempts without output are skipped. The caller must close the reader.
 //
-// The reader returns io.EOF only after all the output of an attempt that completed. In every other
-// case, including output that is no longer retained, it returns another error.
+// The reader returns io.EOF only after all the output of a job that completed. In every other
+// case, including output that is no longer retained or that a retry replaces, it returns another error.
 func (s *JobsService) Output(ctx context.Context, id job.ID, opts WatchOptions) (io.ReadCloser, error) {
 	r := request{method: http.MethodGet, path: jobPath(id) + "/stream", query: opts.query(), header: http.Header{}}
 	r.header.Set("Accept", "application/octet-stream")

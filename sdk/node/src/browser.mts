@@ -15,8 +15,11 @@ export type WatchEvent<Output = unknown, Result = unknown> =
 	| { type: "output"; data: Output }
 	/** Output was lost at this point. `bytes` is absent if the amount is unknown. */
 	| { type: "missing"; bytes?: number }
-	/** A new attempt has started. Discard the earlier output. */
-	| { type: "restart"; attempt: number }
+	/**
+	 * A retry replaces the output since the last completed step. Of the "output" and "missing" events that
+	 * you have, keep the first `keep`.
+	 */
+	| { type: "restart"; keep: number }
 	/** The connection ended or the `token` function failed, and {@link watch} is about to try again. */
 	| { type: "reconnecting"; error: unknown }
 	/** The outcome, which is the last event. A binary result is a Uint8Array. Reading a discarded result throws. */
@@ -54,6 +57,38 @@ const maxRejectedTokens = 10;
 /** A token does not work, but another one might. */
 class TokenRejection extends Error {}
 
+/** Converts the byte offset at which a node restarts the output to a number of events. */
+class OutputCounter {
+	#count = 0;
+	#attempt = 0;
+	#offset = 0;
+	/** The offsets at which the attempt's events begin. The output of earlier attempts is final. */
+	#starts: number[] = [];
+
+	/** Counts an event, whose ID begins with its attempt and the offset at which it ends. */
+	add(id: string): void {
+		const [attempt = 0, end = 0] = id.split(".").map(Number);
+		if (attempt !== this.#attempt) {
+			this.#attempt = attempt;
+			this.#offset = 0;
+			this.#starts = [];
+		}
+
+		// A gap of unknown size stands for earlier attempts, so a restart keeps it.
+		if (end > this.#offset) {
+			this.#starts.push(this.#offset);
+		}
+		this.#offset = end;
+		this.#count++;
+	}
+
+	/** Drops the events from an offset on, and returns the number that remain. */
+	truncate(offset = 0): number {
+		this.#count -= this.#starts.splice(0).filter((start) => start >= offset).length;
+		return this.#count;
+	}
+}
+
 /**
  * Yields the events of a token's job or run, up to and including "end". Leaving the loop closes the
  * connection. After a network error, an error response or a token renewal, it resumes at the next
@@ -73,6 +108,7 @@ export async function* watch<Output = unknown, Result = unknown>({
 	}
 	// The cursor goes in the query, because a header would need a CORS preflight request.
 	const query = new URLSearchParams();
+	const counter = new OutputCounter();
 	let lastGap = "";
 	for (let tries = 0, failures = 0, rejections = 0; ; tries++) {
 		try {
@@ -81,13 +117,18 @@ export async function* watch<Output = unknown, Result = unknown>({
 			}
 			for await (const message of readMessages(`${urls[tries % urls.length]}?${query.toString()}`, signal)) {
 				signal?.throwIfAborted();
-				const { id, event, data } = parseFields(message);
+				const { id = "", event, data } = parseFields(message);
 				if (event === "error") {
 					throw new Error(`the node ended the stream: ${data}`);
 				}
 				// Each connection repeats a gap of unknown size, because such a gap does not advance the cursor.
 				if (event && data && message !== lastGap) {
-					yield decodeEvent(event, data) as WatchEvent<Output, Result>;
+					if (event === "output" || event === "missing") {
+						counter.add(id);
+					}
+					yield event === "restart"
+						? { type: event, keep: counter.truncate(JSON.parse(data).offset) }
+						: (decodeEvent(event, data) as WatchEvent<Output, Result>);
 					failures = 0;
 					rejections = 0;
 				}

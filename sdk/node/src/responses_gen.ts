@@ -260,6 +260,11 @@ export interface components {
             outcome?: "completed" | "failed" | "timed_out" | "lost" | "revoked" | "cancelled" | "snoozed";
             /**
              * Format: int64
+             * @description The size of the output when the attempt last completed a step's function, or continued as new. The next attempt replaces only the output after that point.
+             */
+            outputKept?: number;
+            /**
+             * Format: int64
              * @description The size of the output that the handler streamed, in bytes.
              */
             outputSize?: number;

@@ -190,7 +190,8 @@ describe("Agent", () => {
 		await withAgent(
 			(agent) => {
 				agent.handle("dump", async (job) => {
-					for (let i = 0; i < 7; i++) {
+					await job.step("first", () => job.send(part));
+					for (let i = 1; i < 7; i++) {
 						await job.send(part);
 					}
 				});
@@ -205,11 +206,13 @@ describe("Agent", () => {
 			async () => {
 				const got: Buffer[] = [];
 				let outcome: string | undefined;
-				for await (const { dataBytes, end } of client.watch((await client.submit({ type: "dump" })).id)) {
+				const { id } = await client.submit({ type: "dump" });
+				for await (const { dataBytes, end } of client.watch(id)) {
 					got.push(dataBytes ?? Buffer.alloc(0));
 					outcome = end?.state;
 				}
 				assert.equal(outcome, "completed");
+				assert.equal((await client.get(id)).attempts?.[0]?.outputKept, part.length);
 				assert(Buffer.concat(got).equals(Buffer.alloc(700_000, 7)));
 				const response = await fetch(`${node.addr}/v1/agents/streamer/call/size?input=true`, {
 					method: "POST",

@@ -6,7 +6,7 @@ import { it, type TestContext } from "node:test";
 
 import { watch, WatchTokenError, type WatchOptions } from "@orrery-io/sdk/browser";
 
-const message = (id: number, event: string, data: object) =>
+const message = (id: number | string, event: string, data: object) =>
 	`id: ${id}\nevent: ${event}\ndata: ${JSON.stringify(data)}\n\n`;
 const hang = (signal: AbortSignal) =>
 	new Promise<Response>((_, reject) => signal.addEventListener("abort", () => reject(signal.reason)));
@@ -63,6 +63,25 @@ it("resumes after a truncated event, a 502 and a frozen node, until the token is
 	]);
 	const urls = fetched.mock.calls.map((call) => String(call.arguments[0]).replace("/v1/watch?token=T", ""));
 	assert.deepEqual(urls, ["a", "b&after=1", "a&after=1", "b&after=1", "a&after=2"]);
+});
+
+it("keeps the events before the offset of a restart, across connections", async (t) => {
+	const output = (id: string, data: string) => message(id, "output", { data });
+	const streams = [
+		output("1.4", "a") + output("2.4", "b") + output("2.8", "x"),
+		message("3.0", "restart", { offset: 4 }) + output("3.4", "x") + message("4.0", "restart", {}),
+		message("4.8", "missing", { bytes: 8 }) + output("4.12", "x") + message("5.0", "restart", { offset: 4 }),
+		output("5.4", "c") + message("end", "end", {}),
+	];
+	t.mock.method(globalThis, "fetch", async () => new Response(streams.shift()));
+	accelerateTime(t);
+	const parts = [];
+	for await (const event of watch({ addrs: "a", token: "T" })) {
+		if (event.type === "output") parts.push(event.data);
+		if (event.type === "missing") parts.push("?");
+		if (event.type === "restart") parts.length = event.keep;
+	}
+	assert.equal(parts.join(""), "ab?c");
 });
 
 it("renews its token through an outage of the backend, and keeps its position", async (t) => {

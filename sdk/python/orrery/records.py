@@ -51,5 +51,7 @@ class JobUpdate(Record):
     """A chunk of output: a JSON value or bytes."""
     missing: int | None
     """The number of output bytes that were lost."""
+    discard: int | None
+    """The number of bytes at the end of this attempt's output that the next attempt replaces."""
     end: JobEnd | None
     """The job's outcome, which is the last item of the stream."""

@@ -295,6 +295,16 @@ class AgentTest(unittest.IsolatedAsyncioTestCase):
         self.assertEqual([part.data for part in parts if part.data], sent)
         self.assertEqual([part.end.state for part in parts if part.end], ["completed"])
 
+    async def test_completed_step_keeps_its_output(self) -> None:
+        @self.agent.handler("chat")
+        def chat(job: orrery.BlockingJob) -> None:
+            job.step("greet", lambda: job.send(b"hello"))
+            job.send(b"draft")
+
+        await self.start_agent()
+        job = await self.run_job("chat")
+        self.assertEqual([(at.output_kept, at.output_size) for at in job.attempts or ()], [(5, 10)])
+
     async def test_call_backpressure_and_cancellation(self) -> None:
         sent, ended = 0, asyncio.Event()
 

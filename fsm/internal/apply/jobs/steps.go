@@ -1,6 +1,8 @@
 package jobs
 
 import (
+	"slices"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
@@ -65,8 +67,19 @@ func (a *DurableStepApplier) saveDurableStep(c *command.SaveStep) *job.Error {
 	} else {
 		a.history.Append(j, a.functionOutcome(j, w, c))
 	}
+	if c.Error == nil {
+		keepOutput(j, c.OutputBytes)
+	}
 	a.jobs.Put(old, j)
 	return nil
+}
+
+// keepOutput records that no retry will repeat the first size bytes of the latest attempt's output.
+func keepOutput(j *model.Job, size int64) {
+	if last := len(j.Attempts) - 1; size > j.Attempts[last].KeptOutputBytes {
+		j.Attempts = slices.Clone(j.Attempts)
+		j.Attempts[last].KeptOutputBytes = size
+	}
 }
 
 // ClampAfter limits what an agent claims to have received to the outcomes that exist.
@@ -153,6 +166,7 @@ func (a *DurableStepApplier) EndAttempt(j *model.Job, c *command.FinishAttempt) 
 	switch {
 	case j.Ledger.Next != nil && j.State != job.Completed && c.Outcome != job.OutcomeFailed:
 		a.continueAsNew(j)
+		keepOutput(j, c.OutputBytes)
 	case len(c.Waits) > 0:
 		j.Ledger.MustReach = ""
 	case c.Outcome == job.OutcomeFailed && c.Error != nil && c.Error.Step == "":

@@ -740,6 +740,11 @@ export interface components {
             outcome?: "completed" | "failed" | "timed_out" | "lost" | "revoked" | "cancelled" | "snoozed";
             /**
              * Format: int64
+             * @description The size of the output when the attempt last completed a step's function, or continued as new. The next attempt replaces only the output after that point.
+             */
+            output_kept?: number;
+            /**
+             * Format: int64
              * @description The size of the output that the handler streamed, in bytes.
              */
             output_size?: number;
@@ -2190,6 +2195,8 @@ export interface components {
             stuck: boolean;
             /** @description Suggested actions, one sentence each. Empty if no action is needed. */
             suggestions: components["schemas"]["Advice"][];
+            /** @description True if the job is scheduled because it waits for a durable step. */
+            suspended?: boolean;
             /** @description The reasons that an operator caused, even if they end automatically: a paused queue, type or limit, or cordons on all eligible agents. */
             warnings?: string[];
         };
@@ -6337,7 +6344,7 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             started_at: string;
-            /** @description The state of the job or run, or waiting for a suspended job. A step is waiting, completed, failed or cancelled. */
+            /** @description The state of the job or run, or suspended. A step is waiting, completed, failed or cancelled. */
             state: string;
         };
         Twin: {

@@ -17,10 +17,12 @@ import { followNdjson } from "../lib/ndjson.js";
  * @property {unknown} [data]
  * @property {string} [data_bytes]
  * @property {number} [missing]
+ * @property {number} [discard]
  *
  * @typedef {object} JobStream
  * @property {Line[][]} groups  The log lines, in groups that never change once they are full.
  * @property {Part[]} output  The most recent output chunks, each holding JSON or base64-encoded bytes.
+ * @property {number} offset  The position in the output of the current attempt, in bytes.
  * @property {number} missing  The number of output bytes that are no longer available.
  * @property {boolean} loading
  * @property {Error | undefined} error
@@ -39,7 +41,7 @@ const maxOutputChunks = 500;
 const initialLines = 2000;
 
 /** @type {JobStream} */
-const emptyStream = { groups: [], output: [], missing: 0, loading: true, error: undefined };
+const emptyStream = { groups: [], output: [], offset: 0, missing: 0, loading: true, error: undefined };
 
 /**
  * @param {Line[][]} groups
@@ -57,6 +59,9 @@ function appendLines(groups, lines) {
   return next.slice(-maxGroups);
 }
 
+/** A part's ID has the form "attempt.logSeq.outputOffset". */
+const offsetAfter = (/** @type {Part} */ part) => Number.parseInt(part.id?.split(".")[2] ?? "0", 10);
+
 /**
  * @param {JobStream} state
  * @param {Part[]} parts
@@ -64,10 +69,18 @@ function appendLines(groups, lines) {
  */
 export function applyStreamParts(state, parts) {
   const lines = parts.flatMap((p) => (p.line ? { ...p.line, attempt: p.attempt } : []));
-  const output = parts.filter((p) => p.data !== undefined || p.data_bytes);
+  let output = [...state.output];
+  let { offset } = state;
+  for (const p of parts) {
+    const kept = offset - (p.discard ?? 0);
+    if (p.discard) output = output.filter((chunk) => chunk.attempt !== p.attempt || offsetAfter(chunk) <= kept);
+    if (p.data !== undefined || p.data_bytes) output.push(p);
+    if (p.id) offset = offsetAfter(p);
+  }
   return {
     groups: lines.length ? appendLines(state.groups, lines) : state.groups,
-    output: output.length ? [...state.output, ...output].slice(-maxOutputChunks) : state.output,
+    output: output.slice(-maxOutputChunks),
+    offset,
     missing: parts.reduce((n, p) => n + (p.missing ?? 0), state.missing),
     loading: false,
     error: undefined,
@@ -100,14 +113,20 @@ export function useJobStream(job, attempt) {
       set((s) => ({ ...s, loading: false, groups: appendLines([], log.lines) }));
       if (attempt || finished) return;
       const last = log.lines.at(-1);
-      const from = log.attempt ? `${log.attempt}.${last?.attempt === log.attempt ? last.seq : 0}.0` : "";
+      const seq = last?.attempt === log.attempt ? last.seq : 0;
+      const latest = log.attempt ? `${log.attempt}.${seq}.0` : "";
+
+      // The output of completed steps can begin in an earlier attempt, whose lines are already loaded.
+      const first = job.attempts?.find((a) => a.output_kept && a.number < log.attempt);
+      const from = first ? `${first.number}.0.0` : latest;
+      const isNew = (/** @type {Part} */ p) => !p.line || (p.attempt - log.attempt || p.line.seq - seq) > 0;
       await followNdjson(
         path("/v1/jobs/{id}/stream", id),
         { drop_if_slow: true },
         {
           from,
           signal: end.signal,
-          onMessages: (/** @type {Part[]} */ parts) => set((s) => applyStreamParts(s, parts)),
+          onMessages: (/** @type {Part[]} */ parts) => set((s) => applyStreamParts(s, parts.filter(isNew))),
         },
       );
     };

@@ -128,6 +128,7 @@ export interface Step extends Pick<StepOutcome, "result" | "error"> {
 	after?: number;
 	digest?: string;
 	run_ms?: number;
+	output_size?: number;
 	attempt?: number;
 	max_attempts?: number;
 	retry?: Retry;

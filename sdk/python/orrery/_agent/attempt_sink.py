@@ -46,6 +46,8 @@ class AttemptSink(Sink):
     def _send_step(self, position: int, message: bytes) -> int:
         if self._attempt.revoked:
             return position
+        if size := self._attempt.output_bytes:  # the worker, which encoded the message, does not count output
+            message = b'%b,"output_size":%d}}' % (message[:-2], size)
         return self._executor.send_queue.replace(position, message)
 
     def confirm_start(self, in_time: bool) -> None:

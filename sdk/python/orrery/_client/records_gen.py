@@ -111,6 +111,9 @@ class Attempt(Record):
     """The attempt number, starting at 1."""
     outcome: Literal["completed", "failed", "timed_out", "lost", "revoked", "cancelled", "snoozed"] | None
     """How the attempt finished. Omitted while it is in progress."""
+    output_kept: int | None
+    """The size of the output when the attempt last completed a step's function, or continued as new. The
+    next attempt replaces only the output after that point."""
     output_size: int | None
     """The size of the output that the handler streamed, in bytes."""
     started_at: datetime | None
@@ -471,6 +474,8 @@ class Explanation(Record):
     """True if the job cannot make progress until an operator intervenes or a suitable agent connects."""
     suggestions: list[Advice]
     """Suggested actions, one sentence each. Empty if no action is needed."""
+    suspended: bool
+    """True if the job is scheduled because it waits for a durable step."""
     warnings: list[str]
     """The reasons that an operator caused, even if they end automatically: a paused queue, type or limit,
     or cordons on all eligible agents."""

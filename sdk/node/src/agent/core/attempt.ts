@@ -163,7 +163,7 @@ export class Attempt implements AttemptRef, Reporter {
 			this.hasChildren = true;
 		}
 		if (!this.revoked) {
-			this.#owner.send(encodeStep(this, step));
+			this.#owner.send(encodeStep(this, { ...step, output_size: this.output.length || undefined }));
 		}
 	}
 
