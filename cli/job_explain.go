@@ -25,7 +25,11 @@ func newJobExplainCmd(a *app) *cobra.Command {
 			if a.out.JSONMode {
 				return a.out.PrintJSON(e)
 			}
-			a.out.Printf("job %d %s\n", e.Job, textutil.StatePhrase(e.State.String()))
+			label := e.State.String()
+			if e.Suspended {
+				label = "suspended"
+			}
+			a.out.Printf("job %d %s\n", e.Job, textutil.StatePhrase(label))
 			a.printExplanation(e.Reasons, e.Suggestions)
 			return nil
 		}),

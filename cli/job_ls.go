@@ -90,7 +90,7 @@ func (a *app) listJobs(cmd *cobra.Command, opts client.ListOptions) error {
 		Header: []string{"ID", "NAME", "QUEUE", "STATE", "PRI", "ATTEMPT", "AGE", "DURATION", "AGENT", "NOTE"},
 		RowCells: func(j *job.Job) []any {
 			now := time.Now()
-			return []any{j.ID, j.Title(), j.Queue, j.State, j.Priority, attemptsOfMaxText(j), output.FormatAge(j.CreatedAt, now), lastAttemptDurationText(j, now), j.Agent, jobNoteColumn(j, now)}
+			return []any{j.ID, j.Title(), j.Queue, j.StateLabel(), j.Priority, attemptsOfMaxText(j), output.FormatAge(j.CreatedAt, now), jobDurationText(j, now), j.Agent, jobNoteColumn(j, now)}
 		},
 		EmptyMessage: "no jobs" + emptyListFilterSuffix(cmd),
 		MaxItems:     limit,
@@ -100,16 +100,17 @@ func (a *app) listJobs(cmd *cobra.Command, opts client.ListOptions) error {
 // attemptsOfMaxText formats the latest attempt number and max_attempts, such as "2/5". The attempt
 // number can exceed max_attempts, because only failed attempts count toward the maximum.
 func attemptsOfMaxText(j *job.Job) string {
-	n := j.LatestAttemptNumber()
-	if j.Steps != nil { // suspensions do not count toward the limit
-		n = min(attemptCount(j), j.Failures+1, j.MaxAttempts)
-	}
-	return fmt.Sprintf("%d/%d", n, j.MaxAttempts)
+	return fmt.Sprintf("%d/%d", j.AttemptCount(), j.MaxAttempts)
 }
 
-func lastAttemptDurationText(j *job.Job, now time.Time) string {
+// jobDurationText formats the duration of the latest attempt. Durable steps spread a job's work over
+// attempts and the waits between them, so such a job shows its elapsed time.
+func jobDurationText(j *job.Job, now time.Time) string {
 	if len(j.Attempts) == 0 {
 		return ""
+	}
+	if j.UsesSteps() {
+		return jobElapsedText(j, now)
 	}
 	return attemptDurationText(j.Attempts[len(j.Attempts)-1], now)
 }
@@ -128,7 +129,7 @@ func jobNoteColumn(j *job.Job, now time.Time) string {
 		return j.Error.Summary()
 	case j.AwaitsTurn:
 		return turnText(j)
-	case j.State == job.Scheduled && j.Steps.IsSuspended():
+	case j.IsSuspended():
 		return suspensionText(j.Steps, now)
 	case j.State == job.Scheduled && j.ReadyAt == 0:
 		return dependencyText(j)

@@ -96,6 +96,7 @@ func (a *app) showJob(ctx context.Context, j *job.Job, now time.Time, reasons []
 		"ready", readyAtText(j, now),
 		"started", output.FormatTimestampWithAge(j.StartedAt, now),
 		"finished", output.FormatTimestampWithAge(j.FinishedAt, now),
+		"duration", jobDurationText(j, now),
 		"agent", j.Agent,
 		"pinned version", j.PinnedVersion,
 		"timeout", output.DurationOrEmpty(j.Timeout),
@@ -152,21 +153,21 @@ func jobScheduleText(j *job.Job) string {
 
 func jobStateText(j *job.Job) string {
 	if isHeld(j) {
-		return j.State.String() + ", " + holdText(j)
+		return j.StateLabel() + ", " + holdText(j)
 	}
 	if j.CancelRequested && j.State.Active() {
-		return j.State.String() + ", cancellation requested"
+		return j.StateLabel() + ", cancellation requested"
 	}
 	if isCleaningUp(j) {
-		return j.State.String() + ", cleaning up after cancellation"
+		return j.StateLabel() + ", cleaning up after cancellation"
 	}
 	if j.Paused != nil {
 		return "paused" + untilSuffix(j.Paused.Until)
 	}
 	if j.AwaitsTurn {
-		return j.State.String() + ", " + turnText(j)
+		return j.StateLabel() + ", " + turnText(j)
 	}
-	return j.State.String()
+	return j.StateLabel()
 }
 
 // isCleaningUp reports whether the handler of a cancelled job may still run steps.

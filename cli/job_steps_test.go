@@ -12,8 +12,10 @@ func TestCommandsForDurableJobs(t *testing.T) {
 		completed   = `"state":"completed","steps":{"continuations":2},` + suspensions
 		failed      = `"state":"failed"`
 		inBackoff   = `"state":"scheduled","steps":{"suspended":true,"waits":[{"step":"ship","until":` + later + `,"retry":{"attempts":2,"error":{"message":"no truck"}}}]}`
-		cleaningUp  = `"state":"running","steps":{"cleanup":{"until":` + later + `}}`
-		timedOut    = `"state":"cancelled","error":{"kind":"cleanup_timeout"}`
+		recovered   = `"state":"completed","max_attempts":5,"created_at":"2020-01-01T00:00:00Z","finished_at":"2020-01-01T00:00:08.5Z",` +
+			`"attempts":[{"number":1,"outcome":"snoozed"},{"number":2,"outcome":"lost"},{"number":3,"outcome":"snoozed"},{"number":4,"outcome":"completed"}]`
+		cleaningUp = `"state":"running","steps":{"cleanup":{"until":` + later + `}}`
+		timedOut   = `"state":"cancelled","error":{"kind":"cleanup_timeout"}`
 	)
 	for _, tt := range []struct {
 		command, stdin, job string
@@ -25,6 +27,10 @@ func TestCommandsForDurableJobs(t *testing.T) {
 		{"job logs 7", "", completed, 0, []string{"charged", "shipped", "!attempt"}},
 		{"job logs 7", "", failed, 0, []string{"attempt 3"}},
 		{"job ls", "", inBackoff, 0, []string{"step ship retries in", "(attempt 3); no truck"}},
+		{"job ls", "", inBackoff, 0, []string{"suspended", "!scheduled"}},
+		{"job ls", "", recovered, 0, []string{"2/5", "8.5s"}},
+		{"job show 7", "", recovered, 0, []string{"2 total", "8.5s", "\n1        lost"}},
+		{"job wait 7", "", recovered, 0, []string{"after 8.5s on attempt 2"}},
 		{"job cancel 7", "", cleaningUp, 0, []string{"cleaning up", "!force"}},
 		{"job cancel 7 --force", "", cleaningUp, 0, []string{`{"force":true}`}},
 		{"job wait 7", "", timedOut, 3, []string{"cleanup timed out"}},

@@ -127,7 +127,7 @@ func deduplicationText(outcome job.DedupOutcome) string {
 // --follow, it streams the job's log while it waits.
 func (a *app) reportSubmittedJob(ctx context.Context, j *job.Job, f submitFlags) (err error) {
 	if !a.out.JSONMode && !f.printOnlyID {
-		a.out.Printf("job %d %s: %s in queue %s%s\n", j.ID, j.State, j.Title(), j.Queue, jobReadyAtSuffix(j))
+		a.out.Printf("job %d %s: %s in queue %s%s\n", j.ID, j.StateLabel(), j.Title(), j.Queue, jobReadyAtSuffix(j))
 		if err := a.out.Err(); err != nil {
 			return a.idNotPrintedError(j.ID, err)
 		}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -127,11 +128,16 @@ func jobElapsedSuffix(j *job.Job) string {
 	if j.FinishedAt == 0 {
 		return ""
 	}
-	return " after " + output.FormatElapsed(j.FinishedAt.Sub(j.CreatedAt).Duration())
+	return " after " + jobElapsedText(j, time.Now())
+}
+
+// jobElapsedText formats the time from submission until the job finished, or until now.
+func jobElapsedText(j *job.Job, now time.Time) string {
+	return output.FormatElapsed(cmp.Or(j.FinishedAt, job.TimeOf(now)).Sub(j.CreatedAt).Duration())
 }
 
 func retryAttemptSuffix(j *job.Job) string {
-	if n := attemptCount(j); n > 1 {
+	if n := j.AttemptCount(); n > 1 {
 		return fmt.Sprintf(" on attempt %d", n)
 	}
 	return ""

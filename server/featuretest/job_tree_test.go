@@ -85,7 +85,7 @@ func TestJobTree(t *testing.T) {
 		wantParts(t, explain(narrowed, film), "job 552 (part)", "!upload", "!vault", "!602")
 		steps := succeeds(admin.Jobs.Tree(ctx, film))(t).Nodes
 		wantParts(t, firstBranch(steps[0]), "s571 completed")
-		wantParts(t, firstBranch(steps[29]), "encode/all waiting +595 > part waiting +0 > store waiting +0 > upload pending")
+		wantParts(t, firstBranch(steps[29]), "encode/all waiting +595 > part suspended +0 > store waiting +0 > upload pending")
 
 		succeeds(admin.Jobs.Cancel(ctx, upload, ""))(t)
 		succeeds(admin.Wait(ctx, film))(t)

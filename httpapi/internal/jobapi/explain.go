@@ -31,7 +31,7 @@ func (h *Handler) explainJob(x *rest.Exchange) (*api.Explanation, error) {
 	if err != nil {
 		return nil, err
 	}
-	e := &Explainer{Job: x.ID, State: j.State, Reasons: []api.Reason{}, Suggestions: []job.Advice{}}
+	e := &Explainer{Job: x.ID, State: j.State, Suspended: j.IsSuspended(), Reasons: []api.Reason{}, Suggestions: []job.Advice{}}
 	h.ExplainJobState(x.Context(), x.Principal, e, j, h.Machine.Now())
 	return (*api.Explanation)(e), nil
 }
@@ -92,20 +92,20 @@ func (h *Handler) ExplainJobState(ctx context.Context, p access.Principal, e *Ex
 		e.explainPausedJob(j)
 	case j.AwaitsTurn:
 		h.explainTurn(e, j)
-	case j.State == job.Scheduled && j.Steps.IsSuspended():
+	case j.IsSuspended():
 		e.explainSuspension(j, now)
 		h.explainChildSteps(ctx, p, e, j, now)
 	case j.State == job.Scheduled && j.ReadyAt == 0:
 		h.explainDependencies(ctx, p, e, j)
-	case delayed && awaitsSubmissions(j) && j.LatestAttemptNumber() == 0:
+	case delayed && awaitsSubmissions(j) && j.AttemptCount() == 0:
 		explainDebounceOrCollect(e, j, now)
 	case delayed:
 		reason := "the job is scheduled for later"
-		if j.LatestAttemptNumber() > 0 {
+		if j.AttemptCount() > 0 {
 			reason = describeLastAttempt(j) + ", and the next attempt is not due yet"
 		}
 		e.addReason(api.ReasonNotDue, "%s; it will be ready at %s (in %s)", reason, j.ReadyAt, j.ReadyAt.Sub(now).Short())
-		if j.LatestAttemptNumber() > 0 {
+		if j.AttemptCount() > 0 {
 			e.suggestJobAction(j, job.ActionRetryJob, "runs the job now")
 		} else {
 			e.suggestJobAction(j, job.ActionPromoteJob, "runs the job now")
@@ -135,7 +135,7 @@ func (e *Explainer) explainHold(j *model.Job, now job.Time) {
 	if j.HeldOutcome != nil {
 		effect = "the job is held, with its limits but without an agent,"
 	}
-	text := fmt.Sprintf("attempt %d may still be running, so %s until %s (in %s)", j.LatestAttemptNumber(), effect, j.HeldUntil, max(0, j.HeldUntil.Sub(now)).Short())
+	text := fmt.Sprintf("attempt %d may still be running, so %s until %s (in %s)", j.AttemptCount(), effect, j.HeldUntil, max(0, j.HeldUntil.Sub(now)).Short())
 	if j.Error != nil {
 		text += ": " + j.Error.Summary()
 	}
@@ -220,12 +220,12 @@ func (h *Handler) explainActiveJob(ctx context.Context, e *Explainer, j *model.J
 	switch {
 	case j.CancelRequested:
 		e.addReason(api.ReasonStopping, "cancellation was requested, and agent %s has not stopped the job yet", j.Agent)
-	case j.Steps != nil: // the attempt's number would count the suspensions
+	case j.Steps != nil: // the attempt may have begun before a suspension
 		e.addReason(api.ReasonInProgress, "the job has been on agent %s for %s", j.Agent, elapsed)
 	case j.StartedAt == 0:
-		e.addReason(api.ReasonInProgress, "attempt %d was dispatched to agent %s %s ago", j.LatestAttemptNumber(), j.Agent, elapsed)
+		e.addReason(api.ReasonInProgress, "attempt %d was dispatched to agent %s %s ago", j.AttemptCount(), j.Agent, elapsed)
 	default:
-		e.addReason(api.ReasonInProgress, "agent %s has been running attempt %d for %s", j.Agent, j.LatestAttemptNumber(), now.Sub(j.StartedAt))
+		e.addReason(api.ReasonInProgress, "agent %s has been running attempt %d for %s", j.Agent, j.AttemptCount(), now.Sub(j.StartedAt))
 	}
 	timedOut, diskLow := j.Timeout > 0 && elapsed > j.Timeout, h.DiskLow != nil && h.DiskLow()
 	agent, err := h.Machine.Agent(j.AgentKey())
@@ -254,13 +254,13 @@ func (e *Explainer) suggestJobAction(j *model.Job, kind job.ActionKind, effect s
 // snoozed.
 func describeLastAttempt(j *model.Job) string {
 	if n := len(j.Attempts); n > 0 && j.Attempts[n-1].Outcome == job.OutcomeSnoozed {
-		text := fmt.Sprintf("attempt %d was snoozed (snooze %d)", j.LatestAttemptNumber(), j.Snoozed)
+		text := fmt.Sprintf("attempt %d was snoozed (snooze %d)", j.AttemptCount(), j.Snoozed)
 		if f := j.Attempts[n-1].Error; f != nil {
 			text += " (" + f.Summary() + ")"
 		}
 		return text
 	}
-	return fmt.Sprintf("attempt %d failed", j.LatestAttemptNumber())
+	return fmt.Sprintf("attempt %d failed", j.AttemptCount())
 }
 
 // explainPausedJob explains a job that is itself paused, as opposed to being in a paused queue.

@@ -66,7 +66,7 @@ func (h *Handler) jobRoutes() []rest.Route {
 			Summary: "List jobs",
 			Description: "Returns jobs that match all of the filters, newest first. " +
 				"If a filter has several comma-separated values, a job must match at least one value. The tag filter is an exception: a job must have every listed tag.",
-			Params:      append([]rest.Param{{Name: "brief", Kind: "boolean", Doc: "Omit fields that can be large: payloads, results, earlier attempts, errors of attempts, steps, pending dependencies and stack traces. The response has previews instead."}}, FilterParams()...),
+			Params:      append([]rest.Param{{Name: "brief", Kind: "boolean", Doc: "Omit fields that can be large: payloads, results, earlier attempts, errors of attempts, details of steps, pending dependencies and stack traces. The response has previews instead."}}, FilterParams()...),
 			Paged:       true,
 			Returns:     "A page of jobs. The Link header with rel=next has the URL of the next page.",
 			CurlExample: `"$ORRERY/v1/jobs?state=failed,timed_out&created_after=24h&limit=20"`,

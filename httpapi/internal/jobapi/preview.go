@@ -54,7 +54,7 @@ func scheduledReason(j *model.Job) string {
 	case len(j.WaitingFor) > 1:
 		return fmt.Sprintf("waiting for %d jobs", len(j.WaitingFor))
 	case j.LatestAttemptNumber() > 0:
-		return fmt.Sprintf("waiting for attempt %d", j.LatestAttemptNumber()+1)
+		return fmt.Sprintf("waiting for attempt %d", j.AttemptCountAt(j.LatestAttemptNumber()+1))
 	case awaitsSubmissions(j):
 		return "waiting for more submissions"
 	}

@@ -67,7 +67,9 @@ func withoutLargeFields(j *job.Job) *job.Job {
 	short.Result = nil
 	short.ResultBytes = nil
 	short.Attempts = nil
-	short.Steps = nil
+	if j.UsesSteps() {
+		short.Steps = &job.Steps{Suspended: j.Steps.IsSuspended()}
+	}
 	short.Collected = nil
 	short.WaitingFor = nil
 	if n := len(j.Attempts); n > 0 {

@@ -25,7 +25,7 @@ const (
 
 // jobNode returns the node of a job, with all its steps omitted.
 func jobNode(j *model.Job, now job.Time) *api.TreeNode {
-	n := &api.TreeNode{Kind: api.TreeJob, Name: j.Type, ID: j.ID, State: j.State.String(), StartedAt: j.CreatedAt, FinishedAt: j.FinishedAt}
+	n := &api.TreeNode{Kind: api.TreeJob, Name: j.Type, ID: j.ID, State: j.StateLabel(), StartedAt: j.CreatedAt, FinishedAt: j.FinishedAt}
 	n.Periods, n.RunTimeMS = backend.SummarizePeriods(backend.AttemptPeriods(j), now)
 	if s := j.Steps; s != nil {
 		n.Omitted = s.FinishedCount() + len(s.ChildSteps) + len(s.Waits)
@@ -35,8 +35,7 @@ func jobNode(j *model.Job, now job.Time) *api.TreeNode {
 		n.Detail = "paused"
 	case j.CleaningUp():
 		n.Detail = "cleaning up after cancellation"
-	case j.State == job.Scheduled && j.Steps.IsSuspended():
-		n.State = stepWaiting
+	case j.IsSuspended(): // its steps have the details
 	case j.State == job.Completed:
 		n.Detail = outcomeDetail(j.Result, nil)
 	case j.State == job.Cancelled && !cleanupTimedOut(j):

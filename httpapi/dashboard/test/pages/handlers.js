@@ -35,7 +35,9 @@ const takeOrders = (t) =>
   connectAgent(t, "order", ({ dispatch, step_ack }, reply) => {
     const approval = dispatch?.steps?.[1] ?? step_ack?.page?.outcomes?.[0];
     if (dispatch && !dispatch.steps) {
-      reply("step", { name: "charge", result: "ch_7" });
+      reply("chunk", { data: "paid" });
+      reply("step", { name: "charge", result: "ch_7", output_size: 7 });
+      reply("chunk", { data: "draft", offset: 7 });
     } else if (approval) {
       reply("chunk", { data: "<b>packed</b>" });
       reply("result", { outcome: "completed", result: approval.result });
@@ -104,6 +106,7 @@ export async function steps_a_signal_and_output(t) {
   await confirm({ Input: '{"by": "ann"}' });
   leave = await takeOrders(t);
   await page.locator('pre[aria-label="Output"]').getByText("<b>packed</b>").waitFor();
+  assert.match(await page.locator('pre[aria-label="Output"]').innerText(), /^"paid"\n"<b>packed/);
   await state("completed");
   leave();
   assert.deepEqual((await api("GET", `/v1/jobs/${id}`)).result, { by: "ann" });
@@ -159,7 +162,7 @@ export async function retry_from_a_step_and_force_a_cancellation(t) {
   await dialog.getByRole("button", { name: "Retry" }).click();
 
   leave = await takeSagas(t);
-  await state("scheduled");
+  await state("suspended");
   leave();
   await button("Send delivered").waitFor();
   assert.equal(await page.locator(".attempts li").count(), 1);

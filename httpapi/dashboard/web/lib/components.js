@@ -78,6 +78,7 @@ const stateColors = {
   connecting: "busy",
   pending: "waiting",
   scheduled: "waiting",
+  suspended: "waiting",
   paused: "waiting",
   draining: "waiting",
   cordoned: "waiting",

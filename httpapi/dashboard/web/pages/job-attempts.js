@@ -4,17 +4,19 @@ import { cx, html, useState } from "../lib/ui.js";
 import { link } from "../lib/router.js";
 import { Card, StateBadge } from "../lib/components.js";
 import { errorSummary, formatCount, formatDuration, now, Time, Elapsed } from "../lib/format.js";
+import { attemptCountAt, isSuspension, usesSteps } from "../lib/job-figures.js";
 import { Link } from "../lib/link.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 
 /** A job with durable steps shows its work on their timeline, and lists only the attempts that went wrong. */
-const wentWrong = (/** @type {Api<"Attempt">} */ a) => a.outcome && !["snoozed", "completed"].includes(a.outcome);
+const wentWrong = (/** @type {Api<"Attempt">} */ a) => a.outcome && a.outcome !== "completed" && !isSuspension(a);
 
 /** @param {{job: Api<"Job">}} props */
 export function Attempts({ job }) {
-  const attempts = (job.attempts ?? []).filter((a) => !job.steps || wentWrong(a));
-  const dropped = job.steps ? 0 : (job.attempts_dropped ?? 0);
+  const durable = usesSteps(job);
+  const attempts = (job.attempts ?? []).filter((a) => !durable || wentWrong(a));
+  const dropped = durable ? 0 : (job.attempts_dropped ?? 0);
   const [from, setFrom] = useState(-10);
   const shown = attempts.slice(from);
   if (!shown[0]) return null;
@@ -28,14 +30,14 @@ export function Attempts({ job }) {
   };
   const hidden = attempts.length - shown.length + dropped;
   return html`<${Card}
-    title=${`${formatCount(attempts.length + dropped, job.steps ? "unsuccessful attempt" : "attempt")} in ${formatDuration(span)}`}
+    title=${`${formatCount(attempts.length + dropped, durable ? "unsuccessful attempt" : "attempt")} in ${formatDuration(span)}`}
     actions=${hidden > dropped && html`<button type="button" onClick=${() => setFrom(-attempts.length)}>Show ${hidden} older</button>`}
   >
     <ol class="attempts">
       ${shown.map(
         (a) =>
           html`<li key=${a.number}>
-            <b>${a.number}</b>
+            <b>${attemptCountAt(job, a.number)}</b>
             <span class="track" aria-hidden="true"
               ><i class=${cx("state", a.outcome ?? "running")} style=${place(a)}></i
             ></span>

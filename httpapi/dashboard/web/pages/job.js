@@ -7,10 +7,11 @@ import { Actions } from "../lib/action.js";
 import { path } from "../lib/api.js";
 import { JsonView } from "../lib/json-view.js";
 import { useResource } from "../lib/resource.js";
+import { durationSpan, stateLabel } from "../lib/job-figures.js";
 import { jobTitle } from "../lib/job-title.js";
 import { link } from "../lib/router.js";
 import { Card, DetailList, PageHeader, loaded, Loading, StateBadge } from "../lib/components.js";
-import { formatBytes, formatDuration, now, Time } from "../lib/format.js";
+import { Elapsed, formatBytes, formatDuration, now, Time } from "../lib/format.js";
 import { Link } from "../lib/link.js";
 import { isCleaningUp, jobActions } from "./job-actions.js";
 import { Attempts } from "./job-attempts.js";
@@ -50,7 +51,7 @@ function JobPage({ job }) {
   const attempts = h(Attempts, { job });
   const logFirst = job.type === "exec"; // a command's output explains its failure
   return html`<${PageHeader}
-      title=${html`${jobTitle(job)} <span class="dim">#${job.id}</span> <${StateBadge} of=${job.state} />`}
+      title=${html`${jobTitle(job)} <span class="dim">#${job.id}</span> <${StateBadge} of=${stateLabel(job)} />`}
       note=${html`Queue <${Link} href=${link("jobs", { filter: `queue=${job.queue}` })}>${job.queue}</>, created${" "}
         <${Time}
           at=${job.created_at}
@@ -170,6 +171,7 @@ function Details({ job }) {
   const jobs = (/** @type {string} */ name, /** @type {string} */ value) =>
     html`<${Link} href=${link("jobs", { filter: `${name}=${/\s/.test(value) ? `"${value}"` : value}` })}>${value}</>`;
   const actions = html`<${WatchTokenAction} subject=${{ job: job.id }} on=${{ queue: job.queue, type: job.type }} />`;
+  const { from, to } = durationSpan(job);
   return html`<${Card} title="Details" actions=${actions}>
     <${DetailList}
       of=${[
@@ -180,6 +182,7 @@ function Details({ job }) {
         ["Wait time", job.started_at && formatDuration(waitTime(job) ?? 0)],
         ["Priority", job.priority],
         ["Failed attempts", `${job.failures} of ${job.max_attempts} allowed` + (job.lost ? `, ${job.lost} lost` : "")],
+        ["Duration", job.steps && from && html`<${Elapsed} from=${from} to=${to} />`],
         ["Continuations", job.steps?.continuations],
         ["Timeout", job.timeout],
         ["Agent selector", job.requires],

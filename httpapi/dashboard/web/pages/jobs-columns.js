@@ -2,6 +2,7 @@
 
 import { html, useState } from "../lib/ui.js";
 import { openDialog } from "../lib/dialog.js";
+import { durationSpan, stateLabel } from "../lib/job-figures.js";
 import { jobTitle } from "../lib/job-title.js";
 import { link } from "../lib/router.js";
 import { StateBadge } from "../lib/components.js";
@@ -38,12 +39,6 @@ function summary(j) {
 }
 
 /**
- * Returns a job's latest attempt, or the job itself if it has none, as after trimming.
- * @param {JobRow} j
- */
-const latestAttempt = (j) => j.attempts?.at(-1) ?? j;
-
-/**
  * Returns the wait time of a job's latest attempt in milliseconds, or undefined if it has not started.
  * @param {JobRow} j
  */
@@ -63,9 +58,9 @@ export const columns = [
   },
   {
     title: "State",
-    sort: (j) => (j.paused ? "paused" : j.state),
+    sort: (j) => (j.paused ? "paused" : stateLabel(j)),
     width: "6.5rem",
-    cell: (j) => html`<${StateBadge} of=${j.paused ? "paused" : j.state} />`,
+    cell: (j) => html`<${StateBadge} of=${j.paused ? "paused" : stateLabel(j)} />`,
   },
   {
     title: "Type",
@@ -119,11 +114,11 @@ export const columns = [
   },
   {
     title: "Duration",
-    sort: (j) => elapsed(j.started_at, latestAttempt(j).finished_at),
+    sort: (j) => elapsed(durationSpan(j).from, durationSpan(j).to),
     width: "6rem",
     wide: true,
     end: true,
-    cell: (j) => html`<${Elapsed} from=${j.started_at} to=${latestAttempt(j).finished_at} />`,
+    cell: (j) => html`<${Elapsed} from=${durationSpan(j).from} to=${durationSpan(j).to} />`,
   },
 ];
 

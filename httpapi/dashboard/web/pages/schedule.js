@@ -6,6 +6,7 @@ import { cliFlags, path, request } from "../lib/api.js";
 import { Sparkline } from "../lib/chart.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { ConditionRow } from "../lib/health.js";
+import { stateLabel } from "../lib/job-figures.js";
 import { JsonView } from "../lib/json-view.js";
 import { useList } from "../lib/list.js";
 import { useResource } from "../lib/resource.js";
@@ -148,7 +149,7 @@ function LastOutput({ schedule: s }) {
 function JobLog({ job }) {
   const [attempt, setAttempt] = useState(0);
   const feed = useJobStream(job, attempt);
-  const title = html`Last output <small>of <${Link} href=${link(["jobs", job.id])}>job ${job.id}</></small> <${StateBadge} of=${job.state} />`;
+  const title = html`Last output <small>of <${Link} href=${link(["jobs", job.id])}>job ${job.id}</></small> <${StateBadge} of=${stateLabel(job)} />`;
   return html`<div class="last-output">${h(Log, { title, job, feed, attempt, onAttempt: setAttempt })}</div>`;
 }
 
