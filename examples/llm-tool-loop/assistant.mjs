@@ -1,43 +1,55 @@
-import { child, defineTask } from "@orrery-io/sdk";
+import { defineTask } from "@orrery-io/sdk";
+import { generateText, stepCountIs, tool, wrapLanguageModel } from "ai";
+import { z } from "zod";
 
 export const assist = defineTask("assist");
-export const tools = {
-	findOrder: defineTask("tool.find-order", { timeout: "10s" }),
-	refund: defineTask("tool.refund", { maxAttempts: 1 }),
-};
+export const refund = defineTask("refund", { maxAttempts: 1 });
 
-export async function runAssistant(job) {
-	const messages = [{ role: "user", content: job.payload }];
-	for (let turn = 1; turn <= 100; turn++) {
-		const reply = await job.step(`model ${turn}`, () => askModel(messages));
-		if (!reply.calls) {
-			return reply.content;
-		}
-		messages.push(reply, { role: "tool", content: await runTools(job, turn, reply.calls) });
-	}
-	return "I could not finish in 100 turns.";
+export function assistWith(model, shop) {
+	return async (job) => {
+		const { text } = await generateText({
+			model: durableModel(job, model),
+			tools: durableTools(job, shop),
+			prompt: job.payload,
+			stopWhen: stepCountIs(100),
+			maxRetries: 0, // each step has its own retries
+		});
+		return text;
+	};
 }
 
-async function runTools(job, turn, calls) {
-	if (calls.some(({ tool }) => tool === "refund")) {
-		const approved = await job.waitFor(`approval ${turn}`, `approve-${turn}`, { timeout: "2d" });
-		if (approved !== true) {
-			return calls.map(() => ({ error: "a reviewer declined" }));
-		}
+/** Records each reply, so that a replay requests the same tool calls with the same IDs. */
+function durableModel(job, model) {
+	let turn = 0;
+	async function generate(params, abortSignal) {
+		const { content, finishReason, usage, warnings } = await model.doGenerate({ ...params, abortSignal });
+		return { content, finishReason, usage, warnings };
 	}
-	const outcomes = await job.map(`tools ${turn}`, calls.map(({ tool, input }) => child(tools[tool], input)), { settled: true });
-	return outcomes.map((outcome) => (outcome.ok ? outcome.value : { error: outcome.error.message }));
+	const wrapGenerate = ({ params }) => job.step(`model ${++turn}`, ({ signal }) => generate(params, signal), { timeout: "2m" });
+	return wrapLanguageModel({ model, middleware: { specificationVersion: "v3", wrapGenerate } });
 }
 
-/** A fake model. Replace it with a request to your provider. */
-function askModel(messages) {
-	const { role, content } = messages.at(-1);
-	if (role === "user") {
-		return { role: "assistant", calls: [{ tool: "findOrder", input: { query: content } }] };
-	}
-	const [{ order, refunded, error }] = content;
-	if (order) {
-		return { role: "assistant", calls: [{ tool: "refund", input: order }] };
-	}
-	return { role: "assistant", content: error ? `Sorry, ${error}.` : `I have refunded $${refunded}.` };
+function durableTools(job, shop) {
+	const lookup = (description, find) =>
+		tool({
+			description,
+			inputSchema: z.object({ product: z.string() }),
+			execute: ({ product }, { toolCallId }) => job.step(`lookup ${toolCallId}`, ({ signal }) => find(product, signal), { timeout: "10s" }),
+		});
+
+	return {
+		findOrder: lookup("Find the customer's order of a product", shop.findOrder),
+		findWarranty: lookup("Check a product's warranty", shop.findWarranty),
+		refund: tool({
+			description: "Refund an order",
+			inputSchema: z.object({ id: z.number(), total: z.number() }),
+			async execute(order, { toolCallId }) {
+				const approved = await job.waitFor(`approval ${toolCallId}`, `approve-${toolCallId}`, { timeout: "2d" });
+				if (approved !== true) {
+					throw new Error("a reviewer declined");
+				}
+				return job.invoke(`refund ${toolCallId}`, refund, order);
+			},
+		}),
+	};
 }

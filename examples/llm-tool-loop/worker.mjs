@@ -1,8 +1,13 @@
 import { Agent } from "@orrery-io/sdk";
-import { assist, runAssistant, tools } from "./assistant.mjs";
+import { assist, assistWith, refund } from "./assistant.mjs";
+import { fakeModel } from "./model.mjs";
+
+const shop = {
+	findOrder: () => ({ id: 42, total: 30 }),
+	findWarranty: () => ({ covered: true }),
+};
 
 await new Agent({ exitOnStuckHandler: true })
-	.handle(assist, runAssistant)
-	.handle(tools.findOrder, () => ({ order: { id: 42, total: 30 } }))
-	.handle(tools.refund, (job) => ({ refunded: job.payload.total }))
+	.handle(assist, assistWith(fakeModel(), shop))
+	.handle(refund, (job) => ({ refunded: job.payload.total }))
 	.run();

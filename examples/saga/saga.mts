@@ -13,12 +13,12 @@ export interface Shop {
 	refund(payment: string, key: string): Promise<unknown>;
 	reserve(order: Order, key: string): Promise<string>;
 	release(reservation: string, key: string): Promise<unknown>;
-	ship(order: Order, key: string): Promise<string>;
+	ship(order: Order, key: string, signal: AbortSignal): Promise<string>;
 }
 
 export const fulfill = defineTask<Order, string>("order.fulfill");
 
-export function fulfillWith(shop: Shop): HandlerOf<typeof fulfill> {
+export function fulfillWith(shop: Shop, timeout = "30s"): HandlerOf<typeof fulfill> {
 	return async (job) => {
 		const order = job.payload;
 		const compensations: (() => Promise<unknown>)[] = [];
@@ -31,12 +31,12 @@ export function fulfillWith(shop: Shop): HandlerOf<typeof fulfill> {
 			compensations.push(() => job.step("release", ({ key }) => shop.release(reservation, key)));
 
 			await job.sleep("packing", "10s");
-			return await job.step("ship", ({ key }) => shop.ship(order, key));
+			return await job.step("ship", ({ key, signal }) => shop.ship(order, key, signal), { timeout });
 		} catch (error) {
 			// Only a step's final failure or a cancellation arrives here. If one compensation fails, the
 			// other still runs to its end. The shield keeps a late cancellation from interrupting them.
-			await job.shield(() => Promise.all(compensations.reverse().map((compensate) => compensate())));
-			throw error;
+			const outcomes = await job.shield(() => Promise.allSettled(compensations.reverse().map((compensate) => compensate())));
+			throw outcomes.find((outcome) => outcome.status === "rejected")?.reason ?? error;
 		}
 	};
 }

@@ -1,12 +1,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 
 import { runHandler } from "@orrery-io/sdk/testing";
 
 import { fulfillWith, type Shop } from "./saga.mjs";
 
 /** Runs an order in a shop whose services fail the given number of times. */
-async function runOrder(failures: Partial<Record<keyof Shop, number>>, cancelAfter?: string) {
+async function runOrder(failures: Partial<Record<keyof Shop, number>>, cancelAfter?: string, overrides?: Partial<Shop>) {
 	const effects: string[] = [];
 	const keys = new Set<string>();
 	const service = (name: keyof Shop) => async (_: unknown, key: string) => {
@@ -19,7 +20,7 @@ async function runOrder(failures: Partial<Record<keyof Shop, number>>, cancelAft
 		return name;
 	};
 	const shop = { charge: service("charge"), refund: service("refund"), reserve: service("reserve"), release: service("release"), ship: service("ship") };
-	const { outcome } = await runHandler(fulfillWith(shop), { id: "A1", address: "1 Main St" }, { cancelAfter });
+	const { outcome } = await runHandler(fulfillWith({ ...shop, ...overrides }, "20ms"), { id: "A1", address: "1 Main St" }, { cancelAfter });
 	return { outcome, effects, keys };
 }
 
@@ -36,4 +37,9 @@ test("refunds an order that cannot be shipped, even if the release fails", async
 test("undoes an order that is cancelled during packing", async () => {
 	const { outcome, effects } = await runOrder({}, "5s");
 	assert.deepEqual([outcome, effects], ["cancelled", ["charge", "reserve", "release", "refund"]]);
+});
+
+test("refunds an order if the carrier never responds", async () => {
+	const { outcome, effects } = await runOrder({}, undefined, { ship: (_order, _key, signal) => sleep(60_000, "late", { signal }) });
+	assert.deepEqual([outcome, effects], ["failed", ["charge", "reserve", "release", "refund"]]);
 });

@@ -16,8 +16,10 @@ npm install --ignore-scripts --prefer-offline --no-audit --no-fund "@orrery-io/s
 test ! -e node_modules/@types/ws
 node exports.cjs
 npm test --silent
-cp "$sdk"/../../examples/llm-tool-loop/*.mjs .
-node --test assistant.test.mjs
+
+mkdir assistant
+cp "$sdk"/../../examples/llm-tool-loop/{*.mjs,package.json} assistant
+(cd assistant && npm install --ignore-scripts --prefer-offline --no-audit --no-fund "@orrery-io/sdk@file:$1" && node --test)
 
 cp "$here/types.ts" types.mts
 cp "$here/types.ts" types.cts
