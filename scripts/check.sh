@@ -42,7 +42,7 @@
 #   long-python      every test of the Python SDK, and its wheel in the Django and FastAPI examples
 #   long-languages   handlers in ASP.NET Core, PHP and Ruby
 #   long-relay       orrery-relay and the outbox helpers, with PostgreSQL, Redis and RabbitMQ
-#   long-applications  Wagtail and NestJS, installed as packages, and the Bun and Deno runtimes
+#   long-applications  Wagtail and NestJS, installed as packages, and Bun, Deno and other versions of Node.js
 #   long-dashboard   every test of the dashboard, and every page on states from the simulation
 #   long-docs        every example in the documentation, the fleet examples and scripts/cluster.sh
 #   long-release     every release file is reproducible, and the packages install with pip, npm and go

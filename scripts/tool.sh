@@ -5,7 +5,7 @@
 
 set -euo pipefail
 
-bin=bin packages=("${1-}")
+bin=bin program=${1-} packages=("${1-}")
 case ${1-} in
 actionlint) version=1.7.12 ;;
 dotnet) version=8.0 bin=lib/dotnet packages=(dotnet-sdk dotnet-aspnetcore) ;;
@@ -13,12 +13,14 @@ golangci-lint) version=2.12.2 ;;
 goreleaser) version=2.11.2 ;;
 helm) version=4.2.0 packages=(kubernetes-helm) ;;
 minio) version=2025.01.20.14.49.07 packages=(minio-server) ;;
+node-newest) version=26.10.0 program=node packages=(nodejs) ;;
+node-oldest) version=20.17.0 program=node packages=(nodejs) ;;
 shellcheck) version=0.11.0 ;;
 syft) version=1.44.0 ;;
 twine) version=6.2.0 ;;
 weed) version=4.18 packages=(seaweedfs) ;;
 *)
-	echo "usage: scripts/tool.sh actionlint|dotnet|golangci-lint|goreleaser|helm|minio|shellcheck|syft|twine|weed" >&2
+	echo "usage: scripts/tool.sh actionlint|dotnet|golangci-lint|goreleaser|helm|minio|node-newest|node-oldest|shellcheck|syft|twine|weed" >&2
 	exit 2
 	;;
 esac
@@ -38,4 +40,4 @@ if [[ ! -e $env/complete ]]; then
 	micromamba create --quiet --yes --prefix "$env" --channel conda-forge "${packages[@]/%/=$version}" >&2
 	touch "$env/complete"
 fi
-echo "$env/$bin/$1"
+echo "$env/$bin/$program"

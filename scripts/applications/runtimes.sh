@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 #
-# Runs the Node.js SDK on Bun and Deno, and under launchers and reloaders.
+# Runs the Node.js SDK on Bun and Deno, and under launchers and reloaders. Its step tests also run on
+# Bun and on the oldest and newest supported major versions of Node.js, which need micromamba.
 
 set -euo pipefail
 # shellcheck source=scripts/applications/node/install.sh
@@ -13,3 +14,17 @@ install_with_sdk bun@1.5.0 deno@2.9.6 nodemon@3.1.15 tsx@4.23.18
 (cd node_modules/deno && node install.cjs)
 export DENO_DIR=$work/deno DENO_NO_UPDATE_CHECK=1 DO_NOT_TRACK=1
 PATH=$PWD/node_modules/deno:$PWD/node_modules/.bin:$PATH node --test --test-reporter=spec runtimes.test.mjs
+
+cd "$work/sdk"
+mkdir test
+cp "$root"/sdk/node/test/*.{ts,json} test
+node_modules/.bin/tsc -p test
+export ORRERY_TEST_CLUSTER_PLAN=$work/cluster-plan
+go -C "$root" build -o "$ORRERY_TEST_CLUSTER_PLAN" scripts/cluster-plan.go
+
+step_tests=(./test/dist/{children,discarded-results,durable,steps,testing-cancellation}.test.js)
+for version in oldest newest; do
+	"$("$root/scripts/tool.sh" "node-$version")" --test --test-reporter=spec "${step_tests[@]}" test/dist/suspension.test.js
+done
+# Bun would run all files in one process, but each of them cleans up the shared fixtures.
+for file in "${step_tests[@]}"; do "$work/app/node_modules/.bin/bun" test --timeout 120000 "$file"; done

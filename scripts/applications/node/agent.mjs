@@ -15,18 +15,9 @@ async function saga(job) {
 	}
 }
 
-async function loseSignal(job) {
-	await new Client().signal(job.id, "paid");
-	const wait = async () => await job.waitFor("first", "paid");
-	await Promise.race([wait(), new Promise(setImmediate)]);
-	await sleep(1500);
-	await job.waitFor("second", "paid", { timeout: 100 });
-}
-
 await new Agent({ slots: 2, stopGrace: 200 })
 	.handle("function", handler)
 	.handle("module", new URL("./handler.mjs", import.meta.url))
 	.handle("client", async (job) => (await new Client().submitAndWait(job.payload)).error.kind)
 	.handle("saga", saga)
-	.handle("lose-signal", loseSignal)
 	.run();

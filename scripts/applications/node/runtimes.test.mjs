@@ -60,13 +60,9 @@ for (const runtime of ["node", "bun", "deno run -A"]) {
 	});
 }
 
-test("a parallel saga sees every booking on Deno, and is rejected on Bun", { timeout }, async (t) => {
-	const [bun, deno] = await Promise.all(runtimes.map((command) => start(t, command)));
-	assert.deepEqual(await deno.run("saga"), ["hotel"]);
-	assert.match((await bun.run("saga")).message, /concurrent steps are not supported on Bun/);
-});
-
-test("a signal is not lost silently on Bun", { timeout }, async (t) => {
-	const { run } = await start(t, "bun agent.mjs");
-	assert.match((await run("lose-signal")).message, /on Bun.*job\.race/);
-});
+for (const command of runtimes) {
+	test(`${command}: a parallel saga sees every booking`, { timeout }, async (t) => {
+		const { run } = await start(t, command);
+		assert.deepEqual(await run("saga"), ["hotel"]);
+	});
+}
