@@ -240,7 +240,8 @@ describe("runHandler", () => {
 		}
 	});
 
-	it("rejects AbortSignal.timeout as the only limit of a suspended wait", async () => {
+	const skip = "bun" in process.versions && "Bun does not expose the origin of a signal";
+	it("rejects AbortSignal.timeout as the only limit of a suspended wait", { skip }, async () => {
 		const timeout = AbortSignal.timeout(120_000);
 		for (const signal of [timeout, AbortSignal.any([timeout])]) {
 			const { error } = await runHandler(async (job) => {

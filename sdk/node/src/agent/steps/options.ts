@@ -13,6 +13,7 @@ export interface Cancellable {
 	 * Cancels the step and its children. The step then throws a `StepError` of kind "step_cancelled", also
 	 * in every replay. If it has just ended, or its function succeeds anyway, it keeps that outcome.
 	 * If `AbortSignal.timeout` is the only time limit of a wait or child step, the job fails permanently instead of being suspended.
+	 * Only Node.js detects that mistake.
 	 */
 	signal?: AbortSignal;
 }
