@@ -71,7 +71,7 @@ unit_tests=test_imports,test_log,test_loops,test_submission,test_testing,test_tr
 if [[ ${1-} == --short ]]; then
 	steps=("run test_conformance "{1,2}" 2" random_handlers "connection_faults "{sync,async} types "run test_"{agent,app,children,client,tasks,values,steps_and_twins} "run $unit_tests" format)
 elif [[ ${1-} == --runtimes ]]; then
-	steps=("on_runtime "{3.10,3.15}" "{asyncio,uvloop,coverage})
+	steps=("on_runtime "{3.10,3.14}" "{asyncio,uvloop,coverage})
 elif (($# > 0)); then
 	steps=("${@/#/run }")
 else

@@ -397,8 +397,8 @@ class Job(Attempt):
 
         The cluster records the payload under `name`, which follows the rules of step(). Until a
         signal arrives, the job is suspended as in durable_sleep(). If an asyncio timeout is the only
-        time limit of a wait or child step, the job fails permanently instead. It also fails if another
-        step is waiting for the same signal.
+        time limit of a wait or child step, the job fails permanently instead; with uvloop, that timeout
+        just never expires. The job also fails if another step is waiting for the same signal.
 
         Raises:
             NoSignal: The job was promoted, or `timeout` (seconds or a timedelta) has passed since

@@ -16,6 +16,7 @@ from typing import Any
 import orrery
 import pydantic
 import pytest
+import runtime
 from orrery._agent import result
 from orrery.testing import After, run_handler
 
@@ -247,6 +248,7 @@ def test_defaults_order_options_and_objects_are_not_compared() -> None:
     assert (run.outcome, run.replays) == ("completed", 1)
 
 
+@pytest.mark.skipif(runtime.NAME == "uvloop", reason="uvloop does not expose its timers")
 @pytest.mark.parametrize("form", ["wait_for", "wait", *(["timeout"] if hasattr(asyncio, "timeout") else [])])
 def test_asyncio_timeout_around_wait_is_rejected(form: str) -> None:
     async def limit(coroutine: Any) -> Any:
