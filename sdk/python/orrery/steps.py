@@ -27,9 +27,10 @@ class Step:
         retry: The errors to retry and the backoff. The default is the job's retry policy.
         timeout: The time limit of each try, in seconds or as a timedelta. By default, there is none.
             An async function is cancelled, and a synchronous one receives SoftTimeLimitExceeded.
-            A thread cannot be interrupted, except in job.check() and job.sleep(), so the step waits
-            for it. If the function then raises, the try fails with the kind "timeout". If it
-            returns, the step succeeds.
+            Outside a worker process's main thread, only job.check() and job.sleep() raise that.
+            If the function then raises, the try fails with the kind "timeout". If it returns, the
+            step succeeds. The step waits for asyncio.to_thread, but the function must stop any
+            other thread or process that it has started.
         returns: The type of the result, for a function without a return annotation, such as a lambda.
 
     Example:

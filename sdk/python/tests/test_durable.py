@@ -284,6 +284,16 @@ def test_result_keeps_its_declared_type(runner: Runner) -> None:
     assert (job.state, job.error) == ("completed", None)
 
 
+@pytest.mark.parametrize("recorded", [handlers.Verdict.FRAUD, handlers.Payment(verdict=handlers.Verdict.FRAUD)])
+def test_replay_fails_if_the_type_no_longer_fits(recorded: Any) -> None:
+    def deployed(returns: Any) -> Handler:
+        return lambda job: type(job.step(orrery.Step("screen", returns=returns), int)) is type(recorded)
+
+    assert run_handler(deployed(type(recorded)), steps={"screen": recorded}).result is True
+    for changed in None, int:
+        assert "no longer fits" in str(run_handler(deployed(changed), steps={"screen": recorded}).error)
+
+
 @pytest.mark.parametrize("handler", [handlers.native_race, handlers.native_timeout, handlers.slow_winner])
 def test_replay_keeps_the_winner(runner: Runner, handler: Handler) -> None:
     assert runner.run(handler)[:2] == ("completed", "refund")

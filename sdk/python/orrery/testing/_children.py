@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import base64
+import contextlib
 import copy
+import enum
 from collections.abc import Callable, Mapping
 from typing import Any
 
 from pydantic_core import to_jsonable_python
 
 from .. import _tagged, _text
+from .._agent.steps import return_type
 from .._agent.worker.handlers import is_async
 from .._tasks.task import Task
 from ..outcomes import ChildError, RecordedError
@@ -59,11 +62,12 @@ def encode_outcome(value: Any) -> dict[str, Any]:
         return {"result": base64.b64encode(value).decode(), "binary": True}
     if isinstance(value, list) and any(isinstance(item, (bytes, ChildError)) for item in value):
         return {}  # a map, which reads its results separately
-    try:
-        text = _text.encode_json(value)
-    except TypeError:  # the test wrote a value such as a datetime or a model, instead of its recorded form
-        text = _text.encode_json(to_jsonable_python(_tagged.tag(value), by_alias=False))
-    return {"result": _text.decode_json(text)}
+
+    # The test may have written a value such as a datetime or a model, instead of its recorded form.
+    for form in () if isinstance(value, enum.Enum) else (value, _tagged.tag(value)):
+        with contextlib.suppress(TypeError):
+            return {"result": _text.decode_json(_text.encode_json(form))}
+    return {"result": {return_type.KEY: to_jsonable_python(value, by_alias=False)}}
 
 
 def decode_result(outcome: dict[str, Any]) -> Any:

@@ -333,7 +333,7 @@ class Coordinator:
         self.drop(step)
         if step.is_failure(outcome):
             self.failures.withheld[step] = outcome
-            if self._handler_ended:
+            if self._handler_ended and step.has_effects:
                 self.late_failure = self.late_failure or step
             return 0
         if has_error(outcome, JOB_CANCELLED):

@@ -95,7 +95,12 @@ class Steps:
         value = self._unwrap(step).get("result")
         if isinstance(value, dict) and discarded.KEY in value:
             return await self._replace_discarded(step.name, value)
-        return returns.decode(value)
+        try:
+            return returns.decode(value)
+        except Exception as exc:
+            # The work is done, so the handler must not compensate for a failure.
+            problem = f"the recorded result of step {step.name!r} no longer fits its return type: {exc}"
+            await self.fail(step.name, f"{problem}; deploy a type that accepts it, and retry the job", "bad_result")
 
     def _warn_of_changed_input(self, step: StepState, outcome: Message) -> None:
         if "input" not in self._warnings and (changed := digest.difference(outcome.get("digest", ""), step.digest)):

@@ -12,8 +12,6 @@ from . import discarded
 from .history import Message
 from .return_type import ReturnType
 
-_CONVERSION_HINT = "; declare its exact type with a return annotation or Step(returns=...), or convert it"
-
 
 def success(name: str, value: Any, returns: ReturnType) -> Message:
     """Returns the fields that report a result. Raises Failure if the value shows that the work is unfinished."""
@@ -27,7 +25,7 @@ def success(name: str, value: Any, returns: ReturnType) -> Message:
         return {"result": _text.decode_json(result.encode_result(returns.encode(value)))}
     except Exception as exc:  # the value's own methods may raise anything
         result.check_finished(value, f"step {name!r}")
-        hint = _CONVERSION_HINT if isinstance(exc.__cause__, TypeError) else ""
+        hint = f"; {returns.mismatch}" if returns.mismatch else ""
         if isinstance(exc, Failure) and exc.kind == "result_too_large":
             hint = "; store it elsewhere and return a reference"
         return {"result": discarded.marker(value, describe.message(exc) + hint)}

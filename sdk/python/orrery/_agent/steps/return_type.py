@@ -2,47 +2,40 @@
 
 from __future__ import annotations
 
-import contextlib
 import functools
 import inspect
 from typing import Any
 
-from ... import _tagged, _text
+from ... import _tagged
 
-# Wraps a result that did not fit its type, if decoding would otherwise coerce it, as from "5" to 5.
-_UNTYPED = "$python.untyped"
-# These annotations, or their names, need no conversion.
-_PLAIN = (None, "None", *_text.SCALARS, *(kind.__name__ for kind in _text.SCALARS))
+# Wraps a result that only its declared type can restore. A replay must not return its JSON instead.
+KEY = "$python.typed"
 
 
 class ReturnType:
     """The type of a step's result. If it is unknown or does not fit, the result is plain JSON with tags."""
 
     def __init__(self, function: Any, declared: Any = None) -> None:
-        self._codec: Any = None
-        with contextlib.suppress(Exception):  # an annotation may be undefined, or a type that Pydantic rejects
-            if annotation := declared or _return_annotation(function):
-                self._codec = _build_codec(annotation)
+        self._function = function
+        self._declared = declared
+        self.mismatch = ""  # why encode() could not use the type
 
     def encode(self, value: Any) -> Any:
-        if self._codec is None:
-            return _tagged.tag(value)
-        with contextlib.suppress(Exception):  # the type's own validators may raise anything
-            return self._codec.encode({"result": value})["result"]
-
-        plain = _tagged.tag(value)
-        with contextlib.suppress(Exception):
-            self._codec.decode({"result": plain})
-            return {_UNTYPED: plain}
-        return plain
+        try:
+            if not _tagged.is_exact(value):
+                return {KEY: self._codec().encode({"result": value})["result"]}
+        except Exception as exc:  # an annotation may be undefined, and a type's validators may raise anything
+            self.mismatch = str(exc)
+        return _tagged.tag(value)
 
     def decode(self, recorded: Any) -> Any:
-        if isinstance(recorded, dict) and recorded.keys() == {_UNTYPED}:
-            return _tagged.untag(recorded[_UNTYPED])
-        if self._codec is not None:
-            with contextlib.suppress(Exception):
-                return self._codec.decode({"result": recorded})["result"]
+        """Restores a result. It raises if a deployment has changed the type so that the result no longer fits."""
+        if isinstance(recorded, dict) and recorded.keys() == {KEY}:
+            return self._codec().decode({"result": recorded[KEY]})["result"]
         return _tagged.untag(recorded)
+
+    def _codec(self) -> Any:
+        return _build_codec(self._declared or _return_annotation(self._function))
 
 
 def _return_annotation(function: Any) -> Any:
@@ -51,8 +44,8 @@ def _return_annotation(function: Any) -> Any:
     function = inspect.unwrap(function)
     if not inspect.isroutine(function):
         function = function.__call__
-    if getattr(function, "__annotations__", {}).get("return") in _PLAIN:
-        return None
+    if "return" not in getattr(function, "__annotations__", {}):
+        raise TypeError("declare its type with a return annotation or Step(returns=...)")
 
     from ..._codec import resolve_annotation
 
