@@ -76,7 +76,7 @@ func TestReplayedErrorsKeepTheirWording(t *testing.T) {
 		{fact.ChildResultDiscarded.Text("too large"), "the job completed, but its result was discarded: too large"},
 		{fact.ChildRunCancelled.Text(), "the run was cancelled"},
 		{fact.ChildrenTimedOut.Text(2, 3), "2 of 3 children had not finished by the step's deadline"},
-		{fact.CleanupSkipped.Text("a"), `the cancellation stopped step "a", which may be part of the cleanup; put all cleanup steps inside shield`},
+		{fact.CleanupSkipped.Text("a"), `the cancellation stopped step "a", which may be part of the cleanup; if so, put it inside shield; if not, do not retry, because that undoes the cancellation`},
 		{fact.CleanupTimedOut.Text("1m"), "the handler did not finish its cleanup within 1m"},
 		{fact.HistoryTooLarge.Text(8), "the results of the job's steps and children would exceed the history_size limit of 8 MiB; store large results elsewhere, return references, and submit a new job"},
 		{fact.JobCancelled.Text(), "the job was cancelled"},

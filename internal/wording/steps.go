@@ -24,7 +24,7 @@ var stepsCatalog = map[*fact.Code]message{
 	fact.ChildrenStopping:     {text: "the step's earlier children are still stopping"},
 	fact.ChildrenTimedOut:     {text: "{unfinished} of {count} children had not finished by the step's deadline"},
 	fact.ChildrenTooDeep:      {text: "the children would exceed the child_depth limit of {limit} levels; check for endless recursion, or use continue-as-new"},
-	fact.CleanupSkipped:       {text: "the cancellation stopped step {step|quote}, which may be part of the cleanup; put all cleanup steps inside shield"},
+	fact.CleanupSkipped:       {text: "the cancellation stopped step {step|quote}, which may be part of the cleanup; if so, put it inside shield; if not, do not retry, because that undoes the cancellation"},
 	fact.CleanupTimedOut:      {text: "the handler did not finish its cleanup within {timeout}"},
 	fact.ContinueDenied: {
 		text: "{cause}",

@@ -387,6 +387,13 @@ for (const [where, run] of [
 			assert.match(warning!, /step "first": no funds/);
 		});
 
+		it("fails the job if a withheld failure's fallback comes too late", async () => {
+			const { outcome, error } = await run((job) =>
+				Promise.any([job.step("ship", decline).catch(() => job.step("refund", () => {})), job.step("other", failOnce)]),
+			);
+			assert.deepEqual([outcome, error?.step], ["failed", "ship"]);
+		});
+
 		it("delivers a failure to a branch that another is waiting for", async () => {
 			const { outcome } = await run(async (job) => {
 				let done = false;

@@ -149,6 +149,22 @@ def test_failure_waits_for_children_unless_they_race_or_are_detached(kind: str, 
     assert (type(run.error), run.elapsed.total_seconds()) == (orrery.NoSignal, seconds)
 
 
+@pytest.mark.parametrize("has_fallback, outcome", [(True, "failed"), (False, "completed")])
+def test_fallback_that_comes_too_late_fails_the_job(has_fallback: bool, outcome: str) -> None:
+    async def notify(job: orrery.Job) -> None:
+        try:
+            await job.step("mail", lambda: 1 / 0)
+        except orrery.StepError:
+            if has_fallback:
+                await job.step("sms", int)
+
+    async def handler(job: orrery.Job) -> None:
+        asyncio.create_task(notify(job))
+        await job.invoke("pack", orrery.Submission("pack"))
+
+    assert run_handler(handler, children={"pack": lambda job: None}, max_attempts=1).outcome == outcome
+
+
 def test_error_in_cleanup_fails_the_job() -> None:
     async def handler(job: orrery.Job) -> None:
         await job.allow_cleanup()

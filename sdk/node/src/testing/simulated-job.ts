@@ -280,7 +280,7 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 		}
 		const step = this.#store.skippedCleanup();
 		if (step && !reported?.shielded) {
-			const message = `the cancellation stopped step "${step}", which may be part of the cleanup; put all cleanup steps inside shield`;
+			const message = `the cancellation stopped step "${step}", which may be part of the cleanup; if so, put it inside shield; if not, do not retry, because that undoes the cancellation`;
 			return { outcome: "failed", error: { kind: "cleanup_skipped", message, step, permanent: true } };
 		}
 		const failed = this.#store.failedCleanup();

@@ -266,7 +266,7 @@ class JobRun:
             return None if failed is None else recorded_error(failed, failed.get("kind", "step"))
         message = (
             f"the cancellation stopped step {name!r}, which may be part of the cleanup; "
-            "put all cleanup steps inside shield"
+            "if so, put it inside shield; if not, do not retry, because that undoes the cancellation"
         )
         return Failure(message, kind="cleanup_skipped", permanent=True)
 

@@ -365,11 +365,17 @@ export class Scheduler {
 		this.#deliver(step);
 	}
 
-	#withhold(step: OpenStep): void {
-		// The handler can no longer react, so its success would hide that this work has failed.
-		if (this.hasSucceeded && !step.operation.passive) {
+	/** Replaces the success of a handler that can no longer react to a step's failure, and would hide it. */
+	failAfterReturn(step: OpenStep): void {
+		if (this.hasSucceeded) {
 			const error = { ...outcomeFromError(step.error, undefined)!.error!, step: step.name };
 			this.#state = { phase: "returned", ending: { outcome: { outcome: "failed", error }, error: step.error } };
+		}
+	}
+
+	#withhold(step: OpenStep): void {
+		if (!step.operation.passive) {
+			this.failAfterReturn(step);
 		}
 		this.failures.withheld.push(step);
 		this.wake();

@@ -35,6 +35,8 @@ export class Steps implements StepOwner {
 	readonly #attribution = new Attribution();
 	#cleanupTimeout: number | undefined;
 	#usedShield = false;
+	/** The first step whose failure was delivered after the handler had returned. */
+	#missedFailure: OpenStep | undefined;
 
 	constructor(
 		readonly dispatch: Dispatch,
@@ -129,6 +131,9 @@ export class Steps implements StepOwner {
 		}
 		if (this.scheduler.phase === "returned" && !this.scheduler.acceptsSteps) {
 			this.context.warn(`${what} did not start, because the handler had already finished`);
+			if (this.#missedFailure) {
+				this.scheduler.failAfterReturn(this.#missedFailure); // its fallback or refund can no longer run
+			}
 		}
 		try {
 			return this.scheduler.acceptsSteps ? begin() : never();
@@ -196,6 +201,7 @@ export class Steps implements StepOwner {
 		}
 
 		if (this.scheduler.hasSucceeded && !cancellationOf(step.outcome!)) {
+			this.#missedFailure ??= step;
 			this.warning ??= `the handler returned before it received the failure of step "${step.name}": ${step.outcome!.error!.message}`;
 		}
 		this.#attribution.add(step.error);

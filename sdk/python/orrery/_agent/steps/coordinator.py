@@ -69,7 +69,8 @@ class Coordinator:
         self._reacting = False  # the handler has not blocked since the last delivery
         self._changed_at = clock.now()
         self._closer: Waiter | None = None  # set once the handler has returned or raised
-        self.late_failure: StepState | None = None  # the first step that has failed since then
+        self.missed_failure: StepState | None = None  # the first one that was being withheld at that time
+        self.late_failure: StepState | None = None  # fails the job, because the handler can no longer react to it
         self.continuation: Message | None = None  # set once the handler has called continue_as_new
         self.ending = Ending(host, self._requests)
 
@@ -95,6 +96,7 @@ class Coordinator:
             advice = "write `return job.continue_as_new(...)` after all steps, including those in finally blocks"
             self.ending.fail(step.name, f"step {step.name!r} cannot run after continue_as_new; {advice}")
         if not self._accepts_steps or self.ending.decided:
+            self.late_failure = self.late_failure or self.missed_failure  # this step may be its fallback or refund
             return  # the caller stays blocked until the attempt ends
 
         self._changed_at = clock.now()
@@ -160,6 +162,7 @@ class Coordinator:
     def close(self, waiter: Waiter) -> None:
         """Releases the waiter once the steps that outlive the handler have ended."""
         self._closer = waiter
+        self.missed_failure = next(iter(self.failures.withheld), None)
         if self._accepts_steps:
             return
         for step in list(self.active.values()):

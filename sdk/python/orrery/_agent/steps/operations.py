@@ -183,8 +183,6 @@ class Steps:
                     coordinator.require_earlier_path()
                 else:
                     coordinator.continuation = None
-                for step in coordinator.failures.withheld:
-                    self._warnings["failure"] = f"step {step.name!r} failed, but the handler did not wait for its error"
                 coordinator.close(waiter)
                 if self._host.stop_cause is None:
                     self.driver.expect(waiter)
@@ -201,6 +199,8 @@ class Steps:
         self._raise_failed_cleanup(ended_tasks)
         if returned and (late := coordinator.late_failure):
             raise recorded_error(self._history.outcomes[late.name], late.kind)
+        if missed := coordinator.missed_failure:
+            self._warnings["failure"] = f"the handler returned before it received the failure of step {missed.name!r}"
 
     def annotate(self, fields: Message) -> None:
         """Adds what the cluster needs to know about the steps to the attempt's outcome."""
