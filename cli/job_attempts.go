@@ -6,8 +6,37 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
 )
+
+// storedAttemptNumbers converts an attempt number that the CLI shows to the API's numbers, which also
+// increase each time the job resumes.
+func storedAttemptNumbers(j *job.Job, shown int) ([]int, error) {
+	var numbers []int
+	for _, at := range j.Attempts {
+		if j.AttemptCountAt(at.Number) == shown {
+			numbers = append(numbers, at.Number)
+		}
+	}
+	if len(numbers) == 0 {
+		return nil, exit.Failuref("", "job %d has no attempt %d; the number of attempts so far is %d", j.ID, shown, j.AttemptCount())
+	}
+	return numbers, nil
+}
+
+// jobStartedAt returns when the latest attempt started, or the first if the job has durable steps. It
+// returns zero if that is no longer known.
+func jobStartedAt(j *job.Job) job.Time {
+	if !j.UsesSteps() {
+		return j.StartedAt
+	}
+	first := slices.IndexFunc(j.Attempts, func(at job.Attempt) bool { return at.StartedAt != 0 })
+	if first < 0 || j.AttemptsDropped > 0 {
+		return 0
+	}
+	return j.Attempts[first].StartedAt
+}
 
 func attemptSummaryText(j *job.Job) string {
 	text := fmt.Sprintf("%d total, %d failed (limit %d)", j.AttemptCount(), j.Failures, j.MaxAttempts)

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"iter"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -69,7 +70,7 @@ func (a *app) showLog(ctx context.Context, id job.ID, opts client.LogOptions, ra
 	}
 	marker := attemptMarker{app: a, job: id, wantsAll: opts.Attempt == 0 && opts.Tail == 0}
 	n := 0
-	for l, err := range a.client.Jobs.Logs(ctx, id, opts) {
+	for l, err := range a.logLines(ctx, id, opts) {
 		if err != nil {
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
@@ -103,6 +104,35 @@ func (a *app) showLog(ctx context.Context, id job.ID, opts client.LogOptions, ra
 		return a.explainEmptyLog(ctx, id, opts.Attempt)
 	}
 	return gapErr
+}
+
+// logLines reads a log. It takes opts.Attempt as the CLI shows it, so that an attempt includes its resumptions.
+func (a *app) logLines(ctx context.Context, id job.ID, opts client.LogOptions) iter.Seq2[api.LogLine, error] {
+	if opts.Attempt == 0 {
+		return a.client.Jobs.Logs(ctx, id, opts)
+	}
+	j, err := a.client.Jobs.Get(ctx, id)
+	if err != nil || !j.UsesSteps() { // the request for the log reports the same error
+		return a.client.Jobs.Logs(ctx, id, opts)
+	}
+
+	numbers, err := storedAttemptNumbers(j, opts.Attempt)
+	if opts.Follow || opts.Tail > 0 {
+		err = exit.Usagef("for a job with durable steps, --attempt cannot be combined with --follow or --tail")
+	}
+	return func(yield func(api.LogLine, error) bool) {
+		if err != nil {
+			yield(api.LogLine{}, err)
+			return
+		}
+		for _, opts.Attempt = range numbers {
+			for line, err := range a.client.Jobs.Logs(ctx, id, opts) {
+				if !yield(line, err) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // attemptMarker marks where a log starts over with a new attempt. The attempts of a job with durable steps
@@ -152,7 +182,7 @@ func (a *app) explainEmptyLog(ctx context.Context, id job.ID, attempt int) error
 	if err != nil {
 		return err
 	}
-	newest := attempt == 0 || attempt == j.LatestAttemptNumber()
+	newest := attempt == 0 || attempt == j.AttemptCount()
 	switch {
 	case j.LatestAttemptNumber() == 0 && j.State.Waiting():
 		a.out.StderrPrintf("job %d is %s and has not started, so it has no log; run %s to see why\n", id, j.State, a.command("job show %d", id))

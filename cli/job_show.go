@@ -32,8 +32,6 @@ and --children for complete lists.`,
 		Args: oneArg("a job ID"),
 		RunE: withID("job", func(ctx context.Context, id job.ID) error {
 			switch {
-			case events:
-				return a.showJobEvents(ctx, id)
 			case steps:
 				return a.showJobSteps(ctx, id)
 			case childrenOf != "":
@@ -42,6 +40,9 @@ and --children for complete lists.`,
 			j, err := a.client.Jobs.Get(ctx, id)
 			if err != nil {
 				return err
+			}
+			if events {
+				return a.showJobEvents(ctx, j)
 			}
 			if a.out.JSONMode {
 				return a.out.PrintJSON(j)
@@ -64,13 +65,13 @@ and --children for complete lists.`,
 	return cmd
 }
 
-func (a *app) showJobEvents(ctx context.Context, id job.ID) error {
+func (a *app) showJobEvents(ctx context.Context, j *job.Job) error {
 	return output.ListFormat[job.Event]{
 		Header: []string{"ID", "TIME", "EVENT", "STATE", "ATTEMPT", "AGENT", "DETAIL"},
 		RowCells: func(e job.Event) []any {
-			return []any{e.ID, e.Time, e.Type, stateOrEmpty(e.State), output.NumberOrEmpty(e.Attempt), e.Agent, e.Detail}
+			return []any{e.ID, e.Time, e.Type, stateOrEmpty(e.State), output.NumberOrEmpty(j.AttemptCountAt(e.Attempt)), e.Agent, e.Detail}
 		},
-	}.Print(a.out, output.SliceSeq(a.client.Jobs.Events(ctx, id)))
+	}.Print(a.out, output.SliceSeq(a.client.Jobs.Events(ctx, j.ID)))
 }
 
 // showJob prints a job. It also prints the strings in reasons, which explain why the job is
@@ -94,7 +95,7 @@ func (a *app) showJob(ctx context.Context, j *job.Job, now time.Time, reasons []
 		"created", output.FormatTimestampWithAge(j.CreatedAt, now),
 		"created by", j.CreatedBy,
 		"ready", readyAtText(j, now),
-		"started", output.FormatTimestampWithAge(j.StartedAt, now),
+		"started", output.FormatTimestampWithAge(jobStartedAt(j), now),
 		"finished", output.FormatTimestampWithAge(j.FinishedAt, now),
 		"duration", jobDurationText(j, now),
 		"agent", j.Agent,

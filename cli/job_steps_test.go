@@ -13,7 +13,8 @@ func TestCommandsForDurableJobs(t *testing.T) {
 		failed      = `"state":"failed"`
 		inBackoff   = `"state":"scheduled","steps":{"suspended":true,"waits":[{"step":"ship","until":` + later + `,"retry":{"attempts":2,"error":{"message":"no truck"}}}]}`
 		recovered   = `"state":"completed","max_attempts":5,"created_at":"2020-01-01T00:00:00Z","finished_at":"2020-01-01T00:00:08.5Z",` +
-			`"attempts":[{"number":1,"outcome":"snoozed"},{"number":2,"outcome":"lost"},{"number":3,"outcome":"snoozed"},{"number":4,"outcome":"completed"}]`
+			`"attempts":[{"number":1,"outcome":"snoozed","started_at":"2020-01-01T00:00:01Z"},` +
+			`{"number":2,"outcome":"lost"},{"number":3,"outcome":"snoozed"},{"number":4,"outcome":"completed"}]`
 		cleaningUp = `"state":"running","steps":{"cleanup":{"until":` + later + `}}`
 		timedOut   = `"state":"cancelled","error":{"kind":"cleanup_timeout"}`
 	)
@@ -31,6 +32,13 @@ func TestCommandsForDurableJobs(t *testing.T) {
 		{"job ls", "", recovered, 0, []string{"2/5", "8.5s"}},
 		{"job show 7", "", recovered, 0, []string{"2 total", "8.5s", "\n1        lost"}},
 		{"job wait 7", "", recovered, 0, []string{"after 8.5s on attempt 2"}},
+		{"job show 7", "", recovered, 0, []string{":01.000"}},
+		{"job logs 7 --attempt 2", "", recovered, 0, []string{"attempt=3", "attempt=4", "!attempt=2"}},
+		{"job logs 7 --attempt 3", "", recovered, 1, []string{"no attempt 3"}},
+		{"job logs 7 --attempt 2 --tail 1", "", recovered, 2, []string{"cannot be combined"}},
+		{"job watch 7 --attempt 2", "", recovered, 0, []string{"attempt=3"}},
+		{"job watch 7", "", inBackoff, 3, []string{"suspended\n"}},
+		{"job show 7 --events", "", recovered, 0, []string{"2        last"}},
 		{"job cancel 7", "", cleaningUp, 0, []string{"cleaning up", "!force"}},
 		{"job cancel 7 --force", "", cleaningUp, 0, []string{`{"force":true}`}},
 		{"job wait 7", "", timedOut, 3, []string{"cleanup timed out"}},
@@ -50,6 +58,8 @@ func TestCommandsForDurableJobs(t *testing.T) {
 			f.stubResponse("GET /v1/jobs", 200, `{"jobs":[`+row+`]}`)
 			f.stubResponse("GET /v1/jobs/7", 200, row)
 			f.stubResponse("POST /v1/jobs/7/{action}", 200, row)
+			f.stubResponse("GET /v1/jobs/7/stream", 200, "event: state\ndata: {\"state\":\"scheduled\"}\n\nevent: end\ndata: {\"end\":{\"state\":\"completed\"}}\n\n")
+			f.stubResponse("GET /v1/jobs/7/events", 200, `{"events":[{"attempt":4,"agent":"last"}]}`)
 			f.stubResponse("GET /v1/jobs/7/tree", 200, `{"id":7}`)
 			f.stubResponse("GET /v1/jobs/7/logs", 200, `{"lines":[{"attempt":1,"text":"charged"},{"attempt":3,"text":"shipped"}]}`)
 			f.stubResponse("GET /v1/jobs/7/retry-plan", 200, `{"jobs":[{"id":7,"steps":[{"name":"refund"}],"dropped_signals":["approved"]}]}`)

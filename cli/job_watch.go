@@ -59,6 +59,16 @@ type jobWatch struct {
 }
 
 func (w *jobWatch) run(ctx context.Context, c *client.Client, id job.ID) error {
+	if w.opts.Attempt > 1 {
+		if j, err := c.Jobs.Get(ctx, id); err == nil && j.UsesSteps() { // the stream reports the same error
+			numbers, err := storedAttemptNumbers(j, w.opts.Attempt)
+			if err != nil {
+				return err
+			}
+			w.opts.Attempt = numbers[0]
+		}
+	}
+
 	for p, err := range c.Jobs.Watch(ctx, id, w.opts) {
 		if err != nil {
 			return err
@@ -66,7 +76,7 @@ func (w *jobWatch) run(ctx context.Context, c *client.Client, id job.ID) error {
 		if w.raw {
 			err = w.showRaw(ctx, id, &p)
 		} else {
-			err = w.showJobWatchEvent(&p)
+			err = w.showJobWatchEvent(ctx, id, &p)
 		}
 		if err != nil {
 			return err
@@ -149,7 +159,7 @@ func (a *app) printJobOutput(p *api.JobPart) {
 	}
 }
 
-func (a *app) showJobWatchEvent(p *api.JobPart) error {
+func (a *app) showJobWatchEvent(ctx context.Context, id job.ID, p *api.JobPart) error {
 	switch {
 	case a.out.JSONMode:
 		return a.out.PrintJSONLine(p)
@@ -163,10 +173,18 @@ func (a *app) showJobWatchEvent(p *api.JobPart) error {
 		a.out.StderrPrintf("%s\n", p)
 	case p.End != nil:
 		a.out.StderrPrintf("%s\n", p.End.State)
+	case p.State == job.Scheduled && a.isSuspended(ctx, id):
+		a.out.StderrPrintf("suspended\n")
 	case p.State != 0:
 		a.out.StderrPrintf("%s\n", p.State)
 	default:
 		a.printJobOutput(p)
 	}
 	return a.out.Err()
+}
+
+// isSuspended reports whether a job is known to be suspended.
+func (a *app) isSuspended(ctx context.Context, id job.ID) bool {
+	j, err := a.client.Jobs.Get(ctx, id)
+	return err == nil && j.IsSuspended()
 }

@@ -260,6 +260,8 @@ type Job struct {
 	ResumedAt job.Time `json:"-" msg:"rsa,omitempty"`
 	// DroppedRunTime is the part of RunTime that comes from attempts that are no longer kept.
 	DroppedRunTime job.Duration `json:"-" msg:"drt,omitempty"`
+	// DroppedOutputBytes is the total KeptOutputBytes of the attempts that are no longer kept.
+	DroppedOutputBytes int64 `json:"-" msg:"dob,omitempty"`
 
 	// ExcludedFromTypeCounts is set if the per-type counters do not include this job. That happens
 	// when there are too many job types to count separately.

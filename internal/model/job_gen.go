@@ -124,8 +124,8 @@ func (z *HeldOutcome) Msgsize() (s int) {
 func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(52)
-	var zb0001Mask uint64 /* 52 bits */
+	zb0001Len := uint32(53)
+	var zb0001Mask uint64 /* 53 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -299,21 +299,25 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x800000000000
 	}
-	if z.ExcludedFromTypeCounts == false {
+	if z.DroppedOutputBytes == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000000000000
 	}
-	if z.UnvalidatedInput == false {
+	if z.ExcludedFromTypeCounts == false {
 		zb0001Len--
 		zb0001Mask |= 0x2000000000000
 	}
-	if len(z.InlineLogs) == 0 {
+	if z.UnvalidatedInput == false {
 		zb0001Len--
 		zb0001Mask |= 0x4000000000000
 	}
-	if len(z.EventIndexes) == 0 {
+	if len(z.InlineLogs) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8000000000000
+	}
+	if len(z.EventIndexes) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x10000000000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -660,21 +664,26 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, int64(z.DroppedRunTime))
 		}
 		if (zb0001Mask & 0x1000000000000) == 0 { // if not omitted
+			// string "dob"
+			o = append(o, 0xa3, 0x64, 0x6f, 0x62)
+			o = msgp.AppendInt64(o, z.DroppedOutputBytes)
+		}
+		if (zb0001Mask & 0x2000000000000) == 0 { // if not omitted
 			// string "uc"
 			o = append(o, 0xa2, 0x75, 0x63)
 			o = msgp.AppendBool(o, z.ExcludedFromTypeCounts)
 		}
-		if (zb0001Mask & 0x2000000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000000000) == 0 { // if not omitted
 			// string "ua"
 			o = append(o, 0xa2, 0x75, 0x61)
 			o = msgp.AppendBool(o, z.UnvalidatedInput)
 		}
-		if (zb0001Mask & 0x4000000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000000000) == 0 { // if not omitted
 			// string "il"
 			o = append(o, 0xa2, 0x69, 0x6c)
 			o = msgp.AppendBytes(o, z.InlineLogs)
 		}
-		if (zb0001Mask & 0x8000000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000000000) == 0 { // if not omitted
 			// string "tr"
 			o = append(o, 0xa2, 0x74, 0x72)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.EventIndexes)))
@@ -1223,6 +1232,12 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.DroppedRunTime = job.Duration(zb0019)
 			}
+		case "dob":
+			z.DroppedOutputBytes, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "DroppedOutputBytes")
+				return
+			}
 		case "uc":
 			z.ExcludedFromTypeCounts, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
@@ -1354,7 +1369,7 @@ func (z *Job) Msgsize() (s int) {
 	for za0003 := range z.Initiators {
 		s += msgp.StringPrefixSize + len(z.Initiators[za0003])
 	}
-	s += 3 + msgp.BoolSize + 4 + msgp.Int64Size + 4 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BytesPrefixSize + len(z.InlineLogs) + 3 + msgp.ArrayHeaderSize + (len(z.EventIndexes) * (msgp.Uint64Size))
+	s += 3 + msgp.BoolSize + 4 + msgp.Int64Size + 4 + msgp.Int64Size + 4 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BytesPrefixSize + len(z.InlineLogs) + 3 + msgp.ArrayHeaderSize + (len(z.EventIndexes) * (msgp.Uint64Size))
 	return
 }
 

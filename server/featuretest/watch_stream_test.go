@@ -7,6 +7,7 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptrace"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -278,5 +279,39 @@ func TestWatchersShareHTTP2Connection(t *testing.T) {
 			equal(t, resp.StatusCode, 200)
 			time.Sleep(time.Second)
 		}
+	})
+}
+
+func TestJobWithMoreSuspensionsThanStoredAttempts(t *testing.T) {
+	t.Parallel()
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		n := sim.StartStandalone()
+		sim.StartAgent(agent.Config{}, func(a *agent.Agent) {
+			agent.Handle(a, "story", func(ctx context.Context, j *agent.Job[job.JSON]) (any, error) {
+				_, err := agent.Step(ctx, "one", func(context.Context) (any, error) { return nil, j.Send("one") })
+				for i := 0; err == nil && i < job.MaxAttemptsKept; i++ {
+					err = agent.Sleep(ctx, "pause "+strconv.Itoa(i), 10*time.Second)
+				}
+				return nil, err
+			})
+		})
+		definition := json.RawMessage(`{"expressions":["0 0 1 7 *"],"template":{"type":"story"}}`)
+		succeeds(n.Client.Schedules.PutBody(t.Context(), "yearly", definition, client.Precondition{}))(t)
+		id := succeeds(n.Client.Schedules.Run(t.Context(), "yearly", ""))(t).Job.ID
+
+		missing := func(after string) (bytes int64) {
+			for p, err := range n.Client.Jobs.Watch(t.Context(), id, client.WatchOptions{After: after}) {
+				mustSucceed(t, err)
+				equal(t, p.Discard, 0)
+				bytes += p.Missing
+			}
+			return bytes
+		}
+		equal(t, missing(""), 0) // follows the job to its end
+		equal(t, missing(""), 6)
+		equal(t, missing("1.0.6"), 6)
+
+		j := succeeds(n.Client.Jobs.Get(t.Context(), id))(t)
+		equal(t, succeeds(n.Client.Schedules.Get(t.Context(), "yearly"))(t).LastDuration, j.FinishedAt.Sub(j.CreatedAt))
 	})
 }

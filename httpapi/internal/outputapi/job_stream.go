@@ -1,6 +1,7 @@
 package outputapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -143,8 +144,8 @@ func (s *jobStream) run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if s.currentAttempt == 0 {
-			s.currentAttempt = firstAttemptToStream(j)
+		if err := s.seekStoredAttempt(j); err != nil {
+			return err
 		}
 		if s.onlyAttempt < s.currentAttempt {
 			if err := s.streamAttempt(ctx, j); err != nil || ctx.Err() != nil {
@@ -172,6 +173,23 @@ func (s *jobStream) run(ctx context.Context) error {
 			return err
 		}
 	}
+}
+
+// seekStoredAttempt chooses the attempt for a stream that has none, or whose attempt is no longer stored.
+func (s *jobStream) seekStoredAttempt(j *model.Job) error {
+	if j.DroppedOutputBytes == 0 || s.currentAttempt > j.AttemptsDropped {
+		s.currentAttempt = cmp.Or(s.currentAttempt, firstAttemptToStream(j))
+		return nil
+	}
+	if s.stream.MediaType == rest.MediaBinary {
+		return errOutputGap
+	}
+
+	// For a client that resumes, the size is an upper bound, because it may have some of that output.
+	s.currentAttempt = oldestAttempt(j)
+	s.lastSentSeq = 0
+	s.outputOffset = 0
+	return s.sendEvent("missing", &api.JobPart{Missing: j.DroppedOutputBytes})
 }
 
 // firstAttemptToStream returns the number of the attempt with which the job's output begins.

@@ -119,7 +119,7 @@ func (w *jobWatch) leaveEarlierAttempts(j *model.Job) (err error) {
 		w.offset = 0
 
 		switch {
-		case isDropped && j.UsesSteps(): // it is no longer known how much output was kept
+		case isDropped && j.DroppedOutputBytes > 0: // it is no longer known how much of it the client has
 			err = w.send("missing", event{})
 		case sent > kept:
 			err = w.send("restart", event{Offset: kept})

@@ -134,6 +134,7 @@ func (a *dispatchApplier) openAttempt(j *model.Job, to *command.Assignment) {
 	number := j.LatestAttemptNumber() + 1
 	if len(j.Attempts) >= job.MaxAttemptsKept {
 		j.DroppedRunTime = j.RunTimeBefore(1)
+		j.DroppedOutputBytes += j.Attempts[0].KeptOutputBytes
 		record.SetInlineLog(j, 0, nil)
 		j.AttemptsDropped++
 	}

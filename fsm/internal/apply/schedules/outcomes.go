@@ -37,6 +37,9 @@ func (a *outcomeRecorder) recordJobResult(s *model.Schedule, j *model.Job) {
 		last := &j.Attempts[n-1]
 		r.Duration = j.RunTime(n - 1)
 		recordDuration(s, r)
+		if j.UsesSteps() { // show the elapsed time, but do not judge the schedule's health by its waits
+			r.Duration = max(0, j.FinishedAt.Sub(j.CreatedAt))
+		}
 		if s.Agent != "" { // the agent may report the job long after it ran
 			r.FinishedAt = min(r.FinishedAt, last.FinishedAt)
 		}
