@@ -458,6 +458,11 @@ for (const [where, run] of [
 			assert.deepEqual([outcome, error?.step, effects], ["failed", "unlock", ["close", "close"]]);
 		});
 
+		it("does not continue as new if the handler then throws", async () => {
+			const { outcome, error } = await run((job) => job.payload ?? job.continueAsNew(true).finally(decline));
+			assert.deepEqual([outcome, error?.kind], ["failed", "declined"]);
+		});
+
 		it("finishes a retrying step before it continues as new", async () => {
 			const effects: string[] = [];
 			const { result } = await run(async (job) => {

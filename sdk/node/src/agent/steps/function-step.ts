@@ -23,7 +23,7 @@ export interface StepOwner {
 	/** When the attempt started, as returned by `performance.now`. */
 	readonly startedAt: number;
 	readonly scheduler: Pick<Scheduler, "end">;
-	/** Describes the first discarded result. */
+	/** The first problem to report if the job completes. */
 	warning: string | undefined;
 }
 

@@ -209,7 +209,9 @@ export class Scheduler {
 		if (ending.outcome?.outcome === "completed") {
 			this.#checkReached();
 		}
-		if (this.phase === "running") {
+
+		// An error after continueAsNew, such as a failed commit in a `finally` block, withdraws the continuation.
+		if (this.phase === "running" || (this.isContinuing && ending.outcome?.outcome === "failed")) {
 			this.replay.end();
 			this.#state = { phase: "returned", ending };
 		}
