@@ -5,6 +5,7 @@ import (
 
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/apply/agents"
+	"github.com/orrery-io/orrery/fsm/internal/apply/attempts"
 	"github.com/orrery-io/orrery/fsm/internal/apply/children"
 	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
 	"github.com/orrery-io/orrery/fsm/internal/apply/jobs"
@@ -84,6 +85,7 @@ func New(s State) *Applier {
 		stores.Handlers,
 		jobRules.Handlers,
 		runRules.Handlers,
+		attempts.Handlers(ctx, stores, jobRules, runRules),
 		childRules.Handlers,
 		scheduleRules.Handlers,
 		agentRules.Handlers,

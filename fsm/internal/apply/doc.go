@@ -7,7 +7,8 @@
 //   - entry: the context that all components share
 //   - store: job and run rows, quotas, history and the audit log
 //   - jobs: submission, dispatch, control, batches, durable steps and logs
-//   - runs: workflows, runs and the end of an attempt
+//   - runs: workflows and runs
+//   - attempts: the start, progress and end of an attempt
 //   - children: the jobs and runs that a job starts
 //   - schedules: schedules and ticks
 //   - agents: agents, identities and tokens

@@ -28,7 +28,7 @@ var applyPackages = []string{
 	"internal/shared/jobcodec", "internal/shared/jsonscan", "internal/shared/textutil", "internal/shared/tokenid", "internal/shared/validate",
 	"fsm/command", "fsm/feed", "fsm/record", "fsm/retryplan", "fsm/schema",
 	"fsm/internal/apply", "fsm/internal/apply/entry", "fsm/internal/apply/store", "fsm/internal/apply/jobs",
-	"fsm/internal/apply/runs", "fsm/internal/apply/children", "fsm/internal/apply/schedules",
+	"fsm/internal/apply/runs", "fsm/internal/apply/attempts", "fsm/internal/apply/children", "fsm/internal/apply/schedules",
 	"fsm/internal/apply/agents", "fsm/internal/apply/resources",
 	"fsm/internal/expiry", "fsm/internal/keyindex", "fsm/internal/notify", "fsm/internal/requestlog", "fsm/internal/rowcache", "fsm/internal/segment", "fsm/internal/tables", "fsm/internal/tally",
 	"fsm/internal/textsearch",

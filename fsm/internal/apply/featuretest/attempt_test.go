@@ -8,7 +8,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/internal/apply/runs"
+	"github.com/orrery-io/orrery/fsm/internal/apply/attempts"
 	"github.com/orrery-io/orrery/fsm/internal/machinetest"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
@@ -231,7 +231,7 @@ func TestOnlyTheLatestErrorsAreKeptInFull(t *testing.T) {
 	id := h.MustApply(machinetest.SubmitCommand(nil)).Job
 	full := job.Failure{Kind: "panic", Message: strings.Repeat("m", 8000), Stack: strings.Repeat("s", 32000)}
 	const shortened = 3
-	for range runs.MaxAttemptsWithFullError + shortened {
+	for range attempts.MaxAttemptsWithFullError + shortened {
 		h.MustApply(&command.FinishAttempt{Job: id, Fence: h.Dispatch(id), Outcome: job.OutcomeFailed, NextState: job.Pending, Error: new(full)})
 	}
 	for i, at := range h.Job(id).Attempts {

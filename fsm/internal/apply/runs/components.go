@@ -11,9 +11,10 @@ import (
 
 // Components holds the parts of this package that other packages use.
 type Components struct {
-	Workflows *WorkflowApplier
-	Chains    *runChainer
-	Inbox     *Inbox
+	Workflows   *WorkflowApplier
+	Chains      *runChainer
+	Inbox       *Inbox
+	Transitions *TransitionApplier
 
 	Handlers []entry.Handler
 }
@@ -38,7 +39,7 @@ func New(ctx *entry.Context, t *tables.Set, stores *store.Components, jobRules *
 		quotas:  stores.Quotas,
 		locks:   locks,
 	}
-	transitions := &transitionApplier{
+	transitions := &TransitionApplier{
 		Context:     ctx,
 		runs:        stores.Runs,
 		quotas:      stores.Quotas,
@@ -61,25 +62,16 @@ func New(ctx *entry.Context, t *tables.Set, stores *store.Components, jobRules *
 		inbox:       inbox,
 		transitions: transitions,
 	}
-	attempts := &attemptApplier{
-		Context:     ctx,
-		history:     stores.History,
-		jobs:        stores.Jobs,
-		limits:      jobRules.Limits,
-		logs:        jobRules.Logs,
-		steps:       jobRules.Steps,
-		transitions: transitions,
-	}
 	return &Components{
-		Workflows: workflows,
-		Chains:    chains,
-		Inbox:     inbox,
+		Workflows:   workflows,
+		Chains:      chains,
+		Inbox:       inbox,
+		Transitions: transitions,
 		Handlers: slices.Concat(
 			workflows.commands(),
 			inbox.commands(),
 			transitions.commands(),
 			runCommands.commands(),
-			attempts.commands(),
 		),
 	}
 }

@@ -28,7 +28,7 @@ type runApplier struct {
 	locks       *rolloutLocker
 	chains      *runChainer
 	inbox       *Inbox
-	transitions *transitionApplier
+	transitions *TransitionApplier
 }
 
 func (a *runApplier) commands() []entry.Handler {
@@ -68,7 +68,7 @@ func (a *runApplier) startRun(c *command.StartRun, r *command.Result) *job.Error
 	a.runs.Store(nil, run)
 	a.Events.EmitRun(job.RunSubmitted, run, run.Workflow)
 	r.Job = run.ID
-	return a.transitions.applyPrepared(c.FirstTransition, run.ID, r)
+	return a.transitions.ApplyPrepared(c.FirstTransition, run.ID, r)
 }
 
 // claimRunKey stores the idempotency key of a new run, if it has one. A run of a deleted namespace may

@@ -14,8 +14,8 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// transitionApplier stores the transitions that the leader computes for workflow runs.
-type transitionApplier struct {
+// TransitionApplier stores the transitions that the leader computes for workflow runs.
+type TransitionApplier struct {
 	*entry.Context
 	runs        *store.Runs
 	quotas      *store.Quotas
@@ -27,14 +27,14 @@ type transitionApplier struct {
 	inbox       *Inbox
 }
 
-func (a *transitionApplier) commands() []entry.Handler {
+func (a *TransitionApplier) commands() []entry.Handler {
 	return []entry.Handler{entry.NoResult(a.claimRequest), entry.WithResult(a.advanceRun)}
 }
 
-// applyPrepared applies a transition that the leader computed in advance and attached to
+// ApplyPrepared applies a transition that the leader computed in advance and attached to
 // the current command. An outdated transition is skipped. A transition is outdated if the workflow
 // run advanced or received other messages after the leader computed it.
-func (a *transitionApplier) applyPrepared(c *command.AdvanceRun, id job.ID, r *command.Result) *job.Error {
+func (a *TransitionApplier) ApplyPrepared(c *command.AdvanceRun, id job.ID, r *command.Result) *job.Error {
 	if c == nil {
 		return nil
 	}
@@ -74,7 +74,7 @@ func (a *transitionApplier) applyPrepared(c *command.AdvanceRun, id job.ID, r *c
 
 // advanceRun applies a transition to a workflow run. It also starts and cancels the jobs and child
 // runs that the transition specifies.
-func (a *transitionApplier) advanceRun(c *command.AdvanceRun, r *command.Result) *job.Error {
+func (a *TransitionApplier) advanceRun(c *command.AdvanceRun, r *command.Result) *job.Error {
 	old, err := a.runs.Require(c.Run)
 	if err != nil {
 		return err
@@ -115,7 +115,7 @@ func (a *transitionApplier) advanceRun(c *command.AdvanceRun, r *command.Result)
 
 // startWorkAndStore creates the jobs and child runs of a transition, links them to their steps in next,
 // and stores next. A step whose work cannot start gets a failure in the inbox.
-func (a *transitionApplier) startWorkAndStore(old, next *model.Run, c *command.AdvanceRun, r *command.Result) {
+func (a *TransitionApplier) startWorkAndStore(old, next *model.Run, c *command.AdvanceRun, r *command.Result) {
 	r.Job = next.ID
 	r.Dispatched = len(c.JobsToSubmit) > 0
 	find := next.StepFinder(len(c.JobsToSubmit) + len(c.RunsToStart) + len(c.MessagesToRuns) + len(c.StepEndedMessages))
@@ -145,7 +145,7 @@ func (a *transitionApplier) startWorkAndStore(old, next *model.Run, c *command.A
 }
 
 // finishRun reports the end of a stored run and releases what the run held.
-func (a *transitionApplier) finishRun(next *model.Run) {
+func (a *TransitionApplier) finishRun(next *model.Run) {
 	text := next.State.String()
 	if next.Error != nil {
 		text += model.EndingSeparator + fact.OfRunError(next.Error)
@@ -158,13 +158,13 @@ func (a *transitionApplier) finishRun(next *model.Run) {
 
 // reopensRunWithoutWorkflow reports whether c would reopen a finished run whose workflow no longer
 // exists. This can happen if the workflow was deleted after the leader computed c.
-func (a *transitionApplier) reopensRunWithoutWorkflow(r *model.Run, c *command.AdvanceRun) bool {
+func (a *TransitionApplier) reopensRunWithoutWorkflow(r *model.Run, c *command.AdvanceRun) bool {
 	return r.State.Ended() && !c.Transition.Status.State.Ended() && a.workflows.workflowOf(r) == nil
 }
 
 // insertStepJobs creates the jobs of a transition. It returns a failed step result for each job that
 // the namespace has no room for.
-func (a *transitionApplier) insertStepJobs(run *model.Run, find func(string) *model.RunStep, c *command.AdvanceRun, r *command.Result) (rejected []model.RunMessage) {
+func (a *TransitionApplier) insertStepJobs(run *model.Run, find func(string) *model.RunStep, c *command.AdvanceRun, r *command.Result) (rejected []model.RunMessage) {
 	for i := range c.JobsToSubmit {
 		s := &c.JobsToSubmit[i]
 		if s.RunStep != nil {
@@ -184,7 +184,7 @@ func (a *transitionApplier) insertStepJobs(run *model.Run, find func(string) *mo
 // linkStepToJobOrRun records which job or child run executes a step or loop item. It modifies the
 // step in place. This is safe because the step belongs to a new version of the workflow run, which
 // readers cannot see yet.
-func (a *transitionApplier) linkStepToJobOrRun(run *model.Run, find func(string) *model.RunStep, ref *job.StepRef, id, child job.ID) {
+func (a *TransitionApplier) linkStepToJobOrRun(run *model.Run, find func(string) *model.RunStep, ref *job.StepRef, id, child job.ID) {
 	if ref == nil {
 		return
 	}
@@ -201,7 +201,7 @@ func (a *transitionApplier) linkStepToJobOrRun(run *model.Run, find func(string)
 // emitStepEvents adds the events of a run's "emit" steps to the feed. If r is a child run that
 // executes a loop iteration, the events carry the ID of the enclosing workflow run instead of r's
 // ID. This matches the value of run.id in expressions.
-func (a *transitionApplier) emitStepEvents(r *model.Run, events []model.CustomEvent) {
+func (a *TransitionApplier) emitStepEvents(r *model.Run, events []model.CustomEvent) {
 	for len(events) > 0 && r.LoopStep != "" && r.Parent != nil {
 		parent := a.runs.Find(r.Parent.Run)
 		if parent == nil {
@@ -217,7 +217,7 @@ func (a *transitionApplier) emitStepEvents(r *model.Run, events []model.CustomEv
 // cancelJobsAndMessageRuns cancels the jobs in c.JobsToCancel and delivers c.MessagesToRuns.
 // It skips a job that has already finished, because the workflow run has already
 // been sent that job's result.
-func (a *transitionApplier) cancelJobsAndMessageRuns(run *model.Run, c *command.AdvanceRun) {
+func (a *TransitionApplier) cancelJobsAndMessageRuns(run *model.Run, c *command.AdvanceRun) {
 	for _, id := range c.JobsToCancel {
 		_ = a.control.CancelJob(&command.Cancel{Job: id, Reason: fact.CancelledByRun.Text(c.Run)}, new(command.Result))
 	}
@@ -230,7 +230,7 @@ func (a *transitionApplier) cancelJobsAndMessageRuns(run *model.Run, c *command.
 
 // reparentRun attaches a finished child run to a new parent step, so that the child can be
 // compensated or retried.
-func (a *transitionApplier) reparentRun(parent *model.Run, x *command.MessageToRun) {
+func (a *TransitionApplier) reparentRun(parent *model.Run, x *command.MessageToRun) {
 	if x.NewParentStep == nil {
 		return
 	}
@@ -245,7 +245,7 @@ func (a *transitionApplier) reparentRun(parent *model.Run, x *command.MessageToR
 }
 
 // notifyParentRun sends the outcome of a finished child run to its parent's inbox.
-func (a *transitionApplier) notifyParentRun(r *model.Run) {
+func (a *TransitionApplier) notifyParentRun(r *model.Run) {
 	if r.Parent == nil {
 		return
 	}
@@ -274,7 +274,7 @@ func transitionEventDetail(steps []model.RunStep, r *model.Run) string {
 }
 
 // claimRequest records that the request of a call or notify step may be sent from now on, or reverses that.
-func (a *transitionApplier) claimRequest(c *command.ClaimRequest) *job.Error {
+func (a *TransitionApplier) claimRequest(c *command.ClaimRequest) *job.Error {
 	old, err := a.runs.Require(c.Run)
 	if err != nil {
 		return err

@@ -7,9 +7,9 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/attempts"
 	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
 	"github.com/orrery-io/orrery/fsm/internal/apply/jobs"
-	"github.com/orrery-io/orrery/fsm/internal/apply/runs"
 	"github.com/orrery-io/orrery/fsm/internal/apply/store"
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/fsm/record"
@@ -114,7 +114,7 @@ func (a *localTickApplier) recordLocalTick(s *model.Schedule, c *command.LocalTi
 	// showed it as pending or dispatched, the scheduler would assign the job to an agent.
 	a.Events.EmitJob(job.JobSubmitted, j)
 	a.Events.EmitScheduleFired(s, j)
-	e := a.Events.EmitAttempt(runs.FinishEventType(0, j.State), j)
+	e := a.Events.EmitAttempt(attempts.FinishEventType(0, j.State), j)
 	if j.Error != nil {
 		e.Detail = record.TruncateEventDetail(fact.OfFailure(j.Error))
 	}
@@ -149,10 +149,10 @@ func (a *localTickApplier) insertLocalJob(s *model.Schedule, c *command.LocalTic
 		at.Fence = fence
 		at.StartedAt = at.DispatchedAt
 		fence = max(fence-1, 1)
-		runs.IncrementOutcomeCounter(j, at.Outcome)
+		attempts.IncrementOutcomeCounter(j, at.Outcome)
 		a.history.RecordAttempt(j, i)
 	}
-	runs.ShortenOldErrors(j.Attempts)
+	attempts.ShortenOldErrors(j.Attempts)
 	last := &j.Attempts[len(j.Attempts)-1]
 	j.Result = c.Result
 	j.ResultBytes = c.ResultBytes

@@ -1,4 +1,4 @@
-package runs
+package attempts
 
 import (
 	"cmp"
@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
 	"github.com/orrery-io/orrery/fsm/internal/apply/jobs"
+	"github.com/orrery-io/orrery/fsm/internal/apply/runs"
 	"github.com/orrery-io/orrery/fsm/internal/apply/store"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/fact"
@@ -22,10 +23,20 @@ type attemptApplier struct {
 	limits      *jobs.LimitApplier
 	logs        *jobs.LogApplier
 	steps       *jobs.DurableStepApplier
-	transitions *transitionApplier
+	transitions *runs.TransitionApplier
 }
 
-func (a *attemptApplier) commands() []entry.Handler {
+// Handlers returns the handlers of this package's commands.
+func Handlers(ctx *entry.Context, stores *store.Components, jobRules *jobs.Components, runRules *runs.Components) []entry.Handler {
+	a := &attemptApplier{
+		Context:     ctx,
+		history:     stores.History,
+		jobs:        stores.Jobs,
+		limits:      jobRules.Limits,
+		logs:        jobRules.Logs,
+		steps:       jobRules.Steps,
+		transitions: runRules.Transitions,
+	}
 	return []entry.Handler{
 		entry.WithResult(a.markAttemptRunning),
 		entry.WithResult(a.recordProgress),
@@ -211,7 +222,7 @@ func (a *attemptApplier) applyOutcome(old *model.Job, c *command.FinishAttempt, 
 		return nil
 	}
 	// If the job has finished, jobs.Store has added its result to the run's inbox (step_job.go).
-	return a.transitions.applyPrepared(c.NextTransition, j.RunStep.Run, r)
+	return a.transitions.ApplyPrepared(c.NextTransition, j.RunStep.Run, r)
 }
 
 // adjustForSteps returns c, or a copy with the changes that follow from the job's recorded steps.

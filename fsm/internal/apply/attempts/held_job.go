@@ -1,4 +1,4 @@
-package runs
+package attempts
 
 import (
 	"github.com/orrery-io/orrery/api/job"
