@@ -44,6 +44,7 @@ func (s *session) enqueue(msgs []wire.Message) {
 	if s.closeReason != nil {
 		return // the session is closing; its final envelope will list for the leader the dispatches that the agent may have received
 	}
+
 	for _, m := range msgs {
 		switch {
 		case m.Welcome != nil:
@@ -73,10 +74,12 @@ func (s *session) enqueue(msgs []wire.Message) {
 		case m.Dispatch != nil:
 			s.sendQueue.unwrittenBytes += m.Msgsize()
 		}
+
 		s.heartbeats.highestDispatchNumber = max(s.heartbeats.highestDispatchNumber, dispatchNumberOf(&m))
 		s.sendQueue.msgs = wire.AppendPooled(s.sendQueue.msgs, &m)
 		s.sendQueue.unwrittenMessages++
 	}
+
 	if s.sendQueue.unwrittenMessages > maxSendQueueMessages+2*s.agentSlots {
 		s.beginCloseLocked(closeReason{code: "slow_agent", reason: "the agent is reading too slowly", skipCloseHandshake: true})
 	}
@@ -84,6 +87,7 @@ func (s *session) enqueue(msgs []wire.Message) {
 
 // sendQueueHasRoom reports whether a message of the given size may be queued. s.mu must be held.
 func (s *session) sendQueueHasRoom(size int) bool {
+	// An empty queue accepts any message. Otherwise, a message larger than the limit could never be sent.
 	return s.sendQueue.unwrittenBytes == 0 || s.sendQueue.unwrittenBytes+size <= s.hub.cfg.MaxSendQueueBytes
 }
 
@@ -106,6 +110,7 @@ func (s *session) addNodeInfoToWelcome(w wire.Welcome) *wire.Welcome {
 	w.SessionID = s.id
 	w.NodeID = s.hub.cfg.NodeID
 	w.NodeURLs = s.hub.cfg.NodeURLs()
+
 	if w.HeartbeatIntervalMillis > 0 {
 		s.heartbeats.silenceTimeout = maxMissedHeartbeats * time.Duration(w.HeartbeatIntervalMillis) * time.Millisecond
 		_ = s.socket.SetReadDeadline(time.Now().Add(s.heartbeats.silenceTimeout))
@@ -119,11 +124,14 @@ func (s *session) addNodeInfoToWelcome(w wire.Welcome) *wire.Welcome {
 func (s *session) takeSendQueue() ([]wire.Message, *closeReason) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	msgs := s.sendQueue.msgs
 	s.sendQueue = sendQueue{unwrittenMessages: len(msgs), writerActive: true}
 	s.writingPayloads.release()
 	s.writingPayloads = s.queuedPayloads
 	s.queuedPayloads = nil
+
+	// Mark the dispatches before they are written, because even a write that fails may reach the agent.
 	for i := range msgs {
 		switch m := &msgs[i]; {
 		case m.Dispatch != nil:
@@ -158,6 +166,7 @@ func (s *session) writeLoop(ctx context.Context) {
 			return
 		}
 		wire.ReleasePooled(msgs)
+
 		s.mu.Lock()
 		s.writingPayloads.release()
 		more = len(s.sendQueue.msgs) > 0 || s.closeReason != nil
@@ -174,6 +183,7 @@ func (s *session) writeBatch(ctx context.Context, msgs []wire.Message, r *closeR
 	if r != nil && r.skipCloseHandshake {
 		return true
 	}
+
 	if err := s.writeAsFrames(ctx, msgs); err != nil {
 		reason := s.closeReasonForLostConnection()
 		if errors.Is(err, os.ErrDeadlineExceeded) {
@@ -184,6 +194,7 @@ func (s *session) writeBatch(ctx context.Context, msgs []wire.Message, r *closeR
 		_ = s.socket.SetDeadline(time.Unix(1, 0)) // unblock the reader explicitly, because beginClose does nothing if the session was already closing
 		return true
 	}
+
 	if r == nil {
 		return false
 	}
@@ -200,8 +211,8 @@ func (s *session) writeBatch(ctx context.Context, msgs []wire.Message, r *closeR
 // closeGracefully performs the WebSocket close handshake, waiting at most closeTimeout.
 func (s *session) closeGracefully(r *closeReason) {
 	_ = s.socket.SetDeadline(time.Now().Add(closeTimeout))
-	_ = s.conn.Close(r.webSocketStatus, textutil.ValidUTF8Prefix(r.reason, 120))
-	_ = s.socket.SetDeadline(time.Unix(1, 0))
+	_ = s.conn.Close(r.webSocketStatus, textutil.ValidUTF8Prefix(r.reason, 120)) // a close frame has room for 123 bytes
+	_ = s.socket.SetDeadline(time.Unix(1, 0))                                    // unblock the reader
 }
 
 // writeAsFrames writes msgs in frames of about wire.TargetFrameSize.
@@ -209,6 +220,7 @@ func (s *session) writeAsFrames(ctx context.Context, msgs []wire.Message) error 
 	if len(msgs) == 0 {
 		return nil
 	}
+
 	buf := s.hub.getBuffer()
 	defer s.hub.putBuffer(buf)
 	for len(msgs) > 0 {
@@ -237,6 +249,7 @@ func (s *session) writeFrame(ctx context.Context, buf *[]byte, msgs []wire.Messa
 		}
 		return nil
 	}
+
 	typ := websocket.MessageText
 	if s.wireFormat.IsBinary() {
 		typ = websocket.MessageBinary
@@ -245,6 +258,7 @@ func (s *session) writeFrame(ctx context.Context, buf *[]byte, msgs []wire.Messa
 	if err := s.conn.Write(ctx, typ, *buf); err != nil {
 		return err
 	}
+
 	s.hub.metrics.framesOut.Inc()
 	s.hub.metrics.messagesOut.Add(float64(len(msgs)))
 	s.hub.metrics.bytesOut.Add(float64(len(*buf)))

@@ -36,13 +36,15 @@ func (n *Node) Propose(ctx context.Context, items ...command.Item) ([]command.Re
 	if retryable := outcomeUnknown || isRetryableOnNewLeader(err); !retryable || !n.canRetryElsewhere(ctx) {
 		return results, err
 	}
+
 	if !n.lifecycle.tryBeginInflightCall() {
 		if outcomeUnknown {
-			return nil, err
+			return nil, err // job.ErrClosed would promise that nothing was committed
 		}
 		return nil, job.ErrClosed
 	}
 	defer n.lifecycle.inflightCallsWG.Done()
+
 	var all []command.Result
 	for len(all) < len(items) {
 		rest := items[len(all):]
@@ -91,6 +93,7 @@ const (
 func (n *Node) proposeViaLeader(ctx context.Context, items []command.Item) (results []command.Result, err error) {
 	var unknownErr error // the error from the most recent attempt that may or may not have been committed
 	err = n.retryWithLeader(ctx, n.cfg.LeaderWaitTimeout, func(leader string) error {
+		// An earlier try may have attached decisions that were valid only for its own log entry.
 		proposer.ClearPrepared(items)
 		if leader == n.cfg.ID {
 			results, err = n.proposeLocal(ctx, fromClient, items)
@@ -101,12 +104,15 @@ func (n *Node) proposeViaLeader(ctx context.Context, items []command.Item) (resu
 				n.waitAppliedBestEffort(ctx, index)
 			}
 		}
+
 		if canRetryUnknownOutcome(items, err) && ctx.Err() == nil {
 			unknownErr = err
-			return job.ErrNotLeader
+			return job.ErrNotLeader // makes retryWithLeader try again
 		}
 		return err
 	})
+
+	// A retry that fails cleanly does not prove that the earlier try was not committed.
 	if err != nil && unknownErr != nil {
 		err = unknownErr
 	}
@@ -133,6 +139,7 @@ func (n *Node) proposeLocal(ctx context.Context, from origin, items []command.It
 		return nil, err
 	}
 	defer n.admission.unmeasuredWrites.addFinished(size)
+
 	propose := n.proposer.Propose
 	if from == fromBackgroundService {
 		propose = n.proposer.ProposeBackground
@@ -178,6 +185,7 @@ const (
 func (n *Node) retryWithLeader(ctx context.Context, wait time.Duration, try func(leader string) error) error {
 	timeout := time.NewTimer(wait)
 	defer timeout.Stop()
+
 	backoff := minRetryBackoff
 	for {
 		leader, changed := n.leaderTracker.current()
@@ -185,12 +193,14 @@ func (n *Node) retryWithLeader(ctx context.Context, wait time.Duration, try func
 		if n.activeLeaderTerm.Load() != 0 {
 			leader = n.cfg.ID
 		}
-		if leader != "" && (leader != n.cfg.ID || n.activeLeaderTerm.Load() != 0) {
+		mayAcceptProposals := leader != "" && (leader != n.cfg.ID || n.activeLeaderTerm.Load() != 0)
+		if mayAcceptProposals {
 			err = try(leader)
 			if !isRetryableOnNewLeader(err) {
 				return err
 			}
 		}
+
 		select {
 		case <-changed:
 			backoff = minRetryBackoff
@@ -215,6 +225,7 @@ func (n *Node) waitAppliedBestEffort(ctx context.Context, index uint64) {
 	if applied, _ := n.cfg.Machine.AppliedPosition(); applied >= index {
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.LeaderWaitTimeout)
 	defer cancel()
 	defer context.AfterFunc(n.lifecycle.failureCtx, cancel)()
@@ -228,6 +239,7 @@ func (n *Node) handleForwardedCalls(ctx context.Context, _ string, body []byte) 
 	if err := n.awaitLeaderReady(ctx); err != nil {
 		return nil, err
 	}
+
 	var admitted int64
 	defer func() { n.admission.unmeasuredWrites.addFinished(admitted) }()
 	return n.proposer.ServeForwarded(ctx, body, func(items []command.Item) ([]command.Item, func([]command.Result) []command.Result, error) {
@@ -243,6 +255,7 @@ func (n *Node) handleForwardedCalls(ctx context.Context, _ string, body []byte) 
 func (n *Node) awaitLeaderReady(ctx context.Context) error {
 	limit := time.NewTimer(n.cfg.LeaderWaitTimeout)
 	defer limit.Stop()
+
 	for {
 		leader, changed := n.leaderTracker.current()
 		switch {
@@ -251,6 +264,7 @@ func (n *Node) awaitLeaderReady(ctx context.Context) error {
 		case leader != n.cfg.ID || n.lifecycle.shutdownPhase.Load() != phaseServing:
 			return n.lifecycle.closedOrNotLeaderError()
 		}
+
 		select {
 		case <-changed:
 		case <-limit.C:

@@ -56,6 +56,7 @@ func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	defer x.Memory.Release()
 	defer x.EndPage()
 	defer a.auditRequest(x)
+
 	a.metrics.requestsInFlight.Inc()
 	defer a.metrics.requestsInFlight.Dec()
 	defer func() {
@@ -68,11 +69,13 @@ func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 			a.log.DebugContext(ctx, "request served", rest.MethodAttr(r.Method), rest.URLPathAttr(r.URL.Path), statusAttr(x.Status), obs.Elapsed(took), obs.Addr(r.RemoteAddr), tokenNameAttr(x.Principal), traceparent.LogAttr(x.Traceparent))
 		}
 	}()
+
 	x.Header().Set("X-Content-Type-Options", "nosniff")
 	if isWatch(r) && !a.readOnly { // a backup accepts no watch tokens
 		a.serveWatch(x)
 		return
 	}
+
 	a.identify(x)
 	x.TokenGrant.AddUsers(1)
 	defer x.TokenGrant.AddUsers(-1)
@@ -80,6 +83,7 @@ func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 		a.http2Requests.Add(1)
 		defer a.http2Requests.Add(-1)
 	}
+
 	switch {
 	case r.ProtoMajor > 1 && a.hasTooManyHTTP2Requests(x):
 		// Send no body, because a client can use flow control to stall it.
@@ -124,6 +128,7 @@ func (a *API) registerRoutes(routes []rest.Route) {
 		names := rt.QueryParamNames()
 		buildsPage := rt.BuildsPage()
 		checkTarget := a.targetCheckFor(rt)
+
 		a.handle(rt.Pattern, func(x *rest.Exchange) error {
 			x.Route = rt
 			err := a.admit(x, names)
@@ -153,6 +158,7 @@ func (a *API) unmatchedRouteError(x *rest.Exchange) error {
 	if err := a.authenticator.Authorize(x, access.Authenticated); err != nil {
 		return err
 	}
+
 	var allow []string
 	for _, m := range []string{http.MethodGet, http.MethodHead, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete} {
 		c := *r
@@ -161,6 +167,7 @@ func (a *API) unmatchedRouteError(x *rest.Exchange) error {
 			allow = append(allow, m)
 		}
 	}
+
 	if len(allow) > 0 {
 		return rest.MethodNotAllowed(r.Method, r.URL.Path, strings.Join(allow, ", "))
 	}
@@ -186,6 +193,7 @@ func (a *API) correctPath(method, path string) string {
 			routes = append(routes, strings.Split(rest.FillPathParams(pattern, path), "/"))
 		}
 	}
+
 	for i := 1; i <= depth && len(routes) > 0; i++ {
 		var known []string
 		for _, route := range routes {
@@ -197,6 +205,7 @@ func (a *API) correctPath(method, path string) string {
 		}
 		routes = slices.DeleteFunc(routes, func(route []string) bool { return typed == "" || route[i] != typed })
 	}
+
 	if len(routes) == 0 {
 		return ""
 	}
@@ -219,10 +228,12 @@ func (a *API) handle(pattern string, serve func(*rest.Exchange) error) {
 	a.mux.HandleFunc(pattern, func(rw http.ResponseWriter, _ *http.Request) {
 		x, _ := rw.(*rest.Exchange) // ServeHTTP passed it to the mux
 		defer x.KeepAliveIfPreferred()()
+
 		err := serve(x)
 		if err == nil {
 			return
 		}
+
 		err = backend.DistrustIfStale(x, err)
 		if !isWatch(x.Request) || !askToReconnect(x, err) {
 			x.WriteError(err)
@@ -251,21 +262,29 @@ func (a *API) admit(x *rest.Exchange, queryNames []string) (err error) {
 	if err := cmp.Or(a.authenticate(x), a.nodeHandler.CheckRouteAvailable(rt)); err != nil {
 		return err
 	}
+
 	if raw := x.Request.URL.RawQuery; raw != "" {
 		x.Query, err = rest.ParseQuery(raw, queryNames)
 		if err != nil {
 			return err
 		}
 	}
+
 	if err := rt.CheckIdempotencyKey(x.Request); err != nil || !rt.IsRead() {
 		return err
 	}
+
 	if rt.Tag == "events" || rt.Tag == "audit" {
 		x.StreamNamespace = a.eventStreamNamespace(x.Principal, x.Request)
 	}
-	if err := a.backend.BeginRead(x); err != nil || x.CheckNotRevoked() == nil {
+	if err := a.backend.BeginRead(x); err != nil {
 		return err
 	}
+	if x.CheckNotRevoked() == nil {
+		return nil
+	}
+
+	// The token or its roles changed while this node was catching up.
 	a.authenticator.Identify(x)
 	return a.authenticate(x)
 }

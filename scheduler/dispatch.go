@@ -34,6 +34,7 @@ func (t *leaderTerm) dispatchLoop(ctx context.Context) {
 			items = append(items, command.Item{Command: &commands[i]})
 		}
 		t.mu.Unlock()
+
 		if len(items) == 0 {
 			select {
 			case <-ctx.Done():
@@ -42,14 +43,18 @@ func (t *leaderTerm) dispatchLoop(ctx context.Context) {
 				continue
 			}
 		}
+
+		// After a restore, remote work may still be running. The check reads jobs, so the matcher cannot make it
+		// under the mutex.
 		if ends := t.remoteHolds(ctx, commands); ends != nil {
 			t.holdRemoteTypes(ctx, ends, decisions)
 			continue
 		}
+
 		proposedAt := t.clock.now()
 		results, err := t.scheduler.cfg.Propose(ctx, items...)
 		if ctx.Err() != nil {
-			return
+			return // the reservations are discarded with the term
 		}
 		t.settleDispatches(ctx, decisions, proposedAt, results, err)
 		if err != nil {
@@ -88,14 +93,18 @@ func (t *leaderTerm) settleDispatches(ctx context.Context, decisions []dispatchD
 		if err == nil {
 			t.credits.observeCommit(t.clock.now() - proposedAt)
 		}
+
 		for i, d := range decisions {
 			if err == nil && results[i].Err == nil {
 				t.matcher.settle(&d, results[i].Index)
 				continue
 			}
+
 			t.matcher.settle(&d, 0)
 			switch {
 			case err != nil, results[i].Err.Code == fsm.CodeDispatchPaused:
+				// The job may still be pending, and no event would add it again. If a proposal with an unknown
+				// outcome was committed after all, the state machine rejects a second dispatch of the active job.
 				t.readyGroups.addToWindow(d.group, d.job)
 			case results[i].Err.Code == fsm.CodeRunStopping:
 				stopping = append(stopping, d.job.ID)
@@ -120,6 +129,7 @@ func (t *leaderTerm) requeueIfStillPending(ctx context.Context, ids []job.ID) {
 	if len(ids) == 0 || ctx.Err() != nil {
 		return
 	}
+
 	time.AfterFunc(stoppingJobRecheckDelay, func() {
 		var unread []job.ID
 		for _, id := range ids {

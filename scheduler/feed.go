@@ -29,6 +29,7 @@ func (t *leaderTerm) feedLoop(ctx context.Context, sub feedSubscription) error {
 		if err != nil {
 			return fmt.Errorf("read event feed: %w", err)
 		}
+
 		for rest := events; len(rest) > 0; {
 			chunk := rest[:min(len(rest), feedBatchSize)]
 			rest = rest[len(chunk):]
@@ -38,6 +39,8 @@ func (t *leaderTerm) feedLoop(ctx context.Context, sub feedSubscription) error {
 					t.handleFeedEvent(chunk, i, now, fx)
 				}
 				t.sendStopOrdersToIdleAgents(fx)
+
+				// A chunk can end in the middle of a log entry's events, so only the last chunk moves the cursor.
 				if len(rest) == 0 {
 					t.advanceFeedCursor(chunk[len(chunk)-1].ID.Index)
 				}
@@ -64,6 +67,7 @@ func (t *leaderTerm) loadMissingJobRows(ctx context.Context, events []model.Even
 	if !slices.ContainsFunc(events, lacksJobRow) {
 		return events, nil
 	}
+
 	events = slices.Clone(events)
 	for i, e := range events {
 		if !lacksJobRow(e) {
@@ -138,10 +142,15 @@ func (t *leaderTerm) handleFeedEvent(events []model.Event, i int, now time.Durat
 		return
 	default:
 	}
+
 	if e.Subject.Kind != job.KindJob {
 		return
 	}
-	if e.Type == job.JobChanged || e.Type == job.JobCancelRequested || e.Type == job.JobMerged && e.Row != nil {
+
+	// These events can change a job's group or its place in the group. A job that is still pending is added again
+	// below.
+	mayHaveMoved := e.Type == job.JobChanged || e.Type == job.JobCancelRequested || e.Type == job.JobMerged && e.Row != nil
+	if mayHaveMoved {
 		k := groupKeyOfEvent(e)
 		k.queue = e.Subject.KeyFor(cmp.Or(e.FromQueue, e.Queue))
 		t.readyGroups.removeJob(k, e.Job)
@@ -149,6 +158,7 @@ func (t *leaderTerm) handleFeedEvent(events []model.Event, i int, now time.Durat
 			t.readyGroups.removeRepinnedJob(k.queue, e.Row)
 		}
 	}
+
 	switch {
 	case e.State == job.Pending:
 		t.removeAttemptOfJob(e.Job)
@@ -201,7 +211,9 @@ func (t *leaderTerm) handleActiveJobEvent(e *model.Event, now time.Duration, fx 
 		if a != nil {
 			t.credits.decrementReservation(a)
 		}
-		if e.Row != nil && e.Row.Fence == e.Fence && t.attempts.heldJobs[e.Job] == nil {
+
+		isCurrent := e.Row != nil && e.Row.Fence == e.Fence && t.attempts.heldJobs[e.Job] == nil
+		if isCurrent {
 			t.handleDispatched(e.Row, now, fx)
 		} else if a != nil {
 			t.credits.updateAvailability(a) // this dispatch is out of date, so don't track an attempt for it; only update the agent's availability
@@ -255,6 +267,7 @@ func (t *leaderTerm) handleDispatched(row *model.Job, now time.Duration, fx *def
 		}
 		t.removeAttempt(att)
 	}
+
 	a := t.getOrAddAgent(row.AgentKey())
 	att := t.attempts.add(a, row)
 	att.phase = phaseUnsent
@@ -263,6 +276,8 @@ func (t *leaderTerm) handleDispatched(row *model.Job, now time.Duration, fx *def
 		att.startsAfterReturns = a.returnedAttempts + ahead
 	}
 	t.scheduler.metrics.observeDispatch(row)
+
+	// The agent was chosen before the dispatch was committed, and may have become unavailable since.
 	switch {
 	case !a.connected():
 		t.revokeAttempt(att, "the agent disconnected before the job was sent to it", fx)

@@ -120,10 +120,12 @@ func (ls leaseManager) stop(a *agent) { ls.timers.Stop(&a.lease.expiryTimer) }
 // handleLeaseExpiry handles the expiry of an agent's lease. If one of the agent's jobs has
 // requested a longer lease, the function is called again when that longer lease expires.
 func (t *leaderTerm) handleLeaseExpiry(a *agent, now time.Duration, fx *deferredEffects) {
+	// offerDuration extends a lease without resetting its timer.
 	if now < a.lease.expiresAt {
 		t.leases.scheduleExpiryCheck(a, a.lease.expiresAt)
 		return
 	}
+
 	lease := a.lease.expiresAt - a.lease.renewedAt
 	if a.byeReceived {
 		a.leaseExpired = true // the agent left cleanly, so do not report it as lost
@@ -140,11 +142,13 @@ func (t *leaderTerm) handleLeaseExpiry(a *agent, now time.Duration, fx *deferred
 		t.placement.recheckStickyGroups(a)
 		a.proposeOffline(job.AgentLost, fx)
 	}
+
+	// An attempt with a longer lease may still be running, so it outlives the agent's lease.
 	var next time.Duration
 	for _, att := range a.attempts {
 		end := a.lease.renewedAt + max(lease, att.jobLeaseDuration)
 		switch {
-		case att.phase.finishingOrFinished():
+		case att.phase.finishingOrFinished(): // its outcome is already decided
 		case end <= now:
 			t.finishAsLost(att, fmt.Sprintf("the lease expired because no heartbeat was received from agent %s for %s", a.id, max(lease, att.jobLeaseDuration)), fx)
 		case next == 0 || end < next:
@@ -154,6 +158,7 @@ func (t *leaderTerm) handleLeaseExpiry(a *agent, now time.Duration, fx *deferred
 	if next != 0 {
 		t.leases.scheduleExpiryCheck(a, next)
 	}
+
 	if len(a.attempts) == 0 {
 		t.removeAgentIfGone(a)
 	}
@@ -181,6 +186,8 @@ func (t *leaderTerm) reloadSettings() {
 		t.gates.endRemoteHolds()
 	}
 	chanutil.Notify(t.settingsChanged)
+
+	// A welcome can lengthen a lease, which a deposed leader must not do.
 	t.leaderConfirmQueue.afterConfirmation(func(_ time.Duration, fx *deferredEffects) {
 		for _, a := range t.agents.byKey {
 			if a.session == sessionWelcomed && a.lease.offeredDuration != t.settings.Lease.Duration() {
@@ -211,10 +218,12 @@ func (t *leaderTerm) lowerLongestLeaseLoop(ctx context.Context) {
 func (t *leaderTerm) canLowerLongestLease() (rev uint64, ok bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	lease, now := t.settings.Lease.Duration(), t.clock.now()
 	if t.settings.LongestLease.Duration() <= lease {
 		return 0, false
 	}
+
 	for _, a := range t.agents.byKey {
 		if a.lease.mayLastLongerThan(lease, now) {
 			return 0, false

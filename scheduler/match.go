@@ -87,16 +87,19 @@ func (mt *dispatchMatcher) matchJobsToAgents(decisions []dispatchDecision, limit
 		if len(mt.readyGroups.classesToMatch) == 0 && !mt.readyGroups.unblockLimitWaiters() {
 			break
 		}
+
 		c := mt.readyGroups.classesToMatch[len(mt.readyGroups.classesToMatch)-1]
 		g := mt.readyGroups.nextDispatchableGroup(c)
 		if g != nil && len(c.availableAgents.entries) > 0 {
 			g = mt.preferEarlierGroup(g, c)
 		}
 		if g == nil || !mt.canTakeNextJob(c, g) {
+			// queueClassForMatching adds the class again when it gains a job or credit.
 			c.queuedForMatching = false
 			mt.readyGroups.classesToMatch = mt.readyGroups.classesToMatch[:len(mt.readyGroups.classesToMatch)-1]
 			continue
 		}
+
 		j, ok := mt.popNextJob(g)
 		if !ok {
 			continue // the circuit now blocks the group
@@ -104,10 +107,12 @@ func (mt *dispatchMatcher) matchJobsToAgents(decisions []dispatchDecision, limit
 		if g.jobWindow.NeedsRefill() {
 			mt.readyGroups.requestRefill(g)
 		}
+
 		if j.StartDeadline != 0 && j.StartDeadline <= now {
 			mt.readyGroups.endTurn(g)
 			continue // expiryLoop will expire the job
 		}
+
 		if d, ok := mt.assign(g, j); ok {
 			decisions = append(decisions, d)
 		} else {
@@ -125,6 +130,7 @@ func (mt *dispatchMatcher) popNextJob(g *readyGroup) (window.Job, bool) {
 	if c == nil || !c.open {
 		return g.jobWindow.Pop()
 	}
+
 	j, ok := c.chooseProbe(g, mt.clock.now())
 	if ok {
 		g.jobWindow.Remove(j.ID)
@@ -143,6 +149,7 @@ func (mt *dispatchMatcher) matchNewJob(g *readyGroup, j window.Job) (dispatchDec
 	if !mt.readyGroups.passGatesOrBlock(g) || mt.readyGroups.hasJobAhead(g, j) {
 		return dispatchDecision{}, false
 	}
+
 	// Jobs of other groups may be waiting for a busy agent. Only matchJobsToAgents compares priorities
 	// across groups, so leave prefetching to it unless the job is very short.
 	j.NeedsFreeSlot = j.NeedsFreeSlot || !mt.credits.isVeryShort(g.key.jobType)
@@ -157,12 +164,14 @@ func (mt *dispatchMatcher) assign(g *readyGroup, j window.Job) (dispatchDecision
 	if a == nil {
 		return dispatchDecision{}, false
 	}
+
 	if c := mt.gates.circuits.find(g.key); c != nil {
-		c.probeGroup = nil
+		c.probeGroup = nil // an open circuit allows one dispatch per probe
 		if j.AtMostOnce {
 			c.riskedAt = mt.clock.now()
 		}
 	}
+
 	mt.credits.reserveCredit(a, g.key.jobType, j.SizeKiBAtLeastOne())
 	r, charges := mt.limiters.reserveForDispatch(g, a)
 	mt.readyGroups.endTurn(g)
@@ -200,6 +209,7 @@ func (mt *dispatchMatcher) preferEarlierGroup(g *readyGroup, c *agentClass) *rea
 	if len(a.poolHeapEntries) == 0 {
 		return g
 	}
+
 	first := g.firstJob()
 	consider := func(o *agentClass) {
 		if o == c || len(o.readyGroupLinks) == 0 {
@@ -211,6 +221,7 @@ func (mt *dispatchMatcher) preferEarlierGroup(g *readyGroup, c *agentClass) *rea
 			}
 		}
 	}
+
 	consider(a.class)
 	for _, e := range a.poolHeapEntries {
 		consider(e.class)
@@ -227,6 +238,7 @@ func (mt *dispatchMatcher) chooseAgent(g *readyGroup, id job.ID, needsFreeSlot b
 			return av.untilByAgent[a.id] <= now && mt.credits.mayDispatchNow(a, g.key.jobType, g.constraints, needsFreeSlot)
 		})
 	}
+
 	if a := g.bestAgent(); a != nil && mt.credits.mayDispatchNow(a, g.key.jobType, g.constraints, needsFreeSlot) {
 		return a
 	}

@@ -70,6 +70,7 @@ func (pl *placement) disableAgent(a *agent) {
 	if a.class == nil {
 		return
 	}
+
 	a.class.availableAgents.remove(&a.classHeapEntry)
 	pl.leavePools(a)
 	c := a.class
@@ -134,10 +135,13 @@ func (o *placementOrder) prefers(p, q *agentHeapEntry) bool {
 	} else if !x {
 		return a.lessLoaded(b)
 	}
+
 	switch o.strategy {
 	case model.RoundRobin:
 		return a.lastDispatchSeq < b.lastDispatchSeq
 	case model.Pack:
+		// Cross-multiplying compares the shares of used slots without a division. Ties go by ID, so that equally
+		// loaded agents fill up in a fixed order.
 		if x, y := a.inflightJobs()*b.registration.Slots, b.inflightJobs()*a.registration.Slots; x != y {
 			return x > y
 		}
@@ -166,6 +170,7 @@ func (g *readyGroup) bestAgent() *agent {
 			best = e
 		}
 	}
+
 	if best == nil {
 		return nil
 	}
@@ -183,6 +188,7 @@ func (g *readyGroup) bestAgentWhere(allowed func(*agent) bool) *agent {
 			}
 		})
 	}
+
 	if best == nil {
 		return nil
 	}
@@ -201,6 +207,7 @@ func (pl *placement) preferredAgent(row *model.Job, free []*agent) *agent {
 			return 1
 		})
 	}
+
 	c := pl.getOrAddPool(r)
 	var best *agentHeapEntry
 	c.forEachAvailable(func(e *agentHeapEntry) {

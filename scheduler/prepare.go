@@ -40,6 +40,7 @@ func (s *Scheduler) PrepareEntry(items []command.Item) func([]command.Result, er
 	if t == nil {
 		return noopSettle
 	}
+
 	var p *preparedDispatches // the mutex is held from the first ready job on
 	prepareSubmit := func(i int, sub *command.Submit) {
 		sub.Assign = nil
@@ -59,6 +60,7 @@ func (s *Scheduler) PrepareEntry(items []command.Item) func([]command.Result, er
 			}
 		}
 	}
+
 	for i := range items {
 		switch c := items[i].Command.(type) {
 		case *command.Submit:
@@ -71,6 +73,7 @@ func (s *Scheduler) PrepareEntry(items []command.Item) func([]command.Result, er
 			prepareTransition(i, c.NextTransition)
 		}
 	}
+
 	if p == nil {
 		return noopSettle
 	}
@@ -96,6 +99,7 @@ func (e *preparedDispatches) tryAssign(item int, namespace string, sub *command.
 	if g == nil || !g.hasAgents() {
 		return
 	}
+
 	j := windowJobOf(query.ReadyJob{
 		ReadyCursor: query.ReadyCursor{Priority: sub.Spec.Priority}, NeedsFreeSlot: sub.Spec.NeedsFreeSlot() || sub.ExpiresIn != 0,
 		MemoryBytes: len(sub.Spec.Payload) + len(sub.Spec.PayloadBytes),
@@ -107,8 +111,13 @@ func (e *preparedDispatches) tryAssign(item int, namespace string, sub *command.
 			e.assignments = append(e.assignments, preparedAssignment{item, d})
 			return
 		}
+
+		// Remote work from before a restore may still be running. dispatchLoop will block the job's type.
 		t.matcher.settle(&d, 0)
 	}
+
+	// The job joins its group only when the event feed reports it. Until then, later submissions must not overtake
+	// it; see hasJobAhead.
 	if g.lastSkippedByPrepare != e {
 		g.lastSkippedByPrepare = e
 		g.unassignedProposals++
@@ -138,6 +147,7 @@ func (e *preparedDispatches) settleReservations(results []command.Result, err er
 	t := e.term
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	for _, a := range e.assignments {
 		index := uint64(0)
 		// The replayed result of a retried request never has Dispatched set.
@@ -146,6 +156,8 @@ func (e *preparedDispatches) settleReservations(results []command.Result, err er
 		}
 		t.matcher.settle(&a.decision, index)
 	}
+
+	// The skipped jobs of a committed entry are still in transit until the event feed reaches that entry.
 	for _, g := range e.skippedGroups {
 		g.unassignedProposals--
 		if g.lastSkippedByPrepare == e {

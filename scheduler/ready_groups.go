@@ -64,11 +64,14 @@ func (rg *readyGroups) addToWindow(g *readyGroup, j window.Job) {
 	if g == nil {
 		return
 	}
+
 	g.arrivalCount++
 	added := g.jobWindow.Add(j)
 	if !added && g.refilling {
+		// The database read that is in progress may have started too early to find this job.
 		g.arrivedDuringRefill = append(g.arrivedDuringRefill, j)
 	}
+
 	g.clearLargeWindowIfUnserved()
 	rg.offerGroupToClasses(g)
 }
@@ -91,6 +94,7 @@ func (rg *readyGroups) getOrAddGroup(k groupKey) *readyGroup {
 	if g := rg.groups[k]; g != nil {
 		return g
 	}
+
 	g := &readyGroup{key: k, jobWindow: window.Window{HoldsAllJobs: true}}
 	if rg.memoryBudget.mayBeSpilled(k) {
 		g.jobWindow = window.Window{CoveredThrough: window.BeforeFirst}
@@ -116,6 +120,7 @@ func (rg *readyGroups) addGroupIfServed(k groupKey) *readyGroup {
 		}
 		return g
 	}
+
 	if rg.exemptFromBudget(k) && !rg.memoryBudget.mayBeSpilled(k) {
 		return rg.getOrAddGroup(k)
 	}
@@ -129,11 +134,13 @@ func (rg *readyGroups) addGroup(g *readyGroup) {
 	if g.constraints != nil && g.constraints.stickyKey != nil {
 		g.constraints.stickyKey.groups = append(g.constraints.stickyKey.groups, g)
 	}
+
 	if t := g.tenant(); t != nil && t.fairnessKey != "" {
 		if !rg.limiters.fairQueues[g.key.queue] {
 			rg.enableFairness(g.key.queue)
 		}
 	}
+
 	g.jobWindow.Usage = rg.windowUsage
 	rg.indexAndLinkGroup(g, rg.placement.requirementFor(g))
 	g.chargedBytes = g.estimateBytes()
@@ -148,6 +155,7 @@ func (rg *readyGroups) indexAndLinkGroup(g *readyGroup, r agentRequirement) {
 	g.indexInRequirementList = len(rg.byRequirement[r])
 	rg.byRequirement[r] = append(rg.byRequirement[r], g)
 	rg.groupsByPin[r.pinnedVersion]++
+
 	if r.needsPool() {
 		if c := rg.placement.pools[r]; c == nil {
 			rg.placement.getOrAddPool(r) // the group is linked once the new pool has members
@@ -156,6 +164,7 @@ func (rg *readyGroups) indexAndLinkGroup(g *readyGroup, r agentRequirement) {
 		}
 		return
 	}
+
 	for _, c := range rg.classesByKey {
 		if c.serves(r) {
 			rg.linkGroupToClass(g, c)
@@ -178,6 +187,7 @@ func (rg *readyGroups) unindexGroup(g *readyGroup) {
 	if last == 0 {
 		delete(rg.byRequirement, r)
 	}
+
 	rg.groupsByPin[r.pinnedVersion]--
 	if rg.groupsByPin[r.pinnedVersion] == 0 {
 		delete(rg.groupsByPin, r.pinnedVersion)
@@ -200,6 +210,8 @@ func (rg *readyGroups) removeIfUnused(g *readyGroup) {
 	if g.jobWindow.Len() > 0 || g.expectsJobs() || rg.groups[g.key] != g {
 		return
 	}
+
+	// The database may have more jobs. A refill would find out, but most blocked groups get no refill.
 	if !g.jobWindow.HoldsAllJobs {
 		if g.isBlocked() {
 			rg.memoryBudget.possiblyEmptyGroups[g] = struct{}{}
@@ -207,6 +219,9 @@ func (rg *readyGroups) removeIfUnused(g *readyGroup) {
 		}
 		return
 	}
+
+	// Removing the group would discard awaitedFeedIndex, and a new job could then overtake one that the event feed
+	// has yet to report.
 	if served && g.awaitedFeedIndex > rg.feedCursor.logIndex {
 		rg.deferredRemovals = append(rg.deferredRemovals, g)
 		return
@@ -231,9 +246,11 @@ func (rg *readyGroups) removeGroup(g *readyGroup) {
 	delete(rg.groups, g.key)
 	delete(rg.memoryBudget.possiblyEmptyGroups, g)
 	rg.memoryBudget.charge(g.budgetAccount(), -g.chargedBytes)
+
 	if len(rg.placement.pools) >= maxIdlePools {
 		chanutil.Notify(rg.memoryBudget.spillWakeup) // the group's pool may be idle now, so wake the loop that closes idle pools
 	}
+
 	rg.unindexGroup(g)
 	rg.limiters.stopWaiting(g)
 	if g.constraints != nil {
@@ -251,6 +268,7 @@ func (rg *readyGroups) getOrAddClass(a *model.Agent, withheld []string) *agentCl
 	if c := rg.classesByKey[sig]; c != nil {
 		return c
 	}
+
 	c := &agentClass{classKey: sig, servedQueues: make(map[model.Key]struct{}), servedHandlers: make(map[handlerKey]struct{})}
 	for _, q := range a.Queues {
 		c.servedQueues[model.KeyOf(a.Namespace, q)] = struct{}{}
@@ -263,6 +281,7 @@ func (rg *readyGroups) getOrAddClass(a *model.Agent, withheld []string) *agentCl
 	if hasTypePatterns(a) {
 		c.declaredTypes = declaredTypesOf(a)
 	}
+
 	rg.classesByKey[sig] = c
 	if rg.memoryBudget.unservedGroupsSpilled {
 		for q := range c.servedQueues {
@@ -293,6 +312,7 @@ func (rg *readyGroups) removeClassMember(c *agentClass) {
 	if c.enabledAgentCount > 0 {
 		return
 	}
+
 	if c.poolRequirement == nil {
 		delete(rg.classesByKey, c.classKey)
 	}
@@ -316,6 +336,8 @@ func (rg *readyGroups) forEachGroupOfClass(c *agentClass, f func(*readyGroup)) {
 		}
 		return
 	}
+
+	// Type patterns cannot be looked up in the index, so test every requirement.
 	if c.declaredTypes != nil {
 		var served []*readyGroup
 		for r, groups := range rg.byRequirement {
@@ -328,6 +350,7 @@ func (rg *readyGroups) forEachGroupOfClass(c *agentClass, f func(*readyGroup)) {
 		}
 		return
 	}
+
 	for q := range c.servedQueues {
 		for k := range c.servedHandlers {
 			for _, g := range slices.Clone(rg.byRequirement[agentRequirement{queue: q, jobType: k.jobType, pinnedVersion: k.pinnedVersion}]) {
@@ -344,6 +367,7 @@ func (rg *readyGroups) offerGroupToClasses(g *readyGroup) {
 	if len(g.classLinks) == 0 {
 		return
 	}
+
 	admitted := rg.passGatesOrBlock(g)
 	if g.jobWindow.NeedsRefill() {
 		rg.requestRefill(g)
@@ -351,6 +375,7 @@ func (rg *readyGroups) offerGroupToClasses(g *readyGroup) {
 	if g.jobWindow.Len() == 0 || !admitted {
 		return
 	}
+
 	first, fair := g.firstJob(), rg.limiters.fairQueues[g.key.queue] && g.holdSeq == 0
 	for _, l := range g.classLinks {
 		if fair {
@@ -402,6 +427,9 @@ func (rg *readyGroups) nextDispatchableGroup(c *agentClass) *readyGroup {
 			c.readyGroupLinks.remove(l)
 			continue
 		}
+
+		// Sort keys are updated lazily. A stale key is only ever too early, so the top link is the right one as
+		// soon as its key is current.
 		first := g.firstJob()
 		if first == l.sortKeyJob {
 			return g

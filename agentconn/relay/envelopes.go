@@ -24,6 +24,7 @@ func (r *Relay) forwardToLeader(envs []wire.Envelope) {
 	case l.leaderID == r.nodeID:
 		r.scheduler.Deliver(envs)
 	case l.leaderID == "" || !r.sendEnvelopes(l.leaderID, methodEnvelopesToLeader, 0, envs):
+		// The envelopes are not buffered. An announcement lets the leader reconcile the sessions instead.
 		r.scheduleAnnounceToLeader()
 	}
 }
@@ -35,10 +36,12 @@ func (r *Relay) Deliver(envs []wire.Envelope) {
 		r.hub.Deliver(envs)
 		return
 	}
+
 	byNode := make(map[string][]wire.Envelope)
 	for _, e := range envs {
 		byNode[e.Node] = append(byNode[e.Node], e)
 	}
+
 	term := r.leadershipSnapshot.Load().term
 	for node, envs := range byNode {
 		switch {
@@ -55,6 +58,7 @@ func (r *Relay) sendEnvelopes(node, method string, term uint64, envs []wire.Enve
 	if r.mesh == nil {
 		return false
 	}
+
 	all := true
 	for batch, size := range batchEnvelopes(envs) {
 		body := make([]byte, 0, size+binary.MaxVarintLen64)
@@ -78,18 +82,20 @@ func batchEnvelopes(envs []wire.Envelope) iter.Seq2[[]wire.Envelope, int] {
 		batch := make([]wire.Envelope, 0, len(envs))
 		size := 0
 		for _, e := range envs {
+			// An envelope without messages still needs one part, because it may open or close a session.
 			for first := true; first || len(e.Messages) > 0; first = false {
 				part := e
 				n := wire.MessagesInNextFrame(e.Messages)
 				part.Messages = e.Messages[:n:n]
 				e.Messages = e.Messages[n:]
 				if !first {
-					part.OpenSessionHello = nil
+					part.OpenSessionHello = nil // only the first part may open the session
 					part.Reannounced = false
 				}
 				if len(e.Messages) > 0 {
 					part.CloseSessionError = nil // only the last part may close the session
 				}
+
 				if s := part.Msgsize(); size > 0 && size+s > wire.TargetFrameSize {
 					if !yield(batch, size) {
 						return
@@ -100,6 +106,7 @@ func batchEnvelopes(envs []wire.Envelope) iter.Seq2[[]wire.Envelope, int] {
 				size += part.Msgsize()
 			}
 		}
+
 		if len(batch) > 0 {
 			yield(batch, size)
 		}
@@ -111,6 +118,7 @@ func (r *Relay) handleEnvelopesFromNode(from string, body []byte) {
 	if l := r.leadershipSnapshot.Load(); l.leaderID != r.nodeID && l.leaderID != "" {
 		return // this node is not the leader; the sender will announce its sessions again to the real leader
 	}
+
 	envs, err := wire.DecodeEnvelopes(body, peerDecodeLimits())
 	if err != nil {
 		r.log.Error("failed to decode envelopes from a node", obs.Node(from), obs.Err(err))
@@ -119,6 +127,7 @@ func (r *Relay) handleEnvelopesFromNode(from string, body []byte) {
 	for i := range envs {
 		envs[i].Node = from
 	}
+
 	r.waitWhileCongested()
 	r.scheduler.Deliver(envs)
 }
@@ -129,6 +138,7 @@ func (r *Relay) handleEnvelopesFromLeader(from string, body []byte) {
 	if n <= 0 || term < r.leadershipSnapshot.Load().term {
 		return // ignore a leader from an earlier term
 	}
+
 	envs, err := wire.DecodeEnvelopes(body[n:], peerDecodeLimits())
 	if err != nil {
 		r.log.Error("failed to decode envelopes from the leader", obs.Node(from), obs.Err(err))

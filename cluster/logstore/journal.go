@@ -83,10 +83,12 @@ func openJournal(dir string, log Backend) (_ *journal, err error) {
 			err = errors.Join(err, j.closeFiles())
 		}
 	}()
+
 	missing, err := readUnflushedEntries(dir, log)
 	if err != nil {
 		return nil, err
 	}
+
 	for i, name := range journalFileNames {
 		j.files[i], err = os.OpenFile(filepath.Join(dir, name), os.O_CREATE|os.O_RDWR, 0o600)
 		if err != nil {
@@ -98,6 +100,8 @@ func openJournal(dir string, log Backend) (_ *journal, err error) {
 	if err := atomicfs.SyncDir(dir); err != nil {
 		return nil, err
 	}
+
+	// The journal has the only copy of the missing entries, so store them before invalidating it.
 	if len(missing) > 0 {
 		err = log.StoreLogs(missing)
 	}
@@ -110,6 +114,7 @@ func openJournal(dir string, log Backend) (_ *journal, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	go j.flushLoop()
 	return j, nil
 }
@@ -124,6 +129,7 @@ func readUnflushedEntries(dir string, log Backend) ([]*raft.Log, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var contents [2][]byte
 	for i, name := range journalFileNames {
 		contents[i], err = os.ReadFile(filepath.Join(dir, name))
@@ -145,9 +151,12 @@ func checkJournalExists(dir string, log Backend) error {
 	if err != nil || inUse == 0 {
 		return err
 	}
+
 	for _, name := range journalFileNames {
 		info, err := os.Stat(filepath.Join(dir, name))
-		if errors.Is(err, os.ErrNotExist) || err == nil && info.Size() < 2*journalPageBytes { // a valid file has at least two pages, because invalidateAllRecords writes that many
+		// A valid file has at least two pages, because invalidateAllRecords writes that many.
+		truncated := err == nil && info.Size() < 2*journalPageBytes
+		if truncated || errors.Is(err, os.ErrNotExist) {
 			return fmt.Errorf("%s is missing or truncated, and the node was not shut down cleanly", name)
 		}
 		if err != nil {
@@ -177,6 +186,8 @@ func (j *journal) flushLoop() {
 			return
 		case <-j.entriesAdded:
 		}
+
+		// Let entries accumulate, so that they share one bbolt commit.
 		select {
 		case <-j.stop:
 			return
@@ -194,6 +205,7 @@ func (j *journal) flushLoop() {
 func (j *journal) rotateAndFlush() error {
 	j.flushMu.Lock()
 	defer j.flushMu.Unlock()
+
 	j.writeMu.Lock()
 	if j.nextRecordOffset > journalPageBytes {
 		// Switch to the inactive file and start again at its beginning. Overwriting that file is
@@ -206,6 +218,8 @@ func (j *journal) rotateAndFlush() error {
 	default:
 	}
 	j.writeMu.Unlock()
+
+	// New entries can be appended to the active file while bbolt commits.
 	return j.flushToBackend()
 }
 
@@ -217,13 +231,17 @@ func (j *journal) flushToBackend() error {
 	if err != nil || len(logs) == 0 {
 		return err
 	}
+
+	// The entries stay in unflushedEntries during the commit, so that a read always finds them.
 	err = j.Backend.StoreLogs(logs)
+
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if err != nil {
 		j.flushErr = err
 		return err
 	}
+	// Keep the entries that arrived in the meantime. Copying them lets the flushed ones be garbage collected.
 	j.unflushedEntries = append([]*raft.Log(nil), j.unflushedEntries[len(logs):]...)
 	return nil
 }
@@ -235,6 +253,7 @@ func (j *journal) StoreLog(l *raft.Log) error { return j.StoreLogs([]*raft.Log{l
 func (j *journal) StoreLogs(logs []*raft.Log) error {
 	j.writeMu.Lock()
 	defer j.writeMu.Unlock()
+
 	// Encode the record after one blank page, which leaves space for the file header. If this is
 	// the first record in the file, the header and the record are written together. Otherwise, the
 	// blank page is not written.
@@ -244,10 +263,13 @@ func (j *journal) StoreLogs(logs []*raft.Log) error {
 	if cap(j.encodeBuf) > maxJournalFileBytes {
 		defer func() { j.encodeBuf = nil }()
 	}
+
 	for j.nextRecordOffset+size > maxJournalFileBytes {
-		j.writeMu.Unlock()
+		j.writeMu.Unlock() // rotateAndFlush takes flushMu, which comes first in the lock order
 		err := j.rotateAndFlush()
-		if err == nil && journalPageBytes+size > maxJournalFileBytes {
+		exceedsEmptyFile := journalPageBytes+size > maxJournalFileBytes
+		if err == nil && exceedsEmptyFile {
+			// The flush has moved all earlier entries, so bypassing the journal leaves no gap in the backend.
 			err = j.Backend.StoreLogs(logs)
 			j.writeMu.Lock()
 			return err
@@ -257,18 +279,23 @@ func (j *journal) StoreLogs(logs []*raft.Log) error {
 			return err
 		}
 	}
+
 	data, offset := record, j.nextRecordOffset
 	if j.nextRecordOffset == journalPageBytes {
+		// A new salt invalidates the records that remain from the file's previous use.
 		j.activeFileSalt = newSaltedChecksummer()
 		copy(header, j.activeFileSalt.magicAndSalt)
 		data = j.encodeBuf
 		offset = 0
 	}
 	j.activeFileSalt.sealRecord(record, j.nextRecordOffset)
+
+	// Extend the file ahead of the records; see journalGrowthBytes.
 	if end := offset + int64(len(data)); end > j.writtenBytes[j.activeFileIndex] {
 		data = append(data, make([]byte, min(journalGrowthBytes, maxJournalFileBytes-end))...)
 		j.writtenBytes[j.activeFileIndex] = offset + int64(len(data))
 	}
+
 	if err := writeAtAndSync(j.files[j.activeFileIndex], data, offset); err != nil {
 		return err
 	}
@@ -318,6 +345,8 @@ func (j *journal) GetLog(index uint64, l *raft.Log) error {
 		return nil
 	}
 	j.mu.RUnlock()
+
+	// A flush removes an entry from unflushedEntries only after storing it, so unlocking cannot lose it.
 	return j.Backend.GetLog(index, l)
 }
 
@@ -355,6 +384,7 @@ func (j *journal) DeleteRange(low, high uint64) error {
 	if old {
 		return j.Backend.DeleteRange(low, high)
 	}
+
 	j.flushMu.Lock()
 	defer j.flushMu.Unlock()
 	j.writeMu.Lock()
@@ -362,6 +392,7 @@ func (j *journal) DeleteRange(low, high uint64) error {
 	if err := j.flushToBackend(); err != nil {
 		return err
 	}
+
 	last, err := j.Backend.LastIndex()
 	if err == nil && high >= last {
 		err = j.invalidateAllRecords()
@@ -384,6 +415,7 @@ func (j *journal) invalidateAllRecords() error {
 			return err
 		}
 	}
+
 	j.activeFileIndex = 0
 	j.nextRecordOffset = journalPageBytes
 	return nil
@@ -393,6 +425,7 @@ func (j *journal) invalidateAllRecords() error {
 func (j *journal) Close() error {
 	close(j.stop)
 	<-j.done
+
 	err := j.rotateAndFlush()
 	if err == nil {
 		_ = j.SetUint64(keyJournalInUse, 0) // ignore the error; if the flag stays set, the next start merely checks that the journal files exist

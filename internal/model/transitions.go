@@ -197,11 +197,13 @@ func RestrictFilterStates(a job.BulkAction, change *job.JobChange, f *JobFilter)
 	if len(f.States) == 0 {
 		f.States = slices.Clone(b.states)
 	}
+
 	for _, s := range f.States {
 		if !ActionAllowed(s, b.action) {
 			return fmt.Errorf("a job that %s cannot be %s", textutil.StatePhrase(s.String()), b.action)
 		}
-		if a == job.BulkRetry && !change.IsZero() && !s.DeadLetter() {
+		editsOnRetry := a == job.BulkRetry && !change.IsZero()
+		if editsOnRetry && !s.DeadLetter() {
 			return fmt.Errorf("a job that %s cannot be retried with a new payload or queue", textutil.StatePhrase(s.String()))
 		}
 	}

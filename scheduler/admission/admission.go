@@ -149,6 +149,7 @@ func (a *Admitter) AdmitSimpleJob(by access.Principal, namespace string, t *mode
 	if len(typ.Schema) > 0 || spec.Requires != "" || hasKeyExpressions(&spec, fairness) {
 		return nil
 	}
+
 	c, _ := a.WithoutBuiltinPayloads().admit(by, namespace, typ, t, now)
 	return c
 }
@@ -165,6 +166,7 @@ func (a *Admitter) AdmitTemplate(by access.Principal, namespace string, t *model
 	if rejection != nil {
 		return rejection
 	}
+
 	copyKeysToTemplate(t, typ, &c.Spec)
 	t.Unique = c.Spec.Unique
 	t.CreatedBy = by.Name
@@ -197,6 +199,7 @@ func (a *Admitter) CheckDefaults(d *job.Defaults) (fieldErrs []job.FieldError) {
 	if d == nil {
 		return nil
 	}
+
 	s := model.Spec{Concurrency: d.Concurrency, Rate: d.Rate}
 	for _, e := range keyExpressions(&s, &d.FairnessKeyFrom) {
 		if f := a.keyExpressionCache.Check(*e.expressionPtr); f != nil {
@@ -222,6 +225,7 @@ func specWithTypeDefaults(typ *model.Type, t *model.Template) (spec model.Spec, 
 	spec = model.TemplateSpecWithDefaults(t, nil)
 	model.NormalizeSpec(&spec)
 	model.ApplyDefaults(typ.Defaults, &spec, t.OmittedFields)
+
 	switch {
 	case t.OmittedFields&model.FieldFairness == 0:
 		fairness = t.FairnessKeyFrom
@@ -237,10 +241,13 @@ func (a *Admitter) admit(by access.Principal, namespace string, typ *model.Type,
 	if a.workBudget.Err() != nil {
 		return nil, workLimitRejection()
 	}
+
 	c := &command.Submit{Delay: t.Delay, ExpiresIn: t.ExpiresIn}
 	var fairness string
 	c.Spec, fairness = specWithTypeDefaults(typ, t)
 	c.Spec.CreatedBy = by.Name
+
+	// Check permissions after applying the defaults, so that the check sees the job as it will be stored.
 	if err := by.CheckJobOfType(namespace, &c.Spec, fairness, typ.Defaults); err != nil {
 		return nil, denial(err)
 	}
@@ -260,11 +267,14 @@ func (a *Admitter) admit(by access.Principal, namespace string, typ *model.Type,
 	if spec.ExpiresAt != 0 && spec.ExpiresAt <= now {
 		fieldErrs = append(fieldErrs, job.FieldError{Pointer: "/expires_at", Detail: "is in the past"})
 	}
+
 	code := codeInvalidValue
 	if len(fieldErrs) == 0 && !a.resubmission {
 		code = CodeInvalidPayload
 		fieldErrs = append(a.validatePayloadSchema(typ, &c.Spec), a.validateBuiltinPayload(typ, &c.Spec)...)
 	}
+
+	// A check that ran out of budget is incomplete, so its errors do not show that the job is invalid.
 	if a.workBudget.Err() != nil {
 		return nil, workLimitRejection()
 	}

@@ -40,6 +40,7 @@ func (s *Service) sweepLoop(ctx context.Context, _ uint64) error {
 		if removed >= sweepPageSize {
 			wait /= backlogSweepSpeedup
 		}
+
 		err = errors.Join(err, s.pruneAgents(ctx), s.pruneEnrollments(ctx), s.sweepRuns(ctx), s.pruneStickyKeys(ctx), s.sweepBatches(ctx), s.pruneWatchTokens(ctx))
 		if err != nil && ctx.Err() == nil {
 			s.log.ErrorContext(ctx, "failed to delete expired data", obs.Err(err))
@@ -55,19 +56,22 @@ func (s *Service) sweepJobs(ctx context.Context) (removed int, err error) {
 	if err := s.machine.Flush(ctx); err != nil {
 		return 0, err
 	}
+
 	var page []job.ID
 	err = s.machine.Query().EachExpiredJob(ctx, sweep, func(ids ...job.ID) error {
 		page = append(page, ids...)
 		if len(page) < sweepPageSize {
 			return nil
 		}
+
 		n, err := s.deleteExpiredJobs(ctx, page, sweep.Now)
 		sweep.Pause()
 		page = nil
 		removed += n
-		sweep.Rules = s.currentRules()
+		sweep.Rules = s.currentRules() // the retention rules can change during a long sweep
 		return err
 	})
+
 	n, deleteErr := s.deleteExpiredJobs(ctx, page, sweep.Now)
 	return removed + n, errors.Join(err, deleteErr)
 }
@@ -94,6 +98,7 @@ func (s *Service) pruneAgents(ctx context.Context) error {
 	if !s.machine.ResidentMemoryFull() {
 		before = before.Add(-s.machine.Settings().EffectiveSettings().AgentRetention)
 	}
+
 	var ids []string
 	for _, row := range s.machine.Agents() {
 		// If an operator has changed an agent's settings, keep the agent. The settings must still
@@ -106,6 +111,7 @@ func (s *Service) pruneAgents(ctx context.Context) error {
 	if len(ids) == 0 {
 		return nil
 	}
+
 	_, err := s.propose(ctx, command.Item{Command: &command.PruneAgents{IDs: ids}})
 	return err
 }
@@ -131,6 +137,8 @@ func (s *Service) pruneWatchTokens(ctx context.Context) error {
 		if _, err := s.propose(ctx, command.Item{Command: &command.PruneWatchTokens{IDs: ids}}); err != nil {
 			return err
 		}
+
+		// The query sees only flushed rows, and would otherwise return the same tokens again.
 		if err := s.machine.Flush(ctx); err != nil || !ctxutil.Sleep(ctx, pauseBetweenSweepPages) {
 			return err
 		}
@@ -151,6 +159,7 @@ func (s *Service) pruneStickyKeys(ctx context.Context) error {
 	if !s.machine.HasPrunableStickyKeys(before) {
 		return nil
 	}
+
 	_, err := s.propose(ctx, command.Item{Command: &command.PruneStickyKeys{UnusedSince: before}})
 	return err
 }
@@ -165,6 +174,7 @@ func (s *Service) trimFeedLoop(ctx context.Context, _ uint64) error {
 		if !ok || through == 0 {
 			continue
 		}
+
 		if _, err := s.propose(ctx, command.Item{Command: &command.TrimFeed{ThroughIndex: through}}); err != nil && ctx.Err() == nil {
 			s.log.ErrorContext(ctx, "failed to trim the event feed", obs.Err(err))
 		}

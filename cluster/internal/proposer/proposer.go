@@ -107,6 +107,7 @@ func (p *Proposer) Run() {
 			proposed <- p.startEntry(calls)
 		}
 	}()
+
 	for e := range proposed {
 		p.finishEntry(e)
 	}
@@ -149,9 +150,10 @@ func (p *Proposer) encodeEntry(items []command.Item) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	p.encodeBuf = b
 	if cap(b) > 4*p.cfg.MaxEntryBytes {
-		p.encodeBuf = nil
+		p.encodeBuf = nil // don't retain the memory of one oversized command
 	}
 	return command.Compress(b), nil
 }
@@ -188,6 +190,7 @@ func (p *Proposer) split(items []command.Item) (calls []*call, _ error) {
 	if err := validate(items); err != nil {
 		return nil, err
 	}
+
 	for len(items) > 0 {
 		n, size := PrefixWithin(items[:min(len(items), p.cfg.MaxEntryItems)], p.cfg.MaxEntryBytes)
 		fitting, rowBytes := p.cfg.FitItemsInEntry(items[:n], p.cfg.MaxEntryTouchedRowBytes)
@@ -231,6 +234,7 @@ func (p *Proposer) startEntry(calls []*call) *entry {
 	}
 	e := &entry{calls: calls, items: slices.Concat(lists...)}
 	e.onResults = p.cfg.PrepareEntry(e.items)
+
 	data, err := p.encodeEntry(e.items)
 	e.proposedAt = time.Now()
 	e.encodeErr = err
@@ -251,6 +255,7 @@ func (p *Proposer) finishEntry(e *entry) {
 		p.cfg.Fail(fmt.Errorf("the state machine returned %d results for %d commands", len(results), len(e.items)))
 		err = job.ErrOutcomeUnknown
 	}
+
 	p.commitSeconds.Observe(time.Since(e.proposedAt).Seconds())
 	e.onResults(results, err)
 	e.deliver(results, err)
@@ -263,7 +268,7 @@ func (p *Proposer) finishEntry(e *entry) {
 func (e *entry) deliver(results []command.Result, err error) {
 	for _, c := range e.calls {
 		n := min(len(c.items), len(results)) // a failed entry has no results
-		c.finish(results[:n:n], err)
+		c.finish(results[:n:n], err)         // the capacity keeps one caller's append out of the next caller's results
 		results = results[n:]
 	}
 }

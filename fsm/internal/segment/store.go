@@ -29,6 +29,7 @@ func DeleteJobRows(tx *database.Tx, ids []job.ID) (n int, err error) {
 		for row < len(ids) && ids[row] == ids[0]+job.ID(row) {
 			row++
 		}
+
 		var dropped int64
 		dropped, err = tx.ExecCount(sqlDeleteJobRows, int64(ids[0]), int64(ids[row-1]))
 		n += int(dropped)
@@ -60,6 +61,7 @@ func (s *Store) WriteOpenSegment(tx *database.Tx) error {
 		return nil
 	}
 	defer b.reset()
+
 	err := b.writeIndexEntries(tx)
 	if err == nil && len(b.uncompressedDocs) < smallSegmentBytes {
 		err = s.addDebt(tx, b.firstID, smallSegmentDebt)
@@ -67,6 +69,7 @@ func (s *Store) WriteOpenSegment(tx *database.Tx) error {
 	if err != nil {
 		return err
 	}
+
 	if err := b.expiry.Insert(tx, b.firstID); err != nil {
 		return err
 	}
@@ -79,6 +82,7 @@ func (s *Store) DeleteJobs(tx *database.Tx, ids []job.ID) error {
 		_, found := slices.BinarySearch(ids, p.ID)
 		return found
 	}
+
 	list, err := readSegmentsOfJobs(tx, ids)
 	for _, jobs := range list {
 		if err == nil && slices.ContainsFunc(jobs, isDeleted) {
@@ -95,12 +99,16 @@ func readSegmentsOfJobs(tx *database.Tx, ids []job.ID) (list [][]PackedJob, err 
 		first, _ := row[0].(int64)
 		last, _ := row[1].(int64)
 		members, _ := row[2].([]byte)
-		if !slices.ContainsFunc(ids, func(id job.ID) bool {
+
+		// A segment without a list of members may contain any ID within its bounds.
+		mayContain := func(id job.ID) bool {
 			inBounds := first <= int64(id) && int64(id) <= last
 			return inBounds && (members == nil || bytes.Contains(members, appendMember(nil, id)))
-		}) {
+		}
+		if !slices.ContainsFunc(ids, mayContain) {
 			return nil
 		}
+
 		found, err := readSegments(tx, sqlGetSegment, first)
 		list = append(list, found...)
 		return err
@@ -134,6 +142,7 @@ func (s *Store) rewriteSegments(tx *database.Tx, old, jobs []PackedJob) error {
 			}
 		}
 	}
+
 	for _, p := range jobs {
 		j, err := p.Decode()
 		if err != nil {
@@ -186,14 +195,17 @@ func (s *Store) Read(ctx context.Context, db *database.DB, id job.ID, epoch uint
 		if err != nil {
 			return false, err
 		}
+
 		p := findPacked(jobs, id)
 		if p == nil {
-			return true, nil
+			return true, nil // the bounds of segments can overlap, so try the next one
 		}
 		j, err = p.Decode()
 		if err != nil {
 			return false, err
 		}
+
+		// Cache only the jobs of the block that was just decompressed.
 		block := p.block
 		s.cache.put(slices.Clone(slices.DeleteFunc(jobs, func(other PackedJob) bool { return other.block != block })), epoch)
 		return false, nil

@@ -43,11 +43,13 @@ func (b *Backend) awaitResult(ctx context.Context, x *rest.Exchange, res *comman
 	if res.Replayed {
 		x.SetReplayedHeader()
 	}
+
 	if err := res.Error(); rest.IsRevisionConflict(err) { // the response or the next try needs the conflicting change
 		return *res, cmp.Or(b.Machine.WaitApplied(ctx, res.Index), err)
 	} else if err != nil {
 		return *res, err
 	}
+
 	if err := b.Machine.WaitApplied(ctx, res.Index); err != nil {
 		return *res, err
 	}
@@ -63,6 +65,7 @@ func (b *Backend) ProposeItems(ctx context.Context, x *rest.Exchange, items ...c
 	if x.TokenGrant != nil && x.Route != nil { // signing in and out have no route, and check their own tokens
 		credential = x.TokenGrant.Credential
 	}
+
 	b.attachTraces(ctx, x, items)
 	for i := range items {
 		items[i].Actor = x.Principal.Name
@@ -72,12 +75,15 @@ func (b *Backend) ProposeItems(ctx context.Context, x *rest.Exchange, items ...c
 			return nil, err
 		}
 	}
+
+	// The request may be a retry whose first try succeeded while the related jobs still fit.
 	if err := b.CheckRelatedJobsSize(items...); err != nil {
 		return b.replayItems(x, items, err)
 	}
 	if !x.TryReserveBodyMemory(startedRunAndJobBytes(items)) {
 		return nil, rest.ErrNoMemory
 	}
+
 	for i := range items {
 		attachAudit(x, &items[i])
 	}
@@ -85,14 +91,18 @@ func (b *Backend) ProposeItems(ctx context.Context, x *rest.Exchange, items ...c
 	defer cancel()
 	results, err := b.Node.Propose(timeoutCtx, items...)
 	if err != nil {
-		if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
+		proposalTimedOut := errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil
+		if proposalTimedOut {
 			return nil, job.ErrOutcomeUnknown
 		}
 		return nil, err
 	}
+
+	// Once any item has taken effect, a later error must not report that nothing happened.
 	for i := range results {
 		x.Committed = x.Committed || results[i].Err == nil
 	}
+
 	if len(results) > 0 { // a rejected credential fails the whole request, not only some of its items
 		if err := results[0].Error(); errors.Is(err, access.ErrTokenRevoked) || errors.Is(err, access.ErrRolesChanged) {
 			return nil, err
@@ -111,6 +121,7 @@ func (b *Backend) CheckCommandSupported(ctx context.Context, c command.Command) 
 	if supported() {
 		return nil
 	}
+
 	// The schema version may be out of date, because a new version takes effect only at a flush. A
 	// node that has just become ready may not have flushed yet. Flush now and check again.
 	if err := b.Machine.Flush(ctx); err != nil || supported() {

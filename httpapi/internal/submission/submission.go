@@ -32,6 +32,8 @@ func (s *Submission) fieldsInheritedFromType() model.FieldSet {
 			specified |= submissionFields[i].typeDefaultBit
 		}
 	}
+
+	// fairness_key and fairness_key_from share a bit, and either one overrides the default.
 	return fields &^ specified
 }
 
@@ -51,6 +53,7 @@ func (s *Submission) Decode(p rest.FieldPath, raw []byte) error {
 	*s = Submission{}
 	s.Spec.Priority = job.DefaultPriority
 	s.Spec.MaxAttempts = job.DefaultMaxAttempts
+
 	payload := 0
 	parent := p.String()
 	d.ForEachFieldIndex(p, raw, FieldNames, func(n int, value []byte) {
@@ -59,13 +62,14 @@ func (s *Submission) Decode(p rest.FieldPath, raw []byte) error {
 		switch to := f.destinationIn(s).(type) {
 		case *job.JSON:
 			payload = len(value)
-			if payload <= job.MaxPayloadBytes {
+			if payload <= job.MaxPayloadBytes { // a larger payload is rejected below, so don't copy it
 				*to = append(job.JSON(nil), value...)
 			}
 		default:
 			f.decode(&d, rest.FieldAt(parent, f.Name), value, to)
 		}
 	})
+
 	if n := max(payload, len(s.Spec.PayloadBytes)); n > job.MaxPayloadBytes {
 		return rest.PayloadTooLarge(rest.FieldAt(parent, "payload").String(), n)
 	}
@@ -112,6 +116,7 @@ func (s *Submission) IdempotencyHash() []byte {
 	spec.Batch = 0 // the batch ID is compared separately, so leave it out of the hash
 	spec.Metadata = spec.ApplicationMetadata()
 	model.NormalizeSpec(&spec)
+
 	var inputBuf [2048]byte // avoids an allocation for a small submission
 	spec.Payload = jsonscan.Canonical(spec.Payload)
 	b := append(strconv.AppendInt(inputBuf[:0], int64(s.delay), 10), ' ')
@@ -119,6 +124,7 @@ func (s *Submission) IdempotencyHash() []byte {
 	if s.fairnessKeyFrom != "" {
 		b = append(strconv.AppendQuote(b, s.fairnessKeyFrom), ' ')
 	}
+
 	// Equal Specs have equal hashes. A Spec contains no maps, so its encoding is deterministic.
 	b, err := spec.MarshalMsg(b)
 	if err != nil {

@@ -24,6 +24,7 @@ func (h *Handler) serveSubmission(x *rest.Exchange) error {
 	if _, err := x.Negotiate(rest.MediaJSON); err != nil {
 		return err
 	}
+
 	switch j, err := h.submitJob(x); {
 	case err != nil:
 		return err
@@ -46,14 +47,19 @@ func (h *Handler) submitJob(x *rest.Exchange) (*model.Job, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	submit, err := h.admitSingleSubmission(x, s, h.Machine.Now())
 	if err != nil {
 		submit, err = h.admitResubmission(x, s, err)
 	}
+
+	// Even a rejection goes through ProposeChecked, because an earlier try of this request may have succeeded.
 	res, err := h.ProposeChecked(x, 0, submit, err)
 	if err != nil {
 		return nil, err
 	}
+
+	// Waiting for the job can take long, and must not use up the memory budget of other requests.
 	x.Memory.Release()
 	return h.SubmittedJob(x, &res, wait)
 }
@@ -64,6 +70,8 @@ func withoutPayload(j *model.Job) *model.Job {
 	if len(j.Payload) == 0 || j.Collect != nil {
 		return j
 	}
+
+	// The row is shared with the state machine, so change a copy.
 	j = new(*j)
 	j.MutableSpec().Payload = nil
 	return j
@@ -119,6 +127,7 @@ func (h *Handler) admitResubmission(x *rest.Exchange, s *submission.Submission, 
 	if err != nil {
 		return nil, err
 	}
+
 	if submitted {
 		if c, invalid := h.admitWith(h.Admitter.ForResubmission(), x, s, h.Machine.Now()); invalid == nil {
 			return c, nil
@@ -133,6 +142,7 @@ func (h *Handler) admitWith(a *admission.Admitter, x *rest.Exchange, s *submissi
 	if rejection != nil {
 		return nil, rejection
 	}
+
 	c.Spec.Traceparent = h.SampleJob(x, &c.Spec)
 	if s.Spec.IdempotencyKey != "" {
 		c.BodyHash = s.IdempotencyHash()
@@ -154,12 +164,14 @@ func (h *Handler) ResolveDependencies(x *rest.Exchange, p rest.FieldPath, c *com
 	if c.Spec.DependsOn == nil {
 		return nil
 	}
+
 	var fieldErrs []job.FieldError
 	for i, id := range c.Spec.DependsOn.Jobs {
 		state, ok := states[id]
 		if !ok {
 			j, err := h.FindJob(x, id)
-			if errors.Is(err, job.ErrJobNotFound) || err == nil && !x.Principal.Can(access.View, access.JobTarget(j.Namespace, j.Spec)) {
+			hidden := err == nil && !x.Principal.Can(access.View, access.JobTarget(j.Namespace, j.Spec))
+			if hidden || errors.Is(err, job.ErrJobNotFound) {
 				pointer := p.String() + "/depends_on/jobs/" + strconv.Itoa(i)
 				fieldErrs = append(fieldErrs, job.FieldError{Pointer: pointer, Detail: fmt.Sprintf("refers to job %d, which does not exist", id)})
 				continue
@@ -172,10 +184,12 @@ func (h *Handler) ResolveDependencies(x *rest.Exchange, p rest.FieldPath, c *com
 				states[id] = state
 			}
 		}
+
 		if state == job.Completed {
 			c.CompletedDeps = append(c.CompletedDeps, id)
 		}
 	}
+
 	if len(fieldErrs) > 0 {
 		return rest.InvalidFields("unknown_dependency", fieldErrs[:min(len(fieldErrs), rest.MaxFieldErrors)])
 	}
@@ -201,6 +215,7 @@ func (h *Handler) SubmittedJob(x *rest.Exchange, res *command.Result, wait time.
 	if err != nil {
 		return nil, backend.WrapReplayedJobDeleted(res, err)
 	}
+
 	x.Locate("/v1/jobs/"+res.Job.String(), res.Existing)
 	switch {
 	case res.Existing && res.DedupOutcome != 0:

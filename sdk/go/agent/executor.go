@@ -86,6 +86,7 @@ type executor struct {
 func (e *executor) handleDispatch(d *wire.Dispatch) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+
 	e.highestDispatchSeq = max(e.highestDispatchSeq, d.DispatchSeq)
 	ack := wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}}
 	newest := e.newestAttemptByJob[d.Job]
@@ -102,13 +103,17 @@ func (e *executor) handleDispatch(d *wire.Dispatch) {
 		e.sendReject(d.Job, d.Fence, fmt.Sprintf("the agent has no handler for the type %q", d.Type))
 		return
 	}
+
 	at := newAttempt(d, e)
 	at.receivedAt = e.now()
+	// The deadline counts from the last acknowledged heartbeat, so a delay in delivering the dispatch cannot
+	// extend it.
 	if d.StartWithinMillis > 0 {
 		at.startDeadline = e.lease.renewedAt.Add(durationFromMillis(d.StartWithinMillis))
 	} else if d.StartWithinMillis < 0 {
 		at.startDeadline = e.lease.renewedAt.Add(-durationFromMillis(-d.StartWithinMillis))
 	}
+
 	// A new attempt means that the cluster has abandoned all older attempts of the job, so revoke
 	// those that have not finished. If an older handler is still running, make the new attempt wait
 	// until that handler returns. Otherwise, the job would run twice at the same time.
@@ -125,9 +130,11 @@ func (e *executor) handleDispatch(d *wire.Dispatch) {
 		}
 		old = next
 	}
-	at.olderAttempt = e.newestAttemptByJob[d.Job]
+
+	at.olderAttempt = e.newestAttemptByJob[d.Job] // revoke may have removed newest
 	e.newestAttemptByJob[d.Job] = at
 	e.sendQueue.queueControl(wire.Message{Ack: &at.dispatchAck})
+
 	if stillRunning != nil {
 		stillRunning.blockedSuccessor = at
 		return
@@ -157,6 +164,7 @@ func (e *executor) claimNextAttempt() *attempt {
 	if len(e.startQueue) == 0 || e.outbox.full() {
 		return nil
 	}
+
 	now := e.now()
 	late := func(at *attempt) bool { return !at.startDeadline.IsZero() && now.After(at.startDeadline) }
 	// Take the first attempt that has a valid lease. While the agent is disconnected, skip attempts
@@ -167,6 +175,7 @@ func (e *executor) claimNextAttempt() *attempt {
 		e.requestHeartbeat()
 		return nil
 	}
+
 	if late(at) {
 		// The attempt missed its start deadline, for example because the agent or the node was
 		// paused. Other jobs may have used up the rate limit in the meantime, so starting the
@@ -175,6 +184,7 @@ func (e *executor) claimNextAttempt() *attempt {
 		e.revoke(at)
 		return e.claimNextAttempt()
 	}
+
 	at.phase = phaseRunning
 	at.startedAt = now
 	at.ctx, at.cancelHandler = context.WithCancelCause(e.baseCtx)
@@ -201,6 +211,7 @@ func (e *executor) ensureSpareWorker() {
 func (e *executor) takeAttempt(isSpare bool) *attempt {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+
 	if isSpare {
 		e.hasSpareWorker = false
 	}
@@ -209,6 +220,7 @@ func (e *executor) takeAttempt(isSpare bool) *attempt {
 			e.claimed = append(e.claimed, at)
 		}
 	}
+
 	at := e.claimed.takeFirst(func(*attempt) bool { return true })
 	e.ensureSpareWorker()
 	return at
@@ -220,6 +232,7 @@ func (e *executor) runWorker() {
 	if at == nil {
 		return
 	}
+
 	defer func() {
 		if at != nil { // the handler called runtime.Goexit, so its slot needs a new goroutine
 			e.mu.Lock()
@@ -227,6 +240,7 @@ func (e *executor) runWorker() {
 			e.startQueuedAttempts()
 		}
 	}()
+
 	growStack()
 	for ; at != nil; at = e.takeAttempt(false) {
 		at.execute(job.LookupType(e.handlers, at.rawJob.Type))
@@ -243,6 +257,7 @@ func (e *executor) finishAttempt(at *attempt, result *wire.Result) {
 		result.TotalOutputBytes = at.outputStream.nextByteOffset
 	}
 	at.cancelHandler(nil)
+
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.runningHandlerCount--
@@ -250,6 +265,9 @@ func (e *executor) finishAttempt(at *attempt, result *wire.Result) {
 		e.notifyWaiters()
 		return
 	}
+
+	// A newer attempt of the job may have been waiting for this handler to return. It goes to the front of the
+	// queue.
 	next := at.blockedSuccessor
 	at.blockedSuccessor = nil
 	e.addResultToOutbox(at, result)
@@ -265,6 +283,7 @@ func (e *executor) finishAttempt(at *attempt, result *wire.Result) {
 func (e *executor) handleLogAck(ack *wire.LogAck) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+
 	at := e.findAttempt(ack.Job, ack.Fence)
 	if at == nil {
 		return
@@ -290,6 +309,7 @@ func (e *executor) withAttempt(id job.ID, fence job.Fence, f func(*attempt)) {
 func (e *executor) handleCancel(c *wire.Cancel) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+
 	at := e.findAttempt(c.Job, c.Fence)
 	switch {
 	case at == nil:
@@ -299,6 +319,7 @@ func (e *executor) handleCancel(c *wire.Cancel) {
 	case at.phase == phaseRunning:
 		at.cancelHandler(&stopCause{sentinel: ErrCancelled, reason: c.Reason})
 	case at.phase == phaseQueued:
+		// No handler will run to report the cancellation, so report it here.
 		e.removeFromQueue(at)
 		r := &wire.Result{Job: c.Job, Fence: c.Fence}
 		cause := &stopCause{sentinel: ErrCancelled, reason: c.Reason}
@@ -336,10 +357,11 @@ func (e *executor) revoke(at *attempt) {
 		at.revokedAt = e.now()
 	}
 	e.notifyLeaseChange()
+
 	switch at.phase {
 	case phaseRunning:
 		at.cancelHandler(&stopCause{sentinel: ErrDropped})
-		return
+		return // the attempt stays listed until its handler returns; see listHeldAndUnacked
 	case phaseQueued:
 		e.removeFromQueue(at)
 	case phaseFinished:
@@ -347,6 +369,7 @@ func (e *executor) revoke(at *attempt) {
 			e.hookQueue.push(at.retainedBytes(), func() { e.hooks.Dropped(&at.rawJob) })
 		}
 	}
+
 	at.closeLogOnRemoval(true) // send the remaining log lines; the cluster accepts them for a short time
 	e.removeAttempt(at)
 }
@@ -373,7 +396,8 @@ func (e *executor) removeAttempt(at *attempt) {
 	}
 	at.phase = phaseFinished
 	at.closeLogOnRemoval(false)
-	e.recentlyRemoved.add(at.dispatchAck)
+	e.recentlyRemoved.add(at.dispatchAck) // keeps a late duplicate of the dispatch from running again
+
 	newest := e.newestAttemptByJob[at.id()]
 	if newest == at {
 		if at.olderAttempt == nil {
@@ -427,6 +451,7 @@ func (e *executor) listHeldAndUnacked() (held, outbox []wire.HeldAttempt) {
 			held = append(held, wire.HeldAttempt{Job: at.id(), Fence: at.fence(), NotStarted: at.phase == phaseQueued})
 		}
 	})
+
 	sortByOutboxSeq(done)
 	for _, at := range done {
 		outbox = append(outbox, wire.HeldAttempt{Job: at.id(), Fence: at.fence()})

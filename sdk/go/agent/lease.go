@@ -38,6 +38,7 @@ type leaseGrant struct {
 // whichever is longer.
 func (g *leaseGrant) expiresAt(own time.Duration) time.Time {
 	length := max(own, g.duration)
+	// Capping the margin leaves at least half of a short lease for work.
 	return g.grantedAt.Add(length - min(g.safetyMargin, length/2))
 }
 
@@ -83,6 +84,8 @@ func (l *sessionLease) handleAck(seq uint64) {
 			if h.sentAt.After(l.renewedAt) {
 				l.renewedAt = h.sentAt
 			}
+			// Discard the earlier heartbeats too, because their acknowledgments could not extend the lease
+			// further.
 			l.unackedHeartbeats = l.unackedHeartbeats[:copy(l.unackedHeartbeats, l.unackedHeartbeats[i+1:])]
 			return
 		}
@@ -104,9 +107,11 @@ func (l *sessionLease) oldestUnackedSentAt() (time.Time, bool) {
 // acknowledge them. If the new duration is shorter, the lease that was already granted keeps its
 // original expiry. The shorter duration applies only to later renewals.
 func (l *sessionLease) updateDurations(length, margin, heartbeat time.Duration) {
+	// If the duration is shortened twice, keep the grant that expires later.
 	if now := l.currentGrant(); length < l.duration && now.expiresAt(0).After(l.previousGrant.expiresAt(0)) {
 		l.previousGrant = now
 	}
+
 	l.duration = length
 	l.safetyMargin = margin
 	l.heartbeatInterval = heartbeat
@@ -167,6 +172,7 @@ func (e *executor) leaseRemaining(at *attempt) (time.Duration, <-chan struct{}) 
 	if e.leaseChanged == nil {
 		e.leaseChanged = make(chan struct{})
 	}
+
 	if at.leaseLost || at.revoked.Load() {
 		return 0, e.leaseChanged
 	}

@@ -49,6 +49,7 @@ func (a *SubmissionApplier) submitJob(c *command.Submit, r *command.Result) *job
 		r.Existing = true
 		return nil
 	}
+
 	if err := a.admitSubmissions(nil, *c); err != nil {
 		return err
 	}
@@ -59,10 +60,12 @@ func (a *SubmissionApplier) submitJob(c *command.Submit, r *command.Result) *job
 // CheckSubmission validates a submission against the current state. It returns the ID of the job
 // that already has the submission's idempotency key, or zero.
 func (a *SubmissionApplier) CheckSubmission(c *command.Submit, itemIndex int) (first job.ID, err *job.Error) {
+	// Look up the key first. A repeated submission must find its job even if the other checks would now fail.
 	first, err = a.findByIdempotencyKey(c)
 	if err != nil || first != 0 {
 		return first, err
 	}
+
 	if err := a.batches.checkAccepts(c); err != nil {
 		return 0, err
 	}
@@ -75,6 +78,7 @@ func (a *SubmissionApplier) checkDedupAndDependencies(c *command.Submit, itemInd
 	if !c.Spec.Deduplicates() && !c.Spec.WaitsBeforeDispatch() {
 		return nil
 	}
+
 	if c.Spec.Batch != 0 && mayMerge(&c.Spec) {
 		return fact.DeduplicationInBatch.Reject()
 	}
@@ -107,6 +111,8 @@ func (a *SubmissionApplier) submitAll(c *command.SubmitAll, r *command.Result) *
 	if len(c.Jobs) == 0 {
 		return nil // leave r.Jobs nil rather than empty, so that the result is the same after it is reloaded from disk
 	}
+
+	// Check every item before storing any, because a rejection does not undo changes.
 	ids := make([]job.ID, len(c.Jobs))
 	var keys map[string]int // the index of the first job with each idempotency key
 	dedupKeys := map[string]int{}
@@ -120,6 +126,7 @@ func (a *SubmissionApplier) submitAll(c *command.SubmitAll, r *command.Result) *
 			return fact.ItemRejected.Wrap(err, i)
 		}
 		ids[i] = first
+
 		if s.Spec.IdempotencyKey == "" {
 			continue
 		}
@@ -136,6 +143,8 @@ func (a *SubmissionApplier) submitAll(c *command.SubmitAll, r *command.Result) *
 	if err := a.admitSubmissions(ids, c.Jobs...); err != nil {
 		return err
 	}
+
+	// Nothing can fail from here on. An item that repeats an idempotency key gets the earlier item's job.
 	for i := range c.Jobs {
 		s := &c.Jobs[i]
 		if k, again := keys[s.Spec.IdempotencyKey]; again && k < i {
@@ -145,6 +154,7 @@ func (a *SubmissionApplier) submitAll(c *command.SubmitAll, r *command.Result) *
 			r.Duplicates = append(r.Duplicates, command.Duplicate{Item: i})
 			continue
 		}
+
 		resolveItemDependencies(s, ids)
 		var one command.Result
 		a.RecordSubmission(s, &one)
@@ -153,6 +163,7 @@ func (a *SubmissionApplier) submitAll(c *command.SubmitAll, r *command.Result) *
 			r.Duplicates = append(r.Duplicates, command.Duplicate{Item: i, Outcome: one.DedupOutcome})
 		}
 	}
+
 	r.Jobs = ids
 	r.Existing = len(r.Duplicates) == len(ids)
 	r.AffectedCount = len(ids) - len(r.Duplicates)
@@ -185,6 +196,7 @@ func resolveItemDependencies(c *command.Submit, ids []job.ID) {
 	if c.Spec.DependsOn == nil || len(c.Spec.DependsOn.Items) == 0 {
 		return
 	}
+
 	d := *c.Spec.DependsOn
 	for _, itemIndex := range d.Items {
 		if id := ids[itemIndex]; !slices.Contains(d.Jobs, id) {
@@ -201,6 +213,7 @@ func matchesImport(s *model.Spec, j *model.Job) bool {
 	if j == nil || !s.HasSameMetadata(j.Spec) {
 		return false
 	}
+
 	_, importing := s.Metadata.Get(model.ImportedFrom)
 	_, imported := j.Metadata.Get(model.ImportedFrom)
 	return (importing || imported) && s.Type == j.Type && bytes.Equal(s.PayloadBytes, j.PayloadBytes) &&
@@ -218,6 +231,8 @@ func (a *SubmissionApplier) findByIdempotencyKey(c *command.Submit) (job.ID, *jo
 	if owner.ID == 0 {
 		return 0, nil
 	}
+
+	// Check permission first, so that the error does not reveal whether another client's job has the same body.
 	if err := a.Dedup.checkMayShareKey(&c.Spec, owner.ID, fact.IdempotencyKey.Text()); err != nil {
 		return 0, err
 	}
@@ -239,6 +254,7 @@ func (a *SubmissionApplier) InsertJob(c *command.Submit, predecessor job.ID, run
 	if c.Spec.Deduplicates() || c.Spec.WaitsBeforeDispatch() {
 		a.linkNewJob(j, predecessor, c.CompletedDeps)
 	}
+
 	j.RunStep = c.RunStep
 	j.Parent = c.Parent
 	j.Initiators = c.Initiators
@@ -250,22 +266,26 @@ func (a *SubmissionApplier) InsertJob(c *command.Submit, predecessor job.ID, run
 			j.Workflow = run.Workflow
 		}
 	}
+
 	if j.IdempotencyKey != "" {
 		a.keys.Put(a.NamespacedKey(j.IdempotencyKey), j.ID, c.BodyHash)
 	}
+
 	a.audit.RecordNewJob(j, run)
 	a.Events.EmitJob(job.JobSubmitted, j)
+
 	dispatched = c.Assign != nil && a.dispatcher.canDispatchNewJob(j, run)
 	if dispatched {
 		a.dispatcher.openAttempt(j, c.Assign)
 		j.Rev++
 	}
+
 	a.batches.CountJob(nil, j)
 	a.jobs.Insert(j)
 	switch {
 	case dispatched:
 		a.Events.EmitAttempt(job.JobDispatched, j)
-	case j.State == job.Failed:
+	case j.State == job.Failed: // a dependency had already failed
 		a.Events.EmitJob(job.JobFailed, j).Detail = j.Error.Message
 	}
 	return j.ID, dispatched
@@ -293,6 +313,7 @@ func (a *SubmissionApplier) admitSubmissions(existing []job.ID, jobs ...command.
 	if a.Catalog.Quota(a.Namespace) == nil {
 		return nil
 	}
+
 	n := 0
 	for i := range jobs {
 		if existing != nil && existing[i] != 0 {
@@ -300,7 +321,8 @@ func (a *SubmissionApplier) admitSubmissions(existing []job.ID, jobs ...command.
 		}
 		if s := &jobs[i].Spec; s.Deduplicates() && s.Collect == nil { // a collected payload that does not fit becomes a new job
 			m := a.Dedup.FindDuplicate(s)
-			if m.existingJob != nil && model.SpecSize(s) > model.SpecSize(m.existingJob.Spec) {
+			enlargesJob := m.existingJob != nil && model.SpecSize(s) > model.SpecSize(m.existingJob.Spec)
+			if enlargesJob {
 				if exceeded := a.quotas.CheckStoredBytes(a.Namespace, store.StorageNewInput); exceeded != nil {
 					return exceeded
 				}
@@ -311,6 +333,7 @@ func (a *SubmissionApplier) admitSubmissions(existing []job.ID, jobs ...command.
 		}
 		n++
 	}
+
 	if err := a.quotas.Check(a.Namespace, n, 0); err != nil {
 		return err
 	}
