@@ -32,16 +32,20 @@ func AdvanceUpTo(d *Definition, r *model.Run, w Env, starts int) *Transition {
 	ev := newEvaluator(d, r, w, w.Now(), starts)
 	defer ev.largeWork.close()
 	ev.status.StateVersion = StateVersion
+
 	if r.Phase == model.RunPhaseNew && r.State == job.RunRunning {
 		ev.startRun()
 	}
 	ev.consumeInbox()
+
+	// A new phase or a delivered signal can let more steps advance in the same transition.
 	for again := true; again; {
 		phase := ev.status.Phase
 		ev.advanceSteps()
 		ev.startRequestedRollback()
 		again = phase != ev.status.Phase || ev.offerSignals()
 	}
+
 	ev.finishSignalExchange()
 	ev.forwardPause()
 	ev.setWakeTime()
@@ -59,6 +63,7 @@ func (ev *evaluator) consumeInbox() {
 			ev.fireTimers(deadline)
 		}
 	}
+
 	n = ev.handleMessages(ev.run.Inbox[:n])
 	if n < len(ev.run.Inbox) {
 		ev.transition.ConsumedMessageCount = n
@@ -81,6 +86,7 @@ func (ev *evaluator) advanceSteps() {
 	// Propagate the results of finished steps before starting any step. Otherwise, a step could
 	// start in one part of the run although a failure in another part should prevent it.
 	ev.advanceWithoutStarting()
+
 	ev.startsEnabled = !ev.isPaused()
 	switch ev.status.Phase {
 	case model.RunPhaseRunning, model.RunPhaseStopping:
@@ -134,10 +140,11 @@ func (ev *evaluator) advanceMainSteps() {
 	if list.open || ev.isHeld() {
 		return
 	}
+
 	switch {
 	case status.Outcome == job.RunFailed && list.hasFailedRollback():
 		status.Error = list.failure.Error
-	case status.Outcome != 0:
+	case status.Outcome != 0: // a failure or a stop request has already decided it
 	case list.stopped && list.exit == nil: // only a loop iteration gets here; any other stopped run already has an outcome
 		status.Outcome = job.RunCancelled
 	case ev.mustYield(): // compute the output in the next transition, because doing so can take most of a transition's budget
@@ -146,6 +153,7 @@ func (ev *evaluator) advanceMainSteps() {
 	default:
 		ev.completeMainSteps(list.exit)
 	}
+
 	status.Deadline = 0
 	if ev.def.isLoopBody() {
 		status.EventCursor = ev.latestEventCursor(ev.def.mainSteps)
@@ -190,11 +198,13 @@ func (ev *evaluator) completeMainSteps(exit *step) {
 	default:
 		output, evalErr = ev.listOutput(&ev.def.mainSteps[0])
 	}
+
 	if full := ev.checkOutputStorage(output); full != nil {
 		status.Outcome = job.RunFailed
 		status.Error = full.runError(nil, "cannot store the run's output: ")
 		return
 	}
+
 	status.Outcome = job.RunCompleted
 	status.OutputOmitted = evalErr != nil || !outputWithinLimits(output)
 	// A null output is normally not stored. A loop iteration must store it, because the enclosing
@@ -202,10 +212,12 @@ func (ev *evaluator) completeMainSteps(exit *step) {
 	if !status.OutputOmitted && (ev.def.isLoopBody() || string(output) != "null") {
 		status.Output = output
 	}
+
 	// Move a large output to a separate row while the "finally" steps run. The run's status is
 	// written to the log in every transition, so it should stay small. advanceFinallySteps moves
 	// the output back.
-	if len(ev.def.finallySteps[0].steps) > 0 && (status.OutputOmitted || len(status.Output) > largeValueBytes) {
+	hasFinallySteps := len(ev.def.finallySteps[0].steps) > 0
+	if hasFinallySteps && (status.OutputOmitted || len(status.Output) > largeValueBytes) {
 		ev.putItem(runOutputRowStep, 0, model.RunItem{State: job.StepCompleted, Output: status.Output, OutputOmitted: status.OutputOmitted})
 		status.Output = nil
 		status.OutputOmitted = true
@@ -218,6 +230,7 @@ func (ev *evaluator) advanceFinallySteps() {
 	if list.open || ev.isHeld() {
 		return
 	}
+
 	status := ev.status
 	if list.failure != nil && status.Outcome == job.RunCompleted {
 		status.Outcome = job.RunFailed
@@ -225,12 +238,15 @@ func (ev *evaluator) advanceFinallySteps() {
 		status.Output = nil
 		status.OutputOmitted = false
 	}
+
+	// Restore the output that completeMainSteps moved to a separate row.
 	if status.OutputOmitted && len(ev.def.finallySteps[0].steps) > 0 && status.Outcome == job.RunCompleted {
 		if row := ev.item(runOutputRowStep, 0); row != nil {
 			status.Output = row.Output
 			status.OutputOmitted = row.OutputOmitted
 		}
 	}
+
 	ev.reportIncompleteRollback()
 	ev.endRun(status.Outcome)
 }
@@ -245,6 +261,7 @@ func (ev *evaluator) endRun(state job.RunState) {
 		status.Flags |= model.RollbackIncomplete
 	}
 	ev.noteLostAgent()
+
 	// An unsuccessful run keeps its signals for a retry, and a loop iteration returns them.
 	if state == job.RunCompleted && !ev.def.isLoopBody() {
 		status.Signals = nil
@@ -278,14 +295,16 @@ func (ev *evaluator) handleMessages(messages []model.RunMessage) int {
 	settled, raceHasEvent := false, false
 	for i := range messages {
 		m := &messages[i]
+
 		// The waits of a race receive one event per transition. The steps that follow a wait can
 		// then finish its branch before a newer event finishes another branch.
 		isRaceEvent := ev.isEventForRace(m)
 		isFull := ev.transitionBudget.Used() >= yieldAfterCost || isRaceEvent && raceHasEvent
-		if i > 0 && mayYield && isFull {
+		if i > 0 && mayYield && isFull { // handling at least one message guarantees progress
 			return i
 		}
 		raceHasEvent = raceHasEvent || isRaceEvent
+
 		// An earlier leader may have cancelled jobs because of the preceding messages, without committing the
 		// transition. Work out which steps must stop, or a user would appear to have cancelled those jobs.
 		if !settled && m.State == job.StepCancelled {

@@ -49,6 +49,7 @@ func (ev *evaluator) startRollout(s *step, st *model.RunStep) *evalError {
 	if evalErr != nil {
 		return evalErr
 	}
+
 	ids := make([]string, len(targets))
 	for i, a := range targets {
 		ids[i] = a.ID
@@ -57,6 +58,7 @@ func (ev *evaluator) startRollout(s *step, st *model.RunStep) *evalError {
 	if err != nil || len(raw) > job.MaxStepOutputBytes {
 		return &evalError{kind: "too_many_agents", message: fmt.Sprintf("the selector matches %d agents, which is too many for one step; use a narrower selector", len(ids))}
 	}
+
 	ev.putItem(s.id, model.ItemListRunItemNumber, model.RunItem{Output: raw})
 	st.Loop = &model.LoopProgress{Total: int64(len(ids)), NextItem: 1, Rollout: r}
 	return nil
@@ -77,6 +79,7 @@ func (sc *evalScope) agent() *model.RunAgent {
 	if !sc.inOwnLoop || !sc.step.runsPerAgent() {
 		return sc.run.Agent
 	}
+
 	target := new(model.RunAgent)
 	target.ID, _ = decodeJSONString(sc.loopItem)
 	if a := sc.env.Agent(target.ID); a != nil {
@@ -116,11 +119,14 @@ func (ev *evaluator) advanceRollout(s *step, stop stopRequest) {
 		}
 		again = stop.level == 0 && ev.startTargets(s)
 	}
+
 	st := ev.stepState(s)
 	l := st.Loop
-	remaining, exited := l.UnstartedCount()+l.Waiting, st.Flags.Has(model.SucceededEarly)
+	remaining := l.UnstartedCount() + l.Waiting
+	exited := st.Flags.Has(model.SucceededEarly)
+	leftUnfinished := !exited && remaining+l.Cancelled > 0
 	switch {
-	case l.Running > 0:
+	case l.Running > 0: // even a step that is over budget waits for its running targets
 		if exited {
 			stop = stop.atLeast(model.StopCancel, "a succeed step ended the run")
 		}
@@ -130,7 +136,7 @@ func (ev *evaluator) advanceRollout(s *step, stop stopRequest) {
 		ev.pauseOverBudget(s)
 	case isOverBudget(st):
 		ev.failStep(s, job.StepFailed, budgetError(s, st))
-	case !exited && remaining+l.Cancelled > 0, l.Rollout.Phase.IsHeld() && stop.level > 0:
+	case leftUnfinished, l.Rollout.Phase.IsHeld() && stop.level > 0:
 		ev.failStep(s, job.StepCancelled, stoppedError(s, stop.reason))
 	case l.Rollout.Phase.IsHeld() && ev.isPaused(): // the step ends when the run resumes
 	case achievedNothing(l):
@@ -171,6 +177,7 @@ func budgetError(s *step, st *model.RunStep) *job.RunError {
 // nameAgent adds an agent to the list that error messages show.
 func nameAgent(r *model.Rollout, id string) {
 	if len(r.NamedAgents) < maxNamedAgents {
+		// Clip forces a copy, because the stored row may share the array.
 		r.NamedAgents = append(slices.Clip(r.NamedAgents), id)
 	}
 }
@@ -190,6 +197,7 @@ func (ev *evaluator) pauseOverBudget(s *step) {
 	if ev.isPaused() { // resuming an unrelated pause must not accept these failures
 		return
 	}
+
 	st := ev.mutableStep(s)
 	m := model.RunMessage{Kind: model.RunPause, Text: truncateStepMessage("step " + s.id + " exceeded its budget: " + budgetError(s, st).Message)}
 	r := st.Loop.Rollout
@@ -197,9 +205,12 @@ func (ev *evaluator) pauseOverBudget(s *step) {
 	r.ExcusedUnreachable = st.Loop.Unreachable
 	r.NamedAgents = nil
 	st.Error = nil
+
+	// With no targets left and its failures excused, the step would otherwise end before the run resumes.
 	if st.Loop.UnstartedCount()+st.Loop.Waiting == 0 {
 		r.AdvancePhase(model.OnHeld)
 	}
+
 	if ev.def.isLoopBody() {
 		ev.send(ev.rootView().run.ID, m)
 		m.Run = ev.run.Parent.Run
@@ -241,6 +252,7 @@ func (ev *evaluator) startTargets(s *step) (startedGate bool) {
 	if st := ev.stepState(s); !hasTargetToStart(st.Loop) || !s.mayStartTargets(st) || !ev.mayStart() {
 		return false
 	}
+
 	st, targets := ev.mutableStep(s), ev.loopItems(s)
 	l, r := st.Loop, st.Loop.Rollout
 	var members []int64 // the current batch, read when the first target starts
@@ -254,32 +266,38 @@ func (ev *evaluator) startTargets(s *step) (startedGate bool) {
 				continue
 			}
 		}
+
 		n, id := *cursor, targetID(targets, *cursor)
 		if a := ev.env.Agent(id); !canStartOn(r, a) { // an offline target takes no place in a batch
 			*cursor++
 			ev.setAsideTarget(s, n, id, a, earlier)
 			continue
 		}
+
 		batch := r.Batch
 		if !s.mayStartTargets(st) {
 			break
 		}
-		if !ev.takePlaceInBatch(s, earlier != nil && didWork(earlier)) {
+		isRerun := earlier != nil && didWork(earlier)
+		if !ev.takePlaceInBatch(s, isRerun) {
 			break
 		}
+
 		if r.Batch != batch {
 			ev.putBatch(s, batch, members)
 			members = nil
 		} else if members == nil {
 			members = ev.batchMembers(s, batch)
 		}
-		if earlier != nil {
+		if earlier != nil { // the target may already be a member from its earlier try
 			members = slices.DeleteFunc(members, func(member int64) bool { return member == n })
 		}
 		members = append(members, n)
+
 		*cursor++
 		ev.startOrResumeItem(s, targets, n, earlier)
 	}
+
 	ev.putBatch(s, r.Batch, members)
 	return r.Phase == model.RolloutInGate
 }
@@ -294,6 +312,7 @@ func (ev *evaluator) takePlaceInBatch(s *step, isRerun bool) bool {
 	} else if r.Phase == model.RolloutInRerun { // this batch skipped the gate, so a new target may not join it
 		r.BatchRoom = 0
 	}
+
 	if r.BatchRoom == 0 {
 		if l.Running > 0 {
 			return false
@@ -306,6 +325,7 @@ func (ev *evaluator) takePlaceInBatch(s *step, isRerun bool) bool {
 		r.AdvancePhase(model.OnGatePassed) // a step without a gate leaves RolloutInGate immediately
 		r.BeginBatch()
 	}
+
 	r.BatchRoom--
 	r.AdvancePhase(model.OnTargetStarted)
 	return true
@@ -360,6 +380,7 @@ func (ev *evaluator) setAsideTarget(s *step, n int64, id string, a *model.Agent,
 	if isRemoved {
 		row.State = job.StepSkipped
 	}
+
 	switch {
 	case earlier == nil || !didWork(earlier):
 		row.Error = offlineError(id, a)
@@ -406,6 +427,7 @@ func (ev *evaluator) endTarget(s *step, n int64, result model.RunItem) {
 	if l.Running == 0 && l.UnstartedCount() <= 1 { // the last due target has ended, so a late agent begins a new batch
 		r.BatchRoom = 0
 	}
+
 	result.Round = r.Round
 	if result.Error == nil {
 		r.FirstGoodBatch = cmp.Or(r.FirstGoodBatch, r.Batch)
@@ -413,11 +435,13 @@ func (ev *evaluator) endTarget(s *step, n int64, result model.RunItem) {
 		ev.countItem(s, n, result)
 		return
 	}
+
 	if e := result.Error; r.Lock != "" && e.Kind == model.SupersededErrorKind && e.Step == s.id { // a job's error names an inner step
 		result.State = job.StepSkipped
 		ev.withdrawTarget(s, n, result)
 		return
 	}
+
 	id := targetID(ev.loopItems(cmp.Or(s.compensatedStep, s)), n)
 	result.Error = new(*result.Error)
 	if e := result.Error; e.Agent == "" {
@@ -433,6 +457,7 @@ func (ev *evaluator) endTarget(s *step, n int64, result model.RunItem) {
 	} else if e.Kind == model.AgentUnreachableErrorKind { // a nested rollout failed, but this target's own agent was reachable
 		e.Kind = job.StepFailed.String()
 	}
+
 	if s.compensatedStep != nil {
 		nameAgent(r, id)
 	}
@@ -459,6 +484,7 @@ func (ev *evaluator) countFailedTarget(s *step, n int64, id string, result model
 	first := st.Error
 	result.Round = st.Loop.Rollout.Round
 	ev.countItem(s, n, result)
+
 	if st.Error != first {
 		prefix := "agent " + id + ": " // a nested rollout may have added it
 		st.Error = new(*st.Error)
@@ -473,11 +499,14 @@ func (ev *evaluator) handleTargetOnline(m *model.RunMessage) {
 		return
 	}
 	stored := ev.scanItem(s.id, m.Item)
-	if stored == nil || stored.State != job.StepWaiting || stored.Round != ev.loopOf(s).Rollout.Round {
+	stillWaiting := stored != nil && stored.State == job.StepWaiting && stored.Round == ev.loopOf(s).Rollout.Round
+	if !stillWaiting {
 		return
 	}
+
 	l, row := ev.mutableStep(s).Loop, *stored
-	if l.UnstartedCount() == l.Total-l.NextItem+1 || m.Item < l.RetryFromItem { // no earlier item is due
+	onlyNewTargetsAreDue := l.UnstartedCount() == l.Total-l.NextItem+1
+	if onlyNewTargetsAreDue || m.Item < l.RetryFromItem {
 		l.RetryFromItem = m.Item
 	}
 	l.Waiting--
@@ -493,6 +522,7 @@ func (ev *evaluator) noteLostAgent() {
 	if e == nil || e.Kind != model.AgentUnreachableErrorKind || e.Agent != "" {
 		return
 	}
+
 	for s, st := range ev.startedSteps {
 		if s.startsWork() && !s.inFinally && mayHaveReachedAgent(st) {
 			ev.status.Error = new(*e)

@@ -36,6 +36,7 @@ func (t *leaderTerm) findBlockingRun(ctx context.Context, a *leaderAction) (*mod
 		}
 		return r, ignoreNotFound(err) // an aborted run can be deleted while its children clean up
 	}
+
 	r, err := load(a.run)
 	if err != nil {
 		return nil, err
@@ -51,6 +52,7 @@ func (t *leaderTerm) claimRequest(ctx context.Context, a *leaderAction) bool {
 		if err == nil {
 			err = results[0].Error()
 		}
+
 		switch {
 		case err == nil:
 			return !t.holdIfBlocked(ctx, a, true) // a pause or cancellation may have been committed before the claim
@@ -79,6 +81,7 @@ func (t *leaderTerm) holdIfBlocked(ctx context.Context, a *leaderAction, claimed
 	if blocker == nil && err == nil {
 		return false
 	}
+
 	if claimed { // if the release fails, so does the next claim, which handles the error
 		_, _ = t.Propose(ctx, a.claimCommand(true))
 	}
@@ -86,9 +89,12 @@ func (t *leaderTerm) holdIfBlocked(ctx context.Context, a *leaderAction, claimed
 		t.retryAction(ctx, a, err)
 		return true
 	}
+
 	t.actions.hold(a, blocker.ID)
 	// That transition may have been committed since blocker was read. Holding the action has ended ctx.
-	if r, err := t.Machine.WorkflowRun(context.WithoutCancel(ctx), blocker.ID); err != nil || r.TransitionCount != blocker.TransitionCount && r.PausedAt == 0 {
+	r, err := t.Machine.WorkflowRun(context.WithoutCancel(ctx), blocker.ID)
+	mayBeUnblocked := err != nil || r.TransitionCount != blocker.TransitionCount && r.PausedAt == 0
+	if mayBeUnblocked {
 		t.actions.requeueHeld(blocker.ID)
 	}
 	return true

@@ -43,6 +43,7 @@ func (s *Service) PrepareEntry(items []command.Item) func([]command.Result, erro
 	if t == nil {
 		return func([]command.Result, error) {}
 	}
+
 	var prepared []preparedTransition
 	preparedRuns := make(map[job.ID]bool)
 	b := budget.WithLimit(prepareBaseCost + prepareCostPerItem*len(items))
@@ -59,6 +60,7 @@ func (s *Service) PrepareEntry(items []command.Item) func([]command.Result, erro
 			continue
 		}
 		*attached = nil
+
 		// A log entry holds at most one transition per run.
 		if r == nil || preparedRuns[r.ID] || size >= maxSize {
 			continue
@@ -72,11 +74,14 @@ func (s *Service) PrepareEntry(items []command.Item) func([]command.Result, erro
 			size += x.command.Msgsize()
 		}
 	}
+
 	return func(results []command.Result, err error) {
 		for _, p := range prepared {
-			if err != nil || p.itemIndex >= len(results) || !results[p.itemIndex].Transitioned {
+			applied := err == nil && p.itemIndex < len(results) && results[p.itemIndex].Transitioned
+			if !applied {
 				continue
 			}
+
 			x, id := p.transition, results[p.itemIndex].Run
 			t.Tracer.RecordTransition(x.runBefore, x.runAfter, t.wallNow())
 			if x.runAfter.WakeAt != 0 || x.runAfter.NeedsLeader || x.runBefore.NeedsLeader {
@@ -108,6 +113,7 @@ func (t *leaderTerm) runAfterJob(c *command.FinishAttempt) *model.Run {
 	if j.Fence != c.Fence || j.Stopping() {
 		return nil
 	}
+
 	row := t.Machine.RunInMemory(j.RunStep.Run)
 	if row == nil || len(row.Inbox) > 0 {
 		return nil
@@ -115,12 +121,14 @@ func (t *leaderTerm) runAfterJob(c *command.FinishAttempt) *model.Run {
 	if row.Parent != nil && !t.stops.isEmpty() {
 		return nil // the shard checks whether an ancestor is being paused or cancelled
 	}
+
 	ended := new(*j)
 	ended.State = c.NextState
 	ended.Result = c.Result
 	ended.ResultBytes = c.ResultBytes
 	ended.ResultDiscarded = c.ResultDiscarded
 	ended.Error = c.Error
+
 	r := new(*row)
 	m := fsm.StepEndedMessage(ended)
 	m.At = t.wallNow()
@@ -131,9 +139,11 @@ func (t *leaderTerm) runAfterJob(c *command.FinishAttempt) *model.Run {
 // planInline calls plan without database reads, and within the budget b.
 func (t *leaderTerm) planInline(r *model.Run, b *budget.Budget) *transition {
 	d := t.Definitions.peekCached(model.KeyOf(r.Namespace, r.Workflow), r.Version)
-	if usable := d != nil && (r.ID != 0 || !d.usesRunID); !usable || b.Err() != nil {
+	usable := d != nil && (r.ID != 0 || !d.usesRunID) // a new run gets its ID only when the entry is applied
+	if !usable || b.Err() != nil {
 		return &transition{outcome: leftToShard}
 	}
+
 	e := t.newEnv(context.Background(), r)
 	e.inlineBudget = b
 	x := t.plan(e)

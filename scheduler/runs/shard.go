@@ -23,6 +23,8 @@ func (t *leaderTerm) shardLoop(ctx context.Context, q *runQueue) error {
 		case len(taken) == 0:
 			await(ctx, q.wakeup)
 		case !t.commit(ctx, batch):
+			// Plan again from the stored rows. If the proposal was committed after all, the transition count keeps
+			// a transition from being applied twice.
 			for _, run := range taken {
 				q.enqueue(run)
 			}
@@ -41,6 +43,7 @@ func (t *leaderTerm) planBatch(ctx context.Context, q *runQueue) (batch []*trans
 			break
 		}
 		taken = append(taken, run)
+
 		if x := t.visit(ctx, run); x != nil {
 			batch = append(batch, x)
 			size += x.command.Msgsize()
@@ -65,6 +68,7 @@ func (t *leaderTerm) visit(ctx context.Context, run job.ID) *transition {
 		t.watchRun(ctx, &model.Run{ID: run}, 0)
 		return nil
 	}
+
 	held, err := t.holdForStopRequest(ctx, r)
 	if err != nil {
 		t.retryLater(ctx, run, err)
@@ -73,12 +77,14 @@ func (t *leaderTerm) visit(ctx context.Context, run job.ID) *transition {
 	if held {
 		return nil
 	}
+
 	e := t.newEnv(ctx, r)
 	e.loopCache = cmp.Or(t.loopLists.Get(r.ID), new(workflow.LoopCache))
 	x := t.plan(e)
 	if size := e.loopCache.Size(); size >= minCachedListBytes && !r.State.Ended() {
 		t.loopLists.Put(r.ID, e.loopCache, size)
 	}
+
 	switch x.outcome {
 	case ready:
 		return x

@@ -74,6 +74,7 @@ func (h *Handler) decodeStartRun(x *rest.Exchange, p rest.FieldPath, raw []byte,
 			rest.StringField("idempotency_key", &c.IdempotencyKey),
 		})
 	}
+
 	d.AddInvalid(p, model.ValidateTags(tags))
 	if err := d.Err(); err != nil {
 		return nil, err
@@ -81,10 +82,13 @@ func (h *Handler) decodeStartRun(x *rest.Exchange, p rest.FieldPath, raw []byte,
 	if err := CheckIdempotencyKey(parent, c.IdempotencyKey); err != nil {
 		return nil, err
 	}
+
+	// Hash the requested version, not the resolved one, so that a retry still matches after the workflow changes.
 	if c.IdempotencyKey != "" {
 		hash := sha256.Sum256(append([]byte(x.Name+"\n"+strconv.Itoa(version)+"\n"), jsonscan.Canonical(input)...))
 		c.BodyHash = hash[:]
 	}
+
 	spec, err := h.Definitions.NewRunSpecWithin(x.Context(), x.Namespace, x.Name, version, input, x.AdmissionWorkBudget)
 	if err != nil {
 		if findExisting {
@@ -98,6 +102,7 @@ func (h *Handler) decodeStartRun(x *rest.Exchange, p rest.FieldPath, raw []byte,
 		}
 		return nil, InputError(p, err)
 	}
+
 	spec.Tags = append(tags, slices.DeleteFunc(spec.Tags, func(tag string) bool { return slices.Contains(tags, tag) })...)
 	c.Spec = *spec
 	return c, nil
@@ -132,6 +137,7 @@ func (h *Handler) startRun(x *rest.Exchange, body rest.Body[api.RunRequest]) (*a
 	if err := x.Query.Err(); err != nil {
 		return nil, err
 	}
+
 	c, err := h.DecodeStartRequest(x, body.RawJSON, true)
 	res, err := h.ProposeChecked(x, 0, c, err)
 	if err != nil {
@@ -145,6 +151,8 @@ func (h *Handler) deleteRun(x *rest.Exchange) error {
 	if err != nil {
 		return err
 	}
+
+	// The command skips a run that it cannot delete, and gives no reason. Work out the reason from the run.
 	if res.AffectedCount == 0 {
 		run, err := h.FindRun(x, x.ID)
 		if err != nil {
@@ -171,6 +179,7 @@ func (h *Handler) DecodeStartRequest(x *rest.Exchange, raw []byte, findExisting 
 	if err := h.awaitWorkflow(x); err != nil {
 		return nil, err
 	}
+
 	if key := x.Request.Header.Get("Idempotency-Key"); key != "" {
 		text, err := json.Marshal(key)
 		if err != nil || len(raw) > 0 && raw[0] != '{' {
@@ -192,7 +201,7 @@ func (h *Handler) awaitWorkflow(x *rest.Exchange) error {
 
 // StartedRun returns the run that a command has started or found, after waiting up to wait for it to finish.
 func (h *Handler) StartedRun(x *rest.Exchange, res *command.Result, wait time.Duration) (*api.Run, error) {
-	x.Memory.Release()
+	x.Memory.Release() // a long wait must not use up the memory budget of other requests
 	run, err := h.Machine.WorkflowRun(x.Context(), res.Job)
 	if err == nil && wait > 0 {
 		run, err = h.AwaitRunFinished(x, res.Job, wait)
@@ -200,6 +209,7 @@ func (h *Handler) StartedRun(x *rest.Exchange, res *command.Result, wait time.Du
 	if err != nil {
 		return nil, err
 	}
+
 	x.Locate("/v1/runs/"+res.Job.String(), res.Existing)
 	return h.runResponse(x, run, false)
 }

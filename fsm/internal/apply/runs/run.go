@@ -37,6 +37,8 @@ func (a *runApplier) commands() []entry.Handler {
 
 // startRun creates a workflow run, or returns the existing run for a repeated idempotency key.
 func (a *runApplier) startRun(c *command.StartRun, r *command.Result) *job.Error {
+	// Look up the key first. A repeated request must find its run even if the workflow is gone or the quota is
+	// full.
 	key := record.RunIdempotencyKey(a.Namespace, c.IdempotencyKey)
 	if c.IdempotencyKey != "" {
 		owner := entry.Load(a.keys.Get, key)
@@ -52,6 +54,7 @@ func (a *runApplier) startRun(c *command.StartRun, r *command.Result) *job.Error
 			return nil
 		}
 	}
+
 	if err := cmp.Or(a.workflows.CheckExists(a.Namespace, &c.Spec), a.quotas.Check(a.Namespace, 0, 1)); err != nil {
 		return err
 	}
@@ -59,6 +62,7 @@ func (a *runApplier) startRun(c *command.StartRun, r *command.Result) *job.Error
 	if err != nil {
 		return err
 	}
+
 	a.quotas.CountSubmissions(a.Namespace, 1)
 	run := a.runs.NewRun(&c.Spec, c.IdempotencyKey)
 	run.Chain = link
@@ -67,6 +71,7 @@ func (a *runApplier) startRun(c *command.StartRun, r *command.Result) *job.Error
 	a.claimRunKey(run, c.BodyHash)
 	a.runs.Store(nil, run)
 	a.Events.EmitRun(job.RunSubmitted, run, run.Workflow)
+
 	r.Job = run.ID
 	return a.transitions.ApplyPrepared(c.FirstTransition, run.ID, r)
 }
@@ -77,6 +82,7 @@ func (a *runApplier) claimRunKey(r *model.Run, bodyHash []byte) {
 	if r.IdempotencyKey == "" {
 		return
 	}
+
 	key := record.RunIdempotencyKey(r.Namespace, r.IdempotencyKey)
 	if owner := entry.Load(a.keys.Get, key); owner.ID != 0 {
 		if old := a.runs.Find(owner.ID); old != nil {
@@ -98,9 +104,10 @@ func (a *runApplier) deleteRuns(c *command.DeleteRuns, r *command.Result) *job.E
 			continue
 		}
 		if c.FinishedBy != 0 && run.FinishedAt > c.FinishedBy {
-			continue
+			continue // the run was retried, and finished again after the caller selected it
 		}
-		if orphan := c.AllNamespaces && a.Catalog.InDeletedNamespace(run.Namespace, id); !orphan && mayContinue(run) {
+		orphan := c.AllNamespaces && a.Catalog.InDeletedNamespace(run.Namespace, id)
+		if !orphan && mayContinue(run) {
 			continue
 		}
 		if run.Parent != nil {
@@ -109,6 +116,7 @@ func (a *runApplier) deleteRuns(c *command.DeleteRuns, r *command.Result) *job.E
 				continue // the parent may still read, compensate or retry this run
 			}
 		}
+
 		if run.IdempotencyKey != "" {
 			a.keys.Remove(record.RunIdempotencyKey(run.Namespace, run.IdempotencyKey))
 		}
@@ -122,6 +130,7 @@ func (a *runApplier) deleteRuns(c *command.DeleteRuns, r *command.Result) *job.E
 		}
 		r.AffectedCount++
 	}
+
 	if c.OldestRun != 0 {
 		a.locks.prune(c.OldestRun)
 	}
@@ -142,6 +151,7 @@ func (a *runApplier) checkMayShareRunKey(key string, id job.ID) *job.Error {
 	if a.OperatesNamespace(p) || model.IsTriggerIdempotencyKey(key) {
 		return nil
 	}
+
 	r := a.runs.Find(id)
 	if r != nil && p.CheckOwned(access.Target{Namespace: r.Namespace, Workflow: r.Workflow}, r.CreatedBy) != nil {
 		return jobs.ErrKeyHeldByOther(p, fact.IdempotencyKey.Text())

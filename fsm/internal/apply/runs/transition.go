@@ -38,11 +38,14 @@ func (a *TransitionApplier) ApplyPrepared(c *command.AdvanceRun, id job.ID, r *c
 	if c == nil {
 		return nil
 	}
+
 	run := a.runs.Find(id)
 	isCurrent := run != nil && run.TransitionCount == c.ExpectedTransitionCount && len(run.Inbox) == c.Transition.ConsumedMessageCount
 	if !isCurrent || a.reopensRunWithoutWorkflow(run, c) {
 		return nil
 	}
+
+	// A run's first transition is planned before the run has an ID.
 	c.Run = id
 	for i := range c.Transition.ChangedItems {
 		c.Transition.ChangedItems[i].Run = id
@@ -62,6 +65,8 @@ func (a *TransitionApplier) ApplyPrepared(c *command.AdvanceRun, id job.ID, r *c
 			of.Run = id
 		}
 	}
+
+	// Use a separate result, because advanceRun would overwrite r.Job.
 	var own command.Result
 	if err := a.advanceRun(c, &own); err != nil {
 		return err
@@ -79,17 +84,21 @@ func (a *TransitionApplier) advanceRun(c *command.AdvanceRun, r *command.Result)
 	if err != nil {
 		return err
 	}
+	// A transition that was planned from an older row could start a step twice.
 	if old.TransitionCount != c.ExpectedTransitionCount {
 		return fact.RunAdvanced.Reject(old.ID)
 	}
 	if a.reopensRunWithoutWorkflow(old, c) {
 		return fact.WorkflowNotFound.Reject(old.Workflow)
 	}
+
 	if err := a.inbox.copyOutputs(old, c); err != nil {
 		return err
 	}
 	next := model.ApplyTransition(old, &c.Transition)
 	a.inbox.removeSpilledOutputs(old.ID, old.Inbox[:len(old.Inbox)-len(next.Inbox)])
+
+	// The leader could not know this entry's log index when it planned the transition.
 	for i := range next.Steps {
 		if s := &next.Steps[i]; s.State == job.StepWaiting && s.WaitStartLogIndex == 0 {
 			s.WaitStartLogIndex = a.Index
@@ -102,9 +111,11 @@ func (a *TransitionApplier) advanceRun(c *command.AdvanceRun, r *command.Result)
 			a.runs.PutItem(next, it.StepRef, it)
 		}
 	}
+
 	a.emitStepEvents(next, c.Events)
 	a.startWorkAndStore(old, next, c, r)
 	a.cancelJobsAndMessageRuns(next, c)
+
 	if !c.Transition.RunEnded {
 		a.Events.EmitRun(job.RunAdvanced, next, transitionEventDetail(c.Transition.ChangedSteps, next))
 		return nil
@@ -123,6 +134,7 @@ func (a *TransitionApplier) startWorkAndStore(old, next *model.Run, c *command.A
 	for i := range c.MessagesToRuns {
 		a.linkStepToJobOrRun(next, find, c.MessagesToRuns[i].NewParentStep, 0, c.MessagesToRuns[i].Run)
 	}
+
 	chain, children, ended := a.chains.newChildRuns(next, c)
 	ended = slices.Concat(ended, rejected)
 	for _, child := range children {
@@ -131,6 +143,7 @@ func (a *TransitionApplier) startWorkAndStore(old, next *model.Run, c *command.A
 	for i := range ended {
 		a.linkStepToJobOrRun(next, find, &job.StepRef{Run: next.ID, Step: ended[i].Step, Item: ended[i].Item}, 0, 0)
 	}
+
 	// Store the parent run before its children. If the parent is the root of its chain, storing a
 	// child updates the chain totals in the parent's row. Storing the parent afterward would
 	// overwrite the updated totals.
@@ -139,6 +152,7 @@ func (a *TransitionApplier) startWorkAndStore(old, next *model.Run, c *command.A
 		a.runs.Store(nil, child)
 	}
 	a.chains.saveChainTotals(chain)
+
 	for i := range ended {
 		a.inbox.Append(next.ID, &ended[i], stepEventDetail(&ended[i]))
 	}
@@ -151,6 +165,7 @@ func (a *TransitionApplier) finishRun(next *model.Run) {
 		text += model.EndingSeparator + fact.OfRunError(next.Error)
 	}
 	a.Events.EmitRun(job.RunEnded, next, text)
+
 	a.locks.removeLockUse(next)
 	a.workflows.retainWorkflowForRollback(next)
 	a.notifyParentRun(next)
@@ -174,6 +189,7 @@ func (a *TransitionApplier) insertStepJobs(run *model.Run, find func(string) *mo
 				continue
 			}
 		}
+
 		id, dispatched := a.submissions.InsertJob(s, 0, run)
 		r.Dispatched = r.Dispatched && dispatched == (s.Assign != nil)
 		a.linkStepToJobOrRun(run, find, s.RunStep, id, 0)
@@ -209,6 +225,7 @@ func (a *TransitionApplier) emitStepEvents(r *model.Run, events []model.CustomEv
 		}
 		r = parent
 	}
+
 	for i := range events {
 		a.Events.EmitCustom(r.Namespace, &events[i], r.ID).Initiator = r.CreatedBy
 	}
@@ -238,6 +255,7 @@ func (a *TransitionApplier) reparentRun(parent *model.Run, x *command.MessageToR
 	if old == nil {
 		return
 	}
+
 	next := new(*old)
 	next.Parent = x.NewParentStep
 	next.ReopenedBy = parent.ReopenedBy
@@ -258,6 +276,7 @@ func transitionEventDetail(steps []model.RunStep, r *model.Run) string {
 	if len(steps) == 0 {
 		return r.State.String()
 	}
+
 	var b strings.Builder
 	for i := range steps {
 		if i > 0 {
@@ -279,9 +298,12 @@ func (a *TransitionApplier) claimRequest(c *command.ClaimRequest) *job.Error {
 	if err != nil {
 		return err
 	}
-	if s := old.Step(c.Step); s == nil || s.AttemptID != c.AttemptID || s.Unsent == c.Release {
+	s := old.Step(c.Step)
+	isCurrentAttempt := s != nil && s.AttemptID == c.AttemptID
+	if !isCurrentAttempt || s.Unsent == c.Release { // a request can be claimed only once, until it is released
 		return fact.NoUnsentRequest.Reject(c.Step, c.Run, c.AttemptID)
 	}
+
 	next := new(*old)
 	next.Steps = slices.Clone(old.Steps)
 	next.Step(c.Step).Unsent = c.Release
