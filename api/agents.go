@@ -34,8 +34,8 @@ type AgentLoad struct {
 	Session   string   `json:"session,omitempty"`
 	Node      string   `json:"node,omitempty"`
 	Since     job.Time `json:"since,omitempty,omitzero"`
-	// Held is the number of jobs assigned to the agent.
-	Held int `json:"held"`
+	// Assigned is the number of jobs assigned to the agent.
+	Assigned int `json:"assigned"`
 	// Waiting is the number of assigned jobs that were queued on the agent at its last heartbeat.
 	Waiting int `json:"waiting"`
 	// Credit is the number of additional jobs that can be dispatched to the agent now. An agent that runs
@@ -74,7 +74,7 @@ type HandlerStatus struct {
 }
 
 // BusySlots returns the number of slots that are in use.
-func (l *AgentLoad) BusySlots() int { return l.Held - l.Waiting }
+func (l *AgentLoad) BusySlots() int { return l.Assigned - l.Waiting }
 
 // AgentBackoff describes how the leader limits dispatches to an agent that repeatedly failed to
 // accept jobs.

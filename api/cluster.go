@@ -21,9 +21,9 @@ type ClusterInfo struct {
 	// Paused is true if the cluster was restored with paused=true and has not been resumed. No jobs start, no
 	// schedules fire, no workflow runs advance and nothing expires.
 	Paused bool `json:"paused,omitempty"`
-	// DispatchHeldUntil is set for a while after a restore or recovery. No job starts before this time, because
+	// DispatchDelayedUntil is set for a while after a restore or recovery. No job starts before this time, because
 	// disconnected agents may still be running attempts that the cluster has no record of.
-	DispatchHeldUntil job.Time `json:"dispatch_held_until,omitempty"`
+	DispatchDelayedUntil job.Time `json:"dispatch_delayed_until,omitempty"`
 	// Overdue is the work that fell due since the backup. Present only in the response to a request to resume
 	// a paused cluster.
 	Overdue *OverdueWork `json:"overdue,omitempty"`

@@ -19,7 +19,7 @@ const (
 const (
 	ConditionQuorumLost          = "quorum_lost"
 	ConditionClusterPaused       = "cluster_paused"
-	ConditionDispatchHeld        = "dispatch_held"
+	ConditionDispatchDelayed     = "dispatch_delayed"
 	ConditionNodeDown            = "node_down"
 	ConditionNodeDiverged        = "node_diverged"
 	ConditionNodeLagging         = "node_lagging"

@@ -84,9 +84,9 @@ const (
 	ReasonCircuitOpen ReasonKind = "circuit_open"
 	// ReasonKeyPaused means that a limit that applies to the job is paused.
 	ReasonKeyPaused ReasonKind = "key_paused"
-	// ReasonRestoreHold means that dispatching is suspended after a restore or recovery. The cluster is
+	// ReasonRestoreDelay means that dispatching is suspended after a restore or recovery. The cluster is
 	// waiting for the leases that it granted earlier to expire.
-	ReasonRestoreHold ReasonKind = "restored"
+	ReasonRestoreDelay ReasonKind = "restored"
 	// ReasonDiskFull means that the cluster has too little disk space to dispatch jobs or store
 	// results.
 	ReasonDiskFull ReasonKind = "disk_full"
@@ -118,10 +118,10 @@ const (
 	ReasonInvalidSelector ReasonKind = "invalid_selector"
 	// Each of the remaining kinds describes one agent that matches the job, and explains why that
 	// agent cannot receive the job now.
-	ReasonAgentDraining ReasonKind = "agent_draining"
-	ReasonAgentCordoned ReasonKind = "agent_cordoned"
-	ReasonAgentHeldBack ReasonKind = "agent_held_back"
-	ReasonAgentNotReady ReasonKind = "handler_not_ready"
-	ReasonAgentRejected ReasonKind = "agent_rejected"
-	ReasonAgentBusy     ReasonKind = "agent_busy"
+	ReasonAgentDraining  ReasonKind = "agent_draining"
+	ReasonAgentCordoned  ReasonKind = "agent_cordoned"
+	ReasonAgentThrottled ReasonKind = "agent_throttled"
+	ReasonAgentNotReady  ReasonKind = "handler_not_ready"
+	ReasonAgentRejected  ReasonKind = "agent_rejected"
+	ReasonAgentBusy      ReasonKind = "agent_busy"
 )

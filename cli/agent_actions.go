@@ -144,8 +144,8 @@ when an agent reconnects with a new version, and it never replaces a full cordon
 			if ag.PinnedOnly {
 				return text + ", except for pinned jobs"
 			}
-			if ag.Load != nil && ag.Load.Held > 0 {
-				text += "; it has " + textutil.FormatCount(ag.Load.Held, "job") + " left"
+			if ag.Load != nil && ag.Load.Assigned > 0 {
+				text += "; it has " + textutil.FormatCount(ag.Load.Assigned, "job") + " left"
 			}
 			return text
 		},
@@ -199,8 +199,8 @@ in the meantime.` + extraHelp,
 			switch {
 			case ag.PendingStop != nil && ag.Status.Offline():
 				return "is offline and will receive the request when it reconnects"
-			case ag.PendingStop != nil && ag.Load != nil && ag.Load.Held > 0:
-				return "will stop when its jobs finish; it has " + textutil.FormatCount(ag.Load.Held, "job") + " left"
+			case ag.PendingStop != nil && ag.Load != nil && ag.Load.Assigned > 0:
+				return "will stop when its jobs finish; it has " + textutil.FormatCount(ag.Load.Assigned, "job") + " left"
 			case ag.Status == job.AgentLeft:
 				return "has stopped"
 			}

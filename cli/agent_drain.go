@@ -106,7 +106,7 @@ func countDrainingAgents(agents []api.Agent) (left, jobs int, failed []string) {
 		default:
 			left++
 			if ag.Load != nil {
-				jobs += ag.Load.Held
+				jobs += ag.Load.Assigned
 			}
 		}
 	}

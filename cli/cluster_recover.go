@@ -172,7 +172,7 @@ func (a *app) recoverCluster(cmd *cobra.Command, cfg recovery.Config, yes bool) 
 	if r.Backup != nil && r.BackupSettings.Paused {
 		a.out.Printf("%s\n", clusterPausedText)
 	} else {
-		a.out.Printf("no job starts for the next %s%s", done.DispatchHold, dispatchHeldText)
+		a.out.Printf("no job starts for the next %s%s", done.DispatchDelay, dispatchDelayedText)
 	}
 	return nil
 }

@@ -18,7 +18,7 @@ import (
 
 const clusterPausedText = "the cluster is paused, so nothing runs or expires; review its jobs and `orrery cluster resume --dry-run`, then run `orrery cluster resume`"
 
-const dispatchHeldText = ", because disconnected agents may still be running earlier attempts\n" +
+const dispatchDelayedText = ", because disconnected agents may still be running earlier attempts\n" +
 	"a pushed job also waits until its timeout has passed since the restore or recovery, and a job with a concurrency limit for the longest such timeout\n" +
 	"if every agent has stopped or reconnected, including any that this cluster does not list, and no push endpoint is still working, `orrery cluster resume --force` ends the wait\n"
 
@@ -119,8 +119,8 @@ func dispatchStatusText(cl *api.ClusterInfo) string {
 	switch {
 	case cl.Paused:
 		return clusterPausedText + "\n"
-	case cl.DispatchHeldUntil != 0:
-		return "no job starts until " + localTimeText(cl.DispatchHeldUntil) + dispatchHeldText
+	case cl.DispatchDelayedUntil != 0:
+		return "no job starts until " + localTimeText(cl.DispatchDelayedUntil) + dispatchDelayedText
 	}
 	return ""
 }

@@ -47,7 +47,7 @@ type Machine interface {
 	InstallSnapshot(ctx context.Context, path string, at fsm.SnapshotMarker) (fsm.SnapshotMarker, error)
 	Reset(ctx context.Context) (quarantined string, err error)
 	Backup(ctx context.Context, path string, madeAt time.Time, version string) (backupfile.Info, error)
-	RecoveryDispatchHold(ctx context.Context) (job.Duration, error)
+	RecoveryDispatchDelay(ctx context.Context) (job.Duration, error)
 	RolloutTerminations(ctx context.Context) ([]command.Item, error)
 	SyncedIndex() uint64
 	Stats() fsm.Stats

@@ -33,8 +33,8 @@ type RecoveryResult struct {
 	// committed after that time.
 	LastIndex     uint64
 	LastEntryTime job.Time
-	// DispatchHold is how long after the recovery no job starts.
-	DispatchHold job.Duration
+	// DispatchDelay is how long after the recovery no job starts.
+	DispatchDelay job.Duration
 	// RemovedServers lists the former members, which are not part of the new cluster.
 	RemovedServers []api.Server
 	// MovedAsidePaths lists the files and directories that Recover could not use and therefore
@@ -293,7 +293,7 @@ func (n *Node) initRecoveredCluster(ctx context.Context, rec *RecoveryResult) er
 	if err := results[0][0].Error(); err != nil {
 		return err
 	}
-	rec.DispatchHold = n.cfg.Machine.Settings().RestoreHoldDuration
+	rec.DispatchDelay = n.cfg.Machine.Settings().RestoreDelayDuration
 	n.cfg.Machine.StoreConfiguration(base, conf)
 	if err := n.snapshotStore.SetMarker(ctx, fsm.SnapshotMarker{Index: base, Term: term, ConfigurationIndex: base, Configuration: conf}); err != nil {
 		return err
@@ -306,7 +306,7 @@ func (n *Node) initRecoveredCluster(ctx context.Context, rec *RecoveryResult) er
 
 // recoveryEntry returns the encoded first entry of a recovered cluster.
 func (n *Node) recoveryEntry(ctx context.Context, clusterID string) ([]byte, error) {
-	hold, err := n.cfg.Machine.RecoveryDispatchHold(ctx)
+	delay, err := n.cfg.Machine.RecoveryDispatchDelay(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("find the longest lease: %w", err)
 	}
@@ -317,7 +317,7 @@ func (n *Node) recoveryEntry(ctx context.Context, clusterID string) ([]byte, err
 	e := command.Entry{LeaderTime: job.TimeOf(n.cfg.Clock.Now()), WriterVersion: n.cfg.Version, Items: []command.Item{
 		{Command: &command.InitCluster{
 			ClusterID: clusterID, PreviousClusterID: n.cfg.Machine.ClusterID(),
-			AfterRecovery: true, DispatchHold: hold,
+			AfterRecovery: true, DispatchDelay: delay,
 		}},
 	}}
 	e.Items = append(e.Items, terminations...)

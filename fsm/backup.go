@@ -105,22 +105,22 @@ func (m *Machine) checkBackupSpace(path string) error {
 // NextCounterBase). The caller must hold the flush lock.
 func (m *Machine) backupToSnapshot(ctx context.Context, path string, at SnapshotMarker) error {
 	now := m.Now()
-	hold, err := m.longestActiveLease(ctx)
+	delay, err := m.longestActiveLease(ctx)
 	if err != nil {
 		return err
 	}
 	settings := m.Settings()
-	hold = max(hold, settings.RestoreHoldRemaining(now))
+	delay = max(delay, settings.RestoreDelayRemaining(now))
 	if slices.ContainsFunc(m.Agents(), hasRemoteHandler) {
-		// Remote work can outlast its attempt, and the scheduler waits for it only after a nonzero hold.
-		hold = max(hold, settings.EffectiveSettings().LongestLease)
+		// Remote work can outlast its attempt, and the scheduler waits for it only after a nonzero delay.
+		delay = max(delay, settings.EffectiveSettings().LongestLease)
 	}
 	m.liveStore.ApplyMu.Lock()
 	s := m.state
 	target := backupfile.RestoreTarget{
 		Index: at.Index, Term: at.Term, ConfigurationIndex: at.ConfigurationIndex, Configuration: at.Configuration,
 		ClusterID: s.ClusterID, LastID: s.LastIssuedID, LastLogChunkID: s.LastLogChunkID, LastEntryTime: s.LastEntryTime,
-		Now: now, LongestLease: s.applier.Settings.LongestLease, RestoreHoldDuration: hold, FormerClusterIDs: settings.FormerClusterIDs,
+		Now: now, LongestLease: s.applier.Settings.LongestLease, RestoreDelayDuration: delay, FormerClusterIDs: settings.FormerClusterIDs,
 		AccessState: s.tables.AccessState(), Database: m.liveStore.DB, HadForeignRestore: settings.ForeignRestoreIndex != 0,
 		DefaultRetentionBytes: settings.DefaultRetentionBytes, RolloutLocks: map[model.Key]*record.LockRow{},
 	}
@@ -154,14 +154,14 @@ func (m *Machine) longestActiveLease(ctx context.Context) (longest job.Duration,
 	return longest, err
 }
 
-// RecoveryDispatchHold returns how long no job may start if a cluster is recovered from the current state.
-func (m *Machine) RecoveryDispatchHold(ctx context.Context) (job.Duration, error) {
+// RecoveryDispatchDelay returns how long no job may start if a cluster is recovered from the current state.
+func (m *Machine) RecoveryDispatchDelay(ctx context.Context) (job.Duration, error) {
 	if err := m.Flush(ctx); err != nil {
 		return 0, err
 	}
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
-	return backupfile.DispatchHold(ctx, m.liveStore.DB.ScanPool)
+	return backupfile.DispatchDelay(ctx, m.liveStore.DB.ScanPool)
 }
 
 // RolloutTerminations returns the commands that terminate all rollouts, for a cluster that is recovered from

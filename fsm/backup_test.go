@@ -410,20 +410,20 @@ func TestRestoreWaitsForActiveLeases(t *testing.T) {
 		if _, err := h.Machine.InstallSnapshot(t.Context(), path, fsm.SnapshotMarker{Index: h.LastIndex, Term: 1, Configuration: []byte("conf")}); err != nil {
 			t.Fatal(err)
 		}
-		return h.Machine.Settings().RestoreHoldDuration
+		return h.Machine.Settings().RestoreDelayDuration
 	}
 	if got := silent(); got != 0 {
-		t.Errorf("with no active jobs: got restore hold %s, want 0", got)
+		t.Errorf("with no active jobs: got restore delay %s, want 0", got)
 	}
 	path = h.WriteBackupFile() // InstallSnapshot consumed the previous file
 	id := h.MustApply(machinetest.SubmitCommand(func(s *model.Spec) { s.Lease = job.Minute })).Job
 	h.MustApply(&command.Dispatch{Job: id, Assign: machinetest.Assignment()}) // just before the restore, so not yet flushed
 	if got := silent(); got != job.Minute {
-		t.Errorf("with an active job: got restore hold %s, want its 1m lease", got)
+		t.Errorf("with an active job: got restore delay %s, want its 1m lease", got)
 	}
 	h.SetSetting("cancel_grace", 20_000)
-	if got := h.Machine.Settings().RestoreHoldDuration; got != job.Minute {
-		t.Errorf("after a settings change: got restore hold %s, want 1m", got)
+	if got := h.Machine.Settings().RestoreDelayDuration; got != job.Minute {
+		t.Errorf("after a settings change: got restore delay %s, want 1m", got)
 	}
 }
 

@@ -74,8 +74,8 @@ func TestRecoveredInit(t *testing.T) {
 	if err != nil || len(events) != 1 || events[0].Job != id {
 		t.Errorf("trigger subscription returned %v, %v; want the submission of job %d", events, err, id)
 	}
-	if row := h.Machine.Settings(); row.RestoreHoldDuration != row.EffectiveSettings().Lease {
-		t.Errorf("dispatch is on hold for %s, want one lease", row.RestoreHoldDuration)
+	if row := h.Machine.Settings(); row.RestoreDelayDuration != row.EffectiveSettings().Lease {
+		t.Errorf("dispatch is delayed for %s, want one lease", row.RestoreDelayDuration)
 	}
 	fresh := h.MustApply(machinetest.SubmitCommand(nil)).Job
 	if fresh <= base {

@@ -207,7 +207,7 @@ func TestChaosKeepsGuarantees(t *testing.T) {
 					if l.Backoff != nil {
 						full = min(full, max(1, l.Backoff.Window))
 					}
-					if !ok || l.Held != 0 || l.Credit < full {
+					if !ok || l.Assigned != 0 || l.Credit < full {
 						t.Errorf("agent %s has load %+v, want no jobs and full credit", a.id, l)
 					}
 				}

@@ -154,14 +154,14 @@ func (ex *waitExplainer) explainGates(g *readyGroup) (reasons []WaitReason) {
 	if l := ex.gates.pausedLimit(g.constraints); l != nil {
 		addPause(api.ReasonKeyPaused, "limit "+l.Key, l.Key, l.Paused)
 	}
-	if until := ex.gates.restoreHoldEnd; until != 0 {
-		reasons = append(reasons, WaitReason{Kind: api.ReasonRestoreHold, Until: until, Text: "dispatch is on hold until " + until.String() + ", because agents may still be running attempts from before the restore or recovery"})
+	if until := ex.gates.restoreDelayEnd; until != 0 {
+		reasons = append(reasons, WaitReason{Kind: api.ReasonRestoreDelay, Until: until, Text: "dispatch is delayed until " + until.String() + ", because agents may still be running attempts from before the restore or recovery"})
 	}
 	if until := ex.gates.remoteHoldEnd(g.key); until != 0 {
-		reasons = append(reasons, WaitReason{Kind: api.ReasonRestoreHold, Until: until, Text: "type " + g.key.jobType + " is on hold until " + until.String() + ", because its endpoint may still be running attempts from before the restore or recovery"})
+		reasons = append(reasons, WaitReason{Kind: api.ReasonRestoreDelay, Until: until, Text: "type " + g.key.jobType + " is on hold until " + until.String() + ", because its endpoint may still be running attempts from before the restore or recovery"})
 	}
 	if until := ex.gates.limitHoldEnd(g); until != 0 {
-		reasons = append(reasons, WaitReason{Kind: api.ReasonRestoreHold, Until: until, Text: "jobs with a concurrency limit are on hold until " + until.String() + ", because an endpoint may still be running attempts from before the restore or recovery"})
+		reasons = append(reasons, WaitReason{Kind: api.ReasonRestoreDelay, Until: until, Text: "jobs with a concurrency limit are on hold until " + until.String() + ", because an endpoint may still be running attempts from before the restore or recovery"})
 	}
 	if b := ex.limiters.blockerFor(g); b != nil {
 		switch l := b.limiter.(type) {
@@ -369,7 +369,7 @@ func (ex *waitExplainer) explainAgentUnavailable(a *agent, row *model.Job) (r Wa
 	case ex.credits.availableCredit(a) > 0 && ex.credits.mayDispatchNow(a, row.Type, constraints, row.NeedsFreeSlot() || row.WasInterrupted()):
 		return WaitReason{}, true
 	case ex.credits.backoffStatus(a) != nil:
-		return WaitReason{Kind: api.ReasonAgentHeldBack, Text: fmt.Sprintf("dispatch to agent %s is throttled because the agent repeatedly failed to accept jobs", a.id)}, false
+		return WaitReason{Kind: api.ReasonAgentThrottled, Text: fmt.Sprintf("dispatch to agent %s is throttled because the agent repeatedly failed to accept jobs", a.id)}, false
 	}
 	text := fmt.Sprintf("agent %s is busy: it has %s and %s", a.id, textutil.FormatCount(a.inflightJobs(), "job"), textutil.FormatCount(a.registration.Slots, "slot"))
 	return WaitReason{Kind: api.ReasonAgentBusy, Text: text}, false

@@ -14,9 +14,9 @@ type dispatchGates struct {
 	pausedQueues, pausedTypes map[model.Key]bool
 	pausedKeys                model.PausedLimitIndex
 	circuits                  circuitBreakers
-	// restoreHoldEnd is set for a while after a restore or recovery. Agents may still be running attempts
+	// restoreDelayEnd is set for a while after a restore or recovery. Agents may still be running attempts
 	// that the restored state does not contain, so dispatching waits until the old leases have expired.
-	restoreHoldEnd job.Time
+	restoreDelayEnd job.Time
 	// remoteHoldEnds holds the types that wait longer. See gate_remote.go.
 	remoteHoldEnds map[model.Key]job.Time
 	// limitHoldEnds holds the namespaces whose concurrency limits wait longer. See gate_remote_limits.go.
@@ -31,7 +31,7 @@ type dispatchGates struct {
 }
 
 func (dg *dispatchGates) blocks(g *readyGroup) bool {
-	blocksAll := dg.diskFull || dg.clusterPaused || dg.restoreHoldEnd != 0
+	blocksAll := dg.diskFull || dg.clusterPaused || dg.restoreDelayEnd != 0
 	awaitsRemoteWork := dg.remoteHoldEnd(g.key) != 0 || dg.limitHoldEnd(g) != 0
 	return blocksAll || dg.isPaused(g.key, g.constraints) || awaitsRemoteWork || dg.circuits.blocks(g)
 }
@@ -106,22 +106,22 @@ func (dg *dispatchGates) resumeNamespaceQueues(namespace string) {
 	}
 }
 
-// holdDispatchAfterRestore blocks dispatch for the rest of the waiting period that follows a
+// delayDispatchAfterRestore blocks dispatch for the rest of the waiting period that follows a
 // restore. It does nothing if no such period is in effect.
-func (t *leaderTerm) holdDispatchAfterRestore(row *model.SettingsRow) {
+func (t *leaderTerm) delayDispatchAfterRestore(row *model.SettingsRow) {
 	now := t.scheduler.machine.Now()
-	left := row.RestoreHoldRemaining(now)
+	left := row.RestoreDelayRemaining(now)
 	if left <= 0 {
 		return
 	}
-	t.log.Info("dispatch is on hold until the leases from before the restore or recovery have expired", obs.Elapsed(left.Duration()))
-	t.gates.restoreHoldEnd = now.Add(left)
-	t.after(left.Duration(), t.gates.endRestoreHold)
+	t.log.Info("dispatch is delayed until the leases from before the restore or recovery have expired", obs.Elapsed(left.Duration()))
+	t.gates.restoreDelayEnd = now.Add(left)
+	t.after(left.Duration(), t.gates.endRestoreDelay)
 }
 
-func (dg *dispatchGates) endRestoreHold() {
-	if dg.restoreHoldEnd != 0 {
-		dg.restoreHoldEnd = 0
+func (dg *dispatchGates) endRestoreDelay() {
+	if dg.restoreDelayEnd != 0 {
+		dg.restoreDelayEnd = 0
 		dg.recheck()
 	}
 }

@@ -34,7 +34,7 @@ func (t *leaderTerm) remoteHoldEnd(timeout job.Duration, to *command.Assignment)
 }
 
 func (t *leaderTerm) mayRepeatRemoteWork(to *command.Assignment) bool {
-	return to.RemoteTimeout > 0 && t.scheduler.machine.Settings().RestoreHoldDuration > 0
+	return to.RemoteTimeout > 0 && t.scheduler.machine.Settings().RestoreDelayDuration > 0
 }
 
 // remoteHolds returns the types that must wait because of a job in the batch. It reads jobs, so the
@@ -63,7 +63,7 @@ func (t *leaderTerm) remoteHolds(ctx context.Context, batch []command.Dispatch) 
 // holdRemoteTypes blocks each type until its next check, and returns the jobs of a batch to their groups.
 func (t *leaderTerm) holdRemoteTypes(ctx context.Context, ends map[model.Key]job.Time, batch []dispatchDecision) {
 	t.withLockThenRunEffects(ctx, func(*deferredEffects) {
-		forced := t.scheduler.machine.Settings().RestoreHoldDuration == 0
+		forced := t.scheduler.machine.Settings().RestoreDelayDuration == 0
 		for key, end := range ends {
 			if forced || t.gates.remoteHoldEnds[key] != 0 {
 				continue

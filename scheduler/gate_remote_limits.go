@@ -20,7 +20,7 @@ import (
 func (t *leaderTerm) holdLimitsAfterRestore(ctx context.Context) error {
 	m := t.scheduler.machine
 	settings := m.Settings()
-	if settings.RestoreHoldDuration == 0 {
+	if settings.RestoreDelayDuration == 0 {
 		return nil
 	}
 	work := newRemoteWork(m.Agents())

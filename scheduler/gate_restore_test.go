@@ -18,22 +18,22 @@ type fixedSettingsMachine struct {
 
 func (m *fixedSettingsMachine) Settings() *model.SettingsRow { return m.settings }
 
-func TestDispatchIsHeldAfterRestore(t *testing.T) {
+func TestDispatchIsDelayedAfterRestore(t *testing.T) {
 	t.Parallel()
 	m := new(fixedSettingsMachine)
 	runWithWrappedMachine(t, Config{}, func(real stateMachine) stateMachine {
 		m.stateMachine = real
-		m.settings = &model.SettingsRow{RestoredAt: job.TimeOf(time.Now()), RestoreHoldDuration: 20 * job.Second}
+		m.settings = &model.SettingsRow{RestoredAt: job.TimeOf(time.Now()), RestoreDelayDuration: 20 * job.Second}
 		return m
 	}, func(h *harness) {
 		a := h.connectAgent("x", 1)
 		id := h.submitJob(model.Spec{})
 		h.advanceClock(19 * time.Second)
 		h.wantJobState(id, job.Pending)
-		if reasons, err := h.scheduler.Explain(h.t.Context(), id); err != nil || len(reasons) != 1 || reasons[0].Kind != api.ReasonRestoreHold {
-			t.Errorf("Explain() = %v, %v; want one RestoreHold reason", reasons, err)
+		if reasons, err := h.scheduler.Explain(h.t.Context(), id); err != nil || len(reasons) != 1 || reasons[0].Kind != api.ReasonRestoreDelay {
+			t.Errorf("Explain() = %v, %v; want one RestoreDelay reason", reasons, err)
 		} else if want := m.settings.RestoredAt.Add(20 * job.Second); reasons[0].Until != want {
-			t.Errorf("the hold ends at %s, want %s", reasons[0].Until, want)
+			t.Errorf("the delay ends at %s, want %s", reasons[0].Until, want)
 		}
 		h.advanceClock(2 * time.Second)
 		a.completeAttempt(a.acceptOnlyDispatch())
@@ -45,7 +45,7 @@ func TestRemoteHoldEndsWithItsJob(t *testing.T) {
 	t.Parallel()
 	runWithWrappedMachine(t, Config{}, func(real stateMachine) stateMachine {
 		restoredAt := job.TimeOf(time.Now().Add(-time.Hour))
-		return &fixedSettingsMachine{real, &model.SettingsRow{RestoredAt: restoredAt, RestoreHoldDuration: job.Minute}}
+		return &fixedSettingsMachine{real, &model.SettingsRow{RestoredAt: restoredAt, RestoreDelayDuration: job.Minute}}
 	}, func(h *harness) {
 		a := h.connectAgent("x", 1)
 		a.hello.Capabilities = []job.Capability{{Type: "work", RemoteTimeoutMillis: 60_000}}

@@ -239,7 +239,7 @@ func TestHeartbeat(t *testing.T) {
 			x.heldList[0].NotStarted = true
 			h.advanceClock(30 * time.Second)
 			h.wantJobState(id, job.Dispatched)
-			if l, ok := h.scheduler.AgentLoad("x"); !ok || l.Waiting != 1 || l.Held != 1 || l.Credit != 0 || !l.Connected || l.LastHeartbeat == 0 {
+			if l, ok := h.scheduler.AgentLoad("x"); !ok || l.Waiting != 1 || l.Assigned != 1 || l.Credit != 0 || !l.Connected || l.LastHeartbeat == 0 {
 				t.Errorf("got %+v", l)
 			}
 		})

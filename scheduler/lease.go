@@ -181,8 +181,8 @@ func (t *leaderTerm) sendWelcomeWithLease(a *agent, drop []wire.HeldAttempt, fx 
 func (t *leaderTerm) reloadSettings() {
 	row := t.scheduler.machine.Settings()
 	t.setSettings(row)
-	if row.RestoreHoldDuration == 0 { // an operator has ended the hold
-		t.gates.endRestoreHold()
+	if row.RestoreDelayDuration == 0 { // an operator has ended the delay
+		t.gates.endRestoreDelay()
 		t.gates.endRemoteHolds()
 	}
 	chanutil.Notify(t.settingsChanged)

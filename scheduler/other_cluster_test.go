@@ -67,7 +67,7 @@ func TestReportsFromBeforeForeignRestoreAreRejected(t *testing.T) {
 		d := a.acceptOnlyDispatch()
 		a.disconnect()
 		h.stopTerm()
-		m.settings = &model.SettingsRow{ForeignRestoreIndex: uint64(d.Fence) + 1, RestoredAt: job.TimeOf(time.Now()), RestoreHoldDuration: 40 * job.Second}
+		m.settings = &model.SettingsRow{ForeignRestoreIndex: uint64(d.Fence) + 1, RestoredAt: job.TimeOf(time.Now()), RestoreDelayDuration: 40 * job.Second}
 		h.startTerm()
 		if w := a.connect(); len(w.RevokedAttempts) != 1 {
 			t.Errorf("got revoked attempts %v, want the attempt from before the restore", w.RevokedAttempts)

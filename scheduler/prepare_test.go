@@ -117,7 +117,7 @@ func TestPrepareAssignsAgentsAtSubmit(t *testing.T) {
 				}
 			}
 			h.advanceClock(6 * time.Second)
-			if l, ok := h.scheduler.AgentLoad("x"); !ok || l.Held != 0 || l.Credit < 1 {
+			if l, ok := h.scheduler.AgentLoad("x"); !ok || l.Assigned != 0 || l.Credit < 1 {
 				t.Errorf("got %+v", l)
 			}
 			h.submitJob(model.Spec{})

@@ -176,7 +176,7 @@ func (t *leaderTerm) loadState(ctx context.Context) (feedSubscription, error) {
 	t.gates.circuits.termStart = job.Fence(last.Index)
 	t.setSettings(m.Settings())
 	t.gates.clusterPaused = t.settings.Paused
-	t.holdDispatchAfterRestore(m.Settings())
+	t.delayDispatchAfterRestore(m.Settings())
 	if err := t.holdLimitsAfterRestore(ctx); err != nil {
 		return nil, fmt.Errorf("read restored jobs: %w", err)
 	}

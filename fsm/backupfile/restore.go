@@ -55,9 +55,9 @@ type RestoreTarget struct {
 	Now job.Time
 	// LongestLease is the longest lease that the cluster's agents may hold.
 	LongestLease job.Duration
-	// RestoreHoldDuration is how long to suspend dispatching after the restore. During that time,
+	// RestoreDelayDuration is how long to suspend dispatching after the restore. During that time,
 	// agents may still be running attempts that the backup does not record.
-	RestoreHoldDuration job.Duration
+	RestoreDelayDuration job.Duration
 	// RolloutLocks are the cluster's own.
 	RolloutLocks map[model.Key]*record.LockRow
 	// AccessState and Database are the cluster's own. If AccessState is not the zero value, Database
@@ -87,16 +87,16 @@ func ConvertToSnapshot(ctx context.Context, path string, to RestoreTarget) error
 		}
 		foreign := sourceClusterID != to.ClusterID
 		if foreign {
-			hold, err := DispatchHold(ctx, tx)
+			delay, err := DispatchDelay(ctx, tx)
 			if err != nil {
 				return err
 			}
-			to.RestoreHoldDuration = max(to.RestoreHoldDuration, hold)
+			to.RestoreDelayDuration = max(to.RestoreDelayDuration, delay)
 		}
 		err = errors.Join(bumpRowVersions(ctx, tx, to.Index, foreign), MarkTicksUnknownInTx(ctx, tx, to.Now), editSettings(ctx, tx, func(row *model.SettingsRow) {
 			own := row.EffectiveSettings().LongestLease
 			if foreign { // the backup is from another cluster, whose agents may still be running its jobs
-				to.RestoreHoldDuration = max(to.RestoreHoldDuration, own)
+				to.RestoreDelayDuration = max(to.RestoreDelayDuration, own)
 				// The two clusters may have issued the same job IDs and fencing tokens, so no agent may
 				// claim the backup's attempts or bring attempts from the backup's clusters.
 				row.ForeignRestoreIndex = to.Index
@@ -114,7 +114,7 @@ func ConvertToSnapshot(ctx context.Context, path string, to RestoreTarget) error
 			row.DefaultRetentionBytes = max(row.DefaultRetentionBytes, to.DefaultRetentionBytes)
 			row.RestoreIndex = to.Index
 			row.RestoredAt = to.Now
-			row.RestoreHoldDuration = to.RestoreHoldDuration
+			row.RestoreDelayDuration = to.RestoreDelayDuration
 		}))
 		if err == nil && (!foreign || slices.Contains(to.FormerClusterIDs, sourceClusterID)) { // the run IDs are comparable
 			err = keepRolloutLocks(ctx, tx, exists, to.RolloutLocks)

@@ -47,9 +47,9 @@ type InitCluster struct {
 	// had already issued IDs and revisions. To avoid reusing those numbers, new IDs and revisions
 	// continue from this entry's log index.
 	AfterRecovery bool `msg:"b,omitempty"`
-	// DispatchHold is the minimum time for which no job starts after a recovery. It covers the lease
+	// DispatchDelay is the minimum time for which no job starts after a recovery. It covers the lease
 	// extensions that the lost entries may have granted.
-	DispatchHold job.Duration `msg:"h,omitempty"`
+	DispatchDelay job.Duration `msg:"h,omitempty"`
 	// DefaultRetentionBytes, if not zero, sets model.SettingsRow.DefaultRetentionBytes.
 	DefaultRetentionBytes int64 `msg:"dr,omitempty"`
 }

@@ -106,7 +106,7 @@ func (z *InitCluster) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.DispatchHold == 0 {
+	if z.DispatchDelay == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
@@ -135,7 +135,7 @@ func (z *InitCluster) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "h"
 			o = append(o, 0xa1, 0x68)
-			o = msgp.AppendInt64(o, int64(z.DispatchHold))
+			o = msgp.AppendInt64(o, int64(z.DispatchDelay))
 		}
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "dr"
@@ -191,10 +191,10 @@ func (z *InitCluster) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0002 int64
 				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "DispatchHold")
+					err = msgp.WrapError(err, "DispatchDelay")
 					return
 				}
-				z.DispatchHold = job.Duration(zb0002)
+				z.DispatchDelay = job.Duration(zb0002)
 			}
 		case "dr":
 			z.DefaultRetentionBytes, bts, err = msgp.ReadInt64Bytes(bts)

@@ -77,7 +77,7 @@ func sampleCommands() []Command {
 		&LabelAgents{IDs: []string{"a"}, Set: job.Labels{{Key: "k", Value: "v"}}, RemoveKeys: []string{"b"}},
 		&CordonAgents{IDs: []string{"a"}, Cordoned: true, PinnedOnly: true, Reason: "r", Until: 1},
 		&RequestAgentAction{IDs: []string{"a"}, Action: job.StopRestart, Immediate: true, Deadline: 2, Reason: "r", CompletedOrderIndex: 1},
-		&InitCluster{ClusterID: "c", PreviousClusterID: "before", AfterRecovery: true, DispatchHold: job.Minute, DefaultRetentionBytes: 1 << 30},
+		&InitCluster{ClusterID: "c", PreviousClusterID: "before", AfterRecovery: true, DispatchDelay: job.Minute, DefaultRetentionBytes: 1 << 30},
 		&Migrate{ToVersion: 2},
 		&TrimFeed{ThroughIndex: 1 << 40},
 		&VerifyState{},
@@ -98,7 +98,7 @@ func sampleCommands() []Command {
 		&ReportTicks{Schedule: "n", ScheduleID: 1, Agent: "a", AgentRev: 2, NextTickAt: 5, Ticks: []LocalTick{{PreviousCursor: 3, Tick: model.Tick{Planned: 4}, Attempts: []job.Attempt{{Number: 1}}}}},
 		&SetSettings{CheckRev: true, ExpectedRev: 1, Set: []model.SettingValue{{Name: "n", Value: 2}}, ResetNames: []string{"m"}},
 		&ConfirmShorterLease{SettingsRev: 1},
-		&ResumeCluster{EndHold: true},
+		&ResumeCluster{EndDelay: true},
 		&DeleteQueue{Queue: "q"},
 		&NotifyDependents{Job: 1},
 	}...)

@@ -20,8 +20,8 @@ func (*SetSettings) Kind() Kind { return KindSetSettings }
 
 // ResumeCluster ends the pause that a restore began.
 type ResumeCluster struct {
-	// EndHold also ends the wait for the leases from before the restore or recovery.
-	EndHold bool `msg:"h,omitempty"`
+	// EndDelay also ends the wait for the leases from before the restore or recovery.
+	EndDelay bool `msg:"h,omitempty"`
 }
 
 // Kind implements Command.

@@ -76,7 +76,7 @@ func (z ResumeCluster) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(1)
 	var zb0001Mask uint8 /* 1 bits */
 	_ = zb0001Mask
-	if z.EndHold == false {
+	if z.EndDelay == false {
 		zb0001Len--
 		zb0001Mask |= 0x1
 	}
@@ -85,7 +85,7 @@ func (z ResumeCluster) MarshalMsg(b []byte) (o []byte, err error) {
 	if (zb0001Mask & 0x1) == 0 { // if not omitted
 		// string "h"
 		o = append(o, 0xa1, 0x68)
-		o = msgp.AppendBool(o, z.EndHold)
+		o = msgp.AppendBool(o, z.EndDelay)
 	}
 	return
 }
@@ -113,9 +113,9 @@ func (z *ResumeCluster) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		}
 		switch msgp.UnsafeString(field) {
 		case "h":
-			z.EndHold, bts, err = msgp.ReadBoolBytes(bts)
+			z.EndDelay, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "EndHold")
+				err = msgp.WrapError(err, "EndDelay")
 				return
 			}
 		default:

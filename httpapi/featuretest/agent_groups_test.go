@@ -31,8 +31,8 @@ func TestAgentGroupsOfLargeFleet(t *testing.T) {
 			}})
 		}
 		a.propose(fleet...)
-		a.agentLoads["a0010"] = api.AgentLoad{Held: 1}
-		a.agentLoads["a1099"] = api.AgentLoad{Held: 3, Gauges: map[string]float64{"cpu": 7}}
+		a.agentLoads["a0010"] = api.AgentLoad{Assigned: 1}
+		a.agentLoads["a1099"] = api.AgentLoad{Assigned: 3, Gauges: map[string]float64{"cpu": 7}}
 		groups := func(query string) (sum api.AgentGroups) {
 			a.get("/v1/agent-groups" + query).wantStatus(200).decode(&sum)
 			return sum

@@ -73,8 +73,8 @@ func TestCallReportsEveryRegisteredAgent(t *testing.T) {
 func TestCallPlacement(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		a := newCallTestAPI(t)
-		a.agentLoads["a1"] = api.AgentLoad{Held: 1, Gauges: map[string]float64{"gpu": 80}}
-		a.agentLoads["a2"] = api.AgentLoad{Held: 2, Gauges: map[string]float64{"gpu": 15}}
+		a.agentLoads["a1"] = api.AgentLoad{Assigned: 1, Gauges: map[string]float64{"gpu": 80}}
+		a.agentLoads["a2"] = api.AgentLoad{Assigned: 2, Gauges: map[string]float64{"gpu": 15}}
 		choose := func(placement string) string {
 			return strings.ReplaceAll(a.callStatuses("echo?placement="+url.PathEscape(placement)), "=succeeded", "")
 		}

@@ -113,11 +113,11 @@ func TestExplainRescheduledJob(t *testing.T) {
 	}
 }
 
-func TestExplainClusterWideHold(t *testing.T) {
+func TestExplainClusterWideDelay(t *testing.T) {
 	t.Parallel()
 	until := job.TimeOf(time.Now())
 	for want, reason := range map[string]scheduler.WaitReason{
-		"wait until " + until.String(): {Kind: api.ReasonRestoreHold, Until: until},
+		"wait until " + until.String(): {Kind: api.ReasonRestoreDelay, Until: until},
 		"disk space":                   {Kind: api.ReasonDiskFull},
 	} {
 		var e jobapi.Explainer

@@ -211,9 +211,9 @@ func TestAgents(t *testing.T) {
 			&command.SetAgent{Agent: model.Agent{ID: "a1", Name: "one", Slots: 4, Status: job.AgentReady, Session: "s"}},
 			&command.SetAgent{Agent: model.Agent{ID: "a2", Name: "two", Slots: 4, Status: job.AgentReady, Session: "t"}},
 		)
-		b.agentLoads["a1"] = api.AgentLoad{Held: 3}
+		b.agentLoads["a1"] = api.AgentLoad{Assigned: 3}
 		b.get("/v1/agents").wantStatus(200).decode(&list)
-		if len(list.Agents) != 2 || list.Agents[0].Load == nil || list.Agents[0].Load.Held != 3 || list.Agents[1].Load != nil {
+		if len(list.Agents) != 2 || list.Agents[0].Load == nil || list.Agents[0].Load.Assigned != 3 || list.Agents[1].Load != nil {
 			t.Errorf("%+v", list)
 		}
 		var a api.Agent

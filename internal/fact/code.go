@@ -8,7 +8,7 @@ import (
 
 // Public error codes that the server itself reacts to.
 const (
-	CodeDispatchPaused   = "held"
+	CodeDispatchPaused   = "dispatch_paused"
 	CodeRunStopping      = "run_stopping"
 	CodeInvalidJoinToken = "invalid_join_token"
 	CodeNeedsStep        = "retry_needs_step"

@@ -13,7 +13,7 @@ var (
 	DuplicateInRequest     = define("duplicate_in_request", "index").rejects(job.Conflict, "not_unique")
 	IdempotencyKeyReused   = define("idempotency_key_reused", "key").rejects(job.IdempotencyMismatch, "idempotency_key_reused")
 	JobNotInBatch          = define("job_not_in_batch", "batch", "job").rejects(job.Conflict, "batch_closed")
-	KeyHeldByOther         = define("key_held_by_other", "identity", "permission", "key").rejects(job.Forbidden, "permission_denied")
+	KeyUsedByOther         = define("key_used_by_other", "identity", "permission", "key").rejects(job.Forbidden, "permission_denied")
 	KeyOwnerNotInBatch     = define("key_owner_not_in_batch", "key", "job").rejects(job.IdempotencyMismatch, "idempotency_key_reused")
 	MetadataDiffers        = define("metadata_differs").rejects(job.IdempotencyMismatch, "metadata_differs")
 	NotUnique              = define("not_unique", "job", "effect").rejects(job.Conflict, "not_unique")

@@ -17,15 +17,15 @@ const (
 	// RolloutInRerun means that the batch that RolloutRetried allows has begun.
 	// Targets that have not run before cannot join it.
 	RolloutInRerun
-	// RolloutHeld means that no targets are left, but the rollout exceeded a budget and paused its run. It ends
+	// RolloutPaused means that no targets are left, but the rollout exceeded a budget and paused its run. It ends
 	// when the run resumes.
-	RolloutHeld
-	// RolloutHeldReady is like RolloutHeld, but there is no work for the gate to check after a retry.
-	RolloutHeldReady
+	RolloutPaused
+	// RolloutPausedReady is like RolloutPaused, but there is no work for the gate to check after a retry.
+	RolloutPausedReady
 )
 
-// IsHeld reports whether the rollout needs only an operator's acceptance of its failures.
-func (p RolloutPhase) IsHeld() bool { return p == RolloutHeld || p == RolloutHeldReady }
+// IsPaused reports whether the rollout needs only an operator's acceptance of its failures.
+func (p RolloutPhase) IsPaused() bool { return p == RolloutPaused || p == RolloutPausedReady }
 
 // RolloutEvent is an event that can move a rollout to another phase. See rolloutTransitions.
 type RolloutEvent uint8
@@ -39,21 +39,21 @@ const (
 	OnBatchDue
 	OnRerunDue
 	OnGatePassed
-	// OnHeld means that the rollout has paused its run after the last target.
-	OnHeld
+	// OnPaused means that the rollout has paused its run after the last target.
+	OnPaused
 	OnRetried
 	numRolloutEvents
 )
 
 // rolloutTransitions maps a phase and an event to the next phase. Events without an entry are ignored.
 var rolloutTransitions = [...][numRolloutEvents]RolloutPhase{
-	RolloutReady:     {OnTargetStarted: RolloutInBatch, OnHeld: RolloutHeldReady},
-	RolloutInBatch:   {OnBatchEmptied: RolloutReady, OnBatchDue: RolloutInGate, OnRerunDue: RolloutInGate, OnHeld: RolloutHeld, OnRetried: RolloutRetried},
-	RolloutInGate:    {OnGatePassed: RolloutReady},
-	RolloutRetried:   {OnBatchDue: RolloutInGate, OnRerunDue: RolloutInRerun, OnHeld: RolloutHeld},
-	RolloutInRerun:   {OnBatchDue: RolloutInGate, OnRerunDue: RolloutInGate, OnHeld: RolloutHeld, OnRetried: RolloutRetried},
-	RolloutHeld:      {OnRetried: RolloutRetried},
-	RolloutHeldReady: {OnRetried: RolloutReady},
+	RolloutReady:       {OnTargetStarted: RolloutInBatch, OnPaused: RolloutPausedReady},
+	RolloutInBatch:     {OnBatchEmptied: RolloutReady, OnBatchDue: RolloutInGate, OnRerunDue: RolloutInGate, OnPaused: RolloutPaused, OnRetried: RolloutRetried},
+	RolloutInGate:      {OnGatePassed: RolloutReady},
+	RolloutRetried:     {OnBatchDue: RolloutInGate, OnRerunDue: RolloutInRerun, OnPaused: RolloutPaused},
+	RolloutInRerun:     {OnBatchDue: RolloutInGate, OnRerunDue: RolloutInGate, OnPaused: RolloutPaused, OnRetried: RolloutRetried},
+	RolloutPaused:      {OnRetried: RolloutRetried},
+	RolloutPausedReady: {OnRetried: RolloutReady},
 }
 
 // AdvancePhase applies an event to the rollout's phase.

@@ -371,8 +371,8 @@ func (r *SettingsRow) Validate() string {
 	if lease, _ := FindSetting("lease"); r.LongestLease < 0 || int64(r.LongestLease) > lease.Max {
 		return "an invalid longest lease of " + r.LongestLease.String()
 	}
-	if r.RestoreHoldDuration < 0 || r.RestoreHoldDuration > job.MaxDuration {
-		return "an invalid restore hold duration of " + r.RestoreHoldDuration.String()
+	if r.RestoreDelayDuration < 0 || r.RestoreDelayDuration > job.MaxDuration {
+		return "an invalid restore delay duration of " + r.RestoreDelayDuration.String()
 	}
 	return ""
 }

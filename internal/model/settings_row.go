@@ -27,11 +27,11 @@ type SettingsRow struct {
 	// is higher than every log index and fencing token that the cluster issued before the restore
 	// or recovery.
 	RestoreIndex uint64 `msg:"b,omitempty"`
-	// RestoredAt is the time of the last restore or recovery. RestoreHoldDuration is how long after
+	// RestoredAt is the time of the last restore or recovery. RestoreDelayDuration is how long after
 	// that time agents may still be executing earlier attempts. The cluster has no record of those
 	// attempts, because the restore discarded it.
-	RestoredAt          job.Time     `msg:"ra,omitempty"`
-	RestoreHoldDuration job.Duration `msg:"sf,omitempty"`
+	RestoredAt           job.Time     `msg:"ra,omitempty"`
+	RestoreDelayDuration job.Duration `msg:"sf,omitempty"`
 	// Paused stops dispatch, schedules, workflow runs, expiry and retention. Only a restore or a rebuild
 	// sets it, so it never becomes true while the leader's services are running.
 	Paused bool `msg:"p,omitempty"`
@@ -53,15 +53,15 @@ type SettingsRow struct {
 	Overrides []SettingValue `msg:"v,omitempty"`
 }
 
-// RestoreHoldRemaining returns how much of RestoreHoldDuration remains at the given time. The
-// result is at most RestoreHoldDuration, even if the clock was set back.
-func (r *SettingsRow) RestoreHoldRemaining(now job.Time) job.Duration {
-	return max(0, min(r.RestoredAt.Add(r.RestoreHoldDuration).Sub(now), r.RestoreHoldDuration))
+// RestoreDelayRemaining returns how much of RestoreDelayDuration remains at the given time. The
+// result is at most RestoreDelayDuration, even if the clock was set back.
+func (r *SettingsRow) RestoreDelayRemaining(now job.Time) job.Duration {
+	return max(0, min(r.RestoredAt.Add(r.RestoreDelayDuration).Sub(now), r.RestoreDelayDuration))
 }
 
-// RestoreHoldEnd returns the time at which the hold ends, or zero if none is in effect at the given time.
-func (r *SettingsRow) RestoreHoldEnd(now job.Time) job.Time {
-	if left := r.RestoreHoldRemaining(now); left > 0 {
+// RestoreDelayEnd returns the time at which the delay ends, or zero if none is in effect at the given time.
+func (r *SettingsRow) RestoreDelayEnd(now job.Time) job.Time {
+	if left := r.RestoreDelayRemaining(now); left > 0 {
 		return now.Add(left)
 	}
 	return 0

@@ -95,7 +95,7 @@ func (z *SettingsRow) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.RestoreHoldDuration == 0 {
+	if z.RestoreDelayDuration == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
@@ -155,7 +155,7 @@ func (z *SettingsRow) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "sf"
 			o = append(o, 0xa2, 0x73, 0x66)
-			o = msgp.AppendInt64(o, int64(z.RestoreHoldDuration))
+			o = msgp.AppendInt64(o, int64(z.RestoreDelayDuration))
 		}
 		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "p"
@@ -329,10 +329,10 @@ func (z *SettingsRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0005 int64
 				zb0005, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "RestoreHoldDuration")
+					err = msgp.WrapError(err, "RestoreDelayDuration")
 					return
 				}
-				z.RestoreHoldDuration = job.Duration(zb0005)
+				z.RestoreDelayDuration = job.Duration(zb0005)
 			}
 		case "p":
 			z.Paused, bts, err = msgp.ReadBoolBytes(bts)

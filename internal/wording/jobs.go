@@ -52,7 +52,7 @@ var jobsCatalog = map[*fact.Code]message{
 	fact.NotExpired: {text: "job {job} has no start deadline, or the deadline has not passed"},
 	fact.NotPausable: {
 		text: "{cause}",
-		hint: "cancel the job, or pause its queue or type to hold back its next attempt",
+		hint: "cancel the job, or pause its queue or type to delay its next attempt",
 	},
 	fact.NothingToPin: {
 		text: "cannot pin job {job} because it has no saved steps or checkpoint",

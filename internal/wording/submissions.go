@@ -48,7 +48,7 @@ var submissionsCatalog = map[*fact.Code]message{
 		text: "batch {batch} is closed, and job {job} cannot add to it because the job is not in the batch",
 		hint: "set from_job to a running job in the batch",
 	},
-	fact.KeyHeldByOther: {
+	fact.KeyUsedByOther: {
 		text: "{identity} lacks the {permission|quote} permission for the job or run that has the same {key}",
 		hint: "use a key that other identities do not use, for example by starting it with your name",
 	},

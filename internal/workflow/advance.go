@@ -102,10 +102,10 @@ func (ev *evaluator) advanceSteps() {
 	ev.startsEnabled = false
 }
 
-// isHeld reports whether the run cannot finish yet although its steps have. A run is held by a
+// isFinishDeferred reports whether the run cannot finish yet although its steps have. A run is held by a
 // pause. A loop iteration, like a group, can finish during a pause, but must first return its
 // unused signals.
-func (ev *evaluator) isHeld() bool {
+func (ev *evaluator) isFinishDeferred() bool {
 	if ev.def.isLoopBody() {
 		return ev.signalsUnsettled()
 	}
@@ -137,7 +137,7 @@ func (ev *evaluator) advanceMainSteps() {
 		status.Outcome = job.RunFailed
 		status.Error = list.failure.Error
 	}
-	if list.open || ev.isHeld() {
+	if list.open || ev.isFinishDeferred() {
 		return
 	}
 
@@ -227,7 +227,7 @@ func (ev *evaluator) completeMainSteps(exit *step) {
 // advanceFinallySteps advances the workflow's "finally" list, and ends the run after it.
 func (ev *evaluator) advanceFinallySteps() {
 	list := ev.advanceLists(ev.def.finallySteps, stopRequest{})
-	if list.open || ev.isHeld() {
+	if list.open || ev.isFinishDeferred() {
 		return
 	}
 

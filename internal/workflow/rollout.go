@@ -136,9 +136,9 @@ func (ev *evaluator) advanceRollout(s *step, stop stopRequest) {
 		ev.pauseOverBudget(s)
 	case isOverBudget(st):
 		ev.failStep(s, job.StepFailed, budgetError(s, st))
-	case leftUnfinished, l.Rollout.Phase.IsHeld() && stop.level > 0:
+	case leftUnfinished, l.Rollout.Phase.IsPaused() && stop.level > 0:
 		ev.failStep(s, job.StepCancelled, stoppedError(s, stop.reason))
-	case l.Rollout.Phase.IsHeld() && ev.isPaused(): // the step ends when the run resumes
+	case l.Rollout.Phase.IsPaused() && ev.isPaused(): // the step ends when the run resumes
 	case achievedNothing(l):
 		ev.failStep(s, job.StepFailed, &job.RunError{Step: s.id, Kind: "no_agents", Message: fmt.Sprintf(
 			"the step did not succeed on any of its agents (%d failed, %d unreachable, %d skipped)", l.Failed, l.Unreachable, l.Skipped)})
@@ -208,7 +208,7 @@ func (ev *evaluator) pauseOverBudget(s *step) {
 
 	// With no targets left and its failures excused, the step would otherwise end before the run resumes.
 	if st.Loop.UnstartedCount()+st.Loop.Waiting == 0 {
-		r.AdvancePhase(model.OnHeld)
+		r.AdvancePhase(model.OnPaused)
 	}
 
 	if ev.def.isLoopBody() {

@@ -31,7 +31,7 @@ var showCluster = job.ActionShowCluster.Action().AsCommand()
 
 // ClusterKinds returns the kinds of condition that belong to no namespace.
 func ClusterKinds() []string {
-	return slices.Concat([]string{api.ConditionQuorumLost, api.ConditionClusterPaused, api.ConditionDispatchHeld, api.ConditionNodeDown}, memberKinds, statusKinds)
+	return slices.Concat([]string{api.ConditionQuorumLost, api.ConditionClusterPaused, api.ConditionDispatchDelayed, api.ConditionNodeDown}, memberKinds, statusKinds)
 }
 
 type clusterFindings struct {
@@ -134,9 +134,9 @@ func (f *clusterFindings) checkPause(row *model.SettingsRow) {
 		}
 		setFix(&c, "Cancel the jobs and runs that must not repeat, and then run %s.", job.ActionResumeCluster.Action().AsCommand())
 		f.add(c)
-	} else if until := row.RestoreHoldEnd(f.now); until != 0 {
+	} else if until := row.RestoreDelayEnd(f.now); until != 0 {
 		f.add(api.Condition{
-			Kind: api.ConditionDispatchHeld, Severity: api.SeverityWarning, Since: row.RestoredAt,
+			Kind: api.ConditionDispatchDelayed, Severity: api.SeverityWarning, Since: row.RestoredAt,
 			Cause: "No job starts until " + until.String() + ". Disconnected agents may still be running attempts from before the restore or recovery.",
 			Fix:   "Wait. If every agent has stopped or reconnected, including any that this cluster does not list, and no push endpoint is still working, you can run `orrery cluster resume --force`.",
 		})

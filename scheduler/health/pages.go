@@ -47,7 +47,7 @@ func Page(c *api.Condition) string {
 		return scheduleWorkPage(c)
 	case api.ConditionJobsHung:
 		return listPage(c, "jobs", "state=running"+jobs)
-	case api.ConditionClusterPaused, api.ConditionDispatchHeld:
+	case api.ConditionClusterPaused, api.ConditionDispatchDelayed:
 		return "/#/"
 	case api.ConditionAgentsOffline, api.ConditionAgentsOldCA, api.ConditionHandlerNotReady, api.ConditionHandlerWarning:
 		return listPage(c, "agents", "")

@@ -67,8 +67,8 @@ func (ha *harness) describeCreditShortfall(ctx context.Context) string {
 		switch l := loads[p.config.ID]; {
 		case l == nil:
 			return "the leader reports no load for agent " + p.config.ID
-		case l.Held != 0 || l.Credit < expectedCredit(p.config.Slots, l):
-			return fmt.Sprintf("agent %s has %d slots, holds %d jobs and has credit for %d (backoff %+v)", p.config.ID, p.config.Slots, l.Held, l.Credit, l.Backoff)
+		case l.Assigned != 0 || l.Credit < expectedCredit(p.config.Slots, l):
+			return fmt.Sprintf("agent %s has %d slots, holds %d jobs and has credit for %d (backoff %+v)", p.config.ID, p.config.Slots, l.Assigned, l.Credit, l.Backoff)
 		}
 	}
 	return ""

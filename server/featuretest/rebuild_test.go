@@ -215,7 +215,7 @@ func TestRebuildWaitsForGrownLease(t *testing.T) {
 	})
 }
 
-func TestDispatchHoldCoversExplicitLeases(t *testing.T) {
+func TestDispatchDelayCoversExplicitLeases(t *testing.T) {
 	const lease = 20 * time.Minute
 	export := api.Submission{Type: "export", Lease: lease}
 	sources := map[string]func(context.Context, *client.Client) (any, error){
@@ -247,7 +247,7 @@ func TestDispatchHoldCoversExplicitLeases(t *testing.T) {
 				restored := c.StartStandalone()
 				succeeds(restored.Client.Cluster.Restore(ctx, backup, client.RestoreOptions{}))(t)
 				for after, cl := range map[string]*client.Client{"recovery": recovered.Client, "restore": restored.Client} {
-					until := succeeds(cl.Cluster.Resume(ctx, client.ResumeOptions{}))(t).DispatchHeldUntil
+					until := succeeds(cl.Cluster.Resume(ctx, client.ResumeOptions{}))(t).DispatchDelayedUntil
 					if left := time.Until(until.Time()); left < lease-time.Minute || left > lease {
 						t.Errorf("jobs wait for %s after the %s, want %s", left, after, lease)
 					}
@@ -257,7 +257,7 @@ func TestDispatchHoldCoversExplicitLeases(t *testing.T) {
 	}
 }
 
-func TestOnlyForcedResumeEndsDispatchHold(t *testing.T) {
+func TestOnlyForcedResumeEndsDispatchDelay(t *testing.T) {
 	runRecoveryTest(t, func(t *testing.T, c clusterTest) {
 		n, ctx := c.StartStandalone(), t.Context()
 		id := succeeds(n.Client.Submit(ctx, api.Submission{Type: "hold"}))(t).ID
@@ -265,13 +265,13 @@ func TestOnlyForcedResumeEndsDispatchHold(t *testing.T) {
 		mustSucceed(t, recoverDir(t, n.Config.Data))
 		n.Start()
 		c.startHoldingAgent(agent.Config{}, nil)
-		if succeeds(n.Client.Cluster.Resume(ctx, client.ResumeOptions{}))(t).DispatchHeldUntil == 0 {
-			t.Error("a plain resume ended the hold")
+		if succeeds(n.Client.Cluster.Resume(ctx, client.ResumeOptions{}))(t).DispatchDelayedUntil == 0 {
+			t.Error("a plain resume ended the delay")
 		}
 		time.Sleep(2 * time.Minute)
 		c.awaitJobState(n, id, job.Pending)
-		if got := succeeds(n.Client.Monitoring.Health(ctx, ""))(t).Conditions; len(got) != 1 || got[0].Kind != api.ConditionDispatchHeld {
-			t.Errorf("got the conditions %+v, want only dispatch_held", got)
+		if got := succeeds(n.Client.Monitoring.Health(ctx, ""))(t).Conditions; len(got) != 1 || got[0].Kind != api.ConditionDispatchDelayed {
+			t.Errorf("got the conditions %+v, want only dispatch_delayed", got)
 		}
 		succeeds(n.Client.Cluster.Resume(ctx, client.ResumeOptions{Force: true}))(t)
 		time.Sleep(5 * time.Second)

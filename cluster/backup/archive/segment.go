@@ -27,7 +27,7 @@ var errRenamed = errors.New("its content belongs to an object with another name"
 
 // EncodeSegment returns the description and the unencrypted content of a segment that covers the
 // log indexes from first to last. entries are the commands in that range; there must be at least
-// one. A restore holds whole segments in memory, so keep them to a few MiB.
+// one. A restore delays whole segments in memory, so keep them to a few MiB.
 func EncodeSegment(clusterID string, first, last uint64, entries []fsm.Entry) (Object, []byte, error) {
 	start, startErr := entryTime(entries[0])
 	end, endErr := entryTime(entries[len(entries)-1])

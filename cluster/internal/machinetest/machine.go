@@ -442,7 +442,7 @@ func (m *Machine) SetDivergenceAlarm(bool) {}
 // RolloutTerminations returns no commands, because the state has no runs.
 func (*Machine) RolloutTerminations(context.Context) ([]command.Item, error) { return nil, nil }
 
-// RecoveryDispatchHold returns the hold of a state without explicit leases.
-func (*Machine) RecoveryDispatchHold(context.Context) (job.Duration, error) {
+// RecoveryDispatchDelay returns the delay of a state without explicit leases.
+func (*Machine) RecoveryDispatchDelay(context.Context) (job.Duration, error) {
 	return job.MaxAutomaticLease, nil
 }

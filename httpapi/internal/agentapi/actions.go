@@ -91,7 +91,7 @@ func (h *Handler) agentActionRoutes() []rest.Route {
 			"An offline agent receives the request when it reconnects, unless its process has exited in the meantime."
 		if to == job.StopDrain {
 			doc += " The agent is also cordoned, so it receives no jobs after a restart until you uncordon it. " +
-				"While the agent is draining, its load.held field shows how many jobs remain."
+				"While the agent is draining, its load.assigned field shows how many jobs remain."
 		}
 		add(rest.Route{
 			OperationID: to.String() + "Agent", RequestBodyType: reflect.TypeFor[api.AgentStopRequest](), BodyOptional: true,

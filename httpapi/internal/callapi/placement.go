@@ -98,7 +98,7 @@ func (h *Handler) rankByLoad(a *model.Agent, p model.Placement) float64 {
 	if p.Strategy == model.Lowest || p.Strategy == model.Highest {
 		return p.GaugeRank(load.Gauges)
 	}
-	utilization := float64(load.Held) / float64(max(a.Slots, 1))
+	utilization := float64(load.Assigned) / float64(max(a.Slots, 1))
 	if p.Strategy == model.Pack {
 		return -utilization
 	}

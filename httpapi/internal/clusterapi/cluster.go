@@ -186,7 +186,7 @@ func (h *Handler) clusterRoutes() []rest.Route {
 				{Name: "dry_run", Kind: "boolean", Doc: "List the overdue ticks and deadlines without resuming. Defaults to false."},
 				{Name: "catch_up", Kind: "boolean", Doc: "Confirm that ticks from before a rebuild may run. They run a second time if the old cluster outlived its backup. " +
 					"Without it, such ticks cause a 409 with the code ticks_may_repeat. Defaults to false."},
-				{Name: "force", Kind: "boolean", Doc: "Also start jobs before dispatch_held_until. " +
+				{Name: "force", Kind: "boolean", Doc: "Also start jobs before dispatch_delayed_until. " +
 					"A job can then overlap an earlier attempt, unless every agent has stopped or reconnected. Defaults to false."},
 			},
 			Returns:     "The cluster is running.",
@@ -222,7 +222,7 @@ func (h *Handler) clusterInfoAndSetIndex(x *rest.Exchange) *api.ClusterInfo {
 	}
 	if info.ClusterID != "" {
 		info.Paused = h.Machine.Settings().Paused
-		info.DispatchHeldUntil = h.Machine.Settings().RestoreHoldEnd(h.Machine.Now())
+		info.DispatchDelayedUntil = h.Machine.Settings().RestoreDelayEnd(h.Machine.Now())
 		info.ClusterVersion = h.Machine.SchemaVersion()
 		info.Upgrade = upgradeProgress(info.ClusterVersion, info.Members)
 	}

@@ -40,7 +40,7 @@ func (h *Handler) resumeCluster(x *rest.Exchange) (*api.ClusterInfo, error) {
 		}
 	}
 	if !dryRun {
-		if _, err := h.Propose(x, &command.ResumeCluster{EndHold: force}); err != nil {
+		if _, err := h.Propose(x, &command.ResumeCluster{EndDelay: force}); err != nil {
 			return nil, err
 		}
 	}
@@ -78,7 +78,7 @@ func checkNoTickMayRepeat(schedules []api.OverdueSchedule, restoredAt job.Time) 
 		WithHint("set catch_up=true to run the ticks, or first pause their schedules to skip them")
 }
 
-func (h *Handler) overdueWork(ctx context.Context, settings *model.SettingsRow, endHold bool) *api.OverdueWork {
+func (h *Handler) overdueWork(ctx context.Context, settings *model.SettingsRow, endDelay bool) *api.OverdueWork {
 	work, now := &api.OverdueWork{}, h.Machine.Now()
 	for _, s := range h.Machine.Schedules() {
 		if ticks := overdueTicks(s.AfterClusterPause(now), now); len(ticks) > 0 {
@@ -86,8 +86,8 @@ func (h *Handler) overdueWork(ctx context.Context, settings *model.SettingsRow, 
 		}
 	}
 	firstDispatch := now
-	if !endHold {
-		firstDispatch = max(now, settings.RestoreHoldEnd(now))
+	if !endDelay {
+		firstDispatch = max(now, settings.RestoreDelayEnd(now))
 	}
 	err := errors.Join(h.Machine.Flush(ctx), h.addJobDeadlines(ctx, work, firstDispatch), h.addRunDeadlines(ctx, work, firstDispatch))
 	if err != nil { // an unreadable row must not keep the cluster paused

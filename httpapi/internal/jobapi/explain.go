@@ -169,13 +169,13 @@ func (e *Explainer) suggestVersion(j *model.Job) {
 
 // concealedAgentReasons replaces the reasons that describe agents, for a client that may not view them.
 var concealedAgentReasons = map[api.ReasonKind]string{
-	api.ReasonNoAgent:       "no connected agent matches the job's type, queue and selector",
-	api.ReasonAgentDraining: "a suitable agent is draining",
-	api.ReasonAgentCordoned: "a suitable agent is cordoned",
-	api.ReasonAgentHeldBack: "dispatch to a suitable agent is throttled",
-	api.ReasonAgentNotReady: "the handler on a suitable agent is not ready",
-	api.ReasonAgentRejected: "a suitable agent did not accept the job",
-	api.ReasonAgentBusy:     "a suitable agent is busy",
+	api.ReasonNoAgent:        "no connected agent matches the job's type, queue and selector",
+	api.ReasonAgentDraining:  "a suitable agent is draining",
+	api.ReasonAgentCordoned:  "a suitable agent is cordoned",
+	api.ReasonAgentThrottled: "dispatch to a suitable agent is throttled",
+	api.ReasonAgentNotReady:  "the handler on a suitable agent is not ready",
+	api.ReasonAgentRejected:  "a suitable agent did not accept the job",
+	api.ReasonAgentBusy:      "a suitable agent is busy",
 }
 
 // VisibleReasons returns the reasons why j waits, without the agents and tenants that p may not view.
@@ -330,7 +330,7 @@ func (e *Explainer) ExplainPending(j *model.Job, reasons []scheduler.WaitReason,
 			start = start || r.Until == 0
 			wait = wait || r.Until != 0
 			e.addNextStep("%s lets the agent receive jobs again", job.ActionUncordonAgent.On(r.Agent))
-		case api.ReasonRestoreHold:
+		case api.ReasonRestoreDelay:
 			e.addNextStep("wait until %s, when dispatching resumes automatically", r.Until)
 		case api.ReasonDiskFull:
 			wait = true

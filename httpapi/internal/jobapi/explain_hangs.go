@@ -39,6 +39,6 @@ func (e *Explainer) explainHolders(p access.Principal, holders []*model.Job) {
 		return
 	}
 	mayView := func(j *model.Job) bool { return p.Can(access.View, access.JobTarget(j.Namespace, j.Spec)) }
-	e.addReason(api.ReasonSlotsHung, "the slots are held by jobs that are taking much longer than usual: %s", health.NameJobs(holders, mayView))
+	e.addReason(api.ReasonSlotsHung, "the slots are occupied by jobs that are taking much longer than usual: %s", health.NameJobs(holders, mayView))
 	e.suggestJobAction(holders[0], job.ActionCancelJob, "stops the oldest hung job and frees its slot")
 }

@@ -973,7 +973,7 @@ var fieldDocs = map[string]string{
 
 	"api.AgentLoad.connected": "Whether the agent is connected to a node.",
 
-	"api.AgentLoad.held": "The number of jobs assigned to the agent.",
+	"api.AgentLoad.assigned": "The number of jobs assigned to the agent.",
 
 	"api.AgentLoad.waiting": "The number of assigned jobs that were queued on the agent at its last heartbeat.",
 
@@ -1277,7 +1277,7 @@ var fieldDocs = map[string]string{
 
 	"api.ClusterInfo.paused": "True if the cluster was restored with paused=true and has not been resumed. No jobs start, no schedules fire, no workflow runs advance and nothing expires.",
 
-	"api.ClusterInfo.dispatch_held_until": "Set for a while after a restore or recovery. No job starts before this time, because disconnected agents may still be running attempts that the cluster has no record of.",
+	"api.ClusterInfo.dispatch_delayed_until": "Set for a while after a restore or recovery. No job starts before this time, because disconnected agents may still be running attempts that the cluster has no record of.",
 
 	"api.ClusterInfo.overdue": "The work that fell due since the backup. Present only in the response to a request to resume a paused cluster.",
 

@@ -132,5 +132,5 @@ func (b *Budget) RegisterMetrics(r prometheus.Registerer) {
 		}
 		return 0
 	})
-	gauge("orrery_memory_in_flight_bytes", "Memory held for large requests, responses and calls. Large requests are rejected above an eighth of the memory limit.", func() float64 { return float64(b.InFlight.Used()) })
+	gauge("orrery_memory_in_flight_bytes", "Memory used by large requests, responses and calls. Large requests are rejected above an eighth of the memory limit.", func() float64 { return float64(b.InFlight.Used()) })
 }

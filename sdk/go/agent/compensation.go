@@ -28,7 +28,7 @@ func (s *stepState) noteFailure(o *wire.CompletedStep) {
 // returns early if the step or one of its contexts ends.
 func (c *stepCall) awaitPredecessors() {
 	for _, earlier := range c.claimPredecessors() {
-		c.setPhase(stepHeld, time.Time{})
+		c.setPhase(stepDeferred, time.Time{})
 		select {
 		case <-earlier.ended:
 		case <-c.ended:

@@ -20,7 +20,7 @@ const (
 	stepWaitingForChildren                  // waits for an outcome that the leader pushes
 	stepBackingOff                          // waits for a local timer, and then runs its function again
 	stepParked                              // has not started, because the job is being cancelled
-	stepHeld                                // has not started, because it may roll back a step that is still in progress
+	stepDeferred                            // has not started, because it may roll back a step that is still in progress
 )
 
 func (p stepPhase) isBlocked() bool { return p >= stepWaiting }

@@ -107,7 +107,7 @@ func (m *stepMonitor) decide(now time.Time) (poll *wire.StepPoll, recheckAt time
 		}
 		s.end.waits = b.names(stepWaiting, stepWaitingForChildren, stepBackingOff)
 		// The cluster has no record of a held step, so only the handler can deliver a cancellation to it.
-		s.end.isShielded = s.cleanupMillis > 0 && (b.hasShielded() || b.has(stepHeld))
+		s.end.isShielded = s.cleanupMillis > 0 && (b.hasShielded() || b.has(stepDeferred))
 		s.endLocked(ErrSuspended)
 		return nil, time.Time{}
 	case !now.Before(pollAt) && mustCancel:

@@ -178,11 +178,11 @@ func TestQueuesAndDeadLetters(t *testing.T) {
 
 func TestAgents(t *testing.T) {
 	s := newFakeServer(t,
-		respondWith(200, `{"agents":[{"id":"a1","name":"n","slots":4,"status":"ready","load":{"held":2,"slots":4}},{"id":"a2","status":"lost"}]}`),
+		respondWith(200, `{"agents":[{"id":"a1","name":"n","slots":4,"status":"ready","load":{"assigned":2,"slots":4}},{"id":"a2","status":"lost"}]}`),
 		respondWith(200, `{"id":"x/y","status":"draining"}`),
 	)
 	as, err := s.client.Agents.List(t.Context())
-	if err != nil || as[0].Load.Held != 2 || as[1].Load != nil || as[1].Status != job.AgentLost {
+	if err != nil || as[0].Load.Assigned != 2 || as[1].Load != nil || as[1].Status != job.AgentLost {
 		t.Errorf("Agents() = %+v, %v; want one agent with 2 jobs and one lost agent", as, err)
 	}
 	a, err := s.client.Agents.Get(t.Context(), "x/y")

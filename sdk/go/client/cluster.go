@@ -92,7 +92,7 @@ type ResumeOptions struct {
 	// CatchUp confirms that ticks from before a rebuild may run. They run a second time if the old cluster
 	// outlived its backup. Without it, such ticks cause an error with the code "ticks_may_repeat".
 	CatchUp bool
-	// Force also starts jobs before [api.ClusterInfo.DispatchHeldUntil]. A job can then overlap an attempt
+	// Force also starts jobs before [api.ClusterInfo.DispatchDelayedUntil]. A job can then overlap an attempt
 	// from before the restore or recovery, unless every agent has stopped or reconnected.
 	Force bool
 }

@@ -137,6 +137,11 @@ export interface components {
             window: number;
         };
         AgentLoad: {
+            /**
+             * Format: int64
+             * @description The number of jobs assigned to the agent.
+             */
+            assigned: number;
             /** @description Why the agent receives too few jobs to fill its slots. Present only while dispatch to the agent is backing off. */
             backoff?: components["schemas"]["AgentBackoff"];
             /** @description Whether the agent is connected to a node. */
@@ -152,11 +157,6 @@ export interface components {
             };
             /** @description Lists the handlers that are not ready or have a warning. */
             handlers?: components["schemas"]["HandlerStatus"][];
-            /**
-             * Format: int64
-             * @description The number of jobs assigned to the agent.
-             */
-            held: number;
             /**
              * Format: date-time
              * @description The time of the last heartbeat, according to the leader's clock.

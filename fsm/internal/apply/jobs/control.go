@@ -211,7 +211,7 @@ func (a *Controller) checkRetry(j *model.Job) *job.Error {
 		return errCannotRetryUnvalidatedJob(j)
 	}
 	if other := a.dedup.jobBlockingRetry(j); other != 0 {
-		return a.dedup.ErrUniqueKeyHeld(other, fact.BlocksRetry.Text(j.ID))
+		return a.dedup.ErrUniqueKeyInUse(other, fact.BlocksRetry.Text(j.ID))
 	}
 	return a.checkMayResubmit(j, j.Spec)
 }

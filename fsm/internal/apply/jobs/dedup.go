@@ -31,11 +31,11 @@ func errNotUnique(id job.ID, effect string) *job.Error {
 	return e
 }
 
-// ErrUniqueKeyHeld is like errNotUnique, but identifies the holder only if the actor may view it.
-func (a *Deduplicator) ErrUniqueKeyHeld(holder job.ID, effect string) *job.Error {
+// ErrUniqueKeyInUse is like errNotUnique, but identifies the holder only if the actor may view it.
+func (a *Deduplicator) ErrUniqueKeyInUse(holder job.ID, effect string) *job.Error {
 	j := a.jobs.Find(holder)
 	if p := a.PrincipalNamed(a.Actor); j != nil && !p.Can(access.View, access.JobTarget(j.Namespace, j.Spec)) {
-		return ErrKeyHeldByOther(p, fact.UniqueKey.Text())
+		return ErrKeyUsedByOther(p, fact.UniqueKey.Text())
 	}
 	return errNotUnique(holder, effect)
 }

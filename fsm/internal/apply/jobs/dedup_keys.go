@@ -96,15 +96,15 @@ func (a *Deduplicator) checkMayShareKey(s *model.Spec, id job.ID, key string) *j
 	}
 	j := a.jobs.Find(id)
 	if j != nil && p.CheckOwned(access.JobTarget(j.Namespace, j.Spec), j.CreatedBy) != nil {
-		return ErrKeyHeldByOther(p, key)
+		return ErrKeyUsedByOther(p, key)
 	}
 	return nil
 }
 
-// ErrKeyHeldByOther returns the error for a key that is held by a job or run that p may not act on. The
+// ErrKeyUsedByOther returns the error for a key that is held by a job or run that p may not act on. The
 // error does not identify the holder, because p might lack the permission to view it.
-func ErrKeyHeldByOther(p access.Principal, key string) *job.Error {
-	return fact.KeyHeldByOther.Reject(p.Name, access.Operate, key)
+func ErrKeyUsedByOther(p access.Principal, key string) *job.Error {
+	return fact.KeyUsedByOther.Reject(p.Name, access.Operate, key)
 }
 
 // TrackJob updates a job's collected payloads and deduplication key when

@@ -92,9 +92,9 @@ func (a *ClusterApplier) rebaseAfterRecovery(c *command.InitCluster) {
 	next := new(*a.settingsRow())
 	next.RestoreIndex = a.Index
 	next.AddFormerClusterID(c.PreviousClusterID)
-	// Agents may still be running attempts that were recorded only on the lost nodes. Hold back
+	// Agents may still be running attempts that were recorded only on the lost nodes. Delay
 	// dispatching until the leases of those attempts have expired.
-	next.RestoreHoldDuration = max(c.DispatchHold, a.Settings.LongestLease, next.RestoreHoldRemaining(a.LeaderClock))
+	next.RestoreDelayDuration = max(c.DispatchDelay, a.Settings.LongestLease, next.RestoreDelayRemaining(a.LeaderClock))
 	next.RestoredAt = a.LeaderClock
 	a.putSettings(next)
 }

@@ -64,14 +64,14 @@ func (a *ClusterApplier) confirmShorterLease(c *command.ConfirmShorterLease) *jo
 // resumeCluster ends the cluster's pause. The pauses of individual resources remain.
 func (a *ClusterApplier) resumeCluster(c *command.ResumeCluster) *job.Error {
 	old := a.settingsRow()
-	endsHold := c.EndHold && old.RestoreHoldDuration > 0
-	if !old.Paused && !endsHold {
+	endsDelay := c.EndDelay && old.RestoreDelayDuration > 0
+	if !old.Paused && !endsDelay {
 		return nil
 	}
 	next := new(*old)
 	next.Paused = false
-	if endsHold {
-		next.RestoreHoldDuration = 0
+	if endsDelay {
+		next.RestoreDelayDuration = 0
 	}
 	a.putSettings(next)
 	if old.Paused {

@@ -154,7 +154,7 @@ func (a *runApplier) checkMayShareRunKey(key string, id job.ID) *job.Error {
 
 	r := a.runs.Find(id)
 	if r != nil && p.CheckOwned(access.Target{Namespace: r.Namespace, Workflow: r.Workflow}, r.CreatedBy) != nil {
-		return jobs.ErrKeyHeldByOther(p, fact.IdempotencyKey.Text())
+		return jobs.ErrKeyUsedByOther(p, fact.IdempotencyKey.Text())
 	}
 	return nil
 }

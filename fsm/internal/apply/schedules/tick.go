@@ -308,7 +308,7 @@ func (a *TickApplier) triggerScheduleManually(c *command.TriggerSchedule, r *com
 		return err
 	}
 	if other := a.dedup.JobHoldingKey(old.Namespace, &old.Template.Spec); other != 0 {
-		return a.dedup.ErrUniqueKeyHeld(other, fact.BlocksSubmission.Text())
+		return a.dedup.ErrUniqueKeyInUse(other, fact.BlocksSubmission.Text())
 	}
 	if len(c.BackfillTimes) > 1 && old.Template.Unique != nil {
 		return fact.BackfillNotUnique.Reject(c.Schedule)

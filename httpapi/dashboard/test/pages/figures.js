@@ -42,7 +42,7 @@ const jobCounts = ({ counts }) =>
   Object.fromEntries(Object.entries(stateGroups).map(([name, of]) => [name, sum(of.map((s) => counts[s] ?? 0))]));
 
 /** @type {(agent: any) => number} */
-const busySlots = ({ load }) => (load ? load.held - load.waiting : 0);
+const busySlots = ({ load }) => (load ? load.assigned - load.waiting : 0);
 
 /** @type {(agent: any) => boolean} */
 const isOffline = ({ state }) => state === "disconnected" || state === "lost";

@@ -226,6 +226,11 @@ export interface components {
             next_cursor?: string;
         };
         AgentLoad: {
+            /**
+             * Format: int64
+             * @description The number of jobs assigned to the agent.
+             */
+            assigned: number;
             /** @description Why the agent receives too few jobs to fill its slots. Present only while dispatch to the agent is backing off. */
             backoff?: components["schemas"]["AgentBackoff"];
             /** @description Whether the agent is connected to a node. */
@@ -241,11 +246,6 @@ export interface components {
             };
             /** @description Lists the handlers that are not ready or have a warning. */
             handlers?: components["schemas"]["HandlerStatus"][];
-            /**
-             * Format: int64
-             * @description The number of jobs assigned to the agent.
-             */
-            held: number;
             /**
              * Format: date-time
              * @description The time of the last heartbeat, according to the leader's clock.
@@ -1433,7 +1433,7 @@ export interface components {
              * @description Set for a while after a restore or recovery. No job starts before this time, because disconnected agents may still be running attempts that the cluster has no record of.
              * @example 2027-01-31T08:00:00.000Z
              */
-            dispatch_held_until?: string;
+            dispatch_delayed_until?: string;
             /** @description The progress of the database snapshot that this node is receiving. Absent if no transfer is in progress. */
             installing?: components["schemas"]["SnapshotProgress"];
             /**

@@ -29,7 +29,7 @@ function AgentDetails({ agent: a }) {
   const note = html`<${StateBadge} of=${a.state} />
     ${a.cordoned && html` cordoned <${Time} at=${a.cordoned.at} ago />${a.cordoned.by && ` by ${a.cordoned.by}`}${a.cordoned.reason && `: ${a.cordoned.reason}`}`}
     ${a.pinned_only && " · pinned jobs only"}
-    ${a.pending_stop && ` · ${a.pending_stop.action} requested, ${formatCount(a.load?.held ?? 0, "job")} remaining`}
+    ${a.pending_stop && ` · ${a.pending_stop.action} requested, ${formatCount(a.load?.assigned ?? 0, "job")} remaining`}
     ${a.pending_stop?.deadline && html`, deadline <${Time} at=${a.pending_stop.deadline} />`}`;
   return html`<${PageHeader} title=${a.id} note=${note}><${Actions} of=${agentActions(a)} /></>
     ${a.load?.backoff && html`<p class="card why waiting">${a.load.backoff.reason ?? "Dispatch to this agent is backing off, so some of its slots stay empty."}</p>`}
@@ -41,7 +41,7 @@ function AgentDetails({ agent: a }) {
             [
               "Busy slots",
               html`<a href=${link("jobs", { filter: `agent=${a.id} state=running,dispatched` })}
-                >${formatNumber(a.load && a.load.held - a.load.waiting)} of ${formatNumber(a.slots)}</a
+                >${formatNumber(a.load && a.load.assigned - a.load.waiting)} of ${formatNumber(a.slots)}</a
               >`,
             ],
             ...Object.entries(a.load?.gauges ?? {}).map(([k, v]) => [

@@ -127,10 +127,10 @@ function AgentTable({ selector }) {
       },
       {
         title: "Busy",
-        sort: (a) => a.load && a.load.held - a.load.waiting,
+        sort: (a) => a.load && a.load.assigned - a.load.waiting,
         width: "4.5rem",
         end: true,
-        cell: (a) => `${formatNumber(a.load && a.load.held - a.load.waiting)}/${formatNumber(a.slots)}`,
+        cell: (a) => `${formatNumber(a.load && a.load.assigned - a.load.waiting)}/${formatNumber(a.slots)}`,
       },
       {
         title: "Group",

@@ -84,9 +84,9 @@ export default function Events({ query }) {
   const [error, setError] = useState(/** @type {unknown} */ (null));
   // The page starts reading events this many entries before the end of the Raft log.
   const [back, setBack] = useState(200);
-  const [held, setHeld] = useState(false);
+  const [paused, setPaused] = useState(false);
   useEffect(() => {
-    if (held) return;
+    if (paused) return;
     const end = new AbortController();
     let after = "";
     let busy = false;
@@ -146,7 +146,7 @@ export default function Events({ query }) {
       end.abort();
       unsubscribe();
     };
-  }, [filter, held, back, namespace.value]);
+  }, [filter, paused, back, namespace.value]);
   return html`<${PageHeader} title="Events" />
     <div class="bar">
       <${Filter}
@@ -155,7 +155,7 @@ export default function Events({ query }) {
         placeholder="types=job.failed kind=agent …"
         onChange=${(/** @type {string} */ t) => setQuery({ filter: t })}
       />
-      <button type="button" aria-pressed=${held} onClick=${() => setHeld(!held)}>Pause</button>
+      <button type="button" aria-pressed=${paused} onClick=${() => setPaused(!paused)}>Pause</button>
       <button type="button" onClick=${() => setBack(back * 10)}>Load older</button>
     </div>
     ${error && html`<${ErrorMessage} error=${error} />`}

@@ -36,7 +36,7 @@ const resumeCluster = () =>
     done: "Cluster resumed",
   });
 
-const endDispatchHold = () =>
+const endDispatchDelay = () =>
   performAction({
     label: "Start jobs now",
     confirm: "Unless every agent has stopped or reconnected, a job may run twice at the same time.",
@@ -53,8 +53,8 @@ function fixButton(c) {
     html`<button type="button" onClick=${run}>${label}</button>`;
   const { kind, queue, type } = c;
   if (kind === "cluster_paused" && hasPermission("admin", { cluster: true })) return button("Resume", resumeCluster);
-  if (kind === "dispatch_held" && hasPermission("admin", { cluster: true }))
-    return button("Start jobs now", endDispatchHold);
+  if (kind === "dispatch_delayed" && hasPermission("admin", { cluster: true }))
+    return button("Start jobs now", endDispatchDelay);
   if (kind === "queue_paused" && queue) return button("Resume", () => resume("queues", queue));
   if (kind === "type_paused" && type) return button("Resume", () => resume("types", type));
   const page = parseRoute(pageOf(c));

@@ -18,16 +18,16 @@ var sqlUnfinishedJobs = []string{
 	record.WithJobPayloads(`SELECT doc FROM jobs INDEXED BY jobs_open WHERE state <> 2 AND state <> 5 AND state < 5`),
 }
 
-// DispatchHold returns how long a cluster that continues from an outdated database must wait before it
+// DispatchDelay returns how long a cluster that continues from an outdated database must wait before it
 // starts jobs. The lost log entries may have dispatched any unfinished job, or any job that a schedule or
 // a run will create again. The result is the longest lease that such an attempt could have.
-func DispatchHold(ctx context.Context, q database.Queryer) (job.Duration, error) {
-	hold := job.MaxAutomaticLease
+func DispatchDelay(ctx context.Context, q database.Queryer) (job.Duration, error) {
+	delay := job.MaxAutomaticLease
 	for _, query := range sqlUnfinishedJobs {
 		err := database.ForEachRow(ctx, q, query, func(r database.RowScanner) error {
 			// A damaged job cannot start, and must not prevent the recovery of the others.
 			if j, err := database.DecodeRow[model.Job](r); err == nil {
-				hold = max(hold, j.Lease)
+				delay = max(delay, j.Lease)
 			}
 			return nil
 		})
@@ -37,16 +37,16 @@ func DispatchHold(ctx context.Context, q database.Queryer) (job.Duration, error)
 	}
 	typesErr := database.EachNamedDoc(ctx, q, "types", func(_ model.Key, t *model.Type) error {
 		if t.Defaults != nil {
-			hold = max(hold, t.Defaults.Lease)
+			delay = max(delay, t.Defaults.Lease)
 		}
 		return nil
 	})
 	schedulesErr := database.EachNamedDoc(ctx, q, "schedules", func(_ model.Key, s *model.Schedule) error {
-		hold = max(hold, s.Template.Lease)
+		delay = max(delay, s.Template.Lease)
 		return nil
 	})
 	stepLease, stepsErr := longestStepLease(ctx, q)
-	return max(hold, stepLease), errors.Join(typesErr, schedulesErr, stepsErr)
+	return max(delay, stepLease), errors.Join(typesErr, schedulesErr, stepsErr)
 }
 
 // longestStepLease searches the latest version of each workflow, and the versions that are still in use.
