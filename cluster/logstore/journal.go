@@ -280,6 +280,11 @@ func (j *journal) StoreLogs(logs []*raft.Log) error {
 		}
 	}
 
+	// After a failed flush, the active file may have the only copy of acknowledged entries.
+	if err := j.flushFailure(); err != nil {
+		return err
+	}
+
 	data, offset := record, j.nextRecordOffset
 	if j.nextRecordOffset == journalPageBytes {
 		// A new salt invalidates the records that remain from the file's previous use.
@@ -300,7 +305,14 @@ func (j *journal) StoreLogs(logs []*raft.Log) error {
 		return err
 	}
 	j.nextRecordOffset += size
-	return j.addUnflushed(logs)
+	j.addUnflushed(logs)
+	return nil
+}
+
+func (j *journal) flushFailure() error {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.flushErr
 }
 
 // blankPages returns n zeroed pages at the start of j.encodeBuf, which is large enough to be aligned.
@@ -325,7 +337,7 @@ func writeAtAndSync(f *os.File, data []byte, offset int64) error {
 
 // addUnflushed adds entries that were just written to the journal to j.unflushedEntries, and
 // schedules a flush. The caller must hold j.writeMu.
-func (j *journal) addUnflushed(logs []*raft.Log) error {
+func (j *journal) addUnflushed(logs []*raft.Log) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.unflushedEntries = append(j.unflushedEntries, logs...)
@@ -333,7 +345,6 @@ func (j *journal) addUnflushed(logs []*raft.Log) error {
 	if j.nextRecordOffset >= flushThresholdBytes {
 		chanutil.Notify(j.flushNow)
 	}
-	return j.flushErr
 }
 
 // GetLog implements raft.LogStore.

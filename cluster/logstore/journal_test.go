@@ -219,6 +219,27 @@ func TestJournal(t *testing.T) {
 	})
 }
 
+func TestWritesAfterAFailedFlushKeepAcknowledgedEntries(t *testing.T) {
+	dir := t.TempDir()
+	j := openLog(t, dir)
+	j.stopFlushing(t)
+	acknowledged := makeEntries(1, 1, 3, 10)
+	mustStore(t, j, acknowledged)
+
+	// The second rotation would return to the file that has the only copy of those entries.
+	j.Backend = failingBackend{j.Backend, errors.New("the disk is full")}
+	for range 2 {
+		if j.rotateAndFlush() == nil || j.StoreLogs(makeEntries(1, 4, 4, 10)) == nil {
+			t.Fatal("a write succeeded after the backend had failed")
+		}
+	}
+	j.crash(t)
+
+	j = openLog(t, dir)
+	defer j.Close()
+	j.assertEntries(t, acknowledged)
+}
+
 // stopFlushing stops the background flush, so that new entries stay in the journal.
 func (j *journal) stopFlushing(t *testing.T) {
 	t.Helper()
