@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -147,9 +148,39 @@ func (c *Client) acquireEnqueueSlot(ctx context.Context, deadline time.Time) err
 }
 
 // run returns the first successful try.
+//
+// The first try runs on the caller's goroutine, because a new one would have to grow its stack for every
+// request. There is nothing to supervise until that try fails, or a hedge or the deadline is due.
 func (s *retrier) run(ctx context.Context) (*try, error) {
+	var supervisor struct {
+		sync.WaitGroup
+		winner *try
+		err    error
+	}
+	supervisor.Add(1)
+	tryCtx, first := s.addTry(ctx, s.client.currentAddrIndex.Load())
+	timer := time.AfterFunc(time.Until(s.nextEventAt()), func() {
+		defer supervisor.Done()
+		supervisor.winner, supervisor.err = s.supervise(ctx)
+	})
+	defer timer.Stop() // a custom transport may panic
+
+	s.transmit(tryCtx, first)
+	switch {
+	case !timer.Stop():
+		// The timer's goroutine owns s. It has cancelled the first try if a hedge won.
+		supervisor.Wait()
+		return supervisor.winner, supervisor.err
+	case first.err != nil:
+		return s.supervise(ctx)
+	default:
+		return first, nil
+	}
+}
+
+// supervise starts retries and hedges until the request has an outcome, and then stops the remaining tries.
+func (s *retrier) supervise(ctx context.Context) (*try, error) {
 	defer s.abandonTries()
-	s.startTry(ctx, s.client.currentAddrIndex.Load())
 	timer := time.NewTimer(time.Until(s.nextEventAt()))
 	defer timer.Stop()
 	for len(s.inFlight) > 0 || !s.retryAt.IsZero() {
@@ -208,13 +239,13 @@ func (s *retrier) handleTimer(ctx context.Context) {
 		}
 	case isDue(s.retryAt, now):
 		s.retryAt = time.Time{}
-		s.startTry(ctx, s.retryAddrIndex())
+		go s.transmit(s.addTry(ctx, s.retryAddrIndex()))
 	case isDue(s.hedgeAt, now):
 		silent := s.inFlight[len(s.inFlight)-1]
 		s.client.avoidSilent(silent.addrIndex, silent.startedAt)
 		s.hedgeCount++
 		s.planHedge()
-		s.startTry(ctx, (s.latest.addrIndex+1)%int64(len(s.client.nodeAddrs)))
+		go s.transmit(s.addTry(ctx, (s.latest.addrIndex+1)%int64(len(s.client.nodeAddrs))))
 	}
 }
 
@@ -238,7 +269,8 @@ func (s *retrier) retryAddrIndex() int64 {
 	return (last + 1) % n
 }
 
-func (s *retrier) startTry(ctx context.Context, addrIndex int64) {
+// addTry records a try as in flight, and returns it with its context.
+func (s *retrier) addTry(ctx context.Context, addrIndex int64) (context.Context, *try) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	t := &try{addrIndex: addrIndex, startedAt: time.Now(), cancel: cancel}
 	if len(s.inFlight) == 0 {
@@ -248,11 +280,14 @@ func (s *retrier) startTry(ctx context.Context, addrIndex int64) {
 	}
 	s.latest = t
 	s.inFlight = append(s.inFlight, t)
-	go func() {
-		t.token = s.client.tokens.Current(ctx)
-		t.resp, t.err = s.client.sendOnce(ctx, cancel, s.client.nodeAddrs[addrIndex], s.request, t.token)
-		s.finished <- t
-	}()
+	return ctx, t
+}
+
+// transmit sends t and passes it to s.finished. It may run concurrently with supervise.
+func (s *retrier) transmit(ctx context.Context, t *try) {
+	t.token = s.client.tokens.Current(ctx)
+	t.resp, t.err = s.client.sendOnce(ctx, t.cancel, s.client.nodeAddrs[t.addrIndex], s.request, t.token)
+	s.finished <- t
 }
 
 // planHedge sets hedgeAt. A request other than an enqueue may be expensive, so it has one late hedge.
