@@ -109,7 +109,7 @@ func TestBinaryResponseHasEveryPublicField(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		encoded, err := jobcodec.AppendList(nil, []*job.Job{row.Public()})
+		encoded, err := jobcodec.AppendJob(jobcodec.AppendListHeader(nil, 1), row.Public())
 		if err != nil {
 			t.Fatal(err)
 		}

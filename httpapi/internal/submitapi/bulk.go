@@ -114,14 +114,22 @@ func prefersRows(x *rest.Exchange) bool {
 func writeJobRows(x *rest.Exchange, status int, jobs ...*model.Job) error {
 	b := rest.GetBuffer()
 	defer rest.PutBuffer(b)
-	public := make([]*job.Job, len(jobs))
-	for i, j := range jobs {
-		public[i] = j.Public()
+
+	rows := jobcodec.AppendListHeader(b.AvailableBuffer(), len(jobs))
+	for _, j := range jobs {
+		// Converting the job and its spec separately keeps both copies, about 1 KB, on the stack.
+		withoutSpec := *j
+		withoutSpec.Spec = nil
+		public := *withoutSpec.Public()
+		public.Spec = j.Spec.Public()
+
+		var err error
+		rows, err = jobcodec.AppendJob(rows, &public)
+		if err != nil {
+			return err
+		}
 	}
-	rows, err := jobcodec.AppendList(b.AvailableBuffer(), public)
-	if err != nil {
-		return err
-	}
+
 	b.Write(rows)
 	x.WriteBody(status, jobcodec.MediaType, b)
 	return nil

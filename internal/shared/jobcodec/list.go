@@ -13,19 +13,21 @@ import (
 // msg tags. It carries the same data as the JSON form and is much faster to encode and decode.
 const MediaType = "application/vnd.orrery.jobs+msgpack"
 
-// AppendList appends jobs to b in the MediaType encoding.
-func AppendList(b []byte, jobs []*job.Job) (_ []byte, err error) {
-	b = msgp.AppendArrayHeader(b, uint32(len(jobs))) // at most MaxBatchJobs
-	for _, j := range jobs {
-		b, err = (*Job)(j).MarshalMsg(b)
-		if err != nil {
-			return nil, fmt.Errorf("encode job %d: %w", j.ID, err)
-		}
+// AppendListHeader starts a list of n jobs in the MediaType encoding. Call AppendJob for each of them.
+func AppendListHeader(b []byte, n int) []byte {
+	return msgp.AppendArrayHeader(b, uint32(n)) // at most MaxBatchJobs
+}
+
+// AppendJob appends an element of a list to b.
+func AppendJob(b []byte, j *job.Job) ([]byte, error) {
+	b, err := (*Job)(j).MarshalMsg(b)
+	if err != nil {
+		return nil, fmt.Errorf("encode job %d: %w", j.ID, err)
 	}
 	return b, nil
 }
 
-// DecodeList decodes the output of AppendList. The jobs share no memory with b.
+// DecodeList decodes a list in the MediaType encoding. The jobs share no memory with b.
 func DecodeList(b []byte) ([]*job.Job, error) {
 	// First check that b really contains as many elements as its length headers declare. The
 	// generated decoders allocate memory based on those headers, so a false length could cause a

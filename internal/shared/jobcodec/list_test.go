@@ -7,7 +7,7 @@ import (
 )
 
 func FuzzDecodeList(f *testing.F) {
-	good, err := AppendList(nil, []*job.Job{{ID: 1, Spec: &job.Spec{Type: "a", Tags: []string{"b"}}, State: job.Pending}})
+	good, err := AppendJob(AppendListHeader(nil, 1), &job.Job{ID: 1, Spec: &job.Spec{Type: "a", Tags: []string{"b"}}, State: job.Pending})
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -20,8 +20,10 @@ func FuzzDecodeList(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if _, err := AppendList(nil, jobs); err != nil {
-			t.Errorf("cannot re-encode the decoded jobs: %v", err)
+		for _, j := range jobs {
+			if _, err := AppendJob(nil, j); err != nil {
+				t.Errorf("cannot re-encode the decoded job: %v", err)
+			}
 		}
 	})
 }

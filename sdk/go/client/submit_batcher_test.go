@@ -48,7 +48,7 @@ func (b *fakeSubmitTransport) RoundTrip(r *http.Request) (*http.Response, error)
 	w.Header().Set("Content-Type", "application/json")
 	switch {
 	case r.URL.Path == "/v1/jobs" && strings.Contains(string(body), `"row`):
-		row, _ := jobcodec.AppendList(nil, []*job.Job{{Spec: &job.Spec{Type: b.resultForSubmission(body, false).Job.Type}}})
+		row, _ := jobcodec.AppendJob(jobcodec.AppendListHeader(nil, 1), &job.Job{Spec: &job.Spec{Type: b.resultForSubmission(body, false).Job.Type}})
 		preferred, _, _ := strings.Cut(r.Header.Get("Accept"), ",")
 		w.Header().Set("Content-Type", preferred)
 		_, _ = w.Write(row)
@@ -79,7 +79,11 @@ func (b *fakeSubmitTransport) RoundTrip(r *http.Request) (*http.Response, error)
 				jobs = append(jobs, &job.Job{ID: j.ID, Spec: &job.Spec{Type: j.Type}, State: j.State})
 			}
 		}
-		if rows, _ := jobcodec.AppendList(nil, jobs); len(jobs) > 0 {
+		if len(jobs) > 0 {
+			rows := jobcodec.AppendListHeader(nil, len(jobs))
+			for _, j := range jobs {
+				rows, _ = jobcodec.AppendJob(rows, j)
+			}
 			w.Header().Set("Content-Type", jobcodec.MediaType)
 			_, _ = w.Write(rows)
 		} else {
