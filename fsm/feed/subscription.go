@@ -19,6 +19,7 @@ type Subscription struct {
 	reachedDataLimit bool          // see ReachedDataLimit
 	typeFilter       eventTypeSet
 	includeTrimmed   bool // see SubscribeIncludingTrimmed
+	omitWording      bool // see WithoutWording
 }
 
 // Subscribe returns a subscription to the events that follow the given event ID. Pass OldestCursor
@@ -50,6 +51,13 @@ func (f *Feed) SubscribeTypes(after job.EventID, types ...job.EventType) *Subscr
 // Triggers and waiting steps must therefore still process the events.
 func (f *Feed) SubscribeIncludingTrimmed(after job.EventID, types ...job.EventType) *Subscription {
 	return &Subscription{feed: f, cursor: after, typeFilter: newEventTypeSet(types), includeTrimmed: true}
+}
+
+// WithoutWording makes s return facts as they are stored, and returns s. It saves a consumer that reads no
+// text from examining the job of every event.
+func (s *Subscription) WithoutWording() *Subscription {
+	s.omitWording = true
+	return s
 }
 
 // Cursor returns the position after which Next continues.
@@ -147,6 +155,9 @@ func (s *Subscription) Poll(ctx context.Context) ([]model.Event, error) {
 		events = s.copyWithoutRows(events)
 	}
 	s.cursor = events[len(events)-1].ID
+	if s.omitWording {
+		return events, nil
+	}
 	return wording.Each(events, wording.Event), nil
 }
 

@@ -10,12 +10,20 @@ import (
 // Rows are immutable and shared. Each function in this file returns its argument if that is nil or
 // holds no fact, which is the common case, and otherwise a copy.
 
-// Job words a job's errors and cancellation reason.
+// Job words a job's errors and cancellation reason. It avoids the indirect calls of wordField, because every
+// subscriber of the feed calls it for every event.
 func Job(row *model.Job) *model.Job {
-	row = wordField(row, Text, func(r *model.Job) *string { return &r.CancelReason })
-	row = wordField(row, failure, func(r *model.Job) **job.Failure { return &r.Error })
-	row = wordList(row, attempt, func(r *model.Job) *[]job.Attempt { return &r.Attempts })
-	return wordField(row, steps, func(r *model.Job) **job.Steps { return &r.Steps })
+	if row == nil {
+		return nil
+	}
+	reason, cause, progress := Text(row.CancelReason), failure(row.Error), steps(row.Steps)
+	if reason != row.CancelReason || cause != row.Error || progress != row.Steps {
+		row = new(*row)
+		row.CancelReason = reason
+		row.Error = cause
+		row.Steps = progress
+	}
+	return wordList(row, attempt, func(r *model.Job) *[]job.Attempt { return &r.Attempts })
 }
 
 func attempt(row *job.Attempt) *job.Attempt {

@@ -244,14 +244,14 @@ func (s *Service) EventWaitIndex() uint64 {
 // waitFeedLoop follows the feed and wakes the matchers that have new events, until ctx ends.
 func (t *leaderTerm) waitFeedLoop(ctx context.Context, _ uint64) error {
 	w := t.eventWaits
-	sub := t.Machine.Feed().SubscribeIncludingTrimmed(w.feedPosition) // only this goroutine changes w.feedPosition
+	sub := t.Machine.Feed().SubscribeIncludingTrimmed(w.feedPosition).WithoutWording() // only this goroutine changes w.feedPosition
 	for {
 		events, err := sub.Next(ctx)
 		switch {
 		case ctx.Err() != nil:
 			return nil //nolint:nilerr // the term is over
 		case feed.IsTrimmed(err):
-			sub = t.Machine.Feed().SubscribeIncludingTrimmed(t.Machine.Feed().LastEvent())
+			sub = t.Machine.Feed().SubscribeIncludingTrimmed(t.Machine.Feed().LastEvent()).WithoutWording()
 		case err != nil:
 			return err
 		}
