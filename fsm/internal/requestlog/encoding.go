@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
+	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -97,7 +98,8 @@ var errMalformedRequestRow = errors.New("malformed row of request results")
 // entry's time and the expiry clock. Each result then has its key, request digest, first part
 // number, part count, TTL and value.
 func encodeResults(at requestTime, list []storedResult) ([]byte, error) {
-	b := encodeRowHeader(at)
+	const usualResultBytes = 48
+	b := slices.Grow(encodeRowHeader(at), len(list)*usualResultBytes)
 	for i := range list {
 		result := &list[i]
 		b = append(b, result.key[:]...)

@@ -323,8 +323,10 @@ func InvalidHeader(name, detail string) error {
 // IsRevisionConflict reports whether a command was rejected because the resource that it changes,
 // such as a job or a limit, does not have the expected revision.
 func IsRevisionConflict(err error) bool {
-	return errors.Is(err, &job.Error{Kind: job.Conflict, Code: "revision_conflict"})
+	return errors.Is(err, errRevisionConflict)
 }
+
+var errRevisionConflict = &job.Error{Kind: job.Conflict, Code: "revision_conflict"}
 
 // PrefixFieldErrorPointers prepends p to the JSON pointer of each field error. It modifies the
 // slice in place and returns it.

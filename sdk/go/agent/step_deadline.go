@@ -2,23 +2,25 @@ package agent
 
 import (
 	"context"
-	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// outerDeadlineKey is the context key for the deadline that the attempt or middleware gave to the handler.
+// outerDeadlineKey is the key for the context whose deadline the attempt or middleware gave to the handler.
 type outerDeadlineKey struct{}
 
 func withOuterDeadline(ctx context.Context) context.Context {
-	deadline, _ := ctx.Deadline()
-	return context.WithValue(ctx, outerDeadlineKey{}, deadline)
+	return context.WithValue(ctx, outerDeadlineKey{}, ctx)
 }
 
 func hasHandlerDeadline(ctx context.Context) bool {
+	outer, inHandler := ctx.Value(outerDeadlineKey{}).(context.Context)
+	if !inHandler {
+		return false
+	}
+	outerDeadline, _ := outer.Deadline()
 	deadline, hasDeadline := ctx.Deadline()
-	outer, inHandler := ctx.Value(outerDeadlineKey{}).(time.Time)
-	return hasDeadline && inHandler && !deadline.Equal(outer)
+	return hasDeadline && !deadline.Equal(outerDeadline)
 }
 
 // checkDeadlines returns a permanent error if a suspension would discard a step's only time limit.

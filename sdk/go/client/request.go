@@ -142,13 +142,14 @@ func (c *Client) do(ctx context.Context, r request, out any) error {
 }
 
 // decodeResponse decodes a response body with the given media type into out.
-func decodeResponse(media string, data []byte, out any) error {
-	if media == jobcodec.MediaType {
-		switch out := out.(type) {
-		case *api.BatchResult:
+func decodeResponse(media string, data []byte, out any) (err error) {
+	switch out := out.(type) {
+	case *storedJob:
+		out.job, err = decodeSubmittedJob(media, data)
+		return err
+	case *api.BatchResult:
+		if media == jobcodec.MediaType {
 			return decodeBatchResultRows(out, data)
-		case *job.Job:
-			return decodeJobRow(out, data)
 		}
 	}
 	return json.Unmarshal(data, out)

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/go-json-experiment/json/v1"
+
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/shared/jobcodec"
@@ -80,7 +82,7 @@ func dedupOutcome(header http.Header) job.DedupOutcome {
 
 // submitUnbatched submits one job in a separate request.
 func (c *Client) submitUnbatched(ctx context.Context, body encodedBody, deadline time.Time) (storedJob, error) {
-	j := newJobToDecodeInto()
+	var stored storedJob
 	var header http.Header
 	r := enqueue("/v1/jobs", body)
 	r.deadline = deadline
@@ -89,14 +91,14 @@ func (c *Client) submitUnbatched(ctx context.Context, body encodedBody, deadline
 	if len(body) >= minOmittedPayloadBytes {
 		r.header.Set("Prefer", preferOmitPayload)
 	}
-	if err := c.do(ctx, r, j); err != nil {
+	if err := c.do(ctx, r, &stored); err != nil {
 		return storedJob{}, err
 	}
-	outcome := dedupOutcome(header)
-	if outcome == 0 {
-		restorePayload(j, body)
+	stored.outcome = dedupOutcome(header)
+	if stored.outcome == 0 {
+		restorePayload(stored.job, body)
 	}
-	return storedJob{job: j, outcome: outcome}, nil
+	return stored, nil
 }
 
 // preferOmitPayload asks the node not to send the payloads of new jobs back. The client sends it
@@ -148,14 +150,17 @@ type BatchOptions struct {
 // acceptRows asks the node to return new jobs in the binary row format.
 const acceptRows = jobcodec.MediaType + ", application/json"
 
-// decodeJobRow decodes the response to one submission in the binary row format.
-func decodeJobRow(j *job.Job, data []byte) error {
+// decodeSubmittedJob decodes the response to one submission.
+func decodeSubmittedJob(media string, data []byte) (*job.Job, error) {
+	if media != jobcodec.MediaType {
+		j := newJobToDecodeInto()
+		return j, json.Unmarshal(data, j)
+	}
 	jobs, err := jobcodec.DecodeList(data)
 	if len(jobs) != 1 {
-		return cmp.Or(err, fmt.Errorf("it has %d jobs instead of one", len(jobs)))
+		return nil, cmp.Or(err, fmt.Errorf("it has %d jobs instead of one", len(jobs)))
 	}
-	*j = *jobs[0]
-	return nil
+	return jobs[0], nil
 }
 
 // decodeBatchResultRows decodes a batch response in the binary row format. A node uses this format
