@@ -92,6 +92,9 @@ func describeHelloError(h *wire.Hello) string {
 	if !isValidVersion(h.AgentVersion) || !isValidVersion(h.SDKVersion) {
 		return fmt.Sprintf("version and sdk must be at most %d printable bytes", job.MaxVersionBytes)
 	}
+	if !isValidVersion(h.Process) {
+		return fmt.Sprintf("process must be at most %d printable bytes", job.MaxVersionBytes)
+	}
 	if !isValidVersion(h.ClusterID) {
 		return fmt.Sprintf("cluster must be at most %d printable bytes", job.MaxVersionBytes)
 	}

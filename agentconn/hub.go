@@ -113,7 +113,7 @@ type Hub struct {
 	announcedNodeURLs []string
 	sessions          map[*session]struct{} // includes connections that have not sent a hello
 	sessionsByID      map[string]*session
-	sessionsByAgent   map[string]*session // the newest session of each agent
+	sessionsByAgent   map[string]*session // each agent's last welcomed session, or else its first
 }
 
 // New returns a Hub. Call Run to start accepting connections.
@@ -170,6 +170,11 @@ func (h *Hub) Deliver(envs []wire.Envelope) {
 			h.handleUnknownSession(env)
 			continue
 		}
+		for j := range env.Messages {
+			if env.Messages[j].Welcome != nil {
+				h.routeAgentTo(s)
+			}
+		}
 		if len(env.Messages) > 0 {
 			s.sendToAgent(env.Messages)
 		}
@@ -219,12 +224,24 @@ func (h *Hub) startSession(ctx context.Context, s *session) bool {
 func (h *Hub) indexSession(s *session) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if old := h.sessionsByAgent[s.agentKey]; old != nil && old.authorization.Identity != s.authorization.Identity {
+	old := h.sessionsByAgent[s.agentKey]
+	if old != nil && old.authorization.Identity != s.authorization.Identity {
 		return false
 	}
 	h.sessionsByID[s.id] = s
-	h.sessionsByAgent[s.agentKey] = s
+	if old == nil { // otherwise wait for the welcome, because the leader rejects a second process
+		h.sessionsByAgent[s.agentKey] = s
+	}
 	return true
+}
+
+// routeAgentTo makes s receive its agent's calls and messages, unless s has ended.
+func (h *Hub) routeAgentTo(s *session) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.sessionsByID[s.id] == s {
+		h.sessionsByAgent[s.agentKey] = s
+	}
 }
 
 func (h *Hub) removeSession(s *session) {

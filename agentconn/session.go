@@ -292,9 +292,9 @@ func (s *session) readFrameBytes(r io.Reader, b []byte) ([]byte, error) {
 func (s *session) closeReasonForReadError(err error) *closeReason {
 	switch status := websocket.CloseStatus(err); {
 	case status == websocket.StatusNormalClosure || status == websocket.StatusGoingAway:
-		return &closeReason{code: "closed", reason: "the agent closed the connection", skipCloseHandshake: true}
+		return &closeReason{code: wire.CodeClosed, reason: "the agent closed the connection", skipCloseHandshake: true}
 	case status != -1:
-		return &closeReason{code: "closed", reason: "the agent closed the connection with status " + status.String(), skipCloseHandshake: true}
+		return &closeReason{code: wire.CodeClosed, reason: "the agent closed the connection with status " + status.String(), skipCloseHandshake: true}
 	case errors.Is(err, os.ErrDeadlineExceeded) && s.announcedHello == nil:
 		return protocolViolationReason("hello_timeout", "the agent did not send a hello within "+helloTimeout.String(), websocket.StatusPolicyViolation, false)
 	case errors.Is(err, os.ErrDeadlineExceeded):
@@ -310,7 +310,7 @@ func (s *session) closeReasonForLostConnection() *closeReason {
 	if c, ok := s.socket.(interface{ TokenRevoked() bool }); ok && c.TokenRevoked() {
 		return &closeReason{code: "token_revoked", reason: "the agent's token was revoked", skipCloseHandshake: true}
 	}
-	return &closeReason{code: "lost", reason: "the connection was lost", skipCloseHandshake: true}
+	return &closeReason{code: wire.CodeLost, reason: "the connection was lost", skipCloseHandshake: true}
 }
 
 // cleanUp runs after the reader has stopped. It waits for the writer, closes the session at the

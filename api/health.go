@@ -44,6 +44,7 @@ const (
 	ConditionJobsExpired         = "jobs_expired"
 	ConditionAgentsOffline       = "agents_offline"
 	ConditionAgentsOldCA         = "agents_old_ca"
+	ConditionAgentIDInUse        = "agent_id_in_use"
 	ConditionScheduleFailing     = "schedule_failing"
 	ConditionScheduleMissed      = "schedule_missed"
 	ConditionScheduleOverrunning = "schedule_overrunning"

@@ -100,7 +100,8 @@ func (a *app) runDevAgent(ctx context.Context, s *server.Server, cfg server.Conf
 	// soon as the banner appears.
 	printBanner := sync.OnceFunc(func() { a.printDevBanner(url, cfg, opts) })
 	ag, err := a.newBuiltinAgent(agent.Config{
-		Addrs: []string{url}, Token: cfg.Token, Insecure: cfg.Insecure, ID: "dev", Name: "dev", Slots: opts.agentSlots, Version: version(),
+		Process: "dev", // the data directory is locked, so there is no need to wait for an earlier process
+		Addrs:   []string{url}, Token: cfg.Token, Insecure: cfg.Insecure, ID: "dev", Name: "dev", Slots: opts.agentSlots, Version: version(),
 		DrainTimeout: devAgentDrainTimeout, Log: cfg.Log.With(slog.String("part", "agent")),
 		Hooks: agent.Hooks{Connected: func(string) { printBanner() }},
 	}, builtinHandlerFlags{enableExec: opts.enableExec, pushConfig: opts.push})

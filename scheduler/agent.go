@@ -67,10 +67,10 @@ type agent struct {
 	// lastHeldListID identifies the latest list of held attempts that the agent has sent. See
 	// attemptTable.currentHeldListID.
 	lastHeldListID uint64
-	sessionReplacementStats
-	twinSync     twinSync
-	scheduleSync localScheduleSync
-	gauges       map[string]float64
+	idClaim        agentIDClaim
+	twinSync       twinSync
+	scheduleSync   localScheduleSync
+	gauges         map[string]float64
 }
 
 // sessionPhase is the state of an agent's latest session.
@@ -106,15 +106,6 @@ type agentWorkload struct {
 	// prefetchSuspended is set when a slot is taken by a job that may be long. It is cleared when a
 	// short job finishes, which shows that a prefetched job would not have to wait for the long one.
 	prefetchSuspended bool
-}
-
-// sessionReplacementStats detects two processes that use the same agent ID.
-type sessionReplacementStats struct {
-	// recentReplacements counts how many times in a row a new session has replaced the agent's open
-	// session. The count starts over when two replacements are more than duplicateAgentIDWindow
-	// apart. lastReplacedAt is the time of the latest replacement.
-	recentReplacements int
-	lastReplacedAt     time.Duration
 }
 
 func (a *agent) connected() bool { return a.session != sessionClosed }

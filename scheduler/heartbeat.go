@@ -31,6 +31,7 @@ func (t *leaderTerm) handleHeartbeat(env wire.Envelope, hb *wire.Heartbeat, now 
 	if a.observeSeenAndCheckStalled(hb.HighestDispatchSeq, now) {
 		fx.closeSession(env, &wire.Error{Code: "stalled", Message: "the agent has not confirmed any new message for a full lease period; " +
 			"last_dispatch_seq in its heartbeats must be the highest dispatch_seq that it has received"})
+		t.reserveAgentID(a)
 		t.recordSessionEnd(a, job.AgentDisconnected, fx)
 		return
 	}

@@ -36,6 +36,10 @@ func (t *leaderTerm) handleEnvelope(env *wire.Envelope, now time.Duration, fx *d
 		t.rejectEnvelope(env, err, fx)
 		return
 	}
+	if err := t.claimAgentID(env, now); err != nil {
+		t.rejectEnvelope(env, err, fx)
+		return
+	}
 	if env.OpenSessionHello != nil && !t.isRepeatedHello(env) {
 		t.openSession(*env, now, fx)
 	}
@@ -51,6 +55,11 @@ func (t *leaderTerm) handleEnvelope(env *wire.Envelope, now time.Duration, fx *d
 			t.revokeAfterBye(a, env, fx)
 		}
 		if a != nil && a.hasOpenSession(env.Session) {
+			// A killed process closes its socket, and its replacement should not wait. If the node ended
+			// the session instead, as when it shuts down, the process is still running its jobs.
+			if code := env.CloseSessionError.Code; code != wire.CodeClosed && code != wire.CodeLost {
+				t.reserveAgentID(a)
+			}
 			t.recordSessionEnd(a, job.AgentDisconnected, fx)
 		}
 	}

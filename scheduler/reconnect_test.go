@@ -1,10 +1,7 @@
 package scheduler
 
 import (
-	"log/slog"
 	"slices"
-	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -183,43 +180,50 @@ func TestRevokedAttemptIsNotSent(t *testing.T) {
 	})
 }
 
-// TestDuplicateAgentID checks the warning about two processes that use the same agent ID.
-func TestDuplicateAgentID(t *testing.T) {
+func TestSecondProcessWaitsForAgentID(t *testing.T) {
 	t.Parallel()
-	var logs logBuffer
-	runWithHarness(t, Config{Log: slog.New(slog.NewTextHandler(&logs, nil))}, func(h *harness) {
-		one := h.connectAgent("x", 1)
-		two := &fakeAgent{harness: h, id: "x", hello: one.hello}
-		h.agents = append(h.agents, two)
-		two.connect() // the first replacement logs no warning, because it may be the same process reconnecting
-		if logs.contains("two processes") {
-			t.Error("got a warning after the first replacement, want none")
-		}
-		h.advanceClock(10 * time.Second)
-		one.connect()
-		if !logs.contains("two processes") || two.closeErr == nil || two.closeErr.Code != "replaced" {
-			t.Errorf("got close error %+v, want replaced and a warning in the log: %s", two.closeErr, logs.b)
-		}
-	})
-}
+	closeWith := func(code string) func(*fakeAgent) {
+		return func(a *fakeAgent) { a.sendEnvelope(wire.Envelope{CloseSessionError: &wire.Error{Code: code}}) }
+	}
+	for name, tc := range map[string]struct {
+		event       func(*fakeAgent)
+		waitSeconds int
+	}{
+		"killed":          {closeWith(wire.CodeLost), 0},
+		"closed":          {closeWith(wire.CodeClosed), 0},
+		"node shuts down": {closeWith("shutdown"), 15},
+		"node is silent":  {func(*fakeAgent) {}, 30},
+		"new leader":      {func(a *fakeAgent) { a.harness.restartTerm() }, 15},
+		"closed after moving": {func(a *fakeAgent) {
+			a.connect()
+			closeWith(wire.CodeLost)(a)
+		}, 15},
+		"bye after moving": {func(a *fakeAgent) {
+			a.connect()
+			a.sendMessages(wire.Message{Bye: &wire.Bye{}})
+		}, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runWithHarness(t, Config{}, func(h *harness) {
+				first := &fakeAgent{harness: h, id: "x", hello: wire.Hello{Process: "first", Slots: 1, Capabilities: []job.Capability{{Type: "work"}}}}
+				first.connect()
+				h.submitJob(model.Spec{Lease: job.Minute})
+				first.acceptOnlyDispatch()
+				tc.event(first)
 
-// logBuffer collects log output. It is safe for concurrent use.
-type logBuffer struct {
-	mu sync.Mutex
-	b  []byte
-}
-
-func (l *logBuffer) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.b = append(l.b, p...)
-	return len(p), nil
-}
-
-func (l *logBuffer) contains(text string) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return strings.Contains(string(l.b), text)
+				second := &fakeAgent{harness: h, id: "x"} // omitting the process does not bypass the rule
+				for waited := range tc.waitSeconds {
+					second.newSession()
+					second.sendEnvelope(wire.Envelope{OpenSessionHello: &second.hello})
+					if e := second.closeErr; e == nil || e.Code != wire.CodeAgentIDInUse || e.Fatal {
+						h.t.Fatalf("after %d seconds: got %+v, want a temporary rejection", waited, e)
+					}
+					h.advanceClock(time.Second)
+				}
+				second.connect()
+			})
+		})
+	}
 }
 
 func TestResumedSessionIsWelcomedOnlyIfNeeded(t *testing.T) {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"time"
 
@@ -88,7 +87,7 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 		return
 	}
 	if a.connected() && a.sessionID != env.Session {
-		t.replaceSession(a, &env, now, fx)
+		t.replaceSession(a, fx)
 	}
 	t.placement.disableAgent(a)
 	stored := t.agents.unannouncedRows[a.key]
@@ -233,30 +232,17 @@ func registrationError(err error) *wire.Error {
 	return &wire.Error{Code: e.Code, Message: e.Message, Fatal: e.Kind != job.TooLarge && e.Kind != job.Overloaded && e.Kind != job.NotFound}
 }
 
-// duplicateAgentIDWindow is used to detect two processes that share an agent ID. If an agent's open
-// session is replaced twice within this time, the leader logs a warning. A single replacement is
-// normal. It happens when an agent reconnects before its node has noticed that the old connection
-// broke.
-const duplicateAgentIDWindow = 2 * time.Minute
-
-// replaceSession closes an agent's current session because the agent has opened a new one.
-func (t *leaderTerm) replaceSession(a *agent, env *wire.Envelope, now time.Duration, fx *deferredEffects) {
+// replaceSession closes an agent's current session because the same process has opened a new one,
+// usually after losing its node.
+func (t *leaderTerm) replaceSession(a *agent, fx *deferredEffects) {
+	t.log.Info("session replaced", obs.Agent(a.id), obs.Session(a.sessionID), obs.Node(a.nodeID))
 	fx.closeSession(a.newEnvelope(), sessionReplacedError())
-	a.recentReplacements++
-	if a.recentReplacements == 1 || now-a.lastReplacedAt > duplicateAgentIDWindow {
-		a.recentReplacements = 1
-		t.log.Info("session replaced", obs.Agent(a.id), obs.Session(a.sessionID), obs.Node(a.nodeID))
-	} else {
-		t.log.Warn("two processes use the same agent ID and keep disconnecting each other; give each process a unique ID",
-			obs.Agent(a.id), obs.Count(a.recentReplacements), slog.String("sessions", a.sessionID+", "+env.Session), slog.String("nodes", a.nodeID+", "+env.Node))
-	}
-	a.lastReplacedAt = now
+	t.reserveAgentID(a)
 }
 
 // sessionReplacedError returns the error for closing a session that a newer one has replaced.
 func sessionReplacedError() *wire.Error {
-	return &wire.Error{Code: "replaced", Message: "this connection was replaced by a newer connection with the same agent ID; " +
-		"if another process uses this ID, give each process a unique ID"}
+	return &wire.Error{Code: "replaced", Message: "this connection was replaced by a newer connection with the same agent ID"}
 }
 
 // unknownSessionError returns the error for closing a session that the leader has no record of.
@@ -278,7 +264,7 @@ func agentRowFromHello(env wire.Envelope) model.Agent {
 	return model.Agent{
 		Namespace: namespace, ID: id, Name: cmp.Or(h.Name, id), Group: h.Group, Labels: job.LabelsOf(h.Labels),
 		Capabilities: h.Capabilities, Queues: queues, Slots: max(1, h.Slots), Version: h.AgentVersion,
-		TrustedCAs: h.TrustedCAs, Identity: env.Identity, Status: status, Session: env.Session, Node: env.Node,
+		TrustedCAs: h.TrustedCAs, Identity: env.Identity, Status: status, Session: env.Session, Process: h.Process, Node: env.Node,
 	}
 }
 
@@ -376,6 +362,7 @@ func (t *leaderTerm) handleBye(a *agent, fx *deferredEffects) {
 		}
 	}
 	a.byeReceived = true
+	a.idClaim.reservedUntil = 0
 	t.placement.recheckStickyGroups(a)
 	t.recordSessionEnd(a, job.AgentLeft, fx)
 }

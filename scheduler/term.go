@@ -209,6 +209,9 @@ func (t *leaderTerm) loadState(ctx context.Context) (feedSubscription, error) {
 		a.registration.History = nil // History is dropped because the state machine maintains it
 		a.connectedAt = row.ConnectedAt.Time()
 		a.byeReceived = row.Status == job.AgentLeft
+		if !a.byeReceived {
+			t.reserveAgentID(a) // the process could not reconnect while there was no leader
+		}
 		t.agents.unannouncedRows[row.Key()] = row
 	}
 	if err := m.EachActiveJob(ctx, func(row *model.Job) error { return t.adoptAttempt(ctx, row) }); err != nil {

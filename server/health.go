@@ -31,7 +31,7 @@ func (s *Server) nodeStatus() health.NodeStatus {
 		BackupInterval: job.DurationOf(backups.Interval), LastBackup: job.TimeOf(backups.Newest), BackupError: backups.LastError, BackupStarting: backups.Starting,
 		SecretKeyIDs: append([]string{}, s.secrets.Keys.IDs()...), ClockSkew: s.clock.Skew(), LastEviction: s.retention.LastEviction(),
 		ContinuousBackup: *s.shipper.Status(), BackupDamage: s.shipper.Damage(), BackupOnLocalDisk: s.shipper.OnLocalDisk(),
-		Handlers: s.scheduler.HandlerStatuses(),
+		Handlers: s.scheduler.HandlerStatuses(), ContestedAgentIDs: s.scheduler.ContestedAgentIDs(),
 	}
 	status.DatabaseBytes, status.SizeLimitUnmet = s.retention.SizeStatus()
 	if s.secrets.Certificate != nil {

@@ -12,7 +12,7 @@ clock = lambda: time.clock_gettime(time.CLOCK_BOOTTIME) * 1000  # milliseconds, 
 
 class Agent:
     def __init__(self, id, slots, nodes):
-        self.hello = {"protocol": 1, "id": id, "slots": slots, "capabilities": [{"type": one} for one in HANDLERS]}
+        self.hello = {"protocol": 1, "id": id, "process": os.urandom(16).hex(), "slots": slots, "capabilities": [{"type": one} for one in HANDLERS]}
         self.held, self.outbox = {}, {}  # held maps running attempts to tasks; outbox holds unacknowledged results
         self.ended = collections.deque(maxlen=1000)  # recently finished attempts, to detect duplicates
         self.slots, self.given, self.nodes = asyncio.Semaphore(slots), nodes, nodes
@@ -78,6 +78,8 @@ class Agent:
         self.seen, key = max(self.seen, m.get("dispatch_seq", 0)), Key(m.get("job"), m.get("fence"))
         for one in (m.get("drop") or ()) if kind in ("welcome", "heartbeat_ack") else ():
             self.stop(Key(**one))
+        for one in list(self.held) if m.get("code") == "agent_id_in_use" else ():
+            self.stop(one)
         if kind in ("welcome", "nodes"):
             self.nodes = list({*self.given, *(m.get("nodes") or ())})
         if kind == "welcome":

@@ -42,6 +42,8 @@ type Agent struct {
 	Status job.AgentStatus `json:"status" msg:"st"`
 	// Session identifies the agent's latest connection.
 	Session string `json:"session,omitempty" msg:"se,omitempty"`
+	// Process identifies the process that opened Session, so that a new leader can reserve the ID for it.
+	Process string `json:"-" msg:"pr,omitempty"`
 	// Node is the node that holds the latest connection.
 	Node string `json:"node,omitempty" msg:"no,omitempty"`
 	// SessionLogIndex is the index of the log entry that recorded Session. If one of the agent's

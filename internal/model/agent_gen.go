@@ -12,8 +12,8 @@ import (
 func (z *Agent) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(23)
-	var zb0001Mask uint32 /* 23 bits */
+	zb0001Len := uint32(24)
+	var zb0001Mask uint32 /* 24 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -39,33 +39,37 @@ func (z *Agent) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.Node == "" {
+	if z.Process == "" {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.SessionLogIndex == 0 {
+	if z.Node == "" {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.Cordoned == nil {
+	if z.SessionLogIndex == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x10000
+		zb0001Mask |= 0x8000
 	}
-	if z.PinnedOnly == false {
+	if z.Cordoned == nil {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if z.PendingStop == nil {
+	if z.PinnedOnly == false {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
-	if len(z.History) == 0 {
+	if z.PendingStop == nil {
 		zb0001Len--
 		zb0001Mask |= 0x80000
 	}
+	if len(z.History) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x100000
+	}
 	if z.DisconnectedAt == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x400000
+		zb0001Mask |= 0x800000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -141,11 +145,16 @@ func (z *Agent) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendString(o, z.Session)
 		}
 		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+			// string "pr"
+			o = append(o, 0xa2, 0x70, 0x72)
+			o = msgp.AppendString(o, z.Process)
+		}
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "no"
 			o = append(o, 0xa2, 0x6e, 0x6f)
 			o = msgp.AppendString(o, z.Node)
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "si"
 			o = append(o, 0xa2, 0x73, 0x69)
 			o = msgp.AppendUint64(o, z.SessionLogIndex)
@@ -157,7 +166,7 @@ func (z *Agent) MarshalMsg(b []byte) (o []byte, err error) {
 			err = msgp.WrapError(err, "ServerLabels")
 			return
 		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "co"
 			o = append(o, 0xa2, 0x63, 0x6f)
 			if z.Cordoned == nil {
@@ -170,12 +179,12 @@ func (z *Agent) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "po"
 			o = append(o, 0xa2, 0x70, 0x6f)
 			o = msgp.AppendBool(o, z.PinnedOnly)
 		}
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "or"
 			o = append(o, 0xa2, 0x6f, 0x72)
 			if z.PendingStop == nil {
@@ -188,7 +197,7 @@ func (z *Agent) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "hi"
 			o = append(o, 0xa2, 0x68, 0x69)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.History)))
@@ -206,7 +215,7 @@ func (z *Agent) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "ca"
 		o = append(o, 0xa2, 0x63, 0x61)
 		o = msgp.AppendInt64(o, int64(z.ConnectedAt))
-		if (zb0001Mask & 0x400000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000) == 0 { // if not omitted
 			// string "da"
 			o = append(o, 0xa2, 0x64, 0x61)
 			o = msgp.AppendInt64(o, int64(z.DisconnectedAt))
@@ -354,6 +363,12 @@ func (z *Agent) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Session")
 				return
 			}
+		case "pr":
+			z.Process, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Process")
+				return
+			}
 		case "no":
 			z.Node, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
@@ -487,7 +502,7 @@ func (z *Agent) Msgsize() (s int) {
 	for za0003 := range z.TrustedCAs {
 		s += msgp.StringPrefixSize + len(z.TrustedCAs[za0003])
 	}
-	s += 3 + msgp.Uint8Size + 3 + msgp.StringPrefixSize + len(z.Session) + 3 + msgp.StringPrefixSize + len(z.Node) + 3 + msgp.Uint64Size + 3 + (*jobcodec.Labels)(&z.ServerLabels).Msgsize() + 3
+	s += 3 + msgp.Uint8Size + 3 + msgp.StringPrefixSize + len(z.Session) + 3 + msgp.StringPrefixSize + len(z.Process) + 3 + msgp.StringPrefixSize + len(z.Node) + 3 + msgp.Uint64Size + 3 + (*jobcodec.Labels)(&z.ServerLabels).Msgsize() + 3
 	if z.Cordoned == nil {
 		s += msgp.NilSize
 	} else {

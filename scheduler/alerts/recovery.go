@@ -125,6 +125,8 @@ func (r *recoveryCheck) endReason(ctx context.Context, p *model.AlertProblem) st
 		return r.failuresEndReason(p)
 	case api.ConditionAgentsOffline:
 		return r.agentsEndReason(p)
+	case api.ConditionAgentIDInUse:
+		return "no process is waiting for an agent ID"
 	case api.ConditionAgentsOldCA:
 		return "no running agent depends on the old CA"
 	case api.ConditionDeliveryFailing:

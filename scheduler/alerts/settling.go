@@ -28,7 +28,7 @@ func (r *recoveryCheck) mayPass(ctx context.Context, k *tracker, p *model.AlertP
 		return true
 	}
 	switch p.Kind {
-	case api.ConditionNoAgent, api.ConditionAgentsOffline, api.ConditionHandlerNotReady:
+	case api.ConditionNoAgent, api.ConditionAgentsOffline, api.ConditionAgentIDInUse, api.ConditionHandlerNotReady:
 		startIsKnown := p.Since < r.now && p.ID != uncheckedID(p)
 		return startIsKnown && r.now.Sub(p.Since) < restartGraces*r.machine.Settings().EffectiveSettings().HealthGrace
 	case api.ConditionScheduleMissed, api.ConditionScheduleOverrunning:

@@ -3,6 +3,7 @@ package health
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -24,6 +25,7 @@ var namespaceChecks = []struct {
 }{
 	{[]string{api.ConditionAgentsOffline}, (*Checker).checkOfflineAgents},
 	{[]string{api.ConditionAgentsOldCA}, (*Checker).checkTrustedCAs},
+	{[]string{api.ConditionAgentIDInUse}, (*Checker).checkContestedIDs},
 	{[]string{api.ConditionScheduleFailing, api.ConditionScheduleMissed, api.ConditionScheduleOverrunning}, (*Checker).checkSchedules},
 	{[]string{api.ConditionFailureRate, api.ConditionDeadLetters, api.ConditionJobsExpired, api.ConditionRunsFailing}, (*Checker).checkFailures},
 	{[]string{api.ConditionCircuitOpen}, (*Checker).checkCircuits},
@@ -198,6 +200,33 @@ func (c *Checker) checkTrustedCAs(_ context.Context, n *namespace) error {
 	setFix(&found, "Restart each agent with a new join token, CA file or pin. Until then, keep the old key on the second line of every node's cluster key file. "+
 		"Delete agents that no longer exist with %s.", n.command(job.ActionDeleteAgent.Action()))
 	n.add(found)
+	return nil
+}
+
+// checkContestedIDs reports the processes that the leader rejects because their agent IDs are in use.
+func (c *Checker) checkContestedIDs(_ context.Context, n *namespace) error {
+	leader := c.currentCluster().leaderStatus
+	if leader == nil {
+		return errors.New("the leader's status is unknown")
+	}
+
+	var ids []string
+	since := n.now
+	for key, at := range leader.ContestedAgentIDs {
+		if name, id := key.Split(); name == n.storedName {
+			ids = append(ids, id)
+			since = min(since, at)
+		}
+	}
+
+	if len(ids) > 0 {
+		slices.Sort(ids)
+		n.add(api.Condition{
+			Kind: api.ConditionAgentIDInUse, Severity: api.SeverityWarning, Count: int64(len(ids)), Since: since,
+			Cause: fmt.Sprintf("A second process is waiting for an agent ID that is in use, and receives no jobs: %s.", textutil.ListNames(ids)),
+			Fix:   "Stop one of the processes, or give each its own ID. In a rolling deployment, omit the ID so that each process generates one.",
+		})
+	}
 	return nil
 }
 

@@ -63,6 +63,8 @@ type NodeStatus struct {
 	SecretKeyIDs []string `json:"secret_key_ids,omitzero"`
 	// Handlers lists the handlers with problems, by stored namespace. Only the leader sets it.
 	Handlers map[string][]api.HandlerStatus `json:"handlers,omitempty"`
+	// ContestedAgentIDs holds when a second process started to wait for each agent's ID. Only the leader sets it.
+	ContestedAgentIDs map[model.Key]job.Time `json:"contested_agent_ids,omitempty"`
 	// Channels is set by the Checker, and only on the leader.
 	Channels *channelReport `json:"channels,omitempty"`
 }

@@ -74,6 +74,6 @@ func TestRestoredAttemptIsNotClaimedInAnotherCluster(t *testing.T) {
 		succeeds(second.Client.Cluster.Restore(t.Context(), backup, client.RestoreOptions{AllowIDReuse: true}))(t)
 		close(release)
 		equal(t, c.awaitJobState(second, original.ID, job.Failed).Error.Kind, "lost")
-		equal(t, agentLog.Count("another process is using"), 0)
+		equal(t, agentLog.Count("(replaced)"), 0)
 	})
 }

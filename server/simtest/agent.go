@@ -20,6 +20,28 @@ type Agent struct {
 // log is discarded.
 func (c *Cluster) StartAgent(cfg agent.Config, register func(*agent.Agent)) *Agent {
 	c.t.Helper()
+	connected, onConnected := make(chan struct{}, 1), cfg.Hooks.Connected
+	cfg.Hooks.Connected = func(addr string) {
+		chanutil.Notify(connected)
+		if onConnected != nil {
+			onConnected(addr)
+		}
+	}
+	a := c.LaunchAgent(cfg, register)
+	select {
+	case <-connected:
+	case <-a.process.exited:
+		c.t.Fatalf("the agent stopped before it connected: %v", a.process.err)
+	case <-time.After(Timeout):
+		c.t.Fatal("the agent did not connect")
+	}
+	time.Sleep(100 * MaxDelay) // let the followers apply the registration
+	return a
+}
+
+// LaunchAgent is like StartAgent, but does not wait for a connection.
+func (c *Cluster) LaunchAgent(cfg agent.Config, register func(*agent.Agent)) *Agent {
+	c.t.Helper()
 	host := c.Net.Host(c.NewIP())
 	if len(cfg.Addrs) == 0 {
 		cfg.Addrs = c.URLs()
@@ -29,27 +51,12 @@ func (c *Cluster) StartAgent(cfg agent.Config, register func(*agent.Agent)) *Age
 	}
 	cfg.Dial = host.DialContext
 	cfg.Log = obs.OrDiscard(cfg.Log)
-	connected, onConnected := make(chan struct{}, 1), cfg.Hooks.Connected
-	cfg.Hooks.Connected = func(addr string) {
-		chanutil.Notify(connected)
-		if onConnected != nil {
-			onConnected(addr)
-		}
-	}
 	cfg.IgnoreEnvironment = true
 	inner, err := agent.New(cfg)
 	c.check(err)
 	register(inner)
 	a := &Agent{Agent: inner, process: startProcess(host, inner.Run)}
 	c.t.Cleanup(a.Crash)
-	select {
-	case <-connected:
-	case <-a.process.exited:
-		c.t.Fatalf("the agent stopped before it connected: %v", a.process.err)
-	case <-time.After(Timeout):
-		c.t.Fatal("the agent did not connect")
-	}
-	time.Sleep(100 * MaxDelay) // let the followers apply the registration
 	return a
 }
 

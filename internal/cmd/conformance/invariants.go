@@ -31,6 +31,7 @@ type invariantChecker struct {
 	agentSlots int
 	attempts   map[attemptID]*trackedAttempt
 	calls      map[uint64]*trackedCall
+	lastHello  *wire.Hello
 	// These fields track dispatch_seq numbers:
 	//   - lastSentMessageNumber is the highest number that the nodes have sent.
 	//   - sentMessageNumbers is the set of all numbers that the nodes have sent.
@@ -124,6 +125,8 @@ func (i *invariantChecker) recordNodeMessage(m *wire.Message, now time.Time) {
 		i.leaseDuration = max(i.leaseDuration, lease)
 	case m.Error != nil && m.Error.Code == wire.CodeOtherCluster:
 		clear(i.attempts) // any further message about these attempts is a violation
+	case m.Error != nil && m.Error.Code == wire.CodeAgentIDInUse:
+		i.recordRevokedAttempts(i.lastHello.HeldAttempts, now)
 	case m.Dispatch != nil:
 		i.recordDispatch(m.Dispatch, now)
 	case m.HeartbeatAck != nil:
@@ -249,7 +252,7 @@ func (i *invariantChecker) checkAgentMessage(m *agentMessage, now time.Time) *Vi
 	w := &m.decoded
 	switch {
 	case w.Hello != nil:
-		return i.checkHeldList(m, w.Hello.HeldAttempts, w.Hello.UnackedResults, w.Hello.HighestDispatchSeq, now)
+		return i.checkHello(m, now)
 	case w.Heartbeat != nil:
 		return i.checkHeartbeat(m, now)
 	case w.Ack != nil:
@@ -281,6 +284,15 @@ func (i *invariantChecker) checkAgentMessage(m *agentMessage, now time.Time) *Vi
 		return i.checkReply(m, w.Reply)
 	}
 	return nil
+}
+
+func (i *invariantChecker) checkHello(m *agentMessage, now time.Time) *Violation {
+	h := m.decoded.Hello
+	if i.lastHello != nil && h.Process != i.lastHello.Process {
+		return m.violates(fmt.Sprintf("the same process, %q, in every hello", i.lastHello.Process))
+	}
+	i.lastHello = h
+	return i.checkHeldList(m, h.HeldAttempts, h.UnackedResults, h.HighestDispatchSeq, now)
 }
 
 func (i *invariantChecker) checkHeartbeat(m *agentMessage, now time.Time) *Violation {

@@ -40,6 +40,12 @@ type Envelope struct {
 	Messages []Message `msg:"m,omitempty"`
 }
 
+// Codes of a CloseSessionError for a connection that the agent's side ended, with and without a close frame.
+const (
+	CodeClosed = "closed"
+	CodeLost   = "lost"
+)
+
 // Resumption holds the state that a leader would otherwise exchange with the agent itself.
 type Resumption struct {
 	// LeaseMillis and RestoreIndex come from the session's latest Welcome.

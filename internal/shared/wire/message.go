@@ -91,6 +91,9 @@ type Hello struct {
 	Group           string            `json:"group,omitempty" msg:"group,omitempty"`
 	Labels          map[string]string `json:"labels,omitempty" msg:"labels,omitempty"`
 	Capabilities    []job.Capability  `json:"capabilities" msg:"capabilities"`
+	// Process is a random string that the agent generates when it starts. It distinguishes a reconnect
+	// from a second process with the same ID. All hellos that omit it count as one process.
+	Process string `json:"process,omitempty" msg:"process,omitempty"`
 	// Queues defaults to ["default"].
 	Queues []string `json:"queues,omitempty" msg:"queues,omitempty"`
 	// Slots is the number of jobs that the agent can run concurrently. It must be at least 1.
@@ -125,6 +128,10 @@ type Hello struct {
 // CodeOtherCluster is the code of the Error that rejects a Hello from the agent of an unrelated
 // cluster. The agent must discard its attempts and reconnect without a cluster ID.
 const CodeOtherCluster = "other_cluster"
+
+// CodeAgentIDInUse is the code of the Error that rejects a Hello because another process is using the
+// agent's ID. The agent must drop its unfinished attempts, keep its results and retry.
+const CodeAgentIDInUse = "agent_id_in_use"
 
 // TwinVersion is the version of the desired state that an agent has, or zero if it has none.
 type TwinVersion struct {

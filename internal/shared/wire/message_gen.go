@@ -2744,8 +2744,8 @@ func (z HeldAttempt) Msgsize() (s int) {
 func (z *Hello) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(19)
-	var zb0001Mask uint32 /* 19 bits */
+	zb0001Len := uint32(20)
+	var zb0001Mask uint32 /* 20 bits */
 	_ = zb0001Mask
 	if z.Name == "" {
 		zb0001Len--
@@ -2759,53 +2759,57 @@ func (z *Hello) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.Queues == nil {
+	if z.Process == "" {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.AgentVersion == "" {
+	if z.Queues == nil {
 		zb0001Len--
-		zb0001Mask |= 0x100
+		zb0001Mask |= 0x80
 	}
-	if z.SDKVersion == "" {
+	if z.AgentVersion == "" {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.TrustedCAs == nil {
+	if z.SDKVersion == "" {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.ClusterID == "" {
+	if z.TrustedCAs == nil {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.HeldAttempts == nil {
+	if z.ClusterID == "" {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.UnackedResults == nil {
+	if z.HeldAttempts == nil {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.Draining == false {
+	if z.UnackedResults == nil {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.Handlers == nil {
+	if z.Draining == false {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
-	if z.AcceptsMessages == false {
+	if z.Handlers == nil {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.HighestDispatchSeq == 0 {
+	if z.AcceptsMessages == false {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if z.TwinVersion == nil {
+	if z.HighestDispatchSeq == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40000
+	}
+	if z.TwinVersion == nil {
+		zb0001Len--
+		zb0001Mask |= 0x80000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -2848,6 +2852,11 @@ func (z *Hello) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "process"
+			o = append(o, 0xa7, 0x70, 0x72, 0x6f, 0x63, 0x65, 0x73, 0x73)
+			o = msgp.AppendString(o, z.Process)
+		}
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "queues"
 			o = append(o, 0xa6, 0x71, 0x75, 0x65, 0x75, 0x65, 0x73)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Queues)))
@@ -2858,17 +2867,17 @@ func (z *Hello) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "slots"
 		o = append(o, 0xa5, 0x73, 0x6c, 0x6f, 0x74, 0x73)
 		o = msgp.AppendInt(o, z.Slots)
-		if (zb0001Mask & 0x100) == 0 { // if not omitted
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "version"
 			o = append(o, 0xa7, 0x76, 0x65, 0x72, 0x73, 0x69, 0x6f, 0x6e)
 			o = msgp.AppendString(o, z.AgentVersion)
 		}
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "sdk"
 			o = append(o, 0xa3, 0x73, 0x64, 0x6b)
 			o = msgp.AppendString(o, z.SDKVersion)
 		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "trusted_cas"
 			o = append(o, 0xab, 0x74, 0x72, 0x75, 0x73, 0x74, 0x65, 0x64, 0x5f, 0x63, 0x61, 0x73)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.TrustedCAs)))
@@ -2876,12 +2885,12 @@ func (z *Hello) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendString(o, z.TrustedCAs[za0005])
 			}
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "cluster"
 			o = append(o, 0xa7, 0x63, 0x6c, 0x75, 0x73, 0x74, 0x65, 0x72)
 			o = msgp.AppendString(o, z.ClusterID)
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "held"
 			o = append(o, 0xa4, 0x68, 0x65, 0x6c, 0x64)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.HeldAttempts)))
@@ -2913,7 +2922,7 @@ func (z *Hello) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "outbox"
 			o = append(o, 0xa6, 0x6f, 0x75, 0x74, 0x62, 0x6f, 0x78)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.UnackedResults)))
@@ -2945,12 +2954,12 @@ func (z *Hello) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "draining"
 			o = append(o, 0xa8, 0x64, 0x72, 0x61, 0x69, 0x6e, 0x69, 0x6e, 0x67)
 			o = msgp.AppendBool(o, z.Draining)
 		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "handlers"
 			o = append(o, 0xa8, 0x68, 0x61, 0x6e, 0x64, 0x6c, 0x65, 0x72, 0x73)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Handlers)))
@@ -2962,17 +2971,17 @@ func (z *Hello) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "accepts_messages"
 			o = append(o, 0xb0, 0x61, 0x63, 0x63, 0x65, 0x70, 0x74, 0x73, 0x5f, 0x6d, 0x65, 0x73, 0x73, 0x61, 0x67, 0x65, 0x73)
 			o = msgp.AppendBool(o, z.AcceptsMessages)
 		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "last_dispatch_seq"
 			o = append(o, 0xb1, 0x6c, 0x61, 0x73, 0x74, 0x5f, 0x64, 0x69, 0x73, 0x70, 0x61, 0x74, 0x63, 0x68, 0x5f, 0x73, 0x65, 0x71)
 			o = msgp.AppendUint64(o, z.HighestDispatchSeq)
 		}
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "twin"
 			o = append(o, 0xa4, 0x74, 0x77, 0x69, 0x6e)
 			if z.TwinVersion == nil {
@@ -3087,6 +3096,12 @@ func (z *Hello) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "Capabilities", za0003)
 					return
 				}
+			}
+		case "process":
+			z.Process, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Process")
+				return
 			}
 		case "queues":
 			var zb0004 uint32
@@ -3376,7 +3391,7 @@ func (z *Hello) Msgsize() (s int) {
 	for za0003 := range z.Capabilities {
 		s += (*capability)(&z.Capabilities[za0003]).Msgsize()
 	}
-	s += 7 + msgp.ArrayHeaderSize
+	s += 8 + msgp.StringPrefixSize + len(z.Process) + 7 + msgp.ArrayHeaderSize
 	for za0004 := range z.Queues {
 		s += msgp.StringPrefixSize + len(z.Queues[za0004])
 	}

@@ -3,6 +3,7 @@ package agent
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -96,6 +97,9 @@ func New(cfg Config) (*Agent, error) {
 	cfg, err := cfg.validateWithDefaults()
 	if err != nil {
 		return nil, err
+	}
+	if cfg.Process == "" {
+		cfg.Process = rand.Text()
 	}
 	log, queue := logqueue.Wrap(cfg.Log)
 	a := &Agent{

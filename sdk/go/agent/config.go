@@ -77,9 +77,13 @@ type Config struct {
 	// environment variables. Set it for an embedded node or a second cluster.
 	IgnoreEnvironment bool
 
-	// ID identifies the agent in the cluster. It must be unique and should stay the same across
-	// restarts. It defaults to the host name with a random suffix.
+	// ID identifies the agent in the cluster. It defaults to the host name with a random suffix, which
+	// suits rolling deployments. Set it to keep a twin, labels or an outbox across restarts.
 	ID string
+	// Process distinguishes this agent from another with the same ID, which waits until this one exits.
+	// The default is random. Agents with equal values take over each other's jobs immediately, so set
+	// it only if a lock already keeps them from running concurrently.
+	Process string
 	// Namespace is the namespace whose jobs the agent executes. It defaults to "default".
 	Namespace string
 	// Name is the agent's display name. It defaults to the host name.

@@ -262,6 +262,14 @@ func (e *executor) queueHeartbeat() {
 	}})
 }
 
+// handleIDInUse revokes the attempts of a rejected hello. The process that has taken the agent's ID
+// may already be retrying them, and their leases can last for minutes.
+func (e *executor) handleIDInUse(attempts []wire.HeldAttempt) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.revokeListed(attempts)
+}
+
 // handleHeartbeatAck renews the lease. It also revokes the attempts that are listed in the
 // acknowledgement's RevokedAttempts field.
 func (e *executor) handleHeartbeatAck(beat *wire.HeartbeatAck) {

@@ -16,13 +16,6 @@ const (
 	// maxBackoffDuringLease applies instead while the lease is valid, so that the agent does not lose
 	// its jobs by sleeping after a node has become reachable.
 	maxBackoffDuringLease = time.Second
-	// These constants apply when two processes use the same agent ID. Each time one process
-	// connects, the node disconnects the other process. To slow this cycle down, the disconnected
-	// agent backs off exponentially, from duplicateIDMinBackoff to duplicateIDMaxBackoff. The
-	// backoff is reset when a session lasts for duplicateIDResetAfter.
-	duplicateIDMinBackoff = time.Second
-	duplicateIDMaxBackoff = time.Minute
-	duplicateIDResetAfter = 3 * duplicateIDMaxBackoff
 	// stableSessionDuration is how long a session must last to reset the reconnect backoff.
 	stableSessionDuration = 5 * time.Second
 )
@@ -33,12 +26,6 @@ type tryOtherNodeError struct{ error }
 
 func (e tryOtherNodeError) Unwrap() error { return e.error }
 
-// duplicateIDError wraps the error of a connection that the node closed because another process
-// connected with the same agent ID.
-type duplicateIDError struct{ error }
-
-func (e duplicateIDError) Unwrap() error { return e.error }
-
 // reconnectLoop keeps the agent connected. It returns when ctx is done or a node rejects the agent
 // permanently.
 //
@@ -46,9 +33,8 @@ func (e duplicateIDError) Unwrap() error { return e.error }
 // to try another node.
 func (a *Agent) reconnectLoop(ctx context.Context) error {
 	pause := minReconnectBackoff
-	known := false  // whether any node has accepted this agent
-	duplicates := 0 // number of consecutive duplicateIDError failures
-	redirects := 0  // number of consecutive tryOtherNodeError failures
+	known := false // whether any node has accepted this agent
+	redirects := 0 // number of consecutive tryOtherNodeError failures
 	var round addrRound
 	for {
 		addr, ok := a.nextAddr(ctx, &round)
@@ -80,21 +66,6 @@ func (a *Agent) reconnectLoop(ctx context.Context) error {
 		mayBeTemporary := known && !welcomed
 		if rejected, ok := errors.AsType[*RejectedError](err); ok && (!mayBeTemporary || rejected.Code == "enrollment_revoked") {
 			return rejected
-		}
-		if time.Since(start) >= duplicateIDResetAfter {
-			duplicates = 0
-		}
-		if _, ok := errors.AsType[duplicateIDError](err); ok {
-			wait := min(duplicateIDMinBackoff<<min(duplicates, 10), duplicateIDMaxBackoff)
-			wait = wait/2 + rand.N(wait)
-			duplicates++
-			a.log.Warn("another process is using this agent's ID, and the two keep disconnecting each other; "+
-				"give each process a unique ID",
-				"addr", addr, "count", duplicates, "retry_in", wait)
-			if !ctxutil.Sleep(ctx, wait) {
-				return nil
-			}
-			continue
 		}
 		stable := welcomed && time.Since(start) >= stableSessionDuration
 		if stable {

@@ -119,8 +119,11 @@ func (s *session) handshake() (*wire.Welcome, []wire.Message, error) {
 			case m.Welcome != nil:
 				return m.Welcome, msgs[i+1:], nil
 			case m.Error != nil && m.Error.IgnoredMessageKind == "":
-				if m.Error.Code == wire.CodeOtherCluster {
+				switch m.Error.Code {
+				case wire.CodeOtherCluster:
 					s.leaveCluster()
+				case wire.CodeAgentIDInUse:
+					s.agent.executor.handleIDInUse(hello.HeldAttempts)
 				}
 				return nil, nil, s.errorFromNode(m.Error)
 			case m.Bye != nil:
@@ -206,11 +209,7 @@ func (s *session) errorFromNode(e *wire.Error) error {
 	if e.Fatal {
 		return &RejectedError{Addr: s.nodeAddr, Code: e.Code, Message: e.Message}
 	}
-	err := fmt.Errorf("the node closed the connection: %s (%s)", e.Message, e.Code)
-	if e.Code == "replaced" {
-		return duplicateIDError{err}
-	}
-	return err
+	return fmt.Errorf("the node closed the connection: %s (%s)", e.Message, e.Code)
 }
 
 func errorFromBye(b *wire.Bye) error {
@@ -271,7 +270,7 @@ func (a *Agent) buildHello() *wire.Hello {
 	h := &wire.Hello{
 		ProtocolVersion: wire.ProtocolVersion, ID: a.cfg.ID, Name: a.cfg.Name, Group: a.cfg.Group, Labels: a.cfg.Labels,
 		Capabilities: a.capabilities, Queues: a.cfg.Queues, Slots: a.cfg.Slots, AgentVersion: a.cfg.Version, SDKVersion: sdkName, AcceptsMessages: a.onMessage != nil,
-		TwinVersion: a.twin.twinVersionForHello(), TrustedCAs: a.trustedCAs,
+		TwinVersion: a.twin.twinVersionForHello(), TrustedCAs: a.trustedCAs, Process: a.cfg.Process,
 	}
 	a.executor.mu.Lock()
 	defer a.executor.mu.Unlock()

@@ -1,11 +1,9 @@
 package agent
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -138,26 +136,6 @@ func TestReconnect(t *testing.T) {
 			expectEqual(t, "connections to the advertised address", seen["http://four"], 0)
 			expectEqual(t, "addresses", len(seen), 3)
 			expectSliceEqual(t, "advertised addresses", n.agent.nodeAddrs.advertisedAddrs(), "http://four")
-		})
-	})
-	t.Run("an agent with a duplicate ID backs off and logs a warning", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
-			var logs bytes.Buffer
-			n := startAgent(t, Config{Addrs: []string{"two:1"}, Log: slog.New(slog.NewTextHandler(&logs, nil))}, func(*Agent) {})
-			var last time.Time
-			for i := range 8 {
-				conn := n.acceptAndWelcome()
-				if pause := time.Since(last); i > 0 && pause < min(duplicateIDMinBackoff<<(i-1), duplicateIDMaxBackoff)/2 {
-					t.Errorf("reconnected too soon, after %s, on reconnect %d", pause, i)
-				}
-				time.Sleep(6 * time.Second) // simulate the other process backing off before it reconnects
-				conn.send(wire.Message{Error: &wire.Error{Code: "replaced", Message: "the agent has connected again"}})
-				synctest.Wait()
-				last = time.Now()
-			}
-			if c := strings.Count(logs.String(), "another process is using this agent's ID"); c != 8 {
-				t.Errorf("got %d warnings, want 8", c)
-			}
 		})
 	})
 	t.Run("the backoff grows with jitter and resets after a stable session", func(t *testing.T) {

@@ -182,12 +182,12 @@ func TestWebSocket(t *testing.T) {
 			}
 			n.runAgent(t, Config{
 				Addrs: []string{n.URL}, Token: "tok", ID: "a1", Name: "box", Group: "g", Slots: 3, Format: format,
-				Labels: map[string]string{"gpu": "a100"}, Queues: []string{"q1", "q2"}, Version: "1.2",
+				Labels: map[string]string{"gpu": "a100"}, Queues: []string{"q1", "q2"}, Version: "1.2", Process: "p",
 			}, registerEchoHandler)
 			c, hello := n.acceptAndWelcome()
 			defer c.closeNow()
 			got, _ := json.Marshal(hello)
-			want := `{"protocol":1,"id":"a1","name":"box","group":"g","labels":{"gpu":"a100"},"capabilities":[{"type":"echo"}],"queues":["q1","q2"],"slots":3,"version":"1.2","sdk":"orrery-go"}`
+			want := `{"protocol":1,"id":"a1","name":"box","group":"g","labels":{"gpu":"a100"},"capabilities":[{"type":"echo"}],"process":"p","queues":["q1","q2"],"slots":3,"version":"1.2","sdk":"orrery-go"}`
 			expectEqual(t, "hello", string(got), want)
 			c.send(dispatchMessage(1, 7, "echo", withPayload(`{"a":"<é>"}`)))
 			expectEqual(t, "ack", c.nextNonHeartbeat().Ack.Job, 1)

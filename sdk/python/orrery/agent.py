@@ -114,7 +114,7 @@ class Agent:
         Args:
             addresses: Node URLs, as a list or a comma-separated string. The agent connects
                 to one at a time. If they all fail, it tries the addresses that the nodes advertise.
-            id: The agent's unique ID, which should stay the same across restarts. Defaults
+            id: The agent's ID. A second process with this ID waits for the first. Defaults
                 to the host name with a random suffix.
             name: A display name. Defaults to the host name.
             group: A group name for selecting several agents together.

@@ -431,6 +431,16 @@ func (d *DefinitionCache) since(name model.Key) job.ID {
 		sourceEdits: []sourceEdit{{"fsm/internal/apply/store/jobs.go", "case !j.IsHeld(a.Now):", "case MUTATED, !j.IsHeld(a.Now):"}},
 	},
 	{
+		name: "agent-id", removedSafeguard: "a second process takes the ID of a connected agent",
+		testPackage: "./server/simulation", testNamePrefix: "TestSharedAgentID",
+		sourceEdits: []sourceEdit{{"scheduler/agent_process.go", "case a.connected():", "case !MUTATED && a.connected():"}},
+	},
+	{
+		name: "agent-id-reservation", removedSafeguard: "a second process takes the ID of an agent that has lost its node",
+		testPackage: "./server/featuretest", testNamePrefix: "TestSharedAgentID",
+		sourceEdits: []sourceEdit{{"scheduler/agent_process.go", "case now < a.idClaim.reservedUntil:", "case !MUTATED && now < a.idClaim.reservedUntil:"}},
+	},
+	{
 		name: "rollout-order", removedSafeguard: "a rollout takes a lock on an agent after a newer rollout has",
 		testPackage: "./server/simulation", testNamePrefix: "TestSimulation",
 		sourceEdits: []sourceEdit{{"fsm/internal/apply/runs/lock.go", "case n > 0 && isNewer", "case !MUTATED && n > 0 && isNewer"}},

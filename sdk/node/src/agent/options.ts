@@ -12,7 +12,7 @@ import type { Logger } from "./logger.js";
 /** Options for {@link Agent}. All of them are optional. */
 export interface AgentOptions extends ConnectOptions {
 	/**
-	 * The agent's ID. It must be unique to one process and should stay the same across restarts.
+	 * The agent's ID. A second process with this ID waits for the first, so omit it in rolling deployments.
 	 * Defaults to the host name with a random suffix.
 	 */
 	id?: string;

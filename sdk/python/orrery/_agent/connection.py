@@ -20,7 +20,7 @@ from .executor import Executor
 from .heartbeats import Heartbeats
 from .log import log
 from .probe import find_ready, is_leaderless
-from .session import DuplicateIdError, FatalError, Session, TryOtherNodeError
+from .session import FatalError, Session, TryOtherNodeError
 from .twin import Twin
 from .websocket import HandshakeRejected, WebSocket
 
@@ -29,11 +29,6 @@ _MIN_BACKOFF, _MAX_BACKOFF = 0.1, 10.0
 # The maximum while the lease is valid, so that the agent does not lose its jobs by sleeping after a
 # node has become reachable.
 _MAX_BACKOFF_DURING_LEASE = 1.0
-# The minimum and maximum delay before reconnecting when another process uses the same agent ID.
-# Each time one of the two processes connects, the cluster disconnects the other process. To slow
-# this cycle down, the delay doubles after each such disconnect. The delay resets once a session
-# has lasted three times the maximum delay.
-_DUPLICATE_ID_MIN_BACKOFF, _DUPLICATE_ID_MAX_BACKOFF = 1.0, 60.0
 _STABLE_SESSION = 5.0  # a session that lasts this long resets the reconnect backoff
 # Handshake timeouts. If there are other nodes to try, the agent waits for a fifth of its lease, within
 # these bounds. A long wait for a dead node could let the lease expire, and a short wait for a busy
@@ -132,24 +127,11 @@ class Connection:
 
         If a stable session is lost or a node redirects the agent, the agent reconnects immediately.
         """
-        backoff, duplicates, hurried = _MIN_BACKOFF, 0, False
+        backoff, hurried = _MIN_BACKOFF, False
         while True:
             address, duration, error = await self._connect_to_any()
             if self.bye_sent:
                 return
-            if isinstance(error, DuplicateIdError):
-                duplicates = 0 if duration >= 3 * _DUPLICATE_ID_MAX_BACKOFF else duplicates
-                wait = min(_DUPLICATE_ID_MIN_BACKOFF * 2**duplicates, _DUPLICATE_ID_MAX_BACKOFF) * random.uniform(
-                    0.5, 1.5
-                )
-                duplicates = min(duplicates + 1, 10)
-                log.warning(
-                    "another process is using this agent's ID, and the two keep disconnecting each other; "
-                    "give each process a unique ID; retrying in %.1f s",
-                    wait,
-                )
-                await asyncio.sleep(wait)
-                continue
             stable = duration >= _STABLE_SESSION
             backoff = _MIN_BACKOFF if stable else backoff
             # Consecutive redirects get a backoff, to avoid a tight loop.
@@ -187,7 +169,7 @@ class Connection:
                     if welcomed or not self._ever_welcomed or error.code == "enrollment_revoked":
                         raise error
                 self._nodes.demote(address)
-                if welcomed or self.bye_sent or isinstance(error, DuplicateIdError):
+                if welcomed or self.bye_sent:
                     self._ever_welcomed = self._ever_welcomed or welcomed
                     return address, time.monotonic() - started, error
                 failure = address, error

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import concurrent.futures
 import contextlib
+import secrets
 import threading
 from collections.abc import Callable, Coroutine, Mapping
 from dataclasses import dataclass
@@ -38,6 +39,7 @@ class Runtime:
 
     def __init__(self, config: RuntimeConfig, pool: Pool) -> None:
         self._config, self._pool = config, pool
+        self._process = secrets.token_hex(16)  # not in the config, which forked processes may share
         self._connection = Connection(config.connect)
         self.executor = Executor(
             pool, config.hello["slots"], self._connection.wake_writer.set, self._connection.wake_ticks.set
@@ -107,6 +109,7 @@ class Runtime:
         cas = self._config.connect.tls.trusted_cluster_cas()
         return {
             **self._config.hello,
+            "process": self._process,
             **self.executor.attempt_lists(),
             **self.twin.hello_fields(),
             **({"trusted_cas": cas} if cas else {}),

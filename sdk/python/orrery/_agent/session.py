@@ -28,10 +28,6 @@ class FatalError(Exception):
         self.code = code
 
 
-class DuplicateIdError(Exception):
-    """Another process has connected with this agent's ID."""
-
-
 class TryOtherNodeError(Exception):
     """The node is shutting down, draining or full, so the agent should connect to another node."""
 
@@ -118,8 +114,12 @@ class Session:
             for n, m in enumerate(messages):
                 if "welcome" in m:
                     return m["welcome"], messages[n + 1 :]
-                if (m.get("error") or {}).get("code") == "other_cluster":
+                code = (m.get("error") or {}).get("code")
+                if code == "other_cluster":
                     await self._leave_cluster()
+                elif code == "agent_id_in_use":
+                    # The process that has taken the ID may already be retrying these attempts.
+                    self._executor.revoke_all(self._executor.attempt_lists().get("held") or ())
                 if "error" in m or "bye" in m:
                     self._handle_close_message(m)
 
@@ -149,8 +149,6 @@ class Session:
         message, code = error.get("message", ""), error.get("code", "")
         if error.get("fatal"):
             raise FatalError(code, message)
-        if code == "replaced":
-            raise DuplicateIdError(message)
         raise ConnectionError(f"the node closed the connection: {message} ({code})")
 
     def _handle_messages(self, messages: list[dict[str, Any]]) -> None:

@@ -1,3 +1,5 @@
+import { randomUUID } from "node:crypto";
+
 import type { ClientOptions } from "ws";
 
 import { RejectedError } from "../../errors.js";
@@ -22,7 +24,7 @@ import { NodeList } from "./node-list.js";
 import { probeReadiness, waitWhileLeaderless } from "./probe.js";
 import { backoffLimit, ReconnectBackoff } from "./reconnection.js";
 import { SendQueue } from "./send-queue.js";
-import { dial, OtherClusterError, Session } from "./session.js";
+import { dial, IDInUseError, OtherClusterError, Session } from "./session.js";
 import { Twin } from "./twin.js";
 import { WorkerPool } from "./worker-pool.js";
 
@@ -44,6 +46,8 @@ const shutdownFlushTimeout = 200;
 export class Core implements ToCore {
 	readonly application: Peer<ToCore, ToApplication>;
 	readonly #settings: Settings;
+	/** Distinguishes a reconnect from a second process with the same agent ID. */
+	readonly #process = randomUUID();
 	readonly #logger: Logger = {
 		info: (text) => this.application.notify("log", "info", text),
 		warn: (text) => this.application.notify("log", "warn", text),
@@ -272,6 +276,9 @@ export class Core implements ToCore {
 			}
 			if (reason instanceof OtherClusterError) {
 				await this.#leaveCluster();
+			} else if (reason instanceof IDInUseError) {
+				// The process that has taken the ID may already be retrying these attempts.
+				this.#executor.revokeAll(this.#executor.heldAttempts().held);
 			}
 			const leaseValid = this.#executor.hasValidLease;
 			await backoff.wait({ addr, welcomed, reason, duration: performance.now() - startedAt, leaseValid }, lifetime);
@@ -477,6 +484,7 @@ export class Core implements ToCore {
 		const fields = {
 			protocol: 1,
 			id,
+			process: this.#process,
 			name,
 			group,
 			labels,

@@ -2,7 +2,7 @@ import { RejectedError } from "../../errors.js";
 import { sleep } from "../../timers.js";
 import type { Logger } from "../logger.js";
 import type { NodeList } from "./node-list.js";
-import { DuplicateIDError, TryOtherNodeError } from "./session.js";
+import { TryOtherNodeError } from "./session.js";
 
 /**
  * The minimum and maximum delay before reconnecting. All durations in this file are in
@@ -15,15 +15,6 @@ const maxBackoff = 10_000;
  * node has become reachable.
  */
 const maxBackoffDuringLease = 1000;
-/**
- * The minimum and maximum delay before reconnecting when another process uses the same agent ID.
- * Each time one of the two processes connects, the cluster disconnects the other process. To slow
- * this cycle down, the delay doubles after each such disconnect. The delay resets once a session
- * has lasted for `duplicateIDResetAfter`.
- */
-const duplicateIDMinBackoff = 1000;
-const duplicateIDMaxBackoff = 60_000;
-const duplicateIDResetAfter = 3 * duplicateIDMaxBackoff;
 /** A session that lasts this long resets the reconnect backoff. */
 const stableSessionDuration = 5000;
 
@@ -52,11 +43,6 @@ export class ReconnectBackoff {
 	#everWelcomed = false;
 	/** The number of consecutive nodes that redirected the agent without accepting it. */
 	#rejections = 0;
-	/**
-	 * How many times the agent was disconnected recently because another process connected with the
-	 * same agent ID.
-	 */
-	#duplicates = 0;
 
 	constructor(
 		readonly nodes: NodeList,
@@ -82,41 +68,26 @@ export class ReconnectBackoff {
 		if (reason instanceof RejectedError && (!this.#everWelcomed || welcomed || reason.code === "enrollment_revoked")) {
 			throw reason;
 		}
-		if (duration >= duplicateIDResetAfter) {
-			this.#duplicates = 0;
+
+		const stable = welcomed && duration >= stableSessionDuration;
+		const redirected = reason instanceof TryOtherNodeError;
+		if (stable) {
+			this.#backoff = minBackoff;
 		}
-		let wait: number;
-		if (reason instanceof DuplicateIDError) {
-			wait =
-				Math.min(duplicateIDMinBackoff * 2 ** Math.min(this.#duplicates++, 10), duplicateIDMaxBackoff) *
-				(0.5 + Math.random());
-			this.logger.warn(
-				"another process is using this agent's ID, and the two keep disconnecting each other; give each process a unique ID",
-			);
-		} else {
-			const stable = welcomed && duration >= stableSessionDuration;
-			const redirected = reason instanceof TryOtherNodeError;
-			if (stable) {
-				this.#backoff = minBackoff;
-			}
-			this.#rejections = welcomed || !redirected ? 0 : this.#rejections + 1;
-			const others = this.nodes.count - 1;
-			// Try the next node immediately if the session was stable, or if the node redirected
-			// the agent (TryOtherNodeError). But if every node in turn has redirected the agent,
-			// back off to avoid a tight loop.
-			if (others > 0 && (stable || (redirected && this.#rejections <= others))) {
-				this.logger.info(`${reason.message}; reconnecting`);
-				return;
-			}
-			// Use decorrelated jitter, so that agents that lost the same node do not reconnect at
-			// the same time (Marc Brooker, "Exponential Backoff And Jitter", AWS Architecture Blog,
-			// 2015).
-			wait = this.#backoff = Math.min(
-				backoffLimit(leaseValid),
-				minBackoff + Math.random() * (3 * this.#backoff - minBackoff),
-			);
+		this.#rejections = welcomed || !redirected ? 0 : this.#rejections + 1;
+		const others = this.nodes.count - 1;
+		// Try the next node immediately if the session was stable, or if the node redirected
+		// the agent (TryOtherNodeError). But if every node in turn has redirected the agent,
+		// back off to avoid a tight loop.
+		if (others > 0 && (stable || (redirected && this.#rejections <= others))) {
+			this.logger.info(`${reason.message}; reconnecting`);
+			return;
 		}
-		this.logger.warn(`not connected to ${addr}: ${reason.message}; retrying in ${Math.ceil(wait)} ms`);
-		await sleep(wait, lifetime).catch(() => undefined); // the caller checks whether the signal was aborted
+		// Use decorrelated jitter, so that agents that lost the same node do not reconnect at
+		// the same time (Marc Brooker, "Exponential Backoff And Jitter", AWS Architecture Blog,
+		// 2015).
+		this.#backoff = Math.min(backoffLimit(leaseValid), minBackoff + Math.random() * (3 * this.#backoff - minBackoff));
+		this.logger.warn(`not connected to ${addr}: ${reason.message}; retrying in ${Math.ceil(this.#backoff)} ms`);
+		await sleep(this.#backoff, lifetime).catch(() => undefined); // the caller checks whether the signal was aborted
 	}
 }

@@ -16,8 +16,8 @@ const maxFrame = 2 << 20;
 /** The node is shutting down, draining, full or unreachable for a proxy, so the agent should connect to another node. */
 export class TryOtherNodeError extends Error {}
 
-/** Another process has connected with this agent's ID. */
-export class DuplicateIDError extends Error {}
+/** Another process is using this agent's ID. */
+export class IDInUseError extends Error {}
 
 /** The node's cluster is unrelated to the cluster that last welcomed the agent. */
 export class OtherClusterError extends Error {}
@@ -178,6 +178,6 @@ export class Session implements FrameWriter {
 		if (code === "other_cluster") {
 			return new OtherClusterError(text);
 		}
-		return code === "replaced" ? new DuplicateIDError(text) : new Error(text);
+		return code === "agent_id_in_use" ? new IDInUseError(text) : new Error(text);
 	}
 }

@@ -1,0 +1,84 @@
+package scheduler
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/wire"
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
+)
+
+// An agent ID belongs to one process at a time. Accepting another process ends the previous one's
+// attempts without waiting for their leases, so the leader rejects it while the previous process is
+// connected, or is probably alive and reconnecting.
+
+// waitingProcessTTL is how long a rejected process counts as waiting. The SDKs retry at least every 10 seconds.
+const waitingProcessTTL = 30 * time.Second
+
+// agentIDClaim is the state of the competition for an agent's ID. Its deadlines are on the term's clock.
+type agentIDClaim struct {
+	// reservedUntil is when the registered process starts to need a connection to keep the ID.
+	reservedUntil time.Duration
+	// contestedUntil is when the last rejected process stops counting as waiting.
+	contestedUntil time.Duration
+	contestedSince job.Time
+}
+
+// reserveAgentID gives the agent's process one base lease in which to reconnect. Reconnecting does not
+// end the reservation, because an agent may abandon several connections during one failover.
+func (t *leaderTerm) reserveAgentID(a *agent) {
+	if a.registrationRejected && len(a.attempts) == 0 {
+		return // the process was never accepted, so its corrected replacement need not wait
+	}
+	a.idClaim.reservedUntil = t.clock.now() + t.settings.Lease.Duration()
+}
+
+// claimAgentID returns an error if env opens a session under an ID that another process is using.
+func (t *leaderTerm) claimAgentID(env *wire.Envelope, now time.Duration) *wire.Error {
+	if env.OpenSessionHello == nil || env.Reannounced {
+		return nil // openSession never lets a reannounced session replace another
+	}
+	a := t.agents.byKey[model.Key(env.Agent)]
+	if a == nil || a.registration.Process == env.OpenSessionHello.Process {
+		return nil
+	}
+
+	var problem string
+	switch {
+	case a.connected():
+		problem = "another process is connected to node " + a.nodeID
+	case now < a.idClaim.reservedUntil:
+		problem = fmt.Sprintf("an earlier process has %s left to reconnect", (a.idClaim.reservedUntil - now).Round(time.Second))
+	default:
+		a.idClaim = agentIDClaim{}
+		return nil
+	}
+
+	if now >= a.idClaim.contestedUntil {
+		a.idClaim.contestedSince = t.scheduler.machine.Now()
+		t.log.Warn("a process is waiting for an agent ID that is in use", obs.Agent(a.id), obs.Session(env.Session), obs.Node(env.Node))
+	}
+	a.idClaim.contestedUntil = now + waitingProcessTTL
+	return &wire.Error{Code: wire.CodeAgentIDInUse, Message: fmt.Sprintf("agent ID %s is in use: %s; wait for the ID, or give each process its own", a.id, problem)}
+}
+
+// ContestedAgentIDs returns the agents whose ID a second process is waiting for, and when each wait
+// started. The result is nil on a follower.
+func (s *Scheduler) ContestedAgentIDs() map[model.Key]job.Time {
+	t := s.loadedTerm()
+	if t == nil {
+		return nil
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+
+	all, now := map[model.Key]job.Time{}, t.clock.now()
+	for key, a := range t.agents.byKey {
+		if now < a.idClaim.contestedUntil {
+			all[key] = a.idClaim.contestedSince
+		}
+	}
+	return all
+}
