@@ -143,7 +143,7 @@ func runEchoAgent(conn *websocket.Conn, f wire.Format) {
 			if d := m.Dispatch; d != nil {
 				out = append(out,
 					wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}},
-					wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed", Result: d.Payload}})
+					wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed", HandlerResult: job.HandlerResult{Result: d.Payload}}})
 			}
 		}
 	}

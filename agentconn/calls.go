@@ -245,7 +245,7 @@ var reservedErrorKinds = []string{"agent_busy", "agent_gone", "agent_moving", "a
 // sanitizeReply turns an invalid or oversized reply into a failure. If the reply's error kind is
 // one of reservedErrorKinds, sanitizeReply adds the prefix "handler_" to the kind.
 func sanitizeReply(r *wire.Reply) {
-	result := wire.Result{Outcome: r.Outcome, Result: r.Result, ResultBytes: r.ResultBytes, Error: r.Error}
+	result := wire.Result{Outcome: r.Outcome, HandlerResult: job.HandlerResult{Result: r.Result, ResultBytes: r.ResultBytes}, Error: r.Error}
 	sanitizeResult(&result)
 	reply := result.Reply()
 	reply.CallID = r.CallID

@@ -157,7 +157,7 @@ func TestSessionLifecycle(t *testing.T) {
 			{Ack: &wire.Ack{Job: 1, Fence: 7}},
 			{Ack: &wire.Ack{Job: 2, Fence: 7}},
 			{Start: &wire.AttemptStarted{Job: 1, Fence: 7, ElapsedMillis: 1000}},
-			{Result: &wire.Result{Job: 1, Fence: 7, Outcome: "completed", Result: job.JSON(`{"b":1}`)}},
+			{Result: &wire.Result{Job: 1, Fence: 7, Outcome: "completed", HandlerResult: job.HandlerResult{Result: job.JSON(`{"b":1}`)}}},
 			{Reject: &wire.Reject{Job: 2, Fence: 7, Reason: "no"}},
 			{Heartbeat: &wire.Heartbeat{Seq: 2, Gauges: map[string]float64{"cpu": 0.5}}},
 			{Drain: &wire.Drain{Reason: "enough"}},
@@ -371,7 +371,7 @@ func TestLargeFrameExtendsReadDeadline(t *testing.T) {
 		f.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{HeartbeatIntervalMillis: 1600}})
 		a.mustReadFrame(t)
 		frame, err := wire.AppendFrame(nil, wire.Msgpack, []wire.Message{{Result: &wire.Result{
-			Job: 1, Fence: 2, Outcome: "completed", ResultBytes: make([]byte, job.MaxPayloadBytes),
+			Job: 1, Fence: 2, Outcome: "completed", HandlerResult: job.HandlerResult{ResultBytes: make([]byte, job.MaxPayloadBytes)},
 		}}})
 		if err != nil {
 			t.Fatal(err)

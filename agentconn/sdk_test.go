@@ -57,7 +57,7 @@ func TestGoSDK(t *testing.T) {
 		isResult := func(m wire.Message) bool { return m.Result != nil }
 		m, before := until(isResult)
 		m.Result.RunMicros = 0
-		assertJSONEqual(t, "result", m.Result, &wire.Result{Job: 7, Fence: 9, Outcome: "completed", Result: job.JSON(`"hello you at 2027-01-01T00:00:00Z by nightly"`), LastLogSeq: 1})
+		assertJSONEqual(t, "result", m.Result, &wire.Result{Job: 7, Fence: 9, Outcome: "completed", HandlerResult: job.HandlerResult{Result: job.JSON(`"hello you at 2027-01-01T00:00:00Z by nightly"`)}, LastLogSeq: 1})
 		if !before["ack"] || !before["log"] || !before["progress"] || before["start"] {
 			t.Errorf("got kinds %v before the result, want ack, log and progress but no start", before)
 		}

@@ -335,13 +335,13 @@ func TestMessageSanitizing(t *testing.T) {
 	}{
 		{
 			"valid result is unchanged",
-			wire.Result{Outcome: "completed", Result: job.JSON(`[1]`)},
-			wire.Result{Outcome: "completed", Result: job.JSON(`[1]`)},
+			wire.Result{Outcome: "completed", HandlerResult: job.HandlerResult{Result: job.JSON(`[1]`)}},
+			wire.Result{Outcome: "completed", HandlerResult: job.HandlerResult{Result: job.JSON(`[1]`)}},
 		},
 		{
 			"largest result is unchanged",
-			wire.Result{Outcome: "completed", ResultBytes: make([]byte, job.MaxPayloadBytes)},
-			wire.Result{Outcome: "completed", ResultBytes: make([]byte, job.MaxPayloadBytes)},
+			wire.Result{Outcome: "completed", HandlerResult: job.HandlerResult{ResultBytes: make([]byte, job.MaxPayloadBytes)}},
+			wire.Result{Outcome: "completed", HandlerResult: job.HandlerResult{ResultBytes: make([]byte, job.MaxPayloadBytes)}},
 		},
 		{
 			"failure is unchanged",
@@ -350,35 +350,35 @@ func TestMessageSanitizing(t *testing.T) {
 		},
 		{
 			"oversized result is discarded",
-			wire.Result{Outcome: "completed", Result: job.JSON(big)},
-			wire.Result{Outcome: "completed", ResultDiscarded: true, Warning: "the result is 1048578 bytes; the limit is 1048576"},
+			wire.Result{Outcome: "completed", HandlerResult: job.HandlerResult{Result: job.JSON(big)}},
+			wire.Result{Outcome: "completed", HandlerResult: job.HandlerResult{ResultDiscarded: true, Warning: "the result is 1048578 bytes; the limit is 1048576"}},
 		},
 		{
 			"invalid JSON is discarded",
-			wire.Result{Outcome: "completed", Result: job.JSON(`{`)},
-			wire.Result{Outcome: "completed", ResultDiscarded: true, Warning: "the result is not valid UTF-8 JSON"},
+			wire.Result{Outcome: "completed", HandlerResult: job.HandlerResult{Result: job.JSON(`{`)}},
+			wire.Result{Outcome: "completed", HandlerResult: job.HandlerResult{ResultDiscarded: true, Warning: "the result is not valid UTF-8 JSON"}},
 		},
 		{
 			"invalid UTF-8 is discarded",
-			wire.Result{Outcome: "completed", Result: job.JSON("\"\xff\"")},
-			wire.Result{Outcome: "completed", ResultDiscarded: true, Warning: "the result is not valid UTF-8 JSON"},
+			wire.Result{Outcome: "completed", HandlerResult: job.HandlerResult{Result: job.JSON("\"\xff\"")}},
+			wire.Result{Outcome: "completed", HandlerResult: job.HandlerResult{ResultDiscarded: true, Warning: "the result is not valid UTF-8 JSON"}},
 		},
 		{
 			"deep nesting is discarded",
-			wire.Result{Outcome: "completed", Result: job.JSON(strings.Repeat("[", 65) + strings.Repeat("]", 65))},
-			wire.Result{Outcome: "completed", ResultDiscarded: true, Warning: "the result is nested more than 64 levels deep"},
+			wire.Result{Outcome: "completed", HandlerResult: job.HandlerResult{Result: job.JSON(strings.Repeat("[", 65) + strings.Repeat("]", 65))}},
+			wire.Result{Outcome: "completed", HandlerResult: job.HandlerResult{ResultDiscarded: true, Warning: "the result is nested more than 64 levels deep"}},
 		},
 		{
 			"both result and result_bytes is discarded",
-			wire.Result{Outcome: "completed", Result: job.JSON(`1`), ResultBytes: []byte{1}},
-			wire.Result{Outcome: "completed", ResultDiscarded: true, Warning: "the agent set both result and result_bytes; only one is allowed"},
+			wire.Result{Outcome: "completed", HandlerResult: job.HandlerResult{Result: job.JSON(`1`), ResultBytes: []byte{1}}},
+			wire.Result{Outcome: "completed", HandlerResult: job.HandlerResult{ResultDiscarded: true, Warning: "the agent set both result and result_bytes; only one is allowed"}},
 		},
 		{
 			"an unknown outcome fails",
 			wire.Result{Outcome: "lost"},
 			wire.Result{Outcome: "failed", Error: &wire.Failure{
 				Kind: "result_invalid", Permanent: true,
-				Message: `the agent reported the invalid outcome "lost"; it must be completed, failed, timed_out, cancelled or snoozed`,
+				Message: `the agent reported the invalid outcome "lost"; it must be one of [completed failed timed_out cancelled snoozed suspended replay not_ready]`,
 			}},
 		},
 		{

@@ -9,7 +9,6 @@ import (
 
 	"github.com/coder/websocket"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/shared/textutil"
 	"github.com/orrery-io/orrery/internal/shared/validate"
 	"github.com/orrery-io/orrery/internal/shared/wire"
 )
@@ -165,19 +164,20 @@ func (s *session) recordTwinVersion(version uint64) {
 // outcome to a permanent failure. It returns the reason, or "" if the result was valid.
 func sanitizeResult(r *wire.Result) string {
 	r.Warning = sanitizeText(r.Warning, job.MaxWarningBytes)
-	if !areStepNames(r.Waits) || len(r.Waits) > 0 && r.Outcome != job.OutcomeSnoozed.String() {
-		return replaceWithPermanentFailure(r, errorKindResultInvalid, "the result has an invalid waits field; the field requires the outcome snoozed, and may list at most %d step names", job.MaxSteps)
-	}
 	r.LastLogSeq = min(max(r.LastLogSeq, 0), maxLogSeq)
 	r.SnoozeMillis = min(max(r.SnoozeMillis, 0), int64(job.MaxDuration))
 	r.RunMicros = min(max(r.RunMicros, 0), job.MaxDuration.Duration().Microseconds())
 	r.TotalOutputBytes = min(max(r.TotalOutputBytes, 0), maxLogSeq)
-	switch r.Outcome {
-	case job.OutcomeCompleted.String():
+
+	if err := r.Validate(); err != nil {
+		return replaceWithPermanentFailure(r, err.Error())
+	}
+	if !areStepNames(r.Waits) {
+		return replaceWithPermanentFailure(r, fmt.Sprintf("the result has an invalid waits field; it may list at most %d step names", job.MaxSteps))
+	}
+
+	if r.Outcome == job.OutcomeCompleted.String() {
 		r.Error = nil
-	case job.OutcomeFailed.String(), job.OutcomeTimedOut.String(), job.OutcomeCancelled.String(), job.OutcomeSnoozed.String():
-	default:
-		return replaceWithPermanentFailure(r, errorKindResultInvalid, "the agent reported the invalid outcome %q; it must be completed, failed, timed_out, cancelled or snoozed", textutil.ValidUTF8Prefix(r.Outcome, maxErrorKindBytes))
 	}
 	if r.Error == nil && r.Outcome == job.OutcomeFailed.String() {
 		r.Error = &wire.Failure{Kind: "error", Message: "the agent reported a failure without an error message"}
@@ -211,9 +211,7 @@ func sanitizeReturnValue(r *wire.Result) string {
 }
 
 func clearReturnValue(r *wire.Result) {
-	r.Result = nil
-	r.ResultBytes = nil
-	r.ResultDiscarded = false
+	r.HandlerResult = job.HandlerResult{Warning: r.Warning}
 }
 
 func sanitizeFailure(f *wire.Failure) {
@@ -228,13 +226,13 @@ func sanitizeFailure(f *wire.Failure) {
 }
 
 // replaceWithPermanentFailure turns r into a failure that is not retried, because a retry would
-// probably produce the same invalid result. It returns kind.
-func replaceWithPermanentFailure(r *wire.Result, kind, format string, args ...any) string {
+// probably produce the same invalid result. It returns the failure's kind.
+func replaceWithPermanentFailure(r *wire.Result, message string) string {
 	r.Outcome = job.OutcomeFailed.String()
 	clearReturnValue(r)
 	r.Waits = nil
-	r.Error = &wire.Failure{Kind: kind, Message: fmt.Sprintf(format, args...), Permanent: true}
-	return kind
+	r.Error = &wire.Failure{Kind: errorKindResultInvalid, Message: message, Permanent: true}
+	return errorKindResultInvalid
 }
 
 func sanitizeLogLines(lines []wire.LogLine) {

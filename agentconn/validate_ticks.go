@@ -73,21 +73,18 @@ func validateTickJob(j *wire.TickJob) string {
 			return "has an attempt with an invalid number or timestamp"
 		}
 		number = at.Number
-		r = wire.Result{Outcome: at.Outcome, Error: at.Error, Warning: j.Warning}
+		r = wire.Result{Outcome: at.Outcome, Error: at.Error, HandlerResult: job.HandlerResult{Warning: j.Warning}}
 		switch {
 		case at.Outcome == job.OutcomeLost.String():
 			r.Outcome = job.OutcomeFailed.String() // sanitizeResult does not accept the outcome "lost", so pass it as "failed"
 		case at.Outcome == job.OutcomeCompleted.String() && i == len(j.Attempts)-1:
-			r.Result, r.ResultBytes = j.Result, j.ResultBytes
-			r.ResultDiscarded = j.ResultDiscarded
+			r.HandlerResult = j.HandlerResult
 		}
 		if sanitizeResult(&r) != "" {
 			at.Outcome = r.Outcome
 		}
 		at.Error = r.Error
 	}
-	j.Result, j.ResultBytes = r.Result, r.ResultBytes
-	j.ResultDiscarded = r.ResultDiscarded
-	j.Warning = r.Warning
+	j.HandlerResult = r.HandlerResult
 	return ""
 }

@@ -7,14 +7,14 @@ import (
 
 func TestCommandsForDurableJobs(t *testing.T) {
 	const (
-		suspensions = `"attempts":[{"number":1,"outcome":"snoozed"},{"number":2,"outcome":"snoozed"},{"number":3,"outcome":"completed"}]`
+		suspensions = `"attempts":[{"number":1,"outcome":"suspended"},{"number":2,"outcome":"suspended"},{"number":3,"outcome":"completed"}]`
 		later       = `"2099-01-01T00:00:00Z"`
 		completed   = `"state":"completed","steps":{"continuations":2},` + suspensions
 		failed      = `"state":"failed"`
 		inBackoff   = `"state":"scheduled","steps":{"suspended":true,"waits":[{"step":"ship","until":` + later + `,"retry":{"attempts":2,"error":{"message":"no truck"}}}]}`
 		recovered   = `"state":"completed","max_attempts":5,"created_at":"2020-01-01T00:00:00Z","finished_at":"2020-01-01T00:00:08.5Z",` +
-			`"attempts":[{"number":1,"outcome":"snoozed","started_at":"2020-01-01T00:00:01Z"},` +
-			`{"number":2,"outcome":"lost"},{"number":3,"outcome":"snoozed"},{"number":4,"outcome":"completed"}]`
+			`"attempts":[{"number":1,"outcome":"suspended","started_at":"2020-01-01T00:00:01Z"},` +
+			`{"number":2,"outcome":"lost"},{"number":3,"outcome":"suspended"},{"number":4,"outcome":"completed"}]`
 		cleaningUp = `"state":"running","steps":{"cleanup":{"until":` + later + `}}`
 		timedOut   = `"state":"cancelled","error":{"kind":"cleanup_timeout"}`
 	)
@@ -23,7 +23,7 @@ func TestCommandsForDurableJobs(t *testing.T) {
 		code                int
 		want                []string // in the output or the requests, or in neither after a "!"
 	}{
-		{"job show 7", "", completed, 0, []string{"1 total", "2 times", "!snoozed"}},
+		{"job show 7", "", completed, 0, []string{"1 total", "2 times", "!OUTCOME"}},
 		{"job wait 7", "", completed, 0, []string{"job 7 completed", "!attempt"}},
 		{"job logs 7", "", completed, 0, []string{"charged", "shipped", "!attempt"}},
 		{"job logs 7", "", failed, 0, []string{"attempt 3"}},

@@ -135,7 +135,7 @@ func (w *jobWatch) checkOutput(j *job.Job) error {
 	choseStart := w.opts.Attempt > 0 || w.opts.After != ""
 	for _, at := range j.Attempts {
 		switch {
-		case at.Outcome == job.OutcomeSnoozed && !j.UsesSteps(): // the next attempt continues the work
+		case at.Outcome.Postpones() && !j.UsesSteps(): // the next attempt continues the work
 			if at.OutputBytes > 0 && !w.printed[at.Number] && !choseStart {
 				return exit.Failuref("choose where to start with --attempt", "the output is incomplete: attempt %d sent output before it was snoozed", at.Number)
 			}

@@ -52,7 +52,7 @@ func (g *lifecycleGenerator) nextWithPayload(b testing.TB, payload func() job.JS
 		id := g.lastJobID + job.ID(i) + 1
 		submit[i].Command = &command.Submit{Spec: model.Spec{Type: "email.send", Queue: "default", Payload: payload(), Priority: 4, MaxAttempts: 5}}
 		dispatch[i].Command = &command.Dispatch{Job: id, Assign: command.Assignment{Agent: "agent-1", Session: "01J9ZQ3", Node: "node-1"}}
-		finish[i].Command = &command.FinishAttempt{Job: id, Fence: job.Fence(g.lastIndex + 2), Outcome: job.OutcomeCompleted, NextState: job.Completed, Result: job.JSON("null")}
+		finish[i].Command = &command.FinishAttempt{Job: id, Fence: job.Fence(g.lastIndex + 2), Outcome: job.OutcomeCompleted, NextState: job.Completed, HandlerResult: job.HandlerResult{Result: job.JSON("null")}}
 	}
 	g.lastJobID += jobsPerEntry
 	return []fsm.Entry{g.encodeEntry(b, submit), g.encodeEntry(b, dispatch), g.encodeEntry(b, finish)}

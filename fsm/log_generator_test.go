@@ -334,7 +334,7 @@ func (a *logGenerator) randomFinish(id job.ID) command.Command {
 		c.Outcome, c.NextState, c.Result = job.OutcomeCompleted, job.Completed, job.JSON(`{"ok":true}`)
 		return c
 	}
-	c.Outcome, c.NextState = job.Outcome(1+a.rng.IntN(7)), pick(a, job.States...)
+	c.Outcome, c.NextState = job.Outcome(1+a.rng.IntN(int(job.OutcomeNotReady))), pick(a, job.States...)
 	if !a.oneIn(3) {
 		c.Outcome = pick(a, job.OutcomeFailed, job.OutcomeTimedOut, job.OutcomeSnoozed)
 		c.NextState = pick(a, job.Scheduled, job.Pending, job.Failed, job.TimedOut)

@@ -29,7 +29,7 @@ func TestMachine(t *testing.T) {
 			t.Errorf("got fence %d, want the log index %d", fence, h.LastIndex)
 		}
 		h.MustApply(&command.StartAttempt{Job: id, Fence: fence})
-		h.MustApply(&command.FinishAttempt{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed, Result: job.JSON(`1`)})
+		h.MustApply(&command.FinishAttempt{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed, HandlerResult: job.HandlerResult{Result: job.JSON(`1`)}})
 		for range 2 {
 			j := h.Job(id)
 			if j.State != job.Completed || string(j.Result) != "1" || j.Rev != 4 || len(j.Attempts) != 1 || len(j.EventIndexes) != 4 {

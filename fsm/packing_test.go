@@ -67,7 +67,7 @@ func runRealisticJob(ha *machinetest.Harness, g *workload.Generator, rng *rand.R
 	}
 	ha.MustApply(&command.AppendLog{Job: id, Fence: fence, Lines: lines})
 	ha.MustApply(&command.SetProgress{Job: id, Fence: fence, Progress: job.Progress{Percent: 50}})
-	ha.MustApply(&command.FinishAttempt{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed, Result: result, LastLogLineSeq: 10})
+	ha.MustApply(&command.FinishAttempt{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed, HandlerResult: job.HandlerResult{Result: result}, LastLogLineSeq: 10})
 	return content
 }
 
@@ -255,7 +255,7 @@ func TestFinishedRowsAreCompressed(t *testing.T) {
 	t.Parallel()
 	text := strings.Repeat("needle in a haystack ", 5000)
 	for _, finish := range []command.FinishAttempt{
-		{Outcome: job.OutcomeCompleted, NextState: job.Completed, ResultBytes: []byte(text)},
+		{Outcome: job.OutcomeCompleted, NextState: job.Completed, HandlerResult: job.HandlerResult{ResultBytes: []byte(text)}},
 		{Outcome: job.OutcomeFailed, NextState: job.Failed, Error: &job.Failure{Kind: "error", Stack: text}},
 	} {
 		h := machinetest.New(t, fsm.Config{})

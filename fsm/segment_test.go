@@ -89,7 +89,7 @@ func (c *segmentComparison) runWorkload(n int) {
 		if c.rng.IntN(15) == 0 {
 			outcome, next = job.OutcomeFailed, job.Failed
 		}
-		ends = append(ends, &command.FinishAttempt{Job: id, Fence: fence, Outcome: outcome, NextState: next, Result: job.JSON(`{"n":1}`)})
+		ends = append(ends, &command.FinishAttempt{Job: id, Fence: fence, Outcome: outcome, NextState: next, HandlerResult: job.HandlerResult{Result: job.JSON(`{"n":1}`)}})
 	}
 	c.apply(ends...)
 	if c.rng.IntN(2) == 0 {

@@ -350,7 +350,6 @@ func (t *leaderTerm) sendDropOrder(att *attempt, reason string, fx *deferredEffe
 // machine has accepted or rejected the command. It is not called if the proposal itself fails.
 func (t *leaderTerm) proposeFinish(att *attempt, fin *command.FinishAttempt, fx *deferredEffects, onDone func(accepted bool, reason string, fx *deferredEffects)) {
 	fin.Job, fin.Fence = att.jobID, att.fence
-	att.applyCancelRequest(fin)
 	before := att.phase
 	att.advancePhase(onFinishProposed)
 	if fin.Error != nil {
@@ -427,16 +426,12 @@ func (t *leaderTerm) revokeAttempt(att *attempt, reason string, fx *deferredEffe
 		return
 	}
 	t.sendDropOrder(att, reason, fx)
-	fin := &command.FinishAttempt{
-		Outcome: job.OutcomeRevoked, NextState: job.Pending,
-		Error: &job.Failure{Kind: "revoked", Message: reason},
-	}
+	fin := t.outcomePolicy.decide(att, ending{outcome: job.OutcomeRevoked, failure: &job.Failure{Kind: "revoked", Message: reason}})
 	t.proposeFinish(att, fin, fx, nil)
 }
 
 // finishAsLost records an attempt as lost. Call it when the agent no longer holds the attempt or is
-// unreachable. A lost attempt does not count as a failure. However, the job fails if it has lost
-// too many attempts or has max_attempts 1. The lost attempt of a remote handler does count, and is held.
+// unreachable.
 func (t *leaderTerm) finishAsLost(att *attempt, reason string, fx *deferredEffects) {
 	if att.phase.finishingOrFinished() {
 		return
@@ -445,16 +440,5 @@ func (t *leaderTerm) finishAsLost(att *attempt, reason string, fx *deferredEffec
 		return
 	}
 	t.sendDropOrder(att, reason, fx)
-	if att.remoteTimeout > 0 {
-		t.finishWithoutResult(att, job.OutcomeLost, &job.Failure{Kind: "lost", BaseKinds: []string{"unknown_outcome"}, Message: reason}, fx)
-		return
-	}
-	fin := &command.FinishAttempt{
-		Outcome: job.OutcomeLost, NextState: job.Pending,
-		Error: &job.Failure{Kind: "lost", Message: reason}, Uncounted: att.startsAfterReturns > 0 && att.awaitsSlot(),
-	}
-	if att.maxAttempts == 1 || !fin.Uncounted && int64(att.lostAttemptCount) >= t.settings.MaxLostAttempts {
-		fin.NextState = job.Failed
-	}
-	t.proposeFinish(att, fin, fx, nil)
+	t.finishWithoutResult(att, job.OutcomeLost, &job.Failure{Kind: "lost", Message: reason}, fx)
 }

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/wire"
 )
@@ -84,30 +83,14 @@ func (t *leaderTerm) finishIfOverdue(att *attempt, fx *deferredEffects) bool {
 	return true
 }
 
-// finishWithoutResult ends an attempt that counts toward max_attempts, although its agent reported no result.
+// finishWithoutResult ends an attempt that may have started, although its agent reported no result.
 func (t *leaderTerm) finishWithoutResult(att *attempt, outcome job.Outcome, failure *job.Failure, fx *deferredEffects) {
-	fin := t.outcomePolicy.finishAfterInterruption(att, outcome, failure, 0)
+	fin := t.outcomePolicy.decide(att, ending{outcome: outcome, failure: failure})
 	t.holdIfRemote(att, fin)
 	t.proposeFinish(att, fin, fx, nil)
 }
 
-// applyCancelRequest changes an outcome so that it cancels the job, if that was requested. An attempt that
-// has completed still completes its job.
-func (att *attempt) applyCancelRequest(fin *command.FinishAttempt) {
-	if !att.cancelRequested || fin.Outcome == job.OutcomeCompleted {
-		return
-	}
-	fin.NextState = job.Cancelled
-	fin.RunAt = 0
-	fin.Waits = nil
-	if fin.Outcome != job.OutcomeLost && fin.Outcome != job.OutcomeRevoked {
-		fin.Outcome = job.OutcomeCancelled
-	}
-}
-
-// finishAsCancelled ends a cancelled attempt without a result from its agent.
+// finishAsCancelled ends an attempt whose cancellation was requested, without a result from its agent.
 func (t *leaderTerm) finishAsCancelled(att *attempt, reason string, fx *deferredEffects) {
-	fin := &command.FinishAttempt{Outcome: job.OutcomeCancelled, NextState: job.Cancelled, Error: &job.Failure{Kind: "cancelled", Message: reason}}
-	t.holdIfRemote(att, fin)
-	t.proposeFinish(att, fin, fx, nil)
+	t.finishWithoutResult(att, job.OutcomeCancelled, &job.Failure{Kind: "cancelled", Message: reason}, fx)
 }

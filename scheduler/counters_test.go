@@ -34,7 +34,9 @@ func (h *harness) storedAttempts() map[job.ID]job.Fence {
 	err := h.machine.Flush(h.t.Context())
 	if err == nil {
 		err = newMachineAdapter(h.machine).EachActiveJob(h.t.Context(), func(row *model.Job) error {
-			fences[row.ID] = row.Fence
+			if row.HeldOutcome == nil { // a held job has no attempt on the leader
+				fences[row.ID] = row.Fence
+			}
 			return nil
 		})
 	}

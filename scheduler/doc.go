@@ -37,7 +37,7 @@
 //     attempt_table.go, sequence.go) track agents and their attempts.
 //   - reportProposer (report_buffer.go, logs.go) limits the memory used by uncommitted logs and
 //     other reports.
-//   - outcomePolicy (retry.go) decides whether to retry a job, and whenFullEnforcer (when_full.go)
+//   - outcomePolicy (ending.go, retry.go) decides a job's next state, and whenFullEnforcer (when_full.go)
 //     cancels jobs when a limit is full.
 //   - dueJobProcessor (due.go) makes delayed jobs ready, expires jobs and stops children.
 //   - waitExplainer (explain.go, dry_run.go) reports why a job is waiting.

@@ -28,14 +28,11 @@ type heldJob struct {
 	timer       timerq.Timer
 }
 
-// requestHold adds the hold that an unsuccessful result asks for to fin.
-func requestHold(fin *command.FinishAttempt, res *wire.Result, now job.Time) {
-	if res.MayRunMillis <= 0 || res.Outcome == job.OutcomeCompleted.String() || res.Outcome == job.OutcomeSnoozed.String() {
-		return
-	}
+// holdAsReported marks an outcome that the agent reported as unknown, and adds a hold if the work may continue.
+func holdAsReported(fin *command.FinishAttempt, unknown *wire.UnknownOutcome, now job.Time) {
 	fin.Warning = unknownOutcomeWarning
-	if res.MayRunMillis > 1 {
-		fin.HeldUntil = now.Add(min(job.Duration(res.MayRunMillis), job.MaxDuration))
+	if unknown.MayRunMillis > 0 {
+		fin.HeldUntil = now.Add(min(job.Duration(unknown.MayRunMillis), job.MaxDuration))
 	}
 }
 
@@ -64,10 +61,12 @@ func (t *leaderTerm) holdIfRemote(att *attempt, fin *command.FinishAttempt) {
 		return
 	}
 	fin.Warning = unknownOutcomeWarning
+
 	remaining := cmp.Or(att.attemptTimeout, att.remoteTimeout) // the work may have started just now
 	if att.timeoutAt != 0 {
 		remaining = min(remaining, att.timeoutAt-t.clock.now())
 	}
+	// After a timeout, the deadline has passed, but dropOverdueAttempt has cleared timeoutAt.
 	if remaining > 0 && fin.Outcome != job.OutcomeTimedOut {
 		fin.HeldUntil = t.scheduler.machine.Now().Add(job.DurationOf(remaining))
 	}
@@ -76,10 +75,13 @@ func (t *leaderTerm) holdIfRemote(att *attempt, fin *command.FinishAttempt) {
 // addHeldJob replaces a job's attempt, if it has one, with a heldJob.
 func (t *leaderTerm) addHeldJob(row *model.Job) {
 	h := &heldJob{id: row.ID, fence: row.Fence, until: row.HeldUntil, constraints: t.limiters.retainConstraints(groupKeyOf(row))}
+
+	// Acquire the units before the attempt releases its own, so that the limit never appears to be free.
 	if h.constraints != nil {
 		t.limiters.acquireUnits(h.constraints)
 	}
 	t.removeAttemptOfJob(row.ID)
+
 	t.attempts.heldJobs[row.ID] = h
 	h.timer.Owner = h
 	t.timers.Set(&h.timer, t.clock.now()+max(0, h.until.Sub(t.scheduler.machine.Now()).Duration()))
@@ -116,6 +118,7 @@ func (ex *waitExplainer) explainHeldJobs(s *semaphore) (reasons []WaitReason) {
 			holders = append(holders, h)
 		}
 	}
+
 	slices.SortFunc(holders, func(a, b *heldJob) int { return cmp.Compare(a.id, b.id) })
 	for _, h := range holders[:min(len(holders), maxListed)] {
 		text := fmt.Sprintf("job %d holds the limit until %s, because its last attempt may still be running", h.id, h.until)

@@ -228,9 +228,7 @@ func localTickFromWire(m *wire.Tick) command.LocalTick {
 	c.Payload = j.Payload
 	c.PayloadBytes = j.PayloadBytes
 	c.MaxAttempts = j.MaxAttempts
-	c.Result, c.ResultBytes = j.Result, j.ResultBytes
-	c.ResultDiscarded = j.ResultDiscarded
-	c.Warning = j.Warning
+	c.HandlerResult = j.HandlerResult
 	var last job.Attempt
 	for _, at := range j.Attempts {
 		last = job.Attempt{Number: at.Number, DispatchedAt: job.Time(at.StartedUnixMillis), FinishedAt: job.Time(max(at.StartedUnixMillis, at.FinishedUnixMillis, 1))}

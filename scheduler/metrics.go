@@ -19,7 +19,7 @@ type metrics struct {
 	dispatches         prometheus.Counter
 	rejectedDispatches prometheus.Counter
 	dispatchLatency    prometheus.Histogram
-	attemptsByOutcome  [job.OutcomeSnoozed + 1]prometheus.Counter
+	attemptsByOutcome  [job.OutcomeNotReady + 1]prometheus.Counter
 	retries            prometheus.Counter
 	jobsFailedAsLost   prometheus.Counter
 	rejectedResults    prometheus.Counter
@@ -66,7 +66,7 @@ func newMetrics(s *Scheduler, reg prometheus.Registerer) *metrics {
 	}
 	m.jobTypeMetrics = newTypeMetrics(f, s.cfg.MaxMetricLabels)
 	outcomes := metric.CounterVec(reg, "orrery_scheduler_attempts_total", "Number of finished attempts, by outcome.", []string{"outcome"})
-	for o := job.OutcomeCompleted; o <= job.OutcomeSnoozed; o++ {
+	for o := job.OutcomeCompleted; o <= job.OutcomeNotReady; o++ {
 		m.attemptsByOutcome[o] = outcomes.WithLabelValues(o.String())
 	}
 	gauge("active", "1 if this node is the leader and is scheduling jobs, otherwise 0.", func(*leaderTerm) int { return 1 })

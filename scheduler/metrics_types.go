@@ -33,7 +33,7 @@ type typeMetrics struct {
 // jobTypeSeries holds the series of one job type.
 type jobTypeSeries struct {
 	jobType           string
-	attemptsByOutcome [job.OutcomeSnoozed + 1]prometheus.Counter // each is nil until first used
+	attemptsByOutcome [job.OutcomeNotReady + 1]prometheus.Counter // each is nil until first used
 	attemptDuration   prometheus.Observer
 	errorKinds        map[string]bool // the kinds that have a series
 }

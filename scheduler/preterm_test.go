@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
@@ -22,7 +23,7 @@ func TestPreTermBufferKeepsTheAnnouncementsOfALargeFleet(t *testing.T) {
 
 func TestPreTermBufferReusesTheSpaceOfExpiredResults(t *testing.T) {
 	var b preTermBuffer
-	large := wire.Envelope{Messages: []wire.Message{{Result: &wire.Result{Result: make([]byte, maxPreTermResultBytes*2/3)}}}}
+	large := wire.Envelope{Messages: []wire.Message{{Result: &wire.Result{HandlerResult: job.HandlerResult{Result: make([]byte, maxPreTermResultBytes*2/3)}}}}}
 	for _, now := range []time.Time{time.Now(), time.Now().Add(preTermEnvelopeTTL)} {
 		b.add([]wire.Envelope{large, large}, now)
 		if len(b.entries) != 1 || !b.entries[0].receivedAt.Equal(now) {

@@ -43,7 +43,7 @@ var readinessTests = map[string]func(*circuitTest){
 		c.wantJobState(privileged, job.Pending)
 	},
 	"a job that did not start uses no attempt": func(c *circuitTest) {
-		ids := c.submit(1, model.Spec{MaxAttempts: 1}, wire.Result{Outcome: "snoozed", Error: &wire.Failure{Kind: wire.KindNotReady}})
+		ids := c.submit(1, model.Spec{MaxAttempts: 1}, wire.Result{Outcome: "not_ready", Error: &wire.Failure{Kind: wire.KindNotReady}})
 		c.work(10 * time.Second)
 		clear(c.results)
 		c.work(3 * time.Second)

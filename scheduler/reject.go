@@ -38,10 +38,8 @@ func (t *leaderTerm) handleReject(a *agent, m *wire.Reject, now time.Duration, f
 	if reason == "" {
 		reason = "the agent rejected the job"
 	}
-	fin := &command.FinishAttempt{
-		Outcome: job.OutcomeRevoked, NextState: job.Pending,
-		Error: &job.Failure{Kind: "rejected", Message: reason}, RateRefunds: t.limiters.refundRejected(att),
-	}
+	fin := t.outcomePolicy.decide(att, ending{outcome: job.OutcomeRevoked, failure: &job.Failure{Kind: "rejected", Message: reason}})
+	fin.RateRefunds = t.limiters.refundRejected(att)
 	t.proposeFinish(att, fin, fx, nil)
 }
 

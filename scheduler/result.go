@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
 	"github.com/orrery-io/orrery/internal/shared/wire"
@@ -29,7 +30,7 @@ type duplicateResult struct {
 	senderEnvelope wire.Envelope
 	jobID          job.ID
 	fence          job.Fence
-	outcome        string
+	outcome        job.Outcome
 }
 
 // handleResult determines a job's next state from an agent's result and proposes the outcome. The
@@ -42,43 +43,58 @@ func (t *leaderTerm) handleResult(env wire.Envelope, res *wire.Result, now time.
 		att = t.attempts.findOwnedByAgent(a, res.Job, res.Fence)
 	}
 	defer t.resultBacklogBytes.Add(-wireResultBytes(res)) // remove the result from the backlog; proposeFinish adds it back if it proposes the result
+
 	switch {
-	case att == nil:
-		t.ackResultFromStoredJob(duplicateResult{from, res.Job, res.Fence, res.Outcome}, fx)
+	case att == nil: // an acknowledgment was lost, or the attempt has ended without this result
+		t.ackResultFromStoredJob(duplicateResult{from, res.Job, res.Fence, res.ParsedOutcome()}, fx)
 		return
-	case att.phase.finishingOrFinished():
-		att.duplicateResults = append(att.duplicateResults, duplicateResult{from, res.Job, res.Fence, res.Outcome})
+	case att.phase.finishingOrFinished(): // the response depends on the outcome that is being committed
+		att.duplicateResults = append(att.duplicateResults, duplicateResult{from, res.Job, res.Fence, res.ParsedOutcome()})
 		return
 	case t.reportProposer.requestMissingLogLines(att, from, res, fx):
 		return // the agent will send the missing log lines and then resend the result
 	}
+
 	a.returnedAttempts++
 	// Only agents that report run times prefetch. For others, the run time is measured from the dispatch.
 	if att.dispatchSentAt > 0 && !att.slotFreed && res.RunMicros > 0 {
 		t.credits.observeResult(att, now)
 	}
 	t.credits.recordDeliverySuccess(a)
+
+	// Progress goes first, because the state machine rejects it once the attempt has ended.
 	if att.pendingProgress != nil {
 		t.proposePendingProgress(att, now, fx)
 	}
-	fin := t.outcomePolicy.finishFromResult(att, res)
-	if res.HasChildren && len(res.Waits) == 0 && !res.Replay && t.reportProposer.predatesRestore(res.Fence) {
-		cause := &job.Failure{Kind: "snoozed", Message: "a restore may have discarded the attempt's children"}
-		fin = t.outcomePolicy.finishAsSnoozed(att, job.OutcomeFailed, cause, 0)
-	}
-	fin.Shielded = res.Shielded
-	fin.Unhandled = max(res.Unhandled, 0)
-	fin.LastLogLineSeq = res.LastLogSeq
-	fin.OutputBytes = res.TotalOutputBytes
-	fin.RunMicros = res.RunMicros
-	fin.Warning = res.Warning
-	requestHold(fin, res, t.scheduler.machine.Now())
-	t.proposeFinish(att, fin, fx, func(accepted bool, reason string, fx *deferredEffects) {
+	t.proposeFinish(att, t.finishFromResult(att, res), fx, func(accepted bool, reason string, fx *deferredEffects) {
 		if !accepted {
 			t.scheduler.metrics.rejectedResults.Inc()
 		}
 		fx.sendToSession(from, wire.Message{ResultAck: &wire.ResultAck{Job: res.Job, Fence: res.Fence, Accepted: accepted, Reason: reason}})
 	})
+}
+
+// finishFromResult returns the command that records an agent's result.
+func (t *leaderTerm) finishFromResult(att *attempt, res *wire.Result) *command.FinishAttempt {
+	e := endingOf(res)
+	att.outcomeUnknown = res.Unknown != nil
+
+	// The handler must run again to recreate any children that a restore has discarded. After a suspension, it does so anyway.
+	if res.HasChildren && !res.IsSuspension() && t.reportProposer.predatesRestore(res.Fence) {
+		e = ending{outcome: job.OutcomeSnoozed, failure: &job.Failure{Kind: "snoozed", Message: "a restore may have discarded the attempt's children"}}
+	}
+
+	fin := t.outcomePolicy.decide(att, e)
+	fin.HandlerResult = res.HandlerResult
+	fin.Shielded = res.Shielded
+	fin.Unhandled = max(res.Unhandled, 0)
+	fin.LastLogLineSeq = res.LastLogSeq
+	fin.OutputBytes = res.TotalOutputBytes
+	fin.RunMicros = res.RunMicros
+	if res.Unknown != nil {
+		holdAsReported(fin, res.Unknown, t.scheduler.machine.Now())
+	}
+	return fin
 }
 
 // failureFromWire converts an agent's failure report and truncates its fields. It also returns the
@@ -103,6 +119,7 @@ func (t *leaderTerm) ackResultFromStoredJob(duplicate duplicateResult, fx *defer
 			t.log.WarnContext(ctx, "cannot acknowledge result", obs.JobID(duplicate.jobID), obs.Fence(duplicate.fence), obs.Err(err))
 			return
 		}
+
 		ack := wire.Message{ResultAck: &wire.ResultAck{
 			Job: duplicate.jobID, Fence: duplicate.fence, Accepted: accepted, Reason: reason,
 		}}
@@ -122,10 +139,14 @@ func (t *leaderTerm) ackResultFromStoredJob(duplicate duplicateResult, fx *defer
 	})
 }
 
+// resultMatchesStoredJob reports whether the job has recorded an earlier copy of a result, or else the reason for
+// rejecting it. After an error, the agent must receive no response, so that it sends the result again.
 func (t *leaderTerm) resultMatchesStoredJob(ctx context.Context, duplicate duplicateResult) (accepted bool, reason string, err error) {
+	// After a restore from another cluster's backup, the same ID and token may identify a different attempt.
 	if t.attempts.predatesForeignRestore(duplicate.fence) {
 		return false, job.ErrStaleFence.Message, nil
 	}
+
 	row, err := t.scheduler.machine.Job(ctx, duplicate.jobID)
 	switch {
 	case errors.Is(err, job.ErrJobNotFound):
@@ -133,21 +154,39 @@ func (t *leaderTerm) resultMatchesStoredJob(ctx context.Context, duplicate dupli
 	case err != nil:
 		return false, "", err
 	}
+
 	i := slices.IndexFunc(row.Attempts, func(a job.Attempt) bool { return a.Fence == duplicate.fence })
 	if i < 0 || model.KeyOf(row.Namespace, row.Attempts[i].Agent) != model.Key(duplicate.senderEnvelope.Agent) {
 		return false, job.ErrStaleFence.Message, nil
 	}
-	reported := duplicate.outcome
-	switch was := row.Attempts[i].Outcome; {
-	case was == 0 && row.HeldOutcome != nil:
+
+	stored := row.Attempts[i].Outcome
+	switch isOpen := stored == 0; {
+	case isOpen && row.HeldOutcome != nil: // the outcome is committed, and takes effect when the hold ends
 		return true, "", nil
-	case was == 0:
+	case isOpen:
 		return false, "", errors.New("the attempt has not finished")
-	case was.String() == reported,
-		(was == job.OutcomeCancelled || was == job.OutcomeSnoozed) && reported != job.OutcomeCompleted.String(),
-		was == job.OutcomeFailed && (reported == job.OutcomeCancelled.String() || reported == job.OutcomeSnoozed.String()):
+	case mayBeStoredAs(duplicate.outcome, stored):
 		return true, "", nil
 	default:
-		return false, fmt.Sprintf("%s: the attempt already has the outcome %s", job.ErrStaleFence.Message, was), nil
+		return false, fmt.Sprintf("%s: the attempt already has the outcome %s", job.ErrStaleFence.Message, stored), nil
+	}
+}
+
+// mayBeStoredAs reports whether outcomePolicy.decide can turn the reported outcome into the stored one.
+func mayBeStoredAs(reported, stored job.Outcome) bool {
+	switch {
+	case reported == stored:
+		return true
+	case reported == job.OutcomeCompleted: // no policy overrides a success
+		return false
+	case stored == job.OutcomeCancelled: // a cancellation request overrides everything else
+		return true
+	case stored == job.OutcomeSnoozed: // an error rule or an open circuit postponed a failure
+		return true
+	case stored == job.OutcomeFailed: // no client requested the cancellation, or the job could not be postponed
+		return reported == job.OutcomeCancelled || reported.Postpones()
+	default:
+		return false
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
-	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // A job whose payload an agent cannot decode waits for up to about 30 minutes in total.
@@ -24,68 +23,18 @@ const (
 const notStartedKind = "handler_not_started"
 
 // outcomePolicy decides whether a job completes, is retried, is snoozed or fails when an attempt
-// ends.
+// ends. See decide.
 type outcomePolicy struct {
 	store    outcomeStore
 	circuits *circuitBreakers
-	// maxSnoozes is the current value of the cluster setting max_snoozes.
-	maxSnoozes int64
+	// maxSnoozes and maxLost are the current values of the cluster settings max_snoozes and max_lost.
+	maxSnoozes, maxLost int64
 }
 
 // outcomeStore is the part of the state machine that outcomePolicy reads.
 type outcomeStore interface {
 	Type(key model.Key) *model.Type
 	Now() job.Time
-}
-
-// finishFromResult converts an agent's result to the command that ends the attempt.
-func (op *outcomePolicy) finishFromResult(att *attempt, res *wire.Result) *command.FinishAttempt {
-	failure, retryAfter := failureFromWire(res.Error)
-	att.outcomeUnknown = res.MayRunMillis > 0
-	switch res.Outcome {
-	case job.OutcomeCompleted.String():
-		op.circuits.recordSuccess(att)
-		return &command.FinishAttempt{
-			Outcome: job.OutcomeCompleted, NextState: job.Completed,
-			Result: res.Result, ResultBytes: res.ResultBytes, ResultDiscarded: res.ResultDiscarded,
-		}
-	case job.OutcomeTimedOut.String():
-		if failure == nil {
-			failure = &job.Failure{Kind: "timeout", Message: "the attempt exceeded its timeout"}
-		}
-		return op.finishAfterFailure(att, job.OutcomeTimedOut, failure, retryAfter)
-	case job.OutcomeCancelled.String():
-		if failure == nil {
-			failure = &job.Failure{Kind: "cancelled", Message: "the attempt was cancelled"}
-		}
-		// The agent reports that the attempt was cancelled. If the job has a cancellation request,
-		// applyCancelRequest cancels the job. If not, the attempt counts as failed.
-		return op.finishAfterInterruption(att, job.OutcomeFailed, failure, retryAfter)
-	case job.OutcomeSnoozed.String():
-		if res.Replay {
-			return &command.FinishAttempt{Outcome: job.OutcomeSnoozed, NextState: job.Scheduled, Replay: true}
-		}
-		if len(res.Waits) > 0 {
-			op.circuits.recordSuspension(att)
-			// The handler is sleeping or waiting for a signal, which does not count toward max_snoozes.
-			return &command.FinishAttempt{Outcome: job.OutcomeSnoozed, NextState: job.Scheduled, Waits: res.Waits}
-		}
-		if failure == nil {
-			failure = &job.Failure{Kind: "snoozed", Message: "the handler snoozed the job"}
-		}
-		if failure.Kind == wire.KindNotReady {
-			runAt := op.store.Now().Add(job.MinSnooze)
-			return &command.FinishAttempt{Outcome: job.OutcomeSnoozed, Error: failure, NextState: job.Scheduled, RunAt: runAt, Uncounted: true}
-		}
-		return op.finishAsSnoozed(att, job.OutcomeFailed, failure, job.Duration(res.SnoozeMillis))
-	case job.OutcomeFailed.String():
-		if failure == nil {
-			failure = &job.Failure{Kind: "error", Message: "the attempt failed without an error message"}
-		}
-	default:
-		failure = &job.Failure{Kind: "protocol", Message: fmt.Sprintf("the agent reported the unknown outcome %q", textutil.ValidUTF8Prefix(res.Outcome, maxFailureKindBytes))}
-	}
-	return op.finishAfterFailure(att, job.OutcomeFailed, failure, retryAfter)
 }
 
 // finishAfterFailure returns the FinishAttempt command for an attempt that its agent reported as failed or
@@ -102,15 +51,17 @@ func (op *outcomePolicy) finishAfterFailure(att *attempt, outcome job.Outcome, f
 // agent could not decode its payload. Ordinary retries would run out before a rolling deployment
 // finishes. The handler has not run, so waiting is safe even for a job that must run at most once.
 func (op *outcomePolicy) awaitsDeployment(att *attempt, failure *job.Failure) bool {
-	if !slices.Contains(failure.BaseKinds, notStartedKind) || failure.Permanent || att.snoozeCount >= maxPayloadSnoozes {
+	wasRejected := slices.Contains(failure.BaseKinds, notStartedKind)
+	if !wasRejected || failure.Permanent || att.snoozeCount >= maxPayloadSnoozes {
 		return false
 	}
-	return !failure.Matches(att.retryPolicy.Except...) && op.errorPolicyFor(att, failure) == nil
+
+	hasOwnRule := failure.Matches(att.retryPolicy.Except...) || op.errorPolicyFor(att, failure) != nil
+	return !hasOwnRule
 }
 
 // finishAfterInterruption is like finishAfterFailure, but for an attempt that was stopped from
-// outside its handler. Either the agent reported the attempt as cancelled, or the attempt timed out
-// and the agent did not stop it. For lost attempts, see finishAsLost.
+// outside its handler. The attempt was cancelled, ignored its timeout, or lost the agent of its remote work.
 //
 // It applies retry.except but ignores retry.on. Otherwise, if retry.on listed only the handler's
 // own errors, a single interruption would fail the job permanently.
@@ -129,26 +80,33 @@ func (op *outcomePolicy) finishAfterInterruption(att *attempt, outcome job.Outco
 // While the type's circuit is open, a retryable failure snoozes the job instead of using an attempt, unless
 // the job must run at most once. If the failure must count, a circuit or a snooze rule only delays the retry.
 func (op *outcomePolicy) decideRetry(att *attempt, outcome job.Outcome, failure *job.Failure, passesFilters bool, retryAfter job.Duration) *command.FinishAttempt {
-	last := failure.Permanent || !passesFilters
-	if !last && retryAfter <= 0 && !att.cancelRequested {
-		if p := op.errorPolicyFor(att, failure); p != nil {
-			if p.Action == job.ErrorSnooze && !att.failureMustCount() {
-				delay := cmp.Or(p.Delay, att.retryPolicy.Delay(att.failureCount+1))
-				return op.finishAsSnoozed(att, outcome, failure, jittered(delay, att.retryPolicy.NoJitter))
-			}
-			last = p.Action == job.ErrorFail
-			retryAfter = jittered(p.Delay, att.retryPolicy.NoJitter)
+	// A job that is being cancelled will not run again, and its failure must not open a circuit.
+	if failure.Permanent || !passesFilters || att.cancelRequested {
+		return failJob(outcome, failure)
+	}
+
+	if rule := op.errorPolicyFor(att, failure); rule != nil && retryAfter <= 0 {
+		switch {
+		case rule.Action == job.ErrorFail:
+			return failJob(outcome, failure)
+		case rule.Action == job.ErrorSnooze && !att.failureMustCount():
+			delay := cmp.Or(rule.Delay, att.retryPolicy.Delay(att.failureCount+1))
+			return op.finishAsSnoozed(att, outcome, failure, jittered(delay, att.retryPolicy.NoJitter))
 		}
+		retryAfter = jittered(rule.Delay, att.retryPolicy.NoJitter)
 	}
-	inOutage := !last && !att.cancelRequested && outcome != job.OutcomeLost && op.circuits.recordFailure(att, failure)
+
+	// The loss of an agent is no evidence that the job's type has an outage.
+	inOutage := outcome != job.OutcomeLost && op.circuits.recordFailure(att, failure)
 	if !inOutage {
-		return op.retryOrFail(att, outcome, failure, last, retryAfter)
+		return op.retryOrFail(att, outcome, failure, retryAfter)
 	}
+
 	pause := jittered(circuitSnooze, att.retryPolicy.NoJitter)
 	if att.maxAttempts > 1 && !att.failureMustCount() {
 		return op.finishAsSnoozed(att, outcome, failure, max(retryAfter, pause))
 	}
-	return op.retryOrFail(att, outcome, failure, false, max(att.retryDelay(retryAfter), pause))
+	return op.retryOrFail(att, outcome, failure, max(att.retryDelay(retryAfter), pause))
 }
 
 // failureMustCount reports whether the attempt may have done work outside its agent. Such work is
@@ -165,23 +123,46 @@ func (att *attempt) retryDelay(requested job.Duration) job.Duration {
 	return jittered(att.retryPolicy.Delay(att.failureCount+1), att.retryPolicy.NoJitter)
 }
 
-// retryOrFail returns a FinishAttempt command that records the attempt as a failure. If the "last"
-// argument is true or the job has no attempts left, the job fails. Otherwise, the job is retried
-// after retryAfter. If retryAfter is zero, the job's own backoff is used.
-func (op *outcomePolicy) retryOrFail(att *attempt, outcome job.Outcome, failure *job.Failure, last bool, retryAfter job.Duration) *command.FinishAttempt {
-	fin := &command.FinishAttempt{Outcome: outcome, Error: failure}
-	if last || att.failureCount+1 >= att.maxAttempts {
-		fin.NextState = job.Failed
-		if outcome == job.OutcomeTimedOut {
-			fin.NextState = job.TimedOut
-		}
-		return fin
+// retryOrFail counts the attempt as a failure. If the job has attempts left, it is retried after retryAfter,
+// or after its own backoff if retryAfter is zero.
+func (op *outcomePolicy) retryOrFail(att *attempt, outcome job.Outcome, failure *job.Failure, retryAfter job.Duration) *command.FinishAttempt {
+	if att.failureCount+1 >= att.maxAttempts {
+		return failJob(outcome, failure)
 	}
-	delay := att.retryDelay(retryAfter)
-	fin.NextState = job.Pending
-	if delay > 0 {
+
+	fin := &command.FinishAttempt{Outcome: outcome, Error: failure, NextState: job.Pending}
+	if delay := att.retryDelay(retryAfter); delay > 0 {
 		fin.NextState = job.Scheduled
 		fin.RunAt = op.store.Now().Add(delay)
+	}
+	return fin
+}
+
+// failJob returns the command that moves a job to the dead-letter queue.
+func failJob(outcome job.Outcome, failure *job.Failure) *command.FinishAttempt {
+	fin := &command.FinishAttempt{Outcome: outcome, Error: failure, NextState: job.Failed}
+	if outcome == job.OutcomeTimedOut {
+		fin.NextState = job.TimedOut
+	}
+	return fin
+}
+
+// finishAfterLoss returns the command for an attempt whose agent is gone, or no longer has the attempt.
+func (op *outcomePolicy) finishAfterLoss(att *attempt, failure *job.Failure) *command.FinishAttempt {
+	// Remote work does not stop with its agent, so it counts toward max_attempts instead of max_lost.
+	if att.remoteTimeout > 0 {
+		failure.BaseKinds = []string{"unknown_outcome"}
+		return op.finishAfterInterruption(att, job.OutcomeLost, failure, 0)
+	}
+
+	// max_lost stops a job that crashes its agents. A job that was still queued cannot be the cause.
+	awaitedSlot := att.startsAfterReturns > 0 && att.awaitsSlot()
+	lostTooOften := !awaitedSlot && int64(att.lostAttemptCount) >= op.maxLost
+	runsAtMostOnce := att.maxAttempts == 1
+
+	fin := &command.FinishAttempt{Outcome: job.OutcomeLost, Error: failure, NextState: job.Pending, AwaitedSlot: awaitedSlot}
+	if runsAtMostOnce || lostTooOften {
+		fin.NextState = job.Failed
 	}
 	return fin
 }
@@ -203,7 +184,7 @@ func (op *outcomePolicy) finishAsSnoozed(att *attempt, outcome job.Outcome, fail
 	if int64(att.snoozeCount) >= op.maxSnoozes {
 		limitFailure := *failure
 		limitFailure.Message = textutil.ValidUTF8Prefix(fmt.Sprintf("the job was already snoozed %d times and max_snoozes is %d: %s", att.snoozeCount, op.maxSnoozes, failure.Message), maxFailureMessageBytes)
-		return op.retryOrFail(att, outcome, &limitFailure, false, wait)
+		return op.retryOrFail(att, outcome, &limitFailure, wait)
 	}
 	return &command.FinishAttempt{Outcome: job.OutcomeSnoozed, Error: failure, NextState: job.Scheduled, RunAt: op.store.Now().Add(wait)}
 }

@@ -16,7 +16,7 @@ func (f *fakeAgent) suspendFor(d *wire.Dispatch, sleep job.Duration) {
 	f.harness.t.Helper()
 	f.harness.mustApply(&command.StartWait{Job: d.Job, Fence: d.Fence, Name: "nap", Wait: command.Wait{Timeout: sleep}})
 	f.releaseAttempt(d.Job)
-	f.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: job.OutcomeSnoozed.String(), Waits: []string{"nap"}}})
+	f.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: job.OutcomeSuspended.String(), Waits: []string{"nap"}}})
 	f.harness.wantJobState(d.Job, job.Scheduled)
 }
 
@@ -103,6 +103,6 @@ func TestSuspensionUsesNoTimeoutOrAttempt(t *testing.T) {
 		h.advanceClock(5100 * time.Millisecond)
 		a.completeAttempt(a.acceptOnlyDispatch()) // the job returns to the holder of its sticky key
 		h.wantJobState(id, job.Completed)
-		scrapeMetrics(h.t, reg).assertValues(h.t, metricValues{"attempts_total snoozed": 1, "dispatches_total": 2, "retries_total": 0})
+		scrapeMetrics(h.t, reg).assertValues(h.t, metricValues{"attempts_total suspended": 1, "dispatches_total": 2, "retries_total": 0})
 	})
 }

@@ -21,7 +21,7 @@ func (t *leaderTerm) decryptSecretsOrFail(att *attempt, row *model.Job, fx *defe
 		t.finishAsLost(att, err.Error(), fx)
 	default:
 		failed := &wire.Result{Outcome: job.OutcomeFailed.String(), Error: &wire.Failure{Kind: secret.ErrorKind, Message: err.Error()}}
-		t.proposeFinish(att, t.outcomePolicy.finishFromResult(att, failed), fx, nil)
+		t.proposeFinish(att, t.outcomePolicy.decide(att, endingOf(failed)), fx, nil)
 	}
 	return nil, false
 }

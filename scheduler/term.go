@@ -123,6 +123,7 @@ func newTerm(s *Scheduler, number uint64) *leaderTerm {
 func (t *leaderTerm) setSettings(row *model.SettingsRow) {
 	t.settings = row.EffectiveSettings()
 	t.outcomePolicy.maxSnoozes = t.settings.MaxSnoozes
+	t.outcomePolicy.maxLost = t.settings.MaxLostAttempts
 	t.credits.lostAttemptsFail = t.settings.MaxLostAttempts == 0
 }
 

@@ -4,7 +4,7 @@ import "fmt"
 
 var (
 	backoffNames     = [...]string{"exponential", "linear", "fixed", "list"}
-	outcomeNames     = [...]string{"", "completed", "failed", "timed_out", "lost", "revoked", "cancelled", "snoozed"}
+	outcomeNames     = [...]string{"", "completed", "failed", "timed_out", "lost", "revoked", "cancelled", "snoozed", "suspended", "replay", "not_ready"}
 	errorActionNames = [...]string{"", "retry", "fail", "snooze"}
 	unitNames        = [...]string{"duration", "size", "count"}
 	agentStatusNames = [...]string{"", "ready", "draining", "disconnected", "lost", "left"}

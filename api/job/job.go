@@ -76,7 +76,33 @@ const (
 	// OutcomeSnoozed means that the job was postponed, either by the handler or by an error rule of
 	// the job's type. The attempt does not count as a failure.
 	OutcomeSnoozed
+	// OutcomeSuspended means that the handler waits for a durable step, such as a sleep or a signal.
+	OutcomeSuspended
+	// OutcomeReplay means that the handler must start again immediately, for example to continue as new.
+	OutcomeReplay
+	// OutcomeNotReady means that the job did not start, because its handler has an outage.
+	OutcomeNotReady
 )
+
+// Postpones reports whether the attempt left the work to a later one, without a failure.
+func (o Outcome) Postpones() bool {
+	return o == OutcomeSnoozed || o == OutcomeSuspended || o == OutcomeReplay || o == OutcomeNotReady
+}
+
+// HandlerResult is what a handler leaves on its job. An attempt that does not complete leaves only a warning.
+//
+// Every message, command and row that carries a result embeds this type.
+type HandlerResult struct {
+	// Result is the value that the handler returned.
+	Result JSON `json:"result,omitempty" msg:"re,omitempty"`
+	// ResultBytes is the binary data that the handler returned, base64-encoded.
+	ResultBytes []byte `json:"result_bytes,omitempty" msg:"rb,omitempty"`
+	// ResultDiscarded is true if the job completed, but its return value could not be stored. The warning gives
+	// the reason.
+	ResultDiscarded bool `json:"result_discarded,omitempty" msg:"rx,omitempty"`
+	// Warning is a problem that the last finished attempt reported, and that did not affect its outcome.
+	Warning string `json:"warning,omitempty" msg:"wn,omitempty"`
+}
 
 // Attempt is one execution of a job on one agent.
 type Attempt struct {
@@ -113,14 +139,16 @@ type Attempt struct {
 }
 
 // IsSuspension reports whether the attempt ended only so that the next one could resume the job's durable
-// steps. A snooze has the same outcome, but always has an error.
-func (a Attempt) IsSuspension() bool { return a.Outcome == OutcomeSnoozed && a.Error == nil }
+// steps.
+func (a Attempt) IsSuspension() bool {
+	return a.Outcome == OutcomeSuspended || a.Outcome == OutcomeReplay
+}
 
 // MaxWarningBytes is the maximum length of a job's warning. A longer one is truncated.
 const MaxWarningBytes = 512
 
 // ResultDiscardedCode is the error code or failure kind that a reader of a discarded result receives. See
-// [Job.ResultDiscarded].
+// [HandlerResult.ResultDiscarded].
 const ResultDiscardedCode = "result_discarded"
 
 // LargeDataHint is the advice in errors about an oversized payload.

@@ -704,17 +704,9 @@ type Job struct {
 	// AttemptsDropped is the number of older attempts that are no longer stored.
 	AttemptsDropped int `json:"attempts_dropped,omitempty"`
 
-	// Result is the value that the handler returned.
-	Result JSON `json:"result,omitempty"`
-	// ResultBytes is the binary data that the handler returned, base64-encoded.
-	ResultBytes []byte `json:"result_bytes,omitempty"`
-	// ResultDiscarded is true if the job completed, but its return value could not be stored. The warning gives
-	// the reason.
-	ResultDiscarded bool `json:"result_discarded,omitempty"`
+	HandlerResult
 	// Error is why the job or its last attempt did not succeed.
 	Error *Failure `json:"error,omitempty"`
-	// Warning is a problem that the last finished attempt reported, and that did not affect its outcome.
-	Warning string `json:"warning,omitempty"`
 	// ErrorGroup is an identifier shared by jobs in the dead-letter queue that failed in the same way. Omitted
 	// for other jobs.
 	ErrorGroup string `json:"error_group,omitempty"`

@@ -30,7 +30,7 @@ func TestFullDiskAllowList(t *testing.T) {
 		command Command
 		want    bool
 	}{
-		{&FinishAttempt{Result: make(job.JSON, maxResultBytesOnFullDisk+1)}, false},
+		{&FinishAttempt{HandlerResult: job.HandlerResult{Result: make(job.JSON, maxResultBytesOnFullDisk+1)}}, false},
 		{&FinishAttempt{Error: &job.Failure{Message: strings.Repeat("x", maxResultBytesOnFullDisk)}}, false},
 		{&SetWorkflow{Precondition: Precondition{MustExist: true}}, true},
 		{&SetWorkflow{Precondition: Precondition{MustExist: true}, HasTriggers: true}, false},

@@ -219,17 +219,13 @@ type FinishAttempt struct {
 	NextState job.State `msg:"n"`
 	RunAt     job.Time  `msg:"r,omitempty"`
 
-	Result          job.JSON     `msg:"re,omitempty,limit=67108864"`
-	ResultBytes     []byte       `msg:"rb,omitempty,limit=67108864"`
-	ResultDiscarded bool         `msg:"rx,omitempty"`
-	Warning         string       `msg:"wn,omitempty"`
-	Error           *job.Failure `msg:"e,omitempty"`
+	job.HandlerResult `msg:",flatten,limit=67108864"`
+	Error             *job.Failure `msg:"e,omitempty"`
 
 	// RunMicros is how long the handler ran, or zero if the agent did not report that.
 	RunMicros int64 `msg:"us,omitempty"`
-	// Uncounted exempts the attempt from max_lost and max_snoozes. It was lost while waiting for a slot,
-	// or snoozed during an outage of its handler.
-	Uncounted bool `msg:"pf,omitempty"`
+	// AwaitedSlot exempts a lost attempt from max_lost, because it was still queued on its agent.
+	AwaitedSlot bool `msg:"pf,omitempty"`
 	// LastLogLineSeq is the sequence number of the attempt's last log line as reported by the
 	// agent, or zero if unknown. If the stored log ends earlier, the missing lines are recorded as
 	// dropped.
@@ -239,14 +235,12 @@ type FinishAttempt struct {
 	// ErrorPattern is the error message with its variable parts removed. It is used to group dead
 	// letters and to recognize new kinds of error.
 	ErrorPattern string `msg:"pt,omitempty"`
-	// Waits names the job's pending sleeps and waits if the attempt ended with a suspension.
+	// Waits names the job's pending sleeps and waits if, and only if, the outcome is suspended.
 	// NextState is then Scheduled, and RunAt is zero.
 	Waits []string `msg:"ws,omitempty"`
 	// Shielded and Unhandled are explained in wire.Result.
 	Shielded  bool `msg:"sh,omitempty"`
 	Unhandled int  `msg:"uh,omitempty"`
-	// Replay is set if the attempt was snoozed only so that the handler starts again. It is not counted.
-	Replay bool `msg:"rp,omitempty"`
 	// NextTransition, if not nil, advances the job's workflow run in the same log entry. The leader
 	// computed it on the assumption that this job's result is the only message in the run's inbox.
 	// If the inbox has other messages, or the run has advanced in the meantime, NextTransition is

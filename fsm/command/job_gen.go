@@ -1053,8 +1053,8 @@ func (z ExtendLease) Msgsize() (s int) {
 func (z *FinishAttempt) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(22)
-	var zb0001Mask uint32 /* 22 bits */
+	zb0001Len := uint32(21)
+	var zb0001Mask uint32 /* 21 bits */
 	_ = zb0001Mask
 	if z.RunAt == 0 {
 		zb0001Len--
@@ -1084,7 +1084,7 @@ func (z *FinishAttempt) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.Uncounted == false {
+	if z.AwaitedSlot == false {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
@@ -1112,21 +1112,17 @@ func (z *FinishAttempt) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if z.Replay == false {
+	if z.NextTransition == nil {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
-	if z.NextTransition == nil {
+	if z.HeldUntil == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80000
 	}
-	if z.HeldUntil == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x100000
-	}
 	if len(z.RateRefunds) == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x200000
+		zb0001Mask |= 0x100000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -1191,7 +1187,7 @@ func (z *FinishAttempt) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "pf"
 			o = append(o, 0xa2, 0x70, 0x66)
-			o = msgp.AppendBool(o, z.Uncounted)
+			o = msgp.AppendBool(o, z.AwaitedSlot)
 		}
 		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "ls"
@@ -1230,11 +1226,6 @@ func (z *FinishAttempt) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt(o, z.Unhandled)
 		}
 		if (zb0001Mask & 0x40000) == 0 { // if not omitted
-			// string "rp"
-			o = append(o, 0xa2, 0x72, 0x70)
-			o = msgp.AppendBool(o, z.Replay)
-		}
-		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "th"
 			o = append(o, 0xa2, 0x74, 0x68)
 			if z.NextTransition == nil {
@@ -1247,12 +1238,12 @@ func (z *FinishAttempt) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "hu"
 			o = append(o, 0xa2, 0x68, 0x75)
 			o = msgp.AppendInt64(o, int64(z.HeldUntil))
 		}
-		if (zb0001Mask & 0x200000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "rr"
 			o = append(o, 0xa2, 0x72, 0x72)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.RateRefunds)))
@@ -1430,9 +1421,9 @@ func (z *FinishAttempt) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "pf":
-			z.Uncounted, bts, err = msgp.ReadBoolBytes(bts)
+			z.AwaitedSlot, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Uncounted")
+				err = msgp.WrapError(err, "AwaitedSlot")
 				return
 			}
 		case "ls":
@@ -1486,12 +1477,6 @@ func (z *FinishAttempt) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			z.Unhandled, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Unhandled")
-				return
-			}
-		case "rp":
-			z.Replay, bts, err = msgp.ReadBoolBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Replay")
 				return
 			}
 		case "th":
@@ -1605,7 +1590,7 @@ func (z *FinishAttempt) Msgsize() (s int) {
 	for za0001 := range z.Waits {
 		s += msgp.StringPrefixSize + len(z.Waits[za0001])
 	}
-	s += 3 + msgp.BoolSize + 3 + msgp.IntSize + 3 + msgp.BoolSize + 3
+	s += 3 + msgp.BoolSize + 3 + msgp.IntSize + 3
 	if z.NextTransition == nil {
 		s += msgp.NilSize
 	} else {

@@ -210,10 +210,7 @@ type LocalTick struct {
 	PayloadBytes []byte   `msg:"pb,omitempty"`
 	MaxAttempts  int      `msg:"ma,omitempty"`
 	// These fields describe the last attempt, as in Finish and AppendLog.
-	Result          job.JSON      `msg:"re,omitempty,limit=67108864"`
-	ResultBytes     []byte        `msg:"rb,omitempty,limit=67108864"`
-	ResultDiscarded bool          `msg:"rx,omitempty"`
-	Warning         string        `msg:"wn,omitempty"`
-	ErrorPattern    string        `msg:"pt,omitempty"`
-	LogLines        []job.LogLine `msg:"l,omitempty"`
+	job.HandlerResult `msg:",flatten,limit=67108864"`
+	ErrorPattern      string        `msg:"pt,omitempty"`
+	LogLines          []job.LogLine `msg:"l,omitempty"`
 }

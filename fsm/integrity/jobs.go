@@ -36,9 +36,9 @@ func jobCorruption(j *model.Job, index uint64) string {
 		return "refers to a log entry that has not been applied"
 	case j.State.Active() && (n == 0 || j.Attempts[n-1].Fence != j.Fence), j.AttemptsDropped < 0:
 		return "is missing its latest attempt"
-	case slices.ContainsFunc(j.Attempts, func(at job.Attempt) bool { return at.Outcome > job.OutcomeSnoozed }):
+	case slices.ContainsFunc(j.Attempts, func(at job.Attempt) bool { return at.Outcome > job.OutcomeNotReady }):
 		return "has an attempt with an unknown outcome"
-	case j.HeldOutcome != nil && (j.State != job.Running || outside(j.HeldOutcome.Outcome, job.OutcomeCompleted, job.OutcomeSnoozed)):
+	case j.HeldOutcome != nil && (j.State != job.Running || outside(j.HeldOutcome.Outcome, job.OutcomeCompleted, job.OutcomeNotReady)):
 		return "has an invalid hold"
 	case !record.InlineLogsAreValid(j):
 		return "has a damaged log"

@@ -232,7 +232,7 @@ func (j *Job) Retrying() bool {
 	}
 	for i := range slices.Backward(j.Attempts) {
 		if outcome := j.Attempts[i].Outcome; outcome != job.OutcomeRevoked {
-			return outcome != job.OutcomeSnoozed
+			return !outcome.Postpones()
 		}
 	}
 	return true

@@ -163,17 +163,9 @@ type Job struct {
 	// AttemptsDropped is the number of older attempts that are no longer stored.
 	AttemptsDropped int `json:"attempts_dropped,omitempty" msg:"ad,omitempty"`
 
-	// Result is the value that the handler returned.
-	Result job.JSON `json:"result,omitempty" msg:"re,omitempty"`
-	// ResultBytes is the binary data that the handler returned, base64-encoded.
-	ResultBytes []byte `json:"result_bytes,omitempty" msg:"rb,omitempty"`
-	// ResultDiscarded is true if the job completed, but its return value could not be stored. The warning gives
-	// the reason.
-	ResultDiscarded bool `json:"result_discarded,omitempty" msg:"rx,omitempty"`
+	job.HandlerResult `msg:",flatten"`
 	// Error is why the job or its last attempt did not succeed.
 	Error *job.Failure `json:"error,omitempty" msg:"er,omitempty"`
-	// Warning is a problem that the last finished attempt reported, and that did not affect its outcome.
-	Warning string `json:"warning,omitempty" msg:"wn,omitempty"`
 	// ErrorGroup is an identifier shared by jobs in the dead-letter queue that failed in the same way. Omitted
 	// for other jobs.
 	//
@@ -490,10 +482,10 @@ func (j *Job) RunTime(i int) job.Duration {
 func (j *Job) RunTimeBefore(i int) job.Duration {
 	total := j.DroppedRunTime
 	for k := range i {
-		switch a := &j.Attempts[k]; a.Outcome {
-		case job.OutcomeSnoozed:
+		switch a := &j.Attempts[k]; {
+		case a.Outcome.Postpones():
 			total += attemptDuration(a)
-		case job.OutcomeLost, job.OutcomeRevoked: // it is unknown how long the handler ran
+		case a.Outcome == job.OutcomeLost, a.Outcome == job.OutcomeRevoked: // it is unknown how long the handler ran
 		default:
 			total = 0
 		}

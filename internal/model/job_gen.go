@@ -183,11 +183,11 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
-	if z.Error == nil {
+	if z.Warning == "" {
 		zb0001Len--
 		zb0001Mask |= 0x80000
 	}
-	if z.Warning == "" {
+	if z.Error == nil {
 		zb0001Len--
 		zb0001Mask |= 0x100000
 	}
@@ -425,6 +425,11 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendBool(o, z.ResultDiscarded)
 		}
 		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+			// string "wn"
+			o = append(o, 0xa2, 0x77, 0x6e)
+			o = msgp.AppendString(o, z.Warning)
+		}
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "er"
 			o = append(o, 0xa2, 0x65, 0x72)
 			if z.Error == nil {
@@ -436,11 +441,6 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 					return
 				}
 			}
-		}
-		if (zb0001Mask & 0x100000) == 0 { // if not omitted
-			// string "wn"
-			o = append(o, 0xa2, 0x77, 0x6e)
-			o = msgp.AppendString(o, z.Warning)
 		}
 		if (zb0001Mask & 0x200000) == 0 { // if not omitted
 			// string "eg"
@@ -883,6 +883,12 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "ResultDiscarded")
 				return
 			}
+		case "wn":
+			z.Warning, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Warning")
+				return
+			}
 		case "er":
 			if msgp.IsNil(bts) {
 				bts, err = msgp.ReadNilBytes(bts)
@@ -899,12 +905,6 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "Error")
 					return
 				}
-			}
-		case "wn":
-			z.Warning, bts, err = msgp.ReadStringBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Warning")
-				return
 			}
 		case "eg":
 			z.ErrorGroup, bts, err = msgp.ReadStringBytes(bts)
@@ -1299,13 +1299,13 @@ func (z *Job) Msgsize() (s int) {
 	for za0001 := range z.Attempts {
 		s += (*jobcodec.Attempt)(&z.Attempts[za0001]).Msgsize()
 	}
-	s += 3 + msgp.IntSize + 3 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 3 + msgp.BytesPrefixSize + len(z.ResultBytes) + 3 + msgp.BoolSize + 3
+	s += 3 + msgp.IntSize + 3 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 3 + msgp.BytesPrefixSize + len(z.ResultBytes) + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.Warning) + 3
 	if z.Error == nil {
 		s += msgp.NilSize
 	} else {
 		s += (*jobcodec.Failure)(z.Error).Msgsize()
 	}
-	s += 3 + msgp.StringPrefixSize + len(z.Warning) + 3 + msgp.StringPrefixSize + len(z.ErrorGroup) + 3
+	s += 3 + msgp.StringPrefixSize + len(z.ErrorGroup) + 3
 	if z.Progress == nil {
 		s += msgp.NilSize
 	} else {

@@ -104,7 +104,7 @@ func TestReferencedArtifactsDoNotExpire(t *testing.T) {
 				return finishJob(model.Spec{Payload: ref, MaxAttempts: 1}, command.FinishAttempt{Outcome: job.OutcomeFailed, NextState: job.Failed})
 			}},
 			{"a completed job's result", func(ref job.JSON) []command.Command {
-				return finishJob(model.Spec{}, command.FinishAttempt{Outcome: job.OutcomeCompleted, NextState: job.Completed, Result: ref})
+				return finishJob(model.Spec{}, command.FinishAttempt{Outcome: job.OutcomeCompleted, NextState: job.Completed, HandlerResult: job.HandlerResult{Result: ref}})
 			}},
 			{"an unfinished run", startRun},
 			{"a completed run", func(ref job.JSON) []command.Command {

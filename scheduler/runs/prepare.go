@@ -124,9 +124,7 @@ func (t *leaderTerm) runAfterJob(c *command.FinishAttempt) *model.Run {
 
 	ended := new(*j)
 	ended.State = c.NextState
-	ended.Result = c.Result
-	ended.ResultBytes = c.ResultBytes
-	ended.ResultDiscarded = c.ResultDiscarded
+	ended.HandlerResult = c.HandlerResult
 	ended.Error = c.Error
 
 	r := new(*row)

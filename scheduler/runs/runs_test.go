@@ -226,7 +226,7 @@ func TestLeaderChange(t *testing.T) {
 			}
 			for _, j := range jobs {
 				fence := job.Fence(h.MustApply(&command.Dispatch{Job: j.ID, Assign: command.Assignment{Agent: "a", Session: "s", Node: "n"}})[0].Index)
-				h.MustApply(&command.FinishAttempt{Job: j.ID, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed, Result: j.Payload})
+				h.MustApply(&command.FinishAttempt{Job: j.ID, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed, HandlerResult: job.HandlerResult{Result: j.Payload}})
 			}
 			h.startTerm()
 			time.Sleep(time.Second)

@@ -155,7 +155,7 @@ func TestPushProbesAfterAnExplicitError(t *testing.T) {
 		down.Store(true)
 		_, _ = io.WriteString(w, `{"error":"stopping","kind":"shutdown"}`)
 	})
-	for _, want := range []string{"failed shutdown", "snoozed"} {
+	for _, want := range []string{"failed shutdown", "not_ready"} {
 		if got := describePush(n.runJob("work", "")); !strings.HasPrefix(got, want) {
 			t.Errorf("got %s, want %s", got, want)
 		}

@@ -93,7 +93,7 @@ func describePush(o jobOutcome) string {
 		return o.Outcome + " " + string(o.Result.Result)
 	case o.Error.Permanent:
 		return "permanent " + o.Error.Kind
-	case o.MayRunMillis > 0:
+	case o.Unknown != nil:
 		return "held " + o.Error.Kind
 	case o.Error.RetryAfterMillis > 0:
 		return o.Error.Kind + " after " + (time.Duration(o.Error.RetryAfterMillis) * time.Millisecond).String()
@@ -188,7 +188,7 @@ func TestPushResponses(t *testing.T) {
 
 func TestPushConfirmedRejectionUsesNoAttempt(t *testing.T) {
 	t.Parallel()
-	for status, want := range map[int]string{401: "snoozed", 404: "snoozed", 422: "snoozed", 429: "snoozed", 500: "failed", 502: "held"} {
+	for status, want := range map[int]string{401: "not_ready", 404: "not_ready", 422: "not_ready", 429: "not_ready", 500: "failed", 502: "held"} {
 		var broken atomic.Bool
 		n := startPush(t, func(w http.ResponseWriter, r *http.Request) {
 			if broken.Load() {
@@ -203,8 +203,8 @@ func TestPushConfirmedRejectionUsesNoAttempt(t *testing.T) {
 			w.WriteHeader(status)
 		})
 		first, second := describePush(n.runJob("a", "")), n.runJob("b", "")
-		if !strings.HasPrefix(first, want) || second.Outcome != "snoozed" {
-			t.Errorf("%d: got %s and %s, want %s and snoozed", status, first, second.Outcome, want)
+		if !strings.HasPrefix(first, want) || second.Outcome != "not_ready" {
+			t.Errorf("%d: got %s and %s, want %s and not_ready", status, first, second.Outcome, want)
 		}
 	}
 }

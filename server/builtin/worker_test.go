@@ -237,7 +237,7 @@ func TestBrokenWorkerSnoozesJobs(t *testing.T) {
 			t.Parallel()
 			n := setupShellWorker(t)
 			n.runShell(`echo ` + init + ` >"$init"; ok 1; exit`)
-			if o := n.runShell("ok 1"); o.Outcome != "snoozed" || o.Error.Kind != wire.KindNotReady {
+			if o := n.runShell("ok 1"); o.Outcome != "not_ready" || o.Error.Kind != wire.KindNotReady {
 				t.Errorf("got %s %+v", o.Outcome, o.Error)
 			}
 		})

@@ -120,7 +120,7 @@ func (h *pushHistory) checkCount(j *job.Job, ran []*pushExecution) error {
 	allowed := j.MaxAttempts * (1 + h.manualRetries[j.ID])
 	unmatched := map[job.Fence]bool{}
 	for _, a := range j.Attempts {
-		unmatched[a.Fence] = a.Outcome != job.OutcomeRevoked && a.Outcome != job.OutcomeSnoozed
+		unmatched[a.Fence] = a.Outcome != job.OutcomeRevoked && !a.Outcome.Postpones()
 	}
 	for _, e := range ran {
 		if !unmatched[e.Fence] {

@@ -66,7 +66,7 @@ func (o *owningAgent) rules(marker string) []agentMessageRule {
 		{wire.Message{Heartbeat: &wire.Heartbeat{Seq: 1, HeldAttempts: held, Gauges: map[string]float64{marker: 1}}}, "agent", marker},
 		{wire.Message{Drain: &wire.Drain{Reason: marker}}, "agent", `"draining"`},
 		{wire.Message{Reject: &wire.Reject{Job: o.spare.Job, Fence: o.spare.Fence, Reason: marker}}, "spare", `"state":"pending"`},
-		{wire.Message{Result: &wire.Result{Job: id, Fence: fence, Outcome: "completed", Result: data}}, "job", `"state":"completed"`},
+		{wire.Message{Result: &wire.Result{Job: id, Fence: fence, Outcome: "completed", HandlerResult: job.HandlerResult{Result: data}}}, "job", `"state":"completed"`},
 		{wire.Message{Bye: &wire.Bye{Reason: marker}}, "agent", `"left"`},
 	}
 }

@@ -130,7 +130,7 @@ func (p *proxy) fromAgent(ctx context.Context, m *wire.Message) {
 	case m.Result != nil:
 		a := p.attempt(m.Result.Job, m.Result.Fence)
 		a.log(">", m)
-		if m.Result.Replay {
+		if m.Result.Outcome == "replay" {
 			p.replays.Add(1)
 		} else if len(m.Result.Waits) > 0 {
 			p.suspensions.Add(1)

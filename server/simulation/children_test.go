@@ -188,7 +188,7 @@ var childRequests = []weightedGenerator{
 		g.post("/v1/jobs/@job:0/retry", nil)
 	}},
 	{8, func(g *opBuilder) {
-		result := pick(g, jsonObject{"outcome": "snoozed", "waits": []string{"w"}}, g.randomAgentResult())
+		result := pick(g, jsonObject{"outcome": "suspended", "waits": []string{"w"}}, g.randomAgentResult())
 		g.post("/v1/jobs", jsonObject{"type": "raw", "payload": jsonObject{"ms": pick(g, 5, 200, 4000), "send": g.randomList(2, g.randomChildStep), "result": result}})
 		g.sleep(10 * commitLatency)
 		g.get(pick(g, "/v1/jobs?limit=4", "/v1/runs?limit=2"))

@@ -99,7 +99,8 @@ func (b *opBuilder) randomAgentResult() jsonObject {
 		jsonObject{"result": b.randomJSONValue(job.MaxPayloadBytes)}, jsonObject{"result_bytes": pick[any](b, "", nil, "eA==")},
 		jsonObject{"outcome": "failed", "error": failure}, jsonObject{"outcome": "timed_out", "error": failure},
 		jsonObject{"outcome": "snoozed", "snooze_ms": pick(b, 0, 1000)},
-		jsonObject{"outcome": "snoozed", "waits": pick(b, []string{"w"}, []string{"w", "a"}, []string{})},
+		jsonObject{"outcome": pick(b, "replay", "not_ready")},
+		jsonObject{"outcome": "suspended", "waits": pick(b, []string{"w"}, []string{"w", "a"}, []string{})},
 	)
 }
 

@@ -68,7 +68,7 @@ func TestKeepsMatchesInAnyField(t *testing.T) {
 	const text = "Newer Tick"
 	j := &model.Job{Spec: &model.Spec{}, Error: &job.Failure{}}
 	values := []any{text, fact.TickReplaced.Text(), []string{text}, []job.Label{{Key: text}}, []job.Label{{Value: text}}}
-	for _, row := range []any{j, j.Spec, j.Error} {
+	for _, row := range []any{j, j.Spec, &j.HandlerResult, j.Error} {
 		for _, f := range reflect.ValueOf(row).Elem().Fields() {
 			for _, value := range values {
 				if v := reflect.ValueOf(value); f.CanSet() && v.CanConvert(f.Type()) {

@@ -251,10 +251,13 @@ func (e *Explainer) suggestJobAction(j *model.Job, kind job.ActionKind, effect s
 }
 
 // describeLastAttempt describes the outcome of the job's last attempt, which either failed or was
-// snoozed.
+// postponed.
 func describeLastAttempt(j *model.Job) string {
-	if n := len(j.Attempts); n > 0 && j.Attempts[n-1].Outcome == job.OutcomeSnoozed {
-		text := fmt.Sprintf("attempt %d was snoozed (snooze %d)", j.AttemptCount(), j.Snoozed)
+	if n := len(j.Attempts); n > 0 && j.Attempts[n-1].Outcome.Postpones() {
+		text := fmt.Sprintf("attempt %d was postponed", j.AttemptCount())
+		if j.Attempts[n-1].Outcome == job.OutcomeSnoozed {
+			text = fmt.Sprintf("attempt %d was snoozed (snooze %d)", j.AttemptCount(), j.Snoozed)
+		}
 		if f := j.Attempts[n-1].Error; f != nil {
 			text += " (" + f.Summary() + ")"
 		}

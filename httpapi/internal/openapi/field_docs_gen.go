@@ -447,15 +447,7 @@ var fieldDocs = map[string]string{
 
 	"job.Job.attempts_dropped": "The number of older attempts that are no longer stored.",
 
-	"job.Job.result": "The value that the handler returned.",
-
-	"job.Job.result_bytes": "The binary data that the handler returned, base64-encoded.",
-
-	"job.Job.result_discarded": "True if the job completed, but its return value could not be stored. The warning gives the reason.",
-
 	"job.Job.error": "Why the job or its last attempt did not succeed.",
-
-	"job.Job.warning": "A problem that the last finished attempt reported, and that did not affect its outcome.",
 
 	"job.Job.error_group": "An identifier shared by jobs in the dead-letter queue that failed in the same way. Omitted for other jobs.",
 
@@ -2732,6 +2724,14 @@ var fieldDocs = map[string]string{
 	"job.Retry.on": "Limits retries to the errors that match one of its patterns. If it is empty, every error is retried. A pattern is an error kind such as \"timeout\", an exit code such as \"exit:75\", or an HTTP status such as \"http:429\" or \"http:5xx\".",
 
 	"job.Retry.except": "Lists the patterns of errors that are never retried, even if they match On.",
+
+	"job.HandlerResult.result": "The value that the handler returned.",
+
+	"job.HandlerResult.result_bytes": "The binary data that the handler returned, base64-encoded.",
+
+	"job.HandlerResult.result_discarded": "True if the job completed, but its return value could not be stored. The warning gives the reason.",
+
+	"job.HandlerResult.warning": "A problem that the last finished attempt reported, and that did not affect its outcome.",
 
 	"job.Attempt.number": "The attempt number, starting at 1.",
 

@@ -420,8 +420,10 @@ func (i *invariantChecker) checkResult(m *agentMessage, w *wire.Result) *Violati
 		return v
 	}
 	at := i.attempts[id]
+	if err := w.Validate(); err != nil {
+		return m.violates("an outcome that the protocol defines, with its own fields (" + err.Error() + ")")
+	}
 	switch w.Outcome {
-	case "completed", "failed", "snoozed":
 	case "timed_out":
 		if at.timeout == 0 {
 			return m.violates("the outcome timed_out only for a job that has a timeout")
@@ -430,8 +432,6 @@ func (i *invariantChecker) checkResult(m *agentMessage, w *wire.Result) *Violati
 		if !at.cancelSent {
 			return m.violates("the outcome cancelled only after a cancel message")
 		}
-	default:
-		return m.violates("an outcome that the protocol defines")
 	}
 	switch {
 	case w.Result != nil && w.ResultBytes != nil:

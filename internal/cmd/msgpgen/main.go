@@ -1,5 +1,5 @@
 // Msgpgen generates the MessagePack methods of commands, stored rows and messages. It runs msgp on one
-// file, with two changes.
+// file, with three changes.
 //
 // First, the types of package job have no MessagePack methods, so the generated code calls those of
 // their mirrors in package jobcodec (mirrors.go).
@@ -8,6 +8,9 @@
 // one encoding. On its own, msgp omits a nil slice or map but writes an empty one. Decoding then turns
 // the empty value into nil. A node that still has the row in memory would therefore encode it
 // differently from a node that read it from SQLite. The replicas would diverge.
+//
+// Third, an embedded struct of package job that is tagged msg:",flatten" adds its fields to the outer
+// map, as in JSON. With msg:",flatten=json", the fields also have their JSON names. Further options apply to each field.
 //
 // Usage, in a go:generate directive:
 //
@@ -64,7 +67,7 @@ func run(ctx context.Context, input string) error {
 	if err != nil {
 		return err
 	}
-	return writeMethods(ctx, root, useMirrors(string(source), values), strings.TrimSuffix(input, ".go")+"_gen.go")
+	return writeMethods(ctx, root, useMirrors(flatten(string(source), values), values), strings.TrimSuffix(input, ".go")+"_gen.go")
 }
 
 func writeMirrors(ctx context.Context, root string, values declarations) error {
@@ -79,7 +82,7 @@ func writeMirrors(ctx context.Context, root string, values declarations) error {
 	if err := os.WriteFile("mirrors_gen.go", source, 0o600); err != nil {
 		return err
 	}
-	return writeMethods(ctx, root, string(source), "methods_gen.go")
+	return writeMethods(ctx, root, flatten(string(source), values), "methods_gen.go")
 }
 
 // writeMethods runs msgp on Go source code and writes the result to the file named output.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"go/ast"
 	"go/format"
@@ -74,6 +75,27 @@ func useMirrors(source string, values declarations) string {
 	}
 	const codecImport = `import "` + modulePath + `/internal/shared/jobcodec"`
 	return packageClausePattern.ReplaceAllString(source, "$0\n\n"+codecImport+"\n\n"+directives.String())
+}
+
+var flattenPattern = regexp.MustCompile("job\\.(\\w+) +`msg:\",flatten(?:=(json))?(,.*)?\"`")
+
+// flatten replaces each flattened struct of package job with its fields, because msgp can flatten only
+// the types of its input file. The generated code reaches them as promoted fields.
+func flatten(source string, values declarations) string {
+	return flattenPattern.ReplaceAllStringFunc(source, func(embedded string) string {
+		match := flattenPattern.FindStringSubmatch(embedded)
+		structType, ok := values[match[1]].(*ast.StructType)
+		if !ok {
+			return embedded
+		}
+
+		var fields strings.Builder
+		for _, f := range structType.Fields.List {
+			fieldType := typeNamePattern.ReplaceAllString(types.ExprString(f.Type), "job.$0")
+			fmt.Fprintf(&fields, "%s %s `msg:%q`\n", f.Names[0].Name, fieldType, tagOf(f, cmp.Or(match[2], "msg"))+match[3])
+		}
+		return fields.String()
+	})
 }
 
 // mirrorSet collects the declarations of package jobcodec.

@@ -2982,6 +2982,122 @@ func (z *Failure) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
+func (z *HandlerResult) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(4)
+	var zb0001Mask uint8 /* 4 bits */
+	_ = zb0001Mask
+	if len(z.Result) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x1
+	}
+	if len(z.ResultBytes) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	if z.ResultDiscarded == false {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	if z.Warning == "" {
+		zb0001Len--
+		zb0001Mask |= 0x8
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		if (zb0001Mask & 0x1) == 0 { // if not omitted
+			// string "re"
+			o = append(o, 0xa2, 0x72, 0x65)
+			o = msgp.AppendBytes(o, []byte(z.Result))
+		}
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "rb"
+			o = append(o, 0xa2, 0x72, 0x62)
+			o = msgp.AppendBytes(o, z.ResultBytes)
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "rx"
+			o = append(o, 0xa2, 0x72, 0x78)
+			o = msgp.AppendBool(o, z.ResultDiscarded)
+		}
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "wn"
+			o = append(o, 0xa2, 0x77, 0x6e)
+			o = msgp.AppendString(o, z.Warning)
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *HandlerResult) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "re":
+			{
+				var zb0002 []byte
+				zb0002, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Result))
+				if err != nil {
+					err = msgp.WrapError(err, "Result")
+					return
+				}
+				z.Result = job.JSON(zb0002)
+			}
+		case "rb":
+			z.ResultBytes, bts, err = msgp.ReadBytesBytes(bts, z.ResultBytes)
+			if err != nil {
+				err = msgp.WrapError(err, "ResultBytes")
+				return
+			}
+		case "rx":
+			z.ResultDiscarded, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ResultDiscarded")
+				return
+			}
+		case "wn":
+			z.Warning, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Warning")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *HandlerResult) Msgsize() (s int) {
+	s = 1 + 3 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 3 + msgp.BytesPrefixSize + len(z.ResultBytes) + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.Warning)
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
 func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
@@ -3044,11 +3160,11 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
-	if z.Error == nil {
+	if z.Warning == "" {
 		zb0001Len--
 		zb0001Mask |= 0x80000
 	}
-	if z.Warning == "" {
+	if z.Error == nil {
 		zb0001Len--
 		zb0001Mask |= 0x100000
 	}
@@ -3238,6 +3354,11 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendBool(o, z.ResultDiscarded)
 		}
 		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+			// string "wn"
+			o = append(o, 0xa2, 0x77, 0x6e)
+			o = msgp.AppendString(o, z.Warning)
+		}
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "er"
 			o = append(o, 0xa2, 0x65, 0x72)
 			if z.Error == nil {
@@ -3249,11 +3370,6 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 					return
 				}
 			}
-		}
-		if (zb0001Mask & 0x100000) == 0 { // if not omitted
-			// string "wn"
-			o = append(o, 0xa2, 0x77, 0x6e)
-			o = msgp.AppendString(o, z.Warning)
 		}
 		if (zb0001Mask & 0x200000) == 0 { // if not omitted
 			// string "eg"
@@ -3609,6 +3725,12 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "ResultDiscarded")
 				return
 			}
+		case "wn":
+			z.Warning, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Warning")
+				return
+			}
 		case "er":
 			if msgp.IsNil(bts) {
 				bts, err = msgp.ReadNilBytes(bts)
@@ -3625,12 +3747,6 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "Error")
 					return
 				}
-			}
-		case "wn":
-			z.Warning, bts, err = msgp.ReadStringBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Warning")
-				return
 			}
 		case "eg":
 			z.ErrorGroup, bts, err = msgp.ReadStringBytes(bts)
@@ -3895,13 +4011,13 @@ func (z *Job) Msgsize() (s int) {
 	for za0001 := range z.Attempts {
 		s += (*Attempt)(&z.Attempts[za0001]).Msgsize()
 	}
-	s += 3 + msgp.IntSize + 3 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 3 + msgp.BytesPrefixSize + len(z.ResultBytes) + 3 + msgp.BoolSize + 3
+	s += 3 + msgp.IntSize + 3 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 3 + msgp.BytesPrefixSize + len(z.ResultBytes) + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.Warning) + 3
 	if z.Error == nil {
 		s += msgp.NilSize
 	} else {
 		s += (*Failure)(z.Error).Msgsize()
 	}
-	s += 3 + msgp.StringPrefixSize + len(z.Warning) + 3 + msgp.StringPrefixSize + len(z.ErrorGroup) + 3
+	s += 3 + msgp.StringPrefixSize + len(z.ErrorGroup) + 3
 	if z.Progress == nil {
 		s += msgp.NilSize
 	} else {

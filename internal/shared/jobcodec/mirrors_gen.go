@@ -250,6 +250,16 @@ type Failure struct {
 
 //msgp:replace job.Fence with:uint64
 
+//msgp:replace job.HandlerResult with:HandlerResult
+
+// HandlerResult mirrors [job.HandlerResult].
+type HandlerResult struct {
+	Result          job.JSON `msg:"re,omitempty"`
+	ResultBytes     []byte   `msg:"rb,omitempty"`
+	ResultDiscarded bool     `msg:"rx,omitempty"`
+	Warning         string   `msg:"wn,omitempty"`
+}
+
 //msgp:replace job.ID with:int64
 
 //msgp:replace job.JSON with:[]byte
@@ -258,47 +268,44 @@ type Failure struct {
 
 // Job mirrors [job.Job].
 type Job struct {
-	ID              job.ID `msg:"id"`
-	Namespace       string `msg:"ns,omitempty"`
-	*job.Spec       `msg:"s"`
-	State           job.State       `msg:"st"`
-	Rev             uint64          `msg:"rv"`
-	CreatedAt       job.Time        `msg:"ca"`
-	ReadyAt         job.Time        `msg:"rd,omitempty"`
-	StartedAt       job.Time        `msg:"sa,omitempty"`
-	FinishedAt      job.Time        `msg:"fa,omitempty"`
-	Fence           job.Fence       `msg:"f,omitempty"`
-	Agent           string          `msg:"ag,omitempty"`
-	Failures        int             `msg:"nf,omitempty"`
-	Lost            int             `msg:"nl,omitempty"`
-	Snoozed         int             `msg:"sn,omitempty"`
-	Attempts        []job.Attempt   `msg:"at,omitempty"`
-	AttemptsDropped int             `msg:"ad,omitempty"`
-	Result          job.JSON        `msg:"re,omitempty"`
-	ResultBytes     []byte          `msg:"rb,omitempty"`
-	ResultDiscarded bool            `msg:"rx,omitempty"`
-	Error           *job.Failure    `msg:"er,omitempty"`
-	Warning         string          `msg:"wn,omitempty"`
-	ErrorGroup      string          `msg:"eg,omitempty"`
-	Progress        *job.Progress   `msg:"pg,omitempty"`
-	Trimmed         bool            `msg:"tm,omitempty"`
-	CancelRequested bool            `msg:"cr,omitempty"`
-	CancelReason    string          `msg:"cx,omitempty"`
-	HeldUntil       job.Time        `msg:"hu,omitempty"`
-	Paused          *job.Pause      `msg:"pz,omitempty"`
-	Schedule        string          `msg:"sc,omitempty"`
-	Tick            job.Time        `msg:"tk,omitempty"`
-	AwaitsTurn      bool            `msg:"awt,omitempty"`
-	RunStep         *job.StepRef    `msg:"of,omitempty"`
-	Workflow        string          `msg:"wo,omitempty"`
-	Parent          *job.Parent     `msg:"pa,omitempty"`
-	CallbackOf      job.ID          `msg:"cb,omitempty"`
-	Checkpoint      *job.Checkpoint `msg:"ck,omitempty"`
-	Steps           *job.Steps      `msg:"sp,omitempty"`
-	PinnedVersion   string          `msg:"pv,omitempty"`
-	WaitingFor      []job.ID        `msg:"wf,omitempty"`
-	Collected       *job.Collected  `msg:"cl,omitempty"`
-	Initiators      []string        `msg:"in,omitempty"`
+	ID                job.ID `msg:"id"`
+	Namespace         string `msg:"ns,omitempty"`
+	*job.Spec         `msg:"s"`
+	State             job.State     `msg:"st"`
+	Rev               uint64        `msg:"rv"`
+	CreatedAt         job.Time      `msg:"ca"`
+	ReadyAt           job.Time      `msg:"rd,omitempty"`
+	StartedAt         job.Time      `msg:"sa,omitempty"`
+	FinishedAt        job.Time      `msg:"fa,omitempty"`
+	Fence             job.Fence     `msg:"f,omitempty"`
+	Agent             string        `msg:"ag,omitempty"`
+	Failures          int           `msg:"nf,omitempty"`
+	Lost              int           `msg:"nl,omitempty"`
+	Snoozed           int           `msg:"sn,omitempty"`
+	Attempts          []job.Attempt `msg:"at,omitempty"`
+	AttemptsDropped   int           `msg:"ad,omitempty"`
+	job.HandlerResult `msg:",flatten"`
+	Error             *job.Failure    `msg:"er,omitempty"`
+	ErrorGroup        string          `msg:"eg,omitempty"`
+	Progress          *job.Progress   `msg:"pg,omitempty"`
+	Trimmed           bool            `msg:"tm,omitempty"`
+	CancelRequested   bool            `msg:"cr,omitempty"`
+	CancelReason      string          `msg:"cx,omitempty"`
+	HeldUntil         job.Time        `msg:"hu,omitempty"`
+	Paused            *job.Pause      `msg:"pz,omitempty"`
+	Schedule          string          `msg:"sc,omitempty"`
+	Tick              job.Time        `msg:"tk,omitempty"`
+	AwaitsTurn        bool            `msg:"awt,omitempty"`
+	RunStep           *job.StepRef    `msg:"of,omitempty"`
+	Workflow          string          `msg:"wo,omitempty"`
+	Parent            *job.Parent     `msg:"pa,omitempty"`
+	CallbackOf        job.ID          `msg:"cb,omitempty"`
+	Checkpoint        *job.Checkpoint `msg:"ck,omitempty"`
+	Steps             *job.Steps      `msg:"sp,omitempty"`
+	PinnedVersion     string          `msg:"pv,omitempty"`
+	WaitingFor        []job.ID        `msg:"wf,omitempty"`
+	Collected         *job.Collected  `msg:"cl,omitempty"`
+	Initiators        []string        `msg:"in,omitempty"`
 }
 
 //msgp:replace job.JobChange with:JobChange

@@ -16,7 +16,7 @@ func sampleDispatchesAndResults(n int) (down, up []Message) {
 			Job: id, Fence: fence, Type: "email.send", Queue: "default", Attempt: 1, MaxAttempts: 5,
 			Payload: payload, CreatedUnixMillis: 1_700_000_000_000,
 		}})
-		up = append(up, Message{Result: &Result{Job: id, Fence: fence, Outcome: "completed", Result: job.JSON(`{"ok":true}`)}})
+		up = append(up, Message{Result: &Result{Job: id, Fence: fence, Outcome: "completed", HandlerResult: job.HandlerResult{Result: job.JSON(`{"ok":true}`)}}})
 	}
 	return down, up
 }

@@ -41,8 +41,8 @@ func messagesOfEveryKind() []Message {
 		{Chunk: &Chunk{CallID: 7, Data: job.JSON(`{"a":1}`)}},
 		{Chunk: &Chunk{CallID: 7, Bytes: []byte{0, 1}, EndOfInput: true}},
 		{Reply: &Reply{CallID: 7, Outcome: "failed", Result: job.JSON(`1`), Error: &Failure{Kind: "k", Message: "m"}}},
-		{Result: &Result{Job: 1, Fence: 2, Outcome: "completed", Result: job.JSON(`{"a":[1,2,{"b":"<&>"}]}`), LastLogSeq: 3}},
-		{Result: &Result{Job: 1, Fence: 2, Outcome: "completed", ResultBytes: []byte{0, 1, 0xff}}},
+		{Result: &Result{Job: 1, Fence: 2, Outcome: "completed", HandlerResult: job.HandlerResult{Result: job.JSON(`{"a":[1,2,{"b":"<&>"}]}`)}, LastLogSeq: 3}},
+		{Result: &Result{Job: 1, Fence: 2, Outcome: "completed", HandlerResult: job.HandlerResult{ResultBytes: []byte{0, 1, 0xff}}}},
 		{Result: &Result{Job: 1, Fence: 2, Outcome: "failed", Error: &Failure{
 			Kind: "exit", Message: "m", Stack: "s", ExitCode: &code, HTTPStatus: 503, Permanent: true, RetryAfterMillis: 5000,
 		}}},
@@ -75,7 +75,7 @@ func messagesOfEveryKind() []Message {
 		{Bye: &Bye{Reason: "r", Reconnect: true}},
 		{Step: &Step{Job: 1, Fence: 2, Name: "charge", Result: job.JSON(`{"a":1}`), Error: &Failure{Kind: "k", Message: "m"}, Wait: &StepWait{Signal: "n", TimeoutMillis: 5}}},
 		{StepAck: &StepAck{Job: 1, Fence: 2, Name: "charge", RejectionReason: "r", Pending: true, RemainingMillis: 5, Replay: true, Outcome: &CompletedStep{Number: 1, Result: job.JSON(`1`), Error: &Failure{Kind: "k", Message: "m", Step: "s"}}}},
-		{Result: &Result{Job: 1, Fence: 2, Outcome: "snoozed", SnoozeMillis: 5, Waits: []string{"s"}}},
+		{Result: &Result{Job: 1, Fence: 2, Outcome: "snoozed", Unknown: &UnknownOutcome{MayRunMillis: 5}, SnoozeMillis: 5, Waits: []string{"s"}}},
 		{Twin: &Twin{DesiredVersion: 7, Desired: job.JSON(`{"a":1}`), Difference: job.JSON(`{"a":1}`)}},
 		{Twin: &Twin{DesiredVersion: 7, ReportSeq: 1, Reported: job.JSON(`{"a":[1]}`), ReplaceReported: true, Error: "e"}},
 		{TwinAck: &TwinAck{DesiredVersion: 7, ReportSeq: 1, RejectionReason: "r"}},
@@ -83,7 +83,7 @@ func messagesOfEveryKind() []Message {
 		{Ticks: &TickReport{ReportSeq: 1, ScheduleName: "s", ScheduleID: 2, ScheduleRevision: 3, NextPlannedMillis: 9, Ticks: []Tick{{
 			PreviousPlannedMillis: 4, PlannedMillis: 5, LastPlannedMillis: 6, Count: 2, CountIsLowerBound: true, Action: "fired", Reason: "r",
 			Job: &TickJob{
-				Type: "t", Payload: job.JSON(`1`), PayloadBytes: []byte{1}, MaxAttempts: 1, Result: job.JSON(`2`), ResultBytes: []byte{2},
+				Type: "t", Payload: job.JSON(`1`), PayloadBytes: []byte{1}, MaxAttempts: 1, HandlerResult: job.HandlerResult{Result: job.JSON(`2`), ResultBytes: []byte{2}},
 				Attempts: []TickAttempt{{Number: 1, StartedUnixMillis: 5, FinishedUnixMillis: 6, Outcome: "failed", Error: &Failure{Kind: "k", Message: "m"}}}, LogLines: []LogLine{{Seq: 1}},
 			},
 		}}}},
@@ -216,7 +216,7 @@ func TestFrameRoundTrip(t *testing.T) {
 	})
 
 	t.Run("unencodable_message_is_an_error", func(t *testing.T) {
-		b, err := AppendFrame([]byte("x"), JSON, []Message{{Ack: &Ack{}}, {Result: &Result{Result: job.JSON(`{`)}}})
+		b, err := AppendFrame([]byte("x"), JSON, []Message{{Ack: &Ack{}}, {Result: &Result{HandlerResult: job.HandlerResult{Result: job.JSON(`{`)}}}})
 		if err == nil || !strings.Contains(err.Error(), "message 1 (result)") || string(b) != "x" {
 			t.Errorf("got %q, %v; want the buffer unchanged and an error for message 1", b, err)
 		}
@@ -286,8 +286,8 @@ func TestDecodeFrameAcceptsLargestPayload(t *testing.T) {
 		for _, m := range []Message{
 			{Dispatch: &Dispatch{Job: 1, Payload: job.JSON(`"` + strings.Repeat("x", job.MaxPayloadBytes-2) + `"`)}},
 			{Dispatch: &Dispatch{Job: 1, PayloadBytes: make([]byte, job.MaxPayloadBytes), Checkpoint: make([]byte, job.MaxCheckpointBytes)}},
-			{Result: &Result{Job: 1, Result: job.JSON(`"` + strings.Repeat("x", job.MaxPayloadBytes-2) + `"`)}},
-			{Result: &Result{Job: 1, ResultBytes: make([]byte, job.MaxPayloadBytes)}},
+			{Result: &Result{Job: 1, HandlerResult: job.HandlerResult{Result: job.JSON(`"` + strings.Repeat("x", job.MaxPayloadBytes-2) + `"`)}}},
+			{Result: &Result{Job: 1, HandlerResult: job.HandlerResult{ResultBytes: make([]byte, job.MaxPayloadBytes)}}},
 		} {
 			b, err := AppendFrame(nil, f, []Message{m})
 			if err != nil {
@@ -307,7 +307,7 @@ func TestDecodeFrameAcceptsResultOfAnyShape(t *testing.T) {
 		"brackets":    `"]}[{\"\\"`,
 	} {
 		t.Run(name, func(t *testing.T) {
-			b, err := AppendFrame(nil, JSON, []Message{{Result: &Result{Result: job.JSON(result)}}, {Ack: &Ack{Job: 1}}})
+			b, err := AppendFrame(nil, JSON, []Message{{Result: &Result{HandlerResult: job.HandlerResult{Result: job.JSON(result)}}}, {Ack: &Ack{Job: 1}}})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -352,7 +352,7 @@ func TestEnvelopeRoundTrip(t *testing.T) {
 }
 
 func TestMessagesInNextFrame(t *testing.T) {
-	big := Message{Result: &Result{ResultBytes: make([]byte, TargetFrameSize)}}
+	big := Message{Result: &Result{HandlerResult: job.HandlerResult{ResultBytes: make([]byte, TargetFrameSize)}}}
 	ack := Message{Ack: &Ack{}}
 	for _, tt := range []struct {
 		name string

@@ -87,11 +87,8 @@ type TickJob struct {
 	MaxAttempts  int           `json:"max_attempts" msg:"max_attempts"`
 	Attempts     []TickAttempt `json:"attempts" msg:"attempts"`
 	// The remaining fields belong to the last attempt.
-	Result          job.JSON  `json:"result,omitempty" msg:"result,omitempty"`
-	ResultBytes     []byte    `json:"result_bytes,omitempty" msg:"result_bytes,omitempty"`
-	ResultDiscarded bool      `json:"result_discarded,omitempty" msg:"result_discarded,omitempty"`
-	Warning         string    `json:"warning,omitempty" msg:"warning,omitempty"`
-	LogLines        []LogLine `json:"lines,omitempty" msg:"lines,omitempty"`
+	job.HandlerResult `msg:",flatten=json"`
+	LogLines          []LogLine `json:"lines,omitempty" msg:"lines,omitempty"`
 }
 
 // TickAttempt is one execution of a TickJob. Its timestamps come from the agent's clock.

@@ -314,37 +314,32 @@ type CheckpointAck struct {
 type Result struct {
 	Job   job.ID    `json:"job" msg:"job"`
 	Fence job.Fence `json:"fence" msg:"fence"`
-	// Outcome is completed, failed, timed_out, cancelled or snoozed.
-	Outcome     string   `json:"outcome" msg:"outcome"`
-	Result      job.JSON `json:"result,omitempty" msg:"result,omitempty"`
-	ResultBytes []byte   `json:"result_bytes,omitempty" msg:"result_bytes,omitempty"`
-	Error       *Failure `json:"error,omitempty" msg:"error,omitempty"`
-	// Warning describes a problem that does not affect the outcome.
-	Warning string `json:"warning,omitempty" msg:"warning,omitempty"`
-	// ResultDiscarded marks a completed attempt whose return value is unusable. Warning gives the reason.
-	ResultDiscarded bool `json:"result_discarded,omitempty" msg:"result_discarded,omitempty"`
-	// RunMicros is how long the handler ran, and at least 1. It is zero if the handler never started.
-	// An agent that omits it receives no prefetched jobs.
-	RunMicros int64 `json:"running_us,omitempty" msg:"running_us,omitempty"`
+	// Outcome is the name of a job.Outcome. Validate lists the data that each outcome may have.
+	Outcome string `json:"outcome" msg:"outcome"`
+
+	job.HandlerResult `msg:",flatten=json"`
+	Error             *Failure `json:"error,omitempty" msg:"error,omitempty"`
+	// Unknown is set if the work of an unsuccessful attempt may have finished, or may continue, outside the agent.
+	Unknown *UnknownOutcome `json:"unknown,omitempty" msg:"unknown,omitempty"`
 	// SnoozeMillis is how long a snoozed job waits for its next attempt.
 	SnoozeMillis int64 `json:"snooze_ms,omitempty" msg:"snooze_ms,omitempty"`
-	// MayRunMillis is how much longer the work of an unsuccessful attempt may continue outside the agent. The
-	// leader holds the job for that long. The value 1 only records that the work may have finished.
-	MayRunMillis int64 `json:"may_run_ms,omitempty" msg:"may_run_ms,omitempty"`
-	// Waits suspends a snoozed job until one of the named sleeps or waits can end. SnoozeMillis is then
-	// ignored.
+	// Waits names the steps that can wake a suspended job.
 	Waits []string `json:"waits,omitempty" msg:"waits,omitempty"`
-	// Shielded is set if one of Waits must not receive the job's cancellation, because it is a cleanup.
-	// Without Waits, it is set if the handler shields its cleanup.
-	Shielded bool `json:"shielded,omitempty" msg:"shielded,omitempty"`
-	// Unhandled, unless it is zero, is the number of an outcome. No step of a failed attempt has reacted to a
+	// Unhandled, unless it is zero, is the number of a step's outcome. No step of a failed attempt has reacted to a
 	// failure from that outcome on, whatever its Step.After. Parallel branches continue while a failure waits.
 	Unhandled int `json:"unhandled,omitempty" msg:"unhandled,omitempty"`
-	// Replay makes a snoozed job run again immediately, without counting as a snooze.
-	Replay bool `json:"replay,omitempty" msg:"replay,omitempty"`
+
+	// The remaining fields describe the attempt, however it ended.
+
+	// Shielded is set if the handler shields its cleanup from the job's cancellation. A suspended attempt sets it
+	// only if one of Waits is part of that cleanup.
+	Shielded bool `json:"shielded,omitempty" msg:"shielded,omitempty"`
 	// HasChildren is set if the attempt has sent a Step with Children. If a restore may have discarded those
 	// children, the leader runs the job again instead of recording the result.
 	HasChildren bool `json:"has_children,omitempty" msg:"has_children,omitempty"`
+	// RunMicros is how long the handler ran, and at least 1. It is zero if the handler never started.
+	// An agent that omits it receives no prefetched jobs.
+	RunMicros int64 `json:"running_us,omitempty" msg:"running_us,omitempty"`
 	// LastLogSeq is the Seq of the attempt's last log line. The leader does not record the result
 	// until it has that line. Zero means that there is no line to wait for.
 	LastLogSeq int64 `json:"log_seq,omitempty" msg:"log_seq,omitempty"`
@@ -352,8 +347,13 @@ type Result struct {
 	TotalOutputBytes int64 `json:"output_size,omitempty" msg:"output_size,omitempty"`
 }
 
-// KindNotReady is the Failure.Kind of a snoozed job that did not start because its handler is not ready.
-// The attempt counts toward no limit.
+// UnknownOutcome describes work outside the agent whose end the agent did not see.
+type UnknownOutcome struct {
+	// MayRunMillis is how much longer the work may continue. The leader holds the job for that long.
+	MayRunMillis int64 `json:"may_run_ms,omitempty" msg:"may_run_ms,omitempty"`
+}
+
+// KindNotReady is the Failure.Kind that the Go SDK reports with the outcome not_ready.
 const KindNotReady = "handler_not_ready"
 
 // HandlerStatus describes handlers that are not ready or have a warning.

@@ -5890,8 +5890,8 @@ func (z Reject) Msgsize() (s int) {
 func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(18)
-	var zb0001Mask uint32 /* 18 bits */
+	zb0001Len := uint32(17)
+	var zb0001Mask uint32 /* 17 bits */
 	_ = zb0001Mask
 	if z.Result == nil {
 		zb0001Len--
@@ -5901,7 +5901,7 @@ func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.Error == nil {
+	if z.ResultDiscarded == false {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
@@ -5909,11 +5909,11 @@ func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.ResultDiscarded == false {
+	if z.Error == nil {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.RunMicros == 0 {
+	if z.Unknown == nil {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
@@ -5921,11 +5921,11 @@ func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.MayRunMillis == 0 {
+	if z.Waits == nil {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.Waits == nil {
+	if z.Unhandled == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
@@ -5933,25 +5933,21 @@ func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.Unhandled == 0 {
+	if z.HasChildren == false {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.Replay == false {
+	if z.RunMicros == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.HasChildren == false {
+	if z.LastLogSeq == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
-	if z.LastLogSeq == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x10000
-	}
 	if z.TotalOutputBytes == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x20000
+		zb0001Mask |= 0x10000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -5978,6 +5974,16 @@ func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendBytes(o, z.ResultBytes)
 		}
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
+			// string "result_discarded"
+			o = append(o, 0xb0, 0x72, 0x65, 0x73, 0x75, 0x6c, 0x74, 0x5f, 0x64, 0x69, 0x73, 0x63, 0x61, 0x72, 0x64, 0x65, 0x64)
+			o = msgp.AppendBool(o, z.ResultDiscarded)
+		}
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "warning"
+			o = append(o, 0xa7, 0x77, 0x61, 0x72, 0x6e, 0x69, 0x6e, 0x67)
+			o = msgp.AppendString(o, z.Warning)
+		}
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "error"
 			o = append(o, 0xa5, 0x65, 0x72, 0x72, 0x6f, 0x72)
 			if z.Error == nil {
@@ -5990,20 +5996,28 @@ func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x40) == 0 { // if not omitted
-			// string "warning"
-			o = append(o, 0xa7, 0x77, 0x61, 0x72, 0x6e, 0x69, 0x6e, 0x67)
-			o = msgp.AppendString(o, z.Warning)
-		}
-		if (zb0001Mask & 0x80) == 0 { // if not omitted
-			// string "result_discarded"
-			o = append(o, 0xb0, 0x72, 0x65, 0x73, 0x75, 0x6c, 0x74, 0x5f, 0x64, 0x69, 0x73, 0x63, 0x61, 0x72, 0x64, 0x65, 0x64)
-			o = msgp.AppendBool(o, z.ResultDiscarded)
-		}
 		if (zb0001Mask & 0x100) == 0 { // if not omitted
-			// string "running_us"
-			o = append(o, 0xaa, 0x72, 0x75, 0x6e, 0x6e, 0x69, 0x6e, 0x67, 0x5f, 0x75, 0x73)
-			o = msgp.AppendInt64(o, z.RunMicros)
+			// string "unknown"
+			o = append(o, 0xa7, 0x75, 0x6e, 0x6b, 0x6e, 0x6f, 0x77, 0x6e)
+			if z.Unknown == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				// check for omitted fields
+				zb0002Len := uint32(1)
+				var zb0002Mask uint8 /* 1 bits */
+				_ = zb0002Mask
+				if z.Unknown.MayRunMillis == 0 {
+					zb0002Len--
+					zb0002Mask |= 0x1
+				}
+				// variable map header, size zb0002Len
+				o = append(o, 0x80|uint8(zb0002Len))
+				if (zb0002Mask & 0x1) == 0 { // if not omitted
+					// string "may_run_ms"
+					o = append(o, 0xaa, 0x6d, 0x61, 0x79, 0x5f, 0x72, 0x75, 0x6e, 0x5f, 0x6d, 0x73)
+					o = msgp.AppendInt64(o, z.Unknown.MayRunMillis)
+				}
+			}
 		}
 		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "snooze_ms"
@@ -6011,11 +6025,6 @@ func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, z.SnoozeMillis)
 		}
 		if (zb0001Mask & 0x400) == 0 { // if not omitted
-			// string "may_run_ms"
-			o = append(o, 0xaa, 0x6d, 0x61, 0x79, 0x5f, 0x72, 0x75, 0x6e, 0x5f, 0x6d, 0x73)
-			o = msgp.AppendInt64(o, z.MayRunMillis)
-		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "waits"
 			o = append(o, 0xa5, 0x77, 0x61, 0x69, 0x74, 0x73)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Waits)))
@@ -6023,32 +6032,32 @@ func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendString(o, z.Waits[za0001])
 			}
 		}
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
+			// string "unhandled"
+			o = append(o, 0xa9, 0x75, 0x6e, 0x68, 0x61, 0x6e, 0x64, 0x6c, 0x65, 0x64)
+			o = msgp.AppendInt(o, z.Unhandled)
+		}
 		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "shielded"
 			o = append(o, 0xa8, 0x73, 0x68, 0x69, 0x65, 0x6c, 0x64, 0x65, 0x64)
 			o = msgp.AppendBool(o, z.Shielded)
 		}
 		if (zb0001Mask & 0x2000) == 0 { // if not omitted
-			// string "unhandled"
-			o = append(o, 0xa9, 0x75, 0x6e, 0x68, 0x61, 0x6e, 0x64, 0x6c, 0x65, 0x64)
-			o = msgp.AppendInt(o, z.Unhandled)
-		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
-			// string "replay"
-			o = append(o, 0xa6, 0x72, 0x65, 0x70, 0x6c, 0x61, 0x79)
-			o = msgp.AppendBool(o, z.Replay)
-		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "has_children"
 			o = append(o, 0xac, 0x68, 0x61, 0x73, 0x5f, 0x63, 0x68, 0x69, 0x6c, 0x64, 0x72, 0x65, 0x6e)
 			o = msgp.AppendBool(o, z.HasChildren)
 		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+			// string "running_us"
+			o = append(o, 0xaa, 0x72, 0x75, 0x6e, 0x6e, 0x69, 0x6e, 0x67, 0x5f, 0x75, 0x73)
+			o = msgp.AppendInt64(o, z.RunMicros)
+		}
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "log_seq"
 			o = append(o, 0xa7, 0x6c, 0x6f, 0x67, 0x5f, 0x73, 0x65, 0x71)
 			o = msgp.AppendInt64(o, z.LastLogSeq)
 		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "output_size"
 			o = append(o, 0xab, 0x6f, 0x75, 0x74, 0x70, 0x75, 0x74, 0x5f, 0x73, 0x69, 0x7a, 0x65)
 			o = msgp.AppendInt64(o, z.TotalOutputBytes)
@@ -6117,6 +6126,18 @@ func (z *Result) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "ResultBytes")
 				return
 			}
+		case "result_discarded":
+			z.ResultDiscarded, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ResultDiscarded")
+				return
+			}
+		case "warning":
+			z.Warning, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Warning")
+				return
+			}
 		case "error":
 			if msgp.IsNil(bts) {
 				bts, err = msgp.ReadNilBytes(bts)
@@ -6134,23 +6155,45 @@ func (z *Result) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
-		case "warning":
-			z.Warning, bts, err = msgp.ReadStringBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Warning")
-				return
-			}
-		case "result_discarded":
-			z.ResultDiscarded, bts, err = msgp.ReadBoolBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "ResultDiscarded")
-				return
-			}
-		case "running_us":
-			z.RunMicros, bts, err = msgp.ReadInt64Bytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "RunMicros")
-				return
+		case "unknown":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.Unknown = nil
+			} else {
+				if z.Unknown == nil {
+					z.Unknown = new(UnknownOutcome)
+				}
+				var zb0005 uint32
+				zb0005, bts, err = msgp.ReadMapHeaderBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Unknown")
+					return
+				}
+				for zb0005 > 0 {
+					zb0005--
+					field, bts, err = msgp.ReadMapKeyZC(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "Unknown")
+						return
+					}
+					switch msgp.UnsafeString(field) {
+					case "may_run_ms":
+						z.Unknown.MayRunMillis, bts, err = msgp.ReadInt64Bytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Unknown", "MayRunMillis")
+							return
+						}
+					default:
+						bts, err = msgp.Skip(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Unknown")
+							return
+						}
+					}
+				}
 			}
 		case "snooze_ms":
 			z.SnoozeMillis, bts, err = msgp.ReadInt64Bytes(bts)
@@ -6158,23 +6201,17 @@ func (z *Result) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "SnoozeMillis")
 				return
 			}
-		case "may_run_ms":
-			z.MayRunMillis, bts, err = msgp.ReadInt64Bytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "MayRunMillis")
-				return
-			}
 		case "waits":
-			var zb0005 uint32
-			zb0005, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0006 uint32
+			zb0006, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Waits")
 				return
 			}
-			if cap(z.Waits) >= int(zb0005) {
-				z.Waits = (z.Waits)[:zb0005]
+			if cap(z.Waits) >= int(zb0006) {
+				z.Waits = (z.Waits)[:zb0006]
 			} else {
-				z.Waits = make([]string, zb0005)
+				z.Waits = make([]string, zb0006)
 			}
 			for za0001 := range z.Waits {
 				z.Waits[za0001], bts, err = msgp.ReadStringBytes(bts)
@@ -6183,28 +6220,28 @@ func (z *Result) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
-		case "shielded":
-			z.Shielded, bts, err = msgp.ReadBoolBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Shielded")
-				return
-			}
 		case "unhandled":
 			z.Unhandled, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Unhandled")
 				return
 			}
-		case "replay":
-			z.Replay, bts, err = msgp.ReadBoolBytes(bts)
+		case "shielded":
+			z.Shielded, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Replay")
+				err = msgp.WrapError(err, "Shielded")
 				return
 			}
 		case "has_children":
 			z.HasChildren, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "HasChildren")
+				return
+			}
+		case "running_us":
+			z.RunMicros, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "RunMicros")
 				return
 			}
 		case "log_seq":
@@ -6233,17 +6270,23 @@ func (z *Result) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Result) Msgsize() (s int) {
-	s = 3 + 4 + msgp.Int64Size + 6 + msgp.Uint64Size + 8 + msgp.StringPrefixSize + len(z.Outcome) + 7 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 13 + msgp.BytesPrefixSize + len(z.ResultBytes) + 6
+	s = 3 + 4 + msgp.Int64Size + 6 + msgp.Uint64Size + 8 + msgp.StringPrefixSize + len(z.Outcome) + 7 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 13 + msgp.BytesPrefixSize + len(z.ResultBytes) + 17 + msgp.BoolSize + 8 + msgp.StringPrefixSize + len(z.Warning) + 6
 	if z.Error == nil {
 		s += msgp.NilSize
 	} else {
 		s += z.Error.Msgsize()
 	}
-	s += 8 + msgp.StringPrefixSize + len(z.Warning) + 17 + msgp.BoolSize + 11 + msgp.Int64Size + 10 + msgp.Int64Size + 11 + msgp.Int64Size + 6 + msgp.ArrayHeaderSize
+	s += 8
+	if z.Unknown == nil {
+		s += msgp.NilSize
+	} else {
+		s += 1 + 11 + msgp.Int64Size
+	}
+	s += 10 + msgp.Int64Size + 6 + msgp.ArrayHeaderSize
 	for za0001 := range z.Waits {
 		s += msgp.StringPrefixSize + len(z.Waits[za0001])
 	}
-	s += 9 + msgp.BoolSize + 10 + msgp.IntSize + 7 + msgp.BoolSize + 13 + msgp.BoolSize + 8 + msgp.Int64Size + 12 + msgp.Int64Size
+	s += 10 + msgp.IntSize + 9 + msgp.BoolSize + 13 + msgp.BoolSize + 11 + msgp.Int64Size + 8 + msgp.Int64Size + 12 + msgp.Int64Size
 	return
 }
 
@@ -6675,6 +6718,69 @@ func (z *TwinVersion) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z TwinVersion) Msgsize() (s int) {
 	s = 1 + 8 + msgp.Uint64Size
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z UnknownOutcome) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(1)
+	var zb0001Mask uint8 /* 1 bits */
+	_ = zb0001Mask
+	if z.MayRunMillis == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x1
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+	if (zb0001Mask & 0x1) == 0 { // if not omitted
+		// string "may_run_ms"
+		o = append(o, 0xaa, 0x6d, 0x61, 0x79, 0x5f, 0x72, 0x75, 0x6e, 0x5f, 0x6d, 0x73)
+		o = msgp.AppendInt64(o, z.MayRunMillis)
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *UnknownOutcome) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "may_run_ms":
+			z.MayRunMillis, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "MayRunMillis")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z UnknownOutcome) Msgsize() (s int) {
+	s = 1 + 11 + msgp.Int64Size
 	return
 }
 

@@ -153,7 +153,7 @@ type StepAck struct {
 	// the deadline of a sleep, wait, race or backoff, or zero if it has none.
 	Pending         bool  `json:"pending,omitempty" msg:"pending,omitempty"`
 	RemainingMillis int64 `json:"remaining_ms,omitempty" msg:"remaining_ms,omitempty"`
-	// Replay asks the agent to end the attempt with Result.Replay, because a restore may have discarded
+	// Replay asks the agent to end the attempt with the outcome replay, because a restore may have discarded
 	// outcomes that the handler has received, or because the retry of a step repeats its output.
 	Replay bool `json:"replay,omitempty" msg:"replay,omitempty"`
 	// CancelRequested is explained in Dispatch.

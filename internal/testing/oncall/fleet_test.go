@@ -228,7 +228,7 @@ func (f *fleet) complete(j *cronJob) {
 		result = `{"status":200}`
 	}
 	f.truth.successes[j.entry] = append(f.truth.successes[j.entry], f.now())
-	f.finish(j, &command.FinishAttempt{Outcome: job.OutcomeCompleted, NextState: job.Completed, Result: job.JSON(result)})
+	f.finish(j, &command.FinishAttempt{Outcome: job.OutcomeCompleted, NextState: job.Completed, HandlerResult: job.HandlerResult{Result: job.JSON(result)}})
 }
 
 func (f *fleet) cancel(j *cronJob) {

@@ -18,7 +18,7 @@ func TestCheck(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			jobs = append(jobs, &job.Job{ID: job.ID(len(jobs) + 1), State: job.Completed, Parent: parent, Spec: &job.Spec{Payload: payload}, Result: job.JSON(result)})
+			jobs = append(jobs, &job.Job{ID: job.ID(len(jobs) + 1), State: job.Completed, Parent: parent, Spec: &job.Spec{Payload: payload}, HandlerResult: job.HandlerResult{Result: job.JSON(result)}})
 		}
 		add(tree, nil, `[[["a"],["b"]],["c"]]`)
 		for _, s := range tree.Steps {

@@ -131,7 +131,7 @@ func (at *attempt) execute(h HandlerFunc) {
 			r.Fence = at.fence()
 			r.HasChildren = at.steps.sentChildren.Load()
 		}
-		if r != nil && !r.Replay && len(r.Waits) == 0 {
+		if r != nil && !r.IsSuspension() {
 			for _, line := range at.steps.logs.unmute() {
 				at.appendLogLine(line)
 			}

@@ -137,7 +137,10 @@ func (s *stepState) conclude(r *wire.Result) *wire.Result {
 	s.awaitFunctionSteps()
 	switch {
 	case errors.Is(s.end.err, ErrSuspended) && errors.Is(context.Cause(s.at.ctx), ErrSuspended):
-		return &wire.Result{Outcome: "snoozed", Waits: s.end.waits, Shielded: s.end.isShielded, Replay: len(s.end.waits) == 0}
+		if len(s.end.waits) == 0 {
+			return &wire.Result{Outcome: "replay", Shielded: s.end.isShielded}
+		}
+		return &wire.Result{Outcome: "suspended", Waits: s.end.waits, Shielded: s.end.isShielded}
 	case s.end.err != nil:
 		return buildResult(nil, s.end.err, context.Cause(s.at.ctx))
 	case r != nil && r.Outcome == "failed":

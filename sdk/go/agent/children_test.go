@@ -77,7 +77,7 @@ func TestChildSteps(t *testing.T) {
 		`child_failed: step "s": the step timed out`: func(ctx context.Context) (any, error) {
 			return agent.MapSettled(ctx, "s", numbers(0, -2), agent.StepTimeout(time.Hour))
 		},
-		"snoozed":                   func(ctx context.Context) (any, error) { return agent.Map(ctx, "s", numbers(0, -2)) },
+		"suspended":                 func(ctx context.Context) (any, error) { return agent.Map(ctx, "s", numbers(0, -2)) },
 		"has no branches":           func(ctx context.Context) (any, error) { return agent.Race(ctx, "s", nil) },
 		"child 0 cannot be encoded": func(ctx context.Context) (any, error) { return agent.Invoke(ctx, "s", describe.With("\xff")) },
 		"child 0 is too large": func(ctx context.Context) (any, error) {

@@ -221,7 +221,7 @@ func setErrorOutcome(r *wire.Result, cause, err error) bool {
 	err = usableError(err)
 	remote, mayStillRun := errors.AsType[*mayStillRunError](err)
 	if mayStillRun {
-		r.MayRunMillis = max(1, ceilMillis(max(0, time.Until(remote.until))))
+		r.Unknown = &wire.UnknownOutcome{MayRunMillis: ceilMillis(max(0, time.Until(remote.until)))}
 	}
 	switch {
 	case mayStillRun && !errors.Is(cause, ErrTimeout) && !errors.Is(cause, ErrCancelled):
@@ -250,17 +250,27 @@ func setErrorOutcome(r *wire.Result, cause, err error) bool {
 	case errors.Is(cause, ErrStopped) && toWireFailure(err).Kind != wire.KindNotReady:
 		return false
 	default:
-		r.Outcome = "failed"
-		r.Error = toWireFailure(err)
-		if s, ok := errors.AsType[*snoozeError](err); ok && !r.Error.Permanent {
-			r.Outcome = "snoozed"
-			r.SnoozeMillis = int64(job.DurationOf(s.delay))
-			if r.Error.Kind == "error" {
-				r.Error.Kind = "snoozed"
-			}
-		}
+		setHandlerError(r, err)
 	}
 	return true
+}
+
+// setHandlerError fills in the result of an attempt that its own handler ended with err.
+func setHandlerError(r *wire.Result, err error) {
+	r.Error = toWireFailure(err)
+	snooze, isSnooze := errors.AsType[*snoozeError](err)
+	switch {
+	case !isSnooze || r.Error.Permanent:
+		r.Outcome = "failed"
+	case r.Error.Kind == wire.KindNotReady:
+		r.Outcome = "not_ready"
+	default:
+		r.Outcome = "snoozed"
+		r.SnoozeMillis = int64(job.DurationOf(snooze.delay))
+		if r.Error.Kind == "error" {
+			r.Error.Kind = "snoozed"
+		}
+	}
 }
 
 // truncateText returns s as valid UTF-8 of at most n bytes. A truncated string ends with a note of

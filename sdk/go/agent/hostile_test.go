@@ -143,8 +143,8 @@ func TestNonFiniteGaugesAreOmitted(t *testing.T) {
 
 func TestInvalidStoredResultIsDiscarded(t *testing.T) {
 	for kind, stored := range map[string]*wire.Result{
-		"result_too_large": {ResultBytes: make([]byte, wire.MaxFrameSize)},
-		"bad_result":       {Result: job.JSON("{")},
+		"result_too_large": {HandlerResult: job.HandlerResult{ResultBytes: make([]byte, wire.MaxFrameSize)}},
+		"bad_result":       {HandlerResult: job.HandlerResult{Result: job.JSON("{")}},
 	} {
 		t.Run(kind, func(t *testing.T) {
 			stored.Job, stored.Fence, stored.Outcome = 1, 10, "completed"

@@ -109,11 +109,14 @@ func (a *Agent) executeLocal(ctx context.Context, of *local.Attempt) {
 		}
 		return h(context.WithValue(ctx, localAttemptContextKey{}, true), raw)
 	}, func(r *wire.Result) {
-		if r != nil && r.MayRunMillis > 0 { // a retry could overlap the work
+		if r != nil && r.Unknown != nil { // a retry could overlap the work
 			r.Outcome = job.OutcomeFailed.String()
 			r.Error.Permanent = true
 			r.Error.Message = truncateText("a local schedule cannot hold a job whose work may still be running; "+
 				"recreate the schedule without --agent: "+r.Error.Message, maxErrorMessageBytes)
+		}
+		if r != nil && r.ParsedOutcome() == job.OutcomeNotReady { // a local job has no other way to wait
+			r.Outcome = job.OutcomeSnoozed.String()
 		}
 		at.warning.addTo(r)
 		of.Finish(r, at.logBuffer.unackedLines())

@@ -15,7 +15,7 @@ type Middleware func(next HandlerFunc) HandlerFunc
 
 // HandlerOutcome describes how a handler finished. See [Observe].
 type HandlerOutcome struct {
-	// Outcome is "completed", "failed", "timed_out", "cancelled" or "snoozed". A suspension is "snoozed".
+	// Outcome is "completed", "failed", "timed_out", "cancelled", "snoozed", "suspended" or "not_ready".
 	//
 	// Outcome is empty if the handler returned an error that the agent does not report to the
 	// cluster. This happens when the agent has lost the attempt or is stopping.
@@ -48,7 +48,7 @@ func Observe(fn func(ctx context.Context, j *RawJob, o HandlerOutcome)) Middlewa
 					o.Outcome = r.Outcome
 				}
 				if errors.Is(context.Cause(ctx), ErrSuspended) {
-					o.Outcome = "snoozed"
+					o.Outcome = "suspended"
 				} else if o.Outcome == "failed" || o.Outcome == "timed_out" {
 					o.ErrorKind = r.Error.Kind
 				}

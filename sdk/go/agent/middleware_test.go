@@ -32,7 +32,7 @@ func TestObserve(t *testing.T) {
 		{"a panic", t.Context(), func(context.Context, *RawJob) (any, error) { panic("oh") }, "failed", "oh"},
 		{"snoozed", t.Context(), func(context.Context, *RawJob) (any, error) { return nil, Snooze(time.Minute) }, "snoozed", "snoozed for 1m0s"},
 		{"cancelled", cancelled, func(context.Context, *RawJob) (any, error) { return nil, broken }, "cancelled", "broken"},
-		{"suspended", suspended, func(context.Context, *RawJob) (any, error) { return nil, ErrSuspended }, "snoozed", ErrSuspended.Error()},
+		{"suspended", suspended, func(context.Context, *RawJob) (any, error) { return nil, ErrSuspended }, "suspended", ErrSuspended.Error()},
 		{"dropped", dropped, func(context.Context, *RawJob) (any, error) { return nil, broken }, "", "broken"},
 	}
 	for _, tt := range tests {

@@ -48,7 +48,7 @@ var readinessTests = map[string]func(*testing.T, *readinessTest){
 		r.send(dispatchMessage(1, 1, "email.send"))
 		time.Sleep(maxJobProbeWait)
 		res := r.takeOnlyResult()
-		expectEqual(t, "outcome", res.Outcome+" "+res.Error.Kind, "snoozed "+wire.KindNotReady)
+		expectEqual(t, "outcome", res.Outcome+" "+res.Error.Kind, "not_ready "+wire.KindNotReady)
 		expectEqual(t, "cause", r.lastHeartbeat().Handlers[0].Cause, "down")
 	},
 	"RetryAfter delays the probe": func(t *testing.T, r *readinessTest) {

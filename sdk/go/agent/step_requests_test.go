@@ -74,7 +74,7 @@ func TestReplayLetsRunningStepsFinish(t *testing.T) {
 		slow := c.takeLastStep()
 		expectEqual(t, "the slow step's result", string(slow.Result), "true")
 		c.respond(slow, wire.StepAck{Outcome: succeeded(1, "slow")})
-		expectEqual(t, "replay", c.takeOnlyResult().Replay, true)
+		expectEqual(t, "outcome", c.takeOnlyResult().Outcome, "replay")
 	})
 }
 

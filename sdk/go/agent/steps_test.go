@@ -84,7 +84,7 @@ func TestNoStepRunsAfterIgnoredSuspension(t *testing.T) {
 		_ = constantStep(context.WithoutCancel(ctx), "escalate", 1)
 		return nil
 	}, func(t *testing.T, o agenttest.Outcome) {
-		if o.State != "snoozed" || len(o.Steps) > 0 {
+		if o.State != "suspended" || len(o.Steps) > 0 {
 			t.Errorf("got state %s and steps %q, want a suspension without steps", o.State, o.Steps)
 		}
 	})
@@ -102,7 +102,7 @@ func TestSuspensionWaitsForOtherGoroutines(t *testing.T) {
 		wg.Wait()
 		return nil
 	}, func(t *testing.T, o agenttest.Outcome) {
-		if o.State != "snoozed" || !slices.Equal(o.Steps, []string{"ask"}) {
+		if o.State != "suspended" || !slices.Equal(o.Steps, []string{"ask"}) {
 			t.Errorf("got state %s and steps %q, want a suspension after the step", o.State, o.Steps)
 		}
 	})
@@ -117,7 +117,7 @@ func TestSequentialHandlerIsSuspendedPromptly(t *testing.T) {
 		waited = time.Since(start)
 		return err
 	}, func(t *testing.T, o agenttest.Outcome) {
-		if o.State != "snoozed" || waited > 100*time.Millisecond {
+		if o.State != "suspended" || waited > 100*time.Millisecond {
 			t.Errorf("got state %s after %s of virtual time, want a prompt suspension", o.State, waited)
 		}
 	})
@@ -144,7 +144,7 @@ func TestJobIsSuspendedBeforeItsTimeout(t *testing.T) {
 		go func() { _, err := agent.WaitFor(ctx, "approval", "ok"); result <- err }()
 		return <-result
 	}, func(t *testing.T, o agenttest.Outcome) {
-		if o.State != "snoozed" {
+		if o.State != "suspended" {
 			t.Errorf("got state %s, want a suspension", o.State)
 		}
 	})

@@ -9,13 +9,13 @@ import (
 )
 
 func TestResult(t *testing.T) {
-	if _, err := Result[string](&job.Job{State: job.Completed, Result: job.JSON(`7`)}); err == nil {
+	if _, err := Result[string](&job.Job{State: job.Completed, HandlerResult: job.HandlerResult{Result: job.JSON(`7`)}}); err == nil {
 		t.Error("decoding a number into a string succeeded, want an error")
 	}
-	if _, err := Result[string](&job.Job{State: job.Completed, ResultBytes: []byte("x")}); err == nil {
+	if _, err := Result[string](&job.Job{State: job.Completed, HandlerResult: job.HandlerResult{ResultBytes: []byte("x")}}); err == nil {
 		t.Error("decoding raw bytes into a string succeeded, want an error")
 	}
-	if b, err := Result[[]byte](&job.Job{State: job.Completed, ResultBytes: []byte("x")}); string(b) != "x" || err != nil {
+	if b, err := Result[[]byte](&job.Job{State: job.Completed, HandlerResult: job.HandlerResult{ResultBytes: []byte("x")}}); string(b) != "x" || err != nil {
 		t.Errorf("Result() = %q, %v; want \"x\"", b, err)
 	}
 	if n, err := Result[int](&job.Job{State: job.Completed}); n != 0 || err != nil {

@@ -31,7 +31,7 @@ export async function startFixture(options: AgentOptions, middleware: Middleware
 
 	/** Resolves when the job is suspended. */
 	const suspended = (id: string) =>
-		until("the job is suspended", async () => (await client.get(id)).attempts?.at(-1)?.outcome === "snoozed");
+		until("the job is suspended", async () => (await client.get(id)).attempts?.at(-1)?.outcome === "suspended");
 
 	async function logs(id: string): Promise<string[]> {
 		const lines = [];

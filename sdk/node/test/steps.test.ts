@@ -35,7 +35,7 @@ describe("durable steps and twins", { concurrency: true, timeout: 120_000 }, () 
 	const submit = async (handler: Handler) =>
 		(await client.submit({ type: "steps", payload: handlers.push(handler) - 1 })).id;
 	const suspended = (id: string) =>
-		until("the job is suspended", async () => (await client.get(id)).attempts?.at(-1)?.outcome === "snoozed");
+		until("the job is suspended", async () => (await client.get(id)).attempts?.at(-1)?.outcome === "suspended");
 
 	it("replays results and failures after a signal wakes the job", async () => {
 		let calls = 0;

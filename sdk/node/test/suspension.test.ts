@@ -51,7 +51,7 @@ it("suspends a sequential handler, or one that awaits only children, without the
 		let now = performance.now();
 		const clock = t.mock.method(performance, "now", () => now);
 		const id = await submit(wait);
-		for (let tick = 0; (await client.get(id)).attempts?.at(-1)?.outcome !== "snoozed"; tick++) {
+		for (let tick = 0; (await client.get(id)).attempts?.at(-1)?.outcome !== "suspended"; tick++) {
 			assert(tick < 30, "the job was not suspended");
 			now += 60;
 			await sleep(150 * tick); // a slow node gets a minute in total

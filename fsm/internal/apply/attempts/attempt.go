@@ -57,6 +57,7 @@ func (a *attemptApplier) markAttemptRunning(c *command.StartAttempt, r *command.
 	if err := store.CheckAction(old, model.ActStart); err != nil {
 		return err
 	}
+
 	j := new(*old)
 	j.State = job.Running
 	j.Attempts = slices.Clone(old.Attempts)
@@ -83,6 +84,7 @@ func (a *attemptApplier) recordProgress(c *command.SetProgress, r *command.Resul
 	if err != nil {
 		return err
 	}
+
 	j := new(*old)
 	p := c.Progress
 	p.At = cmp.Or(p.At, a.Now)
@@ -103,6 +105,7 @@ func (a *attemptApplier) saveCheckpoint(c *command.SaveCheckpoint) *job.Error {
 	if x := old.Checkpoint; x != nil && x.Fence == c.Fence && x.Seq >= c.Seq {
 		return nil // duplicate or out-of-order checkpoint
 	}
+
 	j := new(*old)
 	j.Checkpoint = &model.Checkpoint{Fence: c.Fence, Seq: c.Seq, At: a.Now, Bytes: len(c.Data), Data: c.Data}
 	a.jobs.Put(old, j)
@@ -115,6 +118,7 @@ func (a *attemptApplier) extendLease(c *command.ExtendLease) *job.Error {
 	if err != nil {
 		return err
 	}
+
 	j := new(*old)
 	j.Attempts = slices.Clone(old.Attempts)
 	last := &j.Attempts[len(j.Attempts)-1]
@@ -135,6 +139,7 @@ func (a *attemptApplier) markKeptRunning(c *command.MarkKeptRunning) *job.Error 
 	if i < 0 || old.Attempts[i].KeptRunning {
 		return nil
 	}
+
 	j := new(*old)
 	j.Rev = a.NextRev(old.ID, old.Rev)
 	j.Attempts = slices.Clone(old.Attempts)
@@ -153,6 +158,9 @@ var actionByOutcome = [...]model.JobAction{
 	job.OutcomeRevoked:   model.ActRevoke,
 	job.OutcomeCancelled: model.ActConfirmCancel,
 	job.OutcomeSnoozed:   model.ActSnooze,
+	job.OutcomeSuspended: model.ActSnooze,
+	job.OutcomeReplay:    model.ActSnooze,
+	job.OutcomeNotReady:  model.ActSnooze,
 }
 
 // finishAttempt records the outcome of an attempt and moves the job to the state that the leader
@@ -162,9 +170,13 @@ func (a *attemptApplier) finishAttempt(c *command.FinishAttempt, r *command.Resu
 	if err != nil {
 		return err
 	}
-	if c.Outcome == 0 || int(c.Outcome) >= len(actionByOutcome) {
+	isKnown := c.Outcome != 0 && int(c.Outcome) < len(actionByOutcome)
+	waitsMatchOutcome := (len(c.Waits) > 0) == (c.Outcome == job.OutcomeSuspended)
+	if !isKnown || !waitsMatchOutcome {
 		return fact.InvalidOutcome.Reject(int(c.Outcome))
 	}
+
+	// Ending the attempt would free its limits and start its dependents while its work may still be running.
 	if c.HeldUntil > a.Now && excludesOtherWork(old) {
 		r.Job = old.ID
 		return a.holdAttempt(old, c)
@@ -172,7 +184,8 @@ func (a *attemptApplier) finishAttempt(c *command.FinishAttempt, r *command.Resu
 	return a.applyOutcome(old, c, r)
 }
 
-// applyOutcome ends the current attempt of old.
+// applyOutcome ends the current attempt of old. It overrides the leader's decision only for what the leader could
+// not know: the steps and the cancellation requests that were committed ahead of c.
 func (a *attemptApplier) applyOutcome(old *model.Job, c *command.FinishAttempt, r *command.Result) *job.Error {
 	c = a.adjustForSteps(old, c)
 	action, next := actionByOutcome[c.Outcome], c.NextState
@@ -185,6 +198,7 @@ func (a *attemptApplier) applyOutcome(old *model.Job, c *command.FinishAttempt, 
 	if !model.TransitionAllowed(old.State, action, next) {
 		return fact.WrongState.Reject(c.Job, old.State, action)
 	}
+
 	j := new(*old)
 	j.Attempts = slices.Clone(old.Attempts)
 	j.HeldUntil = c.HeldUntil
@@ -196,13 +210,14 @@ func (a *attemptApplier) applyOutcome(old *model.Job, c *command.FinishAttempt, 
 	for _, m := range c.RateRefunds {
 		a.limits.RefundRate(m, old.DispatchedAt())
 	}
+
 	j.State = next
 	switch {
 	case next.Waiting():
 		a.setNextReadyTime(j, c)
 	default:
 		j.FinishedAt = a.Now
-		if next == job.Completed {
+		if next == job.Completed { // any other job keeps its progress for a manual retry
 			j.Checkpoint = nil
 			jobs.DropWaitsAndSignals(j)
 		}
@@ -210,6 +225,7 @@ func (a *attemptApplier) applyOutcome(old *model.Job, c *command.FinishAttempt, 
 	setResultOrError(j, c)
 	a.steps.EndAttempt(j, c)
 	j.PinnedVersion = j.RequiredVersion()
+
 	a.jobs.AssignErrorGroup(j, c.ErrorPattern)
 	a.jobs.Results.RecordAttempt(old, j, c)
 	a.jobs.Store(old, j)
@@ -218,6 +234,7 @@ func (a *attemptApplier) applyOutcome(old *model.Job, c *command.FinishAttempt, 
 		e.Detail = record.TruncateEventDetail(fact.OfFailure(c.Error))
 	}
 	r.Job = j.ID
+
 	if j.RunStep == nil {
 		return nil
 	}
@@ -232,6 +249,8 @@ func (a *attemptApplier) adjustForSteps(j *model.Job, c *command.FinishAttempt) 
 	}
 	c = new(*c)
 	c.Error = a.steps.DescribeStepFailure(j, c.Error)
+
+	// A handler that has cleaned up after a cancellation may return normally, but its job must not complete.
 	if cause, outcome := a.steps.CleanupResult(j, c); cause != nil {
 		c.Outcome = outcome
 		c.NextState = job.Cancelled
@@ -244,22 +263,25 @@ func (a *attemptApplier) adjustForSteps(j *model.Job, c *command.FinishAttempt) 
 	return c
 }
 
+// closeAttempt completes the record of the last attempt, and counts it. The caller must own j.Attempts.
 func (a *attemptApplier) closeAttempt(j *model.Job, c *command.FinishAttempt) {
 	last := &j.Attempts[len(j.Attempts)-1]
 	switch {
 	case c.RunMicros > 0:
 		a.recordStart(j, job.Duration((c.RunMicros+500)/1000))
 	case c.Outcome == job.OutcomeLost, c.Outcome == job.OutcomeRevoked, c.Outcome == job.OutcomeCancelled: // the handler may not have started
-	case j.StartedAt == 0:
+	case j.StartedAt == 0: // the agent reports no run times, so the dispatch is the best estimate
 		a.recordStart(j, a.Now.Sub(last.DispatchedAt))
 	}
+
 	last.FinishedAt = a.Now
 	last.Outcome = c.Outcome
 	last.Error = c.Error
 	last.OutputBytes = c.OutputBytes
 	a.history.RecordAttempt(j, len(j.Attempts)-1)
 	ShortenOldErrors(j.Attempts)
-	if suspended := c.Outcome == job.OutcomeSnoozed && (len(c.Waits) > 0 || c.Replay); !suspended && !c.Uncounted {
+
+	if !c.AwaitedSlot {
 		IncrementOutcomeCounter(j, c.Outcome)
 	}
 }
@@ -290,7 +312,8 @@ func ShortenOldErrors(attempts []job.Attempt) {
 	}
 }
 
-// IncrementOutcomeCounter counts the outcome of an attempt in its job.
+// IncrementOutcomeCounter counts the outcome of an attempt in its job. The leader compares Failures with
+// max_attempts, Lost with max_lost and Snoozed with max_snoozes.
 func IncrementOutcomeCounter(j *model.Job, o job.Outcome) {
 	switch o {
 	case job.OutcomeFailed, job.OutcomeTimedOut:
@@ -303,20 +326,22 @@ func IncrementOutcomeCounter(j *model.Job, o job.Outcome) {
 		}
 	case job.OutcomeSnoozed:
 		j.Snoozed++
-	case job.OutcomeCompleted, job.OutcomeRevoked, job.OutcomeCancelled:
+	case job.OutcomeCompleted, job.OutcomeCancelled: // no attempt follows
+	case job.OutcomeRevoked, job.OutcomeNotReady: // the job did not start
+	case job.OutcomeSuspended, job.OutcomeReplay: // a durable job may resume any number of times
 	}
 }
 
 // setNextReadyTime sets the time at which a job becomes ready for its next attempt. The first
 // matching rule applies:
-//   - If c.Waits is set, the job waits for the timers or signals of those steps.
+//   - A suspended job waits for the timers or signals of the steps in c.Waits.
 //   - If c.RunAt is set, the job becomes ready at that time.
 //   - If the attempt was revoked or lost, the job was not at fault. It keeps its ready time, and
 //     therefore its position in the queue.
 //   - Otherwise the job is ready now.
 func (a *attemptApplier) setNextReadyTime(j *model.Job, c *command.FinishAttempt) {
 	switch {
-	case len(c.Waits) > 0:
+	case c.Outcome == job.OutcomeSuspended:
 		a.steps.SuspendJob(j, c.Waits, c.Shielded)
 	case c.RunAt != 0:
 		j.ReadyAt = c.RunAt
@@ -330,14 +355,13 @@ func (a *attemptApplier) setNextReadyTime(j *model.Job, c *command.FinishAttempt
 // request.
 func setResultOrError(j *model.Job, c *command.FinishAttempt) {
 	if c.Outcome == job.OutcomeCompleted {
-		j.Result = c.Result
-		j.ResultBytes = c.ResultBytes
-		j.ResultDiscarded = c.ResultDiscarded
+		j.HandlerResult = c.HandlerResult
 		j.Error = nil
-	} else if c.Error != nil && !c.Replay {
-		j.Error = c.Error
+	} else {
+		j.Warning = c.Warning
+		j.Error = cmp.Or(c.Error, j.Error) // a suspension has no error, and does not hide an earlier one
 	}
-	j.Warning = c.Warning
+
 	j.CancelRequested = false
 	if j.State != job.Cancelled && !j.CleaningUp() {
 		j.CancelReason = ""
@@ -358,12 +382,13 @@ func FinishEventType(o job.Outcome, next job.State) job.EventType {
 		return job.JobCancelled
 	default: // the job will run again
 	}
-	switch o {
-	case job.OutcomeLost:
+
+	switch {
+	case o == job.OutcomeLost:
 		return job.JobLost
-	case job.OutcomeRevoked:
+	case o == job.OutcomeRevoked:
 		return job.JobRevoked
-	case job.OutcomeSnoozed:
+	case o.Postpones():
 		return job.JobSnoozed
 	default:
 		return job.JobRetrying

@@ -19,10 +19,13 @@ func (a *attemptApplier) holdAttempt(old *model.Job, c *command.FinishAttempt) *
 	if action := actionByOutcome[c.Outcome]; !model.TransitionAllowed(job.Running, action, c.NextState) {
 		return fact.WrongState.Reject(c.Job, old.State, action)
 	}
+
 	j := old.Clone()
 	j.State = job.Running
 	j.HeldUntil = c.HeldUntil
 	j.HeldOutcome = &model.HeldOutcome{Outcome: c.Outcome, NextState: c.NextState, RunAt: c.RunAt, ErrorPattern: c.ErrorPattern}
+
+	// heldFinish reads the rest of the command back from these fields.
 	j.Error = c.Error
 	j.Warning = c.Warning
 	j.Attempts[len(j.Attempts)-1].OutputBytes = c.OutputBytes
@@ -66,9 +69,9 @@ func heldFinish(j *model.Job) *command.FinishAttempt {
 	h := j.HeldOutcome
 	c := &command.FinishAttempt{
 		Job: j.ID, Fence: j.Fence, Outcome: h.Outcome, NextState: h.NextState, RunAt: h.RunAt, ErrorPattern: h.ErrorPattern,
-		Error: j.Error, Warning: j.Warning, OutputBytes: j.Attempts[len(j.Attempts)-1].OutputBytes,
+		Error: j.Error, HandlerResult: job.HandlerResult{Warning: j.Warning}, OutputBytes: j.Attempts[len(j.Attempts)-1].OutputBytes,
 	}
-	if j.CancelRequested {
+	if j.CancelRequested { // the request arrived during the hold
 		c.Outcome = job.OutcomeCancelled
 		c.NextState = job.Cancelled
 	}

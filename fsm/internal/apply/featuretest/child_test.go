@@ -53,7 +53,7 @@ func (f stepsFixture) child(id job.ID) stepsFixture {
 }
 
 func (f stepsFixture) complete(result string) {
-	f.MustApply(&command.FinishAttempt{Job: f.id, Fence: f.Job(f.id).Fence, Outcome: job.OutcomeCompleted, NextState: job.Completed, Result: job.JSON(result)})
+	f.MustApply(&command.FinishAttempt{Job: f.id, Fence: f.Job(f.id).Fence, Outcome: job.OutcomeCompleted, NextState: job.Completed, HandlerResult: job.HandlerResult{Result: job.JSON(result)}})
 }
 
 func (f stepsFixture) fail() {

@@ -127,7 +127,7 @@ func TestStoredBytesQuotaNeverDiscardsProgress(t *testing.T) {
 	} {
 		h.MustApply(c)
 	}
-	h.MustApply(&command.FinishAttempt{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed, Result: tenKilobytes})
+	h.MustApply(&command.FinishAttempt{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed, HandlerResult: job.HandlerResult{Result: tenKilobytes}})
 	if j := h.Job(id); j.State != job.Completed || len(j.Result) != len(tenKilobytes) {
 		t.Errorf("got a %s job with the error %v, want it to complete with its result", j.State, j.Error)
 	}

@@ -24,7 +24,7 @@ type halfFinishedCase struct {
 }
 
 var halfFinishedCases = []halfFinishedCase{
-	{"suspended", "wait", job.OutcomeSnoozed, job.Scheduled},
+	{"suspended", "wait", job.OutcomeSuspended, job.Scheduled},
 	{"in backoff", "step", job.OutcomeFailed, job.Scheduled},
 	{"lost", "checkpoint", job.OutcomeLost, job.Pending},
 	{"revoked", "step", job.OutcomeRevoked, job.Pending},
@@ -325,7 +325,7 @@ func TestStepsOutliveAttemptHistory(t *testing.T) {
 	f.wantWait("nap", "", job.Day, "pending")
 	for range job.MaxAttemptsKept {
 		f.Apply(
-			&command.FinishAttempt{Job: f.id, Fence: f.Job(f.id).Fence, Outcome: job.OutcomeSnoozed, NextState: job.Scheduled, Waits: []string{"nap"}},
+			&command.FinishAttempt{Job: f.id, Fence: f.Job(f.id).Fence, Outcome: job.OutcomeSuspended, NextState: job.Scheduled, Waits: []string{"nap"}},
 			&command.Retry{Job: f.id},
 			&command.Dispatch{Job: f.id, Assign: machinetest.Assignment()},
 		)

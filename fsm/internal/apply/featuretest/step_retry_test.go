@@ -258,11 +258,11 @@ func (f stepsFixture) randomCommands(r *rand.Rand, mayComplete bool) []command.C
 		&command.ContinueJob{Job: j.ID, Fence: j.Fence},
 		&command.Cancel{Job: j.ID, Force: r.IntN(3) == 0},
 		&command.StopChildren{Job: j.ID},
-		&command.FinishAttempt{Job: j.ID, Fence: j.Fence, Outcome: job.OutcomeSnoozed, NextState: job.Scheduled, Waits: []string{name, "1"}},
+		&command.FinishAttempt{Job: j.ID, Fence: j.Fence, Outcome: job.OutcomeSuspended, NextState: job.Scheduled, Waits: []string{name, "1"}},
 		&command.FinishAttempt{Job: j.ID, Fence: j.Fence, Outcome: job.OutcomeFailed, NextState: job.Failed, Error: &job.Failure{Kind: "boom", Step: name}},
 	}
 	if mayComplete {
-		choices[0] = &command.FinishAttempt{Job: j.ID, Fence: j.Fence, Outcome: job.OutcomeCompleted, NextState: job.Completed, Result: job.JSON(`1`)}
+		choices[0] = &command.FinishAttempt{Job: j.ID, Fence: j.Fence, Outcome: job.OutcomeCompleted, NextState: job.Completed, HandlerResult: job.HandlerResult{Result: job.JSON(`1`)}}
 	}
 	return []command.Command{choices[r.IntN(len(choices))]}
 }

@@ -60,7 +60,7 @@ func (f stepsFixture) wantWait(name, signal string, timeout job.Duration, want s
 }
 
 func (f stepsFixture) suspend(waits ...string) {
-	f.MustApply(&command.FinishAttempt{Job: f.id, Fence: f.Job(f.id).Fence, Outcome: job.OutcomeSnoozed, NextState: job.Scheduled, Waits: waits})
+	f.MustApply(&command.FinishAttempt{Job: f.id, Fence: f.Job(f.id).Fence, Outcome: job.OutcomeSuspended, NextState: job.Scheduled, Waits: waits})
 }
 
 func (f stepsFixture) signal(name, payload string) {

@@ -53,7 +53,7 @@ func TestStoredBytesQuota(t *testing.T) {
 	wantGrowth(&command.SaveCheckpoint{Job: id, Fence: fence, Seq: 1, Data: tenKilobytes}, 10_000)
 	wantGrowth(&command.SaveCheckpoint{Job: id, Fence: fence, Seq: 2, Data: []byte("1")}, -10_000)
 	wantGrowth(&command.SaveStep{Job: id, Fence: fence, Name: "a", Result: tenKilobytes}, 10_000)
-	h.MustApply(&command.FinishAttempt{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed, Result: tenKilobytes})
+	h.MustApply(&command.FinishAttempt{Job: id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed, HandlerResult: job.HandlerResult{Result: tenKilobytes}})
 	items := []model.RunItem{{StepRef: job.StepRef{Run: run, Step: "a", Item: 1}, State: job.StepCompleted, Output: tenKilobytes}}
 	wantGrowth(&command.AdvanceRun{Run: run, Transition: model.RunTransition{ChangedItems: items, Status: model.RunStatus{State: job.RunRunning}}}, 10_000)
 	wantGrowth(&command.AdvanceRun{Run: run, ExpectedTransitionCount: 1, Transition: model.RunTransition{ChangedItems: items, RunEnded: true, Status: model.RunStatus{State: job.RunCompleted}}}, 0)

@@ -402,10 +402,7 @@ func (a *Controller) trimJob(old *model.Job) {
 	spec := j.MutableSpec()
 	spec.Payload = nil
 	spec.PayloadBytes = nil
-	j.Result = nil
-	j.ResultBytes = nil
-	j.ResultDiscarded = false
-	j.Warning = ""
+	j.HandlerResult = job.HandlerResult{}
 	j.InlineLogs = nil
 	j.Progress = nil
 	j.Checkpoint = nil

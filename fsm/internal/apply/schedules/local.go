@@ -154,11 +154,8 @@ func (a *localTickApplier) insertLocalJob(s *model.Schedule, c *command.LocalTic
 	}
 	attempts.ShortenOldErrors(j.Attempts)
 	last := &j.Attempts[len(j.Attempts)-1]
-	j.Result = c.Result
-	j.ResultBytes = c.ResultBytes
-	j.ResultDiscarded = c.ResultDiscarded
+	j.HandlerResult = c.HandlerResult
 	j.Error = last.Error
-	j.Warning = c.Warning
 	last.HasLog = false
 	a.logs.Append(j, len(j.Attempts)-1, c.LogLines)
 	a.jobs.AssignErrorGroup(j, c.ErrorPattern)

@@ -44,7 +44,7 @@ const takeOrders = (t) =>
     } else if (step_ack?.pending) {
       reply("step", { name: "", seq: 1, poll: { seen: 1, waits: ["approval"] } });
     } else if (step_ack?.page) {
-      reply("result", { outcome: "snoozed", waits: ["approval"] });
+      reply("result", { outcome: "suspended", waits: ["approval"] });
     } else {
       reply("step", { name: "approval", wait: { signal: "approved", timeout_ms: 3_600_000 } });
     }
@@ -59,7 +59,7 @@ const takeGroups = (t) =>
     const jobs = dispatch?.payload;
     const error = step_ack?.outcome?.error && { kind: "child_failed", message: "a child failed", step: "all" };
     if (jobs) reply("step", { name: "all", children: { kind: "map", count: jobs.length, jobs } });
-    else if (step_ack.pending) reply("result", { outcome: "snoozed", waits: ["all"] });
+    else if (step_ack.pending) reply("result", { outcome: "suspended", waits: ["all"] });
     else reply("result", { outcome: error ? "failed" : "completed", error });
   });
 
@@ -136,7 +136,7 @@ function takeSagas(t) {
       case "refund":
         return reply("result", { outcome: "failed", error });
       case "delivery":
-        return reply("result", { outcome: "snoozed", waits: ["delivery"] });
+        return reply("result", { outcome: "suspended", waits: ["delivery"] });
       default:
         return reply("step", { name: "charge", result: "ch_7" });
     }

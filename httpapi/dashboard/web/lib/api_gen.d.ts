@@ -737,7 +737,7 @@ export interface components {
              * @description How the attempt finished. Omitted while it is in progress.
              * @enum {string}
              */
-            outcome?: "completed" | "failed" | "timed_out" | "lost" | "revoked" | "cancelled" | "snoozed";
+            outcome?: "completed" | "failed" | "timed_out" | "lost" | "revoked" | "cancelled" | "snoozed" | "suspended" | "replay" | "not_ready";
             /**
              * Format: int64
              * @description The size of the output when the attempt last completed a step's function, or continued as new. The next attempt replaces only the output after that point.

@@ -4,7 +4,7 @@
 /** @import { Api } from "./api_gen.js" */
 
 /** @param {Api<"Attempt">} a */
-export const isSuspension = (a) => a.outcome === "snoozed" && !a.error;
+export const isSuspension = (a) => a.outcome === "suspended" || a.outcome === "replay";
 
 /** @param {Api<"Job">} job */
 export const usesSteps = (job) => Boolean(job.steps ?? job.attempts?.some(isSuspension));

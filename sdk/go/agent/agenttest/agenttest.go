@@ -39,7 +39,7 @@ type Job struct {
 	LastCheckpoint []byte
 	// Signals holds the payloads of the signals that the job has received, by signal name and oldest
 	// first. Payloads are encoded with encoding/json. Wrap a payload in [After] to deliver it later. If
-	// nothing can end the job's waits, Outcome.State is "snoozed".
+	// nothing can end the job's waits, Outcome.State is "suspended".
 	Signals map[string][]any
 	// CancelAfter cancels the job when it has run for this much virtual time. Zero means never.
 	CancelAfter time.Duration
@@ -89,7 +89,7 @@ type Job struct {
 
 // Outcome holds the data that a cluster would record for the attempt.
 type Outcome struct {
-	// State is "completed", "failed", "timed_out", "cancelled", "snoozed" or "continued".
+	// State is "completed", "failed", "timed_out", "cancelled", "snoozed", "suspended", "not_ready" or "continued".
 	//
 	// State is empty if the agent reported no result. This happens when the agent loses the attempt
 	// or is stopped. A cluster would count such an attempt as lost.

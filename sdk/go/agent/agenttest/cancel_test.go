@@ -98,7 +98,7 @@ func TestChildOfSuspendedJobIsNotCancelled(t *testing.T) {
 			_, err := agent.WaitFor(ctx, "forever", "never")
 			return nil, cmp.Or(e.step(ctx, "delete"), err)
 		}, agenttest.Job{})
-		if o.State != "snoozed" || len(e) > 0 {
+		if o.State != "suspended" || len(e) > 0 {
 			t.Errorf("got state %q and the steps %v, want a suspended job and no cleanup", o.State, e)
 		}
 	})

@@ -97,17 +97,17 @@ func (c *cluster) handleResult(r *wire.Result) {
 		return
 	}
 	switch {
-	case j.cancelReason != "" && !j.dispatch.CancelRequested && r.Outcome == "snoozed",
+	case j.cancelReason != "" && !j.dispatch.CancelRequested && r.ParsedOutcome().Postpones(),
 		j.isCausedByCancellation(r.Error),
-		j.hasReceivedCancellation() && (r.Outcome == "completed" || r.Replay):
+		j.hasReceivedCancellation() && (r.Outcome == "completed" || r.Outcome == "replay"):
 		c.finish(j, failedResult("cancelled", "cancelled", j.cancelReason))
-	case r.Replay && j.continuation != nil:
+	case r.Outcome == "replay" && j.continuation != nil:
 		c.continueAsNew(j)
-	case len(r.Waits) > 0 && !c.isHalted:
+	case r.Outcome == "suspended" && !c.isHalted:
 		j.awaited = r.Waits
 		j.isShielded = r.Shielded
 		c.suspended = append(c.suspended, j)
-	case r.Outcome == "snoozed" && j != c.root:
+	case r.ParsedOutcome().Postpones() && j != c.root:
 		// Only a cancellation wakes a child that snoozes.
 		j.awaited = nil
 		j.isShielded = true
@@ -320,6 +320,6 @@ func (c *cluster) advanceClock() {
 	case len(times) > 0:
 		c.now = slices.Min(times)
 	default:
-		c.finish(c.root, &wire.Result{Outcome: "snoozed"})
+		c.finish(c.root, &wire.Result{Outcome: "suspended"})
 	}
 }

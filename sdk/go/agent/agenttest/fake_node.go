@@ -176,7 +176,7 @@ func (n *fakeNode) handleMessage(replies []wire.Message, m *wire.Message) []wire
 		replies = append(replies, wire.Message{Credit: &wire.Credit{CallID: m.Chunk.CallID, Bytes: m.Chunk.CreditCost()}})
 	case m.Reply != nil:
 		r := m.Reply
-		n.recordResult(&wire.Result{Outcome: r.Outcome, Result: r.Result, ResultBytes: r.ResultBytes, Error: r.Error})
+		n.recordResult(&wire.Result{Outcome: r.Outcome, HandlerResult: job.HandlerResult{Result: r.Result, ResultBytes: r.ResultBytes}, Error: r.Error})
 	case m.Reject != nil && (m.Reject.Job != root || m.Reject.Fence != n.jobDispatch.Fence):
 		n.cluster.handleReject(m.Reject)
 	case m.Reject != nil:

@@ -206,7 +206,7 @@ func (c *cluster) closeStep(s *step) {
 	}
 	s.isClosed = true
 	for _, child := range s.children {
-		if r := s.owner.result; r != nil && r.Outcome == "snoozed" {
+		if r := s.owner.result; r != nil && r.ParsedOutcome().Postpones() {
 			c.finish(child, r) // the test is over, but a node would leave the child running
 		} else {
 			c.cancel(child, "its parent stopped waiting for it")

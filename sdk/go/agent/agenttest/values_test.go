@@ -86,7 +86,7 @@ func TestValueArrivesEqualOrIsRejected(t *testing.T) {
 			if _, err := agenttest.Result[record](o); err != nil {
 				return v, err
 			}
-			return client.Result[record](&job.Job{State: job.Completed, Result: o.Result})
+			return client.Result[record](&job.Job{State: job.Completed, HandlerResult: job.HandlerResult{Result: o.Result}})
 		},
 		"step": func(v record) (record, error) {
 			return agenttest.Result[record](agenttest.Run(t, func(ctx context.Context, _ *agent.Job[any]) (record, error) {

@@ -137,9 +137,7 @@ func (r *Runner) finishAttempt(e *tickEntry, result *wire.Result) {
 	last.FinishedUnixMillis = max(last.StartedUnixMillis, int64(r.now()))
 	last.Outcome = result.Outcome
 	last.Error = result.Error
-	e.Tick.Job.Result, e.Tick.Job.ResultBytes = result.Result, result.ResultBytes
-	e.Tick.Job.ResultDiscarded = result.ResultDiscarded
-	e.Tick.Job.Warning = result.Warning
+	e.Tick.Job.HandlerResult = result.HandlerResult
 	if delay, again := e.countOutcomeAndPlanRetry(result); again && !e.superseded {
 		e.NotBefore = r.now().Add(delay)
 	} else {

@@ -120,7 +120,7 @@ export interface Failure {
 
 /** The outcome of an attempt or call. `result` is already encoded as JSON. */
 export interface Outcome {
-	outcome: "completed" | "failed" | "timed_out" | "cancelled" | "snoozed";
+	outcome: "completed" | "failed" | "timed_out" | "cancelled" | "snoozed" | "suspended" | "replay";
 	result?: string;
 	result_bytes?: string;
 	/** The handler succeeded, but its return value is unusable. `warning` gives the reason. */
@@ -137,8 +137,6 @@ export interface Outcome {
 	shielded?: boolean;
 	/** The number of an outcome. No step has reacted to a failure from that outcome on. */
 	unhandled?: number;
-	/** Asks the cluster to dispatch the job again immediately. */
-	replay?: boolean;
 }
 
 /** Reports whether a handler failed or timed out. */

@@ -61,7 +61,7 @@ export interface HandlerRun<Result = unknown> {
 	 * "suspended" means that the job is waiting for something that the test does not provide. "abandoned" means
 	 * that an agent would report nothing, because of a lost lease or a shutdown.
 	 */
-	outcome: Outcome["outcome"] | "suspended" | "continued" | "abandoned";
+	outcome: Outcome["outcome"] | "continued" | "abandoned";
 	/** A JSON copy of the handler's result, or a Buffer for a binary result. */
 	result?: Result;
 	/** The warning of a completed job. If its result was discarded, reading `result` throws. */

@@ -125,7 +125,7 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 		const isDelivered = this.#store.cancelledAt !== undefined;
 		if (this.#continuation && !isDelivered) {
 			this.#continueAsNew(this.#continuation);
-		} else if (!outcome?.waits) {
+		} else if (outcome?.outcome !== "suspended") {
 			this.#finish(isDelivered ? this.#outcomeOfCleanup(outcome) : outcome);
 		} else if (this.run.replays >= (this.options.maxReplays ?? 1000)) {
 			this.#leave();

@@ -109,7 +109,7 @@ class Attempt(Record):
     """The node that the agent was connected to."""
     number: int
     """The attempt number, starting at 1."""
-    outcome: Literal["completed", "failed", "timed_out", "lost", "revoked", "cancelled", "snoozed"] | None
+    outcome: Literal["completed", "failed", "timed_out", "lost", "revoked", "cancelled", "snoozed", "suspended", "replay", "not_ready"] | None
     """How the attempt finished. Omitted while it is in progress."""
     output_kept: int | None
     """The size of the output when the attempt last completed a step's function, or continued as new. The

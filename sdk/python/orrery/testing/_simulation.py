@@ -246,7 +246,7 @@ class JobRun:
             return (
                 self._conclude_cancellation(shielded) if cluster.cancellation else self._continue(cluster.continuation)
             )
-        if "waits" in attempt.report or attempt.report.get("replay"):
+        if attempt.report["outcome"] in ("suspended", "replay"):
             return None
         if cluster.cancellation and (not attempt.error or self._is_cancellation(attempt.report["error"])):
             return self._conclude_cancellation(shielded)

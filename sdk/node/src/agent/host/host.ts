@@ -147,8 +147,8 @@ function mayAbandonWork(outcome: Outcome | undefined): boolean {
 	return (
 		outcome !== undefined &&
 		outcome.outcome !== "completed" &&
-		!outcome.waits &&
-		!outcome.replay &&
+		outcome.outcome !== "suspended" &&
+		outcome.outcome !== "replay" &&
 		!outcome.error?.base_kinds?.includes(notStartedKind)
 	);
 }

@@ -29,11 +29,14 @@ export interface AttemptContext {
 	end(ending: Ending): void;
 }
 
-/** Suspends the job until one of the steps in `waits` is due, or dispatches it again immediately. */
-export const suspended = (until: { waits: string[]; shielded?: boolean } | { replay: true }): Ending => ({
-	outcome: { outcome: "snoozed", ...until },
+/** Suspends the job until one of the steps in `waits` is due. */
+export const suspended = (until: { waits: string[]; shielded?: boolean }): Ending => ({
+	outcome: { outcome: "suspended", ...until },
 	error: new StopError("suspended"),
 });
+
+/** Makes the cluster dispatch the job again immediately. */
+export const replayed = (): Ending => ({ outcome: { outcome: "replay" }, error: new StopError("suspended") });
 
 export const stopped = (cause: StopError): Ending => ({ outcome: outcomeFromError(cause, cause), error: cause });
 

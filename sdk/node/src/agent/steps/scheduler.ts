@@ -5,7 +5,7 @@ import { outcomeFromError } from "../outcomes.js";
 import type { Dispatch, Step, StepAck, StepOutcome } from "../protocol.js";
 import { inspectCallers } from "./callers.js";
 import { Channel } from "./channel.js";
-import { failed, rejected, stopped, suspended, type AttemptContext, type Ending } from "./context.js";
+import { failed, rejected, stopped, replayed, suspended, type AttemptContext, type Ending } from "./context.js";
 import { cancellationOf, diverged } from "./errors.js";
 import { Failures } from "./failures.js";
 import { History } from "./history.js";
@@ -184,7 +184,7 @@ export class Scheduler {
 		if (ack.reason) {
 			this.end(rejected(ack.reason, ack.name));
 		} else if (ack.replay) {
-			this.end(suspended({ replay: true }));
+			this.end(replayed());
 		} else if (ack.outcome) {
 			this.#record({ name: ack.name, ...ack.outcome });
 		} else if (!ack.name) {
@@ -224,7 +224,7 @@ export class Scheduler {
 		return new Promise((resume) => {
 			if (this.phase === "running" || this.phase === "returned") {
 				this.replay.end();
-				this.#state = { phase: "returned", ending: suspended({ replay: true }), continuation: { request, resume } };
+				this.#state = { phase: "returned", ending: replayed(), continuation: { request, resume } };
 				this.wake();
 			}
 		});
@@ -316,7 +316,7 @@ export class Scheduler {
 
 	#awaitReturn(request: Step, until: number): void {
 		if (this.#handlerSettled || performance.now() >= until) {
-			void this.#close(suspended({ replay: true }), request);
+			void this.#close(replayed(), request);
 		} else {
 			this.#wakeAt(until);
 		}

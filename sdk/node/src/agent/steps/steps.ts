@@ -87,7 +87,7 @@ export class Steps implements StepOwner {
 		if (outcome?.outcome === "completed" && this.warning) {
 			outcome.warning ??= truncate(this.warning, maxWarningBytes);
 		}
-		const endsCleanup = outcome?.outcome === "completed" || outcome?.outcome === "failed" || outcome?.replay;
+		const endsCleanup = outcome && ["completed", "failed", "replay"].includes(outcome.outcome);
 		if (endsCleanup && this.#usedShield && this.#cleanupTimeout !== undefined) {
 			outcome.shielded = true;
 		}

@@ -23,10 +23,10 @@ class Ending:
         return self._outcome is not None
 
     def suspend(self, waits: list[str], shielded: bool) -> None:
-        self._decide({"outcome": "snoozed", "waits": waits}, shielded)
+        self._decide({"outcome": "suspended", "waits": waits}, shielded)
 
     def replay(self) -> None:
-        self._decide({"outcome": "snoozed", "replay": True})
+        self._decide({"outcome": "replay"})
 
     def fail(self, step: str, message: str, kind: str = "error") -> None:
         error = {"kind": kind, "message": message, "permanent": True, "step": step}
@@ -35,7 +35,7 @@ class Ending:
     def continue_as_new(self, payload: Message, shielded: bool) -> None:
         if not self.decided:
             self._continuation = payload
-            self._decide({"outcome": "snoozed", "replay": True}, shielded)
+            self._decide({"outcome": "replay"}, shielded)
 
     def handle_continue_ack(self, ack: Message) -> None:
         self._continuation = None
