@@ -76,9 +76,8 @@ class Agent:
 
     def take(self, kind, m):
         self.seen, key = max(self.seen, m.get("dispatch_seq", 0)), Key(m.get("job"), m.get("fence"))
-        for one in (m.get("drop") or ()) if kind in ("welcome", "heartbeat_ack") else ():
-            self.stop(Key(**one))
-        for one in list(self.held) if m.get("code") == "agent_id_in_use" else ():
+        drop = [Key(**one) for one in m.get("drop") or ()] if kind in ("welcome", "heartbeat_ack") else ()
+        for one in list(self.held) if m.get("code") == "agent_id_in_use" else drop:
             self.stop(one)
         if kind in ("welcome", "nodes"):
             self.nodes = list({*self.given, *(m.get("nodes") or ())})
@@ -145,8 +144,7 @@ class Agent:
             except (OSError, EOFError, asyncio.TimeoutError) as why:
                 print(f"{address}: {why}", file=sys.stderr)
             self.ws = ws and ws.close()
-            pause = 0.1 if clock() > began + 5000 else min(1 if self.held else 10, random.uniform(0.1, 3 * pause))
-            await asyncio.sleep(pause)
+            await asyncio.sleep(pause := 0.1 if clock() > began + 5000 else min(1 if self.held else 10, random.uniform(0.1, 3 * pause)))
 
 
 async def main(env=os.environ.get):
