@@ -39,10 +39,13 @@ func (m *Machine) applyEntry(e *Entry) ([]command.Result, error) {
 	if err := m.fatalError(); err != nil {
 		return nil, err
 	}
+
+	// After a restart, Raft replays from its last snapshot, and the database is usually ahead of that.
 	if e.Index <= m.appliedIndex.Load() {
 		m.metrics.alreadyAppliedEntries.Inc()
 		return nil, nil
 	}
+
 	decoded, err := command.Decode(e.Data)
 	if err != nil {
 		return nil, fmt.Errorf("log entry %d: %w", e.Index, err)
@@ -50,6 +53,7 @@ func (m *Machine) applyEntry(e *Entry) ([]command.Result, error) {
 	if err := m.flushIfOverBudget(); err != nil {
 		return nil, err
 	}
+
 	a, clusterID := m.state.applier, m.ClusterID()
 	a.Begin(e.Index, decoded.LeaderTime)
 	defer a.End()
@@ -59,6 +63,8 @@ func (m *Machine) applyEntry(e *Entry) ([]command.Result, error) {
 	}
 	m.metrics.appliedCommands.Add(float64(len(decoded.Items)))
 	decoded.Release()
+
+	// Wake readers only now that ApplyMu is free, because many of them need it.
 	m.feed.Publish(events, m.state.FeedTrimmedIndex, m.flusher.flushedIndex.Load())
 	m.appliedSignal.Broadcast()
 	if a.AccessChanged {
@@ -70,13 +76,17 @@ func (m *Machine) applyEntry(e *Entry) ([]command.Result, error) {
 	for _, id := range a.LoggedJobs {
 		m.logSignals.For(id.String()).Broadcast()
 	}
+
 	m.metrics.appliedEntries.Inc()
 	chanutil.Notify(m.flusher.wakeCh)
 	if flushSoon {
 		chanutil.Notify(m.flusher.urgentWakeCh)
 	}
+
 	// Store a new cluster ID immediately, because a node that restarts without one joins as a new member.
-	if a.VerifyRequested || m.ClusterID() != clusterID || m.state.SchemaVersion != int(m.liveStore.CurrentSchemaVersion.Load()) {
+	clusterIDChanged := m.ClusterID() != clusterID
+	migrationPending := m.state.SchemaVersion != m.liveStore.SchemaVersion()
+	if clusterIDChanged || migrationPending || a.VerifyRequested {
 		if err := m.flushAndVerify(a); err != nil {
 			return nil, err
 		}
@@ -94,6 +104,7 @@ func (m *Machine) applyLocked(e *Entry, a *apply.Applier, items []command.Item) 
 			m.stopWithError(err) // before a flush can collect the partly applied entry
 		}
 	}()
+
 	if e.Term < m.state.appliedTerm {
 		return nil, nil, false, fmt.Errorf("log entry %d has term %d, but term %d was already applied: the log does not belong to this database", e.Index, e.Term, m.state.appliedTerm)
 	}
@@ -101,12 +112,15 @@ func (m *Machine) applyLocked(e *Entry, a *apply.Applier, items []command.Item) 
 	if err != nil {
 		return nil, nil, false, fmt.Errorf("apply entry %d: %w", e.Index, err)
 	}
+
+	// Advance the position last: a reader that sees it without the lock expects the digest and ID to be current.
 	m.state.extendDigest(e, results, a.Events.Events)
 	m.digests.add(m.state.digest, m.state.terms)
 	if id := m.state.ClusterID; id != *m.clusterID.Load() {
 		m.clusterID.Store(&id)
 	}
 	m.setAppliedPosition(e.Index, e.Term)
+
 	if len(a.Events.Events) > 0 {
 		events = feed.NewEntry(a.Index, a.Now, a.Events.Events, a.Events.ReplacedSpecBytes)
 		m.state.unflushedFeedEntries = append(m.state.unflushedFeedEntries, events)
@@ -122,7 +136,10 @@ const urgentArtifactBytes = 1 << 20
 func (m *Machine) flushIsUrgent() bool {
 	jobs, bytes := m.state.dirtyJobsAndBytes()
 	artifactBytes := m.state.tables.ArtifactChunks.Stats.DirtyBytes()
-	return jobs >= m.cfg.MaxDirtyJobs/2 || bytes > m.cfg.MaxDirtyBytes/2 || artifactBytes > urgentArtifactBytes
+
+	// Starting at half of the budget lets apply fill the other half while the flush runs.
+	halfFull := jobs >= m.cfg.MaxDirtyJobs/2 || bytes > m.cfg.MaxDirtyBytes/2
+	return halfFull || artifactBytes > urgentArtifactBytes
 }
 
 // flushIfOverBudget applies backpressure by flushing synchronously when MaxDirtyJobs or
@@ -134,6 +151,7 @@ func (m *Machine) flushIfOverBudget() error {
 	if jobs < m.cfg.MaxDirtyJobs && bytes < m.cfg.MaxDirtyBytes {
 		return nil
 	}
+
 	m.metrics.backpressureFlushes.Inc()
 	return m.flushNow(flushOptions{})
 }
@@ -146,6 +164,7 @@ func (m *Machine) flushAndVerify(a *apply.Applier) error {
 	if err := m.flushNow(flushOptions{}); err != nil {
 		return err
 	}
+
 	if !a.VerifyRequested {
 		return nil
 	}

@@ -49,14 +49,18 @@ const (
 // error. The process must then stop.
 func (m *Machine) Run(ctx context.Context) error {
 	for {
+		// An idle node sets no timer. The first change starts the interval, and later changes are
+		// ignored, because restarting the interval for each would postpone the flush forever.
 		flushed := m.flusher.flushDone.WaitChan()
 		changed, due := m.flusher.wakeCh, (<-chan time.Time)(nil)
 		if m.flusher.flushedIndex.Load() < m.appliedIndex.Load() {
 			changed = nil
 			due = time.After(m.cfg.FlushInterval)
 		}
+
 		select {
 		case <-ctx.Done():
+			// Even if nothing is dirty, earlier flushes have not been synced.
 			return m.flushNow(flushOptions{fsync: true, evenIfUnchanged: true})
 		case <-m.stoppedCh:
 			return m.fatalError()
@@ -67,6 +71,7 @@ func (m *Machine) Run(ctx context.Context) error {
 		case <-due:
 		case <-m.flusher.urgentWakeCh:
 		}
+
 		if err := m.flushNow(flushOptions{}); err != nil {
 			return err
 		}
@@ -80,6 +85,7 @@ func (m *Machine) Flush(context.Context) error {
 	if m.flusher.flushedIndex.Load() >= index {
 		return m.fatalError()
 	}
+
 	m.flusher.mu.Lock()
 	defer m.flusher.mu.Unlock()
 	if m.flusher.flushedIndex.Load() >= index {
@@ -92,15 +98,18 @@ func (m *Machine) Flush(context.Context) error {
 // a second under load. Calling it often therefore does not reduce throughput.
 func (m *Machine) WaitFlushed(ctx context.Context) error {
 	for index := m.appliedIndex.Load(); ; {
+		// Subscribe before the check, so that a flush that ends in between is not missed.
 		flushed := m.flusher.flushDone.WaitChan()
 		if m.flusher.flushedIndex.Load() >= index {
 			return nil
 		}
+
 		wait := m.flusher.cooldownLeft()
 		if wait <= 0 {
 			chanutil.Notify(m.flusher.urgentWakeCh)
-			wait = maxCooldown
+			wait = maxCooldown // the flush normally ends the wait sooner
 		}
+
 		select {
 		case <-flushed:
 		case <-time.After(wait):
@@ -137,12 +146,14 @@ func (m *Machine) flushLocked(opts flushOptions) error {
 	if err := m.fatalError(); err != nil {
 		return err
 	}
+
 	start := time.Now()
 	f := &m.flusher.reusableBatch
 	hasChanges := m.collectDirty(f, opts)
 	if err := m.fatalError(); err != nil || !hasChanges { // an entry may have aborted while this flush waited for it
 		return err
 	}
+
 	highLoad := float64(f.rowCount) > busyRowsPerSecond*start.Sub(m.flusher.lastFlushAt).Seconds()
 	m.flusher.lastFlushAt = start
 	m.flusher.writeInProgress.Store(true)
@@ -150,6 +161,9 @@ func (m *Machine) flushLocked(opts flushOptions) error {
 		m.liveStore.SwapMu.Lock()
 		defer m.liveStore.SwapMu.Unlock()
 	}
+
+	// The rows and the applied index share one transaction, so a replay after a crash starts at
+	// exactly the first missing entry. ApplyMu is free, and apply continues meanwhile.
 	err := m.liveStore.DB.Write(database.WriteOptions{Sync: opts.fsync, HighLoad: highLoad, MigrateToVersion: f.migrateToVersion}, func(tx *database.Tx) error {
 		if err := m.liveStore.Tables.Write(tx); err != nil {
 			return err
@@ -165,6 +179,9 @@ func (m *Machine) flushLocked(opts flushOptions) error {
 	})
 	m.flusher.cooldownEnd.Store(new(time.Now().Add(min(cooldownFactor*time.Since(start), maxCooldown))))
 	m.flusher.writeInProgress.Store(false)
+
+	// A failed flush cannot be retried, because collectDirty has taken its changes. They are still
+	// in the Raft log, which the next start replays.
 	if err != nil {
 		operation := fmt.Sprintf("flush up to log index %d", f.appliedIndex)
 		reason := operation + ": " + database.Problem(err)
@@ -173,12 +190,13 @@ func (m *Machine) flushLocked(opts flushOptions) error {
 		m.log.Error("failed to write to the database; stopping the node", obs.Reason(reason))
 		return err
 	}
+
 	if f.migrateToVersion != 0 {
 		m.liveStore.CurrentSchemaVersion.Store(int64(f.migrateToVersion))
 	}
 	m.finishFlush(f, opts)
 	m.metrics.observeFlush(f.rowCount, time.Since(start))
-	clear(f.feedEntries)
+	clear(f.feedEntries) // the reused buffer must not keep the events in memory
 	return nil
 }
 
@@ -187,6 +205,7 @@ func (m *Machine) flushLocked(opts flushOptions) error {
 func (m *Machine) collectDirty(f *flushBatch, opts flushOptions) bool {
 	m.liveStore.ApplyMu.Lock()
 	defer m.liveStore.ApplyMu.Unlock()
+
 	s := m.state
 	if opts.snapshotMarker != nil {
 		m.snapshotMarker = *opts.snapshotMarker
@@ -197,23 +216,28 @@ func (m *Machine) collectDirty(f *flushBatch, opts flushOptions) bool {
 		}
 		m.adoptMarkerRaftConfig(m.snapshotMarker)
 	}
-	if s.appliedIndex == m.flusher.flushedIndex.Load() && s.PendingSchemaVersion == 0 && !opts.evenIfUnchanged {
+
+	unchanged := s.appliedIndex == m.flusher.flushedIndex.Load() && s.PendingSchemaVersion == 0
+	if unchanged && !opts.evenIfUnchanged {
 		return false
 	}
 	select {
 	case <-m.flusher.urgentWakeCh: // this flush satisfies any pending urgent request
 	default:
 	}
+
 	f.metaRow = s.metaRow
 	f.restoreIndex = s.tables.SettingsRow().RestoreIndex
 	f.terms = slices.Clone(s.terms)
 	f.snapshotMarker = opts.snapshotMarker
 	f.migrateToVersion = s.PendingSchemaVersion
 	s.PendingSchemaVersion = 0
+
 	spare := f.feedEntries[:0] // apply reuses the buffer of the previous flush
 	f.feedEntries = s.unflushedFeedEntries
 	s.unflushedFeedEntries = spare
 	s.unflushedFeedBytes = 0
+
 	f.rowCount = len(f.feedEntries) + s.requestLog.TakeDirty() + s.tables.TakeDirty(tables.FlushInfo{LastEntryTime: s.LastEntryTime, LastIssuedID: s.LastIssuedID})
 	return true
 }
@@ -225,10 +249,13 @@ func (m *Machine) finishFlush(f *flushBatch, opts flushOptions) {
 	if opts.fsync {
 		m.flusher.syncedIndex.Store(f.appliedIndex)
 	}
+
+	// Only now may the rows leave memory, because a read that misses them finds them in SQLite.
 	m.liveStore.Tables.MarkFlushed()
 	m.liveStore.ApplyMu.Lock()
 	m.state.requestLog.MarkFlushed(f.appliedIndex)
 	m.liveStore.ApplyMu.Unlock()
+
 	m.flusher.flushDone.Broadcast()
 }
 
