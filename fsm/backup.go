@@ -69,7 +69,7 @@ func (m *Machine) writeBackup(ctx context.Context, path string, opts backupfile.
 		return m.liveStore.HandleReadError(database.ExplainError(m.liveStore.DB.Path, err)) // a corrupt copy means that the live database is corrupt too
 	})
 	if err != nil {
-		return info, err
+		return info, m.RecordIfDamage(err)
 	}
 	integrity.LogAnomalies(ctx, m.log, info.Anomalies)
 	if info.Diverged {

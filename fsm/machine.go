@@ -55,7 +55,8 @@ type Machine struct {
 
 	verifier          integrity.Verifier
 	snapshotIsCorrupt atomic.Bool
-	divergenceAlarm   atomic.Bool // see SetDivergenceAlarm
+	divergenceAlarm   atomic.Bool            // see SetDivergenceAlarm
+	damage            atomic.Pointer[string] // see Damage
 
 	stoppedCh chan struct{} // closed by stopWithError
 	fatalErr  atomic.Pointer[error]
@@ -83,7 +84,7 @@ func Open(ctx context.Context, cfg Config) (*Machine, error) {
 		stoppedCh: make(chan struct{}),
 	}
 	m.liveStore.MachineErr = m.fatalError
-	m.liveStore.OnDamage = func(err error) { m.cfg.OnDamage(err) }
+	m.liveStore.OnReadError = m.onReadError
 	m.feed = feed.New(&m.liveStore, cfg.MaxEventRingBytes)
 	m.queryReader = query.NewReader(&m.liveStore, m.Flush)
 	currentGeneration := database.CurrentGeneration
@@ -141,6 +142,7 @@ func (m *Machine) openGeneration(ctx context.Context) error {
 	m.setAppliedPosition(s.appliedIndex, s.appliedTerm)
 	m.liveStore.ApplyMu.Unlock()
 	m.snapshotIsCorrupt.Store(m.dbGeneration.IsMarkedCorrupt())
+	m.damage.Store(nil)
 	m.flusher.reusableBatch = flushBatch{}
 	m.flusher.flushedIndex.Store(s.appliedIndex)
 	m.flusher.syncedIndex.Store(s.appliedIndex)

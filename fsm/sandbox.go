@@ -30,7 +30,7 @@ func (m *Machine) NewSandbox() *Sandbox {
 	c := &Machine{cfg: m.cfg, log: m.log, queryReader: m.queryReader, stoppedCh: m.stoppedCh}
 	c.liveStore.Tables = set
 	c.liveStore.MachineErr = m.fatalError
-	c.liveStore.OnDamage = func(error) {}
+	c.liveStore.OnReadError = func(err error) { _ = m.RecordIfDamage(err) }
 	c.flusher.flushedIndex.Store(math.MaxUint64) // makes Flush return immediately
 	c.clusterID.Store(m.clusterID.Load())
 

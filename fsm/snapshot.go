@@ -73,7 +73,7 @@ func (m *Machine) copyDatabase(ctx context.Context, path string, checks ...func(
 	})
 	if err := group.Wait(); err != nil {
 		_ = bulkio.Remove(path) // the copy may have finished before a check failed
-		return 0, err
+		return 0, m.RecordIfDamage(err)
 	}
 	return size, nil
 }

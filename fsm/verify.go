@@ -69,6 +69,7 @@ func (m *Machine) startVerification(index uint64) error {
 			return m.liveStore.HandleReadError(err)
 		}
 		integrity.LogAnomalies(ctx, m.log, anomalies)
+		m.damage.Store(nil)
 		if m.dbGeneration.ClearCorruptMark() {
 			m.snapshotIsCorrupt.Store(false)
 		}

@@ -34,6 +34,7 @@ func (s *Server) nodeStatus() health.NodeStatus {
 		Handlers: s.scheduler.HandlerStatuses(), ContestedAgentIDs: s.scheduler.ContestedAgentIDs(),
 	}
 	status.DatabaseBytes, status.SizeLimitUnmet = s.retention.SizeStatus()
+	status.DatabaseDamage = s.stateMachine.Damage()
 	if s.secrets.Certificate != nil {
 		status.CertificateExpiry = job.TimeOf(s.secrets.Certificate.Expiry())
 	}

@@ -189,6 +189,12 @@ func (f *clusterFindings) checkMember(m *api.Member, reply *statusReply, hasQuor
 			Cause: fmt.Sprintf("Node %s found that the nodes' data differs, and no majority agrees: %s.", m.ID, m.Divergence),
 			Fix:   "Keep all data directories, start any nodes that are down, and run `orrery cluster verify`.",
 		})
+	} else if reply != nil && reply.DatabaseDamage != "" {
+		f.add(api.Condition{
+			Kind: api.ConditionNodeDiverged, Severity: api.SeverityCritical, Node: m.ID,
+			Cause: fmt.Sprintf("Node %s found damaged data: %s", m.ID, withPeriod(reply.DatabaseDamage)),
+			Fix:   "Check the disk, keep all data directories, and run `orrery cluster verify`. If no node has an intact copy, restore a backup.",
+		})
 	}
 	if m.SlowDisk != 0 { // no grace period, because the node reports only sustained slowness
 		f.add(api.Condition{

@@ -39,6 +39,8 @@ type NodeStatus struct {
 	// and nothing more can be removed. Only the leader sets these fields.
 	DatabaseBytes  int64 `json:"database_bytes,omitempty"`
 	SizeLimitUnmet bool  `json:"size_limit_unmet,omitempty"`
+	// DatabaseDamage describes damage that the node has found in its own database, or is "".
+	DatabaseDamage string `json:"database_damage,omitempty"`
 	// LastEviction is when the node, as the leader, last removed finished work because of the limit.
 	LastEviction job.Time `json:"last_eviction,omitzero"`
 	// BackupInterval is zero if automatic backups are disabled. LastBackup is zero if there is none.

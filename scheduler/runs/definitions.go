@@ -109,8 +109,8 @@ func (d *DefinitionCache) getCacheEntry(ctx context.Context, name model.Key, ver
 			// pruned, so this node's database must be damaged. Return a transient error. A
 			// permanent error would fail the run on every node, although only this node has a
 			// problem.
-			return nil, job.Errorf(job.Unavailable, integrity.CodeInconsistent, "version %d of workflow %q is missing from this node's database", version, text).
-				WithHint("run `orrery cluster verify`")
+			missing := job.Errorf(job.Unavailable, integrity.CodeInconsistent, "version %d of workflow %q is missing from this node's database", version, text)
+			return nil, d.machine.RecordIfDamage(missing.WithHint("run `orrery cluster verify`"))
 		}
 		return nil, fsm.ErrNoWorkflow(text)
 	}

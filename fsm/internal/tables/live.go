@@ -30,22 +30,21 @@ type LiveState struct {
 
 	// MachineErr returns the error that stopped the state machine, or nil while it runs.
 	MachineErr func() error
-	// OnDamage is called with every read error that indicates a damaged database.
-	OnDamage func(error)
+	// OnReadError is called with the error of every failed read.
+	OnReadError func(error)
 }
 
 // SchemaVersion returns the current schema version. It needs no lock.
 func (l *LiveState) SchemaVersion() int { return int(l.CurrentSchemaVersion.Load()) }
 
 // HandleReadError returns the error to report for a failed read. If the state machine has been
-// closed, it returns job.ErrClosed. Otherwise, it returns err, and first calls OnDamage if err
-// indicates a missing or damaged database.
+// closed, it returns job.ErrClosed. Otherwise, it calls OnReadError and returns err.
 func (l *LiveState) HandleReadError(err error) error {
 	if errors.Is(l.MachineErr(), job.ErrClosed) {
 		return job.ErrClosed
 	}
-	if database.IsMissingOrDamaged(err) {
-		l.OnDamage(err)
+	if err != nil {
+		l.OnReadError(err)
 	}
 	return err
 }
