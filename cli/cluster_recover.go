@@ -12,7 +12,9 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/cluster/membership"
+	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/text/remedy"
 	"github.com/orrery-io/orrery/server/recovery"
 )
@@ -51,6 +53,9 @@ renamed to NAME.aside-N in the data directory.
   4  When it is ready and has your data, move the data directories of the other
      nodes aside and start them with --join.
 
+If one log entry stops the nodes, add --stop-before with the index from the error. The
+command lists and drops that entry and all later ones, and leaves the cluster paused.
+
 If no node has a usable database, rebuild the cluster from a backup or rescue file. All
 changes made after the backup are lost.
 
@@ -65,7 +70,10 @@ changes made after the backup are lost.
   orrery cluster recover --data /var/lib/orrery --from-backup orrery.db --paused`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			needsBackup := cfg.Paused || cfg.AllowDiverged || source != (backupSource{})
+			if cfg.StopBefore != 0 && cfg.Backup != "" {
+				return exit.Usagef("--stop-before applies only to a node's own log; to stop earlier in a continuous backup, use --at TIME")
+			}
+			needsBackup := (cfg.Paused && cfg.StopBefore == 0) || cfg.AllowDiverged || source != (backupSource{})
 			if needsBackup && cfg.Backup == "" {
 				return exit.Usagef("no backup was specified; --at, --decrypt-with, --paused and --allow-diverged require --from-backup SOURCE")
 			}
@@ -86,6 +94,7 @@ changes made after the backup are lost.
 	}
 	cmd.Flags().StringVar(&cfg.Data, "data", "", "data `directory` of the stopped node")
 	cmd.Flags().StringVar(&cfg.Backup, "from-backup", "", "rebuild the cluster from this `source`: a backup file, a rescue file or a continuous backup; the data directory must be empty, except with --dry-run")
+	cmd.Flags().Uint64Var(&cfg.StopBefore, "stop-before", 0, "drop the log entry with this `index` and all later ones, and leave the cluster paused")
 	cmd.Flags().BoolVar(&cfg.Paused, "paused", false, `with --from-backup, run and expire nothing until "orrery cluster resume"`)
 	cmd.Flags().BoolVar(&cfg.AllowDiverged, "allow-diverged", false, "with --from-backup, accept the backup even if the node that created it reported diverged replicas at the time")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
@@ -121,7 +130,7 @@ func (a *app) recoverCluster(cmd *cobra.Command, cfg recovery.Config, yes bool) 
 	case cfg.DryRun && a.out.JSONMode:
 		return a.out.PrintJSON(map[string]any{
 			"node": r.Node, "cluster_id": r.Cluster, "term": r.LastUsableTerm, "index": r.LastUsableIndex, "recorded_at": r.LastCommandTime,
-			"other_members": r.OtherServers, "log_problem": r.UnusableLogReason, "warnings": r.Warnings,
+			"other_members": r.OtherServers, "log_problem": r.UnusableLogReason, "warnings": r.Warnings, "dropped": r.Dropped,
 			"rescue_files": append([]recovery.RescueFile{}, rescueFiles...),
 		})
 	case cfg.DryRun:
@@ -149,13 +158,22 @@ func (a *app) recoverCluster(cmd *cobra.Command, cfg recovery.Config, yes bool) 
 		}
 	}
 	done, err := r.Run(ctx)
+	// An index beyond the log is the recovery's own entry, which cannot be dropped.
+	if index, ok := fsm.FatalEntry(err); ok && index <= r.LastUsableIndex {
+		retryHint = "no data was lost; " + remedy.FatalEntryAdvice(cfg.Data, index)
+	}
 	if err != nil {
 		return exit.Failuref(retryHint, "%s", err)
 	}
+	return a.printRecoveryResult(cfg, r, done)
+}
+
+func (a *app) printRecoveryResult(cfg recovery.Config, r *recovery.Recovery, done cluster.RecoveryResult) error {
 	if a.out.JSONMode {
 		return a.out.PrintJSON(map[string]any{
 			"node": r.Node, "cluster_id": done.ClusterID, "former_cluster_id": done.PreviousClusterID,
 			"index": done.LastIndex, "recorded_at": done.LastEntryTime, "removed_members": done.RemovedServers, "moved_aside": done.MovedAsidePaths,
+			"dropped": r.Dropped,
 		})
 	}
 	a.out.Printf("node %s is the only member of the new cluster %s and has data up to index %d (last change: %s)\n", r.Node, done.ClusterID, done.LastIndex, localTimeText(done.LastEntryTime))
@@ -169,7 +187,10 @@ func (a *app) recoverCluster(cmd *cobra.Command, cfg recovery.Config, yes bool) 
 	if r.Backup != nil {
 		a.out.Printf("when it is ready and has your data, start any other nodes with empty data directories and --join\n")
 	}
-	if r.Backup != nil && r.BackupSettings.Paused {
+	if cfg.StopBefore != 0 {
+		a.out.Printf("nothing was repaired, so the same change can stop the node again; before you add nodes, run `orrery cluster verify`, and restore a backup if it finds damage\n")
+	}
+	if cfg.StopBefore != 0 || r.Backup != nil && r.BackupSettings.Paused {
 		a.out.Printf("%s\n", clusterPausedText)
 	} else {
 		a.out.Printf("no job starts for the next %s%s", done.DispatchDelay, dispatchDelayedText)
@@ -207,6 +228,7 @@ func dataRecencyText(r *recovery.Recovery) string {
 			"If the node was stopped cleanly, its database contains all applied changes. "+
 			"If it crashed, the last few seconds of changes were only in the log.\n", r.LastUsableIndex)
 	}
+	b.WriteString(droppedEntriesText(r.Dropped))
 	for _, warning := range r.Warnings {
 		b.WriteString(warning + "\n")
 	}
@@ -221,6 +243,23 @@ func dataRecencyText(r *recovery.Recovery) string {
 	b.WriteString("Check every machine for rescue files (orrery-rescue-*), which may be more recent than any node.\n")
 	b.WriteString("Exception: if a node exited because it has committed changes that the leader lacks, follow the advice in that node's error message, even if it means recovering a node with a lower term.\n")
 	b.WriteString("The other nodes must never start again with their old data.\n")
+	return b.String()
+}
+
+// droppedEntriesText lists the changes that --stop-before drops. It returns "" if there are none.
+func droppedEntriesText(d cluster.DroppedEntries) string {
+	if d.Entries == 0 {
+		return ""
+	}
+
+	var b strings.Builder
+	b.WriteString("The log will be moved aside, and these changes will be dropped, even if they were acknowledged:\n")
+	for _, c := range d.FirstCommands {
+		fmt.Fprintf(&b, "  %s\n", c)
+	}
+	if more := d.Commands - len(d.FirstCommands); more > 0 {
+		fmt.Fprintf(&b, "  and %d more\n", more)
+	}
 	return b.String()
 }
 

@@ -8,10 +8,14 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/internal/testing/testenv"
 	"github.com/orrery-io/orrery/server"
 )
@@ -146,5 +150,26 @@ func TestRecoverHintForFailedRecovery(t *testing.T) {
 	f.expectExit(exit.Failure, "\nhint: no data was lost; it is safe to run the command again\n", args...)
 	f.must(os.RemoveAll(record))
 	f.expectExit(exit.OK, "", append(args, "--yes")...)
+	f.checkRecovered(f.dataDir)
+}
+
+func TestRecoverHintForFatalEntry(t *testing.T) {
+	t.Parallel()
+	f := newRecoveryFixture(t)
+	file, err := logstore.Open(filepath.Join(f.dataDir, "raft"))
+	f.must(err)
+	log, err := logstore.New(logstore.Config{Backend: file})
+	f.must(err)
+	last := log.LastPosition()
+	f.must(log.StoreLogs([]*raft.Log{{Index: last.Index + 1, Term: last.Term, Type: raft.LogCommand}}))
+	f.must(file.Close())
+
+	index := strconv.FormatUint(last.Index+1, 10)
+	args := []string{"cluster", "recover", "--data", f.dataDir, "--yes"}
+	f.expectExit(exit.Failure, "--stop-before "+index+"`", args...)
+	args = append(args, "--stop-before", index)
+	f.expectExit(exit.Usage, "use --at", append(args, "--from-backup", f.backup)...)
+	f.expectExit(exit.OK, "entry "+index+": cannot be decoded", append(args, "--dry-run")...)
+	f.expectExit(exit.OK, "the cluster is paused", args...)
 	f.checkRecovered(f.dataDir)
 }

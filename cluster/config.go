@@ -73,6 +73,9 @@ type Config struct {
 	// Machine is the state machine to which the log is applied. It is required. The caller must
 	// keep the machine's Run method running for as long as [Node.Run] runs.
 	Machine Machine
+	// RecoverBefore, if not zero, makes [Recover] drop the log entry with this index and all later
+	// ones, and pause the cluster. The log that holds them is moved aside.
+	RecoverBefore uint64
 	// Clock timestamps log entries. The node keeps it in step with the other nodes. It may be nil.
 	Clock *wallclock.Clock
 	// Version is the program version, which is recorded in every log entry.

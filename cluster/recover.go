@@ -56,8 +56,48 @@ type RecoveryInspection struct {
 	// Warnings lists reasons why another node may be a better choice for the recovery. An unusable
 	// log is reported separately, in UnusableLogReason.
 	Warnings []string
+	// Dropped describes the usable entries that Config.RecoverBefore excludes.
+	Dropped DroppedEntries
 
 	canReplayLog bool // whether the log can be replayed onto the database up to LastUsableIndex
+}
+
+// movesLogAside reports whether the log has entries that the new cluster will lack, or is unusable.
+func (in *RecoveryInspection) movesLogAside() bool {
+	return in.UnusableLogReason != "" || in.Dropped.Entries > 0
+}
+
+// DroppedEntries describes the end of a log, which a recovery does not apply.
+type DroppedEntries struct {
+	Entries uint64 `json:"entries"`
+	// Commands is the number of commands in the entries. An entry that cannot be decoded counts as one.
+	Commands int `json:"commands"`
+	// FirstCommands describes up to 100 of those commands, in log order.
+	FirstCommands []string `json:"first_commands,omitempty"`
+}
+
+func (d *DroppedEntries) add(l *raft.Log) {
+	d.Entries++
+	if l.Type != raft.LogCommand {
+		return
+	}
+
+	e, err := command.Decode(l.Data)
+	if err != nil { // this may be the reason for dropping the entry
+		d.addCommand(l.Index, "cannot be decoded")
+		return
+	}
+	for i := range e.Items {
+		d.addCommand(l.Index, command.Describe(e.Items[i].Command))
+	}
+}
+
+func (d *DroppedEntries) addCommand(index uint64, description string) {
+	const maxListed = 100
+	d.Commands++
+	if d.Commands <= maxListed {
+		d.FirstCommands = append(d.FirstCommands, fmt.Sprintf("entry %d: %s", index, description))
+	}
 }
 
 // ErrNothingToRecover means that a node has neither a database nor a log that can rebuild it.
@@ -73,6 +113,11 @@ func InspectForRecovery(cfg Config) (in RecoveryInspection, err error) {
 		return in, err
 	}
 	in.LastUsableIndex, in.LastUsableTerm = cfg.Machine.AppliedPosition()
+	if cfg.RecoverBefore != 0 && cfg.RecoverBefore <= in.LastUsableIndex {
+		return in, fmt.Errorf("cannot stop before entry %d, because this node's database has already applied the log up to entry %d; omit --stop-before to keep that data",
+			cfg.RecoverBefore, in.LastUsableIndex)
+	}
+
 	_, conf := cfg.Machine.Configuration()
 	in.OtherServers = serversExcept(conf, cfg.ID)
 	n, err := openNode(cfg, logstore.OpenReadOnly)
@@ -124,6 +169,9 @@ func (n *Node) inspectLog(in *RecoveryInspection) error {
 		in.LastUsableTerm = term
 		in.canReplayLog = true
 	}
+	if err := n.inspectDroppedEntries(in); err != nil {
+		return err
+	}
 	if last := n.logStore.LastIntactIndex(max(st.firstLogIndex, 1)); last < st.lastLogIndex {
 		return unusableLogErrorf("entry %d of the log in %s is damaged; the log ends at entry %d", last+1, n.cfg.LogDir, st.lastLogIndex)
 	}
@@ -132,6 +180,20 @@ func (n *Node) inspectLog(in *RecoveryInspection) error {
 		in.OtherServers = others
 	}
 	return err
+}
+
+func (n *Node) inspectDroppedEntries(in *RecoveryInspection) error {
+	if n.cfg.RecoverBefore == 0 {
+		return nil
+	}
+	for i := n.cfg.RecoverBefore; i <= in.LastUsableIndex; i++ {
+		var l raft.Log
+		if err := n.logStore.GetLog(i, &l); err != nil {
+			return fmt.Errorf("read entry %d of the log: %w", i, err)
+		}
+		in.Dropped.add(&l)
+	}
+	return nil
 }
 
 // Recover turns a stopped node into a new single-node cluster. Use it if a cluster has permanently
@@ -164,7 +226,7 @@ func Recover(ctx context.Context, cfg Config) (rec RecoveryResult, err error) {
 	rec.ClusterID = newClusterID()
 	rec.LastIndex = in.LastUsableIndex
 	rec.RemovedServers = in.OtherServers
-	if in.UnusableLogReason != "" {
+	if in.movesLogAside() {
 		rec.LastIndex, _ = cfg.Machine.AppliedPosition() // the new log must start right after the database's applied index
 		// A crash after this step is safe, because the node refuses to start with the new, empty
 		// log until initRecoveredCluster has finished.
@@ -185,7 +247,7 @@ func Recover(ctx context.Context, cfg Config) (rec RecoveryResult, err error) {
 	}
 	defer n.Close()
 	rec.LastEntryTime = cfg.Machine.LastEntryTime()
-	if err := n.initRecoveredCluster(ctx, &rec); err != nil {
+	if err := n.initRecoveredCluster(ctx, &rec, in.LastUsableIndex); err != nil {
 		return rec, err
 	}
 	// Clear the state that refers to the former cluster.
@@ -209,7 +271,7 @@ func moveLogAside(dir string) (string, error) {
 	return atomicfs.MoveAside(filepath.Join(dir, logstore.FileName)) // logstore.Open later moves the log's journal file aside as well
 }
 
-// replayLog applies the log's entries up to in.LastUsableIndex, whether or not they were committed.
+// replayLog applies the usable entries that are not dropped, whether or not they were committed.
 // If the log is about to be moved aside, replayLog also makes the applied entries durable in the
 // database.
 func replayLog(ctx context.Context, cfg Config, in RecoveryInspection) error {
@@ -220,7 +282,7 @@ func replayLog(ctx context.Context, cfg Config, in RecoveryInspection) error {
 	defer n.Close()
 	m := cfg.Machine
 	applied, _ := m.AppliedPosition()
-	for i := applied + 1; i <= in.LastUsableIndex; i++ {
+	for i := applied + 1; i <= in.LastUsableIndex-in.Dropped.Entries; i++ {
 		var l raft.Log
 		if err := n.logStore.GetLog(i, &l); err != nil {
 			return fmt.Errorf("read entry %d of the log: %w", i, err)
@@ -235,7 +297,7 @@ func replayLog(ctx context.Context, cfg Config, in RecoveryInspection) error {
 			return err
 		}
 	}
-	if in.UnusableLogReason == "" {
+	if !in.movesLogAside() {
 		return nil
 	}
 	index, conf := m.Configuration()
@@ -248,7 +310,7 @@ func replayLog(ctx context.Context, cfg Config, in RecoveryInspection) error {
 // To avoid reusing IDs, the cluster jumps to a log index above every ID that the lost nodes could
 // have issued. A Raft log cannot skip indexes, so the jump imitates a snapshot installation. First,
 // one transaction advances the database to the new index. Then the old log is deleted.
-func (n *Node) initRecoveredCluster(ctx context.Context, rec *RecoveryResult) error {
+func (n *Node) initRecoveredCluster(ctx context.Context, rec *RecoveryResult, highestKnownIndex uint64) error {
 	term, err := n.logStore.Uint64OrZero(raftquirks.KeyCurrentTerm)
 	if err != nil {
 		return err
@@ -264,7 +326,7 @@ func (n *Node) initRecoveredCluster(ctx context.Context, rec *RecoveryResult) er
 	if err != nil {
 		return err
 	}
-	base, err := n.cfg.logIndexAfterRestore(rec.LastIndex)
+	base, err := n.cfg.logIndexAfterRestore(highestKnownIndex)
 	if err != nil {
 		return err
 	}
@@ -317,7 +379,7 @@ func (n *Node) recoveryEntry(ctx context.Context, clusterID string) ([]byte, err
 	e := command.Entry{LeaderTime: job.TimeOf(n.cfg.Clock.Now()), WriterVersion: n.cfg.Version, Items: []command.Item{
 		{Command: &command.InitCluster{
 			ClusterID: clusterID, PreviousClusterID: n.cfg.Machine.ClusterID(),
-			AfterRecovery: true, DispatchDelay: delay,
+			AfterRecovery: true, DispatchDelay: delay, Pause: n.cfg.RecoverBefore != 0,
 		}},
 	}}
 	e.Items = append(e.Items, terminations...)

@@ -116,7 +116,11 @@ func (n *Node) ResyncIfDamaged(err error) error {
 // markForResync first, so that the node fetches a new database at its next start. The node does not
 // fetch the database right away, because an operator should check the disk first.
 func (n *Node) corruptDatabaseError(err error) error {
-	return job.Errorf(job.Unavailable, "database_damaged", "this node's database is damaged: %s; check the disk, then restart the node to fetch a new copy from the leader", database.Problem(err))
+	problem := database.Problem(err)
+	if e, ok := errors.AsType[*fsm.EntryError](err); ok {
+		problem = e.Error()
+	}
+	return job.Errorf(job.Unavailable, "database_damaged", "this node's database is damaged: %s; check the disk, then restart the node to fetch a new copy from the leader", problem)
 }
 
 // markForResync stores a flag that tells the node to fetch the database from the leader at its next

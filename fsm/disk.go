@@ -48,7 +48,7 @@ func (m *Machine) ShrinkDatabase() error {
 		return err
 	}
 	if err := m.liveStore.DB.Shrink(); err != nil {
-		return fmt.Errorf("shrink the database: %w", err)
+		return fmt.Errorf("shrink the database: %w", m.RecordIfDamage(err))
 	}
 	return nil
 }

@@ -2,11 +2,14 @@ package fsm
 
 import (
 	"fmt"
+	"log/slog"
+	"runtime/debug"
 
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/fsm/internal/apply"
 	"github.com/orrery-io/orrery/internal/shared/chanutil"
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
 // Entry is a Raft log entry. Data is an encoded command.Entry.
@@ -48,7 +51,7 @@ func (m *Machine) applyEntry(e *Entry) ([]command.Result, error) {
 
 	decoded, err := command.Decode(e.Data)
 	if err != nil {
-		return nil, fmt.Errorf("log entry %d: %w", e.Index, err)
+		return nil, &EntryError{Index: e.Index, Err: err}
 	}
 	if err := m.flushIfOverBudget(); err != nil {
 		return nil, err
@@ -108,9 +111,9 @@ func (m *Machine) applyLocked(e *Entry, a *apply.Applier, items []command.Item) 
 	if e.Term < m.state.appliedTerm {
 		return nil, nil, false, fmt.Errorf("log entry %d has term %d, but term %d was already applied: the log does not belong to this database", e.Index, e.Term, m.state.appliedTerm)
 	}
-	results, err := a.ApplyEntry(e.Term, items)
+	results, err := m.applyItems(e, a, items)
 	if err != nil {
-		return nil, nil, false, fmt.Errorf("apply entry %d: %w", e.Index, err)
+		return nil, nil, false, &EntryError{Index: e.Index, Command: command.Describe(a.CurrentCommand), Err: err}
 	}
 
 	// Advance the position last: a reader that sees it without the lock expects the digest and ID to be current.
@@ -127,6 +130,18 @@ func (m *Machine) applyLocked(e *Entry, a *apply.Applier, items []command.Item) 
 		m.state.unflushedFeedBytes += events.UnsharedMemoryBytes
 	}
 	return results, events, m.flushIsUrgent(), nil
+}
+
+// applyItems returns a panic as an error. The node stops either way, but an error names the entry,
+// and keeps a flush from storing half of it.
+func (m *Machine) applyItems(e *Entry, a *apply.Applier, items []command.Item) (_ []command.Result, err error) {
+	defer func() {
+		if v := recover(); v != nil {
+			err = fmt.Errorf("panic: %v", v)
+			m.log.Error("applying a log entry panicked; report this bug", obs.LogIndex(e.Index), obs.Err(err), slog.String("stack", string(debug.Stack())))
+		}
+	}()
+	return a.ApplyEntry(e.Term, items)
 }
 
 // urgentArtifactBytes is small because artifact chunks are written once, so waiting saves no writes.

@@ -9,10 +9,12 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster"
+	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/httpapi"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
+	"github.com/orrery-io/orrery/internal/text/remedy"
 	"github.com/orrery-io/orrery/server/internal/datadir"
 	"github.com/orrery-io/orrery/server/internal/httpserver"
 )
@@ -126,7 +128,21 @@ func (s *Server) Run(ctx context.Context) error {
 	if errors.Is(cause, context.Canceled) {
 		return fmt.Errorf("stop: %w", err)
 	}
-	return cause
+	return s.adviseOnFatalEntry(cause)
+}
+
+// adviseOnFatalEntry adds the operator's options to err if a log entry has stopped the node.
+func (s *Server) adviseOnFatalEntry(err error) error {
+	index, ok := fsm.FatalEntry(err)
+	if !ok {
+		return err
+	}
+
+	advice := remedy.FatalEntryAdvice(s.dataDir.Path(), index)
+	if !s.isStandalone() {
+		advice = remedy.RejoinAdvice + "; " + advice
+	}
+	return fmt.Errorf("%w; %s", err, advice)
 }
 
 // stopComponents stops the components in reverse order and returns their errors.

@@ -50,6 +50,8 @@ type InitCluster struct {
 	// DispatchDelay is the minimum time for which no job starts after a recovery. It covers the lease
 	// extensions that the lost entries may have granted.
 	DispatchDelay job.Duration `msg:"h,omitempty"`
+	// Pause pauses the cluster after a recovery.
+	Pause bool `msg:"p,omitempty"`
 	// DefaultRetentionBytes, if not zero, sets model.SettingsRow.DefaultRetentionBytes.
 	DefaultRetentionBytes int64 `msg:"dr,omitempty"`
 }

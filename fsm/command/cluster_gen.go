@@ -95,8 +95,8 @@ func (z EndAgentSession) Msgsize() (s int) {
 func (z *InitCluster) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(5)
-	var zb0001Mask uint8 /* 5 bits */
+	zb0001Len := uint32(6)
+	var zb0001Mask uint8 /* 6 bits */
 	_ = zb0001Mask
 	if z.PreviousClusterID == "" {
 		zb0001Len--
@@ -110,9 +110,13 @@ func (z *InitCluster) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.DefaultRetentionBytes == 0 {
+	if z.Pause == false {
 		zb0001Len--
 		zb0001Mask |= 0x10
+	}
+	if z.DefaultRetentionBytes == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x20
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -138,6 +142,11 @@ func (z *InitCluster) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, int64(z.DispatchDelay))
 		}
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "p"
+			o = append(o, 0xa1, 0x70)
+			o = msgp.AppendBool(o, z.Pause)
+		}
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "dr"
 			o = append(o, 0xa2, 0x64, 0x72)
 			o = msgp.AppendInt64(o, z.DefaultRetentionBytes)
@@ -196,6 +205,12 @@ func (z *InitCluster) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.DispatchDelay = job.Duration(zb0002)
 			}
+		case "p":
+			z.Pause, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Pause")
+				return
+			}
 		case "dr":
 			z.DefaultRetentionBytes, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
@@ -216,7 +231,7 @@ func (z *InitCluster) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *InitCluster) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.ClusterID) + 2 + msgp.StringPrefixSize + len(z.PreviousClusterID) + 2 + msgp.BoolSize + 2 + msgp.Int64Size + 3 + msgp.Int64Size
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.ClusterID) + 2 + msgp.StringPrefixSize + len(z.PreviousClusterID) + 2 + msgp.BoolSize + 2 + msgp.Int64Size + 2 + msgp.BoolSize + 3 + msgp.Int64Size
 	return
 }
 

@@ -1,6 +1,39 @@
 package command
 
-import "github.com/orrery-io/orrery/api/job"
+import (
+	"fmt"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// Describe names a command and its jobs or run for an operator. It returns "" for nil.
+func Describe(c Command) string {
+	const maxListedJobs = 10
+	jobs := ChangedJobs(c)
+	switch c := c.(type) {
+	case nil:
+		return ""
+	case *Submit:
+		return fmt.Sprintf("%s, type %q", c.Kind(), c.Spec.Type)
+	case *AdvanceRun:
+		return fmt.Sprintf("%s, run %d", c.Kind(), c.Run)
+	case *SendRunMessage:
+		return fmt.Sprintf("%s, run %d", c.Kind(), c.Run)
+	case *Delete:
+		jobs = c.Jobs
+	}
+
+	switch {
+	case len(jobs) == 0:
+		return c.Kind().String()
+	case len(jobs) == 1:
+		return fmt.Sprintf("%s, job %d", c.Kind(), jobs[0])
+	case len(jobs) <= maxListedJobs:
+		return fmt.Sprintf("%s, jobs %d", c.Kind(), jobs)
+	default:
+		return fmt.Sprintf("%s, jobs %d and %d more", c.Kind(), jobs[:maxListedJobs], len(jobs)-maxListedJobs)
+	}
+}
 
 // ChangedJobs returns the existing jobs whose rows c rewrites directly.
 func ChangedJobs(c Command) []job.ID {

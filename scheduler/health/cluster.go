@@ -130,7 +130,7 @@ func (f *clusterFindings) checkPause(row *model.SettingsRow) {
 	if row.Paused {
 		c := api.Condition{
 			Kind: api.ConditionClusterPaused, Severity: api.SeverityWarning, Since: row.RestoredAt,
-			Cause: "The cluster is paused after a restore, so nothing runs or expires.",
+			Cause: "The cluster is paused after a restore or recovery, so nothing runs or expires.",
 		}
 		setFix(&c, "Cancel the jobs and runs that must not repeat, and then run %s.", job.ActionResumeCluster.Action().AsCommand())
 		f.add(c)

@@ -32,6 +32,9 @@ type Config struct {
 	// Backup is the path of a backup or rescue file. If it is set, the cluster is rebuilt from that
 	// file, and Data must be empty or missing unless DryRun is set.
 	Backup string
+	// StopBefore, if not zero, drops the log entry with this index and all later ones, and leaves
+	// the cluster paused. Do not combine it with Backup.
+	StopBefore uint64
 	// Paused leaves the cluster that is rebuilt from Backup paused.
 	Paused bool
 	// BackupIsLatest is true if Backup is the latest state of a continuous backup. With Paused, the ticks after
@@ -182,7 +185,7 @@ func lastUsableLogPosition(in cluster.RecoveryInspection) logstore.Position {
 }
 
 func (r *Recovery) clusterConfig(logDir string) cluster.Config {
-	return cluster.Config{ID: r.Node, LogDir: logDir, Machine: r.machine, Clock: &r.clock, Version: r.cfg.Version, Log: r.cfg.Log}
+	return cluster.Config{ID: r.Node, LogDir: logDir, Machine: r.machine, RecoverBefore: r.cfg.StopBefore, Clock: &r.clock, Version: r.cfg.Version, Log: r.cfg.Log}
 }
 
 // RescueFiles returns the rescue files on this machine that may be more recent than the data to

@@ -219,10 +219,23 @@ func (r *replay) apply(e fsm.Entry) (done bool, err error) {
 		}
 	}
 	if _, err := r.machine.Apply([]fsm.Entry{e}); err != nil {
-		return false, errCannotApply(err)
+		return false, errCannotApply(r.adviseOnFatalEntry(e, err))
 	}
 	r.time = fsm.EntryTime(r.machine.LastEntryTime(), r.time)
 	return false, nil
+}
+
+// adviseOnFatalEntry adds a time to err at which a replay stops before e, if e itself is the problem.
+func (r *replay) adviseOnFatalEntry(e fsm.Entry, err error) error {
+	if _, ok := fsm.FatalEntry(err); !ok {
+		return err
+	}
+
+	before := r.time
+	if t, err := entryTime(e); err == nil {
+		before = min(before, t.Add(-job.Millisecond)) // e may have the same time as the previous entry
+	}
+	return fmt.Errorf("%w; if the version of Orrery that wrote the entry fails too, pass --at %s to leave out all later changes", err, before)
 }
 
 func errCannotApply(err error) error {

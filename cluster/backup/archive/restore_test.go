@@ -313,3 +313,13 @@ func TestCanceledRestoreLeavesNoFiles(t *testing.T) {
 		}
 	}
 }
+
+func TestRestoreNamesTimeBeforeFatalEntry(t *testing.T) {
+	f := newFixture(t)
+	f.base()
+	entries := f.submit(12, 14, 16)
+	entries[1].Data = entries[1].Data[:len(entries[1].Data)-1]
+	f.ship(entries)
+	f.wantError(0, "pass --at "+minute(12).String(), 0)
+	f.wantState(12, 12)
+}

@@ -34,6 +34,9 @@ type Applier struct {
 	turns        *schedules.TurnQueue
 	cluster      *resources.ClusterApplier
 
+	// CurrentCommand is the command that ApplyEntry is applying or has failed on, or nil.
+	CurrentCommand command.Command
+
 	state           State
 	handlers        [math.MaxUint8 + 1]entry.Handler // by kind
 	validCredential string                           // the last command.Item.Credential that passed its check in this entry
@@ -70,8 +73,10 @@ func (a *Applier) ApplyEntry(term uint64, items []command.Item) (_ []command.Res
 	a.advanceClock(term)
 	results := make([]command.Result, len(items))
 	for i := range items {
+		a.CurrentCommand = items[i].Command
 		a.ApplyItem(&items[i], &results[i])
 	}
+	a.CurrentCommand = nil
 	a.batches.StoreEditedBatch()
 	a.state.Tables.StoredBytes.StorePending()
 	a.Audit.FinishEntry()

@@ -45,6 +45,12 @@ func RecoverCommand(dataDir string) string {
 	return "`orrery cluster recover --data " + quotePath(dataDir) + "`"
 }
 
+// FatalEntryAdvice is the advice for a node that cannot apply the log entry at index.
+func FatalEntryAdvice(dataDir string, index uint64) string {
+	return "if this entry keeps the cluster down after a restart, keep the data directories, stop all nodes and run `orrery cluster recover --data " + quotePath(dataDir) +
+		" --stop-before " + strconv.FormatUint(index, 10) + "` on this one, which lists the changes that it would drop and asks for confirmation"
+}
+
 // RebuildCommand returns the command that rebuilds a data directory from a backup, in backquotes.
 func RebuildCommand(dataDir, backup string) string {
 	return "`orrery cluster recover --data " + quotePath(dataDir) + " --from-backup " + quotePath(backup) + "`"

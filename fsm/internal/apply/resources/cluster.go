@@ -96,5 +96,6 @@ func (a *ClusterApplier) rebaseAfterRecovery(c *command.InitCluster) {
 	// dispatching until the leases of those attempts have expired.
 	next.RestoreDelayDuration = max(c.DispatchDelay, a.Settings.LongestLease, next.RestoreDelayRemaining(a.LeaderClock))
 	next.RestoredAt = a.LeaderClock
+	next.Paused = next.Paused || c.Pause
 	a.putSettings(next)
 }
