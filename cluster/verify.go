@@ -116,7 +116,7 @@ func isInconsistentRowsError(err error) bool {
 // recordStateHash adds one node's response to v.
 func (n *Node) recordStateHash(ctx context.Context, v *api.Verification, r nodeReply[stateHashReply]) {
 	switch {
-	case isInconsistentRowsError(r.err):
+	case isInconsistentRowsError(r.err), n.IsDataLost(r.err): // a damaged node with peers stops instead, and is missing
 		n.log.ErrorContext(ctx, "a node's database contains inconsistent rows", obs.PeerNode(r.id), obs.LogIndex(v.Index), obs.Err(r.err))
 		v.Inconsistencies[r.id] = r.err.Error()
 	case r.err != nil:
