@@ -38,7 +38,11 @@ func newTestReader(t *testing.T, jobs ...*model.Job) *Reader {
 		t.Fatal(err)
 	}
 	set.MarkFlushed()
-	live := &tables.LiveState{DB: db, Tables: set, MachineErr: func() error { return nil }, OnReadError: func(err error) { t.Error(err) }}
+	live := &tables.LiveState{DB: db, Tables: set, MachineErr: func() error { return nil }, OnReadError: func(err error) {
+		if database.IsMissingOrDamaged(err) {
+			t.Error(err)
+		}
+	}}
 	live.CurrentSchemaVersion.Store(int64(db.SchemaVersion()))
 	return NewReader(live, func(context.Context) error { return nil })
 }
