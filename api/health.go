@@ -51,6 +51,8 @@ const (
 	ConditionScheduleBlocked     = "schedule_blocked"
 	ConditionScheduleHung        = "schedule_hung"
 	ConditionJobsHung            = "jobs_hung"
+	ConditionJobsHeld            = "jobs_held"
+	ConditionJobsAwaitingLease   = "jobs_awaiting_lease"
 	ConditionDeliveryFailing     = "delivery_failing"
 	ConditionQueuePaused         = "queue_paused"
 	ConditionTypePaused          = "type_paused"

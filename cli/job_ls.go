@@ -120,7 +120,9 @@ func jobDurationText(j *job.Job, now time.Time) string {
 func jobNoteColumn(j *job.Job, now time.Time) string {
 	switch {
 	case isHeld(j):
-		return holdText(j)
+		return "held" + untilSuffix(j.HeldUntil) + `; see "job release"`
+	case j.AgentLost:
+		return `agent lost, waiting for its lease; see "job release"`
 	case j.Paused != nil:
 		return "paused " + pauseText(j.Paused.At, j.Paused.By, j.Paused.Until, j.Paused.Reason, now)
 	case isCleaningUp(j):

@@ -18,10 +18,14 @@ func newJobReleaseCmd(a *app) *cobra.Command {
 	})
 	cmd := &cobra.Command{
 		Use:   "release [ID...]",
-		Short: "Release held jobs whose work has stopped",
+		Short: "Release jobs from a hold or a lost agent",
 		Long: `Release held jobs. A job is held while its last attempt may still be running, for example
 after a proxy abandoned a push request. Its retry, and jobs that need its concurrency limits,
-wait for the attempt's deadline. Release the job when you know that the work has stopped.`,
+wait for the attempt's deadline. Release the job when you know that the work has stopped.
+
+A job whose agent is lost waits for its lease to expire. If you know that the machine is down,
+release the job by its ID to end the attempt as lost. If the agent is only cut off from the
+cluster, the retry can overlap it. --type never ends a lease.`,
 		Example: `  orrery job release 42 43
   orrery job release --type report.build,email.send`,
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -48,12 +48,17 @@ and --children for complete lists.`,
 				return a.out.PrintJSON(j)
 			}
 			var reasons []string
-			if j.State.Waiting() || isHeld(j) {
+			if isReleasable := isHeld(j) || j.AgentLost; isReleasable || j.State.Waiting() {
 				e, err := a.client.Jobs.Explain(ctx, j.ID)
 				if err != nil {
 					return err
 				}
 				reasons = a.reasonLines(e.Reasons)
+				if isReleasable {
+					for _, s := range e.Suggestions {
+						reasons = append(reasons, a.adviceText(s))
+					}
+				}
 			}
 			return a.showJob(ctx, j, time.Now(), reasons)
 		}),
@@ -155,6 +160,9 @@ func jobScheduleText(j *job.Job) string {
 func jobStateText(j *job.Job) string {
 	if isHeld(j) {
 		return j.StateLabel() + ", " + holdText(j)
+	}
+	if j.AgentLost {
+		return j.StateLabel() + ", waiting for the lease of its lost agent"
 	}
 	if j.CancelRequested && j.State.Active() {
 		return j.StateLabel() + ", cancellation requested"

@@ -157,7 +157,7 @@ func TestAlteredBackups(t *testing.T) {
 		{name: "segment with a huge last ID", want: rejected, query: "UPDATE segments SET last = 1 << 40"},
 		{name: "segment with the wrong types", want: rejected, query: "UPDATE segments SET types = '|x|'"},
 		{name: "segment with the wrong search words", want: rejected, query: "UPDATE segments SET words = x'01020304'"},
-		{name: "job in both a segment and a row", want: rejected, query: "INSERT INTO jobs (" + record.JobColumnsSQL + ", payload_at) SELECT (SELECT id FROM segments), state, place, type, priority, ready_at, created_at, finished_at, expires_at, retention, agent, error_kind, tags, correlation_id, doc, schedule, keyed, batch, error_group, claims, pinned_version, retry, payload_at FROM jobs ORDER BY state = 5 DESC LIMIT 1"},
+		{name: "job in both a segment and a row", want: rejected, query: "INSERT INTO jobs (" + record.JobColumnsSQL + ", payload_at) SELECT (SELECT id FROM segments), state, place, type, priority, ready_at, created_at, finished_at, expires_at, retention, agent, error_kind, tags, correlation_id, doc, schedule, keyed, batch, error_group, claims, pinned_version, retry, held_until, payload_at FROM jobs ORDER BY state = 5 DESC LIMIT 1"},
 		{name: "missing queue", want: reported, query: "DELETE FROM queues WHERE name = 'queue-1'"},
 		{name: "request IDs with a future log index", want: rejected, query: "UPDATE requests SET idx = 1 << 40 WHERE idx = (SELECT max(idx) FROM requests)"},
 		{name: "request IDs with a negative log index", want: rejected, query: "UPDATE requests SET idx = -1 WHERE idx = (SELECT min(idx) FROM requests)"},

@@ -139,6 +139,11 @@ func (m *Machine) Agent(key model.Key) (*model.Agent, error) {
 	return a, nil
 }
 
+// AwaitsLease reports whether j's attempt belongs to an agent that is gone.
+func (m *Machine) AwaitsLease(j *model.Job) bool {
+	return j.State.Active() && j.AwaitsLease(m.memory().Agents.Row(j.AgentKey()))
+}
+
 // Twin returns an agent's twin, or nil if it has none.
 func (m *Machine) Twin(agent model.Key) *model.Twin {
 	return m.memory().Twins.Row(agent)

@@ -222,6 +222,10 @@ func (t *leaderTerm) handleActiveJobEvent(e *model.Event, now time.Duration, fx 
 		if e.Row != nil && e.Row.HeldOutcome != nil {
 			t.addHeldJob(e.Row)
 		}
+	case job.JobReleased:
+		if att := t.attempts.byJobID[e.Job]; att != nil && att.fence == e.Fence {
+			t.finishReleased(att, fx)
+		}
 	case job.JobStarted:
 		if att := t.attempts.byJobID[e.Job]; att != nil && att.fence == e.Fence {
 			t.attempts.markDispatchAcked(att)

@@ -233,6 +233,9 @@ func (t *leaderTerm) adoptAttempt(ctx context.Context, row *model.Job) (err erro
 	}
 	a := t.getOrAddAgent(row.AgentKey())
 	att := t.attempts.add(a, row)
+	if row.Attempts[len(row.Attempts)-1].Released { // timers fire once the term has loaded
+		t.timers.Set(&timerq.Timer{Owner: (*releasedAttempt)(att)}, t.clock.now())
+	}
 	if row.Attempts[len(row.Attempts)-1].HasLog {
 		att.acceptedLogSeq, err = t.scheduler.machine.LastLogLineSeq(ctx, row.ID, row.Fence)
 		if err != nil {

@@ -43,6 +43,8 @@ func (t *leaderTerm) handleTimer(owner any, now time.Duration, fx *deferredEffec
 	switch o := owner.(type) {
 	case *attempt:
 		t.handleAttemptDeadline(o, now, fx)
+	case *releasedAttempt:
+		t.finishReleased((*attempt)(o), fx)
 	case *heldJob:
 		t.proposeRelease(o, fx)
 	case *agent:

@@ -73,7 +73,7 @@ const (
 	JobTimedOut EventType = "job.timed_out"
 	// JobHeld reports that a job stays running without an agent; see [Job.HeldUntil].
 	JobHeld EventType = "job.held"
-	// JobReleased reports that a client ended a job's hold early.
+	// JobReleased reports that a client ended a job's hold, or its lost agent's lease, early.
 	JobReleased EventType = "job.released"
 	// JobLost reports that an attempt's agent was lost and the job is waiting again.
 	JobLost EventType = "job.lost"

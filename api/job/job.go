@@ -136,6 +136,8 @@ type Attempt struct {
 	Lease Duration `json:"lease,omitempty,omitzero" msg:"le,omitempty"`
 	// KeptRunning is set if the handler did not stop when its lease expired, so it may have overlapped a retry.
 	KeptRunning bool `json:"kept_running,omitempty" msg:"kr,omitempty"`
+	// Released is set if an operator asked to end the attempt before its lost agent's lease expired.
+	Released bool `json:"released,omitempty" msg:"rl,omitempty"`
 }
 
 // IsSuspension reports whether the attempt ended only so that the next one could resume the job's durable

@@ -723,6 +723,9 @@ type Job struct {
 	// CancelReason is the reason given for the cancellation.
 	CancelReason string `json:"cancel_reason,omitempty"`
 
+	// AgentLost reports that the job's agent is gone, so that the attempt only waits for its lease to expire or for
+	// the job to be released.
+	AgentLost bool `json:"agent_lost,omitempty"`
 	// HeldUntil is the time until which the work of the last attempt may continue outside its agent. The job does
 	// not run again before then, unless it is released. If other work must not overlap it, its state stays running.
 	HeldUntil Time `json:"held_until,omitempty,omitzero"`

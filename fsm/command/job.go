@@ -297,7 +297,7 @@ type Retry struct {
 // Kind implements Command.
 func (*Retry) Kind() Kind { return KindRetry }
 
-// ReleaseJob ends the hold that FinishAttempt.HeldUntil started.
+// ReleaseJob ends the hold that FinishAttempt.HeldUntil started, or asks the leader to end the attempt of a lost agent.
 type ReleaseJob struct {
 	Job job.ID `msg:"j"`
 	// Fence identifies the attempt whose hold has expired. It is zero in a client's request.

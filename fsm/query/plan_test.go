@@ -70,6 +70,8 @@ func TestQueryPlans(t *testing.T) {
 		{Name: "expiring jobs", SQL: sqlExpiringJobs},
 		{Name: "active jobs", SQL: sqlActiveJobs},
 		{Name: "oldest running jobs", SQL: sqlOldestRunningJobs},
+		{Name: "held jobs", SQL: sqlHeldJobs},
+		{Name: "leased jobs", SQL: sqlLeasedJobs},
 		{Name: "finished work", SQL: sqlFinishedWork},
 		{Name: "open dependencies", SQL: sqlOpenDependencies},
 		{Name: "list of all jobs", SQL: all},

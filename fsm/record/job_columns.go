@@ -11,7 +11,7 @@ import (
 
 // JobColumnsSQL lists the columns of the jobs table, in the order that BindJobColumns uses.
 const JobColumnsSQL = "id, state, place, type, priority, ready_at, created_at, finished_at, expires_at, retention, " +
-	"agent, error_kind, tags, correlation_id, doc, schedule, keyed, batch, error_group, claims, pinned_version, retry"
+	"agent, error_kind, tags, correlation_id, doc, schedule, keyed, batch, error_group, claims, pinned_version, retry, held_until"
 
 // DocColumnIndex is the position of the document among the values of BindJobColumns.
 const DocColumnIndex = 14
@@ -58,6 +58,10 @@ func BindJobColumns(args []driver.NamedValue, j *model.Job, doc []byte) {
 		args[21].Value = int64(2)
 	default:
 		args[21].Value = nil
+	}
+	args[22].Value = nil
+	if !j.State.Terminal() {
+		args[22].Value = NullIfZero(int64(j.HeldUntil))
 	}
 }
 

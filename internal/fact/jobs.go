@@ -4,6 +4,7 @@ import "github.com/orrery-io/orrery/api/job"
 
 // Rejections that concern existing jobs and bulk operations.
 var (
+	AgentNotLost           = define("agent_not_lost", "job", "agent").rejects(job.Conflict, "agent_not_lost")
 	ClusterPaused          = define("cluster_paused").rejects(job.Conflict, CodeDispatchPaused)
 	EditOfChild            = define("edit_of_child", "job", "parent").rejects(job.Conflict, "job_owned_by_parent")
 	EditOfStepJob          = define("edit_of_step_job", "field", "job", "step", "run").rejects(job.Conflict, "job_owned_by_run")

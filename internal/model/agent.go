@@ -165,6 +165,12 @@ func (a *Agent) CanContinue(j *Job) bool {
 	return a.Namespace == j.Namespace && !a.Status.Offline() && a.ServesVersion(j.Queue, j.Type, j.PinnedVersion)
 }
 
+// IsGone reports whether the agent is lost, has shut down or, if a is nil, was deleted. An agent that is only
+// disconnected is not gone, because healthy agents disconnect whenever their node restarts.
+func (a *Agent) IsGone() bool {
+	return a == nil || a.Status == job.AgentLost || a.Status == job.AgentLeft
+}
+
 // Unreachable reports whether the agent has disconnected without shutting down.
 func (a *Agent) Unreachable() bool {
 	return a.Status == job.AgentDisconnected || a.Status == job.AgentLost

@@ -184,6 +184,11 @@ type Job struct {
 	// CancelReason is the reason given for the cancellation.
 	CancelReason string `json:"cancel_reason,omitempty" msg:"cx,omitempty"`
 
+	// AgentLost reports that the job's agent is gone, so that the attempt only waits for its lease to expire or for
+	// the job to be released.
+	//
+	// It is never stored. The API derives it from the agent's row when a client gets or lists jobs.
+	AgentLost bool `json:"agent_lost,omitempty" msg:"al,omitempty"`
 	// HeldUntil is the time until which the work of the last attempt may continue outside its agent. The job does
 	// not run again before then, unless it is released. If other work must not overlap it, its state stays running.
 	HeldUntil job.Time `json:"held_until,omitempty,omitzero" msg:"hu,omitempty"`
@@ -281,6 +286,12 @@ type HeldOutcome struct {
 	NextState    job.State   `msg:"n"`
 	RunAt        job.Time    `msg:"r,omitempty"`
 	ErrorPattern string      `msg:"p,omitempty"`
+}
+
+// AwaitsLease reports whether the job's attempt belongs to an agent that is gone. agent is the row of
+// j.AgentKey, or nil if there is none.
+func (j *Job) AwaitsLease(agent *Agent) bool {
+	return j.State.Active() && j.HeldOutcome == nil && agent.IsGone()
 }
 
 // IsHeld reports whether the job waits for the work of its last attempt to end.

@@ -124,8 +124,8 @@ func (z *HeldOutcome) Msgsize() (s int) {
 func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(53)
-	var zb0001Mask uint64 /* 53 bits */
+	zb0001Len := uint32(54)
+	var zb0001Mask uint64 /* 54 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -211,113 +211,117 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
 	}
-	if z.HeldUntil == 0 {
+	if z.AgentLost == false {
 		zb0001Len--
 		zb0001Mask |= 0x4000000
 	}
-	if z.HeldOutcome == nil {
+	if z.HeldUntil == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8000000
 	}
-	if z.RemoteTimeout == 0 {
+	if z.HeldOutcome == nil {
 		zb0001Len--
 		zb0001Mask |= 0x10000000
 	}
-	if z.Paused == nil {
+	if z.RemoteTimeout == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20000000
 	}
-	if z.Schedule == "" {
+	if z.Paused == nil {
 		zb0001Len--
 		zb0001Mask |= 0x40000000
 	}
-	if z.Tick == 0 {
+	if z.Schedule == "" {
 		zb0001Len--
 		zb0001Mask |= 0x80000000
 	}
-	if z.AwaitsTurn == false {
+	if z.Tick == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100000000
 	}
-	if z.RunStep == nil {
+	if z.AwaitsTurn == false {
 		zb0001Len--
 		zb0001Mask |= 0x200000000
 	}
-	if z.Workflow == "" {
+	if z.RunStep == nil {
 		zb0001Len--
 		zb0001Mask |= 0x400000000
 	}
-	if z.Parent == nil {
+	if z.Workflow == "" {
 		zb0001Len--
 		zb0001Mask |= 0x800000000
 	}
-	if z.CallbackOf == 0 {
+	if z.Parent == nil {
 		zb0001Len--
 		zb0001Mask |= 0x1000000000
 	}
-	if z.Checkpoint == nil {
+	if z.CallbackOf == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000000000
 	}
-	if z.Steps == nil {
+	if z.Checkpoint == nil {
 		zb0001Len--
 		zb0001Mask |= 0x4000000000
 	}
-	if z.PinnedVersion == "" {
+	if z.Steps == nil {
 		zb0001Len--
 		zb0001Mask |= 0x8000000000
 	}
-	if len(z.WaitingFor) == 0 {
+	if z.PinnedVersion == "" {
 		zb0001Len--
 		zb0001Mask |= 0x10000000000
 	}
-	if z.Collected == nil {
+	if len(z.WaitingFor) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20000000000
 	}
-	if z.Relations == nil {
+	if z.Collected == nil {
 		zb0001Len--
 		zb0001Mask |= 0x40000000000
 	}
-	if z.Ledger == nil {
+	if z.Relations == nil {
 		zb0001Len--
 		zb0001Mask |= 0x80000000000
 	}
-	if len(z.Initiators) == 0 {
+	if z.Ledger == nil {
 		zb0001Len--
 		zb0001Mask |= 0x100000000000
 	}
-	if z.QueueChanged == false {
+	if len(z.Initiators) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200000000000
 	}
-	if z.ResumedAt == 0 {
+	if z.QueueChanged == false {
 		zb0001Len--
 		zb0001Mask |= 0x400000000000
 	}
-	if z.DroppedRunTime == 0 {
+	if z.ResumedAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800000000000
 	}
-	if z.DroppedOutputBytes == 0 {
+	if z.DroppedRunTime == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000000000000
 	}
-	if z.ExcludedFromTypeCounts == false {
+	if z.DroppedOutputBytes == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000000000000
 	}
-	if z.UnvalidatedInput == false {
+	if z.ExcludedFromTypeCounts == false {
 		zb0001Len--
 		zb0001Mask |= 0x4000000000000
 	}
-	if len(z.InlineLogs) == 0 {
+	if z.UnvalidatedInput == false {
 		zb0001Len--
 		zb0001Mask |= 0x8000000000000
 	}
-	if len(z.EventIndexes) == 0 {
+	if len(z.InlineLogs) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10000000000000
+	}
+	if len(z.EventIndexes) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x20000000000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -476,11 +480,16 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendString(o, z.CancelReason)
 		}
 		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
+			// string "al"
+			o = append(o, 0xa2, 0x61, 0x6c)
+			o = msgp.AppendBool(o, z.AgentLost)
+		}
+		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
 			// string "hu"
 			o = append(o, 0xa2, 0x68, 0x75)
 			o = msgp.AppendInt64(o, int64(z.HeldUntil))
 		}
-		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
 			// string "ho"
 			o = append(o, 0xa2, 0x68, 0x6f)
 			if z.HeldOutcome == nil {
@@ -493,12 +502,12 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
 			// string "rmt"
 			o = append(o, 0xa3, 0x72, 0x6d, 0x74)
 			o = msgp.AppendInt64(o, int64(z.RemoteTimeout))
 		}
-		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
 			// string "pz"
 			o = append(o, 0xa2, 0x70, 0x7a)
 			if z.Paused == nil {
@@ -511,22 +520,22 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
 			// string "sc"
 			o = append(o, 0xa2, 0x73, 0x63)
 			o = msgp.AppendString(o, z.Schedule)
 		}
-		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
 			// string "tk"
 			o = append(o, 0xa2, 0x74, 0x6b)
 			o = msgp.AppendInt64(o, int64(z.Tick))
 		}
-		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
 			// string "awt"
 			o = append(o, 0xa3, 0x61, 0x77, 0x74)
 			o = msgp.AppendBool(o, z.AwaitsTurn)
 		}
-		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
 			// string "of"
 			o = append(o, 0xa2, 0x6f, 0x66)
 			if z.RunStep == nil {
@@ -539,12 +548,12 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000000) == 0 { // if not omitted
 			// string "wo"
 			o = append(o, 0xa2, 0x77, 0x6f)
 			o = msgp.AppendString(o, z.Workflow)
 		}
-		if (zb0001Mask & 0x800000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000000) == 0 { // if not omitted
 			// string "pa"
 			o = append(o, 0xa2, 0x70, 0x61)
 			if z.Parent == nil {
@@ -557,12 +566,12 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x1000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000000) == 0 { // if not omitted
 			// string "cb"
 			o = append(o, 0xa2, 0x63, 0x62)
 			o = msgp.AppendInt64(o, int64(z.CallbackOf))
 		}
-		if (zb0001Mask & 0x2000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000000) == 0 { // if not omitted
 			// string "ck"
 			o = append(o, 0xa2, 0x63, 0x6b)
 			if z.Checkpoint == nil {
@@ -575,7 +584,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x4000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000000) == 0 { // if not omitted
 			// string "sp"
 			o = append(o, 0xa2, 0x73, 0x70)
 			if z.Steps == nil {
@@ -588,12 +597,12 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x8000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000000) == 0 { // if not omitted
 			// string "pv"
 			o = append(o, 0xa2, 0x70, 0x76)
 			o = msgp.AppendString(o, z.PinnedVersion)
 		}
-		if (zb0001Mask & 0x10000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000000) == 0 { // if not omitted
 			// string "wf"
 			o = append(o, 0xa2, 0x77, 0x66)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.WaitingFor)))
@@ -601,7 +610,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendInt64(o, int64(z.WaitingFor[za0002]))
 			}
 		}
-		if (zb0001Mask & 0x20000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000000) == 0 { // if not omitted
 			// string "cl"
 			o = append(o, 0xa2, 0x63, 0x6c)
 			if z.Collected == nil {
@@ -614,7 +623,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x40000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000000) == 0 { // if not omitted
 			// string "ti"
 			o = append(o, 0xa2, 0x74, 0x69)
 			if z.Relations == nil {
@@ -627,7 +636,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x80000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000000000) == 0 { // if not omitted
 			// string "sl"
 			o = append(o, 0xa2, 0x73, 0x6c)
 			if z.Ledger == nil {
@@ -640,7 +649,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x100000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000000000) == 0 { // if not omitted
 			// string "in"
 			o = append(o, 0xa2, 0x69, 0x6e)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Initiators)))
@@ -648,42 +657,42 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendString(o, z.Initiators[za0003])
 			}
 		}
-		if (zb0001Mask & 0x200000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000000000) == 0 { // if not omitted
 			// string "mv"
 			o = append(o, 0xa2, 0x6d, 0x76)
 			o = msgp.AppendBool(o, z.QueueChanged)
 		}
-		if (zb0001Mask & 0x400000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000000000) == 0 { // if not omitted
 			// string "rsa"
 			o = append(o, 0xa3, 0x72, 0x73, 0x61)
 			o = msgp.AppendInt64(o, int64(z.ResumedAt))
 		}
-		if (zb0001Mask & 0x800000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000000000) == 0 { // if not omitted
 			// string "drt"
 			o = append(o, 0xa3, 0x64, 0x72, 0x74)
 			o = msgp.AppendInt64(o, int64(z.DroppedRunTime))
 		}
-		if (zb0001Mask & 0x1000000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000000000) == 0 { // if not omitted
 			// string "dob"
 			o = append(o, 0xa3, 0x64, 0x6f, 0x62)
 			o = msgp.AppendInt64(o, z.DroppedOutputBytes)
 		}
-		if (zb0001Mask & 0x2000000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000000000) == 0 { // if not omitted
 			// string "uc"
 			o = append(o, 0xa2, 0x75, 0x63)
 			o = msgp.AppendBool(o, z.ExcludedFromTypeCounts)
 		}
-		if (zb0001Mask & 0x4000000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000000000) == 0 { // if not omitted
 			// string "ua"
 			o = append(o, 0xa2, 0x75, 0x61)
 			o = msgp.AppendBool(o, z.UnvalidatedInput)
 		}
-		if (zb0001Mask & 0x8000000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000000000) == 0 { // if not omitted
 			// string "il"
 			o = append(o, 0xa2, 0x69, 0x6c)
 			o = msgp.AppendBytes(o, z.InlineLogs)
 		}
-		if (zb0001Mask & 0x10000000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000000000) == 0 { // if not omitted
 			// string "tr"
 			o = append(o, 0xa2, 0x74, 0x72)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.EventIndexes)))
@@ -945,6 +954,12 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			z.CancelReason, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "CancelReason")
+				return
+			}
+		case "al":
+			z.AgentLost, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "AgentLost")
 				return
 			}
 		case "hu":
@@ -1311,7 +1326,7 @@ func (z *Job) Msgsize() (s int) {
 	} else {
 		s += (*jobcodec.Progress)(z.Progress).Msgsize()
 	}
-	s += 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.CancelReason) + 3 + msgp.Int64Size + 3
+	s += 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.CancelReason) + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3
 	if z.HeldOutcome == nil {
 		s += msgp.NilSize
 	} else {

@@ -582,6 +582,7 @@ func (r *Job) publicValue() job.Job {
 		Trimmed:         r.Trimmed,
 		CancelRequested: r.CancelRequested,
 		CancelReason:    r.CancelReason,
+		AgentLost:       r.AgentLost,
 		HeldUntil:       r.HeldUntil,
 		Paused:          r.Paused,
 		Schedule:        r.Schedule,

@@ -37,7 +37,11 @@ var jobsCatalog = map[*fact.Code]message{
 		hint:    "if that work has stopped, release the job: {0}",
 		actions: []action{request(job.ActionReleaseJob, "{job}")},
 	},
-	fact.JobNotHeld: {text: "job {job} is not held"},
+	fact.JobNotHeld: {text: "job {job} is neither held nor waiting for a lost agent"},
+	fact.AgentNotLost: {
+		text: "job {job} cannot be released, because its agent {agent} is not lost",
+		hint: "an agent is lost after it has missed its heartbeats for the cluster's lease setting (15s by default); try again then, or cancel the job",
+	},
 	fact.JobPaused: {
 		text:    "job {job} is paused",
 		hint:    "resume it first: {0}",

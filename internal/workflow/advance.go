@@ -102,7 +102,7 @@ func (ev *evaluator) advanceSteps() {
 	ev.startsEnabled = false
 }
 
-// isFinishDeferred reports whether the run cannot finish yet although its steps have. A run is held by a
+// isFinishDeferred reports whether the run cannot finish yet although its steps have. It is deferred by a
 // pause. A loop iteration, like a group, can finish during a pause, but must first return its
 // unused signals.
 func (ev *evaluator) isFinishDeferred() bool {

@@ -93,7 +93,7 @@ func (f *HangFinder) examine(ctx context.Context, m *fsm.Machine, j *model.Job, 
 	h = Hang{Job: j, StartedAt: j.StartedAt}
 	now := m.Now()
 	switch {
-	case j.State != job.Running, j.HeldOutcome != nil, now.Sub(j.StartedAt) <= slack:
+	case j.State != job.Running, j.HeldOutcome != nil, now.Sub(j.StartedAt) <= slack, m.AwaitsLease(j):
 	case isTimedBySchedule(j):
 		if s, _ := m.Schedule(model.KeyOf(j.Namespace, j.Schedule)); s != nil {
 			h.baseline = scheduleBaseline(s)
@@ -182,7 +182,7 @@ func FindHungRun(ctx context.Context, m *fsm.Machine, definitions *runs.Definiti
 		openEnded := step.State == job.StepRunning || step.State == job.StepWaiting && step.Until == 0
 		if openEnded && now.Sub(step.StartedAt) > h.baseline.usual+hangSlack {
 			h.Step = step.ID
-			return h, !awaitsPerson(ctx, m, definitions, r) && len(HeldJobsOfRun(ctx, m, r)) == 0
+			return h, !awaitsPerson(ctx, m, definitions, r) && len(ReleasableJobsOfRun(ctx, m, r)) == 0
 		}
 	}
 	return Hang{}, false
@@ -199,15 +199,16 @@ func awaitsPerson(ctx context.Context, m *fsm.Machine, definitions *runs.Definit
 	return false
 }
 
-// HeldJobsOfRun returns a sample of the held jobs that r waits for. It omits jobs that cannot be read.
-func HeldJobsOfRun(ctx context.Context, m *fsm.Machine, r *model.Run) (held []*model.Job) {
+// ReleasableJobsOfRun returns a sample of r's jobs that only wait for a hold or a lease to end.
+// It omits jobs that cannot be read.
+func ReleasableJobsOfRun(ctx context.Context, m *fsm.Machine, r *model.Run) (jobs []*model.Job) {
 	_, ids, _ := openWorkOfRun(ctx, m, r)
 	for _, id := range ids {
-		if j, err := m.Job(ctx, id); err == nil && j.HeldOutcome != nil {
-			held = append(held, j)
+		if j, err := m.Job(ctx, id); err == nil && (j.HeldOutcome != nil || m.AwaitsLease(j)) {
+			jobs = append(jobs, j)
 		}
 	}
-	return held
+	return jobs
 }
 
 // maxRunSample limits the steps that openWorkOfRun follows.

@@ -14,7 +14,7 @@ func MaxSeverity(kind string) string {
 		return api.SeverityCritical
 	case api.ConditionFailureRate, api.ConditionDeadLetters, api.ConditionRunsFailing, api.ConditionHandlerNotReady:
 		return api.SeverityCritical
-	case api.ConditionQueuePaused, api.ConditionTypePaused, api.ConditionApprovalsPending:
+	case api.ConditionQueuePaused, api.ConditionTypePaused, api.ConditionApprovalsPending, api.ConditionJobsHeld, api.ConditionJobsAwaitingLease:
 		return api.SeverityInfo
 	}
 	return api.SeverityWarning
@@ -25,6 +25,7 @@ var subjectsByKind = map[string][]string{
 	api.ConditionNoAgent: {"queue", "type"}, api.ConditionBacklogOld: {"queue", "type"}, api.ConditionDeadLetters: {"queue", "type", "workflow"}, api.ConditionJobsExpired: {"queue", "type"},
 	api.ConditionVersionGone: {"queue", "type"}, api.ConditionQueuePaused: {"queue"}, api.ConditionTypePaused: {"type"}, api.ConditionApprovalsPending: {"workflow"},
 	api.ConditionFailureRate: {"queue", "type", "workflow"}, api.ConditionRunsFailing: {"workflow"},
+	api.ConditionJobsHeld: {"queue", "type"}, api.ConditionJobsAwaitingLease: {"queue", "type"},
 	api.ConditionScheduleFailing: allSubjects, api.ConditionScheduleMissed: allSubjects, api.ConditionScheduleOverrunning: allSubjects,
 	api.ConditionScheduleHung: allSubjects, api.ConditionScheduleBlocked: allSubjects, api.ConditionJobsHung: {"queue", "type", "workflow"},
 }

@@ -45,6 +45,10 @@ func Page(c *api.Condition) string {
 		return itemPage(c, "schedules", c.Schedule)
 	case api.ConditionScheduleHung, api.ConditionScheduleBlocked:
 		return scheduleWorkPage(c)
+	case api.ConditionJobsHeld:
+		return listPage(c, "jobs", "state=scheduled,running"+jobs)
+	case api.ConditionJobsAwaitingLease:
+		return listPage(c, "jobs", "state=dispatched,running"+jobs)
 	case api.ConditionJobsHung:
 		return listPage(c, "jobs", "state=running"+jobs)
 	case api.ConditionClusterPaused, api.ConditionDispatchDelayed:

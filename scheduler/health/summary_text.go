@@ -35,6 +35,8 @@ var summaryTexts = map[string]struct {
 	api.ConditionScheduleBlocked:     {"The jobs of $schedule cannot start", job.ActionListJobs.Action().With("state", "pending")},
 	api.ConditionScheduleHung:        {"$schedule may be hung", job.ActionListJobs.Action().With("state", "running")},
 	api.ConditionJobsHung:            {"$jobs of $type in $queue may be hung", job.ActionListJobs.Action().With("state", "running")},
+	api.ConditionJobsHeld:            {"$jobs of $type in $queue are held", job.ActionListJobs.Action().With("state", "scheduled,running")},
+	api.ConditionJobsAwaitingLease:   {"$jobs of $type in $queue wait for the leases of lost agents", job.ActionListJobs.Action().With("state", "dispatched,running")},
 	api.ConditionDeliveryFailing:     {"Alerts have $problems", job.ActionListAlerts.Action()},
 	api.ConditionQueuePaused:         {"$jobs cannot start because $queue are paused", job.ActionListQueues.Action()},
 	api.ConditionTypePaused:          {"$jobs cannot start because $type are paused", job.ActionListTypes.Action()},

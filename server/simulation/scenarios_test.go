@@ -75,6 +75,15 @@ var scenarios = append([]weightedGenerator{
 		g.sleep(time.Second)
 		g.post("/v1/jobs/@job:0/release", nil)
 	}},
+	{1, func(g *opBuilder) { // a job that is released from its lost agent
+		g.post("/v1/jobs", jsonObject{"type": "work", "requires": "id=" + mainAgent, "lease": "2m", "payload": jsonObject{"ms": 3000}})
+		g.sleep(time.Second)
+		g.add(operation{MethodOrAction: doKillAgent, Agent: mainAgent})
+		g.sleep(20 * time.Second)
+		g.post("/v1/jobs/@job:0/release", nil)
+		g.add(operation{MethodOrAction: doStartAgent, Agent: mainAgent})
+		g.sleep(5 * time.Second)
+	}},
 	{1, func(g *opBuilder) { // a failing job
 		g.post("/v1/jobs", jsonObject{"type": "work", "delay": "1h", "payload": jsonObject{"end": "permanent"}})
 		g.post("/v1/jobs/@job:0/promote", nil)

@@ -103,6 +103,8 @@ CREATE TABLE jobs (
 	pinned_version TEXT,
 	-- 1 if the job waits for a retry, and 2 if only its run or root job can retry it.
 	retry INTEGER,
+	-- When the hold of an unfinished job ends.
+	held_until INTEGER,
 	-- The payload's offset in doc, if the payload is stored in job_payloads.
 	payload_at INTEGER,
 	doc BLOB NOT NULL
@@ -120,6 +122,7 @@ CREATE INDEX jobs_schedule ON jobs (schedule) WHERE schedule IS NOT NULL;
 CREATE INDEX jobs_batch ON jobs (batch) WHERE batch IS NOT NULL;
 CREATE INDEX jobs_correlation ON jobs (correlation_id) WHERE correlation_id IS NOT NULL;
 CREATE INDEX jobs_retry ON jobs (retry) WHERE retry IS NOT NULL;
+CREATE INDEX jobs_held ON jobs (held_until) WHERE held_until IS NOT NULL;
 CREATE INDEX jobs_error_group ON jobs (error_group) WHERE error_group IS NOT NULL;
 
 -- Like expiry_due, for the jobs that are stored as rows. The expressions match expiry.OfJob and

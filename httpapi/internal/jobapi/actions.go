@@ -2,6 +2,7 @@ package jobapi
 
 import (
 	"net/http"
+	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -85,6 +86,18 @@ func (h *Handler) promoteJob(x *rest.Exchange) (*model.Job, error) {
 	return backend.Change(h.Backend, x, &command.Promote{Job: x.ID, ExpectedRev: x.Precondition.ExpectedRev}, h.getJob)
 }
 
+// releaseWait limits how long a release waits for the leader to end a lost agent's attempt.
+const releaseWait = 5 * time.Second
+
 func (h *Handler) releaseJob(x *rest.Exchange) (*model.Job, error) {
-	return backend.Change(h.Backend, x, &command.ReleaseJob{Job: x.ID, ExpectedRev: x.Precondition.ExpectedRev}, h.getJob)
+	if err := h.Commit(x, &command.ReleaseJob{Job: x.ID, ExpectedRev: x.Precondition.ExpectedRev}, nil); err != nil {
+		return nil, err
+	}
+
+	// The leader ends a lost agent's attempt in a later entry. Wait for it, so that the response shows the outcome.
+	isSettled := func(j *model.Job) bool { return !h.Machine.AwaitsLease(j) }
+	if _, err := backend.AwaitRow(h.Backend, x, x.ID, releaseWait, false, h.Machine.Job, isSettled); err != nil {
+		return nil, err
+	}
+	return h.getJob(x)
 }

@@ -227,6 +227,9 @@ func (h *Handler) explainActiveJob(ctx context.Context, e *Explainer, j *model.J
 	default:
 		e.addReason(api.ReasonInProgress, "agent %s has been running attempt %d for %s", j.Agent, j.AttemptCount(), now.Sub(j.StartedAt))
 	}
+	if h.Machine.AwaitsLease(j) {
+		e.addNextStep("if the agent and its work have stopped, %s ends the attempt now", job.ActionReleaseJob.On(j.ID))
+	}
 	timedOut, diskLow := j.Timeout > 0 && elapsed > j.Timeout, h.DiskLow != nil && h.DiskLow()
 	agent, err := h.Machine.Agent(j.AgentKey())
 	mayBeOffline := err != nil || agent.Status.Offline() || elapsed > h.Machine.Settings().EffectiveSettings().Lease // a failed node leaves its agents' rows online

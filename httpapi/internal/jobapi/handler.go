@@ -107,9 +107,11 @@ func (h *Handler) jobRoutes() []rest.Route {
 		},
 		{
 			Pattern: "POST /v1/jobs/{id}/release", OperationID: "releaseJob", Permission: access.Operate,
-			Summary: "Release a held job",
+			Summary: "Release a job from its hold or its lost agent",
 			Description: "A job is held while its last attempt may still be running outside its agent; see held_until. " +
-				"Release it when you know that the work has stopped. Its retry, and jobs that need its concurrency limits, can then start.",
+				"Release it when you know that the work has stopped. Its retry, and jobs that need its concurrency limits, can then start. " +
+				"If the job's agent is lost (see agent_lost), the attempt ends as if its lease had expired, unless the agent reconnects first. " +
+				"A pushed job is then held. Returns 409 for the job of any other agent.",
 			Revision:      h.revision,
 			Returns:       "The job.",
 			ErrorStatuses: []int{http.StatusConflict},

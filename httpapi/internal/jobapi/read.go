@@ -29,6 +29,10 @@ func (h *Handler) getJob(x *rest.Exchange) (*model.Job, error) {
 		x.SetIndexHeader(backend.JobLastChangeIndex(j))
 	}
 	x.SetETagRevision(j.Rev)
+	if h.Machine.AwaitsLease(j) {
+		j = new(*j)
+		j.AgentLost = true
+	}
 	return j, nil
 }
 
@@ -47,6 +51,9 @@ func (h *Handler) listJobs(x *rest.Exchange) (*api.JobList, error) {
 	}
 	rest.SetSearchTiming(x, start)
 	list := api.JobList{Jobs: rest.Views(found.Jobs, (*model.Job).Public), Scanned: found.ScannedJobCount}
+	for i, j := range list.Jobs {
+		j.AgentLost = h.Machine.AwaitsLease(found.Jobs[i])
+	}
 	if brief {
 		handled := h.handledTypes(x.Namespace)
 		for i, j := range list.Jobs {

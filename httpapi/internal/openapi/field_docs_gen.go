@@ -459,6 +459,8 @@ var fieldDocs = map[string]string{
 
 	"job.Job.cancel_reason": "The reason given for the cancellation.",
 
+	"job.Job.agent_lost": "That the job's agent is gone, so that the attempt only waits for its lease to expire or for the job to be released.",
+
 	"job.Job.held_until": "The time until which the work of the last attempt may continue outside its agent. The job does not run again before then, unless it is released. If other work must not overlap it, its state stays running.",
 
 	"job.Job.paused": "Details of the pause. Omitted if the job is not paused.",
@@ -2760,6 +2762,8 @@ var fieldDocs = map[string]string{
 	"job.Attempt.lease": "The length to which the attempt's lease has grown. It is omitted until the first extension.",
 
 	"job.Attempt.kept_running": "Set if the handler did not stop when its lease expired, so it may have overlapped a retry.",
+
+	"job.Attempt.released": "Set if an operator asked to end the attempt before its lost agent's lease expired.",
 
 	"job.Failure.kind": "The category of the failure: error, panic, timeout, exit, lost, no_handler, dependency, or a kind that the handler defines.",
 

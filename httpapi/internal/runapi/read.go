@@ -303,7 +303,12 @@ func (h *Handler) explainRun(x *rest.Exchange) (*api.RunExplanation, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, j := range health.HeldJobsOfRun(x.Context(), h.Machine, run) {
+	for _, j := range health.ReleasableJobsOfRun(x.Context(), h.Machine, run) {
+		if j.HeldOutcome == nil {
+			reasons = append(reasons, api.Reasonf(api.ReasonLeaseWait, "Job %d waits for the lease of its lost agent to expire. If that work has stopped, %s ends the attempt now.",
+				j.ID, job.ActionReleaseJob.On(j.ID)))
+			continue
+		}
 		reasons = append(reasons, api.Reasonf(api.ReasonHeld, "Job %d is held until %s, because its last attempt may still be running. If that work has stopped, %s ends the hold.",
 			j.ID, j.HeldUntil, job.ActionReleaseJob.On(j.ID)))
 	}

@@ -130,8 +130,8 @@ func (z *AgentChange) Msgsize() (s int) {
 func (z *Attempt) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(15)
-	var zb0001Mask uint16 /* 15 bits */
+	zb0001Len := uint32(16)
+	var zb0001Mask uint16 /* 16 bits */
 	_ = zb0001Mask
 	if z.Node == "" {
 		zb0001Len--
@@ -177,8 +177,12 @@ func (z *Attempt) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
+	if z.Released == false {
+		zb0001Len--
+		zb0001Mask |= 0x8000
+	}
 	// variable map header, size zb0001Len
-	o = append(o, 0x80|uint8(zb0001Len))
+	o = msgp.AppendMapHeader(o, zb0001Len)
 
 	// skip if no fields are to be emitted
 	if zb0001Len != 0 {
@@ -256,6 +260,11 @@ func (z *Attempt) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "kr"
 			o = append(o, 0xa2, 0x6b, 0x72)
 			o = msgp.AppendBool(o, z.KeptRunning)
+		}
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+			// string "rl"
+			o = append(o, 0xa2, 0x72, 0x6c)
+			o = msgp.AppendBool(o, z.Released)
 		}
 	}
 	return
@@ -408,6 +417,12 @@ func (z *Attempt) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "KeptRunning")
 				return
 			}
+		case "rl":
+			z.Released, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Released")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -422,13 +437,13 @@ func (z *Attempt) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Attempt) Msgsize() (s int) {
-	s = 1 + 2 + msgp.IntSize + 2 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.Agent) + 3 + msgp.StringPrefixSize + len(z.Node) + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Uint8Size + 3
+	s = 3 + 2 + msgp.IntSize + 2 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.Agent) + 3 + msgp.StringPrefixSize + len(z.Node) + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Uint8Size + 3
 	if z.Error == nil {
 		s += msgp.NilSize
 	} else {
 		s += (*Failure)(z.Error).Msgsize()
 	}
-	s += 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.BoolSize
+	s += 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + msgp.BoolSize
 	return
 }
 
@@ -3101,8 +3116,8 @@ func (z *HandlerResult) Msgsize() (s int) {
 func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(41)
-	var zb0001Mask uint64 /* 41 bits */
+	zb0001Len := uint32(42)
+	var zb0001Mask uint64 /* 42 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -3188,65 +3203,69 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
 	}
-	if z.HeldUntil == 0 {
+	if z.AgentLost == false {
 		zb0001Len--
 		zb0001Mask |= 0x4000000
 	}
-	if z.Paused == nil {
+	if z.HeldUntil == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8000000
 	}
-	if z.Schedule == "" {
+	if z.Paused == nil {
 		zb0001Len--
 		zb0001Mask |= 0x10000000
 	}
-	if z.Tick == 0 {
+	if z.Schedule == "" {
 		zb0001Len--
 		zb0001Mask |= 0x20000000
 	}
-	if z.AwaitsTurn == false {
+	if z.Tick == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40000000
 	}
-	if z.RunStep == nil {
+	if z.AwaitsTurn == false {
 		zb0001Len--
 		zb0001Mask |= 0x80000000
 	}
-	if z.Workflow == "" {
+	if z.RunStep == nil {
 		zb0001Len--
 		zb0001Mask |= 0x100000000
 	}
-	if z.Parent == nil {
+	if z.Workflow == "" {
 		zb0001Len--
 		zb0001Mask |= 0x200000000
 	}
-	if z.CallbackOf == 0 {
+	if z.Parent == nil {
 		zb0001Len--
 		zb0001Mask |= 0x400000000
 	}
-	if z.Checkpoint == nil {
+	if z.CallbackOf == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800000000
 	}
-	if z.Steps == nil {
+	if z.Checkpoint == nil {
 		zb0001Len--
 		zb0001Mask |= 0x1000000000
 	}
-	if z.PinnedVersion == "" {
+	if z.Steps == nil {
 		zb0001Len--
 		zb0001Mask |= 0x2000000000
 	}
-	if len(z.WaitingFor) == 0 {
+	if z.PinnedVersion == "" {
 		zb0001Len--
 		zb0001Mask |= 0x4000000000
 	}
-	if z.Collected == nil {
+	if len(z.WaitingFor) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8000000000
 	}
-	if len(z.Initiators) == 0 {
+	if z.Collected == nil {
 		zb0001Len--
 		zb0001Mask |= 0x10000000000
+	}
+	if len(z.Initiators) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x20000000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -3405,11 +3424,16 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendString(o, z.CancelReason)
 		}
 		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
+			// string "al"
+			o = append(o, 0xa2, 0x61, 0x6c)
+			o = msgp.AppendBool(o, z.AgentLost)
+		}
+		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
 			// string "hu"
 			o = append(o, 0xa2, 0x68, 0x75)
 			o = msgp.AppendInt64(o, int64(z.HeldUntil))
 		}
-		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
 			// string "pz"
 			o = append(o, 0xa2, 0x70, 0x7a)
 			if z.Paused == nil {
@@ -3422,22 +3446,22 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
 			// string "sc"
 			o = append(o, 0xa2, 0x73, 0x63)
 			o = msgp.AppendString(o, z.Schedule)
 		}
-		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
 			// string "tk"
 			o = append(o, 0xa2, 0x74, 0x6b)
 			o = msgp.AppendInt64(o, int64(z.Tick))
 		}
-		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
 			// string "awt"
 			o = append(o, 0xa3, 0x61, 0x77, 0x74)
 			o = msgp.AppendBool(o, z.AwaitsTurn)
 		}
-		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
 			// string "of"
 			o = append(o, 0xa2, 0x6f, 0x66)
 			if z.RunStep == nil {
@@ -3450,12 +3474,12 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
 			// string "wo"
 			o = append(o, 0xa2, 0x77, 0x6f)
 			o = msgp.AppendString(o, z.Workflow)
 		}
-		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
 			// string "pa"
 			o = append(o, 0xa2, 0x70, 0x61)
 			if z.Parent == nil {
@@ -3468,12 +3492,12 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000000) == 0 { // if not omitted
 			// string "cb"
 			o = append(o, 0xa2, 0x63, 0x62)
 			o = msgp.AppendInt64(o, int64(z.CallbackOf))
 		}
-		if (zb0001Mask & 0x800000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000000) == 0 { // if not omitted
 			// string "ck"
 			o = append(o, 0xa2, 0x63, 0x6b)
 			if z.Checkpoint == nil {
@@ -3486,7 +3510,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x1000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000000) == 0 { // if not omitted
 			// string "sp"
 			o = append(o, 0xa2, 0x73, 0x70)
 			if z.Steps == nil {
@@ -3499,12 +3523,12 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x2000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000000) == 0 { // if not omitted
 			// string "pv"
 			o = append(o, 0xa2, 0x70, 0x76)
 			o = msgp.AppendString(o, z.PinnedVersion)
 		}
-		if (zb0001Mask & 0x4000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000000) == 0 { // if not omitted
 			// string "wf"
 			o = append(o, 0xa2, 0x77, 0x66)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.WaitingFor)))
@@ -3512,7 +3536,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendInt64(o, int64(z.WaitingFor[za0002]))
 			}
 		}
-		if (zb0001Mask & 0x8000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000000) == 0 { // if not omitted
 			// string "cl"
 			o = append(o, 0xa2, 0x63, 0x6c)
 			if z.Collected == nil {
@@ -3525,7 +3549,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x10000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000000) == 0 { // if not omitted
 			// string "in"
 			o = append(o, 0xa2, 0x69, 0x6e)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Initiators)))
@@ -3789,6 +3813,12 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "CancelReason")
 				return
 			}
+		case "al":
+			z.AgentLost, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "AgentLost")
+				return
+			}
 		case "hu":
 			{
 				var zb0011 int64
@@ -4023,7 +4053,7 @@ func (z *Job) Msgsize() (s int) {
 	} else {
 		s += (*Progress)(z.Progress).Msgsize()
 	}
-	s += 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.CancelReason) + 3 + msgp.Int64Size + 3
+	s += 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.CancelReason) + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3
 	if z.Paused == nil {
 		s += msgp.NilSize
 	} else {

@@ -34,6 +34,7 @@ type Attempt struct {
 	HasLog          bool         `msg:"lg,omitempty"`
 	Lease           job.Duration `msg:"le,omitempty"`
 	KeptRunning     bool         `msg:"kr,omitempty"`
+	Released        bool         `msg:"rl,omitempty"`
 }
 
 //msgp:replace job.Backoff with:uint8
@@ -291,6 +292,7 @@ type Job struct {
 	Trimmed           bool            `msg:"tm,omitempty"`
 	CancelRequested   bool            `msg:"cr,omitempty"`
 	CancelReason      string          `msg:"cx,omitempty"`
+	AgentLost         bool            `msg:"al,omitempty"`
 	HeldUntil         job.Time        `msg:"hu,omitempty"`
 	Paused            *job.Pause      `msg:"pz,omitempty"`
 	Schedule          string          `msg:"sc,omitempty"`

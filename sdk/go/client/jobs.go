@@ -115,8 +115,9 @@ func (s *JobsService) Promote(ctx context.Context, id job.ID, opts ...ActionOpti
 	return s.act(ctx, id, "promote", nil, opts)
 }
 
-// Release ends a job's hold early; see [job.Job.HeldUntil]. Call it when you know that the work of the last
-// attempt has stopped. It returns an error with the code "job_not_held" if the job is not held.
+// Release ends a job's hold early, or the attempt of its lost agent; see [job.Job.HeldUntil] and [job.Job.AgentLost].
+// Call it when you know that the work of the last attempt has stopped. It returns an error with the code
+// "agent_not_lost" if any other agent has the job, and "job_not_held" if there is nothing to end.
 func (s *JobsService) Release(ctx context.Context, id job.ID, opts ...ActionOption) (*job.Job, error) {
 	return s.act(ctx, id, "release", nil, opts)
 }

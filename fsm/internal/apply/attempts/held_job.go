@@ -38,11 +38,14 @@ func (a *attemptApplier) holdAttempt(old *model.Job, c *command.FinishAttempt) *
 	return nil
 }
 
-// releaseJob ends a job's hold.
+// releaseJob ends a job's hold, or the lease of its lost agent.
 func (a *attemptApplier) releaseJob(c *command.ReleaseJob, r *command.Result) *job.Error {
 	old, err := a.jobs.RequireAtRev(c.Job, c.ExpectedRev)
 	if err != nil {
 		return err
+	}
+	if isFromClient := c.Fence == 0; isFromClient && old.State.Active() && old.HeldOutcome == nil {
+		return a.releaseLease(old, r)
 	}
 	if !old.IsHeld(a.Now) || c.Fence != 0 && c.Fence != old.Fence {
 		return fact.JobNotHeld.Reject(c.Job)

@@ -40,6 +40,7 @@ func New(ctx *entry.Context, t *tables.Set) *Components {
 		queueRows:   t.Queues,
 		storedBytes: t.StoredBytes,
 		typeCounts:  t.TypeCounts,
+		findAgent:   t.Agents.Row,
 		history:     history,
 		Results:     &resultRecorder{Context: ctx, rows: t.ResultLogs},
 	}

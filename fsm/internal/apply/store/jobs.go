@@ -22,6 +22,7 @@ type Jobs struct {
 	queueRows   *tables.QueueTable
 	storedBytes *tables.StoredBytesTable
 	typeCounts  *tables.TypeCountTable
+	findAgent   entry.Lookup[model.Agent]
 
 	history *HistoryRecorder
 	Results *resultRecorder
@@ -183,6 +184,9 @@ func (a *Jobs) Store(old, next *model.Job) {
 	}
 	a.Put(old, next)
 }
+
+// AwaitsLease reports whether j's attempt belongs to an agent that is gone.
+func (a *Jobs) AwaitsLease(j *model.Job) bool { return j.AwaitsLease(a.findAgent(j.AgentKey())) }
 
 // enforceHold delays a waiting job until its hold ends, whichever command made it ready.
 func (a *Jobs) enforceHold(j *model.Job) {

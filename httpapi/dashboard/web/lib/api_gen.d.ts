@@ -748,6 +748,8 @@ export interface components {
              * @description The size of the output that the handler streamed, in bytes.
              */
             output_size?: number;
+            /** @description Set if an operator asked to end the attempt before its lost agent's lease expired. */
+            released?: boolean;
             /**
              * Format: date-time
              * @description When the handler started. The agent reports this after about a second, or with the result.
@@ -2453,6 +2455,8 @@ export interface components {
         Job: {
             /** @description The ID of the agent that received the current or last attempt. */
             agent?: string;
+            /** @description That the job's agent is gone, so that the attempt only waits for its lease to expire or for the job to be released. */
+            agent_lost?: boolean;
             /** @description The most recent attempts, oldest first. The last attempt is unfinished while the job is dispatched or running. */
             attempts?: components["schemas"]["Attempt"][];
             /**

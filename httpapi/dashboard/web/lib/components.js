@@ -79,6 +79,8 @@ const stateColors = {
   pending: "waiting",
   scheduled: "waiting",
   suspended: "waiting",
+  held: "waiting",
+  agent_lost: "waiting",
   paused: "waiting",
   draining: "waiting",
   cordoned: "waiting",

@@ -43,11 +43,14 @@ function JobPage({ job }) {
   const [attempt, setAttempt] = useState(0);
   const feed = useJobStream(job, attempt);
   const isStopping = job.cancel_requested || job.held_until || isCleaningUp(job);
-  const fine = job.state === "completed" || (["running", "dispatched"].includes(job.state) && !isStopping);
-  const why = useResource(fine ? null : path("/v1/jobs/{id}/explain", job.id), {
+  const why = useResource(job.state === "completed" ? null : path("/v1/jobs/{id}/explain", job.id), {
     watch: [`job:${job.id}`],
     every: 5000,
   });
+  // The loss of its agent does not change a job, so only the explanation reveals it on an open page.
+  const awaitsLease = why.data?.reasons.some((r) => r.kind === "lease_wait");
+  const isWorking = ["running", "dispatched"].includes(job.state) && !isStopping && !awaitsLease;
+  const fine = job.state === "completed" || isWorking;
   const attempts = h(Attempts, { job });
   const logFirst = job.type === "exec"; // a command's output explains its failure
   return html`<${PageHeader}

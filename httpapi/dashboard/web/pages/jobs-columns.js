@@ -8,6 +8,7 @@ import { link } from "../lib/router.js";
 import { StateBadge } from "../lib/components.js";
 import { Time, Elapsed, elapsed, formatDuration, parseDuration, errorSummary } from "../lib/format.js";
 
+/** @import { Api } from "../lib/api_gen.js" */
 /** @import { JobRow } from "../lib/routes.js" */
 /** @import { Column } from "../lib/table.js" */
 
@@ -58,9 +59,9 @@ export const columns = [
   },
   {
     title: "State",
-    sort: (j) => (j.paused ? "paused" : stateLabel(j)),
+    sort: listedState,
     width: "6.5rem",
-    cell: (j) => html`<${StateBadge} of=${j.paused ? "paused" : stateLabel(j)} />`,
+    cell: (j) => html`<${StateBadge} of=${listedState(j)} />`,
   },
   {
     title: "Type",
@@ -181,4 +182,14 @@ function ColumnPicker({ shown, close }) {
       <button class="primary" disabled=${!chosen.length}>Apply</button>
     </footer>
   </form>`;
+}
+
+/**
+ * Returns a job's state, or the reason why it makes no progress in that state.
+ * @param {Api<"Job">} job
+ */
+function listedState(job) {
+  if (job.paused) return "paused";
+  if (job.agent_lost) return "agent_lost";
+  return job.held_until && !job.finished_at ? "held" : stateLabel(job);
 }

@@ -116,6 +116,8 @@ class Attempt(Record):
     next attempt replaces only the output after that point."""
     output_size: int | None
     """The size of the output that the handler streamed, in bytes."""
+    released: bool
+    """Set if an operator asked to end the attempt before its lost agent's lease expired."""
     started_at: datetime | None
     """When the handler started. The agent reports this after about a second, or with the result."""
     wait: timedelta | None
@@ -519,6 +521,9 @@ class FieldError(Record):
 class JobRecord(JobBase):
     agent: str | None
     """The ID of the agent that received the current or last attempt."""
+    agent_lost: bool
+    """That the job's agent is gone, so that the attempt only waits for its lease to expire or for the job
+    to be released."""
     attempts: list[Attempt]
     """The most recent attempts, oldest first. The last attempt is unfinished while the job is dispatched or
     running."""

@@ -130,7 +130,7 @@ class JobMethods(BaseClient):
         return await self._job_action(id, "promote")
 
     async def release(self, id: int) -> JobRecord:
-        """Ends the hold of a job whose last attempt may still be running."""
+        """Ends a job's hold, or its lost agent's attempt. The work must have stopped."""
         return await self._job_action(id, "release")
 
     async def _job_action(self, id: int, verb: str, body: Any = None) -> JobRecord:

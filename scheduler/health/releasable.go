@@ -1,0 +1,46 @@
+package health
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/query"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
+)
+
+func (c *Checker) findReleasableJobs(ctx context.Context) ([]query.ReleasableJobs, error) {
+	m := c.cfg.Machine
+	return m.Query().ReleasableJobs(ctx, m.Now(), func(key model.Key) bool {
+		agent, _ := m.Agent(key) // nil if the agent was deleted
+		return agent.IsGone()
+	})
+}
+
+// checkReleasableJobs reports the jobs that only wait for a hold or a lease to end. Both end without
+// an operator, so the conditions are informational.
+func (c *Checker) checkReleasableJobs(_ context.Context, n *namespace) error {
+	groups, err := n.releasable()
+	for _, g := range groups {
+		namespace, queue := g.Queue.Split()
+		if namespace != n.storedName {
+			continue
+		}
+
+		found := api.Condition{Severity: api.SeverityInfo, Queue: queue, Type: g.Type, Job: g.Oldest, Count: g.Count}
+		jobs := fmt.Sprintf("%s of type %s in queue %s", textutil.FormatCount(g.Count, "job"), g.Type, queue)
+		if g.Held {
+			found.Kind = api.ConditionJobsHeld
+			found.Cause = jobs + " must wait for a hold to end, because the last attempt may still be running."
+		} else {
+			found.Kind = api.ConditionJobsAwaitingLease
+			found.Cause = jobs + " must wait for the lease of a lost agent to expire."
+		}
+		setFix(&found, "See how long with %s. If you know that the work has stopped, run %s.",
+			n.command(job.ActionExplainJob.On(g.Oldest)), n.command(job.ActionReleaseJob.On(g.Oldest)))
+		n.add(found)
+	}
+	return err
+}
