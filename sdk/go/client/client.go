@@ -135,6 +135,7 @@ type Client struct {
 	nodeAddrs      []string
 	tokens         *connection.TokenSource
 	httpClient     *http.Client
+	roundTrip      func(*http.Request) (*http.Response, error) // sends a request on a connection of httpClient
 	requestTimeout time.Duration
 	enqueueTimeout time.Duration
 	userAgent      string
@@ -221,13 +222,15 @@ func New(cfg Config) (*Client, error) {
 			return nil, fmt.Errorf("cannot combine CAFile or Pins with a custom HTTP client; configure TLS on its transport instead")
 		}
 		c.httpClient = withEnvelopes(trust.WithoutRedirects(c.httpClient))
+		c.roundTrip = c.httpClient.Do
 		return c, nil
 	}
 	transport, err := connection.NewTransport(cfg.transportSettings(), trust.Config{CAFile: cfg.CAFile, Pins: cfg.Pins})
 	if err != nil {
 		return nil, err
 	}
-	c.httpClient = withEnvelopes(trust.WithoutRedirects(&http.Client{Transport: transport}))
+	c.httpClient = withEnvelopes(&http.Client{Transport: transport})
+	c.roundTrip = c.httpClient.Transport.RoundTrip // Do would copy the headers for redirects, which are never followed
 	return c, nil
 }
 

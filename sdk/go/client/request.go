@@ -286,7 +286,7 @@ func (c *Client) sendOnce(ctx context.Context, cancel context.CancelCauseFunc, a
 		}
 		return transportError(addr, err)
 	}
-	resp, err := c.httpClient.Do(req)
+	resp, err := c.roundTrip(req)
 	if err != nil {
 		return nil, failure(err)
 	}

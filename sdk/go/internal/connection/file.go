@@ -32,6 +32,9 @@ func newWatchedFile(path string, load func() error) *watchedFile {
 }
 
 func (f *watchedFile) rereadIfDue(ctx context.Context) {
+	if f.path == "" {
+		return
+	}
 	if last := f.readAt.Load(); time.Since(*last) >= rereadInterval && f.readAt.CompareAndSwap(last, new(time.Now())) {
 		_ = f.reread(ctx) // the previous contents stay in use
 	}
