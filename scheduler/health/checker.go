@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/lang/selector"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
@@ -65,6 +66,8 @@ type Checker struct {
 	openWork        map[string]map[job.ID]openWork // by namespace and schedule
 	round           uint64                         // counts the calls of checkOpenWork
 	costByNamespace map[string]time.Duration       // how long the latest checks took
+	// releasable is nil until the current check of the namespaces has read the jobs.
+	releasable *[]query.ReleasableJobs
 }
 
 // New returns a Checker. Its reports have the status unknown unless Run is running.

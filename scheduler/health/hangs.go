@@ -93,7 +93,7 @@ func (f *HangFinder) examine(ctx context.Context, m *fsm.Machine, j *model.Job, 
 	h = Hang{Job: j, StartedAt: j.StartedAt}
 	now := m.Now()
 	switch {
-	case j.State != job.Running, j.HeldOutcome != nil, now.Sub(j.StartedAt) <= slack, m.AwaitsLease(j):
+	case j.State != job.Running, j.HeldOutcome != nil, now.Sub(j.StartedAt) <= slack:
 	case isTimedBySchedule(j):
 		if s, _ := m.Schedule(model.KeyOf(j.Namespace, j.Schedule)); s != nil {
 			h.baseline = scheduleBaseline(s)

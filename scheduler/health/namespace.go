@@ -8,12 +8,10 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
@@ -61,8 +59,6 @@ type namespace struct {
 	// idleSince holds the time of the last result of each queue and type that was busy until then.
 	idleSince map[[2]string]job.Time
 	types     []*model.Type
-	// releasable returns the releasable jobs of all namespaces, which share one query.
-	releasable func() ([]query.ReleasableJobs, error)
 }
 
 // add records a condition of this namespace.
@@ -96,9 +92,8 @@ func (c *Checker) checkNamespaces(ctx context.Context) *findings {
 	// Check expensive namespaces last, so that they cannot use up the time of the others.
 	slices.SortStableFunc(list, func(a, b *namespace) int { return cmp.Compare(c.costByNamespace[a.name], c.costByNamespace[b.name]) })
 	costs := make(map[string]time.Duration, len(list))
-	releasable := sync.OnceValues(func() ([]query.ReleasableJobs, error) { return c.findReleasableJobs(ctx) })
+	c.releasable = nil
 	for _, n := range list {
-		n.releasable = releasable
 		start := time.Now()
 		c.checkNamespace(ctx, n)
 		all.merge(n.name, &n.findings)

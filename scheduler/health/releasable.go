@@ -11,18 +11,27 @@ import (
 	"github.com/orrery-io/orrery/internal/shared/textutil"
 )
 
+// findReleasableJobs queries once for all namespaces of a check.
 func (c *Checker) findReleasableJobs(ctx context.Context) ([]query.ReleasableJobs, error) {
+	if c.releasable != nil {
+		return *c.releasable, nil
+	}
+
 	m := c.cfg.Machine
-	return m.Query().ReleasableJobs(ctx, m.Now(), func(key model.Key) bool {
+	groups, err := m.Query().ReleasableJobs(ctx, m.Now(), func(key model.Key) bool {
 		agent, _ := m.Agent(key) // nil if the agent was deleted
 		return agent.IsGone()
 	})
+	if err == nil {
+		c.releasable = &groups
+	}
+	return groups, err
 }
 
 // checkReleasableJobs reports the jobs that only wait for a hold or a lease to end. Both end without
 // an operator, so the conditions are informational.
-func (c *Checker) checkReleasableJobs(_ context.Context, n *namespace) error {
-	groups, err := n.releasable()
+func (c *Checker) checkReleasableJobs(ctx context.Context, n *namespace) error {
+	groups, err := c.findReleasableJobs(ctx)
 	for _, g := range groups {
 		namespace, queue := g.Queue.Split()
 		if namespace != n.storedName {
