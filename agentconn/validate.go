@@ -170,7 +170,14 @@ func sanitizeResult(r *wire.Result) string {
 	r.TotalOutputBytes = min(max(r.TotalOutputBytes, 0), maxLogSeq)
 
 	if err := r.Validate(); err != nil {
-		return replaceWithPermanentFailure(r, err.Error())
+		if r.ParsedOutcome() != job.OutcomeCompleted {
+			return replaceWithPermanentFailure(r, err.Error())
+		}
+		// The work is done, so the success stands.
+		r.Warning = cmp.Or(r.Warning, err.Error())
+		r.Waits = nil
+		r.Unhandled = 0
+		r.Unknown = nil
 	}
 	if !areStepNames(r.Waits) {
 		return replaceWithPermanentFailure(r, fmt.Sprintf("the result has an invalid waits field; it may list at most %d step names", job.MaxSteps))

@@ -62,3 +62,12 @@ func TestInvalidValueDoesNotCloseSession(t *testing.T) {
 		}
 	})
 }
+
+func TestMisplacedFieldDoesNotFailFinishedWork(t *testing.T) {
+	t.Parallel()
+	r := wire.Result{Outcome: "completed", Unknown: &wire.UnknownOutcome{}}
+	sanitizeResult(&r)
+	if r.Outcome != "completed" || r.Unknown != nil || !strings.Contains(r.Warning, "the field unknown") {
+		t.Errorf("got %+v, want a success with a warning", r)
+	}
+}

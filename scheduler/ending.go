@@ -26,7 +26,8 @@ type ending struct {
 // and TestEndings lists them.
 //
 // The command's outcome selects the counter that increases (attempts.IncrementOutcomeCounter). If the work may
-// continue outside the agent, the caller adds a hold, which only delays the decision (held_jobs.go).
+// continue outside the agent, the caller adds a hold (held_jobs.go). The state machine then delays the next
+// attempt, or the whole outcome if other work depends on the job (excludesOtherWork in package attempts).
 func (op *outcomePolicy) decide(att *attempt, e ending) *command.FinishAttempt {
 	var fin *command.FinishAttempt
 	switch e.outcome {
@@ -39,6 +40,7 @@ func (op *outcomePolicy) decide(att *attempt, e ending) *command.FinishAttempt {
 	case job.OutcomeFailed:
 		fin = op.finishAfterFailure(att, e.outcome, e.failure, e.delay)
 	case job.OutcomeTimedOut:
+		// retry.on lists the handler's own errors, so it does not apply if the leader had to end the attempt.
 		if e.isReported {
 			fin = op.finishAfterFailure(att, e.outcome, e.failure, e.delay)
 		} else {

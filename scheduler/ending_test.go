@@ -65,6 +65,7 @@ func TestEndings(t *testing.T) {
 		want         want
 	}{
 		{"success", completed, given{}, want{outcome: "completed", state: job.Completed}},
+		{"discarded result", `{"outcome":"completed","result_discarded":true}`, given{}, want{outcome: "completed", state: job.Completed}},
 		{"success despite a cancellation", completed, given{cancelled: true}, want{outcome: "completed", state: job.Completed}},
 
 		{"failure", failed, given{}, want{outcome: "failed", state: job.Scheduled, failures: 1, delay: job.Hour}},
@@ -75,6 +76,7 @@ func TestEndings(t *testing.T) {
 		{"undecodable payload", undecoded, given{oneAttempt: true}, want{outcome: "snoozed", state: job.Scheduled, snoozed: 1, delay: job.Second}},
 
 		{"timeout", timedOut, given{}, want{outcome: "timed_out", state: job.Scheduled, failures: 1, delay: job.Hour}},
+		{"last timeout", timedOut, given{oneAttempt: true}, want{outcome: "timed_out", state: job.TimedOut, failures: 1}},
 		{"timeout outside retry.on", timedOut, given{retryOn: smtp}, want{outcome: "timed_out", state: job.TimedOut, failures: 1}},
 		{"ignored timeout", agentHangs, given{timeout: job.Second, retryOn: smtp}, want{outcome: "timed_out", state: job.Scheduled, failures: 1, delay: job.Hour}},
 

@@ -85,7 +85,10 @@ func (t *leaderTerm) finishFromResult(att *attempt, res *wire.Result) *command.F
 	}
 
 	fin := t.outcomePolicy.decide(att, e)
-	fin.HandlerResult = res.HandlerResult
+	if fin.Outcome == job.OutcomeCompleted {
+		fin.HandlerResult = res.HandlerResult
+	}
+	fin.Warning = res.Warning
 	fin.Shielded = res.Shielded
 	fin.Unhandled = max(res.Unhandled, 0)
 	fin.LastLogLineSeq = res.LastLogSeq

@@ -179,12 +179,12 @@ func (op *outcomePolicy) errorPolicyFor(att *attempt, failure *job.Failure) *job
 // finishAsSnoozed returns a FinishAttempt command that delays the job and does not count as a failure.
 // Once a job has been snoozed maxSnoozes times, each further snooze does count as a failure. This
 // keeps a job from being delayed forever without anyone noticing.
-func (op *outcomePolicy) finishAsSnoozed(att *attempt, outcome job.Outcome, failure *job.Failure, wait job.Duration) *command.FinishAttempt {
+func (op *outcomePolicy) finishAsSnoozed(att *attempt, outcomeOverLimit job.Outcome, failure *job.Failure, wait job.Duration) *command.FinishAttempt {
 	wait = min(max(wait, job.MinSnooze), job.MaxDuration)
 	if int64(att.snoozeCount) >= op.maxSnoozes {
 		limitFailure := *failure
 		limitFailure.Message = textutil.ValidUTF8Prefix(fmt.Sprintf("the job was already snoozed %d times and max_snoozes is %d: %s", att.snoozeCount, op.maxSnoozes, failure.Message), maxFailureMessageBytes)
-		return op.retryOrFail(att, outcome, &limitFailure, wait)
+		return op.retryOrFail(att, outcomeOverLimit, &limitFailure, wait)
 	}
 	return &command.FinishAttempt{Outcome: job.OutcomeSnoozed, Error: failure, NextState: job.Scheduled, RunAt: op.store.Now().Add(wait)}
 }

@@ -167,7 +167,7 @@ check_shutdown() {
 	start_long_job
 	stop_app TERM
 	within 10 "the interruption is reported" job_matches "$id" '.attempts[0].error.kind == "shutdown"'
-	within 10 "the retry goes back unsent" job_matches "$id" '.attempts[1].outcome == "snoozed"'
+	within 10 "the retry goes back unsent" job_matches "$id" '.attempts[1].outcome == "not_ready"'
 	start_app
 	expect_resumed "$id" 3
 }
