@@ -19,6 +19,7 @@ updates:
   - package-ecosystem: npm
     directories:
       - /examples/express
+      - /examples/llm-tool-loop
       - /examples/nestjs
       - /httpapi/dashboard
       - /scripts/applications/node-tools

@@ -16,7 +16,10 @@ func Job(row *model.Job) *model.Job {
 	if row == nil {
 		return nil
 	}
-	reason, cause, progress := Text(row.CancelReason), failure(row.Error), steps(row.Steps)
+
+	reason := Text(row.CancelReason)
+	cause := failure(row.Error)
+	progress := steps(row.Steps)
 	if reason != row.CancelReason || cause != row.Error || progress != row.Steps {
 		row = new(*row)
 		row.CancelReason = reason

@@ -73,6 +73,7 @@ var otherFields = map[string]string{
 	"set only with RunStep":                 "Workflow RestoresAgent",
 	"set only with Schedule":                "Tick AwaitsTurn InitialLease",
 	"set only with HeldUntil":               "HeldOutcome",
+	"derived from the agent":                "AgentLost",
 	"binds only a child or saved progress":  "PinnedVersion",
 	"describes attempts":                    "StartedAt FinishedAt Fence Agent Failures Lost Snoozed Error Warning ErrorGroup Progress RemoteTimeout DroppedRunTime DroppedOutputBytes InlineLogs",
 	"computed for the copy":                 "Rev CreatedAt Relations KeyExpressions DisplacementScope QueueChanged ResumedAt ExcludedFromTypeCounts EventIndexes",

@@ -28,6 +28,7 @@ var indirectRuns = []struct{ files, runner, code string }{
 	{"sdk/node/test/*.test.ts", "sdk/node/package.json", "test/dist/*.test.js"},
 	{"httpapi/dashboard/package.json", "scripts/dashboard.sh", "npm run --silent check"},
 	{"examples/express/src/app.test.ts", "sdk/node/test/consumer/check.sh", "npm test"},
+	{"examples/llm-tool-loop/*.test.mjs", "sdk/node/test/consumer/check.sh", "examples/llm-tool-loop/"},
 	{"examples/django/test_*.py", "scripts/python-wheel.sh", "for example in django fastapi"},
 	{"examples/fastapi/test_*.py", "scripts/python-wheel.sh", "for example in django fastapi"},
 	{"examples/media-pipeline/test_*.py", "sdk/python/tests/test_examples.py", `"media-pipeline"`},
