@@ -17,6 +17,9 @@ import (
 // waitingProcessTTL is how long a rejected process counts as waiting. The SDKs retry at least every 10 seconds.
 const waitingProcessTTL = 30 * time.Second
 
+// redialGrace is how long a process that has closed its own connection keeps an ID that another is waiting for.
+const redialGrace = 3 * time.Second
+
 // agentIDClaim is the state of the competition for an agent's ID. Its deadlines are on the term's clock.
 type agentIDClaim struct {
 	// reservedUntil is when the registered process starts to need a connection to keep the ID.
@@ -33,6 +36,20 @@ func (t *leaderTerm) reserveAgentID(a *agent) {
 		return // the process was never accepted, so its corrected replacement need not wait
 	}
 	a.idClaim.reservedUntil = t.clock.now() + t.settings.Lease.Duration()
+}
+
+// reserveAgentIDAfterClose decides how long a process keeps its ID after its session has ended with the given code.
+func (t *leaderTerm) reserveAgentIDAfterClose(a *agent, code string) {
+	now := t.clock.now()
+	switch {
+	case code != wire.CodeClosed && code != wire.CodeLost:
+		// The node ended the session, as when it shuts down, so the process is still running its jobs.
+		t.reserveAgentID(a)
+	case now < a.idClaim.contestedUntil && !a.byeReceived:
+		// A killed process closes its socket, and its replacement should not wait. But so does a live one
+		// that abandons a stalled node, and its next hello must not lose a race against the waiting process.
+		a.idClaim.reservedUntil = max(a.idClaim.reservedUntil, now+redialGrace)
+	}
 }
 
 // claimAgentID returns an error if env opens a session under an ID that another process is using.

@@ -55,11 +55,7 @@ func (t *leaderTerm) handleEnvelope(env *wire.Envelope, now time.Duration, fx *d
 			t.revokeAfterBye(a, env, fx)
 		}
 		if a != nil && a.hasOpenSession(env.Session) {
-			// A killed process closes its socket, and its replacement should not wait. If the node ended
-			// the session instead, as when it shuts down, the process is still running its jobs.
-			if code := env.CloseSessionError.Code; code != wire.CodeClosed && code != wire.CodeLost {
-				t.reserveAgentID(a)
-			}
+			t.reserveAgentIDAfterClose(a, env.CloseSessionError.Code)
 			t.recordSessionEnd(a, job.AgentDisconnected, fx)
 		}
 	}

@@ -194,6 +194,12 @@ func TestSecondProcessWaitsForAgentID(t *testing.T) {
 		"node shuts down": {closeWith("shutdown"), 15},
 		"node is silent":  {func(*fakeAgent) {}, 30},
 		"new leader":      {func(a *fakeAgent) { a.harness.restartTerm() }, 15},
+		"closed while another process waits": {func(a *fakeAgent) {
+			rival := &fakeAgent{harness: a.harness, id: "x"}
+			rival.newSession()
+			rival.sendEnvelope(wire.Envelope{OpenSessionHello: &rival.hello})
+			closeWith(wire.CodeLost)(a)
+		}, 3},
 		"closed after moving": {func(a *fakeAgent) {
 			a.connect()
 			closeWith(wire.CodeLost)(a)

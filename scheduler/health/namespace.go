@@ -226,7 +226,7 @@ func (c *Checker) checkContestedIDs(_ context.Context, n *namespace) error {
 		n.add(api.Condition{
 			Kind: api.ConditionAgentIDInUse, Severity: api.SeverityWarning, Count: int64(len(ids)), Since: since,
 			Cause: fmt.Sprintf("A second process is waiting for an agent ID that is in use, and receives no jobs: %s.", textutil.ListNames(ids)),
-			Fix:   "Stop one of the processes, or give each its own ID. In a rolling deployment, omit the ID so that each process generates one.",
+			Fix:   "If two processes are running, stop one, or give each its own ID. In a rolling deployment, omit the ID so that each process generates one.",
 		})
 	}
 	return nil
