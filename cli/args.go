@@ -49,12 +49,19 @@ func requireNameArg(usage string) cobra.PositionalArgs {
 	}
 }
 
-// parseIDs parses args as IDs of the given kind: "job", "batch" or "run".
+// parseIDs parses args as IDs of the given kind: "job", "batch" or "run". It drops repeated IDs,
+// because repeating an action can have a further effect: a second release also ends a job's hold.
 func parseIDs(kind string, args []string) ([]job.ID, error) {
-	ids := make([]job.ID, len(args))
-	for i, s := range args {
-		if flagtypes.ID(&ids[i]).Set(s) != nil {
+	ids := make([]job.ID, 0, len(args))
+	seen := make(map[job.ID]bool)
+	for _, s := range args {
+		var id job.ID
+		if flagtypes.ID(&id).Set(s) != nil {
 			return nil, exit.Usagef("invalid %[2]s ID %[1]q; IDs are positive integers, as listed by `orrery %[2]s ls`", output.CollapseAndTruncate(s, 40), kind)
+		}
+		if !seen[id] {
+			seen[id] = true
+			ids = append(ids, id)
 		}
 	}
 	return ids, nil

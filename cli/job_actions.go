@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
@@ -87,7 +88,10 @@ func (a *app) applyToEachJob(do func(context.Context, *client.Client, job.ID) (*
 				return err
 			case err != nil:
 				refused++
-				a.reportError(wrapf(err, "job %d", id))
+				if !strings.Contains(err.Error()+" ", "job "+id.String()+" ") { // most errors already name the job
+					err = wrapf(err, "job %d", id)
+				}
+				a.reportError(err)
 			case a.out.JSONMode:
 				if err := a.out.PrintJSONLine(j); err != nil {
 					return err

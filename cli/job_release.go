@@ -40,7 +40,7 @@ cluster, the retry can overlap it. --type never ends a lease.`,
 				return err
 			}
 			if len(ids) == 0 {
-				return a.out.PrintResult([]job.Job{}, "no unfinished jobs of these types are held\n")
+				return a.out.PrintResult([]job.Job{}, "no unfinished jobs of these types are held; to end the lease of a lost agent, run `orrery job release ID`\n")
 			}
 			return release(cmd, ids)
 		},

@@ -82,12 +82,17 @@ func (a *app) showJobEvents(ctx context.Context, j *job.Job) error {
 // showJob prints a job. It also prints the strings in reasons, which explain why the job is
 // waiting.
 func (a *app) showJob(ctx context.Context, j *job.Job, now time.Time, reasons []string) error {
+	state, note := jobStateText(j), jobNoteColumn(j, now)
+	if j.AgentLost && len(reasons) > 0 { // the reasons already describe the wait for the lease
+		state, note = j.StateLabel(), ""
+	}
+
 	err := a.out.PrintFields(
 		"job", j.ID,
 		"type", j.Type,
 		"queue", j.Queue,
-		"state", jobStateText(j),
-		"note", jobNoteColumn(j, now),
+		"state", state,
+		"note", note,
 		"waiting", strings.Join(reasons, "; "),
 		"schedule", jobScheduleText(j),
 		"step", stepRefText(j.RunStep),
