@@ -39,7 +39,8 @@ renamed to NAME.aside-N in the data directory.
   1  Stop all remaining nodes. Make sure that the lost ones never start again with
      their old data.
   2  Run this command with --dry-run on each remaining node. Choose the node with
-     the highest term, and among those the highest index. Copy its data directory.
+     the highest term, and among those the highest index. In a tie, prefer an
+     undamaged node. Copy its data directory.
      Exception: if a node exited with the error "this node has committed changes that
      the current leader lacks", follow the advice in that error, even if it means
      recovering a node with a lower term.
@@ -53,8 +54,9 @@ renamed to NAME.aside-N in the data directory.
   4  When it is ready and has your data, move the data directories of the other
      nodes aside and start them with --join.
 
-If one log entry stops the nodes, add --stop-before with the index from the error. The
-command lists and drops that entry and all later ones, and leaves the cluster paused.
+If a log entry stops a node, first recover a node that has the entry and did not stop on
+it. Only if there is none, add --stop-before with the index from the error. The command
+lists and drops that entry and all later ones, and leaves the cluster paused.
 
 If no node has a usable database, rebuild the cluster from a backup or rescue file. All
 changes made after the backup are lost.
@@ -70,6 +72,9 @@ changes made after the backup are lost.
   orrery cluster recover --data /var/lib/orrery --from-backup orrery.db --paused`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if cfg.StopBefore == 0 && cmd.Flags().Changed("stop-before") {
+				return exit.Usagef("--stop-before cannot be zero; use the index from the error that stopped the node")
+			}
 			if cfg.StopBefore != 0 && cfg.Backup != "" {
 				return exit.Usagef("--stop-before applies only to a node's own log; to stop earlier in a continuous backup, use --at TIME")
 			}
@@ -188,7 +193,7 @@ func (a *app) printRecoveryResult(cfg recovery.Config, r *recovery.Recovery, don
 		a.out.Printf("when it is ready and has your data, start any other nodes with empty data directories and --join\n")
 	}
 	if cfg.StopBefore != 0 {
-		a.out.Printf("nothing was repaired, so the same change can stop the node again; before you add nodes, run `orrery cluster verify`, and restore a backup if it finds damage\n")
+		a.out.Printf("nothing was repaired, so the same change can stop the node again; before you add nodes, run `orrery cluster verify`, and restore a backup with --paused if it finds damage\n")
 	}
 	if cfg.StopBefore != 0 || r.Backup != nil && r.BackupSettings.Paused {
 		a.out.Printf("%s\n", clusterPausedText)
@@ -239,7 +244,7 @@ func dataRecencyText(r *recovery.Recovery) string {
 	fmt.Fprintf(&b, "It will become the only member of a new cluster, without %s.\n", joinServerIDsAndAddrs(r.OtherServers))
 	b.WriteString("Changes that only those nodes have will be lost, even if they were acknowledged: " +
 		"jobs may be missing, and finished jobs may run again.\n")
-	b.WriteString("Compare the nodes with --dry-run and recover the one with the highest term, then the highest index.\n")
+	b.WriteString("Compare the nodes with --dry-run and recover the one with the highest term, then the highest index. In a tie, prefer an undamaged node.\n")
 	b.WriteString("Check every machine for rescue files (orrery-rescue-*), which may be more recent than any node.\n")
 	b.WriteString("Exception: if a node exited because it has committed changes that the leader lacks, follow the advice in that node's error message, even if it means recovering a node with a lower term.\n")
 	b.WriteString("The other nodes must never start again with their old data.\n")
@@ -260,6 +265,7 @@ func droppedEntriesText(d cluster.DroppedEntries) string {
 	if more := d.Commands - len(d.FirstCommands); more > 0 {
 		fmt.Fprintf(&b, "  and %d more\n", more)
 	}
+	b.WriteString("Dropping changes can bring back revoked credentials and old secret values. Revoke or update them again before you let clients connect.\n")
 	return b.String()
 }
 

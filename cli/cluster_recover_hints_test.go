@@ -167,9 +167,14 @@ func TestRecoverHintForFatalEntry(t *testing.T) {
 	index := strconv.FormatUint(last.Index+1, 10)
 	args := []string{"cluster", "recover", "--data", f.dataDir, "--yes"}
 	f.expectExit(exit.Failure, "--stop-before "+index+"`", args...)
+	f.expectExit(exit.Failure, "first recover a node that did not stop on the entry and has data up to index "+index, args...)
+	f.expectExit(exit.Usage, "cannot be zero", append(args, "--stop-before", "0")...)
+	f.expectExit(exit.Failure, "data ends at entry", append(args, "--stop-before", index+"0")...)
+
 	args = append(args, "--stop-before", index)
+	f.expectExit(exit.OK, "revoked credentials", append(args, "--dry-run")...)
 	f.expectExit(exit.Usage, "use --at", append(args, "--from-backup", f.backup)...)
 	f.expectExit(exit.OK, "entry "+index+": cannot be decoded", append(args, "--dry-run")...)
-	f.expectExit(exit.OK, "the cluster is paused", args...)
+	f.expectExit(exit.OK, "with --paused if it finds damage\nthe cluster is paused", args...)
 	f.checkRecovered(f.dataDir)
 }

@@ -132,6 +132,12 @@ func InspectForRecovery(cfg Config) (in RecoveryInspection, err error) {
 	if err == nil && in.LastUsableIndex == 0 {
 		err = ErrNothingToRecover
 	}
+
+	// The end of an unusable log is unknown. An interrupted recovery may have moved it aside.
+	if err == nil && cfg.RecoverBefore > in.LastUsableIndex && in.UnusableLogReason == "" {
+		err = fmt.Errorf("cannot stop before entry %d, because this node's data ends at entry %d; use the index from the error that stopped this node",
+			cfg.RecoverBefore, in.LastUsableIndex)
+	}
 	return in, err
 }
 

@@ -47,8 +47,12 @@ func RecoverCommand(dataDir string) string {
 
 // FatalEntryAdvice is the advice for a node that cannot apply the log entry at index.
 func FatalEntryAdvice(dataDir string, index uint64) string {
-	return "if this entry keeps the cluster down after a restart, keep the data directories, stop all nodes and run `orrery cluster recover --data " + quotePath(dataDir) +
-		" --stop-before " + strconv.FormatUint(index, 10) + "` on this one, which lists the changes that it would drop and asks for confirmation"
+	// If only this node is damaged, another node can apply the entry and keep the later changes.
+	// A node that never received the entry did not stop either, but it may lack earlier changes.
+	entry := strconv.FormatUint(index, 10)
+	return "if this entry keeps the cluster down after a restart, keep the data directories and stop all nodes; " +
+		"first recover a node that did not stop on the entry and has data up to index " + entry + " or later (compare the nodes with `orrery cluster recover --dry-run`); " +
+		"only if there is none, run `orrery cluster recover --data " + quotePath(dataDir) + " --stop-before " + entry + "` on this one, which lists the changes that it would drop and asks for confirmation"
 }
 
 // RebuildCommand returns the command that rebuilds a data directory from a backup, in backquotes.
