@@ -81,7 +81,7 @@ func (s *session) announceToLeader() {
 		return
 	}
 	hello, snapshot := *s.announcedHello, s.snapshotAttempts()
-	hello.HeldAttempts = snapshot.queuedOrRunningAttempts
+	hello.AssignedAttempts = snapshot.queuedOrRunningAttempts
 	hello.UnackedResults = snapshot.pendingResults
 	hello.HighestDispatchSeq = max(hello.HighestDispatchSeq, snapshot.highestDispatchNumber) // so that a new leader numbers its dispatches above those already sent
 	s.mu.Lock()

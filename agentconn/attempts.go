@@ -37,7 +37,7 @@ type attemptTracker struct {
 	states map[attemptKey]attemptState
 	// unverifiedClaims holds attempts that the agent has mentioned but that this node cannot
 	// confirm as the agent's own. An attempt is confirmed only if it was dispatched in this
-	// session, or if the agent's hello message listed it as held.
+	// session, or if the agent's hello message listed it as assigned.
 	unverifiedClaims map[attemptKey]struct{}
 	// masks has an entry for each attempt whose secrets have been determined. The entry is nil if the
 	// attempt has no secrets.
@@ -80,20 +80,20 @@ func (t *attemptTracker) updateFromMessage(m *wire.Message) {
 			t.states[a] = attemptRunning
 		}
 	case m.Reject != nil:
-		t.untrack(wire.HeldAttempt{Job: m.Reject.Job, Fence: m.Reject.Fence})
+		t.untrack(wire.AssignedAttempt{Job: m.Reject.Job, Fence: m.Reject.Fence})
 	case m.Heartbeat != nil:
 		for a, h := range t.states {
 			if h == attemptQueued || h == attemptRunning {
 				t.states[a] = attemptUnlisted // keep tracking the attempt until the leader has processed this heartbeat
 			}
 		}
-		for _, h := range m.Heartbeat.HeldAttempts {
+		for _, h := range m.Heartbeat.AssignedAttempts {
 			t.markUnverifiedIfUnknown(attemptKey{h.Job, h.Fence})
 		}
-		t.markHeld(m.Heartbeat.HeldAttempts)
+		t.markAssigned(m.Heartbeat.AssignedAttempts)
 		t.markResultsPending(m.Heartbeat.UnackedResults)
 	case m.Hello != nil:
-		t.markHeld(m.Hello.HeldAttempts)
+		t.markAssigned(m.Hello.AssignedAttempts)
 		t.markResultsPending(m.Hello.UnackedResults)
 	}
 }
@@ -104,7 +104,7 @@ func (t *attemptTracker) updateFromMessage(m *wire.Message) {
 // If an attempt is not tracked yet, it is marked as unverified, so isAssigned returns false for it.
 // The attempt might really belong to another agent, and nothing else would correct the false claim:
 // the leader would reject the result without revoking the attempt.
-func (t *attemptTracker) markResultsPending(list []wire.HeldAttempt) {
+func (t *attemptTracker) markResultsPending(list []wire.AssignedAttempt) {
 	for _, h := range list {
 		a := attemptKey{h.Job, h.Fence}
 		t.markUnverifiedIfUnknown(a)
@@ -128,7 +128,7 @@ func (t *attemptTracker) markUnverified(a attemptKey) {
 
 // isAssigned reports whether the attempt belongs to the agent. An attempt is assigned in two cases:
 //   - It was dispatched in this session.
-//   - The agent's hello message listed it as held.
+//   - The agent's hello message listed it as assigned.
 //
 // The assignment ends when the attempt is released, for example because the leader revoked it.
 func (t *attemptTracker) isAssigned(a attemptKey) bool {
@@ -144,9 +144,9 @@ func (t *attemptTracker) markDispatched(a attemptKey) {
 	}
 }
 
-// markHeld records the attempts that the agent lists as held. If an attempt is already in the state
+// markAssigned records the attempts that the agent lists as assigned. If an attempt is already in the state
 // attemptResultPending, its state does not change.
-func (t *attemptTracker) markHeld(list []wire.HeldAttempt) {
+func (t *attemptTracker) markAssigned(list []wire.AssignedAttempt) {
 	for _, h := range list {
 		a := attemptKey{h.Job, h.Fence}
 		switch {
@@ -160,7 +160,7 @@ func (t *attemptTracker) markHeld(list []wire.HeldAttempt) {
 }
 
 // untrack stops tracking attempts that the agent no longer holds.
-func (t *attemptTracker) untrack(list ...wire.HeldAttempt) {
+func (t *attemptTracker) untrack(list ...wire.AssignedAttempt) {
 	for _, h := range list {
 		a := attemptKey{h.Job, h.Fence}
 		delete(t.states, a)
@@ -172,10 +172,10 @@ func (t *attemptTracker) untrack(list ...wire.HeldAttempt) {
 // attemptSnapshot lists the attempts that an agent holds. The node sends this information when it
 // announces the agent's session to the leader.
 type attemptSnapshot struct {
-	queuedOrRunningAttempts, pendingResults []wire.HeldAttempt
+	queuedOrRunningAttempts, pendingResults []wire.AssignedAttempt
 	// unackedDispatches lists the attempts whose dispatch the agent has not acknowledged yet, plus
 	// the attempts that were missing from its latest heartbeat.
-	unackedDispatches []wire.HeldAttempt
+	unackedDispatches []wire.AssignedAttempt
 	// welcomed reports whether the welcome has been queued for the agent.
 	welcomed bool
 	// highestDispatchNumber is the highest dispatch sequence number that the agent may have
@@ -188,11 +188,11 @@ func (s *session) snapshotAttempts() (all attemptSnapshot) {
 	all.welcomed = s.welcomeSent
 	all.highestDispatchNumber = s.heartbeats.highestDispatchNumber
 	for a, h := range s.attempts.states {
-		x := wire.HeldAttempt{Job: a.jobID, Fence: a.fence, NotStarted: h == attemptQueued}
+		x := wire.AssignedAttempt{Job: a.jobID, Fence: a.fence, NotStarted: h == attemptQueued}
 		switch h {
 		case attemptResultPending:
 			all.pendingResults = append(all.pendingResults, x)
-			if !s.welcomeSent { // the hello may also list it as held, but the leader will not check that claim
+			if !s.welcomeSent { // the hello may also list it as assigned, but the leader will not check that claim
 				s.attempts.markUnverified(a)
 			}
 		case attemptDispatched, attemptUnlisted:
@@ -203,13 +203,13 @@ func (s *session) snapshotAttempts() (all attemptSnapshot) {
 	}
 	for i := range s.sendQueue.msgs {
 		if d := s.sendQueue.msgs[i].Dispatch; d != nil && s.attempts.states[attemptKey{d.Job, d.Fence}] == 0 {
-			all.unackedDispatches = append(all.unackedDispatches, wire.HeldAttempt{Job: d.Job, Fence: d.Fence})
+			all.unackedDispatches = append(all.unackedDispatches, wire.AssignedAttempt{Job: d.Job, Fence: d.Fence})
 		}
 	}
 	s.mu.Unlock()
-	sortHeldAttempts(all.queuedOrRunningAttempts)
-	sortHeldAttempts(all.pendingResults)
-	sortHeldAttempts(all.unackedDispatches)
+	sortAssignedAttempts(all.queuedOrRunningAttempts)
+	sortAssignedAttempts(all.pendingResults)
+	sortAssignedAttempts(all.unackedDispatches)
 	return all
 }
 
@@ -232,18 +232,18 @@ func (s *session) lastAckedHeartbeat() uint64 {
 // listTrackedAttempts returns every attempt that the agent may have received and has not released.
 // To get a complete list, call it after the writer goroutine has stopped. Until then, the writer
 // can still send dispatches, and each dispatch adds an attempt.
-func (s *session) listTrackedAttempts() (list []wire.HeldAttempt) {
+func (s *session) listTrackedAttempts() (list []wire.AssignedAttempt) {
 	s.mu.Lock()
 	for a := range s.attempts.states {
-		list = append(list, wire.HeldAttempt{Job: a.jobID, Fence: a.fence})
+		list = append(list, wire.AssignedAttempt{Job: a.jobID, Fence: a.fence})
 	}
 	s.mu.Unlock()
-	sortHeldAttempts(list)
+	sortAssignedAttempts(list)
 	return list
 }
 
-func sortHeldAttempts(list []wire.HeldAttempt) {
-	slices.SortFunc(list, func(a, b wire.HeldAttempt) int {
+func sortAssignedAttempts(list []wire.AssignedAttempt) {
+	slices.SortFunc(list, func(a, b wire.AssignedAttempt) int {
 		return cmp.Or(cmp.Compare(a.Job, b.Job), cmp.Compare(a.Fence, b.Fence))
 	})
 }

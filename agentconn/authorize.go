@@ -30,10 +30,10 @@ func (s *session) authorizeHello(h *wire.Hello) *closeReason {
 	return nil
 }
 
-// heldAttemptMask reports whether the leader has confirmed that the attempt belongs to this agent. Until
+// assignedAttemptMask reports whether the leader has confirmed that the attempt belongs to this agent. Until
 // the welcome arrives, the attempts in the hello are only claims. It also returns the attempt's mask, under
 // the same lock, because releasing an attempt removes its mask.
-func (s *session) heldAttemptMask(a attemptKey) (mask *attemptMask, held bool) {
+func (s *session) assignedAttemptMask(a attemptKey) (mask *attemptMask, assigned bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.attempts.masks[a], s.welcomeSent && s.attempts.isAssigned(a)

@@ -18,7 +18,7 @@ func TestNoMessageReachesAnotherAgentsOutputOrLog(t *testing.T) {
 		s, _ := newDetachedSession(wire.Msgpack)
 		reader, subscriber := s.hub.NewOutputReader(OutputOptions{Job: 1, Fence: 2}), s.hub.SubscribeLog(job.ID(1))
 		s.welcomeSent, s.agentKey = false, "other"
-		s.trackAttempts([]wire.Message{{Hello: &wire.Hello{HeldAttempts: []wire.HeldAttempt{{Job: 1, Fence: 2}}}}})
+		s.trackAttempts([]wire.Message{{Hello: &wire.Hello{AssignedAttempts: []wire.AssignedAttempt{{Job: 1, Fence: 2}}}}})
 		s.handleMessages(t.Context(), []wire.Message{m})
 		if o := reader.output; len(o.chunks) > 0 || o.attemptEnded || len(subscriber.C) > 0 {
 			t.Errorf("a %s message reached the output or log of an attempt that the agent only claimed", m.Kind())

@@ -19,7 +19,7 @@ func (hf *hubFixture) connectWelcomed(t *testing.T, id string) *fakeAgent {
 	t.Helper()
 	a := hf.dial(t, wire.Msgpack)
 	h := newHello(id)
-	h.HeldAttempts, h.AcceptsMessages = []wire.HeldAttempt{{Job: 1, Fence: 2}}, true
+	h.AssignedAttempts, h.AcceptsMessages = []wire.AssignedAttempt{{Job: 1, Fence: 2}}, true
 	a.send(t, wire.Message{Hello: h})
 	up := hf.leader.waitSessionUp(t)
 	hf.hub.Deliver([]wire.Envelope{{Session: up.Session, Messages: []wire.Message{{Welcome: &wire.Welcome{LeaseMillis: 15000, HeartbeatIntervalMillis: 60000}}}}})

@@ -21,7 +21,7 @@ func TestClosedSessionsAreReannounced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newHubFixture(t)
 		a, up := f.connect(t, wire.Msgpack, "a1")
-		f.assignAttempts(t, a, up, wire.HeldAttempt{Job: 1, Fence: 5})
+		f.assignAttempts(t, a, up, wire.AssignedAttempt{Job: 1, Fence: 5})
 		a.conn.CloseNow()
 		ended := func(label string) wire.Envelope {
 			t.Helper()

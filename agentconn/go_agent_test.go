@@ -92,8 +92,8 @@ func TestGoAgent(t *testing.T) {
 		// resend its result.
 		hub.ReannounceSessions(t.Context())
 		again := next("re-announced hello", isUp)
-		if len(again.OpenSessionHello.HeldAttempts) != 1 || len(again.OpenSessionHello.UnackedResults) != 1 || again.Session != up.Session {
-			t.Errorf("new leader received %+v, want one held attempt and one unacknowledged result in the same session", again.OpenSessionHello)
+		if len(again.OpenSessionHello.AssignedAttempts) != 1 || len(again.OpenSessionHello.UnackedResults) != 1 || again.Session != up.Session {
+			t.Errorf("new leader received %+v, want one assigned attempt and one unacknowledged result in the same session", again.OpenSessionHello)
 		}
 		deliver(welcome)
 		next("resent result", isResult)
@@ -102,7 +102,7 @@ func TestGoAgent(t *testing.T) {
 				deliver(wire.Message{ResultAck: &wire.ResultAck{Job: m.Result.Job, Fence: m.Result.Fence, Accepted: true}})
 			}
 		}
-		next("heartbeat", has(func(m *wire.Message) bool { return m.Heartbeat != nil && len(m.Heartbeat.HeldAttempts) == 1 }))
+		next("heartbeat", has(func(m *wire.Message) bool { return m.Heartbeat != nil && len(m.Heartbeat.AssignedAttempts) == 1 }))
 
 		// The node shuts down gracefully, and the agent keeps running its job.
 		cancel()

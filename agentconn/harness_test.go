@@ -244,7 +244,7 @@ func forEachFormat(t *testing.T, run func(t *testing.T, f wire.Format)) {
 
 // assignAttempts sends the agent a welcome and a dispatch for each attempt, and waits until the
 // agent has received them.
-func (hf *hubFixture) assignAttempts(t testing.TB, agent *fakeAgent, env wire.Envelope, attempts ...wire.HeldAttempt) {
+func (hf *hubFixture) assignAttempts(t testing.TB, agent *fakeAgent, env wire.Envelope, attempts ...wire.AssignedAttempt) {
 	t.Helper()
 	msgs := []wire.Message{{Welcome: &wire.Welcome{LeaseMillis: 15000, LeaseMarginMillis: 3000, HeartbeatIntervalMillis: 5000}}}
 	for _, a := range attempts {

@@ -98,8 +98,8 @@ func describeHelloError(h *wire.Hello) string {
 	if !isValidVersion(h.ClusterID) {
 		return fmt.Sprintf("cluster must be at most %d printable bytes", job.MaxVersionBytes)
 	}
-	if !areValidAttempts(h.HeldAttempts) || !areValidAttempts(h.UnackedResults) {
-		return "held and hello.outbox must include a job ID and a fencing token in each entry"
+	if !areValidAttempts(h.AssignedAttempts) || !areValidAttempts(h.UnackedResults) {
+		return "assigned and hello.outbox must include a job ID and a fencing token in each entry"
 	}
 	return ""
 }
@@ -125,7 +125,7 @@ func isValidVersion(s string) bool {
 	}) < 0
 }
 
-func areValidAttempts(list []wire.HeldAttempt) bool {
+func areValidAttempts(list []wire.AssignedAttempt) bool {
 	for _, h := range list {
 		if !isValidAttempt(h.Job, h.Fence) {
 			return false

@@ -132,7 +132,7 @@ func TestSessionLifecycle(t *testing.T) {
 		want.Name, want.Queues = "a1", []string{"default"}
 		assertJSONEqual(t, "hello with defaults", up.OpenSessionHello, want)
 
-		given := &wire.Welcome{LeaseMillis: 15000, LeaseMarginMillis: 2000, HeartbeatIntervalMillis: 5000, RevokedAttempts: []wire.HeldAttempt{{Job: 1, Fence: 2}}}
+		given := &wire.Welcome{LeaseMillis: 15000, LeaseMarginMillis: 2000, HeartbeatIntervalMillis: 5000, RevokedAttempts: []wire.AssignedAttempt{{Job: 1, Fence: 2}}}
 		fixture.deliverToSession(up, wire.Message{Welcome: given})
 		assertJSONEqual(t, "welcome", a.mustReadFrame(t), []wire.Message{{Welcome: &wire.Welcome{
 			SessionID: up.Session, NodeID: "n1", LeaseMillis: 15000, LeaseMarginMillis: 2000, HeartbeatIntervalMillis: 5000,

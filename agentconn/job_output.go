@@ -96,8 +96,8 @@ func (s *session) handleOutputChunk(c *wire.Chunk) *closeReason {
 	if c.OutputLength() == 0 {
 		return nil
 	}
-	mask, held := s.heldAttemptMask(a)
-	if !held {
+	mask, assigned := s.assignedAttemptMask(a)
+	if !assigned {
 		s.hub.metrics.unexpectedMessages.WithLabelValues("chunk").Inc()
 		return nil
 	}
@@ -228,15 +228,15 @@ func (r *outputRegistry) mustDiscard(o *attemptOutput, index int) bool {
 
 // endOutput handles a result. It ignores the result of another agent's attempt.
 func (s *session) endOutput(a attemptKey) {
-	mask, held := s.heldAttemptMask(a)
-	if flushed := mask.nextOutput(&wire.Chunk{Job: a.jobID, Fence: a.fence}); held && len(flushed.Bytes) > 0 {
+	mask, assigned := s.assignedAttemptMask(a)
+	if flushed := mask.nextOutput(&wire.Chunk{Job: a.jobID, Fence: a.fence}); assigned && len(flushed.Bytes) > 0 {
 		s.storeOutput(a, 0, flushed)
 	}
 	r := &s.hub.jobOutputs
 	if r.outputCount.Load() == 0 {
 		return
 	}
-	if held || s.hasOutput(a) && s.mayUseAgentID() {
+	if assigned || s.hasOutput(a) && s.mayUseAgentID() {
 		r.markAttemptEnded(a)
 	}
 }
@@ -278,7 +278,7 @@ func (r *outputRegistry) detachSession(s *session) {
 	for _, o := range r.byAttempt {
 		awaited := false // readers are waiting for this session's first chunk
 		if o.agentKey == "" {
-			_, awaited = s.heldAttemptMask(o.attemptKey)
+			_, awaited = s.assignedAttemptMask(o.attemptKey)
 		}
 		if o.session != s && !awaited {
 			continue

@@ -23,7 +23,7 @@ func TestReaderLearnsThatAgentLeftBeforeAnyOutput(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newHubFixture(t)
 		a, env := f.connect(t, wire.Msgpack, "a")
-		f.assignAttempts(t, a, env, wire.HeldAttempt{Job: 1, Fence: 2})
+		f.assignAttempts(t, a, env, wire.AssignedAttempt{Job: 1, Fence: 2})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		r := f.hub.NewOutputReader(OutputOptions{Job: 1, Fence: 2})

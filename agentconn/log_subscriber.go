@@ -134,7 +134,7 @@ func (s *session) publishToLogSubscribers(msgs []wire.Message) {
 	for i := range msgs {
 		if m := &msgs[i]; m.Log != nil || m.Progress != nil {
 			a, _ := attemptWithOutput(m)
-			if _, held := s.heldAttemptMask(a); held {
+			if _, assigned := s.assignedAttemptMask(a); assigned {
 				s.hub.publishLog(a.jobID, m)
 			}
 		}

@@ -41,8 +41,8 @@ func TestInvalidHelloIsRejected(t *testing.T) {
 		{"with_too_many_queues", func(h *wire.Hello) { h.Queues = make([]string, 101) }, "invalid_hello", "hello.queues has 101 entries"},
 		{"with_a_bad_queue", func(h *wire.Hello) { h.Queues = []string{"a", ""} }, "invalid_hello", "hello.queues[1] is required"},
 		{"with_a_long_version", func(h *wire.Hello) { h.SDKVersion = strings.Repeat("1", 101) }, "invalid_hello", "hello.version and sdk"},
-		{"with_an_empty_held_attempt", func(h *wire.Hello) { h.HeldAttempts = make([]wire.HeldAttempt, 1) }, "invalid_hello", "hello.held"},
-		{"with_an_outbox_entry_without_a_fence", func(h *wire.Hello) { h.UnackedResults = []wire.HeldAttempt{{Job: 1}} }, "invalid_hello", "outbox"},
+		{"with_an_empty_assigned_attempt", func(h *wire.Hello) { h.AssignedAttempts = make([]wire.AssignedAttempt, 1) }, "invalid_hello", "hello.assigned"},
+		{"with_an_outbox_entry_without_a_fence", func(h *wire.Hello) { h.UnackedResults = []wire.AssignedAttempt{{Job: 1}} }, "invalid_hello", "outbox"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			forEachFormat(t, func(t *testing.T, f wire.Format) {
@@ -98,7 +98,7 @@ func TestProtocolViolationsCloseSession(t *testing.T) {
 		{"a_huge_frame", wire.Msgpack, false, true, make([]byte, 3*wire.MaxFrameSize), "frame_too_large", "the limit is 2097152", websocket.StatusMessageTooBig},
 		{"attempt_without_a_job", wire.Msgpack, false, true, frame(wire.Msgpack, wire.Message{Result: &wire.Result{Fence: 1, Outcome: "completed"}}), "invalid_message", "result", websocket.StatusPolicyViolation},
 		{"attempt_without_a_fence", wire.JSON, false, false, frame(wire.JSON, wire.Message{Ack: &wire.Ack{Job: 1}}), "invalid_message", "ack", websocket.StatusPolicyViolation},
-		{"heartbeat_with_an_empty_held_attempt", wire.JSON, false, false, []byte(`[{"heartbeat":{"seq":1,"held":[{}]}}]`), "invalid_message", "heartbeat", websocket.StatusPolicyViolation},
+		{"heartbeat_with_an_empty_assigned_attempt", wire.JSON, false, false, []byte(`[{"heartbeat":{"seq":1,"assigned":[{}]}}]`), "invalid_message", "heartbeat", websocket.StatusPolicyViolation},
 	} {
 		runSynctestCase(t, tt.name+"/"+tt.format.String(), func(t *testing.T) {
 			b := newHubFixture(t)

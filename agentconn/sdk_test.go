@@ -64,7 +64,7 @@ func TestGoSDK(t *testing.T) {
 
 		fixture.hub.ReannounceSessions(t.Context())
 		again := fixture.leader.waitSessionUp(t)
-		assertJSONEqual(t, "outbox", again.OpenSessionHello.UnackedResults, []wire.HeldAttempt{{Job: 7, Fence: 9}})
+		assertJSONEqual(t, "outbox", again.OpenSessionHello.UnackedResults, []wire.AssignedAttempt{{Job: 7, Fence: 9}})
 		fixture.deliverToSession(up, welcome)
 		m, _ = until(isResult)
 		fixture.deliverToSession(up, wire.Message{ResultAck: &wire.ResultAck{Job: m.Result.Job, Fence: m.Result.Fence, Accepted: true}})

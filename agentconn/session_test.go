@@ -256,8 +256,8 @@ func TestLeaderChangeReannouncesSessions(t *testing.T) {
 		fixture := newHubFixture(t)
 		a := fixture.dial(t, f)
 		h := newHello("a1")
-		h.HeldAttempts = []wire.HeldAttempt{{Job: 1, Fence: 2}, {Job: 2, Fence: 2, NotStarted: true}}
-		h.UnackedResults = []wire.HeldAttempt{{Job: 3, Fence: 2}}
+		h.AssignedAttempts = []wire.AssignedAttempt{{Job: 1, Fence: 2}, {Job: 2, Fence: 2, NotStarted: true}}
+		h.UnackedResults = []wire.AssignedAttempt{{Job: 3, Fence: 2}}
 		a.send(t, wire.Message{Hello: h})
 		up := fixture.leader.waitSessionUp(t)
 		send := func(msgs ...wire.Message) {
@@ -265,32 +265,32 @@ func TestLeaderChangeReannouncesSessions(t *testing.T) {
 			a.send(t, msgs...)
 			fixture.leader.nextEnvelope(t)
 		}
-		expect := func(when string, held, outbox []wire.HeldAttempt) {
+		expect := func(when string, assigned, outbox []wire.AssignedAttempt) {
 			t.Helper()
 			fixture.hub.ReannounceSessions(t.Context())
 			env := fixture.leader.waitSessionUp(t)
 			if env.Session != up.Session {
 				t.Errorf("%s: the session ID changed", when)
 			}
-			assertJSONEqual(t, when+": held", env.OpenSessionHello.HeldAttempts, held)
+			assertJSONEqual(t, when+": assigned", env.OpenSessionHello.AssignedAttempts, assigned)
 			assertJSONEqual(t, when+": outbox", env.OpenSessionHello.UnackedResults, outbox)
 		}
-		expect("hello", h.HeldAttempts, h.UnackedResults)
+		expect("hello", h.AssignedAttempts, h.UnackedResults)
 
 		send(
 			wire.Message{Ack: &wire.Ack{Job: 4, Fence: 5}}, wire.Message{Ack: &wire.Ack{Job: 5, Fence: 5}}, wire.Message{Ack: &wire.Ack{Job: 6, Fence: 5}},
 			wire.Message{Start: &wire.AttemptStarted{Job: 4, Fence: 5}}, wire.Message{Reject: &wire.Reject{Job: 5, Fence: 5}}, resultMessage(1, 2),
 		)
 		expect("acks, start, reject, result",
-			[]wire.HeldAttempt{{Job: 2, Fence: 2, NotStarted: true}, {Job: 4, Fence: 5}, {Job: 6, Fence: 5, NotStarted: true}},
-			[]wire.HeldAttempt{{Job: 1, Fence: 2}, {Job: 3, Fence: 2}})
+			[]wire.AssignedAttempt{{Job: 2, Fence: 2, NotStarted: true}, {Job: 4, Fence: 5}, {Job: 6, Fence: 5, NotStarted: true}},
+			[]wire.AssignedAttempt{{Job: 1, Fence: 2}, {Job: 3, Fence: 2}})
 
 		fixture.deliverToSession(up, wire.Message{ResultAck: &wire.ResultAck{Job: 1, Fence: 2, Accepted: true}})
 		a.mustReadFrame(t)
-		send(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 1, HeldAttempts: []wire.HeldAttempt{{Job: 2, Fence: 2}, {Job: 3, Fence: 2}}}})
-		expect("heartbeat and acknowledgement", []wire.HeldAttempt{{Job: 2, Fence: 2}}, []wire.HeldAttempt{{Job: 3, Fence: 2}})
+		send(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 1, AssignedAttempts: []wire.AssignedAttempt{{Job: 2, Fence: 2}, {Job: 3, Fence: 2}}}})
+		expect("heartbeat and acknowledgement", []wire.AssignedAttempt{{Job: 2, Fence: 2}}, []wire.AssignedAttempt{{Job: 3, Fence: 2}})
 
-		fixture.deliverToSession(up, wire.Message{HeartbeatAck: &wire.HeartbeatAck{HeartbeatSeq: 1, RevokedAttempts: []wire.HeldAttempt{{Job: 3, Fence: 2}}}}, wire.Message{Cancel: &wire.Cancel{Job: 2, Fence: 2, Revoked: true}})
+		fixture.deliverToSession(up, wire.Message{HeartbeatAck: &wire.HeartbeatAck{HeartbeatSeq: 1, RevokedAttempts: []wire.AssignedAttempt{{Job: 3, Fence: 2}}}}, wire.Message{Cancel: &wire.Cancel{Job: 2, Fence: 2, Revoked: true}})
 		a.mustReadFrame(t)
 		expect("drops", nil, nil)
 
@@ -456,7 +456,7 @@ func TestLogSubscriber(t *testing.T) {
 	runSynctestCase(t, "receives_lines_and_progress_immediately", func(t *testing.T) {
 		fixture := newHubFixture(t)
 		a, env := fixture.connect(t, wire.JSON, "a1")
-		fixture.assignAttempts(t, a, env, wire.HeldAttempt{Job: 1, Fence: 2}, wire.HeldAttempt{Job: 2, Fence: 2})
+		fixture.assignAttempts(t, a, env, wire.AssignedAttempt{Job: 1, Fence: 2}, wire.AssignedAttempt{Job: 2, Fence: 2})
 		f, other, same := fixture.hub.SubscribeLog(1), fixture.hub.SubscribeLog(2), fixture.hub.SubscribeLog(1)
 		defer other.Close()
 		defer same.Close()
@@ -481,18 +481,18 @@ func TestLogSubscriber(t *testing.T) {
 		fixture := newHubFixture(t)
 		a := fixture.dial(t, wire.JSON)
 		h := newHello("a1")
-		h.HeldAttempts = []wire.HeldAttempt{{Job: 1, Fence: 2}, {Job: 1, Fence: 3}}
-		h.UnackedResults = []wire.HeldAttempt{{Job: 1, Fence: 8}}
+		h.AssignedAttempts = []wire.AssignedAttempt{{Job: 1, Fence: 2}, {Job: 1, Fence: 3}}
+		h.UnackedResults = []wire.AssignedAttempt{{Job: 1, Fence: 8}}
 		a.send(t, wire.Message{Hello: h})
 		env := fixture.leader.waitSessionUp(t)
 		f := fixture.hub.SubscribeLog(1)
 		defer f.Close()
-		fixture.deliverToSession(env, wire.Message{Welcome: &wire.Welcome{LeaseMillis: 15000, LeaseMarginMillis: 3000, HeartbeatIntervalMillis: 5000, RevokedAttempts: []wire.HeldAttempt{{Job: 1, Fence: 3}}}})
+		fixture.deliverToSession(env, wire.Message{Welcome: &wire.Welcome{LeaseMillis: 15000, LeaseMarginMillis: 3000, HeartbeatIntervalMillis: 5000, RevokedAttempts: []wire.AssignedAttempt{{Job: 1, Fence: 3}}}})
 		a.mustReadFrame(t)
 		a.send(
 			t, logMessage(1, 3, "dropped"), progressMessage(1, 3, 3), logMessage(1, 4, "never dispatched"), progressMessage(1, 4, 4),
 			wire.Message{Ack: &wire.Ack{Job: 1, Fence: 5}}, wire.Message{Start: &wire.AttemptStarted{Job: 1, Fence: 6}},
-			wire.Message{Heartbeat: &wire.Heartbeat{Seq: 1, HeldAttempts: []wire.HeldAttempt{{Job: 1, Fence: 2}, {Job: 1, Fence: 7}}, UnackedResults: []wire.HeldAttempt{{Job: 1, Fence: 9}}}},
+			wire.Message{Heartbeat: &wire.Heartbeat{Seq: 1, AssignedAttempts: []wire.AssignedAttempt{{Job: 1, Fence: 2}, {Job: 1, Fence: 7}}, UnackedResults: []wire.AssignedAttempt{{Job: 1, Fence: 9}}}},
 		)
 		a.send(t, logMessage(1, 8, "claimed"), logMessage(1, 9, "claimed"), logMessage(1, 5, "claimed"), logMessage(1, 6, "claimed"), progressMessage(1, 7, 7), logMessage(1, 2, "assigned"))
 		assertJSONEqual(t, "shown", (<-f.C).Lines[0].Text, "assigned")

@@ -30,7 +30,7 @@ func isServedByNode(m *wire.Step) bool { return m != nil && m.Error == nil && m.
 // serveStep answers m in the background, unless an earlier request for the same step is in progress.
 func (s *session) serveStep(ctx context.Context, m *wire.Step) {
 	key := stepKey{attemptKey{m.Job, m.Fence}, m.Name, m.Read != nil}
-	if _, held := s.heldAttemptMask(key.attemptKey); !held || s.authorization.ServeStep == nil {
+	if _, assigned := s.assignedAttemptMask(key.attemptKey); !assigned || s.authorization.ServeStep == nil {
 		return
 	}
 	size, charge := stepRequestBytes, s.hub.cfg.Memory.NewCharge()

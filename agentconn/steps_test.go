@@ -37,14 +37,14 @@ func TestPagesThatDoNotFitAreDropped(t *testing.T) {
 	})
 }
 
-// The leader revokes false claims only in the held list. An agent must not be able to hide a claim in the
+// The leader revokes false claims only in the assigned list. An agent must not be able to hide a claim in the
 // outbox, and then read the steps of another agent's job.
 func TestUncheckedClaimGivesNoAccess(t *testing.T) {
 	t.Parallel()
-	claim := []wire.HeldAttempt{{Job: 1, Fence: 1}}
-	hello := wire.Message{Hello: &wire.Hello{HeldAttempts: claim}}
+	claim := []wire.AssignedAttempt{{Job: 1, Fence: 1}}
+	hello := wire.Message{Hello: &wire.Hello{AssignedAttempts: claim}}
 	for name, msgs := range map[string][]wire.Message{
-		"hello":     {{Hello: &wire.Hello{HeldAttempts: claim, UnackedResults: claim}}},
+		"hello":     {{Hello: &wire.Hello{AssignedAttempts: claim, UnackedResults: claim}}},
 		"heartbeat": {hello, {Heartbeat: &wire.Heartbeat{UnackedResults: claim}}},
 		"result":    {hello, {Result: &wire.Result{Job: 1, Fence: 1}}},
 	} {
@@ -53,7 +53,7 @@ func TestUncheckedClaimGivesNoAccess(t *testing.T) {
 		s.trackAttempts(msgs)
 		s.attempts.untrack(s.snapshotAttempts().queuedOrRunningAttempts...)
 		s.welcomeSent = true
-		if _, held := s.heldAttemptMask(attemptKey{1, 1}); held {
+		if _, assigned := s.assignedAttemptMask(attemptKey{1, 1}); assigned {
 			t.Errorf("%s: the claim was accepted", name)
 		}
 	}

@@ -144,7 +144,7 @@ func (r *transcriptReplay) replayAgentFrame(t *testing.T, msgs []wire.Message) {
 			return
 		}
 		r.openSessionEnvelope = r.leader.waitSessionUp(t)
-		assertJSONEqual(t, "held", r.openSessionEnvelope.OpenSessionHello.HeldAttempts, h.HeldAttempts)
+		assertJSONEqual(t, "assigned", r.openSessionEnvelope.OpenSessionHello.AssignedAttempts, h.AssignedAttempts)
 		assertJSONEqual(t, "outbox", r.openSessionEnvelope.OpenSessionHello.UnackedResults, h.UnackedResults)
 		return
 	}

@@ -127,8 +127,8 @@ func (s *session) validateHeartbeat(h *wire.Heartbeat) *closeReason {
 	if problem := sanitizeHandlerStatuses(h.Handlers); problem != "" {
 		return fatalViolation("invalid_message", "heartbeat."+problem)
 	}
-	if !areValidAttempts(h.HeldAttempts) || !areValidAttempts(h.UnackedResults) {
-		return fatalViolation("invalid_message", "each entry in heartbeat.held and heartbeat.outbox must include a job ID and a fencing token")
+	if !areValidAttempts(h.AssignedAttempts) || !areValidAttempts(h.UnackedResults) {
+		return fatalViolation("invalid_message", "each entry in heartbeat.assigned and heartbeat.outbox must include a job ID and a fencing token")
 	}
 	if h.HighestDispatchSeq == 0 && s.usesDispatchNumbers() {
 		return protocolViolationReason("invalid_message", "heartbeat.last_dispatch_seq must be the highest dispatch_seq that the agent has received; "+

@@ -61,9 +61,9 @@ func (s *session) enqueue(msgs []wire.Message) {
 		case m.Schedules != nil:
 			s.resume.schedules = &wire.ScheduleSync{ListVersion: m.Schedules.ListVersion}
 		case m.ResultAck != nil:
-			s.attempts.untrack(wire.HeldAttempt{Job: m.ResultAck.Job, Fence: m.ResultAck.Fence})
+			s.attempts.untrack(wire.AssignedAttempt{Job: m.ResultAck.Job, Fence: m.ResultAck.Fence})
 		case m.Cancel != nil && m.Cancel.Revoked:
-			s.attempts.untrack(wire.HeldAttempt{Job: m.Cancel.Job, Fence: m.Cancel.Fence})
+			s.attempts.untrack(wire.AssignedAttempt{Job: m.Cancel.Job, Fence: m.Cancel.Fence})
 		case m.Nodes != nil && !s.welcomeSent:
 			continue // the welcome will include the node URLs
 		case m.Dispatch != nil && !s.welcomeSent:

@@ -64,13 +64,13 @@ type agent struct {
 	seenSeqs agentSeenSeqs
 	// handlerStatuses has an entry for each type or pattern whose handler is not ready or has a warning.
 	handlerStatuses map[string]*api.HandlerStatus
-	// lastHeldListID identifies the latest list of held attempts that the agent has sent. See
-	// attemptTable.currentHeldListID.
-	lastHeldListID uint64
-	idClaim        agentIDClaim
-	twinSync       twinSync
-	scheduleSync   localScheduleSync
-	gauges         map[string]float64
+	// lastAssignedListID identifies the latest list of assigned attempts that the agent has sent. See
+	// attemptTable.currentAssignedListID.
+	lastAssignedListID uint64
+	idClaim            agentIDClaim
+	twinSync           twinSync
+	scheduleSync       localScheduleSync
+	gauges             map[string]float64
 }
 
 // sessionPhase is the state of an agent's latest session.

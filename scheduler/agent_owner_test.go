@@ -14,7 +14,7 @@ import (
 // forgedMessages returns a message of each kind that reaches the leader. Where possible, the message
 // names the attempt d.
 func forgedMessages(d *wire.Dispatch) map[wire.Kind]wire.Message {
-	held := []wire.HeldAttempt{{Job: d.Job, Fence: d.Fence}}
+	assigned := []wire.AssignedAttempt{{Job: d.Job, Fence: d.Fence}}
 	all := map[wire.Kind]wire.Message{}
 	for _, m := range []wire.Message{
 		{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}},
@@ -25,7 +25,7 @@ func forgedMessages(d *wire.Dispatch) map[wire.Kind]wire.Message {
 		{Checkpoint: &wire.Checkpoint{Job: d.Job, Fence: d.Fence, Seq: 1, Data: []byte("forged")}},
 		{Step: &wire.Step{Job: d.Job, Fence: d.Fence, Name: "forged"}},
 		{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed"}},
-		{Heartbeat: &wire.Heartbeat{Seq: 1, HeldAttempts: held, UnackedResults: held}},
+		{Heartbeat: &wire.Heartbeat{Seq: 1, AssignedAttempts: assigned, UnackedResults: assigned}},
 		{Twin: &wire.Twin{ReportSeq: 1, Reported: job.JSON(`{"forged":true}`)}},
 		{TwinAck: &wire.TwinAck{DesiredVersion: 1}},
 		{Schedules: &wire.ScheduleSync{}},
@@ -80,11 +80,11 @@ func sendForgedMessages(h *harness, sender wire.Envelope, victim *fakeAgent, d *
 		if !ok {
 			h.t.Fatalf("forgedMessages has no %s message", kind)
 		}
-		held := []wire.HeldAttempt{{Job: d.Job, Fence: d.Fence}}
+		assigned := []wire.AssignedAttempt{{Job: d.Job, Fence: d.Fence}}
 		hello := sender
 		hello.Session, hello.Node = "forged-"+kind.String(), "n1"
 		message := hello
-		hello.OpenSessionHello, message.Messages = &wire.Hello{Slots: 1, HeldAttempts: held, UnackedResults: held}, []wire.Message{m}
+		hello.OpenSessionHello, message.Messages = &wire.Hello{Slots: 1, AssignedAttempts: assigned, UnackedResults: assigned}, []wire.Message{m}
 		for _, env := range []wire.Envelope{hello, message} {
 			h.scheduler.Deliver([]wire.Envelope{env})
 			synctest.Wait()

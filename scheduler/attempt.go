@@ -39,7 +39,7 @@ type attempt struct {
 	// unsentJob is the job's row while the phase is phaseUnsent.
 	unsentJob *model.Job
 	// dispatchSessionID is the session that the dispatch was sent to. If the agent later lists the
-	// attempt as held, the field changes to the session that sent the list.
+	// attempt as assigned, the field changes to the session that sent the list.
 	dispatchSessionID string
 	// dispatchSeq is the sequence number of the dispatch message, or zero if unknown. If an earlier
 	// leader sent the dispatch, this leader uses the number of a later message instead.
@@ -65,7 +65,7 @@ type attempt struct {
 	// acknowledges the dispatch.
 	unackedKiB int
 
-	heldListState
+	assignedListState
 	// startedAt is when the handler is known to have started, or zero.
 	startedAt time.Duration
 
@@ -84,14 +84,14 @@ type attempt struct {
 	deadlineTimer timerq.Timer
 }
 
-// heldListState tracks whether the agent still reports an attempt. In each hello and heartbeat, an
-// agent sends the list of attempts that it holds, called the held list.
-type heldListState struct {
-	// lastHeldListID is the ID of the most recent held list that included this attempt. A held list
+// assignedListState tracks whether the agent still reports an attempt. In each hello and heartbeat, an
+// agent sends the list of attempts that it holds, called the assigned list.
+type assignedListState struct {
+	// lastAssignedListID is the ID of the most recent assigned list that included this attempt. An assigned list
 	// is an agent's report of the attempts that it holds.
-	lastHeldListID uint64
+	lastAssignedListID uint64
 	// expiresIfUnlistedAt is when the attempt's lease expires if the agent still has not listed the
-	// attempt as held. It is set only if the agent's hello omitted the attempt.
+	// attempt as assigned. It is set only if the agent's hello omitted the attempt.
 	expiresIfUnlistedAt time.Duration
 	// awaitResultUntil is set when the agent announces that a result will follow. The leader waits
 	// for the result until this time.

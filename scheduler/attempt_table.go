@@ -16,10 +16,10 @@ type attemptTable struct {
 	byJobID map[job.ID]*attempt
 	// heldJobs holds the active jobs that have no agent.
 	heldJobs map[job.ID]*heldJob
-	// currentHeldListID is incremented each time an agent sends a list of held attempts. If an
-	// attempt's lastHeldListID equals this value, the attempt is in the list that is being
+	// currentAssignedListID is incremented each time an agent sends a list of assigned attempts. If an
+	// attempt's lastAssignedListID equals this value, the attempt is in the list that is being
 	// processed.
-	currentHeldListID uint64
+	currentAssignedListID uint64
 	// foreignRestoreIndex is a copy of model.SettingsRow.ForeignRestoreIndex. It is constant after
 	// loading, because a restore ends the term.
 	foreignRestoreIndex uint64
@@ -191,17 +191,17 @@ func (tb *attemptTable) armDeadlineTimer(att *attempt) {
 	tb.timers.Set(&att.deadlineTimer, earliest)
 }
 
-// beginHeldList starts processing a held list, which is an agent's report of the attempts that it
+// beginAssignedList starts processing an assigned list, which is an agent's report of the attempts that it
 // holds.
-func (tb *attemptTable) beginHeldList(a *agent) {
-	tb.currentHeldListID++
-	a.lastHeldListID = tb.currentHeldListID
+func (tb *attemptTable) beginAssignedList(a *agent) {
+	tb.currentAssignedListID++
+	a.lastAssignedListID = tb.currentAssignedListID
 }
 
 // markListed records that the agent still reports holding att. Call it while processing the agent's
-// list of held attempts.
+// list of assigned attempts.
 func (tb *attemptTable) markListed(a *agent, att *attempt) {
-	att.lastHeldListID = tb.currentHeldListID
+	att.lastAssignedListID = tb.currentAssignedListID
 	att.dispatchSessionID = a.sessionID
 	att.expiresIfUnlistedAt = 0
 	tb.markDispatchAcked(att)
@@ -214,15 +214,15 @@ func (tb *attemptTable) markListed(a *agent, att *attempt) {
 // If the list omits att, the dispatch may still be in transit. The omission is proof only if the
 // agent had already received the dispatch or a later message.
 func (tb *attemptTable) provenMissingFromAgent(att *attempt, seen uint64) bool {
-	if att.lastHeldListID == tb.currentHeldListID || att.phase.finishingOrFinished() || att.phase == phaseUnsent {
+	if att.lastAssignedListID == tb.currentAssignedListID || att.phase.finishingOrFinished() || att.phase == phaseUnsent {
 		return false
 	}
 	return att.dispatchSeq != 0 && att.dispatchSeq <= seen
 }
 
-// splitByOwnership splits an agent's list of held attempts in two. It returns the attempts that are
+// splitByOwnership splits an agent's list of assigned attempts in two. It returns the attempts that are
 // assigned to the agent, followed by the rest.
-func (tb *attemptTable) splitByOwnership(a *agent, list []wire.HeldAttempt) (own map[*attempt]bool, foreign []wire.HeldAttempt) {
+func (tb *attemptTable) splitByOwnership(a *agent, list []wire.AssignedAttempt) (own map[*attempt]bool, foreign []wire.AssignedAttempt) {
 	own = make(map[*attempt]bool, len(list))
 	for _, x := range list {
 		if att := tb.findOwnedByAgent(a, x.Job, x.Fence); att != nil {

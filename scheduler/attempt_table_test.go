@@ -43,7 +43,7 @@ func TestAttemptIsMissingOnlyIfItsDispatchWasSeen(t *testing.T) {
 	m := newTestMatcher()
 	tb, a := newAttemptTable(timerq.New(), m), addDefaultAgent(m, "a", 1)
 	att := tb.add(a, testJob(1, model.Spec{}))
-	if tb.beginHeldList(a); tb.provenMissingFromAgent(att, 100) {
+	if tb.beginAssignedList(a); tb.provenMissingFromAgent(att, 100) {
 		t.Error("attempt reported missing although its sequence number is unknown")
 	}
 	if att.dispatchSeq = 5; tb.provenMissingFromAgent(att, 4) || !tb.provenMissingFromAgent(att, 5) {

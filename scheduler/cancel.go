@@ -59,7 +59,7 @@ func (t *leaderTerm) sendCancel(att *attempt, now time.Duration, fx *deferredEff
 //
 // Sending the order does not finish the attempt. Even if the connection is open, the agent may be
 // suspended while its child processes keep running. The attempt finishes only when the agent stops
-// listing it as held, or when the lease expires. Until then, no other agent receives the job.
+// listing it as assigned, or when the lease expires. Until then, no other agent receives the job.
 func (t *leaderTerm) dropOverdueAttempt(att *attempt, reason string, fx *deferredEffects) {
 	att.overdueReason = reason
 	att.ackDeadline = 0

@@ -59,7 +59,7 @@ func (f *fakeAgent) connectExpectingRejection(code string) {
 	f.harness.t.Helper()
 	f.newSession()
 	hello := f.hello
-	hello.HeldAttempts = f.heldList
+	hello.AssignedAttempts = f.assignedList
 	f.sendEnvelope(wire.Envelope{OpenSessionHello: &hello})
 	if !f.sessionClosed() || f.closeErr.Code != code {
 		f.harness.t.Fatalf("the session was closed with %v, want %s", f.closeErr, code)

@@ -25,10 +25,10 @@ func TestFairQueuing(t *testing.T) {
 			}
 			a.acceptAllDispatches()
 			few := []job.ID{b.submitJob(tenant("small")), b.submitJob(tenant("small")), b.submitJob(tenant("small"))}
-			a.completeHeldJob(b.filterActiveJobIDs(many...)[0])
+			a.completeAssignedJob(b.filterActiveJobIDs(many...)[0])
 			b.wantJobState(few[0], job.Dispatched)
 			a.acceptAllDispatches()
-			a.completeHeldJob(few[0])
+			a.completeAssignedJob(few[0])
 			b.wantJobState(few[1], job.Dispatched)
 			if got := b.filterActiveJobIDs(many...); len(got) != 1 {
 				t.Errorf("the large tenant has %d active jobs, want 1", len(got))
@@ -49,7 +49,7 @@ func TestFairQueuing(t *testing.T) {
 			finishRunning := func() {
 				for range 40 {
 					a.acceptAllDispatches()
-					a.completeHeldJob(a.heldAttempts()[0].Job)
+					a.completeAssignedJob(a.assignedAttempts()[0].Job)
 				}
 			}
 			finishRunning()
@@ -80,8 +80,8 @@ func TestFairQueuing(t *testing.T) {
 				if x, y := b.filterActiveJobIDs(slow...), b.filterActiveJobIDs(fast...); len(x) != 1 || len(y) != 1 {
 					t.Fatalf("tenants have %d and %d active jobs after %d fast jobs finished, want 1 each", len(x), len(y), i)
 				}
-				h := a.heldAttempts()
-				h = h[slices.IndexFunc(h, func(h wire.HeldAttempt) bool { return h.Job == fast[i] }):]
+				h := a.assignedAttempts()
+				h = h[slices.IndexFunc(h, func(h wire.AssignedAttempt) bool { return h.Job == fast[i] }):]
 				a.sendResult(&wire.Dispatch{Job: h[0].Job, Fence: h[0].Fence}, "completed", nil) // proposals are slow here, so do not expect an acknowledgment yet
 			}
 		})
@@ -108,17 +108,17 @@ func TestFairQueuing(t *testing.T) {
 				}
 				for len(b.filterActiveJobIDs(all...)) > 0 {
 					a.acceptAllDispatches()
-					for _, h := range a.heldAttempts() {
+					for _, h := range a.assignedAttempts() {
 						if r.IntN(2) == 0 {
-							a.completeHeldJob(h.Job)
+							a.completeAssignedJob(h.Job)
 						}
 					}
 					b.advanceClock(time.Duration(r.IntN(50)) * time.Millisecond)
 				}
 				b.advanceClock(time.Second)
 				a.acceptAllDispatches()
-				for _, h := range a.heldAttempts() {
-					a.completeHeldJob(h.Job)
+				for _, h := range a.assignedAttempts() {
+					a.completeAssignedJob(h.Job)
 				}
 				for _, id := range all {
 					if j := b.getJob(id); !j.State.Terminal() && len(b.filterActiveJobIDs(all...)) == 0 {
@@ -138,7 +138,7 @@ func TestFairQueuing(t *testing.T) {
 			a.acceptAllDispatches()
 			late, first, other := b.submitJob(tenant("x")), b.submitJob(urgent), b.submitJob(tenant("y"))
 			for _, want := range []job.ID{other, first, late} {
-				a.completeHeldJob(a.heldAttempts()[0].Job)
+				a.completeAssignedJob(a.assignedAttempts()[0].Job)
 				b.wantJobState(want, job.Dispatched)
 				a.acceptAllDispatches()
 			}

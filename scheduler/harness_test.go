@@ -213,12 +213,12 @@ type fakeAgent struct {
 	// These fields are guarded by harness.mu.
 	inbox           []wire.Message
 	dispatchInInbox bool // valid only while inbox is not empty
-	heldList        []wire.HeldAttempt
+	assignedList    []wire.AssignedAttempt
 	// unackedResults holds the results that the leader has not acknowledged.
-	unackedResults []wire.HeldAttempt
+	unackedResults []wire.AssignedAttempt
 	// deliveredAttempts holds the unfinished attempts that the agent's node has delivered to the
 	// agent in this session.
-	deliveredAttempts []wire.HeldAttempt
+	deliveredAttempts []wire.AssignedAttempt
 	welcomed          bool
 	closeErr          *wire.Error
 	heartbeatSeq      uint64
@@ -263,11 +263,11 @@ func (f *fakeAgent) announceSession() *wire.Welcome {
 	f.harness.t.Helper()
 	f.harness.mu.Lock()
 	h := f.hello
-	h.HeldAttempts, h.HighestDispatchSeq = slices.Clone(f.heldList), f.seenSeq
+	h.AssignedAttempts, h.HighestDispatchSeq = slices.Clone(f.assignedList), f.seenSeq
 	again := f.welcomed
-	var sent []wire.HeldAttempt
+	var sent []wire.AssignedAttempt
 	for _, x := range f.deliveredAttempts {
-		if !slices.Contains(f.heldList, x) {
+		if !slices.Contains(f.assignedList, x) {
 			sent = append(sent, x)
 		}
 	}
@@ -311,7 +311,7 @@ func (f *fakeAgent) disconnect() {
 	f.harness.mu.Lock()
 	delete(f.harness.sessions, f.sessionID)
 	f.skipHeartbeats = true
-	sent := slices.Concat(f.deliveredAttempts, f.heldList)
+	sent := slices.Concat(f.deliveredAttempts, f.assignedList)
 	f.harness.mu.Unlock()
 	f.sendEnvelope(wire.Envelope{CloseSessionError: &wire.Error{Code: "gone"}, UnackedDispatches: sent})
 }
@@ -326,7 +326,7 @@ func (f *fakeAgent) sendMessages(messages ...wire.Message) {
 	f.harness.mu.Lock()
 	for _, m := range messages {
 		if m.Reject != nil {
-			f.deliveredAttempts = slices.DeleteFunc(f.deliveredAttempts, func(h wire.HeldAttempt) bool { return h.Job == m.Reject.Job && h.Fence == m.Reject.Fence })
+			f.deliveredAttempts = slices.DeleteFunc(f.deliveredAttempts, func(h wire.AssignedAttempt) bool { return h.Job == m.Reject.Job && h.Fence == m.Reject.Fence })
 		}
 	}
 	f.harness.mu.Unlock()
@@ -339,18 +339,18 @@ func (f *fakeAgent) receive(m wire.Message) {
 	if !f.dispatchInInbox {
 		f.observeSeq(m)
 	}
-	drop := func(x wire.HeldAttempt) {
-		is := func(h wire.HeldAttempt) bool { return h.Job == x.Job && h.Fence == x.Fence }
-		f.heldList = slices.DeleteFunc(f.heldList, is)
+	drop := func(x wire.AssignedAttempt) {
+		is := func(h wire.AssignedAttempt) bool { return h.Job == x.Job && h.Fence == x.Fence }
+		f.assignedList = slices.DeleteFunc(f.assignedList, is)
 		f.deliveredAttempts = slices.DeleteFunc(f.deliveredAttempts, is)
 	}
 	switch {
 	case m.Dispatch != nil:
-		f.deliveredAttempts = append(f.deliveredAttempts, wire.HeldAttempt{Job: m.Dispatch.Job, Fence: m.Dispatch.Fence})
+		f.deliveredAttempts = append(f.deliveredAttempts, wire.AssignedAttempt{Job: m.Dispatch.Job, Fence: m.Dispatch.Fence})
 	case m.ResultAck != nil:
-		drop(wire.HeldAttempt{Job: m.ResultAck.Job, Fence: m.ResultAck.Fence})
+		drop(wire.AssignedAttempt{Job: m.ResultAck.Job, Fence: m.ResultAck.Fence})
 	case m.Cancel != nil && m.Cancel.Revoked:
-		drop(wire.HeldAttempt{Job: m.Cancel.Job, Fence: m.Cancel.Fence})
+		drop(wire.AssignedAttempt{Job: m.Cancel.Job, Fence: m.Cancel.Fence})
 	case m.HeartbeatAck != nil:
 		for _, x := range m.HeartbeatAck.RevokedAttempts {
 			drop(x)
@@ -408,7 +408,7 @@ func (f *fakeAgent) takeDispatches() (ds []*wire.Dispatch) {
 }
 
 // acceptOnlyDispatch expects exactly one new dispatch, which it acknowledges and returns. The
-// agent's later heartbeats list the attempt as held.
+// agent's later heartbeats list the attempt as assigned.
 func (f *fakeAgent) acceptOnlyDispatch() *wire.Dispatch {
 	f.harness.t.Helper()
 	ds := f.takeDispatches()
@@ -431,7 +431,7 @@ func (f *fakeAgent) holdAllWithoutAck() {
 func (f *fakeAgent) holdAttempt(d *wire.Dispatch) {
 	f.harness.mu.Lock()
 	defer f.harness.mu.Unlock()
-	f.heldList = append(f.heldList, wire.HeldAttempt{Job: d.Job, Fence: d.Fence})
+	f.assignedList = append(f.assignedList, wire.AssignedAttempt{Job: d.Job, Fence: d.Fence})
 }
 
 // holdsJob reports whether the agent holds an attempt of the given job with the given fencing
@@ -439,14 +439,14 @@ func (f *fakeAgent) holdAttempt(d *wire.Dispatch) {
 func (f *fakeAgent) holdsJob(id job.ID, fence job.Fence) bool {
 	f.harness.mu.Lock()
 	defer f.harness.mu.Unlock()
-	return slices.ContainsFunc(f.heldList, func(h wire.HeldAttempt) bool { return h.Job == id && (fence == 0 || h.Fence == fence) })
+	return slices.ContainsFunc(f.assignedList, func(h wire.AssignedAttempt) bool { return h.Job == id && (fence == 0 || h.Fence == fence) })
 }
 
 // dropAllAttempts drops the agent's attempts without notifying the leader.
 func (f *fakeAgent) dropAllAttempts() {
 	f.harness.mu.Lock()
 	defer f.harness.mu.Unlock()
-	f.heldList = nil
+	f.assignedList = nil
 }
 
 // sessionClosed reports whether the leader has closed the session.
@@ -459,7 +459,7 @@ func (f *fakeAgent) sessionClosed() bool {
 func (f *fakeAgent) releaseAttempt(id job.ID) {
 	f.harness.mu.Lock()
 	defer f.harness.mu.Unlock()
-	f.heldList = slices.DeleteFunc(f.heldList, func(h wire.HeldAttempt) bool { return h.Job == id })
+	f.assignedList = slices.DeleteFunc(f.assignedList, func(h wire.AssignedAttempt) bool { return h.Job == id })
 }
 
 // sendResult sends an attempt's result and returns the acknowledgment, or nil if there is none.
@@ -487,7 +487,7 @@ func (f *fakeAgent) completeAttempt(d *wire.Dispatch) {
 func (f *fakeAgent) sendHeartbeat() *wire.HeartbeatAck {
 	f.harness.mu.Lock()
 	f.heartbeatSeq++
-	hb := &wire.Heartbeat{Seq: f.heartbeatSeq, HeldAttempts: slices.Clone(f.heldList), UnackedResults: slices.Clone(f.unackedResults), HighestDispatchSeq: f.seenSeq, Handlers: f.hello.Handlers}
+	hb := &wire.Heartbeat{Seq: f.heartbeatSeq, AssignedAttempts: slices.Clone(f.assignedList), UnackedResults: slices.Clone(f.unackedResults), HighestDispatchSeq: f.seenSeq, Handlers: f.hello.Handlers}
 	f.harness.mu.Unlock()
 	f.sendMessages(wire.Message{Heartbeat: hb})
 	f.harness.mu.Lock()

@@ -40,7 +40,7 @@ func (t *leaderTerm) handleHeartbeat(env wire.Envelope, hb *wire.Heartbeat, now 
 	awaited := t.setHandlerStatuses(a, hb.Handlers)
 	t.sendStopOrderIfDue(a, fx)
 	t.resendTwin(a, fx)
-	drop := t.reconcileHeldAttempts(a, hb.HeldAttempts, hb.UnackedResults, now, fx)
+	drop := t.reconcileAssignedAttempts(a, hb.AssignedAttempts, hb.UnackedResults, now, fx)
 	a.seenSeqs.seenSeq = hb.HighestDispatchSeq
 	for _, att := range a.attempts {
 		att.expiresIfUnlistedAt = 0 // a heartbeat renews even the attempts that it does not list (a hello does not), because their dispatch may be in transit
@@ -98,16 +98,16 @@ func (t *leaderTerm) recordAckedHeartbeat(a *agent, arrivedAt, now time.Duration
 	}
 }
 
-// reconcileHeldAttempts compares the attempts that an agent reports with the leader's records. It
+// reconcileAssignedAttempts compares the attempts that an agent reports with the leader's records. It
 // returns the attempts that the agent must drop, because they are overdue or no longer assigned to
 // the agent.
 //
-// The "held" list contains the attempts that the agent is running or has queued. The "outbox" list
+// The "assigned" list contains the attempts that the agent is running or has queued. The "outbox" list
 // contains finished attempts with undelivered results. Attempts in the outbox are not dropped,
 // because the leader accepts or rejects each result when it arrives.
-func (t *leaderTerm) reconcileHeldAttempts(a *agent, held, outbox []wire.HeldAttempt, now time.Duration, fx *deferredEffects) (drop []wire.HeldAttempt) {
-	t.attempts.beginHeldList(a)
-	for _, x := range held {
+func (t *leaderTerm) reconcileAssignedAttempts(a *agent, assigned, outbox []wire.AssignedAttempt, now time.Duration, fx *deferredEffects) (drop []wire.AssignedAttempt) {
+	t.attempts.beginAssignedList(a)
+	for _, x := range assigned {
 		att := t.attempts.findOwnedByAgent(a, x.Job, x.Fence)
 		if att == nil {
 			drop = append(drop, x)
@@ -145,8 +145,8 @@ func (t *leaderTerm) reconcileHeldAttempts(a *agent, held, outbox []wire.HeldAtt
 // the agent may have opened and closed another session since sending it. The leader therefore
 // finishes an omitted attempt only if it can prove that the agent does not hold the attempt.
 // Without proof, the leader waits for the new session's first heartbeat.
-func (t *leaderTerm) rebindAttemptsToSession(a *agent, env wire.Envelope, now time.Duration, fx *deferredEffects) (drop []wire.HeldAttempt) {
-	drop = t.reconcileHeldAttempts(a, env.OpenSessionHello.HeldAttempts, env.OpenSessionHello.UnackedResults, now, fx)
+func (t *leaderTerm) rebindAttemptsToSession(a *agent, env wire.Envelope, now time.Duration, fx *deferredEffects) (drop []wire.AssignedAttempt) {
+	drop = t.reconcileAssignedAttempts(a, env.OpenSessionHello.AssignedAttempts, env.OpenSessionHello.UnackedResults, now, fx)
 	for _, x := range env.OpenSessionHello.UnackedResults {
 		if att := t.attempts.findOwnedByAgent(a, x.Job, x.Fence); att != nil {
 			att.awaitResultUntil = now + t.settings.Lease.Duration()
@@ -156,7 +156,7 @@ func (t *leaderTerm) rebindAttemptsToSession(a *agent, env wire.Envelope, now ti
 	drop = append(drop, foreign...)
 	for _, att := range a.attempts {
 		switch {
-		case att.lastHeldListID == t.attempts.currentHeldListID:
+		case att.lastAssignedListID == t.attempts.currentAssignedListID:
 			if att.timeoutAt != 0 {
 				att.timeoutAt = max(att.timeoutAt, now+t.settings.CancelGrace.Duration())
 			}

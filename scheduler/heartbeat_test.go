@@ -126,7 +126,7 @@ func TestLease(t *testing.T) {
 				x.skipHeartbeats = true
 				h.advanceClock(20 * time.Second)
 				h.wantJobState(id, job.Pending)
-				x.heldList = nil
+				x.assignedList = nil
 				x.connect()
 			}
 			x.skipHeartbeats = true
@@ -188,8 +188,8 @@ func TestHeartbeat(t *testing.T) {
 			y := h.connectAgent("y", 1)
 			h.submitJob(model.Spec{})
 			d := x.acceptOnlyDispatch()
-			foreign := wire.HeldAttempt{Job: d.Job, Fence: d.Fence}
-			y.heldList = []wire.HeldAttempt{foreign, {Job: 999, Fence: 1}}
+			foreign := wire.AssignedAttempt{Job: d.Job, Fence: d.Fence}
+			y.assignedList = []wire.AssignedAttempt{foreign, {Job: 999, Fence: 1}}
 			beat := y.sendHeartbeat()
 			if beat == nil || len(beat.RevokedAttempts) != 2 || beat.RevokedAttempts[0] != foreign {
 				t.Errorf("got %+v", beat)
@@ -236,7 +236,7 @@ func TestHeartbeat(t *testing.T) {
 			x := h.connectAgent("x", 1)
 			id := h.submitJob(model.Spec{})
 			x.acceptOnlyDispatch()
-			x.heldList[0].NotStarted = true
+			x.assignedList[0].NotStarted = true
 			h.advanceClock(30 * time.Second)
 			h.wantJobState(id, job.Dispatched)
 			if l, ok := h.scheduler.AgentLoad("x"); !ok || l.Waiting != 1 || l.Assigned != 1 || l.Credit != 0 || !l.Connected || l.LastHeartbeat == 0 {

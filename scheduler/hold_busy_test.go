@@ -46,9 +46,9 @@ func TestLimitedJobOnBusyAgent(t *testing.T) {
 					h.advanceClock(roundTime)
 					for _, a := range []*fakeAgent{free, busy} {
 						a.acceptAllDispatches()
-						for _, held := range a.heldAttempts() {
-							unitStarts += len(h.getJob(held.Job).Concurrency)
-							a.completeHeldJob(held.Job)
+						for _, assigned := range a.assignedAttempts() {
+							unitStarts += len(h.getJob(assigned.Job).Concurrency)
+							a.completeAssignedJob(assigned.Job)
 							a.acceptAllDispatches() // the next result would discard them
 						}
 					}

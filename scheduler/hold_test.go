@@ -32,7 +32,7 @@ func (s *keyStreams) finish(key string) bool {
 	s.queued[key] = append(s.queued[key], s.submitJob(concurrencyLimitedSpec(key, 1)))
 	s.agent.acceptAllDispatches()
 	if len(s.filterActiveJobIDs(s.queued[key][0])) > 0 {
-		s.agent.completeHeldJob(s.queued[key][0])
+		s.agent.completeAssignedJob(s.queued[key][0])
 		s.queued[key] = s.queued[key][1:]
 	}
 	return len(s.filterActiveJobIDs(s.queued[key][0])) > 0
@@ -105,7 +105,7 @@ func TestKeyIsNotIdleForJobThatCannotRun(t *testing.T) {
 					s.finish("a")
 					small := concurrencyLimitedSpec("b", units)
 					if units == 1 {
-						s.agent.completeHeldJob(s.queued["b"][0])
+						s.agent.completeAssignedJob(s.queued["b"][0])
 					}
 					behind := h.submitJob(small)
 					h.wantJobState(behind, job.Pending)

@@ -166,7 +166,7 @@ func (t *leaderTerm) handleLeaseExpiry(a *agent, now time.Duration, fx *deferred
 }
 
 // sendWelcomeWithLease sends a welcome with the current lease duration, and returns its sequence number.
-func (t *leaderTerm) sendWelcomeWithLease(a *agent, drop []wire.HeldAttempt, fx *deferredEffects) uint64 {
+func (t *leaderTerm) sendWelcomeWithLease(a *agent, drop []wire.AssignedAttempt, fx *deferredEffects) uint64 {
 	s := t.settings
 	a.seenSeqs.welcomeOmitted = false
 	a.lease.offerDuration(s.Lease.Duration(), t.sequencer.nextAwaitingSeen(a, t.clock.now()))

@@ -42,7 +42,7 @@ func (t *leaderTerm) extendLeases(a *agent, fx *deferredEffects) {
 	now := t.scheduler.machine.Now()
 	for _, att := range a.attempts {
 		lease := att.nextLease(t.settings.Lease, now)
-		if lease == 0 || att.phase != phaseRunning || att.lastHeldListID != a.lastHeldListID {
+		if lease == 0 || att.phase != phaseRunning || att.lastAssignedListID != a.lastAssignedListID {
 			continue
 		}
 		att.isExtending = true
@@ -68,7 +68,7 @@ func (a *agent) grownLeases() (leases []wire.AttemptLease) {
 }
 
 // recordKeptRunning stores an agent's report of the handlers that it could not stop.
-func (a *agent) recordKeptRunning(attempts []wire.HeldAttempt, fx *deferredEffects) {
+func (a *agent) recordKeptRunning(attempts []wire.AssignedAttempt, fx *deferredEffects) {
 	for _, x := range attempts[:min(len(attempts), wire.MaxKeptRunning)] {
 		fx.queueProposal(&command.MarkKeptRunning{Job: x.Job, Fence: x.Fence, AgentKey: string(a.key)}, nil)
 	}

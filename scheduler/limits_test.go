@@ -37,15 +37,15 @@ func (f *fakeAgent) acceptAllDispatches() {
 	}
 }
 
-func (f *fakeAgent) heldAttempts() []wire.HeldAttempt {
+func (f *fakeAgent) assignedAttempts() []wire.AssignedAttempt {
 	f.harness.mu.Lock()
 	defer f.harness.mu.Unlock()
-	return slices.Clone(f.heldList)
+	return slices.Clone(f.assignedList)
 }
 
-func (f *fakeAgent) completeHeldJob(id job.ID) {
+func (f *fakeAgent) completeAssignedJob(id job.ID) {
 	f.harness.t.Helper()
-	for _, x := range f.heldAttempts() {
+	for _, x := range f.assignedAttempts() {
 		if x.Job == id {
 			f.completeAttempt(&wire.Dispatch{Job: x.Job, Fence: x.Fence})
 			return
@@ -69,7 +69,7 @@ func TestConcurrencyLimits(t *testing.T) {
 			if got := h.filterActiveJobIDs(ids...); !slices.Equal(got, ids[:2]) {
 				t.Fatalf("active jobs are %v, want the first two", got)
 			}
-			a.completeHeldJob(ids[0])
+			a.completeAssignedJob(ids[0])
 			a.acceptAllDispatches()
 			if got := h.filterActiveJobIDs(ids...); !slices.Equal(got, ids[1:3]) {
 				t.Fatalf("active jobs are %v after the first finished, want the second and third", got)
@@ -102,7 +102,7 @@ func TestConcurrencyLimits(t *testing.T) {
 			if got := h.filterActiveJobIDs(ids...); !slices.Equal(got, ids[:2]) {
 				t.Fatalf("active jobs are %v, want the first two", got)
 			}
-			a.completeHeldJob(ids[1])
+			a.completeAssignedJob(ids[1])
 			a.acceptAllDispatches()
 			if got := h.filterActiveJobIDs(ids...); !slices.Equal(got, []job.ID{ids[0], ids[2]}) {
 				t.Fatalf("active jobs are %v after the second finished, want the first and third", got)
@@ -146,7 +146,7 @@ func TestConcurrencyLimits(t *testing.T) {
 			if got := h.filterActiveJobIDs(one, two, large, small); !slices.Equal(got, []job.ID{one, two}) {
 				t.Fatalf("active jobs are %v, want the first two", got)
 			}
-			a.completeHeldJob(one)
+			a.completeAssignedJob(one)
 			a.acceptAllDispatches()
 			if got := h.filterActiveJobIDs(two, large, small); !slices.Equal(got, []job.ID{two, large}) {
 				t.Fatalf("active jobs are %v after the first finished, want the second and the large job", got)
@@ -155,7 +155,7 @@ func TestConcurrencyLimits(t *testing.T) {
 			huge := h.submitJob(big)
 			for _, id := range []job.ID{two, large, small} {
 				h.wantJobState(huge, job.Pending)
-				a.completeHeldJob(id)
+				a.completeAssignedJob(id)
 				a.acceptAllDispatches()
 			}
 			h.wantJobState(huge, job.Dispatched) // a job that needs more units than the limit runs alone
@@ -178,7 +178,7 @@ func TestConcurrencyLimits(t *testing.T) {
 			}
 			for range ids {
 				c.acceptAllDispatches()
-				c.completeHeldJob(h.filterActiveJobIDs(ids...)[0])
+				c.completeAssignedJob(h.filterActiveJobIDs(ids...)[0])
 			}
 			if got := h.filterActiveJobIDs(ids...); len(got) != 0 {
 				t.Errorf("active jobs are %v, want none", got)
@@ -202,7 +202,7 @@ func TestConcurrencyLimits(t *testing.T) {
 				if len(got) != min(3, len(ids)) {
 					t.Fatalf("active jobs are %v of %v, want as many as the shared limit of 3 allows", got, ids)
 				}
-				a.completeHeldJob(got[0])
+				a.completeAssignedJob(got[0])
 				ids = slices.DeleteFunc(ids, func(id job.ID) bool { return id == got[0] })
 			}
 		})
@@ -225,7 +225,7 @@ func TestWhenFull(t *testing.T) {
 			if j := h.wantJobState(second, job.Cancelled); !strings.Contains(j.CancelReason, "limit k was full") {
 				t.Errorf("unexpected cancel reason %q", j.CancelReason)
 			}
-			a.completeHeldJob(first)
+			a.completeAssignedJob(first)
 			h.wantJobState(h.submitJob(spec(job.DropWhenFull)), job.Dispatched)
 		})
 	})
@@ -238,7 +238,7 @@ func TestWhenFull(t *testing.T) {
 			h.wantJobState(ids[1], job.Cancelled)
 			h.wantJobState(ids[2], job.Cancelled)
 			h.wantJobState(ids[3], job.Pending)
-			a.completeHeldJob(ids[0])
+			a.completeAssignedJob(ids[0])
 			h.wantJobState(ids[3], job.Dispatched)
 		})
 	})
@@ -251,7 +251,7 @@ func TestWhenFull(t *testing.T) {
 				t.Fatalf("the oldest job has no cancel request: %+v", j)
 			}
 			h.wantJobState(next, job.Pending) // stays pending until the agent has stopped the old job
-			a.completeHeldJob(old)
+			a.completeAssignedJob(old)
 			h.wantJobState(next, job.Dispatched)
 		})
 	})

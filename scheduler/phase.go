@@ -14,7 +14,7 @@ const (
 	// phaseLostInTransit means that the dispatch did not reach the agent's node and must be resent.
 	phaseLostInTransit
 	// phaseUnlisted means that the agent should hold the attempt, but omitted it from its list of
-	// held attempts. The agent has already seen the dispatch or a later message. It has until
+	// assigned attempts. The agent has already seen the dispatch or a later message. It has until
 	// attempt.ackDeadline to list the attempt.
 	phaseUnlisted
 	// phaseUndelivered means that the dispatch never reached the agent and never will.

@@ -77,11 +77,11 @@ func TestAgentSelectors(t *testing.T) {
 			}
 			second := h.submitJob(model.Spec{Requires: "gauges.gpu<50"})
 			h.wantJobState(second, job.Pending)
-			a.sendMessages(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 100, HeldAttempts: a.heldList, HighestDispatchSeq: a.seenSeq, Gauges: map[string]float64{"gpu": 40}}})
+			a.sendMessages(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 100, AssignedAttempts: a.assignedList, HighestDispatchSeq: a.seenSeq, Gauges: map[string]float64{"gpu": 40}}})
 			if d := a.acceptOnlyDispatch(); d.Job != second {
 				t.Errorf("unexpected dispatch of job %d", d.Job)
 			}
-			a.sendMessages(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 101, HeldAttempts: a.heldList, HighestDispatchSeq: a.seenSeq, Gauges: map[string]float64{"gpu": 60}}})
+			a.sendMessages(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 101, AssignedAttempts: a.assignedList, HighestDispatchSeq: a.seenSeq, Gauges: map[string]float64{"gpu": 60}}})
 			h.wantJobState(h.submitJob(model.Spec{Requires: "gauges.gpu<50"}), job.Pending)
 		})
 	})

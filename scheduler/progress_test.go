@@ -124,7 +124,7 @@ func TestAttemptTimeout(t *testing.T) {
 			if j := h.wantJobState(id, job.TimedOut); j.Error.Kind != "timeout" {
 				t.Errorf("got %+v", j.Error)
 			}
-			if len(a.heldList) != 0 {
+			if len(a.assignedList) != 0 {
 				t.Error("agent received no drop order")
 			}
 		})
@@ -135,10 +135,10 @@ func TestAttemptTimeout(t *testing.T) {
 			a := h.connectAgent("x", 1)
 			id := h.submitJob(model.Spec{Timeout: 20 * job.Second})
 			a.acceptOnlyDispatch()
-			a.heldList[0].NotStarted = true
+			a.assignedList[0].NotStarted = true
 			h.advanceClock(5 * time.Minute)
 			h.wantJobState(id, job.Dispatched)
-			a.heldList[0].NotStarted = false
+			a.assignedList[0].NotStarted = false
 			h.advanceClock(25 * time.Second)
 			h.wantJobState(id, job.Running)
 			h.advanceClock(15 * time.Second)
@@ -158,7 +158,7 @@ func TestAttemptTimeout(t *testing.T) {
 			h.advanceClock(2 * time.Minute)
 			h.wantJobState(id, job.Running)
 			a.releaseAttempt(id)
-			a.hello.UnackedResults = []wire.HeldAttempt{{Job: d.Job, Fence: d.Fence}}
+			a.hello.UnackedResults = []wire.AssignedAttempt{{Job: d.Job, Fence: d.Fence}}
 			a.connect()
 			a.completeAttempt(d)
 			h.wantJobState(id, job.Completed)

@@ -31,7 +31,7 @@ func TestRejectedAttemptIsRefunded(t *testing.T) {
 				spec := model.Spec{Rate: []job.Rate{{Key: "k", N: 1, Per: job.Hour, WhenFull: job.DropWhenFull}}}
 				id := h.submitJob(spec)
 				d := a.acceptOnlyDispatch()
-				a.heldList[0].NotStarted = true
+				a.assignedList[0].NotStarted = true
 				h.advanceClock(1500 * time.Millisecond)
 				changeLeader("before rejection")
 				a.rejectAsLate(d)

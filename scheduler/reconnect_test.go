@@ -42,7 +42,7 @@ func TestReconnect(t *testing.T) {
 			d := a.acceptOnlyDispatch()
 			a.disconnect()
 			a.releaseAttempt(id)
-			a.hello.UnackedResults = []wire.HeldAttempt{{Job: id, Fence: d.Fence}}
+			a.hello.UnackedResults = []wire.AssignedAttempt{{Job: id, Fence: d.Fence}}
 			a.connect()
 			h.advanceClock(6 * time.Second)
 			h.wantJobState(id, job.Dispatched)
@@ -58,7 +58,7 @@ func TestReconnect(t *testing.T) {
 			d := a.acceptOnlyDispatch()
 			a.disconnect()
 			a.releaseAttempt(id)
-			a.hello.UnackedResults = []wire.HeldAttempt{{Job: id, Fence: d.Fence}}
+			a.hello.UnackedResults = []wire.AssignedAttempt{{Job: id, Fence: d.Fence}}
 			a.connect()
 			h.mustApply(&command.Cancel{Job: id})
 			h.advanceClock(14 * time.Second) // past the grace period, but within the lease
@@ -74,7 +74,7 @@ func TestReconnect(t *testing.T) {
 			id := h.submitJob(model.Spec{})
 			a.acceptOnlyDispatch()
 			a.disconnect()
-			a.heldList = nil
+			a.assignedList = nil
 			a.connect()
 			if at := h.getJob(id).Attempts[0]; at.Outcome != job.OutcomeLost {
 				t.Errorf("got %+v", at)
@@ -237,15 +237,15 @@ func TestResumedSessionIsWelcomedOnlyIfNeeded(t *testing.T) {
 		"no change":       func(*wire.Envelope) {},
 		"another lease":   func(e *wire.Envelope) { e.Resumption.LeaseMillis++ },
 		"another restore": func(e *wire.Envelope) { e.Resumption.RestoreIndex++ },
-		"missing attempt": func(e *wire.Envelope) { e.OpenSessionHello.HeldAttempts = nil },
-		"revoked attempt": func(e *wire.Envelope) { e.UnackedDispatches = []wire.HeldAttempt{{Job: 99, Fence: 1}} },
+		"missing attempt": func(e *wire.Envelope) { e.OpenSessionHello.AssignedAttempts = nil },
+		"revoked attempt": func(e *wire.Envelope) { e.UnackedDispatches = []wire.AssignedAttempt{{Job: 99, Fence: 1}} },
 	} {
 		runWithHarness(t, Config{}, func(h *harness) {
 			a := h.connectAgent("a", 2)
 			h.submitJob(model.Spec{})
 			a.acceptOnlyDispatch()
 			h.restartTerm()
-			a.hello.HeldAttempts = slices.Clone(a.heldList)
+			a.hello.AssignedAttempts = slices.Clone(a.assignedList)
 			env := wire.Envelope{OpenSessionHello: &a.hello, Reannounced: true, Resumption: &wire.Resumption{LeaseMillis: 15_000}}
 			change(&env)
 			a.sendEnvelope(env)

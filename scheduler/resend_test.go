@@ -132,9 +132,9 @@ func TestDispatchLostInTransit(t *testing.T) {
 			d := a.takeDispatches()[0]
 			h.advanceClock(20 * time.Second) // the attempt is revoked
 			a.harness.mu.Lock()
-			a.deliveredAttempts = []wire.HeldAttempt{{Job: d.Job, Fence: d.Fence}} // the node still lists the attempt, as if the cancel message had been lost
+			a.deliveredAttempts = []wire.AssignedAttempt{{Job: d.Job, Fence: d.Fence}} // the node still lists the attempt, as if the cancel message had been lost
 			a.harness.mu.Unlock()
-			if w := a.announceSession(); !slices.Contains(w.RevokedAttempts, wire.HeldAttempt{Job: d.Job, Fence: d.Fence}) {
+			if w := a.announceSession(); !slices.Contains(w.RevokedAttempts, wire.AssignedAttempt{Job: d.Job, Fence: d.Fence}) {
 				t.Errorf("got %+v", w)
 			}
 		})

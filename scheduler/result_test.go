@@ -237,7 +237,7 @@ func TestResultAcknowledgment(t *testing.T) {
 			d := x.acceptOnlyDispatch()
 			x.completeAttempt(d)
 			h.restartTerm()
-			x.hello.UnackedResults = []wire.HeldAttempt{{Job: id, Fence: d.Fence}}
+			x.hello.UnackedResults = []wire.AssignedAttempt{{Job: id, Fence: d.Fence}}
 			x.announceSession()
 			x.completeAttempt(d)
 		})
@@ -255,7 +255,7 @@ func TestLostResultAckDoesNotRevokeAttempt(t *testing.T) {
 		d := a.acceptOnlyDispatch()
 		res := wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: "completed"}}
 		a.releaseAttempt(id)
-		a.unackedResults = []wire.HeldAttempt{{Job: d.Job, Fence: d.Fence}}
+		a.unackedResults = []wire.AssignedAttempt{{Job: d.Job, Fence: d.Fence}}
 		a.sendMessages(res)
 		h.wantJobState(id, job.Completed)
 		a.takeInbox() // discard the acknowledgment

@@ -106,7 +106,7 @@ func TestDeferredSelectorFollowsGauges(t *testing.T) {
 		if d := a.acceptOnlyDispatch(); d.Job != id {
 			t.Errorf("unexpected dispatch of job %d", d.Job)
 		}
-		a.sendMessages(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 101, HeldAttempts: a.heldList, HighestDispatchSeq: a.seenSeq, Gauges: map[string]float64{"gpu": 60}}})
+		a.sendMessages(wire.Message{Heartbeat: &wire.Heartbeat{Seq: 101, AssignedAttempts: a.assignedList, HighestDispatchSeq: a.seenSeq, Gauges: map[string]float64{"gpu": 60}}})
 		h.wantJobState(h.submitJob(spec), job.Pending)
 	})
 }

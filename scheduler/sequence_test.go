@@ -16,7 +16,7 @@ func TestSequenceNumbers(t *testing.T) {
 	// The stale function builds a heartbeat from the agent's current state, to be delivered later.
 	stale := func(p *fakeAgent) wire.Message {
 		p.heartbeatSeq++
-		return wire.Message{Heartbeat: &wire.Heartbeat{Seq: p.heartbeatSeq, HeldAttempts: p.heldList, HighestDispatchSeq: p.seenSeq}}
+		return wire.Message{Heartbeat: &wire.Heartbeat{Seq: p.heartbeatSeq, AssignedAttempts: p.assignedList, HighestDispatchSeq: p.seenSeq}}
 	}
 	single := func(t *testing.T, h *harness, id job.ID, fence job.Fence) {
 		t.Helper()
@@ -97,7 +97,7 @@ func TestSequenceNumbers(t *testing.T) {
 			d := x.acceptOnlyDispatch()
 			x.sendMessages(late)
 			single(t, h, id, d.Fence)
-			x.heldList = nil
+			x.assignedList = nil
 			x.sendHeartbeat()
 			if j := h.getJob(id); j.Attempts[0].Outcome != job.OutcomeLost {
 				t.Errorf("got attempt %+v, want it lost", j.Attempts[0])
@@ -206,7 +206,7 @@ func TestHelloRenewsOnlyListedAttempts(t *testing.T) {
 		listed := a.acceptOnlyDispatch()
 		a.disconnect()
 		hello := a.hello
-		hello.HighestDispatchSeq, hello.HeldAttempts = 0, []wire.HeldAttempt{{Job: listed.Job, Fence: listed.Fence}}
+		hello.HighestDispatchSeq, hello.AssignedAttempts = 0, []wire.AssignedAttempt{{Job: listed.Job, Fence: listed.Fence}}
 		for since := time.Duration(0); since < 20*time.Second; since += 2 * time.Second {
 			ghost := &fakeAgent{harness: h, id: "x", sessionID: since.String()}
 			ghost.sendEnvelope(wire.Envelope{OpenSessionHello: &hello})

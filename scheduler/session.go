@@ -280,7 +280,7 @@ func (t *leaderTerm) canResume(a *agent, r *wire.Resumption) bool {
 	if r == nil || r.LeaseMillis != int64(t.settings.Lease) || r.RestoreIndex != t.settings.RestoreIndex {
 		return false
 	}
-	return !slices.ContainsFunc(a.attempts, func(att *attempt) bool { return att.lastHeldListID != a.lastHeldListID })
+	return !slices.ContainsFunc(a.attempts, func(att *attempt) bool { return att.lastAssignedListID != a.lastAssignedListID })
 }
 
 // resumeSession takes over a session without sending the agent a welcome.
@@ -297,7 +297,7 @@ func (t *leaderTerm) resumeSession(a *agent, r *wire.Resumption, fx *deferredEff
 }
 
 // sendWelcome confirms the agent's registration and activates its session.
-func (t *leaderTerm) sendWelcome(a *agent, reannounced bool, drop []wire.HeldAttempt, fx *deferredEffects) {
+func (t *leaderTerm) sendWelcome(a *agent, reannounced bool, drop []wire.AssignedAttempt, fx *deferredEffects) {
 	if number := t.sendWelcomeWithLease(a, drop, fx); !reannounced {
 		a.seenSeqs.welcomeSeq = number
 	}
@@ -353,7 +353,7 @@ func (t *leaderTerm) recordSessionEnd(a *agent, status job.AgentStatus, fx *defe
 func (t *leaderTerm) handleBye(a *agent, fx *deferredEffects) {
 	for _, att := range a.attempts {
 		switch {
-		case att.lastHeldListID == a.lastHeldListID && att.lastHeldListID != 0, att.phase.finishingOrFinished(), att.phase == phaseUnsent:
+		case att.lastAssignedListID == a.lastAssignedListID && att.lastAssignedListID != 0, att.phase.finishingOrFinished(), att.phase == phaseUnsent:
 		case att.dispatchSeq == 0, att.dispatchSeq > a.seenSeqs.seenSeq:
 		case att.phase.acknowledged():
 			t.finishAsLost(att, "the agent shut down without finishing the attempt", fx)

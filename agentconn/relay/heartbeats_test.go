@@ -33,7 +33,7 @@ func TestBurstOfHeartbeatsIsBatchedInOrder(t *testing.T) {
 		r := New(Config{NodeID: "n1", Log: slog.New(slog.DiscardHandler)})
 		r.Bind(nil, leader)
 		r.leadershipSnapshot.Store(&leadershipView{leaderID: "n1", isLocal: true})
-		heartbeat := wire.Envelope{Messages: []wire.Message{{Heartbeat: &wire.Heartbeat{HeldAttempts: []wire.HeldAttempt{{Job: 1, Fence: 2}}}}}}
+		heartbeat := wire.Envelope{Messages: []wire.Message{{Heartbeat: &wire.Heartbeat{AssignedAttempts: []wire.AssignedAttempt{{Job: 1, Fence: 2}}}}}}
 		send := func(n int, e wire.Envelope) {
 			for range n {
 				r.SendToLeader([]wire.Envelope{e})

@@ -13,7 +13,7 @@ clock = lambda: time.clock_gettime(time.CLOCK_BOOTTIME) * 1000  # milliseconds, 
 class Agent:
     def __init__(self, id, slots, nodes):
         self.hello = {"protocol": 1, "id": id, "process": os.urandom(16).hex(), "slots": slots, "capabilities": [{"type": one} for one in HANDLERS]}
-        self.held, self.outbox = {}, {}  # held maps running attempts to tasks; outbox holds unacknowledged results
+        self.assigned, self.outbox = {}, {}  # assigned maps running attempts to tasks; outbox holds unacknowledged results
         self.ended = collections.deque(maxlen=1000)  # recently finished attempts, to detect duplicates
         self.slots, self.given, self.nodes = asyncio.Semaphore(slots), nodes, nodes
         self.ws, self.draining, self.seen, self.sent = None, False, 0, []  # self.sent holds the send time of each heartbeat
@@ -24,27 +24,27 @@ class Agent:
             self.ws.write(json.dumps([{kind: {**(key._asdict() if key else {}), **fields}}]).encode())
 
     def lists(self):
-        held = [{**key._asdict(), "waiting": not task.began} for key, task in self.held.items()]
-        return {"held": held, "outbox": [key._asdict() for key in self.outbox], "last_dispatch_seq": self.seen}
+        assigned = [{**key._asdict(), "waiting": not task.began} for key, task in self.assigned.items()]
+        return {"assigned": assigned, "outbox": [key._asdict() for key in self.outbox], "last_dispatch_seq": self.seen}
 
     def heartbeat(self):
         self.sent.append(clock())  # record the time before sending, so that the lease is never overestimated
         self.send("heartbeat", seq=len(self.sent) - 1, **self.lists())
 
     def stop(self, key, outcome=None):
-        if task := self.held.get(key):
+        if task := self.assigned.get(key):
             task.outcome = task.outcome and outcome  # an outcome of None means "report no result"; a later call must not override it
             task.cancel()
 
     def dispatch(self, key, d):
-        others = [one for one in self.held if one.job == key.job]
-        if key in self.held or key in self.ended:
+        others = [one for one in self.assigned if one.job == key.job]
+        if key in self.assigned or key in self.ended:
             self.send("ack", key)  # duplicate dispatch
         elif self.draining or d["type"] not in HANDLERS:
             self.send("reject", key, reason="the agent is draining or has no handler")
         elif not others or max(others) < key:
             self.send("ack", key)
-            self.held[key] = task = asyncio.create_task(self.execute(key, d, [self.held[one] for one in others]))
+            self.assigned[key] = task = asyncio.create_task(self.execute(key, d, [self.assigned[one] for one in others]))
             task.outcome, task.began, task.told, task.lease = "cancelled", 0, False, d.get("lease_ms", 0) - self.margin
             task.by = min(clock() + 2000, self.base + d.get("start_within_ms", 1e9))  # start deadline
             task.add_done_callback(lambda task: self.end(key, task))
@@ -54,9 +54,9 @@ class Agent:
     async def execute(self, key, d, older):
         await asyncio.gather(*older, return_exceptions=True)  # wait for older attempts of the same job
         async with self.slots:
-            while clock() > min(self.held[key].by, self.base + self.lease):
+            while clock() > min(self.assigned[key].by, self.base + self.lease):
                 await asyncio.sleep(0.05)  # if the process was suspended, wait until a heartbeat_ack renews the lease
-            self.held[key].began = clock()
+            self.assigned[key].began = clock()
             try:
                 result = await asyncio.wait_for(HANDLERS[d["type"]](d.get("payload")), d.get("timeout_ms", 1e12) / 1000)
                 return {"outcome": "completed", "result": json.loads(json.dumps(result))}
@@ -66,7 +66,7 @@ class Agent:
                 return {"outcome": "failed", "error": {"kind": type(why).__name__, "message": str(why)}}
 
     def end(self, key, task):
-        del self.held[key]
+        del self.assigned[key]
         self.ended.append(key)
         if task.outcome is None:
             return self.heartbeat()  # send no result; the heartbeat shows the leader that the attempt has stopped
@@ -77,7 +77,7 @@ class Agent:
     def take(self, kind, m):
         self.seen, key = max(self.seen, m.get("dispatch_seq", 0)), Key(m.get("job"), m.get("fence"))
         drop = [Key(**one) for one in m.get("drop") or ()] if kind in ("welcome", "heartbeat_ack") else ()
-        for one in list(self.held) if m.get("code") == "agent_id_in_use" else drop:
+        for one in list(self.assigned) if m.get("code") == "agent_id_in_use" else drop:
             self.stop(one)
         if kind in ("welcome", "nodes"):
             self.nodes = list({*self.given, *(m.get("nodes") or ())})
@@ -90,7 +90,7 @@ class Agent:
         elif kind == "heartbeat_ack":
             self.base = max(self.base, self.sent[m["seq"]])
             for one in m.get("leases") or ():
-                if task := self.held.get(Key(one["job"], one["fence"])):
+                if task := self.assigned.get(Key(one["job"], one["fence"])):
                     task.lease = max(task.lease, one["lease_ms"] - self.margin)
         elif kind == "dispatch":
             self.dispatch(key, m)
@@ -98,8 +98,8 @@ class Agent:
             self.outbox.pop(key, None)
         elif kind == "cancel":
             self.stop(key, None if m.get("drop") else "cancelled")
-        elif kind == "recall" and key in self.held and not self.held[key].began:
-            self.held[key].by = 0  # work rejects an attempt after its start deadline
+        elif kind == "recall" and key in self.assigned and not self.assigned[key].began:
+            self.assigned[key].by = 0  # work rejects an attempt after its start deadline
         elif kind == "drain":
             self.draining = True
             self.send("drain")
@@ -107,9 +107,9 @@ class Agent:
             raise (SystemExit if m.get("fatal") or m.get("code") == "other_cluster" else ConnectionError)(m.get("message") or m.get("reason"))
 
     async def work(self):
-        while self.held or self.outbox or not self.draining:
+        while self.assigned or self.outbox or not self.draining:
             await asyncio.sleep(0.1)
-            for key, task in self.held.items():
+            for key, task in self.assigned.items():
                 if task.began and clock() > self.base + max(self.lease, task.lease):
                     self.stop(key)  # the lease is expiring
                 elif task.began and clock() > task.began + 1000 and not task.told:
@@ -144,7 +144,7 @@ class Agent:
             except (OSError, EOFError, asyncio.TimeoutError) as why:
                 print(f"{address}: {why}", file=sys.stderr)
             self.ws = ws and ws.close()
-            await asyncio.sleep(pause := 0.1 if clock() > began + 5000 else min(1 if self.held else 10, random.uniform(0.1, 3 * pause)))
+            await asyncio.sleep(pause := 0.1 if clock() > began + 5000 else min(1 if self.assigned else 10, random.uniform(0.1, 3 * pause)))
 
 
 async def main(env=os.environ.get):

@@ -212,7 +212,7 @@ func TestExecAfterAStopReportsNothing(t *testing.T) {
 			t.Fatalf("result %+v, %+v", m.Result, m.Result.Error)
 		}
 		hb := m.Heartbeat
-		dropped := hb != nil && hb.HighestDispatchSeq > 0 && len(hb.HeldAttempts)+len(hb.UnackedResults) == 0
+		dropped := hb != nil && hb.HighestDispatchSeq > 0 && len(hb.AssignedAttempts)+len(hb.UnackedResults) == 0
 		if dropped || stalled {
 			return
 		}

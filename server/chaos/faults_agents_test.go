@@ -243,7 +243,7 @@ func (a *misbehavingAgent) sendHeartbeat() {
 	a.mu.Unlock()
 	if a.misbehavior == "invents" {
 		for i := range 20 {
-			hb.HeldAttempts = append(hb.HeldAttempts, wire.HeldAttempt{Job: job.ID(1 + i), Fence: job.Fence(1 + i)})
+			hb.AssignedAttempts = append(hb.AssignedAttempts, wire.AssignedAttempt{Job: job.ID(1 + i), Fence: job.Fence(1 + i)})
 		}
 	}
 	a.send(wire.Message{Heartbeat: hb})

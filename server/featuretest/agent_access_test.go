@@ -42,9 +42,9 @@ type agentMessageRule struct {
 // carry the given marker wherever they have text.
 func (o *owningAgent) rules(marker string) []agentMessageRule {
 	id, fence, data := o.attempt.Job, o.attempt.Fence, job.JSON(`{"by":"`+marker+`"}`)
-	held := []wire.HeldAttempt{{Job: id, Fence: fence}, {Job: o.spare.Job, Fence: o.spare.Fence, NotStarted: true}}
+	assigned := []wire.AssignedAttempt{{Job: id, Fence: fence}, {Job: o.spare.Job, Fence: o.spare.Fence, NotStarted: true}}
 	return []agentMessageRule{
-		{wire.Message{Hello: &wire.Hello{ProtocolVersion: wire.ProtocolVersion, ID: o.id, Slots: 1, AgentVersion: marker, HeldAttempts: held}}, "", ""},
+		{wire.Message{Hello: &wire.Hello{ProtocolVersion: wire.ProtocolVersion, ID: o.id, Slots: 1, AgentVersion: marker, AssignedAttempts: assigned}}, "", ""},
 		{wire.Message{Ack: &wire.Ack{Job: id, Fence: fence}}, "", ""},
 		{wire.Message{Start: &wire.AttemptStarted{Job: id, Fence: fence}}, "job", `"state":"running"`},
 		{wire.Message{Progress: &wire.Progress{Job: id, Fence: fence, Message: marker + "-progress"}}, "job", marker + "-progress"},
@@ -63,7 +63,7 @@ func (o *owningAgent) rules(marker string) []agentMessageRule {
 		{wire.Message{Ticks: &wire.TickReport{ReportSeq: 1, ScheduleName: o.id, ScheduleID: o.schedule.ID, ScheduleRevision: o.schedule.Rev, Ticks: []wire.Tick{
 			{PreviousPlannedMillis: o.tickCursor, PlannedMillis: (o.tickCursor/1000 + 1) * 1000, Action: "missed", Reason: marker},
 		}}}, "ticks", marker},
-		{wire.Message{Heartbeat: &wire.Heartbeat{Seq: 1, HeldAttempts: held, Gauges: map[string]float64{marker: 1}}}, "agent", marker},
+		{wire.Message{Heartbeat: &wire.Heartbeat{Seq: 1, AssignedAttempts: assigned, Gauges: map[string]float64{marker: 1}}}, "agent", marker},
 		{wire.Message{Drain: &wire.Drain{Reason: marker}}, "agent", `"draining"`},
 		{wire.Message{Reject: &wire.Reject{Job: o.spare.Job, Fence: o.spare.Fence, Reason: marker}}, "spare", `"state":"pending"`},
 		{wire.Message{Result: &wire.Result{Job: id, Fence: fence, Outcome: "completed", HandlerResult: job.HandlerResult{Result: data}}}, "job", `"state":"completed"`},
@@ -133,8 +133,8 @@ func (a *rawAgent) intrude(o *owningAgent, id string) {
 	hello := *rules[0].message.Hello
 	hello.ID, hello.TwinVersion = id, &wire.TwinVersion{}
 	a.send(wire.Message{Hello: &hello})
-	if revoked := a.await(wire.KindWelcome).Welcome.RevokedAttempts; len(revoked) != len(hello.HeldAttempts) {
-		a.t.Errorf("%s: the welcome revoked %v, want %v", a.name, revoked, hello.HeldAttempts)
+	if revoked := a.await(wire.KindWelcome).Welcome.RevokedAttempts; len(revoked) != len(hello.AssignedAttempts) {
+		a.t.Errorf("%s: the welcome revoked %v, want %v", a.name, revoked, hello.AssignedAttempts)
 	}
 	for i := range reflect.TypeFor[wire.Message]().NumField() {
 		var m wire.Message
@@ -158,7 +158,7 @@ func (a *rawAgent) intrude(o *owningAgent, id string) {
 		case wire.KindTicks:
 			accepted = a.await(wire.KindTicksAck).TicksAck.RejectionReason == ""
 		case wire.KindHeartbeat:
-			accepted = len(a.await(wire.KindHeartbeatAck).HeartbeatAck.RevokedAttempts) != len(hello.HeldAttempts)
+			accepted = len(a.await(wire.KindHeartbeatAck).HeartbeatAck.RevokedAttempts) != len(hello.AssignedAttempts)
 		case wire.KindResult:
 			accepted = a.await(wire.KindResultAck).ResultAck.Accepted
 		default: // the caller checks the owner's resources

@@ -100,7 +100,7 @@ type minimalAgent struct {
 	mu                sync.Mutex
 	conn              net.Conn // nil until the session's first welcome
 	welcome           wire.Welcome
-	held              []wire.HeldAttempt
+	assigned          []wire.AssignedAttempt
 	dispatchSeq       uint64
 	heartbeatTimes    []time.Time // indexed by sequence number minus 1
 	deadline          time.Time
@@ -142,7 +142,7 @@ func (a *minimalAgent) runSession(ctx context.Context, addr string) error {
 	helloAt := time.Now()
 	a.send(conn, wire.Message{Hello: &wire.Hello{
 		ProtocolVersion: wire.ProtocolVersion, ID: a.cfg.ID, Slots: 1, Capabilities: []job.Capability{{Type: "hold"}},
-		ClusterID: a.welcome.ClusterID, HeldAttempts: a.held, HighestDispatchSeq: a.dispatchSeq,
+		ClusterID: a.welcome.ClusterID, AssignedAttempts: a.assigned, HighestDispatchSeq: a.dispatchSeq,
 	}})
 	for {
 		frame, err := readWebSocketFrame(frames)
@@ -162,7 +162,7 @@ func (a *minimalAgent) runSession(ctx context.Context, addr string) error {
 func (a *minimalAgent) handle(conn net.Conn, m *wire.Message, helloAt time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	var revoked []wire.HeldAttempt
+	var revoked []wire.AssignedAttempt
 	switch {
 	case m.Welcome != nil:
 		a.welcome, revoked, a.dispatchSeq = *m.Welcome, m.Welcome.RevokedAttempts, max(a.dispatchSeq, m.Welcome.DispatchSeq)
@@ -179,10 +179,10 @@ func (a *minimalAgent) handle(conn net.Conn, m *wire.Message, helloAt time.Time)
 		a.renewLease(a.heartbeatTimes[m.HeartbeatAck.HeartbeatSeq-1])
 	case m.Dispatch != nil:
 		d := m.Dispatch
-		if d.Attempt > 1 || len(a.held) > 0 && a.held[0].Fence != d.Fence {
-			a.fail(fmt.Errorf("agent %s holds %v and received attempt %d of job %d", a.cfg.ID, a.held, d.Attempt, d.Job))
+		if d.Attempt > 1 || len(a.assigned) > 0 && a.assigned[0].Fence != d.Fence {
+			a.fail(fmt.Errorf("agent %s holds %v and received attempt %d of job %d", a.cfg.ID, a.assigned, d.Attempt, d.Job))
 		}
-		a.held, a.dispatchSeq = []wire.HeldAttempt{{Job: d.Job, Fence: d.Fence}}, max(a.dispatchSeq, d.DispatchSeq)
+		a.assigned, a.dispatchSeq = []wire.AssignedAttempt{{Job: d.Job, Fence: d.Fence}}, max(a.dispatchSeq, d.DispatchSeq)
 		a.send(conn, wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}})
 	}
 	if len(revoked) > 0 {
@@ -205,7 +205,7 @@ func (a *minimalAgent) sendHeartbeat() {
 	}
 	a.heartbeatTimes = append(a.heartbeatTimes, time.Now())
 	a.heartbeat.Reset(time.Duration(a.welcome.HeartbeatIntervalMillis) * time.Millisecond)
-	a.send(a.conn, wire.Message{Heartbeat: &wire.Heartbeat{Seq: uint64(len(a.heartbeatTimes)), HeldAttempts: a.held, HighestDispatchSeq: a.dispatchSeq}})
+	a.send(a.conn, wire.Message{Heartbeat: &wire.Heartbeat{Seq: uint64(len(a.heartbeatTimes)), AssignedAttempts: a.assigned, HighestDispatchSeq: a.dispatchSeq}})
 }
 
 // send ignores a write error, because the session's next read fails too.

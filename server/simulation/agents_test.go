@@ -250,7 +250,7 @@ func runRawAgent(ctx context.Context, client *http.Client, urls []string) {
 		opts := &websocket.DialOptions{HTTPClient: client, Subprotocols: []string{wire.SubprotocolJSON}}
 		if conn, _, err := websocket.Dial(ctx, urls[i%len(urls)]+"/v1/agents/connect", opts); err == nil {
 			conn.SetReadLimit(-1)
-			(&rawSession{conn: conn, unackedResults: map[wire.HeldAttempt]map[string]any{}}).run(ctx)
+			(&rawSession{conn: conn, unackedResults: map[wire.AssignedAttempt]map[string]any{}}).run(ctx)
 		}
 		select {
 		case <-ctx.Done():
@@ -263,7 +263,7 @@ type rawSession struct {
 	conn *websocket.Conn
 	// unackedResults maps each attempt to its unacknowledged result, or to nil while the attempt is
 	// still running.
-	unackedResults                      map[wire.HeldAttempt]map[string]any
+	unackedResults                      map[wire.AssignedAttempt]map[string]any
 	heartbeatSeq, highestNodeMessageSeq uint64
 	heartbeatTicker                     *time.Ticker
 	loopFuncs                           chan func() // functions to call on the goroutine that owns the session
@@ -290,7 +290,7 @@ func (s *rawSession) run(ctx context.Context) {
 	}()
 	s.pendingMessages = append(s.pendingMessages, jsonObject{"hello": jsonObject{
 		"protocol": 1, "id": rawAgent, "capabilities": []jsonObject{{"type": "raw", "version": "1", "pin": true}}, "slots": 16,
-		"queues": []string{"default", "bulk"}, "labels": jsonObject{}, "held": []jsonObject{}, "group": nil,
+		"queues": []string{"default", "bulk"}, "labels": jsonObject{}, "assigned": []jsonObject{}, "group": nil,
 	}})
 	for {
 		if len(s.pendingMessages) > 0 {
@@ -318,7 +318,7 @@ func (s *rawSession) runOnLoop(ctx context.Context, f func()) {
 }
 
 func (s *rawSession) receive(ctx context.Context, m *wire.Message) {
-	var drop []wire.HeldAttempt
+	var drop []wire.AssignedAttempt
 	switch {
 	case m.Welcome != nil:
 		s.highestNodeMessageSeq, drop = max(s.highestNodeMessageSeq, m.Welcome.DispatchSeq), m.Welcome.RevokedAttempts
@@ -335,11 +335,11 @@ func (s *rawSession) receive(ctx context.Context, m *wire.Message) {
 		s.highestNodeMessageSeq = max(s.highestNodeMessageSeq, m.Dispatch.DispatchSeq)
 		s.startAttempt(ctx, m.Dispatch)
 	case m.Cancel != nil && m.Cancel.Revoked:
-		drop = []wire.HeldAttempt{{Job: m.Cancel.Job, Fence: m.Cancel.Fence}}
+		drop = []wire.AssignedAttempt{{Job: m.Cancel.Job, Fence: m.Cancel.Fence}}
 	case m.Cancel != nil:
-		s.finishAttempt(wire.HeldAttempt{Job: m.Cancel.Job, Fence: m.Cancel.Fence}, jsonObject{"outcome": "cancelled"})
+		s.finishAttempt(wire.AssignedAttempt{Job: m.Cancel.Job, Fence: m.Cancel.Fence}, jsonObject{"outcome": "cancelled"})
 	case m.ResultAck != nil:
-		drop = []wire.HeldAttempt{{Job: m.ResultAck.Job, Fence: m.ResultAck.Fence}}
+		drop = []wire.AssignedAttempt{{Job: m.ResultAck.Job, Fence: m.ResultAck.Fence}}
 	}
 	for _, at := range drop {
 		delete(s.unackedResults, at)
@@ -347,7 +347,7 @@ func (s *rawSession) receive(ctx context.Context, m *wire.Message) {
 }
 
 func (s *rawSession) startAttempt(ctx context.Context, d *wire.Dispatch) {
-	at := wire.HeldAttempt{Job: d.Job, Fence: d.Fence}
+	at := wire.AssignedAttempt{Job: d.Job, Fence: d.Fence}
 	s.queueAttemptMessage(at, "ack", nil)
 	if _, repeated := s.unackedResults[at]; repeated {
 		return
@@ -370,7 +370,7 @@ func (s *rawSession) startAttempt(ctx context.Context, d *wire.Dispatch) {
 	time.AfterFunc(time.Minute, func() { s.runOnLoop(ctx, func() { delete(s.unackedResults, at) }) })
 }
 
-func (s *rawSession) finishAttempt(at wire.HeldAttempt, result jsonObject) {
+func (s *rawSession) finishAttempt(at wire.AssignedAttempt, result jsonObject) {
 	if sent, held := s.unackedResults[at]; held && sent == nil {
 		s.unackedResults[at] = result
 		s.queueAttemptMessage(at, "result", result)
@@ -378,19 +378,19 @@ func (s *rawSession) finishAttempt(at wire.HeldAttempt, result jsonObject) {
 }
 
 func (s *rawSession) queueHeartbeat() {
-	held, outbox := []wire.HeldAttempt{}, []wire.HeldAttempt{}
+	assigned, outbox := []wire.AssignedAttempt{}, []wire.AssignedAttempt{}
 	for at, result := range s.unackedResults {
 		if result == nil {
-			held = append(held, at)
+			assigned = append(assigned, at)
 		} else {
 			outbox = append(outbox, at)
 		}
 	}
 	s.heartbeatSeq++
-	s.pendingMessages = append(s.pendingMessages, jsonObject{"heartbeat": jsonObject{"seq": s.heartbeatSeq, "last_dispatch_seq": s.highestNodeMessageSeq, "held": held, "outbox": outbox}})
+	s.pendingMessages = append(s.pendingMessages, jsonObject{"heartbeat": jsonObject{"seq": s.heartbeatSeq, "last_dispatch_seq": s.highestNodeMessageSeq, "assigned": assigned, "outbox": outbox}})
 }
 
-func (s *rawSession) queueAttemptMessage(at wire.HeldAttempt, kind string, fields jsonObject) {
+func (s *rawSession) queueAttemptMessage(at wire.AssignedAttempt, kind string, fields jsonObject) {
 	m := jsonObject{"job": at.Job, "fence": at.Fence}
 	maps.Copy(m, fields)
 	s.pendingMessages = append(s.pendingMessages, jsonObject{kind: m})

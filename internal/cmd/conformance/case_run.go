@@ -330,7 +330,7 @@ func (s *caseRun) checkHello(m *agentMessage) *Violation {
 		return m.violates("a hello with the ID " + s.agentID + " from ORRERY_AGENT_ID")
 	case h.Slots != s.invariants.agentSlots:
 		return m.violates(fmt.Sprintf("a hello with the %d slots from ORRERY_AGENT_SLOTS", s.invariants.agentSlots))
-	case s.invariants.lastNumberSeenByAgent == 0 && len(h.HeldAttempts)+len(h.UnackedResults) > 0:
+	case s.invariants.lastNumberSeenByAgent == 0 && len(h.AssignedAttempts)+len(h.UnackedResults) > 0:
 		return m.violates("a hello that lists no attempts, because none have been dispatched yet")
 	}
 	return nil

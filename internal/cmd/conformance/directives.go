@@ -44,7 +44,7 @@ var directives = []struct {
 	// These directives observe the handler of a conformance.block job.
 	{`the handler of job (\d+) is running`, expectHandlerRunning},
 	{`the handler of job (\d+) has stopped`, expectHandlerStopped},
-	{`job (\d+) is held for (\S+), or until its handler has stopped`, expectHeldWhileRunning},
+	{`job (\d+) is assigned for (\S+), or until its handler has stopped`, expectAssignedWhileRunning},
 
 	// While the leader is lost, the nodes do not respond to heartbeats or hellos. Once the leader
 	// is back, the nodes respond to every hello with a welcome message automatically.
@@ -350,8 +350,8 @@ func expectBye(ctx context.Context, r *caseRun, _ []string) error {
 			case m.decoded.Heartbeat != nil:
 				last = m
 			case m.decoded.Bye == nil:
-			case last == nil || len(last.decoded.Heartbeat.HeldAttempts)+len(last.decoded.Heartbeat.UnackedResults) > 0:
-				return false, newViolation("a final heartbeat with empty held and outbox lists before the bye", "%v", last)
+			case last == nil || len(last.decoded.Heartbeat.AssignedAttempts)+len(last.decoded.Heartbeat.UnackedResults) > 0:
+				return false, newViolation("a final heartbeat with empty assigned and outbox lists before the bye", "%v", last)
 			default:
 				return true, nil
 			}

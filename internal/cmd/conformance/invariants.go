@@ -126,7 +126,7 @@ func (i *invariantChecker) recordNodeMessage(m *wire.Message, now time.Time) {
 	case m.Error != nil && m.Error.Code == wire.CodeOtherCluster:
 		clear(i.attempts) // any further message about these attempts is a violation
 	case m.Error != nil && m.Error.Code == wire.CodeAgentIDInUse:
-		i.recordRevokedAttempts(i.lastHello.HeldAttempts, now)
+		i.recordRevokedAttempts(i.lastHello.AssignedAttempts, now)
 	case m.Dispatch != nil:
 		i.recordDispatch(m.Dispatch, now)
 	case m.HeartbeatAck != nil:
@@ -143,7 +143,7 @@ func (i *invariantChecker) recordNodeMessage(m *wire.Message, now time.Time) {
 	case m.Cancel != nil:
 		id := attemptID{m.Cancel.Job, m.Cancel.Fence}
 		if m.Cancel.Revoked {
-			i.recordRevokedAttempts([]wire.HeldAttempt{{Job: id.Job, Fence: id.Fence}}, now)
+			i.recordRevokedAttempts([]wire.AssignedAttempt{{Job: id.Job, Fence: id.Fence}}, now)
 		} else if at := i.attempts[id]; at != nil {
 			at.cancelSent = true
 		}
@@ -181,7 +181,7 @@ func (i *invariantChecker) recordDispatch(d *wire.Dispatch, now time.Time) {
 }
 
 // recordRevokedAttempts marks attempts as revoked by the node.
-func (i *invariantChecker) recordRevokedAttempts(drop []wire.HeldAttempt, now time.Time) {
+func (i *invariantChecker) recordRevokedAttempts(drop []wire.AssignedAttempt, now time.Time) {
 	for _, h := range drop {
 		if at := i.attempts[attemptID{h.Job, h.Fence}]; at != nil && at.ackOrRevokeMessageNumber == 0 {
 			at.ackOrRevokeMessageNumber = i.lastSentMessageNumber + 1
@@ -229,7 +229,7 @@ func (i *invariantChecker) recordDisconnect() {
 // dispatchAckTimeout.
 func (i *invariantChecker) checkAckTimeouts(now time.Time) *Violation {
 	for id, at := range i.attempts {
-		if since := now.Sub(maxTime(at.dispatchedAt, i.processResumedAt)); !at.acked && at.mustBeHeld() && since > dispatchAckTimeout {
+		if since := now.Sub(maxTime(at.dispatchedAt, i.processResumedAt)); !at.acked && at.mustBeAssigned() && since > dispatchAckTimeout {
 			return newViolation("an ack for "+describeAttempt(id)+" immediately, before its handler is called", "no ack within %s", dispatchAckTimeout)
 		}
 	}
@@ -292,7 +292,7 @@ func (i *invariantChecker) checkHello(m *agentMessage, now time.Time) *Violation
 		return m.violates(fmt.Sprintf("the same process, %q, in every hello", i.lastHello.Process))
 	}
 	i.lastHello = h
-	return i.checkHeldList(m, h.HeldAttempts, h.UnackedResults, h.HighestDispatchSeq, now)
+	return i.checkAssignedList(m, h.AssignedAttempts, h.UnackedResults, h.HighestDispatchSeq, now)
 }
 
 func (i *invariantChecker) checkHeartbeat(m *agentMessage, now time.Time) *Violation {
@@ -304,12 +304,12 @@ func (i *invariantChecker) checkHeartbeat(m *agentMessage, now time.Time) *Viola
 		return m.violates("last_dispatch_seq in every heartbeat, set to the highest dispatch_seq received")
 	}
 	m.conn.seenHeartbeatSeqs[h.Seq] = true
-	return i.checkHeldList(m, h.HeldAttempts, h.UnackedResults, h.HighestDispatchSeq, now)
+	return i.checkAssignedList(m, h.AssignedAttempts, h.UnackedResults, h.HighestDispatchSeq, now)
 }
 
-// checkHeldList checks three fields of a hello or heartbeat message: "held", "outbox" and
+// checkAssignedList checks three fields of a hello or heartbeat message: "assigned", "outbox" and
 // "last_dispatch_seq".
-func (i *invariantChecker) checkHeldList(m *agentMessage, held, outbox []wire.HeldAttempt, seen uint64, now time.Time) *Violation {
+func (i *invariantChecker) checkAssignedList(m *agentMessage, assigned, outbox []wire.AssignedAttempt, seen uint64, now time.Time) *Violation {
 	switch {
 	case seen != 0 && !i.sentMessageNumbers[seen]:
 		return newViolation("a last_dispatch_seq that a node has sent", "%d: %s", seen, m)
@@ -320,11 +320,11 @@ func (i *invariantChecker) checkHeldList(m *agentMessage, held, outbox []wire.He
 	i.expireLeases(now)
 	listed := map[attemptID]bool{}
 	running := 0
-	for _, h := range held {
+	for _, h := range assigned {
 		id := attemptID{h.Job, h.Fence}
 		at := i.attempts[id]
 		if at == nil {
-			return newViolation("only attempts that were dispatched to the agent in the held list", "%s: %s", describeAttempt(id), m)
+			return newViolation("only attempts that were dispatched to the agent in the assigned list", "%s: %s", describeAttempt(id), m)
 		}
 		listed[id] = true
 		if h.NotStarted {
@@ -336,7 +336,7 @@ func (i *invariantChecker) checkHeldList(m *agentMessage, held, outbox []wire.He
 		}
 	}
 	if running > i.agentSlots {
-		return m.violates(fmt.Sprintf("at most %d held attempts that are not waiting, one per slot", i.agentSlots))
+		return m.violates(fmt.Sprintf("at most %d assigned attempts that are not waiting, one per slot", i.agentSlots))
 	}
 	for _, h := range outbox {
 		listed[attemptID{h.Job, h.Fence}] = true
@@ -355,11 +355,11 @@ func (i *invariantChecker) checkNoMissingOrStaleAttempts(m *agentMessage, listed
 			at.acked = at.acked || m.decoded.Hello != nil // the ack may have been lost with the old connection, so being listed in a hello also counts as an ack
 			released := at.ackOrRevokeMessageNumber != 0 && at.ackOrRevokeMessageNumber <= seen
 			if released && !at.ignoresCancellation && now.After(maxTime(at.revokedAt, i.processResumedAt).Add(i.leaseMargin)) {
-				return m.violates(describeAttempt(id) + " to be removed from held and outbox, because it was revoked or its result was acknowledged")
+				return m.violates(describeAttempt(id) + " to be removed from assigned and outbox, because it was revoked or its result was acknowledged")
 			}
 		case now.After(i.leaseEnd(at).Add(-i.leaseMargin * 3 / 2)): // the lease is about to expire, so the agent may have dropped the attempt already
-		case at.dispatchMessageNumber <= seen && at.mustBeHeld():
-			return m.violates(describeAttempt(id) + " in held or outbox, because last_dispatch_seq has reached its dispatch_seq of " + fmt.Sprint(at.dispatchMessageNumber))
+		case at.dispatchMessageNumber <= seen && at.mustBeAssigned():
+			return m.violates(describeAttempt(id) + " in assigned or outbox, because last_dispatch_seq has reached its dispatch_seq of " + fmt.Sprint(at.dispatchMessageNumber))
 		}
 	}
 	return nil
@@ -465,8 +465,8 @@ func (i *invariantChecker) checkReply(m *agentMessage, w *wire.Reply) *Violation
 	return nil
 }
 
-// mustBeHeld reports whether the agent is still responsible for the attempt.
-func (at *trackedAttempt) mustBeHeld() bool {
+// mustBeAssigned reports whether the agent is still responsible for the attempt.
+func (at *trackedAttempt) mustBeAssigned() bool {
 	return !at.rejectedByAgent && !at.possiblyLost && at.ackOrRevokeMessageNumber == 0
 }
 

@@ -119,7 +119,7 @@ func parseScriptMessages(text string) ([]scriptMessage, error) {
 const nonEmptyWildcard = "*"
 
 // unorderedFields lists the array fields whose order does not matter.
-var unorderedFields = []string{"held", "outbox", "capabilities"}
+var unorderedFields = []string{"assigned", "outbox", "capabilities"}
 
 // matchObject reports whether a received object matches every field of a pattern. If a field is
 // empty in the pattern, the object may omit that field, because the protocol treats empty and

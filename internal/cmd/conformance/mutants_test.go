@@ -36,8 +36,8 @@ type proxyState struct {
 	process *simulatedProcess
 
 	mu                     sync.Mutex
-	messageCountsByAttempt map[wire.HeldAttempt]int
-	withheldAcks           map[wire.HeldAttempt]wire.Message
+	messageCountsByAttempt map[wire.AssignedAttempt]int
+	withheldAcks           map[wire.AssignedAttempt]wire.Message
 	lastDispatchSeqOrFence uint64
 }
 
@@ -46,7 +46,7 @@ func forwardUnchanged(m ...wire.Message) (on, back []wire.Message) { return m, n
 var mutants = map[string]*mutant{
 	"never resends results": {detectingCase: "results-are-kept", mutateFromAgent: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if r := m.Result; r != nil {
-			if p.messageCountsByAttempt[wire.HeldAttempt{Job: r.Job, Fence: r.Fence}]++; p.messageCountsByAttempt[wire.HeldAttempt{Job: r.Job, Fence: r.Fence}] > 1 {
+			if p.messageCountsByAttempt[wire.AssignedAttempt{Job: r.Job, Fence: r.Fence}]++; p.messageCountsByAttempt[wire.AssignedAttempt{Job: r.Job, Fence: r.Fence}] > 1 {
 				return nil, nil
 			}
 		}
@@ -55,22 +55,22 @@ var mutants = map[string]*mutant{
 	"acknowledges after execution": {detectingCase: "ack-before-execution", mutateFromAgent: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		switch {
 		case m.Ack != nil:
-			p.withheldAcks[wire.HeldAttempt{Job: m.Ack.Job, Fence: m.Ack.Fence}] = m
+			p.withheldAcks[wire.AssignedAttempt{Job: m.Ack.Job, Fence: m.Ack.Fence}] = m
 			return nil, nil
 		case m.Start != nil:
 			return nil, nil
 		case m.Result != nil:
-			return forwardUnchanged(p.withheldAcks[wire.HeldAttempt{Job: m.Result.Job, Fence: m.Result.Fence}], m)
+			return forwardUnchanged(p.withheldAcks[wire.AssignedAttempt{Job: m.Result.Job, Fence: m.Result.Fence}], m)
 		}
 		return forwardUnchanged(m)
 	}},
 	"executes before it acknowledges": {detectingCase: "progress", mutateFromAgent: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		switch {
 		case m.Ack != nil:
-			p.withheldAcks[wire.HeldAttempt{Job: m.Ack.Job, Fence: m.Ack.Fence}] = m
+			p.withheldAcks[wire.AssignedAttempt{Job: m.Ack.Job, Fence: m.Ack.Fence}] = m
 			return nil, nil
 		case m.Progress != nil:
-			return forwardUnchanged(m, p.withheldAcks[wire.HeldAttempt{Job: m.Progress.Job, Fence: m.Progress.Fence}])
+			return forwardUnchanged(m, p.withheldAcks[wire.AssignedAttempt{Job: m.Progress.Job, Fence: m.Progress.Fence}])
 		}
 		return forwardUnchanged(m)
 	}},
@@ -85,7 +85,7 @@ var mutants = map[string]*mutant{
 	},
 	"omits waiting attempts": {detectingCase: "slots", mutateFromAgent: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Heartbeat != nil {
-			m.Heartbeat.HeldAttempts = slices.DeleteFunc(m.Heartbeat.HeldAttempts, func(h wire.HeldAttempt) bool { return h.NotStarted })
+			m.Heartbeat.AssignedAttempts = slices.DeleteFunc(m.Heartbeat.AssignedAttempts, func(h wire.AssignedAttempt) bool { return h.NotStarted })
 		}
 		return forwardUnchanged(m)
 	}},
@@ -99,7 +99,7 @@ var mutants = map[string]*mutant{
 		},
 		mutateFromAgent: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 			if m.Heartbeat != nil && p.lastDispatchSeqOrFence != 0 {
-				m.Heartbeat.HeldAttempts = nil
+				m.Heartbeat.AssignedAttempts = nil
 			}
 			return forwardUnchanged(m)
 		},
@@ -143,7 +143,7 @@ var mutants = map[string]*mutant{
 	"reports last_dispatch_seq too early": {detectingCase: "lists", mutateFromAgent: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Heartbeat != nil {
 			m.Heartbeat.HighestDispatchSeq = max(m.Heartbeat.HighestDispatchSeq, p.lastDispatchSeqOrFence)
-			m.Heartbeat.HeldAttempts, m.Heartbeat.UnackedResults = nil, nil
+			m.Heartbeat.AssignedAttempts, m.Heartbeat.UnackedResults = nil, nil
 		}
 		return forwardUnchanged(m)
 	}, mutateToAgent: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
@@ -181,7 +181,7 @@ var mutants = map[string]*mutant{
 	}},
 	"executes a duplicate dispatch": {detectingCase: "dispatch-twice", mutateToAgent: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if d := m.Dispatch; d != nil {
-			id := wire.HeldAttempt{Job: d.Job, Fence: d.Fence}
+			id := wire.AssignedAttempt{Job: d.Job, Fence: d.Fence}
 			if p.messageCountsByAttempt[id]++; p.messageCountsByAttempt[id] == 2 {
 				return []wire.Message{m}, []wire.Message{
 					{Log: &wire.Log{Job: d.Job, Fence: d.Fence, Lines: []wire.LogLine{{Seq: 1, Level: "info", Text: "once more"}}}},
@@ -201,7 +201,7 @@ var mutants = map[string]*mutant{
 	}},
 	"never resends log lines": {detectingCase: "log", mutateFromAgent: func(p *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if l := m.Log; l != nil {
-			id := wire.HeldAttempt{Job: l.Job, Fence: l.Fence}
+			id := wire.AssignedAttempt{Job: l.Job, Fence: l.Fence}
 			if p.messageCountsByAttempt[id]++; p.messageCountsByAttempt[id] > 1 {
 				return nil, nil
 			}
@@ -236,7 +236,7 @@ var mutants = map[string]*mutant{
 func (m *mutant) installProxy(t *testing.T, process *simulatedProcess, cfg *agent.Config) {
 	t.Helper()
 	cfg.Slots += m.extraSlots
-	p := &proxyState{process: process, messageCountsByAttempt: map[wire.HeldAttempt]int{}, withheldAcks: map[wire.HeldAttempt]wire.Message{}}
+	p := &proxyState{process: process, messageCountsByAttempt: map[wire.AssignedAttempt]int{}, withheldAcks: map[wire.AssignedAttempt]wire.Message{}}
 	for i, addr := range cfg.Addrs {
 		cfg.Addrs[i] = process.host.StartServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { m.serveProxy(w, r, p, addr) })).URL
 	}

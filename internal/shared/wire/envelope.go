@@ -31,7 +31,7 @@ type Envelope struct {
 	//
 	// The leader compares this list with its own unacknowledged dispatches. It can assume that a
 	// dispatch missing from the list will never reach the agent.
-	UnackedDispatches []HeldAttempt `msg:"t,omitempty"`
+	UnackedDispatches []AssignedAttempt `msg:"t,omitempty"`
 	// CloseSessionError ends the session. From a node, it means that the connection has closed.
 	// From the leader, it instructs the node to send this error to the agent and close the
 	// connection.

@@ -224,7 +224,7 @@ func (z *Envelope) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			if cap(z.UnackedDispatches) >= int(zb0002) {
 				z.UnackedDispatches = (z.UnackedDispatches)[:zb0002]
 			} else {
-				z.UnackedDispatches = make([]HeldAttempt, zb0002)
+				z.UnackedDispatches = make([]AssignedAttempt, zb0002)
 			}
 			for za0001 := range z.UnackedDispatches {
 				bts, err = z.UnackedDispatches[za0001].UnmarshalMsg(bts)

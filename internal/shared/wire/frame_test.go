@@ -22,12 +22,12 @@ func forEachFormat(t *testing.T, run func(t *testing.T, f Format)) {
 // messagesOfEveryKind returns at least one message of each kind, with most fields set.
 func messagesOfEveryKind() []Message {
 	code := 3
-	held := []HeldAttempt{{Job: 1, Fence: 2}, {Job: 3, Fence: 1 << 63, NotStarted: true}}
+	assigned := []AssignedAttempt{{Job: 1, Fence: 2}, {Job: 3, Fence: 1 << 63, NotStarted: true}}
 	return []Message{
 		{Hello: &Hello{
 			ProtocolVersion: 1, ID: "a1", Name: "Anna's laptop", Group: "g", Labels: map[string]string{"env": "prod"},
 			Capabilities: []job.Capability{{Type: "email.send", Version: "2"}, {Type: "echo"}}, Queues: []string{"default"},
-			Slots: 4, AgentVersion: "1.2", SDKVersion: "go/1", HeldAttempts: held, UnackedResults: held[:1], Draining: true, AcceptsMessages: true, TwinVersion: &TwinVersion{Version: 7},
+			Slots: 4, AgentVersion: "1.2", SDKVersion: "go/1", AssignedAttempts: assigned, UnackedResults: assigned[:1], Draining: true, AcceptsMessages: true, TwinVersion: &TwinVersion{Version: 7},
 		}},
 		{Ack: &Ack{Job: 1, Fence: 2}},
 		{Reject: &Reject{Job: 1, Fence: 2, Reason: "no room"}},
@@ -46,10 +46,10 @@ func messagesOfEveryKind() []Message {
 		{Result: &Result{Job: 1, Fence: 2, Outcome: "failed", Error: &Failure{
 			Kind: "exit", Message: "m", Stack: "s", ExitCode: &code, HTTPStatus: 503, Permanent: true, RetryAfterMillis: 5000,
 		}}},
-		{Heartbeat: &Heartbeat{Seq: 9, HeldAttempts: held, Gauges: map[string]float64{"cpu": 0.5}}},
+		{Heartbeat: &Heartbeat{Seq: 9, AssignedAttempts: assigned, Gauges: map[string]float64{"cpu": 0.5}}},
 		{Welcome: &Welcome{
 			SessionID: "s", NodeID: "n", ClusterID: "c", LeaseMillis: 15000, LeaseMarginMillis: 2000, HeartbeatIntervalMillis: 5000,
-			NodeURLs: []string{"http://127.0.0.1:7700"}, RevokedAttempts: held,
+			NodeURLs: []string{"http://127.0.0.1:7700"}, RevokedAttempts: assigned,
 		}},
 		{Dispatch: &Dispatch{
 			Job: 1, Fence: 2, Type: "echo", Queue: "default", Attempt: 1, MaxAttempts: 5, Priority: 4, Payload: job.JSON(`"x"`),
@@ -68,7 +68,7 @@ func messagesOfEveryKind() []Message {
 		{Recall: &Reject{Job: 7, Fence: 8, Reason: "r"}},
 		{CancelCall: &CancelCall{CallID: 7, Reason: "r"}},
 		{Cancel: &Cancel{Job: 1, Fence: 2, Reason: "r", GraceMillis: 10000, Revoked: true}},
-		{HeartbeatAck: &HeartbeatAck{HeartbeatSeq: 9, RevokedAttempts: held}},
+		{HeartbeatAck: &HeartbeatAck{HeartbeatSeq: 9, RevokedAttempts: assigned}},
 		{Nodes: &NodeURLs{URLs: []string{"a", "b"}}},
 		{Error: &Error{Code: "c", Message: "m", Fatal: true, IgnoredMessageKind: "k"}},
 		{Drain: &Drain{Reason: "r"}},
@@ -267,7 +267,7 @@ func TestDecodeFrameRejectsInvalidInput(t *testing.T) {
 		{"deep nesting of an unknown kind", JSON, `[{"new":` + deep[:100] + strings.Repeat("]", 100) + `}]`, DecodeLimits{}, ErrTooLarge, "levels deep"},
 		{"deep nesting of an unknown kind", Msgpack, "\x91\x81\xa3new" + strings.Repeat("\x91", 100_000) + "\x01", DecodeLimits{}, ErrTooLarge, "levels deep"},
 		{"a result nested deeper than encoding/json allows", JSON, `[{"result":{"result":` + deep + strings.Repeat("]", 100_000) + `}}]`, DecodeLimits{}, ErrMalformed, "depth"},
-		{"too many entries", Msgpack, "\x91\x81\xa9heartbeat\x81\xa4held\xdd\x00\x05\x00\x00" + strings.Repeat("\x80", 0x50000), DecodeLimits{}, ErrTooLarge, "values"},
+		{"too many entries", Msgpack, "\x91\x81\xa9heartbeat\x81\xa8assigned\xdd\x00\x05\x00\x00" + strings.Repeat("\x80", 0x50000), DecodeLimits{}, ErrTooLarge, "values"},
 	} {
 		t.Run(tt.format.String()+"/"+tt.name, func(t *testing.T) {
 			msgs, err := DecodeFrame(tt.format, []byte(tt.in), tt.limits)
@@ -323,7 +323,7 @@ func TestEnvelopeRoundTrip(t *testing.T) {
 	want := []Envelope{
 		{
 			Session: "s", Node: "n", Agent: "a", OpenSessionHello: messagesOfEveryKind()[0].Hello, Reannounced: true,
-			UnackedDispatches: []HeldAttempt{{Job: 1, Fence: 2}}, CloseSessionError: &Error{Code: "gone", Message: "m"}, Messages: messagesOfEveryKind(),
+			UnackedDispatches: []AssignedAttempt{{Job: 1, Fence: 2}}, CloseSessionError: &Error{Code: "gone", Message: "m"}, Messages: messagesOfEveryKind(),
 		},
 		{Session: "t", Node: "n", Agent: "b"},
 	}

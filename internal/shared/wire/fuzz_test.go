@@ -68,7 +68,7 @@ func FuzzFrameJSON(f *testing.F) { fuzzFrame(f, JSON) }
 
 func FuzzEnvelopes(f *testing.F) {
 	for _, e := range []Envelope{
-		{Session: "s", Node: "n", Agent: "a", OpenSessionHello: messagesOfEveryKind()[0].Hello, Reannounced: true, UnackedDispatches: []HeldAttempt{{Job: 1, Fence: 2}}},
+		{Session: "s", Node: "n", Agent: "a", OpenSessionHello: messagesOfEveryKind()[0].Hello, Reannounced: true, UnackedDispatches: []AssignedAttempt{{Job: 1, Fence: 2}}},
 		{Session: "s", Node: "n", Agent: "a", CloseSessionError: &Error{Code: "c"}},
 		{Session: "s", Node: "n", Agent: "a", Messages: messagesOfEveryKind()},
 	} {

@@ -73,8 +73,8 @@ type Message struct {
 	TicksAck  *TickReportAck `json:"ticks_ack,omitempty" msg:"ticks_ack,omitempty"`
 }
 
-// HeldAttempt identifies an attempt that an agent holds.
-type HeldAttempt struct {
+// AssignedAttempt identifies an attempt that an agent holds.
+type AssignedAttempt struct {
 	Job   job.ID    `json:"job" msg:"job"`
 	Fence job.Fence `json:"fence" msg:"fence"`
 	// NotStarted reports that the attempt is in the agent's local queue and its handler has not
@@ -106,10 +106,10 @@ type Hello struct {
 	// ClusterID comes from the last Welcome, and identifies the cluster that the agent's attempts
 	// belong to. An unrelated cluster rejects the hello with CodeOtherCluster.
 	ClusterID string `json:"cluster,omitempty" msg:"cluster,omitempty"`
-	// HeldAttempts are the attempts that the agent still holds. UnackedResults are the attempts
+	// AssignedAttempts are the attempts that the agent still holds. UnackedResults are the attempts
 	// whose results it will resend.
-	HeldAttempts   []HeldAttempt `json:"held,omitempty" msg:"held,omitempty"`
-	UnackedResults []HeldAttempt `json:"outbox,omitempty" msg:"outbox,omitempty"`
+	AssignedAttempts []AssignedAttempt `json:"assigned,omitempty" msg:"assigned,omitempty"`
+	UnackedResults   []AssignedAttempt `json:"outbox,omitempty" msg:"outbox,omitempty"`
 	// Draining reports that the agent accepts no new jobs.
 	Draining bool `json:"draining,omitempty" msg:"draining,omitempty"`
 	// Handlers applies until the first Heartbeat.
@@ -150,9 +150,9 @@ type Welcome struct {
 	// HeartbeatIntervalMillis is the time between heartbeats.
 	HeartbeatIntervalMillis int64    `json:"heartbeat_ms" msg:"heartbeat_ms"`
 	NodeURLs                []string `json:"nodes,omitempty" msg:"nodes,omitempty"`
-	// RevokedAttempts are the entries of Hello.HeldAttempts that the agent no longer owns. The
+	// RevokedAttempts are the entries of Hello.AssignedAttempts that the agent no longer owns. The
 	// agent must stop these attempts without reporting a result.
-	RevokedAttempts []HeldAttempt `json:"drop,omitempty" msg:"drop,omitempty"`
+	RevokedAttempts []AssignedAttempt `json:"drop,omitempty" msg:"drop,omitempty"`
 	// DispatchSeq is higher than the sequence number of every earlier dispatch. See
 	// Dispatch.DispatchSeq.
 	DispatchSeq uint64 `json:"dispatch_seq,omitempty" msg:"dispatch_seq,omitempty"`
@@ -423,16 +423,16 @@ type Cancel struct {
 type Heartbeat struct {
 	// Seq is echoed in the corresponding HeartbeatAck.
 	Seq uint64 `json:"seq" msg:"seq"`
-	// HeldAttempts are the agent's queued and running attempts, and UnackedResults are the attempts
+	// AssignedAttempts are the agent's queued and running attempts, and UnackedResults are the attempts
 	// whose results have not been acknowledged. Together they cover all of its attempts.
-	HeldAttempts   []HeldAttempt `json:"held,omitempty" msg:"held,omitempty"`
-	UnackedResults []HeldAttempt `json:"outbox,omitempty" msg:"outbox,omitempty"`
+	AssignedAttempts []AssignedAttempt `json:"assigned,omitempty" msg:"assigned,omitempty"`
+	UnackedResults   []AssignedAttempt `json:"outbox,omitempty" msg:"outbox,omitempty"`
 	// HighestDispatchSeq is the highest DispatchSeq that the agent had received when it built
-	// HeldAttempts and UnackedResults.
+	// AssignedAttempts and UnackedResults.
 	HighestDispatchSeq uint64 `json:"last_dispatch_seq,omitempty" msg:"last_dispatch_seq,omitempty"`
 	// KeptRunning lists up to MaxKeptRunning attempts whose handlers outlived their leases. The agent repeats
 	// each until a heartbeat that lists it is acknowledged.
-	KeptRunning []HeldAttempt `json:"kept_running,omitempty" msg:"kept_running,omitempty"`
+	KeptRunning []AssignedAttempt `json:"kept_running,omitempty" msg:"kept_running,omitempty"`
 	// Handlers replaces the previous list. Handlers that it omits are ready.
 	Handlers []HandlerStatus `json:"handlers,omitempty" msg:"handlers,omitempty"`
 	// Gauges are arbitrary metrics that the agent reports, such as "cpu" or "queue".
@@ -453,8 +453,8 @@ type AttemptLease struct {
 // period starts when the agent sent the heartbeat, not when this response arrives.
 type HeartbeatAck struct {
 	HeartbeatSeq uint64 `json:"seq" msg:"seq"`
-	// RevokedAttempts are attempts that the agent listed as held but no longer owns.
-	RevokedAttempts []HeldAttempt `json:"drop,omitempty" msg:"drop,omitempty"`
+	// RevokedAttempts are attempts that the agent listed as assigned but no longer owns.
+	RevokedAttempts []AssignedAttempt `json:"drop,omitempty" msg:"drop,omitempty"`
 	// AwaitedTypes lists the types in Heartbeat.Handlers that are not ready and may have pending jobs.
 	AwaitedTypes []string `json:"awaited,omitempty" msg:"awaited,omitempty"`
 	// Leases replaces Dispatch.LeaseMillis for the attempts whose leases have grown.

@@ -77,6 +77,99 @@ func (z Ack) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
+func (z AssignedAttempt) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(3)
+	var zb0001Mask uint8 /* 3 bits */
+	_ = zb0001Mask
+	if z.NotStarted == false {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "job"
+		o = append(o, 0xa3, 0x6a, 0x6f, 0x62)
+		o = msgp.AppendInt64(o, int64(z.Job))
+		// string "fence"
+		o = append(o, 0xa5, 0x66, 0x65, 0x6e, 0x63, 0x65)
+		o = msgp.AppendUint64(o, uint64(z.Fence))
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "waiting"
+			o = append(o, 0xa7, 0x77, 0x61, 0x69, 0x74, 0x69, 0x6e, 0x67)
+			o = msgp.AppendBool(o, z.NotStarted)
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *AssignedAttempt) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "job":
+			{
+				var zb0002 int64
+				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Job")
+					return
+				}
+				z.Job = job.ID(zb0002)
+			}
+		case "fence":
+			{
+				var zb0003 uint64
+				zb0003, bts, err = msgp.ReadUint64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Fence")
+					return
+				}
+				z.Fence = job.Fence(zb0003)
+			}
+		case "waiting":
+			z.NotStarted, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "NotStarted")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z AssignedAttempt) Msgsize() (s int) {
+	s = 1 + 4 + msgp.Int64Size + 6 + msgp.Uint64Size + 8 + msgp.BoolSize
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
 func (z AttemptLease) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// map header, size 3
@@ -1906,7 +1999,7 @@ func (z *Heartbeat) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(7)
 	var zb0001Mask uint8 /* 7 bits */
 	_ = zb0001Mask
-	if z.HeldAttempts == nil {
+	if z.AssignedAttempts == nil {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
@@ -1939,15 +2032,15 @@ func (z *Heartbeat) MarshalMsg(b []byte) (o []byte, err error) {
 		o = append(o, 0xa3, 0x73, 0x65, 0x71)
 		o = msgp.AppendUint64(o, z.Seq)
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
-			// string "held"
-			o = append(o, 0xa4, 0x68, 0x65, 0x6c, 0x64)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.HeldAttempts)))
-			for za0001 := range z.HeldAttempts {
+			// string "assigned"
+			o = append(o, 0xa8, 0x61, 0x73, 0x73, 0x69, 0x67, 0x6e, 0x65, 0x64)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.AssignedAttempts)))
+			for za0001 := range z.AssignedAttempts {
 				// check for omitted fields
 				zb0002Len := uint32(3)
 				var zb0002Mask uint8 /* 3 bits */
 				_ = zb0002Mask
-				if z.HeldAttempts[za0001].NotStarted == false {
+				if z.AssignedAttempts[za0001].NotStarted == false {
 					zb0002Len--
 					zb0002Mask |= 0x4
 				}
@@ -1958,14 +2051,14 @@ func (z *Heartbeat) MarshalMsg(b []byte) (o []byte, err error) {
 				if zb0002Len != 0 {
 					// string "job"
 					o = append(o, 0xa3, 0x6a, 0x6f, 0x62)
-					o = msgp.AppendInt64(o, int64(z.HeldAttempts[za0001].Job))
+					o = msgp.AppendInt64(o, int64(z.AssignedAttempts[za0001].Job))
 					// string "fence"
 					o = append(o, 0xa5, 0x66, 0x65, 0x6e, 0x63, 0x65)
-					o = msgp.AppendUint64(o, uint64(z.HeldAttempts[za0001].Fence))
+					o = msgp.AppendUint64(o, uint64(z.AssignedAttempts[za0001].Fence))
 					if (zb0002Mask & 0x4) == 0 { // if not omitted
 						// string "waiting"
 						o = append(o, 0xa7, 0x77, 0x61, 0x69, 0x74, 0x69, 0x6e, 0x67)
-						o = msgp.AppendBool(o, z.HeldAttempts[za0001].NotStarted)
+						o = msgp.AppendBool(o, z.AssignedAttempts[za0001].NotStarted)
 					}
 				}
 			}
@@ -2088,30 +2181,30 @@ func (z *Heartbeat) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Seq")
 				return
 			}
-		case "held":
+		case "assigned":
 			var zb0002 uint32
 			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "HeldAttempts")
+				err = msgp.WrapError(err, "AssignedAttempts")
 				return
 			}
-			if cap(z.HeldAttempts) >= int(zb0002) {
-				z.HeldAttempts = (z.HeldAttempts)[:zb0002]
+			if cap(z.AssignedAttempts) >= int(zb0002) {
+				z.AssignedAttempts = (z.AssignedAttempts)[:zb0002]
 			} else {
-				z.HeldAttempts = make([]HeldAttempt, zb0002)
+				z.AssignedAttempts = make([]AssignedAttempt, zb0002)
 			}
-			for za0001 := range z.HeldAttempts {
+			for za0001 := range z.AssignedAttempts {
 				var zb0003 uint32
 				zb0003, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "HeldAttempts", za0001)
+					err = msgp.WrapError(err, "AssignedAttempts", za0001)
 					return
 				}
 				for zb0003 > 0 {
 					zb0003--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "HeldAttempts", za0001)
+						err = msgp.WrapError(err, "AssignedAttempts", za0001)
 						return
 					}
 					switch msgp.UnsafeString(field) {
@@ -2120,31 +2213,31 @@ func (z *Heartbeat) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							var zb0004 int64
 							zb0004, bts, err = msgp.ReadInt64Bytes(bts)
 							if err != nil {
-								err = msgp.WrapError(err, "HeldAttempts", za0001, "Job")
+								err = msgp.WrapError(err, "AssignedAttempts", za0001, "Job")
 								return
 							}
-							z.HeldAttempts[za0001].Job = job.ID(zb0004)
+							z.AssignedAttempts[za0001].Job = job.ID(zb0004)
 						}
 					case "fence":
 						{
 							var zb0005 uint64
 							zb0005, bts, err = msgp.ReadUint64Bytes(bts)
 							if err != nil {
-								err = msgp.WrapError(err, "HeldAttempts", za0001, "Fence")
+								err = msgp.WrapError(err, "AssignedAttempts", za0001, "Fence")
 								return
 							}
-							z.HeldAttempts[za0001].Fence = job.Fence(zb0005)
+							z.AssignedAttempts[za0001].Fence = job.Fence(zb0005)
 						}
 					case "waiting":
-						z.HeldAttempts[za0001].NotStarted, bts, err = msgp.ReadBoolBytes(bts)
+						z.AssignedAttempts[za0001].NotStarted, bts, err = msgp.ReadBoolBytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "HeldAttempts", za0001, "NotStarted")
+							err = msgp.WrapError(err, "AssignedAttempts", za0001, "NotStarted")
 							return
 						}
 					default:
 						bts, err = msgp.Skip(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "HeldAttempts", za0001)
+							err = msgp.WrapError(err, "AssignedAttempts", za0001)
 							return
 						}
 					}
@@ -2160,7 +2253,7 @@ func (z *Heartbeat) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			if cap(z.UnackedResults) >= int(zb0006) {
 				z.UnackedResults = (z.UnackedResults)[:zb0006]
 			} else {
-				z.UnackedResults = make([]HeldAttempt, zb0006)
+				z.UnackedResults = make([]AssignedAttempt, zb0006)
 			}
 			for za0002 := range z.UnackedResults {
 				var zb0007 uint32
@@ -2228,7 +2321,7 @@ func (z *Heartbeat) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			if cap(z.KeptRunning) >= int(zb0010) {
 				z.KeptRunning = (z.KeptRunning)[:zb0010]
 			} else {
-				z.KeptRunning = make([]HeldAttempt, zb0010)
+				z.KeptRunning = make([]AssignedAttempt, zb0010)
 			}
 			for za0003 := range z.KeptRunning {
 				var zb0011 uint32
@@ -2341,7 +2434,7 @@ func (z *Heartbeat) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Heartbeat) Msgsize() (s int) {
-	s = 1 + 4 + msgp.Uint64Size + 5 + msgp.ArrayHeaderSize + (len(z.HeldAttempts) * (19 + msgp.Int64Size + msgp.Uint64Size + msgp.BoolSize)) + 7 + msgp.ArrayHeaderSize + (len(z.UnackedResults) * (19 + msgp.Int64Size + msgp.Uint64Size + msgp.BoolSize)) + 18 + msgp.Uint64Size + 13 + msgp.ArrayHeaderSize + (len(z.KeptRunning) * (19 + msgp.Int64Size + msgp.Uint64Size + msgp.BoolSize)) + 9 + msgp.ArrayHeaderSize
+	s = 1 + 4 + msgp.Uint64Size + 9 + msgp.ArrayHeaderSize + (len(z.AssignedAttempts) * (19 + msgp.Int64Size + msgp.Uint64Size + msgp.BoolSize)) + 7 + msgp.ArrayHeaderSize + (len(z.UnackedResults) * (19 + msgp.Int64Size + msgp.Uint64Size + msgp.BoolSize)) + 18 + msgp.Uint64Size + 13 + msgp.ArrayHeaderSize + (len(z.KeptRunning) * (19 + msgp.Int64Size + msgp.Uint64Size + msgp.BoolSize)) + 9 + msgp.ArrayHeaderSize
 	for za0004 := range z.Handlers {
 		s += z.Handlers[za0004].Msgsize()
 	}
@@ -2486,7 +2579,7 @@ func (z *HeartbeatAck) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			if cap(z.RevokedAttempts) >= int(zb0002) {
 				z.RevokedAttempts = (z.RevokedAttempts)[:zb0002]
 			} else {
-				z.RevokedAttempts = make([]HeldAttempt, zb0002)
+				z.RevokedAttempts = make([]AssignedAttempt, zb0002)
 			}
 			for za0001 := range z.RevokedAttempts {
 				var zb0003 uint32
@@ -2648,99 +2741,6 @@ func (z *HeartbeatAck) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z HeldAttempt) MarshalMsg(b []byte) (o []byte, err error) {
-	o = msgp.Require(b, z.Msgsize())
-	// check for omitted fields
-	zb0001Len := uint32(3)
-	var zb0001Mask uint8 /* 3 bits */
-	_ = zb0001Mask
-	if z.NotStarted == false {
-		zb0001Len--
-		zb0001Mask |= 0x4
-	}
-	// variable map header, size zb0001Len
-	o = append(o, 0x80|uint8(zb0001Len))
-
-	// skip if no fields are to be emitted
-	if zb0001Len != 0 {
-		// string "job"
-		o = append(o, 0xa3, 0x6a, 0x6f, 0x62)
-		o = msgp.AppendInt64(o, int64(z.Job))
-		// string "fence"
-		o = append(o, 0xa5, 0x66, 0x65, 0x6e, 0x63, 0x65)
-		o = msgp.AppendUint64(o, uint64(z.Fence))
-		if (zb0001Mask & 0x4) == 0 { // if not omitted
-			// string "waiting"
-			o = append(o, 0xa7, 0x77, 0x61, 0x69, 0x74, 0x69, 0x6e, 0x67)
-			o = msgp.AppendBool(o, z.NotStarted)
-		}
-	}
-	return
-}
-
-// UnmarshalMsg implements msgp.Unmarshaler
-func (z *HeldAttempt) UnmarshalMsg(bts []byte) (o []byte, err error) {
-	var field []byte
-	_ = field
-	var zb0001 uint32
-	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
-	if err != nil {
-		err = msgp.WrapError(err)
-		return
-	}
-	for zb0001 > 0 {
-		zb0001--
-		field, bts, err = msgp.ReadMapKeyZC(bts)
-		if err != nil {
-			err = msgp.WrapError(err)
-			return
-		}
-		switch msgp.UnsafeString(field) {
-		case "job":
-			{
-				var zb0002 int64
-				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Job")
-					return
-				}
-				z.Job = job.ID(zb0002)
-			}
-		case "fence":
-			{
-				var zb0003 uint64
-				zb0003, bts, err = msgp.ReadUint64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Fence")
-					return
-				}
-				z.Fence = job.Fence(zb0003)
-			}
-		case "waiting":
-			z.NotStarted, bts, err = msgp.ReadBoolBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "NotStarted")
-				return
-			}
-		default:
-			bts, err = msgp.Skip(bts)
-			if err != nil {
-				err = msgp.WrapError(err)
-				return
-			}
-		}
-	}
-	o = bts
-	return
-}
-
-// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z HeldAttempt) Msgsize() (s int) {
-	s = 1 + 4 + msgp.Int64Size + 6 + msgp.Uint64Size + 8 + msgp.BoolSize
-	return
-}
-
-// MarshalMsg implements msgp.Marshaler
 func (z *Hello) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
@@ -2783,7 +2783,7 @@ func (z *Hello) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.HeldAttempts == nil {
+	if z.AssignedAttempts == nil {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
@@ -2891,15 +2891,15 @@ func (z *Hello) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendString(o, z.ClusterID)
 		}
 		if (zb0001Mask & 0x2000) == 0 { // if not omitted
-			// string "held"
-			o = append(o, 0xa4, 0x68, 0x65, 0x6c, 0x64)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.HeldAttempts)))
-			for za0006 := range z.HeldAttempts {
+			// string "assigned"
+			o = append(o, 0xa8, 0x61, 0x73, 0x73, 0x69, 0x67, 0x6e, 0x65, 0x64)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.AssignedAttempts)))
+			for za0006 := range z.AssignedAttempts {
 				// check for omitted fields
 				zb0002Len := uint32(3)
 				var zb0002Mask uint8 /* 3 bits */
 				_ = zb0002Mask
-				if z.HeldAttempts[za0006].NotStarted == false {
+				if z.AssignedAttempts[za0006].NotStarted == false {
 					zb0002Len--
 					zb0002Mask |= 0x4
 				}
@@ -2910,14 +2910,14 @@ func (z *Hello) MarshalMsg(b []byte) (o []byte, err error) {
 				if zb0002Len != 0 {
 					// string "job"
 					o = append(o, 0xa3, 0x6a, 0x6f, 0x62)
-					o = msgp.AppendInt64(o, int64(z.HeldAttempts[za0006].Job))
+					o = msgp.AppendInt64(o, int64(z.AssignedAttempts[za0006].Job))
 					// string "fence"
 					o = append(o, 0xa5, 0x66, 0x65, 0x6e, 0x63, 0x65)
-					o = msgp.AppendUint64(o, uint64(z.HeldAttempts[za0006].Fence))
+					o = msgp.AppendUint64(o, uint64(z.AssignedAttempts[za0006].Fence))
 					if (zb0002Mask & 0x4) == 0 { // if not omitted
 						// string "waiting"
 						o = append(o, 0xa7, 0x77, 0x61, 0x69, 0x74, 0x69, 0x6e, 0x67)
-						o = msgp.AppendBool(o, z.HeldAttempts[za0006].NotStarted)
+						o = msgp.AppendBool(o, z.AssignedAttempts[za0006].NotStarted)
 					}
 				}
 			}
@@ -3165,30 +3165,30 @@ func (z *Hello) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "ClusterID")
 				return
 			}
-		case "held":
+		case "assigned":
 			var zb0006 uint32
 			zb0006, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "HeldAttempts")
+				err = msgp.WrapError(err, "AssignedAttempts")
 				return
 			}
-			if cap(z.HeldAttempts) >= int(zb0006) {
-				z.HeldAttempts = (z.HeldAttempts)[:zb0006]
+			if cap(z.AssignedAttempts) >= int(zb0006) {
+				z.AssignedAttempts = (z.AssignedAttempts)[:zb0006]
 			} else {
-				z.HeldAttempts = make([]HeldAttempt, zb0006)
+				z.AssignedAttempts = make([]AssignedAttempt, zb0006)
 			}
-			for za0006 := range z.HeldAttempts {
+			for za0006 := range z.AssignedAttempts {
 				var zb0007 uint32
 				zb0007, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "HeldAttempts", za0006)
+					err = msgp.WrapError(err, "AssignedAttempts", za0006)
 					return
 				}
 				for zb0007 > 0 {
 					zb0007--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "HeldAttempts", za0006)
+						err = msgp.WrapError(err, "AssignedAttempts", za0006)
 						return
 					}
 					switch msgp.UnsafeString(field) {
@@ -3197,31 +3197,31 @@ func (z *Hello) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							var zb0008 int64
 							zb0008, bts, err = msgp.ReadInt64Bytes(bts)
 							if err != nil {
-								err = msgp.WrapError(err, "HeldAttempts", za0006, "Job")
+								err = msgp.WrapError(err, "AssignedAttempts", za0006, "Job")
 								return
 							}
-							z.HeldAttempts[za0006].Job = job.ID(zb0008)
+							z.AssignedAttempts[za0006].Job = job.ID(zb0008)
 						}
 					case "fence":
 						{
 							var zb0009 uint64
 							zb0009, bts, err = msgp.ReadUint64Bytes(bts)
 							if err != nil {
-								err = msgp.WrapError(err, "HeldAttempts", za0006, "Fence")
+								err = msgp.WrapError(err, "AssignedAttempts", za0006, "Fence")
 								return
 							}
-							z.HeldAttempts[za0006].Fence = job.Fence(zb0009)
+							z.AssignedAttempts[za0006].Fence = job.Fence(zb0009)
 						}
 					case "waiting":
-						z.HeldAttempts[za0006].NotStarted, bts, err = msgp.ReadBoolBytes(bts)
+						z.AssignedAttempts[za0006].NotStarted, bts, err = msgp.ReadBoolBytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "HeldAttempts", za0006, "NotStarted")
+							err = msgp.WrapError(err, "AssignedAttempts", za0006, "NotStarted")
 							return
 						}
 					default:
 						bts, err = msgp.Skip(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "HeldAttempts", za0006)
+							err = msgp.WrapError(err, "AssignedAttempts", za0006)
 							return
 						}
 					}
@@ -3237,7 +3237,7 @@ func (z *Hello) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			if cap(z.UnackedResults) >= int(zb0010) {
 				z.UnackedResults = (z.UnackedResults)[:zb0010]
 			} else {
-				z.UnackedResults = make([]HeldAttempt, zb0010)
+				z.UnackedResults = make([]AssignedAttempt, zb0010)
 			}
 			for za0007 := range z.UnackedResults {
 				var zb0011 uint32
@@ -3399,7 +3399,7 @@ func (z *Hello) Msgsize() (s int) {
 	for za0005 := range z.TrustedCAs {
 		s += msgp.StringPrefixSize + len(z.TrustedCAs[za0005])
 	}
-	s += 8 + msgp.StringPrefixSize + len(z.ClusterID) + 5 + msgp.ArrayHeaderSize + (len(z.HeldAttempts) * (19 + msgp.Int64Size + msgp.Uint64Size + msgp.BoolSize)) + 7 + msgp.ArrayHeaderSize + (len(z.UnackedResults) * (19 + msgp.Int64Size + msgp.Uint64Size + msgp.BoolSize)) + 9 + msgp.BoolSize + 9 + msgp.ArrayHeaderSize
+	s += 8 + msgp.StringPrefixSize + len(z.ClusterID) + 9 + msgp.ArrayHeaderSize + (len(z.AssignedAttempts) * (19 + msgp.Int64Size + msgp.Uint64Size + msgp.BoolSize)) + 7 + msgp.ArrayHeaderSize + (len(z.UnackedResults) * (19 + msgp.Int64Size + msgp.Uint64Size + msgp.BoolSize)) + 9 + msgp.BoolSize + 9 + msgp.ArrayHeaderSize
 	for za0008 := range z.Handlers {
 		s += z.Handlers[za0008].Msgsize()
 	}
@@ -6967,7 +6967,7 @@ func (z *Welcome) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			if cap(z.RevokedAttempts) >= int(zb0003) {
 				z.RevokedAttempts = (z.RevokedAttempts)[:zb0003]
 			} else {
-				z.RevokedAttempts = make([]HeldAttempt, zb0003)
+				z.RevokedAttempts = make([]AssignedAttempt, zb0003)
 			}
 			for za0002 := range z.RevokedAttempts {
 				var zb0004 uint32

@@ -19,7 +19,7 @@ func (n *fakeNode) moveToSecondCluster() *fakeConn {
 	c.send(wire.Message{Error: &wire.Error{Code: wire.CodeOtherCluster}})
 	c, hello = n.nextConn()
 	expectEqual(n.t, "cluster in the second hello", hello.ClusterID, "")
-	expectEqual(n.t, "attempts in the second hello", len(hello.HeldAttempts)+len(hello.UnackedResults), 0)
+	expectEqual(n.t, "attempts in the second hello", len(hello.AssignedAttempts)+len(hello.UnackedResults), 0)
 	w := newWelcome()
 	w.ClusterID = "second"
 	c.send(wire.Message{Welcome: w})
@@ -78,6 +78,6 @@ func TestSpooledResultsKeepTheirCluster(t *testing.T) {
 		n := finishAndRestart(start().acceptAndWelcome(), dispatchMessage(1, 10, "hold"))
 		_, hello := finishAndRestart(n.moveToSecondCluster(), dispatchMessage(2, 10, "hold")).nextConn()
 		expectEqual(t, "cluster after the second restart", hello.ClusterID, "second")
-		expectSliceEqual(t, "outbox", hello.UnackedResults, wire.HeldAttempt{Job: 2, Fence: 10})
+		expectSliceEqual(t, "outbox", hello.UnackedResults, wire.AssignedAttempt{Job: 2, Fence: 10})
 	})
 }

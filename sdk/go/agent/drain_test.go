@@ -119,7 +119,7 @@ func TestDrain(t *testing.T) {
 			c.send(resultAckMessage(1, 10))
 			expectEqual(t, "Run", n.waitForAgentExit(), nil)
 			expectSliceEqual(t, "final messages", c.takeMessageKinds(), "bye")
-			expectEqual(t, "attempts in the last heartbeat", len(c.lastHeartbeat().HeldAttempts), 0)
+			expectEqual(t, "attempts in the last heartbeat", len(c.lastHeartbeat().AssignedAttempts), 0)
 			expectEqual(t, "closed gracefully", c.closedGracefully, true)
 			expectEqual(t, "connections", len(n.dialedConns), 0)
 		})
@@ -133,7 +133,7 @@ func TestDrain(t *testing.T) {
 			expectEqual(t, "after", time.Since(start), 7*time.Second)
 			expectStopCause(t, h, ErrStopped)
 			expectSliceEqual(t, "messages", c.takeMessageKinds(), "drain", "reject", "start", "bye")
-			expectEqual(t, "attempts in the last heartbeat", len(c.lastHeartbeat().HeldAttempts), 0)
+			expectEqual(t, "attempts in the last heartbeat", len(c.lastHeartbeat().AssignedAttempts), 0)
 		})
 	})
 	t.Run("a handler that ignores cancellation is abandoned", func(t *testing.T) {
@@ -148,7 +148,7 @@ func TestDrain(t *testing.T) {
 			expectSliceEqual(t, "started jobs", h.takeStartedJobIDs(), 2)
 			n.requestDrain()
 			expectEqual(t, "Run returned ErrHandlerStuck", errors.Is(n.waitForAgentExit(), ErrHandlerStuck), true)
-			expectEqual(t, "attempts in the last heartbeat", len(c.lastHeartbeat().HeldAttempts), 1)
+			expectEqual(t, "attempts in the last heartbeat", len(c.lastHeartbeat().AssignedAttempts), 1)
 			h.releaseErrCh <- nil
 		})
 	})
@@ -160,7 +160,7 @@ func TestDrain(t *testing.T) {
 			c.closeNow()
 			l2, hello := n.nextConn()
 			expectEqual(t, "draining", hello.Draining, true)
-			expectEqual(t, "held attempts", len(hello.HeldAttempts), 1)
+			expectEqual(t, "assigned attempts", len(hello.AssignedAttempts), 1)
 			l2.send(wire.Message{Welcome: newWelcome()})
 			synctest.Wait()
 			h.releaseErrCh <- nil

@@ -398,7 +398,7 @@ func TestCancel(t *testing.T) {
 			expectEqual(t, "messages", len(c.takeMessages()), 0)
 			expectEqual(t, "started jobs", len(h.takeStartedJobIDs()), 0)
 			time.Sleep(testHeartbeatInterval)
-			expectEqual(t, "held attempts", len(c.lastHeartbeat().HeldAttempts), 0)
+			expectEqual(t, "assigned attempts", len(c.lastHeartbeat().AssignedAttempts), 0)
 		})
 	})
 	t.Run("a stale fencing token cancels nothing", func(t *testing.T) {

@@ -341,8 +341,8 @@ func (e *executor) handleRecall(r *wire.Reject) {
 
 // revokeListed revokes each attempt in the given list. The list comes from the leader, and names
 // the attempts that are no longer assigned to this agent.
-func (e *executor) revokeListed(held []wire.HeldAttempt) {
-	for _, h := range held {
+func (e *executor) revokeListed(revoked []wire.AssignedAttempt) {
+	for _, h := range revoked {
 		if at := e.findAttempt(h.Job, h.Fence); at != nil {
 			e.revoke(at)
 		}
@@ -361,7 +361,7 @@ func (e *executor) revoke(at *attempt) {
 	switch at.phase {
 	case phaseRunning:
 		at.cancelHandler(&stopCause{sentinel: ErrDropped})
-		return // the attempt stays listed until its handler returns; see listHeldAndUnacked
+		return // the attempt stays listed until its handler returns; see listAssignedAndUnacked
 	case phaseQueued:
 		e.removeFromQueue(at)
 	case phaseFinished:
@@ -433,14 +433,14 @@ func (e *executor) forEachAttempt(f func(*attempt)) {
 	}
 }
 
-// listHeldAndUnacked returns the two lists of attempts that the agent reports to the cluster. The
+// listAssignedAndUnacked returns the two lists of attempts that the agent reports to the cluster. The
 // first list has the queued and running attempts. The second list has the attempts with
 // unacknowledged results, in the order that they finished.
 //
 // An attempt stays listed while its handler is running, even if the attempt was revoked or lost its
 // lease. Otherwise, the cluster could dispatch the job to another agent before the handler has
 // stopped.
-func (e *executor) listHeldAndUnacked() (held, outbox []wire.HeldAttempt) {
+func (e *executor) listAssignedAndUnacked() (assigned, outbox []wire.AssignedAttempt) {
 	var done []*attempt
 	e.forEachAttempt(func(at *attempt) {
 		switch {
@@ -448,15 +448,15 @@ func (e *executor) listHeldAndUnacked() (held, outbox []wire.HeldAttempt) {
 		case at.phase == phaseFinished:
 			done = append(done, at)
 		default:
-			held = append(held, wire.HeldAttempt{Job: at.id(), Fence: at.fence(), NotStarted: at.phase == phaseQueued})
+			assigned = append(assigned, wire.AssignedAttempt{Job: at.id(), Fence: at.fence(), NotStarted: at.phase == phaseQueued})
 		}
 	})
 
 	sortByOutboxSeq(done)
 	for _, at := range done {
-		outbox = append(outbox, wire.HeldAttempt{Job: at.id(), Fence: at.fence()})
+		outbox = append(outbox, wire.AssignedAttempt{Job: at.id(), Fence: at.fence()})
 	}
-	return held, outbox
+	return assigned, outbox
 }
 
 // sendReject returns a dispatched job to the cluster without running it.

@@ -255,16 +255,16 @@ func (e *executor) queueHeartbeat() {
 	// Record the time before sending the heartbeat. The agent measures its lease from this time, so
 	// the agent's estimate of the expiry is never later than the leader's.
 	seq := e.lease.recordHeartbeat(e.now())
-	held, outbox := e.listHeldAndUnacked()
+	assigned, outbox := e.listAssignedAndUnacked()
 	e.sendQueue.queueControl(wire.Message{Heartbeat: &wire.Heartbeat{
-		Seq: seq, HeldAttempts: held, UnackedResults: outbox, KeptRunning: e.keptRunning.list(seq), HighestDispatchSeq: e.highestDispatchSeq,
+		Seq: seq, AssignedAttempts: assigned, UnackedResults: outbox, KeptRunning: e.keptRunning.list(seq), HighestDispatchSeq: e.highestDispatchSeq,
 		Handlers: e.handlerStatuses(), Gauges: e.heartbeatState.gauges,
 	}})
 }
 
 // handleIDInUse revokes the attempts of a rejected hello. The process that has taken the agent's ID
 // may already be retrying them, and their leases can last for minutes.
-func (e *executor) handleIDInUse(attempts []wire.HeldAttempt) {
+func (e *executor) handleIDInUse(attempts []wire.AssignedAttempt) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.revokeListed(attempts)

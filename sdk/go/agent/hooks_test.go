@@ -49,7 +49,7 @@ func TestHooks(t *testing.T) {
 		synctest.Wait()
 		c.send(dispatchMessage(4, 13, "hold"))
 		synctest.Wait()
-		c.send(wire.Message{HeartbeatAck: &wire.HeartbeatAck{RevokedAttempts: []wire.HeldAttempt{{Job: 3, Fence: 12}, {Job: 4, Fence: 13}}}}, resultAckMessage(3, 12))
+		c.send(wire.Message{HeartbeatAck: &wire.HeartbeatAck{RevokedAttempts: []wire.AssignedAttempt{{Job: 3, Fence: 12}, {Job: 4, Fence: 13}}}}, resultAckMessage(3, 12))
 		synctest.Wait()
 		c.closeNow()
 		n.acceptAndWelcome()

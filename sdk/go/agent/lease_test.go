@@ -13,7 +13,7 @@ import (
 )
 
 func TestLease(t *testing.T) {
-	t.Run("heartbeats list the held attempts", func(t *testing.T) {
+	t.Run("heartbeats list the assigned attempts", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			h := newBlockingHandler()
 			n := startAgent(t, Config{Slots: 1, Gauges: func() map[string]float64 { return map[string]float64{"cpu": 0.5} }}, func(a *Agent) { Handle(a, "hold", h.run) })
@@ -22,9 +22,9 @@ func TestLease(t *testing.T) {
 			l.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold"))
 			time.Sleep(time.Second + time.Millisecond)
 			hb := l.lastHeartbeat()
-			expectEqual(t, "held attempts", len(hb.HeldAttempts), 2)
-			for _, held := range hb.HeldAttempts {
-				expectEqual(t, "waiting", held.NotStarted, held.Job == 2)
+			expectEqual(t, "assigned attempts", len(hb.AssignedAttempts), 2)
+			for _, assigned := range hb.AssignedAttempts {
+				expectEqual(t, "waiting", assigned.NotStarted, assigned.Job == 2)
 			}
 			time.Sleep(9 * testHeartbeatInterval)
 			expectEqual(t, "gauge", hb.Gauges["cpu"], 0.5)
@@ -106,7 +106,7 @@ func TestLease(t *testing.T) {
 			l := n.acceptAndWelcome()
 			l.send(dispatchMessage(1, 10, "late"))
 			time.Sleep(testHeartbeatInterval)
-			expectEqual(t, "held attempts", len(l.lastHeartbeat().HeldAttempts), 0)
+			expectEqual(t, "assigned attempts", len(l.lastHeartbeat().AssignedAttempts), 0)
 			expectEqual(t, "messages", strings.Contains(strings.Join(l.takeMessageKinds(), " "), "result"), false)
 		})
 	})
@@ -133,7 +133,7 @@ func TestLease(t *testing.T) {
 			// After the reconnect, the hello must list job 2, which is still queued, but not job 1,
 			// which was cancelled. Job 2 starts once the welcome renews the lease.
 			l2, hello := n.nextConn()
-			expectEqual(t, "held attempts", fmt.Sprint(hello.HeldAttempts), "[{2 11 true}]")
+			expectEqual(t, "assigned attempts", fmt.Sprint(hello.AssignedAttempts), "[{2 11 true}]")
 			expectEqual(t, "jobs started before the welcome", len(h.takeStartedJobIDs()), 0)
 			l2.send(wire.Message{Welcome: newWelcome()})
 			expectSliceEqual(t, "jobs started after the welcome", h.takeStartedJobIDs(), 2)
@@ -152,7 +152,7 @@ func TestLease(t *testing.T) {
 			time.Sleep(2 * testLease)
 			n.failDialsWith(nil)
 			l2, hello := n.nextConn()
-			expectEqual(t, "attempts held while the handler runs", len(hello.HeldAttempts), 1)
+			expectEqual(t, "attempts assigned while the handler runs", len(hello.AssignedAttempts), 1)
 			l2.send(wire.Message{Welcome: newWelcome()})
 			h.releaseErrCh <- nil
 			expectEqual(t, "outcome", l2.takeOnlyResult().Outcome, "completed")
@@ -255,7 +255,7 @@ func TestLease(t *testing.T) {
 
 			time.Sleep(busyTickInterval)
 			hb := l.lastHeartbeat()
-			l.send(wire.Message{HeartbeatAck: &wire.HeartbeatAck{HeartbeatSeq: hb.Seq, RevokedAttempts: []wire.HeldAttempt{{Job: 2, Fence: 11}}}})
+			l.send(wire.Message{HeartbeatAck: &wire.HeartbeatAck{HeartbeatSeq: hb.Seq, RevokedAttempts: []wire.AssignedAttempt{{Job: 2, Fence: 11}}}})
 			expectSliceEqual(t, "jobs started after the acknowledgement", h.takeStartedJobIDs(), 3)
 		})
 	})
@@ -287,7 +287,7 @@ func TestLease(t *testing.T) {
 			l := n.acceptAndWelcome()
 			l.send(dispatchMessage(1, 10, "hold"), dispatchMessage(2, 11, "hold"))
 			synctest.Wait()
-			l.send(wire.Message{HeartbeatAck: &wire.HeartbeatAck{RevokedAttempts: []wire.HeldAttempt{{Job: 1, Fence: 10}, {Job: 9, Fence: 9}}}})
+			l.send(wire.Message{HeartbeatAck: &wire.HeartbeatAck{RevokedAttempts: []wire.AssignedAttempt{{Job: 1, Fence: 10}, {Job: 9, Fence: 9}}}})
 			expectStopCause(t, h, ErrDropped)
 			expectSliceEqual(t, "messages", l.takeMessageKinds(), "ack", "ack")
 			expectSliceEqual(t, "started jobs", h.takeStartedJobIDs(), 1, 2)

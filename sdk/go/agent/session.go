@@ -123,7 +123,7 @@ func (s *session) handshake() (*wire.Welcome, []wire.Message, error) {
 				case wire.CodeOtherCluster:
 					s.leaveCluster()
 				case wire.CodeAgentIDInUse:
-					s.agent.executor.handleIDInUse(hello.HeldAttempts)
+					s.agent.executor.handleIDInUse(hello.AssignedAttempts)
 				}
 				return nil, nil, s.errorFromNode(m.Error)
 			case m.Bye != nil:
@@ -274,7 +274,7 @@ func (a *Agent) buildHello() *wire.Hello {
 	}
 	a.executor.mu.Lock()
 	defer a.executor.mu.Unlock()
-	h.HeldAttempts, h.UnackedResults = a.executor.listHeldAndUnacked()
+	h.AssignedAttempts, h.UnackedResults = a.executor.listAssignedAndUnacked()
 	h.ClusterID = a.executor.clusterID
 	h.Handlers = a.executor.handlerStatuses()
 	h.Draining = a.executor.draining

@@ -19,7 +19,7 @@ func resultAckMessage(id job.ID, fence job.Fence) wire.Message {
 }
 
 func TestReconnect(t *testing.T) {
-	t.Run("the hello lists held attempts, and results are resent until acknowledged", func(t *testing.T) {
+	t.Run("the hello lists assigned attempts, and results are resent until acknowledged", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			h := newBlockingHandler()
 			n := startAgent(t, Config{Slots: 2}, func(a *Agent) { Handle(a, "hold", h.run) })
@@ -33,7 +33,7 @@ func TestReconnect(t *testing.T) {
 
 			l2, hello := n.nextConn()
 			expectEqual(t, "outbox", fmt.Sprint(hello.UnackedResults), fmt.Sprintf("[{%d %d false}]", sent.Job, sent.Fence))
-			expectEqual(t, "held attempts", len(hello.HeldAttempts), 2)
+			expectEqual(t, "assigned attempts", len(hello.AssignedAttempts), 2)
 			expectEqual(t, "cancelled handlers", len(h.stopCauseCh), 0)
 			h.releaseErrCh <- nil // the job finishes before the welcome message arrives
 			expectEqual(t, "messages before the welcome", len(l2.takeMessages()), 0)
@@ -45,7 +45,7 @@ func TestReconnect(t *testing.T) {
 			l2.closeNow()
 
 			_, hello = n.nextConn()
-			expectEqual(t, "attempts held at the end", len(hello.HeldAttempts), 0)
+			expectEqual(t, "attempts assigned at the end", len(hello.AssignedAttempts), 0)
 			expectEqual(t, "unacknowledged results at the end", len(hello.UnackedResults), 2)
 		})
 	})
@@ -61,14 +61,14 @@ func TestReconnect(t *testing.T) {
 			conn.closeNow()
 			l2, hello := n.nextConn()
 			w := newWelcome()
-			w.RevokedAttempts = append(hello.HeldAttempts, hello.UnackedResults...)
+			w.RevokedAttempts = append(hello.AssignedAttempts, hello.UnackedResults...)
 			l2.send(wire.Message{Welcome: w})
 			expectStopCause(t, h, ErrDropped)
 			expectStopCause(t, h, ErrDropped)
 			expectEqual(t, "messages", len(l2.takeMessages()), 0)
 			l2.send(resultAckMessage(done.Job, done.Fence)) // a late acknowledgement has no effect
 			time.Sleep(testHeartbeatInterval)
-			expectEqual(t, "held attempts", len(l2.lastHeartbeat().HeldAttempts), 0)
+			expectEqual(t, "assigned attempts", len(l2.lastHeartbeat().AssignedAttempts), 0)
 		})
 	})
 	t.Run("an unacknowledged result is resent on the same connection", func(t *testing.T) {
@@ -100,7 +100,7 @@ func TestReconnect(t *testing.T) {
 			time.Sleep(1100 * time.Millisecond)
 			expectSliceEqual(t, "messages", conn.takeMessageKinds(), "ack", "ack", "ack", "result", "start", "start")
 			w := newWelcome()
-			w.RevokedAttempts = []wire.HeldAttempt{{Job: 3, Fence: 12}}
+			w.RevokedAttempts = []wire.AssignedAttempt{{Job: 3, Fence: 12}}
 			conn.send(wire.Message{Welcome: w})
 			expectStopCause(t, h, ErrDropped)
 			time.Sleep(time.Second)
@@ -203,7 +203,7 @@ func TestReconnect(t *testing.T) {
 			expectEqual(t, "running", len(h.takeStartedJobIDs()), 1)
 			conn.setIgnoreHeartbeats(true)
 			_, hello := n.nextConn()
-			expectEqual(t, "held attempts", len(hello.HeldAttempts), 1)
+			expectEqual(t, "assigned attempts", len(hello.AssignedAttempts), 1)
 			expectEqual(t, "cancelled handlers", len(h.stopCauseCh), 0)
 		})
 	})

@@ -32,7 +32,7 @@ func TestResultSpool(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, hello := startAgent(t, Config{ID: "a", Outbox: after}, handle).nextConn()
-		expectSliceEqual(t, "outbox", hello.UnackedResults, wire.HeldAttempt{Job: 1, Fence: 10})
+		expectSliceEqual(t, "outbox", hello.UnackedResults, wire.AssignedAttempt{Job: 1, Fence: 10})
 	})
 }
 

@@ -71,7 +71,7 @@ func (e *executor) reportPossibleOverlap(at *attempt) {
 		return
 	}
 	at.stuck.overlapReported = true
-	e.keptRunning.add(wire.HeldAttempt{Job: at.id(), Fence: at.fence()})
+	e.keptRunning.add(wire.AssignedAttempt{Job: at.id(), Fence: at.fence()})
 	e.log.With(at.rawJob.traceAttr()).Error("a handler is still running after its lease was lost; its job may also start on another agent",
 		"job_id", int64(at.id()), "type", at.rawJob.Type)
 	if e.hooks.Stuck != nil {
@@ -81,20 +81,20 @@ func (e *executor) reportPossibleOverlap(at *attempt) {
 
 // keptRunningReports holds the attempts whose handlers have outlived their leases, until the cluster has the report.
 type keptRunningReports struct {
-	attempts []wire.HeldAttempt
+	attempts []wire.AssignedAttempt
 	// The heartbeat with the number sentSeq has listed the first sentCount attempts.
 	sentSeq   uint64
 	sentCount int
 }
 
-func (r *keptRunningReports) add(attempt wire.HeldAttempt) {
+func (r *keptRunningReports) add(attempt wire.AssignedAttempt) {
 	if len(r.attempts) < wire.MaxKeptRunning {
 		r.attempts = append(r.attempts, attempt)
 	}
 }
 
 // list returns the attempts for the heartbeat with the given number.
-func (r *keptRunningReports) list(seq uint64) []wire.HeldAttempt {
+func (r *keptRunningReports) list(seq uint64) []wire.AssignedAttempt {
 	r.sentSeq = seq
 	r.sentCount = len(r.attempts)
 	return slices.Clone(r.attempts)

@@ -23,16 +23,16 @@ func startOneJob(t *testing.T, ignoreCancel bool) (*blockingHandler, *fakeConn, 
 	return h, c, stuckCalls
 }
 
-func TestRevokedAttemptIsHeldUntilHandlerReturns(t *testing.T) {
+func TestRevokedAttemptIsAssignedUntilHandlerReturns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, c, stuckCalls := startOneJob(t, true)
 		c.send(wire.Message{Cancel: &wire.Cancel{Job: 1, Fence: 10, Revoked: true}})
 		time.Sleep(10 * testLease)
-		expectEqual(t, "held attempts while the handler runs", len(c.lastHeartbeat().HeldAttempts), 1)
+		expectEqual(t, "assigned attempts while the handler runs", len(c.lastHeartbeat().AssignedAttempts), 1)
 		expectEqual(t, "calls of Hooks.Stuck", stuckCalls.Load(), 0)
 		h.releaseErrCh <- nil
 		time.Sleep(2 * minHeartbeatInterval)
-		expectEqual(t, "held attempts after it returned", len(c.lastHeartbeat().HeldAttempts), 0)
+		expectEqual(t, "assigned attempts after it returned", len(c.lastHeartbeat().AssignedAttempts), 0)
 	})
 }
 
@@ -82,7 +82,7 @@ func TestStuckHookRunsAfterShutdown(t *testing.T) {
 	})
 }
 
-func TestAttemptIsHeldUntilStepsReturn(t *testing.T) {
+func TestAttemptIsAssignedUntilStepsReturn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		blocked, unblock := context.WithCancel(t.Context())
 		defer unblock()
@@ -99,7 +99,7 @@ func TestAttemptIsHeldUntilStepsReturn(t *testing.T) {
 		synctest.Wait()
 		c.send(wire.Message{Cancel: &wire.Cancel{Job: 1, Fence: 10}})
 		time.Sleep(testLease)
-		expectEqual(t, "held attempts while the step runs", len(c.lastHeartbeat().HeldAttempts), 1)
+		expectEqual(t, "assigned attempts while the step runs", len(c.lastHeartbeat().AssignedAttempts), 1)
 		c.takeMessages()
 		unblock()
 		c.respond(c.takeLastStep(), wire.StepAck{Outcome: succeeded(1, "slow")})

@@ -219,7 +219,7 @@ func TestWebSocket(t *testing.T) {
 		c.closeNow()
 		l2, hello := n.acceptAndWelcome()
 		defer l2.closeNow()
-		expectSliceEqual(t, "outbox", hello.UnackedResults, wire.HeldAttempt{Job: 1, Fence: 7})
+		expectSliceEqual(t, "outbox", hello.UnackedResults, wire.AssignedAttempt{Job: 1, Fence: 7})
 		expectEqual(t, "again", string(l2.nextResult().Result), "1")
 	})
 	runWithWSNode(t, "a node that is down is skipped", func(t *testing.T, n *fakeWSNode) {

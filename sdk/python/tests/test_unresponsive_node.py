@@ -134,11 +134,11 @@ class UnresponsiveNodeTest(unittest.IsolatedAsyncioTestCase):
                     e.handle_dispatch({"job": job, "fence": 1, "type": "t"})
                 await e.changes.wait_until(lambda: e.attempts.outbox_full and not e.running, TIMEOUT)
                 lists = e.attempt_lists()
-                self.assertGreater(min(len(lists["outbox"]), len(lists["held"])), 40)
+                self.assertGreater(min(len(lists["outbox"]), len(lists["assigned"])), 40)
                 for ref in lists["outbox"]:
                     e.handle_result_ack({**ref, "accepted": True})
                 await e.changes.wait_until(lambda: not e.queue and not e.running, TIMEOUT)
-                self.assertEqual(len(e.attempt_lists()["outbox"]), len(lists["held"]))
+                self.assertEqual(len(e.attempt_lists()["outbox"]), len(lists["assigned"]))
 
 
 async def round_trip(job: Job) -> None:

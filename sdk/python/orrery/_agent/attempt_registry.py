@@ -92,17 +92,17 @@ class AttemptRegistry:
     def attempt_lists(self) -> dict[str, Any]:
         """Returns the two attempt lists for a heartbeat or hello message.
 
-        "held" lists the queued and running attempts. "outbox" lists the attempts whose
+        "assigned" lists the queued and running attempts. "outbox" lists the attempts whose
         results are unacknowledged.
 
-        Once an unfinished attempt is missing from "held", the cluster may dispatch its job to
+        Once an unfinished attempt is missing from "assigned", the cluster may dispatch its job to
         another agent. So that a job does not run twice concurrently, an attempt stays in
-        "held" while any of its code may run, even if it is revoked or its lease has expired.
+        "assigned" while any of its code may run, even if it is revoked or its lease has expired.
         """
-        held: list[dict[str, Any]] = []
+        assigned: list[dict[str, Any]] = []
         for attempt in self:
             if attempt.phase is Phase.QUEUED or (attempt.awaiting_worker and not attempt.revoked):
-                held.append({**attempt.key, "waiting": True})
+                assigned.append({**attempt.key, "waiting": True})
             elif attempt.phase is Phase.RUNNING:
-                held.append(attempt.key)
-        return {"held": held, "outbox": [attempt.key for attempt in self.outbox()]}
+                assigned.append(attempt.key)
+        return {"assigned": assigned, "outbox": [attempt.key for attempt in self.outbox()]}

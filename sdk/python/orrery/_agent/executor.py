@@ -263,11 +263,11 @@ class Executor:
             self._reject(attempt, r.get("reason", ""))
             self.changes.notify_all()
 
-    def revoke_all(self, held: Iterable[dict[str, Any]]) -> None:
-        """Revokes the attempts listed in `held`. The leader no longer considers these attempts
+    def revoke_all(self, refs: Iterable[dict[str, Any]]) -> None:
+        """Revokes the attempts listed in `refs`. The leader no longer considers these attempts
         to belong to this agent.
         """
-        for ref in held:
+        for ref in refs:
             if (attempt := self.attempts.find(ref["job"], ref["fence"])) is not None:
                 self._revoke(attempt)
         self.changes.notify_all()
@@ -406,7 +406,7 @@ class Executor:
     def attempt_lists(self) -> dict[str, Any]:
         """Returns the fields that describe the agent's attempts in a heartbeat or hello message.
 
-        The fields are "held", "outbox" and "last_dispatch_seq".
+        The fields are "assigned", "outbox" and "last_dispatch_seq".
         """
         return {**self.attempts.attempt_lists(), "last_dispatch_seq": self.last_message_number}
 

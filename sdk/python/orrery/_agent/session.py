@@ -119,7 +119,7 @@ class Session:
                     await self._leave_cluster()
                 elif code == "agent_id_in_use":
                     # The process that has taken the ID may already be retrying these attempts.
-                    self._executor.revoke_all(self._executor.attempt_lists().get("held") or ())
+                    self._executor.revoke_all(self._executor.attempt_lists().get("assigned") or ())
                 if "error" in m or "bye" in m:
                     self._handle_close_message(m)
 

@@ -278,7 +278,7 @@ export class Core implements ToCore {
 				await this.#leaveCluster();
 			} else if (reason instanceof IDInUseError) {
 				// The process that has taken the ID may already be retrying these attempts.
-				this.#executor.revokeAll(this.#executor.heldAttempts().held);
+				this.#executor.revokeAll(this.#executor.assignedAttempts().assigned);
 			}
 			const leaseValid = this.#executor.hasValidLease;
 			await backoff.wait({ addr, welcomed, reason, duration: performance.now() - startedAt, leaseValid }, lifetime);
@@ -480,7 +480,7 @@ export class Core implements ToCore {
 	/** Builds the hello message, including the attempts that the agent currently holds. */
 	#buildHello(): string {
 		const { id, name, group, labels, queues, slots, version } = this.#settings;
-		const { held, outbox } = this.#executor.heldAttempts();
+		const { assigned, outbox } = this.#executor.assignedAttempts();
 		const fields = {
 			protocol: 1,
 			id,
@@ -500,7 +500,7 @@ export class Core implements ToCore {
 			trusted_cas: this.#enrollment.trustedClusterCAs(),
 		};
 		const twin = this.config.callbacks.twin ? `,"twin":{"version":${this.#twin.version}}` : "";
-		return `${JSON.stringify({ ...fields, ...extra }).slice(0, -1)}${twin},"held":${encodeAttemptList(held)},"outbox":${encodeAttemptList(outbox)},"last_dispatch_seq":${this.#heartbeats.lastMessageNumber}}`;
+		return `${JSON.stringify({ ...fields, ...extra }).slice(0, -1)}${twin},"assigned":${encodeAttemptList(assigned)},"outbox":${encodeAttemptList(outbox)},"last_dispatch_seq":${this.#heartbeats.lastMessageNumber}}`;
 	}
 
 	/** Resolves when `condition` is true, or after `timeout` milliseconds. */

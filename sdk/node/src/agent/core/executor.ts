@@ -431,17 +431,17 @@ export class Executor implements AttemptOwner {
 	}
 
 	/**
-	 * Returns the two attempt lists for a heartbeat or hello message. `held` lists the waiting and
+	 * Returns the two attempt lists for a heartbeat or hello message. `assigned` lists the waiting and
 	 * running attempts. `outbox` lists the attempts whose results are unacknowledged.
 	 *
-	 * Once an unfinished attempt is missing from `held`, the cluster may dispatch its job to
-	 * another agent. A revoked attempt therefore stays in `held` until its handler has stopped.
+	 * Once an unfinished attempt is missing from `assigned`, the cluster may dispatch its job to
+	 * another agent. A revoked attempt therefore stays in `assigned` until its handler has stopped.
 	 */
-	heldAttempts(): { held: AttemptRef[]; outbox: AttemptRef[] } {
-		const held = this.allAttempts()
+	assignedAttempts(): { assigned: AttemptRef[]; outbox: AttemptRef[] } {
+		const assigned = this.allAttempts()
 			.filter((a) => a.phase !== "ended")
 			.map((a) => ({ job: a.job, fence: a.fence, waiting: a.invocation.startedAt === undefined }));
-		return { held, outbox: this.unackedResults() };
+		return { assigned, outbox: this.unackedResults() };
 	}
 
 	/** Whether the agent, or any of its attempts, still has a lease to lose. */

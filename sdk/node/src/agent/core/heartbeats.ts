@@ -220,12 +220,12 @@ export class Heartbeats {
 		// The renewed lease starts at this timestamp. Take it before sending, so that the lease
 		// expires on the agent before it expires on the leader.
 		const seq = exec.lease.recordHeartbeat(exec.now());
-		const { held, outbox } = exec.heldAttempts();
+		const { assigned, outbox } = exec.assignedAttempts();
 		const gauges = JSON.stringify(this.gauges());
 		this.#reported = { seq, count: this.#keptRunning.length };
 		const keptRunning = this.#reported.count > 0 ? `"kept_running":${encodeAttemptList(this.#keptRunning)},` : "";
 		exec.send(
-			`{"heartbeat":{"seq":${seq},${keptRunning}"held":${encodeAttemptList(held)},"outbox":${encodeAttemptList(outbox)},"last_dispatch_seq":${this.lastMessageNumber},"gauges":${gauges}}}`,
+			`{"heartbeat":{"seq":${seq},${keptRunning}"assigned":${encodeAttemptList(assigned)},"outbox":${encodeAttemptList(outbox)},"last_dispatch_seq":${this.lastMessageNumber},"gauges":${gauges}}}`,
 		);
 	}
 
