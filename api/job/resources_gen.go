@@ -675,6 +675,19 @@ type Job struct {
 
 	// State is the job's current state.
 	State State `json:"state"`
+
+	// Trimmed reports whether the payload, result and logs of this completed job were removed to keep the
+	// database within the retention_size setting.
+	Trimmed bool `json:"trimmed,omitempty"`
+	// CancelRequested reports whether cancellation was requested and the job has not stopped yet.
+	CancelRequested bool `json:"cancel_requested,omitempty"`
+	// AgentLost reports that the job's agent is gone, so that the attempt only waits for its lease to expire or for
+	// the job to be released.
+	AgentLost bool `json:"agent_lost,omitempty"`
+	// AwaitsTurn reports whether the overlap policy of the job's schedule keeps the job in the scheduled state
+	// until the schedule's earlier jobs have finished. Promoting the job overrides the policy.
+	AwaitsTurn bool `json:"awaits_turn,omitempty"`
+
 	// Rev is a number that increases with every stored change. It is the first part of the ETag.
 	Rev uint64 `json:"revision"`
 	// CreatedAt is when the job was created.
@@ -714,18 +727,9 @@ type Job struct {
 	// Progress is the latest progress that the handler reported.
 	Progress *Progress `json:"progress,omitempty"`
 
-	// Trimmed reports whether the payload, result and logs of this completed job were removed to keep the
-	// database within the retention_size setting.
-	Trimmed bool `json:"trimmed,omitempty"`
-
-	// CancelRequested reports whether cancellation was requested and the job has not stopped yet.
-	CancelRequested bool `json:"cancel_requested,omitempty"`
 	// CancelReason is the reason given for the cancellation.
 	CancelReason string `json:"cancel_reason,omitempty"`
 
-	// AgentLost reports that the job's agent is gone, so that the attempt only waits for its lease to expire or for
-	// the job to be released.
-	AgentLost bool `json:"agent_lost,omitempty"`
 	// HeldUntil is the time until which the work of the last attempt may continue outside its agent. The job does
 	// not run again before then, unless it is released. If other work must not overlap it, its state stays running.
 	HeldUntil Time `json:"held_until,omitempty,omitzero"`
@@ -738,9 +742,6 @@ type Job struct {
 	// Tick is the scheduled time of the tick that created the job or its run. Omitted for a job that was
 	// started manually.
 	Tick Time `json:"tick,omitempty,omitzero"`
-	// AwaitsTurn reports whether the overlap policy of the job's schedule keeps the job in the scheduled state
-	// until the schedule's earlier jobs have finished. Promoting the job overrides the policy.
-	AwaitsTurn bool `json:"awaits_turn,omitempty"`
 	// RunStep is the workflow step that the job executes. Omitted if the job is not part of a run.
 	RunStep *StepRef `json:"run_step,omitempty"`
 	// Workflow is the workflow that run_step belongs to. Omitted for the steps of a rollout.

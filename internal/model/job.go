@@ -129,6 +129,35 @@ type Job struct {
 
 	// State is the job's current state.
 	State job.State `json:"state" msg:"st"`
+
+	// The flags share one word with State. Every change copies the row, so its size affects throughput.
+
+	// Trimmed reports whether the payload, result and logs of this completed job were removed to keep the
+	// database within the retention_size setting.
+	Trimmed bool `json:"trimmed,omitempty" msg:"tm,omitempty"`
+	// CancelRequested reports whether cancellation was requested and the job has not stopped yet.
+	CancelRequested bool `json:"cancel_requested,omitempty" msg:"cr,omitempty"`
+	// AgentLost reports that the job's agent is gone, so that the attempt only waits for its lease to expire or for
+	// the job to be released.
+	//
+	// It is never stored. The API derives it from the agent's row when a client gets or lists jobs.
+	AgentLost bool `json:"agent_lost,omitempty" msg:"al,omitempty"`
+	// AwaitsTurn reports whether the overlap policy of the job's schedule keeps the job in the scheduled state
+	// until the schedule's earlier jobs have finished. Promoting the job overrides the policy.
+	AwaitsTurn bool `json:"awaits_turn,omitempty" msg:"awt,omitempty"`
+	// QueueChanged is set when a waiting job is moved to another queue, and cleared when the job is
+	// dispatched. The leader may have picked an agent just before the move, and that agent might
+	// not serve the new queue. The state machine uses this flag to detect such an outdated
+	// dispatch.
+	QueueChanged bool `json:"-" msg:"mv,omitempty"`
+	// ExcludedFromTypeCounts is set if the per-type counters do not include this job. That happens
+	// when there are too many job types to count separately.
+	ExcludedFromTypeCounts bool `json:"-" msg:"uc,omitempty"`
+	// UnvalidatedInput is set if the job's type or payload came from an agent and was never
+	// validated. This happens when an agent reports a job that it ran for a local schedule, and the
+	// reported type or payload differs from the schedule's. Such a job cannot be retried.
+	UnvalidatedInput bool `json:"-" msg:"ua,omitempty"`
+
 	// Rev is a number that increases with every stored change. It is the first part of the ETag.
 	Rev uint64 `json:"revision" msg:"rv"`
 	// CreatedAt is when the job was created.
@@ -175,20 +204,9 @@ type Job struct {
 	// Progress is the latest progress that the handler reported.
 	Progress *job.Progress `json:"progress,omitempty" msg:"pg,omitempty"`
 
-	// Trimmed reports whether the payload, result and logs of this completed job were removed to keep the
-	// database within the retention_size setting.
-	Trimmed bool `json:"trimmed,omitempty" msg:"tm,omitempty"`
-
-	// CancelRequested reports whether cancellation was requested and the job has not stopped yet.
-	CancelRequested bool `json:"cancel_requested,omitempty" msg:"cr,omitempty"`
 	// CancelReason is the reason given for the cancellation.
 	CancelReason string `json:"cancel_reason,omitempty" msg:"cx,omitempty"`
 
-	// AgentLost reports that the job's agent is gone, so that the attempt only waits for its lease to expire or for
-	// the job to be released.
-	//
-	// It is never stored. The API derives it from the agent's row when a client gets or lists jobs.
-	AgentLost bool `json:"agent_lost,omitempty" msg:"al,omitempty"`
 	// HeldUntil is the time until which the work of the last attempt may continue outside its agent. The job does
 	// not run again before then, unless it is released. If other work must not overlap it, its state stays running.
 	HeldUntil job.Time `json:"held_until,omitempty,omitzero" msg:"hu,omitempty"`
@@ -211,9 +229,6 @@ type Job struct {
 	// Tick is the scheduled time of the tick that created the job or its run. Omitted for a job that was
 	// started manually.
 	Tick job.Time `json:"tick,omitempty,omitzero" msg:"tk,omitempty"`
-	// AwaitsTurn reports whether the overlap policy of the job's schedule keeps the job in the scheduled state
-	// until the schedule's earlier jobs have finished. Promoting the job overrides the policy.
-	AwaitsTurn bool `json:"awaits_turn,omitempty" msg:"awt,omitempty"`
 	// RunStep is the workflow step that the job executes. Omitted if the job is not part of a run.
 	RunStep *job.StepRef `json:"run_step,omitempty" msg:"of,omitempty"`
 	// Workflow is the workflow that run_step belongs to. Omitted for the steps of a rollout.
@@ -247,11 +262,6 @@ type Job struct {
 	Ledger *StepLedger `json:"-" msg:"sl,omitempty"`
 	// Initiators holds the identities whose jobs led to this job. They count as initiators of the runs that it starts.
 	Initiators []string `json:"initiators,omitempty" msg:"in,omitempty"`
-	// QueueChanged is set when a waiting job is moved to another queue, and cleared when the job is
-	// dispatched. The leader may have picked an agent just before the move, and that agent might
-	// not serve the new queue. The state machine uses this flag to detect such an outdated
-	// dispatch.
-	QueueChanged bool `json:"-" msg:"mv,omitempty"`
 
 	// ResumedAt is when the job's latest pause, or its wait for its turn, ended. It may be zero.
 	ResumedAt job.Time `json:"-" msg:"rsa,omitempty"`
@@ -259,15 +269,6 @@ type Job struct {
 	DroppedRunTime job.Duration `json:"-" msg:"drt,omitempty"`
 	// DroppedOutputBytes is the total KeptOutputBytes of the attempts that are no longer kept.
 	DroppedOutputBytes int64 `json:"-" msg:"dob,omitempty"`
-
-	// ExcludedFromTypeCounts is set if the per-type counters do not include this job. That happens
-	// when there are too many job types to count separately.
-	ExcludedFromTypeCounts bool `json:"-" msg:"uc,omitempty"`
-
-	// UnvalidatedInput is set if the job's type or payload came from an agent and was never
-	// validated. This happens when an agent reports a job that it ran for a local schedule, and the
-	// reported type or payload differs from the schedule's. Such a job cannot be retried.
-	UnvalidatedInput bool `json:"-" msg:"ua,omitempty"`
 
 	// InlineLogs holds the logs of the attempts that logged only a few lines, encoded by package
 	// record. Longer logs have rows of their own.

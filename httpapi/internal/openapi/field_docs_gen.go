@@ -423,6 +423,14 @@ var fieldDocs = map[string]string{
 
 	"job.Job.state": "The job's current state.",
 
+	"job.Job.trimmed": "Whether the payload, result and logs of this completed job were removed to keep the database within the retention_size setting.",
+
+	"job.Job.cancel_requested": "Whether cancellation was requested and the job has not stopped yet.",
+
+	"job.Job.agent_lost": "That the job's agent is gone, so that the attempt only waits for its lease to expire or for the job to be released.",
+
+	"job.Job.awaits_turn": "Whether the overlap policy of the job's schedule keeps the job in the scheduled state until the schedule's earlier jobs have finished. Promoting the job overrides the policy.",
+
 	"job.Job.revision": "A number that increases with every stored change. It is the first part of the ETag.",
 
 	"job.Job.created_at": "When the job was created.",
@@ -453,13 +461,7 @@ var fieldDocs = map[string]string{
 
 	"job.Job.progress": "The latest progress that the handler reported.",
 
-	"job.Job.trimmed": "Whether the payload, result and logs of this completed job were removed to keep the database within the retention_size setting.",
-
-	"job.Job.cancel_requested": "Whether cancellation was requested and the job has not stopped yet.",
-
 	"job.Job.cancel_reason": "The reason given for the cancellation.",
-
-	"job.Job.agent_lost": "That the job's agent is gone, so that the attempt only waits for its lease to expire or for the job to be released.",
 
 	"job.Job.held_until": "The time until which the work of the last attempt may continue outside its agent. The job does not run again before then, unless it is released. If other work must not overlap it, its state stays running.",
 
@@ -468,8 +470,6 @@ var fieldDocs = map[string]string{
 	"job.Job.schedule": "The schedule that created the job, or that started the job's workflow run.",
 
 	"job.Job.tick": "The scheduled time of the tick that created the job or its run. Omitted for a job that was started manually.",
-
-	"job.Job.awaits_turn": "Whether the overlap policy of the job's schedule keeps the job in the scheduled state until the schedule's earlier jobs have finished. Promoting the job overrides the policy.",
 
 	"job.Job.run_step": "The workflow step that the job executes. Omitted if the job is not part of a run.",
 

@@ -3123,107 +3123,107 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.ReadyAt == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x40
-	}
-	if z.StartedAt == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x80
-	}
-	if z.FinishedAt == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x100
-	}
-	if z.Fence == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x200
-	}
-	if z.Agent == "" {
-		zb0001Len--
-		zb0001Mask |= 0x400
-	}
-	if z.Failures == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x800
-	}
-	if z.Lost == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x1000
-	}
-	if z.Snoozed == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x2000
-	}
-	if len(z.Attempts) == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x4000
-	}
-	if z.AttemptsDropped == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x8000
-	}
-	if len(z.Result) == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x10000
-	}
-	if len(z.ResultBytes) == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x20000
-	}
-	if z.ResultDiscarded == false {
-		zb0001Len--
-		zb0001Mask |= 0x40000
-	}
-	if z.Warning == "" {
-		zb0001Len--
-		zb0001Mask |= 0x80000
-	}
-	if z.Error == nil {
-		zb0001Len--
-		zb0001Mask |= 0x100000
-	}
-	if z.ErrorGroup == "" {
-		zb0001Len--
-		zb0001Mask |= 0x200000
-	}
-	if z.Progress == nil {
-		zb0001Len--
-		zb0001Mask |= 0x400000
-	}
 	if z.Trimmed == false {
 		zb0001Len--
-		zb0001Mask |= 0x800000
+		zb0001Mask |= 0x10
 	}
 	if z.CancelRequested == false {
 		zb0001Len--
-		zb0001Mask |= 0x1000000
-	}
-	if z.CancelReason == "" {
-		zb0001Len--
-		zb0001Mask |= 0x2000000
+		zb0001Mask |= 0x20
 	}
 	if z.AgentLost == false {
 		zb0001Len--
+		zb0001Mask |= 0x40
+	}
+	if z.AwaitsTurn == false {
+		zb0001Len--
+		zb0001Mask |= 0x80
+	}
+	if z.ReadyAt == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x400
+	}
+	if z.StartedAt == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x800
+	}
+	if z.FinishedAt == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x1000
+	}
+	if z.Fence == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x2000
+	}
+	if z.Agent == "" {
+		zb0001Len--
+		zb0001Mask |= 0x4000
+	}
+	if z.Failures == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x8000
+	}
+	if z.Lost == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x10000
+	}
+	if z.Snoozed == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x20000
+	}
+	if len(z.Attempts) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x40000
+	}
+	if z.AttemptsDropped == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x80000
+	}
+	if len(z.Result) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x100000
+	}
+	if len(z.ResultBytes) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x200000
+	}
+	if z.ResultDiscarded == false {
+		zb0001Len--
+		zb0001Mask |= 0x400000
+	}
+	if z.Warning == "" {
+		zb0001Len--
+		zb0001Mask |= 0x800000
+	}
+	if z.Error == nil {
+		zb0001Len--
+		zb0001Mask |= 0x1000000
+	}
+	if z.ErrorGroup == "" {
+		zb0001Len--
+		zb0001Mask |= 0x2000000
+	}
+	if z.Progress == nil {
+		zb0001Len--
 		zb0001Mask |= 0x4000000
 	}
-	if z.HeldUntil == 0 {
+	if z.CancelReason == "" {
 		zb0001Len--
 		zb0001Mask |= 0x8000000
 	}
-	if z.Paused == nil {
+	if z.HeldUntil == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10000000
 	}
-	if z.Schedule == "" {
+	if z.Paused == nil {
 		zb0001Len--
 		zb0001Mask |= 0x20000000
 	}
-	if z.Tick == 0 {
+	if z.Schedule == "" {
 		zb0001Len--
 		zb0001Mask |= 0x40000000
 	}
-	if z.AwaitsTurn == false {
+	if z.Tick == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80000000
 	}
@@ -3294,53 +3294,73 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "st"
 		o = append(o, 0xa2, 0x73, 0x74)
 		o = msgp.AppendUint8(o, uint8(z.State))
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "tm"
+			o = append(o, 0xa2, 0x74, 0x6d)
+			o = msgp.AppendBool(o, z.Trimmed)
+		}
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
+			// string "cr"
+			o = append(o, 0xa2, 0x63, 0x72)
+			o = msgp.AppendBool(o, z.CancelRequested)
+		}
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "al"
+			o = append(o, 0xa2, 0x61, 0x6c)
+			o = msgp.AppendBool(o, z.AgentLost)
+		}
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
+			// string "awt"
+			o = append(o, 0xa3, 0x61, 0x77, 0x74)
+			o = msgp.AppendBool(o, z.AwaitsTurn)
+		}
 		// string "rv"
 		o = append(o, 0xa2, 0x72, 0x76)
 		o = msgp.AppendUint64(o, z.Rev)
 		// string "ca"
 		o = append(o, 0xa2, 0x63, 0x61)
 		o = msgp.AppendInt64(o, int64(z.CreatedAt))
-		if (zb0001Mask & 0x40) == 0 { // if not omitted
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "rd"
 			o = append(o, 0xa2, 0x72, 0x64)
 			o = msgp.AppendInt64(o, int64(z.ReadyAt))
 		}
-		if (zb0001Mask & 0x80) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "sa"
 			o = append(o, 0xa2, 0x73, 0x61)
 			o = msgp.AppendInt64(o, int64(z.StartedAt))
 		}
-		if (zb0001Mask & 0x100) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "fa"
 			o = append(o, 0xa2, 0x66, 0x61)
 			o = msgp.AppendInt64(o, int64(z.FinishedAt))
 		}
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "f"
 			o = append(o, 0xa1, 0x66)
 			o = msgp.AppendUint64(o, uint64(z.Fence))
 		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "ag"
 			o = append(o, 0xa2, 0x61, 0x67)
 			o = msgp.AppendString(o, z.Agent)
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "nf"
 			o = append(o, 0xa2, 0x6e, 0x66)
 			o = msgp.AppendInt(o, z.Failures)
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "nl"
 			o = append(o, 0xa2, 0x6e, 0x6c)
 			o = msgp.AppendInt(o, z.Lost)
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "sn"
 			o = append(o, 0xa2, 0x73, 0x6e)
 			o = msgp.AppendInt(o, z.Snoozed)
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "at"
 			o = append(o, 0xa2, 0x61, 0x74)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Attempts)))
@@ -3352,32 +3372,32 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "ad"
 			o = append(o, 0xa2, 0x61, 0x64)
 			o = msgp.AppendInt(o, z.AttemptsDropped)
 		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "re"
 			o = append(o, 0xa2, 0x72, 0x65)
 			o = msgp.AppendBytes(o, []byte(z.Result))
 		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000) == 0 { // if not omitted
 			// string "rb"
 			o = append(o, 0xa2, 0x72, 0x62)
 			o = msgp.AppendBytes(o, z.ResultBytes)
 		}
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000) == 0 { // if not omitted
 			// string "rx"
 			o = append(o, 0xa2, 0x72, 0x78)
 			o = msgp.AppendBool(o, z.ResultDiscarded)
 		}
-		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000) == 0 { // if not omitted
 			// string "wn"
 			o = append(o, 0xa2, 0x77, 0x6e)
 			o = msgp.AppendString(o, z.Warning)
 		}
-		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
 			// string "er"
 			o = append(o, 0xa2, 0x65, 0x72)
 			if z.Error == nil {
@@ -3390,12 +3410,12 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x200000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
 			// string "eg"
 			o = append(o, 0xa2, 0x65, 0x67)
 			o = msgp.AppendString(o, z.ErrorGroup)
 		}
-		if (zb0001Mask & 0x400000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
 			// string "pg"
 			o = append(o, 0xa2, 0x70, 0x67)
 			if z.Progress == nil {
@@ -3408,32 +3428,17 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x800000) == 0 { // if not omitted
-			// string "tm"
-			o = append(o, 0xa2, 0x74, 0x6d)
-			o = msgp.AppendBool(o, z.Trimmed)
-		}
-		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
-			// string "cr"
-			o = append(o, 0xa2, 0x63, 0x72)
-			o = msgp.AppendBool(o, z.CancelRequested)
-		}
-		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
 			// string "cx"
 			o = append(o, 0xa2, 0x63, 0x78)
 			o = msgp.AppendString(o, z.CancelReason)
 		}
-		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
-			// string "al"
-			o = append(o, 0xa2, 0x61, 0x6c)
-			o = msgp.AppendBool(o, z.AgentLost)
-		}
-		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
 			// string "hu"
 			o = append(o, 0xa2, 0x68, 0x75)
 			o = msgp.AppendInt64(o, int64(z.HeldUntil))
 		}
-		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
 			// string "pz"
 			o = append(o, 0xa2, 0x70, 0x7a)
 			if z.Paused == nil {
@@ -3446,20 +3451,15 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
 			// string "sc"
 			o = append(o, 0xa2, 0x73, 0x63)
 			o = msgp.AppendString(o, z.Schedule)
 		}
-		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
 			// string "tk"
 			o = append(o, 0xa2, 0x74, 0x6b)
 			o = msgp.AppendInt64(o, int64(z.Tick))
-		}
-		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
-			// string "awt"
-			o = append(o, 0xa3, 0x61, 0x77, 0x74)
-			o = msgp.AppendBool(o, z.AwaitsTurn)
 		}
 		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
 			// string "of"
@@ -3621,6 +3621,30 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 				z.State = job.State(zb0003)
+			}
+		case "tm":
+			z.Trimmed, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Trimmed")
+				return
+			}
+		case "cr":
+			z.CancelRequested, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "CancelRequested")
+				return
+			}
+		case "al":
+			z.AgentLost, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "AgentLost")
+				return
+			}
+		case "awt":
+			z.AwaitsTurn, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "AwaitsTurn")
+				return
 			}
 		case "rv":
 			z.Rev, bts, err = msgp.ReadUint64Bytes(bts)
@@ -3795,28 +3819,10 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
-		case "tm":
-			z.Trimmed, bts, err = msgp.ReadBoolBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Trimmed")
-				return
-			}
-		case "cr":
-			z.CancelRequested, bts, err = msgp.ReadBoolBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "CancelRequested")
-				return
-			}
 		case "cx":
 			z.CancelReason, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "CancelReason")
-				return
-			}
-		case "al":
-			z.AgentLost, bts, err = msgp.ReadBoolBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "AgentLost")
 				return
 			}
 		case "hu":
@@ -3861,12 +3867,6 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 				z.Tick = job.Time(zb0012)
-			}
-		case "awt":
-			z.AwaitsTurn, bts, err = msgp.ReadBoolBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "AwaitsTurn")
-				return
 			}
 		case "of":
 			if msgp.IsNil(bts) {
@@ -4037,7 +4037,7 @@ func (z *Job) Msgsize() (s int) {
 	} else {
 		s += (*Spec)(z.Spec).Msgsize()
 	}
-	s += 3 + msgp.Uint8Size + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.Uint64Size + 3 + msgp.StringPrefixSize + len(z.Agent) + 3 + msgp.IntSize + 3 + msgp.IntSize + 3 + msgp.IntSize + 3 + msgp.ArrayHeaderSize
+	s += 3 + msgp.Uint8Size + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 4 + msgp.BoolSize + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.Uint64Size + 3 + msgp.StringPrefixSize + len(z.Agent) + 3 + msgp.IntSize + 3 + msgp.IntSize + 3 + msgp.IntSize + 3 + msgp.ArrayHeaderSize
 	for za0001 := range z.Attempts {
 		s += (*Attempt)(&z.Attempts[za0001]).Msgsize()
 	}
@@ -4053,13 +4053,13 @@ func (z *Job) Msgsize() (s int) {
 	} else {
 		s += (*Progress)(z.Progress).Msgsize()
 	}
-	s += 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.CancelReason) + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3
+	s += 3 + msgp.StringPrefixSize + len(z.CancelReason) + 3 + msgp.Int64Size + 3
 	if z.Paused == nil {
 		s += msgp.NilSize
 	} else {
 		s += (*Pause)(z.Paused).Msgsize()
 	}
-	s += 3 + msgp.StringPrefixSize + len(z.Schedule) + 3 + msgp.Int64Size + 4 + msgp.BoolSize + 3
+	s += 3 + msgp.StringPrefixSize + len(z.Schedule) + 3 + msgp.Int64Size + 3
 	if z.RunStep == nil {
 		s += msgp.NilSize
 	} else {

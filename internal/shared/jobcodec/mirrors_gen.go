@@ -273,6 +273,10 @@ type Job struct {
 	Namespace         string `msg:"ns,omitempty"`
 	*job.Spec         `msg:"s"`
 	State             job.State     `msg:"st"`
+	Trimmed           bool          `msg:"tm,omitempty"`
+	CancelRequested   bool          `msg:"cr,omitempty"`
+	AgentLost         bool          `msg:"al,omitempty"`
+	AwaitsTurn        bool          `msg:"awt,omitempty"`
 	Rev               uint64        `msg:"rv"`
 	CreatedAt         job.Time      `msg:"ca"`
 	ReadyAt           job.Time      `msg:"rd,omitempty"`
@@ -289,15 +293,11 @@ type Job struct {
 	Error             *job.Failure    `msg:"er,omitempty"`
 	ErrorGroup        string          `msg:"eg,omitempty"`
 	Progress          *job.Progress   `msg:"pg,omitempty"`
-	Trimmed           bool            `msg:"tm,omitempty"`
-	CancelRequested   bool            `msg:"cr,omitempty"`
 	CancelReason      string          `msg:"cx,omitempty"`
-	AgentLost         bool            `msg:"al,omitempty"`
 	HeldUntil         job.Time        `msg:"hu,omitempty"`
 	Paused            *job.Pause      `msg:"pz,omitempty"`
 	Schedule          string          `msg:"sc,omitempty"`
 	Tick              job.Time        `msg:"tk,omitempty"`
-	AwaitsTurn        bool            `msg:"awt,omitempty"`
 	RunStep           *job.StepRef    `msg:"of,omitempty"`
 	Workflow          string          `msg:"wo,omitempty"`
 	Parent            *job.Parent     `msg:"pa,omitempty"`
