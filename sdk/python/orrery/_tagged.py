@@ -29,15 +29,6 @@ _FORMATS: dict[str, tuple[type, Callable[[Any], str], Callable[[str], Any]]] = {
 _RESERVED_KEY = re.compile(r"\$+python\.")
 
 
-def is_exact(value: Any) -> bool:
-    """Reports whether tags and JSON preserve all the types in value."""
-    if type(value) is list:
-        return all(map(is_exact, value))
-    if type(value) is dict:
-        return all(type(key) is str and is_exact(item) for key, item in value.items())
-    return type(value) in SCALARS or any(type(value) is kind for kind, _, _ in _FORMATS.values())
-
-
 def tag(value: Any) -> Any:
     """Returns a copy of value with tags. It leaves unsupported values for the JSON encoder to reject."""
     try:

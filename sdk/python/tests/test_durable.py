@@ -290,8 +290,24 @@ def test_replay_fails_if_the_type_no_longer_fits(recorded: Any) -> None:
         return lambda job: type(job.step(orrery.Step("screen", returns=returns), int)) is type(recorded)
 
     assert run_handler(deployed(type(recorded)), steps={"screen": recorded}).result is True
-    for changed in None, int:
-        assert "no longer fits" in str(run_handler(deployed(changed), steps={"screen": recorded}).error)
+    assert "no longer fits" in str(run_handler(deployed(int), steps={"screen": recorded}).error)
+
+
+@pytest.mark.parametrize(
+    "before, after",
+    [
+        ("fraud", handlers.Verdict.FRAUD),
+        (["fraud"], [handlers.Verdict.FRAUD]),
+        ([3, 4], (3, 4)),
+        (datetime(2026, 5, 1), datetime(2026, 5, 1)),
+    ],
+)
+def test_replay_uses_a_type_that_was_added_later(before: Any, after: Any) -> None:
+    returns = {list: list[handlers.Verdict], tuple: tuple[int, int]}.get(type(after), type(after))
+    recorded = run_handler(lambda job: bool(job.step("screen", lambda: before))).steps
+
+    replay = run_handler(lambda job: repr(job.step(orrery.Step("screen", returns=returns), int)), steps=recorded)
+    assert replay.result == repr(after)
 
 
 @pytest.mark.parametrize("handler", [handlers.native_race, handlers.native_timeout, handlers.slow_winner])

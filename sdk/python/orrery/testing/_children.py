@@ -12,7 +12,6 @@ from typing import Any
 from pydantic_core import to_jsonable_python
 
 from .. import _tagged, _text
-from .._agent.steps import return_type
 from .._agent.worker.handlers import is_async
 from .._tasks.task import Task
 from ..outcomes import ChildError, RecordedError
@@ -67,7 +66,7 @@ def encode_outcome(value: Any) -> dict[str, Any]:
     for form in () if isinstance(value, enum.Enum) else (value, _tagged.tag(value)):
         with contextlib.suppress(TypeError):
             return {"result": _text.decode_json(_text.encode_json(form))}
-    return {"result": {return_type.KEY: to_jsonable_python(value, by_alias=False)}}
+    return {"result": to_jsonable_python(value, by_alias=False)}
 
 
 def decode_result(outcome: dict[str, Any]) -> Any:
