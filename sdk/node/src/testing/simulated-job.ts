@@ -219,7 +219,7 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 			queue: "default",
 			attempt: attempt + replays,
 			max_attempts: this.maxAttempts + replays,
-			snoozed: snoozed + replays,
+			snoozed,
 			created_at_ms: this.#createdAt,
 			payload: this.#payload.data,
 			payload_bytes: this.#payload.bytes,

@@ -472,7 +472,7 @@ export class RunningJob<Payload = unknown> {
 	 * Restarts the job without its steps and checkpoint, so that it can run forever. The job keeps its ID,
 	 * its idempotency and unique keys, and its unread signals. Function steps finish first, including their
 	 * retries, and unfinished children are cancelled. Write `return job.continueAsNew(next)`. The promise resolves
-	 * without a value, so `finally` blocks run, but a later step fails the job, and an error fails the attempt.
+	 * without a value, so `finally` blocks run, but a later step fails the job, and an error within two seconds fails the attempt.
 	 *
 	 * @typeParam Input - Set it if the task's schema transforms the payload.
 	 * @param payload - A JSON value other than null, or a Uint8Array, of up to 1 MiB. The default is the current payload.
