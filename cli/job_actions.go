@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
@@ -88,10 +87,7 @@ func (a *app) applyToEachJob(do func(context.Context, *client.Client, job.ID) (*
 				return err
 			case err != nil:
 				refused++
-				if !strings.Contains(err.Error()+" ", "job "+id.String()+" ") { // most errors already name the job
-					err = wrapf(err, "job %d", id)
-				}
-				a.reportError(err)
+				a.reportError(wrapf(err, "job %d", id))
 			case a.out.JSONMode:
 				if err := a.out.PrintJSONLine(j); err != nil {
 					return err

@@ -225,7 +225,7 @@ func TestJobCancel(t *testing.T) {
 	f.stubResponse("POST /v1/jobs/7/cancel", 200, `{"id":7,"state":"running","cancel_requested":true}`)
 	f.stubResponse("POST /v1/jobs/8/cancel", 409, `{"status":409,"code":"wrong_state","detail":"job 8 is completed and cannot be cancelled"}`)
 	code, out, errs := f.runCLI("job", "cancel", "8", "7", "--reason", "no longer needed")
-	if code != exit.Failure || out != "job 7 is running, cancellation requested\n" || !strings.HasPrefix(errs, "orrery: job 8 is completed and cannot be cancelled\n") {
+	if code != exit.Failure || out != "job 7 is running, cancellation requested\n" || !strings.HasPrefix(errs, "orrery: job 8: job 8 is completed and cannot be cancelled\n") {
 		t.Errorf("got exit code %d and unexpected output:\n%s%s", code, out, errs)
 	}
 	if f.requestLog[1] != `POST /v1/jobs/7/cancel {"reason":"no longer needed"}` {
