@@ -175,6 +175,7 @@ func sanitizeResult(r *wire.Result) string {
 		}
 		// The work is done, so the success stands.
 		r.Warning = cmp.Or(r.Warning, err.Error())
+		r.SnoozeMillis = 0
 		r.Waits = nil
 		r.Unhandled = 0
 		r.Unknown = nil

@@ -34,6 +34,7 @@ const (
 	agentRejects  = "rejects"
 	agentVanishes = "vanishes"
 	agentHangs    = "hangs"
+	agentStops    = "stops"
 )
 
 func TestEndings(t *testing.T) {
@@ -96,6 +97,8 @@ func TestEndings(t *testing.T) {
 		{"rejection", agentRejects, given{oneAttempt: true}, want{outcome: "revoked", state: job.Pending}},
 		{"loss", agentVanishes, given{}, want{outcome: "lost", state: job.Pending, lost: 1}},
 		{"loss of the only attempt", agentVanishes, given{oneAttempt: true}, want{outcome: "lost", state: job.Failed, lost: 1}},
+		{"shutdown", agentStops, given{}, want{outcome: "lost", state: job.Pending, lost: 1}},
+		{"shutdown during the only attempt", agentStops, given{oneAttempt: true}, want{outcome: "lost", state: job.Failed, lost: 1}},
 		{"too many losses", agentVanishes, given{zeroSetting: "max_lost"}, want{outcome: "lost", state: job.Failed, lost: 1}},
 
 		{"work may have finished", unknown, given{}, want{outcome: "failed", state: job.Scheduled, failures: 1, delay: job.Hour, warning: true}},
@@ -157,6 +160,10 @@ func (f *fakeAgent) endAttempt(d *wire.Dispatch, ending string) {
 	switch ending {
 	case agentRejects:
 		f.sendMessages(wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence}})
+	case agentStops:
+		f.releaseAttempt(d.Job)
+		f.sendHeartbeat()
+		f.sendMessages(wire.Message{Bye: &wire.Bye{}})
 	case agentHangs:
 		h.advanceClock(2 * time.Minute)
 		fallthrough

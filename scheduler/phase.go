@@ -22,8 +22,8 @@ const (
 	// phaseQueuedAtAgent means that the attempt is in the agent's local queue, waiting for a free
 	// slot.
 	phaseQueuedAtAgent
-	// phaseHeldByAgent means that the agent has the attempt and may be executing it.
-	phaseHeldByAgent
+	// phaseAccepted means that the agent has the attempt and may be executing it.
+	phaseAccepted
 	// phaseRunning means that the attempt's start has been proposed or committed.
 	phaseRunning
 	// phaseFinishing means that the attempt's outcome has been proposed.
@@ -32,7 +32,7 @@ const (
 	phaseFinished
 )
 
-var phaseNames = [...]string{"", "unsent", "sent", "lost_in_transit", "unlisted", "undelivered", "queued", "held", "running", "finishing", "finished"}
+var phaseNames = [...]string{"", "unsent", "sent", "lost_in_transit", "unlisted", "undelivered", "queued", "accepted", "running", "finishing", "finished"}
 
 // String returns the phase's name.
 func (p attemptPhase) String() string {
@@ -87,12 +87,12 @@ func (e phaseEvent) String() string { return phaseEventNames[e] }
 // ignored.
 var phaseTransitions = [phaseFinished + 1][numPhaseEvents]attemptPhase{
 	phaseUnsent:        {onDispatchSent: phaseSent, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
-	phaseSent:          {onLostInTransit: phaseLostInTransit, onUnlisted: phaseUnlisted, onUndelivered: phaseUndelivered, onAgentAck: phaseHeldByAgent, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
-	phaseLostInTransit: {onDispatchSent: phaseSent, onReachedNode: phaseSent, onUndelivered: phaseUndelivered, onAgentAck: phaseHeldByAgent, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
-	phaseUnlisted:      {onLostInTransit: phaseLostInTransit, onUndelivered: phaseUndelivered, onAgentAck: phaseHeldByAgent, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
-	phaseUndelivered:   {onAgentAck: phaseHeldByAgent, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
-	phaseQueuedAtAgent: {onDequeuedAtAgent: phaseHeldByAgent, onStartRecorded: phaseRunning, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
-	phaseHeldByAgent:   {onQueuedAtAgent: phaseQueuedAtAgent, onStartRecorded: phaseRunning, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
+	phaseSent:          {onLostInTransit: phaseLostInTransit, onUnlisted: phaseUnlisted, onUndelivered: phaseUndelivered, onAgentAck: phaseAccepted, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
+	phaseLostInTransit: {onDispatchSent: phaseSent, onReachedNode: phaseSent, onUndelivered: phaseUndelivered, onAgentAck: phaseAccepted, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
+	phaseUnlisted:      {onLostInTransit: phaseLostInTransit, onUndelivered: phaseUndelivered, onAgentAck: phaseAccepted, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
+	phaseUndelivered:   {onAgentAck: phaseAccepted, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
+	phaseQueuedAtAgent: {onDequeuedAtAgent: phaseAccepted, onStartRecorded: phaseRunning, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
+	phaseAccepted:      {onQueuedAtAgent: phaseQueuedAtAgent, onStartRecorded: phaseRunning, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
 	phaseRunning:       {onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
 	phaseFinishing:     {onFinishCommitted: phaseFinished},
 	phaseFinished:      {},

@@ -16,12 +16,12 @@ func TestPhaseTransitions(t *testing.T) {
 		away, acknowledged, over bool
 	}{
 		{phaseUnsent, "send→sent propose_finish→finishing commit_finish→finished", false, false, false},
-		{phaseSent, "lose→lost_in_transit omit→unlisted fail_delivery→undelivered ack→held propose_finish→finishing commit_finish→finished", true, false, false},
-		{phaseLostInTransit, "send→sent reach_node→sent fail_delivery→undelivered ack→held propose_finish→finishing commit_finish→finished", true, false, false},
-		{phaseUnlisted, "lose→lost_in_transit fail_delivery→undelivered ack→held propose_finish→finishing commit_finish→finished", true, false, false},
-		{phaseUndelivered, "ack→held propose_finish→finishing commit_finish→finished", false, false, false},
-		{phaseQueuedAtAgent, "dequeue→held start→running propose_finish→finishing commit_finish→finished", true, true, false},
-		{phaseHeldByAgent, "queue→queued start→running propose_finish→finishing commit_finish→finished", true, true, false},
+		{phaseSent, "lose→lost_in_transit omit→unlisted fail_delivery→undelivered ack→accepted propose_finish→finishing commit_finish→finished", true, false, false},
+		{phaseLostInTransit, "send→sent reach_node→sent fail_delivery→undelivered ack→accepted propose_finish→finishing commit_finish→finished", true, false, false},
+		{phaseUnlisted, "lose→lost_in_transit fail_delivery→undelivered ack→accepted propose_finish→finishing commit_finish→finished", true, false, false},
+		{phaseUndelivered, "ack→accepted propose_finish→finishing commit_finish→finished", false, false, false},
+		{phaseQueuedAtAgent, "dequeue→accepted start→running propose_finish→finishing commit_finish→finished", true, true, false},
+		{phaseAccepted, "queue→queued start→running propose_finish→finishing commit_finish→finished", true, true, false},
 		{phaseRunning, "propose_finish→finishing commit_finish→finished", true, true, false},
 		{phaseFinishing, "commit_finish→finished", true, false, true},
 		{phaseFinished, "", true, false, true},

@@ -66,7 +66,7 @@ const (
 	OutcomeFailed
 	// OutcomeTimedOut means that the attempt took longer than its timeout.
 	OutcomeTimedOut
-	// OutcomeLost means that the attempt's lease expired without a heartbeat from the agent.
+	// OutcomeLost means that the agent sent no result: it stopped, its lease expired or an operator released it.
 	OutcomeLost
 	// OutcomeRevoked means that the attempt never started. The agent rejected the dispatch, did not
 	// acknowledge it, or handed the job back before starting it.

@@ -50,7 +50,7 @@
 //	ErrTimeout                 timed_out
 //	ErrCancelled               cancelled
 //	ErrLeaseLost, ErrDropped   none; the cluster decides what happens to the job
-//	ErrStopped                 none; the cluster counts the attempt as lost and retries
+//	ErrStopped                 none; the cluster counts the attempt as lost
 //
 // After ErrTimeout, ErrCancelled or ErrStopped, a handler may clean up for as long as its lease
 // lasts (see [RawJob.Lease]). After ErrLeaseLost or ErrDropped, the handler must stop immediately.
