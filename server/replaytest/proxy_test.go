@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -175,7 +176,11 @@ func (p *proxy) interceptAck(ctx context.Context, ack *wire.StepAck) *wire.StepA
 	if ack.Outcome != nil {
 		a.recorded.open(s.Name)
 	}
-	started := p.isFirst(milestone{id, "started"})
+
+	// An overloaded node acknowledges a race with children without storing it, so its timers have not started.
+	hasChildren := slices.ContainsFunc(s.Body, func(branch statement) bool { return branch.Op == opInvoke })
+	isPostponed := hasChildren && ack.Pending && ack.Created == 0
+	started := !isPostponed && p.isFirst(milestone{id, "started"})
 	if started && s.AfterDeadline != (event{}) {
 		time.Sleep(5 * time.Millisecond)
 		a.send(context.WithoutCancel(ctx), ack.Job, s.AfterDeadline, ack.Name)

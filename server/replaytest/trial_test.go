@@ -66,7 +66,7 @@ func (tr *trial) run(ctx context.Context) []string {
 		Type: jobType, Payload: tr.program, MaxAttempts: rootAttempts, Retry: api.RetryPolicy{Initial: 5 * time.Millisecond},
 	})
 	if err == nil {
-		j, err = tr.client.Wait(ctx, j.ID)
+		j, err = tr.await(ctx, j.ID)
 	}
 	if err == nil {
 		err = tr.awaitChildren(ctx)
@@ -85,6 +85,17 @@ func (tr *trial) run(ctx context.Context) []string {
 	return problems
 }
 
+// await waits for a job. Its error shows the steps on which a stuck job is blocked.
+func (tr *trial) await(ctx context.Context, id job.ID) (*job.Job, error) {
+	j, err := tr.client.Wait(ctx, id)
+	if err != nil {
+		if stuck, getErr := tr.client.Jobs.Get(context.WithoutCancel(ctx), id); getErr == nil {
+			return nil, fmt.Errorf("%w; job %d is %s with the steps %s", err, id, stuck.State, encodeJSON(stuck.Steps))
+		}
+	}
+	return j, err
+}
+
 func (tr *trial) addJob(id job.ID) {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
@@ -97,7 +108,7 @@ func (tr *trial) awaitChildren(ctx context.Context) error {
 	jobs := maps.Clone(tr.jobs)
 	tr.mu.Unlock()
 	for id := range jobs {
-		_, err := tr.client.Wait(ctx, id)
+		_, err := tr.await(ctx, id)
 		if e, ok := errors.AsType[*client.Error](err); ok && e.Kind() == job.NotFound {
 			continue // continue-as-new has deleted the child
 		}

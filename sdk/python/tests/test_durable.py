@@ -303,7 +303,8 @@ def test_replay_fails_if_the_type_no_longer_fits(recorded: Any) -> None:
     ],
 )
 def test_replay_uses_a_type_that_was_added_later(before: Any, after: Any) -> None:
-    returns = {list: list[handlers.Verdict], tuple: tuple[int, int]}.get(type(after), type(after))
+    containers: dict[type, Any] = {list: list[handlers.Verdict], tuple: tuple[int, int]}
+    returns = containers.get(type(after), type(after))
     recorded = run_handler(lambda job: bool(job.step("screen", lambda: before))).steps
 
     replay = run_handler(lambda job: repr(job.step(orrery.Step("screen", returns=returns), int)), steps=recorded)
