@@ -30,7 +30,7 @@ type Submission struct {
 	Priority        *int              `json:"priority,omitempty" doc:"Jobs with a higher priority run first. Jobs with the same priority run in order of arrival." minimum:"0" maximum:"9" default:"4"`
 	RunAt           time.Time         `json:"run_at,omitzero" doc:"The earliest time at which the job may run." template:"-"`
 	Delay           time.Duration     `json:"delay,omitempty" doc:"How long from now until the job may run. Use it instead of run_at." template:"How long after its tick the job may run."`
-	MaxAttempts     int               `json:"max_attempts,omitempty" doc:"The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at most once." minimum:"1" maximum:"100" default:"5"`
+	MaxAttempts     int               `json:"max_attempts,omitempty" doc:"The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at most once. The default is 5, or 1 for an exec job without a retry policy." minimum:"1" maximum:"100"`
 	Retry           RetryPolicy       `json:"retry,omitzero" doc:"The errors to retry and the delay between attempts."`
 	Timeout         time.Duration     `json:"timeout,omitempty" doc:"The time limit for each attempt. By default, there is no limit."`
 	Lease           time.Duration     `json:"lease,omitempty" doc:"How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows with the time that the attempt has run, up to 5m."`

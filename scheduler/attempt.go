@@ -416,12 +416,9 @@ func (t *leaderTerm) revokeAttempt(att *attempt, reason string, fx *deferredEffe
 	if t.finishIfOverdue(att, fx) {
 		return
 	}
-	if att.phase.mayHaveReachedAgent() && att.maxAttempts == 1 {
-		t.finishAsLost(att, reason+"; the job may have started and has max_attempts 1, so it is not retried", fx)
-		return
-	}
+	mayRunTwice := att.phase.mayHaveReachedAgent() && att.maxAttempts == 1
 	leftCleanly := att.agent.byeReceived && att.dispatchSessionID == att.agent.sessionID // it reported all work that it started
-	if att.mayRunRemotely() && !leftCleanly {
+	if mayRunTwice || att.mayRunRemotely() && !leftCleanly {
 		t.finishAsLost(att, reason, fx)
 		return
 	}

@@ -159,12 +159,23 @@ func (op *outcomePolicy) finishAfterLoss(att *attempt, failure *job.Failure) *co
 	awaitedSlot := att.startsAfterReturns > 0 && att.awaitsSlot()
 	lostTooOften := !awaitedSlot && int64(att.lostAttemptCount) >= op.maxLost
 	runsAtMostOnce := att.maxAttempts == 1
+	if runsAtMostOnce && !att.cancelRequested {
+		failure.Message += notRepeatedText(att.jobType)
+	}
 
 	fin := &command.FinishAttempt{Outcome: job.OutcomeLost, Error: failure, NextState: job.Pending, AwaitedSlot: awaitedSlot}
 	if runsAtMostOnce || lostTooOften {
 		fin.NextState = job.Failed
 	}
 	return fin
+}
+
+// notRepeatedText completes the error of a lost job that has one attempt.
+func notRepeatedText(jobType string) string {
+	if jobType == model.CommandType {
+		return "; the command may have started, so it was not repeated: a command has one attempt unless you set max_attempts or retry"
+	}
+	return "; the job may have started and has max_attempts 1, so it is not retried"
 }
 
 // errorPolicyFor returns the job type's error rule for a failure, or nil. It reads the current

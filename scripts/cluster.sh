@@ -219,7 +219,7 @@ leader=$(status --json | field leader)
 victim=$(numberOf "$leader") || fail "cannot determine which node is the leader"
 say "2. kill the leader (node $victim) with SIGKILL while jobs are running"
 for i in 1 2 3 4; do
-	orrery job submit exec --payload '{"argv":["sh","-c","sleep 0.5; echo done"]}' >"$data/out" 2>&1 || fail "$(cat "$data/out")"
+	orrery job submit exec --max-attempts 5 --payload '{"argv":["sh","-c","sleep 0.5; echo done"]}' >"$data/out" 2>&1 || fail "$(cat "$data/out")"
 	submitted=$((submitted + 1))
 done
 began=$(date +%s%N)

@@ -609,7 +609,7 @@ type Spec struct {
 	Timeout Duration `json:"timeout,omitempty"`
 	// Lease is how long the agent may go without a heartbeat before the attempt is considered lost. If the
 	// cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease
-	// grows with the time that the attempt has run, up to 5m.
+	// grows with the time that the attempt has run, up to 5m. An exec job with one attempt starts with 5m.
 	Lease Duration `json:"lease,omitempty"`
 	// The job expires if it has not started by this time.
 	ExpiresAt Time `json:"expires_at,omitempty,omitzero"`
@@ -1090,6 +1090,18 @@ type RunSpec struct {
 	Retention Duration `json:"retention,omitempty"`
 }
 
+// RunWarning is a warning of a job that a run or one of its child runs created.
+type RunWarning struct {
+	// Step is the ID of the job's step, in the run that created the job.
+	Step string `json:"step"`
+	// Job is the ID of the step's first job with this warning.
+	Job ID `json:"job"`
+	// Repeated reports whether other jobs of the step had the same warning.
+	Repeated bool `json:"repeated,omitempty"`
+	// Message is the text of the warning.
+	Message string `json:"message"`
+}
+
 // RunCause describes what started a run.
 type RunCause struct {
 	// Kind is the kind of trigger: schedule, event, webhook or run.
@@ -1114,6 +1126,9 @@ type RunStatus struct {
 	OutputOmitted bool `json:"output_omitted,omitempty"`
 	// Error is the error that prevented the run from completing.
 	Error *RunError `json:"error,omitempty"`
+	// Warnings holds the first 16 distinct warnings of the run's jobs. Those of a child run or a loop iteration
+	// are added when it finishes.
+	Warnings []RunWarning `json:"warnings,omitempty"`
 
 	// StartedAt is the time at which the run started. Omitted while it is pending.
 	StartedAt Time `json:"started_at,omitempty,omitzero"`

@@ -251,7 +251,7 @@ func (rd *Reader) eachExpiredInGroup(ctx context.Context, s *Sweep, kind expiry.
 
 func (rd *Reader) expiryEntries(ctx context.Context, kind expiry.Kind, condition string, args ...any) ([]expiry.Entry, error) {
 	return collect(ctx, rd, func(r database.RowScanner, e *expiry.Entry) error {
-		return r.Scan(&e.Place, &e.Class, &e.ID, &e.At, &e.Base, &e.UniqueUntil)
+		return r.Scan(&e.Place, &e.Class, &e.ID, &e.At, &e.Base, &e.KeptUntil)
 	}, expirySourceSQL(kind)+condition, args...)
 }
 

@@ -90,12 +90,22 @@ func ConstraintKeyColumn(k model.ConstraintKey) any {
 }
 
 // keyFlagAndExpiryColumn returns the value of the "keyed" column. Bit 0 is set if the job has an
-// idempotency key, and the remaining bits hold DedupKeyExpiry.
+// idempotency key, and the remaining bits hold KeptUntil.
 func keyFlagAndExpiryColumn(j *model.Job) (n int64) {
 	if j.IdempotencyKey != "" {
 		n = 1
 	}
-	return n | int64(DedupKeyExpiry(j))<<1
+	return n | int64(KeptUntil(j))<<1
+}
+
+// KeptUntil returns the time before which no retention period deletes a job, or 0. It is the end of the job's
+// uniqueness period or of its workflow's retention. The latter ends early if the size limit trims the job.
+func KeptUntil(j *model.Job) job.Time {
+	until := DedupKeyExpiry(j)
+	if j.MinRetention != 0 && j.FinishedAt != 0 && !j.Trimmed {
+		until = max(until, j.FinishedAt.Add(j.MinRetention))
+	}
+	return until
 }
 
 // MaxTimestamp is the latest valid time that a row may contain. It is the end of the year 9999 plus

@@ -28,6 +28,7 @@ func BatchSize(b *model.Batch) int { return 500 + b.Msgsize() }
 func RunSize(r *model.Run) int {
 	n := 1000 + len(r.Input) + len(r.Output) + 400*len(r.Steps) + model.BufferedSignalBytes(&r.RunStatus)
 	n += len(r.Reason) + len(r.StopReason) + model.RunErrorSize(r.Error) + model.RunErrorSize(r.ErrorBeforeRollback) + 64*len(r.Signals)
+	n += model.RunWarningsSize(r.Warnings)
 	if q := r.QueuedRetry; q != nil {
 		n += len(q.From) + model.RunErrorSize(q.Error)
 	}

@@ -38,13 +38,13 @@ type Spec struct {
 	Timeout job.Duration `json:"timeout,omitempty" msg:"to,omitempty"`
 	// Lease is how long the agent may go without a heartbeat before the attempt is considered lost. If the
 	// cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease
-	// grows with the time that the attempt has run, up to 5m.
+	// grows with the time that the attempt has run, up to 5m. An exec job with one attempt starts with 5m.
 	//
 	// A Lease that is shorter than the lease of the agent's session has no effect. The agent does
 	// not renew each job separately: one heartbeat renews its session and all of its jobs.
 	Lease job.Duration `json:"lease,omitempty" msg:"le,omitempty"`
-	// InitialLease is the length from which an attempt's lease grows if Lease is not set. A scheduled command
-	// gets it from its schedule's interval.
+	// InitialLease is the length from which an attempt's lease grows if Lease is not set. A command gets it
+	// from its schedule's interval or its rollout's unreachable_after. See Job.AttemptLease for the default.
 	InitialLease job.Duration `json:"-" msg:"il,omitempty"`
 	// The job expires if it has not started by this time.
 	ExpiresAt job.Time `json:"expires_at,omitempty,omitzero" msg:"ex,omitempty"`
@@ -66,6 +66,8 @@ type Spec struct {
 	//
 	// If it is zero, the retention of the job's type, queue, namespace or cluster applies.
 	Retention job.Duration `json:"retention,omitempty" msg:"rt,omitempty"`
+	// MinRetention is the retention of the job's workflow. It can only lengthen the period that applies otherwise.
+	MinRetention job.Duration `json:"-" msg:"mrt,omitempty"`
 	// Concurrency limits, which cap how many jobs with the same key run at the same time.
 	Concurrency []job.Concurrency `json:"concurrency,omitempty" msg:"cc,omitempty"`
 	// Rate limits, which cap how often jobs with the same key start.

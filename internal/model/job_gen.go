@@ -1606,8 +1606,8 @@ func (z *Queue) Msgsize() (s int) {
 func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(33)
-	var zb0001Mask uint64 /* 33 bits */
+	zb0001Len := uint32(34)
+	var zb0001Mask uint64 /* 34 bits */
 	_ = zb0001Mask
 	if len(z.Payload) == 0 {
 		zb0001Len--
@@ -1665,65 +1665,69 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if len(z.Concurrency) == 0 {
+	if z.MinRetention == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
-	if len(z.Rate) == 0 {
+	if len(z.Concurrency) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80000
 	}
-	if z.FairnessKey == "" {
+	if len(z.Rate) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100000
 	}
-	if len(z.KeyExpressions) == 0 {
+	if z.FairnessKey == "" {
 		zb0001Len--
 		zb0001Mask |= 0x200000
 	}
-	if z.DisplacementScope == "" {
+	if len(z.KeyExpressions) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400000
 	}
-	if z.Requires == "" {
+	if z.DisplacementScope == "" {
 		zb0001Len--
 		zb0001Mask |= 0x800000
 	}
-	if z.RestoresAgent == "" {
+	if z.Requires == "" {
 		zb0001Len--
 		zb0001Mask |= 0x1000000
 	}
-	if z.Placement == "" {
+	if z.RestoresAgent == "" {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
 	}
-	if z.Unique == nil {
+	if z.Placement == "" {
 		zb0001Len--
 		zb0001Mask |= 0x4000000
 	}
-	if z.Debounce == nil {
+	if z.Unique == nil {
 		zb0001Len--
 		zb0001Mask |= 0x8000000
 	}
-	if z.Collect == nil {
+	if z.Debounce == nil {
 		zb0001Len--
 		zb0001Mask |= 0x10000000
 	}
-	if z.DependsOn == nil {
+	if z.Collect == nil {
 		zb0001Len--
 		zb0001Mask |= 0x20000000
 	}
-	if z.Batch == 0 {
+	if z.DependsOn == nil {
 		zb0001Len--
 		zb0001Mask |= 0x40000000
 	}
-	if len(z.Secrets) == 0 {
+	if z.Batch == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80000000
 	}
-	if z.CreatedBy == "" {
+	if len(z.Secrets) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100000000
+	}
+	if z.CreatedBy == "" {
+		zb0001Len--
+		zb0001Mask |= 0x200000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -1824,6 +1828,11 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, int64(z.Retention))
 		}
 		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+			// string "mrt"
+			o = append(o, 0xa3, 0x6d, 0x72, 0x74)
+			o = msgp.AppendInt64(o, int64(z.MinRetention))
+		}
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "cc"
 			o = append(o, 0xa2, 0x63, 0x63)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Concurrency)))
@@ -1835,7 +1844,7 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "rl"
 			o = append(o, 0xa2, 0x72, 0x6c)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Rate)))
@@ -1847,12 +1856,12 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000) == 0 { // if not omitted
 			// string "fk"
 			o = append(o, 0xa2, 0x66, 0x6b)
 			o = msgp.AppendString(o, z.FairnessKey)
 		}
-		if (zb0001Mask & 0x200000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000) == 0 { // if not omitted
 			// string "kx"
 			o = append(o, 0xa2, 0x6b, 0x78)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.KeyExpressions)))
@@ -1860,27 +1869,27 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendString(o, z.KeyExpressions[za0004])
 			}
 		}
-		if (zb0001Mask & 0x400000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000) == 0 { // if not omitted
 			// string "dsc"
 			o = append(o, 0xa3, 0x64, 0x73, 0x63)
 			o = msgp.AppendString(o, z.DisplacementScope)
 		}
-		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
 			// string "rq"
 			o = append(o, 0xa2, 0x72, 0x71)
 			o = msgp.AppendString(o, z.Requires)
 		}
-		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
 			// string "rsg"
 			o = append(o, 0xa3, 0x72, 0x73, 0x67)
 			o = msgp.AppendString(o, z.RestoresAgent)
 		}
-		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
 			// string "pc"
 			o = append(o, 0xa2, 0x70, 0x63)
 			o = msgp.AppendString(o, z.Placement)
 		}
-		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
 			// string "uq"
 			o = append(o, 0xa2, 0x75, 0x71)
 			if z.Unique == nil {
@@ -1893,7 +1902,7 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
 			// string "db"
 			o = append(o, 0xa2, 0x64, 0x62)
 			if z.Debounce == nil {
@@ -1906,7 +1915,7 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
 			// string "co"
 			o = append(o, 0xa2, 0x63, 0x6f)
 			if z.Collect == nil {
@@ -1919,7 +1928,7 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
 			// string "do"
 			o = append(o, 0xa2, 0x64, 0x6f)
 			if z.DependsOn == nil {
@@ -1932,12 +1941,12 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
 			// string "ba"
 			o = append(o, 0xa2, 0x62, 0x61)
 			o = msgp.AppendInt64(o, int64(z.Batch))
 		}
-		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
 			// string "sx"
 			o = append(o, 0xa2, 0x73, 0x78)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Secrets)))
@@ -1945,7 +1954,7 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendString(o, z.Secrets[za0005])
 			}
 		}
-		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
 			// string "by"
 			o = append(o, 0xa2, 0x62, 0x79)
 			o = msgp.AppendString(o, z.CreatedBy)
@@ -2121,17 +2130,27 @@ func (z *Spec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.Retention = job.Duration(zb0009)
 			}
+		case "mrt":
+			{
+				var zb0010 int64
+				zb0010, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "MinRetention")
+					return
+				}
+				z.MinRetention = job.Duration(zb0010)
+			}
 		case "cc":
-			var zb0010 uint32
-			zb0010, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0011 uint32
+			zb0011, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Concurrency")
 				return
 			}
-			if cap(z.Concurrency) >= int(zb0010) {
-				z.Concurrency = (z.Concurrency)[:zb0010]
+			if cap(z.Concurrency) >= int(zb0011) {
+				z.Concurrency = (z.Concurrency)[:zb0011]
 			} else {
-				z.Concurrency = make([]job.Concurrency, zb0010)
+				z.Concurrency = make([]job.Concurrency, zb0011)
 			}
 			for za0002 := range z.Concurrency {
 				bts, err = (*jobcodec.Concurrency)(&z.Concurrency[za0002]).UnmarshalMsg(bts)
@@ -2141,16 +2160,16 @@ func (z *Spec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 			}
 		case "rl":
-			var zb0011 uint32
-			zb0011, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0012 uint32
+			zb0012, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Rate")
 				return
 			}
-			if cap(z.Rate) >= int(zb0011) {
-				z.Rate = (z.Rate)[:zb0011]
+			if cap(z.Rate) >= int(zb0012) {
+				z.Rate = (z.Rate)[:zb0012]
 			} else {
-				z.Rate = make([]job.Rate, zb0011)
+				z.Rate = make([]job.Rate, zb0012)
 			}
 			for za0003 := range z.Rate {
 				bts, err = (*jobcodec.Rate)(&z.Rate[za0003]).UnmarshalMsg(bts)
@@ -2166,16 +2185,16 @@ func (z *Spec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "kx":
-			var zb0012 uint32
-			zb0012, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0013 uint32
+			zb0013, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "KeyExpressions")
 				return
 			}
-			if cap(z.KeyExpressions) >= int(zb0012) {
-				z.KeyExpressions = (z.KeyExpressions)[:zb0012]
+			if cap(z.KeyExpressions) >= int(zb0013) {
+				z.KeyExpressions = (z.KeyExpressions)[:zb0013]
 			} else {
-				z.KeyExpressions = make([]string, zb0012)
+				z.KeyExpressions = make([]string, zb0013)
 			}
 			for za0004 := range z.KeyExpressions {
 				z.KeyExpressions[za0004], bts, err = msgp.ReadStringBytes(bts)
@@ -2278,25 +2297,25 @@ func (z *Spec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "ba":
 			{
-				var zb0013 int64
-				zb0013, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0014 int64
+				zb0014, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Batch")
 					return
 				}
-				z.Batch = job.ID(zb0013)
+				z.Batch = job.ID(zb0014)
 			}
 		case "sx":
-			var zb0014 uint32
-			zb0014, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0015 uint32
+			zb0015, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Secrets")
 				return
 			}
-			if cap(z.Secrets) >= int(zb0014) {
-				z.Secrets = (z.Secrets)[:zb0014]
+			if cap(z.Secrets) >= int(zb0015) {
+				z.Secrets = (z.Secrets)[:zb0015]
 			} else {
-				z.Secrets = make([]string, zb0014)
+				z.Secrets = make([]string, zb0015)
 			}
 			for za0005 := range z.Secrets {
 				z.Secrets[za0005], bts, err = msgp.ReadStringBytes(bts)
@@ -2329,7 +2348,7 @@ func (z *Spec) Msgsize() (s int) {
 	for za0001 := range z.Tags {
 		s += msgp.StringPrefixSize + len(z.Tags[za0001])
 	}
-	s += 3 + (*jobcodec.Labels)(&z.Metadata).Msgsize() + 3 + msgp.StringPrefixSize + len(z.CorrelationID) + 3 + msgp.StringPrefixSize + len(z.Traceparent) + 3 + msgp.StringPrefixSize + len(z.IdempotencyKey) + 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize
+	s += 3 + (*jobcodec.Labels)(&z.Metadata).Msgsize() + 3 + msgp.StringPrefixSize + len(z.CorrelationID) + 3 + msgp.StringPrefixSize + len(z.Traceparent) + 3 + msgp.StringPrefixSize + len(z.IdempotencyKey) + 3 + msgp.Int64Size + 4 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize
 	for za0002 := range z.Concurrency {
 		s += (*jobcodec.Concurrency)(&z.Concurrency[za0002]).Msgsize()
 	}

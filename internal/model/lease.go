@@ -11,7 +11,11 @@ import (
 func (j *Job) AttemptLease() job.Duration {
 	lease := j.Lease
 	if lease == 0 {
-		lease = min(j.InitialLease, cmp.Or(j.Timeout, j.InitialLease)) // the attempt cannot last longer anyway
+		lease = j.InitialLease
+		if lease == 0 && j.IsOneAttemptCommand() {
+			lease = job.MaxAutomaticLease // a shorter lease would kill the command sooner, and recover nothing
+		}
+		lease = min(lease, cmp.Or(j.Timeout, lease)) // the attempt cannot last longer anyway
 	}
 	if n := len(j.Attempts); n > 0 {
 		lease = max(lease, j.Attempts[n-1].Lease)

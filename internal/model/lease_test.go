@@ -15,6 +15,11 @@ func TestAttemptLease(t *testing.T) {
 		"explicit":         {spec: Spec{Lease: job.Second, InitialLease: job.Minute}, want: job.Second},
 		"scheduled":        {spec: Spec{InitialLease: job.Minute}, want: job.Minute},
 		"short timeout":    {spec: Spec{InitialLease: job.Minute, Timeout: job.Second}, want: job.Second},
+		"command":          {spec: Spec{Type: CommandType, MaxAttempts: 1}, want: job.MaxAutomaticLease},
+		"capped command":   {spec: Spec{Type: CommandType, MaxAttempts: 1, InitialLease: job.Minute}, want: job.Minute},
+		"leased command":   {spec: Spec{Type: CommandType, MaxAttempts: 1, Lease: job.Second}, want: job.Second},
+		"retried command":  {spec: Spec{Type: CommandType, MaxAttempts: 2}},
+		"other job":        {spec: Spec{Type: "echo", MaxAttempts: 1}},
 		"grown beyond all": {spec: Spec{InitialLease: job.Minute}, grown: 2 * job.Minute, want: 2 * job.Minute},
 	} {
 		j := Job{Spec: &c.spec, Attempts: []job.Attempt{{Lease: job.Hour}, {Lease: c.grown}}}

@@ -793,6 +793,23 @@ func (r *RunSpec) publicValue() job.RunSpec {
 }
 
 // Public returns the row as the API shows it, or nil for a nil row. The result shares memory with the row.
+func (r *RunWarning) Public() *job.RunWarning {
+	if r == nil {
+		return nil
+	}
+	return new(r.publicValue())
+}
+
+func (r *RunWarning) publicValue() job.RunWarning {
+	return job.RunWarning{
+		Step:     r.Step,
+		Job:      r.Job,
+		Repeated: r.Repeated,
+		Message:  r.Message,
+	}
+}
+
+// Public returns the row as the API shows it, or nil for a nil row. The result shares memory with the row.
 func (r *RunCause) Public() *job.RunCause {
 	if r == nil {
 		return nil
@@ -823,6 +840,7 @@ func (r *RunStatus) publicValue() job.RunStatus {
 		Output:                r.Output,
 		OutputOmitted:         r.OutputOmitted,
 		Error:                 r.Error,
+		Warnings:              convertSlice(r.Warnings, (*RunWarning).publicValue),
 		StartedAt:             r.StartedAt,
 		FinishedAt:            r.FinishedAt,
 		Deadline:              r.Deadline,

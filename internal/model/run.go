@@ -201,6 +201,24 @@ type RunSpec struct {
 	// Retention is how long the run is retained after it finishes. Defaults to the cluster's retention for
 	// completed jobs.
 	Retention job.Duration `json:"retention,omitempty" msg:"re,omitempty"`
+	// AncestorRetention is the longest Retention of the runs that enclose this one.
+	AncestorRetention job.Duration `json:"-" msg:"are,omitempty"`
+	// UnreachableAfter is the shortest unreachable_after of the rollouts that enclose this run, or zero.
+	UnreachableAfter job.Duration `json:"-" msg:"ua,omitempty"`
+}
+
+// RunWarning is a warning of a job that a run or one of its child runs created.
+//
+//apigen:public
+type RunWarning struct {
+	// Step is the ID of the job's step, in the run that created the job.
+	Step string `json:"step" msg:"s"`
+	// Job is the ID of the step's first job with this warning.
+	Job job.ID `json:"job" msg:"j"`
+	// Repeated reports whether other jobs of the step had the same warning.
+	Repeated bool `json:"repeated,omitempty" msg:"r,omitempty"`
+	// Message is the text of the warning.
+	Message string `json:"message" msg:"m"`
 }
 
 // RunCause describes what started a run.
@@ -251,6 +269,9 @@ type RunStatus struct {
 	//
 	// If several steps failed, Error comes from the step that failed first.
 	Error *job.RunError `json:"error,omitempty" msg:"e,omitempty"`
+	// Warnings holds the first 16 distinct warnings of the run's jobs. Those of a child run or a loop iteration
+	// are added when it finishes.
+	Warnings []RunWarning `json:"warnings,omitempty" msg:"wa,omitempty"`
 	// WakeAt is when the run must next be evaluated if no message arrives earlier. Zero means
 	// never. A run with messages in its inbox is due immediately, regardless of WakeAt. See also
 	// WakeImmediately.

@@ -1883,8 +1883,8 @@ func (z *RunItem) Msgsize() (s int) {
 func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(23)
-	var zb0001Mask uint32 /* 23 bits */
+	zb0001Len := uint32(25)
+	var zb0001Mask uint32 /* 25 bits */
 	_ = zb0001Mask
 	if z.RunAs == "" {
 		zb0001Len--
@@ -1965,6 +1965,14 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.Retention == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400000
+	}
+	if z.AncestorRetention == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x800000
+	}
+	if z.UnreachableAfter == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x1000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -2162,6 +2170,16 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "re"
 			o = append(o, 0xa2, 0x72, 0x65)
 			o = msgp.AppendInt64(o, int64(z.Retention))
+		}
+		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+			// string "are"
+			o = append(o, 0xa3, 0x61, 0x72, 0x65)
+			o = msgp.AppendInt64(o, int64(z.AncestorRetention))
+		}
+		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+			// string "ua"
+			o = append(o, 0xa2, 0x75, 0x61)
+			o = msgp.AppendInt64(o, int64(z.UnreachableAfter))
 		}
 	}
 	return
@@ -2462,6 +2480,26 @@ func (z *RunSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.Retention = job.Duration(zb0009)
 			}
+		case "are":
+			{
+				var zb0010 int64
+				zb0010, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "AncestorRetention")
+					return
+				}
+				z.AncestorRetention = job.Duration(zb0010)
+			}
+		case "ua":
+			{
+				var zb0011 int64
+				zb0011, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "UnreachableAfter")
+					return
+				}
+				z.UnreachableAfter = job.Duration(zb0011)
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -2502,7 +2540,7 @@ func (z *RunSpec) Msgsize() (s int) {
 	for za0002 := range z.Tags {
 		s += msgp.StringPrefixSize + len(z.Tags[za0002])
 	}
-	s += 3 + msgp.Int64Size
+	s += 3 + msgp.Int64Size + 4 + msgp.Int64Size + 3 + msgp.Int64Size
 	return
 }
 
@@ -2510,8 +2548,8 @@ func (z *RunSpec) Msgsize() (s int) {
 func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(35)
-	var zb0001Mask uint64 /* 35 bits */
+	zb0001Len := uint32(36)
+	var zb0001Mask uint64 /* 36 bits */
 	_ = zb0001Mask
 	if z.Phase == 0 {
 		zb0001Len--
@@ -2545,109 +2583,113 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.WakeAt == 0 {
+	if len(z.Warnings) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.StartedAt == 0 {
+	if z.WakeAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.FinishedAt == 0 {
+	if z.StartedAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.Deadline == 0 {
+	if z.FinishedAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.PausedAt == 0 {
+	if z.Deadline == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.PausedBy == "" {
+	if z.PausedAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.PausedByParent == false {
+	if z.PausedBy == "" {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
-	if z.PausedByUser == false {
+	if z.PausedByParent == false {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.StopLevel == 0 {
+	if z.PausedByUser == false {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if z.StopReason == "" {
+	if z.StopLevel == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
-	if z.Reason == "" {
+	if z.StopReason == "" {
 		zb0001Len--
 		zb0001Mask |= 0x80000
 	}
-	if z.LastSequence == 0 {
+	if z.Reason == "" {
 		zb0001Len--
 		zb0001Mask |= 0x100000
 	}
-	if z.NeedsLeader == false {
+	if z.LastSequence == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200000
 	}
-	if len(z.Signals) == 0 {
+	if z.NeedsLeader == false {
 		zb0001Len--
 		zb0001Mask |= 0x400000
 	}
-	if z.LastSignalAt == 0 {
+	if len(z.Signals) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800000
 	}
-	if z.SignalSync == 0 {
+	if z.LastSignalAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000000
 	}
-	if z.ApprovalReset == false {
+	if z.SignalSync == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
 	}
-	if z.RetriedAt == 0 {
+	if z.ApprovalReset == false {
 		zb0001Len--
 		zb0001Mask |= 0x4000000
 	}
-	if z.Retries == 0 {
+	if z.RetriedAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8000000
 	}
-	if z.QueuedRetry == nil {
+	if z.Retries == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10000000
 	}
-	if z.CompensationRequested == false {
+	if z.QueuedRetry == nil {
 		zb0001Len--
 		zb0001Mask |= 0x20000000
 	}
-	if z.RollbackRule == 0 {
+	if z.CompensationRequested == false {
 		zb0001Len--
 		zb0001Mask |= 0x40000000
 	}
-	if z.OutcomeBeforeRollback == 0 {
+	if z.RollbackRule == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80000000
 	}
-	if z.ErrorBeforeRollback == nil {
+	if z.OutcomeBeforeRollback == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100000000
 	}
-	if z.Recovery == nil {
+	if z.ErrorBeforeRollback == nil {
 		zb0001Len--
 		zb0001Mask |= 0x200000000
 	}
-	if len(z.Seed) == 0 {
+	if z.Recovery == nil {
 		zb0001Len--
 		zb0001Mask |= 0x400000000
+	}
+	if len(z.Seed) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x800000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -2731,108 +2773,120 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x200) == 0 { // if not omitted
-			// string "wk"
-			o = append(o, 0xa2, 0x77, 0x6b)
-			o = msgp.AppendInt64(o, int64(z.WakeAt))
-		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
-			// string "sa"
-			o = append(o, 0xa2, 0x73, 0x61)
-			o = msgp.AppendInt64(o, int64(z.StartedAt))
-		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
-			// string "ea"
-			o = append(o, 0xa2, 0x65, 0x61)
-			o = msgp.AppendInt64(o, int64(z.FinishedAt))
-		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
-			// string "dl"
-			o = append(o, 0xa2, 0x64, 0x6c)
-			o = msgp.AppendInt64(o, int64(z.Deadline))
-		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
-			// string "pa"
-			o = append(o, 0xa2, 0x70, 0x61)
-			o = msgp.AppendInt64(o, int64(z.PausedAt))
-		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
-			// string "pb"
-			o = append(o, 0xa2, 0x70, 0x62)
-			o = msgp.AppendString(o, z.PausedBy)
-		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
-			// string "pp"
-			o = append(o, 0xa2, 0x70, 0x70)
-			o = msgp.AppendBool(o, z.PausedByParent)
-		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
-			// string "pu"
-			o = append(o, 0xa2, 0x70, 0x75)
-			o = msgp.AppendBool(o, z.PausedByUser)
-		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
-			// string "sl"
-			o = append(o, 0xa2, 0x73, 0x6c)
-			o = msgp.AppendUint8(o, uint8(z.StopLevel))
-		}
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
-			// string "sr"
-			o = append(o, 0xa2, 0x73, 0x72)
-			o = msgp.AppendString(o, z.StopReason)
-		}
-		if (zb0001Mask & 0x80000) == 0 { // if not omitted
-			// string "r"
-			o = append(o, 0xa1, 0x72)
-			o = msgp.AppendString(o, z.Reason)
-		}
-		if (zb0001Mask & 0x100000) == 0 { // if not omitted
-			// string "en"
-			o = append(o, 0xa2, 0x65, 0x6e)
-			o = msgp.AppendInt(o, z.LastSequence)
-		}
-		if (zb0001Mask & 0x200000) == 0 { // if not omitted
-			// string "ac"
-			o = append(o, 0xa2, 0x61, 0x63)
-			o = msgp.AppendBool(o, z.NeedsLeader)
-		}
-		if (zb0001Mask & 0x400000) == 0 { // if not omitted
-			// string "sg"
-			o = append(o, 0xa2, 0x73, 0x67)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Signals)))
-			for za0001 := range z.Signals {
-				o, err = (*jobcodec.Signal)(&z.Signals[za0001]).MarshalMsg(o)
+			// string "wa"
+			o = append(o, 0xa2, 0x77, 0x61)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Warnings)))
+			for za0001 := range z.Warnings {
+				o, err = z.Warnings[za0001].MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "Signals", za0001)
+					err = msgp.WrapError(err, "Warnings", za0001)
 					return
 				}
 			}
 		}
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
+			// string "wk"
+			o = append(o, 0xa2, 0x77, 0x6b)
+			o = msgp.AppendInt64(o, int64(z.WakeAt))
+		}
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
+			// string "sa"
+			o = append(o, 0xa2, 0x73, 0x61)
+			o = msgp.AppendInt64(o, int64(z.StartedAt))
+		}
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+			// string "ea"
+			o = append(o, 0xa2, 0x65, 0x61)
+			o = msgp.AppendInt64(o, int64(z.FinishedAt))
+		}
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+			// string "dl"
+			o = append(o, 0xa2, 0x64, 0x6c)
+			o = msgp.AppendInt64(o, int64(z.Deadline))
+		}
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+			// string "pa"
+			o = append(o, 0xa2, 0x70, 0x61)
+			o = msgp.AppendInt64(o, int64(z.PausedAt))
+		}
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+			// string "pb"
+			o = append(o, 0xa2, 0x70, 0x62)
+			o = msgp.AppendString(o, z.PausedBy)
+		}
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+			// string "pp"
+			o = append(o, 0xa2, 0x70, 0x70)
+			o = msgp.AppendBool(o, z.PausedByParent)
+		}
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+			// string "pu"
+			o = append(o, 0xa2, 0x70, 0x75)
+			o = msgp.AppendBool(o, z.PausedByUser)
+		}
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+			// string "sl"
+			o = append(o, 0xa2, 0x73, 0x6c)
+			o = msgp.AppendUint8(o, uint8(z.StopLevel))
+		}
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+			// string "sr"
+			o = append(o, 0xa2, 0x73, 0x72)
+			o = msgp.AppendString(o, z.StopReason)
+		}
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+			// string "r"
+			o = append(o, 0xa1, 0x72)
+			o = msgp.AppendString(o, z.Reason)
+		}
+		if (zb0001Mask & 0x200000) == 0 { // if not omitted
+			// string "en"
+			o = append(o, 0xa2, 0x65, 0x6e)
+			o = msgp.AppendInt(o, z.LastSequence)
+		}
+		if (zb0001Mask & 0x400000) == 0 { // if not omitted
+			// string "ac"
+			o = append(o, 0xa2, 0x61, 0x63)
+			o = msgp.AppendBool(o, z.NeedsLeader)
+		}
 		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+			// string "sg"
+			o = append(o, 0xa2, 0x73, 0x67)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Signals)))
+			for za0002 := range z.Signals {
+				o, err = (*jobcodec.Signal)(&z.Signals[za0002]).MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Signals", za0002)
+					return
+				}
+			}
+		}
+		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
 			// string "ls"
 			o = append(o, 0xa2, 0x6c, 0x73)
 			o = msgp.AppendInt64(o, int64(z.LastSignalAt))
 		}
-		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
 			// string "sy"
 			o = append(o, 0xa2, 0x73, 0x79)
 			o = msgp.AppendInt(o, z.SignalSync)
 		}
-		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
 			// string "ar"
 			o = append(o, 0xa2, 0x61, 0x72)
 			o = msgp.AppendBool(o, z.ApprovalReset)
 		}
-		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
 			// string "rta"
 			o = append(o, 0xa3, 0x72, 0x74, 0x61)
 			o = msgp.AppendInt64(o, int64(z.RetriedAt))
 		}
-		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
 			// string "rt"
 			o = append(o, 0xa2, 0x72, 0x74)
 			o = msgp.AppendInt(o, z.Retries)
 		}
-		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
 			// string "qr"
 			o = append(o, 0xa2, 0x71, 0x72)
 			if z.QueuedRetry == nil {
@@ -2845,22 +2899,22 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
 			// string "ud"
 			o = append(o, 0xa2, 0x75, 0x64)
 			o = msgp.AppendBool(o, z.CompensationRequested)
 		}
-		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
 			// string "rr"
 			o = append(o, 0xa2, 0x72, 0x72)
 			o = msgp.AppendUint8(o, uint8(z.RollbackRule))
 		}
-		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
 			// string "bo"
 			o = append(o, 0xa2, 0x62, 0x6f)
 			o = msgp.AppendUint8(o, uint8(z.OutcomeBeforeRollback))
 		}
-		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
 			// string "be"
 			o = append(o, 0xa2, 0x62, 0x65)
 			if z.ErrorBeforeRollback == nil {
@@ -2873,7 +2927,7 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
 			// string "rc"
 			o = append(o, 0xa2, 0x72, 0x63)
 			if z.Recovery == nil {
@@ -2918,7 +2972,7 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000000) == 0 { // if not omitted
 			// string "sd"
 			o = append(o, 0xa2, 0x73, 0x64)
 			o = msgp.AppendBytes(o, z.Seed)
@@ -3070,55 +3124,74 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
-		case "wk":
-			{
-				var zb0008 int64
-				zb0008, bts, err = msgp.ReadInt64Bytes(bts)
+		case "wa":
+			var zb0008 uint32
+			zb0008, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Warnings")
+				return
+			}
+			if cap(z.Warnings) >= int(zb0008) {
+				z.Warnings = (z.Warnings)[:zb0008]
+			} else {
+				z.Warnings = make([]RunWarning, zb0008)
+			}
+			for za0001 := range z.Warnings {
+				bts, err = z.Warnings[za0001].UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "WakeAt")
+					err = msgp.WrapError(err, "Warnings", za0001)
 					return
 				}
-				z.WakeAt = job.Time(zb0008)
 			}
-		case "sa":
+		case "wk":
 			{
 				var zb0009 int64
 				zb0009, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "StartedAt")
+					err = msgp.WrapError(err, "WakeAt")
 					return
 				}
-				z.StartedAt = job.Time(zb0009)
+				z.WakeAt = job.Time(zb0009)
 			}
-		case "ea":
+		case "sa":
 			{
 				var zb0010 int64
 				zb0010, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "FinishedAt")
+					err = msgp.WrapError(err, "StartedAt")
 					return
 				}
-				z.FinishedAt = job.Time(zb0010)
+				z.StartedAt = job.Time(zb0010)
 			}
-		case "dl":
+		case "ea":
 			{
 				var zb0011 int64
 				zb0011, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Deadline")
+					err = msgp.WrapError(err, "FinishedAt")
 					return
 				}
-				z.Deadline = job.Time(zb0011)
+				z.FinishedAt = job.Time(zb0011)
 			}
-		case "pa":
+		case "dl":
 			{
 				var zb0012 int64
 				zb0012, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
+					err = msgp.WrapError(err, "Deadline")
+					return
+				}
+				z.Deadline = job.Time(zb0012)
+			}
+		case "pa":
+			{
+				var zb0013 int64
+				zb0013, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
 					err = msgp.WrapError(err, "PausedAt")
 					return
 				}
-				z.PausedAt = job.Time(zb0012)
+				z.PausedAt = job.Time(zb0013)
 			}
 		case "pb":
 			z.PausedBy, bts, err = msgp.ReadStringBytes(bts)
@@ -3140,13 +3213,13 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "sl":
 			{
-				var zb0013 uint8
-				zb0013, bts, err = msgp.ReadUint8Bytes(bts)
+				var zb0014 uint8
+				zb0014, bts, err = msgp.ReadUint8Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "StopLevel")
 					return
 				}
-				z.StopLevel = StopLevel(zb0013)
+				z.StopLevel = StopLevel(zb0014)
 			}
 		case "sr":
 			z.StopReason, bts, err = msgp.ReadStringBytes(bts)
@@ -3173,33 +3246,33 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "sg":
-			var zb0014 uint32
-			zb0014, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0015 uint32
+			zb0015, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Signals")
 				return
 			}
-			if cap(z.Signals) >= int(zb0014) {
-				z.Signals = (z.Signals)[:zb0014]
+			if cap(z.Signals) >= int(zb0015) {
+				z.Signals = (z.Signals)[:zb0015]
 			} else {
-				z.Signals = make([]job.Signal, zb0014)
+				z.Signals = make([]job.Signal, zb0015)
 			}
-			for za0001 := range z.Signals {
-				bts, err = (*jobcodec.Signal)(&z.Signals[za0001]).UnmarshalMsg(bts)
+			for za0002 := range z.Signals {
+				bts, err = (*jobcodec.Signal)(&z.Signals[za0002]).UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Signals", za0001)
+					err = msgp.WrapError(err, "Signals", za0002)
 					return
 				}
 			}
 		case "ls":
 			{
-				var zb0015 int64
-				zb0015, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0016 int64
+				zb0016, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "LastSignalAt")
 					return
 				}
-				z.LastSignalAt = job.Time(zb0015)
+				z.LastSignalAt = job.Time(zb0016)
 			}
 		case "sy":
 			z.SignalSync, bts, err = msgp.ReadIntBytes(bts)
@@ -3215,13 +3288,13 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "rta":
 			{
-				var zb0016 int64
-				zb0016, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0017 int64
+				zb0017, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "RetriedAt")
 					return
 				}
-				z.RetriedAt = job.Time(zb0016)
+				z.RetriedAt = job.Time(zb0017)
 			}
 		case "rt":
 			z.Retries, bts, err = msgp.ReadIntBytes(bts)
@@ -3254,23 +3327,23 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "rr":
 			{
-				var zb0017 uint8
-				zb0017, bts, err = msgp.ReadUint8Bytes(bts)
+				var zb0018 uint8
+				zb0018, bts, err = msgp.ReadUint8Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "RollbackRule")
 					return
 				}
-				z.RollbackRule = RollbackRule(zb0017)
+				z.RollbackRule = RollbackRule(zb0018)
 			}
 		case "bo":
 			{
-				var zb0018 uint8
-				zb0018, bts, err = msgp.ReadUint8Bytes(bts)
+				var zb0019 uint8
+				zb0019, bts, err = msgp.ReadUint8Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "OutcomeBeforeRollback")
 					return
 				}
-				z.OutcomeBeforeRollback = job.RunState(zb0018)
+				z.OutcomeBeforeRollback = job.RunState(zb0019)
 			}
 		case "be":
 			if msgp.IsNil(bts) {
@@ -3300,14 +3373,14 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Recovery == nil {
 					z.Recovery = new(RollbackRecovery)
 				}
-				var zb0019 uint32
-				zb0019, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0020 uint32
+				zb0020, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Recovery")
 					return
 				}
-				for zb0019 > 0 {
-					zb0019--
+				for zb0020 > 0 {
+					zb0020--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "Recovery")
@@ -3373,9 +3446,13 @@ func (z *RunStatus) Msgsize() (s int) {
 	} else {
 		s += (*jobcodec.RunError)(z.Error).Msgsize()
 	}
+	s += 3 + msgp.ArrayHeaderSize
+	for za0001 := range z.Warnings {
+		s += z.Warnings[za0001].Msgsize()
+	}
 	s += 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.PausedBy) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Uint8Size + 3 + msgp.StringPrefixSize + len(z.StopReason) + 2 + msgp.StringPrefixSize + len(z.Reason) + 3 + msgp.IntSize + 3 + msgp.BoolSize + 3 + msgp.ArrayHeaderSize
-	for za0001 := range z.Signals {
-		s += (*jobcodec.Signal)(&z.Signals[za0001]).Msgsize()
+	for za0002 := range z.Signals {
+		s += (*jobcodec.Signal)(&z.Signals[za0002]).Msgsize()
 	}
 	s += 3 + msgp.Int64Size + 3 + msgp.IntSize + 3 + msgp.BoolSize + 4 + msgp.Int64Size + 3 + msgp.IntSize + 3
 	if z.QueuedRetry == nil {
@@ -4248,6 +4325,104 @@ func (z *RunStep) Msgsize() (s int) {
 	} else {
 		s += 1 + 2 + msgp.Uint64Size + 2 + msgp.Uint32Size
 	}
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z *RunWarning) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(4)
+	var zb0001Mask uint8 /* 4 bits */
+	_ = zb0001Mask
+	if z.Repeated == false {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "s"
+		o = append(o, 0xa1, 0x73)
+		o = msgp.AppendString(o, z.Step)
+		// string "j"
+		o = append(o, 0xa1, 0x6a)
+		o = msgp.AppendInt64(o, int64(z.Job))
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "r"
+			o = append(o, 0xa1, 0x72)
+			o = msgp.AppendBool(o, z.Repeated)
+		}
+		// string "m"
+		o = append(o, 0xa1, 0x6d)
+		o = msgp.AppendString(o, z.Message)
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *RunWarning) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "s":
+			z.Step, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Step")
+				return
+			}
+		case "j":
+			{
+				var zb0002 int64
+				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Job")
+					return
+				}
+				z.Job = job.ID(zb0002)
+			}
+		case "r":
+			z.Repeated, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Repeated")
+				return
+			}
+		case "m":
+			z.Message, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Message")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *RunWarning) Msgsize() (s int) {
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Step) + 2 + msgp.Int64Size + 2 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.Message)
 	return
 }
 

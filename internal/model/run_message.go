@@ -98,6 +98,8 @@ type RunMessage struct {
 	Force bool `msg:"fc,omitempty"`
 	// JobSteps lists the durable steps of the finished job, or is nil if there are none.
 	JobSteps *job.Steps `msg:"in,omitempty"`
+	// Warnings holds the warning of the finished job, or those of the finished child run.
+	Warnings []RunWarning `msg:"wa,omitempty"`
 	// Traceparent identifies the span of the step that sent a RunRetry message to its child run.
 	Traceparent string `msg:"tp,omitempty"`
 	// SpilledPayloadRow is nonzero if Payload is stored in a separate row. See

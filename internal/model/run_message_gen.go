@@ -12,8 +12,8 @@ import (
 func (z *RunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(22)
-	var zb0001Mask uint32 /* 22 bits */
+	zb0001Len := uint32(23)
+	var zb0001Mask uint32 /* 23 bits */
 	_ = zb0001Mask
 	if z.By == "" {
 		zb0001Len--
@@ -87,13 +87,17 @@ func (z *RunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x80000
 	}
-	if z.Traceparent == "" {
+	if len(z.Warnings) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100000
 	}
-	if z.SpilledPayloadRow == 0 {
+	if z.Traceparent == "" {
 		zb0001Len--
 		zb0001Mask |= 0x200000
+	}
+	if z.SpilledPayloadRow == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x400000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -221,11 +225,23 @@ func (z *RunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+			// string "wa"
+			o = append(o, 0xa2, 0x77, 0x61)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Warnings)))
+			for za0001 := range z.Warnings {
+				o, err = z.Warnings[za0001].MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Warnings", za0001)
+					return
+				}
+			}
+		}
+		if (zb0001Mask & 0x200000) == 0 { // if not omitted
 			// string "tp"
 			o = append(o, 0xa2, 0x74, 0x70)
 			o = msgp.AppendString(o, z.Traceparent)
 		}
-		if (zb0001Mask & 0x200000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000) == 0 { // if not omitted
 			// string "sl"
 			o = append(o, 0xa2, 0x73, 0x6c)
 			o = msgp.AppendInt64(o, z.SpilledPayloadRow)
@@ -433,6 +449,25 @@ func (z *RunMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "wa":
+			var zb0009 uint32
+			zb0009, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Warnings")
+				return
+			}
+			if cap(z.Warnings) >= int(zb0009) {
+				z.Warnings = (z.Warnings)[:zb0009]
+			} else {
+				z.Warnings = make([]RunWarning, zb0009)
+			}
+			for za0001 := range z.Warnings {
+				bts, err = z.Warnings[za0001].UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Warnings", za0001)
+					return
+				}
+			}
 		case "tp":
 			z.Traceparent, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
@@ -476,6 +511,10 @@ func (z *RunMessage) Msgsize() (s int) {
 		s += msgp.NilSize
 	} else {
 		s += (*jobcodec.Steps)(z.JobSteps).Msgsize()
+	}
+	s += 3 + msgp.ArrayHeaderSize
+	for za0001 := range z.Warnings {
+		s += z.Warnings[za0001].Msgsize()
 	}
 	s += 3 + msgp.StringPrefixSize + len(z.Traceparent) + 3 + msgp.Int64Size
 	return

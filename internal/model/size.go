@@ -85,7 +85,7 @@ func RunErrorSize(e *job.RunError) int {
 
 // RunMessageSize returns the size in bytes of the message's variable-length fields.
 func RunMessageSize(m *RunMessage) int {
-	return len(m.By) + len(m.Step) + len(m.Name) + len(m.Payload) + len(m.Text) + RunErrorSize(m.Error) + stepSummarySize(m.JobSteps)
+	return len(m.By) + len(m.Step) + len(m.Name) + len(m.Payload) + len(m.Text) + RunErrorSize(m.Error) + stepSummarySize(m.JobSteps) + RunWarningsSize(m.Warnings)
 }
 
 // RunStepSize returns the size in bytes of the step's variable-length data, which counts toward

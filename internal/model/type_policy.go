@@ -1,6 +1,10 @@
 package model
 
-import "github.com/orrery-io/orrery/api/job"
+import (
+	"cmp"
+
+	"github.com/orrery-io/orrery/api/job"
+)
 
 // DefaultsOf builds a job type's defaults from the values in s. The FieldSet argument lists the
 // fields that the user specified explicitly. If the user specified no fields, DefaultsOf returns
@@ -40,11 +44,12 @@ func ApplyDefaults(d *job.Defaults, s *Spec, omitted FieldSet) {
 	if omitted&FieldPriority != 0 && d.Priority != nil {
 		s.Priority = *d.Priority
 	}
-	if omitted&FieldMaxAttempts != 0 && d.MaxAttempts != 0 {
-		s.MaxAttempts = d.MaxAttempts
-	}
-	if omitted&FieldRetry != 0 && d.Retry != nil {
+	inheritsRetry := omitted&FieldRetry != 0 && d.Retry != nil
+	if inheritsRetry {
 		s.Retry = *d.Retry
+	}
+	if omitted&FieldMaxAttempts != 0 && (d.MaxAttempts != 0 || inheritsRetry) {
+		s.MaxAttempts = cmp.Or(d.MaxAttempts, DefaultAttempts(s.Type, inheritsRetry))
 	}
 	if omitted&FieldTimeout != 0 && d.Timeout != 0 {
 		s.Timeout = d.Timeout

@@ -20,7 +20,7 @@ const maxQuotedBytes = 64
 // NormalizeSpec fills in the defaults of a spec. It does not validate.
 func NormalizeSpec(s *Spec) {
 	s.Queue = cmp.Or(s.Queue, job.DefaultQueue)
-	s.MaxAttempts = cmp.Or(s.MaxAttempts, job.DefaultMaxAttempts)
+	s.MaxAttempts = cmp.Or(s.MaxAttempts, DefaultAttempts(s.Type, !s.Retry.IsZero()))
 	if s.Placement == string(LeastLoaded) {
 		s.Placement = ""
 	}

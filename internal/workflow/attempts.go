@@ -130,6 +130,9 @@ func (ev *evaluator) handleStepEnded(m *model.RunMessage) {
 	if !ev.isWorking(s) {
 		return
 	}
+	for _, w := range m.Warnings {
+		ev.status.AddWarning(w)
+	}
 	if m.Flags.Has(model.ContainsApproval) {
 		ev.markApproved(s)
 	}

@@ -173,7 +173,7 @@ func (ev *evaluator) emit(e model.CustomEvent) {
 // submitJob adds a job for a step, or for the scope's loop item, to the transition.
 func (ev *evaluator) submitJob(s *step, sc *evalScope, tmpl *model.Template, computed bool) {
 	ev.chargeStart(s, len(tmpl.Payload))
-	j := StepJob{Step: s.id, Item: sc.itemNumber, Template: tmpl, Computed: computed}
+	j := StepJob{Step: s.id, Item: sc.itemNumber, Template: tmpl, Computed: computed, UnreachableAfter: ev.unreachableAfter(s)}
 	if tmpl.Requires != "" && (s.compensatedStep != nil || ev.run.InCompensation) {
 		if target := sc.agent(); target != nil {
 			j.RestoresAgent = target.ID
@@ -192,6 +192,7 @@ func (ev *evaluator) startChild(s *step, sc *evalScope, c ChildRun) {
 	c.Step = s.id
 	c.Item = sc.itemNumber
 	c.Fanout = ev.childFanout(s)
+	c.UnreachableAfter = ev.unreachableAfter(s)
 	ev.transition.RunsToStart = append(ev.transition.RunsToStart, c)
 }
 

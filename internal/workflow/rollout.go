@@ -96,6 +96,18 @@ func (sc *evalScope) pinnedAgent(s *step) *model.RunAgent {
 	return sc.agent()
 }
 
+// unreachableAfter returns the shortest unreachable_after of the rollouts that enclose the work of s, or zero.
+func (ev *evaluator) unreachableAfter(s *step) job.Duration {
+	outer := ev.run.UnreachableAfter
+	st := ev.stepState(s)
+	if st == nil || st.Loop == nil || st.Loop.Rollout == nil {
+		return outer
+	}
+
+	own := st.Loop.Rollout.UnreachableAfter
+	return min(own, cmp.Or(outer, own))
+}
+
 // isOverBudget reports whether too many targets have failed or were unreachable. A target's failed
 // rollback is never tolerated.
 func isOverBudget(st *model.RunStep) bool {

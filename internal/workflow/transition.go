@@ -110,6 +110,8 @@ type StepJob struct {
 	Computed bool
 	// RestoresAgent is copied to the job's model.Spec.
 	RestoresAgent string
+	// UnreachableAfter is the shortest unreachable_after of the rollouts that enclose the job, or zero.
+	UnreachableAfter job.Duration
 }
 
 // ChildRun is a run to start for a step or a loop item.
@@ -139,8 +141,9 @@ type ChildRun struct {
 	// Detached is set if the step does not wait for the child. The step then completes as soon as
 	// the child has been created.
 	Detached bool
-	// Fanout is copied to the child's model.RunSpec.
-	Fanout int64
+	// Fanout and UnreachableAfter are copied to the child's model.RunSpec.
+	Fanout           int64
+	UnreachableAfter job.Duration
 }
 
 // ReopenedRun is a finished child run to compensate (model.RunCompensate), recover

@@ -32,6 +32,24 @@ func submitAndFinish(l *fsmtest.FakeRaftLog, namespace string, spec model.Spec) 
 
 func completedRetention(d job.Duration) *job.Retention { return &job.Retention{Completed: d} }
 
+func TestWorkflowRetentionOnlyLengthens(t *testing.T) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
+		setDurationSetting(l, "retention_completed", 2*job.Hour)
+		shorter := submitAndFinish(l, "", model.Spec{MinRetention: job.Hour})
+		longer := submitAndFinish(l, "", model.Spec{MinRetention: 3 * job.Hour})
+
+		sweepAfter(l, 30*time.Minute)
+		for hours := 1; hours <= 3; hours++ {
+			sweepAfter(l, time.Hour)
+			for id, want := range map[job.ID]bool{shorter: hours < 2, longer: hours < 3} {
+				if _, err := l.Machine.Job(t.Context(), id); (err == nil) != want {
+					t.Errorf("after %dh30m: job %d exists = %t, want %t", hours, id, err == nil, want)
+				}
+			}
+		}
+	})
+}
+
 // TestMostSpecificRuleWins sets a different retention period at every level and checks the order in
 // which jobs are deleted.
 func TestMostSpecificRuleWins(t *testing.T) {

@@ -62,6 +62,10 @@ func (t *leaderTerm) addStarts(e *runEnv, x *transition, change *workflow.Transi
 		} else {
 			submit.RunStep = &job.StepRef{Run: c.Run, Step: j.Step, Item: j.Item}
 			submit.Spec.RestoresAgent = j.RestoresAgent
+			submit.Spec.MinRetention = max(e.run.Retention, e.run.AncestorRetention)
+			if submit.Spec.IsOneAttemptCommand() {
+				submit.Spec.InitialLease = t.commandLease(e.run, j)
+			}
 			submit.Spec.Traceparent = t.stepJobTraceparent(x.runAfter, j.Step, &submit.Spec)
 			c.JobsToSubmit = append(c.JobsToSubmit, *submit)
 			size += submit.Msgsize()
@@ -92,6 +96,24 @@ func (t *leaderTerm) addStarts(e *runEnv, x *transition, change *workflow.Transi
 		}
 	}
 	return true
+}
+
+// commandLease returns the lease with which a one-attempt command of r starts. A longer one would let a lost
+// agent delay the next tick of the run's schedule, or delay a rollout beyond its unreachable_after.
+func (t *leaderTerm) commandLease(r *model.Run, j workflow.StepJob) job.Duration {
+	lease := job.MaxAutomaticLease
+	if j.UnreachableAfter != 0 {
+		lease = min(lease, j.UnreachableAfter)
+	}
+	if r.Schedule == "" {
+		return lease
+	}
+
+	// The schedule may have been deleted or replaced since the run started.
+	if s, err := t.Machine.Schedule(model.KeyOf(r.Namespace, r.Schedule)); err == nil && s.Template.InitialLease != 0 {
+		lease = min(lease, s.Template.InitialLease)
+	}
+	return lease
 }
 
 // startCount returns the number of jobs and child runs that x starts.
@@ -135,6 +157,8 @@ func (t *leaderTerm) childRunSpec(e *runEnv, c *workflow.ChildRun, work *budget.
 		spec.Cause = model.RunCause{Kind: "run", Name: c.Step, ID: r.ID.String()}
 	} else {
 		spec.Parent = &job.StepRef{Run: r.ID, Step: c.Step, Item: c.Item}
+		spec.AncestorRetention = max(r.Retention, r.AncestorRetention)
+		spec.UnreachableAfter = c.UnreachableAfter
 	}
 	if c.LoopBodyStepID != "" {
 		spec.Depth = r.Depth

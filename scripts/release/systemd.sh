@@ -97,7 +97,7 @@ check() {
 
 	: A running attempt dies even if its supervisor cannot kill it. Kept background work still survives.
 	# shellcheck disable=SC2016 # the job's shell expands the variables
-	orrery job submit exec --payload '{"argv":["sh","-c","test -e ~/pids && exit; setsid sleep 600 & echo $PPID $! >~/pids; wait"],"keep_background":true}'
+	orrery job submit exec --max-attempts 2 --payload '{"argv":["sh","-c","test -e ~/pids && exit; setsid sleep 600 & echo $PPID $! >~/pids; wait"],"keep_background":true}'
 	await test -s $home/pids
 	read -r supervisor child <$home/pids
 	agent=$(systemctl show --value --property MainPID orrery-agent)

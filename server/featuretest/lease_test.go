@@ -72,7 +72,7 @@ func (x *exclusiveJob) register(a *agent.Agent) {
 var commandPayload = map[string]any{"argv": []string{"export"}}
 
 func (x *exclusiveJob) start(c *client.Client, lease time.Duration) job.ID {
-	id := succeeds(c.Submit(x.t.Context(), api.Submission{Type: "exec", Payload: commandPayload, Lease: lease}))(x.t).ID
+	id := succeeds(c.Submit(x.t.Context(), api.Submission{Type: "exec", Payload: commandPayload, Lease: lease, MaxAttempts: 2}))(x.t).ID
 	receive(x.t, x.started)
 	return id
 }
@@ -120,7 +120,7 @@ func TestScheduledCommandStartsWithItsInterval(t *testing.T) {
 			x := newExclusiveJob(t)
 			sim.StartAgent(agent.Config{}, x.register)
 			c := sim.Client()
-			d := api.ScheduleDefinition{Expressions: []string{expression}, Template: api.ScheduleTemplate{Type: "exec", Payload: commandPayload}}
+			d := api.ScheduleDefinition{Expressions: []string{expression}, Template: api.ScheduleTemplate{Type: "exec", Payload: commandPayload, MaxAttempts: 2}}
 			succeeds(c.Schedules.Put(t.Context(), "backup", d, client.Precondition{}))(t)
 			id := succeeds(c.Schedules.Run(t.Context(), "backup", ""))(t).Job.ID
 			succeeds(c.Schedules.Pause(t.Context(), "backup", "", time.Time{}))(t)

@@ -29,9 +29,9 @@ const (
 	ownRetention Class = 1 << 10 // the row sets its own retention period, so no rule applies
 	hasKey       Class = 1 << 11 // the job has an idempotency key
 	// The upper bits hold two 24-bit durations in whole hours: Entry.Base - Entry.At at baseShift, and
-	// Entry.UniqueUntil - Entry.At at uniqueShift.
-	baseShift, uniqueShift = 12, 36
-	maxHours               = 1<<24 - 1
+	// Entry.KeptUntil - Entry.At at keptShift.
+	baseShift, keptShift = 12, 36
+	maxHours             = 1<<24 - 1
 )
 
 func hoursBetween(from, to job.Time) Class {
@@ -59,7 +59,7 @@ func (c Class) Retention(rule func(job.State) job.Duration) (keep job.Duration) 
 // MinAge returns the minimum time from Entry.At to a row's expiry. Because of rounding, a row may
 // expire up to an hour later. keep is the result of Retention.
 func (c Class) MinAge(keep, keyLifetime job.Duration) job.Duration {
-	age := max(keep+job.Duration(c>>baseShift&maxHours)*job.Hour, job.Duration(c>>uniqueShift)*job.Hour)
+	age := max(keep+job.Duration(c>>baseShift&maxHours)*job.Hour, job.Duration(c>>keptShift)*job.Hour)
 	if c&hasKey != 0 {
 		age = max(age, keyLifetime)
 	}
@@ -71,11 +71,12 @@ type Entry struct {
 	Group
 	ID job.ID
 	// At orders the entries of a group. It is the creation time of a job that has an idempotency key
-	// or a uniqueness period, because both start then. Otherwise it equals Base.
+	// or a KeptUntil time. Otherwise it equals Base.
 	At job.Time
 	// Base is the finish time plus the row's own retention period, if any.
-	Base        job.Time
-	UniqueUntil job.Time
+	Base job.Time
+	// KeptUntil is record.KeptUntil. Its column is unique_until.
+	KeptUntil job.Time
 	// Held is set for a loop item's run, which is deleted only with its parent.
 	Held bool
 
@@ -85,7 +86,7 @@ type Entry struct {
 
 // ExpiresAt returns when the row may be deleted. keep is the result of Class.Retention.
 func (e *Entry) ExpiresAt(keep, keyLifetime job.Duration) job.Time {
-	return max(e.At.Add(e.Class.MinAge(keep, keyLifetime)), e.Base.Add(keep), e.UniqueUntil)
+	return max(e.At.Add(e.Class.MinAge(keep, keyLifetime)), e.Base.Add(keep), e.KeptUntil)
 }
 
 func newEntry(id job.ID, place string, state job.State, finishedAt job.Time, retention job.Duration) Entry {
@@ -106,10 +107,10 @@ func OfJob(j *model.Job) Entry {
 	if j.IdempotencyKey != "" {
 		e.Class |= hasKey
 	}
-	e.UniqueUntil = record.DedupKeyExpiry(j)
-	if e.UniqueUntil != 0 || j.IdempotencyKey != "" {
+	e.KeptUntil = record.KeptUntil(j)
+	if e.KeptUntil != 0 || j.IdempotencyKey != "" {
 		e.At = j.CreatedAt
-		e.Class |= hoursBetween(e.At, e.Base)<<baseShift | hoursBetween(e.At, e.UniqueUntil)<<uniqueShift
+		e.Class |= hoursBetween(e.At, e.Base)<<baseShift | hoursBetween(e.At, e.KeptUntil)<<keptShift
 	}
 	return e
 }
@@ -150,7 +151,7 @@ func (e *Entry) Insert(tx *database.Tx, kind Kind) error {
 		held = 1
 	}
 	return tx.Exec("INSERT OR REPLACE INTO expiry (kind, id, place, class, at, base, unique_until, held, finished_at) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)",
-		int64(kind), int64(e.ID), e.Place, int64(e.Class), int64(e.At), int64(e.Base), int64(e.UniqueUntil), held, int64(e.finishedAt))
+		int64(kind), int64(e.ID), e.Place, int64(e.Class), int64(e.At), int64(e.Base), int64(e.KeptUntil), held, int64(e.finishedAt))
 }
 
 // ForEach calls f for every entry in the table expiry.
@@ -159,7 +160,7 @@ func ForEach(ctx context.Context, q database.Queryer, f func(Kind, Entry)) error
 	return database.ForEachRow(ctx, q, query, func(r database.RowScanner) error {
 		var kind Kind
 		var e Entry
-		if err := r.Scan(&kind, &e.ID, &e.Place, &e.Class, &e.At, &e.Base, &e.UniqueUntil, &e.Held, &e.finishedAt); err != nil {
+		if err := r.Scan(&kind, &e.ID, &e.Place, &e.Class, &e.At, &e.Base, &e.KeptUntil, &e.Held, &e.finishedAt); err != nil {
 			return err
 		}
 		f(kind, e)
@@ -188,7 +189,7 @@ func (s *Summary) Add(j *model.Job) {
 		if x := &(*s)[i]; x.Group == e.Group {
 			x.At = min(x.At, e.At)
 			x.Base = min(x.Base, e.Base)
-			x.UniqueUntil = min(x.UniqueUntil, e.UniqueUntil)
+			x.KeptUntil = min(x.KeptUntil, e.KeptUntil)
 			return
 		}
 	}

@@ -375,7 +375,7 @@ var fieldDocs = map[string]string{
 
 	"job.Spec.timeout": "The time limit for each attempt. By default, there is no limit.",
 
-	"job.Spec.lease": "How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows with the time that the attempt has run, up to 5m.",
+	"job.Spec.lease": "How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows with the time that the attempt has run, up to 5m. An exec job with one attempt starts with 5m.",
 
 	"job.Spec.expires_at": "The job expires if it has not started by this time.",
 
@@ -649,6 +649,14 @@ var fieldDocs = map[string]string{
 
 	"job.RunSpec.retention": "How long the run is retained after it finishes. Defaults to the cluster's retention for completed jobs.",
 
+	"job.RunWarning.step": "The ID of the job's step, in the run that created the job.",
+
+	"job.RunWarning.job": "The ID of the step's first job with this warning.",
+
+	"job.RunWarning.repeated": "Whether other jobs of the step had the same warning.",
+
+	"job.RunWarning.message": "The text of the warning.",
+
 	"job.RunCause.kind": "The kind of trigger: schedule, event, webhook or run.",
 
 	"job.RunCause.name": "The name of the schedule or trigger, or the ID of the step.",
@@ -664,6 +672,8 @@ var fieldDocs = map[string]string{
 	"job.RunStatus.output_omitted": "True if the output is too large, or comes from a job whose result was discarded.",
 
 	"job.RunStatus.error": "The error that prevented the run from completing.",
+
+	"job.RunStatus.warnings": "The first 16 distinct warnings of the run's jobs. Those of a child run or a loop iteration are added when it finishes.",
 
 	"job.RunStatus.started_at": "The time at which the run started. Omitted while it is pending.",
 

@@ -25,8 +25,11 @@ func (h *Handler) decodeEdit(x *rest.Exchange, old *model.Schedule, body []byte)
 		return nil, err
 	}
 	isEdited := func(name string) bool { return !rest.SameJSON(before.Template[name], after.Template[name]) }
-	if after.Template != nil && !isEdited("type") {
+	if after.Template != nil {
 		inherited := old.Template.OmittedFields &^ submission.DefaultFieldsWhere(isEdited)
+		if isEdited("type") {
+			inherited &= model.FieldMaxAttempts // the former type's default must not make a command repeat
+		}
 		body = job.JSON(body).MergePatch(submission.PatchRemovingInheritedFields(inherited))
 	}
 	spec, err := DecodeSchedule(body)

@@ -122,7 +122,7 @@ func NewSetScheduleCommand(name string, old *model.Schedule, spec *model.Schedul
 	if err != nil {
 		return nil, err
 	}
-	if spec.Template.Type == "exec" {
+	if spec.Template.Type == model.CommandType || spec.Workflow != "" { // a workflow's steps may be commands
 		c.Spec.Template.InitialLease = initialLease(rule, now)
 	}
 	if old == nil || !due.SameTickTimes(old.ScheduleSpec.Public(), spec.Public()) {

@@ -52,7 +52,6 @@ func (s *Submission) Decode(p rest.FieldPath, raw []byte) error {
 	var d rest.Decoder
 	*s = Submission{}
 	s.Spec.Priority = job.DefaultPriority
-	s.Spec.MaxAttempts = job.DefaultMaxAttempts
 
 	payload := 0
 	parent := p.String()
@@ -69,6 +68,12 @@ func (s *Submission) Decode(p rest.FieldPath, raw []byte) error {
 			f.decode(&d, rest.FieldAt(parent, f.Name), value, to)
 		}
 	})
+
+	// A policy that only repeats the defaults, such as {"backoff":"exponential"}, decodes to the zero value.
+	// It must stay visible, because any policy gives a command more attempts.
+	if s.Spec.Type == model.CommandType && s.Spec.Retry.IsZero() && s.fieldsInheritedFromType()&model.FieldRetry == 0 {
+		s.Spec.Retry.Initial = job.DefaultRetry.Initial
+	}
 
 	if n := max(payload, len(s.Spec.PayloadBytes)); n > job.MaxPayloadBytes {
 		return rest.PayloadTooLarge(rest.FieldAt(parent, "payload").String(), n)

@@ -16,7 +16,7 @@ func TestAttemptsDoNotOverlap(t *testing.T) {
 			addr, nextChild := listenForChildren(t)
 			flags := []string{"--exec", "--worker", `"` + self + `" worker ` + addr}
 			agent := startAgent(t, flags...)
-			id := submit(t, jobType, "--quiet", "--payload", fmt.Sprintf(`{"argv":[%q,"wait",%q]}`, self, addr))
+			id := submit(t, jobType, "--quiet", "--max-attempts", "5", "--payload", fmt.Sprintf(`{"argv":[%q,"wait",%q]}`, self, addr))
 			first := nextChild()
 			check(t, agent.Kill())
 			startAgent(t, flags...)

@@ -417,7 +417,7 @@ export interface components {
             lease?: Duration;
             /**
              * Format: int64
-             * @description The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at most once. Defaults to 5.
+             * @description The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at most once. The default is 5, or 1 for an exec job without a retry policy.
              */
             maxAttempts?: number;
             /** @description Up to 64 key-value pairs for finding the job. The handler also receives them. */
@@ -521,7 +521,7 @@ export interface components {
             lease?: Duration;
             /**
              * Format: int64
-             * @description The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at most once. Defaults to 5.
+             * @description The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at most once. The default is 5, or 1 for an exec job without a retry policy.
              */
             maxAttempts?: number;
             /** @description Up to 64 key-value pairs for finding the job. The handler also receives them. */

@@ -1012,7 +1012,7 @@ export interface components {
             /** @description The identities whose jobs led to this job. They count as initiators of the runs that it starts. */
             initiators?: string[];
             /**
-             * @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows with the time that the attempt has run, up to 5m.
+             * @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows with the time that the attempt has run, up to 5m. An exec job with one attempt starts with 5m.
              * @example 1h30m
              */
             lease?: string;
@@ -1888,6 +1888,8 @@ export interface components {
             version: number;
             /** @description The steps that are waiting for an approval or a signal, including steps inside loops. Lists up to 20 approvals and 20 signals from the first 1,000 running iterations. Present only if the graph parameter was set. */
             waiting?: components["schemas"]["WaitingStep"][];
+            /** @description The first 16 distinct warnings of the run's jobs. Those of a child run or a loop iteration are added when it finishes. */
+            warnings?: components["schemas"]["RunWarning"][];
             /** @description The name of the workflow. */
             workflow: string;
         };
@@ -2072,6 +2074,19 @@ export interface components {
             until?: string;
             /** @description The votes cast on an approval step. */
             votes?: components["schemas"]["Vote"][];
+        };
+        RunWarning: {
+            /**
+             * Format: int64
+             * @description The ID of the step's first job with this warning.
+             */
+            job: ID;
+            /** @description The text of the warning. */
+            message: string;
+            /** @description Whether other jobs of the step had the same warning. */
+            repeated?: boolean;
+            /** @description The ID of the job's step, in the run that created the job. */
+            step: string;
         };
         Schedule: {
             /** @description The ID of the agent that runs the schedule. Setting this field makes the schedule a local schedule. The agent stores the schedule on its disk, runs the ticks even while offline, and reports them afterward. This field cannot be changed. */
@@ -2590,7 +2605,7 @@ export interface components {
             lease?: string;
             /**
              * Format: int64
-             * @description The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at most once.
+             * @description The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at most once. The default is 5, or 1 for an exec job without a retry policy.
              */
             maxAttempts: number;
             /** @description Up to 64 key-value pairs for finding the job. The handler also receives them. */

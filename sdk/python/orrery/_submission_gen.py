@@ -211,7 +211,7 @@ class ScheduleTemplate(TypedDict, total=False):
     with the time that the attempt has run, up to 5m."""
     max_attempts: int
     """The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at
-    most once. Defaults to 5."""
+    most once. The default is 5, or 1 for an exec job without a retry policy."""
     metadata: Mapping[str, str]
     """Up to 64 key-value pairs for finding the job. The handler also receives them."""
     payload: Any
@@ -353,7 +353,7 @@ class JobOptions(TypedDict, total=False):
     with the time that the attempt has run, up to 5m."""
     max_attempts: int | None
     """The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at
-    most once. Defaults to 5."""
+    most once. The default is 5, or 1 for an exec job without a retry policy."""
     metadata: Mapping[str, str] | None
     """Up to 64 key-value pairs for finding the job. The handler also receives them."""
     placement: str | None
@@ -427,7 +427,7 @@ class SubmissionOptions:
     with the time that the attempt has run, up to 5m."""
     max_attempts: int | None = None
     """The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at
-    most once. Defaults to 5."""
+    most once. The default is 5, or 1 for an exec job without a retry policy."""
     metadata: Mapping[str, str] | None = None
     """Up to 64 key-value pairs for finding the job. The handler also receives them."""
     placement: str | None = None

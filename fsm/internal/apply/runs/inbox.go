@@ -96,10 +96,13 @@ func (a *Inbox) Append(id job.ID, m *model.RunMessage, text string) {
 	a.Events.EmitRun(job.RunNotified, next, text)
 }
 
-// trimRunMessage returns a copy of m with a truncated error message and without the summary of the
-// job's durable steps. The summary is safe to omit because it is used only for display.
+// trimRunMessage returns a copy of m with a truncated error message, at most one warning and no summary of the
+// job's durable steps. The omitted parts are used only for display.
 func trimRunMessage(m model.RunMessage) *model.RunMessage {
 	m.JobSteps = nil
+	if len(m.Warnings) > 1 {
+		m.Warnings = []model.RunWarning{m.Warnings[0]}
+	}
 	if m.Error != nil {
 		m.Error = new(*m.Error)
 		m.Error.Message = record.TruncateEventDetail(m.Error.Message)

@@ -60,6 +60,9 @@ func StepEndedMessage(j *model.Job) *model.RunMessage {
 		m.Error.Step = j.RunStep.Step
 		m.Error.Item = j.RunStep.Item
 	}
+	if j.Warning != "" {
+		m.Warnings = []model.RunWarning{{Step: m.Step, Job: j.ID, Message: j.Warning}}
+	}
 	if hasDurableWork(j.Steps) {
 		m.Flags |= model.HasDurableWork
 	}

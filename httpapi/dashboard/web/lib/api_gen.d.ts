@@ -2546,7 +2546,7 @@ export interface components {
             /** @description The identities whose jobs led to this job. They count as initiators of the runs that it starts. */
             initiators?: string[];
             /**
-             * @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows with the time that the attempt has run, up to 5m.
+             * @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows with the time that the attempt has run, up to 5m. An exec job with one attempt starts with 5m.
              * @example 1h30m
              */
             lease?: string;
@@ -4463,6 +4463,8 @@ export interface components {
             version: number;
             /** @description The steps that are waiting for an approval or a signal, including steps inside loops. Lists up to 20 approvals and 20 signals from the first 1,000 running iterations. Present only if the graph parameter was set. */
             waiting?: components["schemas"]["WaitingStep"][];
+            /** @description The first 16 distinct warnings of the run's jobs. Those of a child run or a loop iteration are added when it finishes. */
+            warnings?: components["schemas"]["RunWarning"][];
             /** @description The name of the workflow. */
             workflow: string;
         };
@@ -4691,6 +4693,19 @@ export interface components {
             partial?: boolean;
             /** @description The run's steps in the order in which they started, or the executions of the requested step. */
             spans: components["schemas"]["TimelineSpan"][];
+        };
+        RunWarning: {
+            /**
+             * Format: int64
+             * @description The ID of the step's first job with this warning.
+             */
+            job: number;
+            /** @description The text of the warning. */
+            message: string;
+            /** @description Whether other jobs of the step had the same warning. */
+            repeated?: boolean;
+            /** @description The ID of the job's step, in the run that created the job. */
+            step: string;
         };
         Schedule: {
             /** @description The ID of the agent that runs the schedule. Setting this field makes the schedule a local schedule. The agent stores the schedule on its disk, runs the ticks even while offline, and reports them afterward. This field cannot be changed. */
@@ -5169,7 +5184,7 @@ export interface components {
             lease?: string;
             /**
              * Format: int64
-             * @description The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at most once. Defaults to 5.
+             * @description The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at most once. The default is 5, or 1 for an exec job without a retry policy.
              */
             max_attempts?: number;
             /** @description Up to 64 key-value pairs for finding the job. The handler also receives them. */
@@ -5240,7 +5255,7 @@ export interface components {
             fairness_key_from?: string | null;
             /** @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows with the time that the attempt has run, up to 5m. */
             lease?: string | null;
-            /** @description The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at most once. */
+            /** @description The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at most once. The default is 5, or 1 for an exec job without a retry policy. */
             max_attempts?: number | null;
             /** @description Up to 64 key-value pairs for finding the job. The handler also receives them. */
             metadata?: {
@@ -5453,7 +5468,7 @@ export interface components {
             /** @description Repeating a submission with the same key and body returns the original job, for as long as that job is retained. Reusing the key with a different body returns 422. You can also send the key in the Idempotency-Key header. */
             idempotency_key?: string;
             /**
-             * @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows with the time that the attempt has run, up to 5m.
+             * @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows with the time that the attempt has run, up to 5m. An exec job with one attempt starts with 5m.
              * @example 1h30m
              */
             lease?: string;
@@ -5763,7 +5778,7 @@ export interface components {
             lease?: string;
             /**
              * Format: int64
-             * @description The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at most once. Defaults to 5.
+             * @description The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at most once. The default is 5, or 1 for an exec job without a retry policy.
              */
             max_attempts?: number;
             /** @description Up to 64 key-value pairs for finding the job. The handler also receives them. */
@@ -5921,7 +5936,7 @@ export interface components {
             lease?: string;
             /**
              * Format: int64
-             * @description The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at most once.
+             * @description The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at most once. The default is 5, or 1 for an exec job without a retry policy.
              */
             max_attempts: number;
             /** @description Up to 64 key-value pairs for finding the job. The handler also receives them. */

@@ -132,6 +132,9 @@ func (r *Runner) finishAttempt(e *tickEntry, result *wire.Result) {
 		result = &wire.Result{Outcome: job.OutcomeLost.String(), Error: &wire.Failure{
 			Kind: "lost", Message: "the agent stopped during the attempt; its outcome is unknown",
 		}}
+		if e.Spec.MaxAttempts == 1 {
+			result.Error.Message += ", and it was not repeated because the job has one attempt; to allow more, set max_attempts"
+		}
 	}
 	last := e.lastAttempt()
 	last.FinishedUnixMillis = max(last.StartedUnixMillis, int64(r.now()))

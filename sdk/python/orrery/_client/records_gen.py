@@ -595,7 +595,7 @@ class JobRecord(JobBase):
     lease: timedelta | None
     """How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's
     lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows
-    with the time that the attempt has run, up to 5m."""
+    with the time that the attempt has run, up to 5m. An exec job with one attempt starts with 5m."""
     lost: int
     """The number of attempts whose agent was lost."""
     max_attempts: int
@@ -1175,6 +1175,9 @@ class Run(RunBase):
     """The steps that are waiting for an approval or a signal, including steps inside loops. Lists up to 20
     approvals and 20 signals from the first 1,000 running iterations. Present only if the graph parameter
     was set."""
+    warnings: list[RunWarning]
+    """The first 16 distinct warnings of the run's jobs. Those of a child run or a loop iteration are added
+    when it finishes."""
     workflow: str
     """The name of the workflow."""
 
@@ -1294,6 +1297,17 @@ class RunStep(Record):
     """The time at which the step stops waiting or times out."""
     votes: list[Vote]
     """The votes cast on an approval step."""
+
+
+class RunWarning(Record):
+    job: int
+    """The ID of the step's first job with this warning."""
+    message: str
+    """The text of the warning."""
+    repeated: bool
+    """Whether other jobs of the step had the same warning."""
+    step: str
+    """The ID of the job's step, in the run that created the job."""
 
 
 class Schedule(Record):
@@ -1648,7 +1662,7 @@ class Template(Record):
     with the time that the attempt has run, up to 5m."""
     max_attempts: int
     """The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at
-    most once."""
+    most once. The default is 5, or 1 for an exec job without a retry policy."""
     metadata: dict[str, str]
     """Up to 64 key-value pairs for finding the job. The handler also receives them."""
     payload: Any
