@@ -79,10 +79,15 @@ func (req *request) targetSteps() []object {
 	return []object{work, check}
 }
 
-// execJob returns a job step that runs the command in the named input field. The job is not
-// retried, because the command may not be safe to repeat.
+// execJob returns a job step that runs the command in the named input field. The command may not be safe
+// to repeat, so the job has one attempt even if the defaults of the type exec allow more.
 func (req *request) execJob(field string) object {
-	step := object{"job": "exec", "with": object{"argv": inputField(field)}, "max_attempts": 1, "allow_shell_expressions": true}
+	payload := object{"argv": inputField(field)}
+	if field != "health_command" {
+		payload["keep_background"] = true // the command or its rollback may start a daemon
+	}
+
+	step := object{"job": "exec", "with": payload, "max_attempts": 1, "allow_shell_expressions": true}
 	if req.Timeout != 0 {
 		step["timeout"] = inputField("timeout")
 	}
