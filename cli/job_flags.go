@@ -33,7 +33,7 @@ var submissionFlagsByField = map[string]submissionFlag{
 	"priority":        {"priority", "priority from 0 to 9; higher priorities run first (default 4)"},
 	"run_at":          {"run-at", "earliest `time` to run the job, in RFC 3339 format or as a duration from now"},
 	"delay":           {"delay", "`duration` to wait before the job may run, such as 10m"},
-	"max_attempts":    {"max-attempts", "maximum number of attempts that may fail or time out, from 1 to 100 (default 5)"},
+	"max_attempts":    {"max-attempts", "maximum number of attempts that may fail or time out, from 1 to 100 (default 5, or 1 for exec)"},
 	"timeout":         {"timeout", "maximum `duration` of each attempt (default: no limit)"},
 	"lease":           {"lease", "consider an attempt lost if its agent sends no heartbeat for this `duration`; if the cluster's lease setting is longer, that setting applies instead"},
 	"expires_in":      {"expires-in", "expire the job if it has not started within this `duration`"},

@@ -141,6 +141,9 @@ func (p *rolloutProgress) print(s *rolloutStatus) {
 		waiting := slices.DeleteFunc(slices.Clone(step.Targets), func(t api.RolloutTarget) bool { return t.State != "waiting" })
 		p.printIfChanged(step.Step+" waiting", s.prefix(step)+"waiting for: ", output.CollapseAndTruncate(strings.Join(agentIDs(waiting), ", "), 200))
 	}
+	for i, w := range r.Warnings {
+		p.printIfChanged(fmt.Sprint("warning ", i), "warning: ", runWarningText(w))
+	}
 	p.printIfChanged("status", name, p.app.rolloutWaitText(r))
 	if time.Since(p.lastPrintedAt) >= quietPeriod && p.lastPrinted["status"] == "" {
 		p.printIfChanged("slow", name, p.app.slowTargetsText(s))

@@ -100,26 +100,31 @@ func newRunShowCmd(a *app) *cobra.Command {
 					return err
 				}
 			}
-			return a.showRun(r, a.reasonLines(reasons), a.stepWarnings(ctx, r), time.Now())
+			return a.showRun(r, a.reasonLines(reasons), time.Now())
 		}),
 	}
 }
 
-// stepWarnings returns the warnings of the finished steps' jobs. It skips jobs that cannot be read,
-// because a run can outlive its jobs, and the caller may have access only to the run.
-func (a *app) stepWarnings(ctx context.Context, r *api.Run) (warnings []string) {
-	for _, s := range r.Steps {
-		if s.Job == 0 || !s.State.Ended() {
-			continue
-		}
-		if j, err := a.client.Jobs.Get(ctx, s.Job); err == nil && j.Warning != "" {
-			warnings = append(warnings, fmt.Sprintf("step %s: %s", s.ID, j.Warning))
-		}
+// runWarningText formats a warning of one of a run's jobs.
+func runWarningText(w job.RunWarning) string {
+	others := ""
+	if w.Repeated {
+		others = " and others"
 	}
-	return warnings
+	return fmt.Sprintf("step %s (job %d%s): %s", w.Step, w.Job, others, w.Message)
 }
 
-func (a *app) showRun(r *api.Run, reasons, warnings []string, now time.Time) error {
+// printRunWarnings prints the warnings of a run's jobs to stderr. JSON output already contains them.
+func (a *app) printRunWarnings(r *api.Run) {
+	if a.out.JSONMode {
+		return
+	}
+	for _, w := range r.Warnings {
+		a.out.StderrPrintf("warning: %s\n", output.Sanitize(runWarningText(w)))
+	}
+}
+
+func (a *app) showRun(r *api.Run, reasons []string, now time.Time) error {
 	cause, reason := "", r.Reason
 	if r.Cause.Kind != "" {
 		cause = strings.TrimSpace(r.Cause.Kind + " " + r.Cause.Name + " " + r.Cause.ID)
@@ -150,6 +155,11 @@ func (a *app) showRun(r *api.Run, reasons, warnings []string, now time.Time) err
 		"trace ID", describeTrace(r.Traceparent),
 	); err != nil {
 		return err
+	}
+
+	var warnings []string
+	for _, w := range r.Warnings {
+		warnings = append(warnings, runWarningText(w))
 	}
 	a.out.PrintSection("steps", strings.TrimSuffix(formatWorkflowGraph(r.Graph, r, now), "\n"))
 	a.out.PrintSection("warnings", strings.Join(warnings, "\n"))
@@ -241,6 +251,7 @@ func (a *app) waitRun(ctx context.Context, id job.ID) error {
 // reportRunOutcome prints the output of a workflow run that completed successfully. If the run is
 // in any other state, it returns an error with the exit code exit.JobFailed.
 func (a *app) reportRunOutcome(r *api.Run) error {
+	a.printRunWarnings(r)
 	if r.State == job.RunCompleted {
 		if !a.out.JSONMode {
 			a.out.StderrPrintf("run %d completed after %s\n", r.ID, output.FormatElapsed(r.FinishedAt.Sub(r.CreatedAt).Duration()))

@@ -45,10 +45,8 @@ func TestTerminateReportsRunThatFinishedFirst(t *testing.T) {
 
 func TestRunShowPrintsStepWarnings(t *testing.T) {
 	f := newFixture(t)
-	f.stubResponse("GET /v1/runs/7", http.StatusOK, `{"id":7,"state":"completed","steps":[{"id":"a","state":"completed","job":8},{"id":"b","state":"completed","job":9}]}`)
-	f.stubResponse("GET /v1/jobs/8", http.StatusNotFound, `{"error":{"code":"not_found"}}`)
-	f.stubResponse("GET /v1/jobs/9", http.StatusOK, `{"id":9,"state":"completed","warning":"work was killed"}`)
-	if code, out, errs := f.runCLI("run", "show", "7"); code != 0 || !strings.Contains(out, "warnings\n  step b: work was killed\n") {
+	f.stubResponse("GET /v1/runs/7", http.StatusOK, `{"id":7,"state":"completed","warnings":[{"step":"b","job":9,"repeated":true,"message":"work was killed"}]}`)
+	if code, out, errs := f.runCLI("run", "show", "7"); code != 0 || !strings.Contains(out, "warnings\n  step b (job 9 and others): work was killed\n") {
 		t.Errorf("got exit code %d and unexpected output:\n%s%s", code, out, errs)
 	}
 }

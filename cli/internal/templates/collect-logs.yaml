@@ -10,7 +10,7 @@ input:
   dir: {type: string, pattern: "^/", default: /var/log}
   pattern: {type: string, default: "*.log"}
   minutes: {type: integer, minimum: 1, default: 60} # skip files that have not changed for this long
-defaults: {max_attempts: 1, timeout: 10m, expires_in: 10m}
+defaults: {timeout: 10m, expires_in: 10m}
 steps:
   - id: collect
     agents:

@@ -28,11 +28,9 @@ steps:
       tolerate_unreachable: 1
       between: [{id: ask, approval: {message: "Continue?", allow_self: true}}]
     job: exec
-    max_attempts: 1
     with: {argv: [test, "!", -e, "\${{ input.dir }}/install-\${{ item }}"]}
     compensate:
       job: exec
-      max_attempts: 1
       with: {argv: [test, "!", -e, "\${{ input.dir }}/restore-\${{ item }}"]}
 `;
 

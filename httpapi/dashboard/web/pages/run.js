@@ -99,6 +99,7 @@ function RunDetails({ run, step, reload }) {
       <${RunActions} run=${run} open=${open} />
     </>
     ${run.error && html`<${RunError} run=${run} />`}
+    ${run.warnings && html`<${RunWarnings} warnings=${run.warnings} />`}
     ${open && html`<${RunExplanation} key=${JSON.stringify(run.waiting)} run=${run} />`}
     ${startedRollouts(run).map((s) => html`<${Targets} key=${s.id} run=${run.id} step=${s.id} />`)}
     ${!open && waterfall}
@@ -281,6 +282,22 @@ function RunError({ run }) {
     </p>
     <pre>${message}</pre>
     <p class="dim">${errorCodes(run.error)}</p>
+  </section>`;
+}
+
+/**
+ * Renders the warnings of the run's jobs.
+ * @param {{warnings: Api<"RunWarning">[]}} props
+ */
+function RunWarnings({ warnings }) {
+  return html`<section class="card why waiting" aria-label="Warnings">
+    ${warnings.map(
+      (w) =>
+        html`<p>
+          <b>Warning</b> in step ${w.step} (<${Link} href=${link(["jobs", w.job])}>job ${w.job}</>${w.repeated && " and others"}):
+          ${" " + w.message}
+        </p>`,
+    )}
   </section>`;
 }
 
