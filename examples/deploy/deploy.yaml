@@ -5,7 +5,7 @@ input:
   version: {type: string, pattern: '^[0-9][0-9.]*$'}
   release: {type: string, description: The digest of the release's artifact.}
 on_failure: compensate
-defaults: {max_attempts: 1, timeout: 5m}
+defaults: {timeout: 5m}
 steps:
   - agents: {match: group=web, batch: 20%}
     # A rollback runs the compensations from the bottom up: stop, install the old version, start.
