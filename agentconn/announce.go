@@ -2,6 +2,7 @@ package agentconn
 
 import (
 	"context"
+	"net"
 	"slices"
 	"time"
 
@@ -90,6 +91,7 @@ func (s *session) announceToLeader() {
 	}
 	s.mu.Unlock()
 	env := wire.Envelope{OpenSessionHello: &hello, Reannounced: snapshot.welcomed, UnackedDispatches: snapshot.unackedDispatches, Messages: s.unackedRejects.unackedMessages()}
+	env.Address, _, _ = net.SplitHostPort(s.remoteAddr) // empty for a connection without an IP address
 	if snapshot.welcomed && len(snapshot.pendingResults) == 0 {
 		s.offerResumption(&env)
 	}

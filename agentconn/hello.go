@@ -89,8 +89,8 @@ func describeHelloError(h *wire.Hello) string {
 		return fmt.Sprintf("id, name, group, labels, capabilities and queues total %d bytes; the limit is %d; "+
 			"use fewer or shorter values", n, maxHelloIdentityBytes)
 	}
-	if !isValidVersion(h.AgentVersion) || !isValidVersion(h.SDKVersion) {
-		return fmt.Sprintf("version and sdk must be at most %d printable bytes", job.MaxVersionBytes)
+	if !isValidVersion(h.AgentVersion) || !isValidVersion(h.SDKVersion) || !isValidVersion(h.System) {
+		return fmt.Sprintf("version, sdk and system must be at most %d printable bytes", job.MaxVersionBytes)
 	}
 	if !isValidVersion(h.Process) {
 		return fmt.Sprintf("process must be at most %d printable bytes", job.MaxVersionBytes)

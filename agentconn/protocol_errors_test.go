@@ -40,7 +40,7 @@ func TestInvalidHelloIsRejected(t *testing.T) {
 		{"with_a_bad_version", func(h *wire.Hello) { h.Capabilities[0].Version = "\n" }, "invalid_hello", "hello.capabilities[0].version"},
 		{"with_too_many_queues", func(h *wire.Hello) { h.Queues = make([]string, 101) }, "invalid_hello", "hello.queues has 101 entries"},
 		{"with_a_bad_queue", func(h *wire.Hello) { h.Queues = []string{"a", ""} }, "invalid_hello", "hello.queues[1] is required"},
-		{"with_a_long_version", func(h *wire.Hello) { h.SDKVersion = strings.Repeat("1", 101) }, "invalid_hello", "hello.version and sdk"},
+		{"with_a_long_version", func(h *wire.Hello) { h.SDKVersion = strings.Repeat("1", 101) }, "invalid_hello", "hello.version, sdk and system"},
 		{"with_an_empty_assigned_attempt", func(h *wire.Hello) { h.AssignedAttempts = make([]wire.AssignedAttempt, 1) }, "invalid_hello", "hello.assigned"},
 		{"with_an_outbox_entry_without_a_fence", func(h *wire.Hello) { h.UnackedResults = []wire.AssignedAttempt{{Job: 1}} }, "invalid_hello", "outbox"},
 	} {

@@ -265,6 +265,7 @@ func agentRowFromHello(env wire.Envelope) model.Agent {
 		Namespace: namespace, ID: id, Name: cmp.Or(h.Name, id), Group: h.Group, Labels: job.LabelsOf(h.Labels),
 		Capabilities: h.Capabilities, Queues: queues, Slots: max(1, h.Slots), Version: h.AgentVersion,
 		TrustedCAs: h.TrustedCAs, Identity: env.Identity, Status: status, Session: env.Session, Process: h.Process, Node: env.Node,
+		GeneratedID: h.GeneratedID, System: h.System, Address: env.Address,
 	}
 }
 

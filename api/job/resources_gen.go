@@ -13,6 +13,9 @@ import (
 type Agent struct {
 	// ID is chosen by the agent and stays the same when the agent reconnects.
 	ID string `json:"id"`
+	// GeneratedID reports whether the agent generated its ID when it started. After such an agent shuts down, it
+	// is no longer a target of rollouts and calls.
+	GeneratedID bool `json:"generated_id,omitempty"`
 	// Namespace is the namespace whose jobs the agent runs. It is "" for the default namespace.
 	Namespace    string       `json:"namespace,omitempty"`
 	Name         string       `json:"name"`
@@ -25,6 +28,10 @@ type Agent struct {
 	Slots int `json:"slots"`
 	// Version is the version of the agent's program.
 	Version string `json:"version,omitempty"`
+	// System is the operating system and architecture that the agent reports, such as "linux/amd64".
+	System string `json:"system,omitempty"`
+	// Address is the IP address from which the agent last connected.
+	Address string `json:"address,omitempty"`
 	// Identity is the identity that owns the agent's ID. It is "" for an agent that uses a token from
 	// the token file, or no token.
 	Identity string `json:"identity,omitempty"`

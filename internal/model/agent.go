@@ -21,6 +21,9 @@ import (
 type Agent struct {
 	// ID is chosen by the agent and stays the same when the agent reconnects.
 	ID string `json:"id" msg:"id"`
+	// GeneratedID reports whether the agent generated its ID when it started. After such an agent shuts down, it
+	// is no longer a target of rollouts and calls.
+	GeneratedID bool `json:"generated_id,omitempty" msg:"gi,omitempty"`
 	// Namespace is the namespace whose jobs the agent runs. It is "" for the default namespace.
 	Namespace    string           `json:"namespace,omitempty" msg:"ns,omitempty"`
 	Name         string           `json:"name" msg:"n"`
@@ -33,6 +36,10 @@ type Agent struct {
 	Slots int `json:"slots" msg:"s"`
 	// Version is the version of the agent's program.
 	Version string `json:"version,omitempty" msg:"v,omitempty"`
+	// System is the operating system and architecture that the agent reports, such as "linux/amd64".
+	System string `json:"system,omitempty" msg:"sy,omitempty"`
+	// Address is the IP address from which the agent last connected.
+	Address string `json:"address,omitempty" msg:"ad,omitempty"`
 	// Identity is the identity that owns the agent's ID. It is "" for an agent that uses a token from
 	// the token file, or no token.
 	Identity string `json:"identity,omitempty" msg:"idn,omitempty"`
@@ -170,6 +177,10 @@ func (a *Agent) CanContinue(j *Job) bool {
 func (a *Agent) IsGone() bool {
 	return a == nil || a.Status == job.AgentLost || a.Status == job.AgentLeft
 }
+
+// IsRetired reports whether the agent has shut down and cannot return, because its next process
+// generates another ID. a may be nil.
+func (a *Agent) IsRetired() bool { return a != nil && a.GeneratedID && a.Status == job.AgentLeft }
 
 // Unreachable reports whether the agent has disconnected without shutting down.
 func (a *Agent) Unreachable() bool {

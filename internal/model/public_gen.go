@@ -15,6 +15,7 @@ func (r *Agent) Public() *job.Agent {
 func (r *Agent) publicValue() job.Agent {
 	return job.Agent{
 		ID:             r.ID,
+		GeneratedID:    r.GeneratedID,
 		Namespace:      r.Namespace,
 		Name:           r.Name,
 		Group:          r.Group,
@@ -23,6 +24,8 @@ func (r *Agent) publicValue() job.Agent {
 		Queues:         r.Queues,
 		Slots:          r.Slots,
 		Version:        r.Version,
+		System:         r.System,
+		Address:        r.Address,
 		Identity:       r.Identity,
 		TrustedCAs:     r.TrustedCAs,
 		Status:         r.Status,

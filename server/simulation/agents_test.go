@@ -290,7 +290,7 @@ func (s *rawSession) run(ctx context.Context) {
 	}()
 	s.pendingMessages = append(s.pendingMessages, jsonObject{"hello": jsonObject{
 		"protocol": 1, "id": rawAgent, "capabilities": []jsonObject{{"type": "raw", "version": "1", "pin": true}}, "slots": 16,
-		"queues": []string{"default", "bulk"}, "labels": jsonObject{}, "assigned": []jsonObject{}, "group": nil,
+		"queues": []string{"default", "bulk"}, "labels": jsonObject{}, "assigned": []jsonObject{}, "group": nil, "system": "linux/arm64", "generated_id": true,
 	}})
 	for {
 		if len(s.pendingMessages) > 0 {

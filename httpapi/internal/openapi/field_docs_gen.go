@@ -5,6 +5,8 @@ package openapi
 var fieldDocs = map[string]string{
 	"job.Agent.id": "Chosen by the agent and stays the same when the agent reconnects.",
 
+	"job.Agent.generated_id": "Whether the agent generated its ID when it started. After such an agent shuts down, it is no longer a target of rollouts and calls.",
+
 	"job.Agent.namespace": "The namespace whose jobs the agent runs. It is \"\" for the default namespace.",
 
 	"job.Agent.queues": "Lists the queues from which the agent receives jobs.",
@@ -12,6 +14,10 @@ var fieldDocs = map[string]string{
 	"job.Agent.slots": "The number of jobs that the agent can run concurrently.",
 
 	"job.Agent.version": "The version of the agent's program.",
+
+	"job.Agent.system": "The operating system and architecture that the agent reports, such as \"linux/amd64\".",
+
+	"job.Agent.address": "The IP address from which the agent last connected.",
 
 	"job.Agent.identity": "The identity that owns the agent's ID. It is \"\" for an agent that uses a token from the token file, or no token.",
 
@@ -1987,7 +1993,7 @@ var fieldDocs = map[string]string{
 
 	"api.RolloutRequest.queue": "The queue for the commands. Every target must serve it. It does not apply to workflows.",
 
-	"api.RolloutRequest.target": "How many of the matching agents are targets, as a count or a percentage. The default is 100%.",
+	"api.RolloutRequest.target": "How many of the matching agents are chosen at random, as a count or a percentage. The default is 100%.",
 
 	"api.RolloutRequest.batch": "The sizes of the batches, each a count or a percentage. The last size repeats. The default is one batch with all targets.",
 

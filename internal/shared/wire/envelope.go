@@ -16,6 +16,8 @@ type Envelope struct {
 	// session. It is set again whenever the node reannounces the session to a leader. The Hello
 	// lists the attempts that the agent holds at that time.
 	OpenSessionHello *Hello `msg:"u,omitempty"`
+	// Address is the IP address from which the agent connected. It is set with OpenSessionHello.
+	Address string `msg:"ad,omitempty"`
 	// The meaning of Reannounced depends on which other field is set:
 	//   - With OpenSessionHello, true means that the agent has already received a Welcome message
 	//     in this session.

@@ -94,6 +94,10 @@ type Hello struct {
 	// Process is a random string that the agent generates when it starts. It distinguishes a reconnect
 	// from a second process with the same ID. All hellos that omit it count as one process.
 	Process string `json:"process,omitempty" msg:"process,omitempty"`
+	// GeneratedID reports that the process made up its ID, which no later process will use.
+	GeneratedID bool `json:"generated_id,omitempty" msg:"generated_id,omitempty"`
+	// System is the machine's operating system and architecture, such as "linux/amd64".
+	System string `json:"system,omitempty" msg:"system,omitempty"`
 	// Queues defaults to ["default"].
 	Queues []string `json:"queues,omitempty" msg:"queues,omitempty"`
 	// Slots is the number of jobs that the agent can run concurrently. It must be at least 1.

@@ -2744,8 +2744,8 @@ func (z *HeartbeatAck) Msgsize() (s int) {
 func (z *Hello) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(20)
-	var zb0001Mask uint32 /* 20 bits */
+	zb0001Len := uint32(22)
+	var zb0001Mask uint32 /* 22 bits */
 	_ = zb0001Mask
 	if z.Name == "" {
 		zb0001Len--
@@ -2763,53 +2763,61 @@ func (z *Hello) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.Queues == nil {
+	if z.GeneratedID == false {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.AgentVersion == "" {
+	if z.System == "" {
+		zb0001Len--
+		zb0001Mask |= 0x100
+	}
+	if z.Queues == nil {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.SDKVersion == "" {
-		zb0001Len--
-		zb0001Mask |= 0x400
-	}
-	if z.TrustedCAs == nil {
+	if z.AgentVersion == "" {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.ClusterID == "" {
+	if z.SDKVersion == "" {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.AssignedAttempts == nil {
+	if z.TrustedCAs == nil {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.UnackedResults == nil {
+	if z.ClusterID == "" {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.Draining == false {
+	if z.AssignedAttempts == nil {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
-	if z.Handlers == nil {
+	if z.UnackedResults == nil {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.AcceptsMessages == false {
+	if z.Draining == false {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if z.HighestDispatchSeq == 0 {
+	if z.Handlers == nil {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
-	if z.TwinVersion == nil {
+	if z.AcceptsMessages == false {
 		zb0001Len--
 		zb0001Mask |= 0x80000
+	}
+	if z.HighestDispatchSeq == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x100000
+	}
+	if z.TwinVersion == nil {
+		zb0001Len--
+		zb0001Mask |= 0x200000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -2857,6 +2865,16 @@ func (z *Hello) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendString(o, z.Process)
 		}
 		if (zb0001Mask & 0x80) == 0 { // if not omitted
+			// string "generated_id"
+			o = append(o, 0xac, 0x67, 0x65, 0x6e, 0x65, 0x72, 0x61, 0x74, 0x65, 0x64, 0x5f, 0x69, 0x64)
+			o = msgp.AppendBool(o, z.GeneratedID)
+		}
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
+			// string "system"
+			o = append(o, 0xa6, 0x73, 0x79, 0x73, 0x74, 0x65, 0x6d)
+			o = msgp.AppendString(o, z.System)
+		}
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "queues"
 			o = append(o, 0xa6, 0x71, 0x75, 0x65, 0x75, 0x65, 0x73)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Queues)))
@@ -2867,17 +2885,17 @@ func (z *Hello) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "slots"
 		o = append(o, 0xa5, 0x73, 0x6c, 0x6f, 0x74, 0x73)
 		o = msgp.AppendInt(o, z.Slots)
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "version"
 			o = append(o, 0xa7, 0x76, 0x65, 0x72, 0x73, 0x69, 0x6f, 0x6e)
 			o = msgp.AppendString(o, z.AgentVersion)
 		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "sdk"
 			o = append(o, 0xa3, 0x73, 0x64, 0x6b)
 			o = msgp.AppendString(o, z.SDKVersion)
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "trusted_cas"
 			o = append(o, 0xab, 0x74, 0x72, 0x75, 0x73, 0x74, 0x65, 0x64, 0x5f, 0x63, 0x61, 0x73)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.TrustedCAs)))
@@ -2885,12 +2903,12 @@ func (z *Hello) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendString(o, z.TrustedCAs[za0005])
 			}
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "cluster"
 			o = append(o, 0xa7, 0x63, 0x6c, 0x75, 0x73, 0x74, 0x65, 0x72)
 			o = msgp.AppendString(o, z.ClusterID)
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "assigned"
 			o = append(o, 0xa8, 0x61, 0x73, 0x73, 0x69, 0x67, 0x6e, 0x65, 0x64)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.AssignedAttempts)))
@@ -2922,7 +2940,7 @@ func (z *Hello) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "outbox"
 			o = append(o, 0xa6, 0x6f, 0x75, 0x74, 0x62, 0x6f, 0x78)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.UnackedResults)))
@@ -2954,12 +2972,12 @@ func (z *Hello) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "draining"
 			o = append(o, 0xa8, 0x64, 0x72, 0x61, 0x69, 0x6e, 0x69, 0x6e, 0x67)
 			o = msgp.AppendBool(o, z.Draining)
 		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "handlers"
 			o = append(o, 0xa8, 0x68, 0x61, 0x6e, 0x64, 0x6c, 0x65, 0x72, 0x73)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Handlers)))
@@ -2971,17 +2989,17 @@ func (z *Hello) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "accepts_messages"
 			o = append(o, 0xb0, 0x61, 0x63, 0x63, 0x65, 0x70, 0x74, 0x73, 0x5f, 0x6d, 0x65, 0x73, 0x73, 0x61, 0x67, 0x65, 0x73)
 			o = msgp.AppendBool(o, z.AcceptsMessages)
 		}
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "last_dispatch_seq"
 			o = append(o, 0xb1, 0x6c, 0x61, 0x73, 0x74, 0x5f, 0x64, 0x69, 0x73, 0x70, 0x61, 0x74, 0x63, 0x68, 0x5f, 0x73, 0x65, 0x71)
 			o = msgp.AppendUint64(o, z.HighestDispatchSeq)
 		}
-		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000) == 0 { // if not omitted
 			// string "twin"
 			o = append(o, 0xa4, 0x74, 0x77, 0x69, 0x6e)
 			if z.TwinVersion == nil {
@@ -3101,6 +3119,18 @@ func (z *Hello) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			z.Process, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Process")
+				return
+			}
+		case "generated_id":
+			z.GeneratedID, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "GeneratedID")
+				return
+			}
+		case "system":
+			z.System, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "System")
 				return
 			}
 		case "queues":
@@ -3391,7 +3421,7 @@ func (z *Hello) Msgsize() (s int) {
 	for za0003 := range z.Capabilities {
 		s += (*capability)(&z.Capabilities[za0003]).Msgsize()
 	}
-	s += 8 + msgp.StringPrefixSize + len(z.Process) + 7 + msgp.ArrayHeaderSize
+	s += 8 + msgp.StringPrefixSize + len(z.Process) + 13 + msgp.BoolSize + 7 + msgp.StringPrefixSize + len(z.System) + 7 + msgp.ArrayHeaderSize
 	for za0004 := range z.Queues {
 		s += msgp.StringPrefixSize + len(z.Queues[za0004])
 	}

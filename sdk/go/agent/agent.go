@@ -34,6 +34,7 @@ const goodbyeTimeout = 2 * time.Second
 // with [Handle], and then call [Agent.Run] once. Its methods are safe for concurrent use.
 type Agent struct {
 	cfg          Config
+	generatedID  bool // Config.ID was empty
 	log          *slog.Logger
 	executor     *executor
 	callRegistry callRegistry
@@ -94,6 +95,7 @@ func New(cfg Config) (*Agent, error) {
 	cfg.applyEnvironment()
 	usesDefaultTrust := cfg.usesDefaultTrust()
 	servesTaskQueues := len(cfg.Queues) == 0
+	generatesID := cfg.ID == ""
 	cfg, err := cfg.validateWithDefaults()
 	if err != nil {
 		return nil, err
@@ -104,6 +106,7 @@ func New(cfg Config) (*Agent, error) {
 	log, queue := logqueue.Wrap(cfg.Log)
 	a := &Agent{
 		cfg:            cfg,
+		generatedID:    generatesID,
 		log:            log.With("agent", cfg.ID),
 		logQueue:       queue,
 		tokenSource:    connection.NewTokenSource(cfg.Token, cfg.TokenFile),

@@ -271,6 +271,7 @@ func (a *Agent) buildHello() *wire.Hello {
 		ProtocolVersion: wire.ProtocolVersion, ID: a.cfg.ID, Name: a.cfg.Name, Group: a.cfg.Group, Labels: a.cfg.Labels,
 		Capabilities: a.capabilities, Queues: a.cfg.Queues, Slots: a.cfg.Slots, AgentVersion: a.cfg.Version, SDKVersion: sdkName, AcceptsMessages: a.onMessage != nil,
 		TwinVersion: a.twin.twinVersionForHello(), TrustedCAs: a.trustedCAs, Process: a.cfg.Process,
+		GeneratedID: a.generatedID, System: runtime.GOOS + "/" + runtime.GOARCH,
 	}
 	a.executor.mu.Lock()
 	defer a.executor.mu.Unlock()

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -187,7 +188,7 @@ func TestWebSocket(t *testing.T) {
 			c, hello := n.acceptAndWelcome()
 			defer c.closeNow()
 			got, _ := json.Marshal(hello)
-			want := `{"protocol":1,"id":"a1","name":"box","group":"g","labels":{"gpu":"a100"},"capabilities":[{"type":"echo"}],"process":"p","queues":["q1","q2"],"slots":3,"version":"1.2","sdk":"orrery-go"}`
+			want := `{"protocol":1,"id":"a1","name":"box","group":"g","labels":{"gpu":"a100"},"capabilities":[{"type":"echo"}],"process":"p","system":"` + runtime.GOOS + "/" + runtime.GOARCH + `","queues":["q1","q2"],"slots":3,"version":"1.2","sdk":"orrery-go"}`
 			expectEqual(t, "hello", string(got), want)
 			c.send(dispatchMessage(1, 7, "echo", withPayload(`{"a":"<é>"}`)))
 			expectEqual(t, "ack", c.nextNonHeartbeat().Ack.Job, 1)

@@ -38,6 +38,8 @@ export interface components {
             text: string;
         };
         Agent: {
+            /** @description The IP address from which the agent last connected. */
+            address?: string;
             capabilities: components["schemas"]["Capability"][];
             /**
              * Format: date-time
@@ -57,6 +59,8 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             firstSeenAt: string;
+            /** @description Whether the agent generated its ID when it started. After such an agent shuts down, it is no longer a target of rollouts and calls. */
+            generatedId?: boolean;
             group?: string;
             /** @description Chosen by the agent and stays the same when the agent reconnects. */
             id: string;
@@ -98,6 +102,8 @@ export interface components {
             state: "ready" | "draining" | "cordoned" | "disconnected" | "lost" | "left";
             /** @enum {string} */
             status: "ready" | "draining" | "disconnected" | "lost" | "left";
+            /** @description The operating system and architecture that the agent reports, such as "linux/amd64". */
+            system?: string;
             /** @description The IDs of the cluster keys whose CAs the agent trusts. It is empty without --tls-auto. */
             trustedCas?: string[];
             /** @description The version of the agent's program. */

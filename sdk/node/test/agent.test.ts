@@ -61,6 +61,21 @@ describe("Agent", () => {
 		}
 	});
 
+	it("reports its system, and whether it generated its ID", async () => {
+		for (const options of [{}, { id: "fixed" }]) {
+			await withAgent(
+				(agent) => agent.handle("noop", () => {}),
+				async (agent) => {
+					const response = await fetch(`${node.addr}/v1/agents/${agent.id}`);
+					const row = (await response.json()) as { generated_id?: boolean; system: string };
+					assert.equal(row.generated_id ?? false, !("id" in options));
+					assert.equal(row.system, `${process.platform}/${process.arch}`);
+				},
+				options,
+			);
+		}
+	});
+
 	it("fails a handler that reads a BullMQ field", async () => {
 		await withAgent(
 			(agent) => agent.handle("bullmq", (job) => Reflect.get(job, job.payload as string)),

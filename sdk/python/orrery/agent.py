@@ -7,6 +7,7 @@ import concurrent.futures
 import contextlib
 import gc
 import os
+import platform
 import re
 import secrets
 import socket
@@ -195,6 +196,8 @@ class Agent:
         hello: dict[str, Any] = {
             "protocol": 1,
             "id": self.id,
+            "generated_id": not id,
+            "system": f"{platform.system()}/{platform.machine()}".lower(),
             "name": name or host,
             "group": group,
             "labels": dict(labels or {}),

@@ -333,6 +333,18 @@ class AgentTest(unittest.IsolatedAsyncioTestCase):
         await parts.aclose()
         await asyncio.wait_for(ended.wait(), TIMEOUT)
 
+    async def test_reports_generated_id_and_system(self) -> None:
+        self.agent = orrery.Agent(self.cluster.addresses, queues=[self.queue], slots=1)
+
+        @self.agent.handler("noop")
+        async def noop(job: orrery.Job) -> None: ...
+
+        await self.start_agent()
+        await self.run_job("noop")
+        row = await self.client.request("GET", f"/v1/agents/{self.agent.id}")
+        self.assertTrue(row["generated_id"])
+        self.assertRegex(row["system"], r"^\w+/\w+$")
+
     async def test_invalid_hello_raises_rejected_error(self) -> None:
         @self.agent.handler("a type with spaces")
         async def handler(job: orrery.Job) -> None: ...

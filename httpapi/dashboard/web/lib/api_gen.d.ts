@@ -42,6 +42,8 @@ export interface components {
             text: string;
         };
         Agent: {
+            /** @description The IP address from which the agent last connected. */
+            address?: string;
             capabilities: components["schemas"]["Capability"][];
             /**
              * Format: date-time
@@ -61,6 +63,8 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             first_seen_at: string;
+            /** @description Whether the agent generated its ID when it started. After such an agent shuts down, it is no longer a target of rollouts and calls. */
+            generated_id?: boolean;
             group?: string;
             /** @description Chosen by the agent and stays the same when the agent reconnects. */
             id: string;
@@ -102,6 +106,8 @@ export interface components {
             state: "ready" | "draining" | "cordoned" | "disconnected" | "lost" | "left";
             /** @enum {string} */
             status: "ready" | "draining" | "disconnected" | "lost" | "left";
+            /** @description The operating system and architecture that the agent reports, such as "linux/amd64". */
+            system?: string;
             /** @description The IDs of the cluster keys whose CAs the agent trusts. It is empty without --tls-auto. */
             trusted_cas?: string[];
             /** @description The version of the agent's program. */
@@ -4286,7 +4292,7 @@ export interface components {
             spread?: string;
             /** @description Tags for finding the run. */
             tags?: string[];
-            /** @description How many of the matching agents are targets, as a count or a percentage. The default is 100%. */
+            /** @description How many of the matching agents are chosen at random, as a count or a percentage. The default is 100%. */
             target?: string;
             /**
              * @description The maximum duration of each command. It does not apply to workflows.

@@ -124,6 +124,7 @@ export interface AgentHooks {
 export interface Settings extends Omit<AgentOptions, "token" | "gauges" | "hooks" | "logger">, TLSSettings {
 	addrs: readonly string[];
 	id: string;
+	generatedID: boolean;
 	name: string;
 	queues: readonly string[];
 	slots: number;
@@ -162,6 +163,7 @@ export function resolveOptions(o: AgentOptions): Settings {
 		...data,
 		addrs: normalizeAddresses(o.addrs),
 		id: o.id ?? `${host}-${randomBytes(5).toString("hex")}`,
+		generatedID: o.id === undefined,
 		name: o.name ?? host,
 		queues: o.queues?.length ? o.queues : ["default"],
 		slots: o.slots || availableParallelism(),

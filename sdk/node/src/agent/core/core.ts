@@ -495,6 +495,8 @@ export class Core implements ToCore {
 		};
 		const extra = {
 			sdk: "orrery-node",
+			generated_id: this.#settings.generatedID || undefined,
+			system: `${process.platform}/${process.arch}`,
 			cluster: this.#executor.clusterID,
 			draining: this.#executor.draining || undefined,
 			trusted_cas: this.#enrollment.trustedClusterCAs(),
