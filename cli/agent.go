@@ -129,7 +129,7 @@ func (a *app) showAgent(ag *api.Agent, now time.Time) error {
 		"backoff", agentThrottleText(*ag, now), "problems", handlerProblemsText(ag.Load),
 		"cordoned", cordonText(ag.Cordoned), "pending stop", agentStopRequestText(ag.PendingStop),
 		"labels", labelsText(ag.Labels), "server labels", labelsText(ag.ServerLabels), "queues", strings.Join(ag.Queues, ", "), "types", strings.Join(capabilityNames(*ag), ", "), "outdated types", outdatedHandlersText(*ag),
-		"version", ag.Version, "node", ag.Node, "session", ag.Session,
+		"version", ag.Version, "system", ag.System, "address", ag.Address, "node", ag.Node, "session", ag.Session,
 		"first seen", output.FormatTimestampWithAge(ag.FirstSeenAt, now), "connected", output.FormatTimestampWithAge(ag.ConnectedAt, now),
 		"disconnected", output.FormatTimestampWithAge(ag.DisconnectedAt, now), "gauges", gaugesText(ag.Load),
 	)

@@ -32,6 +32,21 @@ export async function cordon_and_drain_one_agent({ page, api, visit, expectText,
 }
 
 /** @param {Tools} t */
+export async function see_the_address_system_and_jobs_of_an_agent({ page, api, visit, expectText, startAgent }) {
+  await startAgent("bee");
+  const mine = await api("POST", "/v1/jobs", { type: "echo", requires: "id=ant" });
+  const other = await api("POST", "/v1/jobs", { type: "echo", requires: "id=bee" });
+  for (const { id } of [mine, other])
+    await until(async () => (await api("GET", `/v1/jobs/${id}`)).state === "completed");
+  const linkTo = (/** @type {unknown} */ id) => page.getByRole("link", { name: String(id), exact: true });
+  await visit("agents/ant");
+  await expectText("127.0.0.1");
+  await expectText(process.platform + "/");
+  await linkTo(mine.id).waitFor();
+  assert.equal(await linkTo(other.id).count(), 0);
+}
+
+/** @param {Tools} t */
 export async function act_on_agents_by_selector({ page, api, visit, runAction, button, startAgent, commands, shell }) {
   await Promise.all(["bee", "cat"].map((id) => startAgent(id, "--group", "web")));
   await visit("agents?view=call");

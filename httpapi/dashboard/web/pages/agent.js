@@ -1,4 +1,4 @@
-// The agent page: an agent's load, capabilities, twin, history and actions.
+// The agent page: an agent's load, capabilities, recent jobs, twin, history and actions.
 
 import { h, html } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
@@ -7,12 +7,14 @@ import { withTerm } from "../lib/filter-syntax.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { JsonView } from "../lib/json-view.js";
 import { useResource } from "../lib/resource.js";
-import { link } from "../lib/router.js";
+import { link, navigate } from "../lib/router.js";
 import { Card, DetailList, PageHeader, loaded, StateBadge } from "../lib/components.js";
+import { table } from "../lib/table.js";
 import { toast } from "../lib/toast.js";
 import { Time, formatCount, formatNumber } from "../lib/format.js";
 import { agentActions, isConnected } from "./agent-actions.js";
 import { CallForm } from "./agent-call.js";
+import { columns } from "./jobs-columns.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 
@@ -60,6 +62,8 @@ function AgentDetails({ agent: a }) {
             ...a.capabilities.filter((c) => c.pin).map(pinnedJobsRow),
             ["Queues", a.queues.join(", ")],
             ["Version", a.version],
+            ["System", a.system],
+            ["Address", a.address],
             ["Connected", html`<${Time} at=${a.connected_at} ago />`],
             ["First seen", html`<${Time} at=${a.first_seen_at} ago />`],
             ...Object.entries({ ...a.labels, ...a.server_labels }),
@@ -67,6 +71,7 @@ function AgentDetails({ agent: a }) {
         />
       </>
     </div>
+    <${RecentJobs} id=${a.id} />
     <${Twin} id=${a.id} />
     <${History} id=${a.id} />
     ${!gone && html`<${CallForm} types=${a.capabilities.map((c) => c.type).sort()} total=${1} first=${a.id} selector=${"id=" + (/[,|*"]/.test(a.id) ? JSON.stringify(a.id) : a.id)} />`}`;
@@ -76,6 +81,30 @@ function AgentDetails({ agent: a }) {
 function pinnedJobsRow({ type, version = "" }) {
   const filter = withTerm("type=" + type, "pinned_version", version);
   return [`${type}@${version}`, html`<a href=${link("jobs", { filter })}>Pinned jobs</a>`];
+}
+
+const jobColumns = columns.filter((c) => ["ID", "State", "Type", "Summary", "Created", "Duration"].includes(c.title));
+
+/**
+ * Renders the newest jobs whose current or last attempt is on the agent.
+ * @param {{id: string}} props
+ */
+function RecentJobs({ id }) {
+  // The agent filter has no index, so poll instead of reloading after every job event.
+  const recent = useResource("/v1/jobs", { query: { agent: id, brief: true, limit: 10 }, every: 10_000 });
+  const all = html`<a href=${link("jobs", { filter: withTerm("", "agent", id) })}>All jobs</a>`;
+  return html`<${Card} title="Recent jobs" class="holds-table" actions=${all}>
+    ${loaded(recent, ({ jobs }) =>
+      table({
+        label: "Recent jobs",
+        rows: jobs,
+        columns: jobColumns,
+        rowKey: (j) => String(j.id),
+        onOpen: (j) => navigate(link(["jobs", j.id])),
+        empty: "No recent jobs.",
+      }),
+    )}
+  </>`;
 }
 
 /**
