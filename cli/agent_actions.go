@@ -254,8 +254,8 @@ func newAgentRmCmd(a *app) *cobra.Command {
 		Short:   "Delete offline agents",
 		Long: `Delete the records of offline agents, including their server labels and cordons.
 
-An offline agent is deleted automatically unless an operator has configured it. The
-agent_retention setting controls how long the agent is kept.`,
+An offline agent is deleted automatically after the agent_retention period, unless it
+enrolled with a key file or an operator has configured it.`,
 		Example: `  orrery agent rm web-1 web-2`,
 		Args:    oneOrMore("agent IDs"),
 		RunE: withArgs(func(ctx context.Context, args []string) error {

@@ -90,7 +90,7 @@ const (
 var settingDefinitions = [...]SettingDefinition{
 	{
 		Name: "agent_retention", Default: day, Min: minute, Max: 366 * day,
-		Description:  "How long an offline agent remains listed.",
+		Description:  "How long an offline agent remains listed, unless it enrolled with a key file.",
 		fieldPointer: func(s *Settings) *int64 { return (*int64)(&s.AgentRetention) },
 	},
 	{

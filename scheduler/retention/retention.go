@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/query"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
@@ -90,12 +91,13 @@ func (s *Service) deleteExpiredJobs(ctx context.Context, ids []job.ID, sweepStar
 	return removed, nil
 }
 
-// pruneAgents deletes agents that have been offline for longer than the agent retention period. If
-// the state machine's in-memory rows have reached their size limit, pruneAgents frees memory by
-// deleting offline agents regardless of age.
+// pruneAgents deletes agents that have been offline for longer than the agent retention period, except
+// those that enrolled with a key file. If the state machine's in-memory rows have reached their size
+// limit, pruneAgents frees memory by deleting offline agents regardless of age and enrollment.
 func (s *Service) pruneAgents(ctx context.Context) error {
 	before := s.machine.Now()
-	if !s.machine.ResidentMemoryFull() {
+	memoryFull := s.machine.ResidentMemoryFull()
+	if !memoryFull {
 		before = before.Add(-s.machine.Settings().EffectiveSettings().AgentRetention)
 	}
 
@@ -104,7 +106,7 @@ func (s *Service) pruneAgents(ctx context.Context) error {
 		// If an operator has changed an agent's settings, keep the agent. The settings must still
 		// be in effect when the agent reconnects.
 		gone := row.Status.Offline() && !row.HasOperatorSettings()
-		if gone && row.DisconnectedAt <= before {
+		if gone && row.DisconnectedAt <= before && (memoryFull || !s.hasKeyFile(row)) {
 			ids = append(ids, string(row.Key()))
 		}
 	}
@@ -114,6 +116,13 @@ func (s *Service) pruneAgents(ctx context.Context) error {
 
 	_, err := s.propose(ctx, command.Item{Command: &command.PruneAgents{IDs: ids}})
 	return err
+}
+
+// hasKeyFile reports whether an agent can return with the key with which it enrolled. Rollouts must report
+// such a machine as offline, however long it has been gone.
+func (s *Service) hasKeyFile(a *model.Agent) bool {
+	e := s.machine.Enrollment(a.Key())
+	return e != nil && !e.Ephemeral && e.State == job.EnrollmentApproved
 }
 
 // pruneEnrollments deletes the enrollments of agents without a key file, once pruneAgents has deleted

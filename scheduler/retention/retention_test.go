@@ -153,6 +153,23 @@ func TestAgentIsPrunedAfterADay(t *testing.T) {
 	})
 }
 
+func TestAgentWithKeyFileIsNotPruned(t *testing.T) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
+		l.MustApply(&command.CreateJoinToken{Token: model.JoinToken{ID: "00", Hash: []byte{0}, MaxUses: 3}, ExpiresIn: job.Day})
+		for i, id := range []string{"key-file", "ephemeral", "revoked"} {
+			l.MustApply(&command.EnrollAgent{Agent: id, JoinTokenHash: []byte{0}, KeyHash: []byte{byte(i + 1)}, Ephemeral: id == "ephemeral"})
+			l.MustApply(&command.SetAgent{Agent: model.Agent{ID: id, Identity: "agent:default/" + id, Status: job.AgentReady, Session: id}})
+			l.MustApply(&command.EndAgentSession{AgentKey: id, Session: id, Status: job.AgentLost})
+		}
+		l.MustApply(&command.RevokeEnrollment{Agent: "revoked"})
+
+		sweepAfter(l, 25*time.Hour)
+		if all := l.Machine.Agents(); len(all) != 1 || all[0].ID != "key-file" {
+			t.Errorf("agents after 25h = %+v, want only the agent with a key file", all)
+		}
+	})
+}
+
 func TestFeedIsNotTrimmedPastTheLeader(t *testing.T) {
 	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		l.MustApply(&command.SetSettings{Set: []model.SettingValue{{Name: "event_feed_size", Value: 1}}})

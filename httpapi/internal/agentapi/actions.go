@@ -102,7 +102,7 @@ func (h *Handler) agentActionRoutes() []rest.Route {
 		Pattern: "DELETE /v1/agents/{id}", OperationID: "deleteAgent", Permission: access.Operate,
 		Summary: "Delete an offline agent",
 		Description: "Deletes the agent, including its server labels and cordon. Returns 409 if the agent is connected. " +
-			"An offline agent is deleted automatically unless an operator has configured it. The agent_retention setting controls how long the agent is kept.",
+			"An offline agent is deleted automatically unless it enrolled with a key file or an operator has configured it. The agent_retention setting controls how long the agent is kept.",
 		Returns:       "The agent was deleted.",
 		ErrorStatuses: []int{http.StatusConflict},
 		CurlExample:   `-X DELETE $ORRERY/v1/agents/laptop`,
