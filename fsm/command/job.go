@@ -266,9 +266,9 @@ type Cancel struct {
 	ExpectedRev uint64 `msg:"v,omitempty"`
 	// Force skips the cleanup of the job and its descendants.
 	Force bool `msg:"f,omitempty"`
-	// AgentUnreachable is set if the job is waiting for a rollout's target that has stayed offline. The
-	// job's step then fails instead of being cancelled.
-	AgentUnreachable bool `msg:"u,omitempty"`
+	// TargetErrorKind is set if the job is waiting for a rollout's target that cannot run it. The job's step
+	// then fails with this kind of error instead of being cancelled.
+	TargetErrorKind string `msg:"u,omitempty"`
 }
 
 // Kind implements Command.

@@ -484,7 +484,7 @@ func (z *Cancel) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.AgentUnreachable == false {
+	if z.TargetErrorKind == "" {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
@@ -514,7 +514,7 @@ func (z *Cancel) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "u"
 			o = append(o, 0xa1, 0x75)
-			o = msgp.AppendBool(o, z.AgentUnreachable)
+			o = msgp.AppendString(o, z.TargetErrorKind)
 		}
 	}
 	return
@@ -571,9 +571,9 @@ func (z *Cancel) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "u":
-			z.AgentUnreachable, bts, err = msgp.ReadBoolBytes(bts)
+			z.TargetErrorKind, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "AgentUnreachable")
+				err = msgp.WrapError(err, "TargetErrorKind")
 				return
 			}
 		default:
@@ -590,7 +590,7 @@ func (z *Cancel) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Cancel) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.Reason) + 2 + msgp.Uint64Size + 2 + msgp.BoolSize + 2 + msgp.BoolSize
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.Reason) + 2 + msgp.Uint64Size + 2 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.TargetErrorKind)
 	return
 }
 

@@ -38,7 +38,7 @@ func TestPlanRollout(t *testing.T) {
 			{`"match":"zone"`, "a1:1 a2:1 b1:1 b2:1"},
 			{`"match":"zone","batch":[1,"50%"]`, "a1:1 a2:2 b1:2 b2:3"},
 			{`"match":"zone","batch":["2"],"spread":"zone"`, "a1:1 b1:1 a2:2 b2:2"},
-			{`"match":"id=*","target":"2"`, "a1:1 a2:1"},
+			{`"match":"zone","target":"2"`, "a1:1 a2:1"},
 			{`"match":"id=a1|off"`, "off:unreachable a1:skipped"},
 			{`"match":"id=a1|off","tolerate_unreachable":1`, "off:unreachable a1:1"},
 			{`"match":"id=a1|off","on_budget_exceeded":"pause"`, "off:unreachable a1:1"},

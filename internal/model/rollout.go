@@ -82,5 +82,9 @@ const (
 	AgentLostErrorKind = "agent_lost"
 )
 
+// AgentUnsuitableErrorKind is the error kind of a step whose job was cancelled because the agent of a rollout's
+// target is connected, but does not handle the job's type, serve its queue or match its selector.
+const AgentUnsuitableErrorKind = "agent_unsuitable"
+
 // SupersededErrorKind is the error kind of a target's run that could not take its lock, because a newer rollout had.
 const SupersededErrorKind = "rollout_superseded"

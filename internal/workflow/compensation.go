@@ -273,7 +273,7 @@ func (ev *evaluator) advanceCompensationLoop(s *step) {
 	l := st.Loop
 	if l.Failed > 0 && s.runsPerAgent() {
 		st.Error = new(*st.Error)
-		st.Error.Message = "could not restore " + listAgents(l.Rollout, l.Failed) + "; " + st.Error.Message
+		st.Error.Message = "could not restore " + listAgents(l.Rollout.NamedAgents, l.Failed) + "; " + st.Error.Message
 	}
 	// Set Total to the number of items that were actually compensated. Total started as
 	// CompensationCount, which is too high if the same execution of the step was recorded more than

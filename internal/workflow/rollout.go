@@ -147,7 +147,7 @@ func (ev *evaluator) advanceRollout(s *step, stop stopRequest) {
 	case stop.level == 0 && !exited && mustPause(st):
 		ev.pauseOverBudget(s)
 	case isOverBudget(st):
-		ev.failStep(s, job.StepFailed, budgetError(s, st))
+		ev.failStep(s, job.StepFailed, ev.budgetError(s, st))
 	case leftUnfinished, l.Rollout.Phase.IsPaused() && stop.level > 0:
 		ev.failStep(s, job.StepCancelled, stoppedError(s, stop.reason))
 	case l.Rollout.Phase.IsPaused() && ev.isPaused(): // the step ends when the run resumes
@@ -176,14 +176,23 @@ func mustPause(st *model.RunStep) bool {
 }
 
 // budgetError returns the error of a rollout that is over budget.
-func budgetError(s *step, st *model.RunStep) *job.RunError {
+func (ev *evaluator) budgetError(s *step, st *model.RunStep) *job.RunError {
 	l, r := st.Loop, st.Loop.Rollout
 	if l.Failed-r.ExcusedFailed > r.Tolerated || isFailedRollback(st.Error) {
 		return st.Error
 	}
+
+	names, fix := slices.Clone(r.NamedAgents), "connect or remove them"
+	for i, id := range names {
+		if a := ev.env.Agent(id); a != nil && a.Available() && a.Cordoned != nil {
+			names[i] += " (cordoned)"
+			fix = "connect, uncordon or remove them"
+		}
+	}
+	count := l.Unreachable - r.ExcusedUnreachable
 	return &job.RunError{Step: s.id, Agent: r.NamedAgents[0], Kind: model.AgentUnreachableErrorKind, Message: fmt.Sprintf(
-		"%d of %d agents are unreachable, but the step tolerates %d: %s; connect or remove them, or set the offline option to skip or wait",
-		l.Unreachable-r.ExcusedUnreachable, l.Total, r.ToleratedUnreachable, listAgents(r, l.Unreachable-r.ExcusedUnreachable))}
+		"%d of %d agents are unreachable, but the step tolerates %d: %s; %s, or set the offline option to skip or wait",
+		count, l.Total, r.ToleratedUnreachable, listAgents(names, count), fix)}
 }
 
 // nameAgent adds an agent to the list that error messages show.
@@ -194,10 +203,10 @@ func nameAgent(r *model.Rollout, id string) {
 	}
 }
 
-// listAgents formats the named agents of r, which are the first of count agents.
-func listAgents(r *model.Rollout, count int64) string {
-	text := strings.Join(r.NamedAgents, ", ")
-	if more := count - int64(len(r.NamedAgents)); more > 0 {
+// listAgents formats names, which are the first of count agents.
+func listAgents(names []string, count int64) string {
+	text := strings.Join(names, ", ")
+	if more := count - int64(len(names)); more > 0 {
 		text += fmt.Sprintf(" and %d more", more)
 	}
 	return text
@@ -211,7 +220,7 @@ func (ev *evaluator) pauseOverBudget(s *step) {
 	}
 
 	st := ev.mutableStep(s)
-	m := model.RunMessage{Kind: model.RunPause, Text: truncateStepMessage("step " + s.id + " exceeded its budget: " + budgetError(s, st).Message)}
+	m := model.RunMessage{Kind: model.RunPause, Text: truncateStepMessage("step " + s.id + " exceeded its budget: " + ev.budgetError(s, st).Message)}
 	r := st.Loop.Rollout
 	r.ExcusedFailed = st.Loop.Failed
 	r.ExcusedUnreachable = st.Loop.Unreachable
@@ -358,11 +367,12 @@ func didWork(row *model.RunItem) bool {
 	return row.State != job.StepSkipped && (row.Error == nil || row.Error.Kind != model.AgentUnreachableErrorKind)
 }
 
-func offlineItemState(r *model.Rollout) job.RunStepState {
-	switch r.Offline {
-	case skipOffline:
+// offlineItemState returns the state of a target that cannot start on a, which is nil if it is not registered.
+func offlineItemState(r *model.Rollout, a *model.Agent) job.RunStepState {
+	switch {
+	case r.Offline == skipOffline, a.IsRetired():
 		return job.StepSkipped
-	case waitOffline:
+	case r.Offline == waitOffline:
 		return job.StepWaiting
 	}
 	return job.StepFailed
@@ -388,7 +398,7 @@ func (ev *evaluator) setAsideTarget(s *step, n int64, id string, a *model.Agent,
 	row := *cmp.Or(earlier, new(model.RunItem)) // keep what a rollback or a retry needs
 	ev.startsLeft--
 	isRemoved := a == nil && r.Round > 1 // removing an agent is how an operator lets a retry continue without it
-	row.State = offlineItemState(r)
+	row.State = offlineItemState(r, a)
 	if isRemoved {
 		row.State = job.StepSkipped
 	}
@@ -462,7 +472,7 @@ func (ev *evaluator) endTarget(s *step, n int64, result model.RunItem) {
 		}
 		e.Agent = id
 		if s.compensatedStep == nil && e.Kind == model.AgentUnreachableErrorKind {
-			result.State = offlineItemState(r)
+			result.State = offlineItemState(r, ev.env.Agent(id))
 			ev.withdrawTarget(s, n, result)
 			return
 		}

@@ -2,6 +2,8 @@ package workflow
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"encoding/binary"
 	"fmt"
 	"slices"
 	"strconv"
@@ -223,28 +225,23 @@ func enclosingGateOwner(s *step) *step {
 }
 
 // plan chooses and orders the targets among the matching agents, which must be sorted by ID. It also
-// returns the initial state of the rollout.
+// returns the initial state of the rollout. run is zero in a dry run.
 //
 // Offline agents come first, so that they count toward the budget before any work starts.
-func (o *rolloutOptions) plan(agents []*model.Agent) ([]*model.Agent, *model.Rollout) {
+func (o *rolloutOptions) plan(agents []*model.Agent, run job.ID) ([]*model.Agent, *model.Rollout) {
 	r := &model.Rollout{Offline: o.offline, UnreachableAfter: o.unreachableAfter, PauseOverBudget: o.pauseOverBudget, Lock: o.lock, Phase: model.RolloutReady, Round: 1}
-	var online, offline []*model.Agent
-	for _, a := range agents {
-		if canStartOn(r, a) {
-			online = append(online, a)
-		} else {
-			offline = append(offline, a)
-		}
-	}
 	total := min(int64(len(agents)), o.target.ceilOf(int64(len(agents))))
 	r.IsSample = total < int64(len(agents))
 	r.IsSurvey = o.tolerate == allAgents && o.tolerateUnreachable == allAgents
-	online = spreadAcross(o.spread, online)
-	if r.IsSample { // prefer connected agents to those that are only expected to reconnect
+
+	if r.IsSample {
+		online, offline := o.splitByAvailability(r, shuffleForRun(agents, run))
+		// Prefer connected agents to those that are only expected to reconnect.
 		slices.SortStableFunc(online, func(a, b *model.Agent) int { return cmp.Compare(a.Status, b.Status) })
+		agents = slices.Concat(online, offline)[:total]
+		slices.SortFunc(agents, compareAgentIDs)
 	}
-	online = online[:min(total, int64(len(online)))]
-	offline = offline[:total-int64(len(online))]
+	online, offline := o.splitByAvailability(r, agents)
 
 	// Percentages refer to the targets that are expected to run.
 	base := int64(len(online))
@@ -257,6 +254,34 @@ func (o *rolloutOptions) plan(agents []*model.Agent) ([]*model.Agent, *model.Rol
 	r.Tolerated = o.tolerate.floorOf(base)
 	r.ToleratedUnreachable = o.tolerateUnreachable.floorOf(total)
 	return append(offline, online...), r
+}
+
+func compareAgentIDs(a, b *model.Agent) int { return cmp.Compare(a.ID, b.ID) }
+
+// splitByAvailability separates the agents on which work can start from the others, and applies the spread option.
+func (o *rolloutOptions) splitByAvailability(r *model.Rollout, agents []*model.Agent) (online, offline []*model.Agent) {
+	for _, a := range agents {
+		if canStartOn(r, a) {
+			online = append(online, a)
+		} else {
+			offline = append(offline, a)
+		}
+	}
+	return spreadAcross(o.spread, online), offline
+}
+
+// shuffleForRun orders agents by a hash of their IDs and the run's ID (rendezvous hashing). Runs therefore spread
+// over a pool, while the steps of one run prefer the same agents. A dry run has no ID, and keeps the order.
+func shuffleForRun(agents []*model.Agent, run job.ID) []*model.Agent {
+	if run == 0 {
+		return agents
+	}
+	rank := make(map[*model.Agent]uint64, len(agents))
+	for _, a := range agents {
+		hash := sha256.Sum256(fmt.Appendf(nil, "%d/%s", run, a.ID))
+		rank[a] = binary.BigEndian.Uint64(hash[:])
+	}
+	return slices.SortedStableFunc(slices.Values(agents), func(a, b *model.Agent) int { return cmp.Compare(rank[a], rank[b]) })
 }
 
 // canStartOn reports whether work can start on an agent, which is nil if it is not registered. An
@@ -314,7 +339,7 @@ func PlanRollout(options job.JSON, agents []*model.Agent, unregistered ...string
 	for _, id := range unregistered {
 		agents = append(slices.Clip(agents), unregisteredAgent(id))
 	}
-	chosen, r := o.plan(slices.SortedFunc(slices.Values(agents), func(a, b *model.Agent) int { return cmp.Compare(a.ID, b.ID) }))
+	chosen, r := o.plan(slices.SortedFunc(slices.Values(agents), compareAgentIDs), 0)
 	return plannedTargets(chosen, r, func(id string) bool { return !slices.Contains(unregistered, id) }), nil
 }
 
@@ -325,17 +350,19 @@ func plannedTargets(chosen []*model.Agent, r *model.Rollout, isRegistered func(i
 	for i, a := range chosen {
 		targets[i] = (api.RolloutTarget{Agent: a.ID, State: api.TargetPending})
 		if !canStartOn(r, a) {
-			row := model.RunItem{State: offlineItemState(r), Error: offlineError(a.ID, a)}
+			row := model.RunItem{State: offlineItemState(r, a), Error: offlineError(a.ID, a)}
 			if !isRegistered(a.ID) {
 				row.Error = offlineError(a.ID, nil)
 			}
 			targets[i].State = targetState(&row, false)
 			targets[i].Error = row.Error
-			offline++
+			if row.State == job.StepFailed {
+				offline++
+			}
 		} else if r.Offline == failOffline && offline > r.ToleratedUnreachable && !r.PauseOverBudget { // offline agents come first
 			targets[i].State = api.TargetSkipped
 			targets[i].Error = &job.RunError{
-				Kind: model.AgentUnreachableErrorKind, Message: "too many agents are unreachable; connect or remove them, or set the offline option to skip or wait",
+				Kind: model.AgentUnreachableErrorKind, Message: "too many agents are offline or cordoned; connect, uncordon or remove them, or set the offline option to skip or wait",
 			}
 		}
 	}

@@ -36,7 +36,7 @@ func chooseTargets(sc *evalScope, s *step, directory AgentDirectory) ([]*model.A
 	if evalErr != nil {
 		return nil, nil, evalErr
 	}
-	targets, r := o.plan(agents)
+	targets, r := o.plan(agents, sc.run.ID)
 	return targets, r, checkApprovalIsReached(s, targets, r)
 }
 

@@ -29,7 +29,7 @@
 // The other files serve particular features:
 //
 //   - concurrency.go admits runs that share a concurrency key.
-//   - actions.go executes call and notify steps. targets.go handles unreachable agents.
+//   - actions.go executes call and notify steps. targets.go and target_jobs.go watch the agents of rollouts.
 //   - action_claim.go and handover.go keep a change of leader from repeating or losing a request.
 //   - pending_stops.go gives cancellations and pauses priority over new work.
 //   - event_waits.go and event_matcher.go deliver events to waiting steps.

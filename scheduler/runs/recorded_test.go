@@ -65,7 +65,7 @@ func TestAgentsStepUsesTheTargetsThatWereCommitted(t *testing.T) {
 		// below fails the proposal that contains this list, and makes the selector match ["a"]
 		// instead. The step must then use ["a"], not the cached list.
 		agents := []string{strings.Repeat("x", minCachedListBytes)}
-		h.MustApply(&command.SetAgent{Agent: model.Agent{ID: agents[0], Status: job.AgentReady}})
+		h.MustApply(&command.SetAgent{Agent: agentForAllJobs(agents[0], job.AgentReady)})
 		h.service.SelectAgents = func(string, string) (_, _ []string) { return agents, nil }
 		h.SetRejectHook(func(items []command.Item) error {
 			if _, ok := items[0].Command.(*command.AdvanceRun); ok && agents[0] != "a" {

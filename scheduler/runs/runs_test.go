@@ -70,7 +70,7 @@ func runTestOnce(t *testing.T, source string, prepared bool, f func(h *harness))
 			t.Fatal(problems)
 		}
 		l.MustApply(&command.SetWorkflow{Name: "w", Source: []byte(source), HasTriggers: len(d.Triggers) > 0})
-		l.MustApply(&command.SetAgent{Agent: model.Agent{ID: "a", Status: job.AgentReady}})
+		l.MustApply(&command.SetAgent{Agent: agentForAllJobs("a", job.AgentReady)})
 		h.startTerm()
 		defer func() { h.stopTerm() }()
 		f(h)

@@ -6,7 +6,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/internal/lang/selector"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
@@ -18,6 +17,8 @@ const (
 	targetAgentCheckInterval = time.Second
 	// maxTargetCommands limits the commands of one check. The next check handles the remaining targets.
 	maxTargetCommands = 1000
+	// jobCheckTimePerTarget spaces out the checks of pending jobs in a large batch, to 1,000 targets per second.
+	jobCheckTimePerTarget = time.Millisecond
 )
 
 // targetWatch is the leader's view of the agents of one rollout.
@@ -25,19 +26,25 @@ type targetWatch struct {
 	action           *leaderAction
 	agents           []string
 	unreachableAfter job.Duration
-	// offlineSince is indexed like agents, and is zero for a connected agent that is not cordoned. It is kept
+	// offlineSince is indexed like agents, and is zero for an agent that is ready. It is kept
 	// only in memory, so a new leader counts from zero again.
 	offlineSince []time.Time
+	// isAwaited is indexed like agents, and is set if a waiting target must keep waiting.
+	isAwaited     []bool
+	jobsCheckedAt time.Time
 	// searchedAt is the run's TransitionCount at the latest search that found no waiting target to
 	// release. It is reset when an agent connects.
 	searchedAt uint64
 }
 
-// watchTargetAgents watches the agents of a rollout until ctx is done. If an agent has been offline for
-// longer than unreachable_after, it cancels the target's pending jobs, which no other agent may run. If
-// the agent of a waiting target connects, it notifies the run.
+// watchTargetAgents watches the agents of a rollout until ctx is done. If an agent cannot run its target's
+// pending jobs, or has been offline for longer than unreachable_after, it cancels those jobs, which no other
+// agent may run. If the agent of a waiting target connects, it notifies the run.
 func (t *leaderTerm) watchTargetAgents(ctx context.Context, a *leaderAction, targets *workflow.AgentTargets) {
-	w := &targetWatch{action: a, agents: targets.AgentIDs, unreachableAfter: targets.UnreachableAfter, offlineSince: make([]time.Time, len(targets.AgentIDs))}
+	w := &targetWatch{
+		action: a, agents: targets.AgentIDs, unreachableAfter: targets.UnreachableAfter,
+		offlineSince: make([]time.Time, len(targets.AgentIDs)), isAwaited: make([]bool, len(targets.AgentIDs)),
+	}
 	t.targetWatches.Store(w, nil)
 	defer t.targetWatches.Delete(w)
 	for ctxutil.Tick(ctx, targetAgentCheckInterval) {
@@ -58,9 +65,10 @@ func (t *leaderTerm) checkTargets(ctx context.Context, w *targetWatch) error {
 	}
 	e := &runEnv{term: t, ctx: ctx, run: r}
 	var items []command.Item
-	anyUnreachable := w.updateOfflineTimes(e)
-	if anyUnreachable && l.Running > 0 {
-		items = w.cancelUnreachable(e)
+	w.readAgents(e)
+	if l.Running > 0 && time.Since(w.jobsCheckedAt) >= time.Duration(l.Running)*jobCheckTimePerTarget {
+		w.jobsCheckedAt = time.Now()
+		items = w.cancelBlockedJobs(e)
 	}
 	if l.Waiting > 0 && w.searchedAt != r.TransitionCount && !r.HasMessage(model.RunTargetOnline) {
 		items = append(items, w.releaseWaiting(e, l.Rollout)...)
@@ -88,21 +96,24 @@ func (w *targetWatch) agentOf(target *model.RunItem) string {
 	return w.agents[target.Item-1]
 }
 
-// updateOfflineTimes reads the agents' status. It reports whether any agent is unreachable.
-func (w *targetWatch) updateOfflineTimes(e *runEnv) (anyUnreachable bool) {
+// readAgents updates offlineSince and isAwaited.
+func (w *targetWatch) readAgents(e *runEnv) {
 	for i, id := range w.agents {
 		a := e.Agent(id)
-		online := a != nil && a.Status == job.AgentReady && a.Cordoned == nil
-		switch wasOnline := w.offlineSince[i].IsZero(); {
-		case wasOnline && !online:
-			w.offlineSince[i] = time.Now()
-		case online && !wasOnline:
+		isReady := a != nil && a.Status == job.AgentReady
+		if isReady {
 			w.offlineSince[i] = time.Time{}
+		} else if w.offlineSince[i].IsZero() {
+			w.offlineSince[i] = time.Now()
+		}
+
+		// A retired agent never returns. Its target is released, so that the run skips it.
+		isAwaited := (!isReady || a.Cordoned != nil) && !a.IsRetired()
+		if w.isAwaited[i] && !isAwaited {
 			w.searchedAt = 0
 		}
-		anyUnreachable = anyUnreachable || w.isUnreachable(int64(i+1))
+		w.isAwaited[i] = isAwaited
 	}
-	return anyUnreachable
 }
 
 func (w *targetWatch) isUnreachable(item int64) bool {
@@ -110,34 +121,12 @@ func (w *targetWatch) isUnreachable(item int64) bool {
 	return !since.IsZero() && time.Since(since) >= w.unreachableAfter.Duration()
 }
 
-// cancelUnreachable returns the commands that cancel the pending jobs for unreachable agents. It skips
-// dispatched jobs, which become pending again when their leases expire.
-func (w *targetWatch) cancelUnreachable(e *runEnv) (items []command.Item) {
-	reason := "the agent has been offline or cordoned for " + w.unreachableAfter.String()
-	for _, target := range e.runningItems(w.action.step) {
-		agent := w.agentOf(target)
-		if len(items) >= maxTargetCommands || agent == "" || !w.isUnreachable(target.Item) {
-			continue
-		}
-		a := e.Agent(agent)
-		e.eachOpenJob(target.Job, target.Child, func(j *model.Job) {
-			if a != nil && a.Status == job.AgentReady && j.RestoresAgent == a.ID {
-				return // a cordon does not stop a rollback
-			}
-			if j.State == job.Pending && selector.IsRestrictedToAgent(j.Requires, agent) {
-				items = append(items, command.Item{Namespace: j.Namespace, Command: &command.Cancel{Job: j.ID, Reason: reason, ExpectedRev: j.Rev, AgentUnreachable: true}})
-			}
-		})
-	}
-	return items
-}
-
 // releaseWaiting returns the commands that report the waiting targets whose agents are connected.
 func (w *targetWatch) releaseWaiting(e *runEnv, r *model.Rollout) (items []command.Item) {
 	a := w.action
 	var connected []*model.RunItem
 	e.EachItem(a.step, job.StepWaiting, func(target *model.RunItem) bool {
-		if target.Round == r.Round && w.agentOf(target) != "" && w.offlineSince[target.Item-1].IsZero() {
+		if target.Round == r.Round && w.agentOf(target) != "" && !w.isAwaited[target.Item-1] {
 			connected = append(connected, target)
 		}
 		return len(connected) < maxTargetCommands

@@ -11,6 +11,10 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
+func agentForAllJobs(id string, status job.AgentStatus) model.Agent {
+	return model.Agent{ID: id, Status: status, Queues: []string{job.DefaultQueue}, Capabilities: []job.Capability{{Type: "*"}}}
+}
+
 // An agent completes one step and then goes offline. The next step and the compensation both fail
 // as unreachable, even after a leader change.
 func TestUnreachableAgent(t *testing.T) {
@@ -29,7 +33,7 @@ steps:
 			}
 		}
 		setStatus := func(status job.AgentStatus) {
-			if _, err := h.Propose(h.t.Context(), command.Item{Command: &command.SetAgent{Agent: model.Agent{ID: "a", Status: status}}}); err != nil {
+			if _, err := h.Propose(h.t.Context(), command.Item{Command: &command.SetAgent{Agent: agentForAllJobs("a", status)}}); err != nil {
 				h.t.Fatal(err)
 			}
 		}
@@ -43,7 +47,7 @@ steps:
 		after(50*time.Second, id, job.RunRunning)
 		after(30*time.Second, id, job.RunCompensating)
 		after(time.Minute, id, job.RunFailed)
-		if e := h.getRun(id).Error; !strings.Contains(e.Message, "compensation failed for a: could not restore a; agent a: the agent has been offline or cordoned for 1m") {
+		if e := h.getRun(id).Error; !strings.Contains(e.Message, "compensation failed for a: could not restore a; agent a: the agent has been offline or draining for 1m") {
 			h.t.Errorf("run error = %+v, want a failed compensation on an unreachable agent", e)
 		}
 		setStatus(job.AgentReady)

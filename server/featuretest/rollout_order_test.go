@@ -71,7 +71,7 @@ func TestOlderRolloutCannotUndoNewer(t *testing.T) {
 		},
 		"later batch, after the newer one was cancelled": func(t *testing.T, f *fleet) {
 			older := f.release("v1", "batch: 1, "+signalGate)
-			newer := f.start("v2", `steps: [{agents: {lock: app, match: id=a2}, steps: [{job: do, queue: unserved}]}]`)
+			newer := f.start("v2", `steps: [{agents: {lock: app, match: id=a2}, steps: [{delay: 1h}]}]`)
 			time.Sleep(time.Second)
 			f.must(f.Runs.Wait(t.Context(), f.must(f.Runs.Cancel(t.Context(), newer, ""))))
 			f.want(f.must(f.Runs.Signal(t.Context(), older, "go", nil)), job.RunCompleted, "a1:1:succeeded a2:0:skipped a3:2:succeeded", "v1@a1", "v1@a3")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -284,7 +285,10 @@ func TestRolloutPercentages(t *testing.T) {
 		f.want(id, job.RunCompleted, "a1:0:unreachable a2:1:succeeded a3:2:failed a4:2:succeeded b1:2:succeeded b2:2:succeeded b3:3:succeeded b4:3:succeeded",
 			"x@a2", "x@a3 x@a4 x@b1 x@b2", "x@b3 x@b4")
 		id = f.start("canary", `steps: [{agents: {target: 20%, spread: zone}, job: do, with: y}]`)
-		f.want(id, job.RunCompleted, "b1:1:succeeded a2:1:succeeded", "y@a2 y@b1")
+		succeeds(f.Runs.Wait(t.Context(), id))(t)
+		if got := f.targets(id); !regexp.MustCompile(`^a[2-4]:1:succeeded b\d:1:succeeded$`).MatchString(got) {
+			t.Errorf("got the targets %q, want one connected agent from each zone", got)
+		}
 	})
 }
 
@@ -496,8 +500,10 @@ func TestOfflineCanaryIsReplaced(t *testing.T) {
 
 func TestSampleFailsIfItRunsNowhere(t *testing.T) {
 	withFleet(t, "a1 a2", func(t *testing.T, f *fleet) {
+		f.disconnect("a2") // so that the sample is a1
 		id := f.startAndLoseCanary("offline: skip, target: 1")
 		f.want(id, job.RunFailed, "a1:0:skipped")
+		f.connect("a2")
 		// The retry selects another agent. Removing that agent after it has failed must not pass the step either.
 		f.setFailing("x@a2")
 		f.want(f.must(f.Runs.Retry(t.Context(), id, api.RetryRunRequest{})), job.RunFailed, "a2:1:failed", "x@a2")

@@ -59,9 +59,9 @@ func (h *Handler) filterAgents(ctx context.Context, s *selector.Selector, agents
 }
 
 // SelectTargets evaluates s for an operation that acts on agents. The gauges of an offline agent
-// count as unknown.
+// count as unknown. A retired agent is a target only if s names its ID.
 func (h *Handler) SelectTargets(ctx context.Context, namespace string, s *selector.Selector) (selector.Targets, error) {
-	agents := h.AgentsInNamespace(namespace)
+	agents := slices.DeleteFunc(h.AgentsInNamespace(namespace), func(a *model.Agent) bool { return a.IsRetired() && !s.NamesID(a.ID) })
 	if s == nil {
 		return selector.Targets{Matching: agents}, nil
 	}

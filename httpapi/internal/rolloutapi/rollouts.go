@@ -103,7 +103,7 @@ func (h *Handler) plan(x *rest.Exchange, req *request) ([]api.RolloutTarget, err
 	if req.approval && isOneBatch(targets) {
 		return nil, rest.InvalidField("invalid_value", "/approval", needsBatches)
 	}
-	return targets, cmp.Or(checkSpread(req.Agents.Spread, selected.Matching), h.checkCanRunCommands(x, req, selected.Matching, targets))
+	return targets, cmp.Or(checkSpread(req.Agents.Spread, selected.Matching), h.checkCanRunCommands(x, req, selected.Matching))
 }
 
 // isOneBatch reports whether a plan has a first batch, and no target that could start later.
@@ -124,9 +124,9 @@ func checkSpread(label string, agents []*model.Agent) error {
 	return rest.InvalidField("invalid_value", "/spread", fmt.Sprintf("must be a label of a matching agent, not %.40q%s", label, textutil.DidYouMean(label, known)))
 }
 
-// checkCanRunCommands rejects a request if a connected target cannot receive its commands. The
-// rollout would otherwise wait for that target forever.
-func (h *Handler) checkCanRunCommands(x *rest.Exchange, req *request, agents []*model.Agent, targets []api.RolloutTarget) error {
+// checkCanRunCommands rejects a request if a connected agent that may become a target cannot receive its
+// commands. The rollout would otherwise fail only when it reaches that agent.
+func (h *Handler) checkCanRunCommands(x *rest.Exchange, req *request, agents []*model.Agent) error {
 	if req.Command == nil && req.HealthCommand == nil {
 		return nil
 	}
@@ -135,14 +135,11 @@ func (h *Handler) checkCanRunCommands(x *rest.Exchange, req *request, agents []*
 		queue = cmp.Or(queue, t.Defaults.Queue)
 	}
 	queue = cmp.Or(queue, job.DefaultQueue)
-	isTarget := make(map[string]bool, len(targets))
-	for _, t := range targets {
-		isTarget[t.Agent] = true
-	}
+
 	var noHandler, noQueue []string
 	for _, a := range agents {
 		switch {
-		case !isTarget[a.ID] || !a.Available():
+		case !a.Available():
 		case !a.Handles("exec"):
 			noHandler = append(noHandler, a.ID)
 		case !slices.Contains(a.Queues, queue):

@@ -69,6 +69,9 @@ func (s *Selector) SelectTargets(ctx context.Context, agents []AgentAttributes) 
 	return t, selectError(b, len(agents))
 }
 
+// NamesID reports whether s has a term such as id=a|b that names the given ID. s may be nil.
+func (s *Selector) NamesID(id string) bool { return s != nil && slices.Contains(s.literalIDs, id) }
+
 // decide reports whether an agent matches, and whether the known attributes are enough to decide
 // that. If the agent is not registered, only its ID is known.
 func (s *Selector) decide(a AgentAttributes, registered bool, b *budget.Budget) (matches, decided bool) {

@@ -80,7 +80,7 @@ func (a *Controller) CancelJob(c *command.Cancel, r *command.Result) *job.Error 
 
 // Cancel applies a cancellation to a job that has already been loaded.
 func (a *Controller) Cancel(old *model.Job, c *command.Cancel) *job.Error {
-	if c.Force || c.AgentUnreachable || !wantsCleanup(old) {
+	if c.Force || c.TargetErrorKind != "" || !wantsCleanup(old) {
 		return a.Stop(old, c)
 	}
 	if old.CleaningUp() {
@@ -109,8 +109,8 @@ func (a *Controller) Stop(old *model.Job, c *command.Cancel) *job.Error {
 		j.State = job.Cancelled
 		j.FinishedAt = a.Now
 		j.Error = cmp.Or(a.steps.CleanupTimeout(old), j.Error)
-		if c.AgentUnreachable {
-			j.Error = &job.Failure{Kind: model.AgentUnreachableErrorKind, Message: c.Reason}
+		if c.TargetErrorKind != "" {
+			j.Error = &job.Failure{Kind: c.TargetErrorKind, Message: c.Reason}
 		}
 		a.jobs.Store(old, j)
 		a.Events.EmitJob(job.JobCancelled, j).Detail = record.TruncateEventDetail(c.Reason)

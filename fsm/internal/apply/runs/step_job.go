@@ -57,6 +57,10 @@ func StepEndedMessage(j *model.Job) *model.RunMessage {
 				m.Error.Kind = model.AgentLostErrorKind
 			}
 		}
+		if j.Error != nil && j.Error.Kind == model.AgentUnsuitableErrorKind {
+			m.State = job.StepFailed
+			m.Error.Kind = model.AgentUnsuitableErrorKind
+		}
 		m.Error.Step = j.RunStep.Step
 		m.Error.Item = j.RunStep.Item
 	}
