@@ -32,6 +32,9 @@ func newRolloutStartCmd(a *app) *cobra.Command {
 		Long: `Run a command or a workflow on every registered agent that matches a selector, batch by batch,
 and show the progress. To run commands, the agents must have been started with --exec.
 
+A target is done when its command exits, which reboot does before the machine goes down. To
+reboot machines one at a time, use "orrery workflow init reboot".
+
 The cluster executes the rollout, so Ctrl-C only stops showing the progress. The exit code is 0
 if the rollout completed within its budgets, and 3 otherwise.`,
 		Example: `  orrery rollout start --on env=prod --batch 1,25% --dry-run -- systemctl restart app
@@ -68,7 +71,7 @@ func (f *rolloutStartFlags) register(cmd *cobra.Command) {
 	flags.StringVar(&f.rollbackScript, "rollback", "", "shell `command` that rolls back the command on one target")
 	flags.Var(flagtypes.Duration(&f.timeout), "timeout", "maximum `duration` of each command")
 	flags.StringVar(&req.Queue, "queue", "", "`queue` for the commands; every target must serve it")
-	flags.StringVar(&req.Target, "target", "", "how many of the matching agents to use: a `number` or a percentage (default 100%)")
+	flags.StringVar(&req.Target, "target", "", "how many of the matching agents to choose at random: a `number` or a percentage (default 100%)")
 	flags.StringSliceVar(&req.Batch, "batch", nil, "comma-separated batch `sizes`, such as 1,10%,50%; the last size repeats (default 100%)")
 	flags.StringVar(&req.Spread, "spread", "", "spread each batch across the values of this `label`")
 	flagtypes.RegisterEnum(cmd, &req.Offline, "offline", "a policy", []string{"fail", "skip", "wait"}, "`policy` for targets that are offline: fail, skip or wait (default fail)")
@@ -151,6 +154,9 @@ func (a *app) showRolloutPlan(ctx context.Context, req api.RolloutRequest) error
 		return a.out.PrintJSON(plan)
 	}
 	a.printPlannedTargets("", plan.Targets)
+	if req.Target != "" && req.Target != "100%" {
+		a.out.StderrPrintf("note: with --target, each rollout chooses its own agents at random; to fix the choice, narrow --on\n")
+	}
 	return a.out.Err()
 }
 
