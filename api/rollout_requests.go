@@ -25,7 +25,7 @@ type RolloutRequest struct {
 	// Queue is the queue for the commands. Every target must serve it. It does not apply to workflows.
 	Queue string `json:"queue,omitempty"`
 
-	// Target is how many of the matching agents are chosen at random, as a count or a percentage. The default is 100%.
+	// Target is how many of the matching agents are targets: a count, chosen at random, or a percentage, chosen by ID. The default is 100%.
 	Target string `json:"target,omitempty"`
 	// Batch holds the sizes of the batches, each a count or a percentage. The last size repeats. The default
 	// is one batch with all targets.

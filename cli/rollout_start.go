@@ -71,7 +71,7 @@ func (f *rolloutStartFlags) register(cmd *cobra.Command) {
 	flags.StringVar(&f.rollbackScript, "rollback", "", "shell `command` that rolls back the command on one target")
 	flags.Var(flagtypes.Duration(&f.timeout), "timeout", "maximum `duration` of each command")
 	flags.StringVar(&req.Queue, "queue", "", "`queue` for the commands; every target must serve it")
-	flags.StringVar(&req.Target, "target", "", "how many of the matching agents to choose at random: a `number` or a percentage (default 100%)")
+	flags.StringVar(&req.Target, "target", "", "how many of the matching agents to use: a `number`, chosen at random, or a percentage, chosen by ID (default 100%)")
 	flags.StringSliceVar(&req.Batch, "batch", nil, "comma-separated batch `sizes`, such as 1,10%,50%; the last size repeats (default 100%)")
 	flags.StringVar(&req.Spread, "spread", "", "spread each batch across the values of this `label`")
 	flagtypes.RegisterEnum(cmd, &req.Offline, "offline", "a policy", []string{"fail", "skip", "wait"}, "`policy` for targets that are offline: fail, skip or wait (default fail)")
@@ -154,8 +154,8 @@ func (a *app) showRolloutPlan(ctx context.Context, req api.RolloutRequest) error
 		return a.out.PrintJSON(plan)
 	}
 	a.printPlannedTargets("", plan.Targets)
-	if req.Target != "" && req.Target != "100%" {
-		a.out.StderrPrintf("note: with --target, each rollout chooses its own agents at random; to fix the choice, narrow --on\n")
+	if req.Target != "" && !strings.HasSuffix(req.Target, "%") {
+		a.out.StderrPrintf("note: each rollout chooses its own targets at random; to fix the choice, use a percentage or narrow --on\n")
 	}
 	return a.out.Err()
 }

@@ -235,7 +235,11 @@ func (o *rolloutOptions) plan(agents []*model.Agent, run job.ID) ([]*model.Agent
 	r.IsSurvey = o.tolerate == allAgents && o.tolerateUnreachable == allAgents
 
 	if r.IsSample {
-		online, offline := o.splitByAvailability(r, shuffleForRun(agents, run))
+		// A percentage keeps the order of IDs, so that a rollout to 50% includes an earlier one to 10%.
+		if o.target.percent == 0 {
+			agents = shuffleForRun(agents, run)
+		}
+		online, offline := o.splitByAvailability(r, agents)
 		// Prefer connected agents to those that are only expected to reconnect.
 		slices.SortStableFunc(online, func(a, b *model.Agent) int { return cmp.Compare(a.Status, b.Status) })
 		agents = slices.Concat(online, offline)[:total]

@@ -2,6 +2,7 @@ package featuretest_test
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -100,6 +101,21 @@ func TestRolloutReportsCordonedTarget(t *testing.T) {
 			if r := f.want(id, job.RunFailed, "a1:0:unreachable"); !strings.Contains(r.Error.Message, "a1 (cordoned)") {
 				t.Errorf("got the error %q, want it to name the cordon", r.Error.Message)
 			}
+		}
+	})
+}
+
+func TestRolloutPercentageChoosesTheSameAgents(t *testing.T) {
+	withFleet(t, "a1 a2 a3", func(t *testing.T, f *fleet) {
+		f.define("w", `steps: [{agents: {target: 30%}, job: do, with: x}]`)
+		for range 10 {
+			succeeds(f.Runs.Wait(t.Context(), f.must(f.Runs.Start(t.Context(), "w", nil, client.RunOptions{}))))(t)
+		}
+
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		if !slices.Equal(slices.Compact(f.record), []string{"x@a1"}) {
+			t.Errorf("the runs recorded %v, want only a1", f.record)
 		}
 	})
 }
