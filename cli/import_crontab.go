@@ -55,11 +55,10 @@ command fails and prints no schedules.`,
 			if err != nil {
 				return err
 			}
-			sources, err := a.readCrontabs(importer, &f, paths)
-			if err != nil {
+			if err := a.readCrontabs(importer, &f, paths); err != nil {
 				return err
 			}
-			return a.printImportedCrontabs(importer, &f.config, crontab.SetName(f.config.Host, sources))
+			return a.printImportedCrontabs(importer, &f.config)
 		},
 	}
 	flags := cmd.Flags()
@@ -106,13 +105,12 @@ func (f *importCrontabFlags) newImporter() (*crontab.Importer, error) {
 }
 
 // readCrontabs adds the crontabs at paths to the importer. It reads each file only once.
-// The result identifies each path and its owner.
-func (a *app) readCrontabs(importer *crontab.Importer, f *importCrontabFlags, paths []string) (sources []string, _ error) {
+func (a *app) readCrontabs(importer *crontab.Importer, f *importCrontabFlags, paths []string) error {
 	owner, explicit := f.user, f.system || f.user != ""
 	if !explicit {
 		current, err := user.Current()
 		if err != nil {
-			return nil, exit.Failuref("pass --user or --system", "look up the current user: %s", err)
+			return exit.Failuref("pass --user or --system", "look up the current user: %s", err)
 		}
 		owner = current.Username
 	}
@@ -136,33 +134,27 @@ func (a *app) readCrontabs(importer *crontab.Importer, f *importCrontabFlags, pa
 	for _, path := range paths {
 		if path == "-" {
 			if err := add(crontab.File{Path: "<stdin>", User: owner}, "-"); err != nil {
-				return nil, err
+				return err
 			}
-			sources = append(sources, owner)
 			continue
 		}
-		absolute, err := filepath.Abs(path)
-		if err != nil {
-			return nil, err
-		}
-		sources = append(sources, owner+":"+absolute)
 		files, ignored, err := crontab.Find(path, f.config.Dialect, owner)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		for _, path := range ignored {
 			a.out.StderrPrintf("warning: %s: skipped: cron ignores files with this name or type\n", path)
 		}
 		for _, file := range files {
 			if err := add(file, "@"+file.Path); err != nil {
-				return nil, err
+				return err
 			}
 		}
 	}
-	return sources, nil
+	return nil
 }
 
-func (a *app) printImportedCrontabs(importer *crontab.Importer, cfg *crontab.Config, set string) error {
+func (a *app) printImportedCrontabs(importer *crontab.Importer, cfg *crontab.Config) error {
 	for _, d := range slices.Concat(importer.LostMail, importer.Warnings) {
 		a.out.StderrPrintf("warning: %s\n", d)
 	}
@@ -183,8 +175,7 @@ func (a *app) printImportedCrontabs(importer *crontab.Importer, cfg *crontab.Con
 	a.out.StderrPrintf("the machine needs an agent with `--exec --slots 64` that runs as root or as the crontab's user\n")
 	a.out.StderrPrintf("for the agent service, set `exec: true` and `slots: 64` in /etc/orrery/agent.yaml, change its user and restart it; see /docs/getting-started/from-cron\n")
 	a.out.StderrPrintf("give that agent a fixed --id, and label it with %s\n", a.command("agent label AGENT_ID host=%s", cfg.Host))
-	a.out.StderrPrintf("apply the output with %s, which also removes entries that are gone or renamed after another import\n",
-		a.command("apply -f FILE --set %s --prune", set))
+	a.out.StderrPrintf("apply the output with %s\n", a.command("apply -f FILE"))
 	a.out.StderrPrintf("remove the entries from cron when you apply the schedules, or the commands will run twice\n")
 	if a.out.JSONMode {
 		return output.PrintJSONLines(a.out, importer.Resources())

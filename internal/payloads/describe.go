@@ -37,8 +37,9 @@ func Describe(jobType string, payload []byte) string {
 
 // commandLine returns argv as a user would type it. For a shell that only runs a script, that is the script.
 func commandLine(argv []string) string {
-	if len(argv) == 3 && argv[1] == "-c" && slices.Contains([]string{"sh", "ash", "bash", "dash", "ksh", "zsh"}, path.Base(argv[0])) {
-		return argv[2]
+	runsScript := len(argv) == 3 && argv[1] == "-c" || len(argv) == 5 && slices.Equal(argv[1:4], []string{"-o", "pipefail", "-c"})
+	if runsScript && slices.Contains([]string{"sh", "ash", "bash", "dash", "ksh", "zsh"}, path.Base(argv[0])) {
+		return argv[len(argv)-1]
 	}
 	isSpecial := func(r rune) bool {
 		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("_-+=.,:/@%", r)

@@ -4,6 +4,7 @@
 //   - times.go translates the five time fields.
 //   - syntax.go parses variable assignments and commands.
 //   - shell.go finds the programs that a command runs, and where their output goes.
+//   - pipelines.go chooses the shell for a command with a pipeline.
 //   - purpose.go and names.go name schedules after those programs.
 //   - comments.go turns comments into descriptions.
 //   - mail.go reports mail that no longer reaches anyone.

@@ -230,7 +230,7 @@ func (p *fileParser) parseEntry(line string) error {
 	if err != nil {
 		return err
 	}
-	identity := fmt.Sprintf("%s %q %q %q %q", p.out.cfg.Host, fields, command.User, command.Argv[2], command.Stdin)
+	identity := fmt.Sprintf("%s %q %q %q %q", p.out.cfg.Host, fields, command.User, command.script(), command.Stdin)
 	times, err := p.parseTimes(fields, identity)
 	if err != nil {
 		return err
@@ -273,24 +273,24 @@ func (p *fileParser) parseCommand(rest string) (*Payload, error) {
 	if stdin != "" {
 		p.warnf(`as in cron, the text after the first %% is standard input; write \%% for a literal percent sign`)
 	}
-	shell := p.env["SHELL"]
-	p.warnAboutBackgroundProcesses(command)
+	argv := append(p.shellFor(command), "-c", text(command))
+	p.warnAboutBackgroundProcesses(argv[0], command)
 	return &Payload{
-		Argv: []text{shell, "-c", text(command)}, User: text(user), Dir: p.env["HOME"], Env: maps.Clone(p.env), Stdin: text(stdin), KeepBackground: true,
+		Argv: argv, User: text(user), Dir: p.env["HOME"], Env: maps.Clone(p.env), Stdin: text(stdin), KeepBackground: true,
 	}, nil
 }
 
-// usesDash reports whether the shell is Debian's /bin/sh, which reads "&>" as two operators.
-func (p *fileParser) usesDash() bool {
-	return p.dialect == Debian && strings.HasSuffix(string(p.env["SHELL"]), "/sh")
+// isDash reports whether a shell is Debian's /bin/sh, which reads "&>" as two operators.
+func (p *fileParser) isDash(shell text) bool {
+	return p.dialect == Debian && strings.HasSuffix(string(shell), "/sh")
 }
 
-func (p *fileParser) warnAboutBackgroundProcesses(command string) {
+func (p *fileParser) warnAboutBackgroundProcesses(shell text, command string) {
 	operators := backgroundOperators(command)
 	switch {
 	case operators["&"]:
 		p.warnf(`"&" starts a background process, whose failure the job cannot report; remove the "&", or end the command with "wait"`)
-	case operators["&>"] && p.usesDash():
+	case operators["&>"] && p.isDash(shell):
 		p.warnf(`in Debian's /bin/sh, "&>FILE" starts a background process, whose failure the job cannot report; write ">FILE 2>&1"`)
 	}
 	for _, program := range []string{"coproc", "screen", "setsid", "tmux"} {

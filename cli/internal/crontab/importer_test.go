@@ -110,6 +110,39 @@ func TestCommands(t *testing.T) {
 	}
 }
 
+func TestPipelines(t *testing.T) {
+	const changed, unchanged = "pipes into a compressor", "only the last program"
+	for _, c := range []struct{ shell, command, want, warning string }{
+		{"/bin/sh", "dump | gzip >a", "[/bin/bash -o pipefail -c]", changed},
+		{"/bin/sh", "cd /a && dump | nice /usr/bin/zstd -3 | upload &>log", "[/bin/bash -o pipefail -c]", changed},
+		{"/opt/bash", "dump | xz >a", "[/opt/bash -o pipefail -c]", changed},
+		{"/bin/zsh", "dump | gzip >a", "[/bin/zsh -c]", unchanged},
+		{"/bin/sh", "ssh db 'dump | gzip' >a", "[/bin/sh -c]", unchanged},
+		{"/bin/sh", "gzip -dc a | head", "[/bin/sh -c]", unchanged},
+		{"/bin/sh", "bash -o pipefail -c 'dump | gzip >a'", "[/bin/sh -c]", ""},
+		{"/bin/sh", "dump '| gzip' || gzip a", "[/bin/sh -c]", ""},
+	} {
+		im := convert(t, Debian, "alice", "SHELL="+c.shell+"\n@daily "+c.command+"\n")
+		p := im.Schedules[0].Template.Payload
+		if got := fmt.Sprint(p.Argv[:len(p.Argv)-1]); got != c.want || p.script() != text(c.command) {
+			t.Errorf("%q: got %q, want the shell %s", c.command, p.Argv, c.want)
+		}
+		if len(im.Warnings) != min(len(c.warning), 1) || !strings.Contains(fmt.Sprint(im.Warnings), c.warning) {
+			t.Errorf("%q: got the warnings %v, want %q", c.command, im.Warnings, c.warning)
+		}
+	}
+}
+
+func TestJobsWaitUntilTheNextTick(t *testing.T) {
+	for fields, want := range map[string]job.Duration{
+		"* * * * *": 5 * job.Minute, "*/15 8-18 * * 1-5": 15 * job.Minute, "0 1,23 * * *": 2 * job.Hour, "30 2 * * *": 24 * job.Hour, "@monthly": 24 * job.Hour,
+	} {
+		if got := convertOne(t, Debian, fields+" true").Template.ExpiresIn; got != want.String() {
+			t.Errorf("%q: got %s, want %s", fields, got, want)
+		}
+	}
+}
+
 func TestAssignments(t *testing.T) {
 	for _, c := range []struct{ line, debian, cronie text }{
 		{` A = $b=c # d  `, "$b=c # d", "$b=c # d"},
@@ -142,8 +175,8 @@ func TestDiagnostics(t *testing.T) {
 		{line: `MAILTO=""`},
 		{line: "@reboot root a", warning: "skipped: @reboot"},
 		{line: "@daily root a &", warning: "background"},
-		{line: `@daily root diff <(a) b | grep -c '>(&'; bash -c 'a &>b'`},
-		{line: "@daily root (a | tee >(b) | c) >log 2>&1; wait"},
+		{line: `@daily root diff <(a) b; grep -c '>(&' a; bash -c 'a &>b'`},
+		{line: "@daily root (a; tee >(b); c) >log 2>&1; wait"},
 		{line: `@daily root /bin/bash -lc "a 2> >(b)"`},
 		{line: "@daily root sh -c 'a &'", warning: "background"},
 		{line: "@daily root coproc a", warning: "coproc starts"},

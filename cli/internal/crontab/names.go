@@ -39,14 +39,6 @@ func (f File) scope() []string {
 	}
 }
 
-// source identifies a crontab across imports, even if it is read from another directory.
-func (f File) source(host string) string {
-	if f.User != "" {
-		return f.User + "@" + host
-	}
-	return host + ":" + filepath.Base(f.Path)
-}
-
 // baseName returns HOST-SCOPE-PURPOSE.
 func (p *fileParser) baseName(invocations []invocation) string {
 	scope := p.file.scope()
@@ -80,7 +72,7 @@ func assignNames(entries []*entry) {
 		eachEntry(func(e *entry) string { return joinWords(splitWords(string(e.schedule.Template.Payload.User)), 12) }),
 		eachEntry(func(e *entry) string { return e.times.period() }),
 		eachEntry(func(e *entry) string { return e.times.firstTimeOfDay() }),
-		eachEntry(func(e *entry) string { return shortHash(e.identity, e.schedule.Template.Payload.Env) }),
+		eachEntry(func(e *entry) string { return fingerprint(e.identity, e.schedule.Template.Payload) }),
 	} {
 		for _, group := range groupByName(entries) {
 			list := suffixes(group)
@@ -156,13 +148,8 @@ func (t *entryTimes) firstTimeOfDay() string {
 	return fmt.Sprintf("%02d%02d", slices.Min(t.hour.values), slices.Min(t.minute.values))
 }
 
-func shortHash(values ...any) string {
-	hash := sha256.Sum256(fmt.Appendf(nil, "%q", values))
+// fingerprint is equal for entries with the same host, times, user, command and variables.
+func fingerprint(identity string, command *Payload) string {
+	hash := sha256.Sum256(fmt.Appendf(nil, "%q", []any{identity, command.Env}))
 	return fmt.Sprintf("%x", hash[:3])
-}
-
-// SetName returns the name of the resource set for "orrery apply". The sources identify the files and
-// directories that were imported, so that pruning the set spares the schedules of other imports.
-func SetName(host string, sources []string) string {
-	return "cron-" + joinWords(splitWords(host), 40) + "-" + shortHash(host, slices.Sorted(slices.Values(sources)))
 }

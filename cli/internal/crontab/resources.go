@@ -15,10 +15,6 @@ import (
 	"github.com/orrery-io/orrery/internal/text/lazyregexp"
 )
 
-// jobExpiry is how long a job waits for its agent. Without a limit, a machine would run all of its
-// missed jobs after an outage. Cron also runs jobs that are up to five minutes late.
-const jobExpiry = "5m"
-
 // Header identifies a resource.
 type Header struct {
 	Kind      string `yaml:"kind" json:"kind"`
@@ -34,7 +30,6 @@ type Schedule struct {
 	Exclude     []string `yaml:"exclude,omitempty,flow" json:"exclude,omitempty"`
 	Timezone    string   `yaml:"timezone" json:"timezone"`
 	Jitter      string   `yaml:"jitter,omitempty" json:"jitter,omitempty"`
-	CatchUp     string   `yaml:"catch_up" json:"catch_up"`
 	Overlap     string   `yaml:"overlap" json:"overlap"`
 	Template    Template `yaml:"template" json:"template"`
 }
@@ -46,7 +41,7 @@ type Template struct {
 	MaxAttempts int      `yaml:"max_attempts" json:"max_attempts"`
 	ExpiresIn   string   `yaml:"expires_in" json:"expires_in"`
 	Payload     *Payload `yaml:"payload" json:"payload"`
-	// Metadata names the crontab, so that "orrery apply" can report the schedules of removed entries.
+	// Metadata identifies the entry, so that "orrery apply" does not replace another schedule of the same name.
 	Metadata map[text]text `yaml:"metadata" json:"metadata"`
 }
 
@@ -62,12 +57,15 @@ type Payload struct {
 	KeepBackground bool `yaml:"keep_background" json:"keep_background"`
 }
 
-// Alert is the resource that replaces mail for one crontab entry.
+// script returns the entry's command, which follows the shell and its options.
+func (p *Payload) script() text { return p.Argv[len(p.Argv)-1] }
+
+// Alert is the resource that replaces mail for one crontab entry. It reports the schedule's health
+// conditions, which include a job that cannot start and a missed tick.
 type Alert struct {
 	Header   `yaml:",inline"`
-	Channel  string   `yaml:"channel" json:"channel"`
-	Schedule string   `yaml:"schedule" json:"schedule"`
-	Events   []string `yaml:"events,flow" json:"events"`
+	Channel  string `yaml:"channel" json:"channel"`
+	Schedule string `yaml:"schedule" json:"schedule"`
 }
 
 // text is a string that must survive YAML encoding exactly.
@@ -90,12 +88,12 @@ var nonAlphanumeric = lazyregexp.New(`[^a-z0-9]+`)
 // addSchedule adds a schedule without a name.
 func (p *fileParser) addSchedule(identity string, times *entryTimes, command *Payload) error {
 	s := &Schedule{
-		Header: Header{Kind: "schedule", Namespace: p.out.cfg.Namespace}, Timezone: p.zone.String(), CatchUp: "none", Overlap: "allow",
-		Description: p.comments.description(string(command.Argv[2])),
+		Header: Header{Kind: "schedule", Namespace: p.out.cfg.Namespace}, Timezone: p.zone.String(), Overlap: "allow",
+		Description: p.comments.description(string(command.script())),
 		Template: Template{
 			Type: "exec", Requires: "host=" + p.out.cfg.Host, MaxAttempts: 1,
-			ExpiresIn: jobExpiry, Payload: command,
-			Metadata: map[text]text{"crontab": text(p.file.source(p.out.cfg.Host))},
+			ExpiresIn: times.jobExpiry().String(), Payload: command,
+			Metadata: map[text]text{"crontab_entry": text(fingerprint(identity, command))},
 		},
 	}
 	s.Expressions, s.Exclude = times.translate()
@@ -109,8 +107,8 @@ func (p *fileParser) addSchedule(identity string, times *entryTimes, command *Pa
 	if slices.ContainsFunc(p.out.entries, func(e *entry) bool { return e.identity == identity }) {
 		p.warnf("an earlier entry has the same times, user and command; as in cron, both run")
 	}
-	script := p.expandVariables(command.Argv[2])
-	if p.usesDash() && backgroundOperators(script)["&>"] {
+	script := p.expandVariables(command.script())
+	if p.isDash(command.Argv[0]) && backgroundOperators(script)["&>"] {
 		script = strings.ReplaceAll(script, "&>", "& : >")
 	}
 	invocations := findInvocations(script, invocation{output: streams{stdout: true, stderr: true, onlyOnFailure: p.mailOnlyFailures}})
@@ -122,6 +120,28 @@ func (p *fileParser) addSchedule(identity string, times *entryTimes, command *Pa
 		channels: p.routeMail(command.User, invocations),
 	})
 	return nil
+}
+
+// jobExpiry returns how long a job waits for its agent: the shortest time between two ticks, from five
+// minutes to a day. After an outage, a machine then makes up its latest job instead of all of them.
+func (t *entryTimes) jobExpiry() job.Duration {
+	const day = 24 * job.Hour
+	var ticks []job.Duration
+	for _, hour := range t.hour.values {
+		for _, minute := range t.minute.values {
+			ticks = append(ticks, job.Duration(hour)*job.Hour+job.Duration(minute)*job.Minute)
+		}
+	}
+
+	shortest := day
+	for i := range ticks {
+		next := ticks[0] + day
+		if i+1 < len(ticks) {
+			next = ticks[i+1]
+		}
+		shortest = min(shortest, next-ticks[i])
+	}
+	return max(shortest, 5*job.Minute) // cron also runs jobs that are up to five minutes late
 }
 
 var referencePattern = lazyregexp.New(`\$\w+|\$\{\w+}`)
@@ -143,7 +163,6 @@ func alertsFor(entries []*entry) (alerts []*Alert) {
 		for _, channel := range e.channels {
 			alerts = append(alerts, &Alert{
 				Header: Header{"alert", alertName(e.schedule.Name, channel), e.schedule.Namespace}, Channel: channel, Schedule: e.schedule.Name,
-				Events: []string{"job.failed", "job.timed_out", "job.expired"},
 			})
 		}
 	}

@@ -29,8 +29,7 @@ type streams struct {
 	onlyOnFailure  bool
 }
 
-// findInvocations returns the programs in a shell command, in order. The result is a heuristic for
-// names and warnings, and never affects what runs.
+// findInvocations returns the programs in a shell command, in order. The result is a heuristic.
 func findInvocations(command string, outer invocation) []invocation {
 	const maxMissingTokens = 3 // a percent sign often cuts a command short
 	file, err := syntax.NewParser(syntax.RecoverErrors(maxMissingTokens)).Parse(strings.NewReader(command), "")

@@ -15,7 +15,7 @@
 //   - plan.go: the dry run and the real run
 //   - viewer.go: what a viewer's dry run may reveal
 //   - prune.go: the safety checks for deletions
-//   - crontabs.go: the warning about schedules whose crontab entries are gone
+//   - crontabs.go: keeps an imported schedule from replacing another
 //   - duplicates.go: the warning about a renamed schedule
 //   - schema.go: derives the JSON Schema from the OpenAPI document
 package applyapi

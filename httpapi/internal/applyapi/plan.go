@@ -95,7 +95,6 @@ func (p *plan) build(ctx context.Context) error {
 		}
 	}
 	p.warnAboutDuplicateCommands(documents)
-	p.warnAboutRemovedEntries(documents)
 	return p.problemsError()
 }
 
@@ -212,6 +211,7 @@ func (p *plan) save(ctx context.Context, d *document) (err error) {
 		c.steps = append(first, c.steps...)
 	}
 	owner := p.sandbox.owner(d.ref)
+	oldEntry := crontabEntry(m, d.ref)
 	// This checks the caller's permission, so it precedes every error that describes the resource.
 	if err := p.perform(ctx, p.sandbox, c); err != nil {
 		return err
@@ -221,6 +221,9 @@ func (p *plan) save(ctx context.Context, d *document) (err error) {
 		export := job.Mention("export").MentionsIn(d.namespace)
 		return conflictf("the set %s manages it; use another name, or move it with %s "+
 			"(if you have no file, copy only this definition from %s)", p.describeSet(owner), takeOver, export)
+	}
+	if entry := crontabEntry(m, d.ref); before != nil && entry != "" && entry != oldEntry {
+		return errImportedNameInUse(d.ref)
 	}
 	if name := omittedRetention(before, d.fields); name != "" {
 		return conflictf("omitting %s would reset it, which can delete stored data; add its current value, or set it to null to reset it", name)

@@ -131,9 +131,8 @@ func (e *entry) spec() model.ScheduleSpec {
 	switch e.style {
 	case imported:
 		s.Overlap = job.OverlapAllow
-		s.CatchUp.Policy = job.CatchUpNone
 		s.Template.MaxAttempts = 1
-		s.Template.ExpiresIn = 5 * job.Minute
+		s.Template.ExpiresIn = 5 * job.Minute // the shortest that an import chooses
 	case asHTTP:
 		s.Template.Type = "http"
 		s.Template.Payload = fmt.Appendf(nil, `{"url":"https://example.com/cron/%s"}`, script)

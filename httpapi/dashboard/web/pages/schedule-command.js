@@ -11,20 +11,20 @@ import { fieldOf, fieldText } from "../lib/json.js";
 const defaultShell = "/bin/sh";
 
 /**
- * Returns a template's command line, and the shell that runs it, if any.
+ * Returns a template's command line, and the shell that runs it, if any, with its options.
  * @param {Template | undefined} template
  */
 function commandOf(template) {
   const payload = template?.type === "exec" ? template.payload : undefined;
   const argv = fieldOf(payload, "argv");
   const words = Array.isArray(argv) ? argv.map(fieldText) : [];
-  const [program = "", flag, script] = words;
-  const usesShell = words.length === 3 && flag === "-c" && /(^|\/)(a|ba|c|da|fi|k|tc|z)?sh$/.test(program);
+  const shell = words.slice(0, -2);
+  const usesShell = words.at(-2) === "-c" && /^(\S*\/)?(a|ba|c|da|fi|k|tc|z)?sh( -o pipefail)?$/.test(shell.join(" "));
   return {
     payload,
     argv,
-    shell: usesShell ? program : undefined,
-    line: usesShell ? script : words.map(shellQuote).join(" "),
+    shell: usesShell ? shell : undefined,
+    line: usesShell ? words.at(-1) : words.map(shellQuote).join(" "),
   };
 }
 
@@ -41,13 +41,13 @@ export function CommandFields({ value, saved, local, errors, onChange }) {
   const before = commandOf(saved);
   const setLine = (text = "") => {
     const restored = !before.shell && text === before.line;
-    const argv = restored ? before.argv : [shell ?? defaultShell, "-c", text];
+    const argv = restored ? before.argv : [...(shell ?? [defaultShell]), "-c", text];
     onChange({ ...value, type: "exec", payload: { .../** @type {object} */ (payload), argv } });
   };
   const description =
     line && !shell
       ? `Runs without a shell. If you change it here, it runs in ${defaultShell}.`
-      : `Runs in ${shell ?? defaultShell}. The user and variables are in the payload, under More job options.`;
+      : `Runs in ${shell?.join(" ") ?? defaultShell}. The user and variables are in the payload, under More job options.`;
   // Any selector other than a single host is edited as it is.
   const requires = value?.requires ?? "";
   const prefix = /^(host=[^,]+)?$/.test(requires) ? "host=" : "";
