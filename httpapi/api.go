@@ -85,6 +85,8 @@ type Config struct {
 	CheckHealth func(context.Context) api.HealthReport
 	// ChannelError returns why the leader cannot use an alert's channel. It may be nil.
 	ChannelError func(*model.Alert) (problem string, known bool)
+	// CheckChannelAddress returns an error if the node may not connect to a channel's address. It may be nil.
+	CheckChannelAddress func(context.Context, *model.Channel) error
 	// ClusterCAs returns the DER certificates of the CAs that issue the nodes' HTTPS certificates,
 	// starting with the CA in use. It is nil unless the cluster issues the certificates itself.
 	ClusterCAs func() [][]byte

@@ -73,7 +73,7 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 	events := &eventapi.Handler{Backend: b}
 	namespaces := &namespaceapi.Handler{Backend: b}
 	secrets := &secretapi.Handler{Backend: b, Keys: cfg.SecretKeys}
-	channels := &channelapi.Handler{Backend: b, Keys: cfg.SecretKeys, Send: cfg.SendNotification}
+	channels := &channelapi.Handler{Backend: b, Keys: cfg.SecretKeys, Send: cfg.SendNotification, CheckAddress: cfg.CheckChannelAddress}
 	settings := &settingsapi.Handler{Backend: b}
 	cluster := &clusterapi.Handler{
 		Machine: m, Node: cfg.Node, Cluster: cfg.Cluster, Version: cfg.Version, Log: cfg.Log, Propose: b.Propose, TryCatchUp: b.TryCatchUp,

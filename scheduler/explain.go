@@ -437,6 +437,28 @@ func ExplainMissingHandler(agents []*model.Agent, namespace string, s *model.Spe
 	return fmt.Sprintf("no connected agent handles jobs of type %s%s", s.Type, textutil.DidYouMean(s.Type, types))
 }
 
+// ExplainUnmatchedSelector returns a message if connected agents serve a job's type and queue, but none
+// matches its selector. It returns "" for a selector that reads gauges, which change constantly.
+func ExplainUnmatchedSelector(ctx context.Context, agents []*model.Agent, namespace string, s *model.Spec, requires *selector.Selector) string {
+	if requires.NeedsGauges() {
+		return ""
+	}
+
+	var candidates []selector.AgentAttributes
+	for _, a := range agents {
+		connected := a.Status == job.AgentReady || a.Status == job.AgentDraining
+		if a.Namespace == namespace && connected && a.Serves(s.Queue, s.Type) {
+			candidates = append(candidates, selector.AgentAttributes{Agent: a})
+		}
+	}
+
+	selected, err := requires.Select(ctx, candidates)
+	if err != nil || len(selected) > 0 || len(candidates) == 0 {
+		return ""
+	}
+	return explainSelectorMismatch(requires, candidates)
+}
+
 // selectorMatchResult holds the result of evaluating a job's selector for the agents that serve its
 // type and queue.
 type selectorMatchResult struct {

@@ -68,3 +68,10 @@ func (s *Server) checkChannel(c *model.Channel) error {
 	}
 	return s.notifySender.CheckChannel(c, secrets)
 }
+
+// checkChannelAddress returns an error if this node's flags forbid a channel's address.
+func (s *Server) checkChannelAddress(ctx context.Context, c *model.Channel) error {
+	// A secret that this node cannot read leaves the address unknown. The health check reports that.
+	secrets, _ := s.secrets.Keys.Values(s.stateMachine, c.Namespace, c.SecretNames()...)
+	return s.notifySender.CheckAddress(ctx, c, secrets)
+}

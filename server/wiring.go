@@ -349,6 +349,7 @@ func (s *Server) newAPI() *httpapi.API {
 		BackupTime:          job.TimeOf(s.cfg.ReadOnlyAt),
 		CheckHealth:         s.healthChecker.Check,
 		ChannelError:        s.healthChecker.ChannelError,
+		CheckChannelAddress: s.checkChannelAddress,
 		ClusterCAs:          s.secrets.ClusterCAs,
 		TempDir:             s.dataDir.EntryPath(datadir.ScratchDir),
 		DiskReserveBytes:    s.diskBudget.ReserveBytes,

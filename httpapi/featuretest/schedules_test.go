@@ -383,6 +383,11 @@ func TestScheduleWarnsWithoutAgent(t *testing.T) {
 				t.Errorf("%s: got %q, want %q", template, got, want)
 			}
 		}
+		for requires, want := range map[string]bool{"host=typo": true, "id=" + agent.ID: false, "gauges.load < 1": false} {
+			if got := warning(`{"type":"report","requires":"` + requires + `"}`); strings.Contains(got, "matches no connected agent") != want {
+				t.Errorf("%s: got %q, want a warning: %t", requires, got, want)
+			}
+		}
 		agent.Status = job.AgentLost
 		a.propose(&command.SetAgent{Agent: agent})
 		if got := warning(`{"type":"repot"}`); got != "" {

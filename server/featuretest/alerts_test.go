@@ -235,9 +235,20 @@ func TestAlertForAllNamespacesIsHiddenFromTenant(t *testing.T) {
 func TestIdleAlertWithForbiddenAddress(t *testing.T) {
 	t.Parallel()
 	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
-		c := sim.StartStandalone().Client
-		newAlertReceiver(t, sim, c)
+		n := sim.StartStandalone(withLocalWebhooks)
+		c := n.Client
+		r := newAlertReceiver(t, sim, c)
 		mustSucceed(t, setPromptAlert(t, c, job.AlertSpec{CustomEvents: []string{"order.lost"}}))
+		n.Stop()
+		n.Config.NotifyAllow = nil
+		n.Start()
+
+		relay := job.ChannelSpec{Type: job.ChannelEmail, SMTP: "localhost:25", From: "a@example.com", To: []string{"b@example.com"}}
+		for _, spec := range []job.ChannelSpec{r.channel, relay} {
+			if _, err := c.Channels.Put(t.Context(), "new", spec); err == nil || !strings.Contains(err.Error(), "--notify-allow") {
+				t.Errorf("saving %+v: got %v, want a rejection", spec, err)
+			}
+		}
 		awaitDeliveryFailing(t, sim, c, true)
 		if a, err := c.Alerts.Get(t.Context(), "a"); err != nil || !strings.Contains(a.Error, "--notify-allow") {
 			t.Errorf("got %+v, %v", a, err)

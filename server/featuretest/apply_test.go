@@ -36,7 +36,7 @@ const chatSecret = "http://127.0.0.1:9/do-not-export"
 
 func newApplyFixture(t *testing.T, sim *simtest.Cluster) *applyFixture {
 	t.Helper()
-	s := sim.StartStandalone(withToken, func(cfg *server.Config) {
+	s := sim.StartStandalone(withToken, withLocalWebhooks, func(cfg *server.Config) {
 		cfg.SecretsKeyFile, cfg.CreateSecretsKey = filepath.Join(t.TempDir(), "key"), true
 	})
 	f := (&applyFixture{t: t, sim: sim, url: s.URL()}).connect(tokenA, "")

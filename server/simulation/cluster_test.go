@@ -56,7 +56,7 @@ func (e *episode) startCluster(size int) {
 
 func (e *episode) addNode() *node {
 	n := &node{Node: e.cluster.AddNode()}
-	n.Config.BackupEvery, n.Config.Tracing, n.Config.NotifyAllow = -1, e.tracing, []string{receiverIP}
+	n.Config.BackupEvery, n.Config.Tracing, n.Config.NotifyAllow = -1, e.tracing, []string{receiverIP, "127.0.0.1"}
 	n.Config.BackupTo = e.backupTo
 	n.Config.Log = slog.New(slog.NewMultiHandler(n.Config.Log.Handler(), failOnErrorHandler{e, n}))
 	n.Overrides.SchedulerMaxGroupBytes = e.schedulerMaxGroupBytes

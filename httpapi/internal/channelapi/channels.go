@@ -1,6 +1,7 @@
 package channelapi
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"sync/atomic"
@@ -26,6 +27,8 @@ type Handler struct {
 	// Keys is nil if the node has no key file.
 	Keys *secret.Keyring
 	Send func(context.Context, *workflow.NotifyRequest) (job.JSON, *job.RunError)
+	// CheckAddress may be nil.
+	CheckAddress func(context.Context, *model.Channel) error
 
 	tests atomic.Int32 // test messages in flight
 }
@@ -116,7 +119,8 @@ func (h *Handler) putChannel(x *rest.Exchange, body rest.Body[job.ChannelSpec]) 
 	if err := h.CatchUpOnce(x); err != nil {
 		return nil, err
 	}
-	if err := h.Commit(x, &command.SetChannel{Name: x.Name, Precondition: x.Precondition, Spec: s}, h.checkSecretsExist(x.Namespace, &s)); err != nil {
+	rejection := cmp.Or(h.checkSecretsExist(x.Namespace, &s), h.checkAddress(x, &s))
+	if err := h.Commit(x, &command.SetChannel{Name: x.Name, Precondition: x.Precondition, Spec: s}, rejection); err != nil {
 		return nil, err
 	}
 	return h.getChannel(x)
@@ -128,6 +132,17 @@ func (h *Handler) checkSecretsExist(namespace string, s *model.ChannelSpec) erro
 		if f.name != "" && h.Machine.Secret(model.KeyOf(namespace, f.name)) == nil {
 			return rest.InvalidField("invalid_value", f.pointer, "names a secret that does not exist; create it with "+job.Mention("secret set").MentionsIn(namespace).Text)
 		}
+	}
+	return nil
+}
+
+// checkAddress rejects a channel to which no message could be delivered.
+func (h *Handler) checkAddress(x *rest.Exchange, s *model.ChannelSpec) error {
+	if h.CheckAddress == nil {
+		return nil
+	}
+	if err := h.CheckAddress(x.Context(), &model.Channel{Namespace: x.Namespace, ChannelSpec: *s}); err != nil {
+		return job.Errorf(job.Conflict, "address_not_allowed", "the channel cannot deliver messages: %s", err)
 	}
 	return nil
 }

@@ -151,11 +151,31 @@ func (h *Handler) agentWarnings(p access.Principal, s *model.Schedule, now job.T
 	}
 	switch text := scheduler.ExplainMissingHandler(h.Machine.Agents(), s.Namespace, &s.Template.Spec); {
 	case text == "":
-		return nil
+		return h.selectorWarnings(viewsAgents, s)
 	case viewsAgents:
 		return []string{text}
 	}
 	return []string{"no connected agent handles the schedule's job type and queue"}
+}
+
+// selectorWarnings warns if no connected agent matches the selector of the schedule's jobs.
+func (h *Handler) selectorWarnings(viewsAgents bool, s *model.Schedule) []string {
+	isPreview := s.Rev == 0
+	if s.Template.Requires == "" || isPreview && !viewsAgents { // a preview could probe the agents' labels
+		return nil
+	}
+	requires, err := h.selectors.Parse(s.Template.Requires)
+	if err != nil {
+		return nil // another warning reports the invalid template
+	}
+
+	switch text := scheduler.ExplainUnmatchedSelector(context.Background(), h.Machine.Agents(), s.Namespace, &s.Template.Spec, requires); {
+	case text == "":
+		return nil
+	case viewsAgents:
+		return []string{text}
+	}
+	return []string{"no connected agent matches the schedule's selector"}
 }
 
 // agentLocalScheduleWarnings returns warnings about a local schedule, which is a schedule that an

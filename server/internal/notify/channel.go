@@ -10,6 +10,8 @@ import (
 	"net/netip"
 	"net/url"
 	"strings"
+	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -151,21 +153,61 @@ func (s *Sender) CheckChannel(c *model.Channel, secrets map[string]string) error
 			return err
 		}
 	}
-	address := c.SMTP
-	if c.Type != job.ChannelEmail {
-		u, problem := channel.ParseURL(cmp.Or(c.URL, strings.TrimSpace(secrets[c.URLSecret])))
-		if problem != "" {
-			return errors.New("its URL is invalid")
-		}
-		port := "443"
-		if u.Scheme == "http" {
-			port = "80"
-		}
-		address = net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), port))
+	address := channelAddress(c, secrets)
+	if address == "" {
+		return errors.New("its URL is invalid")
 	}
 	if _, err := netip.ParseAddrPort(address); err == nil && s.restrictedDialer.Control("tcp", address, nil) != nil {
 		return errors.New("its address is neither public nor listed in --notify-allow")
 	}
 	_, err := webhookHeaders(&workflow.ChannelMessage{Channel: c}, time.Now(), nil, signingKey(secrets[c.SigningSecret]))
 	return err
+}
+
+// channelAddress returns the host and port in a channel's definition, or "" if it has no valid URL.
+func channelAddress(c *model.Channel, secrets map[string]string) string {
+	if c.Type == job.ChannelEmail {
+		return c.SMTP
+	}
+	u, problem := channel.ParseURL(cmp.Or(c.URL, strings.TrimSpace(secrets[c.URLSecret])))
+	if problem != "" {
+		return ""
+	}
+	port := "443"
+	if u.Scheme == "http" {
+		port = "80"
+	}
+	return net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), port))
+}
+
+// lookupTimeout limits how long CheckAddress waits for DNS.
+const lookupTimeout = 2 * time.Second
+
+// CheckAddress returns an error if a channel's host has only addresses that the Sender may not connect to.
+// It accepts a host that it cannot resolve, and never connects.
+func (s *Sender) CheckAddress(ctx context.Context, c *model.Channel, secrets map[string]string) error {
+	address := channelAddress(c, secrets)
+	if address == "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+
+	// A dial resolves the host exactly as a delivery does. It tries IPv4 and IPv6 concurrently.
+	var allowed atomic.Bool
+	var denial atomic.Pointer[error]
+	probe := &net.Dialer{Control: func(network, address string, conn syscall.RawConn) error {
+		if err := s.restrictedDialer.Control(network, address, conn); err != nil {
+			denial.CompareAndSwap(nil, &err)
+		} else {
+			allowed.Store(true)
+		}
+		return errors.ErrUnsupported // prevents the connection
+	}}
+	_, _ = s.network.Dial(ctx, probe, address)
+
+	if err := denial.Load(); err != nil && !allowed.Load() {
+		return *err
+	}
+	return nil
 }

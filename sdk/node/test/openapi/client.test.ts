@@ -25,7 +25,7 @@ function runCases<Paths extends string>(cases: Cases<Paths>): void {
 	for (const url in cases) it(url, () => assert.doesNotReject(cases[url](url)));
 }
 
-const node = await startTestNode();
+const node = await startTestNode({ args: ["--notify-allow", "127.0.0.1"] });
 const api = createClient<paths>({ baseUrl: node.addr });
 const agents = ["a", "b"].map((id) =>
 	new Agent({ addrs: node.addr, id })
