@@ -183,7 +183,7 @@ func TestConditionIsAnnouncedEscalatedAndResolved(t *testing.T) {
 		h.setConditions(x, info, foreign)
 		h.want(8 * time.Second)
 		h.setConditions(x, warning("y"), info, foreign)
-		if m := h.want(time.Minute, "Warning: x (and 1 more)")[0]; !strings.Contains(m.Text, "Fix: repair y") {
+		if m := h.want(time.Minute, "Warning: x (and 1 more)")[0]; !strings.Contains(m.Text, "\nWarning: y (since ") {
 			t.Errorf("got text %q", m.Text)
 		}
 		h.failover()

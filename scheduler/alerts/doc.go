@@ -12,6 +12,6 @@
 //   - settling.go, late_schedules.go, outages.go: problems that need no message of their own
 //   - recovery.go, job_recovery.go: whether a condition that has left the health report has recovered
 //   - incidents.go: merging the problems that share a cause; mute.go: muted alerts
-//   - subjects.go: keeping the name of every schedule and workflow in a message
+//   - subjects.go: giving every schedule and workflow one line in a message
 //   - delivery.go: sending and retrying; message.go: the text of a message
 package alerts

@@ -129,6 +129,7 @@ func (t *term) countEvent(ctx context.Context, e *model.Event, subscribers []sub
 				return
 			}
 			*described = eventProblem(s.kind, name, e)
+			described.Run = cmp.Or(described.Run, t.runOfFailedJob(ctx, e))
 		}
 		if !s.excludes(*described) {
 			entry := s.entryFor(described)
@@ -136,6 +137,29 @@ func (t *term) countEvent(ctx context.Context, e *model.Event, subscribers []sub
 			entry.Count++
 			entry.Total++
 		}
+	}
+}
+
+// runOfFailedJob returns the run for which a job that failed, timed out or expired executed a step, or zero.
+// For a step in a loop, that is the run that contains the loop.
+func (t *term) runOfFailedJob(ctx context.Context, e *model.Event) job.ID {
+	if e.Type != job.JobFailed && e.Type != job.JobTimedOut && e.Type != job.JobExpired {
+		return 0
+	}
+	j := e.Row
+	if j == nil {
+		j, _ = t.cfg.Machine.Job(ctx, e.Job) // a job that is gone is reported on its own
+	}
+	if j == nil || j.RunStep == nil {
+		return 0
+	}
+
+	for id := j.RunStep.Run; ; {
+		r, err := t.cfg.Machine.WorkflowRun(ctx, id)
+		if err != nil || r.LoopStep == "" {
+			return id
+		}
+		id = r.Parent.Run
 	}
 }
 
@@ -182,7 +206,8 @@ func eventProblem(kind, subject string, e *model.Event) model.AlertProblem {
 		Kind: kind, Namespace: e.Subject.Namespace, Queue: e.Queue, Type: e.JobType, Schedule: e.Schedule,
 		Job: e.Job, Run: e.Run, Since: e.Time, LastEvent: e.Time,
 	}
-	if e.Subject.ID != 0 {
+	canShow := slices.Contains([]string{job.KindJob, job.KindRun, job.KindBatch}, e.Subject.Kind) && e.Type != job.JobDeleted && e.Type != job.RunDeleted
+	if canShow {
 		p.Fix = fmt.Sprintf("Inspect the latest %[1]s with `orrery %[1]s show %d%s`.", e.Subject.Kind, e.Subject.ID, namespaceFlag(p.Namespace))
 	}
 	var jobTitle string

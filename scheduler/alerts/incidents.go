@@ -26,7 +26,7 @@ func asCondition(p *model.AlertProblem) api.Condition {
 func merge(problems []model.AlertProblem) []model.AlertProblem {
 	var merged, others []model.AlertProblem
 	byStatus, byID := map[string][]api.Condition{}, map[string]model.AlertProblem{}
-	for _, p := range problems {
+	for _, p := range withoutFailedSteps(problems) {
 		if key := status(&p); isFromReport(&p) && !p.Overflow {
 			byStatus[key] = append(byStatus[key], asCondition(&p))
 			byID[p.ID] = p
@@ -52,7 +52,7 @@ func merge(problems []model.AlertProblem) []model.AlertProblem {
 	return merged
 }
 
-// updateIncidents opens one incident for each cause among the selected problems that are new or worse.
+// updateIncidents opens one incident for each cause or subject among the selected problems that are new or worse.
 // Updating an open incident would page nobody. It returns the incidents that have no unresolved problem left.
 func (k *tracker) updateIncidents(messageID string, selected func(model.AlertProblem) bool) (ended []string) {
 	var opening []*model.AlertProblem
@@ -69,8 +69,12 @@ func (k *tracker) updateIncidents(messageID string, selected func(model.AlertPro
 		}
 	}
 	summaryIDs := health.SummaryIDs(conditions)
+	bySubject := map[string]string{}
 	for _, p := range opening {
-		p.Incident = problemID(messageID, cmp.Or(summaryIDs[p.ID], p.ID))
+		reported := cmp.Or(failedRunOf(p, k.state.Problems), p)
+		subject := subjectOf(reported)
+		bySubject[subject] = cmp.Or(bySubject[subject], summaryIDs[reported.ID], reported.ID)
+		p.Incident = problemID(messageID, bySubject[subject])
 		incidents[p.Incident] = true
 	}
 	delete(incidents, "")
@@ -94,8 +98,12 @@ func incidentsOf(d *model.AlertDelivery, baseURL string) []workflow.Incident {
 	for _, key := range slices.Sorted(maps.Keys(members)) {
 		problems := merge(members[key])
 		p := &problems[0]
+		details := describeAll(members[key], baseURL)
+		if len(details) > workflow.MaxMessageTextBytes {
+			details = shortText(members[key], baseURL, "")
+		}
 		list = append(list, workflow.Incident{
-			Key: key, Severity: p.Severity, Summary: joinNonEmpty(" ", headline(p), errorLine(p)), Details: describeAll(members[key], baseURL), Link: baseURL + page(p),
+			Key: key, Severity: p.Severity, Summary: joinNonEmpty(" ", headline(p), errorLine(p)), Details: details, Link: baseURL + page(p),
 		})
 	}
 	for _, key := range d.EndedIncidents {

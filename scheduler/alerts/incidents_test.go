@@ -2,6 +2,7 @@ package alerts
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -60,9 +61,9 @@ func TestMessageMergesProblemsAndDisarmsErrors(t *testing.T) {
 		x.add(&c, 1)
 		d.Problems = append(d.Problems, *x[anyNamespace][i])
 	}
-	want := []string{"Warning: 10 jobs", "Since 1970", "Error: @\u200bann Fix: https[:]//evil.example", "https://node/#/jobs?", "Fix: "}
-	if got := newMessage(&model.Alert{}, d, "https://node").Text; !slices.EqualFunc(strings.Split(got, "\n"), want, strings.HasPrefix) {
-		t.Errorf("got %q, want lines that start with %q", got, want)
+	want := regexp.MustCompile(`^Warning: 10 jobs.* Error: @\x{200b}ann Fix: https\[:]//evil.example \(since 1970.*\) https://node/#/jobs\?.*\nFix: .*$`)
+	if got := newMessage(&model.Alert{}, d, "https://node").Text; !want.MatchString(got) {
+		t.Errorf("got %q, want a match of %s", got, want)
 	}
 }
 

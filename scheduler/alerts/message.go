@@ -43,19 +43,19 @@ func newMessage(row *model.Alert, d *model.AlertDelivery, baseURL string) *Messa
 	for i := range d.Problems {
 		m.Data.Problems = append(m.Data.Problems, d.Problems[i].Public())
 	}
-	problems := merge(d.Problems)
-	m.Link = baseURL + page(&problems[0])
+	m.Link = baseURL + page(&merge(d.Problems)[0])
 	m.Incidents = incidentsOf(d, baseURL)
+
 	var footer string
 	if d.StillFiring > 0 {
 		footer = fmt.Sprintf("Still unresolved: %s. See `orrery alert show %s%s`.",
 			textutil.FormatCount(d.StillFiring, "other problem"), row.Name, namespaceFlag(m.Data.Namespace))
 	}
-	m.Text = joinNonEmpty("\n\n", describeAll(d.Problems, baseURL), footer)
+	m.Text = joinNonEmpty("\n", describeAll(d.Problems, baseURL), footer)
 	m.ChatText = m.Text
 	if !fitsInChat(m.Text) {
 		footer = m.Link + "\n" + cmp.Or(footer, fmt.Sprintf("For details, see `orrery alert show %s%s`.", row.Name, namespaceFlag(m.Data.Namespace)))
-		m.ChatText = shortChatText(d.Problems, baseURL, footer)
+		m.ChatText = shortText(d.Problems, baseURL, footer)
 	}
 	return m
 }
@@ -63,18 +63,13 @@ func newMessage(row *model.Alert, d *model.AlertDelivery, baseURL string) *Messa
 // fitsInChat allows for the characters that Slack needs escaped.
 func fitsInChat(text string) bool { return len(html.EscapeString(text)) <= workflow.MaxChatTextBytes }
 
-// shortChatText drops the fixes, and then the links, but keeps the names of schedules and workflows.
-func shortChatText(problems []model.AlertProblem, baseURL, footer string) string {
-	names, merged := listNames(problems), merge(problems)
-	text := joinNonEmpty("\n", names, listLinks(slices.Concat(merged, mergedSchedules(problems, merged)), baseURL), footer)
-	if names != "" && fitsInChat(text) {
-		return text
-	}
-	names = joinNonEmpty("\n", names, countUnnamed(problems, baseURL))
-	return joinNonEmpty("\n", names, shorten(merged, workflow.MaxChatTextBytes-len(names+"\n"+footer))+footer)
+// shortText fits in a chat message. It drops the links, but keeps the names of schedules and workflows.
+func shortText(problems []model.AlertProblem, baseURL, footer string) string {
+	names := joinNonEmpty("\n", listNames(problems), countUnnamed(problems, baseURL))
+	return joinNonEmpty("\n", names, shorten(merge(problems), workflow.MaxChatTextBytes-len(names+"\n"+footer))+footer)
 }
 
-// shorten returns one line for each problem, without its fix. The lines share maxBytes.
+// shorten returns one line for each problem. The lines share maxBytes.
 func shorten(problems []model.AlertProblem, maxBytes int) string {
 	var b strings.Builder
 	mixed := slices.ContainsFunc(problems, func(p model.AlertProblem) bool { return p.Namespace != problems[0].Namespace })
@@ -82,11 +77,9 @@ func shorten(problems []model.AlertProblem, maxBytes int) string {
 		var prefix string
 		if mixed && p.Namespace != "" {
 			prefix = "[" + p.Namespace + "] "
-			p.Namespace = ""
 		}
-		p.Fix = ""
 		share := (maxBytes - b.Len()) / (len(problems) - i)
-		b.WriteString(textutil.Truncate(prefix+strings.ReplaceAll(describe(&p, ""), "\n", " | "), max(share-len("…\n"), 0)) + "\n")
+		b.WriteString(textutil.Truncate(prefix+joinNonEmpty(" ", headline(&p), errorLine(&p)), max(share-len("…\n"), 0)) + "\n")
 	}
 	return b.String()
 }
@@ -186,20 +179,37 @@ func page(p *model.AlertProblem) string {
 
 var severityLabels = map[string]string{api.SeverityInfo: "Info", api.SeverityWarning: "Warning", api.SeverityCritical: "Critical"}
 
-// describeAll merges problems, and returns their paragraphs.
+// describeAll returns one line for each subject, and then a line of advice if there is any.
 func describeAll(problems []model.AlertProblem, baseURL string) string {
-	var paragraphs []string
-	merged := merge(problems)
-	for _, p := range merged {
-		paragraphs = append(paragraphs, describe(&p, baseURL+page(&p)))
+	var lines []string
+	subjects := groupBySubject(problems)
+	for _, group := range subjects {
+		lines = append(lines, describeSubject(group, baseURL))
 	}
-	return joinNonEmpty("\n\n", append(paragraphs, listLinks(mergedSchedules(problems, merged), baseURL))...)
+
+	merged := merge(problems)
+	switch first := &merged[0]; {
+	case isResolved(*first) && first.Kind != job.AlertEventsMissed: // its fix may no longer be possible
+	case len(subjects) == 1 || len(merged) == 1:
+		if first.Fix != "" {
+			lines = append(lines, "Fix: "+inert(first.Fix))
+		}
+	case isFromReport(first):
+		lines = append(lines, "For the fixes, run "+health.Command(first.Namespace, "doctor")+".")
+	}
+	return strings.Join(lines, "\n")
 }
 
-// describe returns the paragraph for a problem.
-func describe(p *model.AlertProblem, link string) string {
+// describeSubject returns the line for the problems of one subject. Its details and link are those of the first.
+func describeSubject(problems []model.AlertProblem, baseURL string) string {
+	var parts []string
+	for i := range problems {
+		parts = append(parts, joinNonEmpty(" ", headline(&problems[i]), errorLine(&problems[i])))
+	}
+
+	p := &problems[0]
 	format := func(t job.Time) string { return t.Time().UTC().Format("2006-01-02 15:04:05 UTC") }
-	facts := []string{"Since " + format(p.Since)}
+	facts := []string{"since " + format(p.Since)}
 	add := func(present bool, format string, value any) {
 		if present {
 			facts = append(facts, fmt.Sprintf(format, value))
@@ -207,15 +217,9 @@ func describe(p *model.AlertProblem, link string) string {
 	}
 	add(isResolved(*p), "until %s", format(cmp.Or(p.LastEvent, p.ResolvedAt)))
 	add(p.Count > 0 && p.Total > p.Count, "%d events in total", p.Total)
-	add(p.Namespace != "", "namespace %s", p.Namespace)
-	add(p.Schedule != "", "schedule %s", p.Schedule)
-	add(p.Job != 0, "job %d", p.Job)
-	add(p.Run != 0, "run %d", p.Run)
-	var fix string
-	if p.Fix != "" && (!isResolved(*p) || !p.Announced) {
-		fix = "Fix: " + inert(p.Fix)
-	}
-	return joinNonEmpty("\n", headline(p), strings.Join(facts, ", "), errorLine(p), link, fix)
+	add(p.Namespace != "" && p.Namespace != job.DefaultNamespace, "namespace %s", p.Namespace)
+	add(p.Schedule != "" && p.LastEvent != 0, "schedule %s", p.Schedule) // a condition's cause names it
+	return fmt.Sprintf("%s (%s) %s", strings.Join(parts, " | "), strings.Join(facts, ", "), baseURL+page(p))
 }
 
 func joinNonEmpty(separator string, parts ...string) string {

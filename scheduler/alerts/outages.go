@@ -26,6 +26,8 @@ func addsNews(e, sent *model.AlertProblem) bool {
 	switch {
 	case isWorse(e, sent), e.Schedule != "":
 		return true
+	case e.Step != "" && sent.Kind == api.ConditionRunsFailing && e.Workflow == sent.Workflow: // the same runs
+		return false
 	case e.Kind == api.ConditionCircuitOpen, e.Kind == api.ConditionDeadLetters: // jobs have stopped, or need a retry
 		return true
 	}

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
 	"github.com/orrery-io/orrery/internal/workflow"
@@ -67,18 +69,66 @@ func listNames(problems []model.AlertProblem) string {
 	return textutil.Truncate(text, maxNameListBytes)
 }
 
-// listLinks returns the start of each problem's headline, and its link.
-func listLinks(problems []model.AlertProblem, baseURL string) string {
-	var lines []string
-	for _, p := range problems {
-		lines = append(lines, textutil.TruncateRunes(joinNonEmpty(" ", headline(&p), errorLine(&p)), maxHeadlineRunes), baseURL+page(&p))
+// subjectOf returns a key that is equal for the problems of one schedule, workflow or job type.
+func subjectOf(p *model.AlertProblem) string {
+	switch {
+	case p.Overflow:
+	case p.Schedule != "":
+		return problemID(p.Namespace, "schedule", p.Schedule)
+	case p.Workflow != "":
+		return problemID(p.Namespace, "workflow", p.Workflow)
+	case p.Type != "" && !job.IsGenericType(p.Type):
+		return problemID(p.Namespace, "type", p.Type, p.Queue)
 	}
-	return strings.Join(lines, "\n")
+	return problemID(p.Namespace, p.ID, p.Cause)
 }
 
-// mergedSchedules returns the new problems of schedules that have lost their own error and link in a summary.
-func mergedSchedules(problems, merged []model.AlertProblem) []model.AlertProblem {
-	return slices.DeleteFunc(slices.Clone(problems), func(p model.AlertProblem) bool {
-		return p.Schedule == "" || p.Announced || slices.ContainsFunc(merged, func(m model.AlertProblem) bool { return m.ID == p.ID && m.Schedule != "" })
-	})
+// groupBySubject returns the problems of each subject, by urgency. Schedules and workflows are not merged,
+// because each has its own error and link.
+func groupBySubject(problems []model.AlertProblem) (groups [][]model.AlertProblem) {
+	var named, others []model.AlertProblem
+	for _, p := range withoutFailedSteps(problems) {
+		if nameOf(&p) != "" {
+			named = append(named, p)
+		} else {
+			others = append(others, p)
+		}
+	}
+	all := append(merge(others), named...)
+	sortForMessage(all)
+
+	positions := map[string]int{}
+	for _, p := range all {
+		i, exists := positions[subjectOf(&p)]
+		if !exists {
+			i = len(groups)
+			positions[subjectOf(&p)] = i
+			groups = append(groups, nil)
+		}
+		groups[i] = append(groups[i], p)
+	}
+	return groups
+}
+
+// failedRunOf returns the problem that reports the failed runs in which p's jobs failed, or nil.
+func failedRunOf(p *model.AlertProblem, problems []model.AlertProblem) *model.AlertProblem {
+	isStepEvent, isStepCondition := p.LastEvent != 0 && p.Job != 0 && p.Run != 0, p.Step != "" && p.Kind != api.ConditionRunsFailing
+	if p.Overflow || !isStepEvent && !isStepCondition {
+		return nil
+	}
+
+	for i := range problems {
+		switch run := &problems[i]; {
+		case run.Overflow, isResolved(*run) != isResolved(*p):
+		case isStepEvent && run.Kind == job.AlertRunFailed && run.Run == p.Run,
+			isStepCondition && run.Kind == api.ConditionRunsFailing && subjectOf(run) == subjectOf(p):
+			return run
+		}
+	}
+	return nil
+}
+
+// withoutFailedSteps omits the failures of steps whose runs are listed as failed.
+func withoutFailedSteps(problems []model.AlertProblem) []model.AlertProblem {
+	return slices.DeleteFunc(slices.Clone(problems), func(p model.AlertProblem) bool { return failedRunOf(&p, problems) != nil })
 }

@@ -2,6 +2,7 @@ package alerts
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -31,6 +32,62 @@ func TestScheduleIsAnnouncedDuringAnOutage(t *testing.T) {
 		h.setConditions(first)
 		h.want(2*time.Minute, "No longer reported (the schedule was deleted): Schedule second")
 	})
+}
+
+func TestMessageHasOneLineForEachSubject(t *testing.T) {
+	run(t, func(t *testing.T, h *harness) {
+		h.set(model.AlertSpec{})
+		missed := failingSchedule("backup", "")
+		missed.ID = "missed"
+		missed.Kind = api.ConditionScheduleMissed
+		missed.Cause = "Schedule backup missed 1 tick."
+		runs := api.Condition{
+			ID: "runs", Kind: api.ConditionRunsFailing, Severity: api.SeverityWarning, Namespace: job.DefaultNamespace, Workflow: "deploy", Cause: "deploy failed.", Page: "/#/runs",
+		}
+		step := runs
+		step.ID = "step"
+		step.Kind = api.ConditionDeadLetters
+		step.Step = "push"
+		h.setConditions(failingSchedule("backup", "refused"), failingSchedule("report", "refused"), missed, runs, step)
+
+		m := h.want(2*time.Minute, "Warning")[0]
+		for _, text := range []string{m.Text, m.ChatText} {
+			const threeSubjectsAndAdvice = 4
+			if len(strings.Split(text, "\n")) != threeSubjectsAndAdvice || strings.Count(text, "deploy") != 1 || !strings.Contains(text, missed.Cause) {
+				t.Errorf("got the text %q", text)
+			}
+		}
+	})
+}
+
+func TestFailedRunIsReportedOnce(t *testing.T) {
+	run(t, func(t *testing.T, h *harness) {
+		h.set(model.AlertSpec{Events: []string{"job.failed", job.AlertRunFailed}})
+		id := h.MustApply(&command.SetWorkflow{Name: "etl", Source: []byte("x")}, &command.StartRun{Spec: model.RunSpec{Workflow: "etl", Version: 1}})[1].Job
+		h.MustApply(&command.AdvanceRun{
+			Run: id, Transition: model.RunTransition{Status: model.RunStatus{State: job.RunRunning}, ChangedSteps: []model.RunStep{{ID: "load", State: job.StepRunning}}},
+			JobsToSubmit: []command.Submit{{Spec: model.Spec{Type: "exec", Queue: "default"}, RunStep: &job.StepRef{Run: id, Step: "load"}}},
+		})
+		h.finish(id+1, "refused")
+		h.want(time.Minute, "1 job.failed event: etl/load") // the run has not failed
+
+		k := &tracker{row: h.Machine.Alert("a"), state: cloneState(&h.Machine.Alert("a").State)}
+		k.state.Problems[0].Announced = false
+		k.state.Problems = append(k.state.Problems, model.AlertProblem{ID: "r", Kind: job.AlertRunFailed, Workflow: "etl", Run: id, LastEvent: 1, Count: 1, Cause: "etl"})
+		k.createMessage(h.Machine.Now(), hasChanged)
+		m := newMessage(k.row, &k.state.Deliveries[0], "")
+		opened := slices.DeleteFunc(m.Incidents, func(x workflow.Incident) bool { return x.Resolved })
+		if m.Title != "[a] 1 run.failed event: etl" || strings.Contains(m.Text, "job.failed") || len(opened) != 1 {
+			t.Errorf("got %+v", m)
+		}
+	})
+}
+
+func TestEndedProblemHasNoFix(t *testing.T) {
+	d := &model.AlertDelivery{Problems: []model.AlertProblem{{Kind: api.ConditionAgentsOffline, Cause: "x", Fix: "delete the agent", ResolvedAt: 1}}}
+	if text := newMessage(&model.Alert{}, d, "").Text; strings.Contains(text, "Fix") {
+		t.Errorf("got the text %q", text)
+	}
 }
 
 func TestAlertForDeadLettersCoversSchedules(t *testing.T) {

@@ -184,7 +184,10 @@ func (c *Checker) checkRuns(ctx context.Context, n *namespace, s *failures.Stats
 	if model.IsGeneratedWorkflow(s.Workflow) {
 		found.Cause = textutil.FormatCount(e.Failed, "rollout") + " failed."
 	}
-	setFix(&found, "See an example with %s. After you fix the cause, retry each run, as in %s.",
-		n.command(job.ActionShowRun.On(found.Run)), n.command(job.ActionRetryRun.On(found.Run)))
+	recovery := job.Advice{Text: "start new runs"}
+	if root := c.rootRun(ctx, found.Run); c.canRetry(ctx, root) {
+		recovery = job.Advisef("retry each run, as in %s", n.command(job.ActionRetryRun.On(root)))
+	}
+	setFix(&found, "See an example with %s. After you fix the cause, %s.", n.command(job.ActionShowRun.On(found.Run)), recovery)
 	n.add(c.withFailedStep(ctx, found))
 }

@@ -243,12 +243,23 @@ func (c *Checker) ownedJobAdvice(ctx context.Context, n *namespace, example job.
 			return job.Advisef("%s, as in %s", advice, n.command(job.ActionRetryJob.On(root.ID)))
 		}
 	case err == nil && j.RunStep != nil:
-		root := c.rootRun(ctx, j.RunStep.Run)
-		if r, err := c.cfg.Machine.WorkflowRun(ctx, root); err != nil || r.State != job.RunCompleted {
+		if root := c.rootRun(ctx, j.RunStep.Run); c.canRetry(ctx, root) {
 			return job.Advisef("%s, as in %s", advice, n.command(job.ActionRetryRun.On(root)))
 		}
+		return job.Advisef("For jobs of workflow steps, check each affected run, as in %s", n.command(job.ActionShowRun.On(j.RunStep.Run)))
 	}
 	return advice
+}
+
+// canRetry reports whether a plain retry of a run would be accepted. It is rejected if the run is unfinished,
+// was rolled back or was terminated, for example.
+func (c *Checker) canRetry(ctx context.Context, id job.ID) bool {
+	r, err := c.cfg.Machine.WorkflowRun(ctx, id)
+	if err != nil {
+		return false
+	}
+	_, err = c.cfg.Definitions.RouteMessage(ctx, r, &model.RunMessage{Kind: model.RunRetry})
+	return err == nil
 }
 
 // rootRun returns the top-level run that contains a run.

@@ -25,7 +25,11 @@ func (c *Checker) checkSchedules(ctx context.Context, n *namespace) error {
 		if s.Paused {
 			continue
 		}
+		workflowDeleted := s.Workflow != "" && c.cfg.Machine.Workflow(model.KeyOf(s.Namespace, s.Workflow)) == nil
 		add := func(condition api.Condition) {
+			if workflowDeleted { // the usual advice to run the schedule would be rejected
+				setFix(&condition, "%s", fixOf(new(scheduleWithoutWorkflow(s))))
+			}
 			condition.Queue = access.ScheduleTarget(s.Namespace, &s.ScheduleSpec, typeDefaults(c.cfg.Machine, s)).Queue
 			n.add(condition)
 		}
@@ -38,7 +42,7 @@ func (c *Checker) checkSchedules(ctx context.Context, n *namespace) error {
 		case late.Kind == api.ConditionScheduleFailing:
 		case IsFailing(s, n.now, n.settings.HealthWindow):
 			add(c.withFailedStep(ctx, scheduleFailing(s)))
-		case s.Active() && s.Workflow != "" && c.cfg.Machine.Workflow(model.KeyOf(s.Namespace, s.Workflow)) == nil:
+		case s.Active() && workflowDeleted:
 			add(scheduleWithoutWorkflow(s))
 		case keepsBeingCancelled(s) && isReportable(s, o.Recent[0].FinishedAt, n.now, n.settings.HealthWindow):
 			add(scheduleCancelled(s))
@@ -197,7 +201,9 @@ func scheduleOverrunning(s *model.Schedule) api.Condition {
 	c.Cause = fmt.Sprintf("Schedule %s had %s while an earlier job or run was unfinished.", s.Name, textutil.FormatCount(c.Count, "tick"))
 	setFix(&c, "See its durations with %s. Cancel stuck work, speed it up, or make the schedule less frequent.", scheduleCommand(job.ActionShowSchedule, s))
 	switch {
-	case s.Overlap != job.OverlapAllow || s.Template.Unique != nil:
+	case s.Template.Unique != nil: // a manual run is rejected while the unfinished job holds the key
+		setFix(&c, "%s The warning clears when a later job finishes in time.", fixOf(&c))
+	case s.Overlap != job.OverlapAllow:
 		setFix(&c, "%s The warning clears when a later job or run finishes in time. To start one, run %s.", fixOf(&c), scheduleCommand(job.ActionRunSchedule, s))
 	case keepsFinishing(o):
 		c.Severity = api.SeverityInfo // the schedule loses no ticks, and the overlap may be intended

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -59,6 +60,9 @@ func TestGenericJobsAreReportedByScheduleOrStep(t *testing.T) {
 			}) {
 				t.Errorf("%s has the title %s, and the conditions are %+v", title, j.Title(), conditions)
 			}
+		}
+		if text := fmt.Sprint(conditions); strings.Contains(text, "orrery run retry") {
+			t.Errorf("a fix retries a run that is still running: %s", text)
 		}
 		if len(conditions) != len(jobs) || len(groups) != len(jobs) {
 			t.Errorf("got %d conditions and %d error groups, want %d of each", len(conditions), len(groups), len(jobs))

@@ -95,7 +95,7 @@ var (
 
 // warnings returns the words of a message, except those that announce a resolution.
 func (m *message) warnings() (words []string) {
-	for part := range strings.SplitSeq(strings.TrimPrefix(m.Title, "[health] ")+"\n\n"+m.Text, "\n\n") {
+	for part := range strings.SplitSeq(strings.TrimPrefix(m.Title, "[health] ")+"\n"+m.Text, "\n") {
 		if !noWarningPattern.MatchString(part) {
 			words = append(words, namePattern.FindAllString(part, -1)...)
 		}
