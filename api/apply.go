@@ -40,7 +40,7 @@ type ApplyResult struct {
 	Changes []ResourceChange `json:"changes"`
 	// Unchanged is the number of resources that already match the files.
 	Unchanged int `json:"unchanged"`
-	// Warnings names leftover imported schedules, and what a viewer's dry run did not compare.
+	// Warnings names what a viewer's dry run did not compare.
 	Warnings []string `json:"warnings,omitempty"`
 }
 

@@ -1153,7 +1153,7 @@ var fieldDocs = map[string]string{
 
 	"api.ApplyResult.unchanged": "The number of resources that already match the files.",
 
-	"api.ApplyResult.warnings": "Names leftover imported schedules, and what a viewer's dry run did not compare.",
+	"api.ApplyResult.warnings": "Names what a viewer's dry run did not compare.",
 
 	"api.ResourceChange.action": "The type of change. adopt adds a resource to the set without changing its definition.",
 

@@ -643,7 +643,7 @@ export interface components {
              * @description The number of resources that already match the files.
              */
             unchanged: number;
-            /** @description Names leftover imported schedules, and what a viewer's dry run did not compare. */
+            /** @description Names what a viewer's dry run did not compare. */
             warnings?: string[];
         };
         Approval: {
