@@ -47,6 +47,12 @@
 // Their supervisor leaves the pool and remains their parent, so no other command's cleanup finds them.
 // It also reads their output, so that they neither block nor receive SIGPIPE.
 //
+// # Containers
+//
+// Killing a container engine's CLI does not stop the container. Instead, the supervisor is the container's
+// first process, and connects to the agent through a mounted socket ([Pool.RunInContainer]). It exits
+// after one command, and the kernel then kills anything that is left.
+//
 // # When the supervisor is killed
 //
 // The agent is a subreaper too, so it adopts the processes of a dead supervisor. The agent then
@@ -68,6 +74,7 @@
 //   - pool_unix.go, process_unix.go, orphans_unix.go: the agent's side.
 //   - main_unix.go, supervisor_unix.go: the supervisor process.
 //   - detach_unix.go: lets background processes live.
+//   - container_unix.go: both sides for a supervisor in a container.
 //   - cleanup_linux.go: kills all other processes when the agent's systemd service stops.
 //   - protocol_unix.go: the messages between the agent and the supervisor.
 //   - start_unix.go: sets resource limits before the command starts.

@@ -44,10 +44,16 @@ func Main() {
 		}
 		os.Exit(0)
 	}
-	if len(os.Args) != 1 || os.Args[0] != ProcessTitle {
+	s := &supervisor{socket: socketFD}
+	if len(os.Args) > 0 && os.Args[0] == ContainerSupervisor {
+		if err := s.connectFromContainer(); err != nil {
+			warnf("%s", err)
+			os.Exit(1)
+		}
+	} else if len(os.Args) != 1 || os.Args[0] != ProcessTitle {
 		return
 	}
-	if kind, err := unix.GetsockoptInt(socketFD, unix.SOL_SOCKET, unix.SO_TYPE); err != nil || kind != unix.SOCK_STREAM {
+	if kind, err := unix.GetsockoptInt(s.socket, unix.SOL_SOCKET, unix.SO_TYPE); err != nil || kind != unix.SOCK_STREAM {
 		fmt.Fprintln(os.Stderr, ProcessTitle+": this is an internal helper that the agent starts; do not run it directly")
 		os.Exit(2)
 	}
@@ -59,16 +65,16 @@ func Main() {
 	// supervisor too, and the supervisor must keep running. Do not use signal.Ignore, because
 	// commands would inherit that setting.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGPIPE, syscall.SIGTSTP)
-	s := &supervisor{alarm: newAlarm()}
+	s.alarm = newAlarm()
 	err := HideProcess()
 	if err == nil {
 		err = initSupervisorProcess()
 	}
 	if err == nil {
-		err = unix.SetNonblock(socketFD, true)
+		err = unix.SetNonblock(s.socket, true)
 	}
 	if err == nil {
-		unix.CloseOnExec(socketFD)
+		unix.CloseOnExec(s.socket)
 		unix.CloseOnExec(lockFD)
 		err = s.run()
 	}

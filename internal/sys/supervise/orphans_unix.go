@@ -47,7 +47,10 @@ func (s *supervisorConn) waitExit() {
 // killOrphanedProcesses kills the command's processes after the supervisor has died or stopped
 // responding. group is the command's process group, or zero if it is unknown.
 func (s *supervisorConn) killOrphanedProcesses(group int) Exit {
-	_ = s.supervisorCmd.Process.Kill() // the supervisor may still be alive, for example if it sent an invalid frame
+	s.kill() // the supervisor may still be alive, for example if it sent an invalid frame
+	if s.supervisorCmd == nil {
+		return Exit{SupervisorLost: true} // a container's processes die with its first one
+	}
 	if group > 0 {
 		_ = unix.Kill(-group, unix.SIGKILL)
 	}

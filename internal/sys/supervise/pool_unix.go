@@ -41,7 +41,7 @@ type Pool struct {
 
 // supervisorConn is the agent's connection to a supervisor process.
 type supervisorConn struct {
-	supervisorCmd *exec.Cmd
+	supervisorCmd *exec.Cmd // nil if the supervisor is in a container
 	conn          *net.UnixConn
 	// receivedFrames delivers the supervisor's frames, and is closed when the connection ends. A
 	// small buffer is enough, because a supervisor never sends more than two unsolicited frames.
@@ -181,7 +181,9 @@ func socketPair() (a, b *os.File, err error) {
 func (s *supervisorConn) readLoop() {
 	defer func() {
 		_ = s.conn.Close()
-		s.waitExit()
+		if s.supervisorCmd != nil {
+			s.waitExit()
+		}
 	}()
 	defer close(s.receivedFrames)
 	var in []byte
@@ -208,6 +210,16 @@ func (s *supervisorConn) readLoop() {
 
 // close closes the connection, which makes the supervisor kill its command and exit.
 func (s *supervisorConn) close() { _ = s.conn.Close() }
+
+// kill kills the supervisor. For one in a container, it only closes the connection, and the caller of
+// RunInContainer removes the container.
+func (s *supervisorConn) kill() {
+	if s.supervisorCmd == nil {
+		s.close()
+		return
+	}
+	_ = s.supervisorCmd.Process.Kill()
+}
 
 // send sends a frame to the supervisor. Callers may ignore the error, because readLoop detects a
 // dead supervisor.

@@ -75,7 +75,7 @@ func (c *runningCommand) wait() (exit Exit) {
 		case <-overdue:
 			// The supervisor has not responded to the request to kill the command, and may be
 			// suspended. Kill the supervisor itself.
-			_ = c.supervisor.supervisorCmd.Process.Kill()
+			c.supervisor.kill()
 			overdue = nil
 		}
 	}

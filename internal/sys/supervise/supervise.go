@@ -68,6 +68,8 @@ type Exit struct {
 	// agent then kills the command's processes itself. MayHaveOrphans reports that the agent could
 	// not search for all of those processes, so some may have survived.
 	SupervisorLost, MayHaveOrphans bool
+	// ContainerOutOfMemory reports that the kernel killed a process of the command's container for lack of memory.
+	ContainerOutOfMemory bool
 	// UnkillableProcesses lists the processes that could not be killed.
 	UnkillableProcesses []string
 }

@@ -25,7 +25,10 @@ const (
 // The supervisor starts no new threads while a command runs. Starting a thread could fail, because
 // the command may have exhausted the user's process limit.
 type supervisor struct {
-	alarm alarm
+	socket int // connected to the agent
+	alarm  alarm
+	// container is nil unless this is a container's first process.
+	container *containerState
 	// pendingInput holds the bytes of an incomplete frame. receivedFDs holds the file descriptors
 	// for the next command.
 	pendingInput  []byte
@@ -72,7 +75,9 @@ func (s *supervisor) run() error {
 		if s.currentCommand != nil {
 			s.reapAndEnforceDeadline()
 		}
-		if s.agentGone && s.currentCommand == nil {
+		// A container ends with its command, even if the agent is frozen.
+		isLast := s.agentGone || s.container != nil && s.container.commandTried
+		if isLast && s.currentCommand == nil {
 			if s.detachedCommand != nil {
 				s.outliveDetached()
 			}
@@ -90,7 +95,7 @@ func (s *supervisor) waitForEvent() error {
 		}
 	}
 	if !s.agentGone {
-		add(socketFD)
+		add(s.socket)
 	}
 	timeout := -1
 	if c := s.currentCommand; c != nil {
@@ -124,7 +129,7 @@ func (s *supervisor) waitForEvent() error {
 func (s *supervisor) receive() error {
 	for !s.agentGone {
 		oob := make([]byte, unix.CmsgSpace(3*4))
-		n, oobn, _, _, err := unix.Recvmsg(socketFD, s.receiveBuffer[:], oob, 0)
+		n, oobn, _, _, err := unix.Recvmsg(s.socket, s.receiveBuffer[:], oob, 0)
 		switch {
 		case errors.Is(err, unix.EAGAIN):
 			return nil
@@ -226,12 +231,17 @@ func (s *supervisor) startCommand(body []byte) error {
 	if len(s.receivedFDs) > 2 {
 		files[0] = uintptr(s.receivedFDs[2])
 	}
-	pidfd := -1
+	if s.container != nil {
+		err = s.container.resolve(&c)
+	}
+	pid, pidfd := 0, -1
 	if Now() >= c.Deadline { // the deadline may already have passed if the agent was suspended while it sent the request
 		s.send(eventStartFailed, encodeNumber(int64(errDeadlinePassed)))
 		return nil
 	}
-	pid, err := startCommand(&c, files, &pidfd)
+	if err == nil {
+		pid, err = startCommand(&c, files, &pidfd)
+	}
 	if err != nil {
 		var errno syscall.Errno
 		if !errors.As(err, &errno) {
@@ -289,6 +299,7 @@ func (s *supervisor) reportFinalExit(survivors []string) {
 		RemoveCgroup(s.currentCommand.cgroupDir)
 	}
 	s.currentCommand.exitStatus.UnkillableProcesses = survivors
+	s.currentCommand.exitStatus.ContainerOutOfMemory = s.container != nil && OutOfMemory("/sys/fs/cgroup")
 	s.send(eventFinished, encodeBody(s.currentCommand.exitStatus))
 	if s.currentCommand.pidfd >= 0 {
 		_ = unix.Close(s.currentCommand.pidfd)
@@ -303,7 +314,7 @@ func (s *supervisor) send(kind byte, body []byte) {
 	}
 	b := appendFrame(nil, kind, body)
 	for len(b) > 0 {
-		n, err := unix.Write(socketFD, b)
+		n, err := unix.Write(s.socket, b)
 		switch {
 		case err == nil:
 			b = b[n:]
