@@ -5,6 +5,7 @@ import (
 	"maps"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -36,6 +37,8 @@ type Exec struct {
 	// afterward. Either field also creates the directory.
 	Inputs    map[string]Input `json:"inputs"`
 	Artifacts []string         `json:"artifacts"`
+	// Image is the container image to run the program in, or empty to run it on the host.
+	Image string `json:"image"`
 }
 
 // ArgvStrings returns the program and its arguments.
@@ -79,8 +82,24 @@ func (p *Exec) validate(d *decoder) {
 	if p.KeepBackground && p.NeedsWorkdir() {
 		d.reject("/keep_background", "cannot be combined with files, outputs, inputs or artifacts, whose directory is deleted when the program exits")
 	}
+	p.validateImage(d)
 	p.validateFiles(d)
 	p.Limits.validateAt(d, "/limits")
+}
+
+// imageName matches the characters of an image reference. An engine would take a leading "-" for a flag.
+var imageName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._:/@-]*$`)
+
+func (p *Exec) validateImage(d *decoder) {
+	if p.Image == "" {
+		return
+	}
+	if !imageName.MatchString(p.Image) {
+		d.reject("/image", `must be the name of an image, such as "docker.io/library/debian:12"`)
+	}
+	if p.KeepBackground {
+		d.reject("/keep_background", "cannot be combined with image, whose container is removed when the program exits")
+	}
 }
 
 func hasNUL[S ~string](s S) bool { return strings.ContainsRune(string(s), 0) }

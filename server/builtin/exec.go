@@ -87,7 +87,8 @@ const previousAgentWarningDelay = 2 * time.Second
 // fields. Numbers in argv and env are passed exactly as written. Arguments are never interpreted by
 // a shell. A program name without a path is looked up in the payload's env.PATH, which defaults to
 // the agent's PATH. For a call, the program reads the payload's stdin field first, and then the
-// input that the caller streams.
+// input that the caller streams. The image field runs the program in a container, and needs a
+// statically linked executable on Linux.
 //
 // The result has the form {"exit_code":0,"stdout":"…","stderr":"…"}. A nonzero exit code fails the
 // attempt with the error kind "exit". The message starts with the error that the program printed. Output
@@ -210,13 +211,17 @@ func (h *execHandler) run(ctx context.Context, j *agent.RawJob, payload *payload
 	}
 	p := execProcess{job: j, stdout: newOutputCapture(h.cfg.MaxOutput, j.LogWriter("stdout")), stderr: newOutputCapture(h.cfg.MaxOutput, j.LogWriter("stderr"))}
 	defer p.cleanup()
-	if err := h.prepareProcess(payload, &p); err != nil {
+	if err := h.prepareProcess(ctx, payload, &p); err != nil {
 		return nil, err
 	}
 	if err := h.artifacts.copyInputs(ctx, payload.Inputs, p.workdir); err != nil {
 		return nil, err
 	}
-	err := h.runSupervised(ctx, payload, &p)
+	run := h.runOnHost
+	if p.container != nil {
+		run = h.runInContainer
+	}
+	err := run(ctx, payload, &p)
 	if p.exitStatus.DeadlineExceeded {
 		return nil, fmt.Errorf("the program was stopped: %w", agent.ErrLeaseLost)
 	}
@@ -231,6 +236,7 @@ type execProcess struct {
 	job            *agent.RawJob
 	runAsUser      *processUser // nil means the agent's user
 	workdir        *workdir     // nil if the program has no temporary directory
+	container      *container   // nil if the payload has no image
 	cgroupPath     string       // empty if the program has no cgroup
 	limits         Limits
 	stdout, stderr *outputCapture
@@ -245,29 +251,45 @@ func (p *execProcess) cleanup() {
 	if p.workdir != nil {
 		p.workdir.remove()
 	}
+	if p.container != nil {
+		p.container.remove()
+	}
 }
 
 // prepareProcess resolves the program's limits and user, and creates its temporary directory if it
 // needs one.
-func (h *execHandler) prepareProcess(payload *payloads.Exec, p *execProcess) (err error) {
+func (h *execHandler) prepareProcess(ctx context.Context, payload *payloads.Exec, p *execProcess) (err error) {
 	p.limits, err = Limits(payload.Limits).boundedBy(h.cfg.Limits)
 	if err != nil {
 		return err
 	}
 	p.runAsUser, err = resolveUser(string(payload.User), string(payload.Group), h.cfg.Users)
-	if err != nil || !payload.NeedsWorkdir() {
+	if err != nil {
 		return err
 	}
-	p.workdir, err = newWorkdir(payload.Files, p.runAsUser)
+
+	var parent string
+	if payload.Image != "" {
+		p.container, err = newContainer(ctx)
+		if err != nil {
+			return newHandlerError("not_started", "%s", err)
+		}
+		parent = p.container.dir
+	}
+
+	if !payload.NeedsWorkdir() {
+		return nil
+	}
+	p.workdir, err = newWorkdir(parent, payload.Files, p.runAsUser)
 	if err != nil {
 		return newHandlerError("not_started", "cannot create the program's temporary directory: %s", err)
 	}
 	return nil
 }
 
-// runSupervised runs the program and waits for it and all of its descendants to exit. It returns an
+// runOnHost runs the program and waits for it and all of its descendants to exit. It returns an
 // error if the program could not be started.
-func (h *execHandler) runSupervised(ctx context.Context, payload *payloads.Exec, p *execProcess) error {
+func (h *execHandler) runOnHost(ctx context.Context, payload *payloads.Exec, p *execProcess) error {
 	cmd, err := h.buildCommand(payload, p)
 	if err != nil {
 		return err
@@ -276,6 +298,14 @@ func (h *execHandler) runSupervised(ctx context.Context, payload *payloads.Exec,
 		return err
 	}
 	p.cgroupPath = cmd.CgroupDir
+	return h.runWithStdio(ctx, payload, p, cmd, h.supervisorPool.Run)
+}
+
+// runFunc runs a command under a supervisor.
+type runFunc func(*supervise.Command, supervise.Lifetime) (supervise.Exit, error)
+
+// runWithStdio connects the command's standard streams to the job, and runs it for as long as the job may run.
+func (h *execHandler) runWithStdio(ctx context.Context, payload *payloads.Exec, p *execProcess, cmd *supervise.Command, run runFunc) error {
 	var stdin io.Reader
 	if payload.Stdin != "" || p.job.IsCall() {
 		stdin = io.MultiReader(strings.NewReader(payload.Stdin), p.job.Input())
@@ -292,7 +322,7 @@ func (h *execHandler) runSupervised(ctx context.Context, payload *payloads.Exec,
 	if payload.KeepBackground {
 		detach = pipes.detach()
 	}
-	p.exitStatus, err = h.supervisorPool.Run(cmd, supervise.Lifetime{
+	p.exitStatus, err = run(cmd, supervise.Lifetime{
 		Deadline: func() (supervise.Time, <-chan struct{}) {
 			now := supervise.Now()
 			left, changed := p.job.Lease()
@@ -358,14 +388,18 @@ func (h *execHandler) buildResult(ctx context.Context, payload *payloads.Exec, p
 		return nil, fmt.Errorf("the program was stopped: %w", cause)
 	}
 	if p.exitStatus.KilledLeftoverChildren {
-		p.job.SetWarning(`background processes were killed when the command exited; end the script with "wait", or set keep_background in the payload`)
+		warning := `background processes were killed when the command exited; end the script with "wait"`
+		if payload.Image == "" {
+			warning += ", or set keep_background in the payload"
+		}
+		p.job.SetWarning(warning)
 	}
 	if p.exitStatus.Detached {
 		if warning := serviceKillWarning(ctx, p.cgroupPath); warning != "" {
 			p.job.SetWarning(warning)
 		}
 	}
-	if p.exitStatus.Code != 0 && supervise.OutOfMemory(p.cgroupPath) {
+	if p.exitStatus.Code != 0 && (p.exitStatus.ContainerOutOfMemory || supervise.OutOfMemory(p.cgroupPath)) {
 		return nil, &agent.Error{Kind: "out_of_memory", Message: killedMessage("the program was killed because it exceeded its memory limit of "+p.limits.Memory.String(), p.findError()), ExitCode: &p.exitStatus.Code}
 	}
 	if p.exitStatus.Code != 0 {

@@ -185,6 +185,9 @@ func buildEnv(own []string, dir string, added map[string]payloads.Scalar, j *age
 
 // describeStartError explains why a program could not be started.
 func describeStartError(p *payloads.Exec, err error) string {
+	if p.Image != "" {
+		return fmt.Sprintf("cannot start %s in image %s: %s", p.Argv[0], p.Image, err)
+	}
 	if p.Dir != "" {
 		if info, statErr := os.Stat(p.Dir); statErr != nil || !info.IsDir() {
 			return fmt.Sprintf("cannot start %s: directory %s does not exist on this agent", p.Argv[0], p.Dir)

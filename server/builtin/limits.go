@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/payloads"
@@ -81,18 +82,20 @@ func defaultOrCheckCeiling[T Size | float64 | int64 | job.Duration](requested *T
 	}
 }
 
+// rlimits returns the limits that apply to each process separately.
+func (l Limits) rlimits() map[string]uint64 {
+	limits := map[string]uint64{"cpu": uint64((l.CPUTime + job.Second - 1) / job.Second), "nofile": uint64(l.OpenFiles), "fsize": uint64(l.FileSize)}
+	maps.DeleteFunc(limits, func(_ string, limit uint64) bool { return limit == 0 })
+	return limits
+}
+
 // applyToCommand sets the command's resource limits. If cgroups are available, it also creates a
 // cgroup for the command. The caller must remove the cgroup afterward.
 func (l Limits) applyToCommand(c *supervise.Command, groups *supervise.Cgroups, cgroupsErr error) error {
 	all := supervise.CgroupLimits{Memory: int64(l.Memory), CPUs: l.CPUs, Processes: l.Processes}
-	c.Limits = make(map[string]uint64)
-	setRlimit := func(name string, limit int64) {
-		if limit > 0 {
-			c.Limits[name] = uint64(limit)
-		}
-	}
+	c.Limits = l.rlimits()
 	if groups.MissingController(supervise.CgroupLimits{Memory: all.Memory}) != "" {
-		setRlimit("data", all.Memory)
+		c.Limits["data"] = uint64(all.Memory)
 		all.Memory = 0
 	}
 	if missing := groups.MissingController(all); missing != "" {
@@ -102,9 +105,6 @@ func (l Limits) applyToCommand(c *supervise.Command, groups *supervise.Cgroups, 
 		}
 		return fmt.Errorf("the limits require the cgroup v2 controller %s: %s", missing, reason)
 	}
-	setRlimit("cpu", int64((l.CPUTime+job.Second-1)/job.Second))
-	setRlimit("nofile", l.OpenFiles)
-	setRlimit("fsize", int64(l.FileSize))
 	if groups == nil {
 		return nil
 	}

@@ -23,9 +23,9 @@ type workdir struct {
 }
 
 // newWorkdir creates a temporary directory that contains the given files. The directory and the
-// files belong to the given owner.
-func newWorkdir(files map[string]payloads.Content, owner *processUser) (w *workdir, err error) {
-	dir, err := os.MkdirTemp("", "orrery-exec-")
+// files belong to the given owner. An empty parent means the system's temporary directory.
+func newWorkdir(parent string, files map[string]payloads.Content, owner *processUser) (w *workdir, err error) {
+	dir, err := os.MkdirTemp(parent, "orrery-exec-")
 	if err != nil {
 		return nil, err
 	}

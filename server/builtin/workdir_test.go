@@ -12,7 +12,7 @@ func TestWorkdirWithReadOnlyDirectoriesIsRemoved(t *testing.T) {
 	if os.Geteuid() <= 0 {
 		t.Skip("needs a Unix user other than root")
 	}
-	w, err := newWorkdir(map[string]payloads.Content{"a/b/file": nil}, nil)
+	w, err := newWorkdir("", map[string]payloads.Content{"a/b/file": nil}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -29,7 +29,7 @@ func TestWorkdirWithReadOnlyDirectoriesIsRemoved(t *testing.T) {
 
 func TestOutputNameThatLooksLikeAPattern(t *testing.T) {
 	t.Parallel()
-	w, err := newWorkdir(map[string]payloads.Content{"r[1].txt": nil}, nil)
+	w, err := newWorkdir("", map[string]payloads.Content{"r[1].txt": nil}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -56,7 +56,7 @@ func (h *Handler) Resource() rest.Resource {
 const builtinHandlersDoc = `The built-in agent handles the following job types. "echo" returns its payload. "sleep" takes {"for":"2s"}. ` +
 	`"fail" takes {"message":"…","kind":"…","permanent":true,"snooze":"5s","times":2}, where all fields are optional. ` +
 	`"exec" requires the --exec flag and takes {"argv":["sh","-c","…"],"env":{"A":"1"},"dir":"/tmp","stdin":"…","raw":false,` +
-	`"timeout":"30s","limits":{"memory":"1GiB"},"files":{"in.txt":"…"},"outputs":["out/*"]}, where only argv is required. ` +
+	`"timeout":"30s","limits":{"memory":"1GiB"},"files":{"in.txt":"…"},"outputs":["out/*"],"image":"debian:12"}, where only argv is required. ` +
 	"Unknown payload fields fail the job. See /docs/reference/builtin-handlers for details."
 
 func (h *Handler) jobRoutes() []rest.Route {
