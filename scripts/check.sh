@@ -49,6 +49,7 @@
 #   long-systemd     the deb and its units under a real systemd (needs root)
 #   long-install     the installation guide, word for word, on five systemd containers (needs root)
 #   long-containers  the image, Compose and the Helm chart on real Docker and Kubernetes, under load (needs root)
+#   long-exec-image  commands with an image on real Docker and Podman (needs root)
 #   long-crontab     imported crontabs of ten Debian packages, compared with the real cron (needs root)
 #   long-tracing     one trace through all three SDKs, received by an OpenTelemetry Collector
 #   long-prometheus  the alert rules and the Grafana dashboard's queries, with Prometheus and three nodes
@@ -363,6 +364,7 @@ step_long_relay() { use_binary && scripts/relay.sh; }
 step_long_applications() { use_binary && scripts/applications.sh; }
 step_long_languages() { use_binary && scripts/languages.sh; }
 step_long_containers() { use_binary && scripts/containers.sh; }
+step_long_exec_image() { use_binary && scripts/containers/exec.sh; }
 step_long_crontab() { use_binary && scripts/crontab.sh; }
 step_long_tracing() { use_binary && scripts/tracing.sh; }
 step_long_prometheus() { use_binary && scripts/prometheus.sh; }

@@ -3,7 +3,9 @@
 # Starts a one-machine Kubernetes cluster and a Docker engine, runs a command, and removes them.
 # Needs root on Debian 12, and micromamba. The first run downloads the engines into your cache directory.
 #
-#   scripts/containers/engines.sh DIRECTORY COMMAND...
+#   scripts/containers/engines.sh [--podman] DIRECTORY COMMAND...
+#
+# With --podman, it provides Podman instead of Kubernetes, and does not need micromamba.
 #
 # The engines and the command run in their own user, network, mount and PID namespaces. They have no
 # route out, and no privileges on the host. DIRECTORY is given to their root user, and the command starts
@@ -15,6 +17,12 @@ set -euo pipefail
 
 conda=(kubernetes-{server,node,client}'=1.34' kubernetes-helm=4.2.0 etcd coredns docker-compose jq minio-server prometheus)
 debian=(catatonit conntrack containerd containernetworking-plugins docker.io haproxy iptables nginx runc tini)
+mode=--kubernetes
+if [[ ${1-} == --podman || ${1-} == --kubernetes ]]; then mode=$1 && shift; fi
+if [[ $mode == --podman ]]; then
+	conda=()
+	debian=(busybox-static catatonit conmon containerd crun docker.io iptables jq podman procps runc tini)
+fi
 first_id=1900000000 # of the 131,072 user and group IDs that the namespace uses on the host
 node=192.0.2.1 pods=10.244.0.0/24 services=10.96.0.0/24
 
@@ -40,7 +48,7 @@ download() {
 	local file
 	rm -rf "$1"
 	mkdir -p "$1"/{archives/partial,debian}
-	micromamba create --quiet --yes --prefix "$1/conda" --channel conda-forge "${conda[@]}"
+	((${#conda[@]} == 0)) || micromamba create --quiet --yes --prefix "$1/conda" --channel conda-forge "${conda[@]}"
 	apt-get install -qq --download-only --reinstall --no-install-recommends -o "Dir::Cache::archives=$1/archives" "${debian[@]}"
 	for file in "$1"/archives/*.deb; do dpkg-deb --extract "$file" "$1/debian"; done
 	for file in {iptables,ip6tables}{,-save,-restore}; do ln -s xtables-nft-multi "$1/debian/usr/sbin/$file"; done
@@ -74,7 +82,7 @@ confine() {
 	cd "$cache"
 	exec env -i HOME="$dir" nsenter --user=/proc/self/fd/8 \
 		unshare --net --mount --pid --uts --ipc --cgroup --mount-proc --kill-child \
-		debian/usr/bin/tini-static -- /bin/bash "$dir/engines/engines.sh" --confined "${@:2}"
+		debian/usr/bin/tini-static -- /bin/bash "$dir/engines/engines.sh" "$mode" --confined "${@:2}"
 }
 
 prepare_machine() {
@@ -82,7 +90,7 @@ prepare_machine() {
 	for path in /proc/sys/vm/overcommit_memory /proc/sys/kernel/panic /sys/fs/cgroup/{,*/}cgroup.procs; do
 		[[ ! -w $path ]] || fail "the namespace can change the host's $path"
 	done
-	export PATH=/opt/conda/bin:/opt/debian/usr/bin:/opt/debian/usr/sbin:/usr/sbin:/usr/bin:/sbin:/bin
+	export PATH=/opt/conda/bin:/opt/debian/usr/bin:/opt/debian/usr/sbin:/opt/debian/bin:/usr/sbin:/usr/bin:/sbin:/bin
 	mount --no-canonicalize --bind . /opt
 	LD_LIBRARY_PATH=$(echo /opt/debian/usr/lib/*-linux-gnu)
 	export LD_LIBRARY_PATH XTABLES_LIBDIR=$LD_LIBRARY_PATH/xtables
@@ -131,6 +139,39 @@ start_docker() {
 	await docker info
 	tar -c -C /opt/debian/usr/bin catatonit | docker import --change 'ENTRYPOINT ["/catatonit", "-P"]' - localhost/pause:1 >/dev/null
 	docker save localhost/pause:1 | $LOAD_IMAGE >/dev/null
+}
+
+# Podman has no daemon. Its containers get no cgroups, and share the namespace's network.
+prepare_podman() {
+	local path
+	for path in /var/cache /dev/shm; do mount -t tmpfs tmpfs "$path"; done
+	# crun rejects a mix of cgroup versions.
+	if [[ -d /sys/fs/cgroup/unified ]]; then mount -t tmpfs tmpfs /sys/fs/cgroup/unified; fi
+	mkdir -p /run/etc/{upper/containers,work}
+	mount -t overlay -o lowerdir=/etc,upperdir=/run/etc/upper,workdir=/run/etc/work overlay /etc
+	echo '{"default": [{"type": "insecureAcceptAnything"}]}' >/etc/containers/policy.json
+	printf '[storage]\ndriver = "vfs"\nrunroot = "/run/containers"\ngraphroot = "/var/lib/containers"\n' >/etc/containers/storage.conf
+	# Podman clears LD_LIBRARY_PATH for the programs that it starts.
+	echo "$LD_LIBRARY_PATH" >/run/ld.so.conf
+	ldconfig -X -f /run/ld.so.conf -C /run/ld.so.cache
+	mount --bind /run/ld.so.cache /etc/ld.so.cache
+	cat >/etc/containers/containers.conf <<-END
+		[containers]
+		cgroups = "disabled"
+		netns = "host"
+		default_ulimits = []
+		init_path = "/opt/debian/usr/bin/catatonit"
+		[network]
+		network_backend = "cni"
+		network_config_dir = "/dev/shm/networks"
+		[engine]
+		cgroup_manager = "cgroupfs"
+		events_logger = "none"
+		conmon_path = ["/opt/debian/usr/bin/conmon"]
+		helper_binaries_dir = ["/opt/debian/usr/bin"]
+		runtime = "crun"
+		runtimes = {crun = ["/opt/debian/usr/bin/crun"]}
+	END
 }
 
 start_control_plane() {
@@ -208,14 +249,20 @@ volumes() {
 	done
 }
 
-(($# >= 2)) || fail "usage: engines.sh DIRECTORY COMMAND..."
+(($# >= 2)) || fail "usage: engines.sh [--podman] DIRECTORY COMMAND..."
 [[ $1 == --confined ]] || confine "$@"
 exec 8<&-
 prepare_machine
-start_control_plane
-start_containerd
-start_docker
-start_kubernetes
+if [[ $mode == --podman ]]; then
+	start_containerd
+	start_docker
+	prepare_podman
+else
+	start_control_plane
+	start_containerd
+	start_docker
+	start_kubernetes
+fi
 echo "the engines started in ${SECONDS}s"
 cd
 # When the command exits, so does PID 1, and the kernel kills everything else in the namespace.
