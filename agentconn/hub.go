@@ -43,10 +43,10 @@ type Config struct {
 	// NodeURLs returns the URLs of all nodes that accept agents, in a stable order. If it is nil,
 	// agents receive no URLs. Call Hub.BroadcastNodeURLsIfChanged when the result may have changed.
 	NodeURLs func() []string
-	// AttemptSecrets returns the values of the secrets that an attempt received on another connection.
+	// AttemptSecrets returns the job type and the secrets' values that an attempt received on another connection.
 	// It returns ErrSecretsUnknown if they cannot be determined. After any other error, the hub closes
 	// the session, and the agent resends its messages. If it is nil, such attempts have no secrets.
-	AttemptSecrets func(ctx context.Context, namespace string, id job.ID, fence job.Fence) (map[string]string, error)
+	AttemptSecrets func(ctx context.Context, namespace string, id job.ID, fence job.Fence) (jobType string, values map[string]string, err error)
 	Log            *slog.Logger
 	Registerer     prometheus.Registerer
 

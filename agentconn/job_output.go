@@ -227,11 +227,14 @@ func (r *outputRegistry) mustDiscard(o *attemptOutput, index int) bool {
 }
 
 // endOutput handles a result. It ignores the result of another agent's attempt.
-func (s *session) endOutput(a attemptKey) {
+func (s *session) endOutput(result *wire.Result) {
+	a := attemptKey{result.Job, result.Fence}
 	mask, assigned := s.assignedAttemptMask(a)
 	if flushed := mask.nextOutput(&wire.Chunk{Job: a.jobID, Fence: a.fence}); assigned && len(flushed.Bytes) > 0 {
 		s.storeOutput(a, 0, flushed)
 	}
+	mask.warnIfOutputMasked(result)
+
 	r := &s.hub.jobOutputs
 	if r.outputCount.Load() == 0 {
 		return

@@ -11,6 +11,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/auth/secret"
+	"github.com/orrery-io/orrery/internal/shared/jsonscan"
 	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
@@ -21,11 +22,22 @@ var ErrSecretsUnknown = errors.New("the values of the attempt's secrets are unkn
 // withheldText replaces the text of an attempt whose secrets are unknown.
 const withheldText = "[withheld, because a secret of this job has changed or cannot be decrypted]"
 
+// These warnings report that a job's data differs from what its handler produced.
+const (
+	withheldResultWarning = "the result was withheld, because a secret of this job has changed or cannot be decrypted; " +
+		"after you replace a secret, let its jobs finish before you restart a node"
+	maskedFileWarning   = `a file in "outputs" contains the value of a secret; create the file in the command that uses it, and list the secret in that job's secrets`
+	maskedResultWarning = "the value of a secret was replaced with " + secret.Mask + " in the result; a job that needs the value must list the secret in its own secrets"
+	maskedOutputWarning = "the value of a secret was overwritten with asterisks in the streamed output; leave it out, or use an artifact, which is not masked"
+)
+
 // attemptMask masks the messages of one attempt. Only the session's reader uses it.
 type attemptMask struct {
 	// masker is nil if this node cannot determine the values of the attempt's secrets. The attempt's
 	// output is then withheld.
 	masker *secret.Masker
+	// jobType is set only if masker is.
+	jobType string
 	// hasPartialLines is set if a log line may continue an earlier one.
 	hasPartialLines bool
 	// rejectedProgress is set once a step or checkpoint was rejected because masker is nil.
@@ -39,6 +51,8 @@ type outputMask struct {
 	stream secret.Stream
 	// logSeq is the PrecedingLogSeq of the latest chunk.
 	logSeq int64
+	// maskedJSON is set once a JSON chunk has contained a secret. Such chunks bypass stream.
+	maskedJSON bool
 }
 
 func (t *attemptTracker) setMask(a attemptKey, mask *attemptMask) {
@@ -56,9 +70,9 @@ func (t *attemptTracker) recordSecrets(d *wire.Dispatch) {
 	case len(d.Secrets) == 0:
 		t.setMask(a, nil)
 	case old == nil:
-		t.setMask(a, &attemptMask{masker: new(secret.Masker).With(d.Secrets), output: new(outputMask)})
+		t.setMask(a, &attemptMask{masker: new(secret.Masker).With(d.Secrets), jobType: d.Type, output: new(outputMask)})
 	case old.masker != nil:
-		t.setMask(a, &attemptMask{masker: old.masker.With(d.Secrets), hasPartialLines: true, output: old.output})
+		t.setMask(a, &attemptMask{masker: old.masker.With(d.Secrets), jobType: d.Type, hasPartialLines: true, output: old.output})
 	}
 }
 
@@ -111,13 +125,13 @@ func (s *session) maskFor(ctx context.Context, a attemptKey) (*attemptMask, erro
 	if known || s.hub.cfg.AttemptSecrets == nil {
 		return mask, nil
 	}
-	switch values, err := s.hub.cfg.AttemptSecrets(ctx, s.namespace, a.jobID, a.fence); {
+	switch jobType, values, err := s.hub.cfg.AttemptSecrets(ctx, s.namespace, a.jobID, a.fence); {
 	case errors.Is(err, ErrSecretsUnknown):
 		mask = new(attemptMask)
 	case err != nil:
 		return nil, err
 	case len(values) > 0:
-		mask = &attemptMask{masker: new(secret.Masker).With(values), hasPartialLines: true, output: new(outputMask)}
+		mask = &attemptMask{masker: new(secret.Masker).With(values), jobType: jobType, hasPartialLines: true, output: new(outputMask)}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -133,10 +147,9 @@ func (k *attemptMask) apply(m *wire.Message) (rejection *wire.Message) {
 	switch {
 	case k == nil:
 	case m.Result != nil:
-		m.Result.Result = k.maskJSON(m.Result.Result)
-		k.maskBytes(m.Result.ResultBytes)
 		k.maskFailure(m.Result.Error)
 		m.Result.Warning = k.maskText(m.Result.Warning, secret.Edges{})
+		k.maskReturnValue(m.Result)
 		if f := m.Result.Error; f != nil && k.rejectedProgress {
 			// The SDKs treat the rejection as permanent, but the next attempt receives the current values.
 			f.Kind = secret.ErrorKind
@@ -171,6 +184,53 @@ func (k *attemptMask) apply(m *wire.Message) (rejection *wire.Message) {
 		return &wire.Message{CheckpointAck: ack}
 	}
 	return nil
+}
+
+// maskReturnValue masks a job's result, and adds a warning if that changes it. It discards the result instead
+// if a command's output file changes, because a later step would install the damaged file.
+func (k *attemptMask) maskReturnValue(r *wire.Result) {
+	original, originalBytes := slices.Clone(r.Result), slices.Clone(r.ResultBytes)
+	r.Result = k.maskJSON(r.Result)
+	k.maskBytes(r.ResultBytes)
+
+	changed := !bytes.Equal(r.Result, original) || !bytes.Equal(r.ResultBytes, originalBytes)
+	switch {
+	case !changed, r.ParsedOutcome() != job.OutcomeCompleted: // only a completed attempt's result is stored
+	case k.masker == nil:
+		r.Discard(withheldResultWarning)
+	case k.jobType == "exec" && !bytes.Equal(outputFiles(r.Result), outputFiles(original)):
+		r.Discard(maskedFileWarning)
+	default:
+		prependWarning(r, maskedResultWarning)
+	}
+}
+
+// outputFiles returns the files in a result of exec, or nil if it has none.
+func outputFiles(result job.JSON) job.JSON {
+	if !result.Valid() { // masking precedes validation
+		return nil
+	}
+	files, _ := jsonscan.Field(result, "files")
+	return files
+}
+
+// warnIfOutputMasked adds a warning to r if masking changed the attempt's output stream, which must have ended.
+// k may be nil.
+func (k *attemptMask) warnIfOutputMasked(r *wire.Result) {
+	if k == nil || k.output == nil || r.ParsedOutcome() != job.OutcomeCompleted {
+		return
+	}
+	if k.output.maskedJSON || k.output.stream.Changed() {
+		prependWarning(r, maskedOutputWarning)
+	}
+}
+
+// prependWarning puts text before the handler's own warning, which may fill the whole length limit.
+func prependWarning(r *wire.Result, text string) {
+	if r.Warning != "" {
+		text += "; " + r.Warning
+	}
+	r.Warning = sanitizeText(text, job.MaxWarningBytes)
 }
 
 // describeUnsafeStep returns why a step cannot be stored without revealing a secret, or "".
@@ -209,6 +269,9 @@ func (k *attemptMask) maskChunk(c *wire.Chunk) {
 		k.maskBytes(c.Bytes)
 	}
 	if masked := k.maskJSON(c.Data); len(masked) <= len(c.Data) {
+		if k.output != nil && !bytes.Equal(masked, c.Data) {
+			k.output.maskedJSON = true
+		}
 		c.Data = append(masked, bytes.Repeat([]byte{' '}, len(c.Data)-len(masked))...)
 	}
 }

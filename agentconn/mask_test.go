@@ -8,6 +8,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/auth/secret"
 	"github.com/orrery-io/orrery/internal/shared/wire"
 )
@@ -93,6 +94,33 @@ func TestStepResultIsRejectedInsteadOfMasked(t *testing.T) {
 	for result, wantRejection := range map[string]bool{`{"token": "Zq8hunter"}`: true, `{"token": "\u0041"}`: false} {
 		if got := mask.apply(&wire.Message{Step: &wire.Step{Result: []byte(result)}}) != nil; got != wantRejection {
 			t.Errorf("%s was rejected: %t", result, got)
+		}
+	}
+}
+
+func TestMaskedResultIsDiscardedOrHasAWarning(t *testing.T) {
+	t.Parallel()
+	masker := new(secret.Masker).With(map[string]string{"S": "Zq8hunter"})
+	exec, other, unknown := attemptMask{masker: masker, jobType: "exec"}, attemptMask{masker: masker, jobType: "render"}, attemptMask{}
+	for name, tt := range map[string]struct {
+		mask        attemptMask
+		result, raw string
+		warning     string
+		discarded   bool
+	}{
+		"no secret":       {exec, `{"stdout": "\u0041", "files": {"a": "intact"}}`, "", "own", false},
+		"stdout":          {exec, `{"stdout":"Zq8hunter","files":{"a":"intact"}}`, "", maskedResultWarning + "; own", false},
+		"text file":       {exec, `{"files":{"a":"password=Zq8hunter"}}`, "", maskedFileWarning, true},
+		"binary file":     {exec, `{"files":{"a":{"base64":"WnE4aHVudGVy/w=="}}}`, "", maskedFileWarning, true},
+		"file name":       {exec, `{"files":{"Zq8hunter":""}}`, "", maskedFileWarning, true},
+		"another type":    {other, `{"files":{"a":"Zq8hunter"}}`, "", maskedResultWarning + "; own", false},
+		"bytes":           {other, "", "\xffZq8hunter", maskedResultWarning + "; own", false},
+		"unknown secrets": {unknown, `{"a":"anything"}`, "", withheldResultWarning, true},
+	} {
+		r := &wire.Result{Outcome: "completed", HandlerResult: job.HandlerResult{Result: []byte(tt.result), ResultBytes: []byte(tt.raw), Warning: "own"}}
+		tt.mask.apply(&wire.Message{Result: r})
+		if r.Warning != tt.warning || r.ResultDiscarded != tt.discarded || strings.Contains(string(r.Result)+string(r.ResultBytes), "Zq8") {
+			t.Errorf("%s: got %+v", name, r.HandlerResult)
 		}
 	}
 }

@@ -57,7 +57,7 @@ func (s *session) routeMessages(ctx context.Context, msgs []wire.Message) (forLe
 			continue
 		}
 		if kind == wire.KindResult {
-			s.endOutput(attemptKey{m.Result.Job, m.Result.Fence})
+			s.endOutput(m.Result)
 		}
 		if n < i {
 			msgs[n] = *m

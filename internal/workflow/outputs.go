@@ -53,7 +53,7 @@ func outputTooLarge(s *step) *evalError {
 // outputDiscarded is the error for reading an output that was never stored.
 func outputDiscarded(s *step) *evalError {
 	return &evalError{kind: job.ResultDiscardedCode, message: fmt.Sprintf(
-		"the output of step %q was discarded because it is too large, too deeply nested or not serializable; if a job returned it, see that job's warning", s.id)}
+		"the output of step %q was discarded because it is too large, too deeply nested or not serializable, or contains a secret; if a job returned it, see that job's warning", s.id)}
 }
 
 // outputRowStep returns the Step key of the row that holds a large output of s.

@@ -256,7 +256,8 @@ func TestSecretsAreMaskedAfterAReconnect(t *testing.T) {
 		succeeds(n.Secrets.Put(ctx, "CHANGED", "another value"))(t)
 		close(release)
 		n.wantJob(kept, `"result":{"KEPT":"***"}`, "late map[KEPT:***")
-		n.wantJob(changed, `"result":"***"`, "withheld")
+		n.wantResponse("/v1/jobs/"+kept.String(), "replaced with ***")
+		n.wantJob(changed, `"result_discarded":true`, "withheld")
 		n.stopAndCheckFiles()
 	})
 }

@@ -101,7 +101,7 @@ func TestExecOutputIsMaskedAfterTruncationAndEncoding(t *testing.T) {
 		`printf '%01009d%s%0100d' 0 $K 0 >&2; exit 1`:  `0***…`,
 		`printf '%08000d%s%03988d' 0 $K 0 >&2; exit 1`: `…***0`,
 		`printf '%03988d%s%s%03988d' 0 $K $K 0; : >f`:  `0***\n[… 2 bytes omitted …]\n***0`,
-		`printf '\377%s\377\377\377\377' $K >f`:        `"f":"***"`,
+		`printf '\377%s\377\377\377\377' $K >f`:        `"result_discarded":true`,
 	} {
 		payload := job.JSON(fmt.Sprintf(`{"argv":["sh","-c",%q],"outputs":["f"]}`, script))
 		j, err := c.SubmitAndWait(ctx, api.Submission{Type: "exec", Secrets: []string{"K"}, MaxAttempts: 1, Payload: payload})
@@ -112,6 +112,18 @@ func TestExecOutputIsMaskedAfterTruncationAndEncoding(t *testing.T) {
 		}
 		if !strings.Contains(string(text), want) || containsCanary(text) {
 			t.Errorf("%s: want %q and no canary; got %s", script, want, text)
+		}
+	}
+}
+
+func TestMaskedRawOutputHasAWarning(t *testing.T) {
+	ctx, c := t.Context(), startExecAgent(t, builtin.ExecConfig{})
+	succeeds(c.Secrets.Put(ctx, "K", canaryMarker))(t)
+	for script, want := range map[string]bool{`printf $K`: true, `echo harmless`: false} {
+		payload := job.JSON(fmt.Sprintf(`{"argv":["sh","-c",%q],"raw":true}`, script))
+		j := succeeds(c.SubmitAndWait(ctx, api.Submission{Type: "exec", Secrets: []string{"K"}, Payload: payload}))(t)
+		if strings.Contains(j.Warning, "streamed output") != want {
+			t.Errorf("%s: got the warning %q", script, j.Warning)
 		}
 	}
 }

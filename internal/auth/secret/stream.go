@@ -18,7 +18,11 @@ type Stream struct {
 	end       int64
 	// afterGap is set if the bytes just before recent were never seen.
 	afterGap bool
+	changed  bool
 }
+
+// Changed reports whether any of the bytes returned so far were masked.
+func (s *Stream) Changed() bool { return s.changed }
 
 // Next adds the chunk at the given offset, and returns the masked bytes that are ready and their offset.
 // A chunk with too low an offset follows the previous chunk.
@@ -27,7 +31,7 @@ type Stream struct {
 // readers neither see part of a value nor receive altered data.
 func (s *Stream) Next(m *Masker, offset int64, chunk []byte) (start int64, masked []byte) {
 	if offset > s.end {
-		*s = Stream{end: offset, afterGap: true}
+		*s = Stream{end: offset, afterGap: true, changed: s.changed}
 	}
 	s.recent += string(chunk)
 	s.heldBytes += len(chunk)
@@ -42,7 +46,7 @@ func (s *Stream) Next(m *Masker, offset int64, chunk []byte) (start int64, maske
 // that the caller masks separately.
 func (s *Stream) Flush(m *Masker, skip int64) (start int64, masked []byte) {
 	start, masked = s.release(m, 0)
-	*s = Stream{end: s.end + skip}
+	*s = Stream{end: s.end + skip, changed: s.changed}
 	return start, masked
 }
 
@@ -60,6 +64,7 @@ func (s *Stream) release(m *Masker, keep int) (start int64, masked []byte) {
 	for i := range masked {
 		if marks[from+i] {
 			masked[i] = '*'
+			s.changed = true
 		}
 	}
 	s.heldBytes = keep
