@@ -81,6 +81,9 @@ func (p *parser) readInputSchema(n *yaml.Node, path string, isOutput bool) *comp
 		text = p.expandShortInput(n, path, isOutput)
 	}
 	s, fieldErrs := p.compileSchema(text)
+	if s != nil && !p.options.AlreadyStored {
+		fieldErrs = s.CheckNew()
+	}
 	for _, f := range fieldErrs {
 		pointer := f.Pointer
 		if !whole {

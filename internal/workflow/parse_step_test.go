@@ -77,3 +77,22 @@ func TestDefaultInReturnsIsRejectedUnlessStored(t *testing.T) {
 		}
 	}
 }
+
+func TestPasswordFormatIsRejectedUnlessStored(t *testing.T) {
+	const field = `{p: {type: string, format: password}}`
+	for fields, valid := range map[string]bool{
+		`input: ` + field + `, steps: [{log: a}]`:                                                false,
+		`input: {db: {type: array, items: {properties: ` + field + `}}}, steps: [{log: a}]`:      false,
+		`input: {$ref: "#/$defs/a", $defs: {a: {properties: ` + field + `}}}, steps: [{log: a}]`: false,
+		`steps: [{approval: {message: m, form: ` + field + `}}]`:                                 false,
+		`steps: [{job: a, returns: ` + field + `}]`:                                              false,
+		`input: {password: {type: object, default: {format: password}}}, steps: [{log: a}]`:      true,
+	} {
+		for _, stored := range []bool{false, true} {
+			d, problems := workflow.Parse([]byte("{workflow: w, "+fields+"}"), workflow.ParseOptions{AlreadyStored: stored})
+			if (d != nil) != (valid || stored) || d == nil && !strings.Contains(fmt.Sprint(problems), "orrery secret set") {
+				t.Errorf("%s, stored = %t: got the problems %v", fields, stored, problems)
+			}
+		}
+	}
+}

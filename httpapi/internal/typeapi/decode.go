@@ -43,7 +43,10 @@ func decodeTypeSpec(raw []byte) (*job.TypeSpec, error) {
 		d.AddInvalid(rest.FieldPath{}, model.ValidateTypeSpec(s))
 	}
 	if len(d.FieldErrors) == 0 && len(s.Schema) > 0 {
-		_, fieldErrs := schema.New(s.Schema)
+		compiled, fieldErrs := schema.New(s.Schema)
+		if compiled != nil {
+			fieldErrs = compiled.CheckNew()
+		}
 		for _, f := range fieldErrs {
 			d.AddError("invalid_schema", job.FieldError{Pointer: "/schema" + f.Pointer, Detail: f.Detail})
 		}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"maps"
 	"math/big"
+	"net/url"
 	"reflect"
 	"slices"
 	"strconv"
@@ -74,6 +75,10 @@ func (s *Schema) meterSubschemas() *FieldError {
 			return &FieldError{"", "refers to " + textutil.Truncate(x.Location, maxQuotedBytes) + "; only references within the schema, such as #/$defs/name, are allowed"}
 		}
 		s.usesUnevaluatedKeywords = s.usesUnevaluatedKeywords || x.UnevaluatedItems != nil || x.UnevaluatedProperties != nil
+		if x.Format == passwordFormat {
+			pointer, _ := url.PathUnescape(strings.TrimPrefix(x.Location, defaultSchemaURL+"#")) // the compiler escaped it
+			s.passwordPointer = max(s.passwordPointer, pointer+"/format")                        // the order of all is not stable
+		}
 		for _, child := range childSchemas(reflect.ValueOf(x).Elem()) {
 			if !seen[child] {
 				seen[child] = true

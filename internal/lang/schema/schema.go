@@ -29,6 +29,8 @@ type Schema struct {
 	root *jsonschema.Schema
 	// usesUnevaluatedKeywords is set if the schema uses unevaluatedItems or unevaluatedProperties.
 	usesUnevaluatedKeywords bool
+	// passwordPointer locates a "format: password" keyword. It is "" if there is none.
+	passwordPointer string
 
 	// The remaining fields hold the state of the validation that is in progress.
 	currentCheckBudget *budget.Budget
@@ -90,6 +92,7 @@ func NewWithBudget(text []byte, b *budget.Budget) (*Schema, []FieldError) {
 	c := jsonschema.NewCompiler()
 	c.UseLoader(rejectingLoader{})
 	c.AssertFormat()
+	c.RegisterFormat(passwordFormat)
 	patterns := patternCompiler{compiled: make(map[string]*pattern.Pattern), budget: b.Child(maxPatternCompileCost)}
 	c.UseRegexpEngine(patterns.compile)
 	if err := c.AddResource(defaultSchemaURL, doc); err != nil {
@@ -107,6 +110,18 @@ func NewWithBudget(text []byte, b *budget.Budget) (*Schema, []FieldError) {
 		return nil, []FieldError{*fieldErr}
 	}
 	return s, nil
+}
+
+// passwordFormat accepts every value. It is registered because the compiler drops unknown formats.
+var passwordFormat = &jsonschema.Format{Name: "password", Validate: func(any) error { return nil }}
+
+// CheckNew returns the errors that apply to a schema that a user saves, but not to a stored one.
+func (s *Schema) CheckNew() []FieldError {
+	if s.passwordPointer == "" {
+		return nil
+	}
+	return []FieldError{{s.passwordPointer, `cannot be "password", because the value would be stored and shown as plain text; ` +
+		`store it with "orrery secret set", and list its name in the job's secrets`}}
 }
 
 // describeCompileError converts an error from the schema compiler to readable errors.
