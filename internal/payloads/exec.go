@@ -124,15 +124,18 @@ func (p *Exec) validateFiles(d *decoder) {
 		in := p.Inputs[name]
 		in.validateAt(d, member("/inputs", name))
 	}
-	for i, pattern := range p.Outputs {
-		checkPath(element("/outputs", i), pattern)
-		if _, err := path.Match(pattern, ""); err != nil {
-			d.reject(element("/outputs", i), "has the invalid pattern %.200q", pattern)
+	checkPatterns := func(field string, patterns []string) {
+		for i, pattern := range patterns {
+			checkPath(element(field, i), pattern)
+			if _, err := path.Match(pattern, ""); err != nil {
+				d.reject(element(field, i), "has the invalid pattern %.200q", pattern)
+			} else if strings.Contains(pattern, "**") { // it would silently match only one level
+				d.reject(element(field, i), `has the pattern %.200q, but ** is not supported; use * for each level, or list a directory in "artifacts"`, pattern)
+			}
 		}
 	}
-	for i, name := range p.Artifacts {
-		checkPath(element("/artifacts", i), name)
-	}
+	checkPatterns("/outputs", p.Outputs)
+	checkPatterns("/artifacts", p.Artifacts)
 }
 
 // escapesDir reports whether name is unsafe to use as the path of a file inside a directory. A name

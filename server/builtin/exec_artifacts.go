@@ -252,8 +252,14 @@ func evictOldest(dir string, maxBytes int64) {
 	}
 }
 
-// uploadOutputs uploads the named files and returns their digests by name.
-func (s *artifactStore) uploadOutputs(ctx context.Context, names []string, w *workdir) (map[string]string, error) {
+// uploadOutputs uploads the files that the patterns select, and returns their digests by name. If there are
+// no patterns, w may be nil.
+func (s *artifactStore) uploadOutputs(ctx context.Context, patterns []string, w *workdir) (map[string]string, error) {
+	names, err := w.findArtifacts(patterns)
+	if err != nil {
+		return nil, err
+	}
+
 	digests := map[string]string{}
 	for _, name := range names {
 		artifact, err := s.uploadOutput(ctx, name, w)
@@ -273,7 +279,7 @@ func (s *artifactStore) uploadOutput(ctx context.Context, name string, w *workdi
 	defer f.Close()
 	info, err := f.Stat()
 	if err != nil || !info.Mode().IsRegular() || !w.owns(info) {
-		return nil, newHandlerError("output_file_missing", "the output file %s is not a regular file that the program's user owns", name)
+		return nil, newHandlerError("output_file_missing", "the output file %s is not a regular file that the program's user owns; to keep links, put the files in an archive with tar", name)
 	}
 	var artifact *api.Artifact
 	c, err := s.newClient(ctx)

@@ -115,6 +115,7 @@ func TestExecRejectsInvalidInputs(t *testing.T) {
 		`"inputs":{"x":{"url":"file://secret@h/x"}}`:               "http or https URL",
 		`"inputs":{"x":{"url":"https://u:secret%@h/"}}`:            "http or https URL",
 		`"inputs":{"x":{"url":"https://h/?secret","sah256":"00"}}`: `did you mean "sha256"`,
+		`"artifacts":["dist/**/*.js"]`:                             "** is not supported",
 		`"artifacts":["x"],"dir":"/tmp"`:                           "or artifacts",
 	} {
 		err := payloads.Validate("exec", []byte(`{"argv":["true"],`+fields+`}`))

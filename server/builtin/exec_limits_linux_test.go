@@ -49,6 +49,11 @@ func TestExecFiles(t *testing.T) {
 		{"a symlink to an outside directory", fmt.Sprintf(`{"argv":["ln","-s",%q,"x"],"outputs":["x/secret"]}`, filepath.Dir(secret)), "output_file_missing", "did not create"},
 		{"a directory as an output", `{"argv":["mkdir","d"],"outputs":["d"]}`, "output_file_missing", "d/*"},
 		{"a named pipe as an output", `{"argv":["mkfifo","x"],"outputs":["x"]}`, "output_file_missing", "not a regular file"},
+		{"a pattern without artifacts", `{"argv":["true"],"artifacts":["*.zip"]}`, "output_file_missing", "matches *.zip"},
+		{"an empty directory of artifacts", `{"argv":["mkdir","d"],"artifacts":["d"]}`, "output_file_missing", "matches d"},
+		{"an artifact that links outside", fmt.Sprintf(`{"argv":["ln","-s",%q,"d/a"],"files":{"d/b":""},"artifacts":["d"]}`, secret), "output_file_missing", "d/a"},
+		{"an artifact that links to its directory", `{"argv":["ln","-s",".","d/a"],"files":{"d/b":""},"artifacts":["d"]}`, "output_file_missing", "tar"},
+		{"too many artifacts", `{"argv":["sh","-c","touch $(seq 1001)"],"artifacts":["*"]}`, "upload_failed", "more than 1000"},
 		{"a missing output", `{"argv":["true"],"outputs":["x"]}`, "output_file_missing", "did not create the output file x"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -92,12 +93,9 @@ func (w *workdir) collectOutputs(patterns []string) (map[string]payloads.Content
 	left := int64(job.MaxPayloadBytes)
 	for _, pattern := range patterns {
 		isLiteral := !strings.ContainsAny(pattern, `*?[`)
-		names, err := fs.Glob(w.root.FS(), path.Clean(pattern))
+		names, err := w.glob(pattern)
 		if err != nil {
-			return nil, badPayloadError("has the invalid pattern %q in outputs", pattern)
-		}
-		if _, err := w.root.Lstat(pattern); err == nil && !isLiteral { // a name such as "report[1].txt"
-			names = slices.Compact(slices.Sorted(slices.Values(append(names, path.Clean(pattern)))))
+			return nil, err
 		}
 		if len(names) == 0 && isLiteral {
 			return nil, newHandlerError("output_file_missing", "the program did not create the output file %s", pattern)
@@ -116,6 +114,61 @@ func (w *workdir) collectOutputs(patterns []string) (map[string]payloads.Content
 		}
 	}
 	return files, nil
+}
+
+// glob returns the names of the files and directories that match a pattern.
+func (w *workdir) glob(pattern string) ([]string, error) {
+	pattern = path.Clean(pattern)
+	names, err := fs.Glob(w.root.FS(), pattern)
+	if err != nil {
+		return nil, badPayloadError("has the invalid pattern %q", pattern)
+	}
+
+	// A name such as "report[1].txt" does not match itself.
+	if _, err := w.root.Stat(pattern); err == nil && !slices.Contains(names, pattern) {
+		names = append(names, pattern)
+	}
+	return names, nil
+}
+
+// maxArtifactFiles limits the files that one command uploads, because each is a separate write to the cluster.
+const maxArtifactFiles = 1000
+
+// findArtifacts returns the sorted names of the files that match the patterns, or are at any depth in a
+// directory that matches. It includes links and special files, so that none is omitted silently.
+func (w *workdir) findArtifacts(patterns []string) ([]string, error) {
+	files := map[string]bool{}
+	for _, pattern := range patterns {
+		matches, err := w.glob(pattern)
+		if err != nil {
+			return nil, err
+		}
+
+		found := false
+		visit := func(name string, entry fs.DirEntry, err error) error {
+			if err != nil {
+				return newHandlerError("output_file_missing", "cannot read the output file %s: %s", name, unwrapPathError(err))
+			}
+			if !entry.IsDir() {
+				files[name] = true
+				found = true
+			}
+			if len(files) > maxArtifactFiles {
+				return newHandlerError("upload_failed", `"artifacts" matches more than %d files; put them in an archive with tar`, maxArtifactFiles)
+			}
+			return nil
+		}
+		for _, match := range matches {
+			if err := fs.WalkDir(w.root.FS(), match, visit); err != nil {
+				return nil, err
+			}
+		}
+
+		if !found {
+			return nil, newHandlerError("output_file_missing", `the program did not create a file that matches %s in "artifacts"`, pattern)
+		}
+	}
+	return slices.Sorted(maps.Keys(files)), nil
 }
 
 // readFile returns the content of an output file, or nil if it is not a regular file.

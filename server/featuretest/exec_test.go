@@ -92,6 +92,13 @@ func TestExecPassesFilesAsArtifacts(t *testing.T) {
 			mustSucceed(t, c.Artifacts.Delete(ctx, digest))
 		}
 	}
+
+	const build = `mkdir -p dist/bin; : >dist/.empty; echo 'echo ran' >dist/bin/app; ln -s bin/app dist/link; echo z >a-1.zip; : >other`
+	files := run(fmt.Sprintf(`{"argv":["sh","-c",%q],"artifacts":["./dist/","*.zip","dist/bin/*"]}`, build)).Artifacts
+	got := run(fmt.Sprintf(`{"argv":["sh","-c","dist/link; find . -type f | LC_ALL=C sort"],"inputs":%s}`, succeeds(json.Marshal(files))(t))).Stdout
+	if want := "ran\n./a-1.zip\n./dist/.empty\n./dist/bin/app\n./dist/link\n"; got != want {
+		t.Errorf("got %q from patterns and a directory, want %q", got, want)
+	}
 }
 
 func TestExecOutputIsMaskedAfterTruncationAndEncoding(t *testing.T) {
