@@ -117,11 +117,12 @@ func (a *API) authorize(x *rest.Exchange, checkTarget targetCheck) (err error) {
 type targetCheck func(response *rest.Exchange, required access.Permission) error
 
 // checkedByHandler lists the routes that accept a narrowed role without a check of the URL. Each
-// handler either authorizes the job or call itself, or accesses no stored jobs or runs.
+// handler either authorizes the job or call itself, filters its response, or accesses no stored jobs or runs.
 var checkedByHandler = []string{
 	"submitJob", "submitBatch", "createBatch", "explainSubmission", "callAgent", "callAgents",
 	"connectAgent", "previewSchedule", "validateWorkflow", "getWorkflowSchema", "getArtifact", "downloadArtifact", "uploadArtifact",
 	"applyResources", "getResourceSchema", "createWatchToken", "revokeWatchToken", "pauseSchedules", "resumeSchedules",
+	"listWorkflows",
 }
 
 // targetCheckFor returns a route's targetCheck. It returns nil if the route needs a permission for

@@ -42,6 +42,7 @@ func TestNarrowedRoleLearnsNothingOutsideItsScope(t *testing.T) {
 		for _, tt := range []struct{ method, path, body, fact string }{
 			{"GET", "jobs/2", "", "payroll"},
 			{"GET", "runs/5", "", "merger"},
+			{"GET", "workflows", "", "merger"},
 			{"GET", "runs/6", "", "prod"},
 			{"GET", "runs?workflow=own", "", "prod"},
 			{"GET", "schedules/other", "", "payroll"},

@@ -36,6 +36,25 @@ func (r *testResponse) wantRunIdentities(createdBy, runAs string) *api.Run {
 	return run
 }
 
+func TestNarrowedRoleListsOnlyItsWorkflows(t *testing.T) {
+	withAPI(t, func(t *testing.T, a *testAPI) {
+		for _, name := range []string{"audit", "ship-web", "wipe"} {
+			a.saveWorkflowAs(nil, name, `steps: [{job: echo}]`).wantStatus(201)
+		}
+
+		var list api.WorkflowList
+		a.get("/v1/workflows?limit=1", a.signInAs("dev", workflowRole("submitter", "ship-*"))...).wantStatus(200).decode(&list)
+		if len(list.Workflows) != 1 || list.Workflows[0].Name != "ship-web" || list.NextCursor != "" {
+			t.Errorf("got %+v, want only ship-web and no next page", list)
+		}
+
+		a.get("/v1/workflows", a.signInAs("app", `{"role":"operator","namespace":"default","queues":["*"]}`)...).wantStatus(200).decode(&list)
+		if len(list.Workflows) > 0 {
+			t.Errorf("a role for queues lists %+v", list.Workflows)
+		}
+	})
+}
+
 func TestSavingWorkflowChecksItsEffects(t *testing.T) {
 	withAPI(t, func(t *testing.T, a *testAPI) {
 		ops := a.signInAs("ops", "operator")

@@ -22,7 +22,7 @@ export const pages = [
     load: () => import("./pages/job-new.js"),
   },
   { path: "jobs/:id", title: "Job", on: part, load: () => import("./pages/job.js") },
-  { path: "workflows", title: "Workflows", keys: "g w", load: () => import("./pages/workflows.js") },
+  { path: "workflows", title: "Workflows", keys: "g w", on: someWorkflows, load: () => import("./pages/workflows.js") },
   {
     path: "workflows/new",
     title: "New workflow",

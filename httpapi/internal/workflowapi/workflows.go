@@ -70,7 +70,7 @@ func (h *Handler) workflowRoutes() []rest.Route {
 			Summary:     "List workflows",
 			Params:      []rest.Param{{Name: "prefix", Doc: "Return only workflows whose name starts with this prefix."}, rest.NameTextParam},
 			Paged:       true,
-			Returns:     "A page of workflows, sorted by name. The Link header with rel=next points to the next page.",
+			Returns:     "A page of the workflows that you may view, sorted by name. The Link header with rel=next points to the next page.",
 			CurlExample: `$ORRERY/v1/workflows`,
 			Handler:     rest.Out(h.listWorkflows),
 		},
@@ -133,7 +133,8 @@ func (h *Handler) workflowRoutes() []rest.Route {
 func (h *Handler) listWorkflows(x *rest.Exchange) (*api.WorkflowList, error) {
 	matches := x.Query.NameMatcher()
 	workflows, next := rest.List(x, "workflows", h.Machine.Workflows(), func(row *model.Workflow) (string, bool) {
-		return row.Name, row.Namespace == x.Namespace && matches(row.Name) && !model.IsGeneratedWorkflow(row.Name)
+		selected := row.Namespace == x.Namespace && matches(row.Name) && !model.IsGeneratedWorkflow(row.Name)
+		return row.Name, selected && x.Principal.Can(access.View, access.Target{Namespace: row.Namespace, Workflow: row.Name})
 	}, func(row *model.Workflow) *api.Workflow { return &api.Workflow{Workflow: *row.Public()} })
 	return &api.WorkflowList{Workflows: workflows, NextCursor: next}, nil
 }

@@ -182,6 +182,17 @@ export async function approvals_calls_and_secrets_have_their_own_rules(t) {
 }
 
 /** @param {Tools} t */
+export async function a_narrowed_role_lists_only_its_workflows(t) {
+  for (const workflow of ["ship", "wipe"]) {
+    await t.api("PUT", "/v1/workflows/" + workflow, { workflow, steps: [{ log: "x" }] });
+  }
+  await become(t, "dev", { role: "submitter", workflows: ["ship"] });
+  await t.visit("workflows");
+  await t.page.getByRole("row", { name: "ship" }).waitFor();
+  assert.equal(await t.page.getByRole("row", { name: "wipe" }).count(), 0);
+}
+
+/** @param {Tools} t */
 export async function a_narrowed_role_gets_updates_until_its_session_is_revoked(t) {
   const { page, api, visit, runAction } = t;
   await become(t, "nat", { role: "viewer", queues: ["mail"] });

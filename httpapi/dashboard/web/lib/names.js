@@ -47,7 +47,8 @@ const sources = {
  * @param {string} text
  */
 export async function findNames(kind, text) {
-  if (!/^[\w.:@/-]{0,200}$/.test(text) || !hasPermission("view")) return []; // a narrowed role may not read these lists
+  const mayList = hasPermission("view", kind === "workflow" ? { part: "workflows" } : {}); // a narrowed role may read no other list
+  if (!/^[\w.:@/-]{0,200}$/.test(text) || !mayList) return [];
   const searches = sources[kind]?.(text || undefined) ?? [];
   const found = await Promise.all(searches.map((names) => names.catch(() => [])));
   return [...new Set(found.flat())]
