@@ -40,6 +40,7 @@ func TestInterruptedCommands(t *testing.T) {
 		{"job wait 7", stillRunningText},
 		{"job wait 7 --timeout 1h", stillRunningText},
 		{"job logs 7 --follow", "orrery: interrupted\n"},
+		{"run logs 7 --follow", "orrery: interrupted\n"},
 		{"job ls", "orrery: interrupted\n"},
 		{"schedule run s --wait", stillRunningText},
 		{"events --follow", "orrery: interrupted\n"},

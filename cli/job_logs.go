@@ -1,8 +1,11 @@
 package cli
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"iter"
+	"sync"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -57,53 +60,83 @@ func (a *app) showJobLog(ctx context.Context, id job.ID, opts client.LogOptions,
 }
 
 func (a *app) showLog(ctx context.Context, id job.ID, opts client.LogOptions, raw bool) error {
+	p := logPrinter{app: a, raw: raw}
+	if err := p.printLog(ctx, id, opts, ""); err != nil {
+		return err
+	}
+	if p.lines == 0 && !opts.Follow && !a.out.JSONMode {
+		return a.explainEmptyLog(ctx, id, opts.Attempt)
+	}
+	return nil
+}
+
+// logPrinter prints the logs of jobs. It is safe for concurrent use.
+type logPrinter struct {
+	*app
+	raw bool
+
+	mu    sync.Mutex // guards the output and lines
+	lines int
+}
+
+// printLog prints a job's log. If step is not empty, it labels each line.
+func (p *logPrinter) printLog(ctx context.Context, id job.ID, opts client.LogOptions, step string) error {
 	var gapErr error
 	opts.OnGap = func(cut api.LogGap) {
-		if raw {
+		if p.raw {
 			gapErr = exit.Failuref("", "the log of job %d is incomplete", id)
 		}
 		if cut.Bytes == 0 { // the size is unknown
-			a.out.StderrPrintf("… %s dropped\n", textutil.FormatCount(cut.Lines, "line"))
+			p.notef(step, "… %s dropped", textutil.FormatCount(cut.Lines, "line"))
 			return
 		}
-		a.out.StderrPrintf("… %s (%d bytes) dropped\n", textutil.FormatCount(cut.Lines, "line"), cut.Bytes)
+		p.notef(step, "… %s (%d bytes) dropped", textutil.FormatCount(cut.Lines, "line"), cut.Bytes)
 	}
-	marker := attemptMarker{app: a, job: id, wantsAll: opts.Attempt == 0 && opts.Tail == 0}
-	n := 0
-	for l, err := range a.logLines(ctx, id, opts) {
+
+	marker := attemptMarker{logPrinter: p, job: id, step: step, wantsAll: opts.Attempt == 0 && opts.Tail == 0}
+	for l, err := range p.logLines(ctx, id, opts) {
 		if err != nil {
-			if ctx.Err() != nil {
-				return context.Cause(ctx)
-			}
-			return err
+			return cmp.Or(context.Cause(ctx), err)
 		}
-		n++
-		switch {
-		case a.out.JSONMode:
-			if err := a.out.PrintJSONLine(l); err != nil {
-				return err
-			}
-		case raw:
-			a.out.Printf("%s", l.Text)
-			if !l.Continued {
-				a.out.Printf("\n")
-			}
-		default:
+		if !p.out.JSONMode && !p.raw {
 			marker.mark(ctx, l.Attempt)
-			more := ""
-			if l.Continued {
-				more = " …"
-			}
-			a.out.Printf("%s %-6s %s\n", l.Time.Time().Local().Format("15:04:05.000"), l.Level, output.Sanitize(l.Text)+more)
 		}
-		if err := a.out.Err(); err != nil {
+		if err := p.printLine(l, id, step); err != nil {
 			return err
 		}
-	}
-	if n == 0 && !opts.Follow && !a.out.JSONMode {
-		return a.explainEmptyLog(ctx, id, opts.Attempt)
 	}
 	return gapErr
+}
+
+func (p *logPrinter) printLine(l api.LogLine, id job.ID, step string) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.lines++
+
+	switch {
+	case p.out.JSONMode && step != "":
+		return p.out.PrintJSONLine(stepLogLine{Step: step, Job: id, LogLine: l})
+	case p.out.JSONMode:
+		return p.out.PrintJSONLine(l)
+	case p.raw && l.Continued:
+		p.out.Printf("%s", l.Text)
+	case p.raw:
+		p.out.Printf("%s\n", l.Text)
+	default:
+		more := ""
+		if l.Continued {
+			more = " …"
+		}
+		p.out.Printf("%s%s %-6s %s\n", stepPrefix(step), l.Time.Time().Local().Format("15:04:05.000"), l.Level, output.Sanitize(l.Text)+more)
+	}
+	return p.out.Err()
+}
+
+// notef prints a line about a log to stderr.
+func (p *logPrinter) notef(step, format string, args ...any) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.out.StderrPrintf("%s%s\n", stepPrefix(step), fmt.Sprintf(format, args...))
 }
 
 // logLines reads a log. It takes opts.Attempt as the CLI shows it, so that an attempt includes its resumptions.
@@ -138,8 +171,9 @@ func (a *app) logLines(ctx context.Context, id job.ID, opts client.LogOptions) i
 // attemptMarker marks where a log starts over with a new attempt. The attempts of a job with durable steps
 // continue each other, so they get no marks.
 type attemptMarker struct {
-	*app
+	*logPrinter
 	job      job.ID
+	step     string
 	wantsAll bool // whether the user asked for the whole log
 	current  int
 	durable  bool
@@ -156,9 +190,9 @@ func (m *attemptMarker) mark(ctx context.Context, attempt int) {
 	m.durable = err == nil && j.Steps != nil
 	switch {
 	case !m.durable && previous != 0:
-		m.out.StderrPrintf("attempt %d\n", attempt)
+		m.notef(m.step, "attempt %d", attempt)
 	case m.durable && previous == 0 && m.wantsAll && j.AttemptsDropped > 0:
-		m.out.StderrPrintf("… a job keeps only the log of its last %d attempts and suspensions\n", job.MaxAttemptsKept)
+		m.notef(m.step, "… a job keeps only the log of its last %d attempts and suspensions", job.MaxAttemptsKept)
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 // newRunSubcommands returns the subcommands of `orrery run`.
 func (a *app) newRunSubcommands() []*cobra.Command {
 	return []*cobra.Command{
-		newRunLsCmd(a), newRunShowCmd(a), newRunWatchCmd(a), newRunExplainCmd(a), newRunItemsCmd(a),
+		newRunLsCmd(a), newRunShowCmd(a), newRunWatchCmd(a), newRunLogsCmd(a), newRunExplainCmd(a), newRunItemsCmd(a),
 		a.newRunActionCmd("run", "pause ID...", "Pause runs so that they start no new steps", "is paused", pauseRun),
 		a.newRunActionCmd("run", "resume ID...", "Resume paused runs", "resumed", resumeRun),
 		a.newRunActionCmd("run", "cancel ID...", "Cancel runs and their active steps", "is being cancelled", cancelRun),

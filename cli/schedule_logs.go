@@ -23,11 +23,10 @@ type scheduleLogs struct {
 	opts        client.LogOptions
 	raw, failed bool
 	previous    int
-	printed     map[job.ID]bool // the jobs and child runs of steps
 }
 
 func newScheduleLogsCmd(a *app) *cobra.Command {
-	l := scheduleLogs{app: a, printed: map[job.ID]bool{}}
+	l := scheduleLogs{app: a}
 	cmd := &cobra.Command{
 		Use:   "logs NAME",
 		Short: "Show the output of a schedule's latest job or run",
@@ -144,61 +143,7 @@ func (l *scheduleLogs) print(ctx context.Context, s *api.Schedule) error {
 		return nil
 	}
 	l.out.StderrPrintf("run %d %s\n", r.Run, status)
-	run, err := l.printRun(ctx, r.Run, "")
-	if err != nil || !l.opts.Follow || run.State == job.RunCompleted {
-		return err
-	}
-	return l.reportRunOutcome(run)
-}
-
-// printRun prints the logs of a run's steps, one after another. The prefix names the steps that led to a child run.
-func (l *scheduleLogs) printRun(ctx context.Context, id job.ID, prefix string) (*api.Run, error) {
-	if l.opts.Follow {
-		return l.followRun(ctx, id, func(r *api.Run) error { return l.printSteps(ctx, r, prefix) })
-	}
-	r, err := l.client.Runs.Get(ctx, id)
-	if err != nil {
-		return nil, err
-	}
-	return r, l.printSteps(ctx, r, prefix)
-}
-
-func (l *scheduleLogs) printSteps(ctx context.Context, r *api.Run, prefix string) error {
-	for _, step := range slices.SortedStableFunc(slices.Values(r.Steps), func(x, y job.RunStep) int { return cmp.Compare(x.StartedAt, y.StartedAt) }) {
-		items := []*job.RunItem{{Job: step.Job, Child: step.Run}}
-		if step.Loop != nil {
-			iterations, err := collectItems(l.client.Runs.Items(ctx, r.ID, step.ID))
-			if err != nil {
-				return err
-			}
-			items = append(items, iterations...)
-		}
-		for _, item := range items {
-			if err := l.printItem(ctx, item, prefix+step.ID); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-func (l *scheduleLogs) printItem(ctx context.Context, item *job.RunItem, step string) (err error) {
-	id := cmp.Or(item.Child, item.Job)
-	if id == 0 || l.printed[id] {
-		return nil
-	}
-	l.printed[id] = true
-	if item.Child != 0 {
-		_, err = l.printRun(ctx, id, step+"/")
-	} else {
-		l.out.StderrPrintf("step %s, job %d\n", step, id)
-		err = l.showLog(ctx, id, l.opts, l.raw)
-	}
-	if isDeleted(err) {
-		l.out.StderrPrintf("the log of step %s has been deleted\n", step)
-		return nil
-	}
-	return err
+	return l.showRunLog(ctx, r.Run, l.opts, l.raw)
 }
 
 func isDeleted(err error) bool {
