@@ -1993,7 +1993,7 @@ var fieldDocs = map[string]string{
 
 	"api.RolloutRequest.queue": "The queue for the commands. Every target must serve it. It does not apply to workflows.",
 
-	"api.RolloutRequest.target": "How many of the matching agents are chosen at random, as a count or a percentage. The default is 100%.",
+	"api.RolloutRequest.target": "How many of the matching agents are targets: a count, chosen at random, or a percentage, chosen by ID. The default is 100%.",
 
 	"api.RolloutRequest.batch": "The sizes of the batches, each a count or a percentage. The last size repeats. The default is one batch with all targets.",
 

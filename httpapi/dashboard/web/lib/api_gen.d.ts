@@ -4292,7 +4292,7 @@ export interface components {
             spread?: string;
             /** @description Tags for finding the run. */
             tags?: string[];
-            /** @description How many of the matching agents are chosen at random, as a count or a percentage. The default is 100%. */
+            /** @description How many of the matching agents are targets: a count, chosen at random, or a percentage, chosen by ID. The default is 100%. */
             target?: string;
             /**
              * @description The maximum duration of each command. It does not apply to workflows.
