@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
+	"syscall"
 	"testing"
 
 	"github.com/orrery-io/orrery/sdk/go/agent"
@@ -22,6 +23,14 @@ func TestExecFiles(t *testing.T) {
 		got, _ := json.Marshal(out.Files)
 		if want := `{"b.txt":"HELLO","c.bin":{"base64":"/w=="},"out/1":"1\n","out/2":"2\n"}`; string(got) != want || out.Stdout != "hi" {
 			t.Errorf("unexpected files %s or stdout %q", got, out.Stdout)
+		}
+	})
+	t.Run("files are readable, inside a private directory", func(t *testing.T) {
+		n.t = t
+		defer syscall.Umask(syscall.Umask(0o022))
+		out := execResultOf(t, n.runJob("exec", `{"argv":["sh","-c","stat -c %a . d d/f"],"files":{"d/f":""}}`))
+		if out.Stdout != "700\n755\n755\n" {
+			t.Errorf("got the modes %q", out.Stdout)
 		}
 	})
 	t.Run("dir is relative to the temporary directory", func(t *testing.T) {

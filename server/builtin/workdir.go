@@ -63,21 +63,21 @@ func (w *workdir) chown(name string) error {
 }
 
 // writeFile writes a file and creates its parent directories. The file is executable, because it
-// may be a script.
+// may be a script. A copy keeps its mode, so only the enclosing temporary directory keeps other users out.
 func (w *workdir) writeFile(name string, data []byte) error {
 	name = path.Clean(name)
 	for i, c := range name {
 		if c != '/' {
 			continue
 		}
-		if err := w.root.Mkdir(name[:i], 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+		if err := w.root.Mkdir(name[:i], 0o755); err != nil && !errors.Is(err, fs.ErrExist) {
 			return err
 		}
 		if err := w.chown(name[:i]); err != nil {
 			return err
 		}
 	}
-	if err := w.root.WriteFile(name, data, 0o700); err != nil {
+	if err := w.root.WriteFile(name, data, 0o755); err != nil {
 		return err
 	}
 	return w.chown(name)
