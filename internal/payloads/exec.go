@@ -87,8 +87,9 @@ func (p *Exec) validate(d *decoder) {
 	p.Limits.validateAt(d, "/limits")
 }
 
-// imageName matches the characters of an image reference. An engine would take a leading "-" for a flag.
-var imageName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._:/@-]*$`)
+// imageName matches [HOST[:PORT]/]PATH[:TAG][@DIGEST]. An engine would take a leading "-" for a flag, and
+// Podman would read the file that "tarball:/PATH" names with the agent's rights.
+var imageName = regexp.MustCompile(`^(\w[\w.-]*:\d+/)?\w[\w.-]*(/\w[\w.-]*)*(:\w[\w.-]*)?(@\w+:\w+)?$`)
 
 func (p *Exec) validateImage(d *decoder) {
 	if p.Image == "" {
@@ -106,7 +107,9 @@ func hasNUL[S ~string](s S) bool { return strings.ContainsRune(string(s), 0) }
 
 func (p *Exec) validateFiles(d *decoder) {
 	checkPath := func(pointer, name string) {
-		if escapesDir(name) {
+		if name != "" && path.Clean(name) == "." {
+			d.reject(pointer, `names the working directory itself; list its files, for example with "*"`)
+		} else if escapesDir(name) {
 			d.reject(pointer, "has the path %.200q, which is not inside the program's working directory", name)
 		}
 	}

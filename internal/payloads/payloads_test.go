@@ -33,6 +33,8 @@ var cases = []struct {
 	{"exec", `{"argv":["a"],"files":{"a":""},"dir":"./.."}`, "/dir", "/dir"},
 	{"exec", `{"argv":["a"],"image":"localhost:5000/a/b:1@sha256:0f"}`, valid, valid},
 	{"exec", `{"argv":["a"],"image":"--privileged"}`, "/image", "/image"},
+	{"exec", `{"argv":["a"],"image":"tarball:/root/backup.tar"}`, "/image", "/image"},
+	{"exec", `{"argv":["a"],"image":"dir:1/../../root"}`, "/image", "/image"},
 	{"exec", `{"argv":["a"],"image":"app:${{ x }}"}`, "/image", valid},
 	{"exec", `{"argv":["a"],"image":"a","keep_background":true}`, "/keep_background", "/keep_background"},
 	{"exec", `"${{ input }}"`, "", valid},

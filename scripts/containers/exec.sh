@@ -70,7 +70,7 @@ start_agent() {
 	IFS=: read -ra dirs <<<"$PATH"
 	for dir in "${dirs[@]}"; do cp -sn "$dir"/* "$path" 2>/dev/null || true; done
 	[[ $engine == docker ]] || rm -f "$path/docker"
-	PATH=$path STATE_DIRECTORY=${state-$work/state} "$@" "$work/bin/orrery" agent start --id "$engine" --exec >>agent.log 2>&1 &
+	HTTP_PROXY=http://user:proxypw@proxy.invalid NO_PROXY=127.0.0.1 PATH=$path STATE_DIRECTORY=${state-$work/state} "$@" "$work/bin/orrery" agent start --id "$engine" --exec >>agent.log 2>&1 &
 	agent=$!
 	within 60 orrery call echo --on "$engine"
 }
@@ -142,6 +142,7 @@ test_commands() {
 	within 60 has_logged 'ready \*\*\*'
 	"$engine" inspect "$(containers)" >inspect.json
 	if grep -q hunter22 inspect.json; then fail "the engine has the secret"; fi
+	if grep -q proxypw inspect.json; then fail "the container has the proxy variables of the agent"; fi
 	jq -e '.[0].HostConfig.LogConfig.Type == "none"' inspect.json >/dev/null
 	orrery job cancel "$job" >/dev/null
 	expect '.state == "cancelled"'

@@ -200,6 +200,9 @@ func describeStartError(p *payloads.Exec, err error) string {
 			text = fmt.Sprintf("program %s was not found in the payload's env.PATH, which replaces the agent's PATH", p.Argv[0])
 		}
 	}
+	if errors.Is(err, os.ErrPermission) {
+		return text + `; the program must be executable, and its user must be able to enter the working directory, which "dir" sets`
+	}
 	if errors.Is(err, syscall.E2BIG) {
 		return text + `; the operating system limits the size of argv and env, so pass large values in "stdin" or "files"`
 	}

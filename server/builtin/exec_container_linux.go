@@ -83,13 +83,16 @@ func engineVisibleTempDir() string {
 
 // listen creates and locks the container's directory, and then creates its socket.
 func (c *container) listen(parent string) (err error) {
-	if parent, err = filepath.Abs(parent); err != nil {
+	parent, err = filepath.Abs(parent)
+	if err != nil {
 		return err
 	}
-	if c.dir, err = os.MkdirTemp(parent, containerPrefix); err != nil {
+	c.dir, err = os.MkdirTemp(parent, containerPrefix)
+	if err != nil {
 		return err
 	}
-	if c.lock, err = lockDir(c.dir); err != nil {
+	c.lock, err = lockDir(c.dir)
+	if err != nil {
 		return err
 	}
 
@@ -152,6 +155,7 @@ func (c *container) forceRemove(ctx context.Context) {
 // so that it can still delete the container after the agent has died.
 func (c *container) engineCommand(ctx context.Context, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, c.engine, args...)
+	cmd.Dir = c.dir // Podman takes an image such as "tarball:backup.tar" for a file in its working directory
 	// With NOTIFY_SOCKET, Podman would take over as the main process of the agent's systemd service.
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(entry string) bool {
 		return strings.HasPrefix(entry, "ORRERY_") || strings.HasPrefix(entry, "NOTIFY_SOCKET=")
@@ -178,7 +182,11 @@ func (c *container) runArgs(image, self string, p *execProcess) []string {
 		args = append(args, "--mount=type=bind,source="+p.workdir.path+",target="+containerWorkdir)
 	}
 
-	if filepath.Base(c.engine) == "podman" && os.Geteuid() != 0 {
+	isPodman := filepath.Base(c.engine) == "podman"
+	if isPodman {
+		args = append(args, "--http-proxy=false") // the agent's proxy variables may hold a password
+	}
+	if isPodman && os.Geteuid() != 0 {
 		args = append(args, "--userns=keep-id", fmt.Sprintf("--user=%d:%d", os.Geteuid(), os.Getegid()))
 	} else {
 		args = append(args, "--userns=host", "--user=0:0") // the supervisor switches to the program's user
