@@ -30,7 +30,7 @@ func (p *fileParser) shellFor(command string) []text {
 	if name == "sh" { // Debian's sh has no pipefail
 		shell = "/bin/bash"
 	}
-	p.warnf("the command pipes into a compressor, so it runs with `%s -o pipefail`; a pipeline then fails if any of its programs fails", shell)
+	p.warnf("the command pipes into a compressor, so it runs with `%s -o pipefail`; a pipeline then fails if any of its programs fails, but a command after `;` still hides that, so use `&&`", shell)
 	return []text{shell, "-o", "pipefail"}
 }
 

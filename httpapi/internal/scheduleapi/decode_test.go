@@ -114,7 +114,7 @@ func TestScheduleDocument(t *testing.T) {
 		r := reflect.ValueOf(v)
 		for i := range r.NumField() {
 			switch name := r.Type().Field(i).Name; name {
-			case "Payload", "Priority", "RunAt", "ExpiresAt", "IdempotencyKey", "Debounce", "Collect", "DependsOn", "Batch", "KeyExpressions", "CreatedBy", "DisplacementScope", "RestoresAgent", "InitialLease", "Workflow", "Input", "Agent":
+			case "Payload", "Priority", "RunAt", "ExpiresAt", "IdempotencyKey", "Debounce", "Collect", "DependsOn", "Batch", "KeyExpressions", "CreatedBy", "DisplacementScope", "RestoresAgent", "InitialLease", "MinRetention", "Workflow", "Input", "Agent":
 			default:
 				if r.Field(i).IsZero() {
 					t.Errorf("%T.%s is not set in the test schedule", v, name)
