@@ -129,13 +129,25 @@ func registerRetryFlags(cmd *cobra.Command, r *api.RetryPolicy) {
 	flags := cmd.Flags()
 	flags.StringSliceVar(&r.On, "retry-on", nil, "retry only these comma-separated `errors`, such as timeout,exit:75,http:5xx (default: all errors)")
 	flags.StringSliceVar(&r.Except, "retry-except", nil, "never retry these comma-separated `errors`, even if they match --retry-on")
-	flags.Var(flagtypes.Text(&r.Backoff), "retry-backoff", "backoff `strategy`: exponential, linear, fixed or list (default \"exponential\")")
+	flags.Var(flagtypes.Text(backoffFlag{r}), "retry-backoff", "backoff `strategy`: exponential, linear, fixed or list (default \"exponential\")")
 	flags.Var(flagtypes.Duration(&r.Initial), "retry-initial", "`duration` to wait before the first retry (default 1s)")
 	flags.Var(flagtypes.Duration(&r.Max), "retry-max", "longest `duration` to wait between attempts (default 10m)")
 	flags.Float64Var(&r.Multiplier, "retry-multiplier", 0, "growth `factor` of exponential backoff, from 1 to 100 (default 2)")
 	flags.Var(flagtypes.Durations(&r.Delays), "retry-delays", "with --retry-backoff list, comma-separated `durations` to wait before each retry")
 	flags.BoolVar(&r.NoJitter, "retry-no-jitter", false, "do not vary the delay between attempts randomly")
 	flagtypes.CompleteChoices(cmd, "retry-backoff", "exponential", "linear", "fixed", "list")
+}
+
+// backoffFlag sets the strategy of a retry policy.
+type backoffFlag struct{ policy *api.RetryPolicy }
+
+func (f backoffFlag) UnmarshalText(text []byte) error {
+	err := f.policy.Backoff.UnmarshalText(text)
+	// A policy with only this strategy is the zero value. It would not be sent, and a command would not be retried.
+	if f.policy.Backoff == job.BackoffExponential && f.policy.Multiplier == 0 {
+		f.policy.Multiplier = job.DefaultRetry.Multiplier
+	}
+	return err
 }
 
 // fillPayload sets s.Payload, either from the --payload flag or from the command line that follows

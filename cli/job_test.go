@@ -30,6 +30,7 @@ func TestJobSubmit(t *testing.T) {
 		{"payload from a file", []string{"echo", "--payload", "@" + file}, "", `{"type":"echo","payload":{"from":"file"}}`},
 		{"payload from stdin", []string{"echo", "--payload", "-"}, "[1,2]\n", `{"type":"echo","payload":[1,2]}`},
 		{"command", []string{"exec", "--", "sh", "-c", "echo $HOME"}, "", `{"type":"exec","payload":{"argv":["sh","-c","echo $HOME"]}}`},
+		{"default backoff", []string{"a", "--retry-backoff", "exponential"}, "", `{"type":"a","retry":{"multiplier":2}}`},
 		{"flags before a command", []string{"exec", "--queue", "q", "--", "ls", "--queue"}, "", `{"type":"exec","queue":"q","payload":{"argv":["ls","--queue"]}}`},
 		{
 			"everything",
