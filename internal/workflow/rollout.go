@@ -370,9 +370,9 @@ func didWork(row *model.RunItem) bool {
 // offlineItemState returns the state of a target that cannot start on a, which is nil if it is not registered.
 func offlineItemState(r *model.Rollout, a *model.Agent) job.RunStepState {
 	switch {
-	case r.Offline == skipOffline, a.IsRetired():
+	case r.Offline == skipOffline:
 		return job.StepSkipped
-	case r.Offline == waitOffline:
+	case r.Offline == waitOffline && !a.IsRetired(): // a retired agent's machine may return, but under another ID
 		return job.StepWaiting
 	}
 	return job.StepFailed
@@ -382,6 +382,8 @@ func offlineError(id string, a *model.Agent) *job.RunError {
 	text := "the agent is not registered"
 	switch {
 	case a == nil:
+	case a.IsRetired():
+		text = "the agent has shut down, and will have another ID when it restarts; give it a fixed ID, for example with --id"
 	case a.Status == job.AgentLeft:
 		text = "the agent has shut down"
 	case a.Available() && a.Cordoned != nil:

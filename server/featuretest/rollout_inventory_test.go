@@ -50,7 +50,20 @@ func TestRolloutDoesNotWaitForRetiredAgent(t *testing.T) {
 		id := f.start("w", `steps: [{agents: {offline: wait}, job: do, with: x}]`)
 		f.await("the other agent has finished", func() bool { return f.targets(id) == retired+":0:waiting a1:1:succeeded" })
 		f.disconnect(retired)
-		f.want(id, job.RunCompleted, retired+":0:skipped a1:1:succeeded", "x@a1")
+		f.want(id, job.RunFailed, retired+":0:unreachable a1:1:succeeded", "x@a1")
+	})
+}
+
+// The machine is back under another ID, but has not been updated.
+func TestRolloutFailsIfTargetRetiresBeforeItsWork(t *testing.T) {
+	withFleet(t, "", func(t *testing.T, f *fleet) {
+		ids := []string{f.connectWithGeneratedID(), f.connectWithGeneratedID()}
+		slices.Sort(ids)
+		id := f.start("w", `steps: [{agents: {batch: 1, between: [{delay: 1m}]}, job: do, with: x}]`)
+		time.Sleep(10 * time.Second)
+		f.disconnect(ids[1])
+		f.connectWithGeneratedID()
+		f.want(id, job.RunFailed, ids[0]+":1:succeeded "+ids[1]+":0:unreachable")
 	})
 }
 
