@@ -1,20 +1,26 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"net"
 	"reflect"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/model/channel"
+	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 // channelFlags holds the flags of "orrery channel set".
@@ -100,6 +106,12 @@ func (a *app) setChannel(ctx context.Context, name string, f *channelFlags) erro
 		field, _, _ := strings.Cut(errs[0].Pointer[1:], "/")
 		return exit.Usagef("--%s %s", strings.ReplaceAll(field, "_", "-"), channelErrorToFlags.Replace(errs[0].Detail))
 	}
+	if len(secrets) > 0 {
+		if err := a.checkChannelAddress(ctx, name, &f.spec, secrets); err != nil {
+			return err
+		}
+	}
+
 	for _, secretName := range spec.SecretNames() {
 		if value, ok := secrets[secretName]; ok {
 			if _, err := a.client.Secrets.Put(ctx, secretName, value); err != nil {
@@ -122,6 +134,37 @@ func (a *app) setChannel(ctx context.Context, name string, f *channelFlags) erro
 		a.out.StderrPrintf("warning: the channel no longer signs its messages; to sign them, repeat the command with --signing-secret %s\n", old.SigningSecret)
 	}
 	return a.out.PrintResult(result, "channel %s set\n", name)
+}
+
+// checkChannelAddress returns an error if the node would reject the address of a channel whose new
+// secrets are not stored yet. It dry-runs a channel with the same host and port that needs none of them.
+func (a *app) checkChannelAddress(ctx context.Context, name string, s *job.ChannelSpec, newSecrets map[string]string) error {
+	address := s.SMTP
+	if u, problem := channel.ParseURL(cmp.Or(s.URL, newSecrets[s.URLSecret])); problem == "" {
+		port := "443"
+		if u.Scheme == "http" {
+			port = "80"
+		}
+		address = net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), port))
+	}
+
+	var standIn map[string]any
+	switch {
+	case address != "": // email is the only type that accepts every host without a secret
+		standIn = map[string]any{"name": name, "type": job.ChannelEmail, "smtp": address, "from": "a@example.com", "to": []string{"a@example.com"}}
+	case s.URLSecret != "":
+		standIn = map[string]any{"name": name, "type": job.ChannelWebhook, "url_secret": s.URLSecret}
+	default: // PagerDuty's own address
+		return nil
+	}
+
+	content, _ := json.Marshal(standIn) // cannot fail for strings
+	files := []api.ResourceFile{{Path: "channel.json", Content: string(content)}}
+	_, err := a.client.Resources.Apply(ctx, api.ApplyRequest{Files: files, DefaultKind: "channel", DryRun: true})
+	if e, ok := errors.AsType[*client.Error](err); ok && e.Code == client.CodeInvalidResources && len(e.Errors) > 0 {
+		return exit.Failuref("", "%s", e.Errors[0].Detail) // without the name of a file that the user never wrote
+	}
+	return err
 }
 
 var channelErrorToFlags = strings.NewReplacer(

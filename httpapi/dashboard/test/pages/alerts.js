@@ -28,6 +28,13 @@ export async function create_test_and_repair_a_channel({
   await expectText("404 Not Found: no_service");
   await runAction("Edit", { "Webhook URL": url + "/right-token" });
   await page.getByText("no_service").waitFor({ state: "detached" });
+
+  // A rejected address does not replace the working one.
+  await runAction("Edit");
+  await dialog.getByLabel("Webhook URL").fill("http://10.0.0.1/x");
+  await button("Save", dialog).click();
+  await dialog.getByText("--notify-allow 10.0.0.1:80").waitFor();
+  await button("Cancel", dialog).click();
   await button("Send test").click();
   await expectText("delivered");
   assert.doesNotMatch(await page.content(), /(wrong|right)-token/);

@@ -3,7 +3,7 @@
 import { html } from "../lib/ui.js";
 import { hasPermission } from "../lib/access.js";
 import { mutate } from "../lib/action.js";
-import { cliFlags, get, path, request } from "../lib/api.js";
+import { cliFlags, get, path, request, send } from "../lib/api.js";
 import { openDialog } from "../lib/dialog.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { toast } from "../lib/toast.js";
@@ -103,6 +103,33 @@ async function checkNewName(name) {
   if (channels.some((c) => c.name === name)) throw new Error(`The channel ${name} already exists.`);
 }
 
+/**
+ * Throws if the node would reject the address of a channel whose new secrets are not stored yet. It
+ * dry-runs a channel with the same host and port that needs none of them.
+ * @param {FormValue} value
+ */
+async function checkAddress({ name, smtp, url, new_url, url_secret }) {
+  const target = new_url || url;
+  if (target) {
+    const { hostname, port, protocol } = new URL(target);
+    smtp = `${hostname}:${port || (protocol === "http:" ? 80 : 443)}`;
+  }
+  if (!smtp && !url_secret) return; // PagerDuty's own address
+
+  // Email is the only type that accepts every host without a secret.
+  const standIn = smtp
+    ? { type: "email", smtp, from: "a@example.com", to: ["a@example.com"] }
+    : { type: "webhook", url_secret };
+  const files = [{ path: "channel.json", content: JSON.stringify({ kind: "channel", name, ...standIn }) }];
+  try {
+    await send(request("POST", "/v1/apply", { body: { files, dry_run: true } }));
+  } catch (err) {
+    // Omit the name of a file that the user never wrote.
+    const detail = /** @type {import("../lib/api.js").Problem} */ (err).errors?.[0]?.detail;
+    throw detail ? new Error(detail) : err;
+  }
+}
+
 /** @returns {Promise<string | undefined>} */
 const chooseType = () =>
   openDialog(
@@ -140,7 +167,10 @@ export async function editChannel(channel) {
     prepare: async (v) => {
       if (!channel) await checkNewName(v.name ?? "");
       if (v.new_url && !/^\s*https?:\/\/\S+\s*$/.test(v.new_url)) throw new Error("Enter an https:// or http:// URL.");
-      for (const [name, value] of Object.entries(splitCredentials(v, key).secrets)) {
+      const secrets = Object.entries(splitCredentials(v, key).secrets);
+      // Check first, so that a rejected address does not overwrite the secrets of a working channel.
+      if (secrets.length > 0) await checkAddress(v);
+      for (const [name, value] of secrets) {
         await mutate(request("PUT", path("/v1/secrets/{name}", name), { body: { value } }));
         storedKey ||= value === key;
       }
