@@ -288,6 +288,9 @@ func (a *app) reportRunOutcome(r *api.Run) error {
 	if r.Error != nil && slices.ContainsFunc(r.Graph, func(s api.WorkflowStep) bool { return s.ID == r.Error.Step && s.Kind == "fail" }) {
 		return e.WithHint("a plain retry would return to the fail step; repeat an earlier step or a whole race with " + a.command("run retry %d --from STEP", r.ID))
 	}
+	if r.Error != nil && r.Error.Kind == job.ResultDiscardedCode {
+		return e.WithHint("fix the step whose output was discarded, and then repeat that step with " + a.command("run retry %d --from STEP", r.ID))
+	}
 	e.Hint = "resume it from the point of failure with " + a.command("run retry %d", r.ID)
 	return e
 }

@@ -99,6 +99,9 @@ func (d *Definition) retryAdvice(r *model.Run) job.Advice {
 		if s := d.stepsByID[r.Error.Step]; s != nil && s.kind == "fail" {
 			return job.Advisef("A plain retry would return to the fail step. To repeat an earlier step or a whole race, use %s.", job.ActionRetryRunFrom.On(r.ID).AsCommand())
 		}
+		if r.Error.Kind == job.ResultDiscardedCode {
+			return job.Advisef("Fix the step whose output was discarded. To repeat that step, use %s.", job.ActionRetryRunFrom.On(r.ID).AsCommand())
+		}
 	}
 	return job.Advisef("To retry it from the point where it stopped, use %s.", job.ActionRetryRun.On(r.ID).AsCommand())
 }

@@ -251,11 +251,14 @@ func (c *Checker) ownedJobAdvice(ctx context.Context, n *namespace, example job.
 	return advice
 }
 
-// canRetry reports whether a plain retry of a run would be accepted. It is rejected if the run is unfinished,
+// canRetry reports whether a plain retry of a run could succeed. It is rejected if the run is unfinished,
 // was rolled back or was terminated, for example.
 func (c *Checker) canRetry(ctx context.Context, id job.ID) bool {
 	r, err := c.cfg.Machine.WorkflowRun(ctx, id)
 	if err != nil {
+		return false
+	}
+	if r.Error != nil && r.Error.Kind == job.ResultDiscardedCode { // the step that produced the output would not be repeated
 		return false
 	}
 	_, err = c.cfg.Definitions.RouteMessage(ctx, r, &model.RunMessage{Kind: model.RunRetry})
