@@ -31,7 +31,8 @@ identified by its digest: sha256: followed by the SHA-256 hash of its content.`,
 			RunE: runEShowByName(a, (*client.ArtifactsService).Get, func(x *api.Artifact, now time.Time) error {
 				a.out.Printf("artifact %s\n", x.Digest)
 				return a.out.PrintFields("name", x.Name, "size", textutil.FormatBytes(x.Size),
-					"created", output.FormatTimestampWithAge(x.CreatedAt, now), "created by", x.CreatedBy, "expires", output.FormatTimeUntil(x.ExpiresAt, now))
+					"created", output.FormatTimestampWithAge(x.CreatedAt, now), "created by", x.CreatedBy,
+					"expires", output.FormatTimeUntil(x.ExpiresAt, now)+", or later while in use")
 			}),
 		},
 		&cobra.Command{

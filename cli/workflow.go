@@ -125,7 +125,7 @@ func newWorkflowLsCmd(a *app) *cobra.Command {
 		RowCells: func(w *api.Workflow) []any {
 			return []any{w.Name, w.Version, w.Runs.Open(), w.Runs[job.RunCompleted], w.Runs[job.RunFailed] + w.Runs[job.RunTimedOut], output.FormatAge(w.UpdatedAt, time.Now()), w.Description}
 		},
-		EmptyMessage: "no workflows; create one with",
+		EmptyMessage: "no workflows that you can view; create one with",
 		EmptyCommand: "workflow apply -f FILE",
 	})
 }

@@ -51,7 +51,7 @@ export async function editor_completes_validates_and_dry_runs({ page, visit, exp
   await button("Definition").click();
   await editor.getByText("Says hello to all").waitFor();
   await runAction("Delete", {});
-  await expectText("No workflows yet");
+  await expectText("No workflows that you can view");
 }
 
 /** @param {Tools} t */

@@ -31,7 +31,7 @@ export default function Workflows() {
       rows: list.rows,
       rowKey: (w) => w.name,
       onOpen: (w) => navigate(link(["workflows", w.name])),
-      empty: html`<p>No workflows yet.</p>
+      empty: html`<p>No workflows that you can view.</p>
         ${hasPermission("operate", { part: "workflows" }) && html`<p><a class="button" href=${link("workflows/new")}>Create a workflow</a></p>`}`,
       columns: [
         {
