@@ -33,7 +33,7 @@ type Submission struct {
 	MaxAttempts     int               `json:"max_attempts,omitempty" doc:"The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at most once. The default is 5, or 1 for an exec job without a retry policy." minimum:"1" maximum:"100"`
 	Retry           RetryPolicy       `json:"retry,omitzero" doc:"The errors to retry and the delay between attempts."`
 	Timeout         time.Duration     `json:"timeout,omitempty" doc:"The time limit for each attempt. By default, there is no limit."`
-	Lease           time.Duration     `json:"lease,omitempty" doc:"How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows with the time that the attempt has run, up to 5m."`
+	Lease           time.Duration     `json:"lease,omitempty" doc:"How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows with the time that the attempt has run, up to 5m. An exec job with one attempt starts with 5m."`
 	ExpiresIn       time.Duration     `json:"expires_in,omitempty" doc:"The job expires if it has not started within this time." template:"The job expires if it has not started within this time after its tick."`
 	ExpiresAt       time.Time         `json:"expires_at,omitzero" doc:"The job expires if it has not started by this time. Use it instead of expires_in." template:"-"`
 	Tags            []string          `json:"tags,omitempty" doc:"Tags for finding the job." maxItems:"32"`

@@ -378,12 +378,15 @@ func offlineItemState(r *model.Rollout, a *model.Agent) job.RunStepState {
 	return job.StepFailed
 }
 
+// RetiredAgentMessage explains why a target cannot run after its agent has shut down with a generated ID.
+const RetiredAgentMessage = "the agent has shut down, and will have another ID when it restarts; give it a fixed ID with --id, and start a new rollout"
+
 func offlineError(id string, a *model.Agent) *job.RunError {
 	text := "the agent is not registered"
 	switch {
 	case a == nil:
 	case a.IsRetired():
-		text = "the agent has shut down, and will have another ID when it restarts; give it a fixed ID, for example with --id"
+		text = RetiredAgentMessage
 	case a.Status == job.AgentLeft:
 		text = "the agent has shut down"
 	case a.Available() && a.Cordoned != nil:

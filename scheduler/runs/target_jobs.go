@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/lang/selector"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/workflow"
 )
 
 // maxTargetsReadSingly is the size of the largest rollout whose targets are read one by one.
@@ -54,7 +55,7 @@ func (w *targetWatch) whyBlocked(e *runEnv, target *model.RunItem, j *model.Job)
 	a := e.Agent(w.agentOf(target))
 	switch {
 	case a.IsRetired():
-		return model.AgentUnreachableErrorKind, "the agent has shut down, and will have another ID when it restarts; give it a fixed ID, for example with --id"
+		return model.AgentUnreachableErrorKind, workflow.RetiredAgentMessage
 	case a == nil || a.Status != job.AgentReady:
 		if w.isUnreachable(target.Item) {
 			return model.AgentUnreachableErrorKind, "the agent has been offline or draining for " + w.unreachableAfter.String()

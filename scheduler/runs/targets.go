@@ -107,7 +107,7 @@ func (w *targetWatch) readAgents(e *runEnv) {
 			w.offlineSince[i] = time.Now()
 		}
 
-		// A retired agent never returns. Its target is released, so that the run skips it.
+		// A retired agent never returns. Its target is released, so that it can fail.
 		isAwaited := (!isReady || a.Cordoned != nil) && !a.IsRetired()
 		if w.isAwaited[i] && !isAwaited {
 			w.searchedAt = 0

@@ -296,7 +296,7 @@ func (s *artifactStore) uploadOutput(ctx context.Context, name string, w *workdi
 
 // copyFile is like writeFile, but reads the content from src.
 func (w *workdir) copyFile(name string, src io.Reader) error {
-	if err := w.writeFile(name, nil); err != nil {
+	if err := w.writeFile(name, nil, inputFileMode); err != nil {
 		return err
 	}
 	f, err := w.root.OpenFile(name, os.O_WRONLY|openNonblockFlag, 0)

@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
-	"syscall"
 	"testing"
 
 	"github.com/orrery-io/orrery/sdk/go/agent"
@@ -25,11 +24,10 @@ func TestExecFiles(t *testing.T) {
 			t.Errorf("unexpected files %s or stdout %q", got, out.Stdout)
 		}
 	})
-	t.Run("files are readable, inside a private directory", func(t *testing.T) {
+	t.Run("files and the temporary directory are private", func(t *testing.T) {
 		n.t = t
-		defer syscall.Umask(syscall.Umask(0o022))
-		out := execResultOf(t, n.runJob("exec", `{"argv":["sh","-c","stat -c %a . d d/f"],"files":{"d/f":""}}`))
-		if out.Stdout != "700\n755\n755\n" {
+		out := execResultOf(t, n.runJob("exec", `{"argv":["sh","-c","stat -c %a . d/f"],"files":{"d/f":""}}`))
+		if out.Stdout != "700\n700\n" {
 			t.Errorf("got the modes %q", out.Stdout)
 		}
 	})

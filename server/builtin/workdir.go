@@ -44,7 +44,7 @@ func newWorkdir(parent string, files map[string]payloads.Content, owner *process
 		return w, err
 	}
 	for name, data := range files {
-		if err := w.writeFile(name, data); err != nil {
+		if err := w.writeFile(name, data, inlineFileMode); err != nil {
 			return w, err
 		}
 	}
@@ -62,9 +62,14 @@ func (w *workdir) chown(name string) error {
 	return w.root.Lchown(name, int(w.owner.UID), int(w.owner.GID))
 }
 
-// writeFile writes a file and creates its parent directories. The file is executable, because it
-// may be a script. A copy keeps its mode, so only the enclosing temporary directory keeps other users out.
-func (w *workdir) writeFile(name string, data []byte) error {
+// Every file is executable, because it may be a script. The modes matter because a copy keeps them.
+const (
+	inlineFileMode = 0o700 // it may be a private key
+	inputFileMode  = 0o755 // it may be deployed for other users to read
+)
+
+// writeFile writes a file and creates its parent directories.
+func (w *workdir) writeFile(name string, data []byte, mode fs.FileMode) error {
 	name = path.Clean(name)
 	for i, c := range name {
 		if c != '/' {
@@ -77,7 +82,7 @@ func (w *workdir) writeFile(name string, data []byte) error {
 			return err
 		}
 	}
-	if err := w.root.WriteFile(name, data, 0o755); err != nil {
+	if err := w.root.WriteFile(name, data, mode); err != nil {
 		return err
 	}
 	return w.chown(name)
