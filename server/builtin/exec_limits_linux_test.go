@@ -6,6 +6,8 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
+	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/orrery-io/orrery/sdk/go/agent"
@@ -166,6 +168,25 @@ func TestExecAcceptsNumericUserAndGroup(t *testing.T) {
 		out = execResultOf(t, n.runJob("exec", `{"argv":["sh","-c","id -u; id -g"],"user":65534,"group":0}`))
 		if out.Stdout != "65534\n0\n" {
 			t.Errorf("got %+v, want user 65534 and group 0", out)
+		}
+	}
+}
+
+// A step may copy its inputs to a directory that a web server reads.
+func TestInputFilesAreReadable(t *testing.T) {
+	defer syscall.Umask(syscall.Umask(0o022))
+	w, err := newWorkdir(t.TempDir(), nil, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer w.remove()
+
+	if err := w.copyFile("site/index.html", strings.NewReader("x")); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"site", "site/index.html"} {
+		if info, err := w.root.Stat(name); err != nil || info.Mode().Perm() != 0o755 {
+			t.Errorf("%s: got %v, %v, want the mode 0755", name, info, err)
 		}
 	}
 }
