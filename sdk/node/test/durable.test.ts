@@ -641,7 +641,8 @@ describe("durable handlers and clients", { concurrency: true, timeout: 90_000 },
 		);
 		await client.signal(id, "vote", 1);
 		await client.signal(id, "vote", 2);
-		assert.deepEqual(await client.result(id), [1, 2]);
+		// The node may register the races in either order.
+		assert.deepEqual((await client.result<number[]>(id)).sort(), [1, 2]);
 	});
 
 	it("derives a step's key as the other SDKs do", async () => {
