@@ -117,8 +117,8 @@ type RetryPolicy struct {
 // unfinished job has the same type and payload.
 type UniquePolicy struct {
 	// By holds the fields to compare. Two jobs are duplicates if they have the same type and all of these
-	// fields match. You can list payload (the default), queue, tags, metadata, or JSON pointers into the payload
-	// such as /customer/id. To compare jobs by type alone, specify 'type'.
+	// fields match. You can list payload (the default), queue, tags, metadata, correlation_id, or JSON pointers
+	// into the payload such as /customer/id. To compare jobs by type alone, specify 'type'.
 	By []string `json:"by,omitempty" maxItems:"16"`
 	// States holds the states in which the job blocks duplicates. The default is all unfinished states. A
 	// finished job blocks duplicates only if its state is listed.

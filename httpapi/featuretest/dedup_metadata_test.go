@@ -37,3 +37,15 @@ func TestUniqueByMetadata(t *testing.T) {
 		a.post("/v1/jobs", `{"type":"sync",`+option+`,"metadata":{"tenant":"ada","orrery.positional":"0"}}`).wantStatus(200)
 	})
 }
+
+func TestUniqueByCorrelationID(t *testing.T) {
+	withAPI(t, func(_ *testing.T, a *testAPI) {
+		const option = `"unique":{"by":["correlation_id"]}`
+		a.post("/v1/jobs", tenantJob(option, "ada", "1")).wantStatus(201)
+		a.post("/v1/jobs", tenantJob(option, "ada", "2")).wantStatus(201)
+		a.post("/v1/jobs", tenantJob(option+`,"payload":7`, "ada", "1")).wantStatus(200)
+
+		a.post("/v1/jobs", tenantJob(option, "ada", "")).wantProblem(400, "invalid_value")
+		a.post("/v1/jobs", `{"type":"sync",`+option+`}`).wantProblem(400, "invalid_value")
+	})
+}

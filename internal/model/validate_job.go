@@ -258,7 +258,9 @@ func validateUnique(u *Unique, errs *fieldErrors) {
 }
 
 // UniqueByKeywords returns the values that Unique.By accepts in addition to JSON pointers.
-func UniqueByKeywords() []string { return []string{"metadata", "payload", "queue", "tags", "type"} }
+func UniqueByKeywords() []string {
+	return []string{"correlation_id", "metadata", "payload", "queue", "tags", "type"}
+}
 
 // ValidateJobEdit returns the validation errors of an edit to a job.
 func ValidateJobEdit(c *job.JobChange) []job.FieldError {

@@ -69,6 +69,12 @@ func uniqueDigest(s *model.Spec) (digest string, fieldErrs []job.FieldError) {
 			for _, l := range s.ApplicationMetadata() {
 				hashNamedValue(h, "metadata."+l.Key, []byte(l.Value))
 			}
+		case name == "correlation_id":
+			if s.CorrelationID == "" {
+				// Otherwise, all jobs without an ID would be duplicates of each other.
+				fieldErrs = append(fieldErrs, job.FieldError{Pointer: "/correlation_id", Detail: "is empty, but unique.by lists it; set it, or remove it from unique.by"})
+			}
+			hashNamedValue(h, name, []byte(s.CorrelationID))
 		case strings.HasPrefix(name, "/"):
 			value, ok := valueAtPointer(s.Payload, name)
 			if !ok {
