@@ -34,7 +34,7 @@ func (s *Session) admitPage(ctx context.Context, by access.Principal, parent *mo
 		if i >= min(wire.MaxChildrenPerPage, page.Count-page.Offset) || size > maxAdmittedBytes {
 			break
 		}
-		child, err := s.admitChild(ctx, by, work, parent, raw)
+		child, err := s.admitChild(ctx, by, work, parent, page.Kind, raw)
 		if err == nil && child.Job != nil && page.Kind != job.StepDetach {
 			err = checkAwaitable(&child.Job.Spec)
 		}
@@ -65,7 +65,7 @@ func (s *Session) childError(ctx context.Context, index int, err error) error {
 	return &e
 }
 
-func (s *Session) admitChild(ctx context.Context, by access.Principal, work *budget.Budget, parent *model.Job, raw []byte) (c command.Child, _ error) {
+func (s *Session) admitChild(ctx context.Context, by access.Principal, work *budget.Budget, parent *model.Job, kind job.StepKind, raw []byte) (c command.Child, _ error) {
 	sub, err := submission.Decode(rest.FieldPath{}, raw)
 	if err != nil {
 		var run struct{ Workflow string }
@@ -75,7 +75,10 @@ func (s *Session) admitChild(ctx context.Context, by access.Principal, work *bud
 		return c, err
 	}
 	t := sub.Template()
-	t.CorrelationID = cmp.Or(t.CorrelationID, parent.CorrelationID)
+	// A detached job has no parent, so a lookup by an inherited ID would mistake it for the job that started it.
+	if kind != job.StepDetach {
+		t.CorrelationID = cmp.Or(t.CorrelationID, parent.CorrelationID)
+	}
 	if t.OmittedFields&model.FieldPriority != 0 {
 		t.Priority = parent.Priority // the field stays omitted, so a default of the job type overrides it
 	}

@@ -49,7 +49,9 @@ def execute(name: str, steps: list[Any]) -> object:
             case "workflows":
                 result = job.map(step, [orrery.workflow("pair", {"name": n}) for n in argument])
             case "detach":
-                job.detach(step, submission(argument))
+                detached = submission(argument)
+                detached.correlation_id = job.correlation_id  # Tree finds jobs by this ID
+                job.detach(step, detached)
             case "wait":
                 job.wait_for(step, argument)
             case "block":
