@@ -2,6 +2,8 @@ package client
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"iter"
 	"net/http"
 	"net/url"
@@ -17,6 +19,39 @@ func jobPath(id job.ID) string { return "/v1/jobs/" + id.String() }
 // exist.
 func (s *JobsService) Get(ctx context.Context, id job.ID) (*job.Job, error) {
 	return s.client.fetchJob(ctx, get(jobPath(id), nil))
+}
+
+// FindOptions narrows [JobsService.Find]. An empty field matches every job.
+type FindOptions struct {
+	Type  string
+	Queue string
+}
+
+// Find returns the ID of the newest job that has the given correlation ID, in any state. It skips child
+// jobs, which inherit their parent's correlation ID, and jobs that the client's roles do not cover. It
+// sees every acknowledged submission. The error matches [job.ErrJobNotFound] if there is no such job.
+func (s *JobsService) Find(ctx context.Context, correlationID string, opts FindOptions) (job.ID, error) {
+	if correlationID == "" {
+		return 0, errors.New("the correlation ID is empty; pass the ID with which the job was submitted")
+	}
+	q := url.Values{"correlation_id": {correlationID}, "brief": {"true"}, "consistency": {"linearizable"}}
+	if opts.Type != "" {
+		q.Set("type", opts.Type)
+	}
+	if opts.Queue != "" {
+		q.Set("queue", opts.Queue)
+	}
+
+	contents := func(l *api.JobList) ([]*job.Job, string) { return l.Jobs, l.NextCursor }
+	for j, err := range paginate(ctx, s.client, get("/v1/jobs", q), 0, 0, contents) {
+		if err != nil {
+			return 0, err
+		}
+		if j.Parent == nil {
+			return j.ID, nil
+		}
+	}
+	return 0, &Error{Status: http.StatusNotFound, Code: job.ErrJobNotFound.Code, Detail: fmt.Sprintf("no matching job has the correlation ID %q", correlationID)}
 }
 
 // Explain reports why a job is not running, based on the leader's current state.

@@ -25,6 +25,21 @@ func (d Definition[In, Out]) HandleFor(c *client.Client, id job.ID) Handle[Out] 
 	return Handle[Out]{ID: id, client: c, jobType: d.Type}
 }
 
+// Find returns a handle for this task's newest job with the given correlation ID, like
+// [client.JobsService.Find]. It searches every queue, unless you pass [InQueue]. The error matches
+// [job.ErrJobNotFound] if there is no such job.
+func (d Definition[In, Out]) Find(ctx context.Context, c *client.Client, correlationID string, options ...FindOption) (Handle[Out], error) {
+	o := client.FindOptions{Type: d.Type}
+	for _, apply := range options {
+		apply(&o)
+	}
+	id, err := c.Jobs.Find(ctx, correlationID, o)
+	if err != nil {
+		return Handle[Out]{}, fmt.Errorf("find %s: %w", d.Type, err)
+	}
+	return d.HandleFor(c, id), nil
+}
+
 // Result waits for the job to finish and decodes its result like [client.Result]. If the job was
 // unsuccessful, the error is a [*client.NoResultError]. A job of another type is also an error.
 // If ctx ends first, the job continues.

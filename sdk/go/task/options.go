@@ -50,6 +50,9 @@ func Tags(tags ...string) Option {
 	return func(s *api.Submission) { s.Tags = append(s.Tags, tags...) }
 }
 
+// CorrelationID stores your own ID with the job, for [Definition.Find]. It does not prevent duplicates.
+func CorrelationID(id string) Option { return func(s *api.Submission) { s.CorrelationID = id } }
+
 // IdempotencyKey makes a repeated enqueue return the original job, for as long as that job is retained.
 func IdempotencyKey(key string) Option { return func(s *api.Submission) { s.IdempotencyKey = key } }
 
@@ -68,3 +71,9 @@ func Timezone(name string) ScheduleOption {
 
 // CallOption sets an option of [Definition.Call], such as the agent to call.
 type CallOption func(*client.CallOptions)
+
+// FindOption narrows [Definition.Find].
+type FindOption func(*client.FindOptions)
+
+// InQueue searches only the named queue.
+func InQueue(name string) FindOption { return func(o *client.FindOptions) { o.Queue = name } }

@@ -69,7 +69,7 @@ export class OrreryError extends Error {
 		if (problem.code === "idempotency_key_reused" && problem.hint) {
 			problem = {
 				...problem,
-				hint: `${problem.hint}; metadata counts too, so an enqueue hook should put a request ID in correlationId`,
+				hint: `${problem.hint}; metadata counts too, so an enqueue hook should put a request ID in correlationId, if it is unset`,
 			};
 		}
 		super(formatProblem(problem), options.cause === undefined ? undefined : { cause: options.cause });

@@ -26,6 +26,7 @@ export type {
 	BatchFilter,
 	CallOptions,
 	EventOptions,
+	FindOptions,
 	JobFilter,
 	ListOptions,
 	LogOptions,

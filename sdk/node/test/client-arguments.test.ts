@@ -27,6 +27,7 @@ const signatures: [target: object, methods: string, ...args: unknown[]][] = [
 	[client, "submit submitAndWait", job],
 	[client, "submitBatch", [job]],
 	[client, "enqueue enqueueMany", task, [{ payload: null }]],
+	[client, "find", task, "order-7"],
 	[client, "createWatchToken", { job: 1 }],
 	[client, "revokeWatchToken", "name"],
 	[client, "emitEvent", "a.b", null],

@@ -131,7 +131,7 @@ def error_from_problem(problem: dict[str, Any], status: int = 0, retry_after: fl
         ).replace("?; ", "? ")
     hint = str(problem.get("hint", ""))
     if problem.get("code") == "idempotency_key_reused":
-        hint += "; metadata counts too, so an enqueue hook should put a request ID in correlation_id"
+        hint += "; metadata counts too, so an enqueue hook should put a request ID in correlation_id, if it is unset"
     return kind(
         detail,
         code=str(problem.get("code", "")),

@@ -38,6 +38,7 @@ import {
 	logQuery,
 	type CallOptions,
 	type EventOptions,
+	type FindOptions,
 	type JobFilter,
 	type ListOptions,
 	type LogOptions,
@@ -208,6 +209,49 @@ export class Client {
 	/** Returns the handle of an existing job without sending a request. Throws TypeError if the ID is malformed. */
 	job<P, R, Input>(task: Task<P, R, Input>, id: AnyID): JobHandle<R, Serialized<Input>> {
 		return new JobHandle(this, checkTask(task).type, id);
+	}
+
+	/**
+	 * Resolves with the handle of the task's newest job that has a correlation ID, in any state, or with
+	 * undefined if there is none. It searches every queue by default, and sees every acknowledged submission.
+	 * It skips child jobs, which inherit their parent's correlation ID, and jobs that your roles do not cover.
+	 *
+	 * @throws TypeError if the correlation ID is empty or is not a string.
+	 */
+	find<P, R, Input>(
+		task: Task<P, R, Input>,
+		correlationId: string,
+		options?: Omit<FindOptions, "type">,
+	): Promise<JobHandle<R, Serialized<Input>> | undefined>;
+	/** Finds a job of any type, or of `options.type`, and resolves with an untyped handle. */
+	find(correlationId: string, options?: FindOptions): Promise<JobHandle | undefined>;
+	async find(
+		first: Task | string,
+		second?: string | FindOptions,
+		third: FindOptions = {},
+	): Promise<JobHandle | undefined> {
+		if (typeof first !== "object") {
+			return this.#find(first, (second ?? {}) as FindOptions);
+		}
+		checkOptions(third, ["queue", "signal"]);
+		return this.#find(second, { ...third, type: checkTask(first).type });
+	}
+
+	async #find(correlationId: unknown, options: FindOptions): Promise<JobHandle | undefined> {
+		// A query omits an empty value, so the search would match every job.
+		if (typeof correlationId !== "string" || correlationId === "") {
+			throw new TypeError("the correlation ID must be a nonempty string; pass the one that the job was enqueued with");
+		}
+		checkOptions(options, ["type", "queue", "signal"]);
+
+		const { type, queue, signal } = options;
+		const query = { correlationId, type, queue, brief: true };
+		for await (const job of this.#api.paginate<Job>("/v1/jobs", "jobs", { signal, linearizable: true }, query)) {
+			if (!job.parent) {
+				return new JobHandle(this, job.type, job.id, true);
+			}
+		}
+		return undefined;
 	}
 
 	/**

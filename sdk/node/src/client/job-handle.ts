@@ -38,7 +38,7 @@ export function resultOf(job: Job): unknown {
 }
 
 /**
- * A typed reference to a job, returned by `Client.enqueue` and `Client.job`. If the job does not exist
+ * A typed reference to a job, returned by `Client.enqueue`, `job` and `find`. If the job does not exist
  * or belongs to another task, every method rejects with an {@link OrreryError} of kind "not_found".
  */
 export class JobHandle<Result = unknown, Payload = unknown> {

@@ -65,6 +65,14 @@ export interface ListOptions extends ReadOptions {
 	pageSize?: number;
 }
 
+/** Options for `Client.find`. */
+export interface FindOptions extends Abortable {
+	/** Searches only the jobs of this type. */
+	type?: string;
+	/** Searches only this queue. */
+	queue?: string;
+}
+
 /** Options for `Client.logs`. */
 export interface LogOptions {
 	/** The attempt number. Defaults to the latest attempt, or to all if the job has durable steps. */

@@ -18,7 +18,7 @@ export interface JobRecorder {
 	stop(): void;
 }
 
-/** Responds to the requests that enqueue, get and cancel jobs. */
+/** Responds to the requests that enqueue, find, get and cancel jobs. */
 export class MemoryRecorder implements JobRecorder {
 	stopped = false;
 	readonly #entries: { submission: Submission; job: Job }[] = [];
@@ -34,7 +34,7 @@ export class MemoryRecorder implements JobRecorder {
 		this.stopped = true;
 	}
 
-	readonly respond = ({ method, path, jobs = [], wait, signal }: Request): unknown => {
+	readonly respond = ({ method, path, query, jobs = [], wait, signal }: Request): unknown => {
 		signal?.throwIfAborted();
 		jobs.forEach(({ type }) => checkName("job type", type));
 		if (path === "/v1/jobs" && jobs[0]) {
@@ -42,6 +42,10 @@ export class MemoryRecorder implements JobRecorder {
 		}
 		if (path === "/v1/jobs/batch" && jobs.length > 0) {
 			return { items: jobs.map((job) => ({ id: this.#add(job).id })), accepted: jobs.length, rejected: 0 };
+		}
+		// Only Client.find sets brief. Client.list has filters that the recorder cannot evaluate.
+		if (path === "/v1/jobs" && query?.has("brief") && query.has("correlation_id")) {
+			return { jobs: this.#find(query) };
 		}
 		const [, id, cancel] = /^\/v1\/jobs\/(\d+)(\/cancel)?$/.exec(path) ?? [];
 		if (!id || wait || method !== (cancel ? "POST" : "GET")) {
@@ -58,6 +62,14 @@ export class MemoryRecorder implements JobRecorder {
 		}
 		return clone(job);
 	};
+
+	#find(query: URLSearchParams): Job[] {
+		const matches = (name: string, value?: string) => !query.has(name) || query.get(name) === value;
+		return this.#entries
+			.map(({ job }) => job)
+			.filter((j) => matches("correlation_id", j.correlationId) && matches("type", j.type) && matches("queue", j.queue))
+			.slice(-1);
+	}
 
 	#add({ payload, ...options }: Submission): Job {
 		const submission: Submission = { ...clone(options), ...copy({ payload }) };
@@ -76,6 +88,7 @@ export class MemoryRecorder implements JobRecorder {
 			maxAttempts,
 			metadata,
 			tags,
+			correlationId: submission.correlationId,
 		};
 		this.#entries.push({ submission, job });
 		return clone(job);

@@ -52,7 +52,7 @@ class Router {
  * Makes every client record its jobs instead of sending them, until you call `stop` or start the next
  * recorder. Clients of a node from `startTestNode` are not affected.
  *
- * Recorded jobs never run and are not deduplicated. You can get and cancel them. Other requests throw.
+ * Recorded jobs never run and are not deduplicated. You can find, get and cancel them. Other requests throw.
  */
 export function recordJobs(): JobRecorder;
 /** Records the jobs that `action` enqueues, and resolves when it has finished. Concurrent tests need this form. */

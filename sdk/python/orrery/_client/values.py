@@ -72,6 +72,12 @@ def to_query_value(name: str, value: Any) -> str:
     return value if isinstance(value, str) else str(to_json_value(value))
 
 
+def check_correlation_id(value: object) -> None:
+    """Rejects an ID that a search would omit from its filter, and so match every job."""
+    if not isinstance(value, str) or not value:
+        raise ValueError(f"the correlation ID is {value!r}; pass the string with which the job was submitted")
+
+
 def filter_query(filter: JobFilter) -> dict[str, Any]:
     """Returns the query parameters for a job filter."""
     query = {name: value for name, value in filter.items() if name != "metadata"}

@@ -16,10 +16,11 @@ from .._client.values import format_duration, to_json_value
 from .._submission_gen import Duration, JobOptions
 from ..agent import Agent, check_version
 from ..client import AsyncClient, Client
-from ..records import Submission
+from ..records import JobRecord, Submission
 from .bound import BoundTask, allow_retry, with_self
 from .clients import Clients
 from .definition import Definition
+from .handle import JobHandle
 from .task import AsyncTask, SyncTask, Task, check_options
 
 if TYPE_CHECKING:
@@ -276,6 +277,23 @@ class App:
         files = [{"path": name, "content": _text.encode_json(get()).decode()} for name, get in self._schedules.items()]
         body = {"files": files, "default_kind": "schedule", "set": f"{app_name}.schedules", "prune": True}
         return list(self.client.request("POST", "/v1/apply", body)["changes"])
+
+    def find(self, correlation_id: str, *, type: str | None = None, queue: str | None = None) -> JobHandle[Any] | None:
+        """Like Task.find, but searches every job type by default."""
+        job = self._clients.job_client._find(correlation_id, type, queue)
+        return self._handle(job) if job else None
+
+    async def find_async(
+        self, correlation_id: str, *, type: str | None = None, queue: str | None = None
+    ) -> JobHandle[Any] | None:
+        """The async version of find()."""
+        job = await self._clients.async_job_client._find(correlation_id, type, queue)
+        return self._handle(job) if job else None
+
+    def _handle(self, job: JobRecord) -> JobHandle[Any]:
+        if task := self.tasks.get(job.type):
+            return task.handle(job.id)
+        return JobHandle(job.id, job.type, self._clients, lambda result: result)
 
     def on_enqueue(self, hook: EnqueueHook) -> EnqueueHook:
         """Registers a function that can modify each Submission that a task creates, or raise to reject it.

@@ -29,7 +29,7 @@ OPTIONS = {
     "retry_backoff_max": 'retry={"max": "1h"}',
     "retry_jitter": 'retry={"no_jitter": True}',
     "soft_time_limit": "timeout",
-    "task_id": "idempotency_key to deduplicate, or correlation_id to find the job",
+    "task_id": "idempotency_key to deduplicate, or correlation_id for task.find()",
     "time_limit": "timeout",
 }
 

@@ -158,6 +158,19 @@ class Task(Generic[P, R]):
         """Returns a handle for an existing job of this task. It sends no request."""
         return JobHandle(id, self.name, self._clients, self._definition.codec.decode_result)
 
+    def find(self, correlation_id: str, *, queue: str | None = None) -> JobHandle[R] | None:
+        """Returns a handle for this task's newest job with a correlation ID, or None if there is none.
+
+        It searches every queue by default, and skips child jobs. See Client.find.
+        """
+        job = self._clients.job_client._find(correlation_id, self.name, queue)
+        return self.handle(job.id) if job else None
+
+    async def find_async(self, correlation_id: str, *, queue: str | None = None) -> JobHandle[R] | None:
+        """The async version of find()."""
+        job = await self._clients.async_job_client._find(correlation_id, self.name, queue)
+        return self.handle(job.id) if job else None
+
     def _decode(self, result: Any) -> R:
         return cast(R, self._definition.codec.decode_result(result))
 

@@ -11,6 +11,7 @@ from typing import Any
 from .. import _text
 from .._agent.steps import reports
 from .._client.provisional import PROVISIONAL_ID
+from .._client.values import check_correlation_id
 from .._tasks.app import App
 from .._tasks.task import Task
 from ..errors import Invalid, NotFound, TooLarge
@@ -97,6 +98,15 @@ class _JobStore:
     def get(self, id: int) -> JobRecord:
         return JobRecord(self._job(id))
 
+    def _find(self, correlation_id: str, type: str | None, queue: str | None) -> JobRecord | None:
+        check_correlation_id(correlation_id)
+        self._app._clients.record_committed()
+        for job in reversed(self._jobs):
+            in_scope = type in (None, job["type"]) and queue in (None, job.get("queue", "default"))
+            if in_scope and job.get("correlation_id") == correlation_id:
+                return JobRecord(job)
+        return None
+
     def _find_provisional(self, id: int) -> int | None:
         return next((job["id"] for job in self._jobs if job.get("metadata", {}).get(PROVISIONAL_ID) == str(id)), None)
 
@@ -173,6 +183,9 @@ class _AsyncJobStore:
 
     async def get(self, id: int) -> JobRecord:
         return self._store.get(id)
+
+    async def _find(self, correlation_id: str, type: str | None, queue: str | None) -> JobRecord | None:
+        return self._store._find(correlation_id, type, queue)
 
     async def wait(self, id: int, *, timeout: float | None) -> JobRecord:
         if self._store.get(id).state == "pending":

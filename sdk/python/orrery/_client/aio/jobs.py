@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Sequence
+from contextlib import aclosing
 from typing import Any
 
 from typing_extensions import Unpack
@@ -15,7 +16,7 @@ from ...records import Explanation, JobRecord, LogLine, Submission, SubmittedJob
 from ..request import api_path
 from ..submission import as_submission
 from ..successor import reject_current_job
-from ..values import filter_query, json_object
+from ..values import check_correlation_id, filter_query, json_object
 from .base import BaseClient
 
 _LOG_PAGE_SIZE = 10_000  # lines
@@ -77,6 +78,29 @@ class JobMethods(BaseClient):
     async def get(self, id: int) -> JobRecord:
         """Returns the current state of a job. Raises NotFound if the job does not exist."""
         return JobRecord(await self._send("GET", api_path("jobs", id)))
+
+    async def find(self, correlation_id: str, *, type: str | None = None, queue: str | None = None) -> JobRecord | None:
+        """Returns the newest job that has a correlation ID, in any state, or None if there is none.
+
+        It skips child jobs, which inherit their parent's correlation ID, and jobs that the client's
+        roles do not cover. It sees every acknowledged submission.
+
+        Raises:
+            ValueError: The correlation ID is empty or is not a string.
+        """
+        match = await self._find(correlation_id, type, queue)
+        return await self.get(match.id) if match else None
+
+    async def _find(self, correlation_id: str, type: str | None, queue: str | None) -> JobRecord | None:
+        """Like find(), but the record has no payload or result."""
+        check_correlation_id(correlation_id)
+        filter = {"correlation_id": correlation_id, "type": type, "queue": queue}
+        query = {**filter, "brief": "true", "consistency": "linearizable"}
+        async with aclosing(self._paginate(JobRecord, "/v1/jobs", query, None)) as jobs:
+            async for job in jobs:
+                if job.parent is None:
+                    return job
+        return None
 
     async def wait(self, id: int, *, timeout: Duration | None = None) -> JobRecord:
         """Waits until a job reaches a terminal state, and returns the job.
