@@ -2407,7 +2407,7 @@ var fieldDocs = map[string]string{
 
 	"api.RetryPolicy.except": "Never retry the errors that match one of these patterns, even if they match the on field.",
 
-	"api.UniquePolicy.by": "The fields to compare. Two jobs are duplicates if they have the same type and all of these fields match. You can list payload (the default), queue, tags, metadata, or JSON pointers into the payload such as /customer/id. To compare jobs by type alone, specify 'type'.",
+	"api.UniquePolicy.by": "The fields to compare. Two jobs are duplicates if they have the same type and all of these fields match. You can list payload (the default), queue, tags, metadata, correlation_id, or JSON pointers into the payload such as /customer/id. To compare jobs by type alone, specify 'type'.",
 
 	"api.UniquePolicy.states": "The states in which the job blocks duplicates. The default is all unfinished states. A finished job blocks duplicates only if its state is listed.",
 

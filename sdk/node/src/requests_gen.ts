@@ -411,7 +411,7 @@ export interface components {
              */
             fairnessKeyFrom?: string;
             /**
-             * @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows with the time that the attempt has run, up to 5m.
+             * @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows with the time that the attempt has run, up to 5m. An exec job with one attempt starts with 5m.
              * @example 1h30m
              */
             lease?: Duration;
@@ -515,7 +515,7 @@ export interface components {
             /** @description Repeating a submission with the same key and body returns the original job, for as long as that job is retained. Reusing the key with a different body returns 422. You can also send the key in the Idempotency-Key header. */
             idempotencyKey?: string;
             /**
-             * @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows with the time that the attempt has run, up to 5m.
+             * @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows with the time that the attempt has run, up to 5m. An exec job with one attempt starts with 5m.
              * @example 1h30m
              */
             lease?: Duration;
@@ -584,7 +584,7 @@ export interface components {
             unique?: true | components["schemas"]["UniquePolicy"];
         };
         UniquePolicy: {
-            /** @description The fields to compare. Two jobs are duplicates if they have the same type and all of these fields match. You can list payload (the default), queue, tags, metadata, or JSON pointers into the payload such as /customer/id. To compare jobs by type alone, specify 'type'. */
+            /** @description The fields to compare. Two jobs are duplicates if they have the same type and all of these fields match. You can list payload (the default), queue, tags, metadata, correlationId, or JSON pointers into the payload such as /customer/id. To compare jobs by type alone, specify 'type'. */
             by?: string[];
             /**
              * @description How to handle a duplicate submission. With 'return' (the default), the existing job is returned. With 'reject', the response is 409 with the code not_unique and the existing job's ID. With 'replace', the existing job is updated if it is still waiting. If that job has already been dispatched, 'replace' creates a new job that runs afterward.

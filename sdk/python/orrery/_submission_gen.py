@@ -208,7 +208,7 @@ class ScheduleTemplate(TypedDict, total=False):
     lease: timedelta | str
     """How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's
     lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows
-    with the time that the attempt has run, up to 5m."""
+    with the time that the attempt has run, up to 5m. An exec job with one attempt starts with 5m."""
     max_attempts: int
     """The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at
     most once. The default is 5, or 1 for an exec job without a retry policy."""
@@ -253,8 +253,8 @@ class ScheduleTemplate(TypedDict, total=False):
 class UniquePolicy(TypedDict, total=False):
     by: Sequence[str]
     """The fields to compare. Two jobs are duplicates if they have the same type and all of these fields
-    match. You can list payload (the default), queue, tags, metadata, or JSON pointers into the payload
-    such as /customer/id. To compare jobs by type alone, specify 'type'."""
+    match. You can list payload (the default), queue, tags, metadata, correlation_id, or JSON pointers
+    into the payload such as /customer/id. To compare jobs by type alone, specify 'type'."""
     on_conflict: Literal["return", "reject", "replace"]
     """How to handle a duplicate submission. With 'return' (the default), the existing job is returned. With
     'reject', the response is 409 with the code not_unique and the existing job's ID. With 'replace', the
@@ -350,7 +350,7 @@ class JobOptions(TypedDict, total=False):
     lease: Duration | str | None
     """How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's
     lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows
-    with the time that the attempt has run, up to 5m."""
+    with the time that the attempt has run, up to 5m. An exec job with one attempt starts with 5m."""
     max_attempts: int | None
     """The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at
     most once. The default is 5, or 1 for an exec job without a retry policy."""
@@ -424,7 +424,7 @@ class SubmissionOptions:
     lease: Duration | str | None = None
     """How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's
     lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows
-    with the time that the attempt has run, up to 5m."""
+    with the time that the attempt has run, up to 5m. An exec job with one attempt starts with 5m."""
     max_attempts: int | None = None
     """The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at
     most once. The default is 5, or 1 for an exec job without a retry policy."""

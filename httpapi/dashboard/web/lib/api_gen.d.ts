@@ -5184,7 +5184,7 @@ export interface components {
              */
             fairness_key_from?: string;
             /**
-             * @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows with the time that the attempt has run, up to 5m.
+             * @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows with the time that the attempt has run, up to 5m. An exec job with one attempt starts with 5m.
              * @example 1h30m
              */
             lease?: string;
@@ -5259,7 +5259,7 @@ export interface components {
             fairness_key?: string | null;
             /** @description An expression that computes the job's fairness key. It works like the key_from field in concurrency and rate limits. */
             fairness_key_from?: string | null;
-            /** @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows with the time that the attempt has run, up to 5m. */
+            /** @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows with the time that the attempt has run, up to 5m. An exec job with one attempt starts with 5m. */
             lease?: string | null;
             /** @description The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at most once. The default is 5, or 1 for an exec job without a retry policy. */
             max_attempts?: number | null;
@@ -5778,7 +5778,7 @@ export interface components {
             /** @description Repeating a submission with the same key and body returns the original job, for as long as that job is retained. Reusing the key with a different body returns 422. You can also send the key in the Idempotency-Key header. */
             idempotency_key?: string;
             /**
-             * @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows with the time that the attempt has run, up to 5m.
+             * @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows with the time that the attempt has run, up to 5m. An exec job with one attempt starts with 5m.
              * @example 1h30m
              */
             lease?: string;
@@ -5936,7 +5936,7 @@ export interface components {
             /** @description Repeating a submission with the same key and body returns the original job, for as long as that job is retained. Reusing the key with a different body returns 422. You can also send the key in the Idempotency-Key header. */
             idempotency_key?: string;
             /**
-             * @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows with the time that the attempt has run, up to 5m.
+             * @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows with the time that the attempt has run, up to 5m. An exec job with one attempt starts with 5m.
              * @example 1h30m
              */
             lease?: string;
@@ -6493,7 +6493,7 @@ export interface components {
             type: string;
         };
         UniquePolicy: {
-            /** @description The fields to compare. Two jobs are duplicates if they have the same type and all of these fields match. You can list payload (the default), queue, tags, metadata, or JSON pointers into the payload such as /customer/id. To compare jobs by type alone, specify 'type'. */
+            /** @description The fields to compare. Two jobs are duplicates if they have the same type and all of these fields match. You can list payload (the default), queue, tags, metadata, correlation_id, or JSON pointers into the payload such as /customer/id. To compare jobs by type alone, specify 'type'. */
             by?: string[];
             /**
              * @description How to handle a duplicate submission. With 'return' (the default), the existing job is returned. With 'reject', the response is 409 with the code not_unique and the existing job's ID. With 'replace', the existing job is updated if it is still waiting. If that job has already been dispatched, 'replace' creates a new job that runs afterward.
@@ -6509,7 +6509,7 @@ export interface components {
             states?: ("scheduled" | "pending" | "dispatched" | "running" | "completed" | "failed" | "timed_out" | "cancelled" | "expired")[];
         };
         UniquePolicyPatch: {
-            /** @description The fields to compare. Two jobs are duplicates if they have the same type and all of these fields match. You can list payload (the default), queue, tags, metadata, or JSON pointers into the payload such as /customer/id. To compare jobs by type alone, specify 'type'. */
+            /** @description The fields to compare. Two jobs are duplicates if they have the same type and all of these fields match. You can list payload (the default), queue, tags, metadata, correlation_id, or JSON pointers into the payload such as /customer/id. To compare jobs by type alone, specify 'type'. */
             by?: string[] | null;
             /** @description How to handle a duplicate submission. With 'return' (the default), the existing job is returned. With 'reject', the response is 409 with the code not_unique and the existing job's ID. With 'replace', the existing job is updated if it is still waiting. If that job has already been dispatched, 'replace' creates a new job that runs afterward. */
             on_conflict?: ("return" | "reject" | "replace") | null;

@@ -5,6 +5,7 @@
 from __future__ import annotations
 
 from collections.abc import Generator, Sequence
+from contextlib import closing
 from typing import Any
 
 from typing_extensions import Unpack
@@ -17,7 +18,7 @@ from ...records import Explanation, JobRecord, LogLine, Submission, SubmittedJob
 from ..request import api_path
 from ..submission import as_submission
 from ..successor import reject_current_job
-from ..values import filter_query, json_object
+from ..values import check_correlation_id, filter_query, json_object
 from .base_gen import BaseClient
 
 _LOG_PAGE_SIZE = 10_000  # lines
@@ -79,6 +80,29 @@ class JobMethods(BaseClient):
     def get(self, id: int) -> JobRecord:
         """Returns the current state of a job. Raises NotFound if the job does not exist."""
         return JobRecord(self._send("GET", api_path("jobs", id)))
+
+    def find(self, correlation_id: str, *, type: str | None = None, queue: str | None = None) -> JobRecord | None:
+        """Returns the newest job that has a correlation ID, in any state, or None if there is none.
+
+        It skips child jobs, which inherit their parent's correlation ID, and jobs that the client's
+        roles do not cover. It sees every acknowledged submission.
+
+        Raises:
+            ValueError: The correlation ID is empty or is not a string.
+        """
+        match = self._find(correlation_id, type, queue)
+        return self.get(match.id) if match else None
+
+    def _find(self, correlation_id: str, type: str | None, queue: str | None) -> JobRecord | None:
+        """Like find(), but the record has no payload or result."""
+        check_correlation_id(correlation_id)
+        filter = {"correlation_id": correlation_id, "type": type, "queue": queue}
+        query = {**filter, "brief": "true", "consistency": "linearizable"}
+        with closing(self._paginate(JobRecord, "/v1/jobs", query, None)) as jobs:
+            for job in jobs:
+                if job.parent is None:
+                    return job
+        return None
 
     def wait(self, id: int, *, timeout: Duration | None = None) -> JobRecord:
         """Waits until a job reaches a terminal state, and returns the job.
