@@ -70,14 +70,14 @@ func (tb *attemptTable) add(a *agent, row *model.Job) *attempt {
 // the usage of the job's tenant and spread zone.
 func (tb *attemptTable) acquireConstraints(att *attempt, a *agent, row *model.Job) {
 	k := groupKeyOf(row)
-	if k.constraintKey == "" && len(tb.limiters.fairQueues) == 0 {
+	if k.constraintKey == "" && len(tb.limiters.fairQueues) == 0 && !tb.limiters.declaredLimits.hasQueueLimits {
 		return
 	}
-	if g := tb.readyGroups.groups[k]; g != nil && g.constraints != nil {
+	if g := tb.readyGroups.groups[k]; g == nil {
+		att.constraints = tb.limiters.retainConstraints(k)
+	} else if g.constraints != nil {
 		att.constraints = g.constraints
 		att.constraints.refCount++
-	} else {
-		att.constraints = tb.limiters.retainConstraints(k)
 	}
 	if att.constraints != nil {
 		att.spreadZone = tb.limiters.acquireForAttempt(att.constraints, a)

@@ -192,6 +192,7 @@ func (t *leaderTerm) loadLimits() {
 	limits := t.scheduler.machine.Limits()
 	t.limiters.setDeclaredLimits(limits)
 	t.gates.setPausedKeys(limits)
+	t.attempts.updateQueueClaims()
 }
 
 // handleNamespaceDeleted drops the in-memory limits and queue pauses of a deleted namespace.

@@ -27,6 +27,7 @@ func (t *leaderTerm) holdLimitsAfterRestore(ctx context.Context) error {
 	if len(work.longest) == 0 {
 		return nil
 	}
+	work.limits = indexLimits(m.Limits())
 	work.addDefinitions(m, settings.RestoredAt)
 	if err := work.addWorkflows(ctx, m, settings); err != nil {
 		return err
@@ -64,6 +65,7 @@ func (dg *dispatchGates) limitHoldEnd(g *readyGroup) job.Time {
 type remoteWork struct {
 	typePatterns map[string]map[string]bool
 	longest      map[string]job.Duration
+	limits       declaredLimits
 }
 
 // newRemoteWork starts with the default timeouts of the agents' remote handlers.
@@ -91,7 +93,7 @@ func (w *remoteWork) add(namespace, jobType string, timeout job.Duration) {
 }
 
 func (w *remoteWork) addJob(j *model.Job) {
-	if len(j.Concurrency) > 0 || j.FairnessKey != "" {
+	if len(j.Concurrency) > 0 || j.FairnessKey != "" || w.limits.restrictsQueue(j.QueueKey()) {
 		w.add(j.Namespace, j.Type, j.Timeout)
 	}
 }

@@ -23,6 +23,7 @@ type heldJob struct {
 	id    job.ID
 	fence job.Fence
 	until job.Time
+	group groupKey
 	// constraints may be nil.
 	constraints *dispatchConstraints
 	timer       timerq.Timer
@@ -74,7 +75,8 @@ func (t *leaderTerm) holdIfRemote(att *attempt, fin *command.FinishAttempt) {
 
 // addHeldJob replaces a job's attempt, if it has one, with a heldJob.
 func (t *leaderTerm) addHeldJob(row *model.Job) {
-	h := &heldJob{id: row.ID, fence: row.Fence, until: row.HeldUntil, constraints: t.limiters.retainConstraints(groupKeyOf(row))}
+	h := &heldJob{id: row.ID, fence: row.Fence, until: row.HeldUntil, group: groupKeyOf(row)}
+	h.constraints = t.limiters.retainConstraints(h.group)
 
 	// Acquire the units before the attempt releases its own, so that the limit never appears to be free.
 	if h.constraints != nil {

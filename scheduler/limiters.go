@@ -30,6 +30,10 @@ type limiters struct {
 	tenants   map[tenantKey]*tenant
 	// fairQueues holds the queues that use fair queuing.
 	fairQueues map[model.Key]bool
+	// unclaimedDispatches counts, by queue, the reservations that have no claim on their queue's limit.
+	// queueSemaphores indexes the semaphores of queues by queue. See queue_limits.go.
+	unclaimedDispatches map[model.Key]int
+	queueSemaphores     map[model.Key]*semaphore
 	// lastHoldSeq is the sequence number of the latest hold. See hold.go.
 	lastHoldSeq    int64
 	declaredLimits declaredLimits
@@ -64,6 +68,7 @@ func newLimiters(cfg *matcherConfig, dispatchKick chan struct{}) *limiters {
 	return &limiters{
 		semaphores: make(map[model.Key]*semaphore), rateLimiters: make(map[model.Key]*rateLimiter), idleRates: make(map[model.Key]record.RateLimiterRow),
 		tenants: make(map[tenantKey]*tenant), fairQueues: make(map[model.Key]bool),
+		unclaimedDispatches: make(map[model.Key]int), queueSemaphores: make(map[model.Key]*semaphore),
 		store: cfg.store, clock: cfg.clock, feedCursor: cfg.feedCursor, timers: cfg.timers, dispatchWakeup: dispatchKick, whenFullWakeup: newWakeChannel(),
 	}
 }
@@ -72,6 +77,10 @@ func newLimiters(cfg *matcherConfig, dispatchKick chan struct{}) *limiters {
 // group. A group's constraints field is nil if none of these apply and its queue does not use fair
 // queuing.
 type dispatchConstraints struct {
+	key groupKey
+	// hasQueueClaims is set if the claims include the limit of the jobs' queue.
+	hasQueueClaims bool
+
 	semaphoreClaims []semaphoreClaim
 	rateClaims      []rateClaim
 	// tenant measures the use of slots. limitTenants measures the use of each limit: it has an entry
@@ -146,6 +155,8 @@ type committedReservation struct {
 
 // limitReservation records the limits and the zone that a proposed dispatch has reserved.
 type limitReservation struct {
+	queue model.Key
+	// constraints may be nil.
 	constraints *dispatchConstraints
 	spreadZone  *spreadZone // nil when the job is not spread
 	// rateCostsMicros holds, for each rate claim, how far the dispatch advanced the next start time.
@@ -175,7 +186,8 @@ func (li *limiters) logClockSkew() int64 {
 // retainConstraints returns the constraints for a group key, or nil if it has none. The caller must
 // release a non-nil result with unrefConstraints.
 func (li *limiters) retainConstraints(k groupKey) *dispatchConstraints {
-	if k.constraintKey == "" && !li.fairQueues[k.queue] {
+	isQueueLimited := li.declaredLimits.restrictsQueue(k.queue)
+	if k.constraintKey == "" && !li.fairQueues[k.queue] && !isQueueLimited {
 		return nil
 	}
 	c, err := k.constraintKey.Constraints()
@@ -183,7 +195,7 @@ func (li *limiters) retainConstraints(k groupKey) *dispatchConstraints {
 		return nil // unreachable, because ConstraintKeyOf creates only valid keys
 	}
 	namespace, _ := k.queue.Split()
-	s := &dispatchConstraints{refCount: 1, displacementScope: c.DisplacementScope, tenant: li.retainTenant(tenantKey{queue: k.queue, fairnessKey: c.FairnessKey})}
+	s := &dispatchConstraints{key: k, refCount: 1, displacementScope: c.DisplacementScope, tenant: li.retainTenant(tenantKey{queue: k.queue, fairnessKey: c.FairnessKey})}
 	if p, _ := model.ParsePlacement(c.Placement); p.Strategy == model.Sticky || p.Strategy == model.Spread {
 		li.placement.retainStickyOrSpread(s, k, p)
 	}
@@ -207,6 +219,9 @@ func (li *limiters) retainConstraints(k groupKey) *dispatchConstraints {
 		c.requestedRate = c.rateFromJob
 		s.rateClaims = append(s.rateClaims, c)
 		s.hasWhenFullPolicy = s.hasWhenFullPolicy || r.WhenFull != job.QueueWhenFull
+	}
+	if isQueueLimited {
+		li.addQueueClaims(s) // last, so that the job's own when_full policies apply first
 	}
 	for _, c := range s.rateClaims {
 		if c.refCount == 1 {
@@ -284,6 +299,9 @@ func (li *limiters) unrefConstraints(s *dispatchConstraints) {
 		c.refCount--
 		if c.refCount == 0 {
 			delete(li.semaphores, c.key)
+			if li.queueSemaphores[s.key.queue] == c.semaphore {
+				delete(li.queueSemaphores, s.key.queue)
+			}
 		}
 	}
 	for _, c := range s.rateClaims {
@@ -309,10 +327,12 @@ func (li *limiters) unrefConstraints(s *dispatchConstraints) {
 // to include in the command. The caller must then call settleReservation exactly once.
 func (li *limiters) reserveForDispatch(g *readyGroup, to *agent) (res limitReservation, charges []command.RateLimitUpdate) {
 	s := g.constraints
+	res = limitReservation{queue: g.key.queue, constraints: s}
+	li.countIfUnclaimed(res, 1)
 	if s == nil {
 		return res, nil
 	}
-	res = limitReservation{constraints: s, spreadZone: s.spreadZones.countJobInAgentZone(to)}
+	res.spreadZone = s.spreadZones.countJobInAgentZone(to)
 	s.refCount++
 	for _, c := range s.semaphoreClaims {
 		c.reservedUnits += c.unitsPerJob
@@ -343,7 +363,6 @@ func (li *limiters) reserveForDispatch(g *readyGroup, to *agent) (res limitReser
 // dispatch was not committed, pass zero, which releases the reservation immediately.
 func (li *limiters) settleReservation(r limitReservation, index uint64) {
 	switch {
-	case r.constraints == nil:
 	case index > li.feedCursor.logIndex:
 		li.committedReservations = append(li.committedReservations, committedReservation{index, r})
 	default:
@@ -380,7 +399,11 @@ func (li *limiters) releaseReportedReservations() {
 }
 
 func (li *limiters) releaseReservation(of limitReservation) {
+	li.countIfUnclaimed(of, -1)
 	s := of.constraints
+	if s == nil {
+		return
+	}
 	of.spreadZone.addJobs(-1)
 	for _, c := range s.semaphoreClaims {
 		c.reservedUnits -= c.unitsPerJob

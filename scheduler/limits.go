@@ -5,7 +5,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -189,6 +188,8 @@ type declaredLimits struct {
 	// patternsByNamespace holds each namespace's limits whose key is a pattern, longest pattern
 	// first.
 	patternsByNamespace map[string][]*model.Limit
+	// hasQueueLimits is set if any limit applies to whole queues.
+	hasQueueLimits bool
 }
 
 func indexLimits(list []*model.Limit) declaredLimits {
@@ -196,6 +197,9 @@ func indexLimits(list []*model.Limit) declaredLimits {
 	for _, l := range list {
 		if !l.Declared() {
 			continue
+		}
+		if _, ok := model.QueueOfLimitKey(l.Key); ok {
+			d.hasQueueLimits = true
 		}
 		if _, pattern := l.PatternPrefix(); pattern {
 			d.patternsByNamespace[l.Namespace] = append(d.patternsByNamespace[l.Namespace], l)
@@ -216,7 +220,7 @@ func (d *declaredLimits) find(key model.Key) *model.Limit {
 	}
 	namespace, name := key.Split()
 	for _, l := range d.patternsByNamespace[namespace] {
-		if prefix, _ := l.PatternPrefix(); strings.HasPrefix(name, prefix) {
+		if l.Matches(name) {
 			return l
 		}
 	}

@@ -1,18 +1,128 @@
 package scheduler
 
-import "github.com/orrery-io/orrery/internal/model"
+import (
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// The limit queue:NAME acts like a concurrency key and a rate key that every job of the queue has. Jobs
+// claim it only while it restricts the queue, so that the jobs of other queues need no constraints. When
+// that changes, the queue's groups, attempts and held jobs get new constraints.
+//
+// A reservation cannot get new constraints, because its proposer owns it. Reservations without a claim are
+// therefore counted by queue, and the queue's semaphore includes that count in its reserved units.
 
 // queueWeight returns the weight that is declared for a queue, or 1. It allocates, so callers keep
 // the result until setDeclaredLimits is called.
 func (li *limiters) queueWeight(queue model.Key) int {
-	if l := li.declaredLimits.find(queueLimitKey(queue)); l != nil {
+	if l := li.declaredLimits.find(model.QueueLimitKey(queue)); l != nil {
 		return max(1, l.Weight)
 	}
 	return 1
 }
 
-// queueLimitKey returns the key of a queue's limit.
-func queueLimitKey(queue model.Key) model.Key {
-	namespace, name := queue.Split()
-	return model.KeyOf(namespace, "queue:"+name)
+// restrictsQueue reports whether a concurrency or rate limit is declared for a queue.
+func (d *declaredLimits) restrictsQueue(queue model.Key) bool {
+	if !d.hasQueueLimits {
+		return false
+	}
+	l := d.find(model.QueueLimitKey(queue))
+	return l != nil && (l.Concurrency > 0 || l.Rate != nil)
+}
+
+// claimsQueue reports whether the jobs claim their queue's limit. s may be nil.
+func (s *dispatchConstraints) claimsQueue() bool { return s != nil && s.hasQueueClaims }
+
+// addQueueClaims makes each job with the constraints s take one unit of its queue's limit.
+func (li *limiters) addQueueClaims(s *dispatchConstraints) {
+	queue := s.key.queue
+	key := model.QueueLimitKey(queue)
+	sem := li.retainSemaphore(key)
+	if li.queueSemaphores[queue] == nil {
+		li.queueSemaphores[queue] = sem
+		sem.reservedUnits += li.unclaimedDispatches[queue]
+	}
+
+	s.hasQueueClaims = true
+	s.semaphoreClaims = append(s.semaphoreClaims, semaphoreClaim{sem, 1, 0, job.QueueWhenFull})
+	s.rateClaims = append(s.rateClaims, rateClaim{li.retainRateLimiter(key), 1, job.RateLimit{}, job.QueueWhenFull})
+}
+
+// countIfUnclaimed adds n to the unclaimed dispatches of r's queue, unless r claims the queue's limit.
+func (li *limiters) countIfUnclaimed(r limitReservation, n int) {
+	if r.constraints.claimsQueue() {
+		return
+	}
+
+	if count := li.unclaimedDispatches[r.queue] + n; count == 0 {
+		delete(li.unclaimedDispatches, r.queue)
+	} else {
+		li.unclaimedDispatches[r.queue] = count
+	}
+	if sem := li.queueSemaphores[r.queue]; sem != nil {
+		sem.reservedUnits += n
+		li.queueRecheck(&sem.dispatchBlocker)
+	}
+}
+
+// updateQueueClaims replaces the constraints in each queue that has gained or lost its limit. Call it
+// after the declared limits have changed.
+func (tb *attemptTable) updateQueueClaims() {
+	li := tb.limiters
+	isOutdated := func(s *dispatchConstraints, queue model.Key) bool {
+		return s.claimsQueue() != li.declaredLimits.restrictsQueue(queue)
+	}
+
+	for _, att := range tb.byJobID {
+		if !isOutdated(att.constraints, att.queue) {
+			continue
+		}
+		k := att.queueAndType()
+		if att.constraints != nil {
+			k = att.constraints.key
+		}
+		att.constraints = li.moveActiveJob(att.constraints, k, att.slotFreed)
+	}
+	for _, h := range tb.heldJobs {
+		if isOutdated(h.constraints, h.group.queue) {
+			h.constraints = li.moveActiveJob(h.constraints, h.group, true)
+		}
+	}
+	for _, g := range tb.readyGroups.groups {
+		if isOutdated(g.constraints, g.key.queue) {
+			tb.readyGroups.renewConstraints(g)
+		}
+	}
+}
+
+// moveActiveJob counts an active job toward the current constraints of k instead of old, and returns them.
+// Both may be nil. The job stays in its spread zone, which the two have in common.
+func (li *limiters) moveActiveJob(old *dispatchConstraints, k groupKey, slotFreed bool) *dispatchConstraints {
+	// Acquire first, so that the limiters and the tenant that both use keep their state.
+	s := li.retainConstraints(k)
+	if s != nil {
+		li.acquireUnits(s)
+		if !slotFreed {
+			s.tenant.addInflight(1, li.clock.now())
+		}
+	}
+
+	if old != nil {
+		li.releaseForAttempt(old, slotFreed, nil)
+	}
+	return s
+}
+
+// renewConstraints gives a group the current constraints for its key.
+func (rg *readyGroups) renewConstraints(g *readyGroup) {
+	rg.limiters.stopWaiting(g)
+	g.removeReadyLinks()
+	g.missedTurns = 0
+
+	old := g.constraints
+	g.constraints = rg.limiters.retainConstraints(g.key)
+	if old != nil {
+		rg.limiters.unrefConstraints(old)
+	}
+	rg.offerGroupToClasses(g)
 }

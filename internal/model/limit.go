@@ -57,6 +57,31 @@ func (l *Limit) Declared() bool { return l.UpdatedAt != 0 }
 // PatternPrefix returns the key without a trailing * and reports whether the key is a pattern.
 func (l *Limit) PatternPrefix() (prefix string, ok bool) { return strings.CutSuffix(l.Key, "*") }
 
+// queueLimitPrefix starts the key of each limit that applies to a whole queue. Jobs cannot use such keys.
+const queueLimitPrefix = "queue:"
+
+// QueueLimitKey returns the key of a queue's limit.
+func QueueLimitKey(queue Key) Key {
+	namespace, name := queue.Split()
+	return KeyOf(namespace, queueLimitPrefix+name)
+}
+
+// QueueOfLimitKey reports whether a limit key or pattern applies to queues. If so, it returns the
+// queue's name, or the pattern of names.
+func QueueOfLimitKey(key string) (queue string, ok bool) {
+	return strings.CutPrefix(key, queueLimitPrefix)
+}
+
+// Matches reports whether the limit's key or pattern covers a key of its namespace. Only patterns that
+// start with "queue:" match queues, so that a limit for all customers, such as "*", caps no queue.
+func (l *Limit) Matches(key string) bool {
+	prefix, pattern := l.PatternPrefix()
+	if !pattern {
+		return l.Key == key
+	}
+	return strings.HasPrefix(key, prefix) && strings.HasPrefix(key, queueLimitPrefix) == strings.HasPrefix(prefix, queueLimitPrefix)
+}
+
 // Summary returns a short description of the limit, such as "concurrency 5, weight 2".
 //
 //apigen:public

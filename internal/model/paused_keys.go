@@ -1,7 +1,5 @@
 package model
 
-import "strings"
-
 // PausedLimitIndex is an index of the paused limits in all namespaces. The zero value is empty.
 type PausedLimitIndex struct {
 	limitsByKey    map[Key]*Limit
@@ -37,7 +35,7 @@ func (p *PausedLimitIndex) PausingLimitForKey(key Key) *Limit {
 	}
 	namespace, name := key.Split()
 	for _, l := range p.wildcardLimits {
-		if prefix, _ := l.PatternPrefix(); l.Namespace == namespace && strings.HasPrefix(name, prefix) {
+		if l.Namespace == namespace && l.Matches(name) {
 			return l
 		}
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/orrery-io/orrery/internal/shared/textutil"
 )
 
-// ValidateLimitKey returns a description of why s is not a valid limit key, or "" if it is valid. A
-// key can be almost any printable text, but must be usable in a URL path.
+// ValidateLimitKey returns a description of why s is not a valid limit key for a job, or "" if it is
+// valid. A key can be almost any printable text, but must be usable in a URL path.
 func ValidateLimitKey(s string) string {
 	switch {
 	case s == "":
@@ -23,6 +23,8 @@ func ValidateLimitKey(s string) string {
 		return "must be printable text other than \".\" or \"..\""
 	case strings.ContainsRune(s, '*'):
 		return "must not contain *, which is reserved as a wildcard for declared limits"
+	case strings.HasPrefix(s, queueLimitPrefix):
+		return "must not start with queue:, which is reserved for the limits of whole queues"
 	}
 	return ""
 }
@@ -30,9 +32,7 @@ func ValidateLimitKey(s string) string {
 // ValidateLimit returns the validation errors of a declared limit.
 func ValidateLimit(l *Limit) []job.FieldError {
 	var errs fieldErrors
-	if prefix, pattern := l.PatternPrefix(); !pattern || prefix != "" {
-		errs.report("/key", ValidateLimitKey(prefix))
-	}
+	errs.report("/key", validateDeclaredKey(l))
 	errs.checkLength("/description", l.Description, job.MaxDescriptionBytes)
 	errs.checkOptional("/concurrency", l.Concurrency, job.MaxLimitUnits)
 	errs.checkOptional("/weight", l.Weight, job.MaxFairnessWeight)
@@ -40,6 +40,24 @@ func ValidateLimit(l *Limit) []job.FieldError {
 		errs.addAll("/rate", validateRateLimit(*l.Rate))
 	}
 	return errs
+}
+
+func validateDeclaredKey(l *Limit) string {
+	prefix, pattern := l.PatternPrefix()
+	queue, isQueue := QueueOfLimitKey(prefix)
+	switch {
+	case pattern && prefix == "":
+		return ""
+	case !isQueue:
+		return ValidateLimitKey(prefix)
+	case pattern:
+		queue += "x" // the prefix of a name need not be a valid name
+	}
+
+	if problem := job.ValidateName(queue); problem != "" {
+		return "must have a queue's name after queue:, but the name " + problem
+	}
+	return ""
 }
 
 func validateRateLimit(l job.RateLimit) (errs fieldErrors) {

@@ -28,6 +28,8 @@ const (
 	modelTick = 100 * time.Millisecond
 	// modelFaultTime is how long a leader change may take, including the agents' reconnection.
 	modelFaultTime = 7 * time.Second
+
+	defaultQueueLimit = "queue:default"
 )
 
 // modelJob is a job as the reference model sees it.
@@ -145,6 +147,9 @@ func (m *slotModel) submit(j *modelJob) {
 	slices.SortStableFunc(m.waiting, func(a, b *modelJob) int { return b.priority - a.priority })
 	m.mu.Unlock()
 	for _, key := range slices.Sorted(maps.Keys(j.units)) {
+		if key == defaultQueueLimit {
+			continue // a job uses its queue's limit without naming it
+		}
 		list, _ := body["concurrency"].([]jsonObject)
 		body["concurrency"] = slices.Insert(list, m.rand.IntN(len(list)+1), jsonObject{"key": key, "units": j.units[key]})
 	}
@@ -238,6 +243,56 @@ func TestConcurrencyModel(t *testing.T) {
 		}
 		if wasted*10 > samples {
 			m.failf("a job could have started in %d of %d samples", wasted, samples)
+		}
+	})
+}
+
+// TestQueueLimitModel declares, changes and deletes a queue's limit while jobs are waiting and running.
+func TestQueueLimitModel(t *testing.T) {
+	t.Parallel()
+	runSlotModel(t, testSize[uint64](1, 2, 50), func(m *slotModel, _ uint64) {
+		const slots = 8
+		m.limits[defaultQueueLimit] = slots
+		m.setLimit("db", 2)
+		m.startAgents(slots)
+		streams := []modelJob{
+			{stream: "plain", units: map[string]int{defaultQueueLimit: 1}, duration: longestModelJob},
+			{stream: "db", units: map[string]int{defaultQueueLimit: 1, "db": 1}, duration: longestModelJob},
+			{stream: "tenant", tenant: "x", units: map[string]int{defaultQueueLimit: 1}, duration: longestModelJob},
+		}
+		// runFor returns the highest number of running jobs in the last half of the time.
+		runFor := func(d time.Duration) (peak int) {
+			for left := d; left > 0; left -= modelTick {
+				for _, s := range streams {
+					m.refill(s, 3)
+				}
+				time.Sleep(modelTick)
+				m.mu.Lock()
+				if left < d/2 {
+					peak = max(peak, len(m.running))
+				}
+				m.mu.Unlock()
+			}
+			return peak
+		}
+
+		for round := range 3 {
+			if peak := runFor(3 * longestModelJob); peak != slots {
+				m.failf("%d jobs ran without a limit, want %d", peak, slots)
+			}
+
+			limit, settleTime := 1+m.rand.IntN(3), 3*longestModelJob
+			m.setLimit(defaultQueueLimit, limit)
+			if round == 1 {
+				m.changeLeader()
+				settleTime += modelFaultTime
+			}
+			if peak := runFor(settleTime); peak != limit {
+				m.failf("%d jobs ran under a limit of %d", peak, limit)
+			}
+
+			m.setLimit(defaultQueueLimit, slots)
+			m.send(operation{MethodOrAction: http.MethodDelete, Path: "/v1/limits/" + defaultQueueLimit, MustSucceed: true})
 		}
 	})
 }

@@ -98,11 +98,13 @@ var scenarios = append([]weightedGenerator{
 		g.put("/v1/types/spare", jsonObject{"description": "spare"})
 		g.post("/v1/types/spare/pause", jsonObject{"for": "1s"})
 		g.put("/v1/limits/spare", jsonObject{"concurrency": 1})
+		g.put("/v1/limits/queue:*", jsonObject{"concurrency": 2, "rate": jsonObject{"n": 100, "per": "1s"}, "weight": 2})
 		g.post("/v1/limits/spare/pause", jsonObject{"for": "1s"})
 		g.sleep(2 * time.Second)
 		g.delete("/v1/queues/spare")
 		g.delete("/v1/types/spare")
 		g.delete("/v1/limits/spare")
+		g.delete("/v1/limits/queue:*")
 	}},
 	{1, func(g *opBuilder) { // a circuit opens, and a probe closes it
 		g.put("/v1/types/mail", jsonObject{"circuit_breaker": true})
