@@ -12,8 +12,8 @@ type LimitRequest struct {
 	// Rate is the maximum rate at which jobs with this key may start, in units per period. A job uses one unit
 	// by default. If you omit this field, the rate limit that the jobs were submitted with applies.
 	Rate *job.RateLimit `json:"rate,omitempty"`
-	// Weight is the fair-queue weight of the tenant with this fairness key, relative to the default weight of
-	// 1.
+	// Weight is the share of the tenant with this fairness key, or of the queue for the key queue:NAME,
+	// relative to the default weight of 1.
 	Weight int `json:"weight,omitempty" minimum:"1" maximum:"1000"`
 }
 

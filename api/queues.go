@@ -9,6 +9,11 @@ type Queue struct {
 	// Counts holds the number of jobs in each state. States with no jobs are omitted.
 	Counts map[job.State]int64 `json:"counts"`
 	QueueActivity
+	// Limit is the limit that applies to the whole queue. Omitted if none is declared.
+	Limit *QueueLimit `json:"limit,omitempty"`
+	// Unused is true if the queue has never had a job, a pause or a retention policy, or was deleted. Queue
+	// lists omit such queues.
+	Unused bool `json:"unused,omitempty"`
 	// Statistics for up to 100 job types, starting with the type that has the most waiting and running jobs.
 	// Omitted in queue lists.
 	Types []TypeStats `json:"types,omitempty"`
@@ -19,6 +24,18 @@ type Queue struct {
 	Tenants []TenantStatus `json:"tenants,omitempty"`
 	// OmittedTenantCount is the number of tenants that are not listed.
 	OmittedTenantCount int `json:"omitted_tenants,omitempty"`
+}
+
+// QueueLimit is the limit of a whole queue. To change it, declare the limit queue:NAME.
+type QueueLimit struct {
+	// Key is the key of the declared limit: queue:NAME, or a pattern such as queue:*.
+	Key string `json:"key"`
+	// Concurrency is the maximum number of the queue's jobs that run at the same time, across all agents.
+	Concurrency int `json:"concurrency,omitempty"`
+	// Rate is the maximum rate at which the queue's jobs start, across all agents.
+	Rate *job.RateLimit `json:"rate,omitempty"`
+	// Weight is the queue's share of each agent's slots, relative to the default weight of 1.
+	Weight int `json:"weight,omitempty"`
 }
 
 // QueueBacklog is a queue's demand for agents.

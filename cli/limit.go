@@ -140,12 +140,15 @@ func newLimitSetCmd(a *app) *cobra.Command {
 specify are unchanged.
 
 A key that ends with * is a pattern: every key with that prefix gets its own separate limit.
+The key queue:NAME applies to all jobs of a queue. Only patterns that start with queue: match
+queues.
 
 Set a value to "none" to remove it. If a key has no declared limit, the limit that its jobs
 were submitted with applies.`,
 		Example: `  orrery limit set stripe-api --concurrency 10 --rate 100/1m
   orrery limit set 'tenant:*' --concurrency 5
   orrery limit set tenant:acme --concurrency 20 --weight 3
+  orrery limit set queue:mail --concurrency 4 --weight 2
   orrery limit set stripe-api --rate none`,
 		Args: oneArg("a limit key"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -168,7 +171,7 @@ were submitted with applies.`,
 	flags := cmd.Flags()
 	flags.Var(flagtypes.PositiveIntOrNone(&change.Concurrency, job.MaxLimitUnits), "concurrency", "concurrency limit in units, or none to remove the limit; each running job uses 1 unit by default")
 	flags.Var(flagtypes.DeclaredRate(&change.Rate), "rate", "rate limit in units per period, such as 100/1m or 100/1m,burst=10, or none to remove the limit; starting a job uses 1 unit by default")
-	flags.Var(flagtypes.PositiveIntOrNone(&change.Weight, job.MaxFairnessWeight), "weight", "fair queue weight of the tenant with this key, or none to restore the default weight of 1")
+	flags.Var(flagtypes.PositiveIntOrNone(&change.Weight, job.MaxFairnessWeight), "weight", "weight of the tenant or queue with this key, or none to restore the default weight of 1")
 	flags.StringVar(&description, "description", "", "description of the limit")
 	return cmd
 }

@@ -24,7 +24,7 @@ func newQueueCmd(a *app) *cobra.Command {
 
 func newQueueLsCmd(a *app) *cobra.Command {
 	return newListCmd(a, "List queues with their job counts", fromSlice((*client.QueuesService).List), output.ListFormat[api.Queue]{
-		Header: []string{"QUEUE", "BACKLOG", "SCHEDULED", "PENDING", "ACTIVE", "COMPLETED", "DEAD", "CANCELLED", "OLDEST", "DONE/MIN", "ERRORS/MIN", "PAUSED"},
+		Header: []string{"QUEUE", "BACKLOG", "SCHEDULED", "PENDING", "ACTIVE", "COMPLETED", "DEAD", "CANCELLED", "OLDEST", "DONE/MIN", "ERRORS/MIN", "PAUSED", "LIMIT"},
 		RowCells: func(q api.Queue) []any {
 			now := time.Now()
 			n := q.Counts
@@ -35,7 +35,7 @@ func newQueueLsCmd(a *app) *cobra.Command {
 			return []any{
 				q.Name, q.Backlog, n[job.Scheduled], n[job.Pending], n[job.Dispatched] + n[job.Running], n[job.Completed],
 				n[job.Failed] + n[job.TimedOut], n[job.Cancelled] + n[job.Expired],
-				output.FormatAge(q.OldestWaitingAt, now), q.CompletedLastMinute, q.FailedLastMinute, paused,
+				output.FormatAge(q.OldestWaitingAt, now), q.CompletedLastMinute, q.FailedLastMinute, paused, queueLimitText(&q),
 			}
 		},
 		EmptyMessage: "no queues yet; a queue is created when the first job is submitted to it",
@@ -120,13 +120,17 @@ func (a *app) removeQueue(ctx context.Context, name string) error {
 // findQueue returns a queue. If there is none, it returns an *exit.Error that suggests a similar name.
 func (a *app) findQueue(c *client.Client, ctx context.Context, name string) (*api.Queue, error) {
 	q, err := c.Queues.Get(ctx, name, false)
-	if !errors.Is(err, job.ErrQueueNotFound) {
+	if err != nil || !q.Unused {
 		return q, err
 	}
-	queues, _ := c.Queues.List(ctx) // only for the suggestion
+	return nil, a.unknownQueueError(ctx, name)
+}
+
+func (a *app) unknownQueueError(ctx context.Context, name string) error {
+	queues, _ := a.client.Queues.List(ctx) // only for the suggestion
 	var known []string
 	for i := range queues {
 		known = append(known, queues[i].Name)
 	}
-	return nil, exit.Failuref("run "+a.command("queue ls")+" to list the queues", "queue %s does not exist%s", name, textutil.DidYouMean(name, known))
+	return exit.Failuref("run "+a.command("queue ls")+" to list the queues", "queue %s does not exist%s", name, textutil.DidYouMean(name, known))
 }

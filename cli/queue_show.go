@@ -1,8 +1,10 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -11,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 func newQueueShowCmd(a *app) *cobra.Command {
@@ -21,8 +24,31 @@ func newQueueShowCmd(a *app) *cobra.Command {
 are listed in the order in which they will be served.`,
 		Example: `  orrery queue show email`,
 		Args:    oneArg("a queue name"),
-		RunE:    runEShowByName(a, a.findQueue, a.showQueue),
+		RunE:    runEShowByName(a, a.getQueueOrWarn, a.showQueue),
 	}
+}
+
+// getQueueOrWarn returns a queue. It prints a warning for an unused queue, whose name may be misspelled.
+func (a *app) getQueueOrWarn(c *client.Client, ctx context.Context, name string) (*api.Queue, error) {
+	q, err := c.Queues.Get(ctx, name, false)
+	if err == nil && q.Unused {
+		a.out.StderrPrintf("warning: there are no jobs, because %s\n", a.unknownQueueError(ctx, name))
+	}
+	return q, err
+}
+
+// queueLimitText describes the limit of a queue, and names the pattern that it comes from.
+func queueLimitText(q *api.Queue) string {
+	l := q.Limit
+	if l == nil {
+		return ""
+	}
+
+	text := (&job.Limit{Concurrency: l.Concurrency, Rate: l.Rate, Weight: l.Weight}).Summary()
+	if strings.HasSuffix(l.Key, "*") {
+		text += " (" + l.Key + ")"
+	}
+	return text
 }
 
 func (a *app) showQueue(q *api.Queue, now time.Time) error {
@@ -40,6 +66,7 @@ func (a *app) showQueue(q *api.Queue, now time.Time) error {
 	err := a.out.PrintFields(
 		"queue", q.Name,
 		"paused", paused,
+		"limit", queueLimitText(q),
 		"backlog", strconv.FormatInt(q.Backlog, 10),
 		"jobs", stateCountsText(&counts),
 		"oldest pending", oldest,

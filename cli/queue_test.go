@@ -16,7 +16,7 @@ func TestQueue(t *testing.T) {
 	f.stubResponse("GET /v1/queues/mail", 200, `{"name":"mail"}`)
 	f.stubResponse("POST /v1/queues/mail/pause", 200, `{"name":"mail"}`)
 	code, out, _ := f.runCLI("queue", "ls")
-	if rows := strings.Split(out, "\n"); code != 0 || strings.Join(strings.Fields(rows[1]), " ") != "mail 2 0 3 2 0 2 0 - 0 0 (provider is down)" {
+	if rows := strings.Split(out, "\n"); code != 0 || strings.Join(strings.Fields(rows[1]), " ") != "mail 2 0 3 2 0 2 0 - 0 0 (provider is down) -" {
 		t.Errorf("got exit code %d and unexpected output:\n%s", code, out)
 	}
 	if code, out, _ := f.runCLI("queue", "pause", "mail", "--reason", "x"); code != 0 || out != "queue mail is paused\n" {

@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/auth"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // tokenCatchUpTimeout limits how long authentication waits for this node to catch up with the leader.
@@ -148,12 +149,23 @@ func (a *API) targetCheckFor(rt *rest.Route) targetCheck {
 		return a.checkSchedule(rt.Method == http.MethodPut)
 	case under("/v1/queues/{name}"):
 		return checkNamed(func(name string) access.Target { return access.Target{Queue: name} })
+	case under("/v1/limits/{key}"):
+		return checkNamed(limitTarget)
 	case under("/v1/types/{name}"):
 		return checkNamed(func(name string) access.Target { return access.Target{Type: name} })
 	case under("/v1/workflows/{name}"):
 		return checkNamed(func(name string) access.Target { return access.Target{Workflow: name} })
 	}
 	return nil
+}
+
+// limitTarget returns the queue that a limit key names. Any other key, and any pattern, can affect the
+// whole namespace.
+func limitTarget(key string) access.Target {
+	if queue, ok := model.QueueOfLimitKey(key); ok && !strings.HasSuffix(key, "*") {
+		return access.Target{Queue: queue}
+	}
+	return access.Target{}
 }
 
 func checkNamed(target func(name string) access.Target) targetCheck {

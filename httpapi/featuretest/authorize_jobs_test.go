@@ -289,3 +289,15 @@ func TestDeadLetterDenialNamesAlternatives(t *testing.T) {
 		}
 	})
 }
+
+func TestQueueLimitNeedsOperateOnQueue(t *testing.T) {
+	withAPI(t, func(t *testing.T, a *testAPI) {
+		ann, app := a.signInAs("ann", mailOperatorRole), a.signInAs("app", submitterOfMailQueue)
+		a.sendRequest("PATCH", "/v1/limits/queue:mail", `{"weight":2}`, app...).wantStatus(403)
+		a.sendRequest("PATCH", "/v1/limits/queue:mail", `{"weight":2}`, ann...).wantStatus(201)
+		a.sendRequest("GET", "/v1/queues/mail", "", app...).wantStatus(200)
+		for _, key := range []string{"mail", "queue:other", "queue:mail*", "*"} {
+			a.sendRequest("PATCH", "/v1/limits/"+key, `{"weight":2}`, ann...).wantStatus(403)
+		}
+	})
+}

@@ -193,9 +193,6 @@ func TestQueues(t *testing.T) {
 			t.Errorf("%+v", q)
 		}
 		a.post("/v1/queues/later/pause", "").wantStatus(200) // a queue can be paused before it exists
-		if p := a.get("/v1/queues/nowhere").wantProblem(404, "queue_not_found"); p.Hint == "" {
-			t.Errorf("%+v", p)
-		}
 		a.get("/v1/queues/a%20b").wantProblem(400, "invalid_name")
 		a.post("/v1/queues/"+strings.Repeat("x", 201)+"/pause", "").wantProblem(400, "invalid_name")
 	})

@@ -2,6 +2,7 @@ package featuretest
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -32,7 +33,10 @@ func TestDeleteQueue(t *testing.T) {
 		if a.get("/v1/queues").wantStatus(200).decode(&list); len(list.Queues) != 0 {
 			t.Errorf("%+v", list)
 		}
-		a.get("/v1/queues/mail%2Feu").wantProblem(404, "queue_not_found")
+		var q api.Queue
+		if a.get("/v1/queues/mail%2Feu").wantStatus(200).decode(&q); !q.Unused || len(q.Counts) != 0 {
+			t.Errorf("%+v", q)
+		}
 		if p := a.sendRequest("DELETE", "/v1/queues/mail%2Feu", "").wantProblem(404, "queue_not_found"); p.Detail != `queue "mail/eu" not found` || p.Hint == "" {
 			t.Errorf("%+v", p)
 		}
@@ -58,13 +62,42 @@ func TestStatsCountJobsOfDeletedQueues(t *testing.T) {
 	})
 }
 
-func TestResumeQueueUnknown(t *testing.T) {
+func TestUnusedQueue(t *testing.T) {
 	withAPI(t, func(t *testing.T, a *testAPI) {
-		p := a.post("/v1/queues/nowhere/resume", "").wantProblem(404, "queue_not_found")
-		if p.Detail != `queue "nowhere" not found` {
-			t.Errorf("%+v", p)
+		var q api.Queue
+		a.post("/v1/queues/mail/resume", "").wantStatus(200).decode(&q)
+		if q.Name != "mail" || !q.Unused || q.Paused || q.Counts == nil || q.Limit != nil {
+			t.Errorf("%+v", q)
 		}
-		a.get("/v1/queues/nowhere").wantProblem(404, "queue_not_found")
+
+		// Each limit takes precedence over the earlier ones.
+		for i, key := range []string{"queue:*", "queue:mail*", "queue:mail"} {
+			a.sendRequest("PUT", "/v1/limits/"+key, fmt.Sprintf(`{"concurrency":%d}`, i+1)).wantStatus(201)
+			a.get("/v1/queues/mail").wantStatus(200).decode(&q)
+			if want := (api.QueueLimit{Key: key, Concurrency: i + 1}); q.Limit == nil || *q.Limit != want {
+				t.Errorf("the limit is %+v, want %+v", q.Limit, want)
+			}
+		}
+	})
+}
+
+func TestQueueLimitKeysAreReserved(t *testing.T) {
+	withAPI(t, func(t *testing.T, a *testAPI) {
+		for _, option := range []string{
+			`"concurrency":[{"key":"queue:mail","limit":9}]`,
+			`"concurrency":[{"key_from":"'queue:' + queue"}]`,
+			`"rate":[{"key":"queue:mail"}]`,
+			`"fairness_key":"queue:mail"`,
+			`"fairness_key_from":"'queue:' + queue"`,
+		} {
+			if r := a.post("/v1/jobs", `{"type":"echo",`+option+`}`).wantStatus(400); !strings.Contains(string(r.body), "must not start with queue:") {
+				t.Errorf("%s: %s", option, r.body)
+			}
+		}
+
+		a.post("/v1/limits/queue:mail/pause", "").wantProblem(400, "invalid_value")
+		a.sendRequest("PUT", "/v1/limits/queue:a%20b", `{}`).wantStatus(400)
+		a.sendRequest("PUT", "/v1/limits/queue:"+strings.Repeat("x", 200), `{}`).wantStatus(201)
 	})
 }
 
@@ -82,9 +115,9 @@ func (n queueRemovingNode) Propose(ctx context.Context, items ...command.Item) (
 func TestPauseQueueRemovedConcurrently(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		a := newTestAPI(t, func(c *httpapi.Config) { c.Node = queueRemovingNode{c.Node.(*fakeNode)} })
-		p := a.post("/v1/queues/mail/pause", "").wantProblem(404, "queue_not_found")
-		if !strings.Contains(p.Hint, "the request took effect") {
-			t.Errorf("%+v", p)
+		var q api.Queue
+		if a.post("/v1/queues/mail/pause", "").wantStatus(200).decode(&q); !q.Unused || q.Paused {
+			t.Errorf("%+v", q)
 		}
 	})
 }

@@ -66,7 +66,8 @@ func (h *Handler) limitRoutes() []rest.Route {
 			Pattern: "PUT /v1/limits/{key}", OperationID: "putLimit", Permission: access.Operate,
 			Summary: "Create or replace a limit",
 			Description: "A declared limit overrides the limits set on jobs. It takes effect immediately, including for jobs that are already waiting. " +
-				"A key that ends with * is a pattern, which applies the limit separately to each key with that prefix.",
+				"A key that ends with * is a pattern, which applies the limit separately to each key with that prefix. " +
+				"The key queue:NAME applies to all jobs of a queue. Only patterns that start with queue: match queues.",
 			Revision:    h.revision,
 			Returns:     "The limit. The ETag starts with its revision.",
 			Created:     "The limit was created.",

@@ -2,10 +2,12 @@ package limitapi
 
 import (
 	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 func (h *Handler) limitPauseRoutes() []rest.Route {
@@ -34,6 +36,13 @@ func (h *Handler) limitPauseRoutes() []rest.Route {
 }
 
 func (h *Handler) setLimitPaused(x *rest.Exchange, p backend.PauseRequest) (*api.Limit, error) {
+	// A second way to pause a queue would be missing from the queue's state, backlog and alerts.
+	if _, ok := model.QueueOfLimitKey(x.Name); ok {
+		return nil, rest.InvalidFields("invalid_value", []job.FieldError{{
+			Pointer: "/key", Detail: "is the limit of a queue, which has no pause of its own; pause or resume the queue instead",
+		}})
+	}
+
 	c := &command.PauseLimit{Key: x.Name, ExpectedRev: x.Precondition.ExpectedRev, Paused: p.Paused, Reason: p.Reason, Until: p.Until}
 	return backend.Change(h.Backend, x, c, h.limitView)
 }

@@ -47,6 +47,7 @@ func (h *Handler) Resource() rest.Resource {
 			{
 				Pattern: "GET /v1/queues/{name}", OperationID: "getQueue", Permission: access.View,
 				Summary:     "Get a queue",
+				Description: "A queue that has never had a job has no counts, and is marked as unused.",
 				Cacheable:   true,
 				Returns:     "The queue.",
 				CurlExample: `$ORRERY/v1/queues/default`,
@@ -101,8 +102,27 @@ func (h *Handler) Resource() rest.Resource {
 	}
 }
 
-func queueView(info *record.QueueInfo) api.Queue {
-	return api.Queue{Queue: *info.Queue.Public(), QueueBacklog: api.QueueBacklog{Backlog: info.Backlog()}, Counts: stateCountsToMap(&info.CountsByState)}
+func queueView(info *record.QueueInfo, limits []*model.Limit) api.Queue {
+	q := api.Queue{Queue: *info.Queue.Public(), QueueBacklog: api.QueueBacklog{Backlog: info.Backlog()}, Counts: stateCountsToMap(&info.CountsByState)}
+
+	// The queue's own key takes precedence over patterns, and a longer pattern over a shorter one.
+	_, key := model.QueueLimitKey(info.Key()).Split()
+	for _, l := range limits {
+		if l.Matches(key) && (q.Limit == nil || l.Key == key || q.Limit.Key != key && len(l.Key) > len(q.Limit.Key)) {
+			q.Limit = &api.QueueLimit{Key: l.Key, Concurrency: l.Concurrency, Rate: l.Rate, Weight: l.Weight}
+		}
+	}
+	return q
+}
+
+// queueLimits returns the limits that are declared for a namespace's queues.
+func (h *Handler) queueLimits(namespace string) (limits []*model.Limit) {
+	for _, l := range h.Machine.Limits() {
+		if _, ok := model.QueueOfLimitKey(l.Key); ok && l.Namespace == namespace && l.Declared() {
+			limits = append(limits, l)
+		}
+	}
+	return limits
 }
 
 func (h *Handler) listQueues(x *rest.Exchange) (*api.QueueList, error) {
@@ -117,11 +137,12 @@ func (h *Handler) listQueues(x *rest.Exchange) (*api.QueueList, error) {
 	}
 	list := api.QueueList{Queues: []api.Queue{}}
 	finder := &oldestPendingJobFinder{h: h, lookupsLeft: maxOldestJobLookups}
+	limits := h.queueLimits(x.Namespace)
 	for _, info := range h.Machine.Queues() {
 		if info.Namespace != x.Namespace {
 			continue
 		}
-		one := queueView(&info)
+		one := queueView(&info, limits)
 		if a := activityByQueue[info.Name]; a != nil {
 			one.QueueActivity = *a
 		}
@@ -134,10 +155,22 @@ func (h *Handler) listQueues(x *rest.Exchange) (*api.QueueList, error) {
 func (h *Handler) getQueue(x *rest.Exchange) (*api.Queue, error) {
 	info, err := h.Machine.Queue(x.Key())
 	if err != nil {
-		return nil, err
+		// This node may not have applied the queue's first job yet.
+		if err := h.CatchUpOnce(x); err != nil {
+			return nil, err
+		}
+		info, err = h.Machine.Queue(x.Key())
 	}
+
+	info.Namespace, info.Name = x.Key().Split()
 	x.SetETagRevision(max(info.RetentionRev, model.ImplicitRev))
-	q, finder := queueView(&info), &oldestPendingJobFinder{h: h, lookupsLeft: maxOldestJobLookups}
+	q := queueView(&info, h.queueLimits(x.Namespace))
+	q.Unused = errors.Is(err, job.ErrQueueNotFound)
+	if q.Unused {
+		return &q, nil
+	}
+
+	finder := &oldestPendingJobFinder{h: h, lookupsLeft: maxOldestJobLookups}
 	q.OldestWaitingAt = finder.oldestReadyTimeInQueue(x.Context(), &info)
 	types := slices.DeleteFunc(h.Machine.JobCountsByQueueAndType(x.Namespace), func(c record.JobTypeCounts) bool { return c.Queue != x.Name })
 	q.Types, q.OmittedTypeCount, q.QueueActivity = h.typeStats(x.Context(), "", types, finder, q.QueueActivity)
@@ -170,7 +203,11 @@ func (h *Handler) setQueueRetention(x *rest.Exchange, body rest.Body[rest.Retent
 }
 
 func (h *Handler) setQueuePaused(x *rest.Exchange, p backend.PauseRequest) (*api.Queue, error) {
-	return backend.Change(h.Backend, x, &command.PauseQueue{Queue: x.Name, Paused: p.Paused, Reason: p.Reason, Until: p.Until}, h.getQueue)
+	q, err := backend.Change(h.Backend, x, &command.PauseQueue{Queue: x.Name, Paused: p.Paused, Reason: p.Reason, Until: p.Until}, h.getQueue)
+	if errors.Is(err, job.ErrQueueNotFound) { // an unused queue is not paused, so there is nothing to resume
+		return h.getQueue(x)
+	}
+	return q, err
 }
 
 // retentionRevision implements rest.Route.Revision.

@@ -33,6 +33,9 @@ export async function queues_and_limits({
   await page.locator('a[href="docs/api/queues#pauseQueue"]').press("Escape");
   await api("POST", `/v1/jobs/${job.id}/cancel`);
   await api("DELETE", `/v1/jobs/${job.id}`);
+  await runAction("Set limit", { concurrency: "4" });
+  await expectText("Concurrency limit");
+  await api("DELETE", "/v1/limits/queue:mail");
   await runAction("Delete");
   await expectText("No queues yet");
 

@@ -24,6 +24,7 @@ function LimitDetails({ limit: l }) {
   const pause = request("POST", path("/v1/limits/{key}/pause", l.key));
   const resume = request("POST", path("/v1/limits/{key}/resume", l.key));
   const { paused } = l;
+  const isQueue = l.key.startsWith("queue:"); // a queue is paused on its own page
   /** @type {Partial<NonNullable<typeof l.usage>>} */
   const usage = l.usage ?? {};
   const most = l.concurrency ?? usage.concurrency;
@@ -51,7 +52,7 @@ function LimitDetails({ limit: l }) {
                 cli: ["limit", "resume", l.key],
                 done: `Limit ${l.key} resumed`,
               }
-            : {
+            : !isQueue && {
                 label: "Pause",
                 needs: "operate",
                 reason: true,

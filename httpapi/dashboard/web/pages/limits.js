@@ -23,7 +23,7 @@ export const formatRate = (rate) => (rate ? `${formatNumber(rate.n)} per ${rate.
 
 /**
  * Opens a form that creates or edits a limit.
- * @param {Api<"Limit">} [limit]  The limit to edit. Omit it to create a limit.
+ * @param {Partial<Api<"Limit">>} [limit]  The limit to edit. Omit it to create a limit.
  */
 export async function editLimit(limit) {
   const { properties: fields = {} } = await schemaOf("LimitRequest");

@@ -3,7 +3,7 @@
 
 import { h, html } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
-import { path, request } from "../lib/api.js";
+import { get, path, request } from "../lib/api.js";
 import { useResource } from "../lib/resource.js";
 import { navigate, link } from "../lib/router.js";
 import { Card, DetailList, PageHeader, loaded, StateBadge } from "../lib/components.js";
@@ -11,6 +11,7 @@ import { table } from "../lib/table.js";
 import { Time, formatNumber } from "../lib/format.js";
 import { Link, returnToList } from "../lib/link.js";
 import { HistoryCharts } from "./history.js";
+import { editLimit, formatRate } from "./limits.js";
 import { StateCountsBar, deadLettersColumn, sumStates } from "./state-counts.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
@@ -18,8 +19,18 @@ import { StateCountsBar, deadLettersColumn, sumStates } from "./state-counts.js"
 /** @param {{params: Record<string, string>}} props */
 export default function Queue({ params }) {
   const name = params["name"] ?? "";
-  const queue = useResource(path("/v1/queues/{name}", name), { watch: ["queue:" + name, "job"] });
+  const queue = useResource(path("/v1/queues/{name}", name), { watch: ["queue:" + name, "limit", "job"] });
   return loaded(queue, (q) => h(QueueDetails, { queue: q }));
+}
+
+/**
+ * Opens the form for a queue's limit. It starts from the queue's own declaration, which has the description,
+ * or else from the pattern that the new limit will replace.
+ * @param {string} key
+ * @param {Api<"QueueLimit">} [limit]
+ */
+async function editQueueLimit(key, limit) {
+  await editLimit(limit?.key === key ? await get(path("/v1/limits/{key}", key)) : { ...limit, key });
 }
 
 /** @param {{queue: Api<"Queue">}} props */
@@ -27,6 +38,7 @@ function QueueDetails({ queue: q }) {
   const pause = request("POST", path("/v1/queues/{name}/pause", q.name));
   const resume = request("POST", path("/v1/queues/{name}/resume", q.name));
   const jobs = (/** @type {string} */ state) => link("jobs", { filter: `queue=${q.name} state=${state}` });
+  const key = "queue:" + q.name;
   const size = Object.values(q.counts).reduce((a, b) => Number(a) + Number(b), 0);
   return html`<${PageHeader} title=${q.name} note=${q.paused && html`<${StateBadge} of="paused" /> <${Time} at=${q.paused_at} ago />${q.paused_by && ` by ${q.paused_by}`}${q.reason && `: ${q.reason}`}`}>
       <${Actions}
@@ -52,15 +64,23 @@ function QueueDetails({ queue: q }) {
                 cli: ["queue", "pause", q.name],
                 done: `Queue ${q.name} paused`,
               },
-          size === 0 && {
-            label: "Delete",
+          {
+            label: "Set limit",
             needs: "operate",
-            danger: true,
-            call: request("DELETE", path("/v1/queues/{name}", q.name)),
-            cli: ["queue", "rm", q.name],
-            done: `Queue ${q.name} deleted`,
-            then: () => returnToList("queues"),
+            call: request("PATCH", path("/v1/limits/{key}", key), { body: { concurrency: q.limit?.concurrency ?? 1 } }),
+            cli: ["limit", "set", key, "--concurrency", q.limit?.concurrency ?? 1],
+            run: () => void editQueueLimit(key, q.limit),
           },
+          size === 0 &&
+            !q.unused && {
+              label: "Delete",
+              needs: "operate",
+              danger: true,
+              call: request("DELETE", path("/v1/queues/{name}", q.name)),
+              cli: ["queue", "rm", q.name],
+              done: `Queue ${q.name} deleted`,
+              then: () => returnToList("queues"),
+            },
         ]}
       />
     </>
@@ -78,6 +98,9 @@ function QueueDetails({ queue: q }) {
             >`,
           ],
           ["Scheduled", html`<a href=${jobs("scheduled")}>${formatNumber(sumStates(q.counts, "scheduled"))}</a>`],
+          q.limit?.concurrency && ["Concurrency limit", formatNumber(q.limit.concurrency)],
+          q.limit?.rate && ["Rate limit", formatRate(q.limit.rate)],
+          q.limit?.weight && ["Weight", formatNumber(q.limit.weight)],
           ["Completed/min", formatNumber(q.completed_last_minute)],
           ["Errors/min", formatNumber(q.failed_last_minute)],
           [
