@@ -114,6 +114,8 @@ func exerciseJobs(t *testing.T, c *client.Client) {
 
 func exerciseQueues(t *testing.T, c *client.Client) {
 	ctx := t.Context()
+	mustSucceed(t, c.Queues.SetLimit(ctx, "mail", client.LimitChange{Concurrency: new(2)}))
+	equal(t, *must(c.Queues.Get(ctx, "mail", true)).Limit, api.QueueLimit{Key: "queue:mail", Concurrency: 2})
 	mustSucceed(t, c.Queues.Pause(ctx, "mail", "maintenance"))
 	equal(t, must(c.Queues.Get(ctx, "mail", true)).Paused, true)
 	equal(t, must(c.Queues.SetRetention(ctx, "mail", api.RetentionPolicy{Completed: time.Hour})).Name, "mail")

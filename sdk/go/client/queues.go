@@ -19,7 +19,7 @@ func (s *QueuesService) List(ctx context.Context) ([]api.Queue, error) {
 }
 
 // Get returns the queue with the given name. If linearizable is true, Get fails instead of
-// returning data that may be stale.
+// returning data that may be stale. A queue that has never had a job has no counts, and is marked as Unused.
 func (s *QueuesService) Get(ctx context.Context, name string, linearizable bool) (*api.Queue, error) {
 	r := get(queuePath(name), params{"consistency": consistency(linearizable)}.encode())
 	return fetch[api.Queue](ctx, s.client, r)
@@ -35,6 +35,13 @@ func (s *QueuesService) Pause(ctx context.Context, name, reason string) error {
 // time.
 func (s *QueuesService) PauseUntil(ctx context.Context, name, reason string, until time.Time) error {
 	return s.client.do(ctx, post(queuePath(name)+"/pause", api.PauseRequest{Reason: reason, Until: until}), nil)
+}
+
+// SetLimit changes a queue's weight, or its concurrency or rate limit across all agents. The limit
+// also covers jobs that are already waiting or running, and the queue does not need to exist yet.
+// It needs the operate permission.
+func (s *QueuesService) SetLimit(ctx context.Context, name string, change LimitChange) error {
+	return s.client.do(ctx, patch(limitPath("queue:"+name), change), nil)
 }
 
 // SetRetention sets how long finished jobs in a queue are retained. The policy also applies to

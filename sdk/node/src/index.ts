@@ -15,7 +15,7 @@ export type { JobHandle, StoredResult, TaskJob } from "./client/job-handle.js";
 export type { Artifacts, UploadOptions } from "./client/artifacts.js";
 export type { Batches, FromAttempt } from "./client/batches.js";
 export type { DeadLetterRetryOptions, DeadLetterSelection, DeadLetters, PurgeOptions } from "./client/dead-letters.js";
-export type { Queues, RetentionPolicy } from "./client/queues.js";
+export type { QueueLimitChange, Queues, RetentionPolicy } from "./client/queues.js";
 export type { RunFilter, Runs } from "./client/runs.js";
 export type { MaintenanceOptions, MergePatch, ScheduleFilter, Schedules } from "./client/schedules.js";
 export type { Twins } from "./client/twins.js";

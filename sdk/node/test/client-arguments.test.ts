@@ -43,7 +43,7 @@ const signatures: [target: object, methods: string, ...args: unknown[]][] = [
 	[client.deadLetters, "list summary"],
 	[client.deadLetters, "retry purge", { filter: {} }],
 	[client.queues, "list"],
-	[client.queues, "get pause resume delete", "name"],
+	[client.queues, "get pause resume setLimit delete", "name"],
 	[client.queues, "setRetention", "name", "1h"],
 	[client.runs, "list"],
 	[client.runs, "start", "name"],
@@ -114,7 +114,8 @@ it("keeps every name and ID within its path segment", async () => {
 			}
 			if (arg === "name") {
 				await assert.rejects(callWith(special), { name: "OrreryError" }, label);
-				assert(proxy.requests.pop()!.path.split("/").map(decodeURIComponent).includes(special), label);
+				const segments = proxy.requests.pop()!.path.split("/").map(decodeURIComponent);
+				assert(segments.includes(special) || segments.includes(`queue:${special}`), label);
 			}
 		}
 	}

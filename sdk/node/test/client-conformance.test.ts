@@ -70,6 +70,14 @@ it("signals jobs", async () => {
 });
 
 it("manages queues", async () => {
+	assert.equal((await queues.get("mail")).unused, true);
+	await queues.setLimit("mail", { concurrency: 2, weight: 3, rate: { n: 5, per: "1s", burst: 5 } });
+	await queues.setLimit("mail", { weight: null, rate: { n: 9, per: hour } });
+	assert.deepEqual((await queues.get("mail", { linearizable })).limit, {
+		key: "queue:mail",
+		concurrency: 2,
+		rate: { n: 9, per: "1h" },
+	});
 	assert((await queues.pause("mail", { reason: "outage", for: hour })).pausedUntil);
 	assert.equal((await queues.get("mail", { linearizable })).reason, "outage");
 	assert.equal((await queues.setRetention("mail", { failed: 2 * hour })).retention?.failed, "2h");

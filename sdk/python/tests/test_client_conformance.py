@@ -91,6 +91,12 @@ def signals(client: Client) -> None:
 
 
 def queues(client: Client) -> None:
+    assert client.queue("mail").unused and not client.resume_queue("mail").counts
+    client.set_queue_limit("mail", concurrency=2, weight=3, rate={"n": 5, "per": "1s", "burst": 5})
+    client.set_queue_limit("mail", weight=None, rate={"n": 9, "per": HOUR})
+    limit = client.queue("mail").limit
+    assert limit and (limit.concurrency, limit.weight) == (2, None)
+    assert limit.rate and (limit.rate.n, limit.rate.per, limit.rate.burst) == (9, HOUR, None)
     assert client.pause_queue("mail", "outage", until=HOUR).paused_until
     assert client.queue("mail").reason == "outage"
     retention = client.set_queue_retention("mail", {"failed": "30d"}).retention

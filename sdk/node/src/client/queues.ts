@@ -1,3 +1,4 @@
+import { checkOptions } from "../check-options.js";
 import { formatDuration, requestBody } from "../encode.js";
 import type { Duration } from "../scalars.js";
 import type { PauseRequest, Queue } from "../types.js";
@@ -8,9 +9,19 @@ import type { ReadOptions } from "./queries.js";
 /** How long finished jobs are kept: one duration for all terminal states, or one for each state. */
 export type RetentionPolicy = Duration | { [State in keyof NonNullable<Queue["retention"]>]?: Duration };
 
+/** A change to a queue's limit. Omitted values are unchanged, and `null` removes a value. */
+export interface QueueLimitChange extends Abortable {
+	/** The maximum number of the queue's jobs that run at the same time, across all agents. */
+	concurrency?: number | null;
+	/** At most `n` jobs start in each period. After an idle period, `burst` jobs may start together. */
+	rate?: { n: number; per: Duration; burst?: number } | null;
+	/** The queue's share of each agent's slots. Defaults to 1. */
+	weight?: number | null;
+}
+
 const path = (name: string) => `/v1/queues/${segment(name)}`;
 
-/** Queue statistics, pauses and retention. Available as `client.queues`. */
+/** Queue statistics, pauses, limits and retention. Available as `client.queues`. */
 export class Queues {
 	readonly #api: API;
 
@@ -23,7 +34,7 @@ export class Queues {
 		return (await this.#api.get<{ queues: Queue[] }>("/v1/queues", options)).queues;
 	}
 
-	/** Returns a queue and its job counts. */
+	/** Returns a queue and its job counts. If it has never had a job, the counts are empty and `unused` is true. */
 	async get(name: string, options: ReadOptions = {}): Promise<Queue> {
 		return this.#api.get(path(name), options);
 	}
@@ -39,6 +50,22 @@ export class Queues {
 	/** Resumes a paused queue. */
 	async resume(name: string, options: Abortable = {}): Promise<Queue> {
 		return this.#api.post(`${path(name)}/resume`, options);
+	}
+
+	/**
+	 * Changes a queue's weight, concurrency or rate. The limit also covers jobs that are already waiting or
+	 * running. It needs the operate permission.
+	 */
+	async setLimit(name: string, change: QueueLimitChange): Promise<void> {
+		checkOptions(change, ["concurrency", "rate", "weight", "signal"]);
+		const { signal, concurrency, rate, weight } = change;
+		const body = JSON.stringify({
+			concurrency,
+			weight,
+			// A merge patch that omits the burst would keep the old one.
+			rate: rate && { ...rate, per: formatDuration(rate.per), burst: rate.burst ?? null },
+		});
+		await this.#api.write("PATCH", `/v1/limits/queue:${segment(name)}`, { signal }, { body });
 	}
 
 	/**

@@ -10,6 +10,7 @@ from typing_extensions import Unpack
 
 from ..._submission_gen import Duration, JobFilter, Retention
 from ...records import DeadLetterResult, DeadLetters, Queue
+from ..queue_limit import QueueLimitChange, queue_limit_patch
 from ..request import api_path
 from ..values import filter_query, format_duration, json_object, to_json_value, to_query_value
 from .base import BaseClient
@@ -22,7 +23,7 @@ class QueueMethods(BaseClient):
         return [Queue(item) for item in response["queues"]]
 
     async def queue(self, name: str) -> Queue:
-        """Returns a queue. Raises NotFound if it does not exist."""
+        """Returns a queue. If it has never had a job, its counts are empty and `unused` is true."""
         return Queue(await self._send("GET", api_path("queues", name)))
 
     async def pause_queue(self, name: str, reason: str = "", *, until: datetime | timedelta | None = None) -> Queue:
@@ -36,6 +37,14 @@ class QueueMethods(BaseClient):
     async def resume_queue(self, name: str) -> Queue:
         """Resumes a paused queue."""
         return Queue(await self._send("POST", api_path("queues", name, "resume")))
+
+    async def set_queue_limit(self, name: str, **change: Unpack[QueueLimitChange]) -> None:
+        """Changes a queue's `weight`, or its `concurrency` or `rate` across all agents.
+
+        Omitted values are unchanged, and None removes a value. A rate looks like {"n": 100, "per": "1m"}.
+        The limit also covers jobs that are already waiting or running. It needs the operate permission.
+        """
+        await self._send("PATCH", api_path("limits", "queue:" + name), queue_limit_patch(change))
 
     async def set_queue_retention(self, name: str, retention: Retention | Duration | str) -> Queue:
         """Sets how long a queue's finished jobs are kept: one duration, or a duration for each state."""
