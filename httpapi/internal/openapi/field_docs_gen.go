@@ -1863,7 +1863,7 @@ var fieldDocs = map[string]string{
 
 	"api.LimitRequest.rate": "The maximum rate at which jobs with this key may start, in units per period. A job uses one unit by default. If you omit this field, the rate limit that the jobs were submitted with applies.",
 
-	"api.LimitRequest.weight": "The fair-queue weight of the tenant with this fairness key, relative to the default weight of 1.",
+	"api.LimitRequest.weight": "The share of the tenant with this fairness key, or of the queue for the key queue:NAME, relative to the default weight of 1.",
 
 	"api.Limit.declared": "True if a limit was declared for this exact key or pattern. False if the key is listed only because jobs use it.",
 
@@ -1955,6 +1955,10 @@ var fieldDocs = map[string]string{
 
 	"api.Queue.counts": "The number of jobs in each state. States with no jobs are omitted.",
 
+	"api.Queue.limit": "The limit that applies to the whole queue. Omitted if none is declared.",
+
+	"api.Queue.unused": "True if the queue has never had a job, a pause or a retention policy, or was deleted. Queue lists omit such queues.",
+
 	"api.Queue.types": "Statistics for up to 100 job types, starting with the type that has the most waiting and running jobs. Omitted in queue lists.",
 
 	"api.Queue.omitted_types": "The number of job types that are not listed.",
@@ -1962,6 +1966,14 @@ var fieldDocs = map[string]string{
 	"api.Queue.tenants": "Up to 100 tenants of the queue, in the order in which the fair queue will serve them. Omitted in queue lists.",
 
 	"api.Queue.omitted_tenants": "The number of tenants that are not listed.",
+
+	"api.QueueLimit.key": "The key of the declared limit: queue:NAME, or a pattern such as queue:*.",
+
+	"api.QueueLimit.concurrency": "The maximum number of the queue's jobs that run at the same time, across all agents.",
+
+	"api.QueueLimit.rate": "The maximum rate at which the queue's jobs start, across all agents.",
+
+	"api.QueueLimit.weight": "The queue's share of each agent's slots, relative to the default weight of 1.",
 
 	"api.QueueBacklog.backlog": "The number of jobs that are pending, dispatched or running. Pending jobs do not count while the queue is paused. Delayed, retrying and suspended jobs count once they are due.",
 

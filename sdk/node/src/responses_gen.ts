@@ -1596,6 +1596,8 @@ export interface components {
              * @description The number of attempts that failed or timed out in the last minute. The one-minute window can lag by up to ten seconds.
              */
             failedLastMinute: number;
+            /** @description The limit that applies to the whole queue. Omitted if none is declared. */
+            limit?: components["schemas"]["QueueLimit"];
             name: string;
             /** @description The queue's namespace. It is "" for the default namespace. */
             namespace?: string;
@@ -1637,6 +1639,24 @@ export interface components {
             tenants?: components["schemas"]["TenantStatus"][];
             /** @description Statistics for up to 100 job types, starting with the type that has the most waiting and running jobs. Omitted in queue lists. */
             types?: components["schemas"]["TypeStats"][];
+            /** @description True if the queue has never had a job, a pause or a retention policy, or was deleted. Queue lists omit such queues. */
+            unused?: boolean;
+        };
+        QueueLimit: {
+            /**
+             * Format: int64
+             * @description The maximum number of the queue's jobs that run at the same time, across all agents.
+             */
+            concurrency?: number;
+            /** @description The key of the declared limit: queue:NAME, or a pattern such as queue:*. */
+            key: string;
+            /** @description The maximum rate at which the queue's jobs start, across all agents. */
+            rate?: components["schemas"]["RateLimit"];
+            /**
+             * Format: int64
+             * @description The queue's share of each agent's slots, relative to the default weight of 1.
+             */
+            weight?: number;
         };
         Rate: {
             /**
@@ -1668,6 +1688,23 @@ export interface components {
              * @enum {string}
              */
             whenFull?: "queue" | "drop" | "cancel_oldest" | "keep_newest";
+        };
+        RateLimit: {
+            /**
+             * Format: int64
+             * @description The number of units that jobs can consume in a single burst after an idle period. By default, jobs start at evenly spaced intervals.
+             */
+            burst?: number;
+            /**
+             * Format: int64
+             * @description The number of units available in each period. A job consumes its units when it starts.
+             */
+            n: number;
+            /**
+             * @description The length of the period.
+             * @example 1h30m
+             */
+            per: string;
         };
         Reason: {
             /** @description Classifies the reason, such as queue_paused or finished. Later versions may add kinds. */

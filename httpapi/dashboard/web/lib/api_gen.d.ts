@@ -3080,7 +3080,7 @@ export interface components {
             rate?: components["schemas"]["RateLimit"];
             /**
              * Format: int64
-             * @description The fair-queue weight of the tenant with this fairness key, relative to the default weight of 1.
+             * @description The share of the tenant with this fairness key, or of the queue for the key queue:NAME, relative to the default weight of 1.
              */
             weight?: number;
         };
@@ -3091,7 +3091,7 @@ export interface components {
             description?: string | null;
             /** @description The maximum rate at which jobs with this key may start, in units per period. A job uses one unit by default. If you omit this field, the rate limit that the jobs were submitted with applies. */
             rate?: components["schemas"]["RateLimitPatch"] | null;
-            /** @description The fair-queue weight of the tenant with this fairness key, relative to the default weight of 1. */
+            /** @description The share of the tenant with this fairness key, or of the queue for the key queue:NAME, relative to the default weight of 1. */
             weight?: number | null;
         };
         LogGap: {
@@ -3893,6 +3893,8 @@ export interface components {
              * @description The number of attempts that failed or timed out in the last minute. The one-minute window can lag by up to ten seconds.
              */
             failed_last_minute: number;
+            /** @description The limit that applies to the whole queue. Omitted if none is declared. */
+            limit?: components["schemas"]["QueueLimit"];
             name: string;
             /** @description The queue's namespace. It is "" for the default namespace. */
             namespace?: string;
@@ -3934,6 +3936,8 @@ export interface components {
             tenants?: components["schemas"]["TenantStatus"][];
             /** @description Statistics for up to 100 job types, starting with the type that has the most waiting and running jobs. Omitted in queue lists. */
             types?: components["schemas"]["TypeStats"][];
+            /** @description True if the queue has never had a job, a pause or a retention policy, or was deleted. Queue lists omit such queues. */
+            unused?: boolean;
         };
         QueueBacklog: {
             /**
@@ -3941,6 +3945,22 @@ export interface components {
              * @description The number of jobs that are pending, dispatched or running. Pending jobs do not count while the queue is paused. Delayed, retrying and suspended jobs count once they are due.
              */
             backlog: number;
+        };
+        QueueLimit: {
+            /**
+             * Format: int64
+             * @description The maximum number of the queue's jobs that run at the same time, across all agents.
+             */
+            concurrency?: number;
+            /** @description The key of the declared limit: queue:NAME, or a pattern such as queue:*. */
+            key: string;
+            /** @description The maximum rate at which the queue's jobs start, across all agents. */
+            rate?: components["schemas"]["RateLimit"];
+            /**
+             * Format: int64
+             * @description The queue's share of each agent's slots, relative to the default weight of 1.
+             */
+            weight?: number;
         };
         QueueList: {
             queues: components["schemas"]["Queue"][];

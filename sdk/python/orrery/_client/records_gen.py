@@ -935,6 +935,8 @@ class Queue(Record):
     failed_last_minute: int
     """The number of attempts that failed or timed out in the last minute. The one-minute window can lag by
     up to ten seconds."""
+    limit: QueueLimit | None
+    """The limit that applies to the whole queue. Omitted if none is declared."""
     name: str
     namespace: str | None
     """The queue's namespace. It is "" for the default namespace."""
@@ -961,6 +963,20 @@ class Queue(Record):
     types: list[TypeStats]
     """Statistics for up to 100 job types, starting with the type that has the most waiting and running
     jobs. Omitted in queue lists."""
+    unused: bool
+    """True if the queue has never had a job, a pause or a retention policy, or was deleted. Queue lists
+    omit such queues."""
+
+
+class QueueLimit(Record):
+    concurrency: int | None
+    """The maximum number of the queue's jobs that run at the same time, across all agents."""
+    key: str
+    """The key of the declared limit: queue:NAME, or a pattern such as queue:*."""
+    rate: RateLimit | None
+    """The maximum rate at which the queue's jobs start, across all agents."""
+    weight: int | None
+    """The queue's share of each agent's slots, relative to the default weight of 1."""
 
 
 class Rate(Record):
@@ -982,6 +998,16 @@ class Rate(Record):
     """The number of units that the job uses. Defaults to 1."""
     when_full: Literal["queue", "drop", "cancel_oldest", "keep_newest"] | None
     """The action if the rate limit is reached: queue (the default) or drop."""
+
+
+class RateLimit(Record):
+    burst: int | None
+    """The number of units that jobs can consume in a single burst after an idle period. By default, jobs
+    start at evenly spaced intervals."""
+    n: int
+    """The number of units available in each period. A job consumes its units when it starts."""
+    per: timedelta
+    """The length of the period."""
 
 
 class Reason(Record):

@@ -12,6 +12,7 @@ from typing_extensions import Unpack
 
 from ..._submission_gen import Duration, JobFilter, Retention
 from ...records import DeadLetterResult, DeadLetters, Queue
+from ..queue_limit import QueueLimitChange, queue_limit_patch
 from ..request import api_path
 from ..values import filter_query, format_duration, json_object, to_json_value, to_query_value
 from .base_gen import BaseClient
@@ -24,7 +25,7 @@ class QueueMethods(BaseClient):
         return [Queue(item) for item in response["queues"]]
 
     def queue(self, name: str) -> Queue:
-        """Returns a queue. Raises NotFound if it does not exist."""
+        """Returns a queue. If it has never had a job, its counts are empty and `unused` is true."""
         return Queue(self._send("GET", api_path("queues", name)))
 
     def pause_queue(self, name: str, reason: str = "", *, until: datetime | timedelta | None = None) -> Queue:
@@ -38,6 +39,14 @@ class QueueMethods(BaseClient):
     def resume_queue(self, name: str) -> Queue:
         """Resumes a paused queue."""
         return Queue(self._send("POST", api_path("queues", name, "resume")))
+
+    def set_queue_limit(self, name: str, **change: Unpack[QueueLimitChange]) -> None:
+        """Changes a queue's `weight`, or its `concurrency` or `rate` across all agents.
+
+        Omitted values are unchanged, and None removes a value. A rate looks like {"n": 100, "per": "1m"}.
+        The limit also covers jobs that are already waiting or running. It needs the operate permission.
+        """
+        self._send("PATCH", api_path("limits", "queue:" + name), queue_limit_patch(change))
 
     def set_queue_retention(self, name: str, retention: Retention | Duration | str) -> Queue:
         """Sets how long a queue's finished jobs are kept: one duration, or a duration for each state."""
