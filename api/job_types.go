@@ -41,6 +41,7 @@ type TypeDefaults struct {
 	FairnessKeyFrom string            `json:"fairness_key_from,omitempty" maxLength:"500"`
 	Requires        string            `json:"requires,omitempty" maxLength:"2000"`
 	Placement       string            `json:"placement,omitempty" maxLength:"200"`
+	OnFailure       string            `json:"on_failure,omitempty" maxLength:"200"`
 }
 
 // ErrorRule selects the action for failures that match a pattern.

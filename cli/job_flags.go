@@ -54,6 +54,7 @@ var submissionFlagsByField = map[string]submissionFlag{
 	"depends_on":        {"depends-on", "start only after the jobs with these comma-separated `ids` have finished"},
 	"batch":             {"batch", "`id` of an open batch to add the job to"},
 	"secrets":           {"secret", "comma-separated `names` of the secrets that the handler needs"},
+	"on_failure":        {"on-failure", "`type` of a job to create if this job fails, times out or expires"},
 	"type":              {},
 	"payload_bytes":     {},
 	"retry":             {}, // see registerRetryFlags

@@ -99,6 +99,8 @@ func (a *app) showJob(ctx context.Context, j *job.Job, now time.Time, reasons []
 		"parent", parentText(j.Parent),
 		"batch", output.NumberOrEmpty(int(j.Batch)),
 		"callback of batch", output.NumberOrEmpty(int(j.CallbackOf)),
+		"on failure", onFailureText(j),
+		"handles failure of", failedJobText(j.FailureOf),
 		"priority", j.Priority,
 		"attempts", attemptSummaryText(j),
 		"continued", continuationsText(j.Steps),
@@ -257,4 +259,19 @@ func stepRefText(of *job.StepRef) string {
 		return fmt.Sprintf("%s[%d] of run %d", of.Step, of.Item, of.Run)
 	}
 	return fmt.Sprintf("%s of run %d", of.Step, of.Run)
+}
+
+// onFailureText names the type of a job's failure handler, and the latest job of that type.
+func onFailureText(j *job.Job) string {
+	if j.FailureHandler == 0 {
+		return j.OnFailure
+	}
+	return fmt.Sprintf("%s (job %d)", j.OnFailure, j.FailureHandler)
+}
+
+func failedJobText(f *job.FailedJob) string {
+	if f == nil {
+		return ""
+	}
+	return fmt.Sprintf("job %d (%s)", f.ID, f.State)
 }

@@ -127,6 +127,7 @@ func typeDefaultsText(d *job.Defaults) string {
 	}
 	add("requires", d.Requires != "", d.Requires)
 	add("placement", d.Placement != "", d.Placement)
+	add("on_failure", d.OnFailure != "", d.OnFailure)
 	add("fairness_key", d.FairnessKey != "" || d.FairnessKeyFrom != "", cmp.Or(d.FairnessKey, d.FairnessKeyFrom))
 	return strings.Join(parts, " ")
 }

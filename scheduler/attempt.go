@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/wire"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
+	"github.com/orrery-io/orrery/internal/wording"
 	"github.com/orrery-io/orrery/scheduler/internal/timerq"
 	"github.com/orrery-io/orrery/scheduler/leader"
 )
@@ -227,7 +228,7 @@ func (t *leaderTerm) sendDispatch(att *attempt, row *model.Job, now time.Duratio
 		Payload: row.Payload, PayloadBytes: row.PayloadBytes, CreatedUnixMillis: int64(row.CreatedAt),
 		TimeoutMillis: int64(row.Timeout), LeaseMillis: int64(row.AttemptLease()), Metadata: row.Metadata.Map(), Tags: row.Tags,
 		CorrelationID: row.CorrelationID, Traceparent: t.scheduler.cfg.Tracer.AttemptTraceparent(row), Schedule: row.Schedule, PlannedTickMillis: int64(row.Tick),
-		Batch: row.Batch, CallbackOfBatch: row.CallbackOf,
+		Batch: row.Batch, CallbackOfBatch: row.CallbackOf, FailureOf: failedJobMessage(row.FailureOf),
 		SnoozeCount: row.Snoozed, Checkpoint: row.CheckpointData(),
 		DispatchSeq: att.dispatchSeq, StartWithinMillis: startWithinMillis, Secrets: secrets,
 		HasKey: row.Unique != nil || row.IdempotencyKey != "",
@@ -237,6 +238,20 @@ func (t *leaderTerm) sendDispatch(att *attempt, row *model.Job, now time.Duratio
 	if att.cancelRequested {
 		t.sendCancel(att, now, fx)
 	}
+}
+
+// failedJobMessage converts f, which may be nil, for a dispatch.
+func failedJobMessage(f *job.FailedJob) *wire.FailedJob {
+	if f == nil {
+		return nil
+	}
+
+	m := &wire.FailedJob{ID: f.ID, State: f.State.String()}
+	if f.Error != nil {
+		m.ErrorKind = f.Error.Kind
+		m.ErrorMessage = wording.Text(f.Error.Message)
+	}
+	return m
 }
 
 // maxRateLimitedStartDelay is the maximum time between the dispatch and the start of a rate-limited

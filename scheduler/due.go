@@ -8,9 +8,11 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/lang/budget"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/chanutil"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
+	"github.com/orrery-io/orrery/scheduler/admission"
 	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
@@ -21,6 +23,9 @@ const (
 	// maxBytesPerReadyCommand limits the size of the rows that one MarkPending command loads into memory.
 	maxBytesPerReadyCommand = 2 << 20
 )
+
+// maxHandlerBytesPerPage limits the payloads of the failure handlers in one proposal.
+const maxHandlerBytesPerPage = 2 << 20
 
 // maxDueLoopSleep is the longest that runWhenDue sleeps at a time. A timer is not adjusted when the
 // wall clock changes, so the loop must wake up regularly to notice such a change.
@@ -83,9 +88,10 @@ func (a *wallClockAlarm) clearIfDue(now job.Time) time.Duration {
 // processor reads the next due time and the next start deadline from the database, and sleeps until
 // then. If a job with an earlier time is added, the event feed wakes the processor.
 type dueJobProcessor struct {
-	machine stateMachine
-	propose leader.ProposeFunc
-	log     *slog.Logger
+	machine  stateMachine
+	admitter *admission.Admitter
+	propose  leader.ProposeFunc
+	log      *slog.Logger
 
 	dueAlarm, expiryAlarm wallClockAlarm
 }
@@ -108,6 +114,14 @@ func (p *dueJobProcessor) watchExpiry(row *model.Job) {
 	}
 	if hasStartDeadline(row) {
 		p.expiryAlarm.wakeNoLaterThan(row.ExpiresAt)
+	}
+}
+
+// watchFailure wakes expiryLoop if the event's job may need a failure handler. An event that was read from
+// the store may lack its row.
+func (p *dueJobProcessor) watchFailure(e *model.Event) {
+	if model.StartsFailureHandler(e.State) && (e.Row == nil || e.Row.AwaitsFailureHandler()) {
+		p.expiryAlarm.wakeNoLaterThan(e.Time)
 	}
 }
 
@@ -152,13 +166,25 @@ func (p *dueJobProcessor) findDueJobs(ctx context.Context, now job.Time) (items 
 }
 
 // findExpiredJobs returns the commands that expire jobs whose start deadline has passed, that release
-// the remaining dependents of finished jobs, and that stop children.
+// the remaining dependents of finished jobs, that stop children, and that create failure handlers.
 func (p *dueJobProcessor) findExpiredJobs(ctx context.Context, now job.Time) (items []command.Item, next job.Time, err error) {
 	ids, next, err := p.machine.JobIDsDueForCheck(ctx, now, maxProposalItems)
+	handlerBytes, work := 0, 0
 	for _, id := range ids {
+		if handlerBytes > maxHandlerBytesPerPage || work > admission.MaxRequestCost {
+			break
+		}
+
 		switch row, err := p.machine.Job(ctx, id); {
 		case err != nil:
 			p.log.WarnContext(ctx, "cannot read job to check its expiry", obs.JobID(id), obs.Err(err))
+		case row.AwaitsFailureHandler():
+			b := budget.WithLimit(admission.MaxRequestCost)
+			c := p.admitter.WithBudget(b).AdmitFailureHandler(row, now)
+			items = append(items, command.Item{Command: c})
+			handlerBytes += model.SpecSize(&c.Spec)
+			work += b.Used()
+			next = now // the job may need more, and the page may end early
 		case row.NotifyingDependents():
 			items = append(items, command.Item{Command: &command.NotifyDependents{Job: id}})
 		case row.CancellingChildren(), row.StepDeadline() != 0:

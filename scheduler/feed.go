@@ -146,6 +146,7 @@ func (t *leaderTerm) handleFeedEvent(events []model.Event, i int, now time.Durat
 	if e.Subject.Kind != job.KindJob {
 		return
 	}
+	t.dueJobProcessor.watchFailure(e)
 
 	// These events can change a job's group or its place in the group. A job that is still pending is added again
 	// below.

@@ -15,6 +15,7 @@ import (
 	"github.com/orrery-io/orrery/internal/shared/wire"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 	"github.com/orrery-io/orrery/internal/telemetry/tracing"
+	"github.com/orrery-io/orrery/scheduler/admission"
 	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
@@ -23,6 +24,8 @@ import (
 type Config struct {
 	// Machine is this node's state machine.
 	Machine *fsm.Machine
+	// Admitter admits failure handlers.
+	Admitter *admission.Admitter
 	// Propose appends commands to the Raft log and returns their results.
 	Propose leader.ProposeFunc
 	// ConfirmLeadership asks a quorum whether this node is still the leader in the given term, and

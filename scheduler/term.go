@@ -88,7 +88,7 @@ func newTerm(s *Scheduler, number uint64) *leaderTerm {
 		agents: newAgentRegistry(), sequencer: messageSequencer{lastSeq: number << seqCounterBits}, leaderConfirmQueue: newConfirmQueue(),
 	}
 	t.dueJobProcessor = dueJobProcessor{
-		machine: store, propose: s.proposeWithRetry, log: t.log,
+		machine: store, admitter: s.cfg.Admitter, propose: s.proposeWithRetry, log: t.log,
 		dueAlarm: wallClockAlarm{wakeup: newWakeChannel()}, expiryAlarm: wallClockAlarm{wakeup: newWakeChannel()},
 	}
 

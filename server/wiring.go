@@ -157,8 +157,10 @@ func (s *Server) openClusterComponents(context.Context) (err error) {
 		}
 	}
 	s.agentRelay = s.newRelay()
+	s.createCaches()
 	s.scheduler = scheduler.New(withSchedulerMemoryLimits(s.memoryBudget, scheduler.Config{
 		MaxGroupBytes:     s.cfg.simulationOverrides.SchedulerMaxGroupBytes,
+		Admitter:          s.admitter,
 		Machine:           s.stateMachine,
 		Propose:           s.propose,
 		ConfirmLeadership: s.confirmLeadership,
@@ -170,7 +172,6 @@ func (s *Server) openClusterComponents(context.Context) (err error) {
 		Log:               s.log,
 		Registerer:        s.metricsRegistry,
 	}))
-	s.createCaches()
 	workflows, err := s.newRunService()
 	if err != nil {
 		return err

@@ -57,6 +57,8 @@ type Defaults struct {
 	// Placement is how to choose among the eligible agents: least_loaded, round_robin, pack, lowest GAUGE,
 	// highest GAUGE, spread LABEL or sticky KEY.
 	Placement string `json:"placement,omitempty" msg:"pc,omitempty"`
+	// OnFailure is the type of a job to create each time a job ends as failed, timed out or expired.
+	OnFailure string `json:"on_failure,omitempty" msg:"of,omitempty"`
 }
 
 // ErrorAction is the action that an error rule takes for a matching failure.

@@ -101,6 +101,7 @@ func sampleCommands() []Command {
 		&ResumeCluster{EndDelay: true},
 		&DeleteQueue{Queue: "q"},
 		&NotifyDependents{Job: 1},
+		&CreateFailureHandler{Job: 1, FailureRev: 2, Spec: model.Spec{Type: "t"}, Rejection: &job.Failure{Kind: "k"}},
 	}...)
 }
 

@@ -357,6 +357,21 @@ type NotifyDependents struct {
 // Kind implements Command.
 func (*NotifyDependents) Kind() Kind { return KindNotifyDependents }
 
+// CreateFailureHandler creates the job that handles a job's oldest unhandled failure. It does nothing
+// if that failure already has its handler.
+type CreateFailureHandler struct {
+	Job job.ID `msg:"j"`
+	// FailureRev is the failure's model.UnhandledFailure.Rev.
+	FailureRev uint64 `msg:"r"`
+	// Spec is the handler. The state machine checks that Spec.CreatedBy may submit it.
+	Spec model.Spec `msg:"s"`
+	// Rejection is set if admission rejected the handler, which is then created in the failed state.
+	Rejection *job.Failure `msg:"e,omitempty"`
+}
+
+// Kind implements Command.
+func (*CreateFailureHandler) Kind() Kind { return KindCreateFailureHandler }
+
 // PauseQueue pauses or resumes a queue. It is valid to pause a queue that does not exist yet.
 type PauseQueue struct {
 	Queue  string `msg:"q"`

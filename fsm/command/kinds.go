@@ -124,6 +124,7 @@ const (
 	KindCheckpointResults
 	KindPauseSchedules
 	KindReleaseJob
+	KindCreateFailureHandler
 
 	kindEnd // add new kinds above this line and to kindTable
 )
@@ -187,6 +188,7 @@ var kindTable = [kindEnd]kindInfo{
 	KindSetNamespace:         {"set_namespace", newCommand[SetNamespace], ordinary, 1},
 	KindDeleteNamespace:      {"delete_namespace", newCommand[DeleteNamespace], essential, 1},
 	KindNotifyDependents:     {"notify_dependents", newCommand[NotifyDependents], ordinary, 1},
+	KindCreateFailureHandler: {"create_failure_handler", newCommand[CreateFailureHandler], ordinary, 1},
 	KindCreateBatch:          {"create_batch", newCommand[CreateBatch], newWork, 1},
 	KindCloseBatch:           {"close_batch", newCommand[CloseBatch], ordinary, 1},
 	KindCancelBatch:          {"cancel_batch", newCommand[CancelBatch], ordinary, 1},

@@ -83,6 +83,8 @@ func ChangedJobs(c Command) []job.ID {
 		id = c.Job
 	case *NotifyDependents:
 		id = c.Job
+	case *CreateFailureHandler:
+		id = c.Job
 	case *EditJob:
 		id = c.Job
 	case *MarkPending:

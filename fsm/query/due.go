@@ -41,6 +41,7 @@ func (rd *Reader) DueJobIDs(ctx context.Context, until job.Time, limit int) (due
 // JobIDsDueForCheck returns up to "limit" IDs of these jobs:
 //   - Waiting jobs whose start deadline is at or before the time "until".
 //   - Finished jobs that still have dependents to notify.
+//   - Jobs whose failure handler has yet to be created.
 //   - Jobs that have children to cancel, or a child step that times out by then.
 //
 // It also returns the next deadline, or 0 if there is none.

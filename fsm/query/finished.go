@@ -128,7 +128,7 @@ func (rd *Reader) describeFinishedJobs(ctx context.Context, jobs []*model.Job) (
 	for _, j := range jobs {
 		resumable, rootErr := rd.neededByRoot(ctx, j)
 		err = cmp.Or(err, rootErr)
-		if resumable || slices.Contains(needed, j.ID) || j.HasDependents() {
+		if resumable || slices.Contains(needed, j.ID) || j.HasDependents() || j.AwaitsFailureHandler() {
 			f.NeededJobs++
 			continue
 		}

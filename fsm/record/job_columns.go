@@ -127,11 +127,11 @@ func IndexedReadyAt(j *model.Job) job.Time {
 }
 
 // ExpiryOrNotifyTime returns the value of the expires_at column, which is the time when the leader
-// must next check the job. If the job still has dependents to notify or children to cancel, the value is
-// 1, which means immediately. Otherwise, it is the deadline for the job's start or for one of its child
-// steps, or 0 if there is none.
+// must next check the job. If the job still has dependents to notify, children to cancel or a failure handler
+// to create, the value is 1, which means immediately. Otherwise, it is the deadline for the job's start or for
+// one of its child steps, or 0 if there is none.
 func ExpiryOrNotifyTime(j *model.Job) job.Time {
-	if j.NotifyingDependents() || j.CancellingChildren() {
+	if j.NotifyingDependents() || j.CancellingChildren() || j.AwaitsFailureHandler() {
 		return 1
 	}
 	return cmp.Or(StartDeadline(j), j.StepDeadline())

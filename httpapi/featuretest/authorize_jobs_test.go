@@ -301,3 +301,26 @@ func TestQueueLimitNeedsOperateOnQueue(t *testing.T) {
 		}
 	})
 }
+
+func TestFailureHandlerNeedsPermissionToSubmit(t *testing.T) {
+	withAPI(t, func(t *testing.T, a *testAPI) {
+		const role = `{"role":"%s","namespace":"default","types":["mail.*"],"queues":["default"]}`
+		ann := a.signInAs("ann", fmt.Sprintf(role, "submitter"))
+		root := a.signInAs("root", "operator")
+		id := a.post("/v1/jobs", `{"type":"mail.send","on_failure":"mail.failed"}`, ann...).wantStatus(201).job().ID
+		a.post("/v1/jobs", `{"type":"mail.send","on_failure":"refund"}`, ann...).wantPermissionDenied()
+		a.post("/v1/jobs", `{"type":"mail.send","on_failure":"exec"}`, root...).wantProblem(400, "invalid_value")
+		a.put("/v1/types/mail.send", `{"defaults":{"on_failure":"exec"}}`, root...).wantProblem(400, "invalid_value")
+
+		// The handler's default queue counts, also in an edit.
+		a.put("/v1/types/mail.failed", `{"defaults":{"queue":"prod"}}`, root...).wantStatus(201)
+		a.post("/v1/jobs", `{"type":"mail.send","on_failure":"mail.failed"}`, ann...).wantPermissionDenied()
+		a.patch("/v1/jobs/"+id.String(), `{"payload":1}`, ann...).wantPermissionDenied()
+
+		const defaults = `{"defaults":{"on_failure":"refund"}}`
+		ops := a.signInAs("ops", `{"role":"operator","namespace":"default","types":["mail.*"]}`)
+		a.put("/v1/types/mail.send", defaults, ops...).wantPermissionDenied()
+		a.put("/v1/types/mail.send", defaults, root...).wantStatus(201)
+		a.post("/v1/jobs", `{"type":"mail.send"}`, ann...).wantPermissionDenied()
+	})
+}

@@ -77,7 +77,7 @@ func TestWorkflowSchema(t *testing.T) {
 			t.Fatal(fieldErrs)
 		}
 		for _, f := range api.SubmissionFields() {
-			if f.NotInTemplate || f.Name == "type" || f.Name == "payload" || f.Name == "unique" { // a step cannot be unique
+			if f.NotInTemplate || f.Name == "type" || f.Name == "payload" || f.Name == "unique" || f.Name == "on_failure" { // see model.ValidateStepSpec
 				continue
 			}
 			for _, fieldErr := range s.Check([]byte(`{"workflow":"w","steps":[{"job":"x","` + f.Name + `":null}]}`)) {

@@ -20,7 +20,36 @@ type Relations struct {
 	// version. This is safe because only the newest version appends to them.
 	Dependents              []job.ID `msg:"d,omitempty"`
 	DependentsAwaitingRetry []job.ID `msg:"p,omitempty"`
+	// UnhandledFailures lists the failures whose handlers have yet to be created, oldest first. There are
+	// several if the job was retried and failed again before the leader got to it.
+	UnhandledFailures []UnhandledFailure `msg:"u,omitempty"`
 }
+
+// UnhandledFailure records that a job with Spec.OnFailure ended as failed, timed out or expired.
+type UnhandledFailure struct {
+	// Rev is the job's revision at that time, which identifies the failure.
+	Rev    uint64        `msg:"r"`
+	Failed job.FailedJob `msg:"f"`
+}
+
+// AwaitsFailureHandler reports whether a failure handler has yet to be created for the job.
+func (j *Job) AwaitsFailureHandler() bool {
+	return j.Relations != nil && j.Relations.UnhandledFailures != nil
+}
+
+// FailureHandlerTemplate returns the job that handles a failure of j, before its type's defaults apply.
+func FailureHandlerTemplate(j *Job) *Template {
+	return &Template{
+		Spec: Spec{
+			Type: j.OnFailure, Queue: j.Queue, Priority: job.DefaultPriority,
+			Payload: j.Payload, PayloadBytes: j.PayloadBytes, Metadata: j.Metadata,
+		},
+		OmittedFields: ^FieldOnFailure, // a handler has no handler, so failures cannot form a loop
+	}
+}
+
+// StartsFailureHandler reports whether a job that enters the state gets a failure handler.
+func StartsFailureHandler(s job.State) bool { return s.DeadLetter() || s == job.Expired }
 
 // NotifyingDependents reports whether the job has finished but still has dependents to notify.
 func (j *Job) NotifyingDependents() bool {

@@ -109,6 +109,9 @@ type Spec struct {
 	// Secrets holds the names of the secrets that the handler needs. Only the agent that executes the job
 	// receives their values.
 	Secrets []string `json:"secrets,omitempty" msg:"sx,omitempty"`
+	// OnFailure is the type of a job to create each time this job ends as failed, timed out or expired. That job
+	// gets this job's queue, payload and metadata.
+	OnFailure string `json:"on_failure,omitempty" msg:"ofl,omitempty"`
 	// CreatedBy is the identity that is responsible for the job: its submitter, or the identity that its
 	// schedule or workflow runs as. Omitted on a node without tokens.
 	CreatedBy string `json:"created_by,omitempty" msg:"by,omitempty"`
@@ -157,7 +160,8 @@ type Job struct {
 	ExcludedFromTypeCounts bool `json:"-" msg:"uc,omitempty"`
 	// UnvalidatedInput is set if the job's type or payload came from an agent and was never
 	// validated. This happens when an agent reports a job that it ran for a local schedule, and the
-	// reported type or payload differs from the schedule's. Such a job cannot be retried.
+	// reported type or payload differs from the schedule's. It is also set for a failure handler that
+	// admission rejected. Such a job cannot be retried.
 	UnvalidatedInput bool `json:"-" msg:"ua,omitempty"`
 
 	// Rev is a number that increases with every stored change. It is the first part of the ETag.
@@ -239,6 +243,10 @@ type Job struct {
 	Parent *job.Parent `json:"parent,omitempty" msg:"pa,omitempty"`
 	// CallbackOf is the batch that created this job as a callback.
 	CallbackOf job.ID `json:"callback_of,omitempty" msg:"cb,omitempty"`
+	// FailureOf is the job that named this job's type in on_failure. Omitted unless this job is a failure handler.
+	FailureOf *job.FailedJob `json:"failure_of,omitempty" msg:"fo,omitempty"`
+	// FailureHandler is the job that on_failure created after this job's latest failure.
+	FailureHandler job.ID `json:"failure_handler,omitempty" msg:"fh,omitempty"`
 
 	// Checkpoint is the checkpoint that an attempt saved for the next attempt. GET /v1/jobs/{id}/checkpoint
 	// returns its data.
@@ -257,7 +265,7 @@ type Job struct {
 	// Collected is the payloads that the job's collect policy has gathered so far. When collection ends, they
 	// become the job's payload.
 	Collected *Collected `json:"collected,omitempty" msg:"cl,omitempty"`
-	// Relations holds the job's deduplication key and dependents, or is nil if it has neither.
+	// Relations holds the job's deduplication key, dependents and unhandled failures, or is nil if it has none.
 	Relations *Relations `json:"-" msg:"ti,omitempty"`
 
 	// Ledger is nil until the job has a durable step.

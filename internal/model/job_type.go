@@ -64,4 +64,5 @@ const (
 	FieldFairness // represents both FairnessKey and FairnessKeyFrom
 	FieldRequires
 	FieldPlacement
+	FieldOnFailure
 )

@@ -20,8 +20,9 @@ func CopyRelations(j *Job) Relations {
 func SetRelations(j *Job, r Relations) {
 	r.Dependents = nilIfEmpty(r.Dependents)
 	r.DependentsAwaitingRetry = nilIfEmpty(r.DependentsAwaitingRetry)
+	r.UnhandledFailures = nilIfEmpty(r.UnhandledFailures)
 	j.Relations = nil
-	if r.DedupKey != "" || r.Dependents != nil || r.DependentsAwaitingRetry != nil {
+	if r.DedupKey != "" || r.Dependents != nil || r.DependentsAwaitingRetry != nil || r.UnhandledFailures != nil {
 		j.Relations = &r
 	}
 }

@@ -20,7 +20,7 @@ func stringsSize(list []string) (n int) {
 func SpecSize(s *Spec) int {
 	n := len(s.Type) + len(s.Queue) + len(s.Payload) + len(s.PayloadBytes) + len(s.CorrelationID) + len(s.IdempotencyKey) +
 		len(s.CreatedBy) + len(s.DisplacementScope) + len(s.FairnessKey) + len(s.Requires) + len(s.RestoresAgent) + len(s.Placement) + 8*len(s.Retry.Delays) + stringsSize(s.Tags) + stringsSize(s.KeyExpressions) +
-		stringsSize(s.Retry.On) + stringsSize(s.Retry.Except) + stringsSize(s.Secrets)
+		stringsSize(s.Retry.On) + stringsSize(s.Retry.Except) + stringsSize(s.Secrets) + len(s.OnFailure)
 	for i := range s.Metadata {
 		n += 2*stringOverheadBytes + len(s.Metadata[i].Key) + len(s.Metadata[i].Value)
 	}
@@ -61,6 +61,9 @@ func JobHistorySize(j *Job) int {
 	}
 	if j.Parent != nil {
 		n += 64 + len(j.Parent.Step)
+	}
+	if j.FailureOf != nil {
+		n += 32 + failureSize(j.FailureOf.Error)
 	}
 	if j.Collected != nil {
 		n += j.Collected.Bytes + 24*len(j.Collected.Payloads)

@@ -16,6 +16,7 @@ func DefaultsOf(s *Spec, named FieldSet) *job.Defaults {
 	d := &job.Defaults{
 		Queue: s.Queue, MaxAttempts: s.MaxAttempts, Timeout: s.Timeout, Lease: s.Lease, Tags: s.Tags,
 		Concurrency: s.Concurrency, Rate: s.Rate, FairnessKey: s.FairnessKey, Requires: s.Requires, Placement: s.Placement,
+		OnFailure: s.OnFailure,
 	}
 	if named&FieldQueue == 0 {
 		d.Queue = ""
@@ -71,6 +72,9 @@ func ApplyDefaults(d *job.Defaults, s *Spec, omitted FieldSet) {
 	}
 	if omitted&FieldPlacement != 0 && d.Placement != "" {
 		s.Placement = d.Placement
+	}
+	if omitted&FieldOnFailure != 0 && d.OnFailure != "" {
+		s.OnFailure = d.OnFailure
 	}
 	if omitted&FieldFairness != 0 && d.FairnessKey != "" {
 		s.FairnessKey = d.FairnessKey

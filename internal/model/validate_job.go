@@ -59,6 +59,12 @@ func ValidateSpec(s *Spec) []job.FieldError {
 	if _, problem := ParsePlacement(s.Placement); problem != "" {
 		errs.add("/placement", "%s", problem)
 	}
+	switch {
+	case job.IsPrivilegedType(s.OnFailure):
+		errs.add("/on_failure", "cannot be %s, which is a privileged type", s.OnFailure)
+	case s.OnFailure != "":
+		errs.report("/on_failure", job.ValidateName(s.OnFailure))
+	}
 	errs = append(errs, ValidateTags(s.Tags)...)
 	errs = append(errs, validateSecrets(s)...)
 	errs = append(errs, validate.Labels("/metadata", s.Metadata)...)

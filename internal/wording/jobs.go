@@ -83,6 +83,10 @@ var jobsCatalog = map[*fact.Code]message{
 		hint:    "retry the step with {0}; if that run was terminated, start a new run instead",
 		actions: []action{command(job.ActionRetryRun, "{run}")},
 	},
+	fact.RetryOfRejectedHandler: {
+		text: "job {job} cannot be retried: it was rejected as the failure handler of job {failed}",
+		hint: "correct what its error describes, and submit a new job",
+	},
 	fact.RetryOfUnvalidatedJob: {
 		text:    "job {job} cannot be retried: the job type or payload that its agent reported does not match schedule {schedule}",
 		hint:    "run the current definition with {0}, or submit a new job",

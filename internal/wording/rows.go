@@ -26,7 +26,14 @@ func Job(row *model.Job) *model.Job {
 		row.Error = cause
 		row.Steps = progress
 	}
+	if row.FailureOf != nil {
+		row = wordField(row, failedJob, func(r *model.Job) **job.FailedJob { return &r.FailureOf })
+	}
 	return wordList(row, attempt, func(r *model.Job) *[]job.Attempt { return &r.Attempts })
+}
+
+func failedJob(row *job.FailedJob) *job.FailedJob {
+	return wordField(row, failure, func(r *job.FailedJob) **job.Failure { return &r.Error })
 }
 
 func attempt(row *job.Attempt) *job.Attempt {

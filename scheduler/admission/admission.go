@@ -251,6 +251,9 @@ func (a *Admitter) admit(by access.Principal, namespace string, typ *model.Type,
 	if err := by.CheckJobOfType(namespace, &c.Spec, fairness, typ.Defaults); err != nil {
 		return nil, denial(err)
 	}
+	if err := a.checkFailureHandler(by, namespace, &c.Spec); err != nil {
+		return nil, denial(err)
+	}
 	c.Spec.DisplacementScope = by.DisplacementScope(namespace, &c.Spec, typ.Defaults)
 	computed := slices.Concat(setUniqueDigest(&c.Spec), a.computeLimitKeys(&c.Spec, fairness), a.validateSelector(c.Spec.Requires))
 

@@ -43,6 +43,7 @@ var admissionTestByEntryPoint = map[string]string{
 	"stepapi.continueJob":                "TestAdmissionOfContinuation",
 	"stepapi.startCommand":               "TestAdmissionOfChildren",
 	"runs.buildTransition":               "TestRejectedStepFailsAlone",
+	"admission.AdmitFailureHandler":      "TestFailureHandlerRunsForEachKindOfFailure",
 
 	"scheduler.handleTicks":     "records jobs that an agent has already run; see TestReportedJobMustMatchScheduleToRunAgain",
 	"fsm.runSmokeTest":          "submits a fixed job to a throwaway copy of a backup",
@@ -52,6 +53,7 @@ var admissionTestByEntryPoint = map[string]string{
 	"store.NewFromTemplate":     "creates a job from an admitted template",
 	"schedules.newScheduledJob": "uses the template admitted with the tick or the last edit",
 	"jobs.createCallback":       "uses the template admitted with the batch",
+	"jobs.insertFailureHandler": "creates the job that admission.AdmitFailureHandler admitted",
 }
 
 // carriesJobInput reports whether a value of type t can hold a job, a template or a payload.

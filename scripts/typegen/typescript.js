@@ -22,7 +22,7 @@ const responseSchemas = [
 /** Integer properties with these names may exceed 2^53, so the Node.js SDK represents them as strings. */
 const idFields = [
   ...["id", "job", "jobs", "job_ids", "open_jobs", "last_job", "waiting_for"],
-  ...["batch", "parent", "callback_of", "success", "failure", "complete"],
+  ...["batch", "parent", "callback_of", "failure_handler", "success", "failure", "complete"],
   ...["fence", "max_job_id", "position"],
   ...["ids", "run", "child"],
 ];

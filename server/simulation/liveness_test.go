@@ -44,6 +44,18 @@ func (e *episode) checkLiveness() {
 		}
 	}
 	e.waitUntilSettled("does not end after it was cancelled", (*unfinishedWorkView).cancelAll)
+	e.checkFailureHandlers()
+}
+
+// checkFailureHandlers checks that each job that died with on_failure has a handler, and that no handler has one.
+func (e *episode) checkFailureHandlers() {
+	for _, ns := range e.fetchNamespaces() {
+		for _, j := range listAll[*model.Job](e, ns.Name, "/v1/jobs?limit=500&state=failed,timed_out,expired", "jobs") {
+			if (j.OnFailure != "") != (j.FailureHandler != 0) || j.FailureOf != nil && j.OnFailure != "" {
+				e.failf("job %d has on_failure %q and the failure handler %d", j.ID, j.OnFailure, j.FailureHandler)
+			}
+		}
+	}
 }
 
 // waitUntilSettled advances time until no namespace has outstanding work. The callback receives a

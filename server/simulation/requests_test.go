@@ -148,6 +148,9 @@ func (b *opBuilder) randomSubmission() jsonObject {
 	if b.chance(5) {
 		o["type"] = "alarm"
 	}
+	if b.chance(10) {
+		o["on_failure"] = b.randomJobType()
+	}
 	if b.chance(55) {
 		return o
 	}

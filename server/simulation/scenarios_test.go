@@ -56,6 +56,10 @@ var scenarios = append([]weightedGenerator{
 		g.post("/v1/jobs", jsonObject{"type": "work", "retry": jsonObject{"initial": "100ms"}, "payload": jsonObject{"do": "saga"}})
 		g.sleep(5 * time.Second)
 	}},
+	{1, func(g *opBuilder) { // a job that expires gets a failure handler
+		g.post("/v1/jobs", jsonObject{"type": "orphan", "expires_in": "1s", "on_failure": "work"})
+		g.sleep(3 * time.Second)
+	}},
 	{1, func(g *opBuilder) { // a child step that times out
 		step := jsonObject{"name": "all", "map": []jsonObject{{"type": "work"}, {"type": "orphan"}}, "timeout_ms": 500}
 		g.post("/v1/jobs", jsonObject{"type": treetest.JobType, "payload": jsonObject{"steps": []jsonObject{step}}})

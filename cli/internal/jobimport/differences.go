@@ -24,6 +24,8 @@ func checkCopyable(j *job.Job, now job.Time) error {
 		return rejectf("it is a step of run %d, which would not see a copy; retry the run, or restore the whole backup", j.RunStep.Run)
 	case j.Parent != nil:
 		return rejectf("it is a child of job %d, which would not see a copy; retry the parent, or restore the whole backup", j.Parent.Job)
+	case j.FailureOf != nil:
+		return rejectf("it handles the failure of job %d, and a copy would not know that; %s", j.FailureOf.ID, restore)
 	case j.Steps != nil:
 		return rejectf("a copy would repeat its completed steps and lose its signals; %s", restore)
 	case j.Checkpoint != nil:

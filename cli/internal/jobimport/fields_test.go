@@ -38,6 +38,7 @@ var preserved = map[string]string{
 	"Placement":      `"placement":"pack"`,
 	"Unique":         `"unique":{"by":["queue"],"on_conflict":"reject"}`,
 	"Secrets":        `"secrets":["s"]`,
+	"OnFailure":      `"on_failure":"cleanup"`,
 }
 
 // rejected has a sample of each field that prevents an import, and the difference that allows it, if any.
@@ -46,6 +47,7 @@ var rejected = map[string]struct{ sample, unless string }{
 	"Checkpoint":      {`"checkpoint":{}`, ""},
 	"RunStep":         {`"run_step":{}`, ""},
 	"Parent":          {`"parent":{}`, ""},
+	"FailureOf":       {`"failure_of":{"id":1,"state":"failed"}`, ""},
 	"Trimmed":         {`"trimmed":true`, ""},
 	"HeldUntil":       {`"held_until":"2030-01-01T00:00:00Z"`, ""},
 	"State":           {`"state":"failed"`, "attempts"},
@@ -76,7 +78,7 @@ var otherFields = map[string]string{
 	"set only with HeldUntil":               "HeldOutcome",
 	"derived from the agent":                "AgentLost",
 	"binds only a child or saved progress":  "PinnedVersion",
-	"describes attempts":                    "StartedAt FinishedAt Fence Agent Failures Lost Snoozed Error Warning ErrorGroup Progress RemoteTimeout DroppedRunTime DroppedOutputBytes InlineLogs",
+	"describes attempts":                    "StartedAt FinishedAt Fence Agent Failures Lost Snoozed Error Warning ErrorGroup Progress RemoteTimeout DroppedRunTime DroppedOutputBytes InlineLogs FailureHandler",
 	"computed for the copy":                 "Rev CreatedAt Relations KeyExpressions DisplacementScope QueueChanged ResumedAt ExcludedFromTypeCounts EventIndexes",
 }
 

@@ -35,7 +35,7 @@ var submissionFields = func() (fields []submissionField) {
 		"queue": model.FieldQueue, "priority": model.FieldPriority, "max_attempts": model.FieldMaxAttempts, "retry": model.FieldRetry,
 		"timeout": model.FieldTimeout, "lease": model.FieldLease, "tags": model.FieldTags, "concurrency": model.FieldConcurrency,
 		"rate": model.FieldRate, "fairness_key": model.FieldFairness, "fairness_key_from": model.FieldFairness,
-		"requires": model.FieldRequires, "placement": model.FieldPlacement,
+		"requires": model.FieldRequires, "placement": model.FieldPlacement, "on_failure": model.FieldOnFailure,
 	}
 	for _, f := range api.SubmissionFields() {
 		field := submissionField{SubmissionField: f, typeDefaultBit: typeDefaults[f.Name], destinationIn: newFieldAccessor(f.Name)}

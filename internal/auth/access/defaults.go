@@ -35,6 +35,14 @@ func (p Principal) CheckJobOfType(namespace string, s *model.Spec, fairnessFrom 
 	return nil
 }
 
+// CheckFailureHandler returns an error unless the principal may submit the failure handler that s names.
+// The argument d holds the defaults of the handler's type, and may be nil.
+func (p Principal) CheckFailureHandler(namespace string, s *model.Spec, d *job.Defaults) *job.Error {
+	handler := model.Spec{Type: s.OnFailure, Queue: s.Queue}
+	model.ApplyDefaults(d, &handler, ^model.FieldOnFailure)
+	return p.CheckJobOfType(namespace, &handler, cmp.Or(d, new(job.Defaults)).FairnessKeyFrom, d)
+}
+
 // overriddenDefault returns the name of the first protected default that s does not follow, or "".
 func overriddenDefault(s *model.Spec, fairnessFrom string, d *job.Defaults) string {
 	lacksConcurrency := func(want job.Concurrency) bool {
@@ -103,6 +111,12 @@ func (p Principal) CheckTypeDefaults(namespace, jobType string, old, next *job.D
 	if err := p.Check(Operate, Target{Namespace: namespace, Type: jobType, Queue: next.Queue}); err != nil {
 		return err
 	}
+	if next.OnFailure != "" && next.OnFailure != old.OnFailure { // the handlers would run as the type's submitters
+		if err := p.Check(Submit, Target{Namespace: namespace, Type: next.OnFailure}); err != nil {
+			return err
+		}
+	}
+
 	whole := Target{Namespace: namespace}
 	if p.Can(Operate, whole) {
 		return nil

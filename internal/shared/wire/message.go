@@ -165,6 +165,16 @@ type Welcome struct {
 	RestoreIndex uint64 `json:"restore,omitempty" msg:"restore,omitempty"`
 }
 
+// FailedJob is the job for which a failure handler was created.
+type FailedJob struct {
+	ID job.ID `json:"id" msg:"id"`
+	// State is "failed", "timed_out" or "expired".
+	State string `json:"state" msg:"state"`
+	// ErrorKind and ErrorMessage are empty if the job expired.
+	ErrorKind    string `json:"error_kind,omitempty" msg:"error_kind,omitempty"`
+	ErrorMessage string `json:"error_message,omitempty" msg:"error_message,omitempty"`
+}
+
 // Dispatch assigns an attempt to the agent.
 type Dispatch struct {
 	Job   job.ID    `json:"job" msg:"job"`
@@ -192,6 +202,8 @@ type Dispatch struct {
 	// batch that submitted the job as a callback, or zero.
 	Batch           job.ID `json:"batch,omitempty" msg:"batch,omitempty"`
 	CallbackOfBatch job.ID `json:"callback_of,omitempty" msg:"callback_of,omitempty"`
+	// FailureOf is set if the job is a failure handler.
+	FailureOf *FailedJob `json:"failure_of,omitempty" msg:"failure_of,omitempty"`
 	// SnoozeCount is the number of earlier attempts that were snoozed.
 	SnoozeCount int `json:"snoozed,omitempty" msg:"snoozed,omitempty"`
 	// StartWithinMillis sets a deadline for starting the handler of a rate-limited job. Zero means

@@ -362,7 +362,7 @@ func (a *Controller) canDelete(j *model.Job, c *command.Delete) bool {
 	switch {
 	case j.HasDependents():
 		return false // a dependent has not been notified yet, or is waiting for j to be retried
-	case j.CancellingChildren():
+	case j.CancellingChildren(), j.AwaitsFailureHandler():
 		return false
 	case c.OnlyDeadLetters && (j.Namespace != a.Namespace || !j.State.DeadLetter()):
 		return false
@@ -428,7 +428,10 @@ func errCannotRetryChild(j *model.Job) *job.Error {
 	return fact.RetryOfChild.Reject(j.ID, j.Parent.Job, j.Parent.Root)
 }
 
-// errCannotRetryUnvalidatedJob rejects a retry of a job whose input came from an agent. See job.Job.UnvalidatedInput.
+// errCannotRetryUnvalidatedJob rejects a retry of a job whose input did not pass admission. See job.Job.UnvalidatedInput.
 func errCannotRetryUnvalidatedJob(j *model.Job) *job.Error {
+	if j.FailureOf != nil {
+		return fact.RetryOfRejectedHandler.Reject(j.ID, j.FailureOf.ID)
+	}
 	return fact.RetryOfUnvalidatedJob.Reject(j.ID, j.Schedule)
 }

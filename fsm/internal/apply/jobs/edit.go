@@ -162,6 +162,11 @@ func (a *Controller) checkMayResubmit(old *model.Job, next *model.Spec) *job.Err
 	if err := p.CheckOwned(access.JobTarget(old.Namespace, old.Spec), old.CreatedBy); err != nil {
 		return err
 	}
+	if next.OnFailure != "" {
+		if err := p.CheckFailureHandler(old.Namespace, next, a.TypeDefaults(old.Namespace, next.OnFailure)); err != nil {
+			return err
+		}
+	}
 	return p.CheckJobOfType(old.Namespace, next, "", a.TypeDefaults(old.Namespace, next.Type))
 }
 

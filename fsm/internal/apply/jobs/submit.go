@@ -35,6 +35,7 @@ func (a *SubmissionApplier) commands() []entry.Handler {
 		entry.WithResult(a.submitJob),
 		entry.WithResult(a.submitAll),
 		entry.WithResult(a.createBatch),
+		entry.NoResult(a.createFailureHandler),
 	}
 }
 

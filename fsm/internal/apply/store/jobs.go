@@ -203,6 +203,10 @@ func (a *Jobs) enforceHold(j *model.Job) {
 // must go through it. old is nil for a new job, and next is nil for a deleted job.
 func (a *Jobs) Put(old, next *model.Job) {
 	j := cmp.Or(next, old)
+	if next != nil && next.OnFailure != "" {
+		recordFailure(old, next)
+	}
+
 	a.storedBytes.Add(j.Namespace, -record.StoredJobSize(old), old != nil && !old.State.Terminal())
 	a.storedBytes.Add(j.Namespace, record.StoredJobSize(next), next != nil && !next.State.Terminal())
 	switch {
@@ -213,6 +217,22 @@ func (a *Jobs) Put(old, next *model.Job) {
 	default:
 		a.rows.Put(j.ID, j)
 	}
+}
+
+// recordFailure notes in next that it needs a failure handler, if it has just failed, timed out or expired.
+// The leader creates the handler later, because admission evaluates schemas and expressions.
+func recordFailure(old, next *model.Job) {
+	if !model.StartsFailureHandler(next.State) || old != nil && old.State == next.State {
+		return
+	}
+
+	failed := job.FailedJob{ID: next.ID, State: next.State}
+	if next.State != job.Expired { // an expired job's error is from before a retry
+		failed.Error = next.Error
+	}
+	r := model.CopyRelations(next)
+	r.UnhandledFailures = append(slices.Clip(r.UnhandledFailures), model.UnhandledFailure{Rev: next.Rev, Failed: failed})
+	model.SetRelations(next, r)
 }
 
 // AssignErrorGroup sets j's error group if j is in the dead-letter queue, and clears it otherwise.

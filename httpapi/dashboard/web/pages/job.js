@@ -59,7 +59,7 @@ function JobPage({ job }) {
         <${Time}
           at=${job.created_at}
           ago
-        />${job.created_by && ` by ${job.created_by}`}${job.finished_at && html`, finished <${Time} at=${job.finished_at} ago />`}${job.parent && html`<br />Child of <${Ancestors} of=${job.parent} />`}`}
+        />${job.created_by && ` by ${job.created_by}`}${job.finished_at && html`, finished <${Time} at=${job.finished_at} ago />`}${job.parent && html`<br />Child of <${Ancestors} of=${job.parent} />`}${jobLine("Handles the failure of", job.failure_of?.id)}${jobLine("Failure handled by", job.failure_handler)}`}
     >
       <${Actions} of=${jobActions(job, job.finished_at && !fine ? why.data?.retry : undefined)} on=${jobTarget(job)} />
     </>
@@ -213,4 +213,13 @@ function Details({ job }) {
       ]}
     />
   </>`;
+}
+
+/**
+ * Returns a line that links to a related job, if there is one.
+ * @param {string} label
+ * @param {number | undefined} id
+ */
+function jobLine(label, id) {
+  return id && html`<br />${label} <${Link} href=${link(["jobs", id])}>job ${id}</>`;
 }

@@ -1,0 +1,51 @@
+package admission
+
+import (
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/fact"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// maxRejectionBytes limits the error of a rejected failure handler, which may quote the payload.
+const maxRejectionBytes = 1000
+
+// checkFailureHandler returns an error unless the principal may submit the failure handler of s, if any.
+func (a *Admitter) checkFailureHandler(by access.Principal, namespace string, s *model.Spec) *job.Error {
+	if s.OnFailure == "" || job.IsPrivilegedType(s.OnFailure) { // validation rejects the latter for everyone
+		return nil
+	}
+
+	var defaults *job.Defaults
+	if typ := a.jobTypes.Type(model.KeyOf(namespace, s.OnFailure)); typ != nil {
+		defaults = typ.Defaults
+	}
+	return by.CheckFailureHandler(namespace, s, defaults)
+}
+
+// AdmitFailureHandler returns the command that creates the handler for the oldest unhandled failure of j.
+// Nobody waits for an answer, so the command stores a rejected handler as a failed job.
+//
+// The state machine checks the permissions. A denied handler thus has all of its limits, and can be retried.
+func (a *Admitter) AdmitFailureHandler(j *model.Job, now job.Time) *command.CreateFailureHandler {
+	c := &command.CreateFailureHandler{Job: j.ID, FailureRev: j.Relations.UnhandledFailures[0].Rev}
+	t := model.FailureHandlerTemplate(j)
+
+	submit, rejection := a.AdmitJob(access.Local(), j.Namespace, t, now)
+	if j.UnvalidatedInput {
+		rejection = newRejection(CodeInvalidPayload, []job.FieldError{{Pointer: "/payload", Detail: "was reported by an agent, and the job does not match its schedule"}})
+	}
+	if rejection == nil {
+		c.Spec = submit.Spec
+	} else {
+		// Whoever may view the handler's own queue should find the rejection there.
+		c.Spec = t.Spec
+		model.NormalizeSpec(&c.Spec)
+		model.ApplyDefaults(a.jobTypeOrEmpty(j.Namespace, t).Defaults, &c.Spec, model.FieldQueue)
+		c.Rejection = &job.Failure{Kind: rejection.Code, Message: fact.Truncate(rejection.Error(), maxRejectionBytes)}
+	}
+
+	c.Spec.CreatedBy = j.CreatedBy
+	return c
+}
