@@ -73,6 +73,8 @@ type RawJob struct {
 	Batch, CallbackOf job.ID
 	// Parent is the ID of the job whose step waits for this job, or zero. See [Invoke].
 	Parent job.ID
+	// FailureOf is nil unless the job is a failure handler. The payload and metadata are then the failed job's.
+	FailureOf *job.FailedJob
 
 	// secrets is a pointer, so that printing the job shows only an address.
 	secrets *map[string]string
@@ -104,8 +106,22 @@ func newRawJob(d *wire.Dispatch, at *attempt) RawJob {
 		CreatedAt: job.Time(d.CreatedUnixMillis).Time(), Timeout: durationFromMillis(d.TimeoutMillis),
 		Metadata: d.Metadata, Tags: d.Tags, CorrelationID: d.CorrelationID, Traceparent: d.Traceparent,
 		Schedule: d.Schedule, Tick: job.Time(d.PlannedTickMillis).Time(), Batch: d.Batch, CallbackOf: d.CallbackOfBatch,
-		Parent: d.Parent, secrets: secrets, attempt: at, sink: at,
+		Parent: d.Parent, FailureOf: failedJobOf(d.FailureOf), secrets: secrets, attempt: at, sink: at,
 	}
+}
+
+// failedJobOf converts m, which may be nil.
+func failedJobOf(m *wire.FailedJob) *job.FailedJob {
+	if m == nil {
+		return nil
+	}
+
+	f := &job.FailedJob{ID: m.ID}
+	_ = f.State.UnmarshalText([]byte(m.State)) // a state from a newer node stays zero
+	if m.ErrorKind != "" {
+		f.Error = &job.Failure{Kind: m.ErrorKind, Message: m.ErrorMessage}
+	}
+	return f
 }
 
 // Secret returns the value of a secret that the job lists in its secrets field, or "" if the job does

@@ -20,6 +20,19 @@ import (
 // payload or no result, use any and pass nil. The methods are safe for concurrent use.
 type Definition[In, Out any] api.Submission
 
+// WithFailureHandler returns a copy of the task that sets OnFailure to another task with the same payload.
+// The cluster creates one job of that task each time a job of this one ends as failed, timed out or
+// expired. Its handler finds the details in the FailureOf field of its job.
+//
+//	var EncodeFailed = task.Definition[Part, any]{Type: "video.encode_failed"}
+//	var Encode = task.Definition[Part, string]{Type: "video.encode"}.WithFailureHandler(EncodeFailed)
+//
+// Only the handler's Type is used. To set other options, give that job type defaults.
+func (d Definition[In, Out]) WithFailureHandler(handler Definition[In, any]) Definition[In, Out] {
+	d.OnFailure = handler.Type
+	return d
+}
+
 // Enqueue submits a job and returns as soon as the job is durable. If the job is deduplicated, the
 // handle refers to the existing job. The errors are those of [client.Client.Submit].
 func (d Definition[In, Out]) Enqueue(ctx context.Context, c *client.Client, payload In, options ...Option) (Handle[Out], error) {

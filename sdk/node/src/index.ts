@@ -53,7 +53,7 @@ export { hasEnded } from "./types.js";
 export type * from "./types.js";
 export { Agent, type HandlerOptions, type ModuleLocation, type RunOptions } from "./agent/agent.js";
 export { JobError, Snooze, StopError, type StopReason } from "./agent/outcomes.js";
-export { RunningJob, type JobDetails, type Level } from "./agent/host/job.js";
+export { RunningJob, type FailedJob, type JobDetails, type Level } from "./agent/host/job.js";
 export type { Handler, HandlerOf, Middleware } from "./agent/host/handlers.js";
 export { onError, onWorkerExit, useSentry } from "./agent/host/hooks.js";
 export { ChildError, JobCancelledError, NoSignalError, StepError } from "./agent/steps/errors.js";

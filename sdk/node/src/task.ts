@@ -11,6 +11,15 @@ export type TaskDefaults = Omit<
 	"idempotencyKey" | "runAt" | "expiresAt" | "dependsOn" | "batch" | "traceparent"
 >;
 
+/** The options of {@link defineTask}. */
+export type TaskOptions<Input> = Omit<TaskDefaults, "onFailure"> & {
+	/**
+	 * The task or job type that runs each time a job ends as failed, timed out or expired. It gets that job's
+	 * payload, and the details in `job.failureOf`. Only the task's type is used, not its options.
+	 */
+	onFailure?: string | { readonly type: string; readonly submission: (payload: Input) => unknown };
+};
+
 /**
  * A job type, with its default options and the types of its payload and result. A task contains no
  * handler code, so producers and agents can both import it. Create one with {@link defineTask}.
@@ -45,14 +54,18 @@ export interface Task<Payload = unknown, Result = unknown, Input = Payload> {
  */
 export function defineTask<Input, Payload>(
 	type: string,
-	options: TaskDefaults & { schema: Schema<Input, Payload> },
+	options: TaskOptions<NoInfer<Input>> & { schema: Schema<Input, Payload> },
 ): Task<Payload, unknown, Input>;
 /** Defines a task whose payload is checked only at compile time. Use `void` for a task without a payload. */
 export function defineTask<Payload = unknown, Result = unknown>(
 	type: string,
-	options?: TaskDefaults,
+	options?: TaskOptions<NoInfer<Payload>>,
 ): Task<Serialized<Payload>, Result, Payload>;
-export function defineTask(type: string, { schema, ...defaults }: TaskDefaults & { schema?: Schema } = {}): Task {
+export function defineTask(type: string, options: TaskOptions<never> & { schema?: Schema } = {}): Task {
+	const { schema, onFailure, ...rest } = options;
+	const handlerType = typeof onFailure === "object" ? onFailure?.type : onFailure;
+	const defaults: TaskDefaults = handlerType === undefined ? rest : { ...rest, onFailure: handlerType };
+
 	if (typeof type !== "string" || type === "") {
 		throw new TypeError('the type of a task must be a non-empty string, such as "email.send"');
 	}
@@ -65,11 +78,11 @@ export function defineTask(type: string, { schema, ...defaults }: TaskDefaults &
 		type,
 		defaults,
 		parse,
-		async submission(input, options = {}) {
+		async submission(input, overrides = {}) {
 			const json = encodePayload(type, input);
 			const decode = () => (json === undefined ? undefined : JSON.parse(json));
 			await parse?.(decode()); // validate a separate copy, because a transform may modify its input
-			return { ...withDefaults(options, defaults), type, payload: decode() };
+			return { ...withDefaults(overrides, defaults), type, payload: decode() };
 		},
 		returns: <R>() => task as Task<unknown, R>,
 	};

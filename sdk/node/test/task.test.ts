@@ -6,7 +6,7 @@ import { enqueuedJobs, startTestNode } from "@orrery-io/sdk/testing";
 import * as v from "valibot";
 import { z } from "zod";
 
-import { binary } from "./cluster.js";
+import { binary, until } from "./cluster.js";
 
 const schema = z.object({
 	at: z.coerce.date<Date | string>(),
@@ -26,11 +26,15 @@ const ping = defineTask("ping", { schema: z.void() }).returns<void>();
 const nullable = defineTask("nullable", { schema: z.null() });
 const approval = defineTask<void>("approval");
 const unhandled = defineTask("unhandled", { queue: "slow", priority: 7, delay: "1h" });
+const reportFailed = defineTask<number, unknown>("report.failed");
+const report = defineTask<number>("report", { onFailure: reportFailed, maxAttempts: 1 });
 
 const { client, addr } = await startTestNode({ binary: binary() });
 const agent = new Agent({ addrs: addr })
 	.handle(weigh, ({ payload }) => `${payload.n} ${payload.unit} in ${payload.at.getUTCFullYear()}`)
 	.handle(length, ({ payload }) => payload.text)
+	.handle(report, () => Promise.reject(new Error("disk")))
+	.handle(reportFailed, ({ payload, failureOf }) => [payload, failureOf])
 	.handle(ping, () => {})
 	.handle(nullable, () => true)
 	.handle(approval, (job) => job.waitFor("approval", "approved"));
@@ -42,6 +46,13 @@ it("stores the input and gives the handler the schema's output", async () => {
 	assert.equal(await client.job(weigh, job.id).result(), "4 kg in 1970");
 	assert.deepEqual((await job.get()).payload, { at: "1970-01-01T00:00:00.000Z", n: 2 });
 	assert.equal(await (await client.enqueue(length, { text: "abc" })).result(), 3);
+});
+
+it("runs a task's failure handler", async () => {
+	const job = await client.enqueue(report, 7);
+	await until("the handler exists", async () => (await job.get()).failureHandler !== undefined);
+	const result = await client.job(reportFailed, (await job.get()).failureHandler!).result();
+	assert.deepEqual(result, [7, { id: job.id, state: "failed", error: { kind: "error", message: "disk" } }]);
 });
 
 it("accepts schemas for a missing payload and for null", async () => {

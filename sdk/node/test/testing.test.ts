@@ -68,3 +68,18 @@ it("gives a handler its secrets without printing them", async () => {
 	);
 	assert.deepEqual(run.result, ["hunter2", false]);
 });
+
+it("runs a failure handler after a failure", async () => {
+	const encodeFailed = defineTask<{ video: number }>("encode.failed");
+	const encode = defineTask<{ video: number }>("encode", { onFailure: encodeFailed });
+	assert.equal((await encode.submission({ video: 7 })).onFailure, "encode.failed");
+	// @ts-expect-error -- the handler has another payload
+	defineTask<string>("other", { onFailure: encodeFailed });
+
+	const run = await runHandler(() => Promise.reject(new Error("disk")), 7, {
+		onFailure: (job) => [job.payload, job.failureOf],
+	});
+	const failed = { id: "1", state: "failed", error: { kind: "error", message: "disk" } };
+	assert.deepEqual(run.failureHandler?.result, [7, failed]);
+	assert.equal((await runHandler(() => 1, 7, { onFailure: () => 2 })).failureHandler, undefined);
+});

@@ -38,7 +38,7 @@ from .errors import (
     Unauthorized,
     Unavailable,
 )
-from .job import BlockingJob, Job, LogHandler, current_job
+from .job import BlockingJob, FailedJob, Job, LogHandler, current_job
 from .outcomes import (
     ChildError,
     Failure,
@@ -73,6 +73,7 @@ __all__ = [
     "DebouncePolicy",
     "Dependencies",
     "Error",
+    "FailedJob",
     "Failure",
     "Forbidden",
     "Internal",

@@ -48,6 +48,16 @@ _LINES_PER_MESSAGE = 256
 _DRAIN_BYTES, _LINE_OVERHEAD = 32 << 10, 64
 
 
+@dataclass(frozen=True)
+class FailedJob:
+    """The job for which a failure handler was created. The error is empty if the job expired."""
+
+    id: int
+    state: Literal["failed", "timed_out", "expired"] = "failed"
+    error_kind: str = ""
+    error_message: str = ""
+
+
 @dataclass(eq=False)
 class Attempt:
     """The base class of Job and BlockingJob. It describes one attempt of a job, or a call.
@@ -91,6 +101,8 @@ class Attempt:
     # apply.
     batch: int = 0
     callback_of: int = 0
+    # If this job is a failure handler, the failed job, whose payload and metadata it has.
+    failure_of: FailedJob | None = None
     # True if the handler is serving a call instead of a job. Calls are not stored.
     is_call: bool = False
     # The values of the secrets that the job requested, by name. Printing the job does not show them.

@@ -262,3 +262,35 @@ def test_async_function_behind_a_regular_decorator_is_reported() -> None:
 def test_celery_habits_get_advice(mistake: Callable[[], object], error: type[Exception], advice: str) -> None:
     with pytest.raises(error, match=advice):
         mistake()
+
+
+@pytest.mark.parametrize("is_async", [False, True])
+def test_helpers_run_the_failure_handler(is_async: bool) -> None:
+    app = orrery.App()
+    seen: list[object] = []
+
+    @app.task
+    def encode(video: int) -> None:
+        if video:
+            raise OSError("disk")
+
+    def mark(video: int) -> None:
+        job = orrery.current_job()
+        seen.append((video, job and job.failure_of))
+
+    async def mark_async(video: int) -> None:
+        mark(video)
+
+    handler = encode.on_failure(mark_async if is_async else mark)
+    assert encode.submission(1).body()["on_failure"] == handler.name
+    assert run_handler(encode, encode.submission(0)).failure_handler is None
+
+    result = run_handler(encode, encode.submission(7), id=3).failure_handler
+    assert result is not None and result.outcome == "completed"
+    with JobRecorder(app) as jobs, pytest.raises(OSError):
+        encode.enqueue(8)
+        jobs.run()
+    assert seen == [
+        (7, orrery.FailedJob(3, "failed", "OSError", "disk")),
+        (8, orrery.FailedJob(1, "failed", "OSError", "disk")),
+    ]

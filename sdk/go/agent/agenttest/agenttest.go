@@ -81,6 +81,8 @@ type Job struct {
 	// creates when the batch completes.
 	Batch, CallbackOf job.ID
 	Parent            job.ID
+	// FailureOf simulates a failure handler's job. See also [RunWithFailureHandler].
+	FailureOf *job.FailedJob
 	// IsCall invokes the handler as a call instead of a job. Values that the handler passes to Send
 	// appear in Outcome.Parts. A call uses only the fields Type, Payload, PayloadBytes, Timeout and
 	// Traceparent.
@@ -127,6 +129,8 @@ type Outcome struct {
 	Checkpoint []byte
 	// Parts holds the values that the handler of a call sent with [agent.RawJob.Send].
 	Parts []Part
+	// FailureHandler is the outcome of the handler that [RunWithFailureHandler] ran, or nil.
+	FailureHandler *Outcome
 }
 
 // Child is a job or workflow run that the handler started.
@@ -388,6 +392,10 @@ func (j *Job) toDispatch() (*wire.Dispatch, error) {
 		SnoozeCount: j.Snoozed, Checkpoint: j.LastCheckpoint, Priority: j.Priority, PayloadBytes: j.PayloadBytes, CreatedUnixMillis: int64(job.TimeOf(time.Now())),
 		TimeoutMillis: int64(job.DurationOf(j.Timeout)), Metadata: j.Metadata, Tags: j.Tags, Secrets: j.Secrets,
 		Parent: j.Parent, CorrelationID: j.CorrelationID, Traceparent: j.Traceparent, Schedule: j.Schedule, Batch: j.Batch, CallbackOfBatch: j.CallbackOf,
+	}
+	if f := j.FailureOf; f != nil {
+		cause := cmp.Or(f.Error, new(job.Failure))
+		d.FailureOf = &wire.FailedJob{ID: f.ID, State: f.State.String(), ErrorKind: cause.Kind, ErrorMessage: cause.Message}
 	}
 	if !j.Tick.IsZero() {
 		d.PlannedTickMillis = int64(job.TimeOf(j.Tick))

@@ -47,6 +47,12 @@ export interface Dispatch {
 	tick_ms?: number;
 	batch?: number | string;
 	callback_of?: number | string;
+	failure_of?: {
+		id: number | string;
+		state: "failed" | "timed_out" | "expired";
+		error_kind?: string;
+		error_message?: string;
+	};
 	snoozed?: number;
 	start_within_ms?: number;
 	checkpoint?: string;

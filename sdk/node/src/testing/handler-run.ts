@@ -37,6 +37,8 @@ export interface RunHandlerOptions<Payload = unknown> {
 	steps?: readonly RecordedStep[];
 	/** The real or fake handlers of the job's descendants, as in `[[resize, resizeHandler], [workflow("review"), () => "approved"]]`. */
 	children?: readonly (readonly [ChildTarget<any, any>, Handler<any>])[];
+	/** The handler to run next if the job fails or times out. Its run is in `failureHandler`. */
+	onFailure?: Handler<NoInfer<Payload>>;
 	/** The signals for the job and its descendants. `after` is the virtual time from the start until one arrives, and defaults to 0. */
 	signals?: readonly { name: string; payload?: unknown; after?: Duration }[];
 	/** The job's retry policy, which is the default for its steps. `job.maxAttempts` limits their attempts, and defaults to 5. */
@@ -68,6 +70,8 @@ export interface HandlerRun<Result = unknown> {
 	warning?: string;
 	/** The error as the cluster would record it. */
 	error?: RecordedError;
+	/** The run of the `onFailure` handler, if it ran. */
+	failureHandler?: HandlerRun;
 	logs: { level: Level; text: string }[];
 	/** Every progress update, oldest first. */
 	progress: Progress[];

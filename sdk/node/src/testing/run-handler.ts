@@ -39,6 +39,7 @@ export async function runHandler<Payload, Result>(
 		"job",
 		"steps",
 		"children",
+		"onFailure",
 		"signals",
 		"retry",
 		"cancelAfter",
@@ -53,7 +54,7 @@ export async function runHandler<Payload, Result>(
 	requestBody("RetryPolicy", options.retry ?? {}); // rejects an unknown option
 	const { signal, signals = [], cancelAfter } = options;
 	const simulation = new Simulation(signals);
-	const job = new SimulatedJob(simulation, handler as Handler, payload, options);
+	const job = new SimulatedJob(simulation, handler as Handler, payload, options as RunHandlerOptions);
 	if (cancelAfter !== undefined) {
 		simulation.after(parseDuration(cancelAfter), () => job.cancel());
 	}
@@ -64,5 +65,14 @@ export async function runHandler<Payload, Result>(
 	}
 	await simulation.run(job);
 	signal?.removeEventListener("abort", stop);
-	return job.run as HandlerRun<Awaited<Result>>;
+
+	const run = job.run as HandlerRun<Awaited<Result>>;
+	const { onFailure, children, parse, middleware } = options;
+	if (onFailure && (run.outcome === "failed" || run.outcome === "timed_out")) {
+		const { id = "1", queue = "default", metadata = {} } = options.job ?? {};
+		const error = run.error && { kind: run.error.kind, message: run.error.message };
+		const details = { queue, metadata, failureOf: { id, state: run.outcome, error } };
+		run.failureHandler = await runHandler(onFailure, payload, { job: details, children, parse, middleware });
+	}
+	return run;
 }

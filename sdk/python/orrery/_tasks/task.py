@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import copy
 import functools
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar, cast
 
 from .._submission_gen import JobOptions
@@ -43,6 +43,7 @@ class Task(Generic[P, R]):
         self._overrides: JobOptions = {}  # the options that were set with options()
         self._original = self  # the task that the decorator returned, which can be pickled
         self._app_tasks: Mapping[str, Task[..., Any]] = {}
+        self._register: Callable[[Callable[..., Any]], Task[..., Any]] | None = None  # adds a task to the app
 
     def __repr__(self) -> str:
         return f"<Task {self.name}>"
@@ -71,6 +72,25 @@ class Task(Generic[P, R]):
         task._overrides = {**self._overrides, **options}
         task._original = self._original
         return task
+
+    def on_failure(self, function: Callable[P, Any] | Task[P, Any], /) -> Task[P, Any]:
+        """Registers the function that runs each time a job of this task ends as failed, timed out or expired.
+
+        The function runs as a job of its own, with the failed job's arguments. It finds the details in
+        orrery.current_job().failure_of. Define it next to the task, because producers must import it too.
+
+        Example:
+            @encode.on_failure
+            def mark_failed(video_id: int) -> None: ...
+
+        Raises:
+            TypeError: The task is a copy that options() returned.
+        """
+        if self._register is None:
+            raise TypeError(f"use @task.on_failure without options(), or pass options(on_failure=...) to {self.name}")
+        handler = function if isinstance(function, Task) else self._register(function)
+        self._options["on_failure"] = handler.name
+        return cast("Task[P, Any]", handler)
 
     def submission(self, /, *args: P.args, **kwargs: P.kwargs) -> Submission[R]:
         """Serializes a call without enqueuing it, for use as a child job or in a batch, a schedule or the outbox.

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+import dataclasses
 from collections.abc import Callable, Coroutine
 from typing import Any, TypeVar, cast
 
+from .._agent.steps import reports
 from .._agent.worker.handlers import is_async
 from .._tasks.task import Task
+from ..job import FailedJob
 from ._result import HandlerResult
 from ._simulation import Simulation
 
@@ -21,6 +24,8 @@ def run_handler(handler: Callable[..., Any] | Task[..., Any], payload: Any = Non
     event, and the handler is replayed from the beginning. Steps are retried as on a node, but an
     exception that escapes the handler ends the run. The payload and all results pass through JSON.
     The job's own timeout is not enforced.
+
+    If a task fails, its @task.on_failure function runs next. See HandlerResult.failure_handler.
 
     Children, including detached ones, run in the same way: on the same clock, and with the same
     signals, middleware and fakes. A cancelled child can clean up. Its parent does not wait for
@@ -48,13 +53,18 @@ def run_handler(handler: Callable[..., Any] | Task[..., Any], payload: Any = Non
     """
     if _is_async(handler):
         return _call_async(handler, run_handler_async, handler, payload, **options)
+    on_failure = _failure_handler(handler, options)
     simulation = Simulation(handler, payload, **options)
     for job in simulation.work():
         if _is_async(job.target):
             _call_async(job.target, job.run_attempt_async)
         else:
             job.run_attempt()
-    return simulation.root.summarize()
+
+    result = simulation.root.summarize()
+    if on_failure and (fields := _failure_fields(result, options)):
+        return dataclasses.replace(result, failure_handler=run_handler(on_failure, payload, **fields))
+    return result
 
 
 async def run_handler_async(
@@ -63,13 +73,35 @@ async def run_handler_async(
     """Like run_handler, but uses the current event loop. A synchronous handler runs in a thread."""
     if not _is_async(handler):
         return await _call_blocking(handler, run_handler, handler, payload, **options)
+    on_failure = _failure_handler(handler, options)
     simulation = Simulation(handler, payload, **options)
     for job in simulation.work():
         if _is_async(job.target):
             await job.run_attempt_async()
         else:
             await _call_blocking(job.target, job.run_attempt)
-    return simulation.root.summarize()
+
+    result = simulation.root.summarize()
+    if on_failure and (fields := _failure_fields(result, options)):
+        return dataclasses.replace(result, failure_handler=await run_handler_async(on_failure, payload, **fields))
+    return result
+
+
+def _failure_handler(handler: object, options: dict[str, Any]) -> Task[..., Any] | None:
+    """Removes on_failure from the options, and returns the task that handles the job's failure, if any."""
+    task = handler._original if isinstance(handler, Task) else None
+    name = options.pop("on_failure", handler._options.get("on_failure") if isinstance(handler, Task) else None)
+    return task._app_tasks.get(name) if task and name and not options.get("failure_of") else None
+
+
+def _failure_fields(result: HandlerResult, options: dict[str, Any]) -> dict[str, Any] | None:
+    """Returns the options for running the failure handler, or None if the job did not fail."""
+    if result.outcome != "failed" or result.error is None:
+        return None
+    error = reports.failure(result.error)["error"]
+    failed = FailedJob(options.get("id", 1), "failed", error["kind"], error["message"])
+    inherited = {name: options[name] for name in ("queue", "metadata", "children", "middleware") if name in options}
+    return {**inherited, "id": failed.id + 1, "failure_of": failed}
 
 
 def _call_async(target: object, function: Callable[..., Coroutine[Any, Any, T]], /, *args: Any, **kwargs: Any) -> T:

@@ -26,7 +26,8 @@ class JobRecorder:
 
     Jobs run when you call run() or wait for their handles. Each job runs once, as in run_handler,
     without the agent's middleware. Only steps are retried, and delays and uniqueness have no effect.
-    A job that snoozes or waits for a signal stays unfinished. Children run as part of their parent.
+    A job that snoozes or waits for a signal stays unfinished. Children and failure handlers run as
+    part of their job.
 
     Attributes:
         children: A dict to which you can add replacements for children, as in run_handler.
@@ -152,14 +153,15 @@ class _JobStore:
         if not (task := self._app.tasks.get(job["type"])):
             raise LookupError(f"cannot run job {id}: the app has no task named {job['type']}")
         job["state"] = "running"
-        return task, {name: job[name] for name in JOB_FIELDS if name in job} | {"children": self.fakes}
+        fields = {name: job[name] for name in JOB_FIELDS if name in job}
+        return task, fields | {"children": self.fakes, "on_failure": job.get("on_failure")}
 
     def _finish(self, id: int, attempt: HandlerResult) -> BaseException | None:
         job, error = self._job(id), attempt.error
         if error is not None and attempt.outcome == "failed":
             stack = "".join(traceback.format_exception(error))
             job.update(state="failed", error={**reports.failure(error)["error"], "stack": stack})
-            return error
+            return (attempt.failure_handler and attempt.failure_handler.error) or error
         if attempt.warning:
             job.update(state="completed", result_discarded=True, warning=attempt.warning)
         elif attempt.outcome == "completed":

@@ -41,6 +41,7 @@ class HandlerResult:
         awaited_signal: The signal for which the job remains suspended.
         reported: The twin's state that the handler reported.
         warning: Why the result of a completed job was discarded. Reading `result` then raises Failure.
+        failure_handler: What the task's on_failure function did, if it ran.
     """
 
     outcome: OutcomeName
@@ -60,6 +61,7 @@ class HandlerResult:
     reported: dict[str, Any]
     warning: str | None
     _value: Any
+    failure_handler: HandlerResult | None = None
 
     @property
     def result(self) -> Any:

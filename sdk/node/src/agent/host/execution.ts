@@ -20,7 +20,7 @@ import type { GracePeriods } from "../steps/suspension.js";
 import { Backlog } from "./backlog.js";
 import { Cleanup } from "./cleanup.js";
 import type { Handler } from "./handlers.js";
-import { RunningJob, type HandlerSink, type JobDetails } from "./job.js";
+import { RunningJob, type FailedJob, type HandlerSink, type JobDetails } from "./job.js";
 
 const maxCheckpointBytes = 256 << 10;
 
@@ -237,6 +237,10 @@ export class Execution implements HandlerSink, AttemptContext {
 
 const optionalID = (id: number | string | undefined) => (id === undefined ? undefined : String(id));
 
+function failedJob({ id, state, error_kind, error_message = "" }: NonNullable<Dispatch["failure_of"]>): FailedJob {
+	return { id: String(id), state, error: error_kind ? { kind: error_kind, message: error_message } : undefined };
+}
+
 /** Returns the job fields that are passed to the handler. */
 function jobDetails({ dispatch, call }: Assignment): JobDetails<unknown> {
 	const d: Dispatch = dispatch ?? {
@@ -271,6 +275,7 @@ function jobDetails({ dispatch, call }: Assignment): JobDetails<unknown> {
 		parent: optionalID(d.parent),
 		batch: optionalID(d.batch),
 		callbackOf: optionalID(d.callback_of),
+		failureOf: d.failure_of && failedJob(d.failure_of),
 		isCall: call !== undefined,
 	};
 }

@@ -64,6 +64,14 @@ export interface HandlerSink {
 	input(): AsyncGenerator<unknown>;
 }
 
+/** The job for which a failure handler was created. */
+export interface FailedJob {
+	id: ID;
+	state: "failed" | "timed_out" | "expired";
+	/** Undefined if the job expired. */
+	error: { kind: string; message: string } | undefined;
+}
+
 /** The fields of the job that a handler receives. */
 export interface JobDetails<Payload> {
 	/** The job's ID. */
@@ -104,6 +112,8 @@ export interface JobDetails<Payload> {
 	batch: ID | undefined;
 	/** If this is a batch's callback job, such as its `onSuccess` job, the ID of that batch. */
 	callbackOf: ID | undefined;
+	/** If this job is a failure handler, the failed job, whose payload and metadata it has. */
+	failureOf: FailedJob | undefined;
 	/**
 	 * True if the handler is serving a call instead of a job. Calls are not stored, and their `id`
 	 * and `fence` are "0".

@@ -6,7 +6,7 @@ import base64
 from datetime import datetime, timezone
 from typing import Any, TypeVar
 
-from ...job import Attempt
+from ...job import Attempt, FailedJob
 from ..lease import ms_to_seconds
 from .backend import Backend
 
@@ -21,6 +21,10 @@ def decode_payload(message: dict[str, Any]) -> Any:
 
 def _datetime_from_ms(ms: int | None) -> datetime | None:
     return datetime.fromtimestamp(ms / 1000, timezone.utc) if ms else None
+
+
+def _failed_job(f: dict[str, Any] | None) -> FailedJob | None:
+    return FailedJob(f["id"], f["state"], f.get("error_kind", ""), f.get("error_message", "")) if f else None
 
 
 def build_job(cls: type[J], d: dict[str, Any], backend: Backend) -> J:
@@ -47,6 +51,7 @@ def build_job(cls: type[J], d: dict[str, Any], backend: Backend) -> J:
         parent=d.get("parent", 0),
         batch=d.get("batch", 0),
         callback_of=d.get("callback_of", 0),
+        failure_of=_failed_job(d.get("failure_of")),
         is_call="job" not in d,
         secrets=d.get("secrets") or {},
         _backend=backend,

@@ -1,0 +1,36 @@
+package agenttest
+
+import (
+	"cmp"
+	"context"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+)
+
+// RunWithFailureHandler is like [Run], and then runs onFailure if the attempt failed or timed out, as a cluster
+// does after the last attempt. Outcome.FailureHandler holds its outcome.
+func RunWithFailureHandler[In, Out, HandlerOut any](
+	t testing.TB, fn func(context.Context, *agent.Job[In]) (Out, error), onFailure func(context.Context, *agent.Job[In]) (HandlerOut, error), j Job,
+) Outcome {
+	t.Helper()
+	o := Run(t, fn, j)
+
+	failed := &job.FailedJob{ID: cmp.Or(j.ID, 1)}
+	switch o.State {
+	case "failed":
+		failed.State = job.Failed
+	case "timed_out":
+		failed.State = job.TimedOut
+	default:
+		return o
+	}
+	if o.Failure != nil {
+		failed.Error = &job.Failure{Kind: o.Failure.Kind, Message: o.Failure.Message}
+	}
+
+	handler := Job{ID: failed.ID + 1, Queue: j.Queue, Payload: j.Payload, PayloadBytes: j.PayloadBytes, Metadata: j.Metadata, FailureOf: failed}
+	o.FailureHandler = new(Run(t, onFailure, handler))
+	return o
+}
