@@ -665,6 +665,9 @@ type Spec struct {
 	// Secrets holds the names of the secrets that the handler needs. Only the agent that executes the job
 	// receives their values.
 	Secrets []string `json:"secrets,omitempty"`
+	// OnFailure is the type of a job to create each time this job ends as failed, timed out or expired. That job
+	// gets this job's queue, payload and metadata.
+	OnFailure string `json:"on_failure,omitempty"`
 	// CreatedBy is the identity that is responsible for the job: its submitter, or the identity that its
 	// schedule or workflow runs as. Omitted on a node without tokens.
 	CreatedBy string `json:"created_by,omitempty"`
@@ -757,6 +760,10 @@ type Job struct {
 	Parent *Parent `json:"parent,omitempty"`
 	// CallbackOf is the batch that created this job as a callback.
 	CallbackOf ID `json:"callback_of,omitempty"`
+	// FailureOf is the job that named this job's type in on_failure. Omitted unless this job is a failure handler.
+	FailureOf *FailedJob `json:"failure_of,omitempty"`
+	// FailureHandler is the job that on_failure created after this job's latest failure.
+	FailureHandler ID `json:"failure_handler,omitempty"`
 
 	// Checkpoint is the checkpoint that an attempt saved for the next attempt. GET /v1/jobs/{id}/checkpoint
 	// returns its data.

@@ -4,6 +4,7 @@ package model
 
 import (
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/jobcodec"
 	"github.com/tinylib/msgp/msgp"
 )
 
@@ -11,8 +12,8 @@ import (
 func (z *Relations) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(3)
-	var zb0001Mask uint8 /* 3 bits */
+	zb0001Len := uint32(4)
+	var zb0001Mask uint8 /* 4 bits */
 	_ = zb0001Mask
 	if z.DedupKey == "" {
 		zb0001Len--
@@ -25,6 +26,10 @@ func (z *Relations) MarshalMsg(b []byte) (o []byte, err error) {
 	if len(z.DependentsAwaitingRetry) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4
+	}
+	if len(z.UnhandledFailures) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x8
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -50,6 +55,24 @@ func (z *Relations) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendArrayHeader(o, uint32(len(z.DependentsAwaitingRetry)))
 			for za0002 := range z.DependentsAwaitingRetry {
 				o = msgp.AppendInt64(o, int64(z.DependentsAwaitingRetry[za0002]))
+			}
+		}
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "u"
+			o = append(o, 0xa1, 0x75)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.UnhandledFailures)))
+			for za0003 := range z.UnhandledFailures {
+				// map header, size 2
+				// string "r"
+				o = append(o, 0x82, 0xa1, 0x72)
+				o = msgp.AppendUint64(o, z.UnhandledFailures[za0003].Rev)
+				// string "f"
+				o = append(o, 0xa1, 0x66)
+				o, err = (*jobcodec.FailedJob)(&z.UnhandledFailures[za0003].Failed).MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "UnhandledFailures", za0003, "Failed")
+					return
+				}
 			}
 		}
 	}
@@ -126,6 +149,54 @@ func (z *Relations) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					z.DependentsAwaitingRetry[za0002] = job.ID(zb0005)
 				}
 			}
+		case "u":
+			var zb0006 uint32
+			zb0006, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "UnhandledFailures")
+				return
+			}
+			if cap(z.UnhandledFailures) >= int(zb0006) {
+				z.UnhandledFailures = (z.UnhandledFailures)[:zb0006]
+			} else {
+				z.UnhandledFailures = make([]UnhandledFailure, zb0006)
+			}
+			for za0003 := range z.UnhandledFailures {
+				var zb0007 uint32
+				zb0007, bts, err = msgp.ReadMapHeaderBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "UnhandledFailures", za0003)
+					return
+				}
+				for zb0007 > 0 {
+					zb0007--
+					field, bts, err = msgp.ReadMapKeyZC(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "UnhandledFailures", za0003)
+						return
+					}
+					switch msgp.UnsafeString(field) {
+					case "r":
+						z.UnhandledFailures[za0003].Rev, bts, err = msgp.ReadUint64Bytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "UnhandledFailures", za0003, "Rev")
+							return
+						}
+					case "f":
+						bts, err = (*jobcodec.FailedJob)(&z.UnhandledFailures[za0003].Failed).UnmarshalMsg(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "UnhandledFailures", za0003, "Failed")
+							return
+						}
+					default:
+						bts, err = msgp.Skip(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "UnhandledFailures", za0003)
+							return
+						}
+					}
+				}
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -140,6 +211,74 @@ func (z *Relations) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Relations) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.DedupKey) + 2 + msgp.ArrayHeaderSize + (len(z.Dependents) * (msgp.Int64Size)) + 2 + msgp.ArrayHeaderSize + (len(z.DependentsAwaitingRetry) * (msgp.Int64Size))
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.DedupKey) + 2 + msgp.ArrayHeaderSize + (len(z.Dependents) * (msgp.Int64Size)) + 2 + msgp.ArrayHeaderSize + (len(z.DependentsAwaitingRetry) * (msgp.Int64Size)) + 2 + msgp.ArrayHeaderSize
+	for za0003 := range z.UnhandledFailures {
+		s += 1 + 2 + msgp.Uint64Size + 2 + (*jobcodec.FailedJob)(&z.UnhandledFailures[za0003].Failed).Msgsize()
+	}
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z *UnhandledFailure) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// map header, size 2
+	// string "r"
+	o = append(o, 0x82, 0xa1, 0x72)
+	o = msgp.AppendUint64(o, z.Rev)
+	// string "f"
+	o = append(o, 0xa1, 0x66)
+	o, err = (*jobcodec.FailedJob)(&z.Failed).MarshalMsg(o)
+	if err != nil {
+		err = msgp.WrapError(err, "Failed")
+		return
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *UnhandledFailure) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "r":
+			z.Rev, bts, err = msgp.ReadUint64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Rev")
+				return
+			}
+		case "f":
+			bts, err = (*jobcodec.FailedJob)(&z.Failed).UnmarshalMsg(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Failed")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *UnhandledFailure) Msgsize() (s int) {
+	s = 1 + 2 + msgp.Uint64Size + 2 + (*jobcodec.FailedJob)(&z.Failed).Msgsize()
 	return
 }

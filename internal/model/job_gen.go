@@ -124,8 +124,8 @@ func (z *HeldOutcome) Msgsize() (s int) {
 func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(54)
-	var zb0001Mask uint64 /* 54 bits */
+	zb0001Len := uint32(56)
+	var zb0001Mask uint64 /* 56 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -271,57 +271,65 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10000000000
 	}
-	if z.Checkpoint == nil {
+	if z.FailureOf == nil {
 		zb0001Len--
 		zb0001Mask |= 0x20000000000
 	}
-	if z.Steps == nil {
+	if z.FailureHandler == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40000000000
 	}
-	if z.PinnedVersion == "" {
+	if z.Checkpoint == nil {
 		zb0001Len--
 		zb0001Mask |= 0x80000000000
 	}
-	if len(z.WaitingFor) == 0 {
+	if z.Steps == nil {
 		zb0001Len--
 		zb0001Mask |= 0x100000000000
 	}
-	if z.Collected == nil {
+	if z.PinnedVersion == "" {
 		zb0001Len--
 		zb0001Mask |= 0x200000000000
 	}
-	if z.Relations == nil {
+	if len(z.WaitingFor) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400000000000
 	}
-	if z.Ledger == nil {
+	if z.Collected == nil {
 		zb0001Len--
 		zb0001Mask |= 0x800000000000
 	}
-	if len(z.Initiators) == 0 {
+	if z.Relations == nil {
 		zb0001Len--
 		zb0001Mask |= 0x1000000000000
 	}
-	if z.ResumedAt == 0 {
+	if z.Ledger == nil {
 		zb0001Len--
 		zb0001Mask |= 0x2000000000000
 	}
-	if z.DroppedRunTime == 0 {
+	if len(z.Initiators) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000000000000
 	}
-	if z.DroppedOutputBytes == 0 {
+	if z.ResumedAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8000000000000
 	}
-	if len(z.InlineLogs) == 0 {
+	if z.DroppedRunTime == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10000000000000
 	}
-	if len(z.EventIndexes) == 0 {
+	if z.DroppedOutputBytes == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20000000000000
+	}
+	if len(z.InlineLogs) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x40000000000000
+	}
+	if len(z.EventIndexes) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x80000000000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -587,6 +595,24 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, int64(z.CallbackOf))
 		}
 		if (zb0001Mask & 0x20000000000) == 0 { // if not omitted
+			// string "fo"
+			o = append(o, 0xa2, 0x66, 0x6f)
+			if z.FailureOf == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = (*jobcodec.FailedJob)(z.FailureOf).MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "FailureOf")
+					return
+				}
+			}
+		}
+		if (zb0001Mask & 0x40000000000) == 0 { // if not omitted
+			// string "fh"
+			o = append(o, 0xa2, 0x66, 0x68)
+			o = msgp.AppendInt64(o, int64(z.FailureHandler))
+		}
+		if (zb0001Mask & 0x80000000000) == 0 { // if not omitted
 			// string "ck"
 			o = append(o, 0xa2, 0x63, 0x6b)
 			if z.Checkpoint == nil {
@@ -599,7 +625,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x40000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000000000) == 0 { // if not omitted
 			// string "sp"
 			o = append(o, 0xa2, 0x73, 0x70)
 			if z.Steps == nil {
@@ -612,12 +638,12 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x80000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000000000) == 0 { // if not omitted
 			// string "pv"
 			o = append(o, 0xa2, 0x70, 0x76)
 			o = msgp.AppendString(o, z.PinnedVersion)
 		}
-		if (zb0001Mask & 0x100000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000000000) == 0 { // if not omitted
 			// string "wf"
 			o = append(o, 0xa2, 0x77, 0x66)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.WaitingFor)))
@@ -625,7 +651,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendInt64(o, int64(z.WaitingFor[za0002]))
 			}
 		}
-		if (zb0001Mask & 0x200000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000000000) == 0 { // if not omitted
 			// string "cl"
 			o = append(o, 0xa2, 0x63, 0x6c)
 			if z.Collected == nil {
@@ -638,7 +664,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x400000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000000000) == 0 { // if not omitted
 			// string "ti"
 			o = append(o, 0xa2, 0x74, 0x69)
 			if z.Relations == nil {
@@ -651,7 +677,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x800000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000000000) == 0 { // if not omitted
 			// string "sl"
 			o = append(o, 0xa2, 0x73, 0x6c)
 			if z.Ledger == nil {
@@ -664,7 +690,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x1000000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000000000) == 0 { // if not omitted
 			// string "in"
 			o = append(o, 0xa2, 0x69, 0x6e)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Initiators)))
@@ -672,27 +698,27 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendString(o, z.Initiators[za0003])
 			}
 		}
-		if (zb0001Mask & 0x2000000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000000000) == 0 { // if not omitted
 			// string "rsa"
 			o = append(o, 0xa3, 0x72, 0x73, 0x61)
 			o = msgp.AppendInt64(o, int64(z.ResumedAt))
 		}
-		if (zb0001Mask & 0x4000000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000000000) == 0 { // if not omitted
 			// string "drt"
 			o = append(o, 0xa3, 0x64, 0x72, 0x74)
 			o = msgp.AppendInt64(o, int64(z.DroppedRunTime))
 		}
-		if (zb0001Mask & 0x8000000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000000000) == 0 { // if not omitted
 			// string "dob"
 			o = append(o, 0xa3, 0x64, 0x6f, 0x62)
 			o = msgp.AppendInt64(o, z.DroppedOutputBytes)
 		}
-		if (zb0001Mask & 0x10000000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000000000) == 0 { // if not omitted
 			// string "il"
 			o = append(o, 0xa2, 0x69, 0x6c)
 			o = msgp.AppendBytes(o, z.InlineLogs)
 		}
-		if (zb0001Mask & 0x20000000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000000000) == 0 { // if not omitted
 			// string "tr"
 			o = append(o, 0xa2, 0x74, 0x72)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.EventIndexes)))
@@ -1106,6 +1132,33 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.CallbackOf = job.ID(zb0014)
 			}
+		case "fo":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.FailureOf = nil
+			} else {
+				if z.FailureOf == nil {
+					z.FailureOf = new(job.FailedJob)
+				}
+				bts, err = (*jobcodec.FailedJob)(z.FailureOf).UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "FailureOf")
+					return
+				}
+			}
+		case "fh":
+			{
+				var zb0015 int64
+				zb0015, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "FailureHandler")
+					return
+				}
+				z.FailureHandler = job.ID(zb0015)
+			}
 		case "ck":
 			if msgp.IsNil(bts) {
 				bts, err = msgp.ReadNilBytes(bts)
@@ -1147,26 +1200,26 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "wf":
-			var zb0015 uint32
-			zb0015, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0016 uint32
+			zb0016, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "WaitingFor")
 				return
 			}
-			if cap(z.WaitingFor) >= int(zb0015) {
-				z.WaitingFor = (z.WaitingFor)[:zb0015]
+			if cap(z.WaitingFor) >= int(zb0016) {
+				z.WaitingFor = (z.WaitingFor)[:zb0016]
 			} else {
-				z.WaitingFor = make([]job.ID, zb0015)
+				z.WaitingFor = make([]job.ID, zb0016)
 			}
 			for za0002 := range z.WaitingFor {
 				{
-					var zb0016 int64
-					zb0016, bts, err = msgp.ReadInt64Bytes(bts)
+					var zb0017 int64
+					zb0017, bts, err = msgp.ReadInt64Bytes(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "WaitingFor", za0002)
 						return
 					}
-					z.WaitingFor[za0002] = job.ID(zb0016)
+					z.WaitingFor[za0002] = job.ID(zb0017)
 				}
 			}
 		case "cl":
@@ -1221,16 +1274,16 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 			}
 		case "in":
-			var zb0017 uint32
-			zb0017, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0018 uint32
+			zb0018, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Initiators")
 				return
 			}
-			if cap(z.Initiators) >= int(zb0017) {
-				z.Initiators = (z.Initiators)[:zb0017]
+			if cap(z.Initiators) >= int(zb0018) {
+				z.Initiators = (z.Initiators)[:zb0018]
 			} else {
-				z.Initiators = make([]string, zb0017)
+				z.Initiators = make([]string, zb0018)
 			}
 			for za0003 := range z.Initiators {
 				z.Initiators[za0003], bts, err = msgp.ReadStringBytes(bts)
@@ -1241,23 +1294,23 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "rsa":
 			{
-				var zb0018 int64
-				zb0018, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0019 int64
+				zb0019, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "ResumedAt")
 					return
 				}
-				z.ResumedAt = job.Time(zb0018)
+				z.ResumedAt = job.Time(zb0019)
 			}
 		case "drt":
 			{
-				var zb0019 int64
-				zb0019, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0020 int64
+				zb0020, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "DroppedRunTime")
 					return
 				}
-				z.DroppedRunTime = job.Duration(zb0019)
+				z.DroppedRunTime = job.Duration(zb0020)
 			}
 		case "dob":
 			z.DroppedOutputBytes, bts, err = msgp.ReadInt64Bytes(bts)
@@ -1272,16 +1325,16 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "tr":
-			var zb0020 uint32
-			zb0020, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0021 uint32
+			zb0021, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "EventIndexes")
 				return
 			}
-			if cap(z.EventIndexes) >= int(zb0020) {
-				z.EventIndexes = (z.EventIndexes)[:zb0020]
+			if cap(z.EventIndexes) >= int(zb0021) {
+				z.EventIndexes = (z.EventIndexes)[:zb0021]
 			} else {
-				z.EventIndexes = make([]uint64, zb0020)
+				z.EventIndexes = make([]uint64, zb0021)
 			}
 			for za0004 := range z.EventIndexes {
 				z.EventIndexes[za0004], bts, err = msgp.ReadUint64Bytes(bts)
@@ -1349,6 +1402,12 @@ func (z *Job) Msgsize() (s int) {
 		s += msgp.NilSize
 	} else {
 		s += (*jobcodec.Parent)(z.Parent).Msgsize()
+	}
+	s += 3 + msgp.Int64Size + 3
+	if z.FailureOf == nil {
+		s += msgp.NilSize
+	} else {
+		s += (*jobcodec.FailedJob)(z.FailureOf).Msgsize()
 	}
 	s += 3 + msgp.Int64Size + 3
 	if z.Checkpoint == nil {
@@ -1606,8 +1665,8 @@ func (z *Queue) Msgsize() (s int) {
 func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(34)
-	var zb0001Mask uint64 /* 34 bits */
+	zb0001Len := uint32(35)
+	var zb0001Mask uint64 /* 35 bits */
 	_ = zb0001Mask
 	if len(z.Payload) == 0 {
 		zb0001Len--
@@ -1725,9 +1784,13 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x100000000
 	}
-	if z.CreatedBy == "" {
+	if z.OnFailure == "" {
 		zb0001Len--
 		zb0001Mask |= 0x200000000
+	}
+	if z.CreatedBy == "" {
+		zb0001Len--
+		zb0001Mask |= 0x400000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -1955,6 +2018,11 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
+			// string "ofl"
+			o = append(o, 0xa3, 0x6f, 0x66, 0x6c)
+			o = msgp.AppendString(o, z.OnFailure)
+		}
+		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
 			// string "by"
 			o = append(o, 0xa2, 0x62, 0x79)
 			o = msgp.AppendString(o, z.CreatedBy)
@@ -2324,6 +2392,12 @@ func (z *Spec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "ofl":
+			z.OnFailure, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "OnFailure")
+				return
+			}
 		case "by":
 			z.CreatedBy, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
@@ -2388,6 +2462,6 @@ func (z *Spec) Msgsize() (s int) {
 	for za0005 := range z.Secrets {
 		s += msgp.StringPrefixSize + len(z.Secrets[za0005])
 	}
-	s += 3 + msgp.StringPrefixSize + len(z.CreatedBy)
+	s += 4 + msgp.StringPrefixSize + len(z.OnFailure) + 3 + msgp.StringPrefixSize + len(z.CreatedBy)
 	return
 }

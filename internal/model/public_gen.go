@@ -548,6 +548,7 @@ func (r *Spec) publicValue() job.Spec {
 		DependsOn:      r.DependsOn,
 		Batch:          r.Batch,
 		Secrets:        r.Secrets,
+		OnFailure:      r.OnFailure,
 		CreatedBy:      r.CreatedBy,
 	}
 }
@@ -595,6 +596,8 @@ func (r *Job) publicValue() job.Job {
 		Workflow:        r.Workflow,
 		Parent:          r.Parent,
 		CallbackOf:      r.CallbackOf,
+		FailureOf:       r.FailureOf,
+		FailureHandler:  r.FailureHandler,
 		Checkpoint:      r.Checkpoint.Public(),
 		Steps:           r.Steps,
 		PinnedVersion:   r.PinnedVersion,

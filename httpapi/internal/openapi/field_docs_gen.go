@@ -421,6 +421,8 @@ var fieldDocs = map[string]string{
 
 	"job.Spec.secrets": "The names of the secrets that the handler needs. Only the agent that executes the job receives their values.",
 
+	"job.Spec.on_failure": "The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, payload and metadata.",
+
 	"job.Spec.created_by": "The identity that is responsible for the job: its submitter, or the identity that its schedule or workflow runs as. Omitted on a node without tokens.",
 
 	"job.Job.id": "The job's ID. IDs increase in the order in which jobs are created.",
@@ -484,6 +486,10 @@ var fieldDocs = map[string]string{
 	"job.Job.parent": "The durable step that created the job and waits for it. Omitted if there is none.",
 
 	"job.Job.callback_of": "The batch that created this job as a callback.",
+
+	"job.Job.failure_of": "The job that named this job's type in on_failure. Omitted unless this job is a failure handler.",
+
+	"job.Job.failure_handler": "The job that on_failure created after this job's latest failure.",
 
 	"job.Job.checkpoint": "The checkpoint that an attempt saved for the next attempt. GET /v1/jobs/{id}/checkpoint returns its data.",
 
@@ -2743,6 +2749,12 @@ var fieldDocs = map[string]string{
 
 	"job.Error.job": "The ID of the job that the request conflicts with, or zero.",
 
+	"job.FailedJob.id": "The failed job's ID.",
+
+	"job.FailedJob.state": "Failed, timed_out or expired. The job may have been retried since.",
+
+	"job.FailedJob.error": "Why the job failed or timed out. Omitted if it expired.",
+
 	"job.Retry.initial": "The first delay and Max is the longest. Zero selects the value in DefaultRetry.",
 
 	"job.Retry.multiplier": "The growth factor for BackoffExponential. Zero means 2.",
@@ -2868,6 +2880,8 @@ var fieldDocs = map[string]string{
 	"job.Defaults.requires": "A selector for the agents that may run the job. It uses the same syntax as the selector parameter of GET /v1/agents.",
 
 	"job.Defaults.placement": "How to choose among the eligible agents: least_loaded, round_robin, pack, lowest GAUGE, highest GAUGE, spread LABEL or sticky KEY.",
+
+	"job.Defaults.on_failure": "The type of a job to create each time a job ends as failed, timed out or expired.",
 
 	"job.ErrorPolicy.match": "The failures that the rule applies to: a pattern for the error kind, or for \"kind: message\". * matches any text.",
 

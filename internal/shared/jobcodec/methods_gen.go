@@ -2065,8 +2065,8 @@ func (z Debounce) Msgsize() (s int) {
 func (z *Defaults) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(13)
-	var zb0001Mask uint16 /* 13 bits */
+	zb0001Len := uint32(14)
+	var zb0001Mask uint16 /* 14 bits */
 	_ = zb0001Mask
 	if z.Queue == "" {
 		zb0001Len--
@@ -2119,6 +2119,10 @@ func (z *Defaults) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.Placement == "" {
 		zb0001Len--
 		zb0001Mask |= 0x1000
+	}
+	if z.OnFailure == "" {
+		zb0001Len--
+		zb0001Mask |= 0x2000
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -2218,6 +2222,11 @@ func (z *Defaults) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "pc"
 			o = append(o, 0xa2, 0x70, 0x63)
 			o = msgp.AppendString(o, z.Placement)
+		}
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+			// string "of"
+			o = append(o, 0xa2, 0x6f, 0x66)
+			o = msgp.AppendString(o, z.OnFailure)
 		}
 	}
 	return
@@ -2388,6 +2397,12 @@ func (z *Defaults) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Placement")
 				return
 			}
+		case "of":
+			z.OnFailure, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "OnFailure")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -2426,7 +2441,7 @@ func (z *Defaults) Msgsize() (s int) {
 	for za0003 := range z.Rate {
 		s += (*Rate)(&z.Rate[za0003]).Msgsize()
 	}
-	s += 3 + msgp.StringPrefixSize + len(z.FairnessKey) + 3 + msgp.StringPrefixSize + len(z.FairnessKeyFrom) + 3 + msgp.StringPrefixSize + len(z.Requires) + 3 + msgp.StringPrefixSize + len(z.Placement)
+	s += 3 + msgp.StringPrefixSize + len(z.FairnessKey) + 3 + msgp.StringPrefixSize + len(z.FairnessKeyFrom) + 3 + msgp.StringPrefixSize + len(z.Requires) + 3 + msgp.StringPrefixSize + len(z.Placement) + 3 + msgp.StringPrefixSize + len(z.OnFailure)
 	return
 }
 
@@ -2790,6 +2805,123 @@ func (z ErrorPolicy) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
+func (z *FailedJob) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(3)
+	var zb0001Mask uint8 /* 3 bits */
+	_ = zb0001Mask
+	if z.Error == nil {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "id"
+		o = append(o, 0xa2, 0x69, 0x64)
+		o = msgp.AppendInt64(o, int64(z.ID))
+		// string "st"
+		o = append(o, 0xa2, 0x73, 0x74)
+		o = msgp.AppendUint8(o, uint8(z.State))
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "er"
+			o = append(o, 0xa2, 0x65, 0x72)
+			if z.Error == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = (*Failure)(z.Error).MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Error")
+					return
+				}
+			}
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *FailedJob) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "id":
+			{
+				var zb0002 int64
+				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "ID")
+					return
+				}
+				z.ID = job.ID(zb0002)
+			}
+		case "st":
+			{
+				var zb0003 uint8
+				zb0003, bts, err = msgp.ReadUint8Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "State")
+					return
+				}
+				z.State = job.State(zb0003)
+			}
+		case "er":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.Error = nil
+			} else {
+				if z.Error == nil {
+					z.Error = new(job.Failure)
+				}
+				bts, err = (*Failure)(z.Error).UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Error")
+					return
+				}
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *FailedJob) Msgsize() (s int) {
+	s = 1 + 3 + msgp.Int64Size + 3 + msgp.Uint8Size + 3
+	if z.Error == nil {
+		s += msgp.NilSize
+	} else {
+		s += (*Failure)(z.Error).Msgsize()
+	}
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
 func (z *Failure) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
@@ -3116,8 +3248,8 @@ func (z *HandlerResult) Msgsize() (s int) {
 func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(42)
-	var zb0001Mask uint64 /* 42 bits */
+	zb0001Len := uint32(44)
+	var zb0001Mask uint64 /* 44 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -3243,29 +3375,37 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x800000000
 	}
-	if z.Checkpoint == nil {
+	if z.FailureOf == nil {
 		zb0001Len--
 		zb0001Mask |= 0x1000000000
 	}
-	if z.Steps == nil {
+	if z.FailureHandler == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000000000
 	}
-	if z.PinnedVersion == "" {
+	if z.Checkpoint == nil {
 		zb0001Len--
 		zb0001Mask |= 0x4000000000
 	}
-	if len(z.WaitingFor) == 0 {
+	if z.Steps == nil {
 		zb0001Len--
 		zb0001Mask |= 0x8000000000
 	}
-	if z.Collected == nil {
+	if z.PinnedVersion == "" {
 		zb0001Len--
 		zb0001Mask |= 0x10000000000
 	}
-	if len(z.Initiators) == 0 {
+	if len(z.WaitingFor) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20000000000
+	}
+	if z.Collected == nil {
+		zb0001Len--
+		zb0001Mask |= 0x40000000000
+	}
+	if len(z.Initiators) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x80000000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -3498,6 +3638,24 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, int64(z.CallbackOf))
 		}
 		if (zb0001Mask & 0x1000000000) == 0 { // if not omitted
+			// string "fo"
+			o = append(o, 0xa2, 0x66, 0x6f)
+			if z.FailureOf == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = (*FailedJob)(z.FailureOf).MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "FailureOf")
+					return
+				}
+			}
+		}
+		if (zb0001Mask & 0x2000000000) == 0 { // if not omitted
+			// string "fh"
+			o = append(o, 0xa2, 0x66, 0x68)
+			o = msgp.AppendInt64(o, int64(z.FailureHandler))
+		}
+		if (zb0001Mask & 0x4000000000) == 0 { // if not omitted
 			// string "ck"
 			o = append(o, 0xa2, 0x63, 0x6b)
 			if z.Checkpoint == nil {
@@ -3510,7 +3668,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x2000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000000) == 0 { // if not omitted
 			// string "sp"
 			o = append(o, 0xa2, 0x73, 0x70)
 			if z.Steps == nil {
@@ -3523,12 +3681,12 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x4000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000000) == 0 { // if not omitted
 			// string "pv"
 			o = append(o, 0xa2, 0x70, 0x76)
 			o = msgp.AppendString(o, z.PinnedVersion)
 		}
-		if (zb0001Mask & 0x8000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000000) == 0 { // if not omitted
 			// string "wf"
 			o = append(o, 0xa2, 0x77, 0x66)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.WaitingFor)))
@@ -3536,7 +3694,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendInt64(o, int64(z.WaitingFor[za0002]))
 			}
 		}
-		if (zb0001Mask & 0x10000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000000) == 0 { // if not omitted
 			// string "cl"
 			o = append(o, 0xa2, 0x63, 0x6c)
 			if z.Collected == nil {
@@ -3549,7 +3707,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x20000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000000) == 0 { // if not omitted
 			// string "in"
 			o = append(o, 0xa2, 0x69, 0x6e)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Initiators)))
@@ -3918,6 +4076,33 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.CallbackOf = job.ID(zb0013)
 			}
+		case "fo":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.FailureOf = nil
+			} else {
+				if z.FailureOf == nil {
+					z.FailureOf = new(job.FailedJob)
+				}
+				bts, err = (*FailedJob)(z.FailureOf).UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "FailureOf")
+					return
+				}
+			}
+		case "fh":
+			{
+				var zb0014 int64
+				zb0014, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "FailureHandler")
+					return
+				}
+				z.FailureHandler = job.ID(zb0014)
+			}
 		case "ck":
 			if msgp.IsNil(bts) {
 				bts, err = msgp.ReadNilBytes(bts)
@@ -3959,26 +4144,26 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "wf":
-			var zb0014 uint32
-			zb0014, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0015 uint32
+			zb0015, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "WaitingFor")
 				return
 			}
-			if cap(z.WaitingFor) >= int(zb0014) {
-				z.WaitingFor = (z.WaitingFor)[:zb0014]
+			if cap(z.WaitingFor) >= int(zb0015) {
+				z.WaitingFor = (z.WaitingFor)[:zb0015]
 			} else {
-				z.WaitingFor = make([]job.ID, zb0014)
+				z.WaitingFor = make([]job.ID, zb0015)
 			}
 			for za0002 := range z.WaitingFor {
 				{
-					var zb0015 int64
-					zb0015, bts, err = msgp.ReadInt64Bytes(bts)
+					var zb0016 int64
+					zb0016, bts, err = msgp.ReadInt64Bytes(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "WaitingFor", za0002)
 						return
 					}
-					z.WaitingFor[za0002] = job.ID(zb0015)
+					z.WaitingFor[za0002] = job.ID(zb0016)
 				}
 			}
 		case "cl":
@@ -3999,16 +4184,16 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 			}
 		case "in":
-			var zb0016 uint32
-			zb0016, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0017 uint32
+			zb0017, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Initiators")
 				return
 			}
-			if cap(z.Initiators) >= int(zb0016) {
-				z.Initiators = (z.Initiators)[:zb0016]
+			if cap(z.Initiators) >= int(zb0017) {
+				z.Initiators = (z.Initiators)[:zb0017]
 			} else {
-				z.Initiators = make([]string, zb0016)
+				z.Initiators = make([]string, zb0017)
 			}
 			for za0003 := range z.Initiators {
 				z.Initiators[za0003], bts, err = msgp.ReadStringBytes(bts)
@@ -4070,6 +4255,12 @@ func (z *Job) Msgsize() (s int) {
 		s += msgp.NilSize
 	} else {
 		s += (*Parent)(z.Parent).Msgsize()
+	}
+	s += 3 + msgp.Int64Size + 3
+	if z.FailureOf == nil {
+		s += msgp.NilSize
+	} else {
+		s += (*FailedJob)(z.FailureOf).Msgsize()
 	}
 	s += 3 + msgp.Int64Size + 3
 	if z.Checkpoint == nil {
@@ -6495,8 +6686,8 @@ func (z *Signal) Msgsize() (s int) {
 func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(29)
-	var zb0001Mask uint32 /* 29 bits */
+	zb0001Len := uint32(30)
+	var zb0001Mask uint32 /* 30 bits */
 	_ = zb0001Mask
 	if len(z.Payload) == 0 {
 		zb0001Len--
@@ -6594,9 +6785,13 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8000000
 	}
-	if z.CreatedBy == "" {
+	if z.OnFailure == "" {
 		zb0001Len--
 		zb0001Mask |= 0x10000000
+	}
+	if z.CreatedBy == "" {
+		zb0001Len--
+		zb0001Mask |= 0x20000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -6796,6 +6991,11 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
+			// string "ofl"
+			o = append(o, 0xa3, 0x6f, 0x66, 0x6c)
+			o = msgp.AppendString(o, z.OnFailure)
+		}
+		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
 			// string "by"
 			o = append(o, 0xa2, 0x62, 0x79)
 			o = msgp.AppendString(o, z.CreatedBy)
@@ -7114,6 +7314,12 @@ func (z *Spec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "ofl":
+			z.OnFailure, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "OnFailure")
+				return
+			}
 		case "by":
 			z.CreatedBy, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
@@ -7174,7 +7380,7 @@ func (z *Spec) Msgsize() (s int) {
 	for za0004 := range z.Secrets {
 		s += msgp.StringPrefixSize + len(z.Secrets[za0004])
 	}
-	s += 3 + msgp.StringPrefixSize + len(z.CreatedBy)
+	s += 4 + msgp.StringPrefixSize + len(z.OnFailure) + 3 + msgp.StringPrefixSize + len(z.CreatedBy)
 	return
 }
 

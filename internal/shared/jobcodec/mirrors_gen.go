@@ -195,6 +195,7 @@ type Defaults struct {
 	FairnessKeyFrom string            `msg:"ff,omitempty"`
 	Requires        string            `msg:"rq,omitempty"`
 	Placement       string            `msg:"pc,omitempty"`
+	OnFailure       string            `msg:"of,omitempty"`
 }
 
 //msgp:replace job.DependencyFailurePolicy with:uint8
@@ -233,6 +234,15 @@ type ErrorPolicy struct {
 	Match  string          `msg:"m"`
 	Action job.ErrorAction `msg:"d"`
 	Delay  job.Duration    `msg:"y,omitempty"`
+}
+
+//msgp:replace job.FailedJob with:FailedJob
+
+// FailedJob mirrors [job.FailedJob].
+type FailedJob struct {
+	ID    job.ID       `msg:"id"`
+	State job.State    `msg:"st"`
+	Error *job.Failure `msg:"er,omitempty"`
 }
 
 //msgp:replace job.Failure with:Failure
@@ -302,6 +312,8 @@ type Job struct {
 	Workflow          string          `msg:"wo,omitempty"`
 	Parent            *job.Parent     `msg:"pa,omitempty"`
 	CallbackOf        job.ID          `msg:"cb,omitempty"`
+	FailureOf         *job.FailedJob  `msg:"fo,omitempty"`
+	FailureHandler    job.ID          `msg:"fh,omitempty"`
 	Checkpoint        *job.Checkpoint `msg:"ck,omitempty"`
 	Steps             *job.Steps      `msg:"sp,omitempty"`
 	PinnedVersion     string          `msg:"pv,omitempty"`
@@ -537,6 +549,7 @@ type Spec struct {
 	DependsOn      *job.DependsOn    `msg:"do,omitempty"`
 	Batch          job.ID            `msg:"ba,omitempty"`
 	Secrets        []string          `msg:"sx,omitempty"`
+	OnFailure      string            `msg:"ofl,omitempty"`
 	CreatedBy      string            `msg:"by,omitempty"`
 }
 

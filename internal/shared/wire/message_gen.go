@@ -738,8 +738,8 @@ func (z *CheckpointAck) Msgsize() (s int) {
 func (z *Dispatch) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(35)
-	var zb0001Mask uint64 /* 35 bits */
+	zb0001Len := uint32(36)
+	var zb0001Mask uint64 /* 36 bits */
 	_ = zb0001Mask
 	if z.Priority == 0 {
 		zb0001Len--
@@ -793,65 +793,69 @@ func (z *Dispatch) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x80000
 	}
-	if z.SnoozeCount == 0 {
+	if z.FailureOf == nil {
 		zb0001Len--
 		zb0001Mask |= 0x100000
 	}
-	if z.StartWithinMillis == 0 {
+	if z.SnoozeCount == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200000
 	}
-	if z.Secrets == nil {
+	if z.StartWithinMillis == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400000
 	}
-	if z.Checkpoint == nil {
+	if z.Secrets == nil {
 		zb0001Len--
 		zb0001Mask |= 0x800000
 	}
-	if z.CompletedSteps == nil {
+	if z.Checkpoint == nil {
 		zb0001Len--
 		zb0001Mask |= 0x1000000
 	}
-	if z.MoreSteps == 0 {
+	if z.CompletedSteps == nil {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
 	}
-	if z.Parent == 0 {
+	if z.MoreSteps == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000000
 	}
-	if z.PendingWaits == nil {
+	if z.Parent == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8000000
 	}
-	if z.StepRetries == nil {
+	if z.PendingWaits == nil {
 		zb0001Len--
 		zb0001Mask |= 0x10000000
 	}
-	if z.HasKey == false {
+	if z.StepRetries == nil {
 		zb0001Len--
 		zb0001Mask |= 0x20000000
 	}
-	if z.Epoch == 0 {
+	if z.HasKey == false {
 		zb0001Len--
 		zb0001Mask |= 0x40000000
 	}
-	if z.CleanupMillis == 0 {
+	if z.Epoch == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80000000
 	}
-	if z.CancelRequested == false {
+	if z.CleanupMillis == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100000000
 	}
-	if z.MustReach == "" {
+	if z.CancelRequested == false {
 		zb0001Len--
 		zb0001Mask |= 0x200000000
 	}
-	if z.DispatchSeq == 0 {
+	if z.MustReach == "" {
 		zb0001Len--
 		zb0001Mask |= 0x400000000
+	}
+	if z.DispatchSeq == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x800000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -952,16 +956,29 @@ func (z *Dispatch) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, int64(z.CallbackOfBatch))
 		}
 		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+			// string "failure_of"
+			o = append(o, 0xaa, 0x66, 0x61, 0x69, 0x6c, 0x75, 0x72, 0x65, 0x5f, 0x6f, 0x66)
+			if z.FailureOf == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = z.FailureOf.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "FailureOf")
+					return
+				}
+			}
+		}
+		if (zb0001Mask & 0x200000) == 0 { // if not omitted
 			// string "snoozed"
 			o = append(o, 0xa7, 0x73, 0x6e, 0x6f, 0x6f, 0x7a, 0x65, 0x64)
 			o = msgp.AppendInt(o, z.SnoozeCount)
 		}
-		if (zb0001Mask & 0x200000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000) == 0 { // if not omitted
 			// string "start_within_ms"
 			o = append(o, 0xaf, 0x73, 0x74, 0x61, 0x72, 0x74, 0x5f, 0x77, 0x69, 0x74, 0x68, 0x69, 0x6e, 0x5f, 0x6d, 0x73)
 			o = msgp.AppendInt64(o, z.StartWithinMillis)
 		}
-		if (zb0001Mask & 0x400000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000) == 0 { // if not omitted
 			// string "secrets"
 			o = append(o, 0xa7, 0x73, 0x65, 0x63, 0x72, 0x65, 0x74, 0x73)
 			o = msgp.AppendMapHeader(o, uint32(len(z.Secrets)))
@@ -970,12 +987,12 @@ func (z *Dispatch) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendString(o, za0005)
 			}
 		}
-		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
 			// string "checkpoint"
 			o = append(o, 0xaa, 0x63, 0x68, 0x65, 0x63, 0x6b, 0x70, 0x6f, 0x69, 0x6e, 0x74)
 			o = msgp.AppendBytes(o, z.Checkpoint)
 		}
-		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
 			// string "steps"
 			o = append(o, 0xa5, 0x73, 0x74, 0x65, 0x70, 0x73)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.CompletedSteps)))
@@ -987,17 +1004,17 @@ func (z *Dispatch) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
 			// string "more_steps"
 			o = append(o, 0xaa, 0x6d, 0x6f, 0x72, 0x65, 0x5f, 0x73, 0x74, 0x65, 0x70, 0x73)
 			o = msgp.AppendInt(o, z.MoreSteps)
 		}
-		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
 			// string "parent"
 			o = append(o, 0xa6, 0x70, 0x61, 0x72, 0x65, 0x6e, 0x74)
 			o = msgp.AppendInt64(o, int64(z.Parent))
 		}
-		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
 			// string "waits"
 			o = append(o, 0xa5, 0x77, 0x61, 0x69, 0x74, 0x73)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.PendingWaits)))
@@ -1005,7 +1022,7 @@ func (z *Dispatch) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendString(o, z.PendingWaits[za0007])
 			}
 		}
-		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
 			// string "retries"
 			o = append(o, 0xa7, 0x72, 0x65, 0x74, 0x72, 0x69, 0x65, 0x73)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.StepRetries)))
@@ -1017,32 +1034,32 @@ func (z *Dispatch) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
 			// string "has_key"
 			o = append(o, 0xa7, 0x68, 0x61, 0x73, 0x5f, 0x6b, 0x65, 0x79)
 			o = msgp.AppendBool(o, z.HasKey)
 		}
-		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
 			// string "epoch"
 			o = append(o, 0xa5, 0x65, 0x70, 0x6f, 0x63, 0x68)
 			o = msgp.AppendInt(o, z.Epoch)
 		}
-		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
 			// string "cleanup_ms"
 			o = append(o, 0xaa, 0x63, 0x6c, 0x65, 0x61, 0x6e, 0x75, 0x70, 0x5f, 0x6d, 0x73)
 			o = msgp.AppendInt64(o, z.CleanupMillis)
 		}
-		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
 			// string "cancel_requested"
 			o = append(o, 0xb0, 0x63, 0x61, 0x6e, 0x63, 0x65, 0x6c, 0x5f, 0x72, 0x65, 0x71, 0x75, 0x65, 0x73, 0x74, 0x65, 0x64)
 			o = msgp.AppendBool(o, z.CancelRequested)
 		}
-		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
 			// string "must_reach"
 			o = append(o, 0xaa, 0x6d, 0x75, 0x73, 0x74, 0x5f, 0x72, 0x65, 0x61, 0x63, 0x68)
 			o = msgp.AppendString(o, z.MustReach)
 		}
-		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000000) == 0 { // if not omitted
 			// string "dispatch_seq"
 			o = append(o, 0xac, 0x64, 0x69, 0x73, 0x70, 0x61, 0x74, 0x63, 0x68, 0x5f, 0x73, 0x65, 0x71)
 			o = msgp.AppendUint64(o, z.DispatchSeq)
@@ -1244,6 +1261,23 @@ func (z *Dispatch) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.CallbackOfBatch = job.ID(zb0008)
 			}
+		case "failure_of":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.FailureOf = nil
+			} else {
+				if z.FailureOf == nil {
+					z.FailureOf = new(FailedJob)
+				}
+				bts, err = z.FailureOf.UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "FailureOf")
+					return
+				}
+			}
 		case "snoozed":
 			z.SnoozeCount, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
@@ -1424,7 +1458,13 @@ func (z *Dispatch) Msgsize() (s int) {
 	for za0003 := range z.Tags {
 		s += msgp.StringPrefixSize + len(z.Tags[za0003])
 	}
-	s += 15 + msgp.StringPrefixSize + len(z.CorrelationID) + 12 + msgp.StringPrefixSize + len(z.Traceparent) + 9 + msgp.StringPrefixSize + len(z.Schedule) + 8 + msgp.Int64Size + 6 + msgp.Int64Size + 12 + msgp.Int64Size + 8 + msgp.IntSize + 16 + msgp.Int64Size + 8 + msgp.MapHeaderSize
+	s += 15 + msgp.StringPrefixSize + len(z.CorrelationID) + 12 + msgp.StringPrefixSize + len(z.Traceparent) + 9 + msgp.StringPrefixSize + len(z.Schedule) + 8 + msgp.Int64Size + 6 + msgp.Int64Size + 12 + msgp.Int64Size + 11
+	if z.FailureOf == nil {
+		s += msgp.NilSize
+	} else {
+		s += z.FailureOf.Msgsize()
+	}
+	s += 8 + msgp.IntSize + 16 + msgp.Int64Size + 8 + msgp.MapHeaderSize
 	if z.Secrets != nil {
 		for za0004, za0005 := range z.Secrets {
 			_ = za0005
@@ -1626,6 +1666,110 @@ func (z *Error) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Error) Msgsize() (s int) {
 	s = 1 + 5 + msgp.StringPrefixSize + len(z.Code) + 8 + msgp.StringPrefixSize + len(z.Message) + 6 + msgp.BoolSize + 8 + msgp.StringPrefixSize + len(z.IgnoredMessageKind)
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z *FailedJob) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(4)
+	var zb0001Mask uint8 /* 4 bits */
+	_ = zb0001Mask
+	if z.ErrorKind == "" {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	if z.ErrorMessage == "" {
+		zb0001Len--
+		zb0001Mask |= 0x8
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "id"
+		o = append(o, 0xa2, 0x69, 0x64)
+		o = msgp.AppendInt64(o, int64(z.ID))
+		// string "state"
+		o = append(o, 0xa5, 0x73, 0x74, 0x61, 0x74, 0x65)
+		o = msgp.AppendString(o, z.State)
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "error_kind"
+			o = append(o, 0xaa, 0x65, 0x72, 0x72, 0x6f, 0x72, 0x5f, 0x6b, 0x69, 0x6e, 0x64)
+			o = msgp.AppendString(o, z.ErrorKind)
+		}
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "error_message"
+			o = append(o, 0xad, 0x65, 0x72, 0x72, 0x6f, 0x72, 0x5f, 0x6d, 0x65, 0x73, 0x73, 0x61, 0x67, 0x65)
+			o = msgp.AppendString(o, z.ErrorMessage)
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *FailedJob) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "id":
+			{
+				var zb0002 int64
+				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "ID")
+					return
+				}
+				z.ID = job.ID(zb0002)
+			}
+		case "state":
+			z.State, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "State")
+				return
+			}
+		case "error_kind":
+			z.ErrorKind, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ErrorKind")
+				return
+			}
+		case "error_message":
+			z.ErrorMessage, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ErrorMessage")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *FailedJob) Msgsize() (s int) {
+	s = 1 + 3 + msgp.Int64Size + 6 + msgp.StringPrefixSize + len(z.State) + 11 + msgp.StringPrefixSize + len(z.ErrorKind) + 14 + msgp.StringPrefixSize + len(z.ErrorMessage)
 	return
 }
 

@@ -424,6 +424,8 @@ export interface components {
             metadata?: {
                 [key: string]: string;
             };
+            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, payload and metadata. */
+            onFailure?: string;
             /** @description Any JSON value. It is the same for every tick. The handler also receives the schedule's name and the planned time. */
             payload?: unknown;
             /** @description The payload as base64-encoded bytes, instead of the payload field. */
@@ -528,6 +530,8 @@ export interface components {
             metadata?: {
                 [key: string]: string;
             };
+            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, payload and metadata. */
+            onFailure?: string;
             /** @description Any JSON value, up to 1 MiB and 64 levels deep. The handler receives it unchanged. */
             payload?: unknown;
             /** @description The payload as base64-encoded bytes, instead of the payload field. */
@@ -789,6 +793,7 @@ export const fieldKinds: Record<string, Record<string, string>> = {
         "lease": "duration",
         "maxAttempts": "json",
         "metadata": "json",
+        "onFailure": "json",
         "payload": "json",
         "payloadBytes": "bytes",
         "placement": "json",
@@ -821,6 +826,7 @@ export const fieldKinds: Record<string, Record<string, string>> = {
         "lease": "duration",
         "maxAttempts": "json",
         "metadata": "json",
+        "onFailure": "json",
         "payload": "json",
         "payloadBytes": "bytes",
         "placement": "json",

@@ -859,6 +859,20 @@ export interface components {
             /** @description The event type: a built-in type, such as job.completed, or a custom type. */
             type: string;
         };
+        FailedJob: {
+            /** @description Why the job failed or timed out. Omitted if it expired. */
+            error?: components["schemas"]["Failure"];
+            /**
+             * Format: int64
+             * @description The failed job's ID.
+             */
+            id: ID;
+            /**
+             * @description Failed, timed_out or expired. The job may have been retried since.
+             * @enum {string}
+             */
+            state: "scheduled" | "pending" | "dispatched" | "running" | "completed" | "failed" | "timed_out" | "cancelled" | "expired";
+        };
         Failure: {
             /** @description Lists other kinds that error patterns match, such as the base classes of an exception. */
             baseKinds?: string[];
@@ -986,6 +1000,13 @@ export interface components {
             expiresAt?: string;
             /**
              * Format: int64
+             * @description The job that onFailure created after this job's latest failure.
+             */
+            failureHandler?: ID;
+            /** @description The job that named this job's type in onFailure. Omitted unless this job is a failure handler. */
+            failureOf?: components["schemas"]["FailedJob"];
+            /**
+             * Format: int64
              * @description The number of attempts that failed or timed out. maxAttempts limits this number.
              */
             failures: number;
@@ -1038,6 +1059,8 @@ export interface components {
             };
             /** @description The namespace of the job and of its queue, agent and schedule. Omitted for the default namespace. */
             namespace?: string;
+            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, payload and metadata. */
+            onFailure?: string;
             /** @description The durable step that created the job and waits for it. Omitted if there is none. */
             parent?: components["schemas"]["Parent"];
             /** @description Details of the pause. Omitted if the job is not paused. */
@@ -2655,6 +2678,8 @@ export interface components {
             metadata?: {
                 [key: string]: string;
             };
+            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, payload and metadata. */
+            onFailure?: string;
             /** @description Any JSON value. It is the same for every tick. The handler also receives the schedule's name and the planned time. */
             payload?: unknown;
             /** @description The payload as base64-encoded bytes, instead of the payload field. */
@@ -3231,6 +3256,7 @@ export const idFields: ReadonlySet<string> = new Set([
     "batch",
     "parent",
     "callback_of",
+    "failure_handler",
     "success",
     "failure",
     "complete",

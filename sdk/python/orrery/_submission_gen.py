@@ -214,6 +214,9 @@ class ScheduleTemplate(TypedDict, total=False):
     most once. The default is 5, or 1 for an exec job without a retry policy."""
     metadata: Mapping[str, str]
     """Up to 64 key-value pairs for finding the job. The handler also receives them."""
+    on_failure: str
+    """The type of a job to create each time this job ends as failed, timed out or expired. That job gets
+    this job's queue, payload and metadata."""
     payload: Any
     """Any JSON value. It is the same for every tick. The handler also receives the schedule's name and the
     planned time."""
@@ -356,6 +359,9 @@ class JobOptions(TypedDict, total=False):
     most once. The default is 5, or 1 for an exec job without a retry policy."""
     metadata: Mapping[str, str] | None
     """Up to 64 key-value pairs for finding the job. The handler also receives them."""
+    on_failure: str | None
+    """The type of a job to create each time this job ends as failed, timed out or expired. That job gets
+    this job's queue, payload and metadata."""
     placement: str | None
     """How to choose among the eligible agents: least_loaded, round_robin, pack, lowest GAUGE, highest
     GAUGE, spread LABEL or sticky KEY. Defaults to "least_loaded"."""
@@ -430,6 +436,9 @@ class SubmissionOptions:
     most once. The default is 5, or 1 for an exec job without a retry policy."""
     metadata: Mapping[str, str] | None = None
     """Up to 64 key-value pairs for finding the job. The handler also receives them."""
+    on_failure: str | None = None
+    """The type of a job to create each time this job ends as failed, timed out or expired. That job gets
+    this job's queue, payload and metadata."""
     placement: str | None = None
     """How to choose among the eligible agents: least_loaded, round_robin, pack, lowest GAUGE, highest
     GAUGE, spread LABEL or sticky KEY. Defaults to "least_loaded"."""

@@ -1962,6 +1962,8 @@ export interface components {
              * @description The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at most once.
              */
             max_attempts?: number;
+            /** @description The type of a job to create each time a job ends as failed, timed out or expired. */
+            on_failure?: string;
             /** @description How to choose among the eligible agents: least_loaded, round_robin, pack, lowest GAUGE, highest GAUGE, spread LABEL or sticky KEY. */
             placement?: string;
             /**
@@ -2207,6 +2209,20 @@ export interface components {
             suspended?: boolean;
             /** @description The reasons that an operator caused, even if they end automatically: a paused queue, type or limit, or cordons on all eligible agents. */
             warnings?: string[];
+        };
+        FailedJob: {
+            /** @description Why the job failed or timed out. Omitted if it expired. */
+            error?: components["schemas"]["Failure"];
+            /**
+             * Format: int64
+             * @description The failed job's ID.
+             */
+            id: number;
+            /**
+             * @description Failed, timed_out or expired. The job may have been retried since.
+             * @enum {string}
+             */
+            state: "scheduled" | "pending" | "dispatched" | "running" | "completed" | "failed" | "timed_out" | "cancelled" | "expired";
         };
         Failure: {
             /** @description Lists other kinds that error patterns match, such as the base classes of an exception. */
@@ -2520,6 +2536,13 @@ export interface components {
             expires_at?: string;
             /**
              * Format: int64
+             * @description The job that on_failure created after this job's latest failure.
+             */
+            failure_handler?: number;
+            /** @description The job that named this job's type in on_failure. Omitted unless this job is a failure handler. */
+            failure_of?: components["schemas"]["FailedJob"];
+            /**
+             * Format: int64
              * @description The number of attempts that failed or timed out. max_attempts limits this number.
              */
             failures: number;
@@ -2572,6 +2595,8 @@ export interface components {
             };
             /** @description The namespace of the job and of its queue, agent and schedule. Omitted for the default namespace. */
             namespace?: string;
+            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, payload and metadata. */
+            on_failure?: string;
             /** @description The durable step that created the job and waits for it. Omitted if there is none. */
             parent?: components["schemas"]["Parent"];
             /** @description Details of the pause. Omitted if the job is not paused. */
@@ -5217,6 +5242,8 @@ export interface components {
             metadata?: {
                 [key: string]: string;
             };
+            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, payload and metadata. */
+            on_failure?: string;
             /** @description Any JSON value. It is the same for every tick. The handler also receives the schedule's name and the planned time. */
             payload?: unknown;
             /** @description The payload as base64-encoded bytes, instead of the payload field. */
@@ -5287,6 +5314,8 @@ export interface components {
             metadata?: {
                 [key: string]: string | null;
             } | null;
+            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, payload and metadata. */
+            on_failure?: string | null;
             /** @description Any JSON value. It is the same for every tick. The handler also receives the schedule's name and the planned time. */
             payload?: unknown;
             /** @description The payload as base64-encoded bytes, instead of the payload field. */
@@ -5507,6 +5536,8 @@ export interface components {
             metadata?: {
                 [key: string]: string;
             };
+            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, payload and metadata. */
+            on_failure?: string;
             /** @description The handler's input, exactly as submitted. */
             payload?: unknown;
             /** @description The handler's binary input, base64-encoded. */
@@ -5811,6 +5842,8 @@ export interface components {
             metadata?: {
                 [key: string]: string;
             };
+            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, payload and metadata. */
+            on_failure?: string;
             /** @description Any JSON value, up to 1 MiB and 64 levels deep. The handler receives it unchanged. */
             payload?: unknown;
             /** @description The payload as base64-encoded bytes, instead of the payload field. */
@@ -5969,6 +6002,8 @@ export interface components {
             metadata?: {
                 [key: string]: string;
             };
+            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, payload and metadata. */
+            on_failure?: string;
             /** @description Any JSON value. It is the same for every tick. The handler also receives the schedule's name and the planned time. */
             payload?: unknown;
             /** @description The payload as base64-encoded bytes, instead of the payload field. */
@@ -6475,6 +6510,7 @@ export interface components {
             lease?: string;
             /** Format: int64 */
             max_attempts?: number;
+            on_failure?: string;
             placement?: string;
             /** Format: int64 */
             priority?: number;

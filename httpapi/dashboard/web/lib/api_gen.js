@@ -10,6 +10,7 @@ export const templateFields = [
     "lease",
     "max_attempts",
     "metadata",
+    "on_failure",
     "payload",
     "payload_bytes",
     "placement",

@@ -483,6 +483,15 @@ class Explanation(Record):
     or cordons on all eligible agents."""
 
 
+class FailedJob(Record):
+    error: FailureRecord | None
+    """Why the job failed or timed out. Omitted if it expired."""
+    id: int
+    """The failed job's ID."""
+    state: Literal["scheduled", "pending", "dispatched", "running", "completed", "failed", "timed_out", "cancelled", "expired"]
+    """Failed, timed_out or expired. The job may have been retried since."""
+
+
 class FailureRecord(Record):
     base_kinds: list[str]
     """Lists other kinds that error patterns match, such as the base classes of an exception."""
@@ -570,6 +579,10 @@ class JobRecord(JobBase):
     jobs."""
     expires_at: datetime | None
     """The job expires if it has not started by this time."""
+    failure_handler: int | None
+    """The job that on_failure created after this job's latest failure."""
+    failure_of: FailedJob | None
+    """The job that named this job's type in on_failure. Omitted unless this job is a failure handler."""
     failures: int
     """The number of attempts that failed or timed out. max_attempts limits this number."""
     fairness_key: str | None
@@ -605,6 +618,9 @@ class JobRecord(JobBase):
     """Up to 64 key-value pairs for finding the job. The handler also receives them."""
     namespace: str | None
     """The namespace of the job and of its queue, agent and schedule. Omitted for the default namespace."""
+    on_failure: str | None
+    """The type of a job to create each time this job ends as failed, timed out or expired. That job gets
+    this job's queue, payload and metadata."""
     parent: Parent | None
     """The durable step that created the job and waits for it. Omitted if there is none."""
     paused: Paused | None
@@ -1691,6 +1707,9 @@ class Template(Record):
     most once. The default is 5, or 1 for an exec job without a retry policy."""
     metadata: dict[str, str]
     """Up to 64 key-value pairs for finding the job. The handler also receives them."""
+    on_failure: str | None
+    """The type of a job to create each time this job ends as failed, timed out or expired. That job gets
+    this job's queue, payload and metadata."""
     payload: Any
     """Any JSON value. It is the same for every tick. The handler also receives the schedule's name and the
     planned time."""
