@@ -57,6 +57,8 @@ type agent struct {
 	// creditTracker.dispatchSeq. Among equally loaded agents, the one with the lowest value has
 	// waited longest and gets the next job.
 	lastDispatchSeq uint64
+	// shares is nil unless the agent serves several queues and has work.
+	shares *agentShares
 
 	agentWorkload
 	backoff  agentBackoff

@@ -28,11 +28,11 @@ type agentClass struct {
 	//
 	// availableAgents holds the agents that have credit, meaning that they can receive another job.
 	//
-	// readyGroupLinks links the class to the groups that have pending jobs.
+	// queues has an entry for each queue whose groups have been offered to the class.
 	enabledAgentCount int
 	availableAgents   agentHeap
-	readyGroupLinks   groupLinkHeap
-	// fairQueueLinks has one link for each job queue that uses fair queuing. In readyGroupLinks,
+	queues            []*classQueue
+	// fairQueueLinks has one link for each job queue that uses fair queuing. In classQueue.readyLinks,
 	// this single link represents all of the queue's groups. The groups themselves are kept in a
 	// fairQueue.
 	fairQueueLinks map[model.Key]*groupClassLink
@@ -48,6 +48,31 @@ type agentClass struct {
 	poolMembership
 	// queuedForMatching is set while the class is in readyGroups.classesToMatch.
 	queuedForMatching bool
+}
+
+// classQueue links a class to one queue's groups that have pending jobs.
+type classQueue struct {
+	key        model.Key
+	readyLinks groupLinkHeap
+}
+
+// readyLinksOf returns the class's heap for a queue, and creates it on first use. A linear search is
+// enough, because an agent serves at most 100 queues.
+func (c *agentClass) readyLinksOf(queue model.Key) *groupLinkHeap {
+	for _, q := range c.queues {
+		if q.key == queue {
+			return &q.readyLinks
+		}
+	}
+
+	q := &classQueue{key: queue}
+	c.queues = append(c.queues, q)
+	return &q.readyLinks
+}
+
+// hasReadyLinks reports whether the class may have pending jobs.
+func (c *agentClass) hasReadyLinks() bool {
+	return slices.ContainsFunc(c.queues, func(q *classQueue) bool { return len(q.readyLinks) > 0 })
 }
 
 func (c *agentClass) serves(r agentRequirement) bool {
@@ -108,14 +133,14 @@ func (c *agentClass) fairQueueLink(queue model.Key) *groupClassLink {
 func (c *agentClass) addToFairQueue(l *groupClassLink, first window.Job, now time.Duration) {
 	queueLink := c.fairQueueLink(l.group.key.queue)
 	queueLink.fairQueue.push(l, l.group.tenant(), first, now)
-	c.readyGroupLinks.insertOrPromote(queueLink, first)
+	c.readyLinksOf(l.group.key.queue).insertOrPromote(queueLink, first)
 }
 
 // removeReadyLink removes a group from the class's groups with pending jobs.
 func (c *agentClass) removeReadyLink(l *groupClassLink) {
 	if l.lane != nil {
 		l.lane.fairQueue.remove(l)
-	} else {
-		c.readyGroupLinks.remove(l)
+	} else if l.InHeap() {
+		c.readyLinksOf(l.group.key.queue).remove(l)
 	}
 }

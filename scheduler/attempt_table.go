@@ -28,12 +28,13 @@ type attemptTable struct {
 	readyGroups *readyGroups
 	limiters    *limiters
 	credits     *creditTracker
+	shares      *queueShares
 }
 
 func newAttemptTable(timers *timerq.Queue, m *dispatchMatcher) *attemptTable {
 	return &attemptTable{
 		byJobID: make(map[job.ID]*attempt), heldJobs: make(map[job.ID]*heldJob),
-		timers: timers, readyGroups: m.readyGroups, limiters: m.limiters, credits: m.credits,
+		timers: timers, readyGroups: m.readyGroups, limiters: m.limiters, credits: m.credits, shares: m.shares,
 	}
 }
 
@@ -60,6 +61,7 @@ func (tb *attemptTable) add(a *agent, row *model.Job) *attempt {
 		att.phase = phaseRunning
 	}
 	att.deadlineTimer.Owner = att
+	tb.shares.acquire(att)
 	a.attempts = append(a.attempts, att)
 	tb.byJobID[att.jobID] = att
 	tb.acquireConstraints(att, a, row)
@@ -94,6 +96,9 @@ func (tb *attemptTable) remove(att *attempt) bool {
 	tb.credits.releaseUnackedBytes(att)
 	if tb.byJobID[att.jobID] == att {
 		delete(tb.byJobID, att.jobID)
+	}
+	if !att.slotFreed {
+		tb.shares.release(att)
 	}
 	a := att.agent
 	last := len(a.attempts) - 1
@@ -159,6 +164,7 @@ func (tb *attemptTable) freeSlot(att *attempt) {
 	if att.slotFreed || att.phase == phaseFinished {
 		return
 	}
+	tb.shares.release(att)
 	att.slotFreed = true
 	att.agent.finishingAttempts++
 	if att.constraints != nil {

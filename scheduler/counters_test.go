@@ -69,10 +69,28 @@ func (h *harness) checkAgentCounters(t *leaderTerm) {
 		h.wantCount(key, "finishingAttempts", a.finishingAttempts, finishing)
 		h.wantCount(key, "startedAttempts", a.startedAttempts, started)
 		h.wantCount(key, "unackedKiB", a.unackedKiB, unackedKiB)
+		h.checkShareCounters(a)
 		attempts, inflightKiB = attempts+len(a.attempts), inflightKiB+unackedKiB
 	}
 	h.wantCount("all agents", "the number of attempts", attempts, len(t.attempts.byJobID))
 	h.wantCount("all agents", "inflightKiB", t.credits.inflightKiB, inflightKiB)
+}
+
+func (h *harness) checkShareCounters(a *agent) {
+	if a.shares == nil {
+		return
+	}
+
+	inflight := map[model.Key]int{}
+	for _, att := range a.attempts {
+		if !att.slotFreed {
+			inflight[att.queue]++
+		}
+	}
+	for queue, s := range a.shares.byQueue {
+		h.wantCount(queue, "inflight", s.inflight, inflight[queue])
+		h.wantCount(queue, "reserved", s.reserved, 0)
+	}
 }
 
 func (h *harness) checkLimitCounters(t *leaderTerm) {

@@ -17,7 +17,7 @@
 // A leaderTerm (term.go) connects the following components. Each component owns its state and
 // declares its dependencies. They share the term's mutex but do not refer to the term.
 //
-//   - dispatchMatcher (match.go) pairs ready jobs with agents, using the next seven components.
+//   - dispatchMatcher (match.go) pairs ready jobs with agents, using the next eight components.
 //   - readyGroups (ready_groups.go, group.go, agent_class.go, pins.go) groups pending jobs by queue, type
 //     and constraints, and links the groups to the classes of agents that serve them. Each group
 //     keeps only its first jobs in memory, in a window (internal/window).
@@ -25,6 +25,7 @@
 //   - limiters (limiters.go, limits.go) enforces concurrency and rate limits, keeps jobs with
 //     several limits from starving (hold.go), and measures each tenant's usage for
 //     the fair queues (tenant.go, fair_queue.go).
+//   - queueShares (queue_shares.go) divides each agent's slots between its queues by weight.
 //   - placement (placement.go, pool.go, selection.go, spread.go, sticky.go) applies selectors and
 //     placement strategies.
 //   - circuitBreakers (circuit.go) stops the job types whose jobs mostly fail, and probes for a recovery.

@@ -192,6 +192,7 @@ func (t *leaderTerm) handleFeedEvent(events []model.Event, i int, now time.Durat
 func (t *leaderTerm) loadLimits() {
 	limits := t.scheduler.machine.Limits()
 	t.limiters.setDeclaredLimits(limits)
+	t.matcher.shares.updateWeights()
 	t.gates.setPausedKeys(limits)
 	t.attempts.updateQueueClaims()
 }
@@ -208,9 +209,11 @@ func (t *leaderTerm) handleNamespaceDeleted(name string) {
 func (t *leaderTerm) handleActiveJobEvent(e *model.Event, now time.Duration, fx *deferredEffects) {
 	switch e.Type {
 	case job.JobDispatched:
-		t.readyGroups.removeJob(groupKeyOfEvent(e), e.Job)
+		k := groupKeyOfEvent(e)
+		t.readyGroups.removeJob(k, e.Job)
 		a := t.agents.byKey[e.Subject.KeyFor(e.Agent)]
 		if a != nil {
+			t.matcher.shares.unreserve(a, k.queue)
 			t.credits.decrementReservation(a)
 		}
 

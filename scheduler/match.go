@@ -21,6 +21,7 @@ type dispatchMatcher struct {
 	placement      *placement
 	credits        *creditTracker
 	rejectBackoffs *rejectBackoffs
+	shares         *queueShares
 
 	clock termClock
 	// dispatchWakeup is signaled when matchJobsToAgents may have work.
@@ -62,6 +63,7 @@ func newMatcher(cfg matcherConfig) *dispatchMatcher {
 		clock: cfg.clock, timers: cfg.timers, readyGroups: mt.readyGroups, log: cfg.log, backoffTripCounters: cfg.backoffTripCounters, dispatchWakeup: mt.dispatchWakeup,
 	}
 	mt.rejectBackoffs = &rejectBackoffs{byJob: make(map[job.ID]*rejectBackoff), clock: cfg.clock, timers: cfg.timers, readyGroups: mt.readyGroups}
+	mt.shares = &queueShares{readyGroups: mt.readyGroups, limiters: mt.limiters, agents: cfg.agents, clock: cfg.clock}
 	mt.placement = newPlacement(&cfg, mt.readyGroups, mt.credits)
 	// Set these fields last, because the components depend on each other. Groups use placement to
 	// look up their pools, and placement links pools to groups.
@@ -89,9 +91,12 @@ func (mt *dispatchMatcher) matchJobsToAgents(decisions []dispatchDecision, limit
 		}
 
 		c := mt.readyGroups.classesToMatch[len(mt.readyGroups.classesToMatch)-1]
-		g := mt.readyGroups.nextDispatchableGroup(c)
+		g := mt.readyGroups.anyDispatchableGroup(c)
 		if g != nil && len(c.availableAgents.entries) > 0 {
-			g = mt.preferEarlierGroup(g, c)
+			g = mt.chooseGroup(g, c.availableAgents.entries[0].agent)
+			if g == nil {
+				continue
+			}
 		}
 		if g == nil || !mt.canTakeNextJob(c, g) {
 			// queueClassForMatching adds the class again when it gains a job or credit.
@@ -146,7 +151,7 @@ func (mt *dispatchMatcher) matchNewJob(g *readyGroup, j window.Job) (dispatchDec
 	if mt.credits.inflightBytesFull() || mt.gates.circuits.isOpen(g) {
 		return dispatchDecision{}, false
 	}
-	if !mt.readyGroups.passGatesOrBlock(g) || mt.readyGroups.hasJobAhead(g, j) {
+	if !mt.readyGroups.passGatesOrBlock(g) || mt.readyGroups.hasJobAhead(g, j) || mt.hasOtherQueueAhead(g, j) {
 		return dispatchDecision{}, false
 	}
 
@@ -154,6 +159,18 @@ func (mt *dispatchMatcher) matchNewJob(g *readyGroup, j window.Job) (dispatchDec
 	// across groups, so leave prefetching to it unless the job is very short.
 	j.NeedsFreeSlot = j.NeedsFreeSlot || !mt.credits.isVeryShort(g.key.jobType)
 	return mt.assign(g, j)
+}
+
+// hasOtherQueueAhead reports whether the agent that would receive the new job j should serve another
+// queue first. Without this check, a stream of submissions could take each slot as it becomes free.
+func (mt *dispatchMatcher) hasOtherQueueAhead(g *readyGroup, j window.Job) bool {
+	a := g.bestAgent()
+	if a == nil || !a.servesSeveralQueues() || !a.hasJobsOutside(g.key.queue) {
+		return false
+	}
+
+	next := mt.shares.nextGroupFor(a)
+	return next != nil && next.key.queue != g.key.queue && next.firstJob().Priority >= j.Priority
 }
 
 // assign decides every dispatch. Given the next job of a group that has passed its gates, it chooses an
@@ -172,6 +189,7 @@ func (mt *dispatchMatcher) assign(g *readyGroup, j window.Job) (dispatchDecision
 		}
 	}
 
+	mt.shares.reserve(a, g.key.queue)
 	mt.credits.reserveCredit(a, g.key.jobType, j.SizeKiBAtLeastOne())
 	r, charges := mt.limiters.reserveForDispatch(g, a)
 	mt.readyGroups.endTurn(g)
@@ -184,6 +202,7 @@ func (mt *dispatchMatcher) assign(g *readyGroup, j window.Job) (dispatchDecision
 func (mt *dispatchMatcher) settle(d *dispatchDecision, index uint64) {
 	mt.limiters.settleReservation(d.reservation, index)
 	if index == 0 {
+		mt.shares.unreserve(d.agent, d.group.key.queue)
 		mt.credits.releaseCredit(d.agent)
 	}
 }
@@ -198,33 +217,24 @@ func (mt *dispatchMatcher) canTakeNextJob(c *agentClass, g *readyGroup) bool {
 	return mt.credits.mayDispatchNow(c.availableAgents.entries[0].agent, g.key.jobType, g.constraints, needsFreeSlot)
 }
 
-// preferEarlierGroup keeps jobs in dispatch order for an agent that receives jobs from several
-// sources: its class and each of its pools.
-//
-// The matcher has picked the group g for the next agent in c. preferEarlierGroup checks that
-// agent's other sources for dispatchable jobs that should go before the first job of g. It returns
-// the group that has the earliest job, which may be g itself.
-func (mt *dispatchMatcher) preferEarlierGroup(g *readyGroup, c *agentClass) *readyGroup {
-	a := c.availableAgents.entries[0].agent
-	if len(a.poolHeapEntries) == 0 {
-		return g
+// maxGroupRedirects bounds chooseGroup, because placement strategies can make agents defer to each other.
+const maxGroupRedirects = 4
+
+// chooseGroup returns the group to dispatch from, given an available agent and a dispatchable group g
+// that it serves. It returns nil if g became blocked behind another group while they were compared.
+func (mt *dispatchMatcher) chooseGroup(g *readyGroup, a *agent) *readyGroup {
+	if a.servesSeveralQueues() || len(a.poolHeapEntries) > 0 {
+		g = mt.shares.nextGroupFor(a)
 	}
 
-	first := g.firstJob()
-	consider := func(o *agentClass) {
-		if o == c || len(o.readyGroupLinks) == 0 {
-			return
+	// The job goes to its group's best agent, which may owe its next slot to another queue.
+	for i := 0; g != nil && i < maxGroupRedirects; i++ {
+		best := g.bestAgent()
+		if best == a || best == nil || !best.servesSeveralQueues() {
+			break
 		}
-		if other := mt.readyGroups.nextDispatchableGroup(o); other != nil {
-			if head := other.firstJob(); head.Before(first) {
-				g, first = other, head
-			}
-		}
-	}
-
-	consider(a.class)
-	for _, e := range a.poolHeapEntries {
-		consider(e.class)
+		a = best
+		g = mt.shares.nextGroupFor(a)
 	}
 	return g
 }

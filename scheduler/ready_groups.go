@@ -13,7 +13,7 @@ import (
 
 // readyGroups holds the pending jobs in groups. It links each group to the agent classes that can
 // run its jobs. It tracks which classes have both pending jobs and the capacity (credit) to receive
-// them. For each class, it also tracks which group is served first.
+// them. For each class and queue, it also tracks which group is served first.
 type readyGroups struct {
 	groups map[groupKey]*readyGroup
 	// byRequirement indexes the groups by their agent requirement.
@@ -381,7 +381,7 @@ func (rg *readyGroups) offerGroupToClasses(g *readyGroup) {
 		if fair {
 			l.class.addToFairQueue(l, first, rg.limiters.clock.now())
 		} else {
-			l.class.readyGroupLinks.insertOrPromote(l, first)
+			l.class.readyLinksOf(g.key.queue).insertOrPromote(l, first)
 		}
 		rg.queueClassForMatching(l.class)
 	}
@@ -389,7 +389,7 @@ func (rg *readyGroups) offerGroupToClasses(g *readyGroup) {
 
 // queueClassForMatching queues a class for matching if it has both pending jobs and credit.
 func (rg *readyGroups) queueClassForMatching(c *agentClass) {
-	if c.queuedForMatching || len(c.readyGroupLinks) == 0 || len(c.availableAgents.entries) == 0 {
+	if c.queuedForMatching || len(c.availableAgents.entries) == 0 || !c.hasReadyLinks() {
 		return
 	}
 	c.queuedForMatching = true
@@ -412,11 +412,21 @@ func (rg *readyGroups) enableFairness(queue model.Key) {
 	}
 }
 
-// nextDispatchableGroup returns the group that the class should serve next, or nil. Among the
-// groups that no gate blocks, this is the group with the earliest job.
-func (rg *readyGroups) nextDispatchableGroup(c *agentClass) *readyGroup {
-	for len(c.readyGroupLinks) > 0 {
-		l := c.readyGroupLinks[0]
+// anyDispatchableGroup returns the next group of one of the class's queues, or nil if no queue has one.
+func (rg *readyGroups) anyDispatchableGroup(c *agentClass) *readyGroup {
+	for _, q := range c.queues {
+		if g := rg.nextDispatchableGroup(q); g != nil {
+			return g
+		}
+	}
+	return nil
+}
+
+// nextDispatchableGroup returns the group that a class should serve next in one queue, or nil. Among
+// the groups that no gate blocks, this is the group with the earliest job.
+func (rg *readyGroups) nextDispatchableGroup(q *classQueue) *readyGroup {
+	for len(q.readyLinks) > 0 {
+		l := q.readyLinks[0]
 		g := l.group
 		if l.fairQueue != nil {
 			g = rg.nextFairGroup(l.fairQueue)
@@ -424,7 +434,7 @@ func (rg *readyGroups) nextDispatchableGroup(c *agentClass) *readyGroup {
 			g = nil
 		}
 		if g == nil {
-			c.readyGroupLinks.remove(l)
+			q.readyLinks.remove(l)
 			continue
 		}
 
@@ -434,7 +444,7 @@ func (rg *readyGroups) nextDispatchableGroup(c *agentClass) *readyGroup {
 		if first == l.sortKeyJob {
 			return g
 		}
-		c.readyGroupLinks.setSortKey(l, first)
+		q.readyLinks.setSortKey(l, first)
 	}
 	return nil
 }

@@ -1,0 +1,211 @@
+package scheduler
+
+import (
+	"slices"
+	"time"
+
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/scheduler/internal/window"
+)
+
+// queueShares divides each agent's slots between its queues, in proportion to their weights. It
+// ranks queues as a fairQueue ranks tenants, but measures their usage separately on each agent. See
+// docs/decisions/0067-queue-shares.md.
+type queueShares struct {
+	readyGroups *readyGroups
+	limiters    *limiters
+	agents      *agentRegistry
+	clock       termClock
+}
+
+// agentShares measures how the queues use one agent. It exists only while an agent that serves
+// several queues has work, and then counts each of the agent's attempts whose slot is not yet free.
+type agentShares struct {
+	byQueue map[model.Key]*queueShare
+	// minUsage follows the lowest usage of the waiting queues. A queue that has fallen below it was
+	// idle. That queue goes first once and then continues from minUsage, so it cannot save up a share.
+	minUsage float64
+}
+
+// queueShare is one queue's use of one agent. The embedded tenant is in no fair queue.
+type queueShare struct {
+	tenant
+
+	// reserved is the part of inflight whose dispatches the event feed has not reported yet.
+	reserved int
+}
+
+func (a *agent) servesSeveralQueues() bool { return len(a.registration.Queues) > 1 }
+
+// sharesSlots reports whether the agent's slots are shared between queues.
+func (a *agent) sharesSlots() bool { return a.shares != nil || a.servesSeveralQueues() }
+
+// shareOf returns a queue's share of an agent, with its usage brought up to date.
+func (qs *queueShares) shareOf(a *agent, queue model.Key, now time.Duration) *queueShare {
+	if a.shares == nil {
+		a.shares = &agentShares{byQueue: make(map[model.Key]*queueShare)}
+		// The agent may have attempts from an earlier term, or from a session with a single queue.
+		for _, att := range a.attempts {
+			if !att.slotFreed {
+				qs.occupy(a, att.queue)
+			}
+		}
+	}
+
+	s := a.shares.byQueue[queue]
+	if s == nil {
+		s = &queueShare{tenant: tenant{weight: qs.limiters.queueWeight(queue)}}
+		a.shares.byQueue[queue] = s
+	}
+	s.addInflight(0, now)
+	return s
+}
+
+// occupy counts one more job toward a queue's share.
+func (qs *queueShares) occupy(a *agent, queue model.Key) *queueShare {
+	s := qs.shareOf(a, queue, qs.clock.now())
+	s.inflight++
+	s.usage = max(s.usage, a.shares.minUsage) + minDispatchUsage/float64(s.weight)
+	return s
+}
+
+// reserve counts a proposed dispatch until unreserve is called.
+func (qs *queueShares) reserve(a *agent, queue model.Key) {
+	if a.sharesSlots() {
+		qs.occupy(a, queue).reserved++
+	}
+}
+
+// unreserve reverses reserve. The event feed also reports dispatches that this term did not reserve.
+func (qs *queueShares) unreserve(a *agent, queue model.Key) {
+	if a.shares == nil {
+		return
+	}
+	if s := qs.shareOf(a, queue, qs.clock.now()); s.reserved > 0 {
+		s.reserved--
+		s.inflight--
+	}
+}
+
+// acquire counts an attempt until release is called. Call it before adding the attempt to its agent.
+func (qs *queueShares) acquire(att *attempt) {
+	if att.agent.sharesSlots() {
+		qs.occupy(att.agent, att.queue)
+	}
+}
+
+// release reverses acquire. Call it before freeing the attempt's slot.
+func (qs *queueShares) release(att *attempt) {
+	a := att.agent
+	if !a.sharesSlots() {
+		return
+	}
+
+	now := qs.clock.now()
+	s := qs.shareOf(a, att.queue, now)
+	s.inflight--
+	if att.dispatchSentAt > 0 {
+		s.avgDuration = movingAverage(s.avgDuration, max(0, now-att.dispatchSentAt))
+	}
+
+	// Slot time that no other queue wanted must not count against this queue later.
+	if !a.hasJobsOutside(att.queue) {
+		a.shares.minUsage = max(a.shares.minUsage, s.usage)
+		if a.inflightJobs() == 1 {
+			a.shares = nil
+		}
+	}
+}
+
+// hasJobsOutside reports whether jobs of another queue than the given one may be waiting for the agent.
+func (a *agent) hasJobsOutside(queue model.Key) bool {
+	inClass := func(c *agentClass) bool {
+		return slices.ContainsFunc(c.queues, func(q *classQueue) bool { return len(q.readyLinks) > 0 && q.key != queue })
+	}
+	inPool := func(e *agentHeapEntry) bool { return inClass(e.class) }
+	return a.class != nil && inClass(a.class) || slices.ContainsFunc(a.poolHeapEntries, inPool)
+}
+
+// updateWeights applies a change of the declared limits.
+func (qs *queueShares) updateWeights() {
+	now := qs.clock.now()
+	for _, a := range qs.agents.byKey {
+		if a.shares == nil {
+			continue
+		}
+		for queue, s := range a.shares.byQueue {
+			s.addInflight(0, now) // the old weight applies to the time so far
+			s.weight = qs.limiters.queueWeight(queue)
+		}
+	}
+}
+
+// nextGroupFor returns the group whose first job an enabled agent should receive next, or nil. It
+// compares the next group of each queue in the agent's class and in each of its pools.
+func (qs *queueShares) nextGroupFor(a *agent) *readyGroup {
+	var (
+		best slotCandidate
+		// lowestUsage covers the queues whose next jobs have the same priority as the best one.
+		lowestUsage float64
+	)
+	now := qs.clock.now()
+	consider := func(c *agentClass) {
+		for _, q := range c.queues {
+			g := qs.readyGroups.nextDispatchableGroup(q)
+			if g == nil {
+				continue
+			}
+
+			next := slotCandidate{group: g, job: g.firstJob()}
+			usage := 0.0
+			if a.shares != nil { // otherwise, no queue has used the agent
+				s := qs.shareOf(a, q.key, now)
+				next.rank = s.rank(0)
+				usage = s.usage
+			}
+
+			if best.group == nil || next.job.Priority > best.job.Priority {
+				lowestUsage = usage
+			} else if next.job.Priority == best.job.Priority {
+				lowestUsage = min(lowestUsage, usage)
+			}
+			if best.group == nil || next.before(&best) {
+				best = next
+			}
+		}
+	}
+
+	consider(a.class)
+	for _, e := range a.poolHeapEntries {
+		consider(e.class)
+	}
+	if a.shares != nil {
+		a.shares.minUsage = max(a.shares.minUsage, lowestUsage)
+	}
+	return best.group
+}
+
+// slotCandidate is a group that competes for an agent's next slot.
+type slotCandidate struct {
+	group *readyGroup
+	job   window.Job // the group's first job
+	rank  tenantRank // of the group's queue on the agent
+}
+
+func (c *slotCandidate) before(o *slotCandidate) bool {
+	// A hold has a priority above all jobs, and older holds must go first.
+	sharesDecide := c.job.Priority == o.job.Priority && c.group.key.queue != o.group.key.queue && c.group.holdSeq == 0
+	if !sharesDecide {
+		return c.job.Before(o.job)
+	}
+	if c.rank != o.rank {
+		return c.rank.before(o.rank)
+	}
+
+	// Queues tie until the agent has served them in this term. A lone job must not wait for a job of
+	// every backlog.
+	if x, y := c.group.jobWindow.Len(), o.group.jobWindow.Len(); x != y {
+		return x < y
+	}
+	return c.job.Before(o.job)
+}
