@@ -56,6 +56,8 @@ type attempt struct {
 	dispatchSentAt time.Duration
 	// earlierRunTime is the run time of the suspended or snoozed attempts that this one continues.
 	earlierRunTime time.Duration
+	// reportedRunTime is the run time in the agent's result, or zero.
+	reportedRunTime time.Duration
 	// agentJobsAtDispatch is the number of jobs that the agent held when the dispatch was sent,
 	// including this job.
 	agentJobsAtDispatch int
@@ -370,9 +372,10 @@ func (t *leaderTerm) proposeFinish(att *attempt, fin *command.FinishAttempt, fx 
 	if fin.Error != nil {
 		fin.ErrorPattern = model.NormalizeErrorMessage(fin.Error.Message)
 	}
+	att.reportedRunTime = time.Duration(max(0, fin.RunMicros)) * time.Microsecond
 	took := time.Duration(-1)
 	if fin.RunMicros > 0 {
-		took = att.earlierRunTime + time.Duration(fin.RunMicros)*time.Microsecond
+		took = att.earlierRunTime + att.reportedRunTime
 	} else if att.dispatchSentAt > 0 && att.startsAfterReturns == 0 {
 		took = att.earlierRunTime + t.clock.now() - att.dispatchSentAt
 	}

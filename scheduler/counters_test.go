@@ -81,14 +81,19 @@ func (h *harness) checkShareCounters(a *agent) {
 		return
 	}
 
-	inflight := map[model.Key]int{}
+	inflight, prefetched := map[model.Key]int{}, map[model.Key]int{}
 	for _, att := range a.attempts {
-		if !att.slotFreed {
-			inflight[att.queue]++
+		if att.slotFreed {
+			continue
+		}
+		inflight[att.queue]++
+		if att.startsAfterReturns != 0 {
+			prefetched[att.queue]++
 		}
 	}
 	for queue, s := range a.shares.byQueue {
 		h.wantCount(queue, "inflight", s.inflight, inflight[queue])
+		h.wantCount(queue, "prefetched", s.prefetched, prefetched[queue])
 		h.wantCount(queue, "reserved", s.reserved, 0)
 	}
 }

@@ -283,6 +283,7 @@ func (t *leaderTerm) handleDispatched(row *model.Job, now time.Duration, fx *def
 	att.unsentJob = row
 	if ahead := a.jobsBeyondSlots(); ahead > 0 {
 		att.startsAfterReturns = a.returnedAttempts + ahead
+		t.matcher.shares.markIfPrefetched(att)
 	}
 	t.scheduler.metrics.observeDispatch(row)
 

@@ -63,7 +63,7 @@ func newMatcher(cfg matcherConfig) *dispatchMatcher {
 		clock: cfg.clock, timers: cfg.timers, readyGroups: mt.readyGroups, log: cfg.log, backoffTripCounters: cfg.backoffTripCounters, dispatchWakeup: mt.dispatchWakeup,
 	}
 	mt.rejectBackoffs = &rejectBackoffs{byJob: make(map[job.ID]*rejectBackoff), clock: cfg.clock, timers: cfg.timers, readyGroups: mt.readyGroups}
-	mt.shares = &queueShares{readyGroups: mt.readyGroups, limiters: mt.limiters, agents: cfg.agents, clock: cfg.clock}
+	mt.shares = &queueShares{readyGroups: mt.readyGroups, limiters: mt.limiters, credits: mt.credits, agents: cfg.agents, clock: cfg.clock}
 	mt.placement = newPlacement(&cfg, mt.readyGroups, mt.credits)
 	// Set these fields last, because the components depend on each other. Groups use placement to
 	// look up their pools, and placement links pools to groups.

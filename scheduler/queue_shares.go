@@ -14,6 +14,7 @@ import (
 type queueShares struct {
 	readyGroups *readyGroups
 	limiters    *limiters
+	credits     *creditTracker
 	agents      *agentRegistry
 	clock       termClock
 }
@@ -33,6 +34,15 @@ type queueShare struct {
 
 	// reserved is the part of inflight whose dispatches the event feed has not reported yet.
 	reserved int
+	// prefetched is the part of inflight that was sent without a free slot. The leader does not know
+	// when such a job starts, so it charges the reported run time at the end.
+	prefetched int
+}
+
+// updateUsage charges the slots that the queue has held since the previous call.
+func (s *queueShare) updateUsage(now time.Duration) {
+	s.usage += float64(s.inflight-s.reserved-s.prefetched) * (now - s.usageAt).Seconds() / float64(s.weight)
+	s.usageAt = now
 }
 
 func (a *agent) servesSeveralQueues() bool { return len(a.registration.Queues) > 1 }
@@ -47,7 +57,8 @@ func (qs *queueShares) shareOf(a *agent, queue model.Key, now time.Duration) *qu
 		// The agent may have attempts from an earlier term, or from a session with a single queue.
 		for _, att := range a.attempts {
 			if !att.slotFreed {
-				qs.occupy(a, att.queue)
+				qs.acquire(att)
+				qs.markIfPrefetched(att)
 			}
 		}
 	}
@@ -57,7 +68,7 @@ func (qs *queueShares) shareOf(a *agent, queue model.Key, now time.Duration) *qu
 		s = &queueShare{tenant: tenant{weight: qs.limiters.queueWeight(queue)}}
 		a.shares.byQueue[queue] = s
 	}
-	s.addInflight(0, now)
+	s.updateUsage(now)
 	return s
 }
 
@@ -94,6 +105,13 @@ func (qs *queueShares) acquire(att *attempt) {
 	}
 }
 
+// markIfPrefetched must be called once the startsAfterReturns field of an acquired attempt is set.
+func (qs *queueShares) markIfPrefetched(att *attempt) {
+	if att.agent.shares != nil && att.startsAfterReturns != 0 {
+		qs.shareOf(att.agent, att.queue, qs.clock.now()).prefetched++
+	}
+}
+
 // release reverses acquire. Call it before freeing the attempt's slot.
 func (qs *queueShares) release(att *attempt) {
 	a := att.agent
@@ -104,7 +122,12 @@ func (qs *queueShares) release(att *attempt) {
 	now := qs.clock.now()
 	s := qs.shareOf(a, att.queue, now)
 	s.inflight--
-	if att.dispatchSentAt > 0 {
+	if att.startsAfterReturns != 0 {
+		s.prefetched--
+		took := min(att.reportedRunTime, now-att.dispatchSentAt)
+		s.usage += took.Seconds() / float64(s.weight)
+		s.avgDuration = movingAverage(s.avgDuration, took)
+	} else if att.dispatchSentAt > 0 {
 		s.avgDuration = movingAverage(s.avgDuration, max(0, now-att.dispatchSentAt))
 	}
 
@@ -134,7 +157,7 @@ func (qs *queueShares) updateWeights() {
 			continue
 		}
 		for queue, s := range a.shares.byQueue {
-			s.addInflight(0, now) // the old weight applies to the time so far
+			s.updateUsage(now) // the old weight applies to the time so far
 			s.weight = qs.limiters.queueWeight(queue)
 		}
 	}
@@ -161,6 +184,7 @@ func (qs *queueShares) nextGroupFor(a *agent) *readyGroup {
 			if a.shares != nil { // otherwise, no queue has used the agent
 				s := qs.shareOf(a, q.key, now)
 				next.rank = s.rank(0)
+				next.wouldPrefetch = !a.hasFreeSlot() && qs.credits.mayPrefetch(g.key.jobType, g.constraints)
 				usage = s.usage
 			}
 
@@ -190,6 +214,8 @@ type slotCandidate struct {
 	group *readyGroup
 	job   window.Job // the group's first job
 	rank  tenantRank // of the group's queue on the agent
+	// wouldPrefetch is set if the job could be sent although the agent has no free slot.
+	wouldPrefetch bool
 }
 
 func (c *slotCandidate) before(o *slotCandidate) bool {
@@ -198,8 +224,14 @@ func (c *slotCandidate) before(o *slotCandidate) bool {
 	if !sharesDecide {
 		return c.job.Before(o.job)
 	}
-	if c.rank != o.rank {
-		return c.rank.before(o.rank)
+
+	own, other := c.rank, o.rank
+	if c.wouldPrefetch && o.wouldPrefetch {
+		// Prefetched jobs start in order, so rounds would divide the starts instead of the time.
+		own.round = other.round
+	}
+	if own != other {
+		return own.before(other)
 	}
 
 	// Queues tie until the agent has served them in this term. A lone job must not wait for a job of
