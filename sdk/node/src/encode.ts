@@ -77,16 +77,21 @@ function encode(value: unknown, kind: string): string | undefined {
 		if (!Object.hasOwn(kinds, name)) {
 			throw unknownOption(name, Object.keys(kinds));
 		}
-		// JSON would encode these values as null, which selects the field's default.
-		if ((typeof field === "number" || types.isDate(field)) && !Number.isFinite(Number(field))) {
-			throw new RangeError(`${name} is ${String(field)}; use a finite number or a valid date, or omit the field`);
-		}
+		checkFinite(name, field);
 		const json = encode(field, kinds[name]!);
 		if (json !== undefined) {
 			fields.push(`"${snakeCase(name)}":${json}`);
 		}
 	}
 	return `{${fields.join()}}`;
+}
+
+/** Throws RangeError for a value that JSON would encode as null, which selects a default or removes a value. */
+export function checkFinite<T>(name: string, value: T): T {
+	if ((typeof value === "number" || types.isDate(value)) && !Number.isFinite(Number(value))) {
+		throw new RangeError(`${name} is ${String(value)}; use a finite number or a valid date, or omit the field`);
+	}
+	return value;
 }
 
 /** Throws TypeError if a promise or a task was passed in place of an object of the given kind. */

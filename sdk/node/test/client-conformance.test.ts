@@ -72,6 +72,7 @@ it("signals jobs", async () => {
 it("manages queues", async () => {
 	assert.equal((await queues.get("mail")).unused, true);
 	await queues.setLimit("mail", { concurrency: 2, weight: 3, rate: { n: 5, per: "1s", burst: 5 } });
+	await assert.rejects(queues.setLimit("mail", { concurrency: NaN }), RangeError);
 	await queues.setLimit("mail", { weight: null, rate: { n: 9, per: hour } });
 	assert.deepEqual((await queues.get("mail", { linearizable })).limit, {
 		key: "queue:mail",

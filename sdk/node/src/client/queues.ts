@@ -1,5 +1,5 @@
 import { checkOptions } from "../check-options.js";
-import { formatDuration, requestBody } from "../encode.js";
+import { checkFinite, formatDuration, requestBody } from "../encode.js";
 import type { Duration } from "../scalars.js";
 import type { PauseRequest, Queue } from "../types.js";
 import type { Abortable } from "./abort.js";
@@ -59,12 +59,13 @@ export class Queues {
 	async setLimit(name: string, change: QueueLimitChange): Promise<void> {
 		checkOptions(change, ["concurrency", "rate", "weight", "signal"]);
 		const { signal, concurrency, rate, weight } = change;
-		const body = JSON.stringify({
+		const patch = {
 			concurrency,
 			weight,
 			// A merge patch that omits the burst would keep the old one.
 			rate: rate && { ...rate, per: formatDuration(rate.per), burst: rate.burst ?? null },
-		});
+		};
+		const body = JSON.stringify(patch, checkFinite);
 		await this.#api.write("PATCH", `/v1/limits/queue:${segment(name)}`, { signal }, { body });
 	}
 
