@@ -5,12 +5,12 @@ import (
 	"maps"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/text/lazyregexp"
 )
 
 // Exec is the payload of exec.
@@ -89,13 +89,13 @@ func (p *Exec) validate(d *decoder) {
 
 // imageName matches [HOST[:PORT]/]PATH[:TAG][@DIGEST]. An engine would take a leading "-" for a flag, and
 // Podman would read the file that "tarball:/PATH" names with the agent's rights.
-var imageName = regexp.MustCompile(`^(\w[\w.-]*:\d+/)?\w[\w.-]*(/\w[\w.-]*)*(:\w[\w.-]*)?(@\w+:\w+)?$`)
+var imageName = lazyregexp.New(`^(\w[\w.-]*:\d+/)?\w[\w.-]*(/\w[\w.-]*)*(:\w[\w.-]*)?(@\w+:\w+)?$`)
 
 func (p *Exec) validateImage(d *decoder) {
 	if p.Image == "" {
 		return
 	}
-	if !imageName.MatchString(p.Image) {
+	if !imageName().MatchString(p.Image) {
 		d.reject("/image", `must be the name of an image, such as "docker.io/library/debian:12"`)
 	}
 	if p.KeepBackground {

@@ -9,7 +9,6 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,6 +19,7 @@ import (
 
 	"github.com/orrery-io/orrery/internal/payloads"
 	"github.com/orrery-io/orrery/internal/sys/supervise"
+	"github.com/orrery-io/orrery/internal/text/lazyregexp"
 )
 
 const (
@@ -231,14 +231,14 @@ func (h *execHandler) runInContainer(ctx context.Context, payload *payloads.Exec
 		p.exitStatus.Stopped = true
 	case conn == nil:
 		return fmt.Errorf("%s failed; %s\n%s", filepath.Base(c.engine), c.suggestFix(text, payload.Image, self), text)
-	case ignoredLimit.MatchString(text):
-		p.job.SetWarning("the container ran without a limit: " + ignoredLimit.FindString(text))
+	case ignoredLimit().MatchString(text):
+		p.job.SetWarning("the container ran without a limit: " + ignoredLimit().FindString(text))
 	}
 	return err
 }
 
 // ignoredLimit matches the warning of an engine that lacks a cgroup controller. Both engines then continue.
-var ignoredLimit = regexp.MustCompile(`(?i).*(discarded|limits .* ignored).*`)
+var ignoredLimit = lazyregexp.New(`(?i).*(discarded|limits .* ignored).*`)
 
 // start runs the engine and waits for the supervisor to connect. The connection is nil if the engine exits
 // or ctx ends first. After closing the connection, call finish to wait until the container is removed.
