@@ -55,7 +55,8 @@ func TestOpenAPIHasOnePaginationStyle(t *testing.T) {
 			}
 			for name, schema := range response.Properties {
 				isList = isList || len(response.Properties) == 1 && schema["items"] != nil
-				if pagingName.MatchString(name) {
+				isResource := schema["$ref"] != nil // such as a queue's limit
+				if pagingName.MatchString(name) && !isResource {
 					paging = append(paging, fmt.Sprintf("%s %v", name, schema["type"]))
 				}
 			}

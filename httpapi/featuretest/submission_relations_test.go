@@ -45,7 +45,7 @@ func TestJobRelationsRejectBadInput(t *testing.T) {
 	withAPI(t, func(t *testing.T, a *testAPI) {
 		for _, tt := range []struct{ body, pointer, detail string }{
 			{`"unique":1`, "/unique", "must be an object"},
-			{`"unique":{"by":["body"]}`, "/unique/by/0", `is "body"; it must be metadata`},
+			{`"unique":{"by":["body"]}`, "/unique/by/0", `is "body"; it must be correlation_id`},
 			{`"unique":{"by":["/id"]},"payload":{"ID":1}`, "/unique/by/0", "the payload has no value at that path"},
 			{`"unique":{"states":["running"]}`, "/unique/states", "must include scheduled and pending"},
 			{`"unique":{"states":["scheduled","pending","running"]}`, "/unique/states", "both dispatched and running"},

@@ -27,6 +27,7 @@ var commandsByBound = map[string]string{
 	"checked against artifact_quota": "start_upload append_upload",
 	"evicts older rows":              "start_operation stop_operation emit_event record_audit",
 	"adds only what an admitted job or batch declared, and at most MaxAttemptsKept attempts": "dispatch close_batch cancel_batch",
+	"adds one job for each failure of an admitted job, whose retry is its own request":       "create_failure_handler",
 	"overwrites fields of limited size": `mark_pending start_attempt set_progress cancel expire retry promote release_job end_agent_session
 		pause_schedule pause_schedules notify_dependents pause_job cordon_agents request_agent_action advance_trigger_cursor claim_request
 		approve_enrollment advance_alert mute_alert set_circuit revoke_join_token stop_children record_token_use extend_lease mark_kept_running checkpoint_results`,
