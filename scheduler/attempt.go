@@ -77,6 +77,8 @@ type attempt struct {
 
 	// slotFreed is set once the attempt's outcome has been proposed.
 	slotFreed bool
+	// uncontended is set if no other queue was waiting for the agent when the attempt began.
+	uncontended bool
 	// duplicateResults holds results that arrived while the outcome was being committed. When the
 	// proposal has finished, the leader reads the stored job to decide how to acknowledge each
 	// result.

@@ -81,19 +81,19 @@ func (h *harness) checkShareCounters(a *agent) {
 		return
 	}
 
-	inflight, prefetched := map[model.Key]int{}, map[model.Key]int{}
+	inflight, untimed := map[model.Key]int{}, map[model.Key]int{}
 	for _, att := range a.attempts {
 		if att.slotFreed {
 			continue
 		}
 		inflight[att.queue]++
-		if att.startsAfterReturns != 0 {
-			prefetched[att.queue]++
+		if att.isUntimed() {
+			untimed[att.queue]++
 		}
 	}
 	for queue, s := range a.shares.byQueue {
 		h.wantCount(queue, "inflight", s.inflight, inflight[queue])
-		h.wantCount(queue, "prefetched", s.prefetched, prefetched[queue])
+		h.wantCount(queue, "untimed", s.untimed, untimed[queue])
 		h.wantCount(queue, "reserved", s.reserved, 0)
 	}
 }

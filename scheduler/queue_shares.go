@@ -34,14 +34,19 @@ type queueShare struct {
 
 	// reserved is the part of inflight whose dispatches the event feed has not reported yet.
 	reserved int
-	// prefetched is the part of inflight that was sent without a free slot. The leader does not know
-	// when such a job starts, so it charges the reported run time at the end.
-	prefetched int
+	// untimed is the part of inflight that is not charged as time passes; see attempt.isUntimed.
+	untimed int
+	// isWaiting is set only during nextGroupFor, if the queue has a job for the agent.
+	isWaiting bool
 }
+
+// isUntimed reports whether the attempt's slot is not charged as time passes. The leader does not know when a
+// prefetched job starts, so it charges the reported run time at the end. An uncontended job is free.
+func (att *attempt) isUntimed() bool { return att.startsAfterReturns != 0 || att.uncontended }
 
 // updateUsage charges the slots that the queue has held since the previous call.
 func (s *queueShare) updateUsage(now time.Duration) {
-	s.usage += float64(s.inflight-s.reserved-s.prefetched) * (now - s.usageAt).Seconds() / float64(s.weight)
+	s.usage += float64(s.inflight-s.reserved-s.untimed) * (now - s.usageAt).Seconds() / float64(s.weight)
 	s.usageAt = now
 }
 
@@ -100,15 +105,23 @@ func (qs *queueShares) unreserve(a *agent, queue model.Key) {
 
 // acquire counts an attempt until release is called. Call it before adding the attempt to its agent.
 func (qs *queueShares) acquire(att *attempt) {
-	if att.agent.sharesSlots() {
-		qs.occupy(att.agent, att.queue)
+	if !att.agent.sharesSlots() {
+		return
+	}
+
+	s := qs.occupy(att.agent, att.queue)
+	// A long job that took a slot that no other queue wanted must not count against its queue later.
+	// An agent has no class while a new leader loads its attempts, so its other queues are unknown.
+	att.uncontended = att.agent.class != nil && !att.agent.hasJobsOutside(att.queue)
+	if att.uncontended {
+		s.untimed++
 	}
 }
 
 // markIfPrefetched must be called once the startsAfterReturns field of an acquired attempt is set.
 func (qs *queueShares) markIfPrefetched(att *attempt) {
-	if att.agent.shares != nil && att.startsAfterReturns != 0 {
-		qs.shareOf(att.agent, att.queue, qs.clock.now()).prefetched++
+	if att.agent.shares != nil && att.startsAfterReturns != 0 && !att.uncontended {
+		qs.shareOf(att.agent, att.queue, qs.clock.now()).untimed++
 	}
 }
 
@@ -122,16 +135,20 @@ func (qs *queueShares) release(att *attempt) {
 	now := qs.clock.now()
 	s := qs.shareOf(a, att.queue, now)
 	s.inflight--
+	if att.isUntimed() {
+		s.untimed--
+	}
 	if att.startsAfterReturns != 0 {
-		s.prefetched--
 		took := min(att.reportedRunTime, now-att.dispatchSentAt)
-		s.usage += took.Seconds() / float64(s.weight)
+		if !att.uncontended {
+			s.usage += took.Seconds() / float64(s.weight)
+		}
 		s.avgDuration = movingAverage(s.avgDuration, took)
 	} else if att.dispatchSentAt > 0 {
 		s.avgDuration = movingAverage(s.avgDuration, max(0, now-att.dispatchSentAt))
 	}
 
-	// Slot time that no other queue wanted must not count against this queue later.
+	// No queue is owed the time that this one has used.
 	if !a.hasJobsOutside(att.queue) {
 		a.shares.minUsage = max(a.shares.minUsage, s.usage)
 		if a.inflightJobs() == 1 {
@@ -183,6 +200,7 @@ func (qs *queueShares) nextGroupFor(a *agent) *readyGroup {
 			usage := 0.0
 			if a.shares != nil { // otherwise, no queue has used the agent
 				s := qs.shareOf(a, q.key, now)
+				s.isWaiting = true
 				next.rank = s.rank(0)
 				next.wouldPrefetch = !a.hasFreeSlot() && qs.credits.mayPrefetch(g.key.jobType, g.constraints)
 				usage = s.usage
@@ -205,8 +223,20 @@ func (qs *queueShares) nextGroupFor(a *agent) *readyGroup {
 	}
 	if a.shares != nil {
 		a.shares.minUsage = max(a.shares.minUsage, lowestUsage)
+		a.shares.forgiveIdleQueues()
 	}
 	return best.group
+}
+
+// forgiveIdleQueues cancels what idle queues owe for their earlier jobs. They stay just behind the waiting
+// queue with the lowest usage, which a stream of lone jobs could otherwise starve.
+func (as *agentShares) forgiveIdleQueues() {
+	for _, s := range as.byQueue {
+		if !s.isWaiting && s.inflight == 0 {
+			s.usage = min(s.usage, as.minUsage+minDispatchUsage)
+		}
+		s.isWaiting = false
+	}
 }
 
 // slotCandidate is a group that competes for an agent's next slot.

@@ -214,6 +214,48 @@ func TestQueueShares(t *testing.T) {
 		})
 	})
 
+	t.Run("a job that started while no other queue waited is not charged", func(t *testing.T) {
+		runWithHarness(t, Config{}, func(h *harness) {
+			h.fillQueues(100, "x")
+			a := h.connectSharedAgent("a", 1, "x", "y")
+			a.jobSeconds["x"] = 60
+			a.work(59)
+			h.fillQueues(100, "y")
+			a.work(1)
+
+			a.jobSeconds["x"] = 1
+			a.work(30)
+			a.wantShare("x", 0.5)
+		})
+	})
+
+	t.Run("an idle queue owes nothing for its earlier jobs", func(t *testing.T) {
+		runWithHarness(t, Config{}, func(h *harness) {
+			h.fillQueues(100, "y", "z")
+			h.fillQueues(1, "x")
+			a := h.connectSharedAgent("a", 1, "x", "y", "z")
+			a.jobSeconds["x"] = 60
+			a.work(65)
+			a.wantNextStart(model.Spec{Queue: "x"})
+		})
+	})
+
+	t.Run("queues that keep becoming idle do not starve a backlog", func(t *testing.T) {
+		runWithHarness(t, Config{}, func(h *harness) {
+			h.fillQueues(100, "backlog")
+			a := h.connectSharedAgent("a", 1, "backlog", "q0", "q1")
+			served := 0
+			for i := range 40 {
+				h.fillQueues(1, fmt.Sprint("q", i%2))
+				a.work(1)
+				served += a.slotSeconds["backlog"]
+			}
+			if served < 12 {
+				t.Errorf("the backlog had %d of 40 seconds, want about a third", served)
+			}
+		})
+	})
+
 	t.Run("an idle queue saves up no share", func(t *testing.T) {
 		runWithHarness(t, Config{}, func(h *harness) {
 			h.fillQueues(100, "x", "y")
