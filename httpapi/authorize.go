@@ -285,13 +285,8 @@ func (a *API) checkHistoryFilter(x *rest.Exchange, required access.Permission) e
 const maxFilterCombinations = 100
 
 // checkJobFilter allows a narrowed role to list jobs if the filter selects only jobs that the role
-// covers, or has a correlation ID.
+// covers.
 func checkJobFilter(x *rest.Exchange, required access.Permission) error {
-	// An application that looks up its own ID may not know the job's queue. The handler checks each match.
-	if id, _ := x.Query.String("correlation_id"); id != "" {
-		return nil
-	}
-
 	orAny := func(names []string) []string {
 		if len(names) == 0 {
 			return []string{""}

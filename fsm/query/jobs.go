@@ -33,12 +33,6 @@ type JobPage struct {
 // If timeout is nonzero, the search stops when the timeout expires. A page may then be empty even
 // though more pages follow.
 func (rd *Reader) ListJobs(ctx context.Context, f model.JobFilter, after job.ID, limit int, timeout time.Duration) (*JobPage, error) {
-	return rd.ListVisibleJobs(ctx, f, func(*model.Job) bool { return true }, after, limit, timeout)
-}
-
-// ListVisibleJobs is like ListJobs, but skips the jobs for which visible returns false. They do not
-// count toward the limit, so the length of a page does not reveal them.
-func (rd *Reader) ListVisibleJobs(ctx context.Context, f model.JobFilter, visible func(*model.Job) bool, after job.ID, limit int, timeout time.Duration) (*JobPage, error) {
 	limit = max(limit, 1)
 	s := &jobSearch{filter: &f, highID: max(after, 0), maxJobs: limit + 1, maxBytes: maxJobPageBytes}
 	if timeout > 0 {
@@ -60,8 +54,6 @@ func (rd *Reader) ListVisibleJobs(ctx context.Context, f model.JobFilter, visibl
 			case j == nil:
 				page.NextAfterID = at
 				return nil
-			case !visible(j):
-				continue
 			case full:
 				page.NextAfterID = page.Jobs[n-1].ID
 				return nil

@@ -5,10 +5,8 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
-	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -47,7 +45,7 @@ func (h *Handler) listJobs(x *rest.Exchange) (*api.JobList, error) {
 		return nil, err
 	}
 	start := time.Now()
-	found, err := h.searchJobs(x, f, p.AfterID, p.Limit)
+	found, err := h.Machine.Query().ListJobs(x.Context(), f, p.AfterID, p.Limit, rest.MaxUnindexedScanTime)
 	if err != nil {
 		return nil, err
 	}
@@ -65,22 +63,6 @@ func (h *Handler) listJobs(x *rest.Exchange) (*api.JobList, error) {
 	}
 	list.NextCursor = x.LinkNextPage(found.NextAfterID, p.CursorScope)
 	return &list, nil
-}
-
-// searchJobs returns a page of the jobs that match f and that the client may view.
-func (h *Handler) searchJobs(x *rest.Exchange, f model.JobFilter, after job.ID, limit int) (*query.JobPage, error) {
-	// Without a correlation ID, the router has checked that the client's roles cover the whole filter.
-	if f.CorrelationID == "" || x.Principal.Can(access.View, access.Target{Namespace: x.Namespace}) {
-		return h.Machine.Query().ListJobs(x.Context(), f, after, limit, rest.MaxUnindexedScanTime)
-	}
-
-	visible := func(j *model.Job) bool { return x.Principal.Can(access.View, access.JobTarget(j.Namespace, j.Spec)) }
-	page, err := h.Machine.Query().ListVisibleJobs(x.Context(), f, visible, after, limit, rest.MaxUnindexedScanTime)
-	if err != nil {
-		return nil, err
-	}
-	page.ScannedJobCount = 0 // it includes hidden jobs
-	return page, nil
 }
 
 // withoutLargeFields returns a copy of j without the fields that are omitted when a request sets

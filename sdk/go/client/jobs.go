@@ -28,7 +28,7 @@ type FindOptions struct {
 }
 
 // Find returns the ID of the newest job that has the given correlation ID, in any state. It skips child
-// jobs, which inherit their parent's correlation ID, and jobs that the client's roles do not cover. It
+// jobs, which inherit their parent's correlation ID. A narrowed role must name a type or queue that it covers. It
 // sees every acknowledged submission. The error matches [job.ErrJobNotFound] if there is no such job.
 func (s *JobsService) Find(ctx context.Context, correlationID string, opts FindOptions) (job.ID, error) {
 	if correlationID == "" {

@@ -214,7 +214,7 @@ export class Client {
 	/**
 	 * Resolves with the handle of the task's newest job that has a correlation ID, in any state, or with
 	 * undefined if there is none. It searches every queue by default, and sees every acknowledged submission.
-	 * It skips child jobs, which inherit their parent's correlation ID, and jobs that your roles do not cover.
+	 * It skips child jobs, which inherit their parent's correlation ID. A narrowed role must name a type or queue that it covers.
 	 *
 	 * @throws TypeError if the correlation ID is empty or is not a string.
 	 */

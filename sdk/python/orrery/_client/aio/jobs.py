@@ -82,8 +82,8 @@ class JobMethods(BaseClient):
     async def find(self, correlation_id: str, *, type: str | None = None, queue: str | None = None) -> JobRecord | None:
         """Returns the newest job that has a correlation ID, in any state, or None if there is none.
 
-        It skips child jobs, which inherit their parent's correlation ID, and jobs that the client's
-        roles do not cover. It sees every acknowledged submission.
+        It skips child jobs, which inherit their parent's correlation ID. A narrowed role must name
+        a type or queue that it covers. It sees every acknowledged submission.
 
         Raises:
             ValueError: The correlation ID is empty or is not a string.
