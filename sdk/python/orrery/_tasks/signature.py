@@ -70,6 +70,26 @@ def may_shift_arguments(function: Any) -> bool:
     return forwarding.leading is None or may_shift_arguments(function.__wrapped__)
 
 
+def payload_mismatch(sender: Any, receiver: Any) -> str | None:
+    """Returns what the receiver must change to accept every payload of the sender, or None.
+
+    Payloads are keyed by parameter name, even for *args and **kwargs, so those absorb no other parameter.
+    A parameter that a decorator may supply gets the benefit of the doubt.
+    """
+    sent, accepted = caller_signature(sender).parameters, caller_signature(receiver).parameters
+    for name, p in sent.items():
+        if name not in accepted and p.default is not MAYBE_INJECTED and p is not _KWARGS:
+            return f"add the parameter {str(p.replace(annotation=p.empty, default=p.empty))!r}"
+    for name, p in accepted.items():
+        if not is_required(p):
+            continue
+        if name not in sent:
+            return f"remove the parameter {name!r}"
+        if not is_required(sent[name]) and sent[name].default is not MAYBE_INJECTED:
+            return f"give the parameter {name!r} a default"
+    return None
+
+
 def is_required(parameter: Parameter) -> bool:
     return parameter.default is parameter.empty and parameter.kind not in VARIADIC
 

@@ -16,6 +16,7 @@ from .bound import BoundTask
 from .clients import Clients
 from .definition import Definition
 from .handle import JobHandle
+from .signature import payload_mismatch
 
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
@@ -44,6 +45,7 @@ class Task(Generic[P, R]):
         self._original = self  # the task that the decorator returned, which can be pickled
         self._app_tasks: Mapping[str, Task[..., Any]] = {}
         self._register: Callable[[Callable[..., Any]], Task[..., Any]] | None = None  # adds a task to the app
+        self._failure_handler: Task[..., Any] | None = None  # set by on_failure(), not by the option
 
     def __repr__(self) -> str:
         return f"<Task {self.name}>"
@@ -78,17 +80,29 @@ class Task(Generic[P, R]):
 
         The function runs as a job of its own, with the failed job's arguments. It finds the details in
         orrery.current_job().failure_of. Define it next to the task, because producers must import it too.
+        If it is a task, its own options (such as queue, max_attempts and timeout) do not apply to
+        that job. Set them in the defaults of its job type.
 
         Example:
             @encode.on_failure
             def mark_failed(video_id: int) -> None: ...
 
         Raises:
-            TypeError: The task is a copy that options() returned.
+            TypeError: The function does not take the task's parameters, or the task is a copy that options() returned.
+            ValueError: The task already has a failure handler.
         """
         if self._register is None:
             raise TypeError(f"use @task.on_failure without options(), or pass options(on_failure=...) to {self.name}")
-        handler = function if isinstance(function, Task) else self._register(function)
+        if self._failure_handler:
+            raise ValueError(f"{self.name} already has the failure handler {self._failure_handler.name}; combine them")
+        receiver = function._definition.function if isinstance(function, Task) else function
+        if fix := payload_mismatch(self._definition.function, receiver):
+            raise TypeError(
+                f"the failure handler of {self.name} must take the task's parameters, so {fix}; "
+                "the error is in orrery.current_job().failure_of"
+            )
+
+        handler = self._failure_handler = function if isinstance(function, Task) else self._register(function)
         self._options["on_failure"] = handler.name
         return cast("Task[P, Any]", handler)
 
@@ -256,6 +270,8 @@ def check_options(options: JobOptions) -> JobOptions:
     dependencies: object = options.get("depends_on")
     if isinstance(dependencies, Sequence) and any(isinstance(job, JobHandle) for job in dependencies):
         raise TypeError("depends_on takes job IDs, not handles; use handle.id")
+    if callable(options.get("on_failure")):
+        raise TypeError("on_failure takes a job type, not a task or function; use handler.name, or @task.on_failure")
     if options.get("collect"):
         raise TypeError("tasks do not support collect, which merges payloads into a list; use @agent.handler instead")
     return options
