@@ -22,6 +22,8 @@ func (h *Handler) suggestRetry(ctx context.Context, p access.Principal, e *Expla
 		}
 	case j.RunStep != nil:
 		e.addNextStep("%s explains the run, through which you can retry the job", job.ActionExplainRun.On(j.RunStep.Run))
+	case j.UnvalidatedInput:
+		e.addReason(api.ReasonNotRetryable, "the job cannot be retried, because its input did not pass validation")
 	default:
 		h.suggestRetryOfRoot(ctx, p, e, j)
 	}
