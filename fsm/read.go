@@ -172,6 +172,14 @@ func (m *Machine) Type(key model.Key) *model.Type {
 	return m.memory().JobTypeByKey(key)
 }
 
+// TypeDefaults returns the defaults of a job type, or nil if it has none.
+func (m *Machine) TypeDefaults(namespace, jobType string) *job.Defaults {
+	if t := m.Type(model.KeyOf(namespace, jobType)); t != nil {
+		return t.Defaults
+	}
+	return nil
+}
+
 // Types returns all job type definitions, sorted by key.
 func (m *Machine) Types() []*model.Type {
 	return entry.AllRows(m.memory().Types)

@@ -155,12 +155,10 @@ func (l *localSchedules) encodeForAgent(a *agent) (*wire.ScheduleSync, error) {
 			def.PausedUntil = max(row.PausedUntil, row.LastResumedAt) // the cluster's pause may have lasted longer
 		}
 		def.RunAs = "" // the agent does not need it
-		var defaults *job.Defaults
 		if of := l.store.Type(model.KeyOf(row.Namespace, row.Template.Type)); of != nil {
-			defaults = of.Defaults
-			def.Template.Spec = model.TemplateSpecWithDefaults(&row.Template, defaults)
+			def.Template.Spec = model.TemplateSpecWithDefaults(&row.Template, of.Defaults)
 		}
-		if clusterPaused || access.Resolve(l.store, row.ResponsibleIdentity()).CheckSchedule(row.Namespace, &row.ScheduleSpec, defaults) != nil {
+		if clusterPaused || access.Resolve(l.store, row.ResponsibleIdentity()).CheckSchedule(row.Namespace, &row.ScheduleSpec, l.store.TypeDefaults) != nil {
 			def.Paused = true
 			def.PausedUntil = 0
 		}

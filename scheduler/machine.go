@@ -43,6 +43,7 @@ type stateMachineReader interface {
 	Now() job.Time
 	Types() []*model.Type
 	Type(key model.Key) *model.Type
+	TypeDefaults(namespace, jobType string) *job.Defaults
 	Twin(agent model.Key) *model.Twin
 	Schedule(key model.Key) (*model.Schedule, error)
 	LocalSchedules() []*model.Schedule

@@ -324,3 +324,27 @@ func TestFailureHandlerNeedsPermissionToSubmit(t *testing.T) {
 		a.post("/v1/jobs", `{"type":"mail.send"}`, ann...).wantPermissionDenied()
 	})
 }
+
+func TestFailureHandlerIsCheckedForCollectedPayloadsAndSchedules(t *testing.T) {
+	withAPI(t, func(t *testing.T, a *testAPI) {
+		root := a.signInAs("root", "operator")
+		ops := a.signInAs("ops", `{"role":"operator","namespace":"default","types":["mail.*"]}`)
+
+		const collect = `{"type":"mail.send","payload":1,"collect":{"key":%q,"wait":"1m"},"on_failure":%q}`
+		for _, handler := range []string{"mail.failed", "refund"} {
+			a.post("/v1/jobs", fmt.Sprintf(collect, handler, handler), root...).wantStatus(201)
+		}
+		a.post("/v1/jobs", fmt.Sprintf(collect, "mail.failed", "mail.failed"), ops...).wantStatus(200)
+		a.post("/v1/jobs", fmt.Sprintf(collect, "refund", "mail.failed"), ops...).wantPermissionDenied()
+
+		const schedule = `{"expressions":["0 0 1 1 *"],"template":{"type":"mail.send","on_failure":%q}}`
+		a.put("/v1/schedules/own", fmt.Sprintf(schedule, "refund"), ops...).wantPermissionDenied()
+		a.put("/v1/schedules/own", fmt.Sprintf(schedule, "mail.failed"), ops...).wantStatus(201)
+		a.patch("/v1/schedules/own", `{"template":{"type":"mail.send","on_failure":"refund"}}`, ops...).wantPermissionDenied()
+		a.put("/v1/schedules/other", fmt.Sprintf(schedule, "refund"), root...).wantStatus(201)
+		a.post("/v1/schedules/other/run", `{}`, ops...).wantPermissionDenied()
+
+		a.put("/v1/types/mail.bulk", `{"defaults":{"on_failure":"refund"}}`, root...).wantStatus(201)
+		a.put("/v1/schedules/bulk", `{"expressions":["0 0 1 1 *"],"template":{"type":"mail.bulk"}}`, ops...).wantPermissionDenied()
+	})
+}

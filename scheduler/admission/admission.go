@@ -176,7 +176,7 @@ func (a *Admitter) AdmitTemplate(by access.Principal, namespace string, t *model
 // CheckSchedule returns an error unless the principal may start the job or run that a tick of s
 // would start now.
 func (a *Admitter) CheckSchedule(by access.Principal, namespace string, s *model.ScheduleSpec) *job.Error {
-	return by.CheckSchedule(namespace, s, a.jobTypeOrEmpty(namespace, &s.Template).Defaults)
+	return by.CheckSchedule(namespace, s, a.typeDefaults)
 }
 
 // AdmitCall admits a call to agents. At most one of the payload and raw arguments may be set.
@@ -207,6 +207,14 @@ func (a *Admitter) CheckDefaults(d *job.Defaults) (fieldErrs []job.FieldError) {
 		}
 	}
 	return append(fieldErrs, a.validateSelector(d.Requires)...)
+}
+
+// typeDefaults returns the defaults of a job type, or nil if it has none.
+func (a *Admitter) typeDefaults(namespace, jobType string) *job.Defaults {
+	if typ := a.jobTypes.Type(model.KeyOf(namespace, jobType)); typ != nil {
+		return typ.Defaults
+	}
+	return nil
 }
 
 // undefinedType stands in for a job type without a definition: no schema and no defaults.
@@ -248,10 +256,13 @@ func (a *Admitter) admit(by access.Principal, namespace string, typ *model.Type,
 	c.Spec.CreatedBy = by.Name
 
 	// Check permissions after applying the defaults, so that the check sees the job as it will be stored.
-	if err := by.CheckJobOfType(namespace, &c.Spec, fairness, typ.Defaults); err != nil {
-		return nil, denial(err)
+	defaultsOf := func(namespace, jobType string) *job.Defaults {
+		if jobType == t.Type { // the stored definition may have changed since the caller read it
+			return typ.Defaults
+		}
+		return a.typeDefaults(namespace, jobType)
 	}
-	if err := a.checkFailureHandler(by, namespace, &c.Spec); err != nil {
+	if err := by.CheckJobOfType(namespace, &c.Spec, fairness, defaultsOf); err != nil {
 		return nil, denial(err)
 	}
 	c.Spec.DisplacementScope = by.DisplacementScope(namespace, &c.Spec, typ.Defaults)

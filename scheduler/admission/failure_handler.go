@@ -11,19 +11,6 @@ import (
 // maxRejectionBytes limits the error of a rejected failure handler, which may quote the payload.
 const maxRejectionBytes = 1000
 
-// checkFailureHandler returns an error unless the principal may submit the failure handler of s, if any.
-func (a *Admitter) checkFailureHandler(by access.Principal, namespace string, s *model.Spec) *job.Error {
-	if s.OnFailure == "" || job.IsPrivilegedType(s.OnFailure) { // validation rejects the latter for everyone
-		return nil
-	}
-
-	var defaults *job.Defaults
-	if typ := a.jobTypes.Type(model.KeyOf(namespace, s.OnFailure)); typ != nil {
-		defaults = typ.Defaults
-	}
-	return by.CheckFailureHandler(namespace, s, defaults)
-}
-
 // AdmitFailureHandler returns the command that creates the handler for the oldest unhandled failure of j.
 // Nobody waits for an answer, so the command stores a rejected handler as a failed job.
 //

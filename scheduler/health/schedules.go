@@ -58,10 +58,7 @@ func (c *Checker) checkSchedules(ctx context.Context, n *namespace) error {
 }
 
 func typeDefaults(m *fsm.Machine, s *model.Schedule) *job.Defaults {
-	if t := m.Type(model.KeyOf(s.Namespace, s.Template.Type)); t != nil {
-		return t.Defaults
-	}
-	return nil
+	return m.TypeDefaults(s.Namespace, s.Template.Type)
 }
 
 // isReportable reports whether a problem that s had at the given time still counts. An ended schedule
@@ -253,7 +250,7 @@ func checkNextTick(m *fsm.Machine, s *model.Schedule, now job.Time) (api.Conditi
 		return found(api.ConditionScheduleMissed, fmt.Sprintf("The tick of schedule %s for %s has not fired.", s.Name, next),
 			"Check the leader's disk space and load, and look for warnings in %s.", scheduleCommand(job.ActionShowSchedule, s))
 	}
-	if denied := access.Resolve(m, s.ResponsibleIdentity()).CheckSchedule(s.Namespace, &s.ScheduleSpec, typeDefaults(m, s)); denied != nil {
+	if denied := access.Resolve(m, s.ResponsibleIdentity()).CheckSchedule(s.Namespace, &s.ScheduleSpec, m.TypeDefaults); denied != nil {
 		return found(api.ConditionScheduleFailing, fmt.Sprintf("Schedule %s cannot fire: %s.", s.Name, denied.Message),
 			"Restore the identity's role, or set the schedule's run_as field to another identity.")
 	}

@@ -159,11 +159,12 @@ func (t *leaderTerm) checkInputAuthors(r *model.Run, check func(access.Principal
 
 // checkComputedJob returns an error unless p may choose the type and queue of a step's job. That choice
 // determines which agent receives the job's secrets, so p must also be allowed to use those.
+// It also selects the failure handler.
 func (t *leaderTerm) checkComputedJob(p access.Principal, namespace string, s *model.Spec) *job.Error {
-	if err := p.CheckJob(namespace, s); err != nil {
+	if err := cmp.Or(p.CheckJob(namespace, s), p.CheckFailureHandler(namespace, s, t.Machine.TypeDefaults)); err != nil {
 		return err
 	}
-	if typ := t.Machine.Type(model.KeyOf(namespace, s.Type)); typ != nil && typ.Defaults != nil && cmp.Or(typ.Defaults.Queue, s.Queue) != s.Queue {
+	if d := t.Machine.TypeDefaults(namespace, s.Type); d != nil && cmp.Or(d.Queue, s.Queue) != s.Queue {
 		return p.Check(access.Operate, access.JobTarget(namespace, s)) // the job overrides its type's default queue
 	}
 	return nil

@@ -9,12 +9,23 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
+// DefaultsFunc returns the defaults of a job type, or nil if it has none.
+type DefaultsFunc func(namespace, jobType string) *job.Defaults
+
 // CheckJobOfType is like CheckJob, and also requires the Operate permission if the job overrides its
 // type's default queue, selector, limits or fairness key. A job may add limits to the default ones.
 //
-// The defaults d may be nil. The argument fairnessFrom is the job's unevaluated fairness key
-// expression, if it has one.
-func (p Principal) CheckJobOfType(namespace string, s *model.Spec, fairnessFrom string, d *job.Defaults) *job.Error {
+// The same rules apply to the job's failure handler. The argument fairnessFrom is the job's
+// unevaluated fairness key expression, if it has one.
+func (p Principal) CheckJobOfType(namespace string, s *model.Spec, fairnessFrom string, defaultsOf DefaultsFunc) *job.Error {
+	if err := p.checkJobWithDefaults(namespace, s, fairnessFrom, defaultsOf(namespace, s.Type)); err != nil {
+		return err
+	}
+	return p.CheckFailureHandler(namespace, s, defaultsOf)
+}
+
+// checkJobWithDefaults is CheckJobOfType without the failure handler. The defaults d may be nil.
+func (p Principal) checkJobWithDefaults(namespace string, s *model.Spec, fairnessFrom string, d *job.Defaults) *job.Error {
 	err := p.CheckJob(namespace, s)
 	if d == nil {
 		return err
@@ -35,12 +46,16 @@ func (p Principal) CheckJobOfType(namespace string, s *model.Spec, fairnessFrom 
 	return nil
 }
 
-// CheckFailureHandler returns an error unless the principal may submit the failure handler that s names.
-// The argument d holds the defaults of the handler's type, and may be nil.
-func (p Principal) CheckFailureHandler(namespace string, s *model.Spec, d *job.Defaults) *job.Error {
+// CheckFailureHandler returns an error unless the principal may submit the failure handler of s, if any.
+func (p Principal) CheckFailureHandler(namespace string, s *model.Spec, defaultsOf DefaultsFunc) *job.Error {
+	if s.OnFailure == "" || job.IsPrivilegedType(s.OnFailure) { // validation rejects the latter for everyone
+		return nil
+	}
+
+	d := defaultsOf(namespace, s.OnFailure)
 	handler := model.Spec{Type: s.OnFailure, Queue: s.Queue}
 	model.ApplyDefaults(d, &handler, ^model.FieldOnFailure)
-	return p.CheckJobOfType(namespace, &handler, cmp.Or(d, new(job.Defaults)).FairnessKeyFrom, d)
+	return p.checkJobWithDefaults(namespace, &handler, cmp.Or(d, new(job.Defaults)).FairnessKeyFrom, d)
 }
 
 // overriddenDefault returns the name of the first protected default that s does not follow, or "".

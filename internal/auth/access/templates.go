@@ -6,22 +6,21 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// CheckTemplate returns an error unless the principal may submit the job that t creates, given the
-// defaults d of its type. The defaults may be nil.
-func (p Principal) CheckTemplate(namespace string, t *model.Template, d *job.Defaults) *job.Error {
+// CheckTemplate returns an error unless the principal may submit the job that t creates.
+func (p Principal) CheckTemplate(namespace string, t *model.Template, defaultsOf DefaultsFunc) *job.Error {
+	d := defaultsOf(namespace, t.Type)
 	spec, fairnessFrom := model.TemplateSpecWithDefaults(t, nil), t.FairnessKeyFrom
 	model.ApplyDefaults(d, &spec, t.OmittedFields) // also keeps the limits whose keys t has not computed yet
 	if d != nil && t.OmittedFields&model.FieldFairness != 0 {
 		fairnessFrom = d.FairnessKeyFrom
 	}
-	return p.CheckJobOfType(namespace, &spec, fairnessFrom, d)
+	return p.CheckJobOfType(namespace, &spec, fairnessFrom, defaultsOf)
 }
 
-// CheckSchedule returns an error unless the principal may start the job or run that a tick of s
-// starts. The argument d holds the defaults of the template's job type, and may be nil.
-func (p Principal) CheckSchedule(namespace string, s *model.ScheduleSpec, d *job.Defaults) *job.Error {
+// CheckSchedule returns an error unless the principal may start the job or run that a tick of s starts.
+func (p Principal) CheckSchedule(namespace string, s *model.ScheduleSpec, defaultsOf DefaultsFunc) *job.Error {
 	if s.Workflow != "" {
-		return p.Check(Submit, ScheduleTarget(namespace, s, d))
+		return p.Check(Submit, ScheduleTarget(namespace, s, nil))
 	}
 	if s.Agent != "" {
 		// An agent executes a local schedule regardless of the template's queue, as it does a call.
@@ -30,11 +29,11 @@ func (p Principal) CheckSchedule(namespace string, s *model.ScheduleSpec, d *job
 			return err
 		}
 	}
-	return p.CheckTemplate(namespace, &s.Template, d)
+	return p.CheckTemplate(namespace, &s.Template, defaultsOf)
 }
 
 // ScheduleTarget returns the workflow, or the queue and job type, that a schedule starts. The
-// argument d is as for CheckSchedule.
+// argument d holds the defaults of the template's job type, and may be nil.
 func ScheduleTarget(namespace string, s *model.ScheduleSpec, d *job.Defaults) Target {
 	if s.Workflow != "" {
 		return Target{Namespace: namespace, Workflow: s.Workflow}

@@ -42,6 +42,21 @@ func TestFailuresWaitForTheirHandlers(t *testing.T) {
 	}
 }
 
+func TestNewInputNeedsPermissionForTheFailureHandler(t *testing.T) {
+	h := machinetest.New(t, fsm.Config{})
+	h.MustApply(&command.SetIdentity{Name: "ann", Roles: []model.RoleBinding{{Role: "operator", Namespace: "default", Types: []string{"mail.*"}}}})
+
+	for handler, wantDenied := range map[string]bool{"mail.failed": false, "refund": true} {
+		f := stepsFixture{h, h.MustApply(machinetest.SubmitCommand(func(s *model.Spec) { s.Type, s.OnFailure = "mail.send", handler })).Job}
+		f.dispatch()
+
+		c := &command.ContinueJob{Job: f.id, Fence: f.fence(), Next: model.Continuation{Payload: job.JSON(`2`)}}
+		if err := h.ApplyItems(command.Item{Actor: "ann", Command: c})[0].Err; (err != nil) != wantDenied {
+			t.Errorf("got the error %v with the handler %s", err, handler)
+		}
+	}
+}
+
 // Every change copies the row, so the next size class of Go's allocator costs throughput.
 func TestJobRowKeepsItsSizeClass(t *testing.T) {
 	const mallocHeader = 8

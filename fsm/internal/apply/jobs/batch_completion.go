@@ -110,7 +110,7 @@ func (a *BatchApplier) createCallback(b *model.Batch, t *model.Template) {
 	j := a.jobs.NewFromTemplate(b.Namespace, t, t.CreatedBy)
 	j.CallbackOf = b.ID
 	j.MutableSpec().Batch = b.Parent
-	denied := a.PrincipalNamed(t.CreatedBy).CheckTemplate(b.Namespace, t, a.TypeDefaults(b.Namespace, t.Type))
+	denied := a.PrincipalNamed(t.CreatedBy).CheckTemplate(b.Namespace, t, a.TypeDefaults)
 	if denied != nil {
 		j.State = job.Failed
 		j.FinishedAt = a.Now

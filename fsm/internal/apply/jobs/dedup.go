@@ -1,6 +1,8 @@
 package jobs
 
 import (
+	"cmp"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
@@ -53,6 +55,13 @@ func (a *Deduplicator) checkUniqueConflict(s *model.Spec) *job.Error {
 	j := a.jobs.Find(id)
 	if j != nil && !s.HasSameMetadata(j.Spec) {
 		return fact.MetadataDiffers.Reject()
+	}
+	if j != nil && s.Collect != nil {
+		// Unlike the other merges, this one puts the new payload under the existing job's spec.
+		p := a.PrincipalNamed(s.CreatedBy)
+		if err := cmp.Or(p.CheckJob(j.Namespace, j.Spec), p.CheckFailureHandler(j.Namespace, j.Spec, a.TypeDefaults)); err != nil {
+			return err
+		}
 	}
 	if s.Unique == nil || s.Unique.OnConflict == job.ConflictReturn {
 		return nil

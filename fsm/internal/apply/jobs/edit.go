@@ -162,12 +162,7 @@ func (a *Controller) checkMayResubmit(old *model.Job, next *model.Spec) *job.Err
 	if err := p.CheckOwned(access.JobTarget(old.Namespace, old.Spec), old.CreatedBy); err != nil {
 		return err
 	}
-	if next.OnFailure != "" {
-		if err := p.CheckFailureHandler(old.Namespace, next, a.TypeDefaults(old.Namespace, next.OnFailure)); err != nil {
-			return err
-		}
-	}
-	return p.CheckJobOfType(old.Namespace, next, "", a.TypeDefaults(old.Namespace, next.Type))
+	return p.CheckJobOfType(old.Namespace, next, "", a.TypeDefaults)
 }
 
 // assignResponsibility makes the actor the creator of the edited or retried job j, if the actor
@@ -176,7 +171,7 @@ func (a *Controller) assignResponsibility(j *model.Job, changedInput bool) {
 	if j.CreatedBy == a.Actor {
 		return
 	}
-	if changedInput || a.PrincipalNamed(j.CreatedBy).CheckJobOfType(j.Namespace, j.Spec, "", a.TypeDefaults(j.Namespace, j.Type)) != nil {
+	if changedInput || a.PrincipalNamed(j.CreatedBy).CheckJobOfType(j.Namespace, j.Spec, "", a.TypeDefaults) != nil {
 		j.MutableSpec().CreatedBy = a.Actor
 	}
 }

@@ -23,7 +23,7 @@ func (a *Controller) continueJob(c *command.ContinueJob) *job.Error {
 		spec := *old.Spec
 		spec.Payload = c.Next.Payload
 		spec.PayloadBytes = c.Next.PayloadBytes
-		if err := a.PrincipalNamed(a.Actor).CheckJobOfType(j.Namespace, &spec, "", a.TypeDefaults(j.Namespace, j.Type)); err != nil {
+		if err := a.PrincipalNamed(a.Actor).CheckJobOfType(j.Namespace, &spec, "", a.TypeDefaults); err != nil {
 			return fact.ContinueDenied.Wrap(err)
 		}
 		if err := a.quotas.CheckStoredBytes(j.Namespace, store.StorageAcceptedWork); err != nil {

@@ -347,7 +347,7 @@ func (a *TickApplier) triggerScheduleManually(c *command.TriggerSchedule, r *com
 
 // checkScheduleIdentity returns an error unless the identity that s runs as may start its job or run.
 func (a *TickApplier) checkScheduleIdentity(s *model.Schedule) *job.Error {
-	return a.PrincipalNamed(s.ResponsibleIdentity()).CheckSchedule(s.Namespace, &s.ScheduleSpec, a.TypeDefaults(s.Namespace, s.Template.Type))
+	return a.PrincipalNamed(s.ResponsibleIdentity()).CheckSchedule(s.Namespace, &s.ScheduleSpec, a.TypeDefaults)
 }
 
 // TrackJob is called when a job changes from old to next. If a schedule created the
