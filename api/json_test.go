@@ -207,8 +207,8 @@ func TestSubmissionTagsMatchConstants(t *testing.T) {
 	want := map[string]any{
 		"type maxLength": job.MaxNameBytes, "queue maxLength": job.MaxNameBytes, "queue default": job.DefaultQueue,
 		"priority maximum": job.MaxPriority, "priority default": job.DefaultPriority,
-		"max_attempts maximum": job.MaxAttempts, 
-		"secrets maxItems": job.MaxSecretsPerJob, "tags maxItems": job.MaxTags, "correlation_id maxLength": job.MaxKeyBytes, "idempotency_key maxLength": job.MaxKeyBytes,
+		"max_attempts maximum": job.MaxAttempts,
+		"secrets maxItems":     job.MaxSecretsPerJob, "tags maxItems": job.MaxTags, "correlation_id maxLength": job.MaxKeyBytes, "idempotency_key maxLength": job.MaxKeyBytes,
 		"concurrency maxItems": job.MaxLimitKeysPerJob, "rate maxItems": job.MaxLimitKeysPerJob,
 		"fairness_key maxLength": job.MaxLimitKeyBytes, "fairness_key_from maxLength": job.MaxKeyExpressionBytes, "placement maxLength": job.MaxPlacementBytes,
 	}

@@ -22,7 +22,7 @@ func runWithIdentities(t *testing.T, f func(h *harness)) {
 	t.Helper()
 	runTestInBothModes(t, "{workflow: w, steps: [{log: a}]}", func(h *harness) {
 		h.stopTerm()
-		h.definitions = NewDefinitionCache(h.Machine, workflow.ParseOptions{}, 0)
+		h.definitions = NewDefinitionCache(h.Machine, workflow.ParseOptions{ParseSubmission: parseInheritingFailureHandler}, 0)
 		h.startTerm()
 		h.MustApply(
 			&command.SetIdentity{Name: "ops", Roles: []model.RoleBinding{{Role: "operator", Namespace: "default"}}},
@@ -31,6 +31,15 @@ func runWithIdentities(t *testing.T, f func(h *harness)) {
 		)
 		f(h)
 	})
+}
+
+// parseInheritingFailureHandler lets a step use its type's failure handler, as a server's parser does.
+func parseInheritingFailureHandler(raw []byte) (*model.Template, []job.FieldError) {
+	t, fieldErrs := workflow.ParseSubmission(raw)
+	if t != nil {
+		t.OmittedFields |= model.FieldOnFailure
+	}
+	return t, fieldErrs
 }
 
 func (h *harness) setWorkflowAs(runAs, name, fields string) {
@@ -122,7 +131,10 @@ func TestComputedStepsAreCheckedForInputAuthors(t *testing.T) {
 		h.setWorkflowAs("ops", "x", `steps: [{job: pay, queue: "${{ input.x }}"}]`)
 		h.wantDenied(h.startRunAs("ann", "x", `{"x":"default"}`), "ann")
 
+		h.MustApply(&command.SetJobType{Name: "order", Spec: job.TypeSpec{Defaults: &job.Defaults{OnFailure: "pay"}}})
 		h.setWorkflowAs("ops", "x", `steps: [{job: "${{ input.x }}"}]`)
+		h.wantDenied(h.startRunAs("ann", "x", `{"x":"order"}`), "ann")
+
 		h.startRunAs("ann", "x", `{"x":"echo"}`)
 		h.startRunAs("ops", "x", `{"x":"exec"}`)
 		if jobs := h.executeAllJobs(); len(jobs) != 2 {

@@ -72,7 +72,7 @@ func TestReadsWithoutQuorum(t *testing.T) {
 			path + "?wait=1s":                  http.StatusServiceUnavailable,
 			path + "/stream":                   http.StatusServiceUnavailable,
 			"/v1/jobs/999":                     http.StatusServiceUnavailable,
-			"/v1/queues/new":                   http.StatusServiceUnavailable,
+			"/v1/schedules/new":                http.StatusServiceUnavailable,
 		} {
 			start := time.Now()
 			resp := must(c.Host.HTTPClient().Get(n.URL() + target))
