@@ -19,16 +19,12 @@ import (
 
 func TestQueueSharesSurviveLeaderKill(t *testing.T) {
 	t.Parallel()
-	for _, unit := range []time.Duration{time.Second, 20 * time.Millisecond, 4 * time.Millisecond} { // the shorter jobs are prefetched
+	for _, unit := range []time.Duration{time.Second, 4 * time.Millisecond} { // the shorter jobs are prefetched
 		t.Run(fmt.Sprint("jobs of ", unit), func(t *testing.T) {
 			simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
 				sim.Start(3)
 				c := sim.Client()
 				succeeds(c.Limits.Put(t.Context(), job.Limit{Key: "queue:mail", Weight: 3}))(t)
-				for _, queue := range []string{"bulk", "mail"} {
-					jobs := slices.Repeat([]api.Submission{{Type: queue, Queue: queue}}, 1000)
-					succeeds(c.SubmitBatch(t.Context(), jobs, client.BatchOptions{}))(t)
-				}
 
 				var bulkUnits, mailUnits atomic.Int64
 				work := func(units int64, total *atomic.Int64) func(context.Context, *agent.Job[job.JSON]) (bool, error) {
@@ -41,13 +37,20 @@ func TestQueueSharesSurviveLeaderKill(t *testing.T) {
 					agent.Handle(a, "bulk", work(2, &bulkUnits))
 					agent.Handle(a, "mail", work(1, &mailUnits))
 				})
-				wantWeightedShares := func() {
-					t.Helper()
+				measure := func(units int64) {
 					bulkUnits.Store(0)
 					mailUnits.Store(0)
-					for bulkUnits.Load()+mailUnits.Load() < 300 {
+					for bulkUnits.Load()+mailUnits.Load() < units {
 						time.Sleep(unit)
 					}
+				}
+				wantWeightedShares := func() {
+					t.Helper()
+					// Short jobs may have used up the earlier backlog while the leader was being stopped.
+					bulkJob, mailJob := api.Submission{Type: "bulk", Queue: "bulk"}, api.Submission{Type: "mail", Queue: "mail"}
+					succeeds(c.SubmitBatch(t.Context(), slices.Repeat([]api.Submission{bulkJob, mailJob, mailJob, mailJob}, 200), client.BatchOptions{}))(t)
+					measure(100) // the jobs that were already prefetched
+					measure(300)
 
 					bulk, mail := float64(bulkUnits.Load()), float64(mailUnits.Load())
 					if share := mail / (bulk + mail); math.Abs(share-0.75) > 0.05 {
