@@ -36,8 +36,6 @@ type queueShare struct {
 	reserved int
 	// untimed is the part of inflight that is not charged as time passes; see attempt.isUntimed.
 	untimed int
-	// isWaiting is set only during nextGroupFor, if the queue has a job for the agent.
-	isWaiting bool
 }
 
 // isUntimed reports whether the attempt's slot is not charged as time passes. The leader does not know when a
@@ -200,7 +198,6 @@ func (qs *queueShares) nextGroupFor(a *agent) *readyGroup {
 			usage := 0.0
 			if a.shares != nil { // otherwise, no queue has used the agent
 				s := qs.shareOf(a, q.key, now)
-				s.isWaiting = true
 				next.rank = s.rank(0)
 				next.wouldPrefetch = !a.hasFreeSlot() && qs.credits.mayPrefetch(g.key.jobType, g.constraints)
 				usage = s.usage
@@ -223,20 +220,8 @@ func (qs *queueShares) nextGroupFor(a *agent) *readyGroup {
 	}
 	if a.shares != nil {
 		a.shares.minUsage = max(a.shares.minUsage, lowestUsage)
-		a.shares.forgiveIdleQueues()
 	}
 	return best.group
-}
-
-// forgiveIdleQueues cancels what idle queues owe for their earlier jobs. They stay just behind the waiting
-// queue with the lowest usage, which a stream of lone jobs could otherwise starve.
-func (as *agentShares) forgiveIdleQueues() {
-	for _, s := range as.byQueue {
-		if !s.isWaiting && s.inflight == 0 {
-			s.usage = min(s.usage, as.minUsage+minDispatchUsage)
-		}
-		s.isWaiting = false
-	}
 }
 
 // slotCandidate is a group that competes for an agent's next slot.

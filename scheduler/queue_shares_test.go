@@ -229,14 +229,18 @@ func TestQueueShares(t *testing.T) {
 		})
 	})
 
-	t.Run("an idle queue owes nothing for its earlier jobs", func(t *testing.T) {
+	t.Run("queues with a concurrency of one do not starve another", func(t *testing.T) {
 		runWithHarness(t, Config{}, func(h *harness) {
-			h.fillQueues(100, "y", "z")
-			h.fillQueues(1, "x")
-			a := h.connectSharedAgent("a", 1, "x", "y", "z")
-			a.jobSeconds["x"] = 60
-			a.work(65)
-			a.wantNextStart(model.Spec{Queue: "x"})
+			h.mustApply(&command.SetLimit{Limit: model.Limit{Key: "queue:q*", Concurrency: 1}})
+			h.setQueueWeight("free", 3)
+			queues := []string{"free", "q0", "q1", "q2"}
+			h.fillQueues(150, queues...)
+			a := h.connectSharedAgent("a", 1, queues...)
+			for _, queue := range queues[1:] {
+				a.jobSeconds[queue] = 4
+			}
+			a.work(120)
+			a.wantShare("free", 0.5)
 		})
 	})
 
