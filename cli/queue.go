@@ -51,7 +51,7 @@ func newQueuePauseCmd(a *app) *cobra.Command {
   orrery queue pause email --for 2h`,
 		Args: oneOrMore("queue names"),
 		RunE: a.withEachName(func(ctx context.Context, name string) error {
-			_, lookupErr := a.findQueue(a.client, ctx, name)
+			lookupErr := a.requireQueue(a.client, ctx, name)
 			if err := a.client.Queues.PauseUntil(ctx, name, f.reason, f.until); err != nil {
 				return err
 			}
@@ -73,7 +73,7 @@ func newQueueResumeCmd(a *app) *cobra.Command {
 		Example: `  orrery queue resume email`,
 		Args:    oneOrMore("queue names"),
 		RunE: runEForEachName(a, "queue %s resumed\n", func(c *client.Client, ctx context.Context, name string) error {
-			if _, err := a.findQueue(c, ctx, name); err != nil {
+			if err := a.requireQueue(c, ctx, name); err != nil {
 				return err
 			}
 			return c.Queues.Resume(ctx, name)
@@ -100,7 +100,7 @@ Submitting a job to a deleted queue creates the queue again.`,
 func (a *app) removeQueue(ctx context.Context, name string) error {
 	err := a.client.Queues.Delete(ctx, name)
 	if errors.Is(err, job.ErrQueueNotFound) {
-		if _, err := a.findQueue(a.client, ctx, name); err != nil {
+		if err := a.requireQueue(a.client, ctx, name); err != nil {
 			return err
 		}
 	}
@@ -117,13 +117,13 @@ func (a *app) removeQueue(ctx context.Context, name string) error {
 	return nil
 }
 
-// findQueue returns a queue. If there is none, it returns an *exit.Error that suggests a similar name.
-func (a *app) findQueue(c *client.Client, ctx context.Context, name string) (*api.Queue, error) {
+// requireQueue returns an *exit.Error that suggests a similar name if a queue has never been used.
+func (a *app) requireQueue(c *client.Client, ctx context.Context, name string) error {
 	q, err := c.Queues.Get(ctx, name, false)
 	if err != nil || !q.Unused {
-		return q, err
+		return err
 	}
-	return nil, a.unknownQueueError(ctx, name)
+	return a.unknownQueueError(ctx, name)
 }
 
 func (a *app) unknownQueueError(ctx context.Context, name string) error {

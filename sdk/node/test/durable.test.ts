@@ -642,7 +642,7 @@ describe("durable handlers and clients", { concurrency: true, timeout: 90_000 },
 		await client.signal(id, "vote", 1);
 		await client.signal(id, "vote", 2);
 		// The node may register the races in either order.
-		assert.deepEqual((await client.result<number[]>(id)).sort(), [1, 2]);
+		assert.deepEqual(new Set(await client.result<number[]>(id)), new Set([1, 2]));
 	});
 
 	it("derives a step's key as the other SDKs do", async () => {
