@@ -19,8 +19,6 @@ from ._submission_gen import (
     UniquePolicy,
 )
 from ._tasks.app import App
-from ._tasks.bound import BoundTask, MaxRetriesExceededError
-from ._tasks.calls import Retry
 from ._tasks.handle import JobFailed, JobHandle
 from ._tasks.task import AsyncTask, SyncTask, Task
 from .agent import Agent, RejectedError
@@ -62,7 +60,6 @@ __all__ = [
     "AsyncTask",
     "Batch",
     "BlockingJob",
-    "BoundTask",
     "CallFailed",
     "CallPart",
     "ChildError",
@@ -86,7 +83,6 @@ __all__ = [
     "JobOptions",
     "JobRecord",
     "LogHandler",
-    "MaxRetriesExceededError",
     "NoSignal",
     "NotFound",
     "OutcomeUnknown",
@@ -94,7 +90,6 @@ __all__ = [
     "Rate",
     "RejectedError",
     "Retention",
-    "Retry",
     "RetryPolicy",
     "RunRequest",
     "ScheduleDefinition",

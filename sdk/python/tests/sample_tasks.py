@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import enum
 import os
+import time
 from dataclasses import dataclass
 from datetime import datetime
 from decimal import Decimal
@@ -51,6 +52,15 @@ def pid() -> int:
 def spin() -> None:
     while True:
         pass
+
+
+@app.task(timeout=2)
+def crawl() -> str:
+    try:
+        time.sleep(60)
+    except orrery.SoftTimeLimitExceeded as stop:
+        return stop.reason.name
+    return "finished"
 
 
 class Color(enum.Enum):

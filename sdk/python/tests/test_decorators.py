@@ -168,19 +168,6 @@ def test_keys_need_named_arguments(options: Any) -> None:
     assert declare(inject_first(untyped_first)).submission(ID).payload == {"id": str(ID)}
 
 
-def test_retry_keeps_unnamed_arguments() -> None:
-    @orrery.App().task(bind=True, max_attempts=2)
-    @functools.cache
-    def resize(self: Any, id: UUID, size: int = 1, crop: bool = False) -> str:
-        if size == 1:
-            self.retry(kwargs={"size": 2})
-        return repr((id, size))
-
-    job = resize.submission(ID)
-    checkpoint = run_handler(resize, job).checkpoint
-    assert run_handler(resize, job, attempt=2, last_checkpoint=checkpoint).result == repr((ID, 2))
-
-
 def test_mistakes_are_rejected_at_the_call() -> None:
     task: Any = orrery.App().task(inject_first(untyped_first))
     with pytest.raises(TypeError, match="missing.*'id'"):

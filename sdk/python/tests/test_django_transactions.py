@@ -82,13 +82,13 @@ def test_tasks_of_any_app_can_opt_out_or_choose_a_database() -> None:
     assert [job.type for job in jobs.enqueued] == ["persistent", "False", "True", "default"]
 
 
-def test_bound_task_sees_the_id_that_the_caller_stored() -> None:
+def test_task_sees_the_id_that_the_caller_stored() -> None:
     app = orrery.App()
-    task = app.task(name="own_id", bind=True)(lambda self: self.request.id)
+    task = app.task(name="own_id")(lambda: getattr(orrery.current_job(), "id"))
     with JobRecorder(app):
         with transaction.atomic():
             id = task.enqueue().id
-        assert str(task.handle(id).wait()) == str(id)
+        assert task.handle(id).wait() == id
 
 
 def test_atomic_requests(orrery_jobs: JobRecorder, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -18,7 +18,7 @@ import pytest
 import orrery
 from nodes import SDK, TIMEOUT, binary
 from orrery.testing import temporary_worker
-from sample_tasks import ORDER, add, divide, enqueue_add, enqueue_add_async, pid, repeat, spin
+from sample_tasks import ORDER, add, crawl, divide, enqueue_add, enqueue_add_async, pid, repeat, spin
 
 HEADER = "import orrery\napp = orrery.App()\n@app.task\n"
 
@@ -54,6 +54,12 @@ def test_failures_are_explained(orrery_client: orrery.Client) -> None:
         with pytest.raises(orrery.JobFailed, match=f"bad_payload: .*{message}") as failure:
             add.handle(orrery_client.submit(job).id).wait(TIMEOUT)
         assert failure.value.job["error"].get("permanent", False) == isinstance(payload, list)
+
+
+@pytest.mark.usefixtures("orrery_worker")
+def test_soft_time_limit_is_only_a_timeout() -> None:
+    assert crawl.enqueue().wait(TIMEOUT) == "TIMEOUT"
+    assert not isinstance(orrery.Stopped(orrery.StopReason.SHUTDOWN), orrery.SoftTimeLimitExceeded)
 
 
 def test_handle_of_a_waiting_job(orrery_client: orrery.Client) -> None:

@@ -7,7 +7,7 @@ import ssl
 from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
 from datetime import timedelta
 from types import MappingProxyType
-from typing import TYPE_CHECKING, Any, Concatenate, Literal, ParamSpec, Protocol, TypeVar, overload
+from typing import TYPE_CHECKING, Any, ParamSpec, Protocol, TypeVar, overload
 
 from .. import _text
 from .._agent.worker.handlers import is_async
@@ -17,7 +17,6 @@ from .._submission_gen import Duration, JobOptions
 from ..agent import Agent, check_version
 from ..client import AsyncClient, Client
 from ..records import JobRecord, Submission
-from .bound import BoundTask, allow_retry, with_self
 from .clients import Clients
 from .definition import Definition
 from .handle import JobHandle
@@ -38,13 +37,6 @@ class TaskDecorator(Protocol):
     def __call__(self, function: Callable[P, Coroutine[Any, Any, R]], /) -> AsyncTask[P, R]: ...  # type: ignore[overload-overlap]
     @overload
     def __call__(self, function: Callable[P, R], /) -> SyncTask[P, R]: ...
-
-
-class BoundTaskDecorator(Protocol):
-    @overload
-    def __call__(self, function: Callable[Concatenate[BoundTask, P], Coroutine[Any, Any, R]], /) -> AsyncTask[P, R]: ...  # type: ignore[overload-overlap]
-    @overload
-    def __call__(self, function: Callable[Concatenate[BoundTask, P], R], /) -> SyncTask[P, R]: ...
 
 
 class App:
@@ -156,25 +148,12 @@ class App:
         on_commit: bool | str = True,
         **options: Unpack[JobOptions],
     ) -> TaskDecorator: ...
-    @overload
-    def task(
-        self,
-        /,
-        *,
-        bind: Literal[True],
-        name: str | None = None,
-        version: str = "",
-        pin: bool = False,
-        on_commit: bool | str = True,
-        **options: Unpack[JobOptions],
-    ) -> BoundTaskDecorator: ...
 
     def task(
         self,
         function: Any = None,
         /,
         *,
-        bind: bool = False,
         name: str | None = None,
         version: str = "",
         pin: bool = False,
@@ -187,7 +166,6 @@ class App:
         arguments and the result according to the function's type annotations.
 
         Args:
-            bind: Whether the function receives a BoundTask as its first argument, as in Celery.
             name: The job type. Defaults to the module and function name, as in "shop.tasks.charge".
             version: The version of the task's code, which selectors can match.
             pin: Whether a job that has saved progress can continue only on the same version.
@@ -210,9 +188,7 @@ class App:
                     f"task {existing.name} is already registered by the module {existing.__module__}; "
                     "pass a different name=, or check that the module is not imported under two names"
                 )
-            job_options = allow_retry(self._task_defaults | options)
-            if bind:
-                definition.function = with_self(function, lambda: self._tasks[definition.name])
+            job_options = self._task_defaults | options
             task_class = AsyncTask if definition.is_async else SyncTask
             task = self._tasks[definition.name] = task_class(definition, self._clients, job_options)
             task._app_tasks = self._tasks

@@ -2,15 +2,20 @@
 
 from collections.abc import Mapping
 
+_OR_BROKER = "; to run Celery tasks unchanged, import orrery.celery and give Celery an orrery:// broker URL"
+
 TASK = {
     "AsyncResult": "task.handle(id)",
     "apply": "task(...)",
     "apply_async": "task.options(...).enqueue(...)",
     "delay": "task.enqueue(...)",
     "delay_on_commit": "task.enqueue(...), which waits for the commit",
+    "request": "orrery.current_job(), which has the job's id and attempt",
+    "retry": "raise orrery.Failure(message, retry_after=seconds)" + _OR_BROKER,
     "run": "task(...)",
     "s": "task.submission(...)",
     "si": "task.submission(...)",
+    "update_state": "orrery.current_job().progress(percent, message)",
 }
 
 HANDLE = {"get": "handle.wait()", "ready": "handle.state()", "revoke": "handle.cancel()", "status": "handle.state()"}
@@ -19,6 +24,7 @@ OPTIONS = {
     "acks_late": "no option, because a job always runs again if its worker dies",
     "autoretry_for": 'retry={"on": ["ClassName"]}',
     "base": "a decorator below @app.task for hooks, and App(task_defaults=...) for options",
+    "bind": "orrery.current_job() instead of self" + _OR_BROKER,
     "countdown": "delay",
     "default_retry_delay": 'retry={"backoff": "fixed", "initial": "3m"}',
     "eta": "run_at",

@@ -8,7 +8,7 @@ from __future__ import annotations
 import inspect
 import re
 import typing
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping
 from enum import Enum
 from inspect import Parameter
 from types import GenericAlias
@@ -19,7 +19,6 @@ from pydantic import BaseModel, ConfigDict, PydanticSchemaGenerationError
 from .. import _compare, _text
 from .._client.submission import POSITIONAL_KEY
 from .._codec import CONFIG, ObjectCodec, resolve_annotation
-from .calls import Call
 from .signature import MAYBE_INJECTED, POSITIONAL, VARIADIC, caller_signature, is_required, may_shift_arguments
 
 # Ignoring a dataclass's unknown field would let an old worker run a job with part of its arguments.
@@ -83,24 +82,6 @@ class TaskCodec:
                 )
             if field not in self._signature.parameters:
                 raise TypeError(f"a key depends on {field!r}, but the decorator takes {[*self._signature.parameters]}")
-
-    def encode_retry(self, call: Call, args: Sequence[Any] | None, kwargs: Mapping[str, Any] | None) -> Any:
-        """Returns the payload for a retry. Where args or kwargs is None, the call's other arguments remain."""
-        if args is None and kwargs is None:
-            return call.payload
-        names = [p.name for p in self._positional]
-        if _UNNAMED_KEY in (call.payload or ()):
-            args = call.args if args is None else args
-            kwargs = call.kwargs if kwargs is None else kwargs
-        elif args is None:
-            # Only a decorated task records which of its optional arguments were keywords.
-            kwargs = {**({} if self._decorated else call.kwargs), **(kwargs or {})}
-            kept = next((i for i, name in enumerate(names) if name in kwargs), len(call.args))
-            args = call.args[:kept]
-            kwargs = {**dict(zip(names[kept:], call.args[kept:])), **kwargs}
-        elif kwargs is None:
-            kwargs = {name: value for name, value in call.kwargs.items() if name not in names[: len(args)]}
-        return self.encode_arguments(tuple(args), kwargs) | {POSITIONAL_KEY: len(args)}
 
     def explicit_arguments(self, args: tuple[Any, ...], kwargs: Mapping[str, Any], payload: dict[str, Any]) -> Any:
         """Returns a call's payload without the defaults of Pydantic models, or None if it has none."""

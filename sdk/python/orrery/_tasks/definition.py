@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING, Any
 
 from .._agent.result import PayloadRejected, Unusable, check_finished
 from ..job import BlockingJob, Job
-from .calls import Call, Calls
 
 if TYPE_CHECKING:
     from .codec import TaskCodec
@@ -55,33 +54,19 @@ class Definition:
         return self._run_async if self.is_async else self._run
 
     def _run(self, job: BlockingJob) -> Any:
-        calls, value = Calls(job), None
-        for call in [self._decode_call(job, payload) for payload in calls.payloads]:
-            with calls.running(call):
-                value = self.function(*call.args, **call.kwargs)
-        if checkpoint := calls.checkpoint():
-            job.checkpoint(checkpoint)
-        if calls.error is not None:
-            raise calls.error
-        return self._encode_result(value)
+        args, kwargs = self._decode_arguments(job)
+        return self._encode_result(self.function(*args, **kwargs))
 
     async def _run_async(self, job: Job) -> Any:
-        calls, value = Calls(job), None
-        for call in [self._decode_call(job, payload) for payload in calls.payloads]:
-            with calls.running(call):
-                value = await self.function(*call.args, **call.kwargs)
-        if checkpoint := calls.checkpoint():
-            await job.checkpoint(checkpoint)
-        if calls.error is not None:
-            raise calls.error
-        return self._encode_result(value)
+        args, kwargs = self._decode_arguments(job)
+        return self._encode_result(await self.function(*args, **kwargs))
 
-    def _decode_call(self, job: Job | BlockingJob, payload: Any) -> Call:
+    def _decode_arguments(self, job: Job | BlockingJob) -> tuple[tuple[Any, ...], dict[str, Any]]:
         try:
-            return Call(payload, *self.codec.decode_arguments(payload, job.metadata))
+            return self.codec.decode_arguments(job.payload, job.metadata)
         except TypeError as exc:
             # During a deployment, another version of the task may accept any JSON object.
-            permanent = not isinstance(payload, dict | None)
+            permanent = not isinstance(job.payload, dict | None)
             message = f"invalid payload for {self.name}: {exc}"
             raise PayloadRejected(message, kind="bad_payload", permanent=permanent) from None
 

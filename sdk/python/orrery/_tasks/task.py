@@ -12,7 +12,6 @@ from ..errors import Error
 from ..job import BlockingJob, Job, current_job
 from ..records import JobRecord, Submission, SubmittedJob
 from . import celery_hints, deferred
-from .bound import BoundTask
 from .clients import Clients
 from .definition import Definition
 from .handle import JobHandle
@@ -57,8 +56,6 @@ class Task(Generic[P, R]):
     if not TYPE_CHECKING:  # otherwise, type checkers would accept every attribute
 
         def __getattr__(self, name):
-            if name in ("request", "retry", "update_state"):  # Celery has them without bind=True too
-                return getattr(BoundTask(self), name)
             raise celery_hints.attribute_error(self, name, celery_hints.TASK)
 
     def options(self, **options: Unpack[JobOptions]) -> Self:
