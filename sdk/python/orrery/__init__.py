@@ -1,6 +1,6 @@
 """Python SDK for Orrery. Define tasks with App, or use Client, AsyncClient and Agent directly."""
 
-from . import outbox, records
+from . import _frameworks, outbox, records
 from ._call_failed import CallFailed
 from ._client.submission import workflow
 from ._submission_gen import (
@@ -50,6 +50,8 @@ from .outcomes import (
 )
 from .records import Batch, CallPart, JobRecord, Submission, SubmittedJob
 from .steps import Step, Winner, signal, timer
+
+_frameworks.register()
 
 __version__ = "0.1.0"
 

@@ -5,9 +5,7 @@ from __future__ import annotations
 import asyncio
 import copy
 import enum
-import importlib
 import re
-import sys
 import time
 from collections.abc import Callable, Sequence
 from typing import Protocol, TypeVar
@@ -43,19 +41,22 @@ class Transactions(Protocol):
     async def run_in_thread(self, function: Callable[[], T]) -> T: ...
 
 
+# Each function returns a framework's transactions, or None if the process does not use that framework.
+frameworks: list[Callable[[Clients], Transactions | None]] = []
+
+
 def transactions(clients: Clients) -> Transactions | None:
-    """Returns the app's view of Django's transactions, if this process uses Django."""
-    if not getattr(getattr(sys.modules.get("django.apps"), "apps", None), "apps_ready", False):
-        return None
-    # A project that creates its own App may never import the integration.
-    django: Transactions = importlib.import_module("orrery.django._transactions").Transactions(clients)
-    return django
+    """Returns the app's view of the transactions of the framework that this process uses, if any."""
+    for framework in frameworks:
+        if found := framework(clients):
+            return found
+    return None
 
 
 async def in_database_thread(clients: Clients, function: Callable[[], T]) -> T:
     """Calls a blocking function in the thread that holds the caller's transaction, if there is one."""
-    django = transactions(clients)
-    return await (django.run_in_thread(function) if django else asyncio.to_thread(function))
+    framework = transactions(clients)
+    return await (framework.run_in_thread(function) if framework else asyncio.to_thread(function))
 
 
 class DeferredJob:
@@ -213,8 +214,8 @@ class Search:
             found = job.locate(job)
         elif not self._may_block:
             return job
-        elif django := transactions(self._clients):
-            found = django.locate(int(job))
+        elif framework := transactions(self._clients):
+            found = framework.locate(int(job))
         else:
             found = self._clients.job_client._find_provisional(int(job)) or Absence.UNKNOWN
         if found is not Absence.UNKNOWN:

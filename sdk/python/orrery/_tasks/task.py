@@ -177,13 +177,13 @@ class Task(Generic[P, R]):
 
     def _defer(self, jobs: list[Submission], on_commit: bool | str) -> list[JobHandle[R]]:
         """Returns the jobs' handles if they wait for a commit, and [] if the caller must submit them."""
-        django = deferred.transactions(self._clients)
-        waiting = django.defer(jobs, on_commit) if django else []
+        framework = deferred.transactions(self._clients)
+        waiting = framework.defer(jobs, on_commit) if framework else []
         return [JobHandle(job, self.name, self._clients, self._decode) for job in waiting]
 
     async def _defer_async(self, jobs: list[Submission]) -> list[JobHandle[R]]:
-        django = deferred.transactions(self._clients)
-        return await django.run_in_thread(lambda: self._defer(jobs, self._definition.on_commit)) if django else []
+        framework = deferred.transactions(self._clients)
+        return await framework.run_in_thread(lambda: self._defer(jobs, self._definition.on_commit)) if framework else []
 
     def handle(self, id: int) -> JobHandle[R]:
         """Returns a handle for an existing job of this task. It sends no request."""
