@@ -14,30 +14,65 @@ const clockTick = time.Second / 100
 // cpuTime returns the total CPU time of the given processes and their descendants. Descendants
 // matter because PostgreSQL does its work in child processes.
 func cpuTime(proc string, pids []int) (time.Duration, error) {
-	fs, err := procfs.NewFS(proc)
+	tree, err := processTree(proc, pids)
+	var sum time.Duration
+	for _, p := range tree {
+		sum += time.Duration(int(p.stat.UTime+p.stat.STime)+p.stat.CUTime+p.stat.CSTime) * clockTick
+	}
+	return sum, err
+}
+
+// proportionalMemory returns the total proportional set size (PSS) of the given processes and their
+// descendants, in bytes. Unlike RSS, it counts the pages that a forked pool shares only once.
+func proportionalMemory(proc string, pids []int) (uint64, error) {
+	tree, err := processTree(proc, pids)
 	if err != nil {
 		return 0, err
+	}
+	var sum uint64
+	for _, p := range tree {
+		if p.stat.State == "Z" { // a zombie has no memory map to read
+			continue
+		}
+		memory, err := p.ProcSMapsRollup()
+		if err != nil {
+			return 0, err
+		}
+		sum += memory.Pss
+	}
+	return sum, nil
+}
+
+type processInfo struct {
+	procfs.Proc
+	stat procfs.ProcStat
+}
+
+// processTree returns the given processes and their descendants.
+func processTree(proc string, pids []int) (tree []processInfo, err error) {
+	fs, err := procfs.NewFS(proc)
+	if err != nil {
+		return nil, err
 	}
 	all, err := fs.AllProcs()
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
-	ticks, children := map[int]int{}, map[int][]int{}
+	byPID, children := map[int]processInfo{}, map[int][]int{}
 	for _, p := range all {
 		// If a process has just exited, its time now counts toward its parent's CUTime and CSTime.
 		if s, err := p.Stat(); err == nil {
-			ticks[s.PID] = int(s.UTime+s.STime) + s.CUTime + s.CSTime
+			byPID[s.PID] = processInfo{p, s}
 			children[s.PPID] = append(children[s.PPID], s.PID)
 		}
 	}
-	var sum time.Duration
 	for len(pids) > 0 {
-		n, ok := ticks[pids[0]]
+		p, ok := byPID[pids[0]]
 		if !ok {
-			return 0, fmt.Errorf("process %d has exited", pids[0])
+			return nil, fmt.Errorf("process %d has exited", pids[0])
 		}
-		sum += time.Duration(n) * clockTick
+		tree = append(tree, p)
 		pids = append(pids[1:], children[pids[0]]...)
 	}
-	return sum, nil
+	return tree, nil
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestCPUTimeCountsDescendants(t *testing.T) {
+func TestCPUTimeAndMemoryCountDescendants(t *testing.T) {
 	proc := t.TempDir()
 	for _, p := range []struct{ pid, parent, ticks int }{
 		{1, 0, 5000}, {10, 1, 1}, {11, 10, 20}, {12, 11, 300}, {20, 1, 4}, {30, 1, 9000},
@@ -22,6 +22,13 @@ func TestCPUTimeCountsDescendants(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(dir, "stat"), []byte(line), 0o600); err != nil {
 			t.Fatal(err)
 		}
+		rollup := fmt.Sprintf("Rss: 99999 kB\nPss: %d kB\n", p.ticks)
+		if err := os.WriteFile(filepath.Join(dir, "smaps_rollup"), []byte(rollup), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got, err := proportionalMemory(proc, []int{10}); err != nil || got != 321<<10 {
+		t.Errorf("got %d bytes, %v; want 321 KiB", got, err)
 	}
 	got, err := cpuTime(proc, []int{10, 20})
 	if want := 3250 * time.Millisecond; err != nil || got != want {

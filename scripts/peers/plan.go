@@ -119,6 +119,11 @@ var groups = []group{
 		shapes:  "shared shared-16k sequential", local: "shared sequential", cloud: "shared",
 	},
 	{
+		title:   "Celery's brokers, one node",
+		systems: []system{celeryOrrery, celerySync},
+		shapes:  "shared shared-16k sequential", local: "shared sequential", cloud: "shared",
+	},
+	{
 		title:   "Durable steps in Node.js, one node",
 		systems: []system{orreryNode, restate, dbos},
 		shapes:  "steps", local: "steps", cloud: "steps",

@@ -24,6 +24,8 @@ type trial struct {
 	Jobs int
 	// Rate is in jobs per second. ServerMicros is the servers' CPU time per job.
 	Rate, ServerMicros float64
+	// WorkerMiB is the memory of a Node.js or Python worker's processes at the end of the trial.
+	WorkerMiB float64 `json:",omitempty"`
 }
 
 // results is the content of the results file.
@@ -82,8 +84,8 @@ func (r *results) nextOrder(rows []row) []row {
 
 // summary holds the trials of one row. The slices are sorted.
 type summary struct {
-	rates, micros  []float64
-	jobs, failures int
+	rates, micros, workerMiB []float64
+	jobs, failures           int
 }
 
 func (r *results) summarize(id row) (s summary) {
@@ -95,11 +97,13 @@ func (r *results) summarize(id row) (s summary) {
 		default:
 			s.rates = append(s.rates, t.Rate)
 			s.micros = append(s.micros, t.ServerMicros)
+			s.workerMiB = append(s.workerMiB, t.WorkerMiB)
 			s.jobs = t.Jobs
 		}
 	}
 	slices.Sort(s.rates)
 	slices.Sort(s.micros)
+	slices.Sort(s.workerMiB)
 	return s
 }
 

@@ -18,6 +18,7 @@ func TestSaveRendersLossesFailuresAndMissingFeatures(t *testing.T) {
 		{row: row{localProfile, "single", "orrery"}, Rate: 1000},
 		{row: row{localProfile, "single", "nats"}, Rate: 4000},
 		{row: row{localProfile, "single", "river"}, Rate: 1000},
+		{row: row{localProfile, "shared", "celery-sync"}, Rate: 500, WorkerMiB: 80},
 		{row: row{cloudProfile, "realistic", "orrery"}, Failed: true},
 	}}
 	if err := r.save(file); err != nil {
@@ -30,6 +31,7 @@ func TestSaveRendersLossesFailuresAndMissingFeatures(t *testing.T) {
 	for _, want := range []string{
 		"before" + sectionBegin, sectionEnd + "after", "2,000 (1,000 to 3,000; 2)", "| **0.50, Orrery loses** |",
 		"| 2.00 (ranges overlap) |", "the SDK combines nothing", "**1 failed**", "| Asynq | fsync | No equivalent |",
+		"| Worker memory: 80 MiB |",
 	} {
 		if !strings.Contains(string(doc), want) {
 			t.Errorf("missing %q in:\n%s", want, doc)

@@ -22,6 +22,8 @@ var (
 	bullMQ       = bullMQSystem("bullmq", "everysec")
 	bullMQSync   = bullMQSystem("bullmq-sync", "always")
 	celery       = system{name: "celery", title: "Celery", durability: redisDurability["everysec"], start: withScript("python", "celery_app.py", redisServer("everysec"))}
+	celeryOrrery = system{name: "celery-orrery", title: "Celery on Orrery", durability: synced, start: withScript("python", "celery_app.py", startOneNode)}
+	celerySync   = system{name: "celery-sync", title: "Redis as Celery's broker", durability: redisDurability["always"], start: withScript("python", "celery_app.py", redisServer("always"))}
 	restate      = system{name: "restate", title: "Restate", durability: synced, start: withScript("node", "restate-app.mjs", startRestate)}
 	dbos         = system{
 		name: "dbos", title: "DBOS", durability: synced, start: withScript("node", "dbos-app.mjs", startPostgres),
@@ -122,7 +124,7 @@ func (s *script) startProducer() (err error) {
 
 func (s *script) Start(context.Context) (time.Duration, error) {
 	// The longer warm-up allows for JIT compilation and for starting worker processes.
-	return 1500 * time.Millisecond, s.env.start(command{program: s.interpreter, args: []string{s.file, "work"}, isClient: true})
+	return 1500 * time.Millisecond, s.env.start(command{program: s.interpreter, args: []string{s.file, "work"}, isClient: true, isWorker: true})
 }
 
 func (s *script) Allow(total int) error {

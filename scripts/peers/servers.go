@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"os/exec"
 	"syscall"
@@ -35,6 +36,8 @@ type command struct {
 	files []*os.File
 	// isClient excludes the process from the servers' CPU time.
 	isClient bool
+	// isWorker includes the process in the worker's memory.
+	isWorker bool
 	// user is the user to run as, or nil for the current user.
 	user *syscall.Credential
 	// stopSignal is the signal that ends the process immediately. Zero means SIGKILL. Set a
@@ -45,6 +48,7 @@ type command struct {
 type process struct {
 	*processtest.Process
 	isClient   bool
+	isWorker   bool
 	stopSignal syscall.Signal
 }
 
@@ -74,7 +78,7 @@ func (env *environment) start(c command) error {
 	if err != nil {
 		return err
 	}
-	env.running = append(env.running, &process{p, c.isClient, c.stopSignal})
+	env.running = append(env.running, &process{p, c.isClient, c.isWorker, c.stopSignal})
 	go func() {
 		<-p.Exited
 		env.fail(errors.Join(fmt.Errorf("%s exited", c.program), p.ExitErr))
@@ -109,6 +113,19 @@ func (env *environment) cpu() (time.Duration, error) {
 		}
 	}
 	return cpuTime("/proc", pids)
+}
+
+// workerMiB returns the memory of the worker and its descendants. It is zero for a worker in Go,
+// which runs in this process.
+func (env *environment) workerMiB() (float64, error) {
+	var pids []int
+	for _, p := range env.running {
+		if p.isWorker {
+			pids = append(pids, p.PID())
+		}
+	}
+	bytes, err := proportionalMemory("/proc", pids)
+	return math.Round(float64(bytes) / (1 << 20)), err
 }
 
 // close stops the processes and removes their directory.

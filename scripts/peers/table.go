@@ -66,6 +66,9 @@ func (r *results) renderShape(profile string, g group, sh shape) (lines []string
 			if sh.backlog {
 				note = thousands(float64(s.jobs)) + " jobs"
 			}
+			if mib := median(s.workerMiB); mib > 0 {
+				note = strings.TrimPrefix(note+". Worker memory: "+thousands(mib)+" MiB", ". ")
+			}
 		}
 		if s.failures > 0 {
 			rate += fmt.Sprintf(", **%d failed**", s.failures)

@@ -80,6 +80,10 @@ func trialMain(ctx context.Context, config string) (err error) {
 	if err != nil {
 		return err
 	}
+	t.WorkerMiB, err = env.workerMiB()
+	if err != nil {
+		return fmt.Errorf("measure the worker's memory: %w", err)
+	}
 	return json.NewEncoder(os.Stdout).Encode(t)
 }
 
