@@ -69,13 +69,13 @@ unit_tests=test_imports,test_log,test_loops,test_submission,test_testing,test_tr
 
 # The slowest steps start first.
 if [[ ${1-} == --short ]]; then
-	steps=("run test_conformance "{1,2}" 2" random_handlers "connection_faults "{sync,async} types "run test_"{agent,app,children,client,tasks,values,steps_and_twins} "run $unit_tests" format)
+	steps=("run test_conformance "{1,2}" 2" random_handlers "connection_faults "{sync,async} types "run test_"{celery,agent,app,children,client,tasks,values,steps_and_twins} "run $unit_tests" format)
 elif [[ ${1-} == --runtimes ]]; then
 	steps=("on_runtime "{3.10,3.14}" "{asyncio,uvloop,coverage})
 elif (($# > 0)); then
 	steps=("${@/#/run }")
 else
-	steps=("run test_conformance "{1,2}" 2" random_handlers "connection_faults "{sync,async} types "run test_"{faults,isolation}" "{1,2}" 2")
+	steps=("run test_conformance "{1,2}" 2" random_handlers "connection_faults "{sync,async} types "run test_"{celery_faults,faults,isolation}" "{1,2}" 2")
 	steps+=("run test_"{task_worker,leftovers} format "run $unit_tests")
 	for file in tests/test_*.py; do
 		name=$(basename "$file" .py)

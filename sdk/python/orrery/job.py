@@ -695,12 +695,12 @@ class LogHandler(logging.Handler):
         if job is None or record.name.startswith("orrery.") or hasattr(record, "_orrery_logged"):
             return
         record._orrery_logged = True
-        level = (
-            "debug"
-            if record.levelno < 20
-            else "info" if record.levelno < 30 else "warn" if record.levelno < 40 else "error"
-        )
         try:
-            Attempt.log(job, self.format(record), level)
+            Attempt.log(job, self.format(record), level_name(record.levelno))
         except Exception:
             self.handleError(record)
+
+
+def level_name(number: int) -> str:
+    """Converts a level of the logging module to a level of a job's log."""
+    return "debug" if number < 20 else "info" if number < 30 else "warn" if number < 40 else "error"

@@ -16,6 +16,7 @@ import sys
 import tempfile
 import time
 import urllib.request
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
@@ -131,6 +132,32 @@ class Cluster:
         for n in range(len(self._nodes)):
             self.kill(n)
         shutil.rmtree(self.directory, ignore_errors=True)
+
+
+@contextlib.contextmanager
+def secure_node(directory: Path) -> Iterator[tuple[str, Callable[..., str]]]:
+    """Runs a node with TLS and tokens, and writes its CA to ca.pem.
+
+    It yields the node's address, and a function that runs the CLI as an administrator of the namespace "team".
+    """
+    host = f"127.0.0.1:{free_ports(1)[0]}"
+    env = {**os.environ, "ORRERY_ADDR": f"https://{host}", "ORRERY_TOKEN": "0123456789abcdef" * 2}
+
+    def cli(*args: str) -> str:
+        return subprocess.check_output([binary(), *args], cwd=directory, env=env, text=True, timeout=TIMEOUT).strip()
+
+    cli("cluster", "key", "--out", "cluster.key")
+    (directory / "ca.pem").write_text(cli("cluster", "ca", "cluster.key"))
+    command = [binary(), "server", "--http", host, "--tls-auto", "--cluster-key-file", "cluster.key"]
+    with subprocess.Popen(command, cwd=directory, env=env, stdout=subprocess.PIPE, text=True) as server:
+        try:
+            assert server.stdout is not None and server.stdout.readline().startswith("node ready")
+            env["ORRERY_CA_FILE"] = "ca.pem"
+            cli("namespace", "create", "team")
+            env["ORRERY_NAMESPACE"] = "team"
+            yield f"https://{host}", cli
+        finally:
+            server.kill()
 
 
 class AgentProcess:

@@ -5,13 +5,12 @@ from __future__ import annotations
 import asyncio
 import json
 import os
-import subprocess
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
 from client_fixtures import Connect, connect  # noqa: F401
-from nodes import TIMEOUT, binary, free_ports
+from nodes import TIMEOUT, secure_node
 
 import orrery
 from orrery._agent.enrollment import Enrollment
@@ -22,24 +21,8 @@ Cli = Callable[..., str]
 
 @pytest.fixture
 def node(tmp_path: Path) -> Iterator[tuple[str, Cli]]:
-    host = f"127.0.0.1:{free_ports(1)[0]}"
-    env = {**os.environ, "ORRERY_ADDR": f"https://{host}", "ORRERY_TOKEN": "0123456789abcdef" * 2}
-
-    def cli(*args: str) -> str:
-        return subprocess.check_output([binary(), *args], cwd=tmp_path, env=env, text=True, timeout=TIMEOUT).strip()
-
-    cli("cluster", "key", "--out", "cluster.key")
-    (tmp_path / "ca.pem").write_text(cli("cluster", "ca", "cluster.key"))
-    command = [binary(), "server", "--http", host, "--tls-auto", "--cluster-key-file", "cluster.key"]
-    with subprocess.Popen(command, cwd=tmp_path, env=env, stdout=subprocess.PIPE, text=True) as server:
-        try:
-            assert server.stdout is not None and server.stdout.readline().startswith("node ready")
-            env["ORRERY_CA_FILE"] = "ca.pem"
-            cli("namespace", "create", "team")
-            env["ORRERY_NAMESPACE"] = "team"
-            yield f"https://{host}", cli
-        finally:
-            server.kill()
+    with secure_node(tmp_path) as address_and_cli:
+        yield address_and_cli
 
 
 def test_agent_enrolls_over_pinned_tls(node: tuple[str, Cli], tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:

@@ -23,9 +23,10 @@ def message(error: BaseException) -> str:
 
 
 def stack(error: BaseException) -> str:
-    """Formats the traceback of an exception.
+    """Formats the traceback of an exception."""
+    return truncate_stack("".join(_text.truncate(part, MAX_MESSAGE) for part in traceback.format_exception(error)))
 
-    If the text is too long, only its end is kept, because the end shows where the error was raised.
-    """
-    text = "".join(_text.truncate(part, MAX_MESSAGE) for part in traceback.format_exception(error))
-    return text.encode()[-_MAX_STACK:].decode("utf-8", "ignore")
+
+def truncate_stack(text: str) -> str:
+    """Keeps only the end of a long traceback, because the end shows where the error was raised."""
+    return text.encode(errors="backslashreplace")[-_MAX_STACK:].decode("utf-8", "ignore")

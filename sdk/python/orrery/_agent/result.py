@@ -63,6 +63,14 @@ class PayloadRejected(Failure):
     """Raised only before a task's function is called, so a retry repeats no work."""
 
 
+class RemoteFailure(Failure):
+    """A permanent failure in another process, with the traceback from that process."""
+
+    def __init__(self, kind: str, message: str, stack: str) -> None:
+        super().__init__(message, kind=kind, permanent=True)
+        self.stack = stack
+
+
 def _discarded(reason: str) -> Outcome:
     return Outcome({"outcome": "completed", "result_discarded": True, "warning": _text.truncate(reason, MAX_WARNING)})
 
@@ -248,6 +256,8 @@ def _encode_error(error: BaseException) -> dict[str, Any]:
         details["base_kinds"] = ["handler_not_started"] if isinstance(error, PayloadRejected) else _class_names(error)
         if error.permanent:
             details["permanent"] = True
+        if isinstance(error, RemoteFailure):
+            details["stack"] = describe.truncate_stack(error.stack)
         for name, number in ("exit_code", error.exit_code), ("http_status", error.http_status):
             with contextlib.suppress(Exception):  # an invalid number must not hide the failure
                 if number is not None and abs(int(number)) <= _text.MAX_INTEGER:

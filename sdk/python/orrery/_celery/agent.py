@@ -1,0 +1,260 @@
+"""The process that holds a Celery worker's jobs. It does not import Celery or the application.
+
+As a separate process, it needs no threads in a worker that forks or that gevent has patched, and
+no task can delay its heartbeats. If the worker is killed, it returns the worker's jobs immediately.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import gc
+import logging
+import os
+import pickle
+import signal
+import socket
+import tempfile
+import uuid
+from dataclasses import dataclass, field
+from typing import Any
+
+from .._agent import channel
+from .._agent.result import RemoteFailure
+from ..agent import Agent, RejectedError
+from ..client import Client
+from ..errors import Error, NotFound
+from ..job import Job
+from ..outcomes import Failure, Snooze, StopReason
+from .messages import EXIT_TIMEOUT, MAX_LOG_DATAGRAM, Config, Outcome, Properties
+from .names import CONTROL_TYPE
+
+_DRAIN_TIMEOUT = 365 * 86400.0  # Celery waits for its running tasks without a limit
+_READ_RETRY_DELAY = 5.0  # seconds
+_POLL_INTERVAL = 0.01  # seconds
+
+
+@dataclass
+class _Delivery:
+    job: Job
+    started: bool = False
+    acknowledged: bool = False  # when it started
+    outcome: Outcome | None = None
+    changed: asyncio.Event = field(default_factory=asyncio.Event)
+
+
+class _Relay:
+    """Passes jobs and calls to the worker, and its responses to the cluster."""
+
+    def __init__(self, sock: socket.socket, log_socket: socket.socket) -> None:
+        self._loop = asyncio.get_running_loop()
+        self._worker = channel.Channel(sock, self._handle_message, self._handle_eof)
+        self._worker_gone = asyncio.Event()
+        self._config: asyncio.Future[Config] = self._loop.create_future()
+        self._drain_requested = asyncio.Event()
+        self._deliveries: dict[str, _Delivery] = {}
+        self._commands: dict[str, asyncio.Future[list[str]]] = {}
+        self._log_socket = log_socket
+        self._log_path: str = log_socket.getsockname()
+
+    async def run(self) -> None:
+        config = await self._config
+        self._loop.add_reader(self._log_socket, self._read_logs)
+        logging.basicConfig(level=config.log_level, format="%(message)s", handlers=[_LogForwarder(self)], force=True)
+
+        try:
+            self._client = Client(**config.arguments)
+            agent = self._create_agent(config)
+            watchers = [asyncio.create_task(watch(agent)) for watch in (self._announce, self._drain, self._stop)]
+            await agent.serve(signals=False)
+            del watchers  # until here, it keeps the tasks from being collected
+        except (RejectedError, ValueError, OSError) as exc:
+            self.send("exit", str(exc))
+        else:
+            self.send("exit", "")
+
+    def _create_agent(self, config: Config) -> Agent:
+        agent = Agent(
+            **config.arguments,
+            name=config.name,
+            queues=config.queues,
+            slots=config.slots,
+            drain_timeout=_DRAIN_TIMEOUT,
+            stop_grace=_DRAIN_TIMEOUT,  # Celery stops its own tasks
+            capture_logging=False,
+        )
+        for type in config.types:
+            agent.handler(type)(self._run_task)
+        if config.remote_control:
+            agent.handler(CONTROL_TYPE)(self._run_command)
+        gc.freeze()  # the imported modules are most of the heap
+        return agent
+
+    def send(self, *message: Any) -> None:
+        if not self._worker_gone.is_set():
+            self._worker.send(*message)
+
+    # The agent's life cycle.
+
+    async def _announce(self, agent: Agent) -> None:
+        while not agent.connected:
+            await asyncio.sleep(_POLL_INTERVAL)
+        self.send("connected")
+
+    async def _drain(self, agent: Agent) -> None:
+        await self._drain_requested.wait()
+        agent.drain()
+
+    async def _stop(self, agent: Agent) -> None:
+        await self._worker_gone.wait()
+        await asyncio.sleep(EXIT_TIMEOUT)
+        agent.drain(immediately=True)
+
+    # Messages from the worker and its pool.
+
+    def _handle_message(self, message: channel.Message) -> None:
+        match message:
+            case "start", config:
+                self._config.set_result(config)
+            case "drain",:
+                self._drain_requested.set()
+            case "started", tag, acknowledged if delivery := self._deliveries.get(tag):
+                delivery.started = True
+                delivery.acknowledged = acknowledged
+                delivery.changed.set()
+            case "finished", tag, outcome if delivery := self._deliveries.get(tag):
+                delivery.outcome = outcome
+                delivery.changed.set()
+            case "replies", tag, replies if (command := self._commands.get(tag)) and not command.done():
+                command.set_result(replies)
+
+    def _handle_eof(self) -> None:
+        self._config.cancel()
+        self._worker_gone.set()
+        self._drain_requested.set()
+        for command in self._commands.values():
+            command.cancel()
+        for delivery in self._deliveries.values():
+            delivery.changed.set()
+
+    def _read_logs(self) -> None:
+        with contextlib.suppress(BlockingIOError):
+            while True:
+                tag, level, text = pickle.loads(self._log_socket.recv(MAX_LOG_DATAGRAM))
+                if delivery := self._deliveries.get(tag):
+                    delivery.job.log(text, level)
+
+    # Handlers.
+
+    async def _run_command(self, call: Job) -> list[str]:
+        if not call.is_call:  # submitting a job needs less permission than making a call
+            raise Failure(f"{CONTROL_TYPE} accepts only calls", permanent=True)
+
+        tag = uuid.uuid4().hex
+        self._commands[tag] = self._loop.create_future()
+        try:
+            self.send("command", tag, call.payload["exchange"], call.payload["message"])
+            return await self._commands[tag]
+        finally:
+            del self._commands[tag]
+
+    async def _run_task(self, job: Job) -> str | None:
+        try:
+            message = await self._read_message(job)
+            interrupted = await self._was_interrupted(job)
+        except Error as exc:
+            raise Snooze(_READ_RETRY_DELAY, f"cannot read the task: {exc}") from None
+        if self._worker_gone.is_set():
+            raise Snooze(0, "the worker has stopped")
+
+        tag = uuid.uuid4().hex
+        delivery = self._deliveries[tag] = _Delivery(job)
+        try:
+            self.send("deliver", tag, job.queue, message, Properties(job.attempt > 1, interrupted, self._log_path))
+            await self._wait_for_worker(tag, delivery)
+            self._read_logs()
+        finally:
+            del self._deliveries[tag]
+
+        outcome = delivery.outcome
+        if outcome is None and delivery.started and not delivery.acknowledged:
+            raise Failure(
+                "the worker died", kind="WorkerLostError"
+            )  # unlike a snooze, this limits a task that kills it
+        if outcome is None:  # if the task has started, the next worker finds the checkpoint
+            raise Snooze(0, "the worker stopped")
+        if outcome.state == "requeued":
+            raise Snooze(0, outcome.text or "")
+        if outcome.state == "failed":
+            raise RemoteFailure(outcome.error_kind, outcome.text or "", outcome.traceback)
+        return outcome.text
+
+    async def _read_message(self, job: Job) -> str:
+        match job.payload:
+            case {"message": str(message)}:
+                return message
+            case {"artifact": str(digest)}:
+                try:
+                    return await asyncio.to_thread(lambda: b"".join(self._client.stream_artifact(digest)).decode())
+                except NotFound:
+                    raise Failure(f"the task's message, artifact {digest}, was deleted", permanent=True) from None
+        raise Failure("the payload is not a Celery message; send the task with Celery", permanent=True)
+
+    async def _was_interrupted(self, job: Job) -> bool:
+        """Reports whether the task has started before, and no operator has retried the job since."""
+        if not job.last_checkpoint:
+            return False
+
+        # A failure or cancellation finishes such a job, so a later attempt can only come from a retry.
+        started_in = int(job.last_checkpoint)
+        record = await asyncio.to_thread(self._client.get, job.id)
+        return not any(a.number >= started_in and a.outcome in ("failed", "cancelled") for a in record.attempts)
+
+    async def _wait_for_worker(self, tag: str, delivery: _Delivery) -> None:
+        """Keeps the job until it has an outcome or the worker has gone, even after a request to stop."""
+        job, has_checkpoint = delivery.job, False
+        while delivery.outcome is None:
+            try:
+                if delivery.acknowledged and not has_checkpoint:
+                    has_checkpoint = True
+                    with contextlib.suppress(ValueError):  # rejected, because the job is no longer ours
+                        await job.checkpoint(str(job.attempt).encode())
+                elif self._worker_gone.is_set():
+                    return
+                else:
+                    await delivery.changed.wait()
+                    delivery.changed.clear()
+            except asyncio.CancelledError:
+                self.send("stop", tag, job.stopping in (StopReason.CANCELLED, StopReason.TIMEOUT))
+
+
+class _LogForwarder(logging.Handler):
+    """Passes the agent's own log records to the worker, which has the application's logging configuration."""
+
+    def __init__(self, relay: _Relay) -> None:
+        super().__init__()
+        self._relay = relay
+        self._loop = asyncio.get_running_loop()
+
+    def emit(self, record: logging.LogRecord) -> None:
+        is_job_failure = str(record.msg).startswith("job %d (%s) failed")  # Celery has logged it
+        if record.name.startswith("orrery.") and not is_job_failure:
+            with contextlib.suppress(RuntimeError):  # the loop is closed
+                self._loop.call_soon_threadsafe(self._relay.send, "log", record.levelno, self.format(record))
+
+
+def main(descriptor: int) -> None:
+    """Serves the worker at the other end of a socket, until that worker closes it or the agent is drained."""
+    # A service manager signals every process of the worker. The agent must outlast its warm shutdown.
+    for number in signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT:
+        signal.signal(number, signal.SIG_IGN)
+
+    async def run(log_socket: socket.socket) -> None:
+        await _Relay(socket.socket(fileno=descriptor), log_socket).run()
+
+    with tempfile.TemporaryDirectory(prefix="orrery-") as directory:
+        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as log_socket:
+            log_socket.bind(os.path.join(directory, "log"))
+            log_socket.setblocking(False)
+            with contextlib.suppress(asyncio.CancelledError):
+                asyncio.run(run(log_socket))

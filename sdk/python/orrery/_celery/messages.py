@@ -1,0 +1,51 @@
+"""The messages between a Celery worker and its agent.
+
+The processes exchange tuples, encoded as in _agent/channel.py. A tag identifies a delivery or a command.
+
+From the worker:
+    ("start", Config): always the first message
+    ("started", tag, whether Celery has acknowledged the message)
+    ("finished", tag, Outcome)
+    ("replies", tag, replies)
+    ("drain",)
+
+To the worker:
+    ("connected",)
+    ("deliver", tag, queue, message, properties): see Properties
+    ("stop", tag, whether the job was cancelled, as opposed to lost)
+    ("command", tag, exchange, message)
+    ("log", level, text)
+    ("exit", error or "")
+"""
+
+from __future__ import annotations
+
+from typing import Any, Literal, NamedTuple
+
+# Seconds for which the agent tries to deliver its results after the worker has gone.
+EXIT_TIMEOUT = 20.0
+
+MAX_LOG_DATAGRAM = 64 << 10  # bytes
+
+
+class Config(NamedTuple):
+    arguments: dict[str, Any]  # of both Agent and Client
+    name: str
+    queues: list[str]
+    types: list[str]
+    slots: int
+    remote_control: bool
+    log_level: int
+
+
+class Properties(NamedTuple):
+    redelivered: bool
+    interrupted: bool  # an earlier attempt was lost after Celery's early acknowledgment
+    log_socket: str  # the path that receives the datagram (tag, level, text) for each log record
+
+
+class Outcome(NamedTuple):
+    state: Literal["completed", "failed", "requeued"]
+    text: str | None = None  # the result, or the error's message
+    error_kind: str = ""
+    traceback: str = ""

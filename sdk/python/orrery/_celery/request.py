@@ -1,0 +1,169 @@
+"""Follows a task through Celery's worker. This is the only module that extends Celery's Request.
+
+Celery's public signals are not enough: the outcome of a task is signaled in a pool process, which
+may have been killed, and an acknowledgment does not say whether the task succeeded.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import os
+from typing import Any
+
+from billiard.einfo import ExceptionInfo, ExceptionWithTraceback
+from celery import states
+from celery.concurrency.base import BasePool
+from celery.exceptions import Ignore, Retry, TaskRevokedError, TimeLimitExceeded, WorkerLostError
+from celery.worker import state as worker_state
+
+from .._agent import describe
+from .link import Link
+from .messages import Outcome
+
+_INTERRUPTED = (
+    "the worker was lost after it had started this task, which may or may not have finished; "
+    "retry the job to run it again, or set acks_late for the task"
+)
+
+
+class Delivery:
+    """A message that the agent has passed to the worker. Its first outcome is the one that counts."""
+
+    def __init__(self, link: Link, tag: str, pool: Any, deliveries: dict[str, Delivery]) -> None:
+        self.link = link
+        self.pool = pool
+        self.request: Any = None  # set once Celery has accepted the message as a task
+        self.interrupted = self.started = self.finished = False
+        self.tag = tag
+        self._deliveries = deliveries
+        deliveries[tag] = self
+
+    def track(self, request: Any) -> None:
+        # Changing the class, instead of setting Task.Request, keeps an application's own Request classes.
+        request.__class__ = _tracked(request.__class__)
+        request.orrery_delivery = self
+        self.request = request
+
+    def start(self, acknowledged: bool) -> None:
+        self.started = True
+        self.link.send("started", self.tag, acknowledged)
+
+    def finish(self, outcome: Outcome) -> None:
+        if self._deliveries.pop(self.tag, None):
+            self.finished = True
+            self.request = None  # breaks the reference cycle, which holds the task's arguments
+            self.link.send("finished", self.tag, outcome)
+
+    def fail(self, error: BaseException, traceback: str = "") -> None:
+        self.finish(Outcome("failed", describe.message(error), type(error).__name__, traceback))
+
+    def requeue(self, reason: str) -> None:
+        self.finish(Outcome("requeued", reason))
+
+    @property
+    def can_terminate(self) -> bool:
+        return self.pool.terminate_job.__func__ is not BasePool.terminate_job
+
+    def cancel(self) -> None:
+        """Revokes the task, but not its ID, so that a retry of the job can run it."""
+        request = self.request
+        if request is None or not self.started:
+            self.fail(TaskRevokedError("cancelled"))
+            if request is not None:
+                request._announce_revoked("cancelled", False, None, False)
+        elif self.can_terminate:
+            request.terminate(self.pool)
+
+    def lose(self) -> None:
+        """Gives up a job that the cluster may give to another worker."""
+        request = self.request
+        if request is None or not self.started:
+            self.requeue("the worker lost the job")
+        elif not request.acknowledged and self.can_terminate:
+            request.cancel(self.pool)
+
+
+@functools.cache
+def _tracked(base: Any) -> type:
+    class TrackedRequest(base):
+        __slots__ = ()
+        orrery_delivery: Delivery
+
+        def revoked(self) -> bool:
+            """Celery calls this last before it passes the task to the pool."""
+            delivery = self.orrery_delivery
+            if delivery.interrupted and not self.task.acks_late and not delivery.finished:
+                self._fail_interrupted()
+            if delivery.finished:
+                worker_state.task_ready(self)
+                return True
+            return bool(super().revoked())
+
+        def _fail_interrupted(self) -> None:
+            try:
+                raise WorkerLostError(_INTERRUPTED)
+            except WorkerLostError as error:
+                exc_info = ExceptionInfo()
+                self.orrery_delivery.fail(error)
+
+            with contextlib.suppress(Exception):  # there may be no backend
+                if self.task.backend.get_state(self.id) in states.READY_STATES:
+                    return
+            self.on_failure(exc_info)
+
+        def on_accepted(self, pid: int, time_accepted: float) -> None:
+            delivery = self.orrery_delivery
+            withdrawn = delivery.finished  # while the task was in the pool's own queue
+            if withdrawn and (pid == os.getpid() or delivery.pool.is_green):
+                worker_state.task_ready(self)
+                raise TaskRevokedError(self.id)  # these pools call this method before the task
+
+            delivery.start(acknowledged=not self.task.acks_late)
+            super().on_accepted(pid, time_accepted)
+            if withdrawn:
+                self.cancel(delivery.pool)
+
+        def on_success(self, result: tuple[Any, Any, Any], **kwargs: Any) -> Any:
+            failed, value, seconds = result
+            if not failed and seconds is None:  # gevent killed the task
+                self.orrery_delivery.fail(TaskRevokedError("terminated"))
+            elif not failed:
+                self.orrery_delivery.finish(Outcome("completed", None if value == "None" else value))
+            return super().on_success(result, **kwargs)
+
+        def on_failure(self, exc_info: Any, *args: Any, **kwargs: Any) -> Any:
+            error = exc_info.exception
+            error = error.exc if isinstance(error, ExceptionWithTraceback) else error
+            try:
+                return super().on_failure(exc_info, *args, **kwargs)
+            finally:  # Celery may have requeued the message
+                if isinstance(error, (Retry, Ignore)):  # any further work is in a new job
+                    self.orrery_delivery.finish(Outcome("completed", describe.message(error)))
+                else:
+                    self.orrery_delivery.fail(error, exc_info.traceback)
+
+        def on_timeout(self, soft: bool, timeout: float) -> None:
+            try:
+                super().on_timeout(soft, timeout)
+            finally:
+                if not soft and self.acknowledged:
+                    self.orrery_delivery.fail(TimeLimitExceeded(timeout))
+                elif not soft:
+                    self.orrery_delivery.requeue("the task exceeded its time limit")
+
+        def reject(self, requeue: bool = False) -> None:
+            if requeue and not self.acknowledged:
+                self.orrery_delivery.requeue("the task was rejected")
+            super().reject(requeue)
+
+        def cancel(self, *args: Any, **kwargs: Any) -> None:
+            """Celery calls this in a cold shutdown, and expects the broker to redeliver an unacknowledged task."""
+            delivery = self.orrery_delivery
+            if delivery.can_terminate and self.acknowledged:
+                delivery.fail(WorkerLostError(_INTERRUPTED))
+            elif delivery.can_terminate:
+                delivery.requeue("the worker terminated the task")
+            super().cancel(*args, **kwargs)
+
+    return TrackedRequest

@@ -1,0 +1,267 @@
+"""The part of a Celery worker that receives jobs and remote control commands from an agent."""
+
+from __future__ import annotations
+
+import functools
+import logging
+import queue
+import socket
+import threading
+from collections import deque
+from collections.abc import Callable
+from typing import Any
+
+from celery import bootsteps, signals
+from celery.backends.rpc import RPCBackend
+from celery.exceptions import ImproperlyConfigured, InvalidTaskError, TaskRevokedError
+from celery.worker import state as worker_state
+from celery.worker.consumer import Control, Mingle, Tasks
+from kombu.exceptions import OperationalError
+from kombu.utils import json
+
+from .._agent import channel
+from . import logs, transport
+from .link import Link
+from .messages import Config, Outcome, Properties
+from .names import job_type, queue_name
+from .request import Delivery
+
+log = logging.getLogger("orrery.celery")
+
+_MAX_SLOTS = 10_000  # the protocol's limit
+
+# The unfinished deliveries of this process, by tag.
+_deliveries: dict[str, Delivery] = {}
+
+
+class AgentStep(bootsteps.StartStopStep):
+    """Runs an agent for the queues that the worker consumes.
+
+    An agent's queues are fixed. When they change, a new agent starts, and the old one finishes its jobs.
+    """
+
+    requires = (Tasks,)
+
+    def __init__(self, consumer: Any, without_mingle: bool = False, **kwargs: Any) -> None:
+        super().__init__(consumer, **kwargs)
+        self._consumer = consumer
+        self._without_mingle = without_mingle
+        self._links: list[Link] = []
+        self._current: Link | None = None  # the agent that accepts new jobs
+        self._queues: list[str] = []  # the Celery names of its queues
+        self._celery_names: dict[str, str] = {}  # by their names in Orrery
+        # Without an event loop, as under gevent, a thread reads each link and leaves its deliveries here.
+        self._inbox: queue.Queue[Callable[[], None]] = queue.Queue()
+
+    def include_if(self, consumer: Any) -> bool:
+        return isinstance(consumer.conninfo.transport, transport.Transport)
+
+    def create(self, consumer: Any) -> None:
+        """Celery calls this before it starts the pool, whose processes inherit these settings."""
+        if isinstance(consumer.app.backend, RPCBackend):
+            raise ImproperlyConfigured("the rpc:// result backend needs RabbitMQ; use a database or Redis for results")
+
+        transport.Transport.in_worker = True
+        signals.task_received.connect(_track_request)
+        signals.task_revoked.connect(_report_revoked)
+        signals.task_rejected.connect(_report_rejected)
+        signals.task_prerun.connect(logs.start_capture)
+        signals.task_postrun.connect(logs.stop_capture)
+
+    def start(self, consumer: Any) -> None:
+        # After a restart, Celery has discarded its reserved tasks and the event loop's readers.
+        for delivery in list(_deliveries.values()):
+            if delivery.link in self._links and not delivery.started:
+                delivery.requeue("the worker restarted its consumer")
+        if consumer.hub:
+            consumer.hub.on_tick.add(self._follow_queues)
+            for link in self._links:
+                consumer.hub.add_reader(link.socket, self._read, link)
+
+        self._copy_revoked_tasks()
+        consumer.connection.transport.worker = self
+        self._start_agent()
+
+    def stop(self, consumer: Any) -> None:
+        if consumer.hub:
+            consumer.hub.on_tick.discard(self._follow_queues)
+        if self._current:
+            self._current.send("drain")
+        self._current = None
+
+    def shutdown(self, consumer: Any) -> None:
+        """Celery calls this after the pool has stopped."""
+        self._current = None
+        while self._links:
+            self._links.pop().close()
+
+    def _copy_revoked_tasks(self) -> None:
+        """Asks the other workers for their revoked tasks. Celery does so itself only for brokers that it knows."""
+        if self._without_mingle or not self._consumer.app.conf.worker_enable_remote_control:
+            return
+        try:
+            Mingle(self._consumer).sync(self._consumer)
+        except OperationalError as exc:
+            log.warning("cannot ask other workers for their revoked tasks: %s", exc)
+
+    # Agents.
+
+    def _consumed_queues(self) -> list[str]:
+        return [consumed.name for consumed in self._consumer.task_consumer.queues]
+
+    def _follow_queues(self) -> None:
+        if self._current and self._consumed_queues() != self._queues:
+            previous = self._current
+            self._start_agent()
+            previous.send("drain")
+
+    def _start_agent(self) -> None:
+        consumer = self._consumer
+        self._queues = self._consumed_queues()
+        self._celery_names = {queue_name(name): name for name in self._queues}
+        config = Config(
+            consumer.connection.transport.arguments,
+            name=queue_name(consumer.hostname),
+            queues=list(self._celery_names),
+            types=[job_type(task) for task in consumer.strategies] if self._queues else [],
+            slots=min(consumer.initial_prefetch_count or _MAX_SLOTS, _MAX_SLOTS),
+            remote_control=consumer.app.conf.worker_enable_remote_control,
+            log_level=log.getEffectiveLevel(),
+        )
+        link = self._current = Link(config)
+        self._links.append(link)
+
+        link.wait_for_start()
+        if consumer.hub:
+            consumer.hub.add_reader(link.socket, self._read, link)
+        else:
+            threading.Thread(target=self._read_all, args=[link], name="orrery-link", daemon=True).start()
+
+    def _read_all(self, link: Link) -> None:
+        while link in self._links:
+            self._read(link)
+
+    def _read(self, link: Link) -> None:
+        messages = link.receive()
+        if messages is None:
+            messages = [("exit", "its process has died")]
+        for message in messages:
+            try:
+                self._handle_message(link, message)
+            except Exception:  # for example, the result backend is down; the other messages must not be lost
+                log.exception("cannot handle the agent's %r message", message[0])
+
+    def _handle_message(self, link: Link, message: channel.Message) -> None:
+        match message:
+            case "deliver", tag, *details:
+                delivery = Delivery(link, tag, self._consumer.pool, _deliveries)
+                deliver = functools.partial(self._deliver, delivery, *details)
+                if self._consumer.hub:
+                    deliver()
+                else:
+                    self._inbox.put(deliver)  # it blocks while the pool is full, which must not delay other messages
+            case "stop", tag, cancelled if tag in _deliveries:
+                if cancelled:
+                    _deliveries[tag].cancel()
+                else:
+                    _deliveries[tag].lose()
+            case "command", tag, exchange, text:
+                link.send("replies", tag, self._run_command(exchange, text))
+            case "log", level, text:
+                log.log(level, "%s", text)
+            case "exit", error if link in self._links:
+                self._handle_exit(link, error)
+
+    def _handle_exit(self, link: Link, error: str) -> None:
+        self._links.remove(link)
+        if self._consumer.hub:
+            self._consumer.hub.remove(link.socket)
+        link.close()
+
+        if link is self._current:
+            self._current = None
+            if error:
+                log.critical("stopping the worker, because its Orrery agent failed: %s", error)
+            worker_state.should_stop = 1 if error else 0  # a warm shutdown, with this exit status
+        for delivery in list(_deliveries.values()):
+            if delivery.link is link:
+                delivery.lose()
+
+    # Tasks and commands.
+
+    def _deliver(self, delivery: Delivery, queue: str, text: str, properties: Properties) -> None:
+        name = self._celery_names.get(queue, "")
+        if delivery.finished or not self._consumer.task_consumer.consuming_from(name):
+            return delivery.requeue("the worker no longer consumes the queue")
+
+        delivery.interrupted = properties.interrupted
+        try:
+            message = json.loads(text)
+            message["properties"].update({"delivery_tag": delivery.tag, logs.SOCKET_PROPERTY: properties.log_socket})
+            message["properties"]["delivery_info"]["redelivered"] = properties.redelivered
+            self._consumer.connection.transport.deliver(message, name)
+        except Exception as exc:  # otherwise, one bad message would stop every worker in turn
+            log.exception("cannot process a message from the queue %s", name)
+            delivery.fail(exc)
+
+        if delivery.request is None:
+            delivery.fail(InvalidTaskError("Celery could not decode the message; see the worker's log"))
+
+    def _run_command(self, exchange: str, text: str) -> list[str]:
+        listener = next(step for step in self._consumer.steps if isinstance(step, Control)).box.consumer
+        if listener is None or listener.queues[0].exchange.name != exchange:
+            return []
+
+        replies: deque[str] = deque()
+        token = transport.replies.set(replies)
+        try:
+            listener.channel.connection.deliver(json.loads(text), listener.queues[0].name)
+        except SystemExit as exc:  # the shutdown command, which must not end only a reading thread
+            worker_state.should_stop = exc.code or 0
+        finally:
+            transport.replies.reset(token)
+        return list(replies)
+
+    # These methods implement transport.Worker.
+
+    def poll(self, timeout: float | None) -> None:
+        self._follow_queues()
+        try:
+            deliver = self._inbox.get(timeout=timeout)
+        except queue.Empty:
+            raise socket.timeout from None
+        deliver()
+
+    def handle_ack(self, tag: str) -> None:
+        if delivery := _unpooled_delivery(tag):
+            delivery.finish(Outcome("completed"))
+
+    def handle_reject(self, tag: str, requeue: bool) -> None:
+        if (delivery := _unpooled_delivery(tag)) and requeue:
+            delivery.requeue("the task was rejected")
+        elif delivery:
+            delivery.fail(InvalidTaskError("Celery rejected the task; see the worker's log"))
+
+
+def _unpooled_delivery(tag: str) -> Delivery | None:
+    """Returns the delivery if Celery is settling a task that the pool has not run, as a custom strategy does."""
+    delivery = _deliveries.get(tag)
+    return delivery if delivery and delivery.request and not delivery.started else None
+
+
+# Receivers of Celery's signals.
+
+
+def _track_request(request: Any, **_: Any) -> None:
+    if delivery := _deliveries.get(request.message.delivery_tag):
+        delivery.track(request)
+
+
+def _report_revoked(request: Any, terminated: bool, expired: bool, **_: Any) -> None:
+    if delivery := _deliveries.get((request.properties or {}).get("delivery_tag", "")):
+        delivery.fail(TaskRevokedError("expired" if expired else "terminated" if terminated else "revoked"))
+
+
+def _report_rejected(message: Any, exc: Exception | None, **_: Any) -> None:
+    if exc and (delivery := _deliveries.get(message.delivery_tag)):
+        delivery.fail(exc)

@@ -1,0 +1,92 @@
+# mypy: allow-untyped-decorators
+"""A Celery application for test_celery.py and test_celery_faults.py. It knows Orrery only as a broker URL."""
+
+from __future__ import annotations
+
+import logging
+import os
+import time
+from pathlib import Path
+from typing import Any
+
+from celery import Celery
+from celery.exceptions import Reject
+from celery.utils.log import get_task_logger
+
+import orrery.celery
+
+DIRECTORY = Path(os.environ.get("TEST_DIRECTORY", "."))
+
+app = Celery("tests", broker=os.getenv("TEST_BROKER"), backend=os.getenv("TEST_BACKEND"))
+app.conf.update(task_default_queue=os.getenv("TEST_QUEUE", "celery"), accept_content=["json", "pickle"])
+
+
+def record(name: str, event: str) -> None:
+    with open(DIRECTORY / f"{name}.events", "a") as file:
+        file.write(event + "\n")
+
+
+@app.task(name="add")
+def add(x: int, y: int) -> int:
+    return x + y
+
+
+@app.task(name="total")
+def total(numbers: list[int]) -> int:
+    return sum(numbers)
+
+
+@app.task(name="length")
+def length(value: Any) -> int:
+    return len(value)
+
+
+def own_name(self: Any) -> str:
+    return str(self.name)
+
+
+for odd_name in "Send mail", "service.tasks.sync", "celery.control":
+    app.task(name=odd_name, bind=True)(own_name)
+
+
+@app.task(name="chatty")
+def chatty() -> None:
+    get_task_logger(__name__).warning("from the task's logger")
+    logging.getLogger("library").error("from %s", "a library")
+
+
+@app.task(name="fail_once")
+def fail_once(name: str) -> str:
+    is_first = not (DIRECTORY / f"{name}.events").exists()
+    record(name, "start")
+    if is_first:
+        raise KeyError("no such customer")
+    return "ok"
+
+
+@app.task(name="retry_once", bind=True)
+def retry_once(self: Any) -> int:
+    if not self.request.retries:
+        raise self.retry(countdown=0.1, exc=OSError("busy"))
+    return int(self.request.retries)
+
+
+@app.task(name="reject_once", bind=True, acks_late=True)
+def reject_once(self: Any) -> str:
+    if not self.request.delivery_info["redelivered"]:
+        raise Reject(requeue=True)
+    return "redelivered"
+
+
+def wait_for_release(name: str) -> str:
+    """Runs until the test creates the file NAME.release."""
+    record(name, "start")
+    while not (DIRECTORY / f"{name}.release").exists():
+        (DIRECTORY / f"{name}.alive").touch()
+        time.sleep(0.05)
+    record(name, "end")
+    return name
+
+
+hold = app.task(name="hold")(wait_for_release)
+hold_late = app.task(name="hold_late", acks_late=True)(wait_for_release)
