@@ -103,6 +103,8 @@ def test_delayed_task_waits_in_the_cluster(site: PoolSite) -> None:
     assert job.run_at and abs(job.run_at - naive.replace(tzinfo=timezone.utc)) < timedelta(seconds=1)
 
     assert get(site.send("add", 1, 1, countdown=0.3)) == 2
+    site.client.promote(job.id)
+    assert site.client.wait(job.id, timeout=TIMEOUT).state == "completed"
 
 
 def test_expired_and_revoked_tasks_do_not_run(site: PoolSite) -> None:
@@ -172,6 +174,13 @@ def test_job_that_is_not_a_message_fails(site: PoolSite, payload: Any) -> None:
     assert get(site.send("add", 1, 1)) == 2
 
 
+def test_job_runs_only_the_task_of_its_type(site: PoolSite) -> None:
+    payload = site.job(site.send("fail_once", "smuggled", countdown=3600)).payload
+    job = site.client.run(orrery.Submission("add", payload, queue=site.queue), timeout=TIMEOUT)
+    assert job.error and "cannot run the task fail_once" in job.error.message
+    assert not site.events("smuggled")
+
+
 def test_remote_control(site: PoolSite) -> None:
     control, name = site.app.control, f"{site.queue}@0"
     assert control.ping([name], timeout=TIMEOUT) == [{name: {"ok": "pong"}}]
@@ -232,6 +241,24 @@ def test_new_worker_learns_the_revoked_tasks(idle: Site) -> None:
     assert first.wait(TIMEOUT) == 0
 
     assert idle.finished_job(idle.send("add", 1, 1, task_id="revoked-early")).state == "failed"
+
+
+def test_solo_pool_does_not_run_a_cancelled_job(idle: Site) -> None:
+    idle.start_worker("solo")
+    idle.hold("hold", "first")
+    cancelled, last = idle.send("hold", "cancelled"), idle.send("add", 1, 1)
+    idle.client.cancel(idle.job(cancelled).id)
+
+    idle.release("first", "cancelled")
+    assert get(last) == 2
+    assert (idle.finished_job(cancelled).state, idle.events("cancelled")) == ("cancelled", [])
+
+
+def test_growing_the_pool_adds_slots(idle: Site) -> None:
+    idle.start_worker("prefork", "--prefetch-multiplier", "1")
+    idle.app.control.pool_grow(1, destination=[f"{idle.queue}@0"], reply=True, timeout=TIMEOUT)
+    for name in "first", "second", "third":
+        idle.hold("hold", name)
 
 
 def test_tls_and_minimal_roles(tmp_path: Path) -> None:

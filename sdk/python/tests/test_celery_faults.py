@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import signal
 import time
+import urllib.request
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -36,6 +38,17 @@ def agent_pid(worker: int) -> int:
     return next(int(pid) for pid in children if "orrery._celery.agent" in Path(f"/proc/{pid}/cmdline").read_text())
 
 
+def start_nodes(cluster: Cluster, *numbers: int) -> None:
+    def is_ready(address: str) -> bool:
+        with contextlib.suppress(OSError), urllib.request.urlopen(f"{address}/readyz", timeout=TIMEOUT):
+            return True
+        return False
+
+    for n in numbers:
+        cluster.start(n)
+    eventually(lambda: all(map(is_ready, cluster.addresses)))
+
+
 def restart_leader(cluster: Cluster) -> None:
     def is_leader(address: str) -> bool:
         status = orrery.Client(address).request("GET", "/v1/cluster")
@@ -43,7 +56,7 @@ def restart_leader(cluster: Cluster) -> None:
 
     n = cluster.addresses.index(eventually(lambda: next(filter(is_leader, cluster.addresses), None)))
     cluster.kill(n)
-    cluster.start(n)
+    start_nodes(cluster, n)
 
 
 @pytest.mark.parametrize("with_agent", [False, True], ids=["worker", "machine"])
@@ -126,6 +139,23 @@ def test_worker_stops_with_its_agent(site: Site) -> None:
     assert crashed.wait(TIMEOUT) == 1
 
 
+def test_results_outlast_a_worker_that_stops_in_an_outage(cluster: Cluster, site: Site) -> None:
+    worker = site.start_worker("threads")
+    names = [f"task{n}" for n in range(4)]
+    results = [site.send("hold", name) for name in names]
+    eventually(lambda: all(f"[{result.id}] received" in site.log() for result in results))
+
+    for n in range(3):
+        cluster.kill(n)
+    site.release(*names)
+    eventually(lambda: all(result.ready() for result in results))
+    worker.terminate()
+    assert worker.wait(TIMEOUT) == 0
+    start_nodes(cluster, 0, 1, 2)
+
+    assert [site.finished_job(result).state for result in results] == ["completed"] * 4
+
+
 def test_outage(cluster: Cluster, tmp_path: Path) -> None:
     """Running tasks outlast an outage of 25 seconds. Only an acks_late task whose lease ends is terminated."""
     sites = []
@@ -142,8 +172,7 @@ def test_outage(cluster: Cluster, tmp_path: Path) -> None:
             site.release("chained")  # its successor must be sent during the outage
         time.sleep(25)
         assert [site.has_stopped("short") for site in sites] == [pool != "threads" for pool in POOLS]
-        for n in range(3):
-            cluster.start(n)
+        start_nodes(cluster, 0, 1, 2)
 
         for site, chained, late, short in results:
             site.release("late", "short")

@@ -26,10 +26,12 @@ from ..client import Client
 from ..errors import Error, NotFound
 from ..job import Job
 from ..outcomes import Failure, Snooze, StopReason
-from .messages import EXIT_TIMEOUT, MAX_LOG_DATAGRAM, Config, Outcome, Properties
+from .messages import MAX_LOG_DATAGRAM, Config, Outcome, Properties
 from .names import CONTROL_TYPE
 
 _DRAIN_TIMEOUT = 365 * 86400.0  # Celery waits for its running tasks without a limit
+# Seconds for which the agent tries to deliver its results after the worker has gone. It is the default lease.
+_EXIT_TIMEOUT = 300.0
 _READ_RETRY_DELAY = 5.0  # seconds
 _POLL_INTERVAL = 0.01  # seconds
 
@@ -107,7 +109,7 @@ class _Relay:
 
     async def _stop(self, agent: Agent) -> None:
         await self._worker_gone.wait()
-        await asyncio.sleep(EXIT_TIMEOUT)
+        await asyncio.sleep(_EXIT_TIMEOUT)
         agent.drain(immediately=True)
 
     # Messages from the worker and its pool.
@@ -170,7 +172,8 @@ class _Relay:
         tag = uuid.uuid4().hex
         delivery = self._deliveries[tag] = _Delivery(job)
         try:
-            self.send("deliver", tag, job.queue, message, Properties(job.attempt > 1, interrupted, self._log_path))
+            properties = Properties(job.type, job.queue, job.attempt > 1, interrupted, self._log_path)
+            self.send("deliver", tag, message, properties)
             await self._wait_for_worker(tag, delivery)
             self._read_logs()
         finally:

@@ -11,12 +11,12 @@ import threading
 from typing import Any
 
 from .._agent import channel
-from .messages import EXIT_TIMEOUT, Config
+from .messages import Config
 
 # The agent must import the same copy of this package, wherever the worker found it.
 _PROGRAM = "import sys; sys.path[:] = sys.argv[2:]; from orrery._celery.agent import main; main(int(sys.argv[1]))"
 
-_START_TIMEOUT = 30.0  # seconds
+_START_TIMEOUT, _STOP_TIMEOUT = 30.0, 10.0  # seconds
 _READ_BYTES = 256 << 10
 
 
@@ -53,10 +53,8 @@ class Link:
         return self._decoder.feed(data) if data else None
 
     def close(self) -> None:
-        """Stops the agent, and waits for it to return its jobs."""
+        """Stops the agent, and waits for it to return its jobs. In an outage, it keeps trying after the worker exits."""
         with contextlib.suppress(OSError):
             self.socket.shutdown(socket.SHUT_RDWR)  # unlike close(), it also covers the pool's copies
-        try:
-            self._process.wait(EXIT_TIMEOUT + 5)
-        except subprocess.TimeoutExpired:
-            self._process.kill()
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            self._process.wait(_STOP_TIMEOUT)

@@ -11,7 +11,7 @@ From the worker:
 
 To the worker:
     ("connected",)
-    ("deliver", tag, queue, message, properties): see Properties
+    ("deliver", tag, message, Properties)
     ("stop", tag, whether the job was cancelled, as opposed to lost)
     ("command", tag, exchange, message)
     ("log", level, text)
@@ -21,9 +21,6 @@ To the worker:
 from __future__ import annotations
 
 from typing import Any, Literal, NamedTuple
-
-# Seconds for which the agent tries to deliver its results after the worker has gone.
-EXIT_TIMEOUT = 20.0
 
 MAX_LOG_DATAGRAM = 64 << 10  # bytes
 
@@ -39,6 +36,8 @@ class Config(NamedTuple):
 
 
 class Properties(NamedTuple):
+    type: str
+    queue: str
     redelivered: bool
     interrupted: bool  # an earlier attempt was lost after Celery's early acknowledgment
     log_socket: str  # the path that receives the datagram (tag, level, text) for each log record

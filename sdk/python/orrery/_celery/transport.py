@@ -133,7 +133,7 @@ class Channel(virtual.Channel):
             payload,
             queue=queue_name(queue),
             priority=priority,
-            run_at=_parse_eta(headers.get("eta")),
+            run_at=parse_eta(headers.get("eta")),
             correlation_id=_text.truncate(str(headers.get("id", "")), _MAX_CORRELATION_ID),
             lease=self.connection.lease,
         )
@@ -237,6 +237,6 @@ class Transport(virtual.Transport):
         self._callbacks[queue](message)
 
 
-def _parse_eta(eta: str | None) -> datetime | None:
+def parse_eta(eta: str | None) -> datetime | None:
     """Parses a task's ETA. Like Celery's worker, it takes a time without a zone as UTC."""
     return maybe_make_aware(maybe_iso8601(eta), timezone.utc) if eta else None

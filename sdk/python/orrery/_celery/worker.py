@@ -9,10 +9,12 @@ import socket
 import threading
 from collections import deque
 from collections.abc import Callable
+from datetime import datetime, timezone
 from typing import Any
 
 from celery import bootsteps, signals
 from celery.backends.rpc import RPCBackend
+from celery.concurrency import solo
 from celery.exceptions import ImproperlyConfigured, InvalidTaskError, TaskRevokedError
 from celery.worker import state as worker_state
 from celery.worker.consumer import Control, Mingle, Tasks
@@ -37,7 +39,8 @@ _deliveries: dict[str, Delivery] = {}
 class AgentStep(bootsteps.StartStopStep):
     """Runs an agent for the queues that the worker consumes.
 
-    An agent's queues are fixed. When they change, a new agent starts, and the old one finishes its jobs.
+    An agent's queues and slots are fixed. When the queues change or the pool grows, a new agent starts, and
+    the old one finishes its jobs.
     """
 
     requires = (Tasks,)
@@ -49,6 +52,7 @@ class AgentStep(bootsteps.StartStopStep):
         self._links: list[Link] = []
         self._current: Link | None = None  # the agent that accepts new jobs
         self._queues: list[str] = []  # the Celery names of its queues
+        self._slots = 0
         self._celery_names: dict[str, str] = {}  # by their names in Orrery
         # Without an event loop, as under gevent, a thread reads each link and leaves its deliveries here.
         self._inbox: queue.Queue[Callable[[], None]] = queue.Queue()
@@ -74,7 +78,7 @@ class AgentStep(bootsteps.StartStopStep):
             if delivery.link in self._links and not delivery.started:
                 delivery.requeue("the worker restarted its consumer")
         if consumer.hub:
-            consumer.hub.on_tick.add(self._follow_queues)
+            consumer.hub.on_tick.add(self._follow_consumer)
             for link in self._links:
                 consumer.hub.add_reader(link.socket, self._read, link)
 
@@ -84,7 +88,7 @@ class AgentStep(bootsteps.StartStopStep):
 
     def stop(self, consumer: Any) -> None:
         if consumer.hub:
-            consumer.hub.on_tick.discard(self._follow_queues)
+            consumer.hub.on_tick.discard(self._follow_consumer)
         if self._current:
             self._current.send("drain")
         self._current = None
@@ -102,15 +106,20 @@ class AgentStep(bootsteps.StartStopStep):
         try:
             Mingle(self._consumer).sync(self._consumer)
         except OperationalError as exc:
-            log.warning("cannot ask other workers for their revoked tasks: %s", exc)
+            log.info("starting without the other workers' revoked tasks: %s", exc)
 
     # Agents.
 
     def _consumed_queues(self) -> list[str]:
         return [consumed.name for consumed in self._consumer.task_consumer.queues]
 
-    def _follow_queues(self) -> None:
-        if self._current and self._consumed_queues() != self._queues:
+    def _prefetch_count(self) -> int:
+        if isinstance(self._consumer.pool, solo.TaskPool):
+            return 1  # while a task runs, this pool could not notice that a reserved job was cancelled or lost
+        return min(self._consumer.initial_prefetch_count or _MAX_SLOTS, _MAX_SLOTS)
+
+    def _follow_consumer(self) -> None:
+        if self._current and (self._consumed_queues() != self._queues or self._prefetch_count() > self._slots):
             previous = self._current
             self._start_agent()
             previous.send("drain")
@@ -119,12 +128,13 @@ class AgentStep(bootsteps.StartStopStep):
         consumer = self._consumer
         self._queues = self._consumed_queues()
         self._celery_names = {queue_name(name): name for name in self._queues}
+        self._slots = max(self._slots, self._prefetch_count())
         config = Config(
             consumer.connection.transport.arguments,
             name=queue_name(consumer.hostname),
             queues=list(self._celery_names),
             types=[job_type(task) for task in consumer.strategies] if self._queues else [],
-            slots=min(consumer.initial_prefetch_count or _MAX_SLOTS, _MAX_SLOTS),
+            slots=self._slots,
             remote_control=consumer.app.conf.worker_enable_remote_control,
             log_level=log.getEffectiveLevel(),
         )
@@ -189,17 +199,14 @@ class AgentStep(bootsteps.StartStopStep):
 
     # Tasks and commands.
 
-    def _deliver(self, delivery: Delivery, queue: str, text: str, properties: Properties) -> None:
-        name = self._celery_names.get(queue, "")
+    def _deliver(self, delivery: Delivery, text: str, properties: Properties) -> None:
+        name = self._celery_names.get(properties.queue, "")
         if delivery.finished or not self._consumer.task_consumer.consuming_from(name):
             return delivery.requeue("the worker no longer consumes the queue")
 
         delivery.interrupted = properties.interrupted
         try:
-            message = json.loads(text)
-            message["properties"].update({"delivery_tag": delivery.tag, logs.SOCKET_PROPERTY: properties.log_socket})
-            message["properties"]["delivery_info"]["redelivered"] = properties.redelivered
-            self._consumer.connection.transport.deliver(message, name)
+            self._consumer.connection.transport.deliver(_decode(text, delivery.tag, properties), name)
         except Exception as exc:  # otherwise, one bad message would stop every worker in turn
             log.exception("cannot process a message from the queue %s", name)
             delivery.fail(exc)
@@ -225,7 +232,7 @@ class AgentStep(bootsteps.StartStopStep):
     # These methods implement transport.Worker.
 
     def poll(self, timeout: float | None) -> None:
-        self._follow_queues()
+        self._follow_consumer()
         try:
             deliver = self._inbox.get(timeout=timeout)
         except queue.Empty:
@@ -241,6 +248,27 @@ class AgentStep(bootsteps.StartStopStep):
             delivery.requeue("the task was rejected")
         elif delivery:
             delivery.fail(InvalidTaskError("Celery rejected the task; see the worker's log"))
+
+
+def _decode(text: str, tag: str, properties: Properties) -> dict[str, Any]:
+    """Returns the message of a job, as Celery's worker must see it."""
+    message: dict[str, Any] = json.loads(text)
+    headers = message["headers"]
+    # Permissions and limits go by the job's type. A failure handler also gets another job's payload.
+    if job_type(headers["task"]) != properties.type:
+        raise InvalidTaskError(
+            f"a {properties.type} job cannot run the task {headers['task']}; "
+            "to handle a task's failure, use link_error or a native task"
+        )
+
+    # The job may have been promoted. Celery would then hold it, and its slot, until the original time.
+    now = datetime.now(timezone.utc)
+    if (transport.parse_eta(headers.get("eta")) or now) > now:
+        headers["eta"] = now.isoformat()
+
+    message["properties"].update({"delivery_tag": tag, logs.SOCKET_PROPERTY: properties.log_socket})
+    message["properties"]["delivery_info"]["redelivered"] = properties.redelivered
+    return message
 
 
 def _unpooled_delivery(tag: str) -> Delivery | None:
