@@ -233,7 +233,7 @@ func (s *sandbox) installPythonSDK(ctx context.Context, repo string) error {
 	}
 	return errors.Join(
 		s.copyFiles(filepath.Join(repo, "sdk/python/orrery"), "python/orrery"),
-		launcher("python", ""), launcher("python3", ""),
+		launcher("python", ""), launcher("python3", ""), launcher("celery", "-m celery"),
 		launcher("orrery-worker", "-m orrery"), launcher("pytest", "-m pytest -p orrery.pytest_plugin"),
 	)
 }

@@ -67,19 +67,19 @@ def read(path: str) -> dict[str, str]:
     return {test: outcome for outcome, test in lines}
 
 
-def compare(redis: dict[str, str], orrery: dict[str, str]) -> None:
+def compare(redis: dict[str, str], on_orrery: dict[str, str]) -> None:
     """Compares the tests that were selected for Orrery, and exits with an error if too few passed."""
-    if missing := [test for test in orrery if redis.get(test, UNFINISHED) == UNFINISHED]:
+    if missing := [test for test in on_orrery if redis.get(test, UNFINISHED) == UNFINISHED]:
         sys.exit(f"{len(missing)} tests have no outcome on Redis, such as {missing[0]}; run them with --broker redis")
-    expected = [test for test in orrery if redis[test] == "passed"]
+    expected = [test for test in on_orrery if redis[test] == "passed"]
     if not expected:
         sys.exit("no test that passes on Redis ran on Orrery; see the logs")
 
-    others = [test for test in expected if orrery[test] != "passed"]
+    others = [test for test in expected if on_orrery[test] != "passed"]
     passed = len(expected) - len(others)
     print(f"{len(expected)} tests pass on Redis, and {passed} of them ({passed / len(expected):.1%}) pass on Orrery")
     for test in others:
-        print(f"  {orrery[test]} on Orrery: {test}")
+        print(f"  {on_orrery[test]} on Orrery: {test}")
     if 100 * passed < REQUIRED_PERCENT * len(expected):
         sys.exit(f"at least {REQUIRED_PERCENT}% must pass")
 

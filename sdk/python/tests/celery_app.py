@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
 import os
 import time
@@ -62,6 +63,11 @@ def fail_once(name: str) -> str:
     if is_first:
         raise KeyError("no such customer")
     return "ok"
+
+
+@app.task(name="raise_base_exception")
+def raise_base_exception() -> None:
+    raise asyncio.CancelledError
 
 
 @app.task(name="retry_once", bind=True)

@@ -83,6 +83,10 @@ def test_failure_has_a_traceback_and_an_operator_can_retry_it(site: PoolSite) ->
     assert site.events("once") == ["start", "start"]
 
 
+def test_base_exception_fails_the_job(site: PoolSite) -> None:
+    assert site.finished_job(site.send("raise_base_exception")).state == "failed"
+
+
 def test_retry_is_a_new_job(site: PoolSite) -> None:
     result = site.send("retry_once")
     assert get(result) == 1
@@ -177,7 +181,7 @@ def test_job_that_is_not_a_message_fails(site: PoolSite, payload: Any) -> None:
 def test_job_runs_only_the_task_of_its_type(site: PoolSite) -> None:
     payload = site.job(site.send("fail_once", "smuggled", countdown=3600)).payload
     job = site.client.run(orrery.Submission("add", payload, queue=site.queue), timeout=TIMEOUT)
-    assert job.error and "cannot run the task fail_once" in job.error.message
+    assert job.error and "cannot run the task 'fail_once'" in job.error.message
     assert not site.events("smuggled")
 
 

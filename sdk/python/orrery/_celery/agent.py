@@ -14,6 +14,7 @@ import os
 import pickle
 import signal
 import socket
+import sys
 import tempfile
 import uuid
 from dataclasses import dataclass, field
@@ -48,32 +49,21 @@ class _Delivery:
 class _Relay:
     """Passes jobs and calls to the worker, and its responses to the cluster."""
 
-    def __init__(self, sock: socket.socket, log_socket: socket.socket) -> None:
+    def __init__(self, config: Config, sock: socket.socket, log_socket: socket.socket) -> None:
         self._loop = asyncio.get_running_loop()
-        self._worker = channel.Channel(sock, self._handle_message, self._handle_eof)
-        self._worker_gone = asyncio.Event()
-        self._config: asyncio.Future[Config] = self._loop.create_future()
-        self._drain_requested = asyncio.Event()
+        self._client = Client(**config.arguments)
+        self._agent = self._create_agent(config)
         self._deliveries: dict[str, _Delivery] = {}
         self._commands: dict[str, asyncio.Future[list[str]]] = {}
+        self._worker = channel.Channel(sock, self._handle_message, self._handle_eof)
+        self._worker_gone = False
         self._log_socket = log_socket
         self._log_path: str = log_socket.getsockname()
 
     async def run(self) -> None:
-        config = await self._config
         self._loop.add_reader(self._log_socket, self._read_logs)
-        logging.basicConfig(level=config.log_level, format="%(message)s", handlers=[_LogForwarder(self)], force=True)
-
-        try:
-            self._client = Client(**config.arguments)
-            agent = self._create_agent(config)
-            watchers = [asyncio.create_task(watch(agent)) for watch in (self._announce, self._drain, self._stop)]
-            await agent.serve(signals=False)
-            del watchers  # until here, it keeps the tasks from being collected
-        except (RejectedError, ValueError, OSError) as exc:
-            self.send("exit", str(exc))
-        else:
-            self.send("exit", "")
+        self._announce()
+        await self._agent.serve(signals=False)
 
     def _create_agent(self, config: Config) -> Agent:
         agent = Agent(
@@ -93,33 +83,21 @@ class _Relay:
         return agent
 
     def send(self, *message: Any) -> None:
-        if not self._worker_gone.is_set():
+        if not self._worker_gone:
             self._worker.send(*message)
 
-    # The agent's life cycle.
-
-    async def _announce(self, agent: Agent) -> None:
-        while not agent.connected:
-            await asyncio.sleep(_POLL_INTERVAL)
-        self.send("connected")
-
-    async def _drain(self, agent: Agent) -> None:
-        await self._drain_requested.wait()
-        agent.drain()
-
-    async def _stop(self, agent: Agent) -> None:
-        await self._worker_gone.wait()
-        await asyncio.sleep(_EXIT_TIMEOUT)
-        agent.drain(immediately=True)
+    def _announce(self) -> None:
+        if self._agent.connected:
+            self.send("connected")
+        else:
+            self._loop.call_later(_POLL_INTERVAL, self._announce)
 
     # Messages from the worker and its pool.
 
     def _handle_message(self, message: channel.Message) -> None:
         match message:
-            case "start", config:
-                self._config.set_result(config)
             case "drain",:
-                self._drain_requested.set()
+                self._agent.drain()
             case "started", tag, acknowledged if delivery := self._deliveries.get(tag):
                 delivery.started = True
                 delivery.acknowledged = acknowledged
@@ -131,9 +109,9 @@ class _Relay:
                 command.set_result(replies)
 
     def _handle_eof(self) -> None:
-        self._config.cancel()
-        self._worker_gone.set()
-        self._drain_requested.set()
+        self._worker_gone = True
+        self._agent.drain()
+        self._loop.call_later(_EXIT_TIMEOUT, lambda: self._agent.drain(immediately=True))
         for command in self._commands.values():
             command.cancel()
         for delivery in self._deliveries.values():
@@ -166,7 +144,7 @@ class _Relay:
             interrupted = await self._was_interrupted(job)
         except Error as exc:
             raise Snooze(_READ_RETRY_DELAY, f"cannot read the task: {exc}") from None
-        if self._worker_gone.is_set():
+        if self._worker_gone:
             raise Snooze(0, "the worker has stopped")
 
         tag = uuid.uuid4().hex
@@ -181,9 +159,8 @@ class _Relay:
 
         outcome = delivery.outcome
         if outcome is None and delivery.started and not delivery.acknowledged:
-            raise Failure(
-                "the worker died", kind="WorkerLostError"
-            )  # unlike a snooze, this limits a task that kills it
+            # A failure uses an attempt, so a task that kills its worker cannot repeat forever.
+            raise Failure("the worker died", kind="WorkerLostError")
         if outcome is None:  # if the task has started, the next worker finds the checkpoint
             raise Snooze(0, "the worker stopped")
         if outcome.state == "requeued":
@@ -222,7 +199,7 @@ class _Relay:
                     has_checkpoint = True
                     with contextlib.suppress(ValueError):  # rejected, because the job is no longer ours
                         await job.checkpoint(str(job.attempt).encode())
-                elif self._worker_gone.is_set():
+                elif self._worker_gone:
                     return
                 else:
                     await delivery.changed.wait()
@@ -246,18 +223,30 @@ class _LogForwarder(logging.Handler):
                 self._loop.call_soon_threadsafe(self._relay.send, "log", record.levelno, self.format(record))
 
 
+async def _serve(config: Config, sock: socket.socket, log_socket: socket.socket) -> None:
+    relay = _Relay(config, sock, log_socket)
+    logging.basicConfig(level=config.log_level, format="%(message)s", handlers=[_LogForwarder(relay)], force=True)
+    await relay.run()
+    relay.send("exit", "")
+
+
 def main(descriptor: int) -> None:
-    """Serves the worker at the other end of a socket, until that worker closes it or the agent is drained."""
+    """Serves the worker at the other end of a socket, until that worker closes it or the agent is drained.
+
+    Standard input has the pickled Config, because other users can read a command line.
+    """
     # A service manager signals every process of the worker. The agent must outlast its warm shutdown.
     for number in signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT:
         signal.signal(number, signal.SIG_IGN)
 
-    async def run(log_socket: socket.socket) -> None:
-        await _Relay(socket.socket(fileno=descriptor), log_socket).run()
-
-    with tempfile.TemporaryDirectory(prefix="orrery-") as directory:
-        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as log_socket:
+    sock = socket.socket(fileno=descriptor)
+    with (
+        tempfile.TemporaryDirectory(prefix="orrery-") as directory,
+        socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as log_socket,
+    ):
+        try:
             log_socket.bind(os.path.join(directory, "log"))
             log_socket.setblocking(False)
-            with contextlib.suppress(asyncio.CancelledError):
-                asyncio.run(run(log_socket))
+            asyncio.run(_serve(pickle.load(sys.stdin.buffer), sock, log_socket))
+        except (RejectedError, ValueError, OSError) as exc:
+            sock.sendall(channel.encode(("exit", str(exc))))

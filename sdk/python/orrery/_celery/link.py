@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-import select
+import pickle
 import socket
 import subprocess
 import sys
@@ -16,7 +16,7 @@ from .messages import Config
 # The agent must import the same copy of this package, wherever the worker found it.
 _PROGRAM = "import sys; sys.path[:] = sys.argv[2:]; from orrery._celery.agent import main; main(int(sys.argv[1]))"
 
-_START_TIMEOUT, _STOP_TIMEOUT = 30.0, 10.0  # seconds
+_STOP_TIMEOUT = 10.0  # seconds
 _READ_BYTES = 256 << 10
 
 
@@ -32,13 +32,16 @@ class Link:
             command = [sys.executable, "-c", _PROGRAM, str(peer.fileno()), *sys.path]
             # In its own session, the agent survives a kill of the worker's process group.
             self._process = subprocess.Popen(
-                command, stdin=subprocess.DEVNULL, pass_fds=[peer.fileno()], start_new_session=True
+                command, stdin=subprocess.PIPE, pass_fds=[peer.fileno()], start_new_session=True
             )
-        self.send("start", config)
+        assert self._process.stdin is not None
+        with self._process.stdin as stdin:
+            stdin.write(pickle.dumps(config))
 
     def wait_for_start(self) -> None:
         """Waits until the agent has connected, or has logged why it cannot."""
-        select.select([self.socket], [], [], _START_TIMEOUT)
+        with contextlib.suppress(ConnectionError):  # receive() detects that the agent has gone
+            self.socket.recv(1, socket.MSG_PEEK)
 
     def send(self, *message: Any) -> None:
         with self._send_lock, contextlib.suppress(OSError):  # receive() detects that the agent has gone

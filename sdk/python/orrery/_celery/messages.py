@@ -3,7 +3,6 @@
 The processes exchange tuples, encoded as in _agent/channel.py. A tag identifies a delivery or a command.
 
 From the worker:
-    ("start", Config): always the first message
     ("started", tag, whether Celery has acknowledged the message)
     ("finished", tag, Outcome)
     ("replies", tag, replies)

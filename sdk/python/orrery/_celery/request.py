@@ -1,7 +1,7 @@
 """Follows a task through Celery's worker. This is the only module that extends Celery's Request.
 
 Celery's public signals are not enough: the outcome of a task is signaled in a pool process, which
-may have been killed, and an acknowledgment does not say whether the task succeeded.
+may have been killed, and an acknowledgment does not report whether the task succeeded.
 """
 
 from __future__ import annotations
@@ -22,21 +22,23 @@ from .link import Link
 from .messages import Outcome
 
 _INTERRUPTED = (
-    "the worker was lost after it had started this task, which may or may not have finished; "
+    "the task was interrupted after it had started, and may or may not have finished; "
     "retry the job to run it again, or set acks_late for the task"
 )
+
+# The unfinished deliveries of this process, by tag.
+deliveries: dict[str, Delivery] = {}
 
 
 class Delivery:
     """A message that the agent has passed to the worker. Its first outcome is the one that counts."""
 
-    def __init__(self, link: Link, tag: str, pool: Any, deliveries: dict[str, Delivery]) -> None:
+    def __init__(self, link: Link, tag: str, pool: Any) -> None:
         self.link = link
         self.pool = pool
         self.request: Any = None  # set once Celery has accepted the message as a task
         self.interrupted = self.started = self.finished = False
         self.tag = tag
-        self._deliveries = deliveries
         deliveries[tag] = self
 
     def track(self, request: Any) -> None:
@@ -50,7 +52,7 @@ class Delivery:
         self.link.send("started", self.tag, acknowledged)
 
     def finish(self, outcome: Outcome) -> None:
-        if self._deliveries.pop(self.tag, None):
+        if deliveries.pop(self.tag, None):
             self.finished = True
             self.request = None  # breaks the reference cycle, which holds the task's arguments
             self.link.send("finished", self.tag, outcome)
@@ -124,7 +126,11 @@ def _tracked(base: Any) -> type:
             if withdrawn:
                 self.cancel(delivery.pool)
 
-        def on_success(self, result: tuple[Any, Any, Any], **kwargs: Any) -> Any:
+        def on_success(self, result: Any, **kwargs: Any) -> Any:
+            """The pool calls this with whatever the tracer returned, which may be a failure."""
+            if isinstance(result, ExceptionInfo):  # a BaseException escaped from the tracer
+                return self.on_failure(result)
+
             failed, value, seconds = result
             if not failed and seconds is None:  # gevent killed the task
                 self.orrery_delivery.fail(TaskRevokedError("terminated"))

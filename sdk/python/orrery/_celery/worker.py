@@ -26,14 +26,11 @@ from . import logs, transport
 from .link import Link
 from .messages import Config, Outcome, Properties
 from .names import job_type, queue_name
-from .request import Delivery
+from .request import Delivery, deliveries
 
 log = logging.getLogger("orrery.celery")
 
 _MAX_SLOTS = 10_000  # the protocol's limit
-
-# The unfinished deliveries of this process, by tag.
-_deliveries: dict[str, Delivery] = {}
 
 
 class AgentStep(bootsteps.StartStopStep):
@@ -74,7 +71,7 @@ class AgentStep(bootsteps.StartStopStep):
 
     def start(self, consumer: Any) -> None:
         # After a restart, Celery has discarded its reserved tasks and the event loop's readers.
-        for delivery in list(_deliveries.values()):
+        for delivery in list(deliveries.values()):
             if delivery.link in self._links and not delivery.started:
                 delivery.requeue("the worker restarted its consumer")
         if consumer.hub:
@@ -136,7 +133,7 @@ class AgentStep(bootsteps.StartStopStep):
             types=[job_type(task) for task in consumer.strategies] if self._queues else [],
             slots=self._slots,
             remote_control=consumer.app.conf.worker_enable_remote_control,
-            log_level=log.getEffectiveLevel(),
+            log_level=min(log.getEffectiveLevel(), logging.WARNING),  # wait_for_start needs the warnings
         )
         link = self._current = Link(config)
         self._links.append(link)
@@ -164,17 +161,17 @@ class AgentStep(bootsteps.StartStopStep):
     def _handle_message(self, link: Link, message: channel.Message) -> None:
         match message:
             case "deliver", tag, *details:
-                delivery = Delivery(link, tag, self._consumer.pool, _deliveries)
+                delivery = Delivery(link, tag, self._consumer.pool)
                 deliver = functools.partial(self._deliver, delivery, *details)
                 if self._consumer.hub:
                     deliver()
                 else:
                     self._inbox.put(deliver)  # it blocks while the pool is full, which must not delay other messages
-            case "stop", tag, cancelled if tag in _deliveries:
+            case "stop", tag, cancelled if tag in deliveries:
                 if cancelled:
-                    _deliveries[tag].cancel()
+                    deliveries[tag].cancel()
                 else:
-                    _deliveries[tag].lose()
+                    deliveries[tag].lose()
             case "command", tag, exchange, text:
                 link.send("replies", tag, self._run_command(exchange, text))
             case "log", level, text:
@@ -193,7 +190,7 @@ class AgentStep(bootsteps.StartStopStep):
             if error:
                 log.critical("stopping the worker, because its Orrery agent failed: %s", error)
             worker_state.should_stop = 1 if error else 0  # a warm shutdown, with this exit status
-        for delivery in list(_deliveries.values()):
+        for delivery in list(deliveries.values()):
             if delivery.link is link:
                 delivery.lose()
 
@@ -254,10 +251,10 @@ def _decode(text: str, tag: str, properties: Properties) -> dict[str, Any]:
     """Returns the message of a job, as Celery's worker must see it."""
     message: dict[str, Any] = json.loads(text)
     headers = message["headers"]
-    # Permissions and limits go by the job's type. A failure handler also gets another job's payload.
+    # A failure handler receives the failed job's payload, which must not run again.
     if job_type(headers["task"]) != properties.type:
         raise InvalidTaskError(
-            f"a {properties.type} job cannot run the task {headers['task']}; "
+            f"a job of type {properties.type!r} cannot run the task {headers['task']!r}; "
             "to handle a task's failure, use link_error or a native task"
         )
 
@@ -273,7 +270,7 @@ def _decode(text: str, tag: str, properties: Properties) -> dict[str, Any]:
 
 def _unpooled_delivery(tag: str) -> Delivery | None:
     """Returns the delivery if Celery is settling a task that the pool has not run, as a custom strategy does."""
-    delivery = _deliveries.get(tag)
+    delivery = deliveries.get(tag)
     return delivery if delivery and delivery.request and not delivery.started else None
 
 
@@ -281,15 +278,15 @@ def _unpooled_delivery(tag: str) -> Delivery | None:
 
 
 def _track_request(request: Any, **_: Any) -> None:
-    if delivery := _deliveries.get(request.message.delivery_tag):
+    if delivery := deliveries.get(request.message.delivery_tag):
         delivery.track(request)
 
 
 def _report_revoked(request: Any, terminated: bool, expired: bool, **_: Any) -> None:
-    if delivery := _deliveries.get((request.properties or {}).get("delivery_tag", "")):
+    if delivery := deliveries.get((request.properties or {}).get("delivery_tag", "")):
         delivery.fail(TaskRevokedError("expired" if expired else "terminated" if terminated else "revoked"))
 
 
 def _report_rejected(message: Any, exc: Exception | None, **_: Any) -> None:
-    if exc and (delivery := _deliveries.get(message.delivery_tag)):
+    if exc and (delivery := deliveries.get(message.delivery_tag)):
         delivery.fail(exc)
