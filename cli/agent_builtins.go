@@ -103,7 +103,6 @@ func (b *builtinHandlerFlags) addHandlers(ag *agent.Agent, cfg *agent.Config) er
 			return exit.Usagef("--service: %s", err)
 		}
 	}
-	b.pushConfig.UseCache = true
 	b.pushConfig.Log = cfg.Log
 	if err := builtin.RegisterPush(ag, b.pushConfig); err != nil {
 		return exit.Usagef("--push: %s", err).WithHint("use --push TYPE=URL --push-key-file FILE; /docs/guides/push describes the key and header files")

@@ -140,7 +140,7 @@ func parseMessage(b []byte, decode messageDecoder) (message, error) {
 	m, err := decode(b)
 	if err != nil {
 		repaired := nonFiniteNumber.ReplaceAll(bytes.ToValidUTF8(b, []byte("?")), []byte("0"))
-		return decode.repaired(repaired, "the result contains NaN, Infinity or invalid UTF-8", err)
+		return decode.repaired(repaired, "the result contains NaN, Infinity, invalid UTF-8 or another value that JSON cannot represent", err)
 	}
 	return m, nil
 }

@@ -30,9 +30,6 @@ type PushConfig struct {
 	HeaderFile string
 	// AllowUnsigned makes KeyFile optional. It is always optional for loopback URLs.
 	AllowUnsigned bool
-	// UseCache records in the user's cache directory which URLs recognize probes, so that a restarted
-	// agent can distinguish a maintenance page from a handler that runs probes as jobs.
-	UseCache bool
 	// Log receives warnings about the configuration. It defaults to slog.Default().
 	Log *slog.Logger
 }
@@ -62,13 +59,7 @@ func RegisterPush(a *agent.Agent, cfg PushConfig) (err error) {
 	defer recoverDuplicateHandler(&err)
 	for _, route := range routes {
 		e := &pushEndpoint{agent: a, client: &pushClient{url: route.url, transport: transport, credentials: credentials}}
-		e.prober = &pushProber{client: e.client, warn: func(text string) {
-			cfg.Log.Warn("push endpoint does not recognize probes", "detail", text)
-			e.readiness.SetWarning(text)
-		}}
-		if cfg.UseCache {
-			e.prober.answeredProbe.load(route.url, cfg.Log)
-		}
+		e.prober = &pushProber{client: e.client}
 		for _, typ := range route.types {
 			agent.Handle(a, typ, e.handleJob)
 			a.MarkRemote(typ, defaultPushTimeout)
@@ -188,7 +179,6 @@ func (e *pushEndpoint) interrupted(ctx context.Context, r *pushResponse, deadlin
 // unanswered returns the error for a request that ended without the handler's result or error.
 func (e *pushEndpoint) unanswered(ctx context.Context, r *pushResponse, deadline time.Time) error {
 	failure := r.failure()
-	e.prober.observe(r)
 	if !r.connected {
 		return e.readiness.NotStarted(failure)
 	}

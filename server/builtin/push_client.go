@@ -49,7 +49,7 @@ type pushClient struct {
 
 // post sends a signed request, and records the response's reports in j. For a probe, j is nil.
 func (c *pushClient) post(ctx context.Context, id string, body []byte, j *agent.RawJob) *pushResponse {
-	req, r := c.prepare(ctx, http.MethodPost, body)
+	req, r := c.prepare(ctx, body)
 	if r.err != nil {
 		return r
 	}
@@ -63,24 +63,13 @@ func (c *pushClient) post(ctx context.Context, id string, body []byte, j *agent.
 	return r
 }
 
-// options sends an unsigned OPTIONS request, which neither a POST route nor a signature check accepts.
-// It has a body because an endpoint that ignores the method may crash without one.
-func (c *pushClient) options(ctx context.Context) *pushResponse {
-	req, r := c.prepare(ctx, http.MethodOptions, []byte(probeBody))
-	if r.err == nil {
-		req.Header.Set("Content-Type", "application/json")
-		c.send(req, r)
-	}
-	return r
-}
-
 // prepare returns a request and its empty response, which holds any error.
-func (c *pushClient) prepare(ctx context.Context, method string, body []byte) (*http.Request, *pushResponse) {
+func (c *pushClient) prepare(ctx context.Context, body []byte) (*http.Request, *pushResponse) {
 	headers := c.credentials.headers.current(ctx)
 	keys := c.credentials.keys.current(ctx)
 	r := &pushResponse{host: c.url.Host, path: c.url.Path}
 	r.masker = sync.OnceValue(func() *secret.Masker { return newCredentialMasker(c.url, headers, keys).With(r.job.Secrets()) })
-	req, err := http.NewRequestWithContext(ctx, method, c.url.String(), bytes.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, c.url.String(), bytes.NewReader(body))
 	if err != nil {
 		r.err = errors.New("the URL is invalid") // err would repeat it
 		return nil, r

@@ -41,12 +41,18 @@ func newCredentialMasker(u *url.URL, headers http.Header, keys [][]byte) *secret
 // excerpt shortens and masks a framework's error. It also masks the URL's path, which may contain a token.
 func (r *pushResponse) excerpt(text string) string {
 	const maxBytes = 500
-	if len(text) > maxBytes { // the masker recognizes the start of a value before an ellipsis
-		text = string(trimPartialRuneEnd([]byte(text[:maxBytes]))) + "…"
-	}
+	text = shorten(text, maxBytes)
 	masker := r.masker()
 	if path := strings.Trim(r.path, "/"); len(path) >= job.MinSecretBytes {
 		masker = masker.With(map[string]string{"path": path})
 	}
 	return strings.Join(strings.Fields(masker.Text(text, secret.Edges{})), " ")
+}
+
+// shorten marks a cut with an ellipsis, before which the masker recognizes the start of a value.
+func shorten(text string, maxBytes int) string {
+	if len(text) <= maxBytes {
+		return text
+	}
+	return string(trimPartialRuneEnd([]byte(text[:maxBytes]))) + "…"
 }

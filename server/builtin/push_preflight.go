@@ -66,13 +66,10 @@ func (l *pushLiveness) probeIfStale(probe func() error) *sharedProbe {
 // preflight returns nil if a job or call with the given time left may be sent. Behind a proxy, a job
 // that discovered an outage would be held until its deadline.
 func (p *pushProber) preflight(ctx context.Context, timeLeft time.Duration, isCall bool) error {
-	if p.ranProbe.Load() {
-		return p.throttle.admit()
-	}
 	s := p.liveness.probeIfStale(func() error {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), preflightTimeout)
 		defer cancel()
-		return p.verdict(p.post(ctx))
+		return probeError(p.post(ctx))
 	})
 	if s == nil {
 		return nil

@@ -39,9 +39,7 @@ func (p *proberTest) respond(status int, body string, delay time.Duration) {
 
 func (p *proberTest) roundTrip(r *http.Request) (*http.Response, error) {
 	httptrace.ContextClientTrace(r.Context()).GotConn(httptrace.GotConnInfo{})
-	if r.Method == http.MethodPost {
-		p.posts.Add(1)
-	}
+	p.posts.Add(1)
 	reply := p.reply.Load()
 	if !ctxutil.Sleep(r.Context(), reply.delay) {
 		return nil, r.Context().Err()
@@ -90,39 +88,18 @@ var proberTests = map[string]func(*testing.T, *proberTest){
 		}
 	},
 	"a hanging probe does not delay recovery": func(t *testing.T, p *proberTest) {
-		for range 2 { // before and after the first recognized probe
-			p.respond(504, "", 30*time.Second)
-			time.AfterFunc(7*time.Second, func() { p.respond(200, readyBody, 0) })
-			start := time.Now()
-			if err := p.probe(t.Context()); err != nil || time.Since(start) > 10*time.Second {
-				t.Errorf("got %v after %s", err, time.Since(start))
-			}
+		p.wasReady = true
+		p.respond(504, "", 30*time.Second)
+		time.AfterFunc(7*time.Second, func() { p.respond(200, readyBody, 0) })
+		start := time.Now()
+		if err := p.probe(t.Context()); err != nil || time.Since(start) > 10*time.Second {
+			t.Errorf("got %v after %s", err, time.Since(start))
 		}
 	},
-	"a cold start finishes": func(t *testing.T, p *proberTest) {
+	"the first probes do not overlap": func(t *testing.T, p *proberTest) {
 		p.respond(200, readyBody, 20*time.Second)
 		if err := p.probe(t.Context()); err != nil || p.posts.Load() != 1 {
 			t.Errorf("got %v after %d probes", err, p.posts.Load())
-		}
-	},
-	"rejections throttle an endpoint without probes": func(t *testing.T, p *proberTest) {
-		p.ranProbe.Store(true)
-		for _, tt := range []struct {
-			status int
-			body   string
-			want   int64
-		}{{401, "", 16}, {200, resultBody, 582}} {
-			p.respond(tt.status, tt.body, 0)
-			for range 600 {
-				isReady := p.probe(t.Context()) == nil
-				if isReady && p.admits(t) {
-					p.postJob(t.Context(), "", nil, nil)
-				}
-				time.Sleep(time.Second)
-			}
-			if n := p.posts.Swap(0); n != tt.want {
-				t.Errorf("%+v: sent %d jobs", tt, n)
-			}
 		}
 	},
 }

@@ -1,175 +1,86 @@
 package builtin
 
 import (
-	"encoding/json"
 	"io"
-	"log/slog"
 	"net/http"
+	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 )
 
-// probedApp is a prober whose endpoint runs for every method and path.
-type probedApp struct {
-	pushProber
-	reply    fakeReply
-	requests int
-}
-
-func newProbedApp(status int, body string) *probedApp {
-	a := &probedApp{reply: fakeReply{status: status, body: body}}
-	a.warn = func(string) {}
-	a.client = newFakePushClient(func(*http.Request) (*http.Response, error) {
-		a.requests++
-		return &http.Response{StatusCode: a.reply.status, Body: io.NopCloser(strings.NewReader(a.reply.body))}, nil
-	})
-	return a
-}
-
-// probeFor calls probe as an agent with waiting jobs does, and returns the last error's text.
-func probeFor(t *testing.T, p *pushProber, d time.Duration) (text string) {
+// probeGaps calls probe every second, as an agent with waiting jobs does. It returns the seconds between
+// the first eight requests, and the first error.
+func (p *proberTest) probeGaps(t *testing.T) (gaps []int, problem string) {
 	t.Helper()
-	for start := time.Now(); time.Since(start) < d; time.Sleep(5 * time.Second) {
+	for last := time.Now(); len(gaps) < 7; time.Sleep(time.Second) {
 		err := p.probe(t.Context())
-		if err == nil {
+		switch {
+		case err == nil:
 			t.Fatal("the endpoint is ready")
+		case p.posts.Swap(0) == 0:
+		case problem == "":
+			problem = err.Error()
+		default:
+			gaps = append(gaps, int(time.Since(last).Seconds()))
+			last = time.Now()
 		}
-		text = err.Error()
 	}
-	return text
+	return gaps, problem
 }
 
-func TestPushLimitsProbesThatMayRunAsJobs(t *testing.T) {
+func TestPushProbesUntilReady(t *testing.T) {
 	t.Parallel()
-	const stopped = "probes have stopped"
-	const handled, ambiguous = "endpoint treated the probe as a job; " + stopped, "or treated the probe as a job; " + stopped
+	growing := []int{5, 20, 80, 320, 1280, 3600, 3600}
+	steady := []int{1, 1, 1, 1, 1, 1, 1}
 	for _, tt := range []struct {
-		status   int
-		body     string
-		duration time.Duration
-		requests int
-		want     string
+		status     int
+		body, want string
+		gaps       []int
 	}{
-		{200, "", 30 * time.Second, 3, handled},
-		{200, "\n", time.Hour, 3, handled},
-		{201, `{"id":1}`, time.Hour, 3, handled},
-		{202, "queued", time.Hour, 3, handled},
-		{200, "maintenance", time.Second, 1, "due at 2000-01-01T00:00:05Z"},
-		{200, "maintenance", 7 * time.Hour, 7, "due at 2000-01-01T07:35:05Z"},
-		{200, "<h1>Sent</h1>", 48 * time.Hour, 8, ambiguous},
-		{200, `{"ok":true}`, 8 * time.Hour, 8, ambiguous},
-		{302, "", 8 * time.Hour, 8, ambiguous},
-		{303, "", 8 * time.Hour, 8, ambiguous},
-		{500, `{"error":"no job"}`, time.Hour, 34, "due at"},
-		{500, `{"ready":false}`, time.Minute, 12, "500"},
-		{301, "", time.Minute, 12, "final URL"},
-		{422, "", time.Minute, 12, "CSRF"},
-		{502, "<h1>Bad Gateway</h1>", time.Minute, 12, "502"},
+		{200, "", "200 OK; the endpoint must " + probeHint + "; the next probe is due at 2000-01-01T00:00:05Z", growing},
+		{200, resultBody, "200 OK: " + resultBody, growing},
+		{200, `{"Ready":true}`, `{"Ready":true}`, growing},
+		{200, "<h1>Maintenance</h1>", "HTML page", growing},
+		{202, "\n" + strings.Repeat("x", 200), "Accepted: " + strings.Repeat("x", 100) + "…;", growing},
+		{204, "", "204", growing},
+		{200, `{"ready":false,"error":"migrating"}`, "migrating", steady},
+		{302, "", "final URL", steady},
+		{422, `{"error":"bad token"}`, "bad token; exempt the route from CSRF", steady},
+		{500, readyBody, "500 Internal Server Error;", steady},
+		{502, "<h1>Bad Gateway</h1>", "502", steady},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			a := newProbedApp(tt.status, tt.body)
-			got := probeFor(t, &a.pushProber, tt.duration)
-			if a.requests != tt.requests || !strings.Contains(got, tt.want) {
-				t.Errorf("%+v: got %d requests and %q", tt, a.requests, got)
+			p := &proberTest{}
+			p.client = newFakePushClient(p.roundTrip)
+			p.respond(tt.status, tt.body, 0)
+			if gaps, problem := p.probeGaps(t); !slices.Equal(gaps, tt.gaps) || !strings.Contains(problem, tt.want) {
+				t.Errorf("%+v: got the pauses %v and %q", tt, gaps, problem)
 			}
-			a.reply = fakeReply{status: 200, body: readyBody}
-			time.Sleep(time.Hour)
-			err := a.probe(t.Context())
-			if (err != nil) != strings.Contains(tt.want, stopped) {
+
+			p.respond(200, `{"ready": true}`, 0)
+			time.Sleep(maxProbePause)
+			if err := p.probe(t.Context()); err != nil {
 				t.Errorf("%+v: after the repair, got %v", tt, err)
 			}
-		})
-	}
-}
 
-func TestPushLimitsProbesAfterRedeployment(t *testing.T) {
-	t.Parallel()
-	for _, status := range []int{200, 201, 202} {
-		synctest.Test(t, func(t *testing.T) {
-			a := newProbedApp(200, readyBody)
-			for _, tt := range []struct {
-				duration time.Duration
-				requests int
-			}{{time.Minute, 3}, {time.Minute, 3}, {8 * time.Hour, 8}} {
-				a.reply = fakeReply{status: 200, body: readyBody}
-				time.Sleep(time.Minute)
-				err := a.probe(t.Context())
-				if err != nil {
-					t.Fatalf("status %d: the rollback was missed: %v", status, err)
-				}
-				a.reply = fakeReply{status: status}
-				a.requests = 0
-				probeFor(t, &a.pushProber, tt.duration)
-				if a.requests != tt.requests {
-					t.Errorf("status %d: got %d probes in %s, want %d", status, a.requests, tt.duration, tt.requests)
-				}
+			p.respond(tt.status, tt.body, 0)
+			if gaps, _ := p.probeGaps(t); !slices.Equal(gaps, steady) {
+				t.Errorf("%+v: in a later outage, got the pauses %v", tt, gaps)
 			}
 		})
 	}
 }
 
-func TestPushCountsOverlappingProbes(t *testing.T) {
+func TestPushSendsNoJobUntilReady(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		var probes atomic.Int64
-		p := &pushProber{client: newFakePushClient(func(r *http.Request) (*http.Response, error) {
-			if r.Method == http.MethodPost {
-				probes.Add(1)
-				time.Sleep(probeOverlapInterval + time.Second)
-			}
-			return &http.Response{StatusCode: http.StatusOK, Body: http.NoBody}, nil
-		})}
-		probeFor(t, p, time.Hour)
-		if probes.Load() != 3 {
-			t.Errorf("got %d probes", probes.Load())
-		}
+	n := startPush(t, func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, `{"result":"hunter4"}`)
+	}, func(http.ResponseWriter, *http.Request) {
+		t.Error("a job was sent")
 	})
-}
-
-func TestPushRecognizesOutageAfterRestart(t *testing.T) {
-	for _, name := range []string{"XDG_CACHE_HOME", "HOME", "LocalAppData"} {
-		t.Setenv(name, t.TempDir())
-	}
-	synctest.Test(t, func(t *testing.T) {
-		restart := func(path string, status int, body string) *probedApp {
-			a := newProbedApp(status, body)
-			a.client.url.Path = path
-			a.answeredProbe.load(a.client.url, slog.Default())
-			_ = a.probe(t.Context())
-			return a
-		}
-		restart("/jobs", 200, readyBody)
-		for _, outage := range []fakeReply{{status: 200, body: "maintenance"}, {status: 302}, {status: 500}} {
-			a := restart("/jobs", outage.status, outage.body)
-			probeFor(t, &a.pushProber, 10*time.Minute)
-			a.reply = fakeReply{status: 200, body: readyBody}
-			err := a.probe(t.Context())
-			if err != nil {
-				t.Errorf("%+v: the end of the outage was missed: %v", outage, err)
-			}
-		}
-		if restart("/other", 302, "").budget.check() == nil {
-			t.Error("another URL has unlimited probes")
-		}
-		restart("/jobs", 200, `{"result":1}`)
-		if restart("/jobs", 302, "").budget.check() == nil {
-			t.Error("an endpoint that ran a probe has unlimited probes")
-		}
-	})
-}
-
-func TestPushReachesEndpointThatParsesEveryBody(t *testing.T) {
-	t.Parallel()
-	c := newFakePushClient(func(r *http.Request) (*http.Response, error) {
-		if err := json.NewDecoder(r.Body).Decode(new(jsonObject)); err != nil {
-			return nil, err
-		}
-		return &http.Response{StatusCode: http.StatusNoContent, Body: http.NoBody}, nil
-	})
-	if r := c.options(t.Context()); r.isUnreachable() {
-		t.Error(r.describe())
+	if o := n.runJob("work", ""); o.Outcome != "not_ready" || !strings.Contains(o.Error.Message, `200 OK: {"result":"***"}`) {
+		t.Errorf("got %s, %+v", o.Outcome, o.Error)
 	}
 }

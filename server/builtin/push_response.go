@@ -19,8 +19,12 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
-// maxPageBytes is how much of an error page is searched for timeoutText.
-const maxPageBytes = 4 << 10
+const (
+	// maxPageBytes is how much of an error page is searched for timeoutText.
+	maxPageBytes = 4 << 10
+	// maxOpeningBytes is how much of the response to a probe an error quotes.
+	maxOpeningBytes = 100
+)
 
 var (
 	// htmlPage matches a page, but not a PHP notice. Content-Type is no guide, because many frameworks
@@ -49,7 +53,7 @@ type pushResponse struct {
 	object   jsonObject // the last JSON object
 	invalid  error      // why the last malformed object was skipped
 	hasText  bool       // the body has text besides JSON objects
-	hasBody  bool       // the body has more than white space
+	opening  string     // the start of the body; set only for a probe
 	isPage   bool
 	isStream bool // the body may have been cut without a trace
 	timedOut bool // the body matches timeoutText
@@ -75,7 +79,9 @@ func (r *pushResponse) read(ctx context.Context, resp *http.Response) (err error
 	}
 	s := &bodyScanner{r: bufio.NewReader(body)}
 	for r.final == nil && s.scan() {
-		r.hasBody = r.hasBody || len(bytes.TrimSpace(s.token)) > 0
+		if r.job == nil && r.opening == "" {
+			r.opening = shorten(string(bytes.TrimSpace(s.token)), maxOpeningBytes)
+		}
 		if s.isObject {
 			r.handleObject(ctx, s.token)
 		} else if !r.skipText(s.token) {
@@ -156,7 +162,6 @@ func (r *pushResponse) hasResult() bool { return r.final != nil && r.final.Error
 
 // acceptLooseResult accepts a response that ends with {"Result":...}, because .NET capitalizes names.
 // It rejects {}, which JavaScript sends for an undefined error as well as for an undefined result.
-// The caller must know that the URL is not a catch-all route.
 func (r *pushResponse) acceptLooseResult() {
 	isIntact := r.err == nil && r.invalid == nil && !r.isPage && r.object != nil
 	if r.final != nil || !isIntact || !r.isSuccess() || r.status == http.StatusAccepted {
@@ -237,6 +242,8 @@ func (r *pushResponse) describe() string {
 		return text + " with an invalid message: " + r.excerpt(r.invalid.Error())
 	case reason != "" && r.object["progress"] == nil:
 		return text + ": " + r.excerpt(reason)
+	case r.isSuccess() && r.opening != "": // an error's body may hold a stack trace or request headers
+		return text + ": " + r.excerpt(r.opening)
 	}
 	return text
 }

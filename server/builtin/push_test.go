@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
-	"net/http/httptrace"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -121,6 +120,7 @@ func TestPushResponses(t *testing.T) {
 		{204, "", "", "completed ", ""},
 		{500, "", `{"result":1}`, "completed 1", ""},
 		{200, "", `{"result":"` + strings.Repeat("x", maxMessageBytes+1000) + `"}`, "discarded", ""},
+		{200, "", `{"result":NaN}`, "discarded", ""},
 		{200, "", `{"result":[NaN],"ok":true}`, "discarded", ""},
 
 		{200, "", `{"result":null,"error":{"message":"full"}}`, "failed error", "full"},
@@ -284,52 +284,6 @@ func TestPushConnectsBeforeTheDeadline(t *testing.T) {
 			t.Errorf("got %+v, %v", r, ctx.Err())
 		}
 	})
-}
-
-func TestPushProbes(t *testing.T) {
-	t.Parallel()
-	type step struct {
-		status                int
-		body, method, problem string
-	}
-	for name, tt := range map[string]struct {
-		steps    []step
-		warnings int
-	}{
-		"recognized": {steps: []step{
-			{422, `{"error":"bad token"}`, "POST", "bad token; exempt the route from CSRF"},
-			{200, `{"ready":false,"error":"migrating"}`, "POST", "migrating"},
-			{200, `{"ready": true}`, "POST", ""},
-			{200, "<h1>Log in</h1>", "POST", "HTML page"},
-			{200, "OK", "POST", "must respond"},
-		}},
-		"run with a result": {warnings: 1, steps: []step{
-			{200, `{"result":1}`, "POST", ""}, {500, "", "", ""}, {502, "", "OPTIONS", "502"}, {405, "", "OPTIONS", ""}, {200, "", "", ""},
-		}},
-		"run without a result": {warnings: 1, steps: []step{{204, "", "POST", ""}, {204, "", "", ""}}},
-		"catch-all route":      {steps: []step{{200, `{"ok":true}`, "POST", "as a job"}, {200, "{}", "", "as a job"}}},
-	} {
-		warnings := 0
-		p := &pushProber{warn: func(string) { warnings++ }}
-		for _, s := range tt.steps {
-			var method, problem string
-			p.client = newFakePushClient(func(r *http.Request) (*http.Response, error) {
-				httptrace.ContextClientTrace(r.Context()).GotConn(httptrace.GotConnInfo{})
-				method = r.Method
-				return &http.Response{StatusCode: s.status, Body: io.NopCloser(strings.NewReader(s.body))}, nil
-			})
-			p.observe(&pushResponse{status: s.status})
-			if err := p.probe(t.Context()); err != nil {
-				problem = err.Error()
-			}
-			if method != s.method || !strings.Contains(problem, s.problem) || s.problem == "" && problem != "" {
-				t.Errorf("%s: %+v: got %q after %q", name, s, problem, method)
-			}
-		}
-		if warnings != tt.warnings {
-			t.Errorf("%s: got %d warnings", name, warnings)
-		}
-	}
 }
 
 func newIdleAgent(t *testing.T) *agent.Agent {
