@@ -3,14 +3,14 @@
 # Tests handlers in languages that have no SDK, against a real node.
 #
 #   scripts/languages.sh [NAME...]           test examples/push/NAME behind nginx: aspnet, rails or php. The name
-#                                            "workers" tests worker processes in PHP and Ruby. (default: all)
+#                                            "workers" tests worker processes in four languages. (default: all)
 #   scripts/languages.sh --bench [NAME...]   compare the rate of push delivery with that of wrk
 #
 #   ORRERY_BINARY   the absolute path of the binary to test (default: build it)
 #   CHECKS          the checks in languages/checks.sh to run, such as "restart bad_key" (default: all)
 #   ROUNDS          the number of runs of each benchmark (default 2)
 #
-# Needs curl, jq and openssl. Installs .NET with micromamba, and missing Debian packages if run as root.
+# Needs curl, jq, openssl, Python and Node.js. Installs .NET with micromamba, and missing Debian packages if run as root.
 
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -109,6 +109,7 @@ for name; do
 	if [[ $name == workers ]]; then
 		need php-cli php --version
 		need ruby ruby --version
+		test_worker_examples
 		ORRERY_TEST_LONG=1 CGO_ENABLED=0 go test -trimpath -count=1 -run WorkerLanguages ./server/builtin
 		continue
 	fi

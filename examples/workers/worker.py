@@ -10,6 +10,15 @@ def send(**message):
     print(os.environ["ORRERY_MESSAGE_PREFIX"] + json.dumps(message), flush=True)
 
 
+def complete(job, result):
+    try:
+        send(id=job["id"], result=result)
+    except Exception as e:
+        # An error would repeat finished work. With NaN, the job completes and its result is discarded.
+        print(f"cannot encode the result: {e!r}")
+        send(id=job["id"], result=float("nan"))
+
+
 def words(payload):
     counts = {}
     for word in payload["text"].lower().split():
@@ -23,6 +32,6 @@ send(types=list(handlers))
 for line in sys.stdin:
     if job := json.loads(line).get("job"):
         try:
-            send(id=job["id"], result=handlers[job["type"]](job.get("payload")))
+            complete(job, handlers[job["type"]](job.get("payload")))
         except Exception as e:
             send(id=job["id"], error=repr(e), kind=type(e).__name__)

@@ -1,6 +1,6 @@
 # shellcheck shell=bash disable=SC2154 # languages.sh and servers.sh set the shared variables
 #
-# The checks of a push example. Each one leaves the application running.
+# The checks of the examples. Each check of a push example leaves the application running.
 
 # submit PAYLOAD [FIELDS] prints the ID of a new job. The arguments are the contents of jq objects.
 submit() {
@@ -36,6 +36,35 @@ check_outcomes() {
 	expect "permanent error" "$(outcome "$(enqueue 101)")" "failed after 1: pages must be from 0 to 100"
 	id=$(submit 'title: "Error", pages: 1, font: "gothic"' 'max_attempts: 2')
 	expect "exception" "$(outcome "$id")" "failed after 2: font gothic is not installed"
+}
+
+# plant_unusable_result NAME makes the copy of an example return a value that it cannot encode for the title "Unusable".
+plant_unusable_result() {
+	case $1 in
+	aspnet) sed -i 's/return new { document.File }/return report.Title == "Unusable" ? typeof(int) : new { document.File }/' "$tmp/aspnet/Program.cs" ;;
+	rails) sed -i 's/{file: file}/title == "Unusable" ? [].tap { |list| list << list } : &/' "$tmp/rails/app/jobs/build_report.rb" ;;
+	php) sed -i "s/'file' => /&\$report->title === 'Unusable' ? NAN : /" "$tmp/php/index.php" ;;
+	esac
+}
+
+check_unusable_result() {
+	local id
+	id=$(submit 'title: "Unusable", pages: 1')
+	within 15 "the job completes once" job_matches "$id" '.state == "completed" and .result_discarded and (.attempts | length) == 1'
+	within 5 "the log has the reason" prints "cannot encode the result" orrery job logs "$id"
+}
+
+# expect_snoozed PAYLOAD FIELDS requires a job to outlast its only attempt.
+expect_snoozed() {
+	local id
+	id=$(submit "$1" "max_attempts: 1, $2")
+	within 15 "the job waits for a deployment" job_matches "$id" '[.attempts[]? | select(.outcome == "snoozed")] | length >= 2'
+	curl -fsS -X POST "$ORRERY_ADDR/v1/jobs/$id/cancel" >/dev/null
+}
+
+check_newer_code() {
+	expect_snoozed '' 'type: "report.send"'
+	if [[ $name == aspnet ]]; then expect_snoozed 'title: "New", pages: [1, 2]' 'type: "report.build"'; fi
 }
 
 # The handler writes too little to fill a buffer, so its messages arrive only if every layer streams.
@@ -178,7 +207,7 @@ check_keep_alive() {
 }
 
 test_example() {
-	local check checks="signatures outcomes streaming cancellation deadline restart bad_key"
+	local check checks="signatures outcomes unusable_result newer_code streaming cancellation deadline restart bad_key"
 	case $1 in
 	aspnet) checks+=" scopes shutdown keep_alive" ;;
 	rails) checks+=" csrf" ;;
@@ -188,4 +217,20 @@ test_example() {
 		"check_$check"
 		echo "ok: $1 $check"
 	done
+}
+
+# expect_discarded PROGRAM EXAMPLE TYPE EDIT requires a worker to complete a job whose result it cannot encode.
+# EDIT is a sed command that plants such a result. An agent sends a worker only the types that it announces.
+expect_discarded() {
+	local output
+	sed "$4" "examples/workers/$2" >"$tmp/$2"
+	output=$(echo "{\"job\":{\"id\":1,\"type\":\"$3\",\"payload\":{\"text\":\"a\",\"name\":\"127.0.0.1\"}}}" |
+		ORRERY_MESSAGE_PREFIX='' "$1" "$tmp/$2" 2>/dev/null | tail -n 1)
+	[[ ${output// /} == '{"id":1,"result":NaN}' ]] || fail "$2: got $output, want a discarded result"
+	echo "ok: $2 unusable_result"
+}
+
+test_worker_examples() {
+	expect_discarded python3 worker.py words 's/return counts/return set(counts)/'
+	expect_discarded node worker.js dns.lookup 's/a\.address/1n/'
 }

@@ -90,6 +90,7 @@ start() {
 	port=$(free_port 20000)
 	location="proxy_pass http://127.0.0.1:$port;"
 	cp -R "examples/push/$1" "$tmp"
+	plant_unusable_result "$1"
 	"prepare_$1"
 	export TMPDIR=$tmp
 	source examples/fleet.sh

@@ -16,6 +16,7 @@ import (
 
 	"github.com/orrery-io/orrery/internal/auth/secret"
 	"github.com/orrery-io/orrery/internal/overload/retryafter"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
@@ -198,6 +199,10 @@ func (r *pushResponse) outcome() (any, error) {
 	}
 	if e, ok := errors.AsType[*agent.Error](err); ok {
 		e.HTTPStatus = r.status
+		if e.Kind == wire.KindNotStarted { // the job waits for a deployment, as it does with an SDK
+			e.Kind = "bad_payload"
+			err = &wire.NotStartedError{Err: err}
+		}
 	}
 	if r.final.RetryAfter != nil {
 		return nil, err

@@ -124,6 +124,7 @@ func TestPushResponses(t *testing.T) {
 		{200, "", `{"result":[NaN],"ok":true}`, "discarded", ""},
 
 		{200, "", `{"result":null,"error":{"message":"full"}}`, "failed error", "full"},
+		{200, "", `{"error":"new type","kind":"handler_not_started"}`, "failed bad_payload", "handler_not_started"},
 		{404, "", `{"error":"hunter4","permanent":true}`, "permanent error", "***"},
 		{503, "Retry-After:5", `{"error":"x","kind":"smtp","retry_after":120}`, "smtp after 2m0s", ""},
 		{429, "Retry-After:5", `{"error":"x","kind":"busy"}`, "busy after 5s", ""},

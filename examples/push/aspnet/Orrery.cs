@@ -94,6 +94,9 @@ public static class JobEndpoint
 
     sealed record Request(bool Probe, Job Job);
 
+    // The job may come from newer code, so it waits for a deployment without using an attempt.
+    sealed class NotStartedException(string message) : Exception(message);
+
     /// <summary>Registers the handler of a job type. ILogger output during a job also goes to the job's log.</summary>
     public static IServiceCollection AddJobHandler<THandler, TPayload>(this IServiceCollection services, string type)
         where THandler : class, IJobHandler<TPayload>
@@ -102,8 +105,8 @@ public static class JobEndpoint
         services.TryAddScoped<THandler>();
         return services.AddKeyedSingleton(type, new Runner((scope, context, token) =>
         {
-            var payload = JsonSerializer.Deserialize<TPayload>(context.Job.Payload?.GetRawText() ?? "{}", JobContext.Json);
-            return scope.GetRequiredService<THandler>().RunAsync(payload!, context, token);
+            var payload = DecodePayload<TPayload>(context.Job);
+            return scope.GetRequiredService<THandler>().RunAsync(payload, context, token);
         }));
     }
 
@@ -151,9 +154,13 @@ public static class JobEndpoint
         try
         {
             var run = services.GetKeyedService<Runner>(context.Job.Type)
-                ?? throw new InvalidOperationException($"{context.Job.Type} has no handler; register one with AddJobHandler");
+                ?? throw new NotStartedException($"{context.Job.Type} has no handler; register one with AddJobHandler");
             await using var scope = services.CreateAsyncScope();
-            return JobContext.Encode(new { result = await run(scope.ServiceProvider, context, stop) });
+            return EncodeResult(context, await run(scope.ServiceProvider, context, stop));
+        }
+        catch (NotStartedException e)
+        {
+            return JobContext.Encode(new { error = e.Message, kind = "handler_not_started" });
         }
         catch (OperationCanceledException) when (stop.IsCancellationRequested)
         {
@@ -166,6 +173,23 @@ public static class JobEndpoint
         {
             services.GetRequiredService<ILogger<Job>>().LogError(e, "Job {JobId} failed", context.Job.Id);
             return JobContext.Encode(new { error = e.Message, kind = e.GetType().Name, permanent = e is PermanentJobException });
+        }
+    }
+
+    static TPayload DecodePayload<TPayload>(Job job)
+    {
+        try { return JsonSerializer.Deserialize<TPayload>(job.Payload?.GetRawText() ?? "{}", JobContext.Json)!; }
+        catch (JsonException e) { throw new NotStartedException($"cannot decode the payload: {e.Message}"); }
+    }
+
+    // An error would repeat finished work. With NaN, the job completes and its result is discarded.
+    static string EncodeResult(JobContext context, object? result)
+    {
+        try { return JobContext.Encode(new { result }); }
+        catch (Exception e)
+        {
+            context.Log("warn", $"cannot encode the result: {e.Message}");
+            return "{\"result\":NaN}\n";
         }
     }
 

@@ -33,12 +33,23 @@ function serveJob(array $handlers): void
     register_shutdown_function(reportFatalError(...));
 
     $request = json_decode($body, flags: JSON_THROW_ON_ERROR);
-    write(isset($request->probe) ? ['ready' => true] : run($handlers, $request->job));
+    $message = isset($request->probe) ? ['ready' => true] : run($handlers, $request->job);
+    try {
+        write($message);
+    } catch (Throwable $e) {
+        // An error would repeat finished work. With NaN, the job completes and its result is discarded.
+        write(['log' => "cannot encode the result: {$e->getMessage()}", 'level' => 'warn']);
+        echo '{"result":NaN}', "\n";
+    }
 }
 
 // Returns the final message.
 function run(array $handlers, object $job): array
 {
+    if (!isset($handlers[$job->type])) {
+        // The job may come from newer code, so it waits for a deployment without using an attempt.
+        return ['error' => "$job->type has no handler", 'kind' => 'handler_not_started'];
+    }
     $deadline = (float) date_create($job->deadline)->format('U.u');
     set_time_limit(max(1, (int) ceil($deadline - time()))); // The default is 30 seconds.
     $send = function (mixed ...$message) use ($deadline): void {
@@ -48,8 +59,7 @@ function run(array $handlers, object $job): array
         }
     };
     try {
-        $handler = $handlers[$job->type] ?? throw new RuntimeException("$job->type has no handler");
-        return ['result' => $handler($job, $send)];
+        return ['result' => $handlers[$job->type]($job, $send)];
     } catch (Throwable $e) {
         error_log((string) $e);
         return ['error' => $e->getMessage(), 'kind' => $e::class, 'permanent' => $e instanceof PermanentJobException];

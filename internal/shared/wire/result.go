@@ -60,6 +60,18 @@ func (r *Result) Validate() error {
 // The string is the reason.
 type UnusableResult string
 
+// KindNotStarted is the base kind with which an agent reports a [NotStartedError].
+const KindNotStarted = "handler_not_started"
+
+// NotStartedError marks a job that was rejected before its handler ran, so a retry repeats no work.
+type NotStartedError struct{ Err error }
+
+// Error returns the text of Err.
+func (e *NotStartedError) Error() string { return e.Err.Error() }
+
+// Unwrap returns Err.
+func (e *NotStartedError) Unwrap() error { return e.Err }
+
 // Discard replaces an unusable return value with a warning. The outcome does not change, because the work is done.
 func (r *Result) Discard(reason string) {
 	r.Result = nil

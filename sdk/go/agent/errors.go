@@ -92,11 +92,6 @@ func Permanent(err error) error {
 	return &permanentError{err}
 }
 
-// notStartedError marks a payload that was rejected before the handler ran, so a retry repeats no work.
-type notStartedError struct{ error }
-
-func (n *notStartedError) Unwrap() error { return n.error }
-
 type retryAfterError struct {
 	error
 	delay time.Duration
@@ -191,8 +186,8 @@ func toWireFailure(err error) *wire.Failure {
 	if _, ok := errors.AsType[*permanentError](err); ok || errors.Is(err, currentjob.ErrDuplicate) {
 		f.Permanent = true
 	}
-	if _, ok := errors.AsType[*notStartedError](err); ok {
-		f.BaseKinds = []string{"handler_not_started"}
+	if _, ok := errors.AsType[*wire.NotStartedError](err); ok {
+		f.BaseKinds = []string{wire.KindNotStarted}
 	}
 	if a, ok := errors.AsType[*attributedError](err); ok {
 		f.Step = a.step

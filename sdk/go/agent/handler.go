@@ -124,7 +124,7 @@ func decodePayload(j *RawJob, args any) error {
 				return Permanent(badPayload(err))
 			}
 			if err := jsonvalue.Decode(j.Payload, args); err != nil {
-				return &notStartedError{badPayload(describeJSONError(err))}
+				return &wire.NotStartedError{Err: badPayload(describeJSONError(err))}
 			}
 			return nil
 		}
@@ -149,7 +149,7 @@ func rejectUnknownFields[In any](payload []byte, args In) error {
 	if own, err := json.Marshal(&args); err == nil && decodeStrictly[In](own) != nil {
 		return nil //nolint:nilerr // the type cannot decode its own output strictly
 	}
-	return &notStartedError{badPayload(fmt.Errorf("does not match %T: %w; deploy a worker whose payload type has this field", args, unknown))}
+	return &wire.NotStartedError{Err: badPayload(fmt.Errorf("does not match %T: %w; deploy a worker whose payload type has this field", args, unknown))}
 }
 
 func decodeStrictly[In any](text []byte) error {

@@ -14,22 +14,33 @@ class JobsController < ActionController::Base
     headers["X-Accel-Buffering"] = "no" # Otherwise, nginx buffers the stream.
     headers["Last-Modified"] = Time.now.httpdate # Otherwise, Rack::ETag does.
     # ActionController::Live does not stream over HTTP/1.0, which nginx can use to reach the application.
-    self.response_body = Enumerator.new { |stream| stream << "#{run(message["job"], stream).to_json}\n" }
+    self.response_body = Enumerator.new { |stream| stream << "#{run(message["job"], stream)}\n" }
   end
 
   private
 
-  # Returns the final message. The handler's yield raises after the deadline or a disconnect.
+  # Returns the final message as JSON. The handler's yield raises after the deadline or a disconnect.
   def run(job, stream)
+    # The job may come from newer code, so it waits for a deployment without using an attempt.
+    return {error: "#{job["type"]} has no handler", kind: "handler_not_started"}.to_json unless HANDLERS.key?(job["type"])
+
     deadline = Time.iso8601(job["deadline"])
     result = HANDLERS.fetch(job["type"]).new.perform(job) do |message|
       stream << "#{message.to_json}\n"
       raise Timeout::Error, "the handler reached its deadline" if deadline.past?
     end
-    {result: result}
+    encode_result(result, stream)
   rescue StandardError, ScriptError, SystemStackError => e
     logger.error(e.full_message(highlight: false))
-    {error: e.message, kind: e.class.name, permanent: e.is_a?(PermanentJobError)}
+    {error: e.message, kind: e.class.name, permanent: e.is_a?(PermanentJobError)}.to_json
+  end
+
+  # An error would repeat finished work. With NaN, the job completes and its result is discarded.
+  def encode_result(result, stream)
+    {result: result}.to_json
+  rescue StandardError, SystemStackError => e
+    stream << "#{{log: "cannot encode the result: #{e.class}", level: "warn"}.to_json}\n"
+    '{"result":NaN}'
   end
 
   # Checks a Standard Webhooks signature. During a key rotation, the header has several.
