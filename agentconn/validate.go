@@ -303,7 +303,6 @@ func sanitizeHandlerStatuses(list []wire.HandlerStatus) string {
 	for i := range list {
 		s := &list[i]
 		s.Cause = sanitizeText(s.Cause, maxReasonBytes)
-		s.Warning = sanitizeText(s.Warning, maxReasonBytes)
 		s.FailingMillis = min(max(s.FailingMillis, 0), int64(job.MaxDuration))
 		types += max(len(s.Types), 1)
 		for _, typ := range s.Types {

@@ -44,7 +44,7 @@ type AgentLoad struct {
 	// Backoff is why the agent receives too few jobs to fill its slots. Present only while dispatch to the
 	// agent is backing off.
 	Backoff *AgentBackoff `json:"backoff,omitempty"`
-	// Handlers lists the handlers that are not ready or have a warning.
+	// Handlers lists the handlers that are not ready.
 	Handlers []HandlerStatus `json:"handlers,omitempty"`
 	// LastHeartbeat is the time of the last heartbeat, according to the leader's clock.
 	LastHeartbeat job.Time `json:"last_heartbeat,omitempty,omitzero"`
@@ -69,8 +69,6 @@ type HandlerStatus struct {
 	// JobsWaiting reports whether jobs may be waiting for a handler that is not ready. The agent repeats a
 	// failing probe only then.
 	JobsWaiting bool `json:"jobs_waiting,omitempty"`
-	// Warning is a problem that does not stop jobs.
-	Warning string `json:"warning,omitempty"`
 }
 
 // BusySlots returns the number of slots that are in use.

@@ -40,7 +40,6 @@ const (
 	ConditionRunsFailing         = "runs_failing"
 	ConditionCircuitOpen         = "circuit_open"
 	ConditionHandlerNotReady     = "handler_not_ready"
-	ConditionHandlerWarning      = "handler_warning"
 	ConditionJobsExpired         = "jobs_expired"
 	ConditionAgentsOffline       = "agents_offline"
 	ConditionAgentsOldCA         = "agents_old_ca"

@@ -224,9 +224,6 @@ func handlerProblemsText(l *api.AgentLoad) string {
 		if h.NotReady {
 			parts = append(parts, h.Type+" is not ready: "+h.Cause)
 		}
-		if h.Warning != "" {
-			parts = append(parts, h.Type+": "+h.Warning)
-		}
 	}
 	return strings.Join(parts, "; ")
 }

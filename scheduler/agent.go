@@ -64,7 +64,7 @@ type agent struct {
 	backoff  agentBackoff
 	lease    agentLease
 	seenSeqs agentSeenSeqs
-	// handlerStatuses has an entry for each type or pattern whose handler is not ready or has a warning.
+	// handlerStatuses has an entry for each type or pattern whose handler is not ready.
 	handlerStatuses map[string]*api.HandlerStatus
 	// lastAssignedListID identifies the latest list of assigned attempts that the agent has sent. See
 	// attemptTable.currentAssignedListID.

@@ -28,7 +28,7 @@ func (t *leaderTerm) setHandlerStatuses(a *agent, report []wire.HandlerStatus) (
 			if declared[typ] == "" {
 				continue
 			}
-			status := &api.HandlerStatus{Type: typ, NotReady: s.NotReady, Cause: s.Cause, Warning: s.Warning, FailingFor: job.Duration(s.FailingMillis)}
+			status := &api.HandlerStatus{Type: typ, NotReady: s.NotReady, Cause: s.Cause, FailingFor: job.Duration(s.FailingMillis)}
 			status.Since = t.scheduler.machine.Now().Add(-status.FailingFor)
 			if old := previous[typ]; old != nil && old.NotReady == s.NotReady {
 				status.Since = old.Since
@@ -104,7 +104,7 @@ func (a *agent) listHandlerStatuses() (list []api.HandlerStatus) {
 // maxHandlerStatuses limits the result of HandlerStatuses for one namespace.
 const maxHandlerStatuses = 100
 
-// HandlerStatuses returns the handlers that are not ready or have a warning, by stored namespace. Each
+// HandlerStatuses returns the handlers that are not ready, by stored namespace. Each
 // type has one entry, from the agent with the worst problem. The result is nil on a follower.
 func (s *Scheduler) HandlerStatuses() map[string][]api.HandlerStatus {
 	t := s.loadedTerm()

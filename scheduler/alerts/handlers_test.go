@@ -51,21 +51,14 @@ func TestUnreadyHandlerFiresUntilOneOfItsJobsSucceeds(t *testing.T) {
 }
 
 func TestMissingHandlerReportIsNotARecovery(t *testing.T) {
-	for kind, reason := range map[string]string{
-		api.ConditionHandlerNotReady: "no agent reports the problem, but no job has succeeded",
-		api.ConditionHandlerWarning:  "no agent reports the problem",
-	} {
-		t.Run(kind, func(t *testing.T) {
-			run(t, func(_ *testing.T, h *harness) {
-				h.set(model.AlertSpec{})
-				h.finish(h.submit("email.send"), "") // predates the problem
-				h.submit("other")
-				h.want(time.Second)
-				h.reportHandler(kind)
-				h.want(10*time.Minute, "Warning: ")
-				h.setConditions()
-				h.want(5*time.Minute, "No longer reported ("+reason+")")
-			})
-		})
-	}
+	run(t, func(_ *testing.T, h *harness) {
+		h.set(model.AlertSpec{})
+		h.finish(h.submit("email.send"), "") // predates the problem
+		h.submit("other")
+		h.want(time.Second)
+		h.reportHandler(api.ConditionHandlerNotReady)
+		h.want(10*time.Minute, "Warning: ")
+		h.setConditions()
+		h.want(5*time.Minute, "No longer reported (no agent reports the problem, but no job has succeeded)")
+	})
 }

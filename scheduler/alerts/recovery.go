@@ -117,8 +117,6 @@ func (r *recoveryCheck) endReason(ctx context.Context, p *model.AlertProblem) st
 		return r.circuitEndReason(p)
 	case api.ConditionHandlerNotReady:
 		return reasonUnless(r.typeHasSucceeded(p), "no agent reports the problem, but no job has succeeded")
-	case api.ConditionHandlerWarning:
-		return "no agent reports the problem"
 	case api.ConditionVersionGone:
 		return r.pinnedJobsEndReason(ctx, p)
 	case api.ConditionFailureRate, api.ConditionDeadLetters, api.ConditionJobsExpired, api.ConditionRunsFailing:

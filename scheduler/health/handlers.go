@@ -22,13 +22,6 @@ func (c *Checker) checkHandlers(_ context.Context, n *namespace) error {
 	}
 	counts := c.cfg.Machine.JobCountsByQueueAndType(n.storedName)
 	for _, s := range statuses {
-		if s.Warning != "" {
-			n.add(api.Condition{
-				Kind: api.ConditionHandlerWarning, Severity: api.SeverityWarning, Type: s.Type, Since: s.Since, Error: singleLine(s.Warning),
-				Cause: fmt.Sprintf("An agent reports a problem with its handler for %s.", s.Type),
-				Fix:   "Fix the handler, and then restart the agent.",
-			})
-		}
 		if !s.NotReady {
 			continue
 		}

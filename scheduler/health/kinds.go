@@ -21,7 +21,7 @@ func MaxSeverity(kind string) string {
 }
 
 var subjectsByKind = map[string][]string{
-	api.ConditionCircuitOpen: {"type"}, api.ConditionHandlerNotReady: {"type"}, api.ConditionHandlerWarning: {"type"},
+	api.ConditionCircuitOpen: {"type"}, api.ConditionHandlerNotReady: {"type"},
 	api.ConditionNoAgent: {"queue", "type"}, api.ConditionBacklogOld: {"queue", "type"}, api.ConditionDeadLetters: {"queue", "type", "workflow"}, api.ConditionJobsExpired: {"queue", "type"},
 	api.ConditionVersionGone: {"queue", "type"}, api.ConditionQueuePaused: {"queue"}, api.ConditionTypePaused: {"type"}, api.ConditionApprovalsPending: {"workflow"},
 	api.ConditionFailureRate: {"queue", "type", "workflow"}, api.ConditionRunsFailing: {"workflow"},

@@ -29,7 +29,7 @@ var namespaceChecks = []struct {
 	{[]string{api.ConditionScheduleFailing, api.ConditionScheduleMissed, api.ConditionScheduleOverrunning}, (*Checker).checkSchedules},
 	{[]string{api.ConditionFailureRate, api.ConditionDeadLetters, api.ConditionJobsExpired, api.ConditionRunsFailing}, (*Checker).checkFailures},
 	{[]string{api.ConditionCircuitOpen}, (*Checker).checkCircuits},
-	{[]string{api.ConditionHandlerNotReady, api.ConditionHandlerWarning}, (*Checker).checkHandlers},
+	{[]string{api.ConditionHandlerNotReady}, (*Checker).checkHandlers},
 	{[]string{api.ConditionDeliveryFailing}, (*Checker).checkDeliveries},
 	{[]string{api.ConditionNoAgent, api.ConditionBacklogOld, api.ConditionQueuePaused, api.ConditionTypePaused}, (*Checker).checkPendingJobs},
 	{[]string{api.ConditionVersionGone}, (*Checker).checkPinnedJobs},

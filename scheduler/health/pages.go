@@ -53,7 +53,7 @@ func Page(c *api.Condition) string {
 		return listPage(c, "jobs", "state=running"+jobs)
 	case api.ConditionClusterPaused, api.ConditionDispatchDelayed:
 		return "/#/"
-	case api.ConditionAgentsOffline, api.ConditionAgentsOldCA, api.ConditionAgentIDInUse, api.ConditionHandlerNotReady, api.ConditionHandlerWarning:
+	case api.ConditionAgentsOffline, api.ConditionAgentsOldCA, api.ConditionAgentIDInUse, api.ConditionHandlerNotReady:
 		return listPage(c, "agents", "")
 	case api.ConditionDeliveryFailing:
 		return listPage(c, "alerts", "")

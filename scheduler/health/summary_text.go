@@ -26,7 +26,6 @@ var summaryTexts = map[string]struct {
 	api.ConditionDeadLetters:         {"$jobs of $type in $queue failed permanently", job.ActionListDeadLetters.Action()},
 	api.ConditionFailureRate:         {"Many attempts of $type are failing", job.ActionListRetryingJobs.Action()},
 	api.ConditionHandlerNotReady:     {"Handlers for $type are not ready", job.ActionListAgents.Action()},
-	api.ConditionHandlerWarning:      {"Handlers for $type have a problem", job.ActionListAgents.Action()},
 	api.ConditionCircuitOpen:         {"Circuit breakers have stopped $type", job.ActionListTypes.Action()},
 	api.ConditionRunsFailing:         {"Runs of $workflow are failing", job.ActionListRuns.Action().With("state", "failed,timed_out")},
 	api.ConditionScheduleFailing:     {"$schedule are failing", job.ActionListSchedules.Action()},

@@ -997,7 +997,7 @@ var fieldDocs = map[string]string{
 
 	"api.AgentLoad.backoff": "Why the agent receives too few jobs to fill its slots. Present only while dispatch to the agent is backing off.",
 
-	"api.AgentLoad.handlers": "Lists the handlers that are not ready or have a warning.",
+	"api.AgentLoad.handlers": "Lists the handlers that are not ready.",
 
 	"api.AgentLoad.last_heartbeat": "The time of the last heartbeat, according to the leader's clock.",
 
@@ -1015,7 +1015,6 @@ var fieldDocs = map[string]string{
 
 	"api.HandlerStatus.jobs_waiting": "Whether jobs may be waiting for a handler that is not ready. The agent repeats a failing probe only then.",
 
-	"api.HandlerStatus.warning": "A problem that does not stop jobs.",
 
 	"api.AgentBackoff.reason": "The outcome of the last failed dispatch: \"unacknowledged\", \"rejected\" or \"lost\".",
 

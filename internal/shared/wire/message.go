@@ -372,7 +372,7 @@ type UnknownOutcome struct {
 // KindNotReady is the Failure.Kind that the Go SDK reports with the outcome not_ready.
 const KindNotReady = "handler_not_ready"
 
-// HandlerStatus describes handlers that are not ready or have a warning.
+// HandlerStatus describes handlers that are not ready.
 type HandlerStatus struct {
 	// Types holds types and patterns from Hello.Capabilities.
 	Types []string `json:"types" msg:"types"`
@@ -381,8 +381,6 @@ type HandlerStatus struct {
 	Cause    string `json:"cause,omitempty" msg:"cause,omitempty"`
 	// FailingMillis is the time between the first and the latest failed probe.
 	FailingMillis int64 `json:"failing_ms,omitempty" msg:"failing_ms,omitempty"`
-	// Warning describes a problem that does not stop jobs.
-	Warning string `json:"warning,omitempty" msg:"warning,omitempty"`
 }
 
 // Failure describes why an attempt or call did not complete.

@@ -1999,8 +1999,8 @@ func (z *Failure) Msgsize() (s int) {
 func (z *HandlerStatus) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(5)
-	var zb0001Mask uint8 /* 5 bits */
+	zb0001Len := uint32(4)
+	var zb0001Mask uint8 /* 4 bits */
 	_ = zb0001Mask
 	if z.NotReady == false {
 		zb0001Len--
@@ -2013,10 +2013,6 @@ func (z *HandlerStatus) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.FailingMillis == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
-	}
-	if z.Warning == "" {
-		zb0001Len--
-		zb0001Mask |= 0x10
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -2043,11 +2039,6 @@ func (z *HandlerStatus) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "failing_ms"
 			o = append(o, 0xaa, 0x66, 0x61, 0x69, 0x6c, 0x69, 0x6e, 0x67, 0x5f, 0x6d, 0x73)
 			o = msgp.AppendInt64(o, z.FailingMillis)
-		}
-		if (zb0001Mask & 0x10) == 0 { // if not omitted
-			// string "warning"
-			o = append(o, 0xa7, 0x77, 0x61, 0x72, 0x6e, 0x69, 0x6e, 0x67)
-			o = msgp.AppendString(o, z.Warning)
 		}
 	}
 	return
@@ -2108,12 +2099,6 @@ func (z *HandlerStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "FailingMillis")
 				return
 			}
-		case "warning":
-			z.Warning, bts, err = msgp.ReadStringBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Warning")
-				return
-			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -2132,7 +2117,7 @@ func (z *HandlerStatus) Msgsize() (s int) {
 	for za0001 := range z.Types {
 		s += msgp.StringPrefixSize + len(z.Types[za0001])
 	}
-	s += 10 + msgp.BoolSize + 6 + msgp.StringPrefixSize + len(z.Cause) + 11 + msgp.Int64Size + 8 + msgp.StringPrefixSize + len(z.Warning)
+	s += 10 + msgp.BoolSize + 6 + msgp.StringPrefixSize + len(z.Cause) + 11 + msgp.Int64Size
 	return
 }
 

@@ -47,9 +47,8 @@ type Readiness struct {
 	probeWanted chan struct{}
 
 	// executor.mu guards the remaining fields.
-	state   readinessState
-	cause   error // nil in stateReady
-	warning string
+	state readinessState
+	cause error // nil in stateReady
 	// probed is closed and replaced when a probe finishes.
 	probed chan struct{}
 	// pausedUntil spaces probes out, and retryAt is the time that RetryAfter requested.
@@ -99,16 +98,6 @@ func (r *Readiness) NotStarted(cause error) error {
 	r.recordFailure(cause)
 	chanutil.Notify(r.probeWanted)
 	return notReadyError(cause)
-}
-
-// SetWarning shows a problem that does not stop jobs in health reports. An empty text removes the warning.
-func (r *Readiness) SetWarning(text string) {
-	r.executor.mu.Lock()
-	defer r.executor.mu.Unlock()
-	if text != r.warning {
-		r.warning = text
-		r.executor.requestHeartbeat()
-	}
 }
 
 func notReadyError(cause error) error {
@@ -212,17 +201,14 @@ func (r *Readiness) recordProbe(err error) (ready bool) {
 	return err == nil
 }
 
-// handlerStatuses lists the handlers that are not ready or have a warning. The caller holds e.mu.
+// handlerStatuses lists the handlers that are not ready. The caller holds e.mu.
 func (e *executor) handlerStatuses() (list []wire.HandlerStatus) {
 	for _, r := range e.readiness {
-		s := wire.HandlerStatus{Types: r.types, Warning: truncateText(r.warning, job.MaxWarningBytes)}
 		if r.state >= stateWithheld {
-			s.NotReady = true
-			s.Cause = truncateText(r.cause.Error(), job.MaxWarningBytes)
-			s.FailingMillis = r.lastFailedAt.Sub(r.firstFailedAt).Milliseconds()
-		}
-		if s.NotReady || s.Warning != "" {
-			list = append(list, s)
+			list = append(list, wire.HandlerStatus{
+				Types: r.types, NotReady: true, Cause: truncateText(r.cause.Error(), job.MaxWarningBytes),
+				FailingMillis: r.lastFailedAt.Sub(r.firstFailedAt).Milliseconds(),
+			})
 		}
 	}
 	return list

@@ -71,12 +71,6 @@ var readinessTests = map[string]func(*testing.T, *readinessTest){
 			expectEqual(t, "outcome", r.takeMessages()[0].Reply.Outcome, []string{"failed", "completed"}[i])
 		}
 	},
-	"a warning withholds nothing": func(t *testing.T, r *readinessTest) {
-		r.SetWarning("odd")
-		s := r.lastHeartbeat().Handlers[0]
-		expectEqual(t, "warning", s.Warning, "odd")
-		expectEqual(t, "not ready", s.NotReady, false)
-	},
 }
 
 func TestReadiness(t *testing.T) {

@@ -161,7 +161,7 @@ export interface components {
             gauges?: {
                 [key: string]: number;
             };
-            /** @description Lists the handlers that are not ready or have a warning. */
+            /** @description Lists the handlers that are not ready. */
             handlers?: components["schemas"]["HandlerStatus"][];
             /**
              * Format: date-time
@@ -935,8 +935,6 @@ export interface components {
             since: string;
             /** @description The handler's job type or pattern. */
             type: string;
-            /** @description A problem that does not stop jobs. */
-            warning?: string;
         };
         Job: {
             /** @description The ID of the agent that received the current or last attempt. */

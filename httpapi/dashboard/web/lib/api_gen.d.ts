@@ -250,7 +250,7 @@ export interface components {
             gauges?: {
                 [key: string]: number;
             };
-            /** @description Lists the handlers that are not ready or have a warning. */
+            /** @description Lists the handlers that are not ready. */
             handlers?: components["schemas"]["HandlerStatus"][];
             /**
              * Format: date-time
@@ -2294,8 +2294,6 @@ export interface components {
             since: string;
             /** @description The handler's job type or pattern. */
             type: string;
-            /** @description A problem that does not stop jobs. */
-            warning?: string;
         };
         Health: {
             /** @example ok */

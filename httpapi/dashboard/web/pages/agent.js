@@ -35,7 +35,7 @@ function AgentDetails({ agent: a }) {
     ${a.pending_stop?.deadline && html`, deadline <${Time} at=${a.pending_stop.deadline} />`}`;
   return html`<${PageHeader} title=${a.id} note=${note}><${Actions} of=${agentActions(a)} /></>
     ${a.load?.backoff && html`<p class="card why waiting">${a.load.backoff.reason ?? "Dispatch to this agent is backing off, so some of its slots stay empty."}</p>`}
-    ${a.load?.handlers?.map((h) => html`<p class="card why waiting">${h.type}${h.not_ready && " is not ready"}: ${h.cause ?? h.warning}</p>`)}
+    ${a.load?.handlers?.map((h) => html`<p class="card why waiting">${h.type}${h.not_ready && " is not ready"}: ${h.cause}</p>`)}
     <div class="beside even">
       <${Card} title="Status">
         <${DetailList}
