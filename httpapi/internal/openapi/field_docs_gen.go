@@ -1015,7 +1015,6 @@ var fieldDocs = map[string]string{
 
 	"api.HandlerStatus.jobs_waiting": "Whether jobs may be waiting for a handler that is not ready. The agent repeats a failing probe only then.",
 
-
 	"api.AgentBackoff.reason": "The outcome of the last failed dispatch: \"unacknowledged\", \"rejected\" or \"lost\".",
 
 	"api.AgentBackoff.failures": "The number of consecutive failed dispatches.",
