@@ -40,7 +40,7 @@ func (c *Checker) checkHandlers(_ context.Context, n *namespace) error {
 func (n *namespace) addUnreadyHandler(s *api.HandlerStatus, pending int64) {
 	c := api.Condition{
 		Kind: api.ConditionHandlerNotReady, Severity: api.SeverityInfo, Type: s.Type, Count: pending, Since: s.Since, Error: singleLine(s.Cause),
-		Cause: fmt.Sprintf("An agent's handler for %s was not ready at its last probe. The next job triggers another probe.", s.Type),
+		Cause: fmt.Sprintf("An agent's handler for %s was not ready at its last probe.", s.Type),
 		Fix:   "Fix the cause of the error. Dispatch resumes automatically when a probe succeeds.",
 	}
 	if s.JobsWaiting {

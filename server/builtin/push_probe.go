@@ -50,7 +50,8 @@ func (p *pushProber) probe(ctx context.Context) error {
 	// A route that has never been ready may ignore the body, and do its work for every probe.
 	r := p.post(ctx)
 	p.wasReady = r.isReady()
-	if !r.isSuccess() || r.object["ready"] != nil {
+	mayHaveWorked := r.isSuccess() && r.object["ready"] == nil || errors.Is(ctx.Err(), context.DeadlineExceeded)
+	if p.wasReady || !mayHaveWorked {
 		return probeError(r)
 	}
 

@@ -1,6 +1,7 @@
 package builtin
 
 import (
+	"context"
 	"io"
 	"net/http"
 	"slices"
@@ -71,6 +72,25 @@ func TestPushProbesUntilReady(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A route that ignores the body may still be working when its probe times out.
+func TestPushPausesAfterSlowProbe(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		p := &proberTest{}
+		p.client = newFakePushClient(p.roundTrip)
+		p.respond(200, "", time.Hour)
+
+		for start := time.Now(); time.Since(start) < time.Hour; time.Sleep(time.Second) {
+			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+			_ = p.probe(ctx)
+			cancel()
+		}
+		if got := p.posts.Load(); got != 6 {
+			t.Errorf("got %d probes in an hour, want 6", got)
+		}
+	})
 }
 
 func TestPushSendsNoJobUntilReady(t *testing.T) {

@@ -151,12 +151,20 @@ public static class JobEndpoint
     // Returns the final message. The scope is disposed first, so that a retry cannot overlap its cleanup.
     static async Task<string> RunAsync(IServiceProvider services, JobContext context, CancellationToken stop, CancellationToken deadline)
     {
+        string? result = null;
         try
         {
             var run = services.GetKeyedService<Runner>(context.Job.Type)
                 ?? throw new NotStartedException($"{context.Job.Type} has no handler; register one with AddJobHandler");
             await using var scope = services.CreateAsyncScope();
-            return EncodeResult(context, await run(scope.ServiceProvider, context, stop));
+            result = EncodeResult(context, await run(scope.ServiceProvider, context, stop));
+            return result;
+        }
+        catch (Exception e) when (result is not null)
+        {
+            // The work is done, so a failure to dispose of the scope must not repeat it.
+            services.GetRequiredService<ILogger<Job>>().LogWarning(e, "Cleanup of job {JobId} failed", context.Job.Id);
+            return result;
         }
         catch (NotStartedException e)
         {
