@@ -29,7 +29,7 @@ unset ORRERY_ADDR ORRERY_NAMESPACE ORRERY_TOKEN ORRERY_TOKEN_FILE
 # These cases test only the connection, which is the same for both kinds of handlers.
 connection_cases=(
 	another-node-is-tried configured-address-first dispatch-twice fatal-error hello log-resend log-without-ack messagepack no-welcome node-shuts-down
-	nodes-are-learnt older-fence other-cluster-logs other-errors pings reconnects-with-jitter results-are-forgotten
+	nodes-are-learnt older-fence other-cluster-checkpoints other-cluster-logs other-errors pings reconnects-with-jitter results-are-forgotten
 	results-are-kept silent-node twin twin-reconnect unknown-is-skipped unknown-type-is-rejected unready-node-is-skipped
 )
 

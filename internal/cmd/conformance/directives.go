@@ -113,12 +113,19 @@ type skipError string
 func (e skipError) Error() string { return string(e) }
 
 func skipUnlessHandled(_ context.Context, r *caseRun, args []string) error {
-	for _, c := range r.currentConn.hello.Capabilities {
-		if c.Type == args[0] {
-			return nil
+	if !r.agentHandles(args[0]) {
+		return skipError("the agent does not handle " + args[0])
+	}
+	return nil
+}
+
+func (s *caseRun) agentHandles(jobType string) bool {
+	for _, c := range s.currentConn.hello.Capabilities {
+		if c.Type == jobType {
+			return true
 		}
 	}
-	return skipError("the agent does not handle " + args[0])
+	return false
 }
 
 func skipUnlessSubscribedToTwin(_ context.Context, r *caseRun, _ []string) error {

@@ -27,5 +27,5 @@
 // before executing it.
 //
 // The Python and Node.js SDKs must pass every case too; see scripts/sdk-python.sh and
-// scripts/sdk-node.sh.
+// scripts/sdk-node.sh. The .NET SDK lacks the optional features; see scripts/sdk-dotnet.sh.
 package main

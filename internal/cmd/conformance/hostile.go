@@ -16,16 +16,21 @@ var hostileValues = []string{
 	"fraction", "null", "unsupported", "throwing", "exiting", "interrupting", "cancelling",
 }
 
-// useHostileValues runs a job and a call for each hostile value. The directive's arguments are the
-// handler's use of the value, and optionally the outcome that each job and call must have.
+// callsJobType is the type by which an agent declares that it serves calls. A hello has no field for that.
+const callsJobType = "conformance.sum"
+
+// useHostileValues runs a job for each hostile value, and a call if the agent serves calls. The directive's
+// arguments are the handler's use of the value, and optionally the outcome that each job and call must have.
 func useHostileValues(ctx context.Context, s *caseRun, args []string) error {
 	for _, value := range hostileValues {
 		id := s.invariants.lastSentMessageNumber // unique, and above the IDs that scripts use
 		payload := map[string]any{"use": args[0], "value": value}
-		for _, start := range []scriptMessage{
-			{"dispatch", map[string]any{"job": id, "fence": 10, "type": "conformance.hostile", "payload": payload}},
-			{"call", map[string]any{"call": id, "credit": 1 << 30, "type": "conformance.hostile", "payload": payload}},
-		} {
+		starts := []scriptMessage{{"dispatch", map[string]any{"job": id, "fence": 10, "type": "conformance.hostile", "payload": payload}}}
+		if s.agentHandles(callsJobType) {
+			starts = append(starts, scriptMessage{"call", map[string]any{"call": id, "credit": 1 << 30, "type": "conformance.hostile", "payload": payload}})
+		}
+
+		for _, start := range starts {
 			if err := s.sendScriptMessages(ctx, []scriptMessage{start}); err != nil {
 				return err
 			}

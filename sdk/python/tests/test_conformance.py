@@ -17,6 +17,7 @@ _SUITE = [_BUILT] if _BUILT else ["go", "-C", str(ROOT), "run", "./internal/cmd/
 _UNSUPPORTED_CASES = {
     "calls", "calls-credit", "checkpoints", "failures", "hello", "log", "log-resend", "log-without-ack", "messagepack",
     "progress", "snooze", "output", "calls-input", "calls-drain", "other-cluster", "other-cluster-logs",
+    "other-cluster-checkpoints", "hostile-checkpoints",
     "hostile-errors", "hostile-logs", "hostile-output", "hostile-payloads", "hostile-progress", "hostile-results",
 }  # fmt: skip
 
