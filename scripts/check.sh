@@ -40,6 +40,7 @@
 #   long-outage      ten-minute jobs in every SDK survive a two-minute outage of all nodes
 #   long-node        every test of the Node.js SDK, and its package in an application
 #   long-python      every test of the Python SDK, and its wheel in the Django and FastAPI examples
+#   long-dotnet      every test of the .NET SDK, and its package in the example
 #   long-languages   handlers in ASP.NET Core, PHP and Ruby
 #   long-relay       orrery-relay and the outbox helpers, with PostgreSQL, Redis and RabbitMQ
 #   long-applications  Wagtail and NestJS, installed as packages, and Bun, Deno and other versions of Node.js
@@ -362,6 +363,7 @@ step_relay() {
 }
 step_long_relay() { use_binary && scripts/relay.sh; }
 step_long_applications() { use_binary && scripts/applications.sh; }
+step_long_dotnet() { use_binary && scripts/sdk-dotnet.sh; }
 step_long_languages() { use_binary && scripts/languages.sh; }
 step_long_containers() { use_binary && scripts/containers.sh; }
 step_long_exec_image() { use_binary && scripts/containers/exec.sh; }

@@ -8,7 +8,7 @@ set -euo pipefail
 bin=bin program=${1-} packages=("${1-}")
 case ${1-} in
 actionlint) version=1.7.12 ;;
-dotnet) version=8.0 bin=lib/dotnet packages=(dotnet-sdk dotnet-aspnetcore) ;;
+dotnet) version=10.0 bin=lib/dotnet packages=(dotnet-sdk dotnet-aspnetcore) ;;
 golangci-lint) version=2.12.2 ;;
 goreleaser) version=2.11.2 ;;
 helm) version=4.2.0 packages=(kubernetes-helm) ;;

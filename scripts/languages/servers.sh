@@ -17,12 +17,11 @@ free_port() {
 # Each prepare_NAME function sets app to the command that serves the copy in $tmp/NAME on $port.
 
 prepare_aspnet() {
-	local dotnet
-	dotnet=$(scripts/tool.sh dotnet)
-	export DOTNET_CLI_HOME=$tmp DOTNET_CLI_TELEMETRY_OPTOUT=1 DOTNET_NOLOGO=1 DOTNET_SYSTEM_GLOBALIZATION_INVARIANT=1 \
-		DOTNET_CLI_WORKLOAD_UPDATE_NOTIFY_DISABLE=true DOTNET_GENERATE_ASPNET_CERTIFICATE=false
-	# The example needs no packages. A local source keeps NuGet off the network.
-	"$dotnet" build "$tmp/aspnet" --source "$tmp/aspnet" -c Release -o "$tmp/built" -v quiet -warnaserror --disable-build-servers >&2
+	# shellcheck source=scripts/dotnet-env.sh
+	source scripts/dotnet-env.sh
+	# Without the network, the SDK can target only its own release.
+	sed -i 's/>net8\.0</>net10.0</' "$tmp/aspnet/Reports.csproj"
+	dotnet_offline build "$tmp/aspnet" --output "$tmp/built" >&2
 	app=("$dotnet" "$tmp/built/Reports.dll" --urls "http://127.0.0.1:$port")
 }
 

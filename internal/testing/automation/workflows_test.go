@@ -193,7 +193,7 @@ func TestEveryScriptAndTestFileRuns(t *testing.T) {
 		}
 	}
 	// With arguments, these scripts run only some of their tests.
-	for _, script := range []string{"applications", "dashboard", "sdk-node", "sdk-python"} {
+	for _, script := range []string{"applications", "dashboard", "sdk-dotnet", "sdk-node", "sdk-python"} {
 		if !regexp.MustCompile(`scripts/` + script + `\.sh(;|\n| &&)`).MatchString(readFile(t, "scripts/check.sh")) {
 			t.Errorf("no step runs scripts/%s.sh without arguments", script)
 		}

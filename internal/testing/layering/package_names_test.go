@@ -13,6 +13,7 @@ var foreignPackage = regexp.MustCompile(strings.Join([]string{
 	`\b(npx|bunx|uvx|(pip[3x]?|uv|uv tool|poetry|p?npm|yarn|bun) (install|i|add|run|exec|dlx))( [-\w@./=]+)* ['"]?orrery([^-\w/.]|$)`,
 	`\b(from |import |(import|require|resolve|distribution|version)\()['"]orrery['"/]`,
 	`\borrery(\[[a-z,]+\]|[=>~]=\d|[-_]bin\b)`,
+	`(dotnet add package |PackageReference Include=")Orrery\b`,
 	`node_modules/orrery\b`,
 	`package(-lock)?\.json:.*"orrery"`,
 	`requirements[-\w]*\.txt:orrery$`,
@@ -20,13 +21,13 @@ var foreignPackage = regexp.MustCompile(strings.Join([]string{
 }, "|"))
 
 func TestNoForeignPackageNames(t *testing.T) {
-	lines, err := exec.CommandContext(t.Context(), "git", "-C", repoRoot, "grep", "-I", "--no-line-number", "orrery", ":!*/package_names_test.go").Output()
+	lines, err := exec.CommandContext(t.Context(), "git", "-C", repoRoot, "grep", "-I", "-i", "--no-line-number", "orrery", ":!*/package_names_test.go").Output()
 	if err != nil {
 		t.Skipf("cannot run git: %v", err)
 	}
 	for line := range strings.SplitSeq(string(lines), "\n") {
 		if foreignPackage.MatchString(line) {
-			t.Errorf("%s\nuse orrery-io or orrery-io-bin for Python, and @orrery-io/sdk or @orrery-io/bin for Node.js", line)
+			t.Errorf("%s\nuse orrery-io or orrery-io-bin for Python, @orrery-io/sdk or @orrery-io/bin for Node.js, and OrreryIO.Sdk for .NET", line)
 		}
 	}
 }
@@ -40,6 +41,8 @@ func TestForeignPackageNamesAreDetected(t *testing.T) {
 		`a.ts:import { a } from "orrery/testing"`: true,
 		`package.json:"orrery": "^0.1.0"`:         true,
 		"requirements.txt:orrery":                 true,
+		"a.md:dotnet add package Orrery":          true,
+		"a.md:dotnet add package OrreryIO.Sdk":    false,
 		"a.md:pip install 'orrery-io[bin]'":       false,
 		"a.md:npx @orrery-io/bin dev":             false,
 		"a.py:from orrery import App":             false,

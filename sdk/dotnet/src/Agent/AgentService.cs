@@ -1,0 +1,92 @@
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Options;
+
+namespace Orrery;
+
+/// <summary>Runs the agent for the lifetime of the host, and fits its shutdown into the host's ShutdownTimeout.</summary>
+internal sealed class AgentService(
+    IOptions<OrreryOptions> options, IOptions<HostOptions> host, IHostApplicationLifetime lifetime,
+    Endpoints endpoints, HandlerRunner runner, AgentGauges gauges, ILogger<AgentService> logger) : IHostedService
+{
+    private const int TickMs = 50;
+
+    private readonly Session session = new(options.Value, runner, gauges);
+    private readonly TaskCompletionSource stopped = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private volatile bool hasStarted, isStopRequested;
+
+    public Task StartAsync(CancellationToken cancellationToken)
+    {
+        // Handlers may depend on other hosted services, such as one that migrates a database.
+        lifetime.ApplicationStarted.Register(() =>
+        {
+            hasStarted = true;
+            Threads.Start("Orrery agent", Run);
+        });
+        return Task.CompletedTask;
+    }
+
+    public Task StopAsync(CancellationToken cancellationToken)
+    {
+        isStopRequested = true;
+        return hasStarted ? stopped.Task : Task.CompletedTask; // Run keeps the host's deadline itself.
+    }
+
+    private void Run()
+    {
+        var connector = new Connector(session, endpoints, logger);
+        var reader = Threads.Start("Orrery reader", connector.Run);
+        Threads.Start("Orrery watchdog", connector.Watch);
+
+        // Do not wait for StopAsync. The host stops its services in turn, and they share one timeout.
+        // The session also drains when an operator shuts the agent down.
+        TickUntil(() => isStopRequested || lifetime.ApplicationStopping.IsCancellationRequested || session.IsDrained || connector.FatalError is not null);
+        if (connector.FatalError is { } error)
+        {
+            logger.LogCritical("The cluster rejected the agent, so the application is stopping: {Problem} ({Code})", error.Message, error.Code);
+            Environment.ExitCode = 1;
+        }
+
+        Drain();
+        connector.Stop();
+        session.Leave();
+        reader.Join(500); // The node closes the connection when it has read the bye.
+        connector.Disconnect();
+
+        stopped.SetResult();
+        lifetime.StopApplication();
+    }
+
+    private void Drain()
+    {
+        // Reserve the end of the timeout for handlers to react to their tokens, and for the bye.
+        var timeout = host.Value.ShutdownTimeout;
+        var timeoutMs = timeout == Timeout.InfiniteTimeSpan ? int.MaxValue : (long)timeout.TotalMilliseconds;
+        var reserveMs = Math.Min(5_000, timeoutMs / 2);
+        var deadline = Lease.Now + timeoutMs;
+
+        session.Drain();
+        TickUntil(() => session.IsDrained || Lease.Now >= deadline - reserveMs);
+
+        session.InterruptHandlers();
+        TickUntil(() => session.IsDrained || Lease.Now >= deadline - reserveMs / 5);
+        if (session.HasRunningHandlers)
+        {
+            logger.LogError("Handlers ignored their cancellation tokens and are still running; their jobs resume when their leases expire");
+        }
+    }
+
+    private void TickUntil(Func<bool> isDone)
+    {
+        for (; !isDone(); Thread.Sleep(TickMs))
+        {
+            foreach (var attempt in session.Tick())
+            {
+                Threads.Start("Orrery stuck handler", () =>
+                {
+                    logger.LogError("Job {JobId} is still running after its lease, and may overlap its retry", attempt.Id.Job);
+                    options.Value.OnStuck?.Invoke(attempt.Context);
+                });
+            }
+        }
+    }
+}

@@ -1,0 +1,263 @@
+using System.Diagnostics;
+using System.Runtime.CompilerServices;
+
+/// <summary>Tests against real nodes. Every request and connection uses TLS with a CA file, and a token file.</summary>
+sealed class ClusterTests(Cluster cluster, string example)
+{
+    readonly OrreryClient client = NewClient(options => options.EnqueueTimeout = TimeSpan.FromSeconds(30));
+
+    public async Task<bool> RunAll()
+    {
+        await client.EnqueueAsync("unhandled", 0); // This waits for the first leader.
+
+        // The last test leaves only two nodes.
+        Func<Task>[] tests =
+        [
+            ExampleRuns, HandlersUseTheHost, NewerPayloadIsSnoozed, CancellationReachesTheToken, RestartResumesJobs, ShutdownFitsTheHostTimeout,
+            ClientSendsOptionsAndSchedules, ClientFailsOver, ClientReportsUnknownOutcome, CredentialsAreChecked, BlockingHandlersSurviveLeaderKill,
+        ];
+        var passed = true;
+        foreach (var test in tests)
+        {
+            var clock = Stopwatch.StartNew();
+            try
+            {
+                await test().WaitAsync(TimeSpan.FromSeconds(90));
+                Console.WriteLine($"ok    {test.Method.Name} ({clock.ElapsedMilliseconds}ms)");
+            }
+            catch (Exception e)
+            {
+                passed = false;
+                Console.WriteLine($"FAIL  {test.Method.Name}: {e}");
+            }
+
+            cluster.KillAgents();
+        }
+
+        return passed;
+    }
+
+    async Task ExampleRuns()
+    {
+        cluster.StartDotnet(example);
+        await Until(() => cluster.Cli("job", "list", "--type", "report.build", "--state", "completed").Split("report.build").Length >= 3);
+        Check(cluster.Cli("schedule", "list", "--json").Contains("report.build"));
+    }
+
+    async Task HandlersUseTheHost()
+    {
+        cluster.StartWorker("host", "--Orrery:Labels:zone=a");
+        var options = new JobOptions { Queue = "host", Requires = "zone=a" };
+        var first = await client.WaitAsync((await client.EnqueueAsync("work", new Work(LogLines: 50_000), options)).Id);
+        var second = await client.WaitAsync((await client.EnqueueAsync("work", new Work(), options)).Id);
+
+        Check(first.GetResult<Outcome>()!.ScopeId != second.GetResult<Outcome>()!.ScopeId);
+        Check(first.GetResult<JsonElement>().GetProperty("attempt-number").GetInt32() == 1);
+        Check(cluster.Cli("job", "logs", $"{first.Id}").Contains("line 50000 "));
+        await Until(() => cluster.Cli("agent", "show", "host", "--json").Contains("answer"));
+    }
+
+    async Task NewerPayloadIsSnoozed()
+    {
+        cluster.StartWorker("newer");
+        var job = await client.EnqueueAsync("work", new { DryRun = true }, new() { Queue = "newer", MaxAttempts = 1 });
+        await Until(() => cluster.Cli("job", "show", $"{job.Id}", "--json").Contains("bad_payload"));
+        Check(!(await client.GetAsync(job.Id)).IsFinished);
+    }
+
+    async Task CancellationReachesTheToken()
+    {
+        cluster.StartWorker("cancel");
+        var job = (await StartBlocking("cancel", 1))[0];
+
+        var clock = Stopwatch.StartNew();
+        await client.CancelAsync(job.Id, "no longer needed");
+        job = await client.WaitAsync(job.Id);
+        Check(clock.ElapsedMilliseconds < 1_000);
+        Check(job.State == "cancelled");
+        await Fails("not_completed", () => Task.FromResult(job.GetResult<Outcome>()));
+    }
+
+    async Task RestartResumesJobs()
+    {
+        var worker = cluster.StartWorker("restart", "--Orrery:Slots=4");
+        await StartBlocking("restart", 4);
+
+        worker.Kill();
+        var clock = Stopwatch.StartNew();
+        cluster.StartWorker("restart", "--Orrery:Slots=4");
+        await Until(() => Starts("restart").Length == 8);
+        Console.WriteLine($"      The jobs resumed {clock.ElapsedMilliseconds}ms after the kill.");
+        Check(clock.ElapsedMilliseconds < 5_000);
+    }
+
+    async Task ShutdownFitsTheHostTimeout()
+    {
+        var worker = cluster.StartWorker("shutdown", "--shutdownTimeoutSeconds=4");
+        var job = (await StartBlocking("shutdown", 1))[0];
+
+        var clock = Stopwatch.StartNew();
+        Cluster.Signal(worker, "TERM");
+        await worker.WaitForExitAsync();
+        Check(worker.ExitCode == 0 && clock.ElapsedMilliseconds is >= 1_900 and < 4_000);
+
+        // The job is released long before its lease would expire, and has not failed.
+        await Until(() => client.GetAsync(job.Id).Result.State is "pending" or "scheduled", seconds: 3);
+        Check(JsonDocument.Parse(cluster.Cli("job", "show", $"{job.Id}", "--json")).RootElement.GetProperty("failures").GetInt32() == 0);
+    }
+
+    async Task ClientSendsOptionsAndSchedules()
+    {
+        var earlier = await client.EnqueueAsync("unhandled", 1, new() { RunAt = DateTimeOffset.Now.AddDays(1), IdempotencyKey = "key" });
+        var options = new JobOptions
+        {
+            Priority = 0,
+            Delay = TimeSpan.FromDays(40),
+            ExpiresIn = TimeSpan.FromDays(50),
+            Timeout = TimeSpan.FromMinutes(1),
+            Retry = new(TimeSpan.FromSeconds(3), TimeSpan.FromHours(1), 3),
+            Unique = true,
+            Concurrency = [new("key", 1)],
+            DependsOn = [earlier.Id],
+            Tags = ["tag"],
+            Metadata = new Dictionary<string, string> { ["TenantId"] = "7" },
+        };
+        var job = await client.EnqueueAsync("unhandled", 2, options);
+        var stored = JsonDocument.Parse(cluster.Cli("job", "show", $"{job.Id}", "--json")).RootElement;
+        Check(job.State == "scheduled" && stored.GetProperty("priority").GetInt32() == 0 && stored.GetProperty("metadata").TryGetProperty("TenantId", out _));
+        Check((await client.EnqueueAsync("unhandled", 2, options)).Id == job.Id);
+
+        cluster.StartWorker("ticks");
+        var schedule = new ScheduleOptions { TimeZone = "Europe/Paris", Overlap = "skip", CatchUp = "none", Job = new() { Queue = "ticks" } };
+        await client.PutScheduleAsync("ticks", "@daily", "work", new Work(), schedule);
+        await client.PutScheduleAsync("ticks", "* * * * * *", "work", new Work(cluster.PathOf("ticks.starts")), schedule);
+        await Until(() => Starts("ticks").Length >= 2);
+        await client.PutScheduleAsync("ticks", "@daily", "work", new Work(), schedule);
+    }
+
+    async Task ClientFailsOver()
+    {
+        // The first address refuses connections, and the second accepts them but never responds.
+        using var silent = new System.Net.Sockets.TcpListener(System.Net.IPAddress.Loopback, 0);
+        silent.Start();
+        using var failingOver = NewClient(o => o.Address = $"https://{Cluster.FreeAddresses(1)[0]},http://{silent.LocalEndpoint},{cluster.Nodes.Keys.First()}");
+        var job = await failingOver.EnqueueAsync("unhandled", 3);
+
+        Check((await client.GetAsync(job.Id)).State == "pending");
+        Check((await Fails(null, () => failingOver.GetAsync(1 << 30))).Status == 404);
+    }
+
+    async Task ClientReportsUnknownOutcome()
+    {
+        using var nowhere = NewClient(o => (o.Address, o.EnqueueTimeout) = ($"https://{Cluster.FreeAddresses(1)[0]}", TimeSpan.FromSeconds(1)));
+        await Fails("unreachable", () => nowhere.EnqueueAsync("unhandled", 4));
+
+        // A suspended node receives the request on an open connection, and can apply it when it resumes.
+        var (address, node) = cluster.Nodes.First();
+        using var single = NewClient(o => (o.Address, o.EnqueueTimeout) = (address, TimeSpan.FromSeconds(1)));
+        await Fails(null, () => single.GetAsync(1 << 30));
+        Cluster.Signal(node, "STOP");
+        var unknown = await Fails("outcome_unknown", () => single.EnqueueAsync("once", 5)).ContinueWith(task =>
+        {
+            Cluster.Signal(node, "CONT");
+            return task.Result;
+        });
+
+        var job = await client.EnqueueAsync("once", 5, new() { RequestId = unknown.RequestId });
+        Check((await client.EnqueueAsync("once", 5, new() { RequestId = unknown.RequestId })).Id == job.Id);
+        Check(cluster.Cli("job", "list", "--type", "once").Split("once").Length == 2);
+    }
+
+    async Task CredentialsAreChecked()
+    {
+        var tokenFile = cluster.PathOf("rotated.token");
+        File.WriteAllText(tokenFile, "a-token-that-is-not-valid");
+        using var rotating = NewClient(o => o.TokenFile = tokenFile);
+        Check((await Fails(null, () => rotating.EnqueueAsync("unhandled", 6))).Status == 401);
+        File.Copy(cluster.PathOf("token"), tokenFile, overwrite: true);
+        var job = await rotating.EnqueueAsync("unhandled", 6);
+        File.Delete(tokenFile);
+        await rotating.GetAsync(job.Id);
+
+        cluster.Cli("cluster", "key", "--out", cluster.PathOf("other.key"));
+        File.WriteAllText(cluster.PathOf("other.pem"), cluster.Cli("cluster", "ca", cluster.PathOf("other.key")));
+        using var distrusting = NewClient(o => (o.CaFile, o.EnqueueTimeout) = (cluster.PathOf("other.pem"), TimeSpan.FromSeconds(1)));
+        await Fails("unreachable", () => distrusting.EnqueueAsync("unhandled", 7));
+
+        var exposing = Task.Run(() => NewClient(o => o.Address = "http://orrery.invalid:7700"));
+        Check(await exposing.ContinueWith(task => task.Exception?.Message.Contains("unencrypted") == true));
+    }
+
+    async Task BlockingHandlersSurviveLeaderKill()
+    {
+        // The worker starts on the leader, so it must also reconnect while its thread pool is starved.
+        var status = JsonDocument.Parse(cluster.Cli("cluster", "status", "--json")).RootElement;
+        var leader = status.GetProperty("members").EnumerateArray().Single(n => n.GetProperty("id").GetString() == status.GetProperty("leader").GetString());
+        var (address, node) = cluster.Nodes.Single(n => leader.GetRawText().Contains(n.Key));
+        cluster.StartWorker("blocking", "--Orrery:Slots=100", $"--Orrery:Address={address}");
+        var jobs = await StartBlocking("blocking", 100, starvePool: true);
+
+        node.Kill();
+        await Task.Delay(TimeSpan.FromSeconds(20)); // This is longer than a lease.
+        File.WriteAllText(cluster.PathOf("blocking.until"), "");
+
+        foreach (var job in jobs)
+        {
+            Check((await client.WaitAsync(job.Id)).GetResult<Outcome>()!.AttemptNumber == 1);
+        }
+
+        Check(Starts("blocking").Order().SequenceEqual(jobs.Select(job => $"{job.Id}").Order()));
+    }
+
+    /// <summary>Enqueues jobs that block until the file QUEUE.until exists, and waits until all of them run.</summary>
+    async Task<JobInfo[]> StartBlocking(string queue, int count, bool starvePool = false)
+    {
+        var work = new Work(cluster.PathOf(queue + ".starts"), cluster.PathOf(queue + ".until"), starvePool);
+        var jobs = await Task.WhenAll(Enumerable.Range(0, count).Select(_ => client.EnqueueAsync("work", work, new() { Queue = queue })));
+        await Until(() => Starts(queue).Length == count);
+        return jobs;
+    }
+
+    string[] Starts(string queue) => File.Exists(cluster.PathOf(queue + ".starts")) ? File.ReadAllLines(cluster.PathOf(queue + ".starts")) : [];
+
+    static OrreryClient NewClient(Action<OrreryOptions> configure)
+    {
+        var builder = Host.CreateEmptyApplicationBuilder(null);
+        builder.Services.ConfigureHttpJsonOptions(json => json.SerializerOptions.PropertyNamingPolicy = JsonNamingPolicy.KebabCaseLower);
+        builder.Services.AddOrrery(configure);
+
+        var services = builder.Build().Services;
+        Check(!services.GetServices<IHostedService>().Any()); // Without a handler, there is no agent.
+        return services.GetRequiredService<OrreryClient>();
+    }
+
+    static void Check(bool condition, [CallerArgumentExpression(nameof(condition))] string text = "")
+    {
+        if (!condition)
+        {
+            throw new InvalidOperationException("Expected " + text);
+        }
+    }
+
+    static async Task Until(Func<bool> condition, int seconds = 20, [CallerArgumentExpression(nameof(condition))] string text = "")
+    {
+        for (var clock = Stopwatch.StartNew(); !condition(); await Task.Delay(100))
+        {
+            Check(clock.Elapsed.TotalSeconds < seconds, text);
+        }
+    }
+
+    static async Task<OrreryException> Fails(string? code, Func<Task> request)
+    {
+        try
+        {
+            await request();
+        }
+        catch (OrreryException e) when (code is null || e.Code == code)
+        {
+            return e;
+        }
+
+        throw new InvalidOperationException("Expected the error " + code);
+    }
+}
