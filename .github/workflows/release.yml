@@ -16,6 +16,7 @@ env:
   IMAGE: ${{ vars.IMAGE }}
   CHART_REPOSITORY: ${{ vars.CHART_REPOSITORY }}
   REGISTRY_USERNAME: ${{ vars.REGISTRY_USERNAME }}
+  NUGET_SOURCE: ${{ vars.NUGET_SOURCE }}
 
 jobs:
   ci:
@@ -29,7 +30,7 @@ jobs:
     timeout-minutes: 90
     steps:
       - name: Check the repository variables
-        run: echo "${IMAGE:?} ${CHART_REPOSITORY:?} ${REGISTRY_USERNAME:?}"
+        run: echo "${IMAGE:?} ${CHART_REPOSITORY:?} ${REGISTRY_USERNAME:?} ${NUGET_SOURCE:?}"
       - uses: actions/checkout@v6
         with: {fetch-depth: 0, persist-credentials: false}
       - uses: actions/setup-go@v6
@@ -65,7 +66,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        destination: [image, chart, pypi]
+        destination: [image, chart, pypi, nuget]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     environment: release
@@ -92,6 +93,7 @@ jobs:
       - run: scripts/release/publish.sh --upload ${{ matrix.destination }}
         env:
           TWINE_PASSWORD: ${{ matrix.destination == 'pypi' && secrets.PYPI_TOKEN || '' }}
+          NUGET_API_KEY: ${{ matrix.destination == 'nuget' && secrets.NUGET_API_KEY || '' }}
       - if: matrix.destination == 'image' || matrix.destination == 'chart'
         uses: actions/attest-build-provenance@v3
         with:

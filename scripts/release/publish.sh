@@ -2,7 +2,7 @@
 #
 # Publishes the release in dist/. Each tool must already have its credentials.
 #
-#   scripts/release/publish.sh --dry-run|--upload [image] [chart] [pypi] [npm] [github]
+#   scripts/release/publish.sh --dry-run|--upload [image] [chart] [pypi] [npm] [nuget] [github]
 #
 # The default is every destination. A dry run builds and validates everything, and uploads nothing.
 #
@@ -10,6 +10,8 @@
 #   DIST              the release's directory (default: dist)
 #   IMAGE             the image's name without a tag, as HOST/PATH
 #   CHART_REPOSITORY  the OCI repository that receives the chart, as HOST/PATH
+#   NUGET_SOURCE      the URL of the NuGet feed's service index
+#   NUGET_API_KEY     the key for that feed
 
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
@@ -80,6 +82,18 @@ publish_npm() {
 	done
 }
 
+publish_nuget() {
+	local package=$dist/OrreryIO.Sdk.$version.nupkg
+	[[ -s $package ]] || fail "$package is missing"
+	# The key is an argument, so a dry run must not print the command.
+	if $dry_run; then
+		echo "dry run: dotnet nuget push $package"
+		return
+	fi
+	DOTNET_CLI_TELEMETRY_OPTOUT=1 DOTNET_SYSTEM_GLOBALIZATION_INVARIANT=1 "$(scripts/tool.sh dotnet)" nuget push "$package" \
+		--source "${NUGET_SOURCE:?set it to the URL of the feed}" --api-key "${NUGET_API_KEY:?}"
+}
+
 publish_github() {
 	local files
 	awk -v version="$version" '/^## / { found = $2 == version; next } found' CHANGELOG.md >"$tmp/notes"
@@ -112,5 +126,5 @@ shift
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
 (cd "$dist" && sha256sum --check --strict --quiet SHA256SUMS)
-(($#)) || set -- image chart pypi npm github
+(($#)) || set -- image chart pypi npm nuget github
 for destination; do "publish_$destination"; done

@@ -19,7 +19,7 @@ DIST=$tmp/one scripts/goreleaser.sh release --snapshot --parallelism 1
 DIST=$tmp/two "$tmp/tree/scripts/goreleaser.sh" release --snapshot --parallelism 1
 diff "$tmp"/{one,two}/SHA256SUMS
 (cd "$tmp/two" && sha256sum --check --strict SHA256SUMS)
-for suffix in tar.gz deb rpm cdx.json whl tgz; do
+for suffix in tar.gz deb rpm cdx.json whl tgz nupkg; do
 	grep -q "\.$suffix\$" "$tmp/one/SHA256SUMS" || { echo "the release has no .$suffix file" >&2 && exit 1; }
 done
 for sbom in "$tmp"/one/orrery_*.cdx.json; do

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 #
-# Adds the wheels and npm packages to GoReleaser's output in DIST: the two SDKs, and the binary for
-# each platform.
+# Adds the wheels, npm packages and NuGet package to GoReleaser's output in DIST: the SDKs, and the
+# binary for each platform.
 #
 #   scripts/release/sdks.sh DIST NOTICES
 
@@ -12,6 +12,8 @@ version=$(scripts/release/version.sh)
 python=$(scripts/python-env.sh)/bin/python
 
 "$python" scripts/release/binary-packages.py "$dist" "$2" "$version"
+
+scripts/release/nuget.sh "$dist"
 
 # Build from a copy of the tracked files, so that stale build output is not packaged.
 tmp=$(mktemp -d)
@@ -25,4 +27,4 @@ npm ci --ignore-scripts --no-audit --no-fund
 npm pack --loglevel=warn --pack-destination "$dist"
 
 cd "$dist"
-sha256sum -- *.whl *.tgz >>SHA256SUMS
+sha256sum -- *.whl *.tgz *.nupkg >>SHA256SUMS
