@@ -25,7 +25,7 @@ dotnet_offline build sdk/dotnet/test --artifacts-path "$tmp/artifacts" --output 
 dotnet_offline build examples/dotnet --artifacts-path "$tmp/artifacts" --output "$tmp/example"
 
 if ! "$tmp/conformance" --parallel 6 -- "$dotnet" "$tmp/test/Tests.dll" conformance >"$tmp/cases"; then
-	cat "$tmp/cases"
+	grep -v -e ^ok -e ^skip "$tmp/cases"
 	exit 1
 fi
 if grep '^skip' "$tmp/cases" | grep -vE '^skip +(calls|children|steps|twin|hello-pin|middleware|messagepack|([a-z-]+-)?(checkpoints|output))'; then

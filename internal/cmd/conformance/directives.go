@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -62,8 +63,8 @@ var directives = []struct {
 	{`the agent does not reconnect within (\S+)`, expectNoReconnect},
 
 	// The following directives simulate two kinds of unavailable node. A node that rejects agents
-	// responds with the given HTTP status. A node that is down closes each new connection without
-	// responding.
+	// responds with the given HTTP status. A single node that is down closes each new connection
+	// without responding.
 	{`the other node rejects agents with (\d+)`, rejectAtOtherNode},
 	{`all nodes go down`, stopAllNodes},
 	{`the current node goes down`, stopCurrentNode},
@@ -298,7 +299,9 @@ func rejectAtOtherNode(_ context.Context, r *caseRun, args []string) error {
 func stopAllNodes(_ context.Context, r *caseRun, _ []string) error {
 	r.rejectedConnEvents = nil
 	for _, n := range r.nodes {
-		n.rejectStatus.Store(0)
+		// Respond as a load balancer would. After a closed connection, an HTTP library such as .NET's
+		// repeats the request immediately, which would look like an agent without backoff.
+		n.rejectStatus.Store(http.StatusBadGateway)
 		n.rejectingAgents.Store(true)
 	}
 	return r.currentConn.ws.CloseNow()

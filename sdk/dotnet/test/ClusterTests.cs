@@ -140,7 +140,7 @@ sealed class ClusterTests(Cluster cluster, string example)
         // The first address refuses connections, and the second accepts them but never responds.
         using var silent = new System.Net.Sockets.TcpListener(System.Net.IPAddress.Loopback, 0);
         silent.Start();
-        using var failingOver = NewClient(o => o.Address = $"https://{Cluster.FreeAddresses(1)[0]},http://{silent.LocalEndpoint},{cluster.Nodes.Keys.First()}");
+        var failingOver = NewClient(o => o.Address = $"https://{Cluster.FreeAddresses(1)[0]},http://{silent.LocalEndpoint},{cluster.Nodes.Keys.First()}");
         var job = await failingOver.EnqueueAsync("unhandled", 3);
 
         Check((await client.GetAsync(job.Id)).State == "pending");
@@ -149,12 +149,12 @@ sealed class ClusterTests(Cluster cluster, string example)
 
     async Task ClientReportsUnknownOutcome()
     {
-        using var nowhere = NewClient(o => (o.Address, o.EnqueueTimeout) = ($"https://{Cluster.FreeAddresses(1)[0]}", TimeSpan.FromSeconds(1)));
+        var nowhere = NewClient(o => (o.Address, o.EnqueueTimeout) = ($"https://{Cluster.FreeAddresses(1)[0]}", TimeSpan.FromSeconds(1)));
         await Fails("unreachable", () => nowhere.EnqueueAsync("unhandled", 4));
 
         // A suspended node receives the request on an open connection, and can apply it when it resumes.
         var (address, node) = cluster.Nodes.First();
-        using var single = NewClient(o => (o.Address, o.EnqueueTimeout) = (address, TimeSpan.FromSeconds(1)));
+        var single = NewClient(o => (o.Address, o.EnqueueTimeout) = (address, TimeSpan.FromSeconds(1)));
         await Fails(null, () => single.GetAsync(1 << 30));
         Cluster.Signal(node, "STOP");
         var unknown = await Fails("outcome_unknown", () => single.EnqueueAsync("once", 5)).ContinueWith(task =>
@@ -172,7 +172,7 @@ sealed class ClusterTests(Cluster cluster, string example)
     {
         var tokenFile = cluster.PathOf("rotated.token");
         File.WriteAllText(tokenFile, "a-token-that-is-not-valid");
-        using var rotating = NewClient(o => o.TokenFile = tokenFile);
+        var rotating = NewClient(o => o.TokenFile = tokenFile);
         Check((await Fails(null, () => rotating.EnqueueAsync("unhandled", 6))).Status == 401);
         File.Copy(cluster.PathOf("token"), tokenFile, overwrite: true);
         var job = await rotating.EnqueueAsync("unhandled", 6);
@@ -181,8 +181,15 @@ sealed class ClusterTests(Cluster cluster, string example)
 
         cluster.Cli("cluster", "key", "--out", cluster.PathOf("other.key"));
         File.WriteAllText(cluster.PathOf("other.pem"), cluster.Cli("cluster", "ca", cluster.PathOf("other.key")));
-        using var distrusting = NewClient(o => (o.CaFile, o.EnqueueTimeout) = (cluster.PathOf("other.pem"), TimeSpan.FromSeconds(1)));
+        var distrusting = NewClient(o => (o.CaFile, o.EnqueueTimeout) = (cluster.PathOf("other.pem"), TimeSpan.FromSeconds(1)));
         await Fails("unreachable", () => distrusting.EnqueueAsync("unhandled", 7));
+
+        var address = cluster.Nodes.First().Key;
+        var defaultProxy = HttpClient.DefaultProxy;
+        HttpClient.DefaultProxy = new System.Net.WebProxy("http://127.0.0.1:1");
+        var direct = await NewClient(o => o.Address = $"{address},https://[::2]:2").EnqueueAsync<IComparable>("unhandled", 8);
+        HttpClient.DefaultProxy = defaultProxy;
+        Check(cluster.Cli("job", "show", $"{direct.Id}", "--json") is var shown && JsonDocument.Parse(shown).RootElement.GetProperty("payload").GetInt32() == 8);
 
         var exposing = Task.Run(() => NewClient(o => o.Address = "http://orrery.invalid:7700"));
         Check(await exposing.ContinueWith(task => task.Exception?.Message.Contains("unencrypted") == true));
@@ -190,12 +197,12 @@ sealed class ClusterTests(Cluster cluster, string example)
 
     async Task BlockingHandlersSurviveLeaderKill()
     {
-        // The worker starts on the leader, so it must also reconnect while its thread pool is starved.
+        // The worker starts on the leader, so it must also reconnect while every handler blocks a thread of the pool.
         var status = JsonDocument.Parse(cluster.Cli("cluster", "status", "--json")).RootElement;
         var leader = status.GetProperty("members").EnumerateArray().Single(n => n.GetProperty("id").GetString() == status.GetProperty("leader").GetString());
         var (address, node) = cluster.Nodes.Single(n => leader.GetRawText().Contains(n.Key));
         cluster.StartWorker("blocking", "--Orrery:Slots=100", $"--Orrery:Address={address}");
-        var jobs = await StartBlocking("blocking", 100, starvePool: true);
+        var jobs = await StartBlocking("blocking", 100, blockPool: true);
 
         node.Kill();
         await Task.Delay(TimeSpan.FromSeconds(20)); // This is longer than a lease.
@@ -210,9 +217,9 @@ sealed class ClusterTests(Cluster cluster, string example)
     }
 
     /// <summary>Enqueues jobs that block until the file QUEUE.until exists, and waits until all of them run.</summary>
-    async Task<JobInfo[]> StartBlocking(string queue, int count, bool starvePool = false)
+    async Task<JobInfo[]> StartBlocking(string queue, int count, bool blockPool = false)
     {
-        var work = new Work(cluster.PathOf(queue + ".starts"), cluster.PathOf(queue + ".until"), starvePool);
+        var work = new Work(cluster.PathOf(queue + ".starts"), cluster.PathOf(queue + ".until"), blockPool);
         var jobs = await Task.WhenAll(Enumerable.Range(0, count).Select(_ => client.EnqueueAsync("work", work, new() { Queue = queue })));
         await Until(() => Starts(queue).Length == count);
         return jobs;

@@ -1,5 +1,5 @@
 /// <summary>What a test job does. It appends its ID to the file Starts, and then runs until the file Until exists.</summary>
-record Work(string? Starts = null, string? Until = null, bool StarvePool = false, int LogLines = 0);
+record Work(string? Starts = null, string? Until = null, bool BlockPool = false, int LogLines = 0);
 
 record Outcome(int AttemptNumber, Guid ScopeId);
 
@@ -27,7 +27,7 @@ static class Worker
     {
         static readonly Lock FileLock = new();
 
-        public Task<Outcome> HandleAsync(Work work, JobContext job, CancellationToken token)
+        public async Task<Outcome> HandleAsync(Work work, JobContext job, CancellationToken token)
         {
             if (work.Starts is not null)
             {
@@ -42,21 +42,17 @@ static class Worker
                 logger.LogInformation("line {Line} {Padding}", line, new string('x', 100));
             }
 
-            for (var i = 0; work.StarvePool && i < 10; i++)
+            if (work.BlockPool)
             {
-                Task.Run(Block);
+                await Task.Yield();
             }
 
-            Block();
+            while (work.Until is not null && !File.Exists(work.Until) && !token.WaitHandle.WaitOne(200))
+            {
+            }
+
             token.ThrowIfCancellationRequested();
-            return Task.FromResult(new Outcome(job.Attempt, scoped.Id));
-
-            void Block()
-            {
-                while (work.Until is not null && !File.Exists(work.Until) && !token.WaitHandle.WaitOne(200))
-                {
-                }
-            }
+            return new Outcome(job.Attempt, scoped.Id);
         }
     }
 }

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Net.WebSockets;
 
 namespace Orrery;
 
@@ -8,22 +9,38 @@ internal sealed class Connection : IDisposable
     // Well below the limits of a frame (agent-protocol.md, "Limits"). A larger message gets a frame to itself.
     private const int MaxBatchBytes = 512 << 10, MaxBatchMessages = 1_000;
 
-    private readonly BlockingWebSocket socket;
+    private const int MaxFrameBytes = 2 << 20;
+
+    private readonly ClientWebSocket socket = new();
+    private readonly byte[] received;
 
     // The outbox and the log buffers bound this queue, and a node that stops reading loses the connection.
     private readonly BlockingCollection<byte[]?> queue = [];
 
-    public Connection(Uri address, BlockingWebSocket socket)
+    /// <summary>Opens the agent endpoint (agent-protocol.md, "Connecting").</summary>
+    public Connection(Endpoints endpoints, Uri address, int timeoutMs)
     {
+        socket.Options.AddSubProtocol("orrery.v1.json");
+        socket.Options.KeepAliveInterval = TimeSpan.Zero; // Heartbeats detect a dead connection.
+        foreach (var (name, value) in endpoints.Headers())
+        {
+            socket.Options.SetRequestHeader(name, value);
+        }
+
+        var url = new UriBuilder(new Uri(address, "v1/agents/connect")) { Scheme = address.Scheme.Replace("http", "ws"), Port = address.Port };
+        using var timeout = new CancellationTokenSource(timeoutMs);
+        socket.ConnectAsync(url.Uri, endpoints.Http, timeout.Token).GetAwaiter().GetResult();
+
+        received = new byte[MaxFrameBytes];
         Address = address;
-        this.socket = socket;
+        OpenedAt = Lease.Now;
         Threads.Start("Orrery writer", WriteFrames);
     }
 
     public Uri Address { get; }
 
     /// <summary>A time just before the hello was sent.</summary>
-    public long OpenedAt { get; } = Lease.Now;
+    public long OpenedAt { get; }
 
     public void Send(object message) => SendEncoded(Wire.Encode(message));
 
@@ -33,13 +50,31 @@ internal sealed class Connection : IDisposable
     public void FinishSending() => queue.Add(null);
 
     /// <summary>Blocks until a frame arrives. Throws when the connection ends.</summary>
-    public NodeMessage[] Receive() => Wire.DecodeFrame(socket.Receive());
+    public NodeMessage[] Receive()
+    {
+        for (var length = 0; length < MaxFrameBytes;)
+        {
+            var part = socket.ReceiveAsync(new ArraySegment<byte>(received)[length..], default).GetAwaiter().GetResult();
+            length += part.Count;
+            if (part.MessageType == WebSocketMessageType.Close)
+            {
+                throw new IOException("The node closed the connection.");
+            }
+
+            if (part.EndOfMessage)
+            {
+                return Wire.DecodeFrame(received[..length]);
+            }
+        }
+
+        throw new IOException("The node sent a frame of more than 2 MiB.");
+    }
 
     /// <summary>Breaks the connection. Any thread may call it.</summary>
     public void Dispose()
     {
         FinishSending();
-        socket.Dispose();
+        socket.Abort();
     }
 
     private void WriteFrames()
@@ -63,15 +98,16 @@ internal sealed class Connection : IDisposable
                     frame.AddRange(next);
                 }
 
-                socket.SendText([.. frame, (byte)']']);
+                frame.Add((byte)']');
+                socket.SendAsync(frame.ToArray(), WebSocketMessageType.Text, endOfMessage: true, default).Wait();
                 next = hasNext ? next : queue.Take();
             }
 
-            socket.SendClose();
+            socket.CloseOutputAsync(WebSocketCloseStatus.NormalClosure, null, default).Wait();
         }
         catch (Exception)
         {
-            socket.Dispose(); // The reader then fails too, and reconnects.
+            socket.Abort(); // The reader then fails too, and reconnects.
         }
     }
 }

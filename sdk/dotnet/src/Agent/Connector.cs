@@ -71,8 +71,8 @@ internal sealed class Connector(Session session, Endpoints endpoints, ILogger lo
         isWelcomed = false;
         try
         {
-            var socket = BlockingWebSocket.Connect(endpoints, address, timeoutMs: (int)Math.Clamp(session.Lease.DurationMs / 5, 1_000, 10_000));
-            using var connection = current = new Connection(address, socket);
+            var timeoutMs = (int)Math.Clamp(session.Lease.DurationMs / 5, 3_000, 10_000);
+            using var connection = current = new Connection(endpoints, address, timeoutMs);
             connection.Send(session.Hello());
             while (!isStopped || isWelcomed)
             {
@@ -81,10 +81,12 @@ internal sealed class Connector(Session session, Endpoints endpoints, ILogger lo
         }
         catch (Exception e)
         {
+            var problem = e is OperationCanceledException ? "No response arrived in time." : e.GetBaseException().Message;
+
             // An outage repeats the same few problems every second.
-            if (!isStopped && loggedProblems.Count < 100 && loggedProblems.Add(address + e.Message))
+            if (!isStopped && loggedProblems.Count < 100 && loggedProblems.Add(address + problem))
             {
-                logger.LogWarning("No connection to {Address}, retrying: {Problem}", address, e.Message);
+                logger.LogWarning("No connection to {Address}, retrying: {Problem}", address, problem);
             }
         }
         finally

@@ -23,7 +23,7 @@ internal sealed class NodeList(Endpoints endpoints)
             yield return address;
         }
 
-        foreach (var node in Probe(advertised.Except(endpoints.Addresses)).Where(n => n.Response?.Status == 200))
+        foreach (var node in Probe(advertised.Except(endpoints.Addresses)).Where(n => n.IsReady))
         {
             yield return node.Address;
         }
@@ -33,30 +33,28 @@ internal sealed class NodeList(Endpoints endpoints)
     public bool ShouldLeave(Uri current)
     {
         var nodes = Probe(endpoints.Addresses.Union(advertised));
-        Uri[] ready = [.. nodes.Where(n => n.Response?.Status == 200).Select(n => n.Address)];
+        Uri[] ready = [.. nodes.Where(n => n.IsReady).Select(n => n.Address)];
         preferred = [.. ready.Where(a => a != current)];
-        return ready.Length > 0 || !nodes.Any(n => n.Response?.Body.Contains("no_leader") == true);
+        return ready.Length > 0 || !nodes.Any(n => n.HasNoLeader);
     }
 
     /// <summary>Requests /readyz from all addresses concurrently, for up to one second.</summary>
-    private (Uri Address, BlockingHttp.Response? Response)[] Probe(IEnumerable<Uri> addresses)
-    {
-        var results = addresses.Shuffle().Select(a => (Address: a, Response: (BlockingHttp.Response?)null)).ToArray();
-        var threads = Enumerable.Range(0, results.Length).Select(i => Threads.Start("Orrery probe", () =>
-        {
-            try
-            {
-                using var http = new BlockingHttp(endpoints, results[i].Address, timeoutMs: 1_000);
-                results[i].Response = http.Get("readyz", []);
-            }
-            catch (Exception)
-            {
-                // An unreachable node is not ready.
-            }
-        })).ToList();
+    private Readiness[] Probe(IEnumerable<Uri> addresses) => Task.WhenAll(addresses.Shuffle().Select(ProbeAsync)).Result;
 
-        var deadline = Lease.Now + 1_000;
-        threads.ForEach(thread => thread.Join((int)Math.Max(0, deadline - Lease.Now)));
-        return [.. results];
+    private async Task<Readiness> ProbeAsync(Uri address)
+    {
+        using var timeout = new CancellationTokenSource(1_000);
+        try
+        {
+            using var response = await endpoints.Http.GetAsync(new Uri(address, "readyz"), timeout.Token);
+            var body = await response.Content.ReadAsStringAsync(timeout.Token);
+            return new(address, response.IsSuccessStatusCode, body.Contains("no_leader"));
+        }
+        catch (Exception)
+        {
+            return new(address, IsReady: false, HasNoLeader: false); // The node is unreachable.
+        }
     }
+
+    private sealed record Readiness(Uri Address, bool IsReady, bool HasNoLeader);
 }

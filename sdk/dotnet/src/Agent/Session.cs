@@ -23,6 +23,7 @@ internal sealed class Session
         this.options = options;
         this.runner = runner;
         slots = options.Slots ?? Environment.ProcessorCount;
+        Threads.ReservePoolThreads(slots);
         attempts = new(slots, Lease, attempt => Threads.Start("Orrery job", () => RunHandler(attempt)));
         heartbeats = new(attempts, Lease, gauges);
     }

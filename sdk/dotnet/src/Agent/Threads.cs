@@ -1,11 +1,18 @@
 namespace Orrery;
 
-/// <summary>
-/// The agent runs on its own threads and never awaits. Timers and asynchronous I/O need the thread pool,
-/// so an application that starves the pool would otherwise delay heartbeats and lose its leases.
-/// </summary>
+/// <summary>Keeps handlers that block from delaying each other, or the agent's heartbeats.</summary>
 internal static class Threads
 {
+    /// <summary>
+    /// Lets the pool start a thread for each slot without delay. After its first await, a handler
+    /// may block a thread of the pool, which the connection also needs.
+    /// </summary>
+    public static void ReservePoolThreads(int slots)
+    {
+        ThreadPool.GetMinThreads(out var workers, out var completionPorts);
+        ThreadPool.SetMinThreads(workers + slots, completionPorts);
+    }
+
     /// <summary>Starts a thread that does not keep the process alive or inherit the caller's async-local values.</summary>
     public static Thread Start(string name, Action action)
     {

@@ -7,7 +7,7 @@ namespace Orrery;
 /// Submits and manages jobs. It is a singleton and safe for concurrent use. Each request tries all addresses
 /// until its deadline and is applied at most once. A failed request throws <see cref="OrreryException"/>.
 /// </summary>
-public sealed class OrreryClient : IDisposable
+public sealed class OrreryClient
 {
     private static readonly JsonSerializerOptions ApiJson = new()
     {
@@ -74,16 +74,16 @@ public sealed class OrreryClient : IDisposable
         await requester.SendAsync(request, cancellationToken).ConfigureAwait(false);
     }
 
-    /// <summary>Closes the client's connections. The host calls it.</summary>
-    public void Dispose() => requester.Dispose();
-
     private static byte[] Encode(object body) => JsonSerializer.SerializeToUtf8Bytes(body, ApiJson);
 
     private JsonNode Submission<TPayload>(string type, TPayload payload, JobOptions? options)
     {
         var submission = JsonSerializer.SerializeToNode(options ?? new(), ApiJson)!;
         submission["type"] = type;
-        submission["payload"] = JsonSerializer.SerializeToNode(payload, json);
+
+        // Like ASP.NET Core, use the runtime type, so that a payload held in an interface keeps its properties.
+        var isPolymorphic = json.GetTypeInfo(typeof(TPayload)).PolymorphismOptions is not null;
+        submission["payload"] = JsonSerializer.SerializeToNode(payload, isPolymorphic ? typeof(TPayload) : payload?.GetType() ?? typeof(TPayload), json);
         return submission;
     }
 

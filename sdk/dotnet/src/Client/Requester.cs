@@ -6,17 +6,8 @@ namespace Orrery;
 internal sealed record Request(HttpMethod Method, string Path, TimeSpan Timeout, byte[]? Body = null, string? Id = null, TimeSpan Wait = default);
 
 /// <summary>Sends requests with a deadline, a request ID and failover (connections.md, "Retries" and "Errors").</summary>
-internal sealed class Requester(Endpoints endpoints) : IDisposable
+internal sealed class Requester(Endpoints endpoints)
 {
-    private readonly HttpClient http = new(new SocketsHttpHandler
-    {
-        AllowAutoRedirect = false,
-        UseProxy = !endpoints.Addresses.All(a => a.IsLoopback),
-        SslOptions = endpoints.TlsOptions(),
-        PooledConnectionLifetime = TimeSpan.FromMinutes(2), // Follow changes in DNS.
-    })
-    { Timeout = Timeout.InfiniteTimeSpan };
-
     // The index of the address that responded last. Later requests start there, and so avoid a silent node.
     private volatile int preferred;
 
@@ -42,9 +33,9 @@ internal sealed class Requester(Endpoints endpoints) : IDisposable
 
             try
             {
-                using var response = await http.SendAsync(message, thisTry.Token).ConfigureAwait(false);
+                using var response = await endpoints.Http.SendAsync(message, thisTry.Token).ConfigureAwait(false);
                 var body = await response.Content.ReadAsByteArrayAsync(thisTry.Token).ConfigureAwait(false);
-                if (response.IsSuccessStatusCode)
+                if (response.IsSuccessStatusCode && response.Content.Headers.ContentType?.MediaType == "application/json")
                 {
                     preferred = index;
                     return body;
@@ -58,7 +49,7 @@ internal sealed class Requester(Endpoints endpoints) : IDisposable
                     throw error; // This is definite, because the node would have replayed the result of a lost try.
                 }
 
-                var recordedNothing = error.Status < 500 || (isFromNode && error.Status == 503 && error.Code != "outcome_unknown");
+                var recordedNothing = error.Status is >= 300 and < 500 || (isFromNode && error.Status == 503 && error.Code != "outcome_unknown");
                 mayHaveArrived |= content is not null && !recordedNothing;
                 if (error.Status is not (429 or 502 or 503 or 504))
                 {
@@ -85,8 +76,6 @@ internal sealed class Requester(Endpoints endpoints) : IDisposable
             ? new OrreryException("outcome_unknown", $"Request {id} may or may not have been applied. {cause}", failure) { RequestId = id }
             : failure as OrreryException ?? new("unreachable", $"Cannot reach Orrery at {string.Join(", ", endpoints.Addresses.AsEnumerable())}. {cause}", failure);
     }
-
-    public void Dispose() => http.Dispose();
 
     private HttpRequestMessage Build(Request request, Uri address, string id, HttpContent? content)
     {

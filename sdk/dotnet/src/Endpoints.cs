@@ -1,3 +1,4 @@
+using System.Net;
 using System.Net.Security;
 using System.Security.Cryptography.X509Certificates;
 using Microsoft.Extensions.Options;
@@ -5,7 +6,7 @@ using Microsoft.Extensions.Options;
 namespace Orrery;
 
 /// <summary>The addresses and credentials that the client and the agent share (connections.md, "Credentials and proxies").</summary>
-internal sealed class Endpoints
+internal sealed class Endpoints : IDisposable
 {
     private readonly OrreryOptions options;
     private readonly Func<string> token;
@@ -17,13 +18,31 @@ internal sealed class Endpoints
         token = string.IsNullOrEmpty(options.TokenFile) ? () => options.Token?.Trim() ?? "" : Follow(options.TokenFile, "token", ParseToken);
         authorities = string.IsNullOrEmpty(options.CaFile) ? null : Follow(options.CaFile, "PEM certificate", ParseCertificates);
 
+        // These errors must not quote the value, which is a secret.
+        if (token().Any(char.IsControl) || options.Address?.Contains('@') == true)
+        {
+            throw new FormatException("The Orrery token must be a single line, and the address must not contain a user name or password.");
+        }
+
         Addresses = [.. OrreryOptions.SplitList(options.Address).DefaultIfEmpty("http://127.0.0.1:7700").Select(text =>
             Parse(text) ?? throw new FormatException($"The Orrery address \"{text}\" is invalid; use a URL such as https://host:7700."))];
         if (Addresses.FirstOrDefault(a => !MaySendToken(a)) is { } exposed)
         {
             throw new InvalidOperationException($"The Orrery token would be sent unencrypted to {exposed}; use HTTPS, or set Orrery:Insecure.");
         }
+
+        Http = new(new SocketsHttpHandler
+        {
+            AllowAutoRedirect = false,
+            Proxy = new ProxyExceptLoopback(),
+            SslOptions = { RemoteCertificateValidationCallback = authorities is null ? null : IsTrusted },
+            PooledConnectionLifetime = TimeSpan.FromMinutes(2), // Follow changes in DNS.
+        })
+        { Timeout = Timeout.InfiniteTimeSpan };
     }
+
+    /// <summary>The client for every request. It has no timeout, and does not add <see cref="Headers"/>.</summary>
+    public HttpClient Http { get; }
 
     /// <summary>The configured addresses. Each ends with a slash.</summary>
     public Uri[] Addresses { get; }
@@ -47,7 +66,7 @@ internal sealed class Endpoints
         }
     }
 
-    public SslClientAuthenticationOptions TlsOptions() => new() { RemoteCertificateValidationCallback = authorities is null ? null : IsTrusted };
+    public void Dispose() => Http.Dispose();
 
     private bool IsTrusted(object sender, X509Certificate? certificate, X509Chain? chain, SslPolicyErrors errors)
     {
@@ -89,5 +108,15 @@ internal sealed class Endpoints
         X509Certificate2Collection certificates = [];
         certificates.ImportFromPem(pem);
         return certificates.Count > 0 ? certificates : null;
+    }
+
+    /// <summary>A request to a loopback address may carry an unencrypted token, so it must not leave the machine.</summary>
+    private sealed class ProxyExceptLoopback : IWebProxy
+    {
+        public ICredentials? Credentials { get; set; } = HttpClient.DefaultProxy.Credentials;
+
+        public Uri? GetProxy(Uri destination) => HttpClient.DefaultProxy.GetProxy(destination);
+
+        public bool IsBypassed(Uri host) => host.IsLoopback || HttpClient.DefaultProxy.IsBypassed(host);
     }
 }
