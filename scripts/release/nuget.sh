@@ -5,6 +5,7 @@
 #   scripts/release/nuget.sh DIRECTORY
 
 set -euo pipefail
+mkdir -p "$1"
 out=$(realpath "$1")
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
