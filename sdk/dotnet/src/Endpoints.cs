@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Security;
+using System.Security.Authentication;
 using System.Security.Cryptography.X509Certificates;
 using Microsoft.Extensions.Options;
 
@@ -73,12 +74,13 @@ internal sealed class Endpoints : IDisposable
         // The CA file replaces the system's CAs. It does not excuse a wrong host name.
         if (certificate is not X509Certificate2 leaf || chain is null || (errors & ~SslPolicyErrors.RemoteCertificateChainErrors) != 0)
         {
-            return false;
+            throw new AuthenticationException($"The node's certificate is not valid for its address ({errors}).");
         }
 
         chain.ChainPolicy.TrustMode = X509ChainTrustMode.CustomRootTrust;
         chain.ChainPolicy.CustomTrustStore.AddRange(authorities!());
-        return chain.Build(leaf);
+        return chain.Build(leaf) ? true : throw new AuthenticationException(
+            $"The node's certificate is not trusted by {options.CaFile} ({chain.ChainStatus.FirstOrDefault().Status}).");
     }
 
     /// <summary>Reads a file on every use. While a rotation leaves it missing or empty, its last contents stay in use.</summary>

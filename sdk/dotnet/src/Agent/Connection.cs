@@ -21,6 +21,7 @@ internal sealed class Connection : IDisposable
     public Connection(Endpoints endpoints, Uri address, int timeoutMs)
     {
         socket.Options.AddSubProtocol("orrery.v1.json");
+        socket.Options.CollectHttpResponseDetails = true;
         socket.Options.KeepAliveInterval = TimeSpan.Zero; // Heartbeats detect a dead connection.
         foreach (var (name, value) in endpoints.Headers())
         {
@@ -29,7 +30,14 @@ internal sealed class Connection : IDisposable
 
         var url = new UriBuilder(new Uri(address, "v1/agents/connect")) { Scheme = address.Scheme.Replace("http", "ws"), Port = address.Port };
         using var timeout = new CancellationTokenSource(timeoutMs);
-        socket.ConnectAsync(url.Uri, endpoints.Http, timeout.Token).GetAwaiter().GetResult();
+        try
+        {
+            socket.ConnectAsync(url.Uri, endpoints.Http, timeout.Token).GetAwaiter().GetResult();
+        }
+        catch (WebSocketException) when ((int)socket.HttpStatusCode is 401 or 403 or 404)
+        {
+            throw new IOException($"The node returned {(int)socket.HttpStatusCode}; check the token, its agent role and the namespace.");
+        }
 
         received = new byte[MaxFrameBytes];
         Address = address;

@@ -90,7 +90,9 @@ public sealed class OrreryClient
     private async Task<JobInfo> JobRequest(Request request, CancellationToken cancellationToken)
     {
         var body = await requester.SendAsync(request, cancellationToken).ConfigureAwait(false);
-        return JsonSerializer.Deserialize<JobInfo>(body, ApiJson)! with { Json = json };
+        return JsonSerializer.Deserialize<JobInfo>(body, ApiJson) is { Id: > 0 } job
+            ? job with { Json = json }
+            : throw new OrreryException("proxy_error", "The response is not a job; check that the address belongs to an Orrery node.");
     }
 
     private sealed class DurationConverter : JsonConverter<TimeSpan>
