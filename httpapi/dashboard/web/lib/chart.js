@@ -24,6 +24,7 @@ import { isDark } from "./theme.js";
  */
 
 const height = 140;
+const maxBarWidth = 60;
 const day = 86_400_000;
 
 /** A click this many pixels away from a step still opens it, and a shorter drag is a click. */
@@ -78,7 +79,7 @@ function plotOptions(props, root) {
   const { color, borderTopColor, fontFamily } = style(".legend");
   const line = { stroke: borderTopColor, width: 1 };
   const axis = { stroke: color, font: "11px " + fontFamily, grid: line, ticks: { ...line, size: 4 }, gap: 3 };
-  const bars = /** @type {uPlot.Series.PathBuilder} */ (uPlot.paths.bars?.({ size: [0.8, Infinity] }));
+  const bars = /** @type {uPlot.Series.PathBuilder} */ (uPlot.paths.bars?.({ size: [0.8, maxBarWidth] }));
   return {
     width: root.clientWidth,
     height,
@@ -93,7 +94,9 @@ function plotOptions(props, root) {
       {
         ...axis,
         size: 24,
-        space: props.current.step < 60_000 ? 75 : 52,
+        // Even in a chart of few steps, ticks are about one step apart or more.
+        space: (_plot, _axis, _min, _max, width) =>
+          Math.max(props.current.step < 60_000 ? 75 : 52, (0.9 * width) / stepCount(props.current)),
         values: (_plot, ticks, _axis, _space, interval) => ticks.map((at) => formatTick(at, interval)),
       },
       {

@@ -21,8 +21,24 @@ const steps = ["1m", "2m", "5m", "10m", "30m", "1h", "3h", "6h", "12h"];
 const maxSteps = 72;
 
 /**
+ * Removes the gap at the start of a history, which in a new cluster would fill most of a chart.
+ * @param {Api<"History">} history
+ * @returns {Api<"History">}
+ */
+function fromFirstData(history) {
+  const [gap, ...gaps] = history.gaps;
+  if (gap?.since !== history.since || gap.until === history.until) return history;
+
+  const [since, step] = [Date.parse(history.since), parseDuration(history.step)];
+  const skipped = Math.floor((Date.parse(gap.until) - since) / step);
+  const series = history.series.map((s) => (s.points ? { ...s, points: s.points.slice(skipped) } : s));
+  return { ...history, since: toTimestamp(since + skipped * step), gaps, series };
+}
+
+/**
  * Loads the history of the selected time range. It polls, because points appear as time passes. While
- * another range loads, the previous data remains, so that the page keeps its height.
+ * another range loads, the previous data remains, so that the page keeps its height. Except in a
+ * custom range, the history starts at the first data.
  * @param {QueryOf<"GET", "/v1/history">} query
  */
 export function useHistory(query) {
@@ -35,7 +51,7 @@ export function useHistory(query) {
     if (gap && gap.since === history.data?.since) historyStart.value = Date.parse(gap.until);
   }, [history.data]);
   const shown = useRef(/** @type {Api<"History"> | undefined} */ (undefined));
-  if (!history.loading) shown.current = history.data;
+  if (!history.loading) shown.current = history.data && !range.query.until ? fromFirstData(history.data) : history.data;
   return { ...history, data: shown.current };
 }
 

@@ -1,6 +1,5 @@
 // A chart of jobs per second over the last minute. The chart is drawn from the event counts that
-// the change stream reports, so it needs no extra requests. It has no data from before the page was
-// opened.
+// the change stream reports, so it needs no extra requests. It starts when the page is opened.
 
 import { html, useEffect, useMemo } from "../lib/ui.js";
 import { TimeChart } from "../lib/chart.js";
@@ -27,23 +26,23 @@ export function ThroughputChart() {
     [],
   );
   const opened = useMemo(() => Math.floor(Date.now() / 1000), []);
-  const first = Math.floor(now.value / 1000) - windowSeconds;
+  const end = Math.floor(now.value / 1000);
+  const first = Math.max(opened, end - windowSeconds);
   const sum = (/** @type {string[]} */ ...types) =>
-    Array.from({ length: windowSeconds }, (_, i) =>
-      first + i < opened ? null : types.reduce((n, t) => n + (counts.get(first + i)?.[t] ?? 0), 0),
+    Array.from({ length: Math.max(1, end - first) }, (_, i) =>
+      types.reduce((n, t) => n + (counts.get(first + i)?.[t] ?? 0), 0),
     );
   const series = [
     { name: "completed", look: "good", values: sum("job.completed") },
     { name: "retried", look: "waiting", values: sum("job.retrying") },
     { name: "failed", look: "bad", values: sum("job.failed", "job.timed_out") },
   ];
-  const gaps = first < opened ? [[first * 1000, opened * 1000]] : [];
   return html`<${TimeChart}
     label="Jobs per second"
     kind="counts"
     since=${first * 1000}
     step=${1000}
     series=${series}
-    gaps=${gaps}
+    gaps=${[]}
   />`;
 }
