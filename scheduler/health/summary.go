@@ -40,7 +40,7 @@ func Summarize(conditions []api.Condition) []api.Condition {
 			summaries = append(summaries, p.summary())
 		}
 	}
-	slices.SortFunc(summaries, compareImpact)
+	slices.SortFunc(summaries, compareUrgency)
 	return summaries
 }
 
@@ -57,6 +57,19 @@ func SummaryIDs(conditions []api.Condition) map[string]string {
 		}
 	}
 	return ids
+}
+
+// compareUrgency is like compareImpact, but ranks a broken alert first within its severity. Such a
+// condition counts no jobs, but it keeps every other problem from being reported.
+func compareUrgency(a, b api.Condition) int {
+	aIsAlert, bIsAlert := a.Kind == api.ConditionDeliveryFailing, b.Kind == api.ConditionDeliveryFailing
+	switch {
+	case a.Severity != b.Severity, aIsAlert == bIsAlert:
+		return compareImpact(a, b)
+	case aIsAlert:
+		return -1
+	}
+	return 1
 }
 
 // compareImpact orders conditions by severity, and then by the number of affected jobs or other things.

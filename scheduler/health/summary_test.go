@@ -57,6 +57,13 @@ func TestSummarize(t *testing.T) {
 			lists{each(1, "dead_letters", "t", 7, "x"), each(1, "failure_rate", "t", 90, "x"), each(1, "circuit_open", "t", 1, "")},
 			[]string{"circuit_open 3 .*7 jobs failed permanently.*/#/types/t"},
 		},
+		"broken alert": {
+			lists{
+				each(1, "dead_letters", "t", 900, "x"), each(1, "delivery_failing", "", 0, ""),
+				{{ID: "b", Kind: "backup_stale", Severity: api.SeverityWarning}, {ID: "d", Kind: "disk_low", Severity: api.SeverityCritical}},
+			},
+			[]string{"^disk_low", "^delivery_failing", "^backup_stale", "^dead_letters"},
+		},
 		"unrelated": {
 			lists{each(1, "no_agent", "t", 1, api.HealthReasonAgentsCordoned), each(1, "backlog_old", "t", 900, ""), each(1, "agents_offline", "", 2, "")},
 			[]string{"backlog_old 0", "agents_offline 0", "no_agent 0"},
