@@ -169,9 +169,25 @@ func (a *API) unmatchedRouteError(x *rest.Exchange) error {
 	}
 
 	if len(allow) > 0 {
-		return rest.MethodNotAllowed(r.Method, r.URL.Path, strings.Join(allow, ", "))
+		return rest.MethodNotAllowed(r.Method, r.URL.Path, strings.Join(allow, ", "), a.itemPutPath(r.Method, r.URL.Path))
 	}
 	return rest.RouteNotFound(textutil.Excerpt(r.Method), r.URL.Path, a.suggestRoute(r.Method, r.URL.Path))
+}
+
+// itemPutPath returns the path, such as /v1/schedules/{name}, at which PUT creates an item of a
+// collection. It returns "" if there is none, or if method is not an attempt to create an item.
+func (a *API) itemPutPath(method, collection string) string {
+	if method != http.MethodPost && method != http.MethodPut {
+		return ""
+	}
+	for i := range a.routes {
+		rt := &a.routes[i]
+		param, ok := strings.CutPrefix(rt.Path, collection+"/{")
+		if ok && rt.Method == http.MethodPut && !strings.Contains(param, "/") {
+			return rt.Path
+		}
+	}
+	return ""
 }
 
 // suggestRoute returns the route that a mistyped path was meant to be, or "" if there is none.

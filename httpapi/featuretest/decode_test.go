@@ -230,6 +230,18 @@ func TestUnknownRoutes(t *testing.T) {
 			{"PUT", "/v1/jobs/7/cancel", 405, "method_not_allowed", "POST", "POST"},
 			{"OPTIONS", "/v1/jobs", 405, "method_not_allowed", "", "GET, HEAD, POST"},
 			{"POST", "/healthz", 405, "method_not_allowed", "", "GET, HEAD"},
+			{"POST", "/v1/alerts", 405, "method_not_allowed", "use PUT /v1/alerts/{name}", "GET, HEAD"},
+			{"POST", "/v1/channels", 405, "method_not_allowed", "use PUT /v1/channels/{name}", "GET, HEAD"},
+			{"POST", "/v1/identities", 405, "method_not_allowed", "use PUT /v1/identities/{name}", "GET, HEAD"},
+			{"POST", "/v1/namespaces", 405, "method_not_allowed", "use PUT /v1/namespaces/{name}", "GET, HEAD"},
+			{"POST", "/v1/schedules", 405, "method_not_allowed", "use PUT /v1/schedules/{name}", "GET, HEAD"},
+			{"POST", "/v1/secrets", 405, "method_not_allowed", "use PUT /v1/secrets/{name}", "GET, HEAD"},
+			{"POST", "/v1/types", 405, "method_not_allowed", "use PUT /v1/types/{name}", "GET, HEAD"},
+			{"POST", "/v1/workflows", 405, "method_not_allowed", "use PUT /v1/workflows/{name}", "GET, HEAD"},
+			{"POST", "/v1/limits", 405, "method_not_allowed", "use PUT /v1/limits/{key}", "GET, HEAD"},
+			{"PUT", "/v1/schedules", 405, "method_not_allowed", "use PUT /v1/schedules/{name}", "GET, HEAD"},
+			{"DELETE", "/v1/schedules", 405, "method_not_allowed", "allowed methods: GET, HEAD", "GET, HEAD"},
+			{"POST", "/v1/queues", 405, "method_not_allowed", "allowed methods: GET, HEAD", "GET, HEAD"},
 			{"BREW", "/v1/queues", 405, "method_not_allowed", "", "GET, HEAD"},
 		}
 		for _, tt := range tests {

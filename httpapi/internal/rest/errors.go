@@ -136,9 +136,14 @@ func RouteNotFound(method, path, suggestion string) *HTTPError {
 }
 
 // MethodNotAllowed returns a 405 error. The allow argument becomes the value of the Allow header.
-func MethodNotAllowed(method, path, allow string) *HTTPError {
+// If putPath is not empty, the hint suggests creating an item with a PUT request to it.
+func MethodNotAllowed(method, path, allow, putPath string) *HTTPError {
+	hint := "allowed methods: " + allow
+	if putPath != "" {
+		hint = "to create one, use PUT " + putPath + "; this path allows only " + allow
+	}
 	return &HTTPError{
-		Cause:            job.Errorf(job.Invalid, "method_not_allowed", "method %s is not allowed for %s", textutil.Excerpt(method), textutil.Excerpt(path)).WithHint("allowed methods: %s", allow),
+		Cause:            job.Errorf(job.Invalid, "method_not_allowed", "method %s is not allowed for %s", textutil.Excerpt(method), textutil.Excerpt(path)).WithHint("%s", hint),
 		StatusOverride:   http.StatusMethodNotAllowed,
 		allowHeaderValue: allow,
 	}
