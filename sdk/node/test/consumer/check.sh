@@ -17,6 +17,26 @@ test ! -e node_modules/@types/ws
 node exports.cjs
 npm test --silent
 
+# The README's example must work in a project from "npm init -y", which is not an ES module.
+mkdir readme
+(
+	cd readme
+	npm init -y >/dev/null
+	npm install --ignore-scripts --prefer-offline --no-audit --no-fund "$1"
+	awk '/^```/ { file = "" } /^\/\/ [a-z]+\.[a-z]+$/ { file = $2 } file { print >file }' "$sdk/README.md"
+	trap 'kill $(jobs -p); wait' EXIT
+	touch node.log
+	"$ORRERY_BINARY" dev --http 127.0.0.1:0 --data data >node.log &
+	for _ in {1..300}; do
+		ORRERY_ADDR=$(sed -n 's/^Orrery is ready at //p' node.log)
+		if [[ -n $ORRERY_ADDR ]]; then break; fi
+		sleep 0.1
+	done
+	export ORRERY_ADDR=${ORRERY_ADDR:?the node did not start}
+	node worker.mjs &
+	timeout 60 node enqueue.mjs | grep -x 'Hello, Ada!'
+)
+
 mkdir assistant
 cp "$sdk"/../../examples/llm-tool-loop/{*.mjs,package.json} assistant
 (cd assistant && npm install --ignore-scripts --prefer-offline --no-audit --no-fund "@orrery-io/sdk@file:$1" && node --test)
