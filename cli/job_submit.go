@@ -136,7 +136,7 @@ func (a *app) reportSubmittedJob(ctx context.Context, j *job.Job, f submitFlags)
 		a.warnStuckJob(ctx, j) // with --json or --quiet, warn only if the command is about to wait, because it could wait forever
 	}
 	if f.waits() {
-		stop := a.watchPayloadRejection(ctx, j.ID)
+		stop := a.watchWaitingJob(ctx, j.ID, j.State == job.Pending)
 		defer stop()
 	}
 	if f.followLog && !a.out.JSONMode { // JSON output must be a single document
@@ -171,7 +171,7 @@ func (a *app) reportSubmittedJob(ctx context.Context, j *job.Job, f submitFlags)
 	return nil
 }
 
-// warnStuckJob prints a warning if a new job cannot start without intervention. It ignores errors,
+// warnStuckJob prints a warning if a pending job cannot start without intervention. It ignores errors,
 // because the submission has already succeeded.
 func (a *app) warnStuckJob(ctx context.Context, j *job.Job) {
 	if j.State != job.Pending {

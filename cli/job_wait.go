@@ -34,7 +34,7 @@ cancelled.`,
 				waitCtx, cancel = context.WithTimeoutCause(ctx, timeout, timeoutErr)
 				defer cancel()
 			}
-			stop := a.watchPayloadRejection(ctx, id)
+			stop := a.watchWaitingJob(ctx, id, false)
 			j, err := a.client.Wait(waitCtx, id)
 			stop()
 			if err != nil {

@@ -9,9 +9,10 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/output"
 )
 
-// watchPayloadRejection prints one warning if an agent rejects a job's payload before stop is called.
-// Such a job waits for a deployment, so a mistyped payload would otherwise look like a slow job.
-func (a *app) watchPayloadRejection(ctx context.Context, id job.ID) (stop func()) {
+// watchWaitingJob warns, until stop is called, about a job that would otherwise only look slow. It
+// explains once why a pending job is stuck, unless the caller already has. It also prints one warning
+// if an agent rejects the payload, because the job then waits for a deployment.
+func (a *app) watchWaitingJob(ctx context.Context, id job.ID, explained bool) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -24,6 +25,10 @@ func (a *app) watchPayloadRejection(ctx context.Context, id job.ID) (stop func()
 			j, err := a.client.Jobs.Get(ctx, id)
 			if err != nil {
 				continue // the wait reports its own errors
+			}
+			if !explained && j.State == job.Pending {
+				a.warnStuckJob(ctx, j)
+				explained = true
 			}
 			if f := payloadRejection(j); f != nil {
 				a.out.StderrPrintf("warning: job %d is waiting for an agent that accepts its payload: %s\nhint: if the payload is wrong, run %s\n",

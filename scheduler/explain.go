@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/internal/lang/selector"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/text/builtinhint"
 )
 
 // WaitReason describes one condition that prevents a job from being dispatched.
@@ -313,7 +314,7 @@ func (ex *waitExplainer) findAgentOrReasons(row *model.Job, matches selectorMatc
 	if len(candidates) == 0 && holder == "" {
 		text := ExplainMissingHandler(ex.store.Agents(), row.Namespace, row.Spec)
 		if text == "" {
-			text = "no agent is connected"
+			text = "no agent is connected" + builtinhint.Suffix(row.Type)
 		}
 		return []WaitReason{{Kind: api.ReasonNoAgent, Text: text}}, nil
 	}
@@ -407,8 +408,8 @@ func reasonSuffix(text string) string {
 }
 
 // ExplainMissingHandler returns a message for a job that cannot run because no connected agent
-// serves both its type and its queue. If an agent handles a type with a similar name, the message
-// suggests that type.
+// serves both its type and its queue. The message names the flag that enables a built-in type, or else
+// suggests a handled type with a similar name.
 //
 // It returns "" if a connected agent in the namespace serves the job, or if the namespace has no
 // connected agents at all.
@@ -434,7 +435,7 @@ func ExplainMissingHandler(agents []*model.Agent, namespace string, s *model.Spe
 	case handled:
 		return fmt.Sprintf("connected agents handle job type %s, but none of them serves queue %s", s.Type, s.Queue)
 	}
-	return fmt.Sprintf("no connected agent handles jobs of type %s%s", s.Type, textutil.DidYouMean(s.Type, types))
+	return fmt.Sprintf("no connected agent handles jobs of type %s%s", s.Type, cmp.Or(builtinhint.Suffix(s.Type), textutil.DidYouMean(s.Type, types)))
 }
 
 // ExplainUnmatchedSelector returns a message if connected agents serve a job's type and queue, but none

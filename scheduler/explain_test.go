@@ -39,6 +39,8 @@ func TestExplain(t *testing.T) {
 		d := a.acceptOnlyDispatch()
 		wantExplanation(id) // already dispatched
 		wantExplanation(h.submitJob(model.Spec{Type: "walk"}), "no_agent: no connected agent handles jobs of type walk")
+		wantExplanation(h.submitJob(model.Spec{Type: "exec"}), "no_agent: no connected agent handles jobs of type exec; start an agent, or orrery dev, with --exec")
+		wantExplanation(h.submitJob(model.Spec{Type: "http"}), "no_agent: no connected agent handles jobs of type http; start an agent with --http-requests")
 		wantExplanation(h.submitJob(model.Spec{Type: "wrok"}), `no_agent: no connected agent handles jobs of type wrok; did you mean "work"?`)
 		wantExplanation(h.submitJob(model.Spec{Queue: "mail"}), "no_agent: connected agents handle job type work, but none of them serves queue mail")
 

@@ -231,7 +231,7 @@ func (c *Checker) blamePause(n *namespace, found *api.Condition, j *model.Job) b
 func (c *Checker) blameAgents(ctx context.Context, n *namespace, found *api.Condition, j *model.Job) bool {
 	work := budget.New(ctx, selectorBudget)
 	agents, invalid := c.supplyFor(n, j.Queue, handler{j.Type, j.PinnedVersion}, j.Requires, work)
-	reason, fix := explainNoAgent(&query.PendingGroup{PinnedVersion: j.PinnedVersion}, agents, invalid)
+	reason, fix := explainNoAgent(j.Type, &query.PendingGroup{PinnedVersion: j.PinnedVersion}, agents, invalid)
 	if reason == "" || work.Err() != nil {
 		return false
 	}

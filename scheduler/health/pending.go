@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/internal/lang/budget"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/text/builtinhint"
 )
 
 // selectorBudget limits the steps spent on the selectors of one queue and job type.
@@ -87,7 +88,7 @@ func (c *Checker) checkBacklog(ctx context.Context, n *namespace, b backlog, sam
 		if i == 0 {
 			n.checkBacklogAge(b, g, s)
 		}
-		reason, fix := explainNoAgent(g, s, invalid)
+		reason, fix := explainNoAgent(b.jobType, g, s, invalid)
 		if reason == "" || n.now.Sub(g.ReadyAt) < n.settings.HealthGrace/3 {
 			continue
 		}
@@ -144,7 +145,7 @@ func (n *namespace) checkBacklogAge(b backlog, oldest *query.PendingGroup, s sup
 
 // explainNoAgent returns the reason why no agent can take a group's jobs, and the fix. Both are "" if an
 // agent can take them. They name no agent, because a narrowed role can read them.
-func explainNoAgent(g *query.PendingGroup, s supply, selectorErr error) (reason, fix string) {
+func explainNoAgent(jobType string, g *query.PendingGroup, s supply, selectorErr error) (reason, fix string) {
 	switch {
 	case selectorErr != nil:
 		return api.HealthReasonSelectorInvalid, "Change the selector."
@@ -156,6 +157,9 @@ func explainNoAgent(g *query.PendingGroup, s supply, selectorErr error) (reason,
 		return api.HealthReasonAgentsCordoned, "Start or uncordon an agent."
 	case s.mismatched > 0:
 		return api.HealthReasonSelectorUnmatched, "Start or label a matching agent."
+	}
+	if hint := builtinhint.For(jobType); hint != "" {
+		return api.HealthReasonNoHandler, "To enable this built-in type, " + hint + "."
 	}
 	return api.HealthReasonNoHandler, "Start an agent that handles them."
 }

@@ -1,6 +1,7 @@
 package agentapi
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/internal/lang/selector"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/text/builtinhint"
 )
 
 // SelectorParam documents the query parameter that selects agents.
@@ -118,7 +120,7 @@ func (h *Handler) NoAgentForCallError(ctx context.Context, typ string, s *select
 	case err != nil:
 		return err
 	case !slices.Contains(types, typ):
-		return job.Errorf(job.NotFound, "no_agent", "no connected agent handles job type %q%s", typ, textutil.DidYouMean(typ, types)).
+		return job.Errorf(job.NotFound, "no_agent", "no connected agent handles job type %q%s", typ, cmp.Or(builtinhint.Suffix(typ), textutil.DidYouMean(typ, types))).
 			WithHint("list agents and their job types with %s", job.ActionListAgents.Action())
 	case len(matches) == 0:
 		reason := s.DescribeUnknownNames(connected)

@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/text/builtinhint"
 )
 
 const payloadPreviewBytes = 120
@@ -70,7 +71,7 @@ func (h *Handler) pendingReason(x *rest.Exchange, j *model.Job, handled func() m
 		return "the job type is paused"
 	}
 	if !job.LookupType(handled(), j.Type) {
-		return "no agent handles the job type"
+		return "no agent handles the job type" + builtinhint.Suffix(j.Type)
 	}
 	return "waiting for an agent or a limit"
 }

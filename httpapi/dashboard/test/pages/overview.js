@@ -9,6 +9,8 @@ import { until } from "../harness.js";
 export async function first_steps_and_what_needs_attention({ page, api, visit, expectText, runAction, state }) {
   await visit("");
   await page.getByRole("button", { name: "1h", pressed: true }).waitFor();
+  for (const name of ["Completed jobs", "Jobs per second"]) await page.getByRole("slider", { name }).waitFor();
+  assert.equal(await page.locator(".no-data").count(), 0, "the charts must start at the first data");
   await runAction("Submit a job");
   await state("completed");
   await visit("");
@@ -37,6 +39,10 @@ export async function first_steps_and_what_needs_attention({ page, api, visit, e
       return false;
     }),
   );
+
+  const command = await api("POST", "/v1/jobs", { type: "system.ping" });
+  await visit("jobs/" + command.id);
+  await expectText("start an agent with --system");
 
   await visit("events?filter=types%3Dqueue.paused");
   await api("POST", "/v1/queues/default/pause", { reason: "for lunch" });
