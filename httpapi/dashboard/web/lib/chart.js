@@ -84,7 +84,7 @@ function plotOptions(props, root) {
     width: root.clientWidth,
     height,
     ms: 1,
-    padding: [8, 18, 0, 0],
+    padding: [8, 26, 0, 0],
     legend: { show: false },
     scales: {
       x: { range: () => [props.current.since, props.current.since + stepCount(props.current) * props.current.step] },
