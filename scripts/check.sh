@@ -9,13 +9,13 @@
 # --long resumes: it skips the steps and tests that have already passed on identical files.
 #
 # Group ci, for every change:
-#   tests            go test ./...
+#   tests            go test work
 #   modules          the tests of the Go SDK's modules, with the oldest libraries that they allow
 #   generated        generated code and reference pages are up to date
 #   lint             formatting, golangci-lint, ShellCheck, actionlint, go.mod and merge conflict markers
 #   spelling         American spelling in documentation and code
 #   api              api/openapi.json and the public Go packages are compatible with the last release
-#   race             every concurrent package under the race detector (needs a C compiler)
+#   race             cluster, fsm, scheduler, agentconn and the Go agent under the race detector (needs a C compiler)
 #   demo             the README's demo command, and that the binary is static
 #   node             the Node.js SDK's types, lint rules and formatting, and its main tests
 #   python           the main tests of the Python SDK
@@ -28,7 +28,7 @@
 #   long-tests       the Go tests at full size, except those of the next two steps
 #   long-features    server/featuretest at full size, with the disk and recovery tests on real processes
 #   long-upgrade     the frozen fixtures, and rolling upgrades from this source and from the previous release
-#   long-race        the Go tests at their normal size under the race detector
+#   long-race        every concurrent package under the race detector, with tests of normal size
 #   fuzz             every fuzz test, for ORRERY_FUZZ_TIME each (default 5s)
 #   long-chaos       a longer chaos run, and one on a single node
 #   long-chaos-sdks  Python and Node.js handlers that block, fork and crash, under every fault
@@ -171,8 +171,9 @@ use_binary() {
 	[[ -x $ORRERY_BINARY ]] || go build -o "$ORRERY_BINARY" .
 }
 
-step_tests() { go test ./...; }
+step_tests() { go test work; }
 
+# Outside the workspace, each module builds with the versions in its own go.mod.
 step_modules() {
 	local dir
 	for dir in $(scripts/gomod.sh list); do GOWORK=off go -C "$dir" test ./...; done
@@ -235,17 +236,17 @@ race_flags=(-race '-gcflags=modernc.org/'{sqlite/lib,libc}'=-race=false')
 single_threaded='/(api/job|deploy|fsm/(backupfile|command|record)|mutants|workflowtest|internal/([a-z]+/)?(access|apigen|channel|config|crontab|due'
 single_threaded+='|fdbudget|flagtypes|install|jobcodec|layering|model|pattern|payloads|requestlog|scheduleapi|submission|textutil|window|wire|yamldoc))$'
 
-# race_test FLAG... runs the tests of the concurrent packages under the race detector.
+# race_test PATTERNS FLAG... runs the tests of the concurrent packages that match PATTERNS under the race detector.
 #
 # Each package runs on one CPU, because Go 1.26 can crash when two timers of a synctest bubble fire
 # at the same time under the detector. That hides no races: the detector analyzes the happens-before
 # order, so goroutines need not run in parallel.
 race_test() {
-	go list work | grep -vE "$single_threaded" | sort -r | # the slowest packages start first
-		CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 xargs go test "${race_flags[@]}" -vet=off -cpu 1 -timeout 30m "$@"
+	xargs go list <<<"$1" | grep -vE "$single_threaded" | sort -r | # the slowest packages start first
+		CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 xargs go test "${race_flags[@]}" -vet=off -cpu 1 -timeout 30m "${@:2}"
 }
 
-step_race() { race_test -short; }
+step_race() { race_test './cluster/... ./fsm/... ./scheduler/... ./agentconn/... ./sdk/go/agent/... ./sdk/go/internal/...' -short; }
 step_api() { scripts/apicheck.sh; }
 step_spelling() { scripts/spelling.sh; }
 step_node() { use_binary && scripts/sdk-node.sh --short; }
@@ -293,7 +294,7 @@ step_long_upgrade() {
 	long_test ./internal/testing/compat -run '^TestRollingUpgrade$' -from "$tmp/previous/orrery"
 }
 
-step_long_race() { race_test; }
+step_long_race() { race_test work; }
 step_long_dashboard() { use_binary && scripts/dashboard.sh && ORRERY_TEST_LONG=1 scripts/dashboard.sh --simulated; }
 step_long_release() { scripts/release/reproduce.sh && scripts/module.sh; }
 step_long_install() { use_binary && scripts/install-guide.sh; }

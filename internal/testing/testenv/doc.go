@@ -2,7 +2,7 @@
 //
 // The test suite can run at three sizes:
 //
-//   - `go test ./...` runs a small version of every kind of test.
+//   - `go test work` runs a small version of every kind of test.
 //   - `make test-long` sets ORRERY_TEST_LONG=1, which runs the full versions: gigabyte databases,
 //     every time zone, many random seeds.
 //   - `go test -short` shrinks some tests further, and skips those that are too slow for the race
