@@ -1,18 +1,22 @@
-# Pushing a tag publishes a release, once every check has passed. Starting the workflow by hand is a dry run.
+# Runs every check, then pushes the tags, and then publishes the release. A dry run stops after the checks.
 # docs/internals/releasing.md lists the variables and secrets.
 name: Release
+run-name: Release ${{ inputs.version }}${{ inputs.dry-run && ' (dry run)' || '' }}
 
 on:
-  push:
-    tags: ["v[0-9]+.[0-9]+.[0-9]+"]
   workflow_dispatch:
+    inputs:
+      version: {description: "The version, such as 0.1.0", type: string, required: true}
+      dry-run: {description: "Dry run: push no tags and publish nothing", type: boolean, default: true}
 
 permissions:
   contents: read
 
-concurrency: release-${{ github.ref }}
+# Concurrent releases could move `latest` backward.
+concurrency: release
 
 env:
+  RELEASE_VERSION: ${{ inputs.version }}
   IMAGE: ${{ vars.IMAGE }}
   CHART_REPOSITORY: ${{ vars.CHART_REPOSITORY }}
   REGISTRY_USERNAME: ${{ vars.REGISTRY_USERNAME }}
@@ -36,17 +40,19 @@ jobs:
       - uses: actions/setup-go@v6
         with: {go-version: "1.26", check-latest: true, cache: false}
       - uses: mamba-org/setup-micromamba@v3
-      - run: scripts/goreleaser.sh release --clean --timeout 80m --snapshot=${{ github.ref_type != 'tag' }}
+      - name: Tag this clone only, for GoReleaser
+        run: scripts/release/tag.sh "$RELEASE_VERSION"
+      - run: scripts/goreleaser.sh release --clean --timeout 80m
       - run: scripts/release/test-packages.sh dist
       - run: scripts/release/publish.sh --dry-run
       - name: Remove the unpackaged binaries
         run: rm -r dist/*/
       - uses: actions/upload-artifact@v7
-        with: {name: dist, path: dist, compression-level: 0}
+        with: {name: dist, path: dist, compression-level: 0, overwrite: true}
 
-  # Every job that publishes waits for this one. It runs no code from the repository or its dependencies.
+  # Every later job waits for this one. It runs no code from the repository or its dependencies.
   attest:
-    if: github.event_name == 'push'
+    if: ${{ !inputs.dry-run }}
     needs: [ci, long, build]
     runs-on: ubuntu-24.04
     timeout-minutes: 10
@@ -60,9 +66,23 @@ jobs:
       - uses: actions/attest-build-provenance@v3
         with: {subject-checksums: dist/SHA256SUMS}
 
+  # Go's module proxy caches a tag permanently, so the tags wait for every check. Only this job and
+  # publish-github can write to the repository.
+  tag:
+    needs: [attest]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    environment: release
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/checkout@v6
+        with: {fetch-depth: 0}
+      - run: scripts/release/tag.sh "$RELEASE_VERSION" origin
+
   # Each destination is a separate job, so that you can rerun only the one that failed.
   publish:
-    needs: [attest]
+    needs: [tag]
     strategy:
       fail-fast: false
       matrix:
@@ -102,7 +122,7 @@ jobs:
   # npm authenticates the job itself (trusted publishing), which needs npm 11.5.1 or later. No other job may use
   # this environment, because npm would accept its identity token too.
   publish-npm:
-    needs: [attest]
+    needs: [tag]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     environment: npm
@@ -118,22 +138,8 @@ jobs:
         with: {node-version: 24, check-latest: true}
       - run: scripts/release/publish.sh --upload npm
 
-  # Only the remaining jobs can write to the repository.
-  #
-  # The root module cannot be installed until the nested modules have their tags.
-  tag-modules:
-    needs: [attest]
-    runs-on: ubuntu-24.04
-    timeout-minutes: 10
-    environment: release
-    permissions:
-      contents: write
-    steps:
-      - uses: actions/checkout@v6
-      - run: scripts/release/tag-modules.sh "$GITHUB_REF_NAME"
-
   publish-github:
-    needs: [attest]
+    needs: [tag]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     environment: release

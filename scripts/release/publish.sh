@@ -5,6 +5,7 @@
 #   scripts/release/publish.sh --dry-run|--upload [image] [chart] [pypi] [npm] [nuget] [github]
 #
 # The default is every destination. A dry run builds and validates everything, and uploads nothing.
+# An upload is safe to repeat. Only the highest release becomes `latest`.
 #
 # Environment variables:
 #   DIST              the release's directory (default: dist)
@@ -45,6 +46,7 @@ publish_image() {
 	buildah manifest inspect "$list"
 	upload buildah manifest push --all --digestfile "$tmp/pushed" "$list" "docker://$IMAGE:$version"
 	record_digest image "$IMAGE"
+	if $latest; then upload buildah manifest push --all "$list" "docker://$IMAGE:latest"; fi
 	buildah manifest rm "$list"
 }
 
@@ -60,6 +62,7 @@ publish_chart() {
 	record_digest chart "$CHART_REPOSITORY/orrery"
 }
 
+# PyPI accepts a second upload of an identical file.
 publish_pypi() {
 	local twine wheels=("$dist"/orrery_io_bin-*.whl "$dist"/orrery_io-*.whl)
 	twine=$(scripts/tool.sh twine)
@@ -69,16 +72,17 @@ publish_pypi() {
 
 # The platform packages go first, because npm silently skips a missing optional dependency.
 publish_npm() {
-	local file name published
+	local file name published tag=latest
+	$latest || tag=release-${version%.*}
 	for file in "$dist"/orrery-io-{bin-*-*,bin,sdk}-"$version".tgz; do
 		if $dry_run; then
-			npm publish --dry-run --offline --loglevel=error "$file"
+			npm publish --dry-run --tag "$tag" --offline --loglevel=error "$file"
 			continue
 		fi
 		# npm rejects a second upload, so skip the files that an earlier attempt published.
 		name=$(tar -xOf "$file" package/package.json | jq -r .name)
 		published=$(npm view --silent "$name@$version" dist.shasum || true)
-		[[ $(sha1sum <"$file") == "$published  -" ]] || npm publish --access public "$file"
+		[[ $(sha1sum <"$file") == "$published  -" ]] || npm publish --access public --tag "$tag" "$file"
 	done
 }
 
@@ -91,18 +95,26 @@ publish_nuget() {
 		return
 	fi
 	DOTNET_CLI_TELEMETRY_OPTOUT=1 DOTNET_SYSTEM_GLOBALIZATION_INVARIANT=1 "$(scripts/tool.sh dotnet)" nuget push "$package" \
-		--source "${NUGET_SOURCE:?set it to the URL of the feed}" --api-key "${NUGET_API_KEY:?}"
+		--skip-duplicate --source "${NUGET_SOURCE:?set it to the URL of the feed}" --api-key "${NUGET_API_KEY:?}"
 }
 
 publish_github() {
 	local files
+	# gh keeps a release as a draft until it has uploaded every file.
+	if ! $dry_run; then
+		case $(gh release view "v$version" --json isDraft --jq .isDraft || true) in
+		false) return ;;
+		true) gh release delete "v$version" --yes ;;
+		esac
+	fi
+
 	awk -v version="$version" '/^## / { found = $2 == version; next } found' CHANGELOG.md >"$tmp/notes"
 	[[ -s $tmp/notes ]] || fail "CHANGELOG.md has no section for $version; add one"
 	# The changelog's links are relative to the repository.
 	sed -Ei "s|\]\(([^):#][^):]*)\)|](https://github.com/orrery-io/orrery/blob/v$version/\1)|g" "$tmp/notes"
 	printf '\n%s\n' "The image is \`$IMAGE:$version\`, and the Helm chart is \`oci://$CHART_REPOSITORY/orrery\`." >>"$tmp/notes"
 	mapfile -t files < <(awk '{ print $2 }' "$dist/SHA256SUMS")
-	upload gh release create "v$version" --verify-tag --title "Orrery $version" --notes-file "$tmp/notes" \
+	upload gh release create "v$version" --verify-tag --latest="$latest" --title "Orrery $version" --notes-file "$tmp/notes" \
 		"$dist/SHA256SUMS" "${files[@]/#/$dist/}"
 }
 
@@ -111,10 +123,12 @@ version=$(scripts/release/version.sh)
 case ${1-} in
 --dry-run)
 	dry_run=true
+	latest=$(scripts/release/is-latest.sh "$version" .)
 	: "${IMAGE:=localhost/orrery}" "${CHART_REPOSITORY:=localhost/charts}"
 	;;
 --upload)
 	dry_run=false
+	latest=$(scripts/release/is-latest.sh "$version" origin)
 	: "${IMAGE:?set it to HOST/PATH}" "${CHART_REPOSITORY:?set it to HOST/PATH}"
 	jq -e --arg v "$version" '.version == $v and .tag == "v" + $v' "$dist/metadata.json" >/dev/null ||
 		fail "$dist is not a build of the tag v$version; check out the tag and run: scripts/goreleaser.sh release --clean"

@@ -154,6 +154,18 @@ func TestReleaseWaitsForEveryStep(t *testing.T) {
 	}
 }
 
+func TestReleaseTagsBeforePublishing(t *testing.T) {
+	w := readYAML[workflow](t, ".github/workflows/release.yml")
+	if _, ok := w.On["push"]; ok {
+		t.Error("a pushed tag starts a release, so the tag is public before the checks have passed")
+	}
+	for name, job := range w.Jobs {
+		if job.Environment != "" && name != "tag" && !slices.Contains(job.Needs, "tag") {
+			t.Errorf("the job %s does not wait for the tags", name)
+		}
+	}
+}
+
 // filesRunBy returns the files that the code of runner refers to.
 func filesRunBy(t *testing.T, runner string, files []string) (run []string) {
 	t.Helper()
