@@ -2,7 +2,11 @@
 FROM scratch
 
 LABEL org.opencontainers.image.title="Orrery" \
-      org.opencontainers.image.description="A job orchestrator in one binary"
+      org.opencontainers.image.description="A job orchestrator in one binary" \
+      org.opencontainers.image.url="https://github.com/orrery-io/orrery" \
+      org.opencontainers.image.source="https://github.com/orrery-io/orrery" \
+      org.opencontainers.image.documentation="https://github.com/orrery-io/orrery/tree/main/docs" \
+      org.opencontainers.image.licenses="MIT"
 
 COPY root/ /
 # A new named volume inherits the owner of /var/lib/orrery.

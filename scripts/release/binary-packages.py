@@ -15,6 +15,13 @@ from pathlib import Path
 
 SUMMARY = "The binary of the Orrery job orchestrator"
 HOMEPAGE = "https://github.com/orrery-io/orrery"
+URLS = {
+    "Homepage": HOMEPAGE,
+    "Documentation": f"{HOMEPAGE}/tree/main/docs",
+    "Source": HOMEPAGE,
+    "Issues": f"{HOMEPAGE}/issues",
+    "Changelog": f"{HOMEPAGE}/blob/main/CHANGELOG.md",
+}
 README = (
     "This package provides the `orrery` command. Run `orrery dev` to start a node.\n"
     "The SDKs are `orrery-io` on PyPI and `@orrery-io/sdk` on npm.\n"
@@ -35,9 +42,10 @@ def write_wheel(dist: Path, version: str, tags: str, binary: Path, licenses: lis
     """Writes a wheel that installs the binary itself as a script, with no Python wrapper."""
     name = f"orrery_io_bin-{version}"
     info, script = f"{name}.dist-info", f"{name}.data/scripts/{binary.name}"
+    urls = "".join(f"Project-URL: {label}, {url}\n" for label, url in URLS.items())
     metadata = (
         f"Metadata-Version: 2.1\nName: orrery-io-bin\nVersion: {version}\nSummary: {SUMMARY}\n"
-        f"Home-page: {HOMEPAGE}\nLicense: MIT\nDescription-Content-Type: text/markdown\n\n{README}"
+        f"{urls}License: MIT\nDescription-Content-Type: text/markdown\n\n{README}"
     )
     wheel = "Wheel-Version: 1.0\nGenerator: orrery\nRoot-Is-Purelib: false\n"
     wheel += "".join(f"Tag: py3-none-{tag}\n" for tag in tags.split("."))
@@ -59,7 +67,7 @@ def digest(data: bytes) -> str:
 
 
 def write_npm_package(dist: Path, executable: Path, files: list[Path], **manifest: object) -> None:
-    manifest |= {"description": SUMMARY, "license": "MIT", "homepage": HOMEPAGE}
+    manifest |= {"description": SUMMARY, "license": "MIT", "homepage": HOMEPAGE, "bugs": URLS["Issues"]}
     manifest["repository"] = {"type": "git", "url": f"git+{HOMEPAGE}.git"}  # npm compares it with the provenance
     with tempfile.TemporaryDirectory() as directory:
         Path(directory, "package.json").write_text(json.dumps(manifest, indent=2) + "\n")
