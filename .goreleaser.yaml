@@ -1,4 +1,4 @@
-# Run GoReleaser through scripts/goreleaser.sh. See docs/internals/releasing.md.
+# Run GoReleaser through scripts/release/goreleaser.sh. See docs/internals/releasing.md.
 version: 2
 project_name: orrery
 

@@ -8,7 +8,7 @@ build:
 
 # Build the archives, packages and SDKs in dist/. See docs/internals/releasing.md.
 release:
-	scripts/goreleaser.sh release --clean --snapshot
+	scripts/release/goreleaser.sh release --clean --snapshot
 
 # Run the default tests (three to six minutes on two cores).
 test:
@@ -24,7 +24,7 @@ lint:
 generate:
 	go generate -skip 'go test' work
 	go generate -run 'go test' work
-	scripts/generate-types.sh
+	scripts/typegen/generate-types.sh
 
 # Run everything that CI runs. Needs GNU coreutils, a C compiler, Node.js, Python and Chromium.
 check:
@@ -42,7 +42,7 @@ test-mutants:
 # Measure the standard workloads, backups and push delivery. Then compare Orrery with other systems, which needs micromamba and root.
 bench: build
 	scripts/bench.sh ./orrery
-	scripts/bench-backup.sh ./orrery
-	scripts/bench-recovery.py ./orrery
+	scripts/bench/backup.sh ./orrery
+	scripts/bench/recovery.py ./orrery
 	ORRERY_BINARY="$(CURDIR)/orrery" scripts/languages.sh --bench
-	scripts/peers.sh
+	scripts/bench/peers/peers.sh

@@ -2,7 +2,7 @@ version: 2
 
 updates:
   - package-ecosystem: gomod
-    directories: [/, /sdk/relay, /scripts/collector, /scripts/peers]
+    directories: [/, /sdk/relay, /scripts/integration/tracing/collector, /scripts/bench/peers]
     schedule: {interval: weekly}
     cooldown: {default-days: 7}
     ignore:
@@ -22,7 +22,7 @@ updates:
       - /examples/llm-tool-loop
       - /examples/nestjs
       - /httpapi/dashboard
-      - /scripts/applications/node-tools
+      - /scripts/integration/applications/node-tools
       - /scripts/typegen
       - /sdk/node
     schedule: {interval: weekly}
@@ -36,7 +36,7 @@ updates:
       - /examples/django
       - /examples/fastapi
       - /examples/media-pipeline
-      - /scripts/applications/wagtail
+      - /scripts/integration/applications/wagtail
       - /sdk/python
       - /server/featuretest/testdata/tracing
     schedule: {interval: weekly}

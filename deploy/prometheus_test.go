@@ -30,7 +30,7 @@ type monitoredCluster struct {
 func TestPrometheusScrapesACluster(t *testing.T) {
 	prometheus := os.Getenv("ORRERY_TEST_PROMETHEUS")
 	if prometheus == "" {
-		t.Skip("run scripts/prometheus.sh")
+		t.Skip("run scripts/integration/prometheus.sh")
 	}
 	c := &monitoredCluster{t: t, dir: t.TempDir(), binary: os.Getenv("ORRERY_BINARY")}
 	c.startNodes()

@@ -59,7 +59,7 @@ as_benchmark() {
 		$2 ~ /^p(50|99)_ms/ { print name, 1, $3, stage "_" $2 }'
 }
 
-go build -o "$work/cluster-plan" scripts/cluster-plan.go
+go build -o "$work/cluster-plan" scripts/lib/cluster-plan.go
 order=("${binaries[@]}")
 for ((round = 1; round <= ${ROUNDS:-6}; round++)); do
 	for size in ${NODES:-1 3}; do

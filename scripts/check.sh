@@ -224,7 +224,7 @@ step_generated() {
 	go generate -run 'go test' work
 	files '*_gen.go' '*_gen_test.go' api/openapi.json api/resources.schema.json docs/reference | xargs -0 -r sha256sum | sort >"$tmp/after"
 	diff "$tmp/before" "$tmp/after" || fail "the generated code was out of date and has now been updated"
-	scripts/generate-types.sh --check
+	scripts/typegen/generate-types.sh --check
 	echo "$(wc -l <"$tmp/after") generated files are up to date"
 }
 
@@ -247,7 +247,7 @@ race_test() {
 }
 
 step_race() { race_test './cluster/... ./fsm/... ./scheduler/... ./agentconn/... ./sdk/go/agent/... ./sdk/go/internal/...' -short; }
-step_api() { scripts/apicheck.sh; }
+step_api() { scripts/apicheck/apicheck.sh; }
 step_spelling() { scripts/spelling.sh; }
 step_node() { use_binary && scripts/sdk-node.sh --short; }
 step_python() { use_binary && scripts/sdk-python.sh --short; }
@@ -256,7 +256,7 @@ step_docs() { use_binary && scripts/docs.sh README.md docs/getting-started/{quic
 step_chaos() { scripts/chaos.sh --quick --duration 20s; }
 step_demo() {
 	use_binary
-	if [[ $(go env GOOS) == linux ]]; then go run scripts/static.go "$ORRERY_BINARY"; fi
+	if [[ $(go env GOOS) == linux ]]; then go run scripts/lib/static.go "$ORRERY_BINARY"; fi
 	timeout --foreground -k 10 300 go run . demo --exit
 }
 
@@ -296,10 +296,10 @@ step_long_upgrade() {
 
 step_long_race() { race_test work; }
 step_long_dashboard() { use_binary && scripts/dashboard.sh && ORRERY_TEST_LONG=1 scripts/dashboard.sh --simulated; }
-step_long_release() { scripts/release/reproduce.sh && scripts/module.sh; }
-step_long_install() { use_binary && scripts/install-guide.sh; }
+step_long_release() { scripts/release/reproduce.sh && scripts/release/module.sh; }
+step_long_install() { use_binary && scripts/integration/install-guide/install-guide.sh; }
 step_long_systemd() { use_binary && scripts/release/systemd.sh "$ORRERY_BINARY"; }
-step_long_outage() { use_binary && scripts/outage.sh; }
+step_long_outage() { use_binary && scripts/integration/outage/outage.sh; }
 step_long_node() { use_binary && ORRERY_TEST_LONG=1 scripts/sdk-node.sh; }
 step_long_chaos() { scripts/chaos.sh --quick && scripts/chaos.sh --single; }
 step_long_chaos_sdks() { scripts/chaos.sh --sdks-full; }
@@ -307,17 +307,17 @@ step_long_chaos_trees() { scripts/chaos.sh --trees; }
 step_long_chaos_push() { scripts/chaos.sh --push; }
 step_long_chaos_backup() { scripts/chaos.sh --backup; }
 step_long_power() { ORRERY_BINARY='' scripts/chaos.sh --power; } # a chaos build truncates its log more often
-step_long_drill() { use_binary && scripts/drill.sh; }
+step_long_drill() { use_binary && scripts/integration/drill/drill.sh; }
 step_long_python() {
 	use_binary
 	ORRERY_TEST_LONG=1 scripts/sdk-python.sh
 	scripts/sdk-python.sh --runtimes
-	timeout --foreground -k 10 900 scripts/python-wheel.sh
+	timeout --foreground -k 10 900 scripts/release/python-wheel.sh
 }
 step_long_docs() {
 	use_binary
 	scripts/docs.sh
-	timeout --foreground -k 10 900 scripts/examples.sh
+	timeout --foreground -k 10 900 scripts/integration/examples.sh
 	timeout --foreground -k 10 300 scripts/cluster.sh --check --base-port 27700
 }
 
@@ -351,7 +351,7 @@ step_fuzz() {
 			part "$pkg $name" fuzz_one "$pkg" "$name"
 			count=$((count + 1))
 		done < <(cd "$pkg" && "$tmp/fuzz.test" -test.list '^Fuzz' | grep '^Fuzz')
-	done < <(git grep -l --untracked '^func Fuzz' -- '*_test.go' ':!scripts/peers' ':!sdk/relay' | xargs -r -n1 dirname | sort -u | sed 's|^|./|')
+	done < <(git grep -l --untracked '^func Fuzz' -- '*_test.go' ':!scripts/bench/peers' ':!sdk/relay' | xargs -r -n1 dirname | sort -u | sed 's|^|./|')
 	((count > 0)) || fail "found no fuzz tests"
 	echo "$count fuzz tests"
 }
@@ -362,21 +362,21 @@ step_relay() {
 	go -C sdk/relay vet
 	go -C sdk/relay test
 }
-step_long_relay() { use_binary && scripts/relay.sh; }
-step_long_applications() { use_binary && scripts/applications.sh; }
+step_long_relay() { use_binary && scripts/integration/relay.sh; }
+step_long_applications() { use_binary && scripts/integration/applications/applications.sh; }
 step_long_dotnet() { use_binary && scripts/sdk-dotnet.sh; }
 step_long_languages() { use_binary && scripts/languages.sh; }
-step_long_containers() { use_binary && scripts/containers.sh; }
-step_long_exec_image() { use_binary && scripts/containers/exec.sh; }
-step_long_crontab() { use_binary && scripts/crontab.sh; }
-step_long_tracing() { use_binary && scripts/tracing.sh; }
-step_long_prometheus() { use_binary && scripts/prometheus.sh; }
-step_long_platforms() { use_binary && scripts/platforms.sh; }
+step_long_containers() { use_binary && scripts/integration/containers/containers.sh; }
+step_long_exec_image() { use_binary && scripts/integration/containers/exec.sh; }
+step_long_crontab() { use_binary && scripts/integration/crontab.sh; }
+step_long_tracing() { use_binary && scripts/integration/tracing/tracing.sh; }
+step_long_prometheus() { use_binary && scripts/integration/prometheus.sh; }
+step_long_platforms() { use_binary && scripts/integration/platforms/platforms.sh; }
 
 step_bench_tools() {
-	go -C scripts/peers mod tidy -diff || fail "to fix: cd scripts/peers && go mod tidy"
-	go -C scripts/peers vet ./...
-	go -C scripts/peers test ./...
+	go -C scripts/bench/peers mod tidy -diff || fail "to fix: cd scripts/bench/peers && go mod tidy"
+	go -C scripts/bench/peers vet ./...
+	go -C scripts/bench/peers test ./...
 	use_binary
 	ROUNDS=1 timeout --foreground -k 10 300 scripts/bench.sh "$ORRERY_BINARY" -- e2e --realistic --duration=1s
 }

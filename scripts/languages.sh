@@ -40,8 +40,8 @@ within() {
 	waited=$(((${EPOCHREALTIME/[.,]/} - start) / 1000))
 }
 
-source scripts/languages/servers.sh
-source scripts/languages/checks.sh
+source scripts/integration/languages/servers.sh
+source scripts/integration/languages/checks.sh
 
 # sign KEY AGE BODY sets headers to the arguments for a request that was signed AGE seconds ago.
 sign() {

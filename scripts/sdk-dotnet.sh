@@ -14,8 +14,8 @@ if [[ -z ${ORRERY_BINARY-} ]]; then
 fi
 CGO_ENABLED=0 go build -trimpath -o "$tmp/conformance" ./internal/cmd/conformance
 unset ORRERY_ADDR ORRERY_NAMESPACE ORRERY_TOKEN ORRERY_TOKEN_FILE ORRERY_CA_FILE
-# shellcheck source=scripts/dotnet-env.sh
-source scripts/dotnet-env.sh
+# shellcheck source=scripts/lib/dotnet-env.sh
+source scripts/lib/dotnet-env.sh
 
 scripts/release/nuget.sh "$tmp/feed"
 for directory in sdk/dotnet examples/dotnet; do

@@ -61,7 +61,7 @@ check_conformance() {
 }
 
 export ORRERY_TEST_CLUSTER_PLAN=$tmp/cluster-plan
-CGO_ENABLED=0 go build -trimpath -o "$ORRERY_TEST_CLUSTER_PLAN" scripts/cluster-plan.go
+CGO_ENABLED=0 go build -trimpath -o "$ORRERY_TEST_CLUSTER_PLAN" scripts/lib/cluster-plan.go
 CGO_ENABLED=0 go build -trimpath -o "$tmp/conformance" ./internal/cmd/conformance
 
 cd sdk/node

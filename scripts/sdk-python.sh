@@ -24,7 +24,7 @@ if [[ -z ${ORRERY_BINARY:-} ]]; then
 	export ORRERY_BINARY=$tmp/orrery
 fi
 export ORRERY_TEST_CLUSTER_PLAN=$tmp/cluster-plan
-CGO_ENABLED=0 go build -trimpath -o "$ORRERY_TEST_CLUSTER_PLAN" scripts/cluster-plan.go
+CGO_ENABLED=0 go build -trimpath -o "$ORRERY_TEST_CLUSTER_PLAN" scripts/lib/cluster-plan.go
 export ORRERY_TEST_CONFORMANCE=$tmp/conformance
 CGO_ENABLED=0 go build -trimpath -o "$ORRERY_TEST_CONFORMANCE" ./internal/cmd/conformance
 

@@ -54,7 +54,7 @@ jobs:
           path: |
             /go/pkg/mod
             ~/.cache/go-build
-          key: go-${{ matrix.step }}-${{ hashFiles('**/go.sum', 'tools.sum', 'scripts/apicheck.sum') }}
+          key: go-${{ matrix.step }}-${{ hashFiles('**/go.sum', 'tools.sum', 'scripts/apicheck/apicheck.sum') }}
       - uses: mamba-org/setup-micromamba@v3
       - run: .ci/run "$STEP"
         env:

@@ -42,5 +42,5 @@ jobs:
         with: {persist-credentials: false}
       - uses: actions/setup-go@v6
         with: {go-version: "1.26"}
-      - run: scripts/smoke.sh
+      - run: scripts/integration/platforms/smoke.sh
         shell: bash

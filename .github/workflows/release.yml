@@ -42,7 +42,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v3
       - name: Tag this clone only, for GoReleaser
         run: scripts/release/tag.sh "$RELEASE_VERSION"
-      - run: scripts/goreleaser.sh release --clean --timeout 80m
+      - run: scripts/release/goreleaser.sh release --clean --timeout 80m
       - run: scripts/release/test-packages.sh dist
       - run: scripts/release/publish.sh --dry-run
       - name: Remove the unpackaged binaries

@@ -1,4 +1,4 @@
-# Build this image with scripts/image.sh, which prepares the build context.
+# Build this image with scripts/release/image.sh, which prepares the build context.
 FROM scratch
 
 LABEL org.opencontainers.image.title="Orrery" \

@@ -19,7 +19,7 @@ func TestProgramOpensTheGuide(t *testing.T) {
 // To see both sizes, run "go test -v ./examples/email".
 func TestNoLongerThanRiver(t *testing.T) {
 	lines, tokens := measure(read(t, "main.go"))
-	riverLines, riverTokens := measure(read(t, "../../scripts/peers/apps/river-email/main.go"))
+	riverLines, riverTokens := measure(read(t, "../../scripts/bench/peers/apps/river-email/main.go"))
 	t.Logf("Orrery: %d lines, %d tokens; River: %d lines, %d tokens", lines, tokens, riverLines, riverTokens)
 	if lines > riverLines || tokens > riverTokens {
 		t.Error("the program is longer than its River equivalent")

@@ -42,7 +42,7 @@
 //   - action.js: Actions renders buttons with confirmation, undo and an equivalent command line; mutate sends other writes
 //   - api.js: path, request, get, send and Problem, for direct requests; access.js: hasPermission, for a target as in roles.js
 //   - link.js: Link, for a link that some of a page's users may not follow; list-scope.js: filters for narrowed roles
-//   - api_gen.js and api_gen.d.ts: field lists and types generated from api/openapi.json by scripts/generate-types.sh
+//   - api_gen.js and api_gen.d.ts: field lists and types generated from api/openapi.json by scripts/typegen/generate-types.sh
 //   - routes.d.ts: derives the types of a request's query, body and response from its route
 //   - filter.js: Filter, an input for a route's filter syntax with completion from the OpenAPI document
 //   - form.js: SchemaField renders a form from a JSON Schema (openapi.js loads the API's); json-view.js: JsonView

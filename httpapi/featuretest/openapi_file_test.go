@@ -13,7 +13,7 @@ import (
 
 //go:generate go test -run ^TestOpenAPIFile$ -update .
 
-// openAPIFile is the checked-in document from which scripts/generate-types.sh generates the
+// openAPIFile is the checked-in document from which scripts/typegen/generate-types.sh generates the
 // types of the Python SDK, the Node.js SDK and the dashboard.
 const openAPIFile = "../../api/openapi.json"
 

@@ -1,4 +1,4 @@
-// Package workload is the load driver of `orrery bench` and scripts/peers. It knows nothing about the
+// Package workload is the load driver of `orrery bench` and scripts/bench/peers. It knows nothing about the
 // system that it measures. A Driver sends requests, Measure takes a sample at each end of the measured
 // interval, a Histogram records latencies, and a Generator makes the content of jobs.
 //

@@ -11,8 +11,8 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
-# shellcheck source=scripts/dotnet-env.sh
-source scripts/dotnet-env.sh
+# shellcheck source=scripts/lib/dotnet-env.sh
+source scripts/lib/dotnet-env.sh
 
 # Build from a copy of the tracked files, so that stale build output is not packaged.
 git ls-files -z sdk/dotnet | xargs -0 cp --parents --no-preserve=mode -t "$tmp"

@@ -40,7 +40,7 @@ publish_image() {
 	for archive in "$dist"/orrery_*_linux_*.tar.gz; do
 		arch=$(basename "${archive##*_}" .tar.gz)
 		tar -xzf "$archive" -C "$tmp" orrery
-		BUILDER=buildah GOARCH=$arch ORRERY_BINARY=$tmp/orrery scripts/image.sh "$list-$arch"
+		BUILDER=buildah GOARCH=$arch ORRERY_BINARY=$tmp/orrery scripts/release/image.sh "$list-$arch"
 		buildah manifest add "$list" "containers-storage:$list-$arch"
 	done
 	buildah manifest inspect "$list"
@@ -131,7 +131,7 @@ case ${1-} in
 	latest=$(scripts/release/is-latest.sh "$version" origin)
 	: "${IMAGE:?set it to HOST/PATH}" "${CHART_REPOSITORY:?set it to HOST/PATH}"
 	jq -e --arg v "$version" '.version == $v and .tag == "v" + $v' "$dist/metadata.json" >/dev/null ||
-		fail "$dist is not a build of the tag v$version; check out the tag and run: scripts/goreleaser.sh release --clean"
+		fail "$dist is not a build of the tag v$version; check out the tag and run: scripts/release/goreleaser.sh release --clean"
 	;;
 *) fail "the first argument must be --dry-run or --upload" ;;
 esac

@@ -15,8 +15,8 @@ mkdir "$tmp/tree"
 git ls-files -z --cached --others --exclude-standard | (umask 077 && xargs -0 cp --parents -t "$tmp/tree")
 echo "gitdir: $(git rev-parse --absolute-git-dir)" >"$tmp/tree/.git"
 
-DIST=$tmp/one scripts/goreleaser.sh release --snapshot --parallelism 1
-DIST=$tmp/two "$tmp/tree/scripts/goreleaser.sh" release --snapshot --parallelism 1
+DIST=$tmp/one scripts/release/goreleaser.sh release --snapshot --parallelism 1
+DIST=$tmp/two "$tmp/tree/scripts/release/goreleaser.sh" release --snapshot --parallelism 1
 diff "$tmp"/{one,two}/SHA256SUMS
 (cd "$tmp/two" && sha256sum --check --strict SHA256SUMS)
 for suffix in tar.gz deb rpm cdx.json whl tgz nupkg; do

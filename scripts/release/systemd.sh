@@ -155,7 +155,7 @@ cleanup() {
 }
 trap cleanup EXIT
 
-"$(dirname "${BASH_SOURCE[0]}")/../package.sh" "$1" "$tmp"
+"$(dirname "${BASH_SOURCE[0]}")/package.sh" "$1" "$tmp"
 cp "${BASH_SOURCE[0]}" "$tmp/test.sh"
 (
 	echo $BASHPID >"$cgroup/cgroup.procs"

@@ -24,7 +24,7 @@ SECONDS=0
 "$python" -m venv --without-pip .venv
 pip_install() { "$python" -m pip --python .venv/bin/python install --quiet --no-index --find-links "$dist" "$@"; }
 pip_install --no-deps orrery-io
-"$python" "$repo/scripts/python-link.py" .venv/lib/python*/site-packages orrery-io pytest
+"$python" "$repo/scripts/lib/python-link.py" .venv/lib/python*/site-packages orrery-io pytest
 pip_install 'orrery-io[bin]'
 pip_install --dry-run --no-deps --target musl --platform "musllinux_1_1_$(uname -m)" orrery-io-bin
 isolated .venv/bin/orrery --version

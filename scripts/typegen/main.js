@@ -20,7 +20,7 @@ for (const [path, generate] of Object.entries(generators)) {
   const text = await generate();
   if (existsSync(file) && readFileSync(file, "utf8") === text) continue;
   if (process.argv.includes("--check")) {
-    console.error(`${path} is out of date; run scripts/generate-types.sh`);
+    console.error(`${path} is out of date; run scripts/typegen/generate-types.sh`);
     process.exitCode = 1;
   } else {
     writeFileSync(file, text);

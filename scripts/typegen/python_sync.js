@@ -22,7 +22,7 @@ const replacements = [
 function convert(name) {
   let text = readFileSync(new URL(name, sourceDirectory), "utf8");
   for (const [pattern, replacement] of replacements) text = text.replace(pattern, replacement);
-  return `# Code generated from ../aio/${name} by scripts/generate-types.sh. DO NOT EDIT.\n\n${text}`;
+  return `# Code generated from ../aio/${name} by scripts/typegen/generate-types.sh. DO NOT EDIT.\n\n${text}`;
 }
 
 /** Maps the path of each file of the synchronous client to a function that returns its text. */

@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 
 export const document = JSON.parse(readFileSync(new URL("../../api/openapi.json", import.meta.url), "utf8"));
 
-export const header = "Code generated from api/openapi.json by scripts/generate-types.sh. DO NOT EDIT.";
+export const header = "Code generated from api/openapi.json by scripts/typegen/generate-types.sh. DO NOT EDIT.";
 
 /** Returns the name of the schema that a $ref points to. */
 export const refName = (ref) => ref.split("/").pop();

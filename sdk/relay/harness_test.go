@@ -34,7 +34,7 @@ func check(t *testing.T, err error) {
 func requireEnv(t *testing.T, name string) string {
 	t.Helper()
 	if os.Getenv(name) == "" {
-		t.Skipf("%s is not set; run scripts/relay.sh", name)
+		t.Skipf("%s is not set; run scripts/integration/relay.sh", name)
 	}
 	return os.Getenv(name)
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// These tests use a fake engine. scripts/containers/exec.sh tests Docker and Podman.
+// These tests use a fake engine. scripts/integration/containers/exec.sh tests Docker and Podman.
 
 // useFakeEngine installs a docker command that runs the script for "run". It returns the directory for
 // containers, and a function that returns the arguments of all calls.

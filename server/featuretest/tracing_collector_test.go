@@ -33,7 +33,7 @@ service: {pipelines: {traces: {receivers: [otlp], exporters: [otlp_http]}}}
 
 func TestCollectorReceivesOneTrace(t *testing.T) {
 	if os.Getenv("ORRERY_TEST_COLLECTOR") == "" {
-		t.Skip("run this test with scripts/tracing.sh")
+		t.Skip("run this test with scripts/integration/tracing/tracing.sh")
 	}
 	spans, orrery := newSpanReceiver(t), os.Getenv("ORRERY_BINARY")
 	receiver := httptest.NewServer(spans)

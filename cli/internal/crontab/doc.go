@@ -11,5 +11,5 @@
 //   - resources.go builds and encodes schedules and alerts.
 //   - system.go finds crontabs and detects the settings of the local machine.
 //
-// scripts/crontab.sh compares imported jobs with the jobs that Debian's cron runs.
+// scripts/integration/crontab.sh compares imported jobs with the jobs that Debian's cron runs.
 package crontab

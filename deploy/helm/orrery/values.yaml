@@ -1,7 +1,7 @@
 # See docs/operations/kubernetes.md.
 
 image:
-  # Required. An image that you built with scripts/image.sh and pushed.
+  # Required. An image that you built with scripts/release/image.sh and pushed.
   repository: ""
   # The default is the chart's appVersion. To pin a digest, use TAG@sha256:DIGEST.
   tag: ""

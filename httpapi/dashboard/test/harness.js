@@ -53,7 +53,7 @@ async function start(args, ready, env = process.env) {
  * @param {number} size
  */
 export function planCluster(dir, size) {
-  const command = ["run", "scripts/cluster-plan.go", binaryPath, dir, String(size)];
+  const command = ["run", "scripts/lib/cluster-plan.go", binaryPath, dir, String(size)];
   const plan = execFileSync("go", command, { cwd: join(import.meta.dirname, "../../.."), encoding: "utf8" });
   const lines = plan.trimEnd().split("\n");
   return lines.map((line) => line.split("\t")).map(([url = "", ...args]) => ({ url, args }));

@@ -1,4 +1,4 @@
-// Tests of the charts, against a node that has restored the backup from scripts/history-backup.go.
+// Tests of the charts, against a node that has restored the backup from scripts/lib/history-backup.go.
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
@@ -43,7 +43,7 @@ export async function openHistoryTab(browser, cluster) {
   if (!nodeUrl) {
     const [source, data] = [mkdtempSync(join(cluster.data, "source-")), mkdtempSync(join(cluster.data, "history-"))];
     const cwd = join(import.meta.dirname, "../../..");
-    execFileSync("go", ["run", "scripts/history-backup.go", source, new Date(incident).toISOString()], { cwd });
+    execFileSync("go", ["run", "scripts/lib/history-backup.go", source, new Date(incident).toISOString()], { cwd });
     nodeUrl = (await startNodeFromBackup(data, join(source, "backup.db"))).url;
   }
   const tab = await openTab(browser, nodeUrl, "default", timeZone);

@@ -16,12 +16,12 @@ import (
 const repoRoot = "../../.."
 
 // manualScripts are benchmarks and debugging tools, which no workflow has to run.
-var manualScripts = []string{"scripts/bench-*", "scripts/cloud.sh", "scripts/compare-ansible.sh", "scripts/peers.sh", "scripts/stress.sh"}
+var manualScripts = []string{"scripts/bench/*.sh", "scripts/bench/*/*.sh", "scripts/stress.sh"}
 
 // indirectRuns lists the files that run without being named, and the code that finds them.
 var indirectRuns = []struct{ files, runner, code string }{
-	{"scripts/applications/*.sh", "scripts/applications.sh", "set -- scripts/applications/*.sh"},
-	{"scripts/applications/wagtail/test_*.py", "scripts/applications/wagtail.sh", "-m pytest"},
+	{"scripts/integration/applications/*.sh", "scripts/integration/applications/applications.sh", "set -- scripts/integration/applications/*.sh"},
+	{"scripts/integration/applications/wagtail/test_*.py", "scripts/integration/applications/wagtail.sh", "-m pytest"},
 	{"sdk/python/tests/test_*.py", "scripts/sdk-python.sh", "for file in tests/test_*.py"},
 	{"sdk/node/test/openapi/*.test.ts", "sdk/node/test/openapi/check.sh", "dist/*.test.js"},
 	{"sdk/node/package.json", "scripts/sdk-node.sh", "npm test"},
@@ -29,8 +29,8 @@ var indirectRuns = []struct{ files, runner, code string }{
 	{"httpapi/dashboard/package.json", "scripts/dashboard.sh", "npm run --silent check"},
 	{"examples/express/src/app.test.ts", "sdk/node/test/consumer/check.sh", "npm test"},
 	{"examples/llm-tool-loop/*.test.mjs", "sdk/node/test/consumer/check.sh", "examples/llm-tool-loop/"},
-	{"examples/django/test_*.py", "scripts/python-wheel.sh", "for example in django fastapi"},
-	{"examples/fastapi/test_*.py", "scripts/python-wheel.sh", "for example in django fastapi"},
+	{"examples/django/test_*.py", "scripts/release/python-wheel.sh", "for example in django fastapi"},
+	{"examples/fastapi/test_*.py", "scripts/release/python-wheel.sh", "for example in django fastapi"},
 	{"examples/media-pipeline/test_*.py", "sdk/python/tests/test_examples.py", `"media-pipeline"`},
 	{"examples/saga/test_*.py", "sdk/python/tests/test_examples.py", `"saga"`},
 }
@@ -205,7 +205,7 @@ func TestEveryScriptAndTestFileRuns(t *testing.T) {
 		}
 	}
 	// With arguments, these scripts run only some of their tests.
-	for _, script := range []string{"applications", "dashboard", "sdk-dotnet", "sdk-node", "sdk-python"} {
+	for _, script := range []string{"integration/applications/applications", "dashboard", "sdk-dotnet", "sdk-node", "sdk-python"} {
 		if !regexp.MustCompile(`scripts/` + script + `\.sh(;|\n| &&)`).MatchString(readFile(t, "scripts/check.sh")) {
 			t.Errorf("no step runs scripts/%s.sh without arguments", script)
 		}

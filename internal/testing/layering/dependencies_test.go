@@ -121,7 +121,7 @@ func TestEveryDependencyIsDocumented(t *testing.T) {
 	if len(tools.Tool) == 0 {
 		t.Error("tools.mod declares no tools")
 	}
-	tools.Tool = append(tools.Tool, readModFile(t, "scripts/apicheck.mod").Tool...)
+	tools.Tool = append(tools.Tool, readModFile(t, "scripts/apicheck/apicheck.mod").Tool...)
 	text, err := os.ReadFile(filepath.Join(repoRoot, "sdk", "node", "package.json"))
 	if err != nil {
 		t.Fatal(err)

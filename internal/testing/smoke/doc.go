@@ -1,5 +1,5 @@
 // Package smoke tests the parts of the CLI and the agent that depend on the operating system. Run it with
-// scripts/smoke.sh or scripts/platforms.sh, which set these variables:
+// scripts/integration/platforms/smoke.sh or scripts/integration/platforms/platforms.sh, which set these variables:
 //
 //   - ORRERY_SMOKE_BINARY is the binary to test.
 //   - ORRERY_ADDR is a node. Without one, as on a Windows machine, the tests that need it are skipped.

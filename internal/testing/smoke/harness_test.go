@@ -46,7 +46,7 @@ func TestMain(m *testing.M) {
 func requireEnv(t *testing.T, name string) string {
 	t.Helper()
 	if os.Getenv(name) == "" {
-		t.Skipf("%s is not set; see scripts/smoke.sh", name)
+		t.Skipf("%s is not set; see scripts/integration/platforms/smoke.sh", name)
 	}
 	return os.Getenv(name)
 }

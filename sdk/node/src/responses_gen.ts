@@ -1,4 +1,4 @@
-// Code generated from api/openapi.json by scripts/generate-types.sh. DO NOT EDIT.
+// Code generated from api/openapi.json by scripts/typegen/generate-types.sh. DO NOT EDIT.
 
 import type { ID } from "./scalars.js";
 

@@ -72,7 +72,7 @@ export interface Node {
 export async function startCluster(count: number): Promise<Node[]> {
 	const dir = mkdtempSync(join(tempDir, "cluster-"));
 	const prebuilt = process.env["ORRERY_TEST_CLUSTER_PLAN"];
-	const goArgs = prebuilt ? [] : ["run", "scripts/cluster-plan.go"];
+	const goArgs = prebuilt ? [] : ["run", "scripts/lib/cluster-plan.go"];
 	const plan = await execute(prebuilt || "go", [...goArgs, binary(), dir, String(count)], {
 		cwd: repositoryDir,
 	});

@@ -80,7 +80,7 @@ class Cluster:
         """
         data = tempfile.mkdtemp(dir=self.directory)
         built = os.getenv("ORRERY_TEST_CLUSTER_PLAN")
-        command = [*([built] if built else ["go", "run", "scripts/cluster-plan.go"]), binary(), data, str(size)]
+        command = [*([built] if built else ["go", "run", "scripts/lib/cluster-plan.go"]), binary(), data, str(size)]
         plan = [line.split("\t") for line in subprocess.check_output(command, cwd=ROOT, text=True).splitlines()]
         self.addresses = [node[0] for node in plan]
         self._arguments = [node[1:] for node in plan]

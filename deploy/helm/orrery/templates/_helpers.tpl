@@ -48,7 +48,7 @@ The argument has the keys root, name, selector, and layers: a list of values, wi
 
 {{/* The component of the nodes, as YAML. */}}
 {{- define "orrery.server" -}}
-{{- $_ := required "set image.repository to an image that you built with scripts/image.sh" .Values.image.repository }}
+{{- $_ := required "set image.repository to an image that you built with scripts/release/image.sh" .Values.image.repository }}
 {{- $_ := required "set server.keysSecret to a Secret with the files from deploy/create-keys.sh" .Values.server.keysSecret }}
 {{- $rebuild := .Values.server.rebuild | default dict }}
 {{- if or $rebuild.at $rebuild.keySecret }}

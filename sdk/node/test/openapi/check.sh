@@ -8,6 +8,6 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
 root=../../../..
 
-"$root/scripts/generate-types.sh" --client >api_gen.d.ts
+"$root/scripts/typegen/generate-types.sh" --client >api_gen.d.ts
 ../../node_modules/.bin/tsc -p .
 node --test --test-reporter=spec dist/*.test.js

@@ -1,1 +1,1 @@
-"""AsyncClient. After changing a file here, run scripts/generate-types.sh to update Client."""
+"""AsyncClient. After changing a file here, run scripts/typegen/generate-types.sh to update Client."""

@@ -1,4 +1,4 @@
-# Code generated from ../aio/base.py by scripts/generate-types.sh. DO NOT EDIT.
+# Code generated from ../aio/base.py by scripts/typegen/generate-types.sh. DO NOT EDIT.
 
 """The constructor of a client, and the helpers that its methods share."""
 

@@ -1,4 +1,4 @@
-# Code generated from ../aio/batcher.py by scripts/generate-types.sh. DO NOT EDIT.
+# Code generated from ../aio/batcher.py by scripts/typegen/generate-types.sh. DO NOT EDIT.
 
 """Combines concurrent submissions into one request.
 

@@ -1,4 +1,4 @@
-# Code generated from ../aio/calls.py by scripts/generate-types.sh. DO NOT EDIT.
+# Code generated from ../aio/calls.py by scripts/typegen/generate-types.sh. DO NOT EDIT.
 
 """The client's methods for calls, which run a handler without creating a job."""
 

@@ -1,4 +1,4 @@
-# Code generated from ../aio/client.py by scripts/generate-types.sh. DO NOT EDIT.
+# Code generated from ../aio/client.py by scripts/typegen/generate-types.sh. DO NOT EDIT.
 
 """Assembles the client from the methods for each area of the API."""
 

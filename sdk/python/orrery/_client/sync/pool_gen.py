@@ -1,4 +1,4 @@
-# Code generated from ../aio/pool.py by scripts/generate-types.sh. DO NOT EDIT.
+# Code generated from ../aio/pool.py by scripts/typegen/generate-types.sh. DO NOT EDIT.
 
 """Keeps the connections to one address.
 

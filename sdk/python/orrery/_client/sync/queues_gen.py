@@ -1,4 +1,4 @@
-# Code generated from ../aio/queues.py by scripts/generate-types.sh. DO NOT EDIT.
+# Code generated from ../aio/queues.py by scripts/typegen/generate-types.sh. DO NOT EDIT.
 
 """The client's methods for queues and the dead-letter queue."""
 

@@ -1,4 +1,4 @@
-# Code generated from ../aio/transport.py by scripts/generate-types.sh. DO NOT EDIT.
+# Code generated from ../aio/transport.py by scripts/typegen/generate-types.sh. DO NOT EDIT.
 
 """Sends API requests, with retries and failover between addresses.
 

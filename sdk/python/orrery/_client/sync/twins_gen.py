@@ -1,4 +1,4 @@
-# Code generated from ../aio/twins.py by scripts/generate-types.sh. DO NOT EDIT.
+# Code generated from ../aio/twins.py by scripts/typegen/generate-types.sh. DO NOT EDIT.
 
 """The client's methods for twins, which hold the desired and reported state of agents."""
 

@@ -1,0 +1,35 @@
+package main
+
+import (
+	"os"
+	"strings"
+	"testing"
+)
+
+func TestChartShowsWinsAndLossesAlike(t *testing.T) {
+	r := results{Trials: []trial{
+		{row: row{localProfile, "single", "orrery"}, Rate: 100},
+		{row: row{localProfile, "single", "nats"}, Rate: 1600},
+		{row: row{cloudProfile, "single", "orrery"}, Rate: 1600},
+		{row: row{cloudProfile, "single", "nats"}, Rate: 100},
+		{row: row{cloudProfile, "single", "river"}, Failed: true},
+	}}
+	const want = `<circle cx="235" cy="102" r="4" class="loss local"/>
+<circle cx="525" cy="113" r="4" class="win cloud"/>`
+	if got := r.renderChart(); !strings.Contains(got, want) || strings.Count(got, "<circle") != 2 {
+		t.Errorf("want only these dots:\n%s\ngot:\n%s", want, got)
+	}
+}
+
+func TestPublishedFilesMatchResults(t *testing.T) {
+	t.Chdir("../../..")
+	var r results
+	if err := r.load(publishedDocument); err != nil {
+		t.Fatal(err)
+	}
+	for file, want := range map[string]string{publishedDocument: r.render(), chartFile(publishedDocument): r.renderChart()} {
+		if got, err := os.ReadFile(file); err != nil || !strings.Contains(string(got), want) {
+			t.Errorf("%s is missing or out of date; run scripts/bench/peers/peers.sh --rounds 0", file)
+		}
+	}
+}
