@@ -59,8 +59,10 @@ services:
     <<: *container
     profiles: [agents]
     init: true # reaps the processes that jobs leave behind
+    # Compose stops the agents first, so that the nodes record the jobs that finish during the drain.
+    depends_on: [node1, node2, node3]
     command: [agent, start, --slots=4, --drain-timeout=30s]
-    stop_grace_period: 45s
+    stop_grace_period: 45s # 15 seconds more than the drain timeout
     secrets: [join-token]
     environment:
       ORRERY_ADDR: https://node1:7700,https://node2:7700,https://node3:7700
