@@ -7,7 +7,7 @@
 # Scenarios (default: all):
 #   chart        the API server accepts the chart's options, and Helm rejects invalid ones
 #   dev          `docker run -p` starts a development node, with a supplied or a random token
-#   compose      the Compose file
+#   compose      the Compose files, for three nodes and for one
 #   single       the chart with one replica
 #   upgrade      a rolling upgrade of nodes and workers                    (under load)
 #   scale        from three nodes to five and back, and workers too        (under load)

@@ -44,9 +44,11 @@ scenario_dev() {
 	done
 }
 
+compose_file=deploy/compose/compose.yaml
+
 compose() {
 	KEYS_GID=$(id -g) ORRERY_IMAGE=$image:1 \
-		docker-compose --progress quiet --file deploy/compose/compose.yaml --project-directory . --project-name "$name" --profile agents "$@"
+		docker-compose --progress quiet --file "$compose_file" --project-directory . --project-name "$name" --profile agents "$@"
 }
 
 compose_admin() {
@@ -56,7 +58,35 @@ compose_admin() {
 
 node1_is_unhealthy() { ! compose exec -T node1 "${health_check[@]}"; }
 
+job_matches() { compose_admin job show "$1" --json | expect "$2"; }
+
+# start_slow_job prints the ID of a job that is running, and that finishes within the drain timeout.
+start_slow_job() {
+	local job
+	job=$(compose_admin job submit sleep --payload '{"for": "8s"}' --quiet)
+	eventually job_matches "$job" '.state == "running"'
+	echo "$job"
+}
+
+# check_stop_order NODE... checks that the nodes record a job that finishes during `docker compose down`.
+check_stop_order() {
+	local job
+	step "compose: the agent drains before the nodes stop"
+	job=$(start_slow_job)
+	compose down
+	# Without the agent, the result can come only from before the stop.
+	compose up --wait --wait-timeout 180 "$@"
+	eventually nodes_are_ready compose_admin $#
+	job_matches "$job" '[.attempts[].outcome] == ["completed"]'
+	compose up --wait --wait-timeout 180
+}
+
 scenario_compose() {
+	compose_three_nodes
+	compose_single_node
+}
+
+compose_three_nodes() {
 	local health_check
 	compose up --wait --wait-timeout 180 node{1,2,3}
 	eventually nodes_are_ready compose_admin 3
@@ -71,11 +101,28 @@ scenario_compose() {
 	eventually nodes_are_ready compose_admin 3
 	check_jobs compose_admin 2
 
+	check_stop_order node{1,2,3}
+
 	step "compose: the health check fails without a quorum"
 	mapfile -t health_check < <(compose config --format json | jq -r '.services.node1.healthcheck.test[1:][]')
 	compose exec -T node1 "${health_check[@]}" >/dev/null
 	compose stop agent node2 node3
 	compose ps --all --status exited --format json | expect -s 'map(.ExitCode) == [0, 0, 0]'
 	eventually node1_is_unhealthy
+	compose down --volumes --timeout 0
+}
+
+compose_single_node() {
+	step "compose: a single node"
+	compose_file=deploy/compose/single-node/compose.yaml
+	rm orrery-keys/join-token
+	compose up --wait --wait-timeout 180 node
+	compose ps --format json node | expect '[.Publishers[] | select(.PublishedPort > 0).URL] == ["127.0.0.1"]'
+	curl -sS --cacert orrery-keys/ca.pem https://127.0.0.1:7700/v1/jobs | expect '.status == 401'
+	# This token enrolls one agent, so the later containers must use the stored key.
+	compose exec -T node orrery agent join-token create 2>/dev/null | install -m 640 /dev/stdin orrery-keys/join-token
+	compose up --wait --wait-timeout 180
+	check_jobs compose_admin 1
+	check_stop_order node
 	compose down --volumes --timeout 0
 }
