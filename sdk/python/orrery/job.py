@@ -223,7 +223,7 @@ class Attempt:
         self, name: str | Step, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]
     ) -> Any:
         step = name if isinstance(name, Step) else Step(name)
-        call = functools.partial(self._call_function, step, lambda: function(*args, **kwargs))
+        call = functools.partial(self._call_function, step, functools.partial(function, *args, **kwargs))
         steps = self._backend.steps()
         if steps is None:
             return await self._unrecorded_step(step.name, call)

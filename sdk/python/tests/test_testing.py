@@ -9,6 +9,8 @@ import dataclasses
 import functools
 import itertools
 import logging
+import signal
+import time
 import uuid
 from datetime import timedelta
 from typing import Any
@@ -287,6 +289,23 @@ def test_asyncio_timeout_around_wait_is_rejected(form: str) -> None:
     run = run_handler(approve, middleware=[middleware], signals={"go": [After(100), After(200), After(300)]})
     assert isinstance(run.error, orrery.Failure) and run.error.permanent
     assert "'approval' is under an asyncio timeout" in str(run.error)
+
+
+def test_async_function_starts_even_if_the_process_stalls_past_its_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
+    set_timer = signal.setitimer
+
+    def set_timer_and_stall(*args: Any) -> None:
+        set_timer(*args)
+        time.sleep(0.05)
+
+    async def charge() -> str:
+        return "paid"
+
+    async def handler(job: orrery.Job) -> str:
+        return await job.step(orrery.Step("charge", timeout=0.001, max_attempts=1), charge)
+
+    monkeypatch.setattr(signal, "setitimer", set_timer_and_stall)
+    assert run_handler(handler).result == "paid"
 
 
 @pytest.mark.parametrize(

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import inspect
 import signal
 import threading
 from collections.abc import Awaitable, Callable, Iterator
@@ -52,6 +53,8 @@ class Deadline:
     def call(self, function: Callable[[], Any], on_alarm: Callable[..., None] | None) -> Any:
         """Calls a function. On the main thread, a signal at the deadline runs on_alarm, which calls interrupt()."""
         if on_alarm is None or threading.current_thread() is not threading.main_thread():
+            return function()
+        if inspect.iscoroutinefunction(function):  # wait() cancels it; a signal could only keep it from starting
             return function()
 
         started_at = clock.now()
