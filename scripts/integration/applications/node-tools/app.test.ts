@@ -50,7 +50,7 @@ test("recognizes the errors of a reloaded SDK", async () => {
 test("detects parallel steps although the runner reformats stack traces", async () => {
 	const { inspectCallers } = await import("./node_modules/@orrery-io/sdk/dist/agent/steps/callers.js");
 	const [callers] = await Promise.all([inspectCallers()]);
-	expect(callers.joined).toBe(true);
+	expect(callers.combined).toBe(true);
 });
 
 test("runs a job on a node", async () => {
