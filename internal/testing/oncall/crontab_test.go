@@ -16,7 +16,7 @@ type entryStyle int
 
 const (
 	imported   entryStyle = iota // by `orrery import crontab`
-	native                       // by hand: catches up, skips overlapping ticks, tries three times and never expires
+	native                       // by hand: skips overlapping ticks, tries three times and never expires
 	asHTTP                       // like native, with the type http
 	asWorkflow                   // starts closeBooks
 )

@@ -355,11 +355,8 @@ func (f *fleet) stopCluster(in *cronIncident) {
 	stoppedAt := f.Machine.Now()
 	time.Sleep(in.to - f.now())
 	for _, e := range crontab {
-		tick := f.nextTick(e, stoppedAt)
-		if e.style != imported {
-			tick = f.nextTick(e, tick) // a single tick is caught up
-		}
-		if tick < f.Machine.Now() {
+		secondTick := f.nextTick(e, f.nextTick(e, stoppedAt)) // a single tick is caught up
+		if secondTick < f.Machine.Now() {
 			f.record(in, e, missedStart, f.now())
 		}
 	}
