@@ -10,15 +10,18 @@ import sys
 from collections.abc import Iterator
 from importlib import metadata
 
-# Undeclared packages, and the file or directory that may import each one.
+# The undeclared packages that a file or directory may import.
 EXEMPT = {
     # The application supplies these.
-    "asgiref": "orrery/django/",
-    "django": "orrery/django/",
-    "opentelemetry": "orrery/opentelemetry.py",
-    "pytest": "orrery/pytest_plugin.py",
-    "sqlalchemy": "orrery/outbox.py",
-    "watchfiles": "orrery/_tasks/reloader.py",
+    "orrery/_celery/": {"amqp", "billiard", "celery", "kombu"},
+    "orrery/_tasks/reloader.py": {"watchfiles"},
+    "orrery/celery.py": {"celery", "kombu"},
+    "orrery/django/": {"asgiref", "django"},
+    "orrery/opentelemetry.py": {"opentelemetry"},
+    "orrery/outbox.py": {"sqlalchemy"},
+    "orrery/pytest_plugin.py": {"pytest"},
+    # Each release of pydantic pins its own core.
+    "orrery/testing/_children.py": {"pydantic_core"},
 }
 
 
@@ -37,7 +40,7 @@ def problems(wheel: metadata.Distribution) -> Iterator[str]:
     for file in wheel.files or []:
         if file.suffix != ".py":
             continue
-        allowed = {"orrery", *declared, *(name for name, path in EXEMPT.items() if file.is_relative_to(path))}
+        allowed = declared.union({"orrery"}, *(names for path, names in EXEMPT.items() if file.is_relative_to(path)))
         for name in sorted(set(imported_packages(file.read_text())) - allowed - sys.stdlib_module_names):
             yield f"{file} imports {name}; add it to the dependencies in sdk/python/pyproject.toml"
 
