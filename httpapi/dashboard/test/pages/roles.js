@@ -91,7 +91,7 @@ const cases = [
       ...anyone,
       start: "Submit",
       jobs: "Cancel, Duplicate, Edit, Pause, Resume queue held, Submit, Watch token",
-      queues: "Resume",
+      queues: "Resume, Set limit",
     },
   ],
   [
