@@ -62,6 +62,9 @@ func TestStreamChecker(t *testing.T) {
 	missing := func(attempt int, at, n int64) api.JobPart {
 		return api.JobPart{ID: fmt.Sprintf("%d.0.%d", attempt, at+n), Attempt: attempt, Missing: n}
 	}
+	discard := func(attempt int, n int64) api.JobPart {
+		return api.JobPart{ID: fmt.Sprintf("%d.0.0", attempt+1), Attempt: attempt, Discard: n}
+	}
 	end := func(attempt int, at int64) api.JobPart {
 		return api.JobPart{ID: fmt.Sprintf("%d.0.%d", attempt, at), Attempt: attempt, End: &api.JobEnd{State: job.Completed}}
 	}
@@ -71,7 +74,9 @@ func TestStreamChecker(t *testing.T) {
 		good  bool
 	}{
 		{"complete output", []api.JobPart{part(1, 0, 40), part(1, 40, 24), end(1, 64)}, true},
-		{"second attempt", []api.JobPart{part(1, 0, 40), part(2, 0, 64), end(2, 64)}, true},
+		{"second attempt", []api.JobPart{part(1, 0, 40), discard(1, 40), part(2, 0, 64), end(2, 64)}, true},
+		{"second attempt without a discard", []api.JobPart{part(1, 0, 40), part(2, 0, 64)}, false},
+		{"discard of the wrong size", []api.JobPart{part(1, 0, 40), discard(1, 32)}, false},
 		{"reported gap", []api.JobPart{part(1, 0, 10), missing(1, 10, 30), part(1, 40, 24), end(1, 64)}, true},
 		{"unreported gap", []api.JobPart{part(1, 0, 10), part(1, 40, 24)}, false},
 		{"repeated bytes", []api.JobPart{part(1, 0, 40), part(1, 8, 32)}, false},

@@ -114,8 +114,15 @@ func (c *streamChecker) checkPart(p *api.JobPart) (problem string) {
 	if p.Attempt < c.attempt || c.finished {
 		return fmt.Sprintf("got a part of attempt %d after attempt %d", p.Attempt, c.attempt)
 	}
-	if p.Attempt > c.attempt {
-		c.attempt, c.nextByteOffset = p.Attempt, 0
+	if p.Attempt > c.attempt && c.nextByteOffset > 0 {
+		return fmt.Sprintf("attempt %d began, but the %d bytes of attempt %d were not discarded", p.Attempt, c.nextByteOffset, c.attempt)
+	}
+	c.attempt = p.Attempt
+	if p.Discard > 0 { // the job has no steps, so the next attempt replaces all of the output
+		if p.Discard != c.nextByteOffset {
+			return fmt.Sprintf("discarded %d of the %d bytes of attempt %d", p.Discard, c.nextByteOffset, c.attempt)
+		}
+		c.attempt, c.nextByteOffset = c.attempt+1, 0
 	}
 	c.nextByteOffset += p.Missing
 	c.bytesMissing += p.Missing
