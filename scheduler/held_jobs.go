@@ -104,10 +104,14 @@ func (tb *attemptTable) removeHeldJob(id job.ID) {
 
 // proposeRelease ends a hold that has expired. The event feed then removes h.
 func (t *leaderTerm) proposeRelease(h *heldJob, fx *deferredEffects) {
-	fx.queueProposal(&command.ReleaseJob{Job: h.id, Fence: h.fence}, func(_ command.Result, err error, _ *deferredEffects) {
-		if err != nil && t.attempts.heldJobs[h.id] == h {
-			t.timers.Set(&h.timer, t.clock.now()+time.Second)
-		}
+	namespace, _ := h.group.queue.Split()
+	fx.proposals = append(fx.proposals, pendingProposal{
+		item: command.Item{Namespace: namespace, Command: &command.ReleaseJob{Job: h.id, Fence: h.fence}},
+		onResult: func(_ command.Result, err error, _ *deferredEffects) {
+			if err != nil && t.attempts.heldJobs[h.id] == h {
+				t.timers.Set(&h.timer, t.clock.now()+time.Second)
+			}
+		},
 	})
 }
 

@@ -29,6 +29,8 @@ type holdTest struct {
 	raw    rawClient
 	agent  *simtest.Agent
 	starts atomic.Int64
+
+	namespace string // of the agents that startAgent starts
 }
 
 func runHoldTest(t *testing.T, name string, test func(*testing.T, *holdTest)) {
@@ -45,7 +47,7 @@ func runHoldTest(t *testing.T, name string, test func(*testing.T, *holdTest)) {
 }
 
 func (h *holdTest) startAgent() {
-	h.agent = h.sim.StartAgent(agent.Config{ID: "a", Slots: 1, DrainTimeout: time.Second}, func(a *agent.Agent) {
+	h.agent = h.sim.StartAgent(agent.Config{ID: "a", Namespace: h.namespace, Slots: 1, DrainTimeout: time.Second}, func(a *agent.Agent) {
 		agent.Handle(a, "remote", func(ctx context.Context, _ *agent.Job[any]) (bool, error) {
 			if h.starts.Add(1) > 1 {
 				return true, nil
@@ -89,6 +91,16 @@ func TestHeldJobKeepsItsLimit(t *testing.T) {
 		equal(t, h.firstJob().Failures, 1)
 		equal(t, h.firstJob().HeldUntil, 0)
 		equal(t, h.firstJob().Attempts[0].Error.Message, "gateway timeout")
+	})
+	runHoldTest(t, "another namespace", func(t *testing.T, h *holdTest) {
+		succeeds(h.c.Namespaces.Put(t.Context(), "team", ""))(t)
+		h.namespace = "team"
+		h.startAgent()
+		for range 2 {
+			h.raw.want(http.MethodPost, "/v1/jobs?namespace=team", limitedJob, http.StatusCreated, "")
+		}
+		h.wantStartsAfter(holdLength/2, 1)
+		h.wantStartsAfter(holdLength, 3)
 	})
 	runHoldTest(t, "stopping agent", func(t *testing.T, h *holdTest) {
 		h.submit(limitedJob)
