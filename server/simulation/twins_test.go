@@ -174,7 +174,9 @@ func (d *device) injectRandomFault(r *rand.Rand) string {
 
 // settle waits until the agent has reconnected and its handler has had a chance to run.
 func (d *device) settle() {
-	time.Sleep(15 * time.Second)
+	// After a kill or a restore, the ID may be reserved for another process for 15 seconds. The agent
+	// then needs up to 10 seconds to try again.
+	time.Sleep(30 * time.Second)
 	d.mu.Lock()
 	mayRetry := d.applied == nil && d.behavior == handlerWorks && !d.hanging
 	d.mu.Unlock()
