@@ -68,7 +68,7 @@ type Config struct {
 	// Fail is called to stop the node.
 	Fail func(error)
 	// OnDiskHang is called on a new goroutine for each overdue write. The channel is closed when the
-	// write finishes.
+	// write finishes. If OnDiskHang is nil, writes have no timeout.
 	OnDiskHang func(err error, finished <-chan struct{})
 	// WriteSecondsObserver receives the duration of each write of entries. It may be nil.
 	WriteSecondsObserver prometheus.Observer
@@ -162,6 +162,10 @@ func (s *Store) EntryTerm(index uint64) (uint64, error) {
 // startWriteTimeout starts the deadline for one write. The caller must call the returned function
 // when the write has finished.
 func (s *Store) startWriteTimeout(op string) func() {
+	if s.cfg.OnDiskHang == nil {
+		return func() {}
+	}
+
 	finished := make(chan struct{})
 	// A slow disk is not a hung disk. A write may queue behind several transactions of two syncs each.
 	const maxQueuedSyncs = 8
