@@ -223,6 +223,9 @@ class Attempt:
         self, name: str | Step, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]
     ) -> Any:
         step = name if isinstance(name, Step) else Step(name)
+        if not callable(function):
+            raise TypeError(f'step "{step.name}" needs a function, as in job.step(name, charge, order)')
+
         call = functools.partial(self._call_function, step, functools.partial(function, *args, **kwargs))
         steps = self._backend.steps()
         if steps is None:

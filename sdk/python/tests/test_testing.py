@@ -20,6 +20,7 @@ import pydantic
 import pytest
 import runtime
 from orrery._agent import result
+from orrery._agent.steps.deadline import Deadline
 from orrery.testing import After, run_handler
 
 
@@ -292,11 +293,12 @@ def test_asyncio_timeout_around_wait_is_rejected(form: str) -> None:
 
 
 def test_async_function_starts_even_if_the_process_stalls_past_its_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
-    set_timer = signal.setitimer
+    def stall_after(function: Any) -> Any:
+        def stalling(*args: Any) -> None:
+            function(*args)
+            time.sleep(0.05)
 
-    def set_timer_and_stall(*args: Any) -> None:
-        set_timer(*args)
-        time.sleep(0.05)
+        return stalling
 
     async def charge() -> str:
         return "paid"
@@ -304,8 +306,17 @@ def test_async_function_starts_even_if_the_process_stalls_past_its_timeout(monke
     async def handler(job: orrery.Job) -> str:
         return await job.step(orrery.Step("charge", timeout=0.001, max_attempts=1), charge)
 
-    monkeypatch.setattr(signal, "setitimer", set_timer_and_stall)
+    monkeypatch.setattr(Deadline, "__init__", stall_after(Deadline.__init__))
+    monkeypatch.setattr(signal, "setitimer", stall_after(signal.setitimer))
     assert run_handler(handler).result == "paid"
+
+
+def test_step_rejects_a_result_in_place_of_a_function() -> None:
+    def handler(job: orrery.BlockingJob) -> Any:
+        receipt: Any = "paid"
+        return job.step("charge", receipt)
+
+    assert 'step "charge" needs a function' in str(run_handler(handler).error)
 
 
 @pytest.mark.parametrize(
