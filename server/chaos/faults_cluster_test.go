@@ -212,7 +212,7 @@ func (ha *harness) waitCaughtUp(ctx context.Context, n *node, limit time.Duratio
 // it becomes a voter.
 func (ha *harness) replaceNode(ctx context.Context, n *node, id string) error {
 	ha.killNode(n)
-	r := rand.New(rand.NewPCG(ha.seed, uint64(n.dataDirGeneration)))
+	r := rand.New(rand.NewPCG(ha.seed, 4))
 	var last error
 	for range 20 {
 		c := newClient(client.Config{Addrs: ha.shuffledAddrs(r)})
@@ -224,7 +224,9 @@ func (ha *harness) replaceNode(ctx context.Context, n *node, id string) error {
 		ha.violations.add(7, "could not remove %s from the cluster: %v", n.name, last)
 		return last
 	}
-	n.dataDirGeneration++
+	if err := os.RemoveAll(n.dataDir()); err != nil {
+		return err
+	}
 	if err := ha.startNode(n); err != nil {
 		return err
 	}

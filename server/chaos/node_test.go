@@ -32,7 +32,6 @@ type node struct {
 	netns                           *os.File // network namespace, or nil
 	clockOffsetFile                 string   // holds the node's clock offset in milliseconds
 	openFileLimit                   int      // open file limit for the next start; if zero, the limit is inherited
-	dataDirGeneration               int      // incremented when the node is replaced
 
 	mu          sync.Mutex
 	proc        *process
@@ -40,7 +39,7 @@ type node struct {
 }
 
 func (n *node) dataDir() string {
-	return filepath.Join(n.disk.mountDir, "data"+strconv.Itoa(n.dataDirGeneration))
+	return filepath.Join(n.disk.mountDir, "data")
 }
 
 // process returns the node's latest process, which may have exited.
