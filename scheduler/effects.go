@@ -117,6 +117,8 @@ func (fx *deferredEffects) closeSession(to wire.Envelope, cause *wire.Error) {
 
 // queueProposal queues c to be proposed. If the done callback is not nil, it is called with the
 // outcome while the mutex is held.
+//
+// The item has the default namespace, so c must not be a command that checks its namespace.
 func (fx *deferredEffects) queueProposal(c command.Command, done func(r command.Result, err error, fx *deferredEffects)) {
 	fx.proposals = append(fx.proposals, pendingProposal{command.Item{Command: c}, done})
 }

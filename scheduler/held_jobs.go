@@ -104,6 +104,7 @@ func (tb *attemptTable) removeHeldJob(id job.ID) {
 
 // proposeRelease ends a hold that has expired. The event feed then removes h.
 func (t *leaderTerm) proposeRelease(h *heldJob, fx *deferredEffects) {
+	// Users also send ReleaseJob, so it finds only the jobs in the namespace of its item.
 	namespace, _ := h.group.queue.Split()
 	fx.proposals = append(fx.proposals, pendingProposal{
 		item: command.Item{Namespace: namespace, Command: &command.ReleaseJob{Job: h.id, Fence: h.fence}},
