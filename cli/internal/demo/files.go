@@ -38,8 +38,8 @@ type fileScanResult struct {
 }
 
 // listRegularFiles walks dir in lexical order and returns the regular files in it, stopping at the given
-// limit. It skips subdirectories named .git or excludeDir.
-func listRegularFiles(dir, excludeDir string, limit int) (*fileScanResult, error) {
+// limit. It skips subdirectories with an excluded name.
+func listRegularFiles(dir string, excludedDirs []string, limit int) (*fileScanResult, error) {
 	if limit < 1 {
 		return nil, exit.Usagef("--max-files is %d; it must be at least 1", limit)
 	}
@@ -59,7 +59,7 @@ func listRegularFiles(dir, excludeDir string, limit int) (*fileScanResult, error
 		case err != nil:
 			found.skipped++
 			return nil //nolint:nilerr // an unreadable file is skipped
-		case e.IsDir() && path != root && slices.Contains([]string{".git", excludeDir}, e.Name()):
+		case e.IsDir() && path != root && slices.Contains(excludedDirs, e.Name()):
 			return fs.SkipDir
 		case !e.Type().IsRegular():
 			return nil
@@ -92,7 +92,7 @@ func createSampleFiles(dir string, limit int) (*fileScanResult, error) {
 			return nil, err
 		}
 	}
-	return listRegularFiles(dir, "", limit)
+	return listRegularFiles(dir, nil, limit)
 }
 
 // changedSinceScan reports whether the file has been modified or deleted since listRegularFiles found it.
