@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 #
 # Starts three nodes and an agent on this machine. Ctrl-C stops them, and the next start reuses
-# their data.
+# their data. The leader's PID is in leader.pid in the data directory.
 #
 #   scripts/cluster.sh                     run until Ctrl-C
 #   scripts/cluster.sh --data DIR          store data and logs in DIR (default ./orrery-local)
@@ -23,7 +23,7 @@ while (($# > 0)); do
 	case "$1" in
 	--data) data=${2:?--data needs a directory} && shift 2 ;;
 	--base-port) base=${2:?--base-port needs a number} && shift 2 ;;
-	--check | --exit-after-check) check=true && shift ;;
+	--check) check=true && shift ;;
 	-h | --help)
 		sed -n '3,/^$/s/^# \{0,1\}//p' scripts/cluster.sh
 		exit 0
@@ -90,6 +90,7 @@ finish() {
 	local code=$?
 	trap '' INT TERM
 	trap - EXIT
+	if ((pids[0] > 0)); then rm -f "$data/leader.pid"; fi
 	if ((pids[0] + pids[1] + pids[2] + pids[3] > 0)); then
 		say "stopping the agent and the nodes"
 		stop 0
@@ -121,10 +122,48 @@ ready() {
 
 orrery() { "$data/orrery" --addr "$addrs" "$@"; }
 
+# leader prints the number of the node that is the leader. It fails during an election.
+leader() {
+	local i
+	for i in 1 2 3; do
+		if [[ $(curl -fs --max-time 2 "http://$(http "$i")/v1/cluster") == *'"state":"leader"'* ]]; then
+			echo $i
+			return
+		fi
+	done
+	return 1
+}
+
+# await_leader is like leader, but waits for an election to finish.
+await_leader() {
+	local deadline=$((SECONDS + 60))
+	until leader; do
+		if ((SECONDS > deadline)); then fail "the cluster has no leader after a minute"; fi
+		sleep 0.2
+	done
+}
+
+# record_leader NUMBER writes the node's PID to leader.pid. It deletes the file if NUMBER is empty,
+# or if this script did not start the node.
+record_leader() {
+	if [[ -n $1 ]] && alive "$1"; then
+		echo "${pids[$1]}" >"$data/leader.tmp"
+		mv "$data/leader.tmp" "$data/leader.pid"
+	else
+		rm -f "$data/leader.pid"
+	fi
+}
+
+for i in 1 2 3; do
+	if curl -s -o /dev/null "http://$(http "$i")/healthz"; then
+		fail "another server is listening at http://$(http "$i"); stop it or choose another --base-port"
+	fi
+done
 if [[ -n ${ORRERY_BINARY-} ]]; then
 	cp "$ORRERY_BINARY" "$data/orrery"
 else
-	CGO_ENABLED=0 go build -trimpath -o "$data/orrery" . || fail "cannot build orrery"
+	# Without flags, this reuses the packages that `go run . demo` has compiled.
+	go build -o "$data/orrery" . || fail "cannot build orrery"
 fi
 if [[ ! -e $data/cluster.key ]]; then
 	"$data/orrery" cluster key --out "$data/cluster.key" >/dev/null
@@ -132,29 +171,29 @@ fi
 if [[ ! -s $data/secrets.key ]]; then
 	(umask 077 && "$data/orrery" secret keygen >"$data/secrets.key")
 fi
-for i in 1 2 3; do
-	if curl -s -o /dev/null "http://$(http "$i")/healthz"; then
-		fail "another server is listening at http://$(http "$i"); stop it or choose another --base-port"
-	fi
-done
 for i in 1 2 3; do node $i; done
 for i in 1 2 3; do ready $i; done
 agent
 
 if ! $check; then
-	say "Three nodes are ready:"
+	# Clients connect to the first node by default, so it should survive when the user kills the leader.
+	if [[ $(await_leader) == 1 ]]; then orrery cluster transfer >/dev/null || true; fi
+	current=$(await_leader)
+	record_leader "$current"
+	follower=$((current == 1 ? 2 : 1))
+
+	say "Three nodes and an agent are ready, and node $current is the leader:"
 	say
-	for i in 1 2 3; do say "  http://$(http "$i")   data in $data/n$i, log in $data/n$i.log"; done
+	for i in 1 2 3; do say "  node $i   http://$(http "$i")   data in $data/n$i, log in $data/n$i.log"; done
 	say
-	say "Submit a job to any node and wait for its result:"
+	say "In another terminal, submit a job to any node and wait for its result:"
 	say
-	say "  curl -s http://$(http 2)/v1/jobs -H 'Content-Type: application/json' -H 'Prefer: wait=30' -d '{\"type\":\"exec\",\"payload\":{\"argv\":[\"uname\",\"-sm\"]}}'"
+	say "  curl http://$(http $follower)/v1/jobs -H 'Content-Type: application/json' -H 'Prefer: wait=30' -d '{\"type\":\"exec\",\"payload\":{\"argv\":[\"uname\",\"-sm\"]}}'"
 	say
-	say "Check the cluster's status, then kill a node and check again:"
+	say "Kill the leader, whose PID is also in $data/leader.pid, and see who takes over:"
 	say
-	say "  export ORRERY_ADDR=$addrs"
-	say "  $data/orrery cluster status"
-	say "  kill -9 ${pids[1]}   # node 1"
+	say "  kill -9 ${pids[$current]}   # node $current"
+	say "  $data/orrery --addr http://$(http $follower) cluster status"
 	say
 	say "Press Ctrl-C to stop."
 	# Report each node that exits, and leave the other nodes running. The 2>/dev/null at the end of
@@ -169,32 +208,18 @@ if ! $check; then
 				say "  $data/orrery server --data $data/n$i --http $(http "$i") --cluster $(port "$i") --cluster-key-file $data/cluster.key --secrets-key-file $data/secrets.key"
 			fi
 		done
+		record_leader "$(leader)"
 		sleep 1
 	done 2>/dev/null
 fi
 
 # The rest of the script implements --check.
 
-# field NAME reads an indented JSON document from stdin and prints the top-level field NAME.
-field() { sed -n "s/^  \"$1\": \"\{0,1\}\([^\",]*\)\"\{0,1\},\{0,1\}$/\1/p" | head -n 1; }
-
-# numberOf ID prints the number (1 to 3) of the node with this ID.
-numberOf() {
-	local i
-	for i in 1 2 3; do
-		if [[ $("$data/orrery" --addr "http://$(http "$i")" cluster status --json 2>/dev/null | field node) == "$1" ]]; then
-			echo $i
-			return
-		fi
-	done
-	return 1
-}
-
-# status [FLAG...] prints the cluster's status once there is a leader. On a busy machine, an election
+# status prints the cluster's status once there is a leader. On a busy machine, an election
 # can start at any time, and "orrery cluster status" fails until it has finished.
 status() {
 	local out deadline=$((SECONDS + 60))
-	until out=$(orrery cluster status "$@"); do
+	until out=$(orrery cluster status); do
 		if ((SECONDS > deadline)); then fail "the cluster has no leader after a minute: $out"; fi
 		sleep 0.2
 	done
@@ -215,8 +240,7 @@ say "1. store a secret, and submit a job through each node"
 echo "correct horse" | orrery secret set PASSWORD >/dev/null
 for i in 1 2 3; do submit "node $i" "http://$(http "$i")"; done
 
-leader=$(status --json | field leader)
-victim=$(numberOf "$leader") || fail "cannot determine which node is the leader"
+victim=$(await_leader)
 say "2. kill the leader (node $victim) with SIGKILL while jobs are running"
 for i in 1 2 3 4; do
 	orrery job submit exec --max-attempts 5 --payload '{"argv":["sh","-c","sleep 0.5; echo done"]}' >"$data/out" 2>&1 || fail "$(cat "$data/out")"
