@@ -257,7 +257,10 @@ step_chaos() { scripts/chaos.sh --quick --duration 20s; }
 step_demo() {
 	use_binary
 	if [[ $(go env GOOS) == linux ]]; then go run scripts/lib/static.go "$ORRERY_BINARY"; fi
-	timeout --foreground -k 10 300 go run . demo --exit
+	timeout --foreground -k 10 900 go run . demo | tee "$tmp/demo"
+	# The numbers vary, so compare only the first word of each line with the README.
+	sed -n '/^files  /,/^An agent/s/ .*//p' README.md | diff - <(sed -n 's/ .*//p' "$tmp/demo" | grep .) ||
+		fail "the README shows other steps than the demo prints"
 }
 
 long_test() { ORRERY_TEST_LONG=1 go test -tags long -count 1 -timeout 90m "$@"; }

@@ -30,6 +30,9 @@ var (
 	helpPattern    = regexp.MustCompile(`\s(-h|--help)\b`)
 )
 
+// clusterScript is the only script of the repository that a page can run.
+const clusterScript = "scripts/cluster.sh"
+
 // step writes a file or runs a command.
 type step struct {
 	// line is the step's line number in the page. It is 0 for the implicit step that starts the
@@ -42,7 +45,9 @@ type step struct {
 	fails, background, retry bool
 }
 
-func (s step) startsNode() bool { return s.background && nodePattern.MatchString(s.command) }
+func (s step) startsNode() bool {
+	return s.background && (nodePattern.MatchString(s.command) || s.command == clusterScript)
+}
 
 // parsePage returns the steps of a page in order.
 func parsePage(ctx context.Context, source []byte) (steps []step, err error) {

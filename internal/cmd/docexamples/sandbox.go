@@ -150,6 +150,10 @@ func (s *sandbox) prepare(ctx context.Context, cfg config, steps []step) error {
 		pattern := regexp.MustCompile(expr)
 		return slices.ContainsFunc(steps, func(st step) bool { return pattern.MatchString(st.file + st.command) })
 	}
+	if err == nil && uses(clusterScript) {
+		s.env = append(s.env, "ORRERY_BINARY="+cfg.binary)
+		err = s.copyFiles(filepath.Join(cfg.repo, clusterScript), "example/"+clusterScript)
+	}
 	if err == nil && uses(`\.go$|\bgo (run|build|test)\b`) {
 		err = s.installGoSDK(ctx, cfg.repo)
 	}
