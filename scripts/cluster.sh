@@ -16,6 +16,11 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
+# The caller's settings for other clusters, such as a token, do not apply to this one.
+binary=${ORRERY_BINARY-}
+unset "${!ORRERY_@}"
+curl() { command curl --noproxy '*' "$@"; }
+
 data=orrery-local
 base=7700
 check=false
@@ -88,7 +93,9 @@ stop() {
 
 finish() {
 	local code=$?
-	trap '' INT TERM
+	# The terminal may be gone, so a failed write must not end the cleanup.
+	set +e
+	trap '' INT TERM HUP PIPE
 	trap - EXIT
 	if ((pids[0] > 0)); then rm -f "$data/leader.pid"; fi
 	if ((pids[0] + pids[1] + pids[2] + pids[3] > 0)); then
@@ -102,7 +109,7 @@ finish() {
 	exit "$code"
 }
 trap finish EXIT
-trap 'exit 0' INT TERM
+trap 'exit 0' INT TERM HUP PIPE
 
 # ready NUMBER waits until the node is ready.
 ready() {
@@ -156,11 +163,11 @@ record_leader() {
 
 for i in 1 2 3; do
 	if curl -s -o /dev/null "http://$(http "$i")/healthz"; then
-		fail "another server is listening at http://$(http "$i"); stop it or choose another --base-port"
+		fail "another server is listening at http://$(http "$i"); stop it, or choose another --base-port and --data"
 	fi
 done
-if [[ -n ${ORRERY_BINARY-} ]]; then
-	cp "$ORRERY_BINARY" "$data/orrery"
+if [[ -n $binary ]]; then
+	cp "$binary" "$data/orrery"
 else
 	# Without flags, this reuses the packages that `go run . demo` has compiled.
 	go build -o "$data/orrery" . || fail "cannot build orrery"
@@ -184,18 +191,19 @@ if ! $check; then
 
 	say "Three nodes and an agent are ready, and node $current is the leader:"
 	say
-	for i in 1 2 3; do say "  node $i   http://$(http "$i")   data in $data/n$i, log in $data/n$i.log"; done
+	for i in 1 2 3; do say "  node $i   http://$(http "$i")   log in $data/n$i.log"; done
 	say
 	say "In another terminal, submit a job to any node and wait for its result:"
 	say
-	say "  curl http://$(http $follower)/v1/jobs -H 'Content-Type: application/json' -H 'Prefer: wait=30' -d '{\"type\":\"exec\",\"payload\":{\"argv\":[\"uname\",\"-sm\"]}}'"
+	say "  curl http://$(http $follower)/v1/jobs -H 'Content-Type: application/json' \\"
+	say "    -H 'Prefer: wait=30' -d '{\"type\": \"echo\", \"payload\": \"hello\"}'"
 	say
-	say "Kill the leader, whose PID is also in $data/leader.pid, and see who takes over:"
+	say "Kill the leader, and see which node takes over:"
 	say
 	say "  kill -9 ${pids[$current]}   # node $current"
 	say "  $data/orrery --addr http://$(http $follower) cluster status"
 	say
-	say "Press Ctrl-C to stop."
+	say "Press Ctrl-C to stop. The data stays in $data."
 	# Report each node that exits, and leave the other nodes running. The 2>/dev/null at the end of
 	# the loop hides the message that Bash prints when a process is killed.
 	while :; do
