@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -49,15 +50,10 @@ func newRolloutLsCmd(a *app) *cobra.Command {
 			opts.Limit = output.LimitPlusOne(limit)
 			opts.Tags = append(opts.Tags, api.RolloutTag)
 			return output.ListFormat[*api.Run]{
-				Header: []string{"ID", "STATE", "SUCCEEDED", "AGE", "AGENTS", "WORK"},
+				Header: []string{"ID", "STATE", "TARGETS", "AGE", "AGENTS", "WORK"},
 				RowCells: func(r *api.Run) []any {
-					succeeded := ""
-					if steps := loopSteps(r); len(steps) == 1 {
-						loop := steps[0].Loop
-						succeeded = fmt.Sprintf("%d/%d", loop.Completed, loop.Total)
-					}
 					match, work := describeRollout(r)
-					return []any{r.ID, runStateText(r), succeeded, output.FormatAge(r.CreatedAt, time.Now()), match, work}
+					return []any{r.ID, runStateText(r), rolloutTargetsText(r), output.FormatAge(r.CreatedAt, time.Now()), match, work}
 				},
 				EmptyMessage: "no rollouts" + emptyListFilterSuffix(cmd),
 				MaxItems:     limit,
@@ -70,6 +66,42 @@ func newRolloutLsCmd(a *app) *cobra.Command {
 	flags.StringSliceVar(&opts.Tags, "tag", nil, "filter by `tags`; a rollout must have all of them")
 	flags.IntVar(&opts.Limit, "limit", 20, "maximum number of rollouts to list, or 0 for all")
 	return cmd
+}
+
+// rolloutTargetsText describes what is on a rollout's machines now. A listed run does not identify
+// its agents steps, so if it has several loops, the text covers only their rollbacks.
+func rolloutTargetsText(r *api.Run) string {
+	steps := loopSteps(r)
+	if len(steps) == 1 {
+		loop := steps[0].Loop
+		return cmp.Or(rollbackText(r, steps[0].ID), fmt.Sprintf("%d/%d succeeded", loop.Completed, loop.Total))
+	}
+
+	var parts []string
+	for _, step := range steps {
+		if text := rollbackText(r, step.ID); text != "" {
+			parts = append(parts, step.ID+": "+text)
+		}
+	}
+	return strings.Join(parts, "; ")
+}
+
+// rollbackText describes the rollback of a loop step. It is empty if the rollback has not started, or had
+// nothing to restore.
+func rollbackText(r *api.Run, stepID string) string {
+	rollback := r.Step(job.CompensationPrefix + stepID)
+	if rollback == nil || rollback.Loop == nil || rollback.Loop.Total == 0 {
+		return ""
+	}
+
+	restored, total := rollback.Loop.Completed, rollback.Loop.Total
+	switch {
+	case rollback.State == job.StepCompleted:
+		return fmt.Sprintf("rolled back (%d restored)", restored)
+	case rollback.State.Ended():
+		return fmt.Sprintf("rollback incomplete (%d of %d restored)", restored, total)
+	}
+	return fmt.Sprintf("rolling back (%d of %d restored)", restored, total)
 }
 
 // describeRollout returns a rollout's selector and its command or workflow. The selector is empty

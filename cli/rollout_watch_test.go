@@ -30,3 +30,31 @@ func TestRolloutProgressNamesSlowTargets(t *testing.T) {
 		}
 	})
 }
+
+func TestRolloutTargetsText(t *testing.T) {
+	loop := func(id string, state job.RunStepState, completed, total int64) job.RunStep {
+		return job.RunStep{ID: id, State: state, Loop: &job.LoopProgress{Completed: completed, Total: total}}
+	}
+	web := loop("web", job.StepFailed, 4, 5)
+	tests := []struct {
+		name  string
+		steps []job.RunStep
+		want  string
+	}{
+		{"no rollback", []job.RunStep{web}, "4/5 succeeded"},
+		{"nothing to restore", []job.RunStep{web, loop("~web", job.StepCompleted, 0, 0)}, "4/5 succeeded"},
+		{"rollback of another step", []job.RunStep{web, {ID: "~drain", State: job.StepCompleted}}, "4/5 succeeded"},
+		{"running", []job.RunStep{web, loop("~web", job.StepRunning, 1, 5)}, "rolling back (1 of 5 restored)"},
+		{"completed", []job.RunStep{web, loop("~web", job.StepCompleted, 5, 5)}, "rolled back (5 restored)"},
+		{"failed", []job.RunStep{web, loop("~web", job.StepFailed, 3, 5)}, "rollback incomplete (3 of 5 restored)"},
+		{"terminated", []job.RunStep{web, loop("~web", job.StepCancelled, 0, 5)}, "rollback incomplete (0 of 5 restored)"},
+		{"several loops", []job.RunStep{loop("db", job.StepCompleted, 1, 1), web, loop("~web", job.StepCompleted, 5, 5)}, "web: rolled back (5 restored)"},
+	}
+	for _, tt := range tests {
+		r := new(api.Run)
+		r.Steps = tt.steps
+		if got := rolloutTargetsText(r); got != tt.want {
+			t.Errorf("%s: got %q, want %q", tt.name, got, tt.want)
+		}
+	}
+}

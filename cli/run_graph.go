@@ -60,7 +60,10 @@ func formatWorkflowGraph(steps []api.WorkflowStep, r *api.Run, now time.Time) st
 			} else if loop := startedLoopAround(steps, &s, r); loop != "" {
 				mark, text = "↻", "see the iterations of "+loop
 			}
-			if step := r.Step(job.CompensationPrefix + s.ID); step != nil {
+			if rollback := rollbackText(r, s.ID); s.IsRollout && rollback != "" {
+				mark = "↶"
+				text = rollback + "; before that, " + text
+			} else if step := r.Step(job.CompensationPrefix + s.ID); step != nil {
 				text += "; compensation: " + step.State.String()
 			}
 		} else {
