@@ -142,6 +142,8 @@ type Condition struct {
 	Count int64 `json:"count,omitempty"`
 	// Since is when the problem started, if known.
 	Since job.Time `json:"since,omitempty,omitzero"`
+	// LastFailedAt is the time of the latest failure, for a problem that consists of failed jobs or runs.
+	LastFailedAt job.Time `json:"last_failed_at,omitempty,omitzero"`
 
 	// For version_gone: more jobs may be affected than the check counted.
 	CountIsLowerBound bool `json:"count_is_lower_bound,omitempty"`

@@ -9,6 +9,9 @@ type Queue struct {
 	// Counts holds the number of jobs in each state. States with no jobs are omitted.
 	Counts map[job.State]int64 `json:"counts"`
 	QueueActivity
+	// JobsWithoutAgent is the number of pending jobs that no agent can run, according to the health check
+	// no_agent. Present only in queue lists.
+	JobsWithoutAgent int64 `json:"jobs_without_agent,omitempty"`
 	// Limit is the limit that applies to the whole queue. Omitted if none is declared.
 	Limit *QueueLimit `json:"limit,omitempty"`
 	// Unused is true if the queue has never had a job, a pause or a retention policy, or was deleted. Queue

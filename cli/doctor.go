@@ -82,6 +82,9 @@ func (a *app) showHealth(r *api.HealthReport) {
 		if c.Error != "" {
 			a.out.Printf("  Error: %s\n", output.Sanitize(c.Error))
 		}
+		if c.LastFailedAt != 0 {
+			a.out.Printf("  Last failure: %s\n", output.FormatTimestampWithAge(c.LastFailedAt, time.Now()))
+		}
 		a.out.Printf("  Fix: %s\n\n", output.Sanitize(c.Fix))
 	}
 	var unchecked []string

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -32,8 +33,12 @@ func newQueueLsCmd(a *app) *cobra.Command {
 			if q.Paused {
 				paused = pauseText(q.PausedAt, q.PausedBy, q.PausedUntil, q.Reason, now)
 			}
+			pending := fmt.Sprint(n[job.Pending])
+			if q.JobsWithoutAgent > 0 {
+				pending += fmt.Sprintf(" (%d with no agent)", q.JobsWithoutAgent)
+			}
 			return []any{
-				q.Name, q.Backlog, n[job.Scheduled], n[job.Pending], n[job.Dispatched] + n[job.Running], n[job.Completed],
+				q.Name, q.Backlog, n[job.Scheduled], pending, n[job.Dispatched] + n[job.Running], n[job.Completed],
 				n[job.Failed] + n[job.TimedOut], n[job.Cancelled] + n[job.Expired],
 				output.FormatAge(q.OldestWaitingAt, now), q.CompletedLastMinute, q.FailedLastMinute, paused, queueLimitText(&q),
 			}

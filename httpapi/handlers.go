@@ -50,7 +50,7 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 	batches := &batchapi.Handler{Backend: b, JobHandler: jobs, SubmitHandler: submissions}
 	operations := &operationapi.Handler{Backend: b, Admitter: cfg.Admitter}
 
-	queues := &queueapi.Handler{Backend: b, Scheduler: cfg.Scheduler}
+	queues := &queueapi.Handler{Backend: b, Scheduler: cfg.Scheduler, CheckHealth: cfg.CheckHealth}
 	limits := &limitapi.Handler{Backend: b, Scheduler: cfg.Scheduler}
 	types := &typeapi.Handler{Backend: b, Admitter: cfg.Admitter}
 

@@ -59,8 +59,12 @@ func (n *namespace) incident(kind string, s *failures.Stats, episodes ...*failur
 				Kind: kind, Severity: api.SeverityWarning, Count: e.Failed, Since: e.Since,
 				Namespace: n.name, Queue: s.Queue, Type: s.Type, Schedule: s.Schedule, Workflow: s.Workflow, Step: s.Step,
 			}
-		} else if e != &s.NewError || e.RaisedAt < first.Since {
-			continue // only an error that appeared during the incident replaces the prevailing one
+		}
+		c.LastFailedAt = max(c.LastFailedAt, e.LastAt)
+
+		appearedDuringIncident := e == &s.NewError && e.RaisedAt >= first.Since
+		if e != first && !appearedDuringIncident {
+			continue // keep the prevailing error
 		}
 		c.Job = e.Example.ID
 		c.Error = singleLine(e.Example.Error)

@@ -27,3 +27,26 @@ func TestRetriedJobsAreNotCountedAsDeadLetters(t *testing.T) {
 		t.Errorf("got the count %d, want 1: %s", c.Count, c.Cause)
 	}
 }
+
+func TestIncidentHasItsLatestFailure(t *testing.T) {
+	n := &namespace{findings: findings{now: 900, settings: &model.Settings{HealthWindow: job.Hour}}}
+	incident := func(jobType string, lastFailedAt, lastLostAt job.Time) api.Condition {
+		failed := &failures.Episode{Since: 100, RaisedAt: 100, LastAt: lastFailedAt, Failed: 9, Total: 9}
+		lost := &failures.Episode{Since: 200, RaisedAt: 200, LastAt: lastLostAt, Failed: 9, Total: 9}
+		failed.Example.Error = "connection refused"
+		c, _ := n.incident(api.ConditionFailureRate, &failures.Stats{}, failed, lost)
+		c.Namespace = "default"
+		c.Type = jobType
+		return c
+	}
+
+	mail := incident("mail", 300, 500)
+	if mail.Since != 100 || mail.LastFailedAt != 500 {
+		t.Errorf("got failures from %d to %d, want from 100 to 500", mail.Since, mail.LastFailedAt)
+	}
+
+	summaries := Summarize([]api.Condition{mail, incident("sms", 800, 400)})
+	if len(summaries) != 1 || summaries[0].LastFailedAt != 800 {
+		t.Errorf("got %+v, want one summary whose latest failure is at 800", summaries)
+	}
+}

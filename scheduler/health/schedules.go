@@ -140,6 +140,7 @@ func scheduleFailing(s *model.Schedule) api.Condition {
 	c, o := newScheduleCondition(api.ConditionScheduleFailing, s), s.Outcomes
 	c.Count = o.ConsecutiveFailures
 	c.Since = o.FailingSince
+	c.LastFailedAt = o.LastFailure.FinishedAt
 	c.Job = o.LastFailure.Job
 	c.Run = o.LastFailure.Run
 	c.Page = scheduleWorkPage(&c)

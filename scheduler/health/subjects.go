@@ -40,6 +40,7 @@ func (c *Checker) checkScheduleRetries(ctx context.Context, n *namespace, stats 
 	}
 	found.Count = 1
 	found.Since = stats.FailingSince
+	found.LastFailedAt = max(stats.Meters[failures.FailedAttempts].FailedAt, stats.Meters[failures.LostAttempts].FailedAt)
 	found.Job = j.ID
 	found.Page = scheduleWorkPage(&found)
 	found.Error = singleLine(stats.Latest.Error)

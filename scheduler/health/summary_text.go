@@ -48,6 +48,7 @@ func (p *problem) summary() api.Condition {
 	for _, c := range p.effects {
 		s.Merged = len(p.members) + len(p.effects)
 		s.Error = cmp.Or(s.Error, c.Error)
+		s.LastFailedAt = max(s.LastFailedAt, c.LastFailedAt)
 		if c.Severity == api.SeverityCritical {
 			s.Severity = c.Severity
 		}
@@ -91,6 +92,7 @@ func (p *problem) mergeMembers() api.Condition {
 	shared := subjectFields(&s)
 	for _, c := range p.members {
 		s.Since = min(cmp.Or(s.Since, c.Since), cmp.Or(c.Since, s.Since))
+		s.LastFailedAt = max(s.LastFailedAt, c.LastFailedAt)
 		s.CountIsLowerBound = s.CountIsLowerBound || c.CountIsLowerBound
 		for noun, value := range subjectFields(c) {
 			names[noun] = append(names[noun], displayName(*value))

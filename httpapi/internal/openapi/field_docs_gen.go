@@ -1635,6 +1635,8 @@ var fieldDocs = map[string]string{
 
 	"api.Condition.since": "When the problem started, if known.",
 
+	"api.Condition.last_failed_at": "The time of the latest failure, for a problem that consists of failed jobs or runs.",
+
 	"api.Condition.count_is_lower_bound": "For version_gone: more jobs may be affected than the check counted.",
 
 	"api.Condition.new_error_at": "For failure_rate, dead_letters and runs_failing: when the error first occurred, if it is a new kind.",
@@ -1958,6 +1960,8 @@ var fieldDocs = map[string]string{
 	"api.OperationPreview.matched_is_lower_bound": "True if counting stopped after 2 seconds, so more jobs match than reported.",
 
 	"api.Queue.counts": "The number of jobs in each state. States with no jobs are omitted.",
+
+	"api.Queue.jobs_without_agent": "The number of pending jobs that no agent can run, according to the health check no_agent. Present only in queue lists.",
 
 	"api.Queue.limit": "The limit that applies to the whole queue. Omitted if none is declared.",
 

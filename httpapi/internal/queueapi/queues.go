@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"slices"
+	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -27,7 +28,12 @@ type Scheduler interface {
 type Handler struct {
 	*backend.Backend
 	Scheduler Scheduler
+	// CheckHealth may be nil.
+	CheckHealth func(context.Context) api.HealthReport
 }
+
+// maxHealthWait limits how long a slow health check can delay the list of queues.
+const maxHealthWait = time.Second
 
 // maxTenantsInResponse limits the number of tenants in one response.
 const maxTenantsInResponse = 100
@@ -149,7 +155,30 @@ func (h *Handler) listQueues(x *rest.Exchange) (*api.QueueList, error) {
 		one.OldestWaitingAt = finder.oldestReadyTimeInQueue(x.Context(), &info)
 		list.Queues = append(list.Queues, one)
 	}
+	h.countJobsWithoutAgent(x, list.Queues)
 	return &list, finder.firstErr
+}
+
+// countJobsWithoutAgent sets JobsWithoutAgent in each of the queues.
+func (h *Handler) countJobsWithoutAgent(x *rest.Exchange, queues []api.Queue) {
+	hasPendingJobs := slices.ContainsFunc(queues, func(q api.Queue) bool { return q.Counts[job.Pending] > 0 })
+	if h.CheckHealth == nil || !hasPendingJobs {
+		return
+	}
+
+	ctx, cancel := context.WithTimeout(x.Context(), maxHealthWait)
+	defer cancel()
+	countByQueue := map[string]int64{}
+	for _, c := range h.CheckHealth(ctx).Conditions {
+		if c.Kind == api.ConditionNoAgent && model.StoredNamespace(c.Namespace) == x.Namespace {
+			countByQueue[c.Queue] += c.Count
+		}
+	}
+
+	for i := range queues {
+		q := &queues[i]
+		q.JobsWithoutAgent = min(countByQueue[q.Name], q.Counts[job.Pending]) // the report can be a few seconds old
+	}
 }
 
 func (h *Handler) getQueue(x *rest.Exchange) (*api.Queue, error) {

@@ -1617,6 +1617,11 @@ export interface components {
              * @description The number of attempts that failed or timed out in the last minute. The one-minute window can lag by up to ten seconds.
              */
             failedLastMinute: number;
+            /**
+             * Format: int64
+             * @description The number of pending jobs that no agent can run, according to the health check no_agent. Present only in queue lists.
+             */
+            jobsWithoutAgent?: number;
             /** @description The limit that applies to the whole queue. Omitted if none is declared. */
             limit?: components["schemas"]["QueueLimit"];
             name: string;

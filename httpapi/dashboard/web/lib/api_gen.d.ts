@@ -1578,6 +1578,12 @@ export interface components {
             /** @description The kind of problem, such as disk_low or schedule_failing. */
             kind: string;
             /**
+             * Format: date-time
+             * @description The time of the latest failure, for a problem that consists of failed jobs or runs.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            last_failed_at?: string;
+            /**
              * Format: int64
              * @description The number of conditions with the same cause that this one summarizes. Absent if it is not a summary.
              */
@@ -3916,6 +3922,11 @@ export interface components {
              * @description The number of attempts that failed or timed out in the last minute. The one-minute window can lag by up to ten seconds.
              */
             failed_last_minute: number;
+            /**
+             * Format: int64
+             * @description The number of pending jobs that no agent can run, according to the health check no_agent. Present only in queue lists.
+             */
+            jobs_without_agent?: number;
             /** @description The limit that applies to the whole queue. Omitted if none is declared. */
             limit?: components["schemas"]["QueueLimit"];
             name: string;

@@ -951,6 +951,9 @@ class Queue(Record):
     failed_last_minute: int
     """The number of attempts that failed or timed out in the last minute. The one-minute window can lag by
     up to ten seconds."""
+    jobs_without_agent: int | None
+    """The number of pending jobs that no agent can run, according to the health check no_agent. Present
+    only in queue lists."""
     limit: QueueLimit | None
     """The limit that applies to the whole queue. Omitted if none is declared."""
     name: str
