@@ -85,11 +85,23 @@ export async function targets_update_live_and_are_retried_and_rolled_back(t) {
     await tile(page, "bee: succeeded, not restored").waitFor();
     await details.getByRole("heading", { name: "Rollback error" }).waitFor();
     await state("failed");
+    await page.getByRole("img", { name: "1 unreachable, 2 restored, 1 not restored" }).waitFor();
+    await visit("rollouts");
+    await page.getByRole("row", { name: "rollback incomplete 2 of 3 restored" }).getByRole("link").click();
+    await state("failed");
     rmSync(join(dir, "restore-bee"));
     await runAction("Retry", {});
     await button("3 restored").waitFor();
     await state("cancelled");
     for (const label of ["Retry", "Roll back"]) assert.equal(await button(label).count(), 0, label);
+
+    await visit(`runs/${run.id}?step=machines`);
+    await page.locator(".targets header").getByText("rolled back").waitFor();
+    await page.locator(".node", { hasText: "3 restored" }).waitFor();
+    await page.getByText("Before the rollback").waitFor();
+    assert.equal(await page.locator(".parts-bar .good").count(), 0, "no machine has the change");
+    await visit("rollouts");
+    await page.getByRole("row", { name: "rolled back 3 restored" }).waitFor();
   } finally {
     await Promise.all(kills.map((kill) => kill()));
     rmSync(dir, { recursive: true });
@@ -117,7 +129,7 @@ export async function only_agents_steps_have_targets_and_only_rollouts_are_liste
   await visit(`runs/${plain.id}`);
   await state("completed");
   await page.getByRole("navigation").getByRole("link", { name: "Rollouts" }).click();
-  await page.getByRole("row", { name: /echo installed id=ant 1 of 1/ }).waitFor();
+  await page.getByRole("row", { name: /echo installed id=ant 1 of 1 succeeded/ }).waitFor();
   assert.equal(await page.getByRole("row", { name: "plain" }).count(), 0);
 
   await page.getByRole("row", { name: "several" }).getByRole("link").click();

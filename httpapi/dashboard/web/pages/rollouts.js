@@ -4,8 +4,9 @@ import { html } from "../lib/ui.js";
 import { Filter } from "../lib/filter.js";
 import { toQuery } from "../lib/filter-syntax.js";
 import { setQuery } from "../lib/router.js";
-import { PageHeader } from "../lib/components.js";
+import { PageHeader, StateBadge } from "../lib/components.js";
 import { formatNumber } from "../lib/format.js";
+import { compensationOf, describeRollback } from "./run-rollback.js";
 import { RunTable } from "./runs.js";
 import { cliCommand } from "../lib/api.js";
 import { fieldOf } from "../lib/json.js";
@@ -29,7 +30,7 @@ export default function Rollouts({ query }) {
       about=${[
         { title: "Work", width: "2fr", cell: describeWork },
         { title: "Agents", wide: true, cell: (/** @type {Api<"Run">} */ r) => rolloutRequest(r)?.match },
-        { title: "Succeeded", width: "8rem", wide: true, cell: describeProgress },
+        { title: "Targets", width: "9.5rem", cell: describeTargets, note: describeRestored },
       ]}
       empty=${html`<p>No rollouts found. To start one, run:</p>
         <code>${cliCommand("rollout", "start", "--on", "id=*", "--batch", "25%", "--", "uptime")}</code>`}
@@ -54,12 +55,34 @@ function describeWork(run) {
   return typeof workflow === "string" ? workflow : run.workflow;
 }
 
+/** @param {Api<"Run">} run */
+const loopSteps = (run) => run.steps.filter((s) => s.items && !s.id.startsWith("~"));
+
+/** @param {Api<"Run">} run */
+const rollbacksOf = (run) =>
+  loopSteps(run).flatMap((step) => {
+    const rollback = describeRollback(compensationOf(run, step.id));
+    return rollback ? { ...rollback, step: step.id } : [];
+  });
+
 /**
- * Returns how many targets have succeeded. A listed run does not identify its agents steps, so the
- * result is empty if the run has several loops.
+ * Describes what is on a rollout's machines now. A listed run does not identify its agents steps, so
+ * if it has several loops, the result covers only their rollbacks.
  * @param {Api<"Run">} run
  */
-function describeProgress(run) {
-  const [loop, another] = run.steps.flatMap((s) => (s.items && !s.id.startsWith("~") ? s.items : []));
-  return loop && !another ? `${formatNumber(loop.completed)} of ${formatNumber(loop.total)}` : "";
+function describeTargets(run) {
+  const rollbacks = rollbacksOf(run);
+  const leastComplete = rollbacks.find((r) => r.state !== "rolled_back") ?? rollbacks[0];
+  if (leastComplete) return html`<${StateBadge} of=${leastComplete.state} />`;
+
+  const [loop, another] = loopSteps(run).flatMap((s) => s.items ?? []);
+  return loop && !another ? `${formatNumber(loop.completed)} of ${formatNumber(loop.total)} succeeded` : "";
+}
+
+/** @param {Api<"Run">} run */
+function describeRestored(run) {
+  const hasSeveralLoops = loopSteps(run).length > 1;
+  return rollbacksOf(run)
+    .map(({ step, counts }) => (hasSeveralLoops ? `${step}: ${counts}` : counts))
+    .join("; ");
 }

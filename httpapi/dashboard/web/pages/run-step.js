@@ -11,6 +11,7 @@ import { link } from "../lib/router.js";
 import { Card, DetailList, StateBadge } from "../lib/components.js";
 import { Time, Elapsed, formatNumber, errorSummary } from "../lib/format.js";
 import { stepKindLabel } from "./workflow-graph.js";
+import { compensationOf, describeRollback } from "./run-rollback.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 /** @typedef {ReturnType<typeof import("./run-nested.js").nestedStates>[number]} NestedState */
@@ -90,7 +91,7 @@ export function StepDetails({ run, id, graph, nested }) {
           ${!node?.finally && html`<${StepActions} run=${run} id=${id} />`}`
       }
     </>
-    ${step?.items && html`<${StepItems} run=${run.id} step=${step} />`} ${step?.job && html`<${StepJob} id=${step.job} />`}
+    ${step?.items && html`<${StepItems} run=${run.id} step=${step} rollback=${describeRollback(compensationOf(run, step.id))} />`} ${step?.job && html`<${StepJob} id=${step.job} />`}
   </div>`;
 }
 
@@ -181,9 +182,9 @@ const pageSize = 50;
 
 /**
  * Renders the item counts of a loop step and one page of its items.
- * @param {{run: number, step: {id: string, items: Api<"LoopProgress">}}} props
+ * @param {{run: number, step: {id: string, items: Api<"LoopProgress">}, rollback: ReturnType<typeof describeRollback>}} props
  */
-function StepItems({ run, step }) {
+function StepItems({ run, step, rollback }) {
   const [state, setState] = useState(step.items.failed ? "failed" : "");
   // Remember the cursor of each page that the user has visited, so that the Previous button can go
   // back.
@@ -206,10 +207,14 @@ function StepItems({ run, step }) {
     setBegins([""]);
   };
   return html`<${Card} title=${html`${formatNumber(total)} items`} actions=${html`<small>${formatNumber(waiting)} not started</small>`}>
-    <div class="parts-bar" role="img" aria-label=${parts.map(([name, , n]) => `${name}: ${n}`).join(", ")}>
-      ${parts.map(([name, look, n]) => n > 0 && html`<i key=${name} class=${look} style=${{ flexGrow: n }}></i>`)}
-      ${waiting > 0 && html`<i style=${{ flexGrow: waiting }}></i>`}
-    </div>
+    ${
+      rollback
+        ? html`<p class="rollback"><${StateBadge} of=${rollback.state} /> ${rollback.counts}. Before the rollback:</p>`
+        : html`<div class="parts-bar" role="img" aria-label=${parts.map(([name, , n]) => `${name}: ${n}`).join(", ")}>
+            ${parts.map(([name, look, n]) => n > 0 && html`<i key=${name} class=${look} style=${{ flexGrow: n }}></i>`)}
+            ${waiting > 0 && html`<i style=${{ flexGrow: waiting }}></i>`}
+          </div>`
+    }
     <div class="bar">
       <button type="button" aria-pressed=${state === ""} onClick=${() => choose("")}>All</button>
       ${parts.map(([name, , n]) => html`<button type="button" aria-pressed=${state === name} onClick=${() => choose(name)}>${formatNumber(n)} ${name}</button>`)}

@@ -5,9 +5,10 @@ import { path } from "../lib/api.js";
 import { Icon } from "../lib/icons.js";
 import { useResource } from "../lib/resource.js";
 import { link } from "../lib/router.js";
-import { Card, DetailList, loaded } from "../lib/components.js";
+import { Card, DetailList, loaded, StateBadge } from "../lib/components.js";
 import { formatCount, formatNumber } from "../lib/format.js";
 import { Link } from "../lib/link.js";
+import { describeRollback } from "./run-rollback.js";
 import { errorCodes } from "./run-step.js";
 
 /** @import { FieldEvent } from "../lib/ui.js" */
@@ -61,17 +62,26 @@ const statusesOf = (target) => statuses.filter((s) => hasStatus(target, s));
 const countStatuses = (targets) =>
   statuses.map((status) => ({ status, count: targets.filter((t) => hasStatus(t, status)).length }));
 
-/** @param {Target[]} targets */
-const summarize = (targets) =>
-  countStatuses(targets)
-    .filter((c) => c.count)
-    .map((c) => `${formatNumber(c.count)} ${c.status.label}`)
-    .join(", ");
+/**
+ * Counts each target once, by its rollback state if it has one, and otherwise by its state.
+ * @param {Target[]} targets
+ */
+function countCurrentStatuses(targets) {
+  const current = targets.map((t) => statusesOf(t).at(-1));
+  return statuses
+    .map((status) => ({ status, count: current.filter((s) => s === status).length }))
+    .filter(({ count }) => count > 0);
+}
 
-/** @param {{run: number, step: string}} props */
-export function Targets({ run, step }) {
+/** @param {{status: Status, count: number}[]} counts */
+const summarize = (counts) => counts.map((c) => `${formatNumber(c.count)} ${c.status.label}`).join(", ");
+
+/** @param {{run: number, step: string, compensation?: import("./run-rollback.js").Compensation}} props */
+export function Targets({ run, step, compensation }) {
   const resource = useResource(path("/v1/runs/{id}/targets", run), { query: { step }, watch: ["run:" + run] });
-  return html`<${Card} class="targets" title=${`Targets of ${step}`}>
+  const rollback = describeRollback(compensation);
+  const badge = rollback && html`<${StateBadge} of=${rollback.state} />`;
+  return html`<${Card} class="targets" title=${`Targets of ${step}`} actions=${badge}>
     ${loaded(resource, (r) => h(TargetBrowser, { targets: r.targets }))}
   </>`;
 }
@@ -81,6 +91,7 @@ function TargetBrowser({ targets }) {
   const [filter, setFilter] = useState({ status: /** @type {Status | null} */ (null), text: "", page: 0 });
   const [selectedAgent, selectAgent] = useState("");
   const counts = countStatuses(targets);
+  const currentCounts = countCurrentStatuses(targets);
   const text = filter.text.trim().toLowerCase();
   // Targets without a batch come first, because they are usually offline.
   const matches = targets
@@ -105,8 +116,13 @@ function TargetBrowser({ targets }) {
       ${label}
     </button>`;
   };
-  return html`<div class="parts-bar" aria-hidden="true">
-      ${counts.map(({ status, count }) => status.field === "state" && count > 0 && html`<i class=${status.color} style=${{ flexGrow: count }}></i>`)}
+  return html`<div
+      class="parts-bar"
+      role="img"
+      aria-label=${summarize(currentCounts)}
+      title=${summarize(currentCounts)}
+    >
+      ${currentCounts.map(({ status, count }) => html`<i class=${status.color} style=${{ flexGrow: count }}></i>`)}
     </div>
     <div class="bar" role="group" aria-label="Filter targets">
       <button type="button" aria-pressed=${!filter.status} onClick=${() => chooseStatus(null)}>
@@ -199,7 +215,7 @@ function TargetGrid({ targets, visible, named, selected, onSelect }) {
     ${[...groupByBatch(visible)].map(([number, members]) => {
       const name = number ? `Batch ${formatNumber(number)}` : "No batch";
       return html`<div key=${number} class="target-batch" role="group" aria-label=${name}>
-        <p><b>${name}</b> <small>${summarize(batches.get(number) ?? [])}</small></p>
+        <p><b>${name}</b> <small>${summarize(countCurrentStatuses(batches.get(number) ?? []))}</small></p>
         <div class="tiles">${members.map(tile)}</div>
       </div>`;
     })}

@@ -14,6 +14,7 @@ import { Time, Elapsed } from "../lib/format.js";
 import { Link } from "../lib/link.js";
 import { Graph } from "./workflow-graph.js";
 import { PendingInputs } from "./run-approvals.js";
+import { compensationOf } from "./run-rollback.js";
 import { startRun, isGenerated, runState } from "./run-start.js";
 import { StepDetails, errorCodes, runAllows } from "./run-step.js";
 import { Targets } from "./run-targets.js";
@@ -101,7 +102,7 @@ function RunDetails({ run, step, reload }) {
     ${run.error && html`<${RunError} run=${run} />`}
     ${run.warnings && html`<${RunWarnings} warnings=${run.warnings} />`}
     ${open && html`<${RunExplanation} key=${JSON.stringify(run.waiting)} run=${run} />`}
-    ${startedRollouts(run).map((s) => html`<${Targets} key=${s.id} run=${run.id} step=${s.id} />`)}
+    ${startedRollouts(run).map((s) => html`<${Targets} key=${s.id} run=${run.id} step=${s.id} compensation=${compensationOf(run, s.id)} />`)}
     ${!open && waterfall}
     <div class="beside">
       <${Card} title="Steps">

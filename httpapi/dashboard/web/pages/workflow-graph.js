@@ -3,6 +3,7 @@
 
 import { cx, html, useLayoutEffect, useMemo, useRef, useState } from "../lib/ui.js";
 import { Elapsed, formatNumber } from "../lib/format.js";
+import { describeRollback } from "./run-rollback.js";
 import { layout } from "./workflow-layout.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
@@ -75,10 +76,19 @@ export function Graph({ steps, states = [], selected, onSelect }) {
 /** @param {{x: number, y: number, width: number, height: number}} b */
 const boxStyle = (b) => ({ left: b.x + "px", top: b.y + "px", width: b.width + "px", height: b.height + "px" });
 
+/** @param {NonNullable<StepState["items"]>} items */
+function describeItems({ completed, total, failed, cancelled }) {
+  const parts = [`${formatNumber(completed)} of ${formatNumber(total)}`];
+  if (failed) parts.push(`${formatNumber(failed)} failed`);
+  if (cancelled) parts.push(`${formatNumber(cancelled)} cancelled`);
+  return parts.join(", ");
+}
+
 /** @param {{box: import("./workflow-layout.js").Box, state?: StepState, undone?: StepState, selected: boolean, onSelect?: (id: string) => void}} props */
 function Node({ box, state, undone, selected, onSelect }) {
   const s = box.step;
   const items = state?.items;
+  const rollback = describeRollback(undone);
   const summary = undone
     ? `${undone.state === "completed" ? "compensated" : "compensation " + undone.state}`
     : state?.state.replaceAll("_", " ");
@@ -92,9 +102,7 @@ function Node({ box, state, undone, selected, onSelect }) {
   >
     <span class="mark" aria-hidden="true"></span>
     <b>${s.id}</b>
-    <small
-      >${items ? html`${formatNumber(items.completed)} of ${formatNumber(items.total)}${items.failed ? `, ${formatNumber(items.failed)} failed` : ""}${items.cancelled ? `, ${formatNumber(items.cancelled)} cancelled` : ""}` : state?.summary || stepKindLabel(s)}</small
-    >
+    <small>${rollback?.counts ?? (items ? describeItems(items) : state?.summary || stepKindLabel(s))}</small>
     ${state && html`<span class="hidden">${summary}</span>`}
     ${state?.started_at && state.state !== "skipped" && html`<small class="took"><${Elapsed} from=${state.started_at} to=${state.finished_at} /></small>`}
   </button>`;
