@@ -151,8 +151,10 @@ async function overviewHealth({ get, cli, compare, received, namespace }) {
   }
   const { conditions } = received["/v1/health"];
   const lines = conditions.length > 4 ? [`Show all ${conditions.length}`] : [];
-  for (const { severity, cause, error = "", since = "" } of conditions.slice(0, 4)) {
-    lines.push(`${severity}: ${cause.replaceAll("`", "")} ${error}`, since);
+  for (const { severity, cause, error = "", since, last_failed_at } of conditions.slice(0, 4)) {
+    lines.push(`${severity}: ${cause.replaceAll("`", "")} ${error}`);
+    if (last_failed_at) lines.push(`last failure ${last_failed_at}`);
+    else if (since) lines.push(`started ${since}`);
   }
   for (const { lag } of received["/v1/cluster"].members) if (lag) lines.push(lag === 1 ? "1 entry" : `${lag} entries`);
   return lines;
@@ -198,7 +200,8 @@ async function jobList({ get, cli, compare, elapsed }) {
 
 /** @param {Sources} sources */
 async function queueList({ get, cli, compare, gauge }) {
-  const [{ queues }, table] = [await get("queues"), await cli("queue ls")];
+  const { queues } = await get("queues");
+  const table = (await cli("queue ls")).replace(/ \(\d+ with no agent\)/g, ""); // the page shows no such count
   return queues.map((/** @type {any} */ q) => {
     compareStatsRow({ compare, gauge }, table, q.name, q);
     const n = jobCounts(q);
@@ -362,6 +365,8 @@ export async function every_figure_matches_the_API_and_CLI(t) {
   const columns = ["ID", "Priority", "Errors", "Created", "Wait time", "Duration"];
   await t.page.addInitScript(`localStorage["orrery.jobs.columns"] = '${JSON.stringify(columns)}'`);
   const earlier = await checkPage(t, "queues", queueList);
+  // The old change stream may not have reported the end of that load yet, and the live chart would count it.
+  await t.page.reload();
   const overview = [overviewJobs, overviewHistory, overviewErrors, overviewAgents, overviewHealth];
   const { completed, failed } = await checkPage(t, "?since=1h", ...overview);
   const charts = {

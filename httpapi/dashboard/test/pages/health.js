@@ -96,3 +96,38 @@ export async function a_paused_cluster_is_resumed_from_the_overview({ page, visi
   await confirm();
   await expectText("Cluster resumed");
 }
+
+/** @param {import("../pages.test.js").Tools} t */
+export async function a_problem_shows_its_whole_error_and_latest_failure({ page, api, visit }) {
+  const message = "the printer on the third floor has no paper, ".repeat(3) + "so refill tray 2";
+  const fail = () => api("POST", "/v1/jobs?wait=30s", { type: "fail", payload: { message, permanent: true } });
+  await fail();
+  await visit("");
+  const row = page.locator(".attention li", { hasText: "failed permanently" });
+  const error = row.getByText("refill tray 2");
+  await error.waitFor();
+  const isClipped = await error.evaluate(
+    (e) => e.getBoundingClientRect().right > (e.parentElement?.getBoundingClientRect().right ?? 0),
+  );
+  assert.equal(isClipped, false);
+
+  const latest = await fail();
+  await row.locator(`time[datetime="${latest.finished_at}"]`).waitFor();
+}
+
+/** @param {import("../pages.test.js").Tools} t */
+export async function a_queue_is_flagged_until_its_jobs_have_an_agent({ page, api, visit, startAgent }) {
+  // The health report merges the conditions of these queues into one.
+  for (const queue of ["mail", "sms"]) await api("POST", "/v1/jobs", { type: "echo", queue });
+  await api("POST", "/v1/jobs?wait=30s", { type: "echo" });
+  await visit("queues");
+  const flag = (/** @type {string} */ name) => page.getByRole("row", { name }).getByRole("link", { name: "no agent" });
+  await flag("mail").waitFor();
+  await flag("sms").waitFor();
+  assert.equal(await flag("default").count(), 0);
+
+  const kill = await startAgent("bee", "--queues", "mail");
+  await flag("mail").waitFor({ state: "detached" }).finally(kill);
+  await flag("sms").click();
+  await page.getByRole("row", { name: /pending echo sms/ }).waitFor();
+}

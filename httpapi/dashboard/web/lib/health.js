@@ -93,8 +93,14 @@ export function LinkedProblem() {
 /** @param {string} text  Text with commands in backticks. */
 export const withCode = (text) => text.split("`").map((part, i) => (i % 2 ? html`<code>${part}</code>` : part));
 
+/** @param {Condition} c */
+function conditionTime(c) {
+  if (c.last_failed_at) return html`<small>last failure <${Time} at=${c.last_failed_at} ago /></small>`;
+  return c.since && html`<small>started <${Time} at=${c.since} ago /></small>`;
+}
+
 /**
- * Renders a condition on one line, which expands to show the fix and its commands.
+ * Renders a condition with its whole error. The row expands to show the fix and its commands.
  * @param {{of: Condition, action?: Children}} props
  */
 export const ConditionRow = ({ of: c, action }) =>
@@ -109,6 +115,5 @@ export const ConditionRow = ({ of: c, action }) =>
       </p>
       <${AdviceActions} parts=${c.fix_parts} />
     </details>
-    ${c.since && html`<small><${Time} at=${c.since} ago /></small>`} ${action}
-    ${c.page && html`<${Link} optional class="button" href=${pageOf(c)}>View</>`}
+    ${conditionTime(c)} ${action} ${c.page && html`<${Link} optional class="button" href=${pageOf(c)}>View</>`}
   </li>`;

@@ -5,10 +5,22 @@ import { useResource } from "../lib/resource.js";
 import { navigate, link } from "../lib/router.js";
 import { PageHeader, loaded, StateBadge } from "../lib/components.js";
 import { table } from "../lib/table.js";
-import { Time, formatNumber, elapsed } from "../lib/format.js";
+import { Time, formatCount, formatNumber, elapsed } from "../lib/format.js";
 import { deadLettersColumn, sumStates } from "./state-counts.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
+
+/**
+ * Flags a queue with jobs that no agent can run. The badge links to the pending jobs, which show the reason.
+ * @param {Api<"Queue">} queue
+ */
+function noAgentBadge({ name, jobs_without_agent: count }) {
+  if (!count) return null;
+  const pendingJobs = link("jobs", { filter: `queue=${name} state=pending` });
+  return html`<a href=${pendingJobs} title=${`No agent can run ${formatCount(count, "pending job")}`}
+    ><${StateBadge} of="no_agent"
+  /></a>`;
+}
 
 export default function Queues() {
   const queues = useResource("/v1/queues", { watch: ["queue", "job"], every: 3000 });
@@ -29,8 +41,8 @@ export default function Queues() {
             sort: (q) => q.name,
             width: "2fr",
             cell: (q) =>
-              html`<a href=${link(["queues", q.name])}>${q.name}</a>
-                ${q.paused && html`<${StateBadge} of="paused" />`}`,
+              html`<a href=${link(["queues", q.name])}>${q.name}</a> ${q.paused && html`<${StateBadge} of="paused" />`}
+                ${noAgentBadge(q)}`,
           },
           {
             title: "Backlog",
