@@ -24,6 +24,21 @@ export async function a_list_is_sorted_completely_or_not_at_all({ page, api, vis
   await expectText("This list is not sorted");
   await firstRowIs("newt");
   assert.equal(await page.locator("[aria-sort]").count(), 0);
-  await button("Sort by Type").click();
+  assert.equal(await button(/^Sort by/).count(), 0);
+  await button("Dismiss").click();
   assert.doesNotMatch(page.url(), /sort=/);
+
+  // The job counts show that the list is too long before its pages have loaded.
+  await page.reload();
+  await button(/^All 1,052/).waitFor();
+  await firstRowIs("newt");
+  assert.equal(await button(/^Sort by/).count(), 0);
+  await visit("jobs?filter=type%3Dmole");
+  await button("Sort by Type").waitFor();
+
+  // The length of a filtered list is known only after an attempt to sort it.
+  await visit("jobs?filter=type%3Dmole,newt");
+  await button("Sort by Type").click();
+  await expectText("This list is not sorted");
+  assert.equal(await button(/^Sort by/).count(), 0);
 }

@@ -49,8 +49,9 @@ function sortRows(rows, valueOf, descending) {
  * @param {Column<Row>[]} columns
  * @param {Row[]} rows
  * @param {import("./list.js").List} [list]
+ * @param {number} [total]  The length of the whole list, if it is known before its pages have loaded.
  */
-export function useSort(param, columns, rows, list) {
+export function useSort(param, columns, rows, list, total = 0) {
   const order = currentRoute.value.query[param] ?? "";
   const descending = order.startsWith("-");
   const chosen = columns.find((c) => sortsBy(c, order));
@@ -59,13 +60,16 @@ export function useSort(param, columns, rows, list) {
   if (!list || list.loading) tooLong.current = false;
   else if (list.ended) tooLong.current = rows.length > maxSortedRows;
   else tooLong.current ||= rows.length > maxSortedRows;
-  const needsAllRows = !!chosen && !tooLong.current;
+  const isSortable = !tooLong.current && total <= maxSortedRows;
+  const needsAllRows = !!chosen && isSortable;
   const sorted = needsAllRows && (!list || list.ended);
   return {
     rows: sorted && chosen.sort ? sortRows(rows, chosen.sort, descending) : needsAllRows ? [] : rows,
     needsAllRows,
     loading: needsAllRows && !sorted,
-    refused: !!chosen && tooLong.current,
+    isSortable,
+    refused: !!chosen && !isSortable,
+    reset: () => setQuery({ [param]: undefined }),
     /** Returns the aria-sort value of a column. */
     direction: (/** @type {Column} */ c) =>
       sorted && c === chosen ? (descending ? "descending" : "ascending") : undefined,
@@ -73,7 +77,7 @@ export function useSort(param, columns, rows, list) {
     toggle: (/** @type {Column} */ c) => {
       const cycle = [columnKey(c), "-" + columnKey(c)];
       if (c.end) cycle.reverse();
-      setQuery({ [param]: c === chosen && tooLong.current ? undefined : cycle[cycle.indexOf(order) + 1] });
+      setQuery({ [param]: cycle[cycle.indexOf(order) + 1] });
     },
   };
 }

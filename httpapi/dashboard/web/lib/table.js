@@ -65,6 +65,7 @@ const gridTrack = (width = "1fr") => (width.endsWith("fr") ? `minmax(0,${width})
  * @property {Set<string>} [selected]  The keys of the selected rows. If it is omitted, rows cannot be selected.
  * @property {((selected: Set<string>) => void) | undefined} [onSelect]
  * @property {import("./list.js").List} [list]  The source of the rows, if they are paginated.
+ * @property {number | undefined} [total]  The length of a paginated list, if it is known.
  * @property {Children} [empty]  The content to show when there are no rows.
  * @property {string} [sortParam]  The URL parameter for the order, if the page has several sortable tables.
  */
@@ -80,8 +81,8 @@ export const table = (props) => html`<${Table} ...${props} />`;
  * @template {object} Row
  * @param {TableProps<Row>} props
  */
-function Table({ label, columns, rows: given, rowKey, onOpen, selected, onSelect, list, empty, sortParam }) {
-  const sort = useSort(sortParam ?? "sort", columns, given, list);
+function Table({ label, columns, rows: given, rowKey, onOpen, selected, onSelect, list, total, empty, sortParam }) {
+  const sort = useSort(sortParam ?? "sort", columns, given, list, total);
   const { rows } = sort;
   const box = useRef(/** @type {HTMLElement | null} */ (null));
   const [view, setView] = useState({ top: 0, height: 800 });
@@ -158,7 +159,7 @@ function Table({ label, columns, rows: given, rowKey, onOpen, selected, onSelect
   const activeAt = rows.findIndex((r) => rowKey(r) === active);
   const header = (/** @type {Column<Row>} */ c) =>
     html`<span role="columnheader" aria-sort=${sort.direction(c)} class=${cx(c.end && "end", c.wide && "wide")}>
-      ${c.sort ? html`<button type="button" class="sort" aria-label=${"Sort by " + c.title} onClick=${() => sort.toggle(c)}>${c.title}</button>` : (c.head ?? c.title)}
+      ${c.sort && sort.isSortable ? html`<button type="button" class="sort" aria-label=${"Sort by " + c.title} onClick=${() => sort.toggle(c)}>${c.title}</button>` : (c.head ?? c.title)}
     </span>`;
   const grid = html`<div
     class=${cx("table", hasNotes && "has-notes")}
@@ -214,6 +215,9 @@ function Table({ label, columns, rows: given, rowKey, onOpen, selected, onSelect
     }
     ${notice && html`<div role="row"><div role="gridcell">${notice}</div></div>`}
   </div>`;
-  const refusal = `This list is not sorted, because it has more than ${formatNumber(maxSortedRows)} rows. Narrow it with a filter first.`;
-  return [sort.refused && html`<p class="card why waiting" role="status">${refusal}</p>`, grid];
+  const refusal = html`<p class="card why waiting" role="status">
+    ${`This list is not sorted, because it has more than ${formatNumber(maxSortedRows)} rows. Narrow it with a filter first. `}
+    <button type="button" class="small" onClick=${sort.reset}>Dismiss</button>
+  </p>`;
+  return [sort.refused && refusal, grid];
 }

@@ -20,6 +20,9 @@ import { BulkActionBar, retryMatching } from "./jobs-bulk.js";
 import { chooseColumns, columns, defaultColumns, retryingColumns } from "./jobs-columns.js";
 import { SavedSearchesButton } from "./jobs-saved-searches.js";
 import { OtherFailures } from "./outage.js";
+import { sumStates } from "./state-counts.js";
+
+/** @import { Api } from "../lib/api_gen.js" */
 
 /**
  * The label of each tab and the job states that it includes. Retrying has a filter term of its own.
@@ -55,6 +58,7 @@ export default function Jobs({ query }) {
     kind: "job",
     query: { brief: true, ...toQuery(filter) },
   });
+  const stats = useResource(hasPermission("view") ? "/v1/stats" : null, { watch: ["job"] }).data;
   const choose = async () => {
     const next = await chooseColumns(shown);
     if (!next) return;
@@ -67,7 +71,7 @@ export default function Jobs({ query }) {
       ${hasPermission("submit", { part: "jobs" }) && html`<a class="button primary" href=${link("jobs/new")}><${Icon} name="plus" />Submit</a>`}
     </>
     <div class="tabs">
-      <${StateTabs} filter=${filter} onChange=${setFilter} />
+      <${StateTabs} stats=${stats} filter=${filter} onChange=${setFilter} />
       ${hasPermission("operate") && html`<button type="button" class="end" aria-pressed=${all} onClick=${() => setAll(!all)}>Select all</button>`}
     </div>
     <div class="bar">
@@ -86,6 +90,7 @@ export default function Jobs({ query }) {
       table({
         label: "Jobs",
         list,
+        total: countJobs(stats, filter),
         rows: list.rows,
         rowKey: (j) => String(j.id),
         onOpen: (j) => navigate(link(["jobs", j.id])),
@@ -106,31 +111,30 @@ export default function Jobs({ query }) {
 }
 
 /**
- * Renders tabs that filter the list by state. Each tab shows a job count. The counts ignore the
- * filter, so they are hidden if the filter has any term other than `state`.
- * @param {{filter: string, onChange: (text: string) => void}} props
+ * Returns the number of jobs that match a filter, or undefined if the filter has any term other than `state`.
+ * @param {Api<"Stats"> | undefined} stats
+ * @param {string} filter
  */
-function StateTabs({ filter, onChange }) {
-  const { data } = useResource(hasPermission("view") ? "/v1/stats" : null, { watch: ["job"] });
-  const { state = "", retrying, ...others } = toQuery(filter);
+function countJobs(stats, filter) {
+  const { state, ...others } = toQuery(filter);
+  if (!stats || Object.keys(others).length) return undefined;
+  return sumStates(stats.counts, ...(state ? state.split(",") : Object.keys(stats.counts)));
+}
+
+/**
+ * Renders tabs that filter the list by state. Each tab shows its job count, if that is known.
+ * @param {{stats: Api<"Stats"> | undefined, filter: string, onChange: (text: string) => void}} props
+ */
+function StateTabs({ stats, filter, onChange }) {
+  const { state = "", retrying } = toQuery(filter);
   const current = retrying ? "retrying" : state;
-  const counted = data && !Object.keys(others).length;
   const rest = withTerm(withTerm(filter, "state", ""), "retrying", "");
-  const count = (/** @type {string} */ states) =>
-    Object.entries(data?.counts ?? {}).reduce(
-      (n, [s, c]) => (!states || states.split(",").includes(s) ? n + Number(c) : n),
-      0,
-    );
-  return html`<div role="group" aria-label="States">
-    ${stateTabs.map(
-      ([name, states]) =>
-        html`<button
-          type="button"
-          aria-pressed=${current === states}
-          onClick=${() => onChange(states === "retrying" ? withTerm(rest, states, "true") : withTerm(rest, "state", states))}
-        >
-          ${name} ${counted && states !== "retrying" && html`<small>${formatCompact(count(states))}</small>`}
-        </button>`,
-    )}
-  </div>`;
+  const tab = (/** @type {[string, string]} */ [name, states]) => {
+    const tabFilter = states === "retrying" ? withTerm(rest, states, "true") : withTerm(rest, "state", states);
+    const count = countJobs(stats, tabFilter);
+    return html`<button type="button" aria-pressed=${current === states} onClick=${() => onChange(tabFilter)}>
+      ${name} ${count !== undefined && html`<small>${formatCompact(count)}</small>`}
+    </button>`;
+  };
+  return html`<div role="group" aria-label="States">${stateTabs.map(tab)}</div>`;
 }
