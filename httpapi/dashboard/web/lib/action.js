@@ -4,6 +4,7 @@
 import { cx, html, useEffect, useRef, useState } from "./ui.js";
 import { hasPermission } from "./access.js";
 import { cliCommand, curlCommand, shellQuote, newRequestId, send } from "./api.js";
+import { CopyButton } from "./copy.js";
 import { confirmDialog, openDialog } from "./dialog.js";
 import { refreshAll } from "./changes.js";
 import { Icon } from "./icons.js";
@@ -201,25 +202,8 @@ function DocsLink({ call }) {
  * Renders a command line with a copy button.
  * @param {{text: string}} props
  */
-export function CopyableCommand({ text }) {
-  const [copied, setCopied] = useState(false);
-  const copy = async () => {
-    try {
-      await navigator.clipboard.writeText(text);
-      setCopied(true);
-      setTimeout(() => setCopied(false), 1500);
-    } catch {
-      toast({
-        kind: "error",
-        text: "The browser blocked access to the clipboard.",
-        detail: "Select the command and copy it manually.",
-      });
-    }
-  };
-  return html`<div class="command">
+export const CopyableCommand = ({ text }) =>
+  html`<div class="command">
     <pre tabindex="0">${text}</pre>
-    <button type="button" class="plain" aria-label=${copied ? "Copied" : "Copy"} title="Copy" onClick=${copy}>
-      <${Icon} name=${copied ? "check" : "copy"} />
-    </button>
+    <${CopyButton} getText=${() => text} />
   </div>`;
-}

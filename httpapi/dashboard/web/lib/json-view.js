@@ -3,7 +3,9 @@
 
 import { html, useState } from "./ui.js";
 import { renderAnsi } from "./ansi.js";
+import { CopyButton } from "./copy.js";
 import { formatNumber } from "./format.js";
+import { prettyJson } from "./json.js";
 
 /** @import { Children } from "./ui.js" */
 
@@ -15,9 +17,17 @@ const maxEntries = 200;
 const maxTextLength = 2000;
 
 /**
- * @param {{value: unknown, name?: string, depth?: number}} props
+ * Renders a value with a button that copies all of it, including the collapsed parts.
+ * @param {{value: unknown}} props
  */
-export function JsonView({ value, name, depth = 0 }) {
+export const JsonView = ({ value }) =>
+  html`<div class="json-view">
+    <${JsonNode} value=${value} depth=${0} />
+    ${value !== null && html`<${CopyButton} getText=${() => prettyJson(value)} />`}
+  </div>`;
+
+/** @param {{value: unknown, name?: string, depth: number}} props */
+function JsonNode({ value, name, depth }) {
   const isRaw = value !== null && typeof value === "object" && "rawJSON" in value && Object.isFrozen(value);
   const label = name === undefined ? null : html`<span class="json-name">${name}</span>: `;
   if (typeof value === "string" && (value.length > 500 || value.includes("\n")))
@@ -62,7 +72,7 @@ function CollapsibleNode({ value, label, depth }) {
     <summary>
       ${label}${before}<small>${open ? "" : ` ${entries.length} ${list ? "items" : "fields"} ${after}`}</small>
     </summary>
-    ${open && entries.slice(0, shown).map(([k, v]) => html`<${JsonView} key=${k} value=${v} name=${k} depth=${depth + 1} />`)}
+    ${open && entries.slice(0, shown).map(([k, v]) => html`<${JsonNode} key=${k} value=${v} name=${k} depth=${depth + 1} />`)}
     ${open && entries.length > shown && html`<button type="button" onClick=${() => setShown(shown + maxEntries * 5)}>Show more (${entries.length - shown} remaining)</button>`}
     ${open && after}
   </details>`;

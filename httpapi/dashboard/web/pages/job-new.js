@@ -5,6 +5,8 @@ import { html, useEffect, useLayoutEffect, useRef, useState } from "../lib/ui.js
 import { mutate, showCommands } from "../lib/action.js";
 import { get, newRequestId, path, request, send } from "../lib/api.js";
 import { initialValue, JsonInput, SchemaField } from "../lib/form.js";
+import { toQuery, withTerm } from "../lib/filter-syntax.js";
+import { mayList, narrowFilter } from "../lib/list-scope.js";
 import { schemaOf } from "../lib/openapi.js";
 import { useNames } from "../lib/names.js";
 import { submissionFromJob } from "../lib/resubmit.js";
@@ -36,18 +38,24 @@ export default function NewJob({ query }) {
   // Keep the same request ID until the user edits the form. If the user submits the form twice, the
   // cluster detects the repeated ID and creates only one job.
   const requestId = useRef(newRequestId());
+  const edit = (/** @type {Submission} */ next) => {
+    requestId.current = newRequestId();
+    setJob(next);
+  };
+  // Each copy remounts the payload field, which would otherwise keep text that is not valid JSON.
+  const [copyCount, setCopyCount] = useState(0);
+  const copyJob = async (/** @type {string | number} */ id) => {
+    const original = await get(path("/v1/jobs/{id}", id));
+    if (original.trimmed) await get(path("/v1/jobs/{id}/payload", id)); // fails with the server's explanation
+    edit(submissionFromJob(original));
+    setSchedule(original.schedule ?? "");
+    setHasProgress(!!(original.steps ?? original.checkpoint));
+    setProblem(null);
+    setCopyCount((count) => count + 1);
+  };
   useEffect(() => {
     schemaOf("Submission").then(setFields, setProblem);
-    const from = query["from"];
-    if (!from) return;
-    get(path("/v1/jobs/{id}", from))
-      .then(async (j) => {
-        if (j.trimmed) await get(path("/v1/jobs/{id}/payload", from)); // fails with the server's explanation
-        setJob(submissionFromJob(j));
-        setSchedule(j.schedule ?? "");
-        setHasProgress(!!(j.steps ?? j.checkpoint));
-      })
-      .catch(setProblem);
+    if (query["from"]) copyJob(query["from"]).catch(setProblem);
   }, [query["from"]]);
   const typeField = useRef(/** @type {HTMLElement | null} */ (null));
   useLayoutEffect(() => typeField.current?.focus(), []); // focus manually, because the autofocus attribute works only once per page load
@@ -55,10 +63,7 @@ export default function NewJob({ query }) {
   const markSaved = useUnsavedChanges(edited);
   const [known = []] = useNames(["type"], job.type ?? "");
   const type = useTypeSchema(job.type);
-  const edit = (/** @type {Submission} */ next) => {
-    requestId.current = newRequestId();
-    setJob(next);
-  };
+  const lastJobId = useLastJobId(job.type);
   const call = request("POST", "/v1/jobs", { body: job });
   const submit = async (/** @type {Event} */ e) => {
     e.preventDefault();
@@ -79,9 +84,14 @@ export default function NewJob({ query }) {
       type: "object",
       properties: Object.fromEntries(Object.entries(fields.properties ?? {}).filter(([name]) => pick(name))),
     };
+  const fillButton =
+    lastJobId &&
+    html`<button type="button" class="small" onClick=${() => copyJob(lastJobId).catch(setProblem)}>
+      Fill in from last job
+    </button>`;
   return html`<${PageHeader} title="Submit a job" />
     <form class="new-job" onSubmit=${submit} onInput=${() => setEdited(true)}>
-      <${Card} title="Job">
+      <${Card} title="Job" actions=${fillButton}>
         <div class="fields">
           <div class="field">
             <label for="job-type">Type</label>
@@ -98,7 +108,7 @@ export default function NewJob({ query }) {
             <datalist id="job-types">${known.map((t) => html`<option value=${t}></option>`)}</datalist>
             ${type?.description && html`<small>${type.description}</small>`}
           </div>
-          <${PayloadField} schema=${type?.schema} job=${job} onChange=${edit} errors=${errors} />
+          <${PayloadField} key=${copyCount} schema=${type?.schema} job=${job} onChange=${edit} errors=${errors} />
         </div>
       </>
       <div class="fields">
@@ -215,4 +225,30 @@ function useTypeSchema(name) {
     };
   }, [name]);
   return type;
+}
+
+/**
+ * Returns the ID of the newest job of a type that the user may view, or undefined if there is none.
+ * @param {string} type
+ */
+function useLastJobId(type) {
+  const [last, setLast] = useState(/** @type {Api<"Job"> | undefined} */ (undefined));
+  useEffect(() => {
+    const filter = narrowFilter("jobs", withTerm("", "type", type));
+    if (!type || !mayList("jobs", filter)) return;
+
+    const end = new AbortController();
+    const query = { ...toQuery(filter), brief: true, limit: 1 };
+    const load = () =>
+      get("/v1/jobs", query, end.signal).then(
+        ({ jobs }) => setLast(jobs[0]),
+        () => {}, // the user may still be typing the name
+      );
+    const timer = setTimeout(load, 250);
+    return () => {
+      clearTimeout(timer);
+      end.abort();
+    };
+  }, [type]);
+  return last?.type === type ? last.id : undefined;
 }
