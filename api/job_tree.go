@@ -49,7 +49,7 @@ type TreeNode struct {
 	RunTimeMS int64 `json:"run_time_ms"`
 	// Periods holds the last 20 attempts of a job, or the call of a step's function.
 	Periods []TimelinePeriod `json:"periods,omitempty"`
-	// Nodes holds the steps of a job, or the children of a step. Failed branches come first.
+	// Nodes holds the steps of a job in the order in which they started, or the children of a step, failures first.
 	Nodes []*TreeNode `json:"nodes,omitempty"`
 	// Omitted is the number of steps or children that are not in `nodes`.
 	Omitted int `json:"omitted,omitempty"`

@@ -22,7 +22,7 @@ func newJobShowCmd(a *app) *cobra.Command {
 		Short: "Show a job with its attempts, steps, payload and result",
 		Long: `Show a job with its attempts, payload and result.
 
-Durable steps and child jobs appear on a timeline, with failed branches first. A block is
+Durable steps and child jobs appear on a timeline, with steps in starting order. A block is
 time spent running, and a line is time spent waiting. A large tree is shortened; use --steps
 and --children for complete lists.`,
 		Example: `  orrery job show 42

@@ -89,8 +89,10 @@ func TestJobTree(t *testing.T) {
 
 		succeeds(admin.Jobs.Cancel(ctx, upload, ""))(t)
 		succeeds(admin.Wait(ctx, film))(t)
-		wantParts(t, firstBranch(succeeds(admin.Jobs.Tree(ctx, film))(t)), "film failed +571 > encode/all failed +595 > part failed +0 > store failed +0 > upload cancelled")
-		wantParts(t, firstBranch(succeeds(narrowed.Jobs.Tree(ctx, film))(t)), "store failed +1", "!upload")
+		tree := succeeds(admin.Jobs.Tree(ctx, film))(t)
+		wantParts(t, firstBranch(tree), "film failed +571 > s571 completed")
+		wantParts(t, firstBranch(tree.Nodes[29]), "encode/all failed +595 > part failed +0 > store failed +0 > upload cancelled")
+		wantParts(t, firstBranch(succeeds(narrowed.Jobs.Tree(ctx, film))(t).Nodes[29]), "store failed +1", "!upload")
 		wantParts(t, explain(admin, part), "/jobs/1/retry", "!/jobs/552/retry")
 
 		wantSequence(t, admin.Jobs.Steps(ctx, film), 601, func(s job.Step) int { return s.Number - 1 })

@@ -66,7 +66,8 @@ func (r *treeReader) add(parent, n *api.TreeNode) {
 	r.nodesLeft--
 }
 
-// addSteps adds the steps of j to its node: those with failed children, and then the others by start time.
+// addSteps adds the steps of j to its node, in the order in which they started. Steps with failed children
+// are selected and expanded first, so that the limits do not cut them off.
 func (r *treeReader) addSteps(ctx context.Context, n *api.TreeNode, j *model.Job, limits treeLimits) {
 	if j.Steps == nil {
 		return
@@ -74,13 +75,15 @@ func (r *treeReader) addSteps(ctx context.Context, n *api.TreeNode, j *model.Job
 	steps := append(openSteps(j), r.latestSteps(ctx, j, limits.steps)...)
 	slices.SortStableFunc(steps, func(a, b treeStep) int { return a.rank(j) - b.rank(j) })
 	steps = steps[:min(len(steps), limits.steps)]
+
 	for _, s := range steps {
 		if s.children != nil && !r.exhausted() {
 			r.addChildren(ctx, j.ID, s, limits.children)
 		}
 	}
+
 	slices.SortStableFunc(steps, func(a, b treeStep) int {
-		return cmp.Or(a.rank(j)-b.rank(j), cmp.Compare(a.StartedAt, b.StartedAt), cmp.Or(a.Number, job.MaxSteps)-cmp.Or(b.Number, job.MaxSteps))
+		return cmp.Or(cmp.Compare(a.StartedAt, b.StartedAt), cmp.Or(a.Number, job.MaxSteps)-cmp.Or(b.Number, job.MaxSteps))
 	})
 	for _, s := range steps {
 		r.add(n, s.TreeNode)

@@ -1747,7 +1747,7 @@ var fieldDocs = map[string]string{
 
 	"api.TreeNode.periods": "The last 20 attempts of a job, or the call of a step's function.",
 
-	"api.TreeNode.nodes": "The steps of a job, or the children of a step. Failed branches come first.",
+	"api.TreeNode.nodes": "The steps of a job in the order in which they started, or the children of a step, failures first.",
 
 	"api.TreeNode.omitted": "The number of steps or children that are not in `nodes`.",
 

@@ -8,8 +8,8 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// Tree returns a job with its durable steps and descendants, failed branches first. The tree has a few
-// hundred nodes at most, and each node counts the steps or children that it omits.
+// Tree returns a job with its durable steps and descendants. The tree has a few hundred nodes at most,
+// and prefers failed branches. Each node counts the steps or children that it omits.
 func (s *JobsService) Tree(ctx context.Context, id job.ID) (*api.TreeNode, error) {
 	return fetch[api.TreeNode](ctx, s.client, get(jobPath(id)+"/tree", nil))
 }

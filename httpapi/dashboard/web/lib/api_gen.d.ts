@@ -6408,7 +6408,7 @@ export interface components {
             kind: string;
             /** @description The job's type, the run's workflow or the step's name. */
             name: string;
-            /** @description The steps of a job, or the children of a step. Failed branches come first. */
+            /** @description The steps of a job in the order in which they started, or the children of a step, failures first. */
             nodes?: components["schemas"]["TreeNode"][];
             /**
              * Format: int64
