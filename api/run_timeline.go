@@ -34,6 +34,8 @@ type TimelineSpan struct {
 	Group bool `json:"group,omitempty"`
 	// Job is the ID of the job. Omitted if the job was deleted.
 	Job job.ID `json:"job,omitempty"`
+	// HasSteps is true if the job has durable steps, which GET /v1/jobs/{id}/tree returns.
+	HasSteps bool `json:"has_steps,omitempty"`
 	// Run is the ID of the child run, which has its own timeline. Omitted if the run was deleted or you may
 	// not view it.
 	Run job.ID `json:"run,omitempty"`

@@ -2091,6 +2091,8 @@ var fieldDocs = map[string]string{
 
 	"api.TimelineSpan.job": "The ID of the job. Omitted if the job was deleted.",
 
+	"api.TimelineSpan.has_steps": "True if the job has durable steps, which GET /v1/jobs/{id}/tree returns.",
+
 	"api.TimelineSpan.run": "The ID of the child run, which has its own timeline. Omitted if the run was deleted or you may not view it.",
 
 	"api.TimelineSpan.agent": "The agent of the job's latest attempt, or the target of a rollout.",

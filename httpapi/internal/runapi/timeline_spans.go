@@ -145,7 +145,14 @@ func (t *timelineReader) jobOrRunSpan(ctx context.Context, jobID, runID job.ID) 
 }
 
 func (t *timelineReader) jobSpan(j *model.Job) api.TimelineSpan {
-	span := api.TimelineSpan{Job: j.ID, State: j.StateLabel(), Attempts: j.AttemptCount(), StartedAt: j.CreatedAt, FinishedAt: j.FinishedAt}
+	span := api.TimelineSpan{
+		Job:        j.ID,
+		HasSteps:   j.Steps != nil,
+		State:      j.StateLabel(),
+		Attempts:   j.AttemptCount(),
+		StartedAt:  j.CreatedAt,
+		FinishedAt: j.FinishedAt,
+	}
 	if n := len(j.Attempts); n > 0 {
 		span.Agent = j.Attempts[n-1].Agent
 	}

@@ -6298,6 +6298,8 @@ export interface components {
             finished_at?: string;
             /** @description True if the step only encloses other spans, or if its job or child run is unavailable. Such a span has no periods. */
             group?: boolean;
+            /** @description True if the job has durable steps, which GET /v1/jobs/{id}/tree returns. */
+            has_steps?: boolean;
             /**
              * Format: int64
              * @description The ID of the job. Omitted if the job was deleted.
