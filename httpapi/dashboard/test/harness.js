@@ -1,6 +1,6 @@
 // Runs real orrery nodes and agents on the loopback interface.
 
-import { execFileSync, spawn } from "node:child_process";
+import { execFile, execFileSync, spawn } from "node:child_process";
 import { createHash, randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
@@ -8,6 +8,7 @@ import { createServer } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
+import { promisify } from "node:util";
 
 export const binaryPath = process.env["ORRERY_BINARY"] ?? "orrery";
 export const token = randomUUID();
@@ -24,13 +25,13 @@ process.on("exit", () => children.forEach((c) => c.kill("SIGKILL")));
 process.on("SIGTERM", () => process.exit(1));
 
 /**
- * Starts the orrery binary and waits until its output contains the ready string. Returns a function
+ * Starts a program and waits until its output contains the ready string. Returns a function
  * that kills the process.
  * @param {string[]} args
  * @param {string} ready
  */
-async function start(args, ready, env = process.env) {
-  const child = spawn(binaryPath, args, { cwd: import.meta.dirname, env, stdio: ["ignore", "pipe", "pipe"] });
+async function start(args, ready, env = process.env, program = binaryPath) {
+  const child = spawn(program, args, { cwd: import.meta.dirname, env, stdio: ["ignore", "pipe", "pipe"] });
   children.add(child);
   const ended = new Promise((done) => child.once("exit", done));
   await new Promise((resolve, reject) => {
@@ -39,7 +40,7 @@ async function start(args, ready, env = process.env) {
       text.includes(ready) || ((text += part).includes(ready) && resolve(null));
     child.stdout.on("data", read);
     child.stderr.on("data", read);
-    child.once("exit", () => reject(new Error(`orrery ${args[0]} exited before it was ready: ${text}`)));
+    child.once("exit", () => reject(new Error(`${program} ${args[0] ?? ""} exited before it was ready: ${text}`)));
   });
   return async () => {
     child.kill("SIGKILL");
@@ -95,6 +96,8 @@ export async function startCluster() {
     }),
   );
   const addresses = nodes.map((n) => n.url).join(",");
+  /** @type {Promise<unknown> | undefined} */
+  let shopWorkerBuild;
   return {
     nodes,
     data,
@@ -116,6 +119,18 @@ export async function startCluster() {
         ...process.env,
         XDG_CACHE_HOME: data, // agents cache artifacts there
       }),
+    /**
+     * Builds and starts shop-worker.go, and returns a function that kills it.
+     * @param {string} namespace
+     */
+    startShopWorker: async (namespace) => {
+      const program = join(data, "shop-worker");
+      const build = ["build", "-trimpath", "-o", program, "shop-worker.go"];
+      shopWorkerBuild ??= promisify(execFile)("go", build, { cwd: import.meta.dirname });
+      await shopWorkerBuild;
+      const env = { ...process.env, ORRERY_ADDR: addresses, ORRERY_NAMESPACE: namespace, ORRERY_TOKEN: token };
+      return start([], "connected", env, program);
+    },
     stop: async () => {
       sso.server.closeAllConnections();
       children.forEach((c) => c.kill("SIGKILL"));

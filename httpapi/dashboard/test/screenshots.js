@@ -74,7 +74,12 @@ try {
   await api("PUT", "/v1/alerts/failures", { channel: "ops", events: ["run.failed"], group_wait: "1s" });
   await api("PUT", "/v1/workflows/release", release);
   const run = await api("POST", "/v1/workflows/release/runs", {});
+  await cluster.startShopWorker("default");
   const job = await api("POST", "/v1/jobs", {
+    type: "order.fulfill",
+    payload: { order: 7312, address: "12 Harbor Road" },
+  });
+  await api("POST", "/v1/jobs", {
     type: "invoice.render",
     payload: { order: 7312, ms: 1500, fails: 2, error: "storage: 503 Service Unavailable" },
   });

@@ -1,25 +1,11 @@
 // Checks that apply to every page.
 
 import assert from "node:assert/strict";
-import axe from "axe-core";
 import { pages } from "../../web/pages.js";
+import { violations } from "../axe.js";
 import { makeExamples } from "../examples.js";
 
 /** @typedef {import("../pages.test.js").Tools} Tools */
-
-/**
- * Returns the accessibility violations that axe finds on the current page.
- * @param {Tools["page"]} page
- * @param {object} [options]
- */
-async function violations(page, options) {
-  // Inject axe through the DevTools protocol, because the page's Content Security Policy blocks
-  // other scripts.
-  if (!(await page.evaluate("'axe' in window"))) await page.evaluate(axe.source);
-  const run = `axe.run(${JSON.stringify({ preload: false, resultTypes: ["violations"], ...options })}).then((r) => r.violations)`;
-  const found = /** @type {import("axe-core").Result[]} */ (await page.evaluate(run));
-  return found.map((v) => `${page.url()} ${v.id}: ${v.nodes[0]?.html}`);
-}
 
 /** @param {Tools} t */
 export async function pass_axe_in_both_themes({ page, api, visit, dialog, expectText }) {

@@ -74,7 +74,7 @@ export async function the_tree_leads_to_the_failed_child(t) {
   const { id } = await api("POST", "/v1/jobs?wait=50s", group(...echoes, group({ workflow: "review" }), group(broken)));
   leave();
   await visit(`jobs/${id}`);
-  const links = page.locator(".timeline a");
+  const links = page.locator(".timeline a", { hasText: /#|check/ });
   await expectText("17 more children");
   assert.match((await links.allInnerTexts()).join(), /^group #\d+,fail #\d+(,echo #\d+){4}$/);
   assert.deepEqual(await page.locator(".timeline .wrong").allInnerTexts(), ["<b>bad frame</b>"]);
@@ -86,7 +86,11 @@ export async function the_tree_leads_to_the_failed_child(t) {
   await button(/details of review/).click();
   await links.getByText("check").waitFor();
 
+  await links.getByText("check").click();
+  await page.locator(".pane h2", { hasText: "check" }).waitFor();
+
   await links.getByText("fail #").click();
+  await page.locator(".pane").getByRole("link", { name: "fail #" }).click();
   await page.locator(".page-head").getByText("root:").waitFor();
   assert.equal(await button("Retry").count(), 0);
   await page.locator(".page-head a").last().click();
@@ -99,8 +103,8 @@ export async function steps_a_signal_and_output(t) {
   const { id } = await api("POST", "/v1/jobs", { type: "order" });
   await visit(`jobs/${id}`);
   let leave = await takeOrders(t);
-  await button("Show details of charge").click();
-  await page.locator(".span-detail").getByText("ch_7").waitFor();
+  await page.getByRole("link", { name: "charge" }).click();
+  await page.locator(".pane .json").getByText("ch_7").waitFor();
   await button("Send signal").click();
   leave(); // the fake agent sends no heartbeats, so disconnect it before it times out
   await confirm({ Input: '{"by": "ann"}' });

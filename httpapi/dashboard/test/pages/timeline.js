@@ -1,6 +1,7 @@
-// Tests the run page's timeline, and the states of steps inside loops.
+// Tests the timelines of jobs and runs with their pane, and the states of steps inside loops.
 
 import assert from "node:assert/strict";
+import { violations } from "../axe.js";
 import { until } from "../harness.js";
 
 /** @typedef {import("../pages.test.js").Tools} Tools */
@@ -35,7 +36,7 @@ export async function the_slowest_of_600_items_is_three_clicks_away({ page, api,
   assert.equal(await slowest.innerText(), "each #417");
   assert.ok(requested.size < 15, [...requested].join());
   await slowest.click();
-  await page.getByRole("region", { name: "Payload" }).getByText("1h").waitFor();
+  await page.locator(".pane .json").getByText("1h").waitFor();
 }
 
 /** @param {Tools} t */
@@ -81,5 +82,144 @@ export async function the_failed_item_of_nested_loops_comes_first({ page, api, v
   const steps = [{ id: "outer", foreach: [1, 1, 1, 1, 1, 1, 7], steps: [inner] }];
   await api("PUT", "/v1/workflows/w", { workflow: "w", steps });
   await visit("runs/" + (await api("POST", "/v1/workflows/w/runs?wait=50s", {})).id);
-  await until(async () => (await page.locator(".timeline a").allInnerTexts()).join().startsWith("outer #7,inner #7"));
+  const rows = page.locator(".timeline a");
+  await until(async () => (await rows.allInnerTexts()).join().startsWith("outer,outer #7,inner,inner #7"));
+  await selectedRow(page, "inner #7").waitFor();
+  await page.locator(".pane .json").getByText("never").waitFor();
+}
+
+/**
+ * @param {Tools["page"]} page
+ * @param {string} name
+ */
+const selectedRow = (page, name) => page.locator('.timeline a[aria-current="true"]', { hasText: name });
+
+/** An order that fails in its grandchild, because the address has no postal code. See shop-worker.go. */
+const badOrder = { order: 7312, address: "12 Harbor Road" };
+
+/** @param {Tools} t */
+export async function the_failing_line_of_a_grandchild_is_three_clicks_away(t) {
+  const { page, api, visit, cluster, namespace } = t;
+  const stop = await cluster.startShopWorker(namespace);
+  const order = await api("POST", "/v1/jobs?wait=50s", { type: "order.fulfill", payload: badOrder });
+  await stop();
+
+  await visit("");
+  await page.locator(".top-errors li", { hasText: "order.fulfill" }).getByRole("link").click();
+  await page.getByRole("link", { name: String(order.id), exact: true }).click();
+  const pane = page.locator(".pane");
+  const stack = pane.getByRole("group", { name: "Stack trace" });
+  await stack.getByText(/main\.printLabel/).waitFor();
+  await selectedRow(page, "label.print").waitFor();
+  await pane.getByRole("log").getByText("printing the label").waitFor();
+  await pane.locator(".json").getByText("12 Harbor Road").waitFor();
+  assert.equal(await page.getByText("No log output").count(), 0);
+
+  const rows = (await page.locator(".timeline a").allInnerTexts()).map((name) => name.replace(/ #.*/, ""));
+  assert.deepEqual(rows, ["reserve", "charge", "ship", "order.ship", "pack", "label", "label.print"]);
+
+  assert.doesNotMatch(await stack.innerText(), /sdk\/go/);
+  await stack.locator("summary").last().click();
+  assert.match(await stack.innerText(), /sdk\/go/);
+
+  for (const width of [1280, 360]) {
+    await page.setViewportSize({ width, height: 800 });
+    const [timeline, details] = await Promise.all([page.locator(".timeline").boundingBox(), pane.boundingBox()]);
+    assert.equal(timeline?.y === details?.y, width === 1280, "the pane is beside the timeline, except on a phone");
+    assert.equal(await stack.evaluate((e) => e.scrollWidth - e.clientWidth), 0);
+    for (const colorScheme of /** @type {const} */ (["light", "dark"])) {
+      await page.emulateMedia({ colorScheme });
+      assert.deepEqual(await violations(page), []);
+    }
+  }
+}
+
+/** @param {Tools} t */
+export async function the_keyboard_selects_rows_and_the_url_keeps_the_selection(t) {
+  const { page, api, visit, cluster, namespace, tabTo } = t;
+  const stop = await cluster.startShopWorker(namespace);
+  const payload = { order: 7313, address: "12 Harbor Road, 04101" };
+  const { id } = await api("POST", "/v1/jobs?wait=50s", { type: "order.fulfill", payload });
+  await stop();
+
+  await visit(`jobs/${id}`);
+  const json = page.locator(".pane .json");
+  await tabTo(page.getByRole("link", { name: "reserve" }));
+  await page.keyboard.press("Enter");
+  await json.getByText("shelf 14").waitFor();
+  await page.keyboard.press("ArrowDown");
+  await json.getByText("ch_7313").waitFor();
+  assert.match(page.url(), /\?step=charge&/);
+
+  // After a reload, the completed child is expanded again to show the selected step.
+  await t.button(/details of order.ship/).click();
+  await page.getByRole("link", { name: "pack" }).click();
+  await page.reload();
+  await selectedRow(page, "pack").waitFor();
+  await json.getByText("small box").waitFor();
+}
+
+/** @param {Tools} t */
+export async function a_failed_run_opens_on_the_cause_below_its_jobs({ page, api, visit, cluster, namespace }) {
+  const stop = await cluster.startShopWorker(namespace);
+  const once = { max_attempts: 1 };
+  await api("PUT", "/v1/workflows/inner", {
+    workflow: "inner",
+    steps: [{ id: "send", job: "order.ship", with: badOrder, retry: once }],
+  });
+  await api("PUT", "/v1/workflows/outer", { workflow: "outer", steps: [{ id: "nested", workflow: "inner" }] });
+  await api("PUT", "/v1/workflows/direct", {
+    workflow: "direct",
+    steps: [{ id: "print", job: "label.print", with: badOrder, retry: once }],
+  });
+  const outer = await api("POST", "/v1/workflows/outer/runs?wait=50s", {});
+  const direct = await api("POST", "/v1/workflows/direct/runs?wait=50s", {});
+  await stop();
+
+  const failingLine = page.locator(".pane .stack").getByText(/main\.printLabel/);
+  await visit(`runs/${outer.id}`);
+  await failingLine.waitFor();
+  await selectedRow(page, "label.print").waitFor();
+  await page.locator(".timeline").getByRole("link", { name: "send" }).click();
+  await page.locator(".pane").getByRole("log").getByText("packing order 7312").first().waitFor();
+  assert.deepEqual(await violations(page), []);
+
+  await visit(`runs/${direct.id}`);
+  await failingLine.waitFor();
+  await selectedRow(page, "print").waitFor();
+}
+
+/** @param {Tools} t */
+export async function dragging_zooms_the_time_axis({ page, api, visit, button }) {
+  const steps = [
+    { id: "first", job: "sleep", with: { for: "100ms" } },
+    { id: "approve", needs: ["first"], approval: { message: "Continue?" } },
+  ];
+  await api("PUT", "/v1/workflows/w", { workflow: "w", steps });
+  const { id } = await api("POST", "/v1/workflows/w/runs", {});
+  const first = await until(async () =>
+    (await api("GET", `/v1/runs/${id}`)).steps.find((/** @type {any} */ s) => s.finished_at),
+  );
+  const took = Date.parse(first.finished_at) - Date.parse(first.started_at);
+  await page.clock.setFixedTime(Date.now() + 20 * took);
+  await visit(`runs/${id}`);
+
+  const track = page.locator(".span", { hasText: "first" }).locator(".track");
+  await track.scrollIntoViewIfNeeded();
+  const { x = 0, y = 0, width = 0 } = (await track.boundingBox()) ?? {};
+  const share = async () => ((await track.locator("i.waiting").boundingBox())?.width ?? 0) / width;
+  await until(async () => (await share()) < 0.1);
+  const before = await share();
+
+  await page.mouse.move(x + width / 8, y + 4);
+  await page.mouse.down();
+  await page.mouse.move(x - 20, y + 4, { steps: 4 });
+  await page.mouse.up();
+  await until(async () => (await share()) > 2 * before);
+  assert.equal(await selectedRow(page, "first").count(), 0, "a drag selects no row");
+
+  await button("Reset zoom").click();
+  await until(async () => (await share()) < 0.1);
+  await page.locator(".timeline").getByRole("link", { name: "first" }).press("z");
+  await until(async () => (await share()) > 0.9);
 }

@@ -1,14 +1,23 @@
 // The UI primitives that every module uses: Preact components and hooks, htm templates and signals.
 
-import { h, render } from "../vendor/preact.mjs";
+import { createContext, h, render } from "../vendor/preact.mjs";
 import htm from "../vendor/htm.mjs";
 
 /** @typedef {import("../vendor/preact.mjs").ComponentChildren} Children */
 
 /** @typedef {Event & {target: HTMLInputElement}} FieldEvent  An event of a form control. */
 
-export { h, render };
-export { useEffect, useErrorBoundary, useLayoutEffect, useMemo, useRef, useState, useId } from "../vendor/hooks.mjs";
+export { createContext, h, render };
+export {
+  useContext,
+  useEffect,
+  useErrorBoundary,
+  useLayoutEffect,
+  useMemo,
+  useRef,
+  useState,
+  useId,
+} from "../vendor/hooks.mjs";
 export { batch, computed, effect, signal, untracked, useComputed, useSignal } from "../vendor/signals.mjs";
 
 /**

@@ -1,17 +1,17 @@
 // The timeline of a job's durable steps and descendants. Whatever the server omits loads on demand.
 
-import { h, html, useEffect, useState } from "../lib/ui.js";
+import { h, html, useContext, useEffect, useState } from "../lib/ui.js";
 import { cliFlags, path, request } from "../lib/api.js";
 import { openFormDialog } from "../lib/form-dialog.js";
-import { JsonView } from "../lib/json-view.js";
 import { hasPermission, jobTarget } from "../lib/access.js";
 import { loaded } from "../lib/components.js";
 import { formatCount, TextWithTimes } from "../lib/format.js";
 import { Link } from "../lib/link.js";
-import { useResource } from "../lib/resource.js";
 import { link } from "../lib/router.js";
 import { ChildRun } from "./run-timeline.js";
-import { axisOf, Row, TimelineCard, usePolled } from "./timeline.js";
+import { Row, TimelineCard, usePolled } from "./timeline.js";
+import { hasFailed, SelectionContext } from "./timeline-selection.js";
+import { useAxis } from "./timeline-zoom.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 
@@ -23,20 +23,28 @@ import { axisOf, Row, TimelineCard, usePolled } from "./timeline.js";
  * @property {(() => void) | false} [showMore]
  * @property {Api<"Job">} [job]  Set only for the page's own job.
  *
- * @typedef {{node: Node, owner: Owner, axis: import("./timeline.js").Axis}} NodeProps
+ * @typedef {{node: Node, owner: Owner, axis: import("./timeline-zoom.js").Axis}} NodeProps
  */
 
 /** The sizes of a tree, first by default and then after each click on "Show more". */
 const treeSizes = [{}, { steps: 100, children: 50 }, { steps: 500, children: 500 }];
 
-const hasFailed = (/** @type {Node} */ n) => ["failed", "timed_out", "expired"].includes(n.state);
 /** @type {(n: Node) => boolean} */
 const isOngoing = (n) => !n.finished_at || !!n.nodes?.some(isOngoing);
 
+/**
+ * Reports whether the selected row is below a node.
+ * @type {(n: Node, selected: import("./timeline-selection.js").Selection) => boolean}
+ */
+function encloses(n, selected) {
+  const id = selected.job ?? selected.run;
+  return (n.id === id && !!selected.step) || !!n.nodes?.some((below) => below.id === id || encloses(below, selected));
+}
+
 /** @param {{job: Api<"Job">}} props */
 export function Steps({ job }) {
+  const axis = useAxis(job);
   if (!job.steps) return null;
-  const axis = axisOf(job);
   const signals = job.steps.signals?.map((s) => s.name).join(", ");
   return html`<${TimelineCard} axis=${axis}>
     <${Tree} owner=${{ id: job.id, job }} finishedAt=${job.finished_at} axis=${axis} />
@@ -53,6 +61,10 @@ export function Ancestors({ of: { job, step, root } }) {
   const to = (/** @type {number} */ id) => html`<${Link} href=${link(["jobs", id])}>job ${id}</>`;
   return html`${to(job)}, step ${step}${root !== job && html` (root: ${to(root)})`}`;
 }
+
+/** @type {import("./run-timeline.js").JobSteps} */
+export const JobSteps = ({ span, scope }) =>
+  html`<${Tree} owner=${{ id: span.job }} finishedAt=${span.finished_at} axis=${scope} />`;
 
 /**
  * Loads and renders the steps of a job.
@@ -114,14 +126,21 @@ function NodeRow({ node: n, owner, axis }) {
   const message = isWait
     ? html`<${Wait} node=${n} owner=${owner} />`
     : isCause && n.detail && html`<span class="wrong">${n.detail}</span>`;
+
+  // A row that was expanded for a linked selection stays expanded when the selection moves.
+  const { selected } = useContext(SelectionContext);
+  const [wasLinked] = useState(!!selected && encloses(n, selected));
+  const expanded = wasLinked || (n.kind === "run" ? hasFailed(n) : !!n.nodes && (n.state !== "completed" || !n.id));
+  const selects = n.id ? { [n.kind]: n.id } : { job: owner.id, step: n.name };
+
   return html`<${Row}
     name=${n.id ? `${n.name} #${n.id}` : n.name}
-    href=${n.id && !n.deleted && link([n.kind + "s", n.id])}
+    selects=${n.deleted ? undefined : selects}
     note=${html`<span title=${note}>${note}</span>`}
     message=${message}
     span=${{ ...n, group: isGroup || n.deleted || n.kind === "run" }}
     axis=${axis}
-    expanded=${!!n.nodes && (n.state !== "completed" || !n.id)}
+    expanded=${expanded}
   >
     ${contents({ node: n, owner, axis: { ...axis, depth: axis.depth + 1 } })}
   </>`;
@@ -134,19 +153,8 @@ function NodeRow({ node: n, owner, axis }) {
 function contents(props) {
   const { node: n, axis } = props;
   if (n.kind === "run" && !n.deleted)
-    return html`<${ChildRun} span=${{ ...n, run: n.id }} scope=${{ ...axis, order: "run_time" }} />`;
-  if (n.nodes || n.omitted) return html`<${n.id ? ChildJob : Nodes} ...${props} />`;
-  return n.number && n.detail ? html`<${Outcome} ...${props} />` : null;
-}
-
-/** @param {NodeProps} props */
-function Outcome({ node, owner }) {
-  const page = useResource(path("/v1/jobs/{id}/steps", owner.id), {
-    query: { number: node.number ?? 1 },
-  });
-  return html`<div class="span-detail">
-    ${loaded(page, ({ steps: [s] }) => h(JsonView, { value: s?.error ?? s?.result ?? null }))}
-  </div>`;
+    return html`<${ChildRun} span=${{ ...n, run: n.id }} scope=${{ ...axis, order: "run_time", JobSteps }} />`;
+  return n.nodes || n.omitted ? html`<${n.id ? ChildJob : Nodes} ...${props} />` : null;
 }
 
 /** @param {NodeProps} props */

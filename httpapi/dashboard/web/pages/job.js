@@ -10,6 +10,7 @@ import { useResource } from "../lib/resource.js";
 import { durationSpan, stateLabel } from "../lib/job-figures.js";
 import { jobTitle } from "../lib/job-title.js";
 import { link } from "../lib/router.js";
+import { Stack } from "../lib/stack.js";
 import { Card, DetailList, PageHeader, loaded, Loading, StateBadge } from "../lib/components.js";
 import { Elapsed, formatBytes, formatDuration, now, Time } from "../lib/format.js";
 import { Link } from "../lib/link.js";
@@ -19,7 +20,10 @@ import { waitTime } from "./jobs-columns.js";
 import { useJobStream } from "./job-stream.js";
 import { Log } from "./job-log.js";
 import { Output } from "./job-output.js";
+import { ErrorText } from "./job-parts.js";
 import { Ancestors, Steps } from "./job-steps.js";
+import { WithPane } from "./timeline-pane.js";
+import { hasFailed, useSelection } from "./timeline-selection.js";
 import { WatchTokenAction } from "./watch-token.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
@@ -53,6 +57,12 @@ function JobPage({ job }) {
   const fine = job.state === "completed" || isWorking;
   const attempts = h(Attempts, { job });
   const logFirst = job.type === "exec"; // a command's output explains its failure
+
+  const root = { job: job.id };
+  const selection = useSelection(root, hasFailed(job) && !!job.error?.step && job.finished_at);
+  // An empty log would draw attention away from the logs of the job's children.
+  const hidesLog = job.steps && job.finished_at && !feed.error && !feed.groups.length;
+
   return html`<${PageHeader}
       title=${html`${jobTitle(job)} <span class="dim">#${job.id}</span> <${StateBadge} of=${stateLabel(job)} />`}
       note=${html`Queue <${Link} href=${link("jobs", { filter: `queue=${job.queue}` })}>${job.queue}</>, created${" "}
@@ -71,9 +81,9 @@ function JobPage({ job }) {
       </section>`
     }
     ${!fine && html`<${Explanation} job=${job} why=${why} />`}
-    <${Steps} key=${job.id} job=${job} />
+    ${job.steps && html`<${WithPane} root=${root} ...${selection}><${Steps} job=${job} /></>`}
     ${!logFirst && attempts}
-    ${job.trimmed ? html`<${TrimmedNotice} />` : html`<${Log} job=${job} feed=${feed} attempt=${attempt} onAttempt=${setAttempt} />`}
+    ${job.trimmed ? html`<${TrimmedNotice} />` : !hidesLog && html`<${Log} job=${job} feed=${feed} attempt=${attempt} onAttempt=${setAttempt} />`}
     ${logFirst && attempts}
     <div class="cards">
       ${!job.trimmed && html`<${Payload} title="Payload" job=${job} part="payload" />`}
@@ -121,14 +131,14 @@ function Explanation({ job, why }) {
     class=${"card why " + (bad ? "bad" : data?.stuck ? "waiting" : "")}
     aria-label="Why the job is not running"
   >
-    ${bad && e && html`<p class="error-text">${e.kind !== "exit" && html`<b>${e.kind}</b>${" "}`}${e.message}</p>`}
+    ${bad && e && html`<${ErrorText} error=${e} />`}
     <${Reasons} reasons=${reasons} suggestions=${data?.suggestions} />
     ${delay > 0 && html`<p>The job is eligible to run in ${formatDuration(delay)}.</p>`}
     ${
       e?.stack &&
-      html`<details>
+      html`<details open=${bad && !e.step}>
         <summary>Stack trace</summary>
-        <pre class="stack" tabindex="0">${e.stack}</pre>
+        <${Stack} of=${e.stack} />
       </details>`
     }
   </section>`;

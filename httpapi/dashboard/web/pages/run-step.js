@@ -3,13 +3,13 @@
 import { html, useState } from "../lib/ui.js";
 import { runTarget } from "../lib/access.js";
 import { Actions } from "../lib/action.js";
-import { renderAnsi } from "../lib/ansi.js";
 import { path, request } from "../lib/api.js";
-import { JsonView } from "../lib/json-view.js";
 import { useResource } from "../lib/resource.js";
 import { link } from "../lib/router.js";
+import { Stack } from "../lib/stack.js";
 import { Card, DetailList, StateBadge } from "../lib/components.js";
 import { Time, Elapsed, formatNumber, errorSummary } from "../lib/format.js";
+import { JobLog, JobPayload, useJob, Value } from "./job-parts.js";
 import { stepKindLabel } from "./workflow-graph.js";
 import { compensationOf, describeRollback } from "./run-rollback.js";
 
@@ -30,6 +30,12 @@ export const errorCodes = (e) =>
     .filter(Boolean)
     .join(", ");
 
+/** @param {{error: Api<"RunError">, stack?: string}} props */
+export const StepError = ({ error, stack }) =>
+  html`<pre class="step-error">${error.message}</pre>
+    <p class="dim">${errorCodes(error)}</p>
+    ${stack && html`<${Stack} of=${stack} />`}`;
+
 /** @param {{run: Api<"Run">, id: string, graph: import("./workflow-layout.js").Step[], nested?: NestedState}} props */
 export function StepDetails({ run, id, graph, nested }) {
   const node = graph.find((n) => n.id === id);
@@ -37,8 +43,12 @@ export function StepDetails({ run, id, graph, nested }) {
   const undo = run.steps.find((s) => s.id === "~" + id);
   const branches = [...new Set(graph.filter((n) => n.parent === id).map((n) => n.branch))];
   const winner = node?.kind === "parallel" && step?.branch && branches[step.branch - 1];
+  const job = useJob(step?.job).data;
+  const stack = job?.error?.stack;
+
   return html`<div class="step-parts">
-    <${Card} title=${html`${id} ${node && html`<small>${stepKindLabel(node)}</small>`}`} actions=${step && html`<${StateBadge} of=${step.state} />`}>
+    <${Card} title=${html`${id.replace(/^~/, "compensate ")} ${node && html`<small>${stepKindLabel(node)}</small>`}`} actions=${step && html`<${StateBadge} of=${step.state} />`}>
+      ${step?.error && html`<${StepError} error=${step.error} stack=${stack} />`}
       ${!step && html`<p class="dim">${missingStepText(run, id, graph, nested)}</p>`}
       ${
         step &&
@@ -65,15 +75,9 @@ export function StepDetails({ run, id, graph, nested }) {
           />
           ${step.reason && html`<p>${step.reason}</p>`} ${step.steps && html`<${HandlerSteps} of=${step.steps} />`}
           ${
-            step.error &&
-            html`<pre class="step-error">${step.error.message}</pre>
-              <p class="dim">${errorCodes(step.error)}</p>`
-          }
-          ${
             step.caught_error &&
             html`<h3>Caught by catch ${step.catch}</h3>
-              <pre class="step-error">${step.caught_error.message}</pre>
-              <p class="dim">${errorCodes(step.caught_error)}</p>`
+              <${StepError} error=${step.caught_error} stack=${!step.error && stack} />`
           }
           ${step.votes?.map(
             (v) =>
@@ -82,16 +86,13 @@ export function StepDetails({ run, id, graph, nested }) {
                 <${Time} at=${v.at} ago />${v.reason && `: ${v.reason}`}
               </p>`,
           )}
-          ${
-            step.output !== undefined &&
-            html`<h3>Output</h3>
-              <${JsonView} value=${step.output} />`
-          }
+          ${job && html`<${JobPayload} title="Input" job=${job} />`}
+          <${Value} title="Output" value=${step.output} />
           ${step.output_omitted && html`<p class="dim">The output was discarded or is too large to show here.</p>`}
-          ${!node?.finally && html`<${StepActions} run=${run} id=${id} />`}`
+          ${!node?.finally && !id.startsWith("~") && html`<${StepActions} run=${run} id=${id} />`}`
       }
     </>
-    ${step?.items && html`<${StepItems} run=${run.id} step=${step} rollback=${describeRollback(compensationOf(run, step.id))} />`} ${step?.job && html`<${StepJob} id=${step.job} />`}
+    ${step?.items && html`<${StepItems} run=${run.id} step=${step} rollback=${describeRollback(compensationOf(run, step.id))} />`} ${job && html`<${JobLog} job=${job} />`}
   </div>`;
 }
 
@@ -156,26 +157,6 @@ function HandlerSteps({ of }) {
           </li>`,
       )}
     </ol>`;
-}
-
-/**
- * Renders the payload of a step's job and the last lines of that job's log.
- * @param {{id: number}} props
- */
-function StepJob({ id }) {
-  const job = useResource(path("/v1/jobs/{id}", id), { watch: ["job:" + id] }).data;
-  const log = useResource(path("/v1/jobs/{id}/logs", id), {
-    query: { tail: 200 },
-    watch: ["job:" + id],
-    ...(!job?.finished_at && { every: 2000 }),
-  }).data;
-  return html`${job?.payload !== undefined && html`<${Card} title="Input"><${JsonView} value=${job.payload} /></>`}
-  ${
-    !!log?.lines.length &&
-    html`<${Card} title="Log" actions=${html`<a href=${link(["jobs", id])}>View job ${id}</a>`}>
-      <pre class="step-log" tabindex="0">${log.lines.map((l) => html`<span class=${l.level === "stderr" || l.level === "error" ? "wrong" : ""}>${renderAnsi(l.text)}${"\n"}</span>`)}</pre>
-    </>`
-  }`;
 }
 
 const pageSize = 50;

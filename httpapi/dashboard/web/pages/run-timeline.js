@@ -1,19 +1,23 @@
 // The waterfall of a run's steps. Loops and child runs expand in place, with one request each.
 
-import { html, useState } from "../lib/ui.js";
+import { html, useContext, useState } from "../lib/ui.js";
 import { path } from "../lib/api.js";
 import { loaded } from "../lib/components.js";
 import { formatCount, formatNumber } from "../lib/format.js";
-import { link } from "../lib/router.js";
-import { axisOf, Row, TimelineCard, usePolled } from "./timeline.js";
+import { Row, TimelineCard, usePolled } from "./timeline.js";
+import { hasFailed, jobOrRun, SelectionContext } from "./timeline-selection.js";
+import { useAxis } from "./timeline-zoom.js";
 
 /** @import { QueryOf } from "../lib/routes.js" */
 /** @import { FieldEvent } from "../lib/ui.js" */
 /** @import { Api } from "../lib/api_gen.js" */
 
 /**
+ * Renders the durable steps of a span's job. It is passed in because job-steps.js imports this module.
+ * @typedef {(props: {span: Api<"TimelineSpan">, scope: Scope}) => import("../lib/ui.js").Children} JobSteps
+ *
  * What the rows of one list have in common: their axis, their run and the order of loop items.
- * @typedef {import("./timeline.js").Axis & {run: number, order: string}} Scope
+ * @typedef {import("./timeline-zoom.js").Axis & {run: number, order: string, JobSteps: JobSteps}} Scope
  */
 
 const orders = { run_time: "Longest run time", duration: "Longest total time", number: "In order" };
@@ -24,9 +28,6 @@ const expandedLoops = 3;
 /** `after` is the number of items that earlier pages examined. */
 const firstPage = { cursor: "", after: 0 };
 
-/** @param {Api<"TimelineSpan">} span */
-const hasFailed = (span) => span.state === "failed" || span.state === "timed_out";
-
 /**
  * @param {number} run
  * @param {string | undefined} finishedAt
@@ -35,12 +36,13 @@ const hasFailed = (span) => span.state === "failed" || span.state === "timed_out
 export const useTimeline = (run, finishedAt, query) =>
   usePolled(path("/v1/runs/{id}/timeline", run), finishedAt, { query, watch: ["run:" + run] });
 
-/** @param {{run: Api<"Run">, timeline: ReturnType<typeof useTimeline>}} props */
-export function Timeline({ run, timeline }) {
+/** @param {{run: Api<"Run">, timeline: ReturnType<typeof useTimeline>, JobSteps: JobSteps}} props */
+export function Timeline({ run, timeline, JobSteps }) {
   const [order, setOrder] = useState("run_time");
+  const axis = useAxis(run);
   const spans = timeline.data?.spans;
   if (spans?.length === 0) return null;
-  const scope = { ...axisOf(run), run: run.id, order };
+  const scope = { ...axis, run: run.id, order, JobSteps };
   const select =
     spans?.some((s) => s.executions || s.run) &&
     html`<select
@@ -107,15 +109,20 @@ function Executions({ span, scope }) {
 
 /** @param {{span: Api<"TimelineSpan">, scope: Scope, expanded?: boolean}} props */
 function Span({ span: s, scope, expanded = false }) {
-  const Children = s.executions ? Executions : s.run ? ChildRun : null;
+  const Children = s.executions ? Executions : s.run ? ChildRun : s.has_steps ? scope.JobSteps : null;
   const name = s.step.replace(/^~/, "compensate ") + (s.number ? ` #${s.number}` : "");
-  const href = s.job ? link(["jobs", s.job]) : s.run ? link(["runs", s.run]) : "";
   const note = s.executions
     ? `× ${formatNumber(s.executions)}`
     : (s.attempts ?? 0) > 1
       ? formatCount(s.attempts ?? 0, "attempt")
       : s.agent && `on ${s.agent}`;
-  return html`<${Row} name=${name} href=${href} note=${note} span=${s} axis=${scope} expanded=${expanded}>
+
+  const step = { run: scope.run, step: s.step };
+  const selects = s.number ? (jobOrRun(s.job, s.run) ?? { ...step, item: s.number }) : step;
+  const { selected } = useContext(SelectionContext);
+  const [wasLinked] = useState(!!selected?.step && (selected.run ?? selected.job) === (s.run ?? s.job));
+
+  return html`<${Row} name=${name} selects=${selects} note=${note} span=${s} axis=${scope} expanded=${expanded || wasLinked}>
     ${Children && html`<${Children} key=${s.executions ? scope.order : s.run} span=${s} scope=${{ ...scope, depth: scope.depth + 1 }} />`}
   </>`;
 }

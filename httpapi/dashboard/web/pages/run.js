@@ -19,8 +19,10 @@ import { startRun, isGenerated, runState } from "./run-start.js";
 import { StepDetails, errorCodes, runAllows } from "./run-step.js";
 import { Targets } from "./run-targets.js";
 import { nestedStates } from "./run-nested.js";
-import { Ancestors } from "./job-steps.js";
+import { Ancestors, JobSteps } from "./job-steps.js";
 import { Timeline, useTimeline } from "./run-timeline.js";
+import { WithPane } from "./timeline-pane.js";
+import { revealPane, selectionQuery, useSelection } from "./timeline-selection.js";
 import { WatchTokenAction } from "./watch-token.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
@@ -28,11 +30,11 @@ import { describeTrace } from "../lib/trace.js";
 
 const terminalStates = ["completed", "failed", "cancelled", "timed_out"];
 
-/** @param {{params: Record<string, string>, query: Record<string, string>}} props */
-export default function Run({ params, query }) {
+/** @param {{params: Record<string, string>}} props */
+export default function Run({ params }) {
   const id = params["id"] ?? "";
   const run = useResource(path("/v1/runs/{id}", id), { query: { graph: true }, watch: ["run:" + id] });
-  return loaded(run, (r) => h(RunDetails, { run: r, step: query["step"], reload: run.reload }));
+  return loaded(run, (r) => h(RunDetails, { run: r, reload: run.reload }));
 }
 
 /**
@@ -75,9 +77,18 @@ function ParentLink({ parent }) {
   return html`<${Link} href=${link(["runs", parent.run], { step })}>run ${parent.run}, ${label}</>`;
 }
 
-/** @param {{run: Api<"Run">, step: string | undefined, reload: () => void}} props */
-function RunDetails({ run, step, reload }) {
-  const chosen = step ?? defaultStepId(run);
+/** @param {{run: Api<"Run">, reload: () => void}} props */
+function RunDetails({ run, reload }) {
+  const root = { run: run.id };
+  const selection = useSelection(root, !!run.error && (run.finished_at ?? run.created_at));
+  const defaultStep = selection.loading ? undefined : defaultStepId(run);
+  const selected = selection.selected ?? (defaultStep ? { ...root, step: defaultStep } : undefined);
+  const ownStep = selected?.run === run.id ? selected.step : undefined;
+  const selectStep = (/** @type {string} */ step) => {
+    setQuery(selectionQuery({ ...root, step }, root));
+    revealPane();
+  };
+
   const graph = run.graph ?? run.steps.map((s) => ({ id: s.id, kind: "" }));
   const open = !terminalStates.includes(run.state);
   const timeline = useTimeline(run.id, run.finished_at);
@@ -92,7 +103,7 @@ function RunDetails({ run, step, reload }) {
     return () => clearInterval(timer);
   }, [polls]);
   // While the run is unfinished, its graph and forms come first, so that a growing timeline does not move them.
-  const waterfall = html`<${Timeline} key="timeline" run=${run} timeline=${timeline} />`;
+  const waterfall = html`<${Timeline} key="timeline" run=${run} timeline=${timeline} JobSteps=${JobSteps} />`;
   return html`<${PageHeader}
       title=${html`${run.title} <span class="dim">#${run.id}</span>`}
       note=${html`<${StateBadge} of=${runState(run)} /> ${run.paused_at && run.state !== "paused" && html`<${StateBadge} of="paused" /> `}${run.reason && html`${run.reason} · `}started <${Time} at=${run.created_at} ago />${run.created_by && ` by ${run.created_by}`}${run.run_as && run.run_as !== run.created_by && ` · runs as ${run.run_as}`}`}
@@ -103,22 +114,24 @@ function RunDetails({ run, step, reload }) {
     ${run.warnings && html`<${RunWarnings} warnings=${run.warnings} />`}
     ${open && html`<${RunExplanation} key=${JSON.stringify(run.waiting)} run=${run} />`}
     ${startedRollouts(run).map((s) => html`<${Targets} key=${s.id} run=${run.id} step=${s.id} compensation=${compensationOf(run, s.id)} />`)}
-    ${!open && waterfall}
-    <div class="beside">
+    <${WithPane}
+      root=${root}
+      selected=${selected}
+      loading=${selection.loading}
+      forms=${open && html`<${PendingInputs} run=${run} graph=${graph} />`}
+      details=${ownStep && html`<${StepDetails} run=${run} id=${ownStep} graph=${graph} nested=${nested.find((s) => s.id === ownStep)} />`}
+    >
+      ${!open && waterfall}
       <${Card} title="Steps">
         <${Graph}
           steps=${graph}
           states=${[...nested, ...(run.waiting ?? []).map((w) => ({ ...nested.find((s) => s.id === w.step), id: w.step, state: "waiting" })), ...run.steps]}
-          selected=${chosen}
-          onSelect=${(/** @type {string} */ s) => setQuery({ step: s })}
+          selected=${ownStep?.replace(/^~/, "")}
+          onSelect=${selectStep}
         />
       </>
-      <div class="step-parts">
-        ${open && html`<${PendingInputs} run=${run} graph=${graph} />`}
-        ${chosen && html`<${StepDetails} key=${chosen} run=${run} id=${chosen} graph=${graph} nested=${nested.find((s) => s.id === chosen)} />`}
-      </div>
-    </div>
-    ${open && waterfall}
+      ${open && waterfall}
+    </>
     <div class="cards">
       <${Card} title="Input"><${JsonView} value=${run.input ?? null} /></>
       ${run.output !== undefined && html`<${Card} title="Output"><${JsonView} value=${run.output} /></>`}

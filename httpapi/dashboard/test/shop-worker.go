@@ -1,0 +1,73 @@
+//go:build ignore
+
+// Shop-worker is an agent for the browser tests and screenshots. An order is a tree of three jobs,
+// of which the last panics if the address has no postal code.
+package main
+
+import (
+	"context"
+	"fmt"
+	"log"
+	"log/slog"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/task"
+)
+
+type order struct {
+	Number  int    `json:"order"`
+	Address string `json:"address"`
+}
+
+var (
+	fulfillTask = task.Definition[order, string]{Type: "order.fulfill"}
+	shipTask    = task.Definition[order, string]{Type: "order.ship"}
+	labelTask   = task.Definition[order, string]{Type: "label.print", MaxAttempts: 1}
+)
+
+func main() {
+	a, err := agent.New(agent.Config{ID: "shop-1", Log: slog.Default()})
+	if err != nil {
+		log.Fatal(err)
+	}
+
+	agent.Handle(a, fulfillTask, fulfill)
+	agent.Handle(a, shipTask, ship)
+	agent.Handle(a, labelTask, printLabel)
+	log.Fatal(a.Run(context.Background()))
+}
+
+func fulfill(ctx context.Context, j *agent.Job[order]) (string, error) {
+	if err := work(ctx, "reserve", "shelf 14"); err != nil {
+		return "", err
+	}
+	if err := work(ctx, "charge", fmt.Sprint("ch_", j.Args.Number)); err != nil {
+		return "", err
+	}
+	return agent.Invoke(ctx, "ship", shipTask.With(j.Args))
+}
+
+func ship(ctx context.Context, j *agent.Job[order]) (string, error) {
+	j.Logf("packing order %d", j.Args.Number)
+	if err := work(ctx, "pack", "small box"); err != nil {
+		return "", err
+	}
+	return agent.Invoke(ctx, "label", labelTask.With(j.Args))
+}
+
+func printLabel(_ context.Context, j *agent.Job[order]) (string, error) {
+	j.Logf("printing the label of order %d", j.Args.Number)
+	postalCode := strings.Split(j.Args.Address, ", ")[1]
+	return "label for " + postalCode, nil
+}
+
+// work runs a durable step that takes long enough to show on a timeline.
+func work(ctx context.Context, step, result string) error {
+	_, err := agent.Step(ctx, step, func(context.Context) (string, error) {
+		time.Sleep(200 * time.Millisecond)
+		return result, nil
+	})
+	return err
+}
