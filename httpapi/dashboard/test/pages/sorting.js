@@ -12,6 +12,8 @@ export async function a_list_is_sorted_completely_or_not_at_all({ page, api, vis
   await submit("aardvark");
   await submit("zebra");
   await submit("mole", 250);
+  await visit("jobs?filter=type%3Dmole");
+  await button("Sort by Type").waitFor(); // the job counts show that the list is short enough
   await visit("jobs");
   await button("Sort by Type").press("Enter");
   await firstRowIs("aardvark");
@@ -28,17 +30,16 @@ export async function a_list_is_sorted_completely_or_not_at_all({ page, api, vis
   await button("Dismiss").click();
   assert.doesNotMatch(page.url(), /sort=/);
 
-  // The job counts show that the list is too long before its pages have loaded.
-  await page.reload();
-  await button(/^All 1,052/).waitFor();
-  await firstRowIs("newt");
-  assert.equal(await button(/^Sort by/).count(), 0);
-  await visit("jobs?filter=type%3Dmole");
+  for (const filter of ["", "type%3Dmole,newt"]) {
+    await visit("jobs?filter=" + filter);
+    await page.reload();
+    await firstRowIs("newt");
+    assert.equal(await button(/^Sort by/).count(), 0);
+  }
+  await visit("jobs?filter=type%3Dzebra");
   await button("Sort by Type").waitFor();
 
-  // The length of a filtered list is known only after an attempt to sort it.
-  await visit("jobs?filter=type%3Dmole,newt");
-  await button("Sort by Type").click();
-  await expectText("This list is not sorted");
-  assert.equal(await button(/^Sort by/).count(), 0);
+  // An order in the URL applies to a list of unknown length that turns out to be short enough.
+  await visit("jobs?filter=type%3Dmole,aardvark&sort=type");
+  await firstRowIs("aardvark");
 }

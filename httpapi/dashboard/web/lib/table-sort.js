@@ -49,9 +49,9 @@ function sortRows(rows, valueOf, descending) {
  * @param {Column<Row>[]} columns
  * @param {Row[]} rows
  * @param {import("./list.js").List} [list]
- * @param {number} [total]  The length of the whole list, if it is known before its pages have loaded.
+ * @param {number} [maxLength]  An upper bound on the length of the whole list.
  */
-export function useSort(param, columns, rows, list, total = 0) {
+export function useSort(param, columns, rows, list, maxLength = Infinity) {
   const order = currentRoute.value.query[param] ?? "";
   const descending = order.startsWith("-");
   const chosen = columns.find((c) => sortsBy(c, order));
@@ -60,15 +60,16 @@ export function useSort(param, columns, rows, list, total = 0) {
   if (!list || list.loading) tooLong.current = false;
   else if (list.ended) tooLong.current = rows.length > maxSortedRows;
   else tooLong.current ||= rows.length > maxSortedRows;
-  const isSortable = !tooLong.current && total <= maxSortedRows;
-  const needsAllRows = !!chosen && isSortable;
+  // An order in the URL is attempted even if the list's length is unknown.
+  const needsAllRows = !!chosen && !tooLong.current;
+  const isKnownToFit = !tooLong.current && (!list || list.ended || maxLength <= maxSortedRows);
   const sorted = needsAllRows && (!list || list.ended);
   return {
     rows: sorted && chosen.sort ? sortRows(rows, chosen.sort, descending) : needsAllRows ? [] : rows,
     needsAllRows,
     loading: needsAllRows && !sorted,
-    isSortable,
-    refused: !!chosen && !isSortable,
+    isSortable: isKnownToFit || needsAllRows,
+    refused: !!chosen && tooLong.current,
     reset: () => setQuery({ [param]: undefined }),
     /** Returns the aria-sort value of a column. */
     direction: (/** @type {Column} */ c) =>

@@ -65,7 +65,8 @@ const gridTrack = (width = "1fr") => (width.endsWith("fr") ? `minmax(0,${width})
  * @property {Set<string>} [selected]  The keys of the selected rows. If it is omitted, rows cannot be selected.
  * @property {((selected: Set<string>) => void) | undefined} [onSelect]
  * @property {import("./list.js").List} [list]  The source of the rows, if they are paginated.
- * @property {number | undefined} [total]  The length of a paginated list, if it is known.
+ * @property {number | undefined} [maxLength]  An upper bound on the length of a paginated list. Without it, the
+ *   list is sortable only after its last page has loaded.
  * @property {Children} [empty]  The content to show when there are no rows.
  * @property {string} [sortParam]  The URL parameter for the order, if the page has several sortable tables.
  */
@@ -81,8 +82,8 @@ export const table = (props) => html`<${Table} ...${props} />`;
  * @template {object} Row
  * @param {TableProps<Row>} props
  */
-function Table({ label, columns, rows: given, rowKey, onOpen, selected, onSelect, list, total, empty, sortParam }) {
-  const sort = useSort(sortParam ?? "sort", columns, given, list, total);
+function Table({ label, columns, rows: given, rowKey, onOpen, selected, onSelect, list, maxLength, empty, sortParam }) {
+  const sort = useSort(sortParam ?? "sort", columns, given, list, maxLength);
   const { rows } = sort;
   const box = useRef(/** @type {HTMLElement | null} */ (null));
   const [view, setView] = useState({ top: 0, height: 800 });

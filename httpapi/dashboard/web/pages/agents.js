@@ -92,12 +92,12 @@ function AgentViews({ fleet, query, selector }) {
       }
     </div>
     ${view === "map" && html`<${AgentMap} fleet=${fleet} by=${by} color=${color} selector=${selector} />`}
-    ${view === "list" && html`<${AgentTable} selector=${selector} />`}
+    ${view === "list" && html`<${AgentTable} selector=${selector} total=${fleet.total} />`}
     ${view === "call" && html`<${CallForm} types=${fleet.types} total=${fleet.total} first=${fleet.groups[0]?.agents[0]?.id} selector=${selector} />`}`;
 }
 
-/** @param {{selector: string}} props */
-function AgentTable({ selector }) {
+/** @param {{selector: string, total: number}} props */
+function AgentTable({ selector, total }) {
   const list = useList("/v1/agents", {
     items: "agents",
     key: (a) => a.id,
@@ -108,6 +108,7 @@ function AgentTable({ selector }) {
   return table({
     label: "Agents",
     list,
+    maxLength: total,
     rows: list.rows,
     rowKey: (a) => a.id,
     onOpen: (a) => navigate(link(["agents", a.id])),

@@ -90,7 +90,7 @@ export default function Jobs({ query }) {
       table({
         label: "Jobs",
         list,
-        total: countJobs(stats, filter),
+        maxLength: countJobs(stats, withTerm("", "state", toQuery(filter)["state"] ?? "")),
         rows: list.rows,
         rowKey: (j) => String(j.id),
         onOpen: (j) => navigate(link(["jobs", j.id])),
