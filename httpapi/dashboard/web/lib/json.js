@@ -1,7 +1,8 @@
-// JSON helpers. If the browser supports JSON.rawJSON, they preserve the exact value of integers
-// larger than 2^53.
+// JSON helpers. If the browser supports JSON.rawJSON, they preserve the text of numbers that
+// JavaScript would change, such as 1.0, 1e400 and integers larger than 2^53.
 
-const longDigitRun = /\d{16}/;
+/** Matches many digits, an exponent, a trailing zero or a tiny fraction. Other text skips the slow reviver. */
+const mayChangeNumber = /[\d.]{16}|\de[+-]?\d|\.\d*0\b|\.0{6}/i;
 
 const { rawJSON } = /** @type {{rawJSON?: (text: string) => object}} */ (JSON);
 
@@ -10,10 +11,13 @@ const { rawJSON } = /** @type {{rawJSON?: (text: string) => object}} */ (JSON);
  * @returns {unknown}
  */
 export function parseJson(text) {
-  if (!rawJSON || !longDigitRun.test(text)) return JSON.parse(text);
+  if (!rawJSON || !mayChangeNumber.test(text)) return JSON.parse(text);
   /** @type {(key: string, value: unknown, context?: {source: string}) => unknown} */
-  const exact = (_key, value, context) =>
-    context && Number.isInteger(value) && !Number.isSafeInteger(value) ? rawJSON(context.source) : value;
+  const exact = (_key, value, context) => {
+    // The API formats its own floats as JavaScript does, except for -0, so they remain plain numbers.
+    const changes = typeof value === "number" && context && ![String(value), "-0"].includes(context.source);
+    return changes ? rawJSON(context.source) : value;
+  };
   return JSON.parse(text, exact);
 }
 
