@@ -5,8 +5,13 @@ import { until } from "../harness.js";
 
 /** @typedef {import("../pages.test.js").Tools} Tools */
 
-const payload = '{"order":9007199254740993}';
-const prettyPayload = '{\n  "order": 9007199254740993\n}';
+const payload = '{"order":9007199254740993,"amount":1.0,"p":0.123456789012345678901,"huge":1e400}';
+const prettyPayload = `{
+  "order": 9007199254740993,
+  "amount": 1.0,
+  "p": 0.123456789012345678901,
+  "huge": 1e400
+}`;
 
 /** @param {Tools} t */
 export async function text_is_copied_exactly_with_and_without_the_clipboard_api(t) {
@@ -34,7 +39,7 @@ export async function text_is_copied_exactly_with_and_without_the_clipboard_api(
 /** @param {Tools} t */
 export async function the_form_is_filled_in_from_the_last_job({ page, api, namespace, visit, button, shell, state }) {
   await api("POST", "/v1/jobs", { type: "echo", payload: "older" });
-  await shell(`orrery job submit echo --namespace ${namespace} --payload '${payload}' --priority 7`);
+  await shell(`orrery job submit echo --namespace ${namespace} --payload '${payload}' --correlation-id hidden`);
   await api("POST", "/v1/jobs", { type: "other", payload: "newer" });
   await visit("jobs/new?type=echo");
   const fill = button("Fill in from last job");
@@ -47,7 +52,26 @@ export async function the_form_is_filled_in_from_the_last_job({ page, api, names
   await page.locator("#job-type").fill("echo");
   await button("Submit").click();
   await state("completed");
-  assert.equal((await api("GET", "/v1/jobs")).jobs[0].priority, 7);
+  const [copy] = (await api("GET", "/v1/jobs")).jobs;
+  assert.notEqual(copy.correlation_id, "hidden");
+  await page.getByRole("region", { name: "Result" }).getByText("1e400").waitFor();
+}
+
+/** @param {Tools} t */
+export async function a_binary_payload_is_never_copied_unseen({ page, api, visit, button, expectText }) {
+  const original = await api("POST", "/v1/jobs", { type: "blob", payload_bytes: "AP8BAg==" });
+  await visit(`jobs/${original.id}`);
+  await expectText("4 B of binary data");
+  await visit(`jobs/new?from=${original.id}`);
+  await expectText("This copy has the original's binary payload");
+
+  await visit("jobs/new?type=blob");
+  await page.reload();
+  await button("Fill in from last job").click();
+  await expectText("The last job has a binary payload");
+  await button("Submit").click();
+  await page.waitForURL(/jobs\/\d+/);
+  assert.equal((await api("GET", "/v1/jobs")).jobs[0].payload_bytes, undefined);
 }
 
 /** @param {Tools} t */

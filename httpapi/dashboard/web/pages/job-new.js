@@ -33,6 +33,7 @@ export default function NewJob({ query }) {
   const [problem, setProblem] = useState(/** @type {import("../lib/api.js").Problem | null} */ (null));
   const [schedule, setSchedule] = useState("");
   const [hasProgress, setHasProgress] = useState(false);
+  const [skippedBinary, setSkippedBinary] = useState(false);
   const [busy, setBusy] = useState(false);
   const [fields, setFields] = useState(/** @type {Schema | null} */ (null));
   // Keep the same request ID until the user edits the form. If the user submits the form twice, the
@@ -41,21 +42,30 @@ export default function NewJob({ query }) {
   const edit = (/** @type {Submission} */ next) => {
     requestId.current = newRequestId();
     setJob(next);
+    setSkippedBinary(false);
   };
   // Each copy remounts the payload field, which would otherwise keep text that is not valid JSON.
   const [copyCount, setCopyCount] = useState(0);
-  const copyJob = async (/** @type {string | number} */ id) => {
+  const loadJob = async (/** @type {string | number} */ id) => {
     const original = await get(path("/v1/jobs/{id}", id));
     if (original.trimmed) await get(path("/v1/jobs/{id}/payload", id)); // fails with the server's explanation
+    setProblem(null);
+    return original;
+  };
+  const duplicate = (/** @type {Api<"Job">} */ original) => {
     edit(submissionFromJob(original));
     setSchedule(original.schedule ?? "");
     setHasProgress(!!(original.steps ?? original.checkpoint));
-    setProblem(null);
+  };
+  // Other options are not copied, because they would apply unseen under "More options".
+  const fillIn = (/** @type {Api<"Job">} */ { payload, payload_bytes: bytes, queue }) => {
+    if (bytes) return setSkippedBinary(true);
+    edit({ ...withPayload(job, payload), queue });
     setCopyCount((count) => count + 1);
   };
   useEffect(() => {
     schemaOf("Submission").then(setFields, setProblem);
-    if (query["from"]) copyJob(query["from"]).catch(setProblem);
+    if (query["from"]) loadJob(query["from"]).then(duplicate).catch(setProblem);
   }, [query["from"]]);
   const typeField = useRef(/** @type {HTMLElement | null} */ (null));
   useLayoutEffect(() => typeField.current?.focus(), []); // focus manually, because the autofocus attribute works only once per page load
@@ -86,7 +96,7 @@ export default function NewJob({ query }) {
     };
   const fillButton =
     lastJobId &&
-    html`<button type="button" class="small" onClick=${() => copyJob(lastJobId).catch(setProblem)}>
+    html`<button type="button" class="small" onClick=${() => loadJob(lastJobId).then(fillIn).catch(setProblem)}>
       Fill in from last job
     </button>`;
   return html`<${PageHeader} title="Submit a job" />
@@ -109,6 +119,8 @@ export default function NewJob({ query }) {
             ${type?.description && html`<small>${type.description}</small>`}
           </div>
           <${PayloadField} key=${copyCount} schema=${type?.schema} job=${job} onChange=${edit} errors=${errors} />
+          ${skippedBinary && html`<p class="warns" role="status">The last job has a binary payload, so nothing was filled in.</p>`}
+          ${job.payload_bytes && html`<p class="warns">This copy has the original's binary payload. Enter JSON to replace it.</p>`}
         </div>
       </>
       <div class="fields">
@@ -132,19 +144,27 @@ export default function NewJob({ query }) {
 }
 
 /**
+ * Returns a submission whose JSON or binary payload is replaced.
+ * @param {Submission} job
+ * @param {unknown} payload
+ */
+function withPayload(job, payload) {
+  const next = { ...job, payload };
+  delete next.payload_bytes;
+  if (payload === undefined) delete next.payload;
+  return next;
+}
+
+/**
  * Renders the payload input. If the job type has a schema, the input is a form, and the user can
  * switch to raw JSON. Otherwise the input accepts only raw JSON.
  * @param {{schema: Schema | undefined, job: Submission, onChange: (job: Submission) => void, errors: import("../lib/form.js").Errors}} props
  */
 function PayloadField({ schema, job, onChange, errors }) {
   const [asJson, setAsJson] = useState(false);
-  const set = (/** @type {unknown} */ payload) => {
-    const next = { ...job, payload };
-    if (payload === undefined) delete next.payload;
-    onChange(next);
-  };
+  const set = (/** @type {unknown} */ payload) => onChange(withPayload(job, payload));
   useEffect(() => {
-    if (schema && job.payload === undefined) set(initialValue(schema));
+    if (schema && job.payload === undefined && !job.payload_bytes) set(initialValue(schema));
   }, [schema]);
   const form = schema?.properties && !asJson;
   return html`${schema?.properties && html`<button type="button" onClick=${() => setAsJson(!asJson)}>${asJson ? "Edit as form" : "Edit as JSON"}</button>`}

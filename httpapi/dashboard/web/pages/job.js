@@ -151,7 +151,7 @@ function Payload({ title, job, part }) {
   return html`<${Card} title=${title} actions=${html`<a href=${href} download=${`job-${job.id}-${part}`}>Download</a>`}>
     ${
       raw
-        ? html`<p class="dim">${formatBytes(Math.floor((raw.length * 3) / 4))} of binary data.</p>`
+        ? html`<p class="dim">${formatBytes(atob(raw).length)} of binary data.</p>`
         : job[part] === undefined
           ? html`<p class="dim">None.</p>`
           : html`<div class="payload" tabindex="0" role="region" aria-label=${title}>
