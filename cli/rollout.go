@@ -68,20 +68,17 @@ func newRolloutLsCmd(a *app) *cobra.Command {
 	return cmd
 }
 
-// rolloutTargetsText describes what is on a rollout's machines now. A listed run does not identify
-// its agents steps, so if it has several loops, the text covers only their rollbacks.
+// rolloutTargetsText describes what is on a rollout's machines now. It covers every loop step, because
+// a listed run does not identify its agents steps.
 func rolloutTargetsText(r *api.Run) string {
 	steps := loopSteps(r)
-	if len(steps) == 1 {
-		loop := steps[0].Loop
-		return cmp.Or(rollbackText(r, steps[0].ID), fmt.Sprintf("%d/%d succeeded", loop.Completed, loop.Total))
-	}
-
 	var parts []string
 	for _, step := range steps {
-		if text := rollbackText(r, step.ID); text != "" {
-			parts = append(parts, step.ID+": "+text)
+		text := cmp.Or(rollbackText(r, step.ID), fmt.Sprintf("%d/%d succeeded", step.Loop.Completed, step.Loop.Total))
+		if len(steps) > 1 {
+			text = step.ID + ": " + text
 		}
+		parts = append(parts, text)
 	}
 	return strings.Join(parts, "; ")
 }

@@ -48,7 +48,7 @@ func TestRolloutTargetsText(t *testing.T) {
 		{"completed", []job.RunStep{web, loop("~web", job.StepCompleted, 5, 5)}, "rolled back (5 restored)"},
 		{"failed", []job.RunStep{web, loop("~web", job.StepFailed, 3, 5)}, "rollback incomplete (3 of 5 restored)"},
 		{"terminated", []job.RunStep{web, loop("~web", job.StepCancelled, 0, 5)}, "rollback incomplete (0 of 5 restored)"},
-		{"several loops", []job.RunStep{loop("db", job.StepCompleted, 1, 1), web, loop("~web", job.StepCompleted, 5, 5)}, "web: rolled back (5 restored)"},
+		{"several loops", []job.RunStep{loop("db", job.StepCompleted, 1, 1), web, loop("~web", job.StepCompleted, 5, 5)}, "db: 1/1 succeeded; web: rolled back (5 restored)"},
 	}
 	for _, tt := range tests {
 		r := new(api.Run)

@@ -173,3 +173,16 @@ export async function ten_thousand_targets_are_counts_and_pages({ page, api, vis
   await tiles.getByText("host-7779").waitFor();
   assert.equal(await tiles.count(), 11);
 }
+
+/** @param {Tools} t */
+export async function a_step_without_a_rollback_is_listed_as_still_deployed({ page, api, visit }) {
+  const steps = [
+    { id: "a", agents: "id=ant", job: "echo", compensate: { job: "echo" } },
+    { id: "b", agents: "id=ant", job: "echo" },
+    { id: "c", job: "fail", with: { message: "broken", permanent: true } },
+  ];
+  await api("PUT", "/v1/workflows/two", { workflow: "two", on_failure: "compensate", steps });
+  await api("POST", "/v1/workflows/two/runs", {});
+  await visit("rollouts");
+  await page.getByRole("row", { name: "1 of 2 steps rolled back a: 1 restored; b: 1 of 1 succeeded" }).waitFor();
+}

@@ -30,7 +30,7 @@ export default function Rollouts({ query }) {
       about=${[
         { title: "Work", width: "2fr", cell: describeWork },
         { title: "Agents", wide: true, cell: (/** @type {Api<"Run">} */ r) => rolloutRequest(r)?.match },
-        { title: "Targets", width: "9.5rem", cell: describeTargets, note: describeRestored },
+        { title: "Targets", width: "3fr", cell: describeTargets, note: describeSteps },
       ]}
       empty=${html`<p>No rollouts found. To start one, run:</p>
         <code>${cliCommand("rollout", "start", "--on", "id=*", "--batch", "25%", "--", "uptime")}</code>`}
@@ -55,34 +55,34 @@ function describeWork(run) {
   return typeof workflow === "string" ? workflow : run.workflow;
 }
 
-/** @param {Api<"Run">} run */
-const loopSteps = (run) => run.steps.filter((s) => s.items && !s.id.startsWith("~"));
-
-/** @param {Api<"Run">} run */
-const rollbacksOf = (run) =>
-  loopSteps(run).flatMap((step) => {
-    const rollback = describeRollback(compensationOf(run, step.id));
-    return rollback ? { ...rollback, step: step.id } : [];
+/**
+ * Returns the status of every loop step, because a listed run does not identify its agents steps.
+ * @param {Api<"Run">} run
+ */
+const loopsOf = (run) =>
+  run.steps.flatMap(({ id, items }) => {
+    if (!items || id.startsWith("~")) return [];
+    const progress = `${formatNumber(items.completed)} of ${formatNumber(items.total)} succeeded`;
+    return { id, progress, rollback: describeRollback(compensationOf(run, id)) };
   });
 
 /**
- * Describes what is on a rollout's machines now. A listed run does not identify its agents steps, so
- * if it has several loops, the result covers only their rollbacks.
+ * Summarizes what is on a rollout's machines now.
  * @param {Api<"Run">} run
  */
 function describeTargets(run) {
-  const rollbacks = rollbacksOf(run);
-  const leastComplete = rollbacks.find((r) => r.state !== "rolled_back") ?? rollbacks[0];
-  if (leastComplete) return html`<${StateBadge} of=${leastComplete.state} />`;
+  const loops = loopsOf(run);
+  const states = loops.flatMap((loop) => loop.rollback?.state ?? []);
+  if (!states.length) return loops.length > 1 ? `${loops.length} steps` : loops[0]?.progress;
 
-  const [loop, another] = loopSteps(run).flatMap((s) => s.items ?? []);
-  return loop && !another ? `${formatNumber(loop.completed)} of ${formatNumber(loop.total)} succeeded` : "";
+  const unfinished = states.find((state) => state !== "rolled_back");
+  if (!unfinished && states.length < loops.length) return `${states.length} of ${loops.length} steps rolled back`;
+  return html`<${StateBadge} of=${unfinished ?? "rolled_back"} />`;
 }
 
 /** @param {Api<"Run">} run */
-function describeRestored(run) {
-  const hasSeveralLoops = loopSteps(run).length > 1;
-  return rollbacksOf(run)
-    .map(({ step, counts }) => (hasSeveralLoops ? `${step}: ${counts}` : counts))
-    .join("; ");
+function describeSteps(run) {
+  const loops = loopsOf(run);
+  if (loops.length === 1) return loops[0]?.rollback?.counts;
+  return loops.map(({ id, progress, rollback }) => `${id}: ${rollback?.counts ?? progress}`).join("; ");
 }
