@@ -80,7 +80,11 @@ func (a *app) showHealth(r *api.HealthReport) {
 		}
 		a.out.Printf("%s\n  %s\n", output.Sanitize(heading), output.Sanitize(c.Cause))
 		if c.Error != "" {
-			a.out.Printf("  Error: %s\n", output.Sanitize(c.Error))
+			label := "Error"
+			if c.LastFailedAt != 0 {
+				label = "Example error" // the prevailing error, which may not be the last failure's
+			}
+			a.out.Printf("  %s: %s\n", label, output.Sanitize(c.Error))
 		}
 		if c.LastFailedAt != 0 {
 			a.out.Printf("  Last failure: %s\n", output.FormatTimestampWithAge(c.LastFailedAt, time.Now()))

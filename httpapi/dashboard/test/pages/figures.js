@@ -152,7 +152,8 @@ async function overviewHealth({ get, cli, compare, received, namespace }) {
   const { conditions } = received["/v1/health"];
   const lines = conditions.length > 4 ? [`Show all ${conditions.length}`] : [];
   for (const { severity, cause, error = "", since, last_failed_at } of conditions.slice(0, 4)) {
-    lines.push(`${severity}: ${cause.replaceAll("`", "")} ${error}`);
+    const label = error && last_failed_at ? "Example error: " : "";
+    lines.push(`${severity}: ${cause.replaceAll("`", "")} ${label}${error}`);
     if (last_failed_at) lines.push(`last failure ${last_failed_at}`);
     else if (since) lines.push(`started ${since}`);
   }
@@ -201,11 +202,12 @@ async function jobList({ get, cli, compare, elapsed }) {
 /** @param {Sources} sources */
 async function queueList({ get, cli, compare, gauge }) {
   const { queues } = await get("queues");
-  const table = (await cli("queue ls")).replace(/ \(\d+ with no agent\)/g, ""); // the page shows no such count
+  const table = (await cli("queue ls")).replace(/ \(\d+ with no agent\)/g, ""); // the Pending column has only the total
   return queues.map((/** @type {any} */ q) => {
     compareStatsRow({ compare, gauge }, table, q.name, q);
     const n = jobCounts(q);
-    return `Name ${q.name} Backlog ${gauge(q.backlog)} Pending ${gauge(n.Pending)}
+    const badge = q.jobs_without_agent ? ` ${q.jobs_without_agent} with no agent` : "";
+    return `Name ${q.name}${badge} Backlog ${gauge(q.backlog)} Pending ${gauge(n.Pending)}
       Oldest pending ${q.oldest_waiting_at ?? "–"} Active ${gauge(n.Active)}
       Scheduled ${n.Scheduled} Completed/min ${q.completed_last_minute} Errors/min ${q.failed_last_minute}
       Dead letters ${n.Failed}`;

@@ -105,7 +105,7 @@ export async function a_problem_shows_its_whole_error_and_latest_failure({ page,
   await visit("");
   const row = page.locator(".attention li", { hasText: "failed permanently" });
   const error = row.getByText("refill tray 2");
-  await error.waitFor();
+  await row.getByText("Example error: ").waitFor();
   const isClipped = await error.evaluate(
     (e) => e.getBoundingClientRect().right > (e.parentElement?.getBoundingClientRect().right ?? 0),
   );
@@ -121,7 +121,8 @@ export async function a_queue_is_flagged_until_its_jobs_have_an_agent({ page, ap
   for (const queue of ["mail", "sms"]) await api("POST", "/v1/jobs", { type: "echo", queue });
   await api("POST", "/v1/jobs?wait=30s", { type: "echo" });
   await visit("queues");
-  const flag = (/** @type {string} */ name) => page.getByRole("row", { name }).getByRole("link", { name: "no agent" });
+  const flag = (/** @type {string} */ name) =>
+    page.getByRole("row", { name }).getByRole("link", { name: "1 with no agent" });
   await flag("mail").waitFor();
   await flag("sms").waitFor();
   assert.equal(await flag("default").count(), 0);

@@ -78,7 +78,6 @@ const stateColors = {
   rolling_back: "busy",
   rolled_back: "waiting",
   rollback_incomplete: "bad",
-  no_agent: "bad",
   connecting: "busy",
   pending: "waiting",
   scheduled: "waiting",

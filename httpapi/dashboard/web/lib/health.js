@@ -100,7 +100,8 @@ function conditionTime(c) {
 }
 
 /**
- * Renders a condition with its whole error. The row expands to show the fix and its commands.
+ * Renders a condition with its whole error, which may be older than its last failure. The row expands
+ * to show the fix and its commands.
  * @param {{of: Condition, action?: Children}} props
  */
 export const ConditionRow = ({ of: c, action }) =>
@@ -108,7 +109,7 @@ export const ConditionRow = ({ of: c, action }) =>
     <details>
       <summary>
         <span class="hidden">${c.severity}: </span>${withCode(c.cause)}
-        ${c.error && html` <code class="wrong">${c.error}</code>`}
+        ${c.error && html` <span class="detail">${c.last_failed_at && "Example error: "}<code class="wrong">${c.error}</code></span>`}
       </summary>
       <p>
         ${withCode(c.fix)}${" "}<a href=${"docs/operations/health#" + c.kind} target="_blank" rel="noopener">Runbook</a>

@@ -18,8 +18,8 @@ function noAgentBadge({ name, jobs_without_agent: count }) {
   if (!count) return null;
   const pendingJobs = link("jobs", { filter: `queue=${name} state=pending` });
   return html`<a href=${pendingJobs} title=${`No agent can run ${formatCount(count, "pending job")}`}
-    ><${StateBadge} of="no_agent"
-  /></a>`;
+    ><span class="state bad">${formatNumber(count)} with no agent</span></a
+  >`;
 }
 
 export default function Queues() {
