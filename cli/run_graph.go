@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -14,9 +15,9 @@ import (
 	"github.com/orrery-io/orrery/internal/shared/textutil"
 )
 
-// A workflow is drawn as a list of its steps in definition order. Nested steps are indented below
-// their parent. Each step lists its dependencies, except when its only dependency is the preceding
-// step.
+// A workflow is drawn as a list of its steps in definition order, and a run in start order. Nested
+// steps are indented below their parent. Each step lists its dependencies, except when its only
+// dependency is the preceding step.
 
 // stepStateSymbols maps a step's state to the symbol printed before it. Steps that have not started
 // have no entry.
@@ -32,7 +33,11 @@ func formatWorkflowGraph(steps []api.WorkflowStep, r *api.Run, now time.Time) st
 	depth, last := map[string]int{}, map[string]string{} // depth: indentation by step ID; last: the latest step ID in each branch
 	maxWidth := 0
 	branches := map[string]bool{}
-	for _, s := range steps {
+	ordered := steps
+	if r != nil {
+		ordered = stepsInStartOrder(steps, "", r)
+	}
+	for _, s := range ordered {
 		branchKey := s.ParentStep + "\n" + s.Branch
 		d := 0
 		if s.ParentStep != "" {
@@ -87,6 +92,39 @@ func formatWorkflowGraph(steps []api.WorkflowStep, r *api.Run, now time.Time) st
 		b.WriteByte('\n')
 	}
 	return b.String()
+}
+
+// stepsInStartOrder returns the steps below parent, each followed by its nested steps. Branches keep
+// their order. Within a branch, the steps that have not started come last.
+func stepsInStartOrder(steps []api.WorkflowStep, parent string, r *api.Run) []api.WorkflowStep {
+	var siblings []api.WorkflowStep
+	var branches []string
+	for _, s := range steps {
+		if s.ParentStep == parent {
+			siblings = append(siblings, s)
+			branches = append(branches, s.Branch)
+		}
+	}
+
+	startedAt := func(id string) job.Time {
+		if step := r.Step(id); step != nil && step.StartedAt != 0 {
+			return step.StartedAt
+		}
+		return math.MaxInt64
+	}
+	slices.SortStableFunc(siblings, func(x, y api.WorkflowStep) int {
+		return cmp.Or(
+			cmp.Compare(slices.Index(branches, x.Branch), slices.Index(branches, y.Branch)),
+			cmp.Compare(startedAt(x.ID), startedAt(y.ID)),
+		)
+	})
+
+	var ordered []api.WorkflowStep
+	for _, s := range siblings {
+		ordered = append(ordered, s)
+		ordered = append(ordered, stepsInStartOrder(steps, s.ID, r)...)
+	}
+	return ordered
 }
 
 // durableStepLines returns one line for each step in the summary of a job's durable steps.

@@ -65,6 +65,36 @@ func TestFailedDurableStepIsMarkedAsFailed(t *testing.T) {
 	}
 }
 
+func TestDrawGraphInStartOrder(t *testing.T) {
+	t.Parallel()
+	graph := []api.WorkflowStep{
+		{ID: "never"},
+		{ID: "late"},
+		{ID: "fork"},
+		{ID: "b", ParentStep: "fork", Branch: "left"},
+		{ID: "a", ParentStep: "fork", Branch: "left"},
+		{ID: "c", ParentStep: "fork", Branch: "right"},
+	}
+	r := &api.Run{}
+	for i, id := range []string{"fork", "a", "c", "late", "b"} {
+		r.Steps = append(r.Steps, job.RunStep{ID: id, State: job.StepRunning, StartedAt: job.Time(i + 1)})
+	}
+
+	names := func(r *api.Run) string {
+		var names []string
+		for line := range strings.Lines(formatWorkflowGraph(graph, r, time.Now())) {
+			names = append(names, strings.Fields(line)[1])
+		}
+		return strings.Join(names, " ")
+	}
+	if got, want := names(r), "fork left a b right c late never"; got != want {
+		t.Errorf("got the run's steps as %q, want %q", got, want)
+	}
+	if got, want := names(nil), "never late fork left b a right c"; got != want {
+		t.Errorf("got the workflow's steps as %q, want %q", got, want)
+	}
+}
+
 func TestDrawGraphWithRaceCatchAndLoop(t *testing.T) {
 	t.Parallel()
 	graph := []api.WorkflowStep{
