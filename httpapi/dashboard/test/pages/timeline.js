@@ -132,6 +132,41 @@ export async function the_failing_line_of_a_grandchild_is_three_clicks_away(t) {
       assert.deepEqual(await violations(page), []);
     }
   }
+
+  await selectedRow(page, "label.print").click();
+  await page.evaluate(() => new Promise(requestAnimationFrame));
+  assert.ok(((await pane.boundingBox())?.y ?? -1) >= 0, "the top of the pane is on the screen");
+
+  // A job that only passed on its child's failure links to it.
+  await page.locator(".timeline").getByRole("link", { name: "order.ship" }).click();
+  await pane.getByRole("link", { name: "label", exact: true }).click();
+  await stack.getByText(/main\.printLabel/).waitFor();
+}
+
+/** @param {Tools} t */
+export async function an_error_raised_while_handling_a_failed_child_is_the_cause(t) {
+  const { page, api, visit, cluster, namespace } = t;
+  const stop = await cluster.startShopWorker(namespace);
+  const job = await api("POST", "/v1/jobs?wait=50s", { type: "order.ship", payload: badOrder });
+  await stop();
+
+  // Python attributes an exception in an except block to the step whose error was being handled.
+  const error = { kind: "ZeroDivisionError", message: "division by zero", step: "label", stack: "return 1/0" };
+  await page.route(
+    (url) => url.pathname.endsWith(`/v1/jobs/${job.id}`),
+    (route) => route.fulfill({ json: { ...job, error } }),
+  );
+  await visit(`jobs/${job.id}`);
+  await page.getByText(error.stack).waitFor();
+  assert.equal(await page.locator(".pane").count(), 0);
+
+  await page.locator(".timeline").getByRole("link", { name: "label", exact: true }).click();
+  await page
+    .locator(".pane")
+    .getByText(/main\.printLabel/)
+    .first()
+    .waitFor();
+  assert.ok(await page.getByText(error.stack).isVisible());
 }
 
 /** @param {Tools} t */
@@ -184,6 +219,11 @@ export async function a_failed_run_opens_on_the_cause_below_its_jobs({ page, api
   await page.locator(".pane").getByRole("log").getByText("packing order 7312").first().waitFor();
   assert.deepEqual(await violations(page), []);
 
+  await visit(`runs/${outer.id}?step=nope`);
+  await page.getByText("This run has no such step.").waitFor();
+  await page.getByRole("region", { name: "Error" }).locator('a[href*="run="]').click();
+  await selectedRow(page, "send").waitFor();
+
   await visit(`runs/${direct.id}`);
   await failingLine.waitFor();
   await selectedRow(page, "print").waitFor();
@@ -222,4 +262,6 @@ export async function dragging_zooms_the_time_axis({ page, api, visit, button })
   await until(async () => (await share()) < 0.1);
   await page.locator(".timeline").getByRole("link", { name: "first" }).press("z");
   await until(async () => (await share()) > 0.9);
+  await page.keyboard.press("Escape");
+  await until(async () => (await share()) < 0.1);
 }

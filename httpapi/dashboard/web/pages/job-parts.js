@@ -35,11 +35,19 @@ export function Value({ title, value, isBinary }) {
 export const JobPayload = ({ job, title = "Payload" }) =>
   html`<${Value} title=${title} value=${job.payload} isBinary=${!!job.payload_bytes} />`;
 
+/**
+ * Reports whether to omit a job's log. An empty one would draw attention away from the logs of its children.
+ * @param {Api<"Job">} job
+ * @param {ReturnType<typeof useJobStream>} feed
+ */
+export const hidesLog = (job, feed) => job.steps && job.finished_at && !feed.error && !feed.groups.length;
+
 /** @param {{job: Api<"Job">}} props */
 export function JobLog({ job }) {
   const [attempt, setAttempt] = useState(0);
   const feed = useJobStream(job, attempt);
   if (job.trimmed) return html`<p class="card dim">The payload, result and log were removed to save space.</p>`;
+  if (!attempt && hidesLog(job, feed)) return null;
   return html`<${Log}
     title=${`Log of job ${job.id}`}
     job=${job}

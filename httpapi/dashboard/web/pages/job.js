@@ -20,7 +20,7 @@ import { waitTime } from "./jobs-columns.js";
 import { useJobStream } from "./job-stream.js";
 import { Log } from "./job-log.js";
 import { Output } from "./job-output.js";
-import { ErrorText } from "./job-parts.js";
+import { ErrorText, hidesLog } from "./job-parts.js";
 import { Ancestors, Steps } from "./job-steps.js";
 import { WithPane } from "./timeline-pane.js";
 import { hasFailed, useSelection } from "./timeline-selection.js";
@@ -60,8 +60,7 @@ function JobPage({ job }) {
 
   const root = { job: job.id };
   const selection = useSelection(root, hasFailed(job) && !!job.error?.step && job.finished_at);
-  // An empty log would draw attention away from the logs of the job's children.
-  const hidesLog = job.steps && job.finished_at && !feed.error && !feed.groups.length;
+  const failedItself = !job.error?.step || (!!selection.failure && !selection.failure.cause);
 
   return html`<${PageHeader}
       title=${html`${jobTitle(job)} <span class="dim">#${job.id}</span> <${StateBadge} of=${stateLabel(job)} />`}
@@ -80,10 +79,10 @@ function JobPage({ job }) {
         <p><b>Warning:</b> ${job.warning}</p>
       </section>`
     }
-    ${!fine && html`<${Explanation} job=${job} why=${why} />`}
+    ${!fine && html`<${Explanation} job=${job} why=${why} opensStack=${failedItself} />`}
     ${job.steps && html`<${WithPane} root=${root} ...${selection}><${Steps} job=${job} /></>`}
     ${!logFirst && attempts}
-    ${job.trimmed ? html`<${TrimmedNotice} />` : !hidesLog && html`<${Log} job=${job} feed=${feed} attempt=${attempt} onAttempt=${setAttempt} />`}
+    ${job.trimmed ? html`<${TrimmedNotice} />` : !hidesLog(job, feed) && html`<${Log} job=${job} feed=${feed} attempt=${attempt} onAttempt=${setAttempt} />`}
     ${logFirst && attempts}
     <div class="cards">
       ${!job.trimmed && html`<${Payload} title="Payload" job=${job} part="payload" />`}
@@ -117,9 +116,9 @@ function Progress({ job }) {
 
 /**
  * Explains why the job is not running, and suggests what to do about it.
- * @param {{job: Api<"Job">, why: {loading: boolean, data: Api<"Explanation"> | undefined}}} props
+ * @param {{job: Api<"Job">, why: {loading: boolean, data: Api<"Explanation"> | undefined}, opensStack: boolean}} props
  */
-function Explanation({ job, why }) {
+function Explanation({ job, why, opensStack }) {
   if (why.loading) return html`<${Loading} />`;
   const { data } = why;
   const bad = ["failed", "timed_out"].includes(job.state);
@@ -136,7 +135,7 @@ function Explanation({ job, why }) {
     ${delay > 0 && html`<p>The job is eligible to run in ${formatDuration(delay)}.</p>`}
     ${
       e?.stack &&
-      html`<details open=${bad && !e.step}>
+      html`<details open=${bad && opensStack}>
         <summary>Stack trace</summary>
         <${Stack} of=${e.stack} />
       </details>`

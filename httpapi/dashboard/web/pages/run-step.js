@@ -8,7 +8,7 @@ import { useResource } from "../lib/resource.js";
 import { link } from "../lib/router.js";
 import { Stack } from "../lib/stack.js";
 import { Card, DetailList, StateBadge } from "../lib/components.js";
-import { Time, Elapsed, formatNumber, errorSummary } from "../lib/format.js";
+import { Time, Elapsed, formatCount, formatNumber, errorSummary } from "../lib/format.js";
 import { JobLog, JobPayload, useJob, Value } from "./job-parts.js";
 import { stepKindLabel } from "./workflow-graph.js";
 import { compensationOf, describeRollback } from "./run-rollback.js";
@@ -110,7 +110,10 @@ function missingStepText(run, id, graph, nested) {
     return `This step is waiting in iteration ${iterations.map((w) => w.iteration).join(", ")} of ${iterations[0]?.loop}.`;
   if (nested)
     return `This step is inside the loop ${nested.loop}${nested.summary && `: ${nested.summary}`}. The timeline shows each iteration.`;
-  const needs = graph.find((n) => n.id === id)?.needs;
+
+  const node = graph.find((n) => n.id === id.replace(/^~/, ""));
+  if (!node) return "This run has no such step.";
+  const { needs } = node;
   return `This step has not started${needs?.length ? `. It depends on ${needs.join(", ")}` : ""}.`;
 }
 
@@ -187,7 +190,7 @@ function StepItems({ run, step, rollback }) {
     setState(s);
     setBegins([""]);
   };
-  return html`<${Card} title=${html`${formatNumber(total)} items`} actions=${html`<small>${formatNumber(waiting)} not started</small>`}>
+  return html`<${Card} title=${formatCount(total, "item")} actions=${html`<small>${formatNumber(waiting)} not started</small>`}>
     ${
       rollback
         ? html`<p class="rollback"><${StateBadge} of=${rollback.state} /> ${rollback.counts}. Before the rollback:</p>`

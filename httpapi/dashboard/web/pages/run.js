@@ -110,7 +110,7 @@ function RunDetails({ run, reload }) {
     >
       <${RunActions} run=${run} open=${open} />
     </>
-    ${run.error && html`<${RunError} run=${run} />`}
+    ${run.error && html`<${RunError} run=${run} failedSteps=${selection.failure?.steps} />`}
     ${run.warnings && html`<${RunWarnings} warnings=${run.warnings} />`}
     ${open && html`<${RunExplanation} key=${JSON.stringify(run.waiting)} run=${run} />`}
     ${startedRollouts(run).map((s) => html`<${Targets} key=${s.id} run=${run.id} step=${s.id} compensation=${compensationOf(run, s.id)} />`)}
@@ -283,15 +283,18 @@ function RunActions({ run, open }) {
 
 /**
  * Renders the error that made the run fail.
- * @param {{run: Api<"Run">}} props
+ * @param {{run: Api<"Run">, failedSteps?: import("./timeline-selection.js").Selection[]}} props
  */
-function RunError({ run }) {
+function RunError({ run, failedSteps }) {
   const { step, item, agent, message } = run.error ?? {};
   const where = agent ? ` (agent ${agent})` : item ? ` (item ${item})` : "";
+  // The step can belong to a child run.
+  const failed = failedSteps?.find((s) => s.run && s.step === step) ?? failedSteps?.at(-1) ?? { step };
+  const query = selectionQuery(failed, { run: run.id });
   return html`<section class="card why bad" aria-label="Error">
     <p>
       <b
-        >${step ? html`Step <${Link} href=${link(["runs", run.id], { step })}>${step}</>${where} failed` : "The run failed"}</b
+        >${step ? html`Step <${Link} href=${link(["runs", run.id], query)}>${step}</>${where} failed` : "The run failed"}</b
       >
     </p>
     <pre>${message}</pre>

@@ -8,11 +8,11 @@ import { stateLabel } from "../lib/job-figures.js";
 import { jobTitle } from "../lib/job-title.js";
 import { Link } from "../lib/link.js";
 import { useResource } from "../lib/resource.js";
-import { link } from "../lib/router.js";
+import { currentRoute, link } from "../lib/router.js";
 import { Failure, JobLog, JobPayload, useJob, Value } from "./job-parts.js";
 import { runState } from "./run-start.js";
 import { StepDetails, StepError } from "./run-step.js";
-import { SelectionContext, selectionKey } from "./timeline-selection.js";
+import { isOwnError, SelectionContext, selectionKey, selectionQuery } from "./timeline-selection.js";
 
 /** @import { Children } from "../lib/ui.js" */
 /** @import { Selection } from "./timeline-selection.js" */
@@ -48,13 +48,19 @@ function Selected({ job, run, step }) {
 
 /** @param {{id: number}} props */
 function JobPane({ id }) {
+  const { root } = useContext(SelectionContext);
   return loaded(useJob(id), (job) => {
     const title = html`<${Link} href=${link(["jobs", id])}>${jobTitle(job)} #${id}</>`;
     const agent = job.attempts?.at(-1)?.agent;
+    const error = job.state !== "completed" && job.error;
+    const step = job.error?.step;
+    const stepLink = link(currentRoute.value.path, selectionQuery({ job: id, step }, root));
     return html`<${Card} title=${title} actions=${html`<${StateBadge} of=${stateLabel(job)} />`}>
-        ${job.error && job.state !== "completed" && html`<${Failure} error=${job.error} />`}
+        ${error && !job.finished_at && html`<h3>Last failed attempt</h3>`}
+        ${error && html`<${Failure} error=${error} />`}
         <${DetailList}
           of=${[
+            ["Failed step", error && step && html`<${Link} href=${stepLink}>${step}</>`],
             ["Created", html`<${Time} at=${job.created_at} />`],
             ["Duration", html`<${Elapsed} from=${job.created_at} to=${job.finished_at} />`],
             ["Agent", agent],
@@ -85,7 +91,7 @@ function DurableStepPane({ id, name }) {
   }).data?.steps[0];
 
   // If the step's error ended the job, the job may have the only stack trace.
-  const jobError = job?.error?.step === name ? job.error : undefined;
+  const jobError = job?.error?.step === name && !isOwnError(job.error, step?.error) ? job.error : undefined;
   const error = step?.error?.stack ? step.error : (jobError ?? step?.error);
   const child = node?.kind === "invoke" && node.nodes?.find((n) => !n.deleted);
   // The page already shows the payload and log of its own job.

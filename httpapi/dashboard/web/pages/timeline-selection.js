@@ -4,12 +4,14 @@ import { createContext, useEffect, useState } from "../lib/ui.js";
 import { get, path } from "../lib/api.js";
 import { currentRoute } from "../lib/router.js";
 
+/** @import { Api } from "../lib/api_gen.js" */
+
 /**
  * A job or a run, or one of its steps.
  * @typedef {object} Selection
  * @property {number} [job]
  * @property {number} [run]
- * @property {string} [step]
+ * @property {string | undefined} [step]
  * @property {number} [item]  The number of an execution of the step that has no job or run of its own.
  */
 
@@ -38,7 +40,7 @@ export const selectionQuery = ({ job, run, step, item }, root) => ({
 export function revealPane() {
   requestAnimationFrame(() => {
     const pane = document.querySelector(".pane");
-    if (pane && pane.getBoundingClientRect().top > 0.8 * innerHeight) pane.scrollIntoView({ block: "center" });
+    if (pane && pane.getBoundingClientRect().top > 0.8 * innerHeight) pane.scrollIntoView({ block: "start" });
   });
 }
 
@@ -59,22 +61,27 @@ function selectionInUrl(root) {
  * Returns the selection in the URL, or else the deepest cause of the page's failure.
  * @param {Selection} root
  * @param {string | false | undefined} failedAt  When the root failed, if it did.
- * @returns {{selected: Selection | undefined, loading: boolean}}
+ * @returns {{selected: Selection | undefined, loading: boolean, failure: FailurePath | undefined}}
  */
 export function useSelection(root, failedAt) {
-  const [found, setFound] = useState(/** @type {{failedAt: string, cause: Selection | undefined} | null} */ (null));
-  const linked = selectionInUrl(root);
-  const needsCause = !linked && !!failedAt && found?.failedAt !== failedAt;
+  const [found, setFound] = useState(/** @type {FailurePath & {failedAt: string} | null} */ (null));
   useEffect(() => {
-    if (!needsCause) return;
+    if (!failedAt) return;
     const end = new AbortController();
-    void deepestCause(root, end.signal).then((cause) => end.signal.aborted || setFound({ failedAt, cause }));
+    void followFailure(root, end.signal).then((path) => end.signal.aborted || setFound({ ...path, failedAt }));
     return () => end.abort();
-  }, [needsCause, failedAt]);
+  }, [failedAt]);
 
-  const cause = found?.failedAt === failedAt ? found?.cause : undefined;
-  return { selected: linked ?? cause, loading: needsCause };
+  const linked = selectionInUrl(root);
+  const failure = found && found.failedAt === failedAt ? found : undefined;
+  return { selected: linked ?? failure?.cause, loading: !linked && !!failedAt && !failure, failure };
 }
+
+/**
+ * @typedef {object} FailurePath
+ * @property {Selection[]} steps  The failed steps, outermost first.
+ * @property {Selection | undefined} cause  The deepest cause, unless it is the root itself.
+ */
 
 /**
  * The step in which a job or run failed, and the child that made the step fail.
@@ -85,29 +92,38 @@ export function useSelection(root, failedAt) {
  */
 
 /**
- * Follows a failure through child jobs and runs. Returns undefined if it began in the root itself.
+ * Follows a failure through child jobs and runs.
  * @param {Selection} root
  * @param {AbortSignal} signal
+ * @returns {Promise<FailurePath>}
  */
-async function deepestCause(root, signal) {
-  /** @type {Selection | undefined} */
-  let cause;
+async function followFailure(root, signal) {
+  /** @type {Selection[]} */
+  const steps = [];
   /** @type {Selection | undefined} */
   let row;
   try {
     for (let work = /** @type {Selection | undefined} */ (root); work;) {
       /** @type {FailedStep | undefined} */
       const failed = await (work.job ? failedStepOfJob(work.job, signal) : failedStepOfRun(work.run ?? 0, signal));
-      if (!failed) return row;
-      cause = failed.step;
+      if (!failed) return { steps, cause: row };
+      steps.push(failed.step);
       row = failed.showsChild ? failed.step : failed.child;
       work = failed.child;
     }
   } catch {
     // The child was deleted or may not be viewed, so its step is the deepest cause that can be shown.
   }
-  return cause;
+  return { steps, cause: steps.at(-1) };
 }
+
+/**
+ * Reports whether a handler caught a step's error and then raised another one, with its own stack trace.
+ * @param {Api<"Failure"> | undefined} jobError
+ * @param {Api<"Failure"> | undefined} stepError
+ */
+export const isOwnError = (jobError, stepError) =>
+  !!jobError?.stack && !!stepError && ![stepError.kind, "child_failed"].includes(jobError.kind);
 
 /**
  * @param {number} job
@@ -118,8 +134,17 @@ async function failedStepOfJob(job, signal) {
   const tree = await get(path("/v1/jobs/{id}/tree", job), { children: 1 }, signal);
   if (!tree.failed_step) return undefined;
 
+  const node = tree.nodes?.find((n) => n.name === tree.failed_step);
+  if (node?.number) {
+    const [{ error }, { steps }] = await Promise.all([
+      get(path("/v1/jobs/{id}", job), {}, signal),
+      get(path("/v1/jobs/{id}/steps", job), { number: node.number }, signal),
+    ]);
+    if (isOwnError(error, steps[0]?.error)) return undefined;
+  }
+
   // The first child is the one that decided the step.
-  const first = tree.nodes?.find((n) => n.name === tree.failed_step)?.nodes?.[0];
+  const first = node?.nodes?.[0];
   const isCause = first?.id && !first.deleted && first.finished_at && first.state !== "completed";
   return { step: { job, step: tree.failed_step }, child: isCause ? { [first.kind]: first.id } : undefined };
 }

@@ -1,6 +1,6 @@
 // The time axis of a timeline, which the user zooms by dragging.
 
-import { html, useRef, useState } from "../lib/ui.js";
+import { html, useEffect, useRef, useState } from "../lib/ui.js";
 import { now } from "../lib/format.js";
 
 /**
@@ -33,14 +33,23 @@ export function useAxis(work) {
 }
 
 /**
- * Zooms the axis to the range that the user drags across. The first .time-axis among the children
- * gives the position of the bars.
+ * Zooms the axis to the range that the user drags across, until Escape is pressed. The first
+ * .time-axis among the children gives the position of the bars.
  * @param {{axis: Axis, children: import("../lib/ui.js").Children}} props
  */
 export function DragToZoom({ axis, children }) {
   /** @typedef {PointerEvent & {currentTarget: HTMLElement, target: Element}} DragEvent */
   const drag = useRef(/** @type {{startX: number, bounds: DOMRect} | null} */ (null));
   const [brush, setBrush] = useState(/** @type {{left: number, width: number} | null} */ (null));
+
+  useEffect(() => {
+    const reset = (/** @type {KeyboardEvent} */ e) => {
+      const closesSomething = e.defaultPrevented || document.querySelector("dialog[open]");
+      if (e.key === "Escape" && !closesSomething) axis.zoom(null);
+    };
+    addEventListener("keydown", reset);
+    return () => removeEventListener("keydown", reset);
+  }, []);
 
   const start = (/** @type {DragEvent} */ e) => {
     const bounds = e.currentTarget.querySelector(".time-axis")?.getBoundingClientRect();
