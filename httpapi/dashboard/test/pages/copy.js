@@ -87,3 +87,15 @@ export async function the_last_job_is_one_that_the_user_may_view(t) {
   await button("Fill in from last job").click();
   assert.equal(await until(() => page.locator("#job-payload").inputValue()), '"visible"');
 }
+
+/** @param {Tools} t */
+export async function a_list_shows_a_copied_value_that_it_does_not_offer({ page, api, visit, button }) {
+  await api("POST", "/v1/jobs", { type: "resize", payload: { scale: 3 } });
+  const schema = { type: "object", required: ["scale"], properties: { scale: { enum: [1, 2] } } };
+  await api("PUT", "/v1/types/resize", { schema });
+
+  await visit("jobs/new?type=resize");
+  await page.getByLabel("scale").waitFor();
+  await button("Fill in from last job").click();
+  await until(async () => (await page.getByLabel("scale").locator("option:checked").textContent()) === "3");
+}

@@ -112,12 +112,15 @@ function Input({ schema: s, value, onChange, id, about, invalid, required }) {
   if (s.format === "code") Object.assign(common, { spellcheck: false, autocapitalize: "off", class: "code" });
   const set = (/** @type {FieldEvent} */ e) => onChange(e.target.value === "" ? undefined : e.target.value);
   if (s.enum) {
+    // The list always shows the value that the form will send, even if the schema does not list it.
+    const isCurrent = (/** @type {unknown} */ v) => JSON.stringify(v) === JSON.stringify(value);
+    const options = value === undefined || s.enum.some(isCurrent) ? s.enum : [...s.enum, value];
     return html`<select
       ...${common}
-      onChange=${(/** @type {FieldEvent} */ e) => onChange(e.target.value === "" ? undefined : s.enum?.[Number(e.target.value)])}
+      onChange=${(/** @type {FieldEvent} */ e) => onChange(e.target.value === "" ? undefined : options[Number(e.target.value)])}
     >
       ${(!required || value === undefined) && html`<option value="" selected=${value === undefined}>–</option>`}
-      ${s.enum.map((v, i) => html`<option value=${i} selected=${JSON.stringify(v) === JSON.stringify(value)}>${fieldText(v)}</option>`)}
+      ${options.map((v, i) => html`<option value=${i} selected=${isCurrent(v)}>${fieldText(v)}</option>`)}
     </select>`;
   }
   if (type === "boolean") {
