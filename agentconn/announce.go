@@ -30,17 +30,13 @@ type resumeState struct {
 	leaseMillis  int64  // from the latest welcome
 	restoreIndex uint64 // from the latest welcome
 	heartbeat    *wire.Heartbeat
-	schedules    *wire.ScheduleSync
 	reportedAt   time.Time // when the agent last sent the leader any other message
 }
 
 func (r *resumeState) observe(m *wire.Message, now time.Time) {
-	switch {
-	case m.Heartbeat != nil:
+	if m.Heartbeat != nil {
 		r.heartbeat = m.Heartbeat
-	case m.Schedules != nil:
-		r.schedules = &wire.ScheduleSync{ListVersion: m.Schedules.ListVersion}
-	default:
+	} else {
 		r.reportedAt = now
 	}
 }
@@ -112,9 +108,6 @@ func (s *session) offerResumption(env *wire.Envelope) {
 	env.Resumption = &wire.Resumption{LeaseMillis: r.leaseMillis, RestoreIndex: r.restoreIndex, Gauges: r.heartbeat.Gauges}
 	if r.heartbeat.Seq > s.heartbeats.lastAckedSeq {
 		env.Messages = append(env.Messages, wire.Message{Heartbeat: r.heartbeat})
-	}
-	if r.schedules != nil {
-		env.Messages = append(env.Messages, wire.Message{Schedules: r.schedules})
 	}
 }
 

@@ -25,9 +25,6 @@ func messagesOfEveryKind() []wire.Message {
 		if m.Log != nil {
 			m.Log.Lines = []wire.LogLine{{Seq: 1, Text: "x"}}
 		}
-		if m.Ticks != nil {
-			m.Ticks.ScheduleName = "x"
-		}
 		if m.Step != nil {
 			m.Step.Name, m.Step.Result = "x", job.JSON("1")
 		}

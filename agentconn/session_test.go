@@ -550,19 +550,12 @@ func TestQuietAnnouncementRepeatsLostMessages(t *testing.T) {
 		time.Sleep(reportSettleTime)
 		fixture.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{LeaseMillis: 9}}, wire.Message{HeartbeatAck: &wire.HeartbeatAck{HeartbeatSeq: 1}})
 		a.mustReadFrame(t)
-		a.sendRaw(t, false, []byte(`[{"heartbeat": {"seq": 2, "gauges": {"cpu": 1}}}, {"schedules": {"version": "v"}}]`))
+		a.sendRaw(t, false, []byte(`[{"heartbeat": {"seq": 2, "gauges": {"cpu": 1}}}]`))
 		lost := fixture.leader.nextEnvelope(t)
 		fixture.hub.ReannounceSessions(t.Context())
 		got := fixture.leader.nextEnvelope(t)
 		assertJSONEqual(t, "messages", got.Messages, lost.Messages)
 		assertJSONEqual(t, "resumption", got.Resumption, wire.Resumption{LeaseMillis: 9, Gauges: map[string]float64{"cpu": 1}})
-
-		// If the node still announced "v", a change back to that list would not be sent.
-		newer := wire.Message{Schedules: &wire.ScheduleSync{ListVersion: "w"}}
-		fixture.deliverToSession(up, newer)
-		a.mustReadFrame(t)
-		fixture.hub.ReannounceSessions(t.Context())
-		assertJSONEqual(t, "subscription", fixture.leader.nextEnvelope(t).Messages[1], newer)
 	})
 }
 

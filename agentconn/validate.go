@@ -58,10 +58,6 @@ func rejectionForInvalidValue(m *wire.Message) *wire.Message {
 		if problem := validate.TwinState(m.Twin.Reported); problem != "" && len(m.Twin.Reported) > 0 {
 			return &wire.Message{TwinAck: &wire.TwinAck{ReportSeq: m.Twin.ReportSeq, RejectionReason: "twin.reported " + problem}}
 		}
-	case m.Ticks != nil:
-		if problem := validateTicks(m.Ticks); problem != "" {
-			return &wire.Message{TicksAck: &wire.TickReportAck{ReportSeq: m.Ticks.ReportSeq, RejectionReason: "ticks " + problem}}
-		}
 	}
 	return nil
 }
@@ -102,10 +98,7 @@ func (s *session) validateAndSanitizeMessage(kind wire.Kind, m *wire.Message) *c
 		m.Drain.Reason = sanitizeText(m.Drain.Reason, maxReasonBytes)
 		s.markDraining()
 		return nil
-	case wire.KindTwin, wire.KindTicks:
-		return nil
-	case wire.KindSchedules:
-		*m.Schedules = wire.ScheduleSync{ListVersion: sanitizeText(m.Schedules.ListVersion, maxErrorKindBytes)}
+	case wire.KindTwin:
 		return nil
 	case wire.KindTwinAck:
 		s.recordTwinVersion(m.TwinAck.DesiredVersion)

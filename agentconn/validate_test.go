@@ -51,7 +51,6 @@ func TestInvalidValueDoesNotCloseSession(t *testing.T) {
 			},
 			{wire.Message{Twin: &wire.Twin{ReportSeq: 4, Reported: large}}, `[{"twin_ack":{"seq":4,"reason":"twin.reported has 1100002 bytes; the limit is 32768"`},
 			{wire.Message{Twin: &wire.Twin{ReportSeq: 5, Reported: deep}}, `[{"twin_ack":{"seq":5,"reason":"twin.reported is nested`},
-			{wire.Message{Ticks: &wire.TickReport{ReportSeq: 6}}, `[{"ticks_ack":{"seq":6,"reason":"ticks must have`},
 		} {
 			ack := wire.Message{Ack: &wire.Ack{Job: 1, Fence: 2}}
 			a.send(t, tt.send, ack)

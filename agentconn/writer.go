@@ -58,8 +58,6 @@ func (s *session) enqueue(msgs []wire.Message) {
 			s.heartbeats.lastAckedSeq = max(s.heartbeats.lastAckedSeq, m.HeartbeatAck.HeartbeatSeq)
 			s.heartbeats.lastAckedAt = time.Now()
 			s.attempts.untrack(m.HeartbeatAck.RevokedAttempts...)
-		case m.Schedules != nil:
-			s.resume.schedules = &wire.ScheduleSync{ListVersion: m.Schedules.ListVersion}
 		case m.ResultAck != nil:
 			s.attempts.untrack(wire.AssignedAttempt{Job: m.ResultAck.Job, Fence: m.ResultAck.Fence})
 		case m.Cancel != nil && m.Cancel.Revoked:

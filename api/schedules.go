@@ -42,10 +42,6 @@ type ScheduleDefinition struct {
 	Workflow string `json:"workflow,omitempty"`
 	// Input is the input for the workflow runs.
 	Input job.JSON `json:"input,omitempty"`
-	// Agent is the ID of an agent that runs the schedule locally. The agent stores the schedule on disk,
-	// executes its ticks even while disconnected, and reports them afterward. This field cannot be changed
-	// later.
-	Agent string `json:"agent,omitempty"`
 	// RunAs is the identity that is responsible for the schedule's jobs and runs. The default is the identity
 	// that last changed the definition. Only an administrator can name another identity.
 	RunAs string `json:"run_as,omitempty" maxLength:"200"`
@@ -74,16 +70,15 @@ type Schedule struct {
 	// NextAt is the planned time of the next tick. Omitted if there are no more ticks or the schedule is
 	// paused indefinitely.
 	NextAt job.Time `json:"next_at,omitempty,omitzero"`
-	// Overdue reports whether a tick should have been recorded by now, for example by the agent of a local
-	// schedule. The health report gives the cause.
+	// Overdue reports whether a tick should have been recorded by now. The health report gives the cause.
 	Overdue bool `json:"overdue,omitempty"`
 	// Failing is true if the schedule has failed since its last success, has missed its latest tick, or is overdue, hung or blocked.
 	Failing bool `json:"failing,omitempty"`
 	// Command is a one-line description of a job of a built-in type, such as its command line or its HTTP method
 	// and URL. Omitted for other types and for workflows.
 	Command string `json:"command,omitempty"`
-	// Host is the agent of a local schedule, or the host label, agent ID or agent name that the job template
-	// requires. Omitted if the schedule is not tied to one host.
+	// Host is the host label, agent ID or agent name that the job template requires.
+	// Omitted if the schedule is not tied to one host.
 	Host string `json:"host,omitempty"`
 	// LastDuration is the run time of the latest finished job or run that has one.
 	LastDuration job.Duration `json:"last_duration,omitempty"`

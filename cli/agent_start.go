@@ -148,8 +148,7 @@ func newAgentStartCmd(a *app) *cobra.Command {
 	flags.StringVar(&cfg.HealthAddr, "health-addr", "", "`address` on which to serve GET /readyz, such as :7790 (default: ORRERY_AGENT_HEALTH_ADDR, or disabled)")
 	drain = 30 * time.Second
 	flags.Var(flagtypes.Duration(&drain), "drain-timeout", "`duration` to wait for running jobs to finish on exit")
-	flags.Var(flagtypes.ByteSize(&cfg.OutboxSize, 4<<10), "outbox-size", "maximum `size` of the local schedule ticks that the agent keeps in --outbox until it can report them (default 64MiB)")
-	flags.StringVar(&cfg.Outbox, "outbox", "", "`directory` in which the agent saves its local schedules and undelivered results, so that they survive a restart; requires --id")
+	flags.StringVar(&cfg.Outbox, "outbox", "", "`directory` in which the agent saves undelivered results, so that they survive a restart; requires --id")
 	logs.register(cmd, "info")
 	return cmd
 }

@@ -166,7 +166,7 @@ func statusCommand(url string, cfg server.Config) string {
 // the running jobs are given to finish.
 func (a *app) runAgentWithDrainNotice(ctx context.Context, ag *agent.Agent, drain time.Duration) error {
 	a.markStarted()
-	a.notifyStarted("Running") // do not wait for a connection, because local schedules run without one
+	a.notifyStarted("Running") // do not wait for a connection, because the cluster may be unreachable for a long time
 	noticePrinted := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
 		defer close(noticePrinted)

@@ -31,7 +31,7 @@ func scheduleFieldPathsByFlag() map[string]string {
 	fields := map[string]string{
 		"every": "expressions", "at": "expressions", "catch-up": "catch_up.policy", "catch-up-window": "catch_up.window", "catch-up-max": "catch_up.max",
 		"timezone": "timezone", "start": "start", "end": "end", "exclude": "exclude", "jitter": "jitter", "overlap": "overlap", "description": "description",
-		"type": "template.type", "agent": "agent", "run-as": "run_as", "workflow": "workflow", "input": "input",
+		"type": "template.type", "run-as": "run_as", "workflow": "workflow", "input": "input",
 	}
 	for _, f := range api.SubmissionFields() {
 		if flag := flagForSubmissionField(f).name; flag != "" && !f.NotInTemplate {
@@ -60,7 +60,6 @@ func (f *scheduleFlags) register(cmd *cobra.Command, d *api.ScheduleDefinition) 
 	flagtypes.RestrictRange(cmd, "catch-up-max", &d.CatchUp.Max, 1, job.MaxCatchUpTicks, strconv.Itoa)
 	flags.Var(flagtypes.Text(&d.Overlap), "overlap", "`policy` for a tick that is due while the schedule's earlier jobs are unfinished: allow, skip, queue_one or cancel_running "+
 		"(default \"allow\")")
-	flags.StringVar(&d.Agent, "agent", "", "`id` of an agent that stores the schedule locally and runs it even while disconnected")
 	flags.StringVar(&d.RunAs, "run-as", "", "`identity` that is responsible for the schedule's jobs and runs (default: the identity that last changed the schedule)")
 	flags.StringVar(&d.Description, "description", "", "description of the schedule")
 	flags.StringVar(&d.Template.Type, "type", "", "job `type` to submit (default exec if a command follows --)")

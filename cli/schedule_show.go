@@ -66,7 +66,6 @@ func (a *app) showSchedule(s *api.Schedule, next *api.NextTicks, ticks []*api.Ti
 		"jitter", output.DurationOrEmpty(s.Jitter),
 		"catch-up", catchUpText(s.CatchUp),
 		"overlap", s.Overlap,
-		"local agent", s.Agent,
 		"runs as", cmp.Or(s.RunAs, s.UpdatedBy),
 		"job", jobTemplateText(t),
 		"workflow", s.Workflow,

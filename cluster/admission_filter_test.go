@@ -68,7 +68,7 @@ func TestCommandFilterRejectsNewWorkWhenMemoryIsFull(t *testing.T) {
 			command.KindSubmit: errMemoryFull, command.KindSubmitAll: errMemoryFull, command.KindSetSchedule: errMemoryFull,
 			command.KindRecordTick: errMemoryFull, command.KindTriggerSchedule: errMemoryFull, command.KindCreateBatch: errMemoryFull,
 			command.KindSetJobType: errMemoryFull, command.KindSetLimit: errMemoryFull, command.KindChangeTwin: errMemoryFull,
-			command.KindSetWorkflow: errMemoryFull, command.KindStartRun: errMemoryFull, command.KindReportTicks: errMemoryFull,
+			command.KindSetWorkflow: errMemoryFull, command.KindStartRun: errMemoryFull,
 			command.KindEmitEvent: errMemoryFull, command.KindStartUpload: errMemoryFull, command.KindStartChildren: errMemoryFull,
 		}[k]
 		if got := f.rejectionFor(&command.Item{Command: command.New(k)}); got != want {

@@ -181,8 +181,6 @@ func copiedBytes(t *tables.Set, it *command.Item) int {
 	switch c := it.Command.(type) {
 	case *command.RecordTick:
 		return schedule(c.Schedule)
-	case *command.ReportTicks:
-		return len(c.Ticks) * schedule(c.Schedule)
 	case *command.TriggerSchedule:
 		size := schedule(c.Schedule)
 		if c.RunSpec != nil {

@@ -5,7 +5,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/fsm/internal/machinetest"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -50,9 +49,6 @@ func (a *logGenerator) scheduleCommand() command.Command {
 		c := &command.SetSchedule{Name: name, ExpectedRev: s.Rev, IntervalAnchor: 1000, Spec: model.ScheduleSpec{
 			Expressions: []string{"@daily"}, Overlap: job.OverlapPolicy(a.rng.IntN(4)), Template: a.randomTemplate(),
 		}}
-		if s.Agent != "" || s.Rev == 0 && a.oneIn(3) {
-			c.Spec.Agent, c.Spec.Template = "agent-0", model.Template{Spec: model.Spec{Type: "measure"}}
-		}
 		model.NormalizeScheduleSpec(&c.Spec)
 		if s.Rev == 0 || a.oneIn(2) {
 			c.TickCursor, c.NextTickAt = a.modelHarness.Now, a.nearFuture()
@@ -72,12 +68,6 @@ func (a *logGenerator) scheduleCommand() command.Command {
 		return &command.TriggerSchedule{Schedule: name, BackfillTimes: make([]job.Time, times)}
 	case n < 20 && len(s.OpenJobs) > 0:
 		return &command.Cancel{Job: pick(a, s.OpenJobs...), Reason: "make way"}
-	case s.Agent != "":
-		after := s.TickCursor + job.Time(a.rng.IntN(3)) - 1
-		return &command.ReportTicks{
-			Schedule: name, ScheduleID: s.ID, Agent: s.Agent, AgentRev: s.Rev, NextTickAt: a.nearFuture(),
-			Ticks: []command.LocalTick{machinetest.ExecutedTick(after, after+1, pick(a, job.Completed, job.Failed))},
-		}
 	default:
 		return &command.RecordTick{
 			Schedule: name, ScheduleRev: s.Rev, Planned: max(s.TickCursor, a.modelHarness.Now-5) + job.Time(a.rng.IntN(4)), Count: 1 + a.rng.IntN(3),

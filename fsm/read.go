@@ -284,13 +284,6 @@ func (m *Machine) SchedulesFrom(key model.Key) iter.Seq[*model.Schedule] {
 	}
 }
 
-// LocalSchedules returns all local schedules, in unspecified order. A local schedule is one that is
-// assigned to a specific agent and fires on that agent.
-func (m *Machine) LocalSchedules() []*model.Schedule {
-	local := entry.RowsWhere(m.memory().Schedules.TableOf, func(x *model.Schedule) bool { return x.Agent != "" })
-	return wording.InPlace(local, wording.Schedule)
-}
-
 // Schedule returns the newest version of a schedule, or job.ErrScheduleNotFound.
 func (m *Machine) Schedule(key model.Key) (*model.Schedule, error) {
 	s := m.memory().Schedules.Row(key)

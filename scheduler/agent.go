@@ -71,7 +71,6 @@ type agent struct {
 	lastAssignedListID uint64
 	idClaim            agentIDClaim
 	twinSync           twinSync
-	scheduleSync       localScheduleSync
 	gauges             map[string]float64
 }
 

@@ -28,8 +28,6 @@ func forgedMessages(d *wire.Dispatch) map[wire.Kind]wire.Message {
 		{Heartbeat: &wire.Heartbeat{Seq: 1, AssignedAttempts: assigned, UnackedResults: assigned}},
 		{Twin: &wire.Twin{ReportSeq: 1, Reported: job.JSON(`{"forged":true}`)}},
 		{TwinAck: &wire.TwinAck{DesiredVersion: 1}},
-		{Schedules: &wire.ScheduleSync{}},
-		{Ticks: &wire.TickReport{ReportSeq: 1, ScheduleName: "s", ScheduleID: 1}},
 		{Drain: &wire.Drain{}},
 		{Bye: &wire.Bye{}},
 	} {

@@ -132,9 +132,6 @@ type attemptRetryState struct {
 	previousFence job.Fence
 	// hasOwnTitle is set if the job shares only a generic type with others, so its failure says nothing about them.
 	hasOwnTitle bool
-	// mayAwaitLocalTick is set if the job is pinned like those of a local schedule, whose agent starts the
-	// handler and its timeout only after the running tick.
-	mayAwaitLocalTick bool
 }
 
 // attemptReportState tracks the logs, checkpoints and progress that the agent has reported.
@@ -320,9 +317,6 @@ func (t *leaderTerm) markHandlerStarted(att *attempt, since, now time.Duration) 
 		t.credits.observeRunning(att, now-att.startedAt)
 		if att.attemptTimeout > 0 {
 			att.timeoutAt = max(att.startedAt+att.attemptTimeout, now) + t.settings.CancelGrace.Duration()
-			if att.mayAwaitLocalTick { // the tick has the same timeout
-				att.timeoutAt += att.attemptTimeout + t.settings.CancelGrace.Duration()
-			}
 			t.attempts.armDeadlineTimer(att)
 		}
 	}

@@ -46,7 +46,6 @@ func (tb *attemptTable) add(a *agent, row *model.Job) *attempt {
 		attemptRetryState: attemptRetryState{
 			maxAttempts: row.MaxAttempts, failureCount: row.Failures, lostAttemptCount: row.Lost, snoozeCount: row.Snoozed, retryPolicy: row.Retry,
 			attemptTimeout: row.Timeout.Duration(), remoteTimeout: row.RemoteTimeout.Duration(), hasOwnTitle: row.Title() != row.Type,
-			mayAwaitLocalTick: row.OwningSchedule() != "" && row.Requires == "id="+a.id,
 		},
 		attemptLease: attemptLease{
 			jobLeaseDuration: row.AttemptLease().Duration(), dispatchedAt: row.DispatchedAt(),

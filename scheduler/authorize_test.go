@@ -1,14 +1,10 @@
 package scheduler
 
 import (
-	"encoding/json"
 	"testing"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 func TestJobDisplacesOnlyJobsInItsScope(t *testing.T) {
@@ -36,41 +32,4 @@ func TestJobDisplacesOnlyJobsInItsScope(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestLocalSchedulePausesWhileItsIdentityIsDenied(t *testing.T) {
-	t.Parallel()
-	runWithHarness(t, Config{}, func(h *harness) {
-		grant := func(role string) {
-			h.mustApply(&command.SetIdentity{Name: "ops", Roles: []model.RoleBinding{{Role: role, Namespace: job.DefaultNamespace}}})
-		}
-		grant("operator")
-		spec := model.ScheduleSpec{Expressions: []string{"* * * * *"}, Agent: "a", RunAs: "ops", Template: model.Template{Spec: specWithTestDefaults(model.Spec{})}}
-		model.NormalizeScheduleSpec(&spec)
-		h.mustApply(&command.SetSchedule{Name: "s", Spec: spec})
-		a := h.connectAgent("a", 1)
-		a.sendMessages(wire.Message{Schedules: &wire.ScheduleSync{}})
-		wantPaused := func(want bool) {
-			h.advanceClock(time.Second)
-			var got struct {
-				Name   string
-				Paused bool
-			}
-			for _, m := range a.peekInbox() {
-				if m.Schedules != nil {
-					if err := json.Unmarshal(m.Schedules.LocalSchedules[0].ScheduleJSON, &got); err != nil {
-						h.t.Fatal(err)
-					}
-				}
-			}
-			if got.Name != "s" || got.Paused != want {
-				h.t.Errorf("the agent last received %+v, want paused = %t", got, want)
-			}
-		}
-		wantPaused(false)
-		grant("viewer")
-		wantPaused(true)
-		grant("operator")
-		wantPaused(false)
-	})
 }

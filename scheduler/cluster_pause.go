@@ -22,7 +22,6 @@ func (t *leaderTerm) expiryLoop(ctx context.Context) {
 		t.withLockThenRunEffects(ctx, func(*deferredEffects) {
 			t.gates.clusterPaused = false
 			t.gates.recheck()
-			t.localSchedules.sendChanges()
 		})
 	}
 	t.dueJobProcessor.expiryLoop(ctx)

@@ -25,7 +25,7 @@ type ending struct {
 // decide returns the command that ends an attempt, with the job's next state. Every ending passes through it,
 // and TestEndings lists them.
 //
-// The command's outcome selects the counter that increases (attempts.IncrementOutcomeCounter). If the work may
+// The command's outcome selects the counter that increases (attempts.incrementOutcomeCounter). If the work may
 // continue outside the agent, the caller adds a hold (held_jobs.go). The state machine then delays the next
 // attempt, or the whole outcome if other work depends on the job (excludesOtherWork in package attempts).
 func (op *outcomePolicy) decide(att *attempt, e ending) *command.FinishAttempt {

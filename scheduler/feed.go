@@ -135,7 +135,6 @@ func (t *leaderTerm) handleFeedEvent(events []model.Event, i int, now time.Durat
 		}
 		return
 	case job.ScheduleSet, job.ScheduleDeleted, job.SchedulePaused, job.ScheduleResumed:
-		t.localSchedules.reload(e.Subject.Key())
 		return
 	case job.JobReleasingDependents:
 		t.dueJobProcessor.expiryAlarm.wakeNoLaterThan(e.Time) // wake expiryLoop, because that loop also releases the dependents of finished jobs

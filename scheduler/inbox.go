@@ -98,14 +98,6 @@ func (t *leaderTerm) handleMessage(env *wire.Envelope, m *wire.Message, now time
 	case m.TwinAck != nil && newest:
 		a.twinSync.ackedVersion = m.TwinAck.DesiredVersion
 		a.twinSync.ackOverdue = false
-	case m.Schedules != nil && newest:
-		a.scheduleSync.subscribed = true
-		a.scheduleSync.listVersion = m.Schedules.ListVersion
-		t.localSchedules.sendToAgentIfChanged(a)
-	case m.Ticks != nil && newest:
-		if !t.localSchedules.rejectForeignTicks(a, m.Ticks, fx) {
-			t.reportProposer.handleTicks(a, m.Ticks, fx)
-		}
 	case m.Drain != nil && newest:
 		t.handleDrain(a, fx)
 	case m.Bye != nil && newest:

@@ -43,15 +43,10 @@ type stateMachineReader interface {
 	Now() job.Time
 	Types() []*model.Type
 	Type(key model.Key) *model.Type
-	TypeDefaults(namespace, jobType string) *job.Defaults
 	Twin(agent model.Key) *model.Twin
-	Schedule(key model.Key) (*model.Schedule, error)
-	LocalSchedules() []*model.Schedule
 	Schedules() []*model.Schedule
 	Workflows() []*model.Workflow
 	WorkflowVersion(ctx context.Context, workflow model.Key, version int) (*model.WorkflowVersion, error)
-	Identity(name string) *model.Identity
-	AccessChanged() <-chan struct{}
 }
 
 // feedSubscription reads batches of events from the event feed.

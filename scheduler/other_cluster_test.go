@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/wire"
 )
@@ -30,28 +29,6 @@ func TestHelloFromUnrelatedClusterIsRejected(t *testing.T) {
 		}
 		a.completeAttempt(running)
 		h.wantJobState(id, job.Completed)
-	})
-}
-
-func TestTicksOfAnotherClustersScheduleAreRejected(t *testing.T) {
-	t.Parallel()
-	runWithHarness(t, Config{}, func(h *harness) {
-		spec := model.ScheduleSpec{Expressions: []string{"* * * * *"}, Agent: "x", Template: model.Template{Spec: specWithTestDefaults(model.Spec{})}}
-		model.NormalizeScheduleSpec(&spec)
-		h.mustApply(&command.SetSchedule{Name: "tide", Spec: spec})
-		row := h.machine.Schedules()[0]
-		a := h.connectAgent("x", 1)
-		for i, created := range []job.Time{row.CreatedAt, row.CreatedAt - 1} {
-			seq := uint64(i + 1)
-			a.sendMessages(wire.Message{Ticks: &wire.TickReport{ReportSeq: seq, ScheduleName: row.Name, ScheduleID: row.ID, ScheduleCreatedMillis: int64(created)}})
-			h.advanceClock(time.Second)
-			wantRejected := created != row.CreatedAt
-			if !slices.ContainsFunc(a.peekInbox(), func(m wire.Message) bool {
-				return m.TicksAck != nil && m.TicksAck.ReportSeq == seq && (m.TicksAck.RejectionReason != "") == wantRejected
-			}) {
-				t.Errorf("report %d: got no acknowledgment with rejected = %t", seq, wantRejected)
-			}
-		}
 	})
 }
 

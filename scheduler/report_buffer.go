@@ -12,7 +12,7 @@ import (
 )
 
 // reportProposer proposes the reports that agents send while they work. A report contains log lines
-// (logs.go), a checkpoint, a step (steps.go), a twin update (twins.go) or schedule ticks (local_schedules.go).
+// (logs.go), a checkpoint, a step (steps.go) or a twin update (twins.go).
 //
 // reportProposer also limits the memory used by uncommitted reports. If a report does not fit, it
 // is dropped, and the agent resends it later.

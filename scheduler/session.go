@@ -108,7 +108,6 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 	a.sentStopOrderIndex = 0
 	t.sequencer.skipPastSeenSeq(a, env.OpenSessionHello.HighestDispatchSeq)
 	a.twinSync = newTwinSync(env.OpenSessionHello)
-	a.scheduleSync.subscribed = false // the agent subscribes again after each welcome
 	renewedAt, leaseEnd := a.lease.renewedAt, a.lease.expiresAt
 	t.leases.renew(a, now)
 	first := a.registration.FirstSeenAt

@@ -63,7 +63,6 @@ type leaderTerm struct {
 	leaderConfirmQueue *leaderConfirmQueue
 	agentOutbox        envelopeOutbox
 	reportProposer     *reportProposer
-	localSchedules     *localSchedules
 
 	// Components that make decisions based on the state above.
 	outcomePolicy    outcomePolicy
@@ -109,7 +108,6 @@ func newTerm(s *Scheduler, number uint64) *leaderTerm {
 	t.leases = leaseManager{timers: t.timers}
 	t.attempts = newAttemptTable(t.timers, m)
 	t.reportProposer = &reportProposer{maxBytes: cfg.MaxPendingLogBytes, attempts: t.attempts, store: store, log: t.log, droppedLogLinesCounter: s.metrics.droppedLogLines}
-	t.localSchedules = &localSchedules{store: store, agents: t.agents, leaderConfirmQueue: t.leaderConfirmQueue, log: t.log}
 	t.whenFullEnforcer = whenFullEnforcer{attempts: t.attempts, log: t.log}
 	t.groupLoader = &groupLoader{
 		mu: &t.mu, store: store, clock: t.clock, log: t.log, refillCounter: s.metrics.windowRefills,
@@ -151,7 +149,6 @@ func (t *leaderTerm) run(ctx context.Context) error {
 		// commit.
 		t.dispatchLoop, t.dispatchLoop,
 		t.timerLoop, t.groupLoader.refillLoop, t.whenFullLoop, t.pruneRatesLoop, t.dueJobProcessor.dueLoop, t.expiryLoop, t.lowerLongestLeaseLoop,
-		t.recheckLocalSchedulesLoop,
 		func(ctx context.Context) { t.placement.selectionLoop(ctx, &t.mu) },
 		t.groupLoader.spillLoop,
 	} {
@@ -194,9 +191,6 @@ func (t *leaderTerm) loadState(ctx context.Context) (feedSubscription, error) {
 	for _, row := range m.Types() {
 		t.gates.setTypePaused(row.Key(), row.Paused)
 		t.loadCircuit(row.Key())
-	}
-	for _, row := range m.LocalSchedules() {
-		t.localSchedules.add(row)
 	}
 	for _, row := range m.Agents() {
 		if row.Status == job.AgentLost {

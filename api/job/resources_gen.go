@@ -1309,10 +1309,6 @@ type ScheduleSpec struct {
 	Workflow string `json:"workflow,omitempty"`
 	// Input is the input for each run of the workflow.
 	Input JSON `json:"input,omitempty"`
-	// Agent is the ID of the agent that runs the schedule. Setting this field makes the schedule a local
-	// schedule. The agent stores the schedule on its disk, runs the ticks even while offline, and reports them
-	// afterward. This field cannot be changed.
-	Agent string `json:"agent,omitempty"`
 	// RunAs is the identity that is responsible for the schedule's jobs and runs. If omitted, the identity in
 	// updated_by is responsible.
 	RunAs string `json:"run_as,omitempty"`
@@ -1331,9 +1327,6 @@ type Schedule struct {
 	// Rev changes when the schedule is edited, paused or resumed, but not when it fires. The ETag starts with
 	// this value.
 	Rev uint64 `json:"revision"`
-	// AgentRev is the latest revision that the agent is known to have. Omitted until the agent has received
-	// the schedule.
-	AgentRev uint64 `json:"agent_revision,omitempty"`
 	// CreatedAt is the time at which the schedule was created.
 	CreatedAt Time `json:"created_at"`
 	// UpdatedAt is the time at which the definition was last changed.

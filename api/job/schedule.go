@@ -60,9 +60,7 @@ type TickCounts struct {
 	Skipped int64 `json:"skipped" msg:"s,omitempty"`
 	// Ticks that were due while the schedule was paused.
 	Paused int64 `json:"paused" msg:"p,omitempty"`
-	// Ticks of a local schedule that the agent may or may not have run.
-	//
-	// It applies only to local schedules, which an agent runs by itself.
+	// Ticks that may have run between a backup and its restore.
 	Unknown int64 `json:"unknown,omitempty" msg:"u,omitempty"`
 }
 
@@ -92,8 +90,8 @@ const (
 	TickManual
 	// TickBackfilled means that a backfill submitted the job for a planned time in the past.
 	TickBackfilled
-	// TickUnknown means that the tick may or may not have been executed. Either a restore may have
-	// discarded its record, or the agent of a local schedule has no record of it.
+	// TickUnknown means that the tick may or may not have been executed. A restore may have
+	// discarded its record.
 	TickUnknown
 )
 
@@ -119,11 +117,6 @@ const (
 	MaxWindowSchedules = 10_000
 	// MaxBackfillJobs is the maximum number of jobs that one backfill submits.
 	MaxBackfillJobs = MaxBatchJobs
-	// MaxLocalSchedules is the maximum number of local schedules per agent. MaxLocalScheduleBytes
-	// is the maximum size of one schedule's definition as JSON. These two limits ensure that all of
-	// an agent's schedules fit in one protocol frame.
-	MaxLocalSchedules     = 32
-	MaxLocalScheduleBytes = 32 << 10
 
 	// TickGracePeriod keeps a short delay, such as a leader change, from causing a missed tick. If
 	// a schedule's latest tick is late by no more than this period, the tick fires regardless of

@@ -62,7 +62,7 @@ const (
 	MaxAutomaticLease = 5 * Minute
 )
 
-// Defaults of the cluster settings max_lost and max_snoozes. Local schedules always use these values.
+// Defaults of the cluster settings max_lost and max_snoozes.
 const (
 	DefaultMaxLost    = 5
 	DefaultMaxSnoozes = 1000

@@ -44,12 +44,13 @@ func submitMeasurement(ctx context.Context, c *client.Client, id string, m Measu
 	})
 }
 
-// scheduleMeasurement creates a local schedule, which the device runs even while it is offline.
+// scheduleMeasurement creates a schedule for the device. While the device is offline, one job waits
+// for it, and the schedule skips further ticks.
 func scheduleMeasurement(ctx context.Context, c *client.Client, id, cronExpr string, m MeasureArgs) error {
 	return measurement.Schedule(ctx, c, "measure-"+id, cronExpr, m, func(s *api.ScheduleDefinition) {
-		s.Agent = id
 		s.Overlap = job.OverlapSkip
 		s.Template.Queue = "device/" + id
+		s.Template.Lease = time.Hour
 	})
 }
 

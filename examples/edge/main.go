@@ -1,15 +1,13 @@
 // Edge is an agent for a device with an unreliable network. It takes measurements on a schedule or
-// on request, and keeps working while it is offline.
+// on request, and finishes a measurement even if it goes offline.
 //
 //	edge device --id buoy-7 --folder /var/lib/edge --sensor /sys/class/thermal/thermal_zone0/temp
 //	edge measure --id buoy-7 --samples 60 --every 1s
 //	edge measure --id buoy-7 --samples 5 --schedule '*/10 * * * *'
 //
-// It relies on four features of Orrery:
+// It relies on three features of Orrery:
 //
-//   - The schedule is local. The device stores it on disk, runs it even after starting without a
-//     network, and reports the jobs when it reconnects.
-//   - A submitted job has a one-hour lease, so the device keeps the job while it is offline for up
+//   - A job has a one-hour lease, so the device keeps the job while it is offline for up
 //     to an hour. With the default lease, the cluster would retry the job after 15 seconds.
 //   - A result stays in the agent's outbox until a node has recorded it.
 //   - The samples are saved as a checkpoint whenever the device is connected, so a job resumes from
@@ -50,7 +48,7 @@ func run(ctx context.Context, args []string) error {
 	switch {
 	case len(args) > 0 && args[0] == "device":
 		sensor := flags.String("sensor", "", "`file` that starts with the sensor's value")
-		dir := flags.String("folder", "edge-data", "`directory` for schedules and results")
+		dir := flags.String("folder", "edge-data", "`directory` for undelivered results")
 		_ = flags.Parse(args[1:])
 		cfg := deviceConfig(*id, addrs...)
 		cfg.Outbox = *dir

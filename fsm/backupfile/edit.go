@@ -31,11 +31,7 @@ func MarkTicksUnknown(ctx context.Context, path string, through job.Time) error 
 
 // MarkTicksUnknownInTx is like MarkTicksUnknown, as part of a larger edit.
 func MarkTicksUnknownInTx(ctx context.Context, tx *sql.Tx, through job.Time) error {
-	return editDocs(ctx, tx, "schedules", func(s *model.Schedule) {
-		if s.Agent == "" { // an agent keeps its own records
-			s.UnknownThrough = through
-		}
-	})
+	return editDocs(ctx, tx, "schedules", func(s *model.Schedule) { s.UnknownThrough = through })
 }
 
 // EditInTx calls the change function in a transaction on a backup file and then updates the file's

@@ -95,7 +95,6 @@ func sampleCommands() []Command {
 		&DeleteSchedule{Name: "n", ExpectedRev: 6},
 		&RecordTick{Schedule: "n", Rejected: true, Traceparent: "p", TemplateKeys: &TemplateKeys{ConcurrencyLimits: []job.Concurrency{{Key: "c"}}, RateLimits: []job.Rate{{Key: "r"}}, FairnessKey: "f", FairnessKeyFrom: "queue"}, ScheduleRev: 1, RequiredCursor: 1, Planned: 2, LastPlanned: 3, Count: 4, CountIsLowerBound: true, Action: job.TickMissed, Reason: "r", NextTickAt: 5, RunSpec: &model.RunSpec{Workflow: "w", Version: 1}},
 		&TriggerSchedule{Schedule: "n", Traceparent: "p", TemplateKeys: &TemplateKeys{ConcurrencyLimits: []job.Concurrency{{Key: "c"}}, RateLimits: []job.Rate{{Key: "r"}}, FairnessKey: "f", FairnessKeyFrom: "queue"}, ExpectedRev: 3, BackfillTimes: []job.Time{1, 2}, Reason: "r", RunSpec: &model.RunSpec{Workflow: "w", Version: 1}},
-		&ReportTicks{Schedule: "n", ScheduleID: 1, Agent: "a", AgentRev: 2, NextTickAt: 5, Ticks: []LocalTick{{PreviousCursor: 3, Tick: model.Tick{Planned: 4}, Attempts: []job.Attempt{{Number: 1}}}}},
 		&SetSettings{CheckRev: true, ExpectedRev: 1, Set: []model.SettingValue{{Name: "n", Value: 2}}, ResetNames: []string{"m"}},
 		&ConfirmShorterLease{SettingsRev: 1},
 		&ResumeCluster{EndDelay: true},

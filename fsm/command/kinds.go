@@ -76,7 +76,6 @@ const (
 	KindDeleteRuns
 	KindAdvanceTriggerCursor
 	KindPruneStickyKeys
-	KindReportTicks
 	KindEmitEvent
 	KindClaimRequest
 	KindStartUpload
@@ -233,7 +232,6 @@ var kindTable = [kindEnd]kindInfo{
 	KindDeleteRuns:           {"delete_runs", newCommand[DeleteRuns], essential, 1},
 	KindAdvanceTriggerCursor: {"advance_trigger_cursor", newCommand[AdvanceTriggerCursor], ordinary, 1},
 	KindPruneStickyKeys:      {"prune_sticky_keys", newCommand[PruneStickyKeys], essential, 1},
-	KindReportTicks:          {"report_ticks", newCommand[ReportTicks], newWork, 1},
 	KindEmitEvent:            {"emit_event", newCommand[EmitEvent], newWork, 1},
 	KindClaimRequest:         {"claim_request", newCommand[ClaimRequest], ordinary, 1},
 	KindStartUpload:          {"start_upload", newCommand[StartUpload], newWork, 1},

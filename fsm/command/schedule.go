@@ -4,9 +4,6 @@ package command
 
 //msgp:replace job.Time with:int64
 //msgp:replace job.TickAction with:uint8
-//msgp:replace job.ID with:int64
-//msgp:replace job.State with:uint8
-//msgp:replace job.JSON with:[]byte
 
 import (
 	"slices"
@@ -172,45 +169,3 @@ type TriggerSchedule struct {
 
 // Kind implements Command.
 func (*TriggerSchedule) Kind() Kind { return KindTriggerSchedule }
-
-// ReportTicks records ticks that an agent has processed for a local schedule. Like Tick, it
-// advances the cursor. Ticks at or before the cursor are skipped, so each tick is recorded once.
-type ReportTicks struct {
-	// Schedule, ScheduleID and Agent must match the stored schedule's name, ID and agent. Otherwise
-	// the command is rejected.
-	Schedule   string `msg:"s"`
-	ScheduleID job.ID `msg:"i"`
-	Agent      string `msg:"a"`
-	// AgentRev is the revision of the schedule that the agent is using. NextTickAt is the agent's
-	// next planned tick after the reported ticks. It is ignored if AgentRev is outdated, because
-	// the agent then computed it from an old definition.
-	AgentRev   uint64      `msg:"v"`
-	NextTickAt job.Time    `msg:"x,omitempty"`
-	Ticks      []LocalTick `msg:"t,omitempty"`
-}
-
-// Kind implements Command.
-func (*ReportTicks) Kind() Kind { return KindReportTicks }
-
-// LocalTick is an entry in a local schedule's history. If the tick fired, it includes the job's
-// outcome.
-type LocalTick struct {
-	// PreviousCursor is the position of the agent's cursor before this tick.
-	PreviousCursor job.Time   `msg:"af"`
-	Tick           model.Tick `msg:"k"`
-
-	// Attempts lists the job's attempts, all of which have finished. It is empty if the tick
-	// created no job.
-	Attempts      []job.Attempt `msg:"at,omitempty"`
-	FinalJobState job.State     `msg:"st,omitempty"`
-	// These fields describe the job that the agent actually ran. They override the corresponding
-	// fields of the schedule's current template.
-	Type         string   `msg:"t,omitempty"`
-	Payload      job.JSON `msg:"p,omitempty"`
-	PayloadBytes []byte   `msg:"pb,omitempty"`
-	MaxAttempts  int      `msg:"ma,omitempty"`
-	// These fields describe the last attempt, as in Finish and AppendLog.
-	job.HandlerResult `msg:",flatten,limit=67108864"`
-	ErrorPattern      string        `msg:"pt,omitempty"`
-	LogLines          []job.LogLine `msg:"l,omitempty"`
-}

@@ -71,7 +71,7 @@ func scheduleAnomaly(s *model.Schedule) string {
 		validationProblem(model.ValidateScheduleSpec(&s.ScheduleSpec)),
 		problemIf(job.ValidateName(s.Name) != "", problemInvalidName),
 		problemIf(min(t.Delay, t.ExpiresIn) < 0 || max(t.Delay, t.ExpiresIn) > job.MaxDuration, "has a delay that is out of range"),
-		problemIf(!allTimesInRange(s.Start, s.End, s.CreatedAt, s.UpdatedAt, s.IntervalAnchor, s.PausedAt, s.PausedUntil, s.LastResumedAt, s.UnknownThrough, s.TickCursor, s.Next, s.Queued, s.LastTick, s.TimesEditedAt, s.UnconfirmedTick), problemBadTimestamp),
+		problemIf(!allTimesInRange(s.Start, s.End, s.CreatedAt, s.UpdatedAt, s.IntervalAnchor, s.PausedAt, s.PausedUntil, s.LastResumedAt, s.UnknownThrough, s.TickCursor, s.Next, s.Queued, s.LastTick), problemBadTimestamp),
 	)
 }
 

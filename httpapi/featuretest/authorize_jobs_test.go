@@ -245,7 +245,7 @@ func TestNarrowedOperatorSavesOnlyCoveredSchedules(t *testing.T) {
 	withAPI(t, func(t *testing.T, a *testAPI) {
 		ann := a.signInAs("ann", "submitter", `{"role":"operator","namespace":"default","queues":["mail"]}`)
 		a.put("/v1/workflows/w", `{"workflow":"w","steps":[{"job":"echo"}]}`).wantStatus(201)
-		for _, target := range []string{`"template":{"type":"echo"}`, `"workflow":"w"`, `"agent":"db1","template":{"type":"echo","queue":"mail"}`} {
+		for _, target := range []string{`"template":{"type":"echo"}`, `"workflow":"w"`} {
 			a.put("/v1/schedules/s", `{"expressions":"@daily",`+target+`}`, ann...).wantPermissionDenied()
 		}
 		a.put("/v1/schedules/s", `{"expressions":"@daily","template":{"type":"echo","queue":"mail"}}`, ann...).wantStatus(201)

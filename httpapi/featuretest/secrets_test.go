@@ -81,7 +81,6 @@ func TestSecretsAreRejectedWhereTheyWouldLeak(t *testing.T) {
 	withAPI(t, func(t *testing.T, a *testAPI) {
 		for line, want := range map[string]string{
 			`POST /v1/jobs {"type":"echo","secrets":["S"],"collect":{"wait":"1s"}}`:                                                     "cannot be combined with collect",
-			`PUT /v1/schedules/s {"expressions":["@daily"],"agent":"a","template":{"type":"echo","secrets":["S"]}}`:                     "cannot be combined with agent",
 			`PUT /v1/workflows/w {"workflow":"w","steps":[{"job":"echo","secrets":["${{ 'S' }}"]}]}`:                                    "cannot contain an expression",
 			`PUT /v1/workflows/w {"workflow":"w","defaults":{"secrets":"${{ ['S'] }}"},"steps":[{"job":"echo"}]}`:                       "cannot contain an expression",
 			`PUT /v1/workflows/w {"workflow":"w","steps":[{"notify":{"url":"https://a.example${{ '.b' }}/","signing_secret":"S"}}]}`:    "needs a literal host",

@@ -23,7 +23,6 @@ var (
 	NotOwner              = define("not_owner", "cause")
 	PrivilegeDenied       = define("privilege_denied", "cause", "reason")
 	PrivilegedCall        = define("privileged_call")
-	PrivilegedSchedule    = define("privileged_schedule")
 	PrivilegedType        = define("privileged_type")
 	RoutingDefaultsDenied = define("routing_defaults_denied", "cause")
 	RunAsDenied           = define("run_as_denied", "cause")

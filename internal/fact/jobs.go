@@ -28,7 +28,6 @@ var (
 	RetryOfChild           = define("retry_of_child", "job", "parent", "root").rejects(job.Conflict, "job_owned_by_parent")
 	RetryOfStepJob         = define("retry_of_step_job", "job", "step", "run").rejects(job.Conflict, "job_owned_by_run")
 	RetryOfRejectedHandler = define("retry_of_rejected_handler", "job", "failed").rejects(job.Conflict, "rejected_handler")
-	RetryOfUnvalidatedJob  = define("retry_of_unvalidated_job", "job", "schedule").rejects(job.Conflict, "schedule_mismatch")
 	RunStopping            = define("run_stopping", "job", "run").rejects(job.Conflict, CodeRunStopping)
 	StaleFence             = define("stale_fence").rejects(job.Conflict, "stale_fence")
 	StepsOfUnfinishedJob   = define("steps_of_unfinished_job", "job").rejects(job.Conflict, "wrong_state")

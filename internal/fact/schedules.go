@@ -5,7 +5,6 @@ import "github.com/orrery-io/orrery/api/job"
 // Rejections that concern schedules and ticks.
 var (
 	BackfillNotUnique         = define("backfill_not_unique", "schedule").rejects(job.Conflict, "not_unique")
-	ScheduleAgentImmutable    = define("schedule_agent_immutable", "schedule").rejects(job.Conflict, "schedule_agent_immutable")
 	ScheduleBacklogFull       = define("schedule_backlog_full", "schedule", "count", "limit").rejects(job.Conflict, "jobs_open")
 	ScheduleDeletedBeforeTurn = define("schedule_deleted_before_turn", "schedule")
 	ScheduleHasBacklog        = define("schedule_has_backlog", "schedule", "count").rejects(job.Conflict, "jobs_open")
@@ -14,7 +13,6 @@ var (
 	ScheduleRerouted          = define("schedule_rerouted", "schedule")
 	TickDecided               = define("tick_decided", "schedule", "cursor").rejects(job.Conflict, "tick_decided")
 	TickOutOfOrder            = define("tick_out_of_order", "schedule", "planned").rejects(job.Conflict, "tick_out_of_order")
-	TooManyLocalSchedules     = define("too_many_local_schedules", "agent", "limit").rejects(job.Conflict, "too_many_schedules")
 	TooManyWindows            = define("too_many_windows", "schedule", "limit").rejects(job.Conflict, "too_many_windows")
 	UnknownTickAction         = define("unknown_tick_action", "action").rejects(job.Invalid, "unknown_action")
 )
@@ -31,8 +29,6 @@ var (
 	TickProcessedEarly     = define("tick_processed_early")
 	TickReplaced           = define("tick_replaced")
 	TickMayHaveRun         = define("tick_may_have_run")
-	TickReportsLost        = define("tick_reports_lost")
-	TicksUnconfirmed       = define("ticks_unconfirmed")
 	TimingChanged          = define("timing_changed")
 	TimingChangedInPause   = define("timing_changed_in_pause")
 	UnfiredTicks           = define("unfired_ticks", "action", "planned", "through", "count", "reason")

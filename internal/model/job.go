@@ -158,10 +158,7 @@ type Job struct {
 	// ExcludedFromTypeCounts is set if the per-type counters do not include this job. That happens
 	// when there are too many job types to count separately.
 	ExcludedFromTypeCounts bool `json:"-" msg:"uc,omitempty"`
-	// UnvalidatedInput is set if the job's type or payload came from an agent and was never
-	// validated. This happens when an agent reports a job that it ran for a local schedule, and the
-	// reported type or payload differs from the schedule's. It is also set for a failure handler that
-	// admission rejected. Such a job cannot be retried.
+	// UnvalidatedInput is set for a failure handler that admission rejected. Such a job cannot be retried.
 	UnvalidatedInput bool `json:"-" msg:"ua,omitempty"`
 
 	// Rev is a number that increases with every stored change. It is the first part of the ETag.

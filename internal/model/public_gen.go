@@ -976,7 +976,6 @@ func (r *ScheduleSpec) publicValue() job.ScheduleSpec {
 		Template:    r.Template.publicValue(),
 		Workflow:    r.Workflow,
 		Input:       r.Input,
-		Agent:       r.Agent,
 		RunAs:       r.RunAs,
 	}
 }
@@ -996,7 +995,6 @@ func (r *Schedule) publicValue() job.Schedule {
 		Name:           r.Name,
 		ScheduleSpec:   r.ScheduleSpec.publicValue(),
 		Rev:            r.Rev,
-		AgentRev:       r.AgentRev,
 		CreatedAt:      r.CreatedAt,
 		UpdatedAt:      r.UpdatedAt,
 		UpdatedBy:      r.UpdatedBy,

@@ -81,10 +81,6 @@ type ScheduleSpec struct {
 	Workflow string `json:"workflow,omitempty" msg:"wf,omitempty"`
 	// Input is the input for each run of the workflow.
 	Input job.JSON `json:"input,omitempty" msg:"in,omitempty"`
-	// Agent is the ID of the agent that runs the schedule. Setting this field makes the schedule a local
-	// schedule. The agent stores the schedule on its disk, runs the ticks even while offline, and reports them
-	// afterward. This field cannot be changed.
-	Agent string `json:"agent,omitempty" msg:"ag,omitempty"`
 	// RunAs is the identity that is responsible for the schedule's jobs and runs. If omitted, the identity in
 	// updated_by is responsible.
 	//
@@ -112,9 +108,6 @@ type Schedule struct {
 	// Rev changes when the schedule is edited, paused or resumed, but not when it fires. The ETag starts with
 	// this value.
 	Rev uint64 `json:"revision" msg:"rv"`
-	// AgentRev is the latest revision that the agent is known to have. Omitted until the agent has received
-	// the schedule.
-	AgentRev uint64 `json:"agent_revision,omitempty" msg:"ar,omitempty"`
 	// CreatedAt is the time at which the schedule was created.
 	CreatedAt job.Time `json:"created_at" msg:"ca"`
 	// UpdatedAt is the time at which the definition was last changed.
@@ -123,13 +116,6 @@ type Schedule struct {
 	//
 	// Pausing and resuming do not change it.
 	UpdatedBy string `json:"updated_by,omitempty" msg:"ub,omitempty"`
-	// FormerTypes lists the job types that a local schedule had before its current one, oldest first.
-	// An agent that was disconnected during a change may still report jobs of those types.
-	FormerTypes []string `json:"-" msg:"ft,omitempty"`
-	// TimesEditedAt is when a local schedule's tick times were last edited, or zero if they never were.
-	TimesEditedAt job.Time `json:"-" msg:"te,omitempty"`
-	// UnconfirmedTick is the first tick after that edit. It is zero once the agent has confirmed the edit.
-	UnconfirmedTick job.Time `json:"-" msg:"ut,omitempty"`
 	// IntervalAnchor is the time from which intervals are measured.
 	//
 	// An expression that specifies its own anchor ignores this field.
@@ -219,15 +205,6 @@ type SchedulePause struct {
 // PausesAt returns a copy of the pauses that have not expired by now.
 func (s *Schedule) PausesAt(now job.Time) []SchedulePause {
 	return slices.DeleteFunc(slices.Clone(s.Pauses), func(p SchedulePause) bool { return p.Until != 0 && p.Until <= now })
-}
-
-// AfterClusterPause returns a copy of s as it is if the cluster's pause ends at the given time.
-func (s *Schedule) AfterClusterPause(now job.Time) *Schedule {
-	next := new(*s)
-	if s.Agent != "" { // the agent keeps its own records, and was paused along with the cluster
-		next.LastResumedAt = now
-	}
-	return next
 }
 
 // ResponsibleIdentity returns the name of the identity that the schedule runs as.

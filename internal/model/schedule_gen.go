@@ -12,124 +12,108 @@ import (
 func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(39)
-	var zb0001Mask uint64 /* 39 bits */
+	zb0001Len := uint32(35)
+	var zb0001Mask uint64 /* 35 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.AgentRev == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x20
-	}
 	if z.UpdatedBy == "" {
 		zb0001Len--
-		zb0001Mask |= 0x100
-	}
-	if len(z.FormerTypes) == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x200
-	}
-	if z.TimesEditedAt == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x400
-	}
-	if z.UnconfirmedTick == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x800
+		zb0001Mask |= 0x80
 	}
 	if z.Paused == false {
 		zb0001Len--
-		zb0001Mask |= 0x2000
+		zb0001Mask |= 0x200
 	}
 	if z.PauseReason == "" {
 		zb0001Len--
-		zb0001Mask |= 0x4000
+		zb0001Mask |= 0x400
 	}
 	if z.PausedAt == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x8000
+		zb0001Mask |= 0x800
 	}
 	if z.PausedBy == "" {
 		zb0001Len--
-		zb0001Mask |= 0x10000
+		zb0001Mask |= 0x1000
 	}
 	if z.PausedUntil == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x20000
+		zb0001Mask |= 0x2000
 	}
 	if len(z.Pauses) == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x40000
+		zb0001Mask |= 0x4000
 	}
 	if z.LastResumedAt == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x80000
+		zb0001Mask |= 0x8000
 	}
 	if z.UnknownThrough == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x100000
+		zb0001Mask |= 0x10000
 	}
 	if z.LastMiss == nil {
 		zb0001Len--
-		zb0001Mask |= 0x200000
+		zb0001Mask |= 0x20000
 	}
 	if z.LastMissAt == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x400000
+		zb0001Mask |= 0x40000
 	}
 	if z.FirstMissed == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x2000000
+		zb0001Mask |= 0x200000
 	}
 	if len(z.ProcessedEarly) == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x4000000
+		zb0001Mask |= 0x400000
 	}
 	if z.Next == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x8000000
+		zb0001Mask |= 0x800000
 	}
 	if z.Queued == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x10000000
+		zb0001Mask |= 0x1000000
 	}
 	if z.QueuedRun == nil {
 		zb0001Len--
-		zb0001Mask |= 0x20000000
+		zb0001Mask |= 0x2000000
 	}
 	if z.QueuedTraceparent == "" {
 		zb0001Len--
-		zb0001Mask |= 0x40000000
+		zb0001Mask |= 0x4000000
 	}
 	if z.Open == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x80000000
+		zb0001Mask |= 0x8000000
 	}
 	if len(z.OpenJobs) == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x100000000
+		zb0001Mask |= 0x10000000
 	}
 	if len(z.Waiting) == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x200000000
+		zb0001Mask |= 0x20000000
 	}
 	if z.LastTick == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x800000000
+		zb0001Mask |= 0x80000000
 	}
 	if z.LastJob == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x1000000000
+		zb0001Mask |= 0x100000000
 	}
 	if z.Outcomes == nil {
 		zb0001Len--
-		zb0001Mask |= 0x2000000000
+		zb0001Mask |= 0x200000000
 	}
 	if z.LastHistorySeq == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x4000000000
+		zb0001Mask |= 0x400000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -157,91 +141,68 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "rv"
 		o = append(o, 0xa2, 0x72, 0x76)
 		o = msgp.AppendUint64(o, z.Rev)
-		if (zb0001Mask & 0x20) == 0 { // if not omitted
-			// string "ar"
-			o = append(o, 0xa2, 0x61, 0x72)
-			o = msgp.AppendUint64(o, z.AgentRev)
-		}
 		// string "ca"
 		o = append(o, 0xa2, 0x63, 0x61)
 		o = msgp.AppendInt64(o, int64(z.CreatedAt))
 		// string "ua"
 		o = append(o, 0xa2, 0x75, 0x61)
 		o = msgp.AppendInt64(o, int64(z.UpdatedAt))
-		if (zb0001Mask & 0x100) == 0 { // if not omitted
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "ub"
 			o = append(o, 0xa2, 0x75, 0x62)
 			o = msgp.AppendString(o, z.UpdatedBy)
 		}
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
-			// string "ft"
-			o = append(o, 0xa2, 0x66, 0x74)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.FormerTypes)))
-			for za0001 := range z.FormerTypes {
-				o = msgp.AppendString(o, z.FormerTypes[za0001])
-			}
-		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
-			// string "te"
-			o = append(o, 0xa2, 0x74, 0x65)
-			o = msgp.AppendInt64(o, int64(z.TimesEditedAt))
-		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
-			// string "ut"
-			o = append(o, 0xa2, 0x75, 0x74)
-			o = msgp.AppendInt64(o, int64(z.UnconfirmedTick))
-		}
 		// string "an"
 		o = append(o, 0xa2, 0x61, 0x6e)
 		o = msgp.AppendInt64(o, int64(z.IntervalAnchor))
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "p"
 			o = append(o, 0xa1, 0x70)
 			o = msgp.AppendBool(o, z.Paused)
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "pr"
 			o = append(o, 0xa2, 0x70, 0x72)
 			o = msgp.AppendString(o, z.PauseReason)
 		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "pa"
 			o = append(o, 0xa2, 0x70, 0x61)
 			o = msgp.AppendInt64(o, int64(z.PausedAt))
 		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "pb"
 			o = append(o, 0xa2, 0x70, 0x62)
 			o = msgp.AppendString(o, z.PausedBy)
 		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "pu"
 			o = append(o, 0xa2, 0x70, 0x75)
 			o = msgp.AppendInt64(o, int64(z.PausedUntil))
 		}
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "ps"
 			o = append(o, 0xa2, 0x70, 0x73)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Pauses)))
-			for za0002 := range z.Pauses {
-				o, err = z.Pauses[za0002].MarshalMsg(o)
+			for za0001 := range z.Pauses {
+				o, err = z.Pauses[za0001].MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "Pauses", za0002)
+					err = msgp.WrapError(err, "Pauses", za0001)
 					return
 				}
 			}
 		}
-		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "pt"
 			o = append(o, 0xa2, 0x70, 0x74)
 			o = msgp.AppendInt64(o, int64(z.LastResumedAt))
 		}
-		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "uk"
 			o = append(o, 0xa2, 0x75, 0x6b)
 			o = msgp.AppendInt64(o, int64(z.UnknownThrough))
 		}
-		if (zb0001Mask & 0x200000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "lms"
 			o = append(o, 0xa3, 0x6c, 0x6d, 0x73)
 			if z.LastMiss == nil {
@@ -254,7 +215,7 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x400000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "lma"
 			o = append(o, 0xa3, 0x6c, 0x6d, 0x61)
 			o = msgp.AppendInt64(o, int64(z.LastMissAt))
@@ -269,34 +230,34 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 			err = msgp.WrapError(err, "MissedTime")
 			return
 		}
-		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000) == 0 { // if not omitted
 			// string "fms"
 			o = append(o, 0xa3, 0x66, 0x6d, 0x73)
 			o = msgp.AppendInt64(o, int64(z.FirstMissed))
 		}
-		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000) == 0 { // if not omitted
 			// string "pea"
 			o = append(o, 0xa3, 0x70, 0x65, 0x61)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.ProcessedEarly)))
-			for za0003 := range z.ProcessedEarly {
-				o, err = z.ProcessedEarly[za0003].MarshalMsg(o)
+			for za0002 := range z.ProcessedEarly {
+				o, err = z.ProcessedEarly[za0002].MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "ProcessedEarly", za0003)
+					err = msgp.WrapError(err, "ProcessedEarly", za0002)
 					return
 				}
 			}
 		}
-		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000) == 0 { // if not omitted
 			// string "nx"
 			o = append(o, 0xa2, 0x6e, 0x78)
 			o = msgp.AppendInt64(o, int64(z.Next))
 		}
-		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
 			// string "qu"
 			o = append(o, 0xa2, 0x71, 0x75)
 			o = msgp.AppendInt64(o, int64(z.Queued))
 		}
-		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
 			// string "qr"
 			o = append(o, 0xa2, 0x71, 0x72)
 			if z.QueuedRun == nil {
@@ -309,30 +270,30 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
 			// string "qtp"
 			o = append(o, 0xa3, 0x71, 0x74, 0x70)
 			o = msgp.AppendString(o, z.QueuedTraceparent)
 		}
-		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
 			// string "op"
 			o = append(o, 0xa2, 0x6f, 0x70)
 			o = msgp.AppendInt64(o, z.Open)
 		}
-		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
 			// string "oj"
 			o = append(o, 0xa2, 0x6f, 0x6a)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.OpenJobs)))
-			for za0004 := range z.OpenJobs {
-				o = msgp.AppendInt64(o, int64(z.OpenJobs[za0004]))
+			for za0003 := range z.OpenJobs {
+				o = msgp.AppendInt64(o, int64(z.OpenJobs[za0003]))
 			}
 		}
-		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
 			// string "wt"
 			o = append(o, 0xa2, 0x77, 0x74)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Waiting)))
-			for za0005 := range z.Waiting {
-				o = msgp.AppendInt64(o, int64(z.Waiting[za0005]))
+			for za0004 := range z.Waiting {
+				o = msgp.AppendInt64(o, int64(z.Waiting[za0004]))
 			}
 		}
 		// string "tc"
@@ -342,17 +303,17 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 			err = msgp.WrapError(err, "Ticks")
 			return
 		}
-		if (zb0001Mask & 0x800000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
 			// string "lt"
 			o = append(o, 0xa2, 0x6c, 0x74)
 			o = msgp.AppendInt64(o, int64(z.LastTick))
 		}
-		if (zb0001Mask & 0x1000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
 			// string "lj"
 			o = append(o, 0xa2, 0x6c, 0x6a)
 			o = msgp.AppendInt64(o, int64(z.LastJob))
 		}
-		if (zb0001Mask & 0x2000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
 			// string "oc"
 			o = append(o, 0xa2, 0x6f, 0x63)
 			if z.Outcomes == nil {
@@ -365,7 +326,7 @@ func (z *Schedule) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x4000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
 			// string "sq"
 			o = append(o, 0xa2, 0x73, 0x71)
 			o = msgp.AppendInt64(o, z.LastHistorySeq)
@@ -426,12 +387,6 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Rev")
 				return
 			}
-		case "ar":
-			z.AgentRev, bts, err = msgp.ReadUint64Bytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "AgentRev")
-				return
-			}
 		case "ca":
 			{
 				var zb0003 int64
@@ -458,54 +413,15 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "UpdatedBy")
 				return
 			}
-		case "ft":
-			var zb0005 uint32
-			zb0005, bts, err = msgp.ReadArrayHeaderBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "FormerTypes")
-				return
-			}
-			if cap(z.FormerTypes) >= int(zb0005) {
-				z.FormerTypes = (z.FormerTypes)[:zb0005]
-			} else {
-				z.FormerTypes = make([]string, zb0005)
-			}
-			for za0001 := range z.FormerTypes {
-				z.FormerTypes[za0001], bts, err = msgp.ReadStringBytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "FormerTypes", za0001)
-					return
-				}
-			}
-		case "te":
-			{
-				var zb0006 int64
-				zb0006, bts, err = msgp.ReadInt64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "TimesEditedAt")
-					return
-				}
-				z.TimesEditedAt = job.Time(zb0006)
-			}
-		case "ut":
-			{
-				var zb0007 int64
-				zb0007, bts, err = msgp.ReadInt64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "UnconfirmedTick")
-					return
-				}
-				z.UnconfirmedTick = job.Time(zb0007)
-			}
 		case "an":
 			{
-				var zb0008 int64
-				zb0008, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0005 int64
+				zb0005, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "IntervalAnchor")
 					return
 				}
-				z.IntervalAnchor = job.Time(zb0008)
+				z.IntervalAnchor = job.Time(zb0005)
 			}
 		case "p":
 			z.Paused, bts, err = msgp.ReadBoolBytes(bts)
@@ -521,13 +437,13 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "pa":
 			{
-				var zb0009 int64
-				zb0009, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0006 int64
+				zb0006, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "PausedAt")
 					return
 				}
-				z.PausedAt = job.Time(zb0009)
+				z.PausedAt = job.Time(zb0006)
 			}
 		case "pb":
 			z.PausedBy, bts, err = msgp.ReadStringBytes(bts)
@@ -537,52 +453,52 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "pu":
 			{
-				var zb0010 int64
-				zb0010, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0007 int64
+				zb0007, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "PausedUntil")
 					return
 				}
-				z.PausedUntil = job.Time(zb0010)
+				z.PausedUntil = job.Time(zb0007)
 			}
 		case "ps":
-			var zb0011 uint32
-			zb0011, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0008 uint32
+			zb0008, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Pauses")
 				return
 			}
-			if cap(z.Pauses) >= int(zb0011) {
-				z.Pauses = (z.Pauses)[:zb0011]
+			if cap(z.Pauses) >= int(zb0008) {
+				z.Pauses = (z.Pauses)[:zb0008]
 			} else {
-				z.Pauses = make([]SchedulePause, zb0011)
+				z.Pauses = make([]SchedulePause, zb0008)
 			}
-			for za0002 := range z.Pauses {
-				bts, err = z.Pauses[za0002].UnmarshalMsg(bts)
+			for za0001 := range z.Pauses {
+				bts, err = z.Pauses[za0001].UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Pauses", za0002)
+					err = msgp.WrapError(err, "Pauses", za0001)
 					return
 				}
 			}
 		case "pt":
 			{
-				var zb0012 int64
-				zb0012, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0009 int64
+				zb0009, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "LastResumedAt")
 					return
 				}
-				z.LastResumedAt = job.Time(zb0012)
+				z.LastResumedAt = job.Time(zb0009)
 			}
 		case "uk":
 			{
-				var zb0013 int64
-				zb0013, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0010 int64
+				zb0010, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "UnknownThrough")
 					return
 				}
-				z.UnknownThrough = job.Time(zb0013)
+				z.UnknownThrough = job.Time(zb0010)
 			}
 		case "lms":
 			if msgp.IsNil(bts) {
@@ -603,23 +519,23 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "lma":
 			{
-				var zb0014 int64
-				zb0014, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0011 int64
+				zb0011, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "LastMissAt")
 					return
 				}
-				z.LastMissAt = job.Time(zb0014)
+				z.LastMissAt = job.Time(zb0011)
 			}
 		case "cu":
 			{
-				var zb0015 int64
-				zb0015, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0012 int64
+				zb0012, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "TickCursor")
 					return
 				}
-				z.TickCursor = job.Time(zb0015)
+				z.TickCursor = job.Time(zb0012)
 			}
 		case "mtm":
 			bts, err = z.MissedTime.UnmarshalMsg(bts)
@@ -629,52 +545,52 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "fms":
 			{
-				var zb0016 int64
-				zb0016, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0013 int64
+				zb0013, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "FirstMissed")
 					return
 				}
-				z.FirstMissed = job.Time(zb0016)
+				z.FirstMissed = job.Time(zb0013)
 			}
 		case "pea":
-			var zb0017 uint32
-			zb0017, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0014 uint32
+			zb0014, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "ProcessedEarly")
 				return
 			}
-			if cap(z.ProcessedEarly) >= int(zb0017) {
-				z.ProcessedEarly = (z.ProcessedEarly)[:zb0017]
+			if cap(z.ProcessedEarly) >= int(zb0014) {
+				z.ProcessedEarly = (z.ProcessedEarly)[:zb0014]
 			} else {
-				z.ProcessedEarly = make([]TimeRange, zb0017)
+				z.ProcessedEarly = make([]TimeRange, zb0014)
 			}
-			for za0003 := range z.ProcessedEarly {
-				bts, err = z.ProcessedEarly[za0003].UnmarshalMsg(bts)
+			for za0002 := range z.ProcessedEarly {
+				bts, err = z.ProcessedEarly[za0002].UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "ProcessedEarly", za0003)
+					err = msgp.WrapError(err, "ProcessedEarly", za0002)
 					return
 				}
 			}
 		case "nx":
 			{
-				var zb0018 int64
-				zb0018, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0015 int64
+				zb0015, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Next")
 					return
 				}
-				z.Next = job.Time(zb0018)
+				z.Next = job.Time(zb0015)
 			}
 		case "qu":
 			{
-				var zb0019 int64
-				zb0019, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0016 int64
+				zb0016, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Queued")
 					return
 				}
-				z.Queued = job.Time(zb0019)
+				z.Queued = job.Time(zb0016)
 			}
 		case "qr":
 			if msgp.IsNil(bts) {
@@ -706,49 +622,49 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "oj":
-			var zb0020 uint32
-			zb0020, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0017 uint32
+			zb0017, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "OpenJobs")
 				return
 			}
-			if cap(z.OpenJobs) >= int(zb0020) {
-				z.OpenJobs = (z.OpenJobs)[:zb0020]
+			if cap(z.OpenJobs) >= int(zb0017) {
+				z.OpenJobs = (z.OpenJobs)[:zb0017]
 			} else {
-				z.OpenJobs = make([]job.ID, zb0020)
+				z.OpenJobs = make([]job.ID, zb0017)
 			}
-			for za0004 := range z.OpenJobs {
+			for za0003 := range z.OpenJobs {
 				{
-					var zb0021 int64
-					zb0021, bts, err = msgp.ReadInt64Bytes(bts)
+					var zb0018 int64
+					zb0018, bts, err = msgp.ReadInt64Bytes(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "OpenJobs", za0004)
+						err = msgp.WrapError(err, "OpenJobs", za0003)
 						return
 					}
-					z.OpenJobs[za0004] = job.ID(zb0021)
+					z.OpenJobs[za0003] = job.ID(zb0018)
 				}
 			}
 		case "wt":
-			var zb0022 uint32
-			zb0022, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0019 uint32
+			zb0019, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Waiting")
 				return
 			}
-			if cap(z.Waiting) >= int(zb0022) {
-				z.Waiting = (z.Waiting)[:zb0022]
+			if cap(z.Waiting) >= int(zb0019) {
+				z.Waiting = (z.Waiting)[:zb0019]
 			} else {
-				z.Waiting = make([]job.ID, zb0022)
+				z.Waiting = make([]job.ID, zb0019)
 			}
-			for za0005 := range z.Waiting {
+			for za0004 := range z.Waiting {
 				{
-					var zb0023 int64
-					zb0023, bts, err = msgp.ReadInt64Bytes(bts)
+					var zb0020 int64
+					zb0020, bts, err = msgp.ReadInt64Bytes(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "Waiting", za0005)
+						err = msgp.WrapError(err, "Waiting", za0004)
 						return
 					}
-					z.Waiting[za0005] = job.ID(zb0023)
+					z.Waiting[za0004] = job.ID(zb0020)
 				}
 			}
 		case "tc":
@@ -759,23 +675,23 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "lt":
 			{
-				var zb0024 int64
-				zb0024, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0021 int64
+				zb0021, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "LastTick")
 					return
 				}
-				z.LastTick = job.Time(zb0024)
+				z.LastTick = job.Time(zb0021)
 			}
 		case "lj":
 			{
-				var zb0025 int64
-				zb0025, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0022 int64
+				zb0022, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "LastJob")
 					return
 				}
-				z.LastJob = job.ID(zb0025)
+				z.LastJob = job.ID(zb0022)
 			}
 		case "oc":
 			if msgp.IsNil(bts) {
@@ -814,13 +730,9 @@ func (z *Schedule) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Schedule) Msgsize() (s int) {
-	s = 3 + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + z.ScheduleSpec.Msgsize() + 3 + msgp.Uint64Size + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.UpdatedBy) + 3 + msgp.ArrayHeaderSize
-	for za0001 := range z.FormerTypes {
-		s += msgp.StringPrefixSize + len(z.FormerTypes[za0001])
-	}
-	s += 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.PauseReason) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.PausedBy) + 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize
-	for za0002 := range z.Pauses {
-		s += z.Pauses[za0002].Msgsize()
+	s = 3 + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + z.ScheduleSpec.Msgsize() + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.UpdatedBy) + 3 + msgp.Int64Size + 2 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.PauseReason) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.PausedBy) + 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize
+	for za0001 := range z.Pauses {
+		s += z.Pauses[za0001].Msgsize()
 	}
 	s += 3 + msgp.Int64Size + 3 + msgp.Int64Size + 4
 	if z.LastMiss == nil {
@@ -829,8 +741,8 @@ func (z *Schedule) Msgsize() (s int) {
 		s += z.LastMiss.Msgsize()
 	}
 	s += 4 + msgp.Int64Size + 3 + msgp.Int64Size + 4 + z.MissedTime.Msgsize() + 4 + msgp.Int64Size + 4 + msgp.ArrayHeaderSize
-	for za0003 := range z.ProcessedEarly {
-		s += z.ProcessedEarly[za0003].Msgsize()
+	for za0002 := range z.ProcessedEarly {
+		s += z.ProcessedEarly[za0002].Msgsize()
 	}
 	s += 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3
 	if z.QueuedRun == nil {
@@ -1011,8 +923,8 @@ func (z *SchedulePause) Msgsize() (s int) {
 func (z *ScheduleSpec) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(14)
-	var zb0001Mask uint16 /* 14 bits */
+	zb0001Len := uint32(13)
+	var zb0001Mask uint16 /* 13 bits */
 	_ = zb0001Mask
 	if z.Description == "" {
 		zb0001Len--
@@ -1046,13 +958,9 @@ func (z *ScheduleSpec) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.Agent == "" {
-		zb0001Len--
-		zb0001Mask |= 0x1000
-	}
 	if z.RunAs == "" {
 		zb0001Len--
-		zb0001Mask |= 0x2000
+		zb0001Mask |= 0x1000
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -1126,11 +1034,6 @@ func (z *ScheduleSpec) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendBytes(o, []byte(z.Input))
 		}
 		if (zb0001Mask & 0x1000) == 0 { // if not omitted
-			// string "ag"
-			o = append(o, 0xa2, 0x61, 0x67)
-			o = msgp.AppendString(o, z.Agent)
-		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "ra"
 			o = append(o, 0xa2, 0x72, 0x61)
 			o = msgp.AppendString(o, z.RunAs)
@@ -1275,12 +1178,6 @@ func (z *ScheduleSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.Input = job.JSON(zb0008)
 			}
-		case "ag":
-			z.Agent, bts, err = msgp.ReadStringBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Agent")
-				return
-			}
 		case "ra":
 			z.RunAs, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
@@ -1309,7 +1206,7 @@ func (z *ScheduleSpec) Msgsize() (s int) {
 	for za0002 := range z.Exclude {
 		s += msgp.StringPrefixSize + len(z.Exclude[za0002])
 	}
-	s += 3 + msgp.Int64Size + 3 + (*jobcodec.CatchUp)(&z.CatchUp).Msgsize() + 3 + msgp.Uint8Size + 3 + z.Template.Msgsize() + 3 + msgp.StringPrefixSize + len(z.Workflow) + 3 + msgp.BytesPrefixSize + len([]byte(z.Input)) + 3 + msgp.StringPrefixSize + len(z.Agent) + 3 + msgp.StringPrefixSize + len(z.RunAs)
+	s += 3 + msgp.Int64Size + 3 + (*jobcodec.CatchUp)(&z.CatchUp).Msgsize() + 3 + msgp.Uint8Size + 3 + z.Template.Msgsize() + 3 + msgp.StringPrefixSize + len(z.Workflow) + 3 + msgp.BytesPrefixSize + len([]byte(z.Input)) + 3 + msgp.StringPrefixSize + len(z.RunAs)
 	return
 }
 

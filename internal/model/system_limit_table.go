@@ -46,8 +46,6 @@ func SystemLimits() []job.SystemLimit {
 		count("window_schedules", job.MaxWindowSchedules, "The maximum number of schedules that one request pauses or resumes."),
 		count("schedule_backfill", job.MaxBackfillJobs, "The maximum number of jobs that one backfill submits."),
 		count("schedule_catch_up", job.MaxCatchUpTicks, "The maximum value of catch_up.max."),
-		count("local_schedules", job.MaxLocalSchedules, "The maximum number of local schedules per agent."),
-		size("local_schedule", job.MaxLocalScheduleBytes, "The maximum size of a local schedule's definition."),
 		size("type_schema", job.MaxSchemaBytes, "The maximum size of a job type's JSON Schema."),
 		count("type_errors", job.MaxErrorPolicies, "The maximum number of error rules in a job type."),
 		count("error_patterns", job.MaxErrorPatterns, "The maximum number of patterns in retry.on, retry.except or a catch handler."),

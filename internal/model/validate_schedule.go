@@ -3,7 +3,6 @@ package model
 import (
 	"bytes"
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"strings"
 
@@ -51,9 +50,6 @@ func ValidateScheduleSpec(s *ScheduleSpec) []job.FieldError {
 		errs.add("/catch_up/window", "is %s; it must be 1s to 100 years", w)
 	}
 	errs.checkRange("/catch_up/max", s.CatchUp.Max, 1, job.MaxCatchUpTicks)
-	if s.Agent != "" {
-		errs = append(errs, validateLocalSchedule(s)...)
-	}
 	if s.Workflow == "" {
 		return append(errs, validateScheduleTemplate(&s.Template)...)
 	}
@@ -61,30 +57,6 @@ func ValidateScheduleSpec(s *ScheduleSpec) []job.FieldError {
 	if s.Template.Type != "" {
 		errs.add("/template", "cannot be combined with workflow, because a tick either submits a job or starts a run")
 	}
-	return errs
-}
-
-// validateLocalSchedule returns the validation errors of a local schedule. An agent executes a
-// local schedule by itself, so features that need the cluster are rejected.
-func validateLocalSchedule(s *ScheduleSpec) []job.FieldError {
-	var errs fieldErrors
-	errs.report("/agent", job.ValidateName(s.Agent))
-	own := *s
-	own.Template.Spec = TemplateSpecWithDefaults(&s.Template, nil) // the checks below must ignore limits inherited from the job type
-	if text, _ := json.Marshal(&own); len(text) > job.MaxLocalScheduleBytes {
-		errs.add("/template", "makes the definition %d bytes long; the limit for a local schedule is %d", len(text), job.MaxLocalScheduleBytes)
-	}
-	t := &own.Template
-	const problem = "cannot be combined with agent, because a local schedule runs without the cluster"
-	errs.forbid("/workflow", s.Workflow != "", problem)
-	errs.forbid("/template/requires", t.Requires != "", problem)
-	errs.forbid("/template/placement", t.Placement != "", problem)
-	errs.forbid("/template/concurrency", len(t.Concurrency) > 0, problem)
-	errs.forbid("/template/rate", len(t.Rate) > 0, problem)
-	errs.forbid("/template/unique", t.Unique != nil, problem)
-	errs.forbid("/template/secrets", len(t.Secrets) > 0, problem)
-	errs.forbid("/template/delay", t.Delay != 0, problem)
-	errs.forbid("/template/expires_in", t.ExpiresIn != 0, problem)
 	return errs
 }
 

@@ -34,9 +34,8 @@ var accessCatalog = map[*fact.Code]message{
 		text: "{cause}",
 		hint: "{reason}, so it needs the operator role, or a submitter role that lists the type explicitly",
 	},
-	fact.PrivilegedCall:     {text: "a call can reach any agent in the namespace"},
-	fact.PrivilegedSchedule: {text: "a local schedule can run on any agent in the namespace"},
-	fact.PrivilegedType:     {text: "this job type controls an agent's machine"},
+	fact.PrivilegedCall: {text: "a call can reach any agent in the namespace"},
+	fact.PrivilegedType: {text: "this job type controls an agent's machine"},
 	fact.RoutingDefaultsDenied: {
 		text: "{cause}",
 		hint: "the defaults for queue and requires determine which agents receive other identities' jobs and secrets, so a narrowed role cannot change or remove them",

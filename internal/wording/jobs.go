@@ -87,11 +87,6 @@ var jobsCatalog = map[*fact.Code]message{
 		text: "job {job} cannot be retried: it was rejected as the failure handler of job {failed}",
 		hint: "correct what its error describes, and submit a new job",
 	},
-	fact.RetryOfUnvalidatedJob: {
-		text:    "job {job} cannot be retried: the job type or payload that its agent reported does not match schedule {schedule}",
-		hint:    "run the current definition with {0}, or submit a new job",
-		actions: []action{command(job.ActionRunSchedule, "{schedule}")},
-	},
 	fact.RunStopping:   {text: "job {job} cannot start because run {run} is cancelling it"},
 	fact.RunsAt:        {text: "runs at {time}"},
 	fact.RunsNoEarlier: {text: "runs no earlier than {time}"},

@@ -45,7 +45,6 @@ var admissionTestByEntryPoint = map[string]string{
 	"runs.buildTransition":               "TestRejectedStepFailsAlone",
 	"admission.AdmitFailureHandler":      "TestFailureHandlerRunsForEachKindOfFailure",
 
-	"scheduler.handleTicks":     "records jobs that an agent has already run; see TestReportedJobMustMatchScheduleToRunAgain",
 	"fsm.runSmokeTest":          "submits a fixed job to a throwaway copy of a backup",
 	"jobs.applyOperationToJob":  "applies the change that operations.proposeStep admitted",
 	"jobs.retry":                "applies the change that operations.proposeStep admitted",

@@ -10,8 +10,8 @@ import (
 	"github.com/orrery-io/orrery/scheduler/health"
 )
 
-// lateTickMayPass implements mayPass for schedule_missed and schedule_overrunning.
-func (r *recoveryCheck) lateTickMayPass(ctx context.Context, p *model.AlertProblem) bool {
+// overrunMayPass implements mayPass for schedule_overrunning.
+func (r *recoveryCheck) overrunMayPass(ctx context.Context, p *model.AlertProblem) bool {
 	s := r.schedule(p)
 	if s == nil {
 		return false
@@ -20,11 +20,6 @@ func (r *recoveryCheck) lateTickMayPass(ctx context.Context, p *model.AlertProbl
 	_, hasBaseline := o.UsualDuration()
 	recent := r.now.Sub(p.Since) < grace
 	switch {
-	case s.Agent != "" && o.MissedTicks == 0 && health.IsOverdue(r.machine, s, r.now):
-		// The agent may be rebooting or still running the job, and reports its ticks afterward.
-		return recent || p.Kind == api.ConditionScheduleOverrunning && health.IsUsualDuration(s, r.now.Sub(p.Since))
-	case p.Kind == api.ConditionScheduleMissed:
-		return false
 	case s.Open > int64(len(s.OpenJobs)): // the health check cannot examine the oldest jobs
 		return recent
 	case !r.isStillOverrunning(ctx, s):
@@ -35,8 +30,6 @@ func (r *recoveryCheck) lateTickMayPass(ctx context.Context, p *model.AlertProbl
 		return false // no tick will make up for this one soon
 	case len(o.Recent) == job.MaxRecentResults && o.Recent[len(o.Recent)-1].PlannedAt >= o.OverrunSince:
 		return recent // the schedule overruns every time
-	case s.Agent != "" && s.Overlap != job.OverlapCancelRunning:
-		return true // the agent reported the skipped ticks, so the job has finished
 	}
 	return recent || s.Overlap != job.OverlapCancelRunning && health.IsUsualDuration(s, r.now.Sub(o.OpenSince))
 }
@@ -89,7 +82,7 @@ func (r *recoveryCheck) keepsExpiring(p *model.AlertProblem) bool {
 // isStillOverrunning is false if the work that overran has finished, or if it was only waiting to start,
 // which schedule_blocked reports.
 func (r *recoveryCheck) isStillOverrunning(ctx context.Context, s *model.Schedule) bool {
-	if s.Agent != "" || s.Overlap == job.OverlapCancelRunning { // the row does not list that work
+	if s.Overlap == job.OverlapCancelRunning { // the row does not list that work
 		return true
 	}
 	o := s.OutcomesOrZero()

@@ -31,8 +31,8 @@ func (r *recoveryCheck) mayPass(ctx context.Context, k *tracker, p *model.AlertP
 	case api.ConditionNoAgent, api.ConditionAgentsOffline, api.ConditionAgentIDInUse, api.ConditionHandlerNotReady:
 		startIsKnown := p.Since < r.now && p.ID != uncheckedID(p)
 		return startIsKnown && r.now.Sub(p.Since) < restartGraces*r.machine.Settings().EffectiveSettings().HealthGrace
-	case api.ConditionScheduleMissed, api.ConditionScheduleOverrunning:
-		return r.lateTickMayPass(ctx, p)
+	case api.ConditionScheduleOverrunning:
+		return r.overrunMayPass(ctx, p)
 	case api.ConditionScheduleFailing:
 		s := r.schedule(p)
 		if s == nil || p.Job+p.Run == 0 {

@@ -169,11 +169,7 @@ func scheduleMissed(s *model.Schedule) api.Condition {
 		setFix(&c, "If a stuck job holds the unique key, cancel it. Then run %s.", scheduleCommand(job.ActionRunSchedule, s))
 	} else if t != nil && t.Action == job.TickUnknown {
 		c.Cause = unknownTicksText(s, t) + ", and has not fired since."
-		where := "on agent " + s.Agent
-		if s.Agent == "" {
-			where = "outside the restored cluster"
-		}
-		setFix(&c, "Check %s whether the job ran. Run %s only if it did not, or if it is safe to repeat.", where, scheduleCommand(job.ActionRunSchedule, s))
+		setFix(&c, "Check outside the restored cluster whether the job ran. Run %s only if it did not, or if it is safe to repeat.", scheduleCommand(job.ActionRunSchedule, s))
 	}
 	return c
 }
@@ -230,44 +226,19 @@ func checkNextTick(m *fsm.Machine, s *model.Schedule, now job.Time) (api.Conditi
 	if !isLate(s.Next) || m.Settings().Paused {
 		return api.Condition{}, false
 	}
-	next, following := s.Next, s.Next
-	if rule, err := due.CompileRule(s.Public()); err == nil {
-		if next <= s.LastResumedAt {
-			next = due.NextTick(rule, s.LastResumedAt)
-		}
-		following = due.NextTick(rule, next)
+	next := s.Next
+	if rule, err := due.CompileRule(s.Public()); err == nil && next <= s.LastResumedAt {
+		next = due.NextTick(rule, s.LastResumedAt)
 	}
 	if !isLate(next) {
 		return api.Condition{}, false
 	}
-	found := func(kind, cause, fixFormat string, args ...any) (api.Condition, bool) {
-		condition := newScheduleCondition(kind, s)
-		condition.Since = next
-		condition.Cause = cause
-		setFix(&condition, fixFormat, args...)
-		return condition, true
-	}
-	if s.Agent == "" {
-		return found(api.ConditionScheduleMissed, fmt.Sprintf("The tick of schedule %s for %s has not fired.", s.Name, next),
-			"Check the leader's disk space and load, and look for warnings in %s.", scheduleCommand(job.ActionShowSchedule, s))
-	}
-	if denied := access.Resolve(m, s.ResponsibleIdentity()).CheckSchedule(s.Namespace, &s.ScheduleSpec, m.TypeDefaults); denied != nil {
-		return found(api.ConditionScheduleFailing, fmt.Sprintf("Schedule %s cannot fire: %s.", s.Name, denied.Message),
-			"Restore the identity's role, or set the schedule's run_as field to another identity.")
-	}
-	cause := fmt.Sprintf("Agent %s has not reported the ticks of schedule %s since the one planned for %s.", s.Agent, s.Name, next)
-	hang := Hang{StartedAt: next.Add(s.Jitter), baseline: scheduleBaseline(s)}
-	a, err := m.Agent(model.KeyOf(s.Namespace, s.Agent))
-	switch {
-	case err != nil, s.AgentRev == 0, a.Status != job.AgentReady && a.Status != job.AgentDraining && now.Sub(a.DisconnectedAt) >= m.Settings().EffectiveSettings().HealthGrace:
-		return found(api.ConditionScheduleMissed, cause, "Make sure that the agent is connected and was started with --outbox. An offline agent reports its ticks when it reconnects.")
-	case hang.exceeds(now, hangSlack):
-		return found(api.ConditionScheduleHung, fmt.Sprintf("Schedule %s may be hung: its job on agent %s %s.", s.Name, s.Agent, hang.Describe(now)),
-			"Check the job on the agent's machine. If it is stuck, end its process or run %s.", job.ActionRestartAgent.On(s.Agent).In(s.Namespace).AsCommand())
-	case isLate(following): // an agent reports a tick only when its job has finished
-		return found(api.ConditionScheduleOverrunning, cause, "The agent is connected. Check whether the job is stuck there, and whether the agent was started with --outbox.")
-	}
-	return api.Condition{}, false
+
+	c := newScheduleCondition(api.ConditionScheduleMissed, s)
+	c.Since = next
+	c.Cause = fmt.Sprintf("The tick of schedule %s for %s has not fired.", s.Name, next)
+	setFix(&c, "Check the leader's disk space and load, and look for warnings in %s.", scheduleCommand(job.ActionShowSchedule, s))
+	return c, true
 }
 
 // newScheduleCondition returns a warning about s without a cause or a fix.

@@ -35,9 +35,6 @@ func (d *tickDecider) decide() []command.Command {
 		}
 		return d.commands
 	}
-	if row.Agent != "" {
-		return nil // a local schedule is run by its agent, not by the leader
-	}
 	progress := due.Progress{Cursor: row.TickCursor, ResumedAt: row.LastResumedAt, UnknownThrough: row.UnknownThrough}
 	for _, t := range due.DecideTicks(row.Public(), d.cronRule, progress, d.now) {
 		exclusive := t.Action.Fires() && row.Overlap != job.OverlapAllow

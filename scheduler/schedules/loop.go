@@ -341,7 +341,7 @@ func (t *leaderTerm) updateDueTime(e *scheduleEntry) {
 		e.deleted = true
 		return
 	}
-	if row.Paused || row.Agent != "" {
+	if row.Paused {
 		e.dueAt = nextDueTime(row)
 		return
 	}

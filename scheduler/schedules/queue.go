@@ -82,8 +82,6 @@ func nextDueTime(row *model.Schedule) job.Time {
 		return maxTime
 	case row.Paused:
 		return row.PausedUntil
-	case row.Agent != "":
-		return maxTime
 	case row.LastResumedAt > row.TickCursor && row.Next != 0 && row.Next <= row.LastResumedAt:
 		return 0
 	case row.Next == 0:

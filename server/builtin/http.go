@@ -139,11 +139,7 @@ func buildRequest(ctx context.Context, p *payloads.HTTP, j *agent.RawJob) (*http
 	if !j.IsCall() && req.Method != http.MethodGet && req.Method != http.MethodHead {
 		// Send an Idempotency-Key header, because a retry of the job repeats the request. A server
 		// that supports the header then processes the request only once.
-		name := j.ID.String()
-		if j.IsLocal() {
-			name = j.Schedule
-		}
-		req.Header.Set("Idempotency-Key", fmt.Sprintf("orrery-%d-%s", j.CreatedAt.UnixMilli(), name))
+		req.Header.Set("Idempotency-Key", fmt.Sprintf("orrery-%d-%s", j.CreatedAt.UnixMilli(), j.ID))
 	}
 	for name, value := range p.Headers {
 		req.Header.Set(name, string(value))

@@ -27,7 +27,7 @@ import (
 // nodeOnlyKinds lists the kinds of messages that a node must not accept from any agent.
 var nodeOnlyKinds = []wire.Kind{
 	wire.KindWelcome, wire.KindDispatch, wire.KindResultAck, wire.KindLogAck, wire.KindCheckpointAck, wire.KindCall, wire.KindCancelCall, wire.KindRecall,
-	wire.KindCancel, wire.KindHeartbeatAck, wire.KindNodes, wire.KindError, wire.KindStepAck, wire.KindTicksAck,
+	wire.KindCancel, wire.KindHeartbeatAck, wire.KindNodes, wire.KindError, wire.KindStepAck,
 }
 
 // agentMessageRule is a message that may affect an agent's resources only if that agent sends it.
@@ -59,10 +59,6 @@ func (o *owningAgent) rules(marker string) []agentMessageRule {
 		{wire.Message{AgentMessage: &wire.AgentMessage{Topic: marker}}, "messages", marker},
 		{wire.Message{Twin: &wire.Twin{ReportSeq: 1, Reported: data}}, "twin", marker},
 		{wire.Message{TwinAck: &wire.TwinAck{DesiredVersion: o.twinVersion}}, "", ""},
-		{wire.Message{Schedules: &wire.ScheduleSync{}}, "", ""},
-		{wire.Message{Ticks: &wire.TickReport{ReportSeq: 1, ScheduleName: o.id, ScheduleID: o.schedule.ID, ScheduleRevision: o.schedule.Rev, Ticks: []wire.Tick{
-			{PreviousPlannedMillis: o.tickCursor, PlannedMillis: (o.tickCursor/1000 + 1) * 1000, Action: "missed", Reason: marker},
-		}}}, "ticks", marker},
 		{wire.Message{Heartbeat: &wire.Heartbeat{Seq: 1, AssignedAttempts: assigned, Gauges: map[string]float64{marker: 1}}}, "agent", marker},
 		{wire.Message{Drain: &wire.Drain{Reason: marker}}, "agent", `"draining"`},
 		{wire.Message{Reject: &wire.Reject{Job: o.spare.Job, Fence: o.spare.Fence, Reason: marker}}, "spare", `"state":"pending"`},
@@ -71,7 +67,7 @@ func (o *owningAgent) rules(marker string) []agentMessageRule {
 	}
 }
 
-// TestAgentMessagePermissions gives an agent two jobs, a call, a twin and a local schedule. Each role,
+// TestAgentMessagePermissions gives an agent two jobs, a call and a twin. Each role,
 // in the same namespace and in another one, then tries to send every kind of message about them through
 // a leader and a follower. Finally the owner sends the same messages, to show that they are valid.
 func TestAgentMessagePermissions(t *testing.T) {
@@ -153,10 +149,6 @@ func (a *rawAgent) intrude(o *owningAgent, id string) {
 		a.send(r.message)
 		accepted := false
 		switch r.message.Kind() {
-		case wire.KindSchedules:
-			accepted = len(a.await(wire.KindSchedules).Schedules.LocalSchedules) > 0
-		case wire.KindTicks:
-			accepted = a.await(wire.KindTicksAck).TicksAck.RejectionReason == ""
 		case wire.KindHeartbeat:
 			accepted = len(a.await(wire.KindHeartbeatAck).HeartbeatAck.RevokedAttempts) != len(hello.AssignedAttempts)
 		case wire.KindResult:
@@ -196,14 +188,12 @@ func createAgentCredential(t *testing.T, sim *simtest.Cluster, n *simtest.Node, 
 	return key
 }
 
-// owningAgent is an agent in the namespace "own". Its job type and schedule are named after its ID.
+// owningAgent is an agent in the namespace "own". Its job type is named after its ID.
 type owningAgent struct {
 	*rawAgent
 	id                  string
 	attempt, spare      *wire.Dispatch
 	callID, twinVersion uint64
-	schedule            job.Schedule
-	tickCursor          int64
 	// views holds functions that return what the API shows about the agent's resources.
 	views map[string]func() string
 }
@@ -215,15 +205,6 @@ func newOwningAgent(t *testing.T, sim *simtest.Cluster, leader, n *simtest.Node,
 	mustSucceed(t, err)
 	o.send(wire.Message{Hello: &wire.Hello{ProtocolVersion: wire.ProtocolVersion, ID: id, Slots: 3, Capabilities: []job.Capability{{Type: id}}, TwinVersion: &wire.TwinVersion{}}})
 	o.twinVersion = o.await(wire.KindTwin).Twin.DesiredVersion
-	_, err = c.Schedules.PutBody(ctx, id, map[string]any{"expressions": "* * * * * *", "agent": id, "template": map[string]any{"type": id, "payload": payload}}, client.Precondition{})
-	mustSucceed(t, err)
-	o.send(wire.Message{Schedules: &wire.ScheduleSync{}})
-	for o.tickCursor == 0 {
-		for _, s := range o.await(wire.KindSchedules).Schedules.LocalSchedules {
-			mustSucceed(t, json.Unmarshal(s.ScheduleJSON, &o.schedule))
-			o.tickCursor = s.RecordedThroughMillis
-		}
-	}
 	dispatch := func() *wire.Dispatch {
 		_, err := c.Submit(ctx, api.Submission{Type: id, Payload: payload})
 		mustSucceed(t, err)

@@ -32,9 +32,7 @@ func TestPausedRestore(t *testing.T) {
 			return j.ID
 		}
 		must(c.Resources.Apply(ctx, api.ApplyRequest{Files: []api.ResourceFile{{Path: "f", Content: `
-{kind: schedule, name: central, expressions: '*/3 * * * *', template: {type: echo}}
----
-{kind: schedule, name: local, agent: a, expressions: '*/3 * * * *', template: {type: echo}}
+{kind: schedule, name: s, expressions: '*/3 * * * *', template: {type: echo}}
 ---
 {workflow: w, steps: [{delay: 1m}]}`}}}))
 		mustSucceed(t, c.Queues.Pause(ctx, "held", ""))
@@ -55,7 +53,7 @@ func TestPausedRestore(t *testing.T) {
 		must(c.Jobs.Cancel(ctx, ids[3], ""))
 
 		var executions atomic.Int64
-		sim.StartAgent(agent.Config{ID: "a", Queues: []string{"default", "held"}, Outbox: t.TempDir()}, func(a *agent.Agent) {
+		sim.StartAgent(agent.Config{ID: "a", Queues: []string{"default", "held"}}, func(a *agent.Agent) {
 			agent.Handle(a, "echo", func(context.Context, *agent.Job[any]) (any, error) { return executions.Add(1), nil })
 		})
 		expect := func(after time.Duration, want string, paused bool) {
@@ -90,8 +88,8 @@ func TestPausedRestore(t *testing.T) {
 		node.Start()
 		expect(2*time.Minute, frozen, true)
 		must(c.Cluster.Resume(ctx, client.ResumeOptions{}))
-		expect(70*time.Second, "2 executions: completed pending expired; run completed", false) // the central schedule catches up
-		expect(time.Minute, "4 executions: completed pending expired; run completed", false)    // one new tick of each schedule
+		expect(70*time.Second, "2 executions: completed pending expired; run completed", false) // the schedule catches up
+		expect(time.Minute, "3 executions: completed pending expired; run completed", false)    // one new tick
 	})
 }
 

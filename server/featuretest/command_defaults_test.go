@@ -53,7 +53,6 @@ func TestCommandHasOneAttempt(t *testing.T) {
 		"error rule":     {requests: []string{`PUT /v1/types/exec {"error_rules":[{"match":"error","action":"retry"}]}`, submit + `{$JOB}`}},
 
 		"schedule":         {requests: []string{schedule + `{"expressions":"1 0 1 1 *","template":{$JOB}}`}},
-		"local schedule":   {requests: []string{schedule + `{"expressions":"1 0 1 1 *","agent":"a","template":{$JOB}}`}},
 		"manual tick":      {requests: []string{yearly, tick}},
 		"backfill":         {requests: []string{yearly, `POST /v1/schedules/s/backfill {"from":"1998-06-01T00:00:00Z","to":"1999-06-01T00:00:00Z"}`}},
 		"patched schedule": {requests: []string{echoes, `PATCH /v1/schedules/s {"template":{$JOB}}`, tick}},

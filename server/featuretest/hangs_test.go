@@ -118,14 +118,6 @@ func TestHangsAreReported(t *testing.T) {
 			s.wantFailing("backup", "report")
 		})
 	}
-	for _, overlap := range []string{"skip", "allow"} {
-		runHangScenario(t, "a local schedule with overlap "+overlap, func(_ *testing.T, s *hangScenario) {
-			s.schedule("backup", "1m", `"agent":"web1","overlap":"`+overlap+`",`+workTemplate)
-			s.wantMessagesAfter(330*time.Second, 0)
-			s.hanging.Store(true)
-			s.wantAlertWithin(15*time.Minute, "Schedule backup may be hung")
-		})
-	}
 	runHangScenario(t, "an application's job", func(t *testing.T, s *hangScenario) {
 		s.must(s.SubmitBatch(t.Context(), slices.Repeat([]api.Submission{{Type: "work"}}, 100), client.BatchOptions{}))
 		time.Sleep(time.Minute)

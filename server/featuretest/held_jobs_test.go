@@ -142,49 +142,6 @@ func (h *holdTest) loseRemoteAttempt(body string) {
 	remote.Crash()
 }
 
-func TestLocalScheduleRejectsRemoteWork(t *testing.T) {
-	t.Parallel()
-	start := func(h *holdTest, jobType string) {
-		mustSucceed(h.t, h.agent.Stop())
-		h.sim.StartAgent(agent.Config{ID: "edge", Outbox: h.t.TempDir()}, func(a *agent.Agent) {
-			for _, typ := range []string{"web.*", "web.down", "web.unmarked"} {
-				agent.Handle(a, typ, func(context.Context, *agent.Job[any]) (bool, error) {
-					h.starts.Add(1)
-					return false, agent.MayStillRun(errors.New("gateway timeout"), time.Now().Add(time.Hour))
-				})
-			}
-			a.MarkRemote("web.*", time.Hour)
-			a.MarkRemote("web.down", time.Hour)
-			a.NewReadiness(func(context.Context) error { return errors.New("connection refused") }, "web.down")
-		})
-		body := `{"expressions":"@every 2m","overlap":"skip","agent":"edge","template":{"type":"` + jobType + `"}}`
-		h.raw.want(http.MethodPut, "/v1/schedules/s", body, http.StatusCreated, "")
-	}
-	for _, jobType := range []string{"web.export", "web.down"} {
-		runHoldTest(t, jobType, func(_ *testing.T, h *holdTest) {
-			start(h, jobType)
-			h.wantStartsAfter(3*time.Minute, 0)
-			h.raw.want(http.MethodGet, "/v1/schedules/s", "", http.StatusOK, "every tick will fail")
-			h.raw.want(http.MethodGet, "/v1/jobs?state=failed", "", http.StatusOK, "remote_handler")
-		})
-	}
-	runHoldTest(t, "unmarked handler", func(t *testing.T, h *holdTest) {
-		start(h, "web.unmarked")
-		h.wantStartsAfter(3*time.Minute, 1)
-		path := "/v1/jobs/" + succeeds(h.c.Schedules.Get(t.Context(), "s"))(t).LastJob.String()
-		h.raw.want(http.MethodGet, path, "", http.StatusOK, "a local schedule cannot hold")
-		h.raw.want(http.MethodPost, path+"/release", "", http.StatusConflict, "job_not_held")
-	})
-	runHoldTest(t, "the cluster holds and releases a manual run", func(t *testing.T, h *holdTest) {
-		start(h, "web.export")
-		time.Sleep(5 * time.Second) // the agent receives the schedule
-		id := succeeds(h.c.Schedules.Run(t.Context(), "s", ""))(t).Job.ID
-		h.wantStartsAfter(3*time.Minute, 1)
-		succeeds(h.c.Jobs.Release(t.Context(), id))(t)
-		h.wantStartsAfter(time.Minute, 2)
-	})
-}
-
 func TestHeldJobAfterAgentLoss(t *testing.T) {
 	t.Parallel()
 	for name, fault := range map[string]func(*holdTest){

@@ -31,7 +31,6 @@ const overlapTemplate = `"template":{"type":"sync","max_attempts":1}`
 
 var overlapTargets = map[string]string{
 	"job":       overlapTemplate,
-	"local":     `"agent":"a",` + overlapTemplate,
 	"run":       `"workflow":"plain"`,
 	"keyed run": `"workflow":"keyed"`,
 }
@@ -43,7 +42,7 @@ func runOverlapTest(t *testing.T, name, definition string, test func(*testing.T,
 		simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
 			n := sim.Start(1)[0]
 			o := &overlapTest{t: t, sim: sim, c: sim.Client(), raw: newRawClient(t, sim, n)}
-			sim.StartAgent(agent.Config{ID: "a", Slots: 8, Outbox: t.TempDir()}, func(a *agent.Agent) { agent.Handle(a, "sync", o.handle) })
+			sim.StartAgent(agent.Config{ID: "a", Slots: 8}, func(a *agent.Agent) { agent.Handle(a, "sync", o.handle) })
 			for name, fields := range map[string]string{"plain": "", "keyed": "concurrency: {limit: 5}, "} {
 				source := fmt.Appendf(nil, "{workflow: %s, %ssteps: [{job: sync, max_attempts: 1}]}", name, fields)
 				succeeds(o.c.Workflows.Put(t.Context(), name, source, client.Precondition{}))(t)
@@ -156,19 +155,6 @@ func TestExpiryCountsFromTheTurn(t *testing.T) {
 		jobs, _ := o.runThreeTimes()
 		time.Sleep(time.Minute)
 		equal(t, succeeds(o.c.Jobs.Get(t.Context(), jobs[2]))(t).State, job.Expired)
-	})
-}
-
-func TestTimeoutExcludesTheWaitForALocalTick(t *testing.T) {
-	t.Parallel()
-	const definition = `"expressions":"*/5 * * * *","overlap":"skip","agent":"a","template":{"type":"sync","max_attempts":1,"timeout":"11s"}`
-	runOverlapTest(t, "manual run", definition, func(t *testing.T, o *overlapTest) {
-		changeSetting(t, o.c, "cancel_grace", "1s")
-		tick := time.Now().Truncate(5 * time.Minute).Add(5 * time.Minute)
-		time.Sleep(time.Until(tick) + time.Second)
-		id := succeeds(o.c.Schedules.Run(t.Context(), "s", ""))(t).Job.ID
-		equal(t, o.wantPeak(1), 2)
-		o.raw.want(http.MethodGet, fmt.Sprintf("/v1/jobs/%d", id), "", http.StatusOK, "broken")
 	})
 }
 

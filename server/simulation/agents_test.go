@@ -25,7 +25,7 @@ import (
 const (
 	mainAgent = "a1"
 	jsonAgent = "a2"   // uses the JSON format and has a twin
-	edgeAgent = "edge" // executes local schedules
+	edgeAgent = "edge" // has an outbox
 	teamAgent = "t1"   // serves teamNamespace
 	rawAgent  = "raw"  // sends the protocol messages that are listed in a job's payload
 )
@@ -142,7 +142,7 @@ func (e *episode) startScriptAgent(name string) {
 		cfg.Versions, cfg.Pinned = map[string]string{"work": "2"}, []string{"work"}
 		cfg.Format, cfg.Labels["zone"], cfg.Slots = wire.JSON, "b", 3
 	case edgeAgent:
-		cfg.Outbox, types = filepath.Join(e.dir, name), []string{"local"}
+		cfg.Outbox, types = filepath.Join(e.dir, name), []string{"edge"}
 	case teamAgent:
 		cfg.Namespace = teamNamespace
 	}

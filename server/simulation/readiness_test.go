@@ -102,37 +102,3 @@ func TestReadiness_backlogWaitsOutOutage(t *testing.T) {
 		expect(9*time.Second, 40)
 	})
 }
-
-func TestReadiness_localSchedulesProbeOffline(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		e := newEpisode(t, 0)
-		e.startCluster(1)
-		defer e.stop()
-		var o outage
-		o.down.Store(true)
-		runs := map[string]*atomic.Int64{"probed": {}, "other": {}}
-		e.startGoAgent(agent.Config{ID: edgeAgent, Slots: 1, Outbox: e.dir + "/outbox"}, func(a *agent.Agent) {
-			a.NewReadiness(o.probe, "probed")
-			for typ, count := range runs {
-				agent.Handle(a, typ, func(context.Context, *agent.Job[any]) (int64, error) { return count.Add(1), nil })
-			}
-		})
-		time.Sleep(time.Second)
-		for typ := range runs {
-			body := encodeJSON(jsonObject{"expressions": "@every 1m", "agent": edgeAgent, "template": jsonObject{"type": typ, "max_attempts": 1}})
-			e.execute(operation{MethodOrAction: http.MethodPut, Path: "/v1/schedules/" + typ, Body: body, MustSucceed: true})
-		}
-		time.Sleep(10 * time.Second)
-		e.agents[edgeAgent].host.Close()
-		time.Sleep(3 * time.Minute)
-		if probed, other := runs["probed"].Load(), runs["other"].Load(); probed != 0 || other != 3 {
-			t.Errorf("%d and %d runs during the outage, want 0 and 3", probed, other)
-		}
-		o.down.Store(false)
-		time.Sleep(9 * time.Second)
-		if runs["probed"].Load() == 0 {
-			t.Error("the waiting tick did not run after the outage")
-		}
-	})
-}

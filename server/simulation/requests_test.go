@@ -293,13 +293,13 @@ var scheduleRequests = []weightedGenerator{
 			jsonObject{"template": nil, "workflow": g.randomWorkflowName()}, jsonObject{"template": g.randomTemplate(), "workflow": nil, "input": nil}))
 	}},
 	{1, func(g *opBuilder) {
-		g.put("/v1/schedules/local", jsonObject{"expressions": "@every 20s", "agent": edgeAgent, "template": jsonObject{"type": "local", "payload": g.randomPayload("local")}})
+		g.put("/v1/schedules/edge", jsonObject{"expressions": "@every 20s", "template": jsonObject{"type": "edge", "requires": "id=" + edgeAgent, "payload": g.randomPayload("edge")}})
 	}},
 	{8, func(g *opBuilder) {
-		g.pauseOrResume(pick(g, g.schedulePath(), g.schedulePath(), "/v1/schedules/local"))
+		g.pauseOrResume(pick(g, g.schedulePath(), g.schedulePath(), "/v1/schedules/edge"))
 	}},
 	{4, func(g *opBuilder) {
-		g.post(pick(g, g.schedulePath(), g.schedulePath(), "/v1/schedules/local")+"/run", g.randomReasonBody())
+		g.post(pick(g, g.schedulePath(), g.schedulePath(), "/v1/schedules/edge")+"/run", g.randomReasonBody())
 	}},
 	{2, func(g *opBuilder) {
 		g.post("/v1/schedules/pause?"+pick(g, "all=true", "prefix=s", "host="+edgeAgent), jsonObject{"for": pick(g, "3s", "20s")})
@@ -308,7 +308,7 @@ var scheduleRequests = []weightedGenerator{
 	{2, func(g *opBuilder) {
 		g.post(g.schedulePath()+"/backfill", jsonObject{"from": timePlaceholder(-8), "to": timePlaceholder(-g.IntN(8))})
 	}},
-	{6, func(g *opBuilder) { g.delete(pick(g, g.schedulePath(), "/v1/schedules/local")) }},
+	{6, func(g *opBuilder) { g.delete(pick(g, g.schedulePath(), "/v1/schedules/edge")) }},
 }
 
 func (b *opBuilder) agentPath() string { return "/v1/agents/" + b.randomAgent() }

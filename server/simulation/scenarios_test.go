@@ -130,14 +130,12 @@ var scenarios = append([]weightedGenerator{
 	}},
 	{1, func(g *opBuilder) { // schedules
 		g.put("/v1/schedules/spare", jsonObject{"expressions": "@every 2s", "template": jsonObject{"type": "work"}})
-		g.put("/v1/schedules/spare-local", jsonObject{"expressions": "@every 2s", "agent": edgeAgent, "template": jsonObject{"type": "local"}})
 		g.sleep(5 * time.Second)
 		g.post("/v1/schedules/spare/run", nil)
 		g.post("/v1/schedules/spare/pause", nil)
 		g.post("/v1/schedules/pause?prefix=spare", nil)
 		g.post("/v1/schedules/resume?prefix=spare", nil)
 		g.delete("/v1/schedules/spare")
-		g.delete("/v1/schedules/spare-local")
 	}},
 	{0, func(g *opBuilder) { // a schedule changes from a job to a workflow while a tick is queued
 		g.put("/v1/workflows/edited", g.workflowWithMarkerStep("edited", jsonObject{"delay": "1s"}))

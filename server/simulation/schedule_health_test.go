@@ -103,27 +103,17 @@ func TestScheduleFailing(t *testing.T) {
 		s.request(http.MethodPut, "/v1/workflows/w", workflow)
 		s.wantClearAfter(period)
 	})
-	for name, target := range map[string]string{"run_as loses its role": `"template":{"type":"work"}`, "a local schedule loses its role": `"agent":"edge","template":{"type":"local"}`} {
-		runScheduleScenario(t, name, func(s scheduleScenario) {
-			setRole := func(role string) {
-				s.request(http.MethodPut, "/v1/identities/cron", `{"roles":[{"role":"`+role+`","namespace":"default"}]}`)
-			}
-			s.startAgent(edgeAgent)
-			setRole("operator")
-			s.request(http.MethodPut, scenarioSchedule, `{"expressions":"@every 10s","run_as":"cron",`+target+`}`)
-			s.wantClearAfter(period)
-			setRole("viewer")
-			s.wantAfter(2*time.Minute, failing, "cron lacks")
-			setRole("operator")
-			s.wantClearAfter(time.Minute)
-		})
-	}
-	runScheduleScenario(t, "local jobs fail", func(s scheduleScenario) {
-		s.startAgent(edgeAgent)
-		s.request(http.MethodPut, scenarioSchedule, `{"expressions":"@every 10s","agent":"edge","template":{"type":"local","payload":{"end":"permanent"}}}`)
-		s.wantAfter(2*period, failing, "2 times")
-		s.request(http.MethodPatch, scenarioSchedule, `{"template":{"payload":null}}`)
+	runScheduleScenario(t, "run_as loses its role", func(s scheduleScenario) {
+		setRole := func(role string) {
+			s.request(http.MethodPut, "/v1/identities/cron", `{"roles":[{"role":"`+role+`","namespace":"default"}]}`)
+		}
+		setRole("operator")
+		s.request(http.MethodPut, scenarioSchedule, `{"expressions":"@every 10s","run_as":"cron","template":{"type":"work"}}`)
 		s.wantClearAfter(period)
+		setRole("viewer")
+		s.wantAfter(2*time.Minute, failing, "cron lacks")
+		setRole("operator")
+		s.wantClearAfter(time.Minute)
 	})
 }
 
@@ -136,36 +126,20 @@ func TestScheduleMissed(t *testing.T) {
 		s.request(http.MethodPost, scenarioSchedule+"/run", "")
 		s.wantClearAfter(10 * time.Second)
 	})
-	runScheduleScenario(t, "the agent is silent", func(s scheduleScenario) {
-		s.startAgent(edgeAgent)
-		s.request(http.MethodPut, scenarioSchedule, `{"expressions":"@every 20s","agent":"edge","template":{"type":"local"}}`)
-		s.wantClearAfter(30 * time.Second)
-		s.execute(operation{MethodOrAction: doKillAgent, Agent: edgeAgent})
-		s.wantAfter(3*time.Minute, api.ConditionScheduleMissed, "Agent edge")
-		var view api.Schedule
-		if s.get("", scenarioSchedule, &view); !view.Overdue {
-			s.test.Error("the schedule is not overdue")
-		}
-		s.startAgent(edgeAgent)
-		s.wantClearAfter(30 * time.Second)
-	})
 }
 
 func TestScheduleOverrunning(t *testing.T) {
 	t.Parallel()
 	for _, overlap := range []string{"skip", "queue_one", "cancel_running"} {
-		for typ, agent := range map[string]string{"work": "", "local": `"agent":"edge",`} {
-			runScheduleScenario(t, overlap+" "+typ, func(s scheduleScenario) {
-				s.startAgent(edgeAgent)
-				s.request(http.MethodPut, scenarioSchedule, `{"expressions":"@every 5s","overlap":"`+overlap+`",`+agent+`"template":{"type":"`+typ+`","payload":{"ms":12000}}}`)
-				time.Sleep(30 * time.Second)
-				for range 12 { // the condition must not clear between two slow jobs
-					s.wantAfter(1300*time.Millisecond, api.ConditionScheduleOverrunning, "was unfinished")
-				}
-				s.request(http.MethodPatch, scenarioSchedule, `{"template":{"payload":null}}`)
-				s.wantClearAfter(40 * time.Second)
-			})
-		}
+		runScheduleScenario(t, overlap, func(s scheduleScenario) {
+			s.request(http.MethodPut, scenarioSchedule, `{"expressions":"@every 5s","overlap":"`+overlap+`","template":{"type":"work","payload":{"ms":12000}}}`)
+			time.Sleep(30 * time.Second)
+			for range 12 { // the condition must not clear between two slow jobs
+				s.wantAfter(1300*time.Millisecond, api.ConditionScheduleOverrunning, "was unfinished")
+			}
+			s.request(http.MethodPatch, scenarioSchedule, `{"template":{"payload":null}}`)
+			s.wantClearAfter(40 * time.Second)
+		})
 	}
 	runScheduleScenario(t, "overlap is allowed", func(s scheduleScenario) {
 		s.request(http.MethodPost, "/v1/queues/default/pause", "")

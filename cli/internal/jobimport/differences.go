@@ -34,8 +34,6 @@ func checkCopyable(j *job.Job, now job.Time) error {
 		return rejectf("its payload was removed; open an earlier backup")
 	case j.HeldUntil > now:
 		return rejectf("the work of its last attempt may continue until %s; import it after that", j.HeldUntil)
-	case j.Schedule != "" && hasRun(j): // for a local schedule, an agent may have chosen the type and payload
-		return rejectf("schedule %s already started it; run or backfill the schedule", j.Schedule)
 	}
 	return nil
 }

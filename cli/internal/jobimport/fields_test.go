@@ -63,8 +63,6 @@ var rejected = map[string]struct{ sample, unless string }{
 	"Debounce":        {`"debounce":{"wait":"1s"}`, "deduplication"},
 	"Unique":          {`"unique":{"period":"1h"}`, "deduplication"},
 	"Concurrency":     {`"concurrency":[{"key":"k","when_full":"keep_newest"}]`, "order"},
-
-	"UnvalidatedInput": {`"schedule":"s","state":"failed"`, ""},
 }
 
 // otherFields lists the remaining fields under the reason why they need no sample.
@@ -75,6 +73,7 @@ var otherFields = map[string]string{
 	"set only with RunStep":                 "Workflow RestoresAgent MinRetention",
 	"set only with Schedule":                "Tick AwaitsTurn",
 	"set only with Schedule or RunStep":     "InitialLease",
+	"set only with FailureOf":               "UnvalidatedInput",
 	"set only with HeldUntil":               "HeldOutcome",
 	"derived from the agent":                "AgentLost",
 	"binds only a child or saved progress":  "PinnedVersion",

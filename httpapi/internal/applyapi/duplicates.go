@@ -49,5 +49,5 @@ type commandKey [sha256.Size]byte
 func commandKeyOf(s *model.Schedule) commandKey {
 	var command struct{ Argv, User, Dir, Stdin json.RawMessage }
 	_ = json.Unmarshal(s.Template.Payload, &command) // the payload was validated when it was saved
-	return sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q %q", s.Namespace, s.Agent, s.Template.Queue, s.Template.Requires, command))
+	return sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q", s.Namespace, s.Template.Queue, s.Template.Requires, command))
 }

@@ -81,7 +81,7 @@ func checkNoTickMayRepeat(schedules []api.OverdueSchedule, restoredAt job.Time) 
 func (h *Handler) overdueWork(ctx context.Context, settings *model.SettingsRow, endDelay bool) *api.OverdueWork {
 	work, now := &api.OverdueWork{}, h.Machine.Now()
 	for _, s := range h.Machine.Schedules() {
-		if ticks := overdueTicks(s.AfterClusterPause(now), now); len(ticks) > 0 {
+		if ticks := overdueTicks(s, now); len(ticks) > 0 {
 			work.Schedules = append(work.Schedules, api.OverdueSchedule{Namespace: s.Namespace, Name: s.Name, Ticks: ticks})
 		}
 	}
@@ -102,9 +102,6 @@ func overdueTicks(s *model.Schedule, now job.Time) (ticks []job.Tick) {
 	rule, err := due.CompileRule(public)
 	if err != nil || len(s.PausesAt(now)) > 0 {
 		return nil
-	}
-	if s.Agent != "" {
-		return due.SummarizeSkippedTicks(rule, s.TickCursor, now, job.TickUnknown, "agent "+s.Agent+" skips the ticks that it has not already run")
 	}
 	if s.Queued != 0 && s.Queued <= s.UnknownThrough {
 		ticks = append(ticks, job.Tick{Planned: s.Queued, Count: 1, Action: job.TickUnknown, Reason: wording.Text(fact.TickMayHaveRun.Text())})

@@ -25,8 +25,7 @@ func (h *Handler) retryRoutes() []rest.Route {
 				"A job that has exhausted its attempts gets its full number of attempts again. " +
 				"A plain retry repeats no completed durable step, and returns 409 (retry_needs_step) if it cannot help. " +
 				"It reaches a finished child job only through the root job (409, job_owned_by_parent). " +
-				"With from, only or use_recorded, the retry includes the job's ancestors, and needs the operate permission for all of them. " +
-				"Returns 409 (schedule_mismatch) if the job belongs to a local schedule and the job's type or payload differs from that schedule's template.",
+				"With from, only or use_recorded, the retry includes the job's ancestors, and needs the operate permission for all of them.",
 			Revision: h.revision, BodyOptional: true,
 			Returns:       "The job. A child keeps its state until its parent resumes it.",
 			ErrorStatuses: []int{http.StatusConflict},

@@ -807,8 +807,6 @@ var fieldDocs = map[string]string{
 
 	"job.ScheduleSpec.input": "The input for each run of the workflow.",
 
-	"job.ScheduleSpec.agent": "The ID of the agent that runs the schedule. Setting this field makes the schedule a local schedule. The agent stores the schedule on its disk, runs the ticks even while offline, and reports them afterward. This field cannot be changed.",
-
 	"job.ScheduleSpec.run_as": "The identity that is responsible for the schedule's jobs and runs. If omitted, the identity in updated_by is responsible.",
 
 	"job.Schedule.id": "The schedule's ID. IDs increase in creation order.",
@@ -818,8 +816,6 @@ var fieldDocs = map[string]string{
 	"job.Schedule.name": "The schedule's name.",
 
 	"job.Schedule.revision": "Changes when the schedule is edited, paused or resumed, but not when it fires. The ETag starts with this value.",
-
-	"job.Schedule.agent_revision": "The latest revision that the agent is known to have. Omitted until the agent has received the schedule.",
 
 	"job.Schedule.created_at": "The time at which the schedule was created.",
 
@@ -2211,8 +2207,6 @@ var fieldDocs = map[string]string{
 
 	"api.ScheduleDefinition.input": "The input for the workflow runs.",
 
-	"api.ScheduleDefinition.agent": "The ID of an agent that runs the schedule locally. The agent stores the schedule on disk, executes its ticks even while disconnected, and reports them afterward. This field cannot be changed later.",
-
 	"api.ScheduleDefinition.run_as": "The identity that is responsible for the schedule's jobs and runs. The default is the identity that last changed the definition. Only an administrator can name another identity.",
 
 	"api.CatchUpConfig.policy": "Which overdue ticks fire. With 'last' (the default), only the latest tick fires. With 'none', overdue ticks are skipped, but the latest tick still fires if it is at most a minute late. With 'all', every tick fires in order.",
@@ -2225,13 +2219,13 @@ var fieldDocs = map[string]string{
 
 	"api.Schedule.next_at": "The planned time of the next tick. Omitted if there are no more ticks or the schedule is paused indefinitely.",
 
-	"api.Schedule.overdue": "Whether a tick should have been recorded by now, for example by the agent of a local schedule. The health report gives the cause.",
+	"api.Schedule.overdue": "Whether a tick should have been recorded by now. The health report gives the cause.",
 
 	"api.Schedule.failing": "True if the schedule has failed since its last success, has missed its latest tick, or is overdue, hung or blocked.",
 
 	"api.Schedule.command": "A one-line description of a job of a built-in type, such as its command line or its HTTP method and URL. Omitted for other types and for workflows.",
 
-	"api.Schedule.host": "The agent of a local schedule, or the host label, agent ID or agent name that the job template requires. Omitted if the schedule is not tied to one host.",
+	"api.Schedule.host": "The host label, agent ID or agent name that the job template requires. Omitted if the schedule is not tied to one host.",
 
 	"api.Schedule.last_duration": "The run time of the latest finished job or run that has one.",
 
@@ -3005,7 +2999,7 @@ var fieldDocs = map[string]string{
 
 	"job.TickCounts.paused": "Ticks that were due while the schedule was paused.",
 
-	"job.TickCounts.unknown": "Ticks of a local schedule that the agent may or may not have run.",
+	"job.TickCounts.unknown": "Ticks that may have run between a backup and its restore.",
 
 	"job.ScheduleOutcomes.recent": "The 10 results with the latest planned times, newest first. When a retried job or run finishes, its result is replaced.",
 

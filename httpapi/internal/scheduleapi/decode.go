@@ -27,7 +27,6 @@ func scheduleFields(s *model.ScheduleSpec, decodeTemplate func(d *rest.Decoder, 
 		rest.FuncField("template", decodeTemplate),
 		rest.StringField("workflow", &s.Workflow),
 		rest.RawJSONField("input", &s.Input),
-		rest.StringField("agent", &s.Agent),
 		rest.StringField("run_as", &s.RunAs),
 	}
 }
@@ -40,7 +39,7 @@ func writableScheduleFields() []string { return scheduleFields(new(model.Schedul
 func readOnlyScheduleFields() []string {
 	return []string{
 		"id", "namespace", "name", "revision", "created_at", "updated_at", "updated_by", "anchor", "paused", "pause_reason", "paused_at", "paused_until", "paused_by",
-		"next_at", "queued", "open", "open_jobs", "ticks", "last_tick", "last_job", "outcomes", "overdue", "state", "summary", "warnings", "rejection", "agent_revision",
+		"next_at", "queued", "open", "open_jobs", "ticks", "last_tick", "last_job", "outcomes", "overdue", "state", "summary", "warnings", "rejection",
 		"pauses", "failing", "command", "host", "last_duration",
 	}
 }

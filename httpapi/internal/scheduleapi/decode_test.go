@@ -114,7 +114,7 @@ func TestScheduleDocument(t *testing.T) {
 		r := reflect.ValueOf(v)
 		for i := range r.NumField() {
 			switch name := r.Type().Field(i).Name; name {
-			case "Payload", "Priority", "RunAt", "ExpiresAt", "IdempotencyKey", "Debounce", "Collect", "DependsOn", "Batch", "KeyExpressions", "CreatedBy", "DisplacementScope", "RestoresAgent", "InitialLease", "MinRetention", "Workflow", "Input", "Agent":
+			case "Payload", "Priority", "RunAt", "ExpiresAt", "IdempotencyKey", "Debounce", "Collect", "DependsOn", "Batch", "KeyExpressions", "CreatedBy", "DisplacementScope", "RestoresAgent", "InitialLease", "MinRetention", "Workflow", "Input":
 			default:
 				if r.Field(i).IsZero() {
 					t.Errorf("%T.%s is not set in the test schedule", v, name)
@@ -124,11 +124,7 @@ func TestScheduleDocument(t *testing.T) {
 	}
 	ofRuns := spec
 	ofRuns.Template, ofRuns.Workflow, ofRuns.Input = model.Template{}, "w", job.JSON(`{"a":1}`)
-	local := spec
-	local.Agent, local.Template.Delay, local.Template.ExpiresIn = "edge", 0, 0
-	own := &local.Template.Spec
-	own.Concurrency, own.Rate, own.Requires, own.Placement, own.Unique, own.Secrets = nil, nil, "", "", nil, nil
-	for _, spec := range []model.ScheduleSpec{spec, ofRuns, local} {
+	for _, spec := range []model.ScheduleSpec{spec, ofRuns} {
 		var b bytes.Buffer
 		if err := rest.AppendJSONLine(&b, &spec); err != nil {
 			t.Fatal(err)
@@ -136,9 +132,6 @@ func TestScheduleDocument(t *testing.T) {
 		got, err := DecodeSchedule(b.Bytes())
 		if err != nil {
 			t.Fatalf("DecodeSchedule(%s): %v", b.String(), err)
-		}
-		if spec.Agent != "" {
-			spec.Template.OmittedFields = got.Template.OmittedFields // a local schedule cannot specify some fields, so ignore differences in OmittedFields
 		}
 		if spec.Template.Unique != nil {
 			spec.Template.Unique.Digest = "" // the digest is computed during admission

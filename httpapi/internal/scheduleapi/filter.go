@@ -82,7 +82,7 @@ func (h *Handler) matches(f *scheduleFilter, isFailing failingTest, row *model.S
 		return false
 	}
 	hasText := func(s string) bool { return strings.Contains(strings.ToLower(s), f.searchText) }
-	return slices.ContainsFunc([]string{s.Name, s.Description, t.Type, s.Workflow, s.Agent, t.Requires}, hasText) || hasText(commandOf(s))
+	return slices.ContainsFunc([]string{s.Name, s.Description, t.Type, s.Workflow, t.Requires}, hasText) || hasText(commandOf(s))
 }
 
 func commandOf(s *model.Schedule) string {
@@ -91,8 +91,8 @@ func commandOf(s *model.Schedule) string {
 
 // hostOf returns api.Schedule.Host. It uses only the definition, so it reveals nothing about agents.
 func (h *Handler) hostOf(s *model.Schedule) string {
-	if s.Agent != "" || s.Template.Requires == "" {
-		return s.Agent
+	if s.Template.Requires == "" {
+		return ""
 	}
 	requires, err := h.selectors.Parse(s.Template.Requires)
 	if err != nil {

@@ -192,9 +192,9 @@ func (b *rowBuilder) addTick(t *model.Tick) {
 func (b *rowBuilder) addUnrecordedTicks() {
 	s := b.schedule
 	b.slot(s.Queued).Planned++
-	for _, at := range b.plannedBetween(max(s.TickCursor, s.TimesEditedAt), b.timeline.Until) {
+	for _, at := range b.plannedBetween(s.TickCursor, b.timeline.Until) {
 		switch slot := b.slot(at); {
-		case s.Paused && (s.PausedUntil == 0 || at <= s.PausedUntil) && (s.Agent == "" || at >= s.PausedAt):
+		case s.Paused && (s.PausedUntil == 0 || at <= s.PausedUntil):
 			slot.Paused++
 		case b.timeline.Now.Sub(at) > s.Jitter+job.TickGracePeriod:
 			slot.Unknown++
@@ -205,7 +205,7 @@ func (b *rowBuilder) addUnrecordedTicks() {
 }
 
 // addResults counts the schedule's recent results. If those do not reach back far enough, it uses the
-// statistics instead, which lack rejected ticks and count a local schedule's jobs when they are reported.
+// statistics instead, which lack rejected ticks.
 func (b *rowBuilder) addResults(stats *query.History) {
 	recent := b.schedule.OutcomesOrZero().Recent
 	truncated := len(recent) == job.MaxRecentResults && recent[len(recent)-1].FinishedAt >= b.timeline.Since

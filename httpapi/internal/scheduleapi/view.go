@@ -100,7 +100,7 @@ func (h *Handler) scheduleWarnings(p access.Principal, rule *cron.Rule, s *model
 		}
 		return list, rejection
 	}
-	list = append(list, h.agentWarnings(p, s, now)...)
+	list = append(list, h.agentWarnings(p, s)...)
 	list = append(list, h.outdatedJobWarnings(s)...)
 	admitter := h.Admitter
 	if len(s.Template.Payload) > maxRecheckedPayloadBytes {
@@ -132,8 +132,7 @@ func (h *Handler) outdatedJobWarnings(s *model.Schedule) []string {
 	if err != nil || j.State != job.Pending {
 		return nil
 	}
-	sameAgents := s.Agent != "" || j.Requires == s.Template.Requires // a local schedule pins its jobs
-	if sameAgents && j.Type == s.Template.Type && j.Queue == s.Template.Queue {
+	if j.Requires == s.Template.Requires && j.Type == s.Template.Type && j.Queue == s.Template.Queue {
 		return nil
 	}
 	return []string{fmt.Sprintf("pending job %d has a different type, queue or agent selector than the schedule, "+
@@ -141,14 +140,8 @@ func (h *Handler) outdatedJobWarnings(s *model.Schedule) []string {
 }
 
 // agentWarnings warns if no agent can run the schedule's jobs, without the details that p may not view.
-func (h *Handler) agentWarnings(p access.Principal, s *model.Schedule, now job.Time) []string {
+func (h *Handler) agentWarnings(p access.Principal, s *model.Schedule) []string {
 	viewsAgents := p.CanViewAgents(s.Namespace)
-	if s.Agent != "" {
-		if isPreview := s.Rev == 0; isPreview && !viewsAgents { // a preview can name any agent
-			return nil
-		}
-		return h.agentLocalScheduleWarnings(s, now)
-	}
 	switch text := scheduler.ExplainMissingHandler(h.Machine.Agents(), s.Namespace, &s.Template.Spec); {
 	case text == "":
 		return h.selectorWarnings(viewsAgents, s)
@@ -176,35 +169,4 @@ func (h *Handler) selectorWarnings(viewsAgents bool, s *model.Schedule) []string
 		return []string{text}
 	}
 	return []string{"no connected agent matches the schedule's selector"}
-}
-
-// agentLocalScheduleWarnings returns warnings about a local schedule, which is a schedule that an
-// agent stores and fires itself. It warns in these cases:
-//   - The agent has not received the latest revision of the schedule.
-//   - The agent has not reported ticks that are overdue.
-//   - The agent does not handle the schedule's job type, or its handler is remote.
-func (h *Handler) agentLocalScheduleWarnings(s *model.Schedule, now job.Time) []string {
-	const syncGrace = 5 * job.Second // the time allowed for a connected agent to receive a change
-	var list []string
-	agent, err := h.Machine.Agent(model.KeyOf(s.Namespace, s.Agent))
-	offline := err != nil || agent.Status != job.AgentReady
-	switch maybeUnsynced := offline || s.Rev != 0 && now.Sub(s.UpdatedAt) > syncGrace; {
-	case maybeUnsynced && s.AgentRev == 0:
-		list = append(list, "agent "+s.Agent+" has not received the schedule yet; make sure that the agent is connected and was started with --outbox DIR")
-	case maybeUnsynced && s.AgentRev != s.Rev:
-		list = append(list, "agent "+s.Agent+" has not received the latest change and uses the previous definition until it does")
-	case !s.Paused && s.Next != 0 && now.Sub(s.Next) > s.Jitter+job.TickGracePeriod:
-		list = append(list, "agent "+s.Agent+" has not reported the ticks planned for "+s.Next.String()+" or later")
-	}
-	if err != nil {
-		return list
-	}
-	switch handler, ok := agent.Handler(s.Template.Type); {
-	case handler.RemoteTimeoutMillis > 0:
-		list = append(list, "every tick will fail: a local schedule cannot run the type "+s.Template.Type+
-			", which has a push endpoint or another remote handler; recreate the schedule without --agent")
-	case !ok:
-		list = append(list, "agent "+s.Agent+" does not handle jobs of type "+s.Template.Type)
-	}
-	return list
 }

@@ -2,7 +2,6 @@ package access
 
 import (
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/fact"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -21,13 +20,6 @@ func (p Principal) CheckTemplate(namespace string, t *model.Template, defaultsOf
 func (p Principal) CheckSchedule(namespace string, s *model.ScheduleSpec, defaultsOf DefaultsFunc) *job.Error {
 	if s.Workflow != "" {
 		return p.Check(Submit, ScheduleTarget(namespace, s, nil))
-	}
-	if s.Agent != "" {
-		// An agent executes a local schedule regardless of the template's queue, as it does a call.
-		t := Target{Namespace: namespace, Type: s.Template.Type}
-		if err := p.checkPrivileged(t, fact.PrivilegedSchedule.Text()); err != nil {
-			return err
-		}
 	}
 	return p.CheckTemplate(namespace, &s.Template, defaultsOf)
 }

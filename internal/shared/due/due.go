@@ -32,13 +32,13 @@ type Progress struct {
 func DecideTicks(s *job.Schedule, rule *cron.Rule, p Progress, now job.Time) []job.Tick {
 	from := p.Cursor
 	if p.ResumedAt > from {
-		if paused := SummarizeSkippedTicks(rule, from, p.ResumedAt, job.TickPaused, "the schedule was paused"); paused != nil {
+		if paused := summarizeSkippedTicks(rule, from, p.ResumedAt, job.TickPaused, "the schedule was paused"); paused != nil {
 			return paused
 		}
 		from = p.ResumedAt
 	}
 	if p.UnknownThrough > from {
-		if unknown := SummarizeSkippedTicks(rule, from, p.UnknownThrough, job.TickUnknown, "may have run between the backup and the restore"); unknown != nil {
+		if unknown := summarizeSkippedTicks(rule, from, p.UnknownThrough, job.TickUnknown, "may have run between the backup and the restore"); unknown != nil {
 			return unknown
 		}
 	}
@@ -54,11 +54,11 @@ func DecideTicks(s *job.Schedule, rule *cron.Rule, p Progress, now job.Time) []j
 	through := max(next, now-job.Time(s.Jitter))
 	chosen := selectCatchUpTicks(s, rule, from, through, now)
 	if len(chosen) == 0 {
-		return SummarizeSkippedTicks(rule, from, through, job.TickMissed, missedReason(s.CatchUp))
+		return summarizeSkippedTicks(rule, from, through, job.TickMissed, missedReason(s.CatchUp))
 	}
 	var ticks []job.Tick
 	if chosen[0] > next {
-		ticks = SummarizeSkippedTicks(rule, from, chosen[0]-1, job.TickMissed, missedReason(s.CatchUp))
+		ticks = summarizeSkippedTicks(rule, from, chosen[0]-1, job.TickMissed, missedReason(s.CatchUp))
 	}
 	for i, planned := range chosen {
 		t := job.Tick{Planned: planned, Count: 1, Action: job.TickFired}
@@ -71,9 +71,9 @@ func DecideTicks(s *job.Schedule, rule *cron.Rule, p Progress, now job.Time) []j
 	return ticks
 }
 
-// SummarizeSkippedTicks returns a single history entry that covers all ticks in (from, through], or
+// summarizeSkippedTicks returns a single history entry that covers all ticks in (from, through], or
 // nil if there are none.
-func SummarizeSkippedTicks(rule *cron.Rule, from, through job.Time, action job.TickAction, reason string) []job.Tick {
+func summarizeSkippedTicks(rule *cron.Rule, from, through job.Time, action job.TickAction, reason string) []job.Tick {
 	first := NextTick(rule, from)
 	if first == 0 || first > through {
 		return nil

@@ -16,7 +16,7 @@ func TestCatchUpIsBounded(t *testing.T) {
 	if got, want := newestTicks(rule, 0, now, 3), []job.Time{now - 2000, now - 1000, now}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
-	if got := SummarizeSkippedTicks(rule, 1, now-1, job.TickMissed, "")[0]; got.Count != maxCountedTicks || !got.CountIsLowerBound || got.Through != now-1000 {
+	if got := summarizeSkippedTicks(rule, 1, now-1, job.TickMissed, "")[0]; got.Count != maxCountedTicks || !got.CountIsLowerBound || got.Through != now-1000 {
 		t.Errorf("got %+v, want a lower bound of %d ticks through %v", got, maxCountedTicks, now-1000)
 	}
 }

@@ -12,7 +12,7 @@
 //
 // The main files are:
 //
-//	message.go   the messages; call.go, steps.go and local.go have those for calls, durable steps and local schedules
+//	message.go   the messages; call.go and steps.go have those for calls and durable steps
 //	kind.go      the name and destination of each kind
 //	frame.go     encoding and decoding; scan.go enforces the limits before anything is allocated
 //	envelope.go  the envelope between a node and the leader

@@ -79,15 +79,6 @@ func messagesOfEveryKind() []Message {
 		{Twin: &Twin{DesiredVersion: 7, Desired: job.JSON(`{"a":1}`), Difference: job.JSON(`{"a":1}`)}},
 		{Twin: &Twin{DesiredVersion: 7, ReportSeq: 1, Reported: job.JSON(`{"a":[1]}`), ReplaceReported: true, Error: "e"}},
 		{TwinAck: &TwinAck{DesiredVersion: 7, ReportSeq: 1, RejectionReason: "r"}},
-		{Schedules: &ScheduleSync{ListVersion: "v", LeaderUnixMillis: 2, LocalSchedules: []LocalSchedule{{ScheduleJSON: job.JSON(`{"name":"s"}`), RecordedThroughMillis: 1}}}},
-		{Ticks: &TickReport{ReportSeq: 1, ScheduleName: "s", ScheduleID: 2, ScheduleRevision: 3, NextPlannedMillis: 9, Ticks: []Tick{{
-			PreviousPlannedMillis: 4, PlannedMillis: 5, LastPlannedMillis: 6, Count: 2, CountIsLowerBound: true, Action: "fired", Reason: "r",
-			Job: &TickJob{
-				Type: "t", Payload: job.JSON(`1`), PayloadBytes: []byte{1}, MaxAttempts: 1, HandlerResult: job.HandlerResult{Result: job.JSON(`2`), ResultBytes: []byte{2}},
-				Attempts: []TickAttempt{{Number: 1, StartedUnixMillis: 5, FinishedUnixMillis: 6, Outcome: "failed", Error: &Failure{Kind: "k", Message: "m"}}}, LogLines: []LogLine{{Seq: 1}},
-			},
-		}}}},
-		{TicksAck: &TickReportAck{ReportSeq: 1, RejectionReason: "r"}},
 	}
 }
 
@@ -483,9 +474,9 @@ func normalizeNumbers(v any) any {
 func TestUserJSONIsExemptFromLimits(t *testing.T) {
 	deep := strings.Repeat("[", 60) + strings.Repeat("]", 60)
 	for frame, want := range map[string]error{
-		`[{"agent_message":{"data":` + deep + `}}]`:                                      nil,
-		`[{"ticks":{"ticks":[{"job":{"payload":` + deep + `,"result":` + deep + `}}]}}]`: nil,
-		`[{"ticks":{"ticks":[{"job":{"result":1,"lines":` + deep + `}}]}}]`:              ErrTooLarge,
+		`[{"agent_message":{"data":` + deep + `}}]`:      nil,
+		`[{"dispatch":{"payload":` + deep + `}}]`:        nil,
+		`[{"result":{"result":1,"lines":` + deep + `}}]`: ErrTooLarge,
 	} {
 		if _, err := DecodeFrame(JSON, []byte(frame), DecodeLimits{}); !errors.Is(err, want) {
 			t.Errorf("%.50s: got %v, want %v", frame, err, want)

@@ -36,9 +36,6 @@ const (
 	KindTwinAck
 	KindStep
 	KindStepAck
-	KindSchedules
-	KindTicks
-	KindTicksAck
 )
 
 // RouteMask is the set of destinations for a kind of message.
@@ -99,9 +96,6 @@ var kindTable = [...]struct {
 	KindTwinAck:       {"twin_ack", ToLeader | ToAgent},
 	KindStep:          {"step", ToLeader},
 	KindStepAck:       {"step_ack", ToAgent},
-	KindSchedules:     {"schedules", ToLeader | ToAgent},
-	KindTicks:         {"ticks", ToLeader},
-	KindTicksAck:      {"ticks_ack", ToAgent},
 }
 
 // String returns the kind's name in a frame, such as "hello". It returns "" for the zero value.
@@ -158,8 +152,5 @@ func (m *Message) countKinds() (first Kind, n int) {
 	set(m.TwinAck != nil, KindTwinAck)
 	set(m.Step != nil, KindStep)
 	set(m.StepAck != nil, KindStepAck)
-	set(m.Schedules != nil, KindSchedules)
-	set(m.Ticks != nil, KindTicks)
-	set(m.TicksAck != nil, KindTicksAck)
 	return first, n
 }

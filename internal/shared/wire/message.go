@@ -66,11 +66,6 @@ type Message struct {
 	Bye          *Bye          `json:"bye,omitempty" msg:"bye,omitempty"`
 	Twin         *Twin         `json:"twin,omitempty" msg:"twin,omitempty"`
 	TwinAck      *TwinAck      `json:"twin_ack,omitempty" msg:"twin_ack,omitempty"`
-
-	// Used for local schedules.
-	Schedules *ScheduleSync  `json:"schedules,omitempty" msg:"schedules,omitempty"`
-	Ticks     *TickReport    `json:"ticks,omitempty" msg:"ticks,omitempty"`
-	TicksAck  *TickReportAck `json:"ticks_ack,omitempty" msg:"ticks_ack,omitempty"`
 }
 
 // AssignedAttempt identifies an attempt that an agent holds.

@@ -3911,8 +3911,8 @@ func (z *LogLine) Msgsize() (s int) {
 func (z *Message) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(34)
-	var zb0001Mask uint64 /* 34 bits */
+	zb0001Len := uint32(31)
+	var zb0001Mask uint32 /* 31 bits */
 	_ = zb0001Mask
 	if z.Hello == nil {
 		zb0001Len--
@@ -4037,18 +4037,6 @@ func (z *Message) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.TwinAck == nil {
 		zb0001Len--
 		zb0001Mask |= 0x40000000
-	}
-	if z.Schedules == nil {
-		zb0001Len--
-		zb0001Mask |= 0x80000000
-	}
-	if z.Ticks == nil {
-		zb0001Len--
-		zb0001Mask |= 0x100000000
-	}
-	if z.TicksAck == nil {
-		zb0001Len--
-		zb0001Mask |= 0x200000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -4582,45 +4570,6 @@ func (z *Message) MarshalMsg(b []byte) (o []byte, err error) {
 						o = append(o, 0xa6, 0x72, 0x65, 0x61, 0x73, 0x6f, 0x6e)
 						o = msgp.AppendString(o, z.TwinAck.RejectionReason)
 					}
-				}
-			}
-		}
-		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
-			// string "schedules"
-			o = append(o, 0xa9, 0x73, 0x63, 0x68, 0x65, 0x64, 0x75, 0x6c, 0x65, 0x73)
-			if z.Schedules == nil {
-				o = msgp.AppendNil(o)
-			} else {
-				o, err = z.Schedules.MarshalMsg(o)
-				if err != nil {
-					err = msgp.WrapError(err, "Schedules")
-					return
-				}
-			}
-		}
-		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
-			// string "ticks"
-			o = append(o, 0xa5, 0x74, 0x69, 0x63, 0x6b, 0x73)
-			if z.Ticks == nil {
-				o = msgp.AppendNil(o)
-			} else {
-				o, err = z.Ticks.MarshalMsg(o)
-				if err != nil {
-					err = msgp.WrapError(err, "Ticks")
-					return
-				}
-			}
-		}
-		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
-			// string "ticks_ack"
-			o = append(o, 0xa9, 0x74, 0x69, 0x63, 0x6b, 0x73, 0x5f, 0x61, 0x63, 0x6b)
-			if z.TicksAck == nil {
-				o = msgp.AppendNil(o)
-			} else {
-				o, err = z.TicksAck.MarshalMsg(o)
-				if err != nil {
-					err = msgp.WrapError(err, "TicksAck")
-					return
 				}
 			}
 		}
@@ -5468,57 +5417,6 @@ func (z *Message) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					}
 				}
 			}
-		case "schedules":
-			if msgp.IsNil(bts) {
-				bts, err = msgp.ReadNilBytes(bts)
-				if err != nil {
-					return
-				}
-				z.Schedules = nil
-			} else {
-				if z.Schedules == nil {
-					z.Schedules = new(ScheduleSync)
-				}
-				bts, err = z.Schedules.UnmarshalMsg(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Schedules")
-					return
-				}
-			}
-		case "ticks":
-			if msgp.IsNil(bts) {
-				bts, err = msgp.ReadNilBytes(bts)
-				if err != nil {
-					return
-				}
-				z.Ticks = nil
-			} else {
-				if z.Ticks == nil {
-					z.Ticks = new(TickReport)
-				}
-				bts, err = z.Ticks.UnmarshalMsg(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Ticks")
-					return
-				}
-			}
-		case "ticks_ack":
-			if msgp.IsNil(bts) {
-				bts, err = msgp.ReadNilBytes(bts)
-				if err != nil {
-					return
-				}
-				z.TicksAck = nil
-			} else {
-				if z.TicksAck == nil {
-					z.TicksAck = new(TickReportAck)
-				}
-				bts, err = z.TicksAck.UnmarshalMsg(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "TicksAck")
-					return
-				}
-			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -5721,24 +5619,6 @@ func (z *Message) Msgsize() (s int) {
 		s += msgp.NilSize
 	} else {
 		s += 1 + 8 + msgp.Uint64Size + 4 + msgp.Uint64Size + 7 + msgp.StringPrefixSize + len(z.TwinAck.RejectionReason)
-	}
-	s += 10
-	if z.Schedules == nil {
-		s += msgp.NilSize
-	} else {
-		s += z.Schedules.Msgsize()
-	}
-	s += 6
-	if z.Ticks == nil {
-		s += msgp.NilSize
-	} else {
-		s += z.Ticks.Msgsize()
-	}
-	s += 10
-	if z.TicksAck == nil {
-		s += msgp.NilSize
-	} else {
-		s += z.TicksAck.Msgsize()
 	}
 	return
 }

@@ -20,7 +20,6 @@ import (
 	"github.com/orrery-io/orrery/internal/shared/logqueue"
 	"github.com/orrery-io/orrery/internal/shared/wire"
 	"github.com/orrery-io/orrery/sdk/go/internal/connection"
-	"github.com/orrery-io/orrery/sdk/go/internal/local"
 )
 
 // handlerStopTimeout is how long handlers have to return after shutdown cancels their contexts.
@@ -49,8 +48,6 @@ type Agent struct {
 	enrolled         bool     // owned by reconnectLoop; reset when a node rejects the agent's key
 	usesDefaultTrust bool     // the Config has no TLS settings, so the CA in a join token applies
 	trustedCAs       []string // owned by reconnectLoop; the cluster CAs that verified the latest connection
-	// localSchedules is nil unless Config.Outbox is set.
-	localSchedules *local.Runner
 	// outboxLockFileWatcher detects whether the lock file in Config.Outbox has been removed or
 	// replaced.
 	outboxLockFileWatcher atomicfs.FileIdentityChecker
@@ -82,8 +79,7 @@ type Agent struct {
 	middleware    []Middleware
 	onMessage     func(ctx context.Context, m Message)
 	capabilities  []job.Capability
-	// remoteTimeouts holds the arguments of MarkRemote. Run adds a zero entry for every other handler,
-	// which takes precedence over a wider pattern.
+	// remoteTimeouts holds the arguments of MarkRemote.
 	remoteTimeouts map[string]time.Duration
 	// servesTaskQueues is set if Config.Queues was empty, so that Handle adds to cfg.Queues.
 	servesTaskQueues bool
@@ -236,9 +232,8 @@ func (a *Agent) Run(ctx context.Context) error {
 		running.Go(func() { a.runTwin(runCtx) })
 	}
 	lost := make(chan error, 1)
-	if a.localSchedules != nil {
+	if a.cfg.Outbox != "" {
 		diskWriters.Go(func() { lost <- a.watchOutboxDir(runCtx) })
-		diskWriters.Go(func() { a.localSchedules.Run(runCtx) })
 		diskWriters.Go(func() { a.executor.runSpool(runCtx) })
 	}
 	rejected := make(chan error, 1)
@@ -272,7 +267,7 @@ func (a *Agent) Run(ctx context.Context) error {
 // waits for the other goroutines that write to the directory. If the work takes longer than
 // handlerStopTimeout, flushSpool stops waiting and logs a warning.
 func (a *Agent) flushSpool(diskWriters *sync.WaitGroup) {
-	if a.localSchedules == nil {
+	if a.cfg.Outbox == "" {
 		return
 	}
 	done := make(chan struct{})
@@ -310,9 +305,6 @@ func (a *Agent) finalizeHandlers(ctx context.Context) error {
 			h = mw(h)
 		}
 		handlers[typ] = h
-		if _, isRemote := a.remoteTimeouts[typ]; !isRemote {
-			a.remoteTimeouts[typ] = 0
-		}
 		a.capabilities = append(a.capabilities, job.Capability{
 			Type: typ, Version: a.cfg.Versions[typ], Pin: slices.Contains(a.cfg.Pinned, typ),
 			RemoteTimeoutMillis: ceilMillis(a.remoteTimeouts[typ]),
@@ -334,7 +326,7 @@ func (a *Agent) finalizeHandlers(ctx context.Context) error {
 	return a.executor.gateHandlers()
 }
 
-// drain stops accepting work. It then waits until all attempts, calls and local schedules have
+// drain stops accepting work. It then waits until all attempts and calls have
 // finished. It returns early in these cases:
 //   - Config.DrainTimeout expires.
 //   - Close is called.
@@ -343,10 +335,6 @@ func (a *Agent) drain(rejected <-chan error) error {
 	a.executor.startDraining("the agent is stopping")
 	timeout := time.After(a.cfg.DrainTimeout) // fires immediately if DrainTimeout is negative
 	awaited := append(a.callRegistry.handlerDoneChannels(), a.executor.whenNoAttempts())
-	if a.localSchedules != nil {
-		go a.localSchedules.Drain() // may block on disk I/O
-		awaited = append(awaited, a.localSchedules.Drained())
-	}
 	for _, done := range awaited {
 		select {
 		case <-done:
@@ -368,10 +356,6 @@ func (a *Agent) stopHandlers() {
 	a.callRegistry.cancelAll()
 	grace := time.After(handlerStopTimeout)
 	awaited := append(a.callRegistry.handlerDoneChannels(), a.executor.whenNoHandlersRun())
-	if a.localSchedules != nil {
-		go a.localSchedules.Abort(&stopCause{sentinel: ErrStopped}) // may block on disk I/O
-		awaited = append(awaited, a.localSchedules.Drained())
-	}
 	for _, idle := range awaited {
 		select {
 		case <-idle:

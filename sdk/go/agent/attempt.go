@@ -108,8 +108,6 @@ func (at *attempt) retainedBytes() int {
 // execute calls the handler and finishes the attempt. If the handler calls runtime.Goexit, the
 // attempt still finishes but execute does not return.
 func (at *attempt) execute(h HandlerFunc) {
-	releaseTurn, turnErr := at.awaitTurn()
-	defer releaseTurn()
 	if at.rawJob.Timeout > 0 {
 		ctx, stop := context.WithTimeoutCause(at.ctx, at.rawJob.Timeout, ErrTimeout)
 		defer stop()
@@ -117,9 +115,6 @@ func (at *attempt) execute(h HandlerFunc) {
 	}
 	at.handlerCtx = attemptContext{at.ctx, at}
 	runHandler(at.ctx, func() (any, error) {
-		if turnErr != nil {
-			return nil, turnErr
-		}
 		if err := at.steps.load(); err != nil {
 			return nil, err
 		}

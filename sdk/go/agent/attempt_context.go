@@ -25,8 +25,8 @@ func (c *attemptContext) Value(key any) any {
 	return c.Context.Value(key)
 }
 
-// attemptFromContext returns the attempt that ctx belongs to. It returns nil for calls, local
-// schedules and contexts that did not come from an agent.
+// attemptFromContext returns the attempt that ctx belongs to. It returns nil for calls and for
+// contexts that did not come from an agent.
 func attemptFromContext(ctx context.Context) *attempt {
 	at, _ := ctx.Value(attemptContextKey{}).(*attempt)
 	return at

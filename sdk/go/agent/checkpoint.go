@@ -40,9 +40,6 @@ func (j *RawJob) Checkpoint(ctx context.Context, data []byte) error {
 	if len(data) > job.MaxCheckpointBytes {
 		return fmt.Errorf("agent: the checkpoint is %d bytes; the limit is %d", len(data), job.MaxCheckpointBytes)
 	}
-	if at := j.asLocalAttempt(); at != nil {
-		return cmp.Or(at.SaveCheckpoint(data), at.cancellationCause(), context.Cause(ctx))
-	}
 	if c, ok := j.asCall(); ok {
 		return cmp.Or(c.cancellationCause(), context.Cause(ctx))
 	}

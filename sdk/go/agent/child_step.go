@@ -32,7 +32,7 @@ type childStep[Out any] struct {
 func beginChildStep[Out any](ctx context.Context, name string, kind job.StepKind, children []task.Child[Out], options []StepOption) (*childStep[Out], error) {
 	at := attemptFromContext(ctx)
 	if at == nil {
-		return nil, Permanent(errors.New("agent: child jobs and races require the context of a job's handler; calls and local schedules cannot have children"))
+		return nil, Permanent(errors.New("agent: child jobs and races require the context of a job's handler; calls cannot have children"))
 	}
 	c, err := at.steps.begin(ctx, name, kind)
 	if err != nil {

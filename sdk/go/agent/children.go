@@ -43,7 +43,7 @@ func WorkflowVersion[Out any](name string, version int, input any) task.Child[Ou
 //
 // The agent's identity needs permission to submit the child. If the cluster rejects the child, or its
 // result cannot be decoded into Out, the job fails permanently even if the handler ignores the error.
-// In the handler of a call and in the job of a local schedule, Invoke returns a permanent error.
+// In the handler of a call, Invoke returns a permanent error.
 func Invoke[Out any](ctx context.Context, name string, child task.Child[Out], options ...StepOption) (Out, error) {
 	return runSingleResult[Out](ctx, name, job.StepInvoke, []task.Child[Out]{child}, options)
 }

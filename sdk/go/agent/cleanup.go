@@ -26,7 +26,7 @@ import (
 // error kind "cleanup_skipped". That is a [Step] or an unstarted child after earlier steps, or a child that
 // follows a failure.
 //
-// In the handler of a call and in the job of a local schedule, AllowCleanup does nothing.
+// In the handler of a call, AllowCleanup does nothing.
 func AllowCleanup(ctx context.Context, timeout time.Duration) error {
 	at := attemptFromContext(ctx)
 	if at == nil {

@@ -24,9 +24,7 @@ func (n *fakeNode) moveToSecondCluster() *fakeConn {
 	w.ClusterID = "second"
 	c.send(wire.Message{Welcome: w})
 	for _, m := range c.takeMessages() {
-		if m.Schedules == nil { // only a request for local schedules is expected; an agent with an outbox sends one
-			n.t.Fatalf("the agent sent an unexpected %s message after the welcome", m.Kind())
-		}
+		n.t.Fatalf("the agent sent an unexpected %s message after the welcome", m.Kind())
 	}
 	return c
 }

@@ -114,15 +114,11 @@ type Config struct {
 	// Format is the encoding of messages: [FormatMsgpack] (the default) or [FormatJSON].
 	Format Format
 	// Outbox is a directory for state that must survive a restart. The agent stores undelivered
-	// results there, along with its local schedules and their ticks. Each agent needs its own
+	// results there. Each agent needs its own
 	// directory. If you set Outbox, you must also set ID.
 	//
-	// If Outbox is empty, results are kept only in memory, and local schedules do not run.
+	// If Outbox is empty, results are kept only in memory.
 	Outbox string
-	// OutboxSize limits the disk space, in bytes, for the ticks of local schedules. A tick stays on
-	// disk until the agent has reported it to the cluster, and takes at least 4 KiB. When the limit
-	// is reached, local schedules stop firing until space is freed. The default is 64 MiB.
-	OutboxSize int64
 	// DrainTimeout is how long a graceful shutdown waits for handlers to return and for their
 	// results to be acknowledged. It defaults to 30 seconds. A negative value disables the wait.
 	DrainTimeout time.Duration
@@ -183,10 +179,6 @@ func (c Config) validateWithDefaults() (Config, error) {
 	if c.KeyFile != "" && c.ID == "" {
 		bad("KeyFile requires an ID, because the key is valid only for the ID under which the agent enrolled")
 	}
-	if c.OutboxSize < 0 {
-		bad("OutboxSize must not be negative")
-	}
-	c.OutboxSize = cmp.Or(c.OutboxSize, maxOutboxBytes)
 	addrs := make([]string, 0, len(c.Addrs))
 	for i, raw := range c.Addrs {
 		addr, err := normalizeAddr(raw)

@@ -24,11 +24,11 @@ import (
 //
 // A [WaitFor] that has lost a select stays open, and can consume a signal that the next round needs. Use [Race] instead.
 //
-// In the handler of a call and in the job of a local schedule, ContinueAsNew returns a permanent error.
+// In the handler of a call, ContinueAsNew returns a permanent error.
 func (j *Job[In]) ContinueAsNew(ctx context.Context, args In) error {
 	at := attemptFromContext(ctx)
 	if at == nil {
-		return Permanent(errors.New("agent: ContinueAsNew requires the context of a job's handler; calls and local schedules cannot continue as new"))
+		return Permanent(errors.New("agent: ContinueAsNew requires the context of a job's handler; calls cannot continue as new"))
 	}
 	s := &at.steps
 	from := findCaller(ctx)

@@ -122,9 +122,6 @@ func (m *mayStillRunError) Unwrap() error { return m.error }
 //
 // This also applies if the handler's context was cancelled. If the time has passed, the job only gets a
 // warning that its work may have finished. MayStillRun returns nil if err is nil.
-//
-// A local schedule cannot hold a job: the job fails permanently, and later ticks do not wait. Call
-// [Agent.MarkRemote] to keep local schedules from running the handler.
 func MayStillRun(err error, until time.Time) error {
 	if err == nil {
 		return nil

@@ -11,7 +11,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/shared/wire"
-	"github.com/orrery-io/orrery/sdk/go/internal/local"
 )
 
 // executor owns every attempt on the agent, from its dispatch until its result is acknowledged. It
@@ -26,8 +25,6 @@ type executor struct {
 	// readiness and readinessByType are immutable once the agent runs.
 	readiness       []*Readiness
 	readinessByType map[string]*Readiness
-	// localSchedules is nil if the agent has no outbox directory.
-	localSchedules *local.Runner
 	// baseCtx is the parent of every handler context. It is never cancelled.
 	baseCtx context.Context //nolint:containedctx // handlers outlive the calls that start them
 	// now is a monotonic clock that includes the time the machine was suspended.

@@ -78,7 +78,7 @@ type RawJob struct {
 
 	// secrets is a pointer, so that printing the job shows only an address.
 	secrets *map[string]string
-	attempt *attempt    // nil for calls, local schedules and tests
+	attempt *attempt    // nil for calls and tests
 	sink    handlerSink // nil in tests
 }
 
@@ -207,7 +207,6 @@ func knownLevel(level string) string {
 // The lease is unlimited and the channel is nil for:
 //
 //   - Calls.
-//   - Jobs of local schedules.
 //   - RawJob values that you construct in tests.
 func (j *RawJob) Lease() (left time.Duration, changed <-chan struct{}) {
 	if !j.hasAttempt() {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/shared/chanutil"
 	"github.com/orrery-io/orrery/internal/shared/wire"
 )
@@ -92,17 +91,6 @@ func (r *Readiness) requestProbe() (readinessState, <-chan struct{}) {
 		chanutil.Notify(r.probeWanted)
 	}
 	return r.state, r.probed
-}
-
-// pollReadiness reports whether a type's handler is ready, and otherwise requests a probe. Local schedules
-// use it, because the leader cannot report that their jobs wait.
-func (e *executor) pollReadiness(jobType string) bool {
-	r := job.LookupType(e.readinessByType, jobType)
-	if r == nil {
-		return true
-	}
-	state, _ := r.requestProbe()
-	return state == stateReady
 }
 
 // recordRun ends the outage after a job has run. After a success, the next doubt is probed immediately,

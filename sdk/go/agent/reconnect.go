@@ -59,7 +59,7 @@ func (a *Agent) reconnectLoop(ctx context.Context) error {
 		//   - No node has accepted the agent yet. Giving up makes invalid credentials visible at
 		//     startup.
 		//   - The node accepted this connection and rejected the agent later in the session.
-		//   - The agent's key was revoked, which is permanent. Its local schedules must stop too.
+		//   - The agent's key was revoked, which is permanent.
 		//
 		// Otherwise, a node has rejected the handshake of an agent that was accepted before. That
 		// node is probably being reinstalled, so keep retrying and let the running jobs continue.

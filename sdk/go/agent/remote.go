@@ -3,8 +3,6 @@ package agent
 import (
 	"fmt"
 	"time"
-
-	"github.com/orrery-io/orrery/api/job"
 )
 
 // MarkRemote declares that the handler of a type or pattern starts work that can outlive the agent, until the
@@ -12,7 +10,6 @@ import (
 //
 // If such an attempt is lost, it counts toward the job's maximum number of attempts, and the job is held as if
 // the handler had returned [MayStillRun]. The agent receives no more jobs than it has slots.
-// Only the cluster can hold a job, so the ticks of a local schedule fail without calling the handler.
 //
 // MarkRemote panics after Run or Close, if the type has no handler yet, or if defaultTimeout is not positive.
 func (a *Agent) MarkRemote(jobType string, defaultTimeout time.Duration) {
@@ -23,5 +20,3 @@ func (a *Agent) MarkRemote(jobType string, defaultTimeout time.Duration) {
 		a.remoteTimeouts[jobType] = defaultTimeout
 	})
 }
-
-func (a *Agent) isRemote(jobType string) bool { return job.LookupType(a.remoteTimeouts, jobType) > 0 }

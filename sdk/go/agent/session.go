@@ -64,7 +64,6 @@ func (a *Agent) runSession(ctx context.Context, addr string, c frameConn) (welco
 	a.twin.handleWelcome(welcome)
 	a.executor.handleWelcome(welcome, sent)
 	chanutil.Notify(a.twin.reconnected)
-	a.forwardToLocalSchedules(&wire.Message{Welcome: welcome})
 	a.log.Info("connected", "addr", addr, "node", welcome.NodeID, "session", welcome.SessionID)
 	if hook := a.cfg.Hooks.Connected; hook != nil {
 		a.executor.hookQueue.push(0, func() { hook(addr) })
@@ -185,9 +184,6 @@ func (s *session) handleMessage(m *wire.Message) {
 		s.agent.twin.handleWelcome(m.Welcome)
 		e.handleNewLeader(m.Welcome)
 		chanutil.Notify(s.agent.twin.reconnected)
-		s.agent.forwardToLocalSchedules(m)
-	case m.Schedules != nil, m.TicksAck != nil:
-		s.agent.forwardToLocalSchedules(m)
 	case m.Nodes != nil:
 		s.agent.learnNodeAddrs(m.Nodes.URLs, s.nodeAddr)
 	case m.Drain != nil:

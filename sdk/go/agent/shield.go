@@ -16,7 +16,7 @@ import (
 // The returned context has the values of ctx, but ends only when the attempt does, so the failure of a
 // sibling in an errgroup does not cancel the cleanup either. The timeout of AllowCleanup still applies.
 //
-// In the handler of a call and in the job of a local schedule, Shield returns ctx.
+// In the handler of a call, Shield returns ctx.
 func Shield(ctx context.Context) context.Context {
 	at := attemptFromContext(ctx)
 	if at == nil {

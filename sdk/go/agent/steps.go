@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"time"
 
@@ -47,16 +46,12 @@ import (
 // Once a step or a child has failed, new steps and children wait for the calls
 // of Step that were then in progress, so that a compensation never overtakes the work that it rolls back.
 //
-// In the handler of a call, Step just calls fn once, with its timeout. In the job of a local schedule, Step
-// returns a permanent error.
+// In the handler of a call, Step just calls fn once, with its timeout.
 func Step[T any](ctx context.Context, name string, fn func(ctx context.Context) (T, error), options ...RetryOption) (T, error) {
 	var zero, out T
 	merged := mergeOptions(options)
 	at := attemptFromContext(ctx)
 	if at == nil {
-		if ctx.Value(localAttemptContextKey{}) != nil {
-			return zero, Permanent(errors.New("agent: jobs of local schedules do not support steps; use Checkpoint"))
-		}
 		if merged.err != nil {
 			return zero, mistakeAt(name, invalidOptionFormat, name, merged.err)
 		}

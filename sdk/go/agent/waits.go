@@ -27,7 +27,7 @@ import (
 // has been sleeping or waiting for two seconds without running a step, or for 200 ms if it waits only
 // for children. A suspension interrupts all its goroutines, so they must do slow work inside steps.
 //
-// In the handler of a call and in the job of a local schedule, Sleep just blocks.
+// In the handler of a call, Sleep just blocks.
 func Sleep(ctx context.Context, name string, d time.Duration) error {
 	at := attemptFromContext(ctx)
 	if at == nil {
@@ -50,7 +50,7 @@ func Sleep(ctx context.Context, name string, d time.Duration) error {
 //
 // The rules of [Step] for names and nesting apply. Like [Sleep], WaitFor can suspend the job and
 // return [ErrSuspended]. Use [WaitForTimeout] to limit the wait, and [Race] to wait for one of several
-// events. In the handler of a call and in the job of a local schedule, WaitFor returns an error.
+// events. In the handler of a call, WaitFor returns an error.
 func WaitFor(ctx context.Context, name, signal string) (job.JSON, error) {
 	return waitForSignal(ctx, name, wire.StepWait{Signal: signal})
 }
@@ -65,7 +65,7 @@ func WaitForTimeout(ctx context.Context, name, signal string, d time.Duration) (
 func waitForSignal(ctx context.Context, name string, w wire.StepWait) (job.JSON, error) {
 	at := attemptFromContext(ctx)
 	if at == nil {
-		return nil, errors.New("agent: WaitFor requires the context of a job's handler; calls and local schedules cannot wait for signals")
+		return nil, errors.New("agent: WaitFor requires the context of a job's handler; calls cannot wait for signals")
 	}
 	if problem := job.ValidateName(w.Signal); problem != "" {
 		return nil, at.steps.failJob(ctx, name, "the signal name %.100q %s", w.Signal, problem)

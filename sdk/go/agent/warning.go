@@ -28,9 +28,8 @@ func (w *pendingWarning) addTo(r *wire.Result) {
 	}
 }
 
-func (at *attempt) setWarning(text string)      { at.warning.text.Store(&text) }
-func (at *localAttempt) setWarning(text string) { at.warning.text.Store(&text) }
-func (*activeCall) setWarning(string)           {}
+func (at *attempt) setWarning(text string) { at.warning.text.Store(&text) }
+func (*activeCall) setWarning(string)      {}
 
 // discardResult replaces a return value that failed to encode with a warning.
 func discardResult(r *wire.Result, err error) {

@@ -272,8 +272,6 @@ export interface components {
             version?: number;
         };
         ScheduleDefinition: {
-            /** @description The ID of an agent that runs the schedule locally. The agent stores the schedule on disk, executes its ticks even while disconnected, and reports them afterward. This field cannot be changed later. */
-            agent?: string;
             /** @description How to handle ticks that could not fire on time. You can pass just the policy name as a string. */
             catchUp?: ("last" | "none" | "all") | components["schemas"]["CatchUpConfig"];
             /** @description A human-readable description. */
@@ -324,8 +322,6 @@ export interface components {
             workflow?: string;
         };
         SchedulePreviewRequest: {
-            /** @description The ID of an agent that runs the schedule locally. The agent stores the schedule on disk, executes its ticks even while disconnected, and reports them afterward. This field cannot be changed later. */
-            agent?: string;
             /** @description How to handle ticks that could not fire on time. You can pass just the policy name as a string. */
             catchUp?: ("last" | "none" | "all") | components["schemas"]["CatchUpConfig"];
             /** @description A human-readable description. */
@@ -749,7 +745,6 @@ export const fieldKinds: Record<string, Record<string, string>> = {
         "version": "json"
     },
     "ScheduleDefinition": {
-        "agent": "json",
         "catchUp": "CatchUpConfig",
         "description": "json",
         "end": "json",
@@ -765,7 +760,6 @@ export const fieldKinds: Record<string, Record<string, string>> = {
         "workflow": "json"
     },
     "SchedulePreviewRequest": {
-        "agent": "json",
         "catchUp": "CatchUpConfig",
         "description": "json",
         "end": "json",
@@ -866,7 +860,6 @@ export const fieldKinds: Record<string, Record<string, string>> = {
 
 /** The fields of a stored schedule that are not part of its definition. */
 export const scheduleStatusFields: ReadonlySet<string> = new Set([
-    "agentRevision",
     "anchor",
     "command",
     "createdAt",

@@ -2158,13 +2158,6 @@ export interface components {
             step: string;
         };
         Schedule: {
-            /** @description The ID of the agent that runs the schedule. Setting this field makes the schedule a local schedule. The agent stores the schedule on its disk, runs the ticks even while offline, and reports them afterward. This field cannot be changed. */
-            agent?: string;
-            /**
-             * Format: int64
-             * @description The latest revision that the agent is known to have. Omitted until the agent has received the schedule.
-             */
-            agentRevision?: number;
             /**
              * Format: date-time
              * @description The time from which intervals are measured.
@@ -2195,7 +2188,7 @@ export interface components {
             expressions: string[];
             /** @description True if the schedule has failed since its last success, has missed its latest tick, or is overdue, hung or blocked. */
             failing?: boolean;
-            /** @description The agent of a local schedule, or the host label, agent ID or agent name that the job template requires. Omitted if the schedule is not tied to one host. */
+            /** @description The host label, agent ID or agent name that the job template requires. Omitted if the schedule is not tied to one host. */
             host?: string;
             /**
              * Format: int64
@@ -2244,7 +2237,7 @@ export interface components {
             openJobs?: ID[];
             /** @description How the schedule's jobs or runs have ended. Omitted until the first tick or manual run. */
             outcomes?: components["schemas"]["ScheduleOutcomes"];
-            /** @description Whether a tick should have been recorded by now, for example by the agent of a local schedule. The health report gives the cause. */
+            /** @description Whether a tick should have been recorded by now. The health report gives the cause. */
             overdue?: boolean;
             /**
              * @description The policy for a tick that is due while earlier jobs of the schedule are unfinished.
@@ -2827,7 +2820,7 @@ export interface components {
             skipped: number;
             /**
              * Format: int64
-             * @description Ticks of a local schedule that the agent may or may not have run.
+             * @description Ticks that may have run between a backup and its restore.
              */
             unknown?: number;
         };

@@ -150,9 +150,6 @@ class RunRequest(TypedDict, total=False):
 
 
 class ScheduleDefinition(TypedDict, total=False):
-    agent: str
-    """The ID of an agent that runs the schedule locally. The agent stores the schedule on disk, executes
-    its ticks even while disconnected, and reports them afterward. This field cannot be changed later."""
     catch_up: CatchUpConfig
     """How to handle ticks that could not fire on time. You can pass just the policy name as a string."""
     description: str

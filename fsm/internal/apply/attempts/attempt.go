@@ -229,7 +229,7 @@ func (a *attemptApplier) applyOutcome(old *model.Job, c *command.FinishAttempt, 
 	a.jobs.AssignErrorGroup(j, c.ErrorPattern)
 	a.jobs.Results.RecordAttempt(old, j, c)
 	a.jobs.Store(old, j)
-	e := a.Events.EmitAttempt(FinishEventType(c.Outcome, next), j)
+	e := a.Events.EmitAttempt(finishEventType(c.Outcome, next), j)
 	if c.Error != nil {
 		e.Detail = record.TruncateEventDetail(fact.OfFailure(c.Error))
 	}
@@ -279,10 +279,10 @@ func (a *attemptApplier) closeAttempt(j *model.Job, c *command.FinishAttempt) {
 	last.Error = c.Error
 	last.OutputBytes = c.OutputBytes
 	a.history.RecordAttempt(j, len(j.Attempts)-1)
-	ShortenOldErrors(j.Attempts)
+	shortenOldErrors(j.Attempts)
 
 	if !c.AwaitedSlot {
-		IncrementOutcomeCounter(j, c.Outcome)
+		incrementOutcomeCounter(j, c.Outcome)
 	}
 }
 
@@ -290,12 +290,12 @@ func (a *attemptApplier) closeAttempt(j *model.Job, c *command.FinishAttempt) {
 // are shortened. Otherwise, reading a job with 200 stack traces could use hundreds of megabytes.
 const MaxAttemptsWithFullError = 5
 
-// ShortenOldErrors keeps the latest MaxAttemptsWithFullError errors intact. For each older error,
+// shortenOldErrors keeps the latest MaxAttemptsWithFullError errors intact. For each older error,
 // it removes the stack trace and truncates the message.
 //
 // It modifies the slice in place, so the caller must own the slice. The errors themselves may be
 // shared with other slices, because each error is copied before it is changed.
-func ShortenOldErrors(attempts []job.Attempt) {
+func shortenOldErrors(attempts []job.Attempt) {
 	newer := 0
 	for i := range slices.Backward(attempts) {
 		f := attempts[i].Error
@@ -312,9 +312,9 @@ func ShortenOldErrors(attempts []job.Attempt) {
 	}
 }
 
-// IncrementOutcomeCounter counts the outcome of an attempt in its job. The leader compares Failures with
+// incrementOutcomeCounter counts the outcome of an attempt in its job. The leader compares Failures with
 // max_attempts, Lost with max_lost and Snoozed with max_snoozes.
-func IncrementOutcomeCounter(j *model.Job, o job.Outcome) {
+func incrementOutcomeCounter(j *model.Job, o job.Outcome) {
 	switch o {
 	case job.OutcomeFailed, job.OutcomeTimedOut:
 		j.Failures++
@@ -368,9 +368,9 @@ func setResultOrError(j *model.Job, c *command.FinishAttempt) {
 	}
 }
 
-// FinishEventType returns the event type for an attempt that finished with outcome o and left its
+// finishEventType returns the event type for an attempt that finished with outcome o and left its
 // job in state next.
-func FinishEventType(o job.Outcome, next job.State) job.EventType {
+func finishEventType(o job.Outcome, next job.State) job.EventType {
 	switch next {
 	case job.Completed:
 		return job.JobCompleted

@@ -20,7 +20,6 @@ func TestSmallCommandsCountAtExpandedSize(t *testing.T) {
 	spec := model.ScheduleSpec{Expressions: []string{"* * * * *"}, Template: model.Template{Spec: machinetest.SubmitCommand(func(s *model.Spec) { s.Payload = text }).Spec}}
 	model.NormalizeScheduleSpec(&spec)
 	h.MustApply(&command.SetSchedule{Name: "s", Spec: spec})
-	fired := command.LocalTick{Attempts: make([]job.Attempt, 1)}
 	for name, c := range map[string]struct {
 		command command.Command
 		copies  int // expected copies of the payload
@@ -30,7 +29,6 @@ func TestSmallCommandsCountAtExpandedSize(t *testing.T) {
 		"run now":          {&command.TriggerSchedule{Schedule: "s"}, 1},
 		"backfill":         {&command.TriggerSchedule{Schedule: "s", BackfillTimes: make([]job.Time, 5)}, 5},
 		"backfill of runs": {&command.TriggerSchedule{Schedule: "s", BackfillTimes: make([]job.Time, 5), RunSpec: &model.RunSpec{Input: text}}, 5},
-		"local ticks":      {&command.ReportTicks{Schedule: "s", Ticks: []command.LocalTick{fired, {}, fired}}, 3},
 		"retry":            {&command.RetryDeadLetters{Jobs: make([]job.ID, 4), NewPayload: text}, 4},
 	} {
 		if _, got := h.Machine.ItemsFittingInEntry([]command.Item{{Command: c.command}}, jobs.MaxRelatedBytes); got/size != c.copies {

@@ -19,7 +19,7 @@ import (
 // commandsByBound says why a namespace that is over its quotas cannot keep growing by repeating a
 // command. Being cleanup, a retry or accepted work is not a reason.
 var commandsByBound = map[string]string{
-	"checked against stored_bytes":                   "record_tick trigger_schedule report_ticks signal_job continue_job send_run_message",
+	"checked against stored_bytes":                   "record_tick trigger_schedule signal_job continue_job send_run_message",
 	"limited by the maximum size of an admitted job": "append_log save_checkpoint save_step start_wait end_waits allow_cleanup finish_attempt",
 	"checked against resident_bytes": `pause_queue set_agent set_schedule set_job_type pause_job_type set_retention set_limit
 		pause_limit label_agents change_twin set_secret set_channel set_alert set_resource_owner create_join_token enroll_agent`,
@@ -72,7 +72,7 @@ func TestStoredBytesQuotaRejectsNewInputForExistingWork(t *testing.T) {
 	t.Parallel()
 	h := machinetest.New(t, fsm.Config{})
 	h.MustApply(&command.SetWorkflow{Name: "w", Source: []byte("x")})
-	h.MustApply(&command.SetSchedule{Name: "s", Spec: model.ScheduleSpec{Agent: "edge", Template: model.Template{Spec: machinetest.SubmitCommand(nil).Spec}}})
+	h.MustApply(&command.SetSchedule{Name: "s", Spec: model.ScheduleSpec{Template: model.Template{Spec: machinetest.SubmitCommand(nil).Spec}}})
 	replace := func(payload job.JSON) command.Command {
 		return machinetest.SubmitCommand(func(s *model.Spec) {
 			s.Unique, s.Payload = &model.Unique{By: []string{"queue"}, OnConflict: job.ConflictReplace}, payload
@@ -95,12 +95,10 @@ func TestStoredBytesQuotaRejectsNewInputForExistingWork(t *testing.T) {
 		mustExceedQuota(h, with(tenKilobytes), job.QuotaStoredBytes)
 		h.MustApply(with(job.JSON("1")))
 	}
-	s := scheduleRow(h, "s")
 	retry := &command.SendRunMessage{Run: run, Message: model.RunMessage{Kind: model.RunRetry}}
 	for _, c := range []command.Command{
 		retry,
 		&command.RetryDeadLetters{Jobs: []job.ID{dead}, NewPayload: tenKilobytes},
-		&command.ReportTicks{Schedule: "s", ScheduleID: s.ID, Agent: "edge", Ticks: []command.LocalTick{machinetest.ExecutedTick(s.TickCursor, s.TickCursor+1, job.Completed)}},
 	} {
 		mustExceedQuota(h, c, job.QuotaStoredBytes)
 	}

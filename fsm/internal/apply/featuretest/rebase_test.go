@@ -97,29 +97,18 @@ func TestTwinMustBeConfirmedAfterHistoryLoss(t *testing.T) {
 	})
 }
 
-func dailySchedule(name, agent string) *command.SetSchedule {
-	c := &command.SetSchedule{Name: name, TickCursor: 10, Spec: model.ScheduleSpec{Expressions: []string{"@daily"}, Agent: agent}}
+func dailySchedule(name string) *command.SetSchedule {
+	c := &command.SetSchedule{Name: name, TickCursor: 10, Spec: model.ScheduleSpec{Expressions: []string{"@daily"}}}
 	c.Spec.Template.Type = "t"
 	model.NormalizeScheduleSpec(&c.Spec)
 	return c
-}
-
-func TestLocalScheduleMustBeConfirmedAfterHistoryLoss(t *testing.T) {
-	afterHistoryLoss(t, func(h *machinetest.Harness) { h.MustApply(dailySchedule("s", "edge")) }, func(t *testing.T, h *machinetest.Harness) {
-		for _, rev := range []uint64{100, testCounterBase} { // revision 100 was lost
-			h.MustApply(&command.ReportTicks{Schedule: "s", ScheduleID: scheduleRow(h, "s").ID, Agent: "edge", AgentRev: rev})
-			if s := scheduleRow(h, "s"); (s.AgentRev == s.Rev) != (rev == testCounterBase) {
-				t.Errorf("after the agent reported revision %d: got agent revision %d and revision %d", rev, s.AgentRev, s.Rev)
-			}
-		}
-	})
 }
 
 func TestForeignRestoreRaisesRevisions(t *testing.T) {
 	t.Parallel()
 	source := machinetest.New(t, fsm.Config{})
 	source.MustApply(&command.InitCluster{ClusterID: "source"})
-	source.MustApply(dailySchedule("s", ""))
+	source.MustApply(dailySchedule("s"))
 	source.MustApply(&command.SetJobType{Name: "t"})
 	source.MustApply(&command.SetLimit{Limit: model.Limit{Key: "k", Concurrency: 1}})
 	source.MustApply(&command.SetSettings{Set: []model.SettingValue{{Name: "lease", Value: int64(job.Minute)}}})

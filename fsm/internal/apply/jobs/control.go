@@ -208,7 +208,7 @@ func (a *Controller) checkRetry(j *model.Job) *job.Error {
 		return errCannotRetryStepJob(j)
 	}
 	if j.UnvalidatedInput {
-		return errCannotRetryUnvalidatedJob(j)
+		return fact.RetryOfRejectedHandler.Reject(j.ID, j.FailureOf.ID)
 	}
 	if other := a.dedup.jobBlockingRetry(j); other != 0 {
 		return a.dedup.ErrUniqueKeyInUse(other, fact.BlocksRetry.Text(j.ID))
@@ -426,12 +426,4 @@ func errCannotRetryStepJob(j *model.Job) *job.Error {
 // errCannotRetryChild rejects a retry of a finished child, whose parent has already recorded its outcome.
 func errCannotRetryChild(j *model.Job) *job.Error {
 	return fact.RetryOfChild.Reject(j.ID, j.Parent.Job, j.Parent.Root)
-}
-
-// errCannotRetryUnvalidatedJob rejects a retry of a job whose input did not pass admission. See job.Job.UnvalidatedInput.
-func errCannotRetryUnvalidatedJob(j *model.Job) *job.Error {
-	if j.FailureOf != nil {
-		return fact.RetryOfRejectedHandler.Reject(j.ID, j.FailureOf.ID)
-	}
-	return fact.RetryOfUnvalidatedJob.Reject(j.ID, j.Schedule)
 }

@@ -17,9 +17,8 @@ type ClusterApplier struct {
 	settingsTable entry.Table[model.SettingsRow]
 	settingsRow   func() *model.SettingsRow
 
-	schedules *schedules.Applier
-	ticks     *schedules.TickApplier
-	twins     *agents.TwinApplier
+	ticks *schedules.TickApplier
+	twins *agents.TwinApplier
 
 	meta *entry.Meta
 }
@@ -88,7 +87,6 @@ func (a *ClusterApplier) rebaseAfterRecovery(c *command.InitCluster) {
 	a.meta.LastIssuedID = max(a.meta.LastIssuedID, job.ID(a.Index)) // see maxRestorableID
 	a.meta.FeedTrimmedIndex = a.Index
 	a.twins.RebaseTwins()
-	a.schedules.RebaseLocalSchedules()
 	next := new(*a.settingsRow())
 	next.RestoreIndex = a.Index
 	next.AddFormerClusterID(c.PreviousClusterID)

@@ -54,7 +54,6 @@ func New(ctx *entry.Context, t *tables.Set, meta *entry.Meta, stores *store.Comp
 		Context:       ctx,
 		settingsTable: t.Settings,
 		settingsRow:   t.SettingsRow,
-		schedules:     scheduleRules.Schedules,
 		ticks:         scheduleRules.Ticks,
 		twins:         agentRules.Twins,
 		meta:          meta,

@@ -53,17 +53,6 @@ func New(ctx *entry.Context, t *tables.Set, stores *store.Components, jobRules *
 		schedules:    schedules,
 	}
 	schedules.afterEdit = ticks.rerouteJobs
-	localTicks := &localTickApplier{
-		Context:      ctx,
-		scheduleRows: t.Schedules,
-		history:      stores.History,
-		jobs:         stores.Jobs,
-		quotas:       stores.Quotas,
-		logs:         jobRules.Logs,
-		outcomes:     outcomes,
-		schedules:    schedules,
-		ticks:        ticks,
-	}
 	return &Components{
 		Schedules: schedules,
 		Ticks:     ticks,
@@ -71,7 +60,6 @@ func New(ctx *entry.Context, t *tables.Set, stores *store.Components, jobRules *
 		Handlers: slices.Concat(
 			schedules.commands(),
 			ticks.commands(),
-			localTicks.commands(),
 		),
 	}
 }

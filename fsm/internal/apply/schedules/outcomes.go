@@ -34,14 +34,10 @@ func (a *outcomeRecorder) recordJobResult(s *model.Schedule, j *model.Job) {
 	r := job.ScheduleResult{State: j.State.String(), PlannedAt: cmp.Or(j.Tick, j.CreatedAt), FinishedAt: a.LeaderClock, Job: j.ID, Manual: j.Tick == 0}
 	r.Warning = j.Warning != ""
 	if n := len(j.Attempts); n > 0 {
-		last := &j.Attempts[n-1]
 		r.Duration = j.RunTime(n - 1)
 		recordDuration(s, r)
 		if j.UsesSteps() { // show the elapsed time, but do not judge the schedule's health by its waits
 			r.Duration = max(0, j.FinishedAt.Sub(j.CreatedAt))
-		}
-		if s.Agent != "" { // the agent may report the job long after it ran
-			r.FinishedAt = min(r.FinishedAt, last.FinishedAt)
 		}
 	}
 	var message string

@@ -23,9 +23,8 @@ func (a *TickApplier) templateRoute(s *model.Schedule) route {
 // untouched job with a new job for the same tick. The old route may have no agent, and its
 // jobs would then block the schedule forever. If it cannot replace all of them, it changes nothing.
 func (a *TickApplier) rerouteJobs(old, next *model.Schedule) {
-	dispatchesJobs := next.Workflow == "" && next.Agent == ""
 	from := a.templateRoute(old)
-	if !dispatchesJobs || next.Overlap == job.OverlapAllow || from == a.templateRoute(next) {
+	if next.Workflow != "" || next.Overlap == job.OverlapAllow || from == a.templateRoute(next) {
 		return
 	}
 	outdated := a.untouchedJobs(next, from)

@@ -1,8 +1,6 @@
 package schedules
 
 import (
-	"slices"
-
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
@@ -55,9 +53,6 @@ func errScheduleRevision(s *model.Schedule) *job.Error {
 // setSchedule creates a schedule or replaces its definition.
 func (a *Applier) setSchedule(c *command.SetSchedule, r *command.Result) *job.Error {
 	old := a.rows.Row(a.NamespacedKey(c.Name))
-	if err := a.checkLocalSchedule(old, c); err != nil {
-		return err
-	}
 	var next *model.Schedule
 	if old == nil {
 		if c.ExpectedRev != 0 {
@@ -82,17 +77,12 @@ func (a *Applier) setSchedule(c *command.SetSchedule, r *command.Result) *job.Er
 	next.ScheduleSpec = c.Spec
 	a.outcomes.adjustOutcomesForEdit(old, next)
 	next.UpdatedBy = a.Actor
-	next.FormerTypes = formerTypes(old, &c.Spec)
 	next.Rev = a.Index
 	next.UpdatedAt = a.Now
 	if next.Queued != 0 {
 		next.QueuedRun = c.QueuedRunSpec // a queued tick uses the new definition
 	}
-	switch {
-	case c.TickCursor == 0:
-	case old != nil && old.Agent != "":
-		a.editLocalTimes(next, c)
-	default:
+	if c.TickCursor != 0 {
 		if old != nil && old.Next > old.TickCursor && old.Next <= c.TickCursor {
 			a.recordSupersededTicks(old, next)
 		}
@@ -145,50 +135,4 @@ func (a *Applier) deleteSchedule(c *command.DeleteSchedule) *job.Error {
 	a.owners.Remove("schedule", a.Namespace, c.Name)
 	a.Events.Emit(job.ScheduleDeleted, old.Key(), "")
 	return nil
-}
-
-// checkLocalSchedule rejects a definition that would move an existing schedule to a different
-// agent. It also rejects a new schedule if its agent already has the maximum number of local
-// schedules. For a new schedule, old is nil.
-func (a *Applier) checkLocalSchedule(old *model.Schedule, c *command.SetSchedule) *job.Error {
-	if old != nil && old.Agent != c.Spec.Agent {
-		return fact.ScheduleAgentImmutable.Reject(c.Name)
-	}
-	if old != nil || c.Spec.Agent == "" {
-		return nil
-	}
-	n := entry.CountWhere(a.rows.TableOf, func(s *model.Schedule) bool { return s.Agent == c.Spec.Agent && s.Namespace == a.Namespace })
-	if n >= job.MaxLocalSchedules {
-		return fact.TooManyLocalSchedules.Reject(c.Spec.Agent, n)
-	}
-	return nil
-}
-
-// editLocalTimes records that a local schedule's tick times changed. It leaves TickCursor unchanged,
-// because the agent may still report ticks of the old definition.
-func (a *Applier) editLocalTimes(s *model.Schedule, c *command.SetSchedule) {
-	unconfirmed := s.UnconfirmedTick
-	if s.AgentRev < a.Settings.RestoreIndex { // the agent has not confirmed the restored times
-		unconfirmed = s.Next
-	}
-	s.Next = c.NextTickAt
-	if unconfirmed != 0 && unconfirmed <= c.TickCursor { // the agent will never receive those times, so it cannot report their ticks
-		a.outcomes.recordUnfiredTicks(s, model.Tick{
-			Planned: unconfirmed, Count: 1, CountIsLowerBound: true, Action: job.TickChanged,
-			Reason: fact.TicksUnconfirmed.Text(),
-		})
-	}
-	s.TimesEditedAt = c.TickCursor
-	s.UnconfirmedTick = c.NextTickAt
-}
-
-// RebaseLocalSchedules is like RebaseTwins, for the revisions of local schedules.
-func (a *Applier) RebaseLocalSchedules() {
-	for _, old := range slices.Collect(a.rows.RowsFrom("")) {
-		if old.Agent != "" {
-			next := new(*old)
-			next.Rev = a.Index
-			a.rows.Put(next.Key(), next)
-		}
-	}
 }

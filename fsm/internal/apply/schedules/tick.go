@@ -184,7 +184,7 @@ func (a *TickApplier) FireQueuedTicks() {
 // EndClusterPause updates every schedule when the cluster's pause ends.
 func (a *TickApplier) EndClusterPause() {
 	for _, old := range slices.Collect(a.scheduleRows.RowsFrom("")) {
-		s := old.AfterClusterPause(a.LeaderClock)
+		s := new(*old)
 		s.Rev = a.Index
 		s.UpdatedAt = a.Now
 		if s.Queued != 0 && s.Queued <= s.UnknownThrough {
@@ -278,16 +278,11 @@ func (a *TickApplier) insertScheduledJob(s *model.Schedule, planned job.Time, re
 	return j.ID
 }
 
-// newScheduledJob returns a new job for a schedule without storing it. If the schedule is local to
-// an agent, the job is pinned to that agent. The job then runs there even if it is triggered
-// manually or retried.
+// newScheduledJob returns a new job for a schedule without storing it.
 func (a *TickApplier) newScheduledJob(s *model.Schedule, planned job.Time, requestedBy string) *model.Job {
 	j := a.jobs.NewFromTemplate(s.Namespace, &s.Template, s.ResponsibleIdentity())
 	j.Schedule = s.Name
 	j.Tick = planned
-	if s.Agent != "" {
-		j.Requires = "id=" + s.Agent
-	}
 	a.audit.RecordScheduledJob(j, s, requestedBy)
 	return j
 }

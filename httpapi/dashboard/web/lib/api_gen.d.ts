@@ -4768,13 +4768,6 @@ export interface components {
             step: string;
         };
         Schedule: {
-            /** @description The ID of the agent that runs the schedule. Setting this field makes the schedule a local schedule. The agent stores the schedule on its disk, runs the ticks even while offline, and reports them afterward. This field cannot be changed. */
-            agent?: string;
-            /**
-             * Format: int64
-             * @description The latest revision that the agent is known to have. Omitted until the agent has received the schedule.
-             */
-            agent_revision?: number;
             /**
              * Format: date-time
              * @description The time from which intervals are measured.
@@ -4805,7 +4798,7 @@ export interface components {
             expressions: string[];
             /** @description True if the schedule has failed since its last success, has missed its latest tick, or is overdue, hung or blocked. */
             failing?: boolean;
-            /** @description The agent of a local schedule, or the host label, agent ID or agent name that the job template requires. Omitted if the schedule is not tied to one host. */
+            /** @description The host label, agent ID or agent name that the job template requires. Omitted if the schedule is not tied to one host. */
             host?: string;
             /**
              * Format: int64
@@ -4854,7 +4847,7 @@ export interface components {
             open_jobs?: number[];
             /** @description How the schedule's jobs or runs have ended. Omitted until the first tick or manual run. */
             outcomes?: components["schemas"]["ScheduleOutcomes"];
-            /** @description Whether a tick should have been recorded by now, for example by the agent of a local schedule. The health report gives the cause. */
+            /** @description Whether a tick should have been recorded by now. The health report gives the cause. */
             overdue?: boolean;
             /**
              * @description The policy for a tick that is due while earlier jobs of the schedule are unfinished.
@@ -4929,8 +4922,6 @@ export interface components {
             workflow?: string;
         };
         ScheduleDefinition: {
-            /** @description The ID of an agent that runs the schedule locally. The agent stores the schedule on disk, executes its ticks even while disconnected, and reports them afterward. This field cannot be changed later. */
-            agent?: string;
             /** @description How to handle ticks that could not fire on time. You can pass just the policy name as a string. */
             catch_up?: components["schemas"]["CatchUpConfig"];
             /** @description A human-readable description. */
@@ -4981,8 +4972,6 @@ export interface components {
             workflow?: string;
         };
         ScheduleDefinitionPatch: {
-            /** @description The ID of an agent that runs the schedule locally. The agent stores the schedule on disk, executes its ticks even while disconnected, and reports them afterward. This field cannot be changed later. */
-            agent?: string | null;
             /** @description How to handle ticks that could not fire on time. You can pass just the policy name as a string. */
             catch_up?: components["schemas"]["CatchUpConfigPatch"] | null;
             /** @description A human-readable description. */
@@ -5113,8 +5102,6 @@ export interface components {
             warnings: string[];
         };
         SchedulePreviewRequest: {
-            /** @description The ID of an agent that runs the schedule locally. The agent stores the schedule on disk, executes its ticks even while disconnected, and reports them afterward. This field cannot be changed later. */
-            agent?: string;
             /** @description How to handle ticks that could not fire on time. You can pass just the policy name as a string. */
             catch_up?: components["schemas"]["CatchUpConfig"];
             /** @description A human-readable description. */
@@ -6171,7 +6158,7 @@ export interface components {
             skipped: number;
             /**
              * Format: int64
-             * @description Ticks of a local schedule that the agent may or may not have run.
+             * @description Ticks that may have run between a backup and its restore.
              */
             unknown?: number;
         };

@@ -32,11 +32,10 @@ function commandOf(template) {
  * @param {object} props
  * @param {Template | undefined} props.value
  * @param {Template | undefined} props.saved  The template before any edits.
- * @param {boolean} props.local  Whether the schedule already belongs to one agent.
  * @param {import("../lib/form.js").Errors} props.errors
  * @param {(value: object) => void} props.onChange
  */
-export function CommandFields({ value, saved, local, errors, onChange }) {
+export function CommandFields({ value, saved, errors, onChange }) {
   const { payload, shell, line } = commandOf(value);
   const before = commandOf(saved);
   const setLine = (text = "") => {
@@ -60,15 +59,12 @@ export function CommandFields({ value, saved, local, errors, onChange }) {
       value=${line}
       onChange=${setLine}
     />
-    ${
-      !local &&
-      html`<${SchemaField}
-        schema=${{ type: "string", description: prefix && "The host label of the agent that runs the command. Leave it empty for any agent." }}
-        name=${prefix ? "Host" : "Agent selector"}
-        pointer="/template/requires"
-        errors=${errors}
-        value=${requires.slice(prefix.length)}
-        onChange=${(/** @type {string | undefined} */ text) => onChange({ ...value, requires: text && prefix + text })}
-      />`
-    }`;
+    <${SchemaField}
+      schema=${{ type: "string", description: prefix && "The host label of the agent that runs the command. Leave it empty for any agent." }}
+      name=${prefix ? "Host" : "Agent selector"}
+      pointer="/template/requires"
+      errors=${errors}
+      value=${requires.slice(prefix.length)}
+      onChange=${(/** @type {string | undefined} */ text) => onChange({ ...value, requires: text && prefix + text })}
+    />`;
 }

@@ -118,7 +118,7 @@ function Form({ name, body: before, revision, schemas }) {
           <div class="tabs" role="group" aria-label="Schedule target">
             ${["Command", "Job", "Workflow"].map((t) => html`<button type="button" aria-pressed=${t === target} onClick=${() => setTarget(t)}>${t}</button>`)}
           </div>
-          ${target === "Command" && html`<${CommandFields} value=${template} saved=${before.template} local=${!!body.agent} errors=${errors} onChange=${set("template")} />`}
+          ${target === "Command" && html`<${CommandFields} value=${template} saved=${before.template} errors=${errors} onChange=${set("template")} />`}
           ${
             runs
               ? html`<${SchemaField}

@@ -159,8 +159,7 @@ function ScheduleActions({ schedule: s }) {
   const pause = request("POST", path("/v1/schedules/{name}/pause", s.name));
   const resume = request("POST", path("/v1/schedules/{name}/resume", s.name));
   const target = { workflow: s.workflow, queue: s.template?.queue ?? "default", type: s.template?.type };
-  // A local schedule runs regardless of its queue, so a role that is narrowed to queues cannot start it.
-  const start = { ...target, ...(s.agent && { queue: "" }), secrets: s.template?.secrets };
+  const start = { ...target, secrets: s.template?.secrets };
   const unavailable = s.rejection;
   return html`<${Actions}
     on=${target}

@@ -1356,13 +1356,6 @@ class RunWarning(Record):
 
 
 class Schedule(Record):
-    agent: str | None
-    """The ID of the agent that runs the schedule. Setting this field makes the schedule a local schedule.
-    The agent stores the schedule on its disk, runs the ticks even while offline, and reports them
-    afterward. This field cannot be changed."""
-    agent_revision: int | None
-    """The latest revision that the agent is known to have. Omitted until the agent has received the
-    schedule."""
     anchor: datetime
     """The time from which intervals are measured."""
     catch_up: CatchUp
@@ -1385,8 +1378,8 @@ class Schedule(Record):
     """True if the schedule has failed since its last success, has missed its latest tick, or is overdue,
     hung or blocked."""
     host: str | None
-    """The agent of a local schedule, or the host label, agent ID or agent name that the job template
-    requires. Omitted if the schedule is not tied to one host."""
+    """The host label, agent ID or agent name that the job template requires. Omitted if the schedule is not
+    tied to one host."""
     id: int
     """The schedule's ID. IDs increase in creation order."""
     input: Any
@@ -1414,8 +1407,7 @@ class Schedule(Record):
     outcomes: ScheduleOutcomes | None
     """How the schedule's jobs or runs have ended. Omitted until the first tick or manual run."""
     overdue: bool
-    """Whether a tick should have been recorded by now, for example by the agent of a local schedule. The
-    health report gives the cause."""
+    """Whether a tick should have been recorded by now. The health report gives the cause."""
     overlap: Literal["allow", "skip", "queue_one", "cancel_running"]
     """The policy for a tick that is due while earlier jobs of the schedule are unfinished."""
     pause_reason: str | None
@@ -1800,7 +1792,7 @@ class TickCounts(Record):
     skipped: int
     """Ticks that were skipped because of unfinished jobs or a newer tick."""
     unknown: int | None
-    """Ticks of a local schedule that the agent may or may not have run."""
+    """Ticks that may have run between a backup and its restore."""
 
 
 class TimelineRow(Record):
