@@ -21,8 +21,8 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/overload/disk"
 	"github.com/orrery-io/orrery/internal/shared/atomicfs"
-	"github.com/orrery-io/orrery/internal/shared/wallclock"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
+	"github.com/orrery-io/orrery/internal/wallclock"
 )
 
 // Machine is the part of *fsm.Machine that this package uses; the methods are documented there.

@@ -11,7 +11,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/requestlog"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/shared/atomicfs"
-	"github.com/orrery-io/orrery/internal/shared/wallclock"
+	"github.com/orrery-io/orrery/internal/wallclock"
 )
 
 // Config configures a Machine. Only Dir is required.

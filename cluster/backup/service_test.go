@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/fsm/backupfile"
-	"github.com/orrery-io/orrery/internal/shared/wallclock"
+	"github.com/orrery-io/orrery/internal/wallclock"
 )
 
 func TestScheduleAndRetention(t *testing.T) {

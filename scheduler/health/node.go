@@ -13,7 +13,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
-	"github.com/orrery-io/orrery/internal/shared/wallclock"
+	"github.com/orrery-io/orrery/internal/wallclock"
 )
 
 // StatusMethod is the name of the RPC that [Checker.ServeStatus] handles.

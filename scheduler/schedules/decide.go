@@ -6,9 +6,9 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/due"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/cron"
-	"github.com/orrery-io/orrery/internal/shared/due"
 )
 
 // tickDecider decides what happens to each due tick of one schedule. The result depends only on the

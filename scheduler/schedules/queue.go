@@ -5,10 +5,10 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/due"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/chanutil"
 	"github.com/orrery-io/orrery/internal/shared/cron"
-	"github.com/orrery-io/orrery/internal/shared/due"
 	"github.com/orrery-io/orrery/scheduler/internal/minheap"
 )
 

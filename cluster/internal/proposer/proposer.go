@@ -14,8 +14,8 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
-	"github.com/orrery-io/orrery/internal/shared/wallclock"
 	"github.com/orrery-io/orrery/internal/telemetry/metric"
+	"github.com/orrery-io/orrery/internal/wallclock"
 )
 
 // maxItemBytes limits the size of a single command to protect the log. User-facing limits are

@@ -13,9 +13,9 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/crondialect"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/due"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/cron"
-	"github.com/orrery-io/orrery/internal/shared/due"
 )
 
 // compileCronRule compiles a schedule's cron rule. If the definition is invalid, the error

@@ -164,7 +164,7 @@ func TestNondeterminismIsDetected(t *testing.T) {
 		{"pure package", `import "` + modulePath + `/internal/model"`, ""},
 		{"wording", `import "` + modulePath + `/internal/wording"`, "internal/wording"},
 		{"logging package", `import "` + modulePath + `/internal/telemetry/obs"`, "internal/telemetry/obs"},
-		{"clock package", `import "` + modulePath + `/internal/shared/wallclock"`, "internal/shared/wallclock"},
+		{"clock package", `import "` + modulePath + `/internal/wallclock"`, "internal/wallclock"},
 		{"import allowed only in another file", `import "hash/maphash"`, "hash/maphash"},
 		{"goroutine", `func f() { go f() }`, "goroutine"},
 		{"select", `func f(c chan int) { select { case <-c: default: } }`, "select statement"},
