@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/orrery-io/orrery/internal/shared/chanutil"
@@ -10,8 +11,9 @@ import (
 // maxResumeDelay limits how long dispatch waits for overdue jobs to expire when the cluster resumes.
 const maxResumeDelay = time.Minute
 
-// expiryLoop expires jobs that have not started by their deadline, once the cluster is not paused.
-func (t *leaderTerm) expiryLoop(ctx context.Context) {
+// dueWorkLoop makes delayed jobs ready, and expires jobs that have not started by their deadline. It
+// does neither while the cluster is paused, because a recovered cluster may have stopped on such a change.
+func (t *leaderTerm) dueWorkLoop(ctx context.Context) {
 	if t.gates.clusterPaused { // only this goroutine changes the field
 		for t.scheduler.machine.Settings().Paused {
 			if !chanutil.Wait(ctx, t.settingsChanged) {
@@ -24,7 +26,11 @@ func (t *leaderTerm) expiryLoop(ctx context.Context) {
 			t.gates.recheck()
 		})
 	}
-	t.dueJobProcessor.expiryLoop(ctx)
+
+	var loops sync.WaitGroup
+	loops.Go(func() { t.dueJobProcessor.dueLoop(ctx) })
+	loops.Go(func() { t.dueJobProcessor.expiryLoop(ctx) })
+	loops.Wait()
 }
 
 // expireOverdueJobs expires the jobs whose deadline passed during the pause, so that they do not start.

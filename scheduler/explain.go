@@ -46,6 +46,8 @@ func (r *WaitReason) IsPersistent() bool {
 	}
 }
 
+var clusterPausedReason = WaitReason{Kind: api.ReasonClusterPaused, Text: "the cluster is paused after a restore"}
+
 // maxAgentReasons is the maximum number of unavailable agents that an explanation lists.
 const maxAgentReasons = 10
 
@@ -66,6 +68,9 @@ func (s *Scheduler) Explain(ctx context.Context, id job.ID) ([]WaitReason, error
 	row, err := s.machine.Job(ctx, id)
 	if err == nil && row.State.Active() {
 		return t.explainActiveJob(id), nil
+	}
+	if err == nil && row.State == job.Scheduled && s.machine.Settings().Paused {
+		return []WaitReason{clusterPausedReason}, nil
 	}
 	if err != nil || row.State != job.Pending {
 		return nil, err
@@ -138,7 +143,7 @@ func (ex *waitExplainer) explainGates(g *readyGroup) (reasons []WaitReason) {
 		reasons = append(reasons, WaitReason{Kind: kind, Key: key, Text: subject + " has been paused" + describePause(p), Until: p.Until})
 	}
 	if ex.gates.clusterPaused {
-		reasons = append(reasons, WaitReason{Kind: api.ReasonClusterPaused, Text: "the cluster is paused after a restore"})
+		reasons = append(reasons, clusterPausedReason)
 	}
 	if ex.gates.diskFull {
 		reasons = append(reasons, WaitReason{Kind: api.ReasonDiskFull, Text: "no jobs are dispatched while the cluster's disks are almost full; add space, cancel and delete runs, or delete jobs"})

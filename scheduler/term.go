@@ -148,7 +148,7 @@ func (t *leaderTerm) run(ctx context.Context) error {
 		// Run two dispatch loops, so that new dispatches need not wait for the previous entry to
 		// commit.
 		t.dispatchLoop, t.dispatchLoop,
-		t.timerLoop, t.groupLoader.refillLoop, t.whenFullLoop, t.pruneRatesLoop, t.dueJobProcessor.dueLoop, t.expiryLoop, t.lowerLongestLeaseLoop,
+		t.timerLoop, t.groupLoader.refillLoop, t.whenFullLoop, t.pruneRatesLoop, t.dueWorkLoop, t.lowerLongestLeaseLoop,
 		func(ctx context.Context) { t.placement.selectionLoop(ctx, &t.mu) },
 		t.groupLoader.spillLoop,
 	} {

@@ -42,7 +42,9 @@ func (s *Server) leaderServices(workflows *runs.Service) []leader.Service {
 		{Name: "batches", Lead: batches.New(batches.Config{
 			Machine: s.stateMachine, Propose: s.proposeBackground, DiskFull: s.diskFullFunc(), Log: s.cfg.Log, Registerer: s.metricsRegistry,
 		}).Lead},
-		{Name: "pauses", Lead: pauses.New(pauses.Config{Machine: s.stateMachine, Propose: s.proposeBackground, Log: s.cfg.Log}).Lead},
+		leader.AfterResume(s.stateMachine, leader.Service{Name: "pauses", Lead: pauses.New(pauses.Config{
+			Machine: s.stateMachine, Propose: s.proposeBackground, Log: s.cfg.Log,
+		}).Lead}),
 		{Name: "retention", Lead: s.retention.Lead},
 		leader.AfterResume(s.stateMachine, leader.Service{Name: "runs", Lead: workflows.Lead}),
 		{Name: "detector", Lead: detector.New(detector.Config{Machine: s.stateMachine, Propose: s.proposeBackground, Log: s.cfg.Log}).Lead},

@@ -195,3 +195,28 @@ func TestUnpausedRestoreDoesNotRepeatTicks(t *testing.T) {
 		})
 	}
 }
+
+// TestPausedClusterRunsNoTimers matters after a recovery, where a timer may have proposed the entry
+// that stopped the cluster.
+func TestPausedClusterRunsNoTimers(t *testing.T) {
+	t.Parallel()
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		c, ctx, path := sim.StartStandalone().Client, t.Context(), filepath.Join(t.TempDir(), "backup")
+		delayed := succeeds(c.Submit(ctx, api.Submission{Type: "t", Delay: time.Minute}))(t)
+		mustSucceed(t, c.Queues.PauseUntil(ctx, "held", "", time.Now().Add(time.Minute)))
+		succeeds(c.Cluster.Backup(ctx, path, nil))(t)
+		succeeds(c.Cluster.Restore(ctx, path, client.RestoreOptions{Paused: true}))(t)
+
+		time.Sleep(2 * time.Minute)
+		equal(t, succeeds(c.Jobs.Get(ctx, delayed.ID))(t).State, job.Scheduled)
+		equal(t, succeeds(c.Queues.Get(ctx, "held", false))(t).Paused, true)
+		if text := fmt.Sprint(c.Jobs.Explain(ctx, delayed.ID)); !strings.Contains(text, "cluster is paused") {
+			t.Errorf("the overdue job is explained as %s", text)
+		}
+
+		succeeds(c.Cluster.Resume(ctx, client.ResumeOptions{}))(t)
+		time.Sleep(time.Second)
+		equal(t, succeeds(c.Jobs.Get(ctx, delayed.ID))(t).State, job.Pending)
+		equal(t, succeeds(c.Queues.Get(ctx, "held", false))(t).Paused, false)
+	})
+}
