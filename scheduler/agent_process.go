@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -12,7 +13,7 @@ import (
 
 // An agent ID belongs to one process at a time. Accepting another process ends the previous one's
 // attempts without waiting for their leases, so the leader rejects it while the previous process is
-// connected, or is probably alive and reconnecting.
+// connected, or has attempts and is probably alive and reconnecting.
 
 // waitingProcessTTL is how long a rejected process counts as waiting. The SDKs retry at least every 10 seconds.
 const waitingProcessTTL = 30 * time.Second
@@ -32,9 +33,6 @@ type agentIDClaim struct {
 // reserveAgentID gives the agent's process one base lease in which to reconnect. Reconnecting does not
 // end the reservation, because an agent may abandon several connections during one failover.
 func (t *leaderTerm) reserveAgentID(a *agent) {
-	if a.registrationRejected && len(a.attempts) == 0 {
-		return // the process was never accepted, so its corrected replacement need not wait
-	}
 	a.idClaim.reservedUntil = t.clock.now() + t.settings.Lease.Duration()
 }
 
@@ -66,7 +64,7 @@ func (t *leaderTerm) claimAgentID(env *wire.Envelope, now time.Duration) *wire.E
 	switch {
 	case a.connected():
 		problem = "another process is connected to node " + a.nodeID
-	case now < a.idClaim.reservedUntil:
+	case now < a.idClaim.reservedUntil && t.mayStillRunAttempts(a, env.OpenSessionHello):
 		problem = fmt.Sprintf("an earlier process has %s left to reconnect", (a.idClaim.reservedUntil - now).Round(time.Second))
 	default:
 		a.idClaim = agentIDClaim{}
@@ -79,6 +77,16 @@ func (t *leaderTerm) claimAgentID(env *wire.Envelope, now time.Duration) *wire.E
 	}
 	a.idClaim.contestedUntil = now + waitingProcessTTL
 	return &wire.Error{Code: wire.CodeAgentIDInUse, Message: fmt.Sprintf("agent ID %s is in use: %s; wait for the ID, or give each process its own", a.id, problem)}
+}
+
+// mayStillRunAttempts reports whether the agent's registered process could be running attempts, given
+// another process's hello. If that hello lists the result of one of the attempts, its sender has locked
+// the registered process's outbox, which proves that the registered process has exited.
+func (t *leaderTerm) mayStillRunAttempts(a *agent, hello *wire.Hello) bool {
+	inheritedOutbox := slices.ContainsFunc(hello.UnackedResults, func(result wire.AssignedAttempt) bool {
+		return t.attempts.findOwnedByAgent(a, result.Job, result.Fence) != nil
+	})
+	return len(a.attempts) > 0 && !inheritedOutbox
 }
 
 // ContestedAgentIDs returns the agents whose ID a second process is waiting for, and when each wait

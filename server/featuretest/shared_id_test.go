@@ -145,3 +145,45 @@ func TestKilledAgentResumesUnderItsID(t *testing.T) {
 		equal(t, s.starts.Load(), 2)
 	})
 }
+
+// TestJointRestartKeepsSavedResults restarts a node and its agent together, as a reboot does.
+func TestJointRestartKeepsSavedResults(t *testing.T) {
+	t.Parallel()
+	for name, maxAttempts := range map[string][]int{"idle": nil, "with results": {1, 3}} {
+		t.Run(name, func(t *testing.T) {
+			runClusterTest(t, func(t *testing.T, c clusterTest) {
+				node := c.StartStandalone()
+				cfg := agent.Config{ID: "worker", Slots: 2, Outbox: t.TempDir(), DrainTimeout: time.Second}
+				finish := make(chan struct{})
+				var starts atomic.Int32
+				register := func(a *agent.Agent) {
+					agent.Handle(a, "work", func(context.Context, *agent.Job[any]) (bool, error) {
+						starts.Add(1)
+						<-finish
+						return true, nil
+					})
+				}
+				first := c.StartAgent(cfg, register)
+				var ids []job.ID
+				for _, attempts := range maxAttempts {
+					j := succeeds(node.Client.Submit(t.Context(), api.Submission{Type: "work", MaxAttempts: attempts}))(t)
+					c.awaitJobState(node, j.ID, job.Running)
+					ids = append(ids, j.ID)
+				}
+
+				node.Stop()
+				close(finish)
+				_ = first.Stop() // the results cannot be delivered
+				node.Start()
+				second := c.LaunchAgent(cfg, register)
+				time.Sleep(5 * time.Second)
+
+				equal(t, second.Ready(), true)
+				equal(t, int(starts.Load()), len(ids))
+				for _, id := range ids {
+					equal(t, succeeds(node.Client.Jobs.Get(t.Context(), id))(t).State, job.Completed)
+				}
+			})
+		})
+	}
+}

@@ -51,6 +51,8 @@ services:
       # The agent keeps its key, so it can restart after the join token has expired.
       ORRERY_ID: agent
       ORRERY_KEY_FILE: /var/lib/orrery/agent.key
+      # Keeps the results of jobs that finish while the node is down, as during a reboot.
+      ORRERY_OUTBOX: /var/lib/orrery/outbox
       ORRERY_AGENT_HEALTH_ADDR: 127.0.0.1:7790
     healthcheck:
       test: [CMD, orrery, agent, ready]

@@ -25,7 +25,7 @@
 #
 # To use your own engines, pass all three flags. COMMAND reads the output of `docker save`, and loads it
 # into the cluster. The tests delete their namespaces and containers afterward. You also need docker,
-# docker-compose, kubectl, helm, jq, nginx, haproxy, minio and prometheus on your PATH. The cluster should drop direct
+# docker-compose, kubectl, helm, jq, nginx, haproxy, minio, prometheus and a static busybox on your PATH. The cluster should drop direct
 # connections between pods on port 7700, as in engines.sh. If it does not, set FIREWALL=none.
 # The rebuild scenario needs those connections, so it first runs the command in OPEN_FIREWALL, if any.
 

@@ -81,6 +81,28 @@ check_stop_order() {
 	compose up --wait --wait-timeout 180
 }
 
+# check_joint_restart stops the node and the agent together, as a reboot does, while two commands finish.
+check_joint_restart() {
+	local succeeding failing job
+	step "compose: commands finish while both containers restart"
+	cp "$(command -v busybox)" . # the image has no shell
+	echo 'services: {agent: {environment: {ORRERY_EXEC: "true"}, volumes: ["./busybox:/usr/bin/busybox:ro"]}}' >with-exec.yaml
+	compose --file with-exec.yaml up --wait --wait-timeout 180
+	# Each command prints how often it has started, and finishes once the node is down.
+	# shellcheck disable=SC2016 # the command expands it
+	local script='echo >>"starts-$0"; while busybox nc -w 1 node 7700 </dev/null; do busybox sleep 0.2; done >/dev/null 2>&1
+		busybox wc -l <"starts-$0"; exit "$0"'
+	succeeding=$(compose_admin job submit exec --max-attempts 3 --quiet -- busybox sh -c "$script" 0)
+	failing=$(compose_admin job submit exec --lease 15s --quiet -- busybox sh -c "$script" 3)
+	for job in "$succeeding" "$failing"; do eventually job_matches "$job" '.state == "running"'; done
+
+	compose ps --quiet | xargs -P 2 -n 1 docker stop --time 45 >/dev/null
+	compose ps --all --quiet | xargs -P 2 -n 1 docker start >/dev/null
+	for job in "$succeeding" "$failing"; do eventually job_matches "$job" '.finished_at != null'; done
+	job_matches "$succeeding" '[.attempts[].outcome] == ["completed"] and .result.stdout == "1\n"'
+	job_matches "$failing" '[.attempts[].outcome] == ["failed"] and .error.exit_code == 3'
+}
+
 scenario_compose() {
 	compose_three_nodes
 	compose_single_node
@@ -124,5 +146,6 @@ compose_single_node() {
 	compose up --wait --wait-timeout 180
 	check_jobs compose_admin 1
 	check_stop_order node
+	check_joint_restart
 	compose down --volumes --timeout 0
 }

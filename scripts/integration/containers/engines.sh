@@ -16,7 +16,7 @@
 set -euo pipefail
 
 conda=(kubernetes-{server,node,client}'=1.34' kubernetes-helm=4.2.0 etcd coredns docker-compose jq minio-server prometheus)
-debian=(catatonit conntrack containerd containernetworking-plugins docker.io haproxy iptables nginx runc tini)
+debian=(busybox-static catatonit conntrack containerd containernetworking-plugins docker.io haproxy iptables nginx runc tini)
 mode=--kubernetes
 if [[ ${1-} == --podman || ${1-} == --kubernetes ]]; then mode=$1 && shift; fi
 if [[ $mode == --podman ]]; then

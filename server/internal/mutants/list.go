@@ -438,7 +438,7 @@ func (d *DefinitionCache) since(name model.Key) job.ID {
 	{
 		name: "agent-id-reservation", removedSafeguard: "a second process takes the ID of an agent that has lost its node",
 		testPackage: "./server/featuretest", testNamePrefix: "TestSharedAgentID",
-		sourceEdits: []sourceEdit{{"scheduler/agent_process.go", "case now < a.idClaim.reservedUntil:", "case !MUTATED && now < a.idClaim.reservedUntil:"}},
+		sourceEdits: []sourceEdit{{"scheduler/agent_process.go", "case now < a.idClaim.reservedUntil &&", "case !MUTATED && now < a.idClaim.reservedUntil &&"}},
 	},
 	{
 		name: "rollout-order", removedSafeguard: "a rollout takes a lock on an agent after a newer rollout has",
