@@ -37,7 +37,8 @@ type ExecConfig struct {
 	// not limit the job's log.
 	MaxOutput int
 	// Users lists the users that programs may run as. The first entry is the default. The agent
-	// must run as root to start a program as another user.
+	// must run as root to start a program as another user. Unless the list includes root, the agent
+	// rejects a payload with an image.
 	//
 	// If Users is empty, the default is the agent's own user. An agent that runs as root then lets
 	// a job request any user.
@@ -270,6 +271,11 @@ func (h *execHandler) prepareProcess(ctx context.Context, payload *payloads.Exec
 
 	var parent string
 	if payload.Image != "" {
+		// An image's volumes and devices can replace the supervisor, which the engine starts as root.
+		if forbidsRoot(h.cfg.Users) {
+			return notAllowedError(`"image" can give a job root access, but this agent runs programs only as %s; `+
+				`remove "image", or add root to the agent's --exec-user`, strings.Join(h.cfg.Users, " or "))
+		}
 		p.container, err = newContainer(ctx)
 		if err != nil {
 			return newHandlerError("not_started", "%s", err)

@@ -2,9 +2,13 @@ package builtin
 
 import (
 	"os"
+	"os/user"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/orrery-io/orrery/internal/shared/wire"
+	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
 // These tests use a fake engine. scripts/integration/containers/exec.sh tests Docker and Podman.
@@ -34,6 +38,47 @@ func TestImageWithoutEngine(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
 	o := startDefaultAgent(t).runJob("exec", `{"image":"app:1","argv":["true"]}`)
 	assertFailure(t, o, "not_started", "needs docker or podman")
+}
+
+func TestImageNeedsRootAmongAllowedUsers(t *testing.T) {
+	const payload = `{"image":"app:1","argv":["true"]}`
+	own, err := user.Current()
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, calls := useFakeEngine(t, "exit 1")
+	start := func(users ...string) *fakeNode {
+		return startAgentWithHandlers(t, func(a *agent.Agent) { RegisterExec(a, ExecConfig{Users: users}) })
+	}
+
+	name := own.Username
+	if own.Uid == "0" {
+		name = "nobody"
+	}
+	n := start(name)
+	o := n.runJob("exec", payload)
+	assertFailure(t, o, "not_allowed", "add root to the agent's --exec-user")
+	if o.Error != nil && !o.Error.Permanent {
+		t.Error("the error is not permanent")
+	}
+
+	n.toAgent <- wire.Message{Call: &wire.Call{CallID: 1, Type: "exec", Payload: []byte(payload)}}
+	for m := range n.fromAgent {
+		if m.Reply == nil {
+			continue
+		}
+		if e := m.Reply.Error; e == nil || e.Kind != "not_allowed" {
+			t.Errorf("got the error %+v for a call, want not_allowed", e)
+		}
+		break
+	}
+	if calls() != "" {
+		t.Errorf("the engine was run: %s", calls())
+	}
+
+	for _, root := range []string{"root", "0"} {
+		assertFailure(t, start(name, root).runJob("exec", payload), "not_started", "docker failed")
+	}
 }
 
 func TestImageEngineFailures(t *testing.T) {

@@ -61,6 +61,11 @@ func resolveUser(name, group string, allowed []string) (*processUser, error) {
 	return newProcessUser(u, group, len(allowed) > 0)
 }
 
+// forbidsRoot reports whether a list of allowed users excludes root. An empty list allows any user.
+func forbidsRoot(allowed []string) bool {
+	return len(allowed) > 0 && !slices.Contains(allowed, "root") && !slices.Contains(allowed, "0")
+}
+
 // loginAccount returns the user that determines a program's HOME, USER, LOGNAME and default working
 // directory, or nil if the program inherits them. A payload that names a user gets the same values
 // whether or not the agent has to switch to that user.
