@@ -215,7 +215,7 @@ func (h *execHandler) run(ctx context.Context, j *agent.RawJob, payload *payload
 	if err := h.prepareProcess(ctx, payload, &p); err != nil {
 		return nil, err
 	}
-	if err := h.artifacts.copyInputs(ctx, payload.Inputs, p.workdir); err != nil {
+	if err := h.artifacts.copyInputs(ctx, j, payload.Inputs, p.workdir); err != nil {
 		return nil, err
 	}
 	run := h.runOnHost
@@ -420,7 +420,7 @@ func (h *execHandler) buildResult(ctx context.Context, payload *payloads.Exec, p
 		return nil, filesErr
 	}
 	var err error
-	out.Artifacts, err = h.artifacts.uploadOutputs(ctx, payload.Artifacts, p.workdir)
+	out.Artifacts, err = h.artifacts.uploadOutputs(ctx, p.job, payload.Artifacts, p.workdir)
 	if err != nil {
 		return nil, err
 	}

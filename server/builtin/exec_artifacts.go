@@ -107,11 +107,18 @@ func (s *artifactStore) newClient(ctx context.Context) (*client.Client, error) {
 	return client.New(client.Config{Addrs: s.agent.Addrs(), Token: token, HTTP: httpClient, Namespace: s.agent.Namespace(), Insecure: true, IgnoreEnvironment: true})
 }
 
+// logTransferWait returns a function that explains in the job's log why a transfer is delayed.
+func logTransferWait(j *agent.RawJob, verb, name string) func(error) {
+	return func(err error) {
+		j.LogLine("warn", fmt.Sprintf("cannot %s %s; retrying for up to %s: %s", verb, name, job.DurationOf(transferRetryTimeout), err))
+	}
+}
+
 // copyInputs copies the input files into the working directory. The program gets its own copies, so it
 // cannot change the cache.
-func (s *artifactStore) copyInputs(ctx context.Context, inputs map[string]payloads.Input, w *workdir) error {
+func (s *artifactStore) copyInputs(ctx context.Context, j *agent.RawJob, inputs map[string]payloads.Input, w *workdir) error {
 	for name, in := range inputs {
-		src, err := s.open(ctx, in)
+		src, err := s.open(ctx, in, logTransferWait(j, "download", name))
 		if err == nil {
 			err = errors.Join(w.copyFile(name, src), src.Close())
 		}
@@ -132,7 +139,7 @@ func (s *artifactStore) copyInputs(ctx context.Context, inputs map[string]payloa
 }
 
 // open opens the cached copy of an input, and downloads the input first if necessary.
-func (s *artifactStore) open(ctx context.Context, in payloads.Input) (*os.File, error) {
+func (s *artifactStore) open(ctx context.Context, in payloads.Input, onWait func(error)) (*os.File, error) {
 	dir, err := s.cacheDir()
 	if err != nil {
 		return nil, err
@@ -169,7 +176,10 @@ func (s *artifactStore) open(ctx context.Context, in payloads.Input) (*os.File, 
 		return f, nil // another job downloaded it in the meantime
 	}
 	evictOldest(dir, maxCacheBytes)
-	if err := s.download(ctx, in, downloadPath); err != nil {
+	err = retryTransfer(ctx, onWait, func(ctx context.Context, progress func(int64)) error {
+		return s.download(ctx, in, downloadPath, progress)
+	})
+	if err != nil {
 		if errors.Is(err, errTooLarge) || errors.Is(err, syscall.ENOSPC) {
 			_ = os.Remove(downloadPath + download.PartialSuffix)
 		}
@@ -184,11 +194,12 @@ func (s *artifactStore) open(ctx context.Context, in payloads.Input) (*os.File, 
 
 // download writes an input to path. It fails with errTooLarge if the input exceeds its max_size, or if
 // the disk has no space for the program's copy even after the cache is emptied.
-func (s *artifactStore) download(ctx context.Context, in payloads.Input, path string) error {
+func (s *artifactStore) download(ctx context.Context, in payloads.Input, path string, progress func(done int64)) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	dir := filepath.Dir(path)
-	checkSize := func(done, total int64) {
+	onProgress := func(done, total int64) {
+		progress(done)
 		size := max(done, total)
 		fits := func() bool { return size <= s.freeBytes(dir)/2+done/2 }
 		if in.MaxSize > 0 && Size(size) > in.MaxSize {
@@ -201,13 +212,13 @@ func (s *artifactStore) download(ctx context.Context, in payloads.Input, path st
 		}
 	}
 	if in.URL.Parsed != nil {
-		return downloadURL(ctx, s.urlClient, in, path, checkSize)
+		return downloadURL(ctx, s.urlClient, in, path, onProgress)
 	}
 	c, err := s.newClient(ctx)
 	if err != nil {
 		return err
 	}
-	return c.Artifacts.Download(ctx, in.Digest(), path, checkSize)
+	return c.Artifacts.Download(ctx, in.Digest(), path, onProgress)
 }
 
 // openIntact opens a cache file, whose name is the SHA-256 hash of its content. It returns nil if the
@@ -254,7 +265,7 @@ func evictOldest(dir string, maxBytes int64) {
 
 // uploadOutputs uploads the files that the patterns select, and returns their digests by name. If there are
 // no patterns, w may be nil.
-func (s *artifactStore) uploadOutputs(ctx context.Context, patterns []string, w *workdir) (map[string]string, error) {
+func (s *artifactStore) uploadOutputs(ctx context.Context, j *agent.RawJob, patterns []string, w *workdir) (map[string]string, error) {
 	names, err := w.findArtifacts(patterns)
 	if err != nil {
 		return nil, err
@@ -262,7 +273,7 @@ func (s *artifactStore) uploadOutputs(ctx context.Context, patterns []string, w 
 
 	digests := map[string]string{}
 	for _, name := range names {
-		artifact, err := s.uploadOutput(ctx, name, w)
+		artifact, err := s.uploadOutput(ctx, name, w, logTransferWait(j, "upload", name))
 		if err != nil {
 			return nil, err
 		}
@@ -271,7 +282,7 @@ func (s *artifactStore) uploadOutputs(ctx context.Context, patterns []string, w 
 	return digests, nil
 }
 
-func (s *artifactStore) uploadOutput(ctx context.Context, name string, w *workdir) (*api.Artifact, error) {
+func (s *artifactStore) uploadOutput(ctx context.Context, name string, w *workdir, onWait func(error)) (*api.Artifact, error) {
 	f, err := w.root.OpenFile(name, os.O_RDONLY|openNonblockFlag, 0)
 	if err != nil {
 		return nil, newHandlerError("output_file_missing", "cannot read the output file %s: %s", name, unwrapPathError(err))
@@ -281,11 +292,20 @@ func (s *artifactStore) uploadOutput(ctx context.Context, name string, w *workdi
 	if err != nil || !info.Mode().IsRegular() || !w.owns(info) {
 		return nil, newHandlerError("output_file_missing", "the output file %s is not a regular file that the program's user owns; to keep links, put the files in an archive with tar", name)
 	}
+
+	// An artifact is identified by its digest, so a repeated upload stores no second copy.
 	var artifact *api.Artifact
-	c, err := s.newClient(ctx)
-	if err == nil {
-		artifact, err = c.Artifacts.Upload(ctx, f, info.Size(), client.UploadOptions{Name: filepath.Base(name)})
-	}
+	err = retryTransfer(ctx, onWait, func(ctx context.Context, progress func(int64)) error {
+		c, err := s.newClient(ctx)
+		if err != nil {
+			return err
+		}
+		artifact, err = c.Artifacts.Upload(ctx, f, info.Size(), client.UploadOptions{
+			Name:     filepath.Base(name),
+			Progress: func(done, _ int64) { progress(done) },
+		})
+		return err
+	})
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	} else if err != nil {

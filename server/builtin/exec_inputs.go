@@ -2,6 +2,7 @@ package builtin
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -34,6 +35,9 @@ func downloadURL(ctx context.Context, client *http.Client, in payloads.Input, pa
 			req.Header = header
 			req.Header.Set("User-Agent", "orrery")
 			resp, err := client.Do(req)
+			if e, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
+				return nil, fmt.Errorf("%s: %w", redactURL(req.URL), e) // not retryable
+			}
 			if err != nil {
 				return nil, transportError(ctx, req, err)
 			}

@@ -173,7 +173,7 @@ func fetchInput(ctx context.Context, s *artifactStore, path, extraFields string)
 	if err := json.Unmarshal(fmt.Appendf(nil, `{"url":"http://h%s","sha256":"%x"%s}`, path, sha256.Sum256([]byte("data")), extraFields), &in); err != nil {
 		return err
 	}
-	f, err := s.open(ctx, in)
+	f, err := s.open(ctx, in, func(error) {})
 	if err != nil {
 		return err
 	}
@@ -221,7 +221,7 @@ func TestStalledInputDoesNotBlockOtherJobs(t *testing.T) {
 		if err := errors.Join(fetchInput(t.Context(), newTestStore(dir), "/good", ""), <-waiting); err != nil || len(stalled) > 0 {
 			t.Errorf("got %v, want both jobs to get the file before the stalled download ends", err)
 		}
-		if err := <-stalled; err == nil || !strings.Contains(err.Error(), "sent no data for 1m") {
+		if err := <-stalled; err == nil || !strings.Contains(err.Error(), "no progress for 5m") {
 			t.Errorf("got %v, want an idle timeout", err)
 		}
 	})

@@ -28,6 +28,15 @@ const (
 // ErrChecksum is wrapped by the error for content that does not match its digest.
 var ErrChecksum = errors.New("checksum mismatch")
 
+// UnavailableError wraps the last failure of a download that may succeed later.
+type UnavailableError struct{ Err error }
+
+// Error returns the message of the last failure.
+func (e *UnavailableError) Error() string { return e.Err.Error() }
+
+// Unwrap returns the last failure.
+func (e *UnavailableError) Unwrap() error { return e.Err }
+
 // Source describes the content to download.
 type Source struct {
 	// Digest is the expected digest, in the form "sha256:…".
@@ -97,8 +106,11 @@ func (t *transfer) run(ctx context.Context) (err error) {
 			failures, furthest = 0, t.size
 		}
 		failures++
-		if !retryable || failures == maxFailures {
+		if !retryable {
 			return err
+		}
+		if failures == maxFailures {
+			return &UnavailableError{Err: err}
 		}
 		if !ctxutil.Sleep(ctx, firstBackoff<<(failures-1)) {
 			return context.Cause(ctx)
