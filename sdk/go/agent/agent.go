@@ -59,6 +59,8 @@ type Agent struct {
 	runCtx context.Context //nolint:containedctx // queued messages outlive their session
 	// byeSent is set after the bye message has been sent.
 	byeSent atomic.Bool
+	// stopping is set when a shutdown starts.
+	stopping atomic.Bool
 	// tickRequested makes runHeartbeats run its next tick immediately. Its capacity is 1.
 	tickRequested chan struct{}
 
@@ -332,6 +334,7 @@ func (a *Agent) finalizeHandlers(ctx context.Context) error {
 //   - Close is called.
 //   - A node rejects the agent.
 func (a *Agent) drain(rejected <-chan error) error {
+	a.stopping.Store(true)
 	a.executor.startDraining("the agent is stopping")
 	timeout := time.After(a.cfg.DrainTimeout) // fires immediately if DrainTimeout is negative
 	awaited := append(a.callRegistry.handlerDoneChannels(), a.executor.whenNoAttempts())
@@ -370,6 +373,7 @@ func (a *Agent) stopHandlers() {
 // shutdown stops the handlers. If graceful is set, it also sends the last results and a bye
 // message.
 func (a *Agent) shutdown(graceful bool) {
+	a.stopping.Store(true)
 	a.stopHandlers()
 	if !graceful {
 		return
