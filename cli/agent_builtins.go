@@ -65,7 +65,15 @@ func (b *builtinHandlerFlags) addHandlers(ag *agent.Agent, cfg *agent.Config) er
 	builtin.Register(ag)
 	// RegisterUpdate identifies the running executable, so it precedes the calls that may block.
 	if b.selfUpdate.updaterClient != nil {
-		if err := builtin.RegisterUpdate(ag, builtin.UpdateConfig{Key: b.selfUpdate.publicKey, Path: b.selfUpdate.updaterClient.ExecutablePath, Restart: b.selfUpdate.updaterClient.RequestUpdate, Allow: b.httpConfig.Allow, CheckDowngrade: rejectDowngrade}); err != nil {
+		err := builtin.RegisterUpdate(ag, builtin.UpdateConfig{
+			Key:            b.selfUpdate.publicKey,
+			Path:           b.selfUpdate.updaterClient.ExecutablePath,
+			Restart:        b.selfUpdate.updaterClient.RequestUpdate,
+			Allow:          b.httpConfig.Allow,
+			CheckDowngrade: rejectDowngrade,
+			Log:            cfg.Log,
+		})
+		if err != nil {
 			return exit.Usagef("--http-allow: %s", err)
 		}
 	}

@@ -39,13 +39,18 @@ type fakeNode struct {
 // newFakeNode starts a fake node and returns it with its URL.
 func newFakeNode(t testing.TB) (n *fakeNode, url string) {
 	t.Helper()
-	n = &fakeNode{
-		t: t, toAgent: make(chan wire.Message, 100), fromAgent: make(chan wire.Message, 10_000),
-		welcome: wire.Welcome{SessionID: "s", LeaseMillis: 3_600_000, LeaseMarginMillis: 1000, HeartbeatIntervalMillis: 600_000},
-	}
+	n = newUnservedFakeNode(t)
 	server := httptest.NewServer(n)
 	t.Cleanup(server.Close)
 	return n, server.URL
+}
+
+// newUnservedFakeNode returns a fake node that the caller must serve.
+func newUnservedFakeNode(t testing.TB) *fakeNode {
+	return &fakeNode{
+		t: t, toAgent: make(chan wire.Message, 100), fromAgent: make(chan wire.Message, 10_000),
+		welcome: wire.Welcome{SessionID: "s", LeaseMillis: 3_600_000, LeaseMarginMillis: 1000, HeartbeatIntervalMillis: 600_000},
+	}
 }
 
 // handleHeartbeat acknowledges a heartbeat unless ignoreHeartbeats is set.

@@ -1,6 +1,7 @@
 package builtin
 
 import (
+	"cmp"
 	"context"
 	"crypto/ed25519"
 	"crypto/sha256"
@@ -11,6 +12,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"log/slog"
 	"net/http"
 	"os"
 	"sync"
@@ -27,8 +29,8 @@ type UpdateConfig struct {
 	// Key is the public key that verifies the signature of a new version.
 	Key ed25519.PublicKey
 	// Path is the path of the agent's executable. The handler writes the new version to Path +
-	// ".next" and then calls Restart. Restart must shut the agent down gracefully and arrange for
-	// the new version to replace the file at Path.
+	// ".next" and drains the agent. Restart is called when the agent's jobs have finished. It must
+	// shut the agent down gracefully and arrange for the new version to replace the file at Path.
 	//
 	// If a version is rolled back, its executable is kept at Path + ".refused". The handler refuses
 	// to install an identical executable again.
@@ -41,6 +43,8 @@ type UpdateConfig struct {
 	// It is called only after the signature has been verified. If CheckDowngrade is nil, any
 	// version is accepted.
 	CheckDowngrade func(ctx context.Context, path string) error
+	// Log receives messages about a pending restart. It defaults to slog.Default().
+	Log *slog.Logger
 }
 
 const (
@@ -74,6 +78,7 @@ func ParseUpdateKey(text []byte) (ed25519.PublicKey, error) {
 // updateHandler implements the agent.update job type.
 type updateHandler struct {
 	cfg    UpdateConfig
+	agent  *agent.Agent
 	client *http.Client
 
 	mu sync.Mutex
@@ -85,7 +90,7 @@ type updateHandler struct {
 }
 
 // RegisterUpdate adds the "agent.update" handler to the agent. The handler downloads a new version
-// of the agent's executable, verifies its signature and restarts the agent.
+// of the agent's executable, verifies its signature, and restarts the agent once its jobs have finished.
 //
 // The payload is {"url":"https://…"}. Add "allow_downgrade":true to accept an older version. If the
 // payload has no "signature" field, the handler downloads the signature from the same URL with
@@ -98,7 +103,8 @@ func RegisterUpdate(a *agent.Agent, cfg UpdateConfig) error {
 	if err != nil {
 		return err
 	}
-	u := &updateHandler{cfg: cfg, client: newURLClient(dial)}
+	cfg.Log = cmp.Or(cfg.Log, slog.Default())
+	u := &updateHandler{cfg: cfg, agent: a, client: newURLClient(dial)}
 	u.runningSum = fileChecksum(context.Background(), cfg.Path)
 	u.uninstalledSum = fileChecksum(context.Background(), updater.NextVersionPath(cfg.Path))
 	handle(a, "agent.update", u.run)
@@ -107,8 +113,8 @@ func RegisterUpdate(a *agent.Agent, cfg UpdateConfig) error {
 
 type updateResult struct {
 	SHA256 string `json:"sha256"`
-	// Running is true if the agent already runs the requested version. It is false if the agent is
-	// about to restart with that version.
+	// Running is true if the agent already runs the requested version. It is false if the agent
+	// will restart with that version.
 	Running bool `json:"running"`
 }
 
@@ -137,13 +143,30 @@ func (u *updateHandler) run(ctx context.Context, j *agent.RawJob, p *payloads.Up
 	if err := u.checkEarlierUpdate(ctx, r.SHA256); err != nil {
 		return nil, err
 	}
-	if err := u.install(ctx, program, p.AllowDowngrade); err != nil {
+	if err := u.stage(ctx, program, p.AllowDowngrade); err != nil {
 		return nil, err
 	}
+
+	// The wait outlives this attempt, so that the update job does not wait for itself, and its timeout and
+	// lease do not limit the wait. The snoozed job stays pending until the agent accepts jobs again.
+	u.runningSum = ""
+	go u.restartAfterJobs(context.WithoutCancel(ctx))
 	if j.IsCall() {
 		return r, nil
 	}
-	return nil, fmt.Errorf("the agent is restarting with the new version: %w", agent.Snooze(restartRecheckDelay))
+	return nil, fmt.Errorf("the agent restarts with the new version when its jobs have finished: %w", agent.Snooze(restartRecheckDelay))
+}
+
+// restartAfterJobs drains the agent and then requests the restart. Running calls get only the drain timeout
+// of the restart, because an operator cannot cancel another client's call.
+func (u *updateHandler) restartAfterJobs(ctx context.Context) {
+	u.cfg.Log.InfoContext(ctx, "draining for an update; waiting for running jobs to finish")
+	if err := u.agent.Drain(ctx); err != nil {
+		return // an agent that was asked to stop must not start again
+	}
+	if err := u.cfg.Restart(); err != nil {
+		u.cfg.Log.ErrorContext(ctx, "cannot restart for the update; restart the agent manually", "error", err)
+	}
 }
 
 // checkEarlierUpdate returns an error if the last update to the version with this checksum failed.
@@ -160,8 +183,8 @@ func (u *updateHandler) checkEarlierUpdate(ctx context.Context, sum string) erro
 	return nil
 }
 
-// install writes the new version and requests the restart.
-func (u *updateHandler) install(ctx context.Context, program []byte, allowDowngrade bool) error {
+// stage writes the new version to the path from which the restart installs it.
+func (u *updateHandler) stage(ctx context.Context, program []byte, allowDowngrade bool) error {
 	next := updater.NextVersionPath(u.cfg.Path)
 	if err := writeExecutable(next, program); err != nil {
 		return newHandlerError("update", "cannot write the new version: %s; the agent's user needs write access to the executable's directory", err)
@@ -171,10 +194,6 @@ func (u *updateHandler) install(ctx context.Context, program []byte, allowDowngr
 			return errors.Join(agent.Permanent(newHandlerError("older", "%s; set \"allow_downgrade\":true in the payload to install it anyway", err)), os.Remove(next))
 		}
 	}
-	if err := u.cfg.Restart(); err != nil {
-		return newHandlerError("update", "%s", err)
-	}
-	u.runningSum = ""
 	return nil
 }
 

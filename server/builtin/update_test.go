@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -16,6 +17,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/internal/shared/nettest"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
@@ -49,10 +51,11 @@ func TestUpdate(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	restarts := 0
-	n := startAgentWithHandlers(t, func(a *agent.Agent) {
+	restarted := make(chan struct{}, 1)
+	register := func(a *agent.Agent) {
 		if err := RegisterUpdate(a, UpdateConfig{
-			Key: public, Path: path, Restart: func() error { restarts++; return nil },
+			Key: public, Path: path, Restart: func() error { restarted <- struct{}{}; return nil },
+			Log:   slog.New(slog.DiscardHandler),
 			Allow: []string{strings.TrimPrefix(server.URL, "http://")},
 			CheckDowngrade: func(_ context.Context, path string) error {
 				if b, err := os.ReadFile(path); err != nil || string(b) != "v0.5" {
@@ -63,7 +66,8 @@ func TestUpdate(t *testing.T) {
 		}); err != nil {
 			t.Fatal(err)
 		}
-	})
+	}
+	n := startAgentWithHandlers(t, register)
 	update := func(name string) jobOutcome { return n.runJob("agent.update", `{"url":"`+server.URL+`/`+name+`"}`) }
 	assertFailure(t, update("stuck"), "update", "did not install")
 	assertFailure(t, update("forged"), "signature", "does not match this agent's update key")
@@ -75,30 +79,27 @@ func TestUpdate(t *testing.T) {
 	if !decodeResult[updateResult](t, update("v1")).Running {
 		t.Error("the running version was not reported as running")
 	}
-	if _, err := os.Stat(path + ".next"); err == nil || restarts != 0 {
-		t.Errorf("a version was installed unexpectedly (%d restarts)", restarts)
+	if _, err := os.Stat(path + ".next"); err == nil || len(restarted) > 0 {
+		t.Error("a version was installed unexpectedly")
 	}
 	assertFailure(t, update("v0.5"), "older", "is older than 1")
-	if _, err := os.Stat(path + ".next"); err == nil || restarts != 0 {
-		t.Errorf("an older version was installed; %d restarts", restarts)
+	if _, err := os.Stat(path + ".next"); err == nil || len(restarted) > 0 {
+		t.Error("an older version was installed")
 	}
 	// Replacing the file does not change the version that is running.
 	if err := os.WriteFile(path, []byte("v0.5"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if o := n.runJob("agent.update", `{"url":"`+server.URL+`/v0.5","allow_downgrade":true}`); o.Outcome != "snoozed" || restarts != 1 {
-		t.Errorf("the older version was not installed despite allow_downgrade: %s %+v", o.Outcome, o.Error)
+	if o := n.runJob("agent.update", `{"url":"`+server.URL+`/v0.5","allow_downgrade":true}`); o.Outcome != "snoozed" {
+		t.Fatalf("the older version was not installed despite allow_downgrade: %s %+v", o.Outcome, o.Error)
 	}
-	if err := os.WriteFile(path, []byte("v1"), 0o755); err != nil {
-		t.Fatal(err)
+	<-restarted
+
+	n = startAgentWithHandlers(t, register)
+	if o := update("v2"); o.Outcome != "snoozed" {
+		t.Fatalf("got %s %+v, want snoozed", o.Outcome, o.Error)
 	}
-	if o := update("v1"); o.Outcome != "snoozed" {
-		t.Errorf("got %s for the version that is about to be replaced, want snoozed", o.Outcome)
-	}
-	restarts = 0
-	if o := update("v2"); o.Outcome != "snoozed" || restarts != 1 {
-		t.Errorf("got %s %+v; %d restarts", o.Outcome, o.Error, restarts)
-	}
+	<-restarted
 	if b, err := os.ReadFile(path + ".next"); string(b) != "v2" {
 		t.Errorf("got next version %q, error %v; want v2", b, err)
 	}
@@ -133,4 +134,126 @@ func TestUpdateAbandonsStalledDownload(t *testing.T) {
 			t.Errorf("got %v after %s, want an error one minute after the last byte", err, took)
 		}
 	})
+}
+
+// pendingUpdate is an agent that has received an update while it runs a job and a call.
+type pendingUpdate struct {
+	node      *fakeNode
+	finishJob chan struct{}
+	restarted chan struct{}
+	interrupt context.CancelFunc
+	stopped   chan struct{}
+}
+
+func startPendingUpdate(t *testing.T) *pendingUpdate {
+	t.Helper()
+	public, private, err := ed25519.GenerateKey(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	releases := nettest.StartServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body := []byte("v2")
+		if strings.HasSuffix(r.URL.Path, ".sig") {
+			body = ed25519.Sign(private, body)
+		}
+		_, _ = w.Write(body)
+	}))
+
+	n := newUnservedFakeNode(t)
+	server := nettest.StartServer(t, n)
+	log := slog.New(slog.DiscardHandler)
+	a, err := agent.New(agent.Config{Addrs: []string{server.URL}, HTTP: server.Client(), Slots: 4, Log: log})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	ctx, interrupt := context.WithCancel(t.Context())
+	p := &pendingUpdate{
+		node:      n,
+		finishJob: make(chan struct{}),
+		restarted: make(chan struct{}, 1),
+		interrupt: interrupt,
+		stopped:   make(chan struct{}),
+	}
+	u := &updateHandler{agent: a, client: releases.Client(), cfg: UpdateConfig{
+		Key:     public,
+		Path:    filepath.Join(t.TempDir(), "orrery"),
+		Restart: func() error { p.restarted <- struct{}{}; return nil },
+		Log:     log,
+	}}
+	handle(a, "agent.update", u.run)
+	handle(a, "hold", func(ctx context.Context, j *agent.RawJob, _ *struct{}) (any, error) {
+		finish := p.finishJob
+		if j.IsCall() {
+			finish = nil
+		}
+		select {
+		case <-finish:
+			return "done", nil
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
+	})
+	go func() {
+		defer close(p.stopped)
+		_ = a.Run(ctx)
+	}()
+	t.Cleanup(func() { _ = a.Close() })
+	<-n.fromAgent
+
+	n.dispatchJob("hold", `{}`)
+	n.toAgent <- wire.Message{Call: &wire.Call{CallID: 1, Type: "hold", Payload: []byte(`{}`)}}
+	o := n.runJob("agent.update", `{"url":"`+releases.URL+`/v2"}`, func(d *wire.Dispatch) { d.TimeoutMillis = 60_000 })
+	if o.Outcome != "snoozed" {
+		t.Fatalf("got %s %+v, want snoozed", o.Outcome, o.Error)
+	}
+	synctest.Wait()
+	if a.Ready() {
+		t.Error("the agent still accepts work")
+	}
+	return p
+}
+
+func TestUpdateWaitsForJobsButNotCalls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startPendingUpdate(t)
+		time.Sleep(3 * time.Hour)
+		if len(p.restarted) > 0 {
+			t.Fatal("the agent restarted while a job was running")
+		}
+
+		close(p.finishJob)
+		if o := p.node.waitForOutcome(nil); o.Outcome != "completed" {
+			t.Errorf("got %s %+v for the running job", o.Outcome, o.Error)
+		}
+		synctest.Wait()
+		if len(p.restarted) == 0 {
+			t.Error("the agent did not restart after its last job")
+		}
+	})
+}
+
+func TestStopOverridesPendingUpdate(t *testing.T) {
+	for name, stop := range map[string]func(*pendingUpdate){
+		"a signal": func(p *pendingUpdate) { p.interrupt() },
+		"a node's request, after which the job finishes": func(p *pendingUpdate) {
+			p.node.toAgent <- wire.Message{Drain: &wire.Drain{}}
+			synctest.Wait()
+			close(p.finishJob)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				p := startPendingUpdate(t)
+				start := time.Now()
+				stop(p)
+				<-p.stopped
+				synctest.Wait()
+
+				if took := time.Since(start).Round(10 * time.Second); took != 30*time.Second || len(p.restarted) > 0 {
+					t.Errorf("stopped after %s with %d restarts, want the drain timeout and no restart", took, len(p.restarted))
+				}
+			})
+		})
+	}
 }

@@ -1,4 +1,5 @@
 # Updates the orrery executable of the agents in growing batches, and stops after a failure.
+# Each agent first finishes its running jobs, and accepts no jobs or calls meanwhile.
 # An agent whose new version does not connect restores its previous version by itself.
 # Publish the executable at URL and its signature at URL.sig. See /docs/reference/builtin-handlers#updates.
 # The agents need: --id ID --update-key FILE
@@ -19,6 +20,7 @@ steps:
       match: "${{ input.agents }}"
       batch: [1, 10%, 50%]
       offline: "${{ input.offline }}"
+      unreachable_after: 1h # includes the wait for running jobs; raise it for longer jobs
       lock: agent-update # two concurrent updates of one agent would keep replacing each other
     steps:
       # The job completes only after the agent has restarted with the new version.

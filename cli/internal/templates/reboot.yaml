@@ -1,4 +1,5 @@
 # Reboots machines batch by batch. The next batch starts when every machine has a new boot ID and is healthy.
+# It does not wait for running jobs, so a reboot interrupts them.
 # After you repair a machine that failed, `orrery rollout retry` continues from the step that failed.
 # The agents need: --exec --id ID. They must start at boot, and their user must be allowed to reboot,
 # for example by a polkit rule.
