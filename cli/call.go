@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"os"
 	"slices"
 	"strings"
@@ -26,11 +25,12 @@ type callFlags struct {
 	stopOnValueJSON string
 }
 
-func (f *callFlags) register(cmd *cobra.Command) {
+// register adds the flags. The help shows defaultTarget and defaultTimeout, but the command applies them.
+func (f *callFlags) register(cmd *cobra.Command, defaultTarget, defaultTimeout string) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.opts.Agent, "on", "", "ID of the `agent` to call, or a selector such as env=prod or id=a|b to call all matching agents")
 	flags.StringVar(&f.opts.Selector, "selector", "", selectorFlagHelp)
-	flags.StringVar(&f.opts.Target, "target", "", "how many of the matching agents to call: a `number`, a percentage such as 20%, or all (default 1)")
+	flags.StringVar(&f.opts.Target, "target", "", "how many of the matching agents to call: a `number`, a percentage such as 20%, or all (default "+defaultTarget+")")
 	flags.StringVar(&f.opts.Placement, "placement", "", "`strategy` for choosing among the matching agents: least_loaded, round_robin, pack, "+
 		"lowest GAUGE, highest GAUGE, spread LABEL or sticky KEY (default: at random)")
 	flags.StringVar(&f.opts.Offline, "offline", "", "`action` for agents that are offline or draining: fail, skip, or wait until --timeout (default fail)")
@@ -38,7 +38,7 @@ func (f *callFlags) register(cmd *cobra.Command) {
 	flags.IntVar(&f.opts.MaxReplies, "max-replies", 0, "end the call after this `number` of replies (default: wait for all)")
 	flags.StringVar(&f.stopOnValueJSON, "sentinel", "", "end the call when an agent sends or returns this `JSON` value")
 	flags.BoolVar(&f.opts.FireAndForget, "fire-and-forget", false, "return as soon as the call is sent, without waiting for replies")
-	flags.DurationVar(&f.opts.Timeout, "timeout", 0, "maximum `duration` of the call (default 30s)")
+	flags.DurationVar(&f.opts.Timeout, "timeout", 0, "maximum `duration` of the call (default "+defaultTimeout+")")
 	flags.DurationVar(&f.opts.IdleTimeout, "idle-timeout", 0, "end the call if no agent sends anything for this `duration` (default: no limit)")
 	flags.StringVar(&f.inputPath, "input", "", "`file` to stream to the handlers as input, or - for stdin")
 	cmd.MarkFlagsMutuallyExclusive("on", "selector")
@@ -92,59 +92,9 @@ Matching agents that are offline are listed by name, and the exit code is then 1
 			return a.callWithInput(cmd.Context(), args[0], body, &f)
 		},
 	}
-	f.register(cmd)
+	f.register(cmd, "1", "30s")
 	cmd.Flags().StringVar(&payload, "payload", "", "`JSON` payload for the handlers, @FILE to read a file, or - for stdin")
 	return cmd
-}
-
-func newExecCmd(a *app) *cobra.Command {
-	var f callFlags
-	cmd := &cobra.Command{
-		Use:   "exec [flags] -- PROGRAM [ARGUMENT...]",
-		Short: "Run a command on agents and stream its output",
-		Long: `Run a command on one or more agents and stream its output. The agents must have been
-started with "orrery agent start --exec".
-
-No job is created. The remote command is stopped if you press Ctrl-C or if this command
-exits for any other reason. For work that must survive failures, use
-"orrery job submit exec".
-
-Piped input is streamed to the remote command. With several agents, each receives all of
-the input, at the speed of the slowest. In a script, pass "--input /dev/null" to keep the
-remote command from consuming the script's stdin.
-
-With one agent, the exit code is that of the remote command. With several, it is 1 if the
-command fails on any of them, or if a matching agent is offline. Use --offline to skip
-offline agents or to wait for them.`,
-		Example: `  orrery exec -- uname -a
-  orrery exec --all -- sh -c 'df -h | grep /srv'
-  orrery exec --on group=web --timeout 10m -- systemctl restart nginx
-  tar c site | orrery exec --on web-1 -- tar x -C /srv`,
-		Args: requireArgCount(1, -1, "a command to run, after --"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if f.inputPath == "" && !f.opts.FireAndForget && isPiped(a.stdin) {
-				f.inputPath = "-"
-			}
-			a.warnAboutShellSyntax(args)
-			payload := map[string]any{"argv": args}
-			if !targetsMultipleAgents(f.callOptions()) && !a.out.JSONMode {
-				payload["raw"] = true // keep the bytes intact: binary output may be piped to another program
-			}
-			return a.callWithInput(cmd.Context(), "exec", payload, &f)
-		},
-	}
-	f.register(cmd)
-	return cmd
-}
-
-// isPiped reports whether in is a pipe or a file, as opposed to a terminal or /dev/null.
-func isPiped(in io.Reader) bool {
-	f, ok := in.(*os.File)
-	if !ok {
-		return false
-	}
-	info, err := f.Stat()
-	return err == nil && info.Mode()&(os.ModeCharDevice|os.ModeDir) == 0
 }
 
 // callWithInput opens the --input source, if any, and makes the call.

@@ -29,6 +29,53 @@ func TestExecNamesOfflineAgents(t *testing.T) {
 	}
 }
 
+func TestExecChoosesAgents(t *testing.T) {
+	t.Parallel()
+	agents := func(second string) string {
+		return `{"agents":[{"id":"a","status":"ready","capabilities":[{"type":"exec"}]},{"id":"b",` + second + `}]}`
+	}
+	const exec = `"capabilities":[{"type":"exec"}],`
+	several := agents(exec + `"status":"disconnected"`)
+
+	for name, c := range map[string]struct {
+		flags string
+		// agents is the list of agents. If it is empty, the user may not list them.
+		agents string
+		// Either the call has wantQuery, or the command fails with wantError and makes no call.
+		wantQuery, wantError string
+	}{
+		"selector":              {flags: "--selector web", wantQuery: "selector=web&target=all&"},
+		"selector and target":   {flags: "--selector web --target 2", wantQuery: "selector=web&target=2&"},
+		"placement":             {flags: "--selector web --placement pack", wantQuery: "placement=pack&selector=web&"},
+		"any agent":             {flags: "--target 1", wantQuery: "target=1&"},
+		"several agents":        {agents: several, wantError: "several agents could run it: a"},
+		"one agent with exec":   {agents: agents(`"capabilities":[{"type":"*"}],"status":"ready"`)},
+		"one available agent":   {agents: agents(exec + `"status":"lost"`)},
+		"waiting for any agent": {flags: "--offline wait", agents: agents(exec + `"status":"lost"`), wantError: "several agents"},
+		"hidden agents":         {wantError: "may not list the agents"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t)
+			f.stubResponse("POST /v1/call/exec", 200, `{"end":{}}`)
+			if c.agents == "" {
+				f.stubResponse("GET /v1/agents", 403, `{"code":"permission_denied"}`)
+			} else {
+				f.stubResponse("GET /v1/agents", 200, c.agents)
+			}
+
+			code, _, errs := f.runCLI(strings.Fields("exec " + c.flags + " -- true")...)
+			requests := strings.Join(f.requests(), "\n")
+			if c.wantError == "" {
+				if code != 0 || !strings.Contains(requests, "POST /v1/call/exec?"+c.wantQuery+"timeout=") {
+					t.Errorf("got exit code %d, %q and the requests %q", code, errs, requests)
+				}
+			} else if code != 2 || !strings.Contains(errs, c.wantError) || strings.Contains(requests, "POST") {
+				t.Errorf("got exit code %d, %q and the requests %q", code, errs, requests)
+			}
+		})
+	}
+}
+
 func TestFireAndForgetDoesNotClaimSuccess(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
