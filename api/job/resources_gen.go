@@ -223,7 +223,7 @@ type AlertDelivery struct {
 	Error string `json:"error,omitempty"`
 }
 
-// AuditEntry is an entry in the audit log. It never holds a payload, a token or the value of a secret.
+// AuditEntry is an entry in the audit log. It holds no issued token, and no payload except a direct command's text.
 type AuditEntry struct {
 	// ID is the entry's ID, which increases with each entry.
 	ID ID `json:"id"`

@@ -147,6 +147,38 @@ func TestAuditRecordsCalls(t *testing.T) {
 	})
 }
 
+func TestAuditRecordsDirectCommands(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		a := newCallTestAPI(t)
+		secret := "orr_api_" + strings.Repeat("s", 26)
+		padding := strings.Repeat("x", 240)
+		for _, c := range []struct {
+			path, body, want string
+			headers          []string
+		}{
+			{path: "agents/a1/call/exec", body: `{"argv":["rm","a b"],"stdin":"canary","env":{"A":"canary"}}`, want: "rm 'a b'"},
+			{path: "call/exec?target=all", body: `{"argv":["sh","-c","ls |\n wc"]}`, want: "ls | wc"},
+			{path: "call/exec", body: `{"argv":["id"]}`, headers: []string{"Content-Type", "application/octet-stream"}, want: "id"},
+			{path: "call/exec", body: `{"argv":["` + padding + `=` + secret + `"]}`, want: padding + "=(token)"},
+			{path: "call/exec", body: `{"argv":["` + padding + padding + `"]}`, want: padding + padding[:16] + "…"},
+		} {
+			a.post("/v1/"+c.path, c.body, c.headers...).wantStatus(200)
+
+			body := a.get("/v1/audit?result=started&limit=1").wantStatus(200).body
+			var list api.AuditList
+			if err := json.Unmarshal(body, &list); err != nil {
+				t.Fatal(err)
+			}
+			e := list.Entries[0]
+			hasCommand := len(e.Changes) > 0 && slices.Equal(e.Changes[0].Added, []string{c.want})
+			hasSummary := strings.HasPrefix(e.Detail, "type exec; command "+c.want[:min(len(c.want), 200)])
+			if !hasCommand || !hasSummary || strings.Contains(string(body), "canary") || strings.Contains(string(body), "orr_") {
+				t.Errorf("got %s, want the command %q", body, c.want)
+			}
+		}
+	})
+}
+
 func TestAnonymousDenialsBelongToTheRequestedNamespace(t *testing.T) {
 	withAPI(t, func(t *testing.T, a *testAPI) {
 		a.put("/v1/namespaces/team", `{}`).wantStatus(201)

@@ -14,7 +14,7 @@ import (
 //msgp:replace job.Time with:int64
 //msgp:replace job.ID with:int64
 
-// AuditEntry is an entry in the audit log. It never holds a payload, a token or the value of a secret.
+// AuditEntry is an entry in the audit log. It holds no issued token, and no payload except a direct command's text.
 //
 //apigen:public
 type AuditEntry struct {

@@ -13,6 +13,10 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/payloads"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/shared/token"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // maxAuditedAgents limits the agents in the summary of a call. A privileged call also lists all of them.
@@ -25,6 +29,10 @@ func (h *Handler) auditCall(ctx context.Context, c *activeCall) {
 		return
 	}
 	e := c.auditEntry()
+	if command := auditedCommand(&c.callMessage); command != "" {
+		e.Changes = []model.FieldChange{model.AuditArgument("command", command)}
+	}
+
 	privileged := access.IsAuditedType(c.callMessage.Type)
 	if privileged && len(c.targetAgents) > 1 {
 		agents := make([]string, len(c.targetAgents))
@@ -32,9 +40,25 @@ func (h *Handler) auditCall(ctx context.Context, c *activeCall) {
 			agents[i] = a.ID
 		}
 		e.Detail = "type " + c.callMessage.Type
-		e.Changes = []model.FieldChange{model.AuditArgument("agents", agents...)}
+		e.Changes = append(e.Changes, model.AuditArgument("agents", agents...))
 	}
 	h.RecordRemoteCommand(ctx, e, !privileged)
+}
+
+// auditedCommand returns the command that a call runs, on one line, or "" if it runs none. No job stores
+// that command, so its audit entry is the only record.
+func auditedCommand(call *wire.Call) string {
+	if call.Type != model.CommandType {
+		return ""
+	}
+	payload := []byte(call.Payload)
+	if len(payload) == 0 {
+		payload = call.PayloadBytes
+	}
+
+	line := strings.Join(strings.Fields(payloads.Describe(call.Type, payload)), " ")
+	masked := token.Mask(line) // before truncating, because Mask does not recognize a partial token
+	return textutil.Truncate(strings.ToValidUTF8(masked, "?"), job.MaxAuditTextBytes)
 }
 
 // auditCallOutcome records how a call of a privileged type ended.

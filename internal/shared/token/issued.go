@@ -33,6 +33,9 @@ func AppearsIn(text string) bool {
 	return strings.Contains(text, Prefix) && issuedPattern.MatchString(text)
 }
 
+// Mask replaces each issued token in text with "(token)".
+func Mask(text string) string { return issuedPattern.ReplaceAllLiteralString(text, "(token)") }
+
 // HasKind reports whether secret has the form of an issued token of the given kind.
 func HasKind(secret, kind string) bool { return strings.HasPrefix(secret, Prefix+kind+"_") }
 
