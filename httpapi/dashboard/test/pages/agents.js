@@ -58,7 +58,13 @@ export async function act_on_agents_by_selector({ page, api, visit, runAction, b
   await page.getByLabel("Payload").fill('{"argv": ["echo", "present"]}');
   await button("Call all 2").click();
   await page.locator("pre", { hasText: "present" }).nth(1).waitFor();
-  assert.match(await shell((await commands(button("Show command"))).cli), /present/);
+  const { cli } = await commands(button("Show command"));
+  assert.match(cli, /--timeout 24h .*"keep_background":true/);
+  assert.match(await shell(cli), /present/);
+  await page.getByLabel("Payload").fill('{"argv": ["sleep", "600"]}');
+  await button("Call all 2").click();
+  await button("Cancel call").click();
+  await button("Call all 2").waitFor();
 
   await button("List").click();
   const both = (/** @type {string} */ hasText) => page.locator(".rows .state", { hasText }).nth(1).waitFor();

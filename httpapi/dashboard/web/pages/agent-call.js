@@ -19,6 +19,17 @@ import { fieldOf } from "../lib/json.js";
 export const mayCall = (type) => hasPermission("submit", { type, call: true });
 
 /**
+ * Returns an exec payload that keeps its background processes, as `orrery exec` does. A command with a
+ * container or a temporary directory cannot keep them.
+ * @param {unknown} payload
+ */
+function keepingBackground(payload) {
+  const cannotKeep = ["image", "files", "outputs", "inputs", "artifacts"].some((name) => fieldOf(payload, name));
+  if (cannotKeep || !fieldOf(payload, "argv")) return payload;
+  return { keep_background: true, .../** @type {object} */ (payload) };
+}
+
+/**
  * @param {{types: string[], total: number, first?: string, selector: string}} props  first is the ID of one selected
  *   agent, which labels the button when total is 1.
  */
@@ -28,28 +39,32 @@ export function CallForm({ types: offered, total, first, selector }) {
   const [payload, setPayload] = useState(/** @type {unknown} */ (type === "exec" ? { argv: ["uptime"] } : undefined));
   const [result, setResult] = useState(/** @type {Api<"CallResult"> | null} */ (null));
   const [problem, setProblem] = useState(/** @type {import("../lib/api.js").Problem | null} */ (null));
-  const [busy, setBusy] = useState(false);
+  const [running, setRunning] = useState(/** @type {AbortController | null} */ (null));
   const schema = useResource(type ? "/v1/types" : null, { query: { prefix: type } }).data?.types.find(
     (t) => t.name === type,
   )?.schema;
   if (!types.length) return null;
   const body = payload ?? (typeof schema === "object" ? initialValue(schema) : undefined);
+  const sent = type === "exec" ? keepingBackground(body) : body;
+  const timeout = type === "exec" ? "24h" : "30s";
   const call = request("POST", path("/v1/call/{type}", type), {
-    query: { selector, timeout: "30s", target: "all" },
-    body: body ?? null,
+    query: { selector, timeout, target: "all" },
+    body: sent ?? null,
   });
   const submit = async (/** @type {Event} */ e) => {
     e.preventDefault();
-    setBusy(true);
+    const controller = new AbortController();
+    setRunning(controller);
+    setResult(null);
+    setProblem(null);
     try {
-      setResult(await send(call));
-      setProblem(null);
+      setResult(await send(call, controller.signal));
     } catch (err) {
-      setProblem(/** @type {import("../lib/api.js").Problem} */ (err));
+      if (!controller.signal.aborted) setProblem(/** @type {import("../lib/api.js").Problem} */ (err));
     }
-    setBusy(false);
+    setRunning(null);
   };
-  const cli = ["call", type, ...(selector ? ["--selector", selector] : []), "--all", ...cliFlags({ payload: body })];
+  const cli = ["call", type, "--all", ...cliFlags({ selector, timeout, payload: sent })];
   return html`<${Card} title="Call a handler" class="form">
       <form onSubmit=${submit}>
         <label class="field">
@@ -66,7 +81,8 @@ export function CallForm({ types: offered, total, first, selector }) {
         <${SchemaOrJsonField} key=${type + !!schema} schema=${schema} value=${body} onChange=${setPayload} title="Payload" errors=${problem?.errors ?? []} />
         ${problem && html`<${ErrorMessage} error=${problem} />`}
         <div class="actions">
-          <button class="primary" disabled=${busy || !total}>${busy ? "Calling…" : `Call ${total === 1 ? first : `all ${formatNumber(total)}`}`}</button>
+          <button class="primary" disabled=${!!running || !total}>${running ? "Calling…" : `Call ${total === 1 ? first : `all ${formatNumber(total)}`}`}</button>
+          ${running && html`<button type="button" onClick=${() => running.abort()}>Cancel call</button>`}
           <button type="button" class="plain" onClick=${() => showCommands([{ label: "Call", call, cli }])}>Show command</button>
         </div>
       </form>
