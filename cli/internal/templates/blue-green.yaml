@@ -38,7 +38,7 @@ steps:
     agents: "${{ input.agents }},color=${{ steps.idle.output }}"
     steps:
       - job: exec
-        with: {argv: "${{ input.install_command }}", env: {VERSION: "${{ input.version }}"}}
+        with: {argv: "${{ input.install_command }}", env: {VERSION: "${{ input.version }}"}, keep_background: true}
       - id: health
         job: exec
         with: {argv: "${{ input.health_command }}"}
