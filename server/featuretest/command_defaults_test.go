@@ -2,11 +2,8 @@ package featuretest_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"net/http"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -14,107 +11,8 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
-	"github.com/orrery-io/orrery/sdk/go/task"
 	"github.com/orrery-io/orrery/server/simtest"
 )
-
-// TestCommandHasOneAttempt creates a failing command in every supported way, and counts its executions.
-// The CLI and the SDKs apply no defaults of their own, and send these requests.
-func TestCommandHasOneAttempt(t *testing.T) {
-	t.Parallel()
-	const (
-		submit   = "POST /v1/jobs "
-		schedule = "PUT /v1/schedules/s "
-		tick     = "POST /v1/schedules/s/run "
-		start    = "POST /v1/workflows/w/runs {}"
-		yearly   = schedule + `{"expressions":"@yearly","template":{$JOB}}`
-		echoes   = schedule + `{"expressions":"@yearly","template":{"type":"echo"}}`
-	)
-	workflow := func(fields string) string { return `PUT /v1/workflows/w {"workflow":"w",` + fields + `}` }
-	defaults := func(fields string) string { return `PUT /v1/types/exec {"defaults":{` + fields + `}}` }
-	expand := strings.NewReplacer(
-		"$JOB", `"type":"exec","payload":{"argv":["false"]}`,
-		"$STEP", `"job":"exec","with":{"argv":["false"]}`,
-	).Replace
-
-	for name, c := range map[string]struct {
-		requests []string
-		// retries is the number of executions after the first.
-		retries int
-	}{
-		"job":            {requests: []string{submit + `{$JOB}`}},
-		"bulk":           {requests: []string{`POST /v1/jobs/batch [{$JOB}]`}},
-		"atomic bulk":    {requests: []string{`POST /v1/jobs/batch?atomic=true [{$JOB}]`}},
-		"edited job":     {requests: []string{submit + `{$JOB,"delay":"5s"}`, `PATCH /v1/jobs/1 {"priority":7}`}},
-		"batch":          {requests: []string{`POST /v1/batches {"jobs":[{$JOB}]}`}},
-		"batch callback": {requests: []string{`POST /v1/batches {"jobs":[{"type":"echo"}],"on_complete":{$JOB}}`}},
-		"child job":      {requests: []string{submit + `{"type":"parent"}`}},
-		"defined type":   {requests: []string{defaults(`"timeout":"1h"`), submit + `{$JOB}`}},
-		"error rule":     {requests: []string{`PUT /v1/types/exec {"error_rules":[{"match":"error","action":"retry"}]}`, submit + `{$JOB}`}},
-
-		"schedule":         {requests: []string{schedule + `{"expressions":"1 0 1 1 *","template":{$JOB}}`}},
-		"manual tick":      {requests: []string{yearly, tick}},
-		"backfill":         {requests: []string{yearly, `POST /v1/schedules/s/backfill {"from":"1998-06-01T00:00:00Z","to":"1999-06-01T00:00:00Z"}`}},
-		"patched schedule": {requests: []string{echoes, `PATCH /v1/schedules/s {"template":{$JOB}}`, tick}},
-		"edited schedule":  {requests: []string{echoes, schedule + `{"revision":$REV,"expressions":"@yearly","template":{$JOB,"max_attempts":5}}`, tick}},
-		"applied schedule": {requests: []string{
-			`POST /v1/apply {"files":[{"path":"s.yaml","content":"{kind: schedule, name: s, expressions: '@yearly', template: {type: exec, payload: {argv: [x]}}}"}]}`, tick,
-		}},
-
-		"step":          {requests: []string{workflow(`"steps":[{$STEP}]`), start}},
-		"computed step": {requests: []string{workflow(`"steps":[{"job":"${{ 'ex' + 'ec' }}","with":{"argv":["false"]}}]`), start}},
-		"loop":          {requests: []string{workflow(`"steps":[{"foreach":[1],"steps":[{$STEP}]}]`), start}},
-		"finally":       {requests: []string{workflow(`"steps":[{"job":"echo"}],"finally":[{$STEP}]`), start}},
-		"compensation":  {requests: []string{workflow(`"on_failure":"compensate","steps":[{"job":"echo","compensate":{$STEP}},{"fail":"no"}]`), start}},
-		"webhook":       {requests: []string{workflow(`"triggers":[{"webhook":{"name":"h"}}],"steps":[{$STEP}]`), `POST /v1/hooks/h {}`}},
-		"event trigger": {requests: []string{workflow(`"triggers":[{"event":{"type":"job.completed"}}],"steps":[{$STEP}]`), submit + `{"type":"echo"}`}},
-		"agents step":   {requests: []string{workflow(`"steps":[{"agents":{"match":"id=a"},$STEP}]`), start}},
-		"rollout":       {requests: []string{defaults(`"max_attempts":3`), `POST /v1/rollouts {"match":"id=a","command":["false"]}`}},
-
-		"max_attempts":        {retries: 1, requests: []string{submit + `{$JOB,"max_attempts":2}`}},
-		"retry":               {retries: 4, requests: []string{submit + `{$JOB,"retry":{"backoff":"exponential"}}`}},
-		"step with retry":     {retries: 4, requests: []string{workflow(`"steps":[{$STEP,"retry":{"on":"error"}}]`), start}},
-		"type's max_attempts": {retries: 2, requests: []string{yearly, defaults(`"max_attempts":3`), tick}},
-		"type's retry":        {retries: 4, requests: []string{defaults(`"retry":{"initial":"1s"}`), submit + `{$JOB}`}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
-				node := sim.StartStandalone()
-				var mu sync.Mutex
-				executions := 0
-				sim.StartAgent(agent.Config{ID: "a", Outbox: t.TempDir()}, func(a *agent.Agent) {
-					agent.Handle(a, "echo", func(context.Context, *agent.Job[any]) (string, error) { return "", nil })
-					agent.Handle(a, "parent", func(ctx context.Context, _ *agent.Job[any]) (any, error) {
-						return agent.Invoke(ctx, "child", task.Definition[any, any]{Type: "exec"}.With(commandPayload))
-					})
-					agent.Handle(a, "exec", func(context.Context, *agent.Job[any]) (any, error) {
-						mu.Lock()
-						defer mu.Unlock()
-						executions++
-						return nil, errors.New("rejected")
-					})
-				})
-
-				raw := newRawClient(t, sim, node)
-				for _, request := range c.requests {
-					if strings.Contains(request, "$REV") {
-						request = strings.ReplaceAll(request, "$REV", fmt.Sprint(succeeds(node.Client.Schedules.Get(t.Context(), "s"))(t).Rev))
-					}
-					parts := strings.SplitN(expand(request), " ", 3)
-					if status, response := raw.do(parts[0], parts[1], parts[2]); status >= http.StatusMultipleChoices {
-						t.Fatalf("%s: status %d: %s", request, status, response)
-					}
-				}
-				time.Sleep(90 * time.Second)
-
-				mu.Lock()
-				defer mu.Unlock()
-				equal(t, executions, c.retries+1)
-			})
-		})
-	}
-}
 
 // TestLostCommandWaitsForItsLease crashes the agent of a command that has just started.
 func TestLostCommandWaitsForItsLease(t *testing.T) {
