@@ -1100,7 +1100,7 @@ type RunSpec struct {
 	// Tags by which you can filter runs.
 	Tags []string `json:"tags,omitempty"`
 	// Retention is how long the run is retained after it finishes. Defaults to the cluster's retention for
-	// completed jobs.
+	// completed jobs. A rollout's default is 30 days, and a longer cluster or namespace retention extends it.
 	Retention Duration `json:"retention,omitempty"`
 }
 

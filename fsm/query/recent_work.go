@@ -51,7 +51,7 @@ func (rd *Reader) RecentResultOfRun(ctx context.Context, r *model.Run) (RecentRe
 		return RecentResult{}, nil
 	}
 	root, err := r.Root(func(id job.ID) (*model.Run, error) { return rd.run(ctx, id) })
-	if err != nil || root.Retention != 0 {
+	if err != nil || root.OwnRetention() != 0 {
 		return RecentResult{}, err
 	}
 	return rd.ifRecent(RecentResult{model.KeyOf(root.Namespace, root.Schedule), root.ID}), nil

@@ -199,8 +199,10 @@ type RunSpec struct {
 	// Tags by which you can filter runs.
 	Tags []string `json:"tags,omitempty" msg:"tg,omitempty"`
 	// Retention is how long the run is retained after it finishes. Defaults to the cluster's retention for
-	// completed jobs.
+	// completed jobs. A rollout's default is 30 days, and a longer cluster or namespace retention extends it.
 	Retention job.Duration `json:"retention,omitempty" msg:"re,omitempty"`
+	// RetentionIsDefault is set if the workflow did not choose Retention, which is then only a minimum.
+	RetentionIsDefault bool `json:"-" msg:"red,omitempty"`
 	// AncestorRetention is the longest Retention of the runs that enclose this one.
 	AncestorRetention job.Duration `json:"-" msg:"are,omitempty"`
 	// UnreachableAfter is the shortest unreachable_after of the rollouts that enclose this run, or zero.

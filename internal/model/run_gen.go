@@ -1883,8 +1883,8 @@ func (z *RunItem) Msgsize() (s int) {
 func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(25)
-	var zb0001Mask uint32 /* 25 bits */
+	zb0001Len := uint32(26)
+	var zb0001Mask uint32 /* 26 bits */
 	_ = zb0001Mask
 	if z.RunAs == "" {
 		zb0001Len--
@@ -1966,13 +1966,17 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x400000
 	}
-	if z.AncestorRetention == 0 {
+	if z.RetentionIsDefault == false {
 		zb0001Len--
 		zb0001Mask |= 0x800000
 	}
-	if z.UnreachableAfter == 0 {
+	if z.AncestorRetention == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000000
+	}
+	if z.UnreachableAfter == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x2000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -2172,11 +2176,16 @@ func (z *RunSpec) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, int64(z.Retention))
 		}
 		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+			// string "red"
+			o = append(o, 0xa3, 0x72, 0x65, 0x64)
+			o = msgp.AppendBool(o, z.RetentionIsDefault)
+		}
+		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
 			// string "are"
 			o = append(o, 0xa3, 0x61, 0x72, 0x65)
 			o = msgp.AppendInt64(o, int64(z.AncestorRetention))
 		}
-		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
 			// string "ua"
 			o = append(o, 0xa2, 0x75, 0x61)
 			o = msgp.AppendInt64(o, int64(z.UnreachableAfter))
@@ -2480,6 +2489,12 @@ func (z *RunSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.Retention = job.Duration(zb0009)
 			}
+		case "red":
+			z.RetentionIsDefault, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "RetentionIsDefault")
+				return
+			}
 		case "are":
 			{
 				var zb0010 int64
@@ -2540,7 +2555,7 @@ func (z *RunSpec) Msgsize() (s int) {
 	for za0002 := range z.Tags {
 		s += msgp.StringPrefixSize + len(z.Tags[za0002])
 	}
-	s += 3 + msgp.Int64Size + 4 + msgp.Int64Size + 3 + msgp.Int64Size
+	s += 3 + msgp.Int64Size + 4 + msgp.BoolSize + 4 + msgp.Int64Size + 3 + msgp.Int64Size
 	return
 }
 

@@ -136,6 +136,14 @@ const RunTurnDetail = "turn"
 // ReopensAsPending reports whether a retry or rollback of r must wait for a RunAdmit message.
 func (r *Run) ReopensAsPending() bool { return r.ConcurrencyKey != "" || r.Cause.Kind == "schedule" }
 
+// OwnRetention returns the retention period that overrides the rules for r, or 0.
+func (r *Run) OwnRetention() job.Duration {
+	if r.RetentionIsDefault {
+		return 0
+	}
+	return r.Retention
+}
+
 // HasRolloutLock reports whether r works on a target of a rollout that has a lock.
 func (r *Run) HasRolloutLock() bool { return r.LoopStep != "" && r.ConcurrencyKey != "" }
 

@@ -150,7 +150,7 @@ func (t *leaderTerm) admitStepJob(e *runEnv, j workflow.StepJob, work *budget.Bu
 // childRunSpec returns the spec of the child run that c describes. The parent is e's run.
 func (t *leaderTerm) childRunSpec(e *runEnv, c *workflow.ChildRun, work *budget.Budget) (*model.RunSpec, *job.RunError) {
 	r := e.run
-	spec := &model.RunSpec{Workflow: r.Workflow, Version: r.Version, LoopStep: c.LoopBodyStepID, Input: c.Input, Depth: r.Depth + 1, Tags: r.Tags, Retention: r.Retention, Agent: c.Agent, Fanout: c.Fanout}
+	spec := &model.RunSpec{Workflow: r.Workflow, Version: r.Version, LoopStep: c.LoopBodyStepID, Input: c.Input, Depth: r.Depth + 1, Tags: r.Tags, Agent: c.Agent, Fanout: c.Fanout}
 	spec.InCompensation = r.InCompensation || strings.HasPrefix(c.Step, job.CompensationPrefix)
 	if c.Detached {
 		spec.Depth = 1
@@ -167,6 +167,8 @@ func (t *leaderTerm) childRunSpec(e *runEnv, c *workflow.ChildRun, work *budget.
 		spec.EventCursor = c.EventCursor
 		spec.ConcurrencyKey = c.Lock
 		spec.RunAs = r.RunAs
+		spec.Retention = r.Retention
+		spec.RetentionIsDefault = r.RetentionIsDefault
 		inheritInputAuthors(spec, r)
 		return spec, nil
 	}
@@ -185,7 +187,10 @@ func (t *leaderTerm) childRunSpec(e *runEnv, c *workflow.ChildRun, work *budget.
 	spec.Version = resolved.Version
 	spec.Input = resolved.Input
 	spec.ConcurrencyKey = resolved.ConcurrencyKey
-	spec.Retention = resolved.Retention
+	if c.Detached || !resolved.RetentionIsDefault { // a nested rollout is kept as long as its parent
+		spec.Retention = resolved.Retention
+		spec.RetentionIsDefault = resolved.RetentionIsDefault
+	}
 	spec.StepCount = resolved.StepCount
 	spec.RunAs = resolved.RunAs
 	inheritInputAuthors(spec, r)

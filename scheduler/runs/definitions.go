@@ -227,6 +227,10 @@ func (d *DefinitionCache) newRunSpec(ctx context.Context, namespace, name string
 	if def.IsRollout() {
 		spec.Tags = []string{api.RolloutTag}
 	}
+	if err := d.setRolloutRetention(ctx, key, spec); err != nil {
+		return nil, err
+	}
+
 	var fieldErrs []job.FieldError
 	spec.Input, fieldErrs = def.ValidateInputWithin(input, b)
 	if len(fieldErrs) > 0 {

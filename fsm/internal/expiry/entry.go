@@ -127,7 +127,10 @@ func OfRun(r *model.Run) Entry {
 		state = job.TimedOut
 	default:
 	}
-	e := newEntry(r.ID, r.Namespace, state, r.FinishedAt, r.Retention)
+	e := newEntry(r.ID, r.Namespace, state, r.FinishedAt, r.OwnRetention())
+	if r.RetentionIsDefault {
+		e.Class |= hoursBetween(e.At, e.At.Add(r.Retention)) << keptShift
+	}
 	e.Held = r.Parent != nil && r.Parent.Item > 0
 	return e
 }

@@ -1908,7 +1908,7 @@ export interface components {
             /** @description The reason that the run was paused or cancelled. */
             reason?: string;
             /**
-             * @description How long the run is retained after it finishes. Defaults to the cluster's retention for completed jobs.
+             * @description How long the run is retained after it finishes. Defaults to the cluster's retention for completed jobs. A rollout's default is 30 days, and a longer cluster or namespace retention extends it.
              * @example 1h30m
              */
             retention?: string;

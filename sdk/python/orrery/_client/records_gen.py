@@ -1183,7 +1183,7 @@ class Run(RunBase):
     """The reason that the run was paused or cancelled."""
     retention: timedelta | None
     """How long the run is retained after it finishes. Defaults to the cluster's retention for completed
-    jobs."""
+    jobs. A rollout's default is 30 days, and a longer cluster or namespace retention extends it."""
     retries: int | None
     """The number of times that the run was retried from the point of failure."""
     run_as: str | None
