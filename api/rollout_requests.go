@@ -51,7 +51,7 @@ type RolloutRequest struct {
 	Lock string `json:"lock,omitempty"`
 
 	// HealthCommand holds the program and arguments to run on each target after its command or workflow has
-	// succeeded. If the check fails, the target fails.
+	// succeeded. The check is tried up to 10 times, about 3 seconds apart, before the target fails.
 	HealthCommand []string `json:"health_command,omitempty"`
 	// Delay is how long to wait between batches.
 	Delay job.Duration `json:"delay,omitempty"`

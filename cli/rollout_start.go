@@ -81,7 +81,7 @@ func (f *rolloutStartFlags) register(cmd *cobra.Command) {
 	flagtypes.RegisterEnum(cmd, &req.OnBudgetExceeded, "on-budget-exceeded", "an action", []string{"fail", "pause", "rollback"},
 		"`action` when too many targets have failed or are unreachable: fail, pause or rollback (default: rollback with --rollback, otherwise fail)")
 	flags.StringVar(&req.Lock, "lock", "", "lock `name`; rollouts with the same lock take effect on each agent in the order in which they started")
-	flags.StringVar(&f.healthScript, "health-command", "", "shell `command` that must succeed on each target after its work")
+	flags.StringVar(&f.healthScript, "health-command", "", "shell `command` that must succeed on each target after its work, within 10 attempts")
 	flags.Var(flagtypes.Duration(&f.delay), "delay", "`duration` to wait between batches")
 	flags.StringVar(&req.HealthWorkflow, "health-workflow", "", "`name` of a workflow that must complete between batches")
 	flags.BoolVar(&req.Approval, "approval", false, "wait for an approval before each batch after the first; requires --batch")

@@ -659,7 +659,7 @@ var fieldDocs = map[string]string{
 
 	"job.RunSpec.tags": "Tags by which you can filter runs.",
 
-	"job.RunSpec.retention": "How long the run is retained after it finishes. Defaults to the cluster's retention for completed jobs.",
+	"job.RunSpec.retention": "How long the run is retained after it finishes. Defaults to the cluster's retention for completed jobs. A rollout's default is 30 days, and a longer cluster or namespace retention extends it.",
 
 	"job.RunWarning.step": "The ID of the job's step, in the run that created the job.",
 
@@ -2027,7 +2027,7 @@ var fieldDocs = map[string]string{
 
 	"api.RolloutRequest.lock": "The name of a lock. Rollouts with the same lock never work on the same agent concurrently, and an older one skips the agents that a newer one has changed.",
 
-	"api.RolloutRequest.health_command": "The program and arguments to run on each target after its command or workflow has succeeded. If the check fails, the target fails.",
+	"api.RolloutRequest.health_command": "The program and arguments to run on each target after its command or workflow has succeeded. The check is tried up to 10 times, about 3 seconds apart, before the target fails.",
 
 	"api.RolloutRequest.delay": "How long to wait between batches.",
 

@@ -79,15 +79,18 @@ func (req *request) targetSteps() []object {
 	return []object{work, check}
 }
 
-// execJob returns a job step that runs the command in the named input field. The command may not be safe
-// to repeat, so the job has one attempt even if the defaults of the type exec allow more.
+// execJob returns a job step that runs the command in the named input field.
 func (req *request) execJob(field string) object {
 	payload := object{"argv": inputField(field)}
-	if field != "health_command" {
+	step := object{"job": "exec", "with": payload, "allow_shell_expressions": true}
+	if field == "health_command" {
+		// The application may need time to start. The workflow templates use the same policy.
+		step["retry"] = object{"max_attempts": 10, "backoff": "fixed", "initial": "3s"}
+	} else {
 		payload["keep_background"] = true // the command or its rollback may start a daemon
+		step["max_attempts"] = 1          // it may not be safe to repeat, whatever the defaults of the type exec allow
 	}
 
-	step := object{"job": "exec", "with": payload, "max_attempts": 1, "allow_shell_expressions": true}
 	if req.Timeout != 0 {
 		step["timeout"] = inputField("timeout")
 	}

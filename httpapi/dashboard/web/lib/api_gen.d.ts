@@ -4316,7 +4316,7 @@ export interface components {
              * @example 1h30m
              */
             delay?: string;
-            /** @description The program and arguments to run on each target after its command or workflow has succeeded. If the check fails, the target fails. */
+            /** @description The program and arguments to run on each target after its command or workflow has succeeded. The check is tried up to 10 times, about 3 seconds apart, before the target fails. */
             health_command?: string[];
             /** @description The name of a workflow to run between batches, after the delay. Its input has the fields batch (the number of the finished batch) and agents (the IDs of that batch's agents). If it fails, the rollout fails. */
             health_workflow?: string;
@@ -4474,7 +4474,7 @@ export interface components {
             /** @description The reason that the run was paused or cancelled. */
             reason?: string;
             /**
-             * @description How long the run is retained after it finishes. Defaults to the cluster's retention for completed jobs.
+             * @description How long the run is retained after it finishes. Defaults to the cluster's retention for completed jobs. A rollout's default is 30 days, and a longer cluster or namespace retention extends it.
              * @example 1h30m
              */
             retention?: string;
