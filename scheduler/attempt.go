@@ -101,6 +101,9 @@ type assignedListState struct {
 	// awaitResultUntil is set when the agent announces that a result will follow. The leader waits
 	// for the result until this time.
 	awaitResultUntil time.Duration
+	// agentRestartedAt is when a new process replaced the one that was sent the attempt. It is zero if
+	// that has not happened, or if the new process has since listed the attempt or been sent it.
+	agentRestartedAt job.Time
 }
 
 // attemptStopState records why an attempt must stop before its handler has finished.
@@ -214,6 +217,7 @@ func (t *leaderTerm) sendDispatch(att *attempt, row *model.Job, now time.Duratio
 	att.advancePhase(onDispatchSent)
 	att.unsentJob = nil
 	att.dispatchSessionID = a.sessionID
+	att.agentRestartedAt = 0
 	att.dispatchSentAt = max(now, 1)
 	att.agentJobsAtDispatch = a.inflightJobs()
 	att.dispatchSeq = t.sequencer.nextAwaitingSeen(a, now)

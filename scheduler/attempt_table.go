@@ -208,6 +208,7 @@ func (tb *attemptTable) beginAssignedList(a *agent) {
 func (tb *attemptTable) markListed(a *agent, att *attempt) {
 	att.lastAssignedListID = tb.currentAssignedListID
 	att.dispatchSessionID = a.sessionID
+	att.agentRestartedAt = 0
 	att.expiresIfUnlistedAt = 0
 	tb.markDispatchAcked(att)
 }

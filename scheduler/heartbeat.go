@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -49,12 +50,12 @@ func (t *leaderTerm) handleHeartbeat(env wire.Envelope, hb *wire.Heartbeat, now 
 		case t.finishIfOverdue(att, fx):
 		case att.phase.acknowledged():
 			t.backOffAfterDeliveryFailure(att, failureLost, now)
-			t.finishAsLost(att, "the agent no longer has the attempt", fx)
+			t.finishAsLost(att, att.explainMissing("the agent no longer has the attempt"), fx)
 		case att.dispatchSessionID == a.sessionID && att.ackDeadline != 0:
 			att.advancePhase(onUnlisted)
 		default:
 			t.backOffAfterDeliveryFailure(att, failureUnacked, now)
-			t.revokeAttempt(att, "the agent neither acknowledged the dispatch nor listed it in a heartbeat", fx)
+			t.revokeAttempt(att, att.explainMissing("the agent neither acknowledged the dispatch nor listed it in a heartbeat"), fx)
 		}
 	}
 	t.extendLeases(a, fx)
@@ -179,7 +180,7 @@ func (t *leaderTerm) rebindAttemptsToSession(a *agent, env wire.Envelope, now ti
 				t.startAckTimeout(att, now)
 			}
 		case att.phase.acknowledged():
-			t.finishAsLost(att, "the agent reconnected without the attempt", fx)
+			t.finishAsLost(att, att.explainMissing("the agent reconnected without the attempt"), fx)
 			continue
 		default:
 			t.revokeAttempt(att, "the agent reconnected and had not received the dispatch", fx)
@@ -188,6 +189,25 @@ func (t *leaderTerm) rebindAttemptsToSession(a *agent, env wire.Envelope, now ti
 		t.attempts.armDeadlineTimer(att)
 	}
 	return drop
+}
+
+// markAttemptsAfterRestart records on the attempts of the agent's previous process that a new one has connected.
+func (a *agent) markAttemptsAfterRestart() {
+	for _, att := range a.attempts {
+		if att.agentRestartedAt == 0 {
+			att.agentRestartedAt = job.TimeOf(a.connectedAt)
+		}
+	}
+}
+
+// explainMissing returns the failure message for an attempt that its agent does not list. It adds the cause to
+// the symptom if the cause is a restart.
+func (att *attempt) explainMissing(symptom string) string {
+	if att.agentRestartedAt == 0 {
+		return symptom
+	}
+	connectedAt := att.agentRestartedAt.Time().UTC().Format(time.RFC3339)
+	return fmt.Sprintf("%s; it was restarted, and its new process connected at %s", symptom, connectedAt)
 }
 
 // expireIfUnlistedInHellos is called for an attempt that is missing from the agent's hello message.
@@ -206,7 +226,7 @@ func (t *leaderTerm) expireIfUnlistedInHellos(att *attempt, now time.Duration, f
 	}
 	att.dispatchSessionID = att.agent.sessionID // backOffAfterDeliveryFailure ignores attempts of earlier sessions
 	t.backOffAfterDeliveryFailure(att, failureLost, now)
-	t.finishAsLost(att, "the agent kept reconnecting without the attempt until the attempt's lease expired", fx)
+	t.finishAsLost(att, att.explainMissing("the agent kept reconnecting without the attempt until the attempt's lease expired"), fx)
 	return true
 }
 

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -181,6 +182,42 @@ func TestHeartbeat(t *testing.T) {
 			}
 		})
 	})
+
+	for name, c := range map[string]struct {
+		process   string
+		newLeader bool
+	}{
+		"a reconnect is not reported as a restart":      {},
+		"a lost attempt reports the agent's restart":    {process: "second"},
+		"a new leader also reports the agent's restart": {process: "second", newLeader: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runWithHarness(t, Config{}, func(h *harness) {
+				x := h.connectAgent("x", 1)
+				id := h.submitJob(model.Spec{MaxAttempts: 1, InitialLease: 5 * job.Minute})
+				x.acceptOnlyDispatch()
+				h.advanceClock(3 * time.Second)
+				x.disconnect()
+				if c.newLeader {
+					h.restartTerm()
+				}
+				h.advanceClock(time.Minute)
+
+				x.dropAllAttempts()
+				x.seenSeq = 0
+				x.hello.Process = c.process
+				connectedAt := time.Now().UTC().Format(time.RFC3339)
+				x.connect()
+				h.advanceClock(10 * time.Second)
+
+				got := h.wantJobState(id, job.Failed).Error.Message
+				reportsRestart := strings.Contains(got, "restarted, and its new process connected at "+connectedAt)
+				if want := c.process != ""; reportsRestart != want {
+					t.Errorf("got %q, want a restart at %s: %t", got, connectedAt, want)
+				}
+			})
+		})
+	}
 
 	t.Run("an attempt that the agent does not own is dropped", func(t *testing.T) {
 		runWithHarness(t, Config{}, func(h *harness) {

@@ -112,6 +112,9 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 	t.leases.renew(a, now)
 	first := a.registration.FirstSeenAt
 	draining := a.registration.Session == env.Session && a.registration.Status == job.AgentDraining
+	if row.Process != a.registration.Process && a.registration.Session != "" {
+		a.markAttemptsAfterRestart()
+	}
 	a.registration = row
 	a.pinVersions = pinVersionsOf(&row)
 	a.remoteTimeouts = remoteTimeoutsOf(row.Capabilities)
