@@ -67,11 +67,11 @@ func (a *app) listAgents(cmd *cobra.Command, selector string) error {
 	agents, err := a.client.Agents.Select(cmd.Context(), selector)
 	now := time.Now()
 	err = output.ListFormat[api.Agent]{
-		Header: []string{"ID", "NAME", "GROUP", "STATUS", "BUSY", "QUEUES", "TYPES", "SINCE"},
+		Header: []string{"ID", "NAME", "GROUP", "STATUS", "BUSY", "QUEUES", "TYPES", "VERSION", "SINCE"},
 		RowCells: func(ag api.Agent) []any {
 			return []any{
 				ag.ID, ag.Name, ag.Group, agentStatusText(ag), slotUsageText(ag), strings.Join(ag.Queues, ","),
-				strings.Join(capabilityNames(ag), ","), output.FormatAge(agentStatusSince(ag), now),
+				strings.Join(capabilityNames(ag), ","), ag.Version, output.FormatAge(agentStatusSince(ag), now),
 			}
 		},
 		EmptyMessage: empty,
