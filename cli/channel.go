@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
@@ -63,11 +65,22 @@ func newChannelTestCmd(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			defer a.warnIfChannelUnused(ctx, args[0])
 			if !result.Delivered {
 				return fmt.Errorf("the test message was not delivered: %s", output.Sanitize(result.Error))
 			}
 			return a.out.PrintResult(result, "test message delivered to channel %s\n", args[0])
 		}),
+	}
+}
+
+// warnIfChannelUnused warns if no alert sends to a channel, because a working channel alone reports nothing.
+// It prints nothing if the alerts cannot be listed.
+func (a *app) warnIfChannelUnused(ctx context.Context, name string) {
+	alerts, err := a.client.Alerts.List(ctx)
+	usesChannel := func(alert *api.Alert) bool { return alert.Channel == name }
+	if err == nil && !slices.ContainsFunc(alerts, usesChannel) {
+		a.out.StderrPrintf("warning: no alert uses channel %s; create one with %s\n", name, a.command("alert set NAME --channel %s", name))
 	}
 }
 

@@ -133,6 +133,7 @@ func (a *app) setChannel(ctx context.Context, name string, f *channelFlags) erro
 	if wasSigned && spec.SigningSecret == "" && spec.Type == job.ChannelWebhook {
 		a.out.StderrPrintf("warning: the channel no longer signs its messages; to sign them, repeat the command with --signing-secret %s\n", old.SigningSecret)
 	}
+	defer a.warnIfChannelUnused(ctx, name)
 	return a.out.PrintResult(result, "channel %s set\n", name)
 }
 

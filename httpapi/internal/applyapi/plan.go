@@ -95,6 +95,7 @@ func (p *plan) build(ctx context.Context) error {
 		}
 	}
 	p.warnAboutDuplicateCommands(documents)
+	p.warnAboutUnusedChannels()
 	return p.problemsError()
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
@@ -38,6 +39,21 @@ func (p *plan) warnAboutMissingReferences(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// warnAboutUnusedChannels adds a warning to each saved channel that no alert uses once the plan is applied.
+func (p *plan) warnAboutUnusedChannels() {
+	used := map[ref]bool{}
+	for _, a := range p.sandbox.Machine.Alerts() {
+		used[ref{kindChannel, a.Namespace, a.Channel}] = true
+	}
+
+	for _, c := range p.changes {
+		isSaved := c.action == api.ResourceCreate || c.action == api.ResourceUpdate
+		if c.kind == kindChannel && isSaved && !used[c.ref] && p.mayInspect(c.ref) {
+			c.warnings = append(c.warnings, fmt.Sprintf("no alert uses %s", c.ref))
+		}
+	}
 }
 
 // findConflicts returns an error for each obsolete resource that a remaining resource or an unfinished

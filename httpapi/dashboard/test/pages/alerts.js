@@ -10,6 +10,7 @@ import { until } from "../harness.js";
 /** @param {Tools} t */
 export async function create_test_and_repair_a_channel({
   page,
+  api,
   visit,
   runAction,
   button,
@@ -37,6 +38,10 @@ export async function create_test_and_repair_a_channel({
   await button("Cancel", dialog).click();
   await button("Send test").click();
   await expectText("delivered");
+  await expectText("No alert uses this channel.");
+  await api("PUT", "/v1/alerts/oncall", { channel: "ops" });
+  await page.getByText("No alert uses this channel.").waitFor({ state: "detached" });
+  await api("DELETE", "/v1/alerts/oncall");
   assert.doesNotMatch(await page.content(), /(wrong|right)-token/);
 
   await button("New channel").click();

@@ -24,8 +24,8 @@ const editAction = (channel) => ({
 });
 
 /** @param {{channel: Channel, alerts?: import("./alert-form.js").Alert[], reload: () => void}} props */
-function ChannelItem({ channel: c, alerts = [], reload }) {
-  const usedBy = alerts.filter((a) => a.channel === c.name).map((a) => a.name);
+function ChannelItem({ channel: c, alerts, reload }) {
+  const usedBy = (alerts ?? []).filter((a) => a.channel === c.name).map((a) => a.name);
   const [test, setTest] = useState({ state: "", error: "" });
   const testCall = request("POST", path("/v1/channels/{name}/test", c.name));
   // Do not retry, because each request sends a message.
@@ -62,6 +62,7 @@ function ChannelItem({ channel: c, alerts = [], reload }) {
     />
     <div class="detail" role="status">
       ${test.state && html`Test message <${StateBadge} of=${test.state} /> ${test.error}`}
+      ${alerts && !usedBy.length && html`<div class="dim">No alert uses this channel.</div>`}
     </div>
   </li>`;
 }
