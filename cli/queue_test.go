@@ -92,11 +92,11 @@ func TestDeadLs(t *testing.T) {
 
 func TestAgentLs(t *testing.T) {
 	f := newFixture(t)
-	f.stubResponse("GET /v1/agents", 200, `{"agents":[{"id":"a1","name":"n","status":"ready","slots":4,"queues":["default"],"capabilities":[{"type":"echo"},{"type":"exec"}],`+
+	f.stubResponse("GET /v1/agents", 200, `{"agents":[{"id":"a1","name":"n","status":"ready","version":"v1.2.3","slots":4,"queues":["default"],"capabilities":[{"type":"echo"},{"type":"exec"}],`+
 		`"load":{"assigned":3,"waiting":1,"credit":0,"backoff":{"reason":"lost","failures":3,"window":1}}},{"id":"a2","status":"lost","slots":2}]}`)
 	code, out, _ := f.runCLI("agent", "ls")
 	rows := strings.Split(out, "\n")
-	if code != 0 || strings.Join(strings.Fields(rows[1]), " ") != "a1 n - ready, in backoff 2/4 +1 default echo,exec -" || !strings.Contains(rows[2], "lost               -/2") {
+	if code != 0 || strings.Join(strings.Fields(rows[1]), " ") != "a1 n - ready, in backoff 2/4 +1 default echo,exec v1.2.3 -" || !strings.Contains(rows[2], "lost               -/2") {
 		t.Errorf("got exit code %d and unexpected output:\n%s", code, out)
 	}
 }

@@ -46,7 +46,7 @@ func TestGuesses(t *testing.T) {
 
 func TestShellSyntaxWarning(t *testing.T) {
 	f := newFixture(t)
-	for _, command := range []string{"exec --", "job submit exec --", "schedule create nightly @daily --"} {
+	for _, command := range []string{"exec --on a --", "job submit exec --", "schedule create nightly @daily --"} {
 		for argv, want := range map[string]bool{"ls | wc": true, "echo,a,>,out": true, "sh,-c,ls | wc": false, "grep,|": false} {
 			_, _, errs := f.runCLI(append(strings.Fields(command), strings.Split(argv, ",")...)...)
 			if got := strings.Contains(errs, "without a shell"); got != want {
