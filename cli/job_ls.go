@@ -135,6 +135,8 @@ func jobNoteColumn(j *job.Job, now time.Time) string {
 		return suspensionText(j.Steps, now)
 	case j.State == job.Scheduled && j.ReadyAt == 0:
 		return dependencyText(j)
+	case j.State == job.Scheduled && j.ReadyAt < job.TimeOf(now): // as in a paused cluster
+		return "due " + output.FormatAge(j.ReadyAt, now) + " ago"
 	case j.State == job.Scheduled && j.Error != nil:
 		return fmt.Sprintf("retries %s; %s", output.FormatAge(j.ReadyAt, now), j.Error.Summary())
 	case j.State == job.Scheduled:

@@ -242,6 +242,7 @@ func TestJobNote(t *testing.T) {
 		want string
 	}{
 		{"delayed", job.Job{State: job.Scheduled, ReadyAt: job.TimeOf(now.Add(5 * time.Minute))}, "runs in 5m"},
+		{"overdue", job.Job{State: job.Scheduled, ReadyAt: job.TimeOf(now.Add(-22 * time.Second))}, "due 22s ago"},
 		{"between attempts", job.Job{State: job.Scheduled, ReadyAt: job.TimeOf(now.Add(9 * time.Second)), Error: &job.Failure{Message: "no"}}, "retries in 9s; no"},
 		{"cancellation requested", job.Job{State: job.Running, CancelRequested: true}, "cancellation requested"},
 		{"step", job.Job{State: job.Running, Progress: &job.Progress{Step: 2, Steps: 5, Message: "copy"}}, "step 2 of 5: copy"},
