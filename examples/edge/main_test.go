@@ -55,6 +55,26 @@ func TestOffline(t *testing.T) {
 	})
 }
 
+// TestScheduleWaitsForDevice checks that the ticks of an outage leave one job, not a backlog.
+func TestScheduleWaitsForDevice(t *testing.T) {
+	simtest.Run(t, func(t *testing.T, c *simtest.Cluster) {
+		node := c.StartStandalone()
+		if err := scheduleMeasurement(t.Context(), node.Client, "buoy", "@every 1m", MeasureArgs{Samples: 1}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(5*time.Minute + time.Second)
+
+		s := make(fakeSensor, 2)
+		s <- 1
+		s <- 2
+		c.StartAgent(deviceConfig("buoy"), device{readSensor: s.read, checkpointTimeout: time.Second}.registerHandlers)
+		time.Sleep(10 * time.Second)
+		if unread := len(s); unread != 1 {
+			t.Errorf("the device took %d measurements, want 1", 2-unread)
+		}
+	})
+}
+
 // TestResumesFromCheckpoint stops a device during a job. The next attempt must resume from the
 // checkpoint.
 func TestResumesFromCheckpoint(t *testing.T) {
