@@ -102,3 +102,21 @@ func TestPauseSchedule(t *testing.T) {
 		}
 	})
 }
+
+func TestScheduleWithoutTicksIsOverdue(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		a := newTestAPI(t)
+		a.put("/v1/schedules/s", `{"expressions":"@every 1m","template":{"type":"echo"}}`).wantStatus(201)
+		isOverdue := func() bool {
+			return strings.Contains(string(a.get("/v1/schedules/s").wantStatus(200).body), `"overdue":true`)
+		}
+		if isOverdue() {
+			t.Error("a new schedule is overdue")
+		}
+
+		time.Sleep(time.Hour) // no scheduler records the ticks
+		if !isOverdue() {
+			t.Error("the schedule is not overdue after an hour without ticks")
+		}
+	})
+}

@@ -66,6 +66,27 @@ func TestTicksWithoutSuccessAreReported(t *testing.T) {
 	}
 }
 
+func TestIsOverdue(t *testing.T) {
+	t.Parallel()
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
+		next := job.TimeOf(time.Now()).Add(job.Minute)
+		deadline := next.Add(job.TickGracePeriod)
+		s := new(model.Schedule)
+		s.Next = next
+
+		if IsOverdue(l.Machine, s, deadline) {
+			t.Error("the schedule is overdue within the grace period")
+		}
+		if !IsOverdue(l.Machine, s, deadline.Add(job.Second)) {
+			t.Error("the schedule is not overdue after the grace period")
+		}
+		s.Paused = true
+		if IsOverdue(l.Machine, s, deadline.Add(job.Second)) {
+			t.Error("a paused schedule is overdue")
+		}
+	})
+}
+
 func TestFinishedOverrunOfEndedScheduleExpires(t *testing.T) {
 	t.Parallel()
 	s, at := new(model.Schedule), job.Time(1)
