@@ -65,7 +65,14 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 	}
 
 	a.agentHandler = &agentapi.Handler{Backend: b, Scheduler: cfg.Scheduler, WebSocketHandler: cfg.Hub, Steps: stepapi.New(b, cfg.Admitter, cfg.WorkflowDefinitions)}
-	a.callHandler = &callapi.Handler{Backend: b, Admitter: cfg.Admitter, AgentHandler: a.agentHandler, Hub: cfg.Hub, Caller: cfg.Caller}
+	a.callHandler = &callapi.Handler{
+		Backend:      b,
+		Admitter:     cfg.Admitter,
+		AgentHandler: a.agentHandler,
+		Hub:          cfg.Hub,
+		Caller:       cfg.Caller,
+		FileTokens:   cfg.Tokens,
+	}
 	rollouts := &rolloutapi.Handler{Backend: b, Definitions: cfg.WorkflowDefinitions, RunHandler: runs, AgentHandler: a.agentHandler}
 
 	enrollment := &identityapi.EnrollmentHandler{Backend: b, ClusterCAs: cfg.ClusterCAs}

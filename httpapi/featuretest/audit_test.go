@@ -10,7 +10,9 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/auth/tokenset"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/token"
 )
 
 // wantAudit checks the entries that a query of the audit log returns, oldest first.
@@ -149,22 +151,29 @@ func TestAuditRecordsCalls(t *testing.T) {
 
 func TestAuditRecordsDirectCommands(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		a := newCallTestAPI(t)
+		const fileSecret = "canary's=file+token"
+		a := newCallTestAPI(t, func(c *httpapi.Config) { c.Tokens = tokenset.New(token.Token{Name: "ci", Secret: fileSecret}) })
+		admin := []string{"Authorization", "Bearer " + fileSecret}
 		secret := "orr_api_" + strings.Repeat("s", 26)
 		padding := strings.Repeat("x", 240)
 		for _, c := range []struct {
 			path, body, want string
-			headers          []string
+			headers, fields  []string
 		}{
-			{path: "agents/a1/call/exec", body: `{"argv":["rm","a b"],"stdin":"canary","env":{"A":"canary"}}`, want: "rm 'a b'"},
-			{path: "call/exec?target=all", body: `{"argv":["sh","-c","ls |\n wc"]}`, want: "ls | wc"},
+			{path: "agents/a1/call/exec", body: `{"argv":["rm","a b"],"stdin":"canary","env":{"A":"canary"}}`, want: "rm 'a b'", fields: []string{"env", "stdin"}},
+			{path: "call/exec", body: `{"argv":["/usr/bin/bash","-c","uptime"],"raw":true,"keep_background":true}`, want: "uptime"},
+			{path: "call/exec", body: `{"argv":["/tmp/x/sh","-c","uptime"]}`, want: "/tmp/x/sh -c uptime"},
+			{path: "call/exec", body: `{"argv":["./sh","-c","uptime"]}`, want: "./sh -c uptime"},
+			{path: "call/exec", body: `{"argv":["echo","` + fileSecret + `"]}`, want: "echo '(token)'"},
+			{path: "call/exec", body: `{"argv":["sh","-c","` + padding + ` -p` + fileSecret + `;id"]}`, want: padding + " -p(token);id"},
+			{path: "call/exec?target=all", body: `{"argv":["sh","-c","true #\necho ran\r"]}`, want: `true #\necho ran\r`},
 			{path: "call/exec", body: `{"argv":["id"]}`, headers: []string{"Content-Type", "application/octet-stream"}, want: "id"},
-			{path: "call/exec", body: `{"argv":["` + padding + `=` + secret + `"]}`, want: padding + "=(token)"},
+			{path: "call/exec", body: `{"argv":["` + padding + `=` + secret + `"]}`, want: "'" + padding + "=(token)'"},
 			{path: "call/exec", body: `{"argv":["` + padding + padding + `"]}`, want: padding + padding[:16] + "…"},
 		} {
-			a.post("/v1/"+c.path, c.body, c.headers...).wantStatus(200)
+			a.post("/v1/"+c.path, c.body, slices.Concat(admin, c.headers)...).wantStatus(200)
 
-			body := a.get("/v1/audit?result=started&limit=1").wantStatus(200).body
+			body := a.get("/v1/audit?result=started&limit=1", admin...).wantStatus(200).body
 			var list api.AuditList
 			if err := json.Unmarshal(body, &list); err != nil {
 				t.Fatal(err)
@@ -174,6 +183,16 @@ func TestAuditRecordsDirectCommands(t *testing.T) {
 			hasSummary := strings.HasPrefix(e.Detail, "type exec; command "+c.want[:min(len(c.want), 200)])
 			if !hasCommand || !hasSummary || strings.Contains(string(body), "canary") || strings.Contains(string(body), "orr_") {
 				t.Errorf("got %s, want the command %q", body, c.want)
+			}
+
+			var fields []string
+			for _, change := range e.Changes {
+				if change.Field == "request.fields" {
+					fields = change.Added
+				}
+			}
+			if !slices.Equal(fields, c.fields) {
+				t.Errorf("got %s, want the fields %q", body, c.fields)
 			}
 		}
 	})

@@ -71,13 +71,18 @@ func (c *fakeAgentCaller) CallAgents(ctx context.Context, req *agentconn.CallAge
 	return context.Cause(ctx)
 }
 
-func newCallTestAPI(t *testing.T) *testAPI {
-	return newCallTestAPIWithMemory(t, httpapi.MemoryBudget{})
+func newCallTestAPIWithMemory(t *testing.T, budget httpapi.MemoryBudget) *testAPI {
+	return newCallTestAPI(t, func(c *httpapi.Config) { c.MemoryBudget = budget })
 }
 
-func newCallTestAPIWithMemory(t *testing.T, budget httpapi.MemoryBudget) *testAPI {
+func newCallTestAPI(t *testing.T, options ...func(*httpapi.Config)) *testAPI {
 	t.Helper()
-	a := newTestAPI(t, func(c *httpapi.Config) { c.Caller, c.MemoryBudget = new(fakeAgentCaller), budget })
+	a := newTestAPI(t, func(c *httpapi.Config) {
+		c.Caller = new(fakeAgentCaller)
+		for _, option := range options {
+			option(c)
+		}
+	})
 	for id, env := range map[string]string{"a1": "prod", "a2": "prod", "a3": "test"} {
 		var capabilities []job.Capability
 		for _, typ := range []string{"echo", "fail", "late", "parts", "bytes", "flood", "binary", "away", "gone", "silent", "exec"} {

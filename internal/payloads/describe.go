@@ -3,6 +3,7 @@ package payloads
 import (
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode"
 )
@@ -16,7 +17,7 @@ func Describe(jobType string, payload []byte) string {
 	}
 	switch p := v.(type) {
 	case *Exec:
-		return commandLine(p.ArgvStrings())
+		return CommandLine(p.ArgvStrings())
 	case *HTTP:
 		return p.RequestMethod() + " " + p.URL.Parsed.Redacted()
 	case *Service:
@@ -35,12 +36,14 @@ func Describe(jobType string, payload []byte) string {
 	return jobType
 }
 
-// commandLine returns argv as a user would type it. For a shell that only runs a script, that is the script.
-func commandLine(argv []string) string {
+// CommandLine returns argv on one line, as a user would type it. For a standard shell that only runs a script,
+// that is the script. Newlines and other unprintable characters are escaped.
+func CommandLine(argv []string) string {
 	runsScript := len(argv) == 3 && argv[1] == "-c" || len(argv) == 5 && slices.Equal(argv[1:4], []string{"-o", "pipefail", "-c"})
-	if runsScript && slices.Contains([]string{"sh", "ash", "bash", "dash", "ksh", "zsh"}, path.Base(argv[0])) {
-		return argv[len(argv)-1]
+	if runsScript && isStandardShell(argv[0]) {
+		return escapeUnprintable(strings.TrimSuffix(argv[len(argv)-1], "\n"))
 	}
+
 	isSpecial := func(r rune) bool {
 		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("_-+=.,:/@%", r)
 	}
@@ -50,5 +53,24 @@ func commandLine(argv []string) string {
 			words[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 		}
 	}
-	return strings.Join(words, " ")
+	return escapeUnprintable(strings.Join(words, " "))
+}
+
+// isStandardShell reports whether program is a system shell. A file named "sh" elsewhere could be any program.
+func isStandardShell(program string) bool {
+	dir, name := path.Split(program)
+	return slices.Contains([]string{"", "/bin/", "/usr/bin/"}, dir) &&
+		slices.Contains([]string{"sh", "ash", "bash", "dash", "ksh", "zsh"}, name)
+}
+
+func escapeUnprintable(text string) string {
+	var escaped strings.Builder
+	for _, r := range text {
+		if unicode.IsPrint(r) {
+			escaped.WriteRune(r)
+		} else {
+			escaped.WriteString(strings.Trim(strconv.QuoteRune(r), "'"))
+		}
+	}
+	return escaped.String()
 }

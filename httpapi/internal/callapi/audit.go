@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/payloads"
+	"github.com/orrery-io/orrery/internal/shared/jsonscan"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
 	"github.com/orrery-io/orrery/internal/shared/token"
 	"github.com/orrery-io/orrery/internal/shared/wire"
@@ -29,9 +30,7 @@ func (h *Handler) auditCall(ctx context.Context, c *activeCall) {
 		return
 	}
 	e := c.auditEntry()
-	if command := auditedCommand(&c.callMessage); command != "" {
-		e.Changes = []model.FieldChange{model.AuditArgument("command", command)}
-	}
+	e.Changes = h.commandArguments(&c.callMessage)
 
 	privileged := access.IsAuditedType(c.callMessage.Type)
 	if privileged && len(c.targetAgents) > 1 {
@@ -45,20 +44,41 @@ func (h *Handler) auditCall(ctx context.Context, c *activeCall) {
 	h.RecordRemoteCommand(ctx, e, !privileged)
 }
 
-// auditedCommand returns the command that a call runs, on one line, or "" if it runs none. No job stores
-// that command, so its audit entry is the only record.
-func auditedCommand(call *wire.Call) string {
-	if call.Type != model.CommandType {
-		return ""
-	}
+// commandArguments returns the command that a call runs, if any, and the names of the payload's other fields,
+// which can change what it does. No job stores that command, so its audit entry is the only record.
+func (h *Handler) commandArguments(call *wire.Call) []model.FieldChange {
 	payload := []byte(call.Payload)
 	if len(payload) == 0 {
 		payload = call.PayloadBytes
 	}
+	var exec payloads.Exec
+	if call.Type != model.CommandType || payloads.Decode(payload, &exec) != nil {
+		return nil
+	}
+	arguments := []model.FieldChange{model.AuditArgument("command", h.maskedCommand(exec.ArgvStrings()))}
 
-	line := strings.Join(strings.Fields(payloads.Describe(call.Type, payload)), " ")
-	masked := token.Mask(line) // before truncating, because Mask does not recognize a partial token
-	return textutil.Truncate(strings.ToValidUTF8(masked, "?"), job.MaxAuditTextBytes)
+	var fields []string
+	for name := range jsonscan.Fields(jsonscan.Trim(payload)) {
+		if name != "argv" && name != "raw" && name != "keep_background" {
+			fields = append(fields, name)
+		}
+	}
+	if len(fields) > 0 {
+		slices.Sort(fields)
+		arguments = append(arguments, model.AuditArgument("fields", fields...))
+	}
+	return arguments
+}
+
+// maskedCommand returns the start of a command line. It masks tokens first, because a quoted or truncated
+// token is not recognizable.
+func (h *Handler) maskedCommand(argv []string) string {
+	const separator = "\x00" // no valid argument contains it
+	masked := token.Mask(strings.Join(argv, separator))
+	masked = h.FileTokens.Mask(masked, 2*job.MaxAuditTextBytes) // the excess covers an omitted shell
+
+	line := payloads.CommandLine(strings.Split(masked, separator))
+	return textutil.Truncate(line, job.MaxAuditTextBytes)
 }
 
 // auditCallOutcome records how a call of a privileged type ended.

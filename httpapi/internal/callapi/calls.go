@@ -16,6 +16,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/httpapi/internal/submission"
 	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/auth/tokenset"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/jsonscan"
 	"github.com/orrery-io/orrery/internal/shared/wire"
@@ -51,6 +52,7 @@ type Handler struct {
 	AgentHandler *agentapi.Handler
 	Hub          Hub
 	Caller       AgentCaller
+	FileTokens   *tokenset.Set // nil if the node has no token file
 
 	roundRobin roundRobinCounters
 }

@@ -86,7 +86,7 @@ func (h *Handler) matches(f *scheduleFilter, isFailing failingTest, row *model.S
 }
 
 func commandOf(s *model.Schedule) string {
-	return strings.Join(strings.Fields(payloads.Describe(s.Template.Type, s.Template.Payload)), " ")
+	return payloads.Describe(s.Template.Type, s.Template.Payload)
 }
 
 // hostOf returns api.Schedule.Host. It uses only the definition, so it reveals nothing about agents.

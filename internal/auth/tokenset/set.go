@@ -5,6 +5,7 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"crypto/subtle"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -37,6 +38,7 @@ type Grant struct {
 	RevocationCtx context.Context //nolint:containedctx // the context represents the token's lifetime
 	revoke        context.CancelCauseFunc
 	secretHash    [sha256.Size]byte
+	secretLength  int
 }
 
 // AddUsers reports that a request or connection has started (1) or stopped (-1) using the token. g may be nil.
@@ -95,6 +97,7 @@ func (s *Set) replace(tokens []token.Token) (changed bool) {
 		g := before[sum]
 		if g == nil || g.Name != t.Name {
 			g = newGrant(t.Name, sum, g)
+			g.secretLength = len(t.Secret)
 			changed = true
 		}
 		delete(before, sum)
@@ -133,6 +136,35 @@ func (s *Set) Find(secret string) *Grant {
 		}
 	}
 	return found
+}
+
+// Mask replaces each of the set's tokens in text with "(token)", even inside a word. It hashes the
+// text at every offset, so it drops the rest once the result has limit bytes. s may be nil.
+func (s *Set) Mask(text string, limit int) string {
+	var masked strings.Builder
+	for text != "" && masked.Len() < limit {
+		if length := s.leadingTokenLength(text); length > 0 {
+			masked.WriteString("(token)")
+			text = text[length:]
+		} else {
+			masked.WriteByte(text[0])
+			text = text[1:]
+		}
+	}
+	return masked.String()
+}
+
+// leadingTokenLength returns the length of the longest token that text starts with, or 0.
+func (s *Set) leadingTokenLength(text string) (length int) {
+	if s == nil {
+		return 0
+	}
+	for _, g := range *s.grants.Load() {
+		if g.secretLength <= len(text) && sha256.Sum256([]byte(text[:g.secretLength])) == g.secretHash {
+			length = max(length, g.secretLength)
+		}
+	}
+	return length
 }
 
 // Proof returns a keyed hash that binds a session or watch token to g, the token that created it. The
