@@ -201,13 +201,16 @@ func (a *agent) markAttemptsAfterRestart() {
 }
 
 // explainMissing returns the failure message for an attempt that its agent does not list. It adds the cause to
-// the symptom if the cause is a restart.
+// the symptom if the cause is a restart or a shutdown.
 func (att *attempt) explainMissing(symptom string) string {
-	if att.agentRestartedAt == 0 {
-		return symptom
+	switch {
+	case att.agentRestartedAt != 0:
+		connectedAt := att.agentRestartedAt.Time().UTC().Format(time.RFC3339)
+		return fmt.Sprintf("%s; it was restarted, and its new process connected at %s", symptom, connectedAt)
+	case att.agent.registration.Status == job.AgentDraining:
+		return symptom + "; it shut down before the attempt finished"
 	}
-	connectedAt := att.agentRestartedAt.Time().UTC().Format(time.RFC3339)
-	return fmt.Sprintf("%s; it was restarted, and its new process connected at %s", symptom, connectedAt)
+	return symptom
 }
 
 // expireIfUnlistedInHellos is called for an attempt that is missing from the agent's hello message.

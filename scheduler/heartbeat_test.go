@@ -219,6 +219,22 @@ func TestHeartbeat(t *testing.T) {
 		})
 	}
 
+	t.Run("a lost attempt reports the agent's shutdown", func(t *testing.T) {
+		runWithHarness(t, Config{}, func(h *harness) {
+			x := h.connectAgent("x", 1)
+			id := h.submitJob(model.Spec{MaxAttempts: 1})
+			x.acceptOnlyDispatch()
+			x.sendMessages(wire.Message{Drain: &wire.Drain{}})
+			h.advanceClock(3 * time.Second)
+
+			x.dropAllAttempts()
+			h.advanceClock(10 * time.Second)
+			if got := h.wantJobState(id, job.Failed).Error.Message; !strings.Contains(got, "shut down") {
+				t.Errorf("got %q, want a shutdown as the cause", got)
+			}
+		})
+	})
+
 	t.Run("an attempt that the agent does not own is dropped", func(t *testing.T) {
 		runWithHarness(t, Config{}, func(h *harness) {
 			x := h.connectAgent("x", 1)
