@@ -120,9 +120,9 @@ const previousAgentWarningDelay = 2 * time.Second
 //   - The cluster revokes the attempt.
 //   - The agent's process exits.
 //
-// When a program exits, any processes that it left running are killed too, and the job gets a
-// warning. The payload's keep_background field lets them live instead. The internal package
-// supervise documents the mechanism and its system requirements.
+// When a program exits, any processes that it left running are killed too, and the job or the
+// call's result gets a warning. The payload's keep_background field lets them live instead. The
+// internal package supervise documents the mechanism and its system requirements.
 //
 // Each program is watched by a supervisor process. If the supervisor is killed, the agent takes
 // over and kills the program. To find orphaned processes, the agent becomes a subreaper
@@ -179,6 +179,8 @@ type execResult struct {
 	Files map[string]payloads.Content `json:"files,omitempty"`
 	// Artifacts maps the files in the payload's "artifacts" field to their digests.
 	Artifacts map[string]string `json:"artifacts,omitempty"`
+	// Warning is set only for a call, which has no job to carry it.
+	Warning string `json:"warning,omitempty"`
 }
 
 // execHandler implements the exec job type.
@@ -242,6 +244,15 @@ type execProcess struct {
 	limits         Limits
 	stdout, stderr *outputCapture
 	exitStatus     supervise.Exit
+	callWarning    string
+}
+
+// warn sets the job's warning, or the warning in a call's result.
+func (p *execProcess) warn(text string) {
+	p.job.SetWarning(text)
+	if p.job.IsCall() {
+		p.callWarning = text
+	}
 }
 
 // cleanup removes the program's cgroup and temporary directory.
@@ -398,11 +409,11 @@ func (h *execHandler) buildResult(ctx context.Context, payload *payloads.Exec, p
 		if payload.Image == "" {
 			warning += ", or set keep_background in the payload"
 		}
-		p.job.SetWarning(warning)
+		p.warn(warning)
 	}
 	if p.exitStatus.Detached {
 		if warning := serviceKillWarning(ctx, p.cgroupPath); warning != "" {
-			p.job.SetWarning(warning)
+			p.warn(warning)
 		}
 	}
 	if p.exitStatus.Code != 0 && (p.exitStatus.ContainerOutOfMemory || supervise.OutOfMemory(p.cgroupPath)) {
@@ -411,7 +422,7 @@ func (h *execHandler) buildResult(ctx context.Context, payload *payloads.Exec, p
 	if p.exitStatus.Code != 0 {
 		return nil, &agent.Error{Kind: "exit", Message: exitMessage(p.exitStatus, describeExit(p.exitStatus), p.findError()), ExitCode: &p.exitStatus.Code}
 	}
-	out := execResult{}
+	out := execResult{Warning: p.callWarning}
 	var filesErr error
 	if len(payload.Outputs) > 0 {
 		out.Files, filesErr = p.workdir.collectOutputs(payload.Outputs)

@@ -232,7 +232,7 @@ func (h *execHandler) runInContainer(ctx context.Context, payload *payloads.Exec
 	case conn == nil:
 		return fmt.Errorf("%s failed; %s\n%s", filepath.Base(c.engine), c.suggestFix(text, payload.Image, self), text)
 	case ignoredLimit().MatchString(text):
-		p.job.SetWarning("the container ran without a limit: " + ignoredLimit().FindString(text))
+		p.warn("the container ran without a limit: " + ignoredLimit().FindString(text))
 	}
 	return err
 }

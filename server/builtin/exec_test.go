@@ -385,6 +385,25 @@ func TestExecKillsProcessGroup(t *testing.T) {
 		}
 		expectProcessesDead(t, *ids)
 	})
+	t.Run("a call's result reports killed background processes", func(t *testing.T) {
+		t.Parallel()
+		n := startDefaultAgent(t)
+		n.toAgent <- wire.Message{Call: &wire.Call{
+			CallID:             1,
+			Type:               "exec",
+			Payload:            []byte(helperProcessPayload("leave")),
+			InitialCreditBytes: 1 << 20,
+		}}
+		for m := range n.fromAgent {
+			if m.Reply == nil {
+				continue
+			}
+			if !strings.Contains(string(m.Reply.Result), `"warning":"background processes were killed`) {
+				t.Errorf("got %s, want a warning", m.Reply.Result)
+			}
+			return
+		}
+	})
 	t.Run("a program that obeys SIGTERM may finish", func(t *testing.T) {
 		t.Parallel()
 		n := startAgentWithHandlers(t, func(a *agent.Agent) { RegisterExec(a, ExecConfig{Grace: time.Minute}) })
