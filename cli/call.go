@@ -240,14 +240,20 @@ func (c *callPrinter) endLines() {
 // reportFailures names every agent on which the call did not succeed, and returns the command's
 // error.
 func (c *callPrinter) reportFailures() error {
+	var hint string
+	timedOut := func(reply *api.CallReply) bool { return reply.Outcome == job.OutcomeTimedOut.String() }
+	if slices.ContainsFunc(c.failedReplies, timedOut) {
+		hint = "use a longer --timeout"
+	}
+
 	if !c.multipleAgents && len(c.failedReplies) == 1 {
 		a := c.failedReplies[0]
 		if a.Error != nil && a.Error.ExitCode != nil && c.isExec {
 			return exit.Remote(*a.Error.ExitCode)
 		}
-		return exit.Failuref("", "%s", (&client.CallError{Reply: a}).Error())
+		return exit.Failuref(hint, "%s", (&client.CallError{Reply: a}).Error())
 	}
-	status, hint := map[string]api.TargetState{}, ""
+	status := map[string]api.TargetState{}
 	for _, t := range c.endSummary.Targets {
 		status[t.Agent] = t.Status
 		if t.Status == api.TargetUnreachable {

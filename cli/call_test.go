@@ -44,15 +44,16 @@ func TestExecChoosesAgents(t *testing.T) {
 		// Either the call has wantQuery, or the command fails with wantError and makes no call.
 		wantQuery, wantError string
 	}{
-		"selector":              {flags: "--selector web", wantQuery: "selector=web&target=all&"},
-		"selector and target":   {flags: "--selector web --target 2", wantQuery: "selector=web&target=2&"},
-		"placement":             {flags: "--selector web --placement pack", wantQuery: "placement=pack&selector=web&"},
-		"any agent":             {flags: "--target 1", wantQuery: "target=1&"},
-		"several agents":        {agents: several, wantError: "several agents could run it: a"},
-		"one agent with exec":   {agents: agents(`"capabilities":[{"type":"*"}],"status":"ready"`)},
-		"one available agent":   {agents: agents(exec + `"status":"lost"`)},
-		"waiting for any agent": {flags: "--offline wait", agents: agents(exec + `"status":"lost"`), wantError: "several agents"},
-		"hidden agents":         {wantError: "may not list the agents"},
+		"selector":            {flags: "--selector web", wantQuery: "selector=web&target=all&"},
+		"selector and target": {flags: "--selector web --target 2", wantQuery: "selector=web&target=2&"},
+		"placement":           {flags: "--selector web --placement pack", wantQuery: "placement=pack&selector=web&"},
+		"any agent":           {flags: "--target 1", wantQuery: "target=1&"},
+		"several agents":      {agents: several, wantError: "several agents could run it: a"},
+		"one agent with exec": {agents: agents(`"capabilities":[{"type":"*"}],"status":"ready"`)},
+		"a retired agent":     {agents: agents(exec + `"status":"left","generated_id":true`)},
+		"a stopped agent":     {agents: agents(exec + `"status":"left"`), wantError: "several agents"},
+		"a lost agent":        {agents: agents(exec + `"status":"lost"`), wantError: "several agents"},
+		"hidden agents":       {wantError: "may not list the agents"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t)
@@ -85,6 +86,18 @@ func TestFireAndForgetDoesNotClaimSuccess(t *testing.T) {
 	code, _, errs := f.runCLI("exec", "--all", "--fire-and-forget", "--offline", "wait", "--", "true")
 	if code != 1 || !strings.Contains(errs, "was sent to 1 of") || strings.Contains(errs, "--offline wait") {
 		t.Errorf("got exit code %d and %q", code, errs)
+	}
+}
+
+func TestTimedOutCallSuggestsTimeout(t *testing.T) {
+	t.Parallel()
+	for _, target := range []string{"1", "all"} {
+		f := newFixture(t)
+		f.stubResponse("POST /v1/call/slow", 200, `{"agent":"a","reply":{"agent":"a","outcome":"timed_out","error":{"kind":"timeout"}}}
+{"end":{}}`)
+		if code, _, errs := f.runCLI("call", "slow", "--target", target); code != 1 || !strings.Contains(errs, "--timeout") {
+			t.Errorf("--target %s: got exit code %d and %q", target, code, errs)
+		}
 	}
 }
 

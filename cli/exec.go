@@ -85,13 +85,12 @@ func (a *app) chooseExecAgents(ctx context.Context, f *callFlags) error {
 		return err
 	}
 
-	acceptsOffline := opts.Offline == "wait" || opts.Offline == "skip"
+	// Offline agents count too. Otherwise, a command could run on the wrong machine during a restart.
 	handlesExec := func(c job.Capability) bool { return job.MatchesType(c.Type, "exec") }
 	var candidates []string
 	for _, agent := range agents {
-		isAvailable := agent.Status == job.AgentReady || agent.Status == job.AgentDisconnected
 		isRetired := agent.GeneratedID && agent.Status == job.AgentLeft
-		if (isAvailable || acceptsOffline && !isRetired) && slices.ContainsFunc(agent.Capabilities, handlesExec) {
+		if !isRetired && slices.ContainsFunc(agent.Capabilities, handlesExec) {
 			candidates = append(candidates, agent.ID)
 		}
 	}
