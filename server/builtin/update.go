@@ -82,9 +82,9 @@ type updateHandler struct {
 	client *http.Client
 
 	mu sync.Mutex
-	// runningSum is the checksum that the executable had when the agent started. It is empty once a
-	// restart is pending.
-	runningSum string
+	// runningSum is the checksum that the executable had when the agent started.
+	runningSum       string
+	isRestartPending bool
 	// uninstalledSum is the checksum of a new version that the last restart left behind.
 	uninstalledSum string
 }
@@ -136,11 +136,20 @@ func (u *updateHandler) run(ctx context.Context, j *agent.RawJob, p *payloads.Up
 	}
 	sum := sha256.Sum256(program)
 	r := &updateResult{SHA256: hex.EncodeToString(sum[:])}
-	if r.SHA256 == u.runningSum && r.SHA256 == fileChecksum(ctx, u.cfg.Path) {
+	if !u.isRestartPending && r.SHA256 == u.runningSum && r.SHA256 == fileChecksum(ctx, u.cfg.Path) {
 		r.Running = true
 		return r, nil
 	}
 	if err := u.checkEarlierUpdate(ctx, r.SHA256); err != nil {
+		return nil, err
+	}
+
+	// The checkpoint holds the version that this job set out to replace. Without this check, two jobs for
+	// different versions would replace each other's version forever.
+	if len(j.LastCheckpoint) > 0 && string(j.LastCheckpoint) != u.runningSum {
+		return nil, agent.Permanent(newHandlerError("superseded", "the agent restarted with another version, probably because of a concurrent update; submit a new job to install this version"))
+	}
+	if err := j.Checkpoint(ctx, []byte(u.runningSum)); err != nil {
 		return nil, err
 	}
 	if err := u.stage(ctx, program, p.AllowDowngrade); err != nil {
@@ -149,7 +158,7 @@ func (u *updateHandler) run(ctx context.Context, j *agent.RawJob, p *payloads.Up
 
 	// The wait outlives this attempt, so that the update job does not wait for itself, and its timeout and
 	// lease do not limit the wait. The snoozed job stays pending until the agent accepts jobs again.
-	u.runningSum = ""
+	u.isRestartPending = true
 	go u.restartAfterJobs(context.WithoutCancel(ctx))
 	if j.IsCall() {
 		return r, nil

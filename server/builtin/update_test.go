@@ -96,13 +96,34 @@ func TestUpdate(t *testing.T) {
 	<-restarted
 
 	n = startAgentWithHandlers(t, register)
-	if o := update("v2"); o.Outcome != "snoozed" {
-		t.Fatalf("got %s %+v, want snoozed", o.Outcome, o.Error)
+	staged := update("v2")
+	if staged.Outcome != "snoozed" {
+		t.Fatalf("got %s %+v, want snoozed", staged.Outcome, staged.Error)
 	}
 	<-restarted
 	if b, err := os.ReadFile(path + ".next"); string(b) != "v2" {
 		t.Errorf("got next version %q, error %v; want v2", b, err)
 	}
+
+	resume := func() jobOutcome {
+		return startAgentWithHandlers(t, register).runJob("agent.update", `{"url":"`+server.URL+`/v2"}`, func(d *wire.Dispatch) {
+			d.Checkpoint = []byte(staged.checkpoint)
+		})
+	}
+	// The job tries again if the restart did not change the version.
+	if err := os.Remove(path + ".next"); err != nil {
+		t.Fatal(err)
+	}
+	if o := resume(); o.Outcome != "snoozed" {
+		t.Fatalf("got %s %+v, want snoozed", o.Outcome, o.Error)
+	}
+	<-restarted
+
+	// It fails if another update has replaced its version.
+	if err := errors.Join(os.Remove(path+".next"), os.WriteFile(path, []byte("v3"), 0o755)); err != nil {
+		t.Fatal(err)
+	}
+	assertFailure(t, resume(), "superseded", "another version")
 
 	der, err := x509.MarshalPKIXPublicKey(public)
 	if err != nil {

@@ -21,7 +21,7 @@ steps:
       batch: [1, 10%, 50%]
       offline: "${{ input.offline }}"
       unreachable_after: 1h # includes the wait for running jobs; raise it for longer jobs
-      lock: agent-update # two concurrent updates of one agent would keep replacing each other
+      lock: agent-update # one of two concurrent updates of an agent would fail
     steps:
       # The job completes only after the agent has restarted with the new version.
       - id: install
