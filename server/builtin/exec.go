@@ -102,7 +102,7 @@ const previousAgentWarningDelay = 2 * time.Second
 // below. The payload's env field can override any variable.
 //
 //   - PWD is the working directory.
-//   - ORRERY_ADDR lists the agent's node addresses.
+//   - ORRERY_ADDR lists the agent's configured addresses, or its current node if that is not among them.
 //   - ORRERY_NAMESPACE is the agent's namespace, if it has one.
 //   - ORRERY_JOB_ID, ORRERY_ATTEMPT and ORRERY_FENCE identify the attempt.
 //   - TRACEPARENT is the W3C trace context, if the job has one.
@@ -144,7 +144,7 @@ func RegisterExec(a *agent.Agent, cfg ExecConfig) {
 	cfg.MaxOutput = cmp.Or(cfg.MaxOutput, job.MaxPayloadBytes)
 	cfg.Log = cmp.Or(cfg.Log, slog.Default())
 	cfg.Env = append(slices.Clone(cfg.Env), defaultInheritedEnv...)
-	h := &execHandler{cfg: cfg, clusterEnv: clusterEnv(a), artifacts: newArtifactStore(a, cfg.Dialer)}
+	h := &execHandler{cfg: cfg, agent: a, artifacts: newArtifactStore(a, cfg.Dialer)}
 	h.cgroups, h.cgroupsErr = supervise.OpenCgroups(cfg.Cgroup)
 	if h.cgroupsErr != nil && cfg.Cgroup != "" {
 		cfg.Log.Warn("cannot use the configured cgroup; exec programs will run without cgroups", "error", h.cgroupsErr)
@@ -188,7 +188,7 @@ type execHandler struct {
 	cfg            ExecConfig
 	supervisorPool supervise.Pool
 	artifacts      *artifactStore
-	clusterEnv     []string // environment variables passed to every program
+	agent          *agent.Agent
 	// cgroups is nil if cgroups are unavailable, and cgroupsErr then holds the reason.
 	cgroups    *supervise.Cgroups
 	cgroupsErr error
@@ -197,7 +197,14 @@ type execHandler struct {
 // clusterEnv returns the environment variables that point the orrery command at the agent's
 // cluster.
 func clusterEnv(a *agent.Agent) []string {
-	list := []string{"ORRERY_ADDR=" + strings.Join(a.Addrs(), ",")}
+	// After a failover to an advertised node, the configured nodes are probably down. The other advertised
+	// addresses are omitted, because a script that uses the variable as a URL cannot handle a list.
+	addrs := a.Addrs()
+	if current := a.KnownAddrs()[0]; !slices.Contains(addrs, current) {
+		addrs = []string{current}
+	}
+
+	list := []string{"ORRERY_ADDR=" + strings.Join(addrs, ",")}
 	if a.Namespace() != "" {
 		list = append(list, "ORRERY_NAMESPACE="+a.Namespace())
 	}

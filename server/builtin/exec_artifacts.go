@@ -104,7 +104,7 @@ func (s *artifactStore) newClient(ctx context.Context) (*client.Client, error) {
 		return nil, err
 	}
 	// The agent has already checked that it may send its token to these addresses.
-	return client.New(client.Config{Addrs: s.agent.Addrs(), Token: token, HTTP: httpClient, Namespace: s.agent.Namespace(), Insecure: true, IgnoreEnvironment: true})
+	return client.New(client.Config{Addrs: s.agent.KnownAddrs(), Token: token, HTTP: httpClient, Namespace: s.agent.Namespace(), Insecure: true, IgnoreEnvironment: true})
 }
 
 // logTransferWait returns a function that explains in the job's log why a transfer is delayed.

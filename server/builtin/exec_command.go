@@ -52,7 +52,7 @@ func (h *execHandler) buildCommand(payload *payloads.Exec, p *execProcess) (*sup
 	if account != nil {
 		own = append(own, "HOME="+account.home, "USER="+account.name, "LOGNAME="+account.name)
 	}
-	cmd.Env = buildEnv(append(own, h.clusterEnv...), dir, payload.Env, p.job)
+	cmd.Env = buildEnv(append(own, clusterEnv(h.agent)...), dir, payload.Env, p.job)
 	return cmd, nil
 }
 

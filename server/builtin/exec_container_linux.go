@@ -311,7 +311,7 @@ func (h *execHandler) runConnected(ctx context.Context, payload *payloads.Exec, 
 	})
 	cmd := &supervise.Command{
 		Path: string(payload.Argv[0]), Argv: payload.ArgvStrings(), Dir: dir, User: user, Limits: p.limits.rlimits(),
-		Env: buildEnv(append(inherited, h.clusterEnv...), dir, payload.Env, p.job),
+		Env: buildEnv(append(inherited, clusterEnv(h.agent)...), dir, payload.Env, p.job),
 	}
 
 	err = h.runWithStdio(ctx, payload, p, cmd, func(cmd *supervise.Command, lifetime supervise.Lifetime) (supervise.Exit, error) {

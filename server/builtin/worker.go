@@ -40,7 +40,7 @@ type WorkerConfig struct {
 // JSON object per line. See docs/guides/worker-processes.md for the protocol.
 type Worker struct {
 	cfg            WorkerConfig
-	clusterEnv     []string
+	agent          *agent.Agent
 	supervisorPool supervise.Pool
 	callSem        chan struct{}
 
@@ -72,7 +72,7 @@ func RegisterWorker(a *agent.Agent, cfg WorkerConfig) (*Worker, error) {
 	cfg.MaxCalls = cmp.Or(cfg.MaxCalls, runtime.NumCPU())
 	cfg.Grace = cmp.Or(cfg.Grace, 5*time.Second)
 	cfg.Log = cmp.Or(cfg.Log, slog.Default()).With("worker", filepath.Base(cfg.Argv[0]))
-	w := &Worker{cfg: cfg, clusterEnv: clusterEnv(a), callSem: make(chan struct{}, cfg.MaxCalls)}
+	w := &Worker{cfg: cfg, agent: a, callSem: make(chan struct{}, cfg.MaxCalls)}
 	waitForPreviousAgent(a, &w.supervisorPool, cfg.Log)
 	if err := w.addHandlers(a); err != nil {
 		w.Close()
@@ -242,6 +242,6 @@ func (w *Worker) buildCommand() (*supervise.Command, error) {
 			cmd.Env = append(cmd.Env, kv)
 		}
 	}
-	cmd.Env = append(cmd.Env, w.clusterEnv...)
+	cmd.Env = append(cmd.Env, clusterEnv(w.agent)...)
 	return cmd, nil
 }

@@ -154,8 +154,20 @@ func (a *Agent) Namespace() string {
 }
 
 // Addrs returns a copy of the configured node addresses, normalized to URLs. It does not include
-// addresses learned from the cluster.
+// addresses learned from the cluster; see [Agent.KnownAddrs].
 func (a *Agent) Addrs() []string { return slices.Clone(a.cfg.Addrs) }
+
+// KnownAddrs returns the URLs to which the agent may connect: that of its current node, if any, then the
+// configured ones, and then the trusted ones that the cluster has advertised. Use them with
+// [Agent.Credentials] for a client that survives the failure of the configured nodes.
+// KnownAddrs is safe for concurrent use.
+func (a *Agent) KnownAddrs() []string {
+	var current []string
+	if s := a.currentSession.Load(); s != nil {
+		current = []string{s.nodeAddr}
+	}
+	return appendMissing(appendMissing(current, a.cfg.Addrs), a.nodeAddrs.advertisedAddrs())
+}
 
 // Use adds middleware that wraps every handler. The first middleware added is the outermost. Use
 // panics if it is called after Run or Close.
