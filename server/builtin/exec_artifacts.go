@@ -306,12 +306,15 @@ func (s *artifactStore) uploadOutput(ctx context.Context, name string, w *workdi
 		})
 		return err
 	})
-	if ctx.Err() != nil {
-		return nil, context.Cause(ctx)
-	} else if err != nil {
-		return nil, newHandlerError("upload_failed", "cannot upload the output file %s: %s", name, err)
+	switch cause := context.Cause(ctx); {
+	case err == nil:
+		return artifact, nil
+	case errors.Is(cause, agent.ErrStopped):
+		err = cause
+	case cause != nil:
+		return nil, cause
 	}
-	return artifact, nil
+	return nil, newHandlerError("upload_failed", "the command succeeded, but the agent cannot upload the output file %s: %s", name, err)
 }
 
 // copyFile is like writeFile, but reads the content from src.

@@ -68,3 +68,25 @@ func TestExecUsesLearnedNodeAfterFailover(t *testing.T) {
 		t.Errorf("got ORRERY_ADDR %s and the artifacts %v, want %s and a stored file", got, result.Artifacts, learned.URL)
 	}
 }
+
+func TestExecReportsUploadThatShutdownInterrupts(t *testing.T) {
+	t.Parallel()
+	n := newUnservedFakeNode(t)
+	uploading := make(chan struct{}, 100)
+	server := serveWithUploads(t, n, func(w http.ResponseWriter, _ *http.Request) {
+		uploading <- struct{}{}
+		w.WriteHeader(http.StatusServiceUnavailable)
+	})
+	a := startExecAgent(t, n, server.URL)
+
+	n.dispatchJob("exec", payloadWithArtifact)
+	<-uploading
+	_ = a.Close()
+
+	o := n.waitForOutcome(func(m wire.Message) {
+		if m.Bye != nil {
+			t.Fatal("the agent disconnected without a result")
+		}
+	})
+	assertFailure(t, o, "upload_failed", "the command succeeded")
+}

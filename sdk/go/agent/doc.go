@@ -52,6 +52,8 @@
 //	ErrLeaseLost, ErrDropped   none; the cluster decides what happens to the job
 //	ErrStopped                 none; the cluster counts the attempt as lost
 //
+// An [Error] of kind "upload_failed" is recorded as a failure even after ErrStopped.
+//
 // After ErrTimeout, ErrCancelled or ErrStopped, a handler may clean up for as long as its lease
 // lasts (see [RawJob.Lease]). After ErrLeaseLost or ErrDropped, the handler must stop immediately.
 //

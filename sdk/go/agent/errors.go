@@ -239,12 +239,19 @@ func setErrorOutcome(r *wire.Result, cause, err error) bool {
 		r.Error.RetryAfterMillis = 0
 	case errors.Is(cause, ErrLeaseLost), errors.Is(cause, ErrDropped):
 		return false
-	case errors.Is(cause, ErrStopped) && toWireFailure(err).Kind != wire.KindNotReady:
+	case errors.Is(cause, ErrStopped) && !isOutcomeKnown(err):
 		return false
 	default:
 		setHandlerError(r, err)
 	}
 	return true
+}
+
+// isOutcomeKnown reports whether err describes the attempt's outcome even though a shutdown interrupted the
+// handler. Either the work has not started, or it has succeeded and only the upload of its output failed.
+func isOutcomeKnown(err error) bool {
+	kind := toWireFailure(err).Kind
+	return kind == wire.KindNotReady || kind == "upload_failed"
 }
 
 // setHandlerError fills in the result of an attempt that its own handler ended with err.
