@@ -25,6 +25,7 @@ import (
 	"github.com/orrery-io/orrery/internal/shared/atomicfs"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 	"github.com/orrery-io/orrery/internal/shared/download"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/shirou/gopsutil/v4/disk"
@@ -314,7 +315,7 @@ func (s *artifactStore) uploadOutput(ctx context.Context, name string, w *workdi
 	case cause != nil:
 		return nil, cause
 	}
-	return nil, newHandlerError("upload_failed", "the command succeeded, but the agent cannot upload the output file %s: %s", name, err)
+	return nil, newHandlerError(wire.KindUploadFailed, "the command succeeded, but the agent cannot upload the output file %s: %s", name, err)
 }
 
 // copyFile is like writeFile, but reads the content from src.

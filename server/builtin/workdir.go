@@ -14,6 +14,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/payloads"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // workdir is a program's temporary working directory. It is removed after the program exits.
@@ -159,7 +160,7 @@ func (w *workdir) findArtifacts(patterns []string) ([]string, error) {
 				found = true
 			}
 			if len(files) > maxArtifactFiles {
-				return newHandlerError("upload_failed", `"artifacts" matches more than %d files; put them in an archive with tar`, maxArtifactFiles)
+				return newHandlerError(wire.KindUploadFailed, `"artifacts" matches more than %d files; put them in an archive with tar`, maxArtifactFiles)
 			}
 			return nil
 		}

@@ -367,6 +367,9 @@ type UnknownOutcome struct {
 // KindNotReady is the Failure.Kind that the Go SDK reports with the outcome not_ready.
 const KindNotReady = "handler_not_ready"
 
+// KindUploadFailed is the Failure.Kind of a command that succeeded, but whose output was not uploaded.
+const KindUploadFailed = "upload_failed"
+
 // HandlerStatus describes handlers that are not ready.
 type HandlerStatus struct {
 	// Types holds types and patterns from Hello.Capabilities.

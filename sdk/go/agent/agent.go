@@ -340,8 +340,8 @@ func (a *Agent) finalizeHandlers(ctx context.Context) error {
 	return a.executor.gateHandlers()
 }
 
-// drain stops accepting work. It then waits until all attempts and calls have
-// finished. It returns early in these cases:
+// drain stops accepting work. It then waits until all attempts and calls have finished. It
+// returns early in these cases:
 //   - Config.DrainTimeout expires.
 //   - Close is called.
 //   - A node rejects the agent.

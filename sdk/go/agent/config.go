@@ -113,9 +113,8 @@ type Config struct {
 
 	// Format is the encoding of messages: [FormatMsgpack] (the default) or [FormatJSON].
 	Format Format
-	// Outbox is a directory for state that must survive a restart. The agent stores undelivered
-	// results there. Each agent needs its own
-	// directory. If you set Outbox, you must also set ID.
+	// Outbox is a directory in which the agent stores undelivered results, so that they survive a
+	// restart. Each agent needs its own directory. If you set Outbox, you must also set ID.
 	//
 	// If Outbox is empty, results are kept only in memory.
 	Outbox string

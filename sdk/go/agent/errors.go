@@ -251,7 +251,7 @@ func setErrorOutcome(r *wire.Result, cause, err error) bool {
 // handler. Either the work has not started, or it has succeeded and only the upload of its output failed.
 func isOutcomeKnown(err error) bool {
 	kind := toWireFailure(err).Kind
-	return kind == wire.KindNotReady || kind == "upload_failed"
+	return kind == wire.KindNotReady || kind == wire.KindUploadFailed
 }
 
 // setHandlerError fills in the result of an attempt that its own handler ended with err.
