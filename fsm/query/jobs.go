@@ -43,7 +43,7 @@ func (rd *Reader) ListJobs(ctx context.Context, f model.JobFilter, after job.ID,
 		for size := 0; ; {
 			n := len(page.Jobs)
 			full := n == limit || size >= maxJobPageBytes
-			if full && timeout > 0 && s.scannedCount > 0 {
+			if full && timeout > 0 && s.mayScanLong() {
 				page.NextAfterID = page.Jobs[n-1].ID // the page is full; assume that there is a next page, because checking could take a long scan
 				return nil
 			}
@@ -151,7 +151,7 @@ func (rd *Reader) CountJobsWithin(ctx context.Context, f model.JobFilter, timeou
 // that chunk that match the filter.
 func (js *jobSearch) countNextChunk(ctx context.Context, s *sourceCursor) (n int64, err error) {
 	if s.segmentScan != nil || js.needsDocument() {
-		err = js.readNextChunk(ctx, s)
+		err = js.readNextChunk(ctx, s, nil)
 		if err == nil {
 			err = js.scanPacked(s)
 		}

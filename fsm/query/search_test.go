@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/internal/segment"
@@ -33,6 +34,35 @@ func TestTextSearchSkipsSegments(t *testing.T) {
 	packed, err := scan.NextRange(t.Context())
 	if err != nil || len(packed) != len(jobs) || slices.ContainsFunc(packed, func(p segment.PackedJob) bool { return !p.RuledOut() }) {
 		t.Errorf("got %d jobs and error %v, want all jobs to be ruled out", len(packed), err)
+	}
+}
+
+func TestNewestMatchIsFoundWithoutReadingOlderSegments(t *testing.T) {
+	t.Parallel()
+	const spacing = 100_000 // puts each job in its own range of IDs
+	var jobs []*model.Job
+	for i, state := range []job.State{job.Completed, job.Failed, job.Completed, job.Completed, job.Failed, job.Pending} {
+		jobs = append(jobs, testJob(job.ID(i+1)*spacing, state, func(s *model.Spec) { s.CorrelationID = "order-7" }))
+	}
+	r := newTestReader(t, jobs...)
+	slices.Reverse(jobs)
+	filter := model.JobFilter{CorrelationID: "order-7"}
+
+	var cursor job.ID
+	for _, want := range jobs {
+		page, err := r.ListJobs(t.Context(), filter, cursor, 1, time.Hour)
+		if err != nil || len(page.Jobs) != 1 || page.Jobs[0].ID != want.ID {
+			t.Fatalf("after %d: got %+v, %v, want job %d", cursor, page, err, want.ID)
+		}
+		if want.State != job.Completed && page.ScannedJobCount > 0 {
+			t.Errorf("scanned %d older jobs to find job %d", page.ScannedJobCount, want.ID)
+		}
+		cursor = page.NextAfterID
+	}
+
+	page, err := r.ListJobs(t.Context(), filter, 0, 100, time.Hour)
+	if err != nil || !slices.EqualFunc(page.Jobs, jobs, func(a, b *model.Job) bool { return a.ID == b.ID }) || page.NextAfterID != 0 {
+		t.Errorf("got %+v, %v, want all %d jobs on one page", page, err, len(jobs))
 	}
 }
 
