@@ -7,6 +7,7 @@ import (
 	"iter"
 	"net/http"
 	"net/url"
+	"strconv"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -28,7 +29,7 @@ type FindOptions struct {
 }
 
 // Find returns the ID of the newest job that has the given correlation ID, in any state. It skips child
-// jobs, which inherit their parent's correlation ID. A narrowed role must name a type or queue that it covers. It
+// jobs and failure handlers, which inherit the ID. A narrowed role must name a type or queue that it covers. It
 // sees every acknowledged submission. The error matches [job.ErrJobNotFound] if there is no such job.
 func (s *JobsService) Find(ctx context.Context, correlationID string, opts FindOptions) (job.ID, error) {
 	if correlationID == "" {
@@ -42,14 +43,24 @@ func (s *JobsService) Find(ctx context.Context, correlationID string, opts FindO
 		q.Set("queue", opts.Queue)
 	}
 
-	contents := func(l *api.JobList) ([]*job.Job, string) { return l.Jobs, l.NextCursor }
-	for j, err := range paginate(ctx, s.client, get("/v1/jobs", q), 0, 0, contents) {
+	// The node searches its whole history to fill a page, so pages grow only as jobs are skipped.
+	for skipped := 0; ; {
+		q.Set("limit", strconv.Itoa(min(max(skipped, 1), 100)))
+		page, err := fetch[api.JobList](ctx, s.client, get("/v1/jobs", q))
 		if err != nil {
 			return 0, err
 		}
-		if j.Parent == nil {
-			return j.ID, nil
+		for _, j := range page.Jobs {
+			if j.Parent == nil && j.FailureOf == nil {
+				return j.ID, nil
+			}
 		}
+
+		if page.NextCursor == "" {
+			break
+		}
+		skipped += len(page.Jobs)
+		q.Set("cursor", page.NextCursor)
 	}
 	return 0, &Error{Status: http.StatusNotFound, Code: job.ErrJobNotFound.Code, Detail: fmt.Sprintf("no matching job has the correlation ID %q", correlationID)}
 }

@@ -49,10 +49,11 @@ it("stores the input and gives the handler the schema's output", async () => {
 });
 
 it("runs a task's failure handler", async () => {
-	const job = await client.enqueue(report, 7);
+	const job = await client.enqueue(report, 7, { correlationId: "report-7" });
 	await until("the handler exists", async () => (await job.get()).failureHandler !== undefined);
 	const result = await client.job(reportFailed, (await job.get()).failureHandler!).result();
 	assert.deepEqual(result, [7, { id: job.id, state: "failed", error: { kind: "error", message: "disk" } }]);
+	assert.equal((await client.find("report-7"))?.id, job.id);
 });
 
 it("accepts schemas for a missing payload and for null", async () => {

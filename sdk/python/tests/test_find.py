@@ -50,6 +50,22 @@ def test_recorder_finds_the_newest_job() -> None:
         assert found is not None and found.wait() == 4
 
 
+def test_skips_a_failure_handler_without_asking_for_a_full_page(monkeypatch: pytest.MonkeyPatch) -> None:
+    jobs = [{"id": 2, "failure_of": {"id": 1, "state": "failed"}}, {"id": 1}]
+    limits = []
+
+    def send(method: str, path: str, query: dict[str, Any]) -> dict[str, Any]:
+        limits.append(query["limit"])
+        start = int(query.get("cursor", 0))
+        return {"jobs": jobs[start : start + query["limit"]], "next_cursor": str(start + query["limit"])}
+
+    client = orrery.Client("127.0.0.1:1")
+    monkeypatch.setattr(client, "_send", send)
+    found = client._find("order-7", None, None)
+    assert found and found.id == 1
+    assert limits == [1, 1]
+
+
 def test_skips_children_after_a_leader_kill() -> None:
     with contextlib.closing(Cluster(3)) as cluster:
         app = orrery.App(cluster.addresses)

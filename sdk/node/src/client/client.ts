@@ -214,7 +214,7 @@ export class Client {
 	/**
 	 * Resolves with the handle of the task's newest job that has a correlation ID, in any state, or with
 	 * undefined if there is none. It searches every queue by default, and sees every acknowledged submission.
-	 * It skips child jobs, which inherit their parent's correlation ID. A narrowed role must name a type or queue that it covers.
+	 * It skips child jobs and failure handlers, which inherit the ID. A narrowed role must name a type or queue that it covers.
 	 *
 	 * @throws TypeError if the correlation ID is empty or is not a string.
 	 */
@@ -246,11 +246,24 @@ export class Client {
 
 		const { type, queue, signal } = options;
 		const query = { correlationId, type, queue, brief: true };
-		for await (const job of this.#api.paginate<Job>("/v1/jobs", "jobs", { signal, linearizable: true }, query)) {
-			if (!job.parent) {
+		let cursor: string | undefined;
+		let skipped = 0;
+		do {
+			// The node searches its whole history to fill a page, so pages grow only as jobs are skipped.
+			const limit = Math.min(Math.max(skipped, 1), 100);
+			const { jobs = [], nextCursor } = await this.#api.get<{ jobs?: Job[]; nextCursor?: string }>(
+				"/v1/jobs",
+				{ signal, linearizable: true },
+				{ ...query, limit, cursor },
+			);
+			const job = jobs.find(({ parent, failureOf }) => !parent && !failureOf);
+			if (job) {
 				return new JobHandle(this, job.type, job.id, true);
 			}
-		}
+
+			skipped += jobs.length;
+			cursor = nextCursor;
+		} while (cursor);
 		return undefined;
 	}
 

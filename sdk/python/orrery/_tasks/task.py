@@ -192,7 +192,7 @@ class Task(Generic[P, R]):
     def find(self, correlation_id: str, *, queue: str | None = None) -> JobHandle[R] | None:
         """Returns a handle for this task's newest job with a correlation ID, or None if there is none.
 
-        It searches every queue by default, and skips child jobs. See Client.find.
+        It searches every queue by default, and skips child jobs and failure handlers. See Client.find.
         """
         job = self._clients.job_client._find(correlation_id, self.name, queue)
         return self.handle(job.id) if job else None
