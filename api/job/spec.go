@@ -55,7 +55,10 @@ const (
 	DefaultQueue       = "default"
 	DefaultPriority    = 4
 	DefaultMaxAttempts = 5
-	MaxPriority        = 9
+	// DefaultFailureHandlerAttempts replaces DefaultMaxAttempts for a failure handler, which must
+	// often outlast the outage that caused the failure.
+	DefaultFailureHandlerAttempts = 25
+	MaxPriority                   = 9
 	// MinLease is the shortest lease. It leaves time for a few heartbeats on a slow network.
 	MinLease = 2 * Second
 	// MaxAutomaticLease is the length up to which a lease grows, unless the job sets its own.

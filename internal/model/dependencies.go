@@ -37,15 +37,27 @@ func (j *Job) AwaitsFailureHandler() bool {
 	return j.Relations != nil && j.Relations.UnhandledFailures != nil
 }
 
-// FailureHandlerTemplate returns the job that handles a failure of j, before its type's defaults apply.
-func FailureHandlerTemplate(j *Job) *Template {
-	return &Template{
+// FailureHandlerTemplate returns the job that handles a failure of j, before its type's defaults d apply.
+// The defaults may be nil.
+func FailureHandlerTemplate(j *Job, d *job.Defaults) *Template {
+	t := &Template{
 		Spec: Spec{
-			Type: j.OnFailure, Queue: j.Queue, Priority: job.DefaultPriority,
-			Payload: j.Payload, PayloadBytes: j.PayloadBytes, Metadata: j.Metadata,
+			Type:          j.OnFailure,
+			Queue:         j.Queue,
+			Priority:      j.Priority,
+			CorrelationID: j.CorrelationID,
+			Payload:       j.Payload,
+			PayloadBytes:  j.PayloadBytes,
+			Metadata:      j.Metadata,
 		},
 		OmittedFields: ^FieldOnFailure, // a handler has no handler, so failures cannot form a loop
 	}
+
+	if d == nil || d.MaxAttempts == 0 {
+		t.MaxAttempts = job.DefaultFailureHandlerAttempts
+		t.OmittedFields &^= FieldMaxAttempts // a type that sets only retry would restore the ordinary default
+	}
+	return t
 }
 
 // StartsFailureHandler reports whether a job that enters the state gets a failure handler.

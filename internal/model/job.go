@@ -110,7 +110,7 @@ type Spec struct {
 	// receives their values.
 	Secrets []string `json:"secrets,omitempty" msg:"sx,omitempty"`
 	// OnFailure is the type of a job to create each time this job ends as failed, timed out or expired. That job
-	// gets this job's queue, payload and metadata.
+	// gets this job's queue, priority, correlation ID, payload and metadata, and 25 attempts by default.
 	OnFailure string `json:"on_failure,omitempty" msg:"ofl,omitempty"`
 	// CreatedBy is the identity that is responsible for the job: its submitter, or the identity that its
 	// schedule or workflow runs as. Omitted on a node without tokens.

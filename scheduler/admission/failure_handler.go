@@ -17,7 +17,7 @@ const maxRejectionBytes = 1000
 // The state machine checks the permissions. A denied handler thus has all of its limits, and can be retried.
 func (a *Admitter) AdmitFailureHandler(j *model.Job, now job.Time) *command.CreateFailureHandler {
 	c := &command.CreateFailureHandler{Job: j.ID, FailureRev: j.Relations.UnhandledFailures[0].Rev}
-	t := model.FailureHandlerTemplate(j)
+	t := model.FailureHandlerTemplate(j, a.typeDefaults(j.Namespace, j.OnFailure))
 
 	submit, rejection := a.AdmitJob(access.Local(), j.Namespace, t, now)
 	if j.UnvalidatedInput {

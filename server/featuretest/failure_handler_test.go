@@ -120,6 +120,44 @@ func TestFailureHandlerRunsForEachKindOfFailure(t *testing.T) {
 	})
 }
 
+func TestFailureHandlerInheritsOptionsUnlessItsTypeSetsThem(t *testing.T) {
+	t.Parallel()
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		sim.Start(1)
+		ctx, c := t.Context(), sim.Client()
+
+		for name, want := range map[string]struct {
+			defaults           string
+			attempts, priority int
+		}{
+			"undefined": {"", 25, 7},
+			"retry":     {`{"retry":{"initial":"2s"}}`, 25, 7},
+			"own":       {`{"max_attempts":5,"priority":2}`, 5, 2},
+		} {
+			if want.defaults != "" {
+				succeeds(c.Types.PutBody(ctx, name, job.JSON(`{"defaults":`+want.defaults+`}`), client.Precondition{}))(t)
+			}
+			failed := succeeds(c.Submit(ctx, api.Submission{
+				Type:          "unserved",
+				Priority:      new(7),
+				CorrelationID: name,
+				MaxAttempts:   2,
+				ExpiresIn:     time.Second,
+				OnFailure:     name,
+			}))(t)
+			time.Sleep(time.Minute)
+
+			h := failureHandlers(t, c)[failed.ID][0]
+			if h.MaxAttempts != want.attempts || h.Priority != want.priority || h.CorrelationID != name {
+				t.Errorf("%s: got the handler %+v, want %+v and the correlation ID", name, h.Spec, want)
+			}
+			if id := succeeds(c.Jobs.Find(ctx, name, client.FindOptions{}))(t); id != failed.ID {
+				t.Errorf("%s: found job %d, want the failed job %d", name, id, failed.ID)
+			}
+		}
+	})
+}
+
 func TestFailureHandlerIsCreatedOnceAcrossFailovers(t *testing.T) {
 	t.Parallel()
 	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {

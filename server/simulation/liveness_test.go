@@ -48,9 +48,19 @@ func (e *episode) checkLiveness() {
 }
 
 // checkFailureHandlers checks that each job that died with on_failure has a handler, and that no handler has one.
+// A handler must have the correlation ID of its job.
 func (e *episode) checkFailureHandlers() {
 	for _, ns := range e.fetchNamespaces() {
-		for _, j := range listAll[*model.Job](e, ns.Name, "/v1/jobs?limit=500&state=failed,timed_out,expired", "jobs") {
+		jobs := listAll[*model.Job](e, ns.Name, "/v1/jobs?limit=500&state=failed,timed_out,expired", "jobs")
+		correlationIDs := map[job.ID]string{} // by the ID of the handler
+		for _, j := range jobs {
+			correlationIDs[j.FailureHandler] = j.CorrelationID
+		}
+
+		for _, j := range jobs {
+			if want, isHandler := correlationIDs[j.ID]; isHandler && j.CorrelationID != want {
+				e.failf("failure handler %d has the correlation ID %q, want %q", j.ID, j.CorrelationID, want)
+			}
 			if (j.OnFailure != "") != (j.FailureHandler != 0) || j.FailureOf != nil && j.OnFailure != "" {
 				e.failf("job %d has on_failure %q and the failure handler %d", j.ID, j.OnFailure, j.FailureHandler)
 			}

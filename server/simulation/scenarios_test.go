@@ -57,7 +57,7 @@ var scenarios = append([]weightedGenerator{
 		g.sleep(5 * time.Second)
 	}},
 	{1, func(g *opBuilder) { // a job that expires gets a failure handler
-		g.post("/v1/jobs", jsonObject{"type": "orphan", "expires_in": "1s", "on_failure": "work"})
+		g.post("/v1/jobs", jsonObject{"type": "orphan", "expires_in": "1s", "correlation_id": "order-7", "on_failure": "work"})
 		g.sleep(3 * time.Second)
 	}},
 	{1, func(g *opBuilder) { // a child step that times out

@@ -421,7 +421,7 @@ var fieldDocs = map[string]string{
 
 	"job.Spec.secrets": "The names of the secrets that the handler needs. Only the agent that executes the job receives their values.",
 
-	"job.Spec.on_failure": "The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, payload and metadata.",
+	"job.Spec.on_failure": "The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, priority, correlation ID, payload and metadata, and 25 attempts by default.",
 
 	"job.Spec.created_by": "The identity that is responsible for the job: its submitter, or the identity that its schedule or workflow runs as. Omitted on a node without tokens.",
 

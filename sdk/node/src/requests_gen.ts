@@ -420,7 +420,7 @@ export interface components {
             metadata?: {
                 [key: string]: string;
             };
-            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, payload and metadata. */
+            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, priority, correlation ID, payload and metadata, and 25 attempts by default. */
             onFailure?: string;
             /** @description Any JSON value. It is the same for every tick. The handler also receives the schedule's name and the planned time. */
             payload?: unknown;
@@ -526,7 +526,7 @@ export interface components {
             metadata?: {
                 [key: string]: string;
             };
-            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, payload and metadata. */
+            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, priority, correlation ID, payload and metadata, and 25 attempts by default. */
             onFailure?: string;
             /** @description Any JSON value, up to 1 MiB and 64 levels deep. The handler receives it unchanged. */
             payload?: unknown;

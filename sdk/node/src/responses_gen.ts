@@ -1057,7 +1057,7 @@ export interface components {
             };
             /** @description The namespace of the job and of its queue, agent and schedule. Omitted for the default namespace. */
             namespace?: string;
-            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, payload and metadata. */
+            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, priority, correlation ID, payload and metadata, and 25 attempts by default. */
             onFailure?: string;
             /** @description The durable step that created the job and waits for it. Omitted if there is none. */
             parent?: components["schemas"]["Parent"];
@@ -2674,7 +2674,7 @@ export interface components {
             metadata?: {
                 [key: string]: string;
             };
-            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, payload and metadata. */
+            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, priority, correlation ID, payload and metadata, and 25 attempts by default. */
             onFailure?: string;
             /** @description Any JSON value. It is the same for every tick. The handler also receives the schedule's name and the planned time. */
             payload?: unknown;

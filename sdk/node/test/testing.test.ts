@@ -77,9 +77,10 @@ it("runs a failure handler after a failure", async () => {
 	defineTask<string>("other", { onFailure: encodeFailed });
 
 	const run = await runHandler(() => Promise.reject(new Error("disk")), 7, {
-		onFailure: (job) => [job.payload, job.failureOf],
+		job: { correlationId: "video-7", priority: 7 },
+		onFailure: (job) => [job.payload, job.failureOf, job.correlationId, job.priority, job.maxAttempts],
 	});
 	const failed = { id: "1", state: "failed", error: { kind: "error", message: "disk" } };
-	assert.deepEqual(run.failureHandler?.result, [7, failed]);
+	assert.deepEqual(run.failureHandler?.result, [7, failed, "video-7", 7, 25]);
 	assert.equal((await runHandler(() => 1, 7, { onFailure: () => 2 })).failureHandler, undefined);
 });

@@ -213,7 +213,7 @@ class ScheduleTemplate(TypedDict, total=False):
     """Up to 64 key-value pairs for finding the job. The handler also receives them."""
     on_failure: str
     """The type of a job to create each time this job ends as failed, timed out or expired. That job gets
-    this job's queue, payload and metadata."""
+    this job's queue, priority, correlation ID, payload and metadata, and 25 attempts by default."""
     payload: Any
     """Any JSON value. It is the same for every tick. The handler also receives the schedule's name and the
     planned time."""
@@ -358,7 +358,7 @@ class JobOptions(TypedDict, total=False):
     """Up to 64 key-value pairs for finding the job. The handler also receives them."""
     on_failure: str | None
     """The type of a job to create each time this job ends as failed, timed out or expired. That job gets
-    this job's queue, payload and metadata."""
+    this job's queue, priority, correlation ID, payload and metadata, and 25 attempts by default."""
     placement: str | None
     """How to choose among the eligible agents: least_loaded, round_robin, pack, lowest GAUGE, highest
     GAUGE, spread LABEL or sticky KEY. Defaults to "least_loaded"."""
@@ -435,7 +435,7 @@ class SubmissionOptions:
     """Up to 64 key-value pairs for finding the job. The handler also receives them."""
     on_failure: str | None = None
     """The type of a job to create each time this job ends as failed, timed out or expired. That job gets
-    this job's queue, payload and metadata."""
+    this job's queue, priority, correlation ID, payload and metadata, and 25 attempts by default."""
     placement: str | None = None
     """How to choose among the eligible agents: least_loaded, round_robin, pack, lowest GAUGE, highest
     GAUGE, spread LABEL or sticky KEY. Defaults to "least_loaded"."""

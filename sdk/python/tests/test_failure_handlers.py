@@ -108,6 +108,19 @@ def test_handler_may_differ_in_optional_and_injected_parameters(function: Any, h
     assert result and result.result == 7
 
 
+def test_simulated_handler_inherits_like_a_real_one() -> None:
+    task = orrery.App().task(name="task", max_attempts=1)(lambda: 1 / 0)
+
+    @task.on_failure
+    def describe() -> list[Any]:
+        job = orrery.current_job()
+        assert job
+        return [job.correlation_id, job.priority, job.max_attempts]
+
+    result = run_handler(task, task.submission(), correlation_id="video-7", priority=7).failure_handler
+    assert result and result.result == ["video-7", 7, 25]
+
+
 def test_task_has_one_handler_which_overrides_the_default() -> None:
     task = orrery.App(task_defaults={"on_failure": "report"}).task(encode._definition.function)
     task.on_failure(mark_failed)

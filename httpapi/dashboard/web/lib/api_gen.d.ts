@@ -2599,7 +2599,7 @@ export interface components {
             };
             /** @description The namespace of the job and of its queue, agent and schedule. Omitted for the default namespace. */
             namespace?: string;
-            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, payload and metadata. */
+            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, priority, correlation ID, payload and metadata, and 25 attempts by default. */
             on_failure?: string;
             /** @description The durable step that created the job and waits for it. Omitted if there is none. */
             parent?: components["schemas"]["Parent"];
@@ -5238,7 +5238,7 @@ export interface components {
             metadata?: {
                 [key: string]: string;
             };
-            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, payload and metadata. */
+            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, priority, correlation ID, payload and metadata, and 25 attempts by default. */
             on_failure?: string;
             /** @description Any JSON value. It is the same for every tick. The handler also receives the schedule's name and the planned time. */
             payload?: unknown;
@@ -5310,7 +5310,7 @@ export interface components {
             metadata?: {
                 [key: string]: string | null;
             } | null;
-            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, payload and metadata. */
+            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, priority, correlation ID, payload and metadata, and 25 attempts by default. */
             on_failure?: string | null;
             /** @description Any JSON value. It is the same for every tick. The handler also receives the schedule's name and the planned time. */
             payload?: unknown;
@@ -5532,7 +5532,7 @@ export interface components {
             metadata?: {
                 [key: string]: string;
             };
-            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, payload and metadata. */
+            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, priority, correlation ID, payload and metadata, and 25 attempts by default. */
             on_failure?: string;
             /** @description The handler's input, exactly as submitted. */
             payload?: unknown;
@@ -5838,7 +5838,7 @@ export interface components {
             metadata?: {
                 [key: string]: string;
             };
-            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, payload and metadata. */
+            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, priority, correlation ID, payload and metadata, and 25 attempts by default. */
             on_failure?: string;
             /** @description Any JSON value, up to 1 MiB and 64 levels deep. The handler receives it unchanged. */
             payload?: unknown;
@@ -5998,7 +5998,7 @@ export interface components {
             metadata?: {
                 [key: string]: string;
             };
-            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, payload and metadata. */
+            /** @description The type of a job to create each time this job ends as failed, timed out or expired. That job gets this job's queue, priority, correlation ID, payload and metadata, and 25 attempts by default. */
             on_failure?: string;
             /** @description Any JSON value. It is the same for every tick. The handler also receives the schedule's name and the planned time. */
             payload?: unknown;

@@ -268,11 +268,11 @@ func TestHandlerDeadlineAroundWaitIsRejected(t *testing.T) {
 
 func TestRunWithFailureHandler(t *testing.T) {
 	onFailure := func(_ context.Context, j *agent.Job[email]) (string, error) {
-		return fmt.Sprint(j.Args.To, " ", j.FailureOf.ID, " ", j.FailureOf.State, " ", j.FailureOf.Error.Message), nil
+		return fmt.Sprint(j.Args.To, " ", j.FailureOf.ID, " ", j.FailureOf.State, " ", j.FailureOf.Error.Message, " ", j.CorrelationID, " ", j.MaxAttempts), nil
 	}
 
-	o := agenttest.RunWithFailureHandler(t, sendEmail, onFailure, agenttest.Job{ID: 7, Payload: email{To: "nobody"}})
-	if got, err := agenttest.Result[string](*o.FailureHandler); err != nil || got != "nobody 7 failed try later" {
+	o := agenttest.RunWithFailureHandler(t, sendEmail, onFailure, agenttest.Job{ID: 7, CorrelationID: "order-7", Payload: email{To: "nobody"}})
+	if got, err := agenttest.Result[string](*o.FailureHandler); err != nil || got != "nobody 7 failed try later order-7 25" {
 		t.Errorf("got %q, %v", got, err)
 	}
 	if o := agenttest.RunWithFailureHandler(t, sendEmail, onFailure, agenttest.Job{Payload: email{To: "later"}}); o.FailureHandler != nil {

@@ -30,7 +30,17 @@ func RunWithFailureHandler[In, Out, HandlerOut any](
 		failed.Error = &job.Failure{Kind: o.Failure.Kind, Message: o.Failure.Message}
 	}
 
-	handler := Job{ID: failed.ID + 1, Queue: j.Queue, Payload: j.Payload, PayloadBytes: j.PayloadBytes, Metadata: j.Metadata, FailureOf: failed}
+	handler := Job{
+		ID:            failed.ID + 1,
+		Queue:         j.Queue,
+		Priority:      j.Priority,
+		CorrelationID: j.CorrelationID,
+		MaxAttempts:   job.DefaultFailureHandlerAttempts,
+		Payload:       j.Payload,
+		PayloadBytes:  j.PayloadBytes,
+		Metadata:      j.Metadata,
+		FailureOf:     failed,
+	}
 	o.FailureHandler = new(Run(t, onFailure, handler))
 	return o
 }

@@ -69,9 +69,10 @@ export async function runHandler<Payload, Result>(
 	const run = job.run as HandlerRun<Awaited<Result>>;
 	const { onFailure, children, parse, middleware } = options;
 	if (onFailure && (run.outcome === "failed" || run.outcome === "timed_out")) {
-		const { id = "1", queue = "default", metadata = {} } = options.job ?? {};
+		const { id = "1", queue = "default", metadata = {}, priority = 4, correlationId } = options.job ?? {};
 		const error = run.error && { kind: run.error.kind, message: run.error.message };
-		const details = { queue, metadata, failureOf: { id, state: run.outcome, error } };
+		const failureOf = { id, state: run.outcome, error };
+		const details = { queue, priority, correlationId, metadata, maxAttempts: 25, failureOf };
 		run.failureHandler = await runHandler(onFailure, payload, { job: details, children, parse, middleware });
 	}
 	return run;

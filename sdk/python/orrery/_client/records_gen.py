@@ -620,7 +620,7 @@ class JobRecord(JobBase):
     """The namespace of the job and of its queue, agent and schedule. Omitted for the default namespace."""
     on_failure: str | None
     """The type of a job to create each time this job ends as failed, timed out or expired. That job gets
-    this job's queue, payload and metadata."""
+    this job's queue, priority, correlation ID, payload and metadata, and 25 attempts by default."""
     parent: Parent | None
     """The durable step that created the job and waits for it. Omitted if there is none."""
     paused: Paused | None
@@ -1704,7 +1704,7 @@ class Template(Record):
     """Up to 64 key-value pairs for finding the job. The handler also receives them."""
     on_failure: str | None
     """The type of a job to create each time this job ends as failed, timed out or expired. That job gets
-    this job's queue, payload and metadata."""
+    this job's queue, priority, correlation ID, payload and metadata, and 25 attempts by default."""
     payload: Any
     """Any JSON value. It is the same for every tick. The handler also receives the schedule's name and the
     planned time."""

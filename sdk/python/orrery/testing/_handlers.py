@@ -100,8 +100,9 @@ def _failure_fields(result: HandlerResult, options: dict[str, Any]) -> dict[str,
         return None
     error = reports.failure(result.error)["error"]
     failed = FailedJob(options.get("id", 1), "failed", error["kind"], error["message"])
-    inherited = {name: options[name] for name in ("queue", "metadata", "children", "middleware") if name in options}
-    return {**inherited, "id": failed.id + 1, "failure_of": failed}
+    names = ("queue", "priority", "correlation_id", "metadata", "children", "middleware")
+    inherited = {name: options[name] for name in names if name in options}
+    return {**inherited, "id": failed.id + 1, "max_attempts": 25, "failure_of": failed}
 
 
 def _call_async(target: object, function: Callable[..., Coroutine[Any, Any, T]], /, *args: Any, **kwargs: Any) -> T:
