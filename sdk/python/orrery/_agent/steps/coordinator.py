@@ -19,7 +19,7 @@ from .step import StepState, Waiter
 
 _GAP_DELAY = 0.005  # seconds for other acknowledgments to fill a gap in the history
 _BRANCH_CHECK_INTERVAL = 0.05  # seconds between checks of whether the other branches have ended
-_ORDER_DELAY = 0.25  # seconds for a replay to reach an earlier step, which a changed handler may never do
+_ORDER_DELAY = 2.0  # seconds for a replay to reach an earlier step, which a changed handler may never do
 _RECANCEL_DELAY = 1.0  # seconds for a replay to cancel a step that an earlier attempt cancelled
 
 
