@@ -1,8 +1,9 @@
-"""Formats exceptions within the protocol's size limits."""
+"""Names handlers, and formats exceptions within the protocol's size limits."""
 
 from __future__ import annotations
 
 import traceback
+from typing import Any
 
 from .. import _text
 
@@ -30,3 +31,9 @@ def stack(error: BaseException) -> str:
 def truncate_stack(text: str) -> str:
     """Keeps only the end of a long traceback, because the end shows where the error was raised."""
     return text.encode(errors="backslashreplace")[-_MAX_STACK:].decode("utf-8", "ignore")
+
+
+def handler(message: dict[str, Any]) -> str:
+    """Names the handler that runs a dispatch or call."""
+    job = message.get("job")
+    return f"the {message['type']} handler" + (f" for job {job}" if job else "")

@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from ..outcomes import StopReason
-from . import channel, clock, processes, result
+from . import channel, clock, describe, processes, result
 from .lease import Lease
 from .log import log
 from .run import TWIN_TYPE, Run
@@ -441,8 +441,7 @@ def _outcome_after_exit(run: Run, cause: str | None, innocent: bool) -> result.O
 
 
 def _describe(run: Run) -> str:
-    job = run.message.get("job")
-    return f"the {run.message['type']} handler" + (f" for job {job}" if job else "")
+    return describe.handler(run.message)
 
 
 def _exit_process(run: Run) -> None:

@@ -14,7 +14,7 @@ from collections.abc import AsyncIterator
 from ...outcomes import StopReason
 from .. import channel
 from ..log import log
-from . import tracking
+from . import callbacks, tracking
 from .base import Worker, WorkerConfig
 from .invocation import Invocation
 from .log_capture import capture_logging
@@ -47,6 +47,7 @@ class InProcessWorker(Worker):
             on_error.pop_all()
         self._context = contextvars.copy_context()
         tracking.track_branches(self._loop)
+        callbacks.watch(self._loop)
         with capture_logging(self._config.capture_logging):
             self.send("ready", self._pid)
             try:

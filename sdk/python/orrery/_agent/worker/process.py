@@ -26,7 +26,7 @@ from ..lease import ms_to_seconds
 from ..steps.deadline import interrupt as interrupt_overdue_step
 from ..steps.introspection import current_task
 from ..supervisor import JOB_LEASE, STOP_AT
-from . import tracking
+from . import callbacks, tracking
 from .base import Worker, WorkerConfig
 from .handlers import Handler
 from .invocation import Invocation, current_invocation
@@ -128,7 +128,7 @@ class ProcessWorker(Worker):
             self._loop = thread_loop()
             tracking.track_threads()
             tracking.track_branches(self._loop)
-            tracking.track_active_run(self._loop, self._status)
+            callbacks.watch(self._loop, self._status)
         self._start_task(self._loop, invocation)
 
     def _take_next(self) -> Invocation | None:

@@ -24,7 +24,6 @@ from typing import Any
 
 from .. import processes
 from ..steps import deadline
-from ..supervisor import ACTIVE_RUN
 from . import task_factory
 from .invocation import Invocation, current_invocation
 
@@ -154,21 +153,6 @@ def _is_pool_thread(thread: threading.Thread) -> bool:
     """Reports whether a thread belongs to a pool whose calls are tracked individually."""
     body = getattr(thread, "_target", None) or type(thread)
     return str(getattr(body, "__module__", "")).startswith(("concurrent.futures.", "anyio."))
-
-
-def track_active_run(loop: asyncio.AbstractEventLoop, status: memoryview[float]) -> None:
-    """Publishes which run occupies the loop, so that the pool knows which one crashed or blocked it."""
-
-    def run(callback: Callable[..., object], *args: Any) -> None:
-        invocation = current_invocation()
-        status[ACTIVE_RUN] = invocation.id if invocation else 0
-        try:
-            callback(*args)
-        finally:
-            status[ACTIVE_RUN] = 0
-
-    call_soon: Callable[..., Any] = loop.call_soon  # every step of a task goes through it
-    setattr(loop, "call_soon", functools.partial(call_soon, run))
 
 
 def track_processes() -> None:
