@@ -236,14 +236,16 @@ class Attempt:
         return await steps.run(state, call, options, ReturnType(function, step.returns))
 
     async def _call_function(self, step: Step, function: Callable[[], Any]) -> Any:
-        if step.timeout is None:
-            value = function()
-            return await value if isinstance(self, Job) and inspect.isawaitable(value) else value
+        timeout = None if step.timeout is None else _timeout_ms(step.timeout) / 1000
+        with self._backend.watch_step(str(self._running_step().step.name), timeout):
+            if timeout is None:
+                value = function()
+                return await value if isinstance(self, Job) and inspect.isawaitable(value) else value
 
-        limit = deadline.Deadline(step.name, _timeout_ms(step.timeout) / 1000)
-        with limit.applied():
-            value = limit.call(function, self._backend.on_alarm)
-            return await limit.wait(value) if isinstance(self, Job) and inspect.isawaitable(value) else value
+            limit = deadline.Deadline(step.name, timeout)
+            with limit.applied():
+                value = limit.call(function, self._backend.on_alarm)
+                return await limit.wait(value) if isinstance(self, Job) and inspect.isawaitable(value) else value
 
     async def _unrecorded_step(self, name: str, call: Callable[[], Awaitable[Any]]) -> Any:
         token = running_step.set(RunningStep(self._backend, uuid.uuid4().hex, StepState(name, "step", attempts=1)))

@@ -237,6 +237,10 @@ class Pool:
             self._handle_done(worker, run, *body)
         elif kind == "notify":
             self._invoke(run, *body)
+        elif kind == "start_step":
+            run.overruns.start_step(*body)
+        elif kind == "end_step":
+            run.overruns.end_step(*body)
         elif kind == "request":
             task = run.requests[body[0]] = self._loop.create_task(self._serve_request(worker, run, *body))
             task.add_done_callback(lambda _: run.requests.pop(body[0]))
@@ -260,6 +264,7 @@ class Pool:
 
     def _handle_done(self, worker: _Worker, run: Run, fields: dict[str, Any] | None, value: bytes, state: int) -> None:
         run.returned, run.outcome = True, result.Outcome(fields, value) if fields else None
+        run.overruns.close()
         run.lingering = state == channel.LINGERING
         if run.lingering:
             run.timers.append(self._loop.call_later(_RETIRE_AFTER, self._handle_long_linger, worker, run))
@@ -311,6 +316,7 @@ class Pool:
             self._loop.call_soon(self._finish, run, result.stopped(cause, detail))
             return
         self._request_stop(worker, run, cause, detail)
+        run.overruns.stop(cause)  # first, so that its warning precedes a kill with the same delay
         self._limit_grace(worker, run, min(grace, self.config.stop_grace))
         if cause is StopReason.LEASE_LOST and self._supervisor is None and "job" in run.message:
             run.timers.append(self._loop.call_later(grace, self._report_stuck, run))

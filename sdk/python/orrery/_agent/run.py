@@ -10,6 +10,7 @@ from typing import Any
 
 from ..outcomes import StopReason
 from .chunks import EncodedChunk
+from .overruns import Overruns
 from .result import Outcome
 
 # The type under which the twin handler is registered. It is not a valid job type.
@@ -62,10 +63,12 @@ class Run:
         self.returned = False
         self.outcome: Outcome | None = None
         self.lingering = False  # see channel.LINGERING
+        self.overruns = Overruns(message)
         self.timers: list[asyncio.TimerHandle] = []
         self.requests: dict[int, asyncio.Task[None]] = {}
 
     def finish(self, outcome: Outcome | None) -> None:
+        self.overruns.close()
         for timer in self.timers:
             timer.cancel()
         for request in self.requests.values():

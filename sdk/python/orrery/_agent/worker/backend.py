@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
 from typing import Any
 
 from ...outcomes import Stopped, StopReason
@@ -36,6 +37,10 @@ class Backend:
     def steps(self) -> Steps | None:
         """Returns the attempt's durable steps, or None if nothing can be recorded."""
         return None
+
+    def watch_step(self, name: str, timeout: float | None) -> AbstractContextManager[None]:
+        """Returns the context in which a step's function runs, so that the agent can warn if it overruns."""
+        return nullcontext()
 
     def is_replaying(self) -> bool:
         """Reports whether an earlier attempt has already run the calling code."""

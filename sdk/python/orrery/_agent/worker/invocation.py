@@ -362,6 +362,18 @@ class Invocation(Backend):
                 self._steps = self._steps or Steps(self)
         return self._steps
 
+    @contextlib.contextmanager
+    def watch_step(self, name: str, timeout: float | None) -> Iterator[None]:
+        id = next(_request_ids)
+        self._worker.send("start_step", self.id, id, name, timeout)
+        try:
+            yield
+        finally:
+            # A stopped function leaves its call of asyncio.to_thread running, and the attempt waits for it.
+            continues_in_thread = self.stop_cause is not None and self.executor_calls
+            if not continues_in_thread:
+                self._worker.send("end_step", self.id, id)
+
     def is_replaying(self) -> bool:
         steps = self._steps
         return steps is not None and steps.replaying
