@@ -191,6 +191,7 @@ class App:
             job_options = self._task_defaults | options
             task_class = AsyncTask if definition.is_async else SyncTask
             task = self._tasks[definition.name] = task_class(definition, self._clients, job_options)
+            task._declared = options
             task._app_tasks = self._tasks
             task._register = self.task
             self._clients.known_names.update([task.name, task._options.get("queue") or "default"])

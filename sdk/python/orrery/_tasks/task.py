@@ -7,6 +7,7 @@ import functools
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar, cast
 
+from .. import _ignored
 from .._submission_gen import JobOptions
 from ..errors import Error
 from ..job import BlockingJob, Job, current_job
@@ -40,6 +41,7 @@ class Task(Generic[P, R]):
         self._definition = definition
         self._clients = clients
         self._options = check_options(options)
+        self._declared: JobOptions = {}  # the decorator's options, without the app's defaults
         self._overrides: JobOptions = {}  # the options that were set with options()
         self._original = self  # the task that the decorator returned, which can be pickled
         self._app_tasks: Mapping[str, Task[..., Any]] = {}
@@ -78,7 +80,7 @@ class Task(Generic[P, R]):
         The function runs as a job of its own, with the failed job's arguments. It finds the details in
         orrery.current_job().failure_of. Define it next to the task, because producers must import it too.
         If it is a task, its own options (such as queue, max_attempts and timeout) do not apply to
-        that job. Set them in the defaults of its job type.
+        that job, and cause a warning. Set them in the defaults of its job type.
 
         Example:
             @encode.on_failure
@@ -90,8 +92,8 @@ class Task(Generic[P, R]):
         """
         if self._register is None:
             raise TypeError(f"use @task.on_failure without options(), or pass options(on_failure=...) to {self.name}")
-        if self._failure_handler:
-            raise ValueError(f"{self.name} already has the failure handler {self._failure_handler.name}; combine them")
+        if existing := self._own_options().get("on_failure"):
+            raise ValueError(f"{self.name} already has the failure handler {existing}; combine them")
         receiver = function._definition.function if isinstance(function, Task) else function
         if fix := payload_mismatch(self._definition.function, receiver):
             raise TypeError(
@@ -100,8 +102,23 @@ class Task(Generic[P, R]):
             )
 
         handler = self._failure_handler = function if isinstance(function, Task) else self._register(function)
+        _ignored.warn(
+            handler._own_options(),
+            f"of {handler.name} when it handles a failure; "
+            f"set the defaults of the job type {handler.name} with `orrery type apply`",
+        )
         self._options["on_failure"] = handler.name
         return cast("Task[P, Any]", handler)
+
+    def _own_options(self) -> dict[str, Any]:
+        """Returns the task's options, without the app's defaults."""
+        options = {**self._original._declared, **self._attached_handler(), **self._overrides}
+        return {name: value for name, value in options.items() if value is not None}
+
+    def _attached_handler(self) -> JobOptions:
+        """Returns the option that on_failure() has set, which may have happened after options() made this copy."""
+        handler = self._original._failure_handler
+        return {"on_failure": handler.name} if handler and "on_failure" not in self._overrides else {}
 
     def submission(self, /, *args: P.args, **kwargs: P.kwargs) -> Submission[R]:
         """Serializes a call without enqueuing it, for use as a child job or in a batch, a schedule or the outbox.
@@ -130,7 +147,7 @@ class Task(Generic[P, R]):
             _decode_result=self._original._decode,
             _positional=codec.positional_count(args),
             _explicit_payload=codec.explicit_arguments(args, kwargs, payload),
-            **copy.deepcopy(self._options),
+            **copy.deepcopy(self._options | self._attached_handler()),
         )
 
     def enqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> JobHandle[R]:
