@@ -16,9 +16,10 @@ import threading
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, NoReturn, TypeVar
 
+from . import _ignored
 from ._agent import files, health, processes, sockets
 from ._agent.connection import ConnectConfig
-from ._agent.enrollment import Enrollment
+from ._agent.enrollment import JOIN_PREFIX, Enrollment
 from ._agent.log import log
 from ._agent.pool import Pool, PoolConfig
 from ._agent.reimport import Handoff, Launcher
@@ -43,6 +44,9 @@ F = TypeVar("F", bound=Callable[..., Any])
 
 # Seconds between wakeups of the main thread, which must also handle signals that other threads receive.
 _SIGNAL_POLL_INTERVAL = 0.5
+
+_WORKER_START_TIMEOUT = 120.0  # seconds
+_WORKER_DRAIN_TIMEOUT = 600.0  # seconds
 
 _SDK = "orrery-python/0.1.0"
 
@@ -97,10 +101,10 @@ class Agent:
         health_addr: str | None = None,
         drain_timeout: float = 30.0,
         gauges: Callable[[], Mapping[str, float]] | None = None,
-        isolate: bool = True,
+        isolate: bool | None = None,
         stop_grace: float = 5.0,
-        worker_start_timeout: float = 120.0,
-        worker_drain_timeout: float = 600.0,
+        worker_start_timeout: float = _WORKER_START_TIMEOUT,
+        worker_drain_timeout: float = _WORKER_DRAIN_TIMEOUT,
         max_jobs_per_worker: int | None = None,
         max_worker_memory: int | None = None,
         max_blocking_calls: int | None = None,
@@ -141,7 +145,8 @@ class Agent:
                 cancelling them.
             gauges: A function that returns up to 64 named numbers to report. It runs once per
                 second in a thread of the main process.
-            isolate: Whether run() uses worker processes. If false, handlers run as in serve().
+            isolate: Whether run() uses worker processes, as it does by default. If false, handlers
+                run as in serve(), and the options for worker processes cause a warning.
             stop_grace: Seconds that a handler gets for cleanup before its worker is killed. The
                 cluster's cancel_grace setting or a lost lease can shorten it.
             worker_start_timeout: Seconds after which a worker process is killed if its
@@ -219,6 +224,7 @@ class Agent:
             worker_drain_timeout,
         )
         self._isolate, self._capture_logging, self._max_worker_memory = isolate, capture_logging, max_worker_memory
+        self._key_file, self._token = key_file, connect.token
         self._functions: dict[str, Callable[..., Any]] = {}
         self._middleware: list[Callable[..., Any]] = []
         self._start_hooks: list[Callable[..., Any]] = []
@@ -399,7 +405,7 @@ class Agent:
     def _run(self, launcher: Launcher | None) -> None:
         if current_task() is not None:
             raise RuntimeError("run() would block the event loop; use await agent.serve()")
-        if not self._isolate:
+        if self._isolate not in (None, True):
             return run_on_new_loop(self.serve())
         if not hasattr(os, "fork"):
             raise NotImplementedError(
@@ -530,8 +536,27 @@ class Agent:
         )
 
     def _start_runtime(self, workers: Supervisor | socket.socket, config: WorkerConfig) -> None:
+        self._warn_of_ignored_options(is_isolated=isinstance(workers, Supervisor))
         is_async = {type: handler.is_async for type, handler in config.handlers.items()}
         self._runtime.start(lambda: Pool(workers, is_async, self._pool_config))
+
+    def _warn_of_ignored_options(self, is_isolated: bool) -> None:
+        pool = self._pool_config
+        if not is_isolated:
+            is_set = {
+                "isolate": self._isolate,
+                "max_jobs_per_worker": pool.max_jobs_per_worker,
+                "max_worker_memory": self._max_worker_memory,
+                "worker_start_timeout": pool.worker_start_timeout != _WORKER_START_TIMEOUT,
+                "worker_drain_timeout": pool.worker_drain_timeout != _WORKER_DRAIN_TIMEOUT,
+            }
+            _ignored.warn(filter(is_set.get, is_set), "because serve() and isolate=False use no worker processes")
+        elif pool.exit_on_stuck_handler:
+            _ignored.warn(["exit_on_stuck_handler"], "because the agent kills a stuck handler's worker process instead")
+
+        with contextlib.suppress(OSError, ValueError):  # the connection reports an unusable token file
+            if self._key_file and not self._token.get().startswith(JOIN_PREFIX):
+                _ignored.warn(["key_file"], "because the agent's token is not a join token")
 
     def _raise_runtime_error(self) -> None:
         try:

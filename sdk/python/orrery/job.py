@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta, timezone
 from typing import Any, Literal, ParamSpec, TypeVar, cast, overload
 
-from . import _text
+from . import _ignored, _text
 from ._agent.chunks import EncodedChunk
 from ._agent.log_buffer import MAX_PROGRESS_BYTES
 from ._agent.result import seconds_to_ms
@@ -168,6 +168,8 @@ class Attempt:
             level: "debug", "info", "warn" or "error", or "stdout" or "stderr" for the
                 output of a subprocess. Any other level becomes "info".
         """
+        if level not in _LOG_LEVELS:
+            _ignored.warn([f"level={level!r}"], f"in job.log; use one of {', '.join(_LOG_LEVELS)}")
         if self._backend.is_replaying():
             return
         lines = [str.__str__(line) for line in _text.split_lines(text)]
@@ -229,6 +231,9 @@ class Attempt:
         call = functools.partial(self._call_function, step, functools.partial(function, *args, **kwargs))
         steps = self._backend.steps()
         if steps is None:
+            if self.is_call:
+                unused = [option for option in ("max_attempts", "retry", "returns") if getattr(step, option)]
+                _ignored.warn(unused, f"of a step of {self.type}, because a call neither retries nor records steps")
             return await self._unrecorded_step(step.name, call)
 
         state = StepState(step.name, "step", digest=digest.of_arguments(args, kwargs, self.secrets.values()))
@@ -289,6 +294,8 @@ class Attempt:
     async def _allow_cleanup(self, timeout: Duration) -> None:
         if steps := self._backend.steps():
             await steps.allow_cleanup(_timeout_ms(timeout))
+        elif self.is_call:
+            _ignored.warn(["allow_cleanup"], f"in a call of {self.type}; submit a job instead")
 
     async def _continue_as_new(self, payload: Any) -> None:
         steps = self._require_steps("continue as new")
@@ -302,6 +309,7 @@ class Attempt:
         if isinstance(payload, Submission):
             if payload.type != self.type:
                 raise ValueError(f"{self.type} cannot continue as {payload.type}; use detach to start another task")
+            _ignored.warn(payload._chosen_options(), f"in continue_as_new of {self.type}; the job keeps its options")
             payload = payload._payload_without_metadata()
         if payload is None or payload == b"":  # the cluster would keep the old payload
             raise ValueError(f'{payload!r} cannot replace a payload; wrap it, as in {{"cursor": None}}')

@@ -7,6 +7,8 @@ from collections.abc import Mapping
 from datetime import timedelta
 from typing import Any
 
+from . import _ignored
+
 
 class StopReason(enum.Enum):
     """The reason why a handler was asked to stop."""
@@ -78,6 +80,9 @@ class Failure(Exception):
             exit_code: The exit code of the subprocess that failed, if any.
             http_status: The status code of the HTTP response that caused the failure, if any.
         """
+        if permanent and retry_after is not None:  # an exception would replace the failure with one that is retried
+            _ignored.warn(["retry_after"], "of a permanent Failure, which is never retried")
+
         super().__init__(message)
         self.kind = kind
         self.permanent = permanent

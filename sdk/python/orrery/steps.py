@@ -49,6 +49,10 @@ class Step:
             raise ValueError(f"max_attempts is {self.max_attempts!r}; use an integer of at least 1")
         if self.timeout is not None and _seconds(self.timeout) <= 0:
             raise ValueError(f"timeout is {self.timeout!r}; use a positive duration, or None for no limit")
+        # The cluster checks the policy only when the step fails.
+        known = RetryPolicy.__annotations__.keys()
+        if unknown := (self.retry or {}).keys() - known:
+            raise ValueError(f"retry has the unknown key {min(unknown)!r}; the keys are {', '.join(known)}")
 
 
 class Winner(NamedTuple, Generic[K, T]):

@@ -43,6 +43,16 @@ def test_unknown_setting_is_rejected() -> None:
         _settings.app_arguments()
 
 
+@needs_django_6
+def test_backend_reports_settings_without_effect(caplog: pytest.LogCaptureFixture) -> None:
+    from orrery.django.backend import OrreryBackend
+
+    with pytest.raises(ImproperlyConfigured, match="queue_name"):
+        OrreryBackend("other", {"OPTIONS": {"queue": "mail"}})
+    OrreryBackend("other", {"ENQUEUE_ON_COMMIT": False})
+    assert "ignoring ENQUEUE_ON_COMMIT in TASKS['other']" in caplog.text
+
+
 @pytest.mark.usefixtures("orrery_worker")
 def test_worker_manages_connections(orrery_app: orrery.App) -> None:
     def run(task: str, alias: str = "persistent") -> object:

@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any, TypedDict
 
-from .. import _addresses
+from .. import _addresses, _ignored
 from .._credentials import TlsConfig, TokenSource
 from .._submission_gen import Duration
 from .endpoint import Endpoint
@@ -59,10 +59,16 @@ def resolve_settings(
         raise TypeError(f"insecure must be True or False, not {insecure!r}")
     if token is None and token_file is None:
         token, token_file = os.getenv("ORRERY_TOKEN"), os.getenv("ORRERY_TOKEN_FILE")
+
+    urls = _addresses.normalize_all(os.getenv("ORRERY_ADDR", "") if addresses is None else addresses)
+    default_ca_file = os.getenv("ORRERY_CA_FILE") or None
     if ca_file is None and ssl_context is None:
-        ca_file = os.getenv("ORRERY_CA_FILE") or None
+        ca_file = default_ca_file
+    elif (ssl_context or ca_file not in ("", default_ca_file)) and not any(url.startswith("https:") for url in urls):
+        _ignored.warn(["ssl_context" if ssl_context else "ca_file"], "because no address starts with https://")
+
     return Settings(
-        addresses=_addresses.normalize_all(os.getenv("ORRERY_ADDR", "") if addresses is None else addresses),
+        addresses=urls,
         token="" if token_file else (token or "").strip(),
         token_file=token_file or None,
         namespace=os.getenv("ORRERY_NAMESPACE", "") if namespace is None else namespace,

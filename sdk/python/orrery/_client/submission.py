@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, fields
 from typing import Any, Generic
 
 from typing_extensions import TypeVar
@@ -34,6 +34,8 @@ class Submission(SubmissionOptions, Generic[R]):
     _decode_result: Callable[[Any], R] | None = field(default=None, kw_only=True, repr=False, compare=False)
     # The options that the task had before the enqueue hooks ran.
     _task_options: Mapping[str, Any] = field(default_factory=dict, kw_only=True, repr=False, compare=False)
+    # The names that were passed to Task.options, or None if no task created the submission.
+    _task_overrides: tuple[str, ...] | None = field(default=None, kw_only=True, repr=False, compare=False)
     # The payload without the defaults that models filled in, if it has any.
     _explicit_payload: Any = field(default=None, kw_only=True, repr=False, compare=False)
     _positional: int | None = field(default=None, kw_only=True, repr=False, compare=False)
@@ -57,6 +59,12 @@ class Submission(SubmissionOptions, Generic[R]):
         elif PROVISIONAL_ID in body.get("metadata", ()):  # copied from another job
             body["metadata"] = {key: value for key, value in body["metadata"].items() if key != PROVISIONAL_ID}
         return body
+
+    def _chosen_options(self) -> list[str]:
+        """Returns the names of the options that were set for this submission, and not for its whole task."""
+        if self._task_overrides is not None:
+            return list(self._task_overrides)
+        return [option.name for option in fields(SubmissionOptions) if getattr(self, option.name) is not None]
 
     def _payload_without_metadata(self) -> Any:
         """Returns the payload for a request that cannot set metadata."""

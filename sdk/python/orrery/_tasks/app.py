@@ -219,7 +219,7 @@ class App:
             **fields: Other fields of ScheduleDefinition, such as timezone and overlap.
 
         Raises:
-            TypeError: `task` is not a task, or `expressions` or `args` has another type.
+            TypeError: `task` is not a task, `expressions` or `args` has another type, or a template is set.
             ValueError: The name is already declared.
         """
         if not isinstance(task, Task):
@@ -228,6 +228,8 @@ class App:
             raise ValueError(f"schedule {name} is already declared; choose another name")
         if not isinstance(args, (tuple, list, Mapping)):
             raise TypeError(f"schedule {name} needs a tuple, list or dict of arguments; write [{args!r}]")
+        if "template" in fields:
+            raise TypeError(f"schedule {name} takes no template; to set job options, pass task.options(...)")
         positional = () if isinstance(args, Mapping) else tuple(args)
         keywords = dict(args if isinstance(args, Mapping) else {}, **(kwargs or {}))
         definition = {**to_json_value(fields), "name": name, "expressions": _schedule_expressions(expressions)}

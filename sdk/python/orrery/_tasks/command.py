@@ -102,6 +102,8 @@ def add_flags(parser: argparse.ArgumentParser) -> None:
 
 def run(load: Callable[[], App], flags: Mapping[str, Any], from_command_line: bool = True) -> None:
     """Runs a worker until it is stopped. With --reload, only the child process calls `load`."""
+    if flags["apply_schedules"] is not None:
+        _reject_worker_flags(flags)
     handoff = reimport.take_handoff()
     if flags["reload"] and not reloader.is_child():
         reloader.Reloader().run()
@@ -114,8 +116,9 @@ def run(load: Callable[[], App], flags: Mapping[str, Any], from_command_line: bo
     app._clients.configure({**app._clients.settings, **_select(flags, _CONNECTION_FLAGS)})
     if flags["apply_schedules"] is not None:
         return _apply_schedules(app, flags["apply_schedules"])
-    options = {"queues": app.queues, **_select(flags, _AGENT_FLAGS)}
-    options["exit_on_stuck_handler"] = app._agent_options.get("exit_on_stuck_handler", True)
+    options = {"queues": app.queues, **_select(flags, _CONNECTION_FLAGS + _AGENT_FLAGS)}
+    if app._agent_options.get("isolate") not in (None, True):
+        options["exit_on_stuck_handler"] = app._agent_options.get("exit_on_stuck_handler", True)
     if "labels" in options:
         options["labels"] = dict(options["labels"])
     try:
@@ -132,6 +135,13 @@ def run(load: Callable[[], App], flags: Mapping[str, Any], from_command_line: bo
         agent._run(launcher)
     except (RejectedError, ListenError, OpenFileError, NotImplementedError) as exc:
         sys.exit(f"orrery-worker: {exc}")
+
+
+def _reject_worker_flags(flags: Mapping[str, Any]) -> None:
+    given = [*_select(flags, _AGENT_FLAGS), *(["reload"] if flags["reload"] else [])]
+    if given:
+        names = ", ".join("--label" if name == "labels" else "--" + name.replace("_", "-") for name in given)
+        sys.exit(f"orrery-worker: --apply-schedules starts no worker; remove {names}")
 
 
 def _apply_schedules(app: App, app_name: str) -> None:

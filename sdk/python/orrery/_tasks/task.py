@@ -145,6 +145,7 @@ class Task(Generic[P, R]):
             self.name,
             payload,
             _decode_result=self._original._decode,
+            _task_overrides=tuple(self._overrides),
             _positional=codec.positional_count(args),
             _explicit_payload=codec.explicit_arguments(args, kwargs, payload),
             **copy.deepcopy(self._options | self._attached_handler()),
@@ -194,13 +195,23 @@ class Task(Generic[P, R]):
 
     def _defer(self, jobs: list[Submission], on_commit: bool | str) -> list[JobHandle[R]]:
         """Returns the jobs' handles if they wait for a commit, and [] if the caller must submit them."""
-        framework = deferred.transactions(self._clients)
+        framework = self._transactions()
         waiting = framework.defer(jobs, on_commit) if framework else []
         return [JobHandle(job, self.name, self._clients, self._decode) for job in waiting]
 
     async def _defer_async(self, jobs: list[Submission]) -> list[JobHandle[R]]:
-        framework = deferred.transactions(self._clients)
+        framework = self._transactions()
         return await framework.run_in_thread(lambda: self._defer(jobs, self._definition.on_commit)) if framework else []
+
+    def _transactions(self) -> deferred.Transactions | None:
+        framework = deferred.transactions(self._clients)
+        if framework is None and isinstance(self._definition.on_commit, str):
+            _ignored.warn(["on_commit"], f"of {self.name}, because this process does not use Django's transactions")
+        return framework
+
+    def _call(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
+        _ignored.warn(self._overrides, f"in a direct call of {self.name}; use options(...).enqueue(...)")
+        return self._definition.function(*args, **kwargs)
 
     def handle(self, id: int) -> JobHandle[R]:
         """Returns a handle for an existing job of this task. It sends no request."""
@@ -254,7 +265,7 @@ class SyncTask(Task[P, R]):
         return _require_job(BlockingJob, self.name)
 
     def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> R:
-        return cast(R, self._definition.function(*args, **kwargs))
+        return cast(R, self._call(args, kwargs))
 
 
 class AsyncTask(Task[P, R]):
@@ -265,7 +276,7 @@ class AsyncTask(Task[P, R]):
         return _require_job(Job, self.name)
 
     async def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> R:
-        return cast(R, await self._definition.function(*args, **kwargs))
+        return cast(R, await self._call(args, kwargs))
 
 
 def _require_job(kind: type[J], task: str) -> J:

@@ -15,8 +15,10 @@ from types import MappingProxyType
 from typing import Any, cast
 
 from django.apps import apps
+from django.core.exceptions import ImproperlyConfigured
 from django.utils import timezone
 
+from .. import _ignored
 from .._agent.result import PayloadRejected
 from .._tasks import provisional
 from .._tasks.deferred import Absence, DeferredJob, Search
@@ -81,6 +83,13 @@ class OrreryBackend(_BaseBackend):
     """
 
     supports_async_task = supports_defer = supports_get_result = supports_priority = True
+
+    def __init__(self, alias: str, params: dict[str, Any]) -> None:
+        super().__init__(alias, params)
+        if "queue" in self.options:
+            raise ImproperlyConfigured(f"TASKS[{alias!r}]['OPTIONS'] cannot set 'queue'; use @task(queue_name=...)")
+        unknown = sorted(params.keys() - {"BACKEND", "OPTIONS", "QUEUES"})
+        _ignored.warn(unknown, f"in TASKS[{alias!r}]; put job options and on_commit in its OPTIONS")
 
     @property
     def _owner(self) -> _framework.Framework:

@@ -42,8 +42,8 @@ class CallMethods(BaseClient):
         Args:
             type: The type under which the handler is registered.
             payload: A JSON value or bytes.
-            agent: The ID of the agent to call. If it is set, selector, target, placement
-                and max_replies are ignored.
+            agent: The ID of the agent to call. It cannot be combined with selector, target,
+                placement or max_replies.
             selector: Selects the agents to call, such as "env=prod,group!=web".
             target: How many of the selected agents to call, such as "3", "20%" or "all".
             placement: How to choose among the selected agents, in the syntax of a job's
@@ -61,6 +61,7 @@ class CallMethods(BaseClient):
             end field set.
 
         Raises:
+            ValueError: `agent` is combined with an argument that selects agents.
             OutcomeUnknown: The connection broke before the call ended. The call is not
                 retried, because handlers may already have run.
         """
@@ -70,9 +71,12 @@ class CallMethods(BaseClient):
             "sentinel": None if sentinel is None else encode_json(sentinel).decode(),
             "idle_timeout": None if idle_timeout is None else format_duration(idle_timeout),
         }
+        selection = {"selector": selector, "target": target, "placement": placement, "max_replies": max_replies}
         if agent is None:
             path = api_path("call", type)
-            query.update(selector=selector, target=target, placement=placement, max_replies=max_replies)
+            query.update(selection)
+        elif conflicts := [name for name, value in selection.items() if value is not None]:
+            raise ValueError(f"agent={agent!r} already selects one agent; remove it, or remove {', '.join(conflicts)}")
         else:
             path = api_path("agents", agent, "call", type)
         headers = {"Accept": "application/x-ndjson"}
