@@ -18,6 +18,7 @@ type retentionIndexCheck struct {
 	entries, dependencies multisetHash
 	missingReference      bool   // extra references are harmless
 	doc                   []byte // scratch space
+	view                  expiry.ReferenceView
 	// skipSegments is set if segments are not decoded. SQLite's integrity check still finds damage to
 	// their entries, because the indexes of the expiry table repeat its columns.
 	skipSegments bool
@@ -47,9 +48,7 @@ func (x *retentionIndexCheck) addJob(ctx context.Context, v *dbView, j *model.Jo
 		}
 	}
 	if j.State.Terminal() {
-		withoutLogs := *j
-		withoutLogs.InlineLogs = nil
-		return x.checkReferences(ctx, v, expiry.Job, j.ID, j.Namespace, &withoutLogs)
+		return x.checkReferences(ctx, v, expiry.Job, j.ID, j.Namespace, x.view.Of(j))
 	}
 	return nil
 }

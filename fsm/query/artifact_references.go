@@ -33,7 +33,8 @@ const sqlNextReferrer = `SELECT kind, id FROM artifact_refs INDEXED BY artifact_
 
 // UnreferencedArtifacts returns the artifact keys among candidates that nothing refers to. A
 // reference is the text of a digest anywhere in one of these rows of the same namespace:
-//   - A job, a batch, a run or a run's loop item, in any state.
+//   - A job, a batch, a run or a run's loop item, in any state. See [expiry.ReferenceView.Of] for
+//     the parts of a job that do not count.
 //   - A schedule, any version of a workflow, or a twin.
 //
 // It first searches the definitions and the unfinished work in one transaction, so that it cannot
@@ -67,6 +68,7 @@ type referenceScan struct {
 	reader       *Reader
 	tx           database.Queryer
 	unreferenced map[model.Key]bool
+	view         expiry.ReferenceView
 }
 
 func (s *referenceScan) inReadTx(ctx context.Context, f func() error) error {
@@ -150,9 +152,7 @@ func (s *referenceScan) scanJob(ctx context.Context, doc []byte) error {
 }
 
 func (s *referenceScan) markJobReferences(ctx context.Context, j *model.Job) error {
-	withoutLogs := *j
-	withoutLogs.InlineLogs = nil // a digest in a log is not a reference
-	doc, err := withoutLogs.MarshalMsg(nil)
+	doc, err := s.view.Of(j).MarshalMsg(nil)
 	s.markReferences(j.Namespace, doc)
 	if j.Ledger == nil || len(j.Ledger.Digests) <= expiry.MaxIndexedDigests {
 		return err

@@ -18,7 +18,7 @@ const (
 // errNoArtifact returns the error for an artifact that does not exist.
 func errNoArtifact(digest string) *job.Error {
 	return job.Errorf(job.NotFound, "artifact_not_found", "artifact %s not found", digest).
-		WithHint("it may have expired or belong to another namespace; upload it with %s", job.Mention("artifact upload"))
+		WithHint("it may belong to another namespace, or have expired after its job completed; upload it with %s", job.Mention("artifact upload"))
 }
 
 // Artifact returns the latest version of an artifact's row, or errNoArtifact.

@@ -48,6 +48,46 @@ func TestArtifactsExpire(t *testing.T) {
 	})
 }
 
+// finishAttempt dispatches the job with the given ID, and ends its attempt with c.
+func finishAttempt(l *fsmtest.FakeRaftLog, id job.ID, c command.FinishAttempt) {
+	dispatch := &command.Dispatch{Job: id, Assign: command.Assignment{Agent: "x", Session: "1", Node: "n1"}}
+	c.Job = id
+	c.Fence = job.Fence(l.MustApply(dispatch)[0].Index)
+	l.MustApply(&c)
+}
+
+// Otherwise, large payloads would fill the quota long before their jobs are deleted.
+func TestPayloadKeepsArtifactUntilJobCompletes(t *testing.T) {
+	runTest(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
+		checkLater := func(when string, want bool) {
+			t.Helper()
+			advanceClock(75 * time.Minute) // longer than the grace period and one scan interval
+			if inJSON, inBytes := hasArtifact(t, l, 1), hasArtifact(t, l, 2); inJSON != want || inBytes != want {
+				t.Errorf("%s: got exists=%t for JSON and %t for bytes, want %t", when, inJSON, inBytes, want)
+			}
+		}
+
+		uploadArtifact(l, 1, job.Minute)
+		uploadArtifact(l, 2, job.Minute)
+		ids := []job.ID{
+			l.MustApply(submitCommand(model.Spec{Payload: job.JSON(`"` + testDigest(1) + `"`), Retention: job.Day}))[0].Job,
+			l.MustApply(submitCommand(model.Spec{PayloadBytes: []byte(testDigest(2)), Retention: job.Day}))[0].Job,
+		}
+		checkLater("pending", true)
+
+		for _, id := range ids {
+			finishAttempt(l, id, command.FinishAttempt{Outcome: job.OutcomeFailed, NextState: job.Failed})
+		}
+		checkLater("failed", true)
+
+		for _, id := range ids {
+			l.MustApply(&command.Retry{Job: id})
+			finishAttempt(l, id, command.FinishAttempt{Outcome: job.OutcomeCompleted, NextState: job.Completed})
+		}
+		checkLater("completed", false)
+	})
+}
+
 // A node that crashes cannot delete the upload that it was receiving.
 func TestAbandonedUploadIsDeleted(t *testing.T) {
 	runTest(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
@@ -75,10 +115,9 @@ func TestAbandonedUploadIsDeleted(t *testing.T) {
 func TestReferencedArtifactsDoNotExpire(t *testing.T) {
 	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		finishJob := func(spec model.Spec, c command.FinishAttempt) []command.Command {
-			c.Job = l.MustApply(submitCommand(spec))[0].Job
-			c.Fence = job.Fence(l.MustApply(&command.Dispatch{Job: c.Job, Assign: command.Assignment{Agent: "x", Session: "1", Node: "n1"}})[0].Index)
-			l.MustApply(&c)
-			return []command.Command{&command.Delete{Jobs: []job.ID{c.Job}}}
+			id := l.MustApply(submitCommand(spec))[0].Job
+			finishAttempt(l, id, c)
+			return []command.Command{&command.Delete{Jobs: []job.ID{id}}}
 		}
 		l.MustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 		startRun := func(input job.JSON) []command.Command {

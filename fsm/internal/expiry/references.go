@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // MaxIndexedDigests limits the index entries of one document. A document with more digests is
@@ -18,6 +19,30 @@ const MaxIndexedDigests = 32
 
 // AnyDigest is the index key of documents that may refer to any artifact in their namespace.
 const AnyDigest = "*"
+
+// ReferenceView selects the parts of a job in which a digest keeps its artifact. It is reusable, so
+// that a flush does not allocate a copy of every job. The zero value is ready to use.
+type ReferenceView struct {
+	job  model.Job
+	spec model.Spec
+}
+
+// Of returns a shallow copy of j, which is valid until the next call. The copy has no logs. It has
+// no payload if j has completed, because such a job never runs again, even if its parent is retried.
+// The job of a workflow step is the exception: its run may be rolled back, and an expression may have
+// built the digest, so that the run itself does not contain it.
+func (v *ReferenceView) Of(j *model.Job) *model.Job {
+	v.job = *j
+	v.job.InlineLogs = nil
+
+	if j.State == job.Completed && j.RunStep == nil {
+		v.spec = *j.Spec
+		v.spec.Payload = nil
+		v.spec.PayloadBytes = nil
+		v.job.Spec = &v.spec
+	}
+	return &v.job
+}
 
 // MayHaveDigests returns false if a document contains no digest.
 func MayHaveDigests(doc []byte) bool { return bytes.Contains(doc, []byte(api.DigestPrefix)) }

@@ -32,7 +32,7 @@ func indexReferences(tx *database.Tx, kind expiry.Kind, id job.ID, namespace str
 
 // indexJobs indexes the references of finished jobs. It is fastest if the changes are sorted by ID.
 func indexJobs(tx *database.Tx, changes []jobChange) (err error) {
-	withoutLogs := new(model.Job)
+	var view expiry.ReferenceView
 	for i := 0; i < len(changes) && err == nil; i++ {
 		switch c := &changes[i]; {
 		case c.Row == nil:
@@ -42,9 +42,7 @@ func indexJobs(tx *database.Tx, changes []jobChange) (err error) {
 			err = errors.Join(expiry.DeleteReferences(tx, expiry.Job, c.Key, changes[i].Key), tx.Exec(sqlDeleteDependencies, int64(c.Key), int64(changes[i].Key)),
 				deleteStepRows(tx, c.Key, changes[i].Key))
 		case c.Row.State.Terminal():
-			*withoutLogs = *c.Row
-			withoutLogs.InlineLogs = nil // a digest in a log is not a reference
-			err = errors.Join(replaceJobReferences(tx, withoutLogs, c.MayExistOnDisk), indexDependencies(tx, c.Row))
+			err = errors.Join(replaceJobReferences(tx, view.Of(c.Row), c.MayExistOnDisk), indexDependencies(tx, c.Row))
 			if err == nil && c.Row.Trimmed {
 				err = deleteStepRows(tx, c.Key, c.Key)
 			}

@@ -221,6 +221,27 @@ func TestArtifactsInChildResultsAreReferenced(t *testing.T) {
 	wantUnreferenced(len(keys))
 }
 
+// A retry of the parent runs only the unsuccessful child again.
+func TestOnlyRetryableChildKeepsArtifactInPayload(t *testing.T) {
+	f := newStepsFixture(t)
+	page := f.childPage(job.StepMap, 2)
+	digests := []model.Key{model.Key(fmt.Sprintf("sha256:%064d", 0)), model.Key(fmt.Sprintf("sha256:%064d", 1))}
+	for i, digest := range digests {
+		page.Children[i].Job.Spec.Payload = job.JSON(`"` + digest + `"`)
+	}
+	ids := f.spawn(page)
+
+	f.child(ids[0]).complete("1")
+	f.child(ids[1]).fail()
+	f.fail()
+
+	got, err := f.Machine.Query().UnreferencedArtifacts(t.Context(), map[model.Key]bool{digests[0]: true, digests[1]: true})
+	if err != nil || len(got) != 1 || !got[digests[0]] {
+		t.Errorf("unreferenced artifacts = %v, %v; want only %s", got, err, digests[0])
+	}
+	f.VerifyAndHash()
+}
+
 func TestChildStepIsAwaitedUntilASuspensionOmitsIt(t *testing.T) {
 	f := newStepsFixture(t)
 	f.spawn(f.childPage(job.StepInvoke, 1))

@@ -27,6 +27,17 @@ func (oneHourRules) NamespaceRetention(string, job.State) job.Duration { return 
 
 func (oneHourRules) IdempotencyKeyLifetime() job.Duration { return job.Hour }
 
+func completeWithResult(h *machinetest.Harness, id job.ID, result job.JSON) {
+	h.T.Helper()
+	h.MustApply(&command.FinishAttempt{
+		Job:           id,
+		Fence:         h.Dispatch(id),
+		Outcome:       job.OutcomeCompleted,
+		NextState:     job.Completed,
+		HandlerResult: job.HandlerResult{Result: result},
+	})
+}
+
 func TestRetentionIndexes(t *testing.T) {
 	t.Parallel()
 	h := machinetest.New(t, fsm.Config{})
@@ -40,8 +51,8 @@ func TestRetentionIndexes(t *testing.T) {
 	var jobs []job.ID
 	for _, n := range []int{40, 1} { // a segment and a row
 		for range n {
-			id := h.MustApply(machinetest.SubmitCommand(func(s *model.Spec) { s.Payload = refer() })).Job
-			dispatchAndFinish(h, id, job.OutcomeCompleted, job.Completed)
+			id := h.MustApply(machinetest.SubmitCommand(func(s *model.Spec) { s.Payload = job.JSON(`"` + digest(0) + `"`) })).Job
+			completeWithResult(h, id, refer())
 			jobs = append(jobs, id)
 		}
 		h.Flush()
@@ -113,9 +124,9 @@ func TestWrongRetentionIndexesAreReported(t *testing.T) {
 	digest := fmt.Sprintf("sha256:%064d", 1)
 	reference := job.JSON(`"` + digest + `"`)
 	h.SubmitAndCompleteJobs(40)
-	id := h.MustApply(machinetest.SubmitCommand(func(s *model.Spec) { s.Payload = reference })).Job
+	id := h.MustApply(machinetest.SubmitCommand(nil)).Job
 	h.MustApply(machinetest.SubmitCommand(func(s *model.Spec) { s.DependsOn = &job.DependsOn{Jobs: []job.ID{id}} }))
-	dispatchAndFinish(h, id, job.OutcomeCompleted, job.Completed)
+	completeWithResult(h, id, reference)
 	h.MustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 	run := h.MustApply(&command.StartRun{Spec: model.RunSpec{Workflow: "w", Version: 1, Depth: 1}}).Job
 	h.MustApply(&command.AdvanceRun{Run: run, Transition: model.RunTransition{

@@ -69,6 +69,9 @@ function ArtifactDetails({ artifact: a }) {
           ["Expires", html`<${Time} at=${a.expires_at} />`],
         ]}
       />
-      <p class="dim">An expired artifact is kept while an unfinished job or run, a schedule or a workflow refers to it.</p>
+      <p class="dim">
+        An expired artifact is kept while a job, run, schedule or workflow refers to it. A completed job's payload does
+        not count.
+      </p>
     </>`;
 }

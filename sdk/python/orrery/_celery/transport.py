@@ -32,7 +32,7 @@ _MAX_PRIORITY = 9
 _MAX_CORRELATION_ID = 256  # bytes
 _MAX_SHOWN_ARGUMENTS = 4 << 10  # bytes
 
-# After this time, the cluster keeps the artifact of an oversized message only as long as its job.
+# After this time, the cluster keeps the artifact of an oversized message until its job completes or is deleted.
 _OVERSIZED_RETENTION = "10m"
 
 _CONNECT_TIMEOUT = 5.0  # seconds
