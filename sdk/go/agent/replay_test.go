@@ -145,7 +145,7 @@ func TestSelectKeepsItsWinner(t *testing.T) {
 		ended := make(chan string, 2)
 		for name, d := range map[string]time.Duration{"short": time.Hour, "long": day} {
 			go func() {
-				time.Sleep(time.Millisecond * (day / d)) // the loser reaches its step first
+				time.Sleep(50 * time.Millisecond * (day / d)) // by over a second, the loser reaches its step first
 				_ = agent.Sleep(race, name, d)
 				ended <- name
 			}()

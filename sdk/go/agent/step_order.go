@@ -8,7 +8,7 @@ import (
 )
 
 // maxOrderDelay is how long an outcome waits for earlier ones, which a changed handler may never reach.
-const maxOrderDelay = 250 * time.Millisecond
+const maxOrderDelay = 2 * time.Second
 
 // deliveryOrder makes concurrent steps return in the order of their outcomes, so that a replay resembles the
 // first run. This is a best effort, because the Go scheduler decides what happens after they return.
