@@ -65,6 +65,7 @@ type attempt struct {
 	// attempt, so that the functions for durable steps can find the attempt from the context.
 	handlerCtx attemptContext
 	steps      stepState
+	watch      handlerWatch
 }
 
 // resultDelivery tracks an attempt's result until the cluster acknowledges it.
@@ -114,7 +115,9 @@ func (at *attempt) execute(h HandlerFunc) {
 		at.ctx = ctx
 	}
 	at.handlerCtx = attemptContext{at.ctx, at}
+	at.watch = handlerWatch{executor: at.executor, job: &at.rawJob, ctx: at.ctx}
 	runHandler(at.ctx, func() (any, error) {
+		defer at.watch.watchHandler()()
 		if err := at.steps.load(); err != nil {
 			return nil, err
 		}

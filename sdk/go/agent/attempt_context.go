@@ -19,6 +19,8 @@ func (c *attemptContext) Value(key any) any {
 	switch key.(type) {
 	case attemptContextKey:
 		return c.attempt
+	case handlerWatchKey:
+		return &c.attempt.watch
 	case currentjob.Key:
 		return c.attempt.id()
 	}

@@ -87,7 +87,9 @@ func (cs *callRegistry) startCall(m *wire.Call) {
 				delete(cs.callsByID, m.CallID)
 			}
 		}()
-		runHandler(c.ctx, func() (any, error) { return h(c.ctx, raw) }, c.sendResult)
+		watch := &handlerWatch{executor: cs.executor, job: raw, ctx: c.ctx}
+		defer watch.watchHandler()()
+		runHandler(c.ctx, func() (any, error) { return h(context.WithValue(c.ctx, handlerWatchKey{}, watch), raw) }, c.sendResult)
 	}()
 }
 

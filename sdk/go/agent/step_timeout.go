@@ -22,6 +22,7 @@ func Timeout(d time.Duration) RetryOption {
 // callWithTimeout makes one call of a step's function. A timeout of zero means no limit.
 func callWithTimeout[T any](ctx context.Context, step string, timeout time.Duration, fn func(context.Context) (T, error)) (T, error) {
 	if timeout == 0 {
+		defer watchStep(ctx, step)()
 		return fn(ctx)
 	}
 
@@ -29,6 +30,7 @@ func callWithTimeout[T any](ctx context.Context, step string, timeout time.Durat
 	exceeded := &Error{Kind: "timeout", Message: fmt.Sprintf("step %q exceeded its timeout of %s", step, timeout), Err: context.DeadlineExceeded}
 	limited, cancel := context.WithDeadlineCause(ctx, deadline, exceeded)
 	defer cancel()
+	defer watchStep(limited, step)()
 	out, err := fn(limited)
 
 	// Use the clock, because a socket that has the same deadline can fail before the context ends.
