@@ -49,7 +49,9 @@ func (c *Cluster) LaunchAgent(cfg agent.Config, register func(*agent.Agent)) *Ag
 	if cfg.TokenFile == "" {
 		cfg.Token = cmp.Or(cfg.Token, c.Nodes[0].token())
 	}
-	cfg.Dial = host.DialContext
+	if cfg.HTTP == nil {
+		cfg.Dial = host.DialContext
+	}
 	cfg.Log = obs.OrDiscard(cfg.Log)
 	cfg.IgnoreEnvironment = true
 	inner, err := agent.New(cfg)

@@ -48,6 +48,8 @@ type Agent struct {
 	enrolled         bool     // owned by reconnectLoop; reset when a node rejects the agent's key
 	usesDefaultTrust bool     // the Config has no TLS settings, so the CA in a join token applies
 	trustedCAs       []string // owned by reconnectLoop; the cluster CAs that verified the latest connection
+	// loggedUnusedKeyFile is set after the warning that Config.KeyFile needs a join token.
+	loggedUnusedKeyFile atomic.Bool
 	// outboxLockFileWatcher detects whether the lock file in Config.Outbox has been removed or
 	// replaced.
 	outboxLockFileWatcher atomicfs.FileIdentityChecker

@@ -268,6 +268,17 @@ func (j *RawJob) Send(part any) error {
 	return j.sink.sendChunk(&wire.Chunk{Data: r.Result, Bytes: r.ResultBytes})
 }
 
+// warnUnusedInCall logs, once for each agent, that an option was passed in the handler of a call.
+func warnUnusedInCall(ctx context.Context, option string) {
+	w, ok := ctx.Value(handlerWatchKey{}).(*handlerWatch)
+	if !ok {
+		return
+	}
+	if _, isLogged := w.executor.optionsUnusedInCalls.LoadOrStore(option, true); !isLogged {
+		w.warn("an option applies only to jobs, and is ignored in a call", "option", option)
+	}
+}
+
 // IsCall reports whether the handler is serving a call instead of a job. Calls are not stored, so
 // ID and Fence are zero.
 func (j *RawJob) IsCall() bool {

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -21,6 +22,9 @@ func encodeChild[Out any](c task.Child[Out], traceparent string) ([]byte, error)
 			Input       any    `json:"input,omitempty"`
 			Traceparent string `json:"traceparent,omitempty"`
 		}{c.Name, c.WorkflowVersion, c.Input, traceparent})
+	}
+	if c.WorkflowVersion != 0 {
+		return nil, errors.New("WorkflowVersion is set, but the child is a job; remove it")
 	}
 	s := *c.Options
 	s.Payload = c.Input

@@ -26,10 +26,11 @@ import (
 // error kind "cleanup_skipped". That is a [Step] or an unstarted child after earlier steps, or a child that
 // follows a failure.
 //
-// In the handler of a call, AllowCleanup does nothing.
+// In the handler of a call, AllowCleanup only logs a warning.
 func AllowCleanup(ctx context.Context, timeout time.Duration) error {
 	at := attemptFromContext(ctx)
 	if at == nil {
+		warnUnusedInCall(ctx, "AllowCleanup")
 		return nil
 	}
 	s := &at.steps

@@ -52,8 +52,8 @@ type Config struct {
 	// join token also provides the namespace, and the CA unless you set CAFile, Pins or HTTP.
 	Token string
 	// TokenFile is the path of a file that contains the bearer token. If TokenFile is set, the
-	// agent uses the first token in the file and ignores Token. The agent reads the file again for
-	// each connection, so you can rotate the token without a restart.
+	// agent uses the first token in the file, and Token only until the file is readable. The agent reads
+	// the file again for each connection, so you can rotate the token without a restart.
 	TokenFile string
 	// KeyFile is the path of the file in which an agent with a join token keeps its own key. The agent
 	// creates the file with mode 600. If you set KeyFile, you must also set ID.
@@ -136,8 +136,8 @@ type Config struct {
 	// http.DefaultTransport. Its Timeout limits the WebSocket handshake. Redirects are never
 	// followed.
 	HTTP *http.Client
-	// Dial, if not nil, opens the connections to nodes, for example through a tunnel. It is ignored
-	// if HTTP is set.
+	// Dial, if not nil, opens the connections to nodes, for example through a tunnel. It cannot be
+	// combined with HTTP.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 	// Log receives the agent's own log, which includes failed attempts. It defaults to slog.Default().
 	//
@@ -259,6 +259,9 @@ func (c *Config) buildHTTPClient() (*http.Client, error) {
 	if c.HTTP != nil {
 		if c.CAFile != "" || len(c.Pins) > 0 {
 			return nil, errors.New("CAFile and Pins cannot be combined with HTTP; configure TLS on the HTTP client's transport instead")
+		}
+		if c.Dial != nil {
+			return nil, errors.New("the Dial field cannot be combined with HTTP; set DialContext on the HTTP client's transport instead")
 		}
 		return trust.WithoutRedirects(c.HTTP), nil
 	}

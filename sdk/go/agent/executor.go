@@ -35,6 +35,8 @@ type executor struct {
 	hooks     Hooks
 	hookQueue callbackQueue
 	log       *slog.Logger
+	// optionsUnusedInCalls holds the names that warnUnusedInCall has logged.
+	optionsUnusedInCalls sync.Map
 
 	// spoolMu serializes the spool's disk I/O. It also guards spooledClusterID, the cluster ID
 	// stored in spoolClusterFile. To hold both locks, acquire spoolMu before mu.

@@ -46,7 +46,7 @@ import (
 // Once a step or a child has failed, new steps and children wait for the calls
 // of Step that were then in progress, so that a compensation never overtakes the work that it rolls back.
 //
-// In the handler of a call, Step just calls fn once, with its timeout.
+// In the handler of a call, Step just calls fn once, with its timeout. Retry options cause a warning.
 func Step[T any](ctx context.Context, name string, fn func(ctx context.Context) (T, error), options ...RetryOption) (T, error) {
 	var zero, out T
 	merged := mergeOptions(options)
@@ -54,6 +54,12 @@ func Step[T any](ctx context.Context, name string, fn func(ctx context.Context) 
 	if at == nil {
 		if merged.err != nil {
 			return zero, mistakeAt(name, invalidOptionFormat, name, merged.err)
+		}
+		if merged.maxAttempts > 1 {
+			warnUnusedInCall(ctx, "MaxAttempts")
+		}
+		if merged.policy != nil {
+			warnUnusedInCall(ctx, "Retry")
 		}
 		return callWithTimeout(ctx, name, merged.timeout, fn)
 	}
@@ -101,7 +107,12 @@ func mergeOptions(options []RetryOption) (merged RetryOption) {
 }
 
 // MaxAttempts limits a step to n attempts, from 1 to 100, instead of the job's maximum.
-func MaxAttempts(n int) RetryOption { return RetryOption{maxAttempts: n} }
+func MaxAttempts(n int) RetryOption {
+	if n < 1 || n > job.MaxAttempts {
+		return RetryOption{err: fmt.Errorf("MaxAttempts is %d; pass 1 to %d, or omit the option", n, job.MaxAttempts)}
+	}
+	return RetryOption{maxAttempts: n}
+}
 
 // Retry replaces the job's retry policy for a step.
 func Retry(policy api.RetryPolicy) RetryOption {

@@ -79,8 +79,8 @@ func TestRedirect(t *testing.T) {
 		node := host.StartServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			http.Redirect(w, r, other.URL+r.URL.Path, http.StatusTemporaryRedirect)
 		}))
-		for _, httpClient := range []*http.Client{nil, host.HTTPClient()} {
-			a, err := New(Config{Addrs: []string{node.URL}, Token: "secret", HTTP: httpClient, Dial: host.DialContext, Log: slog.New(slog.DiscardHandler)})
+		for _, cfg := range []Config{{Dial: host.DialContext}, {HTTP: host.HTTPClient()}} {
+			a, err := New(Config{Addrs: []string{node.URL}, Token: "secret", HTTP: cfg.HTTP, Dial: cfg.Dial, Log: slog.New(slog.DiscardHandler)})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -12,7 +12,7 @@ type Child[Out any] struct {
 	Input any
 	// Options holds a job's other fields, and may be shared with other children. It is nil for a workflow.
 	Options *api.Submission
-	// WorkflowVersion is the version of a workflow to run, or zero for the latest. A job ignores it.
+	// WorkflowVersion is the version of a workflow to run, or zero for the latest. It must be zero for a job.
 	WorkflowVersion int
 }
 
@@ -24,6 +24,7 @@ func (d Definition[In, Out]) With(payload In, options ...Option) Child[Out] {
 
 // Each returns one child job for each payload.
 func (d Definition[In, Out]) Each(payloads []In, options ...Option) []Child[Out] {
+	d.warnAboutPayload()
 	children := make([]Child[Out], len(payloads))
 	for i, payload := range payloads {
 		if len(options) > 0 {

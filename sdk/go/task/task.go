@@ -1,18 +1,20 @@
 package task
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 // Definition describes a job type whose payload is an In and whose result is an Out. Its fields are
-// those of [api.Submission], and set the default options of its jobs. Only Type is required, and
-// Payload is ignored. The handler may be written in any language.
+// those of [api.Submission], and set the default options of its jobs. Only Type is required. Leave
+// Payload nil. The handler may be written in any language.
 //
 //	var Encode = task.Definition[Part, string]{Type: "video.encode", Queue: "gpu", Timeout: time.Hour}
 //
@@ -27,8 +29,15 @@ type Definition[In, Out any] api.Submission
 //	var EncodeFailed = task.Definition[Part, any]{Type: "video.encode_failed"}
 //	var Encode = task.Definition[Part, string]{Type: "video.encode"}.WithFailureHandler(EncodeFailed)
 //
-// Only the handler's Type is used. To set other options, give that job type defaults.
+// Only the handler's Type is used, and its other options cause a warning in log/slog. Set them as defaults
+// of that job type instead.
 func (d Definition[In, Out]) WithFailureHandler(handler Definition[In, any]) Definition[In, Out] {
+	if handler.Queue == cmp.Or(d.Queue, job.DefaultQueue) {
+		handler.Queue = "" // the handler's job inherits this queue
+	}
+	handler.warnAboutOptions("a failure handler's own options do not apply when it handles a failure", nil,
+		"set them as its type's defaults with `orrery type apply`")
+
 	d.OnFailure = handler.Type
 	return d
 }
@@ -82,13 +91,21 @@ func (d Definition[In, Out]) Schedule(ctx context.Context, c *client.Client, nam
 }
 
 // Call runs the handler on a connected agent and returns its result. It creates no job, so nothing is
-// stored or retried, and of the task's options only Requires and Timeout apply. If the handler fails,
-// the error is a [*client.CallError].
+// stored or retried, and of the task's options only Timeout and Requires apply, the latter unless you
+// name an agent. Others cause one warning in log/slog. If the handler fails, the error is a [*client.CallError].
 func (d Definition[In, Out]) Call(ctx context.Context, c *client.Client, payload In, options ...CallOption) (Out, error) {
 	o := client.CallOptions{Selector: d.Requires, Timeout: d.Timeout}
 	for _, apply := range options {
 		apply(&o)
 	}
+
+	used := []string{"Timeout", "Requires"}
+	if o.Agent != "" && o.Selector == d.Requires {
+		o.Selector = ""
+		used = []string{"Timeout"}
+	}
+	d.warnAboutOptions("some of a task's options do not apply to a call", used, "enqueue the task, or call a definition without them")
+
 	return client.Invoke[Out](ctx, c, d.Type, payload, o)
 }
 
@@ -97,6 +114,7 @@ func (d Definition[In, Out]) Call(ctx context.Context, c *client.Client, payload
 //
 //	err := outbox.Enqueue(ctx, tx.Exec, SendEmail.Submission(email))
 func (d Definition[In, Out]) Submission(payload In, options ...Option) api.Submission {
+	d.warnAboutPayload()
 	s := api.Submission(d)
 	s.Payload = payload
 	// Options commonly add to these fields, which must not change the shared definition.
