@@ -219,7 +219,9 @@ func (c *Cluster) NewClient(cfg client.Config) *client.Client {
 	if cfg.Addr == "" && len(cfg.Addrs) == 0 {
 		cfg.Addrs = c.URLs()
 	}
-	cfg.Dial = c.Host.DialContext
+	if cfg.HTTP == nil {
+		cfg.Dial = c.Host.DialContext
+	}
 	cfg.EnqueueTimeout = cmp.Or(cfg.EnqueueTimeout, cfg.Timeout, 30*time.Second) // most tests wait out faults and overload
 	cfg.IgnoreEnvironment = true
 	cl, err := client.New(cfg)

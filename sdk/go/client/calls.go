@@ -32,7 +32,8 @@ const (
 // CallOptions specifies which agents a call goes to and when the call ends. With the zero value,
 // the call goes to one agent that handles the job type, and has a timeout of 30 seconds.
 type CallOptions struct {
-	// Agent is the ID of the agent to call. If it is set, Selector, Target and Placement are ignored.
+	// Agent is the ID of the agent to call. It cannot be combined with Selector, Placement or a Target
+	// other than "all".
 	Agent string
 	// Selector restricts the call to matching agents. It is either a list of conditions, such as
 	// "env=prod,group!=web,cpu<0.5", or a CEL expression.
@@ -54,11 +55,11 @@ type CallOptions struct {
 	MaxReplies int
 	// Sentinel, if not empty, ends the call as soon as an agent streams or returns this JSON value.
 	Sentinel job.JSON
-	// Timeout limits how long the handlers can run. The default is 30 seconds. IdleTimeout, if
-	// nonzero, ends the call when no agent has sent anything for that long.
+	// Timeout limits how long the handlers can run. The default is 30 seconds, whatever
+	// [Config.Timeout] is. IdleTimeout, if nonzero, ends the call when no agent has sent anything for that long.
 	Timeout, IdleTimeout time.Duration
 	// FireAndForget makes the call return as soon as it has been delivered to the agents, without
-	// waiting for replies.
+	// waiting for replies. It cannot be combined with MaxReplies, Sentinel or IdleTimeout.
 	FireAndForget bool
 	// Input, if not nil, is streamed to the running handlers, which read it with
 	// agent.RawJob.Input. The data is sent only as fast as the slowest handler reads it. If the
@@ -70,11 +71,26 @@ type CallOptions struct {
 	Input io.Reader
 }
 
+// validate rejects the options that would have no effect.
+func (o *CallOptions) validate() error {
+	choosesAgents := o.Selector != "" || o.Placement != "" || o.Target != "" && o.Target != "all"
+	awaitsReplies := o.MaxReplies != 0 || len(o.Sentinel) > 0 || o.IdleTimeout != 0
+	switch {
+	case o.Timeout < 0, o.IdleTimeout < 0, o.MaxReplies < 0:
+		return errors.New("a call's Timeout, IdleTimeout and MaxReplies must not be negative")
+	case o.Agent != "" && choosesAgents:
+		return errors.New("a call to one Agent cannot have a Selector, Target or Placement; remove them or the agent")
+	case o.FireAndForget && awaitsReplies:
+		return errors.New("a FireAndForget call has no replies; remove MaxReplies, Sentinel and IdleTimeout")
+	}
+	return nil
+}
+
 func (o *CallOptions) effectiveTimeout() time.Duration {
 	if o.Input != nil {
-		return cmp.Or(max(o.Timeout, 0), defaultInputCallTimeout)
+		return cmp.Or(o.Timeout, defaultInputCallTimeout)
 	}
-	return cmp.Or(max(o.Timeout, 0), defaultCallTimeout)
+	return cmp.Or(o.Timeout, defaultCallTimeout)
 }
 
 // withProxyHint replaces the hint of err if a proxy may have interrupted the call's input.
@@ -211,12 +227,17 @@ func callStreamError(ctx context.Context, err error, isOverdue bool) error {
 }
 
 func newCallRequest(typ string, args any, opts CallOptions) (request, error) {
-	r := request{method: http.MethodPost, path: "/v1/call/" + url.PathEscape(typ), header: http.Header{}, longPollWait: opts.Timeout}
-	r.query = params{"offline": opts.Offline, "timeout": max(opts.Timeout, 0), "idle_timeout": max(opts.IdleTimeout, 0), "sentinel": string(opts.Sentinel)}.encode()
+	if err := opts.validate(); err != nil {
+		return request{}, err
+	}
+
+	r := request{method: http.MethodPost, path: "/v1/call/" + url.PathEscape(typ), header: http.Header{}}
+	r.longPollWait = cmp.Or(opts.Timeout, defaultCallTimeout)
+	r.query = params{"offline": opts.Offline, "timeout": opts.Timeout, "idle_timeout": opts.IdleTimeout, "sentinel": string(opts.Sentinel)}.encode()
 	if opts.Agent != "" {
 		r.path = agentPath(opts.Agent) + "/call/" + url.PathEscape(typ)
 	} else {
-		params{"selector": opts.Selector, "target": opts.Target, "placement": opts.Placement, "max_replies": max(opts.MaxReplies, 0)}.addTo(r.query)
+		params{"selector": opts.Selector, "target": opts.Target, "placement": opts.Placement, "max_replies": opts.MaxReplies}.addTo(r.query)
 	}
 	if opts.FireAndForget {
 		r.query.Set("mode", "fire_and_forget")
@@ -282,6 +303,13 @@ func Invoke[R any](ctx context.Context, c *Client, typ string, args any, opts Ca
 // It avoids a streaming request, because abandoning the stream after the first reply would prevent
 // reuse of the HTTP connection. It streams only if opts.Input is set.
 func (c *Client) firstCallReply(ctx context.Context, typ string, args any, opts CallOptions) (*api.CallReply, *api.CallEnd, error) {
+	if opts.FireAndForget || opts.MaxReplies > 1 {
+		return nil, nil, errors.New("cannot use FireAndForget or MaxReplies with Invoke, which returns one reply; use Client.Call or Broadcast")
+	}
+	if err := opts.validate(); err != nil {
+		return nil, nil, err
+	}
+
 	if opts.Input != nil {
 		for p, err := range withSentBytes(c.Call(ctx, typ, args, opts)) {
 			if err != nil || p.Reply != nil || p.End != nil {
@@ -293,7 +321,6 @@ func (c *Client) firstCallReply(ctx context.Context, typ string, args any, opts 
 	if opts.Agent != "" {
 		opts.Selector = "id=" + opts.Agent
 		opts.Target = "1"
-		opts.Placement = ""
 		opts.Agent = ""
 	}
 	opts.MaxReplies = 1

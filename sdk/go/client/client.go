@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/url"
@@ -59,8 +60,8 @@ type Config struct {
 	// the Timeout field of the http.Client, because that timeout would interrupt long polls and
 	// streams. For uploads, its transport needs an ExpectContinueTimeout, as http.DefaultTransport has.
 	HTTP *http.Client
-	// Dial, if not nil, opens the connections to nodes, for example through a tunnel. It is ignored
-	// if HTTP is set.
+	// Dial, if not nil, opens the connections to nodes, for example through a tunnel. It cannot be
+	// combined with HTTP.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 	// EnqueueTimeout limits a request that submits jobs, starts runs or sends a signal, including all
 	// its tries. The default is ORRERY_ENQUEUE_TIMEOUT, or else 5 seconds plus one second for each
@@ -68,7 +69,7 @@ type Config struct {
 	// a longer one.
 	EnqueueTimeout time.Duration
 	// Timeout limits any other request, including all its tries. The default is 30 seconds. For a long
-	// poll, the requested wait time is added. For a stream, Timeout applies only until the response starts.
+	// poll or a call, its own time limit is added. For a stream, Timeout applies only until the response starts.
 	Timeout time.Duration
 	// UserAgent is the value of the User-Agent header. The default is "orrery-client".
 	UserAgent string
@@ -163,6 +164,10 @@ type Client struct {
 // New returns a client for the given configuration, or an error if the configuration is invalid. It
 // does not connect to the cluster.
 func New(cfg Config) (*Client, error) {
+	if cfg.Timeout < 0 || cfg.EnqueueTimeout < 0 {
+		return nil, fmt.Errorf("the Timeout (%s) and EnqueueTimeout (%s) must not be negative; use zero for the default", cfg.Timeout, cfg.EnqueueTimeout)
+	}
+	configuresTLS := cfg.CAFile != "" || len(cfg.Pins) > 0
 	cfg.applyEnvironment()
 	c := &Client{httpClient: cfg.HTTP, requestTimeout: cfg.Timeout, userAgent: cmp.Or(cfg.UserAgent, "orrery-client"), namespace: cfg.Namespace, tracer: cfg.Tracer}
 	c.initServices()
@@ -187,7 +192,7 @@ func New(cfg Config) (*Client, error) {
 	if strings.ContainsFunc(cfg.Token, func(r rune) bool { return r <= ' ' || r >= 0x7f }) {
 		return nil, fmt.Errorf("the token must contain only printable ASCII characters and no spaces")
 	}
-	if c.requestTimeout <= 0 {
+	if c.requestTimeout == 0 {
 		c.requestTimeout = 30 * time.Second
 	}
 	var err error
@@ -218,8 +223,8 @@ func New(cfg Config) (*Client, error) {
 		}
 	}
 	if c.httpClient != nil {
-		if cfg.CAFile != "" || len(cfg.Pins) > 0 {
-			return nil, fmt.Errorf("cannot combine CAFile or Pins with a custom HTTP client; configure TLS on its transport instead")
+		if configuresTLS || cfg.Dial != nil {
+			return nil, fmt.Errorf("cannot combine CAFile, Pins or Dial with a custom HTTP client; configure its transport instead")
 		}
 		c.httpClient = withEnvelopes(trust.WithoutRedirects(c.httpClient))
 		c.roundTrip = c.httpClient.Do
@@ -228,6 +233,10 @@ func New(cfg Config) (*Client, error) {
 	transport, err := connection.NewTransport(cfg.transportSettings(), trust.Config{CAFile: cfg.CAFile, Pins: cfg.Pins})
 	if err != nil {
 		return nil, err
+	}
+	usesTLS := slices.ContainsFunc(c.nodeAddrs, func(addr string) bool { return strings.HasPrefix(addr, "https://") })
+	if configuresTLS && !usesTLS {
+		slog.Warn("CAFile and Pins are ignored, because no address uses https://", "addrs", c.nodeAddrs)
 	}
 	c.httpClient = withEnvelopes(&http.Client{Transport: transport})
 	c.roundTrip = c.httpClient.Transport.RoundTrip // Do would copy the headers for redirects, which are never followed

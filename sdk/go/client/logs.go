@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"iter"
 	"net/url"
 	"strconv"
@@ -20,14 +21,14 @@ type LogOptions struct {
 	After int64
 	// Tail starts reading this many lines before the end. Zero starts at the first line.
 	Tail int
-	// Limit is the maximum number of lines to return. Zero means no limit. It is ignored if Follow
-	// is set.
+	// Limit is the maximum number of lines to return. Zero means no limit. It cannot be used
+	// with Follow.
 	Limit int
 	// Follow streams new lines as they are logged, until the job finishes. If Attempt is zero, the
 	// stream continues with the logs of later attempts.
 	Follow bool
-	// OnProgress, if not nil, is called for each progress update from the handler. It is used only
-	// with Follow.
+	// OnProgress, if not nil, is called for each progress update from the handler. It requires
+	// Follow.
 	OnProgress func(job.Progress)
 	// Before, if nonzero, stops reading before the line with this sequence number. Combine it with
 	// Tail to page backward through a log. It cannot be used with Follow.
@@ -41,11 +42,16 @@ type LogOptions struct {
 // error. With opts.Follow, it reconnects if the connection is lost and resumes after the last line.
 func (s *JobsService) Logs(ctx context.Context, id job.ID, opts LogOptions) iter.Seq2[api.LogLine, error] {
 	return func(yield func(api.LogLine, error) bool) {
-		if opts.Follow {
+		switch {
+		case opts.Follow && opts.Limit != 0:
+			yield(api.LogLine{}, errors.New("cannot combine Limit with Follow; break out of the loop instead"))
+		case opts.Follow:
 			s.followLog(ctx, id, opts, yield)
-			return
+		case opts.OnProgress != nil:
+			yield(api.LogLine{}, errors.New("cannot use OnProgress without Follow; set Follow or remove it"))
+		default:
+			s.readLog(ctx, id, opts, yield)
 		}
-		s.readLog(ctx, id, opts, yield)
 	}
 }
 

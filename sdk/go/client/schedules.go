@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"iter"
 	"net/http"
 	"net/url"
@@ -161,7 +162,7 @@ func (s *SchedulesService) Resume(ctx context.Context, name string) (*api.Schedu
 
 // MaintenanceOptions holds the options for [SchedulesService.PauseMany] and [SchedulesService.ResumeMany].
 type MaintenanceOptions struct {
-	// Filter selects the schedules. Its Limit, PageSize and Linearizable fields are ignored.
+	// Filter selects the schedules. Its Limit and PageSize must be zero. The write is always linearizable.
 	Filter ScheduleOptions
 	// All must be set to select all schedules with an empty filter.
 	All bool
@@ -172,6 +173,9 @@ type MaintenanceOptions struct {
 }
 
 func (s *SchedulesService) changeWindow(ctx context.Context, path string, opts MaintenanceOptions, body any) (*api.MaintenanceResult, error) {
+	if opts.Filter.Limit != 0 || opts.Filter.PageSize != 0 {
+		return nil, errors.New("a maintenance window covers every matching schedule; remove Limit and PageSize from the filter")
+	}
 	opts.Filter.Linearizable = false
 	r := post(path, body)
 	r.query = params{"all": opts.All, "window": opts.Window, "dry_run": opts.DryRun}.addTo(opts.Filter.query())
