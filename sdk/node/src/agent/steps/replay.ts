@@ -5,7 +5,7 @@ import { cancellationOf } from "./errors.js";
 const maxHeldLines = 1000;
 
 /** How long an outcome waits for the handler to reach an earlier step, in milliseconds. */
-const reachTimeout = 250;
+const reachTimeout = 2000;
 
 /** Tracks how far the handler has retraced earlier attempts, and drops the log lines that they have already written. */
 export class Replay {
