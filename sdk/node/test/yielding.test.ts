@@ -73,6 +73,7 @@ async function startCall(state: string, fire_and_forget: boolean): Promise<Job> 
 			() => false,
 			() => {},
 			() => {},
+			assert.fail,
 		);
 		calls.start({ call: 1, type: "t", credit: 2 ** 40, fire_and_forget });
 	});
@@ -133,7 +134,7 @@ it("logs the text that is queued in an output stream when the handler returns", 
 			["a\n", "b\n", "c\n", "d"].forEach((text) => output.write(text));
 		};
 		const send = (message: string) => void sent.push(JSON.parse(message).chunk?.line.text ?? "reply");
-		new CallRegistry(new Map([["t", directRunner(handler)]]), () => false, send, finished).start({
+		new CallRegistry(new Map([["t", directRunner(handler)]]), () => false, send, finished, assert.fail).start({
 			call: 1,
 			type: "t",
 			credit: 1000,
@@ -151,6 +152,7 @@ it("limits the log lines and chunks that wait for a caller", async () => {
 			() => false,
 			(message) => void (sent += message.length),
 			() => {},
+			assert.fail,
 		);
 		calls.start({ call: 1, type: "t", credit: 0 });
 	});

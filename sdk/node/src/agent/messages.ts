@@ -47,6 +47,14 @@ export interface Reporter {
 	step(step: Step): void;
 }
 
+/** A change in the state of a step's function. A "cancelled" function is still running. */
+export interface StepEvent {
+	name: string;
+	state: "started" | "cancelled" | "returned";
+	/** The time limit of a function that has started, in milliseconds. */
+	timeout?: number;
+}
+
 /** Describes how a host finished an assignment. */
 export interface Completion {
 	/** Undefined if there is nothing to report to the cluster. */
@@ -71,6 +79,7 @@ export interface ToHost {
 export interface FromHost {
 	started(key: number): void;
 	report(key: number, method: keyof Reporter, ...args: unknown[]): unknown;
+	stepEvent(key: number, event: StepEvent): void;
 	finished(key: number, completion: Completion): void;
 }
 

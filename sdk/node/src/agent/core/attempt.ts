@@ -40,7 +40,11 @@ export class Attempt implements AttemptRef, Reporter {
 	readonly fence: string;
 	readonly logBuffer: LogBuffer;
 	readonly output: JobOutput;
-	readonly invocation: Invocation = new Invocation(this, () => this.#interrupt());
+	readonly invocation: Invocation = new Invocation(
+		this,
+		() => this.#interrupt(),
+		(text) => this.#owner.events.warn(text),
+	);
 	readonly #owner: AttemptOwner;
 
 	/**

@@ -20,6 +20,7 @@ export class CallRegistry {
 		readonly draining: () => boolean,
 		readonly send: Send,
 		readonly onFinished: () => void,
+		readonly warn: (text: string) => void,
 	) {}
 
 	/** Whether all call handlers have returned, including those from earlier connections. */
@@ -44,7 +45,7 @@ export class CallRegistry {
 		} else if (this.draining()) {
 			reject("draining", "the agent is draining");
 		} else {
-			const call = new ActiveCall(id, m, this.send);
+			const call = new ActiveCall(id, m, this.send, this.warn);
 			this.#byID.set(id, call);
 			this.#running.add(call);
 			void call.run(runner, m).finally(() => {
@@ -113,10 +114,14 @@ const maxPendingLogBytes = 1 << 20;
  * A call in progress. It forwards the handler's logs, progress and output to the caller in order.
  */
 class ActiveCall implements Reporter {
-	readonly invocation: Invocation = new Invocation(this, () => {
-		this.#flush();
-		this.callInput?.waiters.wake();
-	});
+	readonly invocation: Invocation = new Invocation(
+		this,
+		() => {
+			this.#flush();
+			this.callInput?.waiters.wake();
+		},
+		(text) => this.warn(text),
+	);
 	#credit: number;
 	/**
 	 * Whether the call has stopped sending messages to the caller, because the reply was sent or
@@ -132,6 +137,7 @@ class ActiveCall implements Reporter {
 		readonly id: string,
 		m: Call,
 		readonly sendMessage: Send,
+		private readonly warn: (text: string) => void,
 	) {
 		this.#credit = m.credit ?? 0;
 		this.#ended = m.fire_and_forget ?? false;

@@ -105,6 +105,7 @@ export class Core implements ToCore {
 			() => this.#executor.draining,
 			send,
 			() => this.#notifyWaiters(),
+			(text) => this.#logger.warn(text),
 		);
 		this.#enrollment = new Enrollment(s, this.#logger);
 		this.#nodes = new NodeList(s.addrs, async (addr) => (await probeReadiness(addr, this.#enrollment.tls)) === "ready");

@@ -1,7 +1,8 @@
 import { maxTimerDelay } from "../../timers.js";
-import type { Assignment, FromHost, LeaseDeadline, Reporter } from "../messages.js";
+import type { Assignment, FromHost, LeaseDeadline, Reporter, StepEvent } from "../messages.js";
 import { outcomeFromError, StopError, type Outcome, type StopReason } from "../outcomes.js";
 import type { StepAck } from "../protocol.js";
+import { OverrunMonitor } from "./overrun-monitor.js";
 
 /** Passes invocations to a host, and calls their `finish` method once none of their code can run. */
 export interface Runner {
@@ -28,11 +29,14 @@ export class Invocation {
 	#onFinished: ((outcome: Outcome | undefined) => void) | undefined;
 	#lostOwnership = false;
 	#timer: NodeJS.Timeout | undefined;
+	/** Set while the handler is running. */
+	#overruns: OverrunMonitor | undefined;
 
 	constructor(
 		readonly reporter: Reporter,
 		/** Called when the handler is told to stop, and when it has finished. It must settle the handler's pending requests. */
 		private readonly interrupt: () => void,
+		private readonly warn: (text: string) => void,
 	) {}
 
 	/** Whether the handler may still send output and wait for the cluster. */
@@ -60,6 +64,21 @@ export class Invocation {
 		if (timeout && timeout <= maxTimerDelay) {
 			this.#timer = setTimeout(() => this.stop("timeout"), timeout);
 		}
+
+		const subject = dispatch ? `job ${dispatch.job} (${dispatch.type})` : `a call (${call!.type})`;
+		this.#overruns ??= new OverrunMonitor(subject, this.warn);
+		this.#watchOverrun(); // the request to stop may have crossed the host's message
+	}
+
+	handleStepEvent(event: StepEvent): void {
+		this.#overruns?.handleStepEvent(event);
+	}
+
+	#watchOverrun(): void {
+		const reason = this.stopCause?.reason;
+		if (reason === "timeout" || reason === "cancelled") {
+			this.#overruns?.handleStop(reason === "timeout" ? "timeout" : "cancellation");
+		}
 	}
 
 	renew(lease: LeaseDeadline): void {
@@ -75,6 +94,7 @@ export class Invocation {
 		if (!this.stopCause || (urgent && !this.#lostOwnership)) {
 			this.#lostOwnership = urgent;
 			this.stopCause ??= new StopError(reason, detail);
+			this.#watchOverrun();
 			this.runner?.stop(this, reason, detail);
 			this.interrupt();
 		}
@@ -83,6 +103,8 @@ export class Invocation {
 	/** Ends the invocation. Without an outcome from the handler, the reason for stopping decides the outcome. */
 	finish(outcome: Outcome | undefined): void {
 		clearTimeout(this.#timer);
+		this.#overruns?.close();
+		this.#overruns = undefined;
 		this.runner = this.assignment = undefined;
 		this.#onFinished!(outcome ?? (this.stopCause && outcomeFromError(this.stopCause, this.stopCause)));
 		this.interrupt();
@@ -93,6 +115,7 @@ export class Invocation {
 export function routeReports(find: (key: number) => Invocation | undefined): Omit<FromHost, "finished"> {
 	return {
 		started: (key) => find(key)?.handleStarted(),
+		stepEvent: (key, event) => find(key)?.handleStepEvent(event),
 		report(key, method, ...args) {
 			const reporter = find(key)?.reporter;
 			return reporter && Reflect.apply(reporter[method], reporter, args);

@@ -3,7 +3,7 @@ import { types } from "node:util";
 import { catchRejection } from "../../promises.js";
 import { performance } from "../../real-time.js";
 import type { Progress } from "../../types.js";
-import type { Assignment, LeaseDeadline, Reporter } from "../messages.js";
+import type { Assignment, LeaseDeadline, Reporter, StepEvent } from "../messages.js";
 import {
 	encodeChunk,
 	isFailure,
@@ -59,6 +59,7 @@ export class Execution implements HandlerSink, AttemptContext {
 		readonly assignment: Assignment,
 		private readonly reporter: Reporter,
 		private readonly environment: Environment,
+		readonly reportStepEvent: (event: StepEvent) => void = () => {},
 	) {}
 
 	/**

@@ -62,7 +62,9 @@ export class Host implements ToHost, Environment {
 
 	run(key: number, assignment: Assignment): void {
 		noteSecrets(assignment.dispatch);
-		const execution = new Execution(assignment, this.#reporter(key), this);
+		const execution = new Execution(assignment, this.#reporter(key), this, (event) =>
+			this.core.notify("stepEvent", key, event),
+		);
 		this.#executions.set(key, execution);
 		this.#starting++;
 		// Each handler gets its own callback, so that its result is sent before the next one can block.

@@ -8,6 +8,7 @@ import { performance, setImmediate } from "../../real-time.js";
 import type { Duration, ID } from "../../scalars.js";
 import type { JobOptions } from "../../task.js";
 import type { Progress } from "../../types.js";
+import type { StepEvent } from "../messages.js";
 import { JobError, outcomeFromValue, toWireInteger, truncate, type Outcome } from "../outcomes.js";
 import { sleepInCall, stepInCall } from "../steps/call-steps.js";
 import { DetachStep, InvokeStep, MapStep, RaceStep } from "../steps/child-steps.js";
@@ -60,6 +61,7 @@ export interface HandlerSink {
 	leaseLeft(): number;
 	/** Aborts the handler if it must stop, without waiting for the event loop. */
 	checkStopped(): void;
+	reportStepEvent(event: StepEvent): void;
 	send(part: unknown): Promise<void>;
 	input(): AsyncGenerator<unknown>;
 }
@@ -324,7 +326,7 @@ export class RunningJob<Payload = unknown> {
 	 */
 	step<T>(name: string, fn: StepFunction<T>, options: StepOptions = {}): Promise<Serialized<T>> {
 		if (this.isCall) {
-			return this.#performInCall(() => stepInCall(name, fn, options, this.signal));
+			return this.#performInCall(() => stepInCall(name, fn, options, this.signal, this.#sink));
 		}
 		return this.#start(name, (owner) => new FunctionStep(name, fn, options, owner));
 	}

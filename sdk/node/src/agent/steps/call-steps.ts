@@ -5,8 +5,9 @@ import { randomBytes } from "node:crypto";
 import type { Duration } from "../../scalars.js";
 import { maxTimerDelay, sleep } from "../../timers.js";
 import { outcomeFromError } from "../outcomes.js";
+import type { AttemptContext } from "./context.js";
 import { cancelledByHandler, StepError } from "./errors.js";
-import { eitherSignal, limitTime } from "./function-step.js";
+import { eitherSignal, supervise } from "./function-step.js";
 import { parseDuration, type Cancellable, type StepFunction, type StepOptions } from "./options.js";
 import { recordResult, restoreResult } from "./results.js";
 
@@ -16,12 +17,21 @@ export async function stepInCall(
 	fn: StepFunction,
 	options: StepOptions,
 	stop: AbortSignal,
+	context: Pick<AttemptContext, "reportStepEvent">,
 ): Promise<unknown> {
-	const signal = eitherSignal(stop, options.signal);
-	const limited = limitTime(name, fn, options.timeout);
+	return runOnce(name, supervise(name, fn, options, context), options.signal, stop);
+}
+
+async function runOnce(
+	name: string,
+	fn: StepFunction,
+	cancel: AbortSignal | undefined,
+	stop: AbortSignal,
+): Promise<unknown> {
+	const signal = eitherSignal(stop, cancel);
 	try {
 		signal.throwIfAborted();
-		const value = await limited({ key: randomBytes(16).toString("hex"), attempt: 1, signal });
+		const value = await fn({ key: randomBytes(16).toString("hex"), attempt: 1, signal });
 		return restoreResult(name, recordResult(name, value));
 	} catch (error) {
 		stop.throwIfAborted();
@@ -36,5 +46,5 @@ export async function sleepInCall(
 	stop: AbortSignal,
 ): Promise<void> {
 	const ms = Math.min(parseDuration(duration), maxTimerDelay);
-	await stepInCall(name, ({ signal }) => sleep(ms, signal), options, stop);
+	await runOnce(name, ({ signal }) => sleep(ms, signal), options.signal, stop);
 }

@@ -1,3 +1,4 @@
+import type { StepEvent } from "../messages.js";
 import { describe, JobError, outcomeFromError, StopError, type Outcome } from "../outcomes.js";
 import type { Step } from "../protocol.js";
 import type { GracePeriods } from "./suspension.js";
@@ -22,6 +23,7 @@ export interface AttemptContext {
 	/** Updates `stopCause` without waiting for the event loop. */
 	checkStopped(): void;
 	sendStep(step: Step): void;
+	reportStepEvent(event: StepEvent): void;
 	warn(text: string): void;
 	/** Passes the error of a step's function to the error hooks. */
 	reportError(error: unknown): void;

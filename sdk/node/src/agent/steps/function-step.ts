@@ -1,6 +1,7 @@
 import { createHash } from "node:crypto";
 
 import { checkOptions } from "../../check-options.js";
+import { onAbort } from "../../client/abort.js";
 import { requestBody } from "../../encode.js";
 import { catchRejection } from "../../promises.js";
 import { performance } from "../../real-time.js";
@@ -11,7 +12,7 @@ import type { Dispatch, Step, StepOutcome } from "../protocol.js";
 import { failed, type AttemptContext } from "./context.js";
 import { StepError } from "./errors.js";
 import type { Operation, Pause, Send } from "./open-step.js";
-import { parseDuration, type StepContext, type StepFunction, type StepOptions } from "./options.js";
+import { parseDuration, parseTimeout, type StepContext, type StepFunction, type StepOptions } from "./options.js";
 import { describeDiscarded, recordResult, restoreResult } from "./results.js";
 import type { Scheduler } from "./scheduler.js";
 import { withoutSteps } from "./scope.js";
@@ -48,7 +49,7 @@ export class FunctionStep implements Operation {
 		checkArguments(name, fn, options);
 		const { maxAttempts, retry, signal } = options;
 		const earlier = owner.dispatch.retries?.find((step) => step.name === name);
-		this.#fn = limitTime(name, fn, options.timeout);
+		this.#fn = supervise(name, fn, options, owner.context);
 		this.cancel = signal;
 		this.firstPause = earlier && {
 			phase: "backoff",
@@ -124,11 +125,33 @@ export class FunctionStep implements Operation {
 export const eitherSignal = (stop: AbortSignal, cancel: AbortSignal | undefined): AbortSignal =>
 	cancel ? AbortSignal.any([stop, cancel]) : stop;
 
+/** Applies a step's timeout to its function, and reports the function's state to the core, which warns if it overruns. */
+export function supervise(
+	name: string,
+	fn: StepFunction,
+	{ timeout, signal }: StepOptions,
+	context: Pick<AttemptContext, "reportStepEvent">,
+): StepFunction {
+	const limited = limitTime(name, fn, timeout);
+	const reportCancelled = () => context.reportStepEvent({ name, state: "cancelled" });
+
+	return async (step) => {
+		context.reportStepEvent({ name, state: "started", timeout: parseTimeout(timeout) });
+		const stopListening = onAbort(signal, reportCancelled);
+		try {
+			return await limited(step);
+		} finally {
+			stopListening();
+			context.reportStepEvent({ name, state: "returned" });
+		}
+	};
+}
+
 /**
  * Returns a function that aborts the signal of `fn` after `timeout`. It still waits for `fn`, whose effect
  * could otherwise follow its own retry or compensation.
  */
-export function limitTime(name: string, fn: StepFunction, timeout: Duration | undefined): StepFunction {
+function limitTime(name: string, fn: StepFunction, timeout: Duration | undefined): StepFunction {
 	if (timeout === undefined) {
 		return fn;
 	}
