@@ -3,7 +3,7 @@ import type { Client } from "./client/client.js";
 import { requestBody } from "./encode.js";
 import type { PayloadArguments } from "./payload.js";
 import { catchRejection } from "./promises.js";
-import { defineTask, withDefaults, type Task, type TaskDefaults } from "./task.js";
+import { checkJobOptions, defineTask, withDefaults, type Task, type TaskDefaults } from "./task.js";
 import type { ScheduleDefinition, Submission } from "./types.js";
 import { clone } from "./value.js";
 
@@ -57,7 +57,23 @@ export class App {
 		if (this.#schedules.has(name)) {
 			throw new Error(`the schedule ${name} is already declared; use another name`);
 		}
-		const { job, ...fields } = options ?? {};
+		const given: ScheduleOptions = options ?? {};
+		checkOptions(given, [
+			"timezone",
+			"overlap",
+			"catchUp",
+			"description",
+			"start",
+			"end",
+			"exclude",
+			"jitter",
+			"runAs",
+			"job",
+		]);
+		const { job = {}, ...fields } = given;
+		checkJobOptions(job);
+		requestBody("ScheduleDefinition", { ...fields, template: job }); // reports an invalid option at its declaration
+
 		this.#schedules.set(name, async () => {
 			const template = await defineTask(task.type, task.defaults).submission(payload, job); // without the hooks
 			await task.parse?.(clone(template.payload));

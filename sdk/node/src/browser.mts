@@ -95,13 +95,19 @@ class OutputCounter {
  * address without repeating output. It retries indefinitely, at most 5 seconds apart.
  *
  * @throws {@link WatchTokenError} if it cannot get a working token, even in the middle of the stream.
- * @throws TypeError if `addrs` is empty.
+ * @throws TypeError if `addrs` is empty or an option is unknown.
  */
 export async function* watch<Output = unknown, Result = unknown>({
 	addrs,
 	token,
 	signal,
+	...rest
 }: WatchOptions): AsyncGenerator<WatchEvent<Output, Result>, void> {
+	const [unknown] = Object.keys(rest);
+	if (unknown !== undefined) {
+		throw new TypeError(`unknown option "${unknown}": watch accepts addrs, token and signal`);
+	}
+
 	const urls = [addrs].flat().map((addr) => `${addr.replace(/\/$/, "")}/v1/watch`);
 	if (urls.length === 0) {
 		throw new TypeError("addrs is empty; pass the URL of at least one node");

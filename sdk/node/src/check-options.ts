@@ -9,8 +9,10 @@ const counterparts: Record<string, readonly string[]> = {
 	idempotencyKey: ["jobId"],
 	initial: ["delay"],
 	maxAttempts: ["attempts", "retries", "maxRetries"],
+	n: ["max"],
 	namespace: ["prefix"],
 	payload: ["data"],
+	per: ["duration"],
 	queue: ["queueName"],
 	retention: ["removeOnComplete", "removeOnFail"],
 	retry: ["backoff"],
@@ -48,17 +50,65 @@ export function checkCamelCase(name: string): void {
 	}
 }
 
+/** Makes a list of option names a compile error unless it has every key of `Options`. */
+type Complete<Options, Name> = [Exclude<keyof Options, Name>] extends [never]
+	? unknown
+	: { missing: Exclude<keyof Options, Name> };
+
 /**
  * Throws TypeError unless `options` is an object whose keys are all in `known`. TypeScript checks only
  * object literals, and ignoring an option such as `dryRun` or `idempotencyKey` would change a request's effect.
  */
-export function checkOptions(options: object, known: readonly string[]): void {
-	if (typeof options !== "object" || options === null || options instanceof AbortSignal) {
-		throw new TypeError(`the options must be an object, such as { ${known[0]}: ... }`);
-	}
-	const unknown = Object.keys(options).find((name) => !known.includes(name));
+export function checkOptions<Options extends object, Name extends keyof Options & string>(
+	options: Options,
+	known: readonly Name[] & Complete<Options, NoInfer<Name>>,
+): void {
+	checkIsOptions(options, known[0]!);
+	const unknown = Object.keys(options).find((name) => !known.includes(name as Name));
 	if (unknown !== undefined) {
 		throw unknownOption(unknown, known);
+	}
+}
+
+/** Throws TypeError if another kind of value was passed in place of an options object. */
+export function checkIsOptions(options: object, example: string): void {
+	if (typeof options !== "object" || options === null || options instanceof AbortSignal) {
+		throw new TypeError(`the options must be an object, such as { ${example}: ... }`);
+	}
+}
+
+/** Returns those of `names` that have a value in `options`. */
+export const givenOptions = <Options extends object>(
+	options: Options,
+	names: readonly (keyof Options & string)[],
+): string[] => names.filter((name) => options[name] !== undefined);
+
+/** Describes options that have no effect. `reason` completes the sentence, as in "in a call". */
+export function noEffect(names: readonly string[], reason: string): string {
+	const list = names.map((name) => `"${name}"`).join(", ");
+	return `${names.length === 1 ? `the option ${list} has` : `the options ${list} have`} no effect ${reason}`;
+}
+
+/** Throws TypeError if `names` lists any option. */
+export function rejectOptions(names: readonly string[], reason: string): void {
+	if (names.length > 0) {
+		throw new TypeError(noEffect(names, reason));
+	}
+}
+
+const maxWarnings = 1000;
+const emittedWarnings = new Set<string>();
+
+/** Emits a process warning if `names` lists any option. The same warning is never emitted twice. */
+export function warnAboutOptions(names: readonly string[], reason: string): void {
+	if (names.length === 0 || emittedWarnings.size >= maxWarnings) {
+		return;
+	}
+
+	const text = noEffect(names, reason);
+	if (!emittedWarnings.has(text)) {
+		emittedWarnings.add(text);
+		process.emitWarning(text, { code: "ORRERY_IGNORED_OPTION" });
 	}
 }
 

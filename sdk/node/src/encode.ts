@@ -19,6 +19,9 @@ export function formatDuration(d: Duration): string {
 	return `${Math.ceil(d)}ms`;
 }
 
+/** Reports whether a string is a duration such as "90s" or "1h30m". */
+export const isDuration = (text: string): boolean => /^(\d+(\.\d+)?(ms|[smhd]))+$/.test(text);
+
 /** The pattern in `toMilliseconds` takes quadratic time on a run of digits, so longer strings are cut. */
 const maxDurationLength = 256;
 

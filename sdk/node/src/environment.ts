@@ -2,6 +2,8 @@ import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import type { ConnectionOptions } from "node:tls";
 
+import { isSecure, normalizeAddresses } from "./address.js";
+import { warnAboutOptions } from "./check-options.js";
 import { toMilliseconds } from "./encode.js";
 
 /** The connection options that Client and Agent share. */
@@ -39,11 +41,17 @@ export function withEnvironment<T extends ConnectOptions>(options: T): T & TLSSe
 	if (typeof (options.insecure ?? false) !== "boolean") {
 		throw new TypeError(`insecure has the type ${typeof options.insecure}; it must be true or false`);
 	}
+
 	const { env } = process;
+	const addrs = options.addrs ?? env["ORRERY_ADDR"];
+	if (options.tls && !normalizeAddresses(addrs).some(isSecure)) {
+		warnAboutOptions(["tls"], "on http:// addresses, which are not encrypted; use https://");
+	}
+
 	const ca = options.tls?.ca === undefined ? readFileNamedBy("ORRERY_CA_FILE") : undefined;
 	return {
 		...options,
-		addrs: options.addrs ?? env["ORRERY_ADDR"],
+		addrs,
 		namespace: options.namespace ?? env["ORRERY_NAMESPACE"],
 		token: options.token ?? tokenFileSource() ?? env["ORRERY_TOKEN"]?.trim(),
 		insecure: options.insecure ?? /^(1|t|true)$/i.test(env["ORRERY_INSECURE"] ?? ""),

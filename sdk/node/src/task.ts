@@ -1,3 +1,4 @@
+import { checkIsOptions, givenOptions, rejectOptions } from "./check-options.js";
 import { requestBody } from "./encode.js";
 import { encodePayload, validate, type Schema, type Serialized } from "./payload.js";
 import type { Submission } from "./types.js";
@@ -62,6 +63,7 @@ export function defineTask<Payload = unknown, Result = unknown>(
 	options?: TaskOptions<NoInfer<Payload>>,
 ): Task<Serialized<Payload>, Result, Payload>;
 export function defineTask(type: string, options: TaskOptions<never> & { schema?: Schema } = {}): Task {
+	checkJobOptions(options);
 	const { schema, onFailure, ...rest } = options;
 	const handlerType = typeof onFailure === "object" ? onFailure?.type : onFailure;
 	const defaults: TaskDefaults = handlerType === undefined ? rest : { ...rest, onFailure: handlerType };
@@ -89,6 +91,13 @@ export function defineTask(type: string, options: TaskOptions<never> & { schema?
 	return task;
 }
 
+/** Rejects the mistakes that encoding the submission would not reveal. */
+export function checkJobOptions(options: object): void {
+	checkIsOptions(options, "queue");
+	const overwritten = givenOptions(options as Partial<Submission>, ["type", "payload"]);
+	rejectOptions(overwritten, "here, because the task sets the type and the payload is a separate argument");
+}
+
 /** Pairs of options that the API does not accept together. */
 const alternatives = [
 	["delay", "runAt"],
@@ -97,6 +106,7 @@ const alternatives = [
 ];
 
 export function withDefaults(options: JobOptions, defaults: TaskDefaults): JobOptions {
+	checkJobOptions(options);
 	const explicit = Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined));
 	const replaced = alternatives.filter((pair) => pair.some((name) => name in explicit)).flat();
 	return { ...Object.fromEntries(Object.entries(defaults).filter(([name]) => !replaced.includes(name))), ...explicit };

@@ -3,7 +3,7 @@ import { resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { MessageChannel, type MessagePort } from "node:worker_threads";
 
-import { checkOptions } from "../check-options.js";
+import { checkOptions, givenOptions, noEffect } from "../check-options.js";
 import { withEnvironment } from "../environment.js";
 import { RejectedError } from "../errors.js";
 import type { Task } from "../task.js";
@@ -82,6 +82,8 @@ export class Agent {
 	readonly #core: Peer<ToApplication, ToCore>;
 	/** Whether the agent subscribes to its tasks' queues. It is false if the `queues` option is set. */
 	readonly #addsTaskQueues: boolean;
+	/** The given options that apply only to module handlers. */
+	readonly #workerOptions: string[];
 	/** The core thread sets this flag, so it is current even while this thread is blocked. */
 	readonly #ready = new Int32Array(new SharedArrayBuffer(4));
 	#started = false;
@@ -94,7 +96,8 @@ export class Agent {
 		checkOptions(options, optionNames);
 		options = withEnvironment(options);
 		this.#settings = resolveOptions(options);
-		this.#addsTaskQueues = !options.queues?.length;
+		this.#addsTaskQueues = !options.queues;
+		this.#workerOptions = givenOptions(options, ["maxJobsPerWorker", "maxWorkerMemory", "workerExecArgv"]);
 		this.#callbacks = new Callbacks(options);
 		this.#core = new Peer<ToApplication, ToCore>(
 			this.#callbacks,
@@ -243,6 +246,7 @@ export class Agent {
 					"an agent cannot run in a worker process; move the handler to a module that does not import the code that calls run",
 				);
 			}
+			this.#warnAboutUnusedOptions();
 			await this.#runCore(this.#modules(), await this.#functionHandlers());
 		} finally {
 			await withTimeout(this.#settings.stopGrace, runExitHooks());
@@ -315,6 +319,18 @@ export class Agent {
 			process.off("unhandledRejection", logRejection);
 			removers.forEach((remove) => remove());
 		};
+	}
+
+	#warnAboutUnusedOptions(): void {
+		const hasModules = this.#handlers.some(({ handler }) => typeof handler === "string");
+		const hasFunctions = this.#handlers.some(({ handler }) => typeof handler === "function");
+		if (!hasModules && this.#workerOptions.length > 0) {
+			const reason = "without a module handler; pass a module's URL to handle, so that it runs in a worker process";
+			this.#callbacks.log("warn", noEffect(this.#workerOptions, reason));
+		}
+		if (!hasFunctions && this.#settings.exitOnStuckHandler) {
+			this.#callbacks.log("warn", noEffect(["exitOnStuckHandler"], "without a function handler; remove it"));
+		}
 	}
 
 	#modules(): Modules {

@@ -3,7 +3,7 @@ import { availableParallelism, homedir, hostname } from "node:os";
 import { resolve as resolvePath, sep } from "node:path";
 
 import { checkSecure, checkToken, isLoopback, isSecure, normalizeAddresses } from "../address.js";
-import { checkMilliseconds } from "../check-options.js";
+import { checkIsOptions, checkMilliseconds, checkOptions } from "../check-options.js";
 import type { ConnectOptions, TLSSettings } from "../environment.js";
 import { proxyFor } from "../proxy.js";
 import { currentInspector, type Inspector } from "./inspector.js";
@@ -77,7 +77,7 @@ export interface AgentOptions extends ConnectOptions {
 }
 
 /** The keys of {@link AgentOptions}. */
-export const optionNames: readonly (keyof AgentOptions)[] = [
+export const optionNames = [
 	"addrs",
 	"token",
 	"namespace",
@@ -101,7 +101,7 @@ export const optionNames: readonly (keyof AgentOptions)[] = [
 	"healthAddr",
 	"hooks",
 	"logger",
-];
+] as const;
 
 /** Callbacks for an agent's events. They run on the application's thread. Their errors are logged as warnings. */
 export interface AgentHooks {
@@ -165,8 +165,8 @@ export function resolveOptions(o: AgentOptions): Settings {
 		id: o.id ?? `${host}-${randomBytes(5).toString("hex")}`,
 		generatedID: o.id === undefined,
 		name: o.name ?? host,
-		queues: o.queues?.length ? o.queues : ["default"],
-		slots: o.slots || availableParallelism(),
+		queues: o.queues ?? ["default"],
+		slots: o.slots ?? availableParallelism(),
 		drainTimeout: o.drainTimeout ?? 30_000,
 		stopGrace: o.stopGrace ?? 2000,
 		workerExecArgv: [...inheritedExecArgv(), ...(o.workerExecArgv ?? [])],
@@ -183,8 +183,8 @@ export function resolveOptions(o: AgentOptions): Settings {
 		checkInUserProfile(o.keyFile);
 	}
 	checkName("agent name", resolved.name);
-	if (!Array.isArray(resolved.queues)) {
-		throw new TypeError(`queues is ${JSON.stringify(o.queues)}; it must be an array of names`);
+	if (!Array.isArray(resolved.queues) || resolved.queues.length === 0) {
+		throw new TypeError(`queues is ${JSON.stringify(o.queues)}; it must be an array of one or more names`);
 	}
 	resolved.queues.forEach((queue) => checkName("queue name", queue));
 	if (resolved.group) {
@@ -196,6 +196,7 @@ export function resolveOptions(o: AgentOptions): Settings {
 	checkInteger("maxWorkerMemory", o.maxWorkerMemory, 1 << 20);
 	checkMilliseconds("drainTimeout", o.drainTimeout);
 	checkTLS(o.tls);
+	checkCallbacks(o);
 	if (token !== "") {
 		checkToken(typeof token === "string" ? token : "");
 		if (!o.insecure) {
@@ -222,6 +223,22 @@ function checkInteger(name: string, value: number | undefined, min: number, max 
 		throw new RangeError(
 			`${name} is ${actual}; it must be an integer ${max < Infinity ? `from ${min} to ${max}` : `of at least ${min}`}`,
 		);
+	}
+}
+
+function checkCallbacks({ hooks, logger }: AgentOptions): void {
+	if (hooks) {
+		checkIsOptions(hooks, "connected");
+		// An instance of a class may also have fields for its own state.
+		const functions: AgentHooks = Object.fromEntries(
+			Object.entries(hooks).filter(([, value]) => typeof value === "function"),
+		);
+		checkOptions(functions, ["connected", "disconnected", "recorded", "dropped"]);
+	}
+
+	const isLogger = typeof logger?.info === "function" && typeof logger.warn === "function";
+	if (logger !== undefined && !isLogger) {
+		throw new TypeError("logger must have the methods info and warn, as console does");
 	}
 }
 

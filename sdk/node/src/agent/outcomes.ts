@@ -1,7 +1,7 @@
 import { inspect, types } from "node:util";
 
-import { checkCamelCase } from "../check-options.js";
-import { toMilliseconds } from "../encode.js";
+import { checkOptions } from "../check-options.js";
+import { isDuration, toMilliseconds } from "../encode.js";
 import { shareIdentity } from "../identity.js";
 import { catchRejection, toText } from "../promises.js";
 import type { Duration } from "../scalars.js";
@@ -39,12 +39,20 @@ export class JobError extends Error {
 		} = {},
 	) {
 		super(toText(message ?? ""), options.cause === undefined ? undefined : { cause: options.cause });
-		["retry_after", "exit_code", "http_status"].filter((name) => name in options).forEach(checkCamelCase);
+		checkOptions(options, ["kind", "permanent", "retryAfter", "exitCode", "httpStatus", "cause"]);
+		checkDelay("retryAfter", options.retryAfter);
 		this.kind = options.kind ?? "error";
 		this.permanent = options.permanent ?? false;
 		this.retryAfter = options.retryAfter;
 		this.exitCode = options.exitCode;
 		this.httpStatus = options.httpStatus;
+	}
+}
+
+/** The node never sees a delay's text, so it cannot reject a string that `toMilliseconds` would read as 0. */
+function checkDelay(name: string, delay: Duration | undefined): void {
+	if (typeof delay === "string" && !isDuration(delay)) {
+		throw new TypeError(`${name} is "${truncate(delay, 100)}"; use a number of milliseconds or a string such as "90s"`);
 	}
 }
 
@@ -65,6 +73,7 @@ export class Snooze extends Error {
 		reason = "snoozed",
 	) {
 		super(toText(reason));
+		checkDelay("the wait of a Snooze", wait);
 	}
 }
 

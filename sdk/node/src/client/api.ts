@@ -77,13 +77,25 @@ export class API {
 	}
 
 	/** Sends a write that is safe to retry, because it is idempotent or deduplicated by its request ID. */
-	write<T>(method: string, path: string, options: PutOptions, content: Content = {}): Promise<T> {
-		checkOptions(options, ["signal", "ifRevision", "ifAbsent"]);
-		const headers = { ...content.headers, ...preconditions(options) };
-		return this.transport.json({ ...content, method, path, headers, retryable: true, signal: options.signal });
+	write<T>(method: string, path: string, options: Abortable, content: Content = {}): Promise<T> {
+		checkOptions(options, ["signal"]);
+		return this.transport.json({ ...content, method, path, retryable: true, signal: options.signal });
 	}
 
-	post<T>(path: string, options: UpdateOptions, body?: string): Promise<T> {
+	/** Like `write`, for an endpoint that supports If-Match. Other endpoints would ignore the condition. */
+	update<T>(method: string, path: string, options: UpdateOptions, content: Content = {}): Promise<T> {
+		checkOptions(options, ["signal", "ifRevision"]);
+		return this.upsert(method, path, options, content);
+	}
+
+	/** Like `update`, for an endpoint that also supports If-None-Match. */
+	upsert<T>(method: string, path: string, options: PutOptions, content: Content): Promise<T> {
+		checkOptions(options, ["signal", "ifRevision", "ifAbsent"]);
+		const headers = { ...content.headers, ...preconditions(options) };
+		return this.write(method, path, { signal: options.signal }, { ...content, headers });
+	}
+
+	post<T>(path: string, options: Abortable, body?: string): Promise<T> {
 		return this.write("POST", path, options, { body });
 	}
 

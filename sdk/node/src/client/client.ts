@@ -1,6 +1,6 @@
 import { types } from "node:util";
 
-import { checkMilliseconds, checkOptions } from "../check-options.js";
+import { checkIsOptions, checkMilliseconds, checkOptions } from "../check-options.js";
 import { checkNotCurrentJob } from "../current-job.js";
 import { checkIsData, requestBody, submissionBody, submissionsBody, toMilliseconds } from "../encode.js";
 import { withEnvironment } from "../environment.js";
@@ -180,6 +180,7 @@ export class Client {
 		task: Task<P, R, Input>,
 		...[payload, options]: PayloadArguments<NoInfer<Input>, JobOptions & Abortable>
 	): Promise<JobHandle<R, Serialized<Input>>> {
+		checkIsOptions(options ?? {}, "queue");
 		const { signal, ...jobOptions } = options ?? {};
 		const job = await this.submit(await checkTask(task).submission(payload as Input, jobOptions), { signal });
 		return new JobHandle(this, task.type, job.id, job.type === task.type);
@@ -228,7 +229,7 @@ export class Client {
 	async find(
 		first: Task | string,
 		second?: string | FindOptions,
-		third: FindOptions = {},
+		third: Omit<FindOptions, "type"> = {},
 	): Promise<JobHandle | undefined> {
 		if (typeof first !== "object") {
 			return this.#find(first, (second ?? {}) as FindOptions);
@@ -308,6 +309,7 @@ export class Client {
 		jobs: readonly Submission[],
 		{ atomic, ...options }: Abortable & { atomic?: boolean } = {},
 	): Promise<BatchResult> {
+		checkOptions(options, ["signal"]);
 		options.signal?.throwIfAborted();
 		if (jobs.length === 0) {
 			return { items: [], accepted: 0, rejected: 0 };
@@ -356,7 +358,7 @@ export class Client {
 	 * immediately. A running job is asked to stop, so it may still be running.
 	 */
 	async cancel(id: AnyID, { reason, force, ...options }: CancelOptions = {}): Promise<Job> {
-		return this.#api.post(`${jobPath(id)}/cancel`, options, JSON.stringify({ reason, force }));
+		return this.#api.update("POST", `${jobPath(id)}/cancel`, options, { body: JSON.stringify({ reason, force }) });
 	}
 
 	/**
@@ -366,7 +368,7 @@ export class Client {
 	 * @throws {@link OrreryError} of kind "conflict" if the job has finished.
 	 */
 	async signal(id: AnyID, name: string, payload?: unknown, options: UpdateOptions = {}): Promise<Job> {
-		return this.#api.post(`${jobPath(id)}/signals/${segment(name)}`, options, encodeData(payload));
+		return this.#api.update("POST", `${jobPath(id)}/signals/${segment(name)}`, options, { body: encodeData(payload) });
 	}
 
 	/**
@@ -376,7 +378,8 @@ export class Client {
 	 * @throws {@link OrreryError} with code "retry_needs_step" if the handler has reacted to a step's failure. Set `from` or `only` in that case.
 	 */
 	async retry(id: AnyID, { from, only, useRecorded, ...options }: RetryOptions = {}): Promise<Job> {
-		return this.#api.post(`${jobPath(id)}/retry`, options, JSON.stringify({ from, only, use_recorded: useRecorded }));
+		const body = JSON.stringify({ from, only, use_recorded: useRecorded });
+		return this.#api.update("POST", `${jobPath(id)}/retry`, options, { body });
 	}
 
 	/** Yields the jobs that match a filter, newest first, fetching pages as needed. */

@@ -1,5 +1,6 @@
 import { types } from "node:util";
 
+import { checkOptions, givenOptions, rejectOptions } from "../check-options.js";
 import { requestBody } from "../encode.js";
 import type { AnyID } from "../scalars.js";
 import type { DeadLetterResult, DeadLetterSummary, Job } from "../types.js";
@@ -42,6 +43,8 @@ export class DeadLetters {
 
 	/** Counts the dead letters that match a filter, and groups them by error. */
 	async summary(filter: JobFilter & ReadOptions = {}): Promise<DeadLetterSummary> {
+		rejectOptions(givenOptions(filter as ListOptions, ["limit", "pageSize"]), "on a summary, which counts every match");
+
 		type Page = DeadLetterSummary & { jobs: Job[]; nextCursor?: string };
 		const { jobs, nextCursor, ...summary } = await this.#api.get<Page>(
 			"/v1/dead-letters",
@@ -56,6 +59,7 @@ export class DeadLetters {
 	 * continues in the background.
 	 */
 	async retry(selection: DeadLetterSelection, options: DeadLetterRetryOptions = {}): Promise<DeadLetterResult> {
+		checkOptions(options, ["dryRun", "queue", "payload", "signal"]);
 		if (types.isUint8Array(options.payload)) {
 			throw new TypeError("deadLetters.retry cannot set a binary payload: pass a JSON value, or submit a new job");
 		}
@@ -64,6 +68,7 @@ export class DeadLetters {
 
 	/** Permanently deletes dead letters. If the result has an `operation`, the work continues in the background. */
 	async purge(selection: DeadLetterSelection, options: PurgeOptions = {}): Promise<DeadLetterResult> {
+		checkOptions(options, ["dryRun", "signal"]);
 		return this.#apply("purge", selection, options);
 	}
 

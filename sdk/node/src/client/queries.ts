@@ -1,6 +1,6 @@
 import { types } from "node:util";
 
-import { checkCamelCase } from "../check-options.js";
+import { checkCamelCase, givenOptions, rejectOptions } from "../check-options.js";
 import { rawID } from "../json.js";
 import { snakeCase } from "../names.js";
 import type { AnyID, Duration, Time } from "../scalars.js";
@@ -110,7 +110,7 @@ export interface EventOptions {
  */
 export interface CallOptions {
 	/**
-	 * The ID of the agent to call. If it is set, `selector`, `target`, `placement` and `maxReplies` are ignored.
+	 * The ID of the agent to call. It cannot be combined with `selector`, `target`, `placement` or `maxReplies`.
 	 */
 	agent?: string;
 	/**
@@ -141,7 +141,7 @@ export interface CallOptions {
 	timeout?: Duration;
 	/** Ends the call if no agent sends anything for this long. */
 	idleTimeout?: Duration;
-	/** Ends the call as soon as it is delivered to the agents, without waiting for replies. */
+	/** Ends the call as soon as it is delivered to the agents, without waiting for replies. It cannot be combined with `sentinel`. */
 	fireAndForget?: boolean;
 }
 
@@ -180,6 +180,10 @@ export function filterQuery({ limit, pageSize, linearizable, signal, ...filter }
 }
 
 export function jobQuery({ metadata = {}, batch, ...filter }: JobFilter & ListOptions): QueryValues {
+	if ((filter.retrying as unknown) === false) {
+		rejectOptions(["retrying"], "if it is false; set it to true, or omit it");
+	}
+
 	const entries = Object.entries(metadata).map(([key, value]) => [`meta.${key}`, value]);
 	return { ...filterQuery(filter), batch: idList(batch), ...Object.fromEntries(entries) };
 }
@@ -190,17 +194,25 @@ export const eventQuery = ({ types, kind, subject, queue, job, jobType, schedule
 	toQuery({ types, kind, subject, queue, job: idList(job), jobType, schedule, follow: stored && "false" });
 
 export function callQuery(o: CallOptions): URLSearchParams {
+	if (o.agent !== undefined) {
+		rejectOptions(
+			givenOptions(o, ["selector", "target", "placement", "maxReplies"]),
+			'with "agent"; use only one of them',
+		);
+	}
+	if (o.fireAndForget) {
+		rejectOptions(givenOptions(o, ["sentinel"]), 'with "fireAndForget", which receives no replies');
+	}
+
 	return toQuery({
 		timeout: optionalDuration(o.timeout),
 		idleTimeout: optionalDuration(o.idleTimeout),
 		sentinel: encodeData(o.sentinel),
 		offline: o.offline,
 		mode: o.fireAndForget && "fire_and_forget",
-		...(o.agent === undefined && {
-			selector: o.selector,
-			target: o.target,
-			placement: o.placement,
-			maxReplies: o.maxReplies,
-		}),
+		selector: o.selector,
+		target: o.target,
+		placement: o.placement,
+		maxReplies: o.maxReplies,
 	});
 }

@@ -59,6 +59,10 @@ export class Queues {
 	async setLimit(name: string, change: QueueLimitChange): Promise<void> {
 		checkOptions(change, ["concurrency", "rate", "weight", "signal"]);
 		const { signal, concurrency, rate, weight } = change;
+		if (rate) {
+			checkOptions(rate, ["n", "per", "burst"]);
+		}
+
 		const patch = {
 			concurrency,
 			weight,

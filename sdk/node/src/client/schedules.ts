@@ -70,7 +70,7 @@ export class Schedules {
 
 	/** Creates or replaces a schedule. The definition can be a fetched schedule. Sending it unchanged has no effect. */
 	async put(name: string, definition: ScheduleDefinition, options: PutOptions = {}): Promise<Schedule> {
-		return this.#api.write("PUT", path(name), options, {
+		return this.#api.upsert("PUT", path(name), options, {
 			body: requestBody("ScheduleDefinition", withoutStatus(definition)),
 		});
 	}
@@ -81,7 +81,7 @@ export class Schedules {
 		patch: MergePatch<ScheduleDefinition>,
 		{ replace, ...options }: UpdateOptions & { replace?: readonly string[] } = {},
 	): Promise<Schedule> {
-		return this.#api.write("PATCH", path(name), options, {
+		return this.#api.update("PATCH", path(name), options, {
 			query: toQuery({ replace: replace?.map((field) => fieldPath("ScheduleDefinition", field)) }),
 			body: requestBody("ScheduleDefinition", patch),
 		});
@@ -104,7 +104,7 @@ export class Schedules {
 
 	/** Deletes a schedule. */
 	async delete(name: string, options: UpdateOptions = {}): Promise<void> {
-		return this.#api.write("DELETE", path(name), options);
+		return this.#api.update("DELETE", path(name), options);
 	}
 
 	/** Submits a schedule's job or starts its workflow immediately, in addition to its regular ticks. */
@@ -114,12 +114,17 @@ export class Schedules {
 
 	/** Pauses a schedule. Without `for` or `until`, the pause lasts until you resume the schedule. */
 	async pause(name: string, { signal, ifRevision, ...pause }: PauseRequest & UpdateOptions = {}): Promise<Schedule> {
-		return this.#api.post(`${path(name)}/pause`, { signal, ifRevision }, requestBody("PauseRequest", pause));
+		return this.#api.update(
+			"POST",
+			`${path(name)}/pause`,
+			{ signal, ifRevision },
+			{ body: requestBody("PauseRequest", pause) },
+		);
 	}
 
 	/** Resumes a paused schedule. */
 	async resume(name: string, options: UpdateOptions = {}): Promise<Schedule> {
-		return this.#api.post(`${path(name)}/resume`, options);
+		return this.#api.update("POST", `${path(name)}/resume`, options);
 	}
 
 	/** Starts a maintenance window for the matching schedules. Their existing pauses are unchanged. */

@@ -26,22 +26,22 @@ export class Twins {
 
 	/** Replaces the desired state. An offline agent receives it when it connects. */
 	async putDesired(agent: string, state: object, options: PutOptions = {}): Promise<Twin> {
-		return this.#api.write("PUT", `${path(agent)}/desired`, options, { body: encodeData(state) });
+		return this.#api.upsert("PUT", `${path(agent)}/desired`, options, { body: encodeData(state) });
 	}
 
 	/** Merges a patch into the desired state. Omitted fields are unchanged, and null removes a field. */
 	async patchDesired(agent: string, patch: object, options: PutOptions = {}): Promise<Twin> {
-		return this.#api.write("PATCH", `${path(agent)}/desired`, options, { body: encodeData(patch) });
+		return this.#api.upsert("PATCH", `${path(agent)}/desired`, options, { body: encodeData(patch) });
 	}
 
 	/** Replaces the reported state on behalf of an agent. */
 	async putReported(agent: string, state: object, options: PutOptions = {}): Promise<Twin> {
-		return this.#api.write("PUT", `${path(agent)}/reported`, options, { body: encodeData(state) });
+		return this.#api.upsert("PUT", `${path(agent)}/reported`, options, { body: encodeData(state) });
 	}
 
 	/** Merges a patch into the reported state on behalf of an agent. */
 	async patchReported(agent: string, patch: object, options: PutOptions = {}): Promise<Twin> {
-		return this.#api.write("PATCH", `${path(agent)}/reported`, options, { body: encodeData(patch) });
+		return this.#api.upsert("PATCH", `${path(agent)}/reported`, options, { body: encodeData(patch) });
 	}
 
 	/**

@@ -34,7 +34,7 @@ export class Workflows {
 
 	/** Creates a workflow or adds a version. Existing runs keep their version. */
 	async put(name: string, source: WorkflowSource, options: PutOptions = {}): Promise<Workflow> {
-		return this.#api.write("PUT", path(name), options, content(source));
+		return this.#api.upsert("PUT", path(name), options, content(source));
 	}
 
 	/**
@@ -81,6 +81,6 @@ export class Workflows {
 
 	/** Deletes a workflow and all its versions. If it has active runs, the error's kind is "conflict". */
 	async delete(name: string, options: UpdateOptions = {}): Promise<void> {
-		return this.#api.write("DELETE", path(name), options);
+		return this.#api.update("DELETE", path(name), options);
 	}
 }

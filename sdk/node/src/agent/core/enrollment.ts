@@ -2,6 +2,7 @@ import { createHash, randomBytes, X509Certificate } from "node:crypto";
 import { open, readFile, rename } from "node:fs/promises";
 import type { ConnectionOptions } from "node:tls";
 
+import { noEffect } from "../../check-options.js";
 import { tlsSource } from "../../environment.js";
 import { RejectedError } from "../../errors.js";
 import type { Logger } from "../logger.js";
@@ -29,6 +30,7 @@ export class Enrollment {
 	#tls: () => ConnectionOptions;
 	/** The fingerprint of the CA in `tls`. */
 	#fingerprint = "";
+	#warnedAboutKeyFile = false;
 
 	constructor(
 		private readonly settings: Settings,
@@ -59,6 +61,10 @@ export class Enrollment {
 	): Promise<{ token: string; namespace: string | undefined }> {
 		const s = this.settings;
 		if (!token.startsWith(joinPrefix)) {
+			if (s.keyFile && !this.#warnedAboutKeyFile) {
+				this.#warnedAboutKeyFile = true;
+				this.logger.warn(noEffect(["keyFile"], "without a join token; pass one as the token"));
+			}
 			return { token, namespace: s.namespace };
 		}
 		const [, namespace = "", fingerprint = ""] = token.split(".");

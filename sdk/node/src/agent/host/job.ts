@@ -10,7 +10,7 @@ import type { JobOptions } from "../../task.js";
 import type { Progress } from "../../types.js";
 import type { StepEvent } from "../messages.js";
 import { JobError, outcomeFromValue, toWireInteger, truncate, type Outcome } from "../outcomes.js";
-import { sleepInCall, stepInCall } from "../steps/call-steps.js";
+import { allowCleanupInCall, sleepInCall, stepInCall } from "../steps/call-steps.js";
 import { DetachStep, InvokeStep, MapStep, RaceStep } from "../steps/child-steps.js";
 import { FunctionStep, type StepOwner } from "../steps/function-step.js";
 import type { Operation } from "../steps/open-step.js";
@@ -458,7 +458,7 @@ export class RunningJob<Payload = unknown> {
 	 * }
 	 */
 	allowCleanup(options: CleanupOptions = {}): Promise<void> {
-		return this.isCall ? Promise.resolve() : this.#sink.steps.allowCleanup(options);
+		return this.isCall ? mayIgnore(() => allowCleanupInCall(options)) : this.#sink.steps.allowCleanup(options);
 	}
 
 	/**

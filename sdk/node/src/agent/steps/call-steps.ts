@@ -2,13 +2,21 @@
 
 import { randomBytes } from "node:crypto";
 
+import { checkOptions, givenOptions, warnAboutOptions } from "../../check-options.js";
+import { requestBody } from "../../encode.js";
 import type { Duration } from "../../scalars.js";
 import { maxTimerDelay, sleep } from "../../timers.js";
 import { outcomeFromError } from "../outcomes.js";
 import type { AttemptContext } from "./context.js";
 import { cancelledByHandler, StepError } from "./errors.js";
-import { eitherSignal, supervise } from "./function-step.js";
-import { parseDuration, type Cancellable, type StepFunction, type StepOptions } from "./options.js";
+import { checkArguments, eitherSignal, supervise } from "./function-step.js";
+import {
+	parseDuration,
+	type Cancellable,
+	type CleanupOptions,
+	type StepFunction,
+	type StepOptions,
+} from "./options.js";
 import { recordResult, restoreResult } from "./results.js";
 
 /** Runs a step's function once. `stop` is the call's signal. */
@@ -19,6 +27,13 @@ export async function stepInCall(
 	stop: AbortSignal,
 	context: Pick<AttemptContext, "reportStepEvent">,
 ): Promise<unknown> {
+	checkArguments(name, fn, options);
+	requestBody("RetryPolicy", options.retry ?? {}); // rejects an unknown option
+	warnAboutOptions(
+		givenOptions(options, ["maxAttempts", "retry"]),
+		"on a step in a call, which runs once; submit a job instead",
+	);
+
 	return runOnce(name, supervise(name, fn, options, context), options.signal, stop);
 }
 
@@ -45,6 +60,12 @@ export async function sleepInCall(
 	options: Cancellable,
 	stop: AbortSignal,
 ): Promise<void> {
+	checkOptions(options, ["signal"]);
 	const ms = Math.min(parseDuration(duration), maxTimerDelay);
 	await runOnce(name, ({ signal }) => sleep(ms, signal), options.signal, stop);
+}
+
+export async function allowCleanupInCall(options: CleanupOptions): Promise<void> {
+	checkOptions(options, ["timeout"]);
+	warnAboutOptions(givenOptions(options, ["timeout"]), "on allowCleanup in a call; submit a job instead");
 }

@@ -1,4 +1,4 @@
-import { checkOptions } from "../../check-options.js";
+import { checkOptions, givenOptions, warnAboutOptions } from "../../check-options.js";
 import type { Child, RaceBranch } from "../../child.js";
 import { checkName } from "../options.js";
 import { JobError } from "../outcomes.js";
@@ -160,6 +160,10 @@ export class RaceStep extends ChildStep {
 	constructor(name: string, branches: RaceBranches, options: RaceOptions = {}) {
 		checkOptions(options, ["job", "signal"]);
 		const { children, waits } = splitBranches(name, branches);
+		if (children.size === 0) {
+			warnAboutOptions(givenOptions(options, ["job"]), "on a race without children; to limit the race, add a timer");
+		}
+
 		super(name, [...children.values()], options);
 		this.needsPoll = waits.size > 0;
 		this.passive = children.size === 0;

@@ -1,7 +1,8 @@
+import { givenOptions, rejectOptions } from "../../check-options.js";
 import type { Child } from "../../child.js";
 import { submissionBody } from "../../encode.js";
 import { setImmediate } from "../../real-time.js";
-import { defineTask, type JobOptions } from "../../task.js";
+import { checkJobOptions, defineTask, type JobOptions } from "../../task.js";
 import { withTraceparent } from "../../tracing.js";
 import { encodeData } from "../../value.js";
 import { describe } from "../outcomes.js";
@@ -44,13 +45,21 @@ async function encodeChild(
 	{ target, payload, options }: Child,
 	shared: JobOptions | undefined,
 ): Promise<{ body: string; type: string }> {
+	checkJobOptions(shared ?? {});
+	checkJobOptions(options ?? {});
+
 	const task = typeof target === "string" ? defineTask(target) : target;
 	if (!task) {
 		throw new TypeError("it has no task; in a list of children, use child(task, payload)");
 	}
 	if ("workflow" in task) {
+		const given = { ...shared, ...options };
+		rejectOptions(
+			givenOptions(given, Object.keys(given) as (keyof JobOptions)[]),
+			"on a workflow; set job options in its steps",
+		);
 		return {
-			body: encodeData(withTraceparent({ ...shared, ...options, ...task, input: payload }))!,
+			body: encodeData(withTraceparent({ ...task, input: payload }))!,
 			type: `workflow ${task.workflow}`,
 		};
 	}

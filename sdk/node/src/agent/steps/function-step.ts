@@ -175,7 +175,7 @@ function limitTime(name: string, fn: StepFunction, timeout: Duration | undefined
 	};
 }
 
-function checkArguments(name: string, fn: StepFunction, options: StepOptions): void {
+export function checkArguments(name: string, fn: StepFunction, options: StepOptions): void {
 	if (typeof fn !== "function") {
 		catchRejection(fn);
 		throw new TypeError(`step "${name}" needs a function, as in job.step(name, () => charge(order))`);
