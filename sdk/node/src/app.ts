@@ -3,7 +3,7 @@ import type { Client } from "./client/client.js";
 import { requestBody } from "./encode.js";
 import type { PayloadArguments } from "./payload.js";
 import { catchRejection } from "./promises.js";
-import { checkJobOptions, defineTask, withDefaults, type Task, type TaskDefaults } from "./task.js";
+import { checkJobOptions, createTask, defineTask, type Task, type TaskDefaults } from "./task.js";
 import type { ScheduleDefinition, Submission } from "./types.js";
 import { clone } from "./value.js";
 
@@ -33,7 +33,7 @@ export class App {
 
 	/** Like {@link defineTask}, but the task uses this app's defaults and enqueue hooks. */
 	readonly task = ((type: string, options: TaskDefaults = {}): Task => {
-		const task = defineTask(type, withDefaults(options, this.#defaults));
+		const task = createTask(type, options, this.#defaults);
 		const create = task.submission;
 		const submission: typeof create = async (...args) => this.#runHooks(await create(...args));
 		return Object.assign(task, { submission });

@@ -1,4 +1,4 @@
-import { checkIsOptions, givenOptions, rejectOptions } from "./check-options.js";
+import { checkIsOptions, givenOptions, rejectOptions, warnAboutOptions } from "./check-options.js";
 import { requestBody } from "./encode.js";
 import { encodePayload, validate, type Schema, type Serialized } from "./payload.js";
 import type { Submission } from "./types.js";
@@ -16,7 +16,8 @@ export type TaskDefaults = Omit<
 export type TaskOptions<Input> = Omit<TaskDefaults, "onFailure"> & {
 	/**
 	 * The task or job type that runs each time a job ends as failed, timed out or expired. It gets that job's
-	 * payload, and the details in `job.failureOf`. Only the task's type is used, not its options.
+	 * payload, and the details in `job.failureOf`. Only the task's type is used, so a task that declares
+	 * its own options causes a warning. Set them in the defaults of its job type instead.
 	 */
 	onFailure?: string | { readonly type: string; readonly submission: (payload: Input) => unknown };
 };
@@ -63,8 +64,16 @@ export function defineTask<Payload = unknown, Result = unknown>(
 	options?: TaskOptions<NoInfer<Payload>>,
 ): Task<Serialized<Payload>, Result, Payload>;
 export function defineTask(type: string, options: TaskOptions<never> & { schema?: Schema } = {}): Task {
-	checkJobOptions(options);
-	const { schema, onFailure, ...rest } = options;
+	return createTask(type, options, {});
+}
+
+/** The names of the job options that each task declares itself, without its app's defaults. */
+const ownOptions = new WeakMap<object, string[]>();
+
+/** Implements `defineTask` and `App.task`. */
+export function createTask(type: string, options: TaskOptions<never>, appDefaults: TaskDefaults): Task {
+	const merged = withDefaults(options as JobOptions, appDefaults) as TaskOptions<never> & { schema?: Schema };
+	const { schema, onFailure, ...rest } = merged;
 	const handlerType = typeof onFailure === "object" ? onFailure?.type : onFailure;
 	const defaults: TaskDefaults = handlerType === undefined ? rest : { ...rest, onFailure: handlerType };
 
@@ -75,6 +84,13 @@ export function defineTask(type: string, options: TaskOptions<never> & { schema?
 		throw new TypeError(`the schema of ${type} must implement Standard Schema, as Zod 3.24 and Valibot 1.0 do`);
 	}
 	requestBody("Submission", defaults); // reports an invalid option at its declaration
+	if (typeof onFailure === "object" && onFailure) {
+		warnAboutOptions(
+			ownOptions.get(onFailure) ?? [],
+			`when ${onFailure.type} handles a failure; set its job type's defaults with \`orrery type apply\``,
+		);
+	}
+
 	const parse = schema && ((payload: unknown) => validate(type, schema, payload));
 	const task: Task = {
 		type,
@@ -88,6 +104,8 @@ export function defineTask(type: string, options: TaskOptions<never> & { schema?
 		},
 		returns: <R>() => task as Task<unknown, R>,
 	};
+	const jobOptions = Object.keys(defaults) as (keyof TaskDefaults)[];
+	ownOptions.set(task, givenOptions(options, jobOptions));
 	return task;
 }
 
@@ -105,7 +123,7 @@ const alternatives = [
 	["fairnessKey", "fairnessKeyFrom"],
 ];
 
-export function withDefaults(options: JobOptions, defaults: TaskDefaults): JobOptions {
+function withDefaults(options: JobOptions, defaults: TaskDefaults): JobOptions {
 	checkJobOptions(options);
 	const explicit = Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined));
 	const replaced = alternatives.filter((pair) => pair.some((name) => name in explicit)).flat();

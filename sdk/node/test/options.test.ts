@@ -5,6 +5,7 @@ import { setImmediate } from "node:timers/promises";
 import { Agent, App, Client, defineTask, JobError, Snooze, timer, workflow, type Handler } from "@orrery-io/sdk";
 import { watch } from "@orrery-io/sdk/browser";
 import { runHandler } from "@orrery-io/sdk/testing";
+import { z } from "zod";
 
 import { until } from "./cluster.js";
 import { startFixture } from "./durable-fixture.js";
@@ -134,4 +135,18 @@ it("warns about TLS options without HTTPS", async () => {
 it("warns about child options in a race without children", async () => {
 	const handler: Handler = (job) => job.race("a", [timer(1)], { job: { timeout: "1m" } });
 	assert.match(String(await warningsOf(() => runHandler(handler))), /"job" has no effect on a race/);
+});
+
+it("warns once about a failure handler's own options", async () => {
+	const app = new App({ taskDefaults: { queue: "shop" } });
+	const plain = app.task("plain.failed", { schema: z.unknown() });
+	const declaring = app.task("order.failed", { maxAttempts: 50, timeout: "1m" });
+
+	const harmless = () => [app.task("a", { onFailure: plain }), app.task("b", { onFailure: declaring.type })];
+	assert.deepEqual(await warningsOf(harmless), []);
+
+	const attach = () => [app.task("c", { onFailure: declaring }), defineTask("d", { onFailure: declaring })];
+	assert.deepEqual(await warningsOf(attach), [
+		'the options "maxAttempts", "timeout" have no effect when order.failed handles a failure; set its job type\'s defaults with `orrery type apply`',
+	]);
 });
