@@ -1,11 +1,11 @@
 import { types } from "node:util";
 
-import { unknownOption } from "./check-options.js";
+import { unknownOption, warnAboutOptions } from "./check-options.js";
 import { rawID } from "./json.js";
 import { snakeCase } from "./names.js";
 import { fieldKinds, type components } from "./requests_gen.js";
 import type { AnyID, Duration } from "./scalars.js";
-import type { Submission } from "./types.js";
+import type { Retry, Submission } from "./types.js";
 import { encodeData } from "./value.js";
 
 /** Formats a duration for the API. Numbers are rounded up to whole milliseconds. */
@@ -74,6 +74,10 @@ function encode(value: unknown, kind: string): string | undefined {
 		return JSON.stringify(value); // a simple value given in place of an object, as in `unique: true`
 	}
 	checkIsData(value, kind);
+	if (kind === "RetryPolicy") {
+		warnAboutUnusedRetryFields(value);
+	}
+
 	const kinds = fieldKinds[kind]!;
 	const fields: string[] = [];
 	for (const [name, field] of Object.entries(value)) {
@@ -87,6 +91,18 @@ function encode(value: unknown, kind: string): string | undefined {
 		}
 	}
 	return `{${fields.join()}}`;
+}
+
+const unusedRetryFields = new Map<Retry["backoff"], (keyof Retry)[]>([
+	["linear", ["multiplier"]],
+	["fixed", ["multiplier", "max"]],
+	["list", ["multiplier", "max", "initial"]],
+]);
+
+/** The node accepts these fields, so a policy that was fetched from it may have them. */
+function warnAboutUnusedRetryFields(retry: Retry): void {
+	const unused = unusedRetryFields.get(retry.backoff)?.filter((name) => retry[name]) ?? [];
+	warnAboutOptions(unused, `in a retry policy with ${retry.backoff} backoff`);
 }
 
 /** Throws RangeError for a value that JSON would encode as null, which selects a default or removes a value. */

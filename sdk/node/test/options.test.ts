@@ -150,3 +150,11 @@ it("warns once about a failure handler's own options", async () => {
 		'the options "maxAttempts", "timeout" have no effect when order.failed handles a failure; set its job type\'s defaults with `orrery type apply`',
 	]);
 });
+
+it("warns about fields that the node accepts but does not use", async () => {
+	const retry = { backoff: "fixed", initial: "1s", multiplier: 3 } as const;
+	assert.match(String(await warningsOf(() => defineTask("t", { retry }))), /option "multiplier" has .* fixed backoff/);
+
+	const definition = { expressions: "@daily", template: { type: "t" }, input: {} };
+	assert.match(String(await warningsOf(() => client.schedules.put("s", definition))), /"input"/);
+});
