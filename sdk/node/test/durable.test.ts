@@ -798,3 +798,16 @@ it("bounds endless handlers in runHandler", async () => {
 	);
 	assert.deepEqual([run.outcome, run.sleeps.length], ["suspended", 3]);
 });
+
+it("keeps the winner of a Promise.race whose branch is slow to reach its step in a replay", async () => {
+	const winners: string[] = [];
+	const id = await submit(async (job) => {
+		const fast = sleep(600).then(() => job.step("fast", () => "fast"));
+		const slow = job.step("slow", () => sleep(1200, "slow"));
+		winners.push(await Promise.race([fast, slow]));
+		await slow;
+		if (winners.length === 1) throw new Error("replay");
+	});
+	await client.wait(id);
+	assert.deepEqual(winners, ["fast", "fast"]);
+});
