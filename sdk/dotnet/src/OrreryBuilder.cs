@@ -24,7 +24,7 @@ public static class OrreryServiceCollectionExtensions
             services.AddSingleton(provider => new OrreryClient(
                 provider.GetRequiredService<Endpoints>(),
                 provider.GetRequiredService<IOptions<OrreryOptions>>().Value,
-                provider.GetRequiredService<IOptions<JsonOptions>>().Value.SerializerOptions));
+                PayloadJson.From(provider.GetRequiredService<IOptions<JsonOptions>>().Value.SerializerOptions)));
         }
 
         if (configure is not null)

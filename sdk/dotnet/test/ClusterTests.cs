@@ -14,7 +14,9 @@ sealed class ClusterTests(Cluster cluster, string example)
         Func<Task>[] tests =
         [
             ExampleRuns, HandlersUseTheHost, NewerPayloadIsSnoozed, CancellationReachesTheToken, RestartResumesJobs, ShutdownFitsTheHostTimeout,
-            ClientSendsOptionsAndSchedules, ClientFailsOver, ClientReportsUnknownOutcome, CredentialsAreChecked, BlockingHandlersSurviveLeaderKill,
+            ClientSendsOptionsAndSchedules, ClientFailsOver, ClientReportsUnknownOutcome, CredentialsAreChecked,
+            PayloadsAndResultsRoundTrip,
+            BlockingHandlersSurviveLeaderKill,
         ];
         var passed = true;
         foreach (var test in tests)
@@ -193,6 +195,22 @@ sealed class ClusterTests(Cluster cluster, string example)
 
         var exposing = Task.Run(() => NewClient(o => o.Address = "http://orrery.invalid:7700"));
         Check(await exposing.ContinueWith(task => task.Exception?.Message.Contains("unencrypted") == true));
+    }
+
+    async Task PayloadsAndResultsRoundTrip()
+    {
+        await using var site = new Site("shapes");
+        var order = new Order { Price = ("EUR", 42), Items = { "tea", "milk" }, Amounts = { 1, 2 } };
+        order.Assign(7);
+
+        Check((await Echo("order", order))!.Summary == "7 (EUR, 42) tea+milk 3");
+        Check(await Echo("tuple", ("ada", 42)) == ("ada", 42));
+
+        async Task<T?> Echo<T>(string type, T payload)
+        {
+            var job = await site.Client.EnqueueAsync(type, payload, new() { Queue = "shapes" });
+            return (await site.Client.WaitAsync(job.Id)).GetResult<T>();
+        }
     }
 
     async Task BlockingHandlersSurviveLeaderKill()

@@ -16,12 +16,14 @@ internal sealed class HandlerRunner(
 {
     // An unknown property may come from newer code, and ignoring it could do the wrong work. Exact and
     // unique names ensure that the handler sees the values that the job type's schema validated.
-    private readonly JsonSerializerOptions payloadJson = new(json.Value.SerializerOptions)
+    private readonly JsonSerializerOptions payloadJson = new(PayloadJson.From(json.Value.SerializerOptions))
     {
         UnmappedMemberHandling = JsonUnmappedMemberHandling.Disallow,
         PropertyNameCaseInsensitive = false,
         AllowDuplicateProperties = false,
     };
+
+    private readonly JsonSerializerOptions resultJson = PayloadJson.From(json.Value.SerializerOptions);
 
     public Dictionary<string, Registration> Handlers { get; } = registrations.ToDictionary(r => r.Type);
 
@@ -69,7 +71,7 @@ internal sealed class HandlerRunner(
             var value = await handler.Invoke(scope.ServiceProvider, payload, attempt.Context, attempt.Token);
 
             // Encode before the scope ends, because a lazy sequence may still need its services.
-            result = Results.Completed(value, handler.ResultType, json.Value.SerializerOptions);
+            result = Results.Completed(value, handler.ResultType, resultJson);
         }
     }
 
