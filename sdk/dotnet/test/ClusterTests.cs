@@ -16,6 +16,7 @@ sealed class ClusterTests(Cluster cluster, string example)
             ExampleRuns, HandlersUseTheHost, NewerPayloadIsSnoozed, CancellationReachesTheToken, RestartResumesJobs, ShutdownFitsTheHostTimeout,
             ClientSendsOptionsAndSchedules, ClientFailsOver, ClientReportsUnknownOutcome, CredentialsAreChecked,
             PayloadsAndResultsRoundTrip,
+            OnlyWebHostOutlivesItsAgent,
             BlockingHandlersSurviveLeaderKill,
         ];
         var passed = true;
@@ -213,6 +214,26 @@ sealed class ClusterTests(Cluster cluster, string example)
         }
     }
 
+    async Task OnlyWebHostOutlivesItsAgent()
+    {
+        var narrowToken = AgentToken("narrow", "--type", "other");
+        await using var rejected = new Site("rejected", options => options.TokenFile = narrowToken);
+        await using var drained = new Site("drained-site");
+        var rejectedWorker = cluster.StartWorker("rejected-worker", $"--Orrery:TokenFile={narrowToken}");
+        var drainedWorker = cluster.StartWorker("drained-worker");
+        await UntilConnected("drained-site");
+        await UntilConnected("drained-worker");
+
+        cluster.Cli("agent", "drain", "drained-site", "drained-worker");
+        await Until(() => drained.Warnings.Count("drained", "runs no jobs") == 1);
+        await Until(() => rejected.Warnings.Count("permission_denied", "runs no jobs") == 1);
+        await Until(() => rejectedWorker.HasExited && drainedWorker.HasExited);
+        Check(rejectedWorker.ExitCode == 1 && drainedWorker.ExitCode == 0);
+
+        await Task.Delay(1_000); // An agent takes up to 500 ms to leave.
+        Check(await drained.IsServing() && await rejected.IsServing() && Environment.ExitCode == 0);
+    }
+
     async Task BlockingHandlersSurviveLeaderKill()
     {
         // The worker starts on the leader, so it must also reconnect while every handler blocks a thread of the pool.
@@ -242,6 +263,16 @@ sealed class ClusterTests(Cluster cluster, string example)
         await Until(() => Starts(queue).Length == count);
         return jobs;
     }
+
+    /// <summary>Returns a file with a new token that has only the agent role.</summary>
+    string AgentToken(string identity, params string[] restrictions)
+    {
+        cluster.Cli(["identity", "grant", identity, "agent", .. restrictions]);
+        File.WriteAllText(cluster.PathOf(identity + ".token"), cluster.Cli("token", "create", identity));
+        return cluster.PathOf(identity + ".token");
+    }
+
+    Task UntilConnected(string agent) => Until(() => cluster.Cli("agent", "ls").Contains(agent));
 
     string[] Starts(string queue) => File.Exists(cluster.PathOf(queue + ".starts")) ? File.ReadAllLines(cluster.PathOf(queue + ".starts")) : [];
 

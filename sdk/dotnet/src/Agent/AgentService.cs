@@ -1,3 +1,5 @@
+using Microsoft.AspNetCore.Hosting.Server;
+using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Options;
 
@@ -5,7 +7,7 @@ namespace Orrery;
 
 /// <summary>Runs the agent for the lifetime of the host, and fits its shutdown into the host's ShutdownTimeout.</summary>
 internal sealed class AgentService(
-    IOptions<OrreryOptions> options, IOptions<HostOptions> host, IHostApplicationLifetime lifetime,
+    IOptions<OrreryOptions> options, IOptions<HostOptions> host, IHostApplicationLifetime lifetime, IServiceProviderIsService services,
     Endpoints endpoints, HandlerRunner runner, AgentGauges gauges, ILogger<AgentService> logger) : IHostedService
 {
     private const int TickMs = 50;
@@ -13,6 +15,10 @@ internal sealed class AgentService(
     private readonly Session session = new(options.Value, runner, gauges);
     private readonly TaskCompletionSource stopped = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile bool hasStarted, isStopRequested;
+
+    private bool IsHostStopping => isStopRequested || lifetime.ApplicationStopping.IsCancellationRequested;
+
+    private bool ServesHttp => services.IsService(typeof(IServer));
 
     public Task StartAsync(CancellationToken cancellationToken)
     {
@@ -39,11 +45,15 @@ internal sealed class AgentService(
 
         // Do not wait for StopAsync. The host stops its services in turn, and they share one timeout.
         // The session also drains when an operator shuts the agent down.
-        TickUntil(() => isStopRequested || lifetime.ApplicationStopping.IsCancellationRequested || session.IsDrained || connector.FatalError is not null);
+        TickUntil(() => IsHostStopping || session.IsDrained || connector.FatalError is not null);
+        var consequence = ServesHttp ? "this application runs no jobs until you restart it" : "the application is stopping";
         if (connector.FatalError is { } error)
         {
-            logger.LogCritical("The cluster rejected the agent, so the application is stopping: {Problem} ({Code})", error.Message, error.Code);
-            Environment.ExitCode = 1;
+            logger.LogCritical("The cluster rejected the agent, so {Consequence}: {Problem} ({Code})", consequence, error.Message, error.Code);
+        }
+        else if (!IsHostStopping)
+        {
+            logger.LogWarning("The cluster drained agent {AgentId}, so {Consequence}", session.AgentId, consequence);
         }
 
         Drain();
@@ -52,8 +62,16 @@ internal sealed class AgentService(
         reader.Join(500); // The node closes the connection when it has read the bye.
         connector.Disconnect();
 
+        if (!ServesHttp)
+        {
+            Environment.ExitCode = connector.FatalError is null ? Environment.ExitCode : 1;
+            lifetime.StopApplication();
+        }
+
         stopped.SetResult();
-        lifetime.StopApplication();
+
+        // A host that keeps running may still have handlers that ignore their tokens.
+        TickUntil(() => IsHostStopping || !session.HasRunningHandlers);
     }
 
     private void Drain()
