@@ -17,6 +17,7 @@ sealed class ClusterTests(Cluster cluster, string example)
             ClientSendsOptionsAndSchedules, ClientFailsOver, ClientReportsUnknownOutcome, CredentialsAreChecked,
             PayloadsAndResultsRoundTrip,
             OnlyWebHostOutlivesItsAgent,
+            HandlerThatIgnoresItsTokenIsLogged,
             BlockingHandlersSurviveLeaderKill,
         ];
         var passed = true;
@@ -232,6 +233,22 @@ sealed class ClusterTests(Cluster cluster, string example)
 
         await Task.Delay(1_000); // An agent takes up to 500 ms to leave.
         Check(await drained.IsServing() && await rejected.IsServing() && Environment.ExitCode == 0);
+    }
+
+    async Task HandlerThatIgnoresItsTokenIsLogged()
+    {
+        await using var site = new Site("slow", options => options.Slots = 3);
+        var options = new JobOptions { Queue = "slow", MaxAttempts = 1 };
+        var late = await client.EnqueueAsync("sleep", 8, options with { Timeout = TimeSpan.FromSeconds(1) });
+        var slightlyLate = await client.EnqueueAsync("sleep", 2, options with { Timeout = TimeSpan.FromSeconds(1) });
+        var cancelled = await client.EnqueueAsync("sleep", 10, options);
+        await Until(() => client.GetAsync(cancelled.Id).Result.State == "running");
+        await client.CancelAsync(cancelled.Id);
+        await client.WaitAsync(cancelled.Id);
+
+        Check(site.Warnings.Count($"job {late.Id} (sleep)", "5s after its timeout") == 1);
+        Check(site.Warnings.Count($"job {cancelled.Id} (sleep)", "5s after its cancellation") == 1);
+        Check(site.Warnings.Count($"job {slightlyLate.Id} (sleep)") == 0);
     }
 
     async Task BlockingHandlersSurviveLeaderKill()

@@ -105,6 +105,14 @@ internal sealed class AgentService(
                     options.Value.OnStuck?.Invoke(attempt.Context);
                 });
             }
+
+            // A logger may block, and this thread sends the heartbeats.
+            foreach (var attempt in session.TakeSlowToStop())
+            {
+                Threads.Start("Orrery slow handler", () => logger.LogWarning(
+                    "The handler of job {JobId} ({JobType}) is still running 5s after its {Cause}; pass its token to the calls that it makes",
+                    attempt.Id.Job, attempt.Dispatch.Type, attempt.HasTimedOut ? "timeout" : "cancellation"));
+            }
         }
     }
 }

@@ -23,8 +23,10 @@ internal sealed class Attempt(Dispatch dispatch, long startBy)
     public long LeaseMs { get; set; } = dispatch.LeaseMs;
     public long StartedAt { get; set; }
     public long? StoppedAt { get; private set; }
+    public bool HasTimedOut { get; private set; }
     public bool StartSent { get; set; }
     public bool ReportedStuck { get; set; }
+    public bool ReportedSlowToStop { get; set; }
 
     /// <summary>The encoded result message, once the attempt has finished.</summary>
     public byte[] Result { get; set; } = [];
@@ -48,6 +50,7 @@ internal sealed class Attempt(Dispatch dispatch, long startBy)
         if (isFirst)
         {
             StoppedAt = Lease.Now;
+            HasTimedOut = reason == StopReason.Timeout;
 
             // Cancel runs the handler's callbacks, which may block or throw.
             Threads.Start("Orrery cancellation", () =>

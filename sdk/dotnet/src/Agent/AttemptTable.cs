@@ -6,15 +6,16 @@ namespace Orrery;
 /// </summary>
 internal sealed class AttemptTable(int slots, Lease lease, Action<Attempt> startHandler)
 {
-    private const int MaxWaitMs = 2_000, MaxOutboxBytes = 64 << 20;
+    private const int MaxWaitMs = 2_000, SlowToStopMs = 5_000, MaxOutboxBytes = 64 << 20;
 
     private readonly OrderedDictionary<AttemptId, Attempt> attempts = [];
+    private readonly HashSet<Attempt> running = [];
 
     /// <summary>The connection, or null until it has been welcomed.</summary>
     public Connection? Connection { get; set; }
 
     /// <summary>The number of handlers that have not returned, including those of a previous cluster.</summary>
-    public int RunningCount { get; private set; }
+    public int RunningCount => running.Count;
 
     public bool IsEmpty => attempts.Count == 0 && RunningCount == 0;
 
@@ -68,7 +69,7 @@ internal sealed class AttemptTable(int slots, Lease lease, Action<Attempt> start
             {
                 attempt.Phase = Phase.Running;
                 attempt.StartedAt = Lease.Now;
-                RunningCount++;
+                running.Add(attempt);
                 startHandler(attempt);
             }
         }
@@ -127,10 +128,18 @@ internal sealed class AttemptTable(int slots, Lease lease, Action<Attempt> start
         }
     }
 
+    /// <summary>Returns each handler that is still running five seconds after its token was cancelled, once.</summary>
+    public Attempt[] TakeSlowToStop()
+    {
+        Attempt[] slow = [.. running.Where(a => !a.ReportedSlowToStop && Lease.Now >= a.StoppedAt + SlowToStopMs)];
+        Array.ForEach(slow, a => a.ReportedSlowToStop = true);
+        return slow;
+    }
+
     /// <summary>Frees the slot of a handler that has returned. Returns false if the attempt ends without a result.</summary>
     public bool Finish(Attempt attempt, Result? result)
     {
-        RunningCount--;
+        running.Remove(attempt);
         if (result is not null && !attempt.IsAbandoned)
         {
             Report(attempt, result);

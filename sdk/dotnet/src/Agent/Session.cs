@@ -137,6 +137,8 @@ internal sealed class Session
         return stuck;
     });
 
+    public Attempt[] TakeSlowToStop() => Locked(attempts.TakeSlowToStop);
+
     /// <summary>Stops accepting jobs, and lets the running ones finish ("Draining and shutdown").</summary>
     public void Drain() => Locked(() =>
     {
