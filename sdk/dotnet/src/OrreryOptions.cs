@@ -1,6 +1,3 @@
-using System.Globalization;
-using System.Text.RegularExpressions;
-
 namespace Orrery;
 
 /// <summary>
@@ -80,16 +77,6 @@ public sealed class OrreryOptions
     private static string? Variable(string name) =>
         Environment.GetEnvironmentVariable("ORRERY_" + name)?.Trim() is { Length: > 0 } value ? value : null;
 
-    private static TimeSpan ParseTimeout(string text)
-    {
-        var match = Regex.Match(text, @"^(?:([0-9]+(?:\.[0-9]+)?)(ms|s|m|h))+$");
-        if (!match.Success)
-        {
-            throw new FormatException($"ORRERY_ENQUEUE_TIMEOUT is \"{text}\"; use a duration such as 500ms or 10s.");
-        }
-
-        var parts = match.Groups[1].Captures.Zip(match.Groups[2].Captures, (number, unit) =>
-            double.Parse(number.Value, CultureInfo.InvariantCulture) * unit.Value switch { "ms" => 0.001, "s" => 1, "m" => 60, _ => 3600 });
-        return TimeSpan.FromSeconds(parts.Sum());
-    }
+    private static TimeSpan ParseTimeout(string text) =>
+        Durations.Parse(text) ?? throw new FormatException($"ORRERY_ENQUEUE_TIMEOUT is \"{text}\"; use a duration such as 500ms or 10s.");
 }

@@ -18,6 +18,7 @@ sealed class ClusterTests(Cluster cluster, string example)
             PayloadsAndResultsRoundTrip,
             OnlyWebHostOutlivesItsAgent,
             HandlerThatIgnoresItsTokenIsLogged,
+            ClientRunsWorkflow, ClientSendsAnyRequest, CallIsNotRepeated,
             BlockingHandlersSurviveLeaderKill,
         ];
         var passed = true;
@@ -251,6 +252,67 @@ sealed class ClusterTests(Cluster cluster, string example)
         Check(site.Warnings.Count($"job {slightlyLate.Id} (sleep)") == 0);
     }
 
+    async Task ClientRunsWorkflow()
+    {
+        await using var site = new Site("flow");
+        var orrery = NewClient(o => (o.Address, o.RequestTimeout) = ($"https://{Cluster.FreeAddresses(1)[0]},{cluster.Nodes.Keys.First()}", TimeSpan.FromSeconds(4)));
+        await orrery.SendAsync(HttpMethod.Put, "/v1/workflows/nap", """
+            workflow: nap
+            input:
+              seconds: {type: integer}
+            steps:
+              - id: sleep
+                job: sleep
+                queue: flow
+                with: "${{ input.seconds }}"
+            """);
+
+        // The run takes longer than RequestTimeout.
+        var run = (await orrery.SendAsync(HttpMethod.Post, "/v1/workflows/nap/runs", new { input = new { Seconds = 5 } })).Json;
+        Check(!run.TryGetProperty("finished_at", out _));
+        run = (await orrery.SendAsync(HttpMethod.Get, $"/v1/runs/{run.GetProperty("id")}?wait=30")).Json;
+        Check(run.GetProperty("state").GetString() == "completed" && run.TryGetProperty("finished_at", out _));
+
+        var invalid = await Fails(null, () => orrery.SendAsync(HttpMethod.Put, "/v1/workflows/nap", new StringContent("workflow: nap\nstepz: {}")));
+        Check(invalid.Message.Contains("stepz"), invalid.Message);
+    }
+
+    async Task ClientSendsAnyRequest()
+    {
+        var first = await client.SendAsync(HttpMethod.Post, "/v1/jobs", """{"type": "unhandled"}""", requestId: "repeated");
+        var second = await client.SendAsync(HttpMethod.Post, "v1/jobs", """{"type": "unhandled"}""", requestId: "repeated");
+        var id = first.Json.GetProperty("id").GetInt64();
+        Check(second.Json.GetProperty("id").GetInt64() == id);
+        await client.SendAsync(HttpMethod.Post, $"/v1/jobs/{id}/cancel");
+        Check((await client.SendAsync(HttpMethod.Delete, $"/v1/jobs/{id}")).Status == 204);
+
+        byte[] bytes = [0, 1, 255];
+        var artifact = "/v1/artifacts/sha256:" + Convert.ToHexStringLower(System.Security.Cryptography.SHA256.HashData(bytes));
+        await client.SendAsync(HttpMethod.Put, artifact, bytes);
+        Check((await client.SendAsync(HttpMethod.Get, artifact + "/content")).Body.SequenceEqual(bytes));
+
+        // An absolute URL does not take the token to another host.
+        Check((await Fails(null, () => client.SendAsync(HttpMethod.Get, "https://127.0.0.1:1/v1/jobs"))).Status is not null);
+        await Throws("body", () => client.SendAsync(HttpMethod.Get, "/v1/jobs", new { limit = 1 }));
+        await Throws("requestId", () => client.SendAsync(HttpMethod.Post, "/v1/call/work", requestId: "unsupported"));
+    }
+
+    async Task CallIsNotRepeated()
+    {
+        // The first address accepts the request, and closes the connection without a response.
+        using var broken = new System.Net.Sockets.TcpListener(System.Net.IPAddress.Loopback, 0);
+        broken.Start();
+        var orrery = NewClient(o => o.Address = $"http://{broken.LocalEndpoint},{cluster.Nodes.Keys.First()}");
+        var call = Fails("outcome_unknown", () => orrery.SendAsync(HttpMethod.Post, "/v1/call/work", new Work()));
+        using (var socket = await broken.AcceptSocketAsync())
+        {
+            await socket.ReceiveAsync(new byte[4096]);
+            broken.Stop();
+        }
+
+        Check((await call).RequestId is null);
+    }
+
     async Task BlockingHandlersSurviveLeaderKill()
     {
         // The worker starts on the leader, so it must also reconnect while every handler blocks a thread of the pool.
@@ -318,6 +380,12 @@ sealed class ClusterTests(Cluster cluster, string example)
         {
             Check(clock.Elapsed.TotalSeconds < seconds, text);
         }
+    }
+
+    static async Task Throws(string text, Func<Task> action)
+    {
+        var error = await Task.Run(action).ContinueWith(task => task.Exception?.Message);
+        Check(error?.Contains(text) == true, $"an error with {text}, not: {error}");
     }
 
     static async Task<OrreryException> Fails(string? code, Func<Task> request)

@@ -1,3 +1,4 @@
+using System.Text;
 using System.Text.Json.Nodes;
 using System.Text.Json.Serialization;
 
@@ -45,7 +46,7 @@ public sealed class OrreryClient
     public async Task<JobInfo> WaitAsync(long id, CancellationToken cancellationToken = default)
     {
         // Short polls survive a proxy's idle timeout (connections.md, "Idle timeouts").
-        var poll = new Request(HttpMethod.Get, $"v1/jobs/{id}?wait=10s", settings.RequestTimeout, Wait: TimeSpan.FromSeconds(10));
+        var poll = new Request(HttpMethod.Get, $"v1/jobs/{id}?wait=10s", settings.RequestTimeout);
         while (true)
         {
             if (await JobRequest(poll, cancellationToken).ConfigureAwait(false) is { IsFinished: true } job)
@@ -74,6 +75,62 @@ public sealed class OrreryClient
         await requester.SendAsync(request, cancellationToken).ConfigureAwait(false);
     }
 
+    /// <summary>
+    /// Sends any request of the HTTP API with the client's token, TLS settings and failover, and reads the whole response.
+    /// Calls, agent messages and cluster operations have no request IDs, so they are not retried once a node may have received them.
+    /// </summary>
+    /// <param name="method">The HTTP method.</param>
+    /// <param name="path">The path and query, such as <c>/v1/runs/7?wait=30s</c>. A <c>wait</c> extends the deadline.</param>
+    /// <param name="body">
+    /// A string of JSON or YAML, a byte array or an <see cref="HttpContent"/> is sent unchanged. Any other object is
+    /// encoded like a payload, so spell the API's fields as the API does: <c>new { idempotency_key = "a", input }</c>.
+    /// </param>
+    /// <param name="requestId">To repeat a write whose outcome is unknown, pass its <see cref="OrreryException.RequestId"/> within ten minutes.</param>
+    /// <param name="cancellationToken">Stops waiting for the response.</param>
+    public async Task<ApiResponse> SendAsync(
+        HttpMethod method, string path, object? body = null, string? requestId = null, CancellationToken cancellationToken = default)
+    {
+        var request = new Request(method, path.TrimStart('/'), settings.RequestTimeout, Id: requestId) { ExpectsJson = false };
+        if (method != HttpMethod.Get && method != HttpMethod.Head)
+        {
+            var (bytes, contentType) = await EncodeBody(body, cancellationToken).ConfigureAwait(false);
+            request = request with { Body = bytes, ContentType = contentType ?? request.ContentType };
+        }
+        else if (body is not null)
+        {
+            throw new ArgumentException($"A {method} request has no body; put its parameters in the path's query.", nameof(body));
+        }
+
+        if (requestId is not null && !request.SupportsId)
+        {
+            throw new ArgumentException($"{method} {path} does not support a request ID; remove it.", nameof(requestId));
+        }
+
+        return await requester.SendAsync(request, cancellationToken).ConfigureAwait(false);
+    }
+
+    private async Task<(byte[] Bytes, string? ContentType)> EncodeBody(object? body, CancellationToken cancellationToken) => body switch
+    {
+        null => ([], null),
+        string text => (Encoding.UTF8.GetBytes(text), IsJson(text) ? null : "application/yaml"),
+        byte[] bytes => (bytes, "application/octet-stream"),
+        HttpContent content => (await content.ReadAsByteArrayAsync(cancellationToken).ConfigureAwait(false), content.Headers.ContentType?.ToString()),
+        _ => (JsonSerializer.SerializeToUtf8Bytes(body, json), null),
+    };
+
+    private static bool IsJson(string text)
+    {
+        try
+        {
+            JsonDocument.Parse(text, new() { MaxDepth = ApiJson.MaxDepth }).Dispose();
+            return true;
+        }
+        catch (JsonException)
+        {
+            return false;
+        }
+    }
+
     private static byte[] Encode(object body) => JsonSerializer.SerializeToUtf8Bytes(body, ApiJson);
 
     private JsonNode Submission<TPayload>(string type, TPayload payload, JobOptions? options)
@@ -89,8 +146,8 @@ public sealed class OrreryClient
 
     private async Task<JobInfo> JobRequest(Request request, CancellationToken cancellationToken)
     {
-        var body = await requester.SendAsync(request, cancellationToken).ConfigureAwait(false);
-        return JsonSerializer.Deserialize<JobInfo>(body, ApiJson) is { Id: > 0 } job
+        var response = await requester.SendAsync(request, cancellationToken).ConfigureAwait(false);
+        return JsonSerializer.Deserialize<JobInfo>(response.Body, ApiJson) is { Id: > 0 } job
             ? job with { Json = json }
             : throw new OrreryException("proxy_error", "The response is not a job; check that the address belongs to an Orrery node.");
     }
@@ -100,6 +157,6 @@ public sealed class OrreryClient
         public override TimeSpan Read(ref Utf8JsonReader reader, Type type, JsonSerializerOptions options) => throw new NotSupportedException();
 
         public override void Write(Utf8JsonWriter writer, TimeSpan value, JsonSerializerOptions options) =>
-            writer.WriteStringValue(FormattableString.Invariant($"{(long)Math.Ceiling(value.TotalMilliseconds)}ms"));
+            writer.WriteStringValue(Durations.Format(value));
     }
 }

@@ -1,9 +1,7 @@
+using System.Diagnostics;
 using System.Net;
 
 namespace Orrery;
-
-/// <summary>A request to the HTTP API. Only writes have a body. Wait is how long the node may hold its response.</summary>
-internal sealed record Request(HttpMethod Method, string Path, TimeSpan Timeout, byte[]? Body = null, string? Id = null, TimeSpan Wait = default);
 
 /// <summary>Sends requests with a deadline, a request ID and failover (connections.md, "Retries" and "Errors").</summary>
 internal sealed class Requester(Endpoints endpoints)
@@ -11,34 +9,41 @@ internal sealed class Requester(Endpoints endpoints)
     // The index of the address that responded last. Later requests start there, and so avoid a silent node.
     private volatile int preferred;
 
-    public async Task<byte[]> SendAsync(Request request, CancellationToken cancellationToken)
+    public async Task<ApiResponse> SendAsync(Request request, CancellationToken cancellationToken)
     {
         // Every try has the same ID, so the cluster applies the write once.
         var id = request.Id ?? Guid.NewGuid().ToString();
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         deadline.CancelAfter(request.Timeout + request.Wait);
 
-        var tryTimeout = request.Timeout / 4;
+        var clock = Stopwatch.StartNew();
+        var isRepeatable = request.Body is null || request.SupportsId;
+        var tryTimeout = isRepeatable ? request.Timeout / 4 : request.Timeout;
         var mayHaveArrived = false;
         Exception? failure = null;
-        for (int first = preferred, tries = 0; !deadline.IsCancellationRequested; tries++)
+        for (int first = preferred, tries = 0; !deadline.IsCancellationRequested && (isRepeatable || !mayHaveArrived); tries++)
         {
             var index = (first + tries) % endpoints.Addresses.Length;
             var isEndOfRound = (tries + 1) % endpoints.Addresses.Length == 0;
             var pause = TimeSpan.FromMilliseconds(isEndOfRound ? Random.Shared.Next(50, 500) : 0);
             var content = request.Body is null ? null : new TrackedContent(request.Body);
-            using var message = Build(request, endpoints.Addresses[index], id, content);
+            var remaining = request.After(clock.Elapsed);
+            using var message = Build(remaining, endpoints.Addresses[index], id, content);
             using var thisTry = CancellationTokenSource.CreateLinkedTokenSource(deadline.Token);
-            thisTry.CancelAfter(tryTimeout + request.Wait);
+            thisTry.CancelAfter(tryTimeout + remaining.Wait);
 
             try
             {
                 using var response = await endpoints.Http.SendAsync(message, thisTry.Token).ConfigureAwait(false);
                 var body = await response.Content.ReadAsByteArrayAsync(thisTry.Token).ConfigureAwait(false);
-                if (response.IsSuccessStatusCode && response.Content.Headers.ContentType?.MediaType == "application/json")
+
+                // A proxy may return its login page with status 200.
+                var mediaType = response.Content.Headers.ContentType?.MediaType;
+                var hasExpectedType = request.ExpectsJson ? mediaType == "application/json" : mediaType != "text/html";
+                if (response.IsSuccessStatusCode && hasExpectedType)
                 {
                     preferred = index;
-                    return body;
+                    return new((int)response.StatusCode, body);
                 }
 
                 var error = ParseError(response, body);
@@ -73,13 +78,14 @@ internal sealed class Requester(Endpoints endpoints)
         cancellationToken.ThrowIfCancellationRequested();
         var cause = failure is null or OperationCanceledException ? "No response arrived in time." : failure.GetBaseException().Message;
         throw mayHaveArrived
-            ? new OrreryException("outcome_unknown", $"Request {id} may or may not have been applied. {cause}", failure) { RequestId = id }
+            ? new OrreryException("outcome_unknown", $"Request {id} may or may not have been applied. {cause}", failure) { RequestId = request.SupportsId ? id : null }
             : failure as OrreryException ?? new("unreachable", $"Cannot reach Orrery at {string.Join(", ", endpoints.Addresses.AsEnumerable())}. {cause}", failure);
     }
 
     private HttpRequestMessage Build(Request request, Uri address, string id, HttpContent? content)
     {
-        var message = new HttpRequestMessage(request.Method, new Uri(address, request.Path)) { Content = content };
+        // Resolving the path as a relative URL could send the token to another host.
+        var message = new HttpRequestMessage(request.Method, address.AbsoluteUri + request.Path) { Content = content };
         foreach (var (name, value) in endpoints.Headers())
         {
             message.Headers.Add(name, value);
@@ -87,7 +93,11 @@ internal sealed class Requester(Endpoints endpoints)
 
         if (content is not null)
         {
-            content.Headers.ContentType = new("application/json");
+            content.Headers.Add("Content-Type", request.ContentType);
+        }
+
+        if (request.SupportsId)
+        {
             message.Headers.Add("Orrery-Request-Id", id);
         }
 
@@ -102,7 +112,10 @@ internal sealed class Requester(Endpoints endpoints)
             if (response.Content.Headers.ContentType?.MediaType == "application/problem+json"
                 && JsonSerializer.Deserialize<Problem>(body, JsonSerializerOptions.Web) is { Code: { } code } problem)
             {
-                return new(code, problem.Hint is null ? $"{problem.Detail}" : $"{problem.Detail} ({problem.Hint})") { Status = status };
+                // The detail describes only the first invalid field.
+                var summary = problem.Hint is null ? problem.Detail : $"{problem.Detail} ({problem.Hint})";
+                var otherErrors = problem.Errors?.Skip(1).Select(error => $"\n{error.Pointer}: {error.Detail}") ?? [];
+                return new(code, summary + string.Concat(otherErrors)) { Status = status };
             }
         }
         catch (JsonException)
@@ -113,7 +126,9 @@ internal sealed class Requester(Endpoints endpoints)
         return new("proxy_error", $"A server that is not a node returned {status}. Its Server header is \"{response.Headers.Server}\".") { Status = status };
     }
 
-    private sealed record Problem(string? Code, string? Detail, string? Hint);
+    private sealed record Problem(string? Code, string? Detail, string? Hint, FieldError[]? Errors);
+
+    private sealed record FieldError(string? Pointer, string? Detail);
 
     /// <summary>
     /// Records whether a body may have left this process. The exception does not show that, because
