@@ -36,13 +36,22 @@ public sealed class OrreryOptions
     /// </summary>
     public string? AgentId { get; set; }
 
+    /// <summary>The agent's name, for display and selectors. The default is its ID. It needs the operator role in the whole namespace.</summary>
+    public string? Name { get; set; }
+
+    /// <summary>The agent's group, which <c>group=NAME</c> selects. It needs the operator role in the whole namespace.</summary>
+    public string? Group { get; set; }
+
     /// <summary>The queues that the agent serves (<c>ORRERY_AGENT_QUEUES</c>, separated by commas). The default is <c>default</c>.</summary>
     public string[] Queues { get; set; } = [];
 
     /// <summary>How many jobs the agent runs concurrently (<c>ORRERY_AGENT_SLOTS</c>). The default is one per CPU.</summary>
     public int? Slots { get; set; }
 
-    /// <summary>The agent's labels, which a job can select with <see cref="JobOptions.Requires"/>.</summary>
+    /// <summary>
+    /// The agent's labels, which a job can select with <see cref="JobOptions.Requires"/>. They need the operator role
+    /// in the whole namespace. Without it, set <see cref="AgentId"/>, and have an operator run <c>orrery agent label</c>.
+    /// </summary>
     public Dictionary<string, string> Labels { get; } = [];
 
     /// <summary>

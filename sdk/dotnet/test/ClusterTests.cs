@@ -19,6 +19,7 @@ sealed class ClusterTests(Cluster cluster, string example)
             OnlyWebHostOutlivesItsAgent,
             HandlerThatIgnoresItsTokenIsLogged,
             ClientRunsWorkflow, ClientSendsAnyRequest, CallIsNotRepeated,
+            JobIsPlacedInGroup, UngrantedClaimsNameAFix,
             BlockingHandlersSurviveLeaderKill,
         ];
         var passed = true;
@@ -311,6 +312,54 @@ sealed class ClusterTests(Cluster cluster, string example)
         }
 
         Check((await call).RequestId is null);
+    }
+
+    async Task JobIsPlacedInGroup()
+    {
+        await using var busy = await StartSite("gpu-busy", "gpu", load: 0.9);
+        await using var idle = await StartSite("gpu-idle", "gpu", load: 0.2);
+        await using var other = await StartSite("cpu-idle", "cpu", load: 0.1);
+
+        foreach (var (placement, agent) in new[] { ("lowest load", "gpu-idle"), ("highest load", "gpu-busy") })
+        {
+            var job = await client.EnqueueAsync("sleep", 0, new() { Queue = "placed", Requires = "group=gpu", Placement = placement });
+            await client.WaitAsync(job.Id);
+            Check(cluster.Cli("job", "show", $"{job.Id}", "--json").Contains(agent));
+        }
+
+        Check(cluster.Cli("agent", "show", "gpu-idle", "--json").Contains("GPU-IDLE") && idle.Warnings.Count("Name") == 0);
+
+        async Task<Site> StartSite(string id, string group, double load)
+        {
+            var site = new Site(id, o => (o.Name, o.Group, o.Queues) = (id.ToUpperInvariant(), group, ["placed"]));
+            site.Gauges.Set("load", load);
+            await UntilConnected(id);
+            await Until(() => cluster.Cli("agent", "show", id, "--json").Contains("\"load\""));
+            return site;
+        }
+    }
+
+    async Task UngrantedClaimsNameAFix()
+    {
+        var token = AgentToken("plain");
+        await using var labeled = new Site("labeled", o => (o.TokenFile, o.Labels["zone"]) = (token, "a"));
+        await using var grouped = new Site("grouped", o => (o.TokenFile, o.Group) = (token, "gpu"));
+        await using var named = new Site("named", o => (o.TokenFile, o.Name) = (token, "Ada"));
+
+        await Until(() => labeled.Warnings.Count("zone=a", "remove it from Labels") == 1);
+        await Until(() => grouped.Warnings.Count("gpu", "remove Group") == 1);
+        await Until(() => named.Warnings.Count("Name has no effect") == 1);
+        Check(labeled.Warnings.Count("enroll") + grouped.Warnings.Count("enroll") == 0);
+
+        // Both fixes work.
+        cluster.Cli("agent", "label", "named", "zone=a");
+        cluster.Cli("identity", "grant", "plain", "operator");
+        await using var granted = new Site("granted", o => (o.TokenFile, o.Labels["zone"]) = (token, "a"));
+        foreach (var queue in new[] { "named", "granted" })
+        {
+            var job = await client.EnqueueAsync("sleep", 0, new() { Queue = queue, Requires = "zone=a" });
+            Check((await client.WaitAsync(job.Id)).State == "completed");
+        }
     }
 
     async Task BlockingHandlersSurviveLeaderKill()

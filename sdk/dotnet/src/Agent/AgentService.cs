@@ -42,6 +42,10 @@ internal sealed class AgentService(
         var connector = new Connector(session, endpoints, logger);
         var reader = Threads.Start("Orrery reader", connector.Run);
         Threads.Start("Orrery watchdog", connector.Watch);
+        if (options.Value.Name is { Length: > 0 } name)
+        {
+            _ = connector.FirstWelcome.ContinueWith(_ => Grants.CheckNameAsync(endpoints, session.AgentId, name, logger));
+        }
 
         // Do not wait for StopAsync. The host stops its services in turn, and they share one timeout.
         // The session also drains when an operator shuts the agent down.
@@ -49,7 +53,7 @@ internal sealed class AgentService(
         var consequence = ServesHttp ? "this application runs no jobs until you restart it" : "the application is stopping";
         if (connector.FatalError is { } error)
         {
-            logger.LogCritical("The cluster rejected the agent, so {Consequence}: {Problem} ({Code})", consequence, error.Message, error.Code);
+            logger.LogCritical("The cluster rejected the agent, so {Consequence}: {Problem} ({Code})", consequence, Grants.Explain(error), error.Code);
         }
         else if (!IsHostStopping)
         {

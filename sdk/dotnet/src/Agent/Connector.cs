@@ -7,11 +7,14 @@ internal sealed class Connector(Session session, Endpoints endpoints, ILogger lo
 
     private readonly NodeList nodes = new(endpoints);
     private readonly HashSet<string> loggedProblems = [];
+    private readonly TaskCompletionSource firstWelcome = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile Connection? current;
     private volatile bool isWelcomed, isStopped;
 
     /// <summary>The error that ended <see cref="Run"/>. Reconnecting would only repeat it.</summary>
     public NodeError? FatalError { get; private set; }
+
+    public Task FirstWelcome => firstWelcome.Task;
 
     /// <summary>Connects and reads messages until <see cref="Stop"/> or a fatal error.</summary>
     public void Run()
@@ -106,6 +109,7 @@ internal sealed class Connector(Session session, Endpoints endpoints, ILogger lo
                 if (!isWelcomed)
                 {
                     isWelcomed = true;
+                    firstWelcome.TrySetResult();
                     loggedProblems.Clear();
                     logger.LogInformation("Agent {AgentId} connected to {Address}", session.AgentId, connection.Address);
                 }

@@ -47,6 +47,8 @@ internal sealed class Session
             Process = process,
             GeneratedId = AgentId != options.AgentId,
             Capabilities = runner.Handlers.Keys.Select(type => new { Type = type }),
+            options.Name,
+            options.Group,
             options.Queues,
             options.Labels,
             Slots = slots,

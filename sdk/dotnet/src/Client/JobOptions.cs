@@ -45,6 +45,12 @@ public sealed record JobOptions
     /// <summary>A selector for the agents that may run the job, such as <c>zone=a</c>.</summary>
     public string? Requires { get; init; }
 
+    /// <summary>
+    /// How to choose among the eligible agents: <c>least_loaded</c> (the default), <c>round_robin</c>, <c>pack</c>,
+    /// <c>lowest GAUGE</c>, <c>highest GAUGE</c>, <c>spread LABEL</c> or <c>sticky KEY</c>.
+    /// </summary>
+    public string? Placement { get; init; }
+
     /// <summary>Tags for finding the job.</summary>
     public IReadOnlyList<string>? Tags { get; init; }
 
