@@ -18,7 +18,7 @@ public static class OrreryServiceCollectionExtensions
         var options = services.AddOptions<OrreryOptions>();
         if (!services.Any(service => service.ServiceType == typeof(Endpoints)))
         {
-            options.Configure<IConfiguration>(Bind).PostConfigure(o => o.ApplyEnvironment());
+            options.Configure<IConfiguration>(Bind).PostConfigure<IEnumerable<Registration>, ILogger<OrreryOptions>>(Complete);
             services.AddSingleton<Endpoints>();
             services.AddSingleton<AgentGauges>();
             services.AddSingleton(provider => new OrreryClient(
@@ -35,9 +35,16 @@ public static class OrreryServiceCollectionExtensions
         return new OrreryBuilder(services);
     }
 
+    private static void Complete(OrreryOptions options, IEnumerable<Registration> handlers, ILogger logger)
+    {
+        OptionChecks.Check(options, handlers.Any(), logger);
+        options.ApplyEnvironment();
+    }
+
     private static void Bind(OrreryOptions options, IConfiguration configuration)
     {
         var section = configuration.GetSection("Orrery");
+        OptionChecks.CheckSection(section);
         section.Bind(options);
 
         // The binder ignores a string where it expects an array, as in --Orrery:Queues=mail.

@@ -15,7 +15,7 @@ public sealed class OrreryOptions
     /// <summary>The access token (<c>ORRERY_TOKEN</c>).</summary>
     public string? Token { get; set; }
 
-    /// <summary>A file with the token (<c>ORRERY_TOKEN_FILE</c>). It overrides <see cref="Token"/>, and may change at any time.</summary>
+    /// <summary>A file with the token (<c>ORRERY_TOKEN_FILE</c>). Use it instead of <see cref="Token"/>. It may change at any time.</summary>
     public string? TokenFile { get; set; }
 
     /// <summary>A PEM file with the only CAs to trust (<c>ORRERY_CA_FILE</c>). It may change at any time.</summary>
@@ -77,13 +77,15 @@ public sealed class OrreryOptions
         Queues = Queues.Length > 0 ? Queues : SplitList(Variable("AGENT_QUEUES"));
         if (Slots is null && Variable("AGENT_SLOTS") is { } text)
         {
-            Slots = int.TryParse(text, out var slots) ? slots : throw new FormatException($"ORRERY_AGENT_SLOTS is \"{text}\"; use a number.");
+            Slots = int.TryParse(text, out var slots) && slots > 0
+                ? slots
+                : throw new FormatException($"ORRERY_AGENT_SLOTS is \"{text}\"; use a positive number.");
         }
     }
 
     internal static string[] SplitList(string? list) => list?.Split([',', ' '], StringSplitOptions.RemoveEmptyEntries) ?? [];
 
-    private static string? Variable(string name) =>
+    internal static string? Variable(string name) =>
         Environment.GetEnvironmentVariable("ORRERY_" + name)?.Trim() is { Length: > 0 } value ? value : null;
 
     private static TimeSpan ParseTimeout(string text) =>

@@ -20,6 +20,7 @@ sealed class ClusterTests(Cluster cluster, string example)
             HandlerThatIgnoresItsTokenIsLogged,
             ClientRunsWorkflow, ClientSendsAnyRequest, CallIsNotRepeated,
             JobIsPlacedInGroup, UngrantedClaimsNameAFix,
+            NoOptionIsIgnored,
             BlockingHandlersSurviveLeaderKill,
         ];
         var passed = true;
@@ -359,6 +360,44 @@ sealed class ClusterTests(Cluster cluster, string example)
         {
             var job = await client.EnqueueAsync("sleep", 0, new() { Queue = queue, Requires = "zone=a" });
             Check((await client.WaitAsync(job.Id)).State == "completed");
+        }
+    }
+
+    async Task NoOptionIsIgnored()
+    {
+        await Throws("Orrery:Queue is unknown", () => Configure("Queue=mail"));
+        await Throws("Orrery:OnStuck is unknown", () => Configure("OnStuck=exit"));
+        await Throws("Orrery:Labels must", () => Configure("Labels=zone=a"));
+        await Throws("Orrery:Labels must", () => Configure("Labels:zone:0=a"));
+        await Throws("Orrery:Address must", () => Configure("Address:0=https://a"));
+        await Throws("Token and TokenFile", () => Configure("Token=a", "TokenFile=b"));
+        await Throws("Slots is 0", () => Configure("Slots=0"));
+        await Throws("RequestTimeout is", () => Configure("RequestTimeout=00:00:00"));
+        await Throws("EnqueueTimeout is", () => Configure("EnqueueTimeout=-00:00:01"));
+        Check((await Configure("queues=mail", "Slots=2")).Count("AddHandler", "Queues, Slots") == 1);
+        Check((await Configure("Address=http://127.0.0.1:1", $"CaFile={cluster.PathOf("ca.pem")}")).Count("CaFile") == 1);
+        Check((await Configure($"CaFile={cluster.PathOf("ca.pem")}")).Count() == 0);
+
+        await Throws("RequestId", () => Schedule(new() { RequestId = "a" }));
+        await Throws("idempotency_key", () => Schedule(new() { IdempotencyKey = "a" }));
+        await Throws("run_at", () => Schedule(new() { RunAt = DateTimeOffset.Now }));
+        await Throws("depends_on", () => Schedule(new() { DependsOn = [1] }));
+        await Throws("delay", () => client.EnqueueAsync("unhandled", 0, new() { Delay = TimeSpan.FromHours(1), RunAt = DateTimeOffset.Now }));
+
+        await using var site = new Site("contradict");
+        await client.WaitAsync((await client.EnqueueAsync("contradict", 1, new() { Queue = "contradict" })).Id);
+        Check(site.Warnings.Count("RetryAfter has no effect") == 1);
+
+        Task Schedule(JobOptions job) => client.PutScheduleAsync("invalid", "@daily", "unhandled", 0, new() { Job = job });
+
+        static Task<WarningLog> Configure(params string[] settings)
+        {
+            var warnings = new WarningLog();
+            var builder = Host.CreateEmptyApplicationBuilder(new() { Args = [.. settings.Select(setting => "--Orrery:" + setting)] });
+            builder.Logging.AddProvider(warnings).Services.AddOrrery();
+            using var host = builder.Build();
+            host.Services.GetRequiredService<OrreryClient>();
+            return Task.FromResult(warnings);
         }
     }
 

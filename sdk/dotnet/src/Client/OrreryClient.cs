@@ -67,6 +67,11 @@ public sealed class OrreryClient
     public async Task PutScheduleAsync<TPayload>(
         string name, string expression, string type, TPayload payload, ScheduleOptions? options = null, CancellationToken cancellationToken = default)
     {
+        if (options?.Job?.RequestId is not null)
+        {
+            throw new ArgumentException("RequestId does not apply to a schedule's jobs; remove it. Saving a schedule again is safe.", nameof(options));
+        }
+
         var schedule = JsonSerializer.SerializeToNode(options ?? new(), ApiJson)!;
         schedule["expressions"] = new JsonArray(expression);
         schedule["template"] = Submission(type, payload, options?.Job);

@@ -57,7 +57,8 @@ internal sealed class HandlerRunner(
             result = Results.FromException(e, attempt.StopReason);
             if (result?.Outcome is "failed" or "timed_out")
             {
-                LogFailure(attempt, e, "failed");
+                var ignoresRetryAfter = e is JobFailedException { Permanent: true, RetryAfter: not null };
+                LogFailure(attempt, e, ignoresRetryAfter ? "failed, and RetryAfter has no effect because Permanent is set" : "failed");
             }
         }
 
