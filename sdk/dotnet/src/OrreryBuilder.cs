@@ -21,7 +21,7 @@ public static class OrreryServiceCollectionExtensions
             options.Configure<IConfiguration>(Bind).PostConfigure<IEnumerable<Registration>, ILogger<OrreryOptions>>(Complete);
             services.AddSingleton<Endpoints>();
             services.AddSingleton<AgentGauges>();
-            services.AddSingleton(provider => new OrreryClient(
+            services.TryAddSingleton(provider => new OrreryClient(
                 provider.GetRequiredService<Endpoints>(),
                 provider.GetRequiredService<IOptions<OrreryOptions>>().Value,
                 PayloadJson.From(provider.GetRequiredService<IOptions<JsonOptions>>().Value.SerializerOptions)));

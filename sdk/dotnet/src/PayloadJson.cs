@@ -7,6 +7,8 @@ namespace Orrery;
 /// <summary>Makes payloads and results arrive as they were sent. By default, System.Text.Json skips fields, tuples and read-only members.</summary>
 internal static class PayloadJson
 {
+    public static JsonSerializerOptions Default { get; } = From(JsonSerializerOptions.Web);
+
     public static JsonSerializerOptions From(JsonSerializerOptions options) => new(options)
     {
         IncludeFields = true,

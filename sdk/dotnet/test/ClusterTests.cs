@@ -21,6 +21,7 @@ sealed class ClusterTests(Cluster cluster, string example)
             ClientRunsWorkflow, ClientSendsAnyRequest, CallIsNotRepeated,
             JobIsPlacedInGroup, UngrantedClaimsNameAFix,
             NoOptionIsIgnored,
+            HandlerRunsWithSubstitutes,
             BlockingHandlersSurviveLeaderKill,
         ];
         var passed = true;
@@ -399,6 +400,16 @@ sealed class ClusterTests(Cluster cluster, string example)
             host.Services.GetRequiredService<OrreryClient>();
             return Task.FromResult(warnings);
         }
+    }
+
+    static async Task HandlerRunsWithSubstitutes()
+    {
+        var services = new ServiceCollection().AddSingleton<OrreryClient, EchoingClient>();
+        services.AddOrrery();
+        var substitute = services.BuildServiceProvider().GetRequiredService<OrreryClient>();
+
+        Check(await new Forward(substitute).HandleAsync("ada", new JobContext { Attempt = 2 }, default) == ("ada", 2));
+        await Throws("override", () => substitute.GetAsync(1));
     }
 
     async Task BlockingHandlersSurviveLeaderKill()

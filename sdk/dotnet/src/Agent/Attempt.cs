@@ -12,7 +12,7 @@ internal sealed class Attempt(Dispatch dispatch, long startBy)
     public AttemptId Id { get; } = new(dispatch.Job, dispatch.Fence);
     public Dispatch Dispatch => dispatch;
     public AttemptLog Log { get; } = new(new(dispatch.Job, dispatch.Fence));
-    public JobContext Context => new(this);
+    public JobContext Context => new AttemptContext(this);
     public CancellationToken Token => cancellation.Token;
     public StopReason StopReason => stopReason;
 

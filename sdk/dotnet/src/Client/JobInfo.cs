@@ -10,7 +10,8 @@ namespace Orrery;
 /// <param name="Progress">The latest progress that the handler reported.</param>
 /// <param name="Error">Why the job or its last attempt did not succeed.</param>
 /// <param name="Warning">A problem that did not affect the outcome, such as a discarded result.</param>
-public sealed record JobInfo(long Id, string Type, string Queue, string State, JobProgress? Progress, JobError? Error, string? Warning)
+public sealed record JobInfo(
+    long Id, string Type, string Queue, string State, JobProgress? Progress = null, JobError? Error = null, string? Warning = null)
 {
     /// <summary>Whether the job has reached a final state, successfully or not.</summary>
     public bool IsFinished => State is "completed" or "failed" or "timed_out" or "cancelled" or "expired";
@@ -24,7 +25,10 @@ public sealed record JobInfo(long Id, string Type, string Queue, string State, J
     [JsonInclude]
     internal bool Trimmed { get; init; }
 
-    internal JsonSerializerOptions? Json { get; init; }
+    internal JsonSerializerOptions Json { get; init; } = PayloadJson.Default;
+
+    /// <summary>Returns a copy with this result, for a test's substitute client to return.</summary>
+    public JobInfo WithResult<T>(T result) => this with { Result = JsonSerializer.SerializeToElement(result, Json) };
 
     /// <summary>Decodes the handler's return value.</summary>
     /// <exception cref="OrreryException">The job has not completed (<c>not_completed</c>), or its result is gone (<c>result_discarded</c>).</exception>

@@ -8,7 +8,7 @@ namespace Orrery;
 /// Submits and manages jobs. It is a singleton and safe for concurrent use. Each request tries all addresses
 /// until its deadline and is applied at most once. A failed request throws <see cref="OrreryException"/>.
 /// </summary>
-public sealed class OrreryClient
+public class OrreryClient
 {
     private static readonly JsonSerializerOptions ApiJson = new()
     {
@@ -19,9 +19,12 @@ public sealed class OrreryClient
         MaxDepth = 128,
     };
 
-    private readonly Requester requester;
-    private readonly OrreryOptions settings;
-    private readonly JsonSerializerOptions json;
+    private readonly Requester? requester;
+    private readonly OrreryOptions settings = new();
+    private readonly JsonSerializerOptions json = PayloadJson.Default;
+
+    /// <summary>Creates a substitute for tests. Override the methods that your code calls; the others throw.</summary>
+    protected OrreryClient() { }
 
     internal OrreryClient(Endpoints endpoints, OrreryOptions settings, JsonSerializerOptions json)
     {
@@ -30,8 +33,10 @@ public sealed class OrreryClient
         this.json = json;
     }
 
+    private Requester Requester => requester ?? throw new NotSupportedException($"{GetType().Name} has no cluster; override the method that was called.");
+
     /// <summary>Submits a job, and returns when the cluster has stored it. The payload can be up to 1 MiB of JSON.</summary>
-    public async Task<JobInfo> EnqueueAsync<TPayload>(string type, TPayload payload, JobOptions? options = null, CancellationToken cancellationToken = default)
+    public virtual async Task<JobInfo> EnqueueAsync<TPayload>(string type, TPayload payload, JobOptions? options = null, CancellationToken cancellationToken = default)
     {
         var body = Encode(Submission(type, payload, options));
         var timeout = settings.EnqueueTimeout ?? TimeSpan.FromSeconds(5 + body.Length / (256 << 10));
@@ -39,11 +44,11 @@ public sealed class OrreryClient
     }
 
     /// <summary>Returns a job's current state.</summary>
-    public Task<JobInfo> GetAsync(long id, CancellationToken cancellationToken = default) =>
+    public virtual Task<JobInfo> GetAsync(long id, CancellationToken cancellationToken = default) =>
         JobRequest(new(HttpMethod.Get, $"v1/jobs/{id}", settings.RequestTimeout), cancellationToken);
 
     /// <summary>Waits until a job has finished, successfully or not. To limit the wait, cancel the token.</summary>
-    public async Task<JobInfo> WaitAsync(long id, CancellationToken cancellationToken = default)
+    public virtual async Task<JobInfo> WaitAsync(long id, CancellationToken cancellationToken = default)
     {
         // Short polls survive a proxy's idle timeout (connections.md, "Idle timeouts").
         var poll = new Request(HttpMethod.Get, $"v1/jobs/{id}?wait=10s", settings.RequestTimeout);
@@ -57,14 +62,14 @@ public sealed class OrreryClient
     }
 
     /// <summary>Cancels a job. A running job stays running until its handler has stopped.</summary>
-    public Task<JobInfo> CancelAsync(long id, string? reason = null, CancellationToken cancellationToken = default) =>
+    public virtual Task<JobInfo> CancelAsync(long id, string? reason = null, CancellationToken cancellationToken = default) =>
         JobRequest(new(HttpMethod.Post, $"v1/jobs/{id}/cancel", settings.RequestTimeout, Encode(new { Reason = reason })), cancellationToken);
 
     /// <summary>
     /// Creates or replaces a schedule, so every instance of an application can call it at startup. The expression
     /// is a cron expression with five or six fields, a macro such as <c>@daily</c>, or an interval such as <c>@every 90s</c>.
     /// </summary>
-    public async Task PutScheduleAsync<TPayload>(
+    public virtual async Task PutScheduleAsync<TPayload>(
         string name, string expression, string type, TPayload payload, ScheduleOptions? options = null, CancellationToken cancellationToken = default)
     {
         if (options?.Job?.RequestId is not null)
@@ -77,7 +82,7 @@ public sealed class OrreryClient
         schedule["template"] = Submission(type, payload, options?.Job);
 
         var request = new Request(HttpMethod.Put, "v1/schedules/" + Uri.EscapeDataString(name), settings.RequestTimeout, Encode(schedule));
-        await requester.SendAsync(request, cancellationToken).ConfigureAwait(false);
+        await Requester.SendAsync(request, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>
@@ -92,7 +97,7 @@ public sealed class OrreryClient
     /// </param>
     /// <param name="requestId">To repeat a write whose outcome is unknown, pass its <see cref="OrreryException.RequestId"/> within ten minutes.</param>
     /// <param name="cancellationToken">Stops waiting for the response.</param>
-    public async Task<ApiResponse> SendAsync(
+    public virtual async Task<ApiResponse> SendAsync(
         HttpMethod method, string path, object? body = null, string? requestId = null, CancellationToken cancellationToken = default)
     {
         var request = new Request(method, path.TrimStart('/'), settings.RequestTimeout, Id: requestId) { ExpectsJson = false };
@@ -111,7 +116,7 @@ public sealed class OrreryClient
             throw new ArgumentException($"{method} {path} does not support a request ID; remove it.", nameof(requestId));
         }
 
-        return await requester.SendAsync(request, cancellationToken).ConfigureAwait(false);
+        return await Requester.SendAsync(request, cancellationToken).ConfigureAwait(false);
     }
 
     private async Task<(byte[] Bytes, string? ContentType)> EncodeBody(object? body, CancellationToken cancellationToken) => body switch
@@ -151,7 +156,7 @@ public sealed class OrreryClient
 
     private async Task<JobInfo> JobRequest(Request request, CancellationToken cancellationToken)
     {
-        var response = await requester.SendAsync(request, cancellationToken).ConfigureAwait(false);
+        var response = await Requester.SendAsync(request, cancellationToken).ConfigureAwait(false);
         return JsonSerializer.Deserialize<JobInfo>(response.Body, ApiJson) is { Id: > 0 } job
             ? job with { Json = json }
             : throw new OrreryException("proxy_error", "The response is not a job; check that the address belongs to an Orrery node.");

@@ -22,43 +22,66 @@ public enum StopReason
     Dropped,
 }
 
-/// <summary>The attempt that a handler is running. Its members are safe for concurrent use and never wait for the network.</summary>
-public sealed class JobContext
+/// <summary>
+/// The attempt that a handler is running. Its members are safe for concurrent use and never wait for the network.
+/// In a unit test, create one with <c>new()</c>. It discards progress and log lines, unless you override those methods.
+/// </summary>
+public class JobContext
+{
+    /// <summary>The job's ID, which is the same in every attempt.</summary>
+    public long Id { get; init; } = 1;
+
+    /// <summary>A fencing token that increases with every attempt of the job.</summary>
+    public long Fence { get; init; } = 1;
+
+    /// <summary>The job's type.</summary>
+    public string Type { get; init; } = "";
+
+    /// <summary>The job's queue.</summary>
+    public string Queue { get; init; } = "default";
+
+    /// <summary>The attempt's number, starting at 1.</summary>
+    public int Attempt { get; init; } = 1;
+
+    /// <summary>The number that the last attempt will have if the job keeps failing.</summary>
+    public int MaxAttempts { get; init; } = 5;
+
+    /// <summary>The metadata that the job was submitted with.</summary>
+    public IReadOnlyDictionary<string, string> Metadata { get; init; } = new Dictionary<string, string>();
+
+    /// <summary>Why the handler's token was cancelled.</summary>
+    public virtual StopReason StopReason { get; init; }
+
+    /// <summary>Reports progress as a percentage from 0 to 100.</summary>
+    public virtual void ReportProgress(double percent, string? message = null) { }
+
+    /// <summary>Writes a line to the job's log only. Lines that the handler writes to an <see cref="ILogger"/> go there too.</summary>
+    public virtual void Log(string text, LogLevel level = LogLevel.Information) { }
+}
+
+/// <summary>The context of an attempt that the agent runs.</summary>
+internal sealed class AttemptContext : JobContext
 {
     private readonly Attempt attempt;
 
-    internal JobContext(Attempt attempt) => this.attempt = attempt;
+    public AttemptContext(Attempt attempt)
+    {
+        this.attempt = attempt;
+        Id = attempt.Id.Job;
+        Fence = attempt.Id.Fence;
+        Type = attempt.Dispatch.Type;
+        Queue = attempt.Dispatch.Queue;
+        Attempt = attempt.Dispatch.Attempt;
+        MaxAttempts = attempt.Dispatch.MaxAttempts;
+        Metadata = attempt.Dispatch.Metadata ?? [];
+    }
 
-    /// <summary>The job's ID, which is the same in every attempt.</summary>
-    public long Id => attempt.Id.Job;
+    public override StopReason StopReason => attempt.StopReason;
 
-    /// <summary>A fencing token that increases with every attempt of the job.</summary>
-    public long Fence => attempt.Id.Fence;
-
-    /// <summary>The job's type.</summary>
-    public string Type => attempt.Dispatch.Type;
-
-    /// <summary>The job's queue.</summary>
-    public string Queue => attempt.Dispatch.Queue;
-
-    /// <summary>The attempt's number, starting at 1.</summary>
-    public int Attempt => attempt.Dispatch.Attempt;
-
-    /// <summary>The number that the last attempt will have if the job keeps failing.</summary>
-    public int MaxAttempts => attempt.Dispatch.MaxAttempts;
-
-    /// <summary>The metadata that the job was submitted with.</summary>
-    public IReadOnlyDictionary<string, string> Metadata => attempt.Dispatch.Metadata ?? [];
-
-    /// <summary>Why the handler's token was cancelled.</summary>
-    public StopReason StopReason => attempt.StopReason;
-
-    /// <summary>Reports progress as a percentage from 0 to 100.</summary>
-    public void ReportProgress(double percent, string? message = null) =>
+    public override void ReportProgress(double percent, string? message = null) =>
         attempt.SetProgress(new(Id, Fence, double.IsNaN(percent) ? 0 : Math.Clamp(percent, 0, 100), Wire.Truncate(message, 1024)));
 
-    /// <summary>Writes a line to the job's log only. Lines that the handler writes to an <see cref="ILogger"/> go there too.</summary>
-    public void Log(string text, LogLevel level = LogLevel.Information) => attempt.Log.Append(
+    public override void Log(string text, LogLevel level = LogLevel.Information) => attempt.Log.Append(
         level switch { <= LogLevel.Debug => "debug", LogLevel.Information => "info", LogLevel.Warning => "warn", _ => "error" },
         Wire.Truncate(text, 64 << 10));
 }
