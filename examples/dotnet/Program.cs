@@ -14,7 +14,7 @@ using var host = builder.Build();
 var orrery = host.Services.GetRequiredService<OrreryClient>();
 await orrery.EnqueueAsync("report.build", new Report("sales", Pages: 3));
 await orrery.EnqueueAsync("report.build", new Report("refunds", Pages: 2), new() { Delay = TimeSpan.FromSeconds(2) });
-await orrery.PutScheduleAsync("nightly-inventory", "0 3 * * *", "report.build", new Report("inventory", Pages: 5));
+await orrery.PutScheduleAsync("nightly-inventory", "0 3 * * *", "report.build", new Report("inventory", Pages: 5), new() { Overlap = "skip" });
 
 await host.RunAsync();
 
