@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import logging
 import os
 import time
@@ -20,6 +21,7 @@ DIRECTORY = Path(os.environ.get("TEST_DIRECTORY", "."))
 
 app = Celery("tests", broker=os.getenv("TEST_BROKER"), backend=os.getenv("TEST_BACKEND"))
 app.conf.update(task_default_queue=os.getenv("TEST_QUEUE", "celery"), accept_content=["json", "pickle"])
+app.conf.update(json.loads(os.getenv("TEST_SETTINGS", "{}")))
 
 
 def record(name: str, event: str) -> None:

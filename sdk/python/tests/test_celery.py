@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 from collections.abc import Iterator
 from datetime import datetime, timedelta, timezone
@@ -245,6 +246,22 @@ def test_new_worker_learns_the_revoked_tasks(idle: Site) -> None:
     assert first.wait(TIMEOUT) == 0
 
     assert idle.finished_job(idle.send("add", 1, 1, task_id="revoked-early")).state == "failed"
+
+
+@pytest.mark.parametrize("serializer", ["json", "pickle", "yaml", "msgpack"])
+def test_default_serializer(cluster: Cluster, tmp_path: Path, serializer: str) -> None:
+    pytest.importorskip(serializer)
+    settings = {"task_serializer": serializer, "result_serializer": serializer, "accept_content": [serializer]}
+    site = Site(cluster.addresses, tmp_path)
+    site.app.conf.update(settings, control_exchange=site.queue)
+    try:
+        site.start_worker("threads", TEST_SETTINGS=json.dumps({**settings, "control_exchange": site.queue}))
+        assert site.finished_job(site.send("add", 1, 2)).result == "3"
+
+        name = f"{site.queue}@0"
+        assert site.app.control.ping([name], timeout=TIMEOUT) == [{name: {"ok": "pong"}}]
+    finally:
+        site.close()
 
 
 def test_solo_pool_does_not_run_a_cancelled_job(idle: Site) -> None:

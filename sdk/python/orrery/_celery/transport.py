@@ -142,7 +142,8 @@ class Channel(virtual.Channel):
         """Calls every worker. If the command expects replies, it waits for them until the command expires."""
         expires = message["headers"].get("expires")
         timeout = max(expires - time.time(), _MIN_CONTROL_TIMEOUT) if expires else _DEFAULT_CONTROL_TIMEOUT
-        mode = "wait" if "reply_to" in self.Message(message, channel=self).decode() else "fire_and_forget"
+        command = self._decode(message)
+        mode = "wait" if "reply_to" in command else "fire_and_forget"
         query = {"target": "all", "offline": "skip", "mode": mode, "timeout": format_duration(timeout)}
         payload = {"exchange": exchange, "message": json.dumps(message)}
 
@@ -152,6 +153,10 @@ class Channel(virtual.Channel):
                 "POST", api_path("call", CONTROL_TYPE), payload, query=query, wait=timeout
             )
         replies.set(deque(reply for agent in result.get("replies") or () for reply in agent.get("result") or ()))
+
+    def _decode(self, message: dict[str, Any]) -> Any:
+        """Returns a message's body. The caller must trust its format, which may be pickle."""
+        return self.Message(message, channel=self, accept={message["content-type"]}).decode()
 
     def basic_consume(self, queue: str, no_ack: bool, *args: Any, **kwargs: Any) -> None:
         super().basic_consume(queue, True, *args, **kwargs)  # the worker tracks its messages, so kombu need not
