@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import asyncio
+import base64
 import json
 import os
+import pickle
 from collections.abc import Iterator
 from datetime import datetime, timedelta, timezone
 from pathlib import Path
@@ -19,6 +22,7 @@ from nodes import TIMEOUT, Cluster, free_ports, secure_node
 
 import orrery
 from orrery._celery.names import job_type
+from orrery.agent import Agent
 
 
 @pytest.fixture(scope="module")
@@ -262,6 +266,50 @@ def test_default_serializer(cluster: Cluster, tmp_path: Path, serializer: str) -
         assert site.app.control.ping([name], timeout=TIMEOUT) == [{name: {"ok": "pong"}}]
     finally:
         site.close()
+
+
+def control_reply(body: bytes, content_type: str = "application/json", **headers: Any) -> str:
+    properties = {"body_encoding": "base64", "delivery_tag": "1", "delivery_info": {}}
+    return json.dumps(
+        {
+            "body": base64.b64encode(body).decode(),
+            "content-type": content_type,
+            "content-encoding": "binary",
+            "headers": headers,
+            "properties": properties,
+        }
+    )
+
+
+def test_worker_survives_any_reply(cluster: Cluster, idle: Site) -> None:
+    class Exploit:
+        def __reduce__(self) -> Any:
+            return os.mkdir, (str(idle.directory / "unpickled"),)
+
+    pickled = control_reply(pickle.dumps(Exploit()), "application/x-python-serialize")
+    result: Any = [pickled, 7, "{", "[]", control_reply(b"{"), control_reply(b"7"), control_reply(b"{}", clock="x")]
+    agent = Agent(cluster.addresses, queues=["unrelated"])
+
+    @agent.handler("celery.control")
+    async def reply(call: Any) -> Any:
+        return result
+
+    async def start_workers() -> None:
+        nonlocal result
+        serving = asyncio.create_task(agent.serve(signals=False))
+        try:
+            await asyncio.to_thread(eventually, lambda: agent.connected)
+            await asyncio.to_thread(idle.start_worker, "threads")
+            result = 7
+            await asyncio.to_thread(idle.start_worker, "threads")
+        finally:
+            agent.drain()
+            await serving
+
+    asyncio.run(start_workers())
+    assert idle.log().count("a reply is invalid: TypeError") == 1
+    assert not (idle.directory / "unpickled").exists()
+    assert get(idle.send("add", 1, 1)) == 2
 
 
 def test_solo_pool_does_not_run_a_cancelled_job(idle: Site) -> None:

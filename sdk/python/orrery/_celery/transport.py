@@ -152,7 +152,18 @@ class Channel(virtual.Channel):
             result = self.connection.api._send(
                 "POST", api_path("call", CONTROL_TYPE), payload, query=query, wait=timeout
             )
-        replies.set(deque(reply for agent in result.get("replies") or () for reply in agent.get("result") or ()))
+
+        results = [agent.get("result") for agent in result.get("replies") or ()]
+        received = [reply for texts in results if isinstance(texts, list) for reply in texts]
+        replies.set(deque(reply for reply in received if self._is_reply(reply, message["content-type"])))
+
+    def _is_reply(self, text: Any, content_type: str) -> bool:
+        """Reports whether a reply is well formed and has its command's format. Any agent can reply to a call."""
+        try:
+            reply = json.loads(text)
+            return reply["content-type"] == content_type and isinstance(self._decode(reply), dict)
+        except Exception:  # each serializer has its own errors
+            return False
 
     def _decode(self, message: dict[str, Any]) -> Any:
         """Returns a message's body. The caller must trust its format, which may be pickle."""

@@ -104,6 +104,8 @@ class AgentStep(bootsteps.StartStopStep):
             Mingle(self._consumer).sync(self._consumer)
         except OperationalError as exc:
             log.info("starting without the other workers' revoked tasks: %s", exc)
+        except Exception as exc:  # any agent can reply, and Celery does not validate replies
+            log.warning("starting without the other workers' revoked tasks, because a reply is invalid: %r", exc)
 
     # Agents.
 
