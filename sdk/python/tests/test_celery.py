@@ -22,6 +22,7 @@ from nodes import TIMEOUT, Cluster, free_ports, secure_node
 
 import orrery
 from orrery._celery.names import job_type
+from orrery._celery.transport import is_task_job
 from orrery.agent import Agent
 
 
@@ -312,6 +313,22 @@ def test_worker_survives_any_reply(cluster: Cluster, idle: Site) -> None:
     assert get(idle.send("add", 1, 1)) == 2
 
 
+def test_revoke_cancels_only_the_delayed_jobs_of_its_tasks(idle: Site) -> None:
+    first, second, kept = (idle.send("add", 1, 1, countdown=3600) for _ in range(3))
+    jobs = [idle.job(result).id for result in (first, second, kept)]
+    jobs.append(idle.client.submit(orrery.Submission("native", delay=3600, correlation_id=first.id)).id)
+
+    first.revoke()
+    idle.app.control.revoke([second.id, "unknown", ""])
+    assert [idle.client.get(id).state for id in jobs] == ["cancelled", "cancelled", "scheduled", "scheduled"]
+
+
+def test_failure_handler_is_not_a_task(idle: Site) -> None:
+    job = idle.client.request("GET", f"/v1/jobs/{idle.job(idle.send('add')).id}")
+    assert is_task_job(orrery.JobRecord(job))
+    assert not is_task_job(orrery.JobRecord({**job, "failure_of": {"id": 1}}))
+
+
 def test_solo_pool_does_not_run_a_cancelled_job(idle: Site) -> None:
     idle.start_worker("solo")
     idle.hold("hold", "first")
@@ -330,7 +347,7 @@ def test_growing_the_pool_adds_slots(idle: Site) -> None:
         idle.hold("hold", name)
 
 
-def test_tls_and_minimal_roles(tmp_path: Path) -> None:
+def test_tls_and_minimal_roles(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     with secure_node(tmp_path) as (address, cli):
         for role in "agent", "submitter":
             cli("identity", "grant", "shop", role)
@@ -354,5 +371,15 @@ def test_tls_and_minimal_roles(tmp_path: Path) -> None:
 
             cli("identity", "grant", "shop", "submitter", "--type", "celery.control")
             eventually(site.app.control.ping)  # the agent reconnects when its roles change
+
+            cli("identity", "grant", "other", "submitter")
+            own = site.job(result := site.send("add", countdown=3600))
+            with orrery.Client(
+                address, token=cli("token", "create", "other"), ca_file=ca_file, namespace="team"
+            ) as other:
+                foreign = other.submit(orrery.Submission("add", own.payload, delay=3600, correlation_id=result.id))
+            result.revoke()
+            assert [site.client.get(job.id).state for job in (own, foreign)] == ["cancelled", "scheduled"]
+            assert caplog.text.count(f"cannot cancel the revoked task {result.id}") == 1
         finally:
             site.close()

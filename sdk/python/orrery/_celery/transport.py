@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import logging
 import re
 import socket
 import time
@@ -15,6 +16,7 @@ from typing import Any, Protocol
 
 from amqp.protocol import queue_declare_ok_t
 from celery import current_app
+from celery.utils.functional import maybe_list
 from celery.utils.time import maybe_iso8601, maybe_make_aware
 from kombu.exceptions import OperationalError
 from kombu.transport import virtual
@@ -25,8 +27,11 @@ from .._client.request import api_path
 from .._client.submission import Submission
 from .._client.values import format_duration
 from ..client import Client
+from ..records import JobRecord
 from . import settings
 from .names import CONTROL_TYPE, job_type, queue_name
+
+log = logging.getLogger("orrery.celery")
 
 _MAX_PRIORITY = 9
 _MAX_CORRELATION_ID = 256  # bytes
@@ -65,6 +70,14 @@ def _kombu_errors() -> Iterator[None]:
         raise BrokerUnavailable(str(exc)) from exc
     except errors.Error as exc:  # includes OutcomeUnknown, after which a retry could run the task twice
         raise OperationalError(str(exc)) from exc
+
+
+@contextlib.contextmanager
+def _warn_if_forbidden(task_id: str) -> Iterator[None]:
+    try:
+        yield
+    except errors.Forbidden as exc:
+        log.warning("cannot cancel the revoked task %s; if it is delayed, a later worker may run it: %s", task_id, exc)
 
 
 _shared_client = functools.lru_cache(maxsize=16)(Client)
@@ -156,6 +169,24 @@ class Channel(virtual.Channel):
         results = [agent.get("result") for agent in result.get("replies") or ()]
         received = [reply for texts in results if isinstance(texts, list) for reply in texts]
         replies.set(deque(reply for reply in received if self._is_reply(reply, message["content-type"])))
+
+        if command["method"] == "revoke":
+            with _kombu_errors():
+                for task_id in maybe_list(command["arguments"].get("task_id")) or ():
+                    self._cancel_delayed(str(task_id))
+
+    def _cancel_delayed(self, task_id: str) -> None:
+        """Cancels a revoked task's scheduled jobs, which may outlast every worker that has the revocation."""
+        if not task_id:  # an empty filter would match every job
+            return
+
+        api = self.connection.api
+        correlation_id = _text.truncate(task_id, _MAX_CORRELATION_ID)
+        with _warn_if_forbidden(task_id):
+            jobs = api.jobs(correlation_id=correlation_id, state="scheduled", consistency="linearizable")
+            for job in filter(is_task_job, jobs):
+                with _warn_if_forbidden(task_id), contextlib.suppress(errors.Conflict, errors.NotFound):
+                    api.cancel(job.id, "revoked")
 
     def _is_reply(self, text: Any, content_type: str) -> bool:
         """Reports whether a reply is well formed and has its command's format. Any agent can reply to a call."""
@@ -251,6 +282,13 @@ class Transport(virtual.Transport):
 
     def deliver(self, message: dict[str, Any], queue: str) -> None:
         self._callbacks[queue](message)
+
+
+def is_task_job(job: JobRecord) -> bool:
+    """Reports whether a job carries a Celery task. A failure handler has the same payload and correlation ID."""
+    keys = job.payload.keys() if isinstance(job.payload, dict) else set()
+    is_message = "kwargs" in keys and ("message" in keys or "artifact" in keys)
+    return is_message and job.failure_of is None
 
 
 def parse_eta(eta: str | None) -> datetime | None:
