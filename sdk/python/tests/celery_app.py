@@ -79,6 +79,21 @@ def retry_once(self: Any) -> int:
     return int(self.request.retries)
 
 
+@app.task(name="poll_once", bind=True)
+def poll_once(self: Any) -> None:
+    if not self.request.retries:
+        raise self.retry(countdown=0.1)
+
+
+def retry_after_release(self: Any, name: str) -> None:
+    wait_for_release(name)
+    raise self.retry(countdown=3600, exc=OSError("busy"))
+
+
+app.task(name="hold_and_retry", bind=True)(retry_after_release)
+app.task(name="hold_and_retry_late", bind=True, acks_late=True)(retry_after_release)
+
+
 @app.task(name="reject_once", bind=True, acks_late=True)
 def reject_once(self: Any) -> str:
     if not self.request.delivery_info["redelivered"]:

@@ -101,6 +101,23 @@ def test_retry_is_a_new_job(site: PoolSite) -> None:
     assert (first.state, second.state) == ("completed", "completed")
     assert "busy" in first.result
 
+    failed, _ = first.attempts
+    assert failed.error and (failed.outcome, failed.error.kind) == ("failed", "OSError")
+    assert [attempt.outcome for attempt in second.attempts] == ["completed"]
+
+
+def test_retry_without_an_exception_is_not_a_failure(site: PoolSite) -> None:
+    first = site.send("poll_once")
+    get(first)
+    jobs = [site.client.wait(job.id, timeout=TIMEOUT) for job in site.client.jobs(correlation_id=first.id)]
+    assert [(job.state, job.failures) for job in jobs] == [("completed", 0)] * 2
+
+
+def test_retry_in_the_last_attempt_completes_the_job(site: PoolSite) -> None:
+    payload = site.job(site.send("retry_once", countdown=3600)).payload
+    job = site.client.run(orrery.Submission("retry_once", payload, queue=site.queue, max_attempts=1), timeout=TIMEOUT)
+    assert (job.state, len(job.attempts)) == ("completed", 1)
+
 
 def test_rejected_task_is_redelivered(site: PoolSite) -> None:
     assert get(site.send("reject_once")) == "redelivered"

@@ -94,6 +94,29 @@ def test_killed_worker_and_leader(cluster: Cluster, site: Site, pool: str, with_
 
 
 @pytest.mark.parametrize("pool", POOLS)
+def test_attempt_after_a_retry_does_not_run_the_task(cluster: Cluster, site: Site, pool: str) -> None:
+    worker = site.start_worker(pool)
+    results = [site.hold("hold_and_retry", "early"), site.hold("hold_and_retry_late", "late")]
+    ids = [site.job(result).id for result in results]
+
+    # The pause keeps the second attempts from starting before the kills.
+    site.client.request("POST", f"/v1/queues/{site.queue}/pause")
+    site.release("early", "late")
+    eventually(lambda: all(site.client.get(id).failures == 1 for id in ids))
+    os.kill(agent_pid(worker.pid), signal.SIGKILL)
+    os.killpg(worker.pid, signal.SIGKILL)
+    restart_leader(cluster)
+
+    site.client.request("POST", f"/v1/queues/{site.queue}/resume")
+    site.start_worker(pool)
+    for id, result in zip(ids, results):
+        job = site.client.wait(id, timeout=TIMEOUT)
+        assert (job.state, job.failures) == ("completed", 1)
+        assert [job.state for job in site.client.jobs(correlation_id=result.id)] == ["scheduled", "completed"]
+    assert site.events("early") == site.events("late") == ["start", "end"]
+
+
+@pytest.mark.parametrize("pool", POOLS)
 def test_warm_shutdown(site: Site, pool: str) -> None:
     worker = site.start_worker(pool)
     names = [f"task{n}" for n in range(6)]

@@ -64,10 +64,10 @@ class PayloadRejected(Failure):
 
 
 class RemoteFailure(Failure):
-    """A permanent failure in another process, with the traceback from that process."""
+    """A failure in another process, with the traceback from that process. Without retry_after, it is permanent."""
 
-    def __init__(self, kind: str, message: str, stack: str) -> None:
-        super().__init__(message, kind=kind, permanent=True)
+    def __init__(self, kind: str, message: str, stack: str, retry_after: float | None = None) -> None:
+        super().__init__(message, kind=kind, permanent=retry_after is None, retry_after=retry_after)
         self.stack = stack
 
 

@@ -36,6 +36,9 @@ _EXIT_TIMEOUT = 300.0
 _READ_RETRY_DELAY = 5.0  # seconds
 _POLL_INTERVAL = 0.01  # seconds
 
+# A checkpoint is either the number of the attempt that started the task, or this prefix and the job's result.
+_RETRIED = b"retried:"
+
 
 @dataclass
 class _Delivery:
@@ -139,6 +142,9 @@ class _Relay:
             del self._commands[tag]
 
     async def _run_task(self, job: Job) -> str | None:
+        if job.last_checkpoint and job.last_checkpoint.startswith(_RETRIED):
+            return job.last_checkpoint.removeprefix(_RETRIED).decode()
+
         try:
             message = await self._read_message(job)
             interrupted = await self._was_interrupted(job)
@@ -167,7 +173,20 @@ class _Relay:
             raise Snooze(0, outcome.text or "")
         if outcome.state == "failed":
             raise RemoteFailure(outcome.error_kind, outcome.text or "", outcome.traceback)
+        if outcome.state == "retried" and await self._prepare_to_fail(job, outcome.text or ""):
+            raise RemoteFailure(outcome.error_kind, outcome.text or "", outcome.traceback, retry_after=0)
         return outcome.text
+
+    async def _prepare_to_fail(self, job: Job, result: str) -> bool:
+        """Makes the next attempt complete without running the task. Reports whether this attempt can safely fail."""
+        if job.attempt >= job.max_attempts:  # retrying the dead letter would repeat the task's new job
+            return False
+
+        try:
+            await job.checkpoint(_RETRIED + result.encode(errors="replace"))
+        except (ValueError, asyncio.CancelledError):  # the job is no longer ours, or must stop
+            return False
+        return True
 
     async def _read_message(self, job: Job) -> str:
         match job.payload:

@@ -43,7 +43,8 @@ class Properties(NamedTuple):
 
 
 class Outcome(NamedTuple):
-    state: Literal["completed", "failed", "requeued"]
+    # "retried" means that the task raised an exception, and Celery has sent its next try as a new job.
+    state: Literal["completed", "failed", "retried", "requeued"]
     text: str | None = None  # the result, or the error's message
     error_kind: str = ""
     traceback: str = ""

@@ -15,6 +15,7 @@ from billiard.einfo import ExceptionInfo, ExceptionWithTraceback
 from celery import states
 from celery.concurrency.base import BasePool
 from celery.exceptions import Ignore, Retry, TaskRevokedError, TimeLimitExceeded, WorkerLostError
+from celery.utils.serialization import get_pickled_exception
 from celery.worker import state as worker_state
 
 from .._agent import describe
@@ -144,7 +145,10 @@ def _tracked(base: Any) -> type:
             try:
                 return super().on_failure(exc_info, *args, **kwargs)
             finally:  # Celery may have requeued the message
-                if isinstance(error, (Retry, Ignore)):  # any further work is in a new job
+                if isinstance(error, Retry) and error.exc is not None:
+                    kind = type(get_pickled_exception(error.exc)).__name__
+                    self.orrery_delivery.finish(Outcome("retried", describe.message(error), kind, exc_info.traceback))
+                elif isinstance(error, (Retry, Ignore)):  # any further work is in a new job
                     self.orrery_delivery.finish(Outcome("completed", describe.message(error)))
                 else:
                     self.orrery_delivery.fail(error, exc_info.traceback)
