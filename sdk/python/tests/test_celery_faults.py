@@ -136,6 +136,26 @@ def test_warm_shutdown(site: Site, pool: str) -> None:
     assert [site.events(name) for name in names] == [["start", "end"]] * 6
 
 
+@pytest.mark.parametrize("pool", POOLS)
+def test_stopping_worker_returns_its_unstarted_tasks(site: Site, pool: str) -> None:
+    worker = site.start_worker(pool)
+    running = [site.hold("hold", "first"), site.hold("hold", "second")]
+    names = [f"reserved{n}" for n in range(3)]
+    site.release(*names)
+    reserved = [site.send("hold", name) for name in names]
+    eventually(lambda: f"[{reserved[0].id}] received" in site.log())
+
+    worker.terminate()
+    site.start_worker(pool)
+    assert [site.finished_job(result).state for result in reserved] == ["completed"] * 3
+    assert worker.poll() is None
+
+    site.release("first", "second")
+    assert worker.wait(TIMEOUT) == 0
+    assert [site.finished_job(result).state for result in running] == ["completed"] * 2
+    assert [site.events(name) for name in ("first", "second", *names)] == [["start", "end"]] * 5
+
+
 def test_cold_shutdown(site: Site) -> None:
     worker = site.start_worker("prefork")
     early, late = site.hold("hold", "early"), site.hold("hold_late", "late")

@@ -60,6 +60,7 @@ class _Relay:
         self._commands: dict[str, asyncio.Future[list[str]]] = {}
         self._worker = channel.Channel(sock, self._handle_message, self._handle_eof)
         self._worker_gone = False
+        self._accepts_tasks = True
         self._log_socket = log_socket
         self._log_path: str = log_socket.getsockname()
 
@@ -101,6 +102,8 @@ class _Relay:
         match message:
             case "drain",:
                 self._agent.drain()
+            case "return",:
+                self._return_unstarted()
             case "started", tag, acknowledged if delivery := self._deliveries.get(tag):
                 delivery.started = True
                 delivery.acknowledged = acknowledged
@@ -111,9 +114,18 @@ class _Relay:
             case "replies", tag, replies if (command := self._commands.get(tag)) and not command.done():
                 command.set_result(replies)
 
+    def _return_unstarted(self) -> None:
+        """Only the agent can do this, because a stopping worker may never read its last deliveries."""
+        self._accepts_tasks = False
+        self._agent.drain()
+        for delivery in self._deliveries.values():
+            if not delivery.started and delivery.outcome is None:
+                delivery.outcome = Outcome("requeued", "the worker stopped")
+                delivery.changed.set()
+
     def _handle_eof(self) -> None:
         self._worker_gone = True
-        self._agent.drain()
+        self._return_unstarted()
         self._loop.call_later(_EXIT_TIMEOUT, lambda: self._agent.drain(immediately=True))
         for command in self._commands.values():
             command.cancel()
@@ -150,7 +162,7 @@ class _Relay:
             interrupted = await self._was_interrupted(job)
         except Error as exc:
             raise Snooze(_READ_RETRY_DELAY, f"cannot read the task: {exc}") from None
-        if self._worker_gone:
+        if not self._accepts_tasks:
             raise Snooze(0, "the worker has stopped")
 
         tag = uuid.uuid4().hex

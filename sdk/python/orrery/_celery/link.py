@@ -25,6 +25,7 @@ class Link:
 
     def __init__(self, config: Config) -> None:
         self.socket, peer = socket.socketpair()
+        self.accepts_tasks = True
         self._decoder = channel.Decoder()
         self._send_lock = threading.RLock()  # Celery cancels tasks from a signal handler
 

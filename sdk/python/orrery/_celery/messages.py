@@ -7,6 +7,7 @@ From the worker:
     ("finished", tag, Outcome)
     ("replies", tag, replies)
     ("drain",)
+    ("return",), after which the worker starts none of the agent's tasks
 
 To the worker:
     ("connected",)

@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import os
+import threading
 from typing import Any
 
 from billiard.einfo import ExceptionInfo, ExceptionWithTraceback
@@ -29,6 +30,9 @@ _INTERRUPTED = (
 
 # The unfinished deliveries of this process, by tag.
 deliveries: dict[str, Delivery] = {}
+
+# Keeps a pool's thread from starting a task while the worker returns it.
+start_lock = threading.RLock()
 
 
 class Delivery:
@@ -53,10 +57,17 @@ class Delivery:
         self.link.send("started", self.tag, acknowledged)
 
     def finish(self, outcome: Outcome) -> None:
-        if deliveries.pop(self.tag, None):
-            self.finished = True
-            self.request = None  # breaks the reference cycle, which holds the task's arguments
+        if self.discard():
             self.link.send("finished", self.tag, outcome)
+
+    def discard(self) -> bool:
+        """Keeps the task from starting or reporting an outcome. Returns False if it had already finished."""
+        if not deliveries.pop(self.tag, None):
+            return False
+
+        self.finished = True
+        self.request = None  # breaks the reference cycle, which holds the task's arguments
+        return True
 
     def fail(self, error: BaseException, traceback: str = "") -> None:
         self.finish(Outcome("failed", describe.message(error), type(error).__name__, traceback))
@@ -117,12 +128,13 @@ def _tracked(base: Any) -> type:
 
         def on_accepted(self, pid: int, time_accepted: float) -> None:
             delivery = self.orrery_delivery
-            withdrawn = delivery.finished  # while the task was in the pool's own queue
-            if withdrawn and (pid == os.getpid() or delivery.pool.is_green):
-                worker_state.task_ready(self)
-                raise TaskRevokedError(self.id)  # these pools call this method before the task
+            with start_lock:
+                withdrawn = delivery.finished  # while the task was in the pool's own queue
+                if withdrawn and (pid == os.getpid() or delivery.pool.is_green):
+                    worker_state.task_ready(self)
+                    raise TaskRevokedError(self.id)  # these pools call this method before the task
+                delivery.start(acknowledged=not self.task.acks_late)
 
-            delivery.start(acknowledged=not self.task.acks_late)
             super().on_accepted(pid, time_accepted)
             if withdrawn:
                 self.cancel(delivery.pool)

@@ -26,11 +26,12 @@ from . import logs, transport
 from .link import Link
 from .messages import Config, Outcome, Properties
 from .names import job_type, queue_name
-from .request import Delivery, deliveries
+from .request import Delivery, deliveries, start_lock
 
 log = logging.getLogger("orrery.celery")
 
 _MAX_SLOTS = 10_000  # the protocol's limit
+_STOP_CHECK_INTERVAL = 0.5  # seconds
 
 
 class AgentStep(bootsteps.StartStopStep):
@@ -53,6 +54,7 @@ class AgentStep(bootsteps.StartStopStep):
         self._celery_names: dict[str, str] = {}  # by their names in Orrery
         # Without an event loop, as under gevent, a thread reads each link and leaves its deliveries here.
         self._inbox: queue.Queue[Callable[[], None]] = queue.Queue()
+        self._stop_check: Any = None  # a timer, if there is no event loop
 
     def include_if(self, consumer: Any) -> bool:
         return isinstance(consumer.conninfo.transport, transport.Transport)
@@ -70,14 +72,12 @@ class AgentStep(bootsteps.StartStopStep):
         signals.task_postrun.connect(logs.stop_capture)
 
     def start(self, consumer: Any) -> None:
-        # After a restart, Celery has discarded its reserved tasks and the event loop's readers.
-        for delivery in list(deliveries.values()):
-            if delivery.link in self._links and not delivery.started:
-                delivery.requeue("the worker restarted its consumer")
         if consumer.hub:
             consumer.hub.on_tick.add(self._follow_consumer)
-            for link in self._links:
+            for link in self._links:  # after a restart, Celery has discarded the event loop's readers
                 consumer.hub.add_reader(link.socket, self._read, link)
+        else:
+            self._stop_check = consumer.timer.call_repeatedly(_STOP_CHECK_INTERVAL, self._check_for_stop)
 
         self._copy_revoked_tasks()
         consumer.connection.transport.worker = self
@@ -86,15 +86,34 @@ class AgentStep(bootsteps.StartStopStep):
     def stop(self, consumer: Any) -> None:
         if consumer.hub:
             consumer.hub.on_tick.discard(self._follow_consumer)
-        if self._current:
-            self._current.send("drain")
-        self._current = None
+        if self._stop_check:
+            self._stop_check.cancel()
+        self._return_unstarted()
 
     def shutdown(self, consumer: Any) -> None:
         """Celery calls this after the pool has stopped."""
         self._current = None
         while self._links:
             self._links.pop().close()
+
+    def _check_for_stop(self) -> None:
+        """While a green pool is full, it blocks the loop in which Celery would detect a request to stop."""
+        if worker_state.should_stop is not None and worker_state.should_stop is not False:  # 0 is an exit status
+            self._return_unstarted()
+
+    def _return_unstarted(self) -> None:
+        """Drains the agents, which return the reserved tasks so that other workers need not wait for this one."""
+        self._current = None
+        links = [link for link in self._links if link.accepts_tasks]
+        with start_lock:
+            for link in links:
+                link.accepts_tasks = False
+            for delivery in list(deliveries.values()):
+                if delivery.link in links and not delivery.started:
+                    delivery.discard()
+
+        for link in links:
+            link.send("return")
 
     def _copy_revoked_tasks(self) -> None:
         """Asks the other workers for their revoked tasks. Celery does so itself only for brokers that it knows."""
@@ -162,7 +181,7 @@ class AgentStep(bootsteps.StartStopStep):
 
     def _handle_message(self, link: Link, message: channel.Message) -> None:
         match message:
-            case "deliver", tag, *details:
+            case "deliver", tag, *details if link.accepts_tasks:
                 delivery = Delivery(link, tag, self._consumer.pool)
                 deliver = functools.partial(self._deliver, delivery, *details)
                 if self._consumer.hub:
