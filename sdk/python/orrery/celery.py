@@ -8,7 +8,8 @@ A URL has the form orrery://[:TOKEN@]HOST[:PORT][/NAMESPACE], or orrerys:// for 
 URLs of several nodes with semicolons. A part that the URL omits comes from the same environment
 variable as in orrery.Client.
 
-These keys of broker_transport_options apply, and others are ignored:
+These keys of broker_transport_options apply, besides kombu's own, such as max_retries. A starting
+worker warns about other keys and about queue arguments, which have no effect.
     ca_file, token_file, insecure: As in orrery.Client.
     lease: How long a worker may be out of contact before it loses its tasks, in seconds or as a
         string such as "10m". The default is five minutes. The sender's value applies.

@@ -22,6 +22,7 @@ from nodes import TIMEOUT, Cluster, free_ports, secure_node
 
 import orrery
 from orrery._celery.names import job_type
+from orrery._celery.settings import ignored_options
 from orrery._celery.transport import is_task_job
 from orrery.agent import Agent
 
@@ -344,6 +345,23 @@ def test_failure_handler_is_not_a_task(idle: Site) -> None:
     job = idle.client.request("GET", f"/v1/jobs/{idle.job(idle.send('add')).id}")
     assert is_task_job(orrery.JobRecord(job))
     assert not is_task_job(orrery.JobRecord({**job, "failure_of": {"id": 1}}))
+
+
+def test_ignored_options() -> None:
+    assert not ignored_options(Celery(broker_transport_options={"lease": 60, "max_retries": 3}, set_as_current=False))
+
+    queue = Queue("mail", queue_arguments={"x-message-ttl": 5}, consumer_arguments={"x-priority": 1}, max_length=0)
+    assert ignored_options(Celery(task_queues=[queue], set_as_current=False)) == [
+        f"{name} of the queue 'mail'" for name in ("x-message-ttl", "x-priority", "max_length")
+    ]
+
+
+def test_worker_warns_once_about_ignored_options(idle: Site) -> None:
+    settings = {"broker_transport_options": {"global_keyprefix": "shop", "lease": 60}, "task_queue_max_priority": 5}
+    idle.start_worker("prefork", TEST_SETTINGS=json.dumps(settings))
+
+    [warning] = [line for line in idle.log().splitlines() if "Orrery ignores" in line]
+    assert f": broker_transport_options['global_keyprefix'], x-max-priority of the queue '{idle.queue}';" in warning
 
 
 def test_solo_pool_does_not_run_a_cancelled_job(idle: Site) -> None:

@@ -12,6 +12,24 @@ from .._client.config import parse_timeout
 _DEFAULT_PORT = 7700
 _DEFAULT_LEASE = "5m"
 
+_OWN_OPTIONS = {"ca_file", "token_file", "insecure", "lease", "reverse_priority"}
+# kombu applies these itself.
+_KOMBU_OPTIONS = {
+    "body_encoding",
+    "callback",
+    "connect_retries_timeout",
+    "deadletter_queue",
+    "errback",
+    "interval_max",
+    "interval_start",
+    "interval_step",
+    "max_retries",
+}
+
+# The attributes of kombu.Queue that hold arguments for the broker, and those that abbreviate one.
+_QUEUE_ARGUMENTS = ("queue_arguments", "binding_arguments", "consumer_arguments")
+_QUEUE_SHORTHANDS = ("expires", "message_ttl", "max_length", "max_length_bytes", "max_priority")
+
 
 def connection_arguments(connection: Any) -> dict[str, Any]:
     """Returns the arguments of Client and Agent for a kombu.Connection. None selects the environment's value."""
@@ -43,3 +61,16 @@ def _address(node: dict[str, Any], use_tls: bool) -> str:
 def lease(connection: Any) -> float:
     """Returns the lease of a kombu.Connection's jobs, in seconds."""
     return parse_timeout("the transport option lease", connection.transport_options.get("lease", _DEFAULT_LEASE))
+
+
+def ignored_options(app: Any) -> list[str]:
+    """Names the transport options and queue arguments of a Celery application that have no effect."""
+    options = set(app.conf.broker_transport_options or ()) - _OWN_OPTIONS - _KOMBU_OPTIONS
+    ignored = [f"broker_transport_options[{option!r}]" for option in sorted(options)]
+
+    for queue in app.amqp.queues.values():
+        arguments = [name for attribute in _QUEUE_ARGUMENTS for name in getattr(queue, attribute) or ()]
+        arguments += [name for binding in queue.bindings for name in binding.arguments or ()]
+        arguments += [name for name in _QUEUE_SHORTHANDS if getattr(queue, name) is not None]
+        ignored += [f"{name} of the queue {queue.name!r}" for name in arguments]
+    return ignored

@@ -22,7 +22,7 @@ from kombu.exceptions import OperationalError
 from kombu.utils import json
 
 from .._agent import channel
-from . import logs, transport
+from . import logs, settings, transport
 from .link import Link
 from .messages import Config, Outcome, Properties
 from .names import job_type, queue_name
@@ -63,6 +63,11 @@ class AgentStep(bootsteps.StartStopStep):
         """Celery calls this before it starts the pool, whose processes inherit these settings."""
         if isinstance(consumer.app.backend, RPCBackend):
             raise ImproperlyConfigured("the rpc:// result backend needs RabbitMQ; use a database or Redis for results")
+        if ignored := settings.ignored_options(consumer.app):
+            log.warning(
+                "Orrery ignores these settings: %s; remove them, and use namespaces and queue limits where needed",
+                ", ".join(ignored),
+            )
 
         transport.Transport.in_worker = True
         signals.task_received.connect(_track_request)
