@@ -364,6 +364,15 @@ def test_worker_warns_once_about_ignored_options(idle: Site) -> None:
     assert f": broker_transport_options['global_keyprefix'], x-max-priority of the queue '{idle.queue}';" in warning
 
 
+def test_task_that_outlives_its_cancellation_is_logged(idle: Site) -> None:
+    idle.start_worker("threads")
+    id = idle.job(idle.hold("hold", "stuck")).id
+    idle.client.cancel(id)
+
+    [warning] = eventually(lambda: [line for line in idle.log().splitlines() if "still running 5s" in line])
+    assert f"after its cancellation: job {id} (hold)" in warning
+
+
 def test_solo_pool_does_not_run_a_cancelled_job(idle: Site) -> None:
     idle.start_worker("solo")
     idle.hold("hold", "first")
