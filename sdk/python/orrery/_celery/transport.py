@@ -153,9 +153,15 @@ class Channel(virtual.Channel):
 
     def _send_command(self, message: dict[str, Any], exchange: str) -> None:
         """Calls every worker. If the command expects replies, it waits for them until the command expires."""
+        # Cancel first. After a chord fails, Celery revokes its body and then races the workers to store the error.
+        command = self._decode(message)
+        if command["method"] == "revoke":
+            with _kombu_errors():
+                for task_id in maybe_list(command["arguments"].get("task_id")) or ():
+                    self._cancel_delayed(str(task_id))
+
         expires = message["headers"].get("expires")
         timeout = max(expires - time.time(), _MIN_CONTROL_TIMEOUT) if expires else _DEFAULT_CONTROL_TIMEOUT
-        command = self._decode(message)
         mode = "wait" if "reply_to" in command else "fire_and_forget"
         query = {"target": "all", "offline": "skip", "mode": mode, "timeout": format_duration(timeout)}
         payload = {"exchange": exchange, "message": json.dumps(message)}
@@ -169,11 +175,6 @@ class Channel(virtual.Channel):
         results = [agent.get("result") for agent in result.get("replies") or ()]
         received = [reply for texts in results if isinstance(texts, list) for reply in texts]
         replies.set(deque(reply for reply in received if self._is_reply(reply, message["content-type"])))
-
-        if command["method"] == "revoke":
-            with _kombu_errors():
-                for task_id in maybe_list(command["arguments"].get("task_id")) or ():
-                    self._cancel_delayed(str(task_id))
 
     def _cancel_delayed(self, task_id: str) -> None:
         """Cancels a revoked task's scheduled jobs, which may outlast every worker that has the revocation."""
