@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 #
-# Tests the .NET SDK. The script packs it, checks its formatting, and builds the tests and the example
+# Tests the .NET SDK. The script packs it, checks its formatting, and builds the tests and the examples
 # from the package. It then runs the conformance suite, and the tests against three real nodes.
 
 set -euo pipefail
@@ -23,6 +23,9 @@ for directory in sdk/dotnet examples/dotnet; do
 done
 dotnet_offline build sdk/dotnet/test --artifacts-path "$tmp/artifacts" --output "$tmp/test"
 dotnet_offline build examples/dotnet --artifacts-path "$tmp/artifacts" --output "$tmp/example"
+# With -warnaserror, dotnet_offline would make MSBuild parse this file as a project.
+"$dotnet" build examples/dotnet/Gpu.cs --source "$tmp/feed" --verbosity quiet --disable-build-servers \
+	--property:TreatWarningsAsErrors=true --artifacts-path "$tmp/artifacts" --output "$tmp/example"
 
 if ! "$tmp/conformance" --parallel 6 -- "$dotnet" "$tmp/test/Tests.dll" conformance >"$tmp/cases"; then
 	grep -v -e ^ok -e ^skip "$tmp/cases"
@@ -34,4 +37,4 @@ if grep '^skip' "$tmp/cases" | grep -vE '^skip +(calls|children|steps|twin|hello
 fi
 echo "$(grep -c '^ok' "$tmp/cases") agent protocol conformance cases passed after ${SECONDS}s"
 
-timeout -k 10 300 "$dotnet" "$tmp/test/Tests.dll" cluster "$tmp/cluster" "$tmp/example/Reports.dll"
+timeout -k 10 300 "$dotnet" "$tmp/test/Tests.dll" cluster "$tmp/cluster" "$tmp/example"

@@ -15,6 +15,7 @@ sdk/python/pyproject.toml version = "$version"
 sdk/python/pyproject.toml "orrery-io-bin==$version"
 sdk/node/package.json "version": "$version"
 sdk/dotnet/src/OrreryIO.Sdk.csproj <Version>$version</Version>
+examples/dotnet/Gpu.cs OrreryIO.Sdk@$version
 examples/dotnet/Reports.csproj Version="$version"
 deploy/helm/orrery/Chart.yaml version: $version
 deploy/helm/orrery/Chart.yaml appVersion: $version

@@ -2,7 +2,7 @@ using System.Diagnostics;
 using System.Runtime.CompilerServices;
 
 /// <summary>Tests against real nodes. Every request and connection uses TLS with a CA file, and a token file.</summary>
-sealed class ClusterTests(Cluster cluster, string example)
+sealed class ClusterTests(Cluster cluster, string examples)
 {
     readonly OrreryClient client = NewClient(options => options.EnqueueTimeout = TimeSpan.FromSeconds(30));
 
@@ -19,7 +19,7 @@ sealed class ClusterTests(Cluster cluster, string example)
             OnlyWebHostOutlivesItsAgent,
             HandlerThatIgnoresItsTokenIsLogged,
             ClientRunsWorkflow, ClientSendsAnyRequest, CallIsNotRepeated,
-            JobIsPlacedInGroup, UngrantedClaimsNameAFix,
+            JobIsPlacedInGroup, GpuExampleRuns, UngrantedClaimsNameAFix,
             NoOptionIsIgnored,
             HandlerRunsWithSubstitutes,
             BlockingHandlersSurviveLeaderKill,
@@ -47,9 +47,24 @@ sealed class ClusterTests(Cluster cluster, string example)
 
     async Task ExampleRuns()
     {
-        cluster.StartDotnet(example);
+        cluster.StartDotnet(Path.Combine(examples, "Reports.dll"));
         await Until(() => cluster.Cli("job", "list", "--type", "report.build", "--state", "completed").Split("report.build").Length >= 3);
         Check(cluster.Cli("schedule", "list", "--json").Contains("report.build"));
+    }
+
+    async Task GpuExampleRuns()
+    {
+        var example = Path.Combine(examples, "Gpu.dll");
+        foreach (var (id, load) in new[] { ("render-1", "0.9"), ("render-2", "0.2"), ("render-3", "0.5") })
+        {
+            cluster.StartDotnet(example, $"--Orrery:AgentId={id}", $"--load={load}");
+            await Until(() => cluster.Cli("agent", "list", "--json").Contains($"\"gpu_load\":{load}"));
+        }
+
+        var submitter = cluster.StartDotnet(example, "--scene=teapot");
+        await submitter.WaitForExitAsync();
+        Check(submitter.ExitCode == 0);
+        Check(cluster.Cli("job", "list", "--type", "scene.render", "--agent", "render-2", "--state", "completed").Contains("scene.render"));
     }
 
     async Task HandlersUseTheHost()

@@ -7,10 +7,10 @@ switch (args)
     case ["worker", .. var settings]:
         Worker.Run(settings);
         break;
-    case ["cluster", var directory, var example]:
+    case ["cluster", var directory, var examples]:
         using (var cluster = new Cluster(directory))
         {
-            Environment.ExitCode = await new ClusterTests(cluster, example).RunAll() ? 0 : 1;
+            Environment.ExitCode = await new ClusterTests(cluster, examples).RunAll() ? 0 : 1;
         }
 
         break;
