@@ -69,6 +69,9 @@ func decodeScheduleWithExtraFields(raw []byte, extra rest.Fields) (*model.Schedu
 	if isObject := len(d.FieldErrors) == 0 || d.FieldErrors[0].Pointer != ""; isObject && !hasTemplate && s.Workflow == "" {
 		d.AddErrorf("missing_field", rest.FieldAt("", "template"), "is required; specify the job that each tick creates, such as {\"type\":\"report\"}")
 	}
+	if hasInput := len(s.Input) > 0 && string(s.Input) != "null"; hasInput && hasTemplate && s.Workflow == "" {
+		d.AddErrorf("invalid_value", rest.FieldAt("", "input"), "applies only to a schedule that starts a workflow; remove it, or set template.payload instead")
+	}
 	model.NormalizeScheduleSpec(s)
 	if err := rest.MergeFieldErrors(&d, inner); err != nil {
 		return nil, err

@@ -40,6 +40,20 @@ func TestScheduleFields(t *testing.T) {
 	}
 }
 
+func TestInputRequiresWorkflow(t *testing.T) {
+	t.Parallel()
+	_, err := DecodeSchedule([]byte(`{"expressions":"@daily","template":{"type":"a"},"input":{}}`))
+	if problem, ok := rest.ProblemFromError(err); !ok || len(problem.Errors) != 1 || problem.Errors[0].Pointer != "/input" {
+		t.Errorf("got %v, want an error about input", err)
+	}
+
+	for _, fields := range []string{`"workflow":"w","input":{}`, `"template":{"type":"a"},"input":null`} {
+		if _, err := DecodeSchedule([]byte(`{"expressions":"@daily",` + fields + `}`)); err != nil {
+			t.Errorf("%s: %v", fields, err)
+		}
+	}
+}
+
 func FuzzDecodeSchedule(f *testing.F) {
 	for _, s := range []string{
 		nightlyScheduleSeed, everyHourSeed, `{}`, `[]`, `{"expressions":["H H L * ?","@every 90s"],"exclude":["12-24..12-26","SAT,SUN"],"catch_up":"all","template":{"type":"a"}}`,

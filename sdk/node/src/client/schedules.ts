@@ -1,4 +1,4 @@
-import { checkOptions, givenOptions, warnAboutOptions } from "../check-options.js";
+import { checkOptions } from "../check-options.js";
 import { fieldPath, requestBody } from "../encode.js";
 import { scheduleStatusFields } from "../requests_gen.js";
 import type { Time } from "../scalars.js";
@@ -70,10 +70,6 @@ export class Schedules {
 
 	/** Creates or replaces a schedule. The definition can be a fetched schedule. Sending it unchanged has no effect. */
 	async put(name: string, definition: ScheduleDefinition, options: PutOptions = {}): Promise<Schedule> {
-		if (definition.template) {
-			warnAboutOptions(givenOptions(definition, ["input"]), "on a schedule of jobs; set template.payload instead");
-		}
-
 		return this.#api.upsert("PUT", path(name), options, {
 			body: requestBody("ScheduleDefinition", withoutStatus(definition)),
 		});
