@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -89,11 +90,26 @@ func (a *app) newClientWithToken(token string) (*client.Client, error) {
 }
 
 func newClientFromConfig(cfg client.Config) (*client.Client, error) {
-	c, err := client.New(cfg)
+	c, err := client.New(withoutUnusedTrust(cfg))
 	if err != nil {
 		return nil, exit.Usagef("%s", err)
 	}
 	return c, nil
+}
+
+// withoutUnusedTrust removes the TLS settings that the client would warn about if no address uses HTTPS.
+// They often come from environment variables that are meant for another cluster.
+func withoutUnusedTrust(cfg client.Config) client.Config {
+	isHTTPS := func(addr string) bool { return strings.Contains(strings.ToLower(addr), "https://") }
+	if isHTTPS(cfg.Addr) || slices.ContainsFunc(cfg.Addrs, isHTTPS) {
+		return cfg
+	}
+
+	cfg.CAFile = ""
+	if pinsProtectToken := cfg.Token != "" && !cfg.Insecure; !pinsProtectToken {
+		cfg.Pins = nil
+	}
+	return cfg
 }
 
 // loadClientConfig returns the settings from the global flags and the environment.

@@ -135,6 +135,7 @@ func (a *app) runBench(ctx context.Context, cfg bench.Config) error {
 	if err != nil {
 		return err
 	}
+	cfg.Client = withoutUnusedTrust(cfg.Client)
 	if !a.out.JSONMode {
 		cfg.OnStatus = func(line string) { a.out.StderrPrintf("%s\n", line) }
 	}

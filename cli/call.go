@@ -59,6 +59,23 @@ func (f *callFlags) callOptions() client.CallOptions {
 	return opts
 }
 
+// validate rejects the same options as the client, with errors that name the flags.
+func (f *callFlags) validate() error {
+	opts := f.callOptions()
+	choosesAgents := opts.Placement != "" || opts.Target != "" && opts.Target != "all"
+	awaitsReplies := opts.MaxReplies != 0 || len(opts.Sentinel) > 0 || opts.IdleTimeout != 0
+	switch {
+	case opts.Timeout < 0, opts.IdleTimeout < 0, opts.MaxReplies < 0:
+		return exit.Usagef("--timeout, --idle-timeout and --max-replies must not be negative")
+	case opts.Agent != "" && choosesAgents:
+		return exit.Usagef("--on %s names one agent, so it cannot be combined with --target or --placement", opts.Agent).
+			WithHint("remove them, or use --selector instead of --on")
+	case opts.FireAndForget && awaitsReplies:
+		return exit.Usagef("--fire-and-forget waits for no replies; remove --max-replies, --sentinel and --idle-timeout")
+	}
+	return nil
+}
+
 // targetsMultipleAgents reports whether the call may go to more than one agent.
 func targetsMultipleAgents(opts client.CallOptions) bool {
 	return opts.Agent == "" && !slices.Contains([]string{"", "1", "one"}, opts.Target)
@@ -99,6 +116,10 @@ Matching agents that are offline are listed by name, and the exit code is then 1
 
 // callWithInput opens the --input source, if any, and makes the call.
 func (a *app) callWithInput(ctx context.Context, typ string, payload any, f *callFlags) error {
+	if err := f.validate(); err != nil {
+		return err
+	}
+
 	opts := f.callOptions()
 	switch f.inputPath {
 	case "", os.DevNull:

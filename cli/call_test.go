@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 func TestExecNamesOfflineAgents(t *testing.T) {
@@ -115,5 +117,40 @@ func TestCallKeepsLinesWhole(t *testing.T) {
 		if _, out, _ := f.runCLI("call", "exec", "--target", target); out != want {
 			t.Errorf("--target %s: got %q, want %q", target, out, want)
 		}
+	}
+}
+
+func TestConflictingCallFlagsAreNamed(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	for command, flag := range map[string]string{
+		"call echo --on a --target 3":                   "--target",
+		"call echo --on a --placement pack":             "--placement",
+		"call echo --fire-and-forget --idle-timeout 1s": "--idle-timeout",
+		"call echo --timeout -1s":                       "--timeout",
+		"exec --on a --target 3 -- true":                "--target",
+	} {
+		code, _, errs := f.runCLI(strings.Fields(command)...)
+		if code != 2 || !strings.Contains(errs, flag) {
+			t.Errorf("%s: got exit code %d and %q, want a usage error about %s", command, code, errs, flag)
+		}
+	}
+}
+
+func TestTrustSettingsAreKeptOnlyForHTTPS(t *testing.T) {
+	t.Parallel()
+	for addr, want := range map[string]bool{"http://a": false, "https://a": true} {
+		cfg := withoutUnusedTrust(client.Config{Addrs: []string{addr}, CAFile: "ca.pem", Pins: []string{"pin"}})
+		if (cfg.CAFile != "") != want || (cfg.Pins != nil) != want {
+			t.Errorf("%s: got the CA file %q and the pins %q", addr, cfg.CAFile, cfg.Pins)
+		}
+	}
+}
+
+func TestUnusedRetryFlagIsRejected(t *testing.T) {
+	t.Parallel()
+	code, _, errs := newFixture(t).runCLI("job", "submit", "echo", "--retry-backoff", "fixed", "--retry-max", "1m")
+	if code != 2 || !strings.Contains(errs, "--retry-max has no effect") {
+		t.Errorf("got exit code %d and %q, want a usage error about --retry-max", code, errs)
 	}
 }

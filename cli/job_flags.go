@@ -137,6 +137,28 @@ func registerRetryFlags(cmd *cobra.Command, r *api.RetryPolicy) {
 	flags.Var(flagtypes.Durations(&r.Delays), "retry-delays", "with --retry-backoff list, comma-separated `durations` to wait before each retry")
 	flags.BoolVar(&r.NoJitter, "retry-no-jitter", false, "do not vary the delay between attempts randomly")
 	flagtypes.CompleteChoices(cmd, "retry-backoff", "exponential", "linear", "fixed", "list")
+
+	next := cmd.PreRunE
+	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
+		if err := rejectUnusedRetryFlags(cmd, r.Backoff); err != nil || next == nil {
+			return err
+		}
+		return next(cmd, args)
+	}
+}
+
+func rejectUnusedRetryFlags(cmd *cobra.Command, backoff job.Backoff) error {
+	unused := map[job.Backoff][]string{
+		job.BackoffLinear: {"retry-multiplier"},
+		job.BackoffFixed:  {"retry-multiplier", "retry-max"},
+		job.BackoffList:   {"retry-multiplier", "retry-max", "retry-initial"},
+	}
+	for _, name := range unused[backoff] {
+		if cmd.Flags().Changed(name) {
+			return exit.Usagef("--%s has no effect with --retry-backoff %s; remove it", name, backoff)
+		}
+	}
+	return nil
 }
 
 // backoffFlag sets the strategy of a retry policy.
