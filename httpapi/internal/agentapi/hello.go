@@ -57,7 +57,7 @@ func applyGrant(p access.Principal, g *model.AgentGrant, hello *wire.Hello) *job
 	}
 	hello.Labels = granted
 	hello.Group = g.Group
-	hello.Name = hello.ID
+	hello.Name = hello.ID // selectors match names, so a chosen name would attract another agent's jobs
 	return nil
 }
 

@@ -50,6 +50,8 @@ type Agent struct {
 	trustedCAs       []string // owned by reconnectLoop; the cluster CAs that verified the latest connection
 	// loggedUnusedKeyFile is set after the warning that Config.KeyFile needs a join token.
 	loggedUnusedKeyFile atomic.Bool
+	// hasOwnName is set if Config.Name was given and differs from the ID.
+	hasOwnName bool
 	// outboxLockFileWatcher detects whether the lock file in Config.Outbox has been removed or
 	// replaced.
 	outboxLockFileWatcher atomicfs.FileIdentityChecker
@@ -96,6 +98,7 @@ func New(cfg Config) (*Agent, error) {
 	usesDefaultTrust := cfg.usesDefaultTrust()
 	servesTaskQueues := len(cfg.Queues) == 0
 	generatesID := cfg.ID == ""
+	hasOwnName := cfg.Name != "" && cfg.Name != cfg.ID
 	cfg, err := cfg.validateWithDefaults()
 	if err != nil {
 		return nil, err
@@ -120,6 +123,7 @@ func New(cfg Config) (*Agent, error) {
 	}
 	a.usesDefaultTrust = usesDefaultTrust
 	a.servesTaskQueues = servesTaskQueues
+	a.hasOwnName = hasOwnName
 	a.dial = a.dialWebSocket
 	a.isLeaderless = a.probeLeaderless
 	a.executor = &executor{

@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/shared/jsonvalue"
 	"github.com/orrery-io/orrery/internal/shared/wire"
+	"github.com/orrery-io/orrery/sdk/go/internal/unused"
 	"github.com/orrery-io/orrery/sdk/go/task"
 )
 
@@ -15,6 +16,10 @@ import (
 const maxChildBytes = job.MaxPayloadBytes * 3 / 2
 
 func encodeChild[Out any](c task.Child[Out], traceparent string) ([]byte, error) {
+	if c.Options != nil {
+		unused.CheckRetry(c.Options.Retry)
+	}
+
 	if c.Options == nil {
 		return jsonvalue.Encode(struct {
 			Workflow    string `json:"workflow"`

@@ -86,7 +86,8 @@ type Config struct {
 	Process string
 	// Namespace is the namespace whose jobs the agent executes. It defaults to "default".
 	Namespace string
-	// Name is the agent's display name. It defaults to the host name.
+	// Name is the agent's display name. It defaults to the host name. Without the operator role in the
+	// whole namespace, the name is always the ID.
 	Name string
 	// Group is an optional name for addressing several agents together.
 	Group string

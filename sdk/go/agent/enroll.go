@@ -71,6 +71,9 @@ func (a *Agent) currentCredentials(ctx context.Context) (*credentials, error) {
 			return c, err
 		}
 	}
+	if old == nil && a.hasOwnName {
+		a.log.WarnContext(ctx, "the name is ignored, because an agent with a join token is named after its ID", "name", a.cfg.Name)
+	}
 	a.joinCredentials.Store(c)
 	return c, nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/shared/wire"
 	"github.com/orrery-io/orrery/sdk/go/internal/currentjob"
+	"github.com/orrery-io/orrery/sdk/go/internal/unused"
 )
 
 // These errors explain why a handler's context was cancelled. Test for them with
@@ -193,6 +194,9 @@ func toWireFailure(err error) *wire.Failure {
 		// Round the delay up to at least 1 ms. The cluster treats zero as "not set" and would use
 		// the delay from the job's retry policy.
 		f.RetryAfterMillis = max(1, ceilMillis(r.delay))
+		if f.Permanent {
+			unused.Warn("RetryAfter is ignored, because the error is permanent")
+		}
 	}
 	return f
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/shared/traceparent"
 	"github.com/orrery-io/orrery/internal/shared/wire"
+	"github.com/orrery-io/orrery/sdk/go/internal/unused"
 )
 
 // Job is one attempt of a job, as passed to a handler. It adds the decoded payload to the fields
@@ -189,6 +190,9 @@ func knownLevel(level string) string {
 	switch level {
 	case "debug", "warn", "error", "stdout", "stderr":
 		return level
+	case "", "info":
+	default:
+		unused.Warn("an unknown log level is recorded as info", "fix", "use debug, info, warn, error, stdout or stderr")
 	}
 	return "info"
 }

@@ -11,7 +11,10 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/token"
 	"github.com/orrery-io/orrery/internal/shared/wire"
+	"github.com/orrery-io/orrery/sdk/go/internal/unused"
 	"github.com/orrery-io/orrery/sdk/go/task"
 )
 
@@ -98,4 +101,36 @@ func TestUnusableOptionsAreReported(t *testing.T) {
 	}
 	a.logQueue.Flush()
 	expectEqual(t, "warnings about KeyFile", strings.Count(logs.String(), "KeyFile is ignored"), 1)
+}
+
+func TestNameWithJoinTokenIsLoggedOnce(t *testing.T) {
+	for name, want := range map[string]int{"": 0, "a": 0, "web": 1} {
+		var logs bytes.Buffer
+		joinToken := token.Generate(token.KindJoin) + ".default"
+		a, err := New(Config{ID: "a", Name: name, Token: joinToken, IgnoreEnvironment: true, Log: slog.New(slog.NewTextHandler(&logs, nil))})
+		expectEqual(t, "New", err, nil)
+
+		for range 2 {
+			_, _ = a.currentCredentials(t.Context())
+		}
+		a.logQueue.Flush()
+		expectEqual(t, "warnings about the name "+name, strings.Count(logs.String(), "the name is ignored"), want)
+	}
+}
+
+func TestIgnoredValuesAreLoggedOnce(t *testing.T) {
+	var logs bytes.Buffer
+	defer slog.SetDefault(slog.Default())
+	slog.SetDefault(slog.New(slog.NewTextHandler(&logs, nil)))
+	unused.Reset()
+
+	for range 2 {
+		Retry(api.RetryPolicy{Multiplier: 3, Max: time.Hour})
+		Retry(api.RetryPolicy{Backoff: job.BackoffFixed, Initial: time.Second, Multiplier: 3, Max: time.Hour})
+		knownLevel("warning")
+		toWireFailure(Permanent(RetryAfter(context.Canceled, time.Second)))
+	}
+	for _, want := range []string{"a retry policy", `backoff=fixed fields="Multiplier, Max"`, "unknown log level", "RetryAfter is ignored"} {
+		expectEqual(t, "warnings with "+want, strings.Count(logs.String(), want), 1)
+	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/shared/jsonvalue"
+	"github.com/orrery-io/orrery/sdk/go/internal/unused"
 )
 
 // Step runs fn as a durable step of a job. It calls fn, waits for the cluster to record the outcome
@@ -116,6 +117,8 @@ func MaxAttempts(n int) RetryOption {
 
 // Retry replaces the job's retry policy for a step.
 func Retry(policy api.RetryPolicy) RetryOption {
+	unused.CheckRetry(policy)
+
 	// A submission's encoder writes durations in the API's format.
 	text, err := api.Submission{Retry: policy}.MarshalJSON()
 	encoded := struct{ Retry job.JSON }{job.JSON("{}")}

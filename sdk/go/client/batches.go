@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/internal/unused"
 )
 
 // Attempt identifies one attempt of a job by the job's ID and the attempt's fencing token. In a
@@ -26,6 +27,12 @@ func batchPath(id job.ID) string { return "/v1/batches/" + id.String() }
 // Attempt. The attempt matters when the new batch has a closed parent batch: only a running job
 // that belongs to the parent may add a child to it.
 func (s *BatchesService) Create(ctx context.Context, d api.BatchDefinition, from Attempt) (*api.CreatedBatch, error) {
+	for _, callback := range []*api.ScheduleTemplate{d.OnSuccess, d.OnFailure, d.OnComplete} {
+		if callback != nil {
+			unused.CheckRetry(callback.Retry)
+		}
+	}
+
 	r := enqueue("/v1/batches", d).with(params{"from_job": from.Job, "fence": uint64(from.Fence)})
 	return fetch[api.CreatedBatch](ctx, s.client, r)
 }

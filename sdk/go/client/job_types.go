@@ -9,6 +9,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/internal/unused"
 )
 
 func jobTypePath(name string) string { return "/v1/types/" + url.PathEscape(name) }
@@ -48,6 +49,9 @@ func (s *TypesService) Get(ctx context.Context, name string) (*api.JobType, erro
 
 // Put creates or replaces the definition of a job type. A paused type remains paused.
 func (s *TypesService) Put(ctx context.Context, name string, d api.JobTypeDefinition, when Precondition) (*api.JobType, error) {
+	if d.Defaults != nil {
+		unused.CheckRetry(d.Defaults.Retry)
+	}
 	return s.PutBody(ctx, name, d, when)
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/internal/unused"
 )
 
 func schedulePath(name string) string { return "/v1/schedules/" + url.PathEscape(name) }
@@ -93,6 +94,7 @@ const CodePreconditionFailed = "precondition_failed"
 // history, and a paused schedule remains paused. If the new definition changes when the schedule
 // fires, the change applies only from now on.
 func (s *SchedulesService) Put(ctx context.Context, name string, d api.ScheduleDefinition, when Precondition) (*api.Schedule, error) {
+	unused.CheckRetry(d.Template.Retry)
 	return s.PutBody(ctx, name, d, when)
 }
 

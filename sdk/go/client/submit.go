@@ -16,6 +16,7 @@ import (
 	"github.com/orrery-io/orrery/internal/shared/jsonscan"
 	"github.com/orrery-io/orrery/internal/shared/jsonvalue"
 	"github.com/orrery-io/orrery/sdk/go/internal/currentjob"
+	"github.com/orrery-io/orrery/sdk/go/internal/unused"
 )
 
 // maxPollWait is the initial duration of a long poll. It is short, so that the client soon notices
@@ -235,6 +236,7 @@ func (c *Client) submitBatch(ctx context.Context, n int, r request) (*api.BatchR
 }
 
 func encodeSubmission(s *api.Submission) (encodedBody, error) {
+	unused.CheckRetry(s.Retry)
 	body, err := jsonvalue.EncodeSubmission(s)
 	if err != nil {
 		return nil, fmt.Errorf("encode the request: %w", err)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/internal/unused"
 )
 
 // Source returns the definition as indented JSON, for use with [WorkflowsService.Put] or
@@ -122,6 +123,7 @@ func definitionValue(v reflect.Value) (any, error) {
 // submissionFields returns the fields of a submission as they appear in a step, where "type" is
 // named "job" and "payload" is named "with".
 func submissionFields(s *api.Submission) (map[string]any, error) {
+	unused.CheckRetry(s.Retry)
 	raw, err := encodeJSON(s)
 	if err != nil {
 		return nil, err

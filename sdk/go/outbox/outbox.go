@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/internal/shared/jsonvalue"
+	"github.com/orrery-io/orrery/sdk/go/internal/unused"
 )
 
 // DefaultTable is the table that [Enqueue] writes to.
@@ -30,6 +31,7 @@ func Enqueue[Result any](ctx context.Context, exec Exec[Result], s api.Submissio
 
 // EnqueueTo is like [Enqueue] but writes to the given table. See [QuoteTable] for valid names.
 func EnqueueTo[Result any](ctx context.Context, exec Exec[Result], table string, s api.Submission) error {
+	unused.CheckRetry(s.Retry)
 	quoted, err := QuoteTable(table)
 	if err != nil {
 		return err

@@ -10,13 +10,14 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/orrery-io/orrery/sdk/go/internal/unused"
 )
 
 func TestUnusedOptionsAreLoggedOnce(t *testing.T) {
 	var logs bytes.Buffer
 	log.SetOutput(&logs)
 	defer log.SetOutput(os.Stderr)
-	loggedWarnings.Clear()
+	unused.Reset()
 
 	type definition = Definition[int, any]
 	ctx, cancel := context.WithCancel(t.Context())

@@ -1,0 +1,2 @@
+// Package unused warns about options that have no effect.
+package unused
