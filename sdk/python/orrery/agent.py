@@ -197,6 +197,8 @@ class Agent:
                 raise ValueError(f"worker_{option}_timeout must be a positive number of seconds, not {seconds!r}")
         if isinstance(queues, str):
             raise ValueError(f"queues must be a list of names, not a string; use queues={queues.split(',')!r}")
+        if not (queues := list(queues)):
+            raise ValueError("queues is empty; list at least one queue, or omit the option")
         self._capabilities: list[dict[str, Any]] = []
         hello: dict[str, Any] = {
             "protocol": 1,
@@ -206,7 +208,7 @@ class Agent:
             "name": name or host,
             "group": group,
             "labels": dict(labels or {}),
-            "queues": list(queues),
+            "queues": queues,
             "slots": slots,
             "version": version,
             "capabilities": self._capabilities,
@@ -225,6 +227,7 @@ class Agent:
         )
         self._isolate, self._capture_logging, self._max_worker_memory = isolate, capture_logging, max_worker_memory
         self._key_file, self._token = key_file, connect.token
+        self._has_own_name = bool(name) and name != self.id
         self._functions: dict[str, Callable[..., Any]] = {}
         self._middleware: list[Callable[..., Any]] = []
         self._start_hooks: list[Callable[..., Any]] = []
@@ -557,6 +560,8 @@ class Agent:
         with contextlib.suppress(OSError, ValueError):  # the connection reports an unusable token file
             if self._key_file and not self._token.get().startswith(JOIN_PREFIX):
                 _ignored.warn(["key_file"], "because the agent's token is not a join token")
+            if self._has_own_name and self._token.get().startswith(JOIN_PREFIX):
+                _ignored.warn(["name"], "because an agent with a join token is named after its ID")
 
     def _raise_runtime_error(self) -> None:
         try:

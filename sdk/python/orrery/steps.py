@@ -10,6 +10,7 @@ from typing import Any, Generic, TypeVar
 
 from typing_extensions import NamedTuple
 
+from . import _ignored
 from ._agent.result import seconds_to_ms
 from ._submission_gen import Duration, RetryPolicy
 from .outcomes import Failure
@@ -53,6 +54,7 @@ class Step:
         known = RetryPolicy.__annotations__.keys()
         if unknown := (self.retry or {}).keys() - known:
             raise ValueError(f"retry has the unknown key {min(unknown)!r}; the keys are {', '.join(known)}")
+        _ignored.check_retry(self.retry)
 
 
 class Winner(NamedTuple, Generic[K, T]):

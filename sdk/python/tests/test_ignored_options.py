@@ -13,6 +13,7 @@ import pytest
 
 import orrery
 from orrery import _ignored
+from orrery._client.values import to_json_value
 from orrery._tasks import command
 from orrery.testing import JobRecorder, run_handler
 
@@ -74,6 +75,11 @@ def call(handler: Callable[[orrery.BlockingJob], object]) -> None:
         (lambda: call(lambda job: job.allow_cleanup()), "allow_cleanup"),
         (lambda: call(lambda job: job.log("text", "warning")), "level='warning'"),
         (lambda: orrery.Failure("no", permanent=True, retry_after=1), "retry_after"),
+        (lambda: serve(name="web", token="orr_join_secret.default"), "name"),
+        (lambda: new_task(retry={"backoff": "linear", "max": "1m", "multiplier": 3}), "multiplier"),
+        (lambda: orrery.Step("s", retry={"backoff": "fixed", "initial": "1s", "max": "1m"}), "max"),
+        (lambda: orrery.Submission("t", retry={"backoff": "list", "initial": "1s"}).body(), "initial"),
+        (lambda: to_json_value({"template": {"retry": {"backoff": "fixed", "max": "1m"}}}), "max"),
     ],
 )
 def test_option_causes_one_warning(use: Callable[[], object], names: str, warnings: Warnings) -> None:
@@ -121,6 +127,8 @@ def test_earlier_copy_of_a_task_gets_its_failure_handler() -> None:
         (lambda: new_task(on_failure="report").on_failure(lambda: None), "already has the failure handler report"),
         (lambda: orrery.Step("s", retry=orrery.Submission("t", {"intial": "1s"}).payload), "unknown key 'intial'"),
         (lambda: orrery.App().schedule("s", "@daily", new_task(), template={}), "takes no template"),
+        (lambda: orrery.Agent(queues=[]), "queues is empty"),
+        (lambda: orrery.App(agent_options={"queues": []}), "queues is empty"),
         (lambda: orrery.Client(UNREACHABLE).invoke("t", agent="a", selector="gpu"), "remove selector"),
         (lambda: run_worker(orrery.App(), "--apply-schedules=a", "--slots=1", "--reload"), "remove --slots, --reload"),
     ],

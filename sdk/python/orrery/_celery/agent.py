@@ -73,7 +73,7 @@ class _Relay:
         agent = Agent(
             **config.arguments,
             name=config.name,
-            queues=config.queues,
+            queues=config.queues or ["default"],  # without queues, it has no task types
             slots=config.slots,
             drain_timeout=_DRAIN_TIMEOUT,
             stop_grace=_DRAIN_TIMEOUT,  # Celery stops its own tasks

@@ -8,6 +8,7 @@ from typing import Any, Generic
 
 from typing_extensions import TypeVar
 
+from .. import _ignored
 from .._submission_gen import DURATION_FIELDS, SubmissionOptions
 from .provisional import PROVISIONAL_ID
 from .values import format_duration, json_object, payload_fields, to_json_value
@@ -43,6 +44,7 @@ class Submission(SubmissionOptions, Generic[R]):
 
     def body(self) -> dict[str, Any]:
         """Returns the submission as a JSON-compatible request body."""
+        _ignored.check_retry(self.retry)
         body: dict[str, Any] = {}
         for name, value in vars(self).items():
             if value is None or (name == "unique" and value is False):  # the API rejects "unique": false

@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from datetime import datetime, timedelta, timezone
 from typing import Any
 
+from .. import _ignored
 from .._submission_gen import Duration, JobFilter
 
 # The fields of a request that hold a user's value, which must arrive unchanged.
@@ -43,6 +44,7 @@ def to_json_value(value: Any) -> Any:
     if isinstance(value, datetime):
         return format_timestamp(value)
     if isinstance(value, Mapping):
+        _ignored.check_retry(value.get("retry"))  # in a schedule's template or a batch's callback
         return {name: item if name in _USER_FIELDS else to_json_value(item) for name, item in value.items()}
     if isinstance(value, (list, tuple)):
         return [to_json_value(item) for item in value]

@@ -106,6 +106,8 @@ class App:
         self._agent_options = dict(agent_options or {})
         if isinstance(queues := self._agent_options.get("queues"), str):
             raise ValueError(f"queues must be a list of names, not a string; use {{'queues': {queues.split(',')!r}}}")
+        if queues is not None and not queues:
+            raise ValueError("queues is empty; list at least one queue, or omit the option")
         self._agent_hooks: list[Callable[[Agent], object]] = []
         self._tasks: dict[str, Task[..., Any]] = {}
         self._other_queues: set[str] = set()  # used by schedules or a framework

@@ -299,4 +299,5 @@ def check_options(options: JobOptions) -> JobOptions:
         raise TypeError("on_failure takes a job type, not a task or function; use handler.name, or @task.on_failure")
     if options.get("collect"):
         raise TypeError("tasks do not support collect, which merges payloads into a list; use @agent.handler instead")
+    _ignored.check_retry(options.get("retry"))
     return options
