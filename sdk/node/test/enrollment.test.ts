@@ -38,6 +38,7 @@ it("enrolls with a join token over pinned TLS", { timeout: 120_000 }, async (t) 
 		new Agent({
 			addrs: addr,
 			id: "w",
+			name: "web",
 			token,
 			keyFile,
 			logger: { info: () => undefined, warn: (text) => void (log += text) },
@@ -60,6 +61,7 @@ it("enrolls with a join token over pinned TLS", { timeout: 120_000 }, async (t) 
 	await serve(token, "waiting for approval", "agent enrollment approve w", "job submit work --wait");
 	assert.match(await cli("agent show w --json"), /"trusted_cas":\s*\[\s*"\w{8}"\s*\]/);
 	assert.equal(statSync(keyFile).mode & 0o777, 0o600);
+	assert.match(log, /"name" has no effect/);
 	await serve(token, "", "job submit work --wait"); // the join token is used up
 	await cli("agent enrollment revoke w");
 	await assert.rejects(newAgent(token).run({ handleSignals: false }), { code: "enrollment_revoked" });

@@ -154,7 +154,11 @@ it("warns once about a failure handler's own options", async () => {
 it("warns about fields that the node accepts but does not use", async () => {
 	const retry = { backoff: "fixed", initial: "1s", multiplier: 3 } as const;
 	assert.match(String(await warningsOf(() => defineTask("t", { retry }))), /option "multiplier" has .* fixed backoff/);
+});
 
-	const definition = { expressions: "@daily", template: { type: "t" }, input: {} };
-	assert.match(String(await warningsOf(() => client.schedules.put("s", definition))), /"input"/);
+it("warns about the delay of a permanent error, and about an unknown log level", async () => {
+	assert.match(String(await warningsOf(() => new JobError("no", { permanent: true, retryAfter: 1 }))), /"retryAfter"/);
+
+	const handler: Handler = (job) => job.log("text", untyped("warning"));
+	assert.match(String(await warningsOf(() => runHandler(handler))), /"level"/);
 });

@@ -125,6 +125,8 @@ export interface Settings extends Omit<AgentOptions, "token" | "gauges" | "hooks
 	addrs: readonly string[];
 	id: string;
 	generatedID: boolean;
+	/** Whether a name was given that differs from the ID. */
+	hasOwnName: boolean;
 	name: string;
 	queues: readonly string[];
 	slots: number;
@@ -164,6 +166,7 @@ export function resolveOptions(o: AgentOptions): Settings {
 		addrs: normalizeAddresses(o.addrs),
 		id: o.id ?? `${host}-${randomBytes(5).toString("hex")}`,
 		generatedID: o.id === undefined,
+		hasOwnName: o.name !== undefined && o.name !== o.id,
 		name: o.name ?? host,
 		queues: o.queues ?? ["default"],
 		slots: o.slots ?? availableParallelism(),

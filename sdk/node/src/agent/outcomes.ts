@@ -1,6 +1,6 @@
 import { inspect, types } from "node:util";
 
-import { checkOptions } from "../check-options.js";
+import { checkOptions, givenOptions, warnAboutOptions } from "../check-options.js";
 import { isDuration, toMilliseconds } from "../encode.js";
 import { shareIdentity } from "../identity.js";
 import { catchRejection, toText } from "../promises.js";
@@ -41,6 +41,11 @@ export class JobError extends Error {
 		super(toText(message ?? ""), options.cause === undefined ? undefined : { cause: options.cause });
 		checkOptions(options, ["kind", "permanent", "retryAfter", "exitCode", "httpStatus", "cause"]);
 		checkDelay("retryAfter", options.retryAfter);
+		if (options.permanent) {
+			// An exception would replace this error with one that is retried.
+			warnAboutOptions(givenOptions(options, ["retryAfter"]), "on a permanent error, which is never retried");
+		}
+
 		this.kind = options.kind ?? "error";
 		this.permanent = options.permanent ?? false;
 		this.retryAfter = options.retryAfter;

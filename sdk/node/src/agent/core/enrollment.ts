@@ -31,6 +31,7 @@ export class Enrollment {
 	/** The fingerprint of the CA in `tls`. */
 	#fingerprint = "";
 	#warnedAboutKeyFile = false;
+	#warnedAboutName = false;
 
 	constructor(
 		private readonly settings: Settings,
@@ -67,6 +68,11 @@ export class Enrollment {
 			}
 			return { token, namespace: s.namespace };
 		}
+		if (s.hasOwnName && !this.#warnedAboutName) {
+			this.#warnedAboutName = true;
+			this.logger.warn(noEffect(["name"], "with a join token, because the agent is named after its ID"));
+		}
+
 		const [, namespace = "", fingerprint = ""] = token.split(".");
 		if (s.namespace && s.namespace !== namespace) {
 			throw new RejectedError(

@@ -1,5 +1,6 @@
 import type { Writable } from "node:stream";
 
+import { warnAboutOptions } from "../../check-options.js";
 import type { Child, ChildTarget } from "../../child.js";
 import type { StoredResult } from "../../client/job-handle.js";
 import type { PayloadArguments, Serialized } from "../../payload.js";
@@ -40,7 +41,13 @@ export type Level = "debug" | "info" | "warn" | "error" | "stdout" | "stderr";
 const levels: readonly Level[] = ["debug", "info", "warn", "error", "stdout", "stderr"];
 
 /** Returns `level` if the protocol defines it, and "info" otherwise. */
-const knownLevel = (level: Level): Level => (levels.includes(level) ? level : "info");
+function knownLevel(level: Level): Level {
+	if (levels.includes(level)) {
+		return level;
+	}
+	warnAboutOptions(["level"], `unless it is one of ${levels.join(", ")}`);
+	return "info";
+}
 
 /** Connects a job to the agent that runs it. */
 export interface HandlerSink {
