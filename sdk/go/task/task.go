@@ -35,6 +35,9 @@ func (d Definition[In, Out]) WithFailureHandler(handler Definition[In, any]) Def
 	if handler.Queue == cmp.Or(d.Queue, job.DefaultQueue) {
 		handler.Queue = "" // the handler's job inherits this queue
 	}
+	if handler.Priority != nil && d.Priority != nil && *handler.Priority == *d.Priority {
+		handler.Priority = nil // also inherited
+	}
 	handler.warnAboutOptions("a failure handler's own options do not apply when it handles a failure", nil,
 		"set them as its type's defaults with `orrery type apply`")
 
