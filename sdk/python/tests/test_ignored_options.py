@@ -113,6 +113,33 @@ def test_options_of_a_failure_handler_cause_one_warning(warnings: Warnings) -> N
     assert warning.startswith("ignoring queue, max_attempts of handler ") and "orrery type apply" in warning
 
 
+def test_options_that_a_failure_handler_inherits_cause_no_warning(warnings: Warnings) -> None:
+    app = orrery.App()
+    new_task(app, "first").on_failure(new_task(app, "default", queue="default"))
+    new_task(app, "second", queue="q", priority=3).on_failure(new_task(app, "same", queue="q", priority=3))
+    new_task(app, "third", queue="q", priority=3).on_failure(new_task(app, "other", queue="q", priority=4))
+
+    [warning] = warnings()
+    assert warning.startswith("ignoring priority of other ")
+
+
+def test_handler_of_a_failure_handler_causes_one_warning(warnings: Warnings) -> None:
+    app = orrery.App()
+    handler = new_task(app, "first").on_failure(new_task(app, "handler"))
+    handler.on_failure(new_task(app, "nested"))
+    assert len(warnings()) == 1
+
+    new_task(app, "second").on_failure(handler)
+    [warning] = warnings()
+    assert warning.startswith("ignoring on_failure of handler ")
+
+
+def test_schedule_rejects_a_job_option() -> None:
+    app = orrery.App()
+    with pytest.raises(TypeError, match=r"task\.options\(queue=\.\.\.\)"):
+        app.schedule("w", "@daily", new_task(app), queue="z")
+
+
 def test_earlier_copy_of_a_task_gets_its_failure_handler() -> None:
     task = new_task()
     urgent, unhandled = task.options(priority=9), task.options(on_failure=None)

@@ -13,7 +13,7 @@ from .. import _text
 from .._agent.worker.handlers import is_async
 from .._client.config import parse_timeout
 from .._client.values import format_duration, to_json_value
-from .._submission_gen import Duration, JobOptions
+from .._submission_gen import Duration, JobOptions, ScheduleDefinition
 from ..agent import Agent, check_version
 from ..client import AsyncClient, Client
 from ..records import JobRecord, Submission
@@ -221,7 +221,7 @@ class App:
             **fields: Other fields of ScheduleDefinition, such as timezone and overlap.
 
         Raises:
-            TypeError: `task` is not a task, `expressions` or `args` has another type, or a template is set.
+            TypeError: `task` is not a task, `expressions` or `args` has another type, or a template or job option is set.
             ValueError: The name is already declared.
         """
         if not isinstance(task, Task):
@@ -232,6 +232,9 @@ class App:
             raise TypeError(f"schedule {name} needs a tuple, list or dict of arguments; write [{args!r}]")
         if "template" in fields:
             raise TypeError(f"schedule {name} takes no template; to set job options, pass task.options(...)")
+        for option in fields:
+            if option in JobOptions.__annotations__ and option not in ScheduleDefinition.__annotations__:
+                raise TypeError(f"schedule {name} takes no job options; pass task.options({option}=...) as its task")
         positional = () if isinstance(args, Mapping) else tuple(args)
         keywords = dict(args if isinstance(args, Mapping) else {}, **(kwargs or {}))
         definition = {**to_json_value(fields), "name": name, "expressions": _schedule_expressions(expressions)}

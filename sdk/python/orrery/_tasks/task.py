@@ -47,6 +47,7 @@ class Task(Generic[P, R]):
         self._app_tasks: Mapping[str, Task[..., Any]] = {}
         self._register: Callable[[Callable[..., Any]], Task[..., Any]] | None = None  # adds a task to the app
         self._failure_handler: Task[..., Any] | None = None  # set by on_failure(), not by the option
+        self._handles_failures = False  # whether on_failure() has attached this task to another
 
     def __repr__(self) -> str:
         return f"<Task {self.name}>"
@@ -102,13 +103,21 @@ class Task(Generic[P, R]):
             )
 
         handler = self._failure_handler = function if isinstance(function, Task) else self._register(function)
-        _ignored.warn(
-            handler._own_options(),
-            f"of {handler.name} when it handles a failure; "
-            f"set the defaults of the job type {handler.name} with `orrery type apply`",
-        )
+        handler._original._handles_failures = True
+        inherited = {"queue": self._options.get("queue") or "default", "priority": self._options.get("priority")}
+        handler._warn_as_handler(name for name, value in handler._own_options().items() if value != inherited.get(name))
+        if self._handles_failures:
+            self._warn_as_handler(["on_failure"])
+
         self._options["on_failure"] = handler.name
         return cast("Task[P, Any]", handler)
+
+    def _warn_as_handler(self, options: Iterable[str]) -> None:
+        _ignored.warn(
+            options,
+            f"of {self.name} when it handles a failure; "
+            f"set the defaults of the job type {self.name} with `orrery type apply`",
+        )
 
     def _own_options(self) -> dict[str, Any]:
         """Returns the task's options, without the app's defaults."""
