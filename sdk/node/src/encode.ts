@@ -85,6 +85,9 @@ function encode(value: unknown, kind: string): string | undefined {
 			throw unknownOption(name, Object.keys(kinds));
 		}
 		checkFinite(name, field);
+		if (name === "onFailure" && kinds[name] === "json") {
+			checkIsJobType(field);
+		}
 		const json = encode(field, kinds[name]!);
 		if (json !== undefined) {
 			fields.push(`"${snakeCase(name)}":${json}`);
@@ -120,6 +123,14 @@ export function checkIsData(value: unknown, kind: string): void {
 	}
 	if ("submission" in Object(value)) {
 		throw new TypeError(`expected a ${kind}, but got a task: pass "await task.submission(payload)"`);
+	}
+}
+
+function checkIsJobType(onFailure: unknown): void {
+	if (typeof onFailure === "function" || "submission" in Object(onFailure)) {
+		throw new TypeError(
+			"onFailure takes a job type here, not a task or function; use handler.type, or pass the handler's task to defineTask",
+		);
 	}
 }
 

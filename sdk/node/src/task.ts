@@ -67,8 +67,8 @@ export function defineTask(type: string, options: TaskOptions<never> & { schema?
 	return createTask(type, options, {});
 }
 
-/** The names of the job options that each task declares itself, without its app's defaults. */
-const ownOptions = new WeakMap<object, string[]>();
+/** The job options that each task declares itself, without its app's defaults. */
+const ownOptions = new WeakMap<object, [name: string, value: unknown][]>();
 
 /** Implements `defineTask` and `App.task`. */
 export function createTask(type: string, options: TaskOptions<never>, appDefaults: TaskDefaults): Task {
@@ -85,8 +85,10 @@ export function createTask(type: string, options: TaskOptions<never>, appDefault
 	}
 	requestBody("Submission", defaults); // reports an invalid option at its declaration
 	if (typeof onFailure === "object" && onFailure) {
+		const inherited: Record<string, unknown> = { queue: defaults.queue || "default", priority: defaults.priority };
+		const ignored = ownOptions.get(onFailure)?.filter(([name, value]) => value !== inherited[name]) ?? [];
 		warnAboutOptions(
-			ownOptions.get(onFailure) ?? [],
+			ignored.map(([name]) => name),
 			`when ${onFailure.type} handles a failure; set its job type's defaults with \`orrery type apply\``,
 		);
 	}
@@ -104,8 +106,8 @@ export function createTask(type: string, options: TaskOptions<never>, appDefault
 		},
 		returns: <R>() => task as Task<unknown, R>,
 	};
-	const jobOptions = Object.keys(defaults) as (keyof TaskDefaults)[];
-	ownOptions.set(task, givenOptions(options, jobOptions));
+	const declared = Object.entries(defaults).filter(([name]) => options[name as keyof TaskDefaults] !== undefined);
+	ownOptions.set(task, declared);
 	return task;
 }
 

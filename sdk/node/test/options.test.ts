@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { it } from "node:test";
 import { setImmediate } from "node:timers/promises";
 
-import { Agent, App, Client, defineTask, JobError, Snooze, timer, workflow, type Handler } from "@orrery-io/sdk";
+import { Agent, App, child, Client, defineTask, JobError, Snooze, timer, workflow, type Handler } from "@orrery-io/sdk";
 import { watch } from "@orrery-io/sdk/browser";
 import { runHandler } from "@orrery-io/sdk/testing";
 import { z } from "zod";
@@ -51,6 +51,8 @@ it("rejects an option that would have no effect, and names it", async () => {
 		[/must be an object/, () => client.enqueue(task, 1, untyped(5000))],
 		[/"payload" has no effect/, () => client.enqueue(task, 1, untyped({ payload: 2 }))],
 		[/"type" has no effect/, () => client.enqueueMany(task, [untyped({ payload: 1, type: "other" })])],
+		[/onFailure takes a job type.*handler\.type/, () => client.enqueue(task, 1, { onFailure: untyped(task) })],
+		[/onFailure takes a job type/, () => client.submit({ type: "t", onFailure: untyped(() => {}) })],
 		[/"template"/, () => schedule({ template: { queue: "q" } })],
 		[/"expressions"/, () => schedule({ expressions: "@hourly" })],
 		[/"tz": use "timezone"/, () => schedule({ tz: "UTC" })],
@@ -83,6 +85,12 @@ it("rejects an option that would have no effect, and names it", async () => {
 it("fails a job that passes a child an option that would have no effect", async () => {
 	const cases: [error: RegExp, handler: Handler][] = [
 		[/"payload"/, (job) => job.invoke("a", "echo", 1, { job: untyped({ payload: 2 }) })],
+		[/continueAsNew takes only a payload/, (job) => job.payload === 1 || job.continueAsNew(1, untyped({ queue: "z" }))],
+		[/"queue"/, (job) => job.map("a", [untyped({ ...child("echo", 1), queue: "z" })])],
+		[/"queue"/, (job) => job.race("a", [untyped({ ...child("echo", 1), queue: "z" }), timer(1)])],
+		[/"timeout"/, (job) => job.race("a", [untyped({ signal: "x", timeout: "1s" }), timer(1)])],
+		[/"timer"/, (job) => job.race("a", [{ signal: "x", timer: "1s" }, timer(1)])],
+		[/"key"/, (job) => job.race("a", [untyped({ timer: 1, key: "k" })])],
 		[/"input"/, (job) => job.detach("a", workflow("w"), {}, untyped({ input: {} }))],
 		[/"priority"/, (job) => job.invoke("a", workflow("w"), {}, { job: { priority: 9 } })],
 	];
@@ -161,4 +169,16 @@ it("warns about the delay of a permanent error, and about an unknown log level",
 
 	const handler: Handler = (job) => job.log("text", untyped("warning"));
 	assert.match(String(await warningsOf(() => runHandler(handler))), /"level"/);
+});
+
+it("does not warn about the options that a failure handler inherits", async () => {
+	const options = { queue: "q", priority: 3 };
+	const warnings = await warningsOf(() => {
+		defineTask("first", { onFailure: defineTask("default", { queue: "default" }) });
+		defineTask("second", { ...options, onFailure: defineTask("same", options) });
+		defineTask("third", { ...options, onFailure: defineTask("other", { ...options, priority: 4 }) });
+	});
+
+	assert.equal(warnings.length, 1);
+	assert.match(warnings[0]!, /^the option "priority" has no effect when other /);
 });

@@ -496,8 +496,8 @@ export class RunningJob<Payload = unknown> {
 	 * @typeParam Input - Set it if the task's schema transforms the payload.
 	 * @param payload - A JSON value other than null, or a Uint8Array, of up to 1 MiB. The default is the current payload.
 	 */
-	continueAsNew<Input = Payload>(payload?: NoInfer<Input>): Promise<never> {
-		return this.isCall ? this.#rejectInCall("continue as new") : this.#sink.steps.continueAsNew(payload);
+	continueAsNew<Input = Payload>(payload?: NoInfer<Input>, ...extra: never[]): Promise<never> {
+		return this.isCall ? this.#rejectInCall("continue as new") : this.#sink.steps.continueAsNew(payload, extra);
 	}
 
 	/**

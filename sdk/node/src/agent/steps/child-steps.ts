@@ -201,9 +201,11 @@ function splitBranches(name: string, branches: RaceBranches) {
 		if ("target" in branch) {
 			children.set(key, branch);
 		} else if ("signal" in branch) {
+			checkOptions(branch, ["signal", "~payload"]);
 			checkName("signal name", branch.signal);
 			waits.set(key, { signal: branch.signal });
 		} else if ("timer" in branch) {
+			checkOptions(branch, ["timer"]);
 			waits.set(key, { timeout_ms: Math.max(1, parseDuration(branch.timer)) });
 		} else {
 			throw new TypeError(

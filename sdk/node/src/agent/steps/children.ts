@@ -1,4 +1,4 @@
-import { givenOptions, rejectOptions } from "../../check-options.js";
+import { checkOptions, givenOptions, rejectOptions } from "../../check-options.js";
 import type { Child } from "../../child.js";
 import { submissionBody } from "../../encode.js";
 import { setImmediate } from "../../real-time.js";
@@ -41,10 +41,8 @@ export async function encodeChildren(
 	return { bodies, inputs };
 }
 
-async function encodeChild(
-	{ target, payload, options }: Child,
-	shared: JobOptions | undefined,
-): Promise<{ body: string; type: string }> {
+async function encodeChild(child: Child, shared: JobOptions | undefined): Promise<{ body: string; type: string }> {
+	const { target, payload, options } = child;
 	checkJobOptions(shared ?? {});
 	checkJobOptions(options ?? {});
 
@@ -52,6 +50,8 @@ async function encodeChild(
 	if (!task) {
 		throw new TypeError("it has no task; in a list of children, use child(task, payload)");
 	}
+	checkOptions(child, ["target", "payload", "options", "~result"]);
+
 	if ("workflow" in task) {
 		const given = { ...shared, ...options };
 		rejectOptions(

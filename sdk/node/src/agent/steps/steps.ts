@@ -93,8 +93,14 @@ export class Steps implements StepOwner {
 		}
 	}
 
-	continueAsNew(payload: unknown): Promise<never> {
+	continueAsNew(payload: unknown, extra: readonly unknown[]): Promise<never> {
 		return this.#admit("continueAsNew", () => {
+			if (extra.some((argument) => argument !== undefined)) {
+				throw new TypeError(
+					"continueAsNew takes only a payload, and the job keeps its options; to change them, enqueue a new job",
+				);
+			}
+
 			const request = { name: "", continue: encodeContinuation(payload) };
 			const end = () => this.scheduler.continueAsNew(request) as Promise<never>;
 			if (this.unawaited.size === 0) {
