@@ -131,7 +131,7 @@ def test_handler_of_a_failure_handler_causes_one_warning(warnings: Warnings) -> 
 
     new_task(app, "second").on_failure(handler)
     [warning] = warnings()
-    assert warning.startswith("ignoring on_failure of handler ")
+    assert warning.startswith("ignoring on_failure of handler ") and "orrery type apply" not in warning
 
 
 def test_schedule_rejects_a_job_option() -> None:

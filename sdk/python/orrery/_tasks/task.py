@@ -113,8 +113,12 @@ class Task(Generic[P, R]):
         return cast("Task[P, Any]", handler)
 
     def _warn_as_handler(self, options: Iterable[str]) -> None:
+        names = list(options)
+        if "on_failure" in names:  # the job type's default would not apply either
+            names.remove("on_failure")
+            _ignored.warn(["on_failure"], f"of {self.name} when it handles a failure; a handler has no handler")
         _ignored.warn(
-            options,
+            names,
             f"of {self.name} when it handles a failure; "
             f"set the defaults of the job type {self.name} with `orrery type apply`",
         )
