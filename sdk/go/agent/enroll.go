@@ -36,7 +36,7 @@ func (a *Agent) currentCredentials(ctx context.Context) (*credentials, error) {
 	secret, err := a.currentToken(ctx)
 	join, isJoin := token.ParseJoin(secret)
 	if err == nil && !isJoin && a.cfg.KeyFile != "" && !a.loggedUnusedKeyFile.Swap(true) {
-		a.log.WarnContext(ctx, "KeyFile is ignored, because the agent has no join token", "path", a.cfg.KeyFile)
+		a.log.WarnContext(ctx, "ignoring KeyFile, because the agent has no join token", "path", a.cfg.KeyFile)
 	}
 	if err != nil || !isJoin {
 		return &credentials{secret: secret, namespace: a.cfg.Namespace, http: a.cfg.HTTP}, err

@@ -76,5 +76,6 @@ func afterOverrun(ctx context.Context, report func(event string)) (stop func()) 
 }
 
 func (w *handlerWatch) warn(message string, attrs ...any) {
-	w.executor.log.With(w.job.traceAttr(), "job_id", int64(w.job.ID), "type", w.job.Type).Warn(message, attrs...)
+	log := w.executor.log.With(w.job.traceAttr(), "job_id", int64(w.job.ID), "type", w.job.Type)
+	log.Warn(message, attrs...) //nolint:sloglint // there are four fixed messages
 }

@@ -100,7 +100,7 @@ func TestUnusableOptionsAreReported(t *testing.T) {
 		_, _, _ = a.Credentials(t.Context())
 	}
 	a.logQueue.Flush()
-	expectEqual(t, "warnings about KeyFile", strings.Count(logs.String(), "KeyFile is ignored"), 1)
+	expectEqual(t, "warnings about KeyFile", strings.Count(logs.String(), "ignoring KeyFile"), 1)
 }
 
 func TestNameWithJoinTokenIsLoggedOnce(t *testing.T) {

@@ -152,7 +152,7 @@ def test_earlier_copy_of_a_task_gets_its_failure_handler() -> None:
     "use, message",
     [
         (lambda: new_task(on_failure="report").on_failure(lambda: None), "already has the failure handler report"),
-        (lambda: orrery.Step("s", retry=orrery.Submission("t", {"intial": "1s"}).payload), "unknown key 'intial'"),
+        (lambda: orrery.Step("s", retry=orrery.Submission("t", {"delay": "1s"}).payload), "unknown key 'delay'"),
         (lambda: orrery.App().schedule("s", "@daily", new_task(), template={}), "takes no template"),
         (lambda: orrery.Agent(queues=[]), "queues is empty"),
         (lambda: orrery.App(agent_options={"queues": []}), "queues is empty"),

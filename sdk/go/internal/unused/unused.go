@@ -16,7 +16,7 @@ var loggedWarnings sync.Map
 // Warn logs a warning in log/slog, once in each process. The attributes must have few distinct values.
 func Warn(message string, attrs ...any) {
 	if _, isLogged := loggedWarnings.LoadOrStore(fmt.Sprint(message, attrs), true); !isLogged {
-		slog.Warn(message, attrs...)
+		slog.Warn(message, attrs...) //nolint:sloglint // the callers pass constants
 	}
 }
 
