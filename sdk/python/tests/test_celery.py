@@ -145,6 +145,17 @@ def test_expired_and_revoked_tasks_do_not_run(site: PoolSite) -> None:
         assert error and (error.kind, error.message) == ("TaskRevokedError", reason)
 
 
+def test_task_revoked_during_a_try_leaves_no_retry(site: PoolSite) -> None:
+    result = site.hold("hold_and_retry", "revoked-try")
+    first = site.job(result).id
+    site.app.control.revoke(result.id, reply=True, timeout=TIMEOUT)
+    site.release("revoked-try")
+
+    site.client.wait(first, timeout=TIMEOUT)
+    retry = site.job(result)
+    assert (retry.id != first, retry.state) == (True, "cancelled")
+
+
 def test_cancelling_a_job_revokes_its_task(site: PoolSite) -> None:
     running = [site.hold("hold", "first"), site.hold("hold", "second")]
     reserved = site.send("hold", "reserved")

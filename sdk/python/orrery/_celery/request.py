@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import logging
 import os
 import threading
 from typing import Any
@@ -18,10 +19,13 @@ from celery.concurrency.base import BasePool
 from celery.exceptions import Ignore, Retry, TaskRevokedError, TimeLimitExceeded, WorkerLostError
 from celery.utils.serialization import get_pickled_exception
 from celery.worker import state as worker_state
+from kombu.exceptions import OperationalError
 
 from .._agent import describe
 from .link import Link
 from .messages import Outcome
+
+log = logging.getLogger("orrery.celery")
 
 _INTERRUPTED = (
     "the task was interrupted after it had started, and may or may not have finished; "
@@ -157,6 +161,9 @@ def _tracked(base: Any) -> type:
             try:
                 return super().on_failure(exc_info, *args, **kwargs)
             finally:  # Celery may have requeued the message
+                if isinstance(error, Retry) and self.id in worker_state.revoked:
+                    self._cancel_retry()
+
                 if isinstance(error, Retry) and error.exc is not None:
                     kind = type(get_pickled_exception(error.exc)).__name__
                     self.orrery_delivery.finish(Outcome("retried", describe.message(error), kind, exc_info.traceback))
@@ -164,6 +171,14 @@ def _tracked(base: Any) -> type:
                     self.orrery_delivery.finish(Outcome("completed", describe.message(error)))
                 else:
                     self.orrery_delivery.fail(error, exc_info.traceback)
+
+        def _cancel_retry(self) -> None:
+            """The retry's job did not exist yet when the task was revoked, and may outlast this worker."""
+            try:
+                with self.app.connection_for_write() as connection:
+                    connection.default_channel.cancel_delayed(self.id)
+            except OperationalError as exc:
+                log.warning("cannot cancel the retry of the revoked task %s: %s", self.id, exc)
 
         def on_timeout(self, soft: bool, timeout: float) -> None:
             try:

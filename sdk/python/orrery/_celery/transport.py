@@ -156,9 +156,8 @@ class Channel(virtual.Channel):
         # Cancel first. After a chord fails, Celery revokes its body and then races the workers to store the error.
         command = self._decode(message)
         if command["method"] == "revoke":
-            with _kombu_errors():
-                for task_id in maybe_list(command["arguments"].get("task_id")) or ():
-                    self._cancel_delayed(str(task_id))
+            for task_id in maybe_list(command["arguments"].get("task_id")) or ():
+                self.cancel_delayed(str(task_id))
 
         expires = message["headers"].get("expires")
         timeout = max(expires - time.time(), _MIN_CONTROL_TIMEOUT) if expires else _DEFAULT_CONTROL_TIMEOUT
@@ -176,14 +175,14 @@ class Channel(virtual.Channel):
         received = [reply for texts in results if isinstance(texts, list) for reply in texts]
         replies.set(deque(reply for reply in received if self._is_reply(reply, message["content-type"])))
 
-    def _cancel_delayed(self, task_id: str) -> None:
+    def cancel_delayed(self, task_id: str) -> None:
         """Cancels a revoked task's scheduled jobs, which may outlast every worker that has the revocation."""
         if not task_id:  # an empty filter would match every job
             return
 
         api = self.connection.api
         correlation_id = _text.truncate(task_id, _MAX_CORRELATION_ID)
-        with _warn_if_forbidden(task_id):
+        with _kombu_errors(), _warn_if_forbidden(task_id):
             jobs = api.jobs(correlation_id=correlation_id, state="scheduled", consistency="linearizable")
             for job in filter(is_task_job, jobs):
                 with _warn_if_forbidden(task_id), contextlib.suppress(errors.Conflict, errors.NotFound):
