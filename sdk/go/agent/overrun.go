@@ -76,6 +76,6 @@ func afterOverrun(ctx context.Context, report func(event string)) (stop func()) 
 }
 
 func (w *handlerWatch) warn(message string, attrs ...any) {
-	log := w.executor.log.With(w.job.traceAttr(), "job_id", int64(w.job.ID), "type", w.job.Type)
+	log := w.executor.log.With(w.job.traceAttr()).With("job_id", int64(w.job.ID), "type", w.job.Type)
 	log.Warn(message, attrs...) //nolint:sloglint // there are four fixed messages
 }
