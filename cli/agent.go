@@ -71,7 +71,7 @@ func (a *app) listAgents(cmd *cobra.Command, selector string) error {
 		RowCells: func(ag api.Agent) []any {
 			return []any{
 				ag.ID, ag.Name, ag.Group, agentStatusText(ag), slotUsageText(ag), strings.Join(ag.Queues, ","),
-				strings.Join(capabilityNames(ag), ","), ag.Version, output.FormatAge(agentStatusSince(ag), now),
+				agentTypesText(ag), ag.Version, output.FormatAge(agentStatusSince(ag), now),
 			}
 		},
 		EmptyMessage: empty,
@@ -226,6 +226,16 @@ func handlerProblemsText(l *api.AgentLoad) string {
 		}
 	}
 	return strings.Join(parts, "; ")
+}
+
+// agentTypesText lists the job types of ag for a table, or counts them if the list is too wide.
+func agentTypesText(ag api.Agent) string {
+	const maxWidth = 80
+	names := capabilityNames(ag)
+	if text := strings.Join(names, ","); len(text) <= maxWidth || len(names) == 1 {
+		return text
+	}
+	return fmt.Sprintf("%d types", len(names))
 }
 
 func capabilityNames(ag api.Agent) []string {

@@ -101,6 +101,18 @@ func TestAgentLs(t *testing.T) {
 	}
 }
 
+// A Celery worker has a job type for every task in its application.
+func TestAgentLsCountsManyTypes(t *testing.T) {
+	f := newFixture(t)
+	capabilities := strings.Repeat(`{"type":"shop.orders.tasks.send_confirmation"},`, 99) + `{"type":"celery.control"}`
+	f.stubResponse("GET /v1/agents", 200, `{"agents":[{"id":"a1","status":"ready","capabilities":[`+capabilities+`]}]}`)
+
+	code, out, _ := f.runCLI("agent", "ls")
+	if code != 0 || !strings.Contains(out, " 100 types ") || strings.Contains(out, "shop.orders") {
+		t.Errorf("got exit code %d and unexpected output:\n%s", code, out)
+	}
+}
+
 func TestEvents(t *testing.T) {
 	f := newFixture(t)
 	f.stubResponse("GET /v1/events", 200, "event: job.failed\nid: 4.1\ndata: {\"id\":\"4.1\",\"time\":\"2027-01-31T08:00:00.000Z\",\"type\":\"job.failed\",\"job\":8,\"job_type\":\"fail\","+
