@@ -267,6 +267,20 @@ def test_unreachable_broker_fails_a_health_check() -> None:
         app.connection().ensure_connection(max_retries=0)
 
 
+@pytest.mark.parametrize("retries", [1, 2])
+def test_token_and_namespace_outlast_an_outage(retries: int) -> None:
+    """After each failure, kombu switches to the next URL."""
+    first, second, third = (f"127.0.0.1:{port}" for port in free_ports(3))
+    broker = f"orrery://:secret@{first}/shop;orrery://{second};orrery://{third}"
+
+    with Celery(broker=broker) as app, app.connection() as connection:
+        with pytest.raises(OperationalError):
+            connection.ensure_connection(max_retries=retries, interval_start=0)
+        arguments = connection.transport.arguments
+
+    assert (arguments["token"], arguments["namespace"]) == ("secret", "shop")
+
+
 def test_token_must_be_the_password() -> None:
     with Celery(broker="orrerys://token@localhost") as app, pytest.raises(ImproperlyConfigured, match="colon"):
         app.send_task("add")

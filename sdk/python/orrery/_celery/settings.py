@@ -38,6 +38,8 @@ def connection_arguments(connection: Any) -> dict[str, Any]:
 
     nodes = [{"transport": connection.transport_cls, "hostname": connection.hostname, "port": connection.port}]
     nodes += [parse_url(url) for url in connection.alt]
+    # After a connection error, kombu switches to the next URL, which need not repeat the token.
+    token = next(filter(None, (node.get("password") for node in nodes)), connection.password)
     use_tls = bool(connection.ssl) or any(node["transport"] == "orrerys" for node in nodes)
     addresses = tuple(_address(node, use_tls) for node in nodes if node["hostname"])
 
@@ -45,7 +47,7 @@ def connection_arguments(connection: Any) -> dict[str, Any]:
     ssl = connection.ssl if isinstance(connection.ssl, dict) else {}
     return {
         "addresses": addresses or None,
-        "token": connection.password or None,
+        "token": token or None,
         "token_file": options.get("token_file"),
         "namespace": (connection.virtual_host or "").strip("/") or None,
         "ca_file": options.get("ca_file") or ssl.get("ca_certs") or ssl.get("ssl_ca_certs"),
