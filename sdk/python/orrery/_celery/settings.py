@@ -60,6 +60,17 @@ def _address(node: dict[str, Any], use_tls: bool) -> str:
     return f"{'https' if use_tls else 'http'}://{host}:{node['port'] or _DEFAULT_PORT}"
 
 
+def is_broker_of(connection: Any, app: Any) -> bool:
+    """Reports whether a Celery application sends its tasks to a kombu.Connection's cluster and namespace."""
+    if "orrery" not in str(app.conf.broker_write_url):  # another broker's library may not be installed
+        return False
+    return _destination(app.connection_for_write()) == _destination(connection)
+
+
+def _destination(connection: Any) -> object:
+    return connection.alt or (connection.hostname, connection.port, connection.virtual_host)
+
+
 def lease(connection: Any) -> float:
     """Returns the lease of a kombu.Connection's jobs, in seconds."""
     return parse_timeout("the transport option lease", connection.transport_options.get("lease", _DEFAULT_LEASE))

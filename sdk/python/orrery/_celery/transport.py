@@ -16,6 +16,7 @@ from typing import Any, Protocol
 
 from amqp.protocol import queue_declare_ok_t
 from celery import current_app
+from celery._state import _get_active_apps
 from celery.utils.functional import maybe_list
 from celery.utils.time import maybe_iso8601, maybe_make_aware
 from kombu.exceptions import OperationalError
@@ -89,7 +90,8 @@ class Channel(virtual.Channel):
     connection: Transport
 
     def basic_publish(self, message: dict[str, Any], exchange: str, routing_key: str, **_: Any) -> None:
-        if exchange == current_app.conf.event_exchange:
+        is_task = "task" in message["headers"]
+        if not is_task and any(exchange == app.conf.event_exchange for app in self._apps()):
             return  # monitoring events are dropped
 
         self._inplace_augment_message(message, exchange, routing_key)
@@ -99,6 +101,11 @@ class Channel(virtual.Channel):
             replies.get(deque()).append(json.dumps(message))
         else:
             self._send_command(message, exchange)
+
+    def _apps(self) -> Iterator[Any]:
+        """Yields the applications that may be sending. Each is the current one only in the thread that created it."""
+        yield current_app
+        yield from (app for app in list(_get_active_apps()) if settings.is_broker_of(self.connection.client, app))
 
     def _send_task(self, message: dict[str, Any], exchange: str, routing_key: str) -> None:
         if "task" not in message["headers"]:
@@ -113,8 +120,9 @@ class Channel(virtual.Channel):
             return [routing_key]
 
         # Other brokers store the bindings that workers declare. Here, they come from the configuration.
-        for queue in current_app.amqp.queues.values():
-            queue(self).declare()
+        for app in self._apps():
+            for queue in app.amqp.queues.values():
+                queue(self).declare()
 
         if self.typeof(exchange).type == "fanout":
             raise OperationalError(
