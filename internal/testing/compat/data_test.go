@@ -74,7 +74,11 @@ func TestFrozenDataDirectory(t *testing.T) {
 		if got := dataHash(t, release); got != want.DataHash {
 			t.Errorf("the database has the state hash %s, want %s", got, want.DataHash)
 		}
-		runWithNode(t, release, unpackData(t, release), func(t *testing.T, c *simtest.Cluster) { checkWorkResumes(t, c, want) })
+
+		dir := unpackData(t, release)
+		checkDatabaseKept := watchDatabase(t, dir)
+		runWithNode(t, release, dir, func(t *testing.T, c *simtest.Cluster) { checkWorkResumes(t, c, want) })
+		checkDatabaseKept()
 	})
 }
 

@@ -7,4 +7,5 @@
 //   - data_test.go: each release's data directory and backup load, and their unfinished work resumes
 //   - freeze_test.go: generating those fixtures
 //   - rolling_test.go: a rolling upgrade and a rollback under load
+//   - agent_process_test.go: the agent that runs the previous version during that upgrade
 package compat

@@ -134,7 +134,7 @@ func freezeData(t *testing.T, out string) {
 	check(t, err)
 	node, data := nodes[0], filepath.Join(dir, "n0")
 	node.Args = append(node.Args, "--secrets-key-file", key, "--backup-every", "off")
-	process := startProcess(t, program, node, t.Output())
+	process := startProcess(t, program, node.Args, t.Output())
 	waitReady(t, node.URL)
 	m := createWork(t, node.URL)
 
@@ -158,7 +158,7 @@ func freezeData(t *testing.T, out string) {
 	check(t, lock.Rollback())
 	check(t, db.Close())
 
-	startProcess(t, program, node, t.Output())
+	startProcess(t, program, node.Args, t.Output())
 	waitReady(t, node.URL)
 	_, err = c.Cluster.Backup(t.Context(), filepath.Join(out, backupFile), nil)
 	check(t, err)

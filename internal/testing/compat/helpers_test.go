@@ -14,6 +14,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/internal/testing/processtest"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
@@ -110,10 +111,10 @@ func buildTests(t *testing.T, args ...string) string {
 	return path
 }
 
-// startProcess starts a node, which is killed when the test ends.
-func startProcess(t *testing.T, program string, node processtest.NodeConfig, log io.Writer) *processtest.Process {
+// startProcess starts a process, which is killed when the test ends.
+func startProcess(t *testing.T, program string, args []string, log io.Writer) *processtest.Process {
 	t.Helper()
-	cmd := exec.Command(program, node.Args...)
+	cmd := exec.Command(program, args...)
 	cmd.Stderr = log
 	p, err := processtest.Start(cmd, nil)
 	check(t, err)
@@ -153,6 +154,33 @@ func startAgent(t *testing.T, register func(*agent.Agent), urls ...string) (stop
 	return func() {
 		if err := cmp.Or(a.Close(), <-done); err != nil {
 			t.Errorf("the agent failed: %v", err)
+		}
+	}
+}
+
+// watchDatabase returns a function that fails the test if the database file in dataDir is no longer
+// the same file. A node that quarantines or loses its database rebuilds it from the leader or from
+// its log, so its state hash does not show the loss.
+func watchDatabase(t *testing.T, dataDir string) (checkKept func()) {
+	t.Helper()
+	currentPath := func() string {
+		generation, err := database.FindCurrentGeneration(filepath.Join(dataDir, "db"))
+		check(t, err)
+		return generation.DatabasePath()
+	}
+
+	// The link prevents the file system from reusing the inode of a deleted database.
+	link := filepath.Join(t.TempDir(), database.FileName)
+	check(t, os.Link(currentPath(), link))
+	original, err := os.Stat(link)
+	check(t, err)
+
+	return func() {
+		t.Helper()
+		current, err := os.Stat(currentPath())
+		check(t, err)
+		if !os.SameFile(original, current) {
+			t.Fatalf("the node in %s discarded its database", dataDir)
 		}
 	}
 }

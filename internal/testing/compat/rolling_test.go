@@ -25,6 +25,9 @@ import (
 
 var upgradeFrom = flag.String("from", "", "absolute `path` of the binary that TestRollingUpgrade starts with (default: a build of this source)")
 
+// nextVersion is the version that the simulated future release reports.
+const nextVersion = "v999.0.0"
+
 // changeMarker is the correlation ID that the next version stores in every new job.
 const changeMarker = "next-version"
 
@@ -72,15 +75,19 @@ func TestFixturesRequireGate(t *testing.T) {
 }
 
 // TestRollingUpgrade follows docs/operations/upgrades.md under load. It upgrades two of three nodes,
-// rolls them back, and then upgrades all three.
+// rolls them back, upgrades all three, and then upgrades an agent. Every node must keep its database.
 func TestRollingUpgrade(t *testing.T) {
 	testenv.RequireLong(t, "compiles a second version of the server")
-	old, next := *upgradeFrom, buildOrrery(t, nextVersionOverlay(t))
+	next := buildOrrery(t, nextVersionOverlay(t), "-ldflags=-w -X github.com/orrery-io/orrery/cli.releaseVersion="+nextVersion)
+	old := *upgradeFrom
 	if old == "" {
 		old = buildOrrery(t)
 	}
+
 	c := startRollingCluster(t, old)
 	defer c.startLoad()()
+	defer c.agent.startLoad()()
+	finishLongJob := c.agent.startLongJob()
 	c.checkUnderEachLeader()
 
 	for _, step := range []struct {
@@ -108,15 +115,27 @@ func TestRollingUpgrade(t *testing.T) {
 	}
 	c.startNode(0, next)
 	c.checkUnderEachLeader()
+
+	c.agent.requestUpgrade(next)
+	c.waitForProgress()
+	if c.agent.version() == nextVersion {
+		t.Fatal("the agent process restarted before its long job finished")
+	}
+	finishLongJob()
+	c.agent.waitFor("the agent process to run the new version", func() bool { return c.agent.version() == nextVersion })
+	c.checkUnderEachLeader()
 }
 
-// rollingCluster is a cluster of three processes under load.
+// rollingCluster is a cluster of three processes and an agent process, under load.
 type rollingCluster struct {
 	t         *testing.T
 	nodes     []processtest.NodeConfig
 	urls      []string
 	processes []*processtest.Process
-	log       testenv.LogBuffer // the output of all nodes
+	agent     *agentProcess
+	log       testenv.LogBuffer // the output of all processes
+
+	databaseChecks []func() // the result of watchDatabase for each node
 
 	completedJobs atomic.Int64
 	changedJobs   atomic.Int64 // completed jobs that have changeMarker
@@ -132,11 +151,14 @@ func startRollingCluster(t *testing.T, program string) *rollingCluster {
 		}
 	})
 	for _, node := range nodes {
-		c.urls, c.processes = append(c.urls, node.URL), append(c.processes, startProcess(t, program, node, &c.log))
+		c.urls = append(c.urls, node.URL)
+		c.processes = append(c.processes, startProcess(t, program, node.Args, &c.log))
 	}
-	for _, url := range c.urls {
-		waitReady(t, url)
+	for _, node := range nodes {
+		waitReady(t, node.URL)
+		c.databaseChecks = append(c.databaseChecks, watchDatabase(t, node.DataDir))
 	}
+	c.agent = startAgentProcess(t, program, c.urls, &c.log)
 	return c
 }
 
@@ -207,8 +229,9 @@ func (c *rollingCluster) stopNode(i int) {
 }
 
 func (c *rollingCluster) startNode(i int, program string) {
-	c.processes[i] = startProcess(c.t, program, c.nodes[i], &c.log)
+	c.processes[i] = startProcess(c.t, program, c.nodes[i].Args, &c.log)
 	waitReady(c.t, c.urls[i])
+	c.databaseChecks[i]()
 }
 
 // checkUnderEachLeader lets each node lead in turn, so that each version applies entries that the
@@ -230,10 +253,16 @@ func (c *rollingCluster) checkUnderEachLeader() {
 			check(t, err)
 		}
 		c.waitForProgress()
+		c.agent.waitForProgress()
+		c.agent.checkCall(url)
 		verifyCluster(t, admin, len(c.nodes))
 	}
+
 	// A diverged node repairs itself, so equal hashes alone could hide a divergence.
 	if c.log.Count("diverged") > 0 {
 		t.Fatal("a node diverged")
+	}
+	for _, checkKept := range c.databaseChecks {
+		checkKept()
 	}
 }

@@ -20,6 +20,8 @@ import (
 type NodeConfig struct {
 	// URL is the base URL of the node's HTTP API.
 	URL string
+	// DataDir is the node's data directory.
+	DataDir string
 	// Args holds the arguments for the orrery program. The same arguments restart the node with its
 	// existing data.
 	Args []string
@@ -47,12 +49,13 @@ func PrepareCluster(ctx context.Context, program, dir string, size int) ([]NodeC
 	nodes := make([]NodeConfig, size)
 	for i := range nodes {
 		addr := "127.0.0.1:" + ports[i]
-		args := []string{"server", "--data", filepath.Join(dir, "n"+strconv.Itoa(i)), "--http", addr, "--log-level", "warn"}
+		dataDir := filepath.Join(dir, "n"+strconv.Itoa(i))
+		args := []string{"server", "--data", dataDir, "--http", addr, "--log-level", "warn"}
 		if size > 1 {
 			args = append(args, "--cluster", members[i], "--cluster-key-file", key,
 				"--bootstrap-expect", strconv.Itoa(size), "--join", strings.Join(members, ","))
 		}
-		nodes[i] = NodeConfig{URL: "http://" + addr, Args: args}
+		nodes[i] = NodeConfig{URL: "http://" + addr, DataDir: dataDir, Args: args}
 	}
 	return nodes, nil
 }
