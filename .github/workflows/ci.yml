@@ -18,15 +18,20 @@ jobs:
     uses: ./.github/workflows/check.yml
     with: {group: ci}
 
-  # The checks run as root, which skips the tests of file permissions.
+  # The checks run as root, which skips the tests of file permissions. This job runs the tests on
+  # the Go version in go.mod and on the newest one.
   unprivileged:
+    strategy:
+      fail-fast: false
+      matrix:
+        go: ["1.26", "1.27"]
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     steps:
       - uses: actions/checkout@v6
         with: {persist-credentials: false}
       - uses: actions/setup-go@v6
-        with: {go-version: "1.26"}
+        with: {go-version: "${{ matrix.go }}"}
       - run: make test
 
   smoke:
