@@ -95,10 +95,13 @@ check_ledger() {
 node_pods() { kubectl get pods orrery-{0,1,2} -o 'jsonpath={.items[*].metadata.uid}'; }
 
 roll_everything() {
+	local pod
 	# Each worker also moves to another route, so that more combinations are tested.
 	sed 's|//nginx:8443|//@|; s|//haproxy:8443|//nginx:8443|; s|//orrery:7700|//haproxy:8443|; s|//@|//orrery:7700|' workers.yaml >moved.yaml
 	upgrade orrery --set-string image.tag=2 --values moved.yaml
 	kubectl get pods orrery-{0,1,2} -o json | expect '[.items[].spec.containers[0].image | endswith(":2")] | all'
+	# A node that discards its database fetches the leader's, and becomes ready all the same.
+	for pod in orrery-{0,1,2}; do kubectl logs "$pod" | expect -Rs 'test("quarantine|this is a new node") | not'; done
 }
 
 scale_up_and_down() {
