@@ -42,7 +42,7 @@
 #   long-python      every test of the Python SDK, and its wheel in the Django and FastAPI examples
 #   long-dotnet      every test of the .NET SDK, and its package in the example
 #   long-languages   handlers in ASP.NET Core, PHP and Ruby
-#   long-relay       orrery-relay and the outbox helpers, with PostgreSQL, Redis and RabbitMQ
+#   long-relay       orrery-relay and the outbox helpers, with PostgreSQL, Redis, RabbitMQ and Kafka
 #   long-applications  Wagtail and NestJS, installed as packages, and Bun, Deno and other versions of Node.js
 #   long-dashboard   every test of the dashboard, and every page on states from the simulation
 #   long-docs        every example in the documentation, the fleet examples and scripts/cluster.sh

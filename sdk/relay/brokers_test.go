@@ -5,6 +5,9 @@ import (
 	"crypto/rand"
 	"fmt"
 	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -29,6 +32,8 @@ type broker struct {
 	rejected func() map[string]string
 	// recreate deletes all messages and restarts their numbering.
 	recreate func()
+	// kill kills one of several servers, which then restarts. It is nil if there is only one.
+	kill func()
 }
 
 func forEachBroker(t *testing.T, test func(*testing.T, *broker)) {
@@ -179,9 +184,43 @@ func kafkaClient(t *testing.T, addr string, options ...kgo.Opt) *kgo.Client {
 	return c
 }
 
+func (b *broker) kafkaAdmin(t *testing.T) *kadm.Client {
+	return kadm.NewClient(kafkaClient(t, strings.TrimPrefix(b.url, "kafka://")))
+}
+
 func newKafka(t *testing.T) *broker {
 	addr, session := kafkaAddr(t)
-	return newKafkaTopic(t, addr, session)
+	b := newKafkaTopic(t, addr, session)
+	if dir := os.Getenv("ORRERY_TEST_KAFKA_DIR"); dir != "" {
+		b.kill = func() { killCoordinator(t, addr, dir, b.name) }
+	}
+	return b
+}
+
+// killCoordinator kills the broker that stores a group's offsets. The script relay.sh restarts it.
+func killCoordinator(t *testing.T, addr, dir, group string) {
+	admin := kadm.NewClient(kafkaClient(t, addr))
+	waitForReplicas(t, admin)
+	t.Cleanup(func() { waitForReplicas(t, admin) })
+
+	coordinator := admin.FindGroupCoordinators(t.Context(), group)[group]
+	check(t, coordinator.Err)
+	text, err := os.ReadFile(filepath.Join(dir, fmt.Sprint(coordinator.NodeID, ".pid")))
+	check(t, err)
+	pid, err := strconv.Atoi(strings.TrimSpace(string(text)))
+	check(t, err)
+	server, err := os.FindProcess(pid)
+	check(t, err)
+	check(t, server.Kill())
+}
+
+func waitForReplicas(t *testing.T, admin *kadm.Client) {
+	waitFor(t, "all replicas to be in sync", func() bool {
+		topics, err := admin.ListTopicsWithInternal(context.Background())
+		inSync := err == nil
+		topics.EachPartition(func(p kadm.PartitionDetail) { inSync = inSync && len(p.ISR) == len(p.Replicas) })
+		return inSync
+	})
 }
 
 func newKafkaTopic(t *testing.T, addr string, session time.Duration) *broker {
@@ -195,7 +234,15 @@ func newKafkaTopic(t *testing.T, addr string, session time.Duration) *broker {
 		_, _ = admin.DeleteTopic(ctx, b.name)
 		_, err := admin.CreateTopic(ctx, partitions, -1, nil, b.name)
 		check(t, err)
-		producer = kafkaClient(t, addr, kgo.TransactionalID(uniqueName()), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+		producer = kafkaClient(t, addr,
+			kgo.TransactionalID(uniqueName()),
+			kgo.RecordPartitioner(kgo.ManualPartitioner()),
+			// Wait for a new topic to reach all brokers, and for a killed broker to be replaced.
+			kgo.UnknownTopicRetries(-1),
+			kgo.TransactionTimeout(5*time.Minute),
+			kgo.RetryTimeout(2*time.Minute),
+			kgo.RequestRetries(100),
+		)
 		lastOffsets = map[int32]int64{}
 	}
 	b.recreate()

@@ -115,6 +115,39 @@ func TestReconnectsOverTLS(t *testing.T) {
 	})
 }
 
+func TestRealKafkaAuthenticatesOverTLS(t *testing.T) {
+	addr := requireEnv(t, "ORRERY_TEST_KAFKA_TLS")
+	trust := "--source-ca-file=" + filepath.Join(requireEnv(t, "ORRERY_TEST_KAFKA_DIR"), "ca.pem")
+	for _, mechanism := range []string{"scram-sha-256", "scram-sha-512"} {
+		t.Run(mechanism, func(t *testing.T) {
+			b, c := newKafka(t), startCluster(t, 1)
+			b.publish(true, jobMessage("valid"), "invalid")
+			start := func(password string, flags ...string) process {
+				b.url = "kafkas://relay:" + url.QueryEscape(password) + "@" + addr + "?sasl=" + mechanism
+				return startRelay(t, os.Args[0], b, c.Addrs()[0], flags...)
+			}
+
+			untrusting := start("p/w")
+			untrusting.waitForLog(t, "certificate")
+			interrupt(t, untrusting)
+
+			denied := start("hunter2", trust)
+			denied.waitForLog(t, "SASL_AUTHENTICATION_FAILED")
+			interrupt(t, denied)
+			if strings.Contains(denied.output(), "hunter2") {
+				t.Error("the log contains the password")
+			}
+
+			start("p/w", trust)
+			waitFor(t, "the acknowledgments", b.drained)
+			c.waitForJobs(t, map[string]int{"valid": 1})
+			if b.rejected()["invalid"] == "" {
+				t.Error("the invalid record was not set aside")
+			}
+		})
+	}
+}
+
 func TestKafkaAuthenticatesOverTLS(t *testing.T) {
 	secure, caFile := testCertificate(t)
 	fake, err := kfake.NewCluster(kfake.TLS(secure), kfake.EnableSASL(), kfake.Superuser("SCRAM-SHA-512", "u", "p/w"), kfake.SeedTopics(1, "jobs"))

@@ -69,3 +69,22 @@ func TestKafkaRecreatesRejectedTopic(t *testing.T) {
 		check(t, err)
 	}
 }
+
+func TestKafkaWaitsForMissingTopic(t *testing.T) {
+	b, c := newKafka(t), startCluster(t, 1)
+	admin := b.kafkaAdmin(t)
+	_, err := admin.DeleteTopic(t.Context(), b.name)
+	check(t, err)
+
+	r := startRelay(t, os.Args[0], b, c.Addrs()[0])
+	r.waitForLog(t, "topic "+b.name+": UNKNOWN_TOPIC_OR_PARTITION")
+	topics, err := admin.ListTopics(t.Context())
+	check(t, err)
+	if topics.Has(b.name) {
+		t.Error("the relay created the topic")
+	}
+
+	b.recreate()
+	b.publish(true, jobMessage("a"))
+	c.waitForJobs(t, map[string]int{"a": 1})
+}

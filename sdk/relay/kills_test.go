@@ -81,8 +81,9 @@ type killTest struct {
 	proxies  [2]*httptest.Server
 	requests chan heldRequest
 
-	valid, invalid                   []string // correlation IDs and bodies
-	batches, relayKills, leaderKills int
+	valid, invalid []string // correlation IDs and bodies
+
+	batches, relayKills, leaderKills, brokerKills int
 }
 
 type heldRequest struct {
@@ -99,7 +100,7 @@ func runWithKills(t *testing.T, b *broker, program string, count int) violations
 		t.Cleanup(k.proxies[i].Close)
 		k.start(i)
 	}
-	for deadline := time.Now().Add(10 * time.Minute); len(k.valid) < count || !b.drained(); {
+	for deadline := time.Now().Add(20 * time.Minute); len(k.valid) < count || !b.drained(); {
 		if time.Now().After(deadline) {
 			t.Fatal("the relays did not finish")
 		}
@@ -114,7 +115,7 @@ func runWithKills(t *testing.T, b *broker, program string, count int) violations
 	}
 	k.finish()
 	v := k.verify()
-	t.Logf("%d relay kills, %d leader kills: %+v", k.relayKills, k.leaderKills, v)
+	t.Logf("%d relay kills, %d leader kills, %d broker kills: %+v", k.relayKills, k.leaderKills, k.brokerKills, v)
 	return v
 }
 
@@ -184,6 +185,12 @@ func (k *killTest) forwardWithFault(held heldRequest) *httptest.ResponseRecorder
 		k.leaderKills++
 		k.cluster.startNode(k.t, leader)
 		<-done
+	case 10: // before the relay acknowledges the batch, and only every third time, because a restart is slow
+		forward()
+		if k.broker.kill != nil && k.batches%60 == 30 {
+			k.broker.kill()
+			k.brokerKills++
+		}
 	default:
 		forward()
 	}
