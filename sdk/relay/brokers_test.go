@@ -256,7 +256,7 @@ func newKafkaTopic(t *testing.T, addr string, session time.Duration) *broker {
 		check(t, producer.EndTransaction(ctx, kgo.TransactionEndTry(commit)))
 		for _, r := range records {
 			if commit {
-				lastOffsets[r.Partition] = r.Offset
+				lastOffsets[r.Partition] = r.Offset + 1 // the transaction's marker
 			}
 		}
 	}

@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -20,12 +22,25 @@ type kafkaSource struct {
 	// Those partitions are paused, which limits the list to one batch for each.
 	uncommitted []*message
 	revoked     atomic.Bool
+
+	positions    positions
+	lastGapCheck time.Time
+}
+
+// onAssigned receives the committed offsets of newly assigned partitions.
+func (s *kafkaSource) onAssigned(_ context.Context, offsets map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
+	for partition, offset := range offsets[s.cfg.name] {
+		// The offset is negative if the group has never committed one, or if Kafka has expired it.
+		s.positions.set(partition, max(offset.EpochOffset().Offset, 0))
+	}
+	return offsets, nil
 }
 
 func (s *kafkaSource) onRevoked(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
 	if len(partitions) > 0 {
 		s.revoked.Store(true)
 	}
+	s.positions.remove(partitions[s.cfg.name])
 }
 
 func (s *kafkaSource) Fetch(ctx context.Context) ([]*message, error) {
@@ -42,28 +57,56 @@ func (s *kafkaSource) Fetch(ctx context.Context) ([]*message, error) {
 	if revoked && len(s.uncommitted) > 0 {
 		return nil, errors.New("partitions were reassigned while records were postponed")
 	}
+
 	for _, fetch := range fetches {
 		for _, topic := range fetch.Topics {
-			topic.EachRecord(func(r *kgo.Record) {
-				// The topic ID distinguishes clusters and recreated topics. The timestamp does so
-				// before Kafka 3.1, and when an offset is reused after an unclean leader election.
-				origin := fmt.Sprintf("kafka %s %x %d", r.Topic, topic.TopicID, r.Timestamp.UnixMilli())
-				id := fmt.Sprintf("%d/%d", r.Partition, r.Offset)
-				s.uncommitted = append(s.uncommitted, &message{id: id, origin: origin, body: r.Value, receipt: r})
-			})
+			for _, partition := range topic.Partitions {
+				s.addRecords(topic.TopicID, partition)
+			}
 		}
 	}
+	s.checkForGaps(ctx)
 	if len(s.uncommitted) == 0 {
 		return nil, s.checkTopics(ctx) // polling does not report unreachable brokers
 	}
-	return withOutcome(s.uncommitted, pending), nil
+
+	batch := withOutcome(s.uncommitted, pending)
+	if len(batch) == 0 {
+		return nil, s.Settle(ctx, nil) // commits the transaction markers
+	}
+	for _, m := range batch {
+		if m.reason != "" {
+			m.outcome = rejected // it only remains to be set aside
+		}
+	}
+	return batch, nil
+}
+
+func (s *kafkaSource) addRecords(topicID [16]byte, fetched kgo.FetchPartition) {
+	for _, r := range fetched.Records {
+		s.addGap(r.Partition, min(fetched.LogStartOffset, r.Offset))
+		s.positions.set(r.Partition, r.Offset+1)
+
+		m := &message{
+			id: fmt.Sprintf("%d/%d", r.Partition, r.Offset),
+			// The topic ID distinguishes clusters and recreated topics. The timestamp does so
+			// before Kafka 3.1, and when an offset is reused after an unclean leader election.
+			origin:  fmt.Sprintf("kafka %s %x %d", r.Topic, topicID, r.Timestamp.UnixMilli()),
+			body:    r.Value,
+			receipt: r,
+		}
+		if r.Attrs.IsControl() {
+			m.outcome = accepted // a transaction marker needs no job
+		}
+		s.uncommitted = append(s.uncommitted, m)
+	}
 }
 
 // Settle commits each partition up to its first pending record.
 func (s *kafkaSource) Settle(ctx context.Context, batch []*message) error {
 	postponed := s.setAsideAll(ctx, withOutcome(batch, rejected))
 	var blocked []int32
-	var finished []*kgo.Record
+	lastFinished := map[int32]*kgo.Record{}
 	var remaining []*message
 	for _, m := range s.uncommitted {
 		switch r := m.receipt.(*kgo.Record); {
@@ -73,7 +116,7 @@ func (s *kafkaSource) Settle(ctx context.Context, batch []*message) error {
 			blocked = append(blocked, r.Partition)
 			remaining = append(remaining, m)
 		default:
-			finished = append(finished, r)
+			lastFinished[r.Partition] = r
 		}
 	}
 	s.uncommitted = remaining
@@ -81,7 +124,7 @@ func (s *kafkaSource) Settle(ctx context.Context, batch []*message) error {
 	if len(blocked) > 0 {
 		s.client.PauseFetchPartitions(map[string][]int32{s.cfg.name: blocked})
 	}
-	return cmp.Or(s.client.CommitRecords(ctx, finished...), postponed)
+	return cmp.Or(s.client.CommitRecords(ctx, slices.Collect(maps.Values(lastFinished))...), postponed)
 }
 
 // setAsideAll stops at the first failure, marks the remaining records as pending and returns a postponedError.

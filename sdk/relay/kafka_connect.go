@@ -27,6 +27,8 @@ func kafkaConnector(cfg *config) (connector, error) {
 		kgo.DialTLSConfig(secure), kgo.ClientID("orrery-relay"),
 		kgo.ConsumeTopics(cfg.name), kgo.ConsumerGroup(cfg.group), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(fetchWait),
+		// The relay commits past transaction markers. Otherwise a deleted marker would look like a lost record.
+		kgo.KeepControlRecords(),
 		kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(),
 		kgo.SessionTimeout(cfg.claimTimeout), kgo.HeartbeatInterval(cfg.claimTimeout/10),
 		// The relay retries failed writes itself. The client's retries would hide the cause behind a timeout.
@@ -37,7 +39,11 @@ func kafkaConnector(cfg *config) (connector, error) {
 	}
 	return func(ctx context.Context) (_ source, err error) {
 		s := &kafkaSource{cfg: cfg}
-		callbacks := []kgo.Opt{kgo.OnPartitionsRevoked(s.onRevoked), kgo.OnPartitionsLost(s.onRevoked)}
+		callbacks := []kgo.Opt{
+			kgo.AdjustFetchOffsetsFn(s.onAssigned),
+			kgo.OnPartitionsRevoked(s.onRevoked),
+			kgo.OnPartitionsLost(s.onRevoked),
+		}
 		s.client, err = kgo.NewClient(slices.Concat(options, callbacks)...)
 		if err != nil {
 			return nil, err
