@@ -26,12 +26,11 @@ Usage:
   orrery-relay postgres --url postgres://HOST/DATABASE [--table NAME]
   orrery-relay redis    --url redis://HOST --stream NAME
   orrery-relay rabbitmq --url amqp://HOST --queue NAME
-  orrery-relay kafka    --url kafka://HOST:9092 --topic NAME   (experimental)
+  orrery-relay kafka    --url kafka://HOST:9092 --topic NAME
   orrery-relay schema   [--table NAME]     print the SQL that creates the outbox table
 
 A message is the JSON body of POST /v1/jobs, such as {"type":"echo","payload":1}.
 With --type, a message is the job's payload. You can run several relays at once.
-Kafka support is experimental: it has never been tested against a real broker.
 
 Run "orrery-relay COMMAND --help" to list the flags.
 `
