@@ -36,6 +36,7 @@ updates:
       - /examples/django
       - /examples/fastapi
       - /examples/media-pipeline
+      - /scripts/integration/applications/airflow
       - /scripts/integration/applications/wagtail
       - /sdk/python
       - /server/featuretest/testdata/tracing

@@ -43,7 +43,7 @@
 #   long-dotnet      every test of the .NET SDK, and its package in the example
 #   long-languages   handlers in ASP.NET Core, PHP and Ruby
 #   long-relay       orrery-relay and the outbox helpers, with PostgreSQL, Redis, RabbitMQ and Kafka
-#   long-applications  Wagtail and NestJS, installed as packages, and Bun, Deno and other versions of Node.js
+#   long-applications  Airflow, Wagtail and NestJS as packages, and Bun, Deno and other versions of Node.js
 #   long-dashboard   every test of the dashboard, and every page on states from the simulation
 #   long-docs        every example in the documentation, the fleet examples and scripts/cluster.sh
 #   long-release     every release file is reproducible, and the packages install with pip, npm and go

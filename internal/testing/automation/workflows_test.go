@@ -21,6 +21,7 @@ var manualScripts = []string{"scripts/bench/*.sh", "scripts/bench/*/*.sh", "scri
 // indirectRuns lists the files that run without being named, and the code that finds them.
 var indirectRuns = []struct{ files, runner, code string }{
 	{"scripts/integration/applications/*.sh", "scripts/integration/applications/applications.sh", "set -- scripts/integration/applications/*.sh"},
+	{"scripts/integration/applications/airflow/test_*.py", "scripts/integration/applications/airflow.sh", "-m pytest"},
 	{"scripts/integration/applications/wagtail/test_*.py", "scripts/integration/applications/wagtail.sh", "-m pytest"},
 	{"sdk/python/tests/test_*.py", "scripts/sdk-python.sh", "for file in tests/test_*.py"},
 	{"sdk/node/test/openapi/*.test.ts", "sdk/node/test/openapi/check.sh", "dist/*.test.js"},

@@ -1,0 +1,3 @@
+"""Airflow imports this module in each of its processes."""
+
+import orrery.celery
