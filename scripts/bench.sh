@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 #
 # Runs `orrery bench` on new local clusters and prints a summary. With several binaries, it alternates
-# between them and compares each with the first. The last binary generates all load.
+# between them and compares each with the first. Each binary generates its own load, because one
+# build's client can be slower with another build's server.
 #
 #   scripts/bench.sh BINARY...                  measure the standard workloads
 #   scripts/bench.sh BINARY... -- ARGUMENT...   measure `orrery bench ARGUMENT...`
@@ -69,7 +70,7 @@ for ((round = 1; round <= ${ROUNDS:-6}; round++)); do
 				start_cluster "$binary" "$size"
 				echo "binary: $binary"
 				# shellcheck disable=SC2086 # a workload is a list of arguments
-				"${binaries[-1]}" bench $workload --json | as_benchmark "$workload/nodes=$size"
+				"$binary" bench $workload --json | as_benchmark "$workload/nodes=$size"
 				stop_cluster
 			done
 		done

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 #
 # Measures what one lightly loaded node costs: bytes written and CPU time per job at 10 jobs per second,
-# CPU usage when idle, and the duration of `orrery version`. It alternates between the binaries, and the
-# last one generates all load.
+# CPU usage when idle, and the duration of `orrery version`. It alternates between the binaries, and each
+# generates its own load.
 #
 #   scripts/bench/quiet.sh BINARY...
 #
@@ -16,7 +16,7 @@ set -euo pipefail
 
 (($# > 0)) || { sed -n '3,/^$/s/^# \{0,1\}//p' "$0" && exit 2; }
 unset ORRERY_NAMESPACE ORRERY_TOKEN ORRERY_TOKEN_FILE
-client=${*: -1} jobs=${JOBS:-600} pid=
+jobs=${JOBS:-600} pid=
 work=$(mktemp -d /var/tmp/orrery-bench.XXXXXX)
 trap '[[ -z $pid ]] || kill -KILL "$pid" || true; rm -rf "$work"' EXIT
 
@@ -41,7 +41,7 @@ measure() {
 	idle=$(($(cpu_ns) - start))
 
 	start=$(cpu_ns) bytes=$(($(written $$) + $(written "$pid")))
-	"$client" bench latency --addr "$url" --rate 10 --jobs "$jobs" --warmup 0s --keep --json >/dev/null
+	"$1" bench latency --addr "$url" --rate 10 --jobs "$jobs" --warmup 0s --keep --json >/dev/null
 	sleep 3
 	cpu=$(($(cpu_ns) - start))
 	kill "$pid"
