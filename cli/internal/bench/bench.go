@@ -84,6 +84,8 @@ type benchmark struct {
 	recorded, busy             atomic.Int64
 	throttled, lostConnections atomic.Int64
 	connectedAgents            atomic.Int64
+	// counted holds the jobs that recorded includes.
+	counted jobSet
 	// stopped is set when the measured interval has ended.
 	stopped atomic.Bool
 
@@ -196,10 +198,33 @@ func (b *benchmark) measure(ctx context.Context) (first, last sample, err error)
 	})
 }
 
-// awaitResults waits until every acknowledged job has a result, or the results stop arriving.
+// awaitResults waits until the cluster has completed every acknowledged job, or the results stop
+// arriving. It leaves reporting missing jobs to checkCount.
 func (b *benchmark) awaitResults(ctx context.Context) {
-	results := workload.Counter{StallTimeout: stallTimeout + b.Work, Count: func() (int, error) { return int(b.recorded.Load()), nil }}
-	_ = results.Await(ctx, int(b.driver.Acknowledged())) // the cluster's count decides whether jobs are missing
+	await := func(count func() (int, error)) error {
+		counter := workload.Counter{StallTimeout: stallTimeout + b.Work, Count: count}
+		return counter.Await(ctx, int(b.driver.Acknowledged()))
+	}
+
+	// Polling the cluster adds to its load, so wait for the agents first.
+	err := await(func() (int, error) { return int(b.recorded.Load()), nil })
+	if err != nil || b.hasOutlastedRetention() {
+		return
+	}
+
+	// The agents' count includes dropped attempts, whose retries may still be running.
+	_ = await(func() (int, error) {
+		q, err := b.client.Queues.Get(ctx, b.queue, true)
+		if err != nil {
+			return 0, err
+		}
+		return int(q.Counts[job.Completed]), nil
+	})
+}
+
+// hasOutlastedRetention reports whether the cluster may have started to delete the finished jobs.
+func (b *benchmark) hasOutlastedRetention() bool {
+	return !b.Keep && time.Since(b.epoch) > b.retention()
 }
 
 // finish executes the remaining jobs, which is the fastest way to clear a large queue, and checks that
@@ -216,8 +241,8 @@ func (b *benchmark) finish(ctx context.Context) error {
 		}
 	}
 	b.awaitResults(ctx)
-	if !b.Keep && time.Since(b.epoch) > b.retention() {
-		return nil // the cluster has started to delete the jobs
+	if b.hasOutlastedRetention() {
+		return nil
 	}
 	return b.checkCount(ctx, job.Completed)
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/server/simtest"
 )
@@ -56,6 +57,49 @@ func TestWrongCountIsReturnedWithTheReport(t *testing.T) {
 		}
 		if r == nil || r.Jobs != 2 {
 			t.Errorf("got %+v, want a report of 2 jobs", r)
+		}
+	})
+}
+
+func TestDroppedAttemptIsAwaitedAndCountedOnce(t *testing.T) {
+	simtest.Run(t, func(t *testing.T, cluster *simtest.Cluster) {
+		c := cluster.StartStandalone().Client
+		b, err := newBenchmark(Config{
+			Client:       client.Config{Addrs: cluster.URLs(), Dial: cluster.Host.DialContext},
+			Connections:  1,
+			Batch:        1,
+			Jobs:         1,
+			Agents:       1,
+			PayloadBytes: 200,
+			Work:         time.Second,
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, stop := context.WithCancel(t.Context())
+		defer b.background.Wait()
+		defer stop()
+		if err := errors.Join(b.connectAgents(ctx, ctx, 1, 1), b.submit(ctx, ctx)); err != nil {
+			t.Fatal(err)
+		}
+
+		// Report a dropped attempt, as an agent's hook does. The running attempt stands for its retry.
+		for j, err := range c.Jobs.List(ctx, client.ListOptions{}) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			b.countResult(&agent.RawJob{ID: j.ID})
+		}
+		if n := b.recorded.Load(); n != 1 {
+			t.Fatalf("counted %d jobs before the retry finished, want 1", n)
+		}
+
+		if err := b.finish(ctx); err != nil {
+			t.Error(err)
+		}
+		time.Sleep(2 * b.Work) // let the agent report the retry
+		if n := b.recorded.Load(); n != 1 {
+			t.Errorf("counted %d jobs after the retry finished, want 1", n)
 		}
 	})
 }

@@ -143,7 +143,12 @@ func (b *benchmark) handle(ctx context.Context, j *agent.Job[job.JSON]) (result 
 	return result, nil
 }
 
+// countResult counts a job once, although a dropped attempt and its retry both have a result.
 func (b *benchmark) countResult(j *agent.RawJob) {
+	if isNew := b.counted.add(j.ID); !isNew {
+		return
+	}
+
 	b.resultLatency.Add(b.age(j))
 	b.recorded.Add(1)
 	b.driver.Allow(1)
