@@ -101,7 +101,7 @@ var groups = []group{
 			orrerySystem("orrery", 1), natsSystem("nats", 1, false), natsSystem("nats-sync", 1, true),
 			riverSystem(), asynqSystem(),
 		},
-		shapes: goShapes, local: "batch realistic backlog single single-16k sequential", cloud: "batch realistic single",
+		shapes: goShapes, local: "batch realistic backlog single single-16k sequential", cloud: "batch realistic single sequential",
 	},
 	{
 		title:   "Go, three nodes",
@@ -111,17 +111,17 @@ var groups = []group{
 	{
 		title:   "Node.js, one node",
 		systems: []system{orreryNode, bullMQ, bullMQSync},
-		shapes:  "batch log keys realistic backlog shared shared-16k sequential", local: "shared sequential", cloud: "shared",
+		shapes:  "batch log keys realistic backlog shared shared-16k sequential", local: "shared sequential", cloud: "shared sequential",
 	},
 	{
 		title:   "Python, one node",
 		systems: []system{orreryPython, celery},
-		shapes:  "shared shared-16k sequential", local: "shared sequential", cloud: "shared",
+		shapes:  "shared shared-16k sequential", local: "shared sequential", cloud: "shared sequential",
 	},
 	{
 		title:   "Celery's brokers, one node",
 		systems: []system{celeryOrrery, celerySync},
-		shapes:  "shared shared-16k sequential", local: "shared sequential", cloud: "shared",
+		shapes:  "shared shared-16k sequential", local: "shared sequential", cloud: "shared sequential",
 	},
 	{
 		title:   "Durable steps in Node.js, one node",
