@@ -70,6 +70,9 @@ func (r *results) chartRows() (rows []chartRow) {
 func (r *results) points(g group, other system) (points []point) {
 	for _, profile := range profiles {
 		for _, sh := range shapes {
+			if sh.measuresLatency() {
+				continue
+			}
 			ours := r.summarize(row{profile, sh.name, g.systems[0].name}).rates
 			theirs := r.summarize(row{profile, sh.name, other.name}).rates
 			if hasWord(g.shapes, sh.name) && len(ours) > 0 && len(theirs) > 0 {
@@ -124,7 +127,7 @@ func (c *chart) drawRow(top int, r chartRow) {
 	}
 }
 
-// renderChart returns an image with a dot for every ratio in the document's tables.
+// renderChart returns an image with a dot for every ratio of rates in the document's tables.
 func (r *results) renderChart() string {
 	rows := r.chartRows()
 	c := &chart{span: 1}

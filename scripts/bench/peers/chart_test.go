@@ -13,6 +13,8 @@ func TestChartShowsWinsAndLossesAlike(t *testing.T) {
 		{row: row{cloudProfile, "single", "orrery"}, Rate: 1600},
 		{row: row{cloudProfile, "single", "nats"}, Rate: 100},
 		{row: row{cloudProfile, "single", "river"}, Failed: true},
+		{row: row{localProfile, "latency", "orrery"}, Rate: 100, P50Millis: 1},
+		{row: row{localProfile, "latency", "river"}, Rate: 100, P50Millis: 2},
 	}}
 	const want = `<circle cx="235" cy="102" r="4" class="loss local"/>
 <circle cx="525" cy="113" r="4" class="win cloud"/>`

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -41,11 +42,24 @@ type goApplication struct {
 
 	mu         sync.Mutex
 	executions []int
+	// dueTimes and latencies are keyed by job number. They are empty unless the shape measures latency.
+	dueTimes  map[int]time.Time
+	latencies map[int]time.Duration
 }
 
 // startProducer starts the callers, which wait for Allow.
 func startProducer(ctx context.Context, env *environment, q queue) *goApplication {
-	a := &goApplication{queue: q, env: env, driver: workload.NewDriver(workload.Config{Callers: env.shape.Callers, Batch: env.shape.Batch})}
+	a := &goApplication{
+		queue: q,
+		env:   env,
+		driver: workload.NewDriver(workload.Config{
+			Callers: env.shape.Callers,
+			Batch:   env.shape.Batch,
+			Rate:    float64(env.shape.Rate),
+		}),
+		dueTimes:  map[int]time.Time{},
+		latencies: map[int]time.Duration{},
+	}
 	go func() { env.fail(a.driver.Run(ctx, a.send)) }()
 	return a
 }
@@ -58,6 +72,12 @@ func (a *goApplication) send(ctx context.Context, r workload.Request) error {
 		if sh.Keys {
 			jobs[i].key = random.Key()
 		}
+	}
+
+	if sh.measuresLatency() {
+		a.mu.Lock()
+		a.dueTimes[int(r.FirstJob)] = r.Due
+		a.mu.Unlock()
 	}
 	return a.Submit(ctx, r.Caller, jobs)
 }
@@ -72,6 +92,12 @@ func (a *goApplication) handle(payload []byte, log func(string)) []byte {
 	if err != nil {
 		a.env.fail(err)
 	}
+	if sh.measuresLatency() {
+		a.mu.Lock()
+		a.latencies[int(number)] = time.Since(a.dueTimes[int(number)])
+		a.mu.Unlock()
+	}
+
 	if sh.work > 0 {
 		time.Sleep(sh.work/2 + rand.N(sh.work)) // with equal durations, jobs would finish in waves
 	}
@@ -109,4 +135,10 @@ func (a *goApplication) Executions() ([]int, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return slices.Clone(a.executions), nil
+}
+
+func (a *goApplication) Latencies() (map[int]time.Duration, error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return maps.Clone(a.latencies), nil
 }

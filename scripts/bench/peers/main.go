@@ -116,7 +116,7 @@ func runPlan(ctx context.Context, plan [][]row, cfg trialConfig, r *results, out
 			if err != nil {
 				failures = errors.Join(failures, fmt.Errorf("%v failed: %w", cfg.Row, err))
 			}
-			fmt.Printf("%d/%d  %-5s %-10s %-13s %7.0f jobs/s  (%.1fs)\n", i+1, len(plan), t.Profile, t.Shape, t.System, t.Rate, time.Since(began).Seconds())
+			fmt.Printf("%d/%d  %-5s %-10s %-13s %s  (%.1fs)\n", i+1, len(plan), t.Profile, t.Shape, t.System, t.headline(), time.Since(began).Seconds())
 			r.Trials = append(r.Trials, t)
 			if err := r.save(out); err != nil {
 				return err

@@ -34,6 +34,9 @@ type shape struct {
 	Keys            bool
 	// FanOut makes each batch the children of one parent, whose result the caller waits for.
 	FanOut bool
+	// Rate is the number of jobs per second in an open loop. A shape with a rate measures latency
+	// instead of throughput.
+	Rate int
 	// ownConnections gives each caller a connection, so that no client can combine requests.
 	ownConnections bool
 	// backlog submits all jobs before the worker starts.
@@ -41,6 +44,8 @@ type shape struct {
 	// work is the average time that a handler sleeps.
 	work time.Duration
 }
+
+func (sh shape) measuresLatency() bool { return sh.Rate > 0 }
 
 var shapes = []shape{
 	{name: "batch", title: "Batched no-op jobs", Callers: 4, Batch: batchSize, Payload: 200},
@@ -57,6 +62,7 @@ var shapes = []shape{
 	{name: "steps", title: "Three steps, 64 callers", Callers: 64, Batch: 1, Payload: 200, Steps: 3},
 	{name: "fanout", title: "100 children, four parents at a time", Callers: 4, Batch: 100, Payload: 200, FanOut: true},
 	{name: "fanout-1", title: "100 children, one parent at a time", Callers: 1, Batch: 100, Payload: 200, FanOut: true},
+	{name: "latency", title: "Enqueue to start, 100 jobs/s", Callers: 64, Batch: 1, Payload: 200, Rate: 100},
 }
 
 // system is a job system in one configuration.
@@ -137,6 +143,16 @@ var groups = []group{
 		title:   "Fan-out in Python, one node",
 		systems: []system{orreryPython, celery},
 		shapes:  "fanout fanout-1", local: "fanout",
+	},
+	{
+		title:   "Latency in Go, one node",
+		systems: []system{orrerySystem("orrery", 1), riverSystem()},
+		shapes:  "latency", local: "latency", cloud: "latency",
+	},
+	{
+		title:   "Latency in Node.js, one node",
+		systems: []system{orreryNode, bullMQ, bullMQSync},
+		shapes:  "latency", local: "latency", cloud: "latency",
 	},
 }
 

@@ -26,6 +26,16 @@ type trial struct {
 	Rate, ServerMicros float64
 	// WorkerMiB is the memory of a Node.js or Python worker's processes at the end of the trial.
 	WorkerMiB float64 `json:",omitempty"`
+	// P50Millis and P99Millis are set if the shape measures latency. Rate is then the shape's own.
+	P50Millis, P99Millis float64 `json:",omitempty"`
+}
+
+// headline returns the trial's main result, with its unit.
+func (t trial) headline() string {
+	if t.P50Millis > 0 {
+		return fmt.Sprintf("p50 %.2f ms, p99 %.2f ms", t.P50Millis, t.P99Millis)
+	}
+	return fmt.Sprintf("%7.0f jobs/s", t.Rate)
 }
 
 // results is the content of the results file.
@@ -85,6 +95,7 @@ func (r *results) nextOrder(rows []row) []row {
 // summary holds the trials of one row. The slices are sorted.
 type summary struct {
 	rates, micros, workerMiB []float64
+	p50Millis, p99Millis     []float64
 	jobs, failures           int
 }
 
@@ -98,12 +109,16 @@ func (r *results) summarize(id row) (s summary) {
 			s.rates = append(s.rates, t.Rate)
 			s.micros = append(s.micros, t.ServerMicros)
 			s.workerMiB = append(s.workerMiB, t.WorkerMiB)
+			s.p50Millis = append(s.p50Millis, t.P50Millis)
+			s.p99Millis = append(s.p99Millis, t.P99Millis)
 			s.jobs = t.Jobs
 		}
 	}
 	slices.Sort(s.rates)
 	slices.Sort(s.micros)
 	slices.Sort(s.workerMiB)
+	slices.Sort(s.p50Millis)
+	slices.Sort(s.p99Millis)
 	return s
 }
 

@@ -20,6 +20,9 @@ func TestSaveRendersLossesFailuresAndMissingFeatures(t *testing.T) {
 		{row: row{localProfile, "single", "river"}, Rate: 1000},
 		{row: row{localProfile, "shared", "celery-sync"}, Rate: 500, WorkerMiB: 80},
 		{row: row{cloudProfile, "realistic", "orrery"}, Failed: true},
+		{row: row{localProfile, "latency", "orrery-node"}, Rate: 100, P50Millis: 1, P99Millis: 8},
+		{row: row{localProfile, "latency", "bullmq"}, Rate: 100, P50Millis: 2, P99Millis: 4},
+		{row: row{localProfile, "latency", "bullmq-sync"}, Failed: true},
 	}}
 	if err := r.save(file); err != nil {
 		t.Fatal(err)
@@ -32,6 +35,7 @@ func TestSaveRendersLossesFailuresAndMissingFeatures(t *testing.T) {
 		"before" + sectionBegin, sectionEnd + "after", "2,000 (1,000 to 3,000; 2)", "| **0.50, Orrery loses** |",
 		"| 2.00 (ranges overlap) |", "the SDK combines nothing", "**1 failed**", "| Asynq | fsync | No equivalent |",
 		"| Worker memory: 80 MiB |",
+		"| 2.0 (2.0 to 2.0) | 2.00 | 4.0 (4.0 to 4.0) | **0.50, Orrery loses** | 1 |", "| 0, **1 failed** |",
 	} {
 		if !strings.Contains(string(doc), want) {
 			t.Errorf("missing %q in:\n%s", want, doc)

@@ -16,6 +16,8 @@ import (
 	"github.com/riverqueue/river/rivermigrate"
 )
 
+const riverFetchCooldown = 2 * time.Millisecond
+
 func riverSystem() system {
 	return system{name: "river", title: "River", durability: synced, start: startRiver, note: func(sh shape) (string, bool) {
 		switch {
@@ -50,7 +52,14 @@ func startRiver(ctx context.Context, env *environment) (application, error) {
 	if _, err := migrator.Migrate(ctx, rivermigrate.DirectionUp, nil); err != nil {
 		return nil, fmt.Errorf("create River's tables: %w", err)
 	}
-	r.producer, err = river.NewClient(riverpgxv5.New(pool), &river.Config{Logger: slog.Default()})
+
+	config := &river.Config{Logger: slog.Default()}
+	if env.shape.measuresLatency() {
+		// The cooldown also limits a producer's notifications. With the default of 100 ms, most jobs
+		// would wait for the next poll.
+		config.FetchCooldown = riverFetchCooldown
+	}
+	r.producer, err = river.NewClient(riverpgxv5.New(pool), config)
 	if err != nil {
 		return nil, err
 	}
@@ -96,7 +105,7 @@ func (r *riverQueue) StartWorker(ctx context.Context, handle handler) error {
 	config := &river.Config{
 		Logger: slog.Default(), Workers: river.NewWorkers(),
 		Queues:        map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: workers}},
-		FetchCooldown: 2 * time.Millisecond, FetchPollInterval: 20 * time.Millisecond,
+		FetchCooldown: riverFetchCooldown, FetchPollInterval: 20 * time.Millisecond,
 	}
 	if r.env.shape.LogLines > 0 {
 		config.Middleware = append(config.Middleware, riverlog.NewMiddleware(func(w io.Writer) slog.Handler { return slog.NewTextHandler(w, nil) }, nil))

@@ -69,9 +69,10 @@ func startRestate(_ context.Context, env *environment) (string, error) {
 }
 
 // script is an application in apps/, which runs once with the argument "work" and once with
-// "produce". Handlers append their job's number to the file "executions". The producer reads lines
-// from descriptor 3: either the argument of Allow, or "count" or "submitted" to write the number of
-// completed or submitted jobs to descriptor 4.
+// "produce". Handlers append their job's number to the file "executions". If the shape measures
+// latency, they first append the number and the latency in nanoseconds to the file "latencies". The
+// producer reads lines from descriptor 3: either the argument of Allow, or "count" or "submitted" to
+// write the number of completed or submitted jobs to descriptor 4.
 type script struct {
 	env                     *environment
 	interpreter, file, addr string
@@ -150,6 +151,24 @@ func (s *script) Executions() (numbers []int, err error) {
 		numbers = append(numbers, n)
 	}
 	return numbers, err
+}
+
+func (s *script) Latencies() (map[int]time.Duration, error) {
+	text, err := os.ReadFile(filepath.Join(s.env.dir, "latencies"))
+	if err != nil {
+		return nil, err
+	}
+
+	latencies := map[int]time.Duration{}
+	for line := range strings.Lines(string(text)) {
+		var number int
+		var latency time.Duration
+		if _, err := fmt.Sscanf(line, "%d %d", &number, &latency); err != nil {
+			return nil, fmt.Errorf("parse latency %q: %w", line, err)
+		}
+		latencies[number] = latency
+	}
+	return latencies, nil
 }
 
 func (s *script) Completed(context.Context) (int, error) { return s.query("count") }

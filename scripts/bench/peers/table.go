@@ -14,6 +14,10 @@ const tableHeader = `| Shape | System | Before the acknowledgment | Jobs/s (rang
 |---|---|---|---|---|---|---|
 `
 
+const latencyHeader = `| System | Before the acknowledgment | p50, ms (range) | System / Orrery | p99, ms (range) | System / Orrery | Trials |
+|---|---|---|---|---|---|---|
+`
+
 // render returns the generated section of the document.
 func (r *results) render() string {
 	if len(r.Trials) == 0 {
@@ -23,14 +27,20 @@ func (r *results) render() string {
 	fmt.Fprintf(&b, "Measured on %s. %s\n", r.Trials[0].Time.Format(time.DateOnly), r.Setup)
 	for _, g := range groups {
 		for _, profile := range profiles {
+			header := tableHeader
 			var lines []string
 			for _, sh := range shapes {
-				if hasWord(g.shapes, sh.name) {
+				switch {
+				case !hasWord(g.shapes, sh.name):
+				case sh.measuresLatency(): // such a shape is the only one in its group
+					header = latencyHeader
+					lines = r.renderLatency(profile, g, sh)
+				default:
 					lines = append(lines, r.renderShape(profile, g, sh)...)
 				}
 			}
 			if len(lines) > 0 {
-				fmt.Fprintf(&b, "\n### %s, %s profile\n\n%s%s", g.title, profile, tableHeader, strings.Join(lines, ""))
+				fmt.Fprintf(&b, "\n### %s, %s profile\n\n%s%s", g.title, profile, header, strings.Join(lines, ""))
 			}
 		}
 	}
@@ -79,17 +89,48 @@ func (r *results) renderShape(profile string, g group, sh shape) (lines []string
 	return lines
 }
 
-// compare formats the ratio of the medians of two sorted lists of rates.
-func compare(ours, theirs []float64) string {
-	if len(ours) == 0 {
+func (r *results) renderLatency(profile string, g group, sh shape) (lines []string) {
+	ours := r.summarize(row{profile, sh.name, g.systems[0].name})
+	for i, sys := range g.systems {
+		s := r.summarize(row{profile, sh.name, sys.name})
+		if len(s.rates)+s.failures == 0 {
+			continue
+		}
+
+		var p50Ratio, p99Ratio string
+		if i > 0 {
+			p50Ratio = compare(s.p50Millis, ours.p50Millis)
+			p99Ratio = compare(s.p99Millis, ours.p99Millis)
+		}
+		trials := fmt.Sprint(len(s.rates))
+		if s.failures > 0 {
+			trials += fmt.Sprintf(", **%d failed**", s.failures)
+		}
+
+		cells := []string{sys.title, sys.durability, formatMillis(s.p50Millis), p50Ratio, formatMillis(s.p99Millis), p99Ratio, trials}
+		lines = append(lines, "| "+strings.Join(cells, " | ")+" |\n")
+	}
+	return lines
+}
+
+func formatMillis(sorted []float64) string {
+	if len(sorted) == 0 {
+		return "Not measured"
+	}
+	return fmt.Sprintf("%.1f (%.1f to %.1f)", median(sorted), sorted[0], sorted[len(sorted)-1])
+}
+
+// compare formats the ratio of the medians of two sorted lists. A ratio below 1 is a loss for Orrery.
+func compare(dividend, divisor []float64) string {
+	if len(dividend) == 0 || len(divisor) == 0 {
 		return ""
 	}
-	ratio := median(ours) / median(theirs)
+	ratio := median(dividend) / median(divisor)
 	text := fmt.Sprintf("%.2f", ratio)
 	if ratio < 1 {
 		text = "**" + text + ", Orrery loses**"
 	}
-	if ours[0] <= theirs[len(theirs)-1] && theirs[0] <= ours[len(ours)-1] {
+	if dividend[0] <= divisor[len(divisor)-1] && divisor[0] <= dividend[len(dividend)-1] {
 		text += " (ranges overlap)"
 	}
 	return text

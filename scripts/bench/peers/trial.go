@@ -22,6 +22,8 @@ const (
 	// The producer may be ahead of the worker by leadTime of work, and at most by maxLead jobs.
 	leadTime = 300 * time.Millisecond
 	maxLead  = 20_000
+	// latencyTimeFactor lengthens a latency trial, because a 99th percentile needs hundreds of jobs.
+	latencyTimeFactor = 3
 )
 
 type trialConfig struct {
@@ -43,6 +45,9 @@ type application interface {
 	Executed() (int, error)
 	// Executions returns the job number of each handler call.
 	Executions() ([]int, error)
+	// Latencies returns the time from submission to the start of the handler, by job number. It is
+	// supported only in Go and Node.js, for a shape that measures latency.
+	Latencies() (map[int]time.Duration, error)
 	// Completed returns the number of jobs whose completion the system has recorded.
 	Completed(ctx context.Context) (int, error)
 }
@@ -72,9 +77,12 @@ func trialMain(ctx context.Context, config string) (err error) {
 	}
 	m := &meter{app: app, shape: sh, cpu: env.cpu}
 	var t trial
-	if sh.backlog {
+	switch {
+	case sh.backlog:
 		t, err = m.measureBacklog(ctx, cfg.Backlog)
-	} else {
+	case sh.measuresLatency():
+		t, err = m.measureLatency(ctx, latencyTimeFactor*cfg.Duration)
+	default:
 		t, err = m.measure(ctx, cfg.Duration)
 	}
 	if err != nil {
@@ -168,6 +176,50 @@ func (m *meter) measureBacklog(ctx context.Context, jobs int) (trial, error) {
 	return m.finish(ctx, first, m.sample(ctx, jobs))
 }
 
+// measureLatency returns the latency of the jobs that are due during d, after a warm-up.
+func (m *meter) measureLatency(ctx context.Context, d time.Duration) (trial, error) {
+	started := time.Now()
+	warmUp, err := m.app.Start(ctx)
+	if err != nil {
+		return trial{}, err
+	}
+	if err := errors.Join(m.allow(1), waitForCount(ctx, "executed", 1, m.app.Executed)); err != nil {
+		return trial{}, err
+	}
+
+	// In Go, jobs become due while the worker starts, and are then sent late.
+	warmUp += time.Since(started)
+	jobsIn := func(d time.Duration) int { return int(math.Ceil(d.Seconds() * float64(m.shape.Rate))) }
+	firstJob := jobsIn(warmUp)
+	if err := m.allow(firstJob + jobsIn(d)); err != nil {
+		return trial{}, err
+	}
+	ctxutil.Sleep(ctx, warmUp+d) // polling would compete with the jobs for the CPU
+	if err := m.verify(ctx); err != nil {
+		return trial{}, err
+	}
+
+	latencies, err := m.app.Latencies()
+	if err != nil {
+		return trial{}, err
+	}
+	if len(latencies) != m.allowed {
+		return trial{}, fmt.Errorf("only %d of %d jobs have a latency", len(latencies), m.allowed)
+	}
+	histogram := workload.NewHistogram("start")
+	for number := firstJob; number < m.allowed; number++ {
+		histogram.Add(latencies[number])
+	}
+
+	percentiles := histogram.Take()
+	return trial{
+		Jobs:      m.allowed,
+		Rate:      float64(m.shape.Rate),
+		P50Millis: percentiles.P50,
+		P99Millis: percentiles.P99,
+	}, nil
+}
+
 func (m *meter) allow(total int) error {
 	total -= total % m.shape.Batch
 	if total <= m.allowed {
@@ -191,32 +243,42 @@ func (m *meter) pace(ctx context.Context) error {
 	return nil
 }
 
-// finish waits for the remaining jobs, and checks that each job ran once and was recorded.
+// finish verifies the jobs, and returns the rate between two samples.
 func (m *meter) finish(ctx context.Context, first, last sample) (trial, error) {
 	if err := cmp.Or(first.err, last.err); err != nil {
 		return trial{}, err
 	}
-	if err := waitForCount(ctx, "executed", m.allowed, m.app.Executed); err != nil {
+	if err := m.verify(ctx); err != nil {
 		return trial{}, err
 	}
-	if err := m.awaitCompletions(ctx); err != nil {
-		return trial{}, err
-	}
-	numbers, err := m.app.Executions()
-	if err != nil {
-		return trial{}, err
-	}
-	slices.Sort(numbers)
-	for i, n := range numbers {
-		if n != i {
-			return trial{}, fmt.Errorf("job %d did not run exactly once", min(i, n))
-		}
-	}
+
 	jobs := float64(last.jobs - first.jobs)
 	return trial{
 		Jobs: m.allowed, Rate: math.Round(jobs / last.at.Sub(first.at).Seconds()),
 		ServerMicros: math.Round(float64((last.cpu - first.cpu).Microseconds()) / jobs),
 	}, nil
+}
+
+// verify waits for the remaining jobs, and checks that each job ran once and was recorded.
+func (m *meter) verify(ctx context.Context) error {
+	if err := waitForCount(ctx, "executed", m.allowed, m.app.Executed); err != nil {
+		return err
+	}
+	if err := m.awaitCompletions(ctx); err != nil {
+		return err
+	}
+
+	numbers, err := m.app.Executions()
+	if err != nil {
+		return err
+	}
+	slices.Sort(numbers)
+	for i, n := range numbers {
+		if n != i {
+			return fmt.Errorf("job %d did not run exactly once", min(i, n))
+		}
+	}
+	return nil
 }
 
 func waitForCount(ctx context.Context, state string, want int, count func() (int, error)) error {

@@ -45,6 +45,39 @@ func (f *fakeApplication) Executions() (numbers []int, _ error) {
 	return numbers, nil
 }
 
+// Latencies returns a minute for the first 100 jobs. Later, one job in 50 takes 2 ms, and the others 1 ms.
+func (f *fakeApplication) Latencies() (map[int]time.Duration, error) {
+	latencies := map[int]time.Duration{}
+	for number := range f.allowed {
+		switch {
+		case number < 100:
+			latencies[number] = time.Minute
+		case number%50 == 0:
+			latencies[number] = 2 * time.Millisecond
+		default:
+			latencies[number] = time.Millisecond
+		}
+	}
+	return latencies, nil
+}
+
+func TestMeasureLatencyOmitsWarmUpAndVerifiesJobs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sh := shape{Callers: 64, Batch: 1, Rate: 100}
+
+		m := &meter{app: &fakeApplication{}, shape: sh}
+		got, err := m.measureLatency(t.Context(), 6*time.Second)
+		if err != nil || got.P50Millis != 1 || got.P99Millis != 2 {
+			t.Errorf("got %#v, %v; want a p50 of 1 ms and a p99 of 2 ms", got, err)
+		}
+
+		m = &meter{app: &fakeApplication{lost: 1}, shape: sh}
+		if _, err := m.measureLatency(t.Context(), 6*time.Second); err == nil {
+			t.Error("a trial that lost a job succeeded")
+		}
+	})
+}
+
 func TestMeasureVerifiesEveryJob(t *testing.T) {
 	for problem, app := range map[string]*fakeApplication{
 		"":                               {},

@@ -3,6 +3,7 @@ import { randomBytes, randomUUID } from "node:crypto";
 import { openSync, readFileSync, writeSync } from "node:fs";
 import { Socket } from "node:net";
 import { createInterface } from "node:readline";
+import { setTimeout as sleep } from "node:timers/promises";
 
 export const { shape, addr, slots, poolSize, logLines } = JSON.parse(readFileSync("config.json", "utf8"));
 export const entryPoint = shape.FanOut ? "parent" : "steps";
@@ -14,7 +15,16 @@ const numberOf = (payload) => Number(payload.slice(0, 8));
 const randomText = (size) => randomBytes(Math.ceil(size * 0.75)).toString("base64url").slice(0, size);
 let nextLine = 0;
 
+// With a rate, the due time follows the job's number in the payload. All processes share this clock.
+const now = process.hrtime.bigint;
+const dueDigits = 20;
+const withDueTime = (payload, due) => payload.slice(0, 8) + String(due).padStart(dueDigits, "0") + payload.slice(8 + dueDigits);
+const ageOf = (payload) => now() - BigInt(payload.slice(8, 8 + dueDigits));
+const latencies = openSync("latencies", "a");
+
 export async function handle(payload, log, progress) {
+	if (shape.Rate) writeSync(latencies, `${numberOf(payload)} ${ageOf(payload)}\n`);
+
 	// Send the reports together, so that a job does not wait for one round trip per line.
 	const reports = Array.from({ length: shape.LogLines }, () => log(logLines[nextLine++ % logLines.length]));
 	if (shape.Result) reports.push(progress(50));
@@ -41,7 +51,25 @@ export async function runChild(payload) {
 // Reports whether a parent has the result of every child, in input order. first is the first child's payload.
 export const verify = (first, results) => results.length === shape.Batch && results.every((n, i) => n === numberOf(first) + i);
 
-export async function produce(submit, countCompleted) {
+// Returns a function that submits each job when it is due, by the rules of the driver in internal/workload.
+function atRate(submit) {
+	let start;
+	return async ([job]) => {
+		// Job 0 waits for the worker to start. A schedule that began with it would release a burst afterward.
+		const number = numberOf(job.payload);
+		if (number <= 1) start = now();
+
+		let due = start + BigInt(Math.round((number * 1e9) / shape.Rate));
+		if (now() < due) {
+			await sleep(Number(due - now()) / 1e6);
+			due = now(); // the timer's error is not the system's latency
+		}
+		return submit([{ ...job, payload: withDueTime(job.payload, due) }]);
+	};
+}
+
+export async function produce(submitNow, countCompleted) {
+	const submit = shape.Rate ? atRate(submitNow) : submitNow;
 	let [next, allowed, callers, submitted] = [0, 0, 0, 0];
 	const newJob = () => ({
 		payload: String(next++).padStart(8, "0") + randomText(shape.Payload - 10),
