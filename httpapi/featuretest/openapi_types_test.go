@@ -76,8 +76,7 @@ func (c typeChecker) walk(at string, root map[string]any, visit func(at string, 
 			descend(at+"."+name, field)
 		}
 		oneOf, _ := s["oneOf"].([]any)
-		anyOf, _ := s["anyOf"].([]any)
-		for _, alternative := range slices.Concat(oneOf, anyOf) {
+		for _, alternative := range oneOf {
 			descend(at, alternative)
 		}
 		descend(at+"[]", s["items"])
@@ -92,6 +91,9 @@ func (c typeChecker) checkJSONBody(op *openAPIOperation, body map[string]any) {
 		hasFields = hasFields || s["properties"] != nil
 		if s["type"] == "object" && s["properties"] == nil && s["additionalProperties"] == nil {
 			c.Errorf("%s: an object without properties or additionalProperties accepts no field", at)
+		}
+		if s["anyOf"] != nil {
+			c.Errorf("%s: OpenAPI Generator can turn anyOf into Java code that does not compile", at)
 		}
 		if s["default"] != nil {
 			c.Errorf("%s: a default makes the field required", at)

@@ -50,7 +50,7 @@ type apiSchema struct {
 	AdditionalProperties                  json.RawMessage // a schema or a Boolean
 	Required                              []string
 	Items                                 *apiSchema
-	OneOf, AnyOf                          []*apiSchema
+	OneOf                                 []*apiSchema
 	Enum                                  []any
 	Default                               json.RawMessage
 	Minimum, Maximum, MaxLength, MaxItems json.Number
@@ -204,7 +204,7 @@ func (p *apiPage) typeName(s *apiSchema) string {
 		return fmt.Sprintf("[%s](%s%[1]s.md)", path.Base(s.Ref), p.schemaDir)
 	}
 	var names []string
-	for _, alternative := range slices.Concat(s.OneOf, s.AnyOf) {
+	for _, alternative := range s.OneOf {
 		names = append(names, p.typeName(alternative))
 	}
 	types, ok := s.Type.([]any)

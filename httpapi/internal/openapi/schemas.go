@@ -17,7 +17,7 @@ type components map[string]*huma.Schema
 
 // children returns the schemas that s contains. It does not follow a reference.
 func children(s *huma.Schema) []*huma.Schema {
-	all := slices.AppendSeq(slices.Concat(s.OneOf, s.AnyOf), maps.Values(s.Properties))
+	all := slices.AppendSeq(slices.Clone(s.OneOf), maps.Values(s.Properties))
 	if s.Items != nil {
 		all = append(all, s.Items)
 	}

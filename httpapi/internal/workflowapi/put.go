@@ -18,9 +18,15 @@ const maxFetchedBytes = 6 * job.MaxDefinitionBytes
 // putSchema documents the body of PUT /v1/workflows/{name}.
 type putSchema struct{}
 
-// Schema implements huma.SchemaProvider.
+// Schema implements huma.SchemaProvider. One open object describes both forms of the body, because
+// OpenAPI Generator turns their union into Java code that does not compile.
 func (putSchema) Schema(r huma.Registry) *huma.Schema {
-	return &huma.Schema{AnyOf: []*huma.Schema{definitionSchema{}.Schema(r), r.Schema(reflect.TypeFor[api.WorkflowRequest](), true, "")}}
+	ref := r.Schema(reflect.TypeFor[api.WorkflowRequest](), true, "")
+	body := r.SchemaFromRef(ref.Ref)
+	body.Description = definitionSchema{}.Schema(r).Description + " Send either the definition itself, or an object that has it in the source field."
+	body.Required = nil
+	body.AdditionalProperties = true
+	return ref
 }
 
 func (h *Handler) putWorkflow(x *rest.Exchange) (*api.Workflow, error) {

@@ -6824,11 +6824,14 @@ export interface components {
             /** @description The path of the affected field in the definition. */
             path?: string;
         };
+        /** @description A workflow definition in YAML or JSON. See /docs/reference/workflow-syntax for the syntax and GET /v1/schemas/workflow.json for a JSON Schema. Send either the definition itself, or an object that has it in the source field. */
         WorkflowRequest: {
             /** @description The identity whose permissions the version uses. Defaults to the definition's run_as, or else to you. */
             run_as?: string;
             /** @description The definition in YAML or JSON. */
-            source: string;
+            source?: string;
+        } & {
+            [key: string]: unknown;
         };
         WorkflowStep: {
             /** @description The approval that the step requires. */
@@ -7957,7 +7960,7 @@ export interface Routes {
     };
     "PUT /v1/workflows/{name}": {
         query: "namespace";
-        body: unknown;
+        body: Api<"WorkflowRequest">;
         response: Api<"Workflow">;
     };
     "GET /v1/workflows/{name}/diff": {
