@@ -130,8 +130,8 @@ func (r *responseValidator) responseSchema(pattern string, status int, media str
 		return nil, nil
 	}
 	key := strconv.Itoa(status)
-	if responses[key] == nil && status >= http.StatusBadRequest {
-		key = "default"
+	if status == http.StatusInternalServerError {
+		key = "default" // every other status must be listed
 	}
 	switch content := lookupJSONPath(responses, key, "content"); {
 	case responses[key] == nil:
@@ -180,6 +180,7 @@ func TestValidatorRejectsWrongResponses(t *testing.T) {
 		{200, rest.MediaJSON, `{"operations":[],"extra":1}`, false},
 		{200, rest.MediaText, ``, false},
 		{201, rest.MediaJSON, `{"operations":[]}`, false},
+		{418, "application/problem+json", `{"type":"urn:t","title":"t","status":418,"code":"c","detail":"d"}`, false},
 		{500, "application/problem+json", `{}`, false},
 	} {
 		if err := sharedResponseValidator.validateResponse("GET /v1/operations", tt.status, tt.media, []byte(tt.body)); (err == nil) != tt.valid {

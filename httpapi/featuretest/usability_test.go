@@ -228,12 +228,15 @@ func TestOpenAPIWorksWithCodeGenerators(t *testing.T) {
 // return.
 func checkErrorStatusesDocumented(t *testing.T, at, path string, op *openAPIOperation) {
 	t.Helper()
-	want := []string{"400", "403", "default"}
+	want := []string{"400", "403", "429", "default"}
 	if !regexp.MustCompile(`^/(healthz|readyz|openapi.json|docs|v1/ca)$`).MatchString(path) {
 		want = append(want, "401")
 	}
 	if strings.Contains(path, "{") && !strings.Contains(path, "/queues/") {
 		want = append(want, "404")
+	}
+	if path == "/v1/agents/connect" {
+		want = append(want, "426")
 	}
 	for _, status := range want {
 		if _, ok := op.Responses[status]; !ok && !strings.HasPrefix(at, "put ") {

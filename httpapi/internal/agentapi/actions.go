@@ -63,7 +63,6 @@ func (h *Handler) agentActionRoutes() []rest.Route {
 			"Returns 404 if the selector names an ID that is not registered, and 409 or 503 if it cannot be determined whether an agent matches. " +
 			"Agents are updated in batches of up to 1,000, and each batch is atomic. " + r.Description
 		r.Params = []rest.Param{requiredSelectorParam(), {Name: "dry_run", Kind: "boolean", Doc: "Return the matching agents without changing them."}}
-		r.ErrorStatuses = []int{http.StatusConflict}
 		r.CurlExample = `"$ORRERY/v1/agents` + verb + `?selector=env=prod"` + curl
 		r.Handler = h.bulkAgentActionHandler(read, maxAgentsPerCommand)
 		all = append(all, r)
@@ -103,10 +102,9 @@ func (h *Handler) agentActionRoutes() []rest.Route {
 		Summary: "Delete an offline agent",
 		Description: "Deletes the agent, including its server labels and cordon. Returns 409 if the agent is connected. " +
 			"An offline agent is deleted automatically unless it enrolled with a key file or an operator has configured it. The agent_retention setting controls how long the agent is kept.",
-		Returns:       "The agent was deleted.",
-		ErrorStatuses: []int{http.StatusConflict},
-		CurlExample:   `-X DELETE $ORRERY/v1/agents/laptop`,
-		Handler:       rest.Do(h.deleteAgent),
+		Returns:     "The agent was deleted.",
+		CurlExample: `-X DELETE $ORRERY/v1/agents/laptop`,
+		Handler:     rest.Do(h.deleteAgent),
 	})
 }
 

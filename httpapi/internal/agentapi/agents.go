@@ -70,6 +70,7 @@ func (h *Handler) agentRoutes() []rest.Route {
 			Description: "Upgrades the connection to a WebSocket with the subprotocol orrery.v1.json or orrery.v1.msgpack. " +
 				"See /docs/reference/agent-protocol for the protocol.",
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusSwitchingProtocols, Doc: "The WebSocket connection is open."}},
+			ErrorStatuses:    []int{http.StatusUpgradeRequired, http.StatusServiceUnavailable},
 			Handler:          rest.Raw(h.connectAgent),
 		},
 	}

@@ -63,7 +63,6 @@ func (h *Handler) twinRoutes() []rest.Route {
 			},
 			RequestBodyType: reflect.TypeFor[twinStateSchema](),
 			Returns:         "The matching agents and the number of twins that changed.",
-			ErrorStatuses:   []int{http.StatusConflict},
 			CurlExample:     `-X PATCH "$ORRERY/v1/twins?selector=env=prod" --json '{"fan":{"speed":3}}'`,
 			Handler:         h.bulkAgentActionHandler(h.decodeDesiredStatePatch, MaxTwinsPerCommand),
 		},

@@ -3,7 +3,6 @@ package alertapi
 import (
 	"cmp"
 	"fmt"
-	"net/http"
 	"slices"
 
 	"github.com/orrery-io/orrery/api"
@@ -39,15 +38,14 @@ func (h *Handler) Resource() rest.Resource {
 			},
 			{
 				Pattern: "PUT /v1/alerts/{name}", OperationID: "putAlert", Permission: access.Operate,
-				Summary:       "Create or replace an alert",
-				Description:   "Omitted fields are reset to their defaults. The alert keeps its mute, its undelivered message and the problems that it still selects.",
-				MaxBodyBytes:  maxBodyBytes,
-				Revision:      h.revision,
-				Returns:       "The alert was replaced.",
-				Created:       "The alert was created.",
-				ErrorStatuses: []int{http.StatusConflict},
-				CurlExample:   `-X PUT $ORRERY/v1/alerts/failures --json '{"channel":"ops","events":["job.failed","run.failed"]}'`,
-				Handler:       backend.Put(h.Backend, h.getAlert, h.putAlert),
+				Summary:      "Create or replace an alert",
+				Description:  "Omitted fields are reset to their defaults. The alert keeps its mute, its undelivered message and the problems that it still selects.",
+				MaxBodyBytes: maxBodyBytes,
+				Revision:     h.revision,
+				Returns:      "The alert was replaced.",
+				Created:      "The alert was created.",
+				CurlExample:  `-X PUT $ORRERY/v1/alerts/failures --json '{"channel":"ops","events":["job.failed","run.failed"]}'`,
+				Handler:      backend.Put(h.Backend, h.getAlert, h.putAlert),
 			},
 			{
 				Pattern: "GET /v1/alerts/{name}", OperationID: "getAlert", Permission: access.View,

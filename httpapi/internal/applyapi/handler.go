@@ -88,12 +88,11 @@ func (h *Handler) Resource() rest.Resource {
 					"A dry run needs only the view permission, and then skips identities and the checks of their roles. " +
 					"If a file is invalid, nothing changes: the error has the code invalid_resources, and each pointer is a file and a line. " +
 					"After any other error, some changes may have been made, and it is safe to repeat the request.",
-				MaxBodyBytes:  maxBytes,
-				NoRequestID:   true,
-				Returns:       "The changes.",
-				ErrorStatuses: []int{http.StatusConflict},
-				CurlExample:   `$ORRERY/v1/apply --json '{"dry_run":true,"files":[{"path":"limits.yaml","content":"{kind: limit, name: smtp, concurrency: 5}"}]}'`,
-				Handler:       rest.InOut(h.apply),
+				MaxBodyBytes: maxBytes,
+				NoRequestID:  true,
+				Returns:      "The changes.",
+				CurlExample:  `$ORRERY/v1/apply --json '{"dry_run":true,"files":[{"path":"limits.yaml","content":"{kind: limit, name: smtp, concurrency: 5}"}]}'`,
+				Handler:      rest.InOut(h.apply),
 			},
 			{
 				Pattern: "GET /v1/export", OperationID: "exportResources", Permission: access.View,

@@ -29,7 +29,6 @@ func (h *Handler) messageRoutes() []rest.Route {
 			RequestBodyType: reflect.TypeFor[job.JSON](),
 			NoRequestID:     true, RequestMediaTypes: []string{rest.MediaJSON, rest.MediaBinary},
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusAccepted, Doc: "The message was queued on the agent's connection."}},
-			ErrorStatuses:    []int{http.StatusConflict, http.StatusTooManyRequests},
 			CurlExample:      `"$ORRERY/v1/agents/laptop/messages?topic=reload" --json '{"config":7}'`,
 			Handler:          rest.Raw(h.sendMessage),
 		},

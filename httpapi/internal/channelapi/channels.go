@@ -3,7 +3,6 @@ package channelapi
 import (
 	"cmp"
 	"context"
-	"net/http"
 	"sync/atomic"
 
 	"github.com/orrery-io/orrery/api"
@@ -48,14 +47,13 @@ func (h *Handler) Resource() rest.Resource {
 			},
 			{
 				Pattern: "PUT /v1/channels/{name}", OperationID: "putChannel", Permission: access.Operate,
-				Summary:       "Create or replace a channel",
-				Description:   "The channel's secrets must exist. Pending deliveries use the new definition from their next attempt.",
-				Revision:      h.revision,
-				Returns:       "The channel.",
-				Created:       "The channel was created.",
-				ErrorStatuses: []int{http.StatusConflict},
-				CurlExample:   `-X PUT $ORRERY/v1/channels/ops --json '{"type":"webhook","url":"http://127.0.0.1:9000/alerts"}'`,
-				Handler:       backend.Put(h.Backend, h.getChannel, h.putChannel),
+				Summary:     "Create or replace a channel",
+				Description: "The channel's secrets must exist. Pending deliveries use the new definition from their next attempt.",
+				Revision:    h.revision,
+				Returns:     "The channel.",
+				Created:     "The channel was created.",
+				CurlExample: `-X PUT $ORRERY/v1/channels/ops --json '{"type":"webhook","url":"http://127.0.0.1:9000/alerts"}'`,
+				Handler:     backend.Put(h.Backend, h.getChannel, h.putChannel),
 			},
 			{
 				Pattern: "GET /v1/channels/{name}", OperationID: "getChannel", Permission: access.View,
@@ -67,23 +65,21 @@ func (h *Handler) Resource() rest.Resource {
 			},
 			{
 				Pattern: "POST /v1/channels/{name}/test", OperationID: "testChannel", Permission: access.Operate,
-				Summary:       "Send a test message",
-				Description:   "The node that receives the request sends one message and waits up to 15 seconds for the outcome. It does not retry.",
-				NoRequestID:   true,
-				Returns:       "The outcome, which may be a failure.",
-				ErrorStatuses: []int{http.StatusConflict, http.StatusTooManyRequests},
-				CurlExample:   `-X POST $ORRERY/v1/channels/ops/test`,
-				Handler:       rest.Out(h.testChannel),
+				Summary:     "Send a test message",
+				Description: "The node that receives the request sends one message and waits up to 15 seconds for the outcome. It does not retry.",
+				NoRequestID: true,
+				Returns:     "The outcome, which may be a failure.",
+				CurlExample: `-X POST $ORRERY/v1/channels/ops/test`,
+				Handler:     rest.Out(h.testChannel),
 			},
 			{
 				Pattern: "DELETE /v1/channels/{name}", OperationID: "deleteChannel", Permission: access.Operate,
-				Summary:       "Delete a channel",
-				Description:   "Later attempts to send to the channel fail. Its secrets are kept. A channel that an alert uses cannot be deleted.",
-				Revision:      h.revision,
-				Returns:       "The channel was deleted.",
-				ErrorStatuses: []int{http.StatusConflict},
-				CurlExample:   `-X DELETE $ORRERY/v1/channels/ops`,
-				Handler:       rest.Do(h.deleteChannel),
+				Summary:     "Delete a channel",
+				Description: "Later attempts to send to the channel fail. Its secrets are kept. A channel that an alert uses cannot be deleted.",
+				Revision:    h.revision,
+				Returns:     "The channel was deleted.",
+				CurlExample: `-X DELETE $ORRERY/v1/channels/ops`,
+				Handler:     rest.Do(h.deleteChannel),
 			},
 		},
 	}

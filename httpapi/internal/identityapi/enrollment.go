@@ -50,10 +50,9 @@ func (h *EnrollmentHandler) enrollmentRoutes() []rest.Route {
 		return rest.Route{
 			Pattern: method + " /v1/enrollments/{id}" + path, OperationID: id, Permission: access.Admin, Namespaced: true,
 			Summary: summary, Description: description,
-			Returns:       "The enrollment was changed.",
-			ErrorStatuses: []int{http.StatusConflict},
-			CurlExample:   "-X " + method + " $ORRERY/v1/enrollments/web-1" + path,
-			Handler:       rest.Do(func(x *rest.Exchange) error { return h.Commit(x, c(x.Name), nil) }),
+			Returns:     "The enrollment was changed.",
+			CurlExample: "-X " + method + " $ORRERY/v1/enrollments/web-1" + path,
+			Handler:     rest.Do(func(x *rest.Exchange) error { return h.Commit(x, c(x.Name), nil) }),
 		}
 	}
 	return []rest.Route{

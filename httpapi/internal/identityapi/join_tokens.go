@@ -28,9 +28,8 @@ func (h *EnrollmentHandler) joinTokenRoutes() []rest.Route {
 			Description: "The response is the only copy of the token. If you repeat the request, you get another token.",
 			NoRequestID: true,
 			Status:      http.StatusCreated, Returns: "The new join token.",
-			ErrorStatuses: []int{http.StatusConflict},
-			CurlExample:   `$ORRERY/v1/join-tokens --json '{"grant":{"labels":{"env":"prod"}},"max_uses":10}'`,
-			Handler:       rest.InOut(h.createJoinToken),
+			CurlExample: `$ORRERY/v1/join-tokens --json '{"grant":{"labels":{"env":"prod"}},"max_uses":10}'`,
+			Handler:     rest.InOut(h.createJoinToken),
 		},
 		{
 			Pattern: "GET /v1/join-tokens", OperationID: "listJoinTokens", Permission: access.Admin, Namespaced: true,

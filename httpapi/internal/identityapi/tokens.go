@@ -21,7 +21,7 @@ func (h *Handler) tokenRoutes() []rest.Route {
 			Description: "The response is the only copy of the token. If you repeat the request, you get another token.",
 			NoRequestID: true,
 			Status:      http.StatusCreated, Returns: "The new token.",
-			ErrorStatuses: []int{http.StatusNotFound, http.StatusConflict},
+			ErrorStatuses: []int{http.StatusNotFound},
 			CurlExample:   `$ORRERY/v1/tokens --json '{"identity":"ci","expires_in":"720h"}'`,
 			Handler:       rest.InOut(h.createToken),
 		},

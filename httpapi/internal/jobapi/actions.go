@@ -1,7 +1,6 @@
 package jobapi
 
 import (
-	"net/http"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -30,19 +29,17 @@ func (h *Handler) jobPauseRoutes() []rest.Route {
 				"and has the paused field. It then returns to its original place in the queue. Pausing does not extend expires_at. " +
 				"You cannot pause a running job (409). Cancel it instead, or pause its queue or type.",
 			Revision: h.revision, BodyOptional: true,
-			Returns:       "The updated job.",
-			ErrorStatuses: []int{http.StatusConflict},
-			CurlExample:   `$ORRERY/v1/jobs/42/pause --json '{"reason":"the customer asked","for":"2h"}'`,
-			Handler:       backend.Pause(h.Backend, h.setJobPaused),
+			Returns:     "The updated job.",
+			CurlExample: `$ORRERY/v1/jobs/42/pause --json '{"reason":"the customer asked","for":"2h"}'`,
+			Handler:     backend.Pause(h.Backend, h.setJobPaused),
 		},
 		{
 			Pattern: "POST /v1/jobs/{id}/resume", OperationID: "resumeJob", Permission: access.Submit,
-			Summary:       "Resume a job",
-			Revision:      h.revision,
-			Returns:       "The updated job.",
-			ErrorStatuses: []int{http.StatusConflict},
-			CurlExample:   `-X POST $ORRERY/v1/jobs/42/resume`,
-			Handler:       backend.Resume(h.setJobPaused),
+			Summary:     "Resume a job",
+			Revision:    h.revision,
+			Returns:     "The updated job.",
+			CurlExample: `-X POST $ORRERY/v1/jobs/42/resume`,
+			Handler:     backend.Resume(h.setJobPaused),
 		},
 	}
 }
@@ -59,10 +56,9 @@ func (h *Handler) signalRoutes() []rest.Route {
 			"If no step is waiting yet, the signal is stored until one does.",
 		MaxBodyBytes: job.MaxSignalBytes,
 		Revision:     h.revision, BodyOptional: true,
-		Returns:       "The updated job.",
-		ErrorStatuses: []int{http.StatusConflict},
-		CurlExample:   `-X POST $ORRERY/v1/jobs/42/signals/approved --json '{"by":"ann"}'`,
-		Handler:       rest.InOut(h.signalJob),
+		Returns:     "The updated job.",
+		CurlExample: `-X POST $ORRERY/v1/jobs/42/signals/approved --json '{"by":"ann"}'`,
+		Handler:     rest.InOut(h.signalJob),
 	}}
 }
 

@@ -1,8 +1,6 @@
 package jobapi
 
 import (
-	"net/http"
-
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -27,21 +25,19 @@ func (h *Handler) jobEditRoutes() []rest.Route {
 				"To change the payload or queue of a job in the dead-letter queue, use POST /v1/dead-letters/retry. A job that moves to another queue keeps its age, so it does not go to the back of the new queue. " +
 				"A new payload must match the schema of the job's type (400, invalid_payload). " +
 				"An update is rejected if it would change a value used to detect duplicates of the job, or a key that was computed from an expression (400, key_changed).",
-			MaxBodyBytes:  rest.MaxSubmissionBodyBytes,
-			Revision:      h.revision,
-			Returns:       "The updated job.",
-			ErrorStatuses: []int{http.StatusConflict},
-			CurlExample:   `-X PATCH $ORRERY/v1/jobs/42 --json '{"priority":9,"run_at":null}'`,
-			Handler:       rest.InOut(h.patchJob),
+			MaxBodyBytes: rest.MaxSubmissionBodyBytes,
+			Revision:     h.revision,
+			Returns:      "The updated job.",
+			CurlExample:  `-X PATCH $ORRERY/v1/jobs/42 --json '{"priority":9,"run_at":null}'`,
+			Handler:      rest.InOut(h.patchJob),
 		},
 		{
 			Pattern: "DELETE /v1/jobs/{id}", OperationID: "deleteJob", Permission: access.Operate,
-			Summary:       "Delete a finished job",
-			Description:   "Also deletes the job's attempts, log and idempotency key.",
-			Returns:       "The job was deleted.",
-			ErrorStatuses: []int{http.StatusConflict},
-			CurlExample:   `-X DELETE $ORRERY/v1/jobs/42`,
-			Handler:       rest.Do(h.deleteJob),
+			Summary:     "Delete a finished job",
+			Description: "Also deletes the job's attempts, log and idempotency key.",
+			Returns:     "The job was deleted.",
+			CurlExample: `-X DELETE $ORRERY/v1/jobs/42`,
+			Handler:     rest.Do(h.deleteJob),
 		},
 	}
 }

@@ -2,7 +2,6 @@ package jobapi
 
 import (
 	"context"
-	"net/http"
 	"reflect"
 	"slices"
 
@@ -90,20 +89,18 @@ func (h *Handler) jobRoutes() []rest.Route {
 				"The job becomes cancelled when the agent has stopped it or the grace period has expired. Its unfinished descendants are then cancelled too. " +
 				"If the handler allows cleanup, steps.cleanup.until is set instead, and the job first runs its cleanup steps.",
 			Revision: h.revision, BodyOptional: true,
-			Returns:       "The job.",
-			ErrorStatuses: []int{http.StatusConflict},
-			CurlExample:   `$ORRERY/v1/jobs/42/cancel --json '{"reason":"no longer needed"}'`,
-			Handler:       rest.InOut(h.cancelJob),
+			Returns:     "The job.",
+			CurlExample: `$ORRERY/v1/jobs/42/cancel --json '{"reason":"no longer needed"}'`,
+			Handler:     rest.InOut(h.cancelJob),
 		},
 		{
 			Pattern: "POST /v1/jobs/{id}/promote", OperationID: "promoteJob", Permission: access.Submit,
-			Summary:       "Promote a delayed job to run now",
-			Description:   "If the job awaits its turn, this overrides the overlap policy of its schedule.",
-			Revision:      h.revision,
-			Returns:       "The job.",
-			ErrorStatuses: []int{http.StatusConflict},
-			CurlExample:   `-X POST $ORRERY/v1/jobs/42/promote`,
-			Handler:       rest.Out(h.promoteJob),
+			Summary:     "Promote a delayed job to run now",
+			Description: "If the job awaits its turn, this overrides the overlap policy of its schedule.",
+			Revision:    h.revision,
+			Returns:     "The job.",
+			CurlExample: `-X POST $ORRERY/v1/jobs/42/promote`,
+			Handler:     rest.Out(h.promoteJob),
 		},
 		{
 			Pattern: "POST /v1/jobs/{id}/release", OperationID: "releaseJob", Permission: access.Operate,
@@ -112,11 +109,10 @@ func (h *Handler) jobRoutes() []rest.Route {
 				"Release it when you know that the work has stopped. Its retry, and jobs that need its concurrency limits, can then start. " +
 				"If the job's agent is lost (see agent_lost), the attempt ends as if its lease had expired, unless the agent reconnects first. " +
 				"A pushed job is then held. Returns 409 for the job of any other agent.",
-			Revision:      h.revision,
-			Returns:       "The job.",
-			ErrorStatuses: []int{http.StatusConflict},
-			CurlExample:   `-X POST $ORRERY/v1/jobs/42/release`,
-			Handler:       rest.Out(h.releaseJob),
+			Revision:    h.revision,
+			Returns:     "The job.",
+			CurlExample: `-X POST $ORRERY/v1/jobs/42/release`,
+			Handler:     rest.Out(h.releaseJob),
 		},
 	}
 }

@@ -27,10 +27,9 @@ func (h *Handler) retryRoutes() []rest.Route {
 				"It reaches a finished child job only through the root job (409, job_owned_by_parent). " +
 				"With from, only or use_recorded, the retry includes the job's ancestors, and needs the operate permission for all of them.",
 			Revision: h.revision, BodyOptional: true,
-			Returns:       "The job. A child keeps its state until its parent resumes it.",
-			ErrorStatuses: []int{http.StatusConflict},
-			CurlExample:   `-X POST $ORRERY/v1/jobs/42/retry`,
-			Handler:       rest.InOut(h.retryJob),
+			Returns:     "The job. A child keeps its state until its parent resumes it.",
+			CurlExample: `-X POST $ORRERY/v1/jobs/42/retry`,
+			Handler:     rest.InOut(h.retryJob),
 		},
 		{
 			Pattern: "GET /v1/jobs/{id}/retry-plan", OperationID: "getJobRetryPlan", Permission: access.View,

@@ -3,7 +3,6 @@ package limitapi
 import (
 	"context"
 	"errors"
-	"net/http"
 	"slices"
 	"strings"
 
@@ -79,13 +78,12 @@ func (h *Handler) limitRoutes() []rest.Route {
 			Summary: "Update a limit",
 			Description: "Omitted fields are unchanged. Set a field to null to remove it, so that the value set on the jobs applies again. " +
 				"If no limit is declared for the key, the request creates one.",
-			Revision:      h.revision,
-			Returns:       "The limit. The ETag starts with its revision.",
-			Created:       "The limit was created.",
-			ErrorStatuses: []int{http.StatusConflict},
-			CurlExample:   `-X PATCH $ORRERY/v1/limits/tenant:acme --json '{"weight":3}'`,
-			MergePatch:    true,
-			Handler:       rest.InOut(h.patchLimit),
+			Revision:    h.revision,
+			Returns:     "The limit. The ETag starts with its revision.",
+			Created:     "The limit was created.",
+			CurlExample: `-X PATCH $ORRERY/v1/limits/tenant:acme --json '{"weight":3}'`,
+			MergePatch:  true,
+			Handler:     rest.InOut(h.patchLimit),
 		},
 		{
 			Pattern: "DELETE /v1/limits/{key}", OperationID: "deleteLimit", Permission: access.Operate,

@@ -1,7 +1,6 @@
 package namespaceapi
 
 import (
-	"net/http"
 	"slices"
 
 	"github.com/orrery-io/orrery/api"
@@ -46,24 +45,22 @@ func (h *Handler) Resource() rest.Resource {
 				Summary: "Create or update a namespace",
 				Description: "A name consists of up to 63 lowercase letters, digits and hyphens. " +
 					"If you omit the description, the existing description is kept, unless the body is a fetched namespace.",
-				BodyOptional:  true,
-				Revision:      h.revision,
-				Returns:       "The namespace.",
-				Created:       "The namespace was created.",
-				ErrorStatuses: []int{http.StatusConflict},
-				CurlExample:   `-X PUT $ORRERY/v1/namespaces/team-a --json '{"description":"everything of team A"}'`,
-				Handler:       backend.Put(h.Backend, h.getNamespace, h.setNamespace),
+				BodyOptional: true,
+				Revision:     h.revision,
+				Returns:      "The namespace.",
+				Created:      "The namespace was created.",
+				CurlExample:  `-X PUT $ORRERY/v1/namespaces/team-a --json '{"description":"everything of team A"}'`,
+				Handler:      backend.Put(h.Backend, h.getNamespace, h.setNamespace),
 			},
 			{
 				Pattern: "DELETE /v1/namespaces/{name}", OperationID: "deleteNamespace", Permission: access.Admin,
 				Summary: "Delete an empty namespace",
 				Description: "Returns 409 with the reason if the namespace contains jobs (including finished jobs), " +
 					"schedules, workflows, job types, artifacts or connected agents.",
-				Revision:      h.revision,
-				Returns:       "The namespace was deleted.",
-				ErrorStatuses: []int{http.StatusConflict},
-				CurlExample:   `-X DELETE $ORRERY/v1/namespaces/team-a`,
-				Handler:       rest.Do(h.deleteNamespace),
+				Revision:    h.revision,
+				Returns:     "The namespace was deleted.",
+				CurlExample: `-X DELETE $ORRERY/v1/namespaces/team-a`,
+				Handler:     rest.Do(h.deleteNamespace),
 			},
 		}, slices.Concat(h.namespaceRetentionRoutes(), h.quotaRoutes())...),
 	}
@@ -124,13 +121,12 @@ func (h *Handler) deleteNamespace(x *rest.Exchange) error {
 func (h *Handler) namespaceRetentionRoutes() []rest.Route {
 	return []rest.Route{{
 		Pattern: "PUT /v1/namespaces/{name}/retention", OperationID: "setNamespaceRetention", Permission: access.Admin,
-		Summary:       "Set a namespace's retention policy",
-		Description:   rest.RetentionDoc + " For the default namespace, use the cluster settings instead.",
-		Revision:      h.revision,
-		Returns:       "The updated namespace.",
-		ErrorStatuses: []int{http.StatusConflict},
-		CurlExample:   `-X PUT $ORRERY/v1/namespaces/team-a/retention --json '{"completed":"1h"}'`,
-		Handler:       rest.InOut(h.setNamespaceRetention),
+		Summary:     "Set a namespace's retention policy",
+		Description: rest.RetentionDoc + " For the default namespace, use the cluster settings instead.",
+		Revision:    h.revision,
+		Returns:     "The updated namespace.",
+		CurlExample: `-X PUT $ORRERY/v1/namespaces/team-a/retention --json '{"completed":"1h"}'`,
+		Handler:     rest.InOut(h.setNamespaceRetention),
 	}}
 }
 

@@ -162,19 +162,21 @@ func buildOperation(reg huma.Registry, rt *rest.Route) *huma.Operation {
 // allErrorStatuses returns the error statuses of a route. It combines rt.ErrorStatuses with the
 // statuses that follow from the route's other properties, such as its permission and parameters.
 func allErrorStatuses(rt *rest.Route) []int {
-	all := append([]int{http.StatusBadRequest, http.StatusForbidden}, rt.ErrorStatuses...)
+	all := append([]int{http.StatusBadRequest, http.StatusForbidden, http.StatusTooManyRequests}, rt.ErrorStatuses...)
 	add := func(applies bool, statuses ...int) {
 		if applies {
 			all = append(all, statuses...)
 		}
 	}
 	needsToken := rt.Permission != access.Public
+	hasResponseBody := rt.SuccessResponses[0].JSONBodyType != nil || len(rt.SuccessResponses[0].DocsByMediaType) > 0
 	add(needsToken, http.StatusUnauthorized)
 	add(rt.Namespaced || len(rt.PathParamNames()) > 0, http.StatusNotFound)
-	add(needsToken && rt.SuccessResponses[0].JSONBodyType != nil, http.StatusNotAcceptable)
+	add(needsToken && hasResponseBody, http.StatusNotAcceptable)
+	add(rt.Method != http.MethodGet, http.StatusConflict)
 	add(rt.HasParam("If-Match"), http.StatusPreconditionFailed)
 	add(rt.RequestBodyType != nil, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType)
-	add(rt.HasParam(rest.RequestIDHeader), http.StatusUnprocessableEntity, http.StatusTooManyRequests, http.StatusGatewayTimeout)
+	add(rt.HasParam(rest.RequestIDHeader), http.StatusUnprocessableEntity, http.StatusGatewayTimeout)
 	add(!rt.ServedWithoutCluster, http.StatusServiceUnavailable)
 	return all
 }
@@ -191,6 +193,7 @@ var errorDescriptions = map[int]string{
 	http.StatusRequestEntityTooLarge: "The request body or one of its fields is too large.",
 	http.StatusUnsupportedMediaType:  "The Content-Type or Content-Encoding of the request is not supported.",
 	http.StatusUnprocessableEntity:   "The request ID or idempotency key was already used for a different request.",
+	http.StatusUpgradeRequired:       "The request is not a WebSocket upgrade.",
 	http.StatusTooManyRequests:       "The node or cluster is overloaded. Retry after the number of seconds in the Retry-After header.",
 	http.StatusServiceUnavailable: "The node is temporarily unavailable, for example because there is no leader, or the node is lagging or out of capacity. " +
 		"Retry after the number of seconds in the Retry-After header.",

@@ -50,7 +50,6 @@ func (h *Handler) deadLetterRoutes() []rest.Route {
 			MaxBodyBytes:     rest.MaxSubmissionBodyBytes,
 			RequestBodyType:  reflect.TypeFor[api.DeadLetterRetryRequest](),
 			SuccessResponses: responses,
-			ErrorStatuses:    []int{http.StatusConflict},
 			CurlExample:      `"$ORRERY/v1/dead-letters/retry?dry_run=true" --json '{"filter":{"type":"email.send"}}'`,
 			Handler:          rest.Raw(h.retryDeadLetters),
 		},

@@ -71,12 +71,11 @@ func (h *Handler) Resource() rest.Resource {
 			},
 			{
 				Pattern: "POST /v1/operations/{id}/cancel", OperationID: "cancelOperation", Permission: access.Operate,
-				Summary:       "Cancel a bulk operation",
-				Description:   "Changes that the operation has already made are not rolled back.",
-				Returns:       "The operation.",
-				ErrorStatuses: []int{http.StatusConflict},
-				CurlExample:   `-X POST $ORRERY/v1/operations/42/cancel`,
-				Handler:       rest.Out(h.cancelOperation),
+				Summary:     "Cancel a bulk operation",
+				Description: "Changes that the operation has already made are not rolled back.",
+				Returns:     "The operation.",
+				CurlExample: `-X POST $ORRERY/v1/operations/42/cancel`,
+				Handler:     rest.Out(h.cancelOperation),
 			},
 		},
 	}

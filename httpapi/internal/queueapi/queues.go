@@ -3,7 +3,6 @@ package queueapi
 import (
 	"context"
 	"errors"
-	"net/http"
 	"slices"
 	"time"
 
@@ -90,10 +89,9 @@ func (h *Handler) Resource() rest.Resource {
 				Description: "A queue is empty when all of its jobs have finished and none is in the dead-letter queue. Completed, cancelled and expired " +
 					"jobs remain until their retention ends. Deleting a queue removes it from lists and metrics and clears its pause. " +
 					"The queue is created again when a client or a schedule submits a job to it.",
-				Returns:       "The queue was deleted.",
-				ErrorStatuses: []int{http.StatusConflict},
-				CurlExample:   `-X DELETE $ORRERY/v1/queues/default`,
-				Handler:       rest.Do(h.deleteQueue),
+				Returns:     "The queue was deleted.",
+				CurlExample: `-X DELETE $ORRERY/v1/queues/default`,
+				Handler:     rest.Do(h.deleteQueue),
 			},
 			{
 				Pattern: "PUT /v1/queues/{name}/retention", OperationID: "setQueueRetention", Permission: access.Operate,

@@ -2,7 +2,6 @@ package runapi
 
 import (
 	"context"
-	"net/http"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -28,7 +27,7 @@ func (h *Handler) runControlRoutes() []rest.Route {
 		return rest.Route{
 			Pattern: "POST /v1/runs/{id}/" + path, OperationID: id, Permission: permission,
 			Summary: summary, Description: doc, BodyOptional: true,
-			Returns: "The run.", ErrorStatuses: []int{http.StatusConflict}, CurlExample: curl,
+			Returns: "The run.", CurlExample: curl,
 			Handler: rest.InOut(func(x *rest.Exchange, body rest.Body[api.ReasonRequest]) (*api.Run, error) {
 				reason, err := body.Reason()
 				if err != nil {
@@ -55,11 +54,10 @@ func (h *Handler) runControlRoutes() []rest.Route {
 				"The workflow must have an agents step or `on_failure: compensate`. An agents step restores its batches one at a time, newest first. " +
 				"If an earlier rollback is incomplete, the request repeats the compensations that failed. " +
 				"Returns 409 (nothing_to_roll_back) if the run has no compensation left to run, and 409 (run_is_child) if it has a parent.",
-			BodyOptional:  true,
-			Returns:       "The run.",
-			ErrorStatuses: []int{http.StatusConflict},
-			CurlExample:   `-X POST $ORRERY/v1/runs/42/rollback`,
-			Handler:       rest.InOut(h.rollBackRun),
+			BodyOptional: true,
+			Returns:      "The run.",
+			CurlExample:  `-X POST $ORRERY/v1/runs/42/rollback`,
+			Handler:      rest.InOut(h.rollBackRun),
 		},
 		{
 			Pattern: "POST /v1/runs/{id}/terminate", OperationID: "terminateRun", Permission: access.Operate,
@@ -68,11 +66,10 @@ func (h *Handler) runControlRoutes() []rest.Route {
 				"The remaining compensations and finally steps do not run, and the run cannot be retried. " +
 				"Children that were started with `wait: false` continue. If the run finishes before the request is processed, it keeps its result. " +
 				"Returns 409 (run_is_child) if the run has an unfinished parent. Terminate the top-level run instead.",
-			BodyOptional:  true,
-			Returns:       "The run.",
-			ErrorStatuses: []int{http.StatusConflict},
-			CurlExample:   `$ORRERY/v1/runs/42/terminate --json '{"reason":"cleanup is stuck"}'`,
-			Handler:       rest.InOut(h.terminateRun),
+			BodyOptional: true,
+			Returns:      "The run.",
+			CurlExample:  `$ORRERY/v1/runs/42/terminate --json '{"reason":"cleanup is stuck"}'`,
+			Handler:      rest.InOut(h.terminateRun),
 		},
 		{
 			Pattern: "POST /v1/runs/{id}/retry", OperationID: "retryRun", Permission: access.Operate,
@@ -89,11 +86,10 @@ func (h *Handler) runControlRoutes() []rest.Route {
 				"Returns 409 (child_workflow_deleted) if a rollback could need the workflow of a child run, and that workflow was deleted. " +
 				"Returns 409 (retry_needs_force) if the retry would repeat the completed durable steps of a job, unless you set `force` or `from` covers the job's step. " +
 				"Returns 409 (needs_approval) if the retry would repeat approved work without repeating its approval. " + loopIterationDoc,
-			BodyOptional:  true,
-			Returns:       "The run.",
-			ErrorStatuses: []int{http.StatusConflict},
-			CurlExample:   `-X POST $ORRERY/v1/runs/42/retry`,
-			Handler:       rest.InOut(h.retryRun),
+			BodyOptional: true,
+			Returns:      "The run.",
+			CurlExample:  `-X POST $ORRERY/v1/runs/42/retry`,
+			Handler:      rest.InOut(h.retryRun),
 		},
 		{
 			Pattern: "POST /v1/runs/{id}/signals/{name}", OperationID: "signalRun", Permission: access.Submit,
@@ -101,12 +97,11 @@ func (h *Handler) runControlRoutes() []rest.Route {
 			Description: "Delivers the request body to the step that has waited longest for a signal with this name, including steps inside loops. " +
 				"If no step is waiting yet, the run stores the signal until one does. A child workflow is a separate run and has its own signals. " +
 				"You need the operate permission, unless you started the run and have submit for the whole namespace. " + loopIterationDoc,
-			MaxBodyBytes:  job.MaxSignalBytes,
-			BodyOptional:  true,
-			Returns:       "The run.",
-			ErrorStatuses: []int{http.StatusConflict},
-			CurlExample:   `-X POST $ORRERY/v1/runs/42/signals/ready --json '{"by":"ann"}'`,
-			Handler:       rest.InOut(h.signalRun),
+			MaxBodyBytes: job.MaxSignalBytes,
+			BodyOptional: true,
+			Returns:      "The run.",
+			CurlExample:  `-X POST $ORRERY/v1/runs/42/signals/ready --json '{"by":"ann"}'`,
+			Handler:      rest.InOut(h.signalRun),
 		},
 		h.approvalRoute("approve", true, "Approve a step"),
 		h.approvalRoute("reject", false, "Reject a step"),
@@ -120,7 +115,7 @@ func (h *Handler) approvalRoute(verb string, approve bool, summary string) rest.
 			"Set `request` to the request that you reviewed. Returns 409 (no_pending_approval) if that request is no longer waiting. " +
 			"Without `request`, returns 409 (ambiguous_approval) if the step may have made more than one request.",
 		Summary: summary, BodyOptional: true,
-		Returns: "The run.", ErrorStatuses: []int{http.StatusConflict},
+		Returns:     "The run.",
 		CurlExample: `$ORRERY/v1/runs/42/steps/verify/` + verb + ` --json '{"reason":"looks good"}'`,
 		Handler: rest.InOut(func(x *rest.Exchange, body rest.Body[api.VoteRequest]) (*api.Run, error) {
 			m := &model.RunMessage{Kind: model.RunVote, Step: x.Request.PathValue("step"), Approve: approve, By: x.Principal.Name}

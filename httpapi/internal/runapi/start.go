@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
-	"net/http"
 	"slices"
 	"strconv"
 	"time"
@@ -42,12 +41,11 @@ func (h *Handler) runWriteRoutes() []rest.Route {
 		},
 		{
 			Pattern: "DELETE /v1/runs/{id}", OperationID: "deleteRun", Permission: access.Operate,
-			Summary:       "Delete a finished run",
-			Description:   "The run's child runs and their descendants are deleted in the background. The run's jobs are kept. A child run cannot be deleted while its parent exists.",
-			Returns:       "The run was deleted.",
-			ErrorStatuses: []int{http.StatusConflict},
-			CurlExample:   `-X DELETE $ORRERY/v1/runs/42`,
-			Handler:       rest.Do(h.deleteRun),
+			Summary:     "Delete a finished run",
+			Description: "The run's child runs and their descendants are deleted in the background. The run's jobs are kept. A child run cannot be deleted while its parent exists.",
+			Returns:     "The run was deleted.",
+			CurlExample: `-X DELETE $ORRERY/v1/runs/42`,
+			Handler:     rest.Do(h.deleteRun),
 		},
 	}
 }

@@ -38,9 +38,8 @@ func (h *Handler) scheduleActionRoutes() []rest.Route {
 			},
 			BodyOptional: true,
 			Status:       http.StatusCreated, Returns: "The new job, or the new run if the schedule starts a workflow. The Location header contains its URL.",
-			ErrorStatuses: []int{http.StatusConflict},
-			CurlExample:   `-X POST $ORRERY/v1/schedules/nightly/run`,
-			Handler:       rest.InOut(h.runSchedule),
+			CurlExample: `-X POST $ORRERY/v1/schedules/nightly/run`,
+			Handler:     rest.InOut(h.runSchedule),
 		},
 		{
 			Pattern: "POST /v1/schedules/{name}/pause", OperationID: "pauseSchedule", Permission: access.Operate,
@@ -68,10 +67,9 @@ func (h *Handler) scheduleActionRoutes() []rest.Route {
 			Description: fmt.Sprintf("Atomically creates one job or run for each planned time in a past time range, up to %d, "+
 				"including times that have already fired. Unless the overlap policy is allow, they run one at a time. "+
 				"Returns 422 range_too_expensive if finding the planned times takes too long.", job.MaxBackfillJobs),
-			Returns:       "The number of planned times in the range and the IDs of the jobs or runs that were created.",
-			ErrorStatuses: []int{http.StatusConflict},
-			CurlExample:   `$ORRERY/v1/schedules/nightly/backfill --json '{"from":"2026-01-01T00:00:00Z","to":"2026-01-08T00:00:00Z","dry_run":true}'`,
-			Handler:       rest.InOut(h.backfillSchedule),
+			Returns:     "The number of planned times in the range and the IDs of the jobs or runs that were created.",
+			CurlExample: `$ORRERY/v1/schedules/nightly/backfill --json '{"from":"2026-01-01T00:00:00Z","to":"2026-01-08T00:00:00Z","dry_run":true}'`,
+			Handler:     rest.InOut(h.backfillSchedule),
 		},
 	}
 }

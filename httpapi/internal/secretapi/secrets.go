@@ -2,7 +2,6 @@ package secretapi
 
 import (
 	"cmp"
-	"net/http"
 	"slices"
 
 	"github.com/orrery-io/orrery/api"
@@ -45,16 +44,15 @@ func (h *Handler) Resource() rest.Resource {
 			},
 			{
 				Pattern: "PUT /v1/secrets/{name}", OperationID: "putSecret", Permission: access.Admin,
-				Summary:       "Create a secret or replace its value",
-				Description:   "Attempts that start later receive the new value. The node must have a secrets key file.",
-				MaxBodyBytes:  maxBodyBytes,
-				ValueLimit:    rest.ValueLimit{Noun: "a secret", Bytes: job.MaxSecretBytes},
-				Revision:      h.revision,
-				Returns:       "The secret, without its value.",
-				Created:       "The secret was created.",
-				ErrorStatuses: []int{http.StatusConflict},
-				CurlExample:   `-X PUT $ORRERY/v1/secrets/DB_PASSWORD --json '{"value":"correct horse"}'`,
-				Handler:       backend.Put(h.Backend, h.getSecret, h.putSecret),
+				Summary:      "Create a secret or replace its value",
+				Description:  "Attempts that start later receive the new value. The node must have a secrets key file.",
+				MaxBodyBytes: maxBodyBytes,
+				ValueLimit:   rest.ValueLimit{Noun: "a secret", Bytes: job.MaxSecretBytes},
+				Revision:     h.revision,
+				Returns:      "The secret, without its value.",
+				Created:      "The secret was created.",
+				CurlExample:  `-X PUT $ORRERY/v1/secrets/DB_PASSWORD --json '{"value":"correct horse"}'`,
+				Handler:      backend.Put(h.Backend, h.getSecret, h.putSecret),
 			},
 			{
 				Pattern: "GET /v1/secrets/{name}", OperationID: "getSecret", Permission: access.View,
@@ -81,13 +79,12 @@ func (h *Handler) Resource() rest.Resource {
 func (h *Handler) RotationRoute() rest.Route {
 	return rest.Route{
 		Pattern: "POST /v1/cluster/rotate-secrets", OperationID: "rotateSecrets", Permission: access.Admin,
-		Summary:       "Re-encrypt all secrets",
-		Description:   "Encrypts the secrets of all namespaces with the first key in this node's key file. Every node must already have that key. The request is safe to repeat.",
-		NoRequestID:   true,
-		Returns:       "The outcome.",
-		ErrorStatuses: []int{http.StatusConflict},
-		CurlExample:   `-X POST $ORRERY/v1/cluster/rotate-secrets`,
-		Handler:       rest.Out(h.rotateSecrets),
+		Summary:     "Re-encrypt all secrets",
+		Description: "Encrypts the secrets of all namespaces with the first key in this node's key file. Every node must already have that key. The request is safe to repeat.",
+		NoRequestID: true,
+		Returns:     "The outcome.",
+		CurlExample: `-X POST $ORRERY/v1/cluster/rotate-secrets`,
+		Handler:     rest.Out(h.rotateSecrets),
 	}
 }
 

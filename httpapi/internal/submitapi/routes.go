@@ -52,9 +52,8 @@ func (h *Handler) submitRoutes() []rest.Route {
 					jobcodec.MediaType: "The job in the binary format that the Go client uses. Returned only if the Accept header lists this media type before JSON.",
 				}},
 			},
-			ErrorStatuses: []int{http.StatusConflict},
-			CurlExample:   `$ORRERY/v1/jobs -H 'Prefer: wait=30' --json '{"type":"echo","payload":{"hello":"world"}}'`,
-			Handler:       rest.Raw(h.serveSubmission),
+			CurlExample: `$ORRERY/v1/jobs -H 'Prefer: wait=30' --json '{"type":"echo","payload":{"hello":"world"}}'`,
+			Handler:     rest.Raw(h.serveSubmission),
 		},
 		{
 			Pattern: "POST /v1/jobs/batch", OperationID: "submitBatch", Permission: access.Submit,

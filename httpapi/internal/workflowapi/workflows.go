@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"reflect"
 	"slices"
 	"strconv"
@@ -109,11 +108,10 @@ func (h *Handler) workflowRoutes() []rest.Route {
 				"Runs in progress keep the version with which they started.",
 			RequestBodyType: reflect.TypeFor[putSchema](),
 			Revision:        h.revision, RequestMediaTypes: definitionMediaTypes,
-			Returns:       "The updated workflow.",
-			Created:       "The workflow was created.",
-			ErrorStatuses: []int{http.StatusConflict},
-			CurlExample:   `-X PUT $ORRERY/v1/workflows/deploy-app -H 'Content-Type: application/yaml' --data-binary @deploy.yaml`,
-			Handler:       rest.Out(h.putWorkflow),
+			Returns:     "The updated workflow.",
+			Created:     "The workflow was created.",
+			CurlExample: `-X PUT $ORRERY/v1/workflows/deploy-app -H 'Content-Type: application/yaml' --data-binary @deploy.yaml`,
+			Handler:     rest.Out(h.putWorkflow),
 		},
 		{
 			Pattern: "DELETE /v1/workflows/{name}", OperationID: "deleteWorkflow", Permission: access.Operate,
@@ -121,11 +119,10 @@ func (h *Handler) workflowRoutes() []rest.Route {
 			Description: "Deletes the workflow and all of its versions. Finished runs are kept. " +
 				"Returns 409 if the workflow has active runs, including runs that were started as child runs. " +
 				"Also returns 409 if a finished run of this workflow may still be rolled back, because it has a failed compensation, or its parent run is unfinished or has a failed compensation.",
-			Revision:      h.revision,
-			Returns:       "The workflow was deleted.",
-			ErrorStatuses: []int{http.StatusConflict},
-			CurlExample:   `-X DELETE $ORRERY/v1/workflows/deploy-app`,
-			Handler:       rest.Do(h.deleteWorkflow),
+			Revision:    h.revision,
+			Returns:     "The workflow was deleted.",
+			CurlExample: `-X DELETE $ORRERY/v1/workflows/deploy-app`,
+			Handler:     rest.Do(h.deleteWorkflow),
 		},
 	}
 }
