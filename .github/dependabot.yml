@@ -38,6 +38,7 @@ updates:
       - /examples/media-pipeline
       - /scripts/integration/applications/airflow
       - /scripts/integration/applications/wagtail
+      - /scripts/integration/openapi
       - /sdk/python
       - /server/featuretest/testdata/tracing
     schedule: {interval: weekly}

@@ -42,6 +42,7 @@
 #   long-python      every test of the Python SDK, and its wheel in the Django and FastAPI examples
 #   long-dotnet      every test of the .NET SDK, and its package in the example
 #   long-languages   handlers in ASP.NET Core, PHP and Ruby
+#   long-openapi     generated requests from Schemathesis, and a Java client from OpenAPI Generator
 #   long-relay       orrery-relay and the outbox helpers, with PostgreSQL, Redis, RabbitMQ and Kafka
 #   long-applications  Airflow, Wagtail and NestJS as packages, and Bun, Deno and other versions of Node.js
 #   long-dashboard   every test of the dashboard, and every page on states from the simulation
@@ -369,6 +370,7 @@ step_long_relay() { use_binary && scripts/integration/relay.sh; }
 step_long_applications() { use_binary && scripts/integration/applications/applications.sh; }
 step_long_dotnet() { use_binary && scripts/sdk-dotnet.sh; }
 step_long_languages() { use_binary && scripts/languages.sh; }
+step_long_openapi() { use_binary && scripts/integration/openapi/openapi.sh; }
 step_long_containers() { use_binary && scripts/integration/containers/containers.sh; }
 step_long_exec_image() { use_binary && scripts/integration/containers/exec.sh; }
 step_long_crontab() { use_binary && scripts/integration/crontab.sh; }
