@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 #
 # Prints the directory of a Python environment that has the packages in
-# sdk/python/requirements-dev.txt. The first call creates the environment in your cache directory,
-# with micromamba if it is installed, and otherwise with venv and pip.
+# sdk/python/requirements-dev.txt. The first call creates the environment in your cache directory.
+# pip installs the packages, and micromamba, if you have it, installs Python.
 #
 #   "$(scripts/python-env.sh)/bin/python" -m pytest sdk/python
 #
@@ -22,11 +22,11 @@ if [[ ! -e $env/complete ]]; then
 	echo "creating the Python environment $env"
 	rm -rf "$env"
 	if command -v micromamba >/dev/null; then
-		micromamba create --quiet --yes --prefix "$env" --channel conda-forge --file "$requirements" "python=${2:-3.12}" pip
+		micromamba create --quiet --yes --prefix "$env" --channel conda-forge "python=${2:-3.12}" pip
 	else
 		python3 -m venv "$env"
-		"$env/bin/pip" install --quiet --requirement "$requirements"
 	fi
+	PIP_ROOT_USER_ACTION=ignore "$env/bin/python" -m pip install --quiet --requirement "$requirements"
 	touch "$env/complete"
 fi >&2
 echo "$env"

@@ -13,7 +13,7 @@ const replacements = [
   [/\bawait /g, ""],
   [/\bAsyncGenerator\[(.*), None\]/g, "Generator[$1, None, None]"],
   [/\bAsync(?=[A-Z])/g, ""],
-  [/\b(__)?a(enter|exit|close|closing|next|iter_stream)(__)?\b/g, "$1$2$3"],
+  [/\b(__)?a(enter|exit|close|closing|next|iter)(__)?\b/g, "$1$2$3"],
   [/\bhandle_async_request\b/g, "handle_request"],
   [/\bAn asyncio client\b/g, "A synchronous client"],
   [/\bfrom \.(?!runtime)(\w+) import/g, "from .$1_gen import"],

@@ -15,7 +15,8 @@ set -euo pipefail
 [[ -z ${ORRERY_BINARY-} ]] || ORRERY_BINARY=$(realpath "$ORRERY_BINARY")
 cd "$(dirname "${BASH_SOURCE[0]}")/../../.."
 
-conda_packages=(python=3.13 celery=5 redis-py hiredis redis-server postgresql nodejs=22 anyio httpcore pydantic sniffio watchfiles websockets)
+conda_packages=(python=3.13 celery=5 redis-py hiredis redis-server postgresql nodejs=22 pip)
+pip_packages=('httpcore2[asyncio]' pydantic watchfiles websockets)
 npm_packages=(bullmq@6.9.0 ioredis@5.11.1 @restatedev/restate-server@1.8.1 @restatedev/restate-sdk@1.17.2 @dbos-inc/dbos-sdk@5.3.0)
 
 # PostgreSQL may run as another user, who cannot read your home directory.
@@ -30,11 +31,12 @@ unset ORRERY_NAMESPACE ORRERY_TOKEN ORRERY_TOKEN_FILE
 ulimit -Sn hard # some servers need a connection for each slot
 
 prepare() {
-	local packages="${conda_packages[*]} ${npm_packages[*]}"
+	local packages="${conda_packages[*]} ${pip_packages[*]} ${npm_packages[*]}"
 	if [[ $(cat "$cache/installed" 2>/dev/null) != "$packages" ]]; then
 		echo "installing the other systems in $cache"
 		rm -rf "$cache/installed" "$cache/conda" "$PEERS_APPS"
 		micromamba create --quiet --yes --prefix "$cache/conda" --channel conda-forge "${conda_packages[@]}"
+		"$cache/conda/bin/python" -m pip install --quiet "${pip_packages[@]}"
 		npm install --prefix "$PEERS_APPS" --ignore-scripts --no-audit --no-fund --omit=peer "${npm_packages[@]}"
 		echo "$packages" >"$cache/installed"
 	fi

@@ -76,9 +76,8 @@ prepare_application() {
 	cp -r sdk/node/{src,*.json} "$app/node"
 	(cd "$app/node" && npm ci --silent && npm prune --silent --omit dev --ignore-scripts)
 	install -D "$(node -p process.execPath)" "$work/app/bin/node"
-	# Conda has no extras, and its packages include what the SDK needs.
 	# shellcheck disable=SC2016 # a regular expression
-	node -p 'fs.readFileSync(0, "utf8").match(/^dependencies = \[$(.*?)^\]/ms)[1].replace(/\[\w+\]|",|[" ]/g, "").trim()' \
+	node -p 'fs.readFileSync(0, "utf8").match(/^dependencies = \[$(.*?)^\]/ms)[1].replace(/",|[" ]/g, "").trim()' \
 		<sdk/python/pyproject.toml >"$work/requirements.txt"
 	python=$(scripts/python-env.sh "$work/requirements.txt")
 	"$python/bin/python" -m compileall -q "$app"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import signal
+import socket
 import subprocess
 import sys
 import threading
@@ -14,6 +15,10 @@ import pytest
 import orrery
 from client_fixtures import Connect, Proxy, cluster, connect, eventually, proxy  # noqa: F401
 from nodes import SDK, TIMEOUT, Cluster
+from orrery._client.endpoint import Endpoint, Try
+from orrery._client.request import Request
+from orrery._client.sync.pool_gen import Pool
+from orrery._credentials import TlsConfig
 
 
 def test_threads_get_their_own_results(connect: Connect, proxy: Proxy) -> None:
@@ -56,6 +61,29 @@ def test_loop_shutdown_closes_busy_connections(proxy: Proxy, caplog: pytest.LogC
     abandoned = asyncio.run(abandon_requests())
     eventually(lambda: not proxy.connections)
     assert abandoned and not caplog.records
+
+
+def test_idle_connection_that_the_server_closed(proxy: Proxy, monkeypatch: pytest.MonkeyPatch) -> None:
+    endpoint = Endpoint(proxy.address, TlsConfig(None, None))
+    pool = Pool(endpoint)
+
+    def send() -> int:
+        response = pool.send(Try(endpoint, endpoint.encode(Request("GET", "/v1/jobs"), {}, TIMEOUT)), failed_at=0)
+        response.load()
+        return response.status
+
+    def disconnect(*_: object) -> None:
+        for connection in list(proxy.connections):
+            connection.shutdown(socket.SHUT_RDWR)
+        eventually(lambda: not proxy.connections)
+
+    assert send() == 200
+    disconnect()
+    assert send() == 200
+
+    monkeypatch.setattr(Try, "begin_sending", disconnect)  # after the pool has chosen the connection
+    with pytest.raises(orrery.Error):
+        send()
 
 
 PRELUDE = """

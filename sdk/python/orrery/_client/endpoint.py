@@ -1,4 +1,4 @@
-"""Adapts requests to httpcore, and its failures to the SDK's errors. Timeouts are in seconds."""
+"""Adapts requests to httpcore2, and its failures to the SDK's errors. Timeouts are in seconds."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from contextlib import closing, suppress
 from typing import Any
 from urllib.parse import quote, urlsplit
 
-import httpcore
+import httpcore2
 
 from .._addresses import port_of
 from .._credentials import TlsConfig
@@ -20,10 +20,11 @@ from ..errors import Error, OutcomeUnknown, Unavailable, error_from_tunnel
 from .request import Request
 
 NETWORK_ERRORS = (
-    httpcore.NetworkError,
-    httpcore.ProtocolError,
-    httpcore.ProxyError,
-    httpcore.TimeoutException,
+    httpcore2.ConnectionNotAvailable,  # the server closed an idle connection just before its reuse
+    httpcore2.NetworkError,
+    httpcore2.ProtocolError,
+    httpcore2.ProxyError,
+    httpcore2.TimeoutException,
     ssl.SSLError,
 )
 
@@ -39,7 +40,7 @@ class Endpoint:
         url = urlsplit(address)
         host = (url.hostname or "").encode("idna")
         self.address = address
-        self.origin = httpcore.Origin(url.scheme.encode(), host, port_of(url))
+        self.origin = httpcore2.Origin(url.scheme.encode(), host, port_of(url))
         self.proxy = proxy_for(address)
         self._tls = tls
         self._prefix = quote(url.path, safe="/%:,;=+")
@@ -49,25 +50,27 @@ class Endpoint:
         }
 
     def connection_options(self) -> dict[str, Any]:
-        """Returns the arguments of an httpcore pool that creates the next connection."""
+        """Returns the arguments of an httpcore2 pool that creates the next connection."""
         options: dict[str, Any] = {"ssl_context": self._tls.context(self.address), "keepalive_expiry": _MAX_IDLE_TIME}
         if proxy := self.proxy:
-            url = httpcore.URL(scheme=proxy.scheme, host=proxy.host, port=proxy.port, target="/")
-            options["proxy"] = httpcore.Proxy(url, headers=list(proxy.headers.items()), ssl_context=proxy.tls_context())
+            url = httpcore2.URL(scheme=proxy.scheme, host=proxy.host, port=proxy.port, target="/")
+            options["proxy"] = httpcore2.Proxy(
+                url, headers=list(proxy.headers.items()), ssl_context=proxy.tls_context()
+            )
         return options
 
-    def encode(self, request: Request, headers: Mapping[str, str], timeout: float) -> httpcore.Request:
+    def encode(self, request: Request, headers: Mapping[str, str], timeout: float) -> httpcore2.Request:
         """Converts a request. `timeout` limits each read and write. A streamed body needs its own Content-Length."""
         headers = {**self._headers, **headers, **request.headers}
         if request.content or request.writes:
             headers.setdefault("Content-Length", str(len(request.content) if isinstance(request.content, bytes) else 0))
         origin = self.origin
-        url = httpcore.URL(
+        url = httpcore2.URL(
             scheme=origin.scheme, host=origin.host, port=origin.port, target=self._prefix + request.target
         )
         silence = timeout + request.wait
         timeouts = {"connect": min(_CONNECT_TIMEOUT, timeout), "read": silence, "write": silence}
-        return httpcore.Request(
+        return httpcore2.Request(
             request.method,
             url,
             headers=list(headers.items()),
@@ -83,29 +86,29 @@ class Try:
     reads the other's, so a try that is not `sent` when abandon() returns is never sent.
     """
 
-    def __init__(self, endpoint: Endpoint, message: httpcore.Request) -> None:
+    def __init__(self, endpoint: Endpoint, message: httpcore2.Request) -> None:
         self.endpoint, self.message = endpoint, message
         self.sent = False  # whether the request may have arrived
         self.abandoned = False
-        self.stream: Any = None  # httpcore's network stream, while this try owns it
+        self.stream: Any = None  # httpcore2's network stream, while this try owns it
         self._tunnel_response: tuple[int, dict[str, str]] = 0, {}
 
     def begin_sending(self) -> None:
         self.sent = True
         if self.abandoned:
-            raise httpcore.ConnectError("the request was abandoned")
+            raise httpcore2.ConnectError("the request was abandoned")
 
     def abandon(self) -> None:
         """Prevents the request from being sent, and wakes a thread that is blocked on its socket."""
         self.abandoned = True
         stream = self.stream
         with suppress(OSError):
-            if isinstance(stream, httpcore.NetworkStream):
+            if isinstance(stream, httpcore2.NetworkStream):
                 # SSLSocket.shutdown would make a concurrent write unencrypted.
                 socket.socket.shutdown(stream.get_extra_info("socket"), socket.SHUT_RDWR)
 
     def trace(self, event: str, details: dict[str, Any]) -> None:
-        """Follows the setup of a new connection, through httpcore's "trace" extension."""
+        """Follows the setup of a new connection, through httpcore2's "trace" extension."""
         if event.endswith(("connect_tcp.complete", "start_tls.complete")):
             self.stream = details["return_value"]
         elif event == "http11.send_request_headers.started" and details["request"].method != b"CONNECT":
@@ -117,9 +120,9 @@ class Try:
     def error(self, exc: Exception) -> Error:
         """Converts one of NETWORK_ERRORS."""
         address, proxy = self.endpoint.address, self.endpoint.proxy
-        timed_out = isinstance(exc, httpcore.TimeoutException)
+        timed_out = isinstance(exc, httpcore2.TimeoutException)
         reason = "timed out" if timed_out else str(exc) or "the connection was closed"
-        if isinstance(exc, httpcore.ProxyError):
+        if isinstance(exc, httpcore2.ProxyError):
             return error_from_tunnel(str(proxy), address, *self._tunnel_response)
         if self.sent and timed_out:
             hint = "the node may be overloaded or partitioned"
@@ -136,14 +139,14 @@ class Try:
     def exchange(self, max_bytes: float = math.inf) -> tuple[int, dict[str, str], bytes]:
         """Sends the request on a new blocking connection. Returns the status, headers and body, or raises an Error."""
         self.message.extensions["trace"] = self.trace
-        pool = httpcore.ConnectionPool(**self.endpoint.connection_options())
+        pool = httpcore2.ConnectionPool(**self.endpoint.connection_options())
         try:
             with closing(pool.create_connection(self.endpoint.origin)) as connection:
                 response, body = connection.handle_request(self.message), bytearray()
                 for chunk in response.iter_stream():
                     body += chunk
                     if len(body) > max_bytes:
-                        raise httpcore.RemoteProtocolError("the response is too large")
+                        raise httpcore2.RemoteProtocolError("the response is too large")
                 return response.status, decode_headers(response.headers), bytes(body)
         except NETWORK_ERRORS as exc:
             raise self.error(exc) from None

@@ -10,7 +10,7 @@ import random
 import time
 from dataclasses import dataclass
 
-import httpcore
+import httpcore2
 
 from ..errors import Error, OutcomeUnknown, Overloaded, Unauthorized, Unavailable
 from .config import Config
@@ -202,7 +202,7 @@ class Retries:
         request, error, unknown = self._request, self._error, self._unknown
         for attempt in self._in_flight:
             attempt.abandon()
-            timeout = attempt.error(httpcore.TimeoutException())
+            timeout = attempt.error(httpcore2.TimeoutException())
             error = error or timeout
             if attempt.sent and request.writes:
                 unknown = timeout

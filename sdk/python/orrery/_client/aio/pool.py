@@ -1,16 +1,16 @@
 """Keeps the connections to one address.
 
-httpcore's own pool cannot open a new connection on demand, or replace its SSL context.
+httpcore2's own pool cannot open a new connection on demand, or replace its SSL context.
 """
 
 from __future__ import annotations
 
 import time
 from collections import deque
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterable, AsyncIterator
 from typing import Any, NamedTuple
 
-import httpcore
+import httpcore2
 
 from ...errors import Internal
 from ..endpoint import NETWORK_ERRORS, Endpoint, Try, decode_headers
@@ -21,7 +21,7 @@ _MAX_LINE_BYTES = 8 << 20
 
 
 class _Idle(NamedTuple):
-    connection: httpcore.AsyncConnectionInterface
+    connection: httpcore2.AsyncConnectionInterface
     stream: Any
     since: float
 
@@ -45,7 +45,7 @@ class Pool:
         if idle:
             connection, attempt.stream = idle.connection, idle.stream
         else:
-            factory = httpcore.AsyncConnectionPool(**self._endpoint.connection_options())
+            factory = httpcore2.AsyncConnectionPool(**self._endpoint.connection_options())
             connection = factory.create_connection(self._endpoint.origin)
             attempt.message.extensions["trace"] = trace
         try:
@@ -53,14 +53,14 @@ class Pool:
                 attempt.begin_sending()
             response = await connection.handle_async_request(attempt.message)
         except BaseException as exc:
-            if attempt.stream:  # httpcore does not close it if a TLS handshake is cancelled
+            if attempt.stream:  # httpcore2 does not close it if a TLS handshake is cancelled
                 await attempt.stream.aclose()
             if isinstance(exc, NETWORK_ERRORS):
                 raise attempt.error(exc) from None
             raise
         return Response(attempt, response.status, decode_headers(response.headers), (self, connection, response))
 
-    async def release(self, connection: httpcore.AsyncConnectionInterface, attempt: Try) -> None:
+    async def release(self, connection: httpcore2.AsyncConnectionInterface, attempt: Try) -> None:
         stream, attempt.stream = attempt.stream, None
         if attempt.abandoned or not connection.is_idle() or len(self._idle) >= _MAX_IDLE_CONNECTIONS:
             await connection.aclose()
@@ -81,7 +81,8 @@ class Pool:
                 idle = self._idle.pop()
             except IndexError:
                 return None
-            if idle.since > failed_at and not idle.connection.has_expired():
+            is_fresh = idle.since > failed_at and not idle.connection.has_expired()
+            if is_fresh and not idle.stream.get_extra_info("is_readable"):  # readable if the server closed it
                 return idle
             await idle.connection.aclose()
 
@@ -98,6 +99,13 @@ async def upload(attempt: Try) -> Response:
     return response
 
 
+def _chunks_of(response: httpcore2.Response) -> AsyncIterator[bytes]:
+    # The response's own iterator wraps this generator in another, which closes it. An event loop that
+    # shuts down closes both concurrently, and logs an error because one is already running.
+    assert isinstance(response.stream, AsyncIterable)
+    return aiter(response.stream)
+
+
 class Response:
     """A response. The caller must close it, unless its body has been loaded."""
 
@@ -106,12 +114,12 @@ class Response:
         attempt: Try,
         status: int,
         headers: dict[str, str],
-        source: tuple[Pool, httpcore.AsyncConnectionInterface, httpcore.Response] | None,
+        source: tuple[Pool, httpcore2.AsyncConnectionInterface, httpcore2.Response] | None,
     ) -> None:
         self.address, self.status, self.headers = attempt.endpoint.address, status, headers
         self.body = b""  # set by load()
         self._attempt, self._source = attempt, source
-        self._chunks: AsyncIterator[bytes] | None = source[2].aiter_stream() if source else None
+        self._chunks: AsyncIterator[bytes] | None = _chunks_of(source[2]) if source else None
         self._lines: deque[bytes] = deque()
         self._partial_line = b""
 

@@ -82,10 +82,9 @@ class Local(Generic[C]):
     """Holds one value for each process and event loop, because a socket belongs to one of each."""
 
     def __init__(self, create: Callable[[], C]) -> None:
-        # httpcore imports these on first use. If another thread forked during that import, the child would deadlock.
-        for module in "anyio._backends._asyncio", "sniffio":
-            with suppress(ImportError):
-                importlib.import_module(module)
+        # httpcore2 imports this on first use. If another thread forked during that import, the child would deadlock.
+        with suppress(ImportError):
+            importlib.import_module("anyio._backends._asyncio")
         self._create = create
         self._values: dict[tuple[int, asyncio.AbstractEventLoop], tuple[C, AsyncGenerator[None, None]]] = {}
 

@@ -2,17 +2,17 @@
 
 """Keeps the connections to one address.
 
-httpcore's own pool cannot open a new connection on demand, or replace its SSL context.
+httpcore2's own pool cannot open a new connection on demand, or replace its SSL context.
 """
 
 from __future__ import annotations
 
 import time
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple
 
-import httpcore
+import httpcore2
 
 from ...errors import Internal
 from ..endpoint import NETWORK_ERRORS, Endpoint, Try, decode_headers
@@ -23,7 +23,7 @@ _MAX_LINE_BYTES = 8 << 20
 
 
 class _Idle(NamedTuple):
-    connection: httpcore.ConnectionInterface
+    connection: httpcore2.ConnectionInterface
     stream: Any
     since: float
 
@@ -47,7 +47,7 @@ class Pool:
         if idle:
             connection, attempt.stream = idle.connection, idle.stream
         else:
-            factory = httpcore.ConnectionPool(**self._endpoint.connection_options())
+            factory = httpcore2.ConnectionPool(**self._endpoint.connection_options())
             connection = factory.create_connection(self._endpoint.origin)
             attempt.message.extensions["trace"] = trace
         try:
@@ -55,14 +55,14 @@ class Pool:
                 attempt.begin_sending()
             response = connection.handle_request(attempt.message)
         except BaseException as exc:
-            if attempt.stream:  # httpcore does not close it if a TLS handshake is cancelled
+            if attempt.stream:  # httpcore2 does not close it if a TLS handshake is cancelled
                 attempt.stream.close()
             if isinstance(exc, NETWORK_ERRORS):
                 raise attempt.error(exc) from None
             raise
         return Response(attempt, response.status, decode_headers(response.headers), (self, connection, response))
 
-    def release(self, connection: httpcore.ConnectionInterface, attempt: Try) -> None:
+    def release(self, connection: httpcore2.ConnectionInterface, attempt: Try) -> None:
         stream, attempt.stream = attempt.stream, None
         if attempt.abandoned or not connection.is_idle() or len(self._idle) >= _MAX_IDLE_CONNECTIONS:
             connection.close()
@@ -83,7 +83,8 @@ class Pool:
                 idle = self._idle.pop()
             except IndexError:
                 return None
-            if idle.since > failed_at and not idle.connection.has_expired():
+            is_fresh = idle.since > failed_at and not idle.connection.has_expired()
+            if is_fresh and not idle.stream.get_extra_info("is_readable"):  # readable if the server closed it
                 return idle
             idle.connection.close()
 
@@ -100,6 +101,13 @@ def upload(attempt: Try) -> Response:
     return response
 
 
+def _chunks_of(response: httpcore2.Response) -> Iterator[bytes]:
+    # The response's own iterator wraps this generator in another, which closes it. An event loop that
+    # shuts down closes both concurrently, and logs an error because one is already running.
+    assert isinstance(response.stream, Iterable)
+    return iter(response.stream)
+
+
 class Response:
     """A response. The caller must close it, unless its body has been loaded."""
 
@@ -108,12 +116,12 @@ class Response:
         attempt: Try,
         status: int,
         headers: dict[str, str],
-        source: tuple[Pool, httpcore.ConnectionInterface, httpcore.Response] | None,
+        source: tuple[Pool, httpcore2.ConnectionInterface, httpcore2.Response] | None,
     ) -> None:
         self.address, self.status, self.headers = attempt.endpoint.address, status, headers
         self.body = b""  # set by load()
         self._attempt, self._source = attempt, source
-        self._chunks: Iterator[bytes] | None = source[2].iter_stream() if source else None
+        self._chunks: Iterator[bytes] | None = _chunks_of(source[2]) if source else None
         self._lines: deque[bytes] = deque()
         self._partial_line = b""
 
