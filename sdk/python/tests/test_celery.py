@@ -312,7 +312,6 @@ def test_new_worker_learns_the_revoked_tasks(idle: Site) -> None:
 
 @pytest.mark.parametrize("serializer", ["json", "pickle", "yaml", "msgpack"])
 def test_default_serializer(cluster: Cluster, tmp_path: Path, serializer: str) -> None:
-    pytest.importorskip(serializer)
     settings = {"task_serializer": serializer, "result_serializer": serializer, "accept_content": [serializer]}
     site = Site(cluster.addresses, tmp_path)
     site.app.conf.update(settings, control_exchange=site.queue)
