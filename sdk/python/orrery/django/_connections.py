@@ -37,7 +37,7 @@ def wrap_async(handler: Callable[[Job], Awaitable[Any]]) -> Callable[[Job], Awai
     """Gives each job its own thread for ORM calls, and closes that thread's connections afterward."""
 
     async def run(job: Job) -> Any:
-        async with ThreadSensitiveContext():  # type: ignore[no-untyped-call]
+        async with ThreadSensitiveContext():  # type: ignore[no-untyped-call, unused-ignore]
             try:
                 return await handler(job)
             finally:
