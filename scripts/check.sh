@@ -39,7 +39,7 @@
 #   long-drill       a restore drill and a rebuild, from a versioned MinIO bucket that drops connections
 #   long-outage      ten-minute jobs in every SDK survive a two-minute outage of all nodes
 #   long-node        every test of the Node.js SDK, and its package in an application
-#   long-python      every test of the Python SDK, and its wheel in the Django and FastAPI examples
+#   long-python      every test of the Python SDK, its oldest and newest dependencies, and its installation
 #   long-dotnet      every test of the .NET SDK, and its package in the example
 #   long-languages   handlers in ASP.NET Core, PHP and Ruby
 #   long-openapi     generated requests from Schemathesis, and a Java client from OpenAPI Generator
@@ -316,7 +316,8 @@ step_long_python() {
 	use_binary
 	ORRERY_TEST_LONG=1 scripts/sdk-python.sh
 	scripts/sdk-python.sh --runtimes
-	timeout --foreground -k 10 900 scripts/release/python-wheel.sh
+	scripts/sdk-python.sh --bounds
+	timeout --foreground -k 10 1800 scripts/release/python-wheel.sh
 }
 step_long_docs() {
 	use_binary

@@ -8,6 +8,8 @@
 #   scripts/sdk-python.sh test_agent  run only these tests
 #   scripts/sdk-python.sh --runtimes  run the step tests on the oldest and newest Python, with uvloop
 #                                     and under coverage.py (needs micromamba)
+#   scripts/sdk-python.sh --bounds    test with the lowest dependencies on the oldest Python, and with
+#                                     the highest on the newest (needs micromamba)
 #
 # ORRERY_BINARY is the binary to test with. It is built if the variable is not set.
 # ORRERY_TEST_LONG=1 adds the combinations that mostly repeat other tests.
@@ -64,6 +66,22 @@ on_runtime() {
 	PATH=$env/bin:$PATH ORRERY_TEST_RUNTIME=$2 run test_children,test_discarded_results,test_durable,test_testing
 }
 
+# install_bound VERSION lowest|highest creates an environment for at_bound.
+install_bound() {
+	local python uv
+	python=$(../../scripts/python-env.sh sdk/python/requirements-runtimes.txt "$1")/bin/python
+	uv=$(../../scripts/tool.sh uv)
+	../../scripts/lib/python-pins.sh "$python" "$2" >"$tmp/$2.txt"
+	echo "$2, on Python $1: $(xargs <"$tmp/$2.txt")"
+
+	"$uv" venv --quiet --python "$python" "$tmp/$2"
+	"$uv" pip install --quiet --python "$tmp/$2" --requirement "$tmp/$2.txt" \
+		gevent hypothesis msgpack opentelemetry-sdk 'psycopg[binary]' pytest pyyaml sentry-sdk sqlalchemy
+}
+
+# at_bound lowest|highest NAME[,NAME...] runs test files with those dependencies.
+at_bound() { PATH=$tmp/$1/bin:$PATH run "$2"; }
+
 # Files that finish faster than pytest starts share a process.
 unit_tests=test_imports,test_log,test_loops,test_submission,test_testing,test_transport,test_units
 
@@ -71,7 +89,12 @@ unit_tests=test_imports,test_log,test_loops,test_submission,test_testing,test_tr
 if [[ ${1-} == --short ]]; then
 	steps=("run test_conformance "{1,2}" 2" random_handlers "connection_faults "{sync,async} types "run test_"{celery,agent,app,children,client,tasks,values,steps_and_twins} "run $unit_tests" format)
 elif [[ ${1-} == --runtimes ]]; then
-	steps=("on_runtime "{3.10,3.14}" "{asyncio,uvloop,coverage})
+	steps=("on_runtime "{3.10,3.15}" "{asyncio,uvloop,coverage})
+elif [[ ${1-} == --bounds ]]; then
+	install_bound 3.10 lowest
+	install_bound 3.15 highest
+	groups=(test_{celery_faults,celery,agent,task_worker} "test_django,test_django_transactions" "test_client,test_client_sharing,test_transport" "test_tasks,test_tracing,test_values")
+	steps=("${groups[@]/#/at_bound lowest }" "${groups[@]/#/at_bound highest }")
 elif (($# > 0)); then
 	steps=("${@/#/run }")
 else
@@ -93,7 +116,7 @@ report() {
 	fi
 }
 export tmp
-export -f format types random_handlers connection_faults run on_runtime report
+export -f format types random_handlers connection_faults run on_runtime at_bound report
 
 # The steps spend much of their time waiting. Running all of them together would starve the agents
 # of CPU time, and their short leases would expire.

@@ -18,9 +18,10 @@ node-oldest) version=20.17.0 program=node packages=(nodejs) ;;
 shellcheck) version=0.11.0 ;;
 syft) version=1.44.0 ;;
 twine) version=6.2.0 ;;
+uv) version=0.12.21 ;;
 weed) version=4.18 packages=(seaweedfs) ;;
 *)
-	echo "usage: scripts/tool.sh actionlint|dotnet|golangci-lint|goreleaser|helm|minio|node-newest|node-oldest|shellcheck|syft|twine|weed" >&2
+	echo "usage: scripts/tool.sh actionlint|dotnet|golangci-lint|goreleaser|helm|minio|node-newest|node-oldest|shellcheck|syft|twine|uv|weed" >&2
 	exit 2
 	;;
 esac

@@ -13,7 +13,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, TypeVar
 
-from celery import Celery
+from celery import VERSION, Celery
+from celery.backends.database.session import SessionManager
 from nodes import SDK, TIMEOUT
 
 import orrery
@@ -22,6 +23,7 @@ import orrery.celery
 T = TypeVar("T")
 
 POOLS = ["prefork", "threads", "gevent"]
+TERMINATING_POOLS = ["prefork", "gevent"] if VERSION >= (5, 5) else ["prefork"]
 
 
 def eventually(condition: Callable[[], T | None]) -> T:
@@ -45,7 +47,10 @@ class Site:
 
         self.app = Celery("tests", broker=self.broker, backend=self._backend)
         self.app.conf.update(task_default_queue=self.queue, accept_content=["json", "pickle"])
-        self.app.AsyncResult("none").state  # creates the tables before the workers race to do so
+
+        # Create the tables before the workers race to do so. Celery 5.4's default manager creates
+        # them only in the first database of each process.
+        self.app.backend.ResultSession(SessionManager()).close()
 
     def start_worker(self, pool: str, *arguments: str, wait: bool = True, **env: str) -> subprocess.Popen[bytes]:
         name = f"{self.queue}@{len(self._workers)}"

@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 from celery import Celery, chord
 from celery.exceptions import ImproperlyConfigured, TaskRevokedError
-from celery_site import POOLS, Site, eventually
+from celery_site import POOLS, TERMINATING_POOLS, Site, eventually
 from kombu import Exchange, Queue
 from kombu.exceptions import OperationalError
 from nodes import TIMEOUT, Cluster, free_ports, secure_node
@@ -167,7 +167,7 @@ def test_cancelling_a_job_revokes_its_task(site: PoolSite) -> None:
     assert site.finished_job(reserved).state == "cancelled"
     with pytest.raises(TaskRevokedError):
         get(reserved)
-    if site.pool != "threads":  # which cannot stop a task
+    if site.pool in TERMINATING_POOLS:
         assert site.finished_job(running[0]).state == "cancelled"
         eventually(lambda: site.has_stopped("first"))
 

@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 from celery.exceptions import WorkerLostError
-from celery_site import POOLS, Site, eventually
+from celery_site import POOLS, TERMINATING_POOLS, Site, eventually
 from nodes import TIMEOUT, Cluster
 
 import orrery
@@ -214,7 +214,7 @@ def test_outage(cluster: Cluster, tmp_path: Path) -> None:
         for site in sites:
             site.release("chained")  # its successor must be sent during the outage
         time.sleep(25)
-        assert [site.has_stopped("short") for site in sites] == [pool != "threads" for pool in POOLS]
+        assert [site.has_stopped("short") for site in sites] == [pool in TERMINATING_POOLS for pool in POOLS]
         start_nodes(cluster, 0, 1, 2)
 
         for site, chained, late, short in results:

@@ -25,6 +25,8 @@ import orrery
 from orrery import outbox
 from orrery.testing import JobRecorder, run_handler
 
+PYDANTIC_VERSION = tuple(map(int, pydantic.VERSION.split(".")[:2]))
+
 _cache = tempfile.TemporaryDirectory()
 configuration.set_hypothesis_home_dir(_cache.name)
 repeatable = settings(derandomize=True, database=None, deadline=None, suppress_health_check=list(HealthCheck))
@@ -186,7 +188,12 @@ def test_plain_value_arrives_equal_or_is_rejected(value: Any) -> None:
         (Account, Account().sign_in(), "value._session"),
         (Account, Account.model_validate({"more": {1}}), "value.more: set"),
         (list[Options], [{"size": 1, "more": 2}], "more"),
-        (collections.deque[Options], collections.deque([{"size": 1, "more": 2}]), "more"),
+        pytest.param(
+            collections.deque[Options],
+            collections.deque([{"size": 1, "more": 2}]),
+            "more",
+            marks=pytest.mark.skipif(PYDANTIC_VERSION < (2, 14), reason="strict mode rejects every deque"),
+        ),
         (Row | dict[str, Any], {"id": 1, "more": 2}, "dict would arrive as Row"),
         (list[Account | dict[str, Any]], [{"score": 1.0}], "dict would arrive as Account"),
         (ZoneInfo | str, "UTC", "str would arrive as ZoneInfo"),
