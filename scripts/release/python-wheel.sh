@@ -1,8 +1,10 @@
 #!/usr/bin/env bash
 #
-# Builds the Python SDK's wheel and tests it outside the source tree: first with only its declared
-# dependencies, and then in the Django and FastAPI examples. Each test has its own virtual
-# environment, into which the dependencies are linked from scripts/python-env.sh.
+# Installs the Python SDK as users do, and tests it outside the source tree. Needs micromamba.
+#
+# The wheel is tested with only its declared dependencies, and in the Django and FastAPI examples.
+# Then the README's example runs for each combination of the oldest and newest Python, the lowest and
+# highest dependencies, pip and uv, and a clone without extras and the wheel with them.
 #
 # ORRERY_BINARY is the binary to test with. It is built if the variable is not set.
 
@@ -11,7 +13,8 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 repo=$PWD
 tools=$(scripts/python-env.sh)/bin
-unset PYTHONPATH MYPYPATH
+uv=$(scripts/tool.sh uv)
+unset PYTHONPATH MYPYPATH PYTHONDONTWRITEBYTECODE
 
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
@@ -21,25 +24,61 @@ fi
 ORRERY_BINARY=$(realpath "${ORRERY_BINARY:-$tmp/orrery}")
 export ORRERY_BINARY
 
-# install REQUIREMENT... creates ./.venv with the wheel and these packages.
+# install PYTHON pip|uv ARGUMENT... creates ./.venv and installs packages in it.
 install() {
-	"$tools/python" -m venv --without-pip .venv
-	"$tools/python" -m pip --python .venv/bin/python install --quiet --no-index --no-deps "$tmp"/orrery_io-*.whl
-	"$tools/python" "$repo/scripts/lib/python-link.py" .venv/lib/python*/site-packages orrery-io "$@"
+	if [[ $2 == pip ]]; then
+		"$1" -m venv --without-pip .venv
+		"$1" -m pip --python .venv/bin/python install --quiet --no-compile "${@:3}"
+	else
+		"$uv" venv --quiet --python "$1" .venv
+		"$uv" pip install --quiet --python .venv "${@:3}"
+	fi
+}
+
+# clone DIRECTORY copies the SDK's tracked files, because a build writes to the source tree.
+clone() {
+	mkdir "$1"
+	(cd "$repo" && git ls-files -z sdk/python | xargs -0 cp --parents -t "$1")
 }
 
 check_types() { "$tools/mypy" --strict --python-executable .venv/bin/python --cache-dir "$tmp/mypy" .; }
 
-cp -R sdk/python "$tmp/source"
-rm -rf "$tmp/source/build"
-"$tools/python" -m pip wheel --quiet --no-index --no-deps --no-build-isolation --wheel-dir "$tmp" "$tmp/source"
-rm -rf "$tmp/source"
+# readme_block N prints the Nth block of Python code in the SDK's README.
+readme_block() { awk -v n="$1" '/^```/ { inside = /python/ && ++count == n; next } inside' "$repo/sdk/python/README.md"; }
+
+run_readme_example() {
+	readme_block 1 >tasks.py
+	readme_block 2 >enqueue.py
+	.venv/bin/python - <<'PYTHON'
+import os, subprocess, sys
+from orrery.testing import temporary_node
+
+with temporary_node() as address:
+    os.environ["ORRERY_ADDR"] = address
+    with subprocess.Popen([".venv/bin/orrery-worker", "tasks:app", "--log-level=warning"]) as worker:
+        try:
+            output = subprocess.check_output([sys.executable, "enqueue.py"], text=True)
+        finally:
+            worker.terminate()
+assert output == "Hello, Ada!\n", output
+assert worker.returncode == 0, worker.returncode
+PYTHON
+}
+
+import_extras() {
+	DJANGO_SETTINGS_MODULE=django.conf.global_settings \
+		.venv/bin/python -c 'import orrery.celery, orrery.django, orrery.opentelemetry, watchfiles'
+}
+
+clone "$tmp/source"
+"$tools/python" -m pip wheel --quiet --no-deps --wheel-dir "$tmp" "$tmp/source/sdk/python"
+wheel=$(echo "$tmp"/orrery_io-*.whl)
 
 echo "the wheel with only its declared dependencies"
 mkdir "$tmp/minimal"
 cd "$tmp/minimal"
 cp "$repo"/sdk/python/tests/{sample_tasks,task_typing}.py .
-install
+install "$tools/python" uv "$wheel"
 .venv/bin/python "$repo/scripts/lib/python-imports.py"
 .venv/bin/orrery-worker --help >/dev/null
 .venv/bin/python - <<'PYTHON'
@@ -60,8 +99,30 @@ for example in django fastapi; do
 	cp -R "$repo/examples/$example" "$tmp/$example-example"
 	cd "$tmp/$example-example"
 	rm -rf .venv
-	# shellcheck disable=SC2046 # one argument per requirement
-	install $(cat requirements.txt)
+	install "$tools/python" uv "$wheel" --requirement requirements.txt
 	.venv/bin/python -m pytest --quiet
 	check_types
+done
+
+for version in 3.10 3.15; do
+	python=$("$repo/scripts/python-env.sh" sdk/python/requirements-runtimes.txt "$version")/bin/python
+	for bound in lowest highest; do
+		# pip cannot select the lowest versions itself. The highest are left to each installer.
+		constraints=$tmp/$version-$bound.txt
+		if [[ $bound == lowest ]]; then "$repo/scripts/lib/python-pins.sh" "$python" lowest; fi >"$constraints"
+
+		for installer in pip uv; do
+			echo "Python $version, $bound dependencies, $installer: the clone"
+			clone "$tmp/$version-$bound-$installer-clone"
+			cd "$tmp/$version-$bound-$installer-clone"
+			install "$python" "$installer" --constraint "$constraints" ./sdk/python
+			run_readme_example
+
+			echo "Python $version, $bound dependencies, $installer: the wheel with its extras"
+			cd "$(mktemp -d -p "$tmp")"
+			install "$python" "$installer" --constraint "$constraints" "${wheel}[celery,django,opentelemetry,reload]"
+			import_extras
+			run_readme_example
+		done
+	done
 done

@@ -1,14 +1,13 @@
 #!/usr/bin/env bash
 #
 # Installs the wheels and npm packages in DIST into clean environments, and tests them with neither
-# Go nor orrery on the PATH. Python's dependencies are linked from scripts/python-env.sh.
+# Go nor orrery on the PATH.
 #
 #   scripts/release/test-packages.sh DIST
 
 set -euo pipefail
 dist=$(realpath "$1")
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
-repo=$PWD
 python=$(scripts/python-env.sh)/bin/python
 version=$(scripts/release/version.sh)
 
@@ -22,11 +21,13 @@ isolated() { timeout -k 10 120 env -i PATH="$tmp/bin" HOME="$tmp" "$@"; }
 
 SECONDS=0
 "$python" -m venv --without-pip .venv
-pip_install() { "$python" -m pip --python .venv/bin/python install --quiet --no-index --find-links "$dist" "$@"; }
-pip_install --no-deps orrery-io
-"$python" "$repo/scripts/lib/python-link.py" .venv/lib/python*/site-packages orrery-io pytest
-pip_install 'orrery-io[bin]'
-pip_install --dry-run --no-deps --target musl --platform "musllinux_1_1_$(uname -m)" orrery-io-bin
+pip_install() { "$python" -m pip --python .venv/bin/python install --quiet "$@"; }
+pip_install "$dist"/orrery_io-*.whl pytest
+
+# With an index, pip could choose a published package instead of the one under test.
+from_dist=(--no-index --find-links "$dist")
+pip_install "${from_dist[@]}" 'orrery-io[bin]'
+pip_install "${from_dist[@]}" --dry-run --no-deps --target musl --platform "musllinux_1_1_$(uname -m)" orrery-io-bin
 isolated .venv/bin/orrery --version
 isolated .venv/bin/python -m pytest --quiet -o orrery_app=test_wheel:app test_wheel.py
 echo "pip: installed and tested in ${SECONDS}s"
