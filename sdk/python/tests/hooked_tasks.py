@@ -8,6 +8,7 @@ import time
 import urllib.parse
 
 import sentry_sdk
+from sentry_sdk.integrations.logging import LoggingIntegration
 
 import orrery
 
@@ -16,7 +17,11 @@ log = logging.getLogger("audit")
 log.addHandler(logging.handlers.MemoryHandler(100, target=logging.FileHandler("audit.log")))
 log.warning("imported")
 
-sentry_sdk.init(auto_enabling_integrations=False, _experiments={"transport_compression_level": 0})
+sentry_sdk.init(
+    integrations=[LoggingIntegration(event_level=logging.ERROR)],
+    auto_enabling_integrations=False,
+    _experiments={"transport_compression_level": 0},
+)
 app.on_worker_exit(sentry_sdk.flush)
 
 
