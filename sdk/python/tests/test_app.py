@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 import http.server
 import json
+import subprocess
+import sys
 import threading
 from collections.abc import Iterator
 from pathlib import Path
@@ -134,6 +136,25 @@ def test_secrets_stay_out_of_errors_that_a_task_reports(
     assert "hunter2" not in json.dumps(event)
     assert event["extra"]["logins"] == 3 * ["*** (contains a secret)"]
     assert event["logentry"]["message"] == "login failed: %s"
+
+
+SPAN_AND_METRIC = """
+import sentry_sdk
+from orrery._agent.worker import sentry
+class Printer(sentry_sdk.Transport):
+    def capture_envelope(self, envelope):
+        print(envelope.serialize().decode())
+sentry_sdk.init("http://key@127.0.0.1/1", transport=Printer, traces_sample_rate=1, default_integrations=False)
+sentry.prepare(["hunter2"])
+with sentry_sdk.start_span(name="login", attributes={"spanned": "key=hunter2"}):
+    sentry_sdk.metrics.count("logins", 1, attributes={"counted": "key=hunter2"})
+sentry_sdk.flush()
+"""
+
+
+def test_secrets_stay_out_of_spans_and_metrics() -> None:
+    sent = subprocess.check_output([sys.executable, "-c", SPAN_AND_METRIC], text=True, timeout=TIMEOUT)
+    assert "hunter2" not in sent and "spanned" in sent and "counted" in sent
 
 
 def test_exit_hooks_run_in_reverse_without_isolation(orrery_node: str) -> None:

@@ -30,7 +30,8 @@ def prepare(secrets: Collection[str]) -> None:
 
 def _install_masks(options: dict[str, Any]) -> None:
     # Unlike event processors, these hooks run after Sentry has converted objects to strings.
-    for name in "before_send", "before_send_transaction", "before_send_log":
+    for suffix in "", "_check_in", "_log", "_metric", "_span", "_transaction":
+        name = f"before_send{suffix}"
         hook = options.get(name) or options["_experiments"].get(name)
         if not isinstance(hook, _MaskingHook):
             options[name] = _MaskingHook(hook)
