@@ -37,6 +37,7 @@ updates:
       - /examples/fastapi
       - /examples/media-pipeline
       - /scripts/integration/applications/airflow
+      - /scripts/integration/applications/celery
       - /scripts/integration/applications/wagtail
       - /scripts/integration/openapi
       - /sdk/python

@@ -2,19 +2,16 @@
 #
 # Runs Celery's own task and canvas integration tests with Redis as the broker, and then with Orrery.
 # Fails unless 99% of the tests that pass on Redis also pass on Orrery. Results are stored in Redis
-# both times. Needs micromamba.
+# both times. Needs redis-server or micromamba.
 #
-#   scripts/integration/applications/celery.sh [FLAGS] SOURCE [PYTEST_ARGUMENT...]
+#   scripts/integration/applications/celery.sh [FLAGS] [PYTEST_ARGUMENT...]
 #
 #   --broker redis|orrery   run only one side; Orrery is compared with the saved outcomes of Redis
 #   --out DIRECTORY         where to save outcomes and logs (default: in your cache directory)
-#
-# Celery's packages omit the tests, so SOURCE is a checkout or an unpacked sdist of the version in
-# celery/conda-packages.txt. It defaults to CELERY_SOURCE. Without either, the check is skipped.
 
 set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)
-packages=scripts/integration/applications/celery/conda-packages.txt
+packages=scripts/integration/applications/celery/requirements.txt
 version=$(sed -n 's/^celery==//p' "$root/$packages")
 
 fail() {
@@ -24,23 +21,16 @@ fail() {
 
 brokers=(redis orrery)
 out=${XDG_CACHE_HOME:-$HOME/.cache}/orrery/celery-$version
-while [[ ${1-} == -* ]]; do
+while [[ ${1-} == --broker || ${1-} == --out ]]; do
 	case "$1 ${2-}" in
 	"--broker redis" | "--broker orrery") brokers=("$2") ;;
 	"--out "?*) out=$2 ;;
-	*) fail "usage: celery.sh [--broker redis|orrery] [--out DIRECTORY] SOURCE [PYTEST_ARGUMENT...]" ;;
+	*) fail "usage: celery.sh [--broker redis|orrery] [--out DIRECTORY] [PYTEST_ARGUMENT...]" ;;
 	esac
 	shift 2
 done
 
-source=${1:-${CELERY_SOURCE-}}
-if [[ -z $source ]]; then
-	echo "celery.sh: skipped; set CELERY_SOURCE to a checkout of https://github.com/celery/celery at v$version"
-	exit
-fi
-grep -qsx "__version__ = '$version'" "$source/celery/__init__.py" || fail "$source is not Celery $version; check out the tag v$version"
 [[ ${brokers[0]} == redis || -e $out/redis.outcomes ]] || fail "$out has no outcomes to compare with; run with --broker redis first"
-command -v micromamba >/dev/null || fail "micromamba is missing; install it"
 bin=$("$root/scripts/python-env.sh" "$packages")/bin
 mkdir -p "$out"
 out=$(realpath "$out")
@@ -54,6 +44,12 @@ stop_all() {
 } 2>/dev/null
 trap 'stop_all; rm -rf "$work"' EXIT
 trap 'exit 130' INT TERM
+
+if ! command -v redis-server >/dev/null; then
+	command -v micromamba >/dev/null || fail "redis-server is missing; install it or micromamba"
+	micromamba create --quiet --yes --prefix "$work/redis" --channel conda-forge redis-server
+	PATH=$PATH:$work/redis/bin
+fi
 
 # spawn COMMAND... uses a process group, so that stop_all also stops the worker's pool.
 spawn() {
@@ -76,8 +72,8 @@ await() {
 
 start_redis() {
 	REDIS_PORT=$(free_port)
-	spawn "$bin/redis-server" --bind 127.0.0.1 --port "$REDIS_PORT" --save '' >"$out/redis-server.log" 2>&1
-	await "$out/redis-server.log" "$bin/redis-cli" -p "$REDIS_PORT" ping
+	spawn redis-server --bind 127.0.0.1 --port "$REDIS_PORT" --save '' >"$out/redis-server.log" 2>&1
+	await "$out/redis-server.log" redis-cli -p "$REDIS_PORT" ping
 	export REDIS_HOST=127.0.0.1 REDIS_PORT TEST_BACKEND=redis://127.0.0.1:$REDIS_PORT TEST_BROKER=redis://127.0.0.1:$REDIS_PORT
 }
 
@@ -92,9 +88,10 @@ start_orrery() {
 binary=$(realpath "${ORRERY_BINARY:-$work/orrery}")
 if [[ -z ${ORRERY_BINARY-} && ${brokers[*]} == *orrery ]]; then CGO_ENABLED=0 go -C "$root" build -o "$binary" .; fi
 
-# Copy only the tests, so that they import the installed Celery.
-cp -R "$source/t" "$source/pyproject.toml" "$work"
+# Only Celery's sdist contains the tests. Unpack nothing else, so that they import the installed Celery.
 cd "$work"
+"$bin/python" -m pip download --quiet --no-deps --no-binary celery "celery==$version"
+tar -xf "celery-$version.tar.gz" --strip-components 1 "celery-$version"/{t,pyproject.toml}
 unset ORRERY_NAMESPACE ORRERY_TOKEN ORRERY_TOKEN_FILE CELERY_BROKER_URL CELERY_RESULT_BACKEND
 export PYTHONPATH=$root/sdk/python:$root/scripts/integration/applications/celery PYTHONDONTWRITEBYTECODE=1
 
@@ -110,7 +107,7 @@ for broker in "${brokers[@]}"; do
 
 	echo "running the tests on $broker; the output is in $out/$broker.log"
 	spawn timeout --foreground --kill-after 10 1h "$bin/python" -u -m pytest -v --tb=short "${plugins[@]}" \
-		--outcomes "$out/$broker.outcomes" t/integration/test_{tasks,canvas}.py "${@:2}" >"$out/$broker.log" 2>&1
+		--outcomes "$out/$broker.outcomes" t/integration/test_{tasks,canvas}.py "$@" >"$out/$broker.log" 2>&1
 	status=0
 	wait $! || status=$?
 	stop_all
