@@ -94,7 +94,7 @@ start_postgres() {
 start_redis() {
 	require redis-server redis-server
 	next_port
-	start redis redis-server --bind 127.0.0.1 --port "$port" --dir "$work" --appendonly yes --requirepass secret
+	start redis redis-server --bind 127.0.0.1 --port "$port" --dir "$work" --appendonly yes --requirepass secret --enable-debug-command local
 	export ORRERY_TEST_REDIS=redis://:secret@127.0.0.1:$port
 }
 

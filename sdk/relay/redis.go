@@ -77,22 +77,21 @@ func (s *redisSource) Fetch(ctx context.Context) ([]*message, error) {
 	if err != nil {
 		return nil, err
 	}
-	args := &redis.XReadGroupArgs{
-		Streams: []string{s.cfg.name, ">"}, Group: s.cfg.group, Consumer: s.consumer,
-		Count: int64(max(s.cfg.batchSize-len(batch), 1)), Block: fetchWait,
-	}
-	if len(batch) > 0 {
-		args.Block = -1 // do not wait
-	}
-	streams, err := s.client.XReadGroup(ctx, args).Result()
-	if err != nil && !errors.Is(err, redis.Nil) {
+
+	unread, position, err := s.read(ctx, max(s.cfg.batchSize-len(batch), 1))
+	if err != nil {
 		return nil, err
 	}
-	for _, stream := range streams {
-		for _, entry := range stream.Messages {
-			batch = append(batch, s.toMessage(entry))
+	batch = append(batch, unread...)
+
+	// XREAD waits for an entry without moving the group, so the next read can still detect a gap.
+	if len(batch) == 0 {
+		err := s.client.XRead(ctx, &redis.XReadArgs{Streams: []string{s.cfg.name, position}, Count: 1, Block: fetchWait}).Err()
+		if err != nil && !errors.Is(err, redis.Nil) {
+			return nil, err
 		}
 	}
+
 	origin, err := s.identity(ctx)
 	for _, m := range batch {
 		m.origin = origin

@@ -29,7 +29,7 @@ const (
 // source is a connection to a database or broker. After any error other than a postponedError, the relay
 // closes it and connects again. The messages that were not acknowledged must then be delivered again.
 type source interface {
-	// Fetch returns the next batch, which is empty if no message arrives within fetchWait.
+	// Fetch returns the next batch, which can be empty. It waits up to fetchWait for a message.
 	Fetch(ctx context.Context) ([]*message, error)
 	// Settle stores the batch's rejected messages with their reasons, and then acknowledges them
 	// and the accepted messages. A later Fetch returns the pending messages again.
