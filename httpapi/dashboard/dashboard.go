@@ -98,8 +98,8 @@ func newAsset(name string, content []byte) (*asset, error) {
 	}
 	a.gzipped = sync.OnceValue(func() []byte {
 		var b bytes.Buffer
-		z := gzip.NewWriter(&b)
-		_, _ = z.Write(content) // writing to a bytes.Buffer cannot fail
+		z, _ := gzip.NewWriterLevel(&b, gzip.BestCompression) // the level is valid
+		_, _ = z.Write(content)                               // writing to a bytes.Buffer cannot fail
 		_ = z.Close()
 		return b.Bytes()
 	})
