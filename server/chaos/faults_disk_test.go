@@ -178,6 +178,7 @@ func corruptFileFault(pattern string) func(context.Context, *harness, *rand.Rand
 			return err
 		}
 		file := files[len(files)-1]
+		n.wasCorrupted.Store(true)
 		description, err := corruptFile(file, r)
 		if err != nil {
 			return err

@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
@@ -36,6 +37,8 @@ type node struct {
 	mu          sync.Mutex
 	proc        *process
 	exitAllowed bool // set when a fault is expected to end the process
+
+	wasCorrupted atomic.Bool // a fault has corrupted one of the node's files
 }
 
 func (n *node) dataDir() string {

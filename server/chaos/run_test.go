@@ -335,6 +335,7 @@ func (ha *harness) checkInvariants(ctx context.Context) {
 	ha.registerWorkload.mu.Unlock()
 	ha.reportFailoverTimes(seen, records)
 	ha.stopAll(ctx)
+	checkNoQuarantine(ha.nodes, ha.violations)
 	ha.logf("%d terms, %d snapshots installed", checkOneLeaderPerTerm(ha.nodes, ha.violations), countSnapshotInstalls(ha.nodes))
 }
 

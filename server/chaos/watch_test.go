@@ -83,6 +83,26 @@ func checkOneLeaderPerTerm(nodes []*node, l *violationLog) (terms int) {
 	return len(by)
 }
 
+// checkNoQuarantine checks in the nodes' logs that only corrupted nodes quarantined a database. Such
+// a node fetches the leader's database, so no other check detects the loss.
+func checkNoQuarantine(nodes []*node, l *violationLog) {
+	for _, n := range nodes {
+		if n.wasCorrupted.Load() {
+			continue
+		}
+		text, err := os.ReadFile(n.logFile)
+		if err != nil {
+			l.add(6, "%v", err)
+		}
+		for line := range strings.Lines(string(text)) {
+			if strings.Contains(line, "quarantine") {
+				l.add(6, "%s quarantined a database that no fault had corrupted: %s", n.name, strings.TrimSpace(line))
+				break
+			}
+		}
+	}
+}
+
 // countSnapshotInstalls counts the snapshot installations in the nodes' logs.
 func countSnapshotInstalls(nodes []*node) (count int) {
 	for _, n := range nodes {
