@@ -254,17 +254,19 @@ def test_routing_never_drops_a_task(idle: Site) -> None:
         idle.send("add", exchange="media", routing_key="audio.x")
 
 
-def test_sending_from_another_thread(idle: Site) -> None:
-    """Celery's current application is set only in the thread that created it."""
+def test_routing_uses_the_senders_settings(idle: Site) -> None:
+    """Celery's current application is the newest one that the thread created, or an empty one."""
     media = Exchange(f"{idle.queue}-media", "topic")
     idle.app.conf.task_queues = [Queue(idle.queue), Queue(f"{idle.queue}-audio", media, "audio.#")]
     idle.app.conf.update(task_send_sent_event=True, event_exchange="events")
 
     with Celery(broker=f"orrery://127.0.0.1:{free_ports(1)[0]}") as other, ThreadPoolExecutor() as threads:
         other.conf.task_queues = [Queue("other", media, "#")]
-        result = threads.submit(idle.send, "add", exchange=media.name, routing_key="audio.x").result()
+        from_this_thread = idle.send("add", exchange=media.name, routing_key="audio.x")
+        from_another_thread = threads.submit(idle.send, "add", exchange=media.name, routing_key="audio.x").result()
 
-    assert [job.queue for job in idle.client.jobs(correlation_id=result.id)] == [f"{idle.queue}-audio"]
+    for result in from_this_thread, from_another_thread:
+        assert [job.queue for job in idle.client.jobs(correlation_id=result.id)] == [f"{idle.queue}-audio"]
 
 
 def test_queue_length_and_purge(idle: Site) -> None:

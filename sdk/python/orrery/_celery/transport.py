@@ -102,10 +102,10 @@ class Channel(virtual.Channel):
         else:
             self._send_command(message, exchange)
 
-    def _apps(self) -> Iterator[Any]:
-        """Yields the applications that may be sending. Each is the current one only in the thread that created it."""
-        yield current_app
-        yield from (app for app in list(_get_active_apps()) if settings.is_broker_of(self.connection.client, app))
+    def _apps(self) -> list[Any]:
+        """Returns the applications that may be sending. The current one may belong to another broker."""
+        apps = [app for app in list(_get_active_apps()) if settings.is_broker_of(self.connection.client, app)]
+        return apps or [current_app]  # the sender passed a connection of its own
 
     def _send_task(self, message: dict[str, Any], exchange: str, routing_key: str) -> None:
         if "task" not in message["headers"]:
