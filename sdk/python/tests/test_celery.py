@@ -283,15 +283,16 @@ def test_unreachable_broker_fails_a_health_check() -> None:
         app.connection().ensure_connection(max_retries=0)
 
 
-@pytest.mark.parametrize("retries", [1, 2])
-def test_token_and_namespace_outlast_an_outage(retries: int) -> None:
+@pytest.mark.parametrize("switches", [0, 1, 2])
+@pytest.mark.parametrize("paths", [("/shop", "", ""), ("", "", "/shop"), ("/shop", "/other", "/other")])
+def test_token_and_namespace_outlast_an_outage(switches: int, paths: tuple[str, ...]) -> None:
     """After each failure, kombu switches to the next URL."""
-    first, second, third = (f"127.0.0.1:{port}" for port in free_ports(3))
-    broker = f"orrery://:secret@{first}/shop;orrery://{second};orrery://{third}"
+    first, second, third = (f"127.0.0.1:{port}{path}" for port, path in zip(free_ports(3), paths))
+    broker = f"orrery://:secret@{first};orrery://{second};orrery://{third}"
 
     with Celery(broker=broker) as app, app.connection() as connection:
-        with pytest.raises(OperationalError):
-            connection.ensure_connection(max_retries=retries, interval_start=0)
+        for _ in range(switches):
+            connection.maybe_switch_next()
         arguments = connection.transport.arguments
 
     assert (arguments["token"], arguments["namespace"]) == ("secret", "shop")

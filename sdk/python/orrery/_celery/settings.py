@@ -38,8 +38,9 @@ def connection_arguments(connection: Any) -> dict[str, Any]:
 
     nodes = [{"transport": connection.transport_cls, "hostname": connection.hostname, "port": connection.port}]
     nodes += [parse_url(url) for url in connection.alt]
-    # After a connection error, kombu switches to the next URL, which need not repeat the token.
+    # After a connection error, kombu switches to the next URL. That must not change the token or the namespace.
     token = next(filter(None, (node.get("password") for node in nodes)), connection.password)
+    path = next(filter(None, (node.get("virtual_host") for node in nodes)), connection.virtual_host)
     use_tls = bool(connection.ssl) or any(node["transport"] == "orrerys" for node in nodes)
     addresses = tuple(_address(node, use_tls) for node in nodes if node["hostname"])
 
@@ -49,7 +50,7 @@ def connection_arguments(connection: Any) -> dict[str, Any]:
         "addresses": addresses or None,
         "token": token or None,
         "token_file": options.get("token_file"),
-        "namespace": (connection.virtual_host or "").strip("/") or None,
+        "namespace": (path or "").strip("/") or None,
         "ca_file": options.get("ca_file") or ssl.get("ca_certs") or ssl.get("ssl_ca_certs"),
         "insecure": options.get("insecure"),
     }
