@@ -123,7 +123,7 @@ type WorkflowPlan struct {
 	// Version is the version of the workflow definition.
 	Version int `json:"version"`
 	// Input is the input with defaults applied. Absent if there is no input.
-	Input JSONObject `json:"input,omitempty"`
+	Input job.JSON `json:"input,omitempty"`
 	// All steps, in definition order.
 	Steps []PlannedStep `json:"steps"`
 }

@@ -88,3 +88,19 @@ func TestWorkflowSchema(t *testing.T) {
 		}
 	})
 }
+
+// Without an input schema, a workflow accepts any JSON value. The test server checks each response
+// against the OpenAPI document.
+func TestPlanReturnsInputOfAnyType(t *testing.T) {
+	withAPI(t, func(t *testing.T, a *testAPI) {
+		a.sendRequest("PUT", "/v1/workflows/w", `{"workflow":"w","steps":[{"id":"a","job":"echo"}]}`).wantStatus(201)
+
+		for _, input := range []string{`"text"`, `[1]`, `{"a":1}`} {
+			var plan api.WorkflowPlan
+			a.post("/v1/workflows/w/plan", `{"input":`+input+`}`).wantStatus(200).decode(&plan)
+			if string(plan.Input) != input {
+				t.Errorf("got the input %s, want %s", plan.Input, input)
+			}
+		}
+	})
+}

@@ -44,7 +44,7 @@ func (h *Handler) planRun(x *rest.Exchange, body rest.Body[api.RunRequest]) (*ap
 	if err != nil {
 		return nil, err
 	}
-	return &api.WorkflowPlan{Version: c.Spec.Version, Input: api.JSONObject(c.Spec.Input), Steps: h.plannedSteps(x, d, c.Spec.Input)}, nil
+	return &api.WorkflowPlan{Version: c.Spec.Version, Input: c.Spec.Input, Steps: h.plannedSteps(x, d, c.Spec.Input)}, nil
 }
 
 // planForInput validates rawInput and returns the steps that the workflow definition d would

@@ -6797,9 +6797,7 @@ export interface components {
         };
         WorkflowPlan: {
             /** @description The input with defaults applied. Absent if there is no input. */
-            input?: {
-                [key: string]: unknown;
-            };
+            input?: unknown;
             /** @description All steps, in definition order. */
             steps: components["schemas"]["PlannedStep"][];
             /**

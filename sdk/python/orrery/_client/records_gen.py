@@ -2011,7 +2011,7 @@ class WorkflowDiff(Record):
 
 
 class WorkflowPlan(Record):
-    input: dict[str, Any]
+    input: Any
     """The input with defaults applied. Absent if there is no input."""
     steps: list[PlannedStep]
     """All steps, in definition order."""
