@@ -40,3 +40,18 @@ func TestJobBlobs(t *testing.T) {
 		a.get(at+"/checkpoint").wantProblem(404, "no_checkpoint")
 	})
 }
+
+func TestJobBlobPreconditionsAndRanges(t *testing.T) {
+	withAPI(t, func(t *testing.T, a *testAPI) {
+		id := a.submitJob(func(s *model.Spec) { s.Payload = job.JSON(`{"a":1}`) })
+		path := "/v1/jobs/" + id.String() + "/payload"
+		whole := a.get(path).wantStatus(200)
+
+		if got := a.get(path, "Range", "bytes=0-0,2-2"); got.header.Get("Content-Type") != "application/json" || string(got.body) != string(whole.body) {
+			t.Errorf("got body %q and headers %v for several ranges, want the whole payload", got.body, got.header)
+		}
+
+		a.get(path, "If-Match", whole.header.Get("ETag")).wantStatus(200)
+		a.get(path, "If-Match", `"another"`).wantProblem(412, "precondition_failed")
+	})
+}

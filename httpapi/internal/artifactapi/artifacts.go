@@ -83,7 +83,7 @@ func (h *Handler) Resource() rest.Resource {
 					{Status: http.StatusOK, Doc: "The complete content.", DocsByMediaType: content},
 					{Status: http.StatusPartialContent, Doc: "The requested range.", DocsByMediaType: content},
 				},
-				ErrorStatuses: []int{http.StatusRequestedRangeNotSatisfiable},
+				ErrorStatuses: []int{http.StatusPreconditionFailed, http.StatusRequestedRangeNotSatisfiable},
 				CurlExample:   example + "/content",
 				Handler:       rest.Raw(h.download),
 			},

@@ -4,7 +4,6 @@ import (
 	"context"
 	"io"
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/orrery-io/orrery/fsm/query"
@@ -33,9 +32,6 @@ func (h *Handler) download(x *rest.Exchange) error {
 
 	x.Header().Set("Content-Type", rest.MediaBinary)
 	x.Header().Set("ETag", `"`+x.Name+`"`)
-	if strings.Contains(x.Request.Header.Get("Range"), ",") {
-		x.Request.Header.Del("Range") // each of many small ranges could load a whole chunk
-	}
 	// If a chunk cannot be read, the response ends before its Content-Length. The client therefore
 	// detects the failure.
 	content := &chunkReader{ctx: ctx, reader: h.Machine.Query(), artifact: a, controller: rc}

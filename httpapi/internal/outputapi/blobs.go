@@ -41,7 +41,7 @@ func (h *Handler) blobRoutes() []rest.Route {
 				{Status: http.StatusOK, Doc: "The complete content.", DocsByMediaType: map[string]string{rest.MediaJSON: "JSON.", rest.MediaBinary: "Raw bytes."}},
 				{Status: http.StatusPartialContent, Doc: "The requested range.", DocsByMediaType: map[string]string{rest.MediaJSON: "A fragment of the JSON.", rest.MediaBinary: "Raw bytes."}},
 			},
-			ErrorStatuses: []int{http.StatusRequestedRangeNotSatisfiable},
+			ErrorStatuses: []int{http.StatusPreconditionFailed, http.StatusRequestedRangeNotSatisfiable},
 			CurlExample:   fmt.Sprintf("-r 0-1023 $ORRERY/v1/jobs/42/%s", route.pathSegment),
 			Handler:       rest.Raw(func(x *rest.Exchange) error { return h.getBlob(x, &route) }),
 		})
