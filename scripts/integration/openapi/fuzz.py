@@ -33,10 +33,14 @@ successful_operations = set()
 
 @schemathesis.hook
 def before_load_schema(context, document):
-    # A default response would match every status.
     for path in document["paths"].values():
         for operation in path.values():
+            # A default response would match every status.
             del operation["responses"]["default"]
+
+            # The schema of a stream describes the whole body, but Schemathesis applies it to each event.
+            for response in operation["responses"].values():
+                response.get("content", {}).get("text/event-stream", {}).pop("schema", None)
 
 
 def sample(fields, count):
@@ -79,6 +83,21 @@ def make_plausible(case, counts):
         case.path_parameters[match[2]] = fixtures.create(match[1])
 
 
+def isolate_boundary_value(case):
+    """Replaces a case of the coverage phase with a valid request that keeps only the part under test."""
+    target = case.meta.phase.data
+    body = case.body, case.media_type
+    parameters = {"path": "path_parameters", "query": "query", "header": "headers"}.get(target.parameter_location)
+    generated = dict(getattr(case, parameters)) if parameters else {}
+
+    make_plausible(case, (0, 0, 0))
+
+    if target.parameter_location == "body":
+        case.body, case.media_type = body
+    elif target.parameter in generated:
+        getattr(case, parameters)[target.parameter] = generated[target.parameter]
+
+
 @schemathesis.hook
 def before_call(context, case, kwargs):
     operation = case.operation.definition.raw["operationId"]
@@ -87,11 +106,15 @@ def before_call(context, case, kwargs):
     if operation not in started_operations:
         started_operations.add(operation)
         make_plausible(case, (0, 0, 0))
+    elif case.meta.phase.name == "coverage":
+        isolate_boundary_value(case)
     elif random.random() < 0.85:
         make_plausible(case, random.choices([0, 1, 2], weights=[3, 3, 1], k=3))
 
     for name in SHORT_WAITS.keys() & case.query.keys():
         case.query[name] = SHORT_WAITS[name]
+    if case.headers.get("Prefer") == "wait=30":  # the document's example
+        case.headers["Prefer"] = "wait=0"
     if "min_index" in case.query and random.random() < 0.99:
         case.query["min_index"] = 1  # a future index blocks for five seconds
 
