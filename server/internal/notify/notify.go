@@ -218,7 +218,9 @@ func encodeOutput(status int, body []byte) (job.JSON, error) {
 		Body   any `json:"body"`
 	}{status, json.RawMessage(body)}
 	if raw := job.JSON(body); !raw.Valid() || raw.Depth() > job.MaxJSONDepth {
-		output.Body = truncateToEncodedSize(string(body), maxResponseBytes)
+		// Replace invalid UTF-8 here, because its encoded size depends on the version of Go.
+		text := string(bytes.Runes(body))
+		output.Body = truncateToEncodedSize(text, maxResponseBytes)
 	}
 	return encodeJSON(output)
 }
@@ -233,13 +235,13 @@ func encodeJSON(v any) (job.JSON, error) {
 	return bytes.TrimSpace(buf.Bytes()), nil
 }
 
-// truncateToEncodedSize returns a prefix of s that takes at most limit bytes inside a JSON string.
+// truncateToEncodedSize returns a prefix of s, which is valid UTF-8, that takes at most limit bytes inside a JSON string.
 func truncateToEncodedSize(s string, limit int) string {
 	for i, r := range s {
 		switch {
 		case strings.ContainsRune("\"\\\b\f\n\r\t", r):
 			limit -= len(`\n`)
-		case r < ' ', r == utf8.RuneError, r == '\u2028', r == '\u2029':
+		case r < ' ', r == '\u2028', r == '\u2029':
 			limit -= len(`\u0000`)
 		default:
 			limit -= utf8.RuneLen(r)
