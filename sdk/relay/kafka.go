@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"sync/atomic"
@@ -29,9 +30,19 @@ type kafkaSource struct {
 
 // onAssigned receives the committed offsets of newly assigned partitions.
 func (s *kafkaSource) onAssigned(_ context.Context, offsets map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
+	var withoutOffset []int32
 	for partition, offset := range offsets[s.cfg.name] {
-		// The offset is negative if the group has never committed one, or if Kafka has expired it.
-		s.positions.set(partition, max(offset.EpochOffset().Offset, 0))
+		next := offset.EpochOffset().Offset
+		s.positions.set(partition, next)
+		if next < 0 {
+			withoutOffset = append(withoutOffset, partition)
+		}
+	}
+
+	if len(withoutOffset) > 0 {
+		slices.Sort(withoutOffset)
+		slog.Warn("the consumer group has no committed offset, so the relay starts at the oldest record and cannot tell which records were relayed or deleted before",
+			"group", s.cfg.group, "topic", s.cfg.name, "partitions", withoutOffset)
 	}
 	return offsets, nil
 }
@@ -72,7 +83,7 @@ func (s *kafkaSource) Fetch(ctx context.Context) ([]*message, error) {
 
 	batch := withOutcome(s.uncommitted, pending)
 	if len(batch) == 0 {
-		return nil, s.Settle(ctx, nil) // commits the transaction markers
+		return nil, s.Settle(ctx, nil) // commits the transaction markers and start positions
 	}
 	for _, m := range batch {
 		if m.reason != "" {

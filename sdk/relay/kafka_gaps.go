@@ -23,17 +23,24 @@ func (s *kafkaSource) addGap(partition int32, logStart int64) {
 	s.positions.set(partition, logStart)
 
 	last := logStart - 1
-	s.uncommitted = append(s.uncommitted, &message{
-		id: fmt.Sprintf("%d/%d-%d", partition, first, last),
-		reason: fmt.Sprintf("Kafka deleted offsets %d to %d of partition %d before the consumer group %s committed them, "+
-			"so their jobs may not exist; publish those records again, and raise the topic's retention", first, last, partition, s.cfg.group),
+	gap := &message{
 		receipt: &kgo.Record{
 			Topic:       s.cfg.name,
 			Partition:   partition,
 			Offset:      last,
 			LeaderEpoch: -1, // unknown
 		},
-	})
+	}
+	if first < 0 {
+		// Without a committed offset, the deleted records may all have jobs. The relay only commits
+		// logStart, so that it can detect a later gap.
+		gap.outcome = accepted
+	} else {
+		gap.id = fmt.Sprintf("%d/%d-%d", partition, first, last)
+		gap.reason = fmt.Sprintf("Kafka deleted offsets %d to %d of partition %d before the consumer group %s committed them, "+
+			"so their jobs may not exist; publish those records again, and raise the topic's retention", first, last, partition, s.cfg.group)
+	}
+	s.uncommitted = append(s.uncommitted, gap)
 }
 
 // checkForGaps finds the gaps that no record follows, which a fetch does not reveal.
@@ -56,7 +63,8 @@ func (s *kafkaSource) checkForGaps(ctx context.Context) {
 	}
 }
 
-// positions tracks the next offset of each assigned partition. It is safe for concurrent use.
+// positions tracks the next offset of each assigned partition. The offset is negative if the group
+// has never committed one, or if Kafka has expired it. It is safe for concurrent use.
 type positions struct {
 	mu   sync.Mutex
 	next map[int32]int64
