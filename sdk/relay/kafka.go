@@ -106,8 +106,11 @@ func (s *kafkaSource) addRecords(topicID [16]byte, fetched kgo.FetchPartition) {
 			body:    r.Value,
 			receipt: r,
 		}
-		if r.Attrs.IsControl() {
+		switch {
+		case r.Attrs.IsControl():
 			m.outcome = accepted // a transaction marker needs no job
+		case r.Value == nil:
+			m.reason = "the record's value is null, as in a tombstone or a relay's report; to create a job, publish a record with a value"
 		}
 		s.uncommitted = append(s.uncommitted, m)
 	}
@@ -171,6 +174,7 @@ func (s *kafkaSource) setAside(ctx context.Context, m *message) error {
 		Topic: s.cfg.rejected, Key: original.Key, Value: original.Value, Headers: slices.Concat(original.Headers, headers),
 	}).FirstErr()
 	if errors.Is(err, kerr.MessageTooLarge) {
+		headers[0].Value = []byte(m.reason + " (the body was dropped, because the record is too large to copy)")
 		return s.client.ProduceSync(ctx, &kgo.Record{Topic: s.cfg.rejected, Headers: headers}).FirstErr()
 	}
 	return err

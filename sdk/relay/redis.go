@@ -118,13 +118,19 @@ func (s *redisSource) reclaim(ctx context.Context) (batch []*message, err error)
 
 func (s *redisSource) toMessage(entry redis.XMessage) *message {
 	m := &message{id: entry.ID, receipt: entry.Values}
-	body, found := entry.Values[s.cfg.field].(string)
+	fields := maps.Clone(entry.Values)
+	delete(fields, reasonField)
+	delete(fields, originField)
+
+	body, found := fields[s.cfg.field].(string)
 	switch {
 	case len(entry.Values) == 0:
 		m.reject("the entry was trimmed or deleted before it was acknowledged, so its job may not exist")
+	case len(fields) == 0:
+		m.reject("the entry is a relay's report and contains no message")
 	case s.cfg.field == "*":
 		var err error
-		m.body, err = json.Marshal(entry.Values, json.Deterministic(true))
+		m.body, err = json.Marshal(fields, json.Deterministic(true))
 		if err != nil {
 			m.reject("the entry's fields must be UTF-8 text: " + err.Error())
 		}
