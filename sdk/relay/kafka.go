@@ -106,6 +106,12 @@ func (s *kafkaSource) addRecords(topicID [16]byte, fetched kgo.FetchPartition) {
 			body:    r.Value,
 			receipt: r,
 		}
+		for _, header := range r.Headers {
+			if header.Key == copyOfField {
+				m.copyOf = string(header.Value)
+			}
+		}
+
 		switch {
 		case r.Attrs.IsControl():
 			m.outcome = accepted // a transaction marker needs no job
@@ -170,8 +176,13 @@ func (s *kafkaSource) setAside(ctx context.Context, m *message) error {
 		{Key: reasonField, Value: []byte(m.reason)},
 		{Key: originField, Value: []byte(original.Topic + "/" + m.id)},
 	}
+	copyOf := kgo.RecordHeader{Key: copyOfField, Value: []byte(m.identity())}
+
 	err := s.client.ProduceSync(ctx, &kgo.Record{
-		Topic: s.cfg.rejected, Key: original.Key, Value: original.Value, Headers: slices.Concat(original.Headers, headers),
+		Topic:   s.cfg.rejected,
+		Key:     original.Key,
+		Value:   original.Value,
+		Headers: append(slices.Concat(original.Headers, headers), copyOf),
 	}).FirstErr()
 	if errors.Is(err, kerr.MessageTooLarge) {
 		headers[0].Value = []byte(m.reason + " (the body was dropped, because the record is too large to copy)")

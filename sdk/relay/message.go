@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
@@ -24,6 +25,9 @@ const (
 	reasonField = "orrery-error"
 	// originField is the field or header that holds a rejected message's original position.
 	originField = "orrery-origin"
+	// copyOfField is the field or header that identifies the original of a rejected message's copy.
+	// A position is not enough, because it repeats in a recreated stream or topic.
+	copyOfField = "orrery-copy-of"
 )
 
 // allowSurrogates accepts escaped unpaired surrogates such as "\ud83d", as the cluster does.
@@ -44,6 +48,8 @@ type message struct {
 	id string
 	// origin identifies the source, independently of its network address.
 	origin string
+	// copyOf is the original's identity, if a relay set this message aside.
+	copyOf string
 	body   []byte
 	// receipt holds the data that the source needs to settle the message.
 	receipt any
@@ -52,6 +58,9 @@ type message struct {
 	outcome outcome
 	reason  string // why the message was rejected
 }
+
+// identity returns the value of copyOfField for a copy of m.
+func (m *message) identity() string { return cmp.Or(m.copyOf, m.origin+" "+m.id) }
 
 // reject marks m as invalid. It makes the reason safe to store in a text column or a header.
 func (m *message) reject(reason string) {
@@ -152,8 +161,16 @@ func (f format) key(m *message) string {
 	if m.id == "" {
 		return "relay-" + rand.Text() // protects only this relay's own retries
 	}
+
+	origin, id := m.origin, m.id
+	if m.copyOf != "" {
+		// A crash can set a message aside twice, so its copies share a key. No source has this origin,
+		// so a forged copyOf can only match another copy with the same body.
+		origin, id = "copy", m.copyOf
+	}
+
 	h := sha256.New()
-	for _, part := range []string{f.keyScope, f.jobType, m.origin, m.id} {
+	for _, part := range []string{f.keyScope, f.jobType, origin, id} {
 		fmt.Fprintf(h, "%d:%s", len(part), part)
 	}
 	h.Write(m.body)

@@ -118,9 +118,12 @@ func (s *redisSource) reclaim(ctx context.Context) (batch []*message, err error)
 
 func (s *redisSource) toMessage(entry redis.XMessage) *message {
 	m := &message{id: entry.ID, receipt: entry.Values}
+	m.copyOf, _ = entry.Values[copyOfField].(string)
+
 	fields := maps.Clone(entry.Values)
 	delete(fields, reasonField)
 	delete(fields, originField)
+	delete(fields, copyOfField)
 
 	body, found := fields[s.cfg.field].(string)
 	switch {
@@ -152,6 +155,7 @@ func (s *redisSource) Settle(ctx context.Context, batch []*message) error {
 			maps.Copy(fields, m.receipt.(map[string]any))
 			fields[reasonField] = m.reason
 			fields[originField] = m.id
+			fields[copyOfField] = m.identity()
 			if err := s.client.XAdd(ctx, &redis.XAddArgs{Stream: s.cfg.rejected, Values: fields}).Err(); err != nil {
 				m.outcome = pending
 				postponed = postponedError{fmt.Errorf("add an entry to %s: %w", s.cfg.rejected, err)}
