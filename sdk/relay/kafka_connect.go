@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -29,6 +30,7 @@ func kafkaConnector(cfg *config) (connector, error) {
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(fetchWait),
 		// The relay commits past transaction markers. Otherwise a deleted marker would look like a lost record.
 		kgo.KeepControlRecords(),
+		kgo.MetadataMaxAge(30*time.Second), // limits how long an added partition stays unread
 		kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(),
 		kgo.SessionTimeout(cfg.claimTimeout), kgo.HeartbeatInterval(cfg.claimTimeout/10),
 		// The relay retries failed writes itself. The client's retries would hide the cause behind a timeout.
