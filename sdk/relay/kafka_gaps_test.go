@@ -73,8 +73,35 @@ func TestKafkaReportsRecordsDeletedWhileStopped(t *testing.T) {
 }
 
 // A group has no offset before its first commit, and after it has been empty for a week.
-func TestKafkaReportsEmptiedPartitionWithoutOffset(t *testing.T) {
+func TestKafkaReportsNoLossWithoutOffset(t *testing.T) {
 	b, c := newKafka(t), startCluster(t, 1)
+	b.publish(true, jobMessage("deleted"))
+	deleteRecords(t, b)
+
+	r := drainTopic(t, b, c, b.name)
+	if got := strings.Count(r.output(), "no committed offset"); got != 1 {
+		t.Errorf("the log has %d warnings, want 1", got)
+	}
+	if got := b.rejected(); len(got) > 0 {
+		t.Errorf("set aside: %q", got)
+	}
+}
+
+// startGroup runs a relay on an empty topic until it has committed its start position.
+func startGroup(t *testing.T, b *broker, c *cluster) {
+	admin := b.kafkaAdmin(t)
+	r := startRelay(t, os.Args[0], b, c.Addrs()[0])
+	waitFor(t, "the start position", func() bool {
+		offsets, _ := admin.FetchOffsets(t.Context(), b.name)
+		start, found := offsets.Lookup(b.name, 0)
+		return found && start.At == 0
+	})
+	interrupt(t, r)
+}
+
+func TestKafkaReportsEmptiedPartitionThatWasNeverRead(t *testing.T) {
+	b, c := newKafka(t), startCluster(t, 1)
+	startGroup(t, b, c)
 	b.publish(true, jobMessage("deleted"))
 	deleteRecords(t, b)
 
@@ -129,6 +156,7 @@ func TestKafkaDoesNotReportFinishedTransactions(t *testing.T) {
 func TestKafkaRetriesReportOfDeletedRecords(t *testing.T) {
 	fake := startFakeKafka(t)
 	b, c := newKafkaTopic(t, fake.ListenAddrs()[0], time.Second), startCluster(t, 1)
+	startGroup(t, b, c)
 	b.publish(true, "deleted")
 	deleteRecords(t, b)
 	restore := failProduce(fake, kerr.NotEnoughReplicas)
