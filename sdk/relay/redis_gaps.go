@@ -43,40 +43,38 @@ return {report, position}`)
 // read returns up to count new messages without waiting, and the ID of the group's last delivered entry.
 // The entries stay out of the script, where copying large ones would block Redis for seconds.
 func (s *redisSource) read(ctx context.Context, count int) (batch []*message, position string, err error) {
-	// XREADGROUP skips removed entries without an error, and can erase the evidence.
-	position, err = s.reportTrimmed(ctx)
-	if err != nil {
-		return nil, "", err
-	}
-
-	streams, err := s.client.XReadGroup(ctx, &redis.XReadGroupArgs{
+	// XREADGROUP skips removed entries without an error, and can erase the evidence. A pipeline leaves
+	// a producer almost no chance to trim between the commands. MULTI would fail if Redis is out of memory.
+	pipe := s.client.Pipeline()
+	keys, args := []string{s.cfg.name}, []any{s.cfg.group, s.cfg.rejected, reasonField}
+	before := reportTrimmedScript.Eval(ctx, pipe, keys, args...)
+	unread := pipe.XReadGroup(ctx, &redis.XReadGroupArgs{
 		Streams:  []string{s.cfg.name, ">"},
 		Group:    s.cfg.group,
 		Consumer: s.consumer,
 		Count:    int64(count),
 		Block:    -1, // do not wait
-	}).Result()
-	if errors.Is(err, redis.Nil) {
-		return nil, position, nil
-	}
-	if err != nil {
+	})
+	after := reportTrimmedScript.Eval(ctx, pipe, keys, args...) // persists the new counter
+	if _, err := pipe.Exec(ctx); err != nil && !errors.Is(err, redis.Nil) {
 		return nil, "", err
 	}
-	for _, entry := range streams[0].Messages {
-		batch = append(batch, s.toMessage(entry))
+
+	for _, script := range []*redis.Cmd{before, after} {
+		reply, err := script.StringSlice()
+		if err != nil {
+			return nil, "", err
+		}
+		if report := reply[0]; report != "" {
+			slog.Warn("entries lost", "reason", report)
+		}
+		position = reply[1]
 	}
 
-	position, err = s.reportTrimmed(ctx) // persists the new counter
-	return batch, position, err
-}
-
-func (s *redisSource) reportTrimmed(ctx context.Context) (position string, err error) {
-	reply, err := reportTrimmedScript.Run(ctx, s.client, []string{s.cfg.name}, s.cfg.group, s.cfg.rejected, reasonField).StringSlice()
-	if err != nil {
-		return "", err
+	for _, stream := range unread.Val() {
+		for _, entry := range stream.Messages {
+			batch = append(batch, s.toMessage(entry))
+		}
 	}
-	if report := reply[0]; report != "" {
-		slog.Warn("entries lost", "reason", report)
-	}
-	return reply[1], nil
+	return batch, position, nil
 }

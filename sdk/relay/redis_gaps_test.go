@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/redis/go-redis/v9"
@@ -186,4 +187,54 @@ func TestRedisDoesNotReportGapAfterRestart(t *testing.T) {
 	g.add(1)
 	g.consume(src, 1)
 	g.checkReports()
+}
+
+// Redis 8 resets the counter if a producer trims the stream between the check and XREADGROUP.
+func TestRedisReportsEveryEntryTrimmedWhileReading(t *testing.T) {
+	g := newGapTest(t)
+	src := g.connect()
+	g.consume(src, 0)
+
+	const total = 2000
+	produced := make(chan error, 1)
+	go func() {
+		var err error
+		for i := 0; i < total && err == nil; i++ {
+			err = g.server.Do(t.Context(), "XADD", g.broker.name, "MAXLEN", 1, "*", "job", "{}").Err()
+		}
+		produced <- err
+	}()
+
+	var delivered atomic.Int64
+	var relays sync.WaitGroup
+	for _, src := range []source{src, g.connect()} {
+		relays.Go(func() {
+			for len(produced) == 0 {
+				batch, _, err := src.(*redisSource).read(t.Context(), 10)
+				if err != nil {
+					t.Error(err)
+					return
+				}
+				delivered.Add(int64(len(batch)))
+			}
+		})
+	}
+	relays.Wait()
+	check(t, <-produced)
+	g.do("XTRIM", "MAXLEN", 0)
+	_, _, err := src.(*redisSource).read(t.Context(), 10)
+	check(t, err)
+
+	reports, err := g.server.XRange(t.Context(), g.broker.name+".rejected", "-", "+").Result()
+	check(t, err)
+	var reported int64
+	for _, report := range reports {
+		var count int64
+		_, err := fmt.Sscan(report.Values[reasonField].(string), &count)
+		check(t, err)
+		reported += count
+	}
+	if delivered.Load()+reported != total {
+		t.Errorf("%d entries were delivered and %d reported, want %d in total", delivered.Load(), reported, total)
+	}
 }
