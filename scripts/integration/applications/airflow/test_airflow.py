@@ -3,6 +3,7 @@
 import signal
 
 import orrery
+import psutil
 from conftest import TIMEOUT, eventually, kill
 
 PIPELINE_EVENTS = ["shell", "square1", "square2", "square3", "square4", "total30"]
@@ -21,7 +22,10 @@ def is_leader(address):
 
 
 def is_agent(process):
-    return "orrery._celery.agent" in " ".join(process.cmdline())
+    try:
+        return "orrery._celery.agent" in " ".join(process.cmdline())
+    except psutil.NoSuchProcess:  # a task's process exited after it was listed
+        return False
 
 
 def test_pipeline(airflow, cluster):
