@@ -86,7 +86,12 @@ func (s *session) announceToLeader() {
 		hello.Handlers = latest.Handlers
 	}
 	s.mu.Unlock()
-	env := wire.Envelope{OpenSessionHello: &hello, Reannounced: snapshot.welcomed, UnackedDispatches: snapshot.unackedDispatches, Messages: s.unackedRejects.unackedMessages()}
+	env := wire.Envelope{
+		OpenSessionHello:  &hello,
+		Reannounced:       snapshot.welcomed,
+		UnackedDispatches: snapshot.unackedDispatches,
+		Messages:          s.unackedRejects.unackedMessages(),
+	}
 	env.Address, _, _ = net.SplitHostPort(s.remoteAddr) // empty for a connection without an IP address
 	if snapshot.welcomed && len(snapshot.pendingResults) == 0 {
 		s.offerResumption(&env)
@@ -105,7 +110,11 @@ func (s *session) offerResumption(env *wire.Envelope) {
 		return
 	}
 	r := &s.resume
-	env.Resumption = &wire.Resumption{LeaseMillis: r.leaseMillis, RestoreIndex: r.restoreIndex, Gauges: r.heartbeat.Gauges}
+	env.Resumption = &wire.Resumption{
+		LeaseMillis:  r.leaseMillis,
+		RestoreIndex: r.restoreIndex,
+		Gauges:       r.heartbeat.Gauges,
+	}
 	if r.heartbeat.Seq > s.heartbeats.lastAckedSeq {
 		env.Messages = append(env.Messages, wire.Message{Heartbeat: r.heartbeat})
 	}

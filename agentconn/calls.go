@@ -245,7 +245,11 @@ var reservedErrorKinds = []string{"agent_busy", "agent_gone", "agent_moving", "a
 // sanitizeReply turns an invalid or oversized reply into a failure. If the reply's error kind is
 // one of reservedErrorKinds, sanitizeReply adds the prefix "handler_" to the kind.
 func sanitizeReply(r *wire.Reply) {
-	result := wire.Result{Outcome: r.Outcome, HandlerResult: job.HandlerResult{Result: r.Result, ResultBytes: r.ResultBytes}, Error: r.Error}
+	result := wire.Result{
+		Outcome:       r.Outcome,
+		HandlerResult: job.HandlerResult{Result: r.Result, ResultBytes: r.ResultBytes},
+		Error:         r.Error,
+	}
 	sanitizeResult(&result)
 	reply := result.Reply()
 	reply.CallID = r.CallID
@@ -284,8 +288,11 @@ func (s *session) openCall(c *wire.Call) (call *ActiveCall, _ error) {
 	if !c.FireAndForget {
 		c.InitialCreditBytes = callFlowWindowBytes
 		call = &ActiveCall{
-			session: s, id: c.CallID, memory: s.hub.cfg.Memory.NewCharge(),
-			messageAvailable: make(chan struct{}, 1), inputCreditAvailable: make(chan struct{}, 1),
+			session:              s,
+			id:                   c.CallID,
+			memory:               s.hub.cfg.Memory.NewCharge(),
+			messageAvailable:     make(chan struct{}, 1),
+			inputCreditAvailable: make(chan struct{}, 1),
 		}
 		if s.calls.openCallsByID == nil {
 			s.calls.openCallsByID = make(map[uint64]*ActiveCall)

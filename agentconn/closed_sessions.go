@@ -64,12 +64,19 @@ func (c *closedSessionCache) finalEnvelopes(now time.Time) []wire.Envelope {
 // that case the leader receives an unknown_session error and a reject for each dispatch.
 func (h *Hub) handleUnknownSession(env *wire.Envelope) {
 	late := wire.Envelope{
-		Session: env.Session, Node: h.cfg.NodeID, Agent: env.Agent, Reannounced: true,
+		Session:           env.Session,
+		Node:              h.cfg.NodeID,
+		Agent:             env.Agent,
+		Reannounced:       true,
 		CloseSessionError: &wire.Error{Code: "unknown_session", Message: rejectReasonDisconnected},
 	}
 	for i := range env.Messages {
 		if d := env.Messages[i].Dispatch; d != nil {
-			late.Messages = append(late.Messages, wire.Message{Reject: &wire.Reject{Job: d.Job, Fence: d.Fence, Reason: rejectReasonDisconnected}})
+			late.Messages = append(late.Messages, wire.Message{Reject: &wire.Reject{
+				Job:    d.Job,
+				Fence:  d.Fence,
+				Reason: rejectReasonDisconnected,
+			}})
 		}
 	}
 	if len(late.Messages) == 0 {

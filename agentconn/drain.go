@@ -82,7 +82,9 @@ func disconnect(code, reason string, sessions ...*session) {
 	for i, s := range sessions {
 		netpoll.Pace(i)
 		s.beginClose(closeReason{
-			code: code, reason: reason, webSocketStatus: websocket.StatusGoingAway,
+			code:                code,
+			reason:              reason,
+			webSocketStatus:     websocket.StatusGoingAway,
 			finalMessage:        wire.Message{Bye: &wire.Bye{Reason: reason, Reconnect: true}},
 			waitForAgentToClose: true,
 		})

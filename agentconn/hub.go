@@ -180,8 +180,10 @@ func (h *Hub) Deliver(envs []wire.Envelope) {
 		}
 		if env.CloseSessionError != nil {
 			s.beginClose(closeReason{
-				code: cmp.Or(env.CloseSessionError.Code, "closed_by_leader"), reason: env.CloseSessionError.Message,
-				webSocketStatus: websocket.StatusPolicyViolation, finalMessage: wire.Message{Error: env.CloseSessionError},
+				code:            cmp.Or(env.CloseSessionError.Code, "closed_by_leader"),
+				reason:          env.CloseSessionError.Message,
+				webSocketStatus: websocket.StatusPolicyViolation,
+				finalMessage:    wire.Message{Error: env.CloseSessionError},
 			})
 		}
 	}

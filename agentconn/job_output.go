@@ -82,7 +82,12 @@ func (r *outputRegistry) getOrCreate(a attemptKey) *attemptOutput {
 		if r.byAttempt == nil {
 			r.byAttempt = make(map[attemptKey]*attemptOutput)
 		}
-		o = &attemptOutput{attemptKey: a, readers: make(map[*OutputReader]struct{}), readerCountByChunkIndex: make(map[int]int), stateChanged: make(chan struct{})}
+		o = &attemptOutput{
+			attemptKey:              a,
+			readers:                 make(map[*OutputReader]struct{}),
+			readerCountByChunkIndex: make(map[int]int),
+			stateChanged:            make(chan struct{}),
+		}
 		r.byAttempt[a] = o
 		r.totalBytes += outputOverheadBytes
 		r.outputCount.Add(1)
@@ -352,7 +357,14 @@ func (h *Hub) NewOutputReader(opts OutputOptions) *OutputReader {
 	registry.mu.Lock()
 	defer registry.mu.Unlock()
 	o := registry.getOrCreate(attemptKey{opts.Job, opts.Fence})
-	r := &OutputReader{registry: registry, output: o, nextChunkIndex: o.firstChunkIndex, byteOffset: opts.Offset, lossy: opts.Lossy, attemptEnded: opts.AttemptEnded}
+	r := &OutputReader{
+		registry:       registry,
+		output:         o,
+		nextChunkIndex: o.firstChunkIndex,
+		byteOffset:     opts.Offset,
+		lossy:          opts.Lossy,
+		attemptEnded:   opts.AttemptEnded,
+	}
 	o.readers[r] = struct{}{}
 	r.adjustReaderCountAtChunk(+1)
 	return r

@@ -31,14 +31,27 @@ type LogUpdate struct {
 // LogUpdateFromMessage converts a log or progress message to a LogUpdate.
 func LogUpdateFromMessage(m *wire.Message) LogUpdate {
 	if p := m.Progress; p != nil {
-		return LogUpdate{Job: p.Job, Fence: p.Fence, Progress: &job.Progress{
-			Percent: p.Percent, Step: p.CurrentStep, Steps: p.TotalSteps, Message: p.Message,
-		}}
+		return LogUpdate{
+			Job:   p.Job,
+			Fence: p.Fence,
+			Progress: &job.Progress{
+				Percent: p.Percent,
+				Step:    p.CurrentStep,
+				Steps:   p.TotalSteps,
+				Message: p.Message,
+			},
+		}
 	}
 	u := LogUpdate{Job: m.Log.Job, Fence: m.Log.Fence, Lines: make([]job.LogLine, len(m.Log.Lines))}
 	for i, x := range m.Log.Lines {
 		u.Lines[i] = job.LogLine{
-			Seq: x.Seq, Time: job.Time(x.UnixMillis), Level: x.Level, Text: x.Text, Continued: x.Continued, DroppedLines: x.DroppedLinesBefore, DroppedBytes: x.DroppedBytesBefore,
+			Seq:          x.Seq,
+			Time:         job.Time(x.UnixMillis),
+			Level:        x.Level,
+			Text:         x.Text,
+			Continued:    x.Continued,
+			DroppedLines: x.DroppedLinesBefore,
+			DroppedBytes: x.DroppedBytesBefore,
 		}
 	}
 	return u
@@ -48,13 +61,24 @@ func LogUpdateFromMessage(m *wire.Message) LogUpdate {
 func (u LogUpdate) ToWireMessage() wire.Message {
 	if p := u.Progress; p != nil {
 		return wire.Message{Progress: &wire.Progress{
-			Job: u.Job, Fence: u.Fence, Percent: p.Percent, CurrentStep: p.Step, TotalSteps: p.Steps, Message: p.Message,
+			Job:         u.Job,
+			Fence:       u.Fence,
+			Percent:     p.Percent,
+			CurrentStep: p.Step,
+			TotalSteps:  p.Steps,
+			Message:     p.Message,
 		}}
 	}
 	l := &wire.Log{Job: u.Job, Fence: u.Fence, Lines: make([]wire.LogLine, len(u.Lines))}
 	for i, line := range u.Lines {
 		l.Lines[i] = wire.LogLine{
-			Seq: line.Seq, UnixMillis: int64(line.Time), Level: line.Level, Text: line.Text, Continued: line.Continued, DroppedLinesBefore: line.DroppedLines, DroppedBytesBefore: line.DroppedBytes,
+			Seq:                line.Seq,
+			UnixMillis:         int64(line.Time),
+			Level:              line.Level,
+			Text:               line.Text,
+			Continued:          line.Continued,
+			DroppedLinesBefore: line.DroppedLines,
+			DroppedBytesBefore: line.DroppedBytes,
 		}
 	}
 	return wire.Message{Log: l}

@@ -72,7 +72,12 @@ func (t *attemptTracker) recordSecrets(d *wire.Dispatch) {
 	case old == nil:
 		t.setMask(a, &attemptMask{masker: new(secret.Masker).With(d.Secrets), jobType: d.Type, output: new(outputMask)})
 	case old.masker != nil:
-		t.setMask(a, &attemptMask{masker: old.masker.With(d.Secrets), jobType: d.Type, hasPartialLines: true, output: old.output})
+		t.setMask(a, &attemptMask{
+			masker:          old.masker.With(d.Secrets),
+			jobType:         d.Type,
+			hasPartialLines: true,
+			output:          old.output,
+		})
 	}
 }
 
@@ -131,7 +136,12 @@ func (s *session) maskFor(ctx context.Context, a attemptKey) (*attemptMask, erro
 	case err != nil:
 		return nil, err
 	case len(values) > 0:
-		mask = &attemptMask{masker: new(secret.Masker).With(values), jobType: jobType, hasPartialLines: true, output: new(outputMask)}
+		mask = &attemptMask{
+			masker:          new(secret.Masker).With(values),
+			jobType:         jobType,
+			hasPartialLines: true,
+			output:          new(outputMask),
+		}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -173,7 +183,12 @@ func (k *attemptMask) apply(m *wire.Message) (rejection *wire.Message) {
 		}
 		k.maskFailure(m.Step.Error)
 	case m.Checkpoint != nil:
-		ack := &wire.CheckpointAck{Job: m.Checkpoint.Job, Fence: m.Checkpoint.Fence, Seq: m.Checkpoint.Seq, RejectionReason: "checkpoint is " + withheldText}
+		ack := &wire.CheckpointAck{
+			Job:             m.Checkpoint.Job,
+			Fence:           m.Checkpoint.Fence,
+			Seq:             m.Checkpoint.Seq,
+			RejectionReason: "checkpoint is " + withheldText,
+		}
 		if k.masker != nil {
 			if !k.masker.Contains(m.Checkpoint.Data) {
 				return nil
@@ -288,7 +303,13 @@ func (k *attemptMask) nextOutput(c *wire.Chunk) (flushed wire.Chunk) {
 
 		// Bytes that were held back get their own chunk, because a retry may keep them and discard c.
 		held := min(max(c.OutputOffset-offset, 0), int64(len(masked)))
-		flushed = wire.Chunk{Job: c.Job, Fence: c.Fence, PrecedingLogSeq: o.logSeq, OutputOffset: offset, Bytes: masked[:held]}
+		flushed = wire.Chunk{
+			Job:             c.Job,
+			Fence:           c.Fence,
+			PrecedingLogSeq: o.logSeq,
+			OutputOffset:    offset,
+			Bytes:           masked[:held],
+		}
 		c.OutputOffset, c.Bytes = offset+held, masked[held:]
 	} else {
 		o.stream.Next(k.masker, c.OutputOffset, nil) // detects a gap

@@ -41,9 +41,12 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		upgradesRejected:  vec("rejected_total", "Agent connection requests that were rejected, by reason.", "reason"),
 		connectionsClosed: vec("closed_total", "Agent connections that were closed, by reason.", "reason"),
 
-		framesIn: frames.WithLabelValues("in"), framesOut: frames.WithLabelValues("out"),
-		messagesIn: messages.WithLabelValues("in"), messagesOut: messages.WithLabelValues("out"),
-		bytesIn: bytes.WithLabelValues("in"), bytesOut: bytes.WithLabelValues("out"),
+		framesIn:    frames.WithLabelValues("in"),
+		framesOut:   frames.WithLabelValues("out"),
+		messagesIn:  messages.WithLabelValues("in"),
+		messagesOut: messages.WithLabelValues("out"),
+		bytesIn:     bytes.WithLabelValues("in"),
+		bytesOut:    bytes.WithLabelValues("out"),
 
 		unexpectedMessages:     vec("unexpected_messages_total", "Messages from agents that were ignored because their kind was not expected, by kind.", "kind"),
 		resultsInvalidated:     vec("invalid_results_total", "Invalid results that were discarded or converted to failures, by reason.", "reason"),

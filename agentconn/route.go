@@ -64,7 +64,11 @@ func (s *session) routeMessages(ctx context.Context, msgs []wire.Message) (forLe
 		}
 		n++
 		if kind == wire.KindBye {
-			return msgs[:n], &closeReason{code: "bye", reason: "the agent disconnected gracefully", webSocketStatus: websocket.StatusNormalClosure}
+			return msgs[:n], &closeReason{
+				code:            "bye",
+				reason:          "the agent disconnected gracefully",
+				webSocketStatus: websocket.StatusNormalClosure,
+			}
 		}
 	}
 	return msgs[:n], nil
@@ -81,7 +85,9 @@ func (s *session) ignoreUnexpected(kind wire.Kind) {
 	}
 	s.unexpectedKindsBitmask |= 1 << kind
 	s.sendToAgent([]wire.Message{{Error: &wire.Error{
-		Code: "unexpected_message", Message: "the node ignored an unexpected " + name + " message", IgnoredMessageKind: name,
+		Code:               "unexpected_message",
+		Message:            "the node ignored an unexpected " + name + " message",
+		IgnoredMessageKind: name,
 	}}})
 }
 

@@ -97,9 +97,14 @@ type closeReason struct {
 
 // protocolViolationReason returns a closeReason that sends the agent an error before closing.
 func protocolViolationReason(code, reason string, status websocket.StatusCode, fatal bool) *closeReason {
-	return &closeReason{code: code, reason: reason, webSocketStatus: status, finalMessage: wire.Message{
-		Error: &wire.Error{Code: code, Message: reason, Fatal: fatal},
-	}}
+	return &closeReason{
+		code:            code,
+		reason:          reason,
+		webSocketStatus: status,
+		finalMessage: wire.Message{
+			Error: &wire.Error{Code: code, Message: reason, Fatal: fatal},
+		},
+	}
 }
 
 // fatalViolation is a protocolViolationReason after which the agent should not reconnect.
@@ -294,7 +299,11 @@ func (s *session) closeReasonForReadError(err error) *closeReason {
 	case status == websocket.StatusNormalClosure || status == websocket.StatusGoingAway:
 		return &closeReason{code: wire.CodeClosed, reason: "the agent closed the connection", skipCloseHandshake: true}
 	case status != -1:
-		return &closeReason{code: wire.CodeClosed, reason: "the agent closed the connection with status " + status.String(), skipCloseHandshake: true}
+		return &closeReason{
+			code:               wire.CodeClosed,
+			reason:             "the agent closed the connection with status " + status.String(),
+			skipCloseHandshake: true,
+		}
 	case errors.Is(err, os.ErrDeadlineExceeded) && s.announcedHello == nil:
 		return protocolViolationReason("hello_timeout", "the agent did not send a hello within "+helloTimeout.String(), websocket.StatusPolicyViolation, false)
 	case errors.Is(err, os.ErrDeadlineExceeded):
@@ -331,8 +340,13 @@ func (s *session) cleanUp(ctx context.Context) {
 	if s.announcedHello != nil {
 		s.sendBufferedLogs()
 		last := wire.Envelope{
-			Session: s.id, Node: s.hub.cfg.NodeID, Agent: s.agentKey, Identity: s.authorization.Identity,
-			Messages: s.unackedRejects.unackedMessages(), CloseSessionError: &wire.Error{Code: r.code, Message: r.reason}, UnackedDispatches: s.listTrackedAttempts(),
+			Session:           s.id,
+			Node:              s.hub.cfg.NodeID,
+			Agent:             s.agentKey,
+			Identity:          s.authorization.Identity,
+			Messages:          s.unackedRejects.unackedMessages(),
+			CloseSessionError: &wire.Error{Code: r.code, Message: r.reason},
+			UnackedDispatches: s.listTrackedAttempts(),
 		}
 		s.hub.closedSessions.add(last, time.Now())
 		s.sendToLeader(last)

@@ -49,11 +49,13 @@ func (h *Hub) accept(w http.ResponseWriter, r *http.Request, a Authorization) {
 		return
 	}
 	s := &session{
-		hub:        h,
-		remoteAddr: r.RemoteAddr, namespace: r.Header.Get(job.NamespaceHeader), authorization: a,
-		writerDone: make(chan struct{}),
-		readerDone: make(chan struct{}),
-		heartbeats: heartbeatState{silenceTimeout: welcomeTimeout},
+		hub:           h,
+		remoteAddr:    r.RemoteAddr,
+		namespace:     r.Header.Get(job.NamespaceHeader),
+		authorization: a,
+		writerDone:    make(chan struct{}),
+		readerDone:    make(chan struct{}),
+		heartbeats:    heartbeatState{silenceTimeout: welcomeTimeout},
 	}
 	recorder := &hijackRecorder{ResponseWriter: w}
 	conn, err := websocket.Accept(recorder, r, &websocket.AcceptOptions{

@@ -46,12 +46,23 @@ func rejectionForInvalidValue(m *wire.Message) *wire.Message {
 	case m.Checkpoint != nil:
 		if c := m.Checkpoint; len(c.Data) > job.MaxCheckpointBytes {
 			problem := fmt.Sprintf("checkpoint has %d bytes; the limit is %d", len(c.Data), job.MaxCheckpointBytes)
-			return &wire.Message{CheckpointAck: &wire.CheckpointAck{Job: c.Job, Fence: c.Fence, Seq: c.Seq, RejectionReason: problem}}
+			return &wire.Message{CheckpointAck: &wire.CheckpointAck{
+				Job:             c.Job,
+				Fence:           c.Fence,
+				Seq:             c.Seq,
+				RejectionReason: problem,
+			}}
 		}
 	case m.Step != nil:
 		if problem := describeDurableStepError(m.Step); problem != "" {
 			name := m.Step.Name[:min(len(m.Step.Name), maxRejectedNameBytes)]
-			return &wire.Message{StepAck: &wire.StepAck{Job: m.Step.Job, Fence: m.Step.Fence, Name: name, Seq: m.Step.Seq, RejectionReason: problem}}
+			return &wire.Message{StepAck: &wire.StepAck{
+				Job:             m.Step.Job,
+				Fence:           m.Step.Fence,
+				Name:            name,
+				Seq:             m.Step.Seq,
+				RejectionReason: problem,
+			}}
 		}
 	case m.Twin != nil:
 		m.Twin.Error = sanitizeText(m.Twin.Error, maxTwinErrorBytes)

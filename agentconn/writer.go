@@ -79,7 +79,11 @@ func (s *session) enqueue(msgs []wire.Message) {
 	}
 
 	if s.sendQueue.unwrittenMessages > maxSendQueueMessages+2*s.agentSlots {
-		s.beginCloseLocked(closeReason{code: "slow_agent", reason: "the agent is reading too slowly", skipCloseHandshake: true})
+		s.beginCloseLocked(closeReason{
+			code:               "slow_agent",
+			reason:             "the agent is reading too slowly",
+			skipCloseHandshake: true,
+		})
 	}
 }
 

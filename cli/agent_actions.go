@@ -32,7 +32,10 @@ func newAgentActionCmd(a *app, spec agentActionCmdSpec) *cobra.Command {
 	var selector string
 	var dryRun bool
 	cmd := &cobra.Command{
-		Use: spec.use, Short: spec.shortHelp, Long: spec.longHelp, Example: spec.example,
+		Use:     spec.use,
+		Short:   spec.shortHelp,
+		Long:    spec.longHelp,
+		Example: spec.example,
 		RunE: withArgs(func(ctx context.Context, args []string) error {
 			if (selector == "") == (len(args) == 0) {
 				return exit.Usagef("specify either agent IDs or --selector")
@@ -116,7 +119,8 @@ func newAgentCordonCmd(a *app) *cobra.Command {
 		return api.CordonRequest{Reason: f.reason, Until: f.until, PinnedOnly: pinnedOnly}
 	}
 	return newAgentActionCmd(a, agentActionCmdSpec{
-		use: "cordon [ID...]", shortHelp: "Stop dispatching jobs to agents",
+		use:       "cordon [ID...]",
+		shortHelp: "Stop dispatching jobs to agents",
 		longHelp: `Stop dispatching jobs to agents. Jobs that are already running continue. The cordon
 lasts until you run "orrery agent uncordon", or until the time set by --for or --until.
 
@@ -154,8 +158,9 @@ when an agent reconnects with a new version, and it never replaces a full cordon
 
 func newAgentUncordonCmd(a *app) *cobra.Command {
 	return newAgentActionCmd(a, agentActionCmdSpec{
-		use: "uncordon [ID...]", shortHelp: "Resume dispatching jobs to agents",
-		longHelp: `Resume dispatching jobs to agents. This also cancels a pending shutdown or restart.`,
+		use:       "uncordon [ID...]",
+		shortHelp: "Resume dispatching jobs to agents",
+		longHelp:  `Resume dispatching jobs to agents. This also cancels a pending shutdown or restart.`,
 		applyToOne: func(ctx context.Context, c *client.Client, id string) (*api.Agent, error) {
 			return c.Agents.Uncordon(ctx, id)
 		},
@@ -173,7 +178,8 @@ func newAgentStopCmd(a *app, action job.StopAction, short, extraHelp string) *co
 func agentsStopCmdSpec(action job.StopAction, short, extraHelp string) agentActionCmdSpec {
 	var r api.AgentStopRequest
 	return agentActionCmdSpec{
-		use: action.String() + " [ID...]", shortHelp: short,
+		use:       action.String() + " [ID...]",
+		shortHelp: short,
 		longHelp: short + `.
 
 Each agent receives no new jobs and stops when its current jobs have finished. By default
@@ -212,7 +218,8 @@ in the meantime.` + extraHelp,
 func newAgentLabelCmd(a *app) *cobra.Command {
 	labels := make(map[string]*string)
 	cmd := newAgentActionCmd(a, agentActionCmdSpec{
-		use: "label [ID...] KEY=VALUE... KEY-...", shortHelp: "Set or remove server labels on agents",
+		use:       "label [ID...] KEY=VALUE... KEY-...",
+		shortHelp: "Set or remove server labels on agents",
 		longHelp: `Set or remove server labels on agents. KEY=VALUE sets a label, and KEY- removes it.
 
 Server labels are stored in the cluster. They override the labels that an agent sets for

@@ -146,7 +146,11 @@ func (b *builtinHandlerFlags) addWorkers(ag *agent.Agent, cfg *agent.Config) err
 		if err != nil {
 			return err
 		}
-		if _, err := builtin.RegisterWorker(ag, builtin.WorkerConfig{Argv: argv, MaxCalls: cfg.Slots, Log: cfg.Log}); err != nil {
+		if _, err := builtin.RegisterWorker(ag, builtin.WorkerConfig{
+			Argv:     argv,
+			MaxCalls: cfg.Slots,
+			Log:      cfg.Log,
+		}); err != nil {
 			return exit.Failuref("see /docs/guides/worker-processes for a minimal worker program", "--worker %s: %s", program, err)
 		}
 	}

@@ -72,7 +72,13 @@ func (a *app) runUpdaterIfEnabled(ctx context.Context, u *selfUpdateConfig, drai
 	a.notifyStarted("Running")
 	defer context.AfterFunc(ctx, func() { a.notifyDraining(drain) })()
 	streams := a.daemonOutput.Load()
-	code, err := updater.Run(ctx, updater.Config{ExecutablePath: path, Args: os.Args[1:], Log: log, Stdout: streams.unqueuedStdout, Stderr: streams.unqueuedStderr})
+	code, err := updater.Run(ctx, updater.Config{
+		ExecutablePath: path,
+		Args:           os.Args[1:],
+		Log:            log,
+		Stdout:         streams.unqueuedStdout,
+		Stderr:         streams.unqueuedStderr,
+	})
 	if err == nil && code != 0 {
 		err = &exit.Error{Code: code} // the child agent has already printed the error
 	}

@@ -48,7 +48,13 @@ func (a *app) startWatchers(ctx context.Context, flags watchFlags, agentID strin
 			_, err := c.Events.Emit(ctx, e)
 			return err
 		}
-		w, err := filewatch.New(filewatch.Config{Dir: dir, Settle: flags.settle, AgentID: agentID, Emit: emit, Log: log})
+		w, err := filewatch.New(filewatch.Config{
+			Dir:     dir,
+			Settle:  flags.settle,
+			AgentID: agentID,
+			Emit:    emit,
+			Log:     log,
+		})
 		if err != nil {
 			return exit.Usagef("--watch: %s", err)
 		}

@@ -121,7 +121,11 @@ problems that it has already announced. When the mute ends, it reports the probl
 			if until.IsZero() == (length == 0) {
 				return exit.Usagef("specify either --for or --until, as in --for 2h")
 			}
-			alert, err := a.client.Alerts.Mute(ctx, args[0], api.AlertMute{From: job.TimeOf(from), Until: job.TimeOf(until), For: length})
+			alert, err := a.client.Alerts.Mute(ctx, args[0], api.AlertMute{
+				From:  job.TimeOf(from),
+				Until: job.TimeOf(until),
+				For:   length,
+			})
 			if err != nil {
 				return err
 			}

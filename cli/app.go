@@ -245,9 +245,16 @@ func (a *app) configFilePath(name string) (string, error) {
 func (a *app) clientConfig(token string) client.Config {
 	var reported atomic.Bool
 	return client.Config{
-		Addrs: a.nodeAddrs(), Token: token, CAFile: a.caFilePath(), Pins: a.keyPins(), Insecure: a.isInsecure(), Namespace: a.activeNamespace(), UserAgent: "orrery/" + version(),
+		Addrs:             a.nodeAddrs(),
+		Token:             token,
+		CAFile:            a.caFilePath(),
+		Pins:              a.keyPins(),
+		Insecure:          a.isInsecure(),
+		Namespace:         a.activeNamespace(),
+		UserAgent:         "orrery/" + version(),
 		IgnoreEnvironment: true, // the CLI has already chosen between flags, variables and the saved context
-		Dial:              a.dial, Tracer: inheritedTrace(a.getenv("TRACEPARENT")),
+		Dial:              a.dial,
+		Tracer:            inheritedTrace(a.getenv("TRACEPARENT")),
 		OnStale: func(addr string) {
 			if a.staleReads.Add(1) == 1 {
 				a.out.StderrPrintf("warning: %s cannot catch up with a leader, so its data may be stale\n", addr)

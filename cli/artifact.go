@@ -72,7 +72,9 @@ retention is renewed, and it keeps its name.`,
 			defer file.Close()
 			progress := a.out.NewTransferProgress("sent")
 			artifact, err := a.client.Artifacts.Upload(ctx, file, info.Size(), client.UploadOptions{
-				Name: cmp.Or(name, filepath.Base(args[0])), Retention: keep.Duration(), Progress: progress.Update,
+				Name:      cmp.Or(name, filepath.Base(args[0])),
+				Retention: keep.Duration(),
+				Progress:  progress.Update,
 			})
 			progress.Clear()
 			if err != nil {
@@ -123,7 +125,8 @@ func newArtifactLsCmd(a *app) *cobra.Command {
 		Args:  noArgs,
 		RunE: withArgs(func(ctx context.Context, _ []string) error {
 			return output.ListFormat[api.Artifact]{
-				Header: []string{"DIGEST", "SIZE", "EXPIRES", "NAME"}, EmptyMessage: "no artifacts",
+				Header:       []string{"DIGEST", "SIZE", "EXPIRES", "NAME"},
+				EmptyMessage: "no artifacts",
 				RowCells: func(x api.Artifact) []any {
 					return []any{x.Digest, textutil.FormatBytes(x.Size), output.FormatTimeUntil(x.ExpiresAt, time.Now()), x.Name}
 				},

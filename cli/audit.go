@@ -35,7 +35,8 @@ A terminal may be too narrow for the details. To see every change, pass --json.`
 			opts.Limit = output.LimitPlusOne(limit)
 			return output.ListFormat[*job.AuditEntry]{
 				Header:       []string{"TIME", "IDENTITY", "ADDRESS", "NAMESPACE", "ACTION", "TARGET", "RESULT", "DETAIL"},
-				EmptyMessage: "no audit entries", MaxItems: limit,
+				EmptyMessage: "no audit entries",
+				MaxItems:     limit,
 				RowCells: func(e *job.AuditEntry) []any {
 					who := e.Identity
 					if len(e.RequestedBy) > 0 {

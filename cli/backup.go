@@ -272,7 +272,11 @@ func (a *app) restoreBackup(ctx context.Context, source, path string, yes bool, 
 	case ok && e.Kind() == job.Unknown:
 		return exit.Failuref(hint, "%s; the restore may or may not have been applied", e.Message())
 	case err != nil && ctx.Err() != nil:
-		return &exit.Error{Code: exit.Interrupted, Message: "interrupted; the restore may or may not have been applied", Hint: hint}
+		return &exit.Error{
+			Code:    exit.Interrupted,
+			Message: "interrupted; the restore may or may not have been applied",
+			Hint:    hint,
+		}
 	case err != nil:
 		return err
 	case a.out.JSONMode:

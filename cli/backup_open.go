@@ -36,7 +36,14 @@ space for three times the database.`,
 				return err
 			}
 			defer cleanup()
-			cfg := server.Config{Data: filepath.Join(dir, "data"), HTTP: "127.0.0.1:0", Token: rand.Text(), BackupEvery: -1, DiskReserve: -1, Version: version()}
+			cfg := server.Config{
+				Data:        filepath.Join(dir, "data"),
+				HTTP:        "127.0.0.1:0",
+				Token:       rand.Text(),
+				BackupEvery: -1,
+				DiskReserve: -1,
+				Version:     version(),
+			}
 			cfg.ReadOnlyAt, err = a.unpackBackup(ctx, &source, args[0], cfg.Data)
 			if err != nil {
 				return err

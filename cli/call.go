@@ -139,7 +139,13 @@ func (a *app) callWithInput(ctx context.Context, typ string, payload any, f *cal
 // runCall makes a call and prints its output. If the call may go to several agents, each line is
 // prefixed with the agent's ID.
 func (a *app) runCall(ctx context.Context, typ string, payload any, opts client.CallOptions) error {
-	printer := callPrinter{app: a, multipleAgents: targetsMultipleAgents(opts), isExec: typ == "exec", opts: opts, partialLines: map[agentStream]string{}}
+	printer := callPrinter{
+		app:            a,
+		multipleAgents: targetsMultipleAgents(opts),
+		isExec:         typ == "exec",
+		opts:           opts,
+		partialLines:   map[agentStream]string{},
+	}
 	defer printer.endLines()
 	for p, err := range a.client.Call(ctx, typ, payload, opts) {
 		if err != nil {

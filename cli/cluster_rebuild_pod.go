@@ -45,7 +45,13 @@ and every peer confirms that it has no cluster. The Helm chart runs this command
 				return err
 			}
 			defer cleanup()
-			cfg := recovery.Config{Data: dir, Backup: path, Paused: true, BackupIsLatest: source.isLatest(args[2]), Version: version()}
+			cfg := recovery.Config{
+				Data:           dir,
+				Backup:         path,
+				Paused:         true,
+				BackupIsLatest: source.isLatest(args[2]),
+				Version:        version(),
+			}
 			return a.rebuildAtomically(ctx, cfg, func(info *backupfile.Info) error {
 				return a.checkFirstRebuild(ctx, args[2], info, ignored)
 			})

@@ -161,7 +161,9 @@ func fromSlice[S, T any](list func(S, context.Context) ([]T, error)) lister[S, T
 // newListCmd returns an ls command that prints all resources of one kind.
 func newListCmd[S, T any](a *app, short string, list lister[S, T], format output.ListFormat[T]) *cobra.Command {
 	return &cobra.Command{
-		Use: "ls", Short: short, Args: noArgs,
+		Use:   "ls",
+		Short: short,
+		Args:  noArgs,
 		RunE: withArgs(func(ctx context.Context, _ []string) error {
 			return format.Print(a.out, list(serviceOf[S](a.client), ctx))
 		}),

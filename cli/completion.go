@@ -88,7 +88,11 @@ const maxCompletions = 200
 // completeJobs lists the jobs in the given states, or in any state if none are given.
 func completeJobs(states ...job.State) completer {
 	return func(ctx context.Context, c *client.Client, _ string) ([]cobra.Completion, error) {
-		opts := client.ListOptions{Filter: client.Filter{States: states}, Limit: maxCompletions, PageSize: maxCompletions}
+		opts := client.ListOptions{
+			Filter:   client.Filter{States: states},
+			Limit:    maxCompletions,
+			PageSize: maxCompletions,
+		}
 		return collectCompletions(c.Jobs.List(ctx, opts), func(j *job.Job) cobra.Completion {
 			return cobra.CompletionWithDesc(j.ID.String(), j.Title()+", "+j.StateLabel())
 		})

@@ -40,7 +40,12 @@ func (a *app) initDaemonOutput(ctx context.Context, logs *logFlags) *slog.Logger
 		signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 	}
 	log, queue := logqueue.Wrap(logs.logger(a.out.Stderr))
-	d := &daemonOutput{unqueuedStdout: a.out.Stdout, unqueuedStderr: a.out.Stderr, outQueue: new(logqueue.Queue), errQueue: queue}
+	d := &daemonOutput{
+		unqueuedStdout: a.out.Stdout,
+		unqueuedStderr: a.out.Stderr,
+		outQueue:       new(logqueue.Queue),
+		errQueue:       queue,
+	}
 	a.out.Stdout, a.out.Stderr = d.outQueue.Writer(d.unqueuedStdout), d.errQueue.Writer(d.unqueuedStderr)
 	a.daemonOutput.Store(d)
 

@@ -92,10 +92,17 @@ func (a *app) addNodesToBundle(ctx context.Context, b *bundle.Bundle, timeout ti
 	if err != nil {
 		return err
 	}
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DialContext: a.dial, TLSClientConfig: tlsConfig, DisableKeepAlives: true}
+	transport := &http.Transport{
+		Proxy:             http.ProxyFromEnvironment,
+		DialContext:       a.dial,
+		TLSClientConfig:   tlsConfig,
+		DisableKeepAlives: true,
+	}
 	b.AddNodes(ctx, bundle.Cluster{
-		Addrs: c.Addrs(), Token: token, Insecure: a.isInsecure(),
-		HTTP: trust.WithoutRedirects(&http.Client{Transport: transport, Timeout: timeout}),
+		Addrs:    c.Addrs(),
+		Token:    token,
+		Insecure: a.isInsecure(),
+		HTTP:     trust.WithoutRedirects(&http.Client{Transport: transport, Timeout: timeout}),
 	})
 	return ctx.Err()
 }

@@ -54,7 +54,11 @@ You can also set each flag with an environment variable, such as ORRERY_DEV_HTTP
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			// The prefix keeps the variables of a real node, such as ORRERY_DATA, from applying.
-			err := fillUnsetFlags(cmd.LocalFlags(), config.Sources{Getenv: a.getenv, EnvPrefix: "dev-", ExcludedFlags: []string{"help"}})
+			err := fillUnsetFlags(cmd.LocalFlags(), config.Sources{
+				Getenv:        a.getenv,
+				EnvPrefix:     "dev-",
+				ExcludedFlags: []string{"help"},
+			})
 			if err != nil {
 				return err
 			}
@@ -100,10 +104,17 @@ func (a *app) runDevAgent(ctx context.Context, s *server.Server, cfg server.Conf
 	// soon as the banner appears.
 	printBanner := sync.OnceFunc(func() { a.printDevBanner(url, cfg, opts) })
 	ag, err := a.newBuiltinAgent(agent.Config{
-		Process: "dev", // the data directory is locked, so there is no need to wait for an earlier process
-		Addrs:   []string{url}, Token: cfg.Token, Insecure: cfg.Insecure, ID: "dev", Name: "dev", Slots: opts.agentSlots, Version: version(),
-		DrainTimeout: devAgentDrainTimeout, Log: cfg.Log.With(slog.String("part", "agent")),
-		Hooks: agent.Hooks{Connected: func(string) { printBanner() }},
+		Process:      "dev", // the data directory is locked, so there is no need to wait for an earlier process
+		Addrs:        []string{url},
+		Token:        cfg.Token,
+		Insecure:     cfg.Insecure,
+		ID:           "dev",
+		Name:         "dev",
+		Slots:        opts.agentSlots,
+		Version:      version(),
+		DrainTimeout: devAgentDrainTimeout,
+		Log:          cfg.Log.With(slog.String("part", "agent")),
+		Hooks:        agent.Hooks{Connected: func(string) { printBanner() }},
 	}, builtinHandlerFlags{enableExec: opts.enableExec, pushConfig: opts.push})
 	if err != nil {
 		return err

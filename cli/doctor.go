@@ -41,15 +41,22 @@ Exit codes:
 		}
 		report, err := a.client.Monitoring.Health(ctx, namespace)
 		if err != nil {
-			report = &api.HealthReport{Status: api.HealthUnknown, CheckedAt: job.TimeOf(time.Now()), Conditions: []api.Condition{}, Unchecked: health.Kinds()}
+			report = &api.HealthReport{
+				Status:     api.HealthUnknown,
+				CheckedAt:  job.TimeOf(time.Now()),
+				Conditions: []api.Condition{},
+				Unchecked:  health.Kinds(),
+			}
 		}
 		if e, ok := errors.AsType[*client.Error](err); ok && e.Code == "token_unverifiable" {
 			report.Status = api.SeverityCritical
 			err = nil
 			report.Conditions = []api.Condition{{
-				ID: api.ConditionQuorumLost, Kind: api.ConditionQuorumLost, Severity: api.SeverityCritical,
-				Cause: "The node cannot reach a leader, so it cannot verify your token.",
-				Fix:   "Start or reconnect the missing nodes. For details, run `orrery doctor --token-file FILE` with the node's token file.",
+				ID:       api.ConditionQuorumLost,
+				Kind:     api.ConditionQuorumLost,
+				Severity: api.SeverityCritical,
+				Cause:    "The node cannot reach a leader, so it cannot verify your token.",
+				Fix:      "Start or reconnect the missing nodes. For details, run `orrery doctor --token-file FILE` with the node's token file.",
 			}}
 		}
 		if a.out.JSONMode {

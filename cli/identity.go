@@ -37,11 +37,14 @@ Roles:
   backup      Download backups, which hold all data; needs --all-namespaces`,
 	}, newIdentityLsCmd(a), newIdentityGrantCmd(a), newIdentityRevokeCmd(a),
 		&cobra.Command{
-			Use: "show NAME", Short: "Show an identity and its roles", Args: oneArg("an identity name"),
-			RunE: runEShowByName(a, (*client.IdentitiesService).Get, a.showIdentity),
+			Use:   "show NAME",
+			Short: "Show an identity and its roles",
+			Args:  oneArg("an identity name"),
+			RunE:  runEShowByName(a, (*client.IdentitiesService).Get, a.showIdentity),
 		},
 		&cobra.Command{
-			Use: "rm NAME...", Short: "Delete identities and revoke their tokens",
+			Use:   "rm NAME...",
+			Short: "Delete identities and revoke their tokens",
 			Long: `Delete identities. This revokes their tokens and sessions, and the join tokens that they created.
 
 Schedules and workflows that run as a deleted identity stop working, so save them under another

@@ -215,8 +215,9 @@ func (a *app) submitInterruptedError(ctx context.Context, s api.Submission, err 
 		return err
 	}
 	return &exit.Error{
-		Code: exit.Interrupted, Message: "interrupted before the node responded; the job may have been submitted",
-		Hint: "run " + a.command("job ls --type %s", s.Type) + " to check",
+		Code:    exit.Interrupted,
+		Message: "interrupted before the node responded; the job may have been submitted",
+		Hint:    "run " + a.command("job ls --type %s", s.Type) + " to check",
 	}
 }
 
@@ -235,7 +236,8 @@ func (a *app) waitInterruptedError(ctx context.Context, id job.ID, err error) er
 		return err
 	}
 	return &exit.Error{
-		Code: exit.Interrupted, Message: fmt.Sprintf("interrupted; job %d was not cancelled", id),
-		Hint: fmt.Sprintf("wait for it with %s, or cancel it with %s", a.command("job wait %d", id), a.command("job cancel %d", id)),
+		Code:    exit.Interrupted,
+		Message: fmt.Sprintf("interrupted; job %d was not cancelled", id),
+		Hint:    fmt.Sprintf("wait for it with %s, or cancel it with %s", a.command("job wait %d", id), a.command("job cancel %d", id)),
 	}
 }

@@ -117,8 +117,9 @@ func (w *jobWatch) showRaw(ctx context.Context, id job.ID, p *api.JobPart) error
 	switch {
 	case isReplaced:
 		return &exit.Error{
-			Code: exit.JobFailed, Message: "the output is incomplete, because the attempt that sent it did not complete",
-			Hint: "run " + w.app.command("job show %d", id) + " for details",
+			Code:    exit.JobFailed,
+			Message: "the output is incomplete, because the attempt that sent it did not complete",
+			Hint:    "run " + w.app.command("job show %d", id) + " for details",
 		}
 	case p.Missing > 0:
 		return missingOutputError(p.Missing)

@@ -115,7 +115,14 @@ func (a *app) saveLogin(ctx context.Context, name, secret string) error {
 	if err != nil {
 		return err
 	}
-	saved := savedContext{Addrs: c.Addrs(), Identity: me.Identity, Token: secret, Namespace: a.activeNamespace(), Pins: a.keyPins(), Insecure: a.isInsecure()}
+	saved := savedContext{
+		Addrs:     c.Addrs(),
+		Identity:  me.Identity,
+		Token:     secret,
+		Namespace: a.activeNamespace(),
+		Pins:      a.keyPins(),
+		Insecure:  a.isInsecure(),
+	}
 	if saved.Namespace == "" {
 		saved.Namespace = onlyNamespace(me.Roles)
 	}

@@ -58,17 +58,20 @@ func (a *app) signInWithSSO(ctx context.Context) (string, error) {
 // waitForSSOCallback returns the query of the first request on l that has the given state.
 func waitForSSOCallback(ctx context.Context, l net.Listener, state string) (url.Values, error) {
 	received := make(chan url.Values, 1)
-	srv := &http.Server{ReadHeaderTimeout: 10 * time.Second, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Query().Get("state") != state {
-			http.NotFound(w, r)
-			return
-		}
-		_, _ = io.WriteString(w, "You can close this tab. Your terminal shows the result.\n")
-		select {
-		case received <- r.URL.Query():
-		default:
-		}
-	})}
+	srv := &http.Server{
+		ReadHeaderTimeout: 10 * time.Second,
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Query().Get("state") != state {
+				http.NotFound(w, r)
+				return
+			}
+			_, _ = io.WriteString(w, "You can close this tab. Your terminal shows the result.\n")
+			select {
+			case received <- r.URL.Query():
+			default:
+			}
+		}),
+	}
 	go srv.Serve(l) //nolint:errcheck // Serve fails when the server is closed
 	defer srv.Close()
 	select {

@@ -104,8 +104,11 @@ func parseRetention(args []string) (none api.RetentionPolicy, err error) {
 		*at = d
 	}
 	return api.RetentionPolicy{
-		Completed: retention.Completed.Duration(), Failed: retention.Failed.Duration(), TimedOut: retention.TimedOut.Duration(),
-		Cancelled: retention.Cancelled.Duration(), Expired: retention.Expired.Duration(),
+		Completed: retention.Completed.Duration(),
+		Failed:    retention.Failed.Duration(),
+		TimedOut:  retention.TimedOut.Duration(),
+		Cancelled: retention.Cancelled.Duration(),
+		Expired:   retention.Expired.Duration(),
 	}, nil
 }
 

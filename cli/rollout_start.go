@@ -134,8 +134,9 @@ func (a *app) startRollout(ctx context.Context, req api.RolloutRequest, detach b
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return &exit.Error{
-			Code: exit.Interrupted, Message: "interrupted before the node responded; the rollout may have started",
-			Hint: "run " + a.command("rollout ls") + " to check",
+			Code:    exit.Interrupted,
+			Message: "interrupted before the node responded; the rollout may have started",
+			Hint:    "run " + a.command("rollout ls") + " to check",
 		}
 	case err != nil:
 		return err

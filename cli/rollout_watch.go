@@ -85,8 +85,9 @@ func (a *app) watchRollout(ctx context.Context, id job.ID, outcome func(*rollout
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return &exit.Error{
-			Code: exit.Interrupted, Message: fmt.Sprintf("interrupted; rollout %d was not stopped", id),
-			Hint: fmt.Sprintf("follow it with %s, or stop it with %s", a.command("rollout watch %d", id), a.command("rollout abort %d", id)),
+			Code:    exit.Interrupted,
+			Message: fmt.Sprintf("interrupted; rollout %d was not stopped", id),
+			Hint:    fmt.Sprintf("follow it with %s, or stop it with %s", a.command("rollout watch %d", id), a.command("rollout abort %d", id)),
 		}
 	case err != nil:
 		return err
@@ -316,15 +317,17 @@ func (a *app) rollbackOutcome(s *rolloutStatus) error {
 	switch {
 	case isRollbackIncomplete(r):
 		return &exit.Error{
-			Code: exit.JobFailed, Message: fmt.Sprintf("the rollback of rollout %d is incomplete: %s", r.ID, runErrorMessage(r.Error)),
-			Hint: "fix the cause, and then finish the rollback with " + a.command("rollout retry %d", r.ID),
+			Code:    exit.JobFailed,
+			Message: fmt.Sprintf("the rollback of rollout %d is incomplete: %s", r.ID, runErrorMessage(r.Error)),
+			Hint:    "fix the cause, and then finish the rollback with " + a.command("rollout retry %d", r.ID),
 		}
 	case isTerminated(r):
 		return &exit.Error{Code: exit.JobFailed, Message: fmt.Sprintf("rollout %d was terminated before its rollback finished", r.ID)}
 	case !isRolledBack(r):
 		return &exit.Error{
-			Code: exit.JobFailed, Message: fmt.Sprintf("rollout %d has stopped, but nothing was rolled back", r.ID),
-			Hint: "a rollback needs a target whose work has started, and either a rollback command or a workflow with compensate fields",
+			Code:    exit.JobFailed,
+			Message: fmt.Sprintf("rollout %d has stopped, but nothing was rolled back", r.ID),
+			Hint:    "a rollback needs a target whose work has started, and either a rollback command or a workflow with compensate fields",
 		}
 	}
 	return nil

@@ -58,7 +58,9 @@ func cancelRun(ctx context.Context, c *client.Client, id job.ID, reason string) 
 func (a *app) newRunActionCmd(noun, use, short, done string, do func(ctx context.Context, c *client.Client, id job.ID, reason string) error) *cobra.Command {
 	var reason string
 	cmd := &cobra.Command{
-		Use: use, Short: short, Args: oneOrMore(noun + " IDs"),
+		Use:   use,
+		Short: short,
+		Args:  oneOrMore(noun + " IDs"),
 		RunE: a.withEachID(noun, func(ctx context.Context, id job.ID) error {
 			return a.confirmUnless(do(ctx, a.client, id, reason), "%s %d %s\n", noun, id, done)
 		}),
@@ -127,7 +129,8 @@ func newRunApprovalCmd(a *app, verb, short, done string, vote func(*client.RunsS
 	var v api.VoteRequest
 	var step, form string
 	cmd := &cobra.Command{
-		Use: verb + " ID", Short: short,
+		Use:     verb + " ID",
+		Short:   short,
 		Example: `  orrery run ` + verb + ` 42 --reason "as discussed"`,
 		Args:    oneArg("a run ID"),
 		RunE: withID("run", func(ctx context.Context, id job.ID) error {

@@ -85,7 +85,12 @@ type finishedWork struct {
 
 // showRunLog prints the logs of a run's jobs. After following them, it fails unless the run completed.
 func (a *app) showRunLog(ctx context.Context, id job.ID, opts client.LogOptions, raw bool) error {
-	l := &runLogs{logPrinter: logPrinter{app: a, raw: raw}, tail: opts.Tail, printed: map[job.ID]chan struct{}{}, finished: map[finishedWork]bool{}}
+	l := &runLogs{
+		logPrinter: logPrinter{app: a, raw: raw},
+		tail:       opts.Tail,
+		printed:    map[job.ID]chan struct{}{},
+		finished:   map[finishedWork]bool{},
+	}
 	if opts.Follow {
 		return l.follow(ctx, id)
 	}
@@ -125,7 +130,13 @@ func (l *runLogs) printRun(ctx context.Context, id job.ID, prefix string) error 
 
 func (l *runLogs) printSteps(ctx context.Context, r *api.Run, prefix string) error {
 	for _, step := range slices.SortedStableFunc(slices.Values(r.Steps), func(x, y job.RunStep) int { return cmp.Compare(x.StartedAt, y.StartedAt) }) {
-		work := &job.RunItem{StepRef: job.StepRef{Run: r.ID, Step: step.ID}, State: step.State, Job: step.Job, Child: step.Run, FinishedAt: step.FinishedAt}
+		work := &job.RunItem{
+			StepRef:    job.StepRef{Run: r.ID, Step: step.ID},
+			State:      step.State,
+			Job:        step.Job,
+			Child:      step.Run,
+			FinishedAt: step.FinishedAt,
+		}
 		label := prefix + model.StepLabel(step.ID)
 		if step.Loop != nil && !l.isFinished(work) {
 			if err := l.printLoop(ctx, r, step.ID, label); err != nil {

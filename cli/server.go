@@ -163,7 +163,8 @@ func (a *app) loadConfig(cmd *cobra.Command, file *string, excluded ...string) e
 		*file = a.getenv(config.EnvVarForFlag("config"))
 	}
 	return fillUnsetFlags(cmd.Flags(), config.Sources{
-		YAMLPath: *file, Getenv: a.getenv,
+		YAMLPath:      *file,
+		Getenv:        a.getenv,
 		ExcludedFlags: append(excluded, "help", "config", "json"),
 	})
 }

@@ -19,7 +19,11 @@ import (
 // explainFlagError converts a flag parsing error into a usage error, and suggests a similar flag or
 // value if there is one.
 func explainFlagError(cmd *cobra.Command, err error) error {
-	e := &exit.Error{Code: exit.Usage, Message: err.Error(), Hint: fmt.Sprintf("run `%s --help` to list the flags", cmd.CommandPath())}
+	e := &exit.Error{
+		Code:    exit.Usage,
+		Message: err.Error(),
+		Hint:    fmt.Sprintf("run `%s --help` to list the flags", cmd.CommandPath()),
+	}
 	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok {
 		return unknownFlagError(cmd, e, unknown)
 	}

@@ -17,7 +17,11 @@ import (
 )
 
 func newTokenCmd(a *app) *cobra.Command {
-	return asCommandGroup(&cobra.Command{Use: "token", Aliases: []string{"tokens"}, Short: "Create, list and revoke tokens"}, newTokenCreateCmd(a), newTokenWatchCmd(a), newTokenLsCmd(a), newTokenRevokeCmd(a))
+	return asCommandGroup(&cobra.Command{
+		Use:     "token",
+		Aliases: []string{"tokens"},
+		Short:   "Create, list and revoke tokens",
+	}, newTokenCreateCmd(a), newTokenWatchCmd(a), newTokenLsCmd(a), newTokenRevokeCmd(a))
 }
 
 func newTokenCreateCmd(a *app) *cobra.Command {
@@ -35,7 +39,11 @@ you cannot read the token again. To create the identity, use "orrery identity gr
 		if cmd.Flags().Changed("expires-in") && expiresIn < time.Second {
 			return exit.Usagef("--expires-in must be at least 1s; omit it for a token that does not expire")
 		}
-		created, err := a.client.Tokens.Create(ctx, api.TokenRequest{Identity: args[0], Description: description, ExpiresIn: job.DurationOf(expiresIn)})
+		created, err := a.client.Tokens.Create(ctx, api.TokenRequest{
+			Identity:    args[0],
+			Description: description,
+			ExpiresIn:   job.DurationOf(expiresIn),
+		})
 		if err != nil {
 			return err
 		}
@@ -85,7 +93,9 @@ of one job or run at GET /v1/watch, from any origin.`,
 func newTokenLsCmd(a *app) *cobra.Command {
 	var identity string
 	cmd := &cobra.Command{
-		Use: "ls", Short: "List your tokens, or all tokens if you are a cluster administrator", Args: noArgs,
+		Use:   "ls",
+		Short: "List your tokens, or all tokens if you are a cluster administrator",
+		Args:  noArgs,
 		Long: `List your tokens, or all tokens if you are a cluster administrator. LAST USED covers every node, and
 can be up to an hour behind. An open stream or agent connection counts as use.`,
 		RunE: withArgs(func(ctx context.Context, _ []string) error {

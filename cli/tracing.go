@@ -25,7 +25,12 @@ func (inheritedTrace) StartSubmit(ctx context.Context, _ string) (context.Contex
 // traceAgent makes an agent export its handlers' spans, if the environment enables tracing. Call the
 // returned function after the agent has stopped. On an error, traceAgent closes the agent.
 func traceAgent(ctx context.Context, ag *agent.Agent, log *slog.Logger) (flush func(), err error) {
-	pipeline, err := otlp.Open(ctx, otlp.Config{Service: "orrery-agent", Version: version(), Instance: ag.ID(), Log: log})
+	pipeline, err := otlp.Open(ctx, otlp.Config{
+		Service:  "orrery-agent",
+		Version:  version(),
+		Instance: ag.ID(),
+		Log:      log,
+	})
 	if err != nil {
 		return nil, errors.Join(exit.Usagef("%s", err), ag.Close())
 	}

@@ -45,14 +45,17 @@ the agent reports. A connected agent receives changes immediately, and an offlin
 receives them when it reconnects.`,
 	}, newTwinLsCmd(a),
 		&cobra.Command{
-			Use: "show AGENT", Short: "Show an agent's desired and reported state", Args: oneArg("an agent ID"),
-			RunE: runEShowByName(a, (*client.TwinsService).Get, a.showTwin),
+			Use:   "show AGENT",
+			Short: "Show an agent's desired and reported state",
+			Args:  oneArg("an agent ID"),
+			RunE:  runEShowByName(a, (*client.TwinsService).Get, a.showTwin),
 		},
 		newTwinSetCmd(a), newTwinDiffCmd(a),
 		&cobra.Command{
-			Use: "rm AGENT...", Short: "Delete the desired and reported state of agents",
-			Args: oneOrMore("agent IDs"),
-			RunE: runEForEachName(a, "twin of agent %s deleted\n", (*client.TwinsService).Delete),
+			Use:   "rm AGENT...",
+			Short: "Delete the desired and reported state of agents",
+			Args:  oneOrMore("agent IDs"),
+			RunE:  runEForEachName(a, "twin of agent %s deleted\n", (*client.TwinsService).Delete),
 		},
 	)
 }
@@ -229,7 +232,9 @@ func setNestedField(in map[string]any, path []string, value string) error {
 
 func newTwinDiffCmd(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "diff AGENT", Short: "Show how an agent's reported state differs from its desired state", Args: oneArg("an agent ID"),
+		Use:   "diff AGENT",
+		Short: "Show how an agent's reported state differs from its desired state",
+		Args:  oneArg("an agent ID"),
 		RunE: withArgs(func(ctx context.Context, args []string) error {
 			t, err := a.client.Twins.Get(ctx, args[0])
 			switch {

@@ -96,7 +96,13 @@ func findWorkflowTestFiles(args []string) (files []string, err error) {
 
 func (a *app) showWorkflowTestResult(path string, r *workflowtest.Result, verbose bool) error {
 	if a.out.JSONMode {
-		return a.out.PrintJSONLine(workflowTestResult{File: path, Name: r.Name, OK: len(r.Failures) == 0, Failures: r.Failures, Run: r.Run})
+		return a.out.PrintJSONLine(workflowTestResult{
+			File:     path,
+			Name:     r.Name,
+			OK:       len(r.Failures) == 0,
+			Failures: r.Failures,
+			Run:      r.Run,
+		})
 	}
 	if len(r.Failures) > 0 {
 		a.out.Printf("%s: %s: FAILED\n  %s\n", path, r.Name, strings.Join(r.Failures, "\n  "))

@@ -251,7 +251,12 @@ func (re *restorer) restoreThroughRaft(ctx context.Context, r *raft.Raft, req *r
 	}
 	re.log.InfoContext(ctx, "restoring a backup", obs.LogIndex(before))
 	// Raft installs the snapshot at the given index plus 1, so subtract 1 here.
-	err = r.Restore(&raft.SnapshotMeta{Version: raft.SnapshotVersionMax, Index: base - 1, Term: req.backupInfo.AppliedTerm, Size: stat.Size()}, file, 0)
+	err = r.Restore(&raft.SnapshotMeta{
+		Version: raft.SnapshotVersionMax,
+		Index:   base - 1,
+		Term:    req.backupInfo.AppliedTerm,
+		Size:    stat.Size(),
+	}, file, 0)
 	applied, _ := re.cfg.Machine.AppliedPosition()
 	switch {
 	case err == nil:

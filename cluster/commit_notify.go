@@ -58,7 +58,11 @@ func appendCommitNotification(b []byte, n commitNotification) []byte {
 }
 
 func newCommitNotifier(deps nodeDeps) *commitNotifier {
-	return &commitNotifier{nodeDeps: deps, wake: make(chan struct{}, 1), stateByFollower: map[string]*followerNotifyState{}}
+	return &commitNotifier{
+		nodeDeps:        deps,
+		wake:            make(chan struct{}, 1),
+		stateByFollower: map[string]*followerNotifyState{},
+	}
 }
 
 // onCommit wakes the goroutine that sends notifications.

@@ -35,10 +35,17 @@ type guardedTransport struct {
 
 func newGuardedTransport(n *Node) *guardedTransport {
 	g := &guardedTransport{
-		Transport: n.cfg.Transport, node: n, acceptedRPCs: make(chan raft.RPC), injectedRPCs: make(chan raft.RPC, 1),
-		stopped: make(chan struct{}),
+		Transport:    n.cfg.Transport,
+		node:         n,
+		acceptedRPCs: make(chan raft.RPC),
+		injectedRPCs: make(chan raft.RPC, 1),
+		stopped:      make(chan struct{}),
 	}
-	g.heartbeatGuard = raftquirks.NewHeartbeatGuard(n.logStore, raftquirks.HeartbeatGuardConfig{Raft: n.raft.Load, Consumer: g.acceptedRPCs, Stopped: g.stopped})
+	g.heartbeatGuard = raftquirks.NewHeartbeatGuard(n.logStore, raftquirks.HeartbeatGuardConfig{
+		Raft:     n.raft.Load,
+		Consumer: g.acceptedRPCs,
+		Stopped:  g.stopped,
+	})
 	return g
 }
 
@@ -195,8 +202,9 @@ func (g *guardedTransport) candidateBelowVoteFloor(from raft.RPCHeader, candidat
 
 func (g *guardedTransport) rpcHeader() raft.RPCHeader {
 	return raft.RPCHeader{
-		ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(g.node.cfg.ID),
-		Addr: g.EncodePeer(raft.ServerID(g.node.cfg.ID), g.LocalAddr()),
+		ProtocolVersion: raft.ProtocolVersionMax,
+		ID:              []byte(g.node.cfg.ID),
+		Addr:            g.EncodePeer(raft.ServerID(g.node.cfg.ID), g.LocalAddr()),
 	}
 }
 

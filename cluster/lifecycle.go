@@ -44,7 +44,12 @@ type lifecycle struct {
 }
 
 func newLifecycle(deps nodeDeps) *lifecycle {
-	l := &lifecycle{nodeDeps: deps, stallDetector: stallDetector{nodeDeps: deps}, diskHung: make(chan struct{}), done: make(chan struct{})}
+	l := &lifecycle{
+		nodeDeps:      deps,
+		stallDetector: stallDetector{nodeDeps: deps},
+		diskHung:      make(chan struct{}),
+		done:          make(chan struct{}),
+	}
 	l.failureCtx, l.fail = context.WithCancelCause(context.Background())
 	return l
 }

@@ -157,9 +157,16 @@ func (a membershipAdapter) MigrateSchema(ctx context.Context, to int) error {
 func (n *Node) statusReport() membership.StatusReport {
 	st := n.Status()
 	rep := membership.StatusReport{
-		ID: st.ID, ClusterID: st.ClusterID, RaftState: st.State, AppliedIndex: st.AppliedIndex, LastLogIndex: st.LastLogIndex, Leader: st.Leader,
-		Version: n.cfg.Version, MaxSchemaVersion: n.cfg.newestSchemaVersion,
-		Address: n.cfg.RaftAddress, HTTPAddress: n.cfg.HTTPAddress,
+		ID:               st.ID,
+		ClusterID:        st.ClusterID,
+		RaftState:        st.State,
+		AppliedIndex:     st.AppliedIndex,
+		LastLogIndex:     st.LastLogIndex,
+		Leader:           st.Leader,
+		Version:          n.cfg.Version,
+		MaxSchemaVersion: n.cfg.newestSchemaVersion,
+		Address:          n.cfg.RaftAddress,
+		HTTPAddress:      n.cfg.HTTPAddress,
 	}
 	if !st.LastLeaderContact.IsZero() {
 		rep.SinceLeaderContact = time.Since(st.LastLeaderContact)

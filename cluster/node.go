@@ -96,7 +96,12 @@ func openNode(cfg Config, openLog func(dir string) (logstore.Backend, error)) (*
 		return nil, err
 	}
 	cfg.FilePins.SetGroup("log", logstore.FilePaths(cfg.LogDir)...)
-	n := &Node{cfg: cfg, log: cfg.Log.With(obs.Node(cfg.ID)), transport: cfg.Transport, leaderTracker: newLeaderTracker()}
+	n := &Node{
+		cfg:           cfg,
+		log:           cfg.Log.With(obs.Node(cfg.ID)),
+		transport:     cfg.Transport,
+		leaderTracker: newLeaderTracker(),
+	}
 	n.metrics = newMetrics(n, cfg.Registerer)
 	deps := nodeDeps{node: n, cfg: &n.cfg, log: n.log, metrics: n.metrics}
 	n.lifecycle = newLifecycle(deps)
@@ -114,17 +119,41 @@ func openNode(cfg Config, openLog func(dir string) (logstore.Backend, error)) (*
 		return nil, errors.Join(err, file.Close())
 	}
 	n.membership = membership.New(membership.Config{
-		ID: cfg.ID, Address: cfg.RaftAddress, Version: cfg.Version, NewestSchemaVersion: cfg.newestSchemaVersion,
-		Node: membershipAdapter{n}, Machine: cfg.Machine, LogStore: n.logStore, Peers: cfg.Peers, SeedNodeIDs: cfg.SeedNodeIDs, Conflicts: cfg.Conflicts, WasMember: cfg.WasMember, SaveMembers: cfg.SaveMembers,
-		CheckSplitBrain: cfg.CheckSplitBrain, Handover: cfg.Handover,
-		DeadNodeCleanupAfter: cfg.deadNodeCleanupAfter, Log: n.log,
+		ID:                   cfg.ID,
+		Address:              cfg.RaftAddress,
+		Version:              cfg.Version,
+		NewestSchemaVersion:  cfg.newestSchemaVersion,
+		Node:                 membershipAdapter{n},
+		Machine:              cfg.Machine,
+		LogStore:             n.logStore,
+		Peers:                cfg.Peers,
+		SeedNodeIDs:          cfg.SeedNodeIDs,
+		Conflicts:            cfg.Conflicts,
+		WasMember:            cfg.WasMember,
+		SaveMembers:          cfg.SaveMembers,
+		CheckSplitBrain:      cfg.CheckSplitBrain,
+		Handover:             cfg.Handover,
+		DeadNodeCleanupAfter: cfg.deadNodeCleanupAfter,
+		Log:                  n.log,
 	})
 	n.snapshotStore = snapshot.New(snapshot.Config{
-		Dir: filepath.Join(cfg.LogDir, "snapshots"), Machine: monitoredMachine{cfg.Machine, &n.lifecycle.stallDetector.applyActivity}, Log: cfg.Log, LogStore: n.logStore, CopyRetention: cfg.SnapshotLogRetention,
-		RunContext: n.runCtx, AwaitSnapshotDemand: n.awaitSnapshotDemand, DiskReserveBytes: cfg.DiskReserveBytes, Registerer: cfg.Registerer,
-		DiskLow: func() bool { return cfg.DiskLevel() != disk.OK }, OnCopyError: n.handleCopyError,
+		Dir:                 filepath.Join(cfg.LogDir, "snapshots"),
+		Machine:             monitoredMachine{cfg.Machine, &n.lifecycle.stallDetector.applyActivity},
+		Log:                 cfg.Log,
+		LogStore:            n.logStore,
+		CopyRetention:       cfg.SnapshotLogRetention,
+		RunContext:          n.runCtx,
+		AwaitSnapshotDemand: n.awaitSnapshotDemand,
+		DiskReserveBytes:    cfg.DiskReserveBytes,
+		Registerer:          cfg.Registerer,
+		DiskLow:             func() bool { return cfg.DiskLevel() != disk.OK },
+		OnCopyError:         n.handleCopyError,
 	})
-	n.applier = snapshot.NewApplier(n.snapshotStore, snapshot.ApplierConfig{Fail: n.lifecycle.fail, OnCorruption: n.ResyncIfDamaged, Failpoint: cfg.failpoint})
+	n.applier = snapshot.NewApplier(n.snapshotStore, snapshot.ApplierConfig{
+		Fail:         n.lifecycle.fail,
+		OnCorruption: n.ResyncIfDamaged,
+		Failpoint:    cfg.failpoint,
+	})
 	if n.transport == nil {
 		n.transport = loopbackTransport(cfg.ID)
 	} else {
@@ -139,32 +168,49 @@ func (n *Node) logStoreConfig(file logstore.Backend) logstore.Config {
 		file = n.cfg.wrapLogBackend(file)
 	}
 	return logstore.Config{
-		Backend: file, Dir: n.cfg.LogDir, FilePins: n.cfg.FilePins, WriteTimeout: n.cfg.LogWriteTimeout, WriteSecondsObserver: n.metrics.logWriteSeconds,
-		AppliedIndex:      func() uint64 { i, _ := n.cfg.Machine.AppliedPosition(); return i },
-		MaxTrimmableIndex: n.maxTrimmableIndex,
-		OnRetentionError:  n.logRetentionError,
-		MarkerIndex:       func() uint64 { return n.snapshotStore.MarkerIndex() },
-		SnapshotTermAt:    func(index uint64) (uint64, bool) { return n.snapshotStore.MarkerOrPinTermAt(index) },
-		OnEntriesStored:   n.commitNotifier.onLogStored, Fail: n.lifecycle.fail, OnDiskHang: n.lifecycle.onDiskHang,
-		OnStableWrite: (&electionTimeoutTuner{node: n}).observeStableWrite,
+		Backend:              file,
+		Dir:                  n.cfg.LogDir,
+		FilePins:             n.cfg.FilePins,
+		WriteTimeout:         n.cfg.LogWriteTimeout,
+		WriteSecondsObserver: n.metrics.logWriteSeconds,
+		AppliedIndex:         func() uint64 { i, _ := n.cfg.Machine.AppliedPosition(); return i },
+		MaxTrimmableIndex:    n.maxTrimmableIndex,
+		OnRetentionError:     n.logRetentionError,
+		MarkerIndex:          func() uint64 { return n.snapshotStore.MarkerIndex() },
+		SnapshotTermAt:       func(index uint64) (uint64, bool) { return n.snapshotStore.MarkerOrPinTermAt(index) },
+		OnEntriesStored:      n.commitNotifier.onLogStored,
+		Fail:                 n.lifecycle.fail,
+		OnDiskHang:           n.lifecycle.onDiskHang,
+		OnStableWrite:        (&electionTimeoutTuner{node: n}).observeStableWrite,
 	}
 }
 
 func (n *Node) proposerConfig() proposer.Config {
 	return proposer.Config{
-		Clock:   n.cfg.Clock,
-		Version: n.cfg.Version, PrepareEntry: n.lifecycle.stallDetector.monitoredPrepare, OnCommit: n.commitNotifier.onCommit, Fail: n.lifecycle.fail, FitItemsInEntry: n.cfg.Machine.ItemsFittingInEntry,
+		Clock:           n.cfg.Clock,
+		Version:         n.cfg.Version,
+		PrepareEntry:    n.lifecycle.stallDetector.monitoredPrepare,
+		OnCommit:        n.commitNotifier.onCommit,
+		Fail:            n.lifecycle.fail,
+		FitItemsInEntry: n.cfg.Machine.ItemsFittingInEntry,
 		ApplyToRaft: func(data []byte) raft.ApplyFuture {
 			return n.raft.Load().ApplyLog(raft.Log{Data: data, Extensions: logstore.CommandChecksum(data)}, 0)
 		},
-		MaxEntryItems: n.cfg.MaxEntryItems, MaxEntryBytes: n.cfg.MaxEntryBytes, MaxEntryTouchedRowBytes: n.cfg.MaxEntryTouchedRowBytes,
-		MaxQueuedItems: n.cfg.MaxQueuedItems, MaxQueuedBytes: n.cfg.MaxQueuedBytes, Registerer: n.cfg.Registerer,
+		MaxEntryItems:           n.cfg.MaxEntryItems,
+		MaxEntryBytes:           n.cfg.MaxEntryBytes,
+		MaxEntryTouchedRowBytes: n.cfg.MaxEntryTouchedRowBytes,
+		MaxQueuedItems:          n.cfg.MaxQueuedItems,
+		MaxQueuedBytes:          n.cfg.MaxQueuedBytes,
+		Registerer:              n.cfg.Registerer,
 	}
 }
 
 func (n *Node) forwarderConfig() proposer.ForwarderConfig {
 	return proposer.ForwarderConfig{
-		Call: n.commitNotifier.callAndReceiveCommit, Version: n.cfg.Version, MaxQueuedItems: n.cfg.MaxQueuedItems, MaxQueuedBytes: n.cfg.MaxQueuedBytes,
+		Call:           n.commitNotifier.callAndReceiveCommit,
+		Version:        n.cfg.Version,
+		MaxQueuedItems: n.cfg.MaxQueuedItems,
+		MaxQueuedBytes: n.cfg.MaxQueuedBytes,
 	}
 }
 
@@ -261,7 +307,12 @@ type Status struct {
 // Status returns the node's current status. Most fields are empty unless [Node.Run] is running.
 // Status never waits for the state machine, so it works even if the state machine is stuck.
 func (n *Node) Status() Status {
-	st := Status{ID: n.cfg.ID, ClusterID: n.cfg.Machine.ClusterID(), State: "starting", SyncedIndex: n.cfg.Machine.SyncedIndex()}
+	st := Status{
+		ID:          n.cfg.ID,
+		ClusterID:   n.cfg.Machine.ClusterID(),
+		State:       "starting",
+		SyncedIndex: n.cfg.Machine.SyncedIndex(),
+	}
 	st.AppliedIndex, _ = n.cfg.Machine.AppliedPosition()
 	st.SnapshotIndex = n.snapshotStore.MarkerIndex()
 	st.StallCause = n.lifecycle.stallCause()

@@ -308,7 +308,12 @@ func replayLog(ctx context.Context, cfg Config, in RecoveryInspection) error {
 	}
 	index, conf := m.Configuration()
 	applied, term := m.AppliedPosition()
-	return m.MarkSnapshot(ctx, fsm.SnapshotMarker{Index: applied, Term: term, ConfigurationIndex: index, Configuration: conf})
+	return m.MarkSnapshot(ctx, fsm.SnapshotMarker{
+		Index:              applied,
+		Term:               term,
+		ConfigurationIndex: index,
+		Configuration:      conf,
+	})
 }
 
 // initRecoveredCluster starts the new cluster, with a new ID and this node as its only member.
@@ -327,7 +332,11 @@ func (n *Node) initRecoveredCluster(ctx context.Context, rec *RecoveryResult, hi
 	if err != nil {
 		return err
 	}
-	conf := raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(n.cfg.ID), Address: address}}})
+	conf := raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{
+		Suffrage: raft.Voter,
+		ID:       raft.ServerID(n.cfg.ID),
+		Address:  address,
+	}}})
 	data, err := n.recoveryEntry(ctx, rec.ClusterID)
 	if err != nil {
 		return err
@@ -363,7 +372,12 @@ func (n *Node) initRecoveredCluster(ctx context.Context, rec *RecoveryResult, hi
 	}
 	rec.DispatchDelay = n.cfg.Machine.Settings().RestoreDelayDuration
 	n.cfg.Machine.StoreConfiguration(base, conf)
-	if err := n.snapshotStore.SetMarker(ctx, fsm.SnapshotMarker{Index: base, Term: term, ConfigurationIndex: base, Configuration: conf}); err != nil {
+	if err := n.snapshotStore.SetMarker(ctx, fsm.SnapshotMarker{
+		Index:              base,
+		Term:               term,
+		ConfigurationIndex: base,
+		Configuration:      conf,
+	}); err != nil {
 		return err
 	}
 	if err := n.cfg.failpoint("marked"); err != nil {
@@ -382,12 +396,19 @@ func (n *Node) recoveryEntry(ctx context.Context, clusterID string) ([]byte, err
 	if err != nil {
 		return nil, fmt.Errorf("find the unfinished rollouts: %w", err)
 	}
-	e := command.Entry{LeaderTime: job.TimeOf(n.cfg.Clock.Now()), WriterVersion: n.cfg.Version, Items: []command.Item{
-		{Command: &command.InitCluster{
-			ClusterID: clusterID, PreviousClusterID: n.cfg.Machine.ClusterID(),
-			AfterRecovery: true, DispatchDelay: delay, Pause: n.cfg.RecoverBefore != 0,
-		}},
-	}}
+	e := command.Entry{
+		LeaderTime:    job.TimeOf(n.cfg.Clock.Now()),
+		WriterVersion: n.cfg.Version,
+		Items: []command.Item{
+			{Command: &command.InitCluster{
+				ClusterID:         clusterID,
+				PreviousClusterID: n.cfg.Machine.ClusterID(),
+				AfterRecovery:     true,
+				DispatchDelay:     delay,
+				Pause:             n.cfg.RecoverBefore != 0,
+			}},
+		},
+	}
 	e.Items = append(e.Items, terminations...)
 	return e.Append(nil)
 }

@@ -99,11 +99,14 @@ func (d *stallDetector) currentStallCause() string {
 func (d *stallDetector) stages() []writeStage {
 	return []writeStage{
 		{stallMessage: "writing to the database is taking too long", sampleProgress: d.cfg.Machine.FlushProgress},
-		{stallMessage: "applying a log entry is taking too long", sampleProgress: func() (uint64, bool) {
-			batches, busy := d.applyActivity.sample()
-			applied, _ := d.cfg.Machine.AppliedPosition() // this index advances even during a single long call to Apply
-			return batches + applied, busy
-		}},
+		{
+			stallMessage: "applying a log entry is taking too long",
+			sampleProgress: func() (uint64, bool) {
+				batches, busy := d.applyActivity.sample()
+				applied, _ := d.cfg.Machine.AppliedPosition() // this index advances even during a single long call to Apply
+				return batches + applied, busy
+			},
+		},
 		{stallMessage: "preparing a log entry is taking too long", sampleProgress: d.prepareActivity.sample},
 		{stallMessage: "processing the results of a log entry is taking too long", sampleProgress: d.resultCallbackActivity.sample},
 		{stallMessage: "the leader services of the previous term have not stopped", sampleProgress: d.termShutdownActivity.sample},

@@ -325,7 +325,12 @@ func (s *startupReconciler) executePlan(ctx context.Context, p startupPlan) erro
 	if conf == nil {
 		return nil
 	}
-	return s.node.snapshotStore.SetMarker(ctx, fsm.SnapshotMarker{Index: applied, Term: term, ConfigurationIndex: index, Configuration: conf})
+	return s.node.snapshotStore.SetMarker(ctx, fsm.SnapshotMarker{
+		Index:              applied,
+		Term:               term,
+		ConfigurationIndex: index,
+		Configuration:      conf,
+	})
 }
 
 // lastCommandIndex searches the log backward from the given index, and returns the index of the
@@ -357,7 +362,11 @@ func (s *startupReconciler) bootstrapCluster(ctx context.Context) error {
 	initialVoters, id := s.cfg.InitialVoters, ""
 	switch {
 	case s.cfg.Transport == nil:
-		initialVoters = []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(s.cfg.ID), Address: s.node.transport.LocalAddr()}}
+		initialVoters = []raft.Server{{
+			Suffrage: raft.Voter,
+			ID:       raft.ServerID(s.cfg.ID),
+			Address:  s.node.transport.LocalAddr(),
+		}}
 	case len(initialVoters) == 0 && s.cfg.Bootstrap != nil:
 		var err error
 		initialVoters, id, err = s.cfg.Bootstrap(ctx)

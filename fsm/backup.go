@@ -31,7 +31,11 @@ func (m *Machine) Backup(ctx context.Context, path string, createdAt time.Time, 
 
 // CompressedBackup is like Backup, but writes a compressed file, encrypted to any Config.BackupRecipients.
 func (m *Machine) CompressedBackup(ctx context.Context, path string, createdAt time.Time, version string) (backupfile.Info, error) {
-	return m.backupFromReader(ctx, path, backupfile.Options{CreatedAt: createdAt, ProgramVersion: version, Compress: true})
+	return m.backupFromReader(ctx, path, backupfile.Options{
+		CreatedAt:      createdAt,
+		ProgramVersion: version,
+		Compress:       true,
+	})
 }
 
 func (m *Machine) backupFromReader(ctx context.Context, path string, opts backupfile.Options) (backupfile.Info, error) {
@@ -48,7 +52,11 @@ func (m *Machine) backupFromReader(ctx context.Context, path string, opts backup
 // reads through the write connection, which still has the files open. Flushes are blocked during
 // the copy. Call it after Run and before Close.
 func (m *Machine) BackupFromWriter(ctx context.Context, path string, createdAt time.Time, version string) error {
-	_, err := m.writeBackup(ctx, path, backupfile.Options{CreatedAt: createdAt, ProgramVersion: version, Compress: true}, func(part string) error {
+	_, err := m.writeBackup(ctx, path, backupfile.Options{
+		CreatedAt:      createdAt,
+		ProgramVersion: version,
+		Compress:       true,
+	}, func(part string) error {
 		m.flusher.mu.Lock()
 		defer m.flusher.mu.Unlock()
 		if err := m.flushLocked(flushOptions{}); err != nil {
@@ -118,11 +126,23 @@ func (m *Machine) backupToSnapshot(ctx context.Context, path string, at Snapshot
 	m.liveStore.ApplyMu.Lock()
 	s := m.state
 	target := backupfile.RestoreTarget{
-		Index: at.Index, Term: at.Term, ConfigurationIndex: at.ConfigurationIndex, Configuration: at.Configuration,
-		ClusterID: s.ClusterID, LastID: s.LastIssuedID, LastLogChunkID: s.LastLogChunkID, LastEntryTime: s.LastEntryTime,
-		Now: now, LongestLease: s.applier.Settings.LongestLease, RestoreDelayDuration: delay, FormerClusterIDs: settings.FormerClusterIDs,
-		AccessState: s.tables.AccessState(), Database: m.liveStore.DB, HadForeignRestore: settings.ForeignRestoreIndex != 0,
-		DefaultRetentionBytes: settings.DefaultRetentionBytes, RolloutLocks: map[model.Key]*record.LockRow{},
+		Index:                 at.Index,
+		Term:                  at.Term,
+		ConfigurationIndex:    at.ConfigurationIndex,
+		Configuration:         at.Configuration,
+		ClusterID:             s.ClusterID,
+		LastID:                s.LastIssuedID,
+		LastLogChunkID:        s.LastLogChunkID,
+		LastEntryTime:         s.LastEntryTime,
+		Now:                   now,
+		LongestLease:          s.applier.Settings.LongestLease,
+		RestoreDelayDuration:  delay,
+		FormerClusterIDs:      settings.FormerClusterIDs,
+		AccessState:           s.tables.AccessState(),
+		Database:              m.liveStore.DB,
+		HadForeignRestore:     settings.ForeignRestoreIndex != 0,
+		DefaultRetentionBytes: settings.DefaultRetentionBytes,
+		RolloutLocks:          map[model.Key]*record.LockRow{},
 	}
 	s.tables.RolloutLocks.Each(func(key model.Key, row *record.LockRow) { target.RolloutLocks[key] = row })
 	m.liveStore.ApplyMu.Unlock()

@@ -164,7 +164,11 @@ func (m *Machine) flushLocked(opts flushOptions) error {
 
 	// The rows and the applied index share one transaction, so a replay after a crash starts at
 	// exactly the first missing entry. ApplyMu is free, and apply continues meanwhile.
-	err := m.liveStore.DB.Write(database.WriteOptions{Sync: opts.fsync, HighLoad: highLoad, MigrateToVersion: f.migrateToVersion}, func(tx *database.Tx) error {
+	err := m.liveStore.DB.Write(database.WriteOptions{
+		Sync:             opts.fsync,
+		HighLoad:         highLoad,
+		MigrateToVersion: f.migrateToVersion,
+	}, func(tx *database.Tx) error {
 		if err := m.liveStore.Tables.Write(tx); err != nil {
 			return err
 		}

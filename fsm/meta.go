@@ -39,8 +39,11 @@ func loadState(ctx context.Context, db *database.DB, cfg *Config) (s *state, mar
 		s.terms = newTermHistory(s.appliedIndex, s.appliedTerm)
 	}
 	limits := tables.Config{
-		MaxCachedJobs: cfg.MaxCachedJobs, MaxJobCacheBytes: cfg.MaxJobCacheBytes, MaxLogCacheBytes: cfg.MaxLogCacheBytes,
-		MaxKeyIndexBytes: cfg.MaxKeyIndexBytes, NoSegments: cfg.noSegments,
+		MaxCachedJobs:    cfg.MaxCachedJobs,
+		MaxJobCacheBytes: cfg.MaxJobCacheBytes,
+		MaxLogCacheBytes: cfg.MaxLogCacheBytes,
+		MaxKeyIndexBytes: cfg.MaxKeyIndexBytes,
+		NoSegments:       cfg.noSegments,
 	}
 	s.tables, err = tables.Load(ctx, db, limits)
 	if err != nil {

@@ -62,7 +62,9 @@ func newMetrics(m *Machine, r prometheus.Registerer) *metrics {
 	}
 	for _, state := range job.BatchStates {
 		x.collectors = append(x.collectors, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "orrery_fsm_batches", Help: "Batches, by state.", ConstLabels: prometheus.Labels{"state": state.String()},
+			Name:        "orrery_fsm_batches",
+			Help:        "Batches, by state.",
+			ConstLabels: prometheus.Labels{"state": state.String()},
 		}, func() float64 { return float64(m.CountBatches()[state]) }))
 	}
 	if r != nil {

@@ -25,7 +25,12 @@ func (m *Machine) QuotasRevision(namespace string) uint64 {
 func (m *Machine) QuotaUsage(namespace string, now job.Time) model.QuotaLimits {
 	t := m.memory()
 	u := t.Usage(namespace)
-	used := model.QuotaLimits{PendingJobs: u.PendingJobs.Load(), UnfinishedRuns: u.UnfinishedRuns.Load(), ResidentBytes: u.ResidentBytes.Load(), Agents: u.Agents.Load()}
+	used := model.QuotaLimits{
+		PendingJobs:    u.PendingJobs.Load(),
+		UnfinishedRuns: u.UnfinishedRuns.Load(),
+		ResidentBytes:  u.ResidentBytes.Load(),
+		Agents:         u.Agents.Load(),
+	}
 	used.StoredBytes = t.StoredBytes.Total(namespace)
 	if q := t.Quota(namespace); q != nil {
 		used.SubmissionsPerMinute = q.RecentSubmissions(now)

@@ -26,7 +26,12 @@ func (m *Machine) NewSandbox() *Sandbox {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
 	const cacheBytes = 1 << 20
-	set := m.liveStore.Tables.CopyConfiguration(tables.Config{MaxCachedJobs: 1024, MaxJobCacheBytes: cacheBytes, MaxLogCacheBytes: cacheBytes, MaxKeyIndexBytes: cacheBytes})
+	set := m.liveStore.Tables.CopyConfiguration(tables.Config{
+		MaxCachedJobs:    1024,
+		MaxJobCacheBytes: cacheBytes,
+		MaxLogCacheBytes: cacheBytes,
+		MaxKeyIndexBytes: cacheBytes,
+	})
 	c := &Machine{cfg: m.cfg, log: m.log, queryReader: m.queryReader, stoppedCh: m.stoppedCh}
 	c.liveStore.Tables = set
 	c.liveStore.MachineErr = m.fatalError

@@ -56,5 +56,10 @@ func (s *state) dirtyJobsAndBytes() (jobs, bytes int) {
 }
 
 func (s *state) newApplier() *apply.Applier {
-	return apply.New(apply.State{Meta: &s.Meta, Versions: &s.SchemaVersions, Tables: s.tables, RequestLog: s.requestLog})
+	return apply.New(apply.State{
+		Meta:       &s.Meta,
+		Versions:   &s.SchemaVersions,
+		Tables:     s.tables,
+		RequestLog: s.requestLog,
+	})
 }

@@ -188,7 +188,14 @@ func New(cfg Config) *API {
 		a.apiTags = append(a.apiTags, r.Tag)
 	}
 	a.registerRoutes(a.routes)
-	a.registerDashboard(&auth.SessionHandler{Auth: a.authenticator, Backend: a.backend, CheckWritable: cfg.CheckWritable, SSO: cfg.SSO, NodeVersion: cfg.Version, BackupTime: cfg.BackupTime})
+	a.registerDashboard(&auth.SessionHandler{
+		Auth:          a.authenticator,
+		Backend:       a.backend,
+		CheckWritable: cfg.CheckWritable,
+		SSO:           cfg.SSO,
+		NodeVersion:   cfg.Version,
+		BackupTime:    cfg.BackupTime,
+	})
 	a.handle("/", a.unmatchedRouteError)
 	return a
 }

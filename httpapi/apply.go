@@ -39,7 +39,13 @@ func (a *API) newSandbox(cfg Config) *applyapi.Target {
 	cfg.ChannelError = nil
 	cfg.WorkflowDefinitions = runs.NewDefinitionCache(cfg.Machine, workflow.ParseOptions{ParseSubmission: DecodeStepTemplate}, applyapi.SandboxCacheBytes)
 	cfg.setDefaults()
-	s := &API{restServer: a.restServer, backend: backend.New(cfg.Machine, cfg.Node, nil, a.log), machine: cfg.Machine, log: a.log, mux: new(router)}
+	s := &API{
+		restServer: a.restServer,
+		backend:    backend.New(cfg.Machine, cfg.Node, nil, a.log),
+		machine:    cfg.Machine,
+		log:        a.log,
+		mux:        new(router),
+	}
 	for _, r := range s.newHandlersAndResources(&cfg) {
 		r.Complete()
 		s.routes = append(s.routes, r.Routes...)
@@ -80,7 +86,12 @@ func (a *API) responseAs(ctx context.Context, caller *rest.Exchange, w http.Resp
 	r.Audit = caller.Audit
 	if g := caller.TokenGrant; g != nil && g.Credential != "" {
 		r.Principal = access.Resolve(a.machine, caller.Principal.Name)
-		r.TokenGrant = &tokenset.Grant{ID: g.ID, Name: g.Name, Credential: access.Credential(g.ID, r.Principal), RevocationCtx: ctx}
+		r.TokenGrant = &tokenset.Grant{
+			ID:            g.ID,
+			Name:          g.Name,
+			Credential:    access.Credential(g.ID, r.Principal),
+			RevocationCtx: ctx,
+		}
 	}
 	return r
 }

@@ -299,7 +299,11 @@ func checkJobFilter(x *rest.Exchange, required access.Permission) error {
 	}
 	for _, queue := range queues {
 		for _, jobType := range types {
-			if err := x.Principal.Check(required, access.Target{Namespace: x.Namespace, Queue: queue, Type: jobType}); err != nil {
+			if err := x.Principal.Check(required, access.Target{
+				Namespace: x.Namespace,
+				Queue:     queue,
+				Type:      jobType,
+			}); err != nil {
 				return err.WithHint("your role is narrowed, so filter the list by the queues and job types that it covers; if it lists both, filter by both")
 			}
 		}

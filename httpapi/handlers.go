@@ -55,16 +55,34 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 	types := &typeapi.Handler{Backend: b, Admitter: cfg.Admitter}
 
 	runs := &runapi.Handler{
-		Backend: b, Definitions: cfg.WorkflowDefinitions, SubmitHandler: submissions,
-		SecretKeys: cfg.SecretKeys, DiskLow: cfg.DiskLow,
+		Backend:       b,
+		Definitions:   cfg.WorkflowDefinitions,
+		SubmitHandler: submissions,
+		SecretKeys:    cfg.SecretKeys,
+		DiskLow:       cfg.DiskLow,
 	}
-	workflows := &workflowapi.Handler{Backend: b, Admitter: cfg.Admitter, Definitions: cfg.WorkflowDefinitions, RunHandler: runs, MatchingAgentIDs: a.MatchingAgentIDs}
+	workflows := &workflowapi.Handler{
+		Backend:          b,
+		Admitter:         cfg.Admitter,
+		Definitions:      cfg.WorkflowDefinitions,
+		RunHandler:       runs,
+		MatchingAgentIDs: a.MatchingAgentIDs,
+	}
 	schedules := &scheduleapi.Handler{
-		Backend: b, Admitter: cfg.Admitter, Definitions: cfg.WorkflowDefinitions, SubmitHandler: submissions, RunHandler: runs,
-		CheckHealth: cfg.CheckHealth,
+		Backend:       b,
+		Admitter:      cfg.Admitter,
+		Definitions:   cfg.WorkflowDefinitions,
+		SubmitHandler: submissions,
+		RunHandler:    runs,
+		CheckHealth:   cfg.CheckHealth,
 	}
 
-	a.agentHandler = &agentapi.Handler{Backend: b, Scheduler: cfg.Scheduler, WebSocketHandler: cfg.Hub, Steps: stepapi.New(b, cfg.Admitter, cfg.WorkflowDefinitions)}
+	a.agentHandler = &agentapi.Handler{
+		Backend:          b,
+		Scheduler:        cfg.Scheduler,
+		WebSocketHandler: cfg.Hub,
+		Steps:            stepapi.New(b, cfg.Admitter, cfg.WorkflowDefinitions),
+	}
 	a.callHandler = &callapi.Handler{
 		Backend:      b,
 		Admitter:     cfg.Admitter,
@@ -73,23 +91,48 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 		Caller:       cfg.Caller,
 		FileTokens:   cfg.Tokens,
 	}
-	rollouts := &rolloutapi.Handler{Backend: b, Definitions: cfg.WorkflowDefinitions, RunHandler: runs, AgentHandler: a.agentHandler}
+	rollouts := &rolloutapi.Handler{
+		Backend:      b,
+		Definitions:  cfg.WorkflowDefinitions,
+		RunHandler:   runs,
+		AgentHandler: a.agentHandler,
+	}
 
 	enrollment := &identityapi.EnrollmentHandler{Backend: b, ClusterCAs: cfg.ClusterCAs}
 	history := &historyapi.Handler{Backend: b}
 	events := &eventapi.Handler{Backend: b}
 	namespaces := &namespaceapi.Handler{Backend: b}
 	secrets := &secretapi.Handler{Backend: b, Keys: cfg.SecretKeys}
-	channels := &channelapi.Handler{Backend: b, Keys: cfg.SecretKeys, Send: cfg.SendNotification, CheckAddress: cfg.CheckChannelAddress}
+	channels := &channelapi.Handler{
+		Backend:      b,
+		Keys:         cfg.SecretKeys,
+		Send:         cfg.SendNotification,
+		CheckAddress: cfg.CheckChannelAddress,
+	}
 	settings := &settingsapi.Handler{Backend: b}
 	cluster := &clusterapi.Handler{
-		Machine: m, Node: cfg.Node, Cluster: cfg.Cluster, Version: cfg.Version, Log: cfg.Log, Propose: b.Propose, TryCatchUp: b.TryCatchUp,
-		BootstrapStatus: cfg.BootstrapStatus, TempDir: cfg.TempDir, DiskReserveBytes: cfg.DiskReserveBytes,
+		Machine:          m,
+		Node:             cfg.Node,
+		Cluster:          cfg.Cluster,
+		Version:          cfg.Version,
+		Log:              cfg.Log,
+		Propose:          b.Propose,
+		TryCatchUp:       b.TryCatchUp,
+		BootstrapStatus:  cfg.BootstrapStatus,
+		TempDir:          cfg.TempDir,
+		DiskReserveBytes: cfg.DiskReserveBytes,
 	}
 	a.nodeHandler = &nodeapi.Handler{
-		Server: a.restServer, Machine: m, Node: cfg.Node, Version: cfg.Version, MetricsGatherer: cfg.MetricsGatherer,
-		OpenAPIDocument: a.openAPIDocument, BootstrapStatus: cfg.BootstrapStatus, Draining: cfg.Draining, CheckWritable: cfg.CheckWritable,
-		ServeDocs: a.registerDocs(),
+		Server:          a.restServer,
+		Machine:         m,
+		Node:            cfg.Node,
+		Version:         cfg.Version,
+		MetricsGatherer: cfg.MetricsGatherer,
+		OpenAPIDocument: a.openAPIDocument,
+		BootstrapStatus: cfg.BootstrapStatus,
+		Draining:        cfg.Draining,
+		CheckWritable:   cfg.CheckWritable,
+		ServeDocs:       a.registerDocs(),
 	}
 
 	identities := &identityapi.Handler{Backend: b}

@@ -76,8 +76,13 @@ func (s *Scheduler) AgentLoads() (map[model.Key]api.AgentLoad, bool) {
 
 func (t *leaderTerm) agentStatusReport(a *agent) api.AgentLoad {
 	l := api.AgentLoad{
-		Connected: a.connected(), Session: a.sessionID, Node: a.nodeID, Since: job.TimeOf(a.connectedAt),
-		Assigned: len(a.attempts) - a.finishingAttempts, LastHeartbeat: job.TimeOf(a.lease.renewedAtWall), Gauges: maps.Clone(a.gauges),
+		Connected:     a.connected(),
+		Session:       a.sessionID,
+		Node:          a.nodeID,
+		Since:         job.TimeOf(a.connectedAt),
+		Assigned:      len(a.attempts) - a.finishingAttempts,
+		LastHeartbeat: job.TimeOf(a.lease.renewedAtWall),
+		Gauges:        maps.Clone(a.gauges),
 	}
 	l.Handlers = a.listHandlerStatuses()
 	l.Credit = t.credits.availableCredit(a)

@@ -20,7 +20,12 @@ func newAgentRegistry() *agentRegistry {
 // add registers a new agent without a session.
 func (reg *agentRegistry) add(key model.Key) *agent {
 	namespace, id := key.Split()
-	a := &agent{key: key, namespace: namespace, id: id, registration: model.Agent{Namespace: namespace, ID: id, Slots: 1}}
+	a := &agent{
+		key:          key,
+		namespace:    namespace,
+		id:           id,
+		registration: model.Agent{Namespace: namespace, ID: id, Slots: 1},
+	}
 	a.classHeapEntry.agent = a
 	reg.byKey[key] = a
 	return a

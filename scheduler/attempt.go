@@ -228,15 +228,33 @@ func (t *leaderTerm) sendDispatch(att *attempt, row *model.Job, now time.Duratio
 	att.ackDeadline = now + t.settings.DispatchAckTimeout().Duration()
 	t.attempts.armDeadlineTimer(att)
 	d := &wire.Dispatch{
-		Job: row.ID, Fence: row.Fence, Type: row.Type, Queue: row.Queue,
-		Attempt: row.LatestAttemptNumber(), MaxAttempts: row.FinalAttempt(row.LatestAttemptNumber(), row.Failures), Priority: row.Priority,
-		Payload: row.Payload, PayloadBytes: row.PayloadBytes, CreatedUnixMillis: int64(row.CreatedAt),
-		TimeoutMillis: int64(row.Timeout), LeaseMillis: int64(row.AttemptLease()), Metadata: row.Metadata.Map(), Tags: row.Tags,
-		CorrelationID: row.CorrelationID, Traceparent: t.scheduler.cfg.Tracer.AttemptTraceparent(row), Schedule: row.Schedule, PlannedTickMillis: int64(row.Tick),
-		Batch: row.Batch, CallbackOfBatch: row.CallbackOf, FailureOf: failedJobMessage(row.FailureOf),
-		SnoozeCount: row.Snoozed, Checkpoint: row.CheckpointData(),
-		DispatchSeq: att.dispatchSeq, StartWithinMillis: startWithinMillis, Secrets: secrets,
-		HasKey: row.Unique != nil || row.IdempotencyKey != "",
+		Job:               row.ID,
+		Fence:             row.Fence,
+		Type:              row.Type,
+		Queue:             row.Queue,
+		Attempt:           row.LatestAttemptNumber(),
+		MaxAttempts:       row.FinalAttempt(row.LatestAttemptNumber(), row.Failures),
+		Priority:          row.Priority,
+		Payload:           row.Payload,
+		PayloadBytes:      row.PayloadBytes,
+		CreatedUnixMillis: int64(row.CreatedAt),
+		TimeoutMillis:     int64(row.Timeout),
+		LeaseMillis:       int64(row.AttemptLease()),
+		Metadata:          row.Metadata.Map(),
+		Tags:              row.Tags,
+		CorrelationID:     row.CorrelationID,
+		Traceparent:       t.scheduler.cfg.Tracer.AttemptTraceparent(row),
+		Schedule:          row.Schedule,
+		PlannedTickMillis: int64(row.Tick),
+		Batch:             row.Batch,
+		CallbackOfBatch:   row.CallbackOf,
+		FailureOf:         failedJobMessage(row.FailureOf),
+		SnoozeCount:       row.Snoozed,
+		Checkpoint:        row.CheckpointData(),
+		DispatchSeq:       att.dispatchSeq,
+		StartWithinMillis: startWithinMillis,
+		Secrets:           secrets,
+		HasKey:            row.Unique != nil || row.IdempotencyKey != "",
 	}
 	addSteps(d, row, t.scheduler.machine.Now)
 	fx.sendToAgent(a, wire.Message{Dispatch: d})
@@ -359,7 +377,12 @@ func (t *leaderTerm) handleAttemptDeadline(att *attempt, now time.Duration, fx *
 // sendDropOrder notifies the agent that it no longer owns the attempt.
 func (t *leaderTerm) sendDropOrder(att *attempt, reason string, fx *deferredEffects) {
 	if att.phase.mayHaveReachedAgent() {
-		fx.sendToAgent(att.agent, wire.Message{Cancel: &wire.Cancel{Job: att.jobID, Fence: att.fence, Reason: reason, Revoked: true}})
+		fx.sendToAgent(att.agent, wire.Message{Cancel: &wire.Cancel{
+			Job:     att.jobID,
+			Fence:   att.fence,
+			Reason:  reason,
+			Revoked: true,
+		}})
 	}
 }
 

@@ -33,25 +33,45 @@ type attemptTable struct {
 
 func newAttemptTable(timers *timerq.Queue, m *dispatchMatcher) *attemptTable {
 	return &attemptTable{
-		byJobID: make(map[job.ID]*attempt), heldJobs: make(map[job.ID]*heldJob),
-		timers: timers, readyGroups: m.readyGroups, limiters: m.limiters, credits: m.credits, shares: m.shares,
+		byJobID:     make(map[job.ID]*attempt),
+		heldJobs:    make(map[job.ID]*heldJob),
+		timers:      timers,
+		readyGroups: m.readyGroups,
+		limiters:    m.limiters,
+		credits:     m.credits,
+		shares:      m.shares,
 	}
 }
 
 // add creates and returns the in-memory attempt for a job that is active on agent a.
 func (tb *attemptTable) add(a *agent, row *model.Job) *attempt {
 	att := &attempt{
-		jobID: row.ID, fence: row.Fence, jobType: row.Type, queue: row.QueueKey(), agent: a, indexInAgentAttempts: len(a.attempts),
-		refundableDispatchAt: row.DispatchedAt(), earlierRunTime: row.RunTimeBefore(len(row.Attempts) - 1).Duration(),
+		jobID:                row.ID,
+		fence:                row.Fence,
+		jobType:              row.Type,
+		queue:                row.QueueKey(),
+		agent:                a,
+		indexInAgentAttempts: len(a.attempts),
+		refundableDispatchAt: row.DispatchedAt(),
+		earlierRunTime:       row.RunTimeBefore(len(row.Attempts) - 1).Duration(),
 		attemptRetryState: attemptRetryState{
-			maxAttempts: row.MaxAttempts, failureCount: row.Failures, lostAttemptCount: row.Lost, snoozeCount: row.Snoozed, retryPolicy: row.Retry,
-			attemptTimeout: row.Timeout.Duration(), remoteTimeout: row.RemoteTimeout.Duration(), hasOwnTitle: row.Title() != row.Type,
+			maxAttempts:      row.MaxAttempts,
+			failureCount:     row.Failures,
+			lostAttemptCount: row.Lost,
+			snoozeCount:      row.Snoozed,
+			retryPolicy:      row.Retry,
+			attemptTimeout:   row.Timeout.Duration(),
+			remoteTimeout:    row.RemoteTimeout.Duration(),
+			hasOwnTitle:      row.Title() != row.Type,
 		},
 		attemptLease: attemptLease{
-			jobLeaseDuration: row.AttemptLease().Duration(), dispatchedAt: row.DispatchedAt(),
-			hasExplicitLease: row.Lease != 0, hasGrown: len(row.Attempts) > 0 && row.Attempts[len(row.Attempts)-1].Lease > 0,
+			jobLeaseDuration: row.AttemptLease().Duration(),
+			dispatchedAt:     row.DispatchedAt(),
+			hasExplicitLease: row.Lease != 0,
+			hasGrown:         len(row.Attempts) > 0 && row.Attempts[len(row.Attempts)-1].Lease > 0,
 		},
-		phase: phaseSent, attemptStopState: attemptStopState{cancelRequested: row.CancelRequested, cancelReason: row.CancelReason},
+		phase:            phaseSent,
+		attemptStopState: attemptStopState{cancelRequested: row.CancelRequested, cancelReason: row.CancelReason},
 	}
 	if n := len(row.Attempts); n > 1 {
 		att.previousFence = row.Attempts[n-2].Fence
@@ -259,7 +279,11 @@ func (tb *attemptTable) semaphoreHolders(c *semaphoreClaim) (list []limitContend
 			continue
 		}
 		if i := slices.IndexFunc(att.constraints.semaphoreClaims, func(o semaphoreClaim) bool { return o.semaphore == c.semaphore }); i >= 0 {
-			list = append(list, limitContender{jobID: att.jobID, units: att.constraints.semaphoreClaims[i].unitsPerJob, attempt: att})
+			list = append(list, limitContender{
+				jobID:   att.jobID,
+				units:   att.constraints.semaphoreClaims[i].unitsPerJob,
+				attempt: att,
+			})
 		}
 	}
 	return list

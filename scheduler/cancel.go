@@ -15,7 +15,11 @@ func (t *leaderTerm) handleCancelEvent(e *model.Event, now time.Duration, fx *de
 	case e.Fence == 0: // only a request to stop names the attempt
 		t.dueJobProcessor.expiryAlarm.wakeNoLaterThan(e.Time)
 		if att != nil && att.phase.mayHaveReachedAgent() {
-			fx.sendToAgent(att.agent, wire.Message{StepAck: &wire.StepAck{Job: e.Job, Fence: att.fence, CancelRequested: true}})
+			fx.sendToAgent(att.agent, wire.Message{StepAck: &wire.StepAck{
+				Job:             e.Job,
+				Fence:           att.fence,
+				CancelRequested: true,
+			}})
 		}
 	case att == nil:
 	case e.Row != nil:
@@ -51,7 +55,10 @@ func (t *leaderTerm) sendCancel(att *attempt, now time.Duration, fx *deferredEff
 	att.cancelGraceDeadline = now + grace.Duration() + t.settings.LeaseMargin().Duration()
 	t.attempts.armDeadlineTimer(att)
 	fx.sendToAgent(att.agent, wire.Message{Cancel: &wire.Cancel{
-		Job: att.jobID, Fence: att.fence, Reason: att.cancelReason, GraceMillis: int64(grace),
+		Job:         att.jobID,
+		Fence:       att.fence,
+		Reason:      att.cancelReason,
+		GraceMillis: int64(grace),
 	}})
 }
 

@@ -171,7 +171,13 @@ func (t *leaderTerm) loadCircuit(key model.Key) {
 	row, c := t.scheduler.machine.Type(key), t.gates.circuits.byType[key]
 	switch enabled := row != nil && row.CircuitBreaker; {
 	case enabled && c == nil:
-		c = &circuit{key: key, open: row.CircuitOpenedAt != 0, reason: row.CircuitError, failedAt: t.clock.now(), riskedAt: t.clock.now()}
+		c = &circuit{
+			key:      key,
+			open:     row.CircuitOpenedAt != 0,
+			reason:   row.CircuitError,
+			failedAt: t.clock.now(),
+			riskedAt: t.clock.now(),
+		}
 		c.timer.Owner = c
 		t.gates.circuits.byType[key] = c
 		if c.open {
@@ -190,7 +196,10 @@ func (t *leaderTerm) handleCircuitTimer(c *circuit, now time.Duration, fx *defer
 	isStored := row == nil || c.open == (row.CircuitOpenedAt != 0)
 	if !isStored {
 		namespace, name := c.key.Split()
-		item := command.Item{Namespace: namespace, Command: &command.SetCircuit{Name: name, Open: c.open, Reason: c.reason}}
+		item := command.Item{
+			Namespace: namespace,
+			Command:   &command.SetCircuit{Name: name, Open: c.open, Reason: c.reason},
+		}
 		// Check again afterward, because the circuit may change while the command is in flight.
 		fx.proposals = append(fx.proposals, pendingProposal{item, func(command.Result, error, *deferredEffects) {
 			if t.gates.circuits.byType[c.key] == c {

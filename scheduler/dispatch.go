@@ -30,7 +30,12 @@ func (t *leaderTerm) dispatchLoop(ctx context.Context) {
 		items = items[:0]
 		commands := make([]command.Dispatch, len(decisions))
 		for i, d := range decisions {
-			commands[i] = command.Dispatch{Job: d.job.ID, Assign: d.assignment(), ExpectedQueue: d.group.key.queueNameUnlessDefault(), ExpectedPin: d.group.agentRequirement.pinnedVersion}
+			commands[i] = command.Dispatch{
+				Job:           d.job.ID,
+				Assign:        d.assignment(),
+				ExpectedQueue: d.group.key.queueNameUnlessDefault(),
+				ExpectedPin:   d.group.agentRequirement.pinnedVersion,
+			}
 			items = append(items, command.Item{Command: &commands[i]})
 		}
 		t.mu.Unlock()
@@ -78,7 +83,10 @@ func (k groupKey) queueNameUnlessDefault() string {
 // assignment directs the job to the current session of the chosen agent.
 func (d *dispatchDecision) assignment() command.Assignment {
 	return command.Assignment{
-		Agent: d.agent.id, Session: d.agent.sessionID, Node: d.agent.nodeID, RateCharges: d.rateCharges,
+		Agent:         d.agent.id,
+		Session:       d.agent.sessionID,
+		Node:          d.agent.nodeID,
+		RateCharges:   d.rateCharges,
 		PinVersion:    job.LookupType(d.agent.pinVersions, d.group.key.jobType),
 		RemoteTimeout: job.LookupType(d.agent.remoteTimeouts, d.group.key.jobType),
 	}

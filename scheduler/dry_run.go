@@ -52,7 +52,11 @@ func (ex *waitExplainer) dryRun(row *model.Job, matches selectorMatchResult) (r 
 func (ex *waitExplainer) explainNewGroup(k groupKey) []WaitReason {
 	// Gates check groups, not jobs, so create a temporary empty group to stand in for the job. An
 	// empty group sorts after all pending jobs, which is where a new job would be.
-	g := &readyGroup{key: k, jobWindow: window.Window{HoldsAllJobs: true}, constraints: ex.limiters.retainConstraints(k)}
+	g := &readyGroup{
+		key:         k,
+		jobWindow:   window.Window{HoldsAllJobs: true},
+		constraints: ex.limiters.retainConstraints(k),
+	}
 	if g.constraints != nil {
 		defer ex.limiters.unrefConstraints(g.constraints)
 	}

@@ -104,7 +104,10 @@ func (fx *deferredEffects) sendToSession(to wire.Envelope, m wire.Message) {
 	}
 	fx.envelopeIndexBySession[to.Session] = len(fx.envelopes)
 	fx.envelopes = append(fx.envelopes, wire.Envelope{
-		Session: to.Session, Node: to.Node, Agent: to.Agent, Messages: wire.AppendPooled(nil, &m),
+		Session:  to.Session,
+		Node:     to.Node,
+		Agent:    to.Agent,
+		Messages: wire.AppendPooled(nil, &m),
 	})
 }
 
@@ -112,7 +115,12 @@ func (fx *deferredEffects) sendToSession(to wire.Envelope, m wire.Message) {
 // reason.
 func (fx *deferredEffects) closeSession(to wire.Envelope, cause *wire.Error) {
 	delete(fx.envelopeIndexBySession, to.Session)
-	fx.envelopes = append(fx.envelopes, wire.Envelope{Session: to.Session, Node: to.Node, Agent: to.Agent, CloseSessionError: cause})
+	fx.envelopes = append(fx.envelopes, wire.Envelope{
+		Session:           to.Session,
+		Node:              to.Node,
+		Agent:             to.Agent,
+		CloseSessionError: cause,
+	})
 }
 
 // queueProposal queues c to be proposed. If the done callback is not nil, it is called with the

@@ -62,7 +62,12 @@ func (op *outcomePolicy) decide(att *attempt, e ending) *command.FinishAttempt {
 		fin = &command.FinishAttempt{Outcome: e.outcome, NextState: job.Scheduled} // due immediately
 	case job.OutcomeNotReady:
 		// The delay gives the agent time to report the outage, so that it does not receive the job again.
-		fin = &command.FinishAttempt{Outcome: e.outcome, Error: e.failure, NextState: job.Scheduled, RunAt: op.store.Now().Add(job.MinSnooze)}
+		fin = &command.FinishAttempt{
+			Outcome:   e.outcome,
+			Error:     e.failure,
+			NextState: job.Scheduled,
+			RunAt:     op.store.Now().Add(job.MinSnooze),
+		}
 	case job.OutcomeRevoked:
 		fin = &command.FinishAttempt{Outcome: e.outcome, Error: e.failure, NextState: job.Pending}
 	}

@@ -91,15 +91,26 @@ func (t *leaderTerm) explainActiveJob(id job.ID) []WaitReason {
 	switch att := t.attempts.byJobID[id]; {
 	case att == nil:
 	case att.diskFullRejections.resultRejected:
-		return []WaitReason{{Kind: api.ReasonDiskFull, Text: "the handler has finished, but the cluster has no disk space for the result, so the agent is keeping it; " +
-			"add space, or delete artifacts, finished jobs and runs"}}
+		return []WaitReason{{
+			Kind: api.ReasonDiskFull,
+			Text: "the handler has finished, but the cluster has no disk space for the result, so the agent is keeping it; " +
+				"add space, or delete artifacts, finished jobs and runs",
+		}}
 	case !att.agent.connected():
 		lease := max(att.agent.lease.expiresAt-att.agent.lease.renewedAt, att.jobLeaseDuration)
 		left := max(att.agent.lease.renewedAt+lease-t.clock.now(), 0).Round(time.Second)
-		return []WaitReason{{Kind: api.ReasonLeaseWait, Agent: att.agent.id, Text: fmt.Sprintf("agent %s is disconnected, but may still be running the job; "+
-			"the attempt ends when its lease of %s expires in %s, or when the agent restarts with the same ID", att.agent.id, job.DurationOf(lease.Round(time.Second)), job.DurationOf(left))}}
+		return []WaitReason{{
+			Kind:  api.ReasonLeaseWait,
+			Agent: att.agent.id,
+			Text: fmt.Sprintf("agent %s is disconnected, but may still be running the job; "+
+				"the attempt ends when its lease of %s expires in %s, or when the agent restarts with the same ID", att.agent.id, job.DurationOf(lease.Round(time.Second)), job.DurationOf(left)),
+		}}
 	case att.overdueReason != "":
-		return []WaitReason{{Kind: api.ReasonHandlerStuck, Agent: att.agent.id, Text: att.overdueReason + "; the attempt ends when the handler returns or the agent exits"}}
+		return []WaitReason{{
+			Kind:  api.ReasonHandlerStuck,
+			Agent: att.agent.id,
+			Text:  att.overdueReason + "; the attempt ends when the handler returns or the agent exits",
+		}}
 	}
 	return nil
 }
@@ -140,7 +151,12 @@ func (ex *waitExplainer) explainPendingJob(row *model.Job, matches selectorMatch
 // explainGates returns a reason for each gate that blocks a group, and for the first limit that does.
 func (ex *waitExplainer) explainGates(g *readyGroup) (reasons []WaitReason) {
 	addPause := func(kind api.ReasonKind, subject, key string, p *job.Pause) {
-		reasons = append(reasons, WaitReason{Kind: kind, Key: key, Text: subject + " has been paused" + describePause(p), Until: p.Until})
+		reasons = append(reasons, WaitReason{
+			Kind:  kind,
+			Key:   key,
+			Text:  subject + " has been paused" + describePause(p),
+			Until: p.Until,
+		})
 	}
 	if ex.gates.clusterPaused {
 		reasons = append(reasons, clusterPausedReason)
@@ -149,10 +165,20 @@ func (ex *waitExplainer) explainGates(g *readyGroup) (reasons []WaitReason) {
 		reasons = append(reasons, WaitReason{Kind: api.ReasonDiskFull, Text: "no jobs are dispatched while the cluster's disks are almost full; add space, cancel and delete runs, or delete jobs"})
 	}
 	if q, err := ex.store.Queue(g.key.queue); err == nil && q.Paused {
-		addPause(api.ReasonQueuePaused, "queue "+q.Name, "", &job.Pause{At: q.PausedAt, By: q.PausedBy, Until: q.PausedUntil, Reason: q.Reason})
+		addPause(api.ReasonQueuePaused, "queue "+q.Name, "", &job.Pause{
+			At:     q.PausedAt,
+			By:     q.PausedBy,
+			Until:  q.PausedUntil,
+			Reason: q.Reason,
+		})
 	}
 	if t := ex.store.Type(g.key.typeKey()); t != nil && t.Paused {
-		addPause(api.ReasonTypePaused, "type "+t.Name, "", &job.Pause{At: t.PausedAt, By: t.PausedBy, Until: t.PausedUntil, Reason: t.PauseReason})
+		addPause(api.ReasonTypePaused, "type "+t.Name, "", &job.Pause{
+			At:     t.PausedAt,
+			By:     t.PausedBy,
+			Until:  t.PausedUntil,
+			Reason: t.PauseReason,
+		})
 	}
 	if t := ex.store.Type(g.key.typeKey()); t != nil && t.CircuitOpenedAt != 0 {
 		reasons = append(reasons, WaitReason{Kind: api.ReasonCircuitOpen, Text: "the circuit of type " + t.Name + " has been open since " + t.CircuitOpenedAt.String() + ", because most of its jobs failed: " + strings.Join(strings.Fields(t.CircuitError), " ")})
@@ -161,13 +187,25 @@ func (ex *waitExplainer) explainGates(g *readyGroup) (reasons []WaitReason) {
 		addPause(api.ReasonKeyPaused, "limit "+l.Key, l.Key, l.Paused)
 	}
 	if until := ex.gates.restoreDelayEnd; until != 0 {
-		reasons = append(reasons, WaitReason{Kind: api.ReasonRestoreDelay, Until: until, Text: "dispatch is delayed until " + until.String() + ", because agents may still be running attempts from before the restore or recovery"})
+		reasons = append(reasons, WaitReason{
+			Kind:  api.ReasonRestoreDelay,
+			Until: until,
+			Text:  "dispatch is delayed until " + until.String() + ", because agents may still be running attempts from before the restore or recovery",
+		})
 	}
 	if until := ex.gates.remoteHoldEnd(g.key); until != 0 {
-		reasons = append(reasons, WaitReason{Kind: api.ReasonRestoreDelay, Until: until, Text: "type " + g.key.jobType + " is on hold until " + until.String() + ", because its endpoint may still be running attempts from before the restore or recovery"})
+		reasons = append(reasons, WaitReason{
+			Kind:  api.ReasonRestoreDelay,
+			Until: until,
+			Text:  "type " + g.key.jobType + " is on hold until " + until.String() + ", because its endpoint may still be running attempts from before the restore or recovery",
+		})
 	}
 	if until := ex.gates.limitHoldEnd(g); until != 0 {
-		reasons = append(reasons, WaitReason{Kind: api.ReasonRestoreDelay, Until: until, Text: "jobs with a concurrency limit are on hold until " + until.String() + ", because an endpoint may still be running attempts from before the restore or recovery"})
+		reasons = append(reasons, WaitReason{
+			Kind:  api.ReasonRestoreDelay,
+			Until: until,
+			Text:  "jobs with a concurrency limit are on hold until " + until.String() + ", because an endpoint may still be running attempts from before the restore or recovery",
+		})
 	}
 	if b := ex.limiters.blockerFor(g); b != nil {
 		switch l := b.limiter.(type) {
@@ -253,8 +291,11 @@ func (rg *readyGroups) explainFairness(g *readyGroup, q *fairQueue) []WaitReason
 	if first == own || rg.blockerFor(next) != nil {
 		return nil
 	}
-	return []WaitReason{{Kind: api.ReasonFairnessWait, Text: fmt.Sprintf("queue %s is serving other tenants first: %s has %s in progress, and %s has %d",
-		nameWithoutNamespace(g.key.queue), describeTenant(own), textutil.FormatCount(own.inflight, "job"), describeTenant(first), first.inflight)}}
+	return []WaitReason{{
+		Kind: api.ReasonFairnessWait,
+		Text: fmt.Sprintf("queue %s is serving other tenants first: %s has %s in progress, and %s has %d",
+			nameWithoutNamespace(g.key.queue), describeTenant(own), textutil.FormatCount(own.inflight, "job"), describeTenant(first), first.inflight),
+	}}
 }
 
 func describeTenant(t *tenant) string {
@@ -347,7 +388,11 @@ func (ex *waitExplainer) findAgentOrReasons(row *model.Job, matches selectorMatc
 		return nil, ex.placement.preferredAgent(row, ready)
 	}
 	if holder != "" && len(agentReasons) == 0 {
-		agentReasons = append(agentReasons, WaitReason{Kind: api.ReasonAgentBusy, Agent: holder, Text: fmt.Sprintf("agent %s is temporarily unavailable; the job must wait for this agent, which owns %s", holder, describeStickyKey(row.Placement))})
+		agentReasons = append(agentReasons, WaitReason{
+			Kind:  api.ReasonAgentBusy,
+			Agent: holder,
+			Text:  fmt.Sprintf("agent %s is temporarily unavailable; the job must wait for this agent, which owns %s", holder, describeStickyKey(row.Placement)),
+		})
 	}
 	return agentReasons, nil
 }
@@ -364,7 +409,12 @@ func (ex *waitExplainer) explainAgentUnavailable(a *agent, row *model.Job) (r Wa
 	case a.registration.PendingStop != nil && row.RestoresAgent != a.id:
 		return WaitReason{Kind: api.ReasonAgentDraining, Text: fmt.Sprintf("agent %s is not accepting new jobs because a %s was requested", a.id, a.registration.PendingStop.Action)}, false
 	case a.registration.CordonBlocks(row.PinnedVersion != "") && row.RestoresAgent != a.id:
-		return WaitReason{Kind: api.ReasonAgentCordoned, Agent: a.id, Text: "agent " + a.id + " has been cordoned" + describePause(a.registration.Cordoned), Until: a.registration.Cordoned.Until}, false
+		return WaitReason{
+			Kind:  api.ReasonAgentCordoned,
+			Agent: a.id,
+			Text:  "agent " + a.id + " has been cordoned" + describePause(a.registration.Cordoned),
+			Until: a.registration.Cordoned.Until,
+		}, false
 	case a.registration.Status == job.AgentDraining:
 		return WaitReason{Kind: api.ReasonAgentDraining, Text: fmt.Sprintf("agent %s is draining and does not accept new jobs", a.id)}, false
 	case a.unreadyHandler(row.Type) != nil:

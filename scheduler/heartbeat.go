@@ -30,8 +30,11 @@ func (t *leaderTerm) handleHeartbeat(env wire.Envelope, hb *wire.Heartbeat, now 
 	}
 	t.sequencer.skipPastSeenSeq(a, hb.HighestDispatchSeq)
 	if a.observeSeenAndCheckStalled(hb.HighestDispatchSeq, now) {
-		fx.closeSession(env, &wire.Error{Code: "stalled", Message: "the agent has not confirmed any new message for a full lease period; " +
-			"last_dispatch_seq in its heartbeats must be the highest dispatch_seq that it has received"})
+		fx.closeSession(env, &wire.Error{
+			Code: "stalled",
+			Message: "the agent has not confirmed any new message for a full lease period; " +
+				"last_dispatch_seq in its heartbeats must be the highest dispatch_seq that it has received",
+		})
 		t.reserveAgentID(a)
 		t.recordSessionEnd(a, job.AgentDisconnected, fx)
 		return
@@ -71,7 +74,13 @@ func (t *leaderTerm) handleHeartbeat(env wire.Envelope, hb *wire.Heartbeat, now 
 		if a.hasOpenSession(session) {
 			a.lease.acceptOfferIfSeen(seen)
 			t.leases.renew(a, now)
-			fx.sendToAgent(a, wire.Message{HeartbeatAck: &wire.HeartbeatAck{HeartbeatSeq: seq, RevokedAttempts: drop, AwaitedTypes: awaited, Leases: a.grownLeases(), DispatchSeq: t.sequencer.nextAwaitingSeen(a, now)}})
+			fx.sendToAgent(a, wire.Message{HeartbeatAck: &wire.HeartbeatAck{
+				HeartbeatSeq:    seq,
+				RevokedAttempts: drop,
+				AwaitedTypes:    awaited,
+				Leases:          a.grownLeases(),
+				DispatchSeq:     t.sequencer.nextAwaitingSeen(a, now),
+			}})
 			if a.session == sessionWelcomed && seen >= a.seenSeqs.latestWelcomeSeq { // an agent ignores acknowledgments of heartbeats from before a welcome
 				t.recordAckedHeartbeat(a, arrivedAt, now, fx)
 			}

@@ -78,7 +78,11 @@ func (li *limiters) collectKeyUsage(namespace, prefix string, prefetched map[*te
 		}
 		if u := find(model.KeyOf(namespace, key.fairnessKey)); u != nil {
 			u.RunningUnits = max(0, u.RunningUnits-prefetched[t])
-			u.TenantUsageByQueue = append(u.TenantUsageByQueue, api.TenantUsage{Queue: nameWithoutNamespace(key.queue), Weight: t.weight, RunningJobs: t.inflight - prefetched[t]})
+			u.TenantUsageByQueue = append(u.TenantUsageByQueue, api.TenantUsage{
+				Queue:       nameWithoutNamespace(key.queue),
+				Weight:      t.weight,
+				RunningJobs: t.inflight - prefetched[t],
+			})
 		}
 	}
 }

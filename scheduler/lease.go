@@ -171,8 +171,13 @@ func (t *leaderTerm) sendWelcomeWithLease(a *agent, drop []wire.AssignedAttempt,
 	a.seenSeqs.welcomeOmitted = false
 	a.lease.offerDuration(s.Lease.Duration(), t.sequencer.nextAwaitingSeen(a, t.clock.now()))
 	fx.sendToAgent(a, wire.Message{Welcome: &wire.Welcome{
-		ClusterID: t.scheduler.machine.ClusterID(), RestoreIndex: s.RestoreIndex,
-		LeaseMillis: int64(s.Lease), LeaseMarginMillis: int64(s.LeaseMargin()), HeartbeatIntervalMillis: int64(s.HeartbeatInterval()), RevokedAttempts: drop, DispatchSeq: a.lease.offerWelcomeSeq,
+		ClusterID:               t.scheduler.machine.ClusterID(),
+		RestoreIndex:            s.RestoreIndex,
+		LeaseMillis:             int64(s.Lease),
+		LeaseMarginMillis:       int64(s.LeaseMargin()),
+		HeartbeatIntervalMillis: int64(s.HeartbeatInterval()),
+		RevokedAttempts:         drop,
+		DispatchSeq:             a.lease.offerWelcomeSeq,
 	}})
 	return a.lease.offerWelcomeSeq
 }

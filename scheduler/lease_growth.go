@@ -46,7 +46,11 @@ func (t *leaderTerm) extendLeases(a *agent, fx *deferredEffects) {
 			continue
 		}
 		att.isExtending = true
-		fx.queueProposal(&command.ExtendLease{Job: att.jobID, Fence: att.fence, Lease: lease}, func(r command.Result, err error, _ *deferredEffects) {
+		fx.queueProposal(&command.ExtendLease{
+			Job:   att.jobID,
+			Fence: att.fence,
+			Lease: lease,
+		}, func(r command.Result, err error, _ *deferredEffects) {
 			att.isExtending = false
 			if err == nil && r.Err == nil {
 				att.jobLeaseDuration = lease.Duration()
@@ -61,7 +65,11 @@ func (t *leaderTerm) extendLeases(a *agent, fx *deferredEffects) {
 func (a *agent) grownLeases() (leases []wire.AttemptLease) {
 	for _, att := range a.attempts {
 		if att.hasGrown && !att.phase.finishingOrFinished() {
-			leases = append(leases, wire.AttemptLease{Job: att.jobID, Fence: att.fence, LeaseMillis: att.jobLeaseDuration.Milliseconds()})
+			leases = append(leases, wire.AttemptLease{
+				Job:         att.jobID,
+				Fence:       att.fence,
+				LeaseMillis: att.jobLeaseDuration.Milliseconds(),
+			})
 		}
 	}
 	return leases

@@ -66,10 +66,19 @@ type rateStore interface {
 
 func newLimiters(cfg *matcherConfig, dispatchKick chan struct{}) *limiters {
 	return &limiters{
-		semaphores: make(map[model.Key]*semaphore), rateLimiters: make(map[model.Key]*rateLimiter), idleRates: make(map[model.Key]record.RateLimiterRow),
-		tenants: make(map[tenantKey]*tenant), fairQueues: make(map[model.Key]bool),
-		unclaimedDispatches: make(map[model.Key]int), queueSemaphores: make(map[model.Key]*semaphore),
-		store: cfg.store, clock: cfg.clock, feedCursor: cfg.feedCursor, timers: cfg.timers, dispatchWakeup: dispatchKick, whenFullWakeup: newWakeChannel(),
+		semaphores:          make(map[model.Key]*semaphore),
+		rateLimiters:        make(map[model.Key]*rateLimiter),
+		idleRates:           make(map[model.Key]record.RateLimiterRow),
+		tenants:             make(map[tenantKey]*tenant),
+		fairQueues:          make(map[model.Key]bool),
+		unclaimedDispatches: make(map[model.Key]int),
+		queueSemaphores:     make(map[model.Key]*semaphore),
+		store:               cfg.store,
+		clock:               cfg.clock,
+		feedCursor:          cfg.feedCursor,
+		timers:              cfg.timers,
+		dispatchWakeup:      dispatchKick,
+		whenFullWakeup:      newWakeChannel(),
 	}
 }
 
@@ -195,7 +204,12 @@ func (li *limiters) retainConstraints(k groupKey) *dispatchConstraints {
 		return nil // unreachable, because ConstraintKeyOf creates only valid keys
 	}
 	namespace, _ := k.queue.Split()
-	s := &dispatchConstraints{key: k, refCount: 1, displacementScope: c.DisplacementScope, tenant: li.retainTenant(tenantKey{queue: k.queue, fairnessKey: c.FairnessKey})}
+	s := &dispatchConstraints{
+		key:               k,
+		refCount:          1,
+		displacementScope: c.DisplacementScope,
+		tenant:            li.retainTenant(tenantKey{queue: k.queue, fairnessKey: c.FairnessKey}),
+	}
 	if p, _ := model.ParsePlacement(c.Placement); p.Strategy == model.Sticky || p.Strategy == model.Spread {
 		li.placement.retainStickyOrSpread(s, k, p)
 	}
@@ -348,7 +362,11 @@ func (li *limiters) reserveForDispatch(g *readyGroup, to *agent) (res limitReser
 			if cost > 0 {
 				next := max(c.state.NextStartMicros, now) + cost
 				c.state = record.RateLimiterRow{NextStartMicros: next, LastStartMicros: now, LastUnits: c.unitsPerJob}
-				charges = append(charges, command.RateLimitUpdate{Key: c.rateLimiter.key, DelayMicros: next - now, Units: c.unitsPerJob})
+				charges = append(charges, command.RateLimitUpdate{
+					Key:         c.rateLimiter.key,
+					DelayMicros: next - now,
+					Units:       c.unitsPerJob,
+				})
 			}
 		}
 	}

@@ -48,7 +48,12 @@ func (buf *reportProposer) proposeNewLogLines(att *attempt, m *wire.Log, now tim
 	lines, size, gap := logLinesAfter(buf.markLinesLostInRestore(att, m.Lines), att.acceptedLogSeq)
 	if gap && now >= att.nextLogResendAt {
 		att.nextLogResendAt = now + logResendInterval
-		fx.sendToAgent(att.agent, wire.Message{LogAck: &wire.LogAck{Job: att.jobID, Fence: att.fence, AckedThroughSeq: att.acceptedLogSeq, Resend: true}})
+		fx.sendToAgent(att.agent, wire.Message{LogAck: &wire.LogAck{
+			Job:             att.jobID,
+			Fence:           att.fence,
+			AckedThroughSeq: att.acceptedLogSeq,
+			Resend:          true,
+		}})
 	}
 	if len(lines) == 0 {
 		return
@@ -60,7 +65,11 @@ func (buf *reportProposer) proposeNewLogLines(att *attempt, m *wire.Log, now tim
 	last := lines[len(lines)-1].Seq
 	att.acceptedLogSeq = last
 	att.logResendCount = 0
-	buf.proposeAppendLog(&command.AppendLog{Job: att.jobID, Fence: att.fence, Lines: lines}, size, fx, func(recorded int64, known bool, fx *deferredEffects) {
+	buf.proposeAppendLog(&command.AppendLog{
+		Job:   att.jobID,
+		Fence: att.fence,
+		Lines: lines,
+	}, size, fx, func(recorded int64, known bool, fx *deferredEffects) {
 		switch {
 		case !known, recorded < last:
 			att.acceptedLogSeq = min(att.acceptedLogSeq, max(recorded, att.committedLogSeq)) // the agent resends the lines that were not committed
@@ -69,7 +78,11 @@ func (buf *reportProposer) proposeNewLogLines(att *attempt, m *wire.Log, now tim
 			if !att.phase.finishingOrFinished() {
 				// Acknowledge the lines. A finishing attempt skips this step, because the
 				// acknowledgment of its result also covers its lines.
-				fx.sendToAgent(att.agent, wire.Message{LogAck: &wire.LogAck{Job: att.jobID, Fence: att.fence, AckedThroughSeq: recorded}})
+				fx.sendToAgent(att.agent, wire.Message{LogAck: &wire.LogAck{
+					Job:             att.jobID,
+					Fence:           att.fence,
+					AckedThroughSeq: recorded,
+				}})
 			}
 		}
 	})
@@ -130,7 +143,11 @@ func (t *leaderTerm) handleLateLog(a *agent, m *wire.Log, fx *deferredEffects) {
 // is false, recordLateLog acknowledges the lines to the agent and discards them.
 func (buf *reportProposer) recordLateLog(a *agent, m *wire.Log, recent bool, fx *deferredEffects) {
 	ackLines := func(fx *deferredEffects) {
-		fx.sendToAgent(a, wire.Message{LogAck: &wire.LogAck{Job: m.Job, Fence: m.Fence, AckedThroughSeq: m.Lines[len(m.Lines)-1].Seq}})
+		fx.sendToAgent(a, wire.Message{LogAck: &wire.LogAck{
+			Job:             m.Job,
+			Fence:           m.Fence,
+			AckedThroughSeq: m.Lines[len(m.Lines)-1].Seq,
+		}})
 	}
 	if !recent {
 		ackLines(fx)
@@ -196,7 +213,12 @@ func (buf *reportProposer) requestMissingLogLines(att *attempt, from wire.Envelo
 		buf.log.Warn("log lines are missing; storing the result without them", obs.JobID(att.jobID), obs.Fence(att.fence), obs.Count(int(res.LastLogSeq-att.acceptedLogSeq)))
 		return false
 	}
-	fx.sendToSession(from, wire.Message{LogAck: &wire.LogAck{Job: att.jobID, Fence: att.fence, AckedThroughSeq: att.acceptedLogSeq, Resend: true}})
+	fx.sendToSession(from, wire.Message{LogAck: &wire.LogAck{
+		Job:             att.jobID,
+		Fence:           att.fence,
+		AckedThroughSeq: att.acceptedLogSeq,
+		Resend:          true,
+	}})
 	return true
 }
 
@@ -224,7 +246,13 @@ func logLinesAfter(all []wire.LogLine, last int64) (lines []job.LogLine, size in
 
 func logLineFromWire(l *wire.LogLine) job.LogLine {
 	return job.LogLine{
-		Seq: l.Seq, Time: job.Time(l.UnixMillis), Level: l.Level, Text: l.Text, Continued: l.Continued, DroppedLines: l.DroppedLinesBefore, DroppedBytes: l.DroppedBytesBefore,
+		Seq:          l.Seq,
+		Time:         job.Time(l.UnixMillis),
+		Level:        l.Level,
+		Text:         l.Text,
+		Continued:    l.Continued,
+		DroppedLines: l.DroppedLinesBefore,
+		DroppedBytes: l.DroppedBytesBefore,
 	}
 }
 

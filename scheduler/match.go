@@ -53,17 +53,42 @@ func newMatcher(cfg matcherConfig) *dispatchMatcher {
 	mt.limiters = newLimiters(&cfg, mt.dispatchWakeup)
 	mt.readyGroups = newReadyGroups(&cfg, mt.limiters, mt.dispatchWakeup)
 	mt.gates = &dispatchGates{
-		pausedQueues: make(map[model.Key]bool), pausedTypes: make(map[model.Key]bool),
-		remoteHoldEnds: make(map[model.Key]job.Time), limitHoldEnds: make(map[string]job.Time), readyGroups: mt.readyGroups,
+		pausedQueues:   make(map[model.Key]bool),
+		pausedTypes:    make(map[model.Key]bool),
+		remoteHoldEnds: make(map[model.Key]job.Time),
+		limitHoldEnds:  make(map[string]job.Time),
+		readyGroups:    mt.readyGroups,
 	}
-	mt.gates.circuits = circuitBreakers{byType: make(map[model.Key]*circuit), clock: cfg.clock, timers: cfg.timers, feedCursor: cfg.feedCursor}
+	mt.gates.circuits = circuitBreakers{
+		byType:     make(map[model.Key]*circuit),
+		clock:      cfg.clock,
+		timers:     cfg.timers,
+		feedCursor: cfg.feedCursor,
+	}
 	mt.readyGroups.gates = mt.gates
 	mt.credits = &creditTracker{
-		avgJobDurations: make(avgDurationsByJobType), maxInflightBytes: cfg.maxInflightBytes,
-		clock: cfg.clock, timers: cfg.timers, readyGroups: mt.readyGroups, log: cfg.log, backoffTripCounters: cfg.backoffTripCounters, dispatchWakeup: mt.dispatchWakeup,
+		avgJobDurations:     make(avgDurationsByJobType),
+		maxInflightBytes:    cfg.maxInflightBytes,
+		clock:               cfg.clock,
+		timers:              cfg.timers,
+		readyGroups:         mt.readyGroups,
+		log:                 cfg.log,
+		backoffTripCounters: cfg.backoffTripCounters,
+		dispatchWakeup:      mt.dispatchWakeup,
 	}
-	mt.rejectBackoffs = &rejectBackoffs{byJob: make(map[job.ID]*rejectBackoff), clock: cfg.clock, timers: cfg.timers, readyGroups: mt.readyGroups}
-	mt.shares = &queueShares{readyGroups: mt.readyGroups, limiters: mt.limiters, credits: mt.credits, agents: cfg.agents, clock: cfg.clock}
+	mt.rejectBackoffs = &rejectBackoffs{
+		byJob:       make(map[job.ID]*rejectBackoff),
+		clock:       cfg.clock,
+		timers:      cfg.timers,
+		readyGroups: mt.readyGroups,
+	}
+	mt.shares = &queueShares{
+		readyGroups: mt.readyGroups,
+		limiters:    mt.limiters,
+		credits:     mt.credits,
+		agents:      cfg.agents,
+		clock:       cfg.clock,
+	}
 	mt.placement = newPlacement(&cfg, mt.readyGroups, mt.credits)
 	// Set these fields last, because the components depend on each other. Groups use placement to
 	// look up their pools, and placement links pools to groups.

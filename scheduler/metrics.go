@@ -49,7 +49,8 @@ func newMetrics(s *Scheduler, reg prometheus.Registerer) *metrics {
 		dispatches:         counter("dispatches_total", "Number of attempts dispatched to agents."),
 		rejectedDispatches: counter("rejected_dispatches_total", "Number of dispatches that the state machine rejected because the job was no longer pending."),
 		dispatchLatency: f.NewHistogram(prometheus.HistogramOpts{
-			Name: "orrery_scheduler_dispatch_latency_seconds", Help: "Time from when a job becomes ready until it is dispatched.",
+			Name:    "orrery_scheduler_dispatch_latency_seconds",
+			Help:    "Time from when a job becomes ready until it is dispatched.",
 			Buckets: metric.DurationBuckets(time.Millisecond, 24*time.Hour),
 		}),
 		retries:          counter("retries_total", "Number of attempts that failed or timed out and whose job will be retried."),
@@ -58,8 +59,11 @@ func newMetrics(s *Scheduler, reg prometheus.Registerer) *metrics {
 		droppedLogLines:  counter("dropped_log_lines_total", "Number of log lines dropped because too many were waiting to be committed. Agents resend them."),
 		windowRefills:    counter("window_refills_total", "Number of database reads that loaded pending jobs into memory."),
 	}
-	held := f.NewCounterVec(prometheus.CounterOpts{Name: "orrery_scheduler_agent_backoffs_total", Help: "Number of times that dispatch to an agent was paused because it repeatedly failed to accept jobs, " +
-		"by the kind of the last failure."}, []string{"reason"})
+	held := f.NewCounterVec(prometheus.CounterOpts{
+		Name: "orrery_scheduler_agent_backoffs_total",
+		Help: "Number of times that dispatch to an agent was paused because it repeatedly failed to accept jobs, " +
+			"by the kind of the last failure.",
+	}, []string{"reason"})
 	m.backoffTrips = map[deliveryFailure]prometheus.Counter{}
 	for _, failure := range []deliveryFailure{failureUnacked, failureRejected, failureLost} {
 		m.backoffTrips[failure] = held.WithLabelValues(string(failure))

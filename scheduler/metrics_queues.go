@@ -42,7 +42,8 @@ type queueMetrics struct {
 func newQueueMetrics(s *Scheduler) *queueMetrics {
 	return &queueMetrics{
 		scheduler: s,
-		byQueue:   newJobCountSeries("queue"), byType: newJobCountSeries("type"),
+		byQueue:   newJobCountSeries("queue"),
+		byType:    newJobCountSeries("type"),
 		backlogDesc: prometheus.NewDesc("orrery_queue_backlog", "Number of pending, dispatched and running jobs, without the pending jobs of a paused queue. "+
 			"The largest backlogs have their own series, up to --metrics-label-limit. The others are summed as _other.", []string{"queue"}, nil),
 		oldestAgeDesc: prometheus.NewDesc("orrery_scheduler_queue_oldest_waiting_seconds", "Wait time of the oldest pending job in each queue that has its own series, or 0 if no job is pending. "+

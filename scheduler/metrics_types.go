@@ -41,14 +41,17 @@ type jobTypeSeries struct {
 func newTypeMetrics(f promauto.Factory, limit int) *typeMetrics {
 	return &typeMetrics{
 		attempts: f.NewCounterVec(prometheus.CounterOpts{
-			Name: "orrery_scheduler_type_attempts_total", Help: "Number of finished attempts, by job type and outcome.",
+			Name: "orrery_scheduler_type_attempts_total",
+			Help: "Number of finished attempts, by job type and outcome.",
 		}, []string{"type", "outcome"}),
 		failures: f.NewCounterVec(prometheus.CounterOpts{
-			Name: "orrery_scheduler_type_failures_total", Help: "Number of attempts that failed or timed out, by job type and error kind. " +
+			Name: "orrery_scheduler_type_failures_total",
+			Help: "Number of attempts that failed or timed out, by job type and error kind. " +
 				"The first ten kinds of each type have their own series. The others are summed as _other.",
 		}, []string{"type", "kind"}),
 		durations: f.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "orrery_scheduler_attempt_duration_seconds", Help: "Run time of the attempts that completed, failed or timed out, by job type. It is summed across suspensions and snoozes.",
+			Name:    "orrery_scheduler_attempt_duration_seconds",
+			Help:    "Run time of the attempts that completed, failed or timed out, by job type. It is summed across suspensions and snoozes.",
 			Buckets: metric.DurationBuckets(time.Millisecond, 24*time.Hour),
 		}, []string{"type"}),
 		maxLabeledTypes: limit,
@@ -63,7 +66,11 @@ func (m *typeMetrics) seriesFor(name string) *jobTypeSeries {
 	}
 	s := m.seriesByType[name]
 	if s == nil {
-		s = &jobTypeSeries{jobType: name, attemptDuration: m.durations.WithLabelValues(name), errorKinds: make(map[string]bool)}
+		s = &jobTypeSeries{
+			jobType:         name,
+			attemptDuration: m.durations.WithLabelValues(name),
+			errorKinds:      make(map[string]bool),
+		}
 		m.seriesByType[name] = s
 	}
 	return s

@@ -64,6 +64,9 @@ func (rg *readyGroups) removeRepinnedJob(queue model.Key, row *model.Job) {
 
 // VersionGoneReason returns the reason why a pinned job waits if no connected agent has its version.
 func VersionGoneReason(row *model.Job) WaitReason {
-	return WaitReason{Kind: api.ReasonVersionGone, Text: fmt.Sprintf("the job is pinned to version %s of %s, and no connected agent that serves queue %s has that version",
-		row.PinnedVersion, row.Type, row.Queue)}
+	return WaitReason{
+		Kind: api.ReasonVersionGone,
+		Text: fmt.Sprintf("the job is pinned to version %s of %s, and no connected agent that serves queue %s has that version",
+			row.PinnedVersion, row.Type, row.Queue),
+	}
 }

@@ -47,10 +47,16 @@ type placement struct {
 
 func newPlacement(cfg *matcherConfig, ready *readyGroups, credits *creditTracker) *placement {
 	return &placement{
-		pools: make(map[agentRequirement]*agentClass), gaugeDependentPools: make(map[*agentClass]struct{}),
-		poolsByIndexKey: make(map[selector.IndexKey]map[*agentClass]struct{}), agentsByIndexKey: make(map[selector.IndexKey]map[*agent]struct{}),
-		selectionWakeup: newWakeChannel(), stickyKeys: make(map[model.Key]*stickyKeyState),
-		store: cfg.store, agents: cfg.agents, readyGroups: ready, credits: credits,
+		pools:               make(map[agentRequirement]*agentClass),
+		gaugeDependentPools: make(map[*agentClass]struct{}),
+		poolsByIndexKey:     make(map[selector.IndexKey]map[*agentClass]struct{}),
+		agentsByIndexKey:    make(map[selector.IndexKey]map[*agent]struct{}),
+		selectionWakeup:     newWakeChannel(),
+		stickyKeys:          make(map[model.Key]*stickyKeyState),
+		store:               cfg.store,
+		agents:              cfg.agents,
+		readyGroups:         ready,
+		credits:             credits,
 	}
 }
 

@@ -101,8 +101,9 @@ func (e *preparedDispatches) tryAssign(item int, namespace string, sub *command.
 	}
 
 	j := windowJobOf(query.ReadyJob{
-		ReadyCursor: query.ReadyCursor{Priority: sub.Spec.Priority}, NeedsFreeSlot: sub.Spec.NeedsFreeSlot() || sub.ExpiresIn != 0,
-		MemoryBytes: len(sub.Spec.Payload) + len(sub.Spec.PayloadBytes),
+		ReadyCursor:   query.ReadyCursor{Priority: sub.Spec.Priority},
+		NeedsFreeSlot: sub.Spec.NeedsFreeSlot() || sub.ExpiresIn != 0,
+		MemoryBytes:   len(sub.Spec.Payload) + len(sub.Spec.PayloadBytes),
 	})
 	if d, ok := t.matcher.matchNewJob(g, j); ok {
 		to := new(d.assignment())

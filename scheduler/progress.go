@@ -48,7 +48,11 @@ func (t *leaderTerm) handleProgress(a *agent, m *wire.Progress, now time.Duratio
 		return
 	}
 	att.pendingProgress = &job.Progress{
-		Percent: m.Percent, Step: m.CurrentStep, Steps: m.TotalSteps, Message: textutil.ValidUTF8Prefix(m.Message, maxFailureMessageBytes), At: t.scheduler.machine.Now(),
+		Percent: m.Percent,
+		Step:    m.CurrentStep,
+		Steps:   m.TotalSteps,
+		Message: textutil.ValidUTF8Prefix(m.Message, maxFailureMessageBytes),
+		At:      t.scheduler.machine.Now(),
 	}
 	if att.progressRecordedAt == 0 || att.progressRecordedAt+minProgressCommitInterval <= now {
 		t.proposePendingProgress(att, now, fx)

@@ -28,7 +28,12 @@ func (t *leaderTerm) setHandlerStatuses(a *agent, report []wire.HandlerStatus) (
 			if declared[typ] == "" {
 				continue
 			}
-			status := &api.HandlerStatus{Type: typ, NotReady: s.NotReady, Cause: s.Cause, FailingFor: job.Duration(s.FailingMillis)}
+			status := &api.HandlerStatus{
+				Type:       typ,
+				NotReady:   s.NotReady,
+				Cause:      s.Cause,
+				FailingFor: job.Duration(s.FailingMillis),
+			}
 			status.Since = t.scheduler.machine.Now().Add(-status.FailingFor)
 			if old := previous[typ]; old != nil && old.NotReady == s.NotReady {
 				status.Since = old.Since

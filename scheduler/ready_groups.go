@@ -43,9 +43,16 @@ type readyGroups struct {
 
 func newReadyGroups(cfg *matcherConfig, lim *limiters, dispatchKick chan struct{}) *readyGroups {
 	return &readyGroups{
-		groups: make(map[groupKey]*readyGroup), byRequirement: make(map[agentRequirement][]*readyGroup), classesByKey: make(map[string]*agentClass),
-		groupsByPin: make(map[string]int), windowUsage: new(window.SharedUsage), memoryBudget: newGroupBudget(cfg.maxGroupBytes),
-		limiters: lim, feedCursor: cfg.feedCursor, dispatchWakeup: dispatchKick, refillWakeup: newWakeChannel(),
+		groups:         make(map[groupKey]*readyGroup),
+		byRequirement:  make(map[agentRequirement][]*readyGroup),
+		classesByKey:   make(map[string]*agentClass),
+		groupsByPin:    make(map[string]int),
+		windowUsage:    new(window.SharedUsage),
+		memoryBudget:   newGroupBudget(cfg.maxGroupBytes),
+		limiters:       lim,
+		feedCursor:     cfg.feedCursor,
+		dispatchWakeup: dispatchKick,
+		refillWakeup:   newWakeChannel(),
 	}
 }
 
@@ -269,7 +276,11 @@ func (rg *readyGroups) getOrAddClass(a *model.Agent, withheld []string) *agentCl
 		return c
 	}
 
-	c := &agentClass{classKey: sig, servedQueues: make(map[model.Key]struct{}), servedHandlers: make(map[handlerKey]struct{})}
+	c := &agentClass{
+		classKey:       sig,
+		servedQueues:   make(map[model.Key]struct{}),
+		servedHandlers: make(map[handlerKey]struct{}),
+	}
 	for _, q := range a.Queues {
 		c.servedQueues[model.KeyOf(a.Namespace, q)] = struct{}{}
 	}
@@ -353,7 +364,11 @@ func (rg *readyGroups) forEachGroupOfClass(c *agentClass, f func(*readyGroup)) {
 
 	for q := range c.servedQueues {
 		for k := range c.servedHandlers {
-			for _, g := range slices.Clone(rg.byRequirement[agentRequirement{queue: q, jobType: k.jobType, pinnedVersion: k.pinnedVersion}]) {
+			for _, g := range slices.Clone(rg.byRequirement[agentRequirement{
+				queue:         q,
+				jobType:       k.jobType,
+				pinnedVersion: k.pinnedVersion,
+			}]) {
 				f(g)
 			}
 		}

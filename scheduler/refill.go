@@ -133,7 +133,11 @@ func (gl *groupLoader) fillWindow(ctx context.Context, g *readyGroup, flushed er
 // limit.
 func (gl *groupLoader) readPendingJobs(ctx context.Context, k groupKey, after window.Job, limit int) ([]query.ReadyJob, error) {
 	group := query.ReadyGroup{Queue: k.queue, Type: k.jobType, ConstraintKey: k.constraintKey}
-	return gl.store.ReadyJobs(ctx, group, query.ReadyCursor{Priority: int(after.Priority), ReadyAt: after.ReadyAt, ID: after.ID}, limit)
+	return gl.store.ReadyJobs(ctx, group, query.ReadyCursor{
+		Priority: int(after.Priority),
+		ReadyAt:  after.ReadyAt,
+		ID:       after.ID,
+	}, limit)
 }
 
 // refillPageSize is the maximum number of jobs in one refill. It is small so that dispatching can
@@ -143,7 +147,12 @@ const refillPageSize = 4 << 10
 // windowJobOf converts a stored job to its entry in a window.
 func windowJobOf(r query.ReadyJob) window.Job {
 	return window.Job{
-		ID: r.ID, ReadyAt: r.ReadyAt, StartDeadline: r.StartDeadline, NeedsFreeSlot: r.NeedsFreeSlot, AtMostOnce: r.AtMostOnce,
-		Priority: int8(r.Priority), SizeKiB: uint32(r.MemoryBytes >> 10), // 0 to 9; megabytes
+		ID:            r.ID,
+		ReadyAt:       r.ReadyAt,
+		StartDeadline: r.StartDeadline,
+		NeedsFreeSlot: r.NeedsFreeSlot,
+		AtMostOnce:    r.AtMostOnce,
+		Priority:      int8(r.Priority),
+		SizeKiB:       uint32(r.MemoryBytes >> 10), // 0 to 9; megabytes
 	}
 }

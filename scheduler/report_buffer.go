@@ -52,7 +52,12 @@ func (buf *reportProposer) handleCheckpoint(a *agent, m *wire.Checkpoint, fx *de
 	}
 	att.savingCheckpoint = true
 	buf.usedBytes += size
-	fx.queueProposal(&command.SaveCheckpoint{Job: m.Job, Fence: m.Fence, Seq: m.Seq, Data: m.Data}, func(r command.Result, err error, fx *deferredEffects) {
+	fx.queueProposal(&command.SaveCheckpoint{
+		Job:   m.Job,
+		Fence: m.Fence,
+		Seq:   m.Seq,
+		Data:  m.Data,
+	}, func(r command.Result, err error, fx *deferredEffects) {
 		att.savingCheckpoint = false
 		buf.usedBytes -= size
 		if err != nil {

@@ -70,7 +70,12 @@ func (t *leaderTerm) handleResult(env wire.Envelope, res *wire.Result, now time.
 		if !accepted {
 			t.scheduler.metrics.rejectedResults.Inc()
 		}
-		fx.sendToSession(from, wire.Message{ResultAck: &wire.ResultAck{Job: res.Job, Fence: res.Fence, Accepted: accepted, Reason: reason}})
+		fx.sendToSession(from, wire.Message{ResultAck: &wire.ResultAck{
+			Job:      res.Job,
+			Fence:    res.Fence,
+			Accepted: accepted,
+			Reason:   reason,
+		}})
 	})
 }
 
@@ -124,7 +129,10 @@ func (t *leaderTerm) ackResultFromStoredJob(duplicate duplicateResult, fx *defer
 		}
 
 		ack := wire.Message{ResultAck: &wire.ResultAck{
-			Job: duplicate.jobID, Fence: duplicate.fence, Accepted: accepted, Reason: reason,
+			Job:      duplicate.jobID,
+			Fence:    duplicate.fence,
+			Accepted: accepted,
+			Reason:   reason,
 		}}
 		t.withLockThenRunEffects(ctx, func(fx *deferredEffects) {
 			if accepted {

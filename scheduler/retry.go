@@ -163,7 +163,12 @@ func (op *outcomePolicy) finishAfterLoss(att *attempt, failure *job.Failure) *co
 		failure.Message += notRepeatedText(att.jobType)
 	}
 
-	fin := &command.FinishAttempt{Outcome: job.OutcomeLost, Error: failure, NextState: job.Pending, AwaitedSlot: awaitedSlot}
+	fin := &command.FinishAttempt{
+		Outcome:     job.OutcomeLost,
+		Error:       failure,
+		NextState:   job.Pending,
+		AwaitedSlot: awaitedSlot,
+	}
 	if runsAtMostOnce || lostTooOften {
 		fin.NextState = job.Failed
 	}
@@ -197,7 +202,12 @@ func (op *outcomePolicy) finishAsSnoozed(att *attempt, outcomeOverLimit job.Outc
 		limitFailure.Message = textutil.ValidUTF8Prefix(fmt.Sprintf("the job was already snoozed %d times and max_snoozes is %d: %s", att.snoozeCount, op.maxSnoozes, failure.Message), maxFailureMessageBytes)
 		return op.retryOrFail(att, outcomeOverLimit, &limitFailure, wait)
 	}
-	return &command.FinishAttempt{Outcome: job.OutcomeSnoozed, Error: failure, NextState: job.Scheduled, RunAt: op.store.Now().Add(wait)}
+	return &command.FinishAttempt{
+		Outcome:   job.OutcomeSnoozed,
+		Error:     failure,
+		NextState: job.Scheduled,
+		RunAt:     op.store.Now().Add(wait),
+	}
 }
 
 // jittered varies d by up to 25%, so that jobs that failed together are not retried together. If

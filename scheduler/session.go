@@ -172,8 +172,11 @@ func (t *leaderTerm) checkAgentCluster(env wire.Envelope) *wire.Error {
 	if row := machine.Settings(); row != nil && slices.Contains(row.FormerClusterIDs, id) {
 		return nil
 	}
-	return &wire.Error{Code: wire.CodeOtherCluster, Message: fmt.Sprintf("the agent was last connected to cluster %s, but this is cluster %s; "+
-		"the agent must discard its attempts and results, and then reconnect", id, machine.ClusterID())}
+	return &wire.Error{
+		Code: wire.CodeOtherCluster,
+		Message: fmt.Sprintf("the agent was last connected to cluster %s, but this is cluster %s; "+
+			"the agent must discard its attempts and results, and then reconnect", id, machine.ClusterID()),
+	}
 }
 
 // proposeAgentRegistration proposes the agent's registration and passes the outcome to the done
@@ -190,7 +193,11 @@ func (t *leaderTerm) proposeAgentRegistration(a *agent, fx *deferredEffects, don
 			// The registration was rejected, so the stored row still describes an earlier session.
 			// Mark that session as disconnected here, because no other code will do so.
 			if row, err := t.scheduler.machine.Agent(a.key); err == nil && !row.Status.Offline() {
-				fx.queueProposal(&command.EndAgentSession{AgentKey: string(a.key), Session: row.Session, Status: job.AgentDisconnected}, nil)
+				fx.queueProposal(&command.EndAgentSession{
+					AgentKey: string(a.key),
+					Session:  row.Session,
+					Status:   job.AgentDisconnected,
+				}, nil)
 			}
 		}
 		if a.hasOpenSession(session) {
@@ -231,7 +238,11 @@ func registrationError(err error) *wire.Error {
 	if !ok || e.Kind == job.Unknown || e.Kind == job.Unavailable {
 		return &wire.Error{Code: "unavailable", Message: "the registration could not be stored; reconnect"}
 	}
-	return &wire.Error{Code: e.Code, Message: e.Message, Fatal: e.Kind != job.TooLarge && e.Kind != job.Overloaded && e.Kind != job.NotFound}
+	return &wire.Error{
+		Code:    e.Code,
+		Message: e.Message,
+		Fatal:   e.Kind != job.TooLarge && e.Kind != job.Overloaded && e.Kind != job.NotFound,
+	}
 }
 
 // replaceSession closes an agent's current session because the same process has opened a new one,
@@ -264,10 +275,24 @@ func agentRowFromHello(env wire.Envelope) model.Agent {
 	}
 	namespace, id := model.Key(env.Agent).Split()
 	return model.Agent{
-		Namespace: namespace, ID: id, Name: cmp.Or(h.Name, id), Group: h.Group, Labels: job.LabelsOf(h.Labels),
-		Capabilities: h.Capabilities, Queues: queues, Slots: max(1, h.Slots), Version: h.AgentVersion,
-		TrustedCAs: h.TrustedCAs, Identity: env.Identity, Status: status, Session: env.Session, Process: h.Process, Node: env.Node,
-		GeneratedID: h.GeneratedID, System: h.System, Address: env.Address,
+		Namespace:    namespace,
+		ID:           id,
+		Name:         cmp.Or(h.Name, id),
+		Group:        h.Group,
+		Labels:       job.LabelsOf(h.Labels),
+		Capabilities: h.Capabilities,
+		Queues:       queues,
+		Slots:        max(1, h.Slots),
+		Version:      h.AgentVersion,
+		TrustedCAs:   h.TrustedCAs,
+		Identity:     env.Identity,
+		Status:       status,
+		Session:      env.Session,
+		Process:      h.Process,
+		Node:         env.Node,
+		GeneratedID:  h.GeneratedID,
+		System:       h.System,
+		Address:      env.Address,
 	}
 }
 

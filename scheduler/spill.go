@@ -93,8 +93,11 @@ type spilledQueueReload struct {
 
 func newGroupBudget(limit int) groupMemoryBudget {
 	return groupMemoryBudget{
-		maxBytes: limit, bytesByQueue: make(map[model.Key]int), spilledQueues: make(map[model.Key]*spilledQueueReload),
-		possiblyEmptyGroups: make(map[*readyGroup]struct{}), spillWakeup: make(chan struct{}, 1),
+		maxBytes:            limit,
+		bytesByQueue:        make(map[model.Key]int),
+		spilledQueues:       make(map[model.Key]*spilledQueueReload),
+		possiblyEmptyGroups: make(map[*readyGroup]struct{}),
+		spillWakeup:         make(chan struct{}, 1),
 	}
 }
 

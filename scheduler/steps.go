@@ -30,8 +30,15 @@ func (buf *reportProposer) handleStep(a *agent, m *wire.Step, policy *outcomePol
 		return
 	}
 	c := &command.SaveStep{
-		Job: m.Job, Fence: m.Fence, Name: m.Name, Result: m.Result, RunTime: job.Duration(m.RunMillis),
-		After: m.After, Digest: m.Digest, Attempt: m.Attempt, OutputBytes: m.OutputBytes,
+		Job:         m.Job,
+		Fence:       m.Fence,
+		Name:        m.Name,
+		Result:      m.Result,
+		RunTime:     job.Duration(m.RunMillis),
+		After:       m.After,
+		Digest:      m.Digest,
+		Attempt:     m.Attempt,
+		OutputBytes: m.OutputBytes,
 	}
 	discardsOutput := false
 	if m.Error != nil {
@@ -167,7 +174,12 @@ func addSteps(d *wire.Dispatch, row *model.Job, clock func() job.Time) {
 	d.PendingWaits = model.AwaitedSteps(s)
 	for _, w := range slices.Concat(s.Waits, s.AbandonedWaits) {
 		if r := w.Retry; r != nil {
-			d.StepRetries = append(d.StepRetries, wire.StepRetry{Name: w.Step, Attempts: r.Attempts, Epoch: r.Epoch, RemainingMillis: max(0, int64(w.Until.Sub(now)))})
+			d.StepRetries = append(d.StepRetries, wire.StepRetry{
+				Name:            w.Step,
+				Attempts:        r.Attempts,
+				Epoch:           r.Epoch,
+				RemainingMillis: max(0, int64(w.Until.Sub(now))),
+			})
 		}
 	}
 	if s.Cleanup != nil {

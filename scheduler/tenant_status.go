@@ -29,7 +29,12 @@ func (s *Scheduler) Tenants(queue model.Key, limit int) (turns []api.TenantStatu
 	by, prefetched := make(map[*tenant]*api.TenantStatus), t.attempts.prefetchedByTenant()
 	for key, x := range t.limiters.tenants {
 		if key.queue == queue && key.limit == nil {
-			by[x] = &api.TenantStatus{Tenant: x.fairnessKey, Weight: x.weight, Running: x.inflight - prefetched[x], Waiting: prefetched[x]}
+			by[x] = &api.TenantStatus{
+				Tenant:  x.fairnessKey,
+				Weight:  x.weight,
+				Running: x.inflight - prefetched[x],
+				Waiting: prefetched[x],
+			}
 		}
 	}
 	for _, g := range t.readyGroups.groups {

@@ -81,19 +81,38 @@ type feedCursor struct{ logIndex uint64 }
 func newTerm(s *Scheduler, number uint64) *leaderTerm {
 	cfg, store := &s.cfg, s.machine
 	t := &leaderTerm{
-		scheduler: s, raftTerm: number, log: cfg.Log.With(obs.Term(number)), clock: termClock{time.Now()},
-		agentInbox: newMailbox[wire.Envelope](), proposalQueue: newMailbox[pendingProposal](),
-		feedCursor: new(feedCursor), timers: timerq.New(), settingsChanged: newWakeChannel(),
-		agents: newAgentRegistry(), sequencer: messageSequencer{lastSeq: number << seqCounterBits}, leaderConfirmQueue: newConfirmQueue(),
+		scheduler:          s,
+		raftTerm:           number,
+		log:                cfg.Log.With(obs.Term(number)),
+		clock:              termClock{time.Now()},
+		agentInbox:         newMailbox[wire.Envelope](),
+		proposalQueue:      newMailbox[pendingProposal](),
+		feedCursor:         new(feedCursor),
+		timers:             timerq.New(),
+		settingsChanged:    newWakeChannel(),
+		agents:             newAgentRegistry(),
+		sequencer:          messageSequencer{lastSeq: number << seqCounterBits},
+		leaderConfirmQueue: newConfirmQueue(),
 	}
 	t.dueJobProcessor = dueJobProcessor{
-		machine: store, admitter: s.cfg.Admitter, propose: s.proposeWithRetry, log: t.log,
-		dueAlarm: wallClockAlarm{wakeup: newWakeChannel()}, expiryAlarm: wallClockAlarm{wakeup: newWakeChannel()},
+		machine:     store,
+		admitter:    s.cfg.Admitter,
+		propose:     s.proposeWithRetry,
+		log:         t.log,
+		dueAlarm:    wallClockAlarm{wakeup: newWakeChannel()},
+		expiryAlarm: wallClockAlarm{wakeup: newWakeChannel()},
 	}
 
 	m := newMatcher(matcherConfig{
-		store: store, clock: t.clock, feedCursor: t.feedCursor, timers: t.timers, agents: t.agents, log: t.log, backoffTripCounters: s.metrics.backoffTrips,
-		maxGroupBytes: cfg.MaxGroupBytes, maxInflightBytes: cfg.MaxInflightBytes,
+		store:               store,
+		clock:               t.clock,
+		feedCursor:          t.feedCursor,
+		timers:              t.timers,
+		agents:              t.agents,
+		log:                 t.log,
+		backoffTripCounters: s.metrics.backoffTrips,
+		maxGroupBytes:       cfg.MaxGroupBytes,
+		maxInflightBytes:    cfg.MaxInflightBytes,
 	})
 	t.matcher = m
 	t.readyGroups = m.readyGroups
@@ -107,11 +126,24 @@ func newTerm(s *Scheduler, number uint64) *leaderTerm {
 
 	t.leases = leaseManager{timers: t.timers}
 	t.attempts = newAttemptTable(t.timers, m)
-	t.reportProposer = &reportProposer{maxBytes: cfg.MaxPendingLogBytes, attempts: t.attempts, store: store, log: t.log, droppedLogLinesCounter: s.metrics.droppedLogLines}
+	t.reportProposer = &reportProposer{
+		maxBytes:               cfg.MaxPendingLogBytes,
+		attempts:               t.attempts,
+		store:                  store,
+		log:                    t.log,
+		droppedLogLinesCounter: s.metrics.droppedLogLines,
+	}
 	t.whenFullEnforcer = whenFullEnforcer{attempts: t.attempts, log: t.log}
 	t.groupLoader = &groupLoader{
-		mu: &t.mu, store: store, clock: t.clock, log: t.log, refillCounter: s.metrics.windowRefills,
-		readyGroups: m.readyGroups, budget: &m.readyGroups.memoryBudget, placement: m.placement, attempts: t.attempts,
+		mu:            &t.mu,
+		store:         store,
+		clock:         t.clock,
+		log:           t.log,
+		refillCounter: s.metrics.windowRefills,
+		readyGroups:   m.readyGroups,
+		budget:        &m.readyGroups.memoryBudget,
+		placement:     m.placement,
+		attempts:      t.attempts,
 	}
 	t.waitExplainer = waitExplainer{dispatchMatcher: m, store: store, agents: t.agents, attempts: t.attempts}
 	return t

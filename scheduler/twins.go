@@ -83,8 +83,13 @@ func (buf *reportProposer) handleTwinReport(a *agent, m *wire.Twin, fx *deferred
 		m.Reported = job.JSON("{}") // the agent sent no state, only the outcome of applying the desired state
 	}
 	c := &command.ChangeTwin{
-		Agents: []model.Key{a.key}, Side: model.TwinReported, Patch: m.Reported, Replace: m.ReplaceReported,
-		SeenDesiredVersion: m.DesiredVersion, Error: m.Error, Session: session,
+		Agents:             []model.Key{a.key},
+		Side:               model.TwinReported,
+		Patch:              m.Reported,
+		Replace:            m.ReplaceReported,
+		SeenDesiredVersion: m.DesiredVersion,
+		Error:              m.Error,
+		Session:            session,
 	}
 	fx.queueProposal(c, func(r command.Result, err error, fx *deferredEffects) {
 		buf.usedBytes -= size

@@ -20,7 +20,11 @@ const alertSendTimeout = 20 * job.Second
 
 func (s *Server) newAlertService() *alerts.Service {
 	return alerts.New(alerts.Config{
-		Machine: s.stateMachine, Propose: s.proposeBackground, Send: s.sendAlertMessage, Log: s.cfg.Log, Registerer: s.metricsRegistry,
+		Machine:      s.stateMachine,
+		Propose:      s.proposeBackground,
+		Send:         s.sendAlertMessage,
+		Log:          s.cfg.Log,
+		Registerer:   s.metricsRegistry,
 		CheckHealth:  func(ctx context.Context) api.HealthReport { return s.healthChecker.Check(ctx) }, // the checker does not exist yet
 		BaseURL:      func() string { return s.advertisedURL },
 		NodeStatuses: func() map[string]*health.NodeStatus { return s.healthChecker.NodeStatuses() },
@@ -55,8 +59,17 @@ func (s *Server) sendAlertMessage(ctx context.Context, alert *model.Alert, m *al
 		text = m.ChatText
 	}
 	return s.notifySender.SendMessage(ctx, &workflow.NotifyRequest{
-		Timeout: alertSendTimeout, SecretValues: secrets,
-		Message: &workflow.ChannelMessage{ID: m.ID, Channel: channel, Title: m.Title, Text: text, Data: data, Link: m.Link, Incidents: m.Incidents},
+		Timeout:      alertSendTimeout,
+		SecretValues: secrets,
+		Message: &workflow.ChannelMessage{
+			ID:        m.ID,
+			Channel:   channel,
+			Title:     m.Title,
+			Text:      text,
+			Data:      data,
+			Link:      m.Link,
+			Incidents: m.Incidents,
+		},
 	}, m.Accepted)
 }
 

@@ -23,17 +23,26 @@ import (
 // openShipper sets up the continuous backup. Without BackupTo, the shipper only exports its metrics.
 func (s *Server) openShipper(conf *cluster.Config) (err error) {
 	cfg := backup.ShipperConfig{
-		Location: s.cfg.BackupTo, EncryptTo: s.cfg.BackupEncryptTo, Interval: s.cfg.BackupEvery, KeepCount: s.cfg.BackupKeep,
-		Machine: s.stateMachine, ScratchDir: s.dataDir.EntryPath(datadir.ScratchDir), DiskReserve: s.diskBudget.ReserveBytes,
+		Location:    s.cfg.BackupTo,
+		EncryptTo:   s.cfg.BackupEncryptTo,
+		Interval:    s.cfg.BackupEvery,
+		KeepCount:   s.cfg.BackupKeep,
+		Machine:     s.stateMachine,
+		ScratchDir:  s.dataDir.EntryPath(datadir.ScratchDir),
+		DiskReserve: s.diskBudget.ReserveBytes,
 		ReadLog: func(first, last uint64, maxBytes int) ([]fsm.Entry, error) {
 			return s.raftNode.ReadLog(first, last, maxBytes)
 		},
 		WriteBackup: func(ctx context.Context, path string, madeAt time.Time) (backupfile.Info, error) {
 			return s.localBackups.Write(ctx, path, madeAt)
 		},
-		BranchIndex:  func() uint64 { return s.backupState().BranchIndex },
-		UsedLocation: s.usedBackupLocation, UnmountedVolume: datadir.UnmountedVolume, ConfirmLeadership: s.confirmLeadership,
-		IsLocalDisk: s.isLocalDisk, Log: s.log, Registerer: s.metricsRegistry,
+		BranchIndex:       func() uint64 { return s.backupState().BranchIndex },
+		UsedLocation:      s.usedBackupLocation,
+		UnmountedVolume:   datadir.UnmountedVolume,
+		ConfirmLeadership: s.confirmLeadership,
+		IsLocalDisk:       s.isLocalDisk,
+		Log:               s.log,
+		Registerer:        s.metricsRegistry,
 	}
 	if cfg.Location != "" {
 		if !strings.Contains(cfg.Location, "://") && isWithin(cfg.Location, s.dataDir.EntryPath(".")) {

@@ -11,8 +11,13 @@ import (
 // s.healthChecker only after the node has started.
 func (s *Server) openHealthChecker(context.Context) error {
 	cfg := health.Config{
-		NodeID: s.ID(), Machine: s.stateMachine, Cluster: s.raftNode, Definitions: s.workflowDefinitionCache,
-		LocalStatus: s.nodeStatus, CheckChannel: s.checkChannel, ClusterCAIDs: s.secrets.ClusterCAIDs,
+		NodeID:       s.ID(),
+		Machine:      s.stateMachine,
+		Cluster:      s.raftNode,
+		Definitions:  s.workflowDefinitionCache,
+		LocalStatus:  s.nodeStatus,
+		CheckChannel: s.checkChannel,
+		ClusterCAIDs: s.secrets.ClusterCAIDs,
 	}
 	if s.peerNetwork != nil {
 		cfg.CallNode = s.peerNetwork.Mesh().Call
@@ -27,11 +32,21 @@ func (s *Server) openHealthChecker(context.Context) error {
 func (s *Server) nodeStatus() health.NodeStatus {
 	backups := s.localBackups.Status()
 	status := health.NodeStatus{
-		CreatedAt: job.TimeOf(s.dataDir.CreatedAt()), DiskFreeBytes: s.diskBudget.FreeBytes(), DiskRunningLow: s.diskBudget.RunningLow(),
-		BackupInterval: job.DurationOf(backups.Interval), LastBackup: job.TimeOf(backups.Newest), BackupError: backups.LastError, BackupStarting: backups.Starting,
-		SecretKeyIDs: append([]string{}, s.secrets.Keys.IDs()...), ClockSkew: s.clock.Skew(), LastEviction: s.retention.LastEviction(),
-		ContinuousBackup: *s.shipper.Status(), BackupDamage: s.shipper.Damage(), BackupOnLocalDisk: s.shipper.OnLocalDisk(),
-		Handlers: s.scheduler.HandlerStatuses(), ContestedAgentIDs: s.scheduler.ContestedAgentIDs(),
+		CreatedAt:         job.TimeOf(s.dataDir.CreatedAt()),
+		DiskFreeBytes:     s.diskBudget.FreeBytes(),
+		DiskRunningLow:    s.diskBudget.RunningLow(),
+		BackupInterval:    job.DurationOf(backups.Interval),
+		LastBackup:        job.TimeOf(backups.Newest),
+		BackupError:       backups.LastError,
+		BackupStarting:    backups.Starting,
+		SecretKeyIDs:      append([]string{}, s.secrets.Keys.IDs()...),
+		ClockSkew:         s.clock.Skew(),
+		LastEviction:      s.retention.LastEviction(),
+		ContinuousBackup:  *s.shipper.Status(),
+		BackupDamage:      s.shipper.Damage(),
+		BackupOnLocalDisk: s.shipper.OnLocalDisk(),
+		Handlers:          s.scheduler.HandlerStatuses(),
+		ContestedAgentIDs: s.scheduler.ContestedAgentIDs(),
 	}
 	status.DatabaseBytes, status.SizeLimitUnmet = s.retention.SizeStatus()
 	status.DatabaseDamage = s.stateMachine.Damage()

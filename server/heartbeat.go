@@ -17,8 +17,11 @@ func (s *Server) addHeartbeatService() error {
 		return nil
 	}
 	h := &notify.Heartbeat{
-		Sender: s.notifySender, URLFile: s.cfg.HeartbeatURLFile, Interval: cmp.Or(s.cfg.HeartbeatEvery, time.Minute),
-		Check: s.checkCanRecordAlerts, Log: s.log,
+		Sender:   s.notifySender,
+		URLFile:  s.cfg.HeartbeatURLFile,
+		Interval: cmp.Or(s.cfg.HeartbeatEvery, time.Minute),
+		Check:    s.checkCanRecordAlerts,
+		Log:      s.log,
 	}
 	if err := h.Validate(); err != nil {
 		return fmt.Errorf("%w: %w", ErrConfig, err)

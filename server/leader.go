@@ -27,43 +27,85 @@ import (
 // here.
 func (s *Server) leaderServices(workflows *runs.Service) []leader.Service {
 	s.retention = retention.New(retention.Config{
-		Machine: s.stateMachine, Propose: s.proposeBackground, SchedulerFeedIndex: s.scheduler.FeedIndex, EventWaitIndex: workflows.EventWaitIndex, Log: s.cfg.Log, Registerer: s.metricsRegistry,
+		Machine:            s.stateMachine,
+		Propose:            s.proposeBackground,
+		SchedulerFeedIndex: s.scheduler.FeedIndex,
+		EventWaitIndex:     workflows.EventWaitIndex,
+		Log:                s.cfg.Log,
+		Registerer:         s.metricsRegistry,
 	})
 	return []leader.Service{
 		{Name: "scheduler", Lead: s.scheduler.Lead},
-		leader.AfterResume(s.stateMachine, leader.Service{Name: "ticks", Lead: schedules.New(schedules.Config{
-			Machine: s.stateMachine, Admitter: s.admitter, Propose: s.proposeBackground, Log: s.cfg.Log, Registerer: s.metricsRegistry,
-			Tracer:          s.tracer,
-			MaxMetricLabels: s.cfg.MetricsLabelLimit,
-			NewRunSpec: func(ctx context.Context, namespace, workflow string, input job.JSON) (*model.RunSpec, error) {
-				return workflows.Definitions.NewRunSpec(ctx, namespace, workflow, 0, input)
-			},
-		}).Lead}),
-		{Name: "batches", Lead: batches.New(batches.Config{
-			Machine: s.stateMachine, Propose: s.proposeBackground, DiskFull: s.diskFullFunc(), Log: s.cfg.Log, Registerer: s.metricsRegistry,
-		}).Lead},
-		leader.AfterResume(s.stateMachine, leader.Service{Name: "pauses", Lead: pauses.New(pauses.Config{
-			Machine: s.stateMachine, Propose: s.proposeBackground, Log: s.cfg.Log,
-		}).Lead}),
+		leader.AfterResume(s.stateMachine, leader.Service{
+			Name: "ticks",
+			Lead: schedules.New(schedules.Config{
+				Machine:         s.stateMachine,
+				Admitter:        s.admitter,
+				Propose:         s.proposeBackground,
+				Log:             s.cfg.Log,
+				Registerer:      s.metricsRegistry,
+				Tracer:          s.tracer,
+				MaxMetricLabels: s.cfg.MetricsLabelLimit,
+				NewRunSpec: func(ctx context.Context, namespace, workflow string, input job.JSON) (*model.RunSpec, error) {
+					return workflows.Definitions.NewRunSpec(ctx, namespace, workflow, 0, input)
+				},
+			}).Lead,
+		}),
+		{
+			Name: "batches",
+			Lead: batches.New(batches.Config{
+				Machine:    s.stateMachine,
+				Propose:    s.proposeBackground,
+				DiskFull:   s.diskFullFunc(),
+				Log:        s.cfg.Log,
+				Registerer: s.metricsRegistry,
+			}).Lead,
+		},
+		leader.AfterResume(s.stateMachine, leader.Service{
+			Name: "pauses",
+			Lead: pauses.New(pauses.Config{
+				Machine: s.stateMachine,
+				Propose: s.proposeBackground,
+				Log:     s.cfg.Log,
+			}).Lead,
+		}),
 		{Name: "retention", Lead: s.retention.Lead},
 		leader.AfterResume(s.stateMachine, leader.Service{Name: "runs", Lead: workflows.Lead}),
-		{Name: "detector", Lead: detector.New(detector.Config{Machine: s.stateMachine, Propose: s.proposeBackground, Log: s.cfg.Log}).Lead},
+		{
+			Name: "detector",
+			Lead: detector.New(detector.Config{
+				Machine: s.stateMachine,
+				Propose: s.proposeBackground,
+				Log:     s.cfg.Log,
+			}).Lead,
+		},
 		s.unlessDrill(leader.Service{Name: "alerts", Lead: s.newAlertService().Lead}),
-		{Name: "operations", Lead: operations.New(operations.Config{
-			Machine: s.stateMachine, Admitter: s.admitter, Propose: s.proposeBackground, DiskLow: s.diskLow, Log: s.cfg.Log, Registerer: s.metricsRegistry,
-		}).Lead},
+		{
+			Name: "operations",
+			Lead: operations.New(operations.Config{
+				Machine:    s.stateMachine,
+				Admitter:   s.admitter,
+				Propose:    s.proposeBackground,
+				DiskLow:    s.diskLow,
+				Log:        s.cfg.Log,
+				Registerer: s.metricsRegistry,
+			}).Lead,
+		},
 	}
 }
 
 // unlessDrill holds back a service while a rebuilt cluster is paused. The original may still be running,
 // and a copy must not resolve its incidents or hide its outage from a monitor.
 func (s *Server) unlessDrill(service leader.Service) leader.Service {
-	return leader.Service{Name: service.Name, Lead: func(ctx context.Context, term uint64) error {
-		if len(s.stateMachine.Settings().FormerClusterIDs) == 0 {
-			return service.Lead(ctx, term)
-		}
-		return leader.AfterResume(s.stateMachine, service).Lead(ctx, term)
-	}}
+	return leader.Service{
+		Name: service.Name,
+		Lead: func(ctx context.Context, term uint64) error {
+			if len(s.stateMachine.Settings().FormerClusterIDs) == 0 {
+				return service.Lead(ctx, term)
+			}
+			return leader.AfterResume(s.stateMachine, service).Lead(ctx, term)
+		},
+	}
 }
 
 // runLeaderTerm runs the leader's services for one term. A failing service does not stop the node.
@@ -136,7 +178,10 @@ func (s *Server) newRunService() (*runs.Service, error) {
 	}
 	s.notifySender = sender
 	return runs.New(withRunsMemoryLimits(s.memoryBudget, runs.Config{
-		Machine: s.stateMachine, Propose: s.proposeBackground, Log: s.cfg.Log, Registerer: s.metricsRegistry,
+		Machine:     s.stateMachine,
+		Propose:     s.proposeBackground,
+		Log:         s.cfg.Log,
+		Registerer:  s.metricsRegistry,
 		Definitions: s.workflowDefinitionCache,
 		Admitter:    s.admitter,
 		Tracer:      s.tracer,

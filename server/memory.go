@@ -105,8 +105,9 @@ func withAgentMemoryLimits(b *memory.Budget, cfg agentconn.Config) agentconn.Con
 // httpConnLimitConfig returns the HTTP port's limits on connections and on unauthenticated traffic.
 func httpConnLimitConfig(sockets fdbudget.Limits) connlimit.Config {
 	return connlimit.Config{
-		MaxAuthenticatedConns: sockets.MaxClientConns, AdminConns: min(16, (sockets.MaxClientConns+30)/32),
-		MaxAnonymousConns: sockets.MaxAnonymousConns,
+		MaxAuthenticatedConns: sockets.MaxClientConns,
+		AdminConns:            min(16, (sockets.MaxClientConns+30)/32),
+		MaxAnonymousConns:     sockets.MaxAnonymousConns,
 	}
 }
 
@@ -140,7 +141,10 @@ func withLinkMemoryLimits(b *memory.Budget, cfg peers.Config) peers.Config {
 func (s *Server) apiMemoryBudget() httpapi.MemoryBudget {
 	conns := s.socketLimits.MaxClientConns
 	return httpapi.MemoryBudget{
-		InFlight: s.memoryBudget.InFlight, HeapNearLimit: s.memoryBudget.NearLimit, MaxRequests: int64(conns), MaxStreams: (conns + 1) / 2,
+		InFlight:        s.memoryBudget.InFlight,
+		HeapNearLimit:   s.memoryBudget.NearLimit,
+		MaxRequests:     int64(conns),
+		MaxStreams:      (conns + 1) / 2,
 		MaxWatchers:     int(s.memoryBudget.HeapLimit() / 2 / watcherBytes),
 		MaxPageBuilders: memoryShareBytes(s.memoryBudget, 16, 8, 512) / (4 * mib), // a page's rows and their encodings
 	}

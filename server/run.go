@@ -118,8 +118,11 @@ func (s *Server) Run(ctx context.Context) error {
 		s.log.ErrorContext(ctx, "the data directory has lost a file; saving a backup of the open database", obs.Err(lost))
 		index, term := s.stateMachine.AppliedPosition()
 		return s.dataDir.RescueAndExplainLostFiles(lost, s.isStandalone(), datadir.RescuableDatabase{
-			ClusterID: s.stateMachine.ClusterID(), FormerClusterIDs: s.stateMachine.Settings().FormerClusterIDs, Index: index, Term: term,
-			Backup: func(path string) error { return s.stateMachine.BackupFromWriter(ctx, path, time.Now(), s.cfg.Version) },
+			ClusterID:        s.stateMachine.ClusterID(),
+			FormerClusterIDs: s.stateMachine.Settings().FormerClusterIDs,
+			Index:            index,
+			Term:             term,
+			Backup:           func(path string) error { return s.stateMachine.BackupFromWriter(ctx, path, time.Now(), s.cfg.Version) },
 		})
 	}
 	if errors.Is(cause, context.Canceled) && err == nil {

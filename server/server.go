@@ -97,7 +97,12 @@ func New(cfg Config) (_ *Server, err error) {
 	cfg.HTTP = cmp.Or(cfg.HTTP, "127.0.0.1:7700")
 	cfg.Version = cmp.Or(cfg.Version, buildinfo.Version())
 	cfg.Log = obs.OrDiscard(cfg.Log)
-	s := &Server{cfg: cfg, memoryBudget: memory.New(cfg.Memory), ready: make(chan struct{}), metricsRegistry: prometheus.NewRegistry()}
+	s := &Server{
+		cfg:             cfg,
+		memoryBudget:    memory.New(cfg.Memory),
+		ready:           make(chan struct{}),
+		metricsRegistry: prometheus.NewRegistry(),
+	}
 	s.clock.Local.Offset = cfg.simulationOverrides.ClockOffset
 	s.clock.StoppedAt = cfg.ReadOnlyAt
 	s.installLogQueue()

@@ -47,7 +47,12 @@ func (s *Server) openTracing(ctx context.Context) (err error) {
 		return nil
 	}
 	s.spanPipeline, err = otlp.Open(ctx, otlp.Config{
-		Exporter: cfg.Exporter, Service: "orrery", Version: s.cfg.Version, Instance: s.ID(), Attributes: cfg.Attributes, Log: s.log,
+		Exporter:   cfg.Exporter,
+		Service:    "orrery",
+		Version:    s.cfg.Version,
+		Instance:   s.ID(),
+		Attributes: cfg.Attributes,
+		Log:        s.log,
 	})
 	if err != nil {
 		return configerr.Errorf("%v", err)
@@ -64,11 +69,18 @@ func (s *Server) tracingServices() []leader.Service {
 	if s.tracer == nil {
 		return nil
 	}
-	service, start := &jobspans.Service{Machine: s.stateMachine, Tracer: s.tracer, Log: s.log}, s.stateMachine.Feed().LastEvent()
-	return []leader.Service{{Name: "job spans", Lead: func(ctx context.Context, _ uint64) error {
-		service.Lead(ctx, start)
-		return nil
-	}}}
+	service, start := &jobspans.Service{
+		Machine: s.stateMachine,
+		Tracer:  s.tracer,
+		Log:     s.log,
+	}, s.stateMachine.Feed().LastEvent()
+	return []leader.Service{{
+		Name: "job spans",
+		Lead: func(ctx context.Context, _ uint64) error {
+			service.Lead(ctx, start)
+			return nil
+		},
+	}}
 }
 
 // traceIDHandler adds trace_id to each record that has the job_id or run_id of a row in memory.

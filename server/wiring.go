@@ -44,10 +44,20 @@ func (s *Server) loadSecrets(ctx context.Context) (err error) {
 		return configerr.Errorf("--backup-encrypt-to: %v", err)
 	}
 	s.secrets, err = secrets.Load(ctx, secrets.Config{
-		Token: s.cfg.Token, TokenFile: s.cfg.TokenFile, TLSCert: s.cfg.TLSCert, TLSKey: s.cfg.TLSKey,
-		SecretsKeyFile: s.cfg.SecretsKeyFile, CreateSecretsKey: s.cfg.CreateSecretsKey, DataDir: s.cfg.Data,
-		TLSAuto: s.cfg.TLSAuto, TLSNames: s.cfg.TLSNames, ClusterKeyFile: s.cfg.ClusterKeyFile, Addresses: []string{s.cfg.HTTP, s.cfg.HTTPAdvertise, s.cfg.Advertise},
-		Reloader: s.configReloader, Log: s.log, Registerer: s.metricsRegistry,
+		Token:            s.cfg.Token,
+		TokenFile:        s.cfg.TokenFile,
+		TLSCert:          s.cfg.TLSCert,
+		TLSKey:           s.cfg.TLSKey,
+		SecretsKeyFile:   s.cfg.SecretsKeyFile,
+		CreateSecretsKey: s.cfg.CreateSecretsKey,
+		DataDir:          s.cfg.Data,
+		TLSAuto:          s.cfg.TLSAuto,
+		TLSNames:         s.cfg.TLSNames,
+		ClusterKeyFile:   s.cfg.ClusterKeyFile,
+		Addresses:        []string{s.cfg.HTTP, s.cfg.HTTPAdvertise, s.cfg.Advertise},
+		Reloader:         s.configReloader,
+		Log:              s.log,
+		Registerer:       s.metricsRegistry,
 	})
 	return err
 }
@@ -70,8 +80,10 @@ func (s *Server) configureSSO(context.Context) (err error) {
 // configured.
 func (s *Server) openHTTPListeners(ctx context.Context) (err error) {
 	security := httpserver.Security{
-		RequiresToken: s.secrets.Tokens != nil, HasShortToken: s.cfg.Token != "" && len(s.cfg.Token) < token.MinSecretLength,
-		UsesTLS: s.secrets.Certificate != nil, AllowPublicPlaintext: s.cfg.Insecure,
+		RequiresToken:        s.secrets.Tokens != nil,
+		HasShortToken:        s.cfg.Token != "" && len(s.cfg.Token) < token.MinSecretLength,
+		UsesTLS:              s.secrets.Certificate != nil,
+		AllowPublicPlaintext: s.cfg.Insecure,
 	}
 	s.trustedProxies, err = httpserver.ParseTrustedProxies(s.cfg.TrustedProxies, security)
 	if err != nil {
@@ -120,7 +132,14 @@ func (s *Server) openStateMachine(ctx context.Context) (err error) {
 	live := collectors.GoRuntimeMetricsRule{Matcher: regexp.MustCompile("^/gc/heap/live:bytes$")}
 	s.metricsRegistry.MustRegister(collectors.NewGoCollector(collectors.WithGoCollectorRuntimeMetrics(live)), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	registerStorageWrites(s.metricsRegistry)
-	conf := withFSMMemoryLimits(s.memoryBudget, fsm.Config{Dir: s.dataDir.EntryPath(datadir.DatabaseDir), FilePinRegistry: s.dataDir.PinnedFiles(), OnDamage: s.onDatabaseDamage, DiskReserve: s.diskBudget.ReserveBytes, Log: s.log, Registerer: s.metricsRegistry})
+	conf := withFSMMemoryLimits(s.memoryBudget, fsm.Config{
+		Dir:             s.dataDir.EntryPath(datadir.DatabaseDir),
+		FilePinRegistry: s.dataDir.PinnedFiles(),
+		OnDamage:        s.onDatabaseDamage,
+		DiskReserve:     s.diskBudget.ReserveBytes,
+		Log:             s.log,
+		Registerer:      s.metricsRegistry,
+	})
 	conf.Clock = &s.clock
 	conf.BackupRecipients = s.backupRecipients
 	conf.MaxDirtyBytes = int(s.capToDiskReserve(int64(conf.MaxDirtyBytes)))
@@ -232,7 +251,12 @@ func (s *Server) openPeerNetwork() (err error) {
 
 // newRelay creates the relay between agents and the leader.
 func (s *Server) newRelay() *relay.Relay {
-	cfg := relay.Config{NodeID: s.dataDir.NodeID(), IsResultBacklogFull: s.resultsCongested, Memory: s.memoryBudget.InFlight, Log: s.log}
+	cfg := relay.Config{
+		NodeID:              s.dataDir.NodeID(),
+		IsResultBacklogFull: s.resultsCongested,
+		Memory:              s.memoryBudget.InFlight,
+		Log:                 s.log,
+	}
 	if s.peerNetwork != nil {
 		cfg.Mesh = s.peerNetwork.Mesh()
 		cfg.PeerIDs = s.peerNetwork.AgentHostIDs
@@ -315,9 +339,15 @@ func (s *Server) nodeURLsForAgents() (urls []string) {
 
 func (s *Server) openBackups(context.Context) (err error) {
 	s.localBackups, err = localbackup.New(localbackup.Config{
-		DataDir: s.dataDir, Machine: s.stateMachine, DiskBudget: s.diskBudget, Clock: &s.clock,
-		Interval: s.cfg.BackupEvery, KeepCount: s.cfg.BackupKeep, ProgramVersion: s.cfg.Version,
-		Log: s.log, Registerer: s.metricsRegistry,
+		DataDir:        s.dataDir,
+		Machine:        s.stateMachine,
+		DiskBudget:     s.diskBudget,
+		Clock:          &s.clock,
+		Interval:       s.cfg.BackupEvery,
+		KeepCount:      s.cfg.BackupKeep,
+		ProgramVersion: s.cfg.Version,
+		Log:            s.log,
+		Registerer:     s.metricsRegistry,
 	})
 	return err
 }

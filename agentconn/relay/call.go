@@ -244,12 +244,15 @@ func (r *Relay) serveCall(ctx context.Context, from string, body []byte, send fu
 		defer cancel(nil)
 		fetchWG.Go(func() { r.fetchCallInput(ctx, from, envs[0].Session, in, cancel) })
 	}
-	r.callLocalAgents(ctx, &request, &replySink{cancelCall: cancel, onMessage: func(agent model.Key, m *wire.Message) error {
-		b, err := wire.AppendEnvelopes(nil, []wire.Envelope{{Agent: string(agent), Messages: []wire.Message{*m}}})
-		if err != nil {
-			return err
-		}
-		return send(b)
-	}})
+	r.callLocalAgents(ctx, &request, &replySink{
+		cancelCall: cancel,
+		onMessage: func(agent model.Key, m *wire.Message) error {
+			b, err := wire.AppendEnvelopes(nil, []wire.Envelope{{Agent: string(agent), Messages: []wire.Message{*m}}})
+			if err != nil {
+				return err
+			}
+			return send(b)
+		},
+	})
 	return nil
 }

@@ -143,9 +143,15 @@ type Config struct {
 // New returns a relay and registers its handlers with the mesh. Call Bind before the mesh runs.
 func New(cfg Config) *Relay {
 	r := &Relay{
-		nodeID: cfg.NodeID, mesh: cfg.Mesh, peerIDs: cfg.PeerIDs, log: cfg.Log,
-		isResultBacklogFull: cfg.IsResultBacklogFull, memory: cfg.Memory,
-		resyncSoon: make(chan struct{}, 1), resyncNow: make(chan struct{}, 1), nodesNeedingResync: make(map[string]bool),
+		nodeID:              cfg.NodeID,
+		mesh:                cfg.Mesh,
+		peerIDs:             cfg.PeerIDs,
+		log:                 cfg.Log,
+		isResultBacklogFull: cfg.IsResultBacklogFull,
+		memory:              cfg.Memory,
+		resyncSoon:          make(chan struct{}, 1),
+		resyncNow:           make(chan struct{}, 1),
+		nodesNeedingResync:  make(map[string]bool),
 	}
 	r.leadershipSnapshot.Store(new(leadershipView))
 	if r.peerIDs == nil {

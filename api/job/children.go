@@ -103,7 +103,16 @@ type ChildStep struct {
 
 // AsStep returns the record of s without a result.
 func (s *ChildStep) AsStep() Step {
-	return Step{Name: s.Name, Kind: s.Kind, After: s.After, Digest: s.Digest, Children: new(s.Children), Error: s.Error, StartedAt: s.StartedAt, At: s.At}
+	return Step{
+		Name:      s.Name,
+		Kind:      s.Kind,
+		After:     s.After,
+		Digest:    s.Digest,
+		Children:  new(s.Children),
+		Error:     s.Error,
+		StartedAt: s.StartedAt,
+		At:        s.At,
+	}
 }
 
 // Child is a parent's record of one child. It is kept as long as the parent, even if the child is deleted.

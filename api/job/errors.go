@@ -91,15 +91,34 @@ func KindOf(err error) ErrorKind {
 var (
 	// ErrNotLeader is returned when a request needs the leader, but the node has no leader to
 	// forward the request to.
-	ErrNotLeader = &Error{Kind: Unavailable, Code: "no_leader", Message: "the cluster currently has no leader", Hint: "try again in a second"}
+	ErrNotLeader = &Error{
+		Kind:    Unavailable,
+		Code:    "no_leader",
+		Message: "the cluster currently has no leader",
+		Hint:    "try again in a second",
+	}
 	// ErrOutcomeUnknown is returned when a command was proposed but its result did not arrive,
 	// for example after a timeout or a leader change.
-	ErrOutcomeUnknown = &Error{Kind: Unknown, Code: "outcome_unknown", Message: "the request was not confirmed, because of a timeout, a lost connection or a leader change; it may or may not have taken effect", Hint: "retry the request with the same Orrery-Request-Id or idempotency key"}
+	ErrOutcomeUnknown = &Error{
+		Kind:    Unknown,
+		Code:    "outcome_unknown",
+		Message: "the request was not confirmed, because of a timeout, a lost connection or a leader change; it may or may not have taken effect",
+		Hint:    "retry the request with the same Orrery-Request-Id or idempotency key",
+	}
 	// ErrClosed is returned by a node that is shutting down.
-	ErrClosed = &Error{Kind: Unavailable, Code: "shutting_down", Message: "this node is shutting down", Hint: "use another node, or try again in a few seconds"}
+	ErrClosed = &Error{
+		Kind:    Unavailable,
+		Code:    "shutting_down",
+		Message: "this node is shutting down",
+		Hint:    "use another node, or try again in a few seconds",
+	}
 	// ErrStaleFence is returned for a report from an attempt that is no longer the job's current
 	// attempt.
-	ErrStaleFence = &Error{Kind: Conflict, Code: "stale_fence", Message: "the report was rejected because its attempt is no longer the job's current attempt"}
+	ErrStaleFence = &Error{
+		Kind:    Conflict,
+		Code:    "stale_fence",
+		Message: "the report was rejected because its attempt is no longer the job's current attempt",
+	}
 	// ErrJobNotFound is returned for a job that does not exist or was deleted.
 	ErrJobNotFound = &Error{Kind: NotFound, Code: "job_not_found", Message: "job not found"}
 	// ErrAgentNotFound is returned for an agent that is not registered.

@@ -194,7 +194,11 @@ func (t *term) commandTime(index uint64) job.Time {
 
 func (t *term) newOrigin() archive.Origin {
 	settings := t.cfg.Machine.Settings()
-	origin := archive.Origin{ClusterID: t.cfg.Machine.ClusterID(), StartedAt: t.cfg.Machine.Now(), NeverResumed: settings.Paused}
+	origin := archive.Origin{
+		ClusterID:    t.cfg.Machine.ClusterID(),
+		StartedAt:    t.cfg.Machine.Now(),
+		NeverResumed: settings.Paused,
+	}
 	if former := settings.FormerClusterIDs; len(former) > 0 {
 		origin.Parent = former[len(former)-1]
 		origin.BranchIndex = t.cfg.BranchIndex()

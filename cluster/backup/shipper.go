@@ -150,9 +150,11 @@ func NewShipper(cfg ShipperConfig) (*Shipper, error) {
 	cfg.Log = obs.OrDiscard(cfg.Log).With(obs.Path(cfg.Location))
 	uploaded := metric.Counter(cfg.Registerer, "orrery_cluster_backup_uploaded_bytes_total", "Bytes that this node has uploaded to the continuous backup.")
 	s := &Shipper{
-		cfg: cfg, recipients: recipients,
-		logStore: newGuardedStore(cfg.Store, uploaded), baseStore: newGuardedStore(cfg.Store, uploaded),
-		failures: metric.Counter(cfg.Registerer, "orrery_cluster_backup_errors_total", "Failed attempts to update the continuous backup, and checks that found lost or damaged objects."),
+		cfg:        cfg,
+		recipients: recipients,
+		logStore:   newGuardedStore(cfg.Store, uploaded),
+		baseStore:  newGuardedStore(cfg.Store, uploaded),
+		failures:   metric.Counter(cfg.Registerer, "orrery_cluster_backup_errors_total", "Failed attempts to update the continuous backup, and checks that found lost or damaged objects."),
 	}
 	if len(recipients) > 0 {
 		s.keysHash = fmt.Sprintf("%.8x", sha256.Sum256(fmt.Append(nil, slices.Sorted(slices.Values(cfg.EncryptTo)))))
@@ -165,7 +167,13 @@ func NewShipper(cfg ShipperConfig) (*Shipper, error) {
 // Lead uploads until ctx ends, and then returns nil without waiting for the store. It retries
 // after every error.
 func (s *Shipper) Lead(ctx context.Context, number uint64) error {
-	t := &term{Shipper: s, number: number, wakeLog: make(chan struct{}, 1), wakeBases: make(chan struct{}, 1), progress: progress{safeAt: time.Now()}}
+	t := &term{
+		Shipper:   s,
+		number:    number,
+		wakeLog:   make(chan struct{}, 1),
+		wakeBases: make(chan struct{}, 1),
+		progress:  progress{safeAt: time.Now()},
+	}
 	t.equalSegments = map[archive.Object]bool{}
 	s.term.Store(t)
 	defer s.term.Store(nil)

@@ -104,7 +104,14 @@ func newBootstrapper(cfg Config, s stateStore) (*Bootstrapper, error) {
 	if cfg.BootstrapDelayReason == nil {
 		cfg.BootstrapDelayReason = func(time.Duration) string { return "" }
 	}
-	b := &Bootstrapper{cfg: cfg, log: cfg.Log, store: s, createdAt: time.Now(), wakeSignal: make(chan struct{}, 1), rpcTimeout: minRPCTimeout}
+	b := &Bootstrapper{
+		cfg:        cfg,
+		log:        cfg.Log,
+		store:      s,
+		createdAt:  time.Now(),
+		wakeSignal: make(chan struct{}, 1),
+		rpcTimeout: minRPCTimeout,
+	}
 	var err error
 	b.durableState, err = s.load()
 	if err != nil {

@@ -103,7 +103,12 @@ func (s durableState) createProposal(self, cluster string, servers []InitialVote
 		return s, errors.New("cannot propose: this node already holds a promise or belongs to a cluster")
 	}
 	s.LastProposalNumber++
-	s.PromisedProposal = &Proposal{ProposerID: self, SequenceNumber: s.LastProposalNumber, ClusterID: cluster, InitialVoters: servers}
+	s.PromisedProposal = &Proposal{
+		ProposerID:     self,
+		SequenceNumber: s.LastProposalNumber,
+		ClusterID:      cluster,
+		InitialVoters:  servers,
+	}
 	return s, nil
 }
 

@@ -118,9 +118,14 @@ func (c *Cluster) StartNode(i int) {
 	e := &endpoint{processCtx: nodeCtx}
 	e.transport = &transport{net: c.Net, id: n.ID, incoming: make(chan raft.RPC, 16), ctx: nodeCtx}
 	cfg := cluster.Config{
-		ID: n.ID, LogDir: filepath.Join(n.dir, "raft"), Version: "test", Log: c.cfg.Log,
-		Transport: e.transport, InitialVoters: c.initialVoters, RaftAddress: n.ID,
-		Peers: &peerClient{net: c.Net, id: n.ID, processCtx: nodeCtx},
+		ID:            n.ID,
+		LogDir:        filepath.Join(n.dir, "raft"),
+		Version:       "test",
+		Log:           c.cfg.Log,
+		Transport:     e.transport,
+		InitialVoters: c.initialVoters,
+		RaftAddress:   n.ID,
+		Peers:         &peerClient{net: c.Net, id: n.ID, processCtx: nodeCtx},
 	}
 	n.closeMachine = func() error { return nil }
 	if c.cfg.RealFSM {

@@ -49,9 +49,11 @@ type endpoint struct {
 // jitter of faults that are added later.
 func NewNetwork(seed uint64) *Network {
 	return &Network{
-		rand:      rand.New(rand.NewPCG(seed, 1)),
-		endpoints: map[string]*endpoint{}, faults: map[directedLink]LinkFaults{},
-		raftBlockedNodes: map[string]bool{}, callCountByMethod: map[string]int{},
+		rand:              rand.New(rand.NewPCG(seed, 1)),
+		endpoints:         map[string]*endpoint{},
+		faults:            map[directedLink]LinkFaults{},
+		raftBlockedNodes:  map[string]bool{},
+		callCountByMethod: map[string]int{},
 	}
 }
 

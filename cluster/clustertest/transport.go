@@ -185,8 +185,11 @@ func (t *transport) TimeoutNow(_ raft.ServerID, to raft.ServerAddress, args *raf
 // AppendEntriesPipeline implements raft.Transport.
 func (t *transport) AppendEntriesPipeline(_ raft.ServerID, to raft.ServerAddress) (raft.AppendPipeline, error) {
 	p := &pipeline{
-		t: t, peerID: string(to),
-		toSend: make(chan *appendFuture, 16), awaitingResponse: make(chan *appendFuture, 16), completed: make(chan raft.AppendFuture, 16),
+		t:                t,
+		peerID:           string(to),
+		toSend:           make(chan *appendFuture, 16),
+		awaitingResponse: make(chan *appendFuture, 16),
+		completed:        make(chan raft.AppendFuture, 16),
 	}
 	p.ctx, p.cancel = context.WithCancel(t.ctx)
 	go p.sendLoop()

@@ -59,10 +59,14 @@ type memberlistNode interface {
 func New(cfg Config) (*Gossip, error) {
 	cfg = cfg.withDefaults()
 	g := &Gossip{
-		cfg: cfg, log: cfg.Log, incarnationName: incarnationName(cfg.NodeID, time.Now()),
-		knownPeers:   &peerRegistry{incarnations: make(map[string]*incarnation)},
-		peersChanged: make(chan struct{}, 1), metaUpdated: make(chan struct{}, 1),
-		suggestedAddrs: make(chan string, 1), rejectedPackets: metric.Counter(cfg.Registerer, "orrery_gossip_packets_rejected_total", "Gossip packets that could not be decrypted with any of this node's cluster keys."),
+		cfg:             cfg,
+		log:             cfg.Log,
+		incarnationName: incarnationName(cfg.NodeID, time.Now()),
+		knownPeers:      &peerRegistry{incarnations: make(map[string]*incarnation)},
+		peersChanged:    make(chan struct{}, 1),
+		metaUpdated:     make(chan struct{}, 1),
+		suggestedAddrs:  make(chan string, 1),
+		rejectedPackets: metric.Counter(cfg.Registerer, "orrery_gossip_packets_rejected_total", "Gossip packets that could not be decrypted with any of this node's cluster keys."),
 	}
 	if _, err := g.reloadOwnMeta(); err != nil {
 		return nil, err

@@ -39,8 +39,12 @@ var _ memberlist.NodeAwareTransport = (*transport)(nil)
 
 func startTransport(dialCtx context.Context, cfg Config, rejectedPackets prometheus.Counter, self netip.AddrPort) *transport {
 	t := &transport{
-		cfg: cfg, rejectedPackets: rejectedPackets, advertisedAddr: self, dialCtx: dialCtx,
-		packets: make(chan *memberlist.Packet, packetQueueSize), streams: make(chan net.Conn),
+		cfg:             cfg,
+		rejectedPackets: rejectedPackets,
+		advertisedAddr:  self,
+		dialCtx:         dialCtx,
+		packets:         make(chan *memberlist.Packet, packetQueueSize),
+		streams:         make(chan net.Conn),
 	}
 	t.ctx, t.stop = context.WithCancel(context.Background())
 	t.loopsWG.Go(t.receiveLoop)

@@ -57,7 +57,10 @@ func (m *Mesh) unknownMethodError(method string) error {
 // call sends a request and waits for its response.
 func (c *conn) call(ctx context.Context, method string, body []byte) ([]byte, error) {
 	call := &pendingCall{reply: make(chan callResult, 1)}
-	id, err := c.enqueue(ctx, queuedMessage{message: message{Kind: kindRequest, Method: method, Body: body}, call: call})
+	id, err := c.enqueue(ctx, queuedMessage{
+		message: message{Kind: kindRequest, Method: method, Body: body},
+		call:    call,
+	})
 	if err != nil {
 		return nil, unreachableError(c.peerID, err)
 	}
@@ -116,7 +119,11 @@ func (m *Mesh) Send(node, method string, body []byte) bool {
 	if c == nil {
 		p.skipBackoff()
 	}
-	if c == nil || checkMessageSize(body) != nil || !c.tryEnqueue(message{Kind: kindOneWay, Method: method, Body: body}) {
+	if c == nil || checkMessageSize(body) != nil || !c.tryEnqueue(message{
+		Kind:   kindOneWay,
+		Method: method,
+		Body:   body,
+	}) {
 		m.metrics.droppedSends.Inc()
 		return false
 	}

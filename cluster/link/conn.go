@@ -59,10 +59,17 @@ type queuedMessage struct {
 
 func newConn(m *Mesh, node string, nc net.Conn, dialed bool) *conn {
 	return &conn{
-		mesh: m, peerID: node, outbound: dialed, netConn: nc,
-		writerWake: make(chan struct{}, 1), closed: make(chan struct{}), finished: make(chan struct{}),
-		pendingCalls: make(map[uint64]*pendingCall), streamReaders: make(map[uint64]*streamReader), inboundRequestsByID: make(map[uint64]*activeRequest),
-		activeByMethod: make(map[string]int),
+		mesh:                m,
+		peerID:              node,
+		outbound:            dialed,
+		netConn:             nc,
+		writerWake:          make(chan struct{}, 1),
+		closed:              make(chan struct{}),
+		finished:            make(chan struct{}),
+		pendingCalls:        make(map[uint64]*pendingCall),
+		streamReaders:       make(map[uint64]*streamReader),
+		inboundRequestsByID: make(map[uint64]*activeRequest),
+		activeByMethod:      make(map[string]int),
 	}
 }
 

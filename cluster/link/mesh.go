@@ -44,9 +44,13 @@ type Mesh struct {
 func New(cfg Config) *Mesh {
 	cfg = cfg.withDefaults()
 	m := &Mesh{
-		cfg: cfg, log: cfg.Log,
-		handlers: make(map[string]callHandler), streamHandlers: make(map[string]streamHandler),
-		peers: make(map[string]*peer), inboundConns: make(map[string]*conn), runDoneCh: make(chan struct{}),
+		cfg:            cfg,
+		log:            cfg.Log,
+		handlers:       make(map[string]callHandler),
+		streamHandlers: make(map[string]streamHandler),
+		peers:          make(map[string]*peer),
+		inboundConns:   make(map[string]*conn),
+		runDoneCh:      make(chan struct{}),
 	}
 	m.metrics = newMetrics(cfg.Registerer)
 	return m

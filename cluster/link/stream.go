@@ -82,7 +82,10 @@ func (m *Mesh) readStream(ctx context.Context, node, method string, body []byte,
 		return err
 	}
 	r := &streamReader{wake: make(chan struct{}, 1)}
-	id, err := c.enqueue(ctx, queuedMessage{message: message{Kind: kindStreamOpen, Method: method, Body: body, CreditBytes: streamWindowBytes}, stream: r})
+	id, err := c.enqueue(ctx, queuedMessage{
+		message: message{Kind: kindStreamOpen, Method: method, Body: body, CreditBytes: streamWindowBytes},
+		stream:  r,
+	})
 	if err != nil {
 		return unreachableError(node, err)
 	}

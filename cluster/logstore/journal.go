@@ -75,8 +75,12 @@ type journal struct {
 func openJournal(dir string, log Backend) (_ *journal, err error) {
 	signal := func() chan struct{} { return make(chan struct{}, 1) }
 	j := &journal{
-		Backend: log, nextRecordOffset: journalPageBytes,
-		entriesAdded: signal(), flushNow: signal(), stop: make(chan struct{}), done: make(chan struct{}),
+		Backend:          log,
+		nextRecordOffset: journalPageBytes,
+		entriesAdded:     signal(),
+		flushNow:         signal(),
+		stop:             make(chan struct{}),
+		done:             make(chan struct{}),
 	}
 	defer func() {
 		if err != nil {

@@ -22,7 +22,11 @@ type pauseAwareTimer struct {
 }
 
 func newPauseAwareTimer(limit time.Duration, onExpire func()) *pauseAwareTimer {
-	t := &pauseAwareTimer{stepDuration: limit / pauseAwareTimerSteps, stepsLeft: pauseAwareTimerSteps, onExpire: onExpire}
+	t := &pauseAwareTimer{
+		stepDuration: limit / pauseAwareTimerSteps,
+		stepsLeft:    pauseAwareTimerSteps,
+		onExpire:     onExpire,
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.timer = time.AfterFunc(t.stepDuration, t.tick)

@@ -222,8 +222,13 @@ func (an *joinRequester) joinRequest() (JoinRequest, error) {
 	m := an.manager
 	memberID, err := m.cfg.LogStore.StringOrEmpty(logstore.KeyWasMember)
 	return JoinRequest{
-		ID: m.cfg.ID, ProcessInstanceID: m.instanceID, Address: m.cfg.Address, ClusterID: m.cfg.Machine.ClusterID(), NeverJoined: memberID == "",
-		Version: m.cfg.Version, MaxSchemaVersion: m.cfg.NewestSchemaVersion,
+		ID:                m.cfg.ID,
+		ProcessInstanceID: m.instanceID,
+		Address:           m.cfg.Address,
+		ClusterID:         m.cfg.Machine.ClusterID(),
+		NeverJoined:       memberID == "",
+		Version:           m.cfg.Version,
+		MaxSchemaVersion:  m.cfg.NewestSchemaVersion,
 	}, err
 }
 

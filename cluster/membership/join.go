@@ -100,7 +100,12 @@ func (m *Manager) handleJoin(ctx context.Context, j JoinRequest) (JoinReply, err
 			m.log.InfoContext(ctx, "added a node as a non-voter; it will be promoted when it has caught up", obs.PeerNode(j.ID), obs.Addr(j.Address))
 		}
 	}
-	return JoinReply{LeaderID: m.cfg.ID, ClusterID: m.cfg.Machine.ClusterID(), Voter: s.Voter, PendingReason: m.joinPendingReason(RaftServers(r), h, s)}, nil
+	return JoinReply{
+		LeaderID:      m.cfg.ID,
+		ClusterID:     m.cfg.Machine.ClusterID(),
+		Voter:         s.Voter,
+		PendingReason: m.joinPendingReason(RaftServers(r), h, s),
+	}, nil
 }
 
 // checkDuplicateID rejects a join request from a second process that uses the ID of a running

@@ -114,7 +114,13 @@ type Manager struct {
 
 // New returns a Manager. It starts no goroutines.
 func New(cfg Config) *Manager {
-	m := &Manager{cfg: cfg, node: cfg.Node, log: cfg.Log, configChangeLock: make(chan struct{}, 1), instanceID: rand.Text()}
+	m := &Manager{
+		cfg:              cfg,
+		node:             cfg.Node,
+		log:              cfg.Log,
+		configChangeLock: make(chan struct{}, 1),
+		instanceID:       rand.Text(),
+	}
 	if cfg.Peers == nil {
 		return m
 	}
@@ -246,9 +252,22 @@ func (m *Manager) selfMember(s api.Server, isLeader bool) api.Member {
 
 func (f *Follower) toMember() api.Member {
 	m := api.Member{
-		Server: f.Server, HTTP: f.LastReport.HTTPAddress, Version: f.LastReport.Version, Alive: f.Alive, LastContact: f.LastContact,
-		Applied: f.LastReport.AppliedIndex, Lag: f.LagEntries, Installing: f.LastReport.SnapshotProgress, Draining: f.LastReport.Draining, DiskProblem: f.LastReport.DiskProblem,
-		Divergence: f.LastReport.DivergenceAlarm, Stuck: f.LastReport.StallCause, Conflicts: f.LastReport.Conflicts, Memory: f.LastReport.Memory, Backup: f.LastReport.Backup, State: f.state(),
+		Server:            f.Server,
+		HTTP:              f.LastReport.HTTPAddress,
+		Version:           f.LastReport.Version,
+		Alive:             f.Alive,
+		LastContact:       f.LastContact,
+		Applied:           f.LastReport.AppliedIndex,
+		Lag:               f.LagEntries,
+		Installing:        f.LastReport.SnapshotProgress,
+		Draining:          f.LastReport.Draining,
+		DiskProblem:       f.LastReport.DiskProblem,
+		Divergence:        f.LastReport.DivergenceAlarm,
+		Stuck:             f.LastReport.StallCause,
+		Conflicts:         f.LastReport.Conflicts,
+		Memory:            f.LastReport.Memory,
+		Backup:            f.LastReport.Backup,
+		State:             f.state(),
 		MaxClusterVersion: f.LastReport.MaxSchemaVersion,
 	}
 	if disk := f.LastReport.DiskSpeed; disk.Slow && f.Alive {

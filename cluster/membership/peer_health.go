@@ -65,7 +65,8 @@ type peerState struct {
 
 func newPeerHealth() *peerHealth {
 	return &peerHealth{
-		firstPollDone: make(chan struct{}), stateByServerID: map[string]*peerState{},
+		firstPollDone:   make(chan struct{}),
+		stateByServerID: map[string]*peerState{},
 	}
 }
 

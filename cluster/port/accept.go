@@ -114,7 +114,14 @@ func isWrongKey(err error) bool {
 }
 
 func (p *Port) localHello() hello {
-	return hello{NodeID: p.cfg.NodeID, ClusterID: p.cfg.ClusterID(), Version: p.cfg.Version, NodeProtocolVersion: NodeProtocol, Address: p.advertisedAddress, StartedUnixNano: p.startedUnixNano}
+	return hello{
+		NodeID:              p.cfg.NodeID,
+		ClusterID:           p.cfg.ClusterID(),
+		Version:             p.cfg.Version,
+		NodeProtocolVersion: NodeProtocol,
+		Address:             p.advertisedAddress,
+		StartedUnixNano:     p.startedUnixNano,
+	}
 }
 
 // allowsPeer reports whether to keep a connection to peer. If the peer is another node of this

@@ -75,7 +75,12 @@ const (
 // TCP's growing retransmission backoff would also delay recovery after the network returns.
 func withTCPTimeouts(c net.Conn) net.Conn {
 	if tcp, ok := c.(*net.TCPConn); ok {
-		_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: keepAliveIdle, Interval: keepAliveInterval, Count: keepAliveCount})
+		_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{
+			Enable:   true,
+			Idle:     keepAliveIdle,
+			Interval: keepAliveInterval,
+			Count:    keepAliveCount,
+		})
 		setUserTimeout(tcp, tcpUserTimeout)
 	}
 	return c

@@ -45,7 +45,14 @@ type Port struct {
 // who starts the node.
 func Listen(cfg Config) (_ *Port, err error) {
 	cfg = cfg.withDefaults()
-	p := &Port{cfg: cfg, log: cfg.Log, startedUnixNano: time.Now().UnixNano(), handshakeLimiter: handshakeLimiter{maxPending: cfg.MaxPendingHandshakes}, conns: map[*Conn]struct{}{}, listeners: map[string]*protocolListener{}}
+	p := &Port{
+		cfg:              cfg,
+		log:              cfg.Log,
+		startedUnixNano:  time.Now().UnixNano(),
+		handshakeLimiter: handshakeLimiter{maxPending: cfg.MaxPendingHandshakes},
+		conns:            map[*Conn]struct{}{},
+		listeners:        map[string]*protocolListener{},
+	}
 	if err := p.bind(); err != nil {
 		return nil, fmt.Errorf("the cluster port cannot listen on %s: %w", cfg.Listen, err)
 	}

@@ -91,8 +91,10 @@ func New(cfg Config) *Transport {
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	t.outboundCtx, t.cancelOutbound = context.WithCancel(t.ctx)
 	t.NetworkTransport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: streamLayer{cfg.Listener, t}, MaxPool: maxIdleConns, Timeout: rpcTimeout,
-		Logger: raftlog.New(cfg.Log),
+		Stream:  streamLayer{cfg.Listener, t},
+		MaxPool: maxIdleConns,
+		Timeout: rpcTimeout,
+		Logger:  raftlog.New(cfg.Log),
 	})
 	return t
 }

@@ -37,7 +37,11 @@ func run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	a, err := agent.New(agent.Config{Addrs: []string{node.URL()}, Log: slog.New(slog.DiscardHandler), IgnoreEnvironment: true})
+	a, err := agent.New(agent.Config{
+		Addrs:             []string{node.URL()},
+		Log:               slog.New(slog.DiscardHandler),
+		IgnoreEnvironment: true,
+	})
 	if err != nil {
 		node.Close()
 		return err

@@ -89,7 +89,11 @@ func errLost(code, format string, args ...any) error {
 
 // errReplaced is like errLost, for a message that ends by asking for the original file.
 func errReplaced(code, format string, args ...any) error {
-	return &lostError{code: code, problem: fmt.Sprintf(format, args...), advice: "otherwise, " + remedy.LostDatabaseAdvice}
+	return &lostError{
+		code:    code,
+		problem: fmt.Sprintf(format, args...),
+		advice:  "otherwise, " + remedy.LostDatabaseAdvice,
+	}
 }
 
 // Problem describes err for a node that can replace its own database. If the database is lost, it

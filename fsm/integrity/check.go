@@ -43,7 +43,11 @@ func CheckForRestore(ctx context.Context, db *database.DB, index uint64) (*Findi
 	if corruption == nil || isReadError(ctx, corruption) {
 		return found, corruption
 	}
-	byTallies, err := (&dbView{Queryer: db.ScanPool, schemaVersion: db.SchemaVersion(), trustTallies: true}).inspect(ctx, index)
+	byTallies, err := (&dbView{
+		Queryer:       db.ScanPool,
+		schemaVersion: db.SchemaVersion(),
+		trustTallies:  true,
+	}).inspect(ctx, index)
 	if err != nil {
 		return nil, err
 	}

@@ -60,7 +60,12 @@ func subtractFromHash[T comparable](h *multisetHash, x T) {
 // inspect checks the rows as of the given log index. It returns the anomalies found, or an error if
 // the rows are corrupt.
 func (v *dbView) inspect(ctx context.Context, index uint64) (*Findings, error) {
-	c := &checker{lastLogIndex: index, jobCountsByQueue: make(map[model.Key]*[10]int64), openJobsBySchedule: make(map[model.Key]*scheduleOpenJobs), unmatchedBatchCounts: make(map[job.ID]*job.StateCounts)}
+	c := &checker{
+		lastLogIndex:         index,
+		jobCountsByQueue:     make(map[model.Key]*[10]int64),
+		openJobsBySchedule:   make(map[model.Key]*scheduleOpenJobs),
+		unmatchedBatchCounts: make(map[job.ID]*job.StateCounts),
+	}
 	c.retention.skipSegments = v.trustTallies
 	if !v.trustTallies {
 		c.balance.Salt = maphash.String(multisetSeed, "salt")

@@ -32,7 +32,12 @@ func (c *checker) checkSchedules(ctx context.Context, v *dbView) error {
 			return fmt.Errorf("schedule %.40q %s", key, problem)
 		}
 		c.reportByKey("schedule", key, scheduleAnomaly(schedule), scheduleRepairAdvice)
-		c.openJobsBySchedule[key] = &scheduleOpenJobs{scheduleID: schedule.ID, unmatchedCount: schedule.Open, listedJobIDs: schedule.OpenJobs, listedWaiting: schedule.Waiting}
+		c.openJobsBySchedule[key] = &scheduleOpenJobs{
+			scheduleID:     schedule.ID,
+			unmatchedCount: schedule.Open,
+			listedJobIDs:   schedule.OpenJobs,
+			listedWaiting:  schedule.Waiting,
+		}
 		for _, id := range schedule.OpenJobs {
 			c.scheduleByListedID[id] = key
 		}

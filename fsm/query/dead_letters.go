@@ -136,8 +136,17 @@ func (rd *Reader) tryGroupFromCounters(f *model.JobFilter, g *deadLetterGrouper)
 		listed := emptyOrContains(f.Queues, group.Queue) && emptyOrContains(f.Types, group.Type) && emptyOrContains(f.ErrorKinds, group.ErrorKind)
 		if listed && zeroOrEqual(f.ErrorGroup, group.ID) {
 			g.add(DeadLetterGroup{
-				ID: group.ID, Type: group.Type, Title: group.Title, ErrorKind: group.ErrorKind, NewestMessage: wording.Text(group.NewestMessage), Count: group.Count, FirstFailedAt: group.FirstFailedAt, LastFailedAt: group.LastFailedAt, NewestJob: group.NewestJob,
-				Owned: group.Owned, Trend: record.ShiftTrend(group.Trend, group.LastFailedAt, group.LastFailedAt),
+				ID:            group.ID,
+				Type:          group.Type,
+				Title:         group.Title,
+				ErrorKind:     group.ErrorKind,
+				NewestMessage: wording.Text(group.NewestMessage),
+				Count:         group.Count,
+				FirstFailedAt: group.FirstFailedAt,
+				LastFailedAt:  group.LastFailedAt,
+				NewestJob:     group.NewestJob,
+				Owned:         group.Owned,
+				Trend:         record.ShiftTrend(group.Trend, group.LastFailedAt, group.LastFailedAt),
 			})
 		}
 	})
@@ -161,7 +170,16 @@ func (rd *Reader) groupDeadLettersByScan(ctx context.Context, f *model.JobFilter
 			}
 			if j != nil {
 				g.ScannedJobCount++
-				one := DeadLetterGroup{ID: j.ErrorGroup, Type: j.Type, Title: j.Title(), Count: 1, FirstFailedAt: j.FinishedAt, LastFailedAt: j.FinishedAt, NewestJob: j.ID, Trend: record.ErrorTrend{1}}
+				one := DeadLetterGroup{
+					ID:            j.ErrorGroup,
+					Type:          j.Type,
+					Title:         j.Title(),
+					Count:         1,
+					FirstFailedAt: j.FinishedAt,
+					LastFailedAt:  j.FinishedAt,
+					NewestJob:     j.ID,
+					Trend:         record.ErrorTrend{1},
+				}
 				if j.Error != nil {
 					one.ErrorKind = j.Error.Kind
 					one.NewestMessage = wording.Text(record.TruncateEventDetail(j.Error.Message))

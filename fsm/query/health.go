@@ -78,7 +78,11 @@ func (rd *Reader) FirstPendingJobs(ctx context.Context, queue model.Key, jobType
 		})
 		if i < 0 {
 			i = len(groups)
-			groups = append(groups, PendingGroup{Selector: constraints.AgentSelector, PinnedVersion: constraints.PinnedVersion, ReadyAt: record.NeverReadyTime})
+			groups = append(groups, PendingGroup{
+				Selector:      constraints.AgentSelector,
+				PinnedVersion: constraints.PinnedVersion,
+				ReadyAt:       record.NeverReadyTime,
+			})
 		}
 		g := &groups[i]
 		g.Count++

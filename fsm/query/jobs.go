@@ -91,7 +91,16 @@ type JobRevision struct {
 // The search stops early if the timeout expires. The "reached" result tells how far the search got:
 // all jobs up to that ID have been examined.
 func (rd *Reader) SelectJobRevisions(ctx context.Context, f model.JobFilter, after, through job.ID, limit int, timeout time.Duration) (jobs []JobRevision, reached job.ID, err error) {
-	s := &jobSearch{filter: &f, ascending: true, lowID: after, highID: through + 1, maxJobs: limit, maxBytes: maxJobPageBytes, deadline: time.Now().Add(timeout), shouldPinJobCache: true}
+	s := &jobSearch{
+		filter:            &f,
+		ascending:         true,
+		lowID:             after,
+		highID:            through + 1,
+		maxJobs:           limit,
+		maxBytes:          maxJobPageBytes,
+		deadline:          time.Now().Add(timeout),
+		shouldPinJobCache: true,
+	}
 	err = rd.withSearch(ctx, s, func() error {
 		for {
 			j, at, more, err := s.nextMatch(ctx)

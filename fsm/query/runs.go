@@ -187,9 +187,19 @@ func (rd *Reader) queryRunSummaries(ctx context.Context, query string, args ...a
 // are left out.
 func runSummary(r *model.Run) *model.Run {
 	s := &model.Run{
-		ID: r.ID, Namespace: r.Namespace, RunStatus: model.RunStatus{State: r.State, Phase: r.Phase, CompensationRequested: r.CompensationRequested},
-		RunSpec:    model.RunSpec{Workflow: r.Workflow, Version: r.Version, LoopStep: r.LoopStep, Parent: r.Parent, Agent: r.Agent, ConcurrencyKey: r.ConcurrencyKey},
-		AwaitsTurn: r.AwaitsTurn, WaitedForTurn: r.WaitedForTurn,
+		ID:        r.ID,
+		Namespace: r.Namespace,
+		RunStatus: model.RunStatus{State: r.State, Phase: r.Phase, CompensationRequested: r.CompensationRequested},
+		RunSpec: model.RunSpec{
+			Workflow:       r.Workflow,
+			Version:        r.Version,
+			LoopStep:       r.LoopStep,
+			Parent:         r.Parent,
+			Agent:          r.Agent,
+			ConcurrencyKey: r.ConcurrencyKey,
+		},
+		AwaitsTurn:    r.AwaitsTurn,
+		WaitedForTurn: r.WaitedForTurn,
 	}
 	for i := range r.Inbox {
 		if kind := r.Inbox[i].Kind; kind != model.RunStepEnded {

@@ -81,15 +81,25 @@ func (js *jobSearch) chooseIndexSources(ctx context.Context) (list []candidateSo
 		return []candidateSource{{fromWhereSQL: sqlFromOwned, covered: func(f *model.JobFilter) { f.Owned = false }}}, nil
 	case len(f.Batches) > 0:
 		for _, id := range distinct(f.Batches) {
-			list = append(list, candidateSource{fromWhereSQL: sqlFromBatch, args: []any{id}, covered: func(f *model.JobFilter) { f.Batches = nil }})
+			list = append(list, candidateSource{
+				fromWhereSQL: sqlFromBatch,
+				args:         []any{id},
+				covered:      func(f *model.JobFilter) { f.Batches = nil },
+			})
 		}
 	case f.ErrorGroup != "":
 		return []candidateSource{{
-			fromWhereSQL: sqlFromErrorGroup, args: []any{model.KeyOf(f.Namespace, f.ErrorGroup)},
-			inNamespace: true, covered: func(f *model.JobFilter) { f.ErrorGroup = "" },
+			fromWhereSQL: sqlFromErrorGroup,
+			args:         []any{model.KeyOf(f.Namespace, f.ErrorGroup)},
+			inNamespace:  true,
+			covered:      func(f *model.JobFilter) { f.ErrorGroup = "" },
 		}}, nil
 	case f.CorrelationID != "":
-		list = []candidateSource{{fromWhereSQL: sqlFromCorrelation, args: []any{f.CorrelationID}, covered: func(f *model.JobFilter) { f.CorrelationID = "" }}}
+		list = []candidateSource{{
+			fromWhereSQL: sqlFromCorrelation,
+			args:         []any{f.CorrelationID},
+			covered:      func(f *model.JobFilter) { f.CorrelationID = "" },
+		}}
 	case len(f.Queues)+len(f.Types) > 0, f.PinnedVersion != "", f.Namespace != "", !js.singleNamespace, slices.Contains(f.States, job.Pending), slices.Contains(f.States, job.Completed):
 		list, err = js.queueTypeSources(ctx)
 	default:
@@ -258,7 +268,9 @@ func placeSource(place string, s job.State, pinnedVersion string) candidateSourc
 		args = append(args, pinnedVersion)
 	}
 	return candidateSource{
-		fromWhereSQL: from + strconv.Itoa(int(s)), args: args, inNamespace: true,
+		fromWhereSQL: from + strconv.Itoa(int(s)),
+		args:         args,
+		inNamespace:  true,
 		covered: func(f *model.JobFilter) {
 			f.Queues = nil
 			f.Types = nil

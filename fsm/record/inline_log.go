@@ -100,7 +100,11 @@ func visitInlineLog(j *model.Job, i int, visit func(line job.LogLine, text []byt
 	line := job.LogLine{Time: j.Attempts[i].DispatchedAt}
 	for len(r.rest) > 0 {
 		flags := r.number()
-		line = job.LogLine{Seq: line.Seq + 1, Time: line.Time + job.Time(r.number()), Continued: flags&lineContinued != 0}
+		line = job.LogLine{
+			Seq:       line.Seq + 1,
+			Time:      line.Time + job.Time(r.number()),
+			Continued: flags&lineContinued != 0,
+		}
 		if level := flags & lineLevelMask; level == lineLevelMask {
 			line.Level = string(r.bytes())
 		} else {

@@ -79,7 +79,11 @@ func (p *planner) mayHaveReaction(step *job.Step) bool {
 }
 
 func planJob(src Source, j *model.Job, o Options, isRequested bool) *JobPlan {
-	p := planner{JobPlan: &JobPlan{Job: j, Options: o, Chosen: isRequested && o.Step() != ""}, cut: math.MaxInt, unhandled: math.MaxInt}
+	p := planner{
+		JobPlan:   &JobPlan{Job: j, Options: o, Chosen: isRequested && o.Step() != ""},
+		cut:       math.MaxInt,
+		unhandled: math.MaxInt,
+	}
 	if j.Ledger == nil || j.Steps == nil {
 		return p.JobPlan
 	}

@@ -92,7 +92,11 @@ func loadSite(from fs.FS) (*Site, error) {
 }
 
 func newAsset(name string, content []byte) (*asset, error) {
-	a := &asset{contentType: contentTypeByExtension[path.Ext(name)], uncompressed: content, etag: fmt.Sprintf("%x", sha256.Sum256(content))[:16]}
+	a := &asset{
+		contentType:  contentTypeByExtension[path.Ext(name)],
+		uncompressed: content,
+		etag:         fmt.Sprintf("%x", sha256.Sum256(content))[:16],
+	}
 	if a.contentType == "" {
 		return nil, fmt.Errorf("%s: no content type is registered for this file extension", name)
 	}

@@ -166,8 +166,13 @@ func JitteredFireTime(s *job.Schedule, planned job.Time) job.Time {
 // interval anchor and definition. Any error is a *cron.Error.
 func CompileRule(s *job.Schedule) (*cron.Rule, error) {
 	return cron.New(cron.Config{
-		Expressions: s.Expressions, Zone: s.Timezone, HashKey: hashKey(s), IntervalAnchor: s.IntervalAnchor.Time(),
-		Start: s.Start.Time(), End: s.End.Time(), Exclude: s.Exclude,
+		Expressions:    s.Expressions,
+		Zone:           s.Timezone,
+		HashKey:        hashKey(s),
+		IntervalAnchor: s.IntervalAnchor.Time(),
+		Start:          s.Start.Time(),
+		End:            s.End.Time(),
+		Exclude:        s.Exclude,
 	})
 }
 

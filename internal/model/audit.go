@@ -85,8 +85,10 @@ func (e *AuditEntry) AddRequesters(names ...string) {
 // StepAuditEntry returns the fields that all audit entries of one of the run's steps share.
 func (r *Run) StepAuditEntry(step string) AuditEntry {
 	e := AuditEntry{
-		Category: job.AuditExecution, Identity: r.RunAs, Namespace: cmp.Or(r.Namespace, job.DefaultNamespace),
-		Subject: fact.AuditStep.Text(step, r.AuditSubject()),
+		Category:  job.AuditExecution,
+		Identity:  r.RunAs,
+		Namespace: cmp.Or(r.Namespace, job.DefaultNamespace),
+		Subject:   fact.AuditStep.Text(step, r.AuditSubject()),
 	}
 	e.AddRequesters(r.ReopenedBy, r.CreatedBy)
 	e.AddRequesters(r.Initiators...)

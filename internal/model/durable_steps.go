@@ -89,7 +89,11 @@ func SummarizeSteps(s *job.Steps) *job.Steps {
 	if s == nil || len(s.Done)+s.More+len(s.Waits)+len(awaited) == 0 {
 		return nil
 	}
-	summary := &job.Steps{Waits: slices.Clone(s.Waits[:min(len(s.Waits), maxSummaryWaits)]), More: s.More, Suspended: s.Suspended}
+	summary := &job.Steps{
+		Waits:     slices.Clone(s.Waits[:min(len(s.Waits), maxSummaryWaits)]),
+		More:      s.More,
+		Suspended: s.Suspended,
+	}
 	for i, w := range summary.Waits {
 		if w.Retry != nil {
 			summary.Waits[i].Retry = &job.StepRetry{Attempts: w.Retry.Attempts, Failures: w.Retry.Failures}

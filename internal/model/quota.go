@@ -51,5 +51,10 @@ func (q *Quota) RecentSubmissions(now job.Time) int64 {
 
 // WithSubmissions returns a copy of q that counts n more submissions.
 func (q *Quota) WithSubmissions(n int, now job.Time) *Quota {
-	return &Quota{Limits: q.Limits, Rev: q.Rev, RateLevel: q.rateLevel(now) + int64(n)*int64(job.Minute), RateLevelAt: now}
+	return &Quota{
+		Limits:      q.Limits,
+		Rev:         q.Rev,
+		RateLevel:   q.rateLevel(now) + int64(n)*int64(job.Minute),
+		RateLevelAt: now,
+	}
 }

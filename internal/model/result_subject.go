@@ -18,7 +18,13 @@ type ResultSubject struct {
 // other jobs of their type.
 func (j *Job) ResultSubject() ResultSubject {
 	if j.RunStep != nil && j.Workflow != "" && job.IsGenericType(j.Type) {
-		return ResultSubject{Queue: j.Queue, Type: j.Type, Schedule: j.Schedule, Workflow: j.Workflow, Step: j.RunStep.Step}
+		return ResultSubject{
+			Queue:    j.Queue,
+			Type:     j.Type,
+			Schedule: j.Schedule,
+			Workflow: j.Workflow,
+			Step:     j.RunStep.Step,
+		}
 	}
 	return ResultSubject{Queue: j.Queue, Type: j.Type, Schedule: j.OwningSchedule()}
 }

@@ -53,8 +53,11 @@ var runPhaseTransitions = [RunPhaseEnded + 1][numRunPhaseEvents]RunPhase{
 	RunPhaseCompensating:   {OnWorkEnded: RunPhaseFinishing, OnRunEnded: RunPhaseEnded},
 	RunPhaseFinishing:      {OnRunEnded: RunPhaseEnded},
 	RunPhaseEnded: {
-		OnRunStarted: RunPhaseRunning, OnRetryQueued: RunPhaseRetryQueued,
-		OnRecoveryDue: RunPhaseRecovering, OnRollbackQueued: RunPhaseRollbackQueued, OnRunEnded: RunPhaseEnded,
+		OnRunStarted:     RunPhaseRunning,
+		OnRetryQueued:    RunPhaseRetryQueued,
+		OnRecoveryDue:    RunPhaseRecovering,
+		OnRollbackQueued: RunPhaseRollbackQueued,
+		OnRunEnded:       RunPhaseEnded,
 	},
 }
 

@@ -73,9 +73,17 @@ const ItemListRunItemNumber = 0
 // ResultMessage returns the message that reports the result of the finished run r to its parent.
 func ResultMessage(r *Run) *RunMessage {
 	m := &RunMessage{
-		Kind: RunStepEnded, Step: r.Parent.Step, Item: r.Parent.Item, Run: r.ID, State: job.StepFailed,
-		Payload: r.Output, OutputOmitted: r.OutputOmitted, Error: r.Error, Flags: r.Flags, EventCursor: r.RunStatus.EventCursor,
-		Warnings: r.Warnings,
+		Kind:          RunStepEnded,
+		Step:          r.Parent.Step,
+		Item:          r.Parent.Item,
+		Run:           r.ID,
+		State:         job.StepFailed,
+		Payload:       r.Output,
+		OutputOmitted: r.OutputOmitted,
+		Error:         r.Error,
+		Flags:         r.Flags,
+		EventCursor:   r.RunStatus.EventCursor,
+		Warnings:      r.Warnings,
 	}
 	switch r.State { //nolint:exhaustive // only terminal states occur here
 	case job.RunCompleted:

@@ -14,9 +14,17 @@ func DefaultsOf(s *Spec, named FieldSet) *job.Defaults {
 		return nil
 	}
 	d := &job.Defaults{
-		Queue: s.Queue, MaxAttempts: s.MaxAttempts, Timeout: s.Timeout, Lease: s.Lease, Tags: s.Tags,
-		Concurrency: s.Concurrency, Rate: s.Rate, FairnessKey: s.FairnessKey, Requires: s.Requires, Placement: s.Placement,
-		OnFailure: s.OnFailure,
+		Queue:       s.Queue,
+		MaxAttempts: s.MaxAttempts,
+		Timeout:     s.Timeout,
+		Lease:       s.Lease,
+		Tags:        s.Tags,
+		Concurrency: s.Concurrency,
+		Rate:        s.Rate,
+		FairnessKey: s.FairnessKey,
+		Requires:    s.Requires,
+		Placement:   s.Placement,
+		OnFailure:   s.OnFailure,
 	}
 	if named&FieldQueue == 0 {
 		d.Queue = ""

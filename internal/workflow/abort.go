@@ -110,7 +110,13 @@ func (t *Transition) abortStep(step model.RunStep, w Env, now job.Time) {
 	const reason = "the run ended before the step finished"
 	cancel := func(id, child job.ID) {
 		if id != 0 || child != 0 {
-			t.Cancellations = append(t.Cancellations, Cancellation{Step: step.ID, Job: id, Run: child, MessageKind: model.RunCancel, Reason: reason})
+			t.Cancellations = append(t.Cancellations, Cancellation{
+				Step:        step.ID,
+				Job:         id,
+				Run:         child,
+				MessageKind: model.RunCancel,
+				Reason:      reason,
+			})
 		}
 	}
 	stopped := &job.RunError{Step: step.ID, Kind: "stopped", Message: reason}

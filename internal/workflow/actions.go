@@ -30,9 +30,20 @@ func (v *runView) leaderActions() (actions []LeaderAction) {
 	for _, s := range v.def.steps {
 		if kind := v.actionKind(s); kind != 0 {
 			st := v.stepState(s)
-			action := LeaderAction{Step: s.id, Attempt: st.AttemptID, Kind: kind, Unsent: st.Unsent, Stopping: s.runsOnLeader() && st.Stopping != 0}
+			action := LeaderAction{
+				Step:     s.id,
+				Attempt:  st.AttemptID,
+				Kind:     kind,
+				Unsent:   st.Unsent,
+				Stopping: s.runsOnLeader() && st.Stopping != 0,
+			}
 			if w, ok := s.handler.(*waitStep); ok {
-				action.Event = &EventFilter{Types: w.event.Types, condition: w.event.condition, waitingStep: s, waitingRun: v}
+				action.Event = &EventFilter{
+					Types:       w.event.Types,
+					condition:   w.event.condition,
+					waitingStep: s,
+					waitingRun:  v,
+				}
 			}
 			actions = append(actions, action)
 		}
@@ -92,7 +103,11 @@ func (d *Definition) RenderAction(r *model.Run, w Env, stepID string, attempt in
 // CancelledBeforeSendError returns the error for a call or notify step that was cancelled before its request was
 // sent. See LeaderAction.Stopping.
 func CancelledBeforeSendError(stepID string) *job.RunError {
-	return &job.RunError{Step: stepID, Kind: stoppedErrorKind, Message: "the step was stopped before its request was sent"}
+	return &job.RunError{
+		Step:    stepID,
+		Kind:    stoppedErrorKind,
+		Message: "the step was stopped before its request was sent",
+	}
 }
 
 // Graph returns all steps, including nested steps, in definition order.
@@ -102,8 +117,14 @@ func (d *Definition) Graph() []api.WorkflowStep {
 	list = func(b *branch, within *step) {
 		for _, s := range b.steps {
 			n := api.WorkflowStep{
-				ID: s.id, Kind: s.kind, Name: s.title(), Branch: b.name,
-				IsLoop: s.loop != nil, IsRollout: s.runsPerAgent(), HasCompensation: s.compensation != nil, Finally: s.inFinally,
+				ID:              s.id,
+				Kind:            s.kind,
+				Name:            s.title(),
+				Branch:          b.name,
+				IsLoop:          s.loop != nil,
+				IsRollout:       s.runsPerAgent(),
+				HasCompensation: s.compensation != nil,
+				Finally:         s.inFinally,
 			}
 			if within != nil {
 				n.ParentStep = within.id

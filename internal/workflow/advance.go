@@ -218,7 +218,11 @@ func (ev *evaluator) completeMainSteps(exit *step) {
 	// the output back.
 	hasFinallySteps := len(ev.def.finallySteps[0].steps) > 0
 	if hasFinallySteps && (status.OutputOmitted || len(status.Output) > largeValueBytes) {
-		ev.putItem(runOutputRowStep, 0, model.RunItem{State: job.StepCompleted, Output: status.Output, OutputOmitted: status.OutputOmitted})
+		ev.putItem(runOutputRowStep, 0, model.RunItem{
+			State:         job.StepCompleted,
+			Output:        status.Output,
+			OutputOmitted: status.OutputOmitted,
+		})
 		status.Output = nil
 		status.OutputOmitted = true
 	}

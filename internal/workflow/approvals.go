@@ -35,7 +35,13 @@ func (ev *evaluator) handleVote(m *model.RunMessage) {
 		return
 	}
 	st := ev.mutableStep(s)
-	st.Votes = append(slices.Clip(st.Votes), job.Vote{By: m.By, At: m.At, Approve: m.Approve, Reason: m.Text, Form: form})
+	st.Votes = append(slices.Clip(st.Votes), job.Vote{
+		By:      m.By,
+		At:      m.At,
+		Approve: m.Approve,
+		Reason:  m.Text,
+		Form:    form,
+	})
 	if !m.Approve {
 		ev.failWait(s, job.StepFailed, "rejected", "the approval was rejected"+describeActor(m.By, m.Text))
 	} else if len(st.Votes) >= a.Count {

@@ -120,7 +120,13 @@ func (ev *evaluator) setInitialOutput(s *step, st *model.RunStep) *evalError {
 // attemptScope returns the scope for evaluating the expressions that describe an attempt of step s,
 // such as those in its "with" field.
 func (v *runView) attemptScope(s *step, now job.Time) *evalScope {
-	return &evalScope{runView: v, step: s, now: now, inOwnLoop: s.repeat != nil, loopIndex: int64(v.stepState(s).Repetitions)}
+	return &evalScope{
+		runView:   v,
+		step:      s,
+		now:       now,
+		inOwnLoop: s.repeat != nil,
+		loopIndex: int64(v.stepState(s).Repetitions),
+	}
 }
 
 // handleStepEnded handles the result of a step's job, child run, call or request. It ignores
@@ -211,7 +217,12 @@ func (ev *evaluator) resultOf(s *step, m *model.RunMessage) model.RunItem {
 		result.OutputOmitted = true
 		if s.outputSchema != nil {
 			result.State = job.StepFailed
-			result.Error = &job.RunError{Step: s.id, Item: m.Item, Kind: job.ResultDiscardedCode, Message: outputDiscarded(s).message}
+			result.Error = &job.RunError{
+				Step:    s.id,
+				Item:    m.Item,
+				Kind:    job.ResultDiscardedCode,
+				Message: outputDiscarded(s).message,
+			}
 		}
 	default:
 		result.Output = m.Payload
@@ -323,7 +334,13 @@ func applyOwnTimeout(s *step, st *model.RunStep, state job.RunStepState, e *job.
 // asFailure converts e to the form that error patterns are matched against. It truncates the
 // message to the length that a step stores, so that "retry" and "catch" match the same text.
 func asFailure(e *job.RunError) *job.Failure {
-	return &job.Failure{Kind: e.Kind, BaseKinds: e.BaseKinds, Message: TruncateError(e).Message, ExitCode: &e.ExitCode, HTTPStatus: e.HTTPStatus}
+	return &job.Failure{
+		Kind:       e.Kind,
+		BaseKinds:  e.BaseKinds,
+		Message:    TruncateError(e).Message,
+		ExitCode:   &e.ExitCode,
+		HTTPStatus: e.HTTPStatus,
+	}
 }
 
 // retryOrFail schedules another attempt of a step if its retry policy allows one. Otherwise it

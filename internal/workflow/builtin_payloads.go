@@ -60,6 +60,9 @@ func (p *parser) checkBuiltinPayload(n, jobType *yaml.Node, path string, secrets
 		}
 	}
 	p.rootDef.payloadProblems = append(p.rootDef.payloadProblems, payloadProblem{jobType.Value, api.WorkflowProblem{
-		Line: n.Line, Column: n.Column, Path: joinPath(path, field), Message: field + " " + e.Detail,
+		Line:    n.Line,
+		Column:  n.Column,
+		Path:    joinPath(path, field),
+		Message: field + " " + e.Detail,
 	}})
 }

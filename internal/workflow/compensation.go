@@ -343,7 +343,9 @@ func (ev *evaluator) reportIncompleteRollback() {
 	if e == nil {
 		if isFailedRollback(original) {
 			status.Error = TruncateError(&job.RunError{
-				Step: original.Step, Item: original.Item, Kind: rolledBackErrorKind,
+				Step:    original.Step,
+				Item:    original.Item,
+				Kind:    rolledBackErrorKind,
 				Message: "a child run's rollback failed at first, but has now completed; the earlier error was: " + original.Message,
 			})
 		}
@@ -384,7 +386,10 @@ func (v *runView) incompleteRollbackError() *job.RunError {
 		uncompensated, cause = []string{s.id}, v.stepState(s).Error
 	}
 	return &job.RunError{
-		Step: strings.TrimPrefix(cause.Step, job.CompensationPrefix), Item: cause.Item, Agent: cause.Agent, Kind: model.CompensationFailedErrorKind,
+		Step:    strings.TrimPrefix(cause.Step, job.CompensationPrefix),
+		Item:    cause.Item,
+		Agent:   cause.Agent,
+		Kind:    model.CompensationFailedErrorKind,
 		Message: compensationFailedText + strings.Join(uncompensated, ", ") + ": " + strings.TrimPrefix(cause.Message, compensationFailedText),
 	}
 }

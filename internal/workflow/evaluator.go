@@ -46,9 +46,12 @@ type stepChange struct {
 
 func newEvaluator(d *Definition, r *model.Run, w Env, now job.Time, starts int) *evaluator {
 	ev := &evaluator{
-		runView: newRunView(d, r, w), now: now, stepChanges: make([]stepChange, len(d.steps)),
-		startBytesLeft: maxStartBytesPerTransition, startsLeft: starts,
-		transition: &Transition{RunTransition: model.RunTransition{ConsumedMessageCount: len(r.Inbox), Status: r.RunStatus}},
+		runView:        newRunView(d, r, w),
+		now:            now,
+		stepChanges:    make([]stepChange, len(d.steps)),
+		startBytesLeft: maxStartBytesPerTransition,
+		startsLeft:     starts,
+		transition:     &Transition{RunTransition: model.RunTransition{ConsumedMessageCount: len(r.Inbox), Status: r.RunStatus}},
 	}
 	if ev.transitionBudget == nil {
 		ev.transitionBudget = budget.WithLimit(maxTransitionCost)
@@ -173,7 +176,13 @@ func (ev *evaluator) emit(e model.CustomEvent) {
 // submitJob adds a job for a step, or for the scope's loop item, to the transition.
 func (ev *evaluator) submitJob(s *step, sc *evalScope, tmpl *model.Template, computed bool) {
 	ev.chargeStart(s, len(tmpl.Payload))
-	j := StepJob{Step: s.id, Item: sc.itemNumber, Template: tmpl, Computed: computed, UnreachableAfter: ev.unreachableAfter(s)}
+	j := StepJob{
+		Step:             s.id,
+		Item:             sc.itemNumber,
+		Template:         tmpl,
+		Computed:         computed,
+		UnreachableAfter: ev.unreachableAfter(s),
+	}
 	if tmpl.Requires != "" && (s.compensatedStep != nil || ev.run.InCompensation) {
 		if target := sc.agent(); target != nil {
 			j.RestoresAgent = target.ID
@@ -200,7 +209,12 @@ func (ev *evaluator) startChild(s *step, sc *evalScope, c ChildRun) {
 // reports its new result to the given step and item.
 func (ev *evaluator) reopenChild(s *step, item int64, child job.ID, kind model.RunMessageKind) {
 	ev.chargeStart(s, 0)
-	ev.transition.RunsToReopen = append(ev.transition.RunsToReopen, ReopenedRun{Step: s.id, Item: item, Run: child, MessageKind: kind})
+	ev.transition.RunsToReopen = append(ev.transition.RunsToReopen, ReopenedRun{
+		Step:        s.id,
+		Item:        item,
+		Run:         child,
+		MessageKind: kind,
+	})
 }
 
 // send adds a message for another run to the transition.

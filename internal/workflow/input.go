@@ -95,7 +95,13 @@ func (p *parser) readInputSchema(n *yaml.Node, path string, isOutput bool) *comp
 		return nil
 	}
 	other, _ := jsonscan.Field(text, "additionalProperties")
-	in := &compiledSchema{schemaJSON: text, schema: s, typ: celTypeOfSchema(text), fields: make(map[string]*schemaField), rejectsUnknownFields: string(other) == "false" || !whole}
+	in := &compiledSchema{
+		schemaJSON:           text,
+		schema:               s,
+		typ:                  celTypeOfSchema(text),
+		fields:               make(map[string]*schemaField),
+		rejectsUnknownFields: string(other) == "false" || !whole,
+	}
 	properties, _ := jsonscan.Field(text, "properties")
 	for name, own := range jsonscan.Fields(properties) {
 		p.stepAndFieldNameCount++

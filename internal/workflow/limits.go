@@ -136,8 +136,12 @@ func (s *source) problemsAfterAbort() []api.WorkflowProblem {
 	case len(s.problems) > 0:
 		return s.sortedProblems()
 	}
-	return []api.WorkflowProblem{{Line: 1, Column: 1, Message: "the definition is too complex: it exceeds the work limit once aliases and defaults are expanded; " +
-		"split it into several workflows"}}
+	return []api.WorkflowProblem{{
+		Line:   1,
+		Column: 1,
+		Message: "the definition is too complex: it exceeds the work limit once aliases and defaults are expanded; " +
+			"split it into several workflows",
+	}}
 }
 
 // compileCostPerByte is the worst-case cost of compiling a selector or key expression, per byte of

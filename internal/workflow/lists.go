@@ -188,7 +188,11 @@ func (ev *evaluator) startIfReady(s *step) {
 		if blocked := need.hasFailed(st) || st.State == job.StepSkipped && st.Error != nil; blocked && s.skipsAfterFailure() {
 			outcome := describeState(st.State)
 			ev.mutableStep(s).EventCursor = ev.eventCursorBefore(s)
-			ev.skipStep(s, "the step depends on "+need.id+", which "+outcome, &job.RunError{Step: st.Error.Step, Kind: "needs", Message: "step \"" + need.id + "\" " + outcome})
+			ev.skipStep(s, "the step depends on "+need.id+", which "+outcome, &job.RunError{
+				Step:    st.Error.Step,
+				Kind:    "needs",
+				Message: "step \"" + need.id + "\" " + outcome,
+			})
 			return
 		}
 	}
@@ -359,6 +363,12 @@ func (ev *evaluator) stopWork(s *step, stop stopRequest) {
 		st = ev.mutableStep(s)
 		st.StopSent = stop.level
 		st.Reason = stop.reason
-		ev.transition.Cancellations = append(ev.transition.Cancellations, Cancellation{Step: s.id, Job: st.Job, Run: st.Run, MessageKind: kind, Reason: stop.reason})
+		ev.transition.Cancellations = append(ev.transition.Cancellations, Cancellation{
+			Step:        s.id,
+			Job:         st.Job,
+			Run:         st.Run,
+			MessageKind: kind,
+			Reason:      stop.reason,
+		})
 	}
 }

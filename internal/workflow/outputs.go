@@ -46,14 +46,20 @@ func outputWithinLimits(output job.JSON) bool {
 }
 
 func outputTooLarge(s *step) *evalError {
-	return &evalError{kind: "output_too_large", message: fmt.Sprintf(
-		"the output of step %q is too large or too deeply nested to read; store large data elsewhere and return a reference to it", s.id)}
+	return &evalError{
+		kind: "output_too_large",
+		message: fmt.Sprintf(
+			"the output of step %q is too large or too deeply nested to read; store large data elsewhere and return a reference to it", s.id),
+	}
 }
 
 // outputDiscarded is the error for reading an output that was never stored.
 func outputDiscarded(s *step) *evalError {
-	return &evalError{kind: job.ResultDiscardedCode, message: fmt.Sprintf(
-		"the output of step %q was discarded because it is too large, too deeply nested or not serializable, or contains a secret; if a job returned it, see that job's warning", s.id)}
+	return &evalError{
+		kind: job.ResultDiscardedCode,
+		message: fmt.Sprintf(
+			"the output of step %q was discarded because it is too large, too deeply nested or not serializable, or contains a secret; if a job returned it, see that job's warning", s.id),
+	}
 }
 
 // outputRowStep returns the Step key of the row that holds a large output of s.
@@ -69,7 +75,11 @@ func (ev *evaluator) setOutput(s *step, output job.JSON, omitted bool) {
 	st.Output = nil
 	st.OutputOmitted = omitted || !ev.fitsInRow(output)
 	if st.OutputOmitted {
-		ev.putItem(s.outputRowStep(), 0, model.RunItem{State: job.StepCompleted, Output: output, OutputOmitted: omitted})
+		ev.putItem(s.outputRowStep(), 0, model.RunItem{
+			State:         job.StepCompleted,
+			Output:        output,
+			OutputOmitted: omitted,
+		})
 	} else {
 		st.Output = output
 	}

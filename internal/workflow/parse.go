@@ -83,8 +83,13 @@ func ParseContext(ctx context.Context, text []byte, o ParseOptions) (_ *Definiti
 		}
 	}()
 	p := &parser{
-		source: src, options: o, baseEnv: base, stepsByID: make(map[string]*step), variables: make(map[string]*variable),
-		programsByText: make(map[string]*celProgram), schemasByText: make(map[string]*schema.Schema),
+		source:         src,
+		options:        o,
+		baseEnv:        base,
+		stepsByID:      make(map[string]*step),
+		variables:      make(map[string]*variable),
+		programsByText: make(map[string]*celProgram),
+		schemasByText:  make(map[string]*schema.Schema),
 	}
 	d := &Definition{stepsByID: p.stepsByID, mainSteps: make([]branch, 1), finallySteps: make([]branch, 1)}
 	p.rootDef = d
@@ -138,7 +143,12 @@ func (d *Definition) computeDerivedFields() {
 		}
 	}
 	if slices.ContainsFunc(d.steps, (*step).runsWorkflows) {
-		d.recoveryStep = &step{id: model.RecoveryStepID, kind: "workflow", definition: d, indexInDefinition: len(d.steps)}
+		d.recoveryStep = &step{
+			id:                model.RecoveryStepID,
+			kind:              "workflow",
+			definition:        d,
+			indexInDefinition: len(d.steps),
+		}
 		d.steps = append(d.steps, d.recoveryStep)
 	}
 }

@@ -187,7 +187,14 @@ func (p *parser) readStep(n *yaml.Node, path, defaultID string) *step {
 		}
 		return nil
 	}
-	s := &step{kind: k.keyword, definition: p.currentDef, indexInDefinition: len(p.currentDef.steps), inFinally: p.inFinally, inRunFinally: p.inRunFinally, inGate: p.inGate}
+	s := &step{
+		kind:              k.keyword,
+		definition:        p.currentDef,
+		indexInDefinition: len(p.currentDef.steps),
+		inFinally:         p.inFinally,
+		inRunFinally:      p.inRunFinally,
+		inGate:            p.inGate,
+	}
 	s.id = p.readID(n, path, shortenID(k.keyword+"_"+defaultID))
 	p.stepsByID[s.id] = s
 	p.stepAndFieldNameCount++

@@ -152,8 +152,12 @@ func (ev *evaluator) advanceRollout(s *step, stop stopRequest) {
 		ev.failStep(s, job.StepCancelled, stoppedError(s, stop.reason))
 	case l.Rollout.Phase.IsPaused() && ev.isPaused(): // the step ends when the run resumes
 	case achievedNothing(l):
-		ev.failStep(s, job.StepFailed, &job.RunError{Step: s.id, Kind: "no_agents", Message: fmt.Sprintf(
-			"the step did not succeed on any of its agents (%d failed, %d unreachable, %d skipped)", l.Failed, l.Unreachable, l.Skipped)})
+		ev.failStep(s, job.StepFailed, &job.RunError{
+			Step: s.id,
+			Kind: "no_agents",
+			Message: fmt.Sprintf(
+				"the step did not succeed on any of its agents (%d failed, %d unreachable, %d skipped)", l.Failed, l.Unreachable, l.Skipped),
+		})
 	default:
 		ev.endStep(s, job.StepCompleted, nil)
 	}
@@ -190,9 +194,14 @@ func (ev *evaluator) budgetError(s *step, st *model.RunStep) *job.RunError {
 		}
 	}
 	count := l.Unreachable - r.ExcusedUnreachable
-	return &job.RunError{Step: s.id, Agent: r.NamedAgents[0], Kind: model.AgentUnreachableErrorKind, Message: fmt.Sprintf(
-		"%d of %d agents are unreachable, but the step tolerates %d: %s; %s, or set the offline option to skip or wait",
-		count, l.Total, r.ToleratedUnreachable, listAgents(names, count), fix)}
+	return &job.RunError{
+		Step:  s.id,
+		Agent: r.NamedAgents[0],
+		Kind:  model.AgentUnreachableErrorKind,
+		Message: fmt.Sprintf(
+			"%d of %d agents are unreachable, but the step tolerates %d: %s; %s, or set the offline option to skip or wait",
+			count, l.Total, r.ToleratedUnreachable, listAgents(names, count), fix),
+	}
 }
 
 // nameAgent adds an agent to the list that error messages show.

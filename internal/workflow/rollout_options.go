@@ -48,7 +48,12 @@ type optionTemplate struct {
 var allAgents = countOrPercent{percent: 100}
 
 func defaultRolloutOptions() *rolloutOptions {
-	return &rolloutOptions{target: allAgents, batch: []countOrPercent{allAgents}, offline: failOffline, unreachableAfter: 5 * job.Minute}
+	return &rolloutOptions{
+		target:           allAgents,
+		batch:            []countOrPercent{allAgents},
+		offline:          failOffline,
+		unreachableAfter: 5 * job.Minute,
+	}
 }
 
 // set validates and stores one option. It returns a problem that completes a sentence about the
@@ -229,7 +234,14 @@ func enclosingGateOwner(s *step) *step {
 //
 // Offline agents come first, so that they count toward the budget before any work starts.
 func (o *rolloutOptions) plan(agents []*model.Agent, run job.ID) ([]*model.Agent, *model.Rollout) {
-	r := &model.Rollout{Offline: o.offline, UnreachableAfter: o.unreachableAfter, PauseOverBudget: o.pauseOverBudget, Lock: o.lock, Phase: model.RolloutReady, Round: 1}
+	r := &model.Rollout{
+		Offline:          o.offline,
+		UnreachableAfter: o.unreachableAfter,
+		PauseOverBudget:  o.pauseOverBudget,
+		Lock:             o.lock,
+		Phase:            model.RolloutReady,
+		Round:            1,
+	}
 	total := min(int64(len(agents)), o.target.ceilOf(int64(len(agents))))
 	r.IsSample = total < int64(len(agents))
 	r.IsSurvey = o.tolerate == allAgents && o.tolerateUnreachable == allAgents
@@ -366,7 +378,8 @@ func plannedTargets(chosen []*model.Agent, r *model.Rollout, isRegistered func(i
 		} else if r.Offline == failOffline && offline > r.ToleratedUnreachable && !r.PauseOverBudget { // offline agents come first
 			targets[i].State = api.TargetSkipped
 			targets[i].Error = &job.RunError{
-				Kind: model.AgentUnreachableErrorKind, Message: "too many agents are offline or cordoned; connect, uncordon or remove them, or set the offline option to skip or wait",
+				Kind:    model.AgentUnreachableErrorKind,
+				Message: "too many agents are offline or cordoned; connect, uncordon or remove them, or set the offline option to skip or wait",
 			}
 		}
 	}

@@ -16,8 +16,11 @@ func chooseTargets(sc *evalScope, s *step, directory AgentDirectory) ([]*model.A
 	// Selecting other agents would change machines outside the enclosing rollout. Selecting only its target
 	// would silently disable this step's batches, gates and budgets.
 	if sc.run.Agent != nil && !s.inUnpinnedGroup {
-		return nil, nil, &evalError{kind: "nested_rollout", message: fmt.Sprintf(
-			`a step that runs for agent %s cannot have an "agents" field; to select other agents, put the step in a group with "pin: false"`, sc.run.Agent.ID)}
+		return nil, nil, &evalError{
+			kind: "nested_rollout",
+			message: fmt.Sprintf(
+				`a step that runs for agent %s cannot have an "agents" field; to select other agents, put the step in a group with "pin: false"`, sc.run.Agent.ID),
+		}
 	}
 	o := defaultRolloutOptions()
 	for _, option := range s.loop.options {
@@ -89,9 +92,12 @@ func selectAgents(sc *evalScope, s *step, directory AgentDirectory) ([]*model.Ag
 		}
 	}
 	if len(undecided) > 0 {
-		return nil, &evalError{kind: "selector_undecided", message: fmt.Sprintf(
-			"cannot determine whether these agents match %s, because their gauges are not known or they are not registered: %s; "+
-				"retry when they are connected, or exclude them with id!=ID", description, textutil.ListNames(undecided))}
+		return nil, &evalError{
+			kind: "selector_undecided",
+			message: fmt.Sprintf(
+				"cannot determine whether these agents match %s, because their gauges are not known or they are not registered: %s; "+
+					"retry when they are connected, or exclude them with id!=ID", description, textutil.ListNames(undecided)),
+		}
 	}
 	if len(agents) == 0 {
 		return nil, &evalError{kind: "no_agents", message: "no agent matches " + description}

@@ -260,7 +260,14 @@ func (ev *evaluator) returnUnusedSignals() {
 }
 
 func (ev *evaluator) sendSignal(to job.ID, s job.Signal) {
-	ev.send(to, model.RunMessage{Kind: model.RunSignal, Run: ev.run.ID, Name: s.Name, Payload: s.Payload, At: s.At, By: s.By})
+	ev.send(to, model.RunMessage{
+		Kind:    model.RunSignal,
+		Run:     ev.run.ID,
+		Name:    s.Name,
+		Payload: s.Payload,
+		At:      s.At,
+		By:      s.By,
+	})
 }
 
 // sendToOwner sends a message from a loop iteration to its owner, unless the owner was deleted.

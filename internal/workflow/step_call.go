@@ -106,8 +106,12 @@ func (s *notifyStep) start(ev *evaluator, _ *step, sc *evalScope, _ *model.RunSt
 
 func (s *notifyStep) buildRequest(sc *evalScope) (*NotifyRequest, *evalError) {
 	r := &NotifyRequest{
-		Method: s.method, Timeout: s.timeout,
-		SecretHeaders: s.secretHeaders, SigningSecret: s.signingSecret, Workflow: sc.run.Workflow, RunAs: sc.run.RunAs,
+		Method:        s.method,
+		Timeout:       s.timeout,
+		SecretHeaders: s.secretHeaders,
+		SigningSecret: s.signingSecret,
+		Workflow:      sc.run.Workflow,
+		RunAs:         sc.run.RunAs,
 	}
 	var evalErr *evalError
 	if s.message != nil {

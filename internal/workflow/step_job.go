@@ -176,7 +176,12 @@ func (p *parser) readSubmission(n, v *yaml.Node, path string, stepFieldNames []s
 		p.parseStaticSubmission(&yaml.Node{Kind: yaml.MappingNode, Content: slices.Concat(fields[:2], retryDefaults)}, path, s)
 		s.retryDefaults = p.readTemplate(yamldoc.StringifyJobFields(&yaml.Node{Kind: yaml.MappingNode, Content: retryDefaults}), at, path)
 	}
-	node := yamldoc.StringifyJobFields(&yaml.Node{Kind: yaml.MappingNode, Content: fields, Line: n.Line, Column: n.Column})
+	node := yamldoc.StringifyJobFields(&yaml.Node{
+		Kind:    yaml.MappingNode,
+		Content: fields,
+		Line:    n.Line,
+		Column:  n.Column,
+	})
 	p.parseStaticSubmission(node, path, s)
 	if s.staticTemplate != nil {
 		p.checkBuiltinPayload(n, v, path, s.staticTemplate.Secrets...)
@@ -203,7 +208,13 @@ func (p *parser) readSubmission(n, v *yaml.Node, path string, stepFieldNames []s
 		return s
 	}
 	if with != nil {
-		payload := &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: "payload", Line: with.Line, Column: with.Column}
+		payload := &yaml.Node{
+			Kind:   yaml.ScalarNode,
+			Tag:    "!!str",
+			Value:  "payload",
+			Line:   with.Line,
+			Column: with.Column,
+		}
 		p.pendingExpressions = p.pendingExpressions[:before]
 		node.Content = append(node.Content, payload, with)
 		whole = p.readTemplate(node, at, path)
@@ -228,7 +239,11 @@ func (p *parser) parseStaticSubmission(n *yaml.Node, path string, s *jobStep) {
 		case name == "secrets":
 			p.errorf(value, joinPath(path, "secrets"), "secrets cannot contain an expression, because a run's input must not choose a secret; list the names literally")
 		case name == "type":
-			fixed.Content = append(fixed.Content, key, &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: computedType})
+			fixed.Content = append(fixed.Content, key, &yaml.Node{
+				Kind:  yaml.ScalarNode,
+				Tag:   "!!str",
+				Value: computedType,
+			})
 		case name == "retry" && isComputedRetry(value):
 			s.computedOptions = append(s.computedOptions, "retry", "max_attempts")
 		case !slices.Contains(dataFields, name):

@@ -99,7 +99,13 @@ func (p *parser) readFail(s *step, _, v *yaml.Node, path string) stepHandler {
 
 // newCompensationStep returns a step that compensates s. Its handler is not set.
 func newCompensationStep(s *step, kind string) *step {
-	u := &step{id: job.CompensationPrefix + s.id, kind: kind, definition: s.definition, compensatedStep: s, unpinned: s.unpinned}
+	u := &step{
+		id:              job.CompensationPrefix + s.id,
+		kind:            kind,
+		definition:      s.definition,
+		compensatedStep: s,
+		unpinned:        s.unpinned,
+	}
 	if s.loop != nil {
 		u.loop = &loopSpec{perAgent: s.loop.perAgent, requires: s.loop.requires}
 	}

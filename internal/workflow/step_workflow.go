@@ -29,7 +29,13 @@ func (w *workflowStep) start(e *evaluator, s *step, sc *evalScope, _ *model.RunS
 	if evalErr != nil {
 		return evalErr
 	}
-	e.startChild(s, sc, ChildRun{Workflow: w.workflow, Version: w.version, Input: in, Detached: w.detached, Agent: sc.pinnedAgent(s)})
+	e.startChild(s, sc, ChildRun{
+		Workflow: w.workflow,
+		Version:  w.version,
+		Input:    in,
+		Detached: w.detached,
+		Agent:    sc.pinnedAgent(s),
+	})
 	return nil
 }
 
@@ -77,8 +83,14 @@ func (b *loopBodyStep) start(ev *evaluator, s *step, sc *evalScope, st *model.Ru
 		cursor = ev.eventCursorBefore(s)
 	}
 	child := ChildRun{
-		LoopBodyStepID: s.id, Workflow: ev.run.Workflow, Version: ev.run.Version, Input: in,
-		BodyStepCount: b.body.StepCount(), LoopIndex: sc.loopIndex, EventCursor: cursor, Agent: sc.agent(),
+		LoopBodyStepID: s.id,
+		Workflow:       ev.run.Workflow,
+		Version:        ev.run.Version,
+		Input:          in,
+		BodyStepCount:  b.body.StepCount(),
+		LoopIndex:      sc.loopIndex,
+		EventCursor:    cursor,
+		Agent:          sc.agent(),
 	}
 	if s.runsPerAgent() && st.Loop.Rollout.Lock != "" {
 		child.Lock = st.Loop.Rollout.Lock + "/" + child.Agent.ID
@@ -97,7 +109,13 @@ func (p *parser) readGroupOrLoopBody(s *step, n, v *yaml.Node, path string) step
 		p.errorf(e, joinPath(path, "else"), `"else" cannot be combined with "foreach", "agents", "repeat" or "retry"`)
 	}
 	outer := p.currentDef
-	d := &Definition{Name: outer.Name, root: p.rootDef, stepsByID: p.stepsByID, enclosingLoopStep: s, inputSchema: p.rootDef.inputSchema}
+	d := &Definition{
+		Name:              outer.Name,
+		root:              p.rootDef,
+		stepsByID:         p.stepsByID,
+		enclosingLoopStep: s,
+		inputSchema:       p.rootDef.inputSchema,
+	}
 	p.currentDef = d
 	p.loopBodies = append(p.loopBodies, d)
 	d.mainSteps = []branch{p.readStepList(v, joinPath(path, "steps"), s.id)}

@@ -305,7 +305,15 @@ func (p *parser) readExpression(n *yaml.Node, piece textPiece, at exprContext, p
 		return nil
 	}
 	e := &expression{text: piece.text, ordinal: len(p.pendingExpressions), inCommand: at.inCommand}
-	p.pendingExpressions = append(p.pendingExpressions, &pendingExpression{expression: e, context: at, node: n, offsetInScalar: piece.offset, sourcePath: path, wantType: want, fieldLabel: in})
+	p.pendingExpressions = append(p.pendingExpressions, &pendingExpression{
+		expression:     e,
+		context:        at,
+		node:           n,
+		offsetInScalar: piece.offset,
+		sourcePath:     path,
+		wantType:       want,
+		fieldLabel:     in,
+	})
 	return e
 }
 

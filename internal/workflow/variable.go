@@ -314,5 +314,9 @@ func (p *parser) resolveRun(at exprContext, names []string) (*variable, int, str
 	case field == "state" || field == "error":
 		return nil, 0, "run." + field + " is only available in the workflow's finally steps and output"
 	}
-	return p.internVariable("run."+field, variable{root: runRoot, fieldName: field, typ: stepOrRunFieldType(field)}), 2, ""
+	return p.internVariable("run."+field, variable{
+		root:      runRoot,
+		fieldName: field,
+		typ:       stepOrRunFieldType(field),
+	}), 2, ""
 }

@@ -45,11 +45,14 @@ func New(types JobTypeStore) *Admitter { return NewWithCacheSize(types, 96<<20) 
 
 // NewWithCacheSize is like New and limits the estimated total size of the caches to cacheBytes.
 func NewWithCacheSize(types JobTypeStore, cacheBytes int) *Admitter {
-	return &Admitter{jobTypes: types, compileCaches: &compileCaches{
-		schemas:            schemaCache{memory.NewCache[model.Key, compiledSchema](cacheBytes / 3 * 2)},
-		keyExpressionCache: expression.KeyCache{MaxBytes: cacheBytes / 6},
-		selectors:          selector.Cache{MaxBytes: cacheBytes / 6},
-	}}
+	return &Admitter{
+		jobTypes: types,
+		compileCaches: &compileCaches{
+			schemas:            schemaCache{memory.NewCache[model.Key, compiledSchema](cacheBytes / 3 * 2)},
+			keyExpressionCache: expression.KeyCache{MaxBytes: cacheBytes / 6},
+			selectors:          selector.Cache{MaxBytes: cacheBytes / 6},
+		},
+	}
 }
 
 // PruneSchemaCache evicts the compiled schemas of job types that were deleted or have a new schema.
@@ -184,7 +187,11 @@ func (a *Admitter) AdmitCall(by access.Principal, namespace, jobType string, pay
 	if err := by.CheckCall(namespace, jobType); err != nil {
 		return denial(err)
 	}
-	return a.WithoutBuiltinPayloads().validatePayload(namespace, model.Spec{Type: jobType, Payload: payload, PayloadBytes: raw})
+	return a.WithoutBuiltinPayloads().validatePayload(namespace, model.Spec{
+		Type:         jobType,
+		Payload:      payload,
+		PayloadBytes: raw,
+	})
 }
 
 // validatePayload validates the payload of a call or an edit. It checks no permissions.
@@ -203,7 +210,11 @@ func (a *Admitter) CheckDefaults(d *job.Defaults) (fieldErrs []job.FieldError) {
 	s := model.Spec{Concurrency: d.Concurrency, Rate: d.Rate}
 	for _, e := range keyExpressions(&s, &d.FairnessKeyFrom) {
 		if f := a.keyExpressionCache.Check(*e.expressionPtr); f != nil {
-			fieldErrs = append(fieldErrs, job.FieldError{Pointer: e.jsonPointer, Detail: f.Detail, Position: f.Position})
+			fieldErrs = append(fieldErrs, job.FieldError{
+				Pointer:  e.jsonPointer,
+				Detail:   f.Detail,
+				Position: f.Position,
+			})
 		}
 	}
 	return append(fieldErrs, a.validateSelector(d.Requires)...)

@@ -34,7 +34,11 @@ type editCacheKey struct {
 // NewEditAdmitter returns an EditAdmitter for the change c. All calls to its Admit method share one
 // budget of MaxRequestCost.
 func (a *Admitter) NewEditAdmitter(c *job.JobChange) *EditAdmitter {
-	return &EditAdmitter{admitter: a.WithBudget(budget.WithLimit(MaxRequestCost)), change: c, cachedRejections: make(map[editCacheKey]*Rejection)}
+	return &EditAdmitter{
+		admitter:         a.WithBudget(budget.WithLimit(MaxRequestCost)),
+		change:           c,
+		cachedRejections: make(map[editCacheKey]*Rejection),
+	}
 }
 
 // Admit returns nil if the change may be applied to j.
@@ -111,7 +115,12 @@ func (e *EditAdmitter) admit(j *model.Job) *Rejection {
 	}
 	typ := e.admitter.jobTypes.Type(model.KeyOf(j.Namespace, j.Type))
 	if j.Collect == nil || typ == nil || len(typ.Schema) == 0 {
-		return e.admitter.validatePayload(j.Namespace, model.Spec{Type: j.Type, Payload: c.Payload, PayloadBytes: c.PayloadBytes, Secrets: j.Secrets})
+		return e.admitter.validatePayload(j.Namespace, model.Spec{
+			Type:         j.Type,
+			Payload:      c.Payload,
+			PayloadBytes: c.PayloadBytes,
+			Secrets:      j.Secrets,
+		})
 	}
 	// The job was submitted with the collect option, so its payload is an array of submitted
 	// payloads. Validate each element against the schema.

@@ -96,7 +96,11 @@ func (a *Admitter) evaluateKeyExpressions(s *model.Spec, list []keyExpression) (
 			// Include the expression and the job type in the error. The expression may come from
 			// the type's defaults, so the client may never have seen it.
 			detail := fmt.Sprintf("%s (in the expression %s, for job type %s)", fieldErr.Detail, textutil.Excerpt(*e.expressionPtr), s.Type)
-			fieldErrs = append(fieldErrs, job.FieldError{Pointer: e.jsonPointer, Detail: detail, Position: fieldErr.Position})
+			fieldErrs = append(fieldErrs, job.FieldError{
+				Pointer:  e.jsonPointer,
+				Detail:   detail,
+				Position: fieldErr.Position,
+			})
 			continue
 		}
 		*e.resultKeyPtr = key

@@ -34,11 +34,33 @@ type problemIndex map[string][]*model.AlertProblem
 
 func (x problemIndex) add(c *api.Condition, now job.Time) {
 	p := &model.AlertProblem{
-		ID: problemID(c.ID), Kind: c.Kind, Severity: c.Severity, Cause: plainCause(c.Cause), Fix: truncateFix(c.Fix),
-		Namespace: c.Namespace, Queue: c.Queue, Type: c.Type, Schedule: c.Schedule, Workflow: c.Workflow, Step: c.Step, Job: c.Job, Run: c.Run, Since: cmp.Or(c.Since, now),
-		NewErrorAt: c.NewErrorAt, DiskFreeBytes: c.DiskFreeBytes, CertificateExpiry: c.CertificateExpiry, OfflineAgents: c.OfflineAgents, DeletedWorkflow: c.DeletedWorkflow,
-		Error: plainCause(c.Error), ErrorGroup: c.ErrorGroup, Page: c.Page, Affected: c.Count, AffectedIsLowerBound: c.CountIsLowerBound,
-		Reason: c.Reason, Selector: c.Selector, PinnedVersion: c.PinnedVersion,
+		ID:                   problemID(c.ID),
+		Kind:                 c.Kind,
+		Severity:             c.Severity,
+		Cause:                plainCause(c.Cause),
+		Fix:                  truncateFix(c.Fix),
+		Namespace:            c.Namespace,
+		Queue:                c.Queue,
+		Type:                 c.Type,
+		Schedule:             c.Schedule,
+		Workflow:             c.Workflow,
+		Step:                 c.Step,
+		Job:                  c.Job,
+		Run:                  c.Run,
+		Since:                cmp.Or(c.Since, now),
+		NewErrorAt:           c.NewErrorAt,
+		DiskFreeBytes:        c.DiskFreeBytes,
+		CertificateExpiry:    c.CertificateExpiry,
+		OfflineAgents:        c.OfflineAgents,
+		DeletedWorkflow:      c.DeletedWorkflow,
+		Error:                plainCause(c.Error),
+		ErrorGroup:           c.ErrorGroup,
+		Page:                 c.Page,
+		Affected:             c.Count,
+		AffectedIsLowerBound: c.CountIsLowerBound,
+		Reason:               c.Reason,
+		Selector:             c.Selector,
+		PinnedVersion:        c.PinnedVersion,
 	}
 	x[p.Namespace] = append(x[p.Namespace], p)
 	x[anyNamespace] = append(x[anyNamespace], p)
@@ -100,7 +122,13 @@ func (t *term) observeConditions(ctx context.Context, all []*tracker) {
 			stillFailing[problemID(c.ID)] = health.HasMissedTicks(s, now, window)
 		}
 	}
-	recovery := &recoveryCheck{machine: t.cfg.Machine, report: &report, conditions: conditions, nodes: t.cfg.NodeStatuses, now: now}
+	recovery := &recoveryCheck{
+		machine:    t.cfg.Machine,
+		report:     &report,
+		conditions: conditions,
+		nodes:      t.cfg.NodeStatuses,
+		now:        now,
+	}
 	for _, k := range list {
 		current := conditions.selectFor(k)
 		k.state.FailuresThrough = min(k.state.FailuresThrough, now) // the clock may have been set back
@@ -142,7 +170,14 @@ func (k *tracker) noSuccessProblem(s *model.Schedule, now job.Time) *model.Alert
 		return nil
 	}
 	name := k.row.Schedule
-	p := &model.AlertProblem{ID: noSuccessID, Kind: api.ConditionScheduleMissed, Severity: api.SeverityCritical, Namespace: k.namespace(), Schedule: name, Since: now}
+	p := &model.AlertProblem{
+		ID:        noSuccessID,
+		Kind:      api.ConditionScheduleMissed,
+		Severity:  api.SeverityCritical,
+		Namespace: k.namespace(),
+		Schedule:  name,
+		Since:     now,
+	}
 	if s == nil {
 		p.Cause = fmt.Sprintf("Schedule %s was deleted, but is expected to succeed every %s.", name, k.row.NoSuccessFor)
 		p.Fix = "Create the schedule again. If the alert is no longer needed, run " + health.Command(p.Namespace, "alert rm", k.row.Name) + "."

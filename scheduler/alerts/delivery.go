@@ -69,7 +69,12 @@ func (t *term) startAttempts(ctx context.Context) {
 			continue
 		}
 		t.sending[row.Key()] = row.Channel
-		a, m := attempt{alert: row.Key(), deliveryID: d.ID, number: d.Attempts + 1, started: now}, newMessage(row, d, t.cfg.BaseURL())
+		a, m := attempt{
+			alert:      row.Key(),
+			deliveryID: d.ID,
+			number:     d.Attempts + 1,
+			started:    now,
+		}, newMessage(row, d, t.cfg.BaseURL())
 		m.Accepted = k.acceptedRecipients(d)
 		t.senders.Go(func() {
 			a.err = t.cfg.Send(ctx, row, m)

@@ -106,9 +106,14 @@ func (k *tracker) skipTrimmed(trimmed uint64, now job.Time) {
 	k.mustSave = true
 	if k.find(job.AlertEventsMissed) == nil {
 		k.state.Problems = append(k.state.Problems, model.AlertProblem{
-			ID: job.AlertEventsMissed, Kind: job.AlertEventsMissed, Severity: api.SeverityWarning, Namespace: k.namespace(), Since: now, ResolvedAt: now,
-			Cause: "The event feed was trimmed before this alert had read it, so the alert may have missed events.",
-			Fix:   "Look for failures with `orrery dead ls` and `orrery run ls`. Unless the cluster was just restored, increase the size of the event feed with `orrery settings set`.",
+			ID:         job.AlertEventsMissed,
+			Kind:       job.AlertEventsMissed,
+			Severity:   api.SeverityWarning,
+			Namespace:  k.namespace(),
+			Since:      now,
+			ResolvedAt: now,
+			Cause:      "The event feed was trimmed before this alert had read it, so the alert may have missed events.",
+			Fix:        "Look for failures with `orrery dead ls` and `orrery run ls`. Unless the cluster was just restored, increase the size of the event feed with `orrery settings set`.",
 		})
 	}
 }
@@ -203,8 +208,15 @@ func (t *term) jobTitle(ctx context.Context, e *model.Event) string {
 // eventProblem describes an event. Events that belong to the same group get the same ID.
 func eventProblem(kind, subject string, e *model.Event) model.AlertProblem {
 	p := model.AlertProblem{
-		Kind: kind, Namespace: e.Subject.Namespace, Queue: e.Queue, Type: e.JobType, Schedule: e.Schedule,
-		Job: e.Job, Run: e.Run, Since: e.Time, LastEvent: e.Time,
+		Kind:      kind,
+		Namespace: e.Subject.Namespace,
+		Queue:     e.Queue,
+		Type:      e.JobType,
+		Schedule:  e.Schedule,
+		Job:       e.Job,
+		Run:       e.Run,
+		Since:     e.Time,
+		LastEvent: e.Time,
 	}
 	canShow := slices.Contains([]string{job.KindJob, job.KindRun, job.KindBatch}, e.Subject.Kind) && e.Type != job.JobDeleted && e.Type != job.RunDeleted
 	if canShow {

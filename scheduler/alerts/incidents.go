@@ -16,9 +16,29 @@ func isFromReport(p *model.AlertProblem) bool { return p.Page != "" }
 
 func asCondition(p *model.AlertProblem) api.Condition {
 	return api.Condition{
-		ID: p.ID, Kind: p.Kind, Severity: p.Severity, Cause: p.Cause, Fix: p.Fix, Error: p.Error, ErrorGroup: p.ErrorGroup, Page: p.Page,
-		Namespace: p.Namespace, Queue: p.Queue, Type: p.Type, Schedule: p.Schedule, Workflow: p.Workflow, Step: p.Step, Job: p.Job, Run: p.Run, Since: p.Since,
-		Count: p.Affected, CountIsLowerBound: p.AffectedIsLowerBound, Reason: p.Reason, Selector: p.Selector, PinnedVersion: p.PinnedVersion, NewErrorAt: p.NewErrorAt,
+		ID:                p.ID,
+		Kind:              p.Kind,
+		Severity:          p.Severity,
+		Cause:             p.Cause,
+		Fix:               p.Fix,
+		Error:             p.Error,
+		ErrorGroup:        p.ErrorGroup,
+		Page:              p.Page,
+		Namespace:         p.Namespace,
+		Queue:             p.Queue,
+		Type:              p.Type,
+		Schedule:          p.Schedule,
+		Workflow:          p.Workflow,
+		Step:              p.Step,
+		Job:               p.Job,
+		Run:               p.Run,
+		Since:             p.Since,
+		Count:             p.Affected,
+		CountIsLowerBound: p.AffectedIsLowerBound,
+		Reason:            p.Reason,
+		Selector:          p.Selector,
+		PinnedVersion:     p.PinnedVersion,
+		NewErrorAt:        p.NewErrorAt,
 	}
 }
 
@@ -103,7 +123,11 @@ func incidentsOf(d *model.AlertDelivery, baseURL string) []workflow.Incident {
 			details = shortText(members[key], baseURL, "")
 		}
 		list = append(list, workflow.Incident{
-			Key: key, Severity: p.Severity, Summary: joinNonEmpty(" ", headline(p), errorLine(p)), Details: details, Link: baseURL + page(p),
+			Key:      key,
+			Severity: p.Severity,
+			Summary:  joinNonEmpty(" ", headline(p), errorLine(p)),
+			Details:  details,
+			Link:     baseURL + page(p),
 		})
 	}
 	for _, key := range d.EndedIncidents {

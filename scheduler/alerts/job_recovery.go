@@ -91,7 +91,13 @@ func anyMatches(agents []*model.Agent, requires string, work *budget.Budget) boo
 
 // failuresEndReason handles the conditions about jobs and runs that failed.
 func (r *recoveryCheck) failuresEndReason(p *model.AlertProblem) string {
-	subject := model.ResultSubject{Queue: p.Queue, Type: p.Type, Schedule: p.Schedule, Workflow: p.Workflow, Step: p.Step}
+	subject := model.ResultSubject{
+		Queue:    p.Queue,
+		Type:     p.Type,
+		Schedule: p.Schedule,
+		Workflow: p.Workflow,
+		Step:     p.Step,
+	}
 	s := failures.Of(r.machine, model.StoredNamespace(p.Namespace), subject)
 	if s.AcceptedSince(p.Since) {
 		return "the failure rate has lasted a day, and now counts as usual"

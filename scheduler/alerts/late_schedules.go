@@ -47,7 +47,12 @@ func (r *recoveryCheck) onlySchedulesWait(ctx context.Context, p *model.AlertPro
 	if err != nil || !r.belongsToSchedule(example) {
 		return false
 	}
-	filter := model.JobFilter{Namespace: example.Namespace, States: []job.State{job.Pending}, Queues: []string{p.Queue}, Types: []string{p.Type}}
+	filter := model.JobFilter{
+		Namespace: example.Namespace,
+		States:    []job.State{job.Pending},
+		Queues:    []string{p.Queue},
+		Types:     []string{p.Type},
+	}
 	pending, next, err := r.machine.Query().ListJobsWithoutTimeout(ctx, filter, 0, maxScheduledBacklog)
 	grace := r.machine.Settings().EffectiveSettings().HealthGrace // every job is pending briefly
 	return err == nil && next == 0 && !slices.ContainsFunc(pending, func(j *model.Job) bool {

@@ -34,9 +34,16 @@ type Message struct {
 }
 
 func newMessage(row *model.Alert, d *model.AlertDelivery, baseURL string) *Message {
-	m := &Message{ID: d.ID, Title: title(row.Name, d), Data: api.AlertMessage{
-		Alert: row.Name, Namespace: cmp.Or(row.Namespace, job.DefaultNamespace), Status: api.AlertResolved, StillFiring: d.StillFiring,
-	}}
+	m := &Message{
+		ID:    d.ID,
+		Title: title(row.Name, d),
+		Data: api.AlertMessage{
+			Alert:       row.Name,
+			Namespace:   cmp.Or(row.Namespace, job.DefaultNamespace),
+			Status:      api.AlertResolved,
+			StillFiring: d.StillFiring,
+		},
+	}
 	if d.StillFiring+countFiringExcept(d.Problems, nil) > 0 {
 		m.Data.Status = api.AlertFiring
 	}

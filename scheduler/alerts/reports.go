@@ -57,8 +57,14 @@ func (h *reportHistory) uncheckedProblems(k *tracker, now job.Time) (list []*mod
 		}
 		for _, namespace := range h.latest.UncheckedIn[kind] {
 			p := model.AlertProblem{
-				Kind: kind, Severity: health.MaxSeverity(kind), Namespace: namespace, Since: h.uncheckedSince[kindInNamespace{kind, namespace}],
-				Schedule: filter("schedule", k.row.Schedule), Queue: filter("queue", k.row.Queue), Type: filter("type", k.row.Type), Workflow: filter("workflow", k.row.Workflow),
+				Kind:      kind,
+				Severity:  health.MaxSeverity(kind),
+				Namespace: namespace,
+				Since:     h.uncheckedSince[kindInNamespace{kind, namespace}],
+				Schedule:  filter("schedule", k.row.Schedule),
+				Queue:     filter("queue", k.row.Queue),
+				Type:      filter("type", k.row.Type),
+				Workflow:  filter("workflow", k.row.Workflow),
 			}
 			if k.excludes(p) || !hasElapsed(p.Since, now, uncheckedGrace) {
 				continue

@@ -65,8 +65,10 @@ func New(cfg Config) *Service {
 	cfg.Propose = leader.WithRetryExceptDiskFull(cfg.Propose, cfg.Log)
 	attempts := metric.CounterVec(cfg.Registerer, "orrery_alert_delivery_attempts_total", "Attempts to deliver the messages of alerts, by result.", []string{"result"})
 	return &Service{
-		cfg: cfg, delivered: attempts.WithLabelValues("delivered"), failedAttempts: attempts.WithLabelValues("failed"),
-		pending: metric.Gauge(cfg.Registerer, "orrery_alert_pending_deliveries", "Alerts that have an undelivered message. Only the leader reports a nonzero value."),
+		cfg:            cfg,
+		delivered:      attempts.WithLabelValues("delivered"),
+		failedAttempts: attempts.WithLabelValues("failed"),
+		pending:        metric.Gauge(cfg.Registerer, "orrery_alert_pending_deliveries", "Alerts that have an undelivered message. Only the leader reports a nonzero value."),
 	}
 }
 
@@ -85,7 +87,12 @@ type term struct {
 
 // Lead runs the service for one leadership term, until ctx is done.
 func (s *Service) Lead(ctx context.Context, _ uint64) error {
-	t := &term{Service: s, healthCheckedAt: time.Now(), sending: map[model.Key]string{}, finished: make(chan attempt, maxConcurrentSends)}
+	t := &term{
+		Service:         s,
+		healthCheckedAt: time.Now(),
+		sending:         map[model.Key]string{},
+		finished:        make(chan attempt, maxConcurrentSends),
+	}
 	defer s.pending.Set(0)
 	defer t.senders.Wait()
 	ticker := time.NewTicker(evaluationInterval)

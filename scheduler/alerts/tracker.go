@@ -290,7 +290,12 @@ func (k *tracker) createMessageIfDue(now job.Time) {
 // createMessage adds a delivery with the selected problems, which must include all resolved ones.
 func (k *tracker) createMessage(now job.Time, selected func(model.AlertProblem) bool) {
 	s := &k.state
-	d := model.AlertDelivery{ID: "msg_" + rand.Text(), State: job.DeliveryPending, CreatedAt: now, ClusterWide: k.row.AllNamespaces}
+	d := model.AlertDelivery{
+		ID:          "msg_" + rand.Text(),
+		State:       job.DeliveryPending,
+		CreatedAt:   now,
+		ClusterWide: k.row.AllNamespaces,
+	}
 	d.EndedIncidents = k.updateIncidents(d.ID, selected)
 	for i := range s.Problems {
 		if p := &s.Problems[i]; selected(*p) {

@@ -46,7 +46,10 @@ type Service struct {
 func New(cfg Config) *Service {
 	log := obs.OrDiscard(cfg.Log)
 	return &Service{
-		machine: cfg.Machine, propose: leader.WithRetry(cfg.Propose, log), diskFull: cfg.DiskFull, log: log,
+		machine:  cfg.Machine,
+		propose:  leader.WithRetry(cfg.Propose, log),
+		diskFull: cfg.DiskFull,
+		log:      log,
 		cancelledJobsCounter: metric.Counter(cfg.Registerer, "orrery_batches_cancelled_jobs_total",
 			"Jobs that were cancelled, or asked to stop, because their batch was cancelled."),
 	}
@@ -98,7 +101,11 @@ func (s *Service) cancelBatch(ctx context.Context, id job.ID) error {
 		return err
 	}
 	err = s.cancelNestedBatches(ctx, b)
-	filter := model.JobFilter{Namespace: b.Namespace, Batches: []job.ID{id}, States: []job.State{job.Scheduled, job.Pending, job.Dispatched, job.Running}}
+	filter := model.JobFilter{
+		Namespace: b.Namespace,
+		Batches:   []job.ID{id},
+		States:    []job.State{job.Scheduled, job.Pending, job.Dispatched, job.Running},
+	}
 	for after := job.ID(0); err == nil; {
 		var jobs []*model.Job
 		jobs, after, err = s.machine.Query().ListJobsWithoutTimeout(ctx, filter, after, cancelPageSize)
@@ -123,7 +130,11 @@ func (s *Service) cancelBatch(ctx context.Context, id job.ID) error {
 
 // cancelNestedBatches cancels the open and running batches whose parent is b.
 func (s *Service) cancelNestedBatches(ctx context.Context, b *model.Batch) error {
-	filter := query.BatchFilter{Namespace: b.Namespace, Parent: b.ID, States: []job.BatchState{job.BatchOpen, job.BatchRunning}}
+	filter := query.BatchFilter{
+		Namespace: b.Namespace,
+		Parent:    b.ID,
+		States:    []job.BatchState{job.BatchOpen, job.BatchRunning},
+	}
 	for after := job.ID(0); ; {
 		list, next, err := s.machine.Query().Batches(ctx, filter, after, cancelPageSize)
 		if err != nil {

@@ -47,7 +47,11 @@ func (c *Checker) checkDeliveries(ctx context.Context, n *namespace) error {
 			n.skip(api.ConditionDeliveryFailing)
 		}
 		field, mismatch := ScheduleMismatch(c.cfg.Machine, a)
-		found := api.Condition{ID: DeliveryConditionID(a), Kind: api.ConditionDeliveryFailing, Severity: api.SeverityWarning}
+		found := api.Condition{
+			ID:       DeliveryConditionID(a),
+			Kind:     api.ConditionDeliveryFailing,
+			Severity: api.SeverityWarning,
+		}
 		switch d, denied := a.State.PendingDelivery(), access.CheckAlert(c.cfg.Machine, a); {
 		case denied != nil:
 			found.Cause = fmt.Sprintf("Alert %s is not permitted to send messages.", a.Name)
@@ -100,8 +104,11 @@ func (c *Checker) checkAlertSubject(n *namespace, a *model.Alert) {
 		return
 	}
 	found := api.Condition{
-		ID: DeliveryConditionID(a) + DeletedSubjectSuffix, Kind: api.ConditionDeliveryFailing, Severity: api.SeverityWarning, Schedule: a.Schedule,
-		Cause: fmt.Sprintf("Alert %s watches nothing, because %s was deleted.", a.Name, subject),
+		ID:       DeliveryConditionID(a) + DeletedSubjectSuffix,
+		Kind:     api.ConditionDeliveryFailing,
+		Severity: api.SeverityWarning,
+		Schedule: a.Schedule,
+		Cause:    fmt.Sprintf("Alert %s watches nothing, because %s was deleted.", a.Name, subject),
 	}
 	setFix(&found, "Create %s again. If the alert is no longer needed, run %s.", subject, n.command(job.ActionDeleteAlert.On(a.Name)))
 	n.add(found)
@@ -134,8 +141,10 @@ func (c *Checker) checkClusterCoverage(n *namespace, a *model.Alert) {
 	}
 	if denied := access.CheckAlertForCluster(c.cfg.Machine, a); denied != nil {
 		found := api.Condition{
-			ID: DeliveryConditionID(a) + ClusterCoverageSuffix, Kind: api.ConditionDeliveryFailing, Severity: api.SeverityWarning,
-			Cause: fmt.Sprintf("Alert %s is not permitted to report problems of the cluster.", a.Name),
+			ID:       DeliveryConditionID(a) + ClusterCoverageSuffix,
+			Kind:     api.ConditionDeliveryFailing,
+			Severity: api.SeverityWarning,
+			Cause:    fmt.Sprintf("Alert %s is not permitted to report problems of the cluster.", a.Name),
 		}
 		setFix(&found, "%s To cover only the namespace, run %s as one of its operators.", deniedFix(a, denied), Command(n.name, "alert set --keep-definition", a.Name))
 		n.add(found)

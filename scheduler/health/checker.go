@@ -72,7 +72,13 @@ type Checker struct {
 
 // New returns a Checker. Its reports have the status unknown unless Run is running.
 func New(cfg Config) *Checker {
-	return &Checker{cfg: cfg, gaps: gapCache{}, openWork: map[string]map[job.ID]openWork{}, requests: make(chan chan *findings), selectors: selector.Cache{MaxBytes: 1 << 20}}
+	return &Checker{
+		cfg:       cfg,
+		gaps:      gapCache{},
+		openWork:  map[string]map[job.ID]openWork{},
+		requests:  make(chan chan *findings),
+		selectors: selector.Cache{MaxBytes: 1 << 20},
+	}
 }
 
 // Run serves Check until ctx ends, and then returns nil. It checks namespaces only on demand. It checks

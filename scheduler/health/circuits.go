@@ -22,10 +22,14 @@ func (c *Checker) checkCircuits(_ context.Context, n *namespace) error {
 	}
 	for _, t := range open {
 		n.add(api.Condition{
-			Kind: api.ConditionCircuitOpen, Severity: api.SeverityWarning, Type: t.Name, Count: pending[t.Name], Since: t.CircuitOpenedAt,
-			Cause: fmt.Sprintf("The circuit breaker has stopped jobs of type %s because most of them failed.", t.Name),
-			Error: strings.Join(strings.Fields(t.CircuitError), " "),
-			Fix:   "Fix the cause of the error. Dispatch resumes automatically when a probe job succeeds.",
+			Kind:     api.ConditionCircuitOpen,
+			Severity: api.SeverityWarning,
+			Type:     t.Name,
+			Count:    pending[t.Name],
+			Since:    t.CircuitOpenedAt,
+			Cause:    fmt.Sprintf("The circuit breaker has stopped jobs of type %s because most of them failed.", t.Name),
+			Error:    strings.Join(strings.Fields(t.CircuitError), " "),
+			Fix:      "Fix the cause of the error. Dispatch resumes automatically when a probe job succeeds.",
 		})
 	}
 	return nil

@@ -119,7 +119,9 @@ func (c *Checker) checkCluster(ctx context.Context) {
 			cause += fmt.Sprintf(" It can reach %d of %d nodes, including itself.", reachable, len(members))
 		}
 		found := api.Condition{
-			Kind: api.ConditionQuorumLost, Severity: api.SeverityCritical, Cause: cause,
+			Kind:     api.ConditionQuorumLost,
+			Severity: api.SeverityCritical,
+			Cause:    cause,
 		}
 		setFix(&found, "Run %s, and start or reconnect the missing nodes. If a majority is permanently lost, see `orrery cluster recover --help`.", showCluster)
 		f.addAfter(min(f.settings.HealthGrace, maxQuorumGrace), found)
@@ -129,16 +131,20 @@ func (c *Checker) checkCluster(ctx context.Context) {
 func (f *clusterFindings) checkPause(row *model.SettingsRow) {
 	if row.Paused {
 		c := api.Condition{
-			Kind: api.ConditionClusterPaused, Severity: api.SeverityWarning, Since: row.RestoredAt,
-			Cause: "The cluster is paused after a restore or recovery, so nothing runs or expires.",
+			Kind:     api.ConditionClusterPaused,
+			Severity: api.SeverityWarning,
+			Since:    row.RestoredAt,
+			Cause:    "The cluster is paused after a restore or recovery, so nothing runs or expires.",
 		}
 		setFix(&c, "Cancel the jobs and runs that must not repeat, and then run %s.", job.ActionResumeCluster.Action().AsCommand())
 		f.add(c)
 	} else if until := row.RestoreDelayEnd(f.now); until != 0 {
 		f.add(api.Condition{
-			Kind: api.ConditionDispatchDelayed, Severity: api.SeverityWarning, Since: row.RestoredAt,
-			Cause: "No job starts until " + until.String() + ". Disconnected agents may still be running attempts from before the restore or recovery.",
-			Fix:   "Wait. If every agent has stopped or reconnected, including any that this cluster does not list, and no push endpoint is still working, you can run `orrery cluster resume --force`.",
+			Kind:     api.ConditionDispatchDelayed,
+			Severity: api.SeverityWarning,
+			Since:    row.RestoredAt,
+			Cause:    "No job starts until " + until.String() + ". Disconnected agents may still be running attempts from before the restore or recovery.",
+			Fix:      "Wait. If every agent has stopped or reconnected, including any that this cluster does not list, and no push endpoint is still working, you can run `orrery cluster resume --force`.",
 		})
 	}
 }
@@ -171,7 +177,12 @@ func (f *clusterFindings) checkMember(m *api.Member, reply *statusReply, hasQuor
 		f.checkCertificate(m.ID, reply.CertificateExpiry)
 	}
 	warn := func(kind, cause, fixFormat string, args ...any) {
-		c := api.Condition{Kind: kind, Severity: api.SeverityWarning, Node: m.ID, Cause: "Node " + m.ID + " " + cause + "."}
+		c := api.Condition{
+			Kind:     kind,
+			Severity: api.SeverityWarning,
+			Node:     m.ID,
+			Cause:    "Node " + m.ID + " " + cause + ".",
+		}
 		setFix(&c, fixFormat, args...)
 		f.addAfter(f.settings.HealthGrace, c)
 	}
@@ -185,22 +196,28 @@ func (f *clusterFindings) checkMember(m *api.Member, reply *statusReply, hasQuor
 	}
 	if m.Divergence != "" {
 		f.add(api.Condition{
-			Kind: api.ConditionNodeDiverged, Severity: api.SeverityCritical, Node: m.ID,
-			Cause: fmt.Sprintf("Node %s found that the nodes' data differs, and no majority agrees: %s.", m.ID, m.Divergence),
-			Fix:   "Keep all data directories, start any nodes that are down, and run `orrery cluster verify`.",
+			Kind:     api.ConditionNodeDiverged,
+			Severity: api.SeverityCritical,
+			Node:     m.ID,
+			Cause:    fmt.Sprintf("Node %s found that the nodes' data differs, and no majority agrees: %s.", m.ID, m.Divergence),
+			Fix:      "Keep all data directories, start any nodes that are down, and run `orrery cluster verify`.",
 		})
 	} else if reply != nil && reply.DatabaseDamage != "" {
 		f.add(api.Condition{
-			Kind: api.ConditionNodeDiverged, Severity: api.SeverityCritical, Node: m.ID,
-			Cause: fmt.Sprintf("Node %s found damaged data: %s", m.ID, withPeriod(reply.DatabaseDamage)),
-			Fix:   "Check the disk, keep all data directories, and run `orrery cluster verify`. If no node has an intact copy, restore a backup.",
+			Kind:     api.ConditionNodeDiverged,
+			Severity: api.SeverityCritical,
+			Node:     m.ID,
+			Cause:    fmt.Sprintf("Node %s found damaged data: %s", m.ID, withPeriod(reply.DatabaseDamage)),
+			Fix:      "Check the disk, keep all data directories, and run `orrery cluster verify`. If no node has an intact copy, restore a backup.",
 		})
 	}
 	if m.SlowDisk != 0 { // no grace period, because the node reports only sustained slowness
 		f.add(api.Condition{
-			Kind: api.ConditionDiskSlow, Severity: api.SeverityWarning, Node: m.ID,
-			Cause: fmt.Sprintf("Node %s has a slow disk: a write takes about %s.", m.ID, m.SlowDisk),
-			Fix:   "Check the disk for errors, exhausted IOPS or burst credits, and other heavy users, or move the node to a faster disk.",
+			Kind:     api.ConditionDiskSlow,
+			Severity: api.SeverityWarning,
+			Node:     m.ID,
+			Cause:    fmt.Sprintf("Node %s has a slow disk: a write takes about %s.", m.ID, m.SlowDisk),
+			Fix:      "Check the disk for errors, exhausted IOPS or burst credits, and other heavy users, or move the node to a faster disk.",
 		})
 	}
 	switch {
@@ -218,8 +235,11 @@ func (f *clusterFindings) checkMember(m *api.Member, reply *statusReply, hasQuor
 		warn(api.ConditionNodeDegraded, "is low on memory and is rejecting new jobs", "Reduce the load, or restart the node with a higher --memory.")
 	case missingKey != "":
 		f.add(api.Condition{
-			Kind: api.ConditionNodeDegraded, Severity: api.SeverityWarning, Node: m.ID, Cause: missingKey,
-			Fix: "Give every node the same --secrets-key-file, with the current key first. Keep every key that `orrery secret ls` lists in any namespace. If a key is lost, set its secrets again.",
+			Kind:     api.ConditionNodeDegraded,
+			Severity: api.SeverityWarning,
+			Node:     m.ID,
+			Cause:    missingKey,
+			Fix:      "Give every node the same --secrets-key-file, with the current key first. Keep every key that `orrery secret ls` lists in any namespace. If a key is lost, set its secrets again.",
 		})
 	}
 }

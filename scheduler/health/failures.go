@@ -56,8 +56,16 @@ func (n *namespace) incident(kind string, s *failures.Stats, episodes ...*failur
 		if first == nil {
 			first = e
 			c = api.Condition{
-				Kind: kind, Severity: api.SeverityWarning, Count: e.Failed, Since: e.Since,
-				Namespace: n.name, Queue: s.Queue, Type: s.Type, Schedule: s.Schedule, Workflow: s.Workflow, Step: s.Step,
+				Kind:      kind,
+				Severity:  api.SeverityWarning,
+				Count:     e.Failed,
+				Since:     e.Since,
+				Namespace: n.name,
+				Queue:     s.Queue,
+				Type:      s.Type,
+				Schedule:  s.Schedule,
+				Workflow:  s.Workflow,
+				Step:      s.Step,
 			}
 		}
 		c.LastFailedAt = max(c.LastFailedAt, e.LastAt)
@@ -168,8 +176,13 @@ func (n *namespace) addUsual(kind string, s *failures.Stats, m *failures.Meter, 
 		return
 	}
 	c := api.Condition{
-		ID: fmt.Sprintf("%s/%s/%s/%s/usual", kind, n.name, s.Queue, s.Type), Kind: kind, Severity: api.SeverityInfo, Queue: s.Queue, Type: s.Type, Count: stored,
-		Cause: fmt.Sprintf("%s of type %s in queue %s %s, most recently %s ago.", textutil.FormatCount(stored, "job"), s.Type, s.Queue, outcome, n.age(m.FailedAt)),
+		ID:       fmt.Sprintf("%s/%s/%s/%s/usual", kind, n.name, s.Queue, s.Type),
+		Kind:     kind,
+		Severity: api.SeverityInfo,
+		Queue:    s.Queue,
+		Type:     s.Type,
+		Count:    stored,
+		Cause:    fmt.Sprintf("%s of type %s in queue %s %s, most recently %s ago.", textutil.FormatCount(stored, "job"), s.Type, s.Queue, outcome, n.age(m.FailedAt)),
 	}
 	setFix(&c, "List them with %s.", n.command(summaryTexts[kind].list.With("type", s.Type).With("queue", s.Queue)))
 	n.add(c)

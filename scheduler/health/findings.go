@@ -78,7 +78,11 @@ func compareConditions(a, b api.Condition) int {
 }
 
 func newReport(cluster, namespaces *findings) api.HealthReport {
-	r := api.HealthReport{CheckedAt: min(cluster.now, namespaces.now), Conditions: []api.Condition{}, UncheckedIn: map[string][]string{}}
+	r := api.HealthReport{
+		CheckedAt:   min(cluster.now, namespaces.now),
+		Conditions:  []api.Condition{},
+		UncheckedIn: map[string][]string{},
+	}
 	for _, f := range []*findings{cluster, namespaces} {
 		r.Conditions = append(r.Conditions, f.conditions...)
 		r.Unchecked = slices.AppendSeq(r.Unchecked, maps.Keys(f.unchecked))

@@ -53,9 +53,12 @@ func (c *Checker) checkAlertGap(n *namespace, a *model.Alert) {
 	}
 	if gap := c.gaps.get(s, n.now); a.NoSuccessFor <= gap {
 		n.add(api.Condition{
-			ID: DeliveryConditionID(a) + DeletedSubjectSuffix, Kind: api.ConditionDeliveryFailing, Severity: api.SeverityWarning, Schedule: s.Name,
-			Cause: fmt.Sprintf("Alert %s expects a success every %s, but the ticks of schedule %s can be %s apart.", a.Name, a.NoSuccessFor, s.Name, gap),
-			Fix:   fmt.Sprintf("To avoid false alarms, set the alert again with --no-success-for %s.", SuggestNoSuccessFor(gap)),
+			ID:       DeliveryConditionID(a) + DeletedSubjectSuffix,
+			Kind:     api.ConditionDeliveryFailing,
+			Severity: api.SeverityWarning,
+			Schedule: s.Name,
+			Cause:    fmt.Sprintf("Alert %s expects a success every %s, but the ticks of schedule %s can be %s apart.", a.Name, a.NoSuccessFor, s.Name, gap),
+			Fix:      fmt.Sprintf("To avoid false alarms, set the alert again with --no-success-for %s.", SuggestNoSuccessFor(gap)),
 		})
 	}
 }

@@ -39,9 +39,14 @@ func (c *Checker) checkHandlers(_ context.Context, n *namespace) error {
 // addUnreadyHandler warns only while jobs wait. Without jobs the probe is not repeated, so its result may be outdated.
 func (n *namespace) addUnreadyHandler(s *api.HandlerStatus, pending int64) {
 	c := api.Condition{
-		Kind: api.ConditionHandlerNotReady, Severity: api.SeverityInfo, Type: s.Type, Count: pending, Since: s.Since, Error: singleLine(s.Cause),
-		Cause: fmt.Sprintf("An agent's handler for %s was not ready at its last probe.", s.Type),
-		Fix:   "Fix the cause of the error. Dispatch resumes automatically when a probe succeeds.",
+		Kind:     api.ConditionHandlerNotReady,
+		Severity: api.SeverityInfo,
+		Type:     s.Type,
+		Count:    pending,
+		Since:    s.Since,
+		Error:    singleLine(s.Cause),
+		Cause:    fmt.Sprintf("An agent's handler for %s was not ready at its last probe.", s.Type),
+		Fix:      "Fix the cause of the error. Dispatch resumes automatically when a probe succeeds.",
 	}
 	if s.JobsWaiting {
 		c.Cause = fmt.Sprintf("Jobs of type %s are waiting, and an agent's handler for them is not ready.", s.Type)

@@ -127,13 +127,21 @@ func (f *HangFinder) baselineOf(ctx context.Context, m *fsm.Machine, g peerGroup
 
 func readBaseline(ctx context.Context, m *fsm.Machine, g peerGroup) (baseline, error) {
 	if g.step != "" {
-		filter := query.RunFilter{Namespace: g.namespace, Workflow: g.workflow, States: []job.RunState{job.RunCompleted}}
+		filter := query.RunFilter{
+			Namespace: g.namespace,
+			Workflow:  g.workflow,
+			States:    []job.RunState{job.RunCompleted},
+		}
 		completed, _, err := m.Query().Runs(ctx, filter, 0, job.MaxRecentDurations)
 		return stepBaseline(completed, g.step), err
 	}
 	now := m.Now()
 	history, err := m.Query().History(ctx, &query.HistoryQuery{
-		Namespace: g.namespace, Types: []string{g.jobType}, TimeRange: query.TimeRange{Since: now.Add(-typeHistory), Until: now}, Step: 6 * job.Hour, Now: now,
+		Namespace: g.namespace,
+		Types:     []string{g.jobType},
+		TimeRange: query.TimeRange{Since: now.Add(-typeHistory), Until: now},
+		Step:      6 * job.Hour,
+		Now:       now,
 	})
 	if err != nil {
 		return baseline{}, err

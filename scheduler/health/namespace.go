@@ -87,7 +87,11 @@ func (c *Checker) checkNamespaces(ctx context.Context) *findings {
 	if !c.currentCluster().caughtUp || c.cfg.Machine.WaitFlushed(ctx) != nil {
 		return uncheckedNamespaces()
 	}
-	all := &findings{now: c.cfg.Machine.Now(), settings: c.cfg.Machine.Settings().EffectiveSettings(), unchecked: map[string][]string{}}
+	all := &findings{
+		now:       c.cfg.Machine.Now(),
+		settings:  c.cfg.Machine.Settings().EffectiveSettings(),
+		unchecked: map[string][]string{},
+	}
 	list := c.listNamespaces(all)
 	// Check expensive namespaces last, so that they cannot use up the time of the others.
 	slices.SortStableFunc(list, func(a, b *namespace) int { return cmp.Compare(c.costByNamespace[a.name], c.costByNamespace[b.name]) })
@@ -130,8 +134,15 @@ func (c *Checker) listNamespaces(all *findings) (list []*namespace) {
 	for _, info := range m.Namespaces() {
 		stored := model.StoredNamespace(info.Name)
 		list = append(list, &namespace{
-			findings: findings{now: all.now, settings: all.settings}, name: info.Name, storedName: stored,
-			jobCounts: info.Jobs, queues: queues[stored], agents: agents[stored], schedules: schedules[stored], alerts: alerts[stored], types: types[stored],
+			findings:   findings{now: all.now, settings: all.settings},
+			name:       info.Name,
+			storedName: stored,
+			jobCounts:  info.Jobs,
+			queues:     queues[stored],
+			agents:     agents[stored],
+			schedules:  schedules[stored],
+			alerts:     alerts[stored],
+			types:      types[stored],
 		})
 	}
 	return list
@@ -170,8 +181,12 @@ func (c *Checker) checkOfflineAgents(_ context.Context, n *namespace) error {
 		remove = job.Advice{Text: Command(n.name, "agent rm", shown...)}
 	}
 	found := api.Condition{
-		Kind: api.ConditionAgentsOffline, Severity: api.SeverityWarning, Count: int64(len(ids)), Since: since, OfflineAgents: all,
-		Cause: fmt.Sprintf("%s went offline unexpectedly: %s.", textutil.FormatCount(len(ids), "agent"), names),
+		Kind:          api.ConditionAgentsOffline,
+		Severity:      api.SeverityWarning,
+		Count:         int64(len(ids)),
+		Since:         since,
+		OfflineAgents: all,
+		Cause:         fmt.Sprintf("%s went offline unexpectedly: %s.", textutil.FormatCount(len(ids), "agent"), names),
 	}
 	setFix(&found, "Restart the agents with the same --id. If they have new IDs or are no longer needed, delete them and their labels with %s.", remove)
 	n.add(found)
@@ -196,8 +211,10 @@ func (c *Checker) checkTrustedCAs(_ context.Context, n *namespace) error {
 	}
 	slices.Sort(ids)
 	found := api.Condition{
-		Kind: api.ConditionAgentsOldCA, Severity: api.SeverityWarning, Count: int64(len(ids)),
-		Cause: fmt.Sprintf("The cluster's CA has changed, and %s cannot reconnect without the old cluster key: %s.", textutil.FormatCount(len(ids), "agent"), textutil.ListNames(ids)),
+		Kind:     api.ConditionAgentsOldCA,
+		Severity: api.SeverityWarning,
+		Count:    int64(len(ids)),
+		Cause:    fmt.Sprintf("The cluster's CA has changed, and %s cannot reconnect without the old cluster key: %s.", textutil.FormatCount(len(ids), "agent"), textutil.ListNames(ids)),
 	}
 	setFix(&found, "Restart each agent with a new join token, CA file or pin. Until then, keep the old key on the second line of every node's cluster key file. "+
 		"Delete agents that no longer exist with %s.", n.command(job.ActionDeleteAgent.Action()))
@@ -224,9 +241,12 @@ func (c *Checker) checkContestedIDs(_ context.Context, n *namespace) error {
 	if len(ids) > 0 {
 		slices.Sort(ids)
 		n.add(api.Condition{
-			Kind: api.ConditionAgentIDInUse, Severity: api.SeverityWarning, Count: int64(len(ids)), Since: since,
-			Cause: fmt.Sprintf("A second process is waiting for an agent ID that is in use, and receives no jobs: %s.", textutil.ListNames(ids)),
-			Fix:   "If two processes are running, stop one, or give each its own ID. In a rolling deployment, omit the ID so that each process generates one.",
+			Kind:     api.ConditionAgentIDInUse,
+			Severity: api.SeverityWarning,
+			Count:    int64(len(ids)),
+			Since:    since,
+			Cause:    fmt.Sprintf("A second process is waiting for an agent ID that is in use, and receives no jobs: %s.", textutil.ListNames(ids)),
+			Fix:      "If two processes are running, stop one, or give each its own ID. In a rolling deployment, omit the ID so that each process generates one.",
 		})
 	}
 	return nil

@@ -113,9 +113,12 @@ func (c *Checker) fetchStatus(ctx context.Context, node string, index uint64) *s
 
 func (f *clusterFindings) checkDisk(m *api.Member, s *NodeStatus) {
 	c := api.Condition{
-		Kind: api.ConditionDiskLow, Severity: api.SeverityWarning, Node: m.ID, DiskFreeBytes: s.DiskFreeBytes,
-		Cause: fmt.Sprintf("Node %s has only %s of free disk space. New jobs will be rejected if the disk keeps filling.", m.ID, textutil.FormatBytes(s.DiskFreeBytes)),
-		Fix:   "Add disk space. If you no longer need finished jobs, runs or artifacts, delete them, or lower retention_size or the retention periods that `orrery settings` lists.",
+		Kind:          api.ConditionDiskLow,
+		Severity:      api.SeverityWarning,
+		Node:          m.ID,
+		DiskFreeBytes: s.DiskFreeBytes,
+		Cause:         fmt.Sprintf("Node %s has only %s of free disk space. New jobs will be rejected if the disk keeps filling.", m.ID, textutil.FormatBytes(s.DiskFreeBytes)),
+		Fix:           "Add disk space. If you no longer need finished jobs, runs or artifacts, delete them, or lower retention_size or the retention periods that `orrery settings` lists.",
 	}
 	if m.DiskProblem != "" {
 		c.Severity = api.SeverityCritical
@@ -132,7 +135,8 @@ func (f *clusterFindings) checkSizeLimit(s *NodeStatus) {
 		return
 	}
 	f.add(api.Condition{
-		Kind: api.ConditionSizeLimitExceeded, Severity: api.SeverityWarning,
+		Kind:     api.ConditionSizeLimitExceeded,
+		Severity: api.SeverityWarning,
 		Cause: fmt.Sprintf("The retention_size limit of %s cannot be met: the database uses %s, and no more finished work can be removed.",
 			textutil.FormatBytes(limit), textutil.FormatBytes(s.DatabaseBytes)),
 		Fix: "Raise retention_size, reduce the backlog, or lower idempotency_key_lifetime or event_feed_size. `orrery settings` lists the current values.",
@@ -150,9 +154,10 @@ func (f *clusterFindings) checkEvictions() {
 		return
 	}
 	f.add(api.Condition{
-		Kind: api.ConditionHistoryEvicted, Severity: api.SeverityWarning,
-		Cause: fmt.Sprintf("The database reached retention_size, so finished work was evicted before its retention ended, most recently %s ago.", f.age(last)),
-		Fix:   "Raise retention_size if the disks have room, or shorten the retention of the work that you need least. `orrery settings` lists the current values.",
+		Kind:     api.ConditionHistoryEvicted,
+		Severity: api.SeverityWarning,
+		Cause:    fmt.Sprintf("The database reached retention_size, so finished work was evicted before its retention ended, most recently %s ago.", f.age(last)),
+		Fix:      "Raise retention_size if the disks have room, or shorten the retention of the work that you need least. `orrery settings` lists the current values.",
 	})
 }
 
@@ -166,8 +171,11 @@ func (f *clusterFindings) checkBackups(node string, s *NodeStatus) {
 		return
 	}
 	c := api.Condition{
-		Kind: api.ConditionBackupStale, Severity: api.SeverityWarning, Node: node, Cause: "Node " + node + " has no automatic backup.",
-		Fix: "Make sure that the node's backups directory is writable and has enough space. The node retries within an hour. Until then, take a backup with `orrery backup orrery-backup.db`.",
+		Kind:     api.ConditionBackupStale,
+		Severity: api.SeverityWarning,
+		Node:     node,
+		Cause:    "Node " + node + " has no automatic backup.",
+		Fix:      "Make sure that the node's backups directory is writable and has enough space. The node retries within an hour. Until then, take a backup with `orrery backup orrery-backup.db`.",
 	}
 	if s.LastBackup != 0 {
 		c.Since = due
@@ -187,8 +195,9 @@ func (f *clusterFindings) checkContinuousBackup(leader string) {
 	b := f.statusByNode[leader].ContinuousBackup
 	damage := f.statusByNode[leader].BackupDamage
 	c := api.Condition{
-		Kind: api.ConditionBackupLagging, Severity: api.SeverityWarning,
-		Fix: "Check the location, and the leader's credentials and connection to it. The backup then catches up by itself.",
+		Kind:     api.ConditionBackupLagging,
+		Severity: api.SeverityWarning,
+		Fix:      "Check the location, and the leader's credentials and connection to it. The backup then catches up by itself.",
 	}
 	switch mismatch := f.describeBackupMismatch(leader, b.Location); {
 	case b.Error != "":
@@ -217,9 +226,11 @@ func (f *clusterFindings) checkContinuousBackup(leader string) {
 func (f *clusterFindings) checkBackupDisk(leader string) {
 	if s := f.statusByNode[leader]; s != nil && s.BackupOnLocalDisk {
 		f.add(api.Condition{
-			ID: api.ConditionBackupLagging + "/local_disk", Kind: api.ConditionBackupLagging, Severity: api.SeverityWarning,
-			Cause: fmt.Sprintf("The continuous backup to %s is on the data or root file system of node %s, and would be lost with that node.", s.ContinuousBackup.Location, leader),
-			Fix:   "Mount the backup's volume there, or set --backup-to to a bucket.",
+			ID:       api.ConditionBackupLagging + "/local_disk",
+			Kind:     api.ConditionBackupLagging,
+			Severity: api.SeverityWarning,
+			Cause:    fmt.Sprintf("The continuous backup to %s is on the data or root file system of node %s, and would be lost with that node.", s.ContinuousBackup.Location, leader),
+			Fix:      "Mount the backup's volume there, or set --backup-to to a bucket.",
 		})
 	}
 }
@@ -243,9 +254,12 @@ func (f *clusterFindings) checkCertificate(node string, expiry job.Time) {
 		return
 	}
 	c := api.Condition{
-		Kind: api.ConditionCertificateExpiring, Severity: api.SeverityWarning, Node: node, CertificateExpiry: expiry,
-		Cause: fmt.Sprintf("The TLS certificate of node %s expires in %s, at %s.", node, left.Short(), expiry),
-		Fix:   "Replace the node's --tls-cert and --tls-key files. The node reloads them without a restart.",
+		Kind:              api.ConditionCertificateExpiring,
+		Severity:          api.SeverityWarning,
+		Node:              node,
+		CertificateExpiry: expiry,
+		Cause:             fmt.Sprintf("The TLS certificate of node %s expires in %s, at %s.", node, left.Short(), expiry),
+		Fix:               "Replace the node's --tls-cert and --tls-key files. The node reloads them without a restart.",
 	}
 	if left < notice/7 {
 		c.Severity = api.SeverityCritical
@@ -293,9 +307,11 @@ func (f *clusterFindings) checkClock(node string, skew time.Duration) {
 		direction = "behind"
 	}
 	f.add(api.Condition{
-		Kind: api.ConditionClockSkew, Severity: api.SeverityWarning, Node: node,
-		Cause: fmt.Sprintf("The system clock of node %s is %s %s the cluster's time, so the node is ignoring it.", node, job.DurationOf(skew.Abs().Round(time.Second)), direction),
-		Fix:   fmt.Sprintf("Check the time synchronization of every node. The cluster accepts a new time once a majority of nodes has shown it for %s.", wallclock.SettleTime),
+		Kind:     api.ConditionClockSkew,
+		Severity: api.SeverityWarning,
+		Node:     node,
+		Cause:    fmt.Sprintf("The system clock of node %s is %s %s the cluster's time, so the node is ignoring it.", node, job.DurationOf(skew.Abs().Round(time.Second)), direction),
+		Fix:      fmt.Sprintf("Check the time synchronization of every node. The cluster accepts a new time once a majority of nodes has shown it for %s.", wallclock.SettleTime),
 	})
 }
 
@@ -305,8 +321,10 @@ func (f *clusterFindings) checkClockReset(reset model.TimeRange) {
 		return
 	}
 	f.add(api.Condition{
-		Kind: api.ConditionClockSkew, Severity: api.SeverityWarning, Since: reset.From,
-		Cause: fmt.Sprintf("The cluster's clock was set back from %s to %s. Delays and expiry times that were computed before then may end late.", reset.Through, reset.From),
-		Fix:   "Check that the time is now correct. Then review `orrery job ls --state scheduled`, waiting runs and `orrery token ls`.",
+		Kind:     api.ConditionClockSkew,
+		Severity: api.SeverityWarning,
+		Since:    reset.From,
+		Cause:    fmt.Sprintf("The cluster's clock was set back from %s to %s. Delays and expiry times that were computed before then may end late.", reset.Through, reset.From),
+		Fix:      "Check that the time is now correct. Then review `orrery job ls --state scheduled`, waiting runs and `orrery token ls`.",
 	})
 }

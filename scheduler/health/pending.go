@@ -42,7 +42,12 @@ func (c *Checker) checkPendingJobs(ctx context.Context, n *namespace) error {
 			continue
 		}
 		if q.Paused {
-			n.addPause(api.Condition{Kind: api.ConditionQueuePaused, Queue: q.Name, Count: q.PendingCount(), Since: q.PausedAt}, "queue", job.ActionResumeQueue.On(q.Name))
+			n.addPause(api.Condition{
+				Kind:  api.ConditionQueuePaused,
+				Queue: q.Name,
+				Count: q.PendingCount(),
+				Since: q.PausedAt,
+			}, "queue", job.ActionResumeQueue.On(q.Name))
 		}
 		for _, b := range backlogs[q.Name] {
 			if t := m.Type(model.KeyOf(n.storedName, b.jobType)); t != nil && t.Paused {
@@ -55,7 +60,12 @@ func (c *Checker) checkPendingJobs(ctx context.Context, n *namespace) error {
 		}
 	}
 	for t, count := range pausedTypes {
-		n.addPause(api.Condition{Kind: api.ConditionTypePaused, Type: t.Name, Count: count, Since: t.PausedAt}, "type", job.ActionResumeType.On(t.Name))
+		n.addPause(api.Condition{
+			Kind:  api.ConditionTypePaused,
+			Type:  t.Name,
+			Count: count,
+			Since: t.PausedAt,
+		}, "type", job.ActionResumeType.On(t.Name))
 	}
 	return nil
 }
@@ -132,7 +142,13 @@ func (n *namespace) checkBacklogAge(b backlog, oldest *query.PendingGroup, s sup
 		return
 	}
 	c := api.Condition{
-		Kind: api.ConditionBacklogOld, Severity: api.SeverityWarning, Queue: b.queue, Type: b.jobType, Job: oldest.Job, Count: b.count, Since: oldest.ReadyAt.Add(limit),
+		Kind:     api.ConditionBacklogOld,
+		Severity: api.SeverityWarning,
+		Queue:    b.queue,
+		Type:     b.jobType,
+		Job:      oldest.Job,
+		Count:    b.count,
+		Since:    oldest.ReadyAt.Add(limit),
 	}
 	if s.offline >= max(s.usable, 1) {
 		c.Reason = api.HealthReasonAgentsOffline

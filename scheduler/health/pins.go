@@ -39,10 +39,21 @@ func (c *Checker) checkPin(ctx context.Context, n *namespace, queue string, p qu
 	if err != nil || len(ids) == 0 {
 		return err
 	}
-	count, filter := int64(len(ids)), &model.JobFilter{Queues: []string{queue}, Types: []string{p.Type}, PinnedVersion: p.Version}
+	count, filter := int64(len(ids)), &model.JobFilter{
+		Queues:        []string{queue},
+		Types:         []string{p.Type},
+		PinnedVersion: p.Version,
+	}
 	found := api.Condition{
-		Kind: api.ConditionVersionGone, Severity: api.SeverityWarning, Queue: queue, Type: p.Type, PinnedVersion: p.Version, Job: ids[0], Count: count, CountIsLowerBound: more,
-		Reason: api.HealthReasonVersionGone,
+		Kind:              api.ConditionVersionGone,
+		Severity:          api.SeverityWarning,
+		Queue:             queue,
+		Type:              p.Type,
+		PinnedVersion:     p.Version,
+		Job:               ids[0],
+		Count:             count,
+		CountIsLowerBound: more,
+		Reason:            api.HealthReasonVersionGone,
 	}
 	found.Cause = fmt.Sprintf("%s of type %s in queue %s cannot continue%s.", formatJobCount(count, more), p.Type, queue, becauseClause(&found))
 	setFix(&found, "Start an agent with that version. If another version has compatible steps, move the jobs with %s.",

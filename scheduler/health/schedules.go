@@ -244,7 +244,14 @@ func checkNextTick(m *fsm.Machine, s *model.Schedule, now job.Time) (api.Conditi
 // newScheduleCondition returns a warning about s without a cause or a fix.
 func newScheduleCondition(kind string, s *model.Schedule) api.Condition {
 	namespace := cmp.Or(s.Namespace, job.DefaultNamespace)
-	c := api.Condition{ID: kind + "/" + namespace + "/" + s.Name, Kind: kind, Severity: api.SeverityWarning, Namespace: namespace, Schedule: s.Name, Workflow: s.Workflow}
+	c := api.Condition{
+		ID:        kind + "/" + namespace + "/" + s.Name,
+		Kind:      kind,
+		Severity:  api.SeverityWarning,
+		Namespace: namespace,
+		Schedule:  s.Name,
+		Workflow:  s.Workflow,
+	}
 	if s.Workflow == "" {
 		c.Queue = s.Template.Queue
 		c.Type = s.Template.Type

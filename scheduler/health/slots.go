@@ -103,7 +103,15 @@ func (c *Checker) checkHungJobs(ctx context.Context, n *namespace) error {
 	hung := slices.DeleteFunc(slices.Clone(slow), func(h Hang) bool { return isTimedBySchedule(h.Job) || !h.exceeds(n.now, hangSlack) })
 	for _, list := range groupBy(hung, func(h Hang) string { return fmt.Sprintln(h.Job.Queue, peerGroupOf(h.Job)) }) {
 		j := list[0].Job
-		found := api.Condition{Kind: api.ConditionJobsHung, Severity: api.SeverityWarning, Queue: j.Queue, Type: j.Type, Job: j.ID, Count: int64(len(list)), Since: j.StartedAt}
+		found := api.Condition{
+			Kind:     api.ConditionJobsHung,
+			Severity: api.SeverityWarning,
+			Queue:    j.Queue,
+			Type:     j.Type,
+			Job:      j.ID,
+			Count:    int64(len(list)),
+			Since:    j.StartedAt,
+		}
 		subject := "type " + j.Type + " in queue " + j.Queue
 		if g := peerGroupOf(j); g.step != "" {
 			found.Workflow = g.workflow

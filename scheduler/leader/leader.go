@@ -56,16 +56,19 @@ func Run(ctx context.Context, term uint64, services []Service) error {
 // AfterResume returns a service that waits until the cluster is not paused, and then runs s. A pause
 // never begins while services are running, so s does not have to check for one.
 func AfterResume(m *fsm.Machine, s Service) Service {
-	return Service{Name: s.Name, Lead: func(ctx context.Context, term uint64) error {
-		for ctx.Err() == nil {
-			awaitChange := Watch(ctx, m.Feed(), job.SettingsChanged)
-			if !m.Settings().Paused {
-				return s.Lead(ctx, term)
+	return Service{
+		Name: s.Name,
+		Lead: func(ctx context.Context, term uint64) error {
+			for ctx.Err() == nil {
+				awaitChange := Watch(ctx, m.Feed(), job.SettingsChanged)
+				if !m.Settings().Paused {
+					return s.Lead(ctx, term)
+				}
+				awaitChange(time.Hour)
 			}
-			awaitChange(time.Hour)
-		}
-		return nil
-	}}
+			return nil
+		},
+	}
 }
 
 // ProposeFunc submits commands to the Raft log, waits until this node has applied them, and returns

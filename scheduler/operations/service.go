@@ -47,7 +47,13 @@ type Service struct {
 // New returns a Service, which is idle until Lead is called.
 func New(cfg Config) *Service {
 	log := obs.OrDiscard(cfg.Log)
-	s := &Service{machine: cfg.Machine, admitter: cmp.Or(cfg.Admitter, admission.New(cfg.Machine)), propose: leader.WithRetryExceptDiskFull(cfg.Propose, log), diskLow: cfg.DiskLow, log: log}
+	s := &Service{
+		machine:  cfg.Machine,
+		admitter: cmp.Or(cfg.Admitter, admission.New(cfg.Machine)),
+		propose:  leader.WithRetryExceptDiskFull(cfg.Propose, log),
+		diskLow:  cfg.DiskLow,
+		log:      log,
+	}
 	s.jobOutcomesCounter = metric.CounterVec(cfg.Registerer, "orrery_scheduler_operation_jobs_total",
 		"Jobs processed by bulk operations, by outcome: done, skipped or failed.", []string{"outcome"})
 	metric.GaugeFunc(cfg.Registerer, "orrery_scheduler_operations",

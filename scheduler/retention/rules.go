@@ -21,8 +21,11 @@ type retentionRules struct {
 func (s *Service) currentRules() *retentionRules {
 	settings := s.machine.Settings().EffectiveSettings()
 	r := &retentionRules{
-		clusterDefaultsByState: settings.RetentionByState, idempotencyTTL: settings.IdempotencyKeyLifetime,
-		byJobType: map[model.Key]job.Retention{}, byQueue: map[model.Key]job.Retention{}, byNamespace: map[string]job.Retention{},
+		clusterDefaultsByState: settings.RetentionByState,
+		idempotencyTTL:         settings.IdempotencyKeyLifetime,
+		byJobType:              map[model.Key]job.Retention{},
+		byQueue:                map[model.Key]job.Retention{},
+		byNamespace:            map[string]job.Retention{},
 	}
 	for _, t := range s.machine.Types() {
 		if t.Retention != nil {

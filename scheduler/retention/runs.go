@@ -16,9 +16,13 @@ func (s *Service) sweepRuns(ctx context.Context) error {
 		return err
 	}
 	sweep := s.newSweep(ctx)
-	d := deleter{service: s, sweep: sweep, newCommand: func(ids []job.ID) command.Command {
-		return &command.DeleteRuns{Runs: ids, AllNamespaces: true, OldestRun: oldest, FinishedBy: sweep.Now}
-	}}
+	d := deleter{
+		service: s,
+		sweep:   sweep,
+		newCommand: func(ids []job.ID) command.Command {
+			return &command.DeleteRuns{Runs: ids, AllNamespaces: true, OldestRun: oldest, FinishedBy: sweep.Now}
+		},
+	}
 	err = s.machine.Query().EachRunOfDeletedNamespaces(ctx, func(r query.RowSize) error { return d.add(ctx, r.ID, r.StoredBytes) })
 	if err != nil {
 		return err

@@ -61,7 +61,11 @@ func New(cfg Config) *Service {
 	metric.CounterFunc(cfg.Registerer, "orrery_scheduler_audit_evictions_total",
 		"Audit entries that the cluster deleted because the audit log was full.", func() float64 { return float64(cfg.Machine.AuditEvictions()) })
 	return &Service{
-		machine: cfg.Machine, propose: leader.WithRetry(cfg.Propose, log), schedulerFeedIndex: cfg.SchedulerFeedIndex, eventWaitIndex: cfg.EventWaitIndex, log: log,
+		machine:            cfg.Machine,
+		propose:            leader.WithRetry(cfg.Propose, log),
+		schedulerFeedIndex: cfg.SchedulerFeedIndex,
+		eventWaitIndex:     cfg.EventWaitIndex,
+		log:                log,
 		evictionsCounter: metric.Counter(cfg.Registerer, "orrery_scheduler_size_evictions_total",
 			"Finished jobs, runs and batches that were deleted or trimmed because the database reached its size limit."),
 		deletedJobsCounter: metric.Counter(cfg.Registerer, "orrery_scheduler_deleted_jobs_total",

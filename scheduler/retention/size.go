@@ -53,7 +53,12 @@ type evictionScan struct {
 }
 
 func (s *evictionScan) restart() {
-	*s = evictionScan{FinishedScan: query.FinishedScan{Failed: s.Failed}, evictsRecent: s.evictsRecent, limit: s.limit, keyLifetime: s.keyLifetime}
+	*s = evictionScan{
+		FinishedScan: query.FinishedScan{Failed: s.Failed},
+		evictsRecent: s.evictsRecent,
+		limit:        s.limit,
+		keyLifetime:  s.keyLifetime,
+	}
 }
 
 // selects reports whether the scan may evict a row, given the recent result that keeps the row.
@@ -147,8 +152,11 @@ func (s *Service) limitSize(ctx context.Context, scans []evictionScan) (time.Dur
 	// backlog or the event feed, could displace all of it.
 	evictable := s.machine.HistoryBytes() - limit/2
 	e := eviction{
-		service: s, now: s.machine.Now(), keyLifetime: settings.IdempotencyKeyLifetime,
-		excessBytes: min(used-target, evictable), inUse: map[job.ID]bool{},
+		service:     s,
+		now:         s.machine.Now(),
+		keyLifetime: settings.IdempotencyKeyLifetime,
+		excessBytes: min(used-target, evictable),
+		inUse:       map[job.ID]bool{},
 	}
 	err = e.collect(ctx, &scans[0], minKeep)
 	if err == nil && !e.isFull() && used-e.bytes > limit { // evict failed work only down to the limit, not the lower target

@@ -14,7 +14,12 @@ import (
 const maxDeletedRunBytesPerEntry = 4 << 20
 
 func (s *Service) newSweep(ctx context.Context) *query.Sweep {
-	return &query.Sweep{Now: s.machine.Now(), Rules: s.currentRules(), Kept: &s.kept, Pause: func() { ctxutil.Sleep(ctx, pauseBetweenSweepPages) }}
+	return &query.Sweep{
+		Now:   s.machine.Now(),
+		Rules: s.currentRules(),
+		Kept:  &s.kept,
+		Pause: func() { ctxutil.Sleep(ctx, pauseBetweenSweepPages) },
+	}
 }
 
 // deleter collects the IDs of runs or batches, and deletes them in small, paced log entries.

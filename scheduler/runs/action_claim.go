@@ -70,7 +70,10 @@ func (t *leaderTerm) claimRequest(ctx context.Context, a *leaderAction) bool {
 }
 
 func (a *leaderAction) claimCommand(release bool) command.Item {
-	return command.Item{Namespace: a.namespace, Command: &command.ClaimRequest{Run: a.run, Step: a.step, AttemptID: a.attempt, Release: release}}
+	return command.Item{
+		Namespace: a.namespace,
+		Command:   &command.ClaimRequest{Run: a.run, Step: a.step, AttemptID: a.attempt, Release: release},
+	}
 }
 
 // holdIfBlocked frees the slots of a and returns true if its request must not be sent now. The action is queued

@@ -21,7 +21,12 @@ type actionQueue struct {
 }
 
 func newActionQueue(slots int) *actionQueue {
-	return &actionQueue{slots: slots, usedByChain: make(map[job.ID]int), waiting: make(map[job.ID][]*leaderAction), wakeup: make(chan struct{}, 1)}
+	return &actionQueue{
+		slots:       slots,
+		usedByChain: make(map[job.ID]int),
+		waiting:     make(map[job.ID][]*leaderAction),
+		wakeup:      make(chan struct{}, 1),
+	}
 }
 
 // mayUseSlot reports whether a chain may take a free slot. A slow action cannot be preempted, so half of the slots

@@ -68,7 +68,9 @@ type leaderActionSet struct {
 
 func newActionSet(cfg *Config) *leaderActionSet {
 	return &leaderActionSet{
-		byRun: make(map[job.ID]map[int]*leaderAction), held: make(map[job.ID][]*leaderAction), hasResults: make(chan struct{}, 1),
+		byRun:      make(map[job.ID]map[int]*leaderAction),
+		held:       make(map[job.ID][]*leaderAction),
+		hasResults: make(chan struct{}, 1),
 		queues: map[workflow.LeaderActionKind]*actionQueue{
 			workflow.CallAction:   newActionQueue(cfg.MaxCalls),
 			workflow.NotifyAction: newActionQueue(cfg.MaxNotifyRequests),
@@ -113,7 +115,14 @@ func (s *leaderActionSet) reconcile(r *model.Run, want []workflow.LeaderAction) 
 // add creates an action, and queues it unless an earlier leader has claimed its request. The caller holds s.mu.
 func (s *leaderActionSet) add(r *model.Run, spec workflow.LeaderAction) *leaderAction {
 	// Clone the step's ID, because it may be a substring of the definition's source.
-	a := &leaderAction{step: strings.Clone(spec.Step), attempt: spec.Attempt, kind: spec.Kind, namespace: r.Namespace, run: r.ID, chainRoot: r.ID}
+	a := &leaderAction{
+		step:      strings.Clone(spec.Step),
+		attempt:   spec.Attempt,
+		kind:      spec.Kind,
+		namespace: r.Namespace,
+		run:       r.ID,
+		chainRoot: r.ID,
+	}
 	if r.Chain != nil {
 		a.chainRoot = cmp.Or(r.Chain.Root, r.ID)
 	}

@@ -164,7 +164,13 @@ func (t *leaderTerm) sendNotification(ctx context.Context, a *leaderAction, n *w
 // resultCommand returns the command that records the result of the step. The error message can
 // contain a long response from a remote server, so it is shortened before it enters the Raft log.
 func (a *leaderAction) resultCommand(output job.JSON, failed *job.RunError) command.Item {
-	m := model.RunMessage{Kind: model.RunStepEnded, Step: a.step, AttemptID: a.attempt, State: job.StepCompleted, Payload: output}
+	m := model.RunMessage{
+		Kind:      model.RunStepEnded,
+		Step:      a.step,
+		AttemptID: a.attempt,
+		State:     job.StepCompleted,
+		Payload:   output,
+	}
 	if failed != nil {
 		failed.Step = a.step
 		m.State = job.StepFailed
@@ -185,7 +191,13 @@ func (a *leaderAction) unknownOutcomeCommand() command.Item {
 
 // cancelledCommand returns the command that ends a step that was stopped before its request was sent.
 func (a *leaderAction) cancelledCommand() command.Item {
-	m := model.RunMessage{Kind: model.RunStepEnded, Step: a.step, AttemptID: a.attempt, State: job.StepCancelled, Error: workflow.CancelledBeforeSendError(a.step)}
+	m := model.RunMessage{
+		Kind:      model.RunStepEnded,
+		Step:      a.step,
+		AttemptID: a.attempt,
+		State:     job.StepCancelled,
+		Error:     workflow.CancelledBeforeSendError(a.step),
+	}
 	return messageTo(a.namespace, a.run, m)
 }
 

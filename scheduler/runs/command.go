@@ -20,12 +20,21 @@ import (
 // buildTransition turns the engine's result into the command that commits it.
 func (t *leaderTerm) buildTransition(e *runEnv, change *workflow.Transition) *transition {
 	r := e.run
-	c := &command.AdvanceRun{Run: r.ID, ExpectedTransitionCount: r.TransitionCount, Transition: change.RunTransition, Events: change.Events}
+	c := &command.AdvanceRun{
+		Run:                     r.ID,
+		ExpectedTransitionCount: r.TransitionCount,
+		Transition:              change.RunTransition,
+		Events:                  change.Events,
+	}
 	x := &transition{runBefore: r, runAfter: model.ApplyTransition(r, &c.Transition), command: c}
 	fits := t.addStarts(e, x, change)
 	for _, reopen := range change.RunsToReopen {
 		of := &job.StepRef{Run: r.ID, Step: reopen.Step, Item: reopen.Item}
-		c.MessagesToRuns = append(c.MessagesToRuns, command.MessageToRun{Run: reopen.Run, Message: t.reopenMessage(x.runAfter, reopen.Step, reopen.MessageKind), NewParentStep: of})
+		c.MessagesToRuns = append(c.MessagesToRuns, command.MessageToRun{
+			Run:           reopen.Run,
+			Message:       t.reopenMessage(x.runAfter, reopen.Step, reopen.MessageKind),
+			NewParentStep: of,
+		})
 	}
 	for _, m := range change.Messages {
 		c.MessagesToRuns = append(c.MessagesToRuns, command.MessageToRun{Run: m.Run, Message: m.Message})
@@ -150,7 +159,16 @@ func (t *leaderTerm) admitStepJob(e *runEnv, j workflow.StepJob, work *budget.Bu
 // childRunSpec returns the spec of the child run that c describes. The parent is e's run.
 func (t *leaderTerm) childRunSpec(e *runEnv, c *workflow.ChildRun, work *budget.Budget) (*model.RunSpec, *job.RunError) {
 	r := e.run
-	spec := &model.RunSpec{Workflow: r.Workflow, Version: r.Version, LoopStep: c.LoopBodyStepID, Input: c.Input, Depth: r.Depth + 1, Tags: r.Tags, Agent: c.Agent, Fanout: c.Fanout}
+	spec := &model.RunSpec{
+		Workflow: r.Workflow,
+		Version:  r.Version,
+		LoopStep: c.LoopBodyStepID,
+		Input:    c.Input,
+		Depth:    r.Depth + 1,
+		Tags:     r.Tags,
+		Agent:    c.Agent,
+		Fanout:   c.Fanout,
+	}
 	spec.InCompensation = r.InCompensation || strings.HasPrefix(c.Step, job.CompensationPrefix)
 	if c.Detached {
 		spec.Depth = 1
@@ -217,7 +235,10 @@ func (t *leaderTerm) addControlMessages(c *command.AdvanceRun, change *workflow.
 		if id == 0 {
 			continue
 		}
-		c.MessagesToRuns = append(c.MessagesToRuns, command.MessageToRun{Run: id, Message: model.RunMessage{Kind: change.MessageForChildRuns, Run: c.Run, Text: reason}})
+		c.MessagesToRuns = append(c.MessagesToRuns, command.MessageToRun{
+			Run:     id,
+			Message: model.RunMessage{Kind: change.MessageForChildRuns, Run: c.Run, Text: reason},
+		})
 	}
 }
 
@@ -229,7 +250,10 @@ func (t *leaderTerm) addCancellation(c *command.AdvanceRun, x *workflow.Cancella
 			c.JobsToCancel = append(c.JobsToCancel, id)
 		}
 		if run != 0 {
-			c.MessagesToRuns = append(c.MessagesToRuns, command.MessageToRun{Run: run, Message: model.RunMessage{Kind: x.MessageKind, Run: c.Run, Text: x.Reason, Terminate: x.Terminate}})
+			c.MessagesToRuns = append(c.MessagesToRuns, command.MessageToRun{
+				Run:     run,
+				Message: model.RunMessage{Kind: x.MessageKind, Run: c.Run, Text: x.Reason, Terminate: x.Terminate},
+			})
 		}
 	}
 	if x.Job != 0 || x.Run != 0 {

@@ -107,9 +107,12 @@ func checkKeyNotHeldByAncestor(e *runEnv, child *model.RunSpec) *job.RunError {
 			return &job.RunError{Kind: "run", Message: fmt.Sprintf("locks cannot be nested, and run %d already holds the lock %s; remove the inner lock", r.ID, r.ConcurrencyKey)}
 		}
 		if sameKey := r.Workflow == child.Workflow && r.ConcurrencyKey == child.ConcurrencyKey; sameKey && r.LoopStep == "" && child.LoopStep == "" {
-			return &job.RunError{Kind: "run", Message: fmt.Sprintf(
-				`the child run of workflow %s could deadlock, because its ancestor, run %d, holds the same concurrency key %q; give the child a different key, or use "wait: false"`,
-				child.Workflow, r.ID, child.ConcurrencyKey)}
+			return &job.RunError{
+				Kind: "run",
+				Message: fmt.Sprintf(
+					`the child run of workflow %s could deadlock, because its ancestor, run %d, holds the same concurrency key %q; give the child a different key, or use "wait: false"`,
+					child.Workflow, r.ID, child.ConcurrencyKey),
+			}
 		}
 		if r.Parent == nil {
 			break

@@ -66,7 +66,11 @@ type workflowVersionKey struct {
 // NewDefinitionCache returns a Definitions that reads workflows from machine. maxBytes limits the
 // estimated size of the cached definitions. Zero means 64 MiB.
 func NewDefinitionCache(machine *fsm.Machine, options workflow.ParseOptions, maxBytes int) *DefinitionCache {
-	return &DefinitionCache{machine: machine, parseOptions: options, cache: memory.NewCache[workflowVersionKey, cachedDefinition](cmp.Or(maxBytes, 64<<20))}
+	return &DefinitionCache{
+		machine:      machine,
+		parseOptions: options,
+		cache:        memory.NewCache[workflowVersionKey, cachedDefinition](cmp.Or(maxBytes, 64<<20)),
+	}
 }
 
 // Prune releases the cached definitions of deleted workflows.
@@ -223,7 +227,14 @@ func (d *DefinitionCache) newRunSpec(ctx context.Context, namespace, name string
 		return nil, err
 	}
 	def := cached.definition
-	spec := &model.RunSpec{Workflow: name, Version: version, RunAs: cached.runAs, Depth: 1, Retention: def.Retention, StepCount: def.StepCount()}
+	spec := &model.RunSpec{
+		Workflow:  name,
+		Version:   version,
+		RunAs:     cached.runAs,
+		Depth:     1,
+		Retention: def.Retention,
+		StepCount: def.StepCount(),
+	}
 	if def.IsRollout() {
 		spec.Tags = []string{api.RolloutTag}
 	}
@@ -315,5 +326,10 @@ func (d *DefinitionCache) RolloutTargets(ctx context.Context, r *model.Run, step
 
 // readOnlyEnv returns an Env for inspecting a run on any node.
 func (d *DefinitionCache) readOnlyEnv(ctx context.Context, r *model.Run) *runEnv {
-	return &runEnv{term: &leaderTerm{Service: &Service{Config: Config{Machine: d.machine, Definitions: d}}}, ctx: ctx, run: r, now: d.machine.Now()}
+	return &runEnv{
+		term: &leaderTerm{Service: &Service{Config: Config{Machine: d.machine, Definitions: d}}},
+		ctx:  ctx,
+		run:  r,
+		now:  d.machine.Now(),
+	}
 }

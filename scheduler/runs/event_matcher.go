@@ -289,8 +289,11 @@ func (t *leaderTerm) failWaitsAfterFeedGap(ctx context.Context, m *eventMatcher,
 			processed := w.startLogIndex >= first.Index || !w.lastComparedEvent.Less(first) || readPastGap
 			missed = missed || !processed
 			if !processed && (!w.fromEarlierLeader || m.hasReachedFeedEnd) {
-				t.resolveWait(m, w, nil, nil, &job.RunError{Kind: "unknown", Message: "the step fell behind the event feed and may have missed its event; " +
-					"reduce the number of waiting steps, or raise event_feed_size"})
+				t.resolveWait(m, w, nil, nil, &job.RunError{
+					Kind: "unknown",
+					Message: "the step fell behind the event feed and may have missed its event; " +
+						"reduce the number of waiting steps, or raise event_feed_size",
+				})
 			}
 		}
 	}
@@ -314,7 +317,13 @@ func (t *leaderTerm) resolveWait(m *eventMatcher, w *eventWait, e *model.Event, 
 		w.matchedAtStart = e.ID.Index <= w.startLogIndex
 	}
 	m.pendingPayloadBytes += len(text)
-	m.pendingMessages = append(m.pendingMessages, messageTo(w.run.Namespace, w.run.ID, model.RunMessage{Kind: model.RunEvent, Step: w.stepID, AttemptID: w.stepAttempt, Payload: text, Error: failed}))
+	m.pendingMessages = append(m.pendingMessages, messageTo(w.run.Namespace, w.run.ID, model.RunMessage{
+		Kind:      model.RunEvent,
+		Step:      w.stepID,
+		AttemptID: w.stepAttempt,
+		Payload:   text,
+		Error:     failed,
+	}))
 }
 
 // acquireMatchSlot blocks until m may run. A channel serves its waiters in order, so workflows take turns.

@@ -87,8 +87,13 @@ type eventWait struct {
 func newWaitRegistry(m *fsm.Machine) *eventWaitRegistry {
 	applied, _ := m.AppliedPosition()
 	return &eventWaitRegistry{
-		matchSemaphore: make(chan struct{}, 1), runnableWakeup: make(chan struct{}, 1), feedPosition: m.Feed().LastEvent(), termStartIndex: applied, conditionCache: newConditionCache(),
-		waitsByRun: make(map[job.ID][]*eventWait), matchersByWorkflow: make(map[model.Key]*eventMatcher),
+		matchSemaphore:     make(chan struct{}, 1),
+		runnableWakeup:     make(chan struct{}, 1),
+		feedPosition:       m.Feed().LastEvent(),
+		termStartIndex:     applied,
+		conditionCache:     newConditionCache(),
+		waitsByRun:         make(map[job.ID][]*eventWait),
+		matchersByWorkflow: make(map[model.Key]*eventMatcher),
 	}
 }
 
@@ -106,7 +111,13 @@ func (w *eventWaitRegistry) setRunWaits(r *model.Run, want []workflow.LeaderActi
 		st := find(want[i].Step)
 		wait := w.find(r.ID, st)
 		if wait == nil {
-			wait = &eventWait{run: waitingRun{r.ID, r.Namespace, r.Workflow, r.Version, r.RunAs}, stepID: st.ID, stepAttempt: st.AttemptID, startLogIndex: st.WaitStartLogIndex, fromEarlierLeader: st.WaitStartLogIndex <= w.termStartIndex}
+			wait = &eventWait{
+				run:               waitingRun{r.ID, r.Namespace, r.Workflow, r.Version, r.RunAs},
+				stepID:            st.ID,
+				stepAttempt:       st.AttemptID,
+				startLogIndex:     st.WaitStartLogIndex,
+				fromEarlierLeader: st.WaitStartLogIndex <= w.termStartIndex,
+			}
 			wait.lastComparedEvent = job.EventID{Index: st.WaitStartLogIndex, N: math.MaxUint32}
 			if st.EventCursor != nil {
 				wait.lastComparedEvent = job.EventID(*st.EventCursor)
@@ -143,7 +154,11 @@ func (w *eventWaitRegistry) add(wait *eventWait) {
 	key := model.KeyOf(wait.run.Namespace, wait.run.Workflow)
 	m := w.matchersByWorkflow[key]
 	if m == nil {
-		m = &eventMatcher{workflow: key, namespace: cmp.Or(wait.run.Namespace, job.DefaultNamespace), waitsByEventType: make(map[job.EventType]map[*eventWait]struct{})}
+		m = &eventMatcher{
+			workflow:         key,
+			namespace:        cmp.Or(wait.run.Namespace, job.DefaultNamespace),
+			waitsByEventType: make(map[job.EventType]map[*eventWait]struct{}),
+		}
 		w.matchersByWorkflow[key] = m
 	}
 	wait.matcher = m

@@ -97,7 +97,12 @@ func (t *leaderTerm) runAfterStart(item *command.Item, c *command.StartRun) *mod
 	if c.Spec.ConcurrencyKey != "" || t.Tracer.Records(c.Spec.Traceparent) {
 		return nil
 	}
-	return &model.Run{Namespace: item.Namespace, CreatedBy: cmp.Or(c.CreatedBy, item.Actor), RunSpec: c.Spec, RunStatus: model.RunStatus{State: job.RunRunning}}
+	return &model.Run{
+		Namespace: item.Namespace,
+		CreatedBy: cmp.Or(c.CreatedBy, item.Actor),
+		RunSpec:   c.Spec,
+		RunStatus: model.RunStatus{State: job.RunRunning},
+	}
 }
 
 // runAfterJob predicts the run whose job c finishes, with the result in its inbox. It returns nil if there is no

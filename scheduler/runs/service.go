@@ -124,7 +124,14 @@ const numShards = 4
 
 // Lead runs the service for one leadership term, until ctx is done.
 func (s *Service) Lead(ctx context.Context, number uint64) error {
-	t := &leaderTerm{Service: s, log: s.Log.With(obs.Term(number)), wakeups: newWakeupQueue(), concurrencyRechecks: newConcurrencyRecheckQueue(), actions: newActionSet(&s.Config), eventWaits: newWaitRegistry(s.Machine)}
+	t := &leaderTerm{
+		Service:             s,
+		log:                 s.Log.With(obs.Term(number)),
+		wakeups:             newWakeupQueue(),
+		concurrencyRechecks: newConcurrencyRecheckQueue(),
+		actions:             newActionSet(&s.Config),
+		eventWaits:          newWaitRegistry(s.Machine),
+	}
 	t.loopLists = memory.NewCache[job.ID, workflow.LoopCache](s.LoopListCacheBytes)
 	// Subscribe to the feed before reading any rows, so that no change is missed in between.
 	sub := s.Machine.Feed().SubscribeTypes(s.Machine.Feed().LastEvent(), job.RunSubmitted, job.RunNotified, job.RunEnded)

@@ -42,7 +42,10 @@ func (w *targetWatch) cancelBlockedJobs(e *runEnv) (items []command.Item) {
 				return
 			}
 			if kind, reason := w.whyBlocked(e, target, j); kind != "" {
-				items = append(items, command.Item{Namespace: j.Namespace, Command: &command.Cancel{Job: j.ID, Reason: reason, ExpectedRev: j.Rev, TargetErrorKind: kind}})
+				items = append(items, command.Item{
+					Namespace: j.Namespace,
+					Command:   &command.Cancel{Job: j.ID, Reason: reason, ExpectedRev: j.Rev, TargetErrorKind: kind},
+				})
 			}
 		})
 	}

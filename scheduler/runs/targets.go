@@ -42,8 +42,11 @@ type targetWatch struct {
 // agent may run. If the agent of a waiting target connects, it notifies the run.
 func (t *leaderTerm) watchTargetAgents(ctx context.Context, a *leaderAction, targets *workflow.AgentTargets) {
 	w := &targetWatch{
-		action: a, agents: targets.AgentIDs, unreachableAfter: targets.UnreachableAfter,
-		offlineSince: make([]time.Time, len(targets.AgentIDs)), isAwaited: make([]bool, len(targets.AgentIDs)),
+		action:           a,
+		agents:           targets.AgentIDs,
+		unreachableAfter: targets.UnreachableAfter,
+		offlineSince:     make([]time.Time, len(targets.AgentIDs)),
+		isAwaited:        make([]bool, len(targets.AgentIDs)),
 	}
 	t.targetWatches.Store(w, nil)
 	defer t.targetWatches.Delete(w)

@@ -33,7 +33,11 @@ func (b *triggerBatch) addStart(namespace string, c *command.StartRun) {
 // addStartError reports that the run c could not be started.
 func (b *triggerBatch) addStartError(namespace string, c *command.StartRun, err error) {
 	text := fmt.Sprintf("trigger %s, event %s: %.1000s", c.Spec.Cause.Name, c.Spec.Cause.ID, err)
-	b.addError(command.TriggerError{Workflow: model.KeyOf(namespace, c.Spec.Workflow), Text: text, SuppressEvent: c.AfterTriggerError})
+	b.addError(command.TriggerError{
+		Workflow:      model.KeyOf(namespace, c.Spec.Workflow),
+		Text:          text,
+		SuppressEvent: c.AfterTriggerError,
+	})
 }
 
 // handleRejectedStart reports that the state machine refused to start a triggered run. A workflow
@@ -63,8 +67,11 @@ func (b *triggerBatch) reportFeedGap(ctx context.Context, list []eventTrigger, f
 	before := len(b.triggerErrors)
 	for _, t := range list {
 		if t.startLogIndex < to.Index {
-			b.addError(command.TriggerError{Workflow: t.workflow, Text: fmt.Sprintf(
-				"trigger %s fell behind and may have missed events between %d and %d; consider raising event_feed_size", t.name, from.Index, to.Index)})
+			b.addError(command.TriggerError{
+				Workflow: t.workflow,
+				Text: fmt.Sprintf(
+					"trigger %s fell behind and may have missed events between %d and %d; consider raising event_feed_size", t.name, from.Index, to.Index),
+			})
 		}
 	}
 	if len(b.triggerErrors) > before {

@@ -81,13 +81,23 @@ func (t *leaderTerm) loadTriggers(ctx context.Context) (list []eventTrigger, fro
 			t.log.ErrorContext(ctx, "failed to load the triggers of a workflow", obs.Workflow(w.Name), obs.Err(err))
 			// Record the error, but do not emit an event for it. Triggers are reloaded whenever any
 			// workflow changes, and each reload would emit the same event again.
-			triggerErr := command.TriggerError{Workflow: w.Key(), Text: fmt.Sprintf("the workflow's triggers cannot be loaded, so they skip all events: %.1000s", err), SuppressEvent: true}
+			triggerErr := command.TriggerError{
+				Workflow:      w.Key(),
+				Text:          fmt.Sprintf("the workflow's triggers cannot be loaded, so they skip all events: %.1000s", err),
+				SuppressEvent: true,
+			}
 			t.proposeIdempotent(ctx, command.Item{Command: &command.AdvanceTriggerCursor{Errors: []command.TriggerError{triggerErr}}})
 			continue
 		}
 		for _, of := range d.definition.Triggers {
 			if of.Event != nil {
-				trigger := eventTrigger{workflow: w.Key(), startLogIndex: w.TriggerCursor, workflowVersion: version, name: strings.Clone(of.Name), eventTypes: eventTypesOf(of.Event)}
+				trigger := eventTrigger{
+					workflow:        w.Key(),
+					startLogIndex:   w.TriggerCursor,
+					workflowVersion: version,
+					name:            strings.Clone(of.Name),
+					eventTypes:      eventTypesOf(of.Event),
+				}
 				list = append(list, trigger)
 				types = append(types, trigger.eventTypes...)
 			}
@@ -232,7 +242,11 @@ func (t *leaderTerm) fireTriggers(ctx context.Context, list []eventTrigger, e *m
 		if !listens(trigger) || causedByWorkflow(e, origin, name) {
 			continue
 		}
-		c := &command.StartRun{IdempotencyKey: "trigger/" + name + "/" + trigger.name + "/" + e.ID.String(), Initiator: e.Initiator, AfterTriggerError: e.Type == job.WorkflowTriggerFailed}
+		c := &command.StartRun{
+			IdempotencyKey:    "trigger/" + name + "/" + trigger.name + "/" + e.ID.String(),
+			Initiator:         e.Initiator,
+			AfterTriggerError: e.Type == job.WorkflowTriggerFailed,
+		}
 		if r := origin.run; r != nil {
 			c.TriggeringRunID = r.ID
 			c.AfterTriggerError = r.Chain != nil && r.Chain.AfterTriggerError

@@ -98,7 +98,11 @@ func (t *leaderTerm) cancelUnlistedOpenJobs(ctx context.Context, key model.Key) 
 // so it must belong to an earlier schedule that had the same name and was deleted.
 func (t *leaderTerm) jobsToCancel(ctx context.Context, row *model.Schedule, after job.ID) (cancels []command.Command, next job.ID, err error) {
 	open := []job.State{job.Scheduled, job.Pending, job.Dispatched, job.Running}
-	jobs, next, err := t.machine.Query().ListJobsWithoutTimeout(ctx, model.JobFilter{Namespace: row.Namespace, States: open, Schedules: []string{row.Name}}, after, cancelPageSize)
+	jobs, next, err := t.machine.Query().ListJobsWithoutTimeout(ctx, model.JobFilter{
+		Namespace: row.Namespace,
+		States:    open,
+		Schedules: []string{row.Name},
+	}, after, cancelPageSize)
 	for _, j := range jobs {
 		spared := j.AwaitsTurn || awaitsTurn(row, j.ID) // its turn may have come since the tick
 		if j.ID > row.ID && !j.Stopping() && !spared {

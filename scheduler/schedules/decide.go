@@ -41,7 +41,14 @@ func (d *tickDecider) decide() []command.Command {
 		if exclusive && row.Open > 0 {
 			d.applyOverlapPolicy(t.Planned)
 		} else {
-			d.addTick(&command.RecordTick{Planned: t.Planned, LastPlanned: t.Through, Count: t.Count, CountIsLowerBound: t.CountIsLowerBound, Action: t.Action, Reason: t.Reason})
+			d.addTick(&command.RecordTick{
+				Planned:           t.Planned,
+				LastPlanned:       t.Through,
+				Count:             t.Count,
+				CountIsLowerBound: t.CountIsLowerBound,
+				Action:            t.Action,
+				Reason:            t.Reason,
+			})
 		}
 		if exclusive {
 			break // stop here; this tick's outcome determines whether later ticks overlap, so a later pass decides them
@@ -56,19 +63,35 @@ func (d *tickDecider) applyOverlapPolicy(planned job.Time) {
 	row := d.schedule
 	switch {
 	case row.Overlap == job.OverlapSkip:
-		d.addTick(&command.RecordTick{Planned: planned, Action: job.TickSkipped, Reason: d.describeOpenJobs() + " not finished"})
+		d.addTick(&command.RecordTick{
+			Planned: planned,
+			Action:  job.TickSkipped,
+			Reason:  d.describeOpenJobs() + " not finished",
+		})
 	case row.Overlap == job.OverlapQueueOne && row.Queued != 0:
-		d.addTick(&command.RecordTick{Planned: planned, Action: job.TickSkipped, Reason: "the tick planned for " + row.Queued.String() + " is already queued"})
+		d.addTick(&command.RecordTick{
+			Planned: planned,
+			Action:  job.TickSkipped,
+			Reason:  "the tick planned for " + row.Queued.String() + " is already queued",
+		})
 	case row.Overlap == job.OverlapCancelRunning:
 		// Queue the tick first, and then cancel the jobs in progress. The state machine fires a
 		// queued tick when the schedule's last unfinished job ends. A cancellation can end a job
 		// immediately, so the tick must already be in the queue.
-		d.addTick(&command.RecordTick{Planned: planned, Action: job.TickQueued, Reason: "waiting because " + d.describeOpenJobs() + " not finished; cancellation was requested"})
+		d.addTick(&command.RecordTick{
+			Planned: planned,
+			Action:  job.TickQueued,
+			Reason:  "waiting because " + d.describeOpenJobs() + " not finished; cancellation was requested",
+		})
 		for _, id := range listedInProgress(row) {
 			d.addCommand(&command.Cancel{Job: id, Reason: replacedByTickReason(row)})
 		}
 	default:
-		d.addTick(&command.RecordTick{Planned: planned, Action: job.TickQueued, Reason: "waiting because " + d.describeOpenJobs() + " not finished"})
+		d.addTick(&command.RecordTick{
+			Planned: planned,
+			Action:  job.TickQueued,
+			Reason:  "waiting because " + d.describeOpenJobs() + " not finished",
+		})
 	}
 }
 

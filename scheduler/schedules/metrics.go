@@ -22,7 +22,8 @@ func newMetrics(s *Service, reg prometheus.Registerer) *metrics {
 		rejectedTicks: metric.Counter(reg, "orrery_scheduler_rejected_ticks_total",
 			"Ticks that the state machine rejected, usually because the schedule or its jobs had changed. The leader then reevaluates those ticks."),
 		tickLag: f.NewHistogram(prometheus.HistogramOpts{
-			Name: "orrery_scheduler_tick_lag_seconds", Help: "Delay between the time a tick should fire, including jitter, and the commit of its job. Caught-up ticks are excluded.",
+			Name:    "orrery_scheduler_tick_lag_seconds",
+			Help:    "Delay between the time a tick should fire, including jitter, and the commit of its job. Caught-up ticks are excluded.",
 			Buckets: []float64{.001, .002, .005, .01, .02, .03, .05, .075, .1, .2, .5, 1, 2, 5, 10, 30, 60},
 		}),
 	}

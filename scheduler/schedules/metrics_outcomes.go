@@ -24,7 +24,8 @@ type outcomeCollector struct {
 func newOutcomeCollector(s *Service, limit int) *outcomeCollector {
 	labels := []string{"namespace", "schedule"}
 	return &outcomeCollector{
-		service: s, limit: cmp.Or(limit, defaultMaxMetricLabels),
+		service: s,
+		limit:   cmp.Or(limit, defaultMaxMetricLabels),
 		failures: prometheus.NewDesc("orrery_scheduler_schedule_consecutive_failures",
 			"Number of times that an active schedule has failed since its last success.", labels, nil),
 		lastSuccess: prometheus.NewDesc("orrery_scheduler_schedule_last_success_timestamp_seconds",

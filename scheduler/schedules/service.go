@@ -57,7 +57,13 @@ type Service struct {
 // New returns a Service, which is idle until Lead is called.
 func New(cfg Config) *Service {
 	log := obs.OrDiscard(cfg.Log)
-	s := &Service{machine: cfg.Machine, propose: leader.WithRetryExceptDiskFull(cfg.Propose, log), newRunSpec: cfg.NewRunSpec, tracer: cfg.Tracer, log: log}
+	s := &Service{
+		machine:    cfg.Machine,
+		propose:    leader.WithRetryExceptDiskFull(cfg.Propose, log),
+		newRunSpec: cfg.NewRunSpec,
+		tracer:     cfg.Tracer,
+		log:        log,
+	}
 	s.admitter = cmp.Or(cfg.Admitter, admission.New(cfg.Machine))
 	s.metrics = newMetrics(s, cfg.Registerer)
 	if cfg.Registerer != nil {

@@ -52,7 +52,13 @@ func main() {
 	export := model.ScheduleSpec{Expressions: []string{"@every 6h"}, Template: model.Template{Spec: spec("report.export", "default")}}
 	model.NormalizeScheduleSpec(&export)
 	present := job.TimeOf(time.Now())
-	g.apply(&command.SetSchedule{Name: "export", Spec: export, IntervalAnchor: present, TickCursor: present, NextTickAt: present.Add(6 * job.Hour)})
+	g.apply(&command.SetSchedule{
+		Name:           "export",
+		Spec:           export,
+		IntervalAnchor: present,
+		TickCursor:     present,
+		NextTickAt:     present.Add(6 * job.Hour),
+	})
 	for at := g.now; time.Since(at) > time.Minute; at = at.Add(5 * time.Minute) {
 		g.now = at
 		g.runMinute(at.Sub(incident))
@@ -129,13 +135,21 @@ func (g *generator) runMinute(offset time.Duration) {
 func (g *generator) runJob(create command.Command, runTime time.Duration, message string) {
 	id := g.apply(create).Job
 	g.waitAbout(60 * time.Millisecond)
-	fence := job.Fence(g.apply(&command.Dispatch{Job: id, ExpectedQueue: queueOf(create), Assign: command.Assignment{Agent: "ant", Session: "1", Node: "n1"}}).Index)
+	fence := job.Fence(g.apply(&command.Dispatch{
+		Job:           id,
+		ExpectedQueue: queueOf(create),
+		Assign:        command.Assignment{Agent: "ant", Session: "1", Node: "n1"},
+	}).Index)
 	g.apply(&command.StartAttempt{Job: id, Fence: fence})
 	g.waitAbout(runTime)
 	if message != "" {
 		g.apply(&command.FinishAttempt{
-			Job: id, Fence: fence, Outcome: job.OutcomeFailed, NextState: job.Failed,
-			Error: &job.Failure{Kind: "error", Message: message}, ErrorPattern: model.NormalizeErrorMessage(message),
+			Job:          id,
+			Fence:        fence,
+			Outcome:      job.OutcomeFailed,
+			NextState:    job.Failed,
+			Error:        &job.Failure{Kind: "error", Message: message},
+			ErrorPattern: model.NormalizeErrorMessage(message),
 		})
 		return
 	}

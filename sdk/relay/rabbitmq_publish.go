@@ -116,9 +116,16 @@ func copyDelivery(m *message, frameSize int) amqp.Publishing {
 		headers[reasonField] = m.reason
 	}
 	return amqp.Publishing{
-		Body: d.Body, Headers: headers, DeliveryMode: amqp.Persistent, MessageId: d.MessageId,
-		ContentType: d.ContentType, ContentEncoding: d.ContentEncoding, CorrelationId: d.CorrelationId,
-		Timestamp: d.Timestamp, Type: d.Type, AppId: d.AppId,
+		Body:            d.Body,
+		Headers:         headers,
+		DeliveryMode:    amqp.Persistent,
+		MessageId:       d.MessageId,
+		ContentType:     d.ContentType,
+		ContentEncoding: d.ContentEncoding,
+		CorrelationId:   d.CorrelationId,
+		Timestamp:       d.Timestamp,
+		Type:            d.Type,
+		AppId:           d.AppId,
 	}
 }
 

@@ -38,7 +38,12 @@ func redisConnector(cfg *config) (connector, error) {
 	options.ReadTimeout = cmp.Or(options.ReadTimeout, sourceTimeout)
 	logging.Disable() // the relay logs the same errors
 	return func(ctx context.Context) (source, error) {
-		s := &redisSource{cfg: cfg, client: redis.NewClient(new(*options)), consumer: "relay-" + rand.Text(), claimCursor: "0"}
+		s := &redisSource{
+			cfg:         cfg,
+			client:      redis.NewClient(new(*options)),
+			consumer:    "relay-" + rand.Text(),
+			claimCursor: "0",
+		}
 		err := s.client.XGroupCreateMkStream(ctx, cfg.name, cfg.group, "0").Err()
 		if err != nil && !redis.HasErrorPrefix(err, "BUSYGROUP") {
 			s.Close()
@@ -86,7 +91,11 @@ func (s *redisSource) Fetch(ctx context.Context) ([]*message, error) {
 
 	// XREAD waits for an entry without moving the group, so the next read can still detect a gap.
 	if len(batch) == 0 {
-		err := s.client.XRead(ctx, &redis.XReadArgs{Streams: []string{s.cfg.name, position}, Count: 1, Block: fetchWait}).Err()
+		err := s.client.XRead(ctx, &redis.XReadArgs{
+			Streams: []string{s.cfg.name, position},
+			Count:   1,
+			Block:   fetchWait,
+		}).Err()
 		if err != nil && !errors.Is(err, redis.Nil) {
 			return nil, err
 		}
@@ -103,8 +112,12 @@ func (s *redisSource) Fetch(ctx context.Context) ([]*message, error) {
 // of a batch, so that postponed entries cannot starve new ones.
 func (s *redisSource) reclaim(ctx context.Context) (batch []*message, err error) {
 	entries, cursor, deleted, err := s.client.XAutoClaimWithDeleted(ctx, &redis.XAutoClaimArgs{
-		Stream: s.cfg.name, Group: s.cfg.group, Consumer: s.consumer,
-		MinIdle: s.cfg.claimTimeout, Start: s.claimCursor, Count: int64(max(s.cfg.batchSize/2, 1)),
+		Stream:   s.cfg.name,
+		Group:    s.cfg.group,
+		Consumer: s.consumer,
+		MinIdle:  s.cfg.claimTimeout,
+		Start:    s.claimCursor,
+		Count:    int64(max(s.cfg.batchSize/2, 1)),
 	}).Result()
 	s.claimCursor = cursor
 	for _, entry := range entries {

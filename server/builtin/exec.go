@@ -219,7 +219,11 @@ func (h *execHandler) run(ctx context.Context, j *agent.RawJob, payload *payload
 		ctx, cancel = context.WithTimeoutCause(ctx, payload.Timeout.Duration(), errPayloadTimeout)
 		defer cancel()
 	}
-	p := execProcess{job: j, stdout: newOutputCapture(h.cfg.MaxOutput, j.LogWriter("stdout")), stderr: newOutputCapture(h.cfg.MaxOutput, j.LogWriter("stderr"))}
+	p := execProcess{
+		job:    j,
+		stdout: newOutputCapture(h.cfg.MaxOutput, j.LogWriter("stdout")),
+		stderr: newOutputCapture(h.cfg.MaxOutput, j.LogWriter("stderr")),
+	}
 	defer p.cleanup()
 	if err := h.prepareProcess(ctx, payload, &p); err != nil {
 		return nil, err
@@ -424,10 +428,18 @@ func (h *execHandler) buildResult(ctx context.Context, payload *payloads.Exec, p
 		}
 	}
 	if p.exitStatus.Code != 0 && (p.exitStatus.ContainerOutOfMemory || supervise.OutOfMemory(p.cgroupPath)) {
-		return nil, &agent.Error{Kind: "out_of_memory", Message: killedMessage("the program was killed because it exceeded its memory limit of "+p.limits.Memory.String(), p.findError()), ExitCode: &p.exitStatus.Code}
+		return nil, &agent.Error{
+			Kind:     "out_of_memory",
+			Message:  killedMessage("the program was killed because it exceeded its memory limit of "+p.limits.Memory.String(), p.findError()),
+			ExitCode: &p.exitStatus.Code,
+		}
 	}
 	if p.exitStatus.Code != 0 {
-		return nil, &agent.Error{Kind: "exit", Message: exitMessage(p.exitStatus, describeExit(p.exitStatus), p.findError()), ExitCode: &p.exitStatus.Code}
+		return nil, &agent.Error{
+			Kind:     "exit",
+			Message:  exitMessage(p.exitStatus, describeExit(p.exitStatus), p.findError()),
+			ExitCode: &p.exitStatus.Code,
+		}
 	}
 	out := execResult{Warning: p.callWarning}
 	var filesErr error

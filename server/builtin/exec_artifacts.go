@@ -65,7 +65,9 @@ type artifactStore struct {
 
 func newArtifactStore(a *agent.Agent, dialer *net.Dialer) *artifactStore {
 	return &artifactStore{
-		agent: a, urlClient: newURLClient(dialer), freeBytes: freeDiskBytes,
+		agent:     a,
+		urlClient: newURLClient(dialer),
+		freeBytes: freeDiskBytes,
 		cacheDir: func() (string, error) {
 			return createCacheDir("artifacts", shortHash(cmp.Or(a.Namespace(), job.DefaultNamespace)))
 		},
@@ -105,7 +107,14 @@ func (s *artifactStore) newClient(ctx context.Context) (*client.Client, error) {
 		return nil, err
 	}
 	// The agent has already checked that it may send its token to these addresses.
-	return client.New(client.Config{Addrs: s.agent.KnownAddrs(), Token: token, HTTP: httpClient, Namespace: s.agent.Namespace(), Insecure: true, IgnoreEnvironment: true})
+	return client.New(client.Config{
+		Addrs:             s.agent.KnownAddrs(),
+		Token:             token,
+		HTTP:              httpClient,
+		Namespace:         s.agent.Namespace(),
+		Insecure:          true,
+		IgnoreEnvironment: true,
+	})
 }
 
 // logTransferWait returns a function that explains in the job's log why a transfer is delayed.

@@ -310,8 +310,12 @@ func (h *execHandler) runConnected(ctx context.Context, payload *payloads.Exec, 
 		return slices.ContainsFunc(defaultInheritedEnv, func(pattern string) bool { return matchesEnvPattern(pattern, name) })
 	})
 	cmd := &supervise.Command{
-		Path: string(payload.Argv[0]), Argv: payload.ArgvStrings(), Dir: dir, User: user, Limits: p.limits.rlimits(),
-		Env: buildEnv(append(inherited, clusterEnv(h.agent)...), dir, payload.Env, p.job),
+		Path:   string(payload.Argv[0]),
+		Argv:   payload.ArgvStrings(),
+		Dir:    dir,
+		User:   user,
+		Limits: p.limits.rlimits(),
+		Env:    buildEnv(append(inherited, clusterEnv(h.agent)...), dir, payload.Env, p.job),
 	}
 
 	err = h.runWithStdio(ctx, payload, p, cmd, func(cmd *supervise.Command, lifetime supervise.Lifetime) (supervise.Exit, error) {

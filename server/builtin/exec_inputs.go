@@ -26,7 +26,8 @@ func newURLClient(dialer *net.Dialer) *http.Client {
 // URL's user information and query.
 func downloadURL(ctx context.Context, client *http.Client, in payloads.Input, path string, progress func(done, total int64)) error {
 	return download.ToPath(ctx, path, download.Source{
-		Digest: in.Digest(), Progress: progress,
+		Digest:   in.Digest(),
+		Progress: progress,
 		Get: func(ctx context.Context, header http.Header) (*http.Response, error) {
 			req, err := http.NewRequestWithContext(ctx, http.MethodGet, in.URL.Parsed.String(), nil)
 			if err != nil {

@@ -64,8 +64,12 @@ func newHTTPTransport(dial *net.Dialer) *http.Transport {
 	return &http.Transport{
 		// Leave Proxy unset. With a proxy, the address filter would see only the proxy's address,
 		// and the proxy could connect to any destination.
-		DialContext: dial.DialContext, ForceAttemptHTTP2: true, MaxResponseHeaderBytes: maxResponseHeaderBytes,
-		TLSHandshakeTimeout: 10 * time.Second, IdleConnTimeout: 30 * time.Second, MaxIdleConns: 100,
+		DialContext:            dial.DialContext,
+		ForceAttemptHTTP2:      true,
+		MaxResponseHeaderBytes: maxResponseHeaderBytes,
+		TLSHandshakeTimeout:    10 * time.Second,
+		IdleConnTimeout:        30 * time.Second,
+		MaxIdleConns:           100,
 	}
 }
 

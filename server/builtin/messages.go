@@ -52,10 +52,21 @@ type jobMessage struct {
 func encodeJob(ctx context.Context, j *agent.RawJob, id job.ID) ([]byte, error) {
 	deadline, _ := ctx.Deadline()
 	m := jobMessage{
-		ID: id, Type: j.Type, Queue: j.Queue, Attempt: j.Attempt, MaxAttempts: j.MaxAttempts, Fence: j.Fence,
-		Bytes: j.PayloadBytes, Schedule: j.Schedule, Tick: j.Tick.UTC(),
-		Timeout: job.DurationOf(j.Timeout), Deadline: deadline.UTC().Truncate(time.Millisecond),
-		Tags: j.Tags, Metadata: j.Metadata, Secrets: j.Secrets(), Traceparent: j.Traceparent,
+		ID:          id,
+		Type:        j.Type,
+		Queue:       j.Queue,
+		Attempt:     j.Attempt,
+		MaxAttempts: j.MaxAttempts,
+		Fence:       j.Fence,
+		Bytes:       j.PayloadBytes,
+		Schedule:    j.Schedule,
+		Tick:        j.Tick.UTC(),
+		Timeout:     job.DurationOf(j.Timeout),
+		Deadline:    deadline.UTC().Truncate(time.Millisecond),
+		Tags:        j.Tags,
+		Metadata:    j.Metadata,
+		Secrets:     j.Secrets(),
+		Traceparent: j.Traceparent,
 	}
 	if job.JSON(j.LastCheckpoint).Valid() { // an SDK handler may have saved arbitrary bytes
 		m.Checkpoint = j.LastCheckpoint

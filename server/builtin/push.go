@@ -58,7 +58,10 @@ func RegisterPush(a *agent.Agent, cfg PushConfig) (err error) {
 	transport := newPushTransport()
 	defer recoverDuplicateHandler(&err)
 	for _, route := range routes {
-		e := &pushEndpoint{agent: a, client: &pushClient{url: route.url, transport: transport, credentials: credentials}}
+		e := &pushEndpoint{
+			agent:  a,
+			client: &pushClient{url: route.url, transport: transport, credentials: credentials},
+		}
 		e.prober = &pushProber{client: e.client}
 		for _, typ := range route.types {
 			agent.Handle(a, typ, e.handleJob)

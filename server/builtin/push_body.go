@@ -107,10 +107,16 @@ func fieldAs[T any](o jsonObject, name string) T {
 // finished work.
 func (o jsonObject) message() message {
 	m := message{
-		Result: o["result"], Part: o["part"], Checkpoint: o["checkpoint"],
-		Log: fieldAs[*string](o, "log"), Level: fieldAs[string](o, "level"),
-		Progress: fieldAs[*float64](o, "progress"), Message: fieldAs[string](o, "message"),
-		Kind: fieldAs[string](o, "kind"), Permanent: fieldAs[bool](o, "permanent"), RetryAfter: fieldAs[*retryDelay](o, "retry_after"),
+		Result:     o["result"],
+		Part:       o["part"],
+		Checkpoint: o["checkpoint"],
+		Log:        fieldAs[*string](o, "log"),
+		Level:      fieldAs[string](o, "level"),
+		Progress:   fieldAs[*float64](o, "progress"),
+		Message:    fieldAs[string](o, "message"),
+		Kind:       fieldAs[string](o, "kind"),
+		Permanent:  fieldAs[bool](o, "permanent"),
+		RetryAfter: fieldAs[*retryDelay](o, "retry_after"),
 	}
 	switch string(o["error"]) {
 	case "", "null", "false", "0", "[]":

@@ -33,9 +33,12 @@ const (
 
 func newPushTransport() *http.Transport {
 	return &http.Transport{
-		Proxy: http.ProxyFromEnvironment, DialContext: (&net.Dialer{Timeout: pushConnectTimeout}).DialContext,
-		TLSHandshakeTimeout: pushConnectTimeout, MaxResponseHeaderBytes: maxResponseHeaderBytes,
-		IdleConnTimeout: pushIdleTimeout, MaxIdleConnsPerHost: math.MaxInt, // the agent's slots bound the pool
+		Proxy:                  http.ProxyFromEnvironment,
+		DialContext:            (&net.Dialer{Timeout: pushConnectTimeout}).DialContext,
+		TLSHandshakeTimeout:    pushConnectTimeout,
+		MaxResponseHeaderBytes: maxResponseHeaderBytes,
+		IdleConnTimeout:        pushIdleTimeout,
+		MaxIdleConnsPerHost:    math.MaxInt, // the agent's slots bound the pool
 	}
 }
 

@@ -92,7 +92,13 @@ func listDisks(ctx context.Context) []Disk {
 			continue
 		}
 		if u, err := disk.UsageWithContext(ctx, p.Mountpoint); err == nil && u.Total > 0 {
-			all = append(all, Disk{Path: toValidUTF8(p.Mountpoint), Device: toValidUTF8(p.Device), Type: p.Fstype, Size: u.Total, Free: u.Free})
+			all = append(all, Disk{
+				Path:   toValidUTF8(p.Mountpoint),
+				Device: toValidUTF8(p.Device),
+				Type:   p.Fstype,
+				Size:   u.Total,
+				Free:   u.Free,
+			})
 		}
 	}
 	return all

@@ -106,7 +106,11 @@ func newProcessUser(u *user.User, group string, members bool) (*processUser, err
 	if err != nil {
 		return nil, errors.New("this system does not have numeric user and group IDs")
 	}
-	return &processUser{User: supervise.User{UID: all[0], GID: all[1], Groups: all[2:]}, name: u.Username, home: u.HomeDir}, nil
+	return &processUser{
+		User: supervise.User{UID: all[0], GID: all[1], Groups: all[2:]},
+		name: u.Username,
+		home: u.HomeDir,
+	}, nil
 }
 
 func parseIDs(ids []string) ([]uint32, error) {

@@ -94,7 +94,12 @@ func (w *Worker) startProcessLocked() (*workerProcess, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &workerProcess{cfg: &w.cfg, stopping: make(chan struct{}), ready: make(chan struct{}), exited: make(chan struct{})}
+	p := &workerProcess{
+		cfg:      &w.cfg,
+		stopping: make(chan struct{}),
+		ready:    make(chan struct{}),
+		exited:   make(chan struct{}),
+	}
 	p.terminate = sync.OnceFunc(func() { close(p.stopping) })
 	p.assign(nil, 0)
 	pipes, err := p.connect(cmd)
@@ -118,8 +123,12 @@ func (p *workerProcess) supervise(pool *supervise.Pool, cmd *supervise.Command, 
 		}
 	}).Stop()
 	exit, err := pool.Run(cmd, supervise.Lifetime{
-		Deadline: p.leaseDeadline, Stop: p.stopping, StopGrace: func() time.Duration { return sigtermGracePeriod },
-		OnStarted: func() { _ = cmd.Stdout.Close() }, OutputDrained: pipes.outputDrained, OutputDrainTimeout: time.Second,
+		Deadline:           p.leaseDeadline,
+		Stop:               p.stopping,
+		StopGrace:          func() time.Duration { return sigtermGracePeriod },
+		OnStarted:          func() { _ = cmd.Stdout.Close() },
+		OutputDrained:      pipes.outputDrained,
+		OutputDrainTimeout: time.Second,
 	})
 	p.terminate()
 	pipes.drainAndClose(time.Second)
@@ -172,7 +181,14 @@ func (p *workerProcess) assign(j *agent.RawJob, id job.ID) *assignment {
 		secrets = j.Secrets()
 		stdout, stderr = j.LogWriter("stdout"), j.LogWriter("stderr")
 	}
-	next := &assignment{job: j, id: id, masker: p.secrets.advance(secrets), stdout: stdout, stderr: newOutputCapture(16<<10, stderr), ended: make(chan struct{})}
+	next := &assignment{
+		job:    j,
+		id:     id,
+		masker: p.secrets.advance(secrets),
+		stdout: stdout,
+		stderr: newOutputCapture(16<<10, stderr),
+		ended:  make(chan struct{}),
+	}
 	if previous := p.assignment.Swap(next); previous != nil {
 		_ = previous.stdout.Close()
 		_ = previous.stderr.logWriter.Close()

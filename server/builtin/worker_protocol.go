@@ -60,14 +60,22 @@ func (p *workerProcess) connect(cmd *supervise.Command) (*stdioPipes, error) {
 func (p *workerProcess) readStderr(pipe *os.File, prefix, marker string, synced chan<- struct{}) {
 	defer close(synced)
 	defer pipe.Close()
-	text := &splitter{separator: []byte(prefix), onSeparator: func() {}, onText: func(b []byte) {
-		a := p.assignment.Load()
-		_, _ = a.stderr.Write(a.mask(b))
-	}}
-	jobs := &splitter{separator: []byte(marker), onText: text.split, onSeparator: func() {
-		text.flush()
-		synced <- struct{}{}
-	}}
+	text := &splitter{
+		separator:   []byte(prefix),
+		onSeparator: func() {},
+		onText: func(b []byte) {
+			a := p.assignment.Load()
+			_, _ = a.stderr.Write(a.mask(b))
+		},
+	}
+	jobs := &splitter{
+		separator: []byte(marker),
+		onText:    text.split,
+		onSeparator: func() {
+			text.flush()
+			synced <- struct{}{}
+		},
+	}
 	copyOutput(jobs, pipe)
 	jobs.flush()
 	text.flush()
@@ -75,10 +83,13 @@ func (p *workerProcess) readStderr(pipe *os.File, prefix, marker string, synced 
 
 // readStdout handles the messages on stdout, and logs the rest.
 func (p *workerProcess) readStdout(pipe *os.File, prefix string) {
-	m := &messageScanner{onMessage: p.receive, onOutput: func(b []byte) {
-		a := p.assignment.Load()
-		_, _ = a.stdout.Write(a.mask(b))
-	}}
+	m := &messageScanner{
+		onMessage: p.receive,
+		onOutput: func(b []byte) {
+			a := p.assignment.Load()
+			_, _ = a.stdout.Write(a.mask(b))
+		},
+	}
 	s := &splitter{separator: []byte(prefix), onSeparator: m.start, onText: m.scan}
 	copyOutput(s, pipe)
 	s.flush()

@@ -185,7 +185,15 @@ func lastUsableLogPosition(in cluster.RecoveryInspection) logstore.Position {
 }
 
 func (r *Recovery) clusterConfig(logDir string) cluster.Config {
-	return cluster.Config{ID: r.Node, LogDir: logDir, Machine: r.machine, RecoverBefore: r.cfg.StopBefore, Clock: &r.clock, Version: r.cfg.Version, Log: r.cfg.Log}
+	return cluster.Config{
+		ID:            r.Node,
+		LogDir:        logDir,
+		Machine:       r.machine,
+		RecoverBefore: r.cfg.StopBefore,
+		Clock:         &r.clock,
+		Version:       r.cfg.Version,
+		Log:           r.cfg.Log,
+	}
 }
 
 // RescueFiles returns the rescue files on this machine that may be more recent than the data to

@@ -44,7 +44,11 @@ func Start(t testing.TB) *Node {
 			t.Errorf("servertest: the node failed: %v", err)
 		}
 	})
-	c, err := client.New(client.Config{Addr: node.URL(), EnqueueTimeout: 30 * time.Second, IgnoreEnvironment: true}) // a test machine may be busy
+	c, err := client.New(client.Config{
+		Addr:              node.URL(),
+		EnqueueTimeout:    30 * time.Second,
+		IgnoreEnvironment: true,
+	}) // a test machine may be busy
 	if err != nil {
 		t.Fatalf("servertest: %v", err)
 	}

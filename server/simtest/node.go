@@ -126,7 +126,12 @@ func (n *Node) Launch() error {
 	n.process = startProcess(host, s.Run)
 	transport := n.cluster.Host.Transport()
 	transport.TLSClientConfig = &tls.Config{InsecureSkipVerify: true} // tests of TLS use NewClient
-	n.Client = n.cluster.NewClient(client.Config{Addr: s.URL(), Token: n.token(), Insecure: true, HTTP: &http.Client{Transport: transport}})
+	n.Client = n.cluster.NewClient(client.Config{
+		Addr:     s.URL(),
+		Token:    n.token(),
+		Insecure: true,
+		HTTP:     &http.Client{Transport: transport},
+	})
 	return nil
 }
 

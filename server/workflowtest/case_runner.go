@@ -37,7 +37,14 @@ func (c *Case) Run(d *Definition, others map[string]*Definition) Result {
 		}
 		return res
 	}
-	r := &caseRunner{testCase: c, sim: &Simulator{Workflows: others, Agents: func(string) []string { return c.Agents }, AgentLabels: c.AgentLabels}}
+	r := &caseRunner{
+		testCase: c,
+		sim: &Simulator{
+			Workflows:   others,
+			Agents:      func(string) []string { return c.Agents },
+			AgentLabels: c.AgentLabels,
+		},
+	}
 	r.sim.Execute = r.executeStub
 	r.sim.OnTransition = r.onTransition
 	r.runID = r.sim.StartScheduled(d, in, c.Schedule, c.ScheduledAt)
@@ -101,7 +108,15 @@ func (r *caseRunner) executeStub(w Work) Outcome {
 		}
 		s := stubs[min(r.stubUseCounts[name], len(stubs)-1)]
 		r.stubUseCounts[name]++
-		o := Outcome{Output: toJSON(s.Output), Fail: s.Fail, Kind: s.Kind, ExitCode: s.ExitCode, HTTPStatus: s.HTTPStatus, Duration: s.Duration, Hangs: s.Hangs}
+		o := Outcome{
+			Output:     toJSON(s.Output),
+			Fail:       s.Fail,
+			Kind:       s.Kind,
+			ExitCode:   s.ExitCode,
+			HTTPStatus: s.HTTPStatus,
+			Duration:   s.Duration,
+			Hangs:      s.Hangs,
+		}
 		if s.Kind != "" || s.ExitCode != 0 || s.HTTPStatus != 0 {
 			o.Fail = cmp.Or(o.Fail, "the stub failed")
 		}

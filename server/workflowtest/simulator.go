@@ -155,7 +155,14 @@ func (si *Simulator) Start(d *Definition, input job.JSON) job.ID {
 // StartScheduled is like [Simulator.Start], but simulates a run that the named schedule started for
 // the tick with the given planned time.
 func (si *Simulator) StartScheduled(d *Definition, input job.JSON, schedule string, tick job.Time) job.ID {
-	return si.start(d, model.RunSpec{Workflow: d.Name, Version: 1, Input: input, Depth: 1, Schedule: schedule, Tick: tick})
+	return si.start(d, model.RunSpec{
+		Workflow: d.Name,
+		Version:  1,
+		Input:    input,
+		Depth:    1,
+		Schedule: schedule,
+		Tick:     tick,
+	})
 }
 
 func (si *Simulator) start(d *Definition, spec model.RunSpec) job.ID {
@@ -166,8 +173,13 @@ func (si *Simulator) start(d *Definition, spec model.RunSpec) job.ID {
 	r := &model.Run{ID: si.lastRunOrJobID, RunSpec: spec, CreatedAt: si.Now()}
 	r.State = job.RunRunning
 	si.runs[r.ID] = &simulatedRun{
-		sim: si, definition: d, runRow: r, itemsByStep: make(map[string]map[int64]*model.RunItem), attemptCounts: make(map[string]int),
-		stepsByUnfinishedJob: make(map[job.ID]job.StepRef), performedActions: make(map[int]bool),
+		sim:                  si,
+		definition:           d,
+		runRow:               r,
+		itemsByStep:          make(map[string]map[int64]*model.RunItem),
+		attemptCounts:        make(map[string]int),
+		stepsByUnfinishedJob: make(map[job.ID]job.StepRef),
+		performedActions:     make(map[int]bool),
 	}
 	si.scheduleAdvance(r.ID)
 	return r.ID

@@ -19,7 +19,13 @@ func (r *simulatedRun) applyEffects(t *Transition) {
 		r.sim.lastRunOrJobID++
 		id := r.sim.lastRunOrJobID
 		r.recordStart(j.Step, j.Item, id, 0)
-		r.executeWork(Work{Kind: "job", Type: j.Template.Type, Step: j.Step, Item: j.Item, Payload: j.Template.Payload}, model.RunMessage{Step: j.Step, Item: j.Item, Job: id})
+		r.executeWork(Work{
+			Kind:    "job",
+			Type:    j.Template.Type,
+			Step:    j.Step,
+			Item:    j.Item,
+			Payload: j.Template.Payload,
+		}, model.RunMessage{Step: j.Step, Item: j.Item, Job: id})
 	}
 	for _, c := range t.RunsToStart {
 		r.startChild(c)
@@ -48,7 +54,12 @@ func (r *simulatedRun) applyEffects(t *Transition) {
 func (r *simulatedRun) recordStart(step string, item int64, id, child job.ID) {
 	r.sim.startedSteps = append(r.sim.startedSteps, StartedStep{r.sim.Now(), r.runRow.ID, step, item})
 	if item > 0 {
-		r.setItem(step, item, &model.RunItem{StepRef: job.StepRef{Run: r.runRow.ID, Step: step, Item: item}, State: job.StepRunning, Job: id, Child: child})
+		r.setItem(step, item, &model.RunItem{
+			StepRef: job.StepRef{Run: r.runRow.ID, Step: step, Item: item},
+			State:   job.StepRunning,
+			Job:     id,
+			Child:   child,
+		})
 		return
 	}
 	s := r.runRow.Step(step)
@@ -84,7 +95,12 @@ func (r *simulatedRun) executeWork(w Work, end model.RunMessage) {
 	if o.Fail != "" {
 		end.State = job.StepFailed
 		end.Payload = nil
-		end.Error = &job.RunError{Kind: cmp.Or(o.Kind, "stub"), Message: o.Fail, ExitCode: o.ExitCode, HTTPStatus: o.HTTPStatus}
+		end.Error = &job.RunError{
+			Kind:       cmp.Or(o.Kind, "stub"),
+			Message:    o.Fail,
+			ExitCode:   o.ExitCode,
+			HTTPStatus: o.HTTPStatus,
+		}
 	}
 	if end.Job != 0 {
 		r.stepsByUnfinishedJob[end.Job] = job.StepRef{Step: end.Step, Item: end.Item}
@@ -106,7 +122,16 @@ func (r *simulatedRun) executeWork(w Work, end model.RunMessage) {
 // startChild starts a child run. If the child's workflow is unknown or its input is invalid,
 // startChild fails the step instead.
 func (r *simulatedRun) startChild(c workflow.ChildRun) {
-	d, spec := r.definition.LoopBody(c.LoopBodyStepID), model.RunSpec{Workflow: c.Workflow, Version: max(c.Version, 1), LoopStep: c.LoopBodyStepID, Input: c.Input, Depth: r.runRow.Depth, LoopIndex: c.LoopIndex, EventCursor: c.EventCursor, Agent: c.Agent}
+	d, spec := r.definition.LoopBody(c.LoopBodyStepID), model.RunSpec{
+		Workflow:    c.Workflow,
+		Version:     max(c.Version, 1),
+		LoopStep:    c.LoopBodyStepID,
+		Input:       c.Input,
+		Depth:       r.runRow.Depth,
+		LoopIndex:   c.LoopIndex,
+		EventCursor: c.EventCursor,
+		Agent:       c.Agent,
+	}
 	spec.Parent = &job.StepRef{Run: r.runRow.ID, Step: c.Step, Item: c.Item}
 	fail := ""
 	if c.LoopBodyStepID == "" {
@@ -134,7 +159,13 @@ func (r *simulatedRun) startChild(c workflow.ChildRun) {
 		return
 	}
 	r.recordStart(c.Step, c.Item, 0, 0)
-	r.sim.Send(r.runRow.ID, model.RunMessage{Kind: model.RunStepEnded, Step: c.Step, Item: c.Item, State: job.StepFailed, Error: &job.RunError{Kind: "run", Message: fail}})
+	r.sim.Send(r.runRow.ID, model.RunMessage{
+		Kind:  model.RunStepEnded,
+		Step:  c.Step,
+		Item:  c.Item,
+		State: job.StepFailed,
+		Error: &job.RunError{Kind: "run", Message: fail},
+	})
 }
 
 // runningChildren returns the sorted IDs of the child runs that this run is waiting for.
@@ -157,7 +188,12 @@ func (r *simulatedRun) runningChildren() (all []job.ID) {
 // applyCancellation cancels the jobs and child runs of a step. Simulated jobs stop immediately.
 func (r *simulatedRun) applyCancellation(c workflow.Cancellation) {
 	if c.Run != 0 {
-		r.sim.Send(c.Run, model.RunMessage{Kind: c.MessageKind, Run: r.runRow.ID, Text: c.Reason, Terminate: c.Terminate})
+		r.sim.Send(c.Run, model.RunMessage{
+			Kind:      c.MessageKind,
+			Run:       r.runRow.ID,
+			Text:      c.Reason,
+			Terminate: c.Terminate,
+		})
 		return
 	}
 	var ids []job.ID
@@ -171,7 +207,12 @@ func (r *simulatedRun) applyCancellation(c workflow.Cancellation) {
 		of := r.stepsByUnfinishedJob[id]
 		delete(r.stepsByUnfinishedJob, id)
 		r.sim.Send(r.runRow.ID, model.RunMessage{
-			Kind: model.RunStepEnded, Step: of.Step, Item: of.Item, Job: id, State: job.StepCancelled, Error: &job.RunError{Kind: "cancelled", Message: c.Reason},
+			Kind:  model.RunStepEnded,
+			Step:  of.Step,
+			Item:  of.Item,
+			Job:   id,
+			State: job.StepCancelled,
+			Error: &job.RunError{Kind: "cancelled", Message: c.Reason},
 		})
 	}
 	if c.Job != 0 {
@@ -222,7 +263,13 @@ func (r *simulatedRun) sendRequest(a *workflow.LeaderAction) {
 	case rendered == nil:
 		return
 	case rendered.Error != nil:
-		r.sim.Send(r.runRow.ID, model.RunMessage{Kind: model.RunStepEnded, Step: a.Step, AttemptID: a.Attempt, State: job.StepFailed, Error: rendered.Error})
+		r.sim.Send(r.runRow.ID, model.RunMessage{
+			Kind:      model.RunStepEnded,
+			Step:      a.Step,
+			AttemptID: a.Attempt,
+			State:     job.StepFailed,
+			Error:     rendered.Error,
+		})
 		return
 	case rendered.Call != nil:
 		w.Kind = "call"
@@ -284,7 +331,10 @@ func (r *simulatedRun) emit(e *model.CustomEvent) {
 		origin = r.sim.runs[origin.Parent.Run].runRow
 	}
 	text, _ := json.Marshal(job.Event{ // an event can always be encoded
-		Time: r.sim.Now(), Type: job.EventType(e.Type), Data: e.Data, Run: origin.ID,
+		Time:    r.sim.Now(),
+		Type:    job.EventType(e.Type),
+		Data:    e.Data,
+		Run:     origin.ID,
 		Subject: job.Subject{Kind: job.KindCustom, Namespace: job.DefaultNamespace, Name: e.Subject},
 	})
 	r.sim.PublishEvent(text)

@@ -145,10 +145,23 @@ func newBenchmark(cfg Config) (*benchmark, error) {
 	}
 	cfg.Client.EnqueueTimeout = cmp.Or(cfg.Client.EnqueueTimeout, 30*time.Second) // wait while the cluster is overloaded
 	b := &benchmark{
-		Config: cfg, queue: "bench-" + strings.ToLower(rand.Text()[:8]), epoch: time.Now(),
-		http:       trust.WithoutRedirects(&http.Client{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, DialContext: cfg.Client.Dial, TLSClientConfig: tlsConfig}}),
-		driver:     workload.NewDriver(workload.Config{Callers: cfg.Connections, Batch: cfg.Batch, Rate: cfg.Rate, Jobs: cfg.Jobs}),
-		ackLatency: workload.NewHistogram("request"), startLatency: workload.NewHistogram("start"), resultLatency: workload.NewHistogram("recorded"),
+		Config: cfg,
+		queue:  "bench-" + strings.ToLower(rand.Text()[:8]),
+		epoch:  time.Now(),
+		http: trust.WithoutRedirects(&http.Client{Transport: &http.Transport{
+			Proxy:           http.ProxyFromEnvironment,
+			DialContext:     cfg.Client.Dial,
+			TLSClientConfig: tlsConfig,
+		}}),
+		driver: workload.NewDriver(workload.Config{
+			Callers: cfg.Connections,
+			Batch:   cfg.Batch,
+			Rate:    cfg.Rate,
+			Jobs:    cfg.Jobs,
+		}),
+		ackLatency:    workload.NewHistogram("request"),
+		startLatency:  workload.NewHistogram("start"),
+		resultLatency: workload.NewHistogram("recorded"),
 	}
 	if cfg.InFlight > 0 && cfg.Rate == 0 {
 		b.driver.Allow(int64(max(1, cfg.InFlight/cfg.Batch) * cfg.Batch))

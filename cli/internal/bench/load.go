@@ -94,9 +94,20 @@ func (b *benchmark) connectAgent(ctx, lifetime context.Context, i, slots int) er
 		outcome <- nil
 	})
 	a, err := agent.New(agent.Config{
-		Addrs: b.addrsFor(i)[:1], Token: b.Client.Token, TokenFile: b.Client.TokenFile, Insecure: b.Client.Insecure, HTTP: b.http, Namespace: b.Client.Namespace,
-		ID: id, Name: id, Group: b.queue, Queues: []string{b.queue}, Slots: slots, IgnoreEnvironment: true,
-		DrainTimeout: 5 * time.Second, Log: slog.New(slog.DiscardHandler),
+		Addrs:             b.addrsFor(i)[:1],
+		Token:             b.Client.Token,
+		TokenFile:         b.Client.TokenFile,
+		Insecure:          b.Client.Insecure,
+		HTTP:              b.http,
+		Namespace:         b.Client.Namespace,
+		ID:                id,
+		Name:              id,
+		Group:             b.queue,
+		Queues:            []string{b.queue},
+		Slots:             slots,
+		IgnoreEnvironment: true,
+		DrainTimeout:      5 * time.Second,
+		Log:               slog.New(slog.DiscardHandler),
 		Hooks: agent.Hooks{
 			Connected:    func(string) { connected() },
 			Disconnected: func(string, error) { b.lostConnections.Add(1) },

@@ -48,9 +48,13 @@ func (b *benchmark) report(initial, first, last sample) *Report {
 	const rss = "process_resident_memory_bytes"
 	elapsed := last.at.Sub(first.at)
 	r := &Report{
-		Queue: b.queue, Jobs: last.jobs - first.jobs, Seconds: elapsed.Seconds(), Latency: b.takeLatencies(),
+		Queue:           b.queue,
+		Jobs:            last.jobs - first.jobs,
+		Seconds:         elapsed.Seconds(),
+		Latency:         b.takeLatencies(),
 		SlotUtilization: ratio(float64(last.busy-first.busy), float64(elapsed)*float64(b.Agents*b.Slots)),
-		Throttled:       b.throttled.Load(), LostConnections: b.lostConnections.Load(),
+		Throttled:       b.throttled.Load(),
+		LostConnections: b.lostConnections.Load(),
 	}
 	r.JobsPerSecond = ratio(float64(r.Jobs), r.Seconds)
 	for i, addr := range b.client.Addrs() {
@@ -62,8 +66,12 @@ func (b *benchmark) report(initial, first, last sample) *Report {
 			r.BytesPerAgent += ratio(n.metrics[rss]-initial.nodes[i].metrics[rss], float64(b.Agents))
 		}
 		r.Nodes = append(r.Nodes, NodeUsage{
-			Addr: addr, Leader: n.metrics["orrery_cluster_is_leader"] > 0, CPUs: cpus, RSSBytes: int64(n.metrics[rss]),
-			DatabaseBytes: int64(n.metrics["orrery_fsm_database_bytes"]), Sessions: int64(n.metrics["orrery_agentconn_sessions"]),
+			Addr:          addr,
+			Leader:        n.metrics["orrery_cluster_is_leader"] > 0,
+			CPUs:          cpus,
+			RSSBytes:      int64(n.metrics[rss]),
+			DatabaseBytes: int64(n.metrics["orrery_fsm_database_bytes"]),
+			Sessions:      int64(n.metrics["orrery_agentconn_sessions"]),
 		})
 	}
 	return r

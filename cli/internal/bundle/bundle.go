@@ -37,7 +37,13 @@ type file struct {
 
 // New returns an empty bundle.
 func New(cliVersion string) *Bundle {
-	return &Bundle{CreatedAt: time.Now().UTC().Truncate(time.Second), CLIVersion: cliVersion, Nodes: map[string]string{}, Missing: []Missing{}, aliases: aliases{}}
+	return &Bundle{
+		CreatedAt:  time.Now().UTC().Truncate(time.Second),
+		CLIVersion: cliVersion,
+		Nodes:      map[string]string{},
+		Missing:    []Missing{},
+		aliases:    aliases{},
+	}
 }
 
 // Empty reports whether nothing has been collected.
@@ -52,7 +58,12 @@ func (b *Bundle) WriteArchive(w io.Writer) error {
 	compressor := gzip.NewWriter(w)
 	archive := tar.NewWriter(compressor)
 	for _, f := range append([]file{{"manifest.json", manifest}}, b.files...) {
-		header := &tar.Header{Name: "orrery-debug/" + f.name, Mode: 0o600, Size: int64(len(f.data)), ModTime: b.CreatedAt}
+		header := &tar.Header{
+			Name:    "orrery-debug/" + f.name,
+			Mode:    0o600,
+			Size:    int64(len(f.data)),
+			ModTime: b.CreatedAt,
+		}
 		if err := archive.WriteHeader(header); err != nil {
 			return err
 		}

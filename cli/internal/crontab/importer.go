@@ -276,7 +276,12 @@ func (p *fileParser) parseCommand(rest string) (*Payload, error) {
 	argv := append(p.shellFor(command), "-c", text(command))
 	p.warnAboutBackgroundProcesses(argv[0], command)
 	return &Payload{
-		Argv: argv, User: text(user), Dir: p.env["HOME"], Env: maps.Clone(p.env), Stdin: text(stdin), KeepBackground: true,
+		Argv:           argv,
+		User:           text(user),
+		Dir:            p.env["HOME"],
+		Env:            maps.Clone(p.env),
+		Stdin:          text(stdin),
+		KeepBackground: true,
 	}, nil
 }
 

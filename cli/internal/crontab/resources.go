@@ -88,12 +88,17 @@ var nonAlphanumeric = lazyregexp.New(`[^a-z0-9]+`)
 // addSchedule adds a schedule without a name.
 func (p *fileParser) addSchedule(identity string, times *entryTimes, command *Payload) error {
 	s := &Schedule{
-		Header: Header{Kind: "schedule", Namespace: p.out.cfg.Namespace}, Timezone: p.zone.String(), Overlap: "allow",
+		Header:      Header{Kind: "schedule", Namespace: p.out.cfg.Namespace},
+		Timezone:    p.zone.String(),
+		Overlap:     "allow",
 		Description: p.comments.description(string(command.script())),
 		Template: Template{
-			Type: "exec", Requires: "host=" + p.out.cfg.Host, MaxAttempts: 1,
-			ExpiresIn: times.jobExpiry().String(), Payload: command,
-			Metadata: map[text]text{"crontab_entry": text(fingerprint(identity, command))},
+			Type:        "exec",
+			Requires:    "host=" + p.out.cfg.Host,
+			MaxAttempts: 1,
+			ExpiresIn:   times.jobExpiry().String(),
+			Payload:     command,
+			Metadata:    map[text]text{"crontab_entry": text(fingerprint(identity, command))},
 		},
 	}
 	s.Expressions, s.Exclude = times.translate()
@@ -111,12 +116,20 @@ func (p *fileParser) addSchedule(identity string, times *entryTimes, command *Pa
 	if p.isDash(command.Argv[0]) && backgroundOperators(script)["&>"] {
 		script = strings.ReplaceAll(script, "&>", "& : >")
 	}
-	invocations := findInvocations(script, invocation{output: streams{stdout: true, stderr: true, onlyOnFailure: p.mailOnlyFailures}})
+	invocations := findInvocations(script, invocation{output: streams{
+		stdout:        true,
+		stderr:        true,
+		onlyOnFailure: p.mailOnlyFailures,
+	}})
 	if output := mailedOutput(invocations); !output.stdout && !output.stderr {
 		p.out.Redirected++
 	}
 	p.out.entries = append(p.out.entries, &entry{
-		schedule: s, identity: identity, times: times, baseName: p.baseName(invocations), details: detailWords(invocations),
+		schedule: s,
+		identity: identity,
+		times:    times,
+		baseName: p.baseName(invocations),
+		details:  detailWords(invocations),
 		channels: p.routeMail(command.User, invocations),
 	})
 	return nil
@@ -162,7 +175,9 @@ func alertsFor(entries []*entry) (alerts []*Alert) {
 	for _, e := range entries {
 		for _, channel := range e.channels {
 			alerts = append(alerts, &Alert{
-				Header: Header{"alert", alertName(e.schedule.Name, channel), e.schedule.Namespace}, Channel: channel, Schedule: e.schedule.Name,
+				Header:   Header{"alert", alertName(e.schedule.Name, channel), e.schedule.Namespace},
+				Channel:  channel,
+				Schedule: e.schedule.Name,
 			})
 		}
 	}

@@ -172,8 +172,15 @@ func (w *Watcher) observe(root *os.Root, name string) (*version, error) {
 }
 
 func (w *Watcher) event(name string, v *version) api.EventRequest {
-	return api.EventRequest{Type: "file.changed", Subject: w.cfg.AgentID, Data: eventData{
-		Directory: filetree.EncodeName(w.cfg.Dir), Path: filetree.EncodeName(name),
-		Size: v.info.Size(), Modified: v.info.ModTime().UTC().Format(time.RFC3339Nano), Initial: v.initial,
-	}}
+	return api.EventRequest{
+		Type:    "file.changed",
+		Subject: w.cfg.AgentID,
+		Data: eventData{
+			Directory: filetree.EncodeName(w.cfg.Dir),
+			Path:      filetree.EncodeName(name),
+			Size:      v.info.Size(),
+			Modified:  v.info.ModTime().UTC().Format(time.RFC3339Nano),
+			Initial:   v.initial,
+		},
+	}
 }

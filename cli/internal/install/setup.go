@@ -42,7 +42,13 @@ type Setup struct {
 
 // NewSetup generates the keys for a cluster. The heartbeat URL is optional.
 func NewSetup(nodes []string, heartbeatURL string) (*Setup, error) {
-	s := &Setup{Nodes: nodes, ClusterKey: keyring.GenerateKey(), SecretsKey: secret.GenerateKey(), AdminToken: rand.Text(), HeartbeatURL: heartbeatURL}
+	s := &Setup{
+		Nodes:        nodes,
+		ClusterKey:   keyring.GenerateKey(),
+		SecretsKey:   secret.GenerateKey(),
+		AdminToken:   rand.Text(),
+		HeartbeatURL: heartbeatURL,
+	}
 	return s, s.validate()
 }
 

@@ -24,7 +24,12 @@ const (
 
 // NewTransferProgress starts a progress line. verb is "sent" or "received".
 func (p *Printer) NewTransferProgress(verb string) *TransferProgress {
-	return &TransferProgress{out: p, verb: verb, enabled: IsTerminal(p.Stderr) && !p.JSONMode, nextRedrawAt: time.Now().Add(progressInitialDelay)}
+	return &TransferProgress{
+		out:          p,
+		verb:         verb,
+		enabled:      IsTerminal(p.Stderr) && !p.JSONMode,
+		nextRedrawAt: time.Now().Add(progressInitialDelay),
+	}
 }
 
 // Update redraws the line. It is a client.ProgressFunc. Pass a zero or negative total if the size
@@ -67,7 +72,12 @@ type ScanProgress struct {
 
 // NewScanProgress starts to time a search. flags lists the flags that make the search faster.
 func (p *Printer) NewScanProgress(noun, flags string) *ScanProgress {
-	return &ScanProgress{out: p, noun: noun, hint: "; narrow the search with " + flags + ", or stop it with Ctrl-C", nextLineAt: time.Now().Add(progressInitialDelay)}
+	return &ScanProgress{
+		out:        p,
+		noun:       noun,
+		hint:       "; narrow the search with " + flags + ", or stop it with Ctrl-C",
+		nextLineAt: time.Now().Add(progressInitialDelay),
+	}
 }
 
 // Add records that n more items were scanned.

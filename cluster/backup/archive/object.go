@@ -40,7 +40,14 @@ type Object struct {
 // encrypted, file.
 func BaseOf(info backupfile.Info) Object {
 	at := max(info.CreatedAt, info.LastEntryTime)
-	return Object{Kind: Base, ClusterID: info.ClusterID, First: info.AppliedIndex, Last: info.AppliedIndex, Start: at, End: at}
+	return Object{
+		Kind:      Base,
+		ClusterID: info.ClusterID,
+		First:     info.AppliedIndex,
+		Last:      info.AppliedIndex,
+		Start:     at,
+		End:       at,
+	}
 }
 
 // nameTimeLayout has no colons, which some file systems reject.
@@ -67,6 +74,15 @@ func parseName(kind Kind, name string) (o Object, ok bool) {
 	end, _ := time.Parse(nameTimeLayout, parts[3])
 	digest, _ := strconv.ParseUint(parts[5], 16, 32)
 	size, _ := strconv.ParseInt(parts[6], 10, 64)
-	o = Object{Kind: kind, ClusterID: parts[4], First: first, Last: last, Start: job.TimeOf(start), End: job.TimeOf(end), Digest: uint32(digest), Size: size}
+	o = Object{
+		Kind:      kind,
+		ClusterID: parts[4],
+		First:     first,
+		Last:      last,
+		Start:     job.TimeOf(start),
+		End:       job.TimeOf(end),
+		Digest:    uint32(digest),
+		Size:      size,
+	}
 	return o, o.Name() == name
 }

@@ -35,7 +35,15 @@ func EncodeSegment(clusterID string, first, last uint64, entries []fsm.Entry) (O
 	if err := errors.Join(startErr, endErr, err); err != nil {
 		return Object{}, nil, err
 	}
-	o := Object{Kind: Segment, ClusterID: clusterID, First: first, Last: last, Start: start, End: end, Digest: Digest(entries)}
+	o := Object{
+		Kind:      Segment,
+		ClusterID: clusterID,
+		First:     first,
+		Last:      last,
+		Start:     start,
+		End:       end,
+		Digest:    Digest(entries),
+	}
 	b := []byte(o.label())
 	for _, e := range entries {
 		b = msgp.AppendBytes(msgp.AppendUint64(msgp.AppendUint64(b, e.Index), e.Term), e.Data)

@@ -194,7 +194,12 @@ func (t *Timeline) Ranges() ([]Range, error) {
 	last := &Range{}
 	for _, b := range t.Bases {
 		if b.Last > last.LastIndex {
-			ranges = append(ranges, Range{Timeline: t.displayName(), Origin: t.Head.Origin, From: b.End, FirstIndex: b.Last})
+			ranges = append(ranges, Range{
+				Timeline:   t.displayName(),
+				Origin:     t.Head.Origin,
+				From:       b.End,
+				FirstIndex: b.Last,
+			})
 			last = &ranges[len(ranges)-1]
 		}
 		last.To = b.End

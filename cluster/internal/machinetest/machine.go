@@ -83,8 +83,11 @@ func New(d *DurableState) *Machine {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return &Machine{
-		Disk: d, State: d.State.Clone(), syncedIndex: d.State.AppliedIndex,
-		ApplyBlockedCh: make(chan struct{}, 1), appliedSignal: make(chan struct{}),
+		Disk:           d,
+		State:          d.State.Clone(),
+		syncedIndex:    d.State.AppliedIndex,
+		ApplyBlockedCh: make(chan struct{}, 1),
+		appliedSignal:  make(chan struct{}),
 	}
 }
 

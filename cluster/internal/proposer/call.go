@@ -46,7 +46,12 @@ type call struct {
 }
 
 func newCall(items []command.Item, bytes, rowBytes int) *call {
-	return &call{items: items, load: load{len(items), bytes, rowBytes}, hasResult: hasResult(items), done: make(chan struct{})}
+	return &call{
+		items:     items,
+		load:      load{len(items), bytes, rowBytes},
+		hasResult: hasResult(items),
+		done:      make(chan struct{}),
+	}
 }
 
 // claim reports whether the caller is the first to claim c.

@@ -50,9 +50,10 @@ func NewForwarder(cfg ForwarderConfig) *Forwarder { return &Forwarder{cfg: cfg} 
 func (f *Forwarder) Follow(ctx context.Context, leader string) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	q := newCallQueue(queueLimits{
-		maxQueued:   load{items: f.cfg.MaxQueuedItems, bytes: f.cfg.MaxQueuedBytes},
-		maxBatch:    load{items: maxForwardItems, bytes: maxForwardBytes},
-		maxInflight: maxInflightForwards, minItemsToPipeline: 1,
+		maxQueued:          load{items: f.cfg.MaxQueuedItems, bytes: f.cfg.MaxQueuedBytes},
+		maxBatch:           load{items: maxForwardItems, bytes: maxForwardBytes},
+		maxInflight:        maxInflightForwards,
+		minItemsToPipeline: 1,
 	})
 	for range maxInflightForwards {
 		f.senders.Go(func() {

@@ -76,10 +76,16 @@ func New(cfg Config) *Proposer {
 	p := &Proposer{
 		cfg: cfg,
 		queue: newCallQueue(queueLimits{
-			maxQueued: load{cfg.MaxQueuedItems, cfg.MaxQueuedBytes, math.MaxInt}, maxBatch: maxEntry,
-			maxInflight: maxInflightEntries, minItemsToPipeline: minItemsToPipeline,
+			maxQueued:          load{cfg.MaxQueuedItems, cfg.MaxQueuedBytes, math.MaxInt},
+			maxBatch:           maxEntry,
+			maxInflight:        maxInflightEntries,
+			minItemsToPipeline: minItemsToPipeline,
 		}),
-		background: &backgroundBudget{limit: maxEntry.plus(maxEntry), turn: make(chan struct{}, 1), released: make(chan struct{}, 1)},
+		background: &backgroundBudget{
+			limit:    maxEntry.plus(maxEntry),
+			turn:     make(chan struct{}, 1),
+			released: make(chan struct{}, 1),
+		},
 		commitSeconds: metric.Histogram(cfg.Registerer, "orrery_cluster_commit_seconds", "Time from proposing a log entry until it is applied.",
 			metric.DurationBuckets(100*time.Microsecond, 30*time.Second)),
 	}

@@ -19,8 +19,11 @@ func Bootstrap(logs raft.LogStore, stable raft.StableStore, voters []raft.Server
 		return err
 	}
 	return logs.StoreLog(&raft.Log{
-		Index: 1, Term: 1, Type: raft.LogConfiguration, Extensions: extensions,
-		Data: raft.EncodeConfiguration(raft.Configuration{Servers: voters}),
+		Index:      1,
+		Term:       1,
+		Type:       raft.LogConfiguration,
+		Extensions: extensions,
+		Data:       raft.EncodeConfiguration(raft.Configuration{Servers: voters}),
 	})
 }
 

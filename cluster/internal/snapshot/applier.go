@@ -180,8 +180,10 @@ func (a *Applier) installReceivedFile(r *receivedDatabase) error {
 		ctx = context.WithoutCancel(ctx)
 	}
 	marker, err := a.machine.InstallSnapshot(ctx, r.Name(), fsm.SnapshotMarker{
-		Index: r.meta.Index, Term: r.meta.Term,
-		ConfigurationIndex: r.meta.ConfigurationIndex, Configuration: raft.EncodeConfiguration(r.meta.Configuration),
+		Index:              r.meta.Index,
+		Term:               r.meta.Term,
+		ConfigurationIndex: r.meta.ConfigurationIndex,
+		Configuration:      raft.EncodeConfiguration(r.meta.Configuration),
 	})
 	if err != nil {
 		// The installation failed, so undo the log store's record that one is in progress. The old

@@ -63,7 +63,12 @@ func (s *Store) makeCopy() (_ *databaseCopy, err error) {
 	if !ok {
 		return nil, errors.New("there is no snapshot yet")
 	}
-	c := &databaseCopy{meta: *snapshotMeta(m), path: s.newPath("copy"), logPin: &logPin{index: m.Index, term: m.Term}, openReaders: 1}
+	c := &databaseCopy{
+		meta:        *snapshotMeta(m),
+		path:        s.newPath("copy"),
+		logPin:      &logPin{index: m.Index, term: m.Term},
+		openReaders: 1,
+	}
 	s.mu.Lock()
 	s.logPins[c.logPin] = struct{}{}
 	s.mu.Unlock()

@@ -108,8 +108,12 @@ type logPin struct{ index, term uint64 }
 // New returns a Store that starts from the database's current snapshot marker.
 func New(cfg Config) *Store {
 	s := &Store{
-		cfg: cfg, machine: cfg.Machine, metrics: newMetrics(cfg.Registerer),
-		unreleasedSnapshots: map[*localSnapshot]struct{}{}, logPins: map[*logPin]struct{}{}, receivedSinksByID: map[string]*sink{},
+		cfg:                 cfg,
+		machine:             cfg.Machine,
+		metrics:             newMetrics(cfg.Registerer),
+		unreleasedSnapshots: map[*localSnapshot]struct{}{},
+		logPins:             map[*logPin]struct{}{},
+		receivedSinksByID:   map[string]*sink{},
 	}
 	s.snapshotReleased = sync.NewCond(&s.mu)
 	if m, ok := s.machine.LatestSnapshotMarker(); ok {
@@ -314,7 +318,14 @@ func (s *Store) Create(version raft.SnapshotVersion, index, term uint64, conf ra
 	return &sink{
 		store: s,
 		path:  path,
-		meta:  raft.SnapshotMeta{Version: version, ID: filepath.Base(path), Index: index, Term: term, Configuration: conf, ConfigurationIndex: confIndex},
+		meta: raft.SnapshotMeta{
+			Version:            version,
+			ID:                 filepath.Base(path),
+			Index:              index,
+			Term:               term,
+			Configuration:      conf,
+			ConfigurationIndex: confIndex,
+		},
 	}, nil
 }
 
@@ -360,8 +371,10 @@ func (s *sink) closeAndSetMarker() error {
 		return err
 	}
 	return s.store.SetMarker(s.store.cfg.RunContext(), fsm.SnapshotMarker{
-		Index: s.meta.Index, Term: s.meta.Term,
-		ConfigurationIndex: s.meta.ConfigurationIndex, Configuration: raft.EncodeConfiguration(s.meta.Configuration),
+		Index:              s.meta.Index,
+		Term:               s.meta.Term,
+		ConfigurationIndex: s.meta.ConfigurationIndex,
+		Configuration:      raft.EncodeConfiguration(s.meta.Configuration),
 	})
 }
 
@@ -402,8 +415,12 @@ func (s *Store) List() ([]*raft.SnapshotMeta, error) {
 
 func snapshotMeta(m fsm.SnapshotMarker) *raft.SnapshotMeta {
 	return &raft.SnapshotMeta{
-		Version: raft.SnapshotVersionMax, ID: fmt.Sprintf("%d-%d", m.Term, m.Index), Index: m.Index, Term: m.Term,
-		Configuration: raft.DecodeConfiguration(m.Configuration), ConfigurationIndex: m.ConfigurationIndex,
+		Version:            raft.SnapshotVersionMax,
+		ID:                 fmt.Sprintf("%d-%d", m.Term, m.Index),
+		Index:              m.Index,
+		Term:               m.Term,
+		Configuration:      raft.DecodeConfiguration(m.Configuration),
+		ConfigurationIndex: m.ConfigurationIndex,
 	}
 }
 

@@ -52,7 +52,14 @@ func InstallSnapshotRequest(from string, term uint64, size int64) *raft.InstallS
 		{Suffrage: raft.Voter, ID: "n3", Address: "n3"},
 	}}
 	return &raft.InstallSnapshotRequest{
-		RPCHeader: RPCHeader(from), SnapshotVersion: raft.SnapshotVersionMax, Term: term, Leader: []byte(from),
-		LastLogIndex: 100, LastLogTerm: term, Configuration: raft.EncodeConfiguration(conf), ConfigurationIndex: 1, Size: size,
+		RPCHeader:          RPCHeader(from),
+		SnapshotVersion:    raft.SnapshotVersionMax,
+		Term:               term,
+		Leader:             []byte(from),
+		LastLogIndex:       100,
+		LastLogTerm:        term,
+		Configuration:      raft.EncodeConfiguration(conf),
+		ConfigurationIndex: 1,
+		Size:               size,
 	}
 }

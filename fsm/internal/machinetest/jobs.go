@@ -52,7 +52,11 @@ func CallbackTemplate(typ string) *model.Template {
 
 // CreateBatchCommand returns a command that creates a batch with n jobs and all three callbacks.
 func CreateBatchCommand(n int) *command.CreateBatch {
-	c := &command.CreateBatch{Spec: model.BatchSpec{OnSuccess: CallbackTemplate("on-success"), OnFailure: CallbackTemplate("on-failure"), OnComplete: CallbackTemplate("on-complete")}}
+	c := &command.CreateBatch{Spec: model.BatchSpec{
+		OnSuccess:  CallbackTemplate("on-success"),
+		OnFailure:  CallbackTemplate("on-failure"),
+		OnComplete: CallbackTemplate("on-complete"),
+	}}
 	for range n {
 		c.Jobs = append(c.Jobs, *SubmitCommand(nil))
 	}
@@ -81,7 +85,12 @@ func LogLines(from, n int, size int) []job.LogLine {
 	for i := range list {
 		seq := int64(from + i)
 		text := fmt.Sprintf("%06d ", seq)
-		list[i] = job.LogLine{Seq: seq, Time: 1000, Level: "info", Text: text + strings.Repeat("x", max(0, size-len(text)))}
+		list[i] = job.LogLine{
+			Seq:   seq,
+			Time:  1000,
+			Level: "info",
+			Text:  text + strings.Repeat("x", max(0, size-len(text))),
+		}
 	}
 	return list
 }
@@ -99,7 +108,12 @@ func (ha *Harness) ReadJobLog(id job.ID, q query.LogQuery) []query.JobLogLine {
 func (ha *Harness) CompleteJob(id job.ID) {
 	ha.T.Helper()
 	ha.Dispatch(id)
-	ha.MustApply(&command.FinishAttempt{Job: id, Fence: ha.Job(id).Fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
+	ha.MustApply(&command.FinishAttempt{
+		Job:       id,
+		Fence:     ha.Job(id).Fence,
+		Outcome:   job.OutcomeCompleted,
+		NextState: job.Completed,
+	})
 }
 
 func IdempotentSubmit(key, hash string) *command.Submit {

@@ -34,7 +34,11 @@ type indexGeneration struct {
 func (r *requestIndex) add(key requestKey, row int64, now job.Duration) {
 	n := len(r.generations)
 	if n == 0 || now-r.generations[n-1].startedAt >= generationDuration || row-r.generations[n-1].firstLogIndex >= math.MaxUint32-1 {
-		r.generations = append(r.generations, &indexGeneration{startedAt: now, firstLogIndex: row, slots: make([]uint64, 16)})
+		r.generations = append(r.generations, &indexGeneration{
+			startedAt:     now,
+			firstLogIndex: row,
+			slots:         make([]uint64, 16),
+		})
 		n++
 	}
 	g := r.generations[n-1]

@@ -182,8 +182,12 @@ func (l *Log) findStoredResults(to []storedResult, key requestKey, clock job.Dur
 // Add records the result of an item that was applied. Call it after ReplayOrReject has returned false.
 func (l *Log) Add(it *command.Item, r *command.Result, now job.Time) {
 	result := storedResult{
-		key: l.lastLookup.key, requestDigest: it.Request.Digest, firstPart: it.RequestPart, partCount: 1,
-		expiresAt: l.clockAt(now).expiryClock + it.Request.TTL, firstPartResult: *r,
+		key:             l.lastLookup.key,
+		requestDigest:   it.Request.Digest,
+		firstPart:       it.RequestPart,
+		partCount:       1,
+		expiresAt:       l.clockAt(now).expiryClock + it.Request.TTL,
+		firstPartResult: *r,
 	}
 	l.currentEntryResults = appendOrMergeResult(l.currentEntryResults, &result)
 	l.lastLookup.results = appendOrMergeResult(l.lastLookup.results, &result)
@@ -211,7 +215,11 @@ func (l *Log) FinishEntry(index uint64, now job.Time) error {
 	}
 	row := unflushedRow{logIndex: int64(index), doc: doc}
 	l.uncommittedRows = append(l.uncommittedRows, row)
-	sum := requestRowSummary{logIndex: row.logIndex, recordedAt: l.lastRecordedAt, bytes: int32(len(doc) + record.ChecksumSize + sqliteRowOverhead)} // bounded by the size of a log entry
+	sum := requestRowSummary{
+		logIndex:   row.logIndex,
+		recordedAt: l.lastRecordedAt,
+		bytes:      int32(len(doc) + record.ChecksumSize + sqliteRowOverhead),
+	} // bounded by the size of a log entry
 	for i := range l.currentEntryResults {
 		l.indexResult(&sum, &l.currentEntryResults[i])
 	}
@@ -273,7 +281,13 @@ type Stats struct {
 
 // Stats returns statistics. The parameter "now" is the time of the last applied entry.
 func (l *Log) Stats(now job.Time) Stats {
-	s := Stats{ResultCount: l.resultCount, Bytes: l.storedBytes, RejectedWhenFull: l.rejectedCount, ReusedIDCount: l.reusedIDCount, IndexGenerations: len(l.index.generations)}
+	s := Stats{
+		ResultCount:      l.resultCount,
+		Bytes:            l.storedBytes,
+		RejectedWhenFull: l.rejectedCount,
+		ReusedIDCount:    l.reusedIDCount,
+		IndexGenerations: len(l.index.generations),
+	}
 	if len(l.rowSummaries) > 0 {
 		s.OldestResultAge = max(0, job.Duration(now-l.rowSummaries[0].recordedAt.entryTime))
 	}

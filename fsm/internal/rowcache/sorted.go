@@ -33,14 +33,17 @@ func WithSortedIndex[K comparable, V any](t *Table[K, V], compare func(a, b K) i
 			index.ReplaceOrInsert(indexItem[K]{key, row})
 		}
 	})
-	return SortedTable[K, V]{TableOf: t, RowsFrom: func(key K) iter.Seq[*V] {
-		mu.Lock()
-		defer mu.Unlock()
-		tree := index.Clone() // copy-on-write
-		return func(yield func(*V) bool) {
-			tree.AscendGreaterOrEqual(indexItem[K]{key: key}, func(item indexItem[K]) bool { return yield(item.row.(*V)) })
-		}
-	}}
+	return SortedTable[K, V]{
+		TableOf: t,
+		RowsFrom: func(key K) iter.Seq[*V] {
+			mu.Lock()
+			defer mu.Unlock()
+			tree := index.Clone() // copy-on-write
+			return func(yield func(*V) bool) {
+				tree.AscendGreaterOrEqual(indexItem[K]{key: key}, func(item indexItem[K]) bool { return yield(item.row.(*V)) })
+			}
+		},
+	}
 }
 
 type indexItem[K comparable] struct {

@@ -121,9 +121,14 @@ func (b *segmentBuilder) addDoc(j *model.Job, doc []byte) {
 func (b *segmentBuilder) indexJob(j *model.Job, size int) {
 	if b.jobCount == 0 {
 		b.segmentSummary = segmentSummary{
-			firstID: j.ID, lastID: j.ID, createdFrom: j.CreatedAt, createdTo: j.CreatedAt,
-			finishedFrom: j.FinishedAt, finishedTo: j.FinishedAt,
-			queues: nameSet{names: b.queues.names[:0]}, types: nameSet{names: b.types.names[:0]},
+			firstID:      j.ID,
+			lastID:       j.ID,
+			createdFrom:  j.CreatedAt,
+			createdTo:    j.CreatedAt,
+			finishedFrom: j.FinishedAt,
+			finishedTo:   j.FinishedAt,
+			queues:       nameSet{names: b.queues.names[:0]},
+			types:        nameSet{names: b.types.names[:0]},
 		}
 	}
 	b.encodedJobIndex = binary.AppendUvarint(b.encodedJobIndex, uint64(j.ID-b.lastID)) // IDs are ascending

@@ -7,7 +7,8 @@ import (
 
 func (s *Set) addArtifactTables() {
 	s.Artifacts = uncached(s, storage[model.Key, model.Artifact]{
-		Spec: Spec{"artifacts", "name", "due"}, key: nameKey,
+		Spec:  Spec{"artifacts", "name", "due"},
+		key:   nameKey,
 		index: func(a *model.Artifact) []any { return []any{int64(a.ExpiresAt)} },
 	})
 	s.ArtifactChunks = uncached(s, storage[record.ChunkKey, model.ArtifactChunk]{

@@ -28,12 +28,18 @@ func (t *BatchTable) AddToTotals(b *model.Batch, sign int64) {
 
 func (s *Set) addBatchTable(cfg Config) {
 	s.Batches = &BatchTable{Table: addCache(s, storage[job.ID, model.Batch]{
-		Spec: Spec{"batches", "id", "namespace, state, parent"}, key: idKey[job.ID], afterWrite: indexBatches, load: s.countBatches,
+		Spec:       Spec{"batches", "id", "namespace, state, parent"},
+		key:        idKey[job.ID],
+		afterWrite: indexBatches,
+		load:       s.countBatches,
 		index: func(b *model.Batch) []any {
 			return []any{b.Namespace, int64(b.State), record.NullIfZero(int64(b.Parent))}
 		},
 	}, rowcache.Config[job.ID, model.Batch]{
-		Hash: hashID[job.ID], RowBytes: record.BatchSize, MaxRows: MaxCachedBatches, MaxBytes: int64(cfg.MaxJobCacheBytes) / 16,
+		Hash:     hashID[job.ID],
+		RowBytes: record.BatchSize,
+		MaxRows:  MaxCachedBatches,
+		MaxBytes: int64(cfg.MaxJobCacheBytes) / 16,
 	})}
 }
 

@@ -30,17 +30,22 @@ const counterRowBytes = 400
 
 // addCounters adds a table of counters. st.load must pass each stored row to updateRow.
 func addCounters[K comparable, V any, P record.DocumentPtr[V]](s *Set, st storage[K, V], onResize func(K, int)) *counters[K, V] {
-	c := &counters[K, V]{rows: map[K]*V{}, dirty: map[K]bool{}, onResize: func(key K, n int) {
-		s.residentBytes.Add(int64(n) * counterRowBytes)
-		onResize(key, n)
-	}}
+	c := &counters[K, V]{
+		rows:  map[K]*V{},
+		dirty: map[K]bool{},
+		onResize: func(key K, n int) {
+			s.residentBytes.Add(int64(n) * counterRowBytes)
+			onResize(key, n)
+		},
+	}
 	markClean := func() {
 		c.dirty = map[K]bool{}
 		c.last = nil
 	}
 	var flushing []rowcache.Change[K, V]
 	s.add(table{
-		Spec: st.Spec, checkResident: decodeAll[V, P]("SELECT doc FROM " + st.Name),
+		Spec:          st.Spec,
+		checkResident: decodeAll[V, P]("SELECT doc FROM " + st.Name),
 		load: func(ctx context.Context) error {
 			defer markClean()
 			return st.load(ctx)

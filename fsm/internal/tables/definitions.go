@@ -59,7 +59,8 @@ func (s *Set) addResidentTables() {
 
 func (s *Set) addWatchTokenTable() {
 	s.WatchTokens = uncached(s, storage[model.Key, model.WatchToken]{
-		Spec: Spec{"watch_tokens", "name", "due"}, key: nameKey,
+		Spec:  Spec{"watch_tokens", "name", "due"},
+		key:   nameKey,
 		index: func(t *model.WatchToken) []any { return []any{int64(t.ExpiresAt)} },
 	})
 }
@@ -71,19 +72,26 @@ func (s *Set) addLogTables(cfg Config) {
 		key:  func(k record.AttemptKey) []any { return []any{int64(k.Job), int64(k.Fence)} },
 	}, rowcache.Config[record.AttemptKey, record.LogManifest]{
 		Hash:     func(k record.AttemptKey) uint32 { return hashID(k.Job) },
-		RowBytes: RowBytes[record.LogManifest], MaxRows: 4096,
+		RowBytes: RowBytes[record.LogManifest],
+		MaxRows:  4096,
 	})
 	s.LogChunks = addCache(s, storage[int64, model.LogChunk]{
-		Spec: Spec{"log_chunks", "id", ""}, key: idKey[int64], compress: true,
+		Spec:     Spec{"log_chunks", "id", ""},
+		key:      idKey[int64],
+		compress: true,
 	}, rowcache.Config[int64, model.LogChunk]{
-		Hash: hashID[int64], RowBytes: RowBytes[model.LogChunk], MaxRows: 1024, MaxBytes: int64(cfg.MaxLogCacheBytes),
+		Hash:     hashID[int64],
+		RowBytes: RowBytes[model.LogChunk],
+		MaxRows:  1024,
+		MaxBytes: int64(cfg.MaxLogCacheBytes),
 	})
 	s.Ticks = uncached(s, storage[record.TickKey, model.Tick]{
 		Spec: Spec{"ticks", "schedule, seq", ""},
 		key:  func(k record.TickKey) []any { return []any{string(k.Schedule), k.Seq} },
 	})
 	s.Audit = uncached(s, storage[model.Key, model.AuditEntry]{
-		Spec: Spec{"audit", "name", "id, namespace"}, key: nameKey,
+		Spec:  Spec{"audit", "name", "id, namespace"},
+		key:   nameKey,
 		index: func(e *model.AuditEntry) []any { return []any{int64(e.ID), e.Namespace} },
 	})
 }

@@ -96,7 +96,14 @@ func (t *ErrorGroupTable) UpdateForJobChange(old, next *model.Job, now job.Time)
 		return
 	}
 	key := record.ErrorGroupKey(next.QueueKey(), next.ErrorGroup)
-	g := &record.DeadLetterGroup{Namespace: next.Namespace, Queue: next.Queue, ID: next.ErrorGroup, Type: next.Type, Title: next.Title(), FirstFailedAt: now}
+	g := &record.DeadLetterGroup{
+		Namespace:     next.Namespace,
+		Queue:         next.Queue,
+		ID:            next.ErrorGroup,
+		Type:          next.Type,
+		Title:         next.Title(),
+		FirstFailedAt: now,
+	}
 	if row, _ := t.Peek(key); row != nil {
 		g = new(*row)
 	}

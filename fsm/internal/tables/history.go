@@ -57,11 +57,18 @@ type historyRow struct {
 
 // The series do not count as resident rows, because they have their own limit, and users cannot delete them.
 func (s *Set) addHistoryTable() {
-	t := &HistoryTable{Spec: Spec{"history", "step, seq, namespace, type, queue, schedule", "activity"}, set: s, byKey: make(map[record.SeriesKey]*series)}
+	t := &HistoryTable{
+		Spec:  Spec{"history", "step, seq, namespace, type, queue, schedule", "activity"},
+		set:   s,
+		byKey: make(map[record.SeriesKey]*series),
+	}
 	s.History = t
 	s.add(table{
-		Spec: t.Spec, load: t.load, write: t.write, checkResident: decodeAll[record.HistoryStats](sqlAllOpenHistory),
-		dirtyBytes: func() int { return historyRowSize * (len(t.dirtySeries) + len(t.unflushed.rows)) },
+		Spec:          t.Spec,
+		load:          t.load,
+		write:         t.write,
+		checkResident: decodeAll[record.HistoryStats](sqlAllOpenHistory),
+		dirtyBytes:    func() int { return historyRowSize * (len(t.dirtySeries) + len(t.unflushed.rows)) },
 		takeDirty: func() int {
 			t.queueDirtySeries()
 			t.flushing = t.unflushed

@@ -42,8 +42,11 @@ func (s *Set) addHistoryPeriodTable() {
 	}
 	s.HistoryPeriods = t
 	s.add(table{
-		Spec: t.Spec, load: t.load, write: t.write, checkResident: decodeAll[record.HistoryPeriod]("SELECT doc FROM history_periods"),
-		dirtyBytes: func() int { return 64 * len(t.dirty) },
+		Spec:          t.Spec,
+		load:          t.load,
+		write:         t.write,
+		checkResident: decodeAll[record.HistoryPeriod]("SELECT doc FROM history_periods"),
+		dirtyBytes:    func() int { return 64 * len(t.dirty) },
 		takeDirty: func() int {
 			t.flushing = t.dirty
 			t.dirty = nil

@@ -36,14 +36,18 @@ const sqlGetJob = "SELECT doc FROM jobs WHERE id = ?"
 func (s *Set) addJobTable(cfg Config) {
 	t := &JobTable{db: s.db, noSegments: cfg.NoSegments}
 	t.Table = rowcache.New(rowcache.Config[job.ID, model.Job]{
-		Hash: hashID[job.ID], RowBytes: record.JobSize, Load: t.ReadStored,
-		IsCold:  func(j *model.Job) bool { return j.State.Terminal() },
-		MaxRows: cfg.MaxCachedJobs, MaxBytes: int64(cfg.MaxJobCacheBytes),
+		Hash:     hashID[job.ID],
+		RowBytes: record.JobSize,
+		Load:     t.ReadStored,
+		IsCold:   func(j *model.Job) bool { return j.State.Terminal() },
+		MaxRows:  cfg.MaxCachedJobs,
+		MaxBytes: int64(cfg.MaxJobCacheBytes),
 	})
 	s.Jobs = t
 	s.add(table{
 		Spec:       Spec{"jobs", "id", ""}, // jobWriter adds the index columns
-		dirtyBytes: t.Stats.DirtyBytes, write: t.write,
+		dirtyBytes: t.Stats.DirtyBytes,
+		write:      t.write,
 		takeDirty: func() int {
 			t.flushingChanges = t.TakeDirty(t.flushingChanges[:0])
 			return len(t.flushingChanges)

@@ -18,7 +18,14 @@ type KeyTable struct {
 func (s *Set) addKeyTable(cfg Config) {
 	x := keyindex.New(s.db, cfg.MaxKeyIndexBytes)
 	s.IdempotencyAndDedupKeys = &KeyTable{x}
-	s.add(table{Spec: Spec{Name: "key_buckets"}, load: x.Load, dirtyBytes: x.DirtyBytes, takeDirty: x.TakeDirty, write: x.Write, markFlushed: x.MarkFlushed})
+	s.add(table{
+		Spec:        Spec{Name: "key_buckets"},
+		load:        x.Load,
+		dirtyBytes:  x.DirtyBytes,
+		takeDirty:   x.TakeDirty,
+		write:       x.Write,
+		markFlushed: x.MarkFlushed,
+	})
 }
 
 // Get returns the owner of a key, or the zero Owner if there is none.

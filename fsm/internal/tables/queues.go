@@ -18,16 +18,23 @@ type QueueTable struct {
 }
 
 func (s *Set) addQueueTable() {
-	st := storage[model.Key, record.QueueInfo]{Spec: Spec{"queues", "name", ""}, key: nameKey, load: func(ctx context.Context) error {
-		return database.EachNamedDoc(ctx, s.db.ScanPool, "queues", func(_ model.Key, q *record.QueueInfo) error {
-			s.Queues.addRow(*q)
-			return nil
-		})
-	}}
-	s.Queues = &QueueTable{set: s, counters: addCounters(s, st, func(key model.Key, n int) {
-		namespace, _ := key.Split()
-		s.Usage(namespace).ResidentBytes.Add(int64(n) * counterRowBytes)
-	})}
+	st := storage[model.Key, record.QueueInfo]{
+		Spec: Spec{"queues", "name", ""},
+		key:  nameKey,
+		load: func(ctx context.Context) error {
+			return database.EachNamedDoc(ctx, s.db.ScanPool, "queues", func(_ model.Key, q *record.QueueInfo) error {
+				s.Queues.addRow(*q)
+				return nil
+			})
+		},
+	}
+	s.Queues = &QueueTable{
+		set: s,
+		counters: addCounters(s, st, func(key model.Key, n int) {
+			namespace, _ := key.Split()
+			s.Usage(namespace).ResidentBytes.Add(int64(n) * counterRowBytes)
+		}),
+	}
 }
 
 // EmptyQueue returns a queue with only its namespace and name set.

@@ -36,7 +36,8 @@ func (s *Set) addResultLogTable() {
 		})
 	}
 	t.counters = addCounters(s, storage[resultLogKey, record.ResultLog]{
-		Spec: Spec{"result_logs", "name", ""}, load: load,
+		Spec: Spec{"result_logs", "name", ""},
+		load: load,
 		key: func(k resultLogKey) []any {
 			return []any{string(model.KeyOf(k.namespace, k.Queue+" "+k.Type+" "+k.Schedule+" "+k.Workflow+" "+k.Step))}
 		},

@@ -18,12 +18,18 @@ const (
 func (s *Set) addRunTables(cfg Config) {
 	maxBytes := int64(cfg.MaxJobCacheBytes) / 16
 	s.WorkflowVersions = addCache(s, storage[model.Key, model.WorkflowVersion]{
-		Spec: Spec{"workflow_versions", "name", ""}, key: nameKey,
+		Spec: Spec{"workflow_versions", "name", ""},
+		key:  nameKey,
 	}, rowcache.Config[model.Key, model.WorkflowVersion]{
-		Hash: hashKey, RowBytes: RowBytes[model.WorkflowVersion], MaxRows: maxCachedWorkflowVersions, MaxBytes: maxBytes,
+		Hash:     hashKey,
+		RowBytes: RowBytes[model.WorkflowVersion],
+		MaxRows:  maxCachedWorkflowVersions,
+		MaxBytes: maxBytes,
 	})
 	s.Runs = addCache(s, storage[job.ID, model.Run]{
-		Spec: Spec{"runs", "id", "namespace, workflow, state, parent, wake, key, acts"}, key: idKey[job.ID], afterWrite: indexRuns,
+		Spec:       Spec{"runs", "id", "namespace, workflow, state, parent, wake, key, acts"},
+		key:        idKey[job.ID],
+		afterWrite: indexRuns,
 		index: func(r *model.Run) []any {
 			return []any{
 				r.Namespace, r.Workflow, int64(r.State), record.NullIfZero(int64(record.ParentRunID(r))), record.NullIfZero(int64(record.RunWakeTime(r))),
@@ -31,17 +37,23 @@ func (s *Set) addRunTables(cfg Config) {
 			}
 		},
 	}, rowcache.Config[job.ID, model.Run]{
-		Hash: hashID[job.ID], RowBytes: record.RunSize, MaxRows: maxCachedRuns, MaxBytes: 2 * maxBytes,
-		IsCold: func(r *model.Run) bool { return r.State.Ended() },
+		Hash:     hashID[job.ID],
+		RowBytes: record.RunSize,
+		MaxRows:  maxCachedRuns,
+		MaxBytes: 2 * maxBytes,
+		IsCold:   func(r *model.Run) bool { return r.State.Ended() },
 	})
 	s.RunItems = &RunItemTable{addCache(s, storage[job.StepRef, model.RunItem]{
-		Spec: Spec{"run_items", "run, step, item", "state"}, afterWrite: indexRunItems,
-		key:   func(ref job.StepRef) []any { return []any{int64(ref.Run), ref.Step, ref.Item} },
-		index: func(i *model.RunItem) []any { return []any{int64(i.State)} },
+		Spec:       Spec{"run_items", "run, step, item", "state"},
+		afterWrite: indexRunItems,
+		key:        func(ref job.StepRef) []any { return []any{int64(ref.Run), ref.Step, ref.Item} },
+		index:      func(i *model.RunItem) []any { return []any{int64(i.State)} },
 	}, rowcache.Config[job.StepRef, model.RunItem]{
 		Hash:     func(ref job.StepRef) uint32 { return hashID(ref.Run) + hashID(ref.Item) },
-		RowBytes: RowBytes[model.RunItem], MaxRows: maxCachedRunItems, MaxBytes: maxBytes,
-		IsCold: func(i *model.RunItem) bool { return i.State.Ended() },
+		RowBytes: RowBytes[model.RunItem],
+		MaxRows:  maxCachedRunItems,
+		MaxBytes: maxBytes,
+		IsCold:   func(i *model.RunItem) bool { return i.State.Ended() },
 	})}
 }
 

@@ -32,7 +32,9 @@ func (s *Set) addStepTables(cfg Config) {
 		index: func(c *jobcodec.Child) []any { return []any{int64(c.State)} },
 	}, rowcache.Config[StepKey, jobcodec.Child]{
 		Hash:     func(k StepKey) uint32 { return hashID(k.Job + job.ID(k.Index)) },
-		RowBytes: RowBytes[jobcodec.Child], MaxRows: maxCachedChildren, MaxBytes: int64(cfg.MaxJobCacheBytes) / 16,
+		RowBytes: RowBytes[jobcodec.Child],
+		MaxRows:  maxCachedChildren,
+		MaxBytes: int64(cfg.MaxJobCacheBytes) / 16,
 	})
 }
 

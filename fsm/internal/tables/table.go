@@ -62,7 +62,10 @@ func addCache[K comparable, V any, P record.DocumentPtr[V]](s *Set, st storage[K
 	rows := rowcache.New(cfg)
 	var flushing []rowcache.Change[K, V]
 	s.add(table{
-		Spec: st.Spec, load: st.load, checkResident: checkResident, dirtyBytes: rows.Stats.DirtyBytes,
+		Spec:          st.Spec,
+		load:          st.load,
+		checkResident: checkResident,
+		dirtyBytes:    rows.Stats.DirtyBytes,
 		takeDirty: func() int {
 			flushing = rows.TakeDirty(flushing[:0])
 			return len(flushing)
@@ -88,12 +91,16 @@ func decodeAll[V any, P record.DocumentPtr[V]](query string) func(context.Contex
 
 // resident adds a table that is kept entirely in memory, and whose key is a name.
 func resident[V any, P record.DocumentPtr[V]](s *Set, name string) (rows *rowcache.Table[model.Key, V]) {
-	st := storage[model.Key, V]{Spec: Spec{name, "name", ""}, key: nameKey, load: func(ctx context.Context) error {
-		return database.EachNamedDoc[V, P](ctx, s.db.ScanPool, name, func(key model.Key, row *V) error {
-			rows.CacheIfAbsent(key, row)
-			return nil
-		})
-	}}
+	st := storage[model.Key, V]{
+		Spec: Spec{name, "name", ""},
+		key:  nameKey,
+		load: func(ctx context.Context) error {
+			return database.EachNamedDoc[V, P](ctx, s.db.ScanPool, name, func(key model.Key, row *V) error {
+				rows.CacheIfAbsent(key, row)
+				return nil
+			})
+		},
+	}
 	rows = addCache[model.Key, V, P](s, st, rowcache.Config[model.Key, V]{Hash: hashKey, RowBytes: RowBytes[V, P]})
 	rows.Observe(func(_ model.Key, _, _ *V, growth int) { s.residentBytes.Add(int64(growth)) })
 	return rows
@@ -184,6 +191,8 @@ func RemoveInNamespace[V any](r *rowcache.Table[model.Key, V], namespace string)
 func uncached[K comparable, V any, P record.DocumentPtr[V]](s *Set, st storage[K, V]) *rowcache.Table[K, V] {
 	return addCache[K, V, P](s, st, rowcache.Config[K, V]{
 		Hash:     func(k K) uint32 { return uint32(maphash.Comparable(hashSeed, k)) },
-		RowBytes: RowBytes[V, P], MaxRows: 1, MaxBytes: 1,
+		RowBytes: RowBytes[V, P],
+		MaxRows:  1,
+		MaxBytes: 1,
 	})
 }

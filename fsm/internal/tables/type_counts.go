@@ -29,8 +29,9 @@ const (
 func (s *Set) addTypeCountTable() {
 	t := &TypeCountTable{set: s}
 	t.counters = addCounters(s, storage[record.QueueTypeKey, record.JobTypeCounts]{
-		Spec: Spec{"type_counts", "queue, type", ""}, load: t.load,
-		key: func(k record.QueueTypeKey) []any { return []any{string(k.Queue), k.Type} },
+		Spec: Spec{"type_counts", "queue, type", ""},
+		load: t.load,
+		key:  func(k record.QueueTypeKey) []any { return []any{string(k.Queue), k.Type} },
 	}, func(record.QueueTypeKey, int) {})
 	s.TypeCounts = t
 }

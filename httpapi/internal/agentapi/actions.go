@@ -29,7 +29,8 @@ func (agentPatchSchema) Schema(huma.Registry) *huma.Schema {
 		Type:        huma.TypeObject,
 		Description: "A JSON merge patch. Only server_labels can be changed. Set a label to null to remove it.",
 		Properties: map[string]*huma.Schema{"server_labels": {
-			Type: huma.TypeObject, Description: "The labels to set or remove.",
+			Type:                 huma.TypeObject,
+			Description:          "The labels to set or remove.",
 			AdditionalProperties: &huma.Schema{Type: huma.TypeString, Nullable: true},
 		}},
 		AdditionalProperties: false,
@@ -62,19 +63,27 @@ func (h *Handler) agentActionRoutes() []rest.Route {
 		r.Description = "Applies to every agent that matches the selector. Use id=* to match all agents. " +
 			"Returns 404 if the selector names an ID that is not registered, and 409 or 503 if it cannot be determined whether an agent matches. " +
 			"Agents are updated in batches of up to 1,000, and each batch is atomic. " + r.Description
-		r.Params = []rest.Param{requiredSelectorParam(), {Name: "dry_run", Kind: "boolean", Doc: "Return the matching agents without changing them."}}
+		r.Params = []rest.Param{requiredSelectorParam(), {
+			Name: "dry_run",
+			Kind: "boolean",
+			Doc:  "Return the matching agents without changing them.",
+		}}
 		r.CurlExample = `"$ORRERY/v1/agents` + verb + `?selector=env=prod"` + curl
 		r.Handler = h.bulkAgentActionHandler(read, maxAgentsPerCommand)
 		all = append(all, r)
 	}
 	add(rest.Route{
-		Method: http.MethodPatch, OperationID: "patchAgent", RequestBodyType: reflect.TypeFor[agentPatchSchema](),
+		Method:          http.MethodPatch,
+		OperationID:     "patchAgent",
+		RequestBodyType: reflect.TypeFor[agentPatchSchema](),
 		Description: "Server labels override the labels that an agent reports, and persist while the agent is offline. " +
 			"They can be changed only through the API.",
 		CurlExample: ` -X PATCH --json '{"server_labels":{"env":"prod"}}'`,
 	}, "", "Update an agent's server labels", "Update the server labels of multiple agents", h.decodeLabelPatch)
 	add(rest.Route{
-		OperationID: "cordonAgent", RequestBodyType: reflect.TypeFor[api.CordonRequest](), BodyOptional: true,
+		OperationID:     "cordonAgent",
+		RequestBodyType: reflect.TypeFor[api.CordonRequest](),
+		BodyOptional:    true,
 		Description: "A cordoned agent starts no new jobs until it is uncordoned or the cordon expires. " +
 			"Its running jobs continue, and it still receives calls. " +
 			"Cordoning an agent again replaces the reason and the expiration time.",
@@ -93,13 +102,18 @@ func (h *Handler) agentActionRoutes() []rest.Route {
 				"While the agent is draining, its load.assigned field shows how many jobs remain."
 		}
 		add(rest.Route{
-			OperationID: to.String() + "Agent", RequestBodyType: reflect.TypeFor[api.AgentStopRequest](), BodyOptional: true,
-			Description: doc, CurlExample: ` --json '{"reason":"upgrade"}'`,
+			OperationID:     to.String() + "Agent",
+			RequestBodyType: reflect.TypeFor[api.AgentStopRequest](),
+			BodyOptional:    true,
+			Description:     doc,
+			CurlExample:     ` --json '{"reason":"upgrade"}'`,
 		}, "/"+to.String(), verb+" an agent", verb+" multiple agents", h.stopRequestDecoder(to))
 	}
 	return append(all, rest.Route{
-		Pattern: "DELETE /v1/agents/{id}", OperationID: "deleteAgent", Permission: access.Operate,
-		Summary: "Delete an offline agent",
+		Pattern:     "DELETE /v1/agents/{id}",
+		OperationID: "deleteAgent",
+		Permission:  access.Operate,
+		Summary:     "Delete an offline agent",
 		Description: "Deletes the agent, including its server labels and cordon. Returns 409 if the agent is connected. " +
 			"An offline agent is deleted automatically unless it enrolled with a key file or an operator has configured it. The agent_retention setting controls how long the agent is kept.",
 		Returns:     "The agent was deleted.",

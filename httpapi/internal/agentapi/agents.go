@@ -33,7 +33,8 @@ type Handler struct {
 // Resource returns the routes and documentation for agents.
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
-		Tag: "agents", Doc: "Inspect and manage agents, the worker processes that run jobs.",
+		Tag:    "agents",
+		Doc:    "Inspect and manage agents, the worker processes that run jobs.",
 		Routes: append(h.agentRoutes(), h.agentActionRoutes()...),
 	}
 }
@@ -41,7 +42,9 @@ func (h *Handler) Resource() rest.Resource {
 func (h *Handler) agentRoutes() []rest.Route {
 	return []rest.Route{
 		{
-			Pattern: "GET /v1/agents", OperationID: "listAgents", Permission: access.View,
+			Pattern:     "GET /v1/agents",
+			OperationID: "listAgents",
+			Permission:  access.View,
 			Summary:     "List agents",
 			Params:      []rest.Param{SelectorParam},
 			Paged:       true,
@@ -51,22 +54,29 @@ func (h *Handler) agentRoutes() []rest.Route {
 		},
 		h.agentGroupsRoute(),
 		{
-			Pattern: "GET /v1/agents/{id}", OperationID: "getAgent", Permission: access.View,
+			Pattern:     "GET /v1/agents/{id}",
+			OperationID: "getAgent",
+			Permission:  access.View,
 			Summary:     "Get an agent",
 			Returns:     "The agent and its current load.",
 			CurlExample: `$ORRERY/v1/agents/laptop`,
 			Handler:     rest.Out(h.getAgent),
 		},
 		{
-			Pattern: "GET /v1/agents/{id}/history", OperationID: "getAgentHistory", Permission: access.View,
+			Pattern:     "GET /v1/agents/{id}/history",
+			OperationID: "getAgentHistory",
+			Permission:  access.View,
 			Summary:     "Get an agent's history",
 			Returns:     "The agent's recent history: connections, disconnections, moves between nodes, upgrades and operator actions.",
 			CurlExample: `$ORRERY/v1/agents/laptop/history`,
 			Handler:     rest.Out(h.getAgentHistory),
 		},
 		{
-			Pattern: "GET /v1/agents/connect", OperationID: "connectAgent", Permission: access.ConnectAgent, ServedWithoutCluster: true,
-			Summary: "Connect an agent",
+			Pattern:              "GET /v1/agents/connect",
+			OperationID:          "connectAgent",
+			Permission:           access.ConnectAgent,
+			ServedWithoutCluster: true,
+			Summary:              "Connect an agent",
 			Description: "Upgrades the connection to a WebSocket with the subprotocol orrery.v1.json or orrery.v1.msgpack. " +
 				"See /docs/reference/agent-protocol for the protocol.",
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusSwitchingProtocols, Doc: "The WebSocket connection is open."}},
@@ -112,7 +122,11 @@ func (h *Handler) agentViewWithOutdatedTypes(agent *model.Agent, newest map[stri
 	}
 	for _, c := range agent.Capabilities {
 		if n := newest[c.Type]; n != "" && selector.CompareVersions(c.Version, n) < 0 {
-			info.OutdatedTypes = append(info.OutdatedTypes, api.OutdatedType{Type: c.Type, Version: c.Version, Newest: n})
+			info.OutdatedTypes = append(info.OutdatedTypes, api.OutdatedType{
+				Type:    c.Type,
+				Version: c.Version,
+				Newest:  n,
+			})
 		}
 	}
 	if load, ok := h.Scheduler.AgentLoad(agent.Key()); ok {

@@ -21,8 +21,10 @@ const (
 
 func (h *Handler) agentGroupsRoute() rest.Route {
 	return rest.Route{
-		Pattern: "GET /v1/agent-groups", OperationID: "groupAgents", Permission: access.View,
-		Summary: "Summarize agents by group or label",
+		Pattern:     "GET /v1/agent-groups",
+		OperationID: "groupAgents",
+		Permission:  access.View,
+		Summary:     "Summarize agents by group or label",
 		Params: []rest.Param{
 			SelectorParam,
 			{Name: "by", DefaultValue: "group", Doc: "The attribute to group by: group, node, version, status or a label key."},

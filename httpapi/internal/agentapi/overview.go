@@ -11,8 +11,10 @@ import (
 // OverviewRoute returns the route for GET /v1/overview, which is part of the stats resource.
 func (h *Handler) OverviewRoute() rest.Route {
 	return rest.Route{
-		Pattern: "GET /v1/overview", OperationID: "getOverview", Permission: access.View,
-		Summary: "Get an overview of a namespace",
+		Pattern:     "GET /v1/overview",
+		OperationID: "getOverview",
+		Permission:  access.View,
+		Summary:     "Get an overview of a namespace",
 		Description: "Returns the number of agents in each state. " +
 			"The cost of this request does not depend on the number of jobs.",
 		Returns:     "The overview.",

@@ -15,7 +15,8 @@ import (
 
 // SelectorParam documents the query parameter that selects agents.
 var SelectorParam = rest.Param{
-	Name: "selector", Example: "env=prod,group!=web,cpu<0.5",
+	Name:    "selector",
+	Example: "env=prod,group!=web,cpu<0.5",
 	Doc: "Selects agents by a comma-separated list of terms that must all match, or by a CEL expression. " +
 		"See /docs/guides/agents for the syntax.",
 }

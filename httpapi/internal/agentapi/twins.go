@@ -34,7 +34,8 @@ func (twinStateSchema) Schema(huma.Registry) *huma.Schema {
 // TwinResource returns the routes and documentation for twins.
 func (h *Handler) TwinResource() rest.Resource {
 	return rest.Resource{
-		Tag: "twins", Doc: "Manage the desired and reported state of agents. Twins remain available while their agents are offline.",
+		Tag:    "twins",
+		Doc:    "Manage the desired and reported state of agents. Twins remain available while their agents are offline.",
 		Routes: h.twinRoutes(),
 	}
 }
@@ -42,18 +43,27 @@ func (h *Handler) TwinResource() rest.Resource {
 func (h *Handler) twinRoutes() []rest.Route {
 	routes := []rest.Route{
 		{
-			Pattern: "GET /v1/twins", OperationID: "listTwins", Permission: access.View,
-			Summary: "List twins",
-			Params: []rest.Param{{Name: "differs", Kind: "boolean", NoDefault: true, Doc: "If true, return only twins that have not converged. " +
-				"If false, return only twins that have converged."}},
+			Pattern:     "GET /v1/twins",
+			OperationID: "listTwins",
+			Permission:  access.View,
+			Summary:     "List twins",
+			Params: []rest.Param{{
+				Name:      "differs",
+				Kind:      "boolean",
+				NoDefault: true,
+				Doc: "If true, return only twins that have not converged. " +
+					"If false, return only twins that have converged.",
+			}},
 			Paged:       true,
 			Returns:     "A page of twins without their state documents, sorted by agent ID. The Link header with rel=next points to the next page.",
 			CurlExample: `"$ORRERY/v1/twins?differs=true"`,
 			Handler:     rest.Out(h.listTwins),
 		},
 		{
-			Pattern: "PATCH /v1/twins", OperationID: "patchTwins", Permission: access.Operate,
-			Summary: "Update the desired state of multiple agents",
+			Pattern:     "PATCH /v1/twins",
+			OperationID: "patchTwins",
+			Permission:  access.Operate,
+			Summary:     "Update the desired state of multiple agents",
 			Description: "Applies a JSON merge patch to the desired state of every agent that currently matches the selector. " +
 				"Use id=* to match all known agents. Twins are updated in batches of up to 100, and each batch is atomic. " +
 				"You can safely retry the request, because twins that already have the patched values do not change.",
@@ -67,7 +77,9 @@ func (h *Handler) twinRoutes() []rest.Route {
 			Handler:         h.bulkAgentActionHandler(h.decodeDesiredStatePatch, MaxTwinsPerCommand),
 		},
 		{
-			Pattern: "GET /v1/agents/{id}/twin", OperationID: "getTwin", Permission: access.View,
+			Pattern:     "GET /v1/agents/{id}/twin",
+			OperationID: "getTwin",
+			Permission:  access.View,
 			Summary:     "Get an agent's twin",
 			Cacheable:   true,
 			Returns:     "The twin. The ETag starts with the version of the desired state.",
@@ -75,7 +87,9 @@ func (h *Handler) twinRoutes() []rest.Route {
 			Handler:     rest.Out(h.getTwin),
 		},
 		{
-			Pattern: "DELETE /v1/agents/{id}/twin", OperationID: "deleteTwin", Permission: access.Operate,
+			Pattern:     "DELETE /v1/agents/{id}/twin",
+			OperationID: "deleteTwin",
+			Permission:  access.Operate,
 			Summary:     "Delete an agent's twin",
 			Description: "Deletes the desired and reported state. The agent itself is not affected, and its next report creates a new twin.",
 			Returns:     "The twin was deleted.",
@@ -101,7 +115,9 @@ func (h *Handler) twinStateRoutes(side model.TwinSide) []rest.Route {
 	}
 	route := func(method, summary, description string) rest.Route {
 		return rest.Route{
-			Pattern: method + " " + path, OperationID: strings.ToLower(method) + name, Permission: access.Operate,
+			Pattern:     method + " " + path,
+			OperationID: strings.ToLower(method) + name,
+			Permission:  access.Operate,
 			Summary:     summary + subject,
 			Description: description + doc,
 			Params:      []rest.Param{rest.CreateOnlyParam},
@@ -161,8 +177,13 @@ func (h *Handler) deleteTwin(x *rest.Exchange) error {
 
 func twinSummary(t *model.Twin) api.TwinSummary {
 	return api.TwinSummary{
-		Agent: t.Agent, DesiredVersion: t.Desired.Version, ReportedVersion: t.Reported.Version, ObservedVersion: t.ObservedVersion,
-		Differs: t.Difference() != nil, Error: t.Error, UpdatedAt: max(t.Desired.UpdatedAt, t.Reported.UpdatedAt),
+		Agent:           t.Agent,
+		DesiredVersion:  t.Desired.Version,
+		ReportedVersion: t.Reported.Version,
+		ObservedVersion: t.ObservedVersion,
+		Differs:         t.Difference() != nil,
+		Error:           t.Error,
+		UpdatedAt:       max(t.Desired.UpdatedAt, t.Reported.UpdatedAt),
 	}
 }
 
@@ -182,7 +203,13 @@ func (h *Handler) updateTwin(x *rest.Exchange, body rest.RawJSON, side model.Twi
 	if err != nil {
 		return nil, err
 	}
-	c := &command.ChangeTwin{Agents: []model.Key{x.Key()}, Side: side, Patch: patch, Replace: x.Route.Method == http.MethodPut, Precondition: x.Precondition}
+	c := &command.ChangeTwin{
+		Agents:       []model.Key{x.Key()},
+		Side:         side,
+		Patch:        patch,
+		Replace:      x.Route.Method == http.MethodPut,
+		Precondition: x.Precondition,
+	}
 	if err := h.Commit(x, c, nil); err != nil {
 		return nil, err
 	}

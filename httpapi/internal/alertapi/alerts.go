@@ -30,14 +30,18 @@ func (h *Handler) Resource() rest.Resource {
 		Doc: "Send a message to a channel when a health condition or an event occurs, and another one when the problem is resolved.",
 		Routes: []rest.Route{
 			{
-				Pattern: "GET /v1/alerts", OperationID: "listAlerts", Permission: access.View,
+				Pattern:     "GET /v1/alerts",
+				OperationID: "listAlerts",
+				Permission:  access.View,
 				Summary:     "List alerts",
 				Returns:     "The alerts.",
 				CurlExample: `$ORRERY/v1/alerts`,
 				Handler:     rest.Out(h.listAlerts),
 			},
 			{
-				Pattern: "PUT /v1/alerts/{name}", OperationID: "putAlert", Permission: access.Operate,
+				Pattern:      "PUT /v1/alerts/{name}",
+				OperationID:  "putAlert",
+				Permission:   access.Operate,
 				Summary:      "Create or replace an alert",
 				Description:  "Omitted fields are reset to their defaults. The alert keeps its mute, its undelivered message and the problems that it still selects.",
 				MaxBodyBytes: maxBodyBytes,
@@ -48,7 +52,9 @@ func (h *Handler) Resource() rest.Resource {
 				Handler:      backend.Put(h.Backend, h.getAlert, h.putAlert),
 			},
 			{
-				Pattern: "GET /v1/alerts/{name}", OperationID: "getAlert", Permission: access.View,
+				Pattern:     "GET /v1/alerts/{name}",
+				OperationID: "getAlert",
+				Permission:  access.View,
 				Summary:     "Get an alert",
 				Cacheable:   true,
 				Returns:     "The alert.",
@@ -56,14 +62,18 @@ func (h *Handler) Resource() rest.Resource {
 				Handler:     rest.Out(h.getAlert),
 			},
 			{
-				Pattern: "GET /v1/alerts/{name}/deliveries", OperationID: "listAlertDeliveries", Permission: access.View,
+				Pattern:     "GET /v1/alerts/{name}/deliveries",
+				OperationID: "listAlertDeliveries",
+				Permission:  access.View,
 				Summary:     "List an alert's latest deliveries",
 				Returns:     "The deliveries.",
 				CurlExample: `$ORRERY/v1/alerts/failures/deliveries`,
 				Handler:     rest.Out(h.listDeliveries),
 			},
 			{
-				Pattern: "POST /v1/alerts/{name}/mute", OperationID: "muteAlert", Permission: access.Operate,
+				Pattern:      "POST /v1/alerts/{name}/mute",
+				OperationID:  "muteAlert",
+				Permission:   access.Operate,
 				Summary:      "Mute an alert",
 				Description:  "Replaces the previous mute. A muted alert sends only the resolutions of problems that it has already announced. When the mute ends, the alert reports the problems that remain.",
 				MaxBodyBytes: maxBodyBytes,
@@ -72,14 +82,18 @@ func (h *Handler) Resource() rest.Resource {
 				Handler:      rest.InOut(h.muteAlert),
 			},
 			{
-				Pattern: "POST /v1/alerts/{name}/unmute", OperationID: "unmuteAlert", Permission: access.Operate,
+				Pattern:     "POST /v1/alerts/{name}/unmute",
+				OperationID: "unmuteAlert",
+				Permission:  access.Operate,
 				Summary:     "Remove an alert's current or upcoming mute",
 				Returns:     "The alert.",
 				CurlExample: `-X POST $ORRERY/v1/alerts/failures/unmute`,
 				Handler:     rest.Out(h.unmuteAlert),
 			},
 			{
-				Pattern: "DELETE /v1/alerts/{name}", OperationID: "deleteAlert", Permission: access.Operate,
+				Pattern:     "DELETE /v1/alerts/{name}",
+				OperationID: "deleteAlert",
+				Permission:  access.Operate,
 				Summary:     "Delete an alert",
 				Description: "An undelivered message is discarded, and no recovery message is sent.",
 				Revision:    h.revision,
@@ -139,12 +153,22 @@ func (h *Handler) putAlert(x *rest.Exchange, body rest.Body[job.AlertSpec]) (*ap
 	}
 	by := x.Principal
 	spec.RunAs = cmp.Or(spec.RunAs, by.Name)
-	row := &model.Alert{Namespace: x.Namespace, Name: x.Name, AlertSpec: *spec, UpdatedBy: by.Name, AuthorViewsCluster: by.Can(access.View, access.Cluster())}
+	row := &model.Alert{
+		Namespace:          x.Namespace,
+		Name:               x.Name,
+		AlertSpec:          *spec,
+		UpdatedBy:          by.Name,
+		AuthorViewsCluster: by.Can(access.View, access.Cluster()),
+	}
 	rejection := cmp.Or(h.checkMatchesSchedule(row), h.checkWorkflowIsScheduled(row))
 	if err := cmp.Or(h.checkMayChange(by, row.Key()), by.CheckRunAs(h.Machine, row.Namespace, row.RunAs), access.CheckAlert(h.Machine, row), h.checkKindsVisible(row), h.checkKeepsClusterConditions(row)); err != nil {
 		rejection = err
 	}
-	if err := h.Commit(x, &command.SetAlert{Name: x.Name, Precondition: x.Precondition, Spec: *spec}, rejection); err != nil {
+	if err := h.Commit(x, &command.SetAlert{
+		Name:         x.Name,
+		Precondition: x.Precondition,
+		Spec:         *spec,
+	}, rejection); err != nil {
 		return nil, err
 	}
 	return h.getAlert(x)
@@ -264,7 +288,15 @@ func (h *Handler) checkMaySilence(x *rest.Exchange) error {
 
 // publicAlert returns the alert with the problems that the client may view.
 func (h *Handler) publicAlert(client access.Principal, row *model.Alert) *api.Alert {
-	a := &api.Alert{Name: row.Name, Rev: row.Rev, AlertSpec: *row.Public(), Status: api.AlertOK, Problems: []*job.AlertProblem{}, UpdatedAt: row.UpdatedAt, UpdatedBy: row.UpdatedBy}
+	a := &api.Alert{
+		Name:      row.Name,
+		Rev:       row.Rev,
+		AlertSpec: *row.Public(),
+		Status:    api.AlertOK,
+		Problems:  []*job.AlertProblem{},
+		UpdatedAt: row.UpdatedAt,
+		UpdatedBy: row.UpdatedBy,
+	}
 	for i := range row.State.Problems {
 		p := &row.State.Problems[i]
 		target := access.Target{Namespace: p.Namespace}

@@ -78,7 +78,11 @@ func (h *Handler) exportResource(ctx context.Context, r ref) (file, text string,
 	n, err := exportedFields(ctx, h.cluster.Machine, r)
 	if err == nil && h.IsBackup && isPaused(h.cluster.Machine, r) {
 		// Apply rejects this field, so a recovery cannot start the paused work unnoticed.
-		n = withDefault(cmp.Or(n, new(yaml.Node)), "paused", &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!bool", Value: "true"})
+		n = withDefault(cmp.Or(n, new(yaml.Node)), "paused", &yaml.Node{
+			Kind:  yaml.ScalarNode,
+			Tag:   "!!bool",
+			Value: "true",
+		})
 	}
 	if n == nil {
 		return "", "", err

@@ -73,17 +73,27 @@ type Handler struct {
 // may use maxBytes of memory.
 func New(b *backend.Backend, maxBytes int64, cluster *Target, newSandbox func() *Target, openAPIDocument func() ([]byte, error)) *Handler {
 	schema := sync.OnceValues(func() ([]byte, error) { return buildSchema(openAPIDocument) })
-	return &Handler{backend: b, cluster: cluster, newSandbox: newSandbox, schema: schema, running: make(chan struct{}, 1), maxMemoryBytes: maxBytes}
+	return &Handler{
+		backend:        b,
+		cluster:        cluster,
+		newSandbox:     newSandbox,
+		schema:         schema,
+		running:        make(chan struct{}, 1),
+		maxMemoryBytes: maxBytes,
+	}
 }
 
 // Resource returns the routes.
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
-		Tag: "apply", Doc: "Configure the cluster from resource files, and export its configuration.",
+		Tag: "apply",
+		Doc: "Configure the cluster from resource files, and export its configuration.",
 		Routes: []rest.Route{
 			{
-				Pattern: "POST /v1/apply", OperationID: "applyResources", Permission: access.Operate,
-				Summary: "Apply resource files",
+				Pattern:     "POST /v1/apply",
+				OperationID: "applyResources",
+				Permission:  access.Operate,
+				Summary:     "Apply resource files",
 				Description: "Validates every file, and then creates, updates and optionally deletes resources. You need the permission to change each resource. " +
 					"A dry run needs only the view permission, and then skips identities and the checks of their roles. " +
 					"If a file is invalid, nothing changes: the error has the code invalid_resources, and each pointer is a file and a line. " +
@@ -95,17 +105,25 @@ func (h *Handler) Resource() rest.Resource {
 				Handler:      rest.InOut(h.apply),
 			},
 			{
-				Pattern: "GET /v1/export", OperationID: "exportResources", Permission: access.View,
-				Summary:       "Export resources as files",
-				Description:   "Secrets and tokens are never exported.",
-				Params:        []rest.Param{{Name: "all", Kind: "boolean", Doc: "Export every namespace, the identities and the settings. Requires the admin role for the cluster."}},
+				Pattern:     "GET /v1/export",
+				OperationID: "exportResources",
+				Permission:  access.View,
+				Summary:     "Export resources as files",
+				Description: "Secrets and tokens are never exported.",
+				Params: []rest.Param{{
+					Name: "all",
+					Kind: "boolean",
+					Doc:  "Export every namespace, the identities and the settings. Requires the admin role for the cluster.",
+				}},
 				Returns:       "The files.",
 				ErrorStatuses: []int{http.StatusRequestEntityTooLarge},
 				CurlExample:   `$ORRERY/v1/export`,
 				Handler:       rest.Out(h.export),
 			},
 			{
-				Pattern: "GET /v1/schemas/resources.json", OperationID: "getResourceSchema", Permission: access.View,
+				Pattern:     "GET /v1/schemas/resources.json",
+				OperationID: "getResourceSchema",
+				Permission:  access.View,
 				Summary:     "Get the JSON Schema for resource files",
 				Returns:     "The schema, which editors can use for validation and completion.",
 				CurlExample: `$ORRERY/v1/schemas/resources.json`,

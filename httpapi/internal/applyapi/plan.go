@@ -318,7 +318,11 @@ func (p *plan) perform(ctx context.Context, t *Target, c *change) error {
 	if p.set == "" || t.owner(c.ref) == owner {
 		return nil
 	}
-	return t.Propose(ctx, p.caller, c.scope(), &command.SetResourceOwner{ResourceKind: c.kind.String(), Name: c.name, Set: owner})
+	return t.Propose(ctx, p.caller, c.scope(), &command.SetResourceOwner{
+		ResourceKind: c.kind.String(),
+		Name:         c.name,
+		Set:          owner,
+	})
 }
 
 // changeTimeout limits the time for the writes of one change.
@@ -353,7 +357,14 @@ func (p *plan) execute(ctx context.Context) error {
 func (p *plan) result() *api.ApplyResult {
 	r := &api.ApplyResult{Changes: []api.ResourceChange{}, Unchanged: p.unchanged, Warnings: p.warnings}
 	for _, c := range p.changes {
-		r.Changes = append(r.Changes, api.ResourceChange{Action: c.action, Kind: c.kind.String(), Namespace: c.namespace, Name: c.name, Diff: c.diff, Warnings: c.warnings})
+		r.Changes = append(r.Changes, api.ResourceChange{
+			Action:    c.action,
+			Kind:      c.kind.String(),
+			Namespace: c.namespace,
+			Name:      c.name,
+			Diff:      c.diff,
+			Warnings:  c.warnings,
+		})
 	}
 	return r
 }

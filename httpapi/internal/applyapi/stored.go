@@ -120,7 +120,12 @@ func storedDefinition(m *fsm.Machine, r ref) any {
 		}
 	case kindLimit:
 		if x, ok := m.Limit(r.key()); ok && x.Declared() {
-			return api.LimitRequest{Description: x.Description, Concurrency: x.Concurrency, Rate: x.Rate, Weight: x.Weight}
+			return api.LimitRequest{
+				Description: x.Description,
+				Concurrency: x.Concurrency,
+				Rate:        x.Rate,
+				Weight:      x.Weight,
+			}
 		}
 	case kindType:
 		if x := m.Type(r.key()); x != nil {

@@ -39,10 +39,13 @@ func (h *Handler) Resource() rest.Resource {
 	const example = "$ORRERY/v1/artifacts/sha256:2cf24dba5fb0a30e26e83b2ac5b9e29e1b161e5c1fa7425e73043362938b9824"
 	content := map[string]string{rest.MediaBinary: "Raw bytes."}
 	return rest.Resource{
-		Tag: "artifacts", Doc: "Store files in the cluster. Each file is identified by the SHA-256 digest of its content.",
+		Tag: "artifacts",
+		Doc: "Store files in the cluster. Each file is identified by the SHA-256 digest of its content.",
 		Routes: []rest.Route{
 			{
-				Pattern: "GET /v1/artifacts", OperationID: "listArtifacts", Permission: access.View,
+				Pattern:     "GET /v1/artifacts",
+				OperationID: "listArtifacts",
+				Permission:  access.View,
 				Summary:     "List artifacts",
 				Paged:       true,
 				Returns:     "One page of artifacts, and the namespace's quota.",
@@ -50,35 +53,51 @@ func (h *Handler) Resource() rest.Resource {
 				Handler:     rest.Out(h.list),
 			},
 			{
-				Pattern: "PUT /v1/artifacts/{digest}", OperationID: "uploadArtifact", Permission: access.Upload,
-				Summary: "Upload an artifact",
+				Pattern:     "PUT /v1/artifacts/{digest}",
+				OperationID: "uploadArtifact",
+				Permission:  access.Upload,
+				Summary:     "Upload an artifact",
 				Description: "The body is the content, and its SHA-256 hash must match the digest. The Content-Length header is required. " +
 					"A failed upload stores nothing, and the request is safe to repeat. " +
 					"Send Expect: 100-continue to skip the transfer if the artifact already exists or is rejected.",
 				Params: []rest.Param{
 					{Name: "name", Doc: "A label of up to 255 bytes, usually the file name."},
-					{Name: "retention", Kind: "duration", Doc: "How long to keep the artifact. The default is the artifact_retention setting."},
+					{
+						Name: "retention",
+						Kind: "duration",
+						Doc:  "How long to keep the artifact. The default is the artifact_retention setting.",
+					},
 				},
-				RequestBodyType: reflect.TypeFor[artifactContentSchema](),
-				NoRequestID:     true, RequestMediaTypes: []string{rest.MediaBinary},
-				Returns:     "The artifact already existed, and its retention was renewed.",
-				Created:     "The artifact was stored.",
-				CurlExample: "-X PUT " + example + " -H 'Content-Type: application/octet-stream' --data-binary hello",
-				Handler:     rest.Out(h.upload),
+				RequestBodyType:   reflect.TypeFor[artifactContentSchema](),
+				NoRequestID:       true,
+				RequestMediaTypes: []string{rest.MediaBinary},
+				Returns:           "The artifact already existed, and its retention was renewed.",
+				Created:           "The artifact was stored.",
+				CurlExample:       "-X PUT " + example + " -H 'Content-Type: application/octet-stream' --data-binary hello",
+				Handler:           rest.Out(h.upload),
 			},
 			{
-				Pattern: "GET /v1/artifacts/{digest}", OperationID: "getArtifact", Permission: access.Download,
+				Pattern:     "GET /v1/artifacts/{digest}",
+				OperationID: "getArtifact",
+				Permission:  access.Download,
 				Summary:     "Get an artifact's metadata",
 				Returns:     "The artifact.",
 				CurlExample: example,
 				Handler:     rest.Out(h.get),
 			},
 			{
-				Pattern: "GET /v1/artifacts/{digest}/content", OperationID: "downloadArtifact", Permission: access.Download,
+				Pattern:     "GET /v1/artifacts/{digest}/content",
+				OperationID: "downloadArtifact",
+				Permission:  access.Download,
 				Summary:     "Download an artifact",
 				Description: "Send a Range header to get part of the content or to resume a download.",
-				Params:      []rest.Param{{Name: "Range", In: "header", Doc: "The byte range to return.", Example: "bytes=1024-"}},
-				Cacheable:   true,
+				Params: []rest.Param{{
+					Name:    "Range",
+					In:      "header",
+					Doc:     "The byte range to return.",
+					Example: "bytes=1024-",
+				}},
+				Cacheable: true,
 				SuccessResponses: []rest.ResponseSpec{
 					{Status: http.StatusOK, Doc: "The complete content.", DocsByMediaType: content},
 					{Status: http.StatusPartialContent, Doc: "The requested range.", DocsByMediaType: content},
@@ -88,7 +107,9 @@ func (h *Handler) Resource() rest.Resource {
 				Handler:       rest.Raw(h.download),
 			},
 			{
-				Pattern: "DELETE /v1/artifacts/{digest}", OperationID: "deleteArtifact", Permission: access.Operate,
+				Pattern:     "DELETE /v1/artifacts/{digest}",
+				OperationID: "deleteArtifact",
+				Permission:  access.Operate,
 				Summary:     "Delete an artifact",
 				Description: "Deletes the artifact immediately, even if a job or run refers to it.",
 				Returns:     "The artifact was deleted.",
@@ -100,7 +121,14 @@ func (h *Handler) Resource() rest.Resource {
 }
 
 func artifactView(a *model.Artifact) api.Artifact {
-	return api.Artifact{Digest: a.Digest, Size: a.Size, Name: a.Name, CreatedAt: a.CreatedAt, CreatedBy: a.CreatedBy, ExpiresAt: a.ExpiresAt}
+	return api.Artifact{
+		Digest:    a.Digest,
+		Size:      a.Size,
+		Name:      a.Name,
+		CreatedAt: a.CreatedAt,
+		CreatedBy: a.CreatedBy,
+		ExpiresAt: a.ExpiresAt,
+	}
 }
 
 func (h *Handler) get(x *rest.Exchange) (*api.Artifact, error) {

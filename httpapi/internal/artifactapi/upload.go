@@ -87,8 +87,12 @@ func (h *Handler) upload(x *rest.Exchange) (*api.Artifact, error) {
 func (h *Handler) parseUpload(r *http.Request, q *rest.Query, digest string) (*command.StartUpload, error) {
 	settings := h.Machine.Settings().EffectiveSettings()
 	c := &command.StartUpload{
-		Upload: rand.Text(), Digest: digest, Name: q.NonEmptyString("name", maxNameBytes), Size: r.ContentLength,
-		Retention: settings.ArtifactRetention, QuotaBytes: settings.ArtifactQuotaBytes,
+		Upload:     rand.Text(),
+		Digest:     digest,
+		Name:       q.NonEmptyString("name", maxNameBytes),
+		Size:       r.ContentLength,
+		Retention:  settings.ArtifactRetention,
+		QuotaBytes: settings.ArtifactQuotaBytes,
 	}
 	if !utf8.ValidString(c.Name) || strings.ContainsFunc(c.Name, unicode.IsControl) {
 		q.AddErrorf("invalid_value", "name", "must be printable UTF-8 text")
@@ -140,7 +144,12 @@ func (h *Handler) storeContent(ctx context.Context, x *rest.Exchange, start *com
 				return rest.BadRequest("checksum_mismatch", "the uploaded content has the digest %s, not %s; nothing was stored", got, start.Digest)
 			}
 		}
-		if err := h.commitChunk(ctx, x, &command.AppendUpload{Upload: start.Upload, Digest: start.Digest, Offset: offset, Data: data}); err != nil || last {
+		if err := h.commitChunk(ctx, x, &command.AppendUpload{
+			Upload: start.Upload,
+			Digest: start.Digest,
+			Offset: offset,
+			Data:   data,
+		}); err != nil || last {
 			return err
 		}
 	}

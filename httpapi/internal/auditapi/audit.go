@@ -29,11 +29,14 @@ var (
 // Resource returns the route and documentation for the audit log.
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
-		Tag: "audit", Clusterwide: true,
-		Doc: "Find out who changed something, ran a command or was denied access.",
+		Tag:         "audit",
+		Clusterwide: true,
+		Doc:         "Find out who changed something, ran a command or was denied access.",
 		Routes: []rest.Route{{
-			Pattern: "GET /v1/audit", OperationID: "listAuditEntries", Permission: access.Authenticated,
-			Summary: "List or export audit entries",
+			Pattern:     "GET /v1/audit",
+			OperationID: "listAuditEntries",
+			Permission:  access.Authenticated,
+			Summary:     "List or export audit entries",
 			Description: "Returns the newest entries first. You need the admin permission in the namespace that you name, or in all namespaces (*) " +
 				"if you name none. To export all matching entries, send Accept: application/x-ndjson.",
 			Params: []rest.Param{
@@ -49,7 +52,9 @@ func (h *Handler) Resource() rest.Resource {
 			},
 			Paged: true,
 			SuccessResponses: []rest.ResponseSpec{{
-				Status: http.StatusOK, Doc: "A page of entries.", JSONBodyType: reflect.TypeFor[api.AuditList](),
+				Status:          http.StatusOK,
+				Doc:             "A page of entries.",
+				JSONBodyType:    reflect.TypeFor[api.AuditList](),
 				DocsByMediaType: map[string]string{rest.MediaNDJSON: "All matching entries, one per line. The limit parameter does not apply."},
 			}},
 			CurlExample: `"$ORRERY/v1/audit?result=denied&since=24h"`,
@@ -64,9 +69,14 @@ func (h *Handler) parseFilter(x *rest.Exchange) (*query.AuditFilter, error) {
 	now := h.Machine.Now()
 	text := func(name string) string { return q.NonEmptyString(name, job.MaxAuditTextBytes) }
 	f := &query.AuditFilter{
-		Namespace: text("namespace"), Identity: text("identity"), Action: text("action"), TargetPrefix: text("target"),
-		Result: q.Choice("result", results...), Category: q.Choice("category", categories...),
-		Since: max(q.Timestamp("since", now), now.Add(-job.AuditRetention)), Until: q.Timestamp("until", now),
+		Namespace:    text("namespace"),
+		Identity:     text("identity"),
+		Action:       text("action"),
+		TargetPrefix: text("target"),
+		Result:       q.Choice("result", results...),
+		Category:     q.Choice("category", categories...),
+		Since:        max(q.Timestamp("since", now), now.Add(-job.AuditRetention)),
+		Until:        q.Timestamp("until", now),
 	}
 	if f.Namespace == "" {
 		f.Namespace = x.Request.Header.Get(job.NamespaceHeader)

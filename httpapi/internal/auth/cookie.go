@@ -20,8 +20,13 @@ const (
 
 func newCookie(name, value string, maxAge int) *http.Cookie {
 	return &http.Cookie{
-		Name: name, Value: value, Path: "/", MaxAge: maxAge,
-		Secure: name != insecureCookieName, HttpOnly: true, SameSite: http.SameSiteStrictMode,
+		Name:     name,
+		Value:    value,
+		Path:     "/",
+		MaxAge:   maxAge,
+		Secure:   name != insecureCookieName,
+		HttpOnly: true,
+		SameSite: http.SameSiteStrictMode,
 	}
 }
 

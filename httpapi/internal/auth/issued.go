@@ -123,7 +123,10 @@ func (s *issuedTokens) resolve(id string) (*model.Token, access.Principal, error
 }
 
 func (s *issuedTokens) newGrant(fileToken *tokenset.Grant, row *model.Token, principal access.Principal) *issuedGrant {
-	g := &issuedGrant{Grant: tokenset.Grant{ID: row.ID, Name: row.Identity, Credential: access.Credential(row.ID, principal)}, principal: principal}
+	g := &issuedGrant{
+		Grant:     tokenset.Grant{ID: row.ID, Name: row.Identity, Credential: access.Credential(row.ID, principal)},
+		principal: principal,
+	}
 	lifetime := context.Background()
 	if fileToken != nil {
 		g.FileToken = fileToken

@@ -72,8 +72,12 @@ type Session struct {
 // WriteSession responds with the client's Session.
 func (h *SessionHandler) WriteSession(x *rest.Exchange) error {
 	s := Session{
-		SignedIn: !x.Principal.IsAnonymous(), TokenName: x.Principal.Name, NodeVersion: h.NodeVersion, BackupTime: h.BackupTime,
-		Permissions: []string{}, Roles: []*job.RoleBinding{},
+		SignedIn:    !x.Principal.IsAnonymous(),
+		TokenName:   x.Principal.Name,
+		NodeVersion: h.NodeVersion,
+		BackupTime:  h.BackupTime,
+		Permissions: []string{},
+		Roles:       []*job.RoleBinding{},
 	}
 	for _, p := range access.Permissions() {
 		if x.Principal.CanInAnyNamespace(p) {

@@ -30,7 +30,13 @@ type Backend struct {
 // New returns a Backend that reads from machine and proposes commands through node.
 func New(machine *fsm.Machine, node Node, tracer *tracing.Tracer, log *slog.Logger) *Backend {
 	subscribe := func() EventSubscription { return machine.Feed().Subscribe(machine.Feed().LastEvent()) }
-	b := &Backend{Tracer: tracer, Machine: machine, Node: node, log: log, watchers: &watcherSet{subscribeToFeed: subscribe, log: log}}
+	b := &Backend{
+		Tracer:   tracer,
+		Machine:  machine,
+		Node:     node,
+		log:      log,
+		watchers: &watcherSet{subscribeToFeed: subscribe, log: log},
+	}
 	b.staleness.tryCatchUp = b.TryCatchUp
 	return b
 }

@@ -17,7 +17,11 @@ func AttemptPeriods(j *model.Job) []api.TimelinePeriod {
 	periods := make([]api.TimelinePeriod, len(j.Attempts))
 	for i := range j.Attempts {
 		a := &j.Attempts[i]
-		periods[i] = api.TimelinePeriod{StartedAt: cmp.Or(a.StartedAt, a.FinishedAt, a.DispatchedAt), FinishedAt: a.FinishedAt, Failed: a.Error != nil && !a.Outcome.Postpones()}
+		periods[i] = api.TimelinePeriod{
+			StartedAt:  cmp.Or(a.StartedAt, a.FinishedAt, a.DispatchedAt),
+			FinishedAt: a.FinishedAt,
+			Failed:     a.Error != nil && !a.Outcome.Postpones(),
+		}
 	}
 	return periods
 }

@@ -84,7 +84,11 @@ func (h *Handler) explainUnfinishedBatch(ctx context.Context, p access.Principal
 	if err := h.Machine.Flush(ctx); err != nil {
 		return err
 	}
-	f := model.JobFilter{Namespace: b.Namespace, Batches: []job.ID{b.ID}, States: []job.State{job.Scheduled, job.Pending}}
+	f := model.JobFilter{
+		Namespace: b.Namespace,
+		Batches:   []job.ID{b.ID},
+		States:    []job.State{job.Scheduled, job.Pending},
+	}
 	jobs, _, err := h.Machine.Query().ListJobsWithoutTimeout(ctx, f, 0, 1)
 	if err != nil || len(jobs) == 0 || !p.Can(access.View, access.JobTarget(b.Namespace, jobs[0].Spec)) {
 		return err

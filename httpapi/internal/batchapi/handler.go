@@ -21,7 +21,8 @@ type Handler struct {
 // Resource returns the routes and documentation for batches.
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
-		Tag: "batches", Doc: "Track the progress of a group of jobs, and run callback jobs when the group finishes.",
+		Tag:    "batches",
+		Doc:    "Track the progress of a group of jobs, and run callback jobs when the group finishes.",
 		Routes: slices.Concat(h.batchReadRoutes(), h.batchWriteRoutes()),
 		SchemaAliases: map[reflect.Type]reflect.Type{
 			reflect.TypeFor[job.StateCounts](): reflect.TypeFor[rest.StateCountsSchema](),

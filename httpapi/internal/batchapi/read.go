@@ -29,8 +29,10 @@ func batchView(b *model.Batch) *api.Batch {
 func (h *Handler) batchReadRoutes() []rest.Route {
 	return []rest.Route{
 		{
-			Pattern: "GET /v1/batches", OperationID: "listBatches", Permission: access.View,
-			Summary: "List batches",
+			Pattern:     "GET /v1/batches",
+			OperationID: "listBatches",
+			Permission:  access.View,
+			Summary:     "List batches",
 			Params: []rest.Param{
 				{Name: "state", Kind: "list", Doc: "Only batches in one of these states.", Enum: rest.EnumNames[job.BatchState]()},
 				{Name: "parent", Kind: "integer", Doc: "Only batches with this parent."},
@@ -43,7 +45,9 @@ func (h *Handler) batchReadRoutes() []rest.Route {
 			Handler:     rest.Out(h.listBatches),
 		},
 		{
-			Pattern: "GET /v1/batches/{id}", OperationID: "getBatch", Permission: access.View,
+			Pattern:     "GET /v1/batches/{id}",
+			OperationID: "getBatch",
+			Permission:  access.View,
 			Summary:     "Get a batch",
 			Description: "Returns the batch with its job counts. To list its jobs, use GET /v1/jobs?batch=ID.",
 			Params:      []rest.Param{rest.WaitParam},
@@ -52,7 +56,9 @@ func (h *Handler) batchReadRoutes() []rest.Route {
 			Handler:     rest.Out(h.getBatch),
 		},
 		{
-			Pattern: "GET /v1/batches/{id}/explain", OperationID: "explainBatch", Permission: access.View,
+			Pattern:     "GET /v1/batches/{id}/explain",
+			OperationID: "explainBatch",
+			Permission:  access.View,
 			Summary:     "Explain why a batch has not finished",
 			Returns:     "The explanation, with reasons and suggestions.",
 			CurlExample: `$ORRERY/v1/batches/42/explain`,
@@ -64,7 +70,10 @@ func (h *Handler) batchReadRoutes() []rest.Route {
 func (h *Handler) listBatches(x *rest.Exchange) (*api.BatchList, error) {
 	q := x.Query
 	f := query.BatchFilter{
-		Namespace: x.Namespace, Parent: job.ID(q.Integer("parent", 0, 1, 1<<62)), Tags: q.List("tag"), DescriptionContains: q.NonEmptyString("text", rest.MaxSearchTextBytes),
+		Namespace:           x.Namespace,
+		Parent:              job.ID(q.Integer("parent", 0, 1, 1<<62)),
+		Tags:                q.List("tag"),
+		DescriptionContains: q.NonEmptyString("text", rest.MaxSearchTextBytes),
 	}
 	f.States = rest.ParseEnumListParam[job.BatchState](q, "state")
 	p := q.ParsePage("batches")

@@ -20,41 +20,65 @@ import (
 // parameters to identify itself when it adds work to a batch.
 func callerAttemptParams() []rest.Param {
 	return []rest.Param{
-		{Name: "from_job", Kind: "integer", Doc: "The ID of the running job that makes this request. A closed batch accepts new jobs and nested batches only from its own jobs."},
-		{Name: "fence", Kind: "integer", Doc: "The fencing token of the attempt that makes this request. Use it with the from_job parameter. The request is rejected if that attempt is no longer running."},
+		{
+			Name: "from_job",
+			Kind: "integer",
+			Doc:  "The ID of the running job that makes this request. A closed batch accepts new jobs and nested batches only from its own jobs.",
+		},
+		{
+			Name: "fence",
+			Kind: "integer",
+			Doc:  "The fencing token of the attempt that makes this request. Use it with the from_job parameter. The request is rejected if that attempt is no longer running.",
+		},
 	}
 }
 
 func (h *Handler) batchWriteRoutes() []rest.Route {
 	return []rest.Route{
 		{
-			Pattern: "POST /v1/batches", OperationID: "createBatch", Permission: access.Submit,
-			Summary: "Create a batch",
+			Pattern:     "POST /v1/batches",
+			OperationID: "createBatch",
+			Permission:  access.Submit,
+			Summary:     "Create a batch",
 			Description: "Include up to 10,000 jobs and 4 MiB (8 MiB with type defaults applied). You can add more jobs while the batch is open. " +
 				"A batch that is not open and has no jobs finishes immediately. Each callback job is created at most once, even if nodes fail or jobs are retried.",
 			Params:       callerAttemptParams(),
 			MaxBodyBytes: rest.MaxAtomicBodyBytes,
-			Status:       http.StatusCreated, Returns: "The batch and its jobs were created. The Location header has the batch's URL.",
-			CurlExample: `$ORRERY/v1/batches --json '{"jobs":[{"type":"echo","payload":1},{"type":"echo","payload":2}],"on_success":{"type":"echo","payload":"done"}}'`,
-			Handler:     rest.InOut(h.createBatch),
+			Status:       http.StatusCreated,
+			Returns:      "The batch and its jobs were created. The Location header has the batch's URL.",
+			CurlExample:  `$ORRERY/v1/batches --json '{"jobs":[{"type":"echo","payload":1},{"type":"echo","payload":2}],"on_success":{"type":"echo","payload":"done"}}'`,
+			Handler:      rest.InOut(h.createBatch),
 		},
 		{
-			Pattern: "POST /v1/batches/{id}/jobs", OperationID: "addToBatch", Permission: access.Submit,
-			Summary: "Add jobs to a batch",
+			Pattern:     "POST /v1/batches/{id}/jobs",
+			OperationID: "addToBatch",
+			Permission:  access.Submit,
+			Summary:     "Add jobs to a batch",
 			Description: "The batch must be open, or the request must come from one of its running jobs (see from_job). " +
 				"The request body and response are the same as for POST /v1/jobs/batch.",
 			Params: append([]rest.Param{
 				{Name: "atomic", Kind: "boolean", Doc: "If true, either all jobs are created or none are."},
-				{Name: "Prefer", In: "header", Doc: "Send return=representation to include the jobs in the response.", Example: "return=representation"},
+				{
+					Name:    "Prefer",
+					In:      "header",
+					Doc:     "Send return=representation to include the jobs in the response.",
+					Example: "return=representation",
+				},
 			}, callerAttemptParams()...),
 			RequestBodyType:   reflect.TypeFor[[]api.Submission](),
 			RequestMediaTypes: []string{rest.MediaJSON, rest.MediaNDJSON},
-			SuccessResponses:  []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The result for each job.", JSONBodyType: reflect.TypeFor[api.BatchResult]()}},
-			CurlExample:       `$ORRERY/v1/batches/42/jobs --json '[{"type":"echo","payload":3}]'`,
-			Handler:           rest.Raw(h.addJobsToBatch),
+			SuccessResponses: []rest.ResponseSpec{{
+				Status:       http.StatusOK,
+				Doc:          "The result for each job.",
+				JSONBodyType: reflect.TypeFor[api.BatchResult](),
+			}},
+			CurlExample: `$ORRERY/v1/batches/42/jobs --json '[{"type":"echo","payload":3}]'`,
+			Handler:     rest.Raw(h.addJobsToBatch),
 		},
 		{
-			Pattern: "POST /v1/batches/{id}/close", OperationID: "closeBatch", Permission: access.Submit,
+			Pattern:     "POST /v1/batches/{id}/close",
+			OperationID: "closeBatch",
+			Permission:  access.Submit,
 			Summary:     "Close a batch",
 			Description: "A closed batch finishes when its last job does. It accepts new jobs only from running jobs that belong to the batch.",
 			Returns:     "The batch.",
@@ -62,8 +86,10 @@ func (h *Handler) batchWriteRoutes() []rest.Route {
 			Handler:     rest.Out(h.closeBatch),
 		},
 		{
-			Pattern: "POST /v1/batches/{id}/cancel", OperationID: "cancelBatch", Permission: access.Submit,
-			Summary: "Cancel a batch",
+			Pattern:     "POST /v1/batches/{id}/cancel",
+			OperationID: "cancelBatch",
+			Permission:  access.Submit,
+			Summary:     "Cancel a batch",
 			Description: "Cancels the batch's unfinished jobs and nested batches in the background. When the last job has finished, " +
 				"the batch becomes cancelled, and its on_failure and on_complete jobs are created.",
 			BodyOptional: true,
@@ -72,8 +98,10 @@ func (h *Handler) batchWriteRoutes() []rest.Route {
 			Handler:      rest.InOut(h.cancelBatch),
 		},
 		{
-			Pattern: "DELETE /v1/batches/{id}", OperationID: "deleteBatch", Permission: access.Operate,
-			Summary: "Delete a finished batch",
+			Pattern:     "DELETE /v1/batches/{id}",
+			OperationID: "deleteBatch",
+			Permission:  access.Operate,
+			Summary:     "Delete a finished batch",
 			Description: "The batch's jobs are not deleted and follow their own retention. " +
 				"Finished batches are also deleted automatically. Each terminal job state has a retention period. If a batch's jobs finished in different states, the longest of those periods applies to the batch.",
 			Returns:     "The batch was deleted.",

@@ -81,59 +81,113 @@ func (h *Handler) Resource() rest.Resource {
 	results[rest.MediaJSON] = "The JSON value that the handler returned."
 	results[rest.MediaBinary] = "The raw bytes that the handler returned."
 	commonParams := []rest.Param{
-		{Name: "timeout", Kind: "duration", DefaultValue: "30s", Doc: "The time that handlers have to reply. The maximum is 24h."},
-		{Name: "idle_timeout", Kind: "duration", Doc: "End the call if no agent sends anything for this long. Disabled by default."},
-		{Name: "input", Kind: "boolean", Doc: "Stream the request body to the running handler instead of sending it as the payload. " +
-			"With Content-Type application/x-ndjson, each line is one JSON value of up to 1 MiB. " +
-			"Any other content type is streamed as raw bytes. The total size is unlimited, and the timeout parameter defaults to 24h."},
-		{Name: PayloadHeader, In: "header", Doc: "The JSON payload of the call. Use this parameter when input=true, because the request body is then streamed to the handler.", Example: `{"argv":["tar","x"]}`},
-		{Name: "mode", Enum: []string{"wait", "fire_and_forget"}, DefaultValue: "wait", Doc: "When the server responds. With wait, it waits for the replies. With fire_and_forget, it responds as soon as the agents have received the call. " +
-			"With fire_and_forget, the handlers' results are discarded."},
-		{Name: "offline", Enum: []string{"fail", "skip", "wait"}, DefaultValue: "fail", Doc: "What to do about target agents that are offline or draining. " +
-			"With fail, each gets a failed reply and is reported as unreachable. With skip, each is reported as skipped. " +
-			"With wait, each is called when it reconnects, and is reported as unreachable if the timeout expires first. " +
-			"A response that holds only the handler's result treats skip like fail."},
-		{Name: "sentinel", Doc: "End the call when an agent sends or returns this JSON value. The maximum size is 1 KiB.", Example: "true"},
+		{
+			Name:         "timeout",
+			Kind:         "duration",
+			DefaultValue: "30s",
+			Doc:          "The time that handlers have to reply. The maximum is 24h.",
+		},
+		{
+			Name: "idle_timeout",
+			Kind: "duration",
+			Doc:  "End the call if no agent sends anything for this long. Disabled by default.",
+		},
+		{
+			Name: "input",
+			Kind: "boolean",
+			Doc: "Stream the request body to the running handler instead of sending it as the payload. " +
+				"With Content-Type application/x-ndjson, each line is one JSON value of up to 1 MiB. " +
+				"Any other content type is streamed as raw bytes. The total size is unlimited, and the timeout parameter defaults to 24h.",
+		},
+		{
+			Name:    PayloadHeader,
+			In:      "header",
+			Doc:     "The JSON payload of the call. Use this parameter when input=true, because the request body is then streamed to the handler.",
+			Example: `{"argv":["tar","x"]}`,
+		},
+		{
+			Name:         "mode",
+			Enum:         []string{"wait", "fire_and_forget"},
+			DefaultValue: "wait",
+			Doc: "When the server responds. With wait, it waits for the replies. With fire_and_forget, it responds as soon as the agents have received the call. " +
+				"With fire_and_forget, the handlers' results are discarded.",
+		},
+		{
+			Name:         "offline",
+			Enum:         []string{"fail", "skip", "wait"},
+			DefaultValue: "fail",
+			Doc: "What to do about target agents that are offline or draining. " +
+				"With fail, each gets a failed reply and is reported as unreachable. With skip, each is reported as skipped. " +
+				"With wait, each is called when it reconnects, and is reported as unreachable if the timeout expires first. " +
+				"A response that holds only the handler's result treats skip like fail.",
+		},
+		{
+			Name:    "sentinel",
+			Doc:     "End the call when an agent sends or returns this JSON value. The maximum size is 1 KiB.",
+			Example: "true",
+		},
 		{Name: "traceparent", In: "header", Doc: "The W3C trace context to pass to the handler."},
 	}
 	return rest.Resource{
-		Tag: "calls", Doc: "Call handlers on agents and receive their replies directly. Unlike a job, a call is not stored, " +
+		Tag: "calls",
+		Doc: "Call handlers on agents and receive their replies directly. Unlike a job, a call is not stored, " +
 			"does not need a leader and does not occupy a slot. It ends when the HTTP request ends.",
 		Routes: append(h.messageRoutes(), []rest.Route{
 			{
-				Pattern: "POST /v1/agents/{id}/call/{type}", OperationID: "callAgent", Permission: access.Submit,
-				Summary: "Call an agent",
+				Pattern:     "POST /v1/agents/{id}/call/{type}",
+				OperationID: "callAgent",
+				Permission:  access.Submit,
+				Summary:     "Call an agent",
 				Description: "Runs the agent's handler for the job type and returns its result unchanged. " +
 					"The request body is the payload, as JSON or raw bytes of up to 1 MiB. " +
 					"If the job type has a schema, the payload must match it. " +
 					"Returns 502 if the handler fails and 504 if the call times out.",
-				Params:          commonParams,
-				RequestBodyType: reflect.TypeFor[job.JSON](),
-				NoRequestID:     true, RequestMediaTypes: []string{rest.MediaJSON, rest.MediaBinary, rest.MediaNDJSON}, BodyOptional: true,
-				SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The handler's result.", DocsByMediaType: results}},
-				ErrorStatuses:    []int{http.StatusBadGateway, http.StatusGatewayTimeout},
-				CurlExample:      `$ORRERY/v1/agents/laptop/call/echo --json '{"hello":"world"}'`,
-				Handler:          rest.Raw(h.callAgent),
+				Params:            commonParams,
+				RequestBodyType:   reflect.TypeFor[job.JSON](),
+				NoRequestID:       true,
+				RequestMediaTypes: []string{rest.MediaJSON, rest.MediaBinary, rest.MediaNDJSON},
+				BodyOptional:      true,
+				SuccessResponses: []rest.ResponseSpec{{
+					Status:          http.StatusOK,
+					Doc:             "The handler's result.",
+					DocsByMediaType: results,
+				}},
+				ErrorStatuses: []int{http.StatusBadGateway, http.StatusGatewayTimeout},
+				CurlExample:   `$ORRERY/v1/agents/laptop/call/echo --json '{"hello":"world"}'`,
+				Handler:       rest.Raw(h.callAgent),
 			},
 			{
-				Pattern: "POST /v1/call/{type}", OperationID: "callAgents", Permission: access.Submit,
-				Summary: "Call one or more agents",
+				Pattern:     "POST /v1/call/{type}",
+				OperationID: "callAgents",
+				Permission:  access.Submit,
+				Summary:     "Call one or more agents",
 				Description: "Calls agents that handle the job type and match the selector. " +
 					"The response lists the replies and the status of every target agent. Its HTTP status is 200 even if agents failed or were unreachable. " +
 					"Returns 404 if no agent qualifies.",
 				Params: append([]rest.Param{
 					agentapi.SelectorParam,
 					{Name: "target", DefaultValue: "1", Doc: "The number of matching agents to call. Connected agents are chosen first. The value is a number, a percentage such as 20%, or the keyword `one` or `all`.", Example: "all"},
-					{Name: "placement", Example: "lowest gpu_utilization", Doc: "How to choose among the matching agents, in the syntax of a job's placement: " +
-						"least_loaded, round_robin, pack, lowest GAUGE, highest GAUGE, spread LABEL or sticky KEY. By default, agents are chosen at random. Not allowed with target=all."},
+					{
+						Name:    "placement",
+						Example: "lowest gpu_utilization",
+						Doc: "How to choose among the matching agents, in the syntax of a job's placement: " +
+							"least_loaded, round_robin, pack, lowest GAUGE, highest GAUGE, spread LABEL or sticky KEY. By default, agents are chosen at random. Not allowed with target=all.",
+					},
 					{Name: "max_replies", Kind: "integer", Doc: "End the call after this many agents have replied."},
 				}, commonParams...),
-				RequestBodyType: reflect.TypeFor[job.JSON](),
-				NoRequestID:     true, RequestMediaTypes: []string{rest.MediaJSON, rest.MediaBinary, rest.MediaNDJSON}, BodyOptional: true,
-				SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The agents' replies.", JSONBodyType: reflect.TypeFor[api.CallResult](), DocsByMediaType: streams}},
-				ErrorStatuses:    []int{http.StatusBadGateway, http.StatusGatewayTimeout},
-				CurlExample:      `"$ORRERY/v1/call/echo?target=all&selector=env=prod" --json '{"hello":"world"}'`,
-				Handler:          rest.Raw(h.callAgents),
+				RequestBodyType:   reflect.TypeFor[job.JSON](),
+				NoRequestID:       true,
+				RequestMediaTypes: []string{rest.MediaJSON, rest.MediaBinary, rest.MediaNDJSON},
+				BodyOptional:      true,
+				SuccessResponses: []rest.ResponseSpec{{
+					Status:          http.StatusOK,
+					Doc:             "The agents' replies.",
+					JSONBodyType:    reflect.TypeFor[api.CallResult](),
+					DocsByMediaType: streams,
+				}},
+				ErrorStatuses: []int{http.StatusBadGateway, http.StatusGatewayTimeout},
+				CurlExample:   `"$ORRERY/v1/call/echo?target=all&selector=env=prod" --json '{"hello":"world"}'`,
+				Handler:       rest.Raw(h.callAgents),
 			},
 		}...),
 	}
@@ -175,7 +229,11 @@ func (h *Handler) readCallRequest(x *rest.Exchange) (*activeCall, error) {
 	if problem := job.ValidateName(typ); problem != "" {
 		return nil, rest.InvalidName(typ, "a job type", problem)
 	}
-	c := &activeCall{callMessage: wire.Call{Type: typ, FireAndForget: q.Choice("mode", "wait", "fire_and_forget") == "fire_and_forget", Traceparent: h.Tracer.Sample(x.Traceparent, typ)}}
+	c := &activeCall{callMessage: wire.Call{
+		Type:          typ,
+		FireAndForget: q.Choice("mode", "wait", "fire_and_forget") == "fire_and_forget",
+		Traceparent:   h.Tracer.Sample(x.Traceparent, typ),
+	}}
 	c.audit = x.NewAuditEntry()
 	input := q.Boolean("input", false)
 	defaultTimeout := defaultCallTimeout

@@ -138,7 +138,13 @@ func callPartFromMessage(agent model.Key, m *wire.Message, start time.Time) *api
 	_, id := agent.Split()
 	p := &api.CallPart{Agent: id}
 	if r := m.Reply; r != nil {
-		p.Reply = &api.CallReply{Agent: id, Outcome: r.Outcome, Result: r.Result, ResultBytes: r.ResultBytes, DurationMS: time.Since(start).Milliseconds()}
+		p.Reply = &api.CallReply{
+			Agent:       id,
+			Outcome:     r.Outcome,
+			Result:      r.Result,
+			ResultBytes: r.ResultBytes,
+			DurationMS:  time.Since(start).Milliseconds(),
+		}
 		if e := r.Error; e != nil {
 			p.Reply.Error = e.Public()
 		}
@@ -150,7 +156,13 @@ func callPartFromMessage(agent model.Key, m *wire.Message, start time.Time) *api
 		p.Line = &job.LogLine{Time: job.Time(l.UnixMillis), Level: l.Level, Text: l.Text, Continued: l.Continued}
 	}
 	if x := c.Progress; x != nil {
-		p.Progress = &job.Progress{Percent: x.Percent, Step: x.CurrentStep, Steps: x.TotalSteps, Message: x.Message, At: job.TimeOf(time.Now())}
+		p.Progress = &job.Progress{
+			Percent: x.Percent,
+			Step:    x.CurrentStep,
+			Steps:   x.TotalSteps,
+			Message: x.Message,
+			At:      job.TimeOf(time.Now()),
+		}
 	}
 	return p
 }

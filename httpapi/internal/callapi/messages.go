@@ -20,28 +20,37 @@ import (
 func (h *Handler) messageRoutes() []rest.Route {
 	return []rest.Route{
 		{
-			Pattern: "POST /v1/agents/{id}/messages", OperationID: "sendMessage", Permission: access.Operate,
-			Summary: "Send a message to an agent",
+			Pattern:     "POST /v1/agents/{id}/messages",
+			OperationID: "sendMessage",
+			Permission:  access.Operate,
+			Summary:     "Send a message to an agent",
 			Description: "Sends a one-way message, as JSON or raw bytes of up to 1 MiB. Messages are not stored, and the agent does not reply. " +
 				"A 202 response means that the message was queued on the agent's connection. " +
 				"The request fails if the agent is not connected or does not accept messages.",
-			Params:          []rest.Param{{Name: "topic", Doc: "A name that identifies the kind of message."}},
-			RequestBodyType: reflect.TypeFor[job.JSON](),
-			NoRequestID:     true, RequestMediaTypes: []string{rest.MediaJSON, rest.MediaBinary},
-			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusAccepted, Doc: "The message was queued on the agent's connection."}},
-			CurlExample:      `"$ORRERY/v1/agents/laptop/messages?topic=reload" --json '{"config":7}'`,
-			Handler:          rest.Raw(h.sendMessage),
+			Params:            []rest.Param{{Name: "topic", Doc: "A name that identifies the kind of message."}},
+			RequestBodyType:   reflect.TypeFor[job.JSON](),
+			NoRequestID:       true,
+			RequestMediaTypes: []string{rest.MediaJSON, rest.MediaBinary},
+			SuccessResponses:  []rest.ResponseSpec{{Status: http.StatusAccepted, Doc: "The message was queued on the agent's connection."}},
+			CurlExample:       `"$ORRERY/v1/agents/laptop/messages?topic=reload" --json '{"config":7}'`,
+			Handler:           rest.Raw(h.sendMessage),
 		},
 		{
-			Pattern: "GET /v1/agents/{id}/messages", OperationID: "listenToAgent", Permission: access.View,
-			Summary: "Stream an agent's messages",
+			Pattern:     "GET /v1/agents/{id}/messages",
+			OperationID: "listenToAgent",
+			Permission:  access.View,
+			Summary:     "Stream an agent's messages",
 			Description: "Streams the messages that the agent sends from now on. The stream continues if the agent reconnects to another node. " +
 				"Messages are lost if no client is listening or if the agent is moving between nodes.",
-			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "A stream of the agent's messages.", DocsByMediaType: map[string]string{
-				rest.MediaNDJSON: "One AgentMessage per line.",
-				rest.MediaSSE:    "Server-sent events of the type message.",
-				rest.MediaText:   "One message per line.",
-			}}},
+			SuccessResponses: []rest.ResponseSpec{{
+				Status: http.StatusOK,
+				Doc:    "A stream of the agent's messages.",
+				DocsByMediaType: map[string]string{
+					rest.MediaNDJSON: "One AgentMessage per line.",
+					rest.MediaSSE:    "Server-sent events of the type message.",
+					rest.MediaText:   "One message per line.",
+				},
+			}},
 			CurlExample: `-N "$ORRERY/v1/agents/laptop/messages"`,
 			Handler:     rest.Raw(h.streamAgentMessages),
 		},
@@ -130,7 +139,12 @@ func (h *Handler) forwardAgentMessages(ctx context.Context, key model.Key, messa
 			_ = h.Hub.ListenForUserMessages(listenCtx, node, key, func(posts []*wire.AgentMessage, dropped int) error {
 				for _, p := range posts {
 					select {
-					case messages <- api.AgentMessage{Topic: p.Topic, Data: p.Data, DataBytes: p.Bytes, Missing: dropped}:
+					case messages <- api.AgentMessage{
+						Topic:     p.Topic,
+						Data:      p.Data,
+						DataBytes: p.Bytes,
+						Missing:   dropped,
+					}:
 						dropped = 0
 					case <-ctx.Done():
 						return ctx.Err()

@@ -97,7 +97,11 @@ func (h *Handler) callWhenConnected(ctx context.Context, c *activeCall, deadline
 	if c.streamedInput != nil {
 		for _, a := range ready {
 			called[a.Key()] = true
-			c.skippedTargets = append(c.skippedTargets, api.CallTarget{Agent: a.ID, Status: api.TargetSkipped, Reason: "a call with input waits for all agents"})
+			c.skippedTargets = append(c.skippedTargets, api.CallTarget{
+				Agent:  a.ID,
+				Status: api.TargetSkipped,
+				Reason: "a call with input waits for all agents",
+			})
 		}
 	}
 	for _, a := range candidates {

@@ -59,14 +59,22 @@ func (r *callReport) addOffline(t api.CallTarget, reply *api.CallReply) {
 func (r *callReport) addUndecided() {
 	for _, id := range r.call.undecidedIDs {
 		failure := &wire.Failure{Kind: "selector_undecided", Message: fmt.Sprintf("cannot determine whether agent %q matches the selector", id)}
-		r.addOffline(api.CallTarget{Agent: id, Reason: "its gauges are not known"}, &api.CallReply{Agent: id, Outcome: job.OutcomeFailed.String(), Error: failure.Public()})
+		r.addOffline(api.CallTarget{Agent: id, Reason: "its gauges are not known"}, &api.CallReply{
+			Agent:   id,
+			Outcome: job.OutcomeFailed.String(),
+			Error:   failure.Public(),
+		})
 	}
 }
 
 // end returns the summary of the call, with the reason all_replied.
 func (r *callReport) end() api.CallEnd {
 	c := r.call
-	end := api.CallEnd{Reason: "all_replied", CalledAgentCount: len(c.targetAgents) + len(c.undecidedIDs), Targets: slices.Concat(r.targets, c.skippedTargets)}
+	end := api.CallEnd{
+		Reason:           "all_replied",
+		CalledAgentCount: len(c.targetAgents) + len(c.undecidedIDs),
+		Targets:          slices.Concat(r.targets, c.skippedTargets),
+	}
 	if c.offline == offlineSkip {
 		end.CalledAgentCount -= len(r.offlineReplies)
 	}
@@ -78,7 +86,11 @@ func (r *callReport) end() api.CallEnd {
 		for _, a := range c.targetAgents {
 			if !replied[a.ID] {
 				end.UnresponsiveAgents = append(end.UnresponsiveAgents, a.ID)
-				end.Targets = append(end.Targets, api.CallTarget{Agent: a.ID, Status: api.TargetUnknown, Reason: "no reply before the call ended"})
+				end.Targets = append(end.Targets, api.CallTarget{
+					Agent:  a.ID,
+					Status: api.TargetUnknown,
+					Reason: "no reply before the call ended",
+				})
 			}
 		}
 		slices.Sort(end.UnresponsiveAgents)

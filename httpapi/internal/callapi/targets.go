@@ -36,7 +36,11 @@ func (h *Handler) chooseTargetsFromQuery(ctx context.Context, namespace string, 
 	}
 	if all {
 		for _, a := range found.withoutHandler {
-			c.skippedTargets = append(c.skippedTargets, api.CallTarget{Agent: a.ID, Status: api.TargetSkipped, Reason: "no handler for " + typ})
+			c.skippedTargets = append(c.skippedTargets, api.CallTarget{
+				Agent:  a.ID,
+				Status: api.TargetSkipped,
+				Reason: "no handler for " + typ,
+			})
 		}
 	} else {
 		if err := h.checkPlacementGauge(candidates, placement); err != nil {

@@ -50,7 +50,12 @@ func (h *Handler) tryCallStep(ctx context.Context, namespace string, step *workf
 	if err != nil {
 		return nil, &job.RunError{Kind: "invalid", Message: err.Error()}
 	}
-	call := wire.Call{Type: step.Type, Payload: step.Payload, TimeoutMillis: int64(step.Timeout), Traceparent: step.Traceparent}
+	call := wire.Call{
+		Type:          step.Type,
+		Payload:       step.Payload,
+		TimeoutMillis: int64(step.Timeout),
+		Traceparent:   step.Traceparent,
+	}
 	if err := h.admitCall(access.Resolve(h.Machine, step.RunAs), namespace, &call); err != nil {
 		return nil, toRunError(err)
 	}
@@ -120,7 +125,13 @@ func runErrorFromReply(reply *api.CallReply, end api.CallEnd) *job.RunError {
 		e.Kind = "error"
 	default:
 		f := reply.Error
-		e = &job.RunError{Kind: cmp.Or(f.Kind, "error"), BaseKinds: f.BaseKinds, Message: f.Message, ExitCode: f.ExitCodeOrZero(), HTTPStatus: f.HTTPStatus}
+		e = &job.RunError{
+			Kind:       cmp.Or(f.Kind, "error"),
+			BaseKinds:  f.BaseKinds,
+			Message:    f.Message,
+			ExitCode:   f.ExitCodeOrZero(),
+			HTTPStatus: f.HTTPStatus,
+		}
 	}
 	return e
 }

@@ -39,14 +39,18 @@ func (h *Handler) Resource() rest.Resource {
 		Doc: "Define where alerts and notify steps send messages: webhooks, Slack, Microsoft Teams, PagerDuty and email.",
 		Routes: []rest.Route{
 			{
-				Pattern: "GET /v1/channels", OperationID: "listChannels", Permission: access.View,
+				Pattern:     "GET /v1/channels",
+				OperationID: "listChannels",
+				Permission:  access.View,
 				Summary:     "List channels",
 				Returns:     "The channels.",
 				CurlExample: `$ORRERY/v1/channels`,
 				Handler:     rest.Out(h.listChannels),
 			},
 			{
-				Pattern: "PUT /v1/channels/{name}", OperationID: "putChannel", Permission: access.Operate,
+				Pattern:     "PUT /v1/channels/{name}",
+				OperationID: "putChannel",
+				Permission:  access.Operate,
 				Summary:     "Create or replace a channel",
 				Description: "The channel's secrets must exist. Pending deliveries use the new definition from their next attempt.",
 				Revision:    h.revision,
@@ -56,7 +60,9 @@ func (h *Handler) Resource() rest.Resource {
 				Handler:     backend.Put(h.Backend, h.getChannel, h.putChannel),
 			},
 			{
-				Pattern: "GET /v1/channels/{name}", OperationID: "getChannel", Permission: access.View,
+				Pattern:     "GET /v1/channels/{name}",
+				OperationID: "getChannel",
+				Permission:  access.View,
 				Summary:     "Get a channel",
 				Cacheable:   true,
 				Returns:     "The channel.",
@@ -64,7 +70,9 @@ func (h *Handler) Resource() rest.Resource {
 				Handler:     rest.Out(h.getChannel),
 			},
 			{
-				Pattern: "POST /v1/channels/{name}/test", OperationID: "testChannel", Permission: access.Operate,
+				Pattern:     "POST /v1/channels/{name}/test",
+				OperationID: "testChannel",
+				Permission:  access.Operate,
 				Summary:     "Send a test message",
 				Description: "The node that receives the request sends one message and waits up to 15 seconds for the outcome. It does not retry.",
 				NoRequestID: true,
@@ -73,7 +81,9 @@ func (h *Handler) Resource() rest.Resource {
 				Handler:     rest.Out(h.testChannel),
 			},
 			{
-				Pattern: "DELETE /v1/channels/{name}", OperationID: "deleteChannel", Permission: access.Operate,
+				Pattern:     "DELETE /v1/channels/{name}",
+				OperationID: "deleteChannel",
+				Permission:  access.Operate,
 				Summary:     "Delete a channel",
 				Description: "Later attempts to send to the channel fail. Its secrets are kept. A channel that an alert uses cannot be deleted.",
 				Revision:    h.revision,
@@ -116,7 +126,11 @@ func (h *Handler) putChannel(x *rest.Exchange, body rest.Body[job.ChannelSpec]) 
 		return nil, err
 	}
 	rejection := cmp.Or(h.checkSecretsExist(x.Namespace, &s), h.checkAddress(x, &s))
-	if err := h.Commit(x, &command.SetChannel{Name: x.Name, Precondition: x.Precondition, Spec: s}, rejection); err != nil {
+	if err := h.Commit(x, &command.SetChannel{
+		Name:         x.Name,
+		Precondition: x.Precondition,
+		Spec:         s,
+	}, rejection); err != nil {
 		return nil, err
 	}
 	return h.getChannel(x)

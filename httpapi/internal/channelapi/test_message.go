@@ -34,9 +34,16 @@ func (h *Handler) testChannel(x *rest.Exchange) (*api.ChannelTest, error) {
 	entry.Result = job.AuditStarted
 	entry.Detail = strings.Join(c.SecretNames(), " ")
 	h.RecordAudit(x.Context(), entry)
-	n := &workflow.NotifyRequest{Timeout: testTimeout, Message: &workflow.ChannelMessage{
-		ID: "msg_" + rand.Text(), Channel: c, Title: "Test message from Orrery", Text: "The channel " + x.Name + " works.", Data: job.JSON(`{"test":true}`),
-	}}
+	n := &workflow.NotifyRequest{
+		Timeout: testTimeout,
+		Message: &workflow.ChannelMessage{
+			ID:      "msg_" + rand.Text(),
+			Channel: c,
+			Title:   "Test message from Orrery",
+			Text:    "The channel " + x.Name + " works.",
+			Data:    job.JSON(`{"test":true}`),
+		},
+	}
 	n.Message.Incidents = []workflow.Incident{{Key: n.Message.ID, Summary: n.Message.Title}, {Key: n.Message.ID, Resolved: true}}
 	var result api.ChannelTest
 	var err error

@@ -48,11 +48,18 @@ const (
 type backupFileSchema struct{}
 
 func (h *Handler) backupRoutes() []rest.Route {
-	digest := rest.Param{Name: "Repr-Digest", In: "header", Doc: "The SHA-256 digest of the file (RFC 9530). The upload is rejected if it does not match.", Example: "sha-256=:47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU=:"}
+	digest := rest.Param{
+		Name:    "Repr-Digest",
+		In:      "header",
+		Doc:     "The SHA-256 digest of the file (RFC 9530). The upload is rejected if it does not match.",
+		Example: "sha-256=:47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU=:",
+	}
 	return []rest.Route{
 		{
-			Pattern: "POST /v1/cluster/backup", OperationID: "createBackup", Permission: access.Backup,
-			Summary: "Create a backup",
+			Pattern:     "POST /v1/cluster/backup",
+			OperationID: "createBackup",
+			Permission:  access.Backup,
+			Summary:     "Create a backup",
 			Description: "Returns a copy of the database that includes every write acknowledged before the request. " +
 				"A node that cannot catch up with a leader returns its own copy with the Orrery-Stale-Since header, an RFC 3339 time after which changes may be missing. " +
 				"Verify the download against the Repr-Digest (SHA-256) and Content-Length headers, because a truncated file is not a valid backup. " +
@@ -61,32 +68,57 @@ func (h *Handler) backupRoutes() []rest.Route {
 				"The header `Orrery-Diverged: true` means that the node has detected a data mismatch between nodes, so the backup may contain incorrect data. " +
 				"Returns 409 if the node is already creating a backup and 507 if it lacks disk space. " +
 				"The node closes the connection if the download stalls for a minute.",
-			NoRequestID:      true,
-			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The backup file.", DocsByMediaType: map[string]string{rest.MediaBinary: "An SQLite database, compressed with Zstandard. A node with --backup-encrypt-to also encrypts it with age."}}},
-			ErrorStatuses:    []int{http.StatusInsufficientStorage},
-			CurlExample:      `-X POST -fOJ $ORRERY/v1/cluster/backup`,
-			Handler:          rest.Raw(h.downloadBackup),
+			NoRequestID: true,
+			SuccessResponses: []rest.ResponseSpec{{
+				Status:          http.StatusOK,
+				Doc:             "The backup file.",
+				DocsByMediaType: map[string]string{rest.MediaBinary: "An SQLite database, compressed with Zstandard. A node with --backup-encrypt-to also encrypts it with age."},
+			}},
+			ErrorStatuses: []int{http.StatusInsufficientStorage},
+			CurlExample:   `-X POST -fOJ $ORRERY/v1/cluster/backup`,
+			Handler:       rest.Raw(h.downloadBackup),
 		},
 		{
-			Pattern: "POST /v1/cluster/restore", OperationID: "restoreBackup", Permission: access.Admin,
-			Summary: "Restore a backup",
+			Pattern:     "POST /v1/cluster/restore",
+			OperationID: "restoreBackup",
+			Permission:  access.Admin,
+			Summary:     "Restore a backup",
 			Description: "Validates the file, and then replaces the state of every node with its contents. " +
 				"All changes made since the backup was created are lost, so back up the current state first.",
 			Params: []rest.Param{
-				{Name: "confirm", Kind: "boolean", Required: true, NoDefault: true, Doc: "Must be true, to confirm that all data in the cluster will be replaced."},
-				{Name: "paused", Kind: "boolean", Doc: "Pause dispatch, schedules, workflow runs, expiry and retention until POST /v1/cluster/resume. " +
-					"Otherwise, restored jobs may repeat their side effects, and retention soon deletes an old backup's history. Defaults to false."},
-				{Name: "allow_diverged", Kind: "boolean", Doc: "Accept a backup even if the node that created it had detected a data mismatch between nodes. Such a backup may contain incorrect data. Defaults to false."},
-				{Name: "allow_id_reuse", Kind: "boolean", Doc: "Accept the backup of an unrelated cluster even if this cluster has already issued IDs. Those IDs may then name different jobs and runs. " +
-					"Defaults to false, which rejects such a backup with 409 `backup_unrelated`."},
+				{
+					Name:      "confirm",
+					Kind:      "boolean",
+					Required:  true,
+					NoDefault: true,
+					Doc:       "Must be true, to confirm that all data in the cluster will be replaced.",
+				},
+				{
+					Name: "paused",
+					Kind: "boolean",
+					Doc: "Pause dispatch, schedules, workflow runs, expiry and retention until POST /v1/cluster/resume. " +
+						"Otherwise, restored jobs may repeat their side effects, and retention soon deletes an old backup's history. Defaults to false.",
+				},
+				{
+					Name: "allow_diverged",
+					Kind: "boolean",
+					Doc:  "Accept a backup even if the node that created it had detected a data mismatch between nodes. Such a backup may contain incorrect data. Defaults to false.",
+				},
+				{
+					Name: "allow_id_reuse",
+					Kind: "boolean",
+					Doc: "Accept the backup of an unrelated cluster even if this cluster has already issued IDs. Those IDs may then name different jobs and runs. " +
+						"Defaults to false, which rejects such a backup with 409 `backup_unrelated`.",
+				},
 				digest,
 			},
-			RequestBodyType: reflect.TypeFor[backupFileSchema](),
-			NoRequestID:     true, RequestMediaTypes: []string{rest.MediaBinary},
-			Returns:       "The backup was restored.",
-			ErrorStatuses: []int{http.StatusUnprocessableEntity, http.StatusGatewayTimeout, http.StatusInsufficientStorage},
-			CurlExample:   `-H 'Content-Type: application/octet-stream' -T backup.db -X POST "$ORRERY/v1/cluster/restore?confirm=true"`,
-			Handler:       rest.Out(h.restoreBackup),
+			RequestBodyType:   reflect.TypeFor[backupFileSchema](),
+			NoRequestID:       true,
+			RequestMediaTypes: []string{rest.MediaBinary},
+			Returns:           "The backup was restored.",
+			ErrorStatuses:     []int{http.StatusUnprocessableEntity, http.StatusGatewayTimeout, http.StatusInsufficientStorage},
+			CurlExample:       `-H 'Content-Type: application/octet-stream' -T backup.db -X POST "$ORRERY/v1/cluster/restore?confirm=true"`,
+			Handler:           rest.Out(h.restoreBackup),
 		},
 	}
 }
@@ -226,8 +258,10 @@ func (h *Handler) restoreBackup(x *rest.Exchange) (*api.ClusterInfo, error) {
 	q := x.Query
 	confirmed := q.Boolean("confirm", false)
 	opts := cluster.RestoreOptions{
-		Paused: q.Boolean("paused", false), AllowDiverged: q.Boolean("allow_diverged", false),
-		AllowIDReuse: q.Boolean("allow_id_reuse", false), MayMoveFile: true,
+		Paused:        q.Boolean("paused", false),
+		AllowDiverged: q.Boolean("allow_diverged", false),
+		AllowIDReuse:  q.Boolean("allow_id_reuse", false),
+		MayMoveFile:   true,
 	}
 	if err := q.Err(); err != nil {
 		return nil, err
@@ -406,5 +440,9 @@ func newDiskFullError(hint, format string, args ...any) error {
 
 // Schema implements huma.SchemaProvider.
 func (backupFileSchema) Schema(huma.Registry) *huma.Schema {
-	return &huma.Schema{Type: huma.TypeString, Format: "binary", Description: "A backup file created by POST /v1/cluster/backup."}
+	return &huma.Schema{
+		Type:        huma.TypeString,
+		Format:      "binary",
+		Description: "A backup file created by POST /v1/cluster/backup.",
+	}
 }

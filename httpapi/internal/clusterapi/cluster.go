@@ -79,7 +79,8 @@ type Cluster interface {
 
 // ErrStandalone rejects membership operations on a node that has no cluster port.
 var ErrStandalone = &job.Error{
-	Kind: job.Conflict, Code: "node_standalone",
+	Kind:    job.Conflict,
+	Code:    "node_standalone",
 	Message: "this node is standalone because it was started without --cluster",
 	Hint:    "start it with --cluster HOST:PORT and --cluster-key-file FILE to let other nodes join",
 }
@@ -95,9 +96,20 @@ const (
 
 func newClusterInfo(version string, st cluster.Status) *api.ClusterInfo {
 	return &api.ClusterInfo{
-		ClusterID: st.ClusterID, Version: version, Node: st.ID, Leader: st.Leader, State: st.State, Term: st.Term,
-		Commit: st.CommitIndex, Applied: st.AppliedIndex, Synced: st.SyncedIndex, Snapshot: st.SnapshotIndex,
-		LogFirst: st.FirstLogIndex, LogLast: st.LastLogIndex, LastContact: st.LastLeaderContact, Installing: st.SnapshotProgress,
+		ClusterID:        st.ClusterID,
+		Version:          version,
+		Node:             st.ID,
+		Leader:           st.Leader,
+		State:            st.State,
+		Term:             st.Term,
+		Commit:           st.CommitIndex,
+		Applied:          st.AppliedIndex,
+		Synced:           st.SyncedIndex,
+		Snapshot:         st.SnapshotIndex,
+		LogFirst:         st.FirstLogIndex,
+		LogLast:          st.LastLogIndex,
+		LastContact:      st.LastLeaderContact,
+		Installing:       st.SnapshotProgress,
 		AwaitingSnapshot: st.AwaitingLostDatabase,
 		Servers:          append([]api.Server{}, st.Servers...),
 	}
@@ -107,24 +119,31 @@ func newClusterInfo(version string, st cluster.Status) *api.ClusterInfo {
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
 		Clusterwide: true,
-		Tag:         "cluster", Doc: "Manage cluster membership, leadership and backups.",
-		Routes: h.clusterRoutes(),
+		Tag:         "cluster",
+		Doc:         "Manage cluster membership, leadership and backups.",
+		Routes:      h.clusterRoutes(),
 	}
 }
 
 func (h *Handler) clusterRoutes() []rest.Route {
 	return append([]rest.Route{
 		{
-			Pattern: "GET /v1/cluster", OperationID: "getCluster", Permission: access.View, ServedWithoutCluster: true,
-			Summary:     "Get cluster status",
-			Description: "Returns this node's view of the cluster. This endpoint works even when there is no leader.",
-			Returns:     "The status of this node and the cluster's members.",
-			CurlExample: `$ORRERY/v1/cluster`,
-			Handler:     rest.Out(h.getCluster),
+			Pattern:              "GET /v1/cluster",
+			OperationID:          "getCluster",
+			Permission:           access.View,
+			ServedWithoutCluster: true,
+			Summary:              "Get cluster status",
+			Description:          "Returns this node's view of the cluster. This endpoint works even when there is no leader.",
+			Returns:              "The status of this node and the cluster's members.",
+			CurlExample:          `$ORRERY/v1/cluster`,
+			Handler:              rest.Out(h.getCluster),
 		},
 		{
-			Pattern: "POST /v1/cluster/join", OperationID: "joinCluster", Permission: access.Admin, ServedWithoutCluster: true,
-			Summary: "Join another node",
+			Pattern:              "POST /v1/cluster/join",
+			OperationID:          "joinCluster",
+			Permission:           access.Admin,
+			ServedWithoutCluster: true,
+			Summary:              "Join another node",
 			Description: "Connects this node to the node at the given address. The two nodes then discover each other's peers. " +
 				"A node that has never belonged to a cluster joins the other node's cluster. " +
 				"It receives a snapshot of the database and becomes a voter after it has caught up. Existing clusters are never merged.",
@@ -135,8 +154,10 @@ func (h *Handler) clusterRoutes() []rest.Route {
 			Handler:       rest.InOut(h.joinNodeByAddress),
 		},
 		{
-			Pattern: "POST /v1/cluster/remove", OperationID: "removeMember", Permission: access.Admin,
-			Summary: "Remove a node",
+			Pattern:     "POST /v1/cluster/remove",
+			OperationID: "removeMember",
+			Permission:  access.Admin,
+			Summary:     "Remove a node",
 			Description: "The node stops permanently and can rejoin only as a new node. To add it again to a healthy cluster, " +
 				"move its data directory aside and start it with --join. Its agents reconnect to other nodes and continue their jobs.",
 			NoRequestID:   true,
@@ -146,17 +167,22 @@ func (h *Handler) clusterRoutes() []rest.Route {
 			Handler:       rest.InOut(h.removeMember),
 		},
 		{
-			Pattern: "POST /v1/cluster/transfer", OperationID: "transferLeadership", Permission: access.Admin,
-			Summary:     "Transfer leadership",
-			NoRequestID: true, BodyOptional: true,
+			Pattern:       "POST /v1/cluster/transfer",
+			OperationID:   "transferLeadership",
+			Permission:    access.Admin,
+			Summary:       "Transfer leadership",
+			NoRequestID:   true,
+			BodyOptional:  true,
 			Returns:       "Leadership was transferred to another node.",
 			ErrorStatuses: []int{http.StatusNotFound},
 			CurlExample:   `-X POST $ORRERY/v1/cluster/transfer`,
 			Handler:       rest.InOut(h.transferLeadership),
 		},
 		{
-			Pattern: "POST /v1/cluster/drain", OperationID: "drainNode", Permission: access.Admin,
-			Summary: "Drain a node",
+			Pattern:     "POST /v1/cluster/drain",
+			OperationID: "drainNode",
+			Permission:  access.Admin,
+			Summary:     "Drain a node",
 			Description: "The node's agents reconnect to other nodes and keep running their jobs. " +
 				"The node rejects new agents and fails its readiness check (/readyz) until you end the drain by repeating this request with the enabled field set to false. " +
 				"It remains a member and keeps its vote.",
@@ -167,8 +193,10 @@ func (h *Handler) clusterRoutes() []rest.Route {
 			Handler:       rest.InOut(h.setNodeDraining),
 		},
 		{
-			Pattern: "POST /v1/cluster/verify", OperationID: "verifyCluster", Permission: access.Admin,
-			Summary: "Verify that all nodes have the same data",
+			Pattern:     "POST /v1/cluster/verify",
+			OperationID: "verifyCluster",
+			Permission:  access.Admin,
+			Summary:     "Verify that all nodes have the same data",
 			Description: "Every node hashes its data at the same log index, while the cluster keeps running. " +
 				"This can take several minutes for a large database. " +
 				"A node that differs from a majority of the voters stops and resynchronizes.",
@@ -178,24 +206,40 @@ func (h *Handler) clusterRoutes() []rest.Route {
 			Handler:     rest.Out(h.verifyCluster),
 		},
 		{
-			Pattern: "POST /v1/cluster/resume", OperationID: "resumeCluster", Permission: access.Admin,
-			Summary: "Resume a paused cluster",
+			Pattern:     "POST /v1/cluster/resume",
+			OperationID: "resumeCluster",
+			Permission:  access.Admin,
+			Summary:     "Resume a paused cluster",
 			Description: "Ends the pause that a restore with paused=true began, or does nothing if there is none. The response lists the overdue ticks and deadlines. " +
 				"Resources that were paused individually stay paused.",
 			Params: []rest.Param{
-				{Name: "dry_run", Kind: "boolean", Doc: "List the overdue ticks and deadlines without resuming. Defaults to false."},
-				{Name: "catch_up", Kind: "boolean", Doc: "Confirm that ticks from before a rebuild may run. They run a second time if the old cluster outlived its backup. " +
-					"Without it, such ticks cause a 409 with the code ticks_may_repeat. Defaults to false."},
-				{Name: "force", Kind: "boolean", Doc: "Also start jobs before dispatch_delayed_until. " +
-					"A job can then overlap an earlier attempt, unless every agent has stopped or reconnected. Defaults to false."},
+				{
+					Name: "dry_run",
+					Kind: "boolean",
+					Doc:  "List the overdue ticks and deadlines without resuming. Defaults to false.",
+				},
+				{
+					Name: "catch_up",
+					Kind: "boolean",
+					Doc: "Confirm that ticks from before a rebuild may run. They run a second time if the old cluster outlived its backup. " +
+						"Without it, such ticks cause a 409 with the code ticks_may_repeat. Defaults to false.",
+				},
+				{
+					Name: "force",
+					Kind: "boolean",
+					Doc: "Also start jobs before dispatch_delayed_until. " +
+						"A job can then overlap an earlier attempt, unless every agent has stopped or reconnected. Defaults to false.",
+				},
 			},
 			Returns:     "The cluster is running.",
 			CurlExample: `-X POST $ORRERY/v1/cluster/resume`,
 			Handler:     rest.Out(h.resumeCluster),
 		},
 		{
-			Pattern: "POST /v1/cluster/snapshot", OperationID: "takeSnapshot", Permission: access.Admin,
-			Summary: "Take a snapshot",
+			Pattern:     "POST /v1/cluster/snapshot",
+			OperationID: "takeSnapshot",
+			Permission:  access.Admin,
+			Summary:     "Take a snapshot",
 			Description: "Syncs this node's database to disk and compacts its Raft log. Nodes do this automatically. " +
 				"Use this endpoint to shorten the log before you stop a node for a long time.",
 			NoRequestID: true,

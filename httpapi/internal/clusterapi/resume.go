@@ -82,7 +82,11 @@ func (h *Handler) overdueWork(ctx context.Context, settings *model.SettingsRow, 
 	work, now := &api.OverdueWork{}, h.Machine.Now()
 	for _, s := range h.Machine.Schedules() {
 		if ticks := overdueTicks(s, now); len(ticks) > 0 {
-			work.Schedules = append(work.Schedules, api.OverdueSchedule{Namespace: s.Namespace, Name: s.Name, Ticks: ticks})
+			work.Schedules = append(work.Schedules, api.OverdueSchedule{
+				Namespace: s.Namespace,
+				Name:      s.Name,
+				Ticks:     ticks,
+			})
 		}
 	}
 	firstDispatch := now
@@ -104,10 +108,19 @@ func overdueTicks(s *model.Schedule, now job.Time) (ticks []job.Tick) {
 		return nil
 	}
 	if s.Queued != 0 && s.Queued <= s.UnknownThrough {
-		ticks = append(ticks, job.Tick{Planned: s.Queued, Count: 1, Action: job.TickUnknown, Reason: wording.Text(fact.TickMayHaveRun.Text())})
+		ticks = append(ticks, job.Tick{
+			Planned: s.Queued,
+			Count:   1,
+			Action:  job.TickUnknown,
+			Reason:  wording.Text(fact.TickMayHaveRun.Text()),
+		})
 	}
 	caughtUp := job.Tick{Action: job.TickCaughtUp}
-	progress := due.Progress{Cursor: s.TickCursor, ResumedAt: max(s.LastResumedAt, s.PausedUntil), UnknownThrough: s.UnknownThrough}
+	progress := due.Progress{
+		Cursor:         s.TickCursor,
+		ResumedAt:      max(s.LastResumedAt, s.PausedUntil),
+		UnknownThrough: s.UnknownThrough,
+	}
 	for next := due.DecideTicks(public, rule, progress, now); len(next) > 0; next = due.DecideTicks(public, rule, progress, now) {
 		for _, t := range next {
 			progress.Cursor = max(t.Planned, t.Through)

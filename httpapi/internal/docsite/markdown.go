@@ -78,8 +78,12 @@ func renderPage(body io.Writer, file string, source []byte, hasFile func(string)
 		md.Parser().AddOptions(parser.WithHeadingAttribute()) // let headings set their own anchors; the API reference uses operation IDs
 	}
 	b := pageBuilder{
-		page: &page{name: pagePath(file), sections: []*section{{}}},
-		file: file, source: source, hasFile: hasFile, anchors: map[string]int{}, codeBlocks: map[ast.Node]string{},
+		page:       &page{name: pagePath(file), sections: []*section{{}}},
+		file:       file,
+		source:     source,
+		hasFile:    hasFile,
+		anchors:    map[string]int{},
+		codeBlocks: map[ast.Node]string{},
 	}
 	doc := md.Parser().Parse(text.NewReader(b.source))
 	if err := ast.Walk(doc, b.visit); err != nil {

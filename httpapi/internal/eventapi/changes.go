@@ -39,8 +39,10 @@ const (
 
 func (h *Handler) changesRoute() rest.Route {
 	return rest.Route{
-		Pattern: "GET /v1/changes", OperationID: "followChanges", Permission: access.Authenticated,
-		Summary: "Stream change summaries",
+		Pattern:     "GET /v1/changes",
+		OperationID: "followChanges",
+		Permission:  access.Authenticated,
+		Summary:     "Stream change summaries",
 		Description: "Use this stream to keep a user interface up to date. It sends at most one message per interval. Each message lists the changed " +
 			"resources and counts the events. The first message is sent immediately and has no changes. Even if nothing changes, a message arrives " +
 			"every 5 seconds, so you can tell how fresh your data is. After a reconnect, assume that everything has changed. " +
@@ -52,7 +54,9 @@ func (h *Handler) changesRoute() rest.Route {
 			{Name: "interval", Kind: "duration", DefaultValue: "1s", Doc: "The minimum time between messages, from 100ms to 1m."},
 		},
 		SuccessResponses: []rest.ResponseSpec{{
-			Status: http.StatusOK, Doc: "The change summaries.", JSONBodyType: reflect.TypeFor[api.ChangeSummary](),
+			Status:          http.StatusOK,
+			Doc:             "The change summaries.",
+			JSONBodyType:    reflect.TypeFor[api.ChangeSummary](),
 			DocsByMediaType: map[string]string{rest.MediaSSE: "One server-sent event named changes for each message.", rest.MediaNDJSON: "One message per line."},
 		}},
 		CurlExample: `-N -H 'Accept: text/event-stream' "$ORRERY/v1/changes?interval=2s"`,
@@ -83,7 +87,11 @@ func (h *Handler) followChanges(x *rest.Exchange) error {
 	}
 	// Subscribe before the response starts. The client can then rely on being told about every
 	// change that happens after it sees the response.
-	aggregator := &changeAggregator{namespaces: namespaces, visible: visible, sub: h.Machine.Feed().SubscribeWithoutRows(h.Machine.Feed().LastEvent())}
+	aggregator := &changeAggregator{
+		namespaces: namespaces,
+		visible:    visible,
+		sub:        h.Machine.Feed().SubscribeWithoutRows(h.Machine.Feed().LastEvent()),
+	}
 	if format == rest.MediaJSON {
 		return x.WriteJSON(http.StatusOK, h.takeChangesMessage(aggregator))
 	}

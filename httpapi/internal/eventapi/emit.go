@@ -18,14 +18,18 @@ const maxEmitBodyBytes = 2 * job.MaxEventDataBytes
 
 func (h *Handler) emitRoute() rest.Route {
 	return rest.Route{
-		Pattern: "POST /v1/events", OperationID: "emitEvent", Permission: access.Submit, Namespaced: true,
+		Pattern:      "POST /v1/events",
+		OperationID:  "emitEvent",
+		Permission:   access.Submit,
+		Namespaced:   true,
 		Summary:      "Emit a custom event",
 		Description:  "Adds an event to the feed. Workflow triggers and wait steps in the same namespace can react to it. To retry the request without emitting the event twice, send a request ID.",
 		MaxBodyBytes: maxEmitBodyBytes,
 		ValueLimit:   rest.ValueLimit{Noun: "an event's data", Bytes: job.MaxEventDataBytes},
-		Status:       http.StatusAccepted, Returns: "The event was stored.",
-		CurlExample: `$ORRERY/v1/events --json '{"type":"order.paid","subject":"17","data":{"total":42}}'`,
-		Handler:     rest.InOut(h.emitEvent),
+		Status:       http.StatusAccepted,
+		Returns:      "The event was stored.",
+		CurlExample:  `$ORRERY/v1/events --json '{"type":"order.paid","subject":"17","data":{"total":42}}'`,
+		Handler:      rest.InOut(h.emitEvent),
 	}
 }
 

@@ -28,8 +28,9 @@ type Handler struct {
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
 		Clusterwide: true,
-		Tag:         "events", Doc: "Read the cluster's ordered event feed, and add custom events to it.",
-		Routes: append(h.eventRoutes(), h.emitRoute(), h.changesRoute()),
+		Tag:         "events",
+		Doc:         "Read the cluster's ordered event feed, and add custom events to it.",
+		Routes:      append(h.eventRoutes(), h.emitRoute(), h.changesRoute()),
 		SchemaAliases: map[reflect.Type]reflect.Type{
 			reflect.TypeFor[job.EventID](): reflect.TypeFor[eventIDSchema](),
 		},
@@ -38,8 +39,10 @@ func (h *Handler) Resource() rest.Resource {
 
 func (h *Handler) eventRoutes() []rest.Route {
 	return []rest.Route{{
-		Pattern: "GET /v1/events", OperationID: "listEvents", Permission: access.Authenticated,
-		Summary: "List or stream events",
+		Pattern:     "GET /v1/events",
+		OperationID: "listEvents",
+		Permission:  access.Authenticated,
+		Summary:     "List or stream events",
 		Description: "Events have the same order and IDs on every node, so you can resume on any node. To get a stream, send " +
 			"Accept: text/event-stream or application/x-ndjson. Without the `after` parameter, a request with follow enabled starts at the next new event, " +
 			"and any other request starts at the oldest retained event. The response has only the events that your roles allow you to view.",
@@ -60,7 +63,9 @@ func (h *Handler) eventRoutes() []rest.Route {
 			{Name: "Last-Event-ID", In: "header", Doc: "Resume after this event ID. EventSource clients send it when they reconnect. Takes precedence over the after parameter."},
 		},
 		SuccessResponses: []rest.ResponseSpec{{
-			Status: http.StatusOK, Doc: "The events.", JSONBodyType: reflect.TypeFor[api.EventList](),
+			Status:          http.StatusOK,
+			Doc:             "The events.",
+			JSONBodyType:    reflect.TypeFor[api.EventList](),
 			DocsByMediaType: map[string]string{rest.MediaSSE: "One server-sent event for each feed event. The id field holds the event's ID, the event field holds its type, and the data field holds the event as JSON.", rest.MediaNDJSON: "One event per line. Empty lines are keep-alives."},
 		}},
 		ErrorStatuses: []int{http.StatusNotFound},
@@ -254,7 +259,11 @@ type eventIDSchema struct{}
 
 // Schema implements huma.SchemaProvider.
 func (eventIDSchema) Schema(huma.Registry) *huma.Schema {
-	return &huma.Schema{Type: huma.TypeString, Examples: []any{"1234.0"}, Description: "An event ID, which consists of a log index and the event's position within that log entry."}
+	return &huma.Schema{
+		Type:        huma.TypeString,
+		Examples:    []any{"1234.0"},
+		Description: "An event ID, which consists of a log index and the event's position within that log entry.",
+	}
 }
 
 // forwardEvents sends matching events until a keep-alive is due. It returns the ID of the last event

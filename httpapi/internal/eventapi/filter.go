@@ -34,8 +34,11 @@ func (f *eventFilter) matches(e *model.Event) bool {
 
 func parseEventFilter(q *rest.Query) eventFilter {
 	f := eventFilter{
-		queues: q.ValidatedNames("queue"), jobTypes: q.ValidatedNames("job_type"), schedules: q.ValidatedNames("schedule"),
-		namespaces: q.ValidatedNames("namespace"), subjectNames: q.ValidatedNames("subject"),
+		queues:       q.ValidatedNames("queue"),
+		jobTypes:     q.ValidatedNames("job_type"),
+		schedules:    q.ValidatedNames("schedule"),
+		namespaces:   q.ValidatedNames("namespace"),
+		subjectNames: q.ValidatedNames("subject"),
 	}
 	for _, text := range f.subjectNames {
 		if id, err := strconv.ParseInt(text, 10, 64); err == nil && id > 0 {
@@ -64,7 +67,11 @@ func parseTypePatterns(q *rest.Query) []string {
 			example = prefix + "x.x"
 		}
 		if job.ValidateCustomEventType(example) != "" && !slices.ContainsFunc(builtin, func(name string) bool { return typeMatches(pattern, name) }) {
-			q.AddErrorf("invalid_value", "types", "%s", rest.ErrorTextWithSuggestion(&job.EnumError{Value: pattern, Description: "an event type", Known: builtin}))
+			q.AddErrorf("invalid_value", "types", "%s", rest.ErrorTextWithSuggestion(&job.EnumError{
+				Value:       pattern,
+				Description: "an event type",
+				Known:       builtin,
+			}))
 		}
 	}
 	return patterns

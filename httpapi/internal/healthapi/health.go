@@ -25,10 +25,15 @@ type Handler struct {
 // Resource returns the route for the health report.
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
-		Clusterwide: true, Tag: "health", Doc: "The problems that need an operator's attention.",
+		Clusterwide: true,
+		Tag:         "health",
+		Doc:         "The problems that need an operator's attention.",
 		Routes: []rest.Route{{
-			Pattern: "GET /v1/health", OperationID: "getHealth", Permission: access.Authenticated, ServedWithoutCluster: true,
-			Summary: "Get the health report",
+			Pattern:              "GET /v1/health",
+			OperationID:          "getHealth",
+			Permission:           access.Authenticated,
+			ServedWithoutCluster: true,
+			Summary:              "Get the health report",
 			Description: "Returns the conditions that your roles allow you to view, merged by cause and ordered by impact. The report can be a few seconds old. " +
 				"This endpoint works without a leader, and returns 200 even if there are problems.",
 			Params:        []rest.Param{{Name: "namespace", Doc: "Omit the conditions of other namespaces. By default, the report covers every namespace that you can view."}},
@@ -59,7 +64,11 @@ func (h *Handler) getHealth(x *rest.Exchange) (*api.HealthReport, error) {
 
 // filter returns the part of a report that p may view. Unless only is "", it omits all other namespaces.
 func (h *Handler) filter(all *api.HealthReport, p access.Principal, only string) *api.HealthReport {
-	out := &api.HealthReport{CheckedAt: all.CheckedAt, Conditions: []api.Condition{}, UncheckedIn: map[string][]string{}}
+	out := &api.HealthReport{
+		CheckedAt:   all.CheckedAt,
+		Conditions:  []api.Condition{},
+		UncheckedIn: map[string][]string{},
+	}
 	viewsCluster := p.Can(access.View, access.Cluster())
 	hidden := func(namespace string) bool {
 		return only != "" && namespace != only || !p.CanInPartOf(access.View, namespace)
@@ -101,7 +110,14 @@ func redact(c *api.Condition) api.Condition {
 	case api.ConditionDiskLow:
 		cause = "A node is low on disk space, so new jobs may be rejected."
 	}
-	return api.Condition{ID: c.Kind, Kind: c.Kind, Severity: c.Severity, Since: c.Since, Cause: cause, Fix: "Ask an administrator of the cluster to run `orrery doctor`."}
+	return api.Condition{
+		ID:       c.Kind,
+		Kind:     c.Kind,
+		Severity: c.Severity,
+		Since:    c.Since,
+		Cause:    cause,
+		Fix:      "Ask an administrator of the cluster to run `orrery doctor`.",
+	}
 }
 
 // target returns the resource that a client must be able to view in order to see a condition.

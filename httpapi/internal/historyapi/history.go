@@ -26,8 +26,10 @@ type Handler struct {
 // Route returns the route for GET /v1/history, which is part of the stats resource.
 func (h *Handler) Route() rest.Route {
 	return rest.Route{
-		Pattern: "GET /v1/history", OperationID: "getHistory", Permission: access.View,
-		Summary: "Get job counts and durations over time",
+		Pattern:     "GET /v1/history",
+		OperationID: "getHistory",
+		Permission:  access.View,
+		Summary:     "Get job counts and durations over time",
 		Description: "Returns counts, and percentiles of wait and run time, for up to 64 days. " +
 			"The history is the same on every node, and includes jobs that have since been deleted.",
 		Params: []rest.Param{
@@ -66,8 +68,13 @@ func (h *Handler) getHistory(x *rest.Exchange) (*api.History, error) {
 
 func parseQuery(q *rest.Query, now job.Time) *query.HistoryQuery {
 	hq := &query.HistoryQuery{
-		Types: q.ValidatedNames("type"), Queues: q.ValidatedNames("queue"), Schedules: q.ValidatedNames("schedule"), Now: now,
-		Limit: int(q.Integer("max_series", defaultSeries, 1, maxSeries)), Compare: q.Boolean("compare", false), Points: q.Boolean("points", true),
+		Types:     q.ValidatedNames("type"),
+		Queues:    q.ValidatedNames("queue"),
+		Schedules: q.ValidatedNames("schedule"),
+		Now:       now,
+		Limit:     int(q.Integer("max_series", defaultSeries, 1, maxSeries)),
+		Compare:   q.Boolean("compare", false),
+		Points:    q.Boolean("points", true),
 	}
 	hq.Until = min(cmp.Or(q.Timestamp("until", now), now+1), now+1)
 	hq.Since = cmp.Or(q.Timestamp("since", now), hq.Until.Add(-job.Hour))
@@ -85,7 +92,14 @@ func parseQuery(q *rest.Query, now job.Time) *query.HistoryQuery {
 }
 
 func toResponse(h *query.History, grouped bool) *api.History {
-	out := &api.History{Since: h.Since, Until: h.Until, Step: h.Step, Incomplete: h.Incomplete, Series: []api.HistorySeries{}, Gaps: []api.HistoryGap{}}
+	out := &api.History{
+		Since:      h.Since,
+		Until:      h.Until,
+		Step:       h.Step,
+		Incomplete: h.Incomplete,
+		Series:     []api.HistorySeries{},
+		Gaps:       []api.HistoryGap{},
+	}
 	for _, gap := range h.Gaps {
 		out.Gaps = append(out.Gaps, api.HistoryGap(gap))
 	}
@@ -95,7 +109,11 @@ func toResponse(h *query.History, grouped bool) *api.History {
 			series.Previous = new(toStats(&s.Previous))
 		}
 		for i := range s.Points {
-			series.Points = append(series.Points, api.HistoryPoint{At: h.Since.Add(job.Duration(i) * h.Step), NoData: !h.HasData[i], HistoryStats: toStats(&s.Points[i])})
+			series.Points = append(series.Points, api.HistoryPoint{
+				At:           h.Since.Add(job.Duration(i) * h.Step),
+				NoData:       !h.HasData[i],
+				HistoryStats: toStats(&s.Points[i]),
+			})
 		}
 		out.Series = append(out.Series, series)
 	}
@@ -104,8 +122,13 @@ func toResponse(h *query.History, grouped bool) *api.History {
 
 func toStats(s *record.HistoryStats) api.HistoryStats {
 	return api.HistoryStats{
-		Submitted: s.Submitted, Completed: s.Completed, Failed: s.Failed, Expired: s.Expired, FailedAttempts: s.FailedAttempts,
-		Wait: toDurationStats(&s.Wait), Run: toDurationStats(&s.Run),
+		Submitted:      s.Submitted,
+		Completed:      s.Completed,
+		Failed:         s.Failed,
+		Expired:        s.Expired,
+		FailedAttempts: s.FailedAttempts,
+		Wait:           toDurationStats(&s.Wait),
+		Run:            toDurationStats(&s.Run),
 	}
 }
 
@@ -113,5 +136,12 @@ func toDurationStats(h *record.Histogram) *api.DurationStats {
 	if h.Count == 0 {
 		return nil
 	}
-	return &api.DurationStats{Count: h.Count, Mean: h.Sum / job.Duration(h.Count), P50: h.Percentile(50), P95: h.Percentile(95), P99: h.Percentile(99), Max: h.Max}
+	return &api.DurationStats{
+		Count: h.Count,
+		Mean:  h.Sum / job.Duration(h.Count),
+		P50:   h.Percentile(50),
+		P95:   h.Percentile(95),
+		P99:   h.Percentile(99),
+		Max:   h.Max,
+	}
 }

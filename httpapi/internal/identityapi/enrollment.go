@@ -39,17 +39,22 @@ type EnrollmentHandler struct {
 // Resource returns the routes and documentation for agent enrollment.
 func (h *EnrollmentHandler) Resource() rest.Resource {
 	return rest.Resource{
-		Tag: "enrollment", Clusterwide: true,
-		Doc:    "Give each agent its own identity and key.",
-		Routes: slices.Concat(h.joinTokenRoutes(), h.enrollmentRoutes(), []rest.Route{h.caRoute()}),
+		Tag:         "enrollment",
+		Clusterwide: true,
+		Doc:         "Give each agent its own identity and key.",
+		Routes:      slices.Concat(h.joinTokenRoutes(), h.enrollmentRoutes(), []rest.Route{h.caRoute()}),
 	}
 }
 
 func (h *EnrollmentHandler) enrollmentRoutes() []rest.Route {
 	change := func(method, path, id, summary, description string, c func(agent string) command.Command) rest.Route {
 		return rest.Route{
-			Pattern: method + " /v1/enrollments/{id}" + path, OperationID: id, Permission: access.Admin, Namespaced: true,
-			Summary: summary, Description: description,
+			Pattern:     method + " /v1/enrollments/{id}" + path,
+			OperationID: id,
+			Permission:  access.Admin,
+			Namespaced:  true,
+			Summary:     summary,
+			Description: description,
 			Returns:     "The enrollment was changed.",
 			CurlExample: "-X " + method + " $ORRERY/v1/enrollments/web-1" + path,
 			Handler:     rest.Do(func(x *rest.Exchange) error { return h.Commit(x, c(x.Name), nil) }),
@@ -57,8 +62,10 @@ func (h *EnrollmentHandler) enrollmentRoutes() []rest.Route {
 	}
 	return []rest.Route{
 		{
-			Pattern: "POST /v1/enrollments", OperationID: "enrollAgent", Permission: access.Public,
-			Summary: "Enroll an agent",
+			Pattern:     "POST /v1/enrollments",
+			OperationID: "enrollAgent",
+			Permission:  access.Public,
+			Summary:     "Enroll an agent",
 			Description: "The join token in the body authenticates the request and selects the namespace. Repeat the request until the state is approved, " +
 				"and then use the key as a bearer token. A request with the same ID and key does not use the join token again, and works after the join token has expired.",
 			MaxBodyBytes:  maxEnrollBodyBytes,
@@ -69,7 +76,10 @@ func (h *EnrollmentHandler) enrollmentRoutes() []rest.Route {
 			Handler:       rest.InOut(h.enroll),
 		},
 		{
-			Pattern: "GET /v1/enrollments", OperationID: "listEnrollments", Permission: access.Admin, Namespaced: true,
+			Pattern:     "GET /v1/enrollments",
+			OperationID: "listEnrollments",
+			Permission:  access.Admin,
+			Namespaced:  true,
 			Summary:     "List enrollments",
 			Paged:       true,
 			Returns:     "A page of enrollments.",

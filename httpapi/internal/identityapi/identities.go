@@ -22,16 +22,19 @@ type Handler struct {
 // Resource returns the routes and documentation for access control.
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
-		Tag: "access", Clusterwide: true,
-		Doc:    "Manage identities, their roles and their tokens.",
-		Routes: slices.Concat(h.identityRoutes(), h.tokenRoutes(), h.selfRoutes()),
+		Tag:         "access",
+		Clusterwide: true,
+		Doc:         "Manage identities, their roles and their tokens.",
+		Routes:      slices.Concat(h.identityRoutes(), h.tokenRoutes(), h.selfRoutes()),
 	}
 }
 
 func (h *Handler) identityRoutes() []rest.Route {
 	return []rest.Route{
 		{
-			Pattern: "GET /v1/identities", OperationID: "listIdentities", Permission: access.Admin,
+			Pattern:     "GET /v1/identities",
+			OperationID: "listIdentities",
+			Permission:  access.Admin,
 			Summary:     "List identities",
 			Paged:       true,
 			Returns:     "A page of identities.",
@@ -39,7 +42,9 @@ func (h *Handler) identityRoutes() []rest.Route {
 			Handler:     rest.Out(h.listIdentities),
 		},
 		{
-			Pattern: "PUT /v1/identities/{name}", OperationID: "putIdentity", Permission: access.Admin,
+			Pattern:     "PUT /v1/identities/{name}",
+			OperationID: "putIdentity",
+			Permission:  access.Admin,
 			Summary:     "Create or replace an identity",
 			Description: "A change of roles applies to the identity's existing tokens. It also ends their streams and agent connections, which must reconnect.",
 			Revision:    h.revision,
@@ -49,7 +54,9 @@ func (h *Handler) identityRoutes() []rest.Route {
 			Handler:     backend.Put(h.Backend, h.getIdentity, h.putIdentity),
 		},
 		{
-			Pattern: "GET /v1/identities/{name}", OperationID: "getIdentity", Permission: access.Admin,
+			Pattern:     "GET /v1/identities/{name}",
+			OperationID: "getIdentity",
+			Permission:  access.Admin,
 			Summary:     "Get an identity",
 			Cacheable:   true,
 			Returns:     "The identity.",
@@ -57,7 +64,9 @@ func (h *Handler) identityRoutes() []rest.Route {
 			Handler:     rest.Out(h.getIdentity),
 		},
 		{
-			Pattern: "DELETE /v1/identities/{name}", OperationID: "deleteIdentity", Permission: access.Admin,
+			Pattern:     "DELETE /v1/identities/{name}",
+			OperationID: "deleteIdentity",
+			Permission:  access.Admin,
 			Summary:     "Delete an identity",
 			Description: "Also revokes its tokens. Its existing jobs still run, but schedules and workflows that run as the identity can no longer submit jobs.",
 			Revision:    h.revision,

@@ -23,16 +23,23 @@ const maxJoinTokenUses = 1_000_000
 func (h *EnrollmentHandler) joinTokenRoutes() []rest.Route {
 	return []rest.Route{
 		{
-			Pattern: "POST /v1/join-tokens", OperationID: "createJoinToken", Permission: access.Admin, Namespaced: true,
+			Pattern:     "POST /v1/join-tokens",
+			OperationID: "createJoinToken",
+			Permission:  access.Admin,
+			Namespaced:  true,
 			Summary:     "Create a join token",
 			Description: "The response is the only copy of the token. If you repeat the request, you get another token.",
 			NoRequestID: true,
-			Status:      http.StatusCreated, Returns: "The new join token.",
+			Status:      http.StatusCreated,
+			Returns:     "The new join token.",
 			CurlExample: `$ORRERY/v1/join-tokens --json '{"grant":{"labels":{"env":"prod"}},"max_uses":10}'`,
 			Handler:     rest.InOut(h.createJoinToken),
 		},
 		{
-			Pattern: "GET /v1/join-tokens", OperationID: "listJoinTokens", Permission: access.Admin, Namespaced: true,
+			Pattern:     "GET /v1/join-tokens",
+			OperationID: "listJoinTokens",
+			Permission:  access.Admin,
+			Namespaced:  true,
 			Summary:     "List join tokens",
 			Paged:       true,
 			Returns:     "A page of join tokens, without their secrets.",
@@ -40,7 +47,10 @@ func (h *EnrollmentHandler) joinTokenRoutes() []rest.Route {
 			Handler:     rest.Out(h.listJoinTokens),
 		},
 		{
-			Pattern: "DELETE /v1/join-tokens/{id}", OperationID: "revokeJoinToken", Permission: access.Admin, Namespaced: true,
+			Pattern:     "DELETE /v1/join-tokens/{id}",
+			OperationID: "revokeJoinToken",
+			Permission:  access.Admin,
+			Namespaced:  true,
 			Summary:     "Revoke a join token",
 			Description: "The agents that enrolled with the token stay enrolled.",
 			Returns:     "The join token was revoked.",
@@ -52,11 +62,14 @@ func (h *EnrollmentHandler) joinTokenRoutes() []rest.Route {
 
 func (h *EnrollmentHandler) caRoute() rest.Route {
 	return rest.Route{
-		Pattern: "GET /v1/ca", OperationID: "getCertificateAuthorities", Permission: access.Public, ServedWithoutCluster: true,
-		Summary:     "Get the cluster's CA certificates",
-		Description: "An agent that cannot verify the node yet must use only the certificate whose SHA-256 hash is in its join token.",
-		Returns:     "The certificates.",
-		CurlExample: `$ORRERY/v1/ca`,
+		Pattern:              "GET /v1/ca",
+		OperationID:          "getCertificateAuthorities",
+		Permission:           access.Public,
+		ServedWithoutCluster: true,
+		Summary:              "Get the cluster's CA certificates",
+		Description:          "An agent that cannot verify the node yet must use only the certificate whose SHA-256 hash is in its join token.",
+		Returns:              "The certificates.",
+		CurlExample:          `$ORRERY/v1/ca`,
 		Handler: rest.Out(func(*rest.Exchange) (*api.CertificateAuthorities, error) {
 			body := &api.CertificateAuthorities{Certificates: []string{}}
 			if h.ClusterCAs != nil {

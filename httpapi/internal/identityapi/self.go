@@ -19,14 +19,19 @@ func permissionNames() []string {
 func (h *Handler) selfRoutes() []rest.Route {
 	return []rest.Route{
 		{
-			Pattern: "GET /v1/auth/whoami", OperationID: "whoAmI", Permission: access.Authenticated, ServedWithoutCluster: true,
-			Summary:     "Get your identity and roles",
-			Returns:     "The client's identity.",
-			CurlExample: `$ORRERY/v1/auth/whoami`,
-			Handler:     rest.Out(h.whoAmI),
+			Pattern:              "GET /v1/auth/whoami",
+			OperationID:          "whoAmI",
+			Permission:           access.Authenticated,
+			ServedWithoutCluster: true,
+			Summary:              "Get your identity and roles",
+			Returns:              "The client's identity.",
+			CurlExample:          `$ORRERY/v1/auth/whoami`,
+			Handler:              rest.Out(h.whoAmI),
 		},
 		{
-			Pattern: "GET /v1/auth/can-i", OperationID: "checkPermission", Permission: access.Authenticated,
+			Pattern:     "GET /v1/auth/can-i",
+			OperationID: "checkPermission",
+			Permission:  access.Authenticated,
 			Summary:     "Check a permission",
 			Description: "Without a queue, type or workflow, checks the permission for the whole namespace. With submit and a type, it also applies the rule for privileged job types.",
 			Params: []rest.Param{
@@ -64,8 +69,10 @@ func checkPermission(x *rest.Exchange) (*api.PermissionCheck, error) {
 		q.AddErrorf("invalid_value", "permission", "is %q; use one of %s", textutil.Excerpt(name), strings.Join(permissionNames(), ", "))
 	}
 	t := access.Target{
-		Namespace: q.NonEmptyString("namespace", job.MaxNameBytes), Workflow: q.NonEmptyString("workflow", job.MaxNameBytes),
-		Queue: q.NonEmptyString("queue", job.MaxNameBytes), Type: q.NonEmptyString("type", job.MaxNameBytes),
+		Namespace: q.NonEmptyString("namespace", job.MaxNameBytes),
+		Workflow:  q.NonEmptyString("workflow", job.MaxNameBytes),
+		Queue:     q.NonEmptyString("queue", job.MaxNameBytes),
+		Type:      q.NonEmptyString("type", job.MaxNameBytes),
 	}
 	if t.Namespace == "" {
 		t.Namespace = x.Request.Header.Get(job.NamespaceHeader)

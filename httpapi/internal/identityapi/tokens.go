@@ -16,17 +16,22 @@ import (
 func (h *Handler) tokenRoutes() []rest.Route {
 	return []rest.Route{
 		{
-			Pattern: "POST /v1/tokens", OperationID: "createToken", Permission: access.Admin,
-			Summary:     "Create a token",
-			Description: "The response is the only copy of the token. If you repeat the request, you get another token.",
-			NoRequestID: true,
-			Status:      http.StatusCreated, Returns: "The new token.",
+			Pattern:       "POST /v1/tokens",
+			OperationID:   "createToken",
+			Permission:    access.Admin,
+			Summary:       "Create a token",
+			Description:   "The response is the only copy of the token. If you repeat the request, you get another token.",
+			NoRequestID:   true,
+			Status:        http.StatusCreated,
+			Returns:       "The new token.",
 			ErrorStatuses: []int{http.StatusNotFound},
 			CurlExample:   `$ORRERY/v1/tokens --json '{"identity":"ci","expires_in":"720h"}'`,
 			Handler:       rest.InOut(h.createToken),
 		},
 		{
-			Pattern: "GET /v1/tokens", OperationID: "listTokens", Permission: access.Authenticated,
+			Pattern:     "GET /v1/tokens",
+			OperationID: "listTokens",
+			Permission:  access.Authenticated,
 			Summary:     "List tokens",
 			Description: "A cluster administrator gets every identity's tokens, and anyone else gets only their own. Tokens from the token file are not listed.",
 			Params:      []rest.Param{{Name: "identity", Doc: "Only the tokens of this identity."}},
@@ -36,8 +41,10 @@ func (h *Handler) tokenRoutes() []rest.Route {
 			Handler:     rest.Out(h.listTokens),
 		},
 		{
-			Pattern: "DELETE /v1/tokens/{id}", OperationID: "revokeToken", Permission: access.Authenticated,
-			Summary: "Revoke a token",
+			Pattern:     "DELETE /v1/tokens/{id}",
+			OperationID: "revokeToken",
+			Permission:  access.Authenticated,
+			Summary:     "Revoke a token",
 			Description: "You can revoke your own tokens, and a cluster administrator can revoke any token. " +
 				"Within a second, every connected node rejects the token and closes its streams and agent connections. " +
 				"Its sessions and watch tokens end too. The API tokens and join tokens that it created stay valid.",

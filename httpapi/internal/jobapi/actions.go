@@ -23,18 +23,23 @@ func (h *Handler) cancelJob(x *rest.Exchange, body rest.Body[api.JobCancelReques
 func (h *Handler) jobPauseRoutes() []rest.Route {
 	return []rest.Route{
 		{
-			Pattern: "POST /v1/jobs/{id}/pause", OperationID: "pauseJob", Permission: access.Submit,
-			Summary: "Pause a job",
+			Pattern:     "POST /v1/jobs/{id}/pause",
+			OperationID: "pauseJob",
+			Permission:  access.Submit,
+			Summary:     "Pause a job",
 			Description: "Prevents a waiting job from starting until you resume it or the pause expires. While paused, the job is in the scheduled state " +
 				"and has the paused field. It then returns to its original place in the queue. Pausing does not extend expires_at. " +
 				"You cannot pause a running job (409). Cancel it instead, or pause its queue or type.",
-			Revision: h.revision, BodyOptional: true,
-			Returns:     "The updated job.",
-			CurlExample: `$ORRERY/v1/jobs/42/pause --json '{"reason":"the customer asked","for":"2h"}'`,
-			Handler:     backend.Pause(h.Backend, h.setJobPaused),
+			Revision:     h.revision,
+			BodyOptional: true,
+			Returns:      "The updated job.",
+			CurlExample:  `$ORRERY/v1/jobs/42/pause --json '{"reason":"the customer asked","for":"2h"}'`,
+			Handler:      backend.Pause(h.Backend, h.setJobPaused),
 		},
 		{
-			Pattern: "POST /v1/jobs/{id}/resume", OperationID: "resumeJob", Permission: access.Submit,
+			Pattern:     "POST /v1/jobs/{id}/resume",
+			OperationID: "resumeJob",
+			Permission:  access.Submit,
 			Summary:     "Resume a job",
 			Revision:    h.revision,
 			Returns:     "The updated job.",
@@ -45,20 +50,29 @@ func (h *Handler) jobPauseRoutes() []rest.Route {
 }
 
 func (h *Handler) setJobPaused(x *rest.Exchange, p backend.PauseRequest) (*model.Job, error) {
-	return backend.Change(h.Backend, x, &command.PauseJob{Job: x.ID, Paused: p.Paused, Reason: p.Reason, Until: p.Until, ExpectedRev: x.Precondition.ExpectedRev}, h.getJob)
+	return backend.Change(h.Backend, x, &command.PauseJob{
+		Job:         x.ID,
+		Paused:      p.Paused,
+		Reason:      p.Reason,
+		Until:       p.Until,
+		ExpectedRev: x.Precondition.ExpectedRev,
+	}, h.getJob)
 }
 
 func (h *Handler) signalRoutes() []rest.Route {
 	return []rest.Route{{
-		Pattern: "POST /v1/jobs/{id}/signals/{name}", OperationID: "signalJob", Permission: access.Submit,
-		Summary: "Send a signal to a job",
+		Pattern:     "POST /v1/jobs/{id}/signals/{name}",
+		OperationID: "signalJob",
+		Permission:  access.Submit,
+		Summary:     "Send a signal to a job",
 		Description: "The request body is delivered to the first step of the job that waits for a signal with this name. " +
 			"If no step is waiting yet, the signal is stored until one does.",
 		MaxBodyBytes: job.MaxSignalBytes,
-		Revision:     h.revision, BodyOptional: true,
-		Returns:     "The updated job.",
-		CurlExample: `-X POST $ORRERY/v1/jobs/42/signals/approved --json '{"by":"ann"}'`,
-		Handler:     rest.InOut(h.signalJob),
+		Revision:     h.revision,
+		BodyOptional: true,
+		Returns:      "The updated job.",
+		CurlExample:  `-X POST $ORRERY/v1/jobs/42/signals/approved --json '{"by":"ann"}'`,
+		Handler:      rest.InOut(h.signalJob),
 	}}
 }
 
@@ -67,7 +81,12 @@ func (h *Handler) signalJob(x *rest.Exchange, body rest.Body[rest.SignalPayloadS
 	if err != nil {
 		return nil, err
 	}
-	return backend.Change(h.Backend, x, &command.SignalJob{Job: x.ID, Name: x.Name, Payload: payload, ExpectedRev: x.Precondition.ExpectedRev}, h.getJob)
+	return backend.Change(h.Backend, x, &command.SignalJob{
+		Job:         x.ID,
+		Name:        x.Name,
+		Payload:     payload,
+		ExpectedRev: x.Precondition.ExpectedRev,
+	}, h.getJob)
 }
 
 // revision implements rest.Route.Revision.

@@ -16,8 +16,10 @@ import (
 func (h *Handler) jobEditRoutes() []rest.Route {
 	return []rest.Route{
 		{
-			Pattern: "PATCH /v1/jobs/{id}", OperationID: "patchJob", Permission: access.Submit,
-			Summary: "Update a waiting job",
+			Pattern:     "PATCH /v1/jobs/{id}",
+			OperationID: "patchJob",
+			Permission:  access.Submit,
+			Summary:     "Update a waiting job",
 			Description: "Changes the priority, queue, start time, payload or pinned version of a job. Omitted fields are unchanged, and changes take effect immediately. " +
 				"You cannot update a job that has been dispatched or has finished (409, wrong_state), except for the pinned version of a job that can be retried. " +
 				"You cannot change the payload or queue of a job that executes a workflow step (409, job_owned_by_run). " +
@@ -32,7 +34,9 @@ func (h *Handler) jobEditRoutes() []rest.Route {
 			Handler:      rest.InOut(h.patchJob),
 		},
 		{
-			Pattern: "DELETE /v1/jobs/{id}", OperationID: "deleteJob", Permission: access.Operate,
+			Pattern:     "DELETE /v1/jobs/{id}",
+			OperationID: "deleteJob",
+			Permission:  access.Operate,
 			Summary:     "Delete a finished job",
 			Description: "Also deletes the job's attempts, log and idempotency key.",
 			Returns:     "The job was deleted.",
@@ -107,7 +111,11 @@ func (h *Handler) patchJob(x *rest.Exchange, body rest.Body[api.JobPatch]) (*mod
 	if err == nil {
 		err = submission.AdmitEdit(h.Admitter.NewEditAdmitter(&c), j)
 	}
-	if err := h.Commit(x, &command.EditJob{Job: x.ID, ExpectedRev: x.Precondition.ExpectedRev, Change: c}, err); err != nil {
+	if err := h.Commit(x, &command.EditJob{
+		Job:         x.ID,
+		ExpectedRev: x.Precondition.ExpectedRev,
+		Change:      c,
+	}, err); err != nil {
 		return nil, err
 	}
 	return h.getJob(x)

@@ -16,8 +16,10 @@ import (
 
 func (h *Handler) explainRoutes() []rest.Route {
 	return []rest.Route{{
-		Pattern: "GET /v1/jobs/{id}/explain", OperationID: "explainJob", Permission: access.View,
-		Summary: "Explain why a job is not running",
+		Pattern:     "GET /v1/jobs/{id}/explain",
+		OperationID: "explainJob",
+		Permission:  access.View,
+		Summary:     "Explain why a job is not running",
 		Description: "If the job is ready to run, the leader reports anything that blocks the job's queue and explains why each eligible agent has not received the job. " +
 			"You can send the request to any node.",
 		Returns:     "The explanation, with reasons and suggestions.",
@@ -31,7 +33,13 @@ func (h *Handler) explainJob(x *rest.Exchange) (*api.Explanation, error) {
 	if err != nil {
 		return nil, err
 	}
-	e := &Explainer{Job: x.ID, State: j.State, Suspended: j.IsSuspended(), Reasons: []api.Reason{}, Suggestions: []job.Advice{}}
+	e := &Explainer{
+		Job:         x.ID,
+		State:       j.State,
+		Suspended:   j.IsSuspended(),
+		Reasons:     []api.Reason{},
+		Suggestions: []job.Advice{},
+	}
 	h.ExplainJobState(x.Context(), x.Principal, e, j, h.Machine.Now())
 	return (*api.Explanation)(e), nil
 }

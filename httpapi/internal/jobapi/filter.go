@@ -187,9 +187,12 @@ func (jobFilterSchema) Schema(huma.Registry) *huma.Schema {
 		}
 		s := &huma.Schema{Description: p.Doc, Type: huma.TypeString}
 		if p.Kind == "list" {
-			s = &huma.Schema{Description: p.Doc, OneOf: []*huma.Schema{
-				{Type: huma.TypeString}, {Type: huma.TypeArray, Items: &huma.Schema{Type: huma.TypeString}},
-			}}
+			s = &huma.Schema{
+				Description: p.Doc,
+				OneOf: []*huma.Schema{
+					{Type: huma.TypeString}, {Type: huma.TypeArray, Items: &huma.Schema{Type: huma.TypeString}},
+				},
+			}
 		}
 		props[p.Name] = s
 	}

@@ -36,7 +36,8 @@ type Handler struct {
 // Resource returns the routes and documentation for jobs.
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
-		Tag: "jobs", Doc: "Submit, watch and control jobs. " + builtinHandlersDoc,
+		Tag:    "jobs",
+		Doc:    "Submit, watch and control jobs. " + builtinHandlersDoc,
 		Routes: slices.Concat(h.jobRoutes(), h.retryRoutes(), h.jobEditRoutes(), h.jobPauseRoutes(), h.explainRoutes(), h.signalRoutes(), h.stepRoutes()),
 		SchemaAliases: map[reflect.Type]reflect.Type{
 			reflect.TypeFor[api.JobFilter](): reflect.TypeFor[jobFilterSchema](),
@@ -61,40 +62,54 @@ const builtinHandlersDoc = `The built-in agent handles the following job types. 
 func (h *Handler) jobRoutes() []rest.Route {
 	return []rest.Route{
 		{
-			Pattern: "GET /v1/jobs", OperationID: "listJobs", Permission: access.View,
-			Summary: "List jobs",
+			Pattern:     "GET /v1/jobs",
+			OperationID: "listJobs",
+			Permission:  access.View,
+			Summary:     "List jobs",
 			Description: "Returns jobs that match all of the filters, newest first. " +
 				"If a filter has several comma-separated values, a job must match at least one value. The tag filter is an exception: a job must have every listed tag.",
-			Params:      append([]rest.Param{{Name: "brief", Kind: "boolean", Doc: "Omit fields that can be large: payloads, results, earlier attempts, errors of attempts, details of steps, pending dependencies and stack traces. The response has previews instead."}}, FilterParams()...),
+			Params: append([]rest.Param{{
+				Name: "brief",
+				Kind: "boolean",
+				Doc:  "Omit fields that can be large: payloads, results, earlier attempts, errors of attempts, details of steps, pending dependencies and stack traces. The response has previews instead.",
+			}}, FilterParams()...),
 			Paged:       true,
 			Returns:     "A page of jobs. The Link header with rel=next has the URL of the next page.",
 			CurlExample: `"$ORRERY/v1/jobs?state=failed,timed_out&created_after=24h&limit=20"`,
 			Handler:     rest.Out(h.listJobs),
 		},
 		{
-			Pattern: "GET /v1/jobs/{id}", OperationID: "getJob", Permission: access.View,
-			Summary: "Get a job",
+			Pattern:     "GET /v1/jobs/{id}",
+			OperationID: "getJob",
+			Permission:  access.View,
+			Summary:     "Get a job",
 			Description: "Set the wait parameter to delay the response until the job finishes. To also return when the job changes, set min_index. The response is then sent when the job " +
 				"changes at or after that log index, or when it finishes. If the wait times out, the response has the job's current state.",
-			Params:    []rest.Param{rest.WaitParam},
-			Cacheable: true, PollsByIndex: true,
-			Returns:     "The job.",
-			CurlExample: `"$ORRERY/v1/jobs/42?wait=30s"`,
-			Handler:     rest.Out(h.getJob),
+			Params:       []rest.Param{rest.WaitParam},
+			Cacheable:    true,
+			PollsByIndex: true,
+			Returns:      "The job.",
+			CurlExample:  `"$ORRERY/v1/jobs/42?wait=30s"`,
+			Handler:      rest.Out(h.getJob),
 		},
 		{
-			Pattern: "POST /v1/jobs/{id}/cancel", OperationID: "cancelJob", Permission: access.Submit,
-			Summary: "Cancel a job",
+			Pattern:     "POST /v1/jobs/{id}/cancel",
+			OperationID: "cancelJob",
+			Permission:  access.Submit,
+			Summary:     "Cancel a job",
 			Description: "A waiting job is cancelled immediately. For a running job, cancel_requested is set and the agent is asked to stop it. " +
 				"The job becomes cancelled when the agent has stopped it or the grace period has expired. Its unfinished descendants are then cancelled too. " +
 				"If the handler allows cleanup, steps.cleanup.until is set instead, and the job first runs its cleanup steps.",
-			Revision: h.revision, BodyOptional: true,
-			Returns:     "The job.",
-			CurlExample: `$ORRERY/v1/jobs/42/cancel --json '{"reason":"no longer needed"}'`,
-			Handler:     rest.InOut(h.cancelJob),
+			Revision:     h.revision,
+			BodyOptional: true,
+			Returns:      "The job.",
+			CurlExample:  `$ORRERY/v1/jobs/42/cancel --json '{"reason":"no longer needed"}'`,
+			Handler:      rest.InOut(h.cancelJob),
 		},
 		{
-			Pattern: "POST /v1/jobs/{id}/promote", OperationID: "promoteJob", Permission: access.Submit,
+			Pattern:     "POST /v1/jobs/{id}/promote",
+			OperationID: "promoteJob",
+			Permission:  access.Submit,
 			Summary:     "Promote a delayed job to run now",
 			Description: "If the job awaits its turn, this overrides the overlap policy of its schedule.",
 			Revision:    h.revision,
@@ -103,8 +118,10 @@ func (h *Handler) jobRoutes() []rest.Route {
 			Handler:     rest.Out(h.promoteJob),
 		},
 		{
-			Pattern: "POST /v1/jobs/{id}/release", OperationID: "releaseJob", Permission: access.Operate,
-			Summary: "Release a job from its hold or its lost agent",
+			Pattern:     "POST /v1/jobs/{id}/release",
+			OperationID: "releaseJob",
+			Permission:  access.Operate,
+			Summary:     "Release a job from its hold or its lost agent",
 			Description: "A job is held while its last attempt may still be running outside its agent; see held_until. " +
 				"Release it when you know that the work has stopped. Its retry, and jobs that need its concurrency limits, can then start. " +
 				"If the job's agent is lost (see agent_lost), the attempt ends as if its lease had expired, unless the agent reconnects first. " +

@@ -19,20 +19,25 @@ import (
 func (h *Handler) retryRoutes() []rest.Route {
 	return []rest.Route{
 		{
-			Pattern: "POST /v1/jobs/{id}/retry", OperationID: "retryJob", Permission: access.Submit,
-			Summary: "Retry a job",
+			Pattern:     "POST /v1/jobs/{id}/retry",
+			OperationID: "retryJob",
+			Permission:  access.Submit,
+			Summary:     "Retry a job",
 			Description: "Runs a finished job again, or starts the next attempt of a job that is in backoff. " +
 				"A job that has exhausted its attempts gets its full number of attempts again. " +
 				"A plain retry repeats no completed durable step, and returns 409 (retry_needs_step) if it cannot help. " +
 				"It reaches a finished child job only through the root job (409, job_owned_by_parent). " +
 				"With from, only or use_recorded, the retry includes the job's ancestors, and needs the operate permission for all of them.",
-			Revision: h.revision, BodyOptional: true,
-			Returns:     "The job. A child keeps its state until its parent resumes it.",
-			CurlExample: `-X POST $ORRERY/v1/jobs/42/retry`,
-			Handler:     rest.InOut(h.retryJob),
+			Revision:     h.revision,
+			BodyOptional: true,
+			Returns:      "The job. A child keeps its state until its parent resumes it.",
+			CurlExample:  `-X POST $ORRERY/v1/jobs/42/retry`,
+			Handler:      rest.InOut(h.retryJob),
 		},
 		{
-			Pattern: "GET /v1/jobs/{id}/retry-plan", OperationID: "getJobRetryPlan", Permission: access.View,
+			Pattern:       "GET /v1/jobs/{id}/retry-plan",
+			OperationID:   "getJobRetryPlan",
+			Permission:    access.View,
 			Summary:       "Preview the retry of a finished job",
 			Description:   "Changes nothing. You need the view permission for the job's ancestors too.",
 			Params:        []rest.Param{{Name: "from", Doc: "The durable step to retry from."}, {Name: "only", Doc: "The failed step to retry alone. Omit both for a plain retry."}},
@@ -105,7 +110,12 @@ func retriedJob(p *retryplan.JobPlan) api.RetriedJob {
 		}
 		if c.Fate != retryplan.Keep {
 			keepsChildren := c.Fate == retryplan.Reopen && c.Step.Children != nil && c.Step.Children.Stored > 0
-			view.Steps = append(view.Steps, api.RetriedStep{Name: c.Step.Name, Kind: c.Step.Kind, State: state, KeepsChildren: keepsChildren})
+			view.Steps = append(view.Steps, api.RetriedStep{
+				Name:          c.Step.Name,
+				Kind:          c.Step.Kind,
+				State:         state,
+				KeepsChildren: keepsChildren,
+			})
 		}
 	}
 	for _, step := range p.Reactions {

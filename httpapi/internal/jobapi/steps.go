@@ -12,7 +12,9 @@ import (
 func (h *Handler) stepRoutes() []rest.Route {
 	return []rest.Route{
 		{
-			Pattern: "GET /v1/jobs/{id}/steps", OperationID: "listJobSteps", Permission: access.View,
+			Pattern:     "GET /v1/jobs/{id}/steps",
+			OperationID: "listJobSteps",
+			Permission:  access.View,
 			Summary:     "List a job's finished durable steps",
 			Description: "Steps that have no final outcome yet are in the job's steps field.",
 			Params:      []rest.Param{{Name: "number", Kind: "integer", Doc: "Return only the step with this number."}},
@@ -22,7 +24,9 @@ func (h *Handler) stepRoutes() []rest.Route {
 			Handler:     rest.Out(h.listSteps),
 		},
 		{
-			Pattern: "GET /v1/jobs/{id}/children", OperationID: "listJobChildren", Permission: access.View,
+			Pattern:     "GET /v1/jobs/{id}/children",
+			OperationID: "listJobChildren",
+			Permission:  access.View,
 			Summary:     "List the children of a durable step",
 			Description: "Children that you may not view are left out. The list is empty if the step has not started.",
 			Params:      []rest.Param{{Name: "step", Doc: "The name of an invoke, map or race step.", Required: true}},
@@ -32,13 +36,25 @@ func (h *Handler) stepRoutes() []rest.Route {
 			Handler:     rest.Out(h.listChildren),
 		},
 		{
-			Pattern: "GET /v1/jobs/{id}/tree", OperationID: "getJobTree", Permission: access.View,
-			Summary: "Get a job's steps and descendants",
+			Pattern:     "GET /v1/jobs/{id}/tree",
+			OperationID: "getJobTree",
+			Permission:  access.View,
+			Summary:     "Get a job's steps and descendants",
 			Description: "Returns a few hundred nodes at most, plus those that the parameters ask for. It prefers failed branches, then unfinished ones, then the latest steps. " +
 				"Each node counts the steps or children that it omits, including children that you may not view. To see more of a descendant, request its own tree.",
 			Params: []rest.Param{
-				{Name: "steps", Kind: "integer", DefaultValue: rootLimits.steps, Doc: "The maximum number of the job's own steps, from 1 to 500."},
-				{Name: "children", Kind: "integer", DefaultValue: rootLimits.children, Doc: "The maximum number of children of each of those steps, from 1 to 500."},
+				{
+					Name:         "steps",
+					Kind:         "integer",
+					DefaultValue: rootLimits.steps,
+					Doc:          "The maximum number of the job's own steps, from 1 to 500.",
+				},
+				{
+					Name:         "children",
+					Kind:         "integer",
+					DefaultValue: rootLimits.children,
+					Doc:          "The maximum number of children of each of those steps, from 1 to 500.",
+				},
 			},
 			Returns:     "The job's node.",
 			CurlExample: `$ORRERY/v1/jobs/42/tree`,

@@ -182,8 +182,14 @@ func (r *treeReader) visibleJob(ctx context.Context, c *job.Child) *model.Job {
 // recordNode returns the node of a run or a deleted job.
 func (r *treeReader) recordNode(ctx context.Context, c *job.Child) *api.TreeNode {
 	n := &api.TreeNode{
-		Kind: api.TreeJob, Name: c.Type, ID: c.ID, Deleted: true, State: c.State.String(),
-		Detail: outcomeDetail(c.Result, c.Error), StartedAt: c.CreatedAt, FinishedAt: c.FinishedAt,
+		Kind:       api.TreeJob,
+		Name:       c.Type,
+		ID:         c.ID,
+		Deleted:    true,
+		State:      c.State.String(),
+		Detail:     outcomeDetail(c.Result, c.Error),
+		StartedAt:  c.CreatedAt,
+		FinishedAt: c.FinishedAt,
 	}
 	if c.Workflow != "" {
 		n.Kind = api.TreeRun

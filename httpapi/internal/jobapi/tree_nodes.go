@@ -25,7 +25,14 @@ const (
 
 // jobNode returns the node of a job, with all its steps omitted.
 func jobNode(j *model.Job, now job.Time) *api.TreeNode {
-	n := &api.TreeNode{Kind: api.TreeJob, Name: j.Type, ID: j.ID, State: j.StateLabel(), StartedAt: j.CreatedAt, FinishedAt: j.FinishedAt}
+	n := &api.TreeNode{
+		Kind:       api.TreeJob,
+		Name:       j.Type,
+		ID:         j.ID,
+		State:      j.StateLabel(),
+		StartedAt:  j.CreatedAt,
+		FinishedAt: j.FinishedAt,
+	}
 	n.Periods, n.RunTimeMS = backend.SummarizePeriods(backend.AttemptPeriods(j), now)
 	if s := j.Steps; s != nil {
 		n.Omitted = s.FinishedCount() + len(s.ChildSteps) + len(s.Waits)
@@ -92,14 +99,23 @@ func stepState(s *job.Step) string {
 
 func finishedStep(s *job.Step) treeStep {
 	n := &api.TreeNode{
-		Kind: string(s.Kind), Name: s.Name, Number: s.Number, State: stepState(s),
-		Detail: outcomeDetail(s.Result, s.Error), StartedAt: s.StartedAt, FinishedAt: s.At,
+		Kind:       string(s.Kind),
+		Name:       s.Name,
+		Number:     s.Number,
+		State:      stepState(s),
+		Detail:     outcomeDetail(s.Result, s.Error),
+		StartedAt:  s.StartedAt,
+		FinishedAt: s.At,
 	}
 	if s.Attempts > 1 {
 		n.Detail = labeled(fmt.Sprint("attempt ", s.Attempts), n.Detail)
 	}
 	if s.Kind == job.StepFunction {
-		n.Periods, n.RunTimeMS = backend.SummarizePeriods([]api.TimelinePeriod{{StartedAt: s.StartedAt, FinishedAt: s.At, Failed: s.Error != nil}}, s.At)
+		n.Periods, n.RunTimeMS = backend.SummarizePeriods([]api.TimelinePeriod{{
+			StartedAt:  s.StartedAt,
+			FinishedAt: s.At,
+			Failed:     s.Error != nil,
+		}}, s.At)
 	}
 	if s.Children != nil {
 		n.Omitted = s.Children.Count
@@ -160,7 +176,13 @@ func openSteps(j *model.Job) (steps []treeStep) {
 		steps = append(steps, s)
 	}
 	for _, w := range j.Steps.Waits {
-		n := &api.TreeNode{Kind: string(w.Kind()), Name: w.Step, State: stepWaiting, Detail: model.DescribeWait(w, w.Until.String()), StartedAt: w.StartedAt}
+		n := &api.TreeNode{
+			Kind:      string(w.Kind()),
+			Name:      w.Step,
+			State:     stepWaiting,
+			Detail:    model.DescribeWait(w, w.Until.String()),
+			StartedAt: w.StartedAt,
+		}
 		if j.State.Terminal() {
 			n.State = stepCancelled
 			n.Detail = ""

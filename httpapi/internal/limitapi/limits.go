@@ -34,7 +34,8 @@ type Handler struct {
 // Resource returns the routes and documentation for limits.
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
-		Tag: "limits", Doc: "Manage concurrency limits, rate limits and fair-queue weights for jobs that share a key.",
+		Tag:    "limits",
+		Doc:    "Manage concurrency limits, rate limits and fair-queue weights for jobs that share a key.",
 		Routes: slices.Concat(h.limitRoutes(), h.limitPauseRoutes()),
 	}
 }
@@ -42,19 +43,28 @@ func (h *Handler) Resource() rest.Resource {
 func (h *Handler) limitRoutes() []rest.Route {
 	return []rest.Route{
 		{
-			Pattern: "GET /v1/limits", OperationID: "listLimits", Permission: access.View,
+			Pattern:     "GET /v1/limits",
+			OperationID: "listLimits",
+			Permission:  access.View,
 			Summary:     "List limits",
 			Description: "Returns every key that has a declared limit or is paused. Also returns the undeclared keys that have the most waiting jobs.",
 			Params: []rest.Param{
 				{Name: "prefix", Doc: "Only keys that start with this prefix.", Example: "tenant:"},
-				{Name: "max_keys", Kind: "integer", DefaultValue: 100, Doc: "The maximum number of undeclared keys to return, from 0 to 1000."},
+				{
+					Name:         "max_keys",
+					Kind:         "integer",
+					DefaultValue: 100,
+					Doc:          "The maximum number of undeclared keys to return, from 0 to 1000.",
+				},
 			},
 			Returns:     "The limits, sorted by key.",
 			CurlExample: `"$ORRERY/v1/limits?prefix=tenant:"`,
 			Handler:     rest.Out(h.listLimits),
 		},
 		{
-			Pattern: "GET /v1/limits/{key}", OperationID: "getLimit", Permission: access.View,
+			Pattern:     "GET /v1/limits/{key}",
+			OperationID: "getLimit",
+			Permission:  access.View,
 			Summary:     "Get a limit and its usage",
 			Cacheable:   true,
 			Returns:     "The limit. The ETag starts with its revision.",
@@ -62,8 +72,10 @@ func (h *Handler) limitRoutes() []rest.Route {
 			Handler:     rest.Out(h.getLimit),
 		},
 		{
-			Pattern: "PUT /v1/limits/{key}", OperationID: "putLimit", Permission: access.Operate,
-			Summary: "Create or replace a limit",
+			Pattern:     "PUT /v1/limits/{key}",
+			OperationID: "putLimit",
+			Permission:  access.Operate,
+			Summary:     "Create or replace a limit",
 			Description: "A declared limit overrides the limits set on jobs. It takes effect immediately, including for jobs that are already waiting. " +
 				"A key that ends with * is a pattern, which applies the limit separately to each key with that prefix. " +
 				"The key queue:NAME applies to all jobs of a queue. Only patterns that start with queue: match queues.",
@@ -74,8 +86,10 @@ func (h *Handler) limitRoutes() []rest.Route {
 			Handler:     backend.Put(h.Backend, h.getLimit, h.putLimit),
 		},
 		{
-			Pattern: "PATCH /v1/limits/{key}", OperationID: "patchLimit", Permission: access.Operate,
-			Summary: "Update a limit",
+			Pattern:     "PATCH /v1/limits/{key}",
+			OperationID: "patchLimit",
+			Permission:  access.Operate,
+			Summary:     "Update a limit",
 			Description: "Omitted fields are unchanged. Set a field to null to remove it, so that the value set on the jobs applies again. " +
 				"If no limit is declared for the key, the request creates one.",
 			Revision:    h.revision,
@@ -86,7 +100,9 @@ func (h *Handler) limitRoutes() []rest.Route {
 			Handler:     rest.InOut(h.patchLimit),
 		},
 		{
-			Pattern: "DELETE /v1/limits/{key}", OperationID: "deleteLimit", Permission: access.Operate,
+			Pattern:     "DELETE /v1/limits/{key}",
+			OperationID: "deleteLimit",
+			Permission:  access.Operate,
 			Summary:     "Delete a limit",
 			Description: "The limits set on individual jobs apply again. A pause remains in effect.",
 			Revision:    h.revision,

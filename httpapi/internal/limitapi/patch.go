@@ -23,7 +23,12 @@ func (h *Handler) patchLimit(x *rest.Exchange, body rest.Body[api.LimitRequest])
 		if !ok {
 			l = new(model.Limit)
 		}
-		current, err := json.Marshal(api.LimitRequest{Description: l.Description, Concurrency: l.Concurrency, Rate: l.Rate, Weight: l.Weight})
+		current, err := json.Marshal(api.LimitRequest{
+			Description: l.Description,
+			Concurrency: l.Concurrency,
+			Rate:        l.Rate,
+			Weight:      l.Weight,
+		})
 		if err != nil {
 			return nil, err
 		}

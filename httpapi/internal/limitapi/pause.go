@@ -13,18 +13,23 @@ import (
 func (h *Handler) limitPauseRoutes() []rest.Route {
 	return []rest.Route{
 		{
-			Pattern: "POST /v1/limits/{key}/pause", OperationID: "pauseLimit", Permission: access.Operate,
-			Summary: "Pause jobs with a key",
+			Pattern:     "POST /v1/limits/{key}/pause",
+			OperationID: "pauseLimit",
+			Permission:  access.Operate,
+			Summary:     "Pause jobs with a key",
 			Description: "Stops dispatching jobs that use this concurrency, rate or fairness key, until you resume it or the pause expires. " +
 				"Running jobs continue. A pattern such as tenant:* pauses every key with that prefix. The key does not need a declared limit. " +
 				"If the key is already paused, the request replaces the reason and expiry.",
-			Revision: h.revision, BodyOptional: true,
-			Returns:     "The updated limit.",
-			CurlExample: `$ORRERY/v1/limits/tenant:acme/pause --json '{"reason":"their API is down","for":"2h"}'`,
-			Handler:     backend.Pause(h.Backend, h.setLimitPaused),
+			Revision:     h.revision,
+			BodyOptional: true,
+			Returns:      "The updated limit.",
+			CurlExample:  `$ORRERY/v1/limits/tenant:acme/pause --json '{"reason":"their API is down","for":"2h"}'`,
+			Handler:      backend.Pause(h.Backend, h.setLimitPaused),
 		},
 		{
-			Pattern: "POST /v1/limits/{key}/resume", OperationID: "resumeLimit", Permission: access.Operate,
+			Pattern:     "POST /v1/limits/{key}/resume",
+			OperationID: "resumeLimit",
+			Permission:  access.Operate,
 			Summary:     "Resume jobs with a key",
 			Description: "Jobs remain blocked if their key also matches a paused pattern.",
 			Revision:    h.revision,
@@ -39,10 +44,17 @@ func (h *Handler) setLimitPaused(x *rest.Exchange, p backend.PauseRequest) (*api
 	// A second way to pause a queue would be missing from the queue's state, backlog and alerts.
 	if _, ok := model.QueueOfLimitKey(x.Name); ok {
 		return nil, rest.InvalidFields("invalid_value", []job.FieldError{{
-			Pointer: "/key", Detail: "is the limit of a queue, which has no pause of its own; pause or resume the queue instead",
+			Pointer: "/key",
+			Detail:  "is the limit of a queue, which has no pause of its own; pause or resume the queue instead",
 		}})
 	}
 
-	c := &command.PauseLimit{Key: x.Name, ExpectedRev: x.Precondition.ExpectedRev, Paused: p.Paused, Reason: p.Reason, Until: p.Until}
+	c := &command.PauseLimit{
+		Key:         x.Name,
+		ExpectedRev: x.Precondition.ExpectedRev,
+		Paused:      p.Paused,
+		Reason:      p.Reason,
+		Until:       p.Until,
+	}
 	return backend.Change(h.Backend, x, c, h.limitView)
 }

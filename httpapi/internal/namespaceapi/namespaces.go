@@ -21,18 +21,23 @@ type Handler struct {
 // Resource returns the routes and documentation for namespaces.
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
-		Tag: "namespaces", Clusterwide: true,
-		Doc: "Manage namespaces, which isolate jobs, queues, schedules and agents from those of other namespaces.",
+		Tag:         "namespaces",
+		Clusterwide: true,
+		Doc:         "Manage namespaces, which isolate jobs, queues, schedules and agents from those of other namespaces.",
 		Routes: append([]rest.Route{
 			{
-				Pattern: "GET /v1/namespaces", OperationID: "listNamespaces", Permission: access.Authenticated,
+				Pattern:     "GET /v1/namespaces",
+				OperationID: "listNamespaces",
+				Permission:  access.Authenticated,
 				Summary:     "List namespaces",
 				Returns:     "The namespaces that you may view, with their resource counts. If your role in a namespace is narrowed, you get only its name.",
 				CurlExample: `$ORRERY/v1/namespaces`,
 				Handler:     rest.Out(h.listNamespaces),
 			},
 			{
-				Pattern: "GET /v1/namespaces/{name}", OperationID: "getNamespace", Permission: access.Authenticated,
+				Pattern:     "GET /v1/namespaces/{name}",
+				OperationID: "getNamespace",
+				Permission:  access.Authenticated,
 				Summary:     "Get a namespace",
 				Description: "Requires the view permission in that namespace.",
 				Cacheable:   true,
@@ -41,8 +46,10 @@ func (h *Handler) Resource() rest.Resource {
 				Handler:     rest.Out(h.getNamespace),
 			},
 			{
-				Pattern: "PUT /v1/namespaces/{name}", OperationID: "setNamespace", Permission: access.Admin,
-				Summary: "Create or update a namespace",
+				Pattern:     "PUT /v1/namespaces/{name}",
+				OperationID: "setNamespace",
+				Permission:  access.Admin,
+				Summary:     "Create or update a namespace",
 				Description: "A name consists of up to 63 lowercase letters, digits and hyphens. " +
 					"If you omit the description, the existing description is kept, unless the body is a fetched namespace.",
 				BodyOptional: true,
@@ -53,8 +60,10 @@ func (h *Handler) Resource() rest.Resource {
 				Handler:      backend.Put(h.Backend, h.getNamespace, h.setNamespace),
 			},
 			{
-				Pattern: "DELETE /v1/namespaces/{name}", OperationID: "deleteNamespace", Permission: access.Admin,
-				Summary: "Delete an empty namespace",
+				Pattern:     "DELETE /v1/namespaces/{name}",
+				OperationID: "deleteNamespace",
+				Permission:  access.Admin,
+				Summary:     "Delete an empty namespace",
 				Description: "Returns 409 with the reason if the namespace contains jobs (including finished jobs), " +
 					"schedules, workflows, job types, artifacts or connected agents.",
 				Revision:    h.revision,
@@ -67,7 +76,13 @@ func (h *Handler) Resource() rest.Resource {
 }
 
 func namespaceView(n *fsm.NamespaceInfo) api.Namespace {
-	s := api.Namespace{Namespace: *n.Namespace.Public(), Jobs: map[job.State]int64{}, Schedules: n.Schedules, Types: n.Types, Agents: n.Agents}
+	s := api.Namespace{
+		Namespace: *n.Namespace.Public(),
+		Jobs:      map[job.State]int64{},
+		Schedules: n.Schedules,
+		Types:     n.Types,
+		Agents:    n.Agents,
+	}
 	for _, state := range job.States {
 		if count := n.Jobs[state]; count != 0 {
 			s.Jobs[state] = count
@@ -120,7 +135,9 @@ func (h *Handler) deleteNamespace(x *rest.Exchange) error {
 
 func (h *Handler) namespaceRetentionRoutes() []rest.Route {
 	return []rest.Route{{
-		Pattern: "PUT /v1/namespaces/{name}/retention", OperationID: "setNamespaceRetention", Permission: access.Admin,
+		Pattern:     "PUT /v1/namespaces/{name}/retention",
+		OperationID: "setNamespaceRetention",
+		Permission:  access.Admin,
 		Summary:     "Set a namespace's retention policy",
 		Description: rest.RetentionDoc + " For the default namespace, use the cluster settings instead.",
 		Revision:    h.revision,

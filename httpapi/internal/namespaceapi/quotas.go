@@ -18,7 +18,9 @@ import (
 func (h *Handler) quotaRoutes() []rest.Route {
 	return []rest.Route{
 		{
-			Pattern: "GET /v1/namespaces/{name}/quotas", OperationID: "getNamespaceQuotas", Permission: access.Authenticated,
+			Pattern:     "GET /v1/namespaces/{name}/quotas",
+			OperationID: "getNamespaceQuotas",
+			Permission:  access.Authenticated,
 			Summary:     "Get a namespace's quotas and usage",
 			Description: "Requires the view permission in that namespace.",
 			Cacheable:   true,
@@ -27,7 +29,9 @@ func (h *Handler) quotaRoutes() []rest.Route {
 			Handler:     rest.Out(h.getQuotas),
 		},
 		{
-			Pattern: "PUT /v1/namespaces/{name}/quotas", OperationID: "setNamespaceQuotas", Permission: access.Admin,
+			Pattern:     "PUT /v1/namespaces/{name}/quotas",
+			OperationID: "setNamespaceQuotas",
+			Permission:  access.Admin,
 			Summary:     "Set a namespace's quotas",
 			Description: "Replaces all quotas: one that is omitted or zero is removed. A quota below the current usage rejects new work, but removes nothing.",
 			Revision:    h.quotasRevision,
@@ -70,15 +74,20 @@ func (h *Handler) getQuotas(x *rest.Exchange) (*api.NamespaceQuotas, error) {
 	x.SetETagRevision(rev)
 	limits := api.QuotaLimits(h.Machine.Quotas(namespace))
 	used := h.Machine.QuotaUsage(namespace, h.Machine.Now())
-	return &api.NamespaceQuotas{Namespace: cmp.Or(namespace, job.DefaultNamespace), QuotaLimits: limits, Rev: rev, Usage: []api.QuotaUsage{
-		{Name: job.QuotaPendingJobs, Used: used.PendingJobs},
-		{Name: job.QuotaUnfinishedRuns, Used: used.UnfinishedRuns},
-		{Name: job.QuotaSubmissionsPerMinute, Used: used.SubmissionsPerMinute},
-		{Name: job.QuotaStoredBytes, Used: used.StoredBytes},
-		{Name: job.QuotaResidentBytes, Used: used.ResidentBytes},
-		{Name: job.QuotaAgents, Used: used.Agents},
-		{Name: job.QuotaStreams, Used: x.OpenStreams()},
-	}}, nil
+	return &api.NamespaceQuotas{
+		Namespace:   cmp.Or(namespace, job.DefaultNamespace),
+		QuotaLimits: limits,
+		Rev:         rev,
+		Usage: []api.QuotaUsage{
+			{Name: job.QuotaPendingJobs, Used: used.PendingJobs},
+			{Name: job.QuotaUnfinishedRuns, Used: used.UnfinishedRuns},
+			{Name: job.QuotaSubmissionsPerMinute, Used: used.SubmissionsPerMinute},
+			{Name: job.QuotaStoredBytes, Used: used.StoredBytes},
+			{Name: job.QuotaResidentBytes, Used: used.ResidentBytes},
+			{Name: job.QuotaAgents, Used: used.Agents},
+			{Name: job.QuotaStreams, Used: x.OpenStreams()},
+		},
+	}, nil
 }
 
 // quotasRevision implements rest.Route.Revision.

@@ -45,20 +45,27 @@ type Handler struct {
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
 		Clusterwide: true,
-		Tag:         "node", Doc: "Health checks, metrics and API documentation of the node that receives the request.",
+		Tag:         "node",
+		Doc:         "Health checks, metrics and API documentation of the node that receives the request.",
 		Routes: []rest.Route{
 			{
-				Pattern: "GET /healthz", OperationID: "health", Permission: access.Public, ServedWithoutCluster: true,
-				Summary:     "Check liveness",
-				Returns:     "The process is running.",
-				CurlExample: `$ORRERY/healthz`,
+				Pattern:              "GET /healthz",
+				OperationID:          "health",
+				Permission:           access.Public,
+				ServedWithoutCluster: true,
+				Summary:              "Check liveness",
+				Returns:              "The process is running.",
+				CurlExample:          `$ORRERY/healthz`,
 				Handler: rest.Out(func(*rest.Exchange) (*api.Health, error) {
 					return &api.Health{Status: "ok", Version: h.Version}, nil
 				}),
 			},
 			{
-				Pattern: "GET /readyz", OperationID: "readiness", Permission: access.Public, ServedWithoutCluster: true,
-				Summary: "Check readiness",
+				Pattern:              "GET /readyz",
+				OperationID:          "readiness",
+				Permission:           access.Public,
+				ServedWithoutCluster: true,
+				Summary:              "Check readiness",
 				Description: "A node is ready when it is a voter, its leader has a quorum, and it can catch up with the leader within 2 seconds. " +
 					"It is not ready while it is draining or its write path is stuck. During a rolling replacement, a new node becomes ready only when it is " +
 					"safe to replace the next node. Use this route for load balancers and rolling restarts. " +
@@ -69,18 +76,32 @@ func (h *Handler) Resource() rest.Resource {
 				Handler:       rest.Out(h.serveReadiness),
 			},
 			{
-				Pattern: "GET /metrics", OperationID: "metrics", Permission: access.Authenticated, ServedWithoutCluster: true,
-				Summary:          "Get Prometheus metrics",
-				Description:      "With the metrics permission in all namespaces (*), you get every metric. With it in some namespaces, you get only the series of their queues, schedules and health conditions.",
-				SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The node's metrics.", DocsByMediaType: map[string]string{rest.MediaText: "The Prometheus text exposition format."}}},
-				CurlExample:      `$ORRERY/metrics`,
-				Handler:          rest.Raw(h.newMetricsHandler()),
+				Pattern:              "GET /metrics",
+				OperationID:          "metrics",
+				Permission:           access.Authenticated,
+				ServedWithoutCluster: true,
+				Summary:              "Get Prometheus metrics",
+				Description:          "With the metrics permission in all namespaces (*), you get every metric. With it in some namespaces, you get only the series of their queues, schedules and health conditions.",
+				SuccessResponses: []rest.ResponseSpec{{
+					Status:          http.StatusOK,
+					Doc:             "The node's metrics.",
+					DocsByMediaType: map[string]string{rest.MediaText: "The Prometheus text exposition format."},
+				}},
+				CurlExample: `$ORRERY/metrics`,
+				Handler:     rest.Raw(h.newMetricsHandler()),
 			},
 			{
-				Pattern: "GET /openapi.json", OperationID: "openapi", Permission: access.Public, ServedWithoutCluster: true,
-				Summary:          "Get the OpenAPI document",
-				SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "OpenAPI 3.1.", JSONBodyType: reflect.TypeFor[map[string]any]()}, rest.NotModifiedResponse()},
-				CurlExample:      `$ORRERY/openapi.json`,
+				Pattern:              "GET /openapi.json",
+				OperationID:          "openapi",
+				Permission:           access.Public,
+				ServedWithoutCluster: true,
+				Summary:              "Get the OpenAPI document",
+				SuccessResponses: []rest.ResponseSpec{{
+					Status:       http.StatusOK,
+					Doc:          "OpenAPI 3.1.",
+					JSONBodyType: reflect.TypeFor[map[string]any](),
+				}, rest.NotModifiedResponse()},
+				CurlExample: `$ORRERY/openapi.json`,
 				Handler: rest.Raw(func(x *rest.Exchange) error {
 					b, err := h.OpenAPIDocument()
 					if err != nil {
@@ -94,10 +115,17 @@ func (h *Handler) Resource() rest.Resource {
 				}),
 			},
 			{
-				Pattern: "GET /docs", OperationID: "docs", Permission: access.Public, ServedWithoutCluster: true,
-				Summary:          "View the documentation",
-				SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "An HTML page that loads no external resources.", DocsByMediaType: map[string]string{"text/html": "The page."}}, rest.NotModifiedResponse()},
-				Handler:          rest.Raw(h.ServeDocs),
+				Pattern:              "GET /docs",
+				OperationID:          "docs",
+				Permission:           access.Public,
+				ServedWithoutCluster: true,
+				Summary:              "View the documentation",
+				SuccessResponses: []rest.ResponseSpec{{
+					Status:          http.StatusOK,
+					Doc:             "An HTML page that loads no external resources.",
+					DocsByMediaType: map[string]string{"text/html": "The page."},
+				}, rest.NotModifiedResponse()},
+				Handler: rest.Raw(h.ServeDocs),
 			},
 		},
 	}

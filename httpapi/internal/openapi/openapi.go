@@ -34,8 +34,12 @@ func Build(version string, resources []rest.Resource) ([]byte, error) {
 		},
 		Components: &huma.Components{
 			SecuritySchemes: map[string]*huma.SecurityScheme{
-				"token": {Type: "http", Scheme: "bearer", Description: "A token from the node's token file. Remote clients must send it over TLS. " +
-					"A node without tokens accepts requests only from its own machine."},
+				"token": {
+					Type:   "http",
+					Scheme: "bearer",
+					Description: "A token from the node's token file. Remote clients must send it over TLS. " +
+						"A node without tokens accepts requests only from its own machine.",
+				},
 			},
 		},
 		// A relative URL refers to the node that served the document.
@@ -115,10 +119,14 @@ func writeIndented(b *bytes.Buffer, prefix string, v any) error {
 // buildOperation returns the OpenAPI operation for a route, and adds the schemas of its bodies to reg.
 func buildOperation(reg huma.Registry, rt *rest.Route) *huma.Operation {
 	op := &huma.Operation{
-		Method: rt.Method, Path: rt.Path, OperationID: rt.OperationID,
-		Summary: rt.Summary, Description: rt.Description, Tags: []string{rt.Tag},
-		Responses:  map[string]*huma.Response{},
-		Extensions: map[string]any{},
+		Method:      rt.Method,
+		Path:        rt.Path,
+		OperationID: rt.OperationID,
+		Summary:     rt.Summary,
+		Description: rt.Description,
+		Tags:        []string{rt.Tag},
+		Responses:   map[string]*huma.Response{},
+		Extensions:  map[string]any{},
 	}
 	if rt.CurlExample != "" {
 		op.Extensions["x-curl"] = rt.CurlExample
@@ -201,7 +209,13 @@ var errorDescriptions = map[int]string{
 }
 
 func buildParameter(p *rest.Param) *huma.Param {
-	d := &huma.Param{Name: p.Name, In: cmp.Or(p.In, "query"), Description: p.Doc, Example: p.Example, Required: p.Required}
+	d := &huma.Param{
+		Name:        p.Name,
+		In:          cmp.Or(p.In, "query"),
+		Description: p.Doc,
+		Example:     p.Example,
+		Required:    p.Required,
+	}
 	s := &huma.Schema{Type: huma.TypeString, Default: p.DefaultValue}
 	switch p.Kind {
 	case "integer":

@@ -19,20 +19,35 @@ import (
 // DeadLetterResource returns the routes and documentation for the dead-letter queue.
 func (h *Handler) DeadLetterResource() rest.Resource {
 	return rest.Resource{
-		Tag: "dead-letters", Doc: "List, retry and purge jobs in the dead-letter queue.",
+		Tag:    "dead-letters",
+		Doc:    "List, retry and purge jobs in the dead-letter queue.",
 		Routes: h.deadLetterRoutes(),
 	}
 }
 
 func (h *Handler) deadLetterRoutes() []rest.Route {
-	dryRunParams := []rest.Param{{Name: "dry_run", Kind: "boolean", Doc: "Count the matching jobs without changing them."}}
+	dryRunParams := []rest.Param{{
+		Name: "dry_run",
+		Kind: "boolean",
+		Doc:  "Count the matching jobs without changing them.",
+	}}
 	responses := []rest.ResponseSpec{
-		{Status: http.StatusOK, Doc: "The number of jobs that matched and the number that changed.", JSONBodyType: reflect.TypeFor[api.DeadLetterResult]()},
-		{Status: http.StatusAccepted, Doc: "The filter matches more than 2,000 jobs, so a bulk operation was started to process them in the background.", JSONBodyType: reflect.TypeFor[api.DeadLetterResult]()},
+		{
+			Status:       http.StatusOK,
+			Doc:          "The number of jobs that matched and the number that changed.",
+			JSONBodyType: reflect.TypeFor[api.DeadLetterResult](),
+		},
+		{
+			Status:       http.StatusAccepted,
+			Doc:          "The filter matches more than 2,000 jobs, so a bulk operation was started to process them in the background.",
+			JSONBodyType: reflect.TypeFor[api.DeadLetterResult](),
+		},
 	}
 	return []rest.Route{
 		{
-			Pattern: "GET /v1/dead-letters", OperationID: "listDeadLetters", Permission: access.View,
+			Pattern:     "GET /v1/dead-letters",
+			OperationID: "listDeadLetters",
+			Permission:  access.View,
 			Summary:     "List dead letters",
 			Description: "Dead letters are jobs that failed or timed out and have no attempts left.",
 			Params:      jobapi.FilterParams(),
@@ -42,8 +57,10 @@ func (h *Handler) deadLetterRoutes() []rest.Route {
 			Handler:     rest.Out(h.listDeadLetters),
 		},
 		{
-			Pattern: "POST /v1/dead-letters/retry", OperationID: "retryDeadLetters", Permission: access.Operate,
-			Summary: "Retry dead letters",
+			Pattern:     "POST /v1/dead-letters/retry",
+			OperationID: "retryDeadLetters",
+			Permission:  access.Operate,
+			Summary:     "Retry dead letters",
 			Description: "Returns the jobs to the pending state with a full set of attempts. You can also replace their payload and queue. " +
 				"You cannot replace the payload of a job that has saved durable steps or a checkpoint (409, job_has_progress).",
 			Params:           dryRunParams,
@@ -54,7 +71,9 @@ func (h *Handler) deadLetterRoutes() []rest.Route {
 			Handler:          rest.Raw(h.retryDeadLetters),
 		},
 		{
-			Pattern: "POST /v1/dead-letters/purge", OperationID: "purgeDeadLetters", Permission: access.Operate,
+			Pattern:          "POST /v1/dead-letters/purge",
+			OperationID:      "purgeDeadLetters",
+			Permission:       access.Operate,
 			Summary:          "Permanently delete dead letters",
 			Params:           dryRunParams,
 			MaxBodyBytes:     rest.MaxSubmissionBodyBytes,
@@ -95,7 +114,13 @@ func (h *Handler) listDeadLetters(x *rest.Exchange) (*api.DeadLetters, error) {
 	if err != nil {
 		return nil, err
 	}
-	list := api.DeadLetters{Total: groups.Total, Owned: groups.Owned, TotalIsLowerBound: groups.TotalIsLowerBound, Groups: []api.DeadLetterGroup{}, Scanned: groups.ScannedJobCount}
+	list := api.DeadLetters{
+		Total:             groups.Total,
+		Owned:             groups.Owned,
+		TotalIsLowerBound: groups.TotalIsLowerBound,
+		Groups:            []api.DeadLetterGroup{},
+		Scanned:           groups.ScannedJobCount,
+	}
 	list.IncidentEndedAt = health.IncidentEnd(h.Machine, &f)
 	shown := groups.Groups[:min(len(groups.Groups), maxDeadLetterGroups)]
 	list.OmittedGroupCount = len(groups.Groups) - len(shown)
@@ -105,8 +130,16 @@ func (h *Handler) listDeadLetters(x *rest.Exchange) (*api.DeadLetters, error) {
 		trend := record.ShiftTrend(g.Trend[:], g.LastFailedAt, hour)
 		slices.Reverse(trend[:])
 		list.Groups = append(list.Groups, api.DeadLetterGroup{
-			ErrorGroup: g.ID, Type: g.Type, Title: g.Title, ErrorKind: g.ErrorKind, Message: g.NewestMessage, Count: g.Count, Oldest: g.FirstFailedAt, Newest: g.LastFailedAt,
-			Owned: g.Owned, Trend: trend[:],
+			ErrorGroup: g.ID,
+			Type:       g.Type,
+			Title:      g.Title,
+			ErrorKind:  g.ErrorKind,
+			Message:    g.NewestMessage,
+			Count:      g.Count,
+			Oldest:     g.FirstFailedAt,
+			Newest:     g.LastFailedAt,
+			Owned:      g.Owned,
+			Trend:      trend[:],
 		})
 	}
 	found, err := h.Machine.Query().ListJobs(x.Context(), f, p.AfterID, p.Limit, rest.MaxUnindexedScanTime)

@@ -28,11 +28,14 @@ type Handler struct {
 // Resource returns the routes and documentation for bulk operations.
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
-		Tag: "operations", Doc: "Change many jobs in the background and track the progress.",
+		Tag: "operations",
+		Doc: "Change many jobs in the background and track the progress.",
 		Routes: []rest.Route{
 			{
-				Pattern: "GET /v1/operations", OperationID: "listOperations", Permission: access.View,
-				Summary: "List bulk operations",
+				Pattern:     "GET /v1/operations",
+				OperationID: "listOperations",
+				Permission:  access.View,
+				Summary:     "List bulk operations",
 				Description: "Returns operations newest first. Each namespace retains up to 1,000 finished operations for up to one week. " +
 					"The list omits `set.payload`.",
 				Returns:     "All operations in the namespace.",
@@ -40,8 +43,10 @@ func (h *Handler) Resource() rest.Resource {
 				Handler:     rest.Out(h.listOperations),
 			},
 			{
-				Pattern: "POST /v1/operations", OperationID: "startOperation", Permission: access.Operate,
-				Summary: "Start a bulk operation",
+				Pattern:     "POST /v1/operations",
+				OperationID: "startOperation",
+				Permission:  access.Operate,
+				Summary:     "Start a bulk operation",
 				Description: "Applies an action to every job that matches a filter. The request returns immediately, and the leader " +
 					"runs the operation in the background, resuming it after a failover. The operation covers only jobs that already exist. " +
 					"It changes each job at most once, and only if the job still matches when the operation reaches it. " +
@@ -53,7 +58,9 @@ func (h *Handler) Resource() rest.Resource {
 				Handler:         rest.Out(h.startOperation),
 			},
 			{
-				Pattern: "POST /v1/operations/preview", OperationID: "previewOperation", Permission: access.Operate,
+				Pattern:         "POST /v1/operations/preview",
+				OperationID:     "previewOperation",
+				Permission:      access.Operate,
 				Summary:         "Preview a bulk operation",
 				NoRequestID:     true,
 				RequestBodyType: reflect.TypeFor[api.OperationRequest](),
@@ -62,7 +69,9 @@ func (h *Handler) Resource() rest.Resource {
 				Handler:         rest.Out(h.previewOperation),
 			},
 			{
-				Pattern: "GET /v1/operations/{id}", OperationID: "getOperation", Permission: access.View,
+				Pattern:     "GET /v1/operations/{id}",
+				OperationID: "getOperation",
+				Permission:  access.View,
 				Summary:     "Get a bulk operation",
 				Params:      []rest.Param{rest.WaitParam},
 				Returns:     "The operation.",
@@ -70,7 +79,9 @@ func (h *Handler) Resource() rest.Resource {
 				Handler:     rest.Out(h.getOperation),
 			},
 			{
-				Pattern: "POST /v1/operations/{id}/cancel", OperationID: "cancelOperation", Permission: access.Operate,
+				Pattern:     "POST /v1/operations/{id}/cancel",
+				OperationID: "cancelOperation",
+				Permission:  access.Operate,
 				Summary:     "Cancel a bulk operation",
 				Description: "Changes that the operation has already made are not rolled back.",
 				Returns:     "The operation.",

@@ -32,14 +32,29 @@ func (h *Handler) blobRoutes() []rest.Route {
 	var all []rest.Route
 	for _, route := range jobBlobRoutes {
 		all = append(all, rest.Route{
-			Pattern: "GET /v1/jobs/{id}/" + route.pathSegment, OperationID: route.operationID, Permission: access.View,
+			Pattern:     "GET /v1/jobs/{id}/" + route.pathSegment,
+			OperationID: route.operationID,
+			Permission:  access.View,
 			Summary:     "Get a job's " + route.pathSegment,
 			Description: "Returns " + route.doc + ", either as the original JSON or as raw bytes without base64 encoding. Send a Range header to get part of it.",
-			Params:      []rest.Param{{Name: "Range", In: "header", Doc: "The byte range to return.", Example: "bytes=0-1023"}},
-			Cacheable:   true,
+			Params: []rest.Param{{
+				Name:    "Range",
+				In:      "header",
+				Doc:     "The byte range to return.",
+				Example: "bytes=0-1023",
+			}},
+			Cacheable: true,
 			SuccessResponses: []rest.ResponseSpec{
-				{Status: http.StatusOK, Doc: "The complete content.", DocsByMediaType: map[string]string{rest.MediaJSON: "JSON.", rest.MediaBinary: "Raw bytes."}},
-				{Status: http.StatusPartialContent, Doc: "The requested range.", DocsByMediaType: map[string]string{rest.MediaJSON: "A fragment of the JSON.", rest.MediaBinary: "Raw bytes."}},
+				{
+					Status:          http.StatusOK,
+					Doc:             "The complete content.",
+					DocsByMediaType: map[string]string{rest.MediaJSON: "JSON.", rest.MediaBinary: "Raw bytes."},
+				},
+				{
+					Status:          http.StatusPartialContent,
+					Doc:             "The requested range.",
+					DocsByMediaType: map[string]string{rest.MediaJSON: "A fragment of the JSON.", rest.MediaBinary: "Raw bytes."},
+				},
 			},
 			ErrorStatuses: []int{http.StatusPreconditionFailed, http.StatusRequestedRangeNotSatisfiable},
 			CurlExample:   fmt.Sprintf("-r 0-1023 $ORRERY/v1/jobs/42/%s", route.pathSegment),

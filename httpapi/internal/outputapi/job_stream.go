@@ -41,8 +41,10 @@ const (
 
 func (h *Handler) jobStreamRoute() rest.Route {
 	return rest.Route{
-		Pattern: "GET /v1/jobs/{id}/stream", OperationID: "streamJob", Permission: access.View,
-		Summary: "Stream a job's state, log and output",
+		Pattern:     "GET /v1/jobs/{id}/stream",
+		OperationID: "streamJob",
+		Permission:  access.View,
+		Summary:     "Stream a job's state, log and output",
 		Description: "Streams state changes, log lines, progress and output until the job finishes. Each output chunk follows the lines " +
 			"that were logged before it. Logs are stored, but output is not. The node that the agent is connected to buffers the last 1 MiB of output, and discards it one minute after " +
 			"the attempt finishes. A slow client slows down the handler's output. A client that stops reading blocks the output for up to 10 seconds.",
@@ -51,13 +53,17 @@ func (h *Handler) jobStreamRoute() rest.Route {
 			{Name: "drop_if_slow", Kind: "boolean", Doc: "If true, drop output that you read too slowly instead of blocking the handler."},
 			{Name: "Last-Event-ID", In: "header", Doc: "Resume the stream after the part with this ID. You can resume on any node. Output that is no longer available is reported as missing."},
 		},
-		SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The stream.", DocsByMediaType: map[string]string{
-			rest.MediaNDJSON: "One JobPart per line.",
-			rest.MediaSSE:    "Events named state, line, progress, data, missing and discard, followed by a final end event. The data of each is a JobPart.",
-			rest.MediaText:   "One part per line.",
-			rest.MediaBinary: "The handler's output, without state changes, log lines or progress. Binary output is sent unchanged, and JSON values are written one per line. " +
-				"The response is aborted if any output is missing, a retry would replace some of it, or the job does not complete.",
-		}}},
+		SuccessResponses: []rest.ResponseSpec{{
+			Status: http.StatusOK,
+			Doc:    "The stream.",
+			DocsByMediaType: map[string]string{
+				rest.MediaNDJSON: "One JobPart per line.",
+				rest.MediaSSE:    "Events named state, line, progress, data, missing and discard, followed by a final end event. The data of each is a JobPart.",
+				rest.MediaText:   "One part per line.",
+				rest.MediaBinary: "The handler's output, without state changes, log lines or progress. Binary output is sent unchanged, and JSON values are written one per line. " +
+					"The response is aborted if any output is missing, a retry would replace some of it, or the job does not complete.",
+			},
+		}},
 		CurlExample: `-N "$ORRERY/v1/jobs/42/stream"`,
 		Handler:     rest.Raw(h.streamJob),
 	}

@@ -63,7 +63,14 @@ func (h *Handler) followLog(x *rest.Exchange, format string, req logRequest) err
 	watch := h.NewWatcher(req.jobID, false)
 	defer watch.Close()
 	return h.FollowJob(x, format, func(ctx context.Context, s *rest.Stream) error {
-		t := &logTailer{h: h, sink: httpLogSink{s}, jobID: req.jobID, currentAttempt: req.attempt, lastSentSeq: req.afterSeq, initialTailLineCount: req.tailLineCount}
+		t := &logTailer{
+			h:                    h,
+			sink:                 httpLogSink{s},
+			jobID:                req.jobID,
+			currentAttempt:       req.attempt,
+			lastSentSeq:          req.afterSeq,
+			initialTailLineCount: req.tailLineCount,
+		}
 		if req.singleAttempt {
 			t.onlyAttempt = req.attempt
 		}
@@ -145,14 +152,27 @@ func minimalJobCopy(j *model.Job) *model.Job {
 	skeleton := &model.Job{ID: j.ID, State: j.State, Attempts: make([]job.Attempt, len(j.Attempts))}
 	for i := range j.Attempts {
 		at := &j.Attempts[i]
-		skeleton.Attempts[i] = job.Attempt{Number: at.Number, Fence: at.Fence, FinishedAt: at.FinishedAt, OutputBytes: at.OutputBytes, KeptOutputBytes: at.KeptOutputBytes, HasLog: at.HasLog}
+		skeleton.Attempts[i] = job.Attempt{
+			Number:          at.Number,
+			Fence:           at.Fence,
+			FinishedAt:      at.FinishedAt,
+			OutputBytes:     at.OutputBytes,
+			KeptOutputBytes: at.KeptOutputBytes,
+			HasLog:          at.HasLog,
+		}
 	}
 	return skeleton
 }
 
 // sendStoredLines sends the stored lines of the current attempt, one page at a time.
 func (t *logTailer) sendStoredLines(ctx context.Context, j *model.Job) error {
-	req := logRequest{attempt: t.currentAttempt, lastAttempt: t.currentAttempt, afterSeq: t.lastSentSeq, tailLineCount: t.initialTailLineCount, maxLines: math.MaxInt}
+	req := logRequest{
+		attempt:       t.currentAttempt,
+		lastAttempt:   t.currentAttempt,
+		afterSeq:      t.lastSentSeq,
+		tailLineCount: t.initialTailLineCount,
+		maxLines:      math.MaxInt,
+	}
 	t.initialTailLineCount = 0
 	return t.h.eachStoredLine(ctx, j, req, t.sendLine)
 }

@@ -38,13 +38,20 @@ type Handler struct {
 }
 
 func (h *Handler) logRoutes() []rest.Route {
-	follow := rest.Param{Name: "follow", Kind: "boolean", NoDefault: true, Doc: "Keep the stream open until the job finishes. Defaults to true for text/event-stream and to false otherwise."}
+	follow := rest.Param{
+		Name:      "follow",
+		Kind:      "boolean",
+		NoDefault: true,
+		Doc:       "Keep the stream open until the job finishes. Defaults to true for text/event-stream and to false otherwise.",
+	}
 	resume := rest.Param{Name: "Last-Event-ID", In: "header", Doc: "Resume a stream after the event with this ID."}
 	return []rest.Route{
 		h.jobStreamRoute(),
 		{
-			Pattern: "GET /v1/jobs/{id}/logs", OperationID: "getJobLogs", Permission: access.View,
-			Summary: "Get or stream a job's log",
+			Pattern:     "GET /v1/jobs/{id}/logs",
+			OperationID: "getJobLogs",
+			Permission:  access.View,
+			Summary:     "Get or stream a job's log",
 			Description: "Log lines are streamed live and stored up to a limit for each attempt. " +
 				"The log of a job with durable steps covers all its stored attempts, because each continues the previous one. For other jobs, it starts with the latest attempt. " +
 				"With follow=true, the stream continues through later attempts until the job finishes. Set the attempt parameter to follow a single attempt.",
@@ -59,7 +66,9 @@ func (h *Handler) logRoutes() []rest.Route {
 				resume,
 			},
 			SuccessResponses: []rest.ResponseSpec{{
-				Status: http.StatusOK, Doc: "The log lines.", JSONBodyType: reflect.TypeFor[api.JobLog](),
+				Status:       http.StatusOK,
+				Doc:          "The log lines.",
+				JSONBodyType: reflect.TypeFor[api.JobLog](),
 				DocsByMediaType: map[string]string{
 					rest.MediaSSE:    "Server-sent events of four types: `log` for each line, `gap` where lines were dropped, `progress` for progress reports, and a final `end` with the job's ID and state.",
 					rest.MediaNDJSON: "One JSON object per log line. If lines were dropped, the next object has the fields dropped_lines and dropped_bytes.",
@@ -70,14 +79,18 @@ func (h *Handler) logRoutes() []rest.Route {
 			Handler:     rest.Raw(h.getLogs),
 		},
 		{
-			Pattern: "GET /v1/jobs/{id}/events", OperationID: "getJobEvents", Permission: access.View,
-			Summary: "List or stream a job's events",
+			Pattern:     "GET /v1/jobs/{id}/events",
+			OperationID: "getJobEvents",
+			Permission:  access.View,
+			Summary:     "List or stream a job's events",
 			Params: []rest.Param{
 				follow,
 				resume,
 			},
 			SuccessResponses: []rest.ResponseSpec{{
-				Status: http.StatusOK, Doc: "The events.", JSONBodyType: reflect.TypeFor[api.JobEvents](),
+				Status:       http.StatusOK,
+				Doc:          "The events.",
+				JSONBodyType: reflect.TypeFor[api.JobEvents](),
 				DocsByMediaType: map[string]string{
 					rest.MediaSSE:    "One server-sent event for each event in the job's history, and a final end event with the job's ID and state.",
 					rest.MediaNDJSON: "One event per line.",
@@ -165,7 +178,12 @@ func (h *Handler) readLogLines(ctx context.Context, j *model.Job, req logRequest
 		if !at.HasLog || at.Number < req.attempt || at.Number > req.lastAttempt {
 			continue
 		}
-		q := query.LogQuery{AttemptNumber: at.Number, BeforeSeq: req.beforeSeq, Limit: req.maxLines + 1 - len(rows), MaxBytes: max(1, maxBytes-size)}
+		q := query.LogQuery{
+			AttemptNumber: at.Number,
+			BeforeSeq:     req.beforeSeq,
+			Limit:         req.maxLines + 1 - len(rows),
+			MaxBytes:      max(1, maxBytes-size),
+		}
 		if at.Number == req.attempt {
 			q.AfterSeq = req.afterSeq
 			q.TailLines = req.tailLineCount

@@ -40,17 +40,22 @@ const maxTenantsInResponse = 100
 // Resource returns the routes and documentation for queues.
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
-		Tag: "queues", Doc: "Inspect, pause and resume queues.",
+		Tag: "queues",
+		Doc: "Inspect, pause and resume queues.",
 		Routes: []rest.Route{
 			{
-				Pattern: "GET /v1/queues", OperationID: "listQueues", Permission: access.View,
+				Pattern:     "GET /v1/queues",
+				OperationID: "listQueues",
+				Permission:  access.View,
 				Summary:     "List queues",
 				Returns:     "All queues with their job counts, sorted by name.",
 				CurlExample: `$ORRERY/v1/queues`,
 				Handler:     rest.Out(h.listQueues),
 			},
 			{
-				Pattern: "GET /v1/queues/{name}", OperationID: "getQueue", Permission: access.View,
+				Pattern:     "GET /v1/queues/{name}",
+				OperationID: "getQueue",
+				Permission:  access.View,
 				Summary:     "Get a queue",
 				Description: "A queue that has never had a job has no counts, and is marked as unused.",
 				Cacheable:   true,
@@ -59,7 +64,9 @@ func (h *Handler) Resource() rest.Resource {
 				Handler:     rest.Out(h.getQueue),
 			},
 			{
-				Pattern: "GET /v1/queues/{name}/backlog", OperationID: "getQueueBacklog", Permission: access.Metrics,
+				Pattern:     "GET /v1/queues/{name}/backlog",
+				OperationID: "getQueueBacklog",
+				Permission:  access.Metrics,
 				Summary:     "Get a queue's backlog",
 				Description: "Use this route to autoscale agents. A queue that does not exist has a backlog of 0.",
 				Returns:     "The backlog.",
@@ -67,8 +74,10 @@ func (h *Handler) Resource() rest.Resource {
 				Handler:     rest.Out(h.getBacklog),
 			},
 			{
-				Pattern: "POST /v1/queues/{name}/pause", OperationID: "pauseQueue", Permission: access.Operate,
-				Summary: "Pause a queue",
+				Pattern:     "POST /v1/queues/{name}/pause",
+				OperationID: "pauseQueue",
+				Permission:  access.Operate,
+				Summary:     "Pause a queue",
 				Description: "Stops dispatching the queue's jobs until you resume it or the pause expires. Running jobs continue. " +
 					"You can pause a queue that does not exist yet. If the queue is already paused, the request replaces the reason and expiry.",
 				BodyOptional: true,
@@ -77,15 +86,19 @@ func (h *Handler) Resource() rest.Resource {
 				Handler:      backend.Pause(h.Backend, h.setQueuePaused),
 			},
 			{
-				Pattern: "POST /v1/queues/{name}/resume", OperationID: "resumeQueue", Permission: access.Operate,
+				Pattern:     "POST /v1/queues/{name}/resume",
+				OperationID: "resumeQueue",
+				Permission:  access.Operate,
 				Summary:     "Resume a queue",
 				Returns:     "The queue.",
 				CurlExample: `-X POST $ORRERY/v1/queues/default/resume`,
 				Handler:     backend.Resume(h.setQueuePaused),
 			},
 			{
-				Pattern: "DELETE /v1/queues/{name}", OperationID: "deleteQueue", Permission: access.Operate,
-				Summary: "Delete an empty queue",
+				Pattern:     "DELETE /v1/queues/{name}",
+				OperationID: "deleteQueue",
+				Permission:  access.Operate,
+				Summary:     "Delete an empty queue",
 				Description: "A queue is empty when all of its jobs have finished and none is in the dead-letter queue. Completed, cancelled and expired " +
 					"jobs remain until their retention ends. Deleting a queue removes it from lists and metrics and clears its pause. " +
 					"The queue is created again when a client or a schedule submits a job to it.",
@@ -94,7 +107,9 @@ func (h *Handler) Resource() rest.Resource {
 				Handler:     rest.Do(h.deleteQueue),
 			},
 			{
-				Pattern: "PUT /v1/queues/{name}/retention", OperationID: "setQueueRetention", Permission: access.Operate,
+				Pattern:     "PUT /v1/queues/{name}/retention",
+				OperationID: "setQueueRetention",
+				Permission:  access.Operate,
 				Summary:     "Set a queue's retention policy",
 				Description: rest.RetentionDoc,
 				Revision:    h.retentionRevision,
@@ -107,7 +122,11 @@ func (h *Handler) Resource() rest.Resource {
 }
 
 func queueView(info *record.QueueInfo, limits []*model.Limit) api.Queue {
-	q := api.Queue{Queue: *info.Queue.Public(), QueueBacklog: api.QueueBacklog{Backlog: info.Backlog()}, Counts: stateCountsToMap(&info.CountsByState)}
+	q := api.Queue{
+		Queue:        *info.Queue.Public(),
+		QueueBacklog: api.QueueBacklog{Backlog: info.Backlog()},
+		Counts:       stateCountsToMap(&info.CountsByState),
+	}
 
 	// The queue's own key takes precedence over patterns, and a longer pattern over a shorter one.
 	_, key := model.QueueLimitKey(info.Key()).Split()
@@ -226,11 +245,20 @@ func (h *Handler) setQueueRetention(x *rest.Exchange, body rest.Body[rest.Retent
 	if err != nil {
 		return nil, err
 	}
-	return backend.Change(h.Backend, x, &command.SetRetention{Queue: x.Name, Retention: retention, Precondition: x.Precondition}, h.getQueue)
+	return backend.Change(h.Backend, x, &command.SetRetention{
+		Queue:        x.Name,
+		Retention:    retention,
+		Precondition: x.Precondition,
+	}, h.getQueue)
 }
 
 func (h *Handler) setQueuePaused(x *rest.Exchange, p backend.PauseRequest) (*api.Queue, error) {
-	q, err := backend.Change(h.Backend, x, &command.PauseQueue{Queue: x.Name, Paused: p.Paused, Reason: p.Reason, Until: p.Until}, h.getQueue)
+	q, err := backend.Change(h.Backend, x, &command.PauseQueue{
+		Queue:  x.Name,
+		Paused: p.Paused,
+		Reason: p.Reason,
+		Until:  p.Until,
+	}, h.getQueue)
 	if errors.Is(err, job.ErrQueueNotFound) { // an unused queue is not paused, so there is nothing to resume
 		return h.getQueue(x)
 	}

@@ -27,10 +27,13 @@ const maxTypesInResponse = 100
 // StatsResource returns the routes and documentation for job statistics.
 func (h *Handler) StatsResource() rest.Resource {
 	return rest.Resource{
-		Tag: "stats", Doc: "Get job counts, wait times and throughput.",
+		Tag: "stats",
+		Doc: "Get job counts, wait times and throughput.",
 		Routes: []rest.Route{{
-			Pattern: "GET /v1/stats", OperationID: "getStats", Permission: access.View,
-			Summary: "Get job statistics",
+			Pattern:     "GET /v1/stats",
+			OperationID: "getStats",
+			Permission:  access.View,
+			Summary:     "Get job statistics",
 			Description: "Returns totals for the namespace and for each job type. " +
 				"The statistics come from counters, so the cost of the request does not depend on the number of jobs.",
 			Params:      []rest.Param{{Name: "text", Doc: "List only the job types that contain this string, ignoring case, with an exact match first. The totals are not affected."}},

@@ -56,7 +56,12 @@ func (x *Exchange) IsAudited() bool {
 // NewAuditEntry returns an entry without a result that describes the request and its client. Unlike
 // other methods, it may be called concurrently.
 func (x *Exchange) NewAuditEntry() *model.AuditEntry {
-	e := &model.AuditEntry{Category: job.AuditAdmin, Identity: x.Principal.Name, Subject: x.Audit.Subject, Changes: x.Audit.arguments}
+	e := &model.AuditEntry{
+		Category: job.AuditAdmin,
+		Identity: x.Principal.Name,
+		Subject:  x.Audit.Subject,
+		Changes:  x.Audit.arguments,
+	}
 	if x.TokenGrant != nil && x.Principal.HasStoredIdentity() {
 		e.TokenID = x.TokenGrant.ID
 	}

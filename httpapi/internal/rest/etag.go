@@ -66,17 +66,29 @@ func NotModifiedResponse() ResponseSpec {
 	return ResponseSpec{Status: http.StatusNotModified, Doc: "The resource still matches the ETag in If-None-Match."}
 }
 
-var ifNoneMatchParam = Param{Name: "If-None-Match", In: "header", Doc: "The ETag of a previous response. If the resource has not changed, the response is 304 with no body.", Example: `"7-1d2c3b4a"`}
+var ifNoneMatchParam = Param{
+	Name:    "If-None-Match",
+	In:      "header",
+	Doc:     "The ETag of a previous response. If the resource has not changed, the response is 304 with no body.",
+	Example: `"7-1d2c3b4a"`,
+}
 
 // IfMatchParam documents the If-Match header of a conditional write.
 var IfMatchParam = Param{
-	Name: "If-Match", In: "header", Example: `"1234"`,
+	Name:    "If-Match",
+	In:      "header",
+	Example: `"1234"`,
 	Doc: "Apply the request only if the resource has this revision or version, taken from the ETag of an earlier response. * matches any revision. " +
 		"Otherwise the response is 412, and its ETag has the current revision.",
 }
 
 // CreateOnlyParam lets a conditional write accept "If-None-Match: *".
-var CreateOnlyParam = Param{Name: "If-None-Match", In: "header", Doc: "Set to * to create the resource only if it does not exist. Returns 412 if it exists.", Enum: []string{"*"}}
+var CreateOnlyParam = Param{
+	Name: "If-None-Match",
+	In:   "header",
+	Doc:  "Set to * to create the resource only if it does not exist. Returns 412 if it exists.",
+	Enum: []string{"*"},
+}
 
 var errInvalidIfMatch = InvalidHeader("If-Match", `must be * or a single ETag, such as "1234" (including the quotes)`)
 

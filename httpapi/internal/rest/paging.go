@@ -27,7 +27,12 @@ var CursorParam = Param{Name: "cursor", Doc: "The next_cursor value from the pre
 // pageParams documents the limit and cursor parameters.
 func pageParams() []Param {
 	return []Param{
-		{Name: "limit", Kind: "integer", DefaultValue: 50, Doc: "The maximum number of items to return, from 1 to 500. A page can have fewer items even if it is not the last page."},
+		{
+			Name:         "limit",
+			Kind:         "integer",
+			DefaultValue: 50,
+			Doc:          "The maximum number of items to return, from 1 to 500. A page can have fewer items even if it is not the last page.",
+		},
 		CursorParam,
 	}
 }

@@ -67,8 +67,18 @@ func (x *Exchange) RequestedWait() time.Duration {
 
 // WaitParam and PreferWaitParam document the parameters that RequestedWait reads.
 var (
-	WaitParam       = Param{Name: "wait", Kind: "duration", Example: "30s", Doc: "How long to wait for the work to finish, up to 10m. If the wait times out, the response has the current state. By default, the request does not wait."}
-	PreferWaitParam = Param{Name: "Prefer", In: "header", Example: "wait=30", Doc: "An alternative to the wait parameter, in seconds. For example, wait=30 waits up to 30 seconds."}
+	WaitParam = Param{
+		Name:    "wait",
+		Kind:    "duration",
+		Example: "30s",
+		Doc:     "How long to wait for the work to finish, up to 10m. If the wait times out, the response has the current state. By default, the request does not wait.",
+	}
+	PreferWaitParam = Param{
+		Name:    "Prefer",
+		In:      "header",
+		Example: "wait=30",
+		Doc:     "An alternative to the wait parameter, in seconds. For example, wait=30 waits up to 30 seconds.",
+	}
 )
 
 // preference returns the value of a preference in the Prefer header (RFC 7240), and whether it is present.

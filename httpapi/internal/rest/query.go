@@ -253,7 +253,11 @@ func (q *Query) Choices(name, description string, known []string) []string {
 	list := q.List(name)
 	for _, v := range list {
 		if !slices.Contains(known, v) {
-			q.AddErrorf("invalid_value", name, "%s", ErrorTextWithSuggestion(&job.EnumError{Value: v, Description: description, Known: known}))
+			q.AddErrorf("invalid_value", name, "%s", ErrorTextWithSuggestion(&job.EnumError{
+				Value:       v,
+				Description: description,
+				Known:       known,
+			}))
 		}
 	}
 	return list

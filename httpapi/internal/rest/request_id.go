@@ -25,7 +25,8 @@ const MaxRequestIDBytes = 100
 // requestIDParam documents the request ID header.
 func requestIDParam() Param {
 	return Param{
-		Name: RequestIDHeader, In: "header",
+		Name: RequestIDHeader,
+		In:   "header",
 		Doc: "A unique ID of up to 100 characters that makes the request safe to retry. If you repeat the request with the same ID on any node within " + command.RequestTTL.String() + " after the cluster recorded the ID, the request is not applied again, and you get the original result with Orrery-Replayed: true. " +
 			"Reusing the ID with a different method, path, query, precondition or body returns 422 (request_id_reused). " +
 			"If the cluster cannot store more IDs, requests with a new ID return 429 (request_ids_full).",

@@ -193,10 +193,18 @@ func FillPathParams(route, requestPath string) string {
 // consistencyParams documents the parameters with which every read selects how current its data must be.
 func consistencyParams() []Param {
 	return []Param{
-		{Name: "consistency", Enum: []string{"stale", "linearizable"}, Doc: "By default, the response includes every write that any node acknowledged before the request, or else has the Orrery-Stale header. " +
-			"With linearizable, the request fails instead of returning stale data. With stale, the node does not contact the leader."},
-		{Name: "min_index", Kind: "integer", Doc: "Wait until the node has applied this log index, usually the Orrery-Index header of an earlier response. " +
-			"Returns 503 (node_lagging) if the node does not catch up within 5 seconds."},
+		{
+			Name: "consistency",
+			Enum: []string{"stale", "linearizable"},
+			Doc: "By default, the response includes every write that any node acknowledged before the request, or else has the Orrery-Stale header. " +
+				"With linearizable, the request fails instead of returning stale data. With stale, the node does not contact the leader.",
+		},
+		{
+			Name: "min_index",
+			Kind: "integer",
+			Doc: "Wait until the node has applied this log index, usually the Orrery-Index header of an earlier response. " +
+				"Returns 503 (node_lagging) if the node does not catch up within 5 seconds.",
+		},
 	}
 }
 
@@ -205,7 +213,11 @@ func namespaceParams() []Param {
 	return []Param{
 		// Some generated clients would send a DefaultValue, which could conflict with the header.
 		{Name: "namespace", Doc: "The namespace that the request applies to, or else `default`. Resources in other namespaces are not accessible."},
-		{Name: job.NamespaceHeader, In: "header", Doc: "An alternative to the namespace query parameter. If you set both, they must match."},
+		{
+			Name: job.NamespaceHeader,
+			In:   "header",
+			Doc:  "An alternative to the namespace query parameter. If you set both, they must match.",
+		},
 	}
 }
 
@@ -251,7 +263,11 @@ func (rt *Route) describeBodies() {
 		rt.SuccessResponses = []ResponseSpec{{Status: rt.Status, Doc: rt.Returns, JSONBodyType: rt.Handler.out}}
 	}
 	if rt.Created != "" {
-		rt.SuccessResponses = append(rt.SuccessResponses, ResponseSpec{Status: http.StatusCreated, Doc: rt.Created, JSONBodyType: rt.Handler.out})
+		rt.SuccessResponses = append(rt.SuccessResponses, ResponseSpec{
+			Status:       http.StatusCreated,
+			Doc:          rt.Created,
+			JSONBodyType: rt.Handler.out,
+		})
 	}
 	if rt.Cacheable {
 		rt.SuccessResponses = append(rt.SuccessResponses, NotModifiedResponse())

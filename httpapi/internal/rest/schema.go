@@ -33,8 +33,10 @@ type DurationSchema struct{}
 // Schema implements huma.SchemaProvider.
 func (DurationSchema) Schema(huma.Registry) *huma.Schema {
 	return &huma.Schema{
-		Type: huma.TypeString, Examples: []any{"1h30m"}, Description: "A duration such as 250ms, 30s, 1h30m or 7d.",
-		Pattern: `^([0-9]+d)?([0-9.]+(ms|s|m|h|us|µs|ns))*$`,
+		Type:        huma.TypeString,
+		Examples:    []any{"1h30m"},
+		Description: "A duration such as 250ms, 30s, 1h30m or 7d.",
+		Pattern:     `^([0-9]+d)?([0-9.]+(ms|s|m|h|us|µs|ns))*$`,
 	}
 }
 

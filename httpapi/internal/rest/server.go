@@ -39,7 +39,13 @@ func NewServer(memory MemoryBudget, log *slog.Logger) *Server {
 
 // NewExchange wraps the writer of one request. Release its Memory when the request ends.
 func (s *Server) NewExchange(rw http.ResponseWriter, r *http.Request) *Exchange {
-	return &Exchange{ResponseWriter: rw, Request: r, Query: new(Query), Memory: s.MemoryBudget.InFlight.NewCharge(), server: s}
+	return &Exchange{
+		ResponseWriter: rw,
+		Request:        r,
+		Query:          new(Query),
+		Memory:         s.MemoryBudget.InFlight.NewCharge(),
+		server:         s,
+	}
 }
 
 // LongRequestCount returns the number of open streams, calls and waiting requests.

@@ -107,7 +107,13 @@ func commandField(name string, to *[]string) rest.Field {
 
 // readRequest decodes and validates the body and the idempotency key of an HTTP request.
 func readRequest(x *rest.Exchange, body rest.RawJSON) (*request, error) {
-	req := &request{Agents: agentOptions{Target: "100%", Offline: "fail", UnreachableAfter: 5 * job.Minute, Tolerate: "0", TolerateUnreachable: "0"}}
+	req := &request{Agents: agentOptions{
+		Target:              "100%",
+		Offline:             "fail",
+		UnreachableAfter:    5 * job.Minute,
+		Tolerate:            "0",
+		TolerateUnreachable: "0",
+	}}
 	if err := body.Decode(req.fields()); err != nil {
 		return nil, err
 	}

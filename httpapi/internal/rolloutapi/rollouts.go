@@ -36,14 +36,22 @@ type Handler struct {
 func (h *Handler) Resource() rest.Resource {
 	const example = ` --json '{"match":"env=prod","batch":["1","25%"],"command":["systemctl","restart","app"]}'`
 	return rest.Resource{
-		Tag: "rollouts", Doc: "Run a command or a workflow on many agents, batch by batch. A rollout is a run with the tag `rollout`, so use the routes for runs to list, inspect and control it.",
+		Tag: "rollouts",
+		Doc: "Run a command or a workflow on many agents, batch by batch. A rollout is a run with the tag `rollout`, so use the routes for runs to list, inspect and control it.",
 		Routes: []rest.Route{
 			{
-				Pattern: "POST /v1/rollouts", OperationID: "startRollout", Permission: access.Operate,
-				Summary: "Start a rollout",
+				Pattern:     "POST /v1/rollouts",
+				OperationID: "startRollout",
+				Permission:  access.Operate,
+				Summary:     "Start a rollout",
 				Description: "Starts a run of a generated workflow, which is not listed or exported. The run has the permissions of its creator. " +
 					"Returns 404 if no registered agent matches, or if a workflow in the request does not exist.",
-				Params:       []rest.Param{{Name: "Idempotency-Key", In: "header", Doc: "A request that repeats this key with the same body returns the original run, for as long as that run is retained.", Example: "release-17"}},
+				Params: []rest.Param{{
+					Name:    "Idempotency-Key",
+					In:      "header",
+					Doc:     "A request that repeats this key with the same body returns the original run, for as long as that run is retained.",
+					Example: "release-17",
+				}},
 				MaxBodyBytes: job.MaxPayloadBytes,
 				Returns:      "The existing run with the same idempotency key.",
 				Created:      "The run was created. The Location header contains its URL.",
@@ -51,10 +59,16 @@ func (h *Handler) Resource() rest.Resource {
 				Handler:      rest.InOut(h.startRollout),
 			},
 			{
-				Pattern: "POST /v1/rollouts/plan", OperationID: "planRollout", Permission: access.View,
-				Summary:      "Plan a rollout",
-				Description:  "Validates a request to start a rollout, and returns the batches that the rollout would have if it started now. Nothing is saved or started.",
-				Params:       []rest.Param{{Name: "Idempotency-Key", In: "header", Doc: "Validated as in a request to start a rollout. The key is not stored."}},
+				Pattern:     "POST /v1/rollouts/plan",
+				OperationID: "planRollout",
+				Permission:  access.View,
+				Summary:     "Plan a rollout",
+				Description: "Validates a request to start a rollout, and returns the batches that the rollout would have if it started now. Nothing is saved or started.",
+				Params: []rest.Param{{
+					Name: "Idempotency-Key",
+					In:   "header",
+					Doc:  "Validated as in a request to start a rollout. The key is not stored.",
+				}},
 				MaxBodyBytes: job.MaxPayloadBytes,
 				Returns:      "The targets and their batches.",
 				CurlExample:  `$ORRERY/v1/rollouts/plan` + example,

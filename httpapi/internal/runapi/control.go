@@ -25,9 +25,14 @@ const loopIterationDoc = "Returns 409 (run_is_iteration) if the run is an iterat
 func (h *Handler) runControlRoutes() []rest.Route {
 	newRoute := func(kind model.RunMessageKind, permission access.Permission, path, id, summary, doc, curl string) rest.Route {
 		return rest.Route{
-			Pattern: "POST /v1/runs/{id}/" + path, OperationID: id, Permission: permission,
-			Summary: summary, Description: doc, BodyOptional: true,
-			Returns: "The run.", CurlExample: curl,
+			Pattern:      "POST /v1/runs/{id}/" + path,
+			OperationID:  id,
+			Permission:   permission,
+			Summary:      summary,
+			Description:  doc,
+			BodyOptional: true,
+			Returns:      "The run.",
+			CurlExample:  curl,
 			Handler: rest.InOut(func(x *rest.Exchange, body rest.Body[api.ReasonRequest]) (*api.Run, error) {
 				reason, err := body.Reason()
 				if err != nil {
@@ -48,8 +53,10 @@ func (h *Handler) runControlRoutes() []rest.Route {
 			"Cancelling a run ends its pause. A run that has already failed still ends as failed. Cancelling a paused run, or one that a step started, needs the operate permission.",
 			`$ORRERY/v1/runs/42/cancel --json '{"reason":"wrong version"}'`),
 		{
-			Pattern: "POST /v1/runs/{id}/rollback", OperationID: "rollBackRun", Permission: access.Operate,
-			Summary: "Roll back a run",
+			Pattern:     "POST /v1/runs/{id}/rollback",
+			OperationID: "rollBackRun",
+			Permission:  access.Operate,
+			Summary:     "Roll back a run",
 			Description: "Cancels the run if it is unfinished, and then compensates its completed steps, even if the run has completed. " +
 				"The workflow must have an agents step or `on_failure: compensate`. An agents step restores its batches one at a time, newest first. " +
 				"If an earlier rollback is incomplete, the request repeats the compensations that failed. " +
@@ -60,8 +67,10 @@ func (h *Handler) runControlRoutes() []rest.Route {
 			Handler:      rest.InOut(h.rollBackRun),
 		},
 		{
-			Pattern: "POST /v1/runs/{id}/terminate", OperationID: "terminateRun", Permission: access.Operate,
-			Summary: "Terminate a run",
+			Pattern:     "POST /v1/runs/{id}/terminate",
+			OperationID: "terminateRun",
+			Permission:  access.Operate,
+			Summary:     "Terminate a run",
 			Description: "Ends the run and its child runs immediately as cancelled, and requests cancellation of their jobs. " +
 				"The remaining compensations and finally steps do not run, and the run cannot be retried. " +
 				"Children that were started with `wait: false` continue. If the run finishes before the request is processed, it keeps its result. " +
@@ -72,8 +81,10 @@ func (h *Handler) runControlRoutes() []rest.Route {
 			Handler:      rest.InOut(h.terminateRun),
 		},
 		{
-			Pattern: "POST /v1/runs/{id}/retry", OperationID: "retryRun", Permission: access.Operate,
-			Summary: "Retry a run",
+			Pattern:     "POST /v1/runs/{id}/retry",
+			OperationID: "retryRun",
+			Permission:  access.Operate,
+			Summary:     "Retry a run",
 			Description: "Resumes the run from the point of failure. Completed steps and loop items keep their results and do not run again, " +
 				"unless you set the `from` field to restart at or before a completed step. If the run has been rolled back, a retry repeats only the compensations that failed. " +
 				"A completed run can be retried only if an agents step has targets that did not succeed. Only those targets run again, and `from` selects the step. " +
@@ -92,8 +103,10 @@ func (h *Handler) runControlRoutes() []rest.Route {
 			Handler:      rest.InOut(h.retryRun),
 		},
 		{
-			Pattern: "POST /v1/runs/{id}/signals/{name}", OperationID: "signalRun", Permission: access.Submit,
-			Summary: "Send a signal to a run",
+			Pattern:     "POST /v1/runs/{id}/signals/{name}",
+			OperationID: "signalRun",
+			Permission:  access.Submit,
+			Summary:     "Send a signal to a run",
 			Description: "Delivers the request body to the step that has waited longest for a signal with this name, including steps inside loops. " +
 				"If no step is waiting yet, the run stores the signal until one does. A child workflow is a separate run and has its own signals. " +
 				"You need the operate permission, unless you started the run and have submit for the whole namespace. " + loopIterationDoc,
@@ -110,15 +123,23 @@ func (h *Handler) runControlRoutes() []rest.Route {
 
 func (h *Handler) approvalRoute(verb string, approve bool, summary string) rest.Route {
 	return rest.Route{
-		Pattern: "POST /v1/runs/{id}/steps/{step}/" + verb, OperationID: verb + "Step", Permission: access.Approve,
+		Pattern:     "POST /v1/runs/{id}/steps/{step}/" + verb,
+		OperationID: verb + "Step",
+		Permission:  access.Approve,
 		Description: "Returns 403 if the step's `by` or `roles` field excludes you (not_an_approver), or if you approve a run that you started or caused and the step does not set `allow_self` (self_approval). " +
 			"Set `request` to the request that you reviewed. Returns 409 (no_pending_approval) if that request is no longer waiting. " +
 			"Without `request`, returns 409 (ambiguous_approval) if the step may have made more than one request.",
-		Summary: summary, BodyOptional: true,
-		Returns:     "The run.",
-		CurlExample: `$ORRERY/v1/runs/42/steps/verify/` + verb + ` --json '{"reason":"looks good"}'`,
+		Summary:      summary,
+		BodyOptional: true,
+		Returns:      "The run.",
+		CurlExample:  `$ORRERY/v1/runs/42/steps/verify/` + verb + ` --json '{"reason":"looks good"}'`,
 		Handler: rest.InOut(func(x *rest.Exchange, body rest.Body[api.VoteRequest]) (*api.Run, error) {
-			m := &model.RunMessage{Kind: model.RunVote, Step: x.Request.PathValue("step"), Approve: approve, By: x.Principal.Name}
+			m := &model.RunMessage{
+				Kind:    model.RunVote,
+				Step:    x.Request.PathValue("step"),
+				Approve: approve,
+				By:      x.Principal.Name,
+			}
 			err := body.Decode(rest.Fields{rest.StringField("request", &m.Name), rest.StringField("reason", &m.Text), rest.RawJSONField("form", &m.Payload)})
 			if err != nil {
 				return nil, err

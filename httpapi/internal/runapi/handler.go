@@ -24,7 +24,8 @@ type Handler struct {
 // Resource returns the routes and documentation for workflow runs.
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
-		Tag: "runs", Doc: "Start, inspect and control runs. A run is one execution of a workflow.",
+		Tag:    "runs",
+		Doc:    "Start, inspect and control runs. A run is one execution of a workflow.",
 		Routes: slices.Concat(h.runReadRoutes(), h.timelineRoutes(), h.runWriteRoutes(), h.runControlRoutes()),
 	}
 }

@@ -46,7 +46,9 @@ func displayedRun(r *model.Run) *model.Run {
 func (h *Handler) runReadRoutes() []rest.Route {
 	return []rest.Route{
 		{
-			Pattern: "GET /v1/runs", OperationID: "listRuns", Permission: access.View,
+			Pattern:     "GET /v1/runs",
+			OperationID: "listRuns",
+			Permission:  access.View,
 			Summary:     "List runs",
 			Description: "Returns runs newest first. Child runs are listed only if you set the parent parameter.",
 			Params: []rest.Param{
@@ -63,22 +65,35 @@ func (h *Handler) runReadRoutes() []rest.Route {
 			Handler:     rest.Out(h.listRuns),
 		},
 		{
-			Pattern: "GET /v1/runs/{id}", OperationID: "getRun", Permission: access.View,
-			Summary: "Get a run",
+			Pattern:     "GET /v1/runs/{id}",
+			OperationID: "getRun",
+			Permission:  access.View,
+			Summary:     "Get a run",
 			Params: []rest.Param{
 				rest.WaitParam,
-				{Name: "graph", Kind: "boolean", Doc: "Include the graph of all steps in the workflow definition, even those that have not started, and the list of steps that are waiting for an approval or a signal."},
+				{
+					Name: "graph",
+					Kind: "boolean",
+					Doc:  "Include the graph of all steps in the workflow definition, even those that have not started, and the list of steps that are waiting for an approval or a signal.",
+				},
 			},
 			Returns:     "The run.",
 			CurlExample: `"$ORRERY/v1/runs/42?wait=30s"`,
 			Handler:     rest.Out(h.getRun),
 		},
 		{
-			Pattern: "GET /v1/runs/{id}/steps/{step}/items", OperationID: "listRunItems", Permission: access.View,
+			Pattern:     "GET /v1/runs/{id}/steps/{step}/items",
+			OperationID: "listRunItems",
+			Permission:  access.View,
 			Summary:     "List the items of a loop step",
 			Description: "Lists the items that have started. The list is empty for a step without foreach or agents.",
 			Params: []rest.Param{
-				{Name: "state", Kind: "list", Doc: "Return only items in one of these states.", Enum: rest.EnumNames[job.RunStepState]()},
+				{
+					Name: "state",
+					Kind: "list",
+					Doc:  "Return only items in one of these states.",
+					Enum: rest.EnumNames[job.RunStepState](),
+				},
 			},
 			Paged:       true,
 			Returns:     "A page of items, sorted by item number.",
@@ -86,7 +101,9 @@ func (h *Handler) runReadRoutes() []rest.Route {
 			Handler:     rest.Out(h.listRunItems),
 		},
 		{
-			Pattern: "GET /v1/runs/{id}/targets", OperationID: "listRunTargets", Permission: access.View,
+			Pattern:     "GET /v1/runs/{id}/targets",
+			OperationID: "listRunTargets",
+			Permission:  access.View,
 			Summary:     "List the targets of a rollout",
 			Description: "Lists every agent that a step with an agents field has selected, with its state and batch. Returns 404 (step_not_found) if the run has no such step.",
 			Params:      []rest.Param{{Name: "step", Doc: "The ID of the step. Defaults to the last agents step that has selected its targets, or else the first."}},
@@ -95,7 +112,9 @@ func (h *Handler) runReadRoutes() []rest.Route {
 			Handler:     rest.Out(h.listRunTargets),
 		},
 		{
-			Pattern: "GET /v1/runs/{id}/explain", OperationID: "explainRun", Permission: access.View,
+			Pattern:     "GET /v1/runs/{id}/explain",
+			OperationID: "explainRun",
+			Permission:  access.View,
 			Summary:     "Explain why a run has not finished",
 			Returns:     "The run's state and human-readable reasons for it.",
 			CurlExample: `$ORRERY/v1/runs/42/explain`,
@@ -107,8 +126,12 @@ func (h *Handler) runReadRoutes() []rest.Route {
 func (h *Handler) listRuns(x *rest.Exchange) (*api.RunList, error) {
 	q := x.Query
 	f := query.RunFilter{
-		Namespace: x.Namespace, Workflow: q.NonEmptyString("workflow", job.MaxNameBytes), Parent: job.ID(q.Integer("parent", 0, 1, 1<<62)), Tags: q.List("tag"),
-		FinishedAfter: q.Timestamp("finished_after", h.Machine.Now()), FinishedBefore: q.Timestamp("finished_before", h.Machine.Now()),
+		Namespace:      x.Namespace,
+		Workflow:       q.NonEmptyString("workflow", job.MaxNameBytes),
+		Parent:         job.ID(q.Integer("parent", 0, 1, 1<<62)),
+		Tags:           q.List("tag"),
+		FinishedAfter:  q.Timestamp("finished_after", h.Machine.Now()),
+		FinishedBefore: q.Timestamp("finished_before", h.Machine.Now()),
 	}
 	f.States = rest.ParseEnumListParam[job.RunState](q, "state")
 	p := q.ParsePage("runs")
@@ -130,7 +153,11 @@ func (h *Handler) listRuns(x *rest.Exchange) (*api.RunList, error) {
 		views = append(views, visibleRun(x.Principal, &brief))
 		views[i].AwaitingApproval = h.awaitsApproval(x.Context(), row)
 	}
-	return &api.RunList{Runs: views, IncidentEndedAt: health.RunIncidentEnd(h.Machine, &f), NextCursor: x.LinkNextPage(next, p.CursorScope)}, nil
+	return &api.RunList{
+		Runs:            views,
+		IncidentEndedAt: health.RunIncidentEnd(h.Machine, &f),
+		NextCursor:      x.LinkNextPage(next, p.CursorScope),
+	}, nil
 }
 
 // awaitsApproval reports whether an approval is pending in a run, in its loops or in a workflow that one

@@ -24,8 +24,10 @@ func (h *Handler) runWriteRoutes() []rest.Route {
 	return []rest.Route{
 		h.bulkStartRoute(), h.webhookRoute(),
 		{
-			Pattern: "POST /v1/workflows/{name}/runs", OperationID: "startRun", Permission: access.Submit,
-			Summary: "Start a run",
+			Pattern:     "POST /v1/workflows/{name}/runs",
+			OperationID: "startRun",
+			Permission:  access.Submit,
+			Summary:     "Start a run",
 			Params: []rest.Param{
 				rest.WaitParam,
 				rest.PreferWaitParam,
@@ -40,7 +42,9 @@ func (h *Handler) runWriteRoutes() []rest.Route {
 			Handler:      rest.InOut(h.startRun),
 		},
 		{
-			Pattern: "DELETE /v1/runs/{id}", OperationID: "deleteRun", Permission: access.Operate,
+			Pattern:     "DELETE /v1/runs/{id}",
+			OperationID: "deleteRun",
+			Permission:  access.Operate,
 			Summary:     "Delete a finished run",
 			Description: "The run's child runs and their descendants are deleted in the background. The run's jobs are kept. A child run cannot be deleted while its parent exists.",
 			Returns:     "The run was deleted.",

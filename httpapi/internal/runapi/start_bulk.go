@@ -17,8 +17,10 @@ const (
 
 func (h *Handler) bulkStartRoute() rest.Route {
 	return rest.Route{
-		Pattern: "POST /v1/workflows/{name}/runs/batch", OperationID: "startRuns", Permission: access.Submit,
-		Summary: "Start multiple runs",
+		Pattern:     "POST /v1/workflows/{name}/runs/batch",
+		OperationID: "startRuns",
+		Permission:  access.Submit,
+		Summary:     "Start multiple runs",
 		Description: "Starts up to 1,000 runs independently, so a rejected run does not affect the others. " +
 			"The whole request is rejected with 413 if the runs exceed 8 MiB with input defaults applied, " +
 			"or if validating them exceeds the work limit of a request.",

@@ -16,13 +16,20 @@ import (
 
 func (h *Handler) timelineRoutes() []rest.Route {
 	return []rest.Route{{
-		Pattern: "GET /v1/runs/{id}/timeline", OperationID: "getRunTimeline", Permission: access.View, Tag: "stats",
-		Summary: "Get the wait and run times of a run's steps",
+		Pattern:     "GET /v1/runs/{id}/timeline",
+		OperationID: "getRunTimeline",
+		Permission:  access.View,
+		Tag:         "stats",
+		Summary:     "Get the wait and run times of a run's steps",
 		Description: "Returns a span for each step that has started. With the step parameter, returns a span for each item, repetition or attempt of that step instead. " +
 			"One request reads at most about 20,000 items, jobs and child runs, or 64 MiB.",
 		Params: []rest.Param{
 			{Name: "step", Doc: "List the executions of the step with this ID. The order, limit and cursor parameters apply only to this list."},
-			{Name: "order", Enum: []string{orderNumber, orderRunTime, orderDuration}, Doc: "Sort by ascending number (the default), by descending run time, or by descending duration including waits. The last two are rankings: a page has only the top spans of those examined, with failed executions first."},
+			{
+				Name: "order",
+				Enum: []string{orderNumber, orderRunTime, orderDuration},
+				Doc:  "Sort by ascending number (the default), by descending run time, or by descending duration including waits. The last two are rankings: a page has only the top spans of those examined, with failed executions first.",
+			},
 		},
 		Paged:       true,
 		Returns:     "The spans.",
@@ -58,9 +65,14 @@ func (h *Handler) getRunTimeline(x *rest.Exchange) (*api.RunTimeline, error) {
 	}
 	start := time.Now()
 	top.now = h.Machine.Now()
-	t := &timelineReader{h: h, now: top.now, graphs: map[definitionKey]map[string]api.WorkflowStep{}, mayView: func(child *model.Run) bool {
-		return x.Principal.Can(access.View, access.Target{Namespace: child.Namespace, Workflow: child.Workflow})
-	}}
+	t := &timelineReader{
+		h:      h,
+		now:    top.now,
+		graphs: map[definitionKey]map[string]api.WorkflowStep{},
+		mayView: func(child *model.Run) bool {
+			return x.Principal.Can(access.View, access.Target{Namespace: child.Namespace, Workflow: child.Workflow})
+		},
+	}
 	var timeline api.RunTimeline
 	if step == "" {
 		timeline = t.steps(x.Context(), run)

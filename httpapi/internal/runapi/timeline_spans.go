@@ -162,7 +162,12 @@ func (t *timelineReader) jobSpan(j *model.Job) api.TimelineSpan {
 
 // runSpan returns the span of a child run. It reads the run's jobs, but not its items or child runs.
 func (t *timelineReader) runSpan(ctx context.Context, run *model.Run) api.TimelineSpan {
-	span := api.TimelineSpan{Run: run.ID, State: run.State.String(), StartedAt: run.CreatedAt, FinishedAt: run.FinishedAt}
+	span := api.TimelineSpan{
+		Run:        run.ID,
+		State:      run.State.String(),
+		StartedAt:  run.CreatedAt,
+		FinishedAt: run.FinishedAt,
+	}
 	if run.Agent != nil {
 		span.Agent = run.Agent.ID
 	}

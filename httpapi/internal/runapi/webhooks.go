@@ -29,8 +29,10 @@ const mediaForm = "application/x-www-form-urlencoded"
 
 func (h *Handler) webhookRoute() rest.Route {
 	return rest.Route{
-		Pattern: "POST /v1/hooks/{name}", OperationID: "receiveWebhook", Permission: access.Public,
-		Summary: "Start a run from a webhook",
+		Pattern:     "POST /v1/hooks/{name}",
+		OperationID: "receiveWebhook",
+		Permission:  access.Public,
+		Summary:     "Start a run from a webhook",
 		Description: "Starts the workflow that has a trigger for this webhook, and passes it the request body. " +
 			"If the webhook has a secret, sign the request with the scheme that the trigger specifies: github, stripe, standard or svix. Otherwise, send a token that may start the workflow. " +
 			"Without a valid signature or such a token, every request gets the same error, whether or not the webhook exists. " +
@@ -48,8 +50,16 @@ func (h *Handler) webhookRoute() rest.Route {
 		RequestBodyType: reflect.TypeFor[job.JSON](),
 		NoRequestID:     true,
 		SuccessResponses: []rest.ResponseSpec{
-			{Status: http.StatusAccepted, Doc: "The run was created, or it already exists because the delivery is a duplicate.", JSONBodyType: reflect.TypeFor[api.WebhookResult]()},
-			{Status: http.StatusOK, Doc: "No run was started, because the trigger's condition is false or the delivery is a GitHub ping.", JSONBodyType: reflect.TypeFor[api.WebhookResult]()},
+			{
+				Status:       http.StatusAccepted,
+				Doc:          "The run was created, or it already exists because the delivery is a duplicate.",
+				JSONBodyType: reflect.TypeFor[api.WebhookResult](),
+			},
+			{
+				Status:       http.StatusOK,
+				Doc:          "No run was started, because the trigger's condition is false or the delivery is a GitHub ping.",
+				JSONBodyType: reflect.TypeFor[api.WebhookResult](),
+			},
 		},
 		ErrorStatuses: []int{http.StatusUnauthorized},
 		CurlExample:   `$ORRERY/v1/hooks/github --json '{"ref":"refs/heads/main"}'`,

@@ -17,7 +17,9 @@ import (
 func (h *Handler) scheduleActionRoutes() []rest.Route {
 	return []rest.Route{
 		{
-			Pattern: "POST /v1/schedules/preview", OperationID: "previewSchedule", Permission: access.View,
+			Pattern:       "POST /v1/schedules/preview",
+			OperationID:   "previewSchedule",
+			Permission:    access.View,
 			Summary:       "Preview a schedule",
 			Description:   "Validates a schedule definition and returns its next ticks without saving it. The validation is the same as for PUT /v1/schedules/{name}.",
 			MaxBodyBytes:  rest.MaxSubmissionBodyBytes,
@@ -27,8 +29,10 @@ func (h *Handler) scheduleActionRoutes() []rest.Route {
 			Handler:       rest.InOut(h.previewSchedule),
 		},
 		{
-			Pattern: "POST /v1/schedules/{name}/run", OperationID: "runSchedule", Permission: access.Operate,
-			Summary: "Run a schedule now",
+			Pattern:     "POST /v1/schedules/{name}/run",
+			OperationID: "runSchedule",
+			Permission:  access.Operate,
+			Summary:     "Run a schedule now",
 			Description: "Creates a job or run immediately, in addition to the planned ticks. " +
 				"This works even while the schedule is paused. Unless the overlap policy is allow, the job or run waits for the schedule's unfinished ones. " +
 				"To wait for the result, use the wait parameter or the Prefer header.",
@@ -37,23 +41,29 @@ func (h *Handler) scheduleActionRoutes() []rest.Route {
 				rest.PreferWaitParam,
 			},
 			BodyOptional: true,
-			Status:       http.StatusCreated, Returns: "The new job, or the new run if the schedule starts a workflow. The Location header contains its URL.",
-			CurlExample: `-X POST $ORRERY/v1/schedules/nightly/run`,
-			Handler:     rest.InOut(h.runSchedule),
+			Status:       http.StatusCreated,
+			Returns:      "The new job, or the new run if the schedule starts a workflow. The Location header contains its URL.",
+			CurlExample:  `-X POST $ORRERY/v1/schedules/nightly/run`,
+			Handler:      rest.InOut(h.runSchedule),
 		},
 		{
-			Pattern: "POST /v1/schedules/{name}/pause", OperationID: "pauseSchedule", Permission: access.Operate,
-			Summary: "Pause a schedule",
+			Pattern:     "POST /v1/schedules/{name}/pause",
+			OperationID: "pauseSchedule",
+			Permission:  access.Operate,
+			Summary:     "Pause a schedule",
 			Description: "A paused schedule does not fire until you resume it or the pause expires. " +
 				"Ticks that are due during the pause never fire, even after the schedule resumes, but the tick history counts them. " +
 				"Pausing a schedule again replaces the reason and the expiration time, but does not affect its maintenance windows.",
-			Revision: h.revision, BodyOptional: true,
-			Returns:     "The updated schedule.",
-			CurlExample: `$ORRERY/v1/schedules/nightly/pause --json '{"reason":"migration","for":"2h"}'`,
-			Handler:     backend.Pause(h.Backend, h.setSchedulePaused),
+			Revision:     h.revision,
+			BodyOptional: true,
+			Returns:      "The updated schedule.",
+			CurlExample:  `$ORRERY/v1/schedules/nightly/pause --json '{"reason":"migration","for":"2h"}'`,
+			Handler:      backend.Pause(h.Backend, h.setSchedulePaused),
 		},
 		{
-			Pattern: "POST /v1/schedules/{name}/resume", OperationID: "resumeSchedule", Permission: access.Operate,
+			Pattern:     "POST /v1/schedules/{name}/resume",
+			OperationID: "resumeSchedule",
+			Permission:  access.Operate,
 			Summary:     "Resume a schedule",
 			Description: "Ends the schedule's own pause, and removes the schedule from all maintenance windows.",
 			Revision:    h.revision,
@@ -62,8 +72,10 @@ func (h *Handler) scheduleActionRoutes() []rest.Route {
 			Handler:     backend.Resume(h.setSchedulePaused),
 		},
 		{
-			Pattern: "POST /v1/schedules/{name}/backfill", OperationID: "backfillSchedule", Permission: access.Operate,
-			Summary: "Backfill a schedule",
+			Pattern:     "POST /v1/schedules/{name}/backfill",
+			OperationID: "backfillSchedule",
+			Permission:  access.Operate,
+			Summary:     "Backfill a schedule",
 			Description: fmt.Sprintf("Atomically creates one job or run for each planned time in a past time range, up to %d, "+
 				"including times that have already fired. Unless the overlap policy is allow, they run one at a time. "+
 				"Returns 422 range_too_expensive if finding the planned times takes too long.", job.MaxBackfillJobs),
@@ -122,6 +134,12 @@ func (h *Handler) runSchedule(x *rest.Exchange, body rest.Body[api.ReasonRequest
 }
 
 func (h *Handler) setSchedulePaused(x *rest.Exchange, p backend.PauseRequest) (*api.Schedule, error) {
-	c := &command.PauseSchedule{Name: x.Name, ExpectedRev: x.Precondition.ExpectedRev, Paused: p.Paused, Reason: p.Reason, Until: p.Until}
+	c := &command.PauseSchedule{
+		Name:        x.Name,
+		ExpectedRev: x.Precondition.ExpectedRev,
+		Paused:      p.Paused,
+		Reason:      p.Reason,
+		Until:       p.Until,
+	}
 	return backend.Change(h.Backend, x, c, h.getSchedule)
 }

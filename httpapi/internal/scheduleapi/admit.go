@@ -80,7 +80,13 @@ func (h *Handler) newRunScheduleCommand(x *rest.Exchange, row *model.Schedule, r
 	if err != nil {
 		return nil, err
 	}
-	return &command.TriggerSchedule{Schedule: row.Name, ExpectedRev: row.Rev, Reason: reason, RunSpec: run, TemplateKeys: command.TemplateKeysIfChanged(&row.Template, &spec.Template)}, nil
+	return &command.TriggerSchedule{
+		Schedule:     row.Name,
+		ExpectedRev:  row.Rev,
+		Reason:       reason,
+		RunSpec:      run,
+		TemplateKeys: command.TemplateKeysIfChanged(&row.Template, &spec.Template),
+	}, nil
 }
 
 // runSpecForSchedule returns the spec of the workflow run that a tick would start now.

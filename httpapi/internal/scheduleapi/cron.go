@@ -37,7 +37,12 @@ func checkDialect(s *model.ScheduleSpec, old *model.Schedule) error {
 			continue
 		}
 		if problem := crondialect.Check(expression); problem != "" {
-			fields = append(fields, job.FieldError{Pointer: "/expressions/" + strconv.Itoa(i), Detail: "is invalid: " + problem, Position: 1, Message: problem})
+			fields = append(fields, job.FieldError{
+				Pointer:  "/expressions/" + strconv.Itoa(i),
+				Detail:   "is invalid: " + problem,
+				Position: 1,
+				Message:  problem,
+			})
 		}
 	}
 	if len(fields) == 0 {

@@ -34,7 +34,8 @@ type Handler struct {
 // Resource returns the routes and documentation for schedules.
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
-		Tag: "schedules", Doc: "Create jobs and runs by cron expression, at an interval or at a fixed time.",
+		Tag:    "schedules",
+		Doc:    "Create jobs and runs by cron expression, at an interval or at a fixed time.",
 		Routes: h.scheduleRoutes(),
 		SchemaAliases: map[reflect.Type]reflect.Type{
 			reflect.TypeFor[api.Expressions](): reflect.TypeFor[expressionsSchema](),
@@ -54,5 +55,10 @@ type expressionsSchema struct{}
 // Schema implements huma.SchemaProvider.
 func (expressionsSchema) Schema(huma.Registry) *huma.Schema {
 	one := &huma.Schema{Type: huma.TypeString, MaxLength: new(job.MaxExpressionBytes), Examples: []any{"0 3 * * *"}}
-	return &huma.Schema{OneOf: []*huma.Schema{one, {Type: huma.TypeArray, Items: one, MinItems: new(1), MaxItems: new(job.MaxExpressions)}}}
+	return &huma.Schema{OneOf: []*huma.Schema{one, {
+		Type:     huma.TypeArray,
+		Items:    one,
+		MinItems: new(1),
+		MaxItems: new(job.MaxExpressions),
+	}}}
 }

@@ -23,14 +23,20 @@ import (
 func (h *Handler) maintenanceRoutes() []rest.Route {
 	params := func(windowDoc string) []rest.Param {
 		return append(filterParams(),
-			rest.Param{Name: "all", Kind: "boolean", Doc: "Select all schedules in the namespace. Required if there is no filter."},
+			rest.Param{
+				Name: "all",
+				Kind: "boolean",
+				Doc:  "Select all schedules in the namespace. Required if there is no filter.",
+			},
 			rest.Param{Name: "window", Doc: windowDoc},
 			rest.Param{Name: "dry_run", Kind: "boolean", Doc: "Return the matching schedules without changing them."})
 	}
 	return []rest.Route{
 		{
-			Pattern: "POST /v1/schedules/pause", OperationID: "pauseSchedules", Permission: access.Operate,
-			Summary: "Pause multiple schedules",
+			Pattern:     "POST /v1/schedules/pause",
+			OperationID: "pauseSchedules",
+			Permission:  access.Operate,
+			Summary:     "Pause multiple schedules",
 			Description: fmt.Sprintf("Atomically starts a maintenance window for up to %d matching schedules that your roles cover. ", job.MaxWindowSchedules) +
 				"Their existing pauses are unchanged, and each schedule stays paused until all of its pauses have ended. " +
 				"Starting a window again replaces its reason and expiration time.",
@@ -42,8 +48,10 @@ func (h *Handler) maintenanceRoutes() []rest.Route {
 			Handler:       rest.InOut(h.pauseSchedules),
 		},
 		{
-			Pattern: "POST /v1/schedules/resume", OperationID: "resumeSchedules", Permission: access.Operate,
-			Summary: "Resume multiple schedules",
+			Pattern:     "POST /v1/schedules/resume",
+			OperationID: "resumeSchedules",
+			Permission:  access.Operate,
+			Summary:     "Resume multiple schedules",
 			Description: "Ends one maintenance window for the matching schedules that your roles cover, and leaves their other pauses unchanged. " +
 				"By default, that is the window that was started with the same filter, or else the only window of the matching schedules, " +
 				"unless it was already open when another window started. Returns 409 ambiguous_window if there are several.",

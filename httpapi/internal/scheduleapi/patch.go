@@ -22,8 +22,11 @@ func replaceableFields() []string {
 
 func replaceParam() rest.Param {
 	return rest.Param{
-		Name: "replace", Kind: "list", Enum: replaceableFields(), Example: "template.payload",
-		Doc: "The fields to replace completely instead of merging. For these fields, the value in the patch is stored unchanged, including any nulls inside it.",
+		Name:    "replace",
+		Kind:    "list",
+		Enum:    replaceableFields(),
+		Example: "template.payload",
+		Doc:     "The fields to replace completely instead of merging. For these fields, the value in the patch is stored unchanged, including any nulls inside it.",
 	}
 }
 

@@ -31,7 +31,13 @@ func (h *Handler) previewSchedule(x *rest.Exchange, body rest.Body[api.ScheduleP
 	if err := checkDialect(p.spec, old); err != nil {
 		return nil, err
 	}
-	preview := &model.Schedule{Namespace: x.Namespace, Name: p.scheduleName, IntervalAnchor: anchor, UpdatedBy: x.Principal.Name, ScheduleSpec: *p.spec}
+	preview := &model.Schedule{
+		Namespace:      x.Namespace,
+		Name:           p.scheduleName,
+		IntervalAnchor: anchor,
+		UpdatedBy:      x.Principal.Name,
+		ScheduleSpec:   *p.spec,
+	}
 	rule, err := compileCronRule(preview)
 	if err != nil {
 		return nil, err

@@ -13,8 +13,10 @@ import (
 func (h *Handler) scheduleReadRoutes() []rest.Route {
 	return []rest.Route{
 		{
-			Pattern: "GET /v1/schedules", OperationID: "listSchedules", Permission: access.View,
-			Summary: "List schedules",
+			Pattern:     "GET /v1/schedules",
+			OperationID: "listSchedules",
+			Permission:  access.View,
+			Summary:     "List schedules",
 			Description: "Returns schedules sorted by name. A schedule must match all of the filter parameters that you set. " +
 				"Separate multiple values of one parameter with commas.",
 			Params:      filterParams(),
@@ -24,7 +26,9 @@ func (h *Handler) scheduleReadRoutes() []rest.Route {
 			Handler:     rest.Out(h.listSchedules),
 		},
 		{
-			Pattern: "GET /v1/schedules/{name}", OperationID: "getSchedule", Permission: access.View,
+			Pattern:     "GET /v1/schedules/{name}",
+			OperationID: "getSchedule",
+			Permission:  access.View,
 			Summary:     "Get a schedule",
 			Cacheable:   true,
 			Returns:     "The schedule. The ETag starts with its revision.",
@@ -32,11 +36,23 @@ func (h *Handler) scheduleReadRoutes() []rest.Route {
 			Handler:     rest.Out(h.getSchedule),
 		},
 		{
-			Pattern: "GET /v1/schedules/{name}/next", OperationID: "getNextTicks", Permission: access.View,
-			Summary: "List a schedule's upcoming ticks",
+			Pattern:     "GET /v1/schedules/{name}/next",
+			OperationID: "getNextTicks",
+			Permission:  access.View,
+			Summary:     "List a schedule's upcoming ticks",
 			Params: []rest.Param{
-				{Name: "n", Kind: "integer", DefaultValue: 10, Doc: "The maximum number of planned times to return, from 1 to 1,000."},
-				{Name: "from", Kind: "moment", Doc: "Start at this time instead of now. Use an RFC 3339 timestamp, or a duration from now such as 24h.", Example: "2027-03-27T00:00:00Z"},
+				{
+					Name:         "n",
+					Kind:         "integer",
+					DefaultValue: 10,
+					Doc:          "The maximum number of planned times to return, from 1 to 1,000.",
+				},
+				{
+					Name:    "from",
+					Kind:    "moment",
+					Doc:     "Start at this time instead of now. Use an RFC 3339 timestamp, or a duration from now such as 24h.",
+					Example: "2027-03-27T00:00:00Z",
+				},
 			},
 			Returns:       "The upcoming planned times.",
 			ErrorStatuses: []int{http.StatusUnprocessableEntity},
@@ -44,8 +60,10 @@ func (h *Handler) scheduleReadRoutes() []rest.Route {
 			Handler:       rest.Out(h.getNextTicks),
 		},
 		{
-			Pattern: "GET /v1/schedules/{name}/ticks", OperationID: "listTicks", Permission: access.View,
-			Summary: "List a schedule's tick history",
+			Pattern:     "GET /v1/schedules/{name}/ticks",
+			OperationID: "listTicks",
+			Permission:  access.View,
+			Summary:     "List a schedule's tick history",
 			Description: "Returns past ticks, newest first, with the outcome of each tick and the reason for that outcome. The 200 most recent entries are retained. " +
 				"Consecutive ticks with the same outcome are combined into one entry.",
 			Paged:       true,

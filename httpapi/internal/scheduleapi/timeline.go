@@ -29,8 +29,10 @@ const (
 
 func (h *Handler) timelineRoutes() []rest.Route {
 	return []rest.Route{{
-		Pattern: "GET /v1/schedule-timeline", OperationID: "getScheduleTimeline", Permission: access.View,
-		Summary: "Get a timeline of schedules",
+		Pattern:     "GET /v1/schedule-timeline",
+		OperationID: "getScheduleTimeline",
+		Permission:  access.View,
+		Summary:     "Get a timeline of schedules",
 		Description: "Counts the ticks and results of the matching schedules in slots of 10 minutes, for the last 24 hours and the next 3. " +
 			"A page has at most 100 schedules, sorted by name.",
 		Params:      filterParams(),
@@ -62,8 +64,14 @@ func (h *Handler) getTimeline(x *rest.Exchange) (*api.ScheduleTimeline, error) {
 		return t, nil
 	}
 	stats, err := h.Machine.Query().History(x.Context(), &query.HistoryQuery{
-		Namespace: x.Namespace, TimeRange: query.TimeRange{Since: t.Since, Until: t.Now + 1}, Step: timelineStep, Now: t.Now,
-		Schedules: rest.Views(rows, func(s *model.Schedule) string { return s.Name }), GroupBy: "schedule", Limit: len(rows), Points: true,
+		Namespace: x.Namespace,
+		TimeRange: query.TimeRange{Since: t.Since, Until: t.Now + 1},
+		Step:      timelineStep,
+		Now:       t.Now,
+		Schedules: rest.Views(rows, func(s *model.Schedule) string { return s.Name }),
+		GroupBy:   "schedule",
+		Limit:     len(rows),
+		Points:    true,
 	})
 	if err != nil {
 		return nil, err

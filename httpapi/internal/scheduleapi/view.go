@@ -49,7 +49,12 @@ func (h *Handler) withTypeDefaults(row *model.Schedule) *model.Schedule {
 func (h *Handler) scheduleView(p access.Principal, row *model.Schedule, isFailing failingTest, now job.Time, warn bool) *api.Schedule {
 	effective := h.withTypeDefaults(row)
 	effective.Pauses = row.PausesAt(now)
-	s := &api.Schedule{Schedule: *effective.Public(), State: scheduleState(row), NextAt: row.Next, Overdue: health.IsOverdue(h.Machine, row, now)}
+	s := &api.Schedule{
+		Schedule: *effective.Public(),
+		State:    scheduleState(row),
+		NextAt:   row.Next,
+		Overdue:  health.IsOverdue(h.Machine, row, now),
+	}
 	s.Failing = isFailing(row)
 	s.Command = textutil.Truncate(commandOf(row), job.MaxDescriptionBytes)
 	s.Host = h.hostOf(effective)

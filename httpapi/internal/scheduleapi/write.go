@@ -14,8 +14,10 @@ import (
 func (h *Handler) scheduleWriteRoutes() []rest.Route {
 	return []rest.Route{
 		{
-			Pattern: "PUT /v1/schedules/{name}", OperationID: "putSchedule", Permission: access.Operate,
-			Summary: "Create or replace a schedule",
+			Pattern:     "PUT /v1/schedules/{name}",
+			OperationID: "putSchedule",
+			Permission:  access.Operate,
+			Summary:     "Create or replace a schedule",
 			Description: "Omitted fields are reset to their defaults. Replacing a schedule preserves its pause and tick history. " +
 				"If you change when the schedule fires, the new timing applies from now on, and earlier ticks do not fire. Sending an identical definition has no effect.",
 			MaxBodyBytes: rest.MaxSubmissionBodyBytes,
@@ -26,7 +28,9 @@ func (h *Handler) scheduleWriteRoutes() []rest.Route {
 			Handler:      backend.Put(h.Backend, h.getSchedule, h.putSchedule),
 		},
 		{
-			Pattern: "PATCH /v1/schedules/{name}", OperationID: "patchSchedule", Permission: access.Operate,
+			Pattern:      "PATCH /v1/schedules/{name}",
+			OperationID:  "patchSchedule",
+			Permission:   access.Operate,
 			Summary:      "Update a schedule",
 			Description:  "Applies a JSON merge patch (RFC 7396) to the schedule's definition. Only the fields in the patch change, and null removes a field.",
 			Params:       []rest.Param{replaceParam()},
@@ -38,7 +42,9 @@ func (h *Handler) scheduleWriteRoutes() []rest.Route {
 			Handler:      rest.InOut(h.patchSchedule),
 		},
 		{
-			Pattern: "DELETE /v1/schedules/{name}", OperationID: "deleteSchedule", Permission: access.Operate,
+			Pattern:     "DELETE /v1/schedules/{name}",
+			OperationID: "deleteSchedule",
+			Permission:  access.Operate,
 			Summary:     "Delete a schedule",
 			Description: "Deletes the schedule and its tick history. Jobs that it has already created are not affected.",
 			Revision:    h.revision,

@@ -36,14 +36,18 @@ func (h *Handler) Resource() rest.Resource {
 		Doc: "Store credentials for jobs, webhooks and notify steps. Values are encrypted, and no endpoint returns them.",
 		Routes: []rest.Route{
 			{
-				Pattern: "GET /v1/secrets", OperationID: "listSecrets", Permission: access.View,
+				Pattern:     "GET /v1/secrets",
+				OperationID: "listSecrets",
+				Permission:  access.View,
 				Summary:     "List secrets",
 				Returns:     "The secrets, without their values.",
 				CurlExample: `$ORRERY/v1/secrets`,
 				Handler:     rest.Out(h.listSecrets),
 			},
 			{
-				Pattern: "PUT /v1/secrets/{name}", OperationID: "putSecret", Permission: access.Admin,
+				Pattern:      "PUT /v1/secrets/{name}",
+				OperationID:  "putSecret",
+				Permission:   access.Admin,
 				Summary:      "Create a secret or replace its value",
 				Description:  "Attempts that start later receive the new value. The node must have a secrets key file.",
 				MaxBodyBytes: maxBodyBytes,
@@ -55,7 +59,9 @@ func (h *Handler) Resource() rest.Resource {
 				Handler:      backend.Put(h.Backend, h.getSecret, h.putSecret),
 			},
 			{
-				Pattern: "GET /v1/secrets/{name}", OperationID: "getSecret", Permission: access.View,
+				Pattern:     "GET /v1/secrets/{name}",
+				OperationID: "getSecret",
+				Permission:  access.View,
 				Summary:     "Get a secret's metadata",
 				Cacheable:   true,
 				Returns:     "The secret, without its value.",
@@ -63,7 +69,9 @@ func (h *Handler) Resource() rest.Resource {
 				Handler:     rest.Out(h.getSecret),
 			},
 			{
-				Pattern: "DELETE /v1/secrets/{name}", OperationID: "deleteSecret", Permission: access.Admin,
+				Pattern:     "DELETE /v1/secrets/{name}",
+				OperationID: "deleteSecret",
+				Permission:  access.Admin,
 				Summary:     "Delete a secret",
 				Description: "Later attempts of the jobs that request the secret fail.",
 				Revision:    h.revision,
@@ -78,7 +86,9 @@ func (h *Handler) Resource() rest.Resource {
 // RotationRoute returns the route for key rotation, which belongs to the cluster resource.
 func (h *Handler) RotationRoute() rest.Route {
 	return rest.Route{
-		Pattern: "POST /v1/cluster/rotate-secrets", OperationID: "rotateSecrets", Permission: access.Admin,
+		Pattern:     "POST /v1/cluster/rotate-secrets",
+		OperationID: "rotateSecrets",
+		Permission:  access.Admin,
 		Summary:     "Re-encrypt all secrets",
 		Description: "Encrypts the secrets of all namespaces with the first key in this node's key file. Every node must already have that key. The request is safe to repeat.",
 		NoRequestID: true,
@@ -120,7 +130,12 @@ func (h *Handler) putSecret(x *rest.Exchange, body rest.Body[api.SecretRequest])
 		return nil, err
 	}
 	x.ReplaceBodyDigest(e.Digest(value))
-	c := &command.SetSecret{Name: x.Name, Precondition: x.Precondition, KeyID: e.KeyID(), Ciphertext: e.Encrypt(x.Key(), value)}
+	c := &command.SetSecret{
+		Name:         x.Name,
+		Precondition: x.Precondition,
+		KeyID:        e.KeyID(),
+		Ciphertext:   e.Encrypt(x.Key(), value),
+	}
 	if old := h.Machine.Secret(x.Key()); old != nil && old.KeyID == c.KeyID {
 		if stored, err := h.Keys.Decrypt(old); err == nil && stored == value {
 			c.Ciphertext = old.Ciphertext // lets the state machine see that nothing has changed
@@ -169,7 +184,11 @@ func (h *Handler) reencrypt(e *secret.Encrypter, secrets []*model.Secret) (items
 	for _, s := range secrets {
 		if value, err := h.Keys.Decrypt(s); err == nil {
 			items = append(items, command.Item{Command: &command.ReencryptSecret{
-				Namespace: s.Namespace, Name: s.Name, OldCiphertext: s.Ciphertext, KeyID: e.KeyID(), Ciphertext: e.Encrypt(s.Key(), value),
+				Namespace:     s.Namespace,
+				Name:          s.Name,
+				OldCiphertext: s.Ciphertext,
+				KeyID:         e.KeyID(),
+				Ciphertext:    e.Encrypt(s.Key(), value),
 			}})
 		}
 	}

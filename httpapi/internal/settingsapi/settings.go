@@ -35,7 +35,11 @@ func (settingsPatchSchema) Schema(huma.Registry) *huma.Schema {
 		Examples:             []any{map[string]any{"retention_completed": "7d", "cancel_grace": nil}},
 	}
 	for _, setting := range model.AllSettings() {
-		s.Properties[setting.Name] = &huma.Schema{Type: huma.TypeString, Nullable: true, Description: setting.Description + " Range: " + setting.DescribeRange() + ". Default: " + setting.Format(setting.Default) + "."}
+		s.Properties[setting.Name] = &huma.Schema{
+			Type:        huma.TypeString,
+			Nullable:    true,
+			Description: setting.Description + " Range: " + setting.DescribeRange() + ". Default: " + setting.Format(setting.Default) + ".",
+		}
 	}
 	return s
 }
@@ -44,15 +48,18 @@ func (settingsPatchSchema) Schema(huma.Registry) *huma.Schema {
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
 		Clusterwide: true,
-		Tag:         "settings", Doc: "View and change the settings that apply to every node in the cluster.",
-		Routes: append(h.settingsRoutes(), h.systemLimitRoutes()...),
+		Tag:         "settings",
+		Doc:         "View and change the settings that apply to every node in the cluster.",
+		Routes:      append(h.settingsRoutes(), h.systemLimitRoutes()...),
 	}
 }
 
 func (h *Handler) settingsRoutes() []rest.Route {
 	return []rest.Route{
 		{
-			Pattern: "GET /v1/settings", OperationID: "getSettings", Permission: access.View,
+			Pattern:     "GET /v1/settings",
+			OperationID: "getSettings",
+			Permission:  access.View,
 			Summary:     "Get cluster settings",
 			Cacheable:   true,
 			Returns:     "All settings with their values, defaults and descriptions. The ETag starts with the revision.",
@@ -60,8 +67,10 @@ func (h *Handler) settingsRoutes() []rest.Route {
 			Handler:     rest.Out(h.getSettings),
 		},
 		{
-			Pattern: "PATCH /v1/settings", OperationID: "patchSettings", Permission: access.Admin,
-			Summary: "Update cluster settings",
+			Pattern:     "PATCH /v1/settings",
+			OperationID: "patchSettings",
+			Permission:  access.Admin,
+			Summary:     "Update cluster settings",
 			Description: "The body is a JSON merge patch (RFC 7396) that maps setting names to values. " +
 				"Null resets a setting to its default. Changes take effect immediately on all nodes.",
 			Params:      []rest.Param{rest.IfMatchParam},
@@ -83,8 +92,13 @@ func (h *Handler) getSettings(x *rest.Exchange) (*api.Settings, error) {
 			v = row.Default(&setting)
 		}
 		s.Settings = append(s.Settings, api.Setting{
-			Name: setting.Name, Value: setting.Format(v), Default: setting.Format(row.Default(&setting)), Overridden: set,
-			Unit: setting.Unit.String(), Range: setting.DescribeRange(), Description: setting.Description,
+			Name:        setting.Name,
+			Value:       setting.Format(v),
+			Default:     setting.Format(row.Default(&setting)),
+			Overridden:  set,
+			Unit:        setting.Unit.String(),
+			Range:       setting.DescribeRange(),
+			Description: setting.Description,
 		})
 	}
 	return s, nil

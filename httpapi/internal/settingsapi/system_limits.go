@@ -34,7 +34,9 @@ func httpRequestLimits() []job.SystemLimit {
 
 func (h *Handler) systemLimitRoutes() []rest.Route {
 	return []rest.Route{{
-		Pattern: "GET /v1/limits/system", OperationID: "getSystemLimits", Permission: access.Authenticated,
+		Pattern:     "GET /v1/limits/system",
+		OperationID: "getSystemLimits",
+		Permission:  access.Authenticated,
 		Summary:     "List system limits",
 		Description: "Returns the fixed limits on the work that one request can cause. For configurable values, see GET /v1/settings.",
 		Returns:     "All system limits, sorted by name.",

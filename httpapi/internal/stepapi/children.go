@@ -72,8 +72,15 @@ func (s *Session) resumeRecorded(ctx context.Context, j *model.Job, m *wire.Step
 func startCommand(m *wire.Step) *command.StartChildren {
 	page := m.Children
 	c := &command.StartChildren{
-		Job: m.Job, Fence: m.Fence, Name: m.Name, StepKind: page.Kind, Count: page.Count, Digest: m.Digest,
-		Timeout: job.Duration(page.TimeoutMillis), After: m.After, Offset: page.Offset,
+		Job:      m.Job,
+		Fence:    m.Fence,
+		Name:     m.Name,
+		StepKind: page.Kind,
+		Count:    page.Count,
+		Digest:   m.Digest,
+		Timeout:  job.Duration(page.TimeoutMillis),
+		After:    m.After,
+		Offset:   page.Offset,
 	}
 	for _, w := range page.Waits {
 		c.Waits = append(c.Waits, waitOf(w))

@@ -48,7 +48,13 @@ func (s *Session) fillPage(ctx context.Context, j *model.Job, step *job.Step, pa
 	limit := min(maxPageEntries, max(0, step.Children.Count-page.Offset))
 	children, err := s.Machine.Query().JobChildren(ctx, j.ID, step.Name, page.Offset, limit)
 	for _, c := range children {
-		page.Outcomes = append(page.Outcomes, wire.CompletedStep{Child: c.ID, Index: c.Index, Result: c.Result, Binary: c.Binary, Error: wire.FailureOf(c.Error)})
+		page.Outcomes = append(page.Outcomes, wire.CompletedStep{
+			Child:  c.ID,
+			Index:  c.Index,
+			Result: c.Result,
+			Binary: c.Binary,
+			Error:  wire.FailureOf(c.Error),
+		})
 	}
 	return err
 }

@@ -161,14 +161,20 @@ func (s *Session) continueJob(ctx context.Context, j *model.Job, m *wire.Step) e
 			return err
 		}
 	}
-	return s.commitAs(ctx, access.Resolve(s.Machine, s.identity), &command.ContinueJob{Job: m.Job, Fence: m.Fence, Next: next})
+	return s.commitAs(ctx, access.Resolve(s.Machine, s.identity), &command.ContinueJob{
+		Job:   m.Job,
+		Fence: m.Fence,
+		Next:  next,
+	})
 }
 
 // commitAs commits a command that needs the permissions of the agent's identity.
 func (s *Session) commitAs(ctx context.Context, by access.Principal, c command.Command) error {
 	item := command.Item{
-		Namespace: s.namespace, Actor: s.identity, Command: c,
-		Audit: &model.AuditEntry{Identity: s.client.Identity, TokenID: s.client.TokenID, Address: s.client.Address},
+		Namespace: s.namespace,
+		Actor:     s.identity,
+		Command:   c,
+		Audit:     &model.AuditEntry{Identity: s.client.Identity, TokenID: s.client.TokenID, Address: s.client.Address},
 	}
 	if s.tokenID != "" {
 		item.Credential = access.Credential(s.tokenID, by)

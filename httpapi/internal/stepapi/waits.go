@@ -16,7 +16,13 @@ func waitOf(w wire.StepWait) command.Wait {
 // startWait registers a sleep or wait, unless it is already stored, and reports its state.
 func (s *Session) startWait(ctx context.Context, j *model.Job, m *wire.Step, ack *wire.StepAck) (err error) {
 	if w, ok := model.FindWait(j.Steps, m.Name); !ok || w.Retry != nil || w.Signal != m.Wait.Signal {
-		if err := s.commit(ctx, &command.StartWait{Job: m.Job, Fence: m.Fence, Name: m.Name, After: m.After, Wait: waitOf(*m.Wait)}); err != nil {
+		if err := s.commit(ctx, &command.StartWait{
+			Job:   m.Job,
+			Fence: m.Fence,
+			Name:  m.Name,
+			After: m.After,
+			Wait:  waitOf(*m.Wait),
+		}); err != nil {
 			return err
 		}
 		j, err = s.load(ctx, m)
@@ -46,7 +52,13 @@ func (s *Session) poll(ctx context.Context, m *wire.Step, ack *wire.StepAck) err
 	}
 	cancels := p.Cancel && j.CancellationUndelivered() && j.Steps.FinishedCount() == p.Seen
 	if cancels || len(model.DueWaits(j.Steps, p.Waits, s.Machine.Now())) > 0 {
-		if err := s.commit(ctx, &command.EndWaits{Job: m.Job, Fence: m.Fence, Seen: p.Seen, Waits: p.Waits, Cancel: p.Cancel}); err != nil {
+		if err := s.commit(ctx, &command.EndWaits{
+			Job:    m.Job,
+			Fence:  m.Fence,
+			Seen:   p.Seen,
+			Waits:  p.Waits,
+			Cancel: p.Cancel,
+		}); err != nil {
 			return err
 		}
 		j, err = s.load(ctx, m)

@@ -38,7 +38,11 @@ var submissionFields = func() (fields []submissionField) {
 		"requires": model.FieldRequires, "placement": model.FieldPlacement, "on_failure": model.FieldOnFailure,
 	}
 	for _, f := range api.SubmissionFields() {
-		field := submissionField{SubmissionField: f, typeDefaultBit: typeDefaults[f.Name], destinationIn: newFieldAccessor(f.Name)}
+		field := submissionField{
+			SubmissionField: f,
+			typeDefaultBit:  typeDefaults[f.Name],
+			destinationIn:   newFieldAccessor(f.Name),
+		}
 		tag := f.Field.Tag
 		field.minValue, _ = strconv.ParseInt(tag.Get("minimum"), 10, 64) // zero if the field has no "minimum" tag
 		field.maxValueOrLength, _ = strconv.ParseInt(cmp.Or(tag.Get("maximum"), tag.Get("maxItems"), tag.Get("maxLength")), 10, 64)

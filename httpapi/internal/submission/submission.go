@@ -104,7 +104,13 @@ func retryFields(r *job.Retry) rest.Fields {
 
 // Template converts the submission to the model.Template that admission expects.
 func (s *Submission) Template() model.Template {
-	return model.Template{Spec: s.Spec, Delay: s.delay, ExpiresIn: s.expiresIn, FairnessKeyFrom: s.fairnessKeyFrom, OmittedFields: s.fieldsInheritedFromType()}
+	return model.Template{
+		Spec:            s.Spec,
+		Delay:           s.delay,
+		ExpiresIn:       s.expiresIn,
+		FairnessKeyFrom: s.fairnessKeyFrom,
+		OmittedFields:   s.fieldsInheritedFromType(),
+	}
 }
 
 // IdempotencyHash returns a hash of the submission's content. The hash reveals whether an

@@ -154,7 +154,12 @@ func (h *Handler) decodeBulk(x *rest.Exchange, body bulkBody, to BatchTarget) (*
 	if !x.TryReserveBodyMemory(int64(len(raw)) * itemOverheadBytes) {
 		return nil, rest.ErrNoMemory
 	}
-	b := &bulkSubmission{batchTarget: to, itemsNeedJSONCheck: body.isNDJSON, admittedSubmits: make([]*command.Submit, 0, len(raw)), responseIndexBySubmit: make([]int, 0, len(raw))}
+	b := &bulkSubmission{
+		batchTarget:           to,
+		itemsNeedJSONCheck:    body.isNDJSON,
+		admittedSubmits:       make([]*command.Submit, 0, len(raw)),
+		responseIndexBySubmit: make([]int, 0, len(raw)),
+	}
 	b.atomic = body.atomic
 	b.dependencyStates = map[job.ID]job.State{}
 	b.response.Items = make([]api.BatchItem, len(raw))
@@ -384,7 +389,11 @@ func (h *Handler) proposeEach(x *rest.Exchange, b *bulkSubmission) error {
 	}
 	items := make([]command.Item, len(b.admittedSubmits))
 	for i, s := range b.admittedSubmits {
-		items[i] = command.Item{Request: request, RequestPart: rest.ItemPartNumber(b.responseIndexBySubmit[i]), Command: s}
+		items[i] = command.Item{
+			Request:     request,
+			RequestPart: rest.ItemPartNumber(b.responseIndexBySubmit[i]),
+			Command:     s,
+		}
 	}
 	var results []command.Result
 	if len(items) > 0 {
@@ -453,7 +462,8 @@ func (t *BatchTarget) assignToBatch(p rest.FieldPath, s *submission.Submission) 
 	}
 	if s.Spec.Batch != 0 && s.Spec.Batch != t.BatchID {
 		return rest.InvalidFields("invalid_value", []job.FieldError{{
-			Pointer: rest.FieldAt(p.String(), "batch").String(), Detail: fmt.Sprintf("is %d, but the request adds jobs to batch %d; omit the field", s.Spec.Batch, t.BatchID),
+			Pointer: rest.FieldAt(p.String(), "batch").String(),
+			Detail:  fmt.Sprintf("is %d, but the request adds jobs to batch %d; omit the field", s.Spec.Batch, t.BatchID),
 		}})
 	}
 	s.Spec.Batch = t.BatchID

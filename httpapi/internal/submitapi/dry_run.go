@@ -27,7 +27,13 @@ func (h *Handler) explainSubmission(x *rest.Exchange) (*api.SubmissionDryRun, er
 		if !ok || p.Status >= http.StatusInternalServerError {
 			return nil, err
 		}
-		run = &api.SubmissionDryRun{Outcome: "reject", Reasons: []api.Reason{api.Reasonf(api.ReasonRejected, "%s", p.Detail)}, Suggestions: []job.Advice{}, Job: p.Job, Problem: p}
+		run = &api.SubmissionDryRun{
+			Outcome:     "reject",
+			Reasons:     []api.Reason{api.Reasonf(api.ReasonRejected, "%s", p.Detail)},
+			Suggestions: []job.Advice{},
+			Job:         p.Job,
+			Problem:     p,
+		}
 		if p.Hint != "" {
 			run.Suggestions = append(run.Suggestions, job.Advice{Text: p.Hint, Parts: p.HintParts})
 		}
@@ -56,7 +62,12 @@ func (h *Handler) dryRunSubmission(x *rest.Exchange, body []byte, now job.Time) 
 	if err != nil {
 		return nil, err
 	}
-	run := &api.SubmissionDryRun{Outcome: "deduplicate", Reasons: []api.Reason{}, Suggestions: []job.Advice{}, Job: result.ExistingJob}
+	run := &api.SubmissionDryRun{
+		Outcome:     "deduplicate",
+		Reasons:     []api.Reason{},
+		Suggestions: []job.Advice{},
+		Job:         result.ExistingJob,
+	}
 	if result.Job != nil {
 		h.explainPredictedJob(x.Context(), x.Principal, run, result.Job, now)
 		return run, nil

@@ -27,8 +27,10 @@ func (h *Handler) Resource() rest.Resource {
 		Doc: "Define a job type's payload schema, defaults, error rules and retention. Definitions are optional: you can submit jobs of any type.",
 		Routes: []rest.Route{
 			{
-				Pattern: "GET /v1/types", OperationID: "listTypes", Permission: access.View,
-				Summary: "List job types",
+				Pattern:     "GET /v1/types",
+				OperationID: "listTypes",
+				Permission:  access.View,
+				Summary:     "List job types",
 				Params: []rest.Param{
 					{Name: "prefix", Doc: "Only types whose name starts with this prefix."},
 					rest.NameTextParam,
@@ -40,7 +42,9 @@ func (h *Handler) Resource() rest.Resource {
 				Handler:     rest.Out(h.listTypes),
 			},
 			{
-				Pattern: "GET /v1/types/{name}", OperationID: "getType", Permission: access.View,
+				Pattern:     "GET /v1/types/{name}",
+				OperationID: "getType",
+				Permission:  access.View,
 				Summary:     "Get a job type",
 				Cacheable:   true,
 				Returns:     "The job type. The ETag starts with its revision.",
@@ -48,8 +52,10 @@ func (h *Handler) Resource() rest.Resource {
 				Handler:     rest.Out(h.getType),
 			},
 			{
-				Pattern: "PUT /v1/types/{name}", OperationID: "putType", Permission: access.Operate,
-				Summary: "Create or replace a job type",
+				Pattern:     "PUT /v1/types/{name}",
+				OperationID: "putType",
+				Permission:  access.Operate,
+				Summary:     "Create or replace a job type",
 				Description: "Omitted fields are cleared, but a pause remains in effect. The schema and defaults apply to new jobs, " +
 					"including jobs that existing schedules create from now on. The error rules and retention policy also apply to existing jobs.",
 				MaxBodyBytes: 4 * job.MaxSchemaBytes,
@@ -61,7 +67,9 @@ func (h *Handler) Resource() rest.Resource {
 				Handler:      backend.Put(h.Backend, h.getType, h.putType),
 			},
 			{
-				Pattern: "DELETE /v1/types/{name}", OperationID: "deleteType", Permission: access.Operate,
+				Pattern:     "DELETE /v1/types/{name}",
+				OperationID: "deleteType",
+				Permission:  access.Operate,
 				Summary:     "Delete a job type",
 				Description: "Deletes the definition and clears any pause. Existing jobs are not deleted, and you can still submit jobs of this type.",
 				Revision:    h.revision,
@@ -70,17 +78,22 @@ func (h *Handler) Resource() rest.Resource {
 				Handler:     rest.Do(h.deleteType),
 			},
 			{
-				Pattern: "POST /v1/types/{name}/pause", OperationID: "pauseType", Permission: access.Operate,
-				Summary: "Pause a job type",
+				Pattern:     "POST /v1/types/{name}/pause",
+				OperationID: "pauseType",
+				Permission:  access.Operate,
+				Summary:     "Pause a job type",
 				Description: "Stops dispatching jobs of this type until you resume it or the pause expires. Running jobs continue. " +
 					"You can pause a type that has no jobs yet. If the type is already paused, the request replaces the reason and expiry.",
-				Revision: h.revision, BodyOptional: true,
-				Returns:     "The updated job type.",
-				CurlExample: `$ORRERY/v1/types/email.send/pause --json '{"reason":"wrong template","for":"2h"}'`,
-				Handler:     backend.Pause(h.Backend, h.setTypePaused),
+				Revision:     h.revision,
+				BodyOptional: true,
+				Returns:      "The updated job type.",
+				CurlExample:  `$ORRERY/v1/types/email.send/pause --json '{"reason":"wrong template","for":"2h"}'`,
+				Handler:      backend.Pause(h.Backend, h.setTypePaused),
 			},
 			{
-				Pattern: "POST /v1/types/{name}/resume", OperationID: "resumeType", Permission: access.Operate,
+				Pattern:     "POST /v1/types/{name}/resume",
+				OperationID: "resumeType",
+				Permission:  access.Operate,
 				Summary:     "Resume a job type",
 				Revision:    h.revision,
 				Returns:     "The updated job type.",
@@ -134,7 +147,11 @@ func (h *Handler) putType(x *rest.Exchange, body rest.Body[api.JobTypeDefinition
 	if errs := h.Admitter.CheckDefaults(spec.Defaults); len(errs) > 0 {
 		return nil, rest.InvalidFields("invalid_value", rest.PrefixFieldErrorPointers(rest.FieldAt("", "defaults"), errs))
 	}
-	return backend.Change(h.Backend, x, &command.SetJobType{Name: x.Name, Precondition: x.Precondition, Spec: *spec}, h.getType)
+	return backend.Change(h.Backend, x, &command.SetJobType{
+		Name:         x.Name,
+		Precondition: x.Precondition,
+		Spec:         *spec,
+	}, h.getType)
 }
 
 func (h *Handler) deleteType(x *rest.Exchange) error {
@@ -142,7 +159,13 @@ func (h *Handler) deleteType(x *rest.Exchange) error {
 }
 
 func (h *Handler) setTypePaused(x *rest.Exchange, p backend.PauseRequest) (*api.JobType, error) {
-	c := &command.PauseJobType{Name: x.Name, Precondition: x.Precondition, Paused: p.Paused, Reason: p.Reason, Until: p.Until}
+	c := &command.PauseJobType{
+		Name:         x.Name,
+		Precondition: x.Precondition,
+		Paused:       p.Paused,
+		Reason:       p.Reason,
+		Until:        p.Until,
+	}
 	return backend.Change(h.Backend, x, c, h.getType)
 }
 

@@ -65,7 +65,11 @@ func (w *jobWatch) refresh(ctx context.Context) (ended bool, err error) {
 	if err := w.sendProgress(j.Progress); err != nil || w.output.Chunks != nil {
 		return false, err
 	}
-	return true, w.sendEnd(j.State, event{Result: j.Result, ResultBytes: j.ResultBytes, ResultDiscarded: j.ResultDiscarded || j.Trimmed})
+	return true, w.sendEnd(j.State, event{
+		Result:          j.Result,
+		ResultBytes:     j.ResultBytes,
+		ResultDiscarded: j.ResultDiscarded || j.Trimmed,
+	})
 }
 
 // advanceOutput moves past the attempts whose output has been sent, and opens the next one.

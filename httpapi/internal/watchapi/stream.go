@@ -22,8 +22,10 @@ const endID = "end"
 
 func (h *Handler) streamRoute() rest.Route {
 	return rest.Route{
-		Pattern: "GET /v1/watch", OperationID: "watch", Permission: access.Public,
-		Summary: "Follow a job or run with a watch token",
+		Pattern:     "GET /v1/watch",
+		OperationID: "watch",
+		Permission:  access.Public,
+		Summary:     "Follow a job or run with a watch token",
 		Description: "Pages on any origin may use this route. A slow client misses output instead of slowing down the handler. " +
 			"A node that is temporarily unable to serve the stream responds with an empty one, so that an EventSource reconnects. " +
 			"A token can have 16 streams on each node.",
@@ -33,11 +35,15 @@ func (h *Handler) streamRoute() rest.Route {
 			{Name: "Last-Event-ID", In: "header", Doc: "Overrides the after parameter."},
 		},
 		SuccessResponses: []rest.ResponseSpec{
-			{Status: http.StatusOK, Doc: "The stream.", DocsByMediaType: map[string]string{
-				rest.MediaSSE: "Events named state, progress, output, missing and restart, followed by a final end event. Each connection repeats the current state and progress. " +
-					"The ID of an output event begins with ATTEMPT.END, where END is a byte offset in that attempt's output. " +
-					"A restart event discards the output of the last such attempt after its offset field, which defaults to 0.",
-			}},
+			{
+				Status: http.StatusOK,
+				Doc:    "The stream.",
+				DocsByMediaType: map[string]string{
+					rest.MediaSSE: "Events named state, progress, output, missing and restart, followed by a final end event. Each connection repeats the current state and progress. " +
+						"The ID of an output event begins with ATTEMPT.END, where END is a byte offset in that attempt's output. " +
+						"A restart event discards the output of the last such attempt after its offset field, which defaults to 0.",
+				},
+			},
 			{Status: http.StatusNoContent, Doc: "The client has already received the end event."},
 		},
 		ErrorStatuses: []int{http.StatusUnauthorized},

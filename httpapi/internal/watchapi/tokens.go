@@ -37,29 +37,41 @@ type Handler struct {
 
 // Resource returns the handler's routes.
 func (h *Handler) Resource() rest.Resource {
-	return rest.Resource{Tag: "watch", Doc: "Follow one job or run from a browser.", Clusterwide: true, Routes: []rest.Route{
-		h.streamRoute(),
-		{
-			Pattern: "POST /v1/watch-tokens", OperationID: "createWatchToken", Permission: access.Submit, Namespaced: true,
-			Summary: "Create a watch token",
-			Description: "Your role must cover the job or run, and the token works only while it does. " +
-				"The token also ends with the token or session that created it, and after a restore. " +
-				"The response is the only copy of the token. If you repeat the request, you get another token.",
-			NoRequestID: true, // a replay could not return the first token, because only its hash is stored
-			Status:      http.StatusCreated, Returns: "The new watch token.",
-			ErrorStatuses: []int{http.StatusNotFound},
-			CurlExample:   `$ORRERY/v1/watch-tokens --json '{"job":42,"result":true}'`,
-			Handler:       rest.InOut(h.createToken),
+	return rest.Resource{
+		Tag:         "watch",
+		Doc:         "Follow one job or run from a browser.",
+		Clusterwide: true,
+		Routes: []rest.Route{
+			h.streamRoute(),
+			{
+				Pattern:     "POST /v1/watch-tokens",
+				OperationID: "createWatchToken",
+				Permission:  access.Submit,
+				Namespaced:  true,
+				Summary:     "Create a watch token",
+				Description: "Your role must cover the job or run, and the token works only while it does. " +
+					"The token also ends with the token or session that created it, and after a restore. " +
+					"The response is the only copy of the token. If you repeat the request, you get another token.",
+				NoRequestID:   true, // a replay could not return the first token, because only its hash is stored
+				Status:        http.StatusCreated,
+				Returns:       "The new watch token.",
+				ErrorStatuses: []int{http.StatusNotFound},
+				CurlExample:   `$ORRERY/v1/watch-tokens --json '{"job":42,"result":true}'`,
+				Handler:       rest.InOut(h.createToken),
+			},
+			{
+				Pattern:     "DELETE /v1/watch-tokens/{id}",
+				OperationID: "revokeWatchToken",
+				Permission:  access.Submit,
+				Namespaced:  true,
+				Summary:     "Revoke a watch token",
+				Description: "Closes the token's streams on every node. You need the operator role to revoke another identity's token.",
+				Returns:     "The watch token was revoked.",
+				CurlExample: `-X DELETE $ORRERY/v1/watch-tokens/3f9a1c0b7d2e4f6a8b5c`,
+				Handler:     rest.Do(h.revokeToken),
+			},
 		},
-		{
-			Pattern: "DELETE /v1/watch-tokens/{id}", OperationID: "revokeWatchToken", Permission: access.Submit, Namespaced: true,
-			Summary:     "Revoke a watch token",
-			Description: "Closes the token's streams on every node. You need the operator role to revoke another identity's token.",
-			Returns:     "The watch token was revoked.",
-			CurlExample: `-X DELETE $ORRERY/v1/watch-tokens/3f9a1c0b7d2e4f6a8b5c`,
-			Handler:     rest.Do(h.revokeToken),
-		},
-	}}
+	}
 }
 
 func decodeRequest(body rest.Body[api.WatchTokenRequest]) (r api.WatchTokenRequest, err error) {
@@ -87,7 +99,13 @@ func (h *Handler) createToken(x *rest.Exchange, body rest.Body[api.WatchTokenReq
 	secret := token.Generate(token.KindWatch)
 	id, hash := token.Hash(secret)
 	t := model.WatchToken{
-		Hash: hash, Namespace: x.Namespace, CreatedBy: x.Principal.Name, Job: r.Job, Run: r.Run, Output: r.Output, Result: r.Result,
+		Hash:      hash,
+		Namespace: x.Namespace,
+		CreatedBy: x.Principal.Name,
+		Job:       r.Job,
+		Run:       r.Run,
+		Output:    r.Output,
+		Result:    r.Result,
 		ExpiresAt: h.Machine.Now().Add(cmp.Or(r.TTL, defaultTTL)),
 	}
 	if err := h.bindToParent(&t, secret, x.TokenGrant); err != nil {

@@ -17,8 +17,10 @@ import (
 
 func (h *Handler) workflowDiffRoute() rest.Route {
 	return rest.Route{
-		Pattern: "GET /v1/workflows/{name}/diff", OperationID: "diffWorkflow", Permission: access.View,
-		Summary: "Compare two versions of a workflow",
+		Pattern:     "GET /v1/workflows/{name}/diff",
+		OperationID: "diffWorkflow",
+		Permission:  access.View,
+		Summary:     "Compare two versions of a workflow",
 		Params: []rest.Param{
 			{Name: "from", Kind: "integer", Doc: "The older version. Defaults to the version that precedes `to`."},
 			{Name: "to", Kind: "integer", Doc: "The newer version. Defaults to the latest version."},
@@ -44,7 +46,11 @@ func (h *Handler) diffWorkflow(x *rest.Exchange) (*api.WorkflowDiff, error) {
 		return nil, err
 	}
 	name := func(version int) string { return fmt.Sprintf("%s, version %d", row.Name, version) }
-	return &api.WorkflowDiff{From: from, To: to, Diff: string(diff.Diff(name(from), old.Source, name(to), next.Source))}, nil
+	return &api.WorkflowDiff{
+		From: from,
+		To:   to,
+		Diff: string(diff.Diff(name(from), old.Source, name(to), next.Source)),
+	}, nil
 }
 
 // loadWorkflowVersion returns the given version of a workflow, or a not-found error.

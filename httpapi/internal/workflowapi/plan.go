@@ -12,11 +12,17 @@ import (
 func (h *Handler) workflowPlanRoutes() []rest.Route {
 	return []rest.Route{
 		{
-			Pattern: "POST /v1/workflows/{name}/plan", OperationID: "planRun", Permission: access.View,
-			Summary: "Plan a run",
+			Pattern:     "POST /v1/workflows/{name}/plan",
+			OperationID: "planRun",
+			Permission:  access.View,
+			Summary:     "Plan a run",
 			Description: "Returns the steps that a run would execute with the given input, without starting a run. " +
 				"The plan assumes that every step succeeds. A step that depends on the output of other steps has the action `maybe`, because the plan cannot predict whether it will run.",
-			Params:       []rest.Param{{Name: "Idempotency-Key", In: "header", Doc: "Validated as in a request to start a run. The key is not stored."}},
+			Params: []rest.Param{{
+				Name: "Idempotency-Key",
+				In:   "header",
+				Doc:  "Validated as in a request to start a run. The key is not stored.",
+			}},
 			MaxBodyBytes: rest.MaxSubmissionBodyBytes,
 			BodyOptional: true,
 			Returns:      "The planned steps and the input with defaults applied.",
@@ -24,7 +30,9 @@ func (h *Handler) workflowPlanRoutes() []rest.Route {
 			Handler:      rest.InOut(h.planRun),
 		},
 		{
-			Pattern: "GET /v1/schemas/workflow.json", OperationID: "getWorkflowSchema", Permission: access.View,
+			Pattern:     "GET /v1/schemas/workflow.json",
+			OperationID: "getWorkflowSchema",
+			Permission:  access.View,
 			Summary:     "Get the JSON Schema for workflow definitions",
 			Returns:     "The schema, which editors can use for validation and completion.",
 			CurlExample: `$ORRERY/v1/schemas/workflow.json`,
@@ -44,7 +52,11 @@ func (h *Handler) planRun(x *rest.Exchange, body rest.Body[api.RunRequest]) (*ap
 	if err != nil {
 		return nil, err
 	}
-	return &api.WorkflowPlan{Version: c.Spec.Version, Input: c.Spec.Input, Steps: h.plannedSteps(x, d, c.Spec.Input)}, nil
+	return &api.WorkflowPlan{
+		Version: c.Spec.Version,
+		Input:   c.Spec.Input,
+		Steps:   h.plannedSteps(x, d, c.Spec.Input),
+	}, nil
 }
 
 // planForInput validates rawInput and returns the steps that the workflow definition d would

@@ -46,8 +46,12 @@ type definitionSchema struct{}
 
 // Schema implements huma.SchemaProvider.
 func (definitionSchema) Schema(huma.Registry) *huma.Schema {
-	return &huma.Schema{Type: huma.TypeObject, AdditionalProperties: true, Description: "A workflow definition in YAML or JSON. See /docs/reference/workflow-syntax for the syntax " +
-		"and GET /v1/schemas/workflow.json for a JSON Schema."}
+	return &huma.Schema{
+		Type:                 huma.TypeObject,
+		AdditionalProperties: true,
+		Description: "A workflow definition in YAML or JSON. See /docs/reference/workflow-syntax for the syntax " +
+			"and GET /v1/schemas/workflow.json for a JSON Schema.",
+	}
 }
 
 // Resource returns the routes and documentation for workflow definitions.
@@ -65,7 +69,9 @@ func (h *Handler) Resource() rest.Resource {
 func (h *Handler) workflowRoutes() []rest.Route {
 	return []rest.Route{
 		{
-			Pattern: "GET /v1/workflows", OperationID: "listWorkflows", Permission: access.View,
+			Pattern:     "GET /v1/workflows",
+			OperationID: "listWorkflows",
+			Permission:  access.View,
 			Summary:     "List workflows",
 			Params:      []rest.Param{{Name: "prefix", Doc: "Return only workflows whose name starts with this prefix."}, rest.NameTextParam},
 			Paged:       true,
@@ -74,16 +80,24 @@ func (h *Handler) workflowRoutes() []rest.Route {
 			Handler:     rest.Out(h.listWorkflows),
 		},
 		{
-			Pattern: "GET /v1/workflows/{name}", OperationID: "getWorkflow", Permission: access.View,
+			Pattern:     "GET /v1/workflows/{name}",
+			OperationID: "getWorkflow",
+			Permission:  access.View,
 			Summary:     "Get a workflow",
-			Params:      []rest.Param{{Name: "version", Kind: "integer", Doc: "The version of the definition to return. Defaults to the latest version."}},
+			Params: []rest.Param{{
+				Name: "version",
+				Kind: "integer",
+				Doc:  "The version of the definition to return. Defaults to the latest version.",
+			}},
 			Cacheable:   true,
 			Returns:     "The workflow. The ETag starts with its revision.",
 			CurlExample: `$ORRERY/v1/workflows/deploy-app`,
 			Handler:     rest.Out(h.getWorkflow),
 		},
 		{
-			Pattern: "GET /v1/workflows/{name}/versions", OperationID: "listWorkflowVersions", Permission: access.View,
+			Pattern:     "GET /v1/workflows/{name}/versions",
+			OperationID: "listWorkflowVersions",
+			Permission:  access.View,
 			Summary:     "List a workflow's versions",
 			Paged:       true,
 			Returns:     "A page of versions, newest first.",
@@ -91,7 +105,9 @@ func (h *Handler) workflowRoutes() []rest.Route {
 			Handler:     rest.Out(h.listVersions),
 		},
 		{
-			Pattern: "POST /v1/workflows/validate", OperationID: "validateWorkflow", Permission: access.View,
+			Pattern:           "POST /v1/workflows/validate",
+			OperationID:       "validateWorkflow",
+			Permission:        access.View,
 			Summary:           "Validate a workflow definition",
 			Params:            []rest.Param{{Name: "input", Doc: "A run input, as JSON. If set, the response includes a plan of the steps that a run would execute."}},
 			RequestBodyType:   reflect.TypeFor[definitionSchema](),
@@ -101,21 +117,26 @@ func (h *Handler) workflowRoutes() []rest.Route {
 			Handler:           rest.Out(h.validateWorkflow),
 		},
 		{
-			Pattern: "PUT /v1/workflows/{name}", OperationID: "putWorkflow", Permission: access.Operate,
-			Summary: "Create or update a workflow",
+			Pattern:     "PUT /v1/workflows/{name}",
+			OperationID: "putWorkflow",
+			Permission:  access.Operate,
+			Summary:     "Create or update a workflow",
 			Description: "Saves the definition as the workflow's next version. Sending an identical definition has no effect, unless it would run as another identity. " +
 				"The version runs as its `run_as` identity, or else as you. Returns 403 if that identity lacks a permission that a step or trigger needs. " +
 				"Runs in progress keep the version with which they started.",
-			RequestBodyType: reflect.TypeFor[putSchema](),
-			Revision:        h.revision, RequestMediaTypes: definitionMediaTypes,
-			Returns:     "The updated workflow.",
-			Created:     "The workflow was created.",
-			CurlExample: `-X PUT $ORRERY/v1/workflows/deploy-app -H 'Content-Type: application/yaml' --data-binary @deploy.yaml`,
-			Handler:     rest.Out(h.putWorkflow),
+			RequestBodyType:   reflect.TypeFor[putSchema](),
+			Revision:          h.revision,
+			RequestMediaTypes: definitionMediaTypes,
+			Returns:           "The updated workflow.",
+			Created:           "The workflow was created.",
+			CurlExample:       `-X PUT $ORRERY/v1/workflows/deploy-app -H 'Content-Type: application/yaml' --data-binary @deploy.yaml`,
+			Handler:           rest.Out(h.putWorkflow),
 		},
 		{
-			Pattern: "DELETE /v1/workflows/{name}", OperationID: "deleteWorkflow", Permission: access.Operate,
-			Summary: "Delete a workflow",
+			Pattern:     "DELETE /v1/workflows/{name}",
+			OperationID: "deleteWorkflow",
+			Permission:  access.Operate,
+			Summary:     "Delete a workflow",
 			Description: "Deletes the workflow and all of its versions. Finished runs are kept. " +
 				"Returns 409 if the workflow has active runs, including runs that were started as child runs. " +
 				"Also returns 409 if a finished run of this workflow may still be rolled back, because it has a failed compensation, or its parent run is unfinished or has a failed compensation.",
@@ -268,8 +289,12 @@ func (h *Handler) saveWorkflow(x *rest.Exchange, source []byte, identity string)
 	}
 	runAs, rejection := h.authorizeDefinition(x, d)
 	set := command.SetWorkflow{
-		Name: x.Name, Description: d.Description, Source: source, HasTriggers: len(d.Triggers) > 0,
-		Precondition: x.Precondition, RunAs: runAs,
+		Name:         x.Name,
+		Description:  d.Description,
+		Source:       source,
+		HasTriggers:  len(d.Triggers) > 0,
+		Precondition: x.Precondition,
+		RunAs:        runAs,
 	}
 	if d.RunAs == "" && !x.Principal.HasStoredIdentity() && h.CheckCommandSupported(x.Context(), &set) != nil {
 		set.RunAs = "" // some nodes cannot store an identity yet, and "" has the same permissions

@@ -18,7 +18,12 @@ func AgentIdentity(namespace, id string) string {
 
 // AgentBinding returns the role of an agent that enrolled with the given grant.
 func AgentBinding(namespace string, g *model.AgentGrant) model.RoleBinding {
-	return model.RoleBinding{Role: RoleAgent, Namespace: cmp.Or(namespace, job.DefaultNamespace), Queues: g.Queues, Types: g.Types}
+	return model.RoleBinding{
+		Role:      RoleAgent,
+		Namespace: cmp.Or(namespace, job.DefaultNamespace),
+		Queues:    g.Queues,
+		Types:     g.Types,
+	}
 }
 
 // AgentOwner returns the value of model.Agent.Identity for the principal's agents. All tokens from the

@@ -40,7 +40,12 @@ func newFormIndex(values []string, formsOf func(string) []string) *formIndex {
 	slices.Sort(forms)
 	forms = slices.DeleteFunc(slices.Compact(forms), func(form string) bool { return len(form) < job.MinSecretBytes })
 	all := separator + strings.Join(forms, separator) + separator
-	x := &formIndex{substrings: suffixarray.New([]byte(all)), short: map[string]bool{}, shortLengths: map[string][]int{}, filter: make([]uint32, len(all)/2)}
+	x := &formIndex{
+		substrings:   suffixarray.New([]byte(all)),
+		short:        map[string]bool{},
+		shortLengths: map[string][]int{},
+		filter:       make([]uint32, len(all)/2),
+	}
 	for i := 0; i+minFragmentBytes <= len(all); i++ {
 		word, bit := x.filterBit(all[i:])
 		*word |= bit

@@ -55,7 +55,9 @@ func newKey(raw []byte) (key, error) {
 	}
 	aead, err := cipher.NewGCMWithRandomNonce(block)
 	return key{
-		id: hex.EncodeToString(hmacSHA256(raw, "orrery secrets: key ID")[:8]), aead: aead, digestKey: hmacSHA256(raw, "orrery secrets: request digest"),
+		id:        hex.EncodeToString(hmacSHA256(raw, "orrery secrets: key ID")[:8]),
+		aead:      aead,
+		digestKey: hmacSHA256(raw, "orrery secrets: request digest"),
 	}, err
 }
 

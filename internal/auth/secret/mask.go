@@ -41,9 +41,12 @@ func (m *Masker) With(values map[string]string) *Masker {
 	}
 	slices.Sort(all)
 	all = slices.Compact(all)
-	return &Masker{values: all, indexes: sync.OnceValues(func() (*formIndex, *formIndex) {
-		return newFormIndex(all, textForms), newFormIndex(all, base64Forms)
-	})}
+	return &Masker{
+		values: all,
+		indexes: sync.OnceValues(func() (*formIndex, *formIndex) {
+			return newFormIndex(all, textForms), newFormIndex(all, base64Forms)
+		}),
+	}
 }
 
 // find reports for each byte of s whether to mask it. Each match of cutMarker, which may be nil, is a

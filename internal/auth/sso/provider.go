@@ -79,13 +79,17 @@ func New(cfg Config, transport http.RoundTripper, log *slog.Logger) (*Provider, 
 }
 
 func newHTTPClient(transport http.RoundTripper) *http.Client {
-	return &http.Client{Transport: transport, Timeout: requestTimeout, CheckRedirect: func(next *http.Request, before []*http.Request) error {
-		if len(before) > maxRedirects {
-			return fmt.Errorf("more than %d redirects", maxRedirects)
-		}
-		next.Header.Del("Referer") // the previous URL may contain a secret
-		return nil
-	}}
+	return &http.Client{
+		Transport: transport,
+		Timeout:   requestTimeout,
+		CheckRedirect: func(next *http.Request, before []*http.Request) error {
+			if len(before) > maxRedirects {
+				return fmt.Errorf("more than %d redirects", maxRedirects)
+			}
+			next.Header.Del("Referer") // the previous URL may contain a secret
+			return nil
+		},
+	}
 }
 
 // BaseURL returns the dashboard's URL, without a trailing slash.
@@ -123,7 +127,12 @@ func (p *Provider) oauthConfig(provider *oidc.Provider) *oauth2.Config {
 	if !slices.Contains(scopes, oidc.ScopeOpenID) {
 		scopes = append([]string{oidc.ScopeOpenID}, scopes...)
 	}
-	return &oauth2.Config{ClientID: p.cfg.ClientID, Endpoint: provider.Endpoint(), RedirectURL: p.cfg.RedirectURL, Scopes: scopes}
+	return &oauth2.Config{
+		ClientID:    p.cfg.ClientID,
+		Endpoint:    provider.Endpoint(),
+		RedirectURL: p.cfg.RedirectURL,
+		Scopes:      scopes,
+	}
 }
 
 // AuthorizationURL returns the URL of the provider's sign-in page. The provider passes state to the

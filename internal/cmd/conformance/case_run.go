@@ -70,7 +70,11 @@ type caseRun struct {
 // newCaseRun starts the two fake nodes for a case.
 func newCaseRun(ctx context.Context, cfg *Config, id string) (*caseRun, error) {
 	r := &caseRun{
-		startAgent: cfg.startAgent, agentID: id, stepTimeout: cfg.StepTimeout, connEvents: make(chan connEvent, 256), startTime: time.Now(),
+		startAgent:         cfg.startAgent,
+		agentID:            id,
+		stepTimeout:        cfg.StepTimeout,
+		connEvents:         make(chan connEvent, 256),
+		startTime:          time.Now(),
 		welcomeLeaseFields: map[string]any{"lease_ms": 15000, "margin_ms": 3000, "heartbeat_ms": 1000},
 	}
 	for i := range r.nodes {

@@ -95,7 +95,12 @@ type trackedCall struct {
 }
 
 func newInvariantChecker(slots int) *invariantChecker {
-	return &invariantChecker{agentSlots: slots, attempts: map[attemptID]*trackedAttempt{}, calls: map[uint64]*trackedCall{}, sentMessageNumbers: map[uint64]bool{}}
+	return &invariantChecker{
+		agentSlots:         slots,
+		attempts:           map[attemptID]*trackedAttempt{},
+		calls:              map[uint64]*trackedCall{},
+		sentMessageNumbers: map[uint64]bool{},
+	}
 }
 
 // nextMessageNumber allocates the next dispatch_seq.
@@ -174,8 +179,12 @@ func (i *invariantChecker) recordDispatch(d *wire.Dispatch, now time.Time) {
 	}
 	if newest { // track only the dispatch with the highest fencing token, because the agent must ignore older ones
 		i.attempts[id] = &trackedAttempt{
-			dispatchMessageNumber: d.DispatchSeq, dispatchedAt: now, logTextBySeq: map[int64]string{}, ignoresCancellation: d.Type == blockingJobType,
-			leaseDuration: time.Duration(d.LeaseMillis) * time.Millisecond, timeout: time.Duration(d.TimeoutMillis) * time.Millisecond,
+			dispatchMessageNumber: d.DispatchSeq,
+			dispatchedAt:          now,
+			logTextBySeq:          map[int64]string{},
+			ignoresCancellation:   d.Type == blockingJobType,
+			leaseDuration:         time.Duration(d.LeaseMillis) * time.Millisecond,
+			timeout:               time.Duration(d.TimeoutMillis) * time.Millisecond,
 		}
 	}
 }

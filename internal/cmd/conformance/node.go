@@ -76,7 +76,11 @@ func (cfg *Config) startFakeNode(ctx context.Context, name string, events chan<-
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+wire.ConnectPath, n.serve)
 	mux.HandleFunc("GET /readyz", n.serveReadiness)
-	n.server = &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second, BaseContext: func(net.Listener) context.Context { return ctx }}
+	n.server = &http.Server{
+		Handler:           mux,
+		ReadHeaderTimeout: 10 * time.Second,
+		BaseContext:       func(net.Listener) context.Context { return ctx },
+	}
 	n.serveWG.Go(func() { _ = n.server.Serve(listener) })
 	return n, nil
 }
@@ -109,7 +113,9 @@ func (n *fakeNode) serve(w http.ResponseWriter, r *http.Request) {
 		slices.Reverse(supported)
 	}
 	ws, err := websocket.Accept(w, r, &websocket.AcceptOptions{
-		Subprotocols: supported, InsecureSkipVerify: true, CompressionMode: websocket.CompressionDisabled,
+		Subprotocols:       supported,
+		InsecureSkipVerify: true,
+		CompressionMode:    websocket.CompressionDisabled,
 	})
 	if err != nil {
 		n.emitConnEvent(connEvent{closeErr: fmt.Errorf("a failed handshake: %w", err)})

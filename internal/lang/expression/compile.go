@@ -78,7 +78,11 @@ type Env struct {
 
 // NewEnv returns the environment for a language.
 func NewEnv(l Language) (*Env, error) {
-	e := &Env{functions: standardFunctions(), bindings: make(map[string]*functions.Overload), libraryEnabled: l.EnableLibrary}
+	e := &Env{
+		functions:      standardFunctions(),
+		bindings:       make(map[string]*functions.Overload),
+		libraryEnabled: l.EnableLibrary,
+	}
 	options := []cel.EnvOption{cel.Abbrevs(l.Abbreviations...)}
 	if l.EnableLibrary {
 		options = append(options, extensions()...)
@@ -96,8 +100,9 @@ func NewEnv(l Language) (*Env, error) {
 	}
 	for name, f := range l.StringPredicates {
 		e.functions[name] = function{
-			cost: bytesCost(1), signatures: methodSignature(types.BoolType, types.StringType, types.StringType),
-			run: func(c call) ref.Val { return types.Bool(f(c.stringArg(0), c.stringArg(1))) },
+			cost:       bytesCost(1),
+			signatures: methodSignature(types.BoolType, types.StringType, types.StringType),
+			run:        func(c call) ref.Val { return types.Bool(f(c.stringArg(0), c.stringArg(1))) },
 		}
 	}
 	var err error

@@ -69,7 +69,12 @@ func parseFormatClause(options string, verb byte) (c formatClause, problem strin
 	numbers := strings.TrimLeft(options, "-0")
 	flags := options[:len(options)-len(numbers)]
 	width, precision, hasPrecision := strings.Cut(numbers, ".")
-	c = formatClause{alignLeft: strings.Contains(flags, "-"), padWithZeros: strings.Contains(flags, "0"), precision: numbers[len(width):], verb: verb}
+	c = formatClause{
+		alignLeft:    strings.Contains(flags, "-"),
+		padWithZeros: strings.Contains(flags, "0"),
+		precision:    numbers[len(width):],
+		verb:         verb,
+	}
 	n, widthErr := strconv.ParseUint("0"+width, 10, 16)
 	digits, precisionErr := strconv.ParseUint(precision, 10, 16)
 	c.width = int(n)

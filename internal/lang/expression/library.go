@@ -101,9 +101,12 @@ func standardFunctions() map[string]function {
 		operators.Greater:       {cost: bytesCost(1), run: comparisonFunc(1, 1)},
 		operators.GreaterEquals: {cost: bytesCost(1), run: comparisonFunc(0, 1)},
 		operators.Equals:        {cost: equalityCost, run: func(c call) ref.Val { return types.Equal(c.args[0], c.args[1]) }},
-		operators.NotEquals: {cost: equalityCost, run: func(c call) ref.Val {
-			return types.Bool(types.Equal(c.args[0], c.args[1]) != types.True)
-		}},
+		operators.NotEquals: {
+			cost: equalityCost,
+			run: func(c call) ref.Val {
+				return types.Bool(types.Equal(c.args[0], c.args[1]) != types.True)
+			},
+		},
 		operators.In: {cost: membershipCost, acceptsAnyNumber: true},
 
 		"div":        {cost: noCost, run: integerDivision.applyIfNumeric, signatures: globalSignature(numberType, numberType, numberType)},
@@ -232,12 +235,20 @@ const (
 func recordedFunctions() map[string]function {
 	const uuidCost = 20
 	return map[string]function{
-		"now": {cost: noCost, signatures: globalSignature(types.TimestampType), run: func(c call) ref.Val {
-			return recordedValue(c.ResolveName(NowVariable))
-		}},
-		"uuid": {cost: func([]ref.Val, int) int { return uuidCost }, signatures: globalSignature(types.StringType), run: func(c call) ref.Val {
-			return recordedValue(c.resolveVariable(UUIDVariable))
-		}},
+		"now": {
+			cost:       noCost,
+			signatures: globalSignature(types.TimestampType),
+			run: func(c call) ref.Val {
+				return recordedValue(c.ResolveName(NowVariable))
+			},
+		},
+		"uuid": {
+			cost:       func([]ref.Val, int) int { return uuidCost },
+			signatures: globalSignature(types.StringType),
+			run: func(c call) ref.Val {
+				return recordedValue(c.resolveVariable(UUIDVariable))
+			},
+		},
 	}
 }
 

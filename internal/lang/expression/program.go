@@ -30,7 +30,12 @@ type Program struct {
 
 // BuildProgram turns a checked tree into a program. The tree must not be used afterwards.
 func (e *Env) BuildProgram(t *Tree) (*Program, *Error) {
-	i := &meterInserter{tree: t, env: e, hooksByNodeID: make(map[int64]meterHook), callsByNodeID: make(map[int64]*callNode)}
+	i := &meterInserter{
+		tree:          t,
+		env:           e,
+		hooksByNodeID: make(map[int64]meterHook),
+		callsByNodeID: make(map[int64]*callNode),
+	}
 	steps := i.instrument(t.Expr())
 	program, err := e.celEnv.PlanProgram(t.AST, cel.CustomDecoratorV2(i.replaceNode))
 	if err != nil {
@@ -231,7 +236,13 @@ func (p *meterInserter) instrumentCall(e ast.Expr) (steps int) {
 	case f.inline, name == operators.Add && isAccumulator(args[0]):
 		return steps
 	default:
-		p.callsByNodeID[e.ID()] = &callNode{function: f, id: e.ID(), name: name, binding: p.env.bindings[name], regexp: p.tree.regexpsByCallID[e.ID()]}
+		p.callsByNodeID[e.ID()] = &callNode{
+			function: f,
+			id:       e.ID(),
+			name:     name,
+			binding:  p.env.bindings[name],
+			regexp:   p.tree.regexpsByCallID[e.ID()],
+		}
 		return steps + 1
 	}
 }

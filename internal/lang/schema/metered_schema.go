@@ -94,7 +94,11 @@ func (s *Schema) meterSubschemas() *FieldError {
 		replacements[i] = s.newMeteredSchema(*x)
 	}
 	for i, x := range all {
-		*x = jsonschema.Schema{DraftVersion: x.DraftVersion, Location: x.Location, Extensions: []jsonschema.SchemaExt{replacements[i]}}
+		*x = jsonschema.Schema{
+			DraftVersion: x.DraftVersion,
+			Location:     x.Location,
+			Extensions:   []jsonschema.SchemaExt{replacements[i]},
+		}
 	}
 	return nil
 }

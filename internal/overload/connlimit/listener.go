@@ -76,7 +76,12 @@ func NewListener(inner net.Listener, cfg Config) *Listener {
 func (l *Listener) Stats() Stats {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return Stats{OpenConns: l.authenticatedConns + len(l.anonymous), AnonymousConns: len(l.anonymous), RejectedConns: l.rejected, EvictedConns: l.evicted}
+	return Stats{
+		OpenConns:      l.authenticatedConns + len(l.anonymous),
+		AnonymousConns: len(l.anonymous),
+		RejectedConns:  l.rejected,
+		EvictedConns:   l.evicted,
+	}
 }
 
 // Accept implements net.Listener.

@@ -51,7 +51,11 @@ func (d *bufferDetector) maxGCPercent(allocated uint64, bySize *metrics.Float64H
 		for i, count := range bySize.Counts[:len(bySize.Counts)-1] {
 			small += float64(count) * (bySize.Buckets[i+1] - 1) // the upper bound is exclusive
 		}
-		*d = bufferDetector{totalBytes: total, smallBytes: small, mostlyBuffers: small-d.smallBytes < (total-d.totalBytes)/3}
+		*d = bufferDetector{
+			totalBytes:    total,
+			smallBytes:    small,
+			mostlyBuffers: small-d.smallBytes < (total-d.totalBytes)/3,
+		}
 	}
 	if d.mostlyBuffers {
 		return minGCPercent

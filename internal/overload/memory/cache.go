@@ -49,7 +49,11 @@ type sizedValue[P any] struct {
 
 // NewCache returns a cache that retains at most limit bytes. Call Prune periodically.
 func NewCache[K comparable, V any](limit int) Cache[K, V] {
-	return &cache[K, V]{limitBytes: limit, retained: make(map[K]sizedValue[*V]), weakEntries: make(map[K]sizedValue[weak.Pointer[V]])}
+	return &cache[K, V]{
+		limitBytes:  limit,
+		retained:    make(map[K]sizedValue[*V]),
+		weakEntries: make(map[K]sizedValue[weak.Pointer[V]]),
+	}
 }
 
 func (c *cache[K, V]) Get(key K) *V {

@@ -24,7 +24,9 @@ type parser struct {
 // addError records an error at a byte offset in the expression.
 func (p *parser) addError(offset int, format string, args ...any) {
 	p.errors = append(p.errors, FieldError{
-		Field: p.field, Index: p.index, Offset: min(offset, len(p.text)),
+		Field:   p.field,
+		Index:   p.index,
+		Offset:  min(offset, len(p.text)),
 		Message: fmt.Sprintf(format, args...),
 	})
 }
@@ -178,7 +180,13 @@ func (p *parser) parseEvery(rest []token) tickSource {
 		p.addError(len(p.text), `missing duration; use a form such as "@every 90s", "@every 1h30m" or "@every 7d"`)
 		return nil
 	}
-	i := &interval{anchorUnix: p.defaultAnchorUnix, periodSeconds: p.parseDuration(rest[0]), zone: p.zone, exclusions: p.exclusions, searchCache: new(searchCache)}
+	i := &interval{
+		anchorUnix:    p.defaultAnchorUnix,
+		periodSeconds: p.parseDuration(rest[0]),
+		zone:          p.zone,
+		exclusions:    p.exclusions,
+		searchCache:   new(searchCache),
+	}
 	rest = rest[1:]
 	if len(rest) > 0 {
 		if !strings.EqualFold(rest[0].text, "from") {

@@ -12,7 +12,8 @@ import (
 func parseExclusions(texts []string) (exclusions, []FieldError) {
 	if len(texts) > MaxExclusions {
 		return exclusions{}, []FieldError{{
-			Field: FieldExclude, Index: -1,
+			Field:   FieldExclude,
+			Index:   -1,
 			Message: fmt.Sprintf("the schedule has %d exclusions; the limit is %d", len(texts), MaxExclusions),
 		}}
 	}

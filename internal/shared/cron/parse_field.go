@@ -27,12 +27,52 @@ var (
 	monthNames   = []string{"JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC"}
 	weekdayNames = []string{"SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"}
 
-	secondFieldSpec     = fieldSpec{displayName: "second", maxValue: 59, maxLiteral: 59, maxHashedValue: 59, hashSalt: 's'}
-	minuteFieldSpec     = fieldSpec{displayName: "minute", maxValue: 59, maxLiteral: 59, maxHashedValue: 59, hashSalt: 'm'}
-	hourFieldSpec       = fieldSpec{displayName: "hour", maxValue: 23, maxLiteral: 23, maxHashedValue: 23, hashSalt: 'h'}
-	dayOfMonthFieldSpec = fieldSpec{displayName: "day of the month", minValue: 1, maxValue: 31, maxLiteral: 31, maxHashedValue: 28, hashSalt: 'd'}
-	monthFieldSpec      = fieldSpec{displayName: "month", minValue: 1, maxValue: 12, maxLiteral: 12, maxHashedValue: 12, valueNames: monthNames, hashSalt: 'M'}
-	weekdayFieldSpec    = fieldSpec{displayName: "day of the week", maxValue: 6, maxLiteral: 7, maxHashedValue: 6, valueNames: weekdayNames, hashSalt: 'w'}
+	secondFieldSpec = fieldSpec{
+		displayName:    "second",
+		maxValue:       59,
+		maxLiteral:     59,
+		maxHashedValue: 59,
+		hashSalt:       's',
+	}
+	minuteFieldSpec = fieldSpec{
+		displayName:    "minute",
+		maxValue:       59,
+		maxLiteral:     59,
+		maxHashedValue: 59,
+		hashSalt:       'm',
+	}
+	hourFieldSpec = fieldSpec{
+		displayName:    "hour",
+		maxValue:       23,
+		maxLiteral:     23,
+		maxHashedValue: 23,
+		hashSalt:       'h',
+	}
+	dayOfMonthFieldSpec = fieldSpec{
+		displayName:    "day of the month",
+		minValue:       1,
+		maxValue:       31,
+		maxLiteral:     31,
+		maxHashedValue: 28,
+		hashSalt:       'd',
+	}
+	monthFieldSpec = fieldSpec{
+		displayName:    "month",
+		minValue:       1,
+		maxValue:       12,
+		maxLiteral:     12,
+		maxHashedValue: 12,
+		valueNames:     monthNames,
+		hashSalt:       'M',
+	}
+	weekdayFieldSpec = fieldSpec{
+		displayName:    "day of the week",
+		maxValue:       6,
+		maxLiteral:     7,
+		maxHashedValue: 6,
+		valueNames:     weekdayNames,
+		hashSalt:       'w',
+	}
 )
 
 // forEachListItem calls the given function for every comma-separated item of t. It records an error

@@ -99,11 +99,19 @@ func (r *Rule) setBounds(cfg Config) (fieldErrs []FieldError) {
 		r.endUnix = min(r.endUnix, ceilUnix(cfg.End))
 	}
 	if !cfg.Start.IsZero() && !cfg.End.IsZero() && !cfg.Start.Before(cfg.End) {
-		fieldErrs = append(fieldErrs, FieldError{Field: FieldEnd, Index: -1, Message: fmt.Sprintf(
-			"the end time %s must be after the start time %s", formatRFC3339(cfg.End), formatRFC3339(cfg.Start))})
+		fieldErrs = append(fieldErrs, FieldError{
+			Field: FieldEnd,
+			Index: -1,
+			Message: fmt.Sprintf(
+				"the end time %s must be after the start time %s", formatRFC3339(cfg.End), formatRFC3339(cfg.Start)),
+		})
 	}
 	if a := cfg.IntervalAnchor; !a.IsZero() && (a.Unix() < minUnixTime || a.Unix() > maxUnixTime) {
-		fieldErrs = append(fieldErrs, FieldError{Field: FieldAnchor, Index: -1, Message: "the interval anchor is out of range; use a year from 1 to 9999"})
+		fieldErrs = append(fieldErrs, FieldError{
+			Field:   FieldAnchor,
+			Index:   -1,
+			Message: "the interval anchor is out of range; use a year from 1 to 9999",
+		})
 	}
 	return fieldErrs
 }
@@ -112,16 +120,32 @@ func (r *Rule) setBounds(cfg Config) (fieldErrs []FieldError) {
 func (r *Rule) parseExpressions(cfg Config) (terms []tickSource, fieldErrs []FieldError) {
 	switch n := len(cfg.Expressions); {
 	case n == 0:
-		return nil, []FieldError{{Field: FieldExpressions, Index: -1, Message: `at least one expression is required, such as "0 9 * * MON-FRI"`}}
+		return nil, []FieldError{{
+			Field:   FieldExpressions,
+			Index:   -1,
+			Message: `at least one expression is required, such as "0 9 * * MON-FRI"`,
+		}}
 	case n > MaxExpressions:
-		return nil, []FieldError{{Field: FieldExpressions, Index: -1, Message: fmt.Sprintf("the schedule has %d expressions; the limit is %d", n, MaxExpressions)}}
+		return nil, []FieldError{{
+			Field:   FieldExpressions,
+			Index:   -1,
+			Message: fmt.Sprintf("the schedule has %d expressions; the limit is %d", n, MaxExpressions),
+		}}
 	}
 	var anchor int64
 	if !cfg.IntervalAnchor.IsZero() {
 		anchor = cfg.IntervalAnchor.Unix()
 	}
 	for i, text := range cfg.Expressions {
-		p := parser{text: text, field: FieldExpressions, index: i, hashKey: cfg.HashKey, zone: r.zone, defaultAnchorUnix: anchor, exclusions: &r.exclusions}
+		p := parser{
+			text:              text,
+			field:             FieldExpressions,
+			index:             i,
+			hashKey:           cfg.HashKey,
+			zone:              r.zone,
+			defaultAnchorUnix: anchor,
+			exclusions:        &r.exclusions,
+		}
 		if t := p.parseExpression(); t != nil {
 			terms = append(terms, t)
 		}

@@ -141,8 +141,11 @@ func StructFields(t reflect.Type) []*StructField {
 			for f := range parent.typ.Fields() {
 				name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
 				field := &StructField{
-					Index: slices.Concat(parent.Index, f.Index), Omittable: strings.Contains(options, "omit"),
-					jsonName: cmp.Or(name, f.Name), hasJSONTag: name != "", typ: f.Type,
+					Index:      slices.Concat(parent.Index, f.Index),
+					Omittable:  strings.Contains(options, "omit"),
+					jsonName:   cmp.Or(name, f.Name),
+					hasJSONTag: name != "",
+					typ:        f.Type,
 				}
 				if f.Type.Kind() == reflect.Pointer {
 					field.typ = f.Type.Elem()

@@ -158,7 +158,9 @@ func (h *Host) awaitRoute(ctx context.Context, to netip.Addr) error {
 // Transport returns a new HTTP transport that dials from this host.
 func (h *Host) Transport() *http.Transport {
 	return &http.Transport{
-		DialContext: h.DialContext, ForceAttemptHTTP2: true, MaxIdleConnsPerHost: 64,
+		DialContext:         h.DialContext,
+		ForceAttemptHTTP2:   true,
+		MaxIdleConnsPerHost: 64,
 		// Without this timeout, an upload ignores its own Expect header and races with an early response.
 		ExpectContinueTimeout: 2 * time.Second,
 	}

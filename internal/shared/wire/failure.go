@@ -15,7 +15,13 @@ const (
 // Public converts f to the form that jobs and calls report. It drops an HTTP status that is not in
 // the range 100 to 599.
 func (f *Failure) Public() *job.Failure {
-	public := &job.Failure{Kind: f.Kind, Message: f.Message, Stack: f.Stack, ExitCode: f.ExitCode, Permanent: f.Permanent}
+	public := &job.Failure{
+		Kind:      f.Kind,
+		Message:   f.Message,
+		Stack:     f.Stack,
+		ExitCode:  f.ExitCode,
+		Permanent: f.Permanent,
+	}
 	for _, kind := range f.BaseKinds[:min(len(f.BaseKinds), maxBaseKinds)] {
 		if len(kind) <= maxBaseKindBytes && utf8.ValidString(kind) {
 			public.BaseKinds = append(public.BaseKinds, kind)
@@ -35,5 +41,14 @@ func FailureOf(f *job.Failure) *Failure {
 	if f == nil {
 		return nil
 	}
-	return &Failure{Kind: f.Kind, BaseKinds: f.BaseKinds, Message: f.Message, Stack: f.Stack, ExitCode: f.ExitCode, Permanent: f.Permanent, HTTPStatus: f.HTTPStatus, Step: f.Step}
+	return &Failure{
+		Kind:       f.Kind,
+		BaseKinds:  f.BaseKinds,
+		Message:    f.Message,
+		Stack:      f.Stack,
+		ExitCode:   f.ExitCode,
+		Permanent:  f.Permanent,
+		HTTPStatus: f.HTTPStatus,
+		Step:       f.Step,
+	}
 }

@@ -83,7 +83,10 @@ func (r *Result) Discard(reason string) {
 // Reply converts r to the reply to a call. A caller always reads the result, so a discarded one is a permanent failure.
 func (r *Result) Reply() Reply {
 	if r.ResultDiscarded {
-		return Reply{Outcome: job.OutcomeFailed.String(), Error: &Failure{Kind: job.ResultDiscardedCode, Message: r.Warning, Permanent: true}}
+		return Reply{
+			Outcome: job.OutcomeFailed.String(),
+			Error:   &Failure{Kind: job.ResultDiscardedCode, Message: r.Warning, Permanent: true},
+		}
 	}
 	if r.ParsedOutcome().Postpones() { // a call has no later attempt, so these outcomes all mean the same
 		return Reply{Outcome: job.OutcomeSnoozed.String(), Error: r.Error}

@@ -181,7 +181,16 @@ func (m *Step) Ack() *StepAck {
 
 // CompletedStepOf converts a stored step. It leaves out what only operators need, such as a stack trace.
 func CompletedStepOf(s *job.Step) CompletedStep {
-	done := CompletedStep{Number: s.Number, Name: s.Name, Kind: s.Kind, After: s.After, Digest: s.Digest, Result: s.Result, Binary: s.Binary, Error: FailureOf(s.Error)}
+	done := CompletedStep{
+		Number: s.Number,
+		Name:   s.Name,
+		Kind:   s.Kind,
+		After:  s.After,
+		Digest: s.Digest,
+		Result: s.Result,
+		Binary: s.Binary,
+		Error:  FailureOf(s.Error),
+	}
 	if done.Error != nil {
 		done.Error.Stack = ""
 	}

@@ -58,17 +58,22 @@ func openBucket(location string, dial dialFunc) (Store, error) {
 	}
 	transport := newTransport(dial)
 	client, err := minio.NewCore(host, &minio.Options{
-		Secure: scheme == "https", Transport: transport, MaxRetries: maxAttempts,
-		Region: cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION")),
-		Creds:  credentials.New(&credentialSource{role: &credentials.IAM{Client: &http.Client{Transport: transport, Timeout: connectTimeout}}}),
+		Secure:     scheme == "https",
+		Transport:  transport,
+		MaxRetries: maxAttempts,
+		Region:     cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION")),
+		Creds:      credentials.New(&credentialSource{role: &credentials.IAM{Client: &http.Client{Transport: transport, Timeout: connectTimeout}}}),
 	})
 	if err != nil {
 		return nil, fmt.Errorf("AWS_ENDPOINT_URL: %w", err)
 	}
 	client.SetS3EnableDualstack(false) // private VPC endpoints may serve only the standard host names
 	return &bucket{
-		client: client, name: name, prefix: strings.TrimLeft(path.Clean("/"+prefix)+"/", "/"),
-		maxReadOutage: shortOutage, onRetry: func(error) {},
+		client:        client,
+		name:          name,
+		prefix:        strings.TrimLeft(path.Clean("/"+prefix)+"/", "/"),
+		maxReadOutage: shortOutage,
+		onRetry:       func(error) {},
 	}, nil
 }
 
@@ -158,7 +163,10 @@ func (b *bucket) explain(verb, name string, err error) error {
 
 func newTransport(dial dialFunc) *http.Transport {
 	return &http.Transport{
-		Proxy: chooseProxy, DisableCompression: true, MaxIdleConnsPerHost: 16, IdleConnTimeout: stallTimeout / 2,
+		Proxy:               chooseProxy,
+		DisableCompression:  true,
+		MaxIdleConnsPerHost: 16,
+		IdleConnTimeout:     stallTimeout / 2,
 		DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
 			conn, err := dial(ctx, network, addr)
 			if err != nil {

@@ -60,7 +60,14 @@ func (j jobObject) start(c *Command) (<-chan int, error) {
 	if err != nil {
 		return nil, err
 	}
-	cmd := &exec.Cmd{Path: path, Args: c.Argv, Env: append([]string{}, c.Env...), Dir: c.Dir, Stdout: c.Stdout, Stderr: c.Stderr}
+	cmd := &exec.Cmd{
+		Path:   path,
+		Args:   c.Argv,
+		Env:    append([]string{}, c.Env...),
+		Dir:    c.Dir,
+		Stdout: c.Stdout,
+		Stderr: c.Stderr,
+	}
 	if c.Stdin != nil {
 		cmd.Stdin = c.Stdin
 	}

@@ -83,7 +83,11 @@ func (p *Pool) Run(c *Command, lifetime Lifetime) (Exit, error) {
 		// wrap an errno such as EPIPE.
 		if errno, ok := err.(syscall.Errno); ok { //nolint:errorlint // see above
 			p.release(conn)
-			return Exit{DeadlineExceeded: errno == errDeadlinePassed}, &os.PathError{Op: "start", Path: c.Path, Err: errno}
+			return Exit{DeadlineExceeded: errno == errDeadlinePassed}, &os.PathError{
+				Op:   "start",
+				Path: c.Path,
+				Err:  errno,
+			}
 		}
 		conn.close()
 		if errors.Is(err, errNoResponse) {
@@ -145,13 +149,20 @@ func startSupervisor(claim *os.File) (*supervisorConn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("create the supervisor socket: %w", err)
 	}
-	c := &supervisorConn{conn: conn.(*net.UnixConn), receivedFrames: make(chan frame, 4), exited: make(chan struct{})} // socketPair creates Unix sockets
+	c := &supervisorConn{
+		conn:           conn.(*net.UnixConn),
+		receivedFrames: make(chan frame, 4),
+		exited:         make(chan struct{}),
+	} // socketPair creates Unix sockets
 	// Do not use exec.CommandContext, because cancelling the context would kill the supervisor
 	// without cleanup. The supervisor cleans up and exits when the socket closes.
 	c.supervisorCmd = &exec.Cmd{
-		Path: path, Args: []string{ProcessTitle}, Stderr: os.Stderr, SysProcAttr: &syscall.SysProcAttr{Setsid: true},
-		Env:        []string{"GOMAXPROCS=1"}, // do not inherit the agent's environment, which may contain secrets
-		ExtraFiles: []*os.File{childEnd},     // the supervisor receives this socket as descriptor socketFD
+		Path:        path,
+		Args:        []string{ProcessTitle},
+		Stderr:      os.Stderr,
+		SysProcAttr: &syscall.SysProcAttr{Setsid: true},
+		Env:         []string{"GOMAXPROCS=1"}, // do not inherit the agent's environment, which may contain secrets
+		ExtraFiles:  []*os.File{childEnd},     // the supervisor receives this socket as descriptor socketFD
 	}
 	if claim != nil {
 		c.supervisorCmd.ExtraFiles = append(c.supervisorCmd.ExtraFiles, claim) // pass on the lock socket (see Claim), so that the lock stays held while the supervisor runs
@@ -243,7 +254,16 @@ func (s *supervisorConn) startCommand(c *Command, deadline Time) (pid int, err e
 	if _, _, err := s.conn.WriteMsgUnix(appendFrame(nil, cmdFiles, nil), unix.UnixRights(files...), nil); err != nil {
 		return 0, err
 	}
-	start := startRequest{Path: c.Path, Dir: c.Dir, CgroupDir: c.CgroupDir, Argv: c.Argv, Env: c.Env, User: c.User, Limits: c.Limits, Deadline: deadline}
+	start := startRequest{
+		Path:      c.Path,
+		Dir:       c.Dir,
+		CgroupDir: c.CgroupDir,
+		Argv:      c.Argv,
+		Env:       c.Env,
+		User:      c.User,
+		Limits:    c.Limits,
+		Deadline:  deadline,
+	}
 	if err := s.send(cmdStart, encodeBody(start)); err != nil {
 		return 0, err
 	}

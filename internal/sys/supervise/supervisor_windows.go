@@ -95,7 +95,9 @@ func startSupervisor(claim *os.File) (*supervisorConn, error) {
 		return nil, err
 	}
 	cmd := &exec.Cmd{
-		Path: path, Args: []string{ProcessTitle}, Env: []string{},
+		Path:        path,
+		Args:        []string{ProcessTitle},
+		Env:         []string{},
 		SysProcAttr: &syscall.SysProcAttr{CreationFlags: windows.DETACHED_PROCESS}, // no console, so no Ctrl-C
 	}
 	updates, err := cmd.StdinPipe()

@@ -167,7 +167,12 @@ func parseStat(text string) (parent int, i processInfo, ok bool) {
 	parent, err1 := strconv.Atoi(fields[1])
 	session, err2 := strconv.Atoi(fields[3])
 	startTicks, err3 := strconv.ParseInt(fields[19], 10, 64)
-	i = processInfo{name: text[open+1 : closeParen], zombie: fields[0] == "Z" || fields[0] == "X", sessionID: session, startedAt: Time(startTicks+1) * Time(10*time.Millisecond)}
+	i = processInfo{
+		name:      text[open+1 : closeParen],
+		zombie:    fields[0] == "Z" || fields[0] == "X",
+		sessionID: session,
+		startedAt: Time(startTicks+1) * Time(10*time.Millisecond),
+	}
 	return parent, i, err1 == nil && err2 == nil && err3 == nil
 }
 

@@ -78,7 +78,11 @@ func parentContext(c traceparent.Context) context.Context {
 	if !c.IsValid() {
 		return context.Background()
 	}
-	parent := trace.NewSpanContext(trace.SpanContextConfig{TraceID: c.TraceID, SpanID: c.SpanID, TraceFlags: trace.TraceFlags(c.Flags)})
+	parent := trace.NewSpanContext(trace.SpanContextConfig{
+		TraceID:    c.TraceID,
+		SpanID:     c.SpanID,
+		TraceFlags: trace.TraceFlags(c.Flags),
+	})
 	return trace.ContextWithRemoteSpanContext(context.Background(), parent)
 }
 

@@ -57,13 +57,21 @@ func (t *Tracer) RecordAttempt(j *model.Job, fence job.Fence) {
 	a := &j.Attempts[i]
 	if a.StartedAt != 0 {
 		t.export(j.Namespace, &Span{
-			Name: "queue " + j.Queue, Context: derive(c, "queue", int64(j.ID), int64(fence)), Parent: jobSpan(c, j),
-			Start: a.StartedAt.Add(-a.Wait).Time(), End: a.StartedAt.Time(), Attrs: jobAttrs(j, slog.Int("orrery.job.attempt", a.Number)),
+			Name:    "queue " + j.Queue,
+			Context: derive(c, "queue", int64(j.ID), int64(fence)),
+			Parent:  jobSpan(c, j),
+			Start:   a.StartedAt.Add(-a.Wait).Time(),
+			End:     a.StartedAt.Time(),
+			Attrs:   jobAttrs(j, slog.Int("orrery.job.attempt", a.Number)),
 		})
 	}
 	s := &Span{
-		Name: "attempt " + j.Type, Context: attemptSpan(c, j, fence), Parent: jobSpan(c, j), Start: cmp.Or(a.StartedAt, a.FinishedAt).Time(), End: a.FinishedAt.Time(),
-		Attrs: jobAttrs(j, slog.Int("orrery.job.attempt", a.Number), slog.String("orrery.agent.id", a.Agent), outcomeAttr(a.Outcome.String())),
+		Name:    "attempt " + j.Type,
+		Context: attemptSpan(c, j, fence),
+		Parent:  jobSpan(c, j),
+		Start:   cmp.Or(a.StartedAt, a.FinishedAt).Time(),
+		End:     a.FinishedAt.Time(),
+		Attrs:   jobAttrs(j, slog.Int("orrery.job.attempt", a.Number), slog.String("orrery.agent.id", a.Agent), outcomeAttr(a.Outcome.String())),
 	}
 	if a.Outcome == job.OutcomeFailed || a.Outcome == job.OutcomeTimedOut || a.Outcome == job.OutcomeLost {
 		s.ErrorKind = cmp.Or(failureKind(a.Error), a.Outcome.String())
@@ -78,8 +86,12 @@ func (t *Tracer) RecordJob(j *model.Job, ended *model.Event) {
 		return
 	}
 	s := &Span{
-		Name: "job " + j.Type, Context: jobSpan(c, j), Parent: c, Start: j.CreatedAt.Time(), End: ended.Time.Time(),
-		Attrs: jobAttrs(j, outcomeAttr(ended.State.String()), slog.String("orrery.schedule.name", j.Schedule), slog.Int64("orrery.batch.id", int64(cmp.Or(j.CallbackOf, j.Batch)))),
+		Name:    "job " + j.Type,
+		Context: jobSpan(c, j),
+		Parent:  c,
+		Start:   j.CreatedAt.Time(),
+		End:     ended.Time.Time(),
+		Attrs:   jobAttrs(j, outcomeAttr(ended.State.String()), slog.String("orrery.schedule.name", j.Schedule), slog.Int64("orrery.batch.id", int64(cmp.Or(j.CallbackOf, j.Batch)))),
 	}
 	if j.RunStep != nil {
 		s.Attrs = append(s.Attrs, slog.Int64("orrery.run.id", int64(j.RunStep.Run)), slog.Int64("orrery.step.item", j.RunStep.Item))

@@ -82,8 +82,12 @@ func (t *Tracer) RecordTransition(before, after *model.Run, now job.Time) {
 			verb, at = "rollback ", now
 		}
 		t.export(after.Namespace, &Span{
-			Name: verb + cmp.Or(after.LoopStep, after.Workflow), Context: runSpan(c, after, generation(after)), Parent: reopenedBy(c, before),
-			Start: at.Time(), End: at.Time(), Attrs: runAttrs(after),
+			Name:    verb + cmp.Or(after.LoopStep, after.Workflow),
+			Context: runSpan(c, after, generation(after)),
+			Parent:  reopenedBy(c, before),
+			Start:   at.Time(),
+			End:     at.Time(),
+			Attrs:   runAttrs(after),
 		})
 	}
 }
@@ -101,8 +105,12 @@ func reopenedBy(c traceparent.Context, r *model.Run) traceparent.Context {
 func (t *Tracer) recordStep(c traceparent.Context, r *model.Run, step *model.RunStep, now job.Time) {
 	start := max(cmp.Or(step.StartedAt, now), r.RetriedAt) // a retried loop keeps its StartedAt
 	s := &Span{
-		Name: "step " + step.ID, Context: stepSpan(c, r, step), Parent: runSpan(c, r, generation(r)), Start: start.Time(), End: now.Time(),
-		Attrs: runAttrs(r, slog.String("orrery.step.id", step.ID), slog.Int("orrery.step.attempt", step.StartCount)),
+		Name:    "step " + step.ID,
+		Context: stepSpan(c, r, step),
+		Parent:  runSpan(c, r, generation(r)),
+		Start:   start.Time(),
+		End:     now.Time(),
+		Attrs:   runAttrs(r, slog.String("orrery.step.id", step.ID), slog.Int("orrery.step.attempt", step.StartCount)),
 	}
 	if step.State.Ended() {
 		s.End = cmp.Or(step.FinishedAt, now).Time()
@@ -116,8 +124,12 @@ func (t *Tracer) recordStep(c traceparent.Context, r *model.Run, step *model.Run
 
 func (t *Tracer) recordRun(c traceparent.Context, r *model.Run, now job.Time) {
 	s := &Span{
-		Name: "run " + r.Workflow, Context: runSpan(c, r, 0), Parent: c, Start: r.CreatedAt.Time(), End: cmp.Or(r.FinishedAt, now).Time(),
-		Attrs: runAttrs(r, outcomeAttr(r.State.String()), slog.String("orrery.schedule.name", r.Schedule)),
+		Name:    "run " + r.Workflow,
+		Context: runSpan(c, r, 0),
+		Parent:  c,
+		Start:   r.CreatedAt.Time(),
+		End:     cmp.Or(r.FinishedAt, now).Time(),
+		Attrs:   runAttrs(r, outcomeAttr(r.State.String()), slog.String("orrery.schedule.name", r.Schedule)),
 	}
 	if r.LoopStep != "" {
 		s.Name = "iteration " + r.LoopStep

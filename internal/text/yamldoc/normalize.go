@@ -66,7 +66,11 @@ func keyLines(n *yaml.Node) (map[string]int, error) {
 			return nil, lineErrorf(key.Line, "a field name must be a scalar; put quotes around a value that contains braces")
 		}
 		if first, ok := lines[key.Value]; ok {
-			return nil, &LineError{Line: key.Line, Message: fmt.Sprintf("duplicate field %.100q", key.Value), EarlierLine: first}
+			return nil, &LineError{
+				Line:        key.Line,
+				Message:     fmt.Sprintf("duplicate field %.100q", key.Value),
+				EarlierLine: first,
+			}
 		}
 		lines[key.Value] = key.Line
 	}

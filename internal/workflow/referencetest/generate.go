@@ -123,12 +123,23 @@ func (g *generator) program(seed uint64) *Program {
 	if g.chance(40) {
 		g.eventPrefix = fmt.Sprintf("p%d.", seed)
 	}
-	return &Program{Seed: seed, FailPercent: pick(g, 0, 3, 8, 15, 30), Workflow: g.workflow(fmt.Sprintf("w%d-", seed), stepContext{deepen: true})}
+	return &Program{
+		Seed:        seed,
+		FailPercent: pick(g, 0, 3, 8, 15, 30),
+		Workflow:    g.workflow(fmt.Sprintf("w%d-", seed), stepContext{deepen: true}),
+	}
 }
 
 func (g *generator) workflow(prefix string, at stepContext) *Workflow {
 	w := &Workflow{Name: g.name(prefix), OnFailure: pick(g, "stop", "continue", "compensate", "compensate")}
-	at = stepContext{depth: at.depth, deepen: at.deepen, path: inputExpr, inChild: at.depth > 0, concurrent: at.concurrent, inTarget: at.inTarget}
+	at = stepContext{
+		depth:      at.depth,
+		deepen:     at.deepen,
+		path:       inputExpr,
+		inChild:    at.depth > 0,
+		concurrent: at.concurrent,
+		inTarget:   at.inTarget,
+	}
 	if !g.untimed && g.chance(12) {
 		w.Timeout = g.duration(60)
 	}

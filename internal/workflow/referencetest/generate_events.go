@@ -76,7 +76,13 @@ func (g *generator) eventCommands(start int64) (all []Command) {
 		if start > 0 && g.chance(20) {
 			at = start - g.duration(1)
 		}
-		all = append(all, Command{At: at, Kind: "event", Name: g.eventType(), Value: g.name("v"), Subject: pick(g, eventSubjects...)})
+		all = append(all, Command{
+			At:      at,
+			Kind:    "event",
+			Name:    g.eventType(),
+			Value:   g.name("v"),
+			Subject: pick(g, eventSubjects...),
+		})
 	}
 	return all
 }

@@ -94,7 +94,12 @@ func (g *generator) loop(s *Step, at stepContext) stepContext {
 		at.path = itemExpr
 		return at.with(indexExpr)
 	case n < percent*7/4:
-		s.Repeat = &Repeat{Until: equal(indexExpr, pick(g, 0, 1, 1, 1, 2)), Delay: pick(g, 0, g.duration(3)), Max: pick(g, 2, 3, 3), Initial: pick[any](g, nil, "first")}
+		s.Repeat = &Repeat{
+			Until:   equal(indexExpr, pick(g, 0, 1, 1, 1, 2)),
+			Delay:   pick(g, 0, g.duration(3)),
+			Max:     pick(g, 2, 3, 3),
+			Initial: pick[any](g, nil, "first"),
+		}
 		if s.Kind != "steps" && s.Kind != "workflow" && g.chance(50) {
 			s.Repeat.Until = lessThan(ownOutputExpr, "8")
 		} else if !at.inFinally && !g.untimed && g.chance(25) {
@@ -106,7 +111,12 @@ func (g *generator) loop(s *Step, at stepContext) stepContext {
 	// Do not give a job step a retry policy, because the workflow engine does not handle the
 	// retries of jobs.
 	if percent > 0 && s.Kind != "job" && g.chance(30) {
-		s.Retry = &Retry{Attempts: pick(g, 2, 3), Delay: g.duration(3), On: g.pickErrorPatterns(25), Except: g.pickErrorPatterns(25)}
+		s.Retry = &Retry{
+			Attempts: pick(g, 2, 3),
+			Delay:    g.duration(3),
+			On:       g.pickErrorPatterns(25),
+			Except:   g.pickErrorPatterns(25),
+		}
 	}
 	return at
 }

@@ -75,7 +75,10 @@ func (s *Stats) addInterleaved(counts []record.ResultCount, settings *model.Sett
 
 // add applies the rules to one of c's results.
 func (s *Stats) add(c *record.ResultCount, now job.Time, settings *model.Settings) {
-	f := failure{Example: Example{ID: c.ID, Error: c.Error, Group: c.ErrorGroup, Final: c.Final}, Repeated: c.Repeated || c.Retried}
+	f := failure{
+		Example:  Example{ID: c.ID, Error: c.Error, Group: c.ErrorGroup, Final: c.Final},
+		Repeated: c.Repeated || c.Retried,
+	}
 	switch c.Kind {
 	case record.ResultCompleted:
 		s.addSuccess(now, settings)

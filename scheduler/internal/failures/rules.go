@@ -193,7 +193,13 @@ func (m *Meter) closeIfOver(now job.Time, window job.Duration) {
 		m.UsualFailed /= 2
 		m.UsualTotal /= 2
 	}
-	*m = Meter{UsualFailed: m.UsualFailed, UsualTotal: m.UsualTotal, FailedAt: m.FailedAt, Streak: m.Streak, AcceptedAt: m.AcceptedAt}
+	*m = Meter{
+		UsualFailed: m.UsualFailed,
+		UsualTotal:  m.UsualTotal,
+		FailedAt:    m.FailedAt,
+		Streak:      m.Streak,
+		AcceptedAt:  m.AcceptedAt,
+	}
 }
 
 func (m *Meter) vote(x Example) {

@@ -17,7 +17,9 @@ const (
 
 func asynqSystem() system {
 	return system{
-		name: "asynq", title: "Asynq", durability: synced,
+		name:       "asynq",
+		title:      "Asynq",
+		durability: synced,
 		note: func(sh shape) (string, bool) {
 			switch {
 			case sh.LogLines > 0:
@@ -74,7 +76,8 @@ func (a *asynqQueue) StartWorker(_ context.Context, handle handler) error {
 	}
 	for range asynqServers {
 		err := asynq.NewServer(a.redis, asynq.Config{
-			Concurrency: concurrency / asynqServers, LogLevel: asynq.WarnLevel,
+			Concurrency:       concurrency / asynqServers,
+			LogLevel:          asynq.WarnLevel,
 			TaskCheckInterval: 20 * time.Millisecond, // by default, Asynq sleeps for a second when the queue is empty
 		}).Start(asynq.HandlerFunc(func(_ context.Context, t *asynq.Task) error {
 			handle(t.Payload(), nil)

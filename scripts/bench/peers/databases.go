@@ -23,9 +23,12 @@ func startRedis(ctx context.Context, env *environment, appendfsync string) (stri
 	if err != nil {
 		return "", err
 	}
-	err = env.start(command{program: "redis-server", args: []string{
-		"--bind", "127.0.0.1", "--port", ports[0], "--appendonly", "yes", "--appendfsync", appendfsync, "--save", "",
-	}})
+	err = env.start(command{
+		program: "redis-server",
+		args: []string{
+			"--bind", "127.0.0.1", "--port", ports[0], "--appendonly", "yes", "--appendfsync", appendfsync, "--save", "",
+		},
+	})
 	if err != nil {
 		return "", err
 	}
@@ -58,7 +61,8 @@ func startPostgres(ctx context.Context, env *environment) (string, error) {
 		return "", err
 	}
 	err = env.start(command{
-		program: "postgres", user: owner,
+		program:    "postgres",
+		user:       owner,
 		args:       []string{"-D", data, "-h", "127.0.0.1", "-p", ports[0], "-c", "unix_socket_directories=", "-c", "shared_buffers=1GB"},
 		stopSignal: syscall.SIGQUIT, // SIGKILL would leave PostgreSQL's shared memory behind
 	})

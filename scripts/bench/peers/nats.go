@@ -120,11 +120,16 @@ func (n *natsQueue) connect(ctx context.Context, ports []string) error {
 		ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 		defer cancel()
 		stream, err := clients[0].CreateStream(ctx, jetstream.StreamConfig{
-			Name: jobType, Storage: jetstream.FileStorage, Replicas: len(ports), AllowAtomicPublish: n.atomic,
+			Name:               jobType,
+			Storage:            jetstream.FileStorage,
+			Replicas:           len(ports),
+			AllowAtomicPublish: n.atomic,
 		})
 		if err == nil {
 			n.consumer, err = stream.CreateOrUpdateConsumer(ctx, jetstream.ConsumerConfig{
-				Durable: "worker", AckPolicy: jetstream.AckExplicitPolicy, MaxAckPending: heldJobs,
+				Durable:       "worker",
+				AckPolicy:     jetstream.AckExplicitPolicy,
+				MaxAckPending: heldJobs,
 			})
 		}
 		return err

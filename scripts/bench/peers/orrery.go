@@ -26,7 +26,11 @@ func orrerySystem(name string, nodes int) system {
 		}
 		o := &orrery{env: env, urls: urls, clients: make([]*client.Client, clientCount(env.shape, nodes))}
 		for i := range o.clients {
-			o.clients[i], err = client.New(client.Config{Addr: urls[i%nodes], EnqueueTimeout: 30 * time.Second, IgnoreEnvironment: true})
+			o.clients[i], err = client.New(client.Config{
+				Addr:              urls[i%nodes],
+				EnqueueTimeout:    30 * time.Second,
+				IgnoreEnvironment: true,
+			})
 			if err != nil {
 				return nil, err
 			}

@@ -19,15 +19,21 @@ import (
 const riverFetchCooldown = 2 * time.Millisecond
 
 func riverSystem() system {
-	return system{name: "river", title: "River", durability: synced, start: startRiver, note: func(sh shape) (string, bool) {
-		switch {
-		case sh.Result > 0:
-			return "No progress report", true
-		case sh.ownConnections:
-			return "The callers share a connection pool", true
-		}
-		return "", true
-	}}
+	return system{
+		name:       "river",
+		title:      "River",
+		durability: synced,
+		start:      startRiver,
+		note: func(sh shape) (string, bool) {
+			switch {
+			case sh.Result > 0:
+				return "No progress report", true
+			case sh.ownConnections:
+				return "The callers share a connection pool", true
+			}
+			return "", true
+		},
+	}
 }
 
 func startRiver(ctx context.Context, env *environment) (application, error) {
@@ -103,9 +109,11 @@ func (r *riverQueue) StartWorker(ctx context.Context, handle handler) error {
 		workers = slots
 	}
 	config := &river.Config{
-		Logger: slog.Default(), Workers: river.NewWorkers(),
-		Queues:        map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: workers}},
-		FetchCooldown: riverFetchCooldown, FetchPollInterval: 20 * time.Millisecond,
+		Logger:            slog.Default(),
+		Workers:           river.NewWorkers(),
+		Queues:            map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: workers}},
+		FetchCooldown:     riverFetchCooldown,
+		FetchPollInterval: 20 * time.Millisecond,
 	}
 	if r.env.shape.LogLines > 0 {
 		config.Middleware = append(config.Middleware, riverlog.NewMiddleware(func(w io.Writer) slog.Handler { return slog.NewTextHandler(w, nil) }, nil))

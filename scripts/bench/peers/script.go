@@ -17,22 +17,62 @@ import (
 )
 
 var (
-	orreryNode   = system{name: "orrery-node", title: "Orrery", durability: synced, note: orreryNote, start: withScript("node", "orrery-app.mjs", startOneNode)}
-	orreryPython = system{name: "orrery-python", title: "Orrery", durability: synced, note: orreryNote, start: withScript("python", "orrery_app.py", startOneNode)}
-	bullMQ       = bullMQSystem("bullmq", "everysec")
-	bullMQSync   = bullMQSystem("bullmq-sync", "always")
-	celery       = system{name: "celery", title: "Celery", durability: redisDurability["everysec"], start: withScript("python", "celery_app.py", redisServer("everysec"))}
-	celeryOrrery = system{name: "celery-orrery", title: "Celery on Orrery", durability: synced, start: withScript("python", "celery_app.py", startOneNode)}
-	celerySync   = system{name: "celery-sync", title: "Redis as Celery's broker", durability: redisDurability["always"], start: withScript("python", "celery_app.py", redisServer("always"))}
-	restate      = system{name: "restate", title: "Restate", durability: synced, start: withScript("node", "restate-app.mjs", startRestate)}
-	dbos         = system{
-		name: "dbos", title: "DBOS", durability: synced, start: withScript("node", "dbos-app.mjs", startPostgres),
-		note: func(shape) (string, bool) { return "Runs in the caller's process, without a queue", true },
+	orreryNode = system{
+		name:       "orrery-node",
+		title:      "Orrery",
+		durability: synced,
+		note:       orreryNote,
+		start:      withScript("node", "orrery-app.mjs", startOneNode),
+	}
+	orreryPython = system{
+		name:       "orrery-python",
+		title:      "Orrery",
+		durability: synced,
+		note:       orreryNote,
+		start:      withScript("python", "orrery_app.py", startOneNode),
+	}
+	bullMQ     = bullMQSystem("bullmq", "everysec")
+	bullMQSync = bullMQSystem("bullmq-sync", "always")
+	celery     = system{
+		name:       "celery",
+		title:      "Celery",
+		durability: redisDurability["everysec"],
+		start:      withScript("python", "celery_app.py", redisServer("everysec")),
+	}
+	celeryOrrery = system{
+		name:       "celery-orrery",
+		title:      "Celery on Orrery",
+		durability: synced,
+		start:      withScript("python", "celery_app.py", startOneNode),
+	}
+	celerySync = system{
+		name:       "celery-sync",
+		title:      "Redis as Celery's broker",
+		durability: redisDurability["always"],
+		start:      withScript("python", "celery_app.py", redisServer("always")),
+	}
+	restate = system{
+		name:       "restate",
+		title:      "Restate",
+		durability: synced,
+		start:      withScript("node", "restate-app.mjs", startRestate),
+	}
+	dbos = system{
+		name:       "dbos",
+		title:      "DBOS",
+		durability: synced,
+		start:      withScript("node", "dbos-app.mjs", startPostgres),
+		note:       func(shape) (string, bool) { return "Runs in the caller's process, without a queue", true },
 	}
 )
 
 func bullMQSystem(name, appendfsync string) system {
-	return system{name: name, title: "BullMQ", durability: redisDurability[appendfsync], start: withScript("node", "bullmq-app.mjs", redisServer(appendfsync))}
+	return system{
+		name:       name,
+		title:      "BullMQ",
+		durability: redisDurability[appendfsync],
+		start:      withScript("node", "bullmq-app.mjs", redisServer(appendfsync)),
+	}
 }
 
 // serverStarter starts a server and returns the address that its script needs.
@@ -120,12 +160,22 @@ func (s *script) startProducer() (err error) {
 		return err
 	}
 	defer replies.Close()
-	return s.env.start(command{program: s.interpreter, args: []string{s.file, "produce"}, isClient: true, files: []*os.File{commands, replies}})
+	return s.env.start(command{
+		program:  s.interpreter,
+		args:     []string{s.file, "produce"},
+		isClient: true,
+		files:    []*os.File{commands, replies},
+	})
 }
 
 func (s *script) Start(context.Context) (time.Duration, error) {
 	// The longer warm-up allows for JIT compilation and for starting worker processes.
-	return 1500 * time.Millisecond, s.env.start(command{program: s.interpreter, args: []string{s.file, "work"}, isClient: true, isWorker: true})
+	return 1500 * time.Millisecond, s.env.start(command{
+		program:  s.interpreter,
+		args:     []string{s.file, "work"},
+		isClient: true,
+		isWorker: true,
+	})
 }
 
 func (s *script) Allow(total int) error {

@@ -254,7 +254,8 @@ func (m *meter) finish(ctx context.Context, first, last sample) (trial, error) {
 
 	jobs := float64(last.jobs - first.jobs)
 	return trial{
-		Jobs: m.allowed, Rate: math.Round(jobs / last.at.Sub(first.at).Seconds()),
+		Jobs:         m.allowed,
+		Rate:         math.Round(jobs / last.at.Sub(first.at).Seconds()),
 		ServerMicros: math.Round(float64((last.cpu - first.cpu).Microseconds()) / jobs),
 	}, nil
 }

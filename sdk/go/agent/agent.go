@@ -127,8 +127,14 @@ func New(cfg Config) (*Agent, error) {
 	a.dial = a.dialWebSocket
 	a.isLeaderless = a.probeLeaderless
 	a.executor = &executor{
-		slotCount: cfg.Slots, sendQueue: newSendQueue(), now: newLeaseClock(totalSuspendedTime).now, triggerTick: a.triggerTick, log: a.log,
-		hooks: cfg.Hooks, hookQueue: callbackQueue{log: a.log, name: "Hooks", maxBytes: maxHookQueueBytes}, newestAttemptByJob: make(map[job.ID]*attempt),
+		slotCount:          cfg.Slots,
+		sendQueue:          newSendQueue(),
+		now:                newLeaseClock(totalSuspendedTime).now,
+		triggerTick:        a.triggerTick,
+		log:                a.log,
+		hooks:              cfg.Hooks,
+		hookQueue:          callbackQueue{log: a.log, name: "Hooks", maxBytes: maxHookQueueBytes},
+		newestAttemptByJob: make(map[job.ID]*attempt),
 	}
 	a.inbox = callbackQueue{log: a.log, name: "OnMessage", maxBytes: maxInboxBytes}
 	a.callRegistry.executor = a.executor
@@ -326,7 +332,9 @@ func (a *Agent) finalizeHandlers(ctx context.Context) error {
 		}
 		handlers[typ] = h
 		a.capabilities = append(a.capabilities, job.Capability{
-			Type: typ, Version: a.cfg.Versions[typ], Pin: slices.Contains(a.cfg.Pinned, typ),
+			Type:                typ,
+			Version:             a.cfg.Versions[typ],
+			Pin:                 slices.Contains(a.cfg.Pinned, typ),
 			RemoteTimeoutMillis: ceilMillis(a.remoteTimeouts[typ]),
 		})
 	}

@@ -81,7 +81,12 @@ type resultDelivery struct {
 }
 
 func newAttempt(d *wire.Dispatch, e *executor) *attempt {
-	at := &attempt{executor: e, sendQueue: e.sendQueue, leaseDuration: durationFromMillis(d.LeaseMillis), dispatchAck: wire.Ack{Job: d.Job, Fence: d.Fence}}
+	at := &attempt{
+		executor:      e,
+		sendQueue:     e.sendQueue,
+		leaseDuration: durationFromMillis(d.LeaseMillis),
+		dispatchAck:   wire.Ack{Job: d.Job, Fence: d.Fence},
+	}
 	at.clusterEpoch = e.sendQueue.clusterEpoch.Load()
 	at.steps.at = at
 	at.steps.dispatch = d

@@ -143,7 +143,11 @@ func InputValues[T any](j *RawJob) iter.Seq2[T, error] {
 			}
 			if err != nil {
 				if isJSONDecodeError(err) {
-					err = Permanent(&Error{Kind: "bad_input", Message: fmt.Sprintf("the input %s", describeJSONError(err)), Err: err})
+					err = Permanent(&Error{
+						Kind:    "bad_input",
+						Message: fmt.Sprintf("the input %s", describeJSONError(err)),
+						Err:     err,
+					})
 				}
 				yield(v, err)
 				return

@@ -43,7 +43,13 @@ type activeCall struct {
 
 // startCall runs the handler for a call in a new goroutine, or rejects the call.
 func (cs *callRegistry) startCall(m *wire.Call) {
-	c := &activeCall{id: m.CallID, fireAndForget: m.FireAndForget, sendQueue: cs.executor.sendQueue, creditBytes: m.InitialCreditBytes, creditAdded: make(chan struct{}, 1)}
+	c := &activeCall{
+		id:            m.CallID,
+		fireAndForget: m.FireAndForget,
+		sendQueue:     cs.executor.sendQueue,
+		creditBytes:   m.InitialCreditBytes,
+		creditAdded:   make(chan struct{}, 1),
+	}
 	h := job.LookupType(cs.executor.handlers, m.Type)
 	switch {
 	case h == nil:
@@ -72,8 +78,15 @@ func (cs *callRegistry) startCall(m *wire.Call) {
 	cs.handlerDoneByCall[c] = make(chan struct{})
 	cs.mu.Unlock()
 	raw := &RawJob{
-		Type: m.Type, Attempt: 1, MaxAttempts: 1, Payload: m.Payload, PayloadBytes: m.PayloadBytes,
-		CreatedAt: time.Now(), Timeout: durationFromMillis(m.TimeoutMillis), Traceparent: m.Traceparent, sink: c,
+		Type:         m.Type,
+		Attempt:      1,
+		MaxAttempts:  1,
+		Payload:      m.Payload,
+		PayloadBytes: m.PayloadBytes,
+		CreatedAt:    time.Now(),
+		Timeout:      durationFromMillis(m.TimeoutMillis),
+		Traceparent:  m.Traceparent,
+		sink:         c,
 	}
 	go func() {
 		defer func() {

@@ -159,8 +159,13 @@ const maxQueues = 100
 
 func (c *Config) applyEnvironment() {
 	connection.ApplyEnvironment(connection.Settings{
-		Addrs: &c.Addrs, Namespace: &c.Namespace, Token: &c.Token, TokenFile: &c.TokenFile,
-		CAFile: &c.CAFile, Insecure: &c.Insecure, CustomTrust: !c.usesDefaultTrust(),
+		Addrs:             &c.Addrs,
+		Namespace:         &c.Namespace,
+		Token:             &c.Token,
+		TokenFile:         &c.TokenFile,
+		CAFile:            &c.CAFile,
+		Insecure:          &c.Insecure,
+		CustomTrust:       !c.usesDefaultTrust(),
 		IgnoreEnvironment: c.IgnoreEnvironment,
 	})
 }

@@ -108,7 +108,12 @@ func loadOrCreateKey(path string) (string, error) {
 // It is safe to repeat.
 func (a *Agent) enroll(ctx context.Context, addr string, c *credentials) error {
 	keyID, hash := token.Hash(c.secret)
-	body, err := json.Marshal(api.EnrollRequest{JoinToken: c.joinToken, Agent: a.cfg.ID, KeyHash: hex.EncodeToString(hash), Ephemeral: a.cfg.KeyFile == ""})
+	body, err := json.Marshal(api.EnrollRequest{
+		JoinToken: c.joinToken,
+		Agent:     a.cfg.ID,
+		KeyHash:   hex.EncodeToString(hash),
+		Ephemeral: a.cfg.KeyFile == "",
+	})
 	if err != nil {
 		return err
 	}

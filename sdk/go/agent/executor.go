@@ -447,7 +447,11 @@ func (e *executor) listAssignedAndUnacked() (assigned, outbox []wire.AssignedAtt
 		case at.phase == phaseFinished:
 			done = append(done, at)
 		default:
-			assigned = append(assigned, wire.AssignedAttempt{Job: at.id(), Fence: at.fence(), NotStarted: at.phase == phaseQueued})
+			assigned = append(assigned, wire.AssignedAttempt{
+				Job:        at.id(),
+				Fence:      at.fence(),
+				NotStarted: at.phase == phaseQueued,
+			})
 		}
 	})
 

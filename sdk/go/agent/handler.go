@@ -215,7 +215,11 @@ func encodeResult(r *wire.Result, out any) (err error) {
 	default:
 		text, err := jsonvalue.Encode(out)
 		if err != nil {
-			return Permanent(&Error{Kind: "bad_result", Message: "the result cannot be encoded: " + err.Error(), Err: err})
+			return Permanent(&Error{
+				Kind:    "bad_result",
+				Message: "the result cannot be encoded: " + err.Error(),
+				Err:     err,
+			})
 		}
 		r.Result = text
 	}

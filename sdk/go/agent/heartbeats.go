@@ -193,7 +193,11 @@ func (e *executor) checkRunningAttempt(at *attempt, now time.Time) {
 	}
 	if ran := now.Sub(at.startedAt); !at.startSent && ran >= startReportDelay && !at.revoked.Load() {
 		at.startSent = true
-		e.sendQueue.queueControl(wire.Message{Start: &wire.AttemptStarted{Job: at.id(), Fence: at.fence(), ElapsedMillis: ran.Milliseconds()}})
+		e.sendQueue.queueControl(wire.Message{Start: &wire.AttemptStarted{
+			Job:           at.id(),
+			Fence:         at.fence(),
+			ElapsedMillis: ran.Milliseconds(),
+		}})
 	}
 	at.resendLogLines(max(2*e.lease.heartbeatInterval, logResendInterval))
 }
@@ -257,8 +261,13 @@ func (e *executor) queueHeartbeat() {
 	seq := e.lease.recordHeartbeat(e.now())
 	assigned, outbox := e.listAssignedAndUnacked()
 	e.sendQueue.queueControl(wire.Message{Heartbeat: &wire.Heartbeat{
-		Seq: seq, AssignedAttempts: assigned, UnackedResults: outbox, KeptRunning: e.keptRunning.list(seq), HighestDispatchSeq: e.highestDispatchSeq,
-		Handlers: e.handlerStatuses(), Gauges: e.heartbeatState.gauges,
+		Seq:                seq,
+		AssignedAttempts:   assigned,
+		UnackedResults:     outbox,
+		KeptRunning:        e.keptRunning.list(seq),
+		HighestDispatchSeq: e.highestDispatchSeq,
+		Handlers:           e.handlerStatuses(),
+		Gauges:             e.heartbeatState.gauges,
 	}})
 }
 

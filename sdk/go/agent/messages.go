@@ -60,7 +60,11 @@ func (a *Agent) Publish(topic string, part any) error {
 	if detail := job.ValidateName(topic); topic != "" && detail != "" {
 		return fmt.Errorf("agent: the topic %q %s", topic, detail)
 	}
-	return a.executor.sendQueue.queuePublished(wire.Message{AgentMessage: &wire.AgentMessage{Topic: topic, Data: r.Result, Bytes: bytes.Clone(r.ResultBytes)}})
+	return a.executor.sendQueue.queuePublished(wire.Message{AgentMessage: &wire.AgentMessage{
+		Topic: topic,
+		Data:  r.Result,
+		Bytes: bytes.Clone(r.ResultBytes),
+	}})
 }
 
 // handleUserMessage queues a message for the OnMessage callback.

@@ -67,8 +67,13 @@ type Readiness struct {
 // NewReadiness panics after Run or Close. Run returns an error if a type has no handler.
 func (a *Agent) NewReadiness(probe func(ctx context.Context) error, types ...string) *Readiness {
 	r := &Readiness{
-		executor: a.executor, probe: probe, types: slices.Clone(types), state: stateWithheld, cause: errNotProbed,
-		probeWanted: make(chan struct{}, 1), probed: make(chan struct{}),
+		executor:    a.executor,
+		probe:       probe,
+		types:       slices.Clone(types),
+		state:       stateWithheld,
+		cause:       errNotProbed,
+		probeWanted: make(chan struct{}, 1),
+		probed:      make(chan struct{}),
 	}
 	chanutil.Notify(r.probeWanted)
 	a.setUp("NewReadiness", func() { a.executor.readiness = append(a.executor.readiness, r) })
@@ -206,7 +211,9 @@ func (e *executor) handlerStatuses() (list []wire.HandlerStatus) {
 	for _, r := range e.readiness {
 		if r.state >= stateWithheld {
 			list = append(list, wire.HandlerStatus{
-				Types: r.types, NotReady: true, Cause: truncateText(r.cause.Error(), job.MaxWarningBytes),
+				Types:         r.types,
+				NotReady:      true,
+				Cause:         truncateText(r.cause.Error(), job.MaxWarningBytes),
 				FailingMillis: r.lastFailedAt.Sub(r.firstFailedAt).Milliseconds(),
 			})
 		}

@@ -264,10 +264,22 @@ func (s *session) writeLoop() {
 // buildHello returns a hello message with the agent's configuration and current attempts.
 func (a *Agent) buildHello() *wire.Hello {
 	h := &wire.Hello{
-		ProtocolVersion: wire.ProtocolVersion, ID: a.cfg.ID, Name: a.cfg.Name, Group: a.cfg.Group, Labels: a.cfg.Labels,
-		Capabilities: a.capabilities, Queues: a.cfg.Queues, Slots: a.cfg.Slots, AgentVersion: a.cfg.Version, SDKVersion: sdkName, AcceptsMessages: a.onMessage != nil,
-		TwinVersion: a.twin.twinVersionForHello(), TrustedCAs: a.trustedCAs, Process: a.cfg.Process,
-		GeneratedID: a.generatedID, System: runtime.GOOS + "/" + runtime.GOARCH,
+		ProtocolVersion: wire.ProtocolVersion,
+		ID:              a.cfg.ID,
+		Name:            a.cfg.Name,
+		Group:           a.cfg.Group,
+		Labels:          a.cfg.Labels,
+		Capabilities:    a.capabilities,
+		Queues:          a.cfg.Queues,
+		Slots:           a.cfg.Slots,
+		AgentVersion:    a.cfg.Version,
+		SDKVersion:      sdkName,
+		AcceptsMessages: a.onMessage != nil,
+		TwinVersion:     a.twin.twinVersionForHello(),
+		TrustedCAs:      a.trustedCAs,
+		Process:         a.cfg.Process,
+		GeneratedID:     a.generatedID,
+		System:          runtime.GOOS + "/" + runtime.GOARCH,
 	}
 	a.executor.mu.Lock()
 	defer a.executor.mu.Unlock()

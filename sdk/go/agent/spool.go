@@ -50,7 +50,12 @@ func (s resultSpool) path(at *attempt) string {
 // write stores an attempt's result durably.
 func (s resultSpool) write(at *attempt) error {
 	d := wire.Dispatch{
-		Job: at.id(), Fence: at.fence(), Type: at.rawJob.Type, Queue: at.rawJob.Queue, Attempt: at.rawJob.Attempt, MaxAttempts: at.rawJob.MaxAttempts,
+		Job:         at.id(),
+		Fence:       at.fence(),
+		Type:        at.rawJob.Type,
+		Queue:       at.rawJob.Queue,
+		Attempt:     at.rawJob.Attempt,
+		MaxAttempts: at.rawJob.MaxAttempts,
 		LeaseMillis: at.leaseDuration.Milliseconds(),
 	}
 	msgs := []wire.Message{{Dispatch: &d}, {Result: at.result}}

@@ -27,7 +27,11 @@ func callWithTimeout[T any](ctx context.Context, step string, timeout time.Durat
 	}
 
 	deadline := time.Now().Add(timeout)
-	exceeded := &Error{Kind: "timeout", Message: fmt.Sprintf("step %q exceeded its timeout of %s", step, timeout), Err: context.DeadlineExceeded}
+	exceeded := &Error{
+		Kind:    "timeout",
+		Message: fmt.Sprintf("step %q exceeded its timeout of %s", step, timeout),
+		Err:     context.DeadlineExceeded,
+	}
 	limited, cancel := context.WithDeadlineCause(ctx, deadline, exceeded)
 	defer cancel()
 	defer watchStep(limited, step)()

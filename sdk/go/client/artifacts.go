@@ -50,23 +50,36 @@ func (s *ArtifactsService) Upload(ctx context.Context, content io.ReaderAt, size
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	stall := time.AfterFunc(uploadStallTimeout, func() {
-		cancel(&Error{Code: CodeNoResponse, Detail: fmt.Sprintf("the upload made no progress for %s", uploadStallTimeout), Hint: "upload the file again", cause: errRequestTimeout})
+		cancel(&Error{
+			Code:   CodeNoResponse,
+			Detail: fmt.Sprintf("the upload made no progress for %s", uploadStallTimeout),
+			Hint:   "upload the file again",
+			cause:  errRequestTimeout,
+		})
 	})
 	defer stall.Stop()
 	r := request{
-		method: http.MethodPut, path: artifactPath(api.FormatDigest(sum.Sum(nil))), idempotent: true, longPollWait: uploadTimeout,
-		query:  params{"name": opts.Name}.encode(),
-		header: http.Header{"Content-Type": {"application/octet-stream"}}, bodySize: size,
+		method:       http.MethodPut,
+		path:         artifactPath(api.FormatDigest(sum.Sum(nil))),
+		idempotent:   true,
+		longPollWait: uploadTimeout,
+		query:        params{"name": opts.Name}.encode(),
+		header:       http.Header{"Content-Type": {"application/octet-stream"}},
+		bodySize:     size,
 		openBody: func() io.Reader {
 			if size == 0 {
 				return http.NoBody
 			}
-			return &progressReader{r: io.NewSectionReader(content, 0, size), totalBytes: size, onProgress: func(done, total int64) {
-				stall.Reset(uploadStallTimeout)
-				if opts.Progress != nil {
-					opts.Progress(done, total)
-				}
-			}}
+			return &progressReader{
+				r:          io.NewSectionReader(content, 0, size),
+				totalBytes: size,
+				onProgress: func(done, total int64) {
+					stall.Reset(uploadStallTimeout)
+					if opts.Progress != nil {
+						opts.Progress(done, total)
+					}
+				},
+			}
 		},
 	}.keptAlive()
 	if size >= minExpectContinueBytes {
@@ -88,9 +101,14 @@ func (s *ArtifactsService) Upload(ctx context.Context, content io.ReaderAt, size
 // If the artifact does not exist, the error's code is "artifact_not_found".
 func (s *ArtifactsService) Download(ctx context.Context, digest, path string, progress ProgressFunc) error {
 	return download.ToPath(ctx, path, download.Source{
-		Digest: digest, Progress: progress,
+		Digest:   digest,
+		Progress: progress,
 		Get: func(ctx context.Context, header http.Header) (*http.Response, error) {
-			resp, err := s.client.openStream(ctx, request{method: http.MethodGet, path: artifactPath(digest) + "/content", header: header})
+			resp, err := s.client.openStream(ctx, request{
+				method: http.MethodGet,
+				path:   artifactPath(digest) + "/content",
+				header: header,
+			})
 			if e, ok := errors.AsType[*Error](err); ok && e.Status == http.StatusRequestedRangeNotSatisfiable {
 				return nil, download.ErrRangeNotSatisfiable
 			}

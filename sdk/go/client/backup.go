@@ -79,12 +79,16 @@ func (s *ClusterService) BackupTo(ctx context.Context, w io.Writer, progress Pro
 	stalled := time.AfterFunc(backupStallTimeout, func() { cancel(errRequestTimeout) })
 	defer stalled.Stop()
 	sum := sha256.New()
-	from := &progressReader{r: resp.Body, totalBytes: resp.ContentLength, onProgress: func(done, total int64) {
-		stalled.Reset(backupStallTimeout)
-		if progress != nil {
-			progress(done, total)
-		}
-	}}
+	from := &progressReader{
+		r:          resp.Body,
+		totalBytes: resp.ContentLength,
+		onProgress: func(done, total int64) {
+			stalled.Reset(backupStallTimeout)
+			if progress != nil {
+				progress(done, total)
+			}
+		},
+	}
 	to := &errorTrackingWriter{w: io.MultiWriter(sum, w)}
 	info.Size, err = io.Copy(to, from)
 	switch {
@@ -98,7 +102,8 @@ func (s *ClusterService) BackupTo(ctx context.Context, w io.Writer, progress Pro
 		return info, interruptedBackupError(resp, info.Size, err)
 	case !digestMatches(resp.Header.Get("Repr-Digest"), sum):
 		return info, &Error{
-			Status: resp.StatusCode, Code: CodeBadResponse,
+			Status: resp.StatusCode,
+			Code:   CodeBadResponse,
 			Detail: fmt.Sprintf("the backup was corrupted in transit: its checksum does not match the one sent by %s", responseNodeAddr(resp)),
 			Hint:   "try again, and check any proxies between this client and the node",
 		}
@@ -111,8 +116,10 @@ const staleSinceHeader = "Orrery-Stale-Since"
 // requestBackup starts a download. It accepts a stale backup only if no other node is ready.
 func (s *ClusterService) requestBackup(ctx context.Context) (*http.Response, error) {
 	r := request{
-		method: http.MethodPost, path: "/v1/cluster/backup", longPollWait: backupTimeout,
-		header: http.Header{"Accept": {"application/octet-stream"}},
+		method:       http.MethodPost,
+		path:         "/v1/cluster/backup",
+		longPollWait: backupTimeout,
+		header:       http.Header{"Accept": {"application/octet-stream"}},
 	}.keptAlive()
 	resp, err := s.client.openStream(ctx, r)
 	if err != nil || resp.Header.Get(staleSinceHeader) == "" || !s.client.switchToReadyNode(ctx) {
@@ -124,7 +131,8 @@ func (s *ClusterService) requestBackup(ctx context.Context) (*http.Response, err
 
 func interruptedBackupError(resp *http.Response, size int64, err error) *Error {
 	return &Error{
-		Code: CodeNoResponse, cause: err,
+		Code:   CodeNoResponse,
+		cause:  err,
 		Detail: fmt.Sprintf("the backup download was interrupted after %d of %d bytes from %s", size, resp.ContentLength, responseNodeAddr(resp)),
 		Hint:   "try again, and check the node's log for the cause",
 	}
@@ -179,7 +187,10 @@ func (s *ClusterService) Restore(ctx context.Context, path string, opts RestoreO
 	}
 	query := params{"confirm": true, "paused": opts.Paused, "allow_diverged": opts.AllowDiverged, "allow_id_reuse": opts.AllowIDReuse}.encode()
 	r := request{
-		method: http.MethodPost, path: "/v1/cluster/restore", longPollWait: restoreTimeout, query: query,
+		method:       http.MethodPost,
+		path:         "/v1/cluster/restore",
+		longPollWait: restoreTimeout,
+		query:        query,
 		header: http.Header{
 			"Content-Type": {"application/octet-stream"},
 			"Repr-Digest":  {"sha-256=:" + base64.StdEncoding.EncodeToString(sum.Sum(nil)) + ":"},

@@ -219,9 +219,17 @@ func callStreamError(ctx context.Context, err error, isOverdue bool) error {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	case isOverdue:
-		return &Error{Code: CodeNoResponse, Detail: "the call's timeout passed, and the node did not report its end", Hint: "the handlers may have run; check the node and any proxy in front of it"}
+		return &Error{
+			Code:   CodeNoResponse,
+			Detail: "the call's timeout passed, and the node did not report its end",
+			Hint:   "the handlers may have run; check the node and any proxy in front of it",
+		}
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.As(err, new(*net.OpError)):
-		return &Error{Code: CodeNoResponse, Detail: "the connection closed before the call finished", Hint: "the handlers may have run; the node may have stopped, or your token or roles may have changed"}
+		return &Error{
+			Code:   CodeNoResponse,
+			Detail: "the connection closed before the call finished",
+			Hint:   "the handlers may have run; the node may have stopped, or your token or roles may have changed",
+		}
 	}
 	return unreadableStreamError(err)
 }

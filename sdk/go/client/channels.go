@@ -30,7 +30,11 @@ func (s *ChannelsService) Put(ctx context.Context, name string, spec job.Channel
 // Test sends a test message and waits up to 15 seconds for the outcome. A failed delivery is
 // reported in the result, not as an error.
 func (s *ChannelsService) Test(ctx context.Context, name string) (*api.ChannelTest, error) {
-	return fetch[api.ChannelTest](ctx, s.client, request{method: http.MethodPost, path: channelPath(name) + "/test", longPollWait: 15 * time.Second})
+	return fetch[api.ChannelTest](ctx, s.client, request{
+		method:       http.MethodPost,
+		path:         channelPath(name) + "/test",
+		longPollWait: 15 * time.Second,
+	})
 }
 
 // Delete deletes a channel, but not its secrets.

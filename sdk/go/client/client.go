@@ -169,7 +169,13 @@ func New(cfg Config) (*Client, error) {
 	}
 	configuresTLS := cfg.CAFile != "" || len(cfg.Pins) > 0
 	cfg.applyEnvironment()
-	c := &Client{httpClient: cfg.HTTP, requestTimeout: cfg.Timeout, userAgent: cmp.Or(cfg.UserAgent, "orrery-client"), namespace: cfg.Namespace, tracer: cfg.Tracer}
+	c := &Client{
+		httpClient:     cfg.HTTP,
+		requestTimeout: cfg.Timeout,
+		userAgent:      cmp.Or(cfg.UserAgent, "orrery-client"),
+		namespace:      cfg.Namespace,
+		tracer:         cfg.Tracer,
+	}
 	c.initServices()
 	c.batcher.client = c
 	c.onThrottled = cfg.OnThrottled
@@ -249,8 +255,13 @@ func (cfg *Config) applyEnvironment() {
 		cfg.Addrs = append([]string{cfg.Addr}, cfg.Addrs...)
 	}
 	connection.ApplyEnvironment(connection.Settings{
-		Addrs: &cfg.Addrs, Namespace: &cfg.Namespace, Token: &cfg.Token, TokenFile: &cfg.TokenFile,
-		CAFile: &cfg.CAFile, Insecure: &cfg.Insecure, CustomTrust: cfg.HTTP != nil || len(cfg.Pins) > 0,
+		Addrs:             &cfg.Addrs,
+		Namespace:         &cfg.Namespace,
+		Token:             &cfg.Token,
+		TokenFile:         &cfg.TokenFile,
+		CAFile:            &cfg.CAFile,
+		Insecure:          &cfg.Insecure,
+		CustomTrust:       cfg.HTTP != nil || len(cfg.Pins) > 0,
 		IgnoreEnvironment: cfg.IgnoreEnvironment,
 	})
 }
@@ -286,7 +297,8 @@ func (cfg Config) transportSettings() *http.Transport {
 		IdleConnTimeout:     90 * time.Second,
 		TLSHandshakeTimeout: 10 * time.Second,
 		// Large buffers let a batch of submissions, or its response, fit in one system call.
-		WriteBufferSize: 32 << 10, ReadBufferSize: 32 << 10,
+		WriteBufferSize: 32 << 10,
+		ReadBufferSize:  32 << 10,
 		// For a request with "Expect: 100-continue", wait this long for the node's response
 		// before sending the body. This lets the node reject a large upload before it starts.
 		ExpectContinueTimeout: 2 * time.Second,

@@ -31,8 +31,10 @@ func (s *ClusterService) Members(ctx context.Context) ([]api.Member, error) {
 	}
 	if cl.MembersError != "" {
 		return nil, &Error{
-			Status: http.StatusServiceUnavailable, Code: job.ErrNotLeader.Code,
-			Detail: cl.MembersError, Hint: "try again in a second",
+			Status: http.StatusServiceUnavailable,
+			Code:   job.ErrNotLeader.Code,
+			Detail: cl.MembersError,
+			Hint:   "try again in a second",
 		}
 	}
 	return cl.Members, nil
@@ -62,7 +64,13 @@ func (s *ClusterService) DrainNode(ctx context.Context, id string, on bool) (*ap
 }
 
 func (s *ClusterService) changeMembership(ctx context.Context, verb string, body any, repeat bool) (*api.ClusterInfo, error) {
-	r := request{method: http.MethodPost, path: "/v1/cluster/" + verb, body: body, longPollWait: membershipChangeTimeout, idempotent: repeat}.keptAlive()
+	r := request{
+		method:       http.MethodPost,
+		path:         "/v1/cluster/" + verb,
+		body:         body,
+		longPollWait: membershipChangeTimeout,
+		idempotent:   repeat,
+	}.keptAlive()
 	return fetch[api.ClusterInfo](ctx, s.client, r)
 }
 
@@ -70,7 +78,11 @@ func (s *ClusterService) changeMembership(ctx context.Context, verb string, body
 // leader's ID. If the given ID is empty, the cluster chooses the node.
 func (s *ClusterService) TransferLeadership(ctx context.Context, to string) (leader string, err error) {
 	var result api.TransferResult
-	r := request{method: http.MethodPost, path: "/v1/cluster/transfer", longPollWait: membershipChangeTimeout}.keptAlive()
+	r := request{
+		method:       http.MethodPost,
+		path:         "/v1/cluster/transfer",
+		longPollWait: membershipChangeTimeout,
+	}.keptAlive()
 	if to != "" {
 		r.body = api.TransferRequest{To: to}
 	}

@@ -13,7 +13,11 @@ import (
 // Create creates a token with which agents enroll in the client's namespace. The result holds
 // the only copy of the token.
 func (s *JoinTokensService) Create(ctx context.Context, body api.JoinTokenRequest) (*api.CreatedJoinToken, error) {
-	return fetch[api.CreatedJoinToken](ctx, s.client, request{method: http.MethodPost, path: "/v1/join-tokens", body: body})
+	return fetch[api.CreatedJoinToken](ctx, s.client, request{
+		method: http.MethodPost,
+		path:   "/v1/join-tokens",
+		body:   body,
+	})
 }
 
 // List iterates over the unexpired join tokens, sorted by ID.

@@ -77,7 +77,17 @@ type Error struct {
 // ProblemError converts an api.Problem to an error. Use it for a problem inside a successful
 // response, such as a rejected item of a batch.
 func ProblemError(p *api.Problem) *Error {
-	return &Error{Status: p.Status, Type: p.Type, Title: p.Title, Detail: p.Detail, Code: p.Code, Hint: p.Hint, HintParts: p.HintParts, Job: p.Job, Errors: p.Errors}
+	return &Error{
+		Status:    p.Status,
+		Type:      p.Type,
+		Title:     p.Title,
+		Detail:    p.Detail,
+		Code:      p.Code,
+		Hint:      p.Hint,
+		HintParts: p.HintParts,
+		Job:       p.Job,
+		Errors:    p.Errors,
+	}
 }
 
 // Message returns a one-line description of the error. The description includes the field errors in
@@ -188,8 +198,10 @@ func errorFromResponse(addr string, resp *http.Response) *Error {
 	isProblem := json.Unmarshal(body, e) == nil && (kind == "application/problem+json" || kind == "application/json" && e.Code != "")
 	if trust.IsHTTPSRequiredResponse(resp.StatusCode, body) {
 		return &Error{
-			Code: CodeUnreachable, Status: resp.StatusCode, Detail: addr + " requires HTTPS",
-			Hint: "use https" + strings.TrimPrefix(addr, "http"),
+			Code:   CodeUnreachable,
+			Status: resp.StatusCode,
+			Detail: addr + " requires HTTPS",
+			Hint:   "use https" + strings.TrimPrefix(addr, "http"),
 		}
 	}
 	if !isProblem {

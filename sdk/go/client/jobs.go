@@ -62,7 +62,11 @@ func (s *JobsService) Find(ctx context.Context, correlationID string, opts FindO
 		skipped += len(page.Jobs)
 		q.Set("cursor", page.NextCursor)
 	}
-	return 0, &Error{Status: http.StatusNotFound, Code: job.ErrJobNotFound.Code, Detail: fmt.Sprintf("no matching job has the correlation ID %q", correlationID)}
+	return 0, &Error{
+		Status: http.StatusNotFound,
+		Code:   job.ErrJobNotFound.Code,
+		Detail: fmt.Sprintf("no matching job has the correlation ID %q", correlationID),
+	}
 }
 
 // Explain reports why a job is not running, based on the leader's current state.
@@ -224,7 +228,9 @@ const (
 // or "no_checkpoint".
 func (s *JobsService) ReadPart(ctx context.Context, id job.ID, part Part) ([]byte, error) {
 	resp, err := s.client.send(ctx, request{
-		method: http.MethodGet, path: jobPath(id) + "/" + string(part), header: http.Header{"Accept": {"*/*"}},
+		method: http.MethodGet,
+		path:   jobPath(id) + "/" + string(part),
+		header: http.Header{"Accept": {"*/*"}},
 	})
 	if err != nil {
 		return nil, err

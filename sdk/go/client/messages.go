@@ -14,7 +14,13 @@ import (
 // A nil error means only that the node passed the message to the agent's connection. Agents do not
 // acknowledge messages.
 func (s *AgentsService) SendMessage(ctx context.Context, agent, topic string, message any) error {
-	r := request{method: http.MethodPost, path: agentPath(agent) + "/messages", query: params{"topic": topic}.encode(), header: http.Header{}, body: message}
+	r := request{
+		method: http.MethodPost,
+		path:   agentPath(agent) + "/messages",
+		query:  params{"topic": topic}.encode(),
+		header: http.Header{},
+		body:   message,
+	}
 	if raw, ok := message.([]byte); ok {
 		r.header.Set("Content-Type", "application/octet-stream")
 		r.body = encodedBody(raw)

@@ -42,7 +42,14 @@ type Bulk struct {
 
 func (b *Bulk) body() (api.OperationRequest, error) {
 	filter, err := b.Filter.body()
-	return api.OperationRequest{Action: b.Action, Filter: filter, Set: b.Set, Reason: b.Reason, Force: b.Force, PerSecond: b.PerSecond}, err
+	return api.OperationRequest{
+		Action:    b.Action,
+		Filter:    filter,
+		Set:       b.Set,
+		Reason:    b.Reason,
+		Force:     b.Force,
+		PerSecond: b.PerSecond,
+	}, err
 }
 
 // Preview counts the jobs that a bulk operation would match if it started now. It does not

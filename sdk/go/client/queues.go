@@ -122,7 +122,12 @@ func (s *DeadLettersService) act(ctx context.Context, verb string, selection Dea
 			return api.DeadLetterResult{}, err
 		}
 	}
-	r := request{method: http.MethodPost, path: "/v1/dead-letters/" + verb, body: body, idempotent: selection.DryRun}.with(params{"dry_run": selection.DryRun})
+	r := request{
+		method:     http.MethodPost,
+		path:       "/v1/dead-letters/" + verb,
+		body:       body,
+		idempotent: selection.DryRun,
+	}.with(params{"dry_run": selection.DryRun})
 	var a api.DeadLetterResult
 	err := s.client.do(ctx, r, &a)
 	return a, err

@@ -133,7 +133,9 @@ func (c *Client) do(ctx context.Context, r request, out any) error {
 	}
 	if err := decodeResponse(resp.Header.Get("Content-Type"), resp.data, out); err != nil {
 		return &Error{
-			Status: resp.StatusCode, Code: CodeBadResponse, cause: err,
+			Status: resp.StatusCode,
+			Code:   CodeBadResponse,
+			cause:  err,
 			Detail: fmt.Sprintf("cannot decode the response from %s for the request %s %s: %v", responseNodeAddr(resp.Response), r.method, r.path, err),
 			Hint:   "check that the address points to an Orrery node with a compatible version",
 		}

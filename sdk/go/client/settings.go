@@ -37,5 +37,11 @@ func (s *SettingsService) Patch(ctx context.Context, change SettingsChange) (*ap
 	if change.Revision != nil {
 		h.Set("If-Match", `"`+strconv.FormatUint(*change.Revision, 10)+`"`)
 	}
-	return fetch[api.Settings](ctx, s.client, request{method: http.MethodPatch, path: "/v1/settings", body: patch, header: h, idempotent: true})
+	return fetch[api.Settings](ctx, s.client, request{
+		method:     http.MethodPatch,
+		path:       "/v1/settings",
+		body:       patch,
+		header:     h,
+		idempotent: true,
+	})
 }

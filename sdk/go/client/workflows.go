@@ -30,7 +30,11 @@ func withDefinitionBody(r request, source []byte) request {
 // same text again has no effect. If the definition is invalid, the returned error is an [*Error]
 // whose Errors field lists the problems.
 func (s *WorkflowsService) Put(ctx context.Context, name string, source []byte, when Precondition) (*api.Workflow, error) {
-	return fetch[api.Workflow](ctx, s.client, withDefinitionBody(request{method: http.MethodPut, path: workflowPath(name), header: when.header()}, source))
+	return fetch[api.Workflow](ctx, s.client, withDefinitionBody(request{
+		method: http.MethodPut,
+		path:   workflowPath(name),
+		header: when.header(),
+	}, source))
 }
 
 // Validate checks a YAML or JSON workflow definition without storing it. The returned

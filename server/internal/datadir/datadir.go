@@ -90,7 +90,11 @@ func OpenForRecovery(path, version string, readOnly bool, logOwner func(raftDir 
 	err = d.loadIdentity()
 	_, identityLost = errors.AsType[*identityError](err)
 	if identityLost {
-		d.identity = nodeIdentity{LayoutVersion: layoutVersion, NodeID: cmp.Or(logOwner(d.EntryPath(RaftDir)), newNodeID()), WriterVersion: version}
+		d.identity = nodeIdentity{
+			LayoutVersion: layoutVersion,
+			NodeID:        cmp.Or(logOwner(d.EntryPath(RaftDir)), newNodeID()),
+			WriterVersion: version,
+		}
 	} else if err != nil {
 		_ = d.Close()
 		return nil, false, err

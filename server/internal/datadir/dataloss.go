@@ -92,7 +92,12 @@ func findRescueFilesAndMarkers(dataDir string) (files, markers []RescueFile) {
 			if m == nil {
 				continue
 			}
-			f := RescueFile{Path: filepath.Join(parent, entry.Name()), ClusterID: m[3], NodeID: m[4], SameDataDir: m[5] == dataDirTag(abs)}
+			f := RescueFile{
+				Path:        filepath.Join(parent, entry.Name()),
+				ClusterID:   m[3],
+				NodeID:      m[4],
+				SameDataDir: m[5] == dataDirTag(abs),
+			}
 			var accepted bool
 			f.UnverifiedOwner, accepted = checkRescueOwner(f.Path, abs, os.Geteuid())
 			if !accepted {

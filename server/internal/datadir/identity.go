@@ -63,7 +63,12 @@ func (d *Dir) loadIdentity() error {
 		if err := d.checkNoUnfinishedRebuild(); err != nil {
 			return err
 		}
-		d.identity = nodeIdentity{LayoutVersion: layoutVersion, NodeID: newNodeID(), CreatedAt: time.Now().UTC(), WriterVersion: d.programVersion}
+		d.identity = nodeIdentity{
+			LayoutVersion: layoutVersion,
+			NodeID:        newNodeID(),
+			CreatedAt:     time.Now().UTC(),
+			WriterVersion: d.programVersion,
+		}
 		d.isNewNode = true
 		return d.saveIdentity()
 	case err != nil:

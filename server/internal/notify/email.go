@@ -38,8 +38,9 @@ type recipients struct {
 // partialError returns the error for a message that only some recipients have.
 func (r recipients) partialError(server string) error {
 	return &sendError{
-		kind: rejectedKind, accepted: r.accepted,
-		message: fmt.Sprintf("mail server %s rejected %s, but accepted the message for the other recipients", server, strings.Join(r.rejected, ", ")),
+		kind:     rejectedKind,
+		accepted: r.accepted,
+		message:  fmt.Sprintf("mail server %s rejected %s, but accepted the message for the other recipients", server, strings.Join(r.rejected, ", ")),
 	}
 }
 

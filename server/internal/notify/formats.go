@@ -47,8 +47,11 @@ func webhookHeaders(m *workflow.ChannelMessage, now time.Time, body []byte, base
 	if name := m.Channel.SigningSecret; name != "" {
 		key, ok := webhook.ParseKey(base64Key)
 		if !ok {
-			return nil, &sendError{kind: secret.ErrorKind, message: fmt.Sprintf(
-				"secret %s must hold a base64 key of at least %d bytes; create one with `orrery channel set --generate-signing-key`", name, webhook.MinKeyBytes)}
+			return nil, &sendError{
+				kind: secret.ErrorKind,
+				message: fmt.Sprintf(
+					"secret %s must hold a base64 key of at least %d bytes; create one with `orrery channel set --generate-signing-key`", name, webhook.MinKeyBytes),
+			}
 		}
 		headers["webhook-signature"] = webhook.Sign(m.ID, headers["webhook-timestamp"], body, key)
 	}

@@ -109,7 +109,9 @@ func newSingleUseClient(ctx context.Context, dial func(context.Context, string, 
 				}
 				return conn, err
 			},
-			DisableKeepAlives: true, DisableCompression: true, MaxResponseHeaderBytes: maxResponseHeaderBytes,
+			DisableKeepAlives:      true,
+			DisableCompression:     true,
+			MaxResponseHeaderBytes: maxResponseHeaderBytes,
 		},
 		// Do not follow redirects. The request may contain secrets, so it must go only to the URL
 		// in the workflow definition.
@@ -206,7 +208,12 @@ func roundTrip(ctx context.Context, client *http.Client, n *workflow.NotifyReque
 		if strings.HasPrefix(http.DetectContentType(body), "text/html") { // a debug page can reveal the receiver's secrets
 			body = []byte("an HTML page")
 		}
-		return nil, &sendError{kind: rejectedKind, httpStatus: resp.StatusCode, retryAfter: retryAfter, message: fmt.Sprintf("the request was rejected with status %s: %.200s", resp.Status, body)}
+		return nil, &sendError{
+			kind:       rejectedKind,
+			httpStatus: resp.StatusCode,
+			retryAfter: retryAfter,
+			message:    fmt.Sprintf("the request was rejected with status %s: %.200s", resp.Status, body),
+		}
 	}
 	return encodeOutput(resp.StatusCode, body)
 }

@@ -31,7 +31,11 @@ func (s *Sender) sendToPagerDuty(ctx context.Context, m *workflow.ChannelMessage
 	if incidents == nil {
 		incidents = []workflow.Incident{{Key: m.ID, Summary: m.Title, Details: m.Text}}
 	}
-	r := &workflow.NotifyRequest{Method: http.MethodPost, URL: cmp.Or(m.Channel.URL, pagerDutyURL), SecretValues: map[string]string{key: key}}
+	r := &workflow.NotifyRequest{
+		Method:       http.MethodPost,
+		URL:          cmp.Or(m.Channel.URL, pagerDutyURL),
+		SecretValues: map[string]string{key: key},
+	}
 	for _, incident := range incidents {
 		r.Body, err = encodeJSON(pagerDutyEvent(key, m.Channel.Namespace, incident))
 		if err != nil {
@@ -47,8 +51,11 @@ func (s *Sender) sendToPagerDuty(ctx context.Context, m *workflow.ChannelMessage
 func routingKey(c *model.Channel, secrets map[string]string) (string, error) {
 	key := strings.TrimSpace(secrets[c.RoutingKeySecret])
 	if len(key) != routingKeyBytes {
-		return "", &sendError{kind: secret.ErrorKind, message: fmt.Sprintf(
-			"secret %s must hold the %d-character key of an Events API v2 integration", c.RoutingKeySecret, routingKeyBytes)}
+		return "", &sendError{
+			kind: secret.ErrorKind,
+			message: fmt.Sprintf(
+				"secret %s must hold the %d-character key of an Events API v2 integration", c.RoutingKeySecret, routingKeyBytes),
+		}
 	}
 	return key, nil
 }

@@ -100,7 +100,12 @@ func Open(cfg Config) (*Network, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	n := &Network{cfg: cfg, localNodeID: cfg.DataDir.NodeID(), openedAt: time.Now(), identityConflictTracker: membership.NewConflictTracker(cfg.Log)}
+	n := &Network{
+		cfg:                     cfg,
+		localNodeID:             cfg.DataDir.NodeID(),
+		openedAt:                time.Now(),
+		identityConflictTracker: membership.NewConflictTracker(cfg.Log),
+	}
 	if err := n.open(); err != nil {
 		n.Close()
 		return nil, err
@@ -263,8 +268,11 @@ func (n *Network) storedOrPendingClusterID() string {
 func (n *Network) gossipMeta() gossip.Meta {
 	undecided := n.bootstrapper != nil && n.bootstrapper.Undecided()
 	return gossip.Meta{
-		ClusterID: n.storedOrPendingClusterID(), HTTPAddress: n.cfg.HTTPURL(),
-		BootstrapExpect: n.cfg.BootstrapExpect, BootstrapUndecided: undecided, Draining: n.cfg.IsDraining(),
+		ClusterID:          n.storedOrPendingClusterID(),
+		HTTPAddress:        n.cfg.HTTPURL(),
+		BootstrapExpect:    n.cfg.BootstrapExpect,
+		BootstrapUndecided: undecided,
+		Draining:           n.cfg.IsDraining(),
 	}
 }
 

@@ -122,7 +122,12 @@ func (n *Network) admitPeerUnlessDataOutdated(node, address string, memberAtInde
 		return false // the stored configuration may be behind the log; decide when the peer reconnects
 	}
 	if aloneSince, _ := n.cfg.Machine.Configuration(); memberAtIndex > aloneSince {
-		n.recordSplitBrain(datadir.SplitBrainEvidence{NodeID: node, Address: address, ClusterID: n.storedOrPendingClusterID(), OutdatedCopy: true})
+		n.recordSplitBrain(datadir.SplitBrainEvidence{
+			NodeID:       node,
+			Address:      address,
+			ClusterID:    n.storedOrPendingClusterID(),
+			OutdatedCopy: true,
+		})
 	} else {
 		n.identityConflictTracker.RecordUnknownMember(node, address)
 	}
@@ -205,7 +210,12 @@ func (n *Network) detectSecondCluster() {
 		return
 	}
 	if servers := n.raftNode.Status().Servers; len(servers) == 1 && servers[0].ID == n.localNodeID {
-		n.recordSplitBrain(datadir.SplitBrainEvidence{NodeID: peer.NodeID, Address: peer.Address, ClusterID: peer.ClusterID, ExpectedNodeID: peer.ExpectedNodeID})
+		n.recordSplitBrain(datadir.SplitBrainEvidence{
+			NodeID:         peer.NodeID,
+			Address:        peer.Address,
+			ClusterID:      peer.ClusterID,
+			ExpectedNodeID: peer.ExpectedNodeID,
+		})
 	}
 }
 

@@ -39,9 +39,12 @@ const ReadTimeout = 2 * time.Second
 // hung file system cannot block the caller for long.
 func (re *Registry) Add(name string, read func() (changed bool, err error), paths ...string) {
 	guard := blocking.NewGuard(ReadTimeout)
-	re.sources = append(re.sources, reloadableSource{name: name, reread: func(ctx context.Context) (bool, error) {
-		return blocking.CallRejectingPipes(ctx, guard, read, paths...)
-	}})
+	re.sources = append(re.sources, reloadableSource{
+		name: name,
+		reread: func(ctx context.Context) (bool, error) {
+			return blocking.CallRejectingPipes(ctx, guard, read, paths...)
+		},
+	})
 }
 
 // pollInterval is the time between two polls.

@@ -156,7 +156,15 @@ func (a *agentApplier) setOrClearAgentOrders(c *command.RequestAgentAction, r *c
 		if next.Status == job.AgentLeft {
 			return detail, changed // the agent has already exited, so no stop request is needed
 		}
-		next.PendingStop = &model.PendingStop{Action: c.Action, Immediate: c.Immediate, Deadline: c.Deadline, At: a.Now, By: a.Actor, Reason: c.Reason, LogIndex: a.Index}
+		next.PendingStop = &model.PendingStop{
+			Action:    c.Action,
+			Immediate: c.Immediate,
+			Deadline:  c.Deadline,
+			At:        a.Now,
+			By:        a.Actor,
+			Reason:    c.Reason,
+			LogIndex:  a.Index,
+		}
 		return detail, true
 	})
 	return nil

@@ -102,7 +102,13 @@ func (a *agentApplier) recordConnectionHistory(old, next *model.Agent) {
 
 // appendAgentHistory adds an entry to an agent's history.
 func (a *agentApplier) appendAgentHistory(next *model.Agent, event, detail string) {
-	next.History = entry.AppendKeepingLast(next.History, job.AgentChange{At: a.Now, Event: event, Detail: record.TruncateEventDetail(detail), Node: next.Node, By: a.Actor}, job.MaxAgentHistory)
+	next.History = entry.AppendKeepingLast(next.History, job.AgentChange{
+		At:     a.Now,
+		Event:  event,
+		Detail: record.TruncateEventDetail(detail),
+		Node:   next.Node,
+		By:     a.Actor,
+	}, job.MaxAgentHistory)
 }
 
 // disconnectReasons maps each offline status to the detail recorded in the agent's history.

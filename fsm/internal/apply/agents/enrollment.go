@@ -116,8 +116,16 @@ func (a *EnrollmentApplier) enrollAgent(c *command.EnrollAgent) *job.Error {
 	t.Uses++
 	a.tables.JoinTokens.Put(model.Key(t.ID), t)
 	next := &model.Enrollment{
-		Agent: c.Agent, Namespace: a.Namespace, State: job.EnrollmentPending, KeyID: tokenid.Of(c.KeyHash), KeyHash: c.KeyHash,
-		JoinToken: t.ID, Grant: t.Grant, Ephemeral: c.Ephemeral, Address: c.Address, CreatedAt: a.Now,
+		Agent:     c.Agent,
+		Namespace: a.Namespace,
+		State:     job.EnrollmentPending,
+		KeyID:     tokenid.Of(c.KeyHash),
+		KeyHash:   c.KeyHash,
+		JoinToken: t.ID,
+		Grant:     t.Grant,
+		Ephemeral: c.Ephemeral,
+		Address:   c.Address,
+		CreatedAt: a.Now,
 	}
 	if !t.RequireApproval {
 		a.identities.createAgentIdentity(next)

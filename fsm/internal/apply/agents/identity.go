@@ -159,8 +159,20 @@ func (a *IdentityApplier) recordTokenUse(c *command.RecordTokenUse) *job.Error {
 func (a *IdentityApplier) createAgentIdentity(e *model.Enrollment) {
 	e.State = job.EnrollmentApproved
 	name := access.AgentIdentity(e.Namespace, e.Agent)
-	a.storeIdentity(&model.Identity{Name: name, Roles: []model.RoleBinding{access.AgentBinding(e.Namespace, &e.Grant)}, CreatedAt: a.Now, CreatedBy: a.Actor})
-	a.tokens.Put(model.Key(e.KeyID), &model.Token{ID: e.KeyID, Kind: tokenid.AgentKeyKind, Identity: name, Hash: e.KeyHash, CreatedAt: a.Now, CreatedBy: a.Actor})
+	a.storeIdentity(&model.Identity{
+		Name:      name,
+		Roles:     []model.RoleBinding{access.AgentBinding(e.Namespace, &e.Grant)},
+		CreatedAt: a.Now,
+		CreatedBy: a.Actor,
+	})
+	a.tokens.Put(model.Key(e.KeyID), &model.Token{
+		ID:        e.KeyID,
+		Kind:      tokenid.AgentKeyKind,
+		Identity:  name,
+		Hash:      e.KeyHash,
+		CreatedAt: a.Now,
+		CreatedBy: a.Actor,
+	})
 }
 
 // deleteAgentIdentity deletes the identity and key of an enrollment, if they exist.

@@ -23,7 +23,12 @@ func (a *attemptApplier) holdAttempt(old *model.Job, c *command.FinishAttempt) *
 	j := old.Clone()
 	j.State = job.Running
 	j.HeldUntil = c.HeldUntil
-	j.HeldOutcome = &model.HeldOutcome{Outcome: c.Outcome, NextState: c.NextState, RunAt: c.RunAt, ErrorPattern: c.ErrorPattern}
+	j.HeldOutcome = &model.HeldOutcome{
+		Outcome:      c.Outcome,
+		NextState:    c.NextState,
+		RunAt:        c.RunAt,
+		ErrorPattern: c.ErrorPattern,
+	}
 
 	// heldFinish reads the rest of the command back from these fields.
 	j.Error = c.Error
@@ -71,8 +76,15 @@ func (a *attemptApplier) releaseJob(c *command.ReleaseJob, r *command.Result) *j
 func heldFinish(j *model.Job) *command.FinishAttempt {
 	h := j.HeldOutcome
 	c := &command.FinishAttempt{
-		Job: j.ID, Fence: j.Fence, Outcome: h.Outcome, NextState: h.NextState, RunAt: h.RunAt, ErrorPattern: h.ErrorPattern,
-		Error: j.Error, HandlerResult: job.HandlerResult{Warning: j.Warning}, OutputBytes: j.Attempts[len(j.Attempts)-1].OutputBytes,
+		Job:           j.ID,
+		Fence:         j.Fence,
+		Outcome:       h.Outcome,
+		NextState:     h.NextState,
+		RunAt:         h.RunAt,
+		ErrorPattern:  h.ErrorPattern,
+		Error:         j.Error,
+		HandlerResult: job.HandlerResult{Warning: j.Warning},
+		OutputBytes:   j.Attempts[len(j.Attempts)-1].OutputBytes,
 	}
 	if j.CancelRequested { // the request arrived during the hold
 		c.Outcome = job.OutcomeCancelled

@@ -78,7 +78,12 @@ func (a *childStarter) startChildren(c *command.StartChildren) *job.Error {
 	}
 	begins := j.Steps.ChildStep(c.Name) == nil
 	if begins {
-		j.Steps.ChildSteps = append(j.Steps.ChildSteps, job.ChildStep{Name: c.Name, Kind: c.StepKind, State: job.ChildStepWaiting, StartedAt: a.Now})
+		j.Steps.ChildSteps = append(j.Steps.ChildSteps, job.ChildStep{
+			Name:      c.Name,
+			Kind:      c.StepKind,
+			State:     job.ChildStepWaiting,
+			StartedAt: a.Now,
+		})
 	}
 	s := j.Steps.ChildStep(c.Name)
 	if s.State != job.ChildStepWaiting || c.Offset != s.Children.Created || !model.AcceptsInput(s, c.Digest) {
@@ -385,7 +390,15 @@ func (a *childStarter) detach(c *command.StartChildren, from lineage) *job.Error
 	a.quotas.CountSubmissions(a.Namespace, 1)
 	old := a.jobs.Find(c.Job) // a submission that depends on the job has changed its row
 	j := new(*old).EditSteps()
-	a.history.Append(j, job.Step{Name: c.Name, Kind: job.StepDetach, After: jobs.ClampAfter(j, c.After), Digest: c.Digest, Result: job.JSON(r.Job.String()), StartedAt: a.Now, At: a.Now})
+	a.history.Append(j, job.Step{
+		Name:      c.Name,
+		Kind:      job.StepDetach,
+		After:     jobs.ClampAfter(j, c.After),
+		Digest:    c.Digest,
+		Result:    job.JSON(r.Job.String()),
+		StartedAt: a.Now,
+		At:        a.Now,
+	})
 	a.jobs.Put(old, j)
 	return nil
 }

@@ -76,7 +76,12 @@ func (a *Tracker) TrackRun(old, next *model.Run) {
 // childOfJob returns the record of a child job in its current state.
 func childOfJob(j *model.Job) *job.Child {
 	c := &job.Child{
-		Index: j.Parent.Index, ID: j.ID, Type: j.Type, State: j.State, CreatedAt: j.CreatedAt, FinishedAt: j.FinishedAt,
+		Index:       j.Parent.Index,
+		ID:          j.ID,
+		Type:        j.Type,
+		State:       j.State,
+		CreatedAt:   j.CreatedAt,
+		FinishedAt:  j.FinishedAt,
 		HasProgress: j.State.Terminal() && j.HasSavedProgress(),
 	}
 	switch {
@@ -100,7 +105,12 @@ func childOfJob(j *model.Job) *job.Child {
 // childOfRun returns the record of a child run in its current state.
 func childOfRun(r *model.Run) *job.Child {
 	c := &job.Child{
-		Index: r.ParentJob.Index, ID: r.ID, Workflow: r.Workflow, State: job.Failed, CreatedAt: r.CreatedAt, FinishedAt: r.FinishedAt,
+		Index:       r.ParentJob.Index,
+		ID:          r.ID,
+		Workflow:    r.Workflow,
+		State:       job.Failed,
+		CreatedAt:   r.CreatedAt,
+		FinishedAt:  r.FinishedAt,
 		HasProgress: r.State != job.RunCompleted,
 	}
 	switch {

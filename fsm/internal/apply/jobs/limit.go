@@ -193,7 +193,11 @@ func (a *LimitApplier) RewindRates() {
 	for _, key := range entry.KeysWhere(a.rates, func(r *record.RateLimiterRow) bool { return r.LastStartMicros > nowMicros }) {
 		old := a.rates.Row(key)
 		wait := max(0, old.NextStartMicros-old.LastStartMicros)
-		a.rates.Put(key, &record.RateLimiterRow{NextStartMicros: nowMicros + wait, LastStartMicros: nowMicros, LastUnits: old.LastUnits})
+		a.rates.Put(key, &record.RateLimiterRow{
+			NextStartMicros: nowMicros + wait,
+			LastStartMicros: nowMicros,
+			LastUnits:       old.LastUnits,
+		})
 	}
 }
 

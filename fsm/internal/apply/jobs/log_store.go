@@ -126,6 +126,10 @@ func (a *LogApplier) MarkMissingTail(j *model.Job, last int64) {
 		return
 	}
 	a.Append(j, i, []job.LogLine{{
-		Seq: last + 1, Time: a.Now, Level: "warn", Text: fact.LogLinesLost.Text(), DroppedLines: last - stored,
+		Seq:          last + 1,
+		Time:         a.Now,
+		Level:        "warn",
+		Text:         fact.LogLinesLost.Text(),
+		DroppedLines: last - stored,
 	}})
 }

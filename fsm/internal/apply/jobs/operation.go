@@ -51,8 +51,21 @@ func (a *operationApplier) startOperation(c *command.StartOperation, r *command.
 	}
 	id := a.IssueID()
 	o := &model.Operation{
-		ID: id, Namespace: a.Namespace, Action: c.Action, Filter: c.Filter, Set: c.JobChange, Reason: c.Reason, Force: c.Force, PerSecond: c.MaxJobsPerSecond,
-		State: job.OperationRunning, Rev: 1, CreatedAt: a.Now, CreatedBy: a.Actor, MaxJobID: id - 1, Total: c.MatchedJobCount, TotalIsLowerBound: c.TotalIsLowerBound,
+		ID:                id,
+		Namespace:         a.Namespace,
+		Action:            c.Action,
+		Filter:            c.Filter,
+		Set:               c.JobChange,
+		Reason:            c.Reason,
+		Force:             c.Force,
+		PerSecond:         c.MaxJobsPerSecond,
+		State:             job.OperationRunning,
+		Rev:               1,
+		CreatedAt:         a.Now,
+		CreatedBy:         a.Actor,
+		MaxJobID:          id - 1,
+		Total:             c.MatchedJobCount,
+		TotalIsLowerBound: c.TotalIsLowerBound,
 	}
 	a.rows.Put(o.Key(), o)
 	a.Events.EmitOperation(job.OperationStarted, o, o.Action.String()+" "+o.Filter)
@@ -154,7 +167,11 @@ func (a *operationApplier) retry(o *model.Operation, id job.ID) *job.Error {
 	if j == nil || !j.State.DeadLetter() {
 		return a.control.retryJob(&command.Retry{Job: id}, &r)
 	}
-	err := a.control.retryDeadLetters(&command.RetryDeadLetters{Jobs: []job.ID{id}, NewPayload: o.Set.Payload, NewQueue: o.Set.Queue}, &r)
+	err := a.control.retryDeadLetters(&command.RetryDeadLetters{
+		Jobs:       []job.ID{id},
+		NewPayload: o.Set.Payload,
+		NewQueue:   o.Set.Queue,
+	}, &r)
 	if err != nil || r.AffectedCount > 0 || !a.control.canRetryDeadLetter(j) {
 		return err
 	}

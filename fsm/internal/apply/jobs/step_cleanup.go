@@ -72,7 +72,15 @@ func (a *DurableStepApplier) deliverCancellation(j *model.Job, names []string) {
 			continue
 		}
 		if !a.interrupt(j, name, cause) {
-			a.history.Append(j, job.Step{Name: name, Kind: job.StepFunction, After: seen, Epoch: j.Ledger.Epoch, Error: cause, StartedAt: a.Now, At: a.Now})
+			a.history.Append(j, job.Step{
+				Name:      name,
+				Kind:      job.StepFunction,
+				After:     seen,
+				Epoch:     j.Ledger.Epoch,
+				Error:     cause,
+				StartedAt: a.Now,
+				At:        a.Now,
+			})
 		}
 		if j.CancellationUndelivered() {
 			editCleanup(j).Step = name
@@ -89,7 +97,12 @@ func (a *DurableStepApplier) forceCancellation(j *model.Job) {
 	}
 	for step := range model.StepsBackward(j, a.history.Finished) {
 		if step.Children != nil && model.DeliveredCancellation(step) {
-			a.history.cancelChildren(j, model.Cancellation{Step: step.Name, End: step.Children.Created, Reason: j.CancelReason, Force: true})
+			a.history.cancelChildren(j, model.Cancellation{
+				Step:   step.Name,
+				End:    step.Children.Created,
+				Reason: j.CancelReason,
+				Force:  true,
+			})
 		}
 		if step.Name == j.Steps.Cleanup.Step {
 			return
@@ -128,8 +141,10 @@ func (a *DurableStepApplier) CleanupResult(j *model.Job, c *command.FinishAttemp
 	}
 	if step := a.possibleCleanup(j, cancellation); step != nil && !c.Shielded {
 		return &job.Failure{
-			Kind: retryplan.CleanupSkippedKind, Step: step.Name, Permanent: true,
-			Message: fact.CleanupSkipped.Text(step.Name),
+			Kind:      retryplan.CleanupSkippedKind,
+			Step:      step.Name,
+			Permanent: true,
+			Message:   fact.CleanupSkipped.Text(step.Name),
 		}, job.OutcomeFailed
 	}
 	if step := a.failedCleanup(j, cancellation); step != nil {
@@ -141,7 +156,11 @@ func (a *DurableStepApplier) CleanupResult(j *model.Job, c *command.FinishAttemp
 	if !endsCancelled {
 		return nil, c.Outcome
 	}
-	return &job.Failure{Kind: job.JobCancelledKind, Message: cancellation.Error.Message, Step: cancellation.Name}, job.OutcomeCancelled
+	return &job.Failure{
+		Kind:    job.JobCancelledKind,
+		Message: cancellation.Error.Message,
+		Step:    cancellation.Name,
+	}, job.OutcomeCancelled
 }
 
 // failedCleanup returns the last function or child step that failed after the cancellation, or nil. The handler's

@@ -166,7 +166,12 @@ func (h *StepHistory) StopWaiting(j *model.Job, s *job.ChildStep, reason string)
 	s.At = h.Now
 	s.Blocked = ""
 	if HasUnfinishedChildren(s) {
-		h.cancelChildren(j, model.Cancellation{Step: s.Name, End: s.Children.Created, Reason: reason, Force: j.Ledger.ForceCancel})
+		h.cancelChildren(j, model.Cancellation{
+			Step:   s.Name,
+			End:    s.Children.Created,
+			Reason: reason,
+			Force:  j.Ledger.ForceCancel,
+		})
 	}
 }
 
@@ -176,7 +181,12 @@ func (h *StepHistory) discardChildren(j *model.Job, step *job.Step, reason strin
 		j.Ledger.Rewritten = true
 		j.Ledger.Children -= step.Children.Stored
 		j.Ledger.Descendants = max(0, j.Ledger.Descendants-step.Children.Stored)
-		h.cancelChildren(j, model.Cancellation{Step: step.Name, End: step.Children.Stored, Reason: reason, Discard: true})
+		h.cancelChildren(j, model.Cancellation{
+			Step:    step.Name,
+			End:     step.Children.Stored,
+			Reason:  reason,
+			Discard: true,
+		})
 	}
 }
 

@@ -130,7 +130,13 @@ func (a *DurableStepApplier) rewriteHistory(j *model.Job, p *retryplan.JobPlan) 
 			j.Steps.ChildSteps = append(j.Steps.ChildSteps, reopenedChildStep(&step, p))
 		case step.Epoch != j.Ledger.Epoch && hasRunFunction(&step):
 			// The function may have had an effect despite its error, so it keeps its idempotency key.
-			w := job.StepWait{Step: step.Name, After: step.After, StartedAt: a.Now, Until: a.LeaderClock, Retry: &job.StepRetry{Epoch: step.Epoch}}
+			w := job.StepWait{
+				Step:      step.Name,
+				After:     step.After,
+				StartedAt: a.Now,
+				Until:     a.LeaderClock,
+				Retry:     &job.StepRetry{Epoch: step.Epoch},
+			}
 			j.Steps.AbandonedWaits = append(j.Steps.AbandonedWaits, w)
 		}
 	}
@@ -150,8 +156,14 @@ func retriedReason(j *model.Job) string {
 // reopenedChildStep returns a step that waits for the handler to send its children again; see addPage.
 func reopenedChildStep(step *job.Step, p *retryplan.JobPlan) job.ChildStep {
 	s := job.ChildStep{
-		Name: step.Name, Kind: step.Kind, State: job.ChildStepWaiting, StartedAt: step.StartedAt, After: step.After, Digest: step.Digest,
-		Children: job.Children{Count: step.Children.Count, Stored: step.Children.Stored}, Reopened: true,
+		Name:      step.Name,
+		Kind:      step.Kind,
+		State:     job.ChildStepWaiting,
+		StartedAt: step.StartedAt,
+		After:     step.After,
+		Digest:    step.Digest,
+		Children:  job.Children{Count: step.Children.Count, Stored: step.Children.Stored},
+		Reopened:  true,
 	}
 	switch {
 	case p.Chosen && p.Only == s.Name:

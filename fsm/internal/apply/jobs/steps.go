@@ -123,8 +123,14 @@ func (a *DurableStepApplier) functionOutcome(j *model.Job, w job.StepWait, c *co
 func (a *DurableStepApplier) outcomeOf(w job.StepWait) job.Step {
 	retry := entry.CopyOrZero(w.Retry)
 	return job.Step{
-		Name: w.Step, Kind: w.Kind(), Signal: w.Signal, After: w.After, StartedAt: w.StartedAt, At: a.Now,
-		Attempts: retry.Attempts, Epoch: retry.Epoch,
+		Name:      w.Step,
+		Kind:      w.Kind(),
+		Signal:    w.Signal,
+		After:     w.After,
+		StartedAt: w.StartedAt,
+		At:        a.Now,
+		Attempts:  retry.Attempts,
+		Epoch:     retry.Epoch,
 	}
 }
 

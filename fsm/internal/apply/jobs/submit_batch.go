@@ -23,8 +23,13 @@ func (a *SubmissionApplier) createBatch(c *command.CreateBatch, r *command.Resul
 		}
 	}
 	b := &model.Batch{
-		ID: *a.LastID + 1, Namespace: a.Namespace, BatchSpec: c.Spec, State: job.BatchOpen,
-		CreatedAt: a.Now, CreatedBy: a.Actor, Depth: depth,
+		ID:        *a.LastID + 1,
+		Namespace: a.Namespace,
+		BatchSpec: c.Spec,
+		State:     job.BatchOpen,
+		CreatedAt: a.Now,
+		CreatedBy: a.Actor,
+		Depth:     depth,
 	}
 	if !c.KeepOpen {
 		b.State = job.BatchRunning

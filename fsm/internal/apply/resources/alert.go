@@ -36,7 +36,13 @@ func (a *alertApplier) commands() []entry.Handler {
 
 func (a *alertApplier) setAlert(c *command.SetAlert, r *command.Result) *job.Error {
 	next := &model.Alert{
-		Namespace: a.Namespace, Name: c.Name, AlertSpec: c.Spec, UpdatedAt: a.Now, UpdatedBy: a.Actor, Version: a.Index, Rev: a.Index,
+		Namespace:          a.Namespace,
+		Name:               c.Name,
+		AlertSpec:          c.Spec,
+		UpdatedAt:          a.Now,
+		UpdatedBy:          a.Actor,
+		Version:            a.Index,
+		Rev:                a.Index,
 		AuthorViewsCluster: a.PrincipalNamed(a.Actor).Can(access.View, access.Cluster()) && a.PrincipalNamed(c.Spec.RunAs).Can(access.View, access.Cluster()),
 	}
 	old := a.rows.Row(next.Key())

@@ -65,8 +65,15 @@ func (a *artifactApplier) startUpload(c *command.StartUpload, r *command.Result)
 		return fact.ClusterArtifactBytesExceeded.Reject(c.Size, sizeLimit/2)
 	}
 	row := &model.Artifact{
-		Namespace: a.Namespace, Digest: c.Digest, Name: c.Name, Upload: c.Upload, Size: c.Size, Retention: c.Retention,
-		CreatedAt: a.Now, CreatedBy: a.Actor, ExpiresAt: a.Now.Add(uploadIdleTimeout),
+		Namespace: a.Namespace,
+		Digest:    c.Digest,
+		Name:      c.Name,
+		Upload:    c.Upload,
+		Size:      c.Size,
+		Retention: c.Retention,
+		CreatedAt: a.Now,
+		CreatedBy: a.Actor,
+		ExpiresAt: a.Now.Add(uploadIdleTimeout),
 	}
 	a.rows.Put(row.Key(), row)
 	a.addArtifactUsage(1, c.Size)

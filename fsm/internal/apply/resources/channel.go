@@ -23,7 +23,14 @@ func (a *channelApplier) commands() []entry.Handler {
 }
 
 func (a *channelApplier) setChannel(c *command.SetChannel, r *command.Result) *job.Error {
-	next := &model.Channel{Namespace: a.Namespace, Name: c.Name, ChannelSpec: c.Spec, UpdatedAt: a.Now, UpdatedBy: a.Actor, Rev: a.Index}
+	next := &model.Channel{
+		Namespace:   a.Namespace,
+		Name:        c.Name,
+		ChannelSpec: c.Spec,
+		UpdatedAt:   a.Now,
+		UpdatedBy:   a.Actor,
+		Rev:         a.Index,
+	}
 	if len(next.To) == 0 {
 		next.To = nil
 	}

@@ -25,7 +25,15 @@ func (a *secretApplier) commands() []entry.Handler {
 }
 
 func (a *secretApplier) setSecret(c *command.SetSecret, r *command.Result) *job.Error {
-	next := &model.Secret{Namespace: a.Namespace, Name: c.Name, KeyID: c.KeyID, Ciphertext: c.Ciphertext, UpdatedAt: a.Now, UpdatedBy: a.Actor, Rev: a.Index}
+	next := &model.Secret{
+		Namespace:  a.Namespace,
+		Name:       c.Name,
+		KeyID:      c.KeyID,
+		Ciphertext: c.Ciphertext,
+		UpdatedAt:  a.Now,
+		UpdatedBy:  a.Actor,
+		Rev:        a.Index,
+	}
 	old := a.rows.Row(next.Key())
 	if err := entry.CheckPrecondition(c.Precondition, "secret", c.Name, entry.CopyOrZero(old).Rev); err != nil {
 		return err

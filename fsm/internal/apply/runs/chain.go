@@ -237,7 +237,10 @@ func appendStartFailure(ended []model.RunMessage, spec *model.RunSpec, kind, mes
 
 func stepFailure(ref job.StepRef, kind, message string) model.RunMessage {
 	return model.RunMessage{
-		Kind: model.RunStepEnded, Step: ref.Step, Item: ref.Item, State: job.StepFailed,
+		Kind:  model.RunStepEnded,
+		Step:  ref.Step,
+		Item:  ref.Item,
+		State: job.StepFailed,
 		Error: &job.RunError{Step: ref.Step, Item: ref.Item, Kind: kind, Message: message},
 	}
 }

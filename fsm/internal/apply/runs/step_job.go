@@ -24,7 +24,13 @@ func (a *Inbox) NotifyStepEnded(old, j *model.Job) {
 // StepEndedMessage returns the inbox message that reports a finished job's outcome to its run. j
 // must be in a terminal state and have a RunStep.
 func StepEndedMessage(j *model.Job) *model.RunMessage {
-	m := &model.RunMessage{Kind: model.RunStepEnded, Step: j.RunStep.Step, Item: j.RunStep.Item, Job: j.ID, State: job.StepFailed}
+	m := &model.RunMessage{
+		Kind:  model.RunStepEnded,
+		Step:  j.RunStep.Step,
+		Item:  j.RunStep.Item,
+		Job:   j.ID,
+		State: job.StepFailed,
+	}
 	switch j.State { //nolint:exhaustive // only terminal states occur here
 	case job.Completed:
 		m.State = job.StepCompleted
@@ -42,8 +48,11 @@ func StepEndedMessage(j *model.Job) *model.RunMessage {
 		m.Error = &job.RunError{Kind: j.State.String(), Message: cmp.Or(j.CancelReason, fact.StepJobFinished.Text(j.ID, j.State))}
 		if j.Error != nil && j.State != job.Cancelled {
 			m.Error = &job.RunError{
-				Kind: j.Error.Kind, BaseKinds: j.Error.BaseKinds, Message: record.TruncateEventDetail(j.Error.Message),
-				ExitCode: j.Error.ExitCodeOrZero(), HTTPStatus: j.Error.HTTPStatus,
+				Kind:       j.Error.Kind,
+				BaseKinds:  j.Error.BaseKinds,
+				Message:    record.TruncateEventDetail(j.Error.Message),
+				ExitCode:   j.Error.ExitCodeOrZero(),
+				HTTPStatus: j.Error.HTTPStatus,
 			}
 		}
 		if !j.EverStarted() {

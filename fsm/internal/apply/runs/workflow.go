@@ -87,7 +87,16 @@ func (a *WorkflowApplier) setWorkflow(c *command.SetWorkflow, r *command.Result)
 	next.UpdatedAt = a.Now
 	next.UpdatedBy = a.Actor
 	a.rows.Put(next.Key(), next)
-	v := &model.WorkflowVersion{Namespace: a.Namespace, Name: c.Name, Version: next.Version, Source: c.Source, CreatedAt: a.Now, CreatedBy: a.Actor, RunAs: c.RunAs, LogIndex: a.Index}
+	v := &model.WorkflowVersion{
+		Namespace: a.Namespace,
+		Name:      c.Name,
+		Version:   next.Version,
+		Source:    c.Source,
+		CreatedAt: a.Now,
+		CreatedBy: a.Actor,
+		RunAs:     c.RunAs,
+		LogIndex:  a.Index,
+	}
 	a.versions.Put(v.Key(), v)
 	if !generated {
 		a.Events.Emit(job.WorkflowSet, next.Key(), fact.Version.Text(next.Version))

@@ -31,7 +31,13 @@ func editOutcomes(s *model.Schedule) *job.ScheduleOutcomes {
 
 // recordJobResult records the result of a finished job that s created.
 func (a *outcomeRecorder) recordJobResult(s *model.Schedule, j *model.Job) {
-	r := job.ScheduleResult{State: j.State.String(), PlannedAt: cmp.Or(j.Tick, j.CreatedAt), FinishedAt: a.LeaderClock, Job: j.ID, Manual: j.Tick == 0}
+	r := job.ScheduleResult{
+		State:      j.State.String(),
+		PlannedAt:  cmp.Or(j.Tick, j.CreatedAt),
+		FinishedAt: a.LeaderClock,
+		Job:        j.ID,
+		Manual:     j.Tick == 0,
+	}
 	r.Warning = j.Warning != ""
 	if n := len(j.Attempts); n > 0 {
 		r.Duration = j.RunTime(n - 1)
@@ -49,7 +55,13 @@ func (a *outcomeRecorder) recordJobResult(s *model.Schedule, j *model.Job) {
 
 // recordRunResult records the result of a finished run that s started.
 func (a *outcomeRecorder) recordRunResult(s *model.Schedule, run *model.Run) {
-	r := job.ScheduleResult{State: run.State.String(), PlannedAt: cmp.Or(run.Tick, run.CreatedAt), FinishedAt: a.LeaderClock, Run: run.ID, Manual: run.Tick == 0}
+	r := job.ScheduleResult{
+		State:      run.State.String(),
+		PlannedAt:  cmp.Or(run.Tick, run.CreatedAt),
+		FinishedAt: a.LeaderClock,
+		Run:        run.ID,
+		Manual:     run.Tick == 0,
+	}
 	if store.HasMeasurableDuration(run) {
 		r.Duration = max(0, run.FinishedAt.Sub(run.StartedAt))
 		recordDuration(s, r)
@@ -78,7 +90,11 @@ func (a *outcomeRecorder) scheduleTarget(s *model.Schedule) access.Target {
 
 // recordRejectedTick records a tick that could not create its job or run as a failure.
 func (a *outcomeRecorder) recordRejectedTick(s *model.Schedule, t *model.Tick) {
-	a.recordScheduleResult(s, job.ScheduleResult{State: job.ResultRejected, PlannedAt: t.Planned, FinishedAt: a.LeaderClock}, t.Reason)
+	a.recordScheduleResult(s, job.ScheduleResult{
+		State:      job.ResultRejected,
+		PlannedAt:  t.Planned,
+		FinishedAt: a.LeaderClock,
+	}, t.Reason)
 }
 
 func (a *outcomeRecorder) recordScheduleResult(s *model.Schedule, r job.ScheduleResult, message string) {
@@ -194,7 +210,12 @@ func (a *outcomeRecorder) recordMissedTicks(s *model.Schedule, t *model.Tick) {
 	o := editOutcomes(s)
 	o.MissedTicks += int64(t.Count)
 	o.MissedSince = cmp.Or(o.MissedSince, t.Planned)
-	s.LastMiss = &model.Tick{Planned: t.Planned, Count: t.Count, Action: t.Action, Reason: record.TruncateEventDetail(t.Reason)}
+	s.LastMiss = &model.Tick{
+		Planned: t.Planned,
+		Count:   t.Count,
+		Action:  t.Action,
+		Reason:  record.TruncateEventDetail(t.Reason),
+	}
 	s.LastMissAt = a.LeaderClock
 }
 

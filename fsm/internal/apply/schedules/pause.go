@@ -34,7 +34,12 @@ func (a *Applier) startOrEndWindow(c *command.PauseSchedules, r *command.Result)
 		switch s := a.rows.Row(a.NamespacedKey(name)); {
 		case s == nil:
 		case c.Paused:
-			a.addPause(s, model.SchedulePause{Window: c.Window, Reason: c.Reason, Until: c.Until, FilterHash: c.FilterHash})
+			a.addPause(s, model.SchedulePause{
+				Window:     c.Window,
+				Reason:     c.Reason,
+				Until:      c.Until,
+				FilterHash: c.FilterHash,
+			})
 			r.AffectedCount++
 		case indexOfWindow(s.Pauses, c.Window) >= 0:
 			a.setPauses(s, a.pausesExcept(s, c.Window))
@@ -83,7 +88,12 @@ func (a *Applier) setPauses(old *model.Schedule, pauses []model.SchedulePause) {
 	next.Paused = true
 	next.Pauses = pauses
 	if next.Queued != 0 {
-		a.outcomes.recordUnfiredTicks(next, model.Tick{Planned: next.Queued, Count: 1, Action: job.TickPaused, Reason: fact.PausedWhileQueued.Text()})
+		a.outcomes.recordUnfiredTicks(next, model.Tick{
+			Planned: next.Queued,
+			Count:   1,
+			Action:  job.TickPaused,
+			Reason:  fact.PausedWhileQueued.Text(),
+		})
 		next.Queued = 0
 		next.QueuedRun = nil
 	}

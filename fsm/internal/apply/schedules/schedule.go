@@ -58,7 +58,13 @@ func (a *Applier) setSchedule(c *command.SetSchedule, r *command.Result) *job.Er
 		if c.ExpectedRev != 0 {
 			return fact.ScheduleNotFound.Reject()
 		}
-		next = &model.Schedule{ID: a.IssueID(), Namespace: a.Namespace, Name: c.Name, CreatedAt: a.Now, IntervalAnchor: c.IntervalAnchor}
+		next = &model.Schedule{
+			ID:             a.IssueID(),
+			Namespace:      a.Namespace,
+			Name:           c.Name,
+			CreatedAt:      a.Now,
+			IntervalAnchor: c.IntervalAnchor,
+		}
 	} else {
 		if c.ExpectedRev != old.Rev {
 			return errScheduleRevision(old)
@@ -110,7 +116,13 @@ func (a *Applier) setSchedule(c *command.SetSchedule, r *command.Result) *job.Er
 // The recorded count is only a lower bound. An exact count would require evaluating the old cron
 // expressions.
 func (a *Applier) recordSupersededTicks(old, next *model.Schedule) {
-	t := model.Tick{Planned: old.Next, Count: 1, CountIsLowerBound: true, Action: job.TickChanged, Reason: fact.TimingChanged.Text()}
+	t := model.Tick{
+		Planned:           old.Next,
+		Count:             1,
+		CountIsLowerBound: true,
+		Action:            job.TickChanged,
+		Reason:            fact.TimingChanged.Text(),
+	}
 	if old.Paused || old.Next <= old.LastResumedAt {
 		t.Action = job.TickPaused
 		t.Reason = fact.TimingChangedInPause.Text()

@@ -78,7 +78,14 @@ func (a *TickApplier) recordTick(c *command.RecordTick, r *command.Result) *job.
 		s.FirstMissed = c.Planned
 	}
 	c.TemplateKeys.StoreIn(&s.Template)
-	t := model.Tick{Planned: c.Planned, Through: c.LastPlanned, Count: max(1, c.Count), CountIsLowerBound: c.CountIsLowerBound, Action: c.Action, Reason: c.Reason}
+	t := model.Tick{
+		Planned:           c.Planned,
+		Through:           c.LastPlanned,
+		Count:             max(1, c.Count),
+		CountIsLowerBound: c.CountIsLowerBound,
+		Action:            c.Action,
+		Reason:            c.Reason,
+	}
 	switch {
 	case c.Rejected:
 		a.outcomes.recordRejectedTick(s, &t)
@@ -140,7 +147,12 @@ func duplicateTickReason(holder job.ID) string {
 // the current command.
 func (a *TickApplier) queueTick(s *model.Schedule, planned job.Time) {
 	if s.Queued != 0 {
-		a.outcomes.recordUnfiredTicks(s, model.Tick{Planned: s.Queued, Count: 1, Action: job.TickSkipped, Reason: fact.TickReplaced.Text()})
+		a.outcomes.recordUnfiredTicks(s, model.Tick{
+			Planned: s.Queued,
+			Count:   1,
+			Action:  job.TickSkipped,
+			Reason:  fact.TickReplaced.Text(),
+		})
 	}
 	s.Queued = planned
 	if s.Open == 0 {
@@ -188,7 +200,12 @@ func (a *TickApplier) EndClusterPause() {
 		s.Rev = a.Index
 		s.UpdatedAt = a.Now
 		if s.Queued != 0 && s.Queued <= s.UnknownThrough {
-			a.outcomes.recordUnfiredTicks(s, model.Tick{Planned: s.Queued, Count: 1, Action: job.TickUnknown, Reason: fact.TickMayHaveRun.Text()})
+			a.outcomes.recordUnfiredTicks(s, model.Tick{
+				Planned: s.Queued,
+				Count:   1,
+				Action:  job.TickUnknown,
+				Reason:  fact.TickMayHaveRun.Text(),
+			})
 			s.Queued = 0
 			s.QueuedRun = nil
 			s.QueuedTraceparent = ""

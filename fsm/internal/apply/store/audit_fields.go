@@ -86,7 +86,11 @@ func (f auditFields) changesSince(before auditFields) (changes []model.FieldChan
 	paths := slices.AppendSeq(slices.Collect(maps.Keys(f)), maps.Keys(before))
 	slices.Sort(paths)
 	for _, path := range slices.Compact(paths) {
-		c := model.FieldChange{Field: path, Removed: valuesExcept(before[path], f[path]), Added: valuesExcept(f[path], before[path])}
+		c := model.FieldChange{
+			Field:   path,
+			Removed: valuesExcept(before[path], f[path]),
+			Added:   valuesExcept(f[path], before[path]),
+		}
 		if len(c.Removed)+len(c.Added) > 0 {
 			changes = append(changes, c)
 		}

@@ -72,7 +72,11 @@ func (a *resultRecorder) RecordAttempt(old, j *model.Job, c *command.FinishAttem
 	case j.Lost > old.Lost:
 		a.addJobFailure(j, record.Result{Kind: record.ResultAttemptLost, Repeated: old.Lost > 0}, pattern)
 	case j.Failures > old.Failures:
-		a.addJobFailure(j, record.Result{Kind: record.ResultAttemptFailed, Repeated: old.Failures > 0, Retried: wasRetriedManually(j)}, pattern)
+		a.addJobFailure(j, record.Result{
+			Kind:     record.ResultAttemptFailed,
+			Repeated: old.Failures > 0,
+			Retried:  wasRetriedManually(j),
+		}, pattern)
 	}
 }
 
@@ -112,7 +116,12 @@ func (a *resultRecorder) RecordRun(old, r *model.Run) {
 		a.add(r.Namespace, subject, record.Result{Kind: record.ResultCompleted}, 0, "")
 	default:
 		err := cmp.Or(r.Error, &job.RunError{})
-		result := record.Result{Kind: record.ResultRunFailed, ErrorGroup: model.ErrorGroupOf(err.Step, err.Kind, ""), Retried: r.Retries > 0, Final: true}
+		result := record.Result{
+			Kind:       record.ResultRunFailed,
+			ErrorGroup: model.ErrorGroupOf(err.Step, err.Kind, ""),
+			Retried:    r.Retries > 0,
+			Final:      true,
+		}
 		a.add(r.Namespace, subject, result, r.ID, fact.OfRunError(err))
 	}
 }

@@ -64,8 +64,13 @@ func (a *Runs) NewRun(spec *model.RunSpec, key string) *model.Run {
 		state = job.RunPending
 	}
 	return &model.Run{
-		ID: a.IssueID(), Namespace: a.Namespace, RunSpec: *spec, RunStatus: model.RunStatus{State: state},
-		CreatedAt: a.Now, CreatedBy: a.Actor, IdempotencyKey: key,
+		ID:             a.IssueID(),
+		Namespace:      a.Namespace,
+		RunSpec:        *spec,
+		RunStatus:      model.RunStatus{State: state},
+		CreatedAt:      a.Now,
+		CreatedBy:      a.Actor,
+		IdempotencyKey: key,
 	}
 }
 

@@ -246,8 +246,11 @@ func StartAgent(t testing.TB, cfg agent.Config, register func(*agent.Agent), j J
 		t.Fatalf("agenttest: %v", err)
 	}
 	at := &Attempt{
-		t: t, node: newFakeNode(d, c, j.IsCall, cmp.Or(j.Lease, 15*time.Second)),
-		handlerStarted: make(chan struct{}), handlerSlot: make(chan struct{}, 1), agentDone: make(chan struct{}),
+		t:              t,
+		node:           newFakeNode(d, c, j.IsCall, cmp.Or(j.Lease, 15*time.Second)),
+		handlerStarted: make(chan struct{}),
+		handlerSlot:    make(chan struct{}, 1),
+		agentDone:      make(chan struct{}),
 	}
 	cfg.Addrs = []string{"http://agenttest"}
 	cfg.Slots = 10_000 // a parent with a running step keeps its slot
@@ -387,15 +390,36 @@ func (at *Attempt) Wait() Outcome {
 // toDispatch converts j to a dispatch message and applies the defaults.
 func (j *Job) toDispatch() (*wire.Dispatch, error) {
 	d := &wire.Dispatch{
-		Job: cmp.Or(j.ID, 1), Fence: cmp.Or(j.Fence, 1), Type: cmp.Or(j.Type, "test"),
-		Queue: cmp.Or(j.Queue, job.DefaultQueue), Attempt: cmp.Or(j.Attempt, 1), MaxAttempts: cmp.Or(j.MaxAttempts, 5),
-		SnoozeCount: j.Snoozed, Checkpoint: j.LastCheckpoint, Priority: j.Priority, PayloadBytes: j.PayloadBytes, CreatedUnixMillis: int64(job.TimeOf(time.Now())),
-		TimeoutMillis: int64(job.DurationOf(j.Timeout)), Metadata: j.Metadata, Tags: j.Tags, Secrets: j.Secrets,
-		Parent: j.Parent, CorrelationID: j.CorrelationID, Traceparent: j.Traceparent, Schedule: j.Schedule, Batch: j.Batch, CallbackOfBatch: j.CallbackOf,
+		Job:               cmp.Or(j.ID, 1),
+		Fence:             cmp.Or(j.Fence, 1),
+		Type:              cmp.Or(j.Type, "test"),
+		Queue:             cmp.Or(j.Queue, job.DefaultQueue),
+		Attempt:           cmp.Or(j.Attempt, 1),
+		MaxAttempts:       cmp.Or(j.MaxAttempts, 5),
+		SnoozeCount:       j.Snoozed,
+		Checkpoint:        j.LastCheckpoint,
+		Priority:          j.Priority,
+		PayloadBytes:      j.PayloadBytes,
+		CreatedUnixMillis: int64(job.TimeOf(time.Now())),
+		TimeoutMillis:     int64(job.DurationOf(j.Timeout)),
+		Metadata:          j.Metadata,
+		Tags:              j.Tags,
+		Secrets:           j.Secrets,
+		Parent:            j.Parent,
+		CorrelationID:     j.CorrelationID,
+		Traceparent:       j.Traceparent,
+		Schedule:          j.Schedule,
+		Batch:             j.Batch,
+		CallbackOfBatch:   j.CallbackOf,
 	}
 	if f := j.FailureOf; f != nil {
 		cause := cmp.Or(f.Error, new(job.Failure))
-		d.FailureOf = &wire.FailedJob{ID: f.ID, State: f.State.String(), ErrorKind: cause.Kind, ErrorMessage: cause.Message}
+		d.FailureOf = &wire.FailedJob{
+			ID:           f.ID,
+			State:        f.State.String(),
+			ErrorKind:    cause.Kind,
+			ErrorMessage: cause.Message,
+		}
 	}
 	if !j.Tick.IsZero() {
 		d.PlannedTickMillis = int64(job.TimeOf(j.Tick))

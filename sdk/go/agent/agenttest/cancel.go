@@ -20,7 +20,11 @@ func (c *cluster) cancel(j *simJob, reason string) {
 	switch {
 	case d.CleanupMillis > 0:
 		d.CancelRequested = true
-		c.outbox = append(c.outbox, wire.Message{StepAck: &wire.StepAck{Job: d.Job, Fence: d.Fence, CancelRequested: true}})
+		c.outbox = append(c.outbox, wire.Message{StepAck: &wire.StepAck{
+			Job:             d.Job,
+			Fence:           d.Fence,
+			CancelRequested: true,
+		}})
 		j.cleanupDeadline = c.now + millis(d.CleanupMillis)
 		if j.isShielded && slices.Contains(c.suspended, j) {
 			c.resume(j)
@@ -60,8 +64,10 @@ func (j *simJob) incompleteCleanup(r *wire.Result) *wire.Failure {
 		return j.failedCleanup()
 	}
 	return &wire.Failure{
-		Kind: "cleanup_skipped", Step: name, Permanent: true,
-		Message: fmt.Sprintf("the cancellation stopped step %q, which may be part of the cleanup; pass agent.Shield(ctx) to all cleanup steps", name),
+		Kind:      "cleanup_skipped",
+		Step:      name,
+		Permanent: true,
+		Message:   fmt.Sprintf("the cancellation stopped step %q, which may be part of the cleanup; pass agent.Shield(ctx) to all cleanup steps", name),
 	}
 }
 

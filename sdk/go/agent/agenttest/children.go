@@ -38,7 +38,12 @@ func (c *cluster) addChildren(s *step, request *wire.StepChildren) error {
 			spec.Payload = spec.Input
 		}
 		c.lastID++
-		s.owner.children = append(s.owner.children, Child{Step: s.name, Type: spec.Type, Payload: spec.Payload, PayloadBytes: spec.PayloadBytes})
+		s.owner.children = append(s.owner.children, Child{
+			Step:         s.name,
+			Type:         spec.Type,
+			Payload:      spec.Payload,
+			PayloadBytes: spec.PayloadBytes,
+		})
 		if s.kind == job.StepDetach {
 			c.endStep(s, wire.CompletedStep{Result: job.JSON(c.lastID.String())})
 		} else {
@@ -58,13 +63,29 @@ func (c *cluster) createChild(s *step, id job.ID, spec *childSpec) {
 		secrets[name] = c.root.dispatch.Secrets[name]
 	}
 	child := &simJob{
-		parent: s, index: len(s.children), steps: make(map[string]*step),
-		maxAttempts: cmp.Or(spec.MaxAttempts, job.DefaultMaxAttempts), retry: spec.Retry,
+		parent:      s,
+		index:       len(s.children),
+		steps:       make(map[string]*step),
+		maxAttempts: cmp.Or(spec.MaxAttempts, job.DefaultMaxAttempts),
+		retry:       spec.Retry,
 		dispatch: wire.Dispatch{
-			Job: id, Fence: 1, Parent: parent.Job, Type: spec.Type, Queue: cmp.Or(spec.Queue, job.DefaultQueue),
-			Attempt: 1, MaxAttempts: 1, CreatedUnixMillis: time.Now().UnixMilli(), TimeoutMillis: int64(spec.Timeout),
-			Payload: spec.Payload, PayloadBytes: spec.PayloadBytes, Metadata: spec.Metadata, Tags: spec.Tags, Secrets: secrets,
-			Priority: *cmp.Or(spec.Priority, &parent.Priority), CorrelationID: parent.CorrelationID, Traceparent: parent.Traceparent,
+			Job:               id,
+			Fence:             1,
+			Parent:            parent.Job,
+			Type:              spec.Type,
+			Queue:             cmp.Or(spec.Queue, job.DefaultQueue),
+			Attempt:           1,
+			MaxAttempts:       1,
+			CreatedUnixMillis: time.Now().UnixMilli(),
+			TimeoutMillis:     int64(spec.Timeout),
+			Payload:           spec.Payload,
+			PayloadBytes:      spec.PayloadBytes,
+			Metadata:          spec.Metadata,
+			Tags:              spec.Tags,
+			Secrets:           secrets,
+			Priority:          *cmp.Or(spec.Priority, &parent.Priority),
+			CorrelationID:     parent.CorrelationID,
+			Traceparent:       parent.Traceparent,
 		},
 	}
 	s.children = append(s.children, child)

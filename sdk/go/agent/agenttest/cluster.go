@@ -71,10 +71,21 @@ func newCluster(j *Job, d *wire.Dispatch) (*cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	root := &simJob{dispatch: *d, maxAttempts: d.MaxAttempts, retry: j.Retry, steps: make(map[string]*step), isRunning: true}
+	root := &simJob{
+		dispatch:    *d,
+		maxAttempts: d.MaxAttempts,
+		retry:       j.Retry,
+		steps:       make(map[string]*step),
+		isRunning:   true,
+	}
 	return &cluster{
-		root: root, active: root, jobs: map[job.ID]*simJob{d.Job: root}, lastID: d.Job,
-		signals: signals, cancelAt: j.CancelAfter, continuations: j.Continuations,
+		root:          root,
+		active:        root,
+		jobs:          map[job.ID]*simJob{d.Job: root},
+		lastID:        d.Job,
+		signals:       signals,
+		cancelAt:      j.CancelAfter,
+		continuations: j.Continuations,
 	}, nil
 }
 
@@ -118,7 +129,10 @@ func (c *cluster) handleResult(r *wire.Result) {
 }
 
 func failedResult(outcome, kind, message string) *wire.Result {
-	return &wire.Result{Outcome: outcome, Error: &wire.Failure{Kind: kind, Message: message, Permanent: outcome == "failed"}}
+	return &wire.Result{
+		Outcome: outcome,
+		Error:   &wire.Failure{Kind: kind, Message: message, Permanent: outcome == "failed"},
+	}
 }
 
 func (c *cluster) stopRunning(j *simJob) {
@@ -293,7 +307,12 @@ func (c *cluster) startNextJob() {
 			d.PendingWaits = append(d.PendingWaits, name)
 		}
 		if !s.isClosed && s.attempts > 0 {
-			d.StepRetries = append(d.StepRetries, wire.StepRetry{Name: name, Attempts: s.attempts, Epoch: d.Epoch, RemainingMillis: c.backoffMillis(s)})
+			d.StepRetries = append(d.StepRetries, wire.StepRetry{
+				Name:            name,
+				Attempts:        s.attempts,
+				Epoch:           d.Epoch,
+				RemainingMillis: c.backoffMillis(s),
+			})
 		}
 	}
 	j.isRunning = true

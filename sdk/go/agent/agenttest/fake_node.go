@@ -53,7 +53,14 @@ type fakeNode struct {
 }
 
 func newFakeNode(d *wire.Dispatch, c *cluster, isCall bool, lease time.Duration) *fakeNode {
-	n := &fakeNode{jobDispatch: d, isCall: isCall, resultReady: make(chan struct{}), leaseDuration: lease, jobRejectedCh: make(chan struct{}), sessionReadyCh: make(chan struct{})}
+	n := &fakeNode{
+		jobDispatch:    d,
+		isCall:         isCall,
+		resultReady:    make(chan struct{}),
+		leaseDuration:  lease,
+		jobRejectedCh:  make(chan struct{}),
+		sessionReadyCh: make(chan struct{}),
+	}
 	n.cluster = c
 	n.haltedCh = make(chan struct{})
 	n.lastLogSeq = make(map[job.Fence]int64)
@@ -144,8 +151,12 @@ func (n *fakeNode) handleMessage(replies []wire.Message, m *wire.Message) []wire
 	case m.Hello != nil:
 		ms := n.leaseDuration.Milliseconds()
 		replies = append(replies, wire.Message{Welcome: &wire.Welcome{
-			SessionID: "agenttest", NodeID: "agenttest", ClusterID: "agenttest",
-			LeaseMillis: ms, LeaseMarginMillis: ms / 5, HeartbeatIntervalMillis: max(ms/3, 1),
+			SessionID:               "agenttest",
+			NodeID:                  "agenttest",
+			ClusterID:               "agenttest",
+			LeaseMillis:             ms,
+			LeaseMarginMillis:       ms / 5,
+			HeartbeatIntervalMillis: max(ms/3, 1),
 		}})
 		if !n.jobDispatched {
 			n.jobDispatched = true
@@ -157,7 +168,11 @@ func (n *fakeNode) handleMessage(replies []wire.Message, m *wire.Message) []wire
 		if m.Log.Job == root {
 			n.recordLogLines(m.Log.Fence, m.Log.Lines)
 		}
-		replies = append(replies, wire.Message{LogAck: &wire.LogAck{Job: m.Log.Job, Fence: m.Log.Fence, AckedThroughSeq: m.Log.Lines[len(m.Log.Lines)-1].Seq}})
+		replies = append(replies, wire.Message{LogAck: &wire.LogAck{
+			Job:             m.Log.Job,
+			Fence:           m.Log.Fence,
+			AckedThroughSeq: m.Log.Lines[len(m.Log.Lines)-1].Seq,
+		}})
 	case m.Step != nil:
 		n.cluster.handleStep(m.Step)
 	case m.Checkpoint != nil:
@@ -165,18 +180,30 @@ func (n *fakeNode) handleMessage(replies []wire.Message, m *wire.Message) []wire
 		if m.Checkpoint.Job == root {
 			n.recordedOutcome.Checkpoint = m.Checkpoint.Data
 		}
-		replies = append(replies, wire.Message{CheckpointAck: &wire.CheckpointAck{Job: m.Checkpoint.Job, Fence: m.Checkpoint.Fence, Seq: m.Checkpoint.Seq}})
+		replies = append(replies, wire.Message{CheckpointAck: &wire.CheckpointAck{
+			Job:   m.Checkpoint.Job,
+			Fence: m.Checkpoint.Fence,
+			Seq:   m.Checkpoint.Seq,
+		}})
 	case m.Progress != nil && m.Progress.Job == root:
 		n.recordProgress(m.Progress)
 	case m.Result != nil:
 		n.cluster.handleResult(m.Result)
-		replies = append(replies, wire.Message{ResultAck: &wire.ResultAck{Job: m.Result.Job, Fence: m.Result.Fence, Accepted: true}})
+		replies = append(replies, wire.Message{ResultAck: &wire.ResultAck{
+			Job:      m.Result.Job,
+			Fence:    m.Result.Fence,
+			Accepted: true,
+		}})
 	case m.Chunk != nil:
 		n.recordChunk(m.Chunk)
 		replies = append(replies, wire.Message{Credit: &wire.Credit{CallID: m.Chunk.CallID, Bytes: m.Chunk.CreditCost()}})
 	case m.Reply != nil:
 		r := m.Reply
-		n.recordResult(&wire.Result{Outcome: r.Outcome, HandlerResult: job.HandlerResult{Result: r.Result, ResultBytes: r.ResultBytes}, Error: r.Error})
+		n.recordResult(&wire.Result{
+			Outcome:       r.Outcome,
+			HandlerResult: job.HandlerResult{Result: r.Result, ResultBytes: r.ResultBytes},
+			Error:         r.Error,
+		})
 	case m.Reject != nil && (m.Reject.Job != root || m.Reject.Fence != n.jobDispatch.Fence):
 		n.cluster.handleReject(m.Reject)
 	case m.Reject != nil:
@@ -203,8 +230,13 @@ func (n *fakeNode) dispatchOrCallMessage() wire.Message {
 		return wire.Message{Dispatch: n.jobDispatch}
 	}
 	return wire.Message{Call: &wire.Call{
-		CallID: 1, Type: n.jobDispatch.Type, Payload: n.jobDispatch.Payload, PayloadBytes: n.jobDispatch.PayloadBytes,
-		TimeoutMillis: n.jobDispatch.TimeoutMillis, Traceparent: n.jobDispatch.Traceparent, InitialCreditBytes: 256 << 10,
+		CallID:             1,
+		Type:               n.jobDispatch.Type,
+		Payload:            n.jobDispatch.Payload,
+		PayloadBytes:       n.jobDispatch.PayloadBytes,
+		TimeoutMillis:      n.jobDispatch.TimeoutMillis,
+		Traceparent:        n.jobDispatch.Traceparent,
+		InitialCreditBytes: 256 << 10,
 	}}
 }
 
@@ -224,7 +256,12 @@ func (n *fakeNode) recordChunk(c *wire.Chunk) {
 }
 
 func (n *fakeNode) recordProgress(p *wire.Progress) {
-	n.recordedOutcome.Progress = append(n.recordedOutcome.Progress, job.Progress{Percent: p.Percent, Step: p.CurrentStep, Steps: p.TotalSteps, Message: p.Message})
+	n.recordedOutcome.Progress = append(n.recordedOutcome.Progress, job.Progress{
+		Percent: p.Percent,
+		Step:    p.CurrentStep,
+		Steps:   p.TotalSteps,
+		Message: p.Message,
+	})
 }
 
 // recordLogLines records log lines, skipping those that were already received.
@@ -235,7 +272,13 @@ func (n *fakeNode) recordLogLines(fence job.Fence, lines []wire.LogLine) {
 		}
 		n.lastLogSeq[fence] = l.Seq
 		n.recordedOutcome.Logs = append(n.recordedOutcome.Logs, job.LogLine{
-			Seq: l.Seq, Time: job.Time(l.UnixMillis), Level: l.Level, Text: l.Text, Continued: l.Continued, DroppedLines: l.DroppedLinesBefore, DroppedBytes: l.DroppedBytesBefore,
+			Seq:          l.Seq,
+			Time:         job.Time(l.UnixMillis),
+			Level:        l.Level,
+			Text:         l.Text,
+			Continued:    l.Continued,
+			DroppedLines: l.DroppedLinesBefore,
+			DroppedBytes: l.DroppedBytesBefore,
 		})
 	}
 }
@@ -255,8 +298,14 @@ func (n *fakeNode) recordResult(r *wire.Result) {
 	n.recordedOutcome.Snooze = time.Duration(r.SnoozeMillis) * time.Millisecond
 	if f := r.Error; f != nil {
 		n.recordedOutcome.Failure = &Failure{
-			Kind: f.Kind, Message: f.Message, Stack: f.Stack, ExitCode: f.ExitCode, HTTPStatus: f.HTTPStatus,
-			Step: f.Step, Permanent: f.Permanent, RetryAfter: time.Duration(f.RetryAfterMillis) * time.Millisecond,
+			Kind:       f.Kind,
+			Message:    f.Message,
+			Stack:      f.Stack,
+			ExitCode:   f.ExitCode,
+			HTTPStatus: f.HTTPStatus,
+			Step:       f.Step,
+			Permanent:  f.Permanent,
+			RetryAfter: time.Duration(f.RetryAfterMillis) * time.Millisecond,
 		}
 	}
 }

@@ -109,7 +109,11 @@ func (n *fakeNode) submitBatch(r *http.Request) (*api.BatchResult, error) {
 
 func (n *fakeNode) record(s *api.Submission) *job.Job {
 	n.jobs = append(n.jobs, *s)
-	return &job.Job{ID: job.ID(len(n.jobs)), State: job.Pending, Spec: &job.Spec{Type: s.Type, Queue: cmp.Or(s.Queue, job.DefaultQueue)}}
+	return &job.Job{
+		ID:    job.ID(len(n.jobs)),
+		State: job.Pending,
+		Spec:  &job.Spec{Type: s.Type, Queue: cmp.Or(s.Queue, job.DefaultQueue)},
+	}
 }
 
 func (n *fakeNode) putSchedule(r *http.Request, name string) (any, error) {

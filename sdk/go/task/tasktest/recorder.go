@@ -28,7 +28,11 @@ type Recorder struct {
 func NewRecorder(t testing.TB) *Recorder {
 	t.Helper()
 	node := &fakeNode{schedules: make(map[string]api.ScheduleDefinition)}
-	c, err := client.New(client.Config{Addr: client.DefaultAddr, HTTP: &http.Client{Transport: node}, IgnoreEnvironment: true})
+	c, err := client.New(client.Config{
+		Addr:              client.DefaultAddr,
+		HTTP:              &http.Client{Transport: node},
+		IgnoreEnvironment: true,
+	})
 	if err != nil {
 		t.Fatalf("tasktest: %v", err)
 	}
@@ -82,7 +86,11 @@ func Scheduled[In, Out any](r *Recorder, d task.Definition[In, Out]) []Schedule[
 	var schedules []Schedule[In]
 	for _, name := range slices.Sorted(maps.Keys(r.node.schedules)) {
 		if s := r.node.schedules[name]; s.Template.Type == d.Type {
-			schedules = append(schedules, Schedule[In]{Name: name, Args: decodeArgs[In](r.t, (*api.Submission)(&s.Template)), Options: s})
+			schedules = append(schedules, Schedule[In]{
+				Name:    name,
+				Args:    decodeArgs[In](r.t, (*api.Submission)(&s.Template)),
+				Options: s,
+			})
 		}
 	}
 	return schedules

@@ -35,7 +35,14 @@ func validateSchedule(name string, s *api.ScheduleDefinition) error {
 	if err := cmp.Or(validateName("name", name), validateFields(reflect.ValueOf(*s))); err != nil {
 		return err
 	}
-	_, err := cron.New(cron.Config{Expressions: s.Expressions, Zone: s.Timezone, HashKey: name, Start: s.Start, End: s.End, Exclude: s.Exclude})
+	_, err := cron.New(cron.Config{
+		Expressions: s.Expressions,
+		Zone:        s.Timezone,
+		HashKey:     name,
+		Start:       s.Start,
+		End:         s.End,
+		Exclude:     s.Exclude,
+	})
 	if err != nil || s.Workflow != "" {
 		return err
 	}

@@ -51,7 +51,9 @@ func run(ctx context.Context) error {
 	workers := river.NewWorkers()
 	river.AddWorker(workers, river.WorkFunc(send))
 	c, err := river.NewClient(riverpgxv5.New(pool), &river.Config{
-		Workers: workers, Queues: map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: 8}}, SoftStopTimeout: 30 * time.Second,
+		Workers:         workers,
+		Queues:          map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: 8}},
+		SoftStopTimeout: 30 * time.Second,
 	})
 	if err != nil {
 		return err
