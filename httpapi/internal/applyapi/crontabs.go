@@ -11,6 +11,7 @@ func crontabEntry(m *fsm.Machine, r ref) string {
 	if r.kind != kindSchedule {
 		return ""
 	}
+
 	s, err := m.Schedule(r.key())
 	if err != nil {
 		return ""
@@ -23,5 +24,6 @@ func crontabEntry(m *fsm.Machine, r ref) string {
 // offline, so it cannot avoid the names that are in use.
 func errImportedNameInUse(r ref) error {
 	return conflictf("a schedule of this name exists, and was not imported from the same crontab entry; "+
-		"rename the new schedule and its alerts in the file, or first delete the old one with %s", job.ActionDeleteSchedule.On(r.name).In(r.namespace).AsCommand())
+		"rename the new schedule and its alerts in the file, or first delete the old one with %s",
+		job.ActionDeleteSchedule.On(r.name).In(r.namespace).AsCommand())
 }

@@ -25,19 +25,23 @@ func (p *plan) warnAboutDuplicateCommands(documents []*document) {
 	if len(created) == 0 {
 		return
 	}
+
 	defined := map[ref]bool{}
 	for _, d := range documents {
 		defined[d.ref] = true
 	}
+
 	for s := range p.sandbox.Machine.SchedulesFrom("") {
 		other := ref{kindSchedule, s.Namespace, s.Name}
 		if s.Template.Type != "exec" || defined[other] {
 			continue
 		}
+
 		key := commandKeyOf(s)
 		if c := created[key]; c != nil {
 			remove := job.ActionDeleteSchedule.On(s.Name).In(s.Namespace).AsCommand()
-			c.warnings = append(c.warnings, fmt.Sprintf("%s runs the same command as %s, which is not in these files; if you renamed it, run %s", c.ref, other, remove))
+			c.warnings = append(c.warnings, fmt.Sprintf("%s runs the same command as %s, which is not in these files; if you renamed it, run %s",
+				c.ref, other, remove))
 			delete(created, key)
 		}
 	}

@@ -19,48 +19,53 @@ import (
 )
 
 func (h *Handler) export(x *rest.Exchange) (*api.ResourceExport, error) {
-	all := x.Query.Boolean("all", false)
-	if all {
+	wholeCluster := x.Query.Boolean("all", false)
+	if wholeCluster {
 		if err := x.Require(access.Admin, access.Cluster()); err != nil {
 			return nil, err
 		}
 	}
+
 	x.EndPage() // an export can wait for minutes, and charges its own memory
-	files, size := map[string][]string{}, 0
-	ctx, t, finish, err := h.start(x)
+	files, totalBytes := map[string][]string{}, 0
+	ctx, task, finish, err := h.start(x)
 	if err != nil {
 		return nil, err
 	}
 	defer finish()
+
 	refs := storedRefs(h.cluster.Machine)
-	if err := t.reserve(len(refs) * rowOverheadBytes); err != nil {
+	if err := task.reserve(len(refs) * rowOverheadBytes); err != nil {
 		return nil, err
 	}
-	for _, v := range refs {
-		if !all && !h.exportsWith(x.Namespace, v) {
+
+	for _, r := range refs {
+		if !wholeCluster && !h.exportsWith(x.Namespace, r) {
 			continue
 		}
-		file, text, err := h.exportResource(ctx, v)
+		file, text, err := h.exportResource(ctx, r)
 		if err := cmp.Or(err, ctx.Err()); err != nil {
 			return nil, err
 		}
-		n := escapedSize(text)
-		size += n
-		if size > maxBytes {
+
+		textBytes := escapedSize(text)
+		totalBytes += textBytes
+		if totalBytes > maxBytes {
 			return nil, rest.TooLarge("", fmt.Sprintf("the export exceeds %d MiB; export one namespace at a time, or use `orrery backup`", maxBytes>>20))
 		}
-		if err := t.reserve(3 * n); err != nil { // encoding the response makes two copies
+		if err := task.reserve(3 * textBytes); err != nil { // encoding the response makes two copies
 			return nil, err
 		}
 		if text != "" {
 			files[file] = append(files[file], text)
 		}
 	}
-	out := api.ResourceExport{Files: []api.ResourceFile{}}
+
+	result := api.ResourceExport{Files: []api.ResourceFile{}}
 	for _, name := range slices.Sorted(maps.Keys(files)) {
-		out.Files = append(out.Files, api.ResourceFile{Path: name, Content: strings.Join(files[name], "---\n")})
+		result.Files = append(result.Files, api.ResourceFile{Path: name, Content: strings.Join(files[name], "---\n")})
 	}
-	return &out, nil
+	return &result, nil
 }
 
 // exportsWith reports whether the export of a namespace includes r. A backup adds the namespace itself,
@@ -75,45 +80,49 @@ func (h *Handler) exportsWith(namespace string, r ref) bool {
 // exportResource returns a resource's document and the path of its file. Both are empty if the resource
 // has no definition.
 func (h *Handler) exportResource(ctx context.Context, r ref) (file, text string, err error) {
-	n, err := exportedFields(ctx, h.cluster.Machine, r)
+	fields, err := exportedFields(ctx, h.cluster.Machine, r)
 	if err == nil && h.IsBackup && isPaused(h.cluster.Machine, r) {
 		// Apply rejects this field, so a recovery cannot start the paused work unnoticed.
-		n = withDefault(cmp.Or(n, new(yaml.Node)), "paused", &yaml.Node{
+		fields = withDefault(cmp.Or(fields, new(yaml.Node)), "paused", &yaml.Node{
 			Kind:  yaml.ScalarNode,
 			Tag:   "!!bool",
 			Value: "true",
 		})
 	}
-	if n == nil {
+	if fields == nil {
 		return "", "", err
 	}
+
 	if r.kind == kindSchedule {
-		markInputAsJSON(n)
+		markInputAsJSON(fields)
 	}
+
 	file = kinds[r.kind].file
 	if r.kind.isNamespaced() {
 		namespace := cmp.Or(r.namespace, job.DefaultNamespace)
 		file = namespace + "/" + file
-		n = withDefault(n, "namespace", stringNode(namespace))
+		fields = withDefault(fields, "namespace", stringNode(namespace))
 	}
 	if r.name != "" {
-		n = withDefault(n, "name", stringNode(r.name))
+		fields = withDefault(fields, "name", stringNode(r.name))
 	}
-	return file, string(encodeYAML(withDefault(n, "kind", stringNode(r.kind.String())))), nil
+	return file, string(encodeYAML(withDefault(fields, "kind", stringNode(r.kind.String())))), nil
 }
 
 // exportedFields returns the fields of a resource's exported document, or nil if it has none.
 func exportedFields(ctx context.Context, m *fsm.Machine, r ref) (*yaml.Node, error) {
-	n, err := storedFields(ctx, m, r)
-	if n == nil || r.isGenerated() {
+	fields, err := storedFields(ctx, m, r)
+	if fields == nil || r.isGenerated() {
 		return nil, err
 	}
+
 	identity, err := runsAs(ctx, m, r)
 	if err != nil {
 		return nil, err
 	}
-	if !identity.Can(access.Admin, access.Cluster()) { // it must not gain the roles of the identity that applies the export
-		n = withDefault(without(n, runAsField), runAsField, stringNode(identity.Name))
+	// The resource must not gain the roles of the identity that applies the export.
+	if !identity.Can(access.Admin, access.Cluster()) {
+		fields = withDefault(without(fields, runAsField), runAsField, stringNode(identity.Name))
 	}
-	return n, nil
+	return fields, nil
 }

@@ -71,7 +71,9 @@ type Handler struct {
 
 // New returns a Handler. It calls openAPIDocument when the JSON Schema is first requested. One request
 // may use maxBytes of memory.
-func New(b *backend.Backend, maxBytes int64, cluster *Target, newSandbox func() *Target, openAPIDocument func() ([]byte, error)) *Handler {
+func New(b *backend.Backend, maxBytes int64, cluster *Target,
+	newSandbox func() *Target, openAPIDocument func() ([]byte, error),
+) *Handler {
 	schema := sync.OnceValues(func() ([]byte, error) { return buildSchema(openAPIDocument) })
 	return &Handler{
 		backend:        b,
@@ -134,73 +136,83 @@ func (h *Handler) Resource() rest.Resource {
 }
 
 func readRequest(x *rest.Exchange, body rest.RawJSON) (*api.ApplyRequest, error) {
-	in := new(api.ApplyRequest)
+	request := new(api.ApplyRequest)
 	err := body.Decode(rest.Fields{
 		rest.ArrayField("files", "files", maxFiles, func(d *rest.Decoder, p rest.FieldPath, raw []byte) {
 			var f api.ResourceFile
 			d.Object(p, raw, rest.Fields{rest.StringField("path", &f.Path), rest.StringField("content", &f.Content)})
-			in.Files = append(in.Files, f)
+			request.Files = append(request.Files, f)
 		}),
-		rest.StringField("default_kind", &in.DefaultKind), rest.NameField("set", &in.Set),
-		rest.BoolField("prune", &in.Prune), rest.BoolField("take_over", &in.TakeOver), rest.BoolField("dry_run", &in.DryRun),
+		rest.StringField("default_kind", &request.DefaultKind),
+		rest.NameField("set", &request.Set),
+		rest.BoolField("prune", &request.Prune),
+		rest.BoolField("take_over", &request.TakeOver),
+		rest.BoolField("dry_run", &request.DryRun),
 	})
+
 	switch {
 	case err != nil:
 		return nil, err
-	case in.Set == "" && (in.Prune || in.TakeOver):
+	case request.Set == "" && (request.Prune || request.TakeOver):
 		return nil, rest.InvalidField("missing_field", "/set", "is required with prune and take_over")
-	case in.DryRun && isViewer(x.Principal, x.Namespace):
-		return in, nil
+	case request.DryRun && isViewer(x.Principal, x.Namespace):
+		return request, nil
 	case !x.Principal.CanInPartOf(access.Operate, x.Namespace):
-		return in, x.Require(access.Operate, access.Target{Namespace: x.Namespace})
+		return request, x.Require(access.Operate, access.Target{Namespace: x.Namespace})
 	}
-	return in, nil
+	return request, nil
 }
 
 func (h *Handler) apply(x *rest.Exchange, body rest.Body[api.ApplyRequest]) (*api.ApplyResult, error) {
-	in, err := readRequest(x, body.RawJSON)
+	request, err := readRequest(x, body.RawJSON)
 	if err != nil {
 		return nil, err
 	}
-	ctx, t, finish, err := h.start(x)
+
+	ctx, task, finish, err := h.start(x)
 	if err != nil {
 		return nil, err
 	}
 	defer finish()
-	p, err := h.newPlan(ctx, t, in)
+
+	p, err := h.newPlan(ctx, task, request)
 	if err == nil {
 		err = p.build(ctx)
 	}
 	if err != nil {
 		return nil, err
 	}
+
 	result := p.result()
-	if !in.DryRun {
+	if !request.DryRun {
 		if err := p.execute(ctx); err != nil {
 			return nil, err
 		}
 	}
+
 	h.backend.ReportAppliedIndex(x)
 	return result, x.ReserveEncodingMemory(p.resultBytes)
 }
 
 // newPlan returns an empty plan with a current sandbox.
-func (h *Handler) newPlan(ctx context.Context, t *task, in *api.ApplyRequest) (*plan, error) {
+func (h *Handler) newPlan(ctx context.Context, task *task, request *api.ApplyRequest) (*plan, error) {
 	if err := h.backend.CatchUpWithLeader(ctx); err != nil {
 		return nil, err
 	}
-	if err := t.caller.CheckNotRevoked(); err != nil {
+	if err := task.caller.CheckNotRevoked(); err != nil {
 		return nil, err
 	}
+
 	size := sandboxOverheadBytes + len(storedRefs(h.cluster.Machine))*rowOverheadBytes
-	for _, f := range in.Files {
+	for _, f := range request.Files {
 		size += len(f.Path) + len(f.Content)
 	}
-	if err := t.reserve(size); err != nil {
+	if err := task.reserve(size); err != nil {
 		return nil, err
 	}
-	p := &plan{request: in, caller: t.caller, task: t, cluster: h.cluster, sandbox: h.newSandbox()}
-	p.asViewer = in.DryRun && isViewer(t.caller.Principal, t.caller.Namespace)
+
+	p := &plan{request: request, caller: task.caller, task: task, cluster: h.cluster, sandbox: h.newSandbox()}
+	p.asViewer = request.DryRun && isViewer(task.caller.Principal, task.caller.Namespace)
 	if p.asViewer {
 		p.sandbox.HideIdentities()
 	}

@@ -107,18 +107,21 @@ func (r ref) putSteps(fields *yaml.Node) ([]step, error) {
 	if r == defaultNamespace {
 		put, parts = "", parts[1:]
 	}
+
 	var steps []step
-	for _, p := range parts {
+	for _, part := range parts {
 		body := []byte("{}")
-		if v := field(fields, p.field); v != nil && v.Tag != nullTag {
-			body = yamldoc.AppendJSON(nil, v)
+		if value := field(fields, part.field); value != nil && value.Tag != nullTag {
+			body = yamldoc.AppendJSON(nil, value)
 		}
-		steps = append(steps, r.newStep(p.operationID, "/"+p.field, body))
-		fields = without(fields, p.field)
+		steps = append(steps, r.newStep(part.operationID, "/"+part.field, body))
+		fields = without(fields, part.field)
 	}
+
 	switch {
 	case put == "" && len(fields.Content) > 0:
-		return nil, rest.InvalidField("unknown_field", "/"+fields.Content[0].Value, "is not a field of this resource; its only field is "+parts[0].field)
+		return nil, rest.InvalidField("unknown_field", "/"+fields.Content[0].Value,
+			"is not a field of this resource; its only field is "+parts[0].field)
 	case put == "":
 		return steps, nil
 	case r.kind == kindWorkflow:

@@ -53,15 +53,16 @@ func (p *plan) problemsError() error {
 }
 
 // parseFiles returns the well-formed documents in dependency order, and reports the others.
-func (p *plan) parseFiles(ctx context.Context) (list []*document, _ error) {
+func (p *plan) parseFiles(ctx context.Context) (documents []*document, _ error) {
 	defined := map[ref]string{}
-	for _, f := range p.request.Files {
-		if p.request.Prune && strings.TrimSpace(f.Content) == "" { // the output of a generator that failed
-			p.problems.add(f.Path, "the file is empty; delete it to prune its resources")
+	for _, file := range p.request.Files {
+		if p.request.Prune && strings.TrimSpace(file.Content) == "" { // the output of a generator that failed
+			p.problems.add(file.Path, "the file is empty; delete it to prune its resources")
 		}
+
 		var plainWorkflow *document
-		count := 0
-		for s := range splitFile(textutil.Truncate(f.Path, maxPathBytes), f.Content) {
+		documentCount := 0
+		for s := range splitFile(textutil.Truncate(file.Path, maxPathBytes), file.Content) {
 			root, err := p.parseSection(ctx, s)
 			if err != nil {
 				return nil, err
@@ -69,32 +70,36 @@ func (p *plan) parseFiles(ctx context.Context) (list []*document, _ error) {
 			if root == nil {
 				continue
 			}
-			count++
+			documentCount++
 			if root.Tag == nullTag {
 				continue
 			}
+
 			d := &document{section: s, root: root}
-			if at, problem := d.readHeader(p.request.DefaultKind, p.caller.Namespace); problem != "" {
-				p.problems.add(d.locate(at), problem)
+			if invalidField, problem := d.readHeader(p.request.DefaultKind, p.caller.Namespace); problem != "" {
+				p.problems.add(d.locate(invalidField), problem)
 				continue
 			}
 			if first := defined[d.ref]; first != "" {
 				p.problems.add(d.locate(""), fmt.Sprintf("%s is already defined at %s", d.ref, first))
 				continue
 			}
+
 			if d.kind == kindWorkflow && len(d.fields.Content) == len(root.Content) {
 				plainWorkflow = d
 			}
 			defined[d.ref] = d.locate("")
-			list = append(list, d)
+			documents = append(documents, d)
 			d.unload()
 		}
-		if plainWorkflow != nil && count == 1 {
-			plainWorkflow.source = f.Content
+
+		if plainWorkflow != nil && documentCount == 1 {
+			plainWorkflow.source = file.Content
 		}
 	}
-	slices.SortFunc(list, func(a, b *document) int { return a.compare(b.ref) })
-	return list, nil
+
+	slices.SortFunc(documents, func(a, b *document) int { return a.compare(b.ref) })
+	return documents, nil
 }
 
 // parseSection parses a section and reserves memory for its resource. The root is nil if the section is
@@ -103,21 +108,24 @@ func (p *plan) parseSection(ctx context.Context, s section) (root *yaml.Node, _ 
 	if err := p.next(ctx); err != nil {
 		return nil, err
 	}
+
 	size := 0
-	if n, err := s.parse(); err != nil {
+	if parsed, err := s.parse(); err != nil {
 		p.problems.add(s.describe(err))
-	} else if n != nil {
-		measured := measure(n)
-		root = n
+	} else if parsed != nil {
+		measured := measure(parsed)
+		root = parsed
 		size = measured.jsonBytes
 		if size > maxDocumentBytes {
-			p.problems.add(s.location(n.Line), fmt.Sprintf("the document is larger than %d MiB as JSON, after aliases are expanded", maxDocumentBytes>>20))
+			p.problems.add(s.location(parsed.Line),
+				fmt.Sprintf("the document is larger than %d MiB as JSON, after aliases are expanded", maxDocumentBytes>>20))
 			root = nil
 			size = 0
-		} else if field(n, "steps") != nil { // a workflow is stored as YAML
+		} else if field(parsed, "steps") != nil { // a workflow is stored as YAML
 			size += min(measured.layoutBytes, job.MaxDefinitionBytes)
 		}
 	}
+
 	return root, p.task.reserve(documentOverheadBytes + len(s.path) + 2*size) // the request's body and the sandbox's row
 }
 
@@ -135,10 +143,11 @@ func (d *document) unload() {
 }
 
 // readHeader sets d.ref and d.fields. If it cannot, it returns the invalid field and the problem.
-func (d *document) readHeader(defaultKind, namespace string) (at, problem string) {
+func (d *document) readHeader(defaultKind, namespace string) (invalidField, problem string) {
 	if d.root.Kind != yaml.MappingNode {
 		return "", `a resource must be a mapping with a kind and a name; separate resources with "---"`
 	}
+
 	header := map[string]string{"kind": defaultKind}
 	expectWorkflow := defaultKind == kindWorkflow.String() && field(d.root, "kind") == nil
 	if name := field(d.root, "workflow"); name != nil && (expectWorkflow || field(d.root, "steps") != nil) {
@@ -153,6 +162,7 @@ func (d *document) readHeader(defaultKind, namespace string) (at, problem string
 			}
 		}
 	}
+
 	d.kind = kind(slices.Index(kindNames(), header["kind"]))
 	d.name = header["name"]
 	d.fields = without(d.root, "kind", "name", "namespace")
@@ -172,6 +182,7 @@ func (d *document) readHeader(defaultKind, namespace string) (at, problem string
 	case d.kind.isNamespaced():
 		d.namespace = model.StoredNamespace(cmp.Or(header["namespace"], namespace))
 	}
+
 	if v := field(d.fields, "paused"); v != nil && v.Value != "false" { // the API would ignore it as a read-only field
 		return "paused", "a file cannot pause or resume a resource; remove the field paused, and use a command such as `orrery schedule pause`"
 	}
@@ -193,17 +204,18 @@ func (d *document) locate(pointer string) string {
 	if strings.HasPrefix(pointer, "/") {
 		separators = "/"
 	}
+
 	d.load()
-	n, line := d.root, d.root.Line
+	node, line := d.root, d.root.Line
 	for name := range strings.FieldsFuncSeq(pointer, func(c rune) bool { return strings.ContainsRune(separators, c) }) {
-		key, value := entry(n, name)
-		if i, err := strconv.ParseUint(name, 10, 31); err == nil && n.Kind == yaml.SequenceNode && int(i) < len(n.Content) {
-			key, value = n.Content[i], n.Content[i]
+		key, value := entry(node, name)
+		if i, err := strconv.ParseUint(name, 10, 31); err == nil && node.Kind == yaml.SequenceNode && int(i) < len(node.Content) {
+			key, value = node.Content[i], node.Content[i]
 		}
 		if key == nil {
 			break
 		}
-		n, line = value, key.Line
+		node, line = value, key.Line
 	}
 	return d.location(line)
 }

@@ -60,12 +60,14 @@ func (p *plan) build(ctx context.Context) error {
 	if err := p.checkMayUseSet(); err != nil {
 		return err
 	}
+
 	documents, err := p.parseFiles(ctx)
 	if err != nil {
 		return err
 	}
 	onlyCompares := p.request.DryRun && !p.request.Prune
-	if len(documents)+len(p.problems) == 0 && !onlyCompares { // a wrong path or a failed generator must not prune a whole set
+	// A wrong path or a failed generator must not prune a whole set.
+	if len(documents)+len(p.problems) == 0 && !onlyCompares {
 		return rest.BadRequest("invalid_value", "the files define no resources")
 	}
 	if p.asViewer {
@@ -74,6 +76,7 @@ func (p *plan) build(ctx context.Context) error {
 			return err
 		}
 	}
+
 	for _, d := range documents {
 		if err := p.next(ctx); err != nil {
 			return err
@@ -83,6 +86,7 @@ func (p *plan) build(ctx context.Context) error {
 		}
 		d.unload()
 	}
+
 	if len(p.problems) == 0 {
 		p.checkRetentionOrder()
 	}
@@ -94,6 +98,7 @@ func (p *plan) build(ctx context.Context) error {
 			return err
 		}
 	}
+
 	p.warnAboutDuplicateCommands(documents)
 	p.warnAboutUnusedChannels()
 	return p.problemsError()
@@ -104,6 +109,7 @@ func (p *plan) next(ctx context.Context) error {
 	if len(p.problems) == maxProblems {
 		return p.problemsError()
 	}
+
 	unreserved := p.resultBytes - p.reservedResultBytes
 	p.reservedResultBytes = p.resultBytes
 	if err := p.task.reserve(unreserved); err != nil {
@@ -118,13 +124,14 @@ func (p *plan) report(r ref, locate func(job.FieldError) string, err error) erro
 	if !ok || problem.Status >= http.StatusInternalServerError || errors.Is(err, rest.ErrNoMemory) {
 		return err
 	}
+
 	p.denied = p.denied || problem.Status == http.StatusForbidden
-	for _, f := range problem.Errors {
-		message := rest.FormatFieldError(f)
-		if f.Line > 0 {
-			message = f.Message
+	for _, fieldErr := range problem.Errors {
+		message := rest.FormatFieldError(fieldErr)
+		if fieldErr.Line > 0 {
+			message = fieldErr.Message
 		}
-		p.problems.add(locate(f), fmt.Sprintf("%s: %s", r, message))
+		p.problems.add(locate(fieldErr), fmt.Sprintf("%s: %s", r, message))
 	}
 	if len(problem.Errors) == 0 {
 		hint := p.hintText(r, job.Advice{Text: problem.Hint, Parts: problem.HintParts})
@@ -133,6 +140,7 @@ func (p *plan) report(r ref, locate func(job.FieldError) string, err error) erro
 		}
 		p.problems.add(locate(job.FieldError{}), strings.TrimSuffix(fmt.Sprintf("%s: %s; %s", r, problem.Detail, hint), "; "))
 	}
+
 	if errors.Is(err, errLockout) { // every later request would be denied
 		return p.problemsError()
 	}
@@ -158,14 +166,16 @@ func (p *plan) matchesExport(ctx context.Context, d *document) (bool, error) {
 	if !p.mayInspect(d.ref) { // a narrower role may not learn what is stored
 		return false, nil
 	}
-	m := p.sandbox.Machine
+
+	machine := p.sandbox.Machine
 	if p.asViewer { // an export depends on the real identities
-		m = p.cluster.Machine
+		machine = p.cluster.Machine
 	}
-	exported, err := exportedFields(ctx, m, d.ref)
+	exported, err := exportedFields(ctx, machine, d.ref)
 	if !sameFields(exported, d.fields) {
 		return false, err
 	}
+
 	affected, err := p.dependsOnChange(ctx, d.ref)
 	return !affected, err
 }
@@ -175,6 +185,7 @@ func (p *plan) put(ctx context.Context, d *document) error {
 	if err := p.checkMayJoinSet(d.ref); err != nil {
 		return err
 	}
+
 	d.load()
 	matches, err := p.matchesExport(ctx, d)
 	switch owner := p.sandbox.owner(d.ref); {
@@ -189,7 +200,7 @@ func (p *plan) put(ctx context.Context, d *document) error {
 
 // save saves a document in the sandbox, and compares the resource with its earlier definition.
 func (p *plan) save(ctx context.Context, d *document) (err error) {
-	m, c := p.sandbox.Machine, &change{ref: d.ref, action: api.ResourceUpdate}
+	machine, c := p.sandbox.Machine, &change{ref: d.ref, action: api.ResourceUpdate}
 	c.steps, err = d.putSteps(d.fields)
 	if err != nil {
 		return err
@@ -201,7 +212,8 @@ func (p *plan) save(ctx context.Context, d *document) (err error) {
 		d.root = nil
 		d.fields = compact(d.fields)
 	}
-	before, ranAs, err := definitionOf(ctx, m, d)
+
+	before, ranAs, err := definitionOf(ctx, machine, d)
 	if err != nil {
 		return err
 	}
@@ -211,33 +223,38 @@ func (p *plan) save(ctx context.Context, d *document) (err error) {
 		first, _ := d.putSteps(withDefault(d.fields, runAsField, stringNode(p.caller.Principal.Name))) // cannot fail for a schedule
 		c.steps = append(first, c.steps...)
 	}
+
 	owner := p.sandbox.owner(d.ref)
-	oldEntry := crontabEntry(m, d.ref)
+	oldEntry := crontabEntry(machine, d.ref)
 	// This checks the caller's permission, so it precedes every error that describes the resource.
 	if err := p.perform(ctx, p.sandbox, c); err != nil {
 		return err
 	}
+
 	if inOtherSet := owner != "" && owner != p.set; inOtherSet && p.set != "" && !p.request.TakeOver {
 		takeOver := job.Mention("apply -f FILE --set " + p.request.Set + " --take-over").MentionsIn(p.caller.Namespace)
 		export := job.Mention("export").MentionsIn(d.namespace)
 		return conflictf("the set %s manages it; use another name, or move it with %s "+
 			"(if you have no file, copy only this definition from %s)", p.describeSet(owner), takeOver, export)
 	}
-	if entry := crontabEntry(m, d.ref); before != nil && entry != "" && entry != oldEntry {
+	if entry := crontabEntry(machine, d.ref); before != nil && entry != "" && entry != oldEntry {
 		return errImportedNameInUse(d.ref)
 	}
 	if name := omittedRetention(before, d.fields); name != "" {
 		return conflictf("omitting %s would reset it, which can delete stored data; add its current value, or set it to null to reset it", name)
 	}
-	after, willRunAs, err := definitionOf(ctx, m, d)
+
+	after, willRunAs, err := definitionOf(ctx, machine, d)
 	if err != nil {
 		return err
 	}
 	same := sameFields(before, after)
 	if before != nil && ranAs.Name != willRunAs.Name {
 		same = same && !orphaned
-		c.warnings = append(c.warnings, fmt.Sprintf("%s will run as %s instead of %s", d.ref, p.describeNewIdentity(willRunAs), describeIdentity(ranAs)))
+		c.warnings = append(c.warnings, fmt.Sprintf("%s will run as %s instead of %s",
+			d.ref, p.describeNewIdentity(willRunAs), describeIdentity(ranAs)))
 	}
+
 	switch {
 	case same && owner == p.sandbox.owner(d.ref):
 		p.unchanged++
@@ -271,6 +288,7 @@ func (p *plan) add(c *change, before, after *yaml.Node) {
 	if !p.request.DryRun {
 		return
 	}
+
 	if p.resultBytes > maxDiffBytes {
 		c.warnings = append(c.warnings, "the diff is omitted because the response is too large")
 		return
@@ -279,6 +297,7 @@ func (p *plan) add(c *change, before, after *yaml.Node) {
 		c.warnings = append(c.warnings, "the diff is omitted because the resource is too large")
 		return
 	}
+
 	format := func(n *yaml.Node) []byte {
 		if n == nil {
 			return nil
@@ -289,18 +308,20 @@ func (p *plan) add(c *change, before, after *yaml.Node) {
 	p.resultBytes += escapedSize(c.diff)
 }
 
-var errLockout = job.Errorf(job.Conflict, "lockout", "this change would remove your own admin role").WithHint("apply it as another administrator")
+var errLockout = job.Errorf(job.Conflict, "lockout", "this change would remove your own admin role").
+	WithHint("apply it as another administrator")
 
 // perform makes a change in the sandbox or the cluster, and then records the resource's owner.
-func (p *plan) perform(ctx context.Context, t *Target, c *change) error {
+func (p *plan) perform(ctx context.Context, target *Target, c *change) error {
 	for _, s := range c.steps {
-		body, err := t.Send(ctx, p.caller, s.Request)
+		body, err := target.Send(ctx, p.caller, s.Request)
 		if e, ok := errors.AsType[*rest.HTTPError](err); ok && s.pointer != "" && len(e.FieldErrors) > 0 {
 			return rest.InvalidFields(e.Cause.Code, rest.PrefixFieldErrorPointers(rest.FieldPath{ParentPointer: s.pointer}, e.FieldErrors))
 		}
 		if err != nil && !errors.Is(err, job.ErrQueueNotFound) { // an unused queue has no retention policy to remove
 			return err
 		}
+
 		var response struct {
 			Warnings []string `json:"warnings"`
 		}
@@ -308,17 +329,19 @@ func (p *plan) perform(ctx context.Context, t *Target, c *change) error {
 			c.warnings = response.Warnings
 		}
 	}
-	if c.kind == kindIdentity && !access.Resolve(t.Machine, p.caller.Principal.Name).Can(access.Admin, access.Cluster()) {
+
+	if c.kind == kindIdentity && !access.Resolve(target.Machine, p.caller.Principal.Name).Can(access.Admin, access.Cluster()) {
 		return errLockout
 	}
+
 	owner := p.set
 	if c.action == api.ResourceDelete {
 		owner = ""
 	}
-	if p.set == "" || t.owner(c.ref) == owner {
+	if p.set == "" || target.owner(c.ref) == owner {
 		return nil
 	}
-	return t.Propose(ctx, p.caller, c.scope(), &command.SetResourceOwner{
+	return target.Propose(ctx, p.caller, c.scope(), &command.SetResourceOwner{
 		ResourceKind: c.kind.String(),
 		Name:         c.name,
 		Set:          owner,
@@ -342,10 +365,12 @@ func (p *plan) execute(ctx context.Context) error {
 			err = p.perform(changeCtx, p.cluster, c)
 			cancel()
 		}
+
 		if cause, ok := errors.AsType[*job.Error](err); ok {
-			e := *cause
-			e.Message = fmt.Sprintf("stopped after %d of %d changes (it is safe to apply the files again): %s %s: %s", i, len(p.changes), c.action, c.ref, e.Message)
-			return &e
+			stopped := *cause
+			stopped.Message = fmt.Sprintf("stopped after %d of %d changes (it is safe to apply the files again): %s %s: %s",
+				i, len(p.changes), c.action, c.ref, stopped.Message)
+			return &stopped
 		}
 		if err != nil {
 			return err
@@ -355,9 +380,9 @@ func (p *plan) execute(ctx context.Context) error {
 }
 
 func (p *plan) result() *api.ApplyResult {
-	r := &api.ApplyResult{Changes: []api.ResourceChange{}, Unchanged: p.unchanged, Warnings: p.warnings}
+	result := &api.ApplyResult{Changes: []api.ResourceChange{}, Unchanged: p.unchanged, Warnings: p.warnings}
 	for _, c := range p.changes {
-		r.Changes = append(r.Changes, api.ResourceChange{
+		result.Changes = append(result.Changes, api.ResourceChange{
 			Action:    c.action,
 			Kind:      c.kind.String(),
 			Namespace: c.namespace,
@@ -366,5 +391,5 @@ func (p *plan) result() *api.ApplyResult {
 			Warnings:  c.warnings,
 		})
 	}
-	return r
+	return result
 }

@@ -25,6 +25,7 @@ func (p *plan) prune(ctx context.Context, documents []*document) error {
 	if len(obsolete) == 0 {
 		return nil
 	}
+
 	conflicts, err := p.findConflicts(ctx, obsolete)
 	if err != nil {
 		return err
@@ -36,6 +37,7 @@ func (p *plan) prune(ctx context.Context, documents []*document) error {
 		if !p.mayPrune(r) {
 			return p.foreignSetError()
 		}
+
 		err = conflicts[r]
 		if err == nil {
 			err = p.remove(ctx, r)
@@ -49,9 +51,9 @@ func (p *plan) prune(ctx context.Context, documents []*document) error {
 
 func (p *plan) setMembers() map[ref]bool {
 	members := map[ref]bool{}
-	for _, x := range p.sandbox.Machine.ResourcesInSet(p.set) {
-		if k := slices.Index(kindNames(), x.Kind); k >= 0 {
-			members[ref{kind(k), x.Namespace, x.Name}] = true
+	for _, member := range p.sandbox.Machine.ResourcesInSet(p.set) {
+		if k := slices.Index(kindNames(), member.Kind); k >= 0 {
+			members[ref{kind(k), member.Namespace, member.Name}] = true
 		}
 	}
 	return members
@@ -68,6 +70,7 @@ func (p *plan) checkMayUseSet() error {
 	if p.set == "" || p.asViewer || p.caller.Principal.Can(access.Operate, access.Target{Namespace: p.caller.Namespace}) {
 		return nil
 	}
+
 	for r := range p.setMembers() {
 		if !p.mayPrune(r) {
 			return p.foreignSetError()
@@ -82,16 +85,18 @@ func (p *plan) mayPrune(r ref) bool {
 	if r.kind != kindSchedule || p.mayInspect(r) {
 		return p.mayInspect(r)
 	}
-	m := p.sandbox.Machine
-	s, err := m.Schedule(r.key())
+
+	machine := p.sandbox.Machine
+	schedule, err := machine.Schedule(r.key())
 	if err != nil { // only the record of its owner is left
 		return p.caller.Principal.CanInPartOf(access.Operate, r.namespace)
 	}
+
 	var defaults *job.Defaults
-	if t := m.Type(ref{kindType, r.namespace, s.Template.Type}.key()); t != nil {
-		defaults = t.Defaults
+	if jobType := machine.Type(ref{kindType, r.namespace, schedule.Template.Type}.key()); jobType != nil {
+		defaults = jobType.Defaults
 	}
-	return p.caller.Principal.Can(access.Operate, access.ScheduleTarget(r.namespace, &s.ScheduleSpec, defaults))
+	return p.caller.Principal.Can(access.Operate, access.ScheduleTarget(r.namespace, &schedule.ScheduleSpec, defaults))
 }
 
 // checkMayJoinSet keeps a narrowed role from adding a resource to a set that it could not prune.
@@ -109,6 +114,7 @@ func (p *plan) remove(ctx context.Context, r ref) error {
 	if err := p.checkPrunable(ctx, p.sandbox, r); err != nil {
 		return err
 	}
+
 	c := &change{ref: r, action: api.ResourceDelete}
 	before, err := storedFields(ctx, p.sandbox.Machine, r)
 	if before != nil {
@@ -117,6 +123,7 @@ func (p *plan) remove(ctx context.Context, r ref) error {
 	if err != nil {
 		return err
 	}
+
 	p.add(c, before, nil)
 	if p.asViewer && r.kind == kindNamespace {
 		return nil // the result depends on the namespace's credentials
@@ -125,23 +132,25 @@ func (p *plan) remove(ctx context.Context, r ref) error {
 }
 
 // checkPrunable rejects deletions that the API allows, but whose side effects a diff would not show.
-func (p *plan) checkPrunable(ctx context.Context, t *Target, r ref) error {
-	m := t.Machine
-	fields, err := storedFields(ctx, m, r)
+func (p *plan) checkPrunable(ctx context.Context, target *Target, r ref) error {
+	machine := target.Machine
+	fields, err := storedFields(ctx, machine, r)
 	if fields == nil {
 		return err
 	}
+
 	switch retention := omittedRetention(fields, nil); {
-	case t.owner(r) != p.set:
+	case target.owner(r) != p.set:
 		return conflictf("the set %s no longer manages it", p.set)
 	case retention != "" && (p.hasJobs(r) || !strings.HasPrefix(retention, "retention")): // artifact_retention, for example
 		return conflictf("removing its %s field can delete finished jobs or other data; first apply it with \"%s: null\"", retention, retention)
 	case r.kind == kindType:
-		if row := m.Type(r.key()); row != nil && row.Paused {
-			return conflictf("it is paused, and deleting it would start its jobs; first resume it with %s", job.ActionResumeType.On(r.name).In(r.namespace).AsCommand())
+		if row := machine.Type(r.key()); row != nil && row.Paused {
+			return conflictf("it is paused, and deleting it would start its jobs; first resume it with %s",
+				job.ActionResumeType.On(r.name).In(r.namespace).AsCommand())
 		}
 	case r.kind == kindNamespace && r != defaultNamespace && !p.asViewer:
-		return checkNamespaceUnused(m, r.name)
+		return checkNamespaceUnused(machine, r.name)
 	}
 	return nil
 }
@@ -153,6 +162,7 @@ func (p *plan) hasJobs(r ref) bool {
 			return c.Type == r.name && slices.Max(c.CountsByState[:]) > 0
 		})
 	}
+
 	return slices.ContainsFunc(p.cluster.Machine.QueuesIncludingRemoved(), func(q record.QueueInfo) bool {
 		applies := r.kind == kindSettings || r == ref{kindNamespace, "", q.Namespace} || r == ref{kindQueue, q.Namespace, q.Name}
 		return applies && slices.Max(q.CountsByState[:]) > 0

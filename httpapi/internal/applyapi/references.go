@@ -16,7 +16,7 @@ const maxInspectedRuns, maxInspectedVersions = 10_000, 100
 // warnAboutMissingReferences adds a warning to each changed workflow that uses a workflow or channel
 // that does not exist. This is not an error, because another set may define it later.
 func (p *plan) warnAboutMissingReferences(ctx context.Context) error {
-	m := p.sandbox.Machine
+	machine := p.sandbox.Machine
 	for _, c := range p.changes {
 		if c.kind != kindWorkflow || !p.mayInspect(c.ref) { // a narrower role may not learn what exists
 			continue
@@ -28,14 +28,15 @@ func (p *plan) warnAboutMissingReferences(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		i := slices.IndexFunc(needs, func(r ref) bool {
+
+		missing := slices.IndexFunc(needs, func(r ref) bool {
 			if r.kind == kindWorkflow {
-				return m.Workflow(r.key()) == nil
+				return machine.Workflow(r.key()) == nil
 			}
-			return r.kind == kindChannel && r.name != "" && m.Channel(r.key()) == nil
+			return r.kind == kindChannel && r.name != "" && machine.Channel(r.key()) == nil
 		})
-		if i >= 0 {
-			c.warnings = append(c.warnings, fmt.Sprintf("%s uses %s, which does not exist", c.ref, needs[i]))
+		if missing >= 0 {
+			c.warnings = append(c.warnings, fmt.Sprintf("%s uses %s, which does not exist", c.ref, needs[missing]))
 		}
 	}
 	return nil
@@ -61,12 +62,14 @@ func (p *plan) warnAboutUnusedChannels() {
 func (p *plan) findConflicts(ctx context.Context, obsolete map[ref]bool) (map[ref]error, error) {
 	conflicts := map[ref]error{}
 	for _, r := range storedRefs(p.sandbox.Machine) {
-		if obsolete[r] || !p.mayInspect(r) { // a resource refers only to its own namespace, or to resources that only admins can prune
+		// A resource refers only to its own namespace, or to resources that only admins can prune.
+		if obsolete[r] || !p.mayInspect(r) {
 			continue
 		}
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
+
 		if r.kind == kindWorkflow {
 			if err := p.addRunConflicts(ctx, r, obsolete, conflicts); err != nil {
 				return nil, err
@@ -75,15 +78,17 @@ func (p *plan) findConflicts(ctx context.Context, obsolete map[ref]bool) (map[re
 		if r.isGenerated() { // only its unfinished runs need anything
 			continue
 		}
+
 		// The sandbox has saved unchanged resources again, which made them run as the caller.
-		t := p.cluster
+		target := p.cluster
 		if p.modifies(r) {
-			t = p.sandbox
+			target = p.sandbox
 		}
-		needs, err := t.references(ctx, r)
+		needs, err := target.references(ctx, r)
 		if err != nil {
 			return nil, err
 		}
+
 		for _, needed := range needs {
 			if obsolete[needed] && needed.kind == kindIdentity {
 				conflicts[needed] = conflictf("%s still uses it; set run_as to another identity", r)
@@ -98,24 +103,27 @@ func (p *plan) findConflicts(ctx context.Context, obsolete map[ref]bool) (map[re
 // addRunConflicts adds the obsolete resources that the unfinished runs of the workflow r need. A run
 // keeps its version of the definition, even if the files replace that version.
 func (p *plan) addRunConflicts(ctx context.Context, r ref, obsolete map[ref]bool, conflicts map[ref]error) error {
-	t := p.cluster
-	if w := t.Machine.Workflow(r.key()); w == nil || w.Runs.Open() == 0 && w.OpenChildRunCount == 0 {
+	cluster := p.cluster
+	if w := cluster.Machine.Workflow(r.key()); w == nil || w.Runs.Open() == 0 && w.OpenChildRunCount == 0 {
 		return nil
 	}
-	open, err := t.Machine.Query().OpenRunSummaries(ctx, r.key(), maxInspectedRuns)
+
+	openRuns, err := cluster.Machine.Query().OpenRunSummaries(ctx, r.key(), maxInspectedRuns)
 	if err != nil {
 		return err
 	}
+
 	inspected := map[int]bool{}
-	for _, run := range open {
+	for _, run := range openRuns {
 		if inspected[run.Version] {
 			continue
 		}
 		inspected[run.Version] = true
+
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		needs, err := t.workflowReferences(ctx, r, run.Version)
+		needs, err := cluster.workflowReferences(ctx, r, run.Version)
 		if err != nil {
 			return err
 		}
@@ -147,66 +155,73 @@ func (p *plan) modifies(r ref) bool {
 }
 
 // references returns the resources that r needs in order to work. Unused references have an empty name.
-func (t *Target) references(ctx context.Context, r ref) (list []ref, _ error) {
+func (t *Target) references(ctx context.Context, r ref) (needs []ref, _ error) {
 	m := t.Machine
 	switch r.kind {
 	case kindIdentity:
-		if x := m.Identity(r.name); x != nil {
-			for i := range x.Roles {
-				list = append(list, ref{kindNamespace, "", model.StoredNamespace(x.Roles[i].Namespace)})
+		if identity := m.Identity(r.name); identity != nil {
+			for i := range identity.Roles {
+				needs = append(needs, ref{kindNamespace, "", model.StoredNamespace(identity.Roles[i].Namespace)})
 			}
 		}
 	case kindSchedule:
-		if x, err := m.Schedule(r.key()); err == nil {
-			list = []ref{{kindWorkflow, r.namespace, x.Workflow}, {kindIdentity, "", x.ResponsibleIdentity()}}
+		if schedule, err := m.Schedule(r.key()); err == nil {
+			needs = []ref{{kindWorkflow, r.namespace, schedule.Workflow}, {kindIdentity, "", schedule.ResponsibleIdentity()}}
 		}
 	case kindAlert:
-		if x := m.Alert(r.key()); x != nil {
-			list = []ref{{kindChannel, r.namespace, x.Channel}, {kindWorkflow, r.namespace, x.Workflow}, {kindSchedule, r.namespace, x.Schedule}, {kindIdentity, "", x.RunAs}}
+		if alert := m.Alert(r.key()); alert != nil {
+			needs = []ref{
+				{kindChannel, r.namespace, alert.Channel},
+				{kindWorkflow, r.namespace, alert.Workflow},
+				{kindSchedule, r.namespace, alert.Schedule},
+				{kindIdentity, "", alert.RunAs},
+			}
 		}
 	case kindWorkflow:
-		if x := m.Workflow(r.key()); x != nil {
-			return t.workflowReferences(ctx, r, x.Version)
+		if row := m.Workflow(r.key()); row != nil {
+			return t.workflowReferences(ctx, r, row.Version)
 		}
 	default:
 	}
-	return list, nil
+	return needs, nil
 }
 
 // workflowReferences returns the resources that a version of the workflow r needs. These include the needs
 // of the child versions that its steps specify, because the children's latest versions may differ.
-func (t *Target) workflowReferences(ctx context.Context, r ref, version int) (list []ref, _ error) {
+func (t *Target) workflowReferences(ctx context.Context, r ref, version int) (needs []ref, _ error) {
 	type versionRef struct {
 		ref
 		version int
 	}
+
 	queue := []versionRef{{r, version}}
 	for i := 0; i < len(queue); i++ {
-		v, err := t.Machine.WorkflowVersion(ctx, queue[i].key(), queue[i].version)
+		stored, err := t.Machine.WorkflowVersion(ctx, queue[i].key(), queue[i].version)
 		if err != nil {
 			return nil, err
 		}
-		if v == nil {
+		if stored == nil {
 			continue
 		}
-		d, err := t.Definitions.Get(ctx, queue[i].key(), v.Version)
+		definition, err := t.Definitions.Get(ctx, queue[i].key(), stored.Version)
 		if err != nil {
 			return nil, err
 		}
-		list = append(list, ref{kindIdentity, "", v.RunAs})
-		for _, e := range d.Effects() {
-			switch e.Kind {
+
+		needs = append(needs, ref{kindIdentity, "", stored.RunAs})
+		for _, effect := range definition.Effects() {
+			switch effect.Kind {
 			case workflow.StartsWorkflow:
-				child := versionRef{ref{kindWorkflow, r.namespace, e.Name}, e.Version}
-				list = append(list, child.ref)
-				if e.Version != 0 && len(queue) <= maxInspectedVersions && !slices.Contains(queue, child) {
+				child := versionRef{ref{kindWorkflow, r.namespace, effect.Name}, effect.Version}
+				needs = append(needs, child.ref)
+				if effect.Version != 0 && len(queue) <= maxInspectedVersions && !slices.Contains(queue, child) {
 					queue = append(queue, child)
 				}
 			case workflow.SendsRequest:
-				list = append(list, ref{kindChannel, r.namespace, e.Name})
+				needs = append(needs, ref{kindChannel, r.namespace, effect.Name})
 			default:
 			}
 		}
 	}
-	return list, nil
+	return needs, nil
 }

@@ -20,6 +20,7 @@ func omittedRetention(stored, fields *yaml.Node) string {
 	if stored == nil || field(stored, "steps") != nil {
 		return ""
 	}
+
 	omitted := func(n *yaml.Node) bool { return n == nil || n.Tag == nullTag && n.Value == "" }
 	expand := func(n *yaml.Node) *yaml.Node {
 		if isRaw(n) && !isLargeJSON(n.Value) {
@@ -27,11 +28,13 @@ func omittedRetention(stored, fields *yaml.Node) string {
 		}
 		return n
 	}
+
 	for pair := range slices.Chunk(stored.Content, 2) {
 		name := pair[0].Value
 		if !strings.Contains(name, "retention") {
 			continue
 		}
+
 		given := field(fields, name)
 		if omitted(given) {
 			return name
@@ -48,14 +51,14 @@ func omittedRetention(stored, fields *yaml.Node) string {
 // retentionLevels returns the retention that the job type, the queue, the namespace and the settings
 // specify for a group of jobs. The first nonzero value applies.
 func retentionLevels(m *fsm.Machine, jobs *record.JobTypeCounts, state job.State) (levels [4]job.Duration) {
-	if x := m.Type(model.KeyOf(jobs.Namespace, jobs.Type)); x != nil {
-		levels[0] = x.Retention.ForState(state)
+	if jobType := m.Type(model.KeyOf(jobs.Namespace, jobs.Type)); jobType != nil {
+		levels[0] = jobType.Retention.ForState(state)
 	}
-	if x, err := m.Queue(model.KeyOf(jobs.Namespace, jobs.Queue)); err == nil {
-		levels[1] = x.Retention.ForState(state)
+	if queue, err := m.Queue(model.KeyOf(jobs.Namespace, jobs.Queue)); err == nil {
+		levels[1] = queue.Retention.ForState(state)
 	}
-	if x := m.Namespace(jobs.Namespace); x != nil {
-		levels[2] = x.Retention.ForState(state)
+	if namespace := m.Namespace(jobs.Namespace); namespace != nil {
+		levels[2] = namespace.Retention.ForState(state)
 	}
 	levels[3] = m.Settings().EffectiveSettings().RetentionByState[state]
 	return levels
@@ -64,13 +67,13 @@ func retentionLevels(m *fsm.Machine, jobs *record.JobTypeCounts, state job.State
 // checkRetentionOrder reports a problem if, between two of the changes, stored jobs would have a shorter
 // retention than both before and after. The leader could delete them during that time.
 func (p *plan) checkRetentionOrder() {
-	for _, n := range p.cluster.Machine.Namespaces() {
-		namespace := model.StoredNamespace(n.Name)
+	for _, row := range p.cluster.Machine.Namespaces() {
+		namespace := model.StoredNamespace(row.Name)
 		if !slices.ContainsFunc(p.changes, func(c *change) bool {
 			if c.kind == kindQueue || c.kind == kindType {
 				return c.namespace == namespace
 			}
-			return c.ref == ref{kindNamespace, "", n.Name}
+			return c.ref == ref{kindNamespace, "", row.Name}
 		}) {
 			continue
 		}

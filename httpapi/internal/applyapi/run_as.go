@@ -18,20 +18,20 @@ func runsAs(ctx context.Context, m *fsm.Machine, r ref) (access.Principal, error
 	name := ""
 	switch r.kind {
 	case kindSchedule:
-		if x, err := m.Schedule(r.key()); err == nil {
-			name = x.ResponsibleIdentity()
+		if schedule, err := m.Schedule(r.key()); err == nil {
+			name = schedule.ResponsibleIdentity()
 		}
 	case kindAlert:
-		if x := m.Alert(r.key()); x != nil {
-			name = x.RunAs
+		if alert := m.Alert(r.key()); alert != nil {
+			name = alert.RunAs
 		}
 	case kindWorkflow:
-		v, err := latestVersion(ctx, m, r.key())
+		version, err := latestVersion(ctx, m, r.key())
 		if err != nil {
 			return access.Principal{}, err
 		}
-		if v != nil {
-			name = v.RunAs
+		if version != nil {
+			name = version.RunAs
 		}
 	default:
 	}
@@ -45,9 +45,10 @@ func definitionOf(ctx context.Context, m *fsm.Machine, d *document) (*yaml.Node,
 	if fields == nil {
 		return nil, access.Principal{}, err
 	}
+
 	identity, err := runsAs(ctx, m, d.ref)
-	v := field(d.fields, runAsField)
-	if namesIdentity := v != nil && v.Value != "" && v.Tag != nullTag; namesIdentity && d.kind == kindAlert {
+	runAs := field(d.fields, runAsField)
+	if namesIdentity := runAs != nil && runAs.Value != "" && runAs.Tag != nullTag; namesIdentity && d.kind == kindAlert {
 		fields = withDefault(without(fields, runAsField), runAsField, stringNode(identity.Name))
 	}
 	return fields, identity, err
@@ -58,18 +59,21 @@ func (p *plan) alertCoverageWarnings(c *change) []string {
 	if len(c.steps) == 0 || c.kind != kindAlert && c.kind != kindChannel {
 		return nil
 	}
-	for _, a := range p.sandbox.Machine.Alerts() {
-		filtered := cmp.Or(a.Schedule, a.Queue, a.Type, a.Workflow) != "" || len(a.Conditions) > 0 || a.WatchesEvents()
-		if a.Namespace != c.namespace || filtered {
+
+	for _, alert := range p.sandbox.Machine.Alerts() {
+		filtered := cmp.Or(alert.Schedule, alert.Queue, alert.Type, alert.Workflow) != "" ||
+			len(alert.Conditions) > 0 || alert.WatchesEvents()
+		if alert.Namespace != c.namespace || filtered {
 			continue
 		}
-		affected := a.Name == c.name
+
+		affected := alert.Name == c.name
 		if c.kind == kindChannel {
-			affected = a.Channel == c.name && a.AuthorViewsCluster
+			affected = alert.Channel == c.name && alert.AuthorViewsCluster
 		}
-		if affected && !access.AlertViewsCluster(p.sandbox.Machine, a) {
+		if affected && !access.AlertViewsCluster(p.sandbox.Machine, alert) {
 			return []string{fmt.Sprintf("alert %s will not report cluster conditions such as node_down; "+
-				"for those, you, its identity and the channel's author need the viewer role in all namespaces", a.Name)}
+				"for those, you, its identity and the channel's author need the viewer role in all namespaces", alert.Name)}
 		}
 	}
 	return nil

@@ -59,50 +59,53 @@ var schemaRef = regexp.MustCompile(`#/\$defs/(\w+)`)
 
 // copyReferenced adds to defs every component that schema refers to, directly or indirectly.
 func (o *openAPI) copyReferenced(defs object, schema []byte) {
-	for _, m := range schemaRef.FindAllStringSubmatch(string(schema), -1) {
-		if s := o.Components.Schemas[m[1]]; s != nil && defs[m[1]] == nil {
-			defs[m[1]] = s
-			o.copyReferenced(defs, s)
+	for _, match := range schemaRef.FindAllStringSubmatch(string(schema), -1) {
+		if component := o.Components.Schemas[match[1]]; component != nil && defs[match[1]] == nil {
+			defs[match[1]] = component
+			o.copyReferenced(defs, component)
 		}
 	}
 }
 
 // kindSchema returns the schema for documents of one kind, and adds the definitions that it needs to defs.
 func (o *openAPI) kindSchema(k kind, defs object) (object, error) {
-	body, s := o.bodySchema(kinds[k].put), objectSchema{Properties: object{}}
+	body, fields := o.bodySchema(kinds[k].put), objectSchema{Properties: object{}}
 	if k == kindWorkflow {
 		body = json.RawMessage(workflow.Schema())
 	}
-	err := json.Unmarshal(body, &s)
-	if name, ok := strings.CutPrefix(s.Ref, defsPrefix); ok {
+	err := json.Unmarshal(body, &fields)
+	if name, ok := strings.CutPrefix(fields.Ref, defsPrefix); ok {
 		body = o.Components.Schemas[name]
-		err = json.Unmarshal(body, &s)
+		err = json.Unmarshal(body, &fields)
 	}
-	maps.Copy(defs, s.Defs)
+
+	maps.Copy(defs, fields.Defs)
 	o.copyReferenced(defs, body)
-	for _, p := range kinds[k].parts {
-		s.Properties[p.field] = o.bodySchema(p.operationID)
-		o.copyReferenced(defs, o.bodySchema(p.operationID))
+	for _, part := range kinds[k].parts {
+		fields.Properties[part.field] = o.bodySchema(part.operationID)
+		o.copyReferenced(defs, o.bodySchema(part.operationID))
 	}
-	s.Properties["kind"] = object{"const": k.String()}
-	s.Properties["name"] = object{"type": scalarTypes, "description": "The resource's name."}
+
+	fields.Properties["kind"] = object{"const": k.String()}
+	fields.Properties["name"] = object{"type": scalarTypes, "description": "The resource's name."}
 	if k.isNamespaced() {
-		s.Properties["namespace"] = object{"type": scalarTypes, "description": "Defaults to the namespace in which the files are applied."}
+		fields.Properties["namespace"] = object{"type": scalarTypes, "description": "Defaults to the namespace in which the files are applied."}
 	}
-	out := object{"properties": s.Properties, "additionalProperties": false}
+
+	schema := object{"properties": fields.Properties, "additionalProperties": false}
 	switch k {
 	case kindSettings:
 		for _, setting := range model.AllSettings() {
-			if p, ok := s.Properties[setting.Name].(object); ok && setting.Unit != job.UnitDuration {
-				p["type"] = []string{"string", "integer", "null"}
+			if property, ok := fields.Properties[setting.Name].(object); ok && setting.Unit != job.UnitDuration {
+				property["type"] = []string{"string", "integer", "null"}
 			}
 		}
 	case kindWorkflow:
-		out["anyOf"] = []object{{"required": s.Required}, {"required": []string{"kind", "name", "steps"}}}
+		schema["anyOf"] = []object{{"required": fields.Required}, {"required": []string{"kind", "name", "steps"}}}
 	default:
-		out["required"] = append(s.Required, "name")
+		schema["required"] = append(fields.Required, "name")
 	}
-	return out, err
+	return schema, err
 }
 
 // buildSchema returns the JSON Schema of a document in a resource file.
@@ -111,14 +114,15 @@ func buildSchema(openAPIDocument func() ([]byte, error)) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	var o openAPI
-	if err := json.Unmarshal(bytes.ReplaceAll(text, []byte("#/components/schemas/"), []byte(defsPrefix)), &o); err != nil {
+	var spec openAPI
+	if err := json.Unmarshal(bytes.ReplaceAll(text, []byte("#/components/schemas/"), []byte(defsPrefix)), &spec); err != nil {
 		return nil, fmt.Errorf("decode the OpenAPI document: %w", err)
 	}
+
 	var cases []object
 	defs := object{}
 	for k := range kind(len(kinds)) {
-		s, err := o.kindSchema(k, defs)
+		schema, err := spec.kindSchema(k, defs)
 		if err != nil {
 			return nil, fmt.Errorf("decode the schema of the kind %s: %w", k, err)
 		}
@@ -126,11 +130,16 @@ func buildSchema(openAPIDocument func() ([]byte, error)) ([]byte, error) {
 		if k != kindWorkflow { // an ordinary workflow file has no kind
 			condition["required"] = []string{"kind"}
 		}
-		cases = append(cases, object{"if": condition, "then": s})
+		cases = append(cases, object{"if": condition, "then": schema})
 	}
+
 	text, err = json.Marshal(object{
-		"$schema": "https://json-schema.org/draft/2020-12/schema", "title": "Orrery resource", "type": "object",
-		"properties": object{"kind": object{"enum": kindNames()}}, "allOf": cases, "$defs": defs,
+		"$schema":    "https://json-schema.org/draft/2020-12/schema",
+		"title":      "Orrery resource",
+		"type":       "object",
+		"properties": object{"kind": object{"enum": kindNames()}},
+		"allOf":      cases,
+		"$defs":      defs,
 	})
 	if err != nil {
 		return nil, err

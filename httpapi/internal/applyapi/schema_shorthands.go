@@ -20,11 +20,13 @@ func addShorthands(schema []byte) ([]byte, error) {
 	if err := json.Unmarshal(schema, &root); err != nil {
 		return nil, err
 	}
+
 	defs := subschema(root, "$defs")
 	policies := subschema(defs, "CatchUpConfig", "properties", "policy")["enum"]
 	for _, name := range []string{"ScheduleTemplate", "TypeDefaults", "step"} {
 		allowUnquotedText(subschema(defs, name))
 	}
+
 	cases, _ := root["allOf"].([]any)
 	for k := range kind(len(kinds)) {
 		if s := subschema(cases[k], "then"); k == kindWorkflow {
@@ -34,12 +36,14 @@ func addShorthands(schema []byte) ([]byte, error) {
 			allowNullAndZero(s)
 		}
 	}
+
 	for name := range defs {
 		if unicode.IsUpper(rune(name[0])) { // the others describe workflows, which have their own parser
 			allowNullAndZero(subschema(defs, name))
 			subschema(defs, name)["additionalProperties"] = false // even if responses share the schema
 		}
 	}
+
 	defs["CatchUpConfig"] = object{"anyOf": []any{defs["CatchUpConfig"], object{"enum": policies}}}
 	defs["UniquePolicy"] = object{"anyOf": []any{defs["UniquePolicy"], object{"const": true}}}
 	return json.Marshal(root)
@@ -56,12 +60,12 @@ func subschema(v any, path ...string) object {
 
 // allowUnquotedText allows any scalar in the properties that yamldoc.StringifyJobFields converts.
 func allowUnquotedText(s object) {
-	for name, p := range subschema(s, "properties") {
+	for name, property := range subschema(s, "properties") {
 		sample := &yaml.Node{Kind: yaml.MappingNode, Content: []*yaml.Node{stringNode(name), {Kind: yaml.ScalarNode, Tag: "!!int"}}}
 		if yamldoc.StringifyJobFields(sample).Content[1].Tag != "!!str" {
 			continue
 		}
-		for _, value := range []object{subschema(p), subschema(p, "items"), subschema(p, "additionalProperties")} {
+		for _, value := range []object{subschema(property), subschema(property, "items"), subschema(property, "additionalProperties")} {
 			if value["type"] == "string" {
 				value["type"] = scalarTypes
 			}
@@ -70,42 +74,45 @@ func allowUnquotedText(s object) {
 }
 
 // allowNullAndZero allows null for optional properties, and "0" without a unit for durations.
-func allowNullAndZero(s object) {
-	if pattern := (rest.DurationSchema{}).Schema(nil).Pattern; s["pattern"] == pattern {
-		s["pattern"] = "^0$|" + pattern
+func allowNullAndZero(schema object) {
+	if pattern := (rest.DurationSchema{}).Schema(nil).Pattern; schema["pattern"] == pattern {
+		schema["pattern"] = "^0$|" + pattern
 	}
-	if items := subschema(s, "items"); items != nil {
+
+	if items := subschema(schema, "items"); items != nil {
 		allowNullAndZero(items)
 	}
-	alternatives, _ := s["oneOf"].([]any)
+	alternatives, _ := schema["oneOf"].([]any)
 	for _, a := range alternatives {
 		allowNullAndZero(subschema(a))
 	}
-	required, _ := s["required"].([]any)
+
+	required, _ := schema["required"].([]any)
 	required = append([]any{"kind", "name", "namespace"}, required...)
-	properties := subschema(s, "properties")
-	for name, p := range properties {
-		allowNullAndZero(subschema(p))
+	properties := subschema(schema, "properties")
+	for name, property := range properties {
+		allowNullAndZero(subschema(property))
 		if !slices.Contains(required, any(name)) {
-			properties[name] = nullable(subschema(p))
+			properties[name] = nullable(subschema(property))
 		}
 	}
 }
 
-// nullable returns a schema that also accepts null. It may modify s.
-func nullable(s object) object {
-	switch t := s["type"].(type) {
+// nullable returns a schema that also accepts null. It may modify schema.
+func nullable(schema object) object {
+	switch t := schema["type"].(type) {
 	case string:
-		s["type"] = []any{t, "null"}
+		schema["type"] = []any{t, "null"}
 	case []any:
 		if !slices.Contains(t, "null") {
-			s["type"] = append(slices.Clone(t), "null")
+			schema["type"] = append(slices.Clone(t), "null")
 		}
 	default:
-		return object{"anyOf": []any{s, object{"type": "null"}}}
+		return object{"anyOf": []any{schema, object{"type": "null"}}}
 	}
-	if values, ok := s["enum"].([]any); ok {
-		s["enum"] = append(slices.Clone(values), nil)
+
+	if values, ok := schema["enum"].([]any); ok {
+		schema["enum"] = append(slices.Clone(values), nil)
 	}
-	return s
+	return schema
 }

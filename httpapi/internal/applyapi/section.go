@@ -25,6 +25,7 @@ func splitFile(path, text string) iter.Seq[section] {
 		var start, end int         // the byte offsets of the current section
 		var linesBefore, lines int // the number of lines before each offset
 		afterDirective := false
+
 		for line := range strings.Lines(text) {
 			isMarker := line == "---" || strings.HasPrefix(line, "---") && strings.ContainsAny(line[3:4], " \t\r\n")
 			if isMarker || strings.HasPrefix(line, "%YAML ") {
@@ -55,6 +56,7 @@ func (s section) parse() (*yaml.Node, error) {
 			return fromLine, nil
 		}
 	}
+
 	docs, err := readYAML([]byte(s.text))
 	switch {
 	case err != nil && fromLine != nil:

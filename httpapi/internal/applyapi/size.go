@@ -54,6 +54,7 @@ func (s *nodeSize) add(n *yaml.Node, indent int) {
 		s.jsonBytes += len(n.Value)
 		return
 	}
+
 	s.jsonBytes += escapedSize(n.Value) + len(`"",`)
 	if s.layoutBytes <= maxYAMLBytes { // nothing else limits how often aliases repeat a comment
 		comments := n.HeadComment + n.LineComment + n.FootComment
@@ -92,13 +93,14 @@ func compact(n *yaml.Node) *yaml.Node {
 	if !isLarge(n) {
 		return n
 	}
-	c := without(n)
-	for i, child := range c.Content {
+
+	compacted := without(n)
+	for i, child := range compacted.Content {
 		if len(child.Content) > 0 {
-			c.Content[i] = rawNode(yamldoc.AppendJSON(nil, child))
+			compacted.Content[i] = rawNode(yamldoc.AppendJSON(nil, child))
 		}
 	}
-	return c
+	return compacted
 }
 
 // fromLargeJSON converts a valid JSON object to a mapping whose collections are raw nodes. It returns nil

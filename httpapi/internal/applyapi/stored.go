@@ -16,57 +16,60 @@ import (
 
 // storedRefs returns the resources that may have a definition, in dependency order.
 func storedRefs(m *fsm.Machine) []ref {
-	list := []ref{{kind: kindSettings}}
+	refs := []ref{{kind: kindSettings}}
 	for _, n := range m.Namespaces() {
-		list = append(list, ref{kindNamespace, "", n.Name})
+		refs = append(refs, ref{kindNamespace, "", n.Name})
 		for _, x := range m.Channels(model.StoredNamespace(n.Name)) {
-			list = append(list, ref{kindChannel, x.Namespace, x.Name})
+			refs = append(refs, ref{kindChannel, x.Namespace, x.Name})
 		}
 	}
 	for _, x := range m.Identities() {
 		if access.ValidateName(x.Name) == "" { // only enrollment and single sign-on can create the others
-			list = append(list, ref{kindIdentity, "", x.Name})
+			refs = append(refs, ref{kindIdentity, "", x.Name})
 		}
 	}
 	for _, x := range m.Queues() {
-		list = append(list, ref{kindQueue, x.Namespace, x.Name})
+		refs = append(refs, ref{kindQueue, x.Namespace, x.Name})
 	}
 	for _, x := range m.Limits() {
-		list = append(list, ref{kindLimit, x.Namespace, x.Key})
+		refs = append(refs, ref{kindLimit, x.Namespace, x.Key})
 	}
 	for _, x := range m.Types() {
-		list = append(list, ref{kindType, x.Namespace, x.Name})
+		refs = append(refs, ref{kindType, x.Namespace, x.Name})
 	}
 	for _, x := range m.Workflows() {
-		list = append(list, ref{kindWorkflow, x.Namespace, x.Name})
+		refs = append(refs, ref{kindWorkflow, x.Namespace, x.Name})
 	}
 	for _, x := range m.Schedules() {
-		list = append(list, ref{kindSchedule, x.Namespace, x.Name})
+		refs = append(refs, ref{kindSchedule, x.Namespace, x.Name})
 	}
 	for _, x := range m.Alerts() {
-		list = append(list, ref{kindAlert, x.Namespace, x.Name})
+		refs = append(refs, ref{kindAlert, x.Namespace, x.Name})
 	}
-	slices.SortFunc(list, ref.compare)
-	return list
+
+	slices.SortFunc(refs, ref.compare)
+	return refs
 }
 
 // storedFields returns a resource's definition as the fields of a document. It returns nil if the
 // resource does not exist, or is implicit and has only default values.
 func storedFields(ctx context.Context, m *fsm.Machine, r ref) (fields *yaml.Node, err error) {
 	if r.kind == kindWorkflow {
-		v, err := latestVersion(ctx, m, r.key())
-		if v == nil {
+		version, err := latestVersion(ctx, m, r.key())
+		if version == nil {
 			return nil, err
 		}
-		docs, err := readYAML(v.Source)
+		docs, err := readYAML(version.Source)
 		if len(docs) == 0 {
 			return nil, fmt.Errorf("read %s: %w", r, err)
 		}
+
 		if measure(docs[0].Content[0]).jsonBytes > maxDocumentBytes { // too large to expand, but it can still be replaced or pruned
-			return withDefault(new(yaml.Node), "source", stringNode(string(v.Source))), nil
+			return withDefault(new(yaml.Node), "source", stringNode(string(version.Source))), nil
 		}
 		return compact(without(docs[0].Content[0], "workflow")), nil
 	}
+
 	text, err := marshalJSON(storedDefinition(m, r))
 	if err != nil {
 		return nil, fmt.Errorf("encode %s: %w", r, err)

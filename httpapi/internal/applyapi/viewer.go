@@ -28,13 +28,13 @@ func (r ref) scope() access.Target {
 // mayInspect reports whether the plan's result may depend on what is stored for a resource. Except in a
 // viewer's dry run, that needs the permission to delete any resource in its scope.
 func (p *plan) mayInspect(r ref) bool {
-	switch by := p.caller.Principal; {
+	switch caller := p.caller.Principal; {
 	case p.asViewer:
-		return r.kind != kindIdentity && by.Can(access.View, r.scope())
+		return r.kind != kindIdentity && caller.Can(access.View, r.scope())
 	case r.kind.isNamespaced():
-		return by.Can(access.Operate, r.scope())
+		return caller.Can(access.Operate, r.scope())
 	default:
-		return by.Can(access.Admin, r.scope())
+		return caller.Can(access.Admin, r.scope())
 	}
 }
 
@@ -54,6 +54,7 @@ func (p *plan) viewableDocuments(documents []*document) ([]*document, error) {
 			return nil, err
 		}
 	}
+
 	kept := slices.DeleteFunc(documents, func(d *document) bool { return d.kind == kindIdentity })
 	if n := len(documents) - len(kept); n > 0 {
 		p.warnings = append(p.warnings, fmt.Sprintf("identities were not compared (%d in the files), because only a cluster administrator can read them", n))

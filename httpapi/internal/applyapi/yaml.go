@@ -74,18 +74,18 @@ func parseJSON(text []byte) *yaml.Node {
 	return nextJSONValue(d)
 }
 
-func nextJSONValue(d *json.Decoder) *yaml.Node {
-	t, _ := d.Token() // the JSON is valid
+func nextJSONValue(decoder *json.Decoder) *yaml.Node {
+	t, _ := decoder.Token() // the JSON is valid
 	switch t := t.(type) {
 	case json.Delim:
 		n := &yaml.Node{Kind: yaml.SequenceNode}
 		if t == '{' {
 			n.Kind = yaml.MappingNode
 		}
-		for d.More() {
-			n.Content = append(n.Content, nextJSONValue(d))
+		for decoder.More() {
+			n.Content = append(n.Content, nextJSONValue(decoder))
 		}
-		_, _ = d.Token()
+		_, _ = decoder.Token()
 		return n
 	case string:
 		return stringNode(t)
@@ -105,15 +105,17 @@ func encodeYAML(n *yaml.Node) []byte {
 	if isLarge(n) {
 		return append(want, '\n')
 	}
+
 	for _, quote := range []bool{false, true} {
-		var b bytes.Buffer
-		e := yaml.NewEncoder(&b)
-		e.SetIndent(2)
-		if e.Encode(forEncoding(n, quote, 0)) != nil || e.Close() != nil {
+		var buf bytes.Buffer
+		encoder := yaml.NewEncoder(&buf)
+		encoder.SetIndent(2)
+		if encoder.Encode(forEncoding(n, quote, 0)) != nil || encoder.Close() != nil {
 			continue
 		}
-		if docs, err := readYAML(b.Bytes()); err == nil && len(docs) == 1 && bytes.Equal(yamldoc.AppendJSON(nil, docs[0].Content[0]), want) {
-			return b.Bytes()
+
+		if docs, err := readYAML(buf.Bytes()); err == nil && len(docs) == 1 && bytes.Equal(yamldoc.AppendJSON(nil, docs[0].Content[0]), want) {
+			return buf.Bytes()
 		}
 	}
 	return append(want, '\n')
@@ -124,20 +126,21 @@ const maxBlockDepth = 16
 
 // forEncoding returns a copy of n without anchors and explicit tags.
 func forEncoding(n *yaml.Node, quote bool, depth int) *yaml.Node {
-	c := *n
-	c.Anchor = ""
-	c.Content = nil
+	clone := *n
+	clone.Anchor = ""
+	clone.Content = nil
 	switch {
-	case c.Tag != "!!str":
-		c.Tag = ""
+	case clone.Tag != "!!str":
+		clone.Tag = ""
 	case quote:
-		c.Style = yaml.DoubleQuotedStyle
+		clone.Style = yaml.DoubleQuotedStyle
 	}
 	if depth > maxBlockDepth {
-		c.Style |= yaml.FlowStyle
+		clone.Style |= yaml.FlowStyle
 	}
+
 	for _, child := range n.Content {
-		c.Content = append(c.Content, forEncoding(child, quote, depth+1))
+		clone.Content = append(clone.Content, forEncoding(child, quote, depth+1))
 	}
-	return &c
+	return &clone
 }
