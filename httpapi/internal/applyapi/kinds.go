@@ -137,7 +137,8 @@ func (r ref) putSteps(fields *yaml.Node) ([]step, error) {
 			fields = withDefault(fields, name, &yaml.Node{Kind: yaml.ScalarNode, Tag: nullTag})
 		}
 	}
-	return slices.Insert(steps, 0, r.newStep(put, "", yamldoc.AppendJSON(nil, yamldoc.StringifyJobFields(fields)))), nil
+	body := yamldoc.AppendJSON(nil, yamldoc.StringifyJobFields(fields))
+	return slices.Insert(steps, 0, r.newStep(put, "", body)), nil
 }
 
 func (r ref) deleteSteps() ([]step, error) {

@@ -17,7 +17,11 @@ func (h *Handler) start(x *rest.Exchange) (ctx context.Context, t *task, finish 
 	ctx, cancel := context.WithTimeout(x.Context(), timeout)
 	select {
 	case h.running <- struct{}{}:
-		return ctx, &task{caller: x, maxBytes: h.maxMemoryBytes}, func() { cancel(); <-h.running }, nil
+		finish = func() {
+			cancel()
+			<-h.running
+		}
+		return ctx, &task{caller: x, maxBytes: h.maxMemoryBytes}, finish, nil
 	case <-ctx.Done():
 		cancel()
 		return nil, nil, nil, context.Cause(ctx)

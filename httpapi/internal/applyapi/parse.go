@@ -85,7 +85,8 @@ func (p *plan) parseFiles(ctx context.Context) (documents []*document, _ error) 
 				continue
 			}
 
-			if d.kind == kindWorkflow && len(d.fields.Content) == len(root.Content) {
+			hasNoHeader := len(d.fields.Content) == len(root.Content)
+			if d.kind == kindWorkflow && hasNoHeader {
 				plainWorkflow = d
 			}
 			defined[d.ref] = d.locate("")

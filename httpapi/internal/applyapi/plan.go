@@ -200,7 +200,8 @@ func (p *plan) put(ctx context.Context, d *document) error {
 
 // save saves a document in the sandbox, and compares the resource with its earlier definition.
 func (p *plan) save(ctx context.Context, d *document) (err error) {
-	machine, c := p.sandbox.Machine, &change{ref: d.ref, action: api.ResourceUpdate}
+	machine := p.sandbox.Machine
+	c := &change{ref: d.ref, action: api.ResourceUpdate}
 	c.steps, err = d.putSteps(d.fields)
 	if err != nil {
 		return err
@@ -231,11 +232,8 @@ func (p *plan) save(ctx context.Context, d *document) (err error) {
 		return err
 	}
 
-	if inOtherSet := owner != "" && owner != p.set; inOtherSet && p.set != "" && !p.request.TakeOver {
-		takeOver := job.Mention("apply -f FILE --set " + p.request.Set + " --take-over").MentionsIn(p.caller.Namespace)
-		export := job.Mention("export").MentionsIn(d.namespace)
-		return conflictf("the set %s manages it; use another name, or move it with %s "+
-			"(if you have no file, copy only this definition from %s)", p.describeSet(owner), takeOver, export)
+	if err := p.checkMayTakeOver(d.ref, owner); err != nil {
+		return err
 	}
 	if entry := crontabEntry(machine, d.ref); before != nil && entry != "" && entry != oldEntry {
 		return errImportedNameInUse(d.ref)
@@ -271,6 +269,19 @@ func (p *plan) save(ctx context.Context, d *document) (err error) {
 	return nil
 }
 
+// checkMayTakeOver rejects moving a resource from another set, unless the request allows that.
+func (p *plan) checkMayTakeOver(r ref, owner string) error {
+	inOtherSet := owner != "" && owner != p.set
+	if !inOtherSet || p.set == "" || p.request.TakeOver {
+		return nil
+	}
+
+	takeOver := job.Mention("apply -f FILE --set " + p.request.Set + " --take-over").MentionsIn(p.caller.Namespace)
+	export := job.Mention("export").MentionsIn(r.namespace)
+	return conflictf("the set %s manages it; use another name, or move it with %s "+
+		"(if you have no file, copy only this definition from %s)", p.describeSet(owner), takeOver, export)
+}
+
 func conflictf(format string, args ...any) error {
 	return job.Errorf(job.Conflict, "resource_conflict", format, args...)
 }
@@ -304,7 +315,8 @@ func (p *plan) add(c *change, before, after *yaml.Node) {
 		}
 		return encodeYAML(parseJSON(yamldoc.AppendJSON(nil, n))) // drops comments and styles
 	}
-	_, c.diff, _ = strings.Cut(string(diff.Diff("cluster", format(before), "files", format(after))), "+++ files\n")
+	unified := diff.Diff("cluster", format(before), "files", format(after))
+	_, c.diff, _ = strings.Cut(string(unified), "+++ files\n")
 	p.resultBytes += escapedSize(c.diff)
 }
 
@@ -316,7 +328,8 @@ func (p *plan) perform(ctx context.Context, target *Target, c *change) error {
 	for _, s := range c.steps {
 		body, err := target.Send(ctx, p.caller, s.Request)
 		if e, ok := errors.AsType[*rest.HTTPError](err); ok && s.pointer != "" && len(e.FieldErrors) > 0 {
-			return rest.InvalidFields(e.Cause.Code, rest.PrefixFieldErrorPointers(rest.FieldPath{ParentPointer: s.pointer}, e.FieldErrors))
+			parent := rest.FieldPath{ParentPointer: s.pointer}
+			return rest.InvalidFields(e.Cause.Code, rest.PrefixFieldErrorPointers(parent, e.FieldErrors))
 		}
 		if err != nil && !errors.Is(err, job.ErrQueueNotFound) { // an unused queue has no retention policy to remove
 			return err

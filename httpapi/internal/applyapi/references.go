@@ -104,7 +104,9 @@ func (p *plan) findConflicts(ctx context.Context, obsolete map[ref]bool) (map[re
 // keeps its version of the definition, even if the files replace that version.
 func (p *plan) addRunConflicts(ctx context.Context, r ref, obsolete map[ref]bool, conflicts map[ref]error) error {
 	cluster := p.cluster
-	if w := cluster.Machine.Workflow(r.key()); w == nil || w.Runs.Open() == 0 && w.OpenChildRunCount == 0 {
+	row := cluster.Machine.Workflow(r.key())
+	hasOpenRuns := row != nil && (row.Runs.Open() != 0 || row.OpenChildRunCount != 0)
+	if !hasOpenRuns {
 		return nil
 	}
 

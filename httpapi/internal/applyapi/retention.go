@@ -69,19 +69,27 @@ func retentionLevels(m *fsm.Machine, jobs *record.JobTypeCounts, state job.State
 func (p *plan) checkRetentionOrder() {
 	for _, row := range p.cluster.Machine.Namespaces() {
 		namespace := model.StoredNamespace(row.Name)
-		if !slices.ContainsFunc(p.changes, func(c *change) bool {
+		affectsNamespace := func(c *change) bool {
 			if c.kind == kindQueue || c.kind == kindType {
 				return c.namespace == namespace
 			}
 			return c.ref == ref{kindNamespace, "", row.Name}
-		}) {
+		}
+		if !slices.ContainsFunc(p.changes, affectsNamespace) {
 			continue
 		}
+
 		for _, jobs := range p.cluster.Machine.JobCountsByQueueAndType(namespace) {
 			for state := job.Completed; state.Terminal(); state++ {
-				if jobs.CountsByState[state] > 0 && dipsWhileApplied(retentionLevels(p.cluster.Machine, &jobs, state), retentionLevels(p.sandbox.Machine, &jobs, state)) {
+				if jobs.CountsByState[state] <= 0 {
+					continue
+				}
+				before := retentionLevels(p.cluster.Machine, &jobs, state)
+				after := retentionLevels(p.sandbox.Machine, &jobs, state)
+				if dipsWhileApplied(before, after) {
 					p.problems.add("retention", fmt.Sprintf("%s jobs of %s in the queue %s could be deleted after one policy is shortened and before another overrides it; "+
-						"apply the longer retention first, and the shorter one separately", state, ref{kindType, namespace, jobs.Type}, jobs.Queue))
+						"apply the longer retention first, and the shorter one separately",
+						state, ref{kindType, namespace, jobs.Type}, jobs.Queue))
 					return
 				}
 			}

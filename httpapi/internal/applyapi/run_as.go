@@ -48,7 +48,8 @@ func definitionOf(ctx context.Context, m *fsm.Machine, d *document) (*yaml.Node,
 
 	identity, err := runsAs(ctx, m, d.ref)
 	runAs := field(d.fields, runAsField)
-	if namesIdentity := runAs != nil && runAs.Value != "" && runAs.Tag != nullTag; namesIdentity && d.kind == kindAlert {
+	namesIdentity := runAs != nil && runAs.Value != "" && runAs.Tag != nullTag
+	if namesIdentity && d.kind == kindAlert {
 		fields = withDefault(without(fields, runAsField), runAsField, stringNode(identity.Name))
 	}
 	return fields, identity, err
@@ -56,7 +57,8 @@ func definitionOf(ctx context.Context, m *fsm.Machine, d *document) (*yaml.Node,
 
 // alertCoverageWarnings warns if a change leaves an unfiltered alert unable to report the cluster's conditions.
 func (p *plan) alertCoverageWarnings(c *change) []string {
-	if len(c.steps) == 0 || c.kind != kindAlert && c.kind != kindChannel {
+	affectsAlerts := c.kind == kindAlert || c.kind == kindChannel
+	if len(c.steps) == 0 || !affectsAlerts {
 		return nil
 	}
 

@@ -79,7 +79,8 @@ func isLarge(n *yaml.Node) bool {
 
 // isLargeJSON can overestimate, because it also counts the separators inside strings.
 func isLargeJSON(text string) bool {
-	return strings.Count(text, ",")+strings.Count(text, ":")*2+strings.Count(text, "[") > maxYAMLValues || escapedSize(text) > maxYAMLBytes
+	maxValues := strings.Count(text, ",") + strings.Count(text, ":")*2 + strings.Count(text, "[")
+	return maxValues > maxYAMLValues || escapedSize(text) > maxYAMLBytes
 }
 
 // rawNode returns a node for JSON text that is not parsed. Package yamldoc copies the text of a number
@@ -108,10 +109,12 @@ func compact(n *yaml.Node) *yaml.Node {
 func fromLargeJSON(text []byte) *yaml.Node {
 	n := &yaml.Node{Kind: yaml.MappingNode}
 	for quoted, value := range jsonscan.Members(text) {
-		key, convert := parseJSON(quoted), parseJSON
+		key := parseJSON(quoted)
 		if len(n.Content) == 2*maxFields || field(n, key.Value) != nil {
 			return nil
 		}
+
+		convert := parseJSON
 		if value[0] == '{' || value[0] == '[' {
 			convert = rawNode
 		}

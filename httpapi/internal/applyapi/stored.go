@@ -64,18 +64,21 @@ func storedFields(ctx context.Context, m *fsm.Machine, r ref) (fields *yaml.Node
 			return nil, fmt.Errorf("read %s: %w", r, err)
 		}
 
-		if measure(docs[0].Content[0]).jsonBytes > maxDocumentBytes { // too large to expand, but it can still be replaced or pruned
+		root := docs[0].Content[0]
+		if measure(root).jsonBytes > maxDocumentBytes { // too large to expand, but it can still be replaced or pruned
 			return withDefault(new(yaml.Node), "source", stringNode(string(version.Source))), nil
 		}
-		return compact(without(docs[0].Content[0], "workflow")), nil
+		return compact(without(root, "workflow")), nil
 	}
 
 	text, err := marshalJSON(storedDefinition(m, r))
 	if err != nil {
 		return nil, fmt.Errorf("encode %s: %w", r, err)
 	}
-	if n := fromJSON(text); n.Tag != nullTag && (len(n.Content) > 0 || !r.isImplicit()) {
-		fields = n
+	fields = fromJSON(text)
+	hasOnlyDefaults := r.isImplicit() && len(fields.Content) == 0
+	if fields.Tag == nullTag || hasOnlyDefaults {
+		return nil, nil
 	}
 	return fields, nil
 }

@@ -114,7 +114,8 @@ func encodeYAML(n *yaml.Node) []byte {
 			continue
 		}
 
-		if docs, err := readYAML(buf.Bytes()); err == nil && len(docs) == 1 && bytes.Equal(yamldoc.AppendJSON(nil, docs[0].Content[0]), want) {
+		docs, err := readYAML(buf.Bytes())
+		if err == nil && len(docs) == 1 && bytes.Equal(yamldoc.AppendJSON(nil, docs[0].Content[0]), want) {
 			return buf.Bytes()
 		}
 	}

@@ -259,7 +259,7 @@ func (p *Proposer) encodeEntry(`},
 		name: "export-generated", removedSafeguard: "an export contains the generated workflows of rollouts",
 		testPackage: "./server/simulation", testNamePrefix: "TestSimulation",
 		sourceEdits: []sourceEdit{
-			{"httpapi/internal/applyapi/export.go", `n == nil || r.isGenerated()`, `n == nil || !MUTATED && r.isGenerated()`},
+			{"httpapi/internal/applyapi/export.go", `fields == nil || r.isGenerated()`, `fields == nil || !MUTATED && r.isGenerated()`},
 			{"httpapi/internal/applyapi/plan.go", `if !p.mayInspect(d.ref) {`, `if MUTATED && d.isGenerated() || !p.mayInspect(d.ref) {`},
 		},
 	},
