@@ -45,9 +45,10 @@ func (m *Manager) RunAnnouncer(ctx context.Context, r *raft.Raft) {
 	if m.cfg.Peers == nil || m.cfg.Address == "" {
 		return
 	}
-	a := joinRequester{manager: m, raft: r, leaderLastSeenAt: time.Now()}
+
+	requester := joinRequester{manager: m, raft: r, leaderLastSeenAt: time.Now()}
 	for {
-		if err := a.announceIfNeeded(ctx); err != nil && ctx.Err() == nil {
+		if err := requester.announceIfNeeded(ctx); err != nil && ctx.Err() == nil {
 			m.node.Fail(err)
 			return
 		}
@@ -63,6 +64,7 @@ func (an *joinRequester) announceIfNeeded(ctx context.Context) error {
 	if err := an.recordMembership(); err != nil {
 		return err
 	}
+
 	// Two processes have the same node ID only if a data directory was copied. If this process is
 	// the newer one and the cluster has a single member, assume that this process is the copy and
 	// stop it. In a larger cluster, the leader decides which process is the copy. See
@@ -70,12 +72,14 @@ func (an *joinRequester) announceIfNeeded(ctx context.Context) error {
 	if an.manager.cfg.Conflicts.HasOlderClone() && len(RaftServers(an.raft)) == 1 {
 		return cmp.Or(an.manager.markRemovedAndStop(removalReasonDuplicateID), errDuplicateID)
 	}
+
 	an.reportSecondGroup(ctx)
 	if s, member := FindServer(RaftServers(an.raft), an.manager.cfg.ID); member && !s.Voter && an.manager.storedJoinPendingReason.Load() == nil {
 		if err := an.manager.setJoinPendingReason(reasonNotVoter); err != nil {
 			return err
 		}
 	}
+
 	reason := an.announceReason()
 	if reason == "" {
 		if an.announcing {
@@ -84,6 +88,7 @@ func (an *joinRequester) announceIfNeeded(ctx context.Context) error {
 		}
 		return nil
 	}
+
 	if time.Now().Before(an.nextAnnounceAt) {
 		return nil
 	}
@@ -103,15 +108,18 @@ func (an *joinRequester) reportSecondGroup(ctx context.Context) {
 	if !m.node.IsLeader() || m.cfg.SeedNodeIDs == nil || m.cfg.WasMember == nil {
 		return
 	}
+
 	for _, id := range m.cfg.SeedNodeIDs() {
-		if _, member := FindServer(RaftServers(an.raft), id); member || m.cfg.WasMember(id) {
+		if _, isMember := FindServer(RaftServers(an.raft), id); isMember || m.cfg.WasMember(id) {
 			continue
 		}
+
 		timeoutCtx, cancel := context.WithTimeout(ctx, PollTimeout)
-		rep, err := m.fetchStatus(timeoutCtx, id)
-		hasOtherLeader := rep.Leader != "" && rep.Leader != m.cfg.ID
-		if err == nil && rep.ClusterID == m.cfg.Machine.ClusterID() && hasOtherLeader {
-			_ = m.rejectFormerMember(timeoutCtx, an.raft, id, rep.Address) // this call records a conflict if a quorum confirms that the other node is not a member
+		report, err := m.fetchStatus(timeoutCtx, id)
+		hasOtherLeader := report.Leader != "" && report.Leader != m.cfg.ID
+		if err == nil && report.ClusterID == m.cfg.Machine.ClusterID() && hasOtherLeader {
+			// This call records a conflict if a quorum confirms that the other node is not a member.
+			_ = m.rejectFormerMember(timeoutCtx, an.raft, id, report.Address)
 		}
 		cancel()
 	}
@@ -124,6 +132,7 @@ func (an *joinRequester) recordMembership() error {
 	if an.membershipRecorded || !m.isAppliedMember(m.cfg.ID) {
 		return nil
 	}
+
 	an.membershipRecorded = true
 	if id, err := m.cfg.LogStore.StringOrEmpty(logstore.KeyWasMember); err != nil || id != "" {
 		return err
@@ -137,16 +146,17 @@ func (an *joinRequester) announceReason() string {
 	if leader, _ := m.node.CurrentLeader(); leader != "" {
 		an.leaderLastSeenAt = time.Now()
 	}
-	s, member := FindServer(RaftServers(an.raft), m.cfg.ID)
+
+	self, isMember := FindServer(RaftServers(an.raft), m.cfg.ID)
 	switch {
-	case !member:
+	case !isMember:
 		return "it is not a member yet"
 	case m.storedJoinPendingReason.Load() != nil:
 		return "it has not finished joining"
 	case an.raft.State() == raft.Leader:
 		return "" // the leader corrects its own address in updateOwnAddress
-	case s.Address != m.cfg.Address:
-		return fmt.Sprintf("the cluster has its old address %s", s.Address)
+	case self.Address != m.cfg.Address:
+		return fmt.Sprintf("the cluster has its old address %s", self.Address)
 	case time.Since(an.leaderLastSeenAt) >= leaderlessCheckDelay:
 		return "it has no contact with a leader"
 	}
@@ -156,34 +166,37 @@ func (an *joinRequester) announceReason() string {
 // requestJoin sends a join request to each known node in turn until one accepts it.
 func (an *joinRequester) requestJoin(ctx context.Context, announceReason string) error {
 	m := an.manager
-	j, err := an.joinRequest()
+	request, err := an.joinRequest()
 	if err != nil {
 		return err
 	}
-	reason := "no other node is known; specify one with --join"
+
+	failure := "no other node is known; specify one with --join"
 	for _, id := range an.nodesToAsk() {
 		timeoutCtx, cancel := context.WithTimeout(ctx, announceTimeout)
-		var r JoinReply
+		var reply JoinReply
 		if id == m.cfg.ID {
-			r, err = m.handleJoin(timeoutCtx, j)
+			reply, err = m.handleJoin(timeoutCtx, request)
 		} else {
-			r, err = peers.CallJSON[JoinReply](timeoutCtx, m.cfg.Peers, id, methodJoin, j)
+			reply, err = peers.CallJSON[JoinReply](timeoutCtx, m.cfg.Peers, id, methodJoin, request)
 		}
 		cancel()
+
 		switch {
 		case err == nil:
-			return an.handleJoinReply(ctx, r)
+			return an.handleJoinReply(ctx, reply)
 		case ctx.Err() != nil:
 			return nil //nolint:nilerr // this node is shutting down
 		}
-		if fatal := an.fatalJoinError(j, err); fatal != nil {
+		if fatal := an.fatalJoinError(request, err); fatal != nil {
 			return fatal
 		}
 		an.recordRejection(id, err)
-		reason = fmt.Sprintf("the request to node %s failed: %s", id, errorWithHint(err))
+		failure = fmt.Sprintf("the request to node %s failed: %s", id, errorWithHint(err))
 	}
-	if m.repeats.Allow(announceReason + reason) {
-		m.log.InfoContext(ctx, "this node cannot register with its cluster: "+announceReason, obs.Reason(reason)) //nolint:sloglint // announceReason is one of a few phrases
+
+	if m.repeats.Allow(announceReason + failure) {
+		m.log.InfoContext(ctx, "this node cannot register with its cluster: "+announceReason, obs.Reason(failure)) //nolint:sloglint // announceReason is one of a few phrases
 	}
 	return nil
 }
@@ -209,11 +222,13 @@ func (an *joinRequester) handleJoinReply(ctx context.Context, reply JoinReply) e
 	case reply.Voter && m.storedJoinPendingReason.Load() == nil:
 		an.nextAnnounceAt = time.Now().Add(reannounceDelayAfterJoin)
 		if m.repeats.Allow("admitted by " + reply.LeaderID) {
-			m.log.InfoContext(ctx, "the leader has admitted this node; waiting for log entries", obs.Leader(reply.LeaderID), obs.Cluster(reply.ClusterID))
+			m.log.InfoContext(ctx, "the leader has admitted this node; waiting for log entries",
+				obs.Leader(reply.LeaderID), obs.Cluster(reply.ClusterID))
 		}
 		return nil
 	case reply.PendingReason != "" && m.repeats.Allow(reply.PendingReason):
-		m.log.InfoContext(ctx, "this node is joining the cluster", obs.Leader(reply.LeaderID), obs.Cluster(reply.ClusterID), obs.Reason(reply.PendingReason))
+		m.log.InfoContext(ctx, "this node is joining the cluster",
+			obs.Leader(reply.LeaderID), obs.Cluster(reply.ClusterID), obs.Reason(reply.PendingReason))
 	}
 	return m.setJoinPendingReason(reply.PendingReason)
 }
@@ -237,13 +252,17 @@ func (an *joinRequester) joinRequest() (JoinRequest, error) {
 func (an *joinRequester) nodesToAsk() (ids []string) {
 	m := an.manager
 	if m.node.IsLeader() {
-		return []string{m.cfg.ID} // the leader asks itself: it can be elected before it has finished joining, and there may be no other member to ask
+		// The leader asks itself: it can be elected before it has finished joining, and there may be no
+		// other member to ask.
+		return []string{m.cfg.ID}
 	}
+
 	add := func(id string) {
 		if id != "" && id != m.cfg.ID && !slices.Contains(ids, id) {
 			ids = append(ids, id)
 		}
 	}
+
 	leader, _ := m.node.CurrentLeader()
 	add(leader)
 	for _, s := range RaftServers(an.raft) {
@@ -259,21 +278,22 @@ func (an *joinRequester) nodesToAsk() (ids []string) {
 
 // fatalJoinError returns the error that must stop this node after a rejected join request, or nil
 // if the node may retry.
-func (an *joinRequester) fatalJoinError(j JoinRequest, err error) error {
-	e, ok := errors.AsType[*job.Error](err)
+func (an *joinRequester) fatalJoinError(request JoinRequest, err error) error {
+	rejection, ok := errors.AsType[*job.Error](err)
 	if !ok {
 		return nil
 	}
-	switch e.Code {
+
+	switch rejection.Code {
 	case codeNodeRemoved:
-		return cmp.Or(an.manager.markRemovedAndStop(j.ClusterID), ErrRemoved)
+		return cmp.Or(an.manager.markRemovedAndStop(request.ClusterID), ErrRemoved)
 	case codeDuplicateNode:
 		// This process runs on a copy of another node's data directory. Record permanently that the
 		// copy must not run. Otherwise, the copy could be restarted while the original node is
 		// down. It would then take the original's place with a stale log.
 		return cmp.Or(an.manager.markRemovedAndStop(removalReasonDuplicateID), errDuplicateID)
 	case codeSchemaTooNew:
-		if j.NeverJoined {
+		if request.NeverJoined {
 			return errors.New(errorWithHint(err))
 		}
 	}

@@ -28,7 +28,7 @@ const (
 //   - It uses another member's ID.
 //   - It claims to be a member, but the leader has no record of it.
 //
-// Conflicts is safe for concurrent use.
+// A ConflictTracker is safe for concurrent use.
 type ConflictTracker struct {
 	log           *slog.Logger
 	sawOlderClone atomic.Bool
@@ -38,7 +38,7 @@ type ConflictTracker struct {
 	lastSeenByDescription map[string]time.Time
 }
 
-// NewConflictTracker returns an empty Conflicts, which writes each new conflict to log.
+// NewConflictTracker returns an empty ConflictTracker, which writes each new conflict to log.
 func NewConflictTracker(log *slog.Logger) *ConflictTracker {
 	return &ConflictTracker{log: log, lastSeenByDescription: map[string]time.Time{}}
 }
@@ -97,6 +97,7 @@ func (c *ConflictTracker) add(description string) {
 		c.lastSeenByDescription[description] = time.Now()
 	}
 	c.mu.Unlock()
+
 	if fits && !known {
 		c.log.Error("cluster conflict", obs.Reason(description))
 	}
@@ -107,15 +108,17 @@ func (c *ConflictTracker) add(description string) {
 func (c *ConflictTracker) List() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	c.expire()
-	list := slices.Sorted(maps.Keys(c.lastSeenByDescription))
-	for i, description := range list {
-		list[i] = fmt.Sprintf("%s (last seen %s ago; this report expires after %s)", description, time.Since(c.lastSeenByDescription[description]).Round(time.Second), conflictTTL)
+	descriptions := slices.Sorted(maps.Keys(c.lastSeenByDescription))
+	for i, description := range descriptions {
+		descriptions[i] = fmt.Sprintf("%s (last seen %s ago; this report expires after %s)", description, time.Since(c.lastSeenByDescription[description]).Round(time.Second), conflictTTL)
 	}
+
 	if description := c.permanent.Load(); description != nil {
-		list = slices.Insert(list, 0, *description)
+		descriptions = slices.Insert(descriptions, 0, *description)
 	}
-	return list
+	return descriptions
 }
 
 func (c *ConflictTracker) expire() {

@@ -59,111 +59,131 @@ const reasonNotVoter = "it is not a voter yet"
 func placeholderAddress(id, address string) string { return id + "@" + address }
 
 // handleJoin serves a join request on the leader.
-func (m *Manager) handleJoin(ctx context.Context, j JoinRequest) (JoinReply, error) {
-	r, h, err := m.raftAndHealthIfLeader()
+func (m *Manager) handleJoin(ctx context.Context, request JoinRequest) (JoinReply, error) {
+	r, health, err := m.raftAndHealthIfLeader()
 	if err != nil {
 		return JoinReply{}, err
 	}
-	if err := m.validateJoin(j); err != nil {
+	if err := m.validateJoin(request); err != nil {
 		return JoinReply{}, err
 	}
-	if err := m.checkDuplicateID(ctx, r, j); err != nil {
+	if err := m.checkDuplicateID(ctx, r, request); err != nil {
 		return JoinReply{}, err
 	}
+
 	release, err := m.lockConfigChanges(ctx)
 	if err != nil {
 		return JoinReply{}, err
 	}
 	defer release()
 	if !m.node.IsLeader() {
-		return JoinReply{}, m.node.UnavailableError() // this node lost leadership while waiting for the lock, so its configuration may include an uncommitted change
+		// This node lost leadership while waiting for the lock, so its configuration may include an
+		// uncommitted change.
+		return JoinReply{}, m.node.UnavailableError()
 	}
-	s, member := FindServer(RaftServers(r), j.ID)
-	if !member && m.cfg.CheckSplitBrain != nil {
+
+	server, isMember := FindServer(RaftServers(r), request.ID)
+	if !isMember && m.cfg.CheckSplitBrain != nil {
 		// Check for a split brain before adding a member. CheckSplitBrain works only in a one-node
 		// cluster, so it could not detect the problem afterward.
 		if err := m.cfg.CheckSplitBrain(); err != nil {
 			return JoinReply{}, err
 		}
 	}
+
 	switch {
-	case member && s.Address == j.Address:
-	case !member && !j.NeverJoined:
-		return JoinReply{}, m.rejectFormerMember(ctx, r, j.ID, j.Address)
+	case isMember && server.Address == request.Address: // the configuration is already correct
+	case !isMember && !request.NeverJoined:
+		return JoinReply{}, m.rejectFormerMember(ctx, r, request.ID, request.Address)
 	default:
-		if err := m.addOrMoveServer(ctx, r, h, api.Server{ID: j.ID, Address: j.Address, Voter: s.Voter}); err != nil {
+		if err := m.addOrMoveServer(ctx, r, health, api.Server{
+			ID:      request.ID,
+			Address: request.Address,
+			Voter:   server.Voter,
+		}); err != nil {
 			return JoinReply{}, err
 		}
-		if member {
-			m.log.InfoContext(ctx, "node address changed", obs.PeerNode(j.ID), obs.Addr(j.Address), obs.PreviousValue(s.Address))
+		if isMember {
+			m.log.InfoContext(ctx, "node address changed",
+				obs.PeerNode(request.ID), obs.Addr(request.Address), obs.PreviousValue(server.Address))
 		} else {
-			m.log.InfoContext(ctx, "added a node as a non-voter; it will be promoted when it has caught up", obs.PeerNode(j.ID), obs.Addr(j.Address))
+			m.log.InfoContext(ctx, "added a node as a non-voter; it will be promoted when it has caught up",
+				obs.PeerNode(request.ID), obs.Addr(request.Address))
 		}
 	}
+
 	return JoinReply{
 		LeaderID:      m.cfg.ID,
 		ClusterID:     m.cfg.Machine.ClusterID(),
-		Voter:         s.Voter,
-		PendingReason: m.joinPendingReason(RaftServers(r), h, s),
+		Voter:         server.Voter,
+		PendingReason: m.joinPendingReason(RaftServers(r), health, server),
 	}, nil
 }
 
 // checkDuplicateID rejects a join request from a second process that uses the ID of a running
 // member. Two processes with one ID could vote twice in an election. Each process would also lack
 // the log entries that the other process acknowledged.
-func (m *Manager) checkDuplicateID(ctx context.Context, r *raft.Raft, j JoinRequest) error {
-	if _, member := FindServer(RaftServers(r), j.ID); !member || j.ProcessInstanceID == "" {
+func (m *Manager) checkDuplicateID(ctx context.Context, r *raft.Raft, request JoinRequest) error {
+	if _, isMember := FindServer(RaftServers(r), request.ID); !isMember || request.ProcessInstanceID == "" {
 		return nil
 	}
+
 	running := StatusReport{ProcessInstanceID: m.instanceID, Address: m.cfg.Address}
-	if j.ID != m.cfg.ID {
+	if request.ID != m.cfg.ID {
 		var err error
-		running, err = m.fetchStatus(ctx, j.ID)
+		running, err = m.fetchStatus(ctx, request.ID)
 		if err != nil {
-			return context.Cause(ctx) // No response: assume that the member restarted and sent this request. The result is nil unless ctx is done.
+			// No response: assume that the member restarted and sent this request. The result is nil unless
+			// ctx is done.
+			return context.Cause(ctx)
 		}
 	}
-	if running.ProcessInstanceID == j.ProcessInstanceID {
+
+	if running.ProcessInstanceID == request.ProcessInstanceID {
 		return nil
 	}
-	m.cfg.Conflicts.RecordDuplicateID(j.ID, running.Address, j.Address)
-	return job.Errorf(job.Conflict, codeDuplicateNode, "node %s is already running at %s", j.ID, running.Address)
+	m.cfg.Conflicts.RecordDuplicateID(request.ID, running.Address, request.Address)
+	return job.Errorf(job.Conflict, codeDuplicateNode, "node %s is already running at %s", request.ID, running.Address)
 }
 
-// joinPendingReason returns why server s has not finished joining, or "" if it has finished. To
-// finish, s must be a voter. In addition, either all voters must be healthy, or the cluster must be
+// joinPendingReason returns why joiner has not finished joining, or "" if it has finished. To
+// finish, it must be a voter. In addition, either all voters must be healthy, or the cluster must be
 // able to lose one more voter.
 //
 // This rule protects the quorum during a rolling replacement, in which an operator may stop the
-// next node as soon as s has finished joining.
-func (m *Manager) joinPendingReason(servers []api.Server, h *peerHealth, s api.Server) string {
-	if !s.Voter {
+// next node as soon as joiner has finished joining.
+func (m *Manager) joinPendingReason(servers []api.Server, health *peerHealth, joiner api.Server) string {
+	if !joiner.Voter {
 		return reasonNotVoter
 	}
-	changed, _ := m.cfg.Machine.Configuration()
-	followers := h.followers(0)
+
+	configIndex, _ := m.cfg.Machine.Configuration()
+	followers := health.followers(0)
 	var voters, healthy int
 	problem := ""
-	for _, v := range servers {
-		if !v.Voter {
+
+	for _, server := range servers {
+		if !server.Voter {
 			continue
 		}
 		voters++
-		i := slices.IndexFunc(followers, func(f Follower) bool { return f.ID == v.ID })
+		i := slices.IndexFunc(followers, func(f Follower) bool { return f.ID == server.ID })
 		alive := i >= 0 && followers[i].Alive
 		switch {
-		case v.ID == m.cfg.ID:
+		case server.ID == m.cfg.ID:
 			healthy++
-		case !alive && v.ID == s.ID: // s sent this request, so it is running
+		case !alive && server.ID == joiner.ID: // joiner sent this request, so it is running
 			problem = cmp.Or(problem, "the leader has not received this node's status yet")
 		case !alive:
-			problem = fmt.Sprintf("voter %s is not responding, so the cluster cannot tolerate another failure; start it, or run `orrery cluster remove %s` if this node replaces it", v.ID, v.ID)
-		case followers[i].LastReport.LastLogIndex < changed:
-			problem = cmp.Or(problem, fmt.Sprintf("voter %s has not received the membership change yet", v.ID))
+			problem = fmt.Sprintf("voter %s is not responding, so the cluster cannot tolerate another failure; start it, or run `orrery cluster remove %s` if this node replaces it",
+				server.ID, server.ID)
+		case followers[i].LastReport.LastLogIndex < configIndex:
+			problem = cmp.Or(problem, fmt.Sprintf("voter %s has not received the membership change yet", server.ID))
 		default:
 			healthy++
 		}
 	}
+
 	if healthy > quorumSize(voters) {
 		return ""
 	}
@@ -171,16 +191,19 @@ func (m *Manager) joinPendingReason(servers []api.Server, h *peerHealth, s api.S
 }
 
 // validateJoin performs the checks that do not depend on the current members.
-func (m *Manager) validateJoin(j JoinRequest) error {
+func (m *Manager) validateJoin(request JoinRequest) error {
 	clusterID, schema := m.cfg.Machine.ClusterID(), m.cfg.Machine.SchemaVersion()
 	switch {
-	case j.ID == "" || j.Address == "":
+	case request.ID == "" || request.Address == "":
 		return job.Errorf(job.Invalid, "bad_request", "a join request must include the node's ID and address")
-	case j.ClusterID != "" && j.ClusterID != clusterID:
-		return job.Errorf(job.Conflict, codeForeignCluster, "node %s belongs to cluster %s, but this is cluster %s", j.ID, j.ClusterID, clusterID).
+	case request.ClusterID != "" && request.ClusterID != clusterID:
+		return job.Errorf(job.Conflict, codeForeignCluster,
+			"node %s belongs to cluster %s, but this is cluster %s", request.ID, request.ClusterID, clusterID).
 			WithHint("check --join; if this is the cluster that you want to keep, move that node's data directory aside and start it again")
-	case j.MaxSchemaVersion < schema:
-		return job.Errorf(job.Conflict, codeSchemaTooNew, "the cluster's database has schema version %d, but node %s (version %s) supports only up to version %d", schema, j.ID, j.Version, j.MaxSchemaVersion).
+	case request.MaxSchemaVersion < schema:
+		return job.Errorf(job.Conflict, codeSchemaTooNew,
+			"the cluster's database has schema version %d, but node %s (version %s) supports only up to version %d",
+			schema, request.ID, request.Version, request.MaxSchemaVersion).
 			WithHint("start it with the version of Orrery that the cluster runs: %s", m.cfg.Version)
 	}
 	return nil
@@ -196,7 +219,8 @@ func (m *Manager) rejectFormerMember(ctx context.Context, r *raft.Raft, id, addr
 	if !m.node.IsLeader() || m.node.ActiveLeaderTerm() != term {
 		return job.ErrNotLeader
 	}
-	if _, member := FindServer(RaftServers(r), id); member || m.isAppliedMember(id) {
+
+	if _, isMember := FindServer(RaftServers(r), id); isMember || m.isAppliedMember(id) {
 		return job.ErrNotLeader // the removal is still in progress
 	}
 	if m.cfg.WasMember != nil && !m.cfg.WasMember(id) {
@@ -205,32 +229,34 @@ func (m *Manager) rejectFormerMember(ctx context.Context, r *raft.Raft, id, addr
 		// node permanently.
 		return job.Errorf(job.Conflict, "unknown_member", "%s", m.cfg.Conflicts.RecordUnknownMember(id, address))
 	}
-	return job.Errorf(job.Conflict, codeNodeRemoved, "node %s is no longer a member of this cluster: it was removed, or its data directory is out of date", id).
+	return job.Errorf(job.Conflict, codeNodeRemoved,
+		"node %s is no longer a member of this cluster: it was removed, or its data directory is out of date", id).
 		WithHint("if the other nodes are healthy and have a leader, move its data directory aside and start it again with --join")
 }
 
-// addOrMoveServer adds server s to the Raft configuration, or changes its address.
+// addOrMoveServer adds a server to the Raft configuration, or changes its address.
 //
 // Another member may already have the same address in the configuration. If that member is still
 // running there, addOrMoveServer returns an error. Otherwise, it first moves that member to a
 // placeholder address (see placeholderAddress).
-func (m *Manager) addOrMoveServer(ctx context.Context, r *raft.Raft, h *peerHealth, s api.Server) error {
+func (m *Manager) addOrMoveServer(ctx context.Context, r *raft.Raft, health *peerHealth, server api.Server) error {
 	for _, other := range RaftServers(r) {
-		if other.Address != s.Address || other.ID == s.ID {
+		if other.Address != server.Address || other.ID == server.ID {
 			continue
 		}
-		runsThere := func(f Follower) bool { return f.ID == other.ID && f.Alive && f.LastReport.Address == s.Address }
-		if other.ID == m.cfg.ID && m.cfg.Address == s.Address || slices.ContainsFunc(h.followers(0), runsThere) {
-			return job.Errorf(job.Conflict, "address_taken", "nodes %s and %s both advertise the address %s", other.ID, s.ID, s.Address).
+		runsThere := func(f Follower) bool { return f.ID == other.ID && f.Alive && f.LastReport.Address == server.Address }
+		if other.ID == m.cfg.ID && m.cfg.Address == server.Address || slices.ContainsFunc(health.followers(0), runsThere) {
+			return job.Errorf(job.Conflict, "address_taken", "nodes %s and %s both advertise the address %s", other.ID, server.ID, server.Address).
 				WithHint("give each node its own address with --cluster or --advertise")
 		}
+
 		m.log.InfoContext(ctx, "another node has taken the address of a member", obs.PeerNode(other.ID), obs.Addr(other.Address))
 		other.Address = placeholderAddress(other.ID, other.Address)
 		if err := m.writeServerConfig(r, other); err != nil {
 			return err
 		}
 	}
-	return m.writeServerConfig(r, s)
+	return m.writeServerConfig(r, server)
 }
 
 // writeServerConfig adds or updates s in the Raft configuration and waits for the change to commit.
@@ -248,7 +274,9 @@ func configChangeError(err error) error {
 	switch {
 	case err == nil:
 		return nil
-	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress), errors.Is(err, raft.ErrEnqueueTimeout):
+	case errors.Is(err, raft.ErrNotLeader),
+		errors.Is(err, raft.ErrLeadershipTransferInProgress),
+		errors.Is(err, raft.ErrEnqueueTimeout):
 		return job.ErrNotLeader
 	case errors.Is(err, raft.ErrLeadershipLost), errors.Is(err, raft.ErrRaftShutdown):
 		return job.ErrOutcomeUnknown

@@ -67,7 +67,8 @@ type Handover interface {
 	Drain(ctx context.Context, id string, on bool) error
 }
 
-// Config configures a Manager. All fields except Peers, SeedNodeIDs and DeadNodeCleanupAfter are required.
+// Config configures a Manager. Peers, SeedNodeIDs, WasMember, SaveMembers, CheckSplitBrain, Handover and
+// DeadNodeCleanupAfter are optional.
 type Config struct {
 	ID, Address, Version string
 	// NewestSchemaVersion is the newest schema version that this binary supports.
@@ -76,10 +77,12 @@ type Config struct {
 	Machine             Machine
 	LogStore            *logstore.Store
 	Conflicts           *ConflictTracker
+
 	// Peers is nil for a standalone node. SeedNodeIDs returns additional nodes to send join
 	// requests to.
 	Peers       peers.Peers
 	SeedNodeIDs func() []string
+
 	// WasMember reports whether this node has ever seen the given node ID in the member list. A nil
 	// function is treated as returning true.
 	WasMember func(id string) bool
@@ -90,6 +93,7 @@ type Config struct {
 	// real cluster. While it returns an error, the leader rejects join requests from new nodes. It
 	// may be nil.
 	CheckSplitBrain func() error
+
 	// Handover may be nil.
 	Handover Handover
 	// DeadNodeCleanupAfter overrides the node_cleanup_after setting in tests.
@@ -124,6 +128,7 @@ func New(cfg Config) *Manager {
 	if cfg.Peers == nil {
 		return m
 	}
+
 	// If the stored join state cannot be read, assume that the node is still joining. The leader
 	// then decides whether the node is a member.
 	if reason, err := cfg.LogStore.StringOrEmpty(logstore.KeyJoinPending); err != nil {
@@ -135,10 +140,10 @@ func New(cfg Config) *Manager {
 }
 
 func (m *Manager) localStatusReport() StatusReport {
-	rep := m.node.StatusReport()
-	rep.ProcessInstanceID = m.instanceID
-	rep.Conflicts = m.cfg.Conflicts.List()
-	return rep
+	report := m.node.StatusReport()
+	report.ProcessInstanceID = m.instanceID
+	report.Conflicts = m.cfg.Conflicts.List()
+	return report
 }
 
 // JoinPendingReason returns why this node has not finished joining the cluster, or "" if it has
@@ -164,6 +169,7 @@ func (m *Manager) setJoinPendingReason(reason string) error {
 	if *cmp.Or(m.storedJoinPendingReason.Load(), new("")) == reason {
 		return nil
 	}
+
 	if reason != "" {
 		m.storedJoinPendingReason.Store(&reason)
 	}
@@ -188,16 +194,28 @@ func (m *Manager) JoinRejection() string {
 // Handlers returns the handlers for membership requests from other nodes, keyed by method.
 func (m *Manager) Handlers() map[string]peers.Handler {
 	return map[string]peers.Handler{
-		methodStatus:       peers.JSONHandler(func(context.Context, string, struct{}) (StatusReport, error) { return m.localStatusReport(), nil }),
-		methodSightings:    peers.JSONHandler(func(context.Context, string, struct{}) (sightings, error) { return m.lastSightings(), nil }),
-		methodProbe:        peers.JSONHandler(m.handleProbe),
-		MethodMembers:      peers.JSONHandler(func(ctx context.Context, _ string, _ struct{}) ([]api.Member, error) { return m.listMembers(ctx) }),
-		methodJoin:         peers.JSONHandler(func(ctx context.Context, _ string, j JoinRequest) (JoinReply, error) { return m.node.Join(ctx, j) }),
-		MethodJoinOnLeader: peers.JSONHandler(func(ctx context.Context, _ string, j JoinRequest) (JoinReply, error) { return m.handleJoin(ctx, j) }),
+		methodStatus: peers.JSONHandler(func(context.Context, string, struct{}) (StatusReport, error) {
+			return m.localStatusReport(), nil
+		}),
+		methodSightings: peers.JSONHandler(func(context.Context, string, struct{}) (sightings, error) {
+			return m.lastSightings(), nil
+		}),
+		methodProbe: peers.JSONHandler(m.handleProbe),
+		MethodMembers: peers.JSONHandler(func(ctx context.Context, _ string, _ struct{}) ([]api.Member, error) {
+			return m.listMembers(ctx)
+		}),
+		methodJoin: peers.JSONHandler(func(ctx context.Context, _ string, j JoinRequest) (JoinReply, error) {
+			return m.node.Join(ctx, j)
+		}),
+		MethodJoinOnLeader: peers.JSONHandler(func(ctx context.Context, _ string, j JoinRequest) (JoinReply, error) {
+			return m.handleJoin(ctx, j)
+		}),
 		MethodRemove: peers.JSONHandler(func(ctx context.Context, _ string, r RemoveRequest) (struct{}, error) {
 			return struct{}{}, m.handleRemove(ctx, r)
 		}),
-		MethodTransferLeadership: peers.JSONHandler(func(ctx context.Context, _, to string) (string, error) { return m.handleTransfer(ctx, to) }),
+		MethodTransferLeadership: peers.JSONHandler(func(ctx context.Context, _, to string) (string, error) {
+			return m.handleTransfer(ctx, to)
+		}),
 		MethodNotifyRemoved: peers.JSONHandler(func(_ context.Context, _ string, id string) (struct{}, error) {
 			return struct{}{}, m.handleRemovalNotice(id)
 		}),
@@ -207,39 +225,41 @@ func (m *Manager) Handlers() map[string]peers.Handler {
 // raftAndHealthIfLeader returns the Raft instance and the peer health tracker. It returns
 // Node.UnavailableError if this node is not the leader.
 func (m *Manager) raftAndHealthIfLeader() (*raft.Raft, *peerHealth, error) {
-	r, h := m.node.Raft(), m.peerHealth.Load()
-	if r == nil || h == nil || !m.node.IsLeader() {
+	r, health := m.node.Raft(), m.peerHealth.Load()
+	if r == nil || health == nil || !m.node.IsLeader() {
 		return nil, nil, m.node.UnavailableError()
 	}
-	return r, h, nil
+	return r, health, nil
 }
 
 // listMembers implements cluster.Node.Members on the leader.
 func (m *Manager) listMembers(ctx context.Context) ([]api.Member, error) {
-	r, h, err := m.raftAndHealthIfLeader()
+	r, health, err := m.raftAndHealthIfLeader()
 	if err != nil {
 		return nil, err
 	}
-	if err := h.awaitFirstPoll(ctx); err != nil {
+	if err := health.awaitFirstPoll(ctx); err != nil {
 		return nil, err
 	}
-	others := m.Followers()
-	var list []api.Member
-	for _, s := range RaftServers(r) {
-		if s.ID == m.cfg.ID {
-			list = append(list, m.selfMember(s, true))
+
+	followers := m.Followers()
+	var members []api.Member
+	for _, server := range RaftServers(r) {
+		if server.ID == m.cfg.ID {
+			members = append(members, m.selfMember(server, true))
 			continue
 		}
-		added := Follower{Server: s, FirstPolledAt: time.Now()}
-		m := added.toMember() // fallback: Followers omits a server that was added after the last poll
-		for _, f := range others {
-			if f.ID == s.ID {
-				m = f.toMember()
+
+		added := Follower{Server: server, FirstPolledAt: time.Now()}
+		member := added.toMember() // fallback: Followers omits a server that was added after the last poll
+		for _, f := range followers {
+			if f.ID == server.ID {
+				member = f.toMember()
 			}
 		}
-		list = append(list, m)
+		members = append(members, member)
 	}
-	return list, nil
+	return members, nil
 }
 
 // selfMember returns the api.Member for this node.
@@ -251,7 +271,7 @@ func (m *Manager) selfMember(s api.Server, isLeader bool) api.Member {
 }
 
 func (f *Follower) toMember() api.Member {
-	m := api.Member{
+	member := api.Member{
 		Server:            f.Server,
 		HTTP:              f.LastReport.HTTPAddress,
 		Version:           f.LastReport.Version,
@@ -270,11 +290,12 @@ func (f *Follower) toMember() api.Member {
 		State:             f.state(),
 		MaxClusterVersion: f.LastReport.MaxSchemaVersion,
 	}
+
 	if disk := f.LastReport.DiskSpeed; disk.Slow && f.Alive {
-		m.SlowDisk = job.DurationOf(max(disk.Latency, time.Millisecond))
+		member.SlowDisk = job.DurationOf(max(disk.Latency, time.Millisecond))
 	}
-	m.Address = AddressUnlessPlaceholder(m.Server)
-	return m
+	member.Address = AddressUnlessPlaceholder(member.Server)
+	return member
 }
 
 // firstContactGrace is how long a newly added server may take to respond before it is reported as
@@ -297,7 +318,11 @@ func (f *Follower) state() api.MemberState {
 		return api.MemberInstalling
 	case f.LastReport.RestoringBackup:
 		return api.MemberRestoring
-	case f.LastReport.DiskProblem != "", f.LastReport.DiskSpeed.Slow, f.LastReport.DivergenceAlarm != "", f.LastReport.StallCause != "", len(f.LastReport.Conflicts) > 0:
+	case f.LastReport.DiskProblem != "",
+		f.LastReport.DiskSpeed.Slow,
+		f.LastReport.DivergenceAlarm != "",
+		f.LastReport.StallCause != "",
+		len(f.LastReport.Conflicts) > 0:
 		return api.MemberDegraded
 	case f.LastReport.Draining:
 		return api.MemberDraining
@@ -310,7 +335,7 @@ func (f *Follower) state() api.MemberState {
 // LocallyKnownMembers returns the members in this node's own configuration, marked as stale. It is
 // used when there is no leader.
 func (m *Manager) LocallyKnownMembers() []api.Member {
-	var list []api.Member
+	var members []api.Member
 	self := api.Server{ID: m.cfg.ID, Address: m.cfg.Address}
 	if r := m.node.Raft(); r != nil {
 		for _, s := range RaftServers(r) {
@@ -319,17 +344,18 @@ func (m *Manager) LocallyKnownMembers() []api.Member {
 				continue
 			}
 			unknown := Follower{Server: s}
-			list = append(list, unknown.toMember())
+			members = append(members, unknown.toMember())
 		}
 	}
-	list = append([]api.Member{m.selfMember(self, false)}, list...)
-	for i := range list {
-		list[i].Stale = true
-		if !list[i].Alive {
-			list[i].State = api.MemberUnknown
+
+	members = append([]api.Member{m.selfMember(self, false)}, members...)
+	for i := range members {
+		members[i].Stale = true
+		if !members[i].Alive {
+			members[i].State = api.MemberUnknown
 		}
 	}
-	return list
+	return members
 }
 
 // AddressUnlessPlaceholder returns the server's address, or "" if the configuration holds only a

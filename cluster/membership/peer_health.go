@@ -82,16 +82,18 @@ func (m *Manager) Followers() []Follower {
 
 func (h *peerHealth) followers(applied uint64) []Follower {
 	h.mu.Lock()
+
 	defer h.mu.Unlock()
-	list := make([]Follower, 0, len(h.stateByServerID))
+	followers := make([]Follower, 0, len(h.stateByServerID))
 	for _, s := range h.stateByServerID {
 		f := s.Follower
 		f.Alive = s.alive()
 		f.LagEntries = applied - min(applied, f.LastReport.AppliedIndex)
-		list = append(list, f)
+		followers = append(followers, f)
 	}
-	slices.SortFunc(list, func(a, b Follower) int { return cmp.Compare(a.ID, b.ID) })
-	return list
+
+	slices.SortFunc(followers, func(a, b Follower) int { return cmp.Compare(a.ID, b.ID) })
+	return followers
 }
 
 func (s *peerState) alive() bool {
@@ -114,6 +116,7 @@ func (h *peerHealth) alive(id string) bool {
 // unresponsive when the leader resumes.
 func (h *peerHealth) unresponsiveFor(id string) time.Duration {
 	const minMissedPolls = 20
+
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	s := h.stateByServerID[id]
@@ -134,13 +137,14 @@ func (h *peerHealth) awaitFirstPoll(ctx context.Context) error {
 }
 
 // pollLoop polls all servers every PollInterval until ctx is done.
-func (m *Manager) pollLoop(ctx context.Context, r *raft.Raft, h *peerHealth) {
-	m.pollRound(ctx, r, h)
-	close(h.firstPollDone)
+func (m *Manager) pollLoop(ctx context.Context, r *raft.Raft, health *peerHealth) {
+	m.pollRound(ctx, r, health)
+	close(health.firstPollDone)
+
 	var rounds sync.WaitGroup
 	defer rounds.Wait()
 	for ctxutil.Tick(ctx, PollInterval) {
-		rounds.Go(func() { m.pollRound(ctx, r, h) }) // a slow server must not delay the polls of the others
+		rounds.Go(func() { m.pollRound(ctx, r, health) }) // a slow server must not delay the polls of the others
 	}
 }
 
@@ -148,9 +152,9 @@ func (m *Manager) pollLoop(ctx context.Context, r *raft.Raft, h *peerHealth) {
 // when you need current results. Manager.Followers returns cached results, which may predate a log
 // truncation, and it returns nil between two terms as leader.
 func (m *Manager) PollAll(ctx context.Context, r *raft.Raft) []Follower {
-	h := newPeerHealth()
-	m.pollRound(ctx, r, h)
-	return h.followers(0)
+	health := newPeerHealth()
+	m.pollRound(ctx, r, health)
+	return health.followers(0)
 }
 
 // beginPoll updates the set of servers from conf and records the leader's applied index. It returns
@@ -158,79 +162,85 @@ func (m *Manager) PollAll(ctx context.Context, r *raft.Raft) []Follower {
 func (h *peerHealth) beginPoll(conf []api.Server, self string, applied uint64) (ids []string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	copy(h.leaderAppliedHistory[:], h.leaderAppliedHistory[1:])
 	h.leaderAppliedHistory[appliedHistoryLen-1] = applied
 	h.pollCount++
+
 	for id := range h.stateByServerID {
-		if _, member := FindServer(conf, id); !member {
+		if _, isMember := FindServer(conf, id); !isMember {
 			delete(h.stateByServerID, id)
 		}
 	}
-	for _, s := range conf {
-		if s.ID == self {
+
+	for _, server := range conf {
+		if server.ID == self {
 			continue
 		}
-		state := h.stateByServerID[s.ID]
+		state := h.stateByServerID[server.ID]
 		if state == nil {
 			state = &peerState{Follower: Follower{FirstPolledAt: time.Now()}}
-			h.stateByServerID[s.ID] = state
+			h.stateByServerID[server.ID] = state
 		}
-		state.Server = s
+		state.Server = server
 		if !state.pollInFlight {
 			state.pollInFlight = true
-			ids = append(ids, s.ID)
+			ids = append(ids, server.ID)
 		}
 	}
 	return ids
 }
 
 // recordReport stores the result of a poll. ok is false if the poll failed.
-func (h *peerHealth) recordReport(id string, rep StatusReport, ok bool) {
+func (h *peerHealth) recordReport(id string, report StatusReport, ok bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	s := h.stateByServerID[id]
-	if s == nil {
+	state := h.stateByServerID[id]
+	if state == nil {
 		return // the server was removed during the poll
 	}
-	s.pollInFlight = false
+
+	state.pollInFlight = false
 	if !ok {
-		s.respondingSince = time.Time{}
-		s.missedPolls++
+		state.respondingSince = time.Time{}
+		state.missedPolls++
 		return
 	}
+
 	now, applied := time.Now(), h.leaderAppliedHistory[appliedHistoryLen-1]
-	s.LagAtLastContact = applied - min(applied, rep.AppliedIndex)
-	if s.respondingSince.IsZero() {
-		s.respondingSince = now
+	state.LagAtLastContact = applied - min(applied, report.AppliedIndex)
+	if state.respondingSince.IsZero() {
+		state.respondingSince = now
 	}
-	s.LastContact = now
-	s.LastReport = rep
-	s.missedPolls = 0
+	state.LastContact = now
+	state.LastReport = report
+	state.missedPolls = 0
 }
 
 // RaftServers returns the servers in Raft's current configuration.
 func RaftServers(r *raft.Raft) []api.Server { return toServers(r.GetConfiguration().Configuration()) }
 
-// FindServer returns the server in list that has the given ID.
-func FindServer(list []api.Server, id string) (api.Server, bool) {
-	i := slices.IndexFunc(list, func(s api.Server) bool { return s.ID == id })
+// FindServer returns the server that has the given ID.
+func FindServer(servers []api.Server, id string) (api.Server, bool) {
+	i := slices.IndexFunc(servers, func(s api.Server) bool { return s.ID == id })
 	if i < 0 {
 		return api.Server{}, false
 	}
-	return list[i], true
+	return servers[i], true
 }
 
-// pollRound polls the other servers concurrently, and records the results in h.
-func (m *Manager) pollRound(ctx context.Context, r *raft.Raft, h *peerHealth) {
+// pollRound polls the other servers concurrently, and records the results in health.
+func (m *Manager) pollRound(ctx context.Context, r *raft.Raft, health *peerHealth) {
 	var polls sync.WaitGroup
-	for _, id := range h.beginPoll(RaftServers(r), m.cfg.ID, m.node.LastAppliedCommandIndex()) {
+	for _, id := range health.beginPoll(RaftServers(r), m.cfg.ID, m.node.LastAppliedCommandIndex()) {
 		polls.Go(func() {
-			rep, err := m.fetchStatus(ctx, id)
-			if rep.SnapshotProgress == nil {
-				rep.SnapshotProgress = m.node.PreparingSnapshotFor(&rep)
+			report, err := m.fetchStatus(ctx, id)
+			if report.SnapshotProgress == nil {
+				report.SnapshotProgress = m.node.PreparingSnapshotFor(&report)
 			}
-			foreign := rep.ClusterID != "" && rep.ClusterID != m.cfg.Machine.ClusterID()
-			h.recordReport(id, rep, err == nil && rep.ID == id && !foreign)
+
+			isForeign := report.ClusterID != "" && report.ClusterID != m.cfg.Machine.ClusterID()
+			health.recordReport(id, report, err == nil && report.ID == id && !isForeign)
 		})
 	}
 	polls.Wait()
@@ -248,16 +258,20 @@ func DecodeServers(conf []byte) []api.Server {
 	return toServers(raft.DecodeConfiguration(conf))
 }
 
-func toServers(conf raft.Configuration) (list []api.Server) {
+func toServers(conf raft.Configuration) (servers []api.Server) {
 	for _, s := range conf.Servers {
-		list = append(list, api.Server{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter})
+		servers = append(servers, api.Server{
+			ID:      string(s.ID),
+			Address: string(s.Address),
+			Voter:   s.Suffrage == raft.Voter,
+		})
 	}
-	return list
+	return servers
 }
 
 // isAppliedMember reports whether the latest applied configuration lists the node.
 func (m *Manager) isAppliedMember(id string) bool {
 	_, conf := m.cfg.Machine.Configuration()
-	_, member := FindServer(DecodeServers(conf), id)
-	return member
+	_, isMember := FindServer(DecodeServers(conf), id)
+	return isMember
 }

@@ -28,24 +28,26 @@ const (
 // function stops the reconciler and waits for it to finish.
 func (m *Manager) StartReconciler(ctx context.Context, r *raft.Raft) (end func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	h := newPeerHealth()
-	m.peerHealth.Store(h)
+	health := newPeerHealth()
+	m.peerHealth.Store(health)
+
 	var work sync.WaitGroup
 	if m.cfg.Peers == nil {
-		close(h.firstPollDone)
+		close(health.firstPollDone)
 	} else {
-		work.Go(func() { m.pollLoop(ctx, r, h) })
-		work.Go(func() { (&reconciler{manager: m, raft: r, health: h}).run(ctx) })
+		work.Go(func() { m.pollLoop(ctx, r, health) })
+		work.Go(func() { (&reconciler{manager: m, raft: r, health: health}).run(ctx) })
 	}
+
 	return func() {
 		cancel()
 		work.Wait()
-		m.peerHealth.CompareAndSwap(h, nil)
+		m.peerHealth.CompareAndSwap(health, nil)
 	}
 }
 
-// reconciler runs on the leader. It promotes non-voters that have caught up, removes dead servers
-// and migrates the schema. It is used by a single goroutine.
+// reconciler runs on the leader. It promotes non-voters that have caught up, removes dead servers,
+// hands over from a slow disk and migrates the schema. It is used by a single goroutine.
 type reconciler struct {
 	manager *Manager
 	raft    *raft.Raft
@@ -57,37 +59,41 @@ type reconciler struct {
 // updateOwnAddress corrects the leader's own address in the Raft configuration if it has changed.
 func (r *reconciler) updateOwnAddress(ctx context.Context) error {
 	m := r.manager
-	s, ok := FindServer(RaftServers(r.raft), m.cfg.ID)
-	if !ok || m.cfg.Address == "" || s.Address == m.cfg.Address {
+	self, isMember := FindServer(RaftServers(r.raft), m.cfg.ID)
+	if !isMember || m.cfg.Address == "" || self.Address == m.cfg.Address {
 		return nil
 	}
-	s.Address = m.cfg.Address
-	return m.addOrMoveServer(ctx, r.raft, r.health, s)
+	self.Address = m.cfg.Address
+	return m.addOrMoveServer(ctx, r.raft, r.health, self)
 }
 
 // promoteCaughtUpNonVoter promotes at most one non-voter that has caught up.
 func (r *reconciler) promoteCaughtUpNonVoter(ctx context.Context) error {
 	const usualCatchUpTime = 5 * time.Second
 	m := r.manager
-	for _, f := range m.Followers() {
-		s, member := FindServer(RaftServers(r.raft), f.ID) // f is only as recent as the last poll
-		if !member || s.Voter {
+
+	for _, follower := range m.Followers() {
+		server, isMember := FindServer(RaftServers(r.raft), follower.ID) // follower is only as recent as the last poll
+		if !isMember || server.Voter {
 			continue
 		}
-		if reason := r.health.promotionBlocker(s.ID, m.cfg.ID, m.cfg.Machine.SchemaVersion()); reason != "" {
-			if time.Since(f.FirstPolledAt) >= usualCatchUpTime && m.repeats.Allow(s.ID) {
-				m.log.InfoContext(ctx, "node is catching up and is not a voter yet", obs.PeerNode(s.ID), obs.Reason(reason))
+
+		if reason := r.health.promotionBlocker(server.ID, m.cfg.ID, m.cfg.Machine.SchemaVersion()); reason != "" {
+			if time.Since(follower.FirstPolledAt) >= usualCatchUpTime && m.repeats.Allow(server.ID) {
+				m.log.InfoContext(ctx, "node is catching up and is not a voter yet",
+					obs.PeerNode(server.ID), obs.Reason(reason))
 			}
 			continue
 		}
-		if err := r.removeDisplacedServers(ctx, s.Address); err != nil {
+
+		if err := r.removeDisplacedServers(ctx, server.Address); err != nil {
 			return err
 		}
-		s.Voter = true
-		if err := m.writeServerConfig(r.raft, s); err != nil {
+		server.Voter = true
+		if err := m.writeServerConfig(r.raft, server); err != nil {
 			return err
 		}
-		m.log.InfoContext(ctx, "node has caught up and is now a voter", obs.PeerNode(s.ID))
+		m.log.InfoContext(ctx, "node has caught up and is now a voter", obs.PeerNode(server.ID))
 		break
 	}
 	return nil
@@ -101,6 +107,7 @@ func (r *reconciler) removeDisplacedServers(ctx context.Context, address string)
 		if old.Address != placeholderAddress(old.ID, address) || r.health.alive(old.ID) {
 			continue
 		}
+
 		if err := r.manager.checkRemovable(r.health, RaftServers(r.raft), RemoveRequest{ID: old.ID}); err != nil {
 			return err
 		}
@@ -116,28 +123,30 @@ func (r *reconciler) removeDisplacedServers(ctx context.Context, address string)
 func (h *peerHealth) promotionBlocker(id, self string, schema int) string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	s := h.stateByServerID[id]
-	goal, now := h.leaderAppliedHistory[0], h.leaderAppliedHistory[appliedHistoryLen-1]
+
+	peer := h.stateByServerID[id]
+	catchUpIndex, leaderApplied := h.leaderAppliedHistory[0], h.leaderAppliedHistory[appliedHistoryLen-1]
 	switch {
-	case s == nil || s.LastContact.IsZero():
+	case peer == nil || peer.LastContact.IsZero():
 		return "it has not responded yet"
-	case !s.alive():
+	case !peer.alive():
 		return "it has stopped responding"
-	case s.LastReport.SnapshotProgress != nil:
+	case peer.LastReport.SnapshotProgress != nil:
 		return "it has not installed the snapshot yet"
-	case s.LastReport.Stopping:
+	case peer.LastReport.Stopping:
 		return "it is shutting down"
-	case s.LastReport.StallCause != "":
-		return "its write path is stuck: " + s.LastReport.StallCause
-	case s.LastReport.DiskProblem != "":
-		return "it has a disk problem: " + s.LastReport.DiskProblem
-	case s.LastReport.MaxSchemaVersion < schema:
-		return fmt.Sprintf("it runs version %s, which supports schema versions only up to %d", s.LastReport.Version, s.LastReport.MaxSchemaVersion)
-	case s.LastReport.ClusterID == "" || h.pollCount < appliedHistoryLen || s.LastReport.AppliedIndex < goal:
-		return fmt.Sprintf("it has applied %d%% of the log", s.LastReport.AppliedIndex*100/max(now, s.LastReport.AppliedIndex, 1))
-	case s.LastReport.Leader != self || s.LastReport.SinceLeaderContact > livenessTimeout:
+	case peer.LastReport.StallCause != "":
+		return "its write path is stuck: " + peer.LastReport.StallCause
+	case peer.LastReport.DiskProblem != "":
+		return "it has a disk problem: " + peer.LastReport.DiskProblem
+	case peer.LastReport.MaxSchemaVersion < schema:
+		return fmt.Sprintf("it runs version %s, which supports schema versions only up to %d",
+			peer.LastReport.Version, peer.LastReport.MaxSchemaVersion)
+	case peer.LastReport.ClusterID == "" || h.pollCount < appliedHistoryLen || peer.LastReport.AppliedIndex < catchUpIndex:
+		return fmt.Sprintf("it has applied %d%% of the log", peer.LastReport.AppliedIndex*100/max(leaderApplied, peer.LastReport.AppliedIndex, 1))
+	case peer.LastReport.Leader != self || peer.LastReport.SinceLeaderContact > livenessTimeout:
 		return "it is not in contact with the leader"
-	case s.respondingSince.IsZero() || time.Since(s.respondingSince) < promotionStablePeriod:
+	case peer.respondingSince.IsZero() || time.Since(peer.respondingSince) < promotionStablePeriod:
 		return "it started responding only recently"
 	}
 	return ""
@@ -147,20 +156,23 @@ func (h *peerHealth) promotionBlocker(id, self string, schema int) string {
 // voter only if the voter has a successor.
 func (r *reconciler) removeDeadServer(ctx context.Context) error {
 	m, conf := r.manager, RaftServers(r.raft)
-	for _, s := range conf {
-		if s.ID == m.cfg.ID || r.deadNodeCleanupAfter() < 0 || !r.isDead(s) {
+	for _, server := range conf {
+		if server.ID == m.cfg.ID || r.deadNodeCleanupAfter() < 0 || !r.isDead(server) {
 			continue
 		}
+
 		reason := "it never became a voter"
-		if s.Voter {
-			successor := r.successor(s.ID, voterIDs(conf))
+		if server.Voter {
+			successor := r.successor(server.ID, voterIDs(conf))
 			if successor == "" {
 				continue
 			}
 			reason = "node " + successor + " has replaced it"
 		}
-		m.log.WarnContext(ctx, "removing a node that has been unresponsive for too long", obs.PeerNode(s.ID), obs.Elapsed(r.health.unresponsiveFor(s.ID)), obs.Reason(reason))
-		return m.removeServer(ctx, r.raft, r.health, s.ID)
+
+		m.log.WarnContext(ctx, "removing a node that has been unresponsive for too long",
+			obs.PeerNode(server.ID), obs.Elapsed(r.health.unresponsiveFor(server.ID)), obs.Reason(reason))
+		return m.removeServer(ctx, r.raft, r.health, server.ID)
 	}
 	return nil
 }
@@ -177,7 +189,8 @@ func (r *reconciler) successor(unreachable string, voters []string) string {
 func (r *reconciler) healthyFollowers(voters []string) []Follower {
 	m := r.manager
 	return slices.DeleteFunc(m.Followers(), func(f Follower) bool {
-		return !slices.Contains(voters, f.ID) || r.health.promotionBlocker(f.ID, m.cfg.ID, m.cfg.Machine.SchemaVersion()) != ""
+		return !slices.Contains(voters, f.ID) ||
+			r.health.promotionBlocker(f.ID, m.cfg.ID, m.cfg.Machine.SchemaVersion()) != ""
 	})
 }
 
@@ -201,11 +214,12 @@ func (r *reconciler) isDead(s api.Server) bool {
 // nothing unless all servers are alive.
 func (r *reconciler) migrateSchema(ctx context.Context) error {
 	m := r.manager
-	have := m.cfg.Machine.SchemaVersion()
-	to := m.cfg.NewestSchemaVersion
-	if have >= to {
+	current := m.cfg.Machine.SchemaVersion()
+	target := m.cfg.NewestSchemaVersion
+	if current >= target {
 		return nil
 	}
+
 	for _, f := range m.Followers() {
 		switch {
 		case !f.Alive:
@@ -213,18 +227,19 @@ func (r *reconciler) migrateSchema(ctx context.Context) error {
 				m.log.InfoContext(ctx, "schema migration is waiting for a node that is not responding", obs.PeerNode(f.ID))
 			}
 			return nil
-		case f.LastReport.MaxSchemaVersion <= have:
+		case f.LastReport.MaxSchemaVersion <= current:
 			if m.repeats.Allow("schema old") {
 				m.log.InfoContext(ctx, "schema migration is waiting for a node that runs an older version", obs.PeerNode(f.ID))
 			}
 			return nil
 		}
-		to = min(to, f.LastReport.MaxSchemaVersion)
+		target = min(target, f.LastReport.MaxSchemaVersion)
 	}
-	if err := m.node.MigrateSchema(ctx, to); err != nil {
+
+	if err := m.node.MigrateSchema(ctx, target); err != nil {
 		return err
 	}
-	m.log.InfoContext(ctx, "migrated the schema to a newer version that all nodes support", obs.SchemaVersion(to))
+	m.log.InfoContext(ctx, "migrated the schema to a newer version that all nodes support", obs.SchemaVersion(target))
 	return nil
 }
 
@@ -247,6 +262,7 @@ func (r *reconciler) step(ctx context.Context, failure string, do func(context.C
 		return
 	}
 	defer release()
+
 	if ctx.Err() != nil || !m.node.IsLeader() {
 		return
 	}

@@ -47,14 +47,15 @@ type RemoveRequest struct {
 
 // handleRemove serves a removal request on the leader.
 func (m *Manager) handleRemove(ctx context.Context, request RemoveRequest) error {
-	r, h, err := m.raftAndHealthIfLeader()
+	r, health, err := m.raftAndHealthIfLeader()
 	if err != nil {
 		return err
 	}
-	if err := h.awaitFirstPoll(ctx); err != nil {
+	if err := health.awaitFirstPoll(ctx); err != nil {
 		return err
 	}
-	if err := m.removePeerOrResign(ctx, r, h, request); err != nil || request.ID != m.cfg.ID {
+
+	if err := m.removePeerOrResign(ctx, r, health, request); err != nil || request.ID != m.cfg.ID {
 		return err
 	}
 	// This node has transferred leadership. The caller must ask the new leader itself: this node stops
@@ -64,33 +65,36 @@ func (m *Manager) handleRemove(ctx context.Context, request RemoveRequest) error
 
 // removePeerOrResign removes the requested server. If that server is this node, the method only
 // transfers leadership. The caller must then ask the new leader to remove this node.
-func (m *Manager) removePeerOrResign(ctx context.Context, r *raft.Raft, h *peerHealth, request RemoveRequest) error {
+func (m *Manager) removePeerOrResign(ctx context.Context, r *raft.Raft, health *peerHealth, request RemoveRequest) error {
 	release, err := m.lockConfigChanges(ctx)
 	if err != nil {
 		return err
 	}
 	defer release()
+
 	conf := RaftServers(r)
 	if _, ok := FindServer(conf, request.ID); !ok {
 		return memberNotFoundError(request.ID)
 	}
-	if err := m.checkRemovable(h, conf, request); err != nil {
+	if err := m.checkRemovable(health, conf, request); err != nil {
 		return err
 	}
+
 	if request.ID == m.cfg.ID {
-		_, err := m.transferTo(ctx, r, h, "")
+		_, err := m.transferTo(ctx, r, health, "")
 		return err
 	}
-	if m.cfg.Handover != nil && h.alive(request.ID) {
+
+	if m.cfg.Handover != nil && health.alive(request.ID) {
 		if err := m.cfg.Handover.Drain(ctx, request.ID, true); err != nil {
 			m.log.WarnContext(ctx, "could not drain a node before its removal", obs.PeerNode(request.ID), obs.Err(err))
 		}
 		// Other nodes may have failed during the drain.
-		if err := cmp.Or(context.Cause(ctx), m.checkRemovable(h, conf, request)); err != nil {
+		if err := cmp.Or(context.Cause(ctx), m.checkRemovable(health, conf, request)); err != nil {
 			return err
 		}
 	}
-	return m.removeServer(ctx, r, h, request.ID)
+	return m.removeServer(ctx, r, health, request.ID)
 }
 
 func memberNotFoundError(id string) error {
@@ -99,19 +103,22 @@ func memberNotFoundError(id string) error {
 }
 
 // checkRemovable returns an error if a server must not be removed. The last voter can never be
-// removed. A removal that would leave the cluster without a quorum is allowed only if r.Force is
+// removed. A removal that would leave the cluster without a quorum is allowed only if request.Force is
 // set.
-func (m *Manager) checkRemovable(h *peerHealth, conf []api.Server, r RemoveRequest) error {
-	if s, _ := FindServer(conf, r.ID); !s.Voter {
+func (m *Manager) checkRemovable(health *peerHealth, conf []api.Server, request RemoveRequest) error {
+	if s, _ := FindServer(conf, request.ID); !s.Voter {
 		return nil
 	}
-	remaining, alive, unresponsive := m.countVotersExcluding(h, conf, r.ID)
+
+	remaining, alive, unresponsive := m.countVotersExcluding(health, conf, request.ID)
 	switch {
 	case remaining == 0:
-		return job.Errorf(job.Conflict, "last_voter", "node %s is the only voter and cannot be removed", r.ID).
+		return job.Errorf(job.Conflict, "last_voter", "node %s is the only voter and cannot be removed", request.ID).
 			WithHint("add another node first, and wait until it is a voter")
-	case alive < quorumSize(remaining) && !r.Force:
-		return job.Errorf(job.Conflict, "no_quorum", "without node %s, only %d of the %d remaining voters would be reachable, so the cluster would lose its quorum", r.ID, alive, remaining).
+	case alive < quorumSize(remaining) && !request.Force:
+		return job.Errorf(job.Conflict, "no_quorum",
+			"without node %s, only %d of the %d remaining voters would be reachable, so the cluster would lose its quorum",
+			request.ID, alive, remaining).
 			WithHint("first restart %s or add other nodes, or force the removal", strings.Join(unresponsive, ", "))
 	}
 	return nil
@@ -119,12 +126,12 @@ func (m *Manager) checkRemovable(h *peerHealth, conf []api.Server, r RemoveReque
 
 // countVotersExcluding returns the number of voters other than id, how many of those voters are
 // alive, and the IDs of those that are unresponsive.
-func (m *Manager) countVotersExcluding(h *peerHealth, conf []api.Server, id string) (remaining, alive int, unresponsive []string) {
+func (m *Manager) countVotersExcluding(health *peerHealth, conf []api.Server, id string) (remaining, alive int, unresponsive []string) {
 	for _, s := range conf {
 		switch {
 		case !s.Voter || s.ID == id:
 			continue
-		case s.ID == m.cfg.ID || h.alive(s.ID):
+		case s.ID == m.cfg.ID || health.alive(s.ID):
 			alive++
 		default:
 			unresponsive = append(unresponsive, s.ID)
@@ -138,15 +145,17 @@ func quorumSize(voters int) int { return voters/2 + 1 }
 
 // removeServer removes another server from the configuration and notifies it. The caller must hold
 // the lock from lockConfigChanges.
-func (m *Manager) removeServer(ctx context.Context, r *raft.Raft, h *peerHealth, id string) error {
+func (m *Manager) removeServer(ctx context.Context, r *raft.Raft, health *peerHealth, id string) error {
 	if m.cfg.SaveMembers != nil {
 		m.cfg.SaveMembers(ctx)
 	}
-	alive := h.alive(id)
+
+	alive := health.alive(id)
 	if err := configChangeError(r.RemoveServer(raft.ServerID(id), 0, configChangeTimeout).Error()); err != nil {
 		return err
 	}
 	m.log.InfoContext(ctx, "node removed", obs.PeerNode(id))
+
 	if alive {
 		if _, err := peers.CallJSONWithin[struct{}](ctx, removalNotifyTimeout, m.cfg.Peers, id, MethodNotifyRemoved, m.cfg.Machine.ClusterID()); err != nil {
 			// Failing to notify the node is harmless. When the removed node loses contact with the
@@ -187,9 +196,9 @@ func removalError(mark string) error {
 // CheckRemoved returns ErrRemoved or errDuplicateID if the log store records that this node was
 // removed or is a duplicate. Such a node must not start.
 func (m *Manager) CheckRemoved() error {
-	id, err := m.cfg.LogStore.StringOrEmpty(logstore.KeyRemovedFromCluster)
-	if err == nil && id != "" {
-		return removalError(id)
+	mark, err := m.cfg.LogStore.StringOrEmpty(logstore.KeyRemovedFromCluster)
+	if err == nil && mark != "" {
+		return removalError(mark)
 	}
 	return err
 }

@@ -44,14 +44,18 @@ func (s sightings) record(self string, index uint64, conf []api.Server, responde
 			sizeBefore = min(sizeBefore, last.Size)
 		}
 	}
-	now := sighting{Index: index, Size: max(present, sizeBefore)}
+
+	current := sighting{Index: index, Size: max(present, sizeBefore)}
 	for _, member := range conf {
-		now.Members = append(now.Members, member.ID)
+		current.Members = append(current.Members, member.ID)
 	}
 	for _, id := range responded {
-		s.merge(sightings{id: now})
+		s.merge(sightings{id: current})
 	}
-	maps.DeleteFunc(s, func(id string, seen sighting) bool { return seen.Index < index && !slices.Contains(now.Members, id) })
+
+	maps.DeleteFunc(s, func(id string, seen sighting) bool {
+		return seen.Index < index && !slices.Contains(current.Members, id)
+	})
 }
 
 // successor returns a voter that can replace an unreachable voter, or "" if that voter must stay.
@@ -62,6 +66,7 @@ func (s sightings) successor(unreachable string, voters, healthy []string) strin
 	if !ok || remaining < last.Size || len(healthy) < quorumSize(remaining) {
 		return ""
 	}
+
 	for _, id := range healthy {
 		if !slices.Contains(last.Members, id) {
 			return id

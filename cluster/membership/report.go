@@ -31,16 +31,19 @@ type StatusReport struct {
 	RaftState         string `json:"state"`
 	AppliedIndex      uint64 `json:"applied"`
 	LastLogIndex      uint64 `json:"log_last"`
+
 	// Leader is the ID of the node's leader, and SinceLeaderContact is the time since the node last
 	// had contact with that leader.
 	Leader             string        `json:"leader,omitempty"`
 	SinceLeaderContact time.Duration `json:"silence,omitempty"`
-	Version            string        `json:"version,omitempty"`
+
+	Version string `json:"version,omitempty"`
 	// MaxSchemaVersion is the newest schema version that the node supports.
 	MaxSchemaVersion int    `json:"schema"`
 	Address          string `json:"address,omitempty"`
 	HTTPAddress      string `json:"http,omitempty"`
 	Draining         bool   `json:"draining,omitempty"`
+
 	// RestoringBackup is set while the node is replacing its database with a backup.
 	RestoringBackup bool `json:"restoring,omitempty"`
 	// Stopping is set once the node has started to shut down.
@@ -48,10 +51,12 @@ type StatusReport struct {
 	// SnapshotProgress is set while the node is receiving a snapshot. The leader fills it in while it
 	// prepares one.
 	SnapshotProgress *api.SnapshotProgress `json:"installing,omitempty"`
+
 	// DiskProblem describes a problem with the node's disk, or is "" if there is none.
 	DiskProblem string `json:"disk_problem,omitempty"`
 	// DiskSpeed describes the node's recent writes to its log.
 	DiskSpeed logstore.DiskSpeed `json:"disk_speed,omitzero"`
+
 	// DivergenceAlarm describes a difference between the replicas' states. It is set only if no
 	// majority of replicas agrees, so that the correct state cannot be determined.
 	DivergenceAlarm string `json:"divergence,omitempty"`
@@ -59,6 +64,7 @@ type StatusReport struct {
 	StallCause string `json:"stuck,omitempty"`
 	// Conflicts describes the misconfigured nodes that this node has seen; see ConflictTracker.List.
 	Conflicts []string `json:"conflicts,omitempty"`
+
 	// DiskFreeBytes is the node's free disk space, or zero if it is not reported.
 	DiskFreeBytes int64 `json:"free,omitempty"`
 	// DiskReserveBytes is the size of the node's disk reserve in bytes. DiskFreeBytes includes the
@@ -69,6 +75,7 @@ type StatusReport struct {
 	// DiskAllowance limits how many bytes of commands may be written before the node measures its
 	// free disk space again.
 	DiskAllowance disk.WriteAllowance `json:"room"`
+
 	// Memory is the node's memory limit and usage.
 	Memory *api.Memory `json:"memory,omitempty"`
 	// Backup is nil if the node has no continuous backup.

@@ -30,6 +30,7 @@ func fasterVoter(leader logstore.DiskSpeed, voters int, healthy []Follower) stri
 	if len(faster) < quorumSize(voters) {
 		return ""
 	}
+
 	faster = slices.DeleteFunc(faster, func(f Follower) bool { return f.LastReport.Draining })
 	if len(faster) == 0 {
 		return ""
@@ -46,13 +47,15 @@ func (r *reconciler) handOverIfSlow(ctx context.Context) error {
 	if !disk.Slow || time.Since(r.lastHandoverAt) < handoverRetryDelay {
 		return nil
 	}
+
 	voters := voterIDs(RaftServers(r.raft))
-	to := fasterVoter(disk, len(voters), r.healthyFollowers(voters))
-	if to == "" {
+	targetID := fasterVoter(disk, len(voters), r.healthyFollowers(voters))
+	if targetID == "" {
 		return nil
 	}
-	m.log.WarnContext(ctx, "transferring leadership to a node with a faster disk", obs.PeerNode(to), obs.Elapsed(disk.Latency))
-	_, err := m.transferTo(ctx, r.raft, r.health, to)
+
+	m.log.WarnContext(ctx, "transferring leadership to a node with a faster disk", obs.PeerNode(targetID), obs.Elapsed(disk.Latency))
+	_, err := m.transferTo(ctx, r.raft, r.health, targetID)
 	r.lastHandoverAt = time.Now()
 	return err
 }

@@ -30,6 +30,7 @@ func (m *Manager) RunSurvey(ctx context.Context, r *raft.Raft, report func(other
 	if err := m.loadSightings(); err != nil {
 		return err
 	}
+
 	var index uint64
 	var conf []api.Server
 	for ctxutil.Tick(ctx, surveyInterval) {
@@ -39,6 +40,7 @@ func (m *Manager) RunSurvey(ctx context.Context, r *raft.Raft, report func(other
 			index, encoded = m.cfg.Machine.Configuration()
 			conf = DecodeServers(encoded)
 		}
+
 		replies := callOthers[sightings](ctx, m, conf, methodSightings, PollTimeout)
 		responded := slices.Collect(maps.Keys(replies))
 		report(isQuorum(conf, func(id string) bool { return slices.Contains(responded, id) }))
@@ -68,11 +70,12 @@ func (m *Manager) loadSightings() error {
 	if err != nil || stored == "" {
 		return err
 	}
-	var s sightings
-	if err := json.Unmarshal([]byte(stored), &s); err != nil {
+
+	var loaded sightings
+	if err := json.Unmarshal([]byte(stored), &loaded); err != nil {
 		return fmt.Errorf("decode the log's key %s: %w", logstore.KeySightings, err)
 	}
-	m.sightings.Store(&s)
+	m.sightings.Store(&loaded)
 	return nil
 }
 
@@ -80,6 +83,7 @@ func (m *Manager) storeSightings(s sightings) error {
 	if maps.EqualFunc(s, m.lastSightings(), func(a, b sighting) bool { return a.compare(b) == 0 }) {
 		return nil
 	}
+
 	encoded, err := json.Marshal(s)
 	if err != nil {
 		return err
@@ -96,14 +100,15 @@ func (m *Manager) OthersCanTakeOver(ctx context.Context) bool {
 	if r == nil || m.cfg.Peers == nil {
 		return false
 	}
+
 	conf := RaftServers(r)
 	canWrite := callOthers[bool](ctx, m, conf, methodProbe, diskProbeTimeout)
 	return isQuorum(conf, func(id string) bool { return canWrite[id] })
 }
 
 func (m *Manager) handleProbe(context.Context, string, struct{}) (canWrite bool, _ error) {
-	rep := m.node.StatusReport()
-	return !rep.Stopping && rep.StallCause == "" && m.cfg.LogStore.Probe() == nil, nil
+	report := m.node.StatusReport()
+	return !report.Stopping && report.StallCause == "" && m.cfg.LogStore.Probe() == nil, nil
 }
 
 // isQuorum reports whether a majority of the voters satisfies the condition.
@@ -122,15 +127,16 @@ func callOthers[A any](ctx context.Context, m *Manager, conf []api.Server, metho
 	replies := map[string]A{}
 	var mu sync.Mutex
 	var calls sync.WaitGroup
-	for _, s := range conf {
-		if s.ID == m.cfg.ID {
+
+	for _, server := range conf {
+		if server.ID == m.cfg.ID {
 			continue
 		}
 		calls.Go(func() {
-			if reply, err := peers.CallJSONWithin[A](ctx, timeout, m.cfg.Peers, s.ID, method, nil); err == nil {
+			if reply, err := peers.CallJSONWithin[A](ctx, timeout, m.cfg.Peers, server.ID, method, nil); err == nil {
 				mu.Lock()
 				defer mu.Unlock()
-				replies[s.ID] = reply
+				replies[server.ID] = reply
 			}
 		})
 	}

@@ -21,9 +21,8 @@ import (
 //   - The leader is stuck (cluster/stall.go) or has a slow disk (slow_leader.go).
 //   - The leader's database is too damaged to send (cluster/snapshot_damage.go).
 //
-// All cases use the same code to retry. A stopping leader uses
-// shorter timeouts. As a last resort, it also accepts a voter that is stopping or has a disk
-// problem.
+// All cases use the same code to retry. A stopping leader uses shorter timeouts. As a last resort, it
+// also accepts a voter that is stopping or has a disk problem.
 
 // Timeouts and retry delays for leadership transfers.
 const (
@@ -45,15 +44,16 @@ var ErrNoTransferTarget = job.Errorf(job.Conflict, "no_transfer_target", "no oth
 	WithHint("add another node first, or restart one that is down")
 
 // handleTransfer implements cluster.Node.TransferLeadership on the leader.
-func (m *Manager) handleTransfer(ctx context.Context, to string) (string, error) {
-	r, h, err := m.raftAndHealthIfLeader()
+func (m *Manager) handleTransfer(ctx context.Context, targetID string) (string, error) {
+	r, health, err := m.raftAndHealthIfLeader()
 	if err != nil {
 		return "", err
 	}
-	if to == m.cfg.ID {
-		return to, nil
+	if targetID == m.cfg.ID {
+		return targetID, nil
 	}
-	if err := h.awaitFirstPoll(ctx); err != nil {
+
+	if err := health.awaitFirstPoll(ctx); err != nil {
 		return "", err
 	}
 	release, err := m.lockConfigChanges(ctx)
@@ -61,19 +61,20 @@ func (m *Manager) handleTransfer(ctx context.Context, to string) (string, error)
 		return "", err
 	}
 	defer release()
-	return m.transferTo(ctx, r, h, to)
+	return m.transferTo(ctx, r, health, targetID)
 }
 
 // transferTo transfers leadership to the voter with the given ID. If the ID is "",
 // chooseTransferTarget picks the voter. transferTo waits until a new leader is known, and returns
 // the new leader's ID. The caller must hold the lock from lockConfigChanges.
-func (m *Manager) transferTo(ctx context.Context, r *raft.Raft, h *peerHealth, to string) (string, error) {
+func (m *Manager) transferTo(ctx context.Context, r *raft.Raft, health *peerHealth, targetID string) (string, error) {
 	choose := func(ctx context.Context) (api.Server, error) {
-		if to != "" {
-			return validateTransferTarget(RaftServers(r), h, to)
+		if targetID != "" {
+			return validateTransferTarget(RaftServers(r), health, targetID)
 		}
 		return m.chooseTransferTarget(ctx, r, PollTimeout, false)
 	}
+
 	if m.cfg.Handover != nil {
 		if _, err := choose(ctx); err != nil { // do not delay any work for an impossible transfer
 			return "", err
@@ -84,15 +85,17 @@ func (m *Manager) transferTo(ctx context.Context, r *raft.Raft, h *peerHealth, t
 		}
 		defer resume()
 	}
-	limit, cancel := context.WithTimeout(ctx, transferTimeout)
+
+	transferCtx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
-	target, err := m.transferWithRetry(limit, r, func() (api.Server, error) { return choose(limit) })
+	target, err := m.transferWithRetry(transferCtx, r, func() (api.Server, error) { return choose(transferCtx) })
 	if target.ID == "" {
 		return "", err
 	}
 	if err != nil {
 		m.log.WarnContext(ctx, "leadership transfer failed", obs.PeerNode(target.ID), obs.Err(err))
 	}
+
 	awaitCtx, cancel := context.WithTimeout(ctx, newLeaderTimeout)
 	defer cancel()
 	leader := m.AwaitOtherLeader(awaitCtx, r)
@@ -102,15 +105,20 @@ func (m *Manager) transferTo(ctx context.Context, r *raft.Raft, h *peerHealth, t
 	case ctx.Err() != nil:
 		return "", context.Cause(ctx)
 	case r.State() == raft.Leader:
-		return "", job.Errorf(job.Unavailable, "transfer_failed", "node %s did not take over as leader", target.ID).WithHint("node %s is still the leader; try again", m.cfg.ID)
+		return "", job.Errorf(job.Unavailable, "transfer_failed", "node %s did not take over as leader", target.ID).
+			WithHint("node %s is still the leader; try again", m.cfg.ID)
 	}
-	return "", job.Errorf(job.Unavailable, "transfer_failed", "leadership was transferred to node %s, but no leader has been elected yet", target.ID).WithHint("check again in a few seconds")
+	return "", job.Errorf(job.Unavailable, "transfer_failed",
+		"leadership was transferred to node %s, but no leader has been elected yet", target.ID).
+		WithHint("check again in a few seconds")
 }
 
 // TransferToAnyVoter transfers leadership to any voter that can take it. It is called when this node is
 // stopping or stuck.
 func (m *Manager) TransferToAnyVoter(ctx context.Context, r *raft.Raft) error {
-	_, err := m.transferWithRetry(ctx, r, func() (api.Server, error) { return m.chooseTransferTarget(ctx, r, resignTargetProbeTimeout, true) })
+	_, err := m.transferWithRetry(ctx, r, func() (api.Server, error) {
+		return m.chooseTransferTarget(ctx, r, resignTargetProbeTimeout, true)
+	})
 	return err
 }
 
@@ -127,14 +135,17 @@ func (m *Manager) transferWithRetry(ctx context.Context, r *raft.Raft, choose fu
 			return target, err
 		}
 		target = next
+
 		done := make(chan error, 1)
 		future := r.LeadershipTransferToServer(raft.ServerID(target.ID), raft.ServerAddress(target.Address))
-		go func() { done <- future.Error() }() // future.Error returns at the latest when Raft shuts down, so this goroutine does not leak
+		// future.Error returns at the latest when Raft shuts down, so this goroutine does not leak.
+		go func() { done <- future.Error() }()
 		select {
 		case err = <-done:
 		case <-ctx.Done(): // the transfer is stuck, and Raft rejects proposals until it ends
 			return target, context.Cause(ctx)
 		}
+
 		if err == nil || r.State() != raft.Leader {
 			return target, nil
 		}
@@ -158,6 +169,7 @@ func (m *Manager) AwaitOtherLeader(ctx context.Context, r *raft.Raft) string {
 		case r.State() == raft.Leader:
 			return ""
 		}
+
 		select {
 		case <-changed:
 		case <-ctx.Done():
@@ -167,19 +179,19 @@ func (m *Manager) AwaitOtherLeader(ctx context.Context, r *raft.Raft) string {
 }
 
 // validateTransferTarget checks that server id is a live voter.
-func validateTransferTarget(conf []api.Server, h *peerHealth, id string) (api.Server, error) {
-	s, ok := FindServer(conf, id)
+func validateTransferTarget(conf []api.Server, health *peerHealth, id string) (api.Server, error) {
+	server, isMember := FindServer(conf, id)
 	switch {
-	case !ok:
-		return s, memberNotFoundError(id)
-	case !s.Voter:
-		return s, job.Errorf(job.Conflict, "not_a_voter", "node %s is still catching up and cannot become the leader", id).
+	case !isMember:
+		return server, memberNotFoundError(id)
+	case !server.Voter:
+		return server, job.Errorf(job.Conflict, "not_a_voter", "node %s is still catching up and cannot become the leader", id).
 			WithHint("wait until it is a voter, or specify another node")
-	case !h.alive(id):
-		return s, job.Errorf(job.Conflict, "member_unreachable", "node %s is not responding and cannot become the leader", id).
+	case !health.alive(id):
+		return server, job.Errorf(job.Conflict, "member_unreachable", "node %s is not responding and cannot become the leader", id).
 			WithHint("specify another node, or omit the node to choose the most up-to-date one")
 	}
-	return s, nil
+	return server, nil
 }
 
 // chooseTransferTarget picks the voter that should become the next leader. The choice is not left
@@ -196,8 +208,10 @@ func (m *Manager) chooseTransferTarget(ctx context.Context, r *raft.Raft, limit 
 	if m.cfg.Peers == nil {
 		return api.Server{}, ErrNoTransferTarget
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
+
 	const unfit, impaired, healthy = 0, 1, 2
 	rank := func(f Follower) int {
 		switch {
@@ -208,6 +222,7 @@ func (m *Manager) chooseTransferTarget(ctx context.Context, r *raft.Raft, limit 
 		}
 		return healthy
 	}
+
 	candidates := slices.DeleteFunc(m.PollAll(ctx, r), func(f Follower) bool {
 		able := f.Voter && f.LastReport.RaftState == "follower" && f.LastReport.StallCause == ""
 		return !able || rank(f) == unfit && !allowUnfit
@@ -215,6 +230,7 @@ func (m *Manager) chooseTransferTarget(ctx context.Context, r *raft.Raft, limit 
 	if len(candidates) == 0 {
 		return api.Server{}, ErrNoTransferTarget
 	}
+
 	return slices.MaxFunc(candidates, func(a, b Follower) int {
 		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.LastReport.LastLogIndex, b.LastReport.LastLogIndex))
 	}).Server, nil
