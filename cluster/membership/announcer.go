@@ -74,7 +74,8 @@ func (an *joinRequester) announceIfNeeded(ctx context.Context) error {
 	}
 
 	an.reportSecondGroup(ctx)
-	if s, member := FindServer(RaftServers(an.raft), an.manager.cfg.ID); member && !s.Voter && an.manager.storedJoinPendingReason.Load() == nil {
+	self, isMember := FindServer(RaftServers(an.raft), an.manager.cfg.ID)
+	if isMember && !self.Voter && an.manager.storedJoinPendingReason.Load() == nil {
 		if err := an.manager.setJoinPendingReason(reasonNotVoter); err != nil {
 			return err
 		}

@@ -112,7 +112,8 @@ func (c *ConflictTracker) List() []string {
 	c.expire()
 	descriptions := slices.Sorted(maps.Keys(c.lastSeenByDescription))
 	for i, description := range descriptions {
-		descriptions[i] = fmt.Sprintf("%s (last seen %s ago; this report expires after %s)", description, time.Since(c.lastSeenByDescription[description]).Round(time.Second), conflictTTL)
+		age := time.Since(c.lastSeenByDescription[description]).Round(time.Second)
+		descriptions[i] = fmt.Sprintf("%s (last seen %s ago; this report expires after %s)", description, age, conflictTTL)
 	}
 
 	if description := c.permanent.Load(); description != nil {

@@ -96,11 +96,8 @@ func (m *Manager) handleJoin(ctx context.Context, request JoinRequest) (JoinRepl
 	case !isMember && !request.NeverJoined:
 		return JoinReply{}, m.rejectFormerMember(ctx, r, request.ID, request.Address)
 	default:
-		if err := m.addOrMoveServer(ctx, r, health, api.Server{
-			ID:      request.ID,
-			Address: request.Address,
-			Voter:   server.Voter,
-		}); err != nil {
+		updated := api.Server{ID: request.ID, Address: request.Address, Voter: server.Voter}
+		if err := m.addOrMoveServer(ctx, r, health, updated); err != nil {
 			return JoinReply{}, err
 		}
 		if isMember {
@@ -244,9 +241,12 @@ func (m *Manager) addOrMoveServer(ctx context.Context, r *raft.Raft, health *pee
 		if other.Address != server.Address || other.ID == server.ID {
 			continue
 		}
+
 		runsThere := func(f Follower) bool { return f.ID == other.ID && f.Alive && f.LastReport.Address == server.Address }
-		if other.ID == m.cfg.ID && m.cfg.Address == server.Address || slices.ContainsFunc(health.followers(0), runsThere) {
-			return job.Errorf(job.Conflict, "address_taken", "nodes %s and %s both advertise the address %s", other.ID, server.ID, server.Address).
+		leaderRunsThere := other.ID == m.cfg.ID && m.cfg.Address == server.Address
+		if leaderRunsThere || slices.ContainsFunc(health.followers(0), runsThere) {
+			return job.Errorf(job.Conflict, "address_taken",
+				"nodes %s and %s both advertise the address %s", other.ID, server.ID, server.Address).
 				WithHint("give each node its own address with --cluster or --advertise")
 		}
 

@@ -143,7 +143,8 @@ func (h *peerHealth) promotionBlocker(id, self string, schema int) string {
 		return fmt.Sprintf("it runs version %s, which supports schema versions only up to %d",
 			peer.LastReport.Version, peer.LastReport.MaxSchemaVersion)
 	case peer.LastReport.ClusterID == "" || h.pollCount < appliedHistoryLen || peer.LastReport.AppliedIndex < catchUpIndex:
-		return fmt.Sprintf("it has applied %d%% of the log", peer.LastReport.AppliedIndex*100/max(leaderApplied, peer.LastReport.AppliedIndex, 1))
+		percent := peer.LastReport.AppliedIndex * 100 / max(leaderApplied, peer.LastReport.AppliedIndex, 1)
+		return fmt.Sprintf("it has applied %d%% of the log", percent)
 	case peer.LastReport.Leader != self || peer.LastReport.SinceLeaderContact > livenessTimeout:
 		return "it is not in contact with the leader"
 	case peer.respondingSince.IsZero() || time.Since(peer.respondingSince) < promotionStablePeriod:

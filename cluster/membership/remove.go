@@ -157,7 +157,9 @@ func (m *Manager) removeServer(ctx context.Context, r *raft.Raft, health *peerHe
 	m.log.InfoContext(ctx, "node removed", obs.PeerNode(id))
 
 	if alive {
-		if _, err := peers.CallJSONWithin[struct{}](ctx, removalNotifyTimeout, m.cfg.Peers, id, MethodNotifyRemoved, m.cfg.Machine.ClusterID()); err != nil {
+		_, err := peers.CallJSONWithin[struct{}](ctx, removalNotifyTimeout, m.cfg.Peers, id,
+			MethodNotifyRemoved, m.cfg.Machine.ClusterID())
+		if err != nil {
 			// Failing to notify the node is harmless. When the removed node loses contact with the
 			// leader, it sends a join request, and learns about its removal from the response.
 			m.log.DebugContext(ctx, "could not notify the removed node", obs.PeerNode(id), obs.Err(err))

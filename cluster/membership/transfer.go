@@ -224,8 +224,9 @@ func (m *Manager) chooseTransferTarget(ctx context.Context, r *raft.Raft, limit 
 	}
 
 	candidates := slices.DeleteFunc(m.PollAll(ctx, r), func(f Follower) bool {
-		able := f.Voter && f.LastReport.RaftState == "follower" && f.LastReport.StallCause == ""
-		return !able || rank(f) == unfit && !allowUnfit
+		canLead := f.Voter && f.LastReport.RaftState == "follower" && f.LastReport.StallCause == ""
+		isFitEnough := allowUnfit || rank(f) != unfit
+		return !canLead || !isFitEnough
 	})
 	if len(candidates) == 0 {
 		return api.Server{}, ErrNoTransferTarget
