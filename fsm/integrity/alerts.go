@@ -18,17 +18,20 @@ func (c *checker) checkAlerts(ctx context.Context, v *dbView) error {
 	if err != nil {
 		return err
 	}
-	return database.EachNamedDoc(ctx, v, "alerts", func(key model.Key, a *model.Alert) error {
-		if a.Key() != key || a.State.Cursor > c.lastLogIndex {
+
+	return database.EachNamedDoc(ctx, v, "alerts", func(key model.Key, alert *model.Alert) error {
+		if alert.Key() != key || alert.State.Cursor > c.lastLogIndex {
 			return fmt.Errorf("alert %.40q does not match its key or has a cursor beyond the last log entry", key)
 		}
-		for i := range a.State.Deliveries {
-			d := &a.State.Deliveries[i]
+		for i := range alert.State.Deliveries {
+			d := &alert.State.Deliveries[i]
 			if sendable := i == 0 && len(d.Problems) > 0 && d.Attempts >= 0; d.State == job.DeliveryPending && !sendable {
 				return fmt.Errorf("alert %.40q has an invalid pending delivery", key)
 			}
 		}
-		c.reportByKey("alert", key, problemIf(!channels[model.KeyOf(a.Namespace, a.Channel)], "sends to a channel that does not exist"), "create the channel with `orrery channel set`")
+
+		c.reportByKey("alert", key, problemIf(!channels[model.KeyOf(alert.Namespace, alert.Channel)], "sends to a channel that does not exist"),
+			"create the channel with `orrery channel set`")
 		return nil
 	})
 }

@@ -47,6 +47,7 @@ func (f *Findings) reportByID(kind, remove, namespace string, id job.ID, problem
 	if problem == "" {
 		return
 	}
+
 	flag := ""
 	if namespace != "" {
 		flag = " --namespace " + namespace
@@ -101,8 +102,8 @@ func (f *Findings) HasCorrections() bool { return len(f.corrections) > 0 }
 // ApplyCorrections applies the corrections in tx, which must be a transaction on a copy of the
 // inspected database.
 func (f *Findings) ApplyCorrections(ctx context.Context, tx *sql.Tx) error {
-	for _, c := range f.corrections {
-		if err := c(ctx, tx); err != nil {
+	for _, correct := range f.corrections {
+		if err := correct(ctx, tx); err != nil {
 			return err
 		}
 	}
@@ -118,9 +119,9 @@ func LogAnomalies(ctx context.Context, log *slog.Logger, r job.AnomalyReport) {
 	}
 }
 
-// allTimesInRange reports whether every time in list is zero or a valid timestamp.
-func allTimesInRange(list ...job.Time) bool {
-	for _, t := range list {
+// allTimesInRange reports whether every time is zero or a valid timestamp.
+func allTimesInRange(times ...job.Time) bool {
+	for _, t := range times {
 		if outside(t, 0, record.MaxTimestamp) {
 			return false
 		}

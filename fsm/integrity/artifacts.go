@@ -20,21 +20,25 @@ func (c *checker) checkArtifacts(ctx context.Context, v *dbView) error {
 	err := v.forEachRow(ctx, "SELECT name, due, doc FROM artifacts", func(r database.RowScanner) error {
 		var key model.Key
 		var due job.Time
-		a, err := database.DecodeRow[model.Artifact](r, &key, &due)
+		artifact, err := database.DecodeRow[model.Artifact](r, &key, &due)
 		switch {
 		case err != nil:
 			return err
-		case a.Key() != key, a.ExpiresAt != due, !api.IsDigest(a.Digest), a.Received > a.Size, a.Complete && a.Received != a.Size:
+		case artifact.Key() != key, artifact.ExpiresAt != due,
+			!api.IsDigest(artifact.Digest),
+			artifact.Received > artifact.Size, artifact.Complete && artifact.Received != artifact.Size:
 			return fmt.Errorf("artifact %.140q does not match its columns, or has an invalid digest or size", key)
 		}
-		u := usage[model.Key(a.Namespace)]
-		usage[model.Key(a.Namespace)] = model.ArtifactUsage{Count: u.Count + 1, Bytes: u.Bytes + a.Size}
-		chunks += a.ChunkCount()
-		return c.checkArtifactContent(ctx, v, a)
+
+		u := usage[model.Key(artifact.Namespace)]
+		usage[model.Key(artifact.Namespace)] = model.ArtifactUsage{Count: u.Count + 1, Bytes: u.Bytes + artifact.Size}
+		chunks += artifact.ChunkCount()
+		return c.checkArtifactContent(ctx, v, artifact)
 	})
 	if err != nil {
 		return err
 	}
+
 	if err := v.QueryRowContext(ctx, "SELECT count(*) FROM artifact_chunks").Scan(&storedChunks); err != nil {
 		return err
 	}
@@ -48,28 +52,30 @@ func (c *checker) checkArtifacts(ctx context.Context, v *dbView) error {
 	return err
 }
 
-func (c *checker) checkArtifactContent(ctx context.Context, v *dbView, a *model.Artifact) error {
-	sum := sha256.New()
+func (c *checker) checkArtifactContent(ctx context.Context, v *dbView, artifact *model.Artifact) error {
+	hash := sha256.New()
 	size := int64(0)
 	valid := true
-	err := database.QueryRows(ctx, v, "SELECT seq, doc FROM artifact_chunks WHERE upload = ? ORDER BY seq", []any{a.Upload}, func(r database.RowScanner) (bool, error) {
+	err := database.QueryRows(ctx, v, "SELECT seq, doc FROM artifact_chunks WHERE upload = ? ORDER BY seq", []any{artifact.Upload}, func(r database.RowScanner) (bool, error) {
 		var seq int64
 		chunk, err := database.DecodeRow[model.ArtifactChunk](r, &seq)
 		if err != nil {
 			return false, err
 		}
-		valid = seq*model.ArtifactChunkBytes == size && int64(len(chunk.Data)) == min(model.ArtifactChunkBytes, a.Size-size)
+
+		valid = seq*model.ArtifactChunkBytes == size && int64(len(chunk.Data)) == min(model.ArtifactChunkBytes, artifact.Size-size)
 		size += int64(len(chunk.Data))
-		sum.Write(chunk.Data)
+		hash.Write(chunk.Data)
 		return valid, nil
 	})
 	if err != nil {
 		return err
 	}
-	if !valid || size != a.Received {
-		return fmt.Errorf("artifact %.140q has a missing or misplaced chunk", a.Key())
+
+	if !valid || size != artifact.Received {
+		return fmt.Errorf("artifact %.140q has a missing or misplaced chunk", artifact.Key())
 	}
-	problem := problemIf(a.Complete && api.FormatDigest(sum.Sum(nil)) != a.Digest, "has content that does not match its digest")
-	c.reportByKey("artifact", a.Key(), problem, "delete it with `orrery artifact rm` and upload it again")
+	problem := problemIf(artifact.Complete && api.FormatDigest(hash.Sum(nil)) != artifact.Digest, "has content that does not match its digest")
+	c.reportByKey("artifact", artifact.Key(), problem, "delete it with `orrery artifact rm` and upload it again")
 	return nil
 }

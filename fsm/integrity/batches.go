@@ -15,36 +15,39 @@ import (
 
 // checkBatches validates the batches and saves their job counts for comparison with the jobs.
 func (c *checker) checkBatches(ctx context.Context, v *dbView) error {
-	unfinished := make(map[job.ID]int64)
+	unmatchedChildren := make(map[job.ID]int64)
 	err := v.forEachRow(ctx, "SELECT id, namespace, state, coalesce(parent, 0), doc FROM batches ORDER BY id", func(r database.RowScanner) error {
 		var id, parent job.ID
 		var namespace string
 		var state job.BatchState
-		b, err := database.DecodeRow[model.Batch](r, &id, &namespace, &state, &parent)
+		batch, err := database.DecodeRow[model.Batch](r, &id, &namespace, &state, &parent)
 		switch {
 		case err != nil:
 			return err
-		case b.ID != id, b.Namespace != namespace, b.State != state, b.Parent != parent:
+		case batch.ID != id, batch.Namespace != namespace, batch.State != state, batch.Parent != parent:
 			return fmt.Errorf("the columns of batch %d do not match its document", id)
 		}
-		if problem := c.batchCorruption(b); problem != "" {
+
+		if problem := c.batchCorruption(batch); problem != "" {
 			return fmt.Errorf("batch %d %s", id, problem)
 		}
-		c.reportByID("batch", "rm", b.Namespace, id, batchAnomaly(b))
-		c.subtractBytes(b.Namespace, record.StoredBatchSize(b), false)
-		jobs := b.Jobs
+		c.reportByID("batch", "rm", batch.Namespace, id, batchAnomaly(batch))
+
+		c.subtractBytes(batch.Namespace, record.StoredBatchSize(batch), false)
+		jobs := batch.Jobs
 		c.unmatchedBatchCounts[id] = &jobs
-		unfinished[id] += b.Batches.Unfinished
-		if !b.State.Ended() {
-			unfinished[parent]--
+		unmatchedChildren[id] += batch.Batches.Unfinished
+		if !batch.State.Ended() {
+			unmatchedChildren[parent]--
 		}
-		return c.retention.addBatch(ctx, v, b)
+		return c.retention.addBatch(ctx, v, batch)
 	})
 	if err != nil {
 		return err
 	}
-	for _, id := range slices.Sorted(maps.Keys(unfinished)) {
-		if excess := unfinished[id]; excess != 0 && c.unmatchedBatchCounts[id] != nil {
+
+	for _, id := range slices.Sorted(maps.Keys(unmatchedChildren)) {
+		if excess := unmatchedChildren[id]; excess != 0 && c.unmatchedBatchCounts[id] != nil {
 			c.reportAnomaly("batch "+id.String(), "has a wrong count of unfinished child batches", restoreRepairAdvice)
 			addCorrection(&c.Findings, "batches", "id", []any{id}, func(b *model.Batch) bool {
 				b.Batches.Unfinished -= excess
@@ -63,8 +66,10 @@ func (c *checker) batchCorruption(b *model.Batch) string {
 			return "has a callback with an unknown priority"
 		}
 	}
+
 	switch {
-	case outside(b.ID, 1, c.lastID) || outside(b.Parent, 0, b.ID-1) || max(b.Callbacks.Success, b.Callbacks.Failure, b.Callbacks.Complete) > c.lastID:
+	case outside(b.ID, 1, c.lastID) || outside(b.Parent, 0, b.ID-1) ||
+		max(b.Callbacks.Success, b.Callbacks.Failure, b.Callbacks.Complete) > c.lastID:
 		return "contains an ID that was never issued"
 	case outside(b.State, job.BatchOpen, job.BatchCancelled):
 		return "has an unknown state"
@@ -76,12 +81,12 @@ func (c *checker) batchCorruption(b *model.Batch) string {
 func batchAnomaly(b *model.Batch) string {
 	wronglySucceeded := b.State == job.BatchSucceeded && (b.Unfinished() > 0 || !b.NoFailures())
 	overdue := !b.State.Ended() && b.State != job.BatchOpen && b.Unfinished() == 0
-	contradicts := b.State.Ended() != (b.FinishedAt != 0) || wronglySucceeded || overdue
+	contradictsCounts := b.State.Ended() != (b.FinishedAt != 0) || wronglySucceeded || overdue
 	return cmp.Or(
 		validationProblem(model.ValidateBatchSpec(&b.BatchSpec)),
 		problemIf(outside(b.Depth, 1, job.MaxBatchDepth), "is nested too deeply"),
 		problemIf(min(b.Batches.Succeeded, b.Batches.Failed) < 0, "has a negative count of child batches"),
-		problemIf(contradicts, "is "+b.State.String()+", which contradicts its counts"),
+		problemIf(contradictsCounts, "is "+b.State.String()+", which contradicts its counts"),
 		problemIf(!allTimesInRange(b.CreatedAt, b.ClosedAt, b.FinishedAt), problemBadTimestamp),
 	)
 }
@@ -101,6 +106,7 @@ func (c *checker) reconcileBatches() {
 		if excess == (job.StateCounts{}) {
 			continue
 		}
+
 		c.reportAnomaly("batch "+id.String(), "has wrong job counts", restoreRepairAdvice)
 		addCorrection(&c.Findings, "batches", "id", []any{id}, func(b *model.Batch) bool {
 			for state, n := range excess {

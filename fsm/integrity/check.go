@@ -39,10 +39,11 @@ func FindAnomaliesAndCorrections(ctx context.Context, db *database.DB, index uin
 // accepts, so that every backup can be restored. Corruption that only decoding the segments reveals
 // becomes the first anomaly. There are no corrections in that case, because the tallies may be wrong.
 func CheckForRestore(ctx context.Context, db *database.DB, index uint64) (*Findings, error) {
-	found, corruption := FindAnomaliesAndCorrections(ctx, db, index)
+	findings, corruption := FindAnomaliesAndCorrections(ctx, db, index)
 	if corruption == nil || isReadError(ctx, corruption) {
-		return found, corruption
+		return findings, corruption
 	}
+
 	byTallies, err := (&dbView{
 		Queryer:       db.ScanPool,
 		schemaVersion: db.SchemaVersion(),
@@ -51,14 +52,15 @@ func CheckForRestore(ctx context.Context, db *database.DB, index uint64) (*Findi
 	if err != nil {
 		return nil, err
 	}
-	found = new(Findings)
-	found.reportAnomaly("completed jobs", "include corrupt data, which was restored unchanged: "+corruption.Error(),
+
+	findings = new(Findings)
+	findings.reportAnomaly("completed jobs", "include corrupt data, which was restored unchanged: "+corruption.Error(),
 		"`orrery cluster verify` fails while this data is stored; if you need these jobs, restore another node's backup or an older one")
 	for _, a := range byTallies.List {
-		found.Add(a)
+		findings.Add(a)
 	}
-	found.Count = 1 + byTallies.Count // the list may be truncated
-	return found, nil
+	findings.Count = 1 + byTallies.Count // the list may be truncated
+	return findings, nil
 }
 
 // ForEachVerifiedJob calls f for every stored job, and returns an error if a column or segment disagrees with
@@ -89,9 +91,10 @@ func (v *dbView) check(ctx context.Context, index uint64) (job.AnomalyReport, er
 	if err := v.QueryRowContext(ctx, "PRAGMA user_version").Scan(&v.schemaVersion); err != nil {
 		return job.AnomalyReport{}, err
 	}
-	found, err := v.inspect(ctx, index)
+
+	findings, err := v.inspect(ctx, index)
 	if err == nil {
-		return found.AnomalyReport, nil
+		return findings.AnomalyReport, nil
 	}
 	if isReadError(ctx, err) {
 		return job.AnomalyReport{}, err
@@ -107,8 +110,8 @@ func isReadError(ctx context.Context, err error) bool {
 
 // CheckStructure returns an error with CodeInconsistent if the schema or the counters of a node's
 // database would make a restart, a snapshot or a backup fail.
-func CheckStructure(ctx context.Context, q database.Queryer, list []schema.Migration) error {
-	detail, err := database.CheckNodeSchema(ctx, q, list)
+func CheckStructure(ctx context.Context, q database.Queryer, migrations []schema.Migration) error {
+	detail, err := database.CheckNodeSchema(ctx, q, migrations)
 	if err == nil && detail == "" {
 		detail, err = database.CheckInvariants(ctx, q, database.Invariants)
 	}

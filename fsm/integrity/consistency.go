@@ -70,6 +70,7 @@ func (v *dbView) inspect(ctx context.Context, index uint64) (*Findings, error) {
 	if !v.trustTallies {
 		c.balance.Salt = maphash.String(multisetSeed, "salt")
 	}
+
 	if err := c.runAllChecks(ctx, v); err != nil {
 		return nil, err
 	}
@@ -83,18 +84,25 @@ func (c *checker) runAllChecks(ctx context.Context, v *dbView) error {
 	if model.RaftGroupOf(c.lastID) != 0 {
 		return fmt.Errorf("the last issued ID, %d, belongs to a different Raft group", c.lastID)
 	}
+
 	if err := v.checkKeyColumnsAreText(ctx); err != nil {
 		return err
 	}
 	if err := tables.CheckResident(ctx, v, v.schemaVersion); err != nil {
 		return err
 	}
-	for _, read := range []func(context.Context, *dbView) error{
-		c.loadStoredBytes, c.checkNamespaces, c.checkTypes, c.checkSchedules, c.checkTicks, c.checkBatches, c.loadCounters, c.checkJobs, c.checkStepRows, c.checkQueues, c.checkIdempotencyKeys, c.checkLogHeads, c.checkLogChunks,
-		c.checkAgents, c.checkTwins, c.checkWorkflows, c.checkRuns, c.checkLimits, c.checkStickyKeys, c.checkSettings, c.checkOperations, c.checkAlerts, c.checkRequests,
+
+	for _, check := range []func(context.Context, *dbView) error{
+		c.loadStoredBytes, c.checkNamespaces, c.checkTypes,
+		c.checkSchedules, c.checkTicks, c.checkBatches,
+		c.loadCounters, c.checkJobs, c.checkStepRows, c.checkQueues, c.checkIdempotencyKeys,
+		c.checkLogHeads, c.checkLogChunks,
+		c.checkAgents, c.checkTwins,
+		c.checkWorkflows, c.checkRuns,
+		c.checkLimits, c.checkStickyKeys, c.checkSettings, c.checkOperations, c.checkAlerts, c.checkRequests,
 		c.checkArtifacts, c.checkRetentionIndexes,
 	} {
-		if err := read(ctx, v); err != nil {
+		if err := check(ctx, v); err != nil {
 			return err
 		}
 	}
@@ -105,16 +113,16 @@ func (c *checker) runAllChecks(ctx context.Context, v *dbView) error {
 // would read such a key as an ordinary string. However, SQLite would not find the row by that
 // string, so the row could never be replaced or deleted.
 func (v *dbView) checkKeyColumnsAreText(ctx context.Context) error {
-	for _, s := range tables.Specs(v.schemaVersion) {
-		for column := range strings.SplitSeq(s.KeyColumns, ", ") {
+	for _, table := range tables.Specs(v.schemaVersion) {
+		for column := range strings.SplitSeq(table.KeyColumns, ", ") {
 			query := fmt.Sprintf(`SELECT count(*) FROM pragma_table_info('%s') AS c WHERE c.name = '%s' AND c.type = 'TEXT'
-				AND EXISTS (SELECT 1 FROM %[1]s WHERE typeof(%[2]s) <> 'text')`, s.Name, column)
+				AND EXISTS (SELECT 1 FROM %[1]s WHERE typeof(%[2]s) <> 'text')`, table.Name, column)
 			var wrong int
 			if err := v.QueryRowContext(ctx, query).Scan(&wrong); err != nil {
 				return err
 			}
 			if wrong > 0 {
-				return fmt.Errorf("table %s has a row whose %s column is not text", s.Name, column)
+				return fmt.Errorf("table %s has a row whose %s column is not text", table.Name, column)
 			}
 		}
 	}
@@ -137,6 +145,7 @@ func (c *checker) reconcileAll() error {
 		c.reportAnomaly("job dependencies", "are recorded on only one of the two jobs involved, so a job may wait forever",
 			"find waiting jobs with `orrery job ls --state scheduled`, and promote or cancel those whose dependencies have finished")
 	}
+
 	c.reconcileCounters()
 	c.reconcileSchedules()
 	c.reconcileRuns()

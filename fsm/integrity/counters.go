@@ -37,28 +37,30 @@ func (c *checker) loadCounters(ctx context.Context, v *dbView) error {
 	if err != nil {
 		return err
 	}
-	return database.EachNamedDoc(ctx, v, "error_groups", func(key model.Key, g *record.DeadLetterGroup) error {
-		c.counterCheck.unmatchedGroupCounts[key] = g.Count
-		if record.ErrorGroupKey(model.KeyOf(g.Namespace, g.Queue), g.ID) != key {
+
+	return database.EachNamedDoc(ctx, v, "error_groups", func(key model.Key, group *record.DeadLetterGroup) error {
+		c.counterCheck.unmatchedGroupCounts[key] = group.Count
+		if record.ErrorGroupKey(model.KeyOf(group.Namespace, group.Queue), group.ID) != key {
 			return fmt.Errorf("dead-letter group %.40q does not match its key", key)
 		}
-		invalid := g.Count < 0 || !allTimesInRange(g.FirstFailedAt, g.LastFailedAt) || g.NewestJob > c.lastID
-		c.reportByKey("dead-letter group", key, problemIf(invalid, "has a count, timestamp or job ID that is out of range"), "retry or purge its jobs with `orrery dead`")
+		invalid := group.Count < 0 || !allTimesInRange(group.FirstFailedAt, group.LastFailedAt) || group.NewestJob > c.lastID
+		c.reportByKey("dead-letter group", key, problemIf(invalid, "has a count, timestamp or job ID that is out of range"),
+			"retry or purge its jobs with `orrery dead`")
 		return nil
 	})
 }
 
 // subtractJobs subtracts jobs from the counters that include them.
-func (c *counterCheck) subtractJobs(state job.State, n tally.Count) {
-	if !n.ExcludedFromTypeCounts {
-		key := record.QueueTypeKey{Queue: n.QueueKey(), Type: n.Type}
+func (c *counterCheck) subtractJobs(state job.State, count tally.Count) {
+	if !count.ExcludedFromTypeCounts {
+		key := record.QueueTypeKey{Queue: count.QueueKey(), Type: count.Type}
 		if c.unmatchedTypeCounts[key] == nil {
 			c.unmatchedTypeCounts[key] = new([10]int64)
 		}
-		c.unmatchedTypeCounts[key][state] -= n.Jobs
+		c.unmatchedTypeCounts[key][state] -= count.Jobs
 	}
-	if n.ErrorGroup != "" {
-		c.unmatchedGroupCounts[record.ErrorGroupKey(n.QueueKey(), n.ErrorGroup)] -= n.Jobs
+	if count.ErrorGroup != "" {
+		c.unmatchedGroupCounts[record.ErrorGroupKey(count.QueueKey(), count.ErrorGroup)] -= count.Jobs
 	}
 }
 
@@ -74,6 +76,7 @@ func (c *checker) reconcileCounters() {
 		if excess == [10]int64{} {
 			continue
 		}
+
 		c.reportByKey("queue", key.Queue, fmt.Sprintf("has wrong job counts for type %.200q", key.Type), restoreRepairAdvice)
 		addCorrection(&c.Findings, "type_counts", "queue, type", []any{key.Queue, key.Type}, func(counts *record.JobTypeCounts) bool {
 			counts.Namespace, counts.Queue = key.Queue.Split()
@@ -84,11 +87,13 @@ func (c *checker) reconcileCounters() {
 			return counts.CountsByState != [10]int64{}
 		})
 	}
+
 	for _, key := range slices.Sorted(maps.Keys(c.unmatchedGroupCounts)) {
 		excess := c.unmatchedGroupCounts[key]
 		if excess == 0 {
 			continue
 		}
+
 		c.reportByKey("dead-letter group", key, "has a wrong job count", restoreRepairAdvice)
 		addCorrection(&c.Findings, "error_groups", "name", []any{key}, func(g *record.DeadLetterGroup) bool {
 			if g.ID == "" { // the row is missing

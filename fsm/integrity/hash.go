@@ -24,15 +24,15 @@ import (
 // order. They omit local data, such as the applied index, and columns that are derived from
 // documents.
 func ReplicatedRowQueries(version int) []string {
-	all := []string{
+	queries := []string{
 		"SELECT last_id, last_chunk, cluster_id, feed_trimmed FROM meta",
 		"SELECT idx, doc FROM feed ORDER BY idx",
 		"SELECT idx, doc FROM requests ORDER BY idx",
 	}
 	for _, s := range tables.Specs(version) {
-		all = append(all, record.WithJobPayloads(s.SelectAllSQL()))
+		queries = append(queries, record.WithJobPayloads(s.SelectAllSQL()))
 	}
-	return all
+	return queries
 }
 
 // stateHash is the sum of the SHA-256 hashes of rows. It does not depend on their order, so a job
@@ -62,17 +62,20 @@ func visitUnpackedRows(ctx context.Context, tx database.Queryer, visit rowVisito
 	if err := tx.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version); err != nil {
 		return err
 	}
+
 	if err := checkTableTags(ctx, tx); err != nil {
 		return err
 	}
 	if err := checkPartialIndexes(ctx, tx); err != nil {
 		return err
 	}
+
 	for _, query := range ReplicatedRowQueries(version) {
 		if err := visitTable(ctx, tx, query, visit); err != nil {
 			return fmt.Errorf("%s: %w", query, err)
 		}
 	}
+
 	var buf []byte
 	return keyindex.ForEach(ctx, tx, func(e *keyindex.Entry) {
 		buf = e.Append(buf[:0])
@@ -129,6 +132,7 @@ func StateHash(ctx context.Context, tx database.Queryer) ([]byte, error) {
 	if err := visitUnpackedRows(ctx, tx, h.addRow); err != nil {
 		return nil, err
 	}
+
 	err := segment.EachDoc(ctx, tx, math.MinInt64, math.MaxInt64, func(id job.ID, doc []byte) error {
 		h.addRow("jobs", strconv.AppendInt(nil, int64(id), 10), doc)
 		return nil

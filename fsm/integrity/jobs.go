@@ -30,15 +30,19 @@ func jobCorruption(j *model.Job, index uint64) string {
 		return "has an unknown state"
 	case outside(j.Priority, 0, job.MaxPriority):
 		return "has an unknown priority"
-	case malformedJSON(j.Payload), malformedJSON(j.Result), j.Collected != nil && !record.CollectedPayload(j.Collected).Valid():
+	case malformedJSON(j.Payload), malformedJSON(j.Result),
+		j.Collected != nil && !record.CollectedPayload(j.Collected).Valid():
 		return "has a payload or result that is not JSON"
-	case len(j.EventIndexes) > 0 && j.EventIndexes[len(j.EventIndexes)-1] > index, uint64(j.Fence) > index:
+	case len(j.EventIndexes) > 0 && j.EventIndexes[len(j.EventIndexes)-1] > index,
+		uint64(j.Fence) > index:
 		return "refers to a log entry that has not been applied"
-	case j.State.Active() && (n == 0 || j.Attempts[n-1].Fence != j.Fence), j.AttemptsDropped < 0:
+	case j.State.Active() && (n == 0 || j.Attempts[n-1].Fence != j.Fence),
+		j.AttemptsDropped < 0:
 		return "is missing its latest attempt"
 	case slices.ContainsFunc(j.Attempts, func(at job.Attempt) bool { return at.Outcome > job.OutcomeNotReady }):
 		return "has an attempt with an unknown outcome"
-	case j.HeldOutcome != nil && (j.State != job.Running || outside(j.HeldOutcome.Outcome, job.OutcomeCompleted, job.OutcomeNotReady)):
+	case j.HeldOutcome != nil &&
+		(j.State != job.Running || outside(j.HeldOutcome.Outcome, job.OutcomeCompleted, job.OutcomeNotReady)):
 		return "has an invalid hold"
 	case !record.InlineLogsAreValid(j):
 		return "has a damaged log"
@@ -49,14 +53,17 @@ func jobCorruption(j *model.Job, index uint64) string {
 // jobAnomaly describes the first rule that a stored job breaks, or returns "".
 func jobAnomaly(j *model.Job) string {
 	spec := *j.Spec
-	spec.RunAt, spec.ExpiresAt = 0, 0 // do not validate these times, because RunAt may since have been postponed past ExpiresAt
+	// RunAt may since have been postponed past ExpiresAt, so these times are not validated.
+	spec.RunAt, spec.ExpiresAt = 0, 0
 	if j.Collected == nil {
 		spec.Collect = nil // the job has finished collecting payloads, so validate its payload like any other
 	}
 	if u := spec.Unique; u != nil && u.OnConflict == job.ConflictReplace {
-		spec.Unique = new(*u) // validation forbids dependencies with ConflictReplace, but a stored job may have inherited some; validate a copy with ConflictReturn instead
+		// Validation forbids dependencies with ConflictReplace, but a stored job may have inherited some.
+		spec.Unique = new(*u)
 		spec.Unique.OnConflict = job.ConflictReturn
 	}
+
 	canWake := j.ReadyAt != 0 || len(j.WaitingFor) > 0 || j.Steps.IsSuspended()
 	switch problem := validationProblem(model.ValidateSpec(&spec)); {
 	case problem != "":
@@ -81,25 +88,26 @@ func jobAnomaly(j *model.Job) string {
 func attemptsAnomaly(j *model.Job) string {
 	n := len(j.Attempts)
 	for i := range j.Attempts {
-		at := &j.Attempts[i]
-		open := i == n-1 && j.State.Active()
+		att := &j.Attempts[i]
+		isOpen := i == n-1 && j.State.Active()
 		switch {
-		case i > 0 && at.Fence < j.Attempts[i-1].Fence, i == n-1 && at.Fence != j.Fence:
+		case i > 0 && att.Fence < j.Attempts[i-1].Fence,
+			i == n-1 && att.Fence != j.Fence:
 			return "has attempts that are not in order"
-		case open != (at.Outcome == 0):
-			return fmt.Sprintf("is %s, which contradicts its attempt %d", j.State, at.Number)
-		case open && at.Agent != j.Agent:
+		case isOpen != (att.Outcome == 0):
+			return fmt.Sprintf("is %s, which contradicts its attempt %d", j.State, att.Number)
+		case isOpen && att.Agent != j.Agent:
 			return "is assigned to a different agent than its current attempt"
-		case !allTimesInRange(at.DispatchedAt, at.StartedAt, at.FinishedAt):
+		case !allTimesInRange(att.DispatchedAt, att.StartedAt, att.FinishedAt):
 			return problemBadTimestamp
 		}
 	}
 	return ""
 }
 
-func (c *checker) checkJobs(ctx context.Context, s *dbView) error {
+func (c *checker) checkJobs(ctx context.Context, v *dbView) error {
 	visitor := segment.Visitor{ExpiryEntry: c.retention.expectEntry}
-	if s.trustTallies {
+	if v.trustTallies {
 		visitor.Tally = c.addTally
 	}
 	visitor.Job = func(j *model.Job) error {
@@ -107,6 +115,7 @@ func (c *checker) checkJobs(ctx context.Context, s *dbView) error {
 			return fmt.Errorf("job %d %s", j.ID, problem)
 		}
 		c.reportByID("job", "delete", j.Namespace, j.ID, jobAnomaly(j))
+
 		c.countJobs(j.State, tally.CountOf(j))
 		c.balance.AddJob(j)
 		if !j.State.Terminal() {
@@ -115,9 +124,9 @@ func (c *checker) checkJobs(ctx context.Context, s *dbView) error {
 				c.subtractStraggler(j.ID)
 			}
 		}
-		return c.retention.addJob(ctx, s, j)
+		return c.retention.addJob(ctx, v, j)
 	}
-	return s.visitJobs(ctx, visitor)
+	return v.visitJobs(ctx, visitor)
 }
 
 func (c *checker) addTally(t *tally.Tally) {
@@ -128,33 +137,35 @@ func (c *checker) addTally(t *tally.Tally) {
 }
 
 // countJobs matches jobs with every counter that includes them.
-func (c *checker) countJobs(state job.State, n tally.Count) {
-	queue := n.QueueKey()
+func (c *checker) countJobs(state job.State, count tally.Count) {
+	queue := count.QueueKey()
 	if c.jobCountsByQueue[queue] == nil {
 		c.jobCountsByQueue[queue] = new([10]int64)
 	}
-	c.jobCountsByQueue[queue][state] += n.Jobs
-	if counts := c.unmatchedBatchCounts[n.Batch]; counts != nil {
-		counts[state] -= n.Jobs
+	c.jobCountsByQueue[queue][state] += count.Jobs
+
+	if counts := c.unmatchedBatchCounts[count.Batch]; counts != nil {
+		counts[state] -= count.Jobs
 	}
-	c.counterCheck.subtractJobs(state, n)
-	c.subtractBytes(n.Namespace, n.Bytes, !state.Terminal())
+	c.counterCheck.subtractJobs(state, count)
+	c.subtractBytes(count.Namespace, count.Bytes, !state.Terminal())
 }
 
 // visitJobs visits the segments and the job rows, and checks that their columns match their documents.
 func (v *dbView) visitJobs(ctx context.Context, visitor segment.Visitor) error {
 	names := strings.Split(record.JobColumnsSQL, ", ")
-	args := make([]driver.NamedValue, len(names))
+	expected := make([]driver.NamedValue, len(names))
 	if err := segment.Check(ctx, v, visitor); err != nil {
 		return err
 	}
+
 	names[record.DocColumnIndex] = record.JobDocSQL
 	return v.forEachRow(ctx, "SELECT "+strings.Join(names, ", ")+" FROM jobs", func(r database.RowScanner) error {
-		have, err := database.ScanAll[any](r)
+		stored, err := database.ScanAll[any](r)
 		if err != nil {
 			return err
 		}
-		doc, _ := have[record.DocColumnIndex].([]byte)
+		doc, _ := stored[record.DocColumnIndex].([]byte)
 		plain, err := record.VerifyChecksum(doc)
 		if err != nil {
 			return err
@@ -163,10 +174,11 @@ func (v *dbView) visitJobs(ctx context.Context, visitor segment.Visitor) error {
 		if err != nil {
 			return err
 		}
-		record.BindJobColumns(args, j, nil)
-		for i := range args {
-			if i != record.DocColumnIndex && !reflect.DeepEqual(have[i], args[i].Value) {
-				return fmt.Errorf("column %s of job %d is %v, but the job's document has %v", names[i], j.ID, have[i], args[i].Value)
+
+		record.BindJobColumns(expected, j, nil)
+		for i := range expected {
+			if i != record.DocColumnIndex && !reflect.DeepEqual(stored[i], expected[i].Value) {
+				return fmt.Errorf("column %s of job %d is %v, but the job's document has %v", names[i], j.ID, stored[i], expected[i].Value)
 			}
 		}
 		return visitor.Job(j)

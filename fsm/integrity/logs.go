@@ -26,45 +26,46 @@ type logChunkSummary struct {
 
 func (c *checker) checkLogHeads(ctx context.Context, v *dbView) error {
 	return v.forEachRow(ctx, "SELECT job, fence, doc FROM log_heads", func(r database.RowScanner) error {
-		var k record.AttemptKey
-		h, err := database.DecodeRow[record.LogManifest](r, &k.Job, &k.Fence)
+		var attempt record.AttemptKey
+		manifest, err := database.DecodeRow[record.LogManifest](r, &attempt.Job, &attempt.Fence)
 		if err != nil {
 			return err
 		}
-		c.balance.SubtractLogHead(k)
-		c.subtractBytes(h.Namespace, record.StoredLogSize(h), false)
-		if !c.checkLogHead(h, k.Fence) {
-			return fmt.Errorf("the log of job %d has inconsistent line or byte counts", k.Job)
+
+		c.balance.SubtractLogHead(attempt)
+		c.subtractBytes(manifest.Namespace, record.StoredLogSize(manifest), false)
+		if !c.checkLogHead(manifest, attempt.Fence) {
+			return fmt.Errorf("the log of job %d has inconsistent line or byte counts", attempt.Job)
 		}
 		return nil
 	})
 }
 
-// checkLogHead reports whether the counts in h are consistent. It also adds the chunks listed in h
+// checkLogHead reports whether the counts in manifest are consistent. It also adds the chunks listed in manifest
 // to logChunkBalance.
-func (c *checker) checkLogHead(h *record.LogManifest, fence job.Fence) bool {
-	switch hasTail := h.HeadChunkCount < len(h.Chunks); {
-	case outside(h.HeadChunkCount, 0, len(h.Chunks)), hasTail && !h.HeadIsFull, h.DroppedLines < 0, h.DroppedLines > 0 && !hasTail:
+func (c *checker) checkLogHead(manifest *record.LogManifest, fence job.Fence) bool {
+	switch hasTail := manifest.HeadChunkCount < len(manifest.Chunks); {
+	case outside(manifest.HeadChunkCount, 0, len(manifest.Chunks)), hasTail && !manifest.HeadIsFull, manifest.DroppedLines < 0, manifest.DroppedLines > 0 && !hasTail:
 		return false
 	}
-	last, sizes := int64(0), [2]int64{}
-	for i, r := range h.Chunks {
+	lastSeq, sizes := int64(0), [2]int64{}
+	for i, chunk := range manifest.Chunks {
 		part := 0
-		if i >= h.HeadChunkCount {
+		if i >= manifest.HeadChunkCount {
 			part = 1
 		}
-		sizes[part] += int64(r.Bytes)
-		if i == h.HeadChunkCount {
-			last += h.DroppedLines
+		sizes[part] += int64(chunk.Bytes)
+		if i == manifest.HeadChunkCount {
+			lastSeq += manifest.DroppedLines
 		}
-		before := last
-		last += int64(r.LineCount) + r.DroppedLines
-		if r.LineCount < 1 || r.DroppedLines < 0 || last <= before {
+		seqBefore := lastSeq
+		lastSeq += int64(chunk.LineCount) + chunk.DroppedLines
+		if chunk.LineCount < 1 || chunk.DroppedLines < 0 || lastSeq <= seqBefore {
 			return false
 		}
-		addToHash(&c.logChunkBalance, logChunkSummary{r.ID, fence, r.LineCount, r.Bytes, r.DroppedLines, r.DroppedBytes, before, last})
+		addToHash(&c.logChunkBalance, logChunkSummary{chunk.ID, fence, chunk.LineCount, chunk.Bytes, chunk.DroppedLines, chunk.DroppedBytes, seqBefore, lastSeq})
 	}
-	return last == h.LastSeq && sizes[0] == h.HeadBytes && sizes[1] == h.TailBytes
+	return lastSeq == manifest.LastSeq && sizes[0] == manifest.HeadBytes && sizes[1] == manifest.TailBytes
 }
 
 func (c *checker) checkLogChunks(ctx context.Context, v *dbView) error {
@@ -74,20 +75,22 @@ func (c *checker) checkLogChunks(ctx context.Context, v *dbView) error {
 		if err != nil {
 			return err
 		}
-		sum := logChunkSummary{id: id, fence: chunk.Fence, lineCount: len(chunk.Lines)}
+
+		summary := logChunkSummary{id: id, fence: chunk.Fence, lineCount: len(chunk.Lines)}
 		for i := range chunk.Lines {
 			line := &chunk.Lines[i]
 			if i == 0 {
-				sum.seqBeforeFirstLine = line.Seq - 1 - line.DroppedLines
-			} else if line.Seq != sum.lastSeq+1+line.DroppedLines {
+				summary.seqBeforeFirstLine = line.Seq - 1 - line.DroppedLines
+			} else if line.Seq != summary.lastSeq+1+line.DroppedLines {
 				return fmt.Errorf("log chunk %d is missing lines before line %d", id, line.Seq)
 			}
-			sum.lastSeq = line.Seq
-			sum.bytes += len(line.Text) + record.LogLineOverhead
-			sum.droppedLines += line.DroppedLines
-			sum.droppedBytes += line.DroppedBytes
+			summary.lastSeq = line.Seq
+			summary.bytes += len(line.Text) + record.LogLineOverhead
+			summary.droppedLines += line.DroppedLines
+			summary.droppedBytes += line.DroppedBytes
 		}
-		subtractFromHash(&c.logChunkBalance, sum)
+
+		subtractFromHash(&c.logChunkBalance, summary)
 		return nil
 	})
 }

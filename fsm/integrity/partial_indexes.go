@@ -32,9 +32,10 @@ func checkPartialIndexes(ctx context.Context, q database.Queryer) error {
 	if err != nil {
 		return err
 	}
-	for table, list := range mismatches {
+
+	for table, conditions := range mismatches {
 		var wrong bool
-		query := fmt.Sprintf("SELECT %s FROM %q NOT INDEXED", strings.Join(list, " OR "), table)
+		query := fmt.Sprintf("SELECT %s FROM %q NOT INDEXED", strings.Join(conditions, " OR "), table)
 		if err := q.QueryRowContext(ctx, query).Scan(&wrong); err != nil {
 			return err
 		}

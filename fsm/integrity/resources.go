@@ -20,43 +20,57 @@ func (c *checker) checkNamespaces(ctx context.Context, v *dbView) error {
 		if model.Key(n.Name) != key || n.Name == "" || n.Name == job.DefaultNamespace {
 			return fmt.Errorf("namespace %.40q has a reserved name or does not match its key", key)
 		}
-		problem := cmp.Or(problemIf(model.ValidateNamespace(n.Name) != "", problemInvalidName), problemIf(!allTimesInRange(n.CreatedAt), problemBadTimestamp))
+
+		problem := cmp.Or(
+			problemIf(model.ValidateNamespace(n.Name) != "", problemInvalidName),
+			problemIf(!allTimesInRange(n.CreatedAt), problemBadTimestamp),
+		)
 		c.reportByKey("namespace", key, problem, "move its work to another namespace and run `orrery namespace rm`")
-		c.reportByKey("namespace", key, validationProblem(model.ValidateRetention(n.Retention, "/retention")), "set it again with `orrery namespace retention`")
+		c.reportByKey("namespace", key, validationProblem(model.ValidateRetention(n.Retention, "/retention")),
+			"set it again with `orrery namespace retention`")
 		return nil
 	})
 }
 
 func (c *checker) checkOperations(ctx context.Context, v *dbView) error {
-	return database.EachNamedDoc(ctx, v, "operations", func(key model.Key, o *model.Operation) error {
-		_, err := model.ParseJobFilter(o.Filter)
+	return database.EachNamedDoc(ctx, v, "operations", func(key model.Key, op *model.Operation) error {
+		_, filterErr := model.ParseJobFilter(op.Filter)
 		switch {
-		case o.Key() != key, outside(o.ID, 1, c.lastID) || o.MaxJobID >= o.ID || o.Position > o.MaxJobID:
+		case op.Key() != key, outside(op.ID, 1, c.lastID) || op.MaxJobID >= op.ID || op.Position > op.MaxJobID:
 			return fmt.Errorf("operation %.40q does not match its key or contains an ID that is out of range", key)
-		case outside(o.Action, job.BulkCancel, job.BulkSet) || outside(o.State, job.OperationRunning, job.OperationFailed),
-			malformedJSON(o.Set.Payload), len(o.JobsToRevisit) > model.MaxAcceptedOperationJobs,
-			o.Set.Priority != nil && outside(*o.Set.Priority, 0, job.MaxPriority):
+		case outside(op.Action, job.BulkCancel, job.BulkSet) || outside(op.State, job.OperationRunning, job.OperationFailed),
+			malformedJSON(op.Set.Payload),
+			len(op.JobsToRevisit) > model.MaxAcceptedOperationJobs,
+			op.Set.Priority != nil && outside(*op.Set.Priority, 0, job.MaxPriority):
 			return fmt.Errorf("operation %.40q has an invalid action, state, job list or change", key)
 		}
-		problem := cmp.Or(problemIf(err != nil, "has a filter that is no longer valid"), validationProblem(model.ValidateJobEdit(&o.Set)), problemIf(!allTimesInRange(o.CreatedAt, o.FinishedAt), problemBadTimestamp))
-		c.reportByKey("operation", key, problem, "if the operation is running, cancel it with `orrery operation cancel`; an operation is deleted automatically a week after it finishes")
+
+		problem := cmp.Or(
+			problemIf(filterErr != nil, "has a filter that is no longer valid"),
+			validationProblem(model.ValidateJobEdit(&op.Set)),
+			problemIf(!allTimesInRange(op.CreatedAt, op.FinishedAt), problemBadTimestamp),
+		)
+		c.reportByKey("operation", key, problem,
+			"if the operation is running, cancel it with `orrery operation cancel`; an operation is deleted automatically a week after it finishes")
 		return nil
 	})
 }
 
 // checkLimits validates the declared limits and the state of the rate limiters.
 func (c *checker) checkLimits(ctx context.Context, v *dbView) error {
-	err := database.EachNamedDoc(ctx, v, "limits", func(id model.Key, l *model.Limit) error {
-		if l.ID() != id || l.Rev > c.lastLogIndex {
-			return fmt.Errorf("limit %.40q does not match its key or has a revision beyond the last log entry", id)
+	err := database.EachNamedDoc(ctx, v, "limits", func(key model.Key, limit *model.Limit) error {
+		if limit.ID() != key || limit.Rev > c.lastLogIndex {
+			return fmt.Errorf("limit %.40q does not match its key or has a revision beyond the last log entry", key)
 		}
-		problem := cmp.Or(validationProblem(model.ValidateLimit(l)), problemIf(!allTimesInRange(l.UpdatedAt) || l.Paused != nil && !allTimesInRange(l.Paused.At, l.Paused.Until), problemBadTimestamp))
-		c.reportByKey("limit", id, problem, "delete it with `orrery limit rm` and set it again")
+
+		problem := cmp.Or(validationProblem(model.ValidateLimit(limit)), problemIf(!allTimesInRange(limit.UpdatedAt) || limit.Paused != nil && !allTimesInRange(limit.Paused.At, limit.Paused.Until), problemBadTimestamp))
+		c.reportByKey("limit", key, problem, "delete it with `orrery limit rm` and set it again")
 		return nil
 	})
 	if err != nil {
 		return err
 	}
+
 	return database.EachNamedDoc(ctx, v, "rates", func(key model.Key, r *record.RateLimiterRow) error {
 		if r.NextStartMicros < 0 || r.NextStartMicros/1000 > int64(record.MaxTimestamp) {
 			c.reportByKey("rate limiter", key, problemBadTimestamp, restoreRepairAdvice)
@@ -77,34 +91,40 @@ func (c *checker) checkStickyKeys(ctx context.Context, v *dbView) error {
 }
 
 func (c *checker) checkTwins(ctx context.Context, v *dbView) error {
-	return database.EachNamedDoc(ctx, v, "twins", func(key model.Key, t *model.Twin) error {
-		invalid := job.ValidateName(t.Agent) != "" || t.ObservedVersion > c.lastLogIndex || len(t.Error) > job.MaxTwinErrorBytes
-		for _, side := range []*job.TwinState{&t.Desired, &t.Reported} {
-			if t.Key() != key || side.Version > c.lastLogIndex || malformedJSON(side.State) {
+	return database.EachNamedDoc(ctx, v, "twins", func(key model.Key, twin *model.Twin) error {
+		invalid := job.ValidateName(twin.Agent) != "" || twin.ObservedVersion > c.lastLogIndex || len(twin.Error) > job.MaxTwinErrorBytes
+		for _, side := range []*job.TwinState{&twin.Desired, &twin.Reported} {
+			if twin.Key() != key || side.Version > c.lastLogIndex || malformedJSON(side.State) {
 				return fmt.Errorf("twin %.40q does not match its key, has a version beyond the last log entry, or has a state that is not JSON", key)
 			}
 			badState := (side.Version == 0) != (len(side.State) == 0) || side.Version != 0 && validate.TwinState(side.State) != ""
 			invalid = invalid || badState || !allTimesInRange(side.UpdatedAt)
 		}
-		c.reportByKey("twin", key, problemIf(invalid, "has an invalid name, version, timestamp or state"), "delete it with `orrery twin rm` and set it again")
+
+		c.reportByKey("twin", key, problemIf(invalid, "has an invalid name, version, timestamp or state"),
+			"delete it with `orrery twin rm` and set it again")
 		return nil
 	})
 }
 
 func (c *checker) checkTypes(ctx context.Context, v *dbView) error {
-	return database.EachNamedDoc(ctx, v, "types", func(key model.Key, t *model.Type) error {
-		switch d := t.Defaults; {
-		case t.Key() != key:
+	return database.EachNamedDoc(ctx, v, "types", func(key model.Key, jobType *model.Type) error {
+		switch defaults := jobType.Defaults; {
+		case jobType.Key() != key:
 			return fmt.Errorf("type %.40q does not match its key", key)
-		case malformedJSON(t.Schema):
+		case malformedJSON(jobType.Schema):
 			return fmt.Errorf("type %.40q has a schema that is not valid JSON", key)
-		case d != nil && d.Priority != nil && outside(*d.Priority, 0, job.MaxPriority):
+		case defaults != nil && defaults.Priority != nil && outside(*defaults.Priority, 0, job.MaxPriority):
 			return fmt.Errorf("type %.40q has an unknown default priority", key)
-		case t.Rev > c.lastLogIndex:
+		case jobType.Rev > c.lastLogIndex:
 			return fmt.Errorf("type %.40q has a revision beyond the last log entry", key)
 		}
-		problem := cmp.Or(validationProblem(model.ValidateTypeSpec(&t.TypeSpec)), problemIf(job.ValidateName(t.Name) != "", problemInvalidName),
-			problemIf(!allTimesInRange(t.CreatedAt, t.UpdatedAt, t.PausedAt, t.PausedUntil), problemBadTimestamp))
+
+		problem := cmp.Or(
+			validationProblem(model.ValidateTypeSpec(&jobType.TypeSpec)),
+			problemIf(job.ValidateName(jobType.Name) != "", problemInvalidName),
+			problemIf(!allTimesInRange(jobType.CreatedAt, jobType.UpdatedAt, jobType.PausedAt, jobType.PausedUntil), problemBadTimestamp),
+		)
 		c.reportByKey("type", key, problem, "replace it with `orrery type apply`, or delete it with `orrery type rm`")
 		return nil
 	})
@@ -119,18 +139,23 @@ func (c *checker) checkQueues(ctx context.Context, v *dbView) error {
 			return true
 		})
 	}
+
 	err := database.EachNamedDoc(ctx, v, "queues", func(key model.Key, q *record.QueueInfo) error {
 		if q.Key() != key {
 			return fmt.Errorf("queue %.40q does not match its key", key)
 		}
-		c.reportByKey("queue", key, validationProblem(model.ValidateRetention(q.Retention, "/retention")), "set it again with `orrery queue retention`")
-		c.reportByKey("queue", key, problemIf(!allTimesInRange(q.PausedAt, q.PausedUntil), problemBadTimestamp), "run `orrery queue resume`")
+
+		c.reportByKey("queue", key, validationProblem(model.ValidateRetention(q.Retention, "/retention")),
+			"set it again with `orrery queue retention`")
+		c.reportByKey("queue", key, problemIf(!allTimesInRange(q.PausedAt, q.PausedUntil), problemBadTimestamp),
+			"run `orrery queue resume`")
 		if counts := cmp.Or(c.jobCountsByQueue[key], new([10]int64)); q.CountsByState != *counts {
 			recount(key, *counts)
 		}
 		delete(c.jobCountsByQueue, key)
 		return nil
 	})
+
 	for _, key := range slices.Sorted(maps.Keys(c.jobCountsByQueue)) {
 		recount(key, *c.jobCountsByQueue[key]) // the queue has jobs but no row
 	}
@@ -138,32 +163,37 @@ func (c *checker) checkQueues(ctx context.Context, v *dbView) error {
 }
 
 func (c *checker) checkAgents(ctx context.Context, v *dbView) error {
-	return database.EachNamedDoc(ctx, v, "agents", func(id model.Key, a *model.Agent) error {
+	return database.EachNamedDoc(ctx, v, "agents", func(key model.Key, agent *model.Agent) error {
 		switch {
-		case a.Key() != id:
-			return fmt.Errorf("agent %.40q does not match its key", id)
-		case outside(a.Status, job.AgentReady, job.AgentLeft):
-			return fmt.Errorf("agent %.40q has an unknown status", id)
-		case outside(a.Slots, 0, job.MaxSlots):
-			return fmt.Errorf("agent %.40q has a slot count that is out of range", id)
-		case a.SessionLogIndex > c.lastLogIndex:
-			return fmt.Errorf("agent %.40q has a session that starts beyond the last log entry", id)
+		case agent.Key() != key:
+			return fmt.Errorf("agent %.40q does not match its key", key)
+		case outside(agent.Status, job.AgentReady, job.AgentLeft):
+			return fmt.Errorf("agent %.40q has an unknown status", key)
+		case outside(agent.Slots, 0, job.MaxSlots):
+			return fmt.Errorf("agent %.40q has a slot count that is out of range", key)
+		case agent.SessionLogIndex > c.lastLogIndex:
+			return fmt.Errorf("agent %.40q has a session that starts beyond the last log entry", key)
 		}
-		problem := cmp.Or(problemIf(job.ValidateName(a.ID) != "", problemInvalidName), problemIf(!allTimesInRange(a.FirstSeenAt, a.ConnectedAt, a.DisconnectedAt), problemBadTimestamp))
-		c.reportByKey("agent", id, problem, "stop the agent and run `orrery agent rm`")
+
+		problem := cmp.Or(
+			problemIf(job.ValidateName(agent.ID) != "", problemInvalidName),
+			problemIf(!allTimesInRange(agent.FirstSeenAt, agent.ConnectedAt, agent.DisconnectedAt), problemBadTimestamp),
+		)
+		c.reportByKey("agent", key, problem, "stop the agent and run `orrery agent rm`")
 		return nil
 	})
 }
 
 func (c *checker) checkSettings(ctx context.Context, v *dbView) error {
-	return database.EachNamedDoc(ctx, v, "settings", func(name model.Key, r *model.SettingsRow) error {
-		switch corruption := r.Validate(); {
+	return database.EachNamedDoc(ctx, v, "settings", func(name model.Key, row *model.SettingsRow) error {
+		switch corruption := row.Validate(); {
 		case corruption != "":
 			return fmt.Errorf("the settings have %s", corruption)
-		case name != record.SettingsKey || max(r.Rev, r.RestoreIndex, r.ForeignRestoreIndex) > c.lastLogIndex:
-			return fmt.Errorf("the settings row has an unexpected name or log index (name %.40q, revision %d)", name, r.Rev)
+		case name != record.SettingsKey || max(row.Rev, row.RestoreIndex, row.ForeignRestoreIndex) > c.lastLogIndex:
+			return fmt.Errorf("the settings row has an unexpected name or log index (name %.40q, revision %d)", name, row.Rev)
 		}
-		if problem := r.DescribeOutOfRange(); problem != "" {
+
+		if problem := row.DescribeOutOfRange(); problem != "" {
 			c.reportAnomaly("settings", "have "+problem, "store an allowed value with `orrery settings set` or `orrery settings reset`")
 		}
 		return nil

@@ -66,6 +66,7 @@ func (x *retentionIndexCheck) addRunItem(ctx context.Context, v *dbView, item *m
 	if err != nil || !expiry.MayHaveDigests(x.doc) {
 		return err
 	}
+
 	var namespace *string
 	if err := v.QueryRowContext(ctx, "SELECT (SELECT namespace FROM runs WHERE id = ?)", int64(item.Run)).Scan(&namespace); err != nil || namespace == nil {
 		return err
@@ -80,7 +81,9 @@ func (x *retentionIndexCheck) addBatch(ctx context.Context, v *dbView, b *model.
 	return x.checkReferences(ctx, v, expiry.Batch, b.ID, b.Namespace, b)
 }
 
-func (x *retentionIndexCheck) checkReferences(ctx context.Context, v *dbView, kind expiry.Kind, id job.ID, namespace string, row msgp.Marshaler) (err error) {
+func (x *retentionIndexCheck) checkReferences(
+	ctx context.Context, v *dbView, kind expiry.Kind, id job.ID, namespace string, row msgp.Marshaler,
+) (err error) {
 	x.doc, err = row.MarshalMsg(x.doc[:0])
 	for _, digest := range expiry.IndexedDigests(x.doc) {
 		if err != nil || x.missingReference {
@@ -102,32 +105,34 @@ const sqlCheckRunParents = `SELECT
 
 // checkRetentionIndexes must run after the jobs, runs and batches have been checked.
 func (c *checker) checkRetentionIndexes(ctx context.Context, v *dbView) error {
-	x := &c.retention
-	if err := expiry.ForEach(ctx, v, x.subtractEntry); err != nil {
+	indexes := &c.retention
+	if err := expiry.ForEach(ctx, v, indexes.subtractEntry); err != nil {
 		return err
 	}
 	err := v.forEachRow(ctx, "SELECT job, dependency FROM open_dependencies", func(r database.RowScanner) error {
 		var pair [2]job.ID
 		err := r.Scan(&pair[0], &pair[1])
-		subtractFromHash(&x.dependencies, pair)
+		subtractFromHash(&indexes.dependencies, pair)
 		return err
 	})
 	if err != nil {
 		return err
 	}
+
 	var wronglyHeld, wrongParents bool
 	if err := v.QueryRowContext(ctx, sqlCheckRunParents).Scan(&wronglyHeld, &wrongParents); err != nil {
 		return err
 	}
+
 	reportIf := func(wrong bool, table string) {
 		if wrong {
 			c.reportAnomaly("index "+table, "does not match the stored data, so data may be deleted too early or never",
 				"replace the node that logs this anomaly; if every node logs it, restore a backup that does not have it")
 		}
 	}
-	reportIf(wronglyHeld || x.entries != multisetHash{}, "expiry")
-	reportIf(x.dependencies != multisetHash{}, "open_dependencies")
-	reportIf(x.missingReference, "artifact_refs")
+	reportIf(wronglyHeld || indexes.entries != multisetHash{}, "expiry")
+	reportIf(indexes.dependencies != multisetHash{}, "open_dependencies")
+	reportIf(indexes.missingReference, "artifact_refs")
 	reportIf(wrongParents, "deleted_parents")
 	return nil
 }

@@ -19,37 +19,47 @@ func (c *checker) checkWorkflows(ctx context.Context, view *dbView) error {
 	c.workflowsToReconcile = make(map[model.Key]*model.Workflow)
 	const repair = "delete it with `orrery workflow rm` and apply it again"
 	versions := make(map[model.Key]int)
-	err := database.EachNamedDoc(ctx, view, "workflow_versions", func(key model.Key, v *model.WorkflowVersion) error {
-		if v.Key() != key || v.Version < 1 {
+	err := database.EachNamedDoc(ctx, view, "workflow_versions", func(key model.Key, version *model.WorkflowVersion) error {
+		if version.Key() != key || version.Version < 1 {
 			return fmt.Errorf("workflow version %.40q does not match its key or has an invalid number", key)
 		}
-		problem := cmp.Or(problemIf(len(v.Source) > job.MaxDefinitionBytes, "has a version that is too large"), problemIf(!allTimesInRange(v.CreatedAt), problemBadTimestamp))
-		c.reportByKey("workflow", model.KeyOf(v.Namespace, v.Name), problem, repair)
-		versions[model.KeyOf(v.Namespace, v.Name)]++
+
+		problem := cmp.Or(
+			problemIf(len(version.Source) > job.MaxDefinitionBytes, "has a version that is too large"),
+			problemIf(!allTimesInRange(version.CreatedAt), problemBadTimestamp),
+		)
+		c.reportByKey("workflow", model.KeyOf(version.Namespace, version.Name), problem, repair)
+		versions[model.KeyOf(version.Namespace, version.Name)]++
 		return nil
 	})
 	if err != nil {
 		return err
 	}
-	return database.EachNamedDoc(ctx, view, "workflows", func(key model.Key, w *model.Workflow) error {
-		c.subtractBytes(w.Namespace, w.VersionBytes, true)
-		if w.Key() != key || w.Rev > c.lastLogIndex {
+
+	return database.EachNamedDoc(ctx, view, "workflows", func(key model.Key, workflow *model.Workflow) error {
+		c.subtractBytes(workflow.Namespace, workflow.VersionBytes, true)
+		if workflow.Key() != key || workflow.Rev > c.lastLogIndex {
 			return fmt.Errorf("workflow %.40q does not match its key or has a revision beyond the last log entry", key)
 		}
-		want, last := w.Version, 0
-		for _, g := range w.VersionGaps {
-			if g.LastBefore < last || g.FirstAfter <= g.LastBefore || g.FirstAfter > w.Version {
+
+		want, previousGapEnd := workflow.Version, 0
+		for _, gap := range workflow.VersionGaps {
+			if gap.LastBefore < previousGapEnd || gap.FirstAfter <= gap.LastBefore || gap.FirstAfter > workflow.Version {
 				return fmt.Errorf("workflow %.40q has invalid version numbers", key)
 			}
-			want -= g.FirstAfter - g.LastBefore - 1
-			last = g.FirstAfter
+			want -= gap.FirstAfter - gap.LastBefore - 1
+			previousGapEnd = gap.FirstAfter
 		}
 		if versions[key] != want {
 			return fmt.Errorf("expected %d versions of workflow %.40q, found %d", want, key, versions[key])
 		}
-		c.reportByKey("workflow", key, cmp.Or(problemIf(job.ValidateName(w.Name) != "", problemInvalidName), problemIf(!allTimesInRange(w.CreatedAt, w.UpdatedAt), problemBadTimestamp)), repair)
-		own := *w
-		c.workflowsToReconcile[key] = &own
+
+		c.reportByKey("workflow", key, cmp.Or(
+			problemIf(job.ValidateName(workflow.Name) != "", problemInvalidName),
+			problemIf(!allTimesInRange(workflow.CreatedAt, workflow.UpdatedAt), problemBadTimestamp),
+		), repair)
+		unmatched := *workflow
+		c.workflowsToReconcile[key] = &unmatched
 		return nil
 	})
 }
@@ -57,10 +67,10 @@ func (c *checker) checkWorkflows(ctx context.Context, view *dbView) error {
 // checkRuns validates the workflow runs and their items. It also helps to verify the run counts
 // that workflows and schedules store. The checker has a copy of each count, and checkRuns
 // decrements the copy for each matching run.
-func (c *checker) checkRuns(ctx context.Context, s *dbView) error {
+func (c *checker) checkRuns(ctx context.Context, v *dbView) error {
 	var itemBytes map[job.ID]int64
 	nextWindow := job.ID(math.MinInt64)
-	err := s.forEachRow(ctx, "SELECT id, namespace, workflow, state, coalesce(parent, 0), coalesce(wake, 0), doc FROM runs ORDER BY id", func(r database.RowScanner) error {
+	err := v.forEachRow(ctx, "SELECT id, namespace, workflow, state, coalesce(parent, 0), coalesce(wake, 0), doc FROM runs ORDER BY id", func(r database.RowScanner) error {
 		var id, parent job.ID
 		var wake job.Time
 		var namespace, workflow string
@@ -69,15 +79,18 @@ func (c *checker) checkRuns(ctx context.Context, s *dbView) error {
 		switch {
 		case err != nil:
 			return err
-		case run.ID != id, run.Namespace != namespace, run.Workflow != workflow, run.State != state, record.ParentRunID(run) != parent, record.RunWakeTime(run) != wake:
+		case run.ID != id, run.Namespace != namespace, run.Workflow != workflow, run.State != state,
+			record.ParentRunID(run) != parent, record.RunWakeTime(run) != wake:
 			return fmt.Errorf("the columns of run %d do not match its document", id)
 		}
+
 		if problem := c.runCorruption(run); problem != "" {
 			return fmt.Errorf("run %d %s", id, problem)
 		}
 		c.reportByID("run", "rm", namespace, id, c.runAnomaly(run))
+
 		if id >= nextWindow {
-			itemBytes, err = c.checkRunItems(ctx, s, "run >= ? AND run < ?", nextWindow, id+itemWindow)
+			itemBytes, err = c.checkRunItems(ctx, v, "run >= ? AND run < ?", nextWindow, id+itemWindow)
 			if err != nil {
 				return err
 			}
@@ -95,15 +108,15 @@ func (c *checker) checkRuns(ctx context.Context, s *dbView) error {
 		if w := c.workflowsToReconcile[model.KeyOf(namespace, workflow)]; w != nil && w.OwnsRun(run) {
 			model.AdjustRunCount(w, run, -1)
 		}
-		for _, x := range run.UndeletableWorkflows() {
-			if w := c.workflowsToReconcile[model.KeyOf(namespace, x.Name)]; w != nil && w.Matches(x) {
+		for _, retained := range run.UndeletableWorkflows() {
+			if w := c.workflowsToReconcile[model.KeyOf(namespace, retained.Name)]; w != nil && w.Matches(retained) {
 				w.RetainingRunCount--
 			}
 		}
-		return c.retention.addRun(ctx, s, run)
+		return c.retention.addRun(ctx, v, run)
 	})
 	if err == nil {
-		_, err = c.checkRunItems(ctx, s, "run >= ?", nextWindow)
+		_, err = c.checkRunItems(ctx, v, "run >= ?", nextWindow)
 	}
 	return err
 }
@@ -112,25 +125,28 @@ func (c *checker) checkRuns(ctx context.Context, s *dbView) error {
 const itemWindow = 1 << 16
 
 // checkRunItems validates the items that match a condition, and returns their total size in each run.
-func (c *checker) checkRunItems(ctx context.Context, s *dbView, where string, args ...any) (map[job.ID]int64, error) {
+func (c *checker) checkRunItems(ctx context.Context, v *dbView, where string, args ...any) (map[job.ID]int64, error) {
 	bytesByRun := make(map[job.ID]int64)
 	check := func(r database.RowScanner) error {
 		var ref job.StepRef
 		var state job.RunStepState
-		i, err := database.DecodeRow[model.RunItem](r, &ref.Run, &ref.Step, &ref.Item, &state)
+		item, err := database.DecodeRow[model.RunItem](r, &ref.Run, &ref.Step, &ref.Item, &state)
 		switch {
 		case err != nil:
 			return err
-		case i.StepRef != ref || i.State != state:
+		case item.StepRef != ref || item.State != state:
 			return fmt.Errorf("the columns of item %d in run %d do not match its document", ref.Item, ref.Run)
-		case ref.Item < model.ItemListRunItemNumber || max(i.Job, i.Child) > c.lastID || !allTimesInRange(i.FinishedAt):
-			c.reportByID("run", "rm", "", ref.Run, fmt.Sprintf("has an out-of-range ID or timestamp in item %d of step %.200q", ref.Item, ref.Step))
+		case ref.Item < model.ItemListRunItemNumber || max(item.Job, item.Child) > c.lastID || !allTimesInRange(item.FinishedAt):
+			c.reportByID("run", "rm", "", ref.Run,
+				fmt.Sprintf("has an out-of-range ID or timestamp in item %d of step %.200q", ref.Item, ref.Step))
 		}
-		bytesByRun[ref.Run] += record.StoredItemSize(i)
-		return c.retention.addRunItem(ctx, s, i)
+
+		bytesByRun[ref.Run] += record.StoredItemSize(item)
+		return c.retention.addRunItem(ctx, v, item)
 	}
+
 	query := "SELECT run, step, item, state, doc FROM run_items WHERE " + where
-	return bytesByRun, database.QueryRows(ctx, s, query, args, func(r database.RowScanner) (bool, error) { return true, check(r) })
+	return bytesByRun, database.QueryRows(ctx, v, query, args, func(r database.RowScanner) (bool, error) { return true, check(r) })
 }
 
 // runCorruption describes the first corrupt value in a workflow run, or returns "" if there is
@@ -153,6 +169,7 @@ func (c *checker) runAnomaly(r *model.Run) string {
 	case !allTimesInRange(r.CreatedAt, r.StartedAt, r.FinishedAt, r.Deadline, r.PausedAt):
 		return problemBadTimestamp
 	}
+
 	for i := range r.Steps {
 		if s := &r.Steps[i]; outside(s.State, job.StepRunning, job.StepTimedOut) || max(s.Job, s.Run) > c.lastID || !allTimesInRange(s.StartedAt, s.FinishedAt, s.Until) {
 			return "has a step with a state, ID or timestamp that is out of range"
@@ -168,6 +185,7 @@ func (c *checker) reconcileRuns() {
 		if excess.Runs == (job.RunCounts{}) && excess.OpenChildRunCount == 0 && excess.RetainingRunCount == 0 {
 			continue
 		}
+
 		c.reportByKey("workflow", key, "has wrong run counts", restoreRepairAdvice)
 		addCorrection(&c.Findings, "workflows", "name", []any{key}, func(w *model.Workflow) bool {
 			for state, n := range excess.Runs {

@@ -31,6 +31,7 @@ func (c *checker) checkSchedules(ctx context.Context, v *dbView) error {
 		if problem := c.scheduleCorruption(key, schedule); problem != "" {
 			return fmt.Errorf("schedule %.40q %s", key, problem)
 		}
+
 		c.reportByKey("schedule", key, scheduleAnomaly(schedule), scheduleRepairAdvice)
 		c.openJobsBySchedule[key] = &scheduleOpenJobs{
 			scheduleID:     schedule.ID,
@@ -50,10 +51,10 @@ const scheduleRepairAdvice = "delete it with `orrery schedule rm` and create it 
 // scheduleCorruption describes the first corrupt value in a schedule, or returns "" if there is
 // none. See jobCorruption for what counts as corrupt.
 func (c *checker) scheduleCorruption(key model.Key, s *model.Schedule) string {
-	switch t := &s.Template; {
+	switch template := &s.Template; {
 	case s.Key() != key:
 		return "does not match its key"
-	case malformedJSON(t.Payload), outside(t.Priority, 0, job.MaxPriority):
+	case malformedJSON(template.Payload), outside(template.Priority, 0, job.MaxPriority):
 		return "has a template with an unknown priority or a payload that is not JSON"
 	case outside(s.ID, 1, c.lastID) || s.LastJob > c.lastID:
 		return "contains an ID that was never issued"
@@ -76,7 +77,10 @@ func scheduleAnomaly(s *model.Schedule) string {
 		validationProblem(model.ValidateScheduleSpec(&s.ScheduleSpec)),
 		problemIf(job.ValidateName(s.Name) != "", problemInvalidName),
 		problemIf(min(t.Delay, t.ExpiresIn) < 0 || max(t.Delay, t.ExpiresIn) > job.MaxDuration, "has a delay that is out of range"),
-		problemIf(!allTimesInRange(s.Start, s.End, s.CreatedAt, s.UpdatedAt, s.IntervalAnchor, s.PausedAt, s.PausedUntil, s.LastResumedAt, s.UnknownThrough, s.TickCursor, s.Next, s.Queued, s.LastTick), problemBadTimestamp),
+		problemIf(!allTimesInRange(
+			s.Start, s.End, s.CreatedAt, s.UpdatedAt, s.IntervalAnchor, s.PausedAt, s.PausedUntil, s.LastResumedAt,
+			s.UnknownThrough, s.TickCursor, s.Next, s.Queued, s.LastTick,
+		), problemBadTimestamp),
 	)
 }
 
@@ -95,29 +99,33 @@ func (c *checker) checkTicks(ctx context.Context, v *dbView) error {
 			return err
 		})
 	}
-	newest := make(map[model.Key]int64)
+
+	newestSeq := make(map[model.Key]int64)
 	err := v.forEachRow(ctx, sqlTickRows, func(r database.RowScanner) error {
 		var key model.Key
 		var seq int64
-		t, err := database.DecodeRow[model.Tick](r, &key, &seq)
+		tick, err := database.DecodeRow[model.Tick](r, &key, &seq)
 		if err != nil {
 			return err
 		}
-		last, again := newest[key]
-		if t.Seq != seq || outside(t.Action, job.TickFired, job.TickUnknown) {
+
+		previous, hasPrevious := newestSeq[key]
+		if tick.Seq != seq || outside(tick.Action, job.TickFired, job.TickUnknown) {
 			return fmt.Errorf("history entry %d of schedule %.40q has the wrong number or an unknown action", seq, key)
 		}
-		if gap := again && seq != last+1; gap || t.Job > c.lastID || !allTimesInRange(t.Planned, t.Through, t.At) {
+		if gap := hasPrevious && seq != previous+1; gap || tick.Job > c.lastID || !allTimesInRange(tick.Planned, tick.Through, tick.At) {
 			c.reportByKey("schedule", key, fmt.Sprintf("has a gap or an invalid value at history entry %d", seq), scheduleRepairAdvice)
 		}
-		newest[key] = seq
+		newestSeq[key] = seq
 		return nil
 	})
 	if err != nil {
 		return err
 	}
+
 	return database.EachNamedDoc(ctx, v, "schedules", func(key model.Key, schedule *model.Schedule) error {
-		c.reportByKey("schedule", key, problemIf(newest[key] != schedule.LastHistorySeq, "has an incomplete history"), scheduleRepairAdvice)
+		c.reportByKey("schedule", key, problemIf(newestSeq[key] != schedule.LastHistorySeq, "has an incomplete history"),
+			scheduleRepairAdvice)
 		return nil
 	})
 }
@@ -126,15 +134,15 @@ const sqlTickRows = "SELECT schedule, seq, doc FROM ticks ORDER BY schedule, seq
 
 func (c *checker) reconcileSchedules() {
 	for _, key := range slices.Sorted(maps.Keys(c.openJobsBySchedule)) {
-		s := c.openJobsBySchedule[key]
-		slices.Sort(s.foundWaiting)
-		sameWaiting := slices.Equal(s.foundWaiting, slices.Sorted(slices.Values(s.listedWaiting)))
-		if !sameWaiting || s.unmatchedCount != 0 || len(s.confirmedOpenIDs) != len(s.listedJobIDs) {
+		open := c.openJobsBySchedule[key]
+		slices.Sort(open.foundWaiting)
+		sameWaiting := slices.Equal(open.foundWaiting, slices.Sorted(slices.Values(open.listedWaiting)))
+		if !sameWaiting || open.unmatchedCount != 0 || len(open.confirmedOpenIDs) != len(open.listedJobIDs) {
 			c.reportByKey("schedule", key, "has an incorrect count or list of unfinished jobs", restoreRepairAdvice)
 			addCorrection(&c.Findings, "schedules", "name", []any{key}, func(schedule *model.Schedule) bool {
-				schedule.Open -= s.unmatchedCount
-				schedule.Waiting = s.foundWaiting
-				schedule.OpenJobs = slices.Sorted(slices.Values(s.confirmedOpenIDs))
+				schedule.Open -= open.unmatchedCount
+				schedule.Waiting = open.foundWaiting
+				schedule.OpenJobs = slices.Sorted(slices.Values(open.confirmedOpenIDs))
 				return true
 			})
 		}

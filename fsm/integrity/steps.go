@@ -28,28 +28,31 @@ func (c *checker) checkStepRows(ctx context.Context, v *dbView) error {
 		}
 		total = stepRowTotal{job: id}
 	}
+
 	err := v.forEachRow(ctx, sqlStepRows, func(r database.RowScanner) error {
 		var id job.ID
-		var step string
+		var name string
 		var isChild bool
-		doc, err := r.ScanDoc(&id, &step, &isChild)
+		doc, err := r.ScanDoc(&id, &name, &isChild)
 		if err != nil {
 			return err
 		}
+
 		if id != total.job {
 			startJob(id)
 		}
 		if isChild {
 			child, err := record.DecodeDoc[jobcodec.Child](doc)
-			total.bytes += record.StoredChildSize(step, (*job.Child)(child))
+			total.bytes += record.StoredChildSize(name, (*job.Child)(child))
 			return err
 		}
-		s, err := record.DecodeDoc[jobcodec.Step](doc)
+		step, err := record.DecodeDoc[jobcodec.Step](doc)
 		if err == nil {
-			total.bytes += model.StepSize((*job.Step)(s))
+			total.bytes += model.StepSize((*job.Step)(step))
 		}
 		return err
 	})
+
 	startJob(0) // subtracts the last job
 	if err == nil && c.balance.StepRows != 0 {
 		return errors.New("the stored steps and children do not match their jobs")

@@ -27,6 +27,7 @@ func (c *checker) reconcileStoredBytes() {
 		if excess == (record.StoredBytesRow{}) {
 			continue
 		}
+
 		c.reportAnomaly(fmt.Sprintf("namespace %.200q", cmp.Or(namespace, job.DefaultNamespace)), fmt.Sprintf("has a stored_bytes usage that is off by %d", cmp.Or(excess.Bytes, excess.LiveBytes)), restoreRepairAdvice)
 		addCorrection(&c.Findings, "stored_bytes", "name", []any{namespace}, func(row *record.StoredBytesRow) bool {
 			row.Bytes -= excess.Bytes
@@ -46,7 +47,8 @@ func (c *checker) subtractBytes(namespace string, bytes int64, live bool) {
 func (c *checker) subtractRun(r *model.Run, itemBytes int64) {
 	c.subtractBytes(r.Namespace, record.StoredRunSize(r)-r.ItemBytes+itemBytes, !r.State.Ended())
 	if r.ItemBytes != itemBytes {
-		c.reportAnomaly(describeInNamespace("run "+r.ID.String(), r.Namespace), "has a wrong total size for its items", restoreRepairAdvice)
+		c.reportAnomaly(describeInNamespace("run "+r.ID.String(), r.Namespace),
+			"has a wrong total size for its items", restoreRepairAdvice)
 		addCorrection(&c.Findings, "runs", "id", []any{r.ID}, func(stored *model.Run) bool {
 			stored.ItemBytes = itemBytes
 			return true

@@ -35,11 +35,12 @@ type Verification struct {
 // Stop cancels the running verifications and waits for them.
 func (v *Verifier) Stop() {
 	v.mu.Lock()
-	list := slices.Clone(v.verifications)
+	verifications := slices.Clone(v.verifications)
 	v.mu.Unlock()
-	for _, x := range list {
-		x.cancel()
-		<-x.Done
+
+	for _, verification := range verifications {
+		verification.cancel()
+		<-verification.Done
 	}
 }
 
@@ -68,19 +69,22 @@ func (v *Verifier) Start(db *database.DB, index uint64, finish func(context.Cont
 		cancel()
 		return err
 	}
-	x := &Verification{logIndex: index, Done: make(chan struct{}), cancel: cancel}
+
+	verification := &Verification{logIndex: index, Done: make(chan struct{}), cancel: cancel}
 	v.mu.Lock()
 	if len(v.verifications) == maxVerificationsKept {
 		v.verifications[0].cancel()
 		v.verifications = v.verifications[1:]
 	}
-	v.verifications = append(v.verifications, x)
+	v.verifications = append(v.verifications, verification)
 	v.mu.Unlock()
 	v.startSignal.Broadcast()
+
 	go func() {
-		defer close(x.Done)
+		defer close(verification.Done)
 		defer cancel()
 		defer tx.Close()
+
 		var hash []byte
 		err := database.IntegrityCheck(ctx, tx, db.Path)
 		if err == nil {
@@ -90,11 +94,12 @@ func (v *Verifier) Start(db *database.DB, index uint64, finish func(context.Cont
 			hash, err = StateHash(ctx, tx)
 		}
 		if err == nil {
-			x.Anomalies, err = Check(ctx, tx, index)
+			verification.Anomalies, err = Check(ctx, tx, index)
 		}
-		x.Err = finish(ctx, x.Anomalies, database.ExplainError(db.Path, err))
-		if x.Err == nil {
-			x.StateHash = hash
+
+		verification.Err = finish(ctx, verification.Anomalies, database.ExplainError(db.Path, err))
+		if verification.Err == nil {
+			verification.StateHash = hash
 		}
 	}()
 	return nil
