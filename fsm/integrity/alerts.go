@@ -25,7 +25,8 @@ func (c *checker) checkAlerts(ctx context.Context, v *dbView) error {
 		}
 		for i := range alert.State.Deliveries {
 			d := &alert.State.Deliveries[i]
-			if sendable := i == 0 && len(d.Problems) > 0 && d.Attempts >= 0; d.State == job.DeliveryPending && !sendable {
+			isSendable := i == 0 && len(d.Problems) > 0 && d.Attempts >= 0
+			if d.State == job.DeliveryPending && !isSendable {
 				return fmt.Errorf("alert %.40q has an invalid pending delivery", key)
 			}
 		}

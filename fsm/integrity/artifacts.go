@@ -56,14 +56,16 @@ func (c *checker) checkArtifactContent(ctx context.Context, v *dbView, artifact 
 	hash := sha256.New()
 	size := int64(0)
 	valid := true
-	err := database.QueryRows(ctx, v, "SELECT seq, doc FROM artifact_chunks WHERE upload = ? ORDER BY seq", []any{artifact.Upload}, func(r database.RowScanner) (bool, error) {
+	const query = "SELECT seq, doc FROM artifact_chunks WHERE upload = ? ORDER BY seq"
+	err := database.QueryRows(ctx, v, query, []any{artifact.Upload}, func(r database.RowScanner) (bool, error) {
 		var seq int64
 		chunk, err := database.DecodeRow[model.ArtifactChunk](r, &seq)
 		if err != nil {
 			return false, err
 		}
 
-		valid = seq*model.ArtifactChunkBytes == size && int64(len(chunk.Data)) == min(model.ArtifactChunkBytes, artifact.Size-size)
+		wantBytes := min(model.ArtifactChunkBytes, artifact.Size-size)
+		valid = seq*model.ArtifactChunkBytes == size && int64(len(chunk.Data)) == wantBytes
 		size += int64(len(chunk.Data))
 		hash.Write(chunk.Data)
 		return valid, nil

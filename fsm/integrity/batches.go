@@ -16,7 +16,8 @@ import (
 // checkBatches validates the batches and saves their job counts for comparison with the jobs.
 func (c *checker) checkBatches(ctx context.Context, v *dbView) error {
 	unmatchedChildren := make(map[job.ID]int64)
-	err := v.forEachRow(ctx, "SELECT id, namespace, state, coalesce(parent, 0), doc FROM batches ORDER BY id", func(r database.RowScanner) error {
+	const query = "SELECT id, namespace, state, coalesce(parent, 0), doc FROM batches ORDER BY id"
+	err := v.forEachRow(ctx, query, func(r database.RowScanner) error {
 		var id, parent job.ID
 		var namespace string
 		var state job.BatchState

@@ -44,11 +44,8 @@ func CheckForRestore(ctx context.Context, db *database.DB, index uint64) (*Findi
 		return findings, corruption
 	}
 
-	byTallies, err := (&dbView{
-		Queryer:       db.ScanPool,
-		schemaVersion: db.SchemaVersion(),
-		trustTallies:  true,
-	}).inspect(ctx, index)
+	view := &dbView{Queryer: db.ScanPool, schemaVersion: db.SchemaVersion(), trustTallies: true}
+	byTallies, err := view.inspect(ctx, index)
 	if err != nil {
 		return nil, err
 	}
@@ -66,7 +63,8 @@ func CheckForRestore(ctx context.Context, db *database.DB, index uint64) (*Findi
 // ForEachVerifiedJob calls f for every stored job, and returns an error if a column or segment disagrees with
 // a job's document.
 func ForEachVerifiedJob(ctx context.Context, db *database.DB, f func(*model.Job) error) error {
-	return (&dbView{Queryer: db.ScanPool}).visitJobs(ctx, segment.Visitor{Job: f, ExpiryEntry: new(retentionIndexCheck).expectEntry})
+	view := &dbView{Queryer: db.ScanPool}
+	return view.visitJobs(ctx, segment.Visitor{Job: f, ExpiryEntry: new(retentionIndexCheck).expectEntry})
 }
 
 func (v *dbView) forEachRow(ctx context.Context, query string, f func(database.RowScanner) error) error {

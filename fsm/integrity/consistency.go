@@ -24,16 +24,20 @@ type checker struct {
 	lastLogIndex uint64 // the newest log index that rows may refer to
 	lastID       job.ID
 
-	jobCountsByQueue     map[model.Key]*[10]int64 // each queue's number of jobs in each state
-	openJobsBySchedule   map[model.Key]*scheduleOpenJobs
-	scheduleByListedID   map[job.ID]model.Key
-	unmatchedBatchCounts map[job.ID]*job.StateCounts      // each batch's stored job counts; the check subtracts each job that it finds
-	workflowsToReconcile map[model.Key]*model.Workflow    // each workflow's stored run counts; the check subtracts each run that it finds
-	balance              tally.Balance                    // compares the jobs with their rows in other tables
-	logChunkBalance      multisetHash                     // compares the chunks listed in log heads with the log_chunks table
-	unmatchedBytes       map[string]record.StoredBytesRow // each namespace's usage of the stored_bytes quota; the check subtracts each row that it finds
-	retention            retentionIndexCheck
+	jobCountsByQueue   map[model.Key]*[10]int64 // each queue's number of jobs in each state
+	openJobsBySchedule map[model.Key]*scheduleOpenJobs
+	scheduleByListedID map[job.ID]model.Key
+
+	// These start as the stored totals. The check subtracts each row that it finds.
+	unmatchedBatchCounts map[job.ID]*job.StateCounts      // each batch's job counts
+	workflowsToReconcile map[model.Key]*model.Workflow    // each workflow's run counts
+	unmatchedBytes       map[string]record.StoredBytesRow // each namespace's usage of the stored_bytes quota
 	counterCheck
+
+	balance         tally.Balance // compares the jobs with their rows in other tables
+	logChunkBalance multisetHash  // compares the chunks listed in log heads with the log_chunks table
+	retention       retentionIndexCheck
+
 	Findings
 }
 

@@ -41,21 +41,27 @@ func (c *checker) checkLogHeads(ctx context.Context, v *dbView) error {
 	})
 }
 
-// checkLogHead reports whether the counts in manifest are consistent. It also adds the chunks listed in manifest
-// to logChunkBalance.
+// checkLogHead reports whether the counts in a manifest are consistent. It also adds the manifest's
+// chunks to logChunkBalance.
 func (c *checker) checkLogHead(manifest *record.LogManifest, fence job.Fence) bool {
-	switch hasTail := manifest.HeadChunkCount < len(manifest.Chunks); {
-	case outside(manifest.HeadChunkCount, 0, len(manifest.Chunks)), hasTail && !manifest.HeadIsFull, manifest.DroppedLines < 0, manifest.DroppedLines > 0 && !hasTail:
+	hasTail := manifest.HeadChunkCount < len(manifest.Chunks)
+	switch {
+	case outside(manifest.HeadChunkCount, 0, len(manifest.Chunks)),
+		hasTail && !manifest.HeadIsFull,
+		manifest.DroppedLines < 0,
+		manifest.DroppedLines > 0 && !hasTail:
 		return false
 	}
-	lastSeq, sizes := int64(0), [2]int64{}
+
+	var lastSeq, headBytes, tailBytes int64
 	for i, chunk := range manifest.Chunks {
-		part := 0
-		if i >= manifest.HeadChunkCount {
-			part = 1
+		if i < manifest.HeadChunkCount {
+			headBytes += int64(chunk.Bytes)
+		} else {
+			tailBytes += int64(chunk.Bytes)
 		}
-		sizes[part] += int64(chunk.Bytes)
-		if i == manifest.HeadChunkCount {
+
+		if i == manifest.HeadChunkCount { // lines are dropped between the head and the tail
 			lastSeq += manifest.DroppedLines
 		}
 		seqBefore := lastSeq
@@ -63,9 +69,19 @@ func (c *checker) checkLogHead(manifest *record.LogManifest, fence job.Fence) bo
 		if chunk.LineCount < 1 || chunk.DroppedLines < 0 || lastSeq <= seqBefore {
 			return false
 		}
-		addToHash(&c.logChunkBalance, logChunkSummary{chunk.ID, fence, chunk.LineCount, chunk.Bytes, chunk.DroppedLines, chunk.DroppedBytes, seqBefore, lastSeq})
+
+		addToHash(&c.logChunkBalance, logChunkSummary{
+			id:                 chunk.ID,
+			fence:              fence,
+			lineCount:          chunk.LineCount,
+			bytes:              chunk.Bytes,
+			droppedLines:       chunk.DroppedLines,
+			droppedBytes:       chunk.DroppedBytes,
+			seqBeforeFirstLine: seqBefore,
+			lastSeq:            lastSeq,
+		})
 	}
-	return lastSeq == manifest.LastSeq && sizes[0] == manifest.HeadBytes && sizes[1] == manifest.TailBytes
+	return lastSeq == manifest.LastSeq && headBytes == manifest.HeadBytes && tailBytes == manifest.TailBytes
 }
 
 func (c *checker) checkLogChunks(ctx context.Context, v *dbView) error {

@@ -63,7 +63,11 @@ func (c *checker) checkLimits(ctx context.Context, v *dbView) error {
 			return fmt.Errorf("limit %.40q does not match its key or has a revision beyond the last log entry", key)
 		}
 
-		problem := cmp.Or(validationProblem(model.ValidateLimit(limit)), problemIf(!allTimesInRange(limit.UpdatedAt) || limit.Paused != nil && !allTimesInRange(limit.Paused.At, limit.Paused.Until), problemBadTimestamp))
+		hasBadPause := limit.Paused != nil && !allTimesInRange(limit.Paused.At, limit.Paused.Until)
+		problem := cmp.Or(
+			validationProblem(model.ValidateLimit(limit)),
+			problemIf(!allTimesInRange(limit.UpdatedAt) || hasBadPause, problemBadTimestamp),
+		)
 		c.reportByKey("limit", key, problem, "delete it with `orrery limit rm` and set it again")
 		return nil
 	})
@@ -97,7 +101,9 @@ func (c *checker) checkTwins(ctx context.Context, v *dbView) error {
 			if twin.Key() != key || side.Version > c.lastLogIndex || malformedJSON(side.State) {
 				return fmt.Errorf("twin %.40q does not match its key, has a version beyond the last log entry, or has a state that is not JSON", key)
 			}
-			badState := (side.Version == 0) != (len(side.State) == 0) || side.Version != 0 && validate.TwinState(side.State) != ""
+			isSet := side.Version != 0
+			hasState := len(side.State) > 0
+			badState := isSet != hasState || (isSet && validate.TwinState(side.State) != "")
 			invalid = invalid || badState || !allTimesInRange(side.UpdatedAt)
 		}
 

@@ -68,7 +68,8 @@ func (x *retentionIndexCheck) addRunItem(ctx context.Context, v *dbView, item *m
 	}
 
 	var namespace *string
-	if err := v.QueryRowContext(ctx, "SELECT (SELECT namespace FROM runs WHERE id = ?)", int64(item.Run)).Scan(&namespace); err != nil || namespace == nil {
+	err = v.QueryRowContext(ctx, "SELECT (SELECT namespace FROM runs WHERE id = ?)", int64(item.Run)).Scan(&namespace)
+	if err != nil || namespace == nil {
 		return err
 	}
 	return x.checkReferences(ctx, v, expiry.Run, item.Run, *namespace, item)

@@ -70,7 +70,8 @@ func (c *checker) checkWorkflows(ctx context.Context, view *dbView) error {
 func (c *checker) checkRuns(ctx context.Context, v *dbView) error {
 	var itemBytes map[job.ID]int64
 	nextWindow := job.ID(math.MinInt64)
-	err := v.forEachRow(ctx, "SELECT id, namespace, workflow, state, coalesce(parent, 0), coalesce(wake, 0), doc FROM runs ORDER BY id", func(r database.RowScanner) error {
+	const query = "SELECT id, namespace, workflow, state, coalesce(parent, 0), coalesce(wake, 0), doc FROM runs ORDER BY id"
+	err := v.forEachRow(ctx, query, func(r database.RowScanner) error {
 		var id, parent job.ID
 		var wake job.Time
 		var namespace, workflow string
@@ -97,28 +98,39 @@ func (c *checker) checkRuns(ctx context.Context, v *dbView) error {
 			nextWindow = id + itemWindow
 		}
 		c.subtractRun(run, itemBytes[id])
-		if run.IdempotencyKey != "" {
-			c.balance.AddKey(record.RunIdempotencyKey(run.Namespace, run.IdempotencyKey), run.ID)
-		}
-		if run.Cause.Kind == record.RunCauseSchedule && !run.State.Ended() {
-			c.subtractFromSchedule(model.KeyOf(namespace, run.Cause.Name), id, run.AwaitsTurn)
-		} else if !run.State.Ended() && (run.Parent != nil || run.ParentJob != nil) {
-			c.subtractStraggler(id)
-		}
-		if w := c.workflowsToReconcile[model.KeyOf(namespace, workflow)]; w != nil && w.OwnsRun(run) {
-			model.AdjustRunCount(w, run, -1)
-		}
-		for _, retained := range run.UndeletableWorkflows() {
-			if w := c.workflowsToReconcile[model.KeyOf(namespace, retained.Name)]; w != nil && w.Matches(retained) {
-				w.RetainingRunCount--
-			}
-		}
+		c.countRun(run)
 		return c.retention.addRun(ctx, v, run)
 	})
-	if err == nil {
-		_, err = c.checkRunItems(ctx, v, "run >= ?", nextWindow)
+	if err != nil {
+		return err
 	}
+
+	_, err = c.checkRunItems(ctx, v, "run >= ?", nextWindow)
 	return err
+}
+
+// countRun matches a run with its idempotency key, and with the schedule and workflows that count it.
+func (c *checker) countRun(run *model.Run) {
+	if run.IdempotencyKey != "" {
+		c.balance.AddKey(record.RunIdempotencyKey(run.Namespace, run.IdempotencyKey), run.ID)
+	}
+
+	if !run.State.Ended() {
+		if run.Cause.Kind == record.RunCauseSchedule {
+			c.subtractFromSchedule(model.KeyOf(run.Namespace, run.Cause.Name), run.ID, run.AwaitsTurn)
+		} else if run.Parent != nil || run.ParentJob != nil {
+			c.subtractStraggler(run.ID)
+		}
+	}
+
+	if w := c.workflowsToReconcile[model.KeyOf(run.Namespace, run.Workflow)]; w != nil && w.OwnsRun(run) {
+		model.AdjustRunCount(w, run, -1)
+	}
+	for _, retained := range run.UndeletableWorkflows() {
+		if w := c.workflowsToReconcile[model.KeyOf(run.Namespace, retained.Name)]; w != nil && w.Matches(retained) {
+			w.RetainingRunCount--
+		}
+	}
 }
 
 // itemWindow is the number of run IDs whose item sizes are in memory at a time.
@@ -171,7 +183,9 @@ func (c *checker) runAnomaly(r *model.Run) string {
 	}
 
 	for i := range r.Steps {
-		if s := &r.Steps[i]; outside(s.State, job.StepRunning, job.StepTimedOut) || max(s.Job, s.Run) > c.lastID || !allTimesInRange(s.StartedAt, s.FinishedAt, s.Until) {
+		step := &r.Steps[i]
+		hasBadTime := !allTimesInRange(step.StartedAt, step.FinishedAt, step.Until)
+		if outside(step.State, job.StepRunning, job.StepTimedOut) || max(step.Job, step.Run) > c.lastID || hasBadTime {
 			return "has a step with a state, ID or timestamp that is out of range"
 		}
 	}

@@ -87,15 +87,15 @@ func scheduleAnomaly(s *model.Schedule) string {
 // checkTicks checks each schedule's tick history. The history must have no gaps, and its last entry
 // must be the one that the schedule records as its latest.
 func (c *checker) checkTicks(ctx context.Context, v *dbView) error {
-	const strays = " FROM ticks WHERE schedule NOT IN (SELECT name FROM schedules)"
-	var stray int64
-	switch err := v.QueryRowContext(ctx, "SELECT count(*)"+strays).Scan(&stray); {
+	const fromOrphans = " FROM ticks WHERE schedule NOT IN (SELECT name FROM schedules)"
+	var orphans int64
+	switch err := v.QueryRowContext(ctx, "SELECT count(*)"+fromOrphans).Scan(&orphans); {
 	case err != nil:
 		return err
-	case stray > 0:
-		c.reportAnomaly("schedule history", fmt.Sprintf("has %d entries that belong to deleted schedules", stray), restoreRepairAdvice)
+	case orphans > 0:
+		c.reportAnomaly("schedule history", fmt.Sprintf("has %d entries that belong to deleted schedules", orphans), restoreRepairAdvice)
 		c.corrections = append(c.corrections, func(ctx context.Context, tx *sql.Tx) error {
-			_, err := tx.ExecContext(ctx, "DELETE"+strays)
+			_, err := tx.ExecContext(ctx, "DELETE"+fromOrphans)
 			return err
 		})
 	}
@@ -113,7 +113,8 @@ func (c *checker) checkTicks(ctx context.Context, v *dbView) error {
 		if tick.Seq != seq || outside(tick.Action, job.TickFired, job.TickUnknown) {
 			return fmt.Errorf("history entry %d of schedule %.40q has the wrong number or an unknown action", seq, key)
 		}
-		if gap := hasPrevious && seq != previous+1; gap || tick.Job > c.lastID || !allTimesInRange(tick.Planned, tick.Through, tick.At) {
+		hasGap := hasPrevious && seq != previous+1
+		if hasGap || tick.Job > c.lastID || !allTimesInRange(tick.Planned, tick.Through, tick.At) {
 			c.reportByKey("schedule", key, fmt.Sprintf("has a gap or an invalid value at history entry %d", seq), scheduleRepairAdvice)
 		}
 		newestSeq[key] = seq

@@ -28,7 +28,9 @@ func (c *checker) reconcileStoredBytes() {
 			continue
 		}
 
-		c.reportAnomaly(fmt.Sprintf("namespace %.200q", cmp.Or(namespace, job.DefaultNamespace)), fmt.Sprintf("has a stored_bytes usage that is off by %d", cmp.Or(excess.Bytes, excess.LiveBytes)), restoreRepairAdvice)
+		resource := fmt.Sprintf("namespace %.200q", cmp.Or(namespace, job.DefaultNamespace))
+		problem := fmt.Sprintf("has a stored_bytes usage that is off by %d", cmp.Or(excess.Bytes, excess.LiveBytes))
+		c.reportAnomaly(resource, problem, restoreRepairAdvice)
 		addCorrection(&c.Findings, "stored_bytes", "name", []any{namespace}, func(row *record.StoredBytesRow) bool {
 			row.Bytes -= excess.Bytes
 			row.LiveBytes -= excess.LiveBytes

@@ -19,14 +19,14 @@ type taggedTable struct {
 // checkTableTags finds pages that ended up in the wrong table, as after a misdirected write. Their rows
 // have valid checksums, and SQLite accepts them unless the table has an index.
 func checkTableTags(ctx context.Context, q database.Queryer) error {
-	tables, err := database.Collect(ctx, q, func(r database.RowScanner, t *taggedTable) error {
+	tagged, err := database.Collect(ctx, q, func(r database.RowScanner, t *taggedTable) error {
 		return r.Scan(&t.name, &t.tag)
 	}, sqlTableTags)
 	if err != nil {
 		return err
 	}
 
-	for _, t := range tables {
+	for _, t := range tagged {
 		var misplaced bool
 		query := fmt.Sprintf("SELECT EXISTS (SELECT 1 FROM %q WHERE table_tag IS NOT ?)", t.name)
 		if err := q.QueryRowContext(ctx, query, t.tag).Scan(&misplaced); err != nil {
