@@ -83,22 +83,22 @@ const (
 	sessionWelcomed              // the welcome has been sent; no job is dispatched before then
 )
 
-// agentWorkload counts an agent's attempts and reservations.
+// agentWorkload counts an agent's attempts and tentative dispatches.
 type agentWorkload struct {
 	attempts []*attempt
 	// finishingAttempts counts the attempts whose outcome is being committed. Their slots are
 	// already free.
 	finishingAttempts int
-	// reservedDispatches counts the proposed dispatches to this agent that have not appeared in the
+	// tentativeDispatches counts the proposed dispatches to this agent that have not appeared in the
 	// event feed yet.
-	reservedDispatches int
+	tentativeDispatches int
 	// startedAttempts counts the attempts whose handler is known to have started.
 	startedAttempts int
 	// returnedAttempts counts the results and rejections that the agent has sent in this term.
 	returnedAttempts int
-	// reservedKiB is the total size of the reserved dispatches. unackedKiB is the total size of the
+	// tentativeKiB is the total size of the tentative dispatches. unackedKiB is the total size of the
 	// dispatches that were sent but not acknowledged.
-	reservedKiB, unackedKiB int
+	tentativeKiB, unackedKiB int
 	// avgJobDuration is the moving average of how long a job occupies a slot, or zero if unknown.
 	avgJobDuration time.Duration
 	// commitLatency is creditTracker.commitLatency as of the agent's latest result. It is a copy, so
@@ -118,7 +118,7 @@ func (a *agent) takesJobs() bool { return a.class != nil && a.registration.Accep
 
 // inflightJobs returns the number of jobs that the agent holds or that are being dispatched to it.
 func (a *agent) inflightJobs() int {
-	return len(a.attempts) - a.finishingAttempts + a.reservedDispatches
+	return len(a.attempts) - a.finishingAttempts + a.tentativeDispatches
 }
 
 // jobsBeyondSlots returns how many of the jobs that the agent holds cannot have a slot.

@@ -23,30 +23,30 @@ const redialGrace = 3 * time.Second
 
 // agentIDClaim is the state of the competition for an agent's ID. Its deadlines are on the term's clock.
 type agentIDClaim struct {
-	// reservedUntil is when the registered process starts to need a connection to keep the ID.
-	reservedUntil time.Duration
+	// keptUntil is when the registered process starts to need a connection to keep the ID.
+	keptUntil time.Duration
 	// contestedUntil is when the last rejected process stops counting as waiting.
 	contestedUntil time.Duration
 	contestedSince job.Time
 }
 
-// reserveAgentID gives the agent's process one base lease in which to reconnect. Reconnecting does not
-// end the reservation, because an agent may abandon several connections during one failover.
-func (t *leaderTerm) reserveAgentID(a *agent) {
-	a.idClaim.reservedUntil = t.clock.now() + t.settings.Lease.Duration()
+// keepAgentID gives the agent's process one base lease in which to reconnect. Reconnecting does not
+// end that period, because an agent may abandon several connections during one failover.
+func (t *leaderTerm) keepAgentID(a *agent) {
+	a.idClaim.keptUntil = t.clock.now() + t.settings.Lease.Duration()
 }
 
-// reserveAgentIDAfterClose decides how long a process keeps its ID after its session has ended with the given code.
-func (t *leaderTerm) reserveAgentIDAfterClose(a *agent, code string) {
+// keepAgentIDAfterClose decides how long a process keeps its ID after its session has ended with the given code.
+func (t *leaderTerm) keepAgentIDAfterClose(a *agent, code string) {
 	now := t.clock.now()
 	switch {
 	case code != wire.CodeClosed && code != wire.CodeLost:
 		// The node ended the session, as when it shuts down, so the process is still running its jobs.
-		t.reserveAgentID(a)
+		t.keepAgentID(a)
 	case now < a.idClaim.contestedUntil && !a.byeReceived:
 		// A killed process closes its socket, and its replacement should not wait. But so does a live one
 		// that abandons a stalled node, and its next hello must not lose a race against the waiting process.
-		a.idClaim.reservedUntil = max(a.idClaim.reservedUntil, now+redialGrace)
+		a.idClaim.keptUntil = max(a.idClaim.keptUntil, now+redialGrace)
 	}
 }
 
@@ -64,8 +64,8 @@ func (t *leaderTerm) claimAgentID(env *wire.Envelope, now time.Duration) *wire.E
 	switch {
 	case a.connected():
 		problem = "another process is connected to node " + a.nodeID
-	case now < a.idClaim.reservedUntil && t.mayStillRunAttempts(a, env.OpenSessionHello):
-		problem = fmt.Sprintf("an earlier process has %s left to reconnect", (a.idClaim.reservedUntil - now).Round(time.Second))
+	case now < a.idClaim.keptUntil && t.mayStillRunAttempts(a, env.OpenSessionHello):
+		problem = fmt.Sprintf("an earlier process has %s left to reconnect", (a.idClaim.keptUntil - now).Round(time.Second))
 	default:
 		a.idClaim = agentIDClaim{}
 		return nil

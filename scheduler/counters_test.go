@@ -13,7 +13,7 @@ import (
 func (h *harness) checkCounters() {
 	synctest.Wait()
 	t := h.scheduler.loadedTerm()
-	if t == nil || len(h.logMu) > 0 { // a dispatch that is being committed has a reservation
+	if t == nil || len(h.logMu) > 0 { // a dispatch that is being committed has a tentative charge
 		return
 	}
 	stored, held := h.storedAttempts(), map[job.ID]job.Fence{}
@@ -65,7 +65,7 @@ func (h *harness) checkAgentCounters(t *leaderTerm) {
 			}
 			unackedKiB += att.unackedKiB
 		}
-		h.wantCount(key, "reservedDispatches", a.reservedDispatches, 0)
+		h.wantCount(key, "tentativeDispatches", a.tentativeDispatches, 0)
 		h.wantCount(key, "finishingAttempts", a.finishingAttempts, finishing)
 		h.wantCount(key, "startedAttempts", a.startedAttempts, started)
 		h.wantCount(key, "unackedKiB", a.unackedKiB, unackedKiB)
@@ -94,7 +94,7 @@ func (h *harness) checkShareCounters(a *agent) {
 	for queue, s := range a.shares.byQueue {
 		h.wantCount(queue, "inflight", s.inflight, inflight[queue])
 		h.wantCount(queue, "untimed", s.untimed, untimed[queue])
-		h.wantCount(queue, "reserved", s.reserved, 0)
+		h.wantCount(queue, "tentative", s.tentative, 0)
 	}
 }
 
@@ -109,9 +109,9 @@ func (h *harness) checkLimitCounters(t *leaderTerm) {
 	}
 	for key, s := range t.limiters.semaphores {
 		h.wantCount(key, "runningUnits", s.runningUnits, units[key])
-		h.wantCount(key, "reservedUnits", s.reservedUnits, 0)
+		h.wantCount(key, "tentativeUnits", s.tentativeUnits, 0)
 	}
 	for key, l := range t.limiters.rateLimiters {
-		h.wantCount(key, "reservations", l.reservations, 0)
+		h.wantCount(key, "tentativeDispatches", l.tentativeDispatches, 0)
 	}
 }

@@ -96,36 +96,36 @@ func (cr *creditTracker) updateAvailability(a *agent) {
 	}
 }
 
-// reserveCredit uses one of the agent's dispatch credits for a job whose size is given in KiB. The
-// credit stays reserved until the dispatch appears in the event feed, or releaseCredit is called.
-func (cr *creditTracker) reserveCredit(a *agent, typ string, kib int) {
+// takeCredit uses one of the agent's dispatch credits for a job whose size is given in KiB. The
+// credit stays taken until the dispatch appears in the event feed, or releaseCredit is called.
+func (cr *creditTracker) takeCredit(a *agent, typ string, kib int) {
 	a.prefetchSuspended = a.prefetchSuspended || !cr.isShort(typ)
-	a.reservedDispatches++
-	a.reservedKiB += kib
+	a.tentativeDispatches++
+	a.tentativeKiB += kib
 	cr.inflightKiB += kib
 	cr.dispatchSeq++
 	a.lastDispatchSeq = cr.dispatchSeq
 	cr.updateAvailability(a)
 }
 
-// releaseCredit returns one reserved credit to the agent.
+// releaseCredit returns the credit of one tentative dispatch to the agent.
 func (cr *creditTracker) releaseCredit(a *agent) {
-	if a.reservedDispatches > 0 {
-		cr.decrementReservation(a)
+	if a.tentativeDispatches > 0 {
+		cr.decrementTentative(a)
 		cr.updateAvailability(a)
 	}
 }
 
-// decrementReservation removes one of the agent's reserved dispatches. The size of each reservation
+// decrementTentative removes one of the agent's tentative dispatches. The size of each dispatch
 // is not tracked, so it subtracts their average size from the total. Unlike releaseCredit, it does
 // not update the agent's position in the heaps of available agents.
-func (cr *creditTracker) decrementReservation(a *agent) {
-	if a.reservedDispatches == 0 {
+func (cr *creditTracker) decrementTentative(a *agent) {
+	if a.tentativeDispatches == 0 {
 		return
 	}
-	kib := a.reservedKiB / a.reservedDispatches
-	a.reservedDispatches--
-	a.reservedKiB -= kib
+	kib := a.tentativeKiB / a.tentativeDispatches
+	a.tentativeDispatches--
+	a.tentativeKiB -= kib
 	cr.releaseInflightKiB(kib)
 }
 
@@ -138,7 +138,7 @@ func (cr *creditTracker) inflightBytesFull() bool {
 // agentInflightBytesFull reports whether the bytes in flight to the agent have reached the
 // per-agent limit, which stops dispatching to that agent.
 func (cr *creditTracker) agentInflightBytesFull(a *agent) bool {
-	return a.reservedKiB+a.unackedKiB >= cr.maxInflightBytes>>12
+	return a.tentativeKiB+a.unackedKiB >= cr.maxInflightBytes>>12
 }
 
 // dispatchKiB returns the memory that a job's dispatch needs, at least 1 KiB.

@@ -11,10 +11,10 @@ func TestReleasedCreditIsAvailableAgain(t *testing.T) {
 	t.Parallel()
 	m := newTestMatcher()
 	a := addDefaultAgent(m, "a", 2)
-	m.credits.reserveCredit(a, "work", 1)
-	m.credits.reserveCredit(a, "work", 1)
+	m.credits.takeCredit(a, "work", 1)
+	m.credits.takeCredit(a, "work", 1)
 	if n := m.credits.availableCredit(a); n != 0 || a.class.availableAgents.first() != nil {
-		t.Fatalf("fully reserved agent has %d credits, want 0 and the agent unavailable", n)
+		t.Fatalf("fully booked agent has %d credits, want 0 and the agent unavailable", n)
 	}
 	m.credits.releaseCredit(a)
 	if n := m.credits.availableCredit(a); n != 1 || a.class.availableAgents.first() == nil {
@@ -32,7 +32,7 @@ func TestBytesInFlightLimitOneAgentThenAll(t *testing.T) {
 			t.Fatalf("the limit is reached after %d agents", i)
 		}
 		last = addDefaultAgent(m, fmt.Sprint(i), 10)
-		if m.credits.reserveCredit(last, "work", 100); last.class.availableAgents.first() != nil {
+		if m.credits.takeCredit(last, "work", 100); last.class.availableAgents.first() != nil {
 			t.Fatal("agent is still available after using a quarter of the limit")
 		}
 	}

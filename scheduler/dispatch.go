@@ -59,7 +59,7 @@ func (t *leaderTerm) dispatchLoop(ctx context.Context) {
 		proposedAt := t.clock.now()
 		results, err := t.scheduler.cfg.Propose(ctx, items...)
 		if ctx.Err() != nil {
-			return // the reservations are discarded with the term
+			return // the tentative charges are discarded with the term
 		}
 		t.settleDispatches(ctx, decisions, proposedAt, results, err)
 		if err != nil {
@@ -93,8 +93,8 @@ func (d *dispatchDecision) assignment() command.Assignment {
 }
 
 // settleDispatches handles the results of proposed dispatches. If a dispatch was not committed, the
-// agent capacity (credit) that was reserved for it is released. A committed dispatch keeps its
-// reservation until the event feed reports the dispatch.
+// agent capacity (credit) that was taken for it is released. A committed dispatch keeps its
+// tentative charge until the event feed reports the dispatch.
 func (t *leaderTerm) settleDispatches(ctx context.Context, decisions []dispatchDecision, proposedAt time.Duration, results []command.Result, err error) {
 	var stopping []job.ID
 	t.withLockThenRunEffects(ctx, func(*deferredEffects) {

@@ -230,7 +230,7 @@ func (ex *waitExplainer) explainSemaphore(s *semaphore) WaitReason {
 	}
 	slices.Sort(holders)
 	_, name := s.key.Split()
-	text := fmt.Sprintf("concurrency limit %s is full: %d", name, s.runningUnits+s.reservedUnits)
+	text := fmt.Sprintf("concurrency limit %s is full: %d", name, s.runningUnits+s.tentativeUnits)
 	if s.declaredLimit > 0 {
 		text += fmt.Sprintf(" of %d", s.declaredLimit)
 	}

@@ -50,11 +50,11 @@ func (t *leaderTerm) feedLoop(ctx context.Context, sub feedSubscription) error {
 }
 
 // advanceFeedCursor records that the event feed has been processed up to the given log index. It
-// then does the work that was waiting for the feed to catch up: releasing the limit reservations of
+// then does the work that was waiting for the feed to catch up: releasing the tentative charges of
 // committed dispatches, and removing empty groups.
 func (t *leaderTerm) advanceFeedCursor(index uint64) {
 	t.feedCursor.logIndex = index
-	t.limiters.releaseReportedReservations()
+	t.limiters.releaseReportedCharges()
 	t.readyGroups.retryDeferredRemovals()
 }
 
@@ -212,8 +212,8 @@ func (t *leaderTerm) handleActiveJobEvent(e *model.Event, now time.Duration, fx 
 		t.readyGroups.removeJob(k, e.Job)
 		a := t.agents.byKey[e.Subject.KeyFor(e.Agent)]
 		if a != nil {
-			t.matcher.shares.unreserve(a, k.queue)
-			t.credits.decrementReservation(a)
+			t.matcher.shares.removeTentative(a, k.queue)
+			t.credits.decrementTentative(a)
 		}
 
 		isCurrent := e.Row != nil && e.Row.Fence == e.Fence && t.attempts.heldJobs[e.Job] == nil

@@ -35,7 +35,7 @@ func (t *leaderTerm) handleHeartbeat(env wire.Envelope, hb *wire.Heartbeat, now 
 			Message: "the agent has not confirmed any new message for a full lease period; " +
 				"last_dispatch_seq in its heartbeats must be the highest dispatch_seq that it has received",
 		})
-		t.reserveAgentID(a)
+		t.keepAgentID(a)
 		t.recordSessionEnd(a, job.AgentDisconnected, fx)
 		return
 	}

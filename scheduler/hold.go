@@ -42,7 +42,7 @@ const (
 // for the groups whose holds are older than g's own, within each of their limits.
 func (c *semaphoreClaim) hasCapacityFor(g *readyGroup) bool {
 	limit := c.effectiveLimit()
-	needed := c.runningUnits + c.reservedUnits + c.cappedUnits()
+	needed := c.runningUnits + c.tentativeUnits + c.cappedUnits()
 	for _, h := range c.holds {
 		if h == g || limit > 0 && needed > limit {
 			break
@@ -167,7 +167,7 @@ func (li *limiters) releaseIfOvertaken(g *readyGroup, b *dispatchBlocker) {
 }
 
 // endTurn resets g's missed turns and releases its hold. Call it when a job leaves the front of the
-// group, after reserving the job's units.
+// group, after taking the job's units.
 func (rg *readyGroups) endTurn(g *readyGroup) {
 	g.missedTurns = 0
 	if g.holdSeq != 0 {

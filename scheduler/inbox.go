@@ -55,7 +55,7 @@ func (t *leaderTerm) handleEnvelope(env *wire.Envelope, now time.Duration, fx *d
 			t.revokeAfterBye(a, env, fx)
 		}
 		if a != nil && a.hasOpenSession(env.Session) {
-			t.reserveAgentIDAfterClose(a, env.CloseSessionError.Code)
+			t.keepAgentIDAfterClose(a, env.CloseSessionError.Code)
 			t.recordSessionEnd(a, job.AgentDisconnected, fx)
 		}
 	}

@@ -56,7 +56,7 @@ func (li *limiters) collectKeyUsage(namespace, prefix string, prefetched map[*te
 	for key, s := range li.semaphores {
 		if u := find(key); u != nil {
 			u.Concurrency = cmp.Or(s.declaredLimit, s.requestedLimit)
-			u.RunningUnits += s.runningUnits + s.reservedUnits
+			u.RunningUnits += s.runningUnits + s.tentativeUnits
 			addWaitingJobsToUsage(u, &s.blockedGroups)
 		}
 	}

@@ -137,7 +137,7 @@ func (t *leaderTerm) handleLeaseExpiry(a *agent, now time.Duration, fx *deferred
 		if a.connected() {
 			fx.closeSession(a.newEnvelope(), &wire.Error{Code: "lease_expired", Message: fmt.Sprintf("the lease expired because no heartbeat was received for %s", lease)})
 			t.markDisconnected(a, fx)
-			t.reserveAgentID(a) // the node may be what failed, and attempts with longer leases are still running
+			t.keepAgentID(a) // the node may be what failed, and attempts with longer leases are still running
 		}
 		delete(t.agents.unannouncedRows, a.key)
 		t.placement.recheckStickyGroups(a)

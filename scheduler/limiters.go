@@ -16,7 +16,7 @@ import (
 //
 // The usage of each limit changes only when a log entry commits. An attempt acquires its units when
 // its dispatch is committed, and releases them when its outcome is committed. The units therefore
-// cannot be released twice. A dispatch that has only been proposed holds a reservation instead.
+// cannot be released twice. A dispatch that has only been proposed has a tentative charge instead.
 type limiters struct {
 	semaphores   map[model.Key]*semaphore
 	rateLimiters map[model.Key]*rateLimiter
@@ -30,7 +30,7 @@ type limiters struct {
 	tenants   map[tenantKey]*tenant
 	// fairQueues holds the queues that use fair queuing.
 	fairQueues map[model.Key]bool
-	// unclaimedDispatches counts, by queue, the reservations that have no claim on their queue's limit.
+	// unclaimedDispatches counts, by queue, the tentative charges that have no claim on their queue's limit.
 	// queueSemaphores indexes the semaphores of queues by queue. See queue_limits.go.
 	unclaimedDispatches map[model.Key]int
 	queueSemaphores     map[model.Key]*semaphore
@@ -42,9 +42,9 @@ type limiters struct {
 	rateClockOffsetMicros int64
 	// limitsToRecheck lists the limits that may now have capacity for their blocked groups.
 	limitsToRecheck []*dispatchBlocker
-	// committedReservations holds the reservations of committed dispatches until the event feed
+	// committedCharges holds the tentative charges of committed dispatches until the event feed
 	// reports those dispatches.
-	committedReservations []committedReservation
+	committedCharges []committedCharge
 	// whenFullGroups lists the groups that are blocked by a limit and have a when_full policy.
 	// whenFullLoop takes groups from this list and applies their policies.
 	whenFullGroups []*readyGroup
@@ -105,7 +105,7 @@ type dispatchConstraints struct {
 	// displacementScope is the jobs' model.Spec.DisplacementScope.
 	displacementScope string
 	// refCount counts this value's users: the group, the group's attempts and the group's
-	// reservations.
+	// tentative charges.
 	refCount int
 }
 
@@ -132,10 +132,10 @@ type semaphore struct {
 	// requestedLimit is the limit of the most recently created group.
 	declaredLimit  int
 	requestedLimit int
-	// runningUnits counts the units held by attempts. reservedUnits counts the units reserved for
+	// runningUnits counts the units held by attempts. tentativeUnits counts the units taken by
 	// dispatches that the event feed has not reported yet.
-	runningUnits, reservedUnits int
-	refCount                    int
+	runningUnits, tentativeUnits int
+	refCount                     int
 	dispatchBlocker
 }
 
@@ -149,21 +149,22 @@ type rateLimiter struct {
 	requestedRate job.RateLimit
 	// state holds times on the rate clock. Compare them with limiters.rateClockMicros.
 	state record.RateLimiterRow
-	// reservations counts the dispatches with this key that the event feed has not reported yet.
-	reservations int
-	limiters     *limiters
-	refCount     int
-	wakeupTimer  timerq.Timer
+	// tentativeDispatches counts the dispatches with this key that the event feed has not reported yet.
+	tentativeDispatches int
+	limiters            *limiters
+	refCount            int
+	wakeupTimer         timerq.Timer
 	dispatchBlocker
 }
 
-type committedReservation struct {
-	logIndex    uint64
-	reservation limitReservation
+type committedCharge struct {
+	logIndex  uint64
+	tentative tentativeCharge
 }
 
-// limitReservation records the limits and the zone that a proposed dispatch has reserved.
-type limitReservation struct {
+// tentativeCharge records the limits and the zone that a proposed dispatch has taken. They count
+// as used until the dispatch fails or the event feed reports it.
+type tentativeCharge struct {
 	queue model.Key
 	// constraints may be nil.
 	constraints *dispatchConstraints
@@ -337,11 +338,11 @@ func (li *limiters) unrefConstraints(s *dispatchConstraints) {
 	}
 }
 
-// reserveForDispatch reserves limit capacity for a proposed dispatch, and returns the rate charges
-// to include in the command. The caller must then call settleReservation exactly once.
-func (li *limiters) reserveForDispatch(g *readyGroup, to *agent) (res limitReservation, charges []command.RateLimitUpdate) {
+// chargeForDispatch takes limit capacity for a proposed dispatch, and returns the rate updates
+// to include in the command. The caller must then call settleCharge exactly once.
+func (li *limiters) chargeForDispatch(g *readyGroup, to *agent) (res tentativeCharge, charges []command.RateLimitUpdate) {
 	s := g.constraints
-	res = limitReservation{queue: g.key.queue, constraints: s}
+	res = tentativeCharge{queue: g.key.queue, constraints: s}
 	li.countIfUnclaimed(res, 1)
 	if s == nil {
 		return res, nil
@@ -349,10 +350,10 @@ func (li *limiters) reserveForDispatch(g *readyGroup, to *agent) (res limitReser
 	res.spreadZone = s.spreadZones.countJobInAgentZone(to)
 	s.refCount++
 	for _, c := range s.semaphoreClaims {
-		c.reservedUnits += c.unitsPerJob
+		c.tentativeUnits += c.unitsPerJob
 	}
 	for _, c := range s.rateClaims {
-		c.reservations++
+		c.tentativeDispatches++
 	}
 	if s.isRateLimited() {
 		now := li.rateClockMicros()
@@ -376,24 +377,24 @@ func (li *limiters) reserveForDispatch(g *readyGroup, to *agent) (res limitReser
 	return res, charges
 }
 
-// settleReservation records the outcome of a proposed dispatch. If the dispatch was committed, pass
-// its log index. The reservation is then kept until the dispatch appears in the event feed. If the
-// dispatch was not committed, pass zero, which releases the reservation immediately.
-func (li *limiters) settleReservation(r limitReservation, index uint64) {
+// settleCharge records the outcome of a proposed dispatch. If the dispatch was committed, pass
+// its log index. The charge is then kept until the dispatch appears in the event feed. If the
+// dispatch was not committed, pass zero, which releases the charge immediately.
+func (li *limiters) settleCharge(r tentativeCharge, index uint64) {
 	switch {
 	case index > li.feedCursor.logIndex:
-		li.committedReservations = append(li.committedReservations, committedReservation{index, r})
+		li.committedCharges = append(li.committedCharges, committedCharge{index, r})
 	default:
 		if index == 0 {
 			li.refundRates(r)
 		}
-		li.releaseReservation(r)
+		li.releaseCharge(r)
 	}
 }
 
 // refundRates returns the units that were charged for a dispatch that did not happen. For example,
 // a duplicate submission must not use up a limit of one job per hour.
-func (li *limiters) refundRates(r limitReservation) {
+func (li *limiters) refundRates(r tentativeCharge) {
 	for i, cost := range r.rateCostsMicros {
 		c := &r.constraints.rateClaims[i]
 		c.state.NextStartMicros -= cost
@@ -401,22 +402,22 @@ func (li *limiters) refundRates(r limitReservation) {
 	}
 }
 
-// releaseReportedReservations releases the limit capacity that was reserved for committed
-// dispatches. It keeps a reservation until the event feed has reported the dispatch.
-func (li *limiters) releaseReportedReservations() {
-	kept := li.committedReservations[:0]
-	for _, r := range li.committedReservations {
+// releaseReportedCharges releases the limit capacity that was taken by committed
+// dispatches. It keeps a charge until the event feed has reported the dispatch.
+func (li *limiters) releaseReportedCharges() {
+	kept := li.committedCharges[:0]
+	for _, r := range li.committedCharges {
 		if r.logIndex > li.feedCursor.logIndex {
 			kept = append(kept, r)
 		} else {
-			li.releaseReservation(r.reservation)
+			li.releaseCharge(r.tentative)
 		}
 	}
-	clear(li.committedReservations[len(kept):])
-	li.committedReservations = kept
+	clear(li.committedCharges[len(kept):])
+	li.committedCharges = kept
 }
 
-func (li *limiters) releaseReservation(of limitReservation) {
+func (li *limiters) releaseCharge(of tentativeCharge) {
 	li.countIfUnclaimed(of, -1)
 	s := of.constraints
 	if s == nil {
@@ -424,12 +425,12 @@ func (li *limiters) releaseReservation(of limitReservation) {
 	}
 	of.spreadZone.addJobs(-1)
 	for _, c := range s.semaphoreClaims {
-		c.reservedUnits -= c.unitsPerJob
+		c.tentativeUnits -= c.unitsPerJob
 		li.queueRecheck(&c.dispatchBlocker)
 		li.recheckWhenFullWaiters(&c)
 	}
 	for _, c := range s.rateClaims {
-		c.reservations--
+		c.tentativeDispatches--
 	}
 	li.addTenantUnits(s, -1)
 	s.tenant.addInflight(-1, li.clock.now())

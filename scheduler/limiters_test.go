@@ -21,7 +21,7 @@ func newGroupWithLimits(l *limiters, spec model.Spec) *readyGroup {
 	return &readyGroup{key: key, constraints: l.retainConstraints(key)}
 }
 
-func TestSemaphoreIsHeldFromReservationToRelease(t *testing.T) {
+func TestSemaphoreIsHeldFromProposalToRelease(t *testing.T) {
 	t.Parallel()
 	l := newTestLimiters(new(fakeStore))
 	g := newGroupWithLimits(l, model.Spec{Concurrency: []job.Concurrency{{Key: "db", Limit: 1}}})
@@ -31,21 +31,21 @@ func TestSemaphoreIsHeldFromReservationToRelease(t *testing.T) {
 			t.Fatalf("%s: unexpected blocked = %t", when, got)
 		}
 	}
-	r, _ := l.reserveForDispatch(g, nil)
-	wantBlocked("after reserve", true)
-	l.settleReservation(r, 0)
+	r, _ := l.chargeForDispatch(g, nil)
+	wantBlocked("after the proposal", true)
+	l.settleCharge(r, 0)
 	wantBlocked("after a rejected dispatch", false)
 
-	r, _ = l.reserveForDispatch(g, nil)
-	l.settleReservation(r, 7)
+	r, _ = l.chargeForDispatch(g, nil)
+	l.settleCharge(r, 7)
 	l.feedCursor.logIndex = 6
-	l.releaseReportedReservations()
+	l.releaseReportedCharges()
 	wantBlocked("before the feed reports the dispatch", true)
 
 	held := l.retainConstraints(g.key)
 	l.acquireForAttempt(held, nil)
 	l.feedCursor.logIndex = 7
-	l.releaseReportedReservations()
+	l.releaseReportedCharges()
 	wantBlocked("while the attempt runs", true)
 	l.releaseForAttempt(held, false, nil)
 	wantBlocked("after the attempt", false)
@@ -61,12 +61,12 @@ func TestRateLimiterOutlivesItsLastGroup(t *testing.T) {
 		l := newTestLimiters(new(fakeStore))
 		spec := model.Spec{Rate: []job.Rate{{Key: "api", N: 1, Per: job.Second}}}
 		g := newGroupWithLimits(l, spec)
-		r, charges := l.reserveForDispatch(g, nil)
+		r, charges := l.chargeForDispatch(g, nil)
 		if len(charges) != 1 || charges[0].DelayMicros != time.Second.Microseconds() {
 			t.Fatalf("charges = %+v", charges)
 		}
 		l.feedCursor.logIndex = 1
-		l.settleReservation(r, 1)
+		l.settleCharge(r, 1)
 		l.unrefConstraints(g.constraints)
 
 		g = newGroupWithLimits(l, spec)
@@ -84,11 +84,11 @@ func TestRateIsRefundedIfTheDispatchIsNotCommitted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newTestLimiters(new(fakeStore))
 		g := newGroupWithLimits(l, model.Spec{Rate: []job.Rate{{Key: "api", N: 1, Per: job.Hour}}})
-		r, _ := l.reserveForDispatch(g, nil)
+		r, _ := l.chargeForDispatch(g, nil)
 		if l.blockerFor(g) == nil {
 			t.Error("a proposed dispatch did not use up the rate")
 		}
-		if l.settleReservation(r, 0); l.blockerFor(g) != nil {
+		if l.settleCharge(r, 0); l.blockerFor(g) != nil {
 			t.Error("a dispatch that was not committed used up the rate")
 		}
 	})

@@ -12,8 +12,8 @@ import (
 	"github.com/orrery-io/orrery/scheduler/internal/window"
 )
 
-// dispatchMatcher assigns ready jobs to agents. The matcher only makes the decisions and reserves
-// capacity for them. The caller must propose the dispatches and settle the reservations.
+// dispatchMatcher assigns ready jobs to agents. The matcher only makes the decisions and takes
+// capacity for them. The caller must propose the dispatches and settle the tentative charges.
 type dispatchMatcher struct {
 	readyGroups    *readyGroups
 	gates          *dispatchGates
@@ -97,13 +97,13 @@ func newMatcher(cfg matcherConfig) *dispatchMatcher {
 	return mt
 }
 
-// dispatchDecision is the matcher's choice of an agent for a job. The matcher has already reserved
+// dispatchDecision is the matcher's choice of an agent for a job. The matcher has already taken
 // credit on the agent and capacity in the job's limits.
 type dispatchDecision struct {
 	job         window.Job
 	group       *readyGroup
 	agent       *agent
-	reservation limitReservation
+	tentative   tentativeCharge
 	rateCharges []command.RateLimitUpdate
 }
 
@@ -199,7 +199,7 @@ func (mt *dispatchMatcher) hasOtherQueueAhead(g *readyGroup, j window.Job) bool 
 }
 
 // assign decides every dispatch. Given the next job of a group that has passed its gates, it chooses an
-// agent and reserves credit and limits. It returns false if no agent can take the job. Otherwise, the
+// agent and takes credit and limits. It returns false if no agent can take the job. Otherwise, the
 // caller must settle the decision exactly once.
 func (mt *dispatchMatcher) assign(g *readyGroup, j window.Job) (dispatchDecision, bool) {
 	a := mt.chooseAgent(g, j.ID, j.NeedsFreeSlot)
@@ -214,20 +214,20 @@ func (mt *dispatchMatcher) assign(g *readyGroup, j window.Job) (dispatchDecision
 		}
 	}
 
-	mt.shares.reserve(a, g.key.queue)
-	mt.credits.reserveCredit(a, g.key.jobType, j.SizeKiBAtLeastOne())
-	r, charges := mt.limiters.reserveForDispatch(g, a)
+	mt.shares.addTentative(a, g.key.queue)
+	mt.credits.takeCredit(a, g.key.jobType, j.SizeKiBAtLeastOne())
+	r, charges := mt.limiters.chargeForDispatch(g, a)
 	mt.readyGroups.endTurn(g)
 	mt.placement.assignStickyKey(g, a)
 	return dispatchDecision{j, g, a, r, charges}, true
 }
 
-// settle records the log index of a committed dispatch, which keeps its reservations until the event feed
+// settle records the log index of a committed dispatch, which keeps its charges until the event feed
 // reports it. Pass zero if the dispatch was not committed, to release them immediately.
 func (mt *dispatchMatcher) settle(d *dispatchDecision, index uint64) {
-	mt.limiters.settleReservation(d.reservation, index)
+	mt.limiters.settleCharge(d.tentative, index)
 	if index == 0 {
-		mt.shares.unreserve(d.agent, d.group.key.queue)
+		mt.shares.removeTentative(d.agent, d.group.key.queue)
 		mt.credits.releaseCredit(d.agent)
 	}
 }

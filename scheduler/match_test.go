@@ -64,7 +64,7 @@ func TestMatch(t *testing.T) {
 		want []string
 	}{
 		{"the agent with the fewest jobs per slot receives the job", func(t *dispatchMatcher) {
-			addTestAgent(t, "busy", 4, q, []string{"a"}).reservedDispatches = 2
+			addTestAgent(t, "busy", 4, q, []string{"a"}).tentativeDispatches = 2
 			addTestAgent(t, "idle", 1, q, []string{"a"})
 			addPendingJobs(t, "default", "a", 1)
 		}, []string{"1→idle"}},
@@ -269,6 +269,6 @@ func BenchmarkMatchWithManyLimitKeys(b *testing.B) {
 		m.readyGroups.addToWindow(groups[int(id)%len(groups)|1], window.Job{ID: id, ReadyAt: job.Time(id)})
 		decisions = m.matchJobsToAgents(decisions[:0], 10, 1)
 		m.credits.releaseCredit(decisions[0].agent)
-		m.limiters.settleReservation(decisions[0].reservation, 0)
+		m.limiters.settleCharge(decisions[0].tentative, 0)
 	}
 }

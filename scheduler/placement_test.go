@@ -57,7 +57,7 @@ func TestPlacement(t *testing.T) {
 				if s, ok := tt.agents[id]; ok {
 					a := newTestAgent(m, model.Key(id))
 					a.registration.Labels = job.LabelsOf(map[string]string{"zone": s.zone})
-					a.gauges, a.reservedDispatches = map[string]float64{"gpu": s.gpu}, s.load
+					a.gauges, a.tentativeDispatches = map[string]float64{"gpu": s.gpu}, s.load
 					a.registration.Slots, a.registration.Queues, a.registration.Capabilities = s.slots, []string{"default"}, []job.Capability{{Type: "work"}}
 					a.session = sessionWelcomed
 					m.placement.enableAgent(a)
@@ -192,9 +192,9 @@ func BenchmarkPlacement(b *testing.B) {
 				b.ReportAllocs()
 				for b.Loop() {
 					a := m.chooseAgent(g, 0, false)
-					m.credits.reserveCredit(a, "work", 1)
-					r, _ := m.limiters.reserveForDispatch(g, a)
-					m.limiters.settleReservation(r, 0)
+					m.credits.takeCredit(a, "work", 1)
+					r, _ := m.limiters.chargeForDispatch(g, a)
+					m.limiters.settleCharge(r, 0)
 					m.credits.releaseCredit(a)
 				}
 			})

@@ -9,7 +9,7 @@ import (
 	"github.com/orrery-io/orrery/scheduler/internal/window"
 )
 
-// noopSettle is the callback that PrepareEntry returns when it has reserved nothing.
+// noopSettle is the callback that PrepareEntry returns when it has assigned nothing.
 func noopSettle([]command.Result, error) {}
 
 // preparedDispatches records the assignments that PrepareEntry made for one log entry.
@@ -34,7 +34,7 @@ type preparedAssignment struct {
 //   - No other job in the same group is ahead of the job.
 //
 // The proposer must call the returned function exactly once with the entry's outcome. If an
-// assignment did not take effect, the function releases its reservations.
+// assignment did not take effect, the function releases its tentative charges.
 func (s *Scheduler) PrepareEntry(items []command.Item) func([]command.Result, error) {
 	t := s.loadedTerm()
 	if t == nil {
@@ -78,7 +78,7 @@ func (s *Scheduler) PrepareEntry(items []command.Item) func([]command.Result, er
 		return noopSettle
 	}
 	t.mu.Unlock()
-	return p.settleReservations
+	return p.settleCharges
 }
 
 func (s *Scheduler) isReadyNow(sub *command.Submit) bool {
@@ -144,7 +144,7 @@ func (g *readyGroup) fairQueueHasBacklog() bool {
 	})
 }
 
-func (e *preparedDispatches) settleReservations(results []command.Result, err error) {
+func (e *preparedDispatches) settleCharges(results []command.Result, err error) {
 	t := e.term
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -65,7 +65,7 @@ func TestPrepareAssignsAgentsAtSubmit(t *testing.T) {
 		done(make([]command.Result, len(items)), nil)
 	})
 
-	t.Run("credit is reserved once and released if the assignment does not take effect", func(t *testing.T) {
+	t.Run("credit is taken once and released if the assignment does not take effect", func(t *testing.T) {
 		s, term := newLoadedScheduler(t)
 		a := addTestAgent(term.matcher, "x", 2, queues, types)
 		items := []command.Item{submitItem(model.Spec{}), submitItem(model.Spec{}), submitItem(model.Spec{})}
@@ -179,7 +179,7 @@ func BenchmarkPrepare(b *testing.B) {
 	}{
 		{"no agents", func(*leaderTerm) {}},
 		{"all agents busy", func(t *leaderTerm) {
-			addTestAgent(t.matcher, "x", 1, queues, types).reservedDispatches = 1
+			addTestAgent(t.matcher, "x", 1, queues, types).tentativeDispatches = 1
 			t.credits.updateAvailability(t.agents.byKey["x"])
 		}},
 		{"assigned", func(t *leaderTerm) {

@@ -9,8 +9,8 @@ import (
 // claim it only while it restricts the queue, so that the jobs of other queues need no constraints. When
 // that changes, the queue's groups, attempts and held jobs get new constraints.
 //
-// A reservation cannot get new constraints, because its proposer owns it. Reservations without a claim are
-// therefore counted by queue, and the queue's semaphore includes that count in its reserved units.
+// A tentative charge cannot get new constraints, because its proposer owns it. Charges without a claim are
+// therefore counted by queue, and the queue's semaphore includes that count in its tentative units.
 
 // queueWeight returns the weight that is declared for a queue, or 1. It allocates, so callers keep
 // the result until setDeclaredLimits is called.
@@ -40,7 +40,7 @@ func (li *limiters) addQueueClaims(s *dispatchConstraints) {
 	sem := li.retainSemaphore(key)
 	if li.queueSemaphores[queue] == nil {
 		li.queueSemaphores[queue] = sem
-		sem.reservedUnits += li.unclaimedDispatches[queue]
+		sem.tentativeUnits += li.unclaimedDispatches[queue]
 	}
 
 	s.hasQueueClaims = true
@@ -49,7 +49,7 @@ func (li *limiters) addQueueClaims(s *dispatchConstraints) {
 }
 
 // countIfUnclaimed adds n to the unclaimed dispatches of r's queue, unless r claims the queue's limit.
-func (li *limiters) countIfUnclaimed(r limitReservation, n int) {
+func (li *limiters) countIfUnclaimed(r tentativeCharge, n int) {
 	if r.constraints.claimsQueue() {
 		return
 	}
@@ -60,7 +60,7 @@ func (li *limiters) countIfUnclaimed(r limitReservation, n int) {
 		li.unclaimedDispatches[r.queue] = count
 	}
 	if sem := li.queueSemaphores[r.queue]; sem != nil {
-		sem.reservedUnits += n
+		sem.tentativeUnits += n
 		li.queueRecheck(&sem.dispatchBlocker)
 	}
 }

@@ -67,7 +67,7 @@ func TestQueueLimitCountsDispatchesInFlight(t *testing.T) {
 		// A dispatch is proposed before the limit is declared, and fails afterward.
 		term, key := h.scheduler.termForRead(), groupKeyOf(h.getJob(first))
 		term.mu.Lock()
-		inFlight, _ := term.limiters.reserveForDispatch(term.readyGroups.groups[key], nil)
+		inFlight, _ := term.limiters.chargeForDispatch(term.readyGroups.groups[key], nil)
 		term.mu.Unlock()
 
 		h.mustApply(&command.SetLimit{Limit: model.Limit{Key: "queue:default", Concurrency: 2}})
@@ -75,7 +75,7 @@ func TestQueueLimitCountsDispatchesInFlight(t *testing.T) {
 		h.wantActiveJobs(ids, first)
 
 		term.mu.Lock()
-		term.limiters.settleReservation(inFlight, 0)
+		term.limiters.settleCharge(inFlight, 0)
 		term.mu.Unlock()
 		h.advanceClock(time.Millisecond)
 		h.wantActiveJobs(ids, ids...)

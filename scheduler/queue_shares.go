@@ -32,8 +32,8 @@ type agentShares struct {
 type queueShare struct {
 	tenant
 
-	// reserved is the part of inflight whose dispatches the event feed has not reported yet.
-	reserved int
+	// tentative is the part of inflight whose dispatches the event feed has not reported yet.
+	tentative int
 	// untimed is the part of inflight that is not charged as time passes; see attempt.isUntimed.
 	untimed int
 }
@@ -44,7 +44,7 @@ func (att *attempt) isUntimed() bool { return att.startsAfterReturns != 0 || att
 
 // updateUsage charges the slots that the queue has held since the previous call.
 func (s *queueShare) updateUsage(now time.Duration) {
-	s.usage += float64(s.inflight-s.reserved-s.untimed) * (now - s.usageAt).Seconds() / float64(s.weight)
+	s.usage += float64(s.inflight-s.tentative-s.untimed) * (now - s.usageAt).Seconds() / float64(s.weight)
 	s.usageAt = now
 }
 
@@ -83,20 +83,20 @@ func (qs *queueShares) occupy(a *agent, queue model.Key) *queueShare {
 	return s
 }
 
-// reserve counts a proposed dispatch until unreserve is called.
-func (qs *queueShares) reserve(a *agent, queue model.Key) {
+// addTentative counts a proposed dispatch until removeTentative is called.
+func (qs *queueShares) addTentative(a *agent, queue model.Key) {
 	if a.sharesSlots() {
-		qs.occupy(a, queue).reserved++
+		qs.occupy(a, queue).tentative++
 	}
 }
 
-// unreserve reverses reserve. The event feed also reports dispatches that this term did not reserve.
-func (qs *queueShares) unreserve(a *agent, queue model.Key) {
+// removeTentative reverses addTentative. The event feed also reports dispatches that this term did not propose.
+func (qs *queueShares) removeTentative(a *agent, queue model.Key) {
 	if a.shares == nil {
 		return
 	}
-	if s := qs.shareOf(a, queue, qs.clock.now()); s.reserved > 0 {
-		s.reserved--
+	if s := qs.shareOf(a, queue, qs.clock.now()); s.tentative > 0 {
+		s.tentative--
 		s.inflight--
 	}
 }

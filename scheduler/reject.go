@@ -54,7 +54,7 @@ func (li *limiters) refundRejected(att *attempt) (refunds []command.RateRefund) 
 	}
 	for _, c := range att.constraints.rateClaims {
 		// Check the rate clock too, because log timestamps can repeat after the wall clock is set back.
-		isLatest := c.reservations == 0 && li.store.RateLimiter(c.key).LastStartMicros == int64(att.refundableDispatchAt)*1000 &&
+		isLatest := c.tentativeDispatches == 0 && li.store.RateLimiter(c.key).LastStartMicros == int64(att.refundableDispatchAt)*1000 &&
 			c.state.LastStartMicros <= li.rateClockOffsetMicros+att.dispatchSentAt.Microseconds()
 		if cost := c.costMicros(); cost > 0 && isLatest {
 			c.state.NextStartMicros -= cost

@@ -32,10 +32,10 @@ func TestDebounce(t *testing.T) {
 	})
 }
 
-// TestDeduplicatedSubmitReleasesReservation checks that the leader releases the agent slot that it
-// reserved for a submission if the submission turns out to be a duplicate. If the reservation
+// TestDeduplicatedSubmitReleasesTentativeSlot checks that the leader releases the agent slot that it
+// took for a submission if the submission turns out to be a duplicate. If the slot
 // leaked, the scheduler's audit would repair it, and the harness would report the repair.
-func TestDeduplicatedSubmitReleasesReservation(t *testing.T) {
+func TestDeduplicatedSubmitReleasesTentativeSlot(t *testing.T) {
 	t.Parallel()
 	runWithHarness(t, Config{}, func(h *harness) {
 		x := h.connectAgent("x", 3)

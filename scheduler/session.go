@@ -250,7 +250,7 @@ func registrationError(err error) *wire.Error {
 func (t *leaderTerm) replaceSession(a *agent, fx *deferredEffects) {
 	t.log.Info("session replaced", obs.Agent(a.id), obs.Session(a.sessionID), obs.Node(a.nodeID))
 	fx.closeSession(a.newEnvelope(), sessionReplacedError())
-	t.reserveAgentID(a)
+	t.keepAgentID(a)
 }
 
 // sessionReplacedError returns the error for closing a session that a newer one has replaced.
@@ -390,7 +390,7 @@ func (t *leaderTerm) handleBye(a *agent, fx *deferredEffects) {
 		}
 	}
 	a.byeReceived = true
-	a.idClaim.reservedUntil = 0
+	a.idClaim.keptUntil = 0
 	t.placement.recheckStickyGroups(a)
 	t.recordSessionEnd(a, job.AgentLeft, fx)
 }

@@ -237,7 +237,7 @@ func (t *leaderTerm) loadState(ctx context.Context) (feedSubscription, error) {
 		a.connectedAt = row.ConnectedAt.Time()
 		a.byeReceived = row.Status == job.AgentLeft
 		if !a.byeReceived {
-			t.reserveAgentID(a) // the process could not reconnect while there was no leader
+			t.keepAgentID(a) // the process could not reconnect while there was no leader
 		}
 		t.agents.unannouncedRows[row.Key()] = row
 	}

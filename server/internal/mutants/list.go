@@ -152,7 +152,7 @@ func (p *Proposer) encodeEntry(`},
 		}},
 	},
 	{
-		name: "slot", removedSafeguard: "a repeated request leaks its reserved slot",
+		name: "slot", removedSafeguard: "a repeated request leaks its tentative slot",
 		testPackage: "./scheduler", testNamePrefix: "TestPrepareAssignsAgentsAtSubmit",
 		sourceEdits: []sourceEdit{
 			{"scheduler/prepare.go", `&& results[a.itemIndex].Dispatched {`, `&& (MUTATED || results[a.itemIndex].Dispatched) {`},
@@ -436,9 +436,9 @@ func (d *DefinitionCache) since(name model.Key) job.ID {
 		sourceEdits: []sourceEdit{{"scheduler/agent_process.go", "case a.connected():", "case !MUTATED && a.connected():"}},
 	},
 	{
-		name: "agent-id-reservation", removedSafeguard: "a second process takes the ID of an agent that has lost its node",
+		name: "agent-id-claim", removedSafeguard: "a second process takes the ID of an agent that has lost its node",
 		testPackage: "./server/featuretest", testNamePrefix: "TestSharedAgentID",
-		sourceEdits: []sourceEdit{{"scheduler/agent_process.go", "case now < a.idClaim.reservedUntil &&", "case !MUTATED && now < a.idClaim.reservedUntil &&"}},
+		sourceEdits: []sourceEdit{{"scheduler/agent_process.go", "case now < a.idClaim.keptUntil &&", "case !MUTATED && now < a.idClaim.keptUntil &&"}},
 	},
 	{
 		name: "rollout-order", removedSafeguard: "a rollout takes a lock on an agent after a newer rollout has",
