@@ -9,31 +9,31 @@ type dispatchBlocker struct {
 	// recheckQueued is true while the blocker is in the list limiters.limitsToRecheck.
 	limiter       limiter
 	recheckQueued bool
-	// holds lists the groups that have a hold on units of the limit, oldest first.
-	holds []*readyGroup
+	// reservations lists the groups that have a reservation on units of the limit, oldest first.
+	reservations []*readyGroup
 }
 
 // passGatesOrBlock reports whether the group's next job may be dispatched. If a gate refuses, the
 // group is marked as blocked. The gates are not asked about the group again until it is unblocked.
 //
-// A group that is due for a hold passes while none of its agents is free. It then places the hold
-// only when its turn for a slot comes, and does not keep units idle until then.
+// A group that is due for a reservation passes while none of its agents is free. It then places the
+// reservation only when it is next in line for a slot, and does not keep units idle until then.
 func (rg *readyGroups) passGatesOrBlock(g *readyGroup) bool {
 	b := g.blockedBy
 	if b == nil {
 		b = rg.blockerFor(g)
 		if b == nil {
-			g.awaitsSlotWithHold = g.holdSeq != 0
+			g.awaitsSlotWithReservation = g.reservationSeq != 0
 			return true
 		}
 		rg.limiters.releaseIfOvertaken(g, b)
-		if g.needsHold(b) {
+		if g.needsReservation(b) {
 			if g.bestAgent() == nil {
 				return true
 			}
-			rg.limiters.placeHold(g)
+			rg.limiters.placeReservation(g)
 		}
-		if g.holdSeq != 0 && g.isOneOfSeveralRates(b) {
+		if g.reservationSeq != 0 && g.isOneOfSeveralRates(b) {
 			rg.limiters.planStart(g)
 		}
 		g.blockedBy = b

@@ -23,7 +23,7 @@
 //     keeps only its first jobs in memory, in a window (internal/window).
 //   - dispatchGates (gate.go) blocks groups during pauses, after a restore and on a full disk.
 //   - limiters (limiters.go, limits.go) enforces concurrency and rate limits, keeps jobs with
-//     several limits from starving (hold.go), and measures each tenant's usage for
+//     several limits from starving (reservation.go), and measures each tenant's usage for
 //     the fair queues (tenant.go, fair_queue.go).
 //   - queueShares (queue_shares.go) divides each agent's slots between its queues by weight.
 //   - placement (placement.go, pool.go, selection.go, spread.go, sticky.go) applies selectors and

@@ -239,7 +239,7 @@ func (ex *waitExplainer) explainSemaphore(s *semaphore) WaitReason {
 		text += " by " + formatJobIDs(holders)
 	}
 	var waiting []job.ID
-	for _, g := range s.holds {
+	for _, g := range s.reservations {
 		if j, ok := g.jobWindow.Head(); ok {
 			waiting = append(waiting, j.ID)
 		}

@@ -31,15 +31,15 @@ type readyGroup struct {
 	// the group is blocked, blockerWaitLink is its entry in blockedBy.blockedGroups.
 	blockedBy       *dispatchBlocker
 	blockerWaitLink groupClassLink
-	// missedTurns counts how often a limit has unblocked the group since its last dispatch. holdSeq
-	// is the sequence number of the group's hold, or zero if it has none. See hold.go.
-	missedTurns int
-	holdSeq     int64
-	// plannedStartMicros is the time on the rate clock for which the hold keeps the group's rate
+	// missedChances counts how often a limit has unblocked the group since its last dispatch. reservationSeq
+	// is the sequence number of the group's reservation, or zero if it has none. See reservation.go.
+	missedChances  int
+	reservationSeq int64
+	// plannedStartMicros is the time on the rate clock for which the reservation keeps the group's rate
 	// keys available, or zero.
 	plannedStartMicros int64
-	// awaitsSlotWithHold is set once the group has passed all gates during its current hold.
-	awaitsSlotWithHold bool
+	// awaitsSlotWithReservation is set once the group has passed all gates during its current reservation.
+	awaitsSlotWithReservation bool
 	// classLinks has one entry for each class that serves the group.
 	classLinks []*groupClassLink
 	// indexInRequirementList is the group's index in readyGroups.byRequirement[requirement].
@@ -82,11 +82,11 @@ func (g *readyGroup) tenant() *tenant {
 
 // firstJob returns the group's next job, which determines how the group sorts among other groups.
 // If the group has no jobs in memory, firstJob returns a placeholder. The placeholder sorts first
-// if the group may have jobs in the database, and last otherwise. A group with a hold also
+// if the group may have jobs in the database, and last otherwise. A group with a reservation also
 // returns a placeholder, which sorts before everything but older holds.
 func (g *readyGroup) firstJob() window.Job {
-	if g.holdSeq != 0 {
-		return window.Job{Priority: window.BeforeFirst.Priority + 1, ID: job.ID(g.holdSeq)}
+	if g.reservationSeq != 0 {
+		return window.Job{Priority: window.BeforeFirst.Priority + 1, ID: job.ID(g.reservationSeq)}
 	}
 	if first, ok := g.jobWindow.Head(); ok {
 		return first

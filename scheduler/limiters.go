@@ -34,9 +34,9 @@ type limiters struct {
 	// queueSemaphores indexes the semaphores of queues by queue. See queue_limits.go.
 	unclaimedDispatches map[model.Key]int
 	queueSemaphores     map[model.Key]*semaphore
-	// lastHoldSeq is the sequence number of the latest hold. See hold.go.
-	lastHoldSeq    int64
-	declaredLimits declaredLimits
+	// lastReservationSeq is the sequence number of the latest reservation. See reservation.go.
+	lastReservationSeq int64
+	declaredLimits     declaredLimits
 	// rateClockOffsetMicros is the time at which the term started, in Unix microseconds. See
 	// rateClockMicros.
 	rateClockOffsetMicros int64

@@ -173,7 +173,7 @@ func (rg *readyGroups) unblockLimitWaiters() bool {
 		}
 		b.blockedGroups.remove(l)
 		l.group.blockedBy = nil
-		l.group.missedTurns++ // a dispatch resets the count
+		l.group.missedChances++ // a dispatch resets the count
 		rg.offerGroupToClasses(l.group)
 		if len(rg.classesToMatch) > 0 {
 			return true

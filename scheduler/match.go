@@ -139,14 +139,14 @@ func (mt *dispatchMatcher) matchJobsToAgents(decisions []dispatchDecision, limit
 		}
 
 		if j.StartDeadline != 0 && j.StartDeadline <= now {
-			mt.readyGroups.endTurn(g)
+			mt.readyGroups.resetWait(g)
 			continue // expiryLoop will expire the job
 		}
 
 		if d, ok := mt.assign(g, j); ok {
 			decisions = append(decisions, d)
 		} else {
-			mt.readyGroups.endTurn(g)
+			mt.readyGroups.resetWait(g)
 			mt.rejectBackoffs.parkJob(g, j)
 		}
 	}
@@ -217,7 +217,7 @@ func (mt *dispatchMatcher) assign(g *readyGroup, j window.Job) (dispatchDecision
 	mt.shares.addTentative(a, g.key.queue)
 	mt.credits.takeCredit(a, g.key.jobType, j.SizeKiBAtLeastOne())
 	r, charges := mt.limiters.chargeForDispatch(g, a)
-	mt.readyGroups.endTurn(g)
+	mt.readyGroups.resetWait(g)
 	mt.placement.assignStickyKey(g, a)
 	return dispatchDecision{j, g, a, r, charges}, true
 }

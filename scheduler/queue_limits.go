@@ -117,7 +117,7 @@ func (li *limiters) moveActiveJob(old *dispatchConstraints, k groupKey, slotFree
 func (rg *readyGroups) renewConstraints(g *readyGroup) {
 	rg.limiters.stopWaiting(g)
 	g.removeReadyLinks()
-	g.missedTurns = 0
+	g.missedChances = 0
 
 	old := g.constraints
 	g.constraints = rg.limiters.retainConstraints(g.key)

@@ -235,7 +235,7 @@ type slotCandidate struct {
 
 func (c *slotCandidate) before(o *slotCandidate) bool {
 	// A hold has a priority above all jobs, and older holds must go first.
-	sharesDecide := c.job.Priority == o.job.Priority && c.group.key.queue != o.group.key.queue && c.group.holdSeq == 0
+	sharesDecide := c.job.Priority == o.job.Priority && c.group.key.queue != o.group.key.queue && c.group.reservationSeq == 0
 	if !sharesDecide {
 		return c.job.Before(o.job)
 	}

@@ -391,7 +391,7 @@ func (rg *readyGroups) offerGroupToClasses(g *readyGroup) {
 		return
 	}
 
-	first, fair := g.firstJob(), rg.limiters.fairQueues[g.key.queue] && g.holdSeq == 0
+	first, fair := g.firstJob(), rg.limiters.fairQueues[g.key.queue] && g.reservationSeq == 0
 	for _, l := range g.classLinks {
 		if fair {
 			l.class.addToFairQueue(l, first, rg.limiters.clock.now())

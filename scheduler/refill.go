@@ -34,9 +34,9 @@ type groupLoader struct {
 }
 
 // requestRefill queues a group for groupLoader.refillLoop. A blocked group is skipped until it has
-// missed a turn. From then on, its first job is needed to decide on a hold.
+// missed a chance. From then on, its first job is needed to decide on a reservation.
 func (rg *readyGroups) requestRefill(g *readyGroup) {
-	needsJobs := g.blockedBy == nil || g.missedTurns > 0 || g.needsWhenFullPolicy()
+	needsJobs := g.blockedBy == nil || g.missedChances > 0 || g.needsWhenFullPolicy()
 	if g.refilling || !g.hasAgents() || !needsJobs {
 		return
 	}

@@ -305,7 +305,7 @@ func (m *slotModel) checkWaitingJobs() (wasted bool) {
 	if len(m.waiting) == 0 {
 		return false
 	}
-	// The job waits for two turns, for a slot, for its units, and for a slot again.
+	// The job misses two chances, and waits for a slot, for its units, and for a slot again.
 	const maxWait = 5 * longestModelJob
 	if first := m.waiting[0]; first.firstSince.Before(m.undisturbedAt) || first.firstSince.IsZero() {
 		first.firstSince = time.Now()
@@ -325,7 +325,7 @@ func TestSeveralRatesModel(t *testing.T) {
 	t.Parallel()
 	runSlotModel(t, testSize[uint64](1, 2, 100), func(m *slotModel, seed uint64) {
 		m.startAgents(10)
-		// A job misses two turns, or eight behind other tenants, and then waits for its slowest key.
+		// A job misses two chances, or eight behind other tenants, and then waits for its slowest key.
 		const slowest = time.Second
 		tenants, maxWait := []string{"", "", ""}, 4*slowest
 		if seed%2 == 0 {
@@ -402,7 +402,7 @@ func TestRateAndSlotsModel(t *testing.T) {
 			{stream: "other", queue: "busy", priority: 1, rates: rates[1:], duration: modelTick},
 			{stream: "db", priority: 1, units: map[string]int{"db": 1}, duration: longestModelJob},
 		}
-		// A job misses up to eight turns, and then takes its own.
+		// A job misses up to eight chances, and then takes the next.
 		maxWait := 9 * (longestModelJob + time.Second)
 		for _, j := range []*modelJob{
 			{rates: rates[:1]},

@@ -7,50 +7,50 @@ import (
 
 // A blocked group waits for one limit at a time. A job that needs several limits, or a limit and a
 // busy agent, might therefore never find all of them available at the same time. After the group
-// has missed a few turns, it places a hold on its units of every key. (The
-// guide calls this a reservation. In this package, that word refers to uncommitted dispatches.)
+// has missed a few chances, it reserves its units of every key.
 //
-//   - Other jobs may use only the units that the holds leave over.
+//   - Other jobs may use only the units that the reservations leave over.
 //   - The group goes first at every limit and for the next free slot.
 //
-// Holds are ordered by age, and a group respects only the holds that are older than its own. The
-// oldest hold thus waits only for running jobs, so holds cannot deadlock.
+// Reservations are ordered by age, and a group respects only the reservations that are older than its
+// own. The oldest reservation thus waits only for running jobs, so reservations cannot deadlock.
 //
-// Holds leave units idle, which is why a group does not place one immediately. For example, the jobs
-// that wait for their own customer's key would otherwise hold most units of a shared database key.
+// Reservations leave units idle, which is why a group does not place one immediately. For example, the jobs
+// that wait for their own customer's key would otherwise reserve most units of a shared database key.
 //
-// A rate limit's idle time is lost, so a hold on rate keys protects only one planned start: the time
+// A rate limit's idle time is lost, so a reservation on rate keys protects only one planned start: the time
 // at which all of the group's rate limits allow a start. Other jobs may start if they do not delay it.
 // If the group misses that time, for example because it has no slot, the keys are free again.
 // No slot is ever kept idle, so jobs on other agents can take every start from a job whose own agents
 // are always busy. docs/guides/limits.md lists this case.
 
 const (
-	// turnsBeforeHold is the number of missed turns after which a group places a hold, if it is
-	// first in line at all of its limits. After turnsBeforeHoldAcrossTenants, it only has to be the
-	// first of its tenant, because its tenant might never be first everywhere at the same time.
-	turnsBeforeHold, turnsBeforeHoldAcrossTenants = 2, 8
+	// missesBeforeReservation is the number of missed chances after which a group places a reservation,
+	// if it is first in line at all of its limits. After missesBeforeReservationAcrossTenants, it only
+	// has to be the first of its tenant, because its tenant might never be first everywhere at the same
+	// time.
+	missesBeforeReservation, missesBeforeReservationAcrossTenants = 2, 8
 	// maxRateWaitWithUnits is the longest wait for a rate limit during which a group may keep
 	// concurrency units idle.
 	maxRateWaitWithUnits = 5 * time.Second
-	// plannedStartGrace is how long a hold on rate keys lasts after the planned start. It allows for
+	// plannedStartGrace is how long a reservation on rate keys lasts after the planned start. It allows for
 	// a late timer.
 	plannedStartGrace = 100 * time.Millisecond
 )
 
 // hasCapacityFor reports whether g's next job fits in the semaphore. The job must also leave room
-// for the groups whose holds are older than g's own, within each of their limits.
+// for the groups whose reservations are older than g's own, within each of their limits.
 func (c *semaphoreClaim) hasCapacityFor(g *readyGroup) bool {
 	limit := c.effectiveLimit()
 	needed := c.runningUnits + c.tentativeUnits + c.cappedUnits()
-	for _, h := range c.holds {
-		if h == g || limit > 0 && needed > limit {
+	for _, holder := range c.reservations {
+		if holder == g || limit > 0 && needed > limit {
 			break
 		}
-		if held := c.claimOf(h.constraints); held.effectiveLimit() > 0 && !h.plansDistantStart() {
-			needed += held.cappedUnits()
-			if limit == 0 || held.effectiveLimit() < limit {
-				limit = held.effectiveLimit()
+		if reserved := c.claimOf(holder.constraints); reserved.effectiveLimit() > 0 && !holder.plansDistantStart() {
+			needed += reserved.cappedUnits()
+			if limit == 0 || reserved.effectiveLimit() < limit {
+				limit = reserved.effectiveLimit()
 			}
 		}
 	}
@@ -58,30 +58,30 @@ func (c *semaphoreClaim) hasCapacityFor(g *readyGroup) bool {
 }
 
 // earliestStartFor returns the time on the rate clock at which g's next job may start. The job must
-// not delay the planned start of a group whose hold is older than g's own.
+// not delay the planned start of a group whose reservation is older than g's own.
 func (c *rateClaim) earliestStartFor(g *readyGroup) int64 {
 	start := c.earliestStartMicros()
-	if len(c.holds) == 0 || c.intervalMicros() == 0 {
+	if len(c.reservations) == 0 || c.intervalMicros() == 0 {
 		return start
 	}
 	now := c.limiters.rateClockMicros()
-	for _, h := range c.holds {
-		if h == g {
+	for _, holder := range c.reservations {
+		if holder == g {
 			break
 		}
-		at, end := max(start, now), h.plannedStartMicros+plannedStartGrace.Microseconds()
-		if h.plannedStartMicros == 0 || end <= at {
+		at, end := max(start, now), holder.plannedStartMicros+plannedStartGrace.Microseconds()
+		if holder.plannedStartMicros == 0 || end <= at {
 			continue
 		}
 		next := max(c.state.NextStartMicros, at) + c.costMicros()
-		if held := c.claimOf(h.constraints); held.intervalMicros() > 0 && next-held.burstSlackMicros() > max(h.plannedStartMicros, at) {
+		if reserved := c.claimOf(holder.constraints); reserved.intervalMicros() > 0 && next-reserved.burstSlackMicros() > max(holder.plannedStartMicros, at) {
 			start = end
 		}
 	}
 	return start
 }
 
-// planStart sets the planned start of a group that has a hold and waits for a rate limit.
+// planStart sets the planned start of a group that has a reservation and waits for a rate limit.
 func (li *limiters) planStart(g *readyGroup) {
 	g.plannedStartMicros = li.rateClockMicros()
 	for i := range g.constraints.rateClaims {
@@ -102,21 +102,22 @@ func (g *readyGroup) isOneOfSeveralRates(b *dispatchBlocker) bool {
 	return ok && slices.ContainsFunc(g.constraints.rateClaims, func(c rateClaim) bool { return c.rateLimiter != l && c.intervalMicros() > 0 })
 }
 
-// needsHold reports whether g, which b is about to block, should place a hold.
-func (g *readyGroup) needsHold(b *dispatchBlocker) bool {
+// needsReservation reports whether g, which b is about to block, should place a reservation.
+func (g *readyGroup) needsReservation(b *dispatchBlocker) bool {
 	_, isSemaphore := b.limiter.(*semaphore)
-	return g.isDueForHold() && (isSemaphore || g.isOneOfSeveralRates(b))
+	return g.isDueForReservation() && (isSemaphore || g.isOneOfSeveralRates(b))
 }
 
-// isDueForHold reports whether g has missed enough turns for a new hold and is first in line.
-func (g *readyGroup) isDueForHold() bool {
-	if g.holdSeq != 0 || g.missedTurns < turnsBeforeHold {
+// isDueForReservation reports whether g has missed enough chances for a new reservation and is first
+// in line.
+func (g *readyGroup) isDueForReservation() bool {
+	if g.reservationSeq != 0 || g.missedChances < missesBeforeReservation {
 		return false
 	}
 	first, ok := g.jobWindow.Head()
 	return ok && !slices.ContainsFunc(g.constraints.limitTenants, func(t *tenant) bool {
 		q := &t.limit.blockedGroups
-		if g.missedTurns < turnsBeforeHoldAcrossTenants {
+		if g.missedChances < missesBeforeReservationAcrossTenants {
 			return q.hasGroupBefore(g, t)
 		}
 		l := q.findLane(t)
@@ -124,17 +125,17 @@ func (g *readyGroup) isDueForHold() bool {
 	})
 }
 
-// placeHold places g's hold. The group must not be in a blocker's queue.
-func (li *limiters) placeHold(g *readyGroup) {
-	li.lastHoldSeq++
-	g.holdSeq = li.lastHoldSeq
+// placeReservation places g's reservation. The group must not be in a blocker's queue.
+func (li *limiters) placeReservation(g *readyGroup) {
+	li.lastReservationSeq++
+	g.reservationSeq = li.lastReservationSeq
 	for _, t := range g.constraints.limitTenants {
-		t.limit.holds = append(t.limit.holds, g)
+		t.limit.reservations = append(t.limit.reservations, g)
 	}
 	g.removeReadyLinks() // the group's sort key has changed
 }
 
-// stopWaiting removes g from its blocker's queue and releases its hold. If the group still has
+// stopWaiting removes g from its blocker's queue and releases its reservation. If the group still has
 // jobs, the caller must offer it to its classes again.
 func (li *limiters) stopWaiting(g *readyGroup) {
 	if b := g.blockedBy; b != nil {
@@ -144,33 +145,33 @@ func (li *limiters) stopWaiting(g *readyGroup) {
 			li.queueRecheck(b) // the next group may need fewer units
 		}
 	}
-	if g.holdSeq == 0 {
+	if g.reservationSeq == 0 {
 		return
 	}
-	g.holdSeq = 0
+	g.reservationSeq = 0
 	g.plannedStartMicros = 0
-	g.awaitsSlotWithHold = false
+	g.awaitsSlotWithReservation = false
 	for _, t := range g.constraints.limitTenants {
-		t.limit.holds = slices.DeleteFunc(t.limit.holds, func(h *readyGroup) bool { return h == g })
+		t.limit.reservations = slices.DeleteFunc(t.limit.reservations, func(holder *readyGroup) bool { return holder == g })
 		li.queueRecheck(t.limit)
 	}
 	g.removeReadyLinks()
 }
 
-// releaseIfOvertaken releases g's hold if the blocker b is a rate limit that other jobs used while g
+// releaseIfOvertaken releases g's reservation if the blocker b is a rate limit that other jobs used while g
 // waited for a slot. That can recur indefinitely, and g must not keep its other keys idle for so long.
 func (li *limiters) releaseIfOvertaken(g *readyGroup, b *dispatchBlocker) {
-	if _, isRate := b.limiter.(*rateLimiter); isRate && g.awaitsSlotWithHold {
-		g.missedTurns = 0
+	if _, isRate := b.limiter.(*rateLimiter); isRate && g.awaitsSlotWithReservation {
+		g.missedChances = 0
 		li.stopWaiting(g)
 	}
 }
 
-// endTurn resets g's missed turns and releases its hold. Call it when a job leaves the front of the
-// group, after taking the job's units.
-func (rg *readyGroups) endTurn(g *readyGroup) {
-	g.missedTurns = 0
-	if g.holdSeq != 0 {
+// resetWait resets g's missed chances and releases its reservation. Call it when a job leaves the
+// front of the group, after taking the job's units.
+func (rg *readyGroups) resetWait(g *readyGroup) {
+	g.missedChances = 0
+	if g.reservationSeq != 0 {
 		rg.limiters.stopWaiting(g)
 		rg.offerGroupToClasses(g)
 	}
@@ -187,29 +188,29 @@ func (li *limiters) slowRateBlocker(g *readyGroup) *dispatchBlocker {
 }
 
 // evictStalledGroup finds a group that keeps units of s idle although it could not start with them,
-// and moves it to the blocker that it really waits for. The candidates are the groups with holds and
+// and moves it to the blocker that it really waits for. The candidates are the groups with reservations and
 // the first group in line. It reports whether it moved a group.
 func (rg *readyGroups) evictStalledGroup(s *semaphore) bool {
 	stalled := func(g *readyGroup) bool {
 		if b := rg.blockerFor(g); b != nil && b.limiter == nil {
 			return true
 		}
-		return rg.limiters.slowRateBlocker(g) != nil && (g.holdSeq != 0 || !g.constraints.hasWhenFullPolicy)
+		return rg.limiters.slowRateBlocker(g) != nil && (g.reservationSeq != 0 || !g.constraints.hasWhenFullPolicy)
 	}
 	g := s.blockedGroups.nextLink().group
-	if i := slices.IndexFunc(s.holds, stalled); i >= 0 {
-		g = s.holds[i]
+	if i := slices.IndexFunc(s.reservations, stalled); i >= 0 {
+		g = s.reservations[i]
 	} else if !stalled(g) {
 		return false
 	}
-	g.missedTurns = 0
+	g.missedChances = 0
 	rg.limiters.stopWaiting(g)
 	rg.offerGroupToClasses(g)
 	return true
 }
 
 // recheckAfterPause rechecks every semaphore that has blocked groups, because the
-// pause may have stalled the first group in line or a group with a hold.
+// pause may have stalled the first group in line or a group with a reservation.
 func (rg *readyGroups) recheckAfterPause() {
 	li := rg.limiters
 	for _, s := range li.semaphores {

@@ -48,7 +48,7 @@ func TestJobWithTwoKeysIsOvertakenOnce(t *testing.T) {
 		s := newKeyStreams(h)
 		id := h.submitJob(twoKeySpec())
 		if !s.finish("a") {
-			t.Fatal("key a is idle although the job has missed only one turn")
+			t.Fatal("key a is idle although the job has missed only one chance")
 		}
 		if s.finish("b") || s.finish("a") {
 			t.Fatal("the job was overtaken again")
@@ -97,7 +97,7 @@ func TestKeyIsNotIdleForJobThatCannotRun(t *testing.T) {
 					own.hello.Queues = []string{"other"}
 					own.connect()
 					spec := twoKeySpec()
-					if units > 1 { // the job is first in line instead of having a hold
+					if units > 1 { // the job is first in line instead of having a reservation
 						spec.Concurrency = []job.Concurrency{{Key: "b", Limit: 2, Units: units}}
 					}
 					spec.Queue, spec.Rate = "other", hourly
@@ -151,7 +151,7 @@ func TestJobWithTwoRateKeysIsNotStarved(t *testing.T) {
 				id := h.submitJob(model.Spec{Rate: rates, Priority: 9})
 				h.advanceClock(2 * per.Duration())
 				if len(h.getJob(id).Attempts) == 0 {
-					t.Error("the job was not dispatched after it had missed two turns")
+					t.Error("the job was not dispatched after it had missed two chances")
 				}
 			})
 		})
