@@ -51,8 +51,8 @@ func (t *leaderTerm) dispatchLoop(ctx context.Context) {
 
 		// After a restore, remote work may still be running. The check reads jobs, so the matcher cannot make it
 		// under the mutex.
-		if ends := t.remoteHolds(ctx, commands); ends != nil {
-			t.holdRemoteTypes(ctx, ends, decisions)
+		if ends := t.remoteBlocks(ctx, commands); ends != nil {
+			t.blockRemoteTypes(ctx, ends, decisions)
 			continue
 		}
 

@@ -30,7 +30,7 @@ type WaitReason struct {
 	Agent string `json:"agent,omitempty"`
 	// Job is the held job that uses the limit, if any.
 	Job job.ID `json:"job,omitempty"`
-	// Until is when a timed pause, a timed cordon or a hold ends. It is zero otherwise.
+	// Until is when a timed pause, a timed cordon, a hold or a block after a restore ends. It is zero otherwise.
 	Until job.Time `json:"until,omitempty,omitzero"`
 }
 
@@ -193,14 +193,14 @@ func (ex *waitExplainer) explainGates(g *readyGroup) (reasons []WaitReason) {
 			Text:  "dispatch is delayed until " + until.String() + ", because agents may still be running attempts from before the restore or recovery",
 		})
 	}
-	if until := ex.gates.remoteHoldEnd(g.key); until != 0 {
+	if until := ex.gates.remoteBlockEnd(g.key); until != 0 {
 		reasons = append(reasons, WaitReason{
 			Kind:  api.ReasonRestoreDelay,
 			Until: until,
 			Text:  "type " + g.key.jobType + " is on hold until " + until.String() + ", because its endpoint may still be running attempts from before the restore or recovery",
 		})
 	}
-	if until := ex.gates.limitHoldEnd(g); until != 0 {
+	if until := ex.gates.limitBlockEnd(g); until != 0 {
 		reasons = append(reasons, WaitReason{
 			Kind:  api.ReasonRestoreDelay,
 			Until: until,

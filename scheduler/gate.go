@@ -17,10 +17,10 @@ type dispatchGates struct {
 	// restoreDelayEnd is set for a while after a restore or recovery. Agents may still be running attempts
 	// that the restored state does not contain, so dispatching waits until the old leases have expired.
 	restoreDelayEnd job.Time
-	// remoteHoldEnds holds the types that wait longer. See gate_remote.go.
-	remoteHoldEnds map[model.Key]job.Time
-	// limitHoldEnds holds the namespaces whose concurrency limits wait longer. See gate_remote_limits.go.
-	limitHoldEnds map[string]job.Time
+	// remoteBlockEnds holds the types that wait longer. See gate_remote.go.
+	remoteBlockEnds map[model.Key]job.Time
+	// limitBlockEnds holds the namespaces whose concurrency limits wait longer. See gate_remote_limits.go.
+	limitBlockEnds map[string]job.Time
 	// diskFull leaves the remaining disk space to the results and logs of running jobs.
 	diskFull bool
 	// clusterPaused is set from a paused restore until shortly after the cluster resumes.
@@ -32,7 +32,7 @@ type dispatchGates struct {
 
 func (dg *dispatchGates) blocks(g *readyGroup) bool {
 	blocksAll := dg.diskFull || dg.clusterPaused || dg.restoreDelayEnd != 0
-	awaitsRemoteWork := dg.remoteHoldEnd(g.key) != 0 || dg.limitHoldEnd(g) != 0
+	awaitsRemoteWork := dg.remoteBlockEnd(g.key) != 0 || dg.limitBlockEnd(g) != 0
 	return blocksAll || dg.isPaused(g.key, g.constraints) || awaitsRemoteWork || dg.circuits.blocks(g)
 }
 

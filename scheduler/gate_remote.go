@@ -15,19 +15,19 @@ import (
 // A remote job therefore waits until its own timeout has passed since the restore. The other jobs of its
 // type wait too, which keeps them in order.
 
-// remoteHoldRecheckInterval limits how long a type stays blocked after the job that caused its hold
+// remoteBlockRecheckInterval limits how long a type stays blocked after the job that caused its block
 // is cancelled or expires.
-const remoteHoldRecheckInterval = time.Minute
+const remoteBlockRecheckInterval = time.Minute
 
-// remoteHoldEnd returns the time until which a job with the given timeout must wait for an assignment,
+// remoteBlockEnd returns the time until which a job with the given timeout must wait for an assignment,
 // or zero if it may start.
-func (t *leaderTerm) remoteHoldEnd(timeout job.Duration, to *command.Assignment) job.Time {
+func (t *leaderTerm) remoteBlockEnd(timeout job.Duration, to *command.Assignment) job.Time {
 	if !t.mayRepeatRemoteWork(to) {
 		return 0
 	}
 	start, now := t.scheduler.machine.Settings().RestoredAt, t.scheduler.machine.Now()
 	end := start.Add(cmp.Or(timeout, to.RemoteTimeout))
-	if now < start || end <= now { // a clock that was set back must not extend the hold
+	if now < start || end <= now { // a clock that was set back must not extend the block
 		return 0
 	}
 	return end
@@ -37,9 +37,9 @@ func (t *leaderTerm) mayRepeatRemoteWork(to *command.Assignment) bool {
 	return to.RemoteTimeout > 0 && t.scheduler.machine.Settings().RestoreDelayDuration > 0
 }
 
-// remoteHolds returns the types that must wait because of a job in the batch. It reads jobs, so the
+// remoteBlocks returns the types that must wait because of a job in the batch. It reads jobs, so the
 // caller must not hold the mutex.
-func (t *leaderTerm) remoteHolds(ctx context.Context, batch []command.Dispatch) (ends map[model.Key]job.Time) {
+func (t *leaderTerm) remoteBlocks(ctx context.Context, batch []command.Dispatch) (ends map[model.Key]job.Time) {
 	for i := range batch {
 		c := &batch[i]
 		if !t.mayRepeatRemoteWork(&c.Assign) {
@@ -49,7 +49,7 @@ func (t *leaderTerm) remoteHolds(ctx context.Context, batch []command.Dispatch) 
 		if err != nil || j.State.Terminal() {
 			continue // the state machine cannot dispatch a missing, unreadable or finished job either
 		}
-		if end := t.remoteHoldEnd(j.Timeout, &c.Assign); end != 0 {
+		if end := t.remoteBlockEnd(j.Timeout, &c.Assign); end != 0 {
 			if ends == nil {
 				ends = map[model.Key]job.Time{}
 			}
@@ -60,21 +60,21 @@ func (t *leaderTerm) remoteHolds(ctx context.Context, batch []command.Dispatch) 
 	return ends
 }
 
-// holdRemoteTypes blocks each type until its next check, and returns the jobs of a batch to their groups.
-func (t *leaderTerm) holdRemoteTypes(ctx context.Context, ends map[model.Key]job.Time, batch []dispatchDecision) {
+// blockRemoteTypes blocks each type until its next check, and returns the jobs of a batch to their groups.
+func (t *leaderTerm) blockRemoteTypes(ctx context.Context, ends map[model.Key]job.Time, batch []dispatchDecision) {
 	t.withLockThenRunEffects(ctx, func(*deferredEffects) {
 		forced := t.scheduler.machine.Settings().RestoreDelayDuration == 0
 		for key, end := range ends {
-			if forced || t.gates.remoteHoldEnds[key] != 0 {
+			if forced || t.gates.remoteBlockEnds[key] != 0 {
 				continue
 			}
 			_, jobType := key.Split()
 			left := end.Sub(t.scheduler.machine.Now()).Duration()
 			t.log.WarnContext(ctx, "a job type is on hold, because its endpoint may still be running attempts from before the restore or recovery",
 				obs.JobType(jobType), obs.Elapsed(left))
-			t.gates.remoteHoldEnds[key] = end
-			t.after(min(left, remoteHoldRecheckInterval), func() {
-				delete(t.gates.remoteHoldEnds, key)
+			t.gates.remoteBlockEnds[key] = end
+			t.after(min(left, remoteBlockRecheckInterval), func() {
+				delete(t.gates.remoteBlockEnds, key)
 				t.gates.recheck()
 			})
 		}
@@ -86,17 +86,17 @@ func (t *leaderTerm) holdRemoteTypes(ctx context.Context, ends map[model.Key]job
 	})
 }
 
-func (dg *dispatchGates) remoteHoldEnd(k groupKey) job.Time {
-	if len(dg.remoteHoldEnds) == 0 { // building the key may allocate
+func (dg *dispatchGates) remoteBlockEnd(k groupKey) job.Time {
+	if len(dg.remoteBlockEnds) == 0 { // building the key may allocate
 		return 0
 	}
-	return dg.remoteHoldEnds[k.typeKey()]
+	return dg.remoteBlockEnds[k.typeKey()]
 }
 
-func (dg *dispatchGates) endRemoteHolds() {
-	if len(dg.remoteHoldEnds) > 0 || len(dg.limitHoldEnds) > 0 {
-		clear(dg.limitHoldEnds)
-		clear(dg.remoteHoldEnds)
+func (dg *dispatchGates) endRemoteBlocks() {
+	if len(dg.remoteBlockEnds) > 0 || len(dg.limitBlockEnds) > 0 {
+		clear(dg.limitBlockEnds)
+		clear(dg.remoteBlockEnds)
 		dg.recheck()
 	}
 }

@@ -16,8 +16,8 @@ import (
 // depend on a lost payload. Every job under a concurrency limit therefore waits for the longest remote
 // timeout in its namespace.
 
-// holdLimitsAfterRestore blocks those jobs for the rest of that time.
-func (t *leaderTerm) holdLimitsAfterRestore(ctx context.Context) error {
+// blockLimitsAfterRestore blocks those jobs for the rest of that time.
+func (t *leaderTerm) blockLimitsAfterRestore(ctx context.Context) error {
 	m := t.scheduler.machine
 	settings := m.Settings()
 	if settings.RestoreDelayDuration == 0 {
@@ -43,22 +43,22 @@ func (t *leaderTerm) holdLimitsAfterRestore(ctx context.Context) error {
 		}
 		t.log.InfoContext(ctx, "concurrency limits are on hold, because an endpoint may still be running attempts from before the restore or recovery",
 			obs.Elapsed(left.Duration()))
-		t.gates.limitHoldEnds[namespace] = now.Add(left)
+		t.gates.limitBlockEnds[namespace] = now.Add(left)
 		t.after(left.Duration(), func() {
-			delete(t.gates.limitHoldEnds, namespace)
+			delete(t.gates.limitBlockEnds, namespace)
 			t.gates.recheck()
 		})
 	}
 	return nil
 }
 
-// limitHoldEnd returns the time until which g must wait because it has a concurrency limit, or zero.
-func (dg *dispatchGates) limitHoldEnd(g *readyGroup) job.Time {
-	if len(dg.limitHoldEnds) == 0 || !g.constraints.isConcurrencyLimited() {
+// limitBlockEnd returns the time until which g must wait because it has a concurrency limit, or zero.
+func (dg *dispatchGates) limitBlockEnd(g *readyGroup) job.Time {
+	if len(dg.limitBlockEnds) == 0 || !g.constraints.isConcurrencyLimited() {
 		return 0
 	}
 	namespace, _ := g.key.queue.Split()
-	return dg.limitHoldEnds[namespace]
+	return dg.limitBlockEnds[namespace]
 }
 
 // remoteWork finds the longest timeout of remote work. Its maps are keyed by namespace.

@@ -41,7 +41,7 @@ func TestDispatchIsDelayedAfterRestore(t *testing.T) {
 	})
 }
 
-func TestRemoteHoldEndsWithItsJob(t *testing.T) {
+func TestRemoteBlockEndsWithItsJob(t *testing.T) {
 	t.Parallel()
 	runWithWrappedMachine(t, Config{}, func(real stateMachine) stateMachine {
 		restoredAt := job.TimeOf(time.Now().Add(-time.Hour))
@@ -52,7 +52,7 @@ func TestRemoteHoldEndsWithItsJob(t *testing.T) {
 		a.connect()
 		long := h.submitJob(model.Spec{Timeout: 30 * job.Day})
 		short := h.submitJob(model.Spec{})
-		h.advanceClock(2*remoteHoldRecheckInterval - time.Second)
+		h.advanceClock(2*remoteBlockRecheckInterval - time.Second)
 		h.wantJobState(long, job.Pending)
 		h.wantJobState(short, job.Pending)
 		h.mustApply(&command.Cancel{Job: long})

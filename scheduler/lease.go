@@ -189,7 +189,7 @@ func (t *leaderTerm) reloadSettings() {
 	t.setSettings(row)
 	if row.RestoreDelayDuration == 0 { // an operator has ended the delay
 		t.gates.endRestoreDelay()
-		t.gates.endRemoteHolds()
+		t.gates.endRemoteBlocks()
 	}
 	chanutil.Notify(t.settingsChanged)
 

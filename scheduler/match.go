@@ -53,11 +53,11 @@ func newMatcher(cfg matcherConfig) *dispatchMatcher {
 	mt.limiters = newLimiters(&cfg, mt.dispatchWakeup)
 	mt.readyGroups = newReadyGroups(&cfg, mt.limiters, mt.dispatchWakeup)
 	mt.gates = &dispatchGates{
-		pausedQueues:   make(map[model.Key]bool),
-		pausedTypes:    make(map[model.Key]bool),
-		remoteHoldEnds: make(map[model.Key]job.Time),
-		limitHoldEnds:  make(map[string]job.Time),
-		readyGroups:    mt.readyGroups,
+		pausedQueues:    make(map[model.Key]bool),
+		pausedTypes:     make(map[model.Key]bool),
+		remoteBlockEnds: make(map[model.Key]job.Time),
+		limitBlockEnds:  make(map[string]job.Time),
+		readyGroups:     mt.readyGroups,
 	}
 	mt.gates.circuits = circuitBreakers{
 		byType:     make(map[model.Key]*circuit),

@@ -107,7 +107,7 @@ func (e *preparedDispatches) tryAssign(item int, namespace string, sub *command.
 	})
 	if d, ok := t.matcher.matchNewJob(g, j); ok {
 		to := new(d.assignment())
-		if t.remoteHoldEnd(sub.Spec.Timeout, to) == 0 {
+		if t.remoteBlockEnd(sub.Spec.Timeout, to) == 0 {
 			sub.Assign = to
 			e.assignments = append(e.assignments, preparedAssignment{item, d})
 			return

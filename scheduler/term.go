@@ -207,7 +207,7 @@ func (t *leaderTerm) loadState(ctx context.Context) (feedSubscription, error) {
 	t.setSettings(m.Settings())
 	t.gates.clusterPaused = t.settings.Paused
 	t.delayDispatchAfterRestore(m.Settings())
-	if err := t.holdLimitsAfterRestore(ctx); err != nil {
+	if err := t.blockLimitsAfterRestore(ctx); err != nil {
 		return nil, fmt.Errorf("read restored jobs: %w", err)
 	}
 	t.attempts.foreignRestoreIndex = m.Settings().ForeignRestoreIndex

@@ -21,7 +21,7 @@ import (
 // all enclosing runs before it sends a request. The state machine makes the same check before it
 // dispatches a job.
 //
-// The check only holds the action back. The step ends when the cancellation reaches its run.
+// The check only parks the action. The step ends when the cancellation reaches its run.
 
 // findBlockingRun returns the innermost run whose committed state prevents sending the request of
 // a, or nil if the request may be sent.
@@ -47,7 +47,7 @@ func (t *leaderTerm) findBlockingRun(ctx context.Context, a *leaderAction) (*mod
 // claimRequest records in the log that the request of a is about to be sent. If it returns false, the request must
 // not be sent, and the action has lost its slots.
 func (t *leaderTerm) claimRequest(ctx context.Context, a *leaderAction) bool {
-	for !t.holdForHandover(a) && !t.holdIfBlocked(ctx, a, false) {
+	for !t.parkForHandover(a) && !t.parkIfBlocked(ctx, a, false) {
 		results, err := t.Propose(ctx, a.claimCommand(false))
 		if err == nil {
 			err = results[0].Error()
@@ -55,7 +55,7 @@ func (t *leaderTerm) claimRequest(ctx context.Context, a *leaderAction) bool {
 
 		switch {
 		case err == nil:
-			return !t.holdIfBlocked(ctx, a, true) // a pause or cancellation may have been committed before the claim
+			return !t.parkIfBlocked(ctx, a, true) // a pause or cancellation may have been committed before the claim
 		case job.KindOf(err) == job.Overloaded: // the claim was not recorded, for example because the disk is full
 			ctxutil.Sleep(ctx, time.Second)
 		default:
@@ -76,9 +76,9 @@ func (a *leaderAction) claimCommand(release bool) command.Item {
 	}
 }
 
-// holdIfBlocked frees the slots of a and returns true if its request must not be sent now. The action is queued
+// parkIfBlocked frees the slots of a and returns true if its request must not be sent now. The action is queued
 // again after the next transition that leaves the blocking run unpaused.
-func (t *leaderTerm) holdIfBlocked(ctx context.Context, a *leaderAction, claimed bool) bool {
+func (t *leaderTerm) parkIfBlocked(ctx context.Context, a *leaderAction, claimed bool) bool {
 	blocker, err := t.findBlockingRun(ctx, a)
 	err = cmp.Or(err, ctx.Err())
 	if blocker == nil && err == nil {
@@ -93,12 +93,12 @@ func (t *leaderTerm) holdIfBlocked(ctx context.Context, a *leaderAction, claimed
 		return true
 	}
 
-	t.actions.hold(a, blocker.ID)
-	// That transition may have been committed since blocker was read. Holding the action has ended ctx.
+	t.actions.park(a, blocker.ID)
+	// That transition may have been committed since blocker was read. Parking the action has ended ctx.
 	r, err := t.Machine.WorkflowRun(context.WithoutCancel(ctx), blocker.ID)
 	mayBeUnblocked := err != nil || r.TransitionCount != blocker.TransitionCount && r.PausedAt == 0
 	if mayBeUnblocked {
-		t.actions.requeueHeld(blocker.ID)
+		t.actions.requeueParked(blocker.ID)
 	}
 	return true
 }

@@ -93,7 +93,7 @@ func TestRequestIsNotSentIfItsClaimIsInDoubt(t *testing.T) {
 	}
 }
 
-func TestPauseDuringClaimHoldsRequest(t *testing.T) {
+func TestPauseDuringClaimParksRequest(t *testing.T) {
 	runTestOnce(t, wideWorkflow(2, ""), false, func(h *harness) {
 		server := h.restartWithSlowServer(1, aroundClaims(func(c *command.ClaimRequest, propose func() error) error {
 			h.MustApply(&command.SendRunMessage{Run: c.Run, Message: model.RunMessage{Kind: model.RunPause}})

@@ -25,7 +25,7 @@ const (
 type actionPhase uint8
 
 const (
-	actionWaiting actionPhase = iota // queued or held
+	actionWaiting actionPhase = iota // queued or parked
 	actionStarted                    // has a slot
 	actionEnded                      // has a result or needs none; skipped if it is still in a queue
 )
@@ -60,8 +60,8 @@ type leaderActionSet struct {
 	mu sync.Mutex
 	// byRun holds the actions by run and attempt.
 	byRun map[job.ID]map[int]*leaderAction
-	// held lists the actions that must not be sent yet. The key is the run that prevents it; see findBlockingRun.
-	held map[job.ID][]*leaderAction
+	// parked lists the actions that must not be sent yet. The key is the run that prevents it; see findBlockingRun.
+	parked map[job.ID][]*leaderAction
 	// results holds the commands that end the steps whose requests this leader will never send.
 	results []command.Item
 }
@@ -69,7 +69,7 @@ type leaderActionSet struct {
 func newActionSet(cfg *Config) *leaderActionSet {
 	return &leaderActionSet{
 		byRun:      make(map[job.ID]map[int]*leaderAction),
-		held:       make(map[job.ID][]*leaderAction),
+		parked:     make(map[job.ID][]*leaderAction),
 		hasResults: make(chan struct{}, 1),
 		queues: map[workflow.LeaderActionKind]*actionQueue{
 			workflow.CallAction:   newActionQueue(cfg.MaxCalls),
@@ -150,7 +150,7 @@ func (s *leaderActionSet) takeResults() (results []command.Item) {
 }
 
 // start gives a slot to the next action in q, or returns nil if none may start. The returned context ends when
-// the action is cancelled. The caller must call release or hold.
+// the action is cancelled. The caller must call release or park.
 func (s *leaderActionSet) start(ctx context.Context, q *actionQueue) (*leaderAction, context.Context) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -182,8 +182,8 @@ func (s *leaderActionSet) release(a *leaderAction) {
 	a.phase = actionEnded
 }
 
-// hold frees the slots of an action that was not sent. The action waits for a call of requeueHeld with the same key.
-func (s *leaderActionSet) hold(a *leaderAction, key job.ID) {
+// park frees the slots of an action that was not sent. The action waits for a call of requeueParked with the same key.
+func (s *leaderActionSet) park(a *leaderAction, key job.ID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.queues[a.kind].charge(a, -a.slots)
@@ -194,16 +194,16 @@ func (s *leaderActionSet) hold(a *leaderAction, key job.ID) {
 		s.endUnsent(a, a.cancelledCommand())
 	default:
 		a.phase = actionWaiting
-		s.held[key] = append(s.held[key], a)
+		s.parked[key] = append(s.parked[key], a)
 	}
 }
 
-// requeueHeld returns the actions that are held with the given key to their queues.
-func (s *leaderActionSet) requeueHeld(key job.ID) {
+// requeueParked returns the actions that are parked with the given key to their queues.
+func (s *leaderActionSet) requeueParked(key job.ID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, a := range s.held[key] {
+	for _, a := range s.parked[key] {
 		s.queues[a.kind].push(a)
 	}
-	delete(s.held, key)
+	delete(s.parked, key)
 }

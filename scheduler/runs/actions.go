@@ -213,6 +213,6 @@ func (t *leaderTerm) retryAction(ctx context.Context, a *leaderAction, err error
 	if ctx.Err() == nil {
 		t.log.ErrorContext(ctx, "failed to read the run of a step; retrying", obs.RunID(a.run), obs.Err(err))
 	}
-	t.actions.hold(a, a.run)
-	time.AfterFunc(time.Second, func() { t.actions.requeueHeld(a.run) })
+	t.actions.park(a, a.run)
+	time.AfterFunc(time.Second, func() { t.actions.requeueParked(a.run) })
 }

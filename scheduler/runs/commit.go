@@ -88,7 +88,7 @@ func (t *leaderTerm) watchRun(ctx context.Context, r *model.Run, wakeAt job.Time
 	t.eventWaits.setRunWaits(r, want)
 	t.actions.reconcile(r, want)
 	if r.PausedAt == 0 {
-		t.actions.requeueHeld(r.ID)
+		t.actions.requeueParked(r.ID)
 	}
 }
 

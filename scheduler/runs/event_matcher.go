@@ -311,7 +311,7 @@ func (t *leaderTerm) resolveWait(m *eventMatcher, w *eventWait, e *model.Event, 
 		return
 	}
 	t.eventWaits.closeWait(w)
-	w.noMatchThroughTime = 0 // an error holds every timer until it is delivered
+	w.noMatchThroughTime = 0 // an error delays every timer until it is delivered
 	if e != nil {
 		w.noMatchThroughTime = e.Time - 1
 		w.matchedAtStart = e.ID.Index <= w.startLogIndex

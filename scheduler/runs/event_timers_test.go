@@ -73,7 +73,7 @@ func TestCommitTimeDecidesBetweenEventAndTimer(t *testing.T) {
 	}
 }
 
-func TestCancelledParentHoldsNoCleanupTimer(t *testing.T) {
+func TestCancelledParentDelaysNoCleanupTimer(t *testing.T) {
 	const cleanup = "[{foreach: [1], steps: [{delay: 1s}, {wait: {event: {type: order.paid}, timeout: 1s, on_timeout: continue}}]}, {delay: 1s}]"
 	runTestOnce(t, "{workflow: w, steps: [{timeout: 1m, workflow: child}]}", true, func(h *harness) {
 		h.setWorkflow("undo", "steps: "+cleanup)
@@ -128,7 +128,7 @@ func TestTimerDoesNotOvertakeSignalOrVote(t *testing.T) {
 }
 
 // Every iteration finds its event immediately, so the loop always has work that precedes the timer.
-func TestNewIterationsDoNotHoldTimer(t *testing.T) {
+func TestNewIterationsDoNotDelayTimer(t *testing.T) {
 	runTestOnce(t, `{workflow: w, timeout: 1m, steps: [{id: items, foreach: "${{ range(1000) }}", limit: 2, steps: [`+waitForPaid+`]}]}`, false, func(h *harness) {
 		h.stopTerm()
 		h.delayCommits(time.Second)

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// heldByHandover is the key in leaderActionSet.held for the actions that wait for the next leader.
-	heldByHandover      job.ID = -1
+	// parkedForHandover is the key in leaderActionSet.parked for the actions that wait for the next leader.
+	parkedForHandover   job.ID = -1
 	quiescePollInterval        = 10 * time.Millisecond
 )
 
@@ -30,18 +30,18 @@ func (s *Service) Quiesce(ctx context.Context) bool {
 func (s *Service) Resume() {
 	s.handovers.Add(-1)
 	if t := s.activeTerm.Load(); t != nil {
-		t.actions.requeueHeld(heldByHandover)
+		t.actions.requeueParked(parkedForHandover)
 	}
 }
 
-// holdForHandover frees the slots of a and returns true if its request is left to the next leader.
-func (t *leaderTerm) holdForHandover(a *leaderAction) bool {
+// parkForHandover frees the slots of a and returns true if its request is left to the next leader.
+func (t *leaderTerm) parkForHandover(a *leaderAction) bool {
 	if t.handovers.Load() == 0 {
 		return false
 	}
-	t.actions.hold(a, heldByHandover)
+	t.actions.park(a, parkedForHandover)
 	if t.handovers.Load() == 0 { // Resume was called in the meantime
-		t.actions.requeueHeld(heldByHandover)
+		t.actions.requeueParked(parkedForHandover)
 	}
 	return true
 }

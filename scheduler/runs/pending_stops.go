@@ -17,9 +17,9 @@ import (
 // value is ready for use.
 type pendingStops struct {
 	mu sync.Mutex
-	// heldRuns has a key for each run with an unprocessed stop request. The value is the set of
+	// parkedRuns has a key for each run with an unprocessed stop request. The value is the set of
 	// the skipped descendants.
-	heldRuns map[job.ID]map[job.ID]bool
+	parkedRuns map[job.ID]map[job.ID]bool
 }
 
 // add records that a run has received a stop request. The run must be enqueued afterward, so that
@@ -27,41 +27,41 @@ type pendingStops struct {
 func (p *pendingStops) add(id job.ID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.heldRuns == nil {
-		p.heldRuns = make(map[job.ID]map[job.ID]bool)
+	if p.parkedRuns == nil {
+		p.parkedRuns = make(map[job.ID]map[job.ID]bool)
 	}
-	if p.heldRuns[id] == nil {
-		p.heldRuns[id] = make(map[job.ID]bool)
+	if p.parkedRuns[id] == nil {
+		p.parkedRuns[id] = make(map[job.ID]bool)
 	}
 }
 
-// remove deletes the record of a run's stop request, and returns the descendants that it held.
+// remove deletes the record of a run's stop request, and returns the descendants that it parked.
 func (p *pendingStops) remove(id job.ID) map[job.ID]bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	held := p.heldRuns[id]
-	delete(p.heldRuns, id)
-	return held
+	parked := p.parkedRuns[id]
+	delete(p.parkedRuns, id)
+	return parked
 }
 
 func (p *pendingStops) isEmpty() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return len(p.heldRuns) == 0
+	return len(p.parkedRuns) == 0
 }
 
 // waitForAncestor makes r wait for an ancestor's stop request. It returns false if there is none.
 func (p *pendingStops) waitForAncestor(r *model.Run, ancestor job.ID) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	held := p.heldRuns[ancestor]
-	if held != nil {
-		held[r.ID] = true
+	parked := p.parkedRuns[ancestor]
+	if parked != nil {
+		parked[r.ID] = true
 	}
-	return held != nil
+	return parked != nil
 }
 
-// isStopRequest reports whether a message of the given kind holds back the recipient's descendants.
+// isStopRequest reports whether a message of the given kind parks the recipient's descendants.
 func isStopRequest(kind model.RunMessageKind) bool {
 	return kind == model.RunCancel || kind == model.RunPause
 }
@@ -100,9 +100,9 @@ func (t *leaderTerm) releaseDescendants(ancestor job.ID) {
 	}
 }
 
-// holdForStopRequest reports whether r must wait until an ancestor has processed a stop request. If
+// parkForStopRequest reports whether r must wait until an ancestor has processed a stop request. If
 // so, r is enqueued again at that time. A run that has received its own stop request never waits.
-func (t *leaderTerm) holdForStopRequest(ctx context.Context, r *model.Run) (bool, error) {
+func (t *leaderTerm) parkForStopRequest(ctx context.Context, r *model.Run) (bool, error) {
 	if t.trackStopRequest(r) || t.stops.isEmpty() {
 		return false, nil
 	}

@@ -69,12 +69,12 @@ func (t *leaderTerm) visit(ctx context.Context, run job.ID) *transition {
 		return nil
 	}
 
-	held, err := t.holdForStopRequest(ctx, r)
+	parked, err := t.parkForStopRequest(ctx, r)
 	if err != nil {
 		t.retryLater(ctx, run, err)
 		return nil
 	}
-	if held {
+	if parked {
 		return nil
 	}
 

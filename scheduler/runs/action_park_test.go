@@ -143,7 +143,7 @@ func TestUnsentRequestsAreNotCompensated(t *testing.T) {
 	}
 }
 
-func TestPauseHoldsQueuedRequests(t *testing.T) {
+func TestPauseParksQueuedRequests(t *testing.T) {
 	// Each value is added to the ID of the paused run to get transitionDelay.firstRun.
 	for name, offset := range map[string]int64{"unprocessed": 0, "not forwarded": 1, "forwarded": 1000} {
 		for shape, step := range threeRequests(slowRequest) {
@@ -168,7 +168,7 @@ func TestPauseHoldsQueuedRequests(t *testing.T) {
 	}
 }
 
-func TestHeldRequestsLeaveTheirSlotsAndCanBeCancelled(t *testing.T) {
+func TestParkedRequestsLeaveTheirSlotsAndCanBeCancelled(t *testing.T) {
 	const request = `{call: t, with: slow, compensate: {job: undo}}`
 	runTestInBothModes(t, "{workflow: w, steps: ["+threeRequests(request)["child"]+"]}", func(h *harness) {
 		id, server, _ := h.startWithOneSlot("steps: [" + request + "]")
