@@ -194,11 +194,11 @@ func BenchmarkJobThroughput(b *testing.B) {
 				}}})
 			}
 			// Each caller submits another job whenever a job completes.
-			turns := make(chan struct{}, 1<<20)
+			tokens := make(chan struct{}, 1<<20)
 			for range bb.callers {
-				turns <- struct{}{}
+				tokens <- struct{}{}
 				go func() {
-					for range turns {
+					for range tokens {
 						submit(1)
 					}
 				}()
@@ -208,10 +208,10 @@ func BenchmarkJobThroughput(b *testing.B) {
 				done += n
 				for ; n > 0 && bb.callers > 0 && submitted < b.N; n-- {
 					submitted++
-					turns <- struct{}{}
+					tokens <- struct{}{}
 				}
 			}
-			close(turns)
+			close(tokens)
 			b.StopTimer()
 			b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "jobs/s")
 			cancel()

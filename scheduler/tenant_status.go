@@ -16,7 +16,7 @@ import (
 // 0 if no job in the queue has a fairness key.
 //
 // It returns job.ErrNotLeader if this node is not the leader.
-func (s *Scheduler) Tenants(queue model.Key, limit int) (turns []api.TenantStatus, all int, err error) {
+func (s *Scheduler) Tenants(queue model.Key, limit int) (statuses []api.TenantStatus, all int, err error) {
 	t := s.termForRead()
 	if t == nil {
 		return nil, 0, job.ErrNotLeader
@@ -64,9 +64,9 @@ func (s *Scheduler) Tenants(queue model.Key, limit int) (turns []api.TenantStatu
 		return nil, 0, nil
 	}
 	for _, x := range list[:min(len(list), limit)] {
-		turns = append(turns, *by[x])
+		statuses = append(statuses, *by[x])
 	}
-	return turns, len(list), nil
+	return statuses, len(list), nil
 }
 
 func tenantHasWaitingJobs(s *api.TenantStatus) bool { return s.Waiting > 0 || s.WaitingIsLowerBound }

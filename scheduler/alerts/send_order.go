@@ -21,7 +21,7 @@ type channelUse struct {
 	lastAttemptAt job.Time
 }
 
-// sendOrder decides which message gets the next free slot. Namespaces take turns, and so do the
+// sendOrder decides which message gets the next free slot. Namespaces are served round-robin, as are the
 // channels that have the same status.
 type sendOrder struct {
 	channels               map[model.Key]channelUse

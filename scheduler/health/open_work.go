@@ -16,7 +16,7 @@ import (
 )
 
 // maxExaminedSchedules limits the schedules of a namespace whose jobs one check reads. The others keep
-// their previous results until it is their turn.
+// their previous results until they are examined again.
 const maxExaminedSchedules = 2000
 
 // StartGrace returns how late a schedule's job may start. By default, that is long enough for a reboot, and

@@ -11,7 +11,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-func TestSchedulesAreExaminedInTurns(t *testing.T) {
+func TestSchedulesAreExaminedInRotation(t *testing.T) {
 	t.Parallel()
 	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		m := l.Machine

@@ -5,17 +5,17 @@ import (
 	"github.com/orrery-io/orrery/internal/shared/chanutil"
 )
 
-// actionQueue decides when the actions of one kind start. Chains take turns. A chain is a root run plus all the
+// actionQueue decides when the actions of one kind start. Chains are served round-robin. A chain is a root run plus all the
 // runs that the root caused, such as its loop iterations.
 //
 // An actionQueue is guarded by leaderActionSet.mu.
 type actionQueue struct {
 	slots, used int
 	usedByChain map[job.ID]int
-	// waiting holds the actions of each chain, oldest first. turns lists the same chains, starting with the next
+	// waiting holds the actions of each chain, oldest first. rotation lists the same chains, starting with the next
 	// one to be served.
-	waiting map[job.ID][]*leaderAction
-	turns   []job.ID
+	waiting  map[job.ID][]*leaderAction
+	rotation []job.ID
 	// wakeup signals that an action may be able to start.
 	wakeup chan struct{}
 }
@@ -49,7 +49,7 @@ func (q *actionQueue) charge(a *leaderAction, n int) {
 
 func (q *actionQueue) push(a *leaderAction) {
 	if q.waiting[a.chainRoot] == nil {
-		q.turns = append(q.turns, a.chainRoot)
+		q.rotation = append(q.rotation, a.chainRoot)
 	}
 	q.waiting[a.chainRoot] = append(q.waiting[a.chainRoot], a)
 	chanutil.Notify(q.wakeup)
@@ -57,15 +57,15 @@ func (q *actionQueue) push(a *leaderAction) {
 
 // pop removes the next action that may take a slot. It returns nil if there is none.
 func (q *actionQueue) pop() (a *leaderAction) {
-	for n := len(q.turns); n > 0 && a == nil && q.used < q.slots; n-- {
-		chain := q.turns[0]
+	for n := len(q.rotation); n > 0 && a == nil && q.used < q.slots; n-- {
+		chain := q.rotation[0]
 		waiting := q.waiting[chain]
 		if q.mayUseSlot(chain) {
 			a, waiting = waiting[0], waiting[1:]
 		}
-		q.turns = q.turns[1:]
+		q.rotation = q.rotation[1:]
 		if len(waiting) > 0 {
-			q.turns = append(q.turns, chain)
+			q.rotation = append(q.rotation, chain)
 			q.waiting[chain] = waiting
 		} else {
 			delete(q.waiting, chain)

@@ -80,7 +80,7 @@ func (h *harness) wantNoActions() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for kind, q := range s.queues {
-		if q.used != 0 || len(s.byRun)+len(s.parked)+len(s.results)+len(q.usedByChain)+len(q.waiting)+len(q.turns) > 0 {
+		if q.used != 0 || len(s.byRun)+len(s.parked)+len(s.results)+len(q.usedByChain)+len(q.waiting)+len(q.rotation) > 0 {
 			h.t.Errorf("kind %d: the queue is %+v, with %d runs; want none", kind, q, len(s.byRun))
 		}
 	}

@@ -129,7 +129,7 @@ func (d *DefinitionCache) getCacheEntry(ctx context.Context, name model.Key, ver
 		return known, known.parseErr
 	}
 	defer budget.StoredParsing.Acquire()()
-	if known := lookup(); known != nil { // another goroutine may have parsed this version while this goroutine waited for its turn
+	if known := lookup(); known != nil { // another goroutine may have parsed this version while this goroutine waited
 		return known, known.parseErr
 	}
 	options := d.parseOptions

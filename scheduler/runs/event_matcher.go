@@ -326,7 +326,7 @@ func (t *leaderTerm) resolveWait(m *eventMatcher, w *eventWait, e *model.Event, 
 	}))
 }
 
-// acquireMatchSlot blocks until m may run. A channel serves its waiters in order, so workflows take turns.
+// acquireMatchSlot blocks until m may run. A channel serves its waiters in order, so no workflow starves.
 func (t *leaderTerm) acquireMatchSlot(m *eventMatcher) {
 	t.eventWaits.matchSemaphore <- struct{}{}
 	m.sliceCostUsed = 0

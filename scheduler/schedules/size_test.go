@@ -85,7 +85,7 @@ func TestSimultaneousLargeTicksAreSplit(t *testing.T) {
 	}
 }
 
-func TestLargeCatchUpsTakeTurnsWithOtherSchedules(t *testing.T) {
+func TestLargeCatchUpsAlternateWithOtherSchedules(t *testing.T) {
 	runTest(t, func(h *harness) {
 		for _, name := range []string{"large1", "large2"} { // two large schedules, to keep both tickLoop goroutines busy
 			h.putSchedule(name, "@every 1s", func(s *model.ScheduleSpec) { setLargePayload(s); setCatchUpAll(s) })

@@ -127,11 +127,11 @@ func BenchmarkEndToEnd(b *testing.B) {
 	c := startBenchNodeAndAgent(b, 64, func(*agent.RawJob) { arrived.Add(1) })
 	start := time.Now()
 	var senders sync.WaitGroup
-	turns := make(chan struct{})
+	tokens := make(chan struct{})
 	for range 4 {
 		senders.Go(func() {
 			jobs := make([]api.Submission, batch)
-			for range turns {
+			for range tokens {
 				for i := range jobs {
 					jobs[i] = api.Submission{Type: "noop", Payload: workload.Payload()}
 				}
@@ -144,10 +144,10 @@ func BenchmarkEndToEnd(b *testing.B) {
 	}
 	n := 0
 	for b.Loop() {
-		turns <- struct{}{}
+		tokens <- struct{}{}
 		n += batch
 	}
-	close(turns)
+	close(tokens)
 	senders.Wait()
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()

@@ -39,8 +39,8 @@ func (p *Proposer) submitInBackground(ctx context.Context, c *call) ([]command.R
 // backgroundBudget is a FIFO semaphore.
 type backgroundBudget struct {
 	limit    load
-	turn     chan struct{} // held by the first waiter, so that small calls cannot starve a large one
-	released chan struct{} // wakes the holder of turn
+	front    chan struct{} // held by the first waiter, so that small calls cannot starve a large one
+	released chan struct{} // wakes the holder of front
 
 	mu   sync.Mutex
 	used load
@@ -49,8 +49,8 @@ type backgroundBudget struct {
 // acquire returns false if ctx ends first.
 func (b *backgroundBudget) acquire(ctx context.Context, l load) bool {
 	select {
-	case b.turn <- struct{}{}:
-		defer func() { <-b.turn }()
+	case b.front <- struct{}{}:
+		defer func() { <-b.front }()
 	case <-ctx.Done():
 		return false
 	}

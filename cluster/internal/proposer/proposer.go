@@ -83,7 +83,7 @@ func New(cfg Config) *Proposer {
 		}),
 		background: &backgroundBudget{
 			limit:    maxEntry.plus(maxEntry),
-			turn:     make(chan struct{}, 1),
+			front:    make(chan struct{}, 1),
 			released: make(chan struct{}, 1),
 		},
 		commitSeconds: metric.Histogram(cfg.Registerer, "orrery_cluster_commit_seconds", "Time from proposing a log entry until it is applied.",

@@ -55,7 +55,7 @@ func (at execContext) waitForEvent(s *Step, x *execution) result {
 		defer func() { race.waits = slices.DeleteFunc(race.waits, func(other *eventWait) bool { return other == w }) }()
 	}
 	due := at.timeout(s.Timeout)
-	at.deferTurn()
+	at.moveToBack()
 	hasEvent := func() bool { return w.match() > 0 && !race.holdsBack(w) }
 	at.await(func() bool { return due() || at.scope.stopped() || hasEvent() })
 	defer at.endSlowStep()

@@ -11,12 +11,12 @@ import (
 // scheduler runs tasks as coroutines in virtual time. Only one task runs at a time, and it runs
 // until it calls await. Time advances when no task is ready.
 type scheduler struct {
-	now     int64
-	paused  bool
-	tasks   []*task
-	current *task
-	timers  []*timer
-	turns   int
+	now        int64
+	paused     bool
+	tasks      []*task
+	current    *task
+	timers     []*timer
+	lastTicket int
 
 	// The order field decides which task runs first when several are ready. ties lists the times at
 	// which several tasks were ready.
@@ -35,9 +35,9 @@ type task struct {
 	resume   func() (struct{}, bool)
 	suspend  func(struct{}) bool
 	priority float64
-	// depth is the number of the task's ancestors. turn increases when the task yields. Among tasks
-	// with equal priority, the one with the lowest turn runs first.
-	depth, turn int
+	// depth is the number of the task's ancestors. ticket increases when the task yields. Among tasks
+	// with equal priority, the one with the lowest ticket runs first.
+	depth, ticket int
 	// race is the outermost race in which the task runs, or nil. See [raceEvents].
 	race *raceEvents
 	// raceDepth counts the races that enclose the task. Unlike race, it includes those of slow steps.
@@ -71,7 +71,7 @@ func (s *scheduler) spawnWhen(ready func() bool, body func()) (finished func() b
 	i := slices.Index(s.tasks, s.current) + 1
 	if parent := s.current; parent != nil {
 		t.depth = parent.depth + 1
-		t.turn = parent.turn
+		t.ticket = parent.ticket
 		t.race = parent.race
 		t.raceDepth = parent.raceDepth
 		for i < len(s.tasks) && s.tasks[i].depth > parent.depth {
@@ -94,7 +94,7 @@ func (s *scheduler) await(ready func() bool) {
 // of tasks, not the set of possible orders. Call it where the engine would send a message, so that
 // the default order is likely to match the engine's order.
 func (s *scheduler) yield() {
-	s.deferTurn()
+	s.moveToBack()
 	s.await(always)
 }
 
@@ -117,10 +117,10 @@ func (s *scheduler) mayAwaitOverdueTimers(outside *frame) {
 // inSomeOrders chooses between two legal outcomes of a tie. It is false in the default order.
 func (s *scheduler) inSomeOrders() bool { return s.random != nil && s.random.IntN(2) == 0 }
 
-// deferTurn is like yield, but takes effect at the task's next call to await.
-func (s *scheduler) deferTurn() {
-	s.turns++
-	s.current.turn = s.turns
+// moveToBack is like yield, but takes effect at the task's next call to await.
+func (s *scheduler) moveToBack() {
+	s.lastTicket++
+	s.current.ticket = s.lastTicket
 }
 
 // join waits until all the tasks have finished.
@@ -194,7 +194,7 @@ func (s *scheduler) pick() (best *task) {
 		if best != nil && !slices.Contains(s.ties, s.now) {
 			s.ties = append(s.ties, s.now)
 		}
-		if best == nil || cmp.Or(cmp.Compare(best.priority, t.priority), t.turn-best.turn) < 0 {
+		if best == nil || cmp.Or(cmp.Compare(best.priority, t.priority), t.ticket-best.ticket) < 0 {
 			best = t
 		}
 	}
@@ -237,6 +237,6 @@ func (s *scheduler) advance() {
 	s.random = nil
 	for _, t := range s.tasks {
 		t.priority = 0
-		t.turn = 0
+		t.ticket = 0
 	}
 }

@@ -116,7 +116,7 @@ func (c *stepCall) deliver(o *wire.CompletedStep) (*wire.CompletedStep, error) {
 		return nil, s.awaitEnd()
 	}
 	if c.isConcurrent {
-		c.awaitTurn(o)
+		c.awaitDelivery(o)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -13,29 +13,29 @@ const maxOrderDelay = 2 * time.Second
 // deliveryOrder makes concurrent steps return in the order of their outcomes, so that a replay resembles the
 // first run. This is a best effort, because the Go scheduler decides what happens after they return.
 type deliveryOrder struct {
-	// turns holds a channel for each outcome that waits for earlier ones, by number.
-	turns map[int]chan struct{}
+	// waiters holds a channel for each outcome that waits for earlier ones, by number.
+	waiters map[int]chan struct{}
 	// isAbandoned is set after a delay has expired, so that an attempt pays for at most one.
 	isAbandoned bool
 }
 
 func (d *deliveryOrder) enqueue(number int) <-chan struct{} {
-	if d.turns == nil {
-		d.turns = make(map[int]chan struct{})
+	if d.waiters == nil {
+		d.waiters = make(map[int]chan struct{})
 	}
-	d.turns[number] = make(chan struct{})
-	return d.turns[number]
+	d.waiters[number] = make(chan struct{})
+	return d.waiters[number]
 }
 
 func (d *deliveryOrder) release(number int) {
-	if turn := d.turns[number]; turn != nil {
-		close(turn)
-		delete(d.turns, number)
+	if waiter := d.waiters[number]; waiter != nil {
+		close(waiter)
+		delete(d.waiters, number)
 	}
 }
 
-// awaitTurn waits until the events that preceded an outcome have also happened in this attempt.
-func (c *stepCall) awaitTurn(o *wire.CompletedStep) {
+// awaitDelivery waits until the events that preceded an outcome have also happened in this attempt.
+func (c *stepCall) awaitDelivery(o *wire.CompletedStep) {
 	s := c.steps
 	s.mu.Lock()
 	defer s.mu.Unlock()

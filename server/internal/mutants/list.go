@@ -139,7 +139,7 @@ func (p *Proposer) encodeEntry(`},
 		sourceEdits: []sourceEdit{{"scheduler/runs/command.go", `for i := range change.RunsToStart {`, `if MUTATED && e.run.TransitionCount == 2 { c.JobsToSubmit = append(c.JobsToSubmit, c.JobsToSubmit...) }; for i := range change.RunsToStart {`}},
 	},
 	{
-		name: "turn", removedSafeguard: "apply accepts a stale transition of a run",
+		name: "stale-transition", removedSafeguard: "apply accepts a stale transition of a run",
 		testPackage: "./scheduler/runs", testNamePrefix: "TestOnlyOneConcurrentTransitionCommits",
 		sourceEdits: []sourceEdit{{"fsm/internal/apply/runs/transition.go", `if old.TransitionCount != c.ExpectedTransitionCount {`, `if !MUTATED && old.TransitionCount != c.ExpectedTransitionCount {`}},
 	},
