@@ -98,10 +98,10 @@ type Config struct {
 	// Otherwise, the node keeps exchanging heartbeats despite its hung disk, which prevents a
 	// failover. OnDiskHang may be nil.
 	OnDiskHang func(error)
-	// FilePins detects whether the log's files have been deleted or replaced. The check happens
+	// FileChecker detects whether the log's files have been deleted or replaced. The check happens
 	// after every write to the log. If the check fails, the node stops before it acknowledges the
-	// write. FilePins may be nil.
-	FilePins *atomicfs.FileIdentityChecker
+	// write. FileChecker may be nil.
+	FileChecker *atomicfs.FileIdentityChecker
 
 	// Transport carries Raft traffic between nodes. If it is nil, the node is standalone, and
 	// bootstraps a single-node cluster if LogDir is empty.

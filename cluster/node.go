@@ -95,7 +95,7 @@ func openNode(cfg Config, openLog func(dir string) (logstore.Backend, error)) (*
 	if err != nil {
 		return nil, err
 	}
-	cfg.FilePins.SetGroup("log", logstore.FilePaths(cfg.LogDir)...)
+	cfg.FileChecker.SetGroup("log", logstore.FilePaths(cfg.LogDir)...)
 	n := &Node{
 		cfg:           cfg,
 		log:           cfg.Log.With(obs.Node(cfg.ID)),
@@ -170,14 +170,14 @@ func (n *Node) logStoreConfig(file logstore.Backend) logstore.Config {
 	return logstore.Config{
 		Backend:              file,
 		Dir:                  n.cfg.LogDir,
-		FilePins:             n.cfg.FilePins,
+		FileChecker:          n.cfg.FileChecker,
 		WriteTimeout:         n.cfg.LogWriteTimeout,
 		WriteSecondsObserver: n.metrics.logWriteSeconds,
 		AppliedIndex:         func() uint64 { i, _ := n.cfg.Machine.AppliedPosition(); return i },
 		MaxTrimmableIndex:    n.maxTrimmableIndex,
 		OnRetentionError:     n.logRetentionError,
 		MarkerIndex:          func() uint64 { return n.snapshotStore.MarkerIndex() },
-		SnapshotTermAt:       func(index uint64) (uint64, bool) { return n.snapshotStore.MarkerOrPinTermAt(index) },
+		SnapshotTermAt:       func(index uint64) (uint64, bool) { return n.snapshotStore.TermAt(index) },
 		OnEntriesStored:      n.commitNotifier.onLogStored,
 		Fail:                 n.lifecycle.fail,
 		OnDiskHang:           n.lifecycle.onDiskHang,

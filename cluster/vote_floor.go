@@ -130,10 +130,10 @@ func (n *Node) corruptDatabaseError(err error) error {
 // The flag is needed because a large database is not fully checked when it is opened. Without the
 // flag, the next start could miss the damage.
 func (n *Node) markForResync() bool {
-	// Do not set the flag if the FilePins check fails. That means that a file was replaced while
+	// Do not set the flag if FileChecker reports an error. That means that a file was replaced while
 	// the node was running. The replacement could explain the failed read, so the database may not
 	// be damaged.
-	if !n.canResync() || n.cfg.FilePins.Check() != nil {
+	if !n.canResync() || n.cfg.FileChecker.Check() != nil {
 		return false
 	}
 	return n.logStore.SetUint64(logstore.KeyDiscardDatabase, 1) == nil

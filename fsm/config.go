@@ -61,9 +61,9 @@ type Config struct {
 	// OnDamage, if not nil, is called each time a read finds a corrupt row. The reader also
 	// receives the error. OnDamage must not block or call methods of the Machine.
 	OnDamage func(error)
-	// FilePinRegistry, if not nil, tracks the files of the open database so that their deletion or
+	// FileChecker, if not nil, tracks the files of the open database so that their deletion or
 	// replacement can be detected.
-	FilePinRegistry *atomicfs.FileIdentityChecker
+	FileChecker *atomicfs.FileIdentityChecker
 	// DiskReserve returns the disk space to keep free, in bytes (see backupfile.FreeBytesNeeded).
 	// If nil, no space is reserved.
 	DiskReserve func() int64

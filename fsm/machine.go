@@ -107,7 +107,7 @@ func Open(ctx context.Context, cfg Config) (*Machine, error) {
 		m.liveStore.DB.Close()
 		return nil, err
 	}
-	m.pinDatabaseFiles()
+	m.trackDatabaseFiles()
 	m.metrics = newMetrics(m, cfg.Registerer)
 	m.log.InfoContext(ctx, "database opened", obs.Path(m.liveStore.DB.Path), obs.LogIndex(m.appliedIndex.Load()), obs.Elapsed(time.Since(start)))
 	return m, nil
@@ -287,15 +287,15 @@ func (m *Machine) Configuration() (index uint64, conf []byte) {
 	return m.state.raftConfig.logIndex, m.state.raftConfig.encoded
 }
 
-// pinDatabaseFiles registers the current database files with Config.FilePinRegistry, so that the
+// trackDatabaseFiles registers the current database files with Config.FileChecker, so that the
 // node notices if they are deleted or replaced while it runs.
-func (m *Machine) pinDatabaseFiles() {
-	m.cfg.FilePinRegistry.SetGroup("database", m.dbGeneration.FilesToPin()...)
+func (m *Machine) trackDatabaseFiles() {
+	m.cfg.FileChecker.SetGroup("database", m.dbGeneration.RequiredFiles()...)
 }
 
-// unpinDatabaseFiles reverses pinDatabaseFiles. Call it before switching to another database
+// untrackDatabaseFiles reverses trackDatabaseFiles. Call it before switching to another database
 // generation.
-func (m *Machine) unpinDatabaseFiles() { m.cfg.FilePinRegistry.SetGroup("database") }
+func (m *Machine) untrackDatabaseFiles() { m.cfg.FileChecker.SetGroup("database") }
 
 // RequestStats returns statistics about the results stored for request deduplication.
 func (m *Machine) RequestStats() requestlog.Stats {

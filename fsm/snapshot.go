@@ -164,8 +164,8 @@ func (m *Machine) InstallSnapshot(ctx context.Context, path string, at SnapshotM
 // The old generation is deleted only as the last step. If the new generation fails to open, the old
 // generation stays in use. A crash at any point also leaves a usable generation.
 func (m *Machine) switchGeneration(ctx context.Context, next database.Generation) error {
-	m.unpinDatabaseFiles()
-	defer m.pinDatabaseFiles()
+	m.untrackDatabaseFiles()
+	defer m.trackDatabaseFiles()
 	old, before := m.dbGeneration, m.liveStore.DB
 	m.dbGeneration = next
 	if err := m.openGeneration(ctx); err != nil {
@@ -220,7 +220,7 @@ func (m *Machine) Reset(ctx context.Context) (quarantined string, err error) {
 	m.verifier.Stop()
 	m.liveStore.SwapMu.Lock()
 	defer m.liveStore.SwapMu.Unlock()
-	m.unpinDatabaseFiles()
+	m.untrackDatabaseFiles()
 	m.liveStore.DB.Close()
 	quarantined, err = m.replaceWithEmpty(ctx)
 	if err != nil {
@@ -228,7 +228,7 @@ func (m *Machine) Reset(ctx context.Context) (quarantined string, err error) {
 		m.stopWithError(err)
 		return "", err
 	}
-	m.pinDatabaseFiles()
+	m.trackDatabaseFiles()
 	m.appliedSignal.Broadcast()
 	m.log.InfoContext(ctx, "database quarantined and replaced with an empty one", obs.Path(quarantined))
 	return quarantined, nil

@@ -100,7 +100,7 @@ func (pl *placement) assignStickyKey(g *readyGroup, a *agent) {
 	}
 }
 
-// recheckStickyGroups reindexes the job groups that a sticky key pins to the given agent. It is
+// recheckStickyGroups reindexes the job groups that a sticky key binds to the given agent. It is
 // called when the agent may have become eligible or ineligible for jobs.
 func (pl *placement) recheckStickyGroups(a *agent) {
 	var groups []*readyGroup

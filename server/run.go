@@ -83,7 +83,7 @@ func (s *Server) Run(ctx context.Context) error {
 		components[len(components)-1].stopEarly = true
 	}
 	start("disk", s.diskBudget.Run)
-	start("data directory", s.dataDir.PinnedFiles().Watch)
+	start("data directory", s.dataDir.FileChecker().Watch)
 	if s.peerNetwork != nil {
 		s.peerNetwork.StartComponents(start)
 	}
@@ -113,7 +113,7 @@ func (s *Server) Run(ctx context.Context) error {
 		s.prepareToStop(context.WithoutCancel(ctx))
 	}
 	err := s.stopComponents(context.WithoutCancel(ctx), components)
-	if lost := s.dataDir.PinnedFiles().Check(); lost != nil {
+	if lost := s.dataDir.FileChecker().Check(); lost != nil {
 		ctx := context.WithoutCancel(ctx)
 		s.log.ErrorContext(ctx, "the data directory has lost a file; saving a backup of the open database", obs.Err(lost))
 		index, term := s.stateMachine.AppliedPosition()

@@ -133,12 +133,12 @@ func (s *Server) openStateMachine(ctx context.Context) (err error) {
 	s.metricsRegistry.MustRegister(collectors.NewGoCollector(collectors.WithGoCollectorRuntimeMetrics(live)), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	registerStorageWrites(s.metricsRegistry)
 	conf := withFSMMemoryLimits(s.memoryBudget, fsm.Config{
-		Dir:             s.dataDir.EntryPath(datadir.DatabaseDir),
-		FilePinRegistry: s.dataDir.PinnedFiles(),
-		OnDamage:        s.onDatabaseDamage,
-		DiskReserve:     s.diskBudget.ReserveBytes,
-		Log:             s.log,
-		Registerer:      s.metricsRegistry,
+		Dir:         s.dataDir.EntryPath(datadir.DatabaseDir),
+		FileChecker: s.dataDir.FileChecker(),
+		OnDamage:    s.onDatabaseDamage,
+		DiskReserve: s.diskBudget.ReserveBytes,
+		Log:         s.log,
+		Registerer:  s.metricsRegistry,
 	})
 	conf.Clock = &s.clock
 	conf.BackupRecipients = s.backupRecipients
@@ -275,7 +275,7 @@ func (s *Server) clusterConfig(prepare func([]command.Item) func([]command.Resul
 		OnLeadership:          s.runLeaderTerm,
 		DefaultRetentionBytes: model.RetentionBytesForDisk(s.diskBudget.TotalBytes()),
 		Handover:              handover{s},
-		FilePins:              s.dataDir.PinnedFiles(),
+		FileChecker:           s.dataDir.FileChecker(),
 		OnDiskHang:            s.cfg.OnHang,
 		JoinedBefore:          s.dataDir.ClusterID() != "",
 		ElectionTimeout:       s.cfg.ElectionTimeout,

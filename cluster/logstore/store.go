@@ -43,9 +43,9 @@ type Config struct {
 	Backend Backend
 	// Dir is the directory of the log's files.
 	Dir string
-	// FilePins detects whether the log's files have been deleted or replaced. It is checked after
+	// FileChecker detects whether the log's files have been deleted or replaced. It is checked after
 	// each write of entries, a term or a vote. It may be nil.
-	FilePins *atomicfs.FileIdentityChecker
+	FileChecker *atomicfs.FileIdentityChecker
 	// WriteTimeout is how long a write may take before OnDiskHang is called.
 	WriteTimeout time.Duration
 	// MaxTrimmableIndex returns the highest log index that may be deleted. The entries up to that
@@ -215,7 +215,7 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 	stop := s.startWriteTimeout("writing the log")
 	err := s.Backend.StoreLogs(logs)
 	if err == nil {
-		err = s.cfg.FilePins.CheckIfChanged(s.cfg.Dir)
+		err = s.cfg.FileChecker.CheckIfChanged(s.cfg.Dir)
 	}
 	stop()
 	if err != nil {
@@ -440,7 +440,7 @@ func (s *Store) writeStable(write func() error) error {
 	stop := s.startWriteTimeout("writing the vote")
 	err := write()
 	if err == nil {
-		err = s.cfg.FilePins.Check()
+		err = s.cfg.FileChecker.Check()
 	}
 	stop()
 	if err != nil {

@@ -166,8 +166,8 @@ func (g Generation) corruptMarkerPath() string {
 	return filepath.Join(g.DataDir, g.DirName(), corruptMarkerFile)
 }
 
-// FilesToPin returns the files that must not be deleted while the generation is in use.
-func (g Generation) FilesToPin() []string {
+// RequiredFiles returns the files that must not be deleted while the generation is in use.
+func (g Generation) RequiredFiles() []string {
 	db := g.DatabasePath()
 	return []string{db, db + "-wal", db + "-shm", filepath.Join(g.DataDir, CurrentFileName)}
 }

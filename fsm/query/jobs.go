@@ -92,14 +92,14 @@ type JobRevision struct {
 // all jobs up to that ID have been examined.
 func (rd *Reader) SelectJobRevisions(ctx context.Context, f model.JobFilter, after, through job.ID, limit int, timeout time.Duration) (jobs []JobRevision, reached job.ID, err error) {
 	s := &jobSearch{
-		filter:            &f,
-		ascending:         true,
-		lowID:             after,
-		highID:            through + 1,
-		maxJobs:           limit,
-		maxBytes:          maxJobPageBytes,
-		deadline:          time.Now().Add(timeout),
-		shouldPinJobCache: true,
+		filter:              &f,
+		ascending:           true,
+		lowID:               after,
+		highID:              through + 1,
+		maxJobs:             limit,
+		maxBytes:            maxJobPageBytes,
+		deadline:            time.Now().Add(timeout),
+		shouldRetainJobRows: true,
 	}
 	err = rd.withSearch(ctx, s, func() error {
 		for {

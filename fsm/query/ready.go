@@ -159,8 +159,8 @@ func (rd *Reader) ReadyJobs(ctx context.Context, group ReadyGroup, after ReadyCu
 	rd.live.SwapMu.RLock()
 	defer rd.live.SwapMu.RUnlock()
 	t := rd.live.Tables.Jobs
-	unpin := t.PinFlushedRows()
-	defer unpin()
+	release := t.RetainFlushedRows()
+	defer release()
 	var jobs []ReadyJob
 	add := func(r database.RowScanner) (bool, error) {
 		j, err := database.DecodeRow[model.Job](r)

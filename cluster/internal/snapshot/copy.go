@@ -22,7 +22,7 @@ type databaseCopy struct {
 	meta               raft.SnapshotMeta
 	path               string
 	finishedAt         time.Time
-	logPin             *logPin
+	retentionPoint     *retentionPoint
 	openReaders        int
 	lastReaderClosedAt time.Time
 }
@@ -56,21 +56,21 @@ func (s *Store) openCopy() (*raft.SnapshotMeta, io.ReadCloser, error) {
 	return &meta, r, nil
 }
 
-// makeCopy copies the database. It first pins the log at the current snapshot marker, so that this
-// entry and later entries are not trimmed (see logPin).
+// makeCopy copies the database. It first retains the log from the current snapshot marker, so that this
+// entry and later entries are not trimmed (see retentionPoint).
 func (s *Store) makeCopy() (_ *databaseCopy, err error) {
 	m, ok := s.machine.LatestSnapshotMarker()
 	if !ok {
 		return nil, errors.New("there is no snapshot yet")
 	}
 	c := &databaseCopy{
-		meta:        *snapshotMeta(m),
-		path:        s.newPath("copy"),
-		logPin:      &logPin{index: m.Index, term: m.Term},
-		openReaders: 1,
+		meta:           *snapshotMeta(m),
+		path:           s.newPath("copy"),
+		retentionPoint: &retentionPoint{index: m.Index, term: m.Term},
+		openReaders:    1,
 	}
 	s.mu.Lock()
-	s.logPins[c.logPin] = struct{}{}
+	s.retentionPoints[c.retentionPoint] = struct{}{}
 	s.mu.Unlock()
 	start := time.Now()
 	s.unfinishedCopy.Store(&unfinishedCopy{path: c.path, estimatedSize: s.machine.Stats().DatabaseBytes})
@@ -125,10 +125,10 @@ func (s *Store) retireCopy(c *databaseCopy, idle time.Duration) bool {
 	return true
 }
 
-// discardCopy unpins the log and deletes the copy.
+// discardCopy stops retaining the log and deletes the copy.
 func (s *Store) discardCopy(c *databaseCopy) {
 	s.mu.Lock()
-	delete(s.logPins, c.logPin)
+	delete(s.retentionPoints, c.retentionPoint)
 	s.mu.Unlock()
 	s.removeCopyFile(c)
 }

@@ -97,13 +97,13 @@ type Store struct {
 	installEpoch        uint64
 	unreleasedSnapshots map[*localSnapshot]struct{} // local snapshots whose marker is written, until Raft calls their Release method
 	snapshotReleased    *sync.Cond                  // signaled when an entry is removed from unreleasedSnapshots
-	logPins             map[*logPin]struct{}
+	retentionPoints     map[*retentionPoint]struct{}
 	latestCopy          *databaseCopy    // newest copy of the database since the last snapshot installation started, or nil
 	receivedSinksByID   map[string]*sink // fully received snapshots that have not been opened yet
 }
 
-// logPin prevents the log entry at index, and all later entries, from being trimmed.
-type logPin struct{ index, term uint64 }
+// retentionPoint prevents the log entry at index, and all later entries, from being trimmed.
+type retentionPoint struct{ index, term uint64 }
 
 // New returns a Store that starts from the database's current snapshot marker.
 func New(cfg Config) *Store {
@@ -112,7 +112,7 @@ func New(cfg Config) *Store {
 		machine:             cfg.Machine,
 		metrics:             newMetrics(cfg.Registerer),
 		unreleasedSnapshots: map[*localSnapshot]struct{}{},
-		logPins:             map[*logPin]struct{}{},
+		retentionPoints:     map[*retentionPoint]struct{}{},
 		receivedSinksByID:   map[string]*sink{},
 	}
 	s.snapshotReleased = sync.NewCond(&s.mu)
@@ -139,7 +139,7 @@ func (s *Store) MaxTrimmableIndex() uint64 {
 	limit := s.machine.SyncedIndex()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for p := range s.logPins {
+	for p := range s.retentionPoints {
 		limit = min(limit, p.index-1)
 	}
 	return limit
@@ -157,19 +157,19 @@ func (s *Store) MarkerPosition() logstore.Position {
 	return logstore.Position{}
 }
 
-// MarkerOrPinTermAt returns the term of the log entry at the given index. The term is known in only
+// TermAt returns the term of the log entry at the given index. The term is known in only
 // two cases:
 //   - The index is that of the current snapshot marker.
-//   - The index is the marker index of a database copy that still pins the log (see logPin).
+//   - The index is the marker index of a database copy that still retains the log (see retentionPoint).
 //
 // Otherwise, ok is false.
-func (s *Store) MarkerOrPinTermAt(index uint64) (term uint64, ok bool) {
+func (s *Store) TermAt(index uint64) (term uint64, ok bool) {
 	if position := s.MarkerPosition(); position.Index == index {
 		return position.Term, true
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for p := range s.logPins {
+	for p := range s.retentionPoints {
 		if p.index == index {
 			return p.term, true
 		}

@@ -34,7 +34,7 @@ func newTestStore(t *testing.T) (*Store, *Applier, *machinetest.Machine) {
 	store, err := logstore.New(logstore.Config{
 		Backend: file, WriteTimeout: time.Minute, AppliedIndex: func() uint64 { return 0 },
 		MarkerIndex: func() uint64 { return s.MarkerIndex() }, MaxTrimmableIndex: func() uint64 { return s.MaxTrimmableIndex() },
-		SnapshotTermAt: func(i uint64) (uint64, bool) { return s.MarkerOrPinTermAt(i) }, Fail: func(error) {}, OnDiskHang: func(error, <-chan struct{}) {},
+		SnapshotTermAt: func(i uint64) (uint64, bool) { return s.TermAt(i) }, Fail: func(error) {}, OnDiskHang: func(error, <-chan struct{}) {},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -248,7 +248,7 @@ func TestSnapshots(t *testing.T) {
 		}
 	})
 
-	t.Run("recent copy is reused and pins the log", func(t *testing.T) {
+	t.Run("recent copy is reused and retains the log", func(t *testing.T) {
 		s, a, m := newTestStore(t)
 		if _, _, err := s.Open("none"); err == nil {
 			t.Error("Open succeeded without a marker")
@@ -423,8 +423,8 @@ func TestSentCopyIsDeletedEarlyOnALowDisk(t *testing.T) {
 		if err := sent.Close(); err != nil {
 			t.Fatal(err)
 		}
-		if files, _ := os.ReadDir(s.cfg.Dir); (len(files) == 0) != low || len(s.logPins) != 1 {
-			t.Errorf("low disk %v: %d files and %d log pins remain", low, len(files), len(s.logPins))
+		if files, _ := os.ReadDir(s.cfg.Dir); (len(files) == 0) != low || len(s.retentionPoints) != 1 {
+			t.Errorf("low disk %v: %d files and %d retention points remain", low, len(files), len(s.retentionPoints))
 		}
 	}
 }

@@ -13,7 +13,7 @@ import (
 // its entry records the generation of the flush that will write the change. The entry may be
 // evicted when both of these conditions hold:
 //   - That flush has committed.
-//   - Every reader that called Table.PinFlushedRows before the commit has finished.
+//   - Every reader that called Table.RetainFlushedRows before the commit has finished.
 type cache[K comparable] struct {
 	Stats
 
@@ -26,8 +26,8 @@ type cache[K comparable] struct {
 	dirtyEntries []*entry[K]
 	nextFlushGen uint64
 
-	committedGen atomic.Uint64 // latest generation that is in SQLite
-	readerPins   readerPins
+	committedGen  atomic.Uint64 // latest generation that is in SQLite
+	activeReaders activeReaders
 }
 
 // Stats reports a table's memory use and hit rate.
@@ -197,7 +197,7 @@ func (c *cache[K]) markGenerationCommitted() uint64 {
 }
 
 func (c *cache[K]) maxEvictableGen() uint64 {
-	return min(c.committedGen.Load(), c.readerPins.oldestPinnedGen())
+	return min(c.committedGen.Load(), c.activeReaders.oldestGen())
 }
 
 func (c *cache[K]) overBudget() bool { return c.maxBytes > 0 && c.Bytes() > c.maxBytes }
@@ -258,39 +258,39 @@ func (c *cache[K]) removeEntry(s *shard[K], e *entry[K]) {
 	s.remove(e)
 }
 
-func (c *cache[K]) pinCommittedGen() (unpin func()) { return c.readerPins.add(c.committedGen.Load()) }
+func (c *cache[K]) addReader() (release func()) { return c.activeReaders.add(c.committedGen.Load()) }
 
-// readerPins tracks the readers that have called Table.PinFlushedRows and have not finished yet. Each
-// reader pins the generation (sequence number) of the latest committed flush. Until the reader
+// activeReaders tracks the readers that have called Table.RetainFlushedRows and have not finished yet. Each
+// reader records the generation (sequence number) of the latest committed flush. Until the reader
 // finishes, the cache cannot evict rows that later flushes write.
-type readerPins struct {
+type activeReaders struct {
 	mu               sync.Mutex
 	readerCountByGen map[uint64]int
 }
 
-func (p *readerPins) add(gen uint64) (remove func()) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.readerCountByGen == nil {
-		p.readerCountByGen = make(map[uint64]int)
+func (r *activeReaders) add(gen uint64) (remove func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.readerCountByGen == nil {
+		r.readerCountByGen = make(map[uint64]int)
 	}
-	p.readerCountByGen[gen]++
+	r.readerCountByGen[gen]++
 	return func() {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		p.readerCountByGen[gen]--
-		if p.readerCountByGen[gen] == 0 {
-			delete(p.readerCountByGen, gen)
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.readerCountByGen[gen]--
+		if r.readerCountByGen[gen] == 0 {
+			delete(r.readerCountByGen, gen)
 		}
 	}
 }
 
-// oldestPinnedGen returns the oldest pinned generation, or math.MaxUint64 if there are no readers.
-func (p *readerPins) oldestPinnedGen() uint64 {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+// oldestGen returns the oldest generation of any reader, or math.MaxUint64 if there are no readers.
+func (r *activeReaders) oldestGen() uint64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	oldest := uint64(math.MaxUint64)
-	for gen := range p.readerCountByGen {
+	for gen := range r.readerCountByGen {
 		oldest = min(oldest, gen)
 	}
 	return oldest

@@ -52,13 +52,13 @@ type TableOf[K comparable, P any] struct {
 	// Each calls a function for every row in memory, in unspecified order. The function must
 	// not use the table.
 	Each func(func(K, P))
-	// PinFlushedRows prevents the eviction of rows that are flushed after the call, until unpin is
+	// RetainFlushedRows prevents the eviction of rows that are flushed after the call, until release is
 	// called. Call it before running a query whose results you will pass to CacheIfAbsent.
 	//
-	// Without the pin, the cache could end up with a stale row. Suppose that the query reads a row,
+	// Without this call, the cache could end up with a stale row. Suppose that the query reads a row,
 	// and a newer version is then flushed and evicted. CacheIfAbsent would find no version in
 	// memory, so it would cache the old version.
-	PinFlushedRows func() (unpin func())
+	RetainFlushedRows func() (release func())
 	// CacheIfAbsent caches a row that was read from SQLite, unless a version is already in memory. It
 	// returns the latest version, which is nil if the row has been deleted.
 	CacheIfAbsent func(K, P) P
@@ -116,13 +116,13 @@ func New[K comparable, V any](cfg Config[K, V]) *Table[K, V] {
 		store(key, row, size, stored)
 	}
 	t := &Table[K, V]{
-		Stats:          &c.Stats,
-		PinFlushedRows: c.pinCommittedGen,
-		CachedRowBytes: c.cachedRowBytes,
-		Put:            func(key K, row *V) { set(key, row, true) },
-		Insert:         func(key K, row *V) { set(key, row, false) },
-		Remove:         func(key K) { set(key, nil, true) },
-		Observe:        func(f func(K, *V, *V, int)) { observers = append(observers, f) },
+		Stats:             &c.Stats,
+		RetainFlushedRows: c.addReader,
+		CachedRowBytes:    c.cachedRowBytes,
+		Put:               func(key K, row *V) { set(key, row, true) },
+		Insert:            func(key K, row *V) { set(key, row, false) },
+		Remove:            func(key K) { set(key, nil, true) },
+		Observe:           func(f func(K, *V, *V, int)) { observers = append(observers, f) },
 	}
 	t.CacheIfAbsent = func(key K, row *V) *V {
 		size := cfg.RowBytes(row)
@@ -151,8 +151,8 @@ func New[K comparable, V any](cfg Config[K, V]) *Table[K, V] {
 		if row, ok := c.peek(key).(*V); ok || cfg.Load == nil {
 			return row, nil
 		}
-		unpin := c.pinCommittedGen()
-		defer unpin()
+		release := c.addReader()
+		defer release()
 		row, err := cfg.Load(ctx, key)
 		if err != nil || row == nil {
 			return nil, err

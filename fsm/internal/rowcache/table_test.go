@@ -160,7 +160,7 @@ func TestSlowReaderDoesNotRestoreOldVersion(t *testing.T) {
 			for i := 2; i < 50; i++ {
 				f.Put(i, &testRow{i})
 			}
-			f.flush() // this flush would evict row 1 if the reader had not pinned it
+			f.flush() // this flush would evict row 1 if the reader had not retained it
 		}
 		for range 2 {
 			if got := f.get(1); got != latest {
@@ -187,7 +187,7 @@ func TestLoadErrorIsNotCached(t *testing.T) {
 	f.Put(2, &testRow{-1})
 	f.flush()
 	if _, inMemory := f.Peek(2); inMemory {
-		t.Error("a cold row was not evicted, so the failed load left a pin")
+		t.Error("a cold row was not evicted, so the failed load left a reader registered")
 	}
 }
 

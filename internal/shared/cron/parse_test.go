@@ -255,7 +255,7 @@ func TestAllErrorsAreListed(t *testing.T) {
 	}
 }
 
-// TestHashedValuesNeverChange pins the results of H and Jitter. Never update the expected values,
+// TestHashedValuesNeverChange records the results of H and Jitter. Never update the expected values,
 // because a change would move the ticks of users' existing schedules.
 func TestHashedValuesNeverChange(t *testing.T) {
 	for _, tt := range []struct{ key, text, want string }{

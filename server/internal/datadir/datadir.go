@@ -39,8 +39,8 @@ type Dir struct {
 	isNewNode bool
 	// createdForRebuild lists the paths that OpenForRebuild created, innermost first.
 	createdForRebuild []string
-	// pinnedFiles detects whether any file that a restart needs has been deleted or replaced.
-	pinnedFiles atomicfs.FileIdentityChecker
+	// fileChecker detects whether any file that a restart needs has been deleted or replaced.
+	fileChecker atomicfs.FileIdentityChecker
 
 	mu             sync.Mutex // guards lastSaveFailed and identity
 	lastSaveFailed bool
@@ -61,8 +61,8 @@ func Open(path, version string) (*Dir, error) {
 		_ = d.Close()
 		return nil, err
 	}
-	d.pinnedFiles.SetGroup("lock", d.lockFile.Name())
-	d.pinnedFiles.SetGroup("identity", d.EntryPath(IdentityFile))
+	d.fileChecker.SetGroup("lock", d.lockFile.Name())
+	d.fileChecker.SetGroup("identity", d.EntryPath(IdentityFile))
 	return d, nil
 }
 
@@ -282,9 +282,9 @@ func (d *Dir) EntryPath(name string) string { return filepath.Join(d.path, name)
 // identity.
 func (d *Dir) IsNew() bool { return d.isNewNode }
 
-// PinnedFiles returns the set of files that a restart needs. The database and the Raft log add
+// FileChecker returns the checker for the set of files that a restart needs. The database and the Raft log add
 // their own files to the set. The node stops if a file in the set is deleted or replaced.
-func (d *Dir) PinnedFiles() *atomicfs.FileIdentityChecker { return &d.pinnedFiles }
+func (d *Dir) FileChecker() *atomicfs.FileIdentityChecker { return &d.fileChecker }
 
 // Close releases the lock.
 func (d *Dir) Close() error {

@@ -184,7 +184,7 @@ type RescuableDatabase struct {
 }
 
 // RescueAndExplainLostFiles returns the error to report when a node has stopped because one of its
-// PinnedFiles disappeared. The "lost" parameter is the error from checking those files.
+// required files disappeared. The "lost" parameter is the error from checking those files.
 //
 // The database that is still open may be the last copy of the data. This method therefore first
 // saves the database outside the data directory, unless it is empty.

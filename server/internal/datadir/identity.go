@@ -184,12 +184,12 @@ func (d *Dir) saveIdentity() error {
 		return fmt.Errorf("encode node.json: %w", err)
 	}
 	file := filepath.Join(d.path, IdentityFile)
-	if err := d.pinnedFiles.Check(); err != nil {
+	if err := d.fileChecker.Check(); err != nil {
 		return err // the directory was moved or replaced, so writing could overwrite another node's file
 	}
-	d.pinnedFiles.SetGroup("identity")
+	d.fileChecker.SetGroup("identity")
 	err = atomicfs.WriteFile(file, append(b, '\n'))
-	d.pinnedFiles.SetGroup("identity", file)
+	d.fileChecker.SetGroup("identity", file)
 	d.lastSaveFailed = err != nil
 	if err != nil {
 		return explainPathError(file, err)

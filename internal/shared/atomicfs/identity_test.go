@@ -20,13 +20,13 @@ func TestCheckIfChangedDetectsALossImmediately(t *testing.T) {
 	} {
 		dir := filepath.Join(t.TempDir(), "raft")
 		file := filepath.Join(dir, "journal")
-		var pins FileIdentityChecker
+		var checker FileIdentityChecker
 		err := create(dir, file)
-		pins.SetGroup("log", file)
-		if err := errors.Join(err, pins.CheckIfChanged(dir), pins.CheckIfChanged(dir), damage(dir, file)); err != nil {
+		checker.SetGroup("log", file)
+		if err := errors.Join(err, checker.CheckIfChanged(dir), checker.CheckIfChanged(dir), damage(dir, file)); err != nil {
 			t.Fatal(err)
 		}
-		if first := pins.CheckIfChanged(dir); first == nil || pins.CheckIfChanged(dir) == nil {
+		if first := checker.CheckIfChanged(dir); first == nil || checker.CheckIfChanged(dir) == nil {
 			t.Errorf("%s: no error", name)
 		}
 	}

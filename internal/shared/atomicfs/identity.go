@@ -33,79 +33,79 @@ type trackedFile struct {
 // SetGroup starts tracking the files that are currently at the given paths. A group is a named set
 // of tracked files, and each call replaces the group's previous files. Before you deliberately
 // replace a file, stop tracking it by calling SetGroup with no paths.
-func (p *FileIdentityChecker) SetGroup(group string, paths ...string) {
-	if p == nil {
+func (c *FileIdentityChecker) SetGroup(group string, paths ...string) {
+	if c == nil {
 		return
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.filesByGroup == nil {
-		p.filesByGroup = map[string][]trackedFile{}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.filesByGroup == nil {
+		c.filesByGroup = map[string][]trackedFile{}
 	}
-	p.filesByGroup[group] = nil
+	c.filesByGroup[group] = nil
 	for _, path := range paths {
 		info, _ := os.Stat(path) // ignore the error; Check reports a missing file later
-		p.filesByGroup[group] = append(p.filesByGroup[group], trackedFile{path, info})
+		c.filesByGroup[group] = append(c.filesByGroup[group], trackedFile{path, info})
 	}
 }
 
 // Check returns an error if a path no longer refers to the recorded file. All later calls return
 // the same error. Call Check after syncing a write and before acknowledging it.
-func (p *FileIdentityChecker) Check() error {
-	if p == nil {
+func (c *FileIdentityChecker) Check() error {
+	if c == nil {
 		return nil
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for _, group := range p.filesByGroup {
-		for _, pin := range group {
-			if p.firstMismatchErr == nil {
-				p.firstMismatchErr = pin.check()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, group := range c.filesByGroup {
+		for _, file := range group {
+			if c.firstMismatchErr == nil {
+				c.firstMismatchErr = file.check()
 			}
 		}
 	}
-	return p.firstMismatchErr
+	return c.firstMismatchErr
 }
 
 // CheckIfChanged is a cheaper Check for a write to a file in dir. It examines the files only if dir
 // was moved, replaced or modified since the previous call. Deleting or renaming a file modifies its
 // directory.
-func (p *FileIdentityChecker) CheckIfChanged(dir string) error {
-	if p == nil {
+func (c *FileIdentityChecker) CheckIfChanged(dir string) error {
+	if c == nil {
 		return nil
 	}
 	info, _ := os.Stat(dir) // after an error, Check reports the files
-	p.mu.Lock()
-	unchanged := os.SameFile(info, p.checkedDir) && info.ModTime().Equal(p.checkedDir.ModTime())
-	err := p.firstMismatchErr
-	p.checkedDir = info
-	p.mu.Unlock()
+	c.mu.Lock()
+	unchanged := os.SameFile(info, c.checkedDir) && info.ModTime().Equal(c.checkedDir.ModTime())
+	err := c.firstMismatchErr
+	c.checkedDir = info
+	c.mu.Unlock()
 	if unchanged && time.Since(info.ModTime()) > modTimeResolution {
 		return err
 	}
-	return p.Check()
+	return c.Check()
 }
 
 // modTimeResolution is how long after a change a further change may leave the same timestamp.
 const modTimeResolution = time.Second
 
-func (p trackedFile) check() error {
-	info, err := os.Stat(p.path)
+func (f trackedFile) check() error {
+	info, err := os.Stat(f.path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("%s was deleted or moved, or its volume was unmounted or hidden by another mount", p.path)
+		return fmt.Errorf("%s was deleted or moved, or its volume was unmounted or hidden by another mount", f.path)
 	case err != nil:
 		return fmt.Errorf("a file is no longer accessible: %w", err)
-	case !os.SameFile(info, p.originalInfo):
-		return fmt.Errorf("%s was replaced by another file", p.path)
+	case !os.SameFile(info, f.originalInfo):
+		return fmt.Errorf("%s was replaced by another file", f.path)
 	}
 	return nil
 }
 
 // Watch calls Check once a second and returns its first error, or nil when ctx is cancelled.
-func (p *FileIdentityChecker) Watch(ctx context.Context) error {
+func (c *FileIdentityChecker) Watch(ctx context.Context) error {
 	for ctxutil.Tick(ctx, time.Second) {
-		if err := p.Check(); err != nil {
+		if err := c.Check(); err != nil {
 			return err
 		}
 	}
