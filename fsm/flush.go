@@ -36,7 +36,7 @@ type flushOptions struct {
 }
 
 const (
-	// busyRowsPerSecond is the rate of changes above which checkpoints are larger and less frequent.
+	// busyRowsPerSecond is the rate of changes above which WAL checkpoints are larger and less frequent.
 	busyRowsPerSecond = 3000
 	// Each flush is followed by a cooldown of cooldownFactor times its duration, up to maxCooldown.
 	// WaitFlushed and TryFlush respect it, so that monitoring cannot keep a busy node flushing.

@@ -37,11 +37,11 @@ func TestWALCheckpointThresholdFollowsLoad(t *testing.T) {
 			}
 			return info.Size() / 4096
 		}
-		if n := longest(150, 1); n > 2*database.IdleCheckpointPages {
-			t.Errorf("idle: the WAL has %d pages, want at most twice IdleCheckpointPages", n)
+		if n := longest(150, 1); n > 2*database.IdleWALCheckpointPages {
+			t.Errorf("idle: the WAL has %d pages, want at most twice IdleWALCheckpointPages", n)
 		}
-		if n := longest(6, fsm.BusyRowsPerSecond); n < 2*database.IdleCheckpointPages {
-			t.Errorf("busy: the WAL has %d pages, want at least twice IdleCheckpointPages", n)
+		if n := longest(6, fsm.BusyRowsPerSecond); n < 2*database.IdleWALCheckpointPages {
+			t.Errorf("busy: the WAL has %d pages, want at least twice IdleWALCheckpointPages", n)
 		}
 	})
 }

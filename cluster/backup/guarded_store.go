@@ -54,7 +54,7 @@ func (s guardedStore) Put(ctx context.Context, name string, r io.Reader, size in
 	return err
 }
 
-// Get returns at most 1 MiB, which is enough for a checkpoint.
+// Get returns at most 1 MiB, which is enough for a timeline checkpoint.
 func (s guardedStore) Get(ctx context.Context, name string) (io.ReadCloser, error) {
 	return guarded(ctx, s, requestTimeout, func(ctx context.Context) (io.ReadCloser, error) {
 		r, err := s.store.Get(ctx, name)

@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	// keptCheckpoints leaves older checkpoints for readers, in case the newest is damaged.
+	// keptCheckpoints leaves older timeline checkpoints for readers, in case the newest is damaged.
 	keptCheckpoints = 10
 	// A periodic base is postponed while the log since the last base is smaller than
 	// 1/minLogFraction of that base, and has fewer than maxIdleSegments segments. An idle cluster
@@ -149,7 +149,7 @@ func (t *term) oldestRetainedIndex(bases []archive.Object) uint64 {
 	return keepFrom
 }
 
-// expire deletes the objects that end before keepFrom, and old checkpoints.
+// expire deletes the objects that end before keepFrom, and old timeline checkpoints.
 func (t *term) expire(ctx context.Context, tl *archive.Timeline, keepFrom uint64) error {
 	var names []string
 	for _, o := range slices.Concat(tl.Bases, tl.Damaged, tl.Segments) {

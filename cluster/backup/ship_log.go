@@ -78,11 +78,11 @@ func (t *term) shipLog(ctx context.Context, applied uint64) error {
 		entries, err := t.cfg.ReadLog(p.head.Index+1, applied, segmentBytes)
 		switch {
 		case errors.Is(err, raft.ErrLogNotFound):
-			return t.putCheckpoint(ctx, p.timeline, t.skipToApplied(p.head))
+			return t.storeHead(ctx, p.timeline, t.skipToApplied(p.head))
 		case err != nil:
 			return err
 		case len(entries) == 0:
-			return t.checkpointIfDue(ctx, p)
+			return t.storeHeadIfDue(ctx, p)
 		}
 		if err := t.putSegment(ctx, p.timeline, p.head, entries); err != nil {
 			return err
@@ -90,15 +90,15 @@ func (t *term) shipLog(ctx context.Context, applied uint64) error {
 	}
 }
 
-func (t *term) checkpointIfDue(ctx context.Context, p progress) error {
+func (t *term) storeHeadIfDue(ctx context.Context, p progress) error {
 	head := p.head
 	head.NeverResumed = head.NeverResumed && t.cfg.Machine.Settings().Paused
 	head.Damage = p.damage
-	urgent := p.syncPending() || head.Origin != p.checkpoint.Origin || head.Damage != p.checkpoint.Damage
-	if head == p.checkpoint || !urgent && time.Since(p.checkpointAt) < checkpointInterval {
+	urgent := p.syncPending() || head.Origin != p.storedHead.Origin || head.Damage != p.storedHead.Damage
+	if head == p.storedHead || !urgent && time.Since(p.headStoredAt) < storeHeadInterval {
 		return nil
 	}
-	return t.putCheckpoint(ctx, p.timeline, head)
+	return t.storeHead(ctx, p.timeline, head)
 }
 
 // skipToApplied moves head to the applied index, and records that a new base must bridge the gap.
@@ -136,7 +136,7 @@ func (t *term) putSegment(ctx context.Context, timeline string, head archive.Che
 	if head.KeysHash != t.keysHash { // the new keys alone must be enough for a restore
 		head.KeysHash = t.keysHash
 		head.MinBaseIndex = head.Index
-		return t.putCheckpoint(ctx, timeline, head)
+		return t.storeHead(ctx, timeline, head)
 	}
 	t.update(func(p *progress) {
 		p.head = head

@@ -19,7 +19,7 @@ import (
 	"github.com/orrery-io/orrery/internal/sys/objectstore"
 )
 
-// ownsTimeline reports whether this term's last checkpoint is still the newest. It is not if the
+// ownsTimeline reports whether this term's last timeline checkpoint is still the newest. It is not if the
 // location was emptied, unmounted or swapped, or if another leader has claimed the timeline.
 func (t *term) ownsTimeline(ctx context.Context) (bool, error) {
 	p := t.current()
@@ -27,14 +27,14 @@ func (t *term) ownsTimeline(ctx context.Context) (bool, error) {
 		return false, nil
 	}
 	store := objectstore.Sub(t.logStore, p.timeline)
-	stored, err := archive.GetCheckpoint(ctx, store, p.checkpoint.Number)
+	stored, err := archive.GetCheckpoint(ctx, store, p.storedHead.Number)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, archive.ErrDamaged) {
 		return false, nil
 	}
-	if err != nil || stored != p.checkpoint {
+	if err != nil || stored != p.storedHead {
 		return false, err
 	}
-	_, err = archive.GetCheckpoint(ctx, store, p.checkpoint.Number+1)
+	_, err = archive.GetCheckpoint(ctx, store, p.storedHead.Number+1)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return true, nil
@@ -44,7 +44,7 @@ func (t *term) ownsTimeline(ctx context.Context) (bool, error) {
 	return false, err
 }
 
-// claimTimeline finds or starts this cluster's timeline, and adds a checkpoint to it.
+// claimTimeline finds or starts this cluster's timeline, and adds a timeline checkpoint to it.
 func (t *term) claimTimeline(ctx context.Context) error {
 	names, err := t.logStore.Dirs(ctx, "")
 	if err != nil {
@@ -76,7 +76,7 @@ func (t *term) claimTimeline(ctx context.Context) error {
 	if head.MinBaseIndex == 0 || head.Index < t.cfg.Machine.Settings().RestoreIndex {
 		head = t.skipToApplied(head)
 	}
-	return t.putCheckpoint(ctx, own.Name, head)
+	return t.storeHead(ctx, own.Name, head)
 }
 
 // timelineSuffix distinguishes a new timeline from the existing ones, and from one that a rival starts
@@ -206,8 +206,8 @@ func (t *term) newOrigin() archive.Origin {
 	return origin
 }
 
-// putCheckpoint stores head under the next number.
-func (t *term) putCheckpoint(ctx context.Context, timeline string, head archive.Checkpoint) error {
+// storeHead stores head under the next number.
+func (t *term) storeHead(ctx context.Context, timeline string, head archive.Checkpoint) error {
 	head.Number++
 	t.offeredIndex = max(t.offeredIndex, head.Index)
 	if err := archive.PutCheckpoint(ctx, objectstore.Sub(t.logStore, timeline), head); err != nil {
@@ -223,8 +223,8 @@ func (t *term) putCheckpoint(ctx context.Context, timeline string, head archive.
 		p.damage = cmp.Or(p.damage, head.Damage)
 		p.head = head
 		p.shipped = head.Index
-		p.checkpoint = head
-		p.checkpointAt = time.Now()
+		p.storedHead = head
+		p.headStoredAt = time.Now()
 	})
 	return nil
 }

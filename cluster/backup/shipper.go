@@ -28,10 +28,10 @@ import (
 const (
 	// shipInterval leaves time for an election and an upload within the promised ten seconds.
 	shipInterval = 3 * time.Second
-	// probeInterval is how often an idle leader checks that its checkpoint and its base still exist.
+	// probeInterval is how often an idle leader checks that its timeline checkpoint and its base still exist.
 	probeInterval = 15 * time.Second
-	// checkpointInterval bounds the newest changes that can vanish from the store without a trace.
-	checkpointInterval = time.Minute
+	// storeHeadInterval bounds the newest changes that can vanish from the store without a trace.
+	storeHeadInterval = time.Minute
 	// damageNotice is how long damage is reported. A new base does not bring back the lost history.
 	damageNotice = time.Hour
 	// flushTimeout limits the last upload before a shutdown.
@@ -114,9 +114,9 @@ type term struct {
 // progress is what a term knows about the store.
 type progress struct {
 	timeline string
-	// head is the end of the timeline. checkpoint is the head that was stored at checkpointAt.
-	head, checkpoint archive.Checkpoint
-	checkpointAt     time.Time
+	// head is the end of the timeline. storedHead is the head that was stored at headStoredAt.
+	head, storedHead archive.Checkpoint
+	headStoredAt     time.Time
 	// disowned makes runLog claim a timeline again.
 	disowned bool
 	// syncsRequested and syncsDone count the calls of syncLog.
@@ -129,7 +129,7 @@ type progress struct {
 	// safeAt is the latest shippedAt that was restorable, or the start of the term.
 	safeAt          time.Time
 	logErr, baseErr error
-	// damage is the latest loss of an object. The next checkpoint stores it.
+	// damage is the latest loss of an object. The next timeline checkpoint stores it.
 	damage archive.Damage
 	// onLocalDisk is the result of IsLocalDisk when the timeline was last claimed.
 	onLocalDisk bool

@@ -23,7 +23,7 @@ func (z *CheckpointResults) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if len(z.Checkpoint) == 0 {
+	if len(z.Summary) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
@@ -56,7 +56,7 @@ func (z *CheckpointResults) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "c"
 			o = append(o, 0xa1, 0x63)
-			o = msgp.AppendBytes(o, z.Checkpoint)
+			o = msgp.AppendBytes(o, z.Summary)
 		}
 	}
 	return
@@ -123,23 +123,23 @@ func (z *CheckpointResults) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0003 uint32
 			zb0003, bts, err = msgp.ReadBytesHeader(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Checkpoint")
+				err = msgp.WrapError(err, "Summary")
 				return
 			}
 			if zb0003 > 67108864 {
 				err = msgp.ErrLimitExceeded
 				return
 			}
-			if z.Checkpoint == nil || uint32(cap(z.Checkpoint)) < zb0003 {
-				z.Checkpoint = make([]byte, zb0003)
+			if z.Summary == nil || uint32(cap(z.Summary)) < zb0003 {
+				z.Summary = make([]byte, zb0003)
 			} else {
-				z.Checkpoint = z.Checkpoint[:zb0003]
+				z.Summary = z.Summary[:zb0003]
 			}
 			if uint32(len(bts)) < zb0003 {
 				err = msgp.ErrShortBytes
 				return
 			}
-			copy(z.Checkpoint, bts[:zb0003])
+			copy(z.Summary, bts[:zb0003])
 			bts = bts[zb0003:]
 		default:
 			bts, err = msgp.Skip(bts)
@@ -155,6 +155,6 @@ func (z *CheckpointResults) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *CheckpointResults) Msgsize() (s int) {
-	s = 1 + 2 + z.Subject.Msgsize() + 2 + msgp.Uint64Size + 2 + msgp.ArrayHeaderSize + (len(z.Covered) * (msgp.Int64Size)) + 2 + msgp.BytesPrefixSize + len(z.Checkpoint)
+	s = 1 + 2 + z.Subject.Msgsize() + 2 + msgp.Uint64Size + 2 + msgp.ArrayHeaderSize + (len(z.Covered) * (msgp.Int64Size)) + 2 + msgp.BytesPrefixSize + len(z.Summary)
 	return
 }

@@ -38,7 +38,7 @@ type DB struct {
 	writerDriverConn   driverConn
 	writerStatements   map[string]*Statement // prepared on writerConn, keyed by SQL text
 	lastCommitStamp    fileStamp             // the stamp that the last committed transaction wrote; see stamp.go
-	walCheckpointPages int                   // see setCheckpointThreshold
+	walCheckpointPages int                   // see setWALCheckpointThreshold
 	schemaCookie       int64                 // SQLite's count of schema changes; see protectQueryPlans
 	encodeBuf          []byte                // see Tx.EncodeWithChecksum
 

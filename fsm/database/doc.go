@@ -19,7 +19,7 @@
 //     have their own pool so that a long search cannot delay applying log entries.
 //   - Never bind a time.Time. Its text includes the monotonic clock, so replicas would differ.
 //     Store integer milliseconds from the log entry.
-//   - Close every sql.Rows, or its read transaction prevents checkpoints. [QueryRows] does that.
+//   - Close every sql.Rows, or its read transaction prevents WAL checkpoints. [QueryRows] does that.
 //   - Never open and close a database file while this process has it open in SQLite. Closing any
 //     descriptor drops all of the process's POSIX locks on the file. Use os.Stat, or read the file
 //     before Open.
@@ -30,6 +30,6 @@
 //   - read.go: queries and lookups; documents.go: reading and editing whole rows; write.go: transactions
 //   - generation.go, stamp.go, quarantine.go: the data directory
 //   - copy.go: consistent copies; file.go: working on files that are not in use
-//   - space.go: checkpoints and releasing disk space
+//   - space.go: WAL checkpoints and releasing disk space
 //   - errors.go: converting SQLite errors to actionable messages
 package database

@@ -10,24 +10,24 @@ import (
 
 // SQLite checkpoints its write-ahead log (WAL) when the WAL reaches one of these sizes, in pages.
 //
-// A large checkpoint can stall the whole cluster. It competes with the Raft log for the disk, and
+// A large WAL checkpoint can stall the whole cluster. It competes with the Raft log for the disk, and
 // all nodes checkpoint at about the same time. Even a light load fills the WAL within seconds,
 // because every flush appends new copies of the same pages.
 //
-// A lightly loaded node therefore uses a low threshold, which keeps each checkpoint too small to
+// A lightly loaded node therefore uses a low threshold, which keeps each WAL checkpoint too small to
 // notice. A busy node uses a higher threshold, because it gains more from checkpointing less often.
 // See docs/decisions/0032-performance-tuning.md.
 const (
-	IdleCheckpointPages = 250
-	busyCheckpointPages = 4000
+	IdleWALCheckpointPages = 250
+	busyWALCheckpointPages = 4000
 )
 
-// setCheckpointThreshold sets the size of the write-ahead log that triggers a checkpoint. Call it inside
+// setWALCheckpointThreshold sets the size of the WAL that triggers a WAL checkpoint. Call it inside
 // withWriter.
-func (d *DB) setCheckpointThreshold(busy bool) error {
-	pages := IdleCheckpointPages
+func (d *DB) setWALCheckpointThreshold(busy bool) error {
+	pages := IdleWALCheckpointPages
 	if busy {
-		pages = busyCheckpointPages
+		pages = busyWALCheckpointPages
 	}
 	if pages == d.walCheckpointPages {
 		return nil
@@ -58,7 +58,7 @@ func (d *DB) Shrink() error {
 		if err != nil {
 			return err
 		}
-		// The files shrink only at a checkpoint. Disable the busy timeout so that the checkpoint
+		// The files shrink only at a WAL checkpoint. Disable the busy timeout so that the checkpoint
 		// does not wait for a long-running reader such as a backup.
 		return d.execRaw("PRAGMA busy_timeout = 0; PRAGMA wal_checkpoint(TRUNCATE); PRAGMA " + busyTimeoutPragma)
 	})

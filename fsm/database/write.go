@@ -17,7 +17,7 @@ import (
 type WriteOptions struct {
 	// Sync makes the commit wait for fsync.
 	Sync bool
-	// HighLoad selects larger and less frequent checkpoints of the write-ahead log.
+	// HighLoad selects larger and less frequent WAL checkpoints.
 	HighLoad bool
 	// MigrateToVersion migrates the schema to this version at the start of the transaction, if the
 	// schema is older.
@@ -38,7 +38,7 @@ type Tx struct {
 // Write runs f in a transaction, which it commits if f returns nil.
 func (d *DB) Write(o WriteOptions, f func(*Tx) error) error {
 	return d.withWriter(func() error {
-		if err := d.setCheckpointThreshold(o.HighLoad); err != nil {
+		if err := d.setWALCheckpointThreshold(o.HighLoad); err != nil {
 			return err
 		}
 		return d.runStampedTransaction(o, f)

@@ -12,7 +12,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// These limits bound a ResultLog between two checkpoints. Beyond them, it loses detail but no results.
+// These limits bound a ResultLog between two summaries. Beyond them, it loses detail but no results.
 const (
 	// maxOrderedCounts is the length from which the order of results is not recorded.
 	maxOrderedCounts = 48
@@ -20,18 +20,18 @@ const (
 	maxGroupedCounts = 64
 )
 
-// ResultLog counts how the attempts, jobs or runs of one subject have ended since its last checkpoint.
+// ResultLog counts how the attempts, jobs or runs of one subject have ended since its last summary.
 // Deleting or retrying jobs does not change the counts.
 type ResultLog struct {
 	Namespace string              `msg:"ns,omitempty"`
 	Subject   model.ResultSubject `msg:"s"`
-	// Version increases with every checkpoint. It is not reused after a deletion.
+	// Version increases with every summary. It is not reused after a deletion.
 	Version uint64 `msg:"v,omitempty"`
 	// UpdatedAt is the time of the latest result.
 	UpdatedAt job.Time `msg:"u,omitempty"`
-	// Checkpoint is the leader's summary of all earlier results. The state machine does not interpret it.
-	Checkpoint []byte `msg:"c,omitempty"`
-	// Counts is ordered from oldest to newest. A count keeps its position until the next checkpoint.
+	// Summary is the leader's summary of all earlier results. The state machine does not interpret it.
+	Summary []byte `msg:"c,omitempty"`
+	// Counts is ordered from oldest to newest. A count keeps its position until the next summary.
 	Counts []ResultCount `msg:"n,omitempty"`
 }
 

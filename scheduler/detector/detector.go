@@ -17,7 +17,7 @@ import (
 	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
-// A result log gets a checkpoint when it has dueCounts counts or dueResults results. Readers evaluate the
+// A result log gets a summary when it has dueCounts counts or dueResults results. Readers evaluate the
 // later results themselves, so these values limit the size of a row and the work of a health check, and
 // do not delay an alert.
 const (
@@ -27,7 +27,7 @@ const (
 
 const (
 	scanInterval = time.Second
-	// maxBatch limits the checkpoints in one proposal. Each has at most a few kilobytes.
+	// maxBatch limits the summaries in one proposal. Each has at most a few kilobytes.
 	maxBatch = 128
 )
 
@@ -39,7 +39,7 @@ type Config struct {
 	Log *slog.Logger
 }
 
-// Service writes the checkpoints of result logs.
+// Service writes the summaries of result logs.
 type Service struct {
 	cfg Config
 }
@@ -54,20 +54,20 @@ func New(cfg Config) *Service {
 // Lead runs the service for one leadership term, until ctx is done.
 func (s *Service) Lead(ctx context.Context, _ uint64) error {
 	for ctxutil.Sleep(ctx, scanInterval) {
-		if err := s.saveCheckpoints(ctx); err != nil && ctx.Err() == nil {
+		if err := s.saveSummaries(ctx); err != nil && ctx.Err() == nil {
 			s.cfg.Log.ErrorContext(ctx, "failed to save failure statistics", obs.Err(err))
 		}
 	}
 	return nil
 }
 
-// saveCheckpoints does not need the results of its commands, because a log stays due until one succeeds.
-func (s *Service) saveCheckpoints(ctx context.Context) error {
+// saveSummaries does not need the results of its commands, because a log stays due until one succeeds.
+func (s *Service) saveSummaries(ctx context.Context) error {
 	for logs := range slices.Chunk(s.cfg.Machine.ResultLogs(isDue), maxBatch) {
 		settings := s.cfg.Machine.Settings().EffectiveSettings()
 		items := make([]command.Item, len(logs))
 		for i := range logs {
-			c, err := checkpoint(&logs[i], settings)
+			c, err := summarize(&logs[i], settings)
 			if err != nil {
 				return err
 			}
@@ -88,13 +88,13 @@ func isDue(l *record.ResultLog) bool {
 	return len(l.Counts) >= dueCounts || results >= dueResults
 }
 
-// checkpoint returns the command that summarizes all of l's results.
-func checkpoint(l *record.ResultLog, settings *model.Settings) (*command.CheckpointResults, error) {
+// summarize returns the command that summarizes all of l's results.
+func summarize(l *record.ResultLog, settings *model.Settings) (*command.CheckpointResults, error) {
 	encoded, err := failures.Evaluate(l, settings).MarshalMsg(nil)
 	if err != nil {
 		return nil, fmt.Errorf("encode the statistics of %v: %w", l.Subject, err)
 	}
-	c := &command.CheckpointResults{Subject: l.Subject, ExpectedVersion: l.Version, Checkpoint: encoded}
+	c := &command.CheckpointResults{Subject: l.Subject, ExpectedVersion: l.Version, Summary: encoded}
 	for i := range l.Counts {
 		c.Covered = append(c.Covered, l.Counts[i].Count)
 	}

@@ -31,7 +31,7 @@ func onlyLog(l *fsmtest.FakeRaftLog) *record.ResultLog {
 	return &l.Machine.ResultLogs(func(*record.ResultLog) bool { return true })[0]
 }
 
-func TestCheckpointPreservesStatistics(t *testing.T) {
+func TestSummaryPreservesStatistics(t *testing.T) {
 	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		for term := range 3 {
 			failJobs(t, l, dueCounts)
@@ -53,11 +53,11 @@ func TestCheckpointPreservesStatistics(t *testing.T) {
 func TestEveryResultIsCountedOnce(t *testing.T) {
 	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		failJobs(t, l, 100)
-		c, err := checkpoint(onlyLog(l), l.Machine.Settings().EffectiveSettings())
+		c, err := summarize(onlyLog(l), l.Machine.Settings().EffectiveSettings())
 		if err != nil {
 			t.Fatal(err)
 		}
-		failJobs(t, l, 5) // while the checkpoint is in flight
+		failJobs(t, l, 5) // while the summary is in flight
 		l.MustApply(c, c) // the proposal is retried
 		if got := failures.Of(l.Machine, "", mail).Meters[failures.DeadLetters].Failed; got != 105 {
 			t.Errorf("got %d dead letters, want 105", got)

@@ -34,9 +34,9 @@ const (
 	minStepDelay     = time.Millisecond
 	// stepRetryDelay is the delay after an error, and while an operation waits for disk space.
 	stepRetryDelay = time.Second
-	// checkpointInterval is how often the cursor is committed while the scan finds no matching
+	// cursorCommitInterval is how often the cursor is committed while the scan finds no matching
 	// jobs.
-	checkpointInterval = 5 * time.Second
+	cursorCommitInterval = 5 * time.Second
 )
 
 // operationWorker holds the leader's in-memory state for one running operation. The state is safe
@@ -53,7 +53,7 @@ type operationWorker struct {
 	// selectedJobs are the jobs to change next. All jobs up to scannedThroughJobID have been examined.
 	selectedJobs        []query.JobRevision
 	scannedThroughJobID job.ID
-	checkpointedAt      time.Time
+	cursorCommittedAt   time.Time
 	// nextStepAt is the earliest time at which the next step may run.
 	nextStepAt time.Time
 	// diskWarningLogged is true once the worker has logged that it is waiting for disk space.
@@ -126,7 +126,7 @@ func (w *operationWorker) step(ctx context.Context) (minDuration time.Duration, 
 		w.selectedJobs = nil
 		w.scannedThroughJobID = o.Position
 		w.operationRev = o.Rev
-		w.checkpointedAt = time.Now()
+		w.cursorCommittedAt = time.Now()
 	}
 	reselected, err := w.changedJobsStillMatching(ctx, o)
 	if err != nil {
@@ -138,8 +138,8 @@ func (w *operationWorker) step(ctx context.Context) (minDuration time.Duration, 
 		}
 	}
 	last := w.scannedThroughJobID >= o.MaxJobID
-	if len(w.selectedJobs)+len(o.JobsToRevisit) == 0 && !last && time.Since(w.checkpointedAt) < checkpointInterval {
-		return 0, nil // no matching jobs yet, and no checkpoint is due
+	if len(w.selectedJobs)+len(o.JobsToRevisit) == 0 && !last && time.Since(w.cursorCommittedAt) < cursorCommitInterval {
+		return 0, nil // no matching jobs yet, and the cursor is not due to be committed
 	}
 	return w.proposeStep(ctx, o, reselected)
 }
@@ -203,7 +203,7 @@ func (w *operationWorker) proposeStep(ctx context.Context, o *model.Operation, r
 	}
 	w.selectedJobs = w.selectedJobs[n:]
 	w.operationRev = o.Rev + 1
-	w.checkpointedAt = time.Now()
+	w.cursorCommittedAt = time.Now()
 	w.updateMetrics(o)
 	if o.PerSecond > 0 {
 		minDuration = time.Duration(len(c.Jobs)) * time.Second / time.Duration(o.PerSecond)

@@ -18,7 +18,7 @@ const (
 	minSpareBytes = 8 << 20
 	// minShrinkPause is the shortest pause between two calls of ShrinkDatabase.
 	minShrinkPause = 200 * time.Millisecond
-	// maxWALBytesForShrink stops shrinking while a long reader, such as a backup, prevents checkpoints.
+	// maxWALBytesForShrink stops shrinking while a long reader, such as a backup, prevents WAL checkpoints.
 	// Every page that is moved would add to the write-ahead log.
 	maxWALBytesForShrink = 32 << 20
 )

@@ -38,7 +38,7 @@ func TestReclaim(t *testing.T) {
 		{"surplus is released", fakeDatabase{file: 1000, step: 4, used: constant}, time.Hour, (1000 - 108) / 4},
 		{"releases are paced", fakeDatabase{file: 1000, step: 4, used: constant}, 2*time.Minute + 900*time.Millisecond, 5},
 		{"reused pages are kept", fakeDatabase{file: 1040, step: 4, used: sawtooth}, time.Hour, 0},
-		{"a reader blocks checkpoints", fakeDatabase{file: 1000, step: 4, wal: 100, used: constant}, 3 * time.Minute, 1},
+		{"a reader blocks WAL checkpoints", fakeDatabase{file: 1000, step: 4, wal: 100, used: constant}, 3 * time.Minute, 1},
 		{"the file cannot shrink", fakeDatabase{file: 1000, used: constant}, 3 * time.Minute, 1},
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -162,7 +162,7 @@ func dataHash(t *testing.T, release string) string {
 	m := openMachine(t, filepath.Join(unpackData(t, release), "db"))
 	defer m.Close()
 	index, term := m.AppliedPosition()
-	newCheckpoint(t, index+1, term, command.Entry{}).apply(t, m)
+	newVerification(t, index+1, term, command.Entry{}).apply(t, m)
 	return stateHash(t, m, index+1)
 }
 

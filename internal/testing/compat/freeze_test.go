@@ -26,8 +26,8 @@ import (
 
 var freezeVersion = flag.String("freeze", "", "`version` for which TestFreeze writes fixtures")
 
-// checkpointInterval is the largest number of log entries between two checkpoints.
-const checkpointInterval = 500
+// verificationInterval is the largest number of log entries between two verifications.
+const verificationInterval = 500
 
 // TestFreeze generates the fixtures of a new release.
 func TestFreeze(t *testing.T) {
@@ -64,13 +64,13 @@ func freezeLogs(t *testing.T, out string) {
 			check(t, json.Unmarshal(line, &e))
 			log = append(log, e)
 		}
-		addCheckpoints(t, log, covered)
+		addVerifications(t, log, covered)
 		var encoded bytes.Buffer
 		check(t, gob.NewEncoder(&encoded).Encode(log))
 		writeCompressed(t, filepath.Join(out, name+".log.zst"), encoded.Bytes())
 		hashes := slices.Collect(replay(t, log))
 		writeFile(t, filepath.Join(out, name+".hashes"), []byte(strings.Join(hashes, "\n")+"\n"))
-		t.Logf("%s: %d entries, %d checkpoints; %d command kinds covered", name, len(log), len(hashes), len(covered))
+		t.Logf("%s: %d entries, %d verifications; %d command kinds covered", name, len(log), len(hashes), len(covered))
 	}
 	for _, kind := range command.Kinds() {
 		if !covered[kind] {
@@ -79,26 +79,26 @@ func freezeLogs(t *testing.T, out string) {
 	}
 }
 
-// addCheckpoints turns an entry into a checkpoint if it is the first in which a kind of command
+// addVerifications turns an entry into a verification if it is the first in which a kind of command
 // changes the state. The change is then hashed before a later entry can overwrite it. The function
 // adds those kinds to covered.
-func addCheckpoints(t *testing.T, log []logEntry, covered map[command.Kind]bool) {
+func addVerifications(t *testing.T, log []logEntry, covered map[command.Kind]bool) {
 	dir := t.TempDir()
 	m := openMachine(t, dir)
 	defer m.Close()
 	for i, e := range log {
 		content := e.decode(t)
-		isCheckpoint := i%checkpointInterval == 0 || i == len(log)-1
+		isVerification := i%verificationInterval == 0 || i == len(log)-1
 		for n, item := range content.Items {
 			if kind := item.Command.Kind(); !covered[kind] {
 				check(t, m.Flush(t.Context()))
 				if changesState(t, dir, e, n) {
-					covered[kind], isCheckpoint = true, true
+					covered[kind], isVerification = true, true
 				}
 			}
 		}
-		if isCheckpoint {
-			log[i] = newCheckpoint(t, e.Index, e.Term, *content)
+		if isVerification {
+			log[i] = newVerification(t, e.Index, e.Term, *content)
 		}
 		log[i].apply(t, m)
 	}
@@ -118,7 +118,7 @@ func changesState(t *testing.T, dir string, e logEntry, n int) bool {
 		check(t, os.CopyFS(copied, os.DirFS(dir)))
 		m := openMachine(t, copied)
 		defer m.Close()
-		newCheckpoint(t, e.Index, e.Term, *content).apply(t, m)
+		newVerification(t, e.Index, e.Term, *content).apply(t, m)
 		return stateHash(t, m, e.Index)
 	}
 	return hashAfter(n) != hashAfter(n+1)

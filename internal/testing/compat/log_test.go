@@ -15,7 +15,7 @@ import (
 )
 
 // logNames lists the logs of a release. NAME.log.zst holds gob-encoded log entries, and NAME.hashes
-// has one line for each checkpoint. A checkpoint is an entry with a VerifyState command.
+// has one line for each verification. A verification is an entry with a VerifyState command.
 var logNames = []string{"scenarios", "random"}
 
 const applyChanged = "apply has changed for a released cluster version"
@@ -40,19 +40,19 @@ func TestFrozenLogs(t *testing.T) {
 				for got := range replay(t, log) {
 					var want string
 					if want, rest, _ = strings.Cut(rest, "\n"); got != want {
-						t.Fatalf("%s. The first different checkpoint is:\n got %s\nwant %s\n"+
+						t.Fatalf("%s. The first different verification is:\n got %s\nwant %s\n"+
 							"Gate the change on a new cluster version instead of regenerating the fixtures; see docs/internals/compatibility.md.", applyChanged, got, want)
 					}
 				}
 				if rest != "" {
-					t.Errorf("the log ended before these checkpoints:\n%s", rest)
+					t.Errorf("the log ended before these verifications:\n%s", rest)
 				}
 			})
 		}
 	})
 }
 
-// replay applies a log to an empty state machine. For each checkpoint, it yields the log index, the
+// replay applies a log to an empty state machine. For each verification, it yields the log index, the
 // replica digest and the state hash.
 func replay(t *testing.T, log []logEntry) iter.Seq[string] {
 	return func(yield func(string) bool) {
@@ -60,8 +60,8 @@ func replay(t *testing.T, log []logEntry) iter.Seq[string] {
 		defer m.Close()
 		for _, e := range log {
 			e.apply(t, m)
-			isCheckpoint := slices.ContainsFunc(e.decode(t).Items, func(it command.Item) bool { return it.Command.Kind() == command.KindVerifyState })
-			if isCheckpoint && !yield(fmt.Sprintf("entry %d digest %016x state %s", e.Index, m.Digest(e.Index).Sum, stateHash(t, m, e.Index))) {
+			isVerification := slices.ContainsFunc(e.decode(t).Items, func(it command.Item) bool { return it.Command.Kind() == command.KindVerifyState })
+			if isVerification && !yield(fmt.Sprintf("entry %d digest %016x state %s", e.Index, m.Digest(e.Index).Sum, stateHash(t, m, e.Index))) {
 				return
 			}
 		}
@@ -95,8 +95,8 @@ func (e logEntry) apply(t *testing.T, m *fsm.Machine) {
 	check(t, err)
 }
 
-// newCheckpoint returns a log entry with the given content, followed by a VerifyState command.
-func newCheckpoint(t *testing.T, index, term uint64, content command.Entry) logEntry {
+// newVerification returns a log entry with the given content, followed by a VerifyState command.
+func newVerification(t *testing.T, index, term uint64, content command.Entry) logEntry {
 	t.Helper()
 	content.Items = append(slices.Clip(content.Items), command.Item{Command: &command.VerifyState{}})
 	data, err := content.Append(nil)

@@ -33,8 +33,8 @@ func TestBurstKeepsItsFailureRate(t *testing.T) {
 	}
 }
 
-func TestUnreadableCheckpointIsIgnored(t *testing.T) {
-	l := record.ResultLog{Checkpoint: []byte("another format")}
+func TestUnreadableSummaryIsIgnored(t *testing.T) {
+	l := record.ResultLog{Summary: []byte("another format")}
 	l.Add(record.Result{Kind: record.ResultCompleted}, 0, "", 1)
 	if s := Evaluate(&l, &model.Settings{}); s.Results != 1 {
 		t.Errorf("got %d results, want 1", s.Results)

@@ -28,7 +28,7 @@ func (a *resultRecorder) checkpointResults(c *command.CheckpointResults) *job.Er
 	}
 	a.rows.Update(a.Namespace, c.Subject, func(l *record.ResultLog) {
 		l.Subtract(c.Covered)
-		l.Checkpoint = c.Checkpoint
+		l.Summary = c.Summary
 		l.Version = max(l.Version+1, a.Index)
 	})
 	return nil
