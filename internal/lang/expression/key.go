@@ -1,7 +1,6 @@
 package expression
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -10,6 +9,7 @@ import (
 	"cel.dev/cel-go/common/types"
 
 	"github.com/orrery-io/orrery/internal/lang/budget"
+	"github.com/orrery-io/orrery/internal/lang/textcache"
 )
 
 // KeyVars holds the job fields that a key expression can reference.
@@ -24,12 +24,8 @@ type KeyVars struct {
 	cachedValues map[string]any
 }
 
-const (
-	// defaultCacheBytes is the default of KeyCache.MaxBytes.
-	defaultCacheBytes = 16 << 20
-	// maxKeySteps limits the work of evaluating one key.
-	maxKeySteps = 5000
-)
+// maxKeySteps limits the work of evaluating one key.
+const maxKeySteps = 5000
 
 // EstimateCompiledBytes estimates how many bytes of heap an expression uses once it is compiled.
 // The estimate assumes that the expression contains no regular expressions.
@@ -42,9 +38,7 @@ type KeyCache struct {
 	// stays cached even if it alone exceeds the limit. Set MaxBytes before the cache is first used.
 	MaxBytes int
 
-	mu             sync.Mutex
-	programsByText map[string]*cachedProgram
-	estimatedBytes int
+	programs textcache.Cache[*cachedProgram]
 }
 
 // cachedProgram holds a compiled expression or its compilation error.
@@ -99,18 +93,11 @@ func (c *KeyCache) Eval(text string, v *KeyVars, b *budget.Budget) (string, *Req
 }
 
 func (c *KeyCache) lookupOrCompile(text string, b *budget.Budget) *cachedProgram {
-	c.mu.Lock()
-	p := c.programsByText[text]
-	if p == nil {
-		c.estimatedBytes += EstimateCompiledBytes(text)
-		if c.estimatedBytes > cmp.Or(c.MaxBytes, defaultCacheBytes) || c.programsByText == nil {
-			c.programsByText = make(map[string]*cachedProgram)
-			c.estimatedBytes = EstimateCompiledBytes(text)
-		}
-		p = new(cachedProgram)
-		c.programsByText[text] = p
+	p, ok := c.programs.Get(text)
+	if !ok {
+		p = c.programs.Add(text, new(cachedProgram), EstimateCompiledBytes(text), textcache.Limits{MaxBytes: c.MaxBytes})
 	}
-	c.mu.Unlock()
+
 	p.compileOnce.Do(func() {
 		// Compile with an unlimited budget and charge b afterward. The result is cached for other
 		// callers, so it must not depend on how much of this caller's budget remains.

@@ -75,8 +75,8 @@ func TestKeyCacheIsBounded(t *testing.T) {
 		if got, fieldErr := c.Eval(`"`+want+`"`, testKeyVars(), nil); got != want || fieldErr != nil {
 			t.Fatalf("Eval = %q, %v, want %q", got, fieldErr, want)
 		}
-		if len(c.programsByText) > 10 {
-			t.Fatalf("got %d cached programs, want at most 10", len(c.programsByText))
+		if c.programs.Len() > 10 {
+			t.Fatalf("got %d cached programs, want at most 10", c.programs.Len())
 		}
 	}
 }

@@ -1,7 +1,6 @@
 package selector
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,12 +8,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"unicode/utf8"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/lang/budget"
 	"github.com/orrery-io/orrery/internal/lang/expression"
+	"github.com/orrery-io/orrery/internal/lang/textcache"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
 )
@@ -205,16 +204,12 @@ type Cache struct {
 	// stays cached even if it alone exceeds the limit. Set MaxBytes before the cache is first used.
 	MaxBytes int
 
-	mu             sync.Mutex
-	selectors      map[string]*Selector
-	estimatedBytes int
+	selectors textcache.Cache[*Selector]
 }
 
 // maxCachedSelectors limits the number of selectors in a cache. A short selector takes a few
 // kilobytes. Cache.MaxBytes separately limits their total estimated size.
 const maxCachedSelectors = 1000
-
-const defaultCacheBytes = 16 << 20
 
 // Parse is like the function Parse, but returns a cached selector if there is one.
 func (c *Cache) Parse(text string) (*Selector, error) { return c.ParseWithin(text, nil) }
@@ -225,27 +220,19 @@ func (c *Cache) ParseWithin(text string, b *budget.Budget) (*Selector, error) {
 	if c == nil {
 		return parse(text, b)
 	}
-	c.mu.Lock()
-	s, ok := c.selectors[text]
-	c.mu.Unlock()
-	if ok {
+	if s, ok := c.selectors.Get(text); ok {
 		return s, nil
 	}
+
 	s, err := parse(text, b)
 	if err != nil {
 		return nil, err
 	}
+
 	size := 512 + 64*len(text)
 	if isCEL(text) {
 		size = expression.EstimateCompiledBytes(text)
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.estimatedBytes += size
-	if c.selectors == nil || len(c.selectors) >= maxCachedSelectors || c.estimatedBytes > cmp.Or(c.MaxBytes, defaultCacheBytes) {
-		c.selectors = make(map[string]*Selector)
-		c.estimatedBytes = size
-	}
-	c.selectors[text] = s
-	return s, nil
+	limits := textcache.Limits{MaxBytes: c.MaxBytes, MaxEntries: maxCachedSelectors}
+	return c.selectors.Add(text, s, size, limits), nil
 }

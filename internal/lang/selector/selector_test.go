@@ -242,8 +242,8 @@ func TestCacheIsBounded(t *testing.T) {
 	for i := range maxCachedSelectors + 10 {
 		text := fmt.Sprintf("env=%d", i)
 		a, err := c.Parse(text)
-		if b, _ := c.Parse(text); err != nil || a != b || len(c.selectors) > maxCachedSelectors {
-			t.Fatal(err, a == b, len(c.selectors))
+		if b, _ := c.Parse(text); err != nil || a != b || c.selectors.Len() > maxCachedSelectors {
+			t.Fatal(err, a == b, c.selectors.Len())
 		}
 	}
 }

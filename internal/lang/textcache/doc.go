@@ -1,0 +1,2 @@
+// Package textcache provides a bounded cache of values that are compiled from source text.
+package textcache
