@@ -128,6 +128,7 @@ case ${1-} in
 	;;
 --upload)
 	dry_run=false
+	scripts/release/version.sh "$version" >/dev/null
 	latest=$(scripts/release/is-latest.sh "$version" origin)
 	: "${IMAGE:?set it to HOST/PATH}" "${CHART_REPOSITORY:?set it to HOST/PATH}"
 	jq -e --arg v "$version" '.version == $v and .tag == "v" + $v' "$dist/metadata.json" >/dev/null ||

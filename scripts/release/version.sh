@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 #
 # Prints the version that the packages declare. Fails if they differ from each other or from VERSION.
+# Only a release passes VERSION, so the changelog must then start with that version and its date.
 #
 #   scripts/release/version.sh [VERSION]
 
@@ -23,5 +24,13 @@ EOF
 if git grep -E 'orrery-io/orrery/[^ ]+ v' -- go.work '*go.mod' | grep -vE " v$version( |\$)" >&2; then
 	echo "the Go modules above have the wrong version; it must be v$version" >&2
 	exit 1
+fi
+
+if [[ -n ${1-} ]]; then
+	heading=$(grep -m 1 '^## ' CHANGELOG.md || true)
+	if [[ ! $heading =~ ^"## $version - "[0-9]{4}-[0-9]{2}-[0-9]{2}$ ]]; then
+		echo "CHANGELOG.md starts with \"$heading\"; a release needs \"## $version - YYYY-MM-DD\"" >&2
+		exit 1
+	fi
 fi
 echo "$version"
