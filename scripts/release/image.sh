@@ -2,7 +2,7 @@
 #
 # Builds the container image. It needs no base image, and Buildah needs no daemon.
 #
-#   scripts/release/image.sh [NAME:TAG]   the default name is localhost/orrery:latest
+#   scripts/release/image.sh [NAME:TAG [BUILD_FLAG...]]   the default name is localhost/orrery:latest
 #
 # Environment:
 #   BUILDER        docker, podman or buildah (default: the first that is installed)
@@ -43,4 +43,4 @@ echo 'orrery:x:65532:65532::/var/lib/orrery:/sbin/nologin' >"$root/etc/passwd"
 echo 'orrery:x:65532:' >"$root/etc/group"
 cp "$repo/deploy/container/Dockerfile" "$context"
 
-"$builder" build --platform "linux/${GOARCH:-$(go env GOARCH)}" --tag "${1:-localhost/orrery:latest}" "$context"
+"$builder" build --platform "linux/${GOARCH:-$(go env GOARCH)}" --tag "${1:-localhost/orrery:latest}" "${@:2}" "$context"

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
 #
-# Publishes the release in dist/. Each tool must already have its credentials.
+# Publishes the release in dist/. Each tool must already have its credentials. Skopeo shares Buildah's.
 #
 #   scripts/release/publish.sh --dry-run|--upload [image] [chart] [pypi] [npm] [nuget] [github]
 #
 # The default is every destination. A dry run builds and validates everything, and uploads nothing.
-# An upload is safe to repeat. Only the highest release becomes `latest`.
+# An upload is safe to repeat, and never replaces a published version. Only the highest release becomes `latest`.
 #
 # Environment variables:
 #   DIST              the release's directory (default: dist)
@@ -25,41 +25,68 @@ fail() {
 # upload COMMAND... runs the command, or only prints it in a dry run.
 upload() { if $dry_run; then echo "dry run: $*"; else "$@"; fi; }
 
-# record_digest DESTINATION NAME reads the digest of an upload from $tmp/pushed, and writes it to
-# DIST/DESTINATION.sha256 for the workflow to attest.
-record_digest() {
-	local digest
-	if $dry_run; then return; fi
-	digest=$(grep -m 1 -oE 'sha256:[0-9a-f]{64}' "$tmp/pushed") || fail "the upload of $2 reported no digest"
-	echo "${digest#sha256:}  $2" >"$dist/$1.sha256"
+# is_published NAME:TAG reports whether the registry has the tag, and saves its manifest as $tmp/published.
+# Any error but "not found" stops the script, because the tag may exist. A dry run contacts no registry.
+is_published() {
+	if $dry_run; then return 1; fi
+	if skopeo inspect --raw "docker://$1" >"$tmp/published" 2>"$tmp/error"; then return; fi
+	grep -qE ': (manifest|name) unknown' "$tmp/error" || fail "cannot check whether $1 exists: $(<"$tmp/error")"
+	return 1
 }
 
+fail_overwrite() { fail "$1 already exists with different content; release a new version"; }
+
+sha256() { sha256sum <"$1" | cut -d ' ' -f 1; }
+
+# record_digest DESTINATION NAME DIGEST writes DIST/DESTINATION.sha256 for the workflow to attest.
+record_digest() { $dry_run || echo "${3#sha256:}  $2" >"$dist/$1.sha256"; }
+
 publish_image() {
-	local archive arch list=localhost/orrery-release:$$
+	local archive arch digest list=localhost/orrery-release:$$
 	buildah manifest create "$list"
 	for archive in "$dist"/orrery_*_linux_*.tar.gz; do
 		arch=$(basename "${archive##*_}" .tar.gz)
 		tar -xzf "$archive" -C "$tmp" orrery
-		BUILDER=buildah GOARCH=$arch ORRERY_BINARY=$tmp/orrery scripts/release/image.sh "$list-$arch"
+		BUILDER=buildah GOARCH=$arch ORRERY_BINARY=$tmp/orrery scripts/release/image.sh "$list-$arch" --timestamp "$commit_time"
 		buildah manifest add "$list" "containers-storage:$list-$arch"
 	done
 	buildah manifest inspect "$list"
-	upload buildah manifest push --all --digestfile "$tmp/pushed" "$list" "docker://$IMAGE:$version"
-	record_digest image "$IMAGE"
-	if $latest; then upload buildah manifest push --all "$list" "docker://$IMAGE:latest"; fi
+
+	# The digest depends on the compressed layers, so it is known only after an export.
+	buildah manifest push --all --digestfile "$tmp/digest" "$list" "oci:$tmp/image"
 	buildah manifest rm "$list"
+	digest=$(<"$tmp/digest")
+
+	local push=(skopeo copy --all --preserve-digests "oci:$tmp/image")
+	if is_published "$IMAGE:$version"; then
+		[[ sha256:$(sha256 "$tmp/published") == "$digest" ]] || fail_overwrite "$IMAGE:$version"
+	else
+		upload "${push[@]}" "docker://$IMAGE:$version"
+	fi
+	record_digest image "$IMAGE" "$digest"
+	if $latest; then upload "${push[@]}" "docker://$IMAGE:latest"; fi
 }
 
 # The published chart uses the published image by default.
 publish_chart() {
-	local helm
+	local helm digest name=$CHART_REPOSITORY/orrery package=$tmp/orrery-$version.tgz
 	helm=$(scripts/tool.sh helm)
 	cp -R deploy/helm/orrery "$tmp/chart"
 	sed -i "s|^  repository: \"\"|  repository: $IMAGE|" "$tmp/chart/values.yaml"
+	find "$tmp/chart" -exec touch -d "@$commit_time" {} +
 	"$helm" package "$tmp/chart" --destination "$tmp"
-	"$helm" template "$tmp/orrery-$version.tgz" --set server.keysSecret=keys | grep -F "$IMAGE:$version"
-	upload "$helm" push "$tmp/orrery-$version.tgz" "oci://$CHART_REPOSITORY" 2>&1 | tee "$tmp/pushed"
-	record_digest chart "$CHART_REPOSITORY/orrery"
+	"$helm" template "$package" --set server.keysSecret=keys | grep -F "$IMAGE:$version"
+
+	# The manifest records a timestamp, so compare only the package.
+	if is_published "$name:$version"; then
+		[[ $(jq -r '.layers[0].digest' "$tmp/published") == "sha256:$(sha256 "$package")" ]] || fail_overwrite "$name:$version"
+		digest=$(sha256 "$tmp/published")
+	else
+		upload "$helm" push "$package" "oci://$CHART_REPOSITORY" 2>&1 | tee "$tmp/pushed"
+		if $dry_run; then return; fi
+		digest=$(grep -m 1 -oE 'sha256:[0-9a-f]{64}' "$tmp/pushed") || fail "the upload of $name reported no digest"
+	fi
+	record_digest chart "$name" "$digest"
 }
 
 # PyPI accepts a second upload of an identical file.
@@ -120,6 +147,7 @@ publish_github() {
 
 dist=$(realpath "${DIST:-dist}")
 version=$(scripts/release/version.sh)
+commit_time=$(git log -1 --format=%ct) # the image and the chart use it, so that a rerun builds the same bytes
 case ${1-} in
 --dry-run)
 	dry_run=true
