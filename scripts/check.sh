@@ -48,6 +48,7 @@
 #   long-dashboard   every test of the dashboard, and every page on states from the simulation
 #   long-docs        every example in the documentation, the fleet examples and scripts/cluster.sh
 #   long-release     every release file is reproducible, and the packages install with pip, npm and go
+#   long-publish     a release needs a dated changelog, and never overwrites an image or a chart (needs root)
 #   long-systemd     the deb and its units under a real systemd (needs root)
 #   long-install     the installation guide, word for word, on five systemd containers (needs root)
 #   long-containers  the image, Compose and the Helm chart on real Docker and Kubernetes, under load (needs root)
@@ -301,6 +302,7 @@ step_long_upgrade() {
 step_long_race() { race_test work; }
 step_long_dashboard() { use_binary && scripts/dashboard.sh && ORRERY_TEST_LONG=1 scripts/dashboard.sh --simulated; }
 step_long_release() { scripts/release/reproduce.sh && scripts/release/module.sh; }
+step_long_publish() { scripts/release/test-guards.sh; }
 step_long_install() { use_binary && scripts/integration/install-guide/install-guide.sh; }
 step_long_systemd() { use_binary && scripts/release/systemd.sh "$ORRERY_BINARY"; }
 step_long_outage() { use_binary && scripts/integration/outage/outage.sh; }
