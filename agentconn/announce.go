@@ -45,22 +45,24 @@ func (r *resumeState) observe(m *wire.Message, now time.Time) {
 // holds, and resends the final envelopes of recently closed sessions. It starts with the leases that
 // expire first, and spreads out the announcements that can wait.
 func (h *Hub) ReannounceSessions(ctx context.Context) {
-	if downs := h.closedSessions.finalEnvelopes(time.Now()); len(downs) > 0 {
-		h.cfg.SendToLeader(downs)
+	if closed := h.closedSessions.finalEnvelopes(time.Now()); len(closed) > 0 {
+		h.cfg.SendToLeader(closed)
 	}
-	burst := 0
+
+	burstBytes := 0
 	for i, s := range h.sessionsByUrgency() {
-		groupDone := i > 0 && i%announceGroupSize == 0 && time.Now().Before(s.announceBy)
-		if groupDone || burst >= announceBurstBytes {
-			burst = 0
+		canPause := i > 0 && i%announceGroupSize == 0 && time.Now().Before(s.announceBy)
+		if canPause || burstBytes >= announceBurstBytes {
+			burstBytes = 0
 			if !ctxutil.Sleep(ctx, announcePause) {
 				return
 			}
 		}
+
 		s.upstreamMu.Lock()
 		if s.announcedHello != nil {
 			s.announceToLeader()
-			burst += s.announcedHello.Msgsize()
+			burstBytes += s.announcedHello.Msgsize()
 		}
 		s.upstreamMu.Unlock()
 	}
@@ -77,15 +79,19 @@ func (s *session) announceToLeader() {
 	if s.closeSentToLeader {
 		return
 	}
+
 	hello, snapshot := *s.announcedHello, s.snapshotAttempts()
 	hello.AssignedAttempts = snapshot.queuedOrRunningAttempts
 	hello.UnackedResults = snapshot.pendingResults
-	hello.HighestDispatchSeq = max(hello.HighestDispatchSeq, snapshot.highestDispatchNumber) // so that a new leader numbers its dispatches above those already sent
+	// A new leader must number its dispatches above those already sent.
+	hello.HighestDispatchSeq = max(hello.HighestDispatchSeq, snapshot.highestDispatchNumber)
+
 	s.mu.Lock()
 	if latest := s.resume.heartbeat; latest != nil {
 		hello.Handlers = latest.Handlers
 	}
 	s.mu.Unlock()
+
 	env := wire.Envelope{
 		OpenSessionHello:  &hello,
 		Reannounced:       snapshot.welcomed,
@@ -109,14 +115,15 @@ func (s *session) offerResumption(env *wire.Envelope) {
 	if !s.isQuiet() {
 		return
 	}
-	r := &s.resume
+
+	resume := &s.resume
 	env.Resumption = &wire.Resumption{
-		LeaseMillis:  r.leaseMillis,
-		RestoreIndex: r.restoreIndex,
-		Gauges:       r.heartbeat.Gauges,
+		LeaseMillis:  resume.leaseMillis,
+		RestoreIndex: resume.restoreIndex,
+		Gauges:       resume.heartbeat.Gauges,
 	}
-	if r.heartbeat.Seq > s.heartbeats.lastAckedSeq {
-		env.Messages = append(env.Messages, wire.Message{Heartbeat: r.heartbeat})
+	if resume.heartbeat.Seq > s.heartbeats.lastAckedSeq {
+		env.Messages = append(env.Messages, wire.Message{Heartbeat: resume.heartbeat})
 	}
 }
 

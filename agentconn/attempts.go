@@ -44,12 +44,12 @@ type attemptTracker struct {
 	masks map[attemptKey]*attemptMask
 }
 
-// trackAttempts updates the tracked attempts from the agent's messages.
-// It returns false if the agent
+// trackAttempts updates the tracked attempts from the agent's messages. It returns false if the agent
 // claims more than maxTrackedAttempts attempts.
 func (s *session) trackAttempts(msgs []wire.Message) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	now := time.Now()
 	for i := range msgs {
 		s.attempts.updateFromMessage(&msgs[i])
@@ -62,33 +62,34 @@ func (t *attemptTracker) updateFromMessage(m *wire.Message) {
 	if t.states == nil {
 		t.states = make(map[attemptKey]attemptState)
 	}
+
 	switch {
 	case m.Ack != nil:
-		a := attemptKey{m.Ack.Job, m.Ack.Fence}
-		t.markUnverifiedIfUnknown(a)
-		if h := t.states[a]; h == 0 || h == attemptDispatched {
-			t.states[a] = attemptQueued
+		key := attemptKey{m.Ack.Job, m.Ack.Fence}
+		t.markUnverifiedIfUnknown(key)
+		if state := t.states[key]; state == 0 || state == attemptDispatched {
+			t.states[key] = attemptQueued
 		}
 	case m.Result != nil:
-		a := attemptKey{m.Result.Job, m.Result.Fence}
-		t.markUnverifiedIfUnknown(a)
-		t.states[a] = attemptResultPending
+		key := attemptKey{m.Result.Job, m.Result.Fence}
+		t.markUnverifiedIfUnknown(key)
+		t.states[key] = attemptResultPending
 	case m.Start != nil:
-		a := attemptKey{m.Start.Job, m.Start.Fence}
-		t.markUnverifiedIfUnknown(a)
-		if t.states[a] != attemptResultPending {
-			t.states[a] = attemptRunning
+		key := attemptKey{m.Start.Job, m.Start.Fence}
+		t.markUnverifiedIfUnknown(key)
+		if t.states[key] != attemptResultPending {
+			t.states[key] = attemptRunning
 		}
 	case m.Reject != nil:
 		t.untrack(wire.AssignedAttempt{Job: m.Reject.Job, Fence: m.Reject.Fence})
 	case m.Heartbeat != nil:
-		for a, h := range t.states {
-			if h == attemptQueued || h == attemptRunning {
-				t.states[a] = attemptUnlisted // keep tracking the attempt until the leader has processed this heartbeat
+		for key, state := range t.states {
+			if state == attemptQueued || state == attemptRunning {
+				t.states[key] = attemptUnlisted // keep tracking the attempt until the leader has processed this heartbeat
 			}
 		}
-		for _, h := range m.Heartbeat.AssignedAttempts {
-			t.markUnverifiedIfUnknown(attemptKey{h.Job, h.Fence})
+		for _, assigned := range m.Heartbeat.AssignedAttempts {
+			t.markUnverifiedIfUnknown(attemptKey{assigned.Job, assigned.Fence})
 		}
 		t.markAssigned(m.Heartbeat.AssignedAttempts)
 		t.markResultsPending(m.Heartbeat.UnackedResults)
@@ -104,26 +105,26 @@ func (t *attemptTracker) updateFromMessage(m *wire.Message) {
 // If an attempt is not tracked yet, it is marked as unverified, so isAssigned returns false for it.
 // The attempt might really belong to another agent, and nothing else would correct the false claim:
 // the leader would reject the result without revoking the attempt.
-func (t *attemptTracker) markResultsPending(list []wire.AssignedAttempt) {
-	for _, h := range list {
-		a := attemptKey{h.Job, h.Fence}
-		t.markUnverifiedIfUnknown(a)
-		t.states[a] = attemptResultPending
+func (t *attemptTracker) markResultsPending(attempts []wire.AssignedAttempt) {
+	for _, attempt := range attempts {
+		key := attemptKey{attempt.Job, attempt.Fence}
+		t.markUnverifiedIfUnknown(key)
+		t.states[key] = attemptResultPending
 	}
 }
 
 // markUnverifiedIfUnknown marks an attempt as unverified if it is not tracked yet.
-func (t *attemptTracker) markUnverifiedIfUnknown(a attemptKey) {
-	if t.states[a] == 0 {
-		t.markUnverified(a)
+func (t *attemptTracker) markUnverifiedIfUnknown(key attemptKey) {
+	if t.states[key] == 0 {
+		t.markUnverified(key)
 	}
 }
 
-func (t *attemptTracker) markUnverified(a attemptKey) {
+func (t *attemptTracker) markUnverified(key attemptKey) {
 	if t.unverifiedClaims == nil {
 		t.unverifiedClaims = make(map[attemptKey]struct{})
 	}
-	t.unverifiedClaims[a] = struct{}{}
+	t.unverifiedClaims[key] = struct{}{}
 }
 
 // isAssigned reports whether the attempt belongs to the agent. An attempt is assigned in two cases:
@@ -131,41 +132,41 @@ func (t *attemptTracker) markUnverified(a attemptKey) {
 //   - The agent's hello message listed it as assigned.
 //
 // The assignment ends when the attempt is released, for example because the leader revoked it.
-func (t *attemptTracker) isAssigned(a attemptKey) bool {
-	_, unverified := t.unverifiedClaims[a]
-	return t.states[a] != 0 && !unverified
+func (t *attemptTracker) isAssigned(key attemptKey) bool {
+	_, unverified := t.unverifiedClaims[key]
+	return t.states[key] != 0 && !unverified
 }
 
 // markDispatched marks an attempt whose dispatch is about to be written to the agent.
-func (t *attemptTracker) markDispatched(a attemptKey) {
-	delete(t.unverifiedClaims, a)
-	if t.states[a] == 0 {
-		t.states[a] = attemptDispatched
+func (t *attemptTracker) markDispatched(key attemptKey) {
+	delete(t.unverifiedClaims, key)
+	if t.states[key] == 0 {
+		t.states[key] = attemptDispatched
 	}
 }
 
 // markAssigned records the attempts that the agent lists as assigned. If an attempt is already in the state
 // attemptResultPending, its state does not change.
-func (t *attemptTracker) markAssigned(list []wire.AssignedAttempt) {
-	for _, h := range list {
-		a := attemptKey{h.Job, h.Fence}
+func (t *attemptTracker) markAssigned(attempts []wire.AssignedAttempt) {
+	for _, attempt := range attempts {
+		key := attemptKey{attempt.Job, attempt.Fence}
 		switch {
-		case t.states[a] == attemptResultPending:
-		case h.NotStarted:
-			t.states[a] = attemptQueued
+		case t.states[key] == attemptResultPending:
+		case attempt.NotStarted:
+			t.states[key] = attemptQueued
 		default:
-			t.states[a] = attemptRunning
+			t.states[key] = attemptRunning
 		}
 	}
 }
 
 // untrack stops tracking attempts that the agent no longer holds.
-func (t *attemptTracker) untrack(list ...wire.AssignedAttempt) {
-	for _, h := range list {
-		a := attemptKey{h.Job, h.Fence}
-		delete(t.states, a)
-		delete(t.masks, a)
-		delete(t.unverifiedClaims, a)
+func (t *attemptTracker) untrack(attempts ...wire.AssignedAttempt) {
+	for _, attempt := range attempts {
+		key := attemptKey{attempt.Job, attempt.Fence}
+		delete(t.states, key)
+		delete(t.masks, key)
+		delete(t.unverifiedClaims, key)
 	}
 }
 
@@ -183,34 +184,37 @@ type attemptSnapshot struct {
 	highestDispatchNumber uint64
 }
 
-func (s *session) snapshotAttempts() (all attemptSnapshot) {
+func (s *session) snapshotAttempts() (snapshot attemptSnapshot) {
 	s.mu.Lock()
-	all.welcomed = s.welcomeSent
-	all.highestDispatchNumber = s.heartbeats.highestDispatchNumber
-	for a, h := range s.attempts.states {
-		x := wire.AssignedAttempt{Job: a.jobID, Fence: a.fence, NotStarted: h == attemptQueued}
-		switch h {
+
+	snapshot.welcomed = s.welcomeSent
+	snapshot.highestDispatchNumber = s.heartbeats.highestDispatchNumber
+	for key, state := range s.attempts.states {
+		attempt := wire.AssignedAttempt{Job: key.jobID, Fence: key.fence, NotStarted: state == attemptQueued}
+		switch state {
 		case attemptResultPending:
-			all.pendingResults = append(all.pendingResults, x)
+			snapshot.pendingResults = append(snapshot.pendingResults, attempt)
 			if !s.welcomeSent { // the hello may also list it as assigned, but the leader will not check that claim
-				s.attempts.markUnverified(a)
+				s.attempts.markUnverified(key)
 			}
 		case attemptDispatched, attemptUnlisted:
-			all.unackedDispatches = append(all.unackedDispatches, x)
+			snapshot.unackedDispatches = append(snapshot.unackedDispatches, attempt)
 		default:
-			all.queuedOrRunningAttempts = append(all.queuedOrRunningAttempts, x)
+			snapshot.queuedOrRunningAttempts = append(snapshot.queuedOrRunningAttempts, attempt)
 		}
 	}
+
 	for i := range s.sendQueue.msgs {
 		if d := s.sendQueue.msgs[i].Dispatch; d != nil && s.attempts.states[attemptKey{d.Job, d.Fence}] == 0 {
-			all.unackedDispatches = append(all.unackedDispatches, wire.AssignedAttempt{Job: d.Job, Fence: d.Fence})
+			snapshot.unackedDispatches = append(snapshot.unackedDispatches, wire.AssignedAttempt{Job: d.Job, Fence: d.Fence})
 		}
 	}
 	s.mu.Unlock()
-	sortAssignedAttempts(all.queuedOrRunningAttempts)
-	sortAssignedAttempts(all.pendingResults)
-	sortAssignedAttempts(all.unackedDispatches)
-	return all
+
+	sortAssignedAttempts(snapshot.queuedOrRunningAttempts)
+	sortAssignedAttempts(snapshot.pendingResults)
+	sortAssignedAttempts(snapshot.unackedDispatches)
+	return snapshot
 }
 
 // usesDispatchNumbers reports whether the welcome message included a dispatch sequence number. If
@@ -232,18 +236,18 @@ func (s *session) lastAckedHeartbeat() uint64 {
 // listTrackedAttempts returns every attempt that the agent may have received and has not released.
 // To get a complete list, call it after the writer goroutine has stopped. Until then, the writer
 // can still send dispatches, and each dispatch adds an attempt.
-func (s *session) listTrackedAttempts() (list []wire.AssignedAttempt) {
+func (s *session) listTrackedAttempts() (attempts []wire.AssignedAttempt) {
 	s.mu.Lock()
-	for a := range s.attempts.states {
-		list = append(list, wire.AssignedAttempt{Job: a.jobID, Fence: a.fence})
+	for key := range s.attempts.states {
+		attempts = append(attempts, wire.AssignedAttempt{Job: key.jobID, Fence: key.fence})
 	}
 	s.mu.Unlock()
-	sortAssignedAttempts(list)
-	return list
+	sortAssignedAttempts(attempts)
+	return attempts
 }
 
-func sortAssignedAttempts(list []wire.AssignedAttempt) {
-	slices.SortFunc(list, func(a, b wire.AssignedAttempt) int {
+func sortAssignedAttempts(attempts []wire.AssignedAttempt) {
+	slices.SortFunc(attempts, func(a, b wire.AssignedAttempt) int {
 		return cmp.Or(cmp.Compare(a.Job, b.Job), cmp.Compare(a.Fence, b.Fence))
 	})
 }

@@ -20,11 +20,11 @@ type Authorization struct {
 }
 
 // authorizeHello returns the reason for closing the session if the hello is not allowed.
-func (s *session) authorizeHello(h *wire.Hello) *closeReason {
+func (s *session) authorizeHello(hello *wire.Hello) *closeReason {
 	if s.authorization.AdmitHello == nil {
 		return nil
 	}
-	if err := s.authorization.AdmitHello(h); err != nil {
+	if err := s.authorization.AdmitHello(hello); err != nil {
 		return fatalViolation(err.Code, err.Message+"; "+err.Hint)
 	}
 	return nil
@@ -33,10 +33,10 @@ func (s *session) authorizeHello(h *wire.Hello) *closeReason {
 // assignedAttemptMask reports whether the leader has confirmed that the attempt belongs to this agent. Until
 // the welcome arrives, the attempts in the hello are only claims. It also returns the attempt's mask, under
 // the same lock, because releasing an attempt removes its mask.
-func (s *session) assignedAttemptMask(a attemptKey) (mask *attemptMask, assigned bool) {
+func (s *session) assignedAttemptMask(key attemptKey) (mask *attemptMask, assigned bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.attempts.masks[a], s.welcomeSent && s.attempts.isAssigned(a)
+	return s.attempts.masks[key], s.welcomeSent && s.attempts.isAssigned(key)
 }
 
 // mayUseAgentID reports whether this node can trust the agent ID in the hello. A stored identity could

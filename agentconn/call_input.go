@@ -51,14 +51,15 @@ func (in *CallInput) WaitForReader(ctx context.Context) error {
 
 // Put waits for buffer space and appends a chunk, which the caller must not modify afterward. If
 // ctx ends first, it returns context.Cause(ctx).
-func (in *CallInput) Put(ctx context.Context, c wire.Chunk) error {
+func (in *CallInput) Put(ctx context.Context, chunk wire.Chunk) error {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if err := in.waitUntil(ctx, func() bool { return in.bufferedBytes < callFlowWindowBytes }); err != nil {
 		return err
 	}
-	in.chunks = append(in.chunks, c)
-	in.bufferedBytes += c.CreditCost()
+
+	in.chunks = append(in.chunks, chunk)
+	in.bufferedBytes += chunk.CreditCost()
 	in.wakeWaiters()
 	return nil
 }
@@ -99,20 +100,22 @@ func (r *CallInputReader) Next(ctx context.Context) (wire.Chunk, error) {
 	in := r.input
 	in.mu.Lock()
 	defer in.mu.Unlock()
+
 	if !in.readStarted {
 		in.readStarted = true
 		in.wakeWaiters()
 	}
+
 	for {
 		next, open := in.readerPositions[r]
 		switch i := next - in.firstChunkIndex; {
 		case !open:
 			return wire.Chunk{}, job.ErrClosed
 		case i < len(in.chunks):
-			c := in.chunks[i]
+			chunk := in.chunks[i]
 			in.readerPositions[r]++
 			in.dropConsumedChunks()
-			return c, nil
+			return chunk, nil
 		case in.ended:
 			return wire.Chunk{}, io.EOF
 		}
@@ -137,15 +140,17 @@ func (in *CallInput) dropConsumedChunks() {
 	for _, next := range in.readerPositions {
 		minIndex = min(minIndex, next)
 	}
-	n := minIndex - in.firstChunkIndex
-	if n == 0 || len(in.readerPositions) == 0 {
+	consumed := minIndex - in.firstChunkIndex
+	if consumed == 0 || len(in.readerPositions) == 0 {
 		return
 	}
-	for i := range in.chunks[:n] {
+
+	for i := range in.chunks[:consumed] {
 		in.bufferedBytes -= in.chunks[i].CreditCost()
 	}
-	clear(in.chunks[:n])
-	in.chunks = in.chunks[n:]
+
+	clear(in.chunks[:consumed])
+	in.chunks = in.chunks[consumed:]
 	if len(in.chunks) == 0 {
 		in.chunks = nil
 	}
@@ -158,22 +163,24 @@ func (in *CallInput) dropConsumedChunks() {
 // SendInput returns when the input ends, the RPC finishes or ctx ends.
 func (a *ActiveCall) SendInput(ctx context.Context, r *CallInputReader) {
 	for a.waitForInputCredit(ctx) {
-		c, err := r.Next(ctx)
+		chunk, err := r.Next(ctx)
 		if err == io.EOF { //nolint:errorlint // Next returns io.EOF itself
-			c.EndOfInput = true
+			chunk.EndOfInput = true
 		} else if err != nil {
 			return
 		}
+
 		a.mu.Lock()
-		a.inputCreditBytes -= c.CreditCost()
+		a.inputCreditBytes -= chunk.CreditCost()
 		finished := a.finished
 		a.mu.Unlock()
 		if finished {
 			return
 		}
-		c.CallID = a.id
-		a.session.sendToAgent([]wire.Message{{Chunk: &c}})
-		if c.EndOfInput {
+
+		chunk.CallID = a.id
+		a.session.sendToAgent([]wire.Message{{Chunk: &chunk}})
+		if chunk.EndOfInput {
 			return
 		}
 	}
@@ -193,8 +200,8 @@ func (a *ActiveCall) waitForInputCredit(ctx context.Context) bool {
 }
 
 // addInputCredit adds credit that the agent granted for the caller's input. a.mu must be held.
-func (a *ActiveCall) addInputCredit(c *wire.Credit) {
-	a.inputCreditBytes = min(a.inputCreditBytes+min(max(c.Bytes, 0), callFlowWindowBytes), callFlowWindowBytes)
+func (a *ActiveCall) addInputCredit(credit *wire.Credit) {
+	a.inputCreditBytes = min(a.inputCreditBytes+min(max(credit.Bytes, 0), callFlowWindowBytes), callFlowWindowBytes)
 	chanutil.Notify(a.inputCreditAvailable)
 }
 

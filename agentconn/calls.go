@@ -74,6 +74,7 @@ func (h *Hub) Call(ctx context.Context, agent model.Key, c wire.Call) (*ActiveCa
 	if err != nil {
 		return nil, err
 	}
+
 	call, err := s.openCall(&c)
 	if err != nil {
 		return nil, err
@@ -111,6 +112,7 @@ func (a *ActiveCall) Next(ctx context.Context) (wire.Message, error) {
 		}
 		finished, err := a.finished, a.err
 		a.mu.Unlock()
+
 		if finished {
 			return wire.Message{}, err
 		}
@@ -139,6 +141,7 @@ func (a *ActiveCall) grantReplyCredit(m *wire.Message) {
 // the handler.
 func (a *ActiveCall) Close(reason string) {
 	a.session.removeCall(a.id)
+
 	a.mu.Lock()
 	finished := a.finished && !a.chunkDropped
 	a.chunkDropped = false
@@ -147,6 +150,7 @@ func (a *ActiveCall) Close(reason string) {
 	a.memory.Release()
 	a.wakeWaiters()
 	a.mu.Unlock()
+
 	if !finished {
 		a.session.sendToAgent([]wire.Message{{CancelCall: &wire.CancelCall{CallID: a.id, Reason: reason}}})
 	}
@@ -158,52 +162,57 @@ func (s *session) handleCallMessage(m *wire.Message) *closeReason {
 	if m.Chunk != nil && m.Chunk.Job != 0 {
 		return s.handleOutputChunk(m.Chunk)
 	}
-	var call uint64
+
+	var callID uint64
 	switch {
 	case m.Chunk != nil:
-		call = m.Chunk.CallID
+		callID = m.Chunk.CallID
 	case m.Credit != nil:
-		call = m.Credit.CallID
+		callID = m.Credit.CallID
 	default:
-		call = m.Reply.CallID
+		callID = m.Reply.CallID
 		sanitizeReply(m.Reply)
 	}
+
 	s.mu.Lock()
-	x := s.calls.openCallsByID[call]
+	call := s.calls.openCallsByID[callID]
 	s.mu.Unlock()
-	if x == nil {
+	if call == nil {
 		s.hub.metrics.unknownCallMessages.Inc()
 		return nil
 	}
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if x.finished {
+
+	call.mu.Lock()
+	defer call.mu.Unlock()
+	if call.finished {
 		return nil
 	}
 	if m.Credit != nil {
-		x.addInputCredit(m.Credit)
+		call.addInputCredit(m.Credit)
 		return nil
 	}
 	if c := m.Chunk; c != nil {
-		if x.unreadChunkBytes > callFlowWindowBytes {
+		if call.unreadChunkBytes > callFlowWindowBytes {
 			return protocolViolationReason("credit_exceeded", "the agent exceeded its flow control credit for a call", websocket.StatusPolicyViolation, false)
 		}
 		sanitizeChunk(c)
 	}
-	x.unreadBytes += int64(m.Msgsize())
-	if !x.memory.Grow(memory.Unread, x.unreadBytes) {
-		x.finished = true
-		x.err = errNoReplyMemory
-		x.chunkDropped = m.Chunk != nil
-		x.wakeWaiters()
+
+	call.unreadBytes += int64(m.Msgsize())
+	if !call.memory.Grow(memory.Unread, call.unreadBytes) {
+		call.finished = true
+		call.err = errNoReplyMemory
+		call.chunkDropped = m.Chunk != nil
+		call.wakeWaiters()
 		return nil
 	}
+
 	if m.Chunk != nil {
-		x.unreadChunkBytes += m.Chunk.CreditCost()
+		call.unreadChunkBytes += m.Chunk.CreditCost()
 	}
-	x.unreadMessages = append(x.unreadMessages, *m)
-	x.finished = m.Reply != nil
-	x.wakeWaiters()
+	call.unreadMessages = append(call.unreadMessages, *m)
+	call.finished = m.Reply != nil
+	call.wakeWaiters()
 	return nil
 }
 
@@ -220,19 +229,20 @@ func (a *ActiveCall) wakeWaiters() {
 // failOpenCalls fails all open calls after the agent has disconnected.
 func (s *session) failOpenCalls() {
 	s.mu.Lock()
-	all := s.calls.openCallsByID
+	open := s.calls.openCallsByID
 	s.calls.openCallsByID = nil
 	s.queuedPayloads.release()
 	s.writingPayloads.release()
 	s.mu.Unlock()
-	for _, c := range all {
-		c.mu.Lock()
-		if !c.finished {
-			c.finished = true
-			c.err = job.Errorf(job.Unavailable, "agent_gone", "the agent disconnected before it replied")
+
+	for _, call := range open {
+		call.mu.Lock()
+		if !call.finished {
+			call.finished = true
+			call.err = job.Errorf(job.Unavailable, "agent_gone", "the agent disconnected before it replied")
 		}
-		c.wakeWaiters()
-		c.mu.Unlock()
+		call.wakeWaiters()
+		call.mu.Unlock()
 	}
 }
 
@@ -240,7 +250,9 @@ func (s *session) failOpenCalls() {
 // call. An agent's handler must not return them: most of them make the caller retry, and the
 // handler would then run twice. sanitizeReply renames these kinds if they appear in an agent's
 // reply.
-var reservedErrorKinds = []string{"agent_busy", "agent_gone", "agent_moving", "agent_not_connected", "node_unreachable", "too_many_streams"}
+var reservedErrorKinds = []string{
+	"agent_busy", "agent_gone", "agent_moving", "agent_not_connected", "node_unreachable", "too_many_streams",
+}
 
 // sanitizeReply turns an invalid or oversized reply into a failure. If the reply's error kind is
 // one of reservedErrorKinds, sanitizeReply adds the prefix "handler_" to the kind.
@@ -254,6 +266,7 @@ func sanitizeReply(r *wire.Reply) {
 	reply := result.Reply()
 	reply.CallID = r.CallID
 	*r = reply
+
 	if r.Error != nil && slices.Contains(reservedErrorKinds, r.Error.Kind) {
 		r.Error.Kind = "handler_" + r.Error.Kind
 	}
@@ -283,6 +296,7 @@ func (s *session) openCall(c *wire.Call) (call *ActiveCall, _ error) {
 	case len(s.calls.openCallsByID) >= maxConcurrentCallsPerAgent:
 		return nil, job.Errorf(job.Overloaded, "agent_busy", "agent %q is overloaded: it has too many open calls", id)
 	}
+
 	s.calls.lastCallID++
 	c.CallID = s.calls.lastCallID
 	if !c.FireAndForget {

@@ -49,11 +49,12 @@ func (c *closedSessionCache) finalEnvelopes(now time.Time) []wire.Envelope {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.evictExpired(now)
-	var all []wire.Envelope
+
+	var envelopes []wire.Envelope
 	for i := range c.sessions {
-		all = append(all, c.sessions[i].finalEnvelope)
+		envelopes = append(envelopes, c.sessions[i].finalEnvelope)
 	}
-	return all
+	return envelopes
 }
 
 // handleUnknownSession handles an envelope that is addressed to a closed session. If the envelope
@@ -63,7 +64,7 @@ func (c *closedSessionCache) finalEnvelopes(now time.Time) []wire.Envelope {
 // dispatching to the session. The final envelope may not be cached, for example after a restart. In
 // that case the leader receives an unknown_session error and a reject for each dispatch.
 func (h *Hub) handleUnknownSession(env *wire.Envelope) {
-	late := wire.Envelope{
+	final := wire.Envelope{
 		Session:           env.Session,
 		Node:              h.cfg.NodeID,
 		Agent:             env.Agent,
@@ -72,21 +73,22 @@ func (h *Hub) handleUnknownSession(env *wire.Envelope) {
 	}
 	for i := range env.Messages {
 		if d := env.Messages[i].Dispatch; d != nil {
-			late.Messages = append(late.Messages, wire.Message{Reject: &wire.Reject{
+			final.Messages = append(final.Messages, wire.Message{Reject: &wire.Reject{
 				Job:    d.Job,
 				Fence:  d.Fence,
 				Reason: rejectReasonDisconnected,
 			}})
 		}
 	}
-	if len(late.Messages) == 0 {
+	if len(final.Messages) == 0 {
 		return
 	}
+
 	for _, known := range h.closedSessions.finalEnvelopes(time.Now()) {
 		if known.Session == env.Session {
-			late = known
+			final = known
 			break
 		}
 	}
-	h.cfg.SendToLeader([]wire.Envelope{late})
+	h.cfg.SendToLeader([]wire.Envelope{final})
 }

@@ -51,6 +51,7 @@ func (h *Hub) disconnectAfterCalls(ctx context.Context, code, reason string) {
 		})
 		return len(busy) == 0
 	})
+
 	disconnect(code, reason, busy...)
 }
 
@@ -105,6 +106,7 @@ func (h *Hub) BroadcastNodeURLsIfChanged() {
 	if slices.Equal(previous, nodes) {
 		return
 	}
+
 	send := (*session).sendWithNextFrame
 	if slices.ContainsFunc(nodes, func(url string) bool { return !slices.Contains(previous, url) }) {
 		send = (*session).sendToAgent

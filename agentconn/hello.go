@@ -23,21 +23,23 @@ const (
 
 // validateHello fills in the defaults of a hello and validates it. It returns nil if the hello is
 // valid, and otherwise the reason for closing the session.
-func validateHello(h *wire.Hello) *closeReason {
-	if h.ProtocolVersion != wire.ProtocolVersion {
-		return protocolViolationReason("protocol_version", fmt.Sprintf("this node supports agent protocol version %d, not %d; use a compatible agent version", wire.ProtocolVersion, h.ProtocolVersion),
+func validateHello(hello *wire.Hello) *closeReason {
+	if hello.ProtocolVersion != wire.ProtocolVersion {
+		return protocolViolationReason("protocol_version", fmt.Sprintf("this node supports agent protocol version %d, not %d; use a compatible agent version", wire.ProtocolVersion, hello.ProtocolVersion),
 			websocket.StatusPolicyViolation, true)
 	}
-	if h.Name == "" {
-		h.Name = h.ID
+
+	if hello.Name == "" {
+		hello.Name = hello.ID
 	}
-	if len(h.Queues) == 0 {
-		h.Queues = []string{job.DefaultQueue}
+	if len(hello.Queues) == 0 {
+		hello.Queues = []string{job.DefaultQueue}
 	}
-	if len(strings.Join(h.TrustedCAs, " ")) > maxTrustedCABytes {
-		h.TrustedCAs = nil // only a health check uses the list, so do not reject the agent
+	if len(strings.Join(hello.TrustedCAs, " ")) > maxTrustedCABytes {
+		hello.TrustedCAs = nil // only a health check uses the list, so do not reject the agent
 	}
-	if problem := describeHelloError(h); problem != "" {
+
+	if problem := describeHelloError(hello); problem != "" {
 		return fatalViolation("invalid_hello", "hello."+problem)
 	}
 	return nil
@@ -45,8 +47,8 @@ func validateHello(h *wire.Hello) *closeReason {
 
 // describeHelloError describes the first problem in a hello, starting with the field's name. It
 // returns "" if the hello is valid.
-func describeHelloError(h *wire.Hello) string {
-	for _, n := range []struct{ field, value string }{{"id", h.ID}, {"name", h.Name}, {"group", h.Group}} {
+func describeHelloError(hello *wire.Hello) string {
+	for _, n := range []struct{ field, value string }{{"id", hello.ID}, {"name", hello.Name}, {"group", hello.Group}} {
 		if n.field == "group" && n.value == "" {
 			continue
 		}
@@ -54,16 +56,17 @@ func describeHelloError(h *wire.Hello) string {
 			return n.field + " " + problem
 		}
 	}
-	if h.Slots < 1 || h.Slots > job.MaxSlots {
-		return fmt.Sprintf("slots is %d; it must be between 1 and %d", h.Slots, job.MaxSlots)
+
+	if hello.Slots < 1 || hello.Slots > job.MaxSlots {
+		return fmt.Sprintf("slots is %d; it must be between 1 and %d", hello.Slots, job.MaxSlots)
 	}
-	if problem := validate.Labels("labels", job.LabelsOf(h.Labels)); len(problem) > 0 {
-		return problem[0].Pointer + " " + problem[0].Detail
+	if problems := validate.Labels("labels", job.LabelsOf(hello.Labels)); len(problems) > 0 {
+		return problems[0].Pointer + " " + problems[0].Detail
 	}
-	if n := len(h.Capabilities); n > maxCapabilities {
+	if n := len(hello.Capabilities); n > maxCapabilities {
 		return fmt.Sprintf("capabilities has %d entries; the limit is %d", n, maxCapabilities)
 	}
-	for i, c := range h.Capabilities {
+	for i, c := range hello.Capabilities {
 		if problem := job.ValidateTypePattern(c.Type); problem != "" {
 			return fmt.Sprintf("capabilities[%d].type %s", i, problem)
 		}
@@ -74,49 +77,52 @@ func describeHelloError(h *wire.Hello) string {
 			return fmt.Sprintf("capabilities[%d].pin requires a version other than %q", i, c.Version)
 		}
 	}
-	if problem := sanitizeHandlerStatuses(h.Handlers); problem != "" {
+	if problem := sanitizeHandlerStatuses(hello.Handlers); problem != "" {
 		return problem
 	}
-	if n := len(h.Queues); n > maxQueuesPerAgent {
+
+	if n := len(hello.Queues); n > maxQueuesPerAgent {
 		return fmt.Sprintf("queues has %d entries; the limit is %d", n, maxQueuesPerAgent)
 	}
-	for i, q := range h.Queues {
-		if problem := job.ValidateName(q); problem != "" {
+	for i, queue := range hello.Queues {
+		if problem := job.ValidateName(queue); problem != "" {
 			return fmt.Sprintf("queues[%d] %s", i, problem)
 		}
 	}
-	if n := helloIdentityBytes(h); n > maxHelloIdentityBytes {
+
+	if n := helloIdentityBytes(hello); n > maxHelloIdentityBytes {
 		return fmt.Sprintf("id, name, group, labels, capabilities and queues total %d bytes; the limit is %d; "+
 			"use fewer or shorter values", n, maxHelloIdentityBytes)
 	}
-	if !isValidVersion(h.AgentVersion) || !isValidVersion(h.SDKVersion) || !isValidVersion(h.System) {
+	if !isValidVersion(hello.AgentVersion) || !isValidVersion(hello.SDKVersion) || !isValidVersion(hello.System) {
 		return fmt.Sprintf("version, sdk and system must be at most %d printable bytes", job.MaxVersionBytes)
 	}
-	if !isValidVersion(h.Process) {
+	if !isValidVersion(hello.Process) {
 		return fmt.Sprintf("process must be at most %d printable bytes", job.MaxVersionBytes)
 	}
-	if !isValidVersion(h.ClusterID) {
+	if !isValidVersion(hello.ClusterID) {
 		return fmt.Sprintf("cluster must be at most %d printable bytes", job.MaxVersionBytes)
 	}
-	if !areValidAttempts(h.AssignedAttempts) || !areValidAttempts(h.UnackedResults) {
+
+	if !areValidAttempts(hello.AssignedAttempts) || !areValidAttempts(hello.UnackedResults) {
 		return "assigned and hello.outbox must include a job ID and a fencing token in each entry"
 	}
 	return ""
 }
 
 // helloIdentityBytes returns the total size of the strings that describe the agent.
-func helloIdentityBytes(h *wire.Hello) int {
-	n := len(h.ID) + len(h.Name) + len(h.Group)
-	for k, v := range h.Labels {
-		n += len(k) + len(v)
+func helloIdentityBytes(hello *wire.Hello) int {
+	size := len(hello.ID) + len(hello.Name) + len(hello.Group)
+	for k, v := range hello.Labels {
+		size += len(k) + len(v)
 	}
-	for _, c := range h.Capabilities {
-		n += len(c.Type) + len(c.Version)
+	for _, c := range hello.Capabilities {
+		size += len(c.Type) + len(c.Version)
 	}
-	for _, q := range h.Queues {
-		n += len(q)
+	for _, q := range hello.Queues {
+		size += len(q)
 	}
-	return n
+	return size
 }
 
 func isValidVersion(s string) bool {
@@ -125,9 +131,9 @@ func isValidVersion(s string) bool {
 	}) < 0
 }
 
-func areValidAttempts(list []wire.AssignedAttempt) bool {
-	for _, h := range list {
-		if !isValidAttempt(h.Job, h.Fence) {
+func areValidAttempts(attempts []wire.AssignedAttempt) bool {
+	for _, attempt := range attempts {
+		if !isValidAttempt(attempt.Job, attempt.Fence) {
 			return false
 		}
 	}

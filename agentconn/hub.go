@@ -78,6 +78,7 @@ func (c Config) withDefaults() Config {
 	if c.LeaderCongested == nil {
 		c.LeaderCongested = func() bool { return false }
 	}
+
 	c.MaxSessions = cmp.Or(c.MaxSessions, 20_000)
 	c.MaxRetainedOutputBytes = cmp.Or(c.MaxRetainedOutputBytes, 64<<20)
 	c.MaxSendQueueBytes = cmp.Or(c.MaxSendQueueBytes, 64<<20)
@@ -147,9 +148,9 @@ func (h *Hub) Run(ctx context.Context) error {
 	<-ctx.Done()
 
 	h.Shutdown(ctx)
-	cut := time.AfterFunc(stopTimeout, h.closeAllSockets)
+	forceClose := time.AfterFunc(stopTimeout, h.closeAllSockets)
 	h.readLoopWG.Wait()
-	cut.Stop()
+	forceClose.Stop()
 	h.stop()
 	return nil
 }
@@ -170,6 +171,7 @@ func (h *Hub) Deliver(envs []wire.Envelope) {
 			h.handleUnknownSession(env)
 			continue
 		}
+
 		for j := range env.Messages {
 			if env.Messages[j].Welcome != nil {
 				h.routeAgentTo(s)
@@ -230,6 +232,7 @@ func (h *Hub) indexSession(s *session) bool {
 	if old != nil && old.authorization.Identity != s.authorization.Identity {
 		return false
 	}
+
 	h.sessionsByID[s.id] = s
 	if old == nil { // otherwise wait for the welcome, because the leader rejects a second process
 		h.sessionsByAgent[s.agentKey] = s

@@ -76,82 +76,89 @@ type attemptOutput struct {
 }
 
 // getOrCreate returns the output of an attempt, creating it if necessary. r.mu must be held.
-func (r *outputRegistry) getOrCreate(a attemptKey) *attemptOutput {
-	o := r.byAttempt[a]
-	if o == nil {
+func (r *outputRegistry) getOrCreate(key attemptKey) *attemptOutput {
+	output := r.byAttempt[key]
+	if output == nil {
 		if r.byAttempt == nil {
 			r.byAttempt = make(map[attemptKey]*attemptOutput)
 		}
-		o = &attemptOutput{
-			attemptKey:              a,
+		output = &attemptOutput{
+			attemptKey:              key,
 			readers:                 make(map[*OutputReader]struct{}),
 			readerCountByChunkIndex: make(map[int]int),
 			stateChanged:            make(chan struct{}),
 		}
-		r.byAttempt[a] = o
+		r.byAttempt[key] = output
 		r.totalBytes += outputOverheadBytes
 		r.outputCount.Add(1)
 	}
-	return o
+	return output
 }
 
 // handleOutputChunk stores a chunk of job output and wakes its readers.
-func (s *session) handleOutputChunk(c *wire.Chunk) *closeReason {
-	a := attemptKey{c.Job, c.Fence}
-	if c.OutputLength() == 0 {
+func (s *session) handleOutputChunk(chunk *wire.Chunk) *closeReason {
+	key := attemptKey{chunk.Job, chunk.Fence}
+	if chunk.OutputLength() == 0 {
 		return nil
 	}
-	mask, assigned := s.assignedAttemptMask(a)
+
+	mask, assigned := s.assignedAttemptMask(key)
 	if !assigned {
 		s.hub.metrics.unexpectedMessages.WithLabelValues("chunk").Inc()
 		return nil
 	}
-	if len(c.Data) > 0 && !c.Data.Valid() {
-		c.Data, c.Bytes = nil, append(c.Data, '\n')
+
+	if len(chunk.Data) > 0 && !chunk.Data.Valid() {
+		chunk.Data, chunk.Bytes = nil, append(chunk.Data, '\n')
 	}
-	c.CallID = 0
-	c.LogLine = nil
-	c.Progress = nil
-	cost := c.CreditCost()
-	flushed := mask.nextOutput(c)
-	return s.storeOutput(a, cost, flushed, *c)
+	chunk.CallID = 0
+	chunk.LogLine = nil
+	chunk.Progress = nil
+
+	cost := chunk.CreditCost()
+	flushed := mask.nextOutput(chunk)
+	return s.storeOutput(key, cost, flushed, *chunk)
 }
 
 // storeOutput charges the agent cost bytes of credit, and stores the chunks that are not empty.
-func (s *session) storeOutput(a attemptKey, cost int64, chunks ...wire.Chunk) *closeReason {
-	r := &s.hub.jobOutputs
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	o := r.getOrCreate(a)
-	if o.session != s {
-		o.session = s
-		o.agentKey = s.agentKey
+func (s *session) storeOutput(key attemptKey, cost int64, chunks ...wire.Chunk) *closeReason {
+	registry := &s.hub.jobOutputs
+	registry.mu.Lock()
+	defer registry.mu.Unlock()
+
+	output := registry.getOrCreate(key)
+	if output.session != s {
+		output.session = s
+		output.agentKey = s.agentKey
 		// Flow control starts over, because credit belongs to one connection.
-		o.creditAdjustment = 0
-		o.creditUsedBytes = 0
-		o.creditWindowBytes = wire.InitialOutputCredit
-		o.firstUncreditedChunk = o.endChunkIndex()
+		output.creditAdjustment = 0
+		output.creditUsedBytes = 0
+		output.creditWindowBytes = wire.InitialOutputCredit
+		output.firstUncreditedChunk = output.endChunkIndex()
 	}
-	if cost > 0 && o.creditUsedBytes > o.creditWindowBytes {
+
+	if cost > 0 && output.creditUsedBytes > output.creditWindowBytes {
 		return protocolViolationReason("credit_exceeded", "the agent exceeded its flow control credit for job output", websocket.StatusPolicyViolation, false)
 	}
-	o.creditUsedBytes += cost
-	o.creditAdjustment += cost
-	for _, c := range chunks {
-		if c.OutputLength() == 0 {
+	output.creditUsedBytes += cost
+	output.creditAdjustment += cost
+
+	for _, chunk := range chunks {
+		if chunk.OutputLength() == 0 {
 			continue
 		}
-		if n := len(o.chunks); n > 0 {
-			c.OutputOffset = max(c.OutputOffset, o.chunks[n-1].OutputOffset+o.chunks[n-1].OutputLength())
+		if n := len(output.chunks); n > 0 {
+			chunk.OutputOffset = max(chunk.OutputOffset, output.chunks[n-1].OutputOffset+output.chunks[n-1].OutputLength())
 		}
-		c.OutputOffset = max(c.OutputOffset, 0)
-		o.chunks = append(o.chunks, c)
-		o.creditAdjustment -= c.CreditCost()
-		o.bufferedBytes += c.CreditCost()
-		r.totalBytes += c.CreditCost() + chunkOverheadBytes
+		chunk.OutputOffset = max(chunk.OutputOffset, 0)
+		output.chunks = append(output.chunks, chunk)
+		output.creditAdjustment -= chunk.CreditCost()
+		output.bufferedBytes += chunk.CreditCost()
+		registry.totalBytes += chunk.CreditCost() + chunkOverheadBytes
 	}
-	o.wakeReaders()
-	r.grantCreditAndTrim(o)
+
+	output.wakeReaders()
+	registry.grantCreditAndTrim(output)
 	return nil
 }
 
@@ -162,68 +169,64 @@ func (o *attemptOutput) wakeReaders() {
 	o.stateChanged = make(chan struct{})
 }
 
-// grantCreditAndTrim updates flow control and frees memory, in three steps:
-//   - It returns credit to the agent for the chunks that all non-lossy readers
-//     have read. Normally it waits until it can return at least half of the
-//     initial window at once.
-//   - If the readers have caught up and memory allows, it doubles the window.
-//   - While a retention limit is exceeded, it discards the oldest chunks that
-//     have already been read.
-//
-// r.mu must be held.
-func (r *outputRegistry) grantCreditAndTrim(o *attemptOutput) {
-	if r.byAttempt[o.attemptKey] != o {
-		return // o was removed, so its bytes are no longer in r.totalBytes
+// grantCreditAndTrim updates flow control and frees memory. r.mu must be held.
+func (r *outputRegistry) grantCreditAndTrim(output *attemptOutput) {
+	if r.byAttempt[output.attemptKey] != output {
+		return // output was removed, so its bytes are no longer in r.totalBytes
 	}
-	read := o.endChunkIndex()
-	for next := range o.readerCountByChunkIndex {
-		read = min(read, next)
+	firstUnread := output.endChunkIndex()
+	for next := range output.readerCountByChunkIndex {
+		firstUnread = min(firstUnread, next)
 	}
-	more := o.creditAdjustment
-	for i := max(o.firstUncreditedChunk, o.firstChunkIndex); i < read; i++ {
-		more += o.chunks[i-o.firstChunkIndex].CreditCost()
+	more := output.creditAdjustment
+	for i := max(output.firstUncreditedChunk, output.firstChunkIndex); i < firstUnread; i++ {
+		more += output.chunks[i-output.firstChunkIndex].CreditCost()
 	}
-	if more >= wire.InitialOutputCredit/2 || r.totalBytes > r.maxTotalBytes || o.attemptEnded {
-		o.firstUncreditedChunk = max(o.firstUncreditedChunk, read)
-		o.creditAdjustment = min(more, 0)
+	if more >= wire.InitialOutputCredit/2 || r.totalBytes > r.maxTotalBytes || output.attemptEnded {
+		output.firstUncreditedChunk = max(output.firstUncreditedChunk, firstUnread)
+		output.creditAdjustment = min(more, 0)
 		more = max(more, 0)
-		o.creditUsedBytes -= more
-		if more > 0 && o.session != nil && !o.attemptEnded {
-			readersKeepUp := read == o.endChunkIndex() && len(o.readers) > 0
-			if readersKeepUp && o.creditWindowBytes < maxOutputWindowBytes && r.totalBytes < r.maxTotalBytes/2 {
-				more += o.creditWindowBytes
-				o.creditWindowBytes *= 2
+		output.creditUsedBytes -= more
+		if more > 0 && output.session != nil && !output.attemptEnded {
+			readersKeepUp := firstUnread == output.endChunkIndex() && len(output.readers) > 0
+			if readersKeepUp && output.creditWindowBytes < maxOutputWindowBytes && r.totalBytes < r.maxTotalBytes/2 {
+				more += output.creditWindowBytes
+				output.creditWindowBytes *= 2
 			}
-			o.session.sendToAgent([]wire.Message{{Credit: &wire.Credit{Job: o.jobID, Fence: o.fence, Bytes: more}}})
+			output.session.sendToAgent([]wire.Message{{Credit: &wire.Credit{
+				Job:   output.jobID,
+				Fence: output.fence,
+				Bytes: more,
+			}}})
 		}
 	}
 	n := 0
-	for ; o.firstChunkIndex+n < min(read, o.firstUncreditedChunk) && r.mustDiscard(o, o.firstChunkIndex+n); n++ {
-		cost := o.chunks[n].CreditCost()
-		o.bufferedBytes -= cost
+	for ; output.firstChunkIndex+n < min(firstUnread, output.firstUncreditedChunk) && r.mustDiscard(output, output.firstChunkIndex+n); n++ {
+		cost := output.chunks[n].CreditCost()
+		output.bufferedBytes -= cost
 		r.totalBytes -= cost + chunkOverheadBytes
 	}
 	if n > 0 {
-		clear(o.chunks[:n])
-		o.chunks = o.chunks[n:]
-		o.firstChunkIndex += n
-		if len(o.chunks) == 0 {
-			o.chunks = nil // release the backing array
+		clear(output.chunks[:n])
+		output.chunks = output.chunks[n:]
+		output.firstChunkIndex += n
+		if len(output.chunks) == 0 {
+			output.chunks = nil // release the backing array
 		}
 	}
 }
 
-// mustDiscard reports whether a retention limit requires discarding the oldest chunk of o, which has
+// mustDiscard reports whether a retention limit requires discarding the oldest chunk of output, which has
 // the given index. Chunks that a lossy reader has yet to read may double the total. Otherwise, a
 // full registry would discard them before even the fastest reader woke up.
-func (r *outputRegistry) mustDiscard(o *attemptOutput, index int) bool {
+func (r *outputRegistry) mustDiscard(output *attemptOutput, index int) bool {
 	switch {
-	case o.bufferedBytes > maxRetainedBytesPerAttempt, r.totalBytes > 2*r.maxTotalBytes:
+	case output.bufferedBytes > maxRetainedBytesPerAttempt, r.totalBytes > 2*r.maxTotalBytes:
 		return true
 	case r.totalBytes <= r.maxTotalBytes:
 		return false
 	}
-	for reader := range o.readers {
+	for reader := range output.readers {
 		if reader.nextChunkIndex <= index {
 			return false
 		}
@@ -233,46 +236,47 @@ func (r *outputRegistry) mustDiscard(o *attemptOutput, index int) bool {
 
 // endOutput handles a result. It ignores the result of another agent's attempt.
 func (s *session) endOutput(result *wire.Result) {
-	a := attemptKey{result.Job, result.Fence}
-	mask, assigned := s.assignedAttemptMask(a)
-	if flushed := mask.nextOutput(&wire.Chunk{Job: a.jobID, Fence: a.fence}); assigned && len(flushed.Bytes) > 0 {
-		s.storeOutput(a, 0, flushed)
+	key := attemptKey{result.Job, result.Fence}
+	mask, assigned := s.assignedAttemptMask(key)
+	if flushed := mask.nextOutput(&wire.Chunk{Job: key.jobID, Fence: key.fence}); assigned && len(flushed.Bytes) > 0 {
+		s.storeOutput(key, 0, flushed)
 	}
 	mask.warnIfOutputMasked(result)
 
-	r := &s.hub.jobOutputs
-	if r.outputCount.Load() == 0 {
+	registry := &s.hub.jobOutputs
+	if registry.outputCount.Load() == 0 {
 		return
 	}
-	if assigned || s.hasOutput(a) && s.mayUseAgentID() {
-		r.markAttemptEnded(a)
+	if assigned || s.hasOutput(key) && s.mayUseAgentID() {
+		registry.markAttemptEnded(key)
 	}
 }
 
 // hasOutput reports whether the agent has sent output of an attempt to this node, possibly in an earlier session.
-func (s *session) hasOutput(a attemptKey) bool {
-	r := &s.hub.jobOutputs
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	o := r.byAttempt[a]
-	return o != nil && o.agentKey == s.agentKey
+func (s *session) hasOutput(key attemptKey) bool {
+	registry := &s.hub.jobOutputs
+	registry.mu.Lock()
+	defer registry.mu.Unlock()
+	output := registry.byAttempt[key]
+	return output != nil && output.agentKey == s.agentKey
 }
 
 // markAttemptEnded marks the end of an attempt's output and schedules its removal.
-func (r *outputRegistry) markAttemptEnded(a attemptKey) {
+func (r *outputRegistry) markAttemptEnded(key attemptKey) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	o := r.byAttempt[a]
-	if o == nil || o.attemptEnded {
+	output := r.byAttempt[key]
+	if output == nil || output.attemptEnded {
 		return
 	}
-	o.attemptEnded = true
-	o.wakeReaders()
-	if r.totalBytes > r.maxTotalBytes && len(o.readers) == 0 {
-		r.remove(o)
+
+	output.attemptEnded = true
+	output.wakeReaders()
+	if r.totalBytes > r.maxTotalBytes && len(output.readers) == 0 {
+		r.remove(output)
 		return
 	}
-	time.AfterFunc(finishedOutputTTL, func() { r.expire(o) })
+	time.AfterFunc(finishedOutputTTL, func() { r.expire(output) })
 }
 
 // detachSession detaches all outputs from a closed session. The outputs are retained for
@@ -283,45 +287,46 @@ func (r *outputRegistry) detachSession(s *session) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, o := range r.byAttempt {
+	for _, output := range r.byAttempt {
 		awaited := false // readers are waiting for this session's first chunk
-		if o.agentKey == "" {
-			_, awaited = s.assignedAttemptMask(o.attemptKey)
+		if output.agentKey == "" {
+			_, awaited = s.assignedAttemptMask(output.attemptKey)
 		}
-		if o.session != s && !awaited {
+		if output.session != s && !awaited {
 			continue
 		}
-		o.session = nil
-		o.agentKey = s.agentKey
-		o.wakeReaders()
-		time.AfterFunc(finishedOutputTTL, func() { r.expireIfDetached(o) })
+
+		output.session = nil
+		output.agentKey = s.agentKey
+		output.wakeReaders()
+		time.AfterFunc(finishedOutputTTL, func() { r.expireIfDetached(output) })
 	}
 }
 
 // expireIfDetached removes an output unless its agent has reconnected and sent another chunk.
-func (r *outputRegistry) expireIfDetached(o *attemptOutput) {
+func (r *outputRegistry) expireIfDetached(output *attemptOutput) {
 	r.mu.Lock()
-	reattached := o.session != nil
+	reattached := output.session != nil
 	r.mu.Unlock()
 	if !reattached {
-		r.expire(o)
+		r.expire(output)
 	}
 }
 
 // expire ends an output and removes it from the registry.
-func (r *outputRegistry) expire(o *attemptOutput) {
+func (r *outputRegistry) expire(output *attemptOutput) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	o.attemptEnded = true
-	o.wakeReaders()
-	r.remove(o)
+	output.attemptEnded = true
+	output.wakeReaders()
+	r.remove(output)
 }
 
 // remove deletes an output from the registry. r.mu must be held.
-func (r *outputRegistry) remove(o *attemptOutput) {
-	if r.byAttempt[o.attemptKey] == o {
-		delete(r.byAttempt, o.attemptKey)
-		r.totalBytes -= o.bufferedBytes + outputOverheadBytes + chunkOverheadBytes*int64(len(o.chunks))
+func (r *outputRegistry) remove(output *attemptOutput) {
+	if r.byAttempt[output.attemptKey] == output {
+		delete(r.byAttempt, output.attemptKey)
+		r.totalBytes -= output.bufferedBytes + outputOverheadBytes + chunkOverheadBytes*int64(len(output.chunks))
 		r.outputCount.Add(-1)
 	}
 }
@@ -356,18 +361,19 @@ func (h *Hub) NewOutputReader(opts OutputOptions) *OutputReader {
 	registry := &h.jobOutputs
 	registry.mu.Lock()
 	defer registry.mu.Unlock()
-	o := registry.getOrCreate(attemptKey{opts.Job, opts.Fence})
-	r := &OutputReader{
+
+	output := registry.getOrCreate(attemptKey{opts.Job, opts.Fence})
+	reader := &OutputReader{
 		registry:       registry,
-		output:         o,
-		nextChunkIndex: o.firstChunkIndex,
+		output:         output,
+		nextChunkIndex: output.firstChunkIndex,
 		byteOffset:     opts.Offset,
 		lossy:          opts.Lossy,
 		attemptEnded:   opts.AttemptEnded,
 	}
-	o.readers[r] = struct{}{}
-	r.adjustReaderCountAtChunk(+1)
-	return r
+	output.readers[reader] = struct{}{}
+	reader.adjustReaderCountAtChunk(+1)
+	return reader
 }
 
 // adjustReaderCountAtChunk updates the number of readers that are positioned at the same chunk as
@@ -376,11 +382,11 @@ func (h *Hub) NewOutputReader(opts OutputOptions) *OutputReader {
 //
 // Lossy readers are not counted, so for them the method returns false. The caller must hold
 // outputRegistry.mu.
-func (r *OutputReader) adjustReaderCountAtChunk(by int) (last bool) {
+func (r *OutputReader) adjustReaderCountAtChunk(delta int) (last bool) {
 	if r.lossy {
 		return false
 	}
-	r.output.readerCountByChunkIndex[r.nextChunkIndex] += by
+	r.output.readerCountByChunkIndex[r.nextChunkIndex] += delta
 	if r.output.readerCountByChunkIndex[r.nextChunkIndex] > 0 {
 		return false
 	}
@@ -397,26 +403,26 @@ func (r *OutputReader) adjustReaderCountAtChunk(by int) (last bool) {
 //     node.
 //   - context.Cause(ctx) if ctx ends.
 func (r *OutputReader) Next(ctx context.Context) (wire.Chunk, error) {
-	registry, o := r.registry, r.output
+	registry, output := r.registry, r.output
 	registry.mu.Lock()
 	defer registry.mu.Unlock()
 	for {
-		r.nextChunkIndex = max(r.nextChunkIndex, o.firstChunkIndex)
+		r.nextChunkIndex = max(r.nextChunkIndex, output.firstChunkIndex)
 		switch {
-		case r.nextChunkIndex < o.endChunkIndex():
-			if c := r.takeChunk(); r.byteOffset < c.OutputOffset+c.OutputLength() {
-				if skip := r.byteOffset - c.OutputOffset; skip > 0 {
-					c = trimChunkPrefix(c, skip)
+		case r.nextChunkIndex < output.endChunkIndex():
+			if chunk := r.takeChunk(); r.byteOffset < chunk.OutputOffset+chunk.OutputLength() {
+				if skip := r.byteOffset - chunk.OutputOffset; skip > 0 {
+					chunk = trimChunkPrefix(chunk, skip)
 				}
-				r.byteOffset = c.OutputOffset + c.OutputLength()
-				return c, nil
+				r.byteOffset = chunk.OutputOffset + chunk.OutputLength()
+				return chunk, nil
 			}
-		case o.attemptEnded || r.attemptEnded:
+		case output.attemptEnded || r.attemptEnded:
 			return wire.Chunk{}, io.EOF
-		case o.session == nil && o.agentKey != "":
+		case output.session == nil && output.agentKey != "":
 			return wire.Chunk{}, job.Errorf(job.Unavailable, "agent_gone", "the agent disconnected from this node")
 		default:
-			if err := waitUnlocked(ctx, &registry.mu, o.stateChanged); err != nil {
+			if err := waitUnlocked(ctx, &registry.mu, output.stateChanged); err != nil {
 				return wire.Chunk{}, err
 			}
 		}
@@ -437,27 +443,27 @@ func trimChunkPrefix(c wire.Chunk, n int64) wire.Chunk {
 
 // Close detaches the reader, so that it no longer slows down the handler.
 func (r *OutputReader) Close() {
-	registry, o := r.registry, r.output
+	registry, output := r.registry, r.output
 	registry.mu.Lock()
 	defer registry.mu.Unlock()
-	if _, open := o.readers[r]; open {
+	if _, open := output.readers[r]; open {
 		r.adjustReaderCountAtChunk(-1)
 	}
-	delete(o.readers, r)
-	registry.grantCreditAndTrim(o)
-	if len(o.readers) == 0 && o.agentKey == "" { // the output is empty and has no readers left, so discard it
-		registry.remove(o)
+	delete(output.readers, r)
+	registry.grantCreditAndTrim(output)
+	if len(output.readers) == 0 && output.agentKey == "" { // the output is empty and has no readers left, so discard it
+		registry.remove(output)
 	}
 }
 
 // takeChunk moves r past its next chunk and returns that chunk. outputRegistry.mu must be held.
 func (r *OutputReader) takeChunk() wire.Chunk {
-	c := r.output.chunks[r.nextChunkIndex-r.output.firstChunkIndex]
-	last := r.adjustReaderCountAtChunk(-1)
+	chunk := r.output.chunks[r.nextChunkIndex-r.output.firstChunkIndex]
+	wasLastAtChunk := r.adjustReaderCountAtChunk(-1)
 	r.nextChunkIndex++
 	r.adjustReaderCountAtChunk(+1)
-	if last || r.lossy && r.registry.totalBytes > r.registry.maxTotalBytes {
+	if wasLastAtChunk || r.lossy && r.registry.totalBytes > r.registry.maxTotalBytes {
 		r.registry.grantCreditAndTrim(r.output)
 	}
-	return c
+	return chunk
 }

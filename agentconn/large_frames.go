@@ -23,11 +23,12 @@ const (
 	congestionPollInterval = 5 * time.Millisecond
 )
 
-// frameReservation tracks the memory that the reader has reserved for the current frame.
+// frameReservation tracks the frame that the reader is handling.
 type frameReservation struct {
-	isLarge      bool      // the frame counts toward Config.MaxLargeFrames
-	frameBytes   int       // set once the whole frame has been read
-	readDeadline time.Time // until this time, the socket's read deadline is extended whenever more of the frame arrives
+	isLarge    bool // the frame counts toward Config.MaxLargeFrames
+	frameBytes int  // set once the whole frame has been read
+	// Until readDeadline, the socket's read deadline is extended whenever more of the frame arrives.
+	readDeadline time.Time
 }
 
 // reserveLargeFrame waits until the hub may read another large frame.
@@ -59,6 +60,7 @@ func (s *session) throttleAndReleaseFrame(ctx context.Context) {
 	if frame.isLarge {
 		defer func() { <-s.hub.largeFrames }()
 	}
+
 	if frame.frameBytes <= maxUnthrottledFrameBytes || !s.hub.cfg.LeaderCongested() {
 		return
 	}

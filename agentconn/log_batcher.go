@@ -51,6 +51,7 @@ func (s *session) bufferLogsAndProgress(msgs []wire.Message) []wire.Message {
 	if len(s.logBuffers) == 0 && !containsLogOrProgress(msgs) {
 		return msgs
 	}
+
 	out := make([]wire.Message, 0, len(msgs))
 	for _, m := range msgs {
 		switch {
@@ -68,6 +69,7 @@ func (s *session) bufferLogsAndProgress(msgs []wire.Message) []wire.Message {
 			out = append(out, m)
 		}
 	}
+
 	if s.bufferedLogBytes > maxBufferedLogBytes {
 		out = s.flushAllLogs(out)
 	}
@@ -88,49 +90,53 @@ func containsLogOrProgress(msgs []wire.Message) bool {
 }
 
 // logBufferFor returns the buffer of an attempt, creating it if necessary.
-func (s *session) logBufferFor(a attemptKey) *logBuffer {
-	b := s.logBuffers[a]
-	if b == nil {
+func (s *session) logBufferFor(key attemptKey) *logBuffer {
+	buffer := s.logBuffers[key]
+	if buffer == nil {
 		if s.logBuffers == nil {
 			s.logBuffers = make(map[attemptKey]*logBuffer)
 		}
-		b = new(logBuffer)
-		s.logBuffers[a] = b
+		buffer = new(logBuffer)
+		s.logBuffers[key] = buffer
 	}
-	return b
+	return buffer
 }
 
-// bufferLog buffers the lines of l, and appends any full batches to out.
-func (s *session) bufferLog(out []wire.Message, l *wire.Log) []wire.Message {
-	s.hub.metrics.logLinesReceived.Add(float64(len(l.Lines)))
-	a := attemptKey{l.Job, l.Fence}
-	b := s.logBufferFor(a)
-	if len(b.lines) > 0 && len(l.Lines) > 0 && l.Lines[0].Seq < b.lines[0].Seq-b.lines[0].DroppedLinesBefore {
+// bufferLog buffers the lines of log, and appends any full batches to out.
+func (s *session) bufferLog(out []wire.Message, log *wire.Log) []wire.Message {
+	s.hub.metrics.logLinesReceived.Add(float64(len(log.Lines)))
+	key := attemptKey{log.Job, log.Fence}
+	buffer := s.logBufferFor(key)
+
+	if len(buffer.lines) > 0 && len(log.Lines) > 0 && log.Lines[0].Seq < buffer.lines[0].Seq-buffer.lines[0].DroppedLinesBefore {
 		// The agent is resending from an earlier line, which the leader may need. The buffered
 		// lines are unacknowledged too, so they will arrive again.
-		s.bufferedLogBytes -= b.bufferedBytes
-		b.lines = nil
-		b.bufferedBytes = 0
+		s.bufferedLogBytes -= buffer.bufferedBytes
+		buffer.lines = nil
+		buffer.bufferedBytes = 0
 	}
-	b.lines = slices.Grow(b.lines, min(len(l.Lines), 16))
-	for _, line := range l.Lines {
-		if n := len(b.lines); n > 0 && line.Seq <= b.lines[n-1].Seq {
+
+	buffer.lines = slices.Grow(buffer.lines, min(len(log.Lines), 16))
+	for _, line := range log.Lines {
+		if n := len(buffer.lines); n > 0 && line.Seq <= buffer.lines[n-1].Seq {
 			continue // the agent resent a line that is already buffered
 		}
+
 		size := len(line.Text) + logLineOverheadBytes
-		overBudget := b.burstBytesUsed+b.bufferedBytes+size > logBurstBytes
-		endsBatch := b.bufferedBytes+size > logChunkBytes
+		overBudget := buffer.burstBytesUsed+buffer.bufferedBytes+size > logBurstBytes
+		endsBatch := buffer.bufferedBytes+size > logChunkBytes
 		if overBudget {
-			endsBatch = b.burstBytesUsed+b.bufferedBytes <= logBurstBytes // send the rest of the burst
+			endsBatch = buffer.burstBytesUsed+buffer.bufferedBytes <= logBurstBytes // send the rest of the burst
 		}
 		if endsBatch {
-			out = s.flushLogBuffer(out, a, b)
+			out = s.flushLogBuffer(out, key, buffer)
 		}
-		b.lines = append(b.lines, line)
-		b.bufferedBytes += size
+
+		buffer.lines = append(buffer.lines, line)
+		buffer.bufferedBytes += size
 		s.bufferedLogBytes += size
 		if overBudget {
-			s.dropOldestLogLines(b)
+			s.dropOldestLogLines(buffer)
 		}
 	}
 	return out
@@ -138,14 +144,14 @@ func (s *session) bufferLog(out []wire.Message, l *wire.Log) []wire.Message {
 
 // dropOldestLogLines drops the oldest lines until the buffer fits in throttledLogTailBytes or only
 // one line remains.
-func (s *session) dropOldestLogLines(b *logBuffer) {
-	for b.bufferedBytes > throttledLogTailBytes && len(b.lines) > 1 {
-		old, next := &b.lines[0], &b.lines[1]
+func (s *session) dropOldestLogLines(buffer *logBuffer) {
+	for buffer.bufferedBytes > throttledLogTailBytes && len(buffer.lines) > 1 {
+		old, next := &buffer.lines[0], &buffer.lines[1]
 		size := len(old.Text) + logLineOverheadBytes
 		next.DroppedLinesBefore += old.DroppedLinesBefore + 1
 		next.DroppedBytesBefore += old.DroppedBytesBefore + int64(len(old.Text))
-		b.lines = b.lines[1:]
-		b.bufferedBytes -= size
+		buffer.lines = buffer.lines[1:]
+		buffer.bufferedBytes -= size
 		s.bufferedLogBytes -= size
 		s.droppedLogBytes += size
 		s.hub.metrics.logLinesDropped.Inc()
@@ -153,33 +159,33 @@ func (s *session) dropOldestLogLines(b *logBuffer) {
 }
 
 // flushLogBuffer appends an attempt's buffered lines and progress to out.
-func (s *session) flushLogBuffer(out []wire.Message, a attemptKey, b *logBuffer) []wire.Message {
-	if len(b.lines) > 0 {
-		out = append(out, wire.Message{Log: &wire.Log{Job: a.jobID, Fence: a.fence, Lines: b.lines}})
-		s.bufferedLogBytes -= b.bufferedBytes
-		b.burstBytesUsed += b.bufferedBytes
-		b.lines = nil
-		b.bufferedBytes = 0
+func (s *session) flushLogBuffer(out []wire.Message, key attemptKey, buffer *logBuffer) []wire.Message {
+	if len(buffer.lines) > 0 {
+		out = append(out, wire.Message{Log: &wire.Log{Job: key.jobID, Fence: key.fence, Lines: buffer.lines}})
+		s.bufferedLogBytes -= buffer.bufferedBytes
+		buffer.burstBytesUsed += buffer.bufferedBytes
+		buffer.lines = nil
+		buffer.bufferedBytes = 0
 	}
-	if b.latestProgress != nil {
-		out = append(out, wire.Message{Progress: b.latestProgress})
-		b.latestProgress = nil
+	if buffer.latestProgress != nil {
+		out = append(out, wire.Message{Progress: buffer.latestProgress})
+		buffer.latestProgress = nil
 	}
 	return out
 }
 
 // flushAttemptLogs flushes and deletes the buffer of an attempt that has ended.
-func (s *session) flushAttemptLogs(out []wire.Message, a attemptKey) []wire.Message {
-	if b := s.logBuffers[a]; b != nil {
-		out = s.flushLogBuffer(out, a, b)
-		delete(s.logBuffers, a)
+func (s *session) flushAttemptLogs(out []wire.Message, key attemptKey) []wire.Message {
+	if buffer := s.logBuffers[key]; buffer != nil {
+		out = s.flushLogBuffer(out, key, buffer)
+		delete(s.logBuffers, key)
 	}
 	return out
 }
 
 func (s *session) flushAllLogs(out []wire.Message) []wire.Message {
-	for a, b := range s.logBuffers {
-		out = s.flushLogBuffer(out, a, b)
+	for key, buffer := range s.logBuffers {
+		out = s.flushLogBuffer(out, key, buffer)
 	}
 	return out
 }
@@ -199,13 +205,15 @@ func (s *session) onLogTimer() {
 	if s.closeSentToLeader {
 		return
 	}
+
 	s.sendBufferedLogs()
-	for a, b := range s.logBuffers {
-		b.burstBytesUsed -= logBytesPerInterval
-		if b.burstBytesUsed <= 0 {
-			delete(s.logBuffers, a)
+	for key, buffer := range s.logBuffers {
+		buffer.burstBytesUsed -= logBytesPerInterval
+		if buffer.burstBytesUsed <= 0 {
+			delete(s.logBuffers, key)
 		}
 	}
+
 	if len(s.logBuffers) == 0 {
 		s.logBuffers = nil // free the map while the session is idle
 		return

@@ -42,19 +42,20 @@ func LogUpdateFromMessage(m *wire.Message) LogUpdate {
 			},
 		}
 	}
-	u := LogUpdate{Job: m.Log.Job, Fence: m.Log.Fence, Lines: make([]job.LogLine, len(m.Log.Lines))}
-	for i, x := range m.Log.Lines {
-		u.Lines[i] = job.LogLine{
-			Seq:          x.Seq,
-			Time:         job.Time(x.UnixMillis),
-			Level:        x.Level,
-			Text:         x.Text,
-			Continued:    x.Continued,
-			DroppedLines: x.DroppedLinesBefore,
-			DroppedBytes: x.DroppedBytesBefore,
+
+	update := LogUpdate{Job: m.Log.Job, Fence: m.Log.Fence, Lines: make([]job.LogLine, len(m.Log.Lines))}
+	for i, line := range m.Log.Lines {
+		update.Lines[i] = job.LogLine{
+			Seq:          line.Seq,
+			Time:         job.Time(line.UnixMillis),
+			Level:        line.Level,
+			Text:         line.Text,
+			Continued:    line.Continued,
+			DroppedLines: line.DroppedLinesBefore,
+			DroppedBytes: line.DroppedBytesBefore,
 		}
 	}
-	return u
+	return update
 }
 
 // ToWireMessage is the inverse of LogUpdateFromMessage. The message does not include DroppedLines.
@@ -69,9 +70,10 @@ func (u LogUpdate) ToWireMessage() wire.Message {
 			Message:     p.Message,
 		}}
 	}
-	l := &wire.Log{Job: u.Job, Fence: u.Fence, Lines: make([]wire.LogLine, len(u.Lines))}
+
+	log := &wire.Log{Job: u.Job, Fence: u.Fence, Lines: make([]wire.LogLine, len(u.Lines))}
 	for i, line := range u.Lines {
-		l.Lines[i] = wire.LogLine{
+		log.Lines[i] = wire.LogLine{
 			Seq:                line.Seq,
 			UnixMillis:         int64(line.Time),
 			Level:              line.Level,
@@ -81,7 +83,7 @@ func (u LogUpdate) ToWireMessage() wire.Message {
 			DroppedBytesBefore: line.DroppedBytes,
 		}
 	}
-	return wire.Message{Log: l}
+	return wire.Message{Log: log}
 }
 
 // LogSubscriber receives a job's log lines and progress as they arrive.
@@ -108,8 +110,8 @@ type LogSubscriber struct {
 // SubscribeLog subscribes to a job's future log lines and progress from agents on this node. The
 // caller must close the LogSubscriber.
 func (h *Hub) SubscribeLog(id job.ID) *LogSubscriber {
-	c := make(chan LogUpdate, logSubscriberQueueLen)
-	s := &LogSubscriber{C: c, updates: c, hub: h, jobID: id}
+	updates := make(chan LogUpdate, logSubscriberQueueLen)
+	s := &LogSubscriber{C: updates, updates: updates, hub: h, jobID: id}
 	s.ctx, s.cancel = context.WithCancel(h.stopped)
 	h.logSubscribers.add(id, s)
 	context.AfterFunc(s.ctx, s.Close)
@@ -120,21 +122,22 @@ func (h *Hub) SubscribeLog(id job.ID) *LogSubscriber {
 func (s *LogSubscriber) Context() context.Context { return s.ctx }
 
 // Enqueue queues an update without blocking. If the queue is full, it drops the oldest update.
-func (s *LogSubscriber) Enqueue(u LogUpdate) {
+func (s *LogSubscriber) Enqueue(update LogUpdate) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
 		return
 	}
+
 	if len(s.updates) == cap(s.updates) {
 		select {
 		case old := <-s.updates:
-			u.DroppedLines += old.DroppedLines + len(old.Lines)
+			update.DroppedLines += old.DroppedLines + len(old.Lines)
 			s.hub.metrics.subscriberLinesDropped.Add(float64(len(old.Lines)))
 		default: // the subscriber has emptied the queue
 		}
 	}
-	s.updates <- u
+	s.updates <- update
 }
 
 // Close ends the subscription. It may be called more than once.
@@ -157,9 +160,9 @@ func (s *session) publishToLogSubscribers(msgs []wire.Message) {
 	}
 	for i := range msgs {
 		if m := &msgs[i]; m.Log != nil || m.Progress != nil {
-			a, _ := attemptWithOutput(m)
-			if _, assigned := s.assignedAttemptMask(a); assigned {
-				s.hub.publishLog(a.jobID, m)
+			key, _ := attemptWithOutput(m)
+			if _, assigned := s.assignedAttemptMask(key); assigned {
+				s.hub.publishLog(key.jobID, m)
 			}
 		}
 	}
@@ -167,21 +170,22 @@ func (s *session) publishToLogSubscribers(msgs []wire.Message) {
 
 // publishLog sends a log or progress message to a job's subscribers, in pieces of about maxLogUpdateBytes.
 func (h *Hub) publishLog(id job.ID, m *wire.Message) {
-	to := h.logSubscribers.get(id)
-	if len(to) == 0 {
+	subscribers := h.logSubscribers.get(id)
+	if len(subscribers) == 0 {
 		return
 	}
-	u := LogUpdateFromMessage(m)
-	for lines := u.Lines; ; {
+
+	update := LogUpdateFromMessage(m)
+	for lines := update.Lines; ; {
 		n, size := 0, 0
 		for n < len(lines) && (n == 0 || size+len(lines[n].Text)+logLineOverheadBytes <= maxLogUpdateBytes) {
 			size += len(lines[n].Text) + logLineOverheadBytes
 			n++
 		}
-		u.Lines = lines[:n:n]
+		update.Lines = lines[:n:n]
 		lines = lines[n:]
-		for _, s := range to {
-			s.Enqueue(u)
+		for _, s := range subscribers {
+			s.Enqueue(update)
 		}
 		if len(lines) == 0 {
 			return

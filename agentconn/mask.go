@@ -55,26 +55,30 @@ type outputMask struct {
 	maskedJSON bool
 }
 
-func (t *attemptTracker) setMask(a attemptKey, mask *attemptMask) {
+func (t *attemptTracker) setMask(key attemptKey, mask *attemptMask) {
 	if t.masks == nil {
 		t.masks = make(map[attemptKey]*attemptMask)
 	}
-	t.masks[a] = mask
+	t.masks[key] = mask
 }
 
 // recordSecrets adds the secrets of an outgoing dispatch to the attempt's mask. If the dispatch is
 // repeated, the mask keeps the earlier values too, because the handler may still be using them.
-func (t *attemptTracker) recordSecrets(d *wire.Dispatch) {
-	a := attemptKey{d.Job, d.Fence}
-	switch old := t.masks[a]; {
-	case len(d.Secrets) == 0:
-		t.setMask(a, nil)
+func (t *attemptTracker) recordSecrets(dispatch *wire.Dispatch) {
+	key := attemptKey{dispatch.Job, dispatch.Fence}
+	switch old := t.masks[key]; {
+	case len(dispatch.Secrets) == 0:
+		t.setMask(key, nil)
 	case old == nil:
-		t.setMask(a, &attemptMask{masker: new(secret.Masker).With(d.Secrets), jobType: d.Type, output: new(outputMask)})
+		t.setMask(key, &attemptMask{
+			masker:  new(secret.Masker).With(dispatch.Secrets),
+			jobType: dispatch.Type,
+			output:  new(outputMask),
+		})
 	case old.masker != nil:
-		t.setMask(a, &attemptMask{
-			masker:          old.masker.With(d.Secrets),
-			jobType:         d.Type,
+		t.setMask(key, &attemptMask{
+			masker:          old.masker.With(dispatch.Secrets),
+			jobType:         dispatch.Type,
 			hasPartialLines: true,
 			output:          old.output,
 		})
@@ -82,24 +86,24 @@ func (t *attemptTracker) recordSecrets(d *wire.Dispatch) {
 }
 
 // attemptWithOutput returns the attempt whose handler produced the content of m, if there is one.
-func attemptWithOutput(m *wire.Message) (a attemptKey, ok bool) {
+func attemptWithOutput(m *wire.Message) (key attemptKey, ok bool) {
 	switch {
 	case m.Result != nil:
-		a = attemptKey{m.Result.Job, m.Result.Fence}
+		key = attemptKey{m.Result.Job, m.Result.Fence}
 	case m.Log != nil:
-		a = attemptKey{m.Log.Job, m.Log.Fence}
+		key = attemptKey{m.Log.Job, m.Log.Fence}
 	case m.Progress != nil:
-		a = attemptKey{m.Progress.Job, m.Progress.Fence}
+		key = attemptKey{m.Progress.Job, m.Progress.Fence}
 	case m.Chunk != nil:
-		a = attemptKey{m.Chunk.Job, m.Chunk.Fence}
+		key = attemptKey{m.Chunk.Job, m.Chunk.Fence}
 	case m.Step != nil:
-		a = attemptKey{m.Step.Job, m.Step.Fence}
+		key = attemptKey{m.Step.Job, m.Step.Fence}
 	case m.Checkpoint != nil:
-		a = attemptKey{m.Checkpoint.Job, m.Checkpoint.Fence}
+		key = attemptKey{m.Checkpoint.Job, m.Checkpoint.Fence}
 	case m.Reject != nil:
-		a = attemptKey{m.Reject.Job, m.Reject.Fence}
+		key = attemptKey{m.Reject.Job, m.Reject.Fence}
 	}
-	return a, isValidAttempt(a.jobID, a.fence)
+	return key, isValidAttempt(key.jobID, key.fence)
 }
 
 // maskSecrets masks the messages in place, and returns those that were not rejected. It must run before
@@ -107,8 +111,8 @@ func attemptWithOutput(m *wire.Message) (a attemptKey, ok bool) {
 func (s *session) maskSecrets(ctx context.Context, msgs []wire.Message) ([]wire.Message, *closeReason) {
 	kept := msgs[:0]
 	for i := range msgs {
-		if a, ok := attemptWithOutput(&msgs[i]); ok {
-			mask, err := s.maskFor(ctx, a)
+		if key, ok := attemptWithOutput(&msgs[i]); ok {
+			mask, err := s.maskFor(ctx, key)
 			if err != nil {
 				return nil, protocolViolationReason("state_unavailable", "the node cannot look up the secrets of a job: "+err.Error(), websocket.StatusTryAgainLater, false)
 			}
@@ -123,14 +127,14 @@ func (s *session) maskSecrets(ctx context.Context, msgs []wire.Message) ([]wire.
 }
 
 // maskFor returns the mask of an attempt, or nil if the attempt has no secrets.
-func (s *session) maskFor(ctx context.Context, a attemptKey) (*attemptMask, error) {
+func (s *session) maskFor(ctx context.Context, key attemptKey) (*attemptMask, error) {
 	s.mu.Lock()
-	mask, known := s.attempts.masks[a]
+	mask, known := s.attempts.masks[key]
 	s.mu.Unlock()
 	if known || s.hub.cfg.AttemptSecrets == nil {
 		return mask, nil
 	}
-	switch jobType, values, err := s.hub.cfg.AttemptSecrets(ctx, s.namespace, a.jobID, a.fence); {
+	switch jobType, values, err := s.hub.cfg.AttemptSecrets(ctx, s.namespace, key.jobID, key.fence); {
 	case errors.Is(err, ErrSecretsUnknown):
 		mask = new(attemptMask)
 	case err != nil:
@@ -143,10 +147,11 @@ func (s *session) maskFor(ctx context.Context, a attemptKey) (*attemptMask, erro
 			output:          new(outputMask),
 		}
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if _, dispatched := s.attempts.masks[a]; !dispatched && s.attempts.isAssigned(a) {
-		s.attempts.setMask(a, mask)
+	if _, dispatched := s.attempts.masks[key]; !dispatched && s.attempts.isAssigned(key) {
+		s.attempts.setMask(key, mask)
 	}
 	return mask, nil
 }
@@ -160,11 +165,11 @@ func (k *attemptMask) apply(m *wire.Message) (rejection *wire.Message) {
 		k.maskFailure(m.Result.Error)
 		m.Result.Warning = k.maskText(m.Result.Warning, secret.Edges{})
 		k.maskReturnValue(m.Result)
-		if f := m.Result.Error; f != nil && k.rejectedProgress {
+		if failure := m.Result.Error; failure != nil && k.rejectedProgress {
 			// The SDKs treat the rejection as permanent, but the next attempt receives the current values.
-			f.Kind = secret.ErrorKind
-			f.BaseKinds = nil
-			f.Permanent = false
+			failure.Kind = secret.ErrorKind
+			failure.BaseKinds = nil
+			failure.Permanent = false
 		}
 	case m.Log != nil:
 		k.maskLog(m.Log)
@@ -195,6 +200,7 @@ func (k *attemptMask) apply(m *wire.Message) (rejection *wire.Message) {
 			}
 			ack.RejectionReason = "checkpoint contains the value of a secret; leave it out, because every attempt receives the job's secrets"
 		}
+
 		k.rejectedProgress = k.masker == nil
 		return &wire.Message{CheckpointAck: ack}
 	}
@@ -249,17 +255,17 @@ func prependWarning(r *wire.Result, text string) {
 }
 
 // describeUnsafeStep returns why a step cannot be stored without revealing a secret, or "".
-func (k *attemptMask) describeUnsafeStep(m *wire.Step) string {
-	hasChildren := m.Children != nil && len(m.Children.Jobs) > 0
+func (k *attemptMask) describeUnsafeStep(step *wire.Step) string {
+	hasChildren := step.Children != nil && len(step.Children.Jobs) > 0
 	switch {
-	case k.masker == nil && (hasChildren || m.Continue != nil || len(m.Result) > 0):
+	case k.masker == nil && (hasChildren || step.Continue != nil || len(step.Result) > 0):
 		k.rejectedProgress = true
 		return "the step is " + withheldText
-	case len(m.Result) > 0 && !bytes.Equal(k.maskJSON(slices.Clone(m.Result)), m.Result): // a replay would get the masked value
+	case len(step.Result) > 0 && !bytes.Equal(k.maskJSON(slices.Clone(step.Result)), step.Result): // a replay would get the masked value
 		return "the result contains the value of a secret; leave it out, because every attempt receives the job's secrets"
-	case hasChildren && k.masker.Contains(m.Children.Jobs):
+	case hasChildren && k.masker.Contains(step.Children.Jobs):
 		return "a child contains the value of a secret; list the secret's name in the child's secrets option instead"
-	case m.Continue != nil && (k.masker.Contains(m.Continue.Payload) || k.masker.Contains(m.Continue.PayloadBytes)):
+	case step.Continue != nil && (k.masker.Contains(step.Continue.Payload) || k.masker.Contains(step.Continue.PayloadBytes)):
 		return "the new payload contains the value of a secret; leave it out, because the job keeps its secrets"
 	}
 	return ""
@@ -270,67 +276,69 @@ func (k *attemptMask) describeUnsafeStep(m *wire.Step) string {
 func (k *attemptMask) maskLog(log *wire.Log) {
 	isNote := func(i int) bool { return i < len(log.Lines) && strings.HasPrefix(log.Lines[i].Text, "…") }
 	for i := range log.Lines {
-		l := &log.Lines[i]
-		k.hasPartialLines = k.hasPartialLines || l.DroppedLinesBefore > 0
-		l.Text = k.maskText(l.Text, secret.Edges{Start: k.hasPartialLines, End: l.Continued || isNote(i+1)})
-		k.hasPartialLines = k.hasPartialLines || l.Continued || isNote(i)
+		line := &log.Lines[i]
+		k.hasPartialLines = k.hasPartialLines || line.DroppedLinesBefore > 0
+		line.Text = k.maskText(line.Text, secret.Edges{Start: k.hasPartialLines, End: line.Continued || isNote(i+1)})
+		k.hasPartialLines = k.hasPartialLines || line.Continued || isNote(i)
 	}
 }
 
 // maskChunk masks a chunk without changing its length, because output offsets and flow control depend
 // on the length. It leaves raw chunks to nextOutput if the secrets are known.
-func (k *attemptMask) maskChunk(c *wire.Chunk) {
-	if k.masker == nil || len(c.Data) > 0 {
-		k.maskBytes(c.Bytes)
+func (k *attemptMask) maskChunk(chunk *wire.Chunk) {
+	if k.masker == nil || len(chunk.Data) > 0 {
+		k.maskBytes(chunk.Bytes)
 	}
-	if masked := k.maskJSON(c.Data); len(masked) <= len(c.Data) {
-		if k.output != nil && !bytes.Equal(masked, c.Data) {
+	if masked := k.maskJSON(chunk.Data); len(masked) <= len(chunk.Data) {
+		if k.output != nil && !bytes.Equal(masked, chunk.Data) {
 			k.output.maskedJSON = true
 		}
-		c.Data = append(masked, bytes.Repeat([]byte{' '}, len(c.Data)-len(masked))...)
+		chunk.Data = append(masked, bytes.Repeat([]byte{' '}, len(chunk.Data)-len(masked))...)
 	}
 }
 
-// nextOutput masks a raw chunk in place, which may move bytes from its end to the next chunk. If c is
-// JSON or empty, nextOutput instead returns the bytes that were held back, which precede c.
-func (k *attemptMask) nextOutput(c *wire.Chunk) (flushed wire.Chunk) {
+// nextOutput masks a raw chunk in place, which may move bytes from its end to the next chunk. If chunk is
+// JSON or empty, nextOutput instead returns the bytes that were held back, which precede chunk.
+func (k *attemptMask) nextOutput(chunk *wire.Chunk) (flushed wire.Chunk) {
 	if k == nil || k.masker == nil {
 		return flushed
 	}
-	o := k.output
-	if len(c.Data) == 0 && len(c.Bytes) > 0 {
-		offset, masked := o.stream.Next(k.masker, c.OutputOffset, c.Bytes)
 
-		// Bytes that were held back get their own chunk, because a retry may keep them and discard c.
-		held := min(max(c.OutputOffset-offset, 0), int64(len(masked)))
+	output := k.output
+	if len(chunk.Data) == 0 && len(chunk.Bytes) > 0 {
+		offset, masked := output.stream.Next(k.masker, chunk.OutputOffset, chunk.Bytes)
+
+		// Bytes that were held back get their own chunk, because a retry may keep them and discard chunk.
+		held := min(max(chunk.OutputOffset-offset, 0), int64(len(masked)))
 		flushed = wire.Chunk{
-			Job:             c.Job,
-			Fence:           c.Fence,
-			PrecedingLogSeq: o.logSeq,
+			Job:             chunk.Job,
+			Fence:           chunk.Fence,
+			PrecedingLogSeq: output.logSeq,
 			OutputOffset:    offset,
 			Bytes:           masked[:held],
 		}
-		c.OutputOffset, c.Bytes = offset+held, masked[held:]
+		chunk.OutputOffset, chunk.Bytes = offset+held, masked[held:]
 	} else {
-		o.stream.Next(k.masker, c.OutputOffset, nil) // detects a gap
-		flushed = wire.Chunk{Job: c.Job, Fence: c.Fence, PrecedingLogSeq: o.logSeq}
-		flushed.OutputOffset, flushed.Bytes = o.stream.Flush(k.masker, c.OutputLength())
+		output.stream.Next(k.masker, chunk.OutputOffset, nil) // detects a gap
+		flushed = wire.Chunk{Job: chunk.Job, Fence: chunk.Fence, PrecedingLogSeq: output.logSeq}
+		flushed.OutputOffset, flushed.Bytes = output.stream.Flush(k.masker, chunk.OutputLength())
 	}
-	o.logSeq = c.PrecedingLogSeq
+	output.logSeq = chunk.PrecedingLogSeq
 	return flushed
 }
 
-func (k *attemptMask) maskFailure(f *wire.Failure) {
-	if f == nil {
+func (k *attemptMask) maskFailure(failure *wire.Failure) {
+	if failure == nil {
 		return
 	}
-	f.Message = k.maskText(f.Message, secret.Edges{})
-	f.BaseKinds = slices.DeleteFunc(f.BaseKinds, func(kind string) bool { return k.maskText(kind, secret.Edges{}) != kind })
-	f.Stack = k.maskText(f.Stack, secret.Edges{Start: true}) // the Python SDK keeps the end of a long stack
+	failure.Message = k.maskText(failure.Message, secret.Edges{})
+	failure.BaseKinds = slices.DeleteFunc(failure.BaseKinds, func(kind string) bool { return k.maskText(kind, secret.Edges{}) != kind })
+	failure.Stack = k.maskText(failure.Stack, secret.Edges{Start: true}) // the Python SDK keeps the end of a long stack
+
 	if k.masker == nil {
-		f.Kind = "error"
+		failure.Kind = "error"
 	} else {
-		f.Kind = k.masker.Text(f.Kind, secret.Edges{})
+		failure.Kind = k.masker.Text(failure.Kind, secret.Edges{})
 	}
 }
 

@@ -32,7 +32,7 @@ func errAgentNotConnected(agent model.Key) error {
 	return job.Errorf(job.Unavailable, "agent_not_connected", "agent %q is not connected", id)
 }
 
-// sessionOf returns the newest session of an agent.
+// sessionOf returns the session that receives an agent's calls and messages.
 func (h *Hub) sessionOf(agent model.Key) (*session, error) {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
@@ -54,6 +54,7 @@ func (s *session) sendPayload(ctx context.Context, m wire.Message) error {
 			return errNoPayloadMemory
 		}
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
@@ -65,6 +66,7 @@ func (s *session) sendPayload(ctx context.Context, m wire.Message) error {
 		_, id := model.Key(s.agentKey).Split()
 		return job.Errorf(job.Overloaded, "agent_busy", "agent %q is reading too slowly, and its send queue is full", id)
 	}
+
 	s.queuedPayloads = append(s.queuedPayloads, charge)
 	s.sendQueue.unwrittenBytes += size
 	s.enqueue([]wire.Message{m})

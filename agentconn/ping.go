@@ -25,6 +25,7 @@ func (s *session) ping() {
 	if !isIdle {
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), writeTimeout)
 	defer cancel()
 	s.setWriteDeadline()

@@ -39,7 +39,7 @@ func (r *unackedRejects) trackAndInsertUnacked(msgs []wire.Message, lastAcked ui
 	for len(r.unacked) > 0 && r.unacked[0].followingHeartbeatSeq <= lastAcked {
 		r.unacked = r.unacked[1:]
 	}
-	out, earlier := msgs, len(r.unacked)
+	out, toResend := msgs, len(r.unacked)
 	for i := range msgs {
 		switch m := &msgs[i]; {
 		case m.Reject != nil:
@@ -48,8 +48,8 @@ func (r *unackedRejects) trackAndInsertUnacked(msgs []wire.Message, lastAcked ui
 			for k := range r.unacked {
 				r.unacked[k].followingHeartbeatSeq = min(r.unacked[k].followingHeartbeatSeq, m.Heartbeat.Seq)
 			}
-			if earlier > 0 {
-				out, earlier = slices.Concat(msgs[:i], r.unackedMessages()[:earlier], msgs[i:]), 0
+			if toResend > 0 {
+				out, toResend = slices.Concat(msgs[:i], r.unackedMessages()[:toResend], msgs[i:]), 0
 			}
 		}
 	}

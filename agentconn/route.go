@@ -11,67 +11,70 @@ import (
 // handleMessages routes the agent's messages according to wire.Kind.Route. It returns a non-nil
 // closeReason if the session must end.
 func (s *session) handleMessages(ctx context.Context, msgs []wire.Message) *closeReason {
-	forLeader, r := s.routeMessages(ctx, msgs)
+	forLeader, reason := s.routeMessages(ctx, msgs)
 	if len(forLeader) == 0 {
-		return r
+		return reason
 	}
+
 	if !s.trackAttempts(forLeader) {
 		return fatalViolation("too_many_attempts", "the agent reported more attempts than can be assigned to one agent")
 	}
 	s.publishToLogSubscribers(forLeader)
 	s.forwardToLeader(forLeader)
-	return r
+	return reason
 }
 
 // routeMessages validates msgs and returns those that must be sent to the leader, in order. It
 // delivers call messages and user messages directly, without involving the leader.
-func (s *session) routeMessages(ctx context.Context, msgs []wire.Message) (forLeader []wire.Message, r *closeReason) {
-	n := 0
+func (s *session) routeMessages(ctx context.Context, msgs []wire.Message) (forLeader []wire.Message, reason *closeReason) {
+	kept := 0
 	for i := range msgs {
 		m := &msgs[i]
 		kind := m.Kind()
-		to := kind.Route()
-		if to&wire.ToCaller != 0 {
-			if r := s.handleCallMessage(m); r != nil {
-				return msgs[:n], r
+		route := kind.Route()
+		if route&wire.ToCaller != 0 {
+			if reason := s.handleCallMessage(m); reason != nil {
+				return msgs[:kept], reason
 			}
 			continue
 		}
-		if to&wire.ToMessageSubscribers != 0 {
+		if route&wire.ToMessageSubscribers != 0 {
 			s.handleUserMessage(m.AgentMessage)
 			continue
 		}
-		if to&wire.ToLeader == 0 {
+		if route&wire.ToLeader == 0 {
 			s.ignoreUnexpected(kind)
 			continue
 		}
+
 		if rejection := rejectionForInvalidValue(m); rejection != nil {
 			s.sendToAgent([]wire.Message{*rejection})
 			continue
 		}
-		if r := s.validateAndSanitizeMessage(kind, m); r != nil {
-			return msgs[:n], r
+		if reason := s.validateAndSanitizeMessage(kind, m); reason != nil {
+			return msgs[:kept], reason
 		}
 		if isServedByNode(m.Step) {
 			s.serveStep(ctx, m.Step)
 			continue
 		}
+
 		if kind == wire.KindResult {
 			s.endOutput(m.Result)
 		}
-		if n < i {
-			msgs[n] = *m
+		if kept < i {
+			msgs[kept] = *m
 		}
-		n++
+		kept++
 		if kind == wire.KindBye {
-			return msgs[:n], &closeReason{
+			return msgs[:kept], &closeReason{
 				code:            "bye",
 				reason:          "the agent disconnected gracefully",
 				webSocketStatus: websocket.StatusNormalClosure,
 			}
 		}
 	}
-	return msgs[:n], nil
+	return msgs[:kept], nil
 }
 
 // ignoreUnexpected handles a message of a kind that agents should not send: it discards the message
@@ -80,6 +83,7 @@ func (s *session) routeMessages(ctx context.Context, msgs []wire.Message) (forLe
 func (s *session) ignoreUnexpected(kind wire.Kind) {
 	name := kind.String()
 	s.hub.metrics.unexpectedMessages.WithLabelValues(name).Inc()
+
 	if s.unexpectedKindsBitmask&(1<<kind) != 0 {
 		return
 	}

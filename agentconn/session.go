@@ -65,9 +65,10 @@ type session struct {
 	pingTimer                       *time.Timer // nil if no ping is scheduled
 	resume                          resumeState
 	calls                           callTable
-	unexpectedKindsBitmask          uint64 // the message kinds for which the agent has already been sent an "unexpected message" error
-	welcomeSent                     bool
-	closeReason                     *closeReason // set once, when the session starts to close
+	// unexpectedKindsBitmask holds the message kinds for which the agent has been sent an unexpected_message error.
+	unexpectedKindsBitmask uint64
+	welcomeSent            bool
+	closeReason            *closeReason // set once, when the session starts to close
 }
 
 // heartbeatState tracks the agent's heartbeats.
@@ -113,24 +114,25 @@ func fatalViolation(code, reason string) *closeReason {
 }
 
 // beginClose starts closing the session. Only the first call has an effect.
-func (s *session) beginClose(r closeReason) {
+func (s *session) beginClose(reason closeReason) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.beginCloseLocked(r)
+	s.beginCloseLocked(reason)
 }
 
-func (s *session) beginCloseLocked(r closeReason) {
+func (s *session) beginCloseLocked(reason closeReason) {
 	if s.closeReason != nil {
 		return
 	}
-	s.closeReason = &r
-	if r.skipCloseHandshake {
+
+	s.closeReason = &reason
+	if reason.skipCloseHandshake {
 		s.sendQueue.msgs = nil
 		_ = s.socket.SetDeadline(time.Unix(1, 0)) // unblocks pending I/O; unlike Close, SetDeadline never blocks
 	} else {
 		_ = s.socket.SetWriteDeadline(time.Now().Add(closeTimeout))
-		if r.finalMessage.Kind() != 0 {
-			s.sendQueue.msgs = append(s.sendQueue.msgs, r.finalMessage)
+		if reason.finalMessage.Kind() != 0 {
+			s.sendQueue.msgs = append(s.sendQueue.msgs, reason.finalMessage)
 		}
 	}
 	s.startWriter()
@@ -162,23 +164,25 @@ func (s *session) readLoop(ctx context.Context) {
 	defer s.cleanUp(ctx)
 	requestCtx, cancelRequests := context.WithCancel(ctx)
 	defer cancelRequests()
+
 	for {
-		msgs, r := s.readFrame(ctx)
-		if r == nil && s.announcedHello == nil && len(msgs) > 0 {
-			r = s.openSession(ctx, msgs[0])
+		msgs, reason := s.readFrame(ctx)
+		if reason == nil && s.announcedHello == nil && len(msgs) > 0 {
+			reason = s.openSession(ctx, msgs[0])
 			msgs = msgs[1:]
 		}
-		if r == nil {
-			msgs, r = s.maskSecrets(ctx, msgs)
+		if reason == nil {
+			msgs, reason = s.maskSecrets(ctx, msgs)
 		}
-		if r == nil {
-			r = s.handleMessages(requestCtx, msgs)
+		if reason == nil {
+			reason = s.handleMessages(requestCtx, msgs)
 		}
 		s.throttleAndReleaseFrame(ctx)
-		if r != nil {
-			s.beginClose(*r)
+		if reason != nil {
+			s.beginClose(*reason)
 			return
 		}
+
 		if s.announcedHello != nil {
 			s.pauseForDroppedLogs()
 			s.extendReadDeadline()
@@ -192,12 +196,13 @@ func (s *session) openSession(ctx context.Context, m wire.Message) *closeReason 
 	if m.Hello == nil {
 		return fatalViolation("hello_expected", "the first message must be hello, not "+m.Kind().String())
 	}
-	if r := validateHello(m.Hello); r != nil {
-		return r
+	if reason := validateHello(m.Hello); reason != nil {
+		return reason
 	}
-	if r := s.authorizeHello(m.Hello); r != nil {
-		return r
+	if reason := s.authorizeHello(m.Hello); reason != nil {
+		return reason
 	}
+
 	s.mu.Lock()
 	s.id = rand.Text()
 	s.agentKey = string(model.KeyOf(s.namespace, m.Hello.ID))
@@ -207,6 +212,7 @@ func (s *session) openSession(ctx context.Context, m wire.Message) *closeReason 
 	if !s.hub.indexSession(s) {
 		return protocolViolationReason("agent_id_taken", "another identity is connected with this agent ID; use another ID", websocket.StatusPolicyViolation, false)
 	}
+
 	s.upstreamMu.Lock()
 	s.announcedHello = m.Hello
 	s.announceToLeader()
@@ -227,7 +233,7 @@ func (s *session) sendToLeader(env wire.Envelope) {
 
 // readFrame reads and decodes the next frame.
 func (s *session) readFrame(ctx context.Context) ([]wire.Message, *closeReason) {
-	typ, r, err := s.conn.Reader(ctx)
+	typ, reader, err := s.conn.Reader(ctx)
 	if err != nil {
 		return nil, s.closeReasonForReadError(err)
 	}
@@ -238,15 +244,17 @@ func (s *session) readFrame(ctx context.Context) ([]wire.Message, *closeReason) 
 		}
 		return nil, protocolViolationReason("wrong_frame_type", "with "+s.wireFormat.Subprotocol()+" frames must be "+want+" messages", websocket.StatusUnsupportedData, true)
 	}
+
 	buf := s.hub.getBuffer()
 	defer s.hub.putBuffer(buf)
-	*buf, err = s.readFrameBytes(r, *buf)
+	*buf, err = s.readFrameBytes(reader, *buf)
 	if err != nil {
 		return nil, s.closeReasonForReadError(err)
 	}
 	s.currentFrameReservation.frameBytes = len(*buf)
 	s.hub.metrics.framesIn.Inc()
 	s.hub.metrics.bytesIn.Add(float64(len(*buf)))
+
 	msgs, err := wire.DecodeFrame(s.wireFormat, *buf, wire.DecodeLimits{MaxBytes: wire.MaxFrameSize})
 	switch {
 	case errors.Is(err, wire.ErrTooLarge):
@@ -258,37 +266,38 @@ func (s *session) readFrame(ctx context.Context) ([]wire.Message, *closeReason) 
 	return msgs, nil
 }
 
-// readFrameBytes reads one frame from r into b, growing b as needed. It stops after MaxFrameSize+1
+// readFrameBytes reads one frame from r into buf, growing buf as needed. It stops after MaxFrameSize+1
 // bytes. The extra byte lets the decoder detect an oversized frame.
 //
-// For a large frame, readFrameBytes waits for its turn, even if the frame
-// is the hello. Once the hello has been received, each part of a large frame extends the read
-// deadline.
-func (s *session) readFrameBytes(r io.Reader, b []byte) ([]byte, error) {
+// For a large frame, readFrameBytes waits in reserveLargeFrame, even if the frame is the hello. Once the hello
+// has been received, each part of a large frame extends the read deadline.
+func (s *session) readFrameBytes(r io.Reader, buf []byte) ([]byte, error) {
 	const part = 64 << 10
 	limit := wire.MaxFrameSize
-	b = b[:0]
-	if cap(b) == 0 {
-		b = make([]byte, 0, 4<<10)
+	buf = buf[:0]
+	if cap(buf) == 0 {
+		buf = make([]byte, 0, 4<<10)
 	}
+
 	for {
-		if len(b) == cap(b) {
-			b = append(b, 0)[:len(b)]
+		if len(buf) == cap(buf) {
+			buf = append(buf, 0)[:len(buf)] // grow the capacity
 		}
-		n, err := r.Read(b[len(b):min(cap(b), len(b)+part, limit+1)])
-		b = b[:len(b)+n]
-		if errors.Is(err, io.EOF) || len(b) > limit {
-			return b, nil
+		n, err := r.Read(buf[len(buf):min(cap(buf), len(buf)+part, limit+1)])
+		buf = buf[:len(buf)+n]
+		if errors.Is(err, io.EOF) || len(buf) > limit {
+			return buf, nil
 		}
 		if err != nil {
-			return b, err
+			return buf, err
 		}
-		if len(b) >= part {
+
+		if len(buf) >= part {
 			if s.announcedHello != nil && (!s.currentFrameReservation.isLarge || time.Now().Before(s.currentFrameReservation.readDeadline)) {
 				s.extendReadDeadline()
 			}
 			if err := s.reserveLargeFrame(); err != nil {
-				return b, err
+				return buf, err
 			}
 		}
 	}
@@ -329,8 +338,9 @@ func (s *session) cleanUp(ctx context.Context) {
 	<-s.writerDone
 	_ = s.socket.Close()
 	_ = s.conn.CloseNow()
+
 	s.mu.Lock()
-	r := s.closeReason
+	reason := s.closeReason
 	if s.pingTimer != nil {
 		s.pingTimer.Stop()
 	}
@@ -339,30 +349,31 @@ func (s *session) cleanUp(ctx context.Context) {
 	s.upstreamMu.Lock()
 	if s.announcedHello != nil {
 		s.sendBufferedLogs()
-		last := wire.Envelope{
+		final := wire.Envelope{
 			Session:           s.id,
 			Node:              s.hub.cfg.NodeID,
 			Agent:             s.agentKey,
 			Identity:          s.authorization.Identity,
 			Messages:          s.unackedRejects.unackedMessages(),
-			CloseSessionError: &wire.Error{Code: r.code, Message: r.reason},
+			CloseSessionError: &wire.Error{Code: reason.code, Message: reason.reason},
 			UnackedDispatches: s.listTrackedAttempts(),
 		}
-		s.hub.closedSessions.add(last, time.Now())
-		s.sendToLeader(last)
+		s.hub.closedSessions.add(final, time.Now())
+		s.sendToLeader(final)
 	}
 	s.closeSentToLeader = true
 	s.upstreamMu.Unlock()
+
 	s.failOpenCalls()
 	s.hub.jobOutputs.detachSession(s)
 
 	s.hub.removeSession(s)
-	s.hub.metrics.connectionsClosed.WithLabelValues(r.code).Inc()
+	s.hub.metrics.connectionsClosed.WithLabelValues(reason.code).Inc()
 	level := slog.LevelInfo
-	if r.finalMessage.Error != nil {
+	if reason.finalMessage.Error != nil {
 		level = slog.LevelWarn
 	}
-	s.hub.log.LogAttrs(ctx, level, "agent disconnected", s.logAttrs(slog.String("code", r.code), obs.Reason(r.reason))...)
+	s.hub.log.LogAttrs(ctx, level, "agent disconnected", s.logAttrs(slog.String("code", reason.code), obs.Reason(reason.reason))...)
 }
 
 // logAttrs returns the log attributes that identify the session, followed by the given attributes.

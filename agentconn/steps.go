@@ -25,23 +25,25 @@ type stepKey struct {
 	isRead bool
 }
 
-func isServedByNode(m *wire.Step) bool { return m != nil && m.Error == nil && m.Result == nil }
+func isServedByNode(step *wire.Step) bool {
+	return step != nil && step.Error == nil && step.Result == nil
+}
 
-// serveStep answers m in the background, unless an earlier request for the same step is in progress.
-func (s *session) serveStep(ctx context.Context, m *wire.Step) {
-	key := stepKey{attemptKey{m.Job, m.Fence}, m.Name, m.Read != nil}
+// serveStep answers step in the background, unless an earlier request for the same step is in progress.
+func (s *session) serveStep(ctx context.Context, step *wire.Step) {
+	key := stepKey{attemptKey{step.Job, step.Fence}, step.Name, step.Read != nil}
 	if _, assigned := s.assignedAttemptMask(key.attemptKey); !assigned || s.authorization.ServeStep == nil {
 		return
 	}
 	size, charge := stepRequestBytes, s.hub.cfg.Memory.NewCharge()
-	if m.Children != nil {
-		size += childExpansion * len(m.Children.Jobs)
+	if step.Children != nil {
+		size += childExpansion * len(step.Children.Jobs)
 	}
-	if m.Continue != nil {
-		size += childExpansion * (len(m.Continue.Payload) + len(m.Continue.PayloadBytes))
+	if step.Continue != nil {
+		size += childExpansion * (len(step.Continue.Payload) + len(step.Continue.PayloadBytes))
 	}
-	if m.Poll != nil {
-		size += m.Poll.Msgsize()
+	if step.Poll != nil {
+		size += step.Poll.Msgsize()
 	}
 	if !charge.Grow(memory.Output, int64(size)) {
 		return
@@ -50,9 +52,10 @@ func (s *session) serveStep(ctx context.Context, m *wire.Step) {
 		charge.Release()
 		return
 	}
+
 	s.hub.readLoopWG.Go(func() {
 		ctx, cancel := context.WithTimeout(ctx, stepRequestTimeout)
-		ack := s.authorization.ServeStep(ctx, m)
+		ack := s.authorization.ServeStep(ctx, step)
 		cancel() // sendPayload must not wait for memory, because the response would be held without a charge
 		s.stepsInProgress.Delete(key)
 		charge.Release()

@@ -22,11 +22,11 @@ import (
 // The caller must first authenticate the request for the agent's namespace. The namespace is taken
 // from the job.NamespaceHeader header. If the header is absent, the default namespace is used. The
 // authorization limits what the agent may claim.
-func (h *Hub) Handler(a Authorization) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) { h.accept(w, r, a) }
+func (h *Hub) Handler(authorization Authorization) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) { h.accept(w, r, authorization) }
 }
 
-func (h *Hub) accept(w http.ResponseWriter, r *http.Request, a Authorization) {
+func (h *Hub) accept(w http.ResponseWriter, r *http.Request, authorization Authorization) {
 	if code, reason := h.upgradeRejectionReason(); code != "" {
 		w.Header().Set("Retry-After", "2")
 		h.rejectUpgrade(w, http.StatusServiceUnavailable, code, reason)
@@ -48,11 +48,12 @@ func (h *Hub) accept(w http.ResponseWriter, r *http.Request, a Authorization) {
 			"the request must offer the subprotocol "+strings.Join(wire.Subprotocols(), " or ")+" in Sec-WebSocket-Protocol")
 		return
 	}
+
 	s := &session{
 		hub:           h,
 		remoteAddr:    r.RemoteAddr,
 		namespace:     r.Header.Get(job.NamespaceHeader),
-		authorization: a,
+		authorization: authorization,
 		writerDone:    make(chan struct{}),
 		readerDone:    make(chan struct{}),
 		heartbeats:    heartbeatState{silenceTimeout: welcomeTimeout},
@@ -71,12 +72,14 @@ func (h *Hub) accept(w http.ResponseWriter, r *http.Request, a Authorization) {
 		h.log.DebugContext(r.Context(), "agent WebSocket handshake failed", obs.Addr(r.RemoteAddr), obs.Err(err))
 		return
 	}
+
 	conn.SetReadLimit(-1) // readFrame enforces the limit, so that it can send the agent an error
 	s.conn = conn
 	s.socket = recorder.conn
 	s.wireFormat, _ = wire.FormatForSubprotocol(conn.Subprotocol())
 	_ = s.socket.SetReadDeadline(time.Now().Add(helloTimeout))
 	h.metrics.connectionsOpened.Inc()
+
 	// Use a background context, because the session outlives the request. Timeouts are enforced
 	// with socket deadlines instead. With a cancelable context, the WebSocket library would need a
 	// timer for each read.
@@ -112,9 +115,9 @@ func (h *Hub) rejectUpgrade(w http.ResponseWriter, status int, code, detail stri
 
 // offersSubprotocol reports whether the request offers a supported subprotocol.
 func offersSubprotocol(r *http.Request) bool {
-	for _, v := range r.Header.Values("Sec-WebSocket-Protocol") {
-		for p := range strings.SplitSeq(v, ",") {
-			if _, ok := wire.FormatForSubprotocol(strings.TrimSpace(p)); ok {
+	for _, header := range r.Header.Values("Sec-WebSocket-Protocol") {
+		for protocol := range strings.SplitSeq(header, ",") {
+			if _, ok := wire.FormatForSubprotocol(strings.TrimSpace(protocol)); ok {
 				return true
 			}
 		}

@@ -24,11 +24,12 @@ const (
 //
 // If the message is large, SendUserMessage may have to wait for memory. It gives up after a minute,
 // or earlier if ctx ends.
-func (h *Hub) SendUserMessage(ctx context.Context, agent model.Key, p *wire.AgentMessage) error {
+func (h *Hub) SendUserMessage(ctx context.Context, agent model.Key, msg *wire.AgentMessage) error {
 	s, err := h.sessionOf(agent)
 	if err != nil {
 		return err
 	}
+
 	s.upstreamMu.Lock()
 	acceptsMessages := s.announcedHello != nil && s.announcedHello.AcceptsMessages
 	s.upstreamMu.Unlock()
@@ -36,7 +37,7 @@ func (h *Hub) SendUserMessage(ctx context.Context, agent model.Key, p *wire.Agen
 		_, id := agent.Split()
 		return job.Errorf(job.Conflict, "messages_not_supported", "agent %q does not accept messages because it has no message handler", id)
 	}
-	return s.sendPayload(ctx, wire.Message{AgentMessage: p})
+	return s.sendPayload(ctx, wire.Message{AgentMessage: msg})
 }
 
 // UserMessageListener receives the user messages that an agent sends.
@@ -66,11 +67,12 @@ func (l *UserMessageListener) Take() (messages []*wire.AgentMessage, dropped int
 }
 
 // add buffers a message, and returns the number of older messages that were dropped to make space.
-func (l *UserMessageListener) add(p *wire.AgentMessage) (dropped int) {
+func (l *UserMessageListener) add(msg *wire.AgentMessage) (dropped int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.messages = append(l.messages, p)
-	l.bufferedBytes += userMessageSize(p)
+
+	l.messages = append(l.messages, msg)
+	l.bufferedBytes += userMessageSize(msg)
 	for len(l.messages) > maxListenerMessages || l.bufferedBytes > maxListenerBytes && len(l.messages) > 1 {
 		l.bufferedBytes -= userMessageSize(l.messages[0])
 		l.messages[0] = nil
@@ -78,12 +80,13 @@ func (l *UserMessageListener) add(p *wire.AgentMessage) (dropped int) {
 		l.droppedMessages++
 		dropped++
 	}
+
 	chanutil.Notify(l.messageAvailable)
 	return dropped
 }
 
-func userMessageSize(p *wire.AgentMessage) int {
-	return len(p.Topic) + len(p.Data) + len(p.Bytes) + wire.ChunkOverheadBytes
+func userMessageSize(msg *wire.AgentMessage) int {
+	return len(msg.Topic) + len(msg.Data) + len(msg.Bytes) + wire.ChunkOverheadBytes
 }
 
 // ListenForUserMessages returns a listener for the future messages that an agent sends while it is
@@ -99,15 +102,16 @@ func (h *Hub) StopListening(l *UserMessageListener) { h.listeners.remove(l.agent
 
 // handleUserMessage delivers a message from the agent to its listeners. If there are none, the
 // message is discarded.
-func (s *session) handleUserMessage(p *wire.AgentMessage) {
+func (s *session) handleUserMessage(msg *wire.AgentMessage) {
 	if s.hub.listeners.count.Load() == 0 || !s.mayUseAgentID() {
 		return
 	}
-	p.Topic = sanitizeText(p.Topic, maxReasonBytes)
-	if len(p.Data) > 0 && !p.Data.Valid() {
-		p.Data, p.Bytes = nil, p.Data
+
+	msg.Topic = sanitizeText(msg.Topic, maxReasonBytes)
+	if len(msg.Data) > 0 && !msg.Data.Valid() {
+		msg.Data, msg.Bytes = nil, msg.Data
 	}
-	for _, l := range s.hub.listeners.get(s.agentKey) {
-		s.hub.metrics.userMessagesDropped.Add(float64(l.add(p)))
+	for _, listener := range s.hub.listeners.get(s.agentKey) {
+		s.hub.metrics.userMessagesDropped.Add(float64(listener.add(msg)))
 	}
 }

@@ -120,21 +120,23 @@ func (s *session) validateAndSanitizeMessage(kind wire.Kind, m *wire.Message) *c
 	default: // a kind without a validation rule must not reach the leader
 		return protocolViolationReason("unexpected_message", "this node cannot validate messages of kind "+kind.String(), websocket.StatusInternalError, false)
 	}
+
 	if !isValidAttempt(id, fence) {
 		return fatalViolation("invalid_message", kind.String()+" must include a job and a fence")
 	}
 	return nil
 }
 
-func (s *session) validateHeartbeat(h *wire.Heartbeat) *closeReason {
-	sanitizeGauges(h)
-	if problem := sanitizeHandlerStatuses(h.Handlers); problem != "" {
+func (s *session) validateHeartbeat(heartbeat *wire.Heartbeat) *closeReason {
+	sanitizeGauges(heartbeat)
+	if problem := sanitizeHandlerStatuses(heartbeat.Handlers); problem != "" {
 		return fatalViolation("invalid_message", "heartbeat."+problem)
 	}
-	if !areValidAttempts(h.AssignedAttempts) || !areValidAttempts(h.UnackedResults) {
-		return fatalViolation("invalid_message", "each entry in heartbeat.assigned and heartbeat.outbox must include a job ID and a fencing token")
+	if !areValidAttempts(heartbeat.AssignedAttempts) || !areValidAttempts(heartbeat.UnackedResults) {
+		return fatalViolation("invalid_message",
+			"each entry in heartbeat.assigned and heartbeat.outbox must include a job ID and a fencing token")
 	}
-	if h.HighestDispatchSeq == 0 && s.usesDispatchNumbers() {
+	if heartbeat.HighestDispatchSeq == 0 && s.usesDispatchNumbers() {
 		return protocolViolationReason("invalid_message", "heartbeat.last_dispatch_seq must be the highest dispatch_seq that the agent has received; "+
 			"use a compatible agent version", websocket.StatusPolicyViolation, true)
 	}
@@ -249,14 +251,14 @@ func replaceWithPermanentFailure(r *wire.Result, message string) string {
 
 func sanitizeLogLines(lines []wire.LogLine) {
 	for i := range lines {
-		l := &lines[i]
-		l.Text = sanitizeText(l.Text, maxLogLineBytes)
-		l.DroppedLinesBefore = min(max(l.DroppedLinesBefore, 0), max(l.Seq-1, 0))
-		l.DroppedBytesBefore = max(l.DroppedBytesBefore, 0)
-		switch l.Level {
+		line := &lines[i]
+		line.Text = sanitizeText(line.Text, maxLogLineBytes)
+		line.DroppedLinesBefore = min(max(line.DroppedLinesBefore, 0), max(line.Seq-1, 0))
+		line.DroppedBytesBefore = max(line.DroppedBytesBefore, 0)
+		switch line.Level {
 		case "debug", "info", "warn", "error", "stdout", "stderr":
 		default:
-			l.Level = "info"
+			line.Level = "info"
 		}
 	}
 }
@@ -274,13 +276,13 @@ func sanitizeProgress(p *wire.Progress) {
 // sanitizeGauges drops gauges that have an invalid name or a non-finite value. If the heartbeat has
 // more than maxGauges gauges, sanitizeGauges drops all of them, because there is no sensible way to
 // choose which to keep.
-func sanitizeGauges(h *wire.Heartbeat) {
-	if len(h.Gauges) > maxGauges {
-		h.Gauges = nil
+func sanitizeGauges(heartbeat *wire.Heartbeat) {
+	if len(heartbeat.Gauges) > maxGauges {
+		heartbeat.Gauges = nil
 	}
-	for k, v := range h.Gauges {
-		if job.ValidateName(k) != "" || math.IsNaN(v) || math.IsInf(v, 0) {
-			delete(h.Gauges, k)
+	for name, value := range heartbeat.Gauges {
+		if job.ValidateName(name) != "" || math.IsNaN(value) || math.IsInf(value, 0) {
+			delete(heartbeat.Gauges, name)
 		}
 	}
 }
@@ -301,20 +303,21 @@ func sanitizeText(s string, n int) string {
 	return s
 }
 
-// sanitizeHandlerStatuses truncates the texts in list. It returns a description of the problem if list is invalid.
-func sanitizeHandlerStatuses(list []wire.HandlerStatus) string {
+// sanitizeHandlerStatuses truncates the texts in statuses. It describes the problem if they are invalid.
+func sanitizeHandlerStatuses(statuses []wire.HandlerStatus) string {
 	types := 0
-	for i := range list {
-		s := &list[i]
-		s.Cause = sanitizeText(s.Cause, maxReasonBytes)
-		s.FailingMillis = min(max(s.FailingMillis, 0), int64(job.MaxDuration))
-		types += max(len(s.Types), 1)
-		for _, typ := range s.Types {
+	for i := range statuses {
+		status := &statuses[i]
+		status.Cause = sanitizeText(status.Cause, maxReasonBytes)
+		status.FailingMillis = min(max(status.FailingMillis, 0), int64(job.MaxDuration))
+		types += max(len(status.Types), 1)
+		for _, typ := range status.Types {
 			if problem := job.ValidateTypePattern(typ); problem != "" {
 				return fmt.Sprintf("handlers[%d] has a type that %s", i, problem)
 			}
 		}
 	}
+
 	if types > maxCapabilities {
 		return fmt.Sprintf("handlers lists %d types; the limit is %d", types, maxCapabilities)
 	}

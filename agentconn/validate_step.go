@@ -15,39 +15,46 @@ import (
 
 // describeDurableStepError describes the problem with a step message, or returns "" if it is valid.
 // It leaves exactly one request in the message.
-func describeDurableStepError(m *wire.Step) string {
-	in := *m
-	*m = wire.Step{Job: in.Job, Fence: in.Fence, Name: in.Name, Seq: in.Seq, After: in.After, Digest: in.Digest}
-	needsName := in.Read == nil && in.Poll == nil && in.Continue == nil && in.CleanupMillis <= 0
-	switch problem := validate.StepName(in.Name); {
-	case problem != "" && (needsName || in.Name != ""):
+func describeDurableStepError(step *wire.Step) string {
+	received := *step
+	*step = wire.Step{
+		Job:    received.Job,
+		Fence:  received.Fence,
+		Name:   received.Name,
+		Seq:    received.Seq,
+		After:  received.After,
+		Digest: received.Digest,
+	}
+	needsName := received.Read == nil && received.Poll == nil && received.Continue == nil && received.CleanupMillis <= 0
+	switch problem := validate.StepName(received.Name); {
+	case problem != "" && (needsName || received.Name != ""):
 		return "step.name " + problem
-	case len(in.Digest) > wire.MaxDigestBytes || !utf8.ValidString(in.Digest):
+	case len(received.Digest) > wire.MaxDigestBytes || !utf8.ValidString(received.Digest):
 		return fmt.Sprintf("step.digest must be a string of at most %d bytes", wire.MaxDigestBytes)
-	case in.Read != nil:
-		m.Read = &wire.StepRead{Offset: min(max(in.Read.Offset, 0), job.MaxChildren)}
-	case in.Poll != nil:
-		m.Poll = in.Poll
-		if in.Poll.Seen < 0 || !areStepNames(in.Poll.Waits) {
+	case received.Read != nil:
+		step.Read = &wire.StepRead{Offset: min(max(received.Read.Offset, 0), job.MaxChildren)}
+	case received.Poll != nil:
+		step.Poll = received.Poll
+		if received.Poll.Seen < 0 || !areStepNames(received.Poll.Waits) {
 			return fmt.Sprintf("step.poll needs a count in seen, and at most %d step names in waits", job.MaxSteps)
 		}
-	case in.Continue != nil:
-		m.Continue = in.Continue
-		if len(in.Continue.Payload) > 0 && !in.Continue.Payload.Valid() {
+	case received.Continue != nil:
+		step.Continue = received.Continue
+		if len(received.Continue.Payload) > 0 && !received.Continue.Payload.Valid() {
 			return "step.continue.payload must be valid JSON"
 		}
-	case in.CleanupMillis > 0:
-		m.CleanupMillis = clampMillis(in.CleanupMillis)
-	case in.Children != nil:
-		m.Children = in.Children
-		return cmp.Or(describeRaceError(m.Children), describeChildrenError(m.Children))
-	case in.Wait != nil:
-		m.Wait = in.Wait
-		return describeWaitError(m.Wait)
+	case received.CleanupMillis > 0:
+		step.CleanupMillis = clampMillis(received.CleanupMillis)
+	case received.Children != nil:
+		step.Children = received.Children
+		return cmp.Or(describeRaceError(step.Children), describeChildrenError(step.Children))
+	case received.Wait != nil:
+		step.Wait = received.Wait
+		return describeWaitError(step.Wait)
 	default:
-		*m = in
-		m.OutputBytes = min(max(in.OutputBytes, 0), maxLogSeq)
-		return describeFunctionError(m)
+		*step = received
+		step.OutputBytes = min(max(received.OutputBytes, 0), maxLogSeq)
+		return describeFunctionError(step)
 	}
 	return ""
 }
@@ -59,65 +66,67 @@ func areStepNames(names []string) bool {
 	return len(names) <= job.MaxSteps && !slices.ContainsFunc(names, isInvalid)
 }
 
-func describeFunctionError(m *wire.Step) string {
-	m.RunMillis = clampMillis(m.RunMillis)
-	m.SnoozeMillis = clampMillis(m.SnoozeMillis)
-	m.Attempt = max(m.Attempt, 1)
-	if m.SnoozeMillis > 0 && m.Error == nil {
-		m.Error = &wire.Failure{Kind: "snoozed", Message: "the step was snoozed"}
+func describeFunctionError(step *wire.Step) string {
+	step.RunMillis = clampMillis(step.RunMillis)
+	step.SnoozeMillis = clampMillis(step.SnoozeMillis)
+	step.Attempt = max(step.Attempt, 1)
+	if step.SnoozeMillis > 0 && step.Error == nil {
+		step.Error = &wire.Failure{Kind: "snoozed", Message: "the step was snoozed"}
 	}
+
 	switch {
-	case m.Error != nil:
-		m.Result = nil
-		sanitizeFailure(m.Error)
-		if m.Error.Kind == job.JobCancelledKind { // only the cluster may record a cancellation
-			m.Error.Kind = "error"
+	case step.Error != nil:
+		step.Result = nil
+		sanitizeFailure(step.Error)
+		if step.Error.Kind == job.JobCancelledKind { // only the cluster may record a cancellation
+			step.Error.Kind = "error"
 		}
-		return describeRetryError(m)
-	case len(m.Result) == 0:
-		m.Result = job.JSON("null") // decoding turns a JSON null into an empty value; restore the null
-	case len(m.Result) > job.MaxStepResultBytes:
-		return fmt.Sprintf("step.result has %d bytes; the limit is %d", len(m.Result), job.MaxStepResultBytes)
-	case !m.Result.Valid() || m.Result.Depth() > job.MaxJSONDepth:
+		return describeRetryError(step)
+	case len(step.Result) == 0:
+		step.Result = job.JSON("null") // decoding turns a JSON null into an empty value; restore the null
+	case len(step.Result) > job.MaxStepResultBytes:
+		return fmt.Sprintf("step.result has %d bytes; the limit is %d", len(step.Result), job.MaxStepResultBytes)
+	case !step.Result.Valid() || step.Result.Depth() > job.MaxJSONDepth:
 		return fmt.Sprintf("step.result must be valid JSON and nested at most %d levels deep", job.MaxJSONDepth)
 	}
-	m.Retry = nil
+	step.Retry = nil
 	return ""
 }
 
-func describeRetryError(m *wire.Step) (problem string) {
-	if m.MaxAttempts < 0 || m.MaxAttempts > job.MaxAttempts {
-		return fmt.Sprintf("max_attempts is %d; it must be 1 to %d", m.MaxAttempts, job.MaxAttempts)
+func describeRetryError(step *wire.Step) (problem string) {
+	if step.MaxAttempts < 0 || step.MaxAttempts > job.MaxAttempts {
+		return fmt.Sprintf("max_attempts is %d; it must be 1 to %d", step.MaxAttempts, job.MaxAttempts)
 	}
-	if len(m.Retry) > 0 {
-		_, problem = model.ParseStepRetry(m.Retry)
+	if len(step.Retry) > 0 {
+		_, problem = model.ParseStepRetry(step.Retry)
 	}
 	return problem
 }
 
-func describeWaitError(w *wire.StepWait) string {
-	w.TimeoutMillis = clampMillis(w.TimeoutMillis)
-	if problem := job.ValidateName(w.Signal); w.Signal != "" && problem != "" {
+func describeWaitError(wait *wire.StepWait) string {
+	wait.TimeoutMillis = clampMillis(wait.TimeoutMillis)
+	if problem := job.ValidateName(wait.Signal); wait.Signal != "" && problem != "" {
 		return "step.wait.signal " + problem
 	}
 	return ""
 }
 
-func describeRaceError(c *wire.StepChildren) string {
+func describeRaceError(children *wire.StepChildren) string {
 	switch {
-	case c.Kind != job.StepRace:
-		c.Waits = nil
-	case c.Count+len(c.Waits) == 0:
+	case children.Kind != job.StepRace:
+		children.Waits = nil
+	case children.Count+len(children.Waits) == 0:
 		return "a race needs at least one child, signal or timer"
-	case len(c.Waits) > job.MaxRaceWaits:
-		return fmt.Sprintf("the race has %d signals and timers; the limit is %d", len(c.Waits), job.MaxRaceWaits)
+	case len(children.Waits) > job.MaxRaceWaits:
+		return fmt.Sprintf("the race has %d signals and timers; the limit is %d", len(children.Waits), job.MaxRaceWaits)
 	}
-	for i := range c.Waits {
-		w := &c.Waits[i]
-		if w.Signal != "" {
-			w.TimeoutMillis = 0
+
+	for i := range children.Waits {
+		wait := &children.Waits[i]
+		if wait.Signal != "" {
+			wait.TimeoutMillis = 0
 		}
-		if problem := describeWaitError(w); problem != "" {
+		if problem := describeWaitError(wait); problem != "" {
 			return problem
 		}
 	}
@@ -125,21 +134,23 @@ func describeRaceError(c *wire.StepChildren) string {
 }
 
 // describeChildrenError normalizes a page of children and describes its problem, or returns "".
-func describeChildrenError(c *wire.StepChildren) string {
-	c.TimeoutMillis = clampMillis(c.TimeoutMillis)
-	switch c.Kind {
+func describeChildrenError(children *wire.StepChildren) string {
+	children.TimeoutMillis = clampMillis(children.TimeoutMillis)
+	switch children.Kind {
 	case job.StepMap, job.StepRace:
 	case job.StepInvoke, job.StepDetach:
-		c.Count = 1
+		children.Count = 1
 	default:
 		return "step.children.kind must be invoke, map, race or detach"
 	}
+
 	switch {
-	case c.Count > job.MaxChildren:
-		return fmt.Sprintf("%d children exceed the children limit of %d; give each child a chunk of the items", c.Count, job.MaxChildren)
-	case c.Offset < 0 || c.Offset > c.Count:
+	case children.Count > job.MaxChildren:
+		return fmt.Sprintf("%d children exceed the children limit of %d; give each child a chunk of the items",
+			children.Count, job.MaxChildren)
+	case children.Offset < 0 || children.Offset > children.Count:
 		return "step.children.offset must be between 0 and count"
-	case len(c.Jobs) > 0 && (!c.Jobs.Valid() || jsonscan.Trim(c.Jobs)[0] != '['):
+	case len(children.Jobs) > 0 && (!children.Jobs.Valid() || jsonscan.Trim(children.Jobs)[0] != '['):
 		return "step.children.jobs must be a JSON array"
 	}
 	return ""

@@ -42,7 +42,8 @@ func (s *session) sendWithNextFrame(msgs []wire.Message) {
 // enqueue adds msgs to the send queue. s.mu must be held.
 func (s *session) enqueue(msgs []wire.Message) {
 	if s.closeReason != nil {
-		return // the session is closing; its final envelope will list for the leader the dispatches that the agent may have received
+		// The session's final envelope tells the leader which dispatches the agent may have received.
+		return
 	}
 
 	for _, m := range msgs {
@@ -162,8 +163,8 @@ func (s *session) setWriteDeadline() {
 // writeLoop writes queued messages until the queue is empty or the session ends.
 func (s *session) writeLoop(ctx context.Context) {
 	for more := true; more; {
-		msgs, r := s.takeSendQueue()
-		if s.writeBatch(ctx, msgs, r) {
+		msgs, closing := s.takeSendQueue()
+		if s.writeBatch(ctx, msgs, closing) {
 			close(s.writerDone)
 			return
 		}
@@ -179,10 +180,10 @@ func (s *session) writeLoop(ctx context.Context) {
 	}
 }
 
-// writeBatch writes msgs, and then closes the session if r is not nil. It returns true if the
+// writeBatch writes msgs, and then closes the session if closing is not nil. It returns true if the
 // session has ended.
-func (s *session) writeBatch(ctx context.Context, msgs []wire.Message, r *closeReason) bool {
-	if r != nil && r.skipCloseHandshake {
+func (s *session) writeBatch(ctx context.Context, msgs []wire.Message, closing *closeReason) bool {
+	if closing != nil && closing.skipCloseHandshake {
 		return true
 	}
 
@@ -193,28 +194,29 @@ func (s *session) writeBatch(ctx context.Context, msgs []wire.Message, r *closeR
 			reason.reason = "the agent is reading too slowly"
 		}
 		s.beginClose(*reason)
-		_ = s.socket.SetDeadline(time.Unix(1, 0)) // unblock the reader explicitly, because beginClose does nothing if the session was already closing
+		// Unblock the reader explicitly, because beginClose does nothing if the session was already closing.
+		_ = s.socket.SetDeadline(time.Unix(1, 0))
 		return true
 	}
 
-	if r == nil {
+	if closing == nil {
 		return false
 	}
-	if r.waitForAgentToClose {
+	if closing.waitForAgentToClose {
 		select {
 		case <-s.readerDone:
 		case <-time.After(stopTimeout / 2):
 		}
 	}
-	s.closeGracefully(r)
+	s.closeGracefully(closing)
 	return true
 }
 
 // closeGracefully performs the WebSocket close handshake, waiting at most closeTimeout.
-func (s *session) closeGracefully(r *closeReason) {
+func (s *session) closeGracefully(closing *closeReason) {
 	_ = s.socket.SetDeadline(time.Now().Add(closeTimeout))
-	_ = s.conn.Close(r.webSocketStatus, textutil.ValidUTF8Prefix(r.reason, 120)) // a close frame has room for 123 bytes
-	_ = s.socket.SetDeadline(time.Unix(1, 0))                                    // unblock the reader
+	_ = s.conn.Close(closing.webSocketStatus, textutil.ValidUTF8Prefix(closing.reason, 120)) // a close frame has room for 123 bytes
+	_ = s.socket.SetDeadline(time.Unix(1, 0))                                                // unblock the reader
 }
 
 // writeAsFrames writes msgs in frames of about wire.TargetFrameSize.
@@ -241,7 +243,8 @@ func (s *session) writeFrame(ctx context.Context, buf *[]byte, msgs []wire.Messa
 	*buf, err = wire.AppendFrame((*buf)[:0], s.wireFormat, msgs)
 	if err != nil {
 		if len(msgs) == 1 {
-			s.hub.log.ErrorContext(ctx, "dropped a message that could not be encoded", obs.Agent(s.agentKey), slog.String("kind", msgs[0].Kind().String()), obs.Err(err))
+			s.hub.log.ErrorContext(ctx, "dropped a message that could not be encoded",
+				obs.Agent(s.agentKey), slog.String("kind", msgs[0].Kind().String()), obs.Err(err))
 			return nil
 		}
 		for i := range msgs {

@@ -50,26 +50,27 @@ func (r *Relay) AgentLoad(key model.Key) (api.AgentLoad, bool) {
 func (r *Relay) fetchAgentLoads(leader string) map[model.Key]api.AgentLoad {
 	ctx, cancel := context.WithTimeout(context.Background(), leaderQueryTimeout)
 	defer cancel()
-	b, err := r.mesh.Call(ctx, leader, methodAgentLoad, nil)
-	var all map[model.Key]api.AgentLoad
+
+	body, err := r.mesh.Call(ctx, leader, methodAgentLoad, nil)
+	var loads map[model.Key]api.AgentLoad
 	if err == nil {
-		err = gob.NewDecoder(bytes.NewReader(b)).Decode(&all)
+		err = gob.NewDecoder(bytes.NewReader(body)).Decode(&loads)
 	}
 	if err != nil {
 		r.log.DebugContext(ctx, "failed to fetch agent loads from the leader", obs.Node(leader), obs.Err(err))
 		return nil
 	}
-	return all
+	return loads
 }
 
 // serveAgentLoads returns the load of all agents as a gob, because JSON is too slow for 10,000 agents.
 // Gob also preserves the difference between nil gauges, which are not known, and empty gauges.
 func (r *Relay) serveAgentLoads(context.Context, string, []byte) ([]byte, error) {
-	all, ok := r.scheduler.AgentLoads()
+	loads, ok := r.scheduler.AgentLoads()
 	if !ok {
 		return nil, job.ErrNotLeader
 	}
-	var b bytes.Buffer
-	err := gob.NewEncoder(&b).Encode(all)
-	return b.Bytes(), err
+	var body bytes.Buffer
+	err := gob.NewEncoder(&body).Encode(loads)
+	return body.Bytes(), err
 }

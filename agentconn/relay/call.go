@@ -17,28 +17,33 @@ import (
 // CallAgents sends a call to each agent in the request. Each call goes through the node that the
 // agent is connected to. CallAgents passes the agents' chunks and replies to onMessage, one at a
 // time. It stops as soon as onMessage returns an error.
-func (r *Relay) CallAgents(ctx context.Context, req *agentconn.CallAgentsRequest, onMessage func(agent model.Key, m *wire.Message) error) error {
+func (r *Relay) CallAgents(
+	ctx context.Context, req *agentconn.CallAgentsRequest, onMessage func(agent model.Key, m *wire.Message) error,
+) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	sink := replySink{cancelCall: cancel, onMessage: onMessage}
+
 	byNode := make(map[string]*perNodeCallRequest)
-	for _, a := range req.Agents {
-		node := r.nodeIDOfAgent(a)
+	for _, agent := range req.Agents {
+		node := r.nodeIDOfAgent(agent)
 		if byNode[node] == nil {
 			byNode[node] = &perNodeCallRequest{call: &req.Call}
 		}
-		byNode[node].agents = append(byNode[node].agents, a.Key())
+		byNode[node].agents = append(byNode[node].agents, agent.Key())
 	}
 	for node, request := range byNode { // create every input reader before reading starts, so that no reader misses input
 		request.attachInput(req.Input, node != r.nodeID)
 		defer request.closeInputReaders()
 	}
+
 	if len(byNode) == 1 {
 		for node, request := range byNode {
 			r.callAgentsOnNode(ctx, node, request, &sink)
 		}
 		return context.Cause(ctx)
 	}
+
 	var calls sync.WaitGroup
 	for node, request := range byNode {
 		calls.Go(func() { r.callAgentsOnNode(ctx, node, request, &sink) })
@@ -122,11 +127,12 @@ func (r *Relay) callAgentsOnNode(ctx context.Context, node string, request *perN
 		r.callLocalAgents(ctx, request, sink)
 		return
 	}
+
 	unanswered := make(map[model.Key]bool, len(request.agents))
 	envs := make([]wire.Envelope, len(request.agents))
-	for i, a := range request.agents {
-		unanswered[a] = true
-		envs[i].Agent = string(a)
+	for i, agent := range request.agents {
+		unanswered[agent] = true
+		envs[i].Agent = string(agent)
 	}
 	envs[0].Messages = []wire.Message{{Call: request.call}}
 	if len(request.inputReaders) > 0 {
@@ -162,11 +168,12 @@ func (r *Relay) callAgentsOnNode(ctx context.Context, node string, request *perN
 		}
 		return job.Errorf(job.Unavailable, "agent_gone", "node %s ended the call before the agent replied", node)
 	}()
+
 	if ctx.Err() == nil && len(unanswered) > 0 {
 		r.log.DebugContext(ctx, "call to a remote node ended before all agents replied", obs.Node(node), obs.Err(err))
 	}
-	for a := range unanswered {
-		sink.deliver(ctx, a, failureReply(err))
+	for agent := range unanswered {
+		sink.deliver(ctx, agent, failureReply(err))
 	}
 }
 
@@ -190,25 +197,27 @@ func (r *Relay) callAgent(ctx context.Context, agent model.Key, call *wire.Call,
 	if input != nil {
 		defer input.Close()
 	}
-	c, err := r.hub.Call(ctx, agent, *call)
+
+	active, err := r.hub.Call(ctx, agent, *call)
 	if err != nil {
 		sink.deliver(ctx, agent, failureReply(err))
 		return
 	}
-	if c == nil { // a fire-and-forget call succeeds once it is queued
+	if active == nil { // a fire-and-forget call succeeds once it is queued
 		sink.deliver(ctx, agent, &wire.Message{Reply: &wire.Reply{Outcome: job.OutcomeCompleted.String()}})
 		return
 	}
+
 	if input != nil {
-		feed, stop := context.WithCancel(ctx)
+		inputCtx, stop := context.WithCancel(ctx)
 		var inputWG sync.WaitGroup
 		defer inputWG.Wait()
 		defer stop()
-		inputWG.Go(func() { c.SendInput(feed, input) })
+		inputWG.Go(func() { active.SendInput(inputCtx, input) })
 	}
-	defer c.Close("the caller is no longer waiting for the reply")
+	defer active.Close("the caller is no longer waiting for the reply")
 	for {
-		m, err := c.Next(ctx)
+		m, err := active.Next(ctx)
 		if err != nil {
 			m = *failureReply(err)
 		}
@@ -224,15 +233,18 @@ func (r *Relay) serveCall(ctx context.Context, from string, body []byte, send fu
 	if err != nil {
 		return err
 	}
+
 	charge := r.memory.NewCharge() // the payload stays in memory until all agents have replied
 	if !charge.Grow(memory.Input, int64(len(body))) {
 		return job.Errorf(job.Overloaded, "too_many_streams", "node %s has reached its memory limit for streams and calls", r.nodeID)
 	}
 	defer charge.Release()
+
 	request := perNodeCallRequest{agents: make([]model.Key, len(envs)), call: envs[0].Messages[0].Call}
 	for i := range envs {
 		request.agents[i] = model.Key(envs[i].Agent)
 	}
+
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	if request.call.StreamsInput {
@@ -244,6 +256,7 @@ func (r *Relay) serveCall(ctx context.Context, from string, body []byte, send fu
 		defer cancel(nil)
 		fetchWG.Go(func() { r.fetchCallInput(ctx, from, envs[0].Session, in, cancel) })
 	}
+
 	r.callLocalAgents(ctx, &request, &replySink{
 		cancelCall: cancel,
 		onMessage: func(agent model.Key, m *wire.Message) error {

@@ -31,8 +31,8 @@ func (r *Relay) forwardToLeader(envs []wire.Envelope) {
 
 // Deliver forwards envelopes from the scheduler to the nodes that hold the agents' sockets.
 func (r *Relay) Deliver(envs []wire.Envelope) {
-	elsewhere := func(e wire.Envelope) bool { return e.Node != r.nodeID }
-	if !slices.ContainsFunc(envs, elsewhere) {
+	isRemote := func(e wire.Envelope) bool { return e.Node != r.nodeID }
+	if !slices.ContainsFunc(envs, isRemote) {
 		r.hub.Deliver(envs)
 		return
 	}
@@ -53,13 +53,14 @@ func (r *Relay) Deliver(envs []wire.Envelope) {
 	}
 }
 
-// sendEnvelopes sends envelopes to a node. It returns false if the link dropped any of them.
+// sendEnvelopes sends envelopes to a node. It returns false if the link dropped any of them. Only
+// methodEnvelopesFromLeader uses term.
 func (r *Relay) sendEnvelopes(node, method string, term uint64, envs []wire.Envelope) bool {
 	if r.mesh == nil {
 		return false
 	}
 
-	all := true
+	sentAll := true
 	for batch, size := range batchEnvelopes(envs) {
 		body := make([]byte, 0, size+binary.MaxVarintLen64)
 		if method == methodEnvelopesFromLeader {
@@ -70,9 +71,9 @@ func (r *Relay) sendEnvelopes(node, method string, term uint64, envs []wire.Enve
 			r.log.Error("dropped envelopes that could not be encoded", obs.Node(node), obs.Err(err))
 			continue
 		}
-		all = r.mesh.Send(node, method, body) && all
+		sentAll = r.mesh.Send(node, method, body) && sentAll
 	}
-	return all
+	return sentAll
 }
 
 // batchEnvelopes splits envelopes, in order, into batches of about wire.TargetFrameSize. It yields
@@ -81,22 +82,22 @@ func batchEnvelopes(envs []wire.Envelope) iter.Seq2[[]wire.Envelope, int] {
 	return func(yield func([]wire.Envelope, int) bool) {
 		batch := make([]wire.Envelope, 0, len(envs))
 		size := 0
-		for _, e := range envs {
+		for _, env := range envs {
 			// An envelope without messages still needs one part, because it may open or close a session.
-			for first := true; first || len(e.Messages) > 0; first = false {
-				part := e
-				n := wire.MessagesInNextFrame(e.Messages)
-				part.Messages = e.Messages[:n:n]
-				e.Messages = e.Messages[n:]
+			for first := true; first || len(env.Messages) > 0; first = false {
+				part := env
+				n := wire.MessagesInNextFrame(env.Messages)
+				part.Messages = env.Messages[:n:n]
+				env.Messages = env.Messages[n:]
 				if !first {
 					part.OpenSessionHello = nil // only the first part may open the session
 					part.Reannounced = false
 				}
-				if len(e.Messages) > 0 {
+				if len(env.Messages) > 0 {
 					part.CloseSessionError = nil // only the last part may close the session
 				}
 
-				if s := part.Msgsize(); size > 0 && size+s > wire.TargetFrameSize {
+				if partSize := part.Msgsize(); size > 0 && size+partSize > wire.TargetFrameSize {
 					if !yield(batch, size) {
 						return
 					}
@@ -115,7 +116,7 @@ func batchEnvelopes(envs []wire.Envelope) iter.Seq2[[]wire.Envelope, int] {
 
 // handleEnvelopesFromNode receives envelopes from another node's agents.
 func (r *Relay) handleEnvelopesFromNode(from string, body []byte) {
-	if l := r.leadershipSnapshot.Load(); l.leaderID != r.nodeID && l.leaderID != "" {
+	if view := r.leadershipSnapshot.Load(); view.leaderID != r.nodeID && view.leaderID != "" {
 		return // this node is not the leader; the sender will announce its sessions again to the real leader
 	}
 

@@ -33,36 +33,39 @@ func canBatch(e *wire.Envelope) bool {
 // addToBatch buffers envs if they can wait. Otherwise it sends the buffered envelopes and returns
 // false, and the caller must send envs.
 func (r *Relay) addToBatch(envs []wire.Envelope) bool {
-	b := &r.heartbeats
-	b.mu.Lock()
-	defer b.mu.Unlock()
+	batch := &r.heartbeats
+	batch.mu.Lock()
+	defer batch.mu.Unlock()
+
 	if len(envs) == 1 && canBatch(&envs[0]) {
 		now := time.Now()
-		if !now.Before(b.intervalEnd) {
-			b.intervalEnd = now.Add(heartbeatBatchInterval)
-			b.count = 0
+		if !now.Before(batch.intervalEnd) {
+			batch.intervalEnd = now.Add(heartbeatBatchInterval)
+			batch.count = 0
 		}
-		b.count++
-		if b.count == unbatchedHeartbeats+1 {
-			time.AfterFunc(b.intervalEnd.Sub(now), func() {
-				b.mu.Lock()
-				defer b.mu.Unlock()
+
+		batch.count++
+		if batch.count == unbatchedHeartbeats+1 {
+			time.AfterFunc(batch.intervalEnd.Sub(now), func() {
+				batch.mu.Lock()
+				defer batch.mu.Unlock()
 				r.sendBatch()
 			})
 		}
-		if b.count > unbatchedHeartbeats && len(b.envelopes) < maxHeartbeatBatch {
-			b.envelopes = append(b.envelopes, envs[0])
+		if batch.count > unbatchedHeartbeats && len(batch.envelopes) < maxHeartbeatBatch {
+			batch.envelopes = append(batch.envelopes, envs[0])
 			return true
 		}
 	}
+
 	r.sendBatch()
 	return false
 }
 
 // sendBatch sends the buffered envelopes to the leader. r.heartbeats.mu must be held.
 func (r *Relay) sendBatch() {
-	if b := &r.heartbeats; len(b.envelopes) > 0 {
-		r.forwardToLeader(b.envelopes)
-		b.envelopes = make([]wire.Envelope, 0, len(b.envelopes))
+	if batch := &r.heartbeats; len(batch.envelopes) > 0 {
+		r.forwardToLeader(batch.envelopes)
+		batch.envelopes = make([]wire.Envelope, 0, len(batch.envelopes))
 	}
 }

@@ -21,29 +21,30 @@ const logSubscribeRetryInterval, newNodeInterval = time.Second, 15 * time.Second
 // SubscribeLog streams a job's future log lines and progress. It works no matter which node the
 // job's agent is connected to. The caller must close the subscriber.
 func (r *Relay) SubscribeLog(id job.ID) *agentconn.LogSubscriber {
-	s := r.hub.SubscribeLog(id)
+	subscriber := r.hub.SubscribeLog(id)
 	if r.mesh != nil {
-		go r.subscribeToRemoteLogs(s, id)
+		go r.subscribeToRemoteLogs(subscriber, id)
 	}
-	return s
+	return subscriber
 }
 
-// subscribeToRemoteLogs publishes the updates from all other nodes to s, until s is closed.
-func (r *Relay) subscribeToRemoteLogs(s *agentconn.LogSubscriber, id job.ID) {
-	ctx := s.Context()
+// subscribeToRemoteLogs publishes the updates from all other nodes to subscriber, until subscriber is closed.
+func (r *Relay) subscribeToRemoteLogs(subscriber *agentconn.LogSubscriber, id job.ID) {
+	ctx := subscriber.Context()
 	var subscribed sync.Map // the nodes with an open stream
 	broken := make(chan struct{}, 1)
 	subscribe := func(node string) {
 		defer chanutil.Notify(broken)
 		defer subscribed.Delete(node)
 		err := r.receiveMessages(ctx, node, methodLogStream, binary.AppendVarint(nil, int64(id)), func(m *wire.Message, dropped int) error {
-			u := agentconn.LogUpdateFromMessage(m)
-			u.DroppedLines = dropped
-			s.Enqueue(u)
+			update := agentconn.LogUpdateFromMessage(m)
+			update.DroppedLines = dropped
+			subscriber.Enqueue(update)
 			return nil
 		})
 		r.log.DebugContext(ctx, "job log stream from a node ended", obs.Node(node), obs.JobID(id), obs.Err(err))
 	}
+
 	for ctx.Err() == nil {
 		for _, node := range r.peerIDs() {
 			if _, open := subscribed.LoadOrStore(node, true); !open && node != r.nodeID {
@@ -66,17 +67,18 @@ func (r *Relay) serveLogStream(ctx context.Context, _ string, body []byte, send 
 	if n <= 0 {
 		return job.Errorf(job.Invalid, "invalid_request", "the request does not contain a job ID")
 	}
-	s := r.hub.SubscribeLog(job.ID(id))
-	defer s.Close()
+
+	subscriber := r.hub.SubscribeLog(job.ID(id))
+	defer subscriber.Close()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case u, ok := <-s.C:
+		case update, ok := <-subscriber.C:
 			if !ok {
 				return job.ErrClosed
 			}
-			if err := sendMessages(send, u.DroppedLines, u.ToWireMessage()); err != nil {
+			if err := sendMessages(send, update.DroppedLines, update.ToWireMessage()); err != nil {
 				return err
 			}
 		}

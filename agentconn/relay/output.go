@@ -23,9 +23,9 @@ func (r *Relay) StreamOutput(ctx context.Context, node string, opts agentconn.Ou
 }
 
 func (r *Relay) streamLocalOutput(ctx context.Context, opts agentconn.OutputOptions, onItem func(c *wire.Chunk) error) error {
-	out := r.hub.NewOutputReader(opts)
-	defer out.Close()
-	return copyChunks(ctx, out.Next, onItem)
+	reader := r.hub.NewOutputReader(opts)
+	defer reader.Close()
+	return copyChunks(ctx, reader.Next, onItem)
 }
 
 // serveOutputStream streams the output of a local attempt to another node.

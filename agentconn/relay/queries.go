@@ -56,37 +56,40 @@ func (r *Relay) tenantsLocal(_ context.Context, request tenantsRequest) (respons
 
 // queryLeader sends a query to the leader. If this node is the leader, or if no leader is known, it
 // calls the handler locally instead.
-func queryLeader[Q, A any](ctx context.Context, r *Relay, method string, q Q, handler func(context.Context, Q) (A, error)) (a A, err error) {
+func queryLeader[Q, A any](
+	ctx context.Context, r *Relay, method string, query Q, handler func(context.Context, Q) (A, error),
+) (answer A, err error) {
 	leader := r.leadershipSnapshot.Load().leaderID
 	if r.isLocal(leader) {
-		return handler(ctx, q)
+		return handler(ctx, query)
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, leaderQueryTimeout)
 	defer cancel()
-	b, err := json.Marshal(q)
+	body, err := json.Marshal(query)
 	if err != nil {
-		return a, err
+		return answer, err
 	}
-	b, err = r.mesh.Call(ctx, leader, method, b)
+	body, err = r.mesh.Call(ctx, leader, method, body)
 	if err != nil {
-		return a, err
+		return answer, err
 	}
-	err = json.Unmarshal(b, &a)
-	return a, err
+	err = json.Unmarshal(body, &answer)
+	return answer, err
 }
 
 // jsonHandler adapts a query function to a mesh handler with JSON bodies.
 func jsonHandler[Q, A any](handler func(context.Context, Q) (A, error)) func(context.Context, string, []byte) ([]byte, error) {
 	return func(ctx context.Context, _ string, body []byte) ([]byte, error) {
-		var q Q
-		if err := json.Unmarshal(body, &q); err != nil {
+		var query Q
+		if err := json.Unmarshal(body, &query); err != nil {
 			return nil, err
 		}
-		a, err := handler(ctx, q)
+		answer, err := handler(ctx, query)
 		if err != nil {
 			return nil, err
 		}
-		return json.Marshal(a)
+		return json.Marshal(answer)
 	}
 }
 
@@ -105,10 +108,10 @@ type dryRunRequest struct {
 	Spec      model.Spec
 }
 
-// DryRun returns the result of a scheduling dry run for s. It queries the leader, without sending
+// DryRun returns the result of a scheduling dry run for spec. It queries the leader, without sending
 // the payload.
-func (r *Relay) DryRun(ctx context.Context, namespace string, s *model.Spec) (scheduler.DryRunResult, error) {
-	request := dryRunRequest{namespace, *s}
+func (r *Relay) DryRun(ctx context.Context, namespace string, spec *model.Spec) (scheduler.DryRunResult, error) {
+	request := dryRunRequest{namespace, *spec}
 	request.Spec.Payload, request.Spec.PayloadBytes = nil, nil
 	return queryLeader(ctx, r, methodDryRun, request, r.dryRunLocal)
 }

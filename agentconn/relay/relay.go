@@ -157,6 +157,7 @@ func New(cfg Config) *Relay {
 	if r.peerIDs == nil {
 		r.peerIDs = func() []string { return nil }
 	}
+
 	if mesh := cfg.Mesh; mesh != nil {
 		mesh.HandleSend(methodEnvelopesToLeader, r.handleEnvelopesFromNode)
 		mesh.HandleSend(methodEnvelopesFromLeader, r.handleEnvelopesFromLeader)

@@ -33,6 +33,7 @@ func (r *Relay) handleAnnounceRequest(from string, body []byte) {
 		r.mu.Unlock()
 		return
 	}
+
 	r.leaderID = from
 	r.highestTerm = term
 	r.needsAnnounceToLeader = true
@@ -45,11 +46,11 @@ func (r *Relay) handleAnnounceRequest(from string, body []byte) {
 
 // publishLeadership updates r.leadershipSnapshot. r.mu must be held.
 func (r *Relay) publishLeadership() {
-	l := &leadershipView{leaderID: r.leaderID, term: r.highestTerm, isLocal: r.isLeader}
+	view := &leadershipView{leaderID: r.leaderID, term: r.highestTerm, isLocal: r.isLeader}
 	if r.isLeader {
-		l.leaderID = r.nodeID
+		view.leaderID = r.nodeID
 	}
-	r.leadershipSnapshot.Store(l)
+	r.leadershipSnapshot.Store(view)
 }
 
 // LeaderChanged records the ID of the new leader, or "" if there is none.
@@ -80,11 +81,13 @@ func (r *Relay) BeginTerm(term uint64) (end func()) {
 	r.publishLeadership()
 	r.mu.Unlock()
 	chanutil.Notify(r.resyncNow)
+
 	for _, node := range r.peerIDs() {
 		if node != r.nodeID {
 			r.requestSessionAnnounce(node)
 		}
 	}
+
 	return func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
@@ -98,11 +101,11 @@ func (r *Relay) BeginTerm(term uint64) (end func()) {
 
 // requestSessionAnnounce asks a node to announce its sessions.
 func (r *Relay) requestSessionAnnounce(node string) {
-	l := r.leadershipSnapshot.Load()
-	if !l.isLocal {
+	view := r.leadershipSnapshot.Load()
+	if !view.isLocal {
 		return
 	}
-	if !r.mesh.Send(node, methodRequestAnnounce, binary.AppendUvarint(nil, l.term)) {
+	if !r.mesh.Send(node, methodRequestAnnounce, binary.AppendUvarint(nil, view.term)) {
 		r.markNodeNeedsResync(node)
 	}
 }
@@ -148,6 +151,7 @@ func (r *Relay) Run(ctx context.Context) error {
 	defer retry.Stop()
 	var current announcement
 	defer current.stop()
+
 	for {
 		select {
 		case <-ctx.Done():
@@ -170,31 +174,34 @@ func (r *Relay) Run(ctx context.Context) error {
 // should try again later.
 func (r *Relay) sendPendingAnnouncements(ctx context.Context, current *announcement) bool {
 	r.mu.Lock()
-	l := *r.leadershipSnapshot.Load()
-	reachable := l.leaderID == r.nodeID || !r.isLocal(l.leaderID) && r.mesh.Connected(l.leaderID)
-	announce := r.needsAnnounceToLeader && reachable && !time.Now().Before(r.announceNotBefore)
-	if announce {
+	view := *r.leadershipSnapshot.Load()
+	isLeaderReachable := view.leaderID == r.nodeID || !r.isLocal(view.leaderID) && r.mesh.Connected(view.leaderID)
+	shouldAnnounce := r.needsAnnounceToLeader && isLeaderReachable && !time.Now().Before(r.announceNotBefore)
+	if shouldAnnounce {
 		r.needsAnnounceToLeader = false
 	}
+
 	var nodes []string
 	for node := range r.nodesNeedingResync {
-		if !l.isLocal || r.mesh.Connected(node) {
+		if !view.isLocal || r.mesh.Connected(node) {
 			nodes = append(nodes, node)
 			delete(r.nodesNeedingResync, node)
 		}
 	}
 	r.mu.Unlock()
-	if l.isLocal {
+
+	if view.isLocal {
 		for _, node := range nodes {
 			r.requestSessionAnnounce(node)
 		}
 	}
-	if announce {
+	if shouldAnnounce {
 		current.restart(ctx, r.hub.ReannounceSessions)
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.needsAnnounceToLeader && l.leaderID != "" || len(r.nodesNeedingResync) > 0
+	return r.needsAnnounceToLeader && view.leaderID != "" || len(r.nodesNeedingResync) > 0
 }
 
 // announcement announces a node's sessions in the background. That takes seconds with a large fleet,

@@ -14,24 +14,27 @@ import (
 
 // sendMessages sends one item of a stream.
 func sendMessages(send func([]byte) error, dropped int, msgs ...wire.Message) error {
-	b, err := wire.AppendFrame(binary.AppendVarint(nil, int64(dropped)), wire.Msgpack, msgs)
+	item, err := wire.AppendFrame(binary.AppendVarint(nil, int64(dropped)), wire.Msgpack, msgs)
 	if err != nil {
 		return err
 	}
-	return send(b)
+	return send(item)
 }
 
 // receiveMessages opens a stream to a node, and calls onMessage until the stream ends or onMessage fails.
-func (r *Relay) receiveMessages(ctx context.Context, node, method string, body []byte, onMessage func(m *wire.Message, dropped int) error) error {
-	for b, err := range r.mesh.Stream(ctx, node, method, body) {
+func (r *Relay) receiveMessages(
+	ctx context.Context, node, method string, body []byte, onMessage func(m *wire.Message, dropped int) error,
+) error {
+	for item, err := range r.mesh.Stream(ctx, node, method, body) {
 		if err != nil {
 			return err
 		}
-		dropped, n := binary.Varint(b)
-		msgs, err := wire.DecodeFrame(wire.Msgpack, b[max(n, 0):], peerDecodeLimits())
+		dropped, n := binary.Varint(item)
+		msgs, err := wire.DecodeFrame(wire.Msgpack, item[max(n, 0):], peerDecodeLimits())
 		if err != nil {
 			return err
 		}
+
 		for i := range msgs {
 			if err := onMessage(&msgs[i], int(dropped)); err != nil {
 				return err
@@ -45,14 +48,14 @@ func (r *Relay) receiveMessages(ctx context.Context, node, method string, body [
 // copyChunks passes the chunks that next returns to onChunk, until io.EOF or an error.
 func copyChunks(ctx context.Context, next func(context.Context) (wire.Chunk, error), onChunk func(*wire.Chunk) error) error {
 	for {
-		c, err := next(ctx)
+		chunk, err := next(ctx)
 		if err == io.EOF { //nolint:errorlint // next returns io.EOF itself
 			return nil
 		}
 		if err != nil {
 			return err
 		}
-		if err := onChunk(&c); err != nil {
+		if err := onChunk(&chunk); err != nil {
 			return err
 		}
 	}

@@ -9,12 +9,12 @@ import (
 )
 
 // SendUserMessage sends a message to an agent, whichever node it is connected to.
-func (r *Relay) SendUserMessage(ctx context.Context, to *model.Agent, p *wire.AgentMessage) error {
-	node := r.nodeIDOfAgent(to)
+func (r *Relay) SendUserMessage(ctx context.Context, agent *model.Agent, msg *wire.AgentMessage) error {
+	node := r.nodeIDOfAgent(agent)
 	if node == r.nodeID {
-		return r.hub.SendUserMessage(ctx, to.Key(), p)
+		return r.hub.SendUserMessage(ctx, agent.Key(), msg)
 	}
-	body, err := wire.AppendEnvelopes(nil, []wire.Envelope{{Agent: string(to.Key()), Messages: []wire.Message{{AgentMessage: p}}}})
+	body, err := wire.AppendEnvelopes(nil, []wire.Envelope{{Agent: string(agent.Key()), Messages: []wire.Message{{AgentMessage: msg}}}})
 	if err != nil {
 		return err
 	}
@@ -33,7 +33,9 @@ func (r *Relay) serveSendUserMessage(ctx context.Context, _ string, body []byte)
 // ListenForUserMessages listens for messages from an agent that is connected to the given node,
 // until ctx is done. It calls onItem with each batch of messages. The "dropped" argument is the
 // number of messages that were lost before the batch.
-func (r *Relay) ListenForUserMessages(ctx context.Context, node string, agent model.Key, onItem func(messages []*wire.AgentMessage, dropped int) error) error {
+func (r *Relay) ListenForUserMessages(
+	ctx context.Context, node string, agent model.Key, onItem func(messages []*wire.AgentMessage, dropped int) error,
+) error {
 	if r.isLocal(node) {
 		return r.streamLocalUserMessages(ctx, agent, onItem)
 	}
@@ -42,14 +44,16 @@ func (r *Relay) ListenForUserMessages(ctx context.Context, node string, agent mo
 	})
 }
 
-func (r *Relay) streamLocalUserMessages(ctx context.Context, agent model.Key, onItem func(messages []*wire.AgentMessage, dropped int) error) error {
-	l := r.hub.ListenForUserMessages(agent)
-	defer r.hub.StopListening(l)
+func (r *Relay) streamLocalUserMessages(
+	ctx context.Context, agent model.Key, onItem func(messages []*wire.AgentMessage, dropped int) error,
+) error {
+	listener := r.hub.ListenForUserMessages(agent)
+	defer r.hub.StopListening(listener)
 	for {
-		if !chanutil.Wait(ctx, l.Ready()) {
+		if !chanutil.Wait(ctx, listener.Ready()) {
 			return context.Cause(ctx)
 		}
-		if messages, dropped := l.Take(); len(messages) > 0 {
+		if messages, dropped := listener.Take(); len(messages) > 0 {
 			if err := onItem(messages, dropped); err != nil {
 				return err
 			}

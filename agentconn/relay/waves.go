@@ -20,18 +20,20 @@ const (
 // starts the calls in waves of callsPerWave. The next wave starts when the current wave finishes,
 // or after waveTimeout. No new wave starts after ctx ends.
 func runInWaves(ctx context.Context, n int, f func(i int)) {
-	var all sync.WaitGroup
-	defer all.Wait()
+	var waves sync.WaitGroup
+	defer waves.Wait()
+
 	for first := 0; first < n && ctx.Err() == nil; first += callsPerWave {
 		var wave sync.WaitGroup
 		for i := first; i < min(n, first+callsPerWave); i++ {
 			wave.Go(func() { f(i) })
 		}
-		next, done := context.WithTimeout(ctx, waveTimeout)
-		all.Go(func() {
+
+		waveCtx, endWave := context.WithTimeout(ctx, waveTimeout)
+		waves.Go(func() {
 			wave.Wait()
-			done()
+			endWave()
 		})
-		<-next.Done()
+		<-waveCtx.Done()
 	}
 }
