@@ -117,12 +117,13 @@ func (p *CallPart) String() string {
 // string for each status and reason, such as "unreachable (not connected): web-2, web-3".
 func (e *CallEnd) DescribeUnconfirmed() []string {
 	agents := map[string][]string{}
-	for _, t := range e.Targets {
-		if t.Status != TargetSucceeded && t.Status != TargetFailed {
-			heading := string(t.Status) + " (" + t.Reason + "): "
-			agents[heading] = append(agents[heading], t.Agent)
+	for _, target := range e.Targets {
+		if target.Status != TargetSucceeded && target.Status != TargetFailed {
+			heading := string(target.Status) + " (" + target.Reason + "): "
+			agents[heading] = append(agents[heading], target.Agent)
 		}
 	}
+
 	var lines []string
 	for _, heading := range slices.Sorted(maps.Keys(agents)) {
 		lines = append(lines, heading+strings.Join(agents[heading], ", "))

@@ -32,9 +32,12 @@ var requestJSONOptions = jsonv2.JoinOptions(
 		jsonv2.MarshalFunc(encodeUserValue),
 	)),
 	jsonv2.WithUnmarshalers(jsonv2.JoinUnmarshalers(
-		jsonv2.UnmarshalFromFunc(decodeDuration), jsonv2.UnmarshalFunc(decodeRawValue),
-		jsonv2.UnmarshalFromFunc(decodeUniquePolicy), jsonv2.UnmarshalFromFunc(decodeDependsOn),
-		jsonv2.UnmarshalFromFunc(decodeCatchUp), jsonv2.UnmarshalFromFunc(decodeScheduleExpressions),
+		jsonv2.UnmarshalFromFunc(decodeDuration),
+		jsonv2.UnmarshalFunc(decodeRawValue),
+		jsonv2.UnmarshalFromFunc(decodeUniquePolicy),
+		jsonv2.UnmarshalFromFunc(decodeDependsOn),
+		jsonv2.UnmarshalFromFunc(decodeCatchUp),
+		jsonv2.UnmarshalFromFunc(decodeScheduleExpressions),
 	)),
 )
 
@@ -47,6 +50,7 @@ func encodeUserValue(v *any) ([]byte, error) {
 	case job.JSON:
 		return raw.MarshalJSON()
 	}
+
 	var buf bytes.Buffer
 	enc := stdjson.NewEncoder(&buf)
 	enc.SetEscapeHTML(false)
@@ -61,6 +65,7 @@ func decodeDuration(dec *jsontext.Decoder, d *time.Duration) error {
 	if err != nil {
 		return err
 	}
+
 	var parsed job.Duration
 	if err := json.Unmarshal(data, &parsed); err != nil {
 		return fmt.Errorf("%s: %w", strings.Join(slices.Collect(dec.StackPointer().Tokens()), "."), err)

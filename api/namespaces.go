@@ -50,8 +50,13 @@ type QuotaLimits struct {
 // ByName returns a pointer to each field, keyed by the name of its quota.
 func (l *QuotaLimits) ByName() map[string]*int64 {
 	return map[string]*int64{
-		job.QuotaPendingJobs: &l.PendingJobs, job.QuotaUnfinishedRuns: &l.UnfinishedRuns, job.QuotaSubmissionsPerMinute: &l.SubmissionsPerMinute,
-		job.QuotaStoredBytes: &l.StoredBytes, job.QuotaResidentBytes: &l.ResidentBytes, job.QuotaAgents: &l.Agents, job.QuotaStreams: &l.Streams,
+		job.QuotaPendingJobs:          &l.PendingJobs,
+		job.QuotaUnfinishedRuns:       &l.UnfinishedRuns,
+		job.QuotaSubmissionsPerMinute: &l.SubmissionsPerMinute,
+		job.QuotaStoredBytes:          &l.StoredBytes,
+		job.QuotaResidentBytes:        &l.ResidentBytes,
+		job.QuotaAgents:               &l.Agents,
+		job.QuotaStreams:              &l.Streams,
 	}
 }
 

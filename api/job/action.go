@@ -108,6 +108,7 @@ func (a Action) worded(text string) Advice {
 func (a Action) resolve() Action {
 	form := actionForms[a.Kind]
 	a.Placeholders = nil
+
 	fill := func(template string, escape func(string) string) string {
 		return expand(template, func(placeholder string) string {
 			value := a.valueOf(placeholder)

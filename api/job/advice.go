@@ -39,6 +39,7 @@ func Mention(args string) Advice {
 func (a Advice) MentionsIn(namespace string) Advice {
 	// The flag comes first, because the user may have to complete the command.
 	flag := []string{"--namespace", cmp.Or(namespace, DefaultNamespace)}
+
 	var result Advice
 	for _, part := range a.split() {
 		next := Advice{Text: part.Text}
@@ -63,6 +64,7 @@ func Advisef(format string, args ...any) Advice {
 	for strings.Contains(text, slots.separator) {
 		slots.separator += slots.separator[1:]
 	}
+
 	operands := slices.Clone(args)
 	for i, arg := range args {
 		switch arg := arg.(type) {
@@ -72,6 +74,7 @@ func Advisef(format string, args ...any) Advice {
 			operands[i] = adviceSlot{&slots, arg}
 		}
 	}
+
 	var advice Advice
 	for i, plain := range strings.Split(fmt.Sprintf(format, operands...), slots.separator) {
 		advice = advice.Append(Advice{Text: plain})
@@ -88,11 +91,13 @@ type adviceSlots struct {
 	formatted []Advice
 }
 
+// adviceSlot stands in for a nested sentence among the arguments of fmt.Sprintf.
 type adviceSlot struct {
 	slots  *adviceSlots
 	advice Advice
 }
 
+// String records the sentence, and returns the separator in its place.
 func (s adviceSlot) String() string {
 	s.slots.formatted = append(s.slots.formatted, s.advice)
 	return s.slots.separator
@@ -110,6 +115,7 @@ func (a Advice) Append(b Advice) Advice {
 	return joined
 }
 
+// split returns the parts of a. A sentence without actions is one part.
 func (a Advice) split() []AdvicePart {
 	if len(a.Parts) == 0 && a.Text != "" {
 		return []AdvicePart{{Text: a.Text}}

@@ -76,8 +76,8 @@ type StateCounts [10]int64
 
 // Total returns the number of jobs in all states.
 func (c *StateCounts) Total() (n int64) {
-	for _, x := range c {
-		n += x
+	for _, count := range c {
+		n += count
 	}
 	return n
 }

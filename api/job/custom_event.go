@@ -40,9 +40,10 @@ func ValidateCustomEventType(s string) string {
 	case slices.Contains(reservedEventPrefixes, segments[0]):
 		return fmt.Sprintf("starts with %q, which is reserved for built-in events; use another prefix, as in app.%s", segments[0]+".", s)
 	}
-	for _, t := range builtinEventTypes {
-		if s[0] == t[0] && isOneEditApart(s, string(t)) {
-			return fmt.Sprintf("is too similar to the built-in type %s; use another prefix, as in app.%s", t, s)
+
+	for _, builtin := range builtinEventTypes {
+		if s[0] == builtin[0] && isOneEditApart(s, string(builtin)) {
+			return fmt.Sprintf("is too similar to the built-in type %s; use another prefix, as in app.%s", builtin, s)
 		}
 	}
 	return ""

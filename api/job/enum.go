@@ -27,6 +27,7 @@ func (e *EnumError) MessageWithSuggestion(suggestion string) string {
 	if suggestion != "" {
 		return text + fmt.Sprintf("did you mean %q?", suggestion)
 	}
+
 	last := len(e.Known) - 1
 	if last < 1 {
 		return text + "it must be " + strings.Join(e.Known, "")
@@ -34,15 +35,16 @@ func (e *EnumError) MessageWithSuggestion(suggestion string) string {
 	return text + "it must be " + strings.Join(e.Known[:last], ", ") + " or " + e.Known[last]
 }
 
-// parseEnum looks up b in the names slice and stores its index in *to. It returns an *EnumError if
-// b is not found. Empty names never match.
-func parseEnum[T ~uint8](names []string, description string, b []byte, to *T) error {
-	for i, n := range names {
-		if n != "" && n == string(b) {
-			*to = T(i)
+// parseEnum looks up text in names and stores its index in *value. It returns an *EnumError if
+// text is not found. Empty names never match.
+func parseEnum[T ~uint8](names []string, description string, text []byte, value *T) error {
+	for i, name := range names {
+		if name != "" && name == string(text) {
+			*value = T(i)
 			return nil
 		}
 	}
-	known := slices.DeleteFunc(slices.Clone(names), func(n string) bool { return n == "" })
-	return &EnumError{Value: string(b), Description: description, Known: known}
+
+	known := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == "" })
+	return &EnumError{Value: string(text), Description: description, Known: known}
 }

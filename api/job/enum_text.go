@@ -3,14 +3,18 @@ package job
 import "fmt"
 
 var (
-	backoffNames     = [...]string{"exponential", "linear", "fixed", "list"}
-	outcomeNames     = [...]string{"", "completed", "failed", "timed_out", "lost", "revoked", "cancelled", "snoozed", "suspended", "replay", "not_ready"}
+	backoffNames = [...]string{"exponential", "linear", "fixed", "list"}
+	outcomeNames = [...]string{
+		"", "completed", "failed", "timed_out", "lost", "revoked", "cancelled", "snoozed", "suspended", "replay", "not_ready",
+	}
 	errorActionNames = [...]string{"", "retry", "fail", "snooze"}
 	unitNames        = [...]string{"duration", "size", "count"}
 	agentStatusNames = [...]string{"", "ready", "draining", "disconnected", "lost", "left"}
 	catchUpNames     = [...]string{"last", "none", "all"}
 	overlapNames     = [...]string{"allow", "skip", "queue_one", "cancel_running"}
-	tickActionNames  = [...]string{"", "fired", "caught_up", "missed", "skipped", "queued", "paused", "changed", "manual", "backfilled", "unknown"}
+	tickActionNames  = [...]string{
+		"", "fired", "caught_up", "missed", "skipped", "queued", "paused", "changed", "manual", "backfilled", "unknown",
+	}
 )
 
 // String returns the strategy's name as used in the API and CLI.

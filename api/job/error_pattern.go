@@ -44,6 +44,7 @@ func (f *Failure) Matches(patterns ...string) bool {
 	if len(patterns) == 0 {
 		return false
 	}
+
 	var codes []string
 	if code := f.ExitCodeOrZero(); code != 0 {
 		codes = append(codes, "exit:"+strconv.Itoa(code))
@@ -51,25 +52,27 @@ func (f *Failure) Matches(patterns ...string) bool {
 	if f.HTTPStatus != 0 {
 		codes = append(codes, "http:"+strconv.Itoa(f.HTTPStatus), "http:"+strconv.Itoa(f.HTTPStatus/100)+"xx")
 	}
+
 	text := f.Kind + ": " + f.Message
-	return slices.ContainsFunc(patterns, func(p string) bool {
-		if kind, message, hasMessage := strings.Cut(p, ": "); slices.Contains(f.BaseKinds, kind) {
+	return slices.ContainsFunc(patterns, func(pattern string) bool {
+		if kind, message, hasMessage := strings.Cut(pattern, ": "); slices.Contains(f.BaseKinds, kind) {
 			return !hasMessage || matchWildcard(message, f.Message)
 		}
-		return slices.Contains(codes, p) || matchWildcard(p, f.Kind) || matchWildcard(p, text)
+		return slices.Contains(codes, pattern) || matchWildcard(pattern, f.Kind) || matchWildcard(pattern, text)
 	})
 }
 
 // matchWildcard reports whether text matches pattern, in which * matches zero or more characters.
 func matchWildcard(pattern, text string) bool {
-	first, rest, star := strings.Cut(pattern, "*")
+	first, rest, hasStar := strings.Cut(pattern, "*")
 	text, ok := strings.CutPrefix(text, first)
-	if !ok || !star {
+	if !ok || !hasStar {
 		return ok && text == ""
 	}
+
 	for {
-		part, more, star := strings.Cut(rest, "*")
-		if !star {
+		part, more, hasStar := strings.Cut(rest, "*")
+		if !hasStar {
 			return strings.HasSuffix(text, part)
 		}
 		// Use the first occurrence of this part. It leaves the most text for the rest of the

@@ -19,27 +19,28 @@ type EventID struct {
 // String returns "index.n".
 func (e EventID) String() string { return fmt.Sprintf("%d.%d", e.Index, e.N) }
 
-// Less reports whether e comes before i in the feed.
-func (e EventID) Less(i EventID) bool {
-	return e.Index < i.Index || e.Index == i.Index && e.N < i.N
+// Less reports whether e comes before other in the feed.
+func (e EventID) Less(other EventID) bool {
+	return e.Index < other.Index || e.Index == other.Index && e.N < other.N
 }
 
 // ParseEventID parses an ID such as "1234.0". It also accepts a bare log index such as "1234",
 // which it treats as the position after all events of that log entry.
 func ParseEventID(s string) (EventID, error) {
-	a, b, dot := strings.Cut(s, ".")
-	i, err := strconv.ParseUint(a, 10, 64)
+	indexText, nText, hasN := strings.Cut(s, ".")
+	index, err := strconv.ParseUint(indexText, 10, 64)
 	if err != nil {
 		return EventID{}, fmt.Errorf("%q is not an event ID such as 1234.0", truncateForError([]byte(s)))
 	}
-	n := uint64(1<<32 - 1)
-	if dot {
-		n, err = strconv.ParseUint(b, 10, 32)
+
+	n := uint64(1<<32 - 1) // after every event of the entry
+	if hasN {
+		n, err = strconv.ParseUint(nText, 10, 32)
 		if err != nil {
 			return EventID{}, fmt.Errorf("%q is not an event ID such as 1234.0", truncateForError([]byte(s)))
 		}
 	}
-	return EventID{i, uint32(n)}, nil
+	return EventID{index, uint32(n)}, nil
 }
 
 // MarshalText implements encoding.TextMarshaler.
@@ -47,11 +48,11 @@ func (e EventID) MarshalText() ([]byte, error) { return []byte(e.String()), nil 
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (e *EventID) UnmarshalText(b []byte) error {
-	i, err := ParseEventID(string(b))
+	parsed, err := ParseEventID(string(b))
 	if err != nil {
 		return err
 	}
-	*e = i
+	*e = parsed
 	return nil
 }
 

@@ -21,43 +21,46 @@ func (j JSON) MergePatch(patch JSON) JSON {
 	return appendMergePatched(nil, parseJSONTree(j, false), parseJSONTree(patch, false))
 }
 
-func appendMergePatched(to JSON, target, patch *jsonNode) JSON {
+func appendMergePatched(dst JSON, target, patch *jsonNode) JSON {
 	if !patch.isObject {
-		return append(to, patch.raw...)
+		return append(dst, patch.raw...)
 	}
 	if target == nil || !target.isObject {
 		target = &jsonNode{}
 	}
-	used := make(map[string]bool, len(patch.children))
-	to = append(to, '{')
-	empty := len(to)
+
+	patched := make(map[string]bool, len(patch.children))
+	dst = append(dst, '{')
+	emptyLen := len(dst)
 	appendKey := func(key JSON) {
-		if len(to) > empty {
-			to = append(to, ',')
+		if len(dst) > emptyLen {
+			dst = append(dst, ',')
 		}
-		to = append(append(to, key...), ':')
+		dst = append(append(dst, key...), ':')
 	}
-	for _, n := range target.children {
-		change := patch.field(n.name)
+
+	for _, field := range target.children {
+		change := patch.field(field.name)
 		switch {
 		case change == nil:
-			appendKey(n.quotedName)
-			to = append(to, n.raw...)
+			appendKey(field.quotedName)
+			dst = append(dst, field.raw...)
 			continue
-		case !used[n.name] && !change.raw.isNull():
-			appendKey(n.quotedName)
-			to = appendMergePatched(to, n, change)
+		case !patched[field.name] && !change.raw.isNull():
+			appendKey(field.quotedName)
+			dst = appendMergePatched(dst, field, change)
 		}
-		used[n.name] = true
+		patched[field.name] = true
 	}
-	for _, n := range patch.children {
-		if change := patch.field(n.name); !used[n.name] && !change.raw.isNull() {
-			used[n.name] = true
-			appendKey(n.quotedName)
-			to = appendMergePatched(to, nil, change)
+
+	for _, field := range patch.children {
+		if change := patch.field(field.name); !patched[field.name] && !change.raw.isNull() {
+			patched[field.name] = true
+			appendKey(field.quotedName)
+			dst = appendMergePatched(dst, nil, change)
 		}
 	}
-	return append(to, '}')
+	return append(dst, '}')
 }
 
 // Difference returns a merge patch that would make j match the desired value, want. The patch
@@ -74,29 +77,31 @@ func diffJSONNodes(have, want *jsonNode) JSON {
 		}
 		return want.raw
 	}
-	var to JSON
-	for _, n := range want.children {
-		if want.field(n.name) != n {
+
+	var patch JSON
+	for _, field := range want.children {
+		if want.field(field.name) != field {
 			continue // if a name is repeated, use only the last field with that name
 		}
-		part := n.raw
-		if value := have.field(n.name); value != nil {
-			part = diffJSONNodes(value, n)
+		change := field.raw
+		if value := have.field(field.name); value != nil {
+			change = diffJSONNodes(value, field)
 		}
-		if part == nil {
+		if change == nil {
 			continue
 		}
-		if to == nil {
-			to = append(to, '{')
+		if patch == nil {
+			patch = append(patch, '{')
 		} else {
-			to = append(to, ',')
+			patch = append(patch, ',')
 		}
-		to = append(append(append(to, n.quotedName...), ':'), part...)
+		patch = append(append(append(patch, field.quotedName...), ':'), change...)
 	}
-	if to != nil {
-		to = append(to, '}')
+
+	if patch != nil {
+		patch = append(patch, '}')
 	}
-	return to
+	return patch
 }
 
 // Equal reports whether two valid JSON documents have the same value. It ignores white space, the
@@ -126,6 +131,7 @@ func equalJSON(first, second *jsonNode) bool {
 	if len(a) == 0 || len(b) == 0 {
 		return false
 	}
+
 	if x, ok := a.number(); ok {
 		y, isNumber := b.number()
 		// Two different large integers can round to the same float64, so x == y is not enough for
@@ -134,6 +140,7 @@ func equalJSON(first, second *jsonNode) bool {
 		bothIntegers := a.isInteger() && b.isInteger()
 		return isNumber && x == y && !bothIntegers
 	}
+
 	if a[0] != b[0] {
 		return false
 	}
@@ -154,8 +161,8 @@ func equalJSON(first, second *jsonNode) bool {
 // pass compares the values. The second pass only checks that b has no extra fields. Comparing the
 // values again in the second pass would double the work at every level of nesting.
 func equalObjects(a, b *jsonNode) bool {
-	for _, f := range a.children {
-		if other := b.field(f.name); other == nil || a.field(f.name) == f && !equalJSON(f, other) {
+	for _, field := range a.children {
+		if other := b.field(field.name); other == nil || a.field(field.name) == field && !equalJSON(field, other) {
 			return false
 		}
 	}
@@ -197,41 +204,43 @@ type jsonNode struct {
 // parseJSONTree parses j into a tree, descending into objects down to maxMergeDepth. If the lists
 // argument is true, it also descends into arrays. All other values are kept as raw text.
 func parseJSONTree(j JSON, lists bool) *jsonNode {
-	d := jsontext.NewDecoder(bytes.NewBuffer(j), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+	dec := jsontext.NewDecoder(bytes.NewBuffer(j), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 	var err error
 	var parse func(depth int) *jsonNode
-	value := func() JSON {
+	readRaw := func() JSON {
 		var v jsontext.Value
-		v, err = d.ReadValue()
-		end := int(d.InputOffset())
+		v, err = dec.ReadValue()
+		end := int(dec.InputOffset())
 		return j[end-len(v) : end : end]
 	}
 	parse = func(depth int) *jsonNode {
-		kind := d.PeekKind()
+		kind := dec.PeekKind()
 		hasChildren := kind == '{' || kind == '[' && lists
 		if depth > maxMergeDepth || !hasChildren {
-			return &jsonNode{raw: value()}
+			return &jsonNode{raw: readRaw()}
 		}
-		n := &jsonNode{isObject: kind == '{', isArray: kind == '['}
-		_, err = d.ReadToken()
-		start := d.InputOffset() - 1
-		for err == nil && d.PeekKind() != '}' && d.PeekKind() != ']' {
+
+		node := &jsonNode{isObject: kind == '{', isArray: kind == '['}
+		_, err = dec.ReadToken()
+		start := dec.InputOffset() - 1
+		for err == nil && dec.PeekKind() != '}' && dec.PeekKind() != ']' {
 			var key JSON
-			if n.isObject {
-				key = value()
+			if node.isObject {
+				key = readRaw()
 			}
 			child := parse(depth + 1)
-			if n.isObject {
+			if node.isObject {
 				name, _ := jsontext.AppendUnquote(nil, key)
 				child.name = string(name)
 				child.quotedName = key
 			}
-			n.children = append(n.children, child)
+			node.children = append(node.children, child)
 		}
-		_, err = d.ReadToken()
-		end := d.InputOffset()
-		n.raw = j[start:end:end]
-		return n
+
+		_, err = dec.ReadToken()
+		end := dec.InputOffset()
+		node.raw = j[start:end:end]
+		return node
 	}
 	return parse(0)
 }
@@ -247,6 +256,7 @@ func (n *jsonNode) field(name string) *jsonNode {
 		}
 		return nil
 	}
+
 	if n.byName == nil {
 		n.byName = make(map[string]*jsonNode, len(n.children))
 		for _, node := range n.children {

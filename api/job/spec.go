@@ -108,6 +108,7 @@ func ValidateName(s string) string {
 	if len(s) > MaxNameBytes {
 		return fmt.Sprintf("is %d bytes long; the limit is %d", len(s), MaxNameBytes)
 	}
+
 	for _, c := range s {
 		switch {
 		case c >= 'a' && c <= 'z', c >= 'A' && c <= 'Z', c >= '0' && c <= '9', strings.ContainsRune("._-:/@", c):
@@ -115,6 +116,7 @@ func ValidateName(s string) string {
 			return fmt.Sprintf("contains the invalid character %q; use only letters, digits and . _ - : / @", c)
 		}
 	}
+
 	for part := range strings.SplitSeq(s, "/") {
 		switch {
 		case part == "." || part == "..":
@@ -153,6 +155,7 @@ func (j JSON) StringEnd(start int) int {
 			break
 		}
 		i += n
+
 		escaped := false
 		for k := i - 1; k > start && j[k] == '\\'; k-- {
 			escaped = !escaped
@@ -179,6 +182,7 @@ func (r Retry) Delay(n int) Duration {
 	if factor == 0 {
 		factor = DefaultRetry.Multiplier
 	}
+
 	n = max(n, 1)
 	switch r.Backoff {
 	case BackoffList:
@@ -192,11 +196,12 @@ func (r Retry) Delay(n int) Duration {
 		return min(initial*Duration(n), maxDelay)
 	case BackoffExponential:
 	}
-	d := float64(initial) * math.Pow(factor, float64(n-1))
-	if d >= float64(maxDelay) {
+
+	delay := float64(initial) * math.Pow(factor, float64(n-1))
+	if delay >= float64(maxDelay) {
 		return maxDelay
 	}
-	return Duration(d)
+	return Duration(delay)
 }
 
 // MaxPlacementBytes is the maximum length of a job's placement.

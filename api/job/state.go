@@ -37,7 +37,9 @@ const (
 // States lists every state in order.
 var States = []State{Scheduled, Pending, Dispatched, Running, Completed, Failed, TimedOut, Cancelled, Expired}
 
-var stateNames = [...]string{"", "scheduled", "pending", "dispatched", "running", "completed", "failed", "timed_out", "cancelled", "expired"}
+var stateNames = [...]string{
+	"", "scheduled", "pending", "dispatched", "running", "completed", "failed", "timed_out", "cancelled", "expired",
+}
 
 // String returns the state's name as used in the API and CLI.
 func (s State) String() string {
@@ -84,19 +86,19 @@ type StateSet uint16
 
 // StatesOf returns a set that contains the given states.
 func StatesOf(states ...State) StateSet {
-	var s StateSet
-	for _, x := range states {
-		s |= 1 << x
+	var set StateSet
+	for _, state := range states {
+		set |= 1 << state
 	}
-	return s
+	return set
 }
 
-// Has reports whether x is in the set.
-func (s StateSet) Has(x State) bool { return s&(1<<x) != 0 }
+// Has reports whether state is in the set.
+func (s StateSet) Has(state State) bool { return s&(1<<state) != 0 }
 
 // List returns the states of the set, in order.
 func (s StateSet) List() []State {
-	return slices.DeleteFunc(slices.Clone(States), func(x State) bool { return !s.Has(x) })
+	return slices.DeleteFunc(slices.Clone(States), func(state State) bool { return !s.Has(state) })
 }
 
 // MarshalJSON implements json.Marshaler.
@@ -104,8 +106,8 @@ func (s StateSet) MarshalJSON() ([]byte, error) { return json.Marshal(s.List()) 
 
 // UnmarshalJSON implements json.Unmarshaler.
 func (s *StateSet) UnmarshalJSON(b []byte) error {
-	var list []State
-	err := json.Unmarshal(b, &list)
-	*s = StatesOf(list...)
+	var states []State
+	err := json.Unmarshal(b, &states)
+	*s = StatesOf(states...)
 	return err
 }

@@ -11,7 +11,7 @@ func IsTypePattern(s string) bool { return s == "*" || strings.HasSuffix(s, ".*"
 // ValidateTypePattern is like [ValidateName], but also accepts "*" and a name followed by ".*".
 func ValidateTypePattern(s string) string {
 	if IsTypePattern(s) {
-		s = strings.TrimSuffix(s, "*") + "x"
+		s = strings.TrimSuffix(s, "*") + "x" // validate a name that the pattern matches
 	}
 	if strings.Contains(s, "*") {
 		return `has a misplaced "*"; a pattern looks like "email.*" or "*"`
@@ -41,6 +41,7 @@ func LookupType[V any](byPattern map[string]V, jobType string) (none V) {
 	if v, ok := byPattern[jobType]; ok || len(byPattern) == 0 {
 		return v
 	}
+
 	for i := strings.LastIndexByte(jobType, '.'); i >= 0; i = strings.LastIndexByte(jobType[:i], '.') {
 		if v, ok := byPattern[jobType[:i]+".*"]; ok {
 			return v

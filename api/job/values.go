@@ -69,6 +69,7 @@ func (t Time) append(b []byte) []byte {
 	if t == 0 {
 		return b
 	}
+
 	const digits = "0123456789"
 	at := min(t, maxRFC3339Time).Time()
 	ms := at.Nanosecond() / int(time.Millisecond)
@@ -83,14 +84,15 @@ func (t *Time) UnmarshalText(b []byte) error {
 		*t = 0
 		return nil
 	}
-	v, err := time.Parse(time.RFC3339Nano, string(b))
+
+	parsed, err := time.Parse(time.RFC3339Nano, string(b))
 	if err != nil {
 		return fmt.Errorf("%q is not an RFC 3339 timestamp such as 2027-01-31T08:00:00Z", truncateForError(b))
 	}
-	if y := v.UTC().Year(); y < 1970 || y > 9999 {
+	if year := parsed.UTC().Year(); year < 1970 || year > 9999 {
 		return fmt.Errorf("%q is outside the years 1970 to 9999", truncateForError(b))
 	}
-	*t = max(TimeOf(v), 1) // zero means unset, so the epoch itself is stored as 1 ms
+	*t = max(TimeOf(parsed), 1) // zero means unset, so the epoch itself is stored as 1 ms
 	return nil
 }
 
@@ -169,30 +171,32 @@ func (d *Duration) UnmarshalText(b []byte) error {
 // whole days, as in "7d" or "7d12h". It returns an error if the duration is negative or exceeds
 // MaxDuration.
 func ParseDuration(s string) (Duration, error) {
-	bad := fmt.Errorf("%q is not a duration such as 250ms, 30s, 1h30m or 7d", truncateForError([]byte(s)))
+	errSyntax := fmt.Errorf("%q is not a duration such as 250ms, 30s, 1h30m or 7d", truncateForError([]byte(s)))
 	rest, days := s, Duration(0)
 	if i := strings.IndexByte(s, 'd'); i > 0 {
-		n := 0
+		count := 0
 		for _, c := range s[:i] {
-			if c < '0' || c > '9' || n > 1_000_000 {
-				return 0, bad
+			if c < '0' || c > '9' || count > 1_000_000 {
+				return 0, errSyntax
 			}
-			n = n*10 + int(c-'0')
+			count = count*10 + int(c-'0')
 		}
-		days, rest = Duration(n)*Day, s[i+1:]
+		days, rest = Duration(count)*Day, s[i+1:]
 	}
-	var v time.Duration
+
+	var parsed time.Duration
 	if rest != "" || days == 0 {
 		var err error
-		v, err = time.ParseDuration(rest)
+		parsed, err = time.ParseDuration(rest)
 		if err != nil {
-			return 0, bad
+			return 0, errSyntax
 		}
 	}
-	if v < 0 {
+
+	if parsed < 0 {
 		return 0, fmt.Errorf("%q is negative", truncateForError([]byte(s)))
 	}
-	if d := days + DurationOf(v); d <= MaxDuration {
+	if d := days + DurationOf(parsed); d <= MaxDuration {
 		return d, nil
 	}
 	return 0, fmt.Errorf("%q is longer than 100 years", truncateForError([]byte(s)))
@@ -248,12 +252,12 @@ func LabelsOf(m map[string]string) Labels {
 	if len(m) == 0 {
 		return nil
 	}
-	l := make(Labels, 0, len(m))
+	labels := make(Labels, 0, len(m))
 	for k, v := range m {
-		l = append(l, Label{k, v})
+		labels = append(labels, Label{k, v})
 	}
-	slices.SortFunc(l, func(a, b Label) int { return strings.Compare(a.Key, b.Key) })
-	return l
+	slices.SortFunc(labels, func(a, b Label) int { return strings.Compare(a.Key, b.Key) })
+	return labels
 }
 
 // Map returns the labels as a new map, or nil if there are none.
