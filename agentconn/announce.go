@@ -135,7 +135,8 @@ type dueSession struct {
 func (h *Hub) sessionsByUrgency() (due []dueSession) {
 	for _, s := range h.listSessions() {
 		s.mu.Lock()
-		due = append(due, dueSession{s, s.heartbeats.lastAckedAt.Add(time.Duration(s.resume.leaseMillis) * time.Millisecond / 2)})
+		lease := time.Duration(s.resume.leaseMillis) * time.Millisecond
+		due = append(due, dueSession{session: s, announceBy: s.heartbeats.lastAckedAt.Add(lease / 2)})
 		s.mu.Unlock()
 	}
 	slices.SortFunc(due, func(a, b dueSession) int { return a.announceBy.Compare(b.announceBy) })

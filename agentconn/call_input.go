@@ -108,17 +108,19 @@ func (r *CallInputReader) Next(ctx context.Context) (wire.Chunk, error) {
 
 	for {
 		next, open := in.readerPositions[r]
-		switch i := next - in.firstChunkIndex; {
-		case !open:
+		if !open {
 			return wire.Chunk{}, job.ErrClosed
-		case i < len(in.chunks):
+		}
+		if i := next - in.firstChunkIndex; i < len(in.chunks) {
 			chunk := in.chunks[i]
 			in.readerPositions[r]++
 			in.dropConsumedChunks()
 			return chunk, nil
-		case in.ended:
+		}
+		if in.ended {
 			return wire.Chunk{}, io.EOF
 		}
+
 		if err := waitUnlocked(ctx, &in.mu, in.stateChanged); err != nil {
 			return wire.Chunk{}, err
 		}
@@ -201,7 +203,8 @@ func (a *ActiveCall) waitForInputCredit(ctx context.Context) bool {
 
 // addInputCredit adds credit that the agent granted for the caller's input. a.mu must be held.
 func (a *ActiveCall) addInputCredit(credit *wire.Credit) {
-	a.inputCreditBytes = min(a.inputCreditBytes+min(max(credit.Bytes, 0), callFlowWindowBytes), callFlowWindowBytes)
+	granted := min(max(credit.Bytes, 0), callFlowWindowBytes)
+	a.inputCreditBytes = min(a.inputCreditBytes+granted, callFlowWindowBytes)
 	chanutil.Notify(a.inputCreditAvailable)
 }
 

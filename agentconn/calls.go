@@ -5,8 +5,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/coder/websocket"
-
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/overload/memory"
@@ -143,7 +141,7 @@ func (a *ActiveCall) Close(reason string) {
 	a.session.removeCall(a.id)
 
 	a.mu.Lock()
-	finished := a.finished && !a.chunkDropped
+	handlerEnded := a.finished && !a.chunkDropped
 	a.chunkDropped = false
 	a.finished = true
 	a.unreadMessages = nil
@@ -151,7 +149,7 @@ func (a *ActiveCall) Close(reason string) {
 	a.wakeWaiters()
 	a.mu.Unlock()
 
-	if !finished {
+	if !handlerEnded {
 		a.session.sendToAgent([]wire.Message{{CancelCall: &wire.CancelCall{CallID: a.id, Reason: reason}}})
 	}
 }
@@ -182,37 +180,42 @@ func (s *session) handleCallMessage(m *wire.Message) *closeReason {
 		return nil
 	}
 
-	call.mu.Lock()
-	defer call.mu.Unlock()
-	if call.finished {
+	return call.receive(m)
+}
+
+// receive applies a credit, or queues a chunk or reply for Next.
+func (a *ActiveCall) receive(m *wire.Message) *closeReason {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.finished {
 		return nil
 	}
 	if m.Credit != nil {
-		call.addInputCredit(m.Credit)
+		a.addInputCredit(m.Credit)
 		return nil
 	}
-	if c := m.Chunk; c != nil {
-		if call.unreadChunkBytes > callFlowWindowBytes {
-			return protocolViolationReason("credit_exceeded", "the agent exceeded its flow control credit for a call", websocket.StatusPolicyViolation, false)
+	if m.Chunk != nil {
+		if a.unreadChunkBytes > callFlowWindowBytes {
+			return retryableViolation("credit_exceeded", "the agent exceeded its flow control credit for a call")
 		}
-		sanitizeChunk(c)
+		sanitizeChunk(m.Chunk)
 	}
 
-	call.unreadBytes += int64(m.Msgsize())
-	if !call.memory.Grow(memory.Unread, call.unreadBytes) {
-		call.finished = true
-		call.err = errNoReplyMemory
-		call.chunkDropped = m.Chunk != nil
-		call.wakeWaiters()
+	a.unreadBytes += int64(m.Msgsize())
+	if !a.memory.Grow(memory.Unread, a.unreadBytes) {
+		a.finished = true
+		a.err = errNoReplyMemory
+		a.chunkDropped = m.Chunk != nil
+		a.wakeWaiters()
 		return nil
 	}
 
 	if m.Chunk != nil {
-		call.unreadChunkBytes += m.Chunk.CreditCost()
+		a.unreadChunkBytes += m.Chunk.CreditCost()
 	}
-	call.unreadMessages = append(call.unreadMessages, *m)
-	call.finished = m.Reply != nil
-	call.wakeWaiters()
+	a.unreadMessages = append(a.unreadMessages, *m)
+	a.finished = m.Reply != nil
+	a.wakeWaiters()
 	return nil
 }
 
@@ -287,32 +290,36 @@ func sanitizeChunk(c *wire.Chunk) {
 }
 
 // openCall assigns c its ID. Unless c is fire-and-forget, it also registers and returns an ActiveCall.
-func (s *session) openCall(c *wire.Call) (call *ActiveCall, _ error) {
+func (s *session) openCall(c *wire.Call) (*ActiveCall, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch _, id := model.Key(s.agentKey).Split(); {
-	case s.calls.moving && s.closeReason == nil:
+
+	_, id := model.Key(s.agentKey).Split()
+	if s.calls.moving && s.closeReason == nil {
 		return nil, job.Errorf(job.Unavailable, "agent_moving", "agent %q is finishing its calls before it moves to another node", id)
-	case len(s.calls.openCallsByID) >= maxConcurrentCallsPerAgent:
+	}
+	if len(s.calls.openCallsByID) >= maxConcurrentCallsPerAgent {
 		return nil, job.Errorf(job.Overloaded, "agent_busy", "agent %q is overloaded: it has too many open calls", id)
 	}
 
 	s.calls.lastCallID++
 	c.CallID = s.calls.lastCallID
-	if !c.FireAndForget {
-		c.InitialCreditBytes = callFlowWindowBytes
-		call = &ActiveCall{
-			session:              s,
-			id:                   c.CallID,
-			memory:               s.hub.cfg.Memory.NewCharge(),
-			messageAvailable:     make(chan struct{}, 1),
-			inputCreditAvailable: make(chan struct{}, 1),
-		}
-		if s.calls.openCallsByID == nil {
-			s.calls.openCallsByID = make(map[uint64]*ActiveCall)
-		}
-		s.calls.openCallsByID[c.CallID] = call
+	if c.FireAndForget {
+		return nil, nil
 	}
+
+	c.InitialCreditBytes = callFlowWindowBytes
+	call := &ActiveCall{
+		session:              s,
+		id:                   c.CallID,
+		memory:               s.hub.cfg.Memory.NewCharge(),
+		messageAvailable:     make(chan struct{}, 1),
+		inputCreditAvailable: make(chan struct{}, 1),
+	}
+	if s.calls.openCallsByID == nil {
+		s.calls.openCallsByID = make(map[uint64]*ActiveCall)
+	}
+	s.calls.openCallsByID[c.CallID] = call
 	return call, nil
 }
 

@@ -38,7 +38,11 @@ func (c *closedSessionCache) add(env wire.Envelope, now time.Time) {
 
 // evictExpired evicts expired sessions, and the oldest sessions beyond maxClosedSessions.
 func (c *closedSessionCache) evictExpired(now time.Time) {
-	for len(c.sessions) > maxClosedSessions || len(c.sessions) > 0 && now.Sub(c.sessions[0].closedAt) >= closedSessionTTL {
+	for len(c.sessions) > 0 {
+		isExpired := now.Sub(c.sessions[0].closedAt) >= closedSessionTTL
+		if !isExpired && len(c.sessions) <= maxClosedSessions {
+			return
+		}
 		c.sessions[0] = closedSession{}
 		c.sessions = c.sessions[1:]
 	}

@@ -38,7 +38,8 @@ func (h *Hub) Shutdown(ctx context.Context) {
 }
 
 func (h *Hub) disconnectAfterCalls(ctx context.Context, code, reason string) {
-	busy, moved := h.listSessions(), 0
+	busy := h.listSessions()
+	moved := 0
 	ctxutil.Poll(ctx, callPollInterval, func() bool {
 		busy = slices.DeleteFunc(busy, func(s *session) bool {
 			idle := s.rejectNewCalls() == 0
@@ -108,7 +109,8 @@ func (h *Hub) BroadcastNodeURLsIfChanged() {
 	}
 
 	send := (*session).sendWithNextFrame
-	if slices.ContainsFunc(nodes, func(url string) bool { return !slices.Contains(previous, url) }) {
+	hasNewURL := slices.ContainsFunc(nodes, func(url string) bool { return !slices.Contains(previous, url) })
+	if hasNewURL {
 		send = (*session).sendToAgent
 	}
 	for i, s := range h.listSessions() {

@@ -5,7 +5,6 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/coder/websocket"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/shared/validate"
 	"github.com/orrery-io/orrery/internal/shared/wire"
@@ -25,8 +24,9 @@ const (
 // valid, and otherwise the reason for closing the session.
 func validateHello(hello *wire.Hello) *closeReason {
 	if hello.ProtocolVersion != wire.ProtocolVersion {
-		return protocolViolationReason("protocol_version", fmt.Sprintf("this node supports agent protocol version %d, not %d; use a compatible agent version", wire.ProtocolVersion, hello.ProtocolVersion),
-			websocket.StatusPolicyViolation, true)
+		return fatalViolation("protocol_version", fmt.Sprintf(
+			"this node supports agent protocol version %d, not %d; use a compatible agent version",
+			wire.ProtocolVersion, hello.ProtocolVersion))
 	}
 
 	if hello.Name == "" {
@@ -48,13 +48,14 @@ func validateHello(hello *wire.Hello) *closeReason {
 // describeHelloError describes the first problem in a hello, starting with the field's name. It
 // returns "" if the hello is valid.
 func describeHelloError(hello *wire.Hello) string {
-	for _, n := range []struct{ field, value string }{{"id", hello.ID}, {"name", hello.Name}, {"group", hello.Group}} {
-		if n.field == "group" && n.value == "" {
-			continue
-		}
-		if problem := job.ValidateName(n.value); problem != "" {
-			return n.field + " " + problem
-		}
+	if problem := job.ValidateName(hello.ID); problem != "" {
+		return "id " + problem
+	}
+	if problem := job.ValidateName(hello.Name); problem != "" {
+		return "name " + problem
+	}
+	if problem := job.ValidateName(hello.Group); hello.Group != "" && problem != "" {
+		return "group " + problem
 	}
 
 	if hello.Slots < 1 || hello.Slots > job.MaxSlots {
@@ -63,19 +64,8 @@ func describeHelloError(hello *wire.Hello) string {
 	if problems := validate.Labels("labels", job.LabelsOf(hello.Labels)); len(problems) > 0 {
 		return problems[0].Pointer + " " + problems[0].Detail
 	}
-	if n := len(hello.Capabilities); n > maxCapabilities {
-		return fmt.Sprintf("capabilities has %d entries; the limit is %d", n, maxCapabilities)
-	}
-	for i, c := range hello.Capabilities {
-		if problem := job.ValidateTypePattern(c.Type); problem != "" {
-			return fmt.Sprintf("capabilities[%d].type %s", i, problem)
-		}
-		if !isValidVersion(c.Version) {
-			return fmt.Sprintf("capabilities[%d].version must be at most %d printable bytes", i, job.MaxVersionBytes)
-		}
-		if c.Pin && (c.Version == "" || c.Version == job.Unpinned) {
-			return fmt.Sprintf("capabilities[%d].pin requires a version other than %q", i, c.Version)
-		}
+	if problem := describeCapabilitiesError(hello.Capabilities); problem != "" {
+		return problem
 	}
 	if problem := sanitizeHandlerStatuses(hello.Handlers); problem != "" {
 		return problem
@@ -110,6 +100,24 @@ func describeHelloError(hello *wire.Hello) string {
 	return ""
 }
 
+func describeCapabilitiesError(capabilities []job.Capability) string {
+	if n := len(capabilities); n > maxCapabilities {
+		return fmt.Sprintf("capabilities has %d entries; the limit is %d", n, maxCapabilities)
+	}
+	for i, c := range capabilities {
+		if problem := job.ValidateTypePattern(c.Type); problem != "" {
+			return fmt.Sprintf("capabilities[%d].type %s", i, problem)
+		}
+		if !isValidVersion(c.Version) {
+			return fmt.Sprintf("capabilities[%d].version must be at most %d printable bytes", i, job.MaxVersionBytes)
+		}
+		if c.Pin && (c.Version == "" || c.Version == job.Unpinned) {
+			return fmt.Sprintf("capabilities[%d].pin requires a version other than %q", i, c.Version)
+		}
+	}
+	return ""
+}
+
 // helloIdentityBytes returns the total size of the strings that describe the agent.
 func helloIdentityBytes(hello *wire.Hello) int {
 	size := len(hello.ID) + len(hello.Name) + len(hello.Group)
@@ -126,9 +134,8 @@ func helloIdentityBytes(hello *wire.Hello) int {
 }
 
 func isValidVersion(s string) bool {
-	return len(s) <= job.MaxVersionBytes && strings.IndexFunc(s, func(r rune) bool {
-		return r == unicode.ReplacementChar || !unicode.IsPrint(r)
-	}) < 0
+	isUnprintable := func(r rune) bool { return r == unicode.ReplacementChar || !unicode.IsPrint(r) }
+	return len(s) <= job.MaxVersionBytes && !strings.ContainsFunc(s, isUnprintable)
 }
 
 func areValidAttempts(attempts []wire.AssignedAttempt) bool {

@@ -30,6 +30,8 @@ const (
 	// maxSendQueueMessages is the number of queued messages, beyond two for each job slot, at which an
 	// agent is disconnected for reading too slowly.
 	maxSendQueueMessages = 16 << 10
+	// maxPooledBufferBytes is the capacity above which a frame buffer is not reused.
+	maxPooledBufferBytes = 256 << 10
 )
 
 // Config configures a Hub. A zero size selects the default.
@@ -293,7 +295,7 @@ func (h *Hub) getBuffer() *[]byte { return h.bufferPool.Get().(*[]byte) }
 
 // putBuffer returns a buffer to the pool, unless it is very large.
 func (h *Hub) putBuffer(b *[]byte) {
-	if cap(*b) <= 256<<10 {
+	if cap(*b) <= maxPooledBufferBytes {
 		*b = (*b)[:0]
 		h.bufferPool.Put(b)
 	}

@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/coder/websocket"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/shared/wire"
 )
@@ -138,7 +137,7 @@ func (s *session) storeOutput(key attemptKey, cost int64, chunks ...wire.Chunk) 
 	}
 
 	if cost > 0 && output.creditUsedBytes > output.creditWindowBytes {
-		return protocolViolationReason("credit_exceeded", "the agent exceeded its flow control credit for job output", websocket.StatusPolicyViolation, false)
+		return retryableViolation("credit_exceeded", "the agent exceeded its flow control credit for job output")
 	}
 	output.creditUsedBytes += cost
 	output.creditAdjustment += cost
@@ -148,7 +147,8 @@ func (s *session) storeOutput(key attemptKey, cost int64, chunks ...wire.Chunk) 
 			continue
 		}
 		if n := len(output.chunks); n > 0 {
-			chunk.OutputOffset = max(chunk.OutputOffset, output.chunks[n-1].OutputOffset+output.chunks[n-1].OutputLength())
+			last := &output.chunks[n-1]
+			chunk.OutputOffset = max(chunk.OutputOffset, last.OutputOffset+last.OutputLength())
 		}
 		chunk.OutputOffset = max(chunk.OutputOffset, 0)
 		output.chunks = append(output.chunks, chunk)
@@ -178,38 +178,55 @@ func (r *outputRegistry) grantCreditAndTrim(output *attemptOutput) {
 	for next := range output.readerCountByChunkIndex {
 		firstUnread = min(firstUnread, next)
 	}
-	more := output.creditAdjustment
+	r.grantCredit(output, firstUnread)
+	r.discardChunksBefore(output, min(firstUnread, output.firstUncreditedChunk))
+}
+
+// grantCredit returns credit to the agent for the chunks that all non-lossy readers have read. Normally it
+// waits until it can return at least half of the initial window at once. If the readers have caught up and
+// memory allows, it also doubles the window. r.mu must be held.
+func (r *outputRegistry) grantCredit(output *attemptOutput, firstUnread int) {
+	credit := output.creditAdjustment
 	for i := max(output.firstUncreditedChunk, output.firstChunkIndex); i < firstUnread; i++ {
-		more += output.chunks[i-output.firstChunkIndex].CreditCost()
+		credit += output.chunks[i-output.firstChunkIndex].CreditCost()
 	}
-	if more >= wire.InitialOutputCredit/2 || r.totalBytes > r.maxTotalBytes || output.attemptEnded {
-		output.firstUncreditedChunk = max(output.firstUncreditedChunk, firstUnread)
-		output.creditAdjustment = min(more, 0)
-		more = max(more, 0)
-		output.creditUsedBytes -= more
-		if more > 0 && output.session != nil && !output.attemptEnded {
-			readersKeepUp := firstUnread == output.endChunkIndex() && len(output.readers) > 0
-			if readersKeepUp && output.creditWindowBytes < maxOutputWindowBytes && r.totalBytes < r.maxTotalBytes/2 {
-				more += output.creditWindowBytes
-				output.creditWindowBytes *= 2
-			}
-			output.session.sendToAgent([]wire.Message{{Credit: &wire.Credit{
-				Job:   output.jobID,
-				Fence: output.fence,
-				Bytes: more,
-			}}})
-		}
+	isDue := credit >= wire.InitialOutputCredit/2 || r.totalBytes > r.maxTotalBytes || output.attemptEnded
+	if !isDue {
+		return
 	}
-	n := 0
-	for ; output.firstChunkIndex+n < min(firstUnread, output.firstUncreditedChunk) && r.mustDiscard(output, output.firstChunkIndex+n); n++ {
-		cost := output.chunks[n].CreditCost()
+
+	output.firstUncreditedChunk = max(output.firstUncreditedChunk, firstUnread)
+	output.creditAdjustment = min(credit, 0)
+	credit = max(credit, 0)
+	output.creditUsedBytes -= credit
+	if credit == 0 || output.session == nil || output.attemptEnded {
+		return
+	}
+
+	readersKeepUp := firstUnread == output.endChunkIndex() && len(output.readers) > 0
+	windowCanGrow := output.creditWindowBytes < maxOutputWindowBytes && r.totalBytes < r.maxTotalBytes/2
+	if readersKeepUp && windowCanGrow {
+		credit += output.creditWindowBytes
+		output.creditWindowBytes *= 2
+	}
+	output.session.sendToAgent([]wire.Message{{Credit: &wire.Credit{
+		Job:   output.jobID,
+		Fence: output.fence,
+		Bytes: credit,
+	}}})
+}
+
+// discardChunksBefore discards the oldest chunks below the index end, for as long as a retention limit is
+// exceeded. r.mu must be held.
+func (r *outputRegistry) discardChunksBefore(output *attemptOutput, end int) {
+	for output.firstChunkIndex < end && r.mustDiscard(output, output.firstChunkIndex) {
+		cost := output.chunks[0].CreditCost()
 		output.bufferedBytes -= cost
 		r.totalBytes -= cost + chunkOverheadBytes
-	}
-	if n > 0 {
-		clear(output.chunks[:n])
-		output.chunks = output.chunks[n:]
-		output.firstChunkIndex += n
+
+		output.chunks[0] = wire.Chunk{}
+		output.chunks = output.chunks[1:]
+		output.firstChunkIndex++
 		if len(output.chunks) == 0 {
 			output.chunks = nil // release the backing array
 		}
@@ -238,7 +255,8 @@ func (r *outputRegistry) mustDiscard(output *attemptOutput, index int) bool {
 func (s *session) endOutput(result *wire.Result) {
 	key := attemptKey{result.Job, result.Fence}
 	mask, assigned := s.assignedAttemptMask(key)
-	if flushed := mask.nextOutput(&wire.Chunk{Job: key.jobID, Fence: key.fence}); assigned && len(flushed.Bytes) > 0 {
+	flushed := mask.nextOutput(&wire.Chunk{Job: key.jobID, Fence: key.fence})
+	if assigned && len(flushed.Bytes) > 0 {
 		s.storeOutput(key, 0, flushed)
 	}
 	mask.warnIfOutputMasked(result)
@@ -247,7 +265,8 @@ func (s *session) endOutput(result *wire.Result) {
 	if registry.outputCount.Load() == 0 {
 		return
 	}
-	if assigned || s.hasOutput(key) && s.mayUseAgentID() {
+	ownsAttempt := assigned || (s.hasOutput(key) && s.mayUseAgentID())
+	if ownsAttempt {
 		registry.markAttemptEnded(key)
 	}
 }
@@ -410,13 +429,16 @@ func (r *OutputReader) Next(ctx context.Context) (wire.Chunk, error) {
 		r.nextChunkIndex = max(r.nextChunkIndex, output.firstChunkIndex)
 		switch {
 		case r.nextChunkIndex < output.endChunkIndex():
-			if chunk := r.takeChunk(); r.byteOffset < chunk.OutputOffset+chunk.OutputLength() {
-				if skip := r.byteOffset - chunk.OutputOffset; skip > 0 {
-					chunk = trimChunkPrefix(chunk, skip)
-				}
-				r.byteOffset = chunk.OutputOffset + chunk.OutputLength()
-				return chunk, nil
+			chunk := r.takeChunk()
+			endOffset := chunk.OutputOffset + chunk.OutputLength()
+			if endOffset <= r.byteOffset {
+				continue
 			}
+			if skip := r.byteOffset - chunk.OutputOffset; skip > 0 {
+				chunk = trimChunkPrefix(chunk, skip)
+			}
+			r.byteOffset = endOffset
+			return chunk, nil
 		case output.attemptEnded || r.attemptEnded:
 			return wire.Chunk{}, io.EOF
 		case output.session == nil && output.agentKey != "":
@@ -462,7 +484,9 @@ func (r *OutputReader) takeChunk() wire.Chunk {
 	wasLastAtChunk := r.adjustReaderCountAtChunk(-1)
 	r.nextChunkIndex++
 	r.adjustReaderCountAtChunk(+1)
-	if wasLastAtChunk || r.lossy && r.registry.totalBytes > r.registry.maxTotalBytes {
+
+	mayFreeChunks := wasLastAtChunk || (r.lossy && r.registry.totalBytes > r.registry.maxTotalBytes)
+	if mayFreeChunks {
 		r.registry.grantCreditAndTrim(r.output)
 	}
 	return chunk

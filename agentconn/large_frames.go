@@ -37,10 +37,10 @@ type frameReservation struct {
 // reserveLargeFrame keeps extending the read deadline, so that the agent is not disconnected for
 // missing heartbeats.
 func (s *session) reserveLargeFrame() error {
-	for !s.currentFrameReservation.isLarge {
+	for !s.currentFrame.isLarge {
 		select {
 		case s.hub.largeFrames <- struct{}{}:
-			s.currentFrameReservation = frameReservation{isLarge: true, readDeadline: time.Now().Add(largeFrameTimeout)}
+			s.currentFrame = frameReservation{isLarge: true, readDeadline: time.Now().Add(largeFrameTimeout)}
 		case <-time.After(time.Second):
 			if s.isClosing() {
 				return net.ErrClosed
@@ -55,8 +55,8 @@ func (s *session) reserveLargeFrame() error {
 // congested and the frame is larger than maxUnthrottledFrameBytes, it first waits for the
 // congestion to clear. The wait lasts at most maxResultBacklogWait.
 func (s *session) throttleAndReleaseFrame(ctx context.Context) {
-	frame := s.currentFrameReservation
-	s.currentFrameReservation = frameReservation{}
+	frame := s.currentFrame
+	s.currentFrame = frameReservation{}
 	if frame.isLarge {
 		defer func() { <-s.hub.largeFrames }()
 	}

@@ -108,7 +108,9 @@ func (s *session) bufferLog(out []wire.Message, log *wire.Log) []wire.Message {
 	key := attemptKey{log.Job, log.Fence}
 	buffer := s.logBufferFor(key)
 
-	if len(buffer.lines) > 0 && len(log.Lines) > 0 && log.Lines[0].Seq < buffer.lines[0].Seq-buffer.lines[0].DroppedLinesBefore {
+	isResend := len(buffer.lines) > 0 && len(log.Lines) > 0 &&
+		log.Lines[0].Seq < buffer.lines[0].Seq-buffer.lines[0].DroppedLinesBefore
+	if isResend {
 		// The agent is resending from an earlier line, which the leader may need. The buffered
 		// lines are unacknowledged too, so they will arrive again.
 		s.bufferedLogBytes -= buffer.bufferedBytes
@@ -229,7 +231,8 @@ const droppedLogBytesPerSecond = 16 << 20
 // pauseForDroppedLogs sleeps to enforce droppedLogBytesPerSecond. The pause slows down the job's
 // handler, as if the handler were writing its logs to a slow pipe.
 func (s *session) pauseForDroppedLogs() {
-	if pause := time.Duration(s.droppedLogBytes) * time.Second / droppedLogBytesPerSecond; pause >= time.Millisecond {
+	pause := time.Duration(s.droppedLogBytes) * time.Second / droppedLogBytesPerSecond
+	if pause >= time.Millisecond {
 		s.droppedLogBytes = 0
 		time.Sleep(pause)
 	}

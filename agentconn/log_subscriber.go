@@ -176,12 +176,9 @@ func (h *Hub) publishLog(id job.ID, m *wire.Message) {
 	}
 
 	update := LogUpdateFromMessage(m)
-	for lines := update.Lines; ; {
-		n, size := 0, 0
-		for n < len(lines) && (n == 0 || size+len(lines[n].Text)+logLineOverheadBytes <= maxLogUpdateBytes) {
-			size += len(lines[n].Text) + logLineOverheadBytes
-			n++
-		}
+	lines := update.Lines
+	for {
+		n := linesInNextUpdate(lines)
 		update.Lines = lines[:n:n]
 		lines = lines[n:]
 		for _, s := range subscribers {
@@ -191,4 +188,16 @@ func (h *Hub) publishLog(id job.ID, m *wire.Message) {
 			return
 		}
 	}
+}
+
+// linesInNextUpdate returns how many of the first lines fit in maxLogUpdateBytes. The first line always fits.
+func linesInNextUpdate(lines []job.LogLine) int {
+	size := 0
+	for i := range lines {
+		size += len(lines[i].Text) + logLineOverheadBytes
+		if i > 0 && size > maxLogUpdateBytes {
+			return i
+		}
+	}
+	return len(lines)
 }

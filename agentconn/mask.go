@@ -66,7 +66,8 @@ func (t *attemptTracker) setMask(key attemptKey, mask *attemptMask) {
 // repeated, the mask keeps the earlier values too, because the handler may still be using them.
 func (t *attemptTracker) recordSecrets(dispatch *wire.Dispatch) {
 	key := attemptKey{dispatch.Job, dispatch.Fence}
-	switch old := t.masks[key]; {
+	old := t.masks[key]
+	switch {
 	case len(dispatch.Secrets) == 0:
 		t.setMask(key, nil)
 	case old == nil:
@@ -114,7 +115,10 @@ func (s *session) maskSecrets(ctx context.Context, msgs []wire.Message) ([]wire.
 		if key, ok := attemptWithOutput(&msgs[i]); ok {
 			mask, err := s.maskFor(ctx, key)
 			if err != nil {
-				return nil, protocolViolationReason("state_unavailable", "the node cannot look up the secrets of a job: "+err.Error(), websocket.StatusTryAgainLater, false)
+				return nil, closeWithError(websocket.StatusTryAgainLater, wire.Error{
+					Code:    "state_unavailable",
+					Message: "the node cannot look up the secrets of a job: " + err.Error(),
+				})
 			}
 			if rejection := mask.apply(&msgs[i]); rejection != nil {
 				s.sendToAgent([]wire.Message{*rejection})
@@ -134,7 +138,9 @@ func (s *session) maskFor(ctx context.Context, key attemptKey) (*attemptMask, er
 	if known || s.hub.cfg.AttemptSecrets == nil {
 		return mask, nil
 	}
-	switch jobType, values, err := s.hub.cfg.AttemptSecrets(ctx, s.namespace, key.jobID, key.fence); {
+
+	jobType, values, err := s.hub.cfg.AttemptSecrets(ctx, s.namespace, key.jobID, key.fence)
+	switch {
 	case errors.Is(err, ErrSecretsUnknown):
 		mask = new(attemptMask)
 	case err != nil:
@@ -158,68 +164,67 @@ func (s *session) maskFor(ctx context.Context, key attemptKey) (*attemptMask, er
 
 // apply masks m in place. If m is a checkpoint or step result that cannot be masked safely, apply
 // returns a rejection to send to the agent, so that no later attempt resumes from corrupted state.
-func (k *attemptMask) apply(m *wire.Message) (rejection *wire.Message) {
+func (am *attemptMask) apply(m *wire.Message) (rejection *wire.Message) {
 	switch {
-	case k == nil:
+	case am == nil:
 	case m.Result != nil:
-		k.maskFailure(m.Result.Error)
-		m.Result.Warning = k.maskText(m.Result.Warning, secret.Edges{})
-		k.maskReturnValue(m.Result)
-		if failure := m.Result.Error; failure != nil && k.rejectedProgress {
+		am.maskFailure(m.Result.Error)
+		m.Result.Warning = am.maskText(m.Result.Warning, secret.Edges{})
+		am.maskReturnValue(m.Result)
+		if failure := m.Result.Error; failure != nil && am.rejectedProgress {
 			// The SDKs treat the rejection as permanent, but the next attempt receives the current values.
 			failure.Kind = secret.ErrorKind
 			failure.BaseKinds = nil
 			failure.Permanent = false
 		}
 	case m.Log != nil:
-		k.maskLog(m.Log)
+		am.maskLog(m.Log)
 	case m.Progress != nil:
-		m.Progress.Message = k.maskText(m.Progress.Message, secret.Edges{})
+		m.Progress.Message = am.maskText(m.Progress.Message, secret.Edges{})
 	case m.Reject != nil:
-		m.Reject.Reason = k.maskText(m.Reject.Reason, secret.Edges{})
+		m.Reject.Reason = am.maskText(m.Reject.Reason, secret.Edges{})
 	case m.Chunk != nil:
-		k.maskChunk(m.Chunk)
+		am.maskChunk(m.Chunk)
 	case m.Step != nil:
-		if problem := k.describeUnsafeStep(m.Step); problem != "" {
+		if problem := am.describeUnsafeStep(m.Step); problem != "" {
 			ack := m.Step.Ack()
 			ack.Name = ack.Name[:min(len(ack.Name), maxRejectedNameBytes)]
 			ack.RejectionReason = problem
 			return &wire.Message{StepAck: ack}
 		}
-		k.maskFailure(m.Step.Error)
+		am.maskFailure(m.Step.Error)
 	case m.Checkpoint != nil:
-		ack := &wire.CheckpointAck{
-			Job:             m.Checkpoint.Job,
-			Fence:           m.Checkpoint.Fence,
-			Seq:             m.Checkpoint.Seq,
-			RejectionReason: "checkpoint is " + withheldText,
-		}
-		if k.masker != nil {
-			if !k.masker.Contains(m.Checkpoint.Data) {
-				return nil
-			}
-			ack.RejectionReason = "checkpoint contains the value of a secret; leave it out, because every attempt receives the job's secrets"
-		}
+		return am.checkCheckpoint(m.Checkpoint)
+	}
+	return nil
+}
 
-		k.rejectedProgress = k.masker == nil
-		return &wire.Message{CheckpointAck: ack}
+// checkCheckpoint returns a rejection if storing the checkpoint could reveal a secret.
+func (am *attemptMask) checkCheckpoint(checkpoint *wire.Checkpoint) (rejection *wire.Message) {
+	switch {
+	case am.masker == nil:
+		am.rejectedProgress = true
+		return rejectCheckpoint(checkpoint, "checkpoint is "+withheldText)
+	case am.masker.Contains(checkpoint.Data):
+		return rejectCheckpoint(checkpoint,
+			"checkpoint contains the value of a secret; leave it out, because every attempt receives the job's secrets")
 	}
 	return nil
 }
 
 // maskReturnValue masks a job's result, and adds a warning if that changes it. It discards the result instead
 // if a command's output file changes, because a later step would install the damaged file.
-func (k *attemptMask) maskReturnValue(r *wire.Result) {
+func (am *attemptMask) maskReturnValue(r *wire.Result) {
 	original, originalBytes := slices.Clone(r.Result), slices.Clone(r.ResultBytes)
-	r.Result = k.maskJSON(r.Result)
-	k.maskBytes(r.ResultBytes)
+	r.Result = am.maskJSON(r.Result)
+	am.maskBytes(r.ResultBytes)
 
 	changed := !bytes.Equal(r.Result, original) || !bytes.Equal(r.ResultBytes, originalBytes)
 	switch {
 	case !changed, r.ParsedOutcome() != job.OutcomeCompleted: // only a completed attempt's result is stored
-	case k.masker == nil:
+	case am.masker == nil:
 		r.Discard(withheldResultWarning)
-	case k.jobType == "exec" && !bytes.Equal(outputFiles(r.Result), outputFiles(original)):
+	case am.jobType == "exec" && !bytes.Equal(outputFiles(r.Result), outputFiles(original)):
 		r.Discard(maskedFileWarning)
 	default:
 		prependWarning(r, maskedResultWarning)
@@ -236,12 +241,12 @@ func outputFiles(result job.JSON) job.JSON {
 }
 
 // warnIfOutputMasked adds a warning to r if masking changed the attempt's output stream, which must have ended.
-// k may be nil.
-func (k *attemptMask) warnIfOutputMasked(r *wire.Result) {
-	if k == nil || k.output == nil || r.ParsedOutcome() != job.OutcomeCompleted {
+// am may be nil.
+func (am *attemptMask) warnIfOutputMasked(r *wire.Result) {
+	if am == nil || am.output == nil || r.ParsedOutcome() != job.OutcomeCompleted {
 		return
 	}
-	if k.output.maskedJSON || k.output.stream.Changed() {
+	if am.output.maskedJSON || am.output.stream.Changed() {
 		prependWarning(r, maskedOutputWarning)
 	}
 }
@@ -255,17 +260,18 @@ func prependWarning(r *wire.Result, text string) {
 }
 
 // describeUnsafeStep returns why a step cannot be stored without revealing a secret, or "".
-func (k *attemptMask) describeUnsafeStep(step *wire.Step) string {
+func (am *attemptMask) describeUnsafeStep(step *wire.Step) string {
 	hasChildren := step.Children != nil && len(step.Children.Jobs) > 0
+	hasData := hasChildren || step.Continue != nil || len(step.Result) > 0
 	switch {
-	case k.masker == nil && (hasChildren || step.Continue != nil || len(step.Result) > 0):
-		k.rejectedProgress = true
+	case am.masker == nil && hasData:
+		am.rejectedProgress = true
 		return "the step is " + withheldText
-	case len(step.Result) > 0 && !bytes.Equal(k.maskJSON(slices.Clone(step.Result)), step.Result): // a replay would get the masked value
+	case len(step.Result) > 0 && !bytes.Equal(am.maskJSON(slices.Clone(step.Result)), step.Result): // a replay would get the masked value
 		return "the result contains the value of a secret; leave it out, because every attempt receives the job's secrets"
-	case hasChildren && k.masker.Contains(step.Children.Jobs):
+	case hasChildren && am.masker.Contains(step.Children.Jobs):
 		return "a child contains the value of a secret; list the secret's name in the child's secrets option instead"
-	case step.Continue != nil && (k.masker.Contains(step.Continue.Payload) || k.masker.Contains(step.Continue.PayloadBytes)):
+	case step.Continue != nil && (am.masker.Contains(step.Continue.Payload) || am.masker.Contains(step.Continue.PayloadBytes)):
 		return "the new payload contains the value of a secret; leave it out, because the job keeps its secrets"
 	}
 	return ""
@@ -273,25 +279,25 @@ func (k *attemptMask) describeUnsafeStep(step *wire.Step) string {
 
 // maskLog masks log lines. An SDK replaces the middle of an oversized text with a line that starts with
 // an ellipsis, so the lines around such a line may be partial.
-func (k *attemptMask) maskLog(log *wire.Log) {
+func (am *attemptMask) maskLog(log *wire.Log) {
 	isNote := func(i int) bool { return i < len(log.Lines) && strings.HasPrefix(log.Lines[i].Text, "…") }
 	for i := range log.Lines {
 		line := &log.Lines[i]
-		k.hasPartialLines = k.hasPartialLines || line.DroppedLinesBefore > 0
-		line.Text = k.maskText(line.Text, secret.Edges{Start: k.hasPartialLines, End: line.Continued || isNote(i+1)})
-		k.hasPartialLines = k.hasPartialLines || line.Continued || isNote(i)
+		am.hasPartialLines = am.hasPartialLines || line.DroppedLinesBefore > 0
+		line.Text = am.maskText(line.Text, secret.Edges{Start: am.hasPartialLines, End: line.Continued || isNote(i+1)})
+		am.hasPartialLines = am.hasPartialLines || line.Continued || isNote(i)
 	}
 }
 
 // maskChunk masks a chunk without changing its length, because output offsets and flow control depend
 // on the length. It leaves raw chunks to nextOutput if the secrets are known.
-func (k *attemptMask) maskChunk(chunk *wire.Chunk) {
-	if k.masker == nil || len(chunk.Data) > 0 {
-		k.maskBytes(chunk.Bytes)
+func (am *attemptMask) maskChunk(chunk *wire.Chunk) {
+	if am.masker == nil || len(chunk.Data) > 0 {
+		am.maskBytes(chunk.Bytes)
 	}
-	if masked := k.maskJSON(chunk.Data); len(masked) <= len(chunk.Data) {
-		if k.output != nil && !bytes.Equal(masked, chunk.Data) {
-			k.output.maskedJSON = true
+	if masked := am.maskJSON(chunk.Data); len(masked) <= len(chunk.Data) {
+		if am.output != nil && !bytes.Equal(masked, chunk.Data) {
+			am.output.maskedJSON = true
 		}
 		chunk.Data = append(masked, bytes.Repeat([]byte{' '}, len(chunk.Data)-len(masked))...)
 	}
@@ -299,14 +305,14 @@ func (k *attemptMask) maskChunk(chunk *wire.Chunk) {
 
 // nextOutput masks a raw chunk in place, which may move bytes from its end to the next chunk. If chunk is
 // JSON or empty, nextOutput instead returns the bytes that were held back, which precede chunk.
-func (k *attemptMask) nextOutput(chunk *wire.Chunk) (flushed wire.Chunk) {
-	if k == nil || k.masker == nil {
+func (am *attemptMask) nextOutput(chunk *wire.Chunk) (flushed wire.Chunk) {
+	if am == nil || am.masker == nil {
 		return flushed
 	}
 
-	output := k.output
+	output := am.output
 	if len(chunk.Data) == 0 && len(chunk.Bytes) > 0 {
-		offset, masked := output.stream.Next(k.masker, chunk.OutputOffset, chunk.Bytes)
+		offset, masked := output.stream.Next(am.masker, chunk.OutputOffset, chunk.Bytes)
 
 		// Bytes that were held back get their own chunk, because a retry may keep them and discard chunk.
 		held := min(max(chunk.OutputOffset-offset, 0), int64(len(masked)))
@@ -319,53 +325,53 @@ func (k *attemptMask) nextOutput(chunk *wire.Chunk) (flushed wire.Chunk) {
 		}
 		chunk.OutputOffset, chunk.Bytes = offset+held, masked[held:]
 	} else {
-		output.stream.Next(k.masker, chunk.OutputOffset, nil) // detects a gap
+		output.stream.Next(am.masker, chunk.OutputOffset, nil) // detects a gap
 		flushed = wire.Chunk{Job: chunk.Job, Fence: chunk.Fence, PrecedingLogSeq: output.logSeq}
-		flushed.OutputOffset, flushed.Bytes = output.stream.Flush(k.masker, chunk.OutputLength())
+		flushed.OutputOffset, flushed.Bytes = output.stream.Flush(am.masker, chunk.OutputLength())
 	}
 	output.logSeq = chunk.PrecedingLogSeq
 	return flushed
 }
 
-func (k *attemptMask) maskFailure(failure *wire.Failure) {
+func (am *attemptMask) maskFailure(failure *wire.Failure) {
 	if failure == nil {
 		return
 	}
-	failure.Message = k.maskText(failure.Message, secret.Edges{})
-	failure.BaseKinds = slices.DeleteFunc(failure.BaseKinds, func(kind string) bool { return k.maskText(kind, secret.Edges{}) != kind })
-	failure.Stack = k.maskText(failure.Stack, secret.Edges{Start: true}) // the Python SDK keeps the end of a long stack
+	failure.Message = am.maskText(failure.Message, secret.Edges{})
+	failure.BaseKinds = slices.DeleteFunc(failure.BaseKinds, func(kind string) bool { return am.maskText(kind, secret.Edges{}) != kind })
+	failure.Stack = am.maskText(failure.Stack, secret.Edges{Start: true}) // the Python SDK keeps the end of a long stack
 
-	if k.masker == nil {
+	if am.masker == nil {
 		failure.Kind = "error"
 	} else {
-		failure.Kind = k.masker.Text(failure.Kind, secret.Edges{})
+		failure.Kind = am.masker.Text(failure.Kind, secret.Edges{})
 	}
 }
 
-func (k *attemptMask) maskText(s string, cut secret.Edges) string {
+func (am *attemptMask) maskText(s string, cut secret.Edges) string {
 	switch {
 	case s == "":
 		return ""
-	case k.masker == nil:
+	case am.masker == nil:
 		return withheldText
 	}
-	return k.masker.Text(s, cut)
+	return am.masker.Text(s, cut)
 }
 
-func (k *attemptMask) maskJSON(doc job.JSON) job.JSON {
+func (am *attemptMask) maskJSON(doc job.JSON) job.JSON {
 	switch {
 	case len(doc) < job.MinSecretBytes:
 		return doc
-	case k.masker == nil:
+	case am.masker == nil:
 		return job.JSON(`"` + secret.Mask + `"`)
 	}
-	return k.masker.JSON(doc)
+	return am.masker.JSON(doc)
 }
 
-func (k *attemptMask) maskBytes(b []byte) {
-	if k.masker == nil {
+func (am *attemptMask) maskBytes(b []byte) {
+	if am.masker == nil {
 		copy(b, bytes.Repeat([]byte{'*'}, len(b)))
 	} else {
-		k.masker.Overwrite(b, secret.Edges{})
+		am.masker.Overwrite(b, secret.Edges{})
 	}
 }

@@ -46,7 +46,8 @@ func (h *Hub) sessionOf(agent model.Key) (*session, error) {
 // copy, so sendPayload first waits for that much memory. A broadcast therefore proceeds only as fast as
 // the agents read.
 func (s *session) sendPayload(ctx context.Context, m wire.Message) error {
-	charge, size := s.hub.cfg.Memory.NewCharge(), m.Msgsize()
+	charge := s.hub.cfg.Memory.NewCharge()
+	size := m.Msgsize()
 	if !charge.Grow(memory.Output, int64(size)) {
 		ctx, cancel := context.WithTimeout(ctx, maxPayloadMemoryWait)
 		defer cancel()

@@ -11,7 +11,8 @@ const pingInterval = 20 * time.Second
 
 // schedulePing sends the next ping after pingInterval, if the agent needs pings. s.mu must be held.
 func (s *session) schedulePing() {
-	if s.pingTimer == nil && s.closeReason == nil && s.heartbeats.silenceTimeout > maxMissedHeartbeats*pingInterval {
+	needsPings := s.heartbeats.silenceTimeout > maxMissedHeartbeats*pingInterval
+	if needsPings && s.pingTimer == nil && s.closeReason == nil {
 		s.pingTimer = time.AfterFunc(pingInterval, s.ping)
 	}
 }

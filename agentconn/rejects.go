@@ -39,21 +39,27 @@ func (r *unackedRejects) trackAndInsertUnacked(msgs []wire.Message, lastAcked ui
 	for len(r.unacked) > 0 && r.unacked[0].followingHeartbeatSeq <= lastAcked {
 		r.unacked = r.unacked[1:]
 	}
-	out, toResend := msgs, len(r.unacked)
+
+	out := msgs
+	toResend := len(r.unacked)
 	for i := range msgs {
-		switch m := &msgs[i]; {
+		m := &msgs[i]
+		switch {
 		case m.Reject != nil:
-			r.unacked = append(r.unacked, trackedReject{m.Reject, math.MaxUint64})
+			r.unacked = append(r.unacked, trackedReject{reject: m.Reject, followingHeartbeatSeq: math.MaxUint64})
 		case m.Heartbeat != nil:
 			for k := range r.unacked {
 				r.unacked[k].followingHeartbeatSeq = min(r.unacked[k].followingHeartbeatSeq, m.Heartbeat.Seq)
 			}
 			if toResend > 0 {
-				out, toResend = slices.Concat(msgs[:i], r.unackedMessages()[:toResend], msgs[i:]), 0
+				out = slices.Concat(msgs[:i], r.unackedMessages()[:toResend], msgs[i:])
+				toResend = 0
 			}
 		}
 	}
-	r.unacked = r.unacked[max(len(r.unacked)-maxTrackedAttempts, 0):]
+
+	excess := max(len(r.unacked)-maxTrackedAttempts, 0)
+	r.unacked = r.unacked[excess:]
 	return out
 }
 

@@ -101,7 +101,10 @@ func (s *session) ignoreUnexpected(kind wire.Kind) {
 func (s *session) forwardToLeader(msgs []wire.Message) {
 	s.upstreamMu.Lock()
 	defer s.upstreamMu.Unlock()
-	if out := s.bufferLogsAndProgress(s.unackedRejects.trackAndInsertUnacked(msgs, s.lastAckedHeartbeat())); len(out) > 0 {
-		s.sendToLeader(wire.Envelope{Messages: out})
+
+	msgs = s.unackedRejects.trackAndInsertUnacked(msgs, s.lastAckedHeartbeat())
+	msgs = s.bufferLogsAndProgress(msgs)
+	if len(msgs) > 0 {
+		s.sendToLeader(wire.Envelope{Messages: msgs})
 	}
 }

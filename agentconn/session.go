@@ -42,8 +42,8 @@ type session struct {
 	writerDone chan struct{} // closed when the last writer exits
 	readerDone chan struct{} // closed when the reader stops reading
 
-	currentFrameReservation frameReservation // owned by the reader
-	droppedLogBytes         int              // since the last pause; owned by the reader
+	currentFrame    frameReservation // owned by the reader
+	droppedLogBytes int              // since the last pause; owned by the reader
 
 	stepsInProgress syncmap.Map // by stepKey; see serveStep
 
@@ -96,21 +96,29 @@ type closeReason struct {
 	skipCloseHandshake bool
 }
 
-// protocolViolationReason returns a closeReason that sends the agent an error before closing.
-func protocolViolationReason(code, reason string, status websocket.StatusCode, fatal bool) *closeReason {
+// closeWithError returns a closeReason that sends the agent an error before closing.
+func closeWithError(status websocket.StatusCode, err wire.Error) *closeReason {
 	return &closeReason{
-		code:            code,
-		reason:          reason,
+		code:            err.Code,
+		reason:          err.Message,
 		webSocketStatus: status,
-		finalMessage: wire.Message{
-			Error: &wire.Error{Code: code, Message: reason, Fatal: fatal},
-		},
+		finalMessage:    wire.Message{Error: &err},
 	}
 }
 
-// fatalViolation is a protocolViolationReason after which the agent should not reconnect.
+// retryableViolation reports a protocol violation after which the agent may reconnect.
+func retryableViolation(code, reason string) *closeReason {
+	return closeWithError(websocket.StatusPolicyViolation, wire.Error{Code: code, Message: reason})
+}
+
+// fatalViolation reports a protocol violation after which the agent should not reconnect.
 func fatalViolation(code, reason string) *closeReason {
-	return protocolViolationReason(code, reason, websocket.StatusPolicyViolation, true)
+	return closeWithError(websocket.StatusPolicyViolation, wire.Error{Code: code, Message: reason, Fatal: true})
+}
+
+// invalidFrame is a fatalViolation for a frame that cannot be decoded.
+func invalidFrame(status websocket.StatusCode, code, reason string) *closeReason {
+	return closeWithError(status, wire.Error{Code: code, Message: reason, Fatal: true})
 }
 
 // beginClose starts closing the session. Only the first call has an effect.
@@ -166,17 +174,7 @@ func (s *session) readLoop(ctx context.Context) {
 	defer cancelRequests()
 
 	for {
-		msgs, reason := s.readFrame(ctx)
-		if reason == nil && s.announcedHello == nil && len(msgs) > 0 {
-			reason = s.openSession(ctx, msgs[0])
-			msgs = msgs[1:]
-		}
-		if reason == nil {
-			msgs, reason = s.maskSecrets(ctx, msgs)
-		}
-		if reason == nil {
-			reason = s.handleMessages(requestCtx, msgs)
-		}
+		reason := s.handleNextFrame(ctx, requestCtx)
 		s.throttleAndReleaseFrame(ctx)
 		if reason != nil {
 			s.beginClose(*reason)
@@ -188,6 +186,28 @@ func (s *session) readLoop(ctx context.Context) {
 			s.extendReadDeadline()
 		}
 	}
+}
+
+// handleNextFrame reads a frame and handles its messages. It returns a non-nil closeReason if the session must
+// end. Requests that are served in the background use requestCtx.
+func (s *session) handleNextFrame(ctx, requestCtx context.Context) *closeReason {
+	msgs, reason := s.readFrame(ctx)
+	if reason != nil {
+		return reason
+	}
+
+	if s.announcedHello == nil && len(msgs) > 0 {
+		if reason := s.openSession(ctx, msgs[0]); reason != nil {
+			return reason
+		}
+		msgs = msgs[1:]
+	}
+
+	msgs, reason = s.maskSecrets(ctx, msgs)
+	if reason != nil {
+		return reason
+	}
+	return s.handleMessages(requestCtx, msgs)
 }
 
 // openSession handles the agent's first message, which must be a hello. If the hello is valid,
@@ -210,7 +230,7 @@ func (s *session) openSession(ctx context.Context, m wire.Message) *closeReason 
 	s.mu.Unlock()
 	s.trackAttempts([]wire.Message{m})
 	if !s.hub.indexSession(s) {
-		return protocolViolationReason("agent_id_taken", "another identity is connected with this agent ID; use another ID", websocket.StatusPolicyViolation, false)
+		return retryableViolation("agent_id_taken", "another identity is connected with this agent ID; use another ID")
 	}
 
 	s.upstreamMu.Lock()
@@ -242,7 +262,8 @@ func (s *session) readFrame(ctx context.Context) ([]wire.Message, *closeReason) 
 		if s.wireFormat.IsBinary() {
 			want = "binary"
 		}
-		return nil, protocolViolationReason("wrong_frame_type", "with "+s.wireFormat.Subprotocol()+" frames must be "+want+" messages", websocket.StatusUnsupportedData, true)
+		return nil, invalidFrame(websocket.StatusUnsupportedData, "wrong_frame_type",
+			"with "+s.wireFormat.Subprotocol()+" frames must be "+want+" messages")
 	}
 
 	buf := s.hub.getBuffer()
@@ -251,16 +272,16 @@ func (s *session) readFrame(ctx context.Context) ([]wire.Message, *closeReason) 
 	if err != nil {
 		return nil, s.closeReasonForReadError(err)
 	}
-	s.currentFrameReservation.frameBytes = len(*buf)
+	s.currentFrame.frameBytes = len(*buf)
 	s.hub.metrics.framesIn.Inc()
 	s.hub.metrics.bytesIn.Add(float64(len(*buf)))
 
 	msgs, err := wire.DecodeFrame(s.wireFormat, *buf, wire.DecodeLimits{MaxBytes: wire.MaxFrameSize})
 	switch {
 	case errors.Is(err, wire.ErrTooLarge):
-		return nil, protocolViolationReason("frame_too_large", err.Error(), websocket.StatusMessageTooBig, true)
+		return nil, invalidFrame(websocket.StatusMessageTooBig, "frame_too_large", err.Error())
 	case err != nil:
-		return nil, protocolViolationReason("malformed_frame", err.Error(), websocket.StatusInvalidFramePayloadData, true)
+		return nil, invalidFrame(websocket.StatusInvalidFramePayloadData, "malformed_frame", err.Error())
 	}
 	s.hub.metrics.messagesIn.Add(float64(len(msgs)))
 	return msgs, nil
@@ -283,7 +304,8 @@ func (s *session) readFrameBytes(r io.Reader, buf []byte) ([]byte, error) {
 		if len(buf) == cap(buf) {
 			buf = append(buf, 0)[:len(buf)] // grow the capacity
 		}
-		n, err := r.Read(buf[len(buf):min(cap(buf), len(buf)+part, limit+1)])
+		end := min(cap(buf), len(buf)+part, limit+1)
+		n, err := r.Read(buf[len(buf):end])
 		buf = buf[:len(buf)+n]
 		if errors.Is(err, io.EOF) || len(buf) > limit {
 			return buf, nil
@@ -293,7 +315,9 @@ func (s *session) readFrameBytes(r io.Reader, buf []byte) ([]byte, error) {
 		}
 
 		if len(buf) >= part {
-			if s.announcedHello != nil && (!s.currentFrameReservation.isLarge || time.Now().Before(s.currentFrameReservation.readDeadline)) {
+			frame := &s.currentFrame
+			isOverdue := frame.isLarge && !time.Now().Before(frame.readDeadline)
+			if s.announcedHello != nil && !isOverdue {
 				s.extendReadDeadline()
 			}
 			if err := s.reserveLargeFrame(); err != nil {
@@ -304,7 +328,8 @@ func (s *session) readFrameBytes(r io.Reader, buf []byte) ([]byte, error) {
 }
 
 func (s *session) closeReasonForReadError(err error) *closeReason {
-	switch status := websocket.CloseStatus(err); {
+	status := websocket.CloseStatus(err) // -1 if the agent sent no close frame
+	switch {
 	case status == websocket.StatusNormalClosure || status == websocket.StatusGoingAway:
 		return &closeReason{code: wire.CodeClosed, reason: "the agent closed the connection", skipCloseHandshake: true}
 	case status != -1:
@@ -314,9 +339,9 @@ func (s *session) closeReasonForReadError(err error) *closeReason {
 			skipCloseHandshake: true,
 		}
 	case errors.Is(err, os.ErrDeadlineExceeded) && s.announcedHello == nil:
-		return protocolViolationReason("hello_timeout", "the agent did not send a hello within "+helloTimeout.String(), websocket.StatusPolicyViolation, false)
+		return retryableViolation("hello_timeout", "the agent did not send a hello within "+helloTimeout.String())
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return protocolViolationReason("heartbeat_timeout", "timed out waiting for a heartbeat from the agent", websocket.StatusPolicyViolation, false)
+		return retryableViolation("heartbeat_timeout", "timed out waiting for a heartbeat from the agent")
 	default:
 		return s.closeReasonForLostConnection()
 	}

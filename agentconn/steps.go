@@ -31,11 +31,12 @@ func isServedByNode(step *wire.Step) bool {
 
 // serveStep answers step in the background, unless an earlier request for the same step is in progress.
 func (s *session) serveStep(ctx context.Context, step *wire.Step) {
-	key := stepKey{attemptKey{step.Job, step.Fence}, step.Name, step.Read != nil}
+	key := stepKey{attemptKey: attemptKey{step.Job, step.Fence}, name: step.Name, isRead: step.Read != nil}
 	if _, assigned := s.assignedAttemptMask(key.attemptKey); !assigned || s.authorization.ServeStep == nil {
 		return
 	}
-	size, charge := stepRequestBytes, s.hub.cfg.Memory.NewCharge()
+
+	size := stepRequestBytes
 	if step.Children != nil {
 		size += childExpansion * len(step.Children.Jobs)
 	}
@@ -45,6 +46,8 @@ func (s *session) serveStep(ctx context.Context, step *wire.Step) {
 	if step.Poll != nil {
 		size += step.Poll.Msgsize()
 	}
+
+	charge := s.hub.cfg.Memory.NewCharge()
 	if !charge.Grow(memory.Output, int64(size)) {
 		return
 	}

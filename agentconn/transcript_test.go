@@ -319,7 +319,7 @@ func errorCodesInSource(t *testing.T) []string {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, m := range regexp.MustCompile(`(?:protocolViolationReason\(|http\.Status\w+, |return )"([a-z]+(?:_[a-z]+)*)",`).FindAllSubmatch(b, -1) {
+		for _, m := range regexp.MustCompile(`(?:Violation\(|\tCode: +|(?:http|websocket)\.Status\w+, |return )"([a-z]+(?:_[a-z]+)*)",`).FindAllSubmatch(b, -1) {
 			all = append(all, string(m[1]))
 		}
 	}

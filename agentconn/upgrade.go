@@ -27,25 +27,7 @@ func (h *Hub) Handler(authorization Authorization) http.HandlerFunc {
 }
 
 func (h *Hub) accept(w http.ResponseWriter, r *http.Request, authorization Authorization) {
-	if code, reason := h.upgradeRejectionReason(); code != "" {
-		w.Header().Set("Retry-After", "2")
-		h.rejectUpgrade(w, http.StatusServiceUnavailable, code, reason)
-		return
-	}
-	if missing := missingUpgradeHeader(r); missing != "" {
-		w.Header().Set("Connection", "Upgrade")
-		w.Header().Set("Upgrade", "websocket")
-		detail := "this endpoint requires a WebSocket connection with the subprotocol " + strings.Join(wire.Subprotocols(), " or ")
-		if r.Header.Get("Sec-WebSocket-Key") != "" { // unlike the upgrade headers, a proxy forwards this one by default
-			detail = "this WebSocket request reached the node without " + missing + ", so a proxy has removed the header; " +
-				"configure the proxy to forward WebSocket upgrades over HTTP/1.1 (see /docs/operations/security#run-behind-a-proxy)"
-		}
-		h.rejectUpgrade(w, http.StatusUpgradeRequired, "websocket_required", detail)
-		return
-	}
-	if !offersSubprotocol(r) {
-		h.rejectUpgrade(w, http.StatusBadRequest, "subprotocol_required",
-			"the request must offer the subprotocol "+strings.Join(wire.Subprotocols(), " or ")+" in Sec-WebSocket-Protocol")
+	if !h.checkUpgrade(w, r) {
 		return
 	}
 
@@ -88,12 +70,41 @@ func (h *Hub) accept(w http.ResponseWriter, r *http.Request, authorization Autho
 	}
 }
 
+// checkUpgrade reports whether the hub can upgrade r to a WebSocket connection. If not, it sends an error response.
+func (h *Hub) checkUpgrade(w http.ResponseWriter, r *http.Request) bool {
+	if code, reason := h.upgradeRejectionReason(); code != "" {
+		w.Header().Set("Retry-After", "2")
+		h.rejectUpgrade(w, http.StatusServiceUnavailable, code, reason)
+		return false
+	}
+
+	if missing := missingUpgradeHeader(r); missing != "" {
+		w.Header().Set("Connection", "Upgrade")
+		w.Header().Set("Upgrade", "websocket")
+		detail := "this endpoint requires a WebSocket connection with the subprotocol " + strings.Join(wire.Subprotocols(), " or ")
+		if r.Header.Get("Sec-WebSocket-Key") != "" { // unlike the upgrade headers, a proxy forwards this one by default
+			detail = "this WebSocket request reached the node without " + missing + ", so a proxy has removed the header; " +
+				"configure the proxy to forward WebSocket upgrades over HTTP/1.1 (see /docs/operations/security#run-behind-a-proxy)"
+		}
+		h.rejectUpgrade(w, http.StatusUpgradeRequired, "websocket_required", detail)
+		return false
+	}
+
+	if !offersSubprotocol(r) {
+		h.rejectUpgrade(w, http.StatusBadRequest, "subprotocol_required",
+			"the request must offer the subprotocol "+strings.Join(wire.Subprotocols(), " or ")+" in Sec-WebSocket-Protocol")
+		return false
+	}
+	return true
+}
+
 // missingUpgradeHeader returns a header that r needs for a WebSocket upgrade but lacks, or "".
 func missingUpgradeHeader(r *http.Request) string {
+	connection := strings.Join(r.Header.Values("Connection"), ",")
 	switch {
 	case !strings.EqualFold(r.Header.Get("Upgrade"), "websocket"):
 		return "Upgrade: websocket"
-	case !strings.Contains(strings.ToLower(strings.Join(r.Header.Values("Connection"), ",")), "upgrade"):
+	case !strings.Contains(strings.ToLower(connection), "upgrade"):
 		return "Connection: Upgrade"
 	}
 	return ""

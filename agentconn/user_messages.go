@@ -73,7 +73,7 @@ func (l *UserMessageListener) add(msg *wire.AgentMessage) (dropped int) {
 
 	l.messages = append(l.messages, msg)
 	l.bufferedBytes += userMessageSize(msg)
-	for len(l.messages) > maxListenerMessages || l.bufferedBytes > maxListenerBytes && len(l.messages) > 1 {
+	for l.isOverLimit() {
 		l.bufferedBytes -= userMessageSize(l.messages[0])
 		l.messages[0] = nil
 		l.messages = l.messages[1:]
@@ -83,6 +83,13 @@ func (l *UserMessageListener) add(msg *wire.AgentMessage) (dropped int) {
 
 	chanutil.Notify(l.messageAvailable)
 	return dropped
+}
+
+// isOverLimit reports whether the oldest message must be dropped. A single message of any size fits. l.mu must
+// be held.
+func (l *UserMessageListener) isOverLimit() bool {
+	hasTooManyBytes := l.bufferedBytes > maxListenerBytes && len(l.messages) > 1
+	return hasTooManyBytes || len(l.messages) > maxListenerMessages
 }
 
 func userMessageSize(msg *wire.AgentMessage) int {
@@ -112,6 +119,7 @@ func (s *session) handleUserMessage(msg *wire.AgentMessage) {
 		msg.Data, msg.Bytes = nil, msg.Data
 	}
 	for _, listener := range s.hub.listeners.get(s.agentKey) {
-		s.hub.metrics.userMessagesDropped.Add(float64(listener.add(msg)))
+		dropped := listener.add(msg)
+		s.hub.metrics.userMessagesDropped.Add(float64(dropped))
 	}
 }

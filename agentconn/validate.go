@@ -44,17 +44,11 @@ const (
 func rejectionForInvalidValue(m *wire.Message) *wire.Message {
 	switch {
 	case m.Checkpoint != nil:
-		if c := m.Checkpoint; len(c.Data) > job.MaxCheckpointBytes {
-			problem := fmt.Sprintf("checkpoint has %d bytes; the limit is %d", len(c.Data), job.MaxCheckpointBytes)
-			return &wire.Message{CheckpointAck: &wire.CheckpointAck{
-				Job:             c.Job,
-				Fence:           c.Fence,
-				Seq:             c.Seq,
-				RejectionReason: problem,
-			}}
+		if size := len(m.Checkpoint.Data); size > job.MaxCheckpointBytes {
+			return rejectCheckpoint(m.Checkpoint, fmt.Sprintf("checkpoint has %d bytes; the limit is %d", size, job.MaxCheckpointBytes))
 		}
 	case m.Step != nil:
-		if problem := describeDurableStepError(m.Step); problem != "" {
+		if problem := sanitizeStep(m.Step); problem != "" {
 			name := m.Step.Name[:min(len(m.Step.Name), maxRejectedNameBytes)]
 			return &wire.Message{StepAck: &wire.StepAck{
 				Job:             m.Step.Job,
@@ -71,6 +65,15 @@ func rejectionForInvalidValue(m *wire.Message) *wire.Message {
 		}
 	}
 	return nil
+}
+
+func rejectCheckpoint(checkpoint *wire.Checkpoint, reason string) *wire.Message {
+	return &wire.Message{CheckpointAck: &wire.CheckpointAck{
+		Job:             checkpoint.Job,
+		Fence:           checkpoint.Fence,
+		Seq:             checkpoint.Seq,
+		RejectionReason: reason,
+	}}
 }
 
 // validateAndSanitizeMessage truncates and normalizes a message in place before it is sent to the
@@ -118,7 +121,10 @@ func (s *session) validateAndSanitizeMessage(kind wire.Kind, m *wire.Message) *c
 		m.Bye.Reason = sanitizeText(m.Bye.Reason, maxReasonBytes)
 		return nil
 	default: // a kind without a validation rule must not reach the leader
-		return protocolViolationReason("unexpected_message", "this node cannot validate messages of kind "+kind.String(), websocket.StatusInternalError, false)
+		return closeWithError(websocket.StatusInternalError, wire.Error{
+			Code:    "unexpected_message",
+			Message: "this node cannot validate messages of kind " + kind.String(),
+		})
 	}
 
 	if !isValidAttempt(id, fence) {
@@ -137,8 +143,9 @@ func (s *session) validateHeartbeat(heartbeat *wire.Heartbeat) *closeReason {
 			"each entry in heartbeat.assigned and heartbeat.outbox must include a job ID and a fencing token")
 	}
 	if heartbeat.HighestDispatchSeq == 0 && s.usesDispatchNumbers() {
-		return protocolViolationReason("invalid_message", "heartbeat.last_dispatch_seq must be the highest dispatch_seq that the agent has received; "+
-			"use a compatible agent version", websocket.StatusPolicyViolation, true)
+		return fatalViolation("invalid_message",
+			"heartbeat.last_dispatch_seq must be the highest dispatch_seq that the agent has received; "+
+				"use a compatible agent version")
 	}
 	return nil
 }
@@ -171,7 +178,7 @@ func (s *session) recordTwinVersion(version uint64) {
 func sanitizeResult(r *wire.Result) string {
 	r.Warning = sanitizeText(r.Warning, job.MaxWarningBytes)
 	r.LastLogSeq = min(max(r.LastLogSeq, 0), maxLogSeq)
-	r.SnoozeMillis = min(max(r.SnoozeMillis, 0), int64(job.MaxDuration))
+	r.SnoozeMillis = clampMillis(r.SnoozeMillis)
 	r.RunMicros = min(max(r.RunMicros, 0), job.MaxDuration.Duration().Microseconds())
 	r.TotalOutputBytes = min(max(r.TotalOutputBytes, 0), maxLogSeq)
 
@@ -187,7 +194,8 @@ func sanitizeResult(r *wire.Result) string {
 		r.Unknown = nil
 	}
 	if !areStepNames(r.Waits) {
-		return replaceWithPermanentFailure(r, fmt.Sprintf("the result has an invalid waits field; it may list at most %d step names", job.MaxSteps))
+		problem := fmt.Sprintf("the result has an invalid waits field; it may list at most %d step names", job.MaxSteps)
+		return replaceWithPermanentFailure(r, problem)
 	}
 
 	if r.Outcome == job.OutcomeCompleted.String() {
@@ -203,7 +211,8 @@ func sanitizeResult(r *wire.Result) string {
 }
 
 func sanitizeReturnValue(r *wire.Result) string {
-	switch size := len(r.Result) + len(r.ResultBytes); {
+	size := len(r.Result) + len(r.ResultBytes)
+	switch {
 	case r.Outcome != job.OutcomeCompleted.String():
 		clearReturnValue(r)
 	case r.ResultDiscarded:
@@ -236,7 +245,7 @@ func sanitizeFailure(f *wire.Failure) {
 	f.BaseKinds = f.Public().BaseKinds
 	f.Message = sanitizeText(f.Message, maxErrorMessageBytes)
 	f.Stack = sanitizeText(f.Stack, maxStackBytes)
-	f.RetryAfterMillis = min(max(f.RetryAfterMillis, 0), int64(job.MaxDuration))
+	f.RetryAfterMillis = clampMillis(f.RetryAfterMillis)
 }
 
 // replaceWithPermanentFailure turns r into a failure that is not retried, because a retry would
@@ -309,7 +318,7 @@ func sanitizeHandlerStatuses(statuses []wire.HandlerStatus) string {
 	for i := range statuses {
 		status := &statuses[i]
 		status.Cause = sanitizeText(status.Cause, maxReasonBytes)
-		status.FailingMillis = min(max(status.FailingMillis, 0), int64(job.MaxDuration))
+		status.FailingMillis = clampMillis(status.FailingMillis)
 		types += max(len(status.Types), 1)
 		for _, typ := range status.Types {
 			if problem := job.ValidateTypePattern(typ); problem != "" {

@@ -13,9 +13,9 @@ import (
 	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
-// describeDurableStepError describes the problem with a step message, or returns "" if it is valid.
+// sanitizeStep normalizes a step message in place. It describes the problem, or returns "" if the step is valid.
 // It leaves exactly one request in the message.
-func describeDurableStepError(step *wire.Step) string {
+func sanitizeStep(step *wire.Step) string {
 	received := *step
 	*step = wire.Step{
 		Job:    received.Job,
@@ -25,12 +25,18 @@ func describeDurableStepError(step *wire.Step) string {
 		After:  received.After,
 		Digest: received.Digest,
 	}
+
 	needsName := received.Read == nil && received.Poll == nil && received.Continue == nil && received.CleanupMillis <= 0
-	switch problem := validate.StepName(received.Name); {
-	case problem != "" && (needsName || received.Name != ""):
-		return "step.name " + problem
-	case len(received.Digest) > wire.MaxDigestBytes || !utf8.ValidString(received.Digest):
+	if needsName || received.Name != "" {
+		if problem := validate.StepName(received.Name); problem != "" {
+			return "step.name " + problem
+		}
+	}
+	if len(received.Digest) > wire.MaxDigestBytes || !utf8.ValidString(received.Digest) {
 		return fmt.Sprintf("step.digest must be a string of at most %d bytes", wire.MaxDigestBytes)
+	}
+
+	switch {
 	case received.Read != nil:
 		step.Read = &wire.StepRead{Offset: min(max(received.Read.Offset, 0), job.MaxChildren)}
 	case received.Poll != nil:
@@ -47,14 +53,14 @@ func describeDurableStepError(step *wire.Step) string {
 		step.CleanupMillis = clampMillis(received.CleanupMillis)
 	case received.Children != nil:
 		step.Children = received.Children
-		return cmp.Or(describeRaceError(step.Children), describeChildrenError(step.Children))
+		return cmp.Or(sanitizeRace(step.Children), sanitizeChildren(step.Children))
 	case received.Wait != nil:
 		step.Wait = received.Wait
-		return describeWaitError(step.Wait)
+		return sanitizeWait(step.Wait)
 	default:
 		*step = received
 		step.OutputBytes = min(max(received.OutputBytes, 0), maxLogSeq)
-		return describeFunctionError(step)
+		return sanitizeFunctionStep(step)
 	}
 	return ""
 }
@@ -66,7 +72,7 @@ func areStepNames(names []string) bool {
 	return len(names) <= job.MaxSteps && !slices.ContainsFunc(names, isInvalid)
 }
 
-func describeFunctionError(step *wire.Step) string {
+func sanitizeFunctionStep(step *wire.Step) string {
 	step.RunMillis = clampMillis(step.RunMillis)
 	step.SnoozeMillis = clampMillis(step.SnoozeMillis)
 	step.Attempt = max(step.Attempt, 1)
@@ -103,7 +109,7 @@ func describeRetryError(step *wire.Step) (problem string) {
 	return problem
 }
 
-func describeWaitError(wait *wire.StepWait) string {
+func sanitizeWait(wait *wire.StepWait) string {
 	wait.TimeoutMillis = clampMillis(wait.TimeoutMillis)
 	if problem := job.ValidateName(wait.Signal); wait.Signal != "" && problem != "" {
 		return "step.wait.signal " + problem
@@ -111,7 +117,7 @@ func describeWaitError(wait *wire.StepWait) string {
 	return ""
 }
 
-func describeRaceError(children *wire.StepChildren) string {
+func sanitizeRace(children *wire.StepChildren) string {
 	switch {
 	case children.Kind != job.StepRace:
 		children.Waits = nil
@@ -126,15 +132,15 @@ func describeRaceError(children *wire.StepChildren) string {
 		if wait.Signal != "" {
 			wait.TimeoutMillis = 0
 		}
-		if problem := describeWaitError(wait); problem != "" {
+		if problem := sanitizeWait(wait); problem != "" {
 			return problem
 		}
 	}
 	return ""
 }
 
-// describeChildrenError normalizes a page of children and describes its problem, or returns "".
-func describeChildrenError(children *wire.StepChildren) string {
+// sanitizeChildren normalizes a page of children and describes its problem, or returns "".
+func sanitizeChildren(children *wire.StepChildren) string {
 	children.TimeoutMillis = clampMillis(children.TimeoutMillis)
 	switch children.Kind {
 	case job.StepMap, job.StepRace:

@@ -18,7 +18,7 @@ func TestStepWithNullResult(t *testing.T) {
 		if err := json.Unmarshal([]byte(text), &m); err != nil {
 			t.Fatal(err)
 		}
-		if problem := describeDurableStepError(&m); problem != "" || string(m.Result) != "null" {
+		if problem := sanitizeStep(&m); problem != "" || string(m.Result) != "null" {
 			t.Errorf("%s: got result %q and problem %q, want null and no problem", text, m.Result, problem)
 		}
 	}

@@ -136,7 +136,8 @@ func (s *session) takeSendQueue() ([]wire.Message, *closeReason) {
 
 	// Mark the dispatches before they are written, because even a write that fails may reach the agent.
 	for i := range msgs {
-		switch m := &msgs[i]; {
+		m := &msgs[i]
+		switch {
 		case m.Dispatch != nil:
 			s.sendQueue.unwrittenBytes += m.Msgsize()
 			s.attempts.markDispatched(attemptKey{m.Dispatch.Job, m.Dispatch.Fence})

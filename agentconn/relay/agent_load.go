@@ -35,14 +35,16 @@ func (r *Relay) AgentLoad(key model.Key) (api.AgentLoad, bool) {
 	if r.isLocal(leader) {
 		return r.scheduler.AgentLoad(key)
 	}
-	r.agentLoadCache.mu.Lock()
-	defer r.agentLoadCache.mu.Unlock()
-	if r.agentLoadCache.leaderID != leader || time.Since(r.agentLoadCache.fetchedAt) > agentLoadCacheTTL {
-		r.agentLoadCache.byAgent = r.fetchAgentLoads(leader)
-		r.agentLoadCache.leaderID = leader
-		r.agentLoadCache.fetchedAt = time.Now()
+
+	cache := &r.agentLoadCache
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
+	if cache.leaderID != leader || time.Since(cache.fetchedAt) > agentLoadCacheTTL {
+		cache.byAgent = r.fetchAgentLoads(leader)
+		cache.leaderID = leader
+		cache.fetchedAt = time.Now()
 	}
-	load, ok := r.agentLoadCache.byAgent[key]
+	load, ok := cache.byAgent[key]
 	return load, ok
 }
 

@@ -32,8 +32,14 @@ func (r *Relay) CallAgents(
 		}
 		byNode[node].agents = append(byNode[node].agents, agent.Key())
 	}
-	for node, request := range byNode { // create every input reader before reading starts, so that no reader misses input
-		request.attachInput(req.Input, node != r.nodeID)
+
+	// Create every input reader before reading starts, so that no reader misses input.
+	for node, request := range byNode {
+		readers := 1
+		if node == r.nodeID {
+			readers = len(request.agents)
+		}
+		request.attachInput(req.Input, readers)
 		defer request.closeInputReaders()
 	}
 
@@ -72,15 +78,11 @@ type perNodeCallRequest struct {
 	inputReaders []*agentconn.CallInputReader
 }
 
-func (c *perNodeCallRequest) attachInput(in *agentconn.CallInput, elsewhere bool) {
+func (c *perNodeCallRequest) attachInput(in *agentconn.CallInput, readers int) {
 	if in == nil {
 		return
 	}
-	n := len(c.agents)
-	if elsewhere {
-		n = 1
-	}
-	for range n {
+	for range readers {
 		c.inputReaders = append(c.inputReaders, in.NewReader())
 	}
 }
@@ -141,33 +143,13 @@ func (r *Relay) callAgentsOnNode(ctx context.Context, node string, request *perN
 		defer r.callInputs.Delete(id)
 		envs[0].Session = id
 	}
-	err := func() error {
-		body, err := wire.AppendEnvelopes(nil, envs)
-		if err != nil {
-			return err
+
+	err := r.streamReplies(ctx, node, envs, func(agent model.Key, m *wire.Message) bool {
+		if m.Reply != nil {
+			delete(unanswered, agent)
 		}
-		for b, err := range r.mesh.Stream(ctx, node, methodCall, body) {
-			if err != nil {
-				return err
-			}
-			envs, err := wire.DecodeEnvelopes(b, peerDecodeLimits())
-			if err != nil {
-				return err
-			}
-			for i := range envs {
-				for j := range envs[i].Messages {
-					m := &envs[i].Messages[j]
-					if m.Reply != nil {
-						delete(unanswered, model.Key(envs[i].Agent))
-					}
-					if !sink.deliver(ctx, model.Key(envs[i].Agent), m) {
-						return context.Cause(ctx)
-					}
-				}
-			}
-		}
-		return job.Errorf(job.Unavailable, "agent_gone", "node %s ended the call before the agent replied", node)
-	}()
+		return sink.deliver(ctx, agent, m)
+	})
 
 	if ctx.Err() == nil && len(unanswered) > 0 {
 		r.log.DebugContext(ctx, "call to a remote node ended before all agents replied", obs.Node(node), obs.Err(err))
@@ -175,6 +157,35 @@ func (r *Relay) callAgentsOnNode(ctx context.Context, node string, request *perN
 	for agent := range unanswered {
 		sink.deliver(ctx, agent, failureReply(err))
 	}
+}
+
+// streamReplies sends a call to another node, and passes its agents' chunks and replies to deliver until that
+// returns false. It always returns an error, which applies to the agents that have not replied.
+func (r *Relay) streamReplies(
+	ctx context.Context, node string, call []wire.Envelope, deliver func(model.Key, *wire.Message) bool,
+) error {
+	body, err := wire.AppendEnvelopes(nil, call)
+	if err != nil {
+		return err
+	}
+
+	for item, err := range r.mesh.Stream(ctx, node, methodCall, body) {
+		if err != nil {
+			return err
+		}
+		envs, err := wire.DecodeEnvelopes(item, peerDecodeLimits())
+		if err != nil {
+			return err
+		}
+		for _, env := range envs {
+			for i := range env.Messages {
+				if !deliver(model.Key(env.Agent), &env.Messages[i]) {
+					return context.Cause(ctx)
+				}
+			}
+		}
+	}
+	return job.Errorf(job.Unavailable, "agent_gone", "node %s ended the call before the agent replied", node)
 }
 
 // callLocalAgents calls agents that are connected to this node.
@@ -249,7 +260,7 @@ func (r *Relay) serveCall(ctx context.Context, from string, body []byte, send fu
 	defer cancel(nil)
 	if request.call.StreamsInput {
 		in := agentconn.NewCallInput()
-		request.attachInput(in, false)
+		request.attachInput(in, len(request.agents))
 		defer request.closeInputReaders()
 		var fetchWG sync.WaitGroup
 		defer fetchWG.Wait()

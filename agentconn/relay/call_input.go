@@ -25,7 +25,11 @@ func (r *Relay) fetchCallInput(ctx context.Context, node, id string, input *agen
 	if input.WaitForReader(ctx) != nil {
 		return
 	}
-	if err := r.receiveMessages(ctx, node, methodCallInput, []byte(id), func(m *wire.Message, _ int) error { return input.Put(ctx, *m.Chunk) }); err != nil {
+
+	err := r.receiveMessages(ctx, node, methodCallInput, []byte(id), func(m *wire.Message, _ int) error {
+		return input.Put(ctx, *m.Chunk)
+	})
+	if err != nil {
 		cancelCall(err)
 		return
 	}

@@ -20,10 +20,14 @@ func (r *Relay) SendToLeader(envs []wire.Envelope) {
 
 // forwardToLeader sends envelopes to the leader immediately.
 func (r *Relay) forwardToLeader(envs []wire.Envelope) {
-	switch l := r.leadershipSnapshot.Load(); {
-	case l.leaderID == r.nodeID:
+	leader := r.leadershipSnapshot.Load().leaderID
+	if leader == r.nodeID {
 		r.scheduler.Deliver(envs)
-	case l.leaderID == "" || !r.sendEnvelopes(l.leaderID, methodEnvelopesToLeader, 0, envs):
+		return
+	}
+
+	sent := leader != "" && r.sendEnvelopes(leader, methodEnvelopesToLeader, 0, envs)
+	if !sent {
 		// The envelopes are not buffered. An announcement lets the leader reconcile the sessions instead.
 		r.scheduleAnnounceToLeader()
 	}
@@ -156,7 +160,11 @@ const maxResultBacklogWait = time.Second
 // waitWhileCongested applies backpressure. It blocks while this node has too many job results
 // waiting to be recorded. It waits at most maxResultBacklogWait.
 func (r *Relay) waitWhileCongested() {
-	for until := time.Now().Add(maxResultBacklogWait); r.isResultBacklogFull != nil && r.isResultBacklogFull() && time.Now().Before(until); {
+	if r.isResultBacklogFull == nil {
+		return
+	}
+	deadline := time.Now().Add(maxResultBacklogWait)
+	for r.isResultBacklogFull() && time.Now().Before(deadline) {
 		time.Sleep(5 * time.Millisecond)
 	}
 }

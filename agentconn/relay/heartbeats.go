@@ -27,7 +27,8 @@ type heartbeatBatch struct {
 
 // canBatch reports whether an envelope is an announcement or contains only a heartbeat.
 func canBatch(e *wire.Envelope) bool {
-	return e.OpenSessionHello != nil || len(e.Messages) == 1 && e.Messages[0].Heartbeat != nil
+	isOnlyHeartbeat := len(e.Messages) == 1 && e.Messages[0].Heartbeat != nil
+	return isOnlyHeartbeat || e.OpenSessionHello != nil
 }
 
 // addToBatch buffers envs if they can wait. Otherwise it sends the buffered envelopes and returns

@@ -36,7 +36,9 @@ func (r *Relay) subscribeToRemoteLogs(subscriber *agentconn.LogSubscriber, id jo
 	subscribe := func(node string) {
 		defer chanutil.Notify(broken)
 		defer subscribed.Delete(node)
-		err := r.receiveMessages(ctx, node, methodLogStream, binary.AppendVarint(nil, int64(id)), func(m *wire.Message, dropped int) error {
+
+		body := binary.AppendVarint(nil, int64(id))
+		err := r.receiveMessages(ctx, node, methodLogStream, body, func(m *wire.Message, dropped int) error {
 			update := agentconn.LogUpdateFromMessage(m)
 			update.DroppedLines = dropped
 			subscriber.Enqueue(update)

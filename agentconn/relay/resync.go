@@ -57,7 +57,9 @@ func (r *Relay) publishLeadership() {
 func (r *Relay) LeaderChanged(id string) {
 	r.mu.Lock()
 	if id != "" && id != r.leaderID {
-		r.needsAnnounceToLeader = r.needsAnnounceToLeader || id != r.nodeID
+		if id != r.nodeID {
+			r.needsAnnounceToLeader = true
+		}
 		r.announceNotBefore = time.Time{}
 		if id != r.lastRequester {
 			r.announceNotBefore = time.Now().Add(announceRequestWait)
@@ -93,7 +95,9 @@ func (r *Relay) BeginTerm(term uint64) (end func()) {
 		defer r.mu.Unlock()
 		r.isLeader = false
 		clear(r.nodesNeedingResync)
-		r.needsAnnounceToLeader = r.needsAnnounceToLeader || r.leaderID != "" && r.leaderID != r.nodeID
+		if r.leaderID != "" && r.leaderID != r.nodeID {
+			r.needsAnnounceToLeader = true
+		}
 		r.publishLeadership()
 		chanutil.Notify(r.resyncSoon)
 	}
@@ -175,7 +179,10 @@ func (r *Relay) Run(ctx context.Context) error {
 func (r *Relay) sendPendingAnnouncements(ctx context.Context, current *announcement) bool {
 	r.mu.Lock()
 	view := *r.leadershipSnapshot.Load()
-	isLeaderReachable := view.leaderID == r.nodeID || !r.isLocal(view.leaderID) && r.mesh.Connected(view.leaderID)
+	isLeaderReachable := view.leaderID == r.nodeID
+	if !r.isLocal(view.leaderID) {
+		isLeaderReachable = r.mesh.Connected(view.leaderID)
+	}
 	shouldAnnounce := r.needsAnnounceToLeader && isLeaderReachable && !time.Now().Before(r.announceNotBefore)
 	if shouldAnnounce {
 		r.needsAnnounceToLeader = false
@@ -201,7 +208,8 @@ func (r *Relay) sendPendingAnnouncements(ctx context.Context, current *announcem
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.needsAnnounceToLeader && view.leaderID != "" || len(r.nodesNeedingResync) > 0
+	isAnnouncementPending := r.needsAnnounceToLeader && view.leaderID != ""
+	return isAnnouncementPending || len(r.nodesNeedingResync) > 0
 }
 
 // announcement announces a node's sessions in the background. That takes seconds with a large fleet,

@@ -14,7 +14,9 @@ func (r *Relay) SendUserMessage(ctx context.Context, agent *model.Agent, msg *wi
 	if node == r.nodeID {
 		return r.hub.SendUserMessage(ctx, agent.Key(), msg)
 	}
-	body, err := wire.AppendEnvelopes(nil, []wire.Envelope{{Agent: string(agent.Key()), Messages: []wire.Message{{AgentMessage: msg}}}})
+
+	env := wire.Envelope{Agent: string(agent.Key()), Messages: []wire.Message{{AgentMessage: msg}}}
+	body, err := wire.AppendEnvelopes(nil, []wire.Envelope{env})
 	if err != nil {
 		return err
 	}
