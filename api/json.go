@@ -68,7 +68,8 @@ func decodeDuration(dec *jsontext.Decoder, d *time.Duration) error {
 
 	var parsed job.Duration
 	if err := json.Unmarshal(data, &parsed); err != nil {
-		return fmt.Errorf("%s: %w", strings.Join(slices.Collect(dec.StackPointer().Tokens()), "."), err)
+		path := slices.Collect(dec.StackPointer().Tokens())
+		return fmt.Errorf("%s: %w", strings.Join(path, "."), err)
 	}
 	*d = parsed.Duration()
 	return nil

@@ -138,10 +138,13 @@ func (a Action) resolve() Action {
 			flags = append(flags, "--"+strings.ReplaceAll(name, "_", "-"), value)
 		}
 	}
-	if slices.ContainsFunc(operands, func(word string) bool { return strings.HasPrefix(word, "-") }) {
-		a.Command = slices.Concat(strings.Fields(form.command), flags, []string{"--"}, operands)
+
+	command := strings.Fields(form.command)
+	looksLikeFlag := func(word string) bool { return strings.HasPrefix(word, "-") }
+	if slices.ContainsFunc(operands, looksLikeFlag) {
+		a.Command = slices.Concat(command, flags, []string{"--"}, operands)
 	} else {
-		a.Command = slices.Concat(strings.Fields(form.command), operands, flags)
+		a.Command = slices.Concat(command, operands, flags)
 	}
 	return a
 }

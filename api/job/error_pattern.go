@@ -21,10 +21,13 @@ var (
 // ValidateErrorPattern returns a description of the problem with an error pattern, or "" if the
 // pattern is valid. See [Failure.Matches] for the syntax.
 func ValidateErrorPattern(pattern string) string {
-	switch {
-	case pattern == "" || len(pattern) > MaxKeyBytes:
+	if pattern == "" || len(pattern) > MaxKeyBytes {
 		return "must have 1 to " + strconv.Itoa(MaxKeyBytes) + " bytes"
-	case startsLikeCode.MatchString(pattern) && !numericErrorPattern.MatchString(pattern), strings.Trim(pattern, "0123456789") == "":
+	}
+
+	isMalformedCode := startsLikeCode.MatchString(pattern) && !numericErrorPattern.MatchString(pattern)
+	isBareNumber := strings.Trim(pattern, "0123456789") == ""
+	if isMalformedCode || isBareNumber {
 		return "must be an error kind such as timeout, an exit code such as exit:75, or an HTTP status such as http:429 or http:5xx"
 	}
 	return ""
@@ -55,7 +58,8 @@ func (f *Failure) Matches(patterns ...string) bool {
 
 	text := f.Kind + ": " + f.Message
 	return slices.ContainsFunc(patterns, func(pattern string) bool {
-		if kind, message, hasMessage := strings.Cut(pattern, ": "); slices.Contains(f.BaseKinds, kind) {
+		kind, message, hasMessage := strings.Cut(pattern, ": ")
+		if slices.Contains(f.BaseKinds, kind) {
 			return !hasMessage || matchWildcard(message, f.Message)
 		}
 		return slices.Contains(codes, pattern) || matchWildcard(pattern, f.Kind) || matchWildcard(pattern, text)
@@ -87,7 +91,8 @@ func matchWildcard(pattern, text string) bool {
 
 // Allows reports whether r.On and r.Except permit a retry after the failure.
 func (r *Retry) Allows(f *Failure) bool {
-	return (len(r.On) == 0 || f.Matches(r.On...)) && !f.Matches(r.Except...)
+	isIncluded := len(r.On) == 0 || f.Matches(r.On...)
+	return isIncluded && !f.Matches(r.Except...)
 }
 
 // ExitCodeOrZero returns the failure's exit code, or zero if it has none.

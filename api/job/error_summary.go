@@ -28,6 +28,7 @@ func (f *Failure) exceptionClass() string {
 	isDeliberate := slices.Contains(f.BaseKinds, "Failure") || slices.Contains(f.BaseKinds, "JobError") // the SDKs' own classes
 	switch {
 	case isDeliberate:
+		return ""
 	case f.Kind != strings.ToLower(f.Kind):
 		return f.Kind
 	case f.Kind == "error" && len(f.BaseKinds) > 0:

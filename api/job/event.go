@@ -21,7 +21,10 @@ func (e EventID) String() string { return fmt.Sprintf("%d.%d", e.Index, e.N) }
 
 // Less reports whether e comes before other in the feed.
 func (e EventID) Less(other EventID) bool {
-	return e.Index < other.Index || e.Index == other.Index && e.N < other.N
+	if e.Index != other.Index {
+		return e.Index < other.Index
+	}
+	return e.N < other.N
 }
 
 // ParseEventID parses an ID such as "1234.0". It also accepts a bare log index such as "1234",
@@ -40,7 +43,7 @@ func ParseEventID(s string) (EventID, error) {
 			return EventID{}, fmt.Errorf("%q is not an event ID such as 1234.0", truncateForError([]byte(s)))
 		}
 	}
-	return EventID{index, uint32(n)}, nil
+	return EventID{Index: index, N: uint32(n)}, nil
 }
 
 // MarshalText implements encoding.TextMarshaler.

@@ -18,7 +18,7 @@ const maxMergeDepth = 100
 //
 // The patch must be valid JSON. j must be either valid JSON or empty.
 func (j JSON) MergePatch(patch JSON) JSON {
-	return appendMergePatched(nil, parseJSONTree(j, false), parseJSONTree(patch, false))
+	return appendMergePatched(nil, parseJSONTree(j, keepArraysRaw), parseJSONTree(patch, keepArraysRaw))
 }
 
 func appendMergePatched(dst JSON, target, patch *jsonNode) JSON {
@@ -67,7 +67,7 @@ func appendMergePatched(dst JSON, target, patch *jsonNode) JSON {
 // contains each desired field that is missing from j or has a different value in j. If there are no
 // such fields, Difference returns nil. Fields that exist only in j are ignored.
 func (j JSON) Difference(want JSON) JSON {
-	return diffJSONNodes(parseJSONTree(j, true), parseJSONTree(want, true))
+	return diffJSONNodes(parseJSONTree(j, parseArrays), parseJSONTree(want, parseArrays))
 }
 
 func diffJSONNodes(have, want *jsonNode) JSON {
@@ -95,7 +95,9 @@ func diffJSONNodes(have, want *jsonNode) JSON {
 		} else {
 			patch = append(patch, ',')
 		}
-		patch = append(append(append(patch, field.quotedName...), ':'), change...)
+		patch = append(patch, field.quotedName...)
+		patch = append(patch, ':')
+		patch = append(patch, change...)
 	}
 
 	if patch != nil {
@@ -111,10 +113,13 @@ func diffJSONNodes(have, want *jsonNode) JSON {
 // 100,000 values, Equal compares the documents byte for byte.
 func (j JSON) Equal(other JSON) bool {
 	const maxValues = 100_000
-	if identical := bytes.Equal(j, other); identical || max(j.valueCountUpperBound(), other.valueCountUpperBound()) > maxValues {
-		return identical
+	if bytes.Equal(j, other) {
+		return true
 	}
-	return equalJSON(parseJSONTree(j, true), parseJSONTree(other, true))
+	if max(j.valueCountUpperBound(), other.valueCountUpperBound()) > maxValues {
+		return false
+	}
+	return equalJSON(parseJSONTree(j, parseArrays), parseJSONTree(other, parseArrays))
 }
 
 // valueCountUpperBound returns an upper bound of the number of values in j.
@@ -162,7 +167,12 @@ func equalJSON(first, second *jsonNode) bool {
 // values again in the second pass would double the work at every level of nesting.
 func equalObjects(a, b *jsonNode) bool {
 	for _, field := range a.children {
-		if other := b.field(field.name); other == nil || a.field(field.name) == field && !equalJSON(field, other) {
+		other := b.field(field.name)
+		if other == nil {
+			return false
+		}
+		isLastWithName := a.field(field.name) == field
+		if isLastWithName && !equalJSON(field, other) {
 			return false
 		}
 	}
@@ -201,21 +211,30 @@ type jsonNode struct {
 	byName            map[string]*jsonNode
 }
 
-// parseJSONTree parses j into a tree, descending into objects down to maxMergeDepth. If the lists
-// argument is true, it also descends into arrays. All other values are kept as raw text.
-func parseJSONTree(j JSON, lists bool) *jsonNode {
+// arrayMode selects whether parseJSONTree descends into arrays.
+type arrayMode bool
+
+const (
+	keepArraysRaw arrayMode = false
+	parseArrays   arrayMode = true
+)
+
+// parseJSONTree parses j into a tree, descending into objects, and optionally arrays, down to
+// maxMergeDepth. All other values are kept as raw text.
+func parseJSONTree(j JSON, arrays arrayMode) *jsonNode {
 	dec := jsontext.NewDecoder(bytes.NewBuffer(j), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 	var err error
-	var parse func(depth int) *jsonNode
 	readRaw := func() JSON {
 		var v jsontext.Value
 		v, err = dec.ReadValue()
 		end := int(dec.InputOffset())
 		return j[end-len(v) : end : end]
 	}
+
+	var parse func(depth int) *jsonNode
 	parse = func(depth int) *jsonNode {
 		kind := dec.PeekKind()
-		hasChildren := kind == '{' || kind == '[' && lists
+		hasChildren := kind == '{' || (kind == '[' && arrays == parseArrays)
 		if depth > maxMergeDepth || !hasChildren {
 			return &jsonNode{raw: readRaw()}
 		}

@@ -77,7 +77,7 @@ func hasDuplicateKeys(j JSON) bool {
 	duplicates = func(t *jsonNode) bool {
 		return slices.ContainsFunc(t.children, func(f *jsonNode) bool { return t.isObject && t.field(f.name) != f || duplicates(f) })
 	}
-	return duplicates(parseJSONTree(j, true))
+	return duplicates(parseJSONTree(j, parseArrays))
 }
 
 // This test compares two deeply nested values that are equal but differ in their text (1 and 1.0).

@@ -59,7 +59,8 @@ func (o ScheduleOutcomes) UsualDuration() (Duration, bool) {
 	if len(o.Durations) < 5 {
 		return 0, false
 	}
-	return slices.Sorted(slices.Values(o.Durations))[len(o.Durations)/2], true
+	sorted := slices.Sorted(slices.Values(o.Durations))
+	return sorted[len(sorted)/2], true
 }
 
 // ScheduleResult describes how one job or run of a schedule ended.

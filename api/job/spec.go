@@ -110,9 +110,8 @@ func ValidateName(s string) string {
 	}
 
 	for _, c := range s {
-		switch {
-		case c >= 'a' && c <= 'z', c >= 'A' && c <= 'Z', c >= '0' && c <= '9', strings.ContainsRune("._-:/@", c):
-		default:
+		isAlphanumeric := (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9')
+		if !isAlphanumeric && !strings.ContainsRune("._-:/@", c) {
 			return fmt.Sprintf("contains the invalid character %q; use only letters, digits and . _ - : / @", c)
 		}
 	}

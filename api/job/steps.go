@@ -190,7 +190,10 @@ func (s *Steps) PendingWait(name string) (StepWait, bool) {
 
 // ChildStep returns the entry of s.ChildSteps with the given name, or nil. The receiver may be nil.
 func (s *Steps) ChildStep(name string) *ChildStep {
-	for i := 0; s != nil && i < len(s.ChildSteps); i++ {
+	if s == nil {
+		return nil
+	}
+	for i := range s.ChildSteps {
 		if s.ChildSteps[i].Name == name {
 			return &s.ChildSteps[i]
 		}

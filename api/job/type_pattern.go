@@ -32,7 +32,10 @@ func MatchesType(pattern, jobType string) bool {
 	if pattern == "*" {
 		return !IsPrivilegedType(jobType)
 	}
-	return pattern == jobType || IsTypePattern(pattern) && strings.HasPrefix(jobType, pattern[:len(pattern)-1])
+	if IsTypePattern(pattern) {
+		return strings.HasPrefix(jobType, strings.TrimSuffix(pattern, "*"))
+	}
+	return pattern == jobType
 }
 
 // LookupType returns the value for a job type's name, or else for the longest pattern that matches it.

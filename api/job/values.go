@@ -172,7 +172,9 @@ func (d *Duration) UnmarshalText(b []byte) error {
 // MaxDuration.
 func ParseDuration(s string) (Duration, error) {
 	errSyntax := fmt.Errorf("%q is not a duration such as 250ms, 30s, 1h30m or 7d", truncateForError([]byte(s)))
-	rest, days := s, Duration(0)
+
+	rest := s
+	var days Duration
 	if i := strings.IndexByte(s, 'd'); i > 0 {
 		count := 0
 		for _, c := range s[:i] {
@@ -181,7 +183,8 @@ func ParseDuration(s string) (Duration, error) {
 			}
 			count = count*10 + int(c-'0')
 		}
-		days, rest = Duration(count)*Day, s[i+1:]
+		days = Duration(count) * Day
+		rest = s[i+1:]
 	}
 
 	var parsed time.Duration
@@ -196,10 +199,11 @@ func ParseDuration(s string) (Duration, error) {
 	if parsed < 0 {
 		return 0, fmt.Errorf("%q is negative", truncateForError([]byte(s)))
 	}
-	if d := days + DurationOf(parsed); d <= MaxDuration {
-		return d, nil
+	total := days + DurationOf(parsed)
+	if total > MaxDuration {
+		return 0, fmt.Errorf("%q is longer than 100 years", truncateForError([]byte(s)))
 	}
-	return 0, fmt.Errorf("%q is longer than 100 years", truncateForError([]byte(s)))
+	return total, nil
 }
 
 // MaxDuration is the longest duration that the API accepts: 100 years.
