@@ -28,10 +28,12 @@ func ParseByteSize(text string) (int64, bool) {
 	if !ok || len(text) > maxByteSizeLength {
 		return 0, false
 	}
+
 	number, ok := new(big.Rat).SetString(strings.TrimSuffix(text, suffix))
 	if !ok || unit == 1 && !number.IsInt() {
 		return 0, false
 	}
+
 	size := big.NewInt(unit)
 	size.Mul(size, number.Num()).Quo(size, number.Denom())
 	return size.Int64(), size.IsInt64()

@@ -20,59 +20,62 @@ func AwaitedChildSteps(s *job.Steps) (awaited []*job.ChildStep) {
 }
 
 // DescribeChildWait describes a waiting step, as in "waiting for 37 of 100 children of encode".
-func DescribeChildWait(s *job.ChildStep) string {
-	c := &s.Children
-	left := c.Count - c.Completed - c.Failed
-	text := fmt.Sprintf("waiting for %d of %d children of %s", left, c.Count, s.Name)
+func DescribeChildWait(step *job.ChildStep) string {
+	children := &step.Children
+	unfinished := children.Count - children.Completed - children.Failed
+
+	text := fmt.Sprintf("waiting for %d of %d children of %s", unfinished, children.Count, step.Name)
 	switch {
-	case len(s.Waits) > 0:
-		text = fmt.Sprintf("waiting for %s in %s", describeBranches(s), s.Name)
-	case c.Count == 1:
-		text = "waiting for the child of " + s.Name
-	case s.Kind == job.StepRace:
-		text = fmt.Sprintf("waiting for one of %d children of %s", c.Count, s.Name)
+	case len(step.Waits) > 0:
+		text = fmt.Sprintf("waiting for %s in %s", describeBranches(step), step.Name)
+	case children.Count == 1:
+		text = "waiting for the child of " + step.Name
+	case step.Kind == job.StepRace:
+		text = fmt.Sprintf("waiting for one of %d children of %s", children.Count, step.Name)
 	}
-	if c.Failed > 0 {
-		text += fmt.Sprintf(" (%d failed)", c.Failed)
+
+	if children.Failed > 0 {
+		text += fmt.Sprintf(" (%d failed)", children.Failed)
 	}
-	if s.Blocked != "" {
-		text += fmt.Sprintf("; %d cannot be created yet: %s", c.Count-c.Created, s.Blocked)
+	if step.Blocked != "" {
+		text += fmt.Sprintf("; %d cannot be created yet: %s", children.Count-children.Created, step.Blocked)
 	}
 	return text
 }
 
 // describeBranches lists what can win a race, as in "a child or signal approved or a timer".
-func describeBranches(s *job.ChildStep) string {
+func describeBranches(step *job.ChildStep) string {
 	var branches []string
-	if s.Children.Count > 0 {
+	if step.Children.Count > 0 {
 		branches = append(branches, "a child")
 	}
-	for _, w := range s.Waits {
+	for _, w := range step.Waits {
 		if w.Signal != "" {
 			branches = append(branches, "signal "+w.Signal)
 		}
 	}
-	if ChildStepDeadline(s) != 0 {
+	if ChildStepDeadline(step) != 0 {
 		branches = append(branches, "a timer")
 	}
 	return strings.Join(branches, " or ")
 }
 
-// DescribeWait describes a sleep, a wait for a signal or a step's backoff. The deadline is w.Until in the
+// DescribeWait describes a sleep, a wait for a signal or a step's backoff. The deadline is wait.Until in the
 // caller's format, or "" to leave it out.
-func DescribeWait(w job.StepWait, deadline string) string {
+func DescribeWait(wait job.StepWait, deadline string) string {
 	text := "sleeping"
 	switch {
-	case w.Retry != nil:
-		text = fmt.Sprintf("waiting for attempt %d", w.Retry.Attempts+1)
-	case w.Signal != "":
-		text = "waiting for signal " + w.Signal
+	case wait.Retry != nil:
+		text = fmt.Sprintf("waiting for attempt %d", wait.Retry.Attempts+1)
+	case wait.Signal != "":
+		text = "waiting for signal " + wait.Signal
 	}
-	if w.Until != 0 && deadline != "" {
+
+	if wait.Until != 0 && deadline != "" {
 		text += " until " + deadline
 	}
-	if w.Retry != nil && w.Retry.Error != nil {
-		text += "; last error: " + cmp.Or(w.Retry.Error.Summary(), w.Retry.Error.Kind)
+	if wait.Retry != nil && wait.Retry.Error != nil {
+		text += "; last error: " + cmp.Or(wait.Retry.Error.Summary(), wait.Retry.Error.Kind)
 	}
 	return text
 }

@@ -64,18 +64,20 @@ func (j *Job) ConstraintKey() ConstraintKey {
 	if !hasRun && (len(j.Attempts) == 0 || j.Attempts[0].Outcome == 0) {
 		return constraintKey(j.Spec, j.RequiredVersion())
 	}
-	s := *j.Spec
-	s.Concurrency = slices.Clone(s.Concurrency)
-	s.Rate = slices.Clone(s.Rate)
-	for i := range s.Concurrency {
-		if c := &s.Concurrency[i]; hasRun && c.WhenFull != job.CancelOldest || j.CleaningUp() {
+
+	spec := *j.Spec
+	spec.Concurrency = slices.Clone(spec.Concurrency)
+	spec.Rate = slices.Clone(spec.Rate)
+
+	for i := range spec.Concurrency {
+		if c := &spec.Concurrency[i]; hasRun && c.WhenFull != job.CancelOldest || j.CleaningUp() {
 			c.WhenFull = job.QueueWhenFull
 		}
 	}
-	for i := range s.Rate {
-		s.Rate[i].WhenFull = job.QueueWhenFull
+	for i := range spec.Rate {
+		spec.Rate[i].WhenFull = job.QueueWhenFull
 	}
-	return constraintKey(&s, j.RequiredVersion())
+	return constraintKey(&spec, j.RequiredVersion())
 }
 
 // Constraints decodes a result of ConstraintKeyOf.

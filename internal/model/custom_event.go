@@ -26,9 +26,11 @@ func (e *CustomEvent) Validate() []job.FieldError {
 	if problem := job.ValidateName(e.Subject); problem != "" && e.Subject != "" {
 		errs.add("/subject", "%q %s", textutil.Excerpt(e.Subject), problem)
 	}
+
 	if len(e.Data) > job.MaxEventDataBytes {
-		errs.add("/data", "is %d bytes long; the limit is %d; store large values elsewhere and send a reference", len(e.Data), job.MaxEventDataBytes)
-	} else if depth := e.Data.Depth(); depth >= job.MaxJSONDepth { // use >= because the enclosing event object adds one level of nesting
+		errs.add("/data", "is %d bytes long; the limit is %d; store large values elsewhere and send a reference",
+			len(e.Data), job.MaxEventDataBytes)
+	} else if depth := e.Data.Depth(); depth >= job.MaxJSONDepth { // the enclosing event adds one level
 		errs.add("/data", "is nested %d levels deep; the limit is %d", depth, job.MaxJSONDepth-1)
 	}
 	return errs

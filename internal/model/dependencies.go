@@ -37,10 +37,10 @@ func (j *Job) AwaitsFailureHandler() bool {
 	return j.Relations != nil && j.Relations.UnhandledFailures != nil
 }
 
-// FailureHandlerTemplate returns the job that handles a failure of j, before its type's defaults d apply.
+// FailureHandlerTemplate returns the job that handles a failure of j, before its type's defaults apply.
 // The defaults may be nil.
-func FailureHandlerTemplate(j *Job, d *job.Defaults) *Template {
-	t := &Template{
+func FailureHandlerTemplate(j *Job, defaults *job.Defaults) *Template {
+	handler := &Template{
 		Spec: Spec{
 			Type:          j.OnFailure,
 			Queue:         j.Queue,
@@ -53,11 +53,11 @@ func FailureHandlerTemplate(j *Job, d *job.Defaults) *Template {
 		OmittedFields: ^FieldOnFailure, // a handler has no handler, so failures cannot form a loop
 	}
 
-	if d == nil || d.MaxAttempts == 0 {
-		t.MaxAttempts = job.DefaultFailureHandlerAttempts
-		t.OmittedFields &^= FieldMaxAttempts // a type that sets only retry would restore the ordinary default
+	if defaults == nil || defaults.MaxAttempts == 0 {
+		handler.MaxAttempts = job.DefaultFailureHandlerAttempts
+		handler.OmittedFields &^= FieldMaxAttempts // a type that sets only retry would restore the ordinary default
 	}
-	return t
+	return handler
 }
 
 // StartsFailureHandler reports whether a job that enters the state gets a failure handler.

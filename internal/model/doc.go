@@ -12,7 +12,6 @@
 // Each row is in the file named after it. The other main files are:
 //
 //   - key.go: the keys by which named rows are stored
-//   - job_rows.go: the MessagePack response to a bulk submission
 //   - transitions.go: the table of allowed job state transitions
 //   - validate_*.go: defaults and validation of jobs, limits, batches, types and schedules
 //   - template.go and type_policy.go: creating a job from a template and its type's defaults

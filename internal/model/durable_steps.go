@@ -13,6 +13,7 @@ func CopyDurableSteps(j *Job) *job.Steps {
 	if j.Steps == nil {
 		return new(job.Steps)
 	}
+
 	s := *j.Steps
 	s.Done = slices.Clip(s.Done)
 	s.Waits = slices.Clip(s.Waits)
@@ -37,6 +38,7 @@ func StepsBackward(j *Job, find func(j *Job, name string) *job.Step) iter.Seq[*j
 		if j.Steps.FinishedCount() == 0 {
 			return
 		}
+
 		name := j.Ledger.LastStep
 		for range j.Steps.More {
 			step := find(j, name)
@@ -45,6 +47,7 @@ func StepsBackward(j *Job, find func(j *Job, name string) *job.Step) iter.Seq[*j
 			}
 			name = step.Previous
 		}
+
 		for i := range slices.Backward(j.Steps.Done) {
 			if !yield(&j.Steps.Done[i]) {
 				return
@@ -81,24 +84,26 @@ const (
 	childCountsBytes = 128
 )
 
-// SummarizeSteps returns a copy of the first waits and the last steps of s.Done, without results and
+// SummarizeSteps returns a copy of the first waits and the last finished steps, without results and
 // signals. It keeps as many steps as fit in maxStepSummaryBytes, which is typically about 70. It
 // returns nil if there are no steps or waits.
-func SummarizeSteps(s *job.Steps) *job.Steps {
-	awaited := AwaitedChildSteps(s)
-	if s == nil || len(s.Done)+s.More+len(s.Waits)+len(awaited) == 0 {
+func SummarizeSteps(steps *job.Steps) *job.Steps {
+	awaited := AwaitedChildSteps(steps)
+	if steps == nil || len(steps.Done)+steps.More+len(steps.Waits)+len(awaited) == 0 {
 		return nil
 	}
+
 	summary := &job.Steps{
-		Waits:     slices.Clone(s.Waits[:min(len(s.Waits), maxSummaryWaits)]),
-		More:      s.More,
-		Suspended: s.Suspended,
+		Waits:     slices.Clone(steps.Waits[:min(len(steps.Waits), maxSummaryWaits)]),
+		More:      steps.More,
+		Suspended: steps.Suspended,
 	}
-	for i, w := range summary.Waits {
-		if w.Retry != nil {
-			summary.Waits[i].Retry = &job.StepRetry{Attempts: w.Retry.Attempts, Failures: w.Retry.Failures}
+	for i, wait := range summary.Waits {
+		if wait.Retry != nil {
+			summary.Waits[i].Retry = &job.StepRetry{Attempts: wait.Retry.Attempts, Failures: wait.Retry.Failures}
 		}
 	}
+
 	for _, step := range awaited[:min(len(awaited), maxSummaryWaits)] {
 		short := *step
 		short.Error = nil
@@ -106,8 +111,9 @@ func SummarizeSteps(s *job.Steps) *job.Steps {
 		short.Waits = slices.Clone(step.Waits[:min(len(step.Waits), 1)])
 		summary.ChildSteps = append(summary.ChildSteps, short)
 	}
+
 	size := stepSummarySize(summary)
-	for _, step := range slices.Backward(s.Done) {
+	for _, step := range slices.Backward(steps.Done) {
 		step.Result = nil
 		step.Digest = ""
 		if step.Error != nil {
@@ -123,31 +129,34 @@ func SummarizeSteps(s *job.Steps) *job.Steps {
 	return summary
 }
 
-// DurableStepsSize returns the size in bytes of the names, outcomes and signal payloads in s, which
+// DurableStepsSize returns the size in bytes of the names, outcomes and signal payloads in steps, which
 // may be nil.
-func DurableStepsSize(s *job.Steps) (n int) {
-	if s == nil {
+func DurableStepsSize(steps *job.Steps) (size int) {
+	if steps == nil {
 		return 0
 	}
-	for i := range s.Done {
-		n += finishedStepSize(&s.Done[i])
+
+	for i := range steps.Done {
+		size += finishedStepSize(&steps.Done[i])
 	}
-	for _, waits := range [][]job.StepWait{s.Waits, s.AbandonedWaits} {
+	for _, waits := range [][]job.StepWait{steps.Waits, steps.AbandonedWaits} {
 		for _, w := range waits {
-			n += waitSize(w)
+			size += waitSize(w)
 		}
 	}
-	for i := range s.ChildSteps {
-		c := &s.ChildSteps[i]
-		n += childCountsBytes + len(c.Name) + len(c.Digest) + failureSize(c.Error)
-		for _, w := range c.Waits {
-			n += stepOverheadBytes + waitSize(w)
+
+	for i := range steps.ChildSteps {
+		step := &steps.ChildSteps[i]
+		size += childCountsBytes + len(step.Name) + len(step.Digest) + failureSize(step.Error)
+		for _, w := range step.Waits {
+			size += stepOverheadBytes + waitSize(w)
 		}
 	}
-	for i := range s.Signals {
-		n += len(s.Signals[i].Name) + len(s.Signals[i].Payload)
+
+	for i := range steps.Signals {
+		size += len(steps.Signals[i].Name) + len(steps.Signals[i].Payload)
 	}
-	return n
+	return size
 }
 
 func waitSize(w job.StepWait) int {

@@ -22,15 +22,15 @@ func NormalizeErrorMessage(message string) string {
 		cause, _, _ := strings.Cut(strings.TrimSpace(rest), "\n")
 		message = heading + " " + cause
 	}
-	var b strings.Builder
-	for message != "" && b.Len() < maxErrorPatternBytes {
+	var masked strings.Builder
+	for message != "" && masked.Len() < maxErrorPatternBytes {
 		if n := variableLength(message); n > 0 {
-			b.WriteByte('#')
+			masked.WriteByte('#')
 			message = message[n:]
 			continue
 		}
 		if name := temporaryName.FindString(message); name != "" {
-			b.WriteString("/tmp#")
+			masked.WriteString("/tmp#")
 			message = message[len(name):]
 			continue
 		}
@@ -39,21 +39,21 @@ func NormalizeErrorMessage(message string) string {
 			n = len(message)
 		}
 		if n > 0 {
-			if isStatusCode(b.String(), message[:n], message[n:]) {
-				b.WriteString(message[:n])
+			if isStatusCode(masked.String(), message[:n], message[n:]) {
+				masked.WriteString(message[:n])
 			} else {
-				maskWord(&b, message[:n])
+				maskWord(&masked, message[:n])
 			}
 			message = message[n:]
 			if strings.HasPrefix(message, "'") { // an apostrophe, as in "can't", does not start a quoted string
-				b.WriteByte('\'')
+				masked.WriteByte('\'')
 				message = message[1:]
 			}
 			continue
 		}
-		message = message[maskNonWord(&b, message):]
+		message = message[maskNonWord(&masked, message):]
 	}
-	pattern := b.String()
+	pattern := masked.String()
 	return strings.ToValidUTF8(pattern[:min(len(pattern), maxErrorPatternBytes)], "")
 }
 
@@ -73,10 +73,12 @@ func isStatusCode(before, word, after string) bool {
 	if len(word) > 3 || strings.Trim(word, "0123456789") != "" {
 		return false
 	}
+
 	before = before[max(0, len(before)-maxPrefixBytes):]
 	if exitCodePrefix.MatchString(before) {
 		return true
 	}
+
 	inHTTPRange := len(word) == 3 && word >= "100" && word < "600"
 	return inHTTPRange && (httpStatusPrefix.MatchString(before) || httpReasonPhrase.MatchString(after))
 }
@@ -92,15 +94,16 @@ func maskWord(b *strings.Builder, word string) {
 		b.WriteByte('#')
 		return
 	}
-	number := false
+
+	inNumber := false
 	for _, r := range word {
 		switch {
 		case !unicode.IsDigit(r):
 			b.WriteRune(r)
-		case !number:
+		case !inNumber:
 			b.WriteByte('#')
 		}
-		number = unicode.IsDigit(r)
+		inNumber = unicode.IsDigit(r)
 	}
 }
 
@@ -115,6 +118,7 @@ func maskNonWord(b *strings.Builder, message string) int {
 			return size + end + size
 		}
 	}
+
 	b.WriteString(message[:size])
 	if r == ' ' {
 		return len(message) - len(strings.TrimLeft(message, " "))
@@ -124,8 +128,8 @@ func maskNonWord(b *strings.Builder, message string) int {
 
 // ErrorGroupOf returns the error group ID for a job type, error kind and message pattern. Dead
 // letters that have the same three values belong to the same group.
-func ErrorGroupOf(typ, kind, pattern string) string {
-	sum := sha256.Sum256([]byte(typ + "\x00" + kind + "\x00" + pattern))
+func ErrorGroupOf(jobType, kind, pattern string) string {
+	sum := sha256.Sum256([]byte(jobType + "\x00" + kind + "\x00" + pattern))
 	return hex.EncodeToString(sum[:6])
 }
 

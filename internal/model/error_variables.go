@@ -20,25 +20,26 @@ var (
 )
 
 // variableLength returns the length of the email address, timestamp, day or month name, or IPv6
-// address at the start of s, or 0 if there is none. Cheap checks avoid most pattern matches.
-func variableLength(s string) (n int) {
-	s = s[:min(len(s), maxVariableBytes)]
-	token, _, _ := strings.Cut(s, " ")
+// address at the start of text, or 0 if there is none. Cheap checks avoid most pattern matches.
+func variableLength(text string) (length int) {
+	text = text[:min(len(text), maxVariableBytes)]
+	token, _, _ := strings.Cut(text, " ")
+
 	if strings.Contains(token, "@") {
-		n = len(emailPrefix.FindString(token))
+		length = len(emailPrefix.FindString(token))
 	}
 	if len(token) > 4 && token[4] == '-' {
-		n = max(n, len(timestampPrefix.FindString(s)))
+		length = max(length, len(timestampPrefix.FindString(text)))
 	}
 	if token != "" && 'A' <= token[0] && token[0] <= 'Z' {
-		n = max(n, len(dateNamePrefix.FindString(token)))
+		length = max(length, len(dateNamePrefix.FindString(token)))
 	}
 	if strings.Count(token, ":") >= 2 {
 		if address := colonHexPrefix.FindString(token); strings.ContainsFunc(address, unicode.IsDigit) {
-			n = max(n, len(address))
+			length = max(length, len(address))
 		}
 	}
-	return n
+	return length
 }
 
 // containsID reports whether a word, which may contain hyphens and underscores, looks like an ID:
@@ -58,9 +59,9 @@ func containsID(word string) bool {
 }
 
 func isHexID(s string) bool {
-	s, marked := strings.CutPrefix(s, "0x")
+	s, hasHexPrefix := strings.CutPrefix(s, "0x")
 	isLong := len(s) >= 8 || len(s) >= 6 && countSwitches(s) > 0
-	return strings.Trim(s, "0123456789abcdefABCDEF") == "" && (marked || isLong)
+	return strings.Trim(s, "0123456789abcdefABCDEF") == "" && (hasHexPrefix || isLong)
 }
 
 // isRandomID distinguishes random strings from identifiers such as "userProfileById", which have few
@@ -77,6 +78,7 @@ func isRandomID(s string, prefixed bool) bool {
 			lower++
 		}
 	}
+
 	mixedCase := lower > 0 && 4*upper >= len(s)
 	looksRandom := upper > 0 && (digits > 0 || mixedCase)
 	if prefixed && len(s) >= 8 && looksRandom {

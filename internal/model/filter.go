@@ -96,12 +96,12 @@ var readableQueryReplacer = strings.NewReplacer("%2C", ",", "%3A", ":", "%2F", "
 // String encodes the filter as a query string, such as "state=failed&type=a,b", that ParseJobFilter
 // can parse. It returns "" for a filter that matches every job.
 func (f *JobFilter) String() string {
-	var b strings.Builder
+	var query strings.Builder
 	put := func(name, value string) {
-		if b.Len() > 0 {
-			b.WriteByte('&')
+		if query.Len() > 0 {
+			query.WriteByte('&')
 		}
-		b.WriteString(readableQueryReplacer.Replace(url.QueryEscape(name) + "=" + url.QueryEscape(value)))
+		query.WriteString(readableQueryReplacer.Replace(url.QueryEscape(name) + "=" + url.QueryEscape(value)))
 	}
 	for _, field := range f.queryFields() {
 		value := ""
@@ -128,7 +128,7 @@ func (f *JobFilter) String() string {
 	for _, l := range f.Metadata {
 		put(MetadataParamPrefix+l.Key, l.Value)
 	}
-	return b.String()
+	return query.String()
 }
 
 func joinStrings[T fmt.Stringer](list []T) string {
@@ -138,31 +138,35 @@ func joinStrings[T fmt.Stringer](list []T) string {
 // ParseJobFilter is the inverse of String. It rejects unknown parameters. Ignoring a parameter would
 // make the filter select more jobs than intended.
 func ParseJobFilter(text string) (JobFilter, error) {
-	var f JobFilter
-	values, err := url.ParseQuery(text)
+	var filter JobFilter
+	params, err := url.ParseQuery(text)
 	if err != nil {
-		return f, fmt.Errorf("filter: %w", err)
+		return filter, fmt.Errorf("filter: %w", err)
 	}
-	fields := f.queryFields()
+
+	fields := filter.queryFields()
 	meta := map[string]string{}
-	for name, all := range values {
-		if len(all) != 1 {
-			return f, fmt.Errorf("filter: parameter %q occurs %d times", name, len(all))
+	for name, values := range params {
+		if len(values) != 1 {
+			return filter, fmt.Errorf("filter: parameter %q occurs %d times", name, len(values))
 		}
 		if key, ok := strings.CutPrefix(name, MetadataParamPrefix); ok {
-			meta[key] = all[0]
+			meta[key] = values[0]
 			continue
 		}
+
 		i := slices.IndexFunc(fields, func(field filterField) bool { return field.name == name })
 		if i < 0 {
-			return f, fmt.Errorf("filter: parameter %q is not supported by this version", textutil.Truncate(name, maxQuotedBytes))
+			return filter, fmt.Errorf("filter: parameter %q is not supported by this version",
+				textutil.Truncate(name, maxQuotedBytes))
 		}
-		if err := fields[i].set(all[0]); err != nil {
-			return f, fmt.Errorf("filter: %s: %w", name, err)
+		if err := fields[i].set(values[0]); err != nil {
+			return filter, fmt.Errorf("filter: %s: %w", name, err)
 		}
 	}
-	f.Metadata = job.LabelsOf(meta)
-	return f, nil
+
+	filter.Metadata = job.LabelsOf(meta)
+	return filter, nil
 }
 
 func (f *filterField) set(value string) (err error) {
@@ -197,16 +201,16 @@ func (f *filterField) set(value string) (err error) {
 
 // Matches reports whether the filter selects j.
 func (f *JobFilter) Matches(j *Job) bool {
-	kind := ""
+	errorKind := ""
 	if j.Error != nil {
-		kind = j.Error.Kind
+		errorKind = j.Error.Kind
 	}
 	switch {
 	case j.Namespace != f.Namespace, excludes(f.States, j.State), excludes(f.Queues, j.Queue), excludes(f.Types, j.Type):
 		return false
 	case excludes(f.Agents, j.Agent), excludes(f.Schedules, j.OwningSchedule()), excludes(f.Batches, j.Batch):
 		return false
-	case excludes(f.ErrorKinds, kind), len(f.ErrorKinds) > 0 && kind == "", f.ErrorGroup != "" && f.ErrorGroup != j.ErrorGroup:
+	case excludes(f.ErrorKinds, errorKind), len(f.ErrorKinds) > 0 && errorKind == "", f.ErrorGroup != "" && f.ErrorGroup != j.ErrorGroup:
 		return false
 	case f.PinnedVersion != "" && f.PinnedVersion != j.PinnedVersion, f.Retrying && !j.Retrying(), f.Owned && !j.Owned():
 		return false
@@ -224,9 +228,13 @@ func (j *Job) Retrying() bool {
 	if !j.State.Waiting() || j.Paused != nil {
 		return false
 	}
+
 	if j.Steps.IsSuspended() {
-		return slices.ContainsFunc(j.Steps.Waits, func(w job.StepWait) bool { return w.Retry != nil && w.Retry.Failures > 0 })
+		return slices.ContainsFunc(j.Steps.Waits, func(w job.StepWait) bool {
+			return w.Retry != nil && w.Retry.Failures > 0
+		})
 	}
+
 	if j.Failures+j.Lost == 0 {
 		return false
 	}
@@ -265,17 +273,17 @@ func InTimeRange(t, after, before job.Time) bool {
 // jobContainsText reports whether a searchable field of j contains the given text, which must be
 // lowercase.
 func jobContainsText(j *Job, text string) bool {
-	in := func(s string) bool { return strings.Contains(strings.ToLower(s), text) }
-	if slices.ContainsFunc([]string{j.Type, j.Queue, j.CorrelationID}, in) || slices.ContainsFunc(j.Tags, in) {
+	hasText := func(s string) bool { return strings.Contains(strings.ToLower(s), text) }
+	if slices.ContainsFunc([]string{j.Type, j.Queue, j.CorrelationID}, hasText) || slices.ContainsFunc(j.Tags, hasText) {
 		return true
 	}
-	if j.Error != nil && (in(j.Error.Message) || in(j.Error.Kind)) {
+	if j.Error != nil && (hasText(j.Error.Message) || hasText(j.Error.Kind)) {
 		return true
 	}
 	for _, l := range j.Metadata {
-		if in(l.Key) || in(l.Value) {
+		if hasText(l.Key) || hasText(l.Value) {
 			return true
 		}
 	}
-	return in(string(j.Payload))
+	return hasText(string(j.Payload))
 }

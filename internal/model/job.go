@@ -442,7 +442,7 @@ func (s *Spec) FinalAttempt(current, failures int) int {
 // WasInterrupted reports whether one of the job's attempts was lost or revoked.
 func (j *Job) WasInterrupted() bool {
 	for i := range j.Attempts {
-		if o := j.Attempts[i].Outcome; o == job.OutcomeLost || o == job.OutcomeRevoked {
+		if outcome := j.Attempts[i].Outcome; outcome == job.OutcomeLost || outcome == job.OutcomeRevoked {
 			return true
 		}
 	}

@@ -39,8 +39,8 @@ func (k Key) Split() (namespace, name string) {
 // Compare orders keys by namespace and then by name. The default namespace sorts first.
 func (k Key) Compare(other Key) int {
 	namespace, name := k.Split()
-	namespace2, name2 := other.Split()
-	return cmp.Or(strings.Compare(namespace, namespace2), strings.Compare(name, name2))
+	otherNamespace, otherName := other.Split()
+	return cmp.Or(strings.Compare(namespace, otherNamespace), strings.Compare(name, otherName))
 }
 
 // KeysOf returns the keys of several names in one namespace.

@@ -17,6 +17,7 @@ func (j *Job) AttemptLease() job.Duration {
 		}
 		lease = min(lease, cmp.Or(j.Timeout, lease)) // the attempt cannot last longer anyway
 	}
+
 	if n := len(j.Attempts); n > 0 {
 		lease = max(lease, j.Attempts[n-1].Lease)
 	}

@@ -75,8 +75,8 @@ func QueueOfLimitKey(key string) (queue string, ok bool) {
 // Matches reports whether the limit's key or pattern covers a key of its namespace. Only patterns that
 // start with "queue:" match queues, so that a limit for all customers, such as "*", caps no queue.
 func (l *Limit) Matches(key string) bool {
-	prefix, pattern := l.PatternPrefix()
-	if !pattern {
+	prefix, isPattern := l.PatternPrefix()
+	if !isPattern {
 		return l.Key == key
 	}
 	return strings.HasPrefix(key, prefix) && strings.HasPrefix(key, queueLimitPrefix) == strings.HasPrefix(prefix, queueLimitPrefix)

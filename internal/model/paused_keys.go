@@ -8,21 +8,21 @@ type PausedLimitIndex struct {
 
 // NewPausedLimitIndex indexes the limits that are paused. If several paused patterns match a key, lookups
 // return the pattern that comes first in the given slice.
-func NewPausedLimitIndex(limits []*Limit) (p PausedLimitIndex) {
-	for _, l := range limits {
-		_, pattern := l.PatternPrefix()
+func NewPausedLimitIndex(limits []*Limit) (index PausedLimitIndex) {
+	for _, limit := range limits {
+		_, pattern := limit.PatternPrefix()
 		switch {
-		case l.Paused == nil:
+		case limit.Paused == nil:
 		case pattern:
-			p.wildcardLimits = append(p.wildcardLimits, l)
+			index.wildcardLimits = append(index.wildcardLimits, limit)
 		default:
-			if p.limitsByKey == nil {
-				p.limitsByKey = make(map[Key]*Limit)
+			if index.limitsByKey == nil {
+				index.limitsByKey = make(map[Key]*Limit)
 			}
-			p.limitsByKey[l.ID()] = l
+			index.limitsByKey[limit.ID()] = limit
 		}
 	}
-	return p
+	return index
 }
 
 // Empty reports whether nothing is paused.
@@ -33,6 +33,7 @@ func (p *PausedLimitIndex) PausingLimitForKey(key Key) *Limit {
 	if l := p.limitsByKey[key]; l != nil || len(p.wildcardLimits) == 0 {
 		return l
 	}
+
 	namespace, name := key.Split()
 	for _, l := range p.wildcardLimits {
 		if l.Namespace == namespace && l.Matches(name) {
@@ -48,6 +49,7 @@ func (p *PausedLimitIndex) PausingLimitForSpec(namespace string, s *Spec) *Limit
 	if p.Empty() {
 		return nil
 	}
+
 	for i := range s.Concurrency {
 		if l := p.PausingLimitForKey(KeyOf(namespace, s.Concurrency[i].Key)); l != nil {
 			return l
@@ -58,6 +60,7 @@ func (p *PausedLimitIndex) PausingLimitForSpec(namespace string, s *Spec) *Limit
 			return l
 		}
 	}
+
 	if s.FairnessKey == "" {
 		return nil
 	}

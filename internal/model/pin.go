@@ -40,6 +40,7 @@ func (a *Agent) SatisfiesPin(jobType, pin string) bool {
 	if !ok || pin == "" || pin == own.Version {
 		return ok
 	}
+
 	ancestorType, version, _ := strings.Cut(pin, "@")
 	ancestor, _ := a.Handler(ancestorType)
 	return version != "" && ancestor.Version == version

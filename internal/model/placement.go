@@ -43,31 +43,33 @@ const placementSyntax = `least_loaded, round_robin, pack, "lowest GAUGE", "highe
 // ParsePlacement parses the Placement field of a job.Spec. The second result describes why the text
 // is invalid, and is "" if it is valid.
 func ParsePlacement(text string) (p Placement, problem string) {
-	strategy, by, _ := strings.Cut(text, " ")
-	p = Placement{PlacementStrategy(strategy), by}
-	if len(text) > job.MaxPlacementBytes || !textutil.IsPrintable(text) || by != strings.TrimSpace(by) {
+	strategy, argument, _ := strings.Cut(text, " ")
+	p = Placement{PlacementStrategy(strategy), argument}
+	if len(text) > job.MaxPlacementBytes || !textutil.IsPrintable(text) || argument != strings.TrimSpace(argument) {
 		return p, fmt.Sprintf("must be %s, and at most %d bytes of printable text", placementSyntax, job.MaxPlacementBytes)
 	}
-	needs := ""
+
+	argumentKind := ""
 	switch p.Strategy {
 	case "", LeastLoaded, RoundRobin, Pack:
-		if by != "" {
-			return p, fmt.Sprintf("has the argument %q, but %s takes no argument", by, strategy)
+		if argument != "" {
+			return p, fmt.Sprintf("has the argument %q, but %s takes no argument", argument, strategy)
 		}
 		if p.Strategy == LeastLoaded {
 			p.Strategy = ""
 		}
 	case Lowest, Highest:
-		needs = "gauge"
+		argumentKind = "gauge"
 	case Spread:
-		needs = "label"
+		argumentKind = "label"
 	case Sticky:
-		needs = "key"
+		argumentKind = "key"
 	default:
 		return p, fmt.Sprintf("is %q; it must be %s", text, placementSyntax)
 	}
-	if needs != "" && by == "" {
-		return p, fmt.Sprintf("is missing a %s; use %q", needs, strategy+" "+strings.ToUpper(needs))
+
+	if argumentKind != "" && argument == "" {
+		return p, fmt.Sprintf("is missing a %s; use %q", argumentKind, strategy+" "+strings.ToUpper(argumentKind))
 	}
 	return p, ""
 }
@@ -75,14 +77,14 @@ func ParsePlacement(text string) (p Placement, problem string) {
 // GaugeRank returns an agent's rank under the Lowest or Highest strategy, given the agent's gauges.
 // Lower ranks are preferred, and an agent that does not report the gauge ranks last.
 func (p Placement) GaugeRank(gauges map[string]float64) float64 {
-	v, ok := gauges[p.Argument]
+	value, ok := gauges[p.Argument]
 	switch {
-	case !ok || math.IsNaN(v):
+	case !ok || math.IsNaN(value):
 		return math.Inf(1)
 	case p.Strategy == Highest:
-		return -v
+		return -value
 	}
-	return v
+	return value
 }
 
 // String formats p in the syntax that ParsePlacement accepts.

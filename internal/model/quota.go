@@ -40,7 +40,8 @@ func (q *Quota) Revision() uint64 {
 }
 
 func (q *Quota) rateLevel(now job.Time) int64 {
-	elapsed := min(max(now.Sub(q.RateLevelAt), q.RateLevelAt.Sub(now)), job.Minute) // the clock may have been set back
+	// The distance is absolute, because the clock may have been set back.
+	elapsed := min(max(now.Sub(q.RateLevelAt), q.RateLevelAt.Sub(now)), job.Minute)
 	return max(q.RateLevel-int64(elapsed)*q.Limits.SubmissionsPerMinute, 0)
 }
 

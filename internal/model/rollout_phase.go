@@ -47,11 +47,22 @@ const (
 
 // rolloutTransitions maps a phase and an event to the next phase. Events without an entry are ignored.
 var rolloutTransitions = [...][numRolloutEvents]RolloutPhase{
-	RolloutReady:       {OnTargetStarted: RolloutInBatch, OnPaused: RolloutPausedReady},
-	RolloutInBatch:     {OnBatchEmptied: RolloutReady, OnBatchDue: RolloutInGate, OnRerunDue: RolloutInGate, OnPaused: RolloutPaused, OnRetried: RolloutRetried},
-	RolloutInGate:      {OnGatePassed: RolloutReady},
-	RolloutRetried:     {OnBatchDue: RolloutInGate, OnRerunDue: RolloutInRerun, OnPaused: RolloutPaused},
-	RolloutInRerun:     {OnBatchDue: RolloutInGate, OnRerunDue: RolloutInGate, OnPaused: RolloutPaused, OnRetried: RolloutRetried},
+	RolloutReady: {OnTargetStarted: RolloutInBatch, OnPaused: RolloutPausedReady},
+	RolloutInBatch: {
+		OnBatchEmptied: RolloutReady,
+		OnBatchDue:     RolloutInGate,
+		OnRerunDue:     RolloutInGate,
+		OnPaused:       RolloutPaused,
+		OnRetried:      RolloutRetried,
+	},
+	RolloutInGate:  {OnGatePassed: RolloutReady},
+	RolloutRetried: {OnBatchDue: RolloutInGate, OnRerunDue: RolloutInRerun, OnPaused: RolloutPaused},
+	RolloutInRerun: {
+		OnBatchDue: RolloutInGate,
+		OnRerunDue: RolloutInGate,
+		OnPaused:   RolloutPaused,
+		OnRetried:  RolloutRetried,
+	},
 	RolloutPaused:      {OnRetried: RolloutRetried},
 	RolloutPausedReady: {OnRetried: RolloutReady},
 }

@@ -21,6 +21,7 @@ func SetRelations(j *Job, r Relations) {
 	r.Dependents = nilIfEmpty(r.Dependents)
 	r.DependentsAwaitingRetry = nilIfEmpty(r.DependentsAwaitingRetry)
 	r.UnhandledFailures = nilIfEmpty(r.UnhandledFailures)
+
 	j.Relations = nil
 	if r.DedupKey != "" || r.Dependents != nil || r.DependentsAwaitingRetry != nil || r.UnhandledFailures != nil {
 		j.Relations = &r
@@ -28,12 +29,12 @@ func SetRelations(j *Job, r Relations) {
 }
 
 // CopyAgentOperatorSettings copies an agent's server labels, cordon and pending stop between two
-// versions of the agent's row. The first argument is the destination, and the second is the source.
-func CopyAgentOperatorSettings(a *Agent, by *Agent) {
-	a.ServerLabels = by.ServerLabels
-	a.Cordoned = by.Cordoned
-	a.PinnedOnly = by.PinnedOnly
-	a.PendingStop = by.PendingStop
+// versions of the agent's row.
+func CopyAgentOperatorSettings(dst *Agent, src *Agent) {
+	dst.ServerLabels = src.ServerLabels
+	dst.Cordoned = src.Cordoned
+	dst.PinnedOnly = src.PinnedOnly
+	dst.PendingStop = src.PendingStop
 }
 
 // AdvanceWorkflowVersion sets w.Version to max(w.Version+1, base). If this skips any version

@@ -164,8 +164,7 @@ type RunSpec struct {
 	// differently:
 	//   - In a foreach iteration, it holds the item.
 	//   - In a repeat iteration, it holds the previous iteration's output, but only if the loop
-	//     body
-	//     reads that output.
+	//     body reads that output.
 	Input job.JSON `json:"input,omitempty" msg:"i,omitempty"`
 	// Parent is the step of the parent run that started this run. Omitted if the run has no parent.
 	Parent *job.StepRef `json:"parent,omitempty" msg:"p,omitempty"`

@@ -94,13 +94,13 @@ func DescribeStep(id string) string {
 // has finished and the parent's step has moved on to a later repetition or attempt. It is false if
 // a rollback may still need r or a retry may resume it.
 func (r *Run) IsSuperseded(parent *Run) bool {
-	st := parent.Step(r.Parent.Step)
-	stepMovedOn := st != nil && st.Run != r.ID && st.ID != RecoveryStepID
+	step := parent.Step(r.Parent.Step)
+	stepMovedOn := step != nil && step.Run != r.ID && step.ID != RecoveryStepID
 	isIdle := r.State.Ended() && len(r.Inbox) == 0
 	if !stepMovedOn || !isIdle || r.Parent.Item > 0 {
 		return false
 	}
-	return st.CompensationCount == 0 || !r.Flags.Has(HasUncompensatedWork)
+	return step.CompensationCount == 0 || !r.Flags.Has(HasUncompensatedWork)
 }
 
 // maxLookupsWithoutIndex is the threshold above which StepFinder builds an index. For this many
@@ -110,10 +110,11 @@ const maxLookupsWithoutIndex = 16
 // StepFinder returns a function that looks up a step by ID, as Run.Step does. Pass the approximate
 // number of lookups that you will make. If the number is large, StepFinder builds an index. The
 // returned function is valid only until steps are added or removed.
-func (r *Run) StepFinder(n int) func(id string) *RunStep {
-	if n <= maxLookupsWithoutIndex {
+func (r *Run) StepFinder(lookups int) func(id string) *RunStep {
+	if lookups <= maxLookupsWithoutIndex {
 		return r.Step
 	}
+
 	index := make(map[string]*RunStep, len(r.Steps))
 	for i := range r.Steps {
 		index[r.Steps[i].ID] = &r.Steps[i]

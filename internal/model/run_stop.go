@@ -21,7 +21,9 @@ func (r *Run) NoteInboxMessage(m *RunMessage) {
 //
 // The load function returns a run, or nil if the run was deleted. It is called once per ancestor,
 // so at most job.MaxChainDepth times.
-func FindBlockingRun(r *Run, stepID string, includePauses bool, load func(job.ID) (*Run, error)) (blocker *Run, err error) {
+func FindBlockingRun(
+	r *Run, stepID string, includePauses bool, load func(job.ID) (*Run, error),
+) (blocker *Run, err error) {
 	// insideCleanup is set once the search has passed a cleanup step. Only a termination can stop
 	// such a step from outside.
 	insideCleanup := false
@@ -51,9 +53,9 @@ func FindBlockingRun(r *Run, stepID string, includePauses bool, load func(job.ID
 
 // isCancelling reports whether a step that had started work is cancelling that work, or has already
 // ended without waiting for it.
-func isCancelling(st *RunStep) bool {
-	if st == nil || st.State.Ended() {
+func isCancelling(step *RunStep) bool {
+	if step == nil || step.State.Ended() {
 		return true
 	}
-	return st.InHandler() || st.Stopping != 0 || st.StopSent == StopCancel
+	return step.InHandler() || step.Stopping != 0 || step.StopSent == StopCancel
 }

@@ -25,31 +25,31 @@ type RunTransition struct {
 }
 
 // ApplyTransition returns a copy of the run with the transition applied.
-func ApplyTransition(r *Run, t *RunTransition) *Run {
-	next := new(*r)
+func ApplyTransition(run *Run, transition *RunTransition) *Run {
+	next := new(*run)
 	next.TransitionCount++
-	next.RunStatus = t.Status
-	next.HasItemRows = r.HasItemRows || len(t.ChangedItems) > 0
-	next.Inbox = nilIfEmpty(slices.Clone(r.Inbox[min(t.ConsumedMessageCount, len(r.Inbox)):]))
+	next.RunStatus = transition.Status
+	next.HasItemRows = run.HasItemRows || len(transition.ChangedItems) > 0
+	next.Inbox = nilIfEmpty(slices.Clone(run.Inbox[min(transition.ConsumedMessageCount, len(run.Inbox)):]))
 	next.CancelInInbox = false
 	next.TerminateInInbox = false
 	for i := range next.Inbox {
 		next.NoteInboxMessage(&next.Inbox[i])
 	}
-	if len(t.ChangedSteps) == 0 {
+	if len(transition.ChangedSteps) == 0 {
 		return next
 	}
-	next.Steps = append(make([]RunStep, 0, len(r.Steps)+len(t.ChangedSteps)), r.Steps...)
-	find := next.StepFinder(len(t.ChangedSteps)) // find stays valid in the loop below, because the appends do not reallocate next.Steps and the loop never looks up an appended step
-	for i := range t.ChangedSteps {
-		if old := find(t.ChangedSteps[i].ID); old != nil {
-			changed := t.ChangedSteps[i]
+	next.Steps = append(make([]RunStep, 0, len(run.Steps)+len(transition.ChangedSteps)), run.Steps...)
+	find := next.StepFinder(len(transition.ChangedSteps)) // find stays valid in the loop below, because the appends do not reallocate next.Steps and the loop never looks up an appended step
+	for i := range transition.ChangedSteps {
+		if old := find(transition.ChangedSteps[i].ID); old != nil {
+			changed := transition.ChangedSteps[i]
 			if changed.AttemptID == old.AttemptID {
 				changed.Unsent = old.Unsent // the claim may have changed after the transition was computed
 			}
 			*old = changed
 		} else {
-			next.Steps = append(next.Steps, t.ChangedSteps[i])
+			next.Steps = append(next.Steps, transition.ChangedSteps[i])
 		}
 	}
 	next.Steps = nilIfEmpty(slices.DeleteFunc(next.Steps, func(s RunStep) bool { return s.Cleared() }))
@@ -72,7 +72,7 @@ const ItemListRunItemNumber = 0
 
 // ResultMessage returns the message that reports the result of the finished run r to its parent.
 func ResultMessage(r *Run) *RunMessage {
-	m := &RunMessage{
+	message := &RunMessage{
 		Kind:          RunStepEnded,
 		Step:          r.Parent.Step,
 		Item:          r.Parent.Item,
@@ -85,15 +85,16 @@ func ResultMessage(r *Run) *RunMessage {
 		EventCursor:   r.RunStatus.EventCursor,
 		Warnings:      r.Warnings,
 	}
+
 	switch r.State { //nolint:exhaustive // only terminal states occur here
 	case job.RunCompleted:
-		m.State = job.StepCompleted
+		message.State = job.StepCompleted
 	case job.RunCancelled:
-		m.State = job.StepCancelled
+		message.State = job.StepCancelled
 	case job.RunTimedOut:
-		m.State = job.StepTimedOut
+		message.State = job.StepTimedOut
 	}
-	return m
+	return message
 }
 
 // SpilledPayloadItemRef returns a reference to the RunItem row that holds a spilled payload. A

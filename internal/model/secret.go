@@ -42,6 +42,7 @@ func validateSecrets(s *Spec) (errs fieldErrors) {
 	case len(s.Secrets) > 0 && s.Collect != nil:
 		return oneError("/secrets", "cannot be combined with collect, because other submitters can add payloads to the job")
 	}
+
 	for i, name := range s.Secrets {
 		problem := job.ValidateSecretName(name)
 		if slices.Contains(s.Secrets[:i], name) {

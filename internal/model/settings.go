@@ -249,14 +249,14 @@ var settingDefinitions = [...]SettingDefinition{
 	retentionSetting(job.TimedOut, 30*job.Day),
 }
 
-func retentionSetting(s job.State, def job.Duration) SettingDefinition {
+func retentionSetting(state job.State, defaultRetention job.Duration) SettingDefinition {
 	return SettingDefinition{
-		Name:         "retention_" + s.String(),
-		Default:      int64(def),
+		Name:         "retention_" + state.String(),
+		Default:      int64(defaultRetention),
 		Min:          second,
 		Max:          int64(job.MaxDuration),
-		Description:  "How long jobs are kept after they finish in the " + s.String() + " state, unless the job or its type, queue or namespace sets a `retention`.",
-		fieldPointer: func(settings *Settings) *int64 { return (*int64)(&settings.RetentionByState[s]) },
+		Description:  "How long jobs are kept after they finish in the " + state.String() + " state, unless the job or its type, queue or namespace sets a `retention`.",
+		fieldPointer: func(settings *Settings) *int64 { return (*int64)(&settings.RetentionByState[state]) },
 	}
 }
 
@@ -304,29 +304,29 @@ func (r *SettingsRow) Default(s *SettingDefinition) int64 {
 
 // EffectiveSettings returns the defaults with r's overrides applied. r may be nil.
 func (r *SettingsRow) EffectiveSettings() *Settings {
-	s := new(Settings)
+	settings := new(Settings)
 	for i := range settingDefinitions {
-		*settingDefinitions[i].fieldPointer(s) = r.Default(&settingDefinitions[i])
+		*settingDefinitions[i].fieldPointer(settings) = r.Default(&settingDefinitions[i])
 	}
 	if r != nil {
 		for _, v := range r.Overrides {
 			if setting, ok := FindSetting(v.Name); ok { // ignore settings from newer versions
-				*setting.fieldPointer(s) = v.Value
+				*setting.fieldPointer(settings) = v.Value
 				// The allowed range may have changed since the value was stored. Clamp an invalid
 				// value if it is above the maximum, zero or negative. Keep a positive value that is
 				// below the minimum, because such a value still works.
 				if !setting.allows(v.Value) && (v.Value <= 0 || v.Value > setting.Max) {
-					*setting.fieldPointer(s) = min(max(v.Value, setting.Min), setting.Max)
+					*setting.fieldPointer(settings) = min(max(v.Value, setting.Min), setting.Max)
 				}
 			}
 		}
-		s.Rev = r.Rev
-		s.RestoreIndex = r.RestoreIndex
-		s.LongestLease = r.LongestLease
-		s.Paused = r.Paused
+		settings.Rev = r.Rev
+		settings.RestoreIndex = r.RestoreIndex
+		settings.LongestLease = r.LongestLease
+		settings.Paused = r.Paused
 	}
-	s.LongestLease = max(s.LongestLease, s.Lease)
-	return s
+	settings.LongestLease = max(settings.LongestLease, settings.Lease)
+	return settings
 }
 
 // LeaseMargin returns the safety margin at the end of a lease. An agent must have stopped its jobs
@@ -352,7 +352,9 @@ func (r *SettingsRow) Value(name string) (int64, bool) {
 }
 
 func (r *SettingsRow) find(name string) (int, bool) {
-	return slices.BinarySearchFunc(r.Overrides, name, func(v SettingValue, name string) int { return strings.Compare(v.Name, name) })
+	return slices.BinarySearchFunc(r.Overrides, name, func(v SettingValue, name string) int {
+		return strings.Compare(v.Name, name)
+	})
 }
 
 // Set overrides a setting. It modifies r in place, so the row and its Overrides slice must not be
@@ -380,23 +382,23 @@ var sizeUnits = [...]struct {
 }{{"GiB", 1 << 30}, {"GB", 1e9}, {"MiB", 1 << 20}, {"MB", 1e6}, {"KiB", 1 << 10}, {"B", 1}}
 
 // Format formats a value in the syntax that Parse accepts, such as "1d", "64MiB", "5" or "off".
-func (s *SettingDefinition) Format(v int64) string {
+func (s *SettingDefinition) Format(value int64) string {
 	switch {
-	case s.CanBeOff && v == SettingOff:
+	case s.CanBeOff && value == SettingOff:
 		return "off"
 	case s.Unit == job.UnitSize:
-		for _, u := range sizeUnits {
-			if v%u.bytes == 0 && v >= u.bytes {
-				return strconv.FormatInt(v/u.bytes, 10) + u.name
+		for _, unit := range sizeUnits {
+			if value%unit.bytes == 0 && value >= unit.bytes {
+				return strconv.FormatInt(value/unit.bytes, 10) + unit.name
 			}
 		}
 	case s.Unit == job.UnitDuration:
-		if v >= day && v%day == 0 {
-			return strconv.FormatInt(v/day, 10) + "d"
+		if value >= day && value%day == 0 {
+			return strconv.FormatInt(value/day, 10) + "d"
 		}
-		return job.Duration(v).String()
+		return job.Duration(value).String()
 	}
-	return strconv.FormatInt(v, 10)
+	return strconv.FormatInt(value, 10)
 }
 
 // Parse parses a value and checks its range. Its error messages do not name the setting, so the
@@ -405,14 +407,15 @@ func (s *SettingDefinition) Parse(text string) (int64, error) {
 	if s.CanBeOff && text == "off" {
 		return SettingOff, nil
 	}
-	v, err := s.parseNumber(text)
+
+	value, err := s.parseNumber(text)
 	if err != nil {
 		return 0, err
 	}
-	if !s.allows(v) {
-		return 0, fmt.Errorf("is %s; it must be %s", s.Format(v), s.DescribeRange())
+	if !s.allows(value) {
+		return 0, fmt.Errorf("is %s; it must be %s", s.Format(value), s.DescribeRange())
 	}
-	return v, nil
+	return value, nil
 }
 
 // allows reports whether v is a valid value for the setting.
@@ -432,6 +435,7 @@ func (r *SettingsRow) Validate() string {
 			return fmt.Sprintf("a duplicate or out-of-order entry %.40q", v.Name)
 		}
 	}
+
 	if lease, _ := FindSetting("lease"); r.LongestLease < 0 || int64(r.LongestLease) > lease.Max {
 		return "an invalid longest lease of " + r.LongestLease.String()
 	}
@@ -446,7 +450,8 @@ func (s *SettingDefinition) parseNumber(text string) (int64, error) {
 	case job.UnitDuration:
 		d, err := job.ParseDuration(text)
 		if err != nil {
-			return 0, fmt.Errorf("%q is not a duration such as 30s; it must be %s", textutil.Truncate(text, maxQuotedBytes), s.DescribeRange())
+			return 0, fmt.Errorf("%q is not a duration such as 30s; it must be %s",
+				textutil.Truncate(text, maxQuotedBytes), s.DescribeRange())
 		}
 		return int64(d), nil
 	case job.UnitSize:
@@ -476,9 +481,9 @@ func (s *SettingDefinition) DescribeRange() string {
 // DescribeOutOfRange describes the first override whose value is outside the range that this
 // version of Orrery allows. It returns "" if there is no such override.
 func (r *SettingsRow) DescribeOutOfRange() string {
-	for _, v := range r.Overrides {
-		if s, ok := FindSetting(v.Name); ok && !s.allows(v.Value) {
-			return fmt.Sprintf("%s %s; it must be %s", v.Name, s.Format(v.Value), s.DescribeRange())
+	for _, override := range r.Overrides {
+		if setting, ok := FindSetting(override.Name); ok && !setting.allows(override.Value) {
+			return fmt.Sprintf("%s %s; it must be %s", override.Name, setting.Format(override.Value), setting.DescribeRange())
 		}
 	}
 	return ""

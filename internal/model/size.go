@@ -4,6 +4,8 @@ import "github.com/orrery-io/orrery/api/job"
 
 // The stored_bytes quota keeps totals of these sizes, so the size of an existing row must never
 // change. A new field must add nothing while it is empty.
+//
+// The literal numbers in this file are estimates of the fixed size of one element, in bytes.
 
 // stringOverheadBytes is the size of a string header. It also approximates the overhead of a list
 // entry in JSON.
@@ -18,57 +20,61 @@ func stringsSize(list []string) (n int) {
 
 // SpecSize estimates the size in bytes of the spec's variable-length fields.
 func SpecSize(s *Spec) int {
-	n := len(s.Type) + len(s.Queue) + len(s.Payload) + len(s.PayloadBytes) + len(s.CorrelationID) + len(s.IdempotencyKey) +
+	size := len(s.Type) + len(s.Queue) + len(s.Payload) + len(s.PayloadBytes) + len(s.CorrelationID) + len(s.IdempotencyKey) +
 		len(s.CreatedBy) + len(s.DisplacementScope) + len(s.FairnessKey) + len(s.Requires) + len(s.RestoresAgent) + len(s.Placement) + 8*len(s.Retry.Delays) + stringsSize(s.Tags) + stringsSize(s.KeyExpressions) +
 		stringsSize(s.Retry.On) + stringsSize(s.Retry.Except) + stringsSize(s.Secrets) + len(s.OnFailure)
+
 	for i := range s.Metadata {
-		n += 2*stringOverheadBytes + len(s.Metadata[i].Key) + len(s.Metadata[i].Value)
+		size += 2*stringOverheadBytes + len(s.Metadata[i].Key) + len(s.Metadata[i].Value)
 	}
 	for i := range s.Concurrency {
-		n += 64 + len(s.Concurrency[i].Key)
+		size += 64 + len(s.Concurrency[i].Key)
 	}
 	for i := range s.Rate {
-		n += 64 + len(s.Rate[i].Key)
+		size += 64 + len(s.Rate[i].Key)
 	}
+
 	if s.Unique != nil {
-		n += stringsSize(s.Unique.By)
+		size += stringsSize(s.Unique.By)
 	}
 	if s.DependsOn != nil {
-		n += 8 * len(s.DependsOn.Jobs)
+		size += 8 * len(s.DependsOn.Jobs)
 	}
-	return n
+	return size
 }
 
 // JobHistorySize estimates the size in bytes of the variable-length fields that are filled in after
 // a job is submitted, such as its attempts and result. It omits the checkpoint and the dependents.
 func JobHistorySize(j *Job) int {
-	n := len(j.Result) + len(j.ResultBytes) + len(j.Warning) + len(j.CancelReason) + failureSize(j.Error) + 8*(len(j.WaitingFor)+len(j.EventIndexes))
+	size := len(j.Result) + len(j.ResultBytes) + len(j.Warning) + len(j.CancelReason) + failureSize(j.Error) +
+		8*(len(j.WaitingFor)+len(j.EventIndexes))
 	for i := range j.Attempts {
-		at := &j.Attempts[i]
-		n += 100 + len(at.Agent) + len(at.Node) + failureSize(at.Error)
+		att := &j.Attempts[i]
+		size += 100 + len(att.Agent) + len(att.Node) + failureSize(att.Error)
 	}
+
 	if j.Progress != nil {
-		n += len(j.Progress.Message)
+		size += len(j.Progress.Message)
 	}
 	if j.Paused != nil {
-		n += len(j.Paused.Reason)
+		size += len(j.Paused.Reason)
 	}
 	if j.Steps != nil {
-		n += 200 + 80*(DurableStepCount(j.Steps)-j.Steps.More+len(j.Steps.Signals)) + DurableStepsSize(j.Steps)
+		size += 200 + 80*(DurableStepCount(j.Steps)-j.Steps.More+len(j.Steps.Signals)) + DurableStepsSize(j.Steps)
 	}
 	if j.Ledger != nil && j.Ledger.Next != nil {
-		n += len(j.Ledger.Next.Payload) + len(j.Ledger.Next.PayloadBytes)
+		size += len(j.Ledger.Next.Payload) + len(j.Ledger.Next.PayloadBytes)
 	}
 	if j.Parent != nil {
-		n += 64 + len(j.Parent.Step)
+		size += 64 + len(j.Parent.Step)
 	}
 	if j.FailureOf != nil {
-		n += 32 + failureSize(j.FailureOf.Error)
+		size += 32 + failureSize(j.FailureOf.Error)
 	}
 	if j.Collected != nil {
-		n += j.Collected.Bytes + 24*len(j.Collected.Payloads)
+		size += j.Collected.Bytes + 24*len(j.Collected.Payloads)
 	}
-	return n
+	return size
 }
 
 func failureSize(f *job.Failure) int {
@@ -88,20 +94,21 @@ func RunErrorSize(e *job.RunError) int {
 
 // RunMessageSize returns the size in bytes of the message's variable-length fields.
 func RunMessageSize(m *RunMessage) int {
-	return len(m.By) + len(m.Step) + len(m.Name) + len(m.Payload) + len(m.Text) + RunErrorSize(m.Error) + stepSummarySize(m.JobSteps) + RunWarningsSize(m.Warnings)
+	return len(m.By) + len(m.Step) + len(m.Name) + len(m.Payload) + len(m.Text) +
+		RunErrorSize(m.Error) + stepSummarySize(m.JobSteps) + RunWarningsSize(m.Warnings)
 }
 
 // RunStepSize returns the size in bytes of the step's variable-length data, which counts toward
 // MaxRunSize.
 func RunStepSize(s *RunStep) int {
-	n := len(s.Output) + len(s.Reason) + len(s.Signal) + RunErrorSize(s.CaughtError) + stepSummarySize(s.JobSteps)
+	size := len(s.Output) + len(s.Reason) + len(s.Signal) + RunErrorSize(s.CaughtError) + stepSummarySize(s.JobSteps)
 	if s.Error != nil {
-		n += len(s.Error.Message)
+		size += len(s.Error.Message)
 	}
 	for i := range s.Votes {
-		n += len(s.Votes[i].By) + len(s.Votes[i].Reason) + len(s.Votes[i].Form)
+		size += len(s.Votes[i].By) + len(s.Votes[i].Reason) + len(s.Votes[i].Form)
 	}
-	return n
+	return size
 }
 
 // BufferedSignalBytes returns the total payload size of a run's buffered signals. A signal is

@@ -74,14 +74,15 @@ const HistoryLimitErrorKind = "history_too_large"
 // EditSteps replaces j.Steps and j.Ledger with copies, and returns j. The caller may then modify the
 // child steps and cancellations, and append to the other lists. Call it only on a new version of a job.
 func (j *Job) EditSteps() *Job {
-	var l StepLedger
+	var ledger StepLedger
 	if j.Ledger != nil {
-		l = *j.Ledger
+		ledger = *j.Ledger
 	}
-	l.Cancellations = slices.Clone(l.Cancellations)
-	l.Digests = slices.Clip(l.Digests)
+	ledger.Cancellations = slices.Clone(ledger.Cancellations)
+	ledger.Digests = slices.Clip(ledger.Digests)
+
 	j.Steps = CopyDurableSteps(j)
-	j.Ledger = &l
+	j.Ledger = &ledger
 	j.Steps.ChildSteps = slices.Clone(j.Steps.ChildSteps)
 	return j
 }
@@ -100,16 +101,17 @@ func (j *Job) Stopping() bool { return j.CancelRequested || j.CleaningUp() }
 
 // StepDeadline returns the earliest time at which the cluster must act even if no agent runs the job: a
 // child step or the cleanup times out, or a timer wins a race. It returns zero if there is none.
-func (j *Job) StepDeadline() (at job.Time) {
+func (j *Job) StepDeadline() (deadline job.Time) {
 	for i := 0; j.Steps != nil && i < len(j.Steps.ChildSteps); i++ {
 		if s := &j.Steps.ChildSteps[i]; s.State == job.ChildStepWaiting {
-			at = EarlierDeadline(at, ChildStepDeadline(s))
+			deadline = EarlierDeadline(deadline, ChildStepDeadline(s))
 		}
 	}
+
 	if j.CleaningUp() && !j.CancelRequested {
-		at = EarlierDeadline(at, j.Steps.CleanupDeadline())
+		deadline = EarlierDeadline(deadline, j.Steps.CleanupDeadline())
 	}
-	return at
+	return deadline
 }
 
 // ChildStepDeadline returns when s times out or its first timer expires, or zero.
@@ -117,11 +119,11 @@ func ChildStepDeadline(s *job.ChildStep) job.Time {
 	if s.Reopened {
 		return 0
 	}
-	at := s.Until
+	deadline := s.Until
 	for _, w := range s.Waits {
-		at = EarlierDeadline(at, w.Until)
+		deadline = EarlierDeadline(deadline, w.Until)
 	}
-	return at
+	return deadline
 }
 
 // EarlierDeadline returns the earlier of two deadlines, where zero means none.

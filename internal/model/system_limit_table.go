@@ -13,6 +13,7 @@ func SystemLimits() []job.SystemLimit {
 	count := withUnit(job.UnitCount)
 	size := withUnit(job.UnitSize)
 	duration := withUnit(job.UnitDuration)
+
 	return []job.SystemLimit{
 		size("payload", job.MaxPayloadBytes, "The maximum size of a job's payload or result."),
 		size("checkpoint", job.MaxCheckpointBytes, "The maximum size of the checkpoint that an attempt saves for the next attempt."),

@@ -9,24 +9,26 @@ import (
 // InstantiateTemplate returns the spec of the job that template t creates at the given time. Pass
 // the default settings of the job's type, or nil if there are none.
 func InstantiateTemplate(t *Template, now job.Time, defaults *job.Defaults) Spec {
-	s := TemplateSpecWithDefaults(t, defaults)
-	ResolveRelativeTimes(&s, now, t.Delay, t.ExpiresIn)
-	if slices.ContainsFunc(s.Concurrency, func(c job.Concurrency) bool { return c.KeyFrom != "" }) {
-		s.Concurrency = slices.Clone(s.Concurrency)
-		for i := range s.Concurrency {
-			moveToKeyExpressions(&s, &s.Concurrency[i].KeyFrom)
+	spec := TemplateSpecWithDefaults(t, defaults)
+	ResolveRelativeTimes(&spec, now, t.Delay, t.ExpiresIn)
+
+	// The limits are shared with the template or the defaults, so they are copied before they change.
+	if slices.ContainsFunc(spec.Concurrency, func(c job.Concurrency) bool { return c.KeyFrom != "" }) {
+		spec.Concurrency = slices.Clone(spec.Concurrency)
+		for i := range spec.Concurrency {
+			moveToKeyExpressions(&spec, &spec.Concurrency[i].KeyFrom)
 		}
 	}
-	if slices.ContainsFunc(s.Rate, func(r job.Rate) bool { return r.KeyFrom != "" }) {
-		s.Rate = slices.Clone(s.Rate)
-		for i := range s.Rate {
-			moveToKeyExpressions(&s, &s.Rate[i].KeyFrom)
+	if slices.ContainsFunc(spec.Rate, func(r job.Rate) bool { return r.KeyFrom != "" }) {
+		spec.Rate = slices.Clone(spec.Rate)
+		for i := range spec.Rate {
+			moveToKeyExpressions(&spec, &spec.Rate[i].KeyFrom)
 		}
 	}
-	if t.FairnessKeyFrom != "" && s.FairnessKey == t.FairnessKey {
-		s.KeyExpressions = append(s.KeyExpressions, t.FairnessKeyFrom)
+	if t.FairnessKeyFrom != "" && spec.FairnessKey == t.FairnessKey {
+		spec.KeyExpressions = append(spec.KeyExpressions, t.FairnessKeyFrom)
 	}
-	return s
+	return spec
 }
 
 // moveToKeyExpressions appends the expression in *text to s.KeyExpressions and clears *text. It
@@ -56,30 +58,32 @@ func ResolveRelativeTimes(s *Spec, now job.Time, delay, expiresIn job.Duration) 
 // expressions, but uses the keys that were computed when the template was saved. If the expression
 // was added to the type later, the template has no saved key, and the result omits that limit.
 func TemplateSpecWithDefaults(t *Template, defaults *job.Defaults) Spec {
-	s := t.Spec
+	spec := t.Spec
 	if t.OmittedFields&FieldConcurrency != 0 {
-		s.Concurrency = nil
+		spec.Concurrency = nil
 	}
 	if t.OmittedFields&FieldRate != 0 {
-		s.Rate = nil
+		spec.Rate = nil
 	}
 	if t.OmittedFields&FieldFairness != 0 {
-		s.FairnessKey = ""
+		spec.FairnessKey = ""
 	}
+
 	if defaults == nil {
-		return s
+		return spec
 	}
-	ApplyDefaults(defaults, &s, t.OmittedFields)
+	ApplyDefaults(defaults, &spec, t.OmittedFields)
+
 	if t.OmittedFields&FieldConcurrency != 0 {
-		s.Concurrency = limitsWithSavedKeys(s.Concurrency, func(c *job.Concurrency) (string, *string) { return c.KeyFrom, &c.Key }, t)
+		spec.Concurrency = limitsWithSavedKeys(spec.Concurrency, func(c *job.Concurrency) (string, *string) { return c.KeyFrom, &c.Key }, t)
 	}
 	if t.OmittedFields&FieldRate != 0 {
-		s.Rate = limitsWithSavedKeys(s.Rate, func(r *job.Rate) (string, *string) { return r.KeyFrom, &r.Key }, t)
+		spec.Rate = limitsWithSavedKeys(spec.Rate, func(r *job.Rate) (string, *string) { return r.KeyFrom, &r.Key }, t)
 	}
 	if t.OmittedFields&FieldFairness != 0 && defaults.FairnessKeyFrom != "" {
-		s.FairnessKey = savedKeyForExpression(t, defaults.FairnessKeyFrom)
+		spec.FairnessKey = savedKeyForExpression(t, defaults.FairnessKeyFrom)
 	}
-	return s
+	return spec
 }
 
 // limitsWithSavedKeys fills in the keys of a list of concurrency or rate limits. The template t
@@ -91,34 +95,34 @@ func limitsWithSavedKeys[T any](list []T, key func(*T) (from string, to *string)
 	if !slices.ContainsFunc(list, func(x T) bool { from, _ := key(&x); return from != "" }) {
 		return list
 	}
-	var done []T
+
+	var kept []T
 	for _, x := range list {
 		from, to := key(&x)
 		if from != "" {
 			*to = savedKeyForExpression(t, from)
 		}
 		if *to != "" {
-			done = append(done, x)
+			kept = append(kept, x)
 		}
 	}
-	return done
+	return kept
 }
 
-// savedKeyForExpression looks up a key expression in the template. It returns the key that was
-// computed from the expression when the template was saved. It returns "" if the template does not
-// contain the expression.
-func savedKeyForExpression(t *Template, text string) string {
+// savedKeyForExpression returns the key that was computed from an expression when the template was
+// saved. It returns "" if the template does not contain the expression.
+func savedKeyForExpression(t *Template, expression string) string {
 	for i := range t.Concurrency {
-		if t.Concurrency[i].KeyFrom == text {
+		if t.Concurrency[i].KeyFrom == expression {
 			return t.Concurrency[i].Key
 		}
 	}
 	for i := range t.Rate {
-		if t.Rate[i].KeyFrom == text {
+		if t.Rate[i].KeyFrom == expression {
 			return t.Rate[i].Key
 		}
 	}
-	if t.FairnessKeyFrom == text {
+	if t.FairnessKeyFrom == expression {
 		return t.FairnessKey
 	}
 	return ""

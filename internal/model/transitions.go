@@ -183,28 +183,28 @@ var bulkActionRules = [...]struct {
 	job.BulkSet:    {ActChange, []job.State{job.Scheduled, job.Pending}},
 }
 
-// RestrictFilterStates makes sure that f selects only job states that allow the bulk action. If f
-// lists no states, RestrictFilterStates sets f.States to the action's default states. It returns an
-// error if f lists a state that does not allow the action.
-func RestrictFilterStates(a job.BulkAction, change *job.JobChange, f *JobFilter) error {
-	b := bulkActionRules[a]
+// RestrictFilterStates makes sure that the filter selects only job states that allow the bulk action. If
+// it lists no states, RestrictFilterStates fills in the action's default states. It returns an error if
+// the filter lists a state that does not allow the action.
+func RestrictFilterStates(action job.BulkAction, change *job.JobChange, filter *JobFilter) error {
+	rule := bulkActionRules[action]
 	if change.SetsOnlyPin() {
-		b.action = ActRepin
+		rule.action = ActRepin
 	}
-	if a == job.BulkRetry && f.Retrying {
-		b.states = []job.State{job.Scheduled} // a pending job has no backoff left to skip
+	if action == job.BulkRetry && filter.Retrying {
+		rule.states = []job.State{job.Scheduled} // a pending job has no backoff left to skip
 	}
-	if len(f.States) == 0 {
-		f.States = slices.Clone(b.states)
+	if len(filter.States) == 0 {
+		filter.States = slices.Clone(rule.states)
 	}
 
-	for _, s := range f.States {
-		if !ActionAllowed(s, b.action) {
-			return fmt.Errorf("a job that %s cannot be %s", textutil.StatePhrase(s.String()), b.action)
+	for _, state := range filter.States {
+		if !ActionAllowed(state, rule.action) {
+			return fmt.Errorf("a job that %s cannot be %s", textutil.StatePhrase(state.String()), rule.action)
 		}
-		editsOnRetry := a == job.BulkRetry && !change.IsZero()
-		if editsOnRetry && !s.DeadLetter() {
-			return fmt.Errorf("a job that %s cannot be retried with a new payload or queue", textutil.StatePhrase(s.String()))
+		editsOnRetry := action == job.BulkRetry && !change.IsZero()
+		if editsOnRetry && !state.DeadLetter() {
+			return fmt.Errorf("a job that %s cannot be retried with a new payload or queue", textutil.StatePhrase(state.String()))
 		}
 	}
 	return nil

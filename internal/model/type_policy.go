@@ -6,86 +6,91 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// DefaultsOf builds a job type's defaults from the values in s. The FieldSet argument lists the
+// DefaultsOf builds a job type's defaults from the values in spec. The FieldSet argument lists the
 // fields that the user specified explicitly. If the user specified no fields, DefaultsOf returns
 // nil.
-func DefaultsOf(s *Spec, named FieldSet) *job.Defaults {
-	if named == 0 {
+func DefaultsOf(spec *Spec, specified FieldSet) *job.Defaults {
+	if specified == 0 {
 		return nil
 	}
-	d := &job.Defaults{
-		Queue:       s.Queue,
-		MaxAttempts: s.MaxAttempts,
-		Timeout:     s.Timeout,
-		Lease:       s.Lease,
-		Tags:        s.Tags,
-		Concurrency: s.Concurrency,
-		Rate:        s.Rate,
-		FairnessKey: s.FairnessKey,
-		Requires:    s.Requires,
-		Placement:   s.Placement,
-		OnFailure:   s.OnFailure,
+
+	defaults := &job.Defaults{
+		Queue:       spec.Queue,
+		MaxAttempts: spec.MaxAttempts,
+		Timeout:     spec.Timeout,
+		Lease:       spec.Lease,
+		Tags:        spec.Tags,
+		Concurrency: spec.Concurrency,
+		Rate:        spec.Rate,
+		FairnessKey: spec.FairnessKey,
+		Requires:    spec.Requires,
+		Placement:   spec.Placement,
+		OnFailure:   spec.OnFailure,
 	}
-	if named&FieldQueue == 0 {
-		d.Queue = ""
+
+	if specified&FieldQueue == 0 {
+		defaults.Queue = ""
 	}
-	if named&FieldMaxAttempts == 0 {
-		d.MaxAttempts = 0
+	if specified&FieldMaxAttempts == 0 {
+		defaults.MaxAttempts = 0
 	}
-	if named&FieldPriority != 0 {
-		d.Priority = new(s.Priority)
+	if specified&FieldPriority != 0 {
+		defaults.Priority = new(spec.Priority)
 	}
-	if named&FieldRetry != 0 {
-		d.Retry = new(s.Retry)
+	if specified&FieldRetry != 0 {
+		defaults.Retry = new(spec.Retry)
 	}
-	return d
+	return defaults
 }
 
-// ApplyDefaults sets each omitted field of s to its default from d. If d is nil, s is left
+// ApplyDefaults sets each omitted field of spec to its default. If defaults is nil, spec is left
 // unchanged. ApplyDefaults does not evaluate key expressions.
-func ApplyDefaults(d *job.Defaults, s *Spec, omitted FieldSet) {
-	if d == nil || omitted == 0 {
+func ApplyDefaults(defaults *job.Defaults, spec *Spec, omitted FieldSet) {
+	if defaults == nil || omitted == 0 {
 		return
 	}
-	if omitted&FieldQueue != 0 && d.Queue != "" {
-		s.Queue = d.Queue
+
+	if omitted&FieldQueue != 0 && defaults.Queue != "" {
+		spec.Queue = defaults.Queue
 	}
-	if omitted&FieldPriority != 0 && d.Priority != nil {
-		s.Priority = *d.Priority
+	if omitted&FieldPriority != 0 && defaults.Priority != nil {
+		spec.Priority = *defaults.Priority
 	}
-	inheritsRetry := omitted&FieldRetry != 0 && d.Retry != nil
+	inheritsRetry := omitted&FieldRetry != 0 && defaults.Retry != nil
+
 	if inheritsRetry {
-		s.Retry = *d.Retry
+		spec.Retry = *defaults.Retry
 	}
-	if omitted&FieldMaxAttempts != 0 && (d.MaxAttempts != 0 || inheritsRetry) {
-		s.MaxAttempts = cmp.Or(d.MaxAttempts, DefaultAttempts(s.Type, inheritsRetry))
+	if omitted&FieldMaxAttempts != 0 && (defaults.MaxAttempts != 0 || inheritsRetry) {
+		spec.MaxAttempts = cmp.Or(defaults.MaxAttempts, DefaultAttempts(spec.Type, inheritsRetry))
 	}
-	if omitted&FieldTimeout != 0 && d.Timeout != 0 {
-		s.Timeout = d.Timeout
+
+	if omitted&FieldTimeout != 0 && defaults.Timeout != 0 {
+		spec.Timeout = defaults.Timeout
 	}
-	if omitted&FieldLease != 0 && d.Lease != 0 {
-		s.Lease = d.Lease
+	if omitted&FieldLease != 0 && defaults.Lease != 0 {
+		spec.Lease = defaults.Lease
 	}
-	if omitted&FieldTags != 0 && len(d.Tags) > 0 {
-		s.Tags = d.Tags
+	if omitted&FieldTags != 0 && len(defaults.Tags) > 0 {
+		spec.Tags = defaults.Tags
 	}
-	if omitted&FieldConcurrency != 0 && len(d.Concurrency) > 0 {
-		s.Concurrency = d.Concurrency
+	if omitted&FieldConcurrency != 0 && len(defaults.Concurrency) > 0 {
+		spec.Concurrency = defaults.Concurrency
 	}
-	if omitted&FieldRate != 0 && len(d.Rate) > 0 {
-		s.Rate = d.Rate
+	if omitted&FieldRate != 0 && len(defaults.Rate) > 0 {
+		spec.Rate = defaults.Rate
 	}
-	if omitted&FieldRequires != 0 && d.Requires != "" {
-		s.Requires = d.Requires
+	if omitted&FieldRequires != 0 && defaults.Requires != "" {
+		spec.Requires = defaults.Requires
 	}
-	if omitted&FieldPlacement != 0 && d.Placement != "" {
-		s.Placement = d.Placement
+	if omitted&FieldPlacement != 0 && defaults.Placement != "" {
+		spec.Placement = defaults.Placement
 	}
-	if omitted&FieldOnFailure != 0 && d.OnFailure != "" {
-		s.OnFailure = d.OnFailure
+	if omitted&FieldOnFailure != 0 && defaults.OnFailure != "" {
+		spec.OnFailure = defaults.OnFailure
 	}
-	if omitted&FieldFairness != 0 && d.FairnessKey != "" {
-		s.FairnessKey = d.FairnessKey
+	if omitted&FieldFairness != 0 && defaults.FairnessKey != "" {
+		spec.FairnessKey = defaults.FairnessKey
 	}
 }
 

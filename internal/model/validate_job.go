@@ -24,6 +24,7 @@ func NormalizeSpec(s *Spec) {
 	if s.Placement == string(LeastLoaded) {
 		s.Placement = ""
 	}
+
 	s.Secrets = nilIfEmpty(s.Secrets)
 	s.Retry.On = nilIfEmpty(s.Retry.On)
 	s.Retry.Except = nilIfEmpty(s.Retry.Except)
@@ -31,95 +32,105 @@ func NormalizeSpec(s *Spec) {
 
 // ValidateSpec returns the validation errors of a normalized spec. If there are no errors, the
 // state machine accepts the spec.
-func ValidateSpec(s *Spec) []job.FieldError {
+func ValidateSpec(spec *Spec) []job.FieldError {
 	var errs fieldErrors
-	errs.report("/type", job.ValidateName(s.Type))
-	errs.report("/queue", job.ValidateName(s.Queue))
-	if len(s.Payload) > 0 && len(s.PayloadBytes) > 0 {
+	errs.report("/type", job.ValidateName(spec.Type))
+	errs.report("/queue", job.ValidateName(spec.Queue))
+
+	if len(spec.Payload) > 0 && len(spec.PayloadBytes) > 0 {
 		errs.add("/payload_bytes", "cannot be combined with payload; set only one of them")
 	}
-	if n := len(s.Payload) + len(s.PayloadBytes); n > job.MaxPayloadBytes {
-		errs.add("/payload", "is %d bytes; the limit is %d", n, job.MaxPayloadBytes)
+	if size := len(spec.Payload) + len(spec.PayloadBytes); size > job.MaxPayloadBytes {
+		errs.add("/payload", "is %d bytes; the limit is %d", size, job.MaxPayloadBytes)
 	}
-	if d := s.Payload.Depth(); d > job.MaxJSONDepth {
-		errs.add("/payload", "is nested %d levels deep; the limit is %d", d, job.MaxJSONDepth)
+	if depth := spec.Payload.Depth(); depth > job.MaxJSONDepth {
+		errs.add("/payload", "is nested %d levels deep; the limit is %d", depth, job.MaxJSONDepth)
 	}
-	errs.checkRange("/priority", s.Priority, 0, job.MaxPriority)
-	errs.checkRange("/max_attempts", s.MaxAttempts, 1, job.MaxAttempts)
-	errs.checkDuration("/timeout", s.Timeout)
-	if s.Lease > 0 && s.Lease < job.MinLease {
-		errs.add("/lease", "is %s; it must be at least %s", s.Lease, job.MinLease)
+
+	errs.checkRange("/priority", spec.Priority, 0, job.MaxPriority)
+	errs.checkRange("/max_attempts", spec.MaxAttempts, 1, job.MaxAttempts)
+	errs.checkDuration("/timeout", spec.Timeout)
+	if spec.Lease > 0 && spec.Lease < job.MinLease {
+		errs.add("/lease", "is %s; it must be at least %s", spec.Lease, job.MinLease)
 	}
-	errs.checkDuration("/lease", s.Lease)
-	errs.checkDuration("/retention", s.Retention)
-	errs.addAll("/retry", validateRetry(&s.Retry))
-	if s.ExpiresAt != 0 && s.RunAt != 0 && s.ExpiresAt <= s.RunAt {
+	errs.checkDuration("/lease", spec.Lease)
+	errs.checkDuration("/retention", spec.Retention)
+	errs.addAll("/retry", validateRetry(&spec.Retry))
+	if spec.ExpiresAt != 0 && spec.RunAt != 0 && spec.ExpiresAt <= spec.RunAt {
 		errs.add("/expires_in", "would make the job expire before it can run")
 	}
-	if _, problem := ParsePlacement(s.Placement); problem != "" {
+
+	if _, problem := ParsePlacement(spec.Placement); problem != "" {
 		errs.add("/placement", "%s", problem)
 	}
 	switch {
-	case job.IsPrivilegedType(s.OnFailure):
-		errs.add("/on_failure", "cannot be %s, which is a privileged type", s.OnFailure)
-	case s.OnFailure != "":
-		errs.report("/on_failure", job.ValidateName(s.OnFailure))
+	case job.IsPrivilegedType(spec.OnFailure):
+		errs.add("/on_failure", "cannot be %s, which is a privileged type", spec.OnFailure)
+	case spec.OnFailure != "":
+		errs.report("/on_failure", job.ValidateName(spec.OnFailure))
 	}
-	errs = append(errs, ValidateTags(s.Tags)...)
-	errs = append(errs, validateSecrets(s)...)
-	errs = append(errs, validate.Labels("/metadata", s.Metadata)...)
-	errs.checkKey("/idempotency_key", s.IdempotencyKey)
-	errs.checkKey("/correlation_id", s.CorrelationID)
-	if len(s.Traceparent) > 64 || !textutil.IsPrintable(s.Traceparent) {
+
+	errs = append(errs, ValidateTags(spec.Tags)...)
+	errs = append(errs, validateSecrets(spec)...)
+	errs = append(errs, validate.Labels("/metadata", spec.Metadata)...)
+	errs.checkKey("/idempotency_key", spec.IdempotencyKey)
+	errs.checkKey("/correlation_id", spec.CorrelationID)
+	if len(spec.Traceparent) > 64 || !textutil.IsPrintable(spec.Traceparent) {
 		errs.add("/traceparent", "must be a W3C traceparent")
 	}
-	errs = append(errs, validateLimitKeys(s)...)
-	errs = append(errs, validateDeduplication(s)...)
-	return append(errs, validateDependencies(s)...)
+
+	errs = append(errs, validateLimitKeys(spec)...)
+	errs = append(errs, validateDeduplication(spec)...)
+	return append(errs, validateDependencies(spec)...)
 }
 
 // maxStepRetryBytes limits the retry policy of a durable step, which the leader decodes for each failure.
 const maxStepRetryBytes = 4 << 10
 
 // ParseStepRetry decodes and validates the retry policy of a durable step. The problem is "" if it is valid.
-func ParseStepRetry(text job.JSON) (r job.Retry, problem string) {
+func ParseStepRetry(text job.JSON) (retry job.Retry, problem string) {
 	if len(text) > maxStepRetryBytes {
-		return r, fmt.Sprintf("retry has %d bytes; the limit is %d", len(text), maxStepRetryBytes)
+		return retry, fmt.Sprintf("retry has %d bytes; the limit is %d", len(text), maxStepRetryBytes)
 	}
-	d := json.NewDecoder(bytes.NewReader(text))
-	d.DisallowUnknownFields()
-	if err := d.Decode(&r); err != nil {
-		return r, "retry is invalid: " + err.Error()
+
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.DisallowUnknownFields()
+	if err := decoder.Decode(&retry); err != nil {
+		return retry, "retry is invalid: " + err.Error()
 	}
-	if r.Backoff == 0 && len(r.Delays) > 0 {
-		r.Backoff = job.BackoffList
+
+	if retry.Backoff == 0 && len(retry.Delays) > 0 {
+		retry.Backoff = job.BackoffList
 	}
-	if errs := validateRetry(&r); len(errs) > 0 {
-		return r, "retry" + errs[0].Pointer + " " + errs[0].Detail
+	if errs := validateRetry(&retry); len(errs) > 0 {
+		return retry, "retry" + errs[0].Pointer + " " + errs[0].Detail
 	}
-	return r, ""
+	return retry, ""
 }
 
-func validateRetry(r *job.Retry) (errs fieldErrors) {
-	errs.checkDuration("/initial", r.Initial)
-	errs.checkDuration("/max", r.Max)
-	if r.Max != 0 && r.Initial > r.Max {
-		errs.add("/initial", "is %s; it must not exceed max, which is %s", r.Initial, r.Max)
+func validateRetry(retry *job.Retry) (errs fieldErrors) {
+	errs.checkDuration("/initial", retry.Initial)
+	errs.checkDuration("/max", retry.Max)
+	if retry.Max != 0 && retry.Initial > retry.Max {
+		errs.add("/initial", "is %s; it must not exceed max, which is %s", retry.Initial, retry.Max)
 	}
-	if m := cmp.Or(r.Multiplier, 1); m < 1 || m > 100 || math.IsNaN(m) {
-		errs.add("/multiplier", "is %v; it must be 1 to 100", m)
+	if multiplier := cmp.Or(retry.Multiplier, 1); multiplier < 1 || multiplier > 100 || math.IsNaN(multiplier) {
+		errs.add("/multiplier", "is %v; it must be 1 to 100", multiplier)
 	}
-	errs.checkEntries("/delays", len(r.Delays), job.MaxAttempts)
-	for i, d := range r.Delays {
+
+	errs.checkEntries("/delays", len(retry.Delays), job.MaxAttempts)
+	for i, d := range retry.Delays {
 		errs.checkDuration(fmt.Sprintf("/delays/%d", i), d)
 	}
-	if (r.Backoff == job.BackoffList) != (len(r.Delays) > 0) {
+	if (retry.Backoff == job.BackoffList) != (len(retry.Delays) > 0) {
 		errs.add("/delays", "is required when backoff is \"list\", and must be omitted otherwise")
 	}
-	errs = append(errs, validateErrorPatterns("/on", r.On)...)
-	errs = append(errs, validateErrorPatterns("/except", r.Except)...)
-	if i := slices.Index(r.Except, "lost"); i >= 0 {
-		errs.add(fmt.Sprintf("/except/%d", i), "is \"lost\", but retry filters do not apply to lost attempts; set max_attempts to 1 to run the job at most once")
+
+	errs = append(errs, validateErrorPatterns("/on", retry.On)...)
+	errs = append(errs, validateErrorPatterns("/except", retry.Except)...)
+	if i := slices.Index(retry.Except, "lost"); i >= 0 {
+		errs.add(fmt.Sprintf("/except/%d", i),
+			"is \"lost\", but retry filters do not apply to lost attempts; set max_attempts to 1 to run the job at most once")
 	}
 	return errs
 }
@@ -129,8 +140,8 @@ func ValidateTags(tags []string) []job.FieldError {
 	if len(tags) > job.MaxTags {
 		return oneError("/tags", "has %d entries; the limit is %d", len(tags), job.MaxTags)
 	}
-	for i, t := range tags {
-		if !isText(t, job.MaxTagBytes) || strings.ContainsAny(t, ",|") || strings.TrimSpace(t) != t { // a filter could not match a tag that contains "," or "|", or that starts or ends with a space
+	for i, tag := range tags {
+		if !isText(tag, job.MaxTagBytes) || strings.ContainsAny(tag, ",|") || strings.TrimSpace(tag) != tag { // a filter could not match a tag that contains "," or "|", or that starts or ends with a space
 			return oneError(fmt.Sprintf("/tags/%d", i), "must be 1 to %d bytes of printable text, without \",\" or \"|\" and without leading or trailing spaces", job.MaxTagBytes)
 		}
 	}
@@ -148,6 +159,7 @@ func ValidateNamespace(s string) string {
 	case s[0] == '-' || s[len(s)-1] == '-':
 		return "must not start or end with a hyphen"
 	}
+
 	for _, c := range s {
 		if !strings.ContainsRune("abcdefghijklmnopqrstuvwxyz0123456789-", c) {
 			return fmt.Sprintf("contains the invalid character %q; use only a to z, 0 to 9 and -", c)
@@ -158,23 +170,25 @@ func ValidateNamespace(s string) string {
 
 // validateDependencies returns the validation errors of s.DependsOn.
 func validateDependencies(s *Spec) (errs fieldErrors) {
-	d := s.DependsOn
-	if d == nil {
+	dependsOn := s.DependsOn
+	if dependsOn == nil {
 		return nil
 	}
-	switch n := len(d.Jobs) + len(d.Items); {
+	switch n := len(dependsOn.Jobs) + len(dependsOn.Items); {
 	case n == 0:
 		errs.add("/depends_on/jobs", "is required; list the IDs of the jobs to wait for")
 	case n > job.MaxDependencies:
 		errs.add("/depends_on/jobs", "has %d entries; the limit is %d, so use a batch to wait for more jobs", n, job.MaxDependencies)
 	}
-	for i, id := range d.Jobs {
-		if id < 1 || slices.Contains(d.Jobs[:i], id) {
+
+	for i, id := range dependsOn.Jobs {
+		if id < 1 || slices.Contains(dependsOn.Jobs[:i], id) {
 			errs.add(fmt.Sprintf("/depends_on/jobs/%d", i), "is %d, which is not a valid job ID or is listed twice", id)
 			break
 		}
 	}
-	if d.OnFailure > job.DependencyFailureWait {
+
+	if dependsOn.OnFailure > job.DependencyFailureWait {
 		errs.add("/depends_on/on_failure", "must be fail, continue or wait")
 	}
 	return errs
@@ -185,6 +199,7 @@ func validateDeduplication(s *Spec) (errs fieldErrors) {
 	if !s.Deduplicates() {
 		return nil
 	}
+
 	if s.Unique != nil {
 		validateUnique(s.Unique, &errs)
 		switch {
@@ -239,26 +254,27 @@ func validateDeduplication(s *Spec) (errs fieldErrors) {
 	return errs
 }
 
-func validateUnique(u *Unique, errs *fieldErrors) {
-	errs.checkEntries("/unique/by", len(u.By), job.MaxUniqueByFields)
-	for i, part := range u.By {
+func validateUnique(unique *Unique, errs *fieldErrors) {
+	errs.checkEntries("/unique/by", len(unique.By), job.MaxUniqueByFields)
+	for i, part := range unique.By {
 		if !slices.Contains(UniqueByKeywords(), part) && (!isText(part, job.MaxJSONPointerBytes) || part[0] != '/') {
 			errs.add(fmt.Sprintf("/unique/by/%d", i), "is %q; it must be %s, or a JSON pointer into the payload such as /customer/id", textutil.Truncate(part, maxQuotedBytes), strings.Join(UniqueByKeywords(), ", "))
 			break
 		}
 	}
 	const waiting, active = job.StateSet(1<<job.Scheduled | 1<<job.Pending), job.StateSet(1<<job.Dispatched | 1<<job.Running)
-	switch held := u.States; {
-	case held == 0:
-	case u.Period != 0:
+	switch states := unique.States; {
+	case states == 0:
+	case unique.Period != 0:
 		errs.add("/unique/period", "cannot be combined with states; set only one of them")
-	case held&waiting != waiting:
+	case states&waiting != waiting:
 		errs.add("/unique/states", "must include scheduled and pending, because a job stays unique at least until it starts")
-	case held&active != 0 && held&active != active:
+	case states&active != 0 && states&active != active:
 		errs.add("/unique/states", "must include both dispatched and running, or neither, because the job can be executing in either state")
 	}
-	errs.checkDuration("/unique/period", u.Period)
-	if u.OnConflict > job.ConflictReplace {
+
+	errs.checkDuration("/unique/period", unique.Period)
+	if unique.OnConflict > job.ConflictReplace {
 		errs.add("/unique/on_conflict", "must be return, reject or replace")
 	}
 }
@@ -269,20 +285,27 @@ func UniqueByKeywords() []string {
 }
 
 // ValidateJobEdit returns the validation errors of an edit to a job.
-func ValidateJobEdit(c *job.JobChange) []job.FieldError {
+func ValidateJobEdit(change *job.JobChange) []job.FieldError {
 	// An edit accepts the same values as a submission. To reuse ValidateSpec, put the values in a
 	// spec with a dummy job type.
-	s := Spec{Type: "x", Queue: c.Queue, Payload: c.Payload, PayloadBytes: c.PayloadBytes, RunAt: c.RunAt}
-	if c.Priority != nil {
-		s.Priority = *c.Priority
+	spec := Spec{
+		Type:         "x",
+		Queue:        change.Queue,
+		Payload:      change.Payload,
+		PayloadBytes: change.PayloadBytes,
+		RunAt:        change.RunAt,
 	}
-	NormalizeSpec(&s)
-	errs := fieldErrors(ValidateSpec(&s))
-	if c.RunAt != 0 && c.Delay != 0 {
+	if change.Priority != nil {
+		spec.Priority = *change.Priority
+	}
+	NormalizeSpec(&spec)
+
+	errs := fieldErrors(ValidateSpec(&spec))
+	if change.RunAt != 0 && change.Delay != 0 {
 		errs.add("/delay", "cannot be combined with run_at; set only one of them")
 	}
-	errs.checkDuration("/delay", c.Delay)
-	if len(c.PinnedVersion) > MaxPinBytes || !textutil.IsPrintable(c.PinnedVersion) {
+	errs.checkDuration("/delay", change.Delay)
+	if len(change.PinnedVersion) > MaxPinBytes || !textutil.IsPrintable(change.PinnedVersion) {
 		errs.add("/pinned_version", "must be at most %d printable bytes", MaxPinBytes)
 	}
 	return errs

@@ -43,14 +43,14 @@ func ValidateLimit(l *Limit) []job.FieldError {
 }
 
 func validateDeclaredKey(l *Limit) string {
-	prefix, pattern := l.PatternPrefix()
+	prefix, isPattern := l.PatternPrefix()
 	queue, isQueue := QueueOfLimitKey(prefix)
 	switch {
-	case pattern && prefix == "":
+	case isPattern && prefix == "":
 		return ""
 	case !isQueue:
 		return ValidateLimitKey(prefix)
-	case pattern:
+	case isPattern:
 		queue += "x" // the prefix of a name need not be a valid name
 	}
 
@@ -60,16 +60,16 @@ func validateDeclaredKey(l *Limit) string {
 	return ""
 }
 
-func validateRateLimit(l job.RateLimit) (errs fieldErrors) {
+func validateRateLimit(rate job.RateLimit) (errs fieldErrors) {
 	switch {
-	case l.N < 1 || l.N > job.MaxLimitUnits:
-		errs.add("/n", "is %d; it must be 1 to %d", l.N, job.MaxLimitUnits)
-	case l.Per < job.Millisecond || l.Per > job.MaxDuration:
+	case rate.N < 1 || rate.N > job.MaxLimitUnits:
+		errs.add("/n", "is %d; it must be 1 to %d", rate.N, job.MaxLimitUnits)
+	case rate.Per < job.Millisecond || rate.Per > job.MaxDuration:
 		errs.add("/per", "must be a duration from 1ms to 100 years")
-	case int64(l.N) > int64(l.Per)*job.MaxRatePerSecond/int64(job.Second):
-		errs.add("/n", "is %d every %s; the limit is %d per second", l.N, l.Per, job.MaxRatePerSecond)
+	case int64(rate.N) > int64(rate.Per)*job.MaxRatePerSecond/int64(job.Second):
+		errs.add("/n", "is %d every %s; the limit is %d per second", rate.N, rate.Per, job.MaxRatePerSecond)
 	}
-	errs.checkOptional("/burst", l.Burst, job.MaxLimitUnits)
+	errs.checkOptional("/burst", rate.Burst, job.MaxLimitUnits)
 	return errs
 }
 
@@ -77,23 +77,25 @@ func validateRateLimit(l job.RateLimit) (errs fieldErrors) {
 func validateLimitKeys(s *Spec) []job.FieldError {
 	var errs fieldErrors
 	if errs.checkEntries("/concurrency", len(s.Concurrency), job.MaxLimitKeysPerJob) {
-		for i, c := range s.Concurrency {
-			repeated := slices.ContainsFunc(s.Concurrency[:i], func(x job.Concurrency) bool { return x.Key == c.Key })
-			problems := validateKeyUse(c.Key, c.KeyFrom, repeated, c.Units, c.WhenFull, job.KeepNewest)
-			problems.checkOptional("/limit", c.Limit, job.MaxLimitUnits)
+		for i, limit := range s.Concurrency {
+			repeated := slices.ContainsFunc(s.Concurrency[:i], func(x job.Concurrency) bool { return x.Key == limit.Key })
+			problems := validateKeyUse(limit.Key, limit.KeyFrom, repeated, limit.Units, limit.WhenFull, job.KeepNewest)
+			problems.checkOptional("/limit", limit.Limit, job.MaxLimitUnits)
 			errs.addAll("/concurrency/"+strconv.Itoa(i), problems)
 		}
 	}
+
 	if errs.checkEntries("/rate", len(s.Rate), job.MaxLimitKeysPerJob) {
-		for i, r := range s.Rate {
-			repeated := slices.ContainsFunc(s.Rate[:i], func(x job.Rate) bool { return x.Key == r.Key })
-			problems := validateKeyUse(r.Key, r.KeyFrom, repeated, r.Units, r.WhenFull, job.DropWhenFull)
-			if r.Limit() != (job.RateLimit{}) {
-				problems = append(validateRateLimit(r.Limit()), problems...)
+		for i, rate := range s.Rate {
+			repeated := slices.ContainsFunc(s.Rate[:i], func(x job.Rate) bool { return x.Key == rate.Key })
+			problems := validateKeyUse(rate.Key, rate.KeyFrom, repeated, rate.Units, rate.WhenFull, job.DropWhenFull)
+			if rate.Limit() != (job.RateLimit{}) {
+				problems = append(validateRateLimit(rate.Limit()), problems...)
 			}
 			errs.addAll("/rate/"+strconv.Itoa(i), problems)
 		}
 	}
+
 	if s.FairnessKey != "" {
 		errs.report("/fairness_key", ValidateLimitKey(s.FairnessKey))
 	}
@@ -101,9 +103,9 @@ func validateLimitKeys(s *Spec) []job.FieldError {
 }
 
 // validateKeyUse checks the fields that a job's concurrency and rate entries have in common.
-func validateKeyUse(key, from string, repeated bool, units int, whenFull, maxWhenFull job.WhenFull) (errs fieldErrors) {
-	errs.checkLength("/key_from", from, job.MaxKeyExpressionBytes)
-	if key != "" || from == "" {
+func validateKeyUse(key, keyFrom string, repeated bool, units int, whenFull, maxWhenFull job.WhenFull) (errs fieldErrors) {
+	errs.checkLength("/key_from", keyFrom, job.MaxKeyExpressionBytes)
+	if key != "" || keyFrom == "" {
 		errs.report("/key", ValidateLimitKey(key))
 	}
 	if repeated && key != "" {

@@ -15,11 +15,14 @@ func ValidateBatchSpec(s *BatchSpec) []job.FieldError {
 	errs.checkDescription("/description", s.Description)
 	errs = append(errs, ValidateTags(s.Tags)...)
 	errs = append(errs, validate.Labels("/metadata", s.Metadata)...)
+
 	errs.addAll("/on_success", validateCallback(s.OnSuccess))
 	errs.addAll("/on_failure", validateCallback(s.OnFailure))
 	errs.addAll("/on_complete", validateCallback(s.OnComplete))
+
 	if n := s.Msgsize(); n > job.MaxBatchSpecBytes {
-		errs.add("", "has %d bytes, not counting its jobs; the limit is %d, so keep callback payloads small", n, job.MaxBatchSpecBytes)
+		errs.add("", "has %d bytes, not counting its jobs; the limit is %d, so keep callback payloads small",
+			n, job.MaxBatchSpecBytes)
 	}
 	return errs
 }
@@ -29,6 +32,7 @@ func validateCallback(t *Template) []job.FieldError {
 	if t == nil {
 		return nil
 	}
+
 	errs := fieldErrors(ValidateSpec(&t.Spec))
 	errs.forbid("/run_at", t.RunAt != 0, "is not allowed in a callback, which is submitted when the batch finishes; use delay to run it later")
 	errs.forbid("/expires_at", t.ExpiresAt != 0, "is not allowed in a callback, because the batch's finish time is unknown; use expires_in")
@@ -43,20 +47,23 @@ func validateCallback(t *Template) []job.FieldError {
 
 // ValidateTypeSpec returns the validation errors of a job type. For the payload schema, it checks
 // only the size and nesting depth.
-func ValidateTypeSpec(s *job.TypeSpec) []job.FieldError {
+func ValidateTypeSpec(spec *job.TypeSpec) []job.FieldError {
 	var errs fieldErrors
-	errs.checkDescription("/description", s.Description)
-	if n := len(s.Schema); n > job.MaxSchemaBytes {
-		errs.add("/schema", "is %d bytes; the limit is %d", n, job.MaxSchemaBytes)
-	} else if d := s.Schema.Depth(); d > job.MaxJSONDepth {
-		errs.add("/schema", "is nested %d levels deep; the limit is %d", d, job.MaxJSONDepth)
+	errs.checkDescription("/description", spec.Description)
+	if size := len(spec.Schema); size > job.MaxSchemaBytes {
+		errs.add("/schema", "is %d bytes; the limit is %d", size, job.MaxSchemaBytes)
+	} else if depth := spec.Schema.Depth(); depth > job.MaxJSONDepth {
+		errs.add("/schema", "is nested %d levels deep; the limit is %d", depth, job.MaxJSONDepth)
 	}
+
+	// The defaults are valid if a job that inherits all of them is.
 	probe := Spec{Type: "x"}
 	NormalizeSpec(&probe)
-	ApplyDefaults(s.Defaults, &probe, ^FieldSet(0))
+	ApplyDefaults(spec.Defaults, &probe, ^FieldSet(0))
 	errs.addAll("/defaults", ValidateSpec(&probe))
-	errs.checkEntries("/error_rules", len(s.ErrorRules), job.MaxErrorPolicies)
-	for i, p := range s.ErrorRules {
+
+	errs.checkEntries("/error_rules", len(spec.ErrorRules), job.MaxErrorPolicies)
+	for i, p := range spec.ErrorRules {
 		at := fmt.Sprintf("/error_rules/%d", i)
 		if !isText(p.Match, job.MaxErrorMatchBytes) {
 			errs.add(at+"/match", "must be an error kind such as \"timeout\" or a pattern with *, and must be 1 to %d bytes of printable text", job.MaxErrorMatchBytes)
@@ -71,14 +78,14 @@ func ValidateTypeSpec(s *job.TypeSpec) []job.FieldError {
 			errs.add(at+"/delay", "is allowed only with the actions retry and snooze")
 		}
 	}
-	return append(errs, ValidateRetention(s.Retention, "/retention")...)
+	return append(errs, ValidateRetention(spec.Retention, "/retention")...)
 }
 
 // TypeSpecsEqual reports whether two job type definitions are equal.
-func TypeSpecsEqual(s *job.TypeSpec, o *job.TypeSpec) bool {
-	x, err1 := (*jobcodec.TypeSpec)(s).MarshalMsg(nil)
-	y, err2 := (*jobcodec.TypeSpec)(o).MarshalMsg(nil)
-	return err1 == nil && err2 == nil && bytes.Equal(x, y)
+func TypeSpecsEqual(a *job.TypeSpec, b *job.TypeSpec) bool {
+	encodedA, errA := (*jobcodec.TypeSpec)(a).MarshalMsg(nil)
+	encodedB, errB := (*jobcodec.TypeSpec)(b).MarshalMsg(nil)
+	return errA == nil && errB == nil && bytes.Equal(encodedA, encodedB)
 }
 
 // ValidateRetention returns the validation errors of the retention policy r, which may be nil. The

@@ -30,6 +30,7 @@ func ValidateScheduleSpec(s *ScheduleSpec) []job.FieldError {
 	if !textutil.IsPrintable(strings.ReplaceAll(s.Description, "\n", "")) {
 		errs.add("/description", "must not contain control characters other than newlines")
 	}
+
 	if n := len(s.Expressions); n == 0 || n > job.MaxExpressions {
 		errs.add("/expressions", "has %d entries; it must have 1 to %d", n, job.MaxExpressions)
 	}
@@ -40,16 +41,18 @@ func ValidateScheduleSpec(s *ScheduleSpec) []job.FieldError {
 			errs.checkLength(fmt.Sprintf("%s/%d", pointer, i), x, job.MaxExpressionBytes)
 		}
 	}
+
 	if s.Start != 0 && s.End != 0 && s.End <= s.Start {
 		errs.add("/end", "must be later than start")
 	}
 	if s.Jitter < 0 || s.Jitter > job.Day {
 		errs.add("/jitter", "is %s; it must be at most 24h", s.Jitter)
 	}
-	if w := s.CatchUp.Window; w < job.Second || w > job.MaxDuration {
-		errs.add("/catch_up/window", "is %s; it must be 1s to 100 years", w)
+	if window := s.CatchUp.Window; window < job.Second || window > job.MaxDuration {
+		errs.add("/catch_up/window", "is %s; it must be 1s to 100 years", window)
 	}
 	errs.checkRange("/catch_up/max", s.CatchUp.Max, 1, job.MaxCatchUpTicks)
+
 	if s.Workflow == "" {
 		return append(errs, validateScheduleTemplate(&s.Template)...)
 	}
@@ -77,10 +80,10 @@ func validateScheduleTemplate(t *Template) []job.FieldError {
 }
 
 // ScheduleSpecsEqual reports whether two schedule definitions are equal.
-func ScheduleSpecsEqual(s *ScheduleSpec, o *ScheduleSpec) bool {
-	x, err1 := s.MarshalMsg(nil)
-	y, err2 := o.MarshalMsg(nil)
+func ScheduleSpecsEqual(a *ScheduleSpec, b *ScheduleSpec) bool {
+	encodedA, errA := a.MarshalMsg(nil)
+	encodedB, errB := b.MarshalMsg(nil)
 	// Comparing the encodings is safe. Definitions contain no maps, whose order could vary, so
 	// equal definitions have equal encodings.
-	return err1 == nil && err2 == nil && bytes.Equal(x, y)
+	return errA == nil && errB == nil && bytes.Equal(encodedA, encodedB)
 }

@@ -18,6 +18,7 @@ func ValidateStepSpec(s *Spec) []job.FieldError {
 	errs.forbid("/collect", s.Collect != nil, "is not allowed in a step")
 	errs.forbid("/depends_on", s.DependsOn != nil, "is not allowed in a step; use the needs field to list the step's dependencies")
 	errs.forbid("/on_failure", s.OnFailure != "", "is not allowed in a step; set it for the whole workflow to choose what a failed step does, or in the job type's defaults to name a failure handler")
+
 	if len(errs) > 0 {
 		return errs[:1]
 	}

@@ -98,10 +98,10 @@ func (w *Workflow) Key() Key { return KeyOf(w.Namespace, w.Name) }
 // had the same name. A new run that has no ID yet counts as belonging to this workflow.
 func (w *Workflow) OwnsRun(r *Run) bool { return r.ID == 0 || r.ID > w.CreatedAfterID }
 
-// Matches reports whether x refers to this workflow. It returns false if x refers to an earlier
+// Matches reports whether retained refers to this workflow. It returns false if retained refers to an earlier
 // workflow that had the same name.
-func (w *Workflow) Matches(x RetainedWorkflow) bool {
-	return x.Name == w.Name && x.Run > w.CreatedAfterID
+func (w *Workflow) Matches(retained RetainedWorkflow) bool {
+	return retained.Name == w.Name && retained.Run > w.CreatedAfterID
 }
 
 // WorkflowVersion describes one version of a workflow's definition. It never changes.
@@ -152,6 +152,7 @@ func (r *Run) Title() string {
 	if !IsGeneratedWorkflow(r.Workflow) {
 		return r.Workflow
 	}
+
 	var input struct {
 		Command  []string
 		Workflow string
@@ -159,6 +160,7 @@ func (r *Run) Title() string {
 	if json.Unmarshal(r.Input, &input) != nil || len(input.Command)+len(input.Workflow) == 0 {
 		return "rollout"
 	}
+
 	words := strings.Fields(cmp.Or(input.Workflow, strings.Join(input.Command, " ")))
 	return "rollout: " + textutil.Truncate(strings.Join(words, " "), 60)
 }

@@ -18,66 +18,69 @@ const maxMailFieldBytes = 256
 
 // Validate returns the problems with a channel. They quote no values, because a client may have put a
 // credential into the wrong field.
-func Validate(s *model.ChannelSpec) (errs []job.FieldError) {
-	bad := func(field, detail string) { errs = append(errs, job.FieldError{Pointer: "/" + field, Detail: detail}) }
-	switch s.Type {
+func Validate(spec *model.ChannelSpec) (errs []job.FieldError) {
+	reject := func(field, detail string) {
+		errs = append(errs, job.FieldError{Pointer: "/" + field, Detail: detail})
+	}
+
+	switch spec.Type {
 	case job.ChannelEmail:
-		validateEmail(s, bad)
+		validateEmail(spec, reject)
 	case job.ChannelWebhook:
-		validateWebhook(s, bad)
+		validateWebhook(spec, reject)
 	case job.ChannelSlack, job.ChannelTeams:
-		if s.URLSecret == "" {
-			bad("url_secret", "is required, because the URL of a "+s.Type+" channel is a credential")
+		if spec.URLSecret == "" {
+			reject("url_secret", "is required, because the URL of a "+spec.Type+" channel is a credential")
 		}
 	case job.ChannelPagerDuty:
-		if s.RoutingKeySecret == "" {
-			bad("routing_key_secret", "is required for PagerDuty")
+		if spec.RoutingKeySecret == "" {
+			reject("routing_key_secret", "is required for PagerDuty")
 		}
-		if s.URL != "" {
-			validateWebhook(s, bad)
+		if spec.URL != "" {
+			validateWebhook(spec, reject)
 		}
 	default:
-		bad("type", "must be webhook, slack, teams, pagerduty or email")
+		reject("type", "must be webhook, slack, teams, pagerduty or email")
 		return errs
 	}
-	webhook := s.Type == job.ChannelWebhook
-	pagerDuty := s.Type == job.ChannelPagerDuty
-	email := s.Type == job.ChannelEmail
+	webhook := spec.Type == job.ChannelWebhook
+	pagerDuty := spec.Type == job.ChannelPagerDuty
+	email := spec.Type == job.ChannelEmail
 	for _, f := range []struct {
 		name, value string
 		applies     bool
 	}{
-		{"url", s.URL, webhook || pagerDuty},
-		{"url_secret", s.URLSecret, !email && !pagerDuty},
-		{"routing_key_secret", s.RoutingKeySecret, pagerDuty},
-		{"signing_secret", s.SigningSecret, webhook},
-		{"smtp", s.SMTP, email},
-		{"tls", s.TLS, email},
-		{"username", s.Username, email},
-		{"password_secret", s.PasswordSecret, email},
-		{"from", s.From, email},
-		{"to", strings.Join(s.To, ","), email},
+		{"url", spec.URL, webhook || pagerDuty},
+		{"url_secret", spec.URLSecret, !email && !pagerDuty},
+		{"routing_key_secret", spec.RoutingKeySecret, pagerDuty},
+		{"signing_secret", spec.SigningSecret, webhook},
+		{"smtp", spec.SMTP, email},
+		{"tls", spec.TLS, email},
+		{"username", spec.Username, email},
+		{"password_secret", spec.PasswordSecret, email},
+		{"from", spec.From, email},
+		{"to", strings.Join(spec.To, ","), email},
 	} {
 		switch {
 		case f.value == "":
 		case !f.applies:
-			bad(f.name, "does not apply to "+s.Type+" channels")
+			reject(f.name, "does not apply to "+spec.Type+" channels")
 		case strings.HasSuffix(f.name, "_secret") && job.ValidateSecretName(f.value) != "":
-			bad(f.name, "is the name of a secret, not its value, and "+job.ValidateSecretName(f.value))
+			reject(f.name, "is the name of a secret, not its value, and "+job.ValidateSecretName(f.value))
 		}
 	}
 	return errs
 }
 
-func validateWebhook(s *model.ChannelSpec, bad func(field, detail string)) {
-	switch u, problem := ParseURL(s.URL); {
-	case (s.URL == "") == (s.URLSecret == ""):
-		bad("url", "or url_secret is required, but not both")
-	case s.URL == "":
+func validateWebhook(spec *model.ChannelSpec, reject func(field, detail string)) {
+	switch parsed, problem := ParseURL(spec.URL); {
+	case (spec.URL == "") == (spec.URLSecret == ""):
+		reject("url", "or url_secret is required, but not both")
+	case spec.URL == "": // the URL is in a secret
 	case problem != "":
-		bad("url", problem)
-	case u.User != nil || u.RawQuery != "" || strings.EqualFold(u.Hostname(), "hooks.slack.com"):
-		bad("url", "may contain a credential, which viewers could read; store the URL in a secret instead")
+		reject("url", problem)
+	case parsed.User != nil || parsed.RawQuery != "" || strings.EqualFold(parsed.Hostname(), "hooks.slack.com"):
+		reject("url", "may contain a credential, which viewers could read; store the URL in a secret instead")
 	}
 }
 
@@ -92,37 +95,40 @@ func ParseURL(text string) (_ *url.URL, problem string) {
 	return u, ""
 }
 
-func validateEmail(s *model.ChannelSpec, bad func(field, detail string)) {
+func validateEmail(spec *model.ChannelSpec, reject func(field, detail string)) {
 	isText := func(text string) bool {
 		return len(text) <= maxMailFieldBytes && !strings.ContainsFunc(text, unicode.IsControl)
 	}
 	checkAddress := func(field, text string) {
 		if _, err := mail.ParseAddress(text); err != nil || !isText(text) {
-			bad(field, "must be one email address, such as ops@example.com")
+			reject(field, "must be one email address, such as ops@example.com")
 		}
 	}
-	host, port := SplitHostPort(s.SMTP)
-	if isHost := host != "" && !strings.ContainsAny(host, "/@ "); !isHost || port == 0 || !isText(s.SMTP) {
-		bad("smtp", "must be a host and a port, such as smtp.example.com:587")
+
+	host, port := SplitHostPort(spec.SMTP)
+	if isHost := host != "" && !strings.ContainsAny(host, "/@ "); !isHost || port == 0 || !isText(spec.SMTP) {
+		reject("smtp", "must be a host and a port, such as smtp.example.com:587")
 	}
-	switch s.TLS {
+	switch spec.TLS {
 	case "", job.SMTPStartTLS, job.SMTPImplicitTLS, job.SMTPNoTLS:
 	default:
-		bad("tls", "must be starttls, implicit or none")
+		reject("tls", "must be starttls, implicit or none")
 	}
+
 	switch {
-	case !isText(s.Username):
-		bad("username", fmt.Sprintf("must be at most %d bytes of printable text", maxMailFieldBytes))
-	case (s.Username == "") != (s.PasswordSecret == ""):
-		bad("username", "and a password must be set together")
-	case s.Username != "" && s.TLS == job.SMTPNoTLS:
-		bad("tls", "cannot be none, because the password would be sent unencrypted")
+	case !isText(spec.Username):
+		reject("username", fmt.Sprintf("must be at most %d bytes of printable text", maxMailFieldBytes))
+	case (spec.Username == "") != (spec.PasswordSecret == ""):
+		reject("username", "and a password must be set together")
+	case spec.Username != "" && spec.TLS == job.SMTPNoTLS:
+		reject("tls", "cannot be none, because the password would be sent unencrypted")
 	}
-	checkAddress("from", s.From)
-	if len(s.To) == 0 || len(s.To) > job.MaxChannelRecipients {
-		bad("to", fmt.Sprintf("must list 1 to %d email addresses", job.MaxChannelRecipients))
+
+	checkAddress("from", spec.From)
+	if len(spec.To) == 0 || len(spec.To) > job.MaxChannelRecipients {
+		reject("to", fmt.Sprintf("must list 1 to %d email addresses", job.MaxChannelRecipients))
 	}
-	for i, address := range s.To {
+	for i, address := range spec.To {
 		checkAddress("to/"+strconv.Itoa(i), address)
 	}
 }
