@@ -16,44 +16,50 @@ func ConfigureServer(srv *http.Server) {
 	srv.MaxHeaderBytes = 64 << 10
 	srv.DisableGeneralOptionsHandler = true // net/http's handler for "OPTIONS *" reads bodies without a deadline
 	srv.HTTP2 = &http.HTTP2Config{
-		MaxConcurrentStreams:          128,
-		MaxReadFrameSize:              16 << 10, // keep frames small, because a frame's buffer is allocated before its payload arrives
+		MaxConcurrentStreams: 128,
+		// Keep frames small, because a frame's buffer is allocated before its payload arrives.
+		MaxReadFrameSize:              16 << 10,
 		MaxReceiveBufferPerConnection: 1 << 20,
 	}
+
 	srv.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
 		return context.WithValue(ctx, connContextKey{}, unwrapConn(c))
 	}
 	srv.ConnState = onConnState
 }
 
-func unwrapConn(nc net.Conn) *conn {
-	if secure, ok := nc.(*tls.Conn); ok {
-		nc = secure.NetConn()
+func unwrapConn(netConn net.Conn) *conn {
+	if secure, ok := netConn.(*tls.Conn); ok {
+		netConn = secure.NetConn()
 	}
-	c, _ := nc.(*conn)
+	c, _ := netConn.(*conn)
 	return c
 }
 
 // onConnState tracks the requests of anonymous connections. A handler could not count HTTP/2 streams,
 // because net/http responds to malformed requests itself, and a client can stall those responses.
-func onConnState(nc net.Conn, state http.ConnState) {
-	c := unwrapConn(nc)
+func onConnState(netConn net.Conn, state http.ConnState) {
+	c := unwrapConn(netConn)
 	if c == nil || state == http.StateNew {
 		return
 	}
 	if c.authenticated.Load() && !c.guest.Load() {
 		return
 	}
-	secure, _ := nc.(*tls.Conn)
-	isHTTP2 := secure != nil && secure.ConnectionState().NegotiatedProtocol == "h2"
+
+	tlsConn, _ := netConn.(*tls.Conn)
+	isHTTP2 := tlsConn != nil && tlsConn.ConnectionState().NegotiatedProtocol == "h2"
+
 	l := c.listener
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	c.idle = state == http.StateIdle
 	if c.idle && c.guest.Load() {
 		c.inputBytes = 0
 		l.markAnonymous(c)
 	}
+
 	switch {
 	case state == http.StateActive && isHTTP2:
 		l.markHeavy(c)
@@ -69,6 +75,7 @@ func onConnState(nc net.Conn, state http.ConnState) {
 		c.inputBytes = 0
 		c.responded.Store(false)
 	}
+
 	if state == http.StateIdle && c.inputBytes <= heavyInputBytes {
 		delete(l.heavy, c)
 		l.capacityChanged.Broadcast()
@@ -98,9 +105,11 @@ func markAuthenticated(r *http.Request, guest bool, limit func(Config) int) bool
 	if c == nil || c.authenticated.Load() {
 		return true
 	}
+
 	l := c.listener
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	if c.closed || c.authenticated.Load() { // by a concurrent HTTP/2 request
 		return true
 	}
@@ -110,12 +119,13 @@ func markAuthenticated(r *http.Request, guest bool, limit func(Config) int) bool
 	if l.authenticatedConns >= limit(l.cfg) {
 		return false
 	}
+
 	l.remove(c)
 	l.authenticatedConns++
 	l.lastAuthenticatedAt = time.Now()
 	c.guest.Store(guest)
 	c.authenticated.Store(true)
-	limitUnsent(c.Conn, 0)
+	limitUnsent(c.Conn, 0) // restore the system's default
 	return true
 }
 

@@ -154,8 +154,8 @@ func (l *Listener) remove(c *conn) {
 func (l *Listener) evictOrWait(set connSet) {
 	victim := set.evictionCandidate()
 	grace := min(minEvictionGrace+max(l.lastAuthenticatedAt.Sub(victim.graceStart), 0), maxEvictionGrace)
-	if left := max(grace-time.Since(victim.graceStart), time.Until(set[victim])); left > 0 {
-		timer := time.AfterFunc(left, func() {
+	if remaining := max(grace-time.Since(victim.graceStart), time.Until(set[victim])); remaining > 0 {
+		timer := time.AfterFunc(remaining, func() {
 			l.mu.Lock()
 			defer l.mu.Unlock()
 			l.capacityChanged.Broadcast()
@@ -164,6 +164,7 @@ func (l *Listener) evictOrWait(set connSet) {
 		l.capacityChanged.Wait()
 		return
 	}
+
 	if tcp, ok := victim.Conn.(*net.TCPConn); ok {
 		_ = tcp.SetLinger(0) // the kernel would keep the unsent output
 	}
@@ -176,10 +177,10 @@ func (l *Listener) evictOrWait(set connSet) {
 // evictionCandidate returns the oldest connection. If one client has more than half of the
 // connections, it returns the oldest connection of that client.
 func (s connSet) evictionCandidate() *conn {
-	conns, byClient := slices.Collect(maps.Keys(s)), map[netip.Addr]int{}
+	conns, connsByClient := slices.Collect(maps.Keys(s)), map[netip.Addr]int{}
 	for c := range s {
-		byClient[c.clientAddr]++
-		if byClient[c.clientAddr] > len(s)/2 {
+		connsByClient[c.clientAddr]++
+		if connsByClient[c.clientAddr] > len(s)/2 {
 			conns = slices.DeleteFunc(conns, func(other *conn) bool { return other.clientAddr != c.clientAddr })
 			break
 		}
@@ -209,8 +210,10 @@ func (c *conn) Read(b []byte) (int, error) {
 	if c.authenticated.Load() {
 		return c.Conn.Read(b)
 	}
+
 	c.backdateGracePeriod()
 	n, err := c.Conn.Read(b)
+
 	c.listener.mu.Lock()
 	defer c.listener.mu.Unlock()
 	c.inputBytes += n
@@ -227,6 +230,7 @@ func (c *conn) Read(b []byte) (int, error) {
 // its grace period. Otherwise, a health check would wait for a full period of each client ahead of it.
 func (c *conn) backdateGracePeriod() {
 	silentSince := time.Now().Add(-idleDuration(c.Conn))
+
 	c.listener.mu.Lock()
 	defer c.listener.mu.Unlock()
 	if !c.servingHTTP1 && !c.responded.Load() && silentSince.Before(c.graceStart) {

@@ -90,7 +90,7 @@ type Config struct {
 	// DeleteExpendableFiles deletes expendable files until target bytes are free or no such files
 	// remain. It may be nil.
 	DeleteExpendableFiles func(ctx context.Context, target int64)
-	// Log receives a message whenever the disk Level changes. If Log is nil, the messages are
+	// Log receives a message whenever the SpaceLevel changes. If Log is nil, the messages are
 	// discarded.
 	Log *slog.Logger
 	// Registerer receives the metrics. It may be nil.
@@ -118,6 +118,7 @@ func New(cfg Config) (*Budget, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
+
 	b := &Budget{cfg: cfg}
 	m, err := b.measure(context.Background(), false)
 	if err != nil {
@@ -165,14 +166,16 @@ func (b *Budget) RefreshWriteAllowance() {
 	if old.reserve == 0 {
 		return
 	}
+
 	free, _, err := b.cfg.measureFileSystem(b.cfg.Dir)
 	if err != nil || free >= old.free {
 		return
 	}
-	m := *old
-	m.free = free
-	m.temporary = max(m.temporary, dirSize(b.cfg.ScratchDir))
-	b.latest.CompareAndSwap(old, &m)
+
+	lowered := *old
+	lowered.free = free
+	lowered.temporary = max(lowered.temporary, dirSize(b.cfg.ScratchDir))
+	b.latest.CompareAndSwap(old, &lowered)
 }
 
 // ReserveBytes returns the reserved space in bytes, or zero if the budget is disabled.
@@ -185,6 +188,7 @@ func (b *Budget) MinFreeAfterBackup() int64 { return b.latest.Load().needed() + 
 func (b *Budget) Run(ctx context.Context) error {
 	for running := true; running; {
 		b.updateLevel(ctx)
+
 		interval := checkInterval
 		if b.cfg.ReserveBytes < 0 {
 			interval = time.Minute // the budget is disabled, so only the metrics need updates
@@ -215,6 +219,7 @@ func (b *Budget) measureAndMakeRoom(ctx context.Context) (measurement, error) {
 	if err == nil && m.free < m.needed()+m.db.FreePageBytes+m.reserve && b.shrinkIfWorthwhile(ctx, m.db, m.free) {
 		m, err = b.measure(ctx, true)
 	}
+
 	// A deleted copy of the database disappears before its space is free, so use the larger of the
 	// current and previous sizes. Measure it after the free space, so that a growing copy counts in full.
 	scratch := dirSize(b.cfg.ScratchDir)
@@ -233,17 +238,21 @@ func (b *Budget) updateLevel(ctx context.Context) {
 	if err != nil {
 		return // keep the previous level; if the disk is broken, failed writes will reveal the problem
 	}
+
 	previous := b.checked
 	m.classify(&previous)
 	b.checked = m
 	b.latest.Store(&m)
+
 	attrs := []any{slog.String("path", b.cfg.Dir), slog.Int64("free_bytes", m.free), slog.Int64("needed_bytes", m.needed())}
 	switch m.level {
-	case previous.level:
+	case previous.level: // only changes are logged
 	case OK:
 		b.cfg.Log.InfoContext(ctx, "disk space is sufficient again", attrs...)
 	case Low:
-		b.cfg.Log.WarnContext(ctx, "disk space is low; cancel and delete runs, delete artifacts and finished jobs, shorten retention or add space", attrs...)
+		b.cfg.Log.WarnContext(ctx,
+			"disk space is low; cancel and delete runs, delete artifacts and finished jobs, shorten retention or add space",
+			attrs...)
 	case Full:
 		b.cfg.Log.ErrorContext(ctx, "the disk is almost full; delete artifacts, finished jobs and runs or add space", attrs...)
 	}
@@ -259,6 +268,7 @@ func (b *Budget) shrinkIfWorthwhile(ctx context.Context, db DatabaseUsage, free 
 	if !worthwhile || b.cfg.ShrinkDatabase == nil || db == b.usageAtLastShrink {
 		return false
 	}
+
 	b.usageAtLastShrink = db
 	if err := b.cfg.ShrinkDatabase(); err != nil {
 		b.cfg.Log.WarnContext(ctx, "failed to return free database pages to the file system", slog.Any("error", err))

@@ -47,22 +47,26 @@ func CheckSnapshotFits(dir string, size, reserve int64) error {
 func CancelWhenLow(ctx context.Context, dir string, reserve func() int64) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	done := make(chan struct{})
+
 	go func() {
 		defer close(done)
 		tick := time.NewTicker(checkInterval)
 		defer tick.Stop()
+
 		for {
 			select {
 			case <-ctx.Done():
 				return
 			case <-tick.C:
 			}
-			keep := MinFreeBytes(reserve()) / 2
-			if free, err := FreeBytes(dir); err == nil && free < keep {
-				cancel(&CopySpaceError{Dir: dir, FreeBytes: free, MinFreeBytes: keep})
+
+			minFree := MinFreeBytes(reserve()) / 2
+			if free, err := FreeBytes(dir); err == nil && free < minFree {
+				cancel(&CopySpaceError{Dir: dir, FreeBytes: free, MinFreeBytes: minFree})
 			}
 		}
 	}()
+
 	return ctx, func() {
 		cancel(nil)
 		<-done

@@ -40,11 +40,12 @@ func (m *measurement) classify(previous *measurement) {
 	case m.untilLow(0) < 0, previous.level != OK && m.untilLow(margin) < 0:
 		m.level = Low
 	}
-	warning := max(m.needed(), min(m.total/10, maxWarningMargin))
+
+	warningMargin := max(m.needed(), min(m.total/10, maxWarningMargin))
 	if previous.runningLow {
-		warning += warning / 8
+		warningMargin += warningMargin / 8
 	}
-	m.runningLow = m.level != OK || m.available() < m.needed()+warning
+	m.runningLow = m.level != OK || m.available() < m.needed()+warningMargin
 }
 
 // allowance lets writes go slightly past the thresholds of the levels. Otherwise, small writes would be

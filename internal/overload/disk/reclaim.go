@@ -54,11 +54,11 @@ func observeSurplus(ctx context.Context, db Database) (int64, error) {
 		if !ctxutil.Sleep(ctx, reclaimSampleInterval) {
 			return 0, ctx.Err()
 		}
-		u, err := db.DiskUsage(ctx)
-		if err != nil || u.FreePageBytes <= 2*u.spareBytes() {
+		usage, err := db.DiskUsage(ctx)
+		if err != nil || usage.FreePageBytes <= 2*usage.spareBytes() {
 			return 0, err
 		}
-		surplus = min(surplus, u.FreePageBytes-u.spareBytes())
+		surplus = min(surplus, usage.FreePageBytes-usage.spareBytes())
 	}
 	return surplus, nil
 }

@@ -57,6 +57,7 @@ func (d *bufferDetector) maxGCPercent(allocated uint64, bySize *metrics.Float64H
 			mostlyBuffers: small-d.smallBytes < (total-d.totalBytes)/3,
 		}
 	}
+
 	if d.mostlyBuffers {
 		return minGCPercent
 	}
@@ -117,7 +118,7 @@ func shouldReleaseMemory(allocated uint64, idleIntervals int) bool {
 func tuneGC(ctx context.Context, targetBytes float64) {
 	sample := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/heap/allocs-by-size:bytes"}}
 	var buffers bufferDetector
-	var freed, before uint64 // total bytes allocated, as of the last FreeOSMemory call (freed) and as of the previous tick (before)
+	var allocatedAtRelease, allocatedAtLastTick uint64 // total bytes allocated, as of the last FreeOSMemory call (freed) and as of the previous tick (before)
 	last, idleIntervals := 0, 0
 	for {
 		metrics.Read(sample)
@@ -129,15 +130,17 @@ func tuneGC(ctx context.Context, targetBytes float64) {
 			debug.SetGCPercent(p)
 			last = p
 		}
+
 		idleIntervals++
-		if allocated-before >= maxAllocBytesPerIdleInterval {
+		if allocated-allocatedAtLastTick >= maxAllocBytesPerIdleInterval {
 			idleIntervals = 0
 		}
-		if shouldReleaseMemory(allocated-freed, idleIntervals) {
+		if shouldReleaseMemory(allocated-allocatedAtRelease, idleIntervals) {
 			debug.FreeOSMemory()
-			freed = allocated
+			allocatedAtRelease = allocated
 		}
-		before = allocated
+		allocatedAtLastTick = allocated
+
 		if !ctxutil.Tick(ctx, gcTuneInterval) {
 			return
 		}

@@ -30,15 +30,16 @@ func availableBytesUnder(root string) int64 {
 // machineMemoryBytes returns MemTotal from /proc/meminfo, or defaultAvailableBytes if it is
 // unavailable.
 func machineMemoryBytes(root string) int64 {
-	b, err := os.ReadFile(filepath.Join(root, "proc/meminfo"))
+	content, err := os.ReadFile(filepath.Join(root, "proc/meminfo"))
 	if err != nil {
 		return defaultAvailableBytes
 	}
-	for line := range strings.Lines(string(b)) {
-		f := strings.Fields(line)
-		if len(f) >= 2 && f[0] == "MemTotal:" {
-			if n, err := strconv.ParseInt(f[1], 10, 64); err == nil {
-				return n << 10
+
+	for line := range strings.Lines(string(content)) {
+		fields := strings.Fields(line)
+		if len(fields) >= 2 && fields[0] == "MemTotal:" {
+			if kib, err := strconv.ParseInt(fields[1], 10, 64); err == nil {
+				return kib << 10
 			}
 		}
 	}
@@ -48,12 +49,13 @@ func machineMemoryBytes(root string) int64 {
 // cgroupMemoryLimit returns the lowest memory limit of the process's cgroups (v1 or v2) and their
 // ancestors, or math.MaxInt64 if there is no limit.
 func cgroupMemoryLimit(root string) int64 {
-	b, err := os.ReadFile(filepath.Join(root, "proc/self/cgroup"))
+	content, err := os.ReadFile(filepath.Join(root, "proc/self/cgroup"))
 	if err != nil {
 		return math.MaxInt64
 	}
+
 	lowest := int64(math.MaxInt64)
-	for lines := bufio.NewScanner(bytes.NewReader(b)); lines.Scan(); {
+	for lines := bufio.NewScanner(bytes.NewReader(content)); lines.Scan(); {
 		f := strings.SplitN(lines.Text(), ":", 3)
 		if len(f) != 3 {
 			continue
@@ -82,13 +84,13 @@ func cgroupMemoryLimit(root string) int64 {
 // readLimitFile returns the limit, in bytes, that is stored in a cgroup limit file. It returns
 // math.MaxInt64 if the file contains "max" or cannot be read.
 func readLimitFile(name string) int64 {
-	b, err := os.ReadFile(name)
+	content, err := os.ReadFile(name)
 	if err != nil {
 		return math.MaxInt64
 	}
-	n, err := strconv.ParseInt(strings.TrimSpace(string(b)), 10, 64)
-	if err != nil || n <= 0 {
+	limit, err := strconv.ParseInt(strings.TrimSpace(string(content)), 10, 64)
+	if err != nil || limit <= 0 {
 		return math.MaxInt64
 	}
-	return n
+	return limit
 }

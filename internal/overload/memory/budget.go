@@ -78,9 +78,15 @@ func (b *Budget) LiveHeap() int64 { return b.liveHeapBytes.Load() }
 // WatchHeap samples the live heap periodically to update NearLimit and LiveHeap. It returns nil when ctx
 // is done.
 func (b *Budget) WatchHeap(ctx context.Context) error {
-	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/cycles/total:gc-cycles"}, {Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/heap/stacks:bytes"}}
-	var cycles uint64
-	since := time.Now()
+	samples := []metrics.Sample{
+		{Name: "/gc/heap/live:bytes"},
+		{Name: "/gc/cycles/total:gc-cycles"},
+		{Name: "/memory/classes/heap/objects:bytes"},
+		{Name: "/memory/classes/heap/stacks:bytes"},
+	}
+	var lastCycles uint64
+	lastGCAt := time.Now()
+
 	for {
 		metrics.Read(samples)
 		live := samples[0].Value.Uint64()
@@ -89,14 +95,15 @@ func (b *Budget) WatchHeap(ctx context.Context) error {
 		}
 		live += samples[3].Value.Uint64() // goroutine stacks are much of a connection's memory
 		b.observeHeap(int64(live))
-		if n := samples[1].Value.Uint64(); n != cycles {
-			cycles, since = n, time.Now()
-		} else if b.heapNearLimit.Load() && time.Since(since) > forceGCAfter {
+		if n := samples[1].Value.Uint64(); n != lastCycles {
+			lastCycles, lastGCAt = n, time.Now()
+		} else if b.heapNearLimit.Load() && time.Since(lastGCAt) > forceGCAfter {
 			// Force a garbage collection. The live heap is measured only during a collection, and
 			// an idle node rarely collects. The budget would otherwise stay full after the memory
 			// is no longer in use.
 			runtime.GC()
 		}
+
 		interval := heapCheckInterval
 		if b.LiveHeap() < b.HeapLimit()/8 {
 			interval = smallHeapCheckInterval
@@ -125,12 +132,16 @@ func (b *Budget) RegisterMetrics(r prometheus.Registerer) {
 	gauge := func(name, help string, f func() float64) {
 		r.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, f))
 	}
+
 	gauge("orrery_memory_limit_bytes", "Memory limit of this process.", func() float64 { return float64(b.limitBytes) })
-	gauge("orrery_memory_full", "1 while new jobs are rejected because the live heap is near the memory limit, otherwise 0.", func() float64 {
-		if b.NearLimit() {
-			return 1
-		}
-		return 0
-	})
-	gauge("orrery_memory_in_flight_bytes", "Memory used by large requests, responses and calls. Large requests are rejected above an eighth of the memory limit.", func() float64 { return float64(b.InFlight.Used()) })
+	gauge("orrery_memory_full", "1 while new jobs are rejected because the live heap is near the memory limit, otherwise 0.",
+		func() float64 {
+			if b.NearLimit() {
+				return 1
+			}
+			return 0
+		})
+	gauge("orrery_memory_in_flight_bytes",
+		"Memory used by large requests, responses and calls. Large requests are rejected above an eighth of the memory limit.",
+		func() float64 { return float64(b.InFlight.Used()) })
 }

@@ -59,15 +59,16 @@ func NewCache[K comparable, V any](limit int) Cache[K, V] {
 func (c *cache[K, V]) Get(key K) *V {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if value, ok := c.retained[key]; ok {
-		return value.value
+	if entry, ok := c.retained[key]; ok {
+		return entry.value
 	}
-	value := c.weakEntries[key]
-	v := value.value.Value()
-	if v != nil && value.bytes <= c.limitBytes {
-		c.put(key, v, value.bytes)
+
+	entry := c.weakEntries[key]
+	value := entry.value.Value()
+	if value != nil && entry.bytes <= c.limitBytes {
+		c.put(key, value, entry.bytes)
 	}
-	return v
+	return value
 }
 
 func (c *cache[K, V]) GetIfRetained(key K) *V {
@@ -76,26 +77,28 @@ func (c *cache[K, V]) GetIfRetained(key K) *V {
 	return c.retained[key].value
 }
 
-func (c *cache[K, V]) Put(key K, v *V, bytes int) {
+func (c *cache[K, V]) Put(key K, value *V, bytes int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.put(key, v, bytes)
+	c.put(key, value, bytes)
 }
 
-func (c *cache[K, V]) put(key K, v *V, bytes int) {
+func (c *cache[K, V]) put(key K, value *V, bytes int) {
 	c.remove(key)
 	if bytes > c.limitBytes {
-		c.weakEntries[key] = sizedValue[weak.Pointer[V]]{weak.Make(v), bytes}
+		c.weakEntries[key] = sizedValue[weak.Pointer[V]]{weak.Make(value), bytes}
 		return
 	}
-	for other, value := range c.retained {
+
+	for evicted, entry := range c.retained {
 		if c.retainedBytes+bytes <= c.limitBytes {
 			break
 		}
-		c.remove(other)
-		c.weakEntries[other] = sizedValue[weak.Pointer[V]]{weak.Make(value.value), value.bytes}
+		c.remove(evicted)
+		c.weakEntries[evicted] = sizedValue[weak.Pointer[V]]{weak.Make(entry.value), entry.bytes}
 	}
-	c.retained[key] = sizedValue[*V]{v, bytes}
+
+	c.retained[key] = sizedValue[*V]{value, bytes}
 	c.retainedBytes += bytes
 }
 
@@ -113,8 +116,8 @@ func (c *cache[K, V]) remove(key K) {
 
 func (c *cache[K, V]) Prune(obsolete func(K) bool) {
 	c.mu.Lock()
-	for key, v := range c.weakEntries {
-		if v.value.Value() == nil {
+	for key, entry := range c.weakEntries {
+		if entry.value.Value() == nil {
 			delete(c.weakEntries, key)
 		}
 	}
@@ -123,6 +126,7 @@ func (c *cache[K, V]) Prune(obsolete func(K) bool) {
 		keys = append(keys, key)
 	}
 	c.mu.Unlock()
+
 	for _, key := range keys {
 		if obsolete(key) {
 			c.Delete(key)

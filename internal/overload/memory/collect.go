@@ -22,6 +22,7 @@ const (
 func CollectSmallHeap() {
 	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/objects:bytes"}}
 	metrics.Read(samples)
+
 	live, used := samples[0].Value.Uint64(), samples[1].Value.Uint64()
 	if live < smallHeapBytes && used > live+max(minGarbageBytes, live/4) {
 		runtime.GC()

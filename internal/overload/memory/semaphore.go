@@ -80,6 +80,7 @@ func (c *Charge) tryGrow(p Priority, n int64) (released <-chan struct{}, ok bool
 	if s == nil || n <= max(c.bytes, FreeBytes) {
 		return nil, true
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if others := s.used - c.bytes; others < s.Limit(p) {
@@ -87,6 +88,7 @@ func (c *Charge) tryGrow(p Priority, n int64) (released <-chan struct{}, ok bool
 		c.bytes = n
 		return nil, true
 	}
+
 	if s.released == nil {
 		s.released = make(chan struct{})
 	}
@@ -101,6 +103,7 @@ func (c *Charge) Wait(ctx context.Context, n int64) error {
 		if ok {
 			return nil
 		}
+
 		c.Release()
 		select {
 		case <-released:
@@ -115,11 +118,13 @@ func (c *Charge) Shrink(n int64) {
 	if n >= c.bytes {
 		return
 	}
+
 	s := c.semaphore
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.used -= c.bytes - n
 	c.bytes = n
+
 	if s.released != nil {
 		close(s.released)
 		s.released = nil

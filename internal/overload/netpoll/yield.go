@@ -26,6 +26,7 @@ func yield() {
 	}
 	defer r.Close()
 	defer w.Close()
+
 	if conn, err := r.SyscallConn(); err == nil {
 		// The first call causes the event and waits for it. In the second call, w is already closed.
 		_ = conn.Read(func(uintptr) (done bool) { return w.Close() != nil })
@@ -41,6 +42,7 @@ func PaceAccepts(accepted int) {
 		return
 	}
 	Pace(accepted)
+
 	runnable := []metrics.Sample{{Name: "/sched/goroutines/runnable:goroutines"}}
 	for range maxYields {
 		metrics.Read(runnable)
