@@ -41,8 +41,9 @@ func (d *decoder) decode(payload []byte, v any) *job.FieldError {
 		}
 		d.decodeValue("", jsonscan.Trim(payload), reflect.ValueOf(v).Elem())
 	}
-	if p, ok := v.(interface{ validate(*decoder) }); ok && d.err == nil {
-		p.validate(d)
+
+	if validator, ok := v.(interface{ validate(*decoder) }); ok && d.err == nil {
+		validator.validate(d)
 	}
 	return d.err
 }
@@ -56,30 +57,31 @@ func (d *decoder) reject(pointer, format string, args ...any) {
 	}
 }
 
-func (d *decoder) decodeValue(pointer string, raw []byte, v reflect.Value) {
+func (d *decoder) decodeValue(pointer string, raw []byte, dst reflect.Value) {
 	if d.err != nil {
 		return
 	}
-	target, kind := v.Addr().Interface(), v.Kind()
+	target, kind := dst.Addr().Interface(), dst.Kind()
 	switch target.(type) {
 	case json.Unmarshaler, encoding.TextUnmarshaler:
 		kind = reflect.Invalid // the type decodes itself
 	}
+
 	switch {
 	case raw[0] == '{' && kind == reflect.Struct:
-		d.decodeStruct(pointer, raw, v)
+		d.decodeStruct(pointer, raw, dst)
 	case raw[0] == '{' && kind == reflect.Map:
-		v.Set(reflect.MakeMap(v.Type()))
+		dst.Set(reflect.MakeMap(dst.Type()))
 		for name, value := range jsonscan.Fields(raw) {
-			item := reflect.New(v.Type().Elem()).Elem()
+			item := reflect.New(dst.Type().Elem()).Elem()
 			d.decodeValue(member(pointer, name), value, item)
-			v.SetMapIndex(reflect.ValueOf(name), item)
+			dst.SetMapIndex(reflect.ValueOf(name), item)
 		}
 	case raw[0] == '[' && kind == reflect.Slice:
 		for i, value := range jsonscan.Elements(raw) {
-			v.Grow(1)
-			v.SetLen(i + 1)
-			d.decodeValue(element(pointer, i), value, v.Index(i))
+			dst.Grow(1)
+			dst.SetLen(i + 1)
+			d.decodeValue(element(pointer, i), value, dst.Index(i))
 		}
 	case d.computed != nil && bytes.Contains(raw, []byte("${{")):
 		d.computed[pointer] = true
@@ -88,18 +90,20 @@ func (d *decoder) decodeValue(pointer string, raw []byte, v reflect.Value) {
 	}
 }
 
-func (d *decoder) decodeStruct(pointer string, raw []byte, v reflect.Value) {
+func (d *decoder) decodeStruct(pointer string, raw []byte, dst reflect.Value) {
 	var names []string // the fields with a json tag must come first in the struct
-	for f := range v.Type().Fields() {
-		if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); name != "" {
+	for field := range dst.Type().Fields() {
+		if name, _, _ := strings.Cut(field.Tag.Get("json"), ","); name != "" {
 			names = append(names, name)
 		}
 	}
+
 	for name, value := range jsonscan.Fields(raw) {
 		if i := slices.Index(names, name); i >= 0 {
-			d.decodeValue(member(pointer, name), value, v.Field(i))
+			d.decodeValue(member(pointer, name), value, dst.Field(i))
 			continue
 		}
+
 		name = textutil.Excerpt(name)
 		suggestion := textutil.ClosestMatch(strings.ToLower(name), names)
 		if suggestion != "" {
@@ -115,9 +119,10 @@ func (d *decoder) decodeLeaf(pointer string, raw []byte, target any) {
 		in.decodeShorthand(raw)
 		return
 	}
+
 	err := json.Unmarshal(raw, target)
-	if e, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		d.reject(pointer, "is a JSON %.64s; it must be %s", e.Value, describeType(e.Type))
+	if typeErr, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		d.reject(pointer, "is a JSON %.64s; it must be %s", typeErr.Value, describeType(typeErr.Type))
 	} else if err != nil {
 		d.reject(pointer, "is not valid: %.300s", err)
 	}
@@ -133,6 +138,7 @@ func describeType(t reflect.Type) string {
 	case *URL, *[]byte:
 		return "a string"
 	}
+
 	switch t.Kind() {
 	case reflect.Struct, reflect.Map:
 		return "an object"

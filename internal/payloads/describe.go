@@ -11,11 +11,12 @@ import (
 // Describe returns what a job of a built-in type does, such as its command line. It returns "" for any
 // other type, and for an invalid payload. The text is for people, and is as confidential as the payload.
 func Describe(jobType string, payload []byte) string {
-	v := newPayload(jobType)
-	if v == nil || Decode(payload, v) != nil {
+	decoded := newPayload(jobType)
+	if decoded == nil || Decode(payload, decoded) != nil {
 		return ""
 	}
-	switch p := v.(type) {
+
+	switch p := decoded.(type) {
 	case *Exec:
 		return CommandLine(p.ArgvStrings())
 	case *HTTP:

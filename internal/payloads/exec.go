@@ -44,8 +44,8 @@ type Exec struct {
 // ArgvStrings returns the program and its arguments.
 func (p *Exec) ArgvStrings() []string {
 	argv := make([]string, len(p.Argv))
-	for i, w := range p.Argv {
-		argv[i] = string(w)
+	for i, arg := range p.Argv {
+		argv[i] = string(arg)
 	}
 	return argv
 }
@@ -65,6 +65,7 @@ func (p *Exec) validate(d *decoder) {
 	if i := slices.IndexFunc(p.Argv, hasNUL); i >= 0 {
 		d.reject(element("/argv", i), "contains a NUL byte")
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(p.Env)) {
 		if name == "" || strings.ContainsAny(name, "=\x00") {
 			d.reject("/env", "has the invalid variable name %.64q", name)
@@ -72,6 +73,7 @@ func (p *Exec) validate(d *decoder) {
 			d.reject(member("/env", name), "contains a NUL byte")
 		}
 	}
+
 	if hasNUL(p.Dir) {
 		d.reject("/dir", "contains a NUL byte")
 	}
@@ -82,6 +84,7 @@ func (p *Exec) validate(d *decoder) {
 	if p.KeepBackground && p.NeedsWorkdir() {
 		d.reject("/keep_background", "cannot be combined with files, outputs, inputs or artifacts, whose directory is deleted when the program exits")
 	}
+
 	p.validateImage(d)
 	p.validateFiles(d)
 	p.Limits.validateAt(d, "/limits")
@@ -178,6 +181,7 @@ func (in *Input) validateAt(d *decoder, pointer string) {
 		}
 		return
 	}
+
 	in.URL.validateAt(d, pointer+"/url")
 	if !api.IsDigest(in.Digest()) {
 		d.reject(pointer+"/sha256", "must be 64 hexadecimal digits")

@@ -102,11 +102,13 @@ func (p *FilePut) validate(d *decoder) {
 	if p.Directory && len(p.Data) > 0 {
 		d.reject("", `cannot have data when "directory" is true`)
 	}
+
 	if len(p.Mode) > 4 || strings.Trim(string(p.Mode), "01234567") != "" {
 		d.reject("/mode", `is %.64q; use octal digits such as "644"`, p.Mode)
 	} else if len(p.Mode) == 4 && p.Mode[0] > '1' {
 		d.reject("/mode", "is %q, but file.put cannot set the setuid or setgid bit; use %q", p.Mode, p.Mode[1:])
 	}
+
 	// A part of a multipart upload may omit its data to ask for the next offset.
 	mayBeDirectory, mayBePart := p.Directory || d.computed["/directory"], p.Size != nil || d.computed["/size"]
 	if !mayBeDirectory && !mayBePart && p.Data == nil {

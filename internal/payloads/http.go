@@ -52,6 +52,7 @@ func (p *HTTP) validate(d *decoder) {
 	if p.JSON != nil && p.Body != nil {
 		d.reject("", "has both json and body; use only one of them")
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(p.Headers)) {
 		if !isToken(name) {
 			d.reject("/headers", "has the invalid header name %.64q", name)
@@ -60,6 +61,7 @@ func (p *HTTP) validate(d *decoder) {
 		}
 	}
 	p.validateSecretHeaders(d)
+
 	for i, text := range p.ExpectedStatus {
 		if low, high := statusRange(text); low < 100 || high > 599 || low > high {
 			d.reject(element("/expected_status", i), `is %.64q; use a status code or a range such as "200-299"`, text)

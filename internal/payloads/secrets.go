@@ -22,12 +22,14 @@ func (h SecretHeader) Expand(secrets map[string]string) string {
 
 func (p *HTTP) validateSecretHeaders(d *decoder) {
 	for _, name := range slices.Sorted(maps.Keys(p.SecretHeaders)) {
-		if h := p.SecretHeaders[name]; !isToken(name) {
+		if header := p.SecretHeaders[name]; !isToken(name) {
 			d.reject("/secret_headers", "has the invalid header name %.64q", name)
-		} else if job.ValidateSecretName(h.Name()) != "" || !IsHeaderValue(string(h)) {
-			d.reject(member("/secret_headers", name), `must be the name of a secret with an optional prefix, such as "API_KEY" or "Bearer API_KEY"`)
+		} else if job.ValidateSecretName(header.Name()) != "" || !IsHeaderValue(string(header)) {
+			d.reject(member("/secret_headers", name),
+				`must be the name of a secret with an optional prefix, such as "API_KEY" or "Bearer API_KEY"`)
 		}
 	}
+
 	for name := range p.Headers {
 		if len(p.SecretHeaders) > 0 && strings.EqualFold(name, "Host") {
 			d.reject("/headers", "cannot set Host together with secret_headers, because only the URL may choose who receives a secret")
@@ -50,11 +52,14 @@ func (d *decoder) validateSecrets(payload any, listed []string) {
 
 func (p *HTTP) validateSecrets(d *decoder, listed []string) {
 	if len(listed) > 0 && len(p.SecretHeaders) == 0 {
-		d.reject("/secret_headers", `is required to send the job's secrets; use a value such as {"Authorization":"Bearer %s"}`, listed[0])
+		d.reject("/secret_headers",
+			`is required to send the job's secrets; use a value such as {"Authorization":"Bearer %s"}`, listed[0])
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(p.SecretHeaders)) {
 		if !slices.Contains(listed, p.SecretHeaders[name].Name()) {
-			d.reject(member("/secret_headers", name), "names a secret that is not in the job's secrets field; add it there, or pass --secret")
+			d.reject(member("/secret_headers", name),
+				"names a secret that is not in the job's secrets field; add it there, or pass --secret")
 		}
 	}
 }

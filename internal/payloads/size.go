@@ -19,12 +19,12 @@ var sizeUnits = []struct {
 // String formats the size with a unit, such as "64MiB". It picks the largest unit for which the
 // number is at least 1. A fractional number is rounded to one decimal place.
 func (s Size) String() string {
-	for _, u := range sizeUnits {
-		if s >= u.size {
-			if s%u.size == 0 {
-				return strconv.FormatInt(int64(s/u.size), 10) + u.name
+	for _, unit := range sizeUnits {
+		if s >= unit.size {
+			if s%unit.size == 0 {
+				return strconv.FormatInt(int64(s/unit.size), 10) + unit.name
 			}
-			return strconv.FormatFloat(float64(s)/float64(u.size), 'f', 1, 64) + u.name
+			return strconv.FormatFloat(float64(s)/float64(unit.size), 'f', 1, 64) + unit.name
 		}
 	}
 	return strconv.FormatInt(int64(s), 10) + "B"
@@ -41,10 +41,10 @@ func ParseSize(text string) (Size, error) {
 
 // UnmarshalJSON accepts a number of bytes or a string in the format of [ParseSize].
 func (s *Size) UnmarshalJSON(b []byte) (err error) {
-	var w StringOrNumber
-	if err := w.UnmarshalJSON(b); err != nil {
+	var text StringOrNumber
+	if err := text.UnmarshalJSON(b); err != nil {
 		return err
 	}
-	*s, err = ParseSize(string(w))
+	*s, err = ParseSize(string(text))
 	return err
 }

@@ -48,13 +48,13 @@ func ValidateLiterals(jobType string, payload []byte, secrets ...string) *job.Fi
 }
 
 func (d *decoder) validateType(jobType string, payload []byte, secrets []string) *job.FieldError {
-	v := newPayload(jobType)
-	if v == nil {
+	decoded := newPayload(jobType)
+	if decoded == nil {
 		return nil
 	}
-	if err := d.decode(payload, v); err != nil {
+	if err := d.decode(payload, decoded); err != nil {
 		return err
 	}
-	d.validateSecrets(v, secrets)
+	d.validateSecrets(decoded, secrets)
 	return d.err
 }

@@ -31,7 +31,7 @@ type StringOrNumber string
 
 // UnmarshalJSON accepts a string or a number. It keeps a number exactly as written.
 func (n *StringOrNumber) UnmarshalJSON(b []byte) error {
-	if jsonscan.Kind(b) == '0' {
+	if jsonscan.Kind(b) == '0' { // any number
 		*n = StringOrNumber(b)
 		return nil
 	}
@@ -47,6 +47,7 @@ func (c Content) MarshalJSON() ([]byte, error) {
 	if !utf8.Valid(c) {
 		return c.MarshalBase64()
 	}
+
 	var b bytes.Buffer
 	enc := json.NewEncoder(&b)
 	enc.SetEscapeHTML(false) // escaping could make the content six times larger
@@ -66,6 +67,7 @@ func (c *Content) UnmarshalJSON(b []byte) error {
 		*c = Content(text)
 		return err
 	}
+
 	var raw struct {
 		Base64 *[]byte `json:"base64"`
 	}
