@@ -25,6 +25,7 @@ func LockDir(dir, owner string) (io.Closer, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	err = lock(f)
 	if err == nil {
 		err = recordOrCheckOwner(dir, owner)
@@ -47,11 +48,13 @@ func TryLock(path string) (unlock func(), err error) {
 	} else if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
+
 	// The previous holder may have deleted the file after it was opened here.
 	locked, _ := f.Stat()
 	if named, _ := os.Stat(path); !os.SameFile(locked, named) {
 		return nil, UnlockAndClose(f)
 	}
+
 	return func() {
 		_ = os.Remove(path)
 		_ = UnlockAndClose(f)
@@ -110,6 +113,7 @@ func WriteFile(name string, data []byte) error {
 	if err != nil {
 		return err
 	}
+
 	_, err = f.Write(data)
 	err = errors.Join(err, f.Sync(), f.Close())
 	if err == nil {
@@ -119,6 +123,7 @@ func WriteFile(name string, data []byte) error {
 		_ = os.Remove(name + tempSuffix) // free the space, because the disk may be full
 		return err
 	}
+
 	return SyncDir(filepath.Dir(name))
 }
 
@@ -126,19 +131,21 @@ func WriteFile(name string, data []byte) error {
 // directory it creates, so that the directories survive a power failure.
 func MkdirAll(dir string) error {
 	var missing []string
-	for d := filepath.Clean(dir); d != filepath.Dir(d); d = filepath.Dir(d) {
-		if _, err := os.Stat(d); !errors.Is(err, os.ErrNotExist) {
+	for ancestor := filepath.Clean(dir); ancestor != filepath.Dir(ancestor); ancestor = filepath.Dir(ancestor) {
+		if _, err := os.Stat(ancestor); !errors.Is(err, os.ErrNotExist) {
 			break
 		}
-		missing = append(missing, d)
+		missing = append(missing, ancestor)
 	}
+
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	for _, d := range missing {
+
+	for _, created := range missing {
 		// Ignore permission errors. Syncing a directory requires read permission, and the process
 		// may be allowed to write to the parent directory but not to read it.
-		if err := SyncDir(filepath.Dir(d)); err != nil && !errors.Is(err, os.ErrPermission) {
+		if err := SyncDir(filepath.Dir(created)); err != nil && !errors.Is(err, os.ErrPermission) {
 			return err
 		}
 	}
@@ -151,6 +158,7 @@ func MoveAside(path string) (string, error) {
 	if _, err := os.Lstat(path); errors.Is(err, os.ErrNotExist) {
 		return "", nil
 	}
+
 	for n := 1; ; n++ {
 		newPath := fmt.Sprintf("%s.aside-%d", path, n)
 		switch _, err := os.Lstat(newPath); {
@@ -159,6 +167,7 @@ func MoveAside(path string) (string, error) {
 		case !errors.Is(err, os.ErrNotExist):
 			return "", err
 		}
+
 		if err := os.Rename(path, newPath); err != nil {
 			return "", err
 		}
@@ -171,8 +180,8 @@ func MoveAside(path string) (string, error) {
 func WriteStream(name string, write func(io.Writer) error) error {
 	f, err := Create(filepath.Join(filepath.Dir(name), "."+filepath.Base(name)+"."+rand.Text()), 0o600)
 	if err != nil {
-		if at, ok := errors.AsType[*os.PathError](err); ok {
-			at.Path = name // report the caller's path instead of the temporary file's
+		if pathErr, ok := errors.AsType[*os.PathError](err); ok {
+			pathErr.Path = name // report the caller's path instead of the temporary file's
 		}
 		return err
 	}

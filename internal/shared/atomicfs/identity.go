@@ -39,6 +39,7 @@ func (c *FileIdentityChecker) SetGroup(group string, paths ...string) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if c.filesByGroup == nil {
 		c.filesByGroup = map[string][]trackedFile{}
 	}
@@ -57,6 +58,7 @@ func (c *FileIdentityChecker) Check() error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	for _, group := range c.filesByGroup {
 		for _, file := range group {
 			if c.firstMismatchErr == nil {
@@ -75,11 +77,13 @@ func (c *FileIdentityChecker) CheckIfChanged(dir string) error {
 		return nil
 	}
 	info, _ := os.Stat(dir) // after an error, Check reports the files
+
 	c.mu.Lock()
 	unchanged := os.SameFile(info, c.checkedDir) && info.ModTime().Equal(c.checkedDir.ModTime())
 	err := c.firstMismatchErr
 	c.checkedDir = info
 	c.mu.Unlock()
+
 	if unchanged && time.Since(info.ModTime()) > modTimeResolution {
 		return err
 	}

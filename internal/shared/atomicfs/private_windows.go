@@ -36,6 +36,7 @@ func ProtectDir(dir string) error {
 	if _, err := os.Stat(dir); err == nil {
 		return checkPrivate(dir)
 	}
+
 	if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
 		return err
 	}
@@ -51,6 +52,7 @@ func Create(name string, mode os.FileMode) (*os.File, error) {
 	if mode&0o077 != 0 {
 		return os.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_EXCL, mode)
 	}
+
 	var file syscall.Handle
 	err := createPrivate(name, func(path *uint16, attributes *syscall.SecurityAttributes) (err error) {
 		file, err = syscall.CreateFile(path, syscall.GENERIC_READ|syscall.GENERIC_WRITE, syscall.FILE_SHARE_READ,
@@ -80,6 +82,7 @@ func readAccessList(name string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	descriptor := new([maxDescriptorSize]byte)
 	var size uint32
 	ok, _, err := getFileSecurity.Call(uintptr(unsafe.Pointer(path)), daclSecurityInformation,
@@ -87,6 +90,7 @@ func readAccessList(name string) (string, error) {
 	if ok == 0 {
 		return "", err
 	}
+
 	var text *uint16
 	ok, _, err = formatDescriptor.Call(uintptr(unsafe.Pointer(descriptor)), sddlRevision, daclSecurityInformation,
 		uintptr(unsafe.Pointer(&text)), uintptr(unsafe.Pointer(&size)))
@@ -107,17 +111,21 @@ func createPrivate(name string, create func(*uint16, *syscall.SecurityAttributes
 	if checkPrivate(filepath.Dir(name)) == nil {
 		return create(path, nil) // inherits any access that was granted to a service account
 	}
+
 	user, err := currentUserSID()
 	if err != nil {
 		return err
 	}
+	// A protected list (D:P) whose entries allow (A) full access (FA), and are inherited by files and directories (OICI).
 	text, err := syscall.UTF16PtrFromString("D:P(A;OICI;FA;;;SY)(A;OICI;FA;;;BA)(A;OICI;FA;;;" + user + ")(A;OICI;FA;;;S-1-3-4)")
 	if err != nil {
 		return err
 	}
+
 	var attributes syscall.SecurityAttributes
 	attributes.Length = uint32(unsafe.Sizeof(attributes))
-	ok, _, err := parseDescriptor.Call(uintptr(unsafe.Pointer(text)), sddlRevision, uintptr(unsafe.Pointer(&attributes.SecurityDescriptor)), 0)
+	ok, _, err := parseDescriptor.Call(uintptr(unsafe.Pointer(text)), sddlRevision,
+		uintptr(unsafe.Pointer(&attributes.SecurityDescriptor)), 0)
 	if ok == 0 {
 		return err
 	}
@@ -131,6 +139,7 @@ func currentUserSID() (string, error) {
 		return "", err
 	}
 	defer token.Close()
+
 	user, err := token.GetTokenUser()
 	if err != nil {
 		return "", err

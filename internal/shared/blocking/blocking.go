@@ -26,9 +26,9 @@ func NewGuard(timeout time.Duration) *Guard {
 	return &Guard{timeout: timeout, semaphore: make(chan struct{}, 1)}
 }
 
-// CallWithTimeout runs f and returns its result. Call stops waiting in two cases:
-//   - If the guard's timeout expires, Call returns ErrTimeout.
-//   - If ctx is cancelled, Call returns context.Cause(ctx).
+// CallWithTimeout runs f and returns its result. It stops waiting in two cases:
+//   - If the guard's timeout expires, it returns ErrTimeout.
+//   - If ctx is cancelled, it returns context.Cause(ctx).
 //
 // If f has already started, it keeps running in the background. Once it has run for longer than the
 // timeout, other calls with the same guard fail immediately with ErrTimeout. They work again when f
@@ -38,6 +38,7 @@ func CallWithTimeout[T any](ctx context.Context, g *Guard, f func() (T, error)) 
 	if started := g.callStartedAt.Load(); started != nil && time.Since(*started) >= g.timeout {
 		return zero, ErrTimeout
 	}
+
 	ctx, cancel := context.WithTimeoutCause(ctx, g.timeout, ErrTimeout)
 	defer cancel()
 	select {
@@ -45,6 +46,7 @@ func CallWithTimeout[T any](ctx context.Context, g *Guard, f func() (T, error)) 
 	case <-ctx.Done():
 		return zero, context.Cause(ctx)
 	}
+
 	g.callStartedAt.Store(new(time.Now()))
 	var value T
 	done := make(chan error, 1)
@@ -55,6 +57,7 @@ func CallWithTimeout[T any](ctx context.Context, g *Guard, f func() (T, error)) 
 		<-g.semaphore
 		done <- err
 	}()
+
 	select {
 	case err := <-done:
 		return value, err
@@ -66,8 +69,8 @@ func CallWithTimeout[T any](ctx context.Context, g *Guard, f func() (T, error)) 
 // ErrNamedPipe means that a file is a named pipe, which blocks its reader until there is a writer.
 var ErrNamedPipe = errors.New("a named pipe cannot be reread; use a regular file")
 
-// CallRejectingPipes is like Call, for a function that rereads the files at the given paths. If any
-// path is a named pipe, it returns ErrNamedPipe without calling the function.
+// CallRejectingPipes is like CallWithTimeout, for a function that rereads the files at the given paths.
+// If any path is a named pipe, it returns ErrNamedPipe without calling the function.
 //
 // Opening a pipe blocks until the pipe has a writer. Replacing the pipe with a regular file would
 // not unblock the call, so the guard would remain stuck.

@@ -1,2 +1,2 @@
-// Package chanutil provides a helper for channels that wake up a goroutine.
+// Package chanutil provides helpers for channels that wake up a goroutine.
 package chanutil

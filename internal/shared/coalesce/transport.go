@@ -41,8 +41,8 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	if err != nil {
 		return nil, err
 	}
-	if rwc, ok := resp.Body.(io.ReadWriteCloser); ok && resp.StatusCode == http.StatusSwitchingProtocols {
-		t.upgradedConn.ReadWriteCloser = rwc
+	if conn, ok := resp.Body.(io.ReadWriteCloser); ok && resp.StatusCode == http.StatusSwitchingProtocols {
+		t.upgradedConn.ReadWriteCloser = conn
 		resp.Body = &t.upgradedConn
 	}
 	return resp, nil
