@@ -30,8 +30,11 @@ func ParseByteSize(text string) (int64, bool) {
 	}
 
 	number, ok := new(big.Rat).SetString(strings.TrimSuffix(text, suffix))
-	if !ok || unit == 1 && !number.IsInt() {
+	if !ok {
 		return 0, false
+	}
+	if unit == 1 && !number.IsInt() {
+		return 0, false // a fraction of a byte
 	}
 
 	size := big.NewInt(unit)

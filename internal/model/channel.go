@@ -44,7 +44,8 @@ type ChannelSpec struct {
 
 // SecretNames returns the names of the secrets that the channel uses.
 func (s *ChannelSpec) SecretNames() []string {
-	return slices.DeleteFunc([]string{s.URLSecret, s.SigningSecret, s.RoutingKeySecret, s.PasswordSecret}, func(name string) bool { return name == "" })
+	names := []string{s.URLSecret, s.SigningSecret, s.RoutingKeySecret, s.PasswordSecret}
+	return slices.DeleteFunc(names, func(name string) bool { return name == "" })
 }
 
 // Channel is a named destination for the messages of alerts and notify steps.

@@ -11,9 +11,15 @@ import (
 // AwaitedChildSteps returns the steps that wait for children. If the job is suspended, it leaves out
 // those that the handler has stopped waiting for. The argument may be nil.
 func AwaitedChildSteps(s *job.Steps) (awaited []*job.ChildStep) {
-	for i := 0; s != nil && i < len(s.ChildSteps); i++ {
-		if c := &s.ChildSteps[i]; c.State == job.ChildStepWaiting && (c.Awaited || !s.Suspended) {
-			awaited = append(awaited, c)
+	if s == nil {
+		return nil
+	}
+
+	for i := range s.ChildSteps {
+		step := &s.ChildSteps[i]
+		isAbandoned := s.Suspended && !step.Awaited
+		if step.State == job.ChildStepWaiting && !isAbandoned {
+			awaited = append(awaited, step)
 		}
 	}
 	return awaited

@@ -42,9 +42,19 @@ func constraintKey(s *Spec, pinnedVersion string) ConstraintKey {
 	if anyAgent && !s.HasLimitKeys() {
 		return ""
 	}
-	c := Constraints{s.Concurrency, s.Rate, s.FairnessKey, s.Requires, s.Placement, s.DisplacementScope, s.RestoresAgent, pinnedVersion}
-	b, _ := c.MarshalMsg(make([]byte, 0, 64)) // encoding Constraints cannot fail
-	return ConstraintKey(b)
+
+	constraints := Constraints{
+		Concurrency:       s.Concurrency,
+		Rate:              s.Rate,
+		FairnessKey:       s.FairnessKey,
+		AgentSelector:     s.Requires,
+		Placement:         s.Placement,
+		DisplacementScope: s.DisplacementScope,
+		RestoresAgent:     s.RestoresAgent,
+		PinnedVersion:     pinnedVersion,
+	}
+	encoded, _ := constraints.MarshalMsg(make([]byte, 0, 64)) // encoding Constraints cannot fail
+	return ConstraintKey(encoded)
 }
 
 // HasLimitKeys reports whether the job has a concurrency, rate or fairness key.
@@ -59,9 +69,10 @@ func (s *Spec) HasLimitKeys() bool { return len(s.Concurrency)+len(s.Rate) > 0 |
 // Only finished attempts count, so that a dispatch does not change the job's key, unless it pins a job
 // that already has saved progress. A job that is cleaning up has already been cancelled, so it always waits.
 func (j *Job) ConstraintKey() ConstraintKey {
-	hasRun := j.AttemptsDropped > 0 || j.HasSavedProgress() ||
-		slices.ContainsFunc(j.Attempts, func(a job.Attempt) bool { return a.Outcome != 0 && a.Outcome != job.OutcomeRevoked })
-	if !hasRun && (len(j.Attempts) == 0 || j.Attempts[0].Outcome == 0) {
+	endedAfterRunning := func(a job.Attempt) bool { return a.Outcome != 0 && a.Outcome != job.OutcomeRevoked }
+	hasRun := j.AttemptsDropped > 0 || j.HasSavedProgress() || slices.ContainsFunc(j.Attempts, endedAfterRunning)
+	hasFinishedAttempt := len(j.Attempts) > 0 && j.Attempts[0].Outcome != 0
+	if !hasRun && !hasFinishedAttempt {
 		return constraintKey(j.Spec, j.RequiredVersion())
 	}
 
@@ -70,8 +81,10 @@ func (j *Job) ConstraintKey() ConstraintKey {
 	spec.Rate = slices.Clone(spec.Rate)
 
 	for i := range spec.Concurrency {
-		if c := &spec.Concurrency[i]; hasRun && c.WhenFull != job.CancelOldest || j.CleaningUp() {
-			c.WhenFull = job.QueueWhenFull
+		limit := &spec.Concurrency[i]
+		couldCancelStartedJob := hasRun && limit.WhenFull != job.CancelOldest
+		if couldCancelStartedJob || j.CleaningUp() {
+			limit.WhenFull = job.QueueWhenFull
 		}
 	}
 	for i := range spec.Rate {

@@ -35,29 +35,36 @@ func DueWaits(s *job.Steps, names []string, now job.Time) (due []DueWait) {
 	if s == nil {
 		return nil
 	}
+
+	// branches holds the timers and signals that can end each step. Only a race has several.
 	branches := make(map[string][]job.StepWait)
 	for _, waits := range [][]job.StepWait{s.Waits, s.AbandonedWaits} {
-		for i, w := range waits {
-			if w.Retry == nil {
-				branches[w.Step] = waits[i : i+1]
+		for i, wait := range waits {
+			if wait.Retry == nil {
+				branches[wait.Step] = waits[i : i+1]
 			}
 		}
 	}
 	for i := range s.ChildSteps {
-		if race := &s.ChildSteps[i]; len(race.Waits) > 0 && race.State == job.ChildStepWaiting && !race.Reopened {
+		race := &s.ChildSteps[i]
+		if len(race.Waits) > 0 && race.State == job.ChildStepWaiting && !race.Reopened {
 			branches[race.Name] = race.Waits
 		}
 	}
+
 	for _, name := range names {
-		for i, w := range branches[name] {
-			if signal := SignalForWait(s, w, now); signal >= 0 {
-				due = append(due, DueWait{name, i, s.Signals[signal].At, signal})
-			} else if w.Until != 0 && w.Until <= now {
-				due = append(due, DueWait{name, i, w.Until, -1})
+		for i, wait := range branches[name] {
+			if signal := SignalForWait(s, wait, now); signal >= 0 {
+				due = append(due, DueWait{Step: name, Branch: i, At: s.Signals[signal].At, Signal: signal})
+			} else if wait.Until != 0 && wait.Until <= now {
+				due = append(due, DueWait{Step: name, Branch: i, At: wait.Until, Signal: -1})
 			}
 		}
 	}
-	slices.SortStableFunc(due, func(a, b DueWait) int { return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.Signal, b.Signal)) })
+
+	slices.SortStableFunc(due, func(a, b DueWait) int {
+		return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.Signal, b.Signal))
+	})
 	return due
 }
 

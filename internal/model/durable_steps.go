@@ -69,7 +69,8 @@ func UnfinishedSteps(s *job.Steps) (steps []job.Step) {
 
 // DeliveredCancellation reports whether a finished step failed because its own job was cancelled.
 func DeliveredCancellation(s *job.Step) bool {
-	return s.Error != nil && s.Error.Kind == job.JobCancelledKind && (s.Children == nil || s.Children.Child == 0)
+	isCancellation := s.Error != nil && s.Error.Kind == job.JobCancelledKind
+	return isCancellation && (s.Children == nil || s.Children.Child == 0)
 }
 
 const (

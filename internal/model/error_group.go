@@ -17,44 +17,58 @@ const maxErrorPatternBytes = 200
 // statuses and exit codes are kept. The leader computes the pattern, and the state machine uses it
 // unchanged.
 func NormalizeErrorMessage(message string) string {
-	message, rest, _ := strings.Cut(strings.TrimSpace(message), "\n")
-	if heading := strings.TrimSpace(message); rest != "" && strings.HasSuffix(heading, ":") { // the cause is on the next line
-		cause, _, _ := strings.Cut(strings.TrimSpace(rest), "\n")
-		message = heading + " " + cause
-	}
+	message = firstLineWithCause(message)
+
 	var masked strings.Builder
 	for message != "" && masked.Len() < maxErrorPatternBytes {
-		if n := variableLength(message); n > 0 {
-			masked.WriteByte('#')
-			message = message[n:]
-			continue
-		}
-		if name := temporaryName.FindString(message); name != "" {
-			masked.WriteString("/tmp#")
-			message = message[len(name):]
-			continue
-		}
-		n := strings.IndexFunc(message, func(r rune) bool { return !isWordRune(r) })
-		if n < 0 {
-			n = len(message)
-		}
-		if n > 0 {
-			if isStatusCode(masked.String(), message[:n], message[n:]) {
-				masked.WriteString(message[:n])
-			} else {
-				maskWord(&masked, message[:n])
-			}
-			message = message[n:]
-			if strings.HasPrefix(message, "'") { // an apostrophe, as in "can't", does not start a quoted string
-				masked.WriteByte('\'')
-				message = message[1:]
-			}
-			continue
-		}
-		message = message[maskNonWord(&masked, message):]
+		consumed := maskToken(&masked, message)
+		message = message[consumed:]
 	}
+
 	pattern := masked.String()
 	return strings.ToValidUTF8(pattern[:min(len(pattern), maxErrorPatternBytes)], "")
+}
+
+// firstLineWithCause returns the first line of message. If that ends with a colon, the cause is on the next
+// line, which is appended.
+func firstLineWithCause(message string) string {
+	line, rest, _ := strings.Cut(strings.TrimSpace(message), "\n")
+	heading := strings.TrimSpace(line)
+	if rest == "" || !strings.HasSuffix(heading, ":") {
+		return line
+	}
+	cause, _, _ := strings.Cut(strings.TrimSpace(rest), "\n")
+	return heading + " " + cause
+}
+
+// maskToken writes the normalized form of message's first token to b, and returns the number of bytes that it
+// consumed.
+func maskToken(b *strings.Builder, message string) int {
+	if n := variableLength(message); n > 0 {
+		b.WriteByte('#')
+		return n
+	}
+	if name := temporaryName.FindString(message); name != "" {
+		b.WriteString("/tmp#")
+		return len(name)
+	}
+
+	rest := strings.TrimLeftFunc(message, isWordRune)
+	word := strings.TrimSuffix(message, rest)
+	if word == "" {
+		return maskNonWord(b, message)
+	}
+
+	if isStatusCode(b.String(), word, rest) {
+		b.WriteString(word)
+	} else {
+		maskWord(b, word)
+	}
+	if strings.HasPrefix(rest, "'") { // an apostrophe, as in "can't", does not start a quoted string
+		b.WriteByte('\'')
+		return len(word) + 1
+	}
+	return len(word)
 }
 
 // temporaryName matches the default file names of Python's tempfile module and of mktemp.

@@ -51,7 +51,8 @@ func containsID(word string) bool {
 		return true
 	}
 	for part := range strings.FieldsFuncSeq(word, func(r rune) bool { return r == '-' || r == '_' }) {
-		if isHexID(part) || isRandomID(part, !strings.HasPrefix(word, part)) {
+		prefixed := !strings.HasPrefix(word, part)
+		if isHexID(part) || isRandomID(part, prefixed) {
 			return true
 		}
 	}
@@ -60,8 +61,10 @@ func containsID(word string) bool {
 
 func isHexID(s string) bool {
 	s, hasHexPrefix := strings.CutPrefix(s, "0x")
-	isLong := len(s) >= 8 || len(s) >= 6 && countSwitches(s) > 0
-	return strings.Trim(s, "0123456789abcdefABCDEF") == "" && (hasHexPrefix || isLong)
+	isHex := strings.Trim(s, "0123456789abcdefABCDEF") == ""
+	isLong := len(s) >= 8
+	isShortMix := len(s) >= 6 && countSwitches(s) > 0
+	return isHex && (hasHexPrefix || isLong || isShortMix)
 }
 
 // isRandomID distinguishes random strings from identifiers such as "userProfileById", which have few
@@ -91,12 +94,15 @@ func isRandomID(s string, prefixed bool) bool {
 func countSwitches(s string) (n int) {
 	var started, wasDigit bool
 	for _, r := range s {
-		if digit := unicode.IsDigit(r); digit || unicode.IsLetter(r) {
-			if started && digit != wasDigit {
-				n++
-			}
-			started, wasDigit = true, digit
+		isDigit := unicode.IsDigit(r)
+		if !isDigit && !unicode.IsLetter(r) {
+			continue
 		}
+		if started && isDigit != wasDigit {
+			n++
+		}
+		started = true
+		wasDigit = isDigit
 	}
 	return n
 }

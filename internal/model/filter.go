@@ -103,25 +103,9 @@ func (f *JobFilter) String() string {
 		}
 		query.WriteString(readableQueryReplacer.Replace(url.QueryEscape(name) + "=" + url.QueryEscape(value)))
 	}
+
 	for _, field := range f.queryFields() {
-		value := ""
-		switch at := field.fieldPointer.(type) {
-		case *[]job.State:
-			value = joinStrings(*at)
-		case *[]job.ID:
-			value = joinStrings(*at)
-		case *[]string:
-			value = strings.Join(*at, ",")
-		case *string:
-			value = *at
-		case *bool:
-			if *at {
-				value = "true"
-			}
-		case *job.Time:
-			value = at.String()
-		}
-		if value != "" {
+		if value := field.format(); value != "" {
 			put(field.name, value)
 		}
 	}
@@ -129,6 +113,27 @@ func (f *JobFilter) String() string {
 		put(MetadataParamPrefix+l.Key, l.Value)
 	}
 	return query.String()
+}
+
+// format returns the field's value as a query parameter, or "" if it is not set.
+func (f *filterField) format() string {
+	switch target := f.fieldPointer.(type) {
+	case *[]job.State:
+		return joinStrings(*target)
+	case *[]job.ID:
+		return joinStrings(*target)
+	case *[]string:
+		return strings.Join(*target, ",")
+	case *string:
+		return *target
+	case *bool:
+		if *target {
+			return "true"
+		}
+	case *job.Time:
+		return target.String()
+	}
+	return ""
 }
 
 func joinStrings[T fmt.Stringer](list []T) string {
@@ -170,14 +175,14 @@ func ParseJobFilter(text string) (JobFilter, error) {
 }
 
 func (f *filterField) set(value string) (err error) {
-	switch at := f.fieldPointer.(type) {
+	switch target := f.fieldPointer.(type) {
 	case *[]job.State:
 		for name := range strings.SplitSeq(value, ",") {
-			s, err := job.ParseState(name)
+			state, err := job.ParseState(name)
 			if err != nil {
 				return err
 			}
-			*at = append(*at, s)
+			*target = append(*target, state)
 		}
 	case *[]job.ID:
 		for text := range strings.SplitSeq(value, ",") {
@@ -185,16 +190,16 @@ func (f *filterField) set(value string) (err error) {
 			if err != nil {
 				return err
 			}
-			*at = append(*at, job.ID(id))
+			*target = append(*target, job.ID(id))
 		}
 	case *[]string:
-		*at = strings.Split(value, ",")
+		*target = strings.Split(value, ",")
 	case *string:
-		*at = value
+		*target = value
 	case *bool:
-		*at, err = strconv.ParseBool(value)
+		*target, err = strconv.ParseBool(value)
 	case *job.Time:
-		return at.UnmarshalText([]byte(value))
+		return target.UnmarshalText([]byte(value))
 	}
 	return err
 }
@@ -205,18 +210,26 @@ func (f *JobFilter) Matches(j *Job) bool {
 	if j.Error != nil {
 		errorKind = j.Error.Kind
 	}
+
 	switch {
-	case j.Namespace != f.Namespace, excludes(f.States, j.State), excludes(f.Queues, j.Queue), excludes(f.Types, j.Type):
-		return false
-	case excludes(f.Agents, j.Agent), excludes(f.Schedules, j.OwningSchedule()), excludes(f.Batches, j.Batch):
-		return false
-	case excludes(f.ErrorKinds, errorKind), len(f.ErrorKinds) > 0 && errorKind == "", f.ErrorGroup != "" && f.ErrorGroup != j.ErrorGroup:
-		return false
-	case f.PinnedVersion != "" && f.PinnedVersion != j.PinnedVersion, f.Retrying && !j.Retrying(), f.Owned && !j.Owned():
-		return false
-	case !InTimeRange(j.CreatedAt, f.CreatedAfter, f.CreatedBefore), !InTimeRange(j.FinishedAt, f.FinishedAfter, f.FinishedBefore):
-		return false
-	case f.CorrelationID != "" && f.CorrelationID != j.CorrelationID, !containsAll(j.Tags, f.Tags), !containsAll(j.Metadata, f.Metadata):
+	case j.Namespace != f.Namespace,
+		excludes(f.States, j.State),
+		excludes(f.Queues, j.Queue),
+		excludes(f.Types, j.Type),
+		excludes(f.Agents, j.Agent),
+		excludes(f.Schedules, j.OwningSchedule()),
+		excludes(f.Batches, j.Batch),
+		excludes(f.ErrorKinds, errorKind),
+		len(f.ErrorKinds) > 0 && errorKind == "",
+		f.ErrorGroup != "" && f.ErrorGroup != j.ErrorGroup,
+		f.PinnedVersion != "" && f.PinnedVersion != j.PinnedVersion,
+		f.Retrying && !j.Retrying(),
+		f.Owned && !j.Owned(),
+		!InTimeRange(j.CreatedAt, f.CreatedAfter, f.CreatedBefore),
+		!InTimeRange(j.FinishedAt, f.FinishedAfter, f.FinishedBefore),
+		f.CorrelationID != "" && f.CorrelationID != j.CorrelationID,
+		!containsAll(j.Tags, f.Tags),
+		!containsAll(j.Metadata, f.Metadata):
 		return false
 	}
 	return f.Text == "" || jobContainsText(j, strings.ToLower(f.Text))

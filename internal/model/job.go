@@ -388,18 +388,24 @@ func (j *Job) StateLabel() string {
 // Saved progress is valid only for the job's current payload. Policies treat a waiting job that has
 // saved progress like a running job.
 func (j *Job) HasSavedProgress() bool {
+	if j.State == job.Completed {
+		return false
+	}
 	hasContinued := j.Steps != nil && j.Steps.Continuations > 0
-	return j.State != job.Completed && (j.Checkpoint != nil || DurableStepCount(j.Steps) > 0 || hasContinued || j.CleaningUp())
+	return j.Checkpoint != nil || DurableStepCount(j.Steps) > 0 || hasContinued || j.CleaningUp()
 }
 
 // RequiredVersion returns the handler version that the job's saved progress is pinned to, or "". It differs
 // from PinnedVersion only during an attempt that has yet to save the job's first progress.
 func (j *Job) RequiredVersion() string {
-	isInherited := j.Parent != nil && j.Parent.Pinned && j.State != job.Completed
-	if j.PinnedVersion == "" || !isInherited && !j.HasSavedProgress() {
+	if j.PinnedVersion == "" {
 		return ""
 	}
-	return j.PinnedVersion
+	isInherited := j.Parent != nil && j.Parent.Pinned && j.State != job.Completed
+	if isInherited || j.HasSavedProgress() {
+		return j.PinnedVersion
+	}
+	return ""
 }
 
 // CheckPayloadChange returns an error if the job's saved progress prevents a change to its payload.
@@ -501,10 +507,12 @@ func (j *Job) RunTime(i int) job.Duration {
 func (j *Job) RunTimeBefore(i int) job.Duration {
 	total := j.DroppedRunTime
 	for k := range i {
-		switch a := &j.Attempts[k]; {
-		case a.Outcome.Postpones():
-			total += attemptDuration(a)
-		case a.Outcome == job.OutcomeLost, a.Outcome == job.OutcomeRevoked: // it is unknown how long the handler ran
+		att := &j.Attempts[k]
+		switch {
+		case att.Outcome.Postpones():
+			total += attemptDuration(att)
+		case att.Outcome == job.OutcomeLost, att.Outcome == job.OutcomeRevoked:
+			// It is unknown how long the handler ran.
 		default:
 			total = 0
 		}

@@ -79,7 +79,8 @@ func (l *Limit) Matches(key string) bool {
 	if !isPattern {
 		return l.Key == key
 	}
-	return strings.HasPrefix(key, prefix) && strings.HasPrefix(key, queueLimitPrefix) == strings.HasPrefix(prefix, queueLimitPrefix)
+	isSameKind := strings.HasPrefix(key, queueLimitPrefix) == strings.HasPrefix(prefix, queueLimitPrefix)
+	return isSameKind && strings.HasPrefix(key, prefix)
 }
 
 // Summary returns a short description of the limit, such as "concurrency 5, weight 2".

@@ -10,17 +10,18 @@ type PausedLimitIndex struct {
 // return the pattern that comes first in the given slice.
 func NewPausedLimitIndex(limits []*Limit) (index PausedLimitIndex) {
 	for _, limit := range limits {
-		_, pattern := limit.PatternPrefix()
-		switch {
-		case limit.Paused == nil:
-		case pattern:
-			index.wildcardLimits = append(index.wildcardLimits, limit)
-		default:
-			if index.limitsByKey == nil {
-				index.limitsByKey = make(map[Key]*Limit)
-			}
-			index.limitsByKey[limit.ID()] = limit
+		if limit.Paused == nil {
+			continue
 		}
+		if _, isPattern := limit.PatternPrefix(); isPattern {
+			index.wildcardLimits = append(index.wildcardLimits, limit)
+			continue
+		}
+
+		if index.limitsByKey == nil {
+			index.limitsByKey = make(map[Key]*Limit)
+		}
+		index.limitsByKey[limit.ID()] = limit
 	}
 	return index
 }

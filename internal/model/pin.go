@@ -37,8 +37,11 @@ func (a *Agent) Handles(jobType string) bool { return a.SatisfiesPin(jobType, ""
 // SatisfiesPin reports whether the agent has a handler for the jobs with a type and a pin, which may be "".
 func (a *Agent) SatisfiesPin(jobType, pin string) bool {
 	own, ok := a.Handler(jobType)
-	if !ok || pin == "" || pin == own.Version {
-		return ok
+	if !ok {
+		return false
+	}
+	if pin == "" || pin == own.Version {
+		return true
 	}
 
 	ancestorType, version, _ := strings.Cut(pin, "@")

@@ -44,7 +44,7 @@ const placementSyntax = `least_loaded, round_robin, pack, "lowest GAUGE", "highe
 // is invalid, and is "" if it is valid.
 func ParsePlacement(text string) (p Placement, problem string) {
 	strategy, argument, _ := strings.Cut(text, " ")
-	p = Placement{PlacementStrategy(strategy), argument}
+	p = Placement{Strategy: PlacementStrategy(strategy), Argument: argument}
 	if len(text) > job.MaxPlacementBytes || !textutil.IsPrintable(text) || argument != strings.TrimSpace(argument) {
 		return p, fmt.Sprintf("must be %s, and at most %d bytes of printable text", placementSyntax, job.MaxPlacementBytes)
 	}

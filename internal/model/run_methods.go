@@ -174,7 +174,10 @@ func (r *Run) HasFailedCompensation() bool {
 // compensation has failed, because a retry would repeat that compensation. In all other cases, or
 // if r is nil, the result is nil.
 func (r *Run) UndeletableWorkflows() []RetainedWorkflow {
-	if r == nil || r.State.Ended() && !r.HasFailedCompensation() {
+	if r == nil {
+		return nil
+	}
+	if r.State.Ended() && !r.HasFailedCompensation() {
 		return nil
 	}
 	return r.RetainedWorkflows

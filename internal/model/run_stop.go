@@ -27,19 +27,23 @@ func FindBlockingRun(
 	// insideCleanup is set once the search has passed a cleanup step. Only a termination can stop
 	// such a step from outside.
 	insideCleanup := false
-	for r != nil && err == nil {
-		st := r.Step(stepID)
-		switch {
-		case r.TerminateInInbox, r.State.Ended() && r.Error != nil && r.Error.Kind == TerminatedErrorKind:
+	for r != nil {
+		wasTerminated := r.State.Ended() && r.Error != nil && r.Error.Kind == TerminatedErrorKind
+		if r.TerminateInInbox || wasTerminated {
 			return r, nil
-		case includePauses && (r.PausedAt != 0 || r.HasMessage(RunPause)):
-			return r, nil
-		case insideCleanup:
-		case isCancelling(st), r.CancelInInbox && !st.IsCleanup:
-			return r, nil
-		default:
-			insideCleanup = st.IsCleanup
 		}
+		if includePauses && (r.PausedAt != 0 || r.HasMessage(RunPause)) {
+			return r, nil
+		}
+
+		if !insideCleanup {
+			step := r.Step(stepID)
+			if isCancelling(step) || (r.CancelInInbox && !step.IsCleanup) {
+				return r, nil
+			}
+			insideCleanup = step.IsCleanup
+		}
+
 		// The children of an aborted run can still be cleaning up. A finished run forwards nothing to
 		// them, so its ancestors cannot stop them.
 		if r.Parent == nil || r.State.Ended() {
@@ -47,8 +51,11 @@ func FindBlockingRun(
 		}
 		stepID = r.Parent.Step
 		r, err = load(r.Parent.Run)
+		if err != nil {
+			return nil, err
+		}
 	}
-	return nil, err
+	return nil, nil
 }
 
 // isCancelling reports whether a step that had started work is cancelling that work, or has already

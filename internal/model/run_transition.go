@@ -30,30 +30,40 @@ func ApplyTransition(run *Run, transition *RunTransition) *Run {
 	next.TransitionCount++
 	next.RunStatus = transition.Status
 	next.HasItemRows = run.HasItemRows || len(transition.ChangedItems) > 0
-	next.Inbox = nilIfEmpty(slices.Clone(run.Inbox[min(transition.ConsumedMessageCount, len(run.Inbox)):]))
+
+	consumed := min(transition.ConsumedMessageCount, len(run.Inbox))
+	next.Inbox = nilIfEmpty(slices.Clone(run.Inbox[consumed:]))
 	next.CancelInInbox = false
 	next.TerminateInInbox = false
 	for i := range next.Inbox {
 		next.NoteInboxMessage(&next.Inbox[i])
 	}
-	if len(transition.ChangedSteps) == 0 {
-		return next
+
+	if len(transition.ChangedSteps) > 0 {
+		next.mergeSteps(transition.ChangedSteps)
 	}
-	next.Steps = append(make([]RunStep, 0, len(run.Steps)+len(transition.ChangedSteps)), run.Steps...)
-	find := next.StepFinder(len(transition.ChangedSteps)) // find stays valid in the loop below, because the appends do not reallocate next.Steps and the loop never looks up an appended step
-	for i := range transition.ChangedSteps {
-		if old := find(transition.ChangedSteps[i].ID); old != nil {
-			changed := transition.ChangedSteps[i]
-			if changed.AttemptID == old.AttemptID {
-				changed.Unsent = old.Unsent // the claim may have changed after the transition was computed
-			}
-			*old = changed
-		} else {
-			next.Steps = append(next.Steps, transition.ChangedSteps[i])
-		}
-	}
-	next.Steps = nilIfEmpty(slices.DeleteFunc(next.Steps, func(s RunStep) bool { return s.Cleared() }))
 	return next
+}
+
+// mergeSteps replaces r.Steps with a copy that includes the changes.
+func (r *Run) mergeSteps(changes []RunStep) {
+	r.Steps = append(make([]RunStep, 0, len(r.Steps)+len(changes)), r.Steps...)
+
+	// find stays valid, because the appends do not reallocate r.Steps and no appended step is looked up.
+	find := r.StepFinder(len(changes))
+	for _, changed := range changes {
+		old := find(changed.ID)
+		if old == nil {
+			r.Steps = append(r.Steps, changed)
+			continue
+		}
+		if changed.AttemptID == old.AttemptID {
+			changed.Unsent = old.Unsent // the leader may have claimed the request after it computed the transition
+		}
+		*old = changed
+	}
+
+	r.Steps = nilIfEmpty(slices.DeleteFunc(r.Steps, func(s RunStep) bool { return s.Cleared() }))
 }
 
 // WakeImmediately is the WakeAt value of a run that can advance now. It is a fixed time that is in

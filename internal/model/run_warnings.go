@@ -10,11 +10,16 @@ const MaxRunWarnings = 16
 func (s *RunStatus) AddWarning(w RunWarning) {
 	i := slices.IndexFunc(s.Warnings, func(x RunWarning) bool { return x.Step == w.Step && x.Message == w.Message })
 
-	// Earlier versions of the run share the array, so both cases copy it.
-	switch {
-	case i < 0 && len(s.Warnings) < MaxRunWarnings:
-		s.Warnings = append(slices.Clip(s.Warnings), w)
-	case i >= 0 && !s.Warnings[i].Repeated && (w.Repeated || w.Job != s.Warnings[i].Job):
+	// Earlier versions of the run share the array, so both changes copy it.
+	if i < 0 {
+		if len(s.Warnings) < MaxRunWarnings {
+			s.Warnings = append(slices.Clip(s.Warnings), w)
+		}
+		return
+	}
+
+	isRepeated := w.Repeated || w.Job != s.Warnings[i].Job
+	if isRepeated && !s.Warnings[i].Repeated {
 		s.Warnings = slices.Clone(s.Warnings)
 		s.Warnings[i].Repeated = true
 	}

@@ -291,7 +291,8 @@ const (
 // the disk is for backups, artifacts and the reserve.
 func RetentionBytesForDisk(diskBytes int64) int64 {
 	const mib, gib = 1 << 20, 1 << 30
-	return min(max((diskBytes-gib)/5, diskBytes/10), maxDefaultRetentionBytes) / mib * mib
+	bytes := max((diskBytes-gib)/5, diskBytes/10)
+	return min(bytes, maxDefaultRetentionBytes) / mib * mib // rounded down to whole MiB
 }
 
 // Default returns the value that a setting has in this cluster unless it is overridden. r may be nil.
@@ -308,16 +309,11 @@ func (r *SettingsRow) EffectiveSettings() *Settings {
 	for i := range settingDefinitions {
 		*settingDefinitions[i].fieldPointer(settings) = r.Default(&settingDefinitions[i])
 	}
+
 	if r != nil {
-		for _, v := range r.Overrides {
-			if setting, ok := FindSetting(v.Name); ok { // ignore settings from newer versions
-				*setting.fieldPointer(settings) = v.Value
-				// The allowed range may have changed since the value was stored. Clamp an invalid
-				// value if it is above the maximum, zero or negative. Keep a positive value that is
-				// below the minimum, because such a value still works.
-				if !setting.allows(v.Value) && (v.Value <= 0 || v.Value > setting.Max) {
-					*setting.fieldPointer(settings) = min(max(v.Value, setting.Min), setting.Max)
-				}
+		for _, override := range r.Overrides {
+			if setting, ok := FindSetting(override.Name); ok { // ignore settings from newer versions
+				*setting.fieldPointer(settings) = setting.clampStored(override.Value)
 			}
 		}
 		settings.Rev = r.Rev
@@ -325,8 +321,19 @@ func (r *SettingsRow) EffectiveSettings() *Settings {
 		settings.LongestLease = r.LongestLease
 		settings.Paused = r.Paused
 	}
+
 	settings.LongestLease = max(settings.LongestLease, settings.Lease)
 	return settings
+}
+
+// clampStored returns the value to use for an override, because the allowed range may have changed since it was
+// stored. It keeps a positive value that is below the minimum, because such a value still works.
+func (s *SettingDefinition) clampStored(value int64) int64 {
+	isUsable := s.allows(value) || (0 < value && value <= s.Max)
+	if isUsable {
+		return value
+	}
+	return min(max(value, s.Min), s.Max)
 }
 
 // LeaseMargin returns the safety margin at the end of a lease. An agent must have stopped its jobs

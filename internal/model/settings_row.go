@@ -100,5 +100,5 @@ func (r TimeRange) Union(other TimeRange) TimeRange {
 	if r.Through == 0 {
 		return other
 	}
-	return TimeRange{min(r.From, other.From), max(r.Through, other.Through)}
+	return TimeRange{From: min(r.From, other.From), Through: max(r.Through, other.Through)}
 }

@@ -20,9 +20,11 @@ func stringsSize(list []string) (n int) {
 
 // SpecSize estimates the size in bytes of the spec's variable-length fields.
 func SpecSize(s *Spec) int {
-	size := len(s.Type) + len(s.Queue) + len(s.Payload) + len(s.PayloadBytes) + len(s.CorrelationID) + len(s.IdempotencyKey) +
-		len(s.CreatedBy) + len(s.DisplacementScope) + len(s.FairnessKey) + len(s.Requires) + len(s.RestoresAgent) + len(s.Placement) + 8*len(s.Retry.Delays) + stringsSize(s.Tags) + stringsSize(s.KeyExpressions) +
-		stringsSize(s.Retry.On) + stringsSize(s.Retry.Except) + stringsSize(s.Secrets) + len(s.OnFailure)
+	size := len(s.Type) + len(s.Queue) + len(s.Payload) + len(s.PayloadBytes) + len(s.OnFailure)
+	size += len(s.CorrelationID) + len(s.IdempotencyKey) + len(s.CreatedBy) + stringsSize(s.Tags) + stringsSize(s.Secrets)
+	size += len(s.FairnessKey) + len(s.DisplacementScope) + stringsSize(s.KeyExpressions)
+	size += len(s.Requires) + len(s.RestoresAgent) + len(s.Placement)
+	size += 8*len(s.Retry.Delays) + stringsSize(s.Retry.On) + stringsSize(s.Retry.Except)
 
 	for i := range s.Metadata {
 		size += 2*stringOverheadBytes + len(s.Metadata[i].Key) + len(s.Metadata[i].Value)
@@ -60,7 +62,8 @@ func JobHistorySize(j *Job) int {
 		size += len(j.Paused.Reason)
 	}
 	if j.Steps != nil {
-		size += 200 + 80*(DurableStepCount(j.Steps)-j.Steps.More+len(j.Steps.Signals)) + DurableStepsSize(j.Steps)
+		entries := DurableStepCount(j.Steps) - j.Steps.More + len(j.Steps.Signals)
+		size += 200 + 80*entries + DurableStepsSize(j.Steps)
 	}
 	if j.Ledger != nil && j.Ledger.Next != nil {
 		size += len(j.Ledger.Next.Payload) + len(j.Ledger.Next.PayloadBytes)

@@ -102,9 +102,13 @@ func (j *Job) Stopping() bool { return j.CancelRequested || j.CleaningUp() }
 // StepDeadline returns the earliest time at which the cluster must act even if no agent runs the job: a
 // child step or the cleanup times out, or a timer wins a race. It returns zero if there is none.
 func (j *Job) StepDeadline() (deadline job.Time) {
-	for i := 0; j.Steps != nil && i < len(j.Steps.ChildSteps); i++ {
-		if s := &j.Steps.ChildSteps[i]; s.State == job.ChildStepWaiting {
-			deadline = EarlierDeadline(deadline, ChildStepDeadline(s))
+	if j.Steps == nil {
+		return 0
+	}
+
+	for i := range j.Steps.ChildSteps {
+		if step := &j.Steps.ChildSteps[i]; step.State == job.ChildStepWaiting {
+			deadline = EarlierDeadline(deadline, ChildStepDeadline(step))
 		}
 	}
 
@@ -139,8 +143,9 @@ func (j *Job) AwaitingStep(child *job.Parent) *job.ChildStep {
 	if j == nil {
 		return nil
 	}
-	if s := j.Steps.ChildStep(child.Step); s != nil && s.State == job.ChildStepWaiting && child.Index < s.Children.Created {
-		return s
+	step := j.Steps.ChildStep(child.Step)
+	if step != nil && step.State == job.ChildStepWaiting && child.Index < step.Children.Created {
+		return step
 	}
 	return nil
 }
@@ -156,7 +161,7 @@ func CheckStepKind(name string, stored, reached job.StepKind) *job.Error {
 
 // AcceptsInput reports whether a handler that passes the given digest may continue s.
 func AcceptsInput(s *job.ChildStep, digest string) bool {
-	return s.Digest == "" || s.Digest == digest || s.Reopened && s.Reuse == job.ReuseRecorded
+	return s.Digest == "" || s.Digest == digest || (s.Reopened && s.Reuse == job.ReuseRecorded)
 }
 
 // IgnoresInput reports whether s resumes its recorded children instead of those with the given digest.

@@ -75,10 +75,12 @@ func TemplateSpecWithDefaults(t *Template, defaults *job.Defaults) Spec {
 	ApplyDefaults(defaults, &spec, t.OmittedFields)
 
 	if t.OmittedFields&FieldConcurrency != 0 {
-		spec.Concurrency = limitsWithSavedKeys(spec.Concurrency, func(c *job.Concurrency) (string, *string) { return c.KeyFrom, &c.Key }, t)
+		keyFields := func(c *job.Concurrency) (string, *string) { return c.KeyFrom, &c.Key }
+		spec.Concurrency = limitsWithSavedKeys(t, spec.Concurrency, keyFields)
 	}
 	if t.OmittedFields&FieldRate != 0 {
-		spec.Rate = limitsWithSavedKeys(spec.Rate, func(r *job.Rate) (string, *string) { return r.KeyFrom, &r.Key }, t)
+		keyFields := func(r *job.Rate) (string, *string) { return r.KeyFrom, &r.Key }
+		spec.Rate = limitsWithSavedKeys(t, spec.Rate, keyFields)
 	}
 	if t.OmittedFields&FieldFairness != 0 && defaults.FairnessKeyFrom != "" {
 		spec.FairnessKey = savedKeyForExpression(t, defaults.FairnessKeyFrom)
@@ -90,20 +92,24 @@ func TemplateSpecWithDefaults(t *Template, defaults *job.Defaults) Spec {
 // holds the keys that were computed when it was saved. Each limit with a key expression gets the
 // saved key for that expression. If there is no saved key, the limit is dropped.
 //
-// The callback returns a limit's key expression and a pointer to its Key field.
-func limitsWithSavedKeys[T any](list []T, key func(*T) (from string, to *string), t *Template) []T {
-	if !slices.ContainsFunc(list, func(x T) bool { from, _ := key(&x); return from != "" }) {
-		return list
+// keyFields returns a limit's key expression and a pointer to its Key field.
+func limitsWithSavedKeys[T any](t *Template, limits []T, keyFields func(*T) (expression string, key *string)) []T {
+	hasExpression := func(limit T) bool {
+		expression, _ := keyFields(&limit)
+		return expression != ""
+	}
+	if !slices.ContainsFunc(limits, hasExpression) {
+		return limits
 	}
 
 	var kept []T
-	for _, x := range list {
-		from, to := key(&x)
-		if from != "" {
-			*to = savedKeyForExpression(t, from)
+	for _, limit := range limits {
+		expression, key := keyFields(&limit)
+		if expression != "" {
+			*key = savedKeyForExpression(t, expression)
 		}
-		if *to != "" {
-			kept = append(kept, x)
+		if *key != "" {
+			kept = append(kept, limit)
 		}
 	}
 	return kept

@@ -141,8 +141,11 @@ func ValidateTags(tags []string) []job.FieldError {
 		return oneError("/tags", "has %d entries; the limit is %d", len(tags), job.MaxTags)
 	}
 	for i, tag := range tags {
-		if !isText(tag, job.MaxTagBytes) || strings.ContainsAny(tag, ",|") || strings.TrimSpace(tag) != tag { // a filter could not match a tag that contains "," or "|", or that starts or ends with a space
-			return oneError(fmt.Sprintf("/tags/%d", i), "must be 1 to %d bytes of printable text, without \",\" or \"|\" and without leading or trailing spaces", job.MaxTagBytes)
+		isFilterable := !strings.ContainsAny(tag, ",|") && strings.TrimSpace(tag) == tag
+		if !isText(tag, job.MaxTagBytes) || !isFilterable {
+			return oneError(fmt.Sprintf("/tags/%d", i),
+				"must be 1 to %d bytes of printable text, without \",\" or \"|\" and without leading or trailing spaces",
+				job.MaxTagBytes)
 		}
 	}
 	return nil
@@ -174,11 +177,14 @@ func validateDependencies(s *Spec) (errs fieldErrors) {
 	if dependsOn == nil {
 		return nil
 	}
-	switch n := len(dependsOn.Jobs) + len(dependsOn.Items); {
-	case n == 0:
+
+	count := len(dependsOn.Jobs) + len(dependsOn.Items)
+	switch {
+	case count == 0:
 		errs.add("/depends_on/jobs", "is required; list the IDs of the jobs to wait for")
-	case n > job.MaxDependencies:
-		errs.add("/depends_on/jobs", "has %d entries; the limit is %d, so use a batch to wait for more jobs", n, job.MaxDependencies)
+	case count > job.MaxDependencies:
+		errs.add("/depends_on/jobs", "has %d entries; the limit is %d, so use a batch to wait for more jobs",
+			count, job.MaxDependencies)
 	}
 
 	for i, id := range dependsOn.Jobs {
@@ -212,44 +218,45 @@ func validateDeduplication(s *Spec) (errs fieldErrors) {
 		}
 		return errs
 	}
-	name := "/debounce"
-	key := ""
-	wait := job.Duration(0)
-	if d := s.Debounce; d != nil {
-		key, wait = d.Key, d.Wait
-		if d.MaxWait != 0 && d.MaxWait < d.Wait {
-			errs.add("/debounce/max_wait", "is %s; it must not be shorter than wait, which is %s", d.MaxWait, d.Wait)
+
+	if debounce := s.Debounce; debounce != nil {
+		if debounce.MaxWait != 0 && debounce.MaxWait < debounce.Wait {
+			errs.add("/debounce/max_wait", "is %s; it must not be shorter than wait, which is %s", debounce.MaxWait, debounce.Wait)
 		}
-	}
-	if c := s.Collect; c != nil {
-		if s.Debounce != nil {
+		if s.Collect != nil {
 			errs.add("/collect", "cannot be combined with debounce; set only one of them")
 			return errs
 		}
-		name = "/collect"
-		key = c.Key
-		wait = c.Wait
-		errs.checkRange("/collect/max", c.Max, 2, job.MaxCollectedPayloads)
-		switch {
-		case len(s.PayloadBytes) > 0:
-			errs.add("/payload_bytes", "cannot be combined with collect, which needs JSON payloads")
-		case len(s.Payload) > job.MaxPayloadBytes-2 || s.Payload.Depth() >= job.MaxJSONDepth:
-			errs.add("/payload", "cannot be collected, because collect wraps it in a JSON array, which would exceed the payload size or depth limit")
-		}
+		return append(errs, validateMerging(s, "debounce", debounce.Key, debounce.Wait)...)
 	}
-	errs.checkKey(name+"/key", key)
+
+	errs.checkRange("/collect/max", s.Collect.Max, 2, job.MaxCollectedPayloads)
+	switch {
+	case len(s.PayloadBytes) > 0:
+		errs.add("/payload_bytes", "cannot be combined with collect, which needs JSON payloads")
+	case len(s.Payload) > job.MaxPayloadBytes-len("[]") || s.Payload.Depth() >= job.MaxJSONDepth:
+		errs.add("/payload", "cannot be collected, because collect wraps it in a JSON array, which would exceed the payload size or depth limit")
+	}
+	return append(errs, validateMerging(s, "collect", s.Collect.Key, s.Collect.Wait)...)
+}
+
+// validateMerging checks the rules that the fields debounce and collect have in common.
+func validateMerging(s *Spec, field, key string, wait job.Duration) (errs fieldErrors) {
+	pointer := "/" + field
+	errs.checkKey(pointer+"/key", key)
 	if wait < job.Millisecond || wait > job.MaxDuration {
-		errs.add(name+"/wait", "is required; set it to how long to wait for more submissions, such as 10s")
+		errs.add(pointer+"/wait", "is required; set it to how long to wait for more submissions, such as 10s")
 	}
+
 	switch {
 	case s.RunAt != 0:
-		errs.add(name, "cannot be combined with delay or run_at, because it determines when the job runs")
+		errs.add(pointer, "cannot be combined with delay or run_at, because it determines when the job runs")
 	case s.DependsOn != nil:
-		errs.add(name, "cannot be combined with depends_on")
+		errs.add(pointer, "cannot be combined with depends_on")
 	case s.IdempotencyKey != "":
-		// Reject an idempotency key together with debounce or collect. Those options merge several
-		// submissions into one job, so the key would not identify a single submission.
-		errs.add("/idempotency_key", "cannot be combined with %s; use the Orrery-Request-Id header to retry the submission safely", name[1:])
+		// Several submissions become one job, so the key would not identify a single submission.
+		errs.add("/idempotency_key",
+			"cannot be combined with %s; use the Orrery-Request-Id header to retry the submission safely", field)
 	}
 	return errs
 }
@@ -257,14 +264,20 @@ func validateDeduplication(s *Spec) (errs fieldErrors) {
 func validateUnique(unique *Unique, errs *fieldErrors) {
 	errs.checkEntries("/unique/by", len(unique.By), job.MaxUniqueByFields)
 	for i, part := range unique.By {
-		if !slices.Contains(UniqueByKeywords(), part) && (!isText(part, job.MaxJSONPointerBytes) || part[0] != '/') {
-			errs.add(fmt.Sprintf("/unique/by/%d", i), "is %q; it must be %s, or a JSON pointer into the payload such as /customer/id", textutil.Truncate(part, maxQuotedBytes), strings.Join(UniqueByKeywords(), ", "))
+		isPointer := isText(part, job.MaxJSONPointerBytes) && part[0] == '/'
+		if !isPointer && !slices.Contains(UniqueByKeywords(), part) {
+			errs.add(fmt.Sprintf("/unique/by/%d", i),
+				"is %q; it must be %s, or a JSON pointer into the payload such as /customer/id",
+				textutil.Truncate(part, maxQuotedBytes), strings.Join(UniqueByKeywords(), ", "))
 			break
 		}
 	}
-	const waiting, active = job.StateSet(1<<job.Scheduled | 1<<job.Pending), job.StateSet(1<<job.Dispatched | 1<<job.Running)
-	switch states := unique.States; {
-	case states == 0:
+
+	const waiting job.StateSet = 1<<job.Scheduled | 1<<job.Pending
+	const active job.StateSet = 1<<job.Dispatched | 1<<job.Running
+	states := unique.States
+	switch {
+	case states == 0: // the default applies
 	case unique.Period != 0:
 		errs.add("/unique/period", "cannot be combined with states; set only one of them")
 	case states&waiting != waiting:

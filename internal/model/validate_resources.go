@@ -59,26 +59,33 @@ func ValidateTypeSpec(spec *job.TypeSpec) []job.FieldError {
 	// The defaults are valid if a job that inherits all of them is.
 	probe := Spec{Type: "x"}
 	NormalizeSpec(&probe)
-	ApplyDefaults(spec.Defaults, &probe, ^FieldSet(0))
+	const allFields = ^FieldSet(0)
+	ApplyDefaults(spec.Defaults, &probe, allFields)
 	errs.addAll("/defaults", ValidateSpec(&probe))
 
 	errs.checkEntries("/error_rules", len(spec.ErrorRules), job.MaxErrorPolicies)
-	for i, p := range spec.ErrorRules {
-		at := fmt.Sprintf("/error_rules/%d", i)
-		if !isText(p.Match, job.MaxErrorMatchBytes) {
-			errs.add(at+"/match", "must be an error kind such as \"timeout\" or a pattern with *, and must be 1 to %d bytes of printable text", job.MaxErrorMatchBytes)
-		} else if problem := job.ValidateErrorPattern(p.Match); problem != "" {
-			errs.add(at+"/match", "%s", problem)
-		}
-		if p.Action < job.ErrorRetry || p.Action > job.ErrorSnooze {
-			errs.add(at+"/action", "must be retry, fail or snooze")
-		}
-		errs.checkDuration(at+"/delay", p.Delay)
-		if p.Action == job.ErrorFail && p.Delay != 0 {
-			errs.add(at+"/delay", "is allowed only with the actions retry and snooze")
-		}
+	for i, rule := range spec.ErrorRules {
+		errs.addAll(fmt.Sprintf("/error_rules/%d", i), validateErrorRule(rule))
 	}
 	return append(errs, ValidateRetention(spec.Retention, "/retention")...)
+}
+
+func validateErrorRule(rule job.ErrorPolicy) (errs fieldErrors) {
+	if isText(rule.Match, job.MaxErrorMatchBytes) {
+		errs.report("/match", job.ValidateErrorPattern(rule.Match))
+	} else {
+		errs.add("/match", "must be an error kind such as \"timeout\" or a pattern with *, and must be 1 to %d bytes of printable text",
+			job.MaxErrorMatchBytes)
+	}
+
+	if rule.Action < job.ErrorRetry || rule.Action > job.ErrorSnooze {
+		errs.add("/action", "must be retry, fail or snooze")
+	}
+	errs.checkDuration("/delay", rule.Delay)
+	if rule.Action == job.ErrorFail && rule.Delay != 0 {
+		errs.add("/delay", "is allowed only with the actions retry and snooze")
+	}
+	return errs
 }
 
 // TypeSpecsEqual reports whether two job type definitions are equal.

@@ -4,10 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
-	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/shared/textutil"
 )
 
 // NormalizeScheduleSpec fills in the defaults of a schedule. It does not validate.
@@ -24,22 +22,17 @@ func NormalizeScheduleSpec(s *ScheduleSpec) {
 // the syntax of the expressions, time zone and exclusions. Package cron does that.
 func ValidateScheduleSpec(s *ScheduleSpec) []job.FieldError {
 	var errs fieldErrors
-	errs.checkLength("/description", s.Description, job.MaxDescriptionBytes)
-	// Allow newlines. A description can have several lines, and a YAML block scalar ends with a
-	// newline.
-	if !textutil.IsPrintable(strings.ReplaceAll(s.Description, "\n", "")) {
-		errs.add("/description", "must not contain control characters other than newlines")
-	}
+	errs.checkDescription("/description", s.Description)
 
 	if n := len(s.Expressions); n == 0 || n > job.MaxExpressions {
 		errs.add("/expressions", "has %d entries; it must have 1 to %d", n, job.MaxExpressions)
 	}
 	errs.checkEntries("/exclude", len(s.Exclude), job.MaxExclusions)
-	lists := map[string][]string{"/expressions": s.Expressions, "/exclude": s.Exclude}
-	for _, pointer := range []string{"/expressions", "/exclude"} {
-		for i, x := range lists[pointer] {
-			errs.checkLength(fmt.Sprintf("%s/%d", pointer, i), x, job.MaxExpressionBytes)
-		}
+	for i, expression := range s.Expressions {
+		errs.checkLength(fmt.Sprintf("/expressions/%d", i), expression, job.MaxExpressionBytes)
+	}
+	for i, exclusion := range s.Exclude {
+		errs.checkLength(fmt.Sprintf("/exclude/%d", i), exclusion, job.MaxExpressionBytes)
 	}
 
 	if s.Start != 0 && s.End != 0 && s.End <= s.Start {

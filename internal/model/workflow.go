@@ -77,8 +77,8 @@ type VersionGap struct {
 
 // HasVersion reports whether the workflow has the given version.
 func (w *Workflow) HasVersion(version int) bool {
-	return version >= 1 && version <= w.Version &&
-		!slices.ContainsFunc(w.VersionGaps, func(g VersionGap) bool { return g.LastBefore < version && version < g.FirstAfter })
+	skipsVersion := func(g VersionGap) bool { return g.LastBefore < version && version < g.FirstAfter }
+	return version >= 1 && version <= w.Version && !slices.ContainsFunc(w.VersionGaps, skipsVersion)
 }
 
 // VersionBefore returns the version that precedes the given one, or zero for the first.

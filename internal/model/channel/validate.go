@@ -43,10 +43,17 @@ func Validate(spec *model.ChannelSpec) (errs []job.FieldError) {
 		reject("type", "must be webhook, slack, teams, pagerduty or email")
 		return errs
 	}
+
+	validateSetFields(spec, reject)
+	return errs
+}
+
+// validateSetFields rejects the fields that belong to another type of channel, and invalid names of secrets.
+func validateSetFields(spec *model.ChannelSpec, reject func(field, detail string)) {
 	webhook := spec.Type == job.ChannelWebhook
 	pagerDuty := spec.Type == job.ChannelPagerDuty
 	email := spec.Type == job.ChannelEmail
-	for _, f := range []struct {
+	fields := []struct {
 		name, value string
 		applies     bool
 	}{
@@ -60,20 +67,22 @@ func Validate(spec *model.ChannelSpec) (errs []job.FieldError) {
 		{"password_secret", spec.PasswordSecret, email},
 		{"from", spec.From, email},
 		{"to", strings.Join(spec.To, ","), email},
-	} {
+	}
+
+	for _, field := range fields {
 		switch {
-		case f.value == "":
-		case !f.applies:
-			reject(f.name, "does not apply to "+spec.Type+" channels")
-		case strings.HasSuffix(f.name, "_secret") && job.ValidateSecretName(f.value) != "":
-			reject(f.name, "is the name of a secret, not its value, and "+job.ValidateSecretName(f.value))
+		case field.value == "":
+		case !field.applies:
+			reject(field.name, "does not apply to "+spec.Type+" channels")
+		case strings.HasSuffix(field.name, "_secret") && job.ValidateSecretName(field.value) != "":
+			reject(field.name, "is the name of a secret, not its value, and "+job.ValidateSecretName(field.value))
 		}
 	}
-	return errs
 }
 
 func validateWebhook(spec *model.ChannelSpec, reject func(field, detail string)) {
-	switch parsed, problem := ParseURL(spec.URL); {
+	parsed, problem := ParseURL(spec.URL)
+	switch {
 	case (spec.URL == "") == (spec.URLSecret == ""):
 		reject("url", "or url_secret is required, but not both")
 	case spec.URL == "": // the URL is in a secret
@@ -106,7 +115,8 @@ func validateEmail(spec *model.ChannelSpec, reject func(field, detail string)) {
 	}
 
 	host, port := SplitHostPort(spec.SMTP)
-	if isHost := host != "" && !strings.ContainsAny(host, "/@ "); !isHost || port == 0 || !isText(spec.SMTP) {
+	isHost := host != "" && !strings.ContainsAny(host, "/@ ")
+	if !isHost || port == 0 || !isText(spec.SMTP) {
 		reject("smtp", "must be a host and a port, such as smtp.example.com:587")
 	}
 	switch spec.TLS {
