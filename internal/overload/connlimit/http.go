@@ -86,7 +86,8 @@ func onConnState(netConn net.Conn, state http.ConnState) {
 // It returns false if the limit on authenticated connections has been reached. The handler must then
 // close the connection. If r did not arrive through a Listener, MarkAuthenticated returns true.
 func MarkAuthenticated(r *http.Request, admin bool) bool {
-	return markAuthenticated(r, false, func(cfg Config) int {
+	const isGuest = false
+	return markAuthenticated(r, isGuest, func(cfg Config) int {
 		if admin {
 			return cfg.MaxAuthenticatedConns
 		}
@@ -97,10 +98,11 @@ func MarkAuthenticated(r *http.Request, admin bool) bool {
 // MarkGuest is like MarkAuthenticated, but leaves the last quarter of the connections to others.
 // The connection becomes anonymous again when it is idle, so that one guest cannot fill the limit.
 func MarkGuest(r *http.Request) bool {
-	return markAuthenticated(r, true, func(cfg Config) int { return cfg.MaxAuthenticatedConns * 3 / 4 })
+	const isGuest = true
+	return markAuthenticated(r, isGuest, func(cfg Config) int { return cfg.MaxAuthenticatedConns * 3 / 4 })
 }
 
-func markAuthenticated(r *http.Request, guest bool, limit func(Config) int) bool {
+func markAuthenticated(r *http.Request, isGuest bool, limit func(Config) int) bool {
 	c := connOf(r)
 	if c == nil || c.authenticated.Load() {
 		return true
@@ -113,7 +115,7 @@ func markAuthenticated(r *http.Request, guest bool, limit func(Config) int) bool
 	if c.closed || c.authenticated.Load() { // by a concurrent HTTP/2 request
 		return true
 	}
-	if guest && c.idle && r.ProtoMajor > 1 { // the client has already reset the stream
+	if isGuest && c.idle && r.ProtoMajor > 1 { // the client has already reset the stream
 		return false
 	}
 	if l.authenticatedConns >= limit(l.cfg) {
@@ -123,7 +125,7 @@ func markAuthenticated(r *http.Request, guest bool, limit func(Config) int) bool
 	l.remove(c)
 	l.authenticatedConns++
 	l.lastAuthenticatedAt = time.Now()
-	c.guest.Store(guest)
+	c.guest.Store(isGuest)
 	c.authenticated.Store(true)
 	limitUnsent(c.Conn, 0) // restore the system's default
 	return true

@@ -153,8 +153,10 @@ func (l *Listener) remove(c *conn) {
 // to change. The caller holds mu, and must check its limit again.
 func (l *Listener) evictOrWait(set connSet) {
 	victim := set.evictionCandidate()
-	grace := min(minEvictionGrace+max(l.lastAuthenticatedAt.Sub(victim.graceStart), 0), maxEvictionGrace)
-	if remaining := max(grace-time.Since(victim.graceStart), time.Until(set[victim])); remaining > 0 {
+	extension := max(l.lastAuthenticatedAt.Sub(victim.graceStart), 0)
+	grace := min(minEvictionGrace+extension, maxEvictionGrace)
+	remaining := max(grace-time.Since(victim.graceStart), time.Until(set[victim]))
+	if remaining > 0 {
 		timer := time.AfterFunc(remaining, func() {
 			l.mu.Lock()
 			defer l.mu.Unlock()
@@ -177,7 +179,8 @@ func (l *Listener) evictOrWait(set connSet) {
 // evictionCandidate returns the oldest connection. If one client has more than half of the
 // connections, it returns the oldest connection of that client.
 func (s connSet) evictionCandidate() *conn {
-	conns, connsByClient := slices.Collect(maps.Keys(s)), map[netip.Addr]int{}
+	conns := slices.Collect(maps.Keys(s))
+	connsByClient := map[netip.Addr]int{}
 	for c := range s {
 		connsByClient[c.clientAddr]++
 		if connsByClient[c.clientAddr] > len(s)/2 {

@@ -120,26 +120,36 @@ func New(cfg Config) (*Budget, error) {
 	}
 
 	b := &Budget{cfg: cfg}
-	m, err := b.measure(context.Background(), false)
+	m, err := b.measureFileSystem()
 	if err != nil {
 		return nil, err
 	}
-	if total := m.total; total > 0 && cfg.ReserveBytes >= total {
+	if m.total > 0 && cfg.ReserveBytes >= m.total {
 		return nil, fmt.Errorf("the disk reserve is %d MiB, but the file system of %s has only %d MiB; lower --disk-reserve, or omit it to use the default",
-			cfg.ReserveBytes>>20, cfg.Dir, total>>20)
+			cfg.ReserveBytes>>20, cfg.Dir, m.total>>20)
 	}
 	m.classify(new(measurement))
 	b.latest.Store(&m)
+
 	if cfg.Registerer != nil {
-		gauge := func(name, help string, value func() int64) {
-			cfg.Registerer.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(value()) }))
-		}
-		gauge("orrery_disk_free_bytes", "Free space on the file system of the data directory.", b.FreeBytes)
-		gauge("orrery_disk_reserve_bytes", "Disk space reserved for work that has already been accepted.", b.ReserveBytes)
-		gauge("orrery_disk_needed_bytes", "Minimum available disk space required to accept new work. This is the disk reserve plus space for a copy of the database.", func() int64 { return b.latest.Load().needed() })
-		gauge("orrery_disk_level", "0 if this node has enough disk space, 1 if it is low, 2 if it is full.", func() int64 { return int64(b.SpaceLevel()) })
+		b.registerMetrics(cfg.Registerer)
 	}
 	return b, nil
+}
+
+func (b *Budget) registerMetrics(r prometheus.Registerer) {
+	gauge := func(name, help string, value func() int64) {
+		opts := prometheus.GaugeOpts{Name: name, Help: help}
+		r.MustRegister(prometheus.NewGaugeFunc(opts, func() float64 { return float64(value()) }))
+	}
+
+	gauge("orrery_disk_free_bytes", "Free space on the file system of the data directory.", b.FreeBytes)
+	gauge("orrery_disk_reserve_bytes", "Disk space reserved for work that has already been accepted.", b.ReserveBytes)
+	gauge("orrery_disk_needed_bytes",
+		"Minimum available disk space required to accept new work. This is the disk reserve plus space for a copy of the database.",
+		func() int64 { return b.latest.Load().needed() })
+	gauge("orrery_disk_level", "0 if this node has enough disk space, 1 if it is low, 2 if it is full.",
+		func() int64 { return int64(b.SpaceLevel()) })
 }
 
 // TotalBytes returns the size of the file system.
@@ -186,7 +196,7 @@ func (b *Budget) MinFreeAfterBackup() int64 { return b.latest.Load().needed() + 
 
 // Run checks the disk several times a second until ctx is cancelled, and then returns nil.
 func (b *Budget) Run(ctx context.Context) error {
-	for running := true; running; {
+	for {
 		b.updateLevel(ctx)
 
 		interval := checkInterval
@@ -195,29 +205,40 @@ func (b *Budget) Run(ctx context.Context) error {
 		} else if b.checked.free > b.checked.needed()+ampleBytes {
 			interval = ampleCheckInterval
 		}
-		running = ctxutil.Tick(ctx, interval)
+		if !ctxutil.Tick(ctx, interval) {
+			return nil
+		}
 	}
-	return nil
 }
 
-// measure reads the file system and, if asked to, the database. It computes the default reserve each
+// measureFileSystem measures everything but the database. It computes the default reserve each
 // time, because file systems can be resized while they are mounted.
-func (b *Budget) measure(ctx context.Context, withDatabase bool) (m measurement, err error) {
+func (b *Budget) measureFileSystem() (m measurement, err error) {
 	m.free, m.total, err = b.cfg.measureFileSystem(b.cfg.Dir)
-	m.reserve = max(cmp.Or(b.cfg.ReserveBytes, min(m.total/4, maxDefaultReserve)), 0)
-	if err == nil && m.reserve > 0 && withDatabase {
-		m.db, err = b.cfg.MeasureDatabase(ctx)
+	defaultReserve := min(m.total/4, maxDefaultReserve)
+	m.reserve = max(cmp.Or(b.cfg.ReserveBytes, defaultReserve), 0)
+	return m, err
+}
+
+// measure measures the file system and, unless the budget is disabled, the database.
+func (b *Budget) measure(ctx context.Context) (measurement, error) {
+	m, err := b.measureFileSystem()
+	if err != nil || m.reserve == 0 || b.cfg.MeasureDatabase == nil {
+		return m, err
 	}
+	m.db, err = b.cfg.MeasureDatabase(ctx)
 	return m, err
 }
 
 // measureAndMakeRoom measures the disk after shrinking the database and deleting expendable files, if
 // that is necessary.
 func (b *Budget) measureAndMakeRoom(ctx context.Context) (measurement, error) {
-	m, err := b.measure(ctx, b.cfg.MeasureDatabase != nil)
+	m, err := b.measure(ctx)
+
 	// Free pages count toward the size of a backup, because the backup copies them too.
-	if err == nil && m.free < m.needed()+m.db.FreePageBytes+m.reserve && b.shrinkIfWorthwhile(ctx, m.db, m.free) {
-		m, err = b.measure(ctx, true)
+	lacksRoomForBackup := m.free < m.needed()+m.db.FreePageBytes+m.reserve
+	if err == nil && lacksRoomForBackup && b.shrinkIfWorthwhile(ctx, m.db, m.free) {
+		m, err = b.measure(ctx)
 	}
 
 	// A deleted copy of the database disappears before its space is free, so use the larger of the
@@ -225,8 +246,12 @@ func (b *Budget) measureAndMakeRoom(ctx context.Context) (measurement, error) {
 	scratch := dirSize(b.cfg.ScratchDir)
 	m.temporary = max(b.scratchBytes, scratch)
 	b.scratchBytes = scratch
+	if err != nil {
+		return m, err
+	}
+
 	target := max(m.needed()+m.reserve/2-m.db.FreePageBytes-m.temporary, m.reserve)
-	if err == nil && m.free < target && b.cfg.DeleteExpendableFiles != nil {
+	if m.free < target && b.cfg.DeleteExpendableFiles != nil {
 		b.cfg.DeleteExpendableFiles(ctx, target)
 		m.free, _, err = b.cfg.measureFileSystem(b.cfg.Dir)
 	}

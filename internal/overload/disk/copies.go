@@ -34,11 +34,15 @@ func CheckSnapshotFits(dir string, size, reserve int64) error {
 	if reserve == 0 {
 		return nil
 	}
+
 	free, err := FreeBytes(dir)
-	if keep := MinFreeBytes(reserve); err == nil && free-size < keep {
-		return &CopySpaceError{Dir: dir, FreeBytes: free, WriteBytes: size, MinFreeBytes: keep}
+	if err != nil {
+		return err
 	}
-	return err
+	if minFree := MinFreeBytes(reserve); free-size < minFree {
+		return &CopySpaceError{Dir: dir, FreeBytes: free, WriteBytes: size, MinFreeBytes: minFree}
+	}
+	return nil
 }
 
 // CancelWhenLow returns a context for work that holds a temporary copy of the database in dir. If

@@ -33,8 +33,9 @@ func (m *measurement) untilFull(margin int64) int64 {
 // classify sets the level and the early warning. Leaving either takes some extra space, so that they do
 // not switch back and forth near a threshold.
 func (m *measurement) classify(previous *measurement) {
-	switch margin := m.reserve / 8; {
-	case m.reserve == 0:
+	margin := m.reserve / 8
+	switch {
+	case m.reserve == 0: // the budget is disabled
 	case m.untilFull(0) < 0, previous.level == Full && m.untilFull(margin) < 0:
 		m.level = Full
 	case m.untilLow(0) < 0, previous.level != OK && m.untilLow(margin) < 0:

@@ -65,22 +65,36 @@ func observeSurplus(ctx context.Context, db Database) (int64, error) {
 
 // release shrinks the file by up to the given size. It blocks flushes for at most a tenth of the time.
 func release(ctx context.Context, db Database, bytes int64) error {
-	u, err := db.DiskUsage(ctx)
-	size := u.UsedBytes + u.FreePageBytes
-	for target := size - bytes; err == nil && size > target && u.FreePageBytes > u.spareBytes(); {
-		start := time.Now()
-		err = db.ShrinkDatabase()
-		if err != nil || db.WALBytes() > maxWALBytesForShrink {
-			break
-		}
-		if !ctxutil.Sleep(ctx, max(minShrinkPause, 9*time.Since(start))) {
-			break
-		}
-		u, err = db.DiskUsage(ctx)
-		if u.UsedBytes+u.FreePageBytes >= size {
-			break // the file is growing again, or was created without auto_vacuum
-		}
-		size = u.UsedBytes + u.FreePageBytes
+	usage, err := db.DiskUsage(ctx)
+	if err != nil {
+		return err
 	}
-	return err
+
+	size := usage.UsedBytes + usage.FreePageBytes
+	target := size - bytes
+	for size > target && usage.FreePageBytes > usage.spareBytes() {
+		start := time.Now()
+		if err := db.ShrinkDatabase(); err != nil {
+			return err
+		}
+		if db.WALBytes() > maxWALBytesForShrink {
+			return nil
+		}
+
+		pause := max(minShrinkPause, 9*time.Since(start))
+		if !ctxutil.Sleep(ctx, pause) {
+			return nil
+		}
+
+		usage, err = db.DiskUsage(ctx)
+		if err != nil {
+			return err
+		}
+		newSize := usage.UsedBytes + usage.FreePageBytes
+		if newSize >= size {
+			return nil // the file is growing again, or was created without auto_vacuum
+		}
+		size = newSize
+	}
+	return nil
 }

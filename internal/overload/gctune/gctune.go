@@ -116,19 +116,28 @@ func shouldReleaseMemory(allocated uint64, idleIntervals int) bool {
 // tuneGC periodically adjusts GOGC to the size of the live heap and releases memory when the
 // process is idle. It runs until ctx is done.
 func tuneGC(ctx context.Context, targetBytes float64) {
-	sample := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/heap/allocs-by-size:bytes"}}
+	samples := []metrics.Sample{
+		{Name: "/gc/heap/live:bytes"},
+		{Name: "/gc/heap/allocs:bytes"},
+		{Name: "/gc/heap/allocs-by-size:bytes"},
+	}
 	var buffers bufferDetector
-	var allocatedAtRelease, allocatedAtLastTick uint64 // total bytes allocated, as of the last FreeOSMemory call (freed) and as of the previous tick (before)
-	last, idleIntervals := 0, 0
+	var allocatedAtRelease, allocatedAtLastTick uint64
+	var currentPercent, idleIntervals int
+
 	for {
-		metrics.Read(sample)
-		allocated := sample[1].Value.Uint64()
-		p := min(gcPercentForLiveHeap(sample[0].Value.Uint64(), targetBytes), buffers.maxGCPercent(allocated, sample[2].Value.Float64Histogram()))
+		metrics.Read(samples)
+		live := samples[0].Value.Uint64()
+		allocated := samples[1].Value.Uint64()
+		bySize := samples[2].Value.Float64Histogram()
+
 		// Update GOGC only if the value has changed by more than 5%, because SetGCPercent briefly
 		// pauses all goroutines.
-		if p > last+last/20 || p < last-last/20 {
-			debug.SetGCPercent(p)
-			last = p
+		percent := min(gcPercentForLiveHeap(live, targetBytes), buffers.maxGCPercent(allocated, bySize))
+		tolerance := currentPercent / 20
+		if percent > currentPercent+tolerance || percent < currentPercent-tolerance {
+			debug.SetGCPercent(percent)
+			currentPercent = percent
 		}
 
 		idleIntervals++

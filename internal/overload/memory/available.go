@@ -1,12 +1,11 @@
 package memory
 
 import (
-	"bufio"
-	"bytes"
 	"math"
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -55,30 +54,33 @@ func cgroupMemoryLimit(root string) int64 {
 	}
 
 	lowest := int64(math.MaxInt64)
-	for lines := bufio.NewScanner(bytes.NewReader(content)); lines.Scan(); {
-		f := strings.SplitN(lines.Text(), ":", 3)
-		if len(f) != 3 {
+	for line := range strings.Lines(string(content)) {
+		fields := strings.SplitN(strings.TrimSuffix(line, "\n"), ":", 3) // ID:CONTROLLERS:PATH
+		if len(fields) != 3 {
 			continue
 		}
-		at, file := "sys/fs/cgroup", "memory.max"
+
+		controllers, cgroup := fields[1], fields[2]
 		switch {
-		case f[1] == "":
-		case strings.Contains(","+f[1]+",", ",memory,"):
-			at, file = "sys/fs/cgroup/memory", "memory.limit_in_bytes"
-		default:
-			continue
-		}
-		// Check the cgroup and every ancestor up to the root. In a container, /proc/self/cgroup may
-		// show a path that exists only on the host. The container's own cgroup is then mounted at
-		// the root.
-		for dir := f[2]; ; dir = path.Dir(dir) {
-			lowest = min(lowest, readLimitFile(filepath.Join(root, at, dir, file)))
-			if dir == "/" || dir == "." {
-				break
-			}
+		case controllers == "": // v2
+			lowest = min(lowest, inheritedLimit(filepath.Join(root, "sys/fs/cgroup"), cgroup, "memory.max"))
+		case slices.Contains(strings.Split(controllers, ","), "memory"): // v1
+			lowest = min(lowest, inheritedLimit(filepath.Join(root, "sys/fs/cgroup/memory"), cgroup, "memory.limit_in_bytes"))
 		}
 	}
 	return lowest
+}
+
+// inheritedLimit returns the lowest limit in the given file of a cgroup and all of its ancestors.
+//
+// In a container, /proc/self/cgroup may show a path that exists only on the host. The container's own
+// cgroup is then mounted at the root.
+func inheritedLimit(mount, cgroup, file string) int64 {
+	limit := readLimitFile(filepath.Join(mount, cgroup, file))
+	if cgroup == "/" || cgroup == "." {
+		return limit
+	}
+	return min(limit, inheritedLimit(mount, path.Dir(cgroup), file))
 }
 
 // readLimitFile returns the limit, in bytes, that is stored in a cgroup limit file. It returns

@@ -59,7 +59,8 @@ func (b *Budget) Limit() int64 { return b.limitBytes }
 // HeapLimit returns the part of the budget that the Go heap may use, in bytes. Use it as the
 // garbage collector's memory limit (GOMEMLIMIT).
 func (b *Budget) HeapLimit() int64 {
-	return b.limitBytes - max(minNonHeapBytes, min(typicalNonHeapBytes, b.limitBytes/8*3), b.limitBytes/8)
+	nonHeap := min(typicalNonHeapBytes, b.limitBytes/8*3)
+	return b.limitBytes - max(nonHeap, minNonHeapBytes, b.limitBytes/8)
 }
 
 // ClampedShare returns the size of the budget divided by parts, clamped to [minBytes, maxBytes].
@@ -90,13 +91,18 @@ func (b *Budget) WatchHeap(ctx context.Context) error {
 	for {
 		metrics.Read(samples)
 		live := samples[0].Value.Uint64()
+		cycles := samples[1].Value.Uint64()
+		objects := samples[2].Value.Uint64()
+		stacks := samples[3].Value.Uint64()
+
 		if live == 0 { // no garbage collection yet; on an idle node, the first may be minutes away
-			live = samples[2].Value.Uint64()
+			live = objects
 		}
-		live += samples[3].Value.Uint64() // goroutine stacks are much of a connection's memory
-		b.observeHeap(int64(live))
-		if n := samples[1].Value.Uint64(); n != lastCycles {
-			lastCycles, lastGCAt = n, time.Now()
+		b.observeHeap(int64(live + stacks)) // goroutine stacks are much of a connection's memory
+
+		if cycles != lastCycles {
+			lastCycles = cycles
+			lastGCAt = time.Now()
 		} else if b.heapNearLimit.Load() && time.Since(lastGCAt) > forceGCAfter {
 			// Force a garbage collection. The live heap is measured only during a collection, and
 			// an idle node rarely collects. The budget would otherwise stay full after the memory
@@ -119,10 +125,10 @@ func (b *Budget) WatchHeap(ctx context.Context) error {
 // below 75%.
 func (b *Budget) observeHeap(live int64) {
 	b.liveHeapBytes.Store(live)
-	switch full := b.heapNearLimit.Load(); {
-	case !full && live > b.HeapLimit()/5*4:
+	switch {
+	case live > b.HeapLimit()/5*4:
 		b.heapNearLimit.Store(true)
-	case full && live < b.HeapLimit()/4*3:
+	case live < b.HeapLimit()/4*3:
 		b.heapNearLimit.Store(false)
 	}
 }

@@ -24,7 +24,8 @@ func CollectSmallHeap() {
 	metrics.Read(samples)
 
 	live, used := samples[0].Value.Uint64(), samples[1].Value.Uint64()
-	if live < smallHeapBytes && used > live+max(minGarbageBytes, live/4) {
+	hasGarbage := used > live+max(minGarbageBytes, live/4)
+	if live < smallHeapBytes && hasGarbage {
 		runtime.GC()
 	}
 }

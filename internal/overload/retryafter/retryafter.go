@@ -13,6 +13,10 @@ func Parse(h http.Header) (time.Duration, bool) {
 	if seconds, err := strconv.ParseUint(text, 10, 31); err == nil {
 		return time.Duration(seconds) * time.Second, true
 	}
-	at, err := http.ParseTime(text)
-	return max(time.Until(at), 0), err == nil
+
+	date, err := http.ParseTime(text)
+	if err != nil {
+		return 0, false
+	}
+	return max(time.Until(date), 0), true
 }
