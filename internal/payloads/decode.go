@@ -50,18 +50,27 @@ func (d *decoder) decode(payload []byte, v any) *job.FieldError {
 
 // reject records the first error. It ignores an error in a computed value.
 func (d *decoder) reject(pointer, format string, args ...any) {
-	for p := pointer; d.err == nil && !d.computed[p]; p = p[:max(strings.LastIndexByte(p, '/'), 0)] {
-		if p == "" {
-			d.err = &job.FieldError{Pointer: pointer, Detail: fmt.Sprintf(format, args...)}
-		}
+	if d.err == nil && !d.isComputed(pointer) {
+		d.err = &job.FieldError{Pointer: pointer, Detail: fmt.Sprintf(format, args...)}
 	}
+}
+
+// isComputed reports whether an expression computes the value at pointer, or a value that encloses it.
+func (d *decoder) isComputed(pointer string) bool {
+	for pointer != "" && !d.computed[pointer] {
+		parentEnd := max(strings.LastIndexByte(pointer, '/'), 0)
+		pointer = pointer[:parentEnd]
+	}
+	return d.computed[pointer]
 }
 
 func (d *decoder) decodeValue(pointer string, raw []byte, dst reflect.Value) {
 	if d.err != nil {
 		return
 	}
-	target, kind := dst.Addr().Interface(), dst.Kind()
+
+	target := dst.Addr().Interface()
+	kind := dst.Kind()
 	switch target.(type) {
 	case json.Unmarshaler, encoding.TextUnmarshaler:
 		kind = reflect.Invalid // the type decodes itself
@@ -109,7 +118,8 @@ func (d *decoder) decodeStruct(pointer string, raw []byte, dst reflect.Value) {
 		if suggestion != "" {
 			suggestion = fmt.Sprintf(" (did you mean %q?)", suggestion)
 		}
-		d.reject(member(pointer, name), "is an unknown field%s; valid fields: %s", suggestion, cmp.Or(strings.Join(names, ", "), "none"))
+		validFields := cmp.Or(strings.Join(names, ", "), "none")
+		d.reject(member(pointer, name), "is an unknown field%s; valid fields: %s", suggestion, validFields)
 		return
 	}
 }

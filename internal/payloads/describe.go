@@ -40,8 +40,9 @@ func Describe(jobType string, payload []byte) string {
 // CommandLine returns argv on one line, as a user would type it. For a standard shell that only runs a script,
 // that is the script. Newlines and other unprintable characters are escaped.
 func CommandLine(argv []string) string {
-	runsScript := len(argv) == 3 && argv[1] == "-c" || len(argv) == 5 && slices.Equal(argv[1:4], []string{"-o", "pipefail", "-c"})
-	if runsScript && isStandardShell(argv[0]) {
+	runsScript := len(argv) == 3 && argv[1] == "-c"
+	runsPipefailScript := len(argv) == 5 && slices.Equal(argv[1:4], []string{"-o", "pipefail", "-c"})
+	if (runsScript || runsPipefailScript) && isStandardShell(argv[0]) {
 		return escapeUnprintable(strings.TrimSuffix(argv[len(argv)-1], "\n"))
 	}
 

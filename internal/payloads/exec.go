@@ -109,39 +109,47 @@ func (p *Exec) validateImage(d *decoder) {
 func hasNUL[S ~string](s S) bool { return strings.ContainsRune(string(s), 0) }
 
 func (p *Exec) validateFiles(d *decoder) {
-	checkPath := func(pointer, name string) {
-		if name != "" && path.Clean(name) == "." {
-			d.reject(pointer, `names the working directory itself; list its files, for example with "*"`)
-		} else if escapesDir(name) {
-			d.reject(pointer, "has the path %.200q, which is not inside the program's working directory", name)
-		}
-	}
 	used := map[string]bool{}
 	for _, name := range slices.Sorted(maps.Keys(p.Files)) {
-		checkPath("/files", name)
+		d.checkWorkdirPath("/files", name)
 		used[path.Clean(name)] = true
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(p.Inputs)) {
-		checkPath("/inputs", name)
+		d.checkWorkdirPath("/inputs", name)
 		if used[path.Clean(name)] {
 			d.reject("/inputs", "uses the path %.200q more than once in files and inputs; rename one of the files", name)
 		}
 		used[path.Clean(name)] = true
-		in := p.Inputs[name]
-		in.validateAt(d, member("/inputs", name))
+
+		input := p.Inputs[name]
+		input.validateAt(d, member("/inputs", name))
 	}
-	checkPatterns := func(field string, patterns []string) {
-		for i, pattern := range patterns {
-			checkPath(element(field, i), pattern)
-			if _, err := path.Match(pattern, ""); err != nil {
-				d.reject(element(field, i), "has the invalid pattern %.200q", pattern)
-			} else if strings.Contains(pattern, "**") { // it would silently match only one level
-				d.reject(element(field, i), `has the pattern %.200q, but ** is not supported; use * for each level, or list a directory in "artifacts"`, pattern)
-			}
+
+	d.checkFilePatterns("/outputs", p.Outputs)
+	d.checkFilePatterns("/artifacts", p.Artifacts)
+}
+
+// checkWorkdirPath rejects a name that is not the path of a file inside the program's working directory.
+func (d *decoder) checkWorkdirPath(pointer, name string) {
+	if name != "" && path.Clean(name) == "." {
+		d.reject(pointer, `names the working directory itself; list its files, for example with "*"`)
+	} else if escapesDir(name) {
+		d.reject(pointer, "has the path %.200q, which is not inside the program's working directory", name)
+	}
+}
+
+func (d *decoder) checkFilePatterns(field string, patterns []string) {
+	for i, pattern := range patterns {
+		pointer := element(field, i)
+		d.checkWorkdirPath(pointer, pattern)
+		if _, err := path.Match(pattern, ""); err != nil {
+			d.reject(pointer, "has the invalid pattern %.200q", pattern)
+		} else if strings.Contains(pattern, "**") { // it would silently match only one level
+			d.reject(pointer,
+				`has the pattern %.200q, but ** is not supported; use * for each level, or list a directory in "artifacts"`, pattern)
 		}
 	}
-	checkPatterns("/outputs", p.Outputs)
-	checkPatterns("/artifacts", p.Artifacts)
 }
 
 // escapesDir reports whether name is unsafe to use as the path of a file inside a directory. A name

@@ -105,12 +105,13 @@ func (p *FilePut) validate(d *decoder) {
 
 	if len(p.Mode) > 4 || strings.Trim(string(p.Mode), "01234567") != "" {
 		d.reject("/mode", `is %.64q; use octal digits such as "644"`, p.Mode)
-	} else if len(p.Mode) == 4 && p.Mode[0] > '1' {
+	} else if len(p.Mode) == 4 && p.Mode[0] > '1' { // 1 is the sticky bit, 2 is setgid and 4 is setuid
 		d.reject("/mode", "is %q, but file.put cannot set the setuid or setgid bit; use %q", p.Mode, p.Mode[1:])
 	}
 
 	// A part of a multipart upload may omit its data to ask for the next offset.
-	mayBeDirectory, mayBePart := p.Directory || d.computed["/directory"], p.Size != nil || d.computed["/size"]
+	mayBePart := p.Size != nil || d.computed["/size"]
+	mayBeDirectory := p.Directory || d.computed["/directory"]
 	if !mayBeDirectory && !mayBePart && p.Data == nil {
 		d.reject("/data", `is required, because file.put replaces the file's content; use "" for an empty file`)
 	}

@@ -74,7 +74,7 @@ func (p *HTTP) validate(d *decoder) {
 
 // IsHeaderValue reports whether s has no control characters other than tabs.
 func IsHeaderValue(s string) bool {
-	return !strings.ContainsFunc(s, func(r rune) bool { return r < ' ' && r != '\t' || r == 0x7f })
+	return !strings.ContainsFunc(s, func(r rune) bool { return (r < ' ' && r != '\t') || r == 0x7f })
 }
 
 // isToken reports whether s is a token as defined by RFC 9110, section 5.6.2.
@@ -130,7 +130,8 @@ func EscapeURL(text string) string {
 }
 
 func (u *URL) validateAt(d *decoder, pointer string) {
-	if p := u.Parsed; p == nil || p.Host == "" || !slices.Contains([]string{"http", "https"}, p.Scheme) {
+	isHTTP := u.Parsed != nil && (u.Parsed.Scheme == "http" || u.Parsed.Scheme == "https")
+	if !isHTTP || u.Parsed.Host == "" {
 		d.reject(pointer, "must be an http or https URL, such as https://example.org/")
 	}
 }

@@ -22,7 +22,8 @@ func (h SecretHeader) Expand(secrets map[string]string) string {
 
 func (p *HTTP) validateSecretHeaders(d *decoder) {
 	for _, name := range slices.Sorted(maps.Keys(p.SecretHeaders)) {
-		if header := p.SecretHeaders[name]; !isToken(name) {
+		header := p.SecretHeaders[name]
+		if !isToken(name) {
 			d.reject("/secret_headers", "has the invalid header name %.64q", name)
 		} else if job.ValidateSecretName(header.Name()) != "" || !IsHeaderValue(string(header)) {
 			d.reject(member("/secret_headers", name),

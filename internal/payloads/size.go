@@ -20,12 +20,13 @@ var sizeUnits = []struct {
 // number is at least 1. A fractional number is rounded to one decimal place.
 func (s Size) String() string {
 	for _, unit := range sizeUnits {
-		if s >= unit.size {
-			if s%unit.size == 0 {
-				return strconv.FormatInt(int64(s/unit.size), 10) + unit.name
-			}
-			return strconv.FormatFloat(float64(s)/float64(unit.size), 'f', 1, 64) + unit.name
+		if s < unit.size {
+			continue
 		}
+		if s%unit.size == 0 {
+			return strconv.FormatInt(int64(s/unit.size), 10) + unit.name
+		}
+		return strconv.FormatFloat(float64(s)/float64(unit.size), 'f', 1, 64) + unit.name
 	}
 	return strconv.FormatInt(int64(s), 10) + "B"
 }

@@ -15,6 +15,7 @@ func (p *Update) validate(d *decoder) {
 	if p.URL == "" {
 		d.reject("/url", "must specify the URL of the new version, such as https://example.org/orrery")
 	}
-	parsed, _ := url.Parse(p.URL)
-	(&URL{parsed}).validateAt(d, "/url")
+	parsed, _ := url.Parse(p.URL) // validateAt rejects nil
+	source := URL{Parsed: parsed}
+	source.validateAt(d, "/url")
 }

@@ -44,7 +44,8 @@ func Validate(jobType string, payload []byte, secrets ...string) *job.FieldError
 
 // ValidateLiterals is like Validate, but accepts any value that contains a workflow expression.
 func ValidateLiterals(jobType string, payload []byte, secrets ...string) *job.FieldError {
-	return (&decoder{computed: map[string]bool{}}).validateType(jobType, payload, secrets)
+	d := decoder{computed: map[string]bool{}}
+	return d.validateType(jobType, payload, secrets)
 }
 
 func (d *decoder) validateType(jobType string, payload []byte, secrets []string) *job.FieldError {
