@@ -43,9 +43,12 @@ func TryLock(path string) (unlock func(), err error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := lock(f); errors.Is(err, errLocked) {
+
+	err = lock(f)
+	if errors.Is(err, errLocked) {
 		return nil, f.Close()
-	} else if err != nil {
+	}
+	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
 
@@ -83,10 +86,14 @@ func recordOrCheckOwner(dir, owner string) error {
 	if errors.Is(err, os.ErrNotExist) {
 		return WriteFile(name, []byte(owner))
 	}
-	if err == nil && string(previousOwner) != owner {
+	if err != nil {
+		return err
+	}
+
+	if string(previousOwner) != owner {
 		return fmt.Errorf("the directory belongs to %q; use a separate directory for %q", previousOwner, owner)
 	}
-	return err
+	return nil
 }
 
 // ListFilesAndRemovePartial returns the sorted paths of the files in dir whose names end in suffix.
@@ -96,7 +103,8 @@ func ListFilesAndRemovePartial(dir, suffix string) ([]string, error) {
 	files, err := os.ReadDir(dir)
 	var names []string
 	for _, f := range files {
-		switch name := filepath.Join(dir, f.Name()); {
+		name := filepath.Join(dir, f.Name())
+		switch {
 		case strings.HasSuffix(name, suffix+tempSuffix):
 			_ = os.Remove(name) // best effort; temporary files are never read
 		case strings.HasSuffix(name, suffix):
@@ -161,10 +169,11 @@ func MoveAside(path string) (string, error) {
 
 	for n := 1; ; n++ {
 		newPath := fmt.Sprintf("%s.aside-%d", path, n)
-		switch _, err := os.Lstat(newPath); {
-		case err == nil:
+		_, err := os.Lstat(newPath)
+		if err == nil {
 			continue
-		case !errors.Is(err, os.ErrNotExist):
+		}
+		if !errors.Is(err, os.ErrNotExist) {
 			return "", err
 		}
 
@@ -178,18 +187,24 @@ func MoveAside(path string) (string, error) {
 // WriteStream is like WriteFile, but calls write to produce the content. The temporary file has a
 // unique name, so concurrent calls are safe.
 func WriteStream(name string, write func(io.Writer) error) error {
-	f, err := Create(filepath.Join(filepath.Dir(name), "."+filepath.Base(name)+"."+rand.Text()), 0o600)
+	tempName := filepath.Join(filepath.Dir(name), "."+filepath.Base(name)+"."+rand.Text())
+	f, err := Create(tempName, 0o600)
 	if err != nil {
 		if pathErr, ok := errors.AsType[*os.PathError](err); ok {
 			pathErr.Path = name // report the caller's path instead of the temporary file's
 		}
 		return err
 	}
-	defer os.Remove(f.Name())
-	if err := cmp.Or(write(f), f.Sync(), f.Close()); err != nil {
+	defer os.Remove(tempName)
+
+	writeErr := write(f)
+	syncErr := f.Sync()
+	closeErr := f.Close()
+	if err := cmp.Or(writeErr, syncErr, closeErr); err != nil {
 		return err
 	}
-	if err := os.Rename(f.Name(), name); err != nil {
+
+	if err := os.Rename(tempName, name); err != nil {
 		return err
 	}
 	return SyncDir(filepath.Dir(name))

@@ -46,7 +46,7 @@ func (c *FileIdentityChecker) SetGroup(group string, paths ...string) {
 	c.filesByGroup[group] = nil
 	for _, path := range paths {
 		info, _ := os.Stat(path) // ignore the error; Check reports a missing file later
-		c.filesByGroup[group] = append(c.filesByGroup[group], trackedFile{path, info})
+		c.filesByGroup[group] = append(c.filesByGroup[group], trackedFile{path: path, originalInfo: info})
 	}
 }
 

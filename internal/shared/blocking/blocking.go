@@ -78,7 +78,8 @@ func CallRejectingPipes[T any](ctx context.Context, g *Guard, read func() (T, er
 	value, err := CallWithTimeout(ctx, g, func() (T, error) {
 		for _, path := range paths {
 			if info, err := os.Stat(path); err == nil && info.Mode()&os.ModeNamedPipe != 0 {
-				return *new(T), fmt.Errorf("%s: %w", path, ErrNamedPipe)
+				var zero T
+				return zero, fmt.Errorf("%s: %w", path, ErrNamedPipe)
 			}
 		}
 		return read()

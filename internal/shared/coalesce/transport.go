@@ -58,9 +58,11 @@ func (t *Transport) BatchWrites(size int, write func() error) error {
 	if t == nil || size <= minBatchBytes {
 		return write()
 	}
+
 	t.upgradedConn.startBuffering()
-	err := write()
-	return cmp.Or(err, t.upgradedConn.flush())
+	writeErr := write()
+	flushErr := t.upgradedConn.flush()
+	return cmp.Or(writeErr, flushErr)
 }
 
 // bufferedConn is an upgraded connection whose writes can be buffered. Close does not take mu, so
