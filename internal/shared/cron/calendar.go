@@ -66,125 +66,123 @@ func (c *calendarExpr) hasFixedHours() bool {
 	return !c.coversAllHours() && c.minuteWildcardStep == 0 && c.secondWildcardStep == 0
 }
 
-// matchingDayBits returns a bit set of the days on which the expression matches. The arguments
-// describe a month: its number of days, and the weekday of its first day. If the expression
-// restricts both the day of the month and the day of the week, a day needs to match only one of
-// them. Exclusions are not applied.
-func (c *calendarExpr) matchingDayBits(n, first int) uint32 {
+// matchingDayBits returns a bit set of the days on which the expression matches, in a month that has
+// monthDays days and starts on firstWeekday. If the expression restricts both the day of the month and
+// the day of the week, a day needs to match only one of them. Exclusions are not applied.
+func (c *calendarExpr) matchingDayBits(monthDays, firstWeekday int) uint32 {
 	switch {
 	case c.dayOfMonth.wildcard && c.dayOfWeek.wildcard:
-		return 1<<(n+1) - 2
+		return 1<<(monthDays+1) - 2
 	case c.dayOfWeek.wildcard:
-		return c.dayOfMonth.matchingDayBits(n, first)
+		return c.dayOfMonth.matchingDayBits(monthDays, firstWeekday)
 	case c.dayOfMonth.wildcard:
-		return c.dayOfWeek.matchingDayBits(n, first)
+		return c.dayOfWeek.matchingDayBits(monthDays, firstWeekday)
 	}
-	return c.dayOfMonth.matchingDayBits(n, first) | c.dayOfWeek.matchingDayBits(n, first)
+	return c.dayOfMonth.matchingDayBits(monthDays, firstWeekday) | c.dayOfWeek.matchingDayBits(monthDays, firstWeekday)
 }
 
-func (f *dayOfMonthField) matchingDayBits(n, first int) uint32 {
+func (f *dayOfMonthField) matchingDayBits(monthDays, firstWeekday int) uint32 {
 	set := f.dayBits
 	for b := f.offsetsFromLastDay; b != 0; b &= b - 1 {
-		if d := n - bits.TrailingZeros32(b); d >= 1 {
+		if d := monthDays - bits.TrailingZeros32(b); d >= 1 {
 			set |= 1 << d
 		}
 	}
 	for b := f.nearestWorkdays; b != 0; b &= b - 1 {
-		if d := bits.TrailingZeros32(b); d <= n {
-			set |= 1 << nearestWorkday(d, n, first)
+		if d := bits.TrailingZeros32(b); d <= monthDays {
+			set |= 1 << nearestWorkday(d, monthDays, firstWeekday)
 		}
 	}
 	for b := f.nearestWorkdaysFromLast; b != 0; b &= b - 1 {
-		if d := n - bits.TrailingZeros32(b); d >= 1 {
-			set |= 1 << nearestWorkday(d, n, first)
+		if d := monthDays - bits.TrailingZeros32(b); d >= 1 {
+			set |= 1 << nearestWorkday(d, monthDays, firstWeekday)
 		}
 	}
-	return set & (1<<(n+1) - 1)
+	return set & (1<<(monthDays+1) - 1)
 }
 
-// nearestWorkday returns the workday (Monday to Friday) that is nearest to day d within the same
-// month. The month has n days. The last argument is the weekday on which the month starts, where 0
-// is Sunday.
-func nearestWorkday(d, n, first int) int {
-	switch (first + d - 1) % 7 {
+// nearestWorkday returns the workday (Monday to Friday) that is nearest to the given day within the same
+// month. The month starts on firstWeekday, where 0 is Sunday.
+func nearestWorkday(day, monthDays, firstWeekday int) int {
+	switch (firstWeekday + day - 1) % 7 {
 	case 6: // Saturday
-		if d > 1 {
-			return d - 1
+		if day > 1 {
+			return day - 1
 		}
-		return d + 2
+		return day + 2
 	case 0: // Sunday
-		if d < n {
-			return d + 1
+		if day < monthDays {
+			return day + 1
 		}
-		return d - 2
+		return day - 2
 	}
-	return d
+	return day
 }
 
-func (f *dayOfWeekField) matchingDayBits(n, first int) uint32 {
-	set := dayBitsForWeekdays(f.weekdays, first)
+func (f *dayOfWeekField) matchingDayBits(monthDays, firstWeekday int) uint32 {
+	set := dayBitsForWeekdays(f.weekdays, firstWeekday)
 	for b := f.nthWeekdayBits; b != 0; b &= b - 1 {
 		i := bits.TrailingZeros64(b)
-		set |= 1 << (1 + (i/8-first+7)%7 + 7*(i%8-1))
+		set |= 1 << (1 + (i/8-firstWeekday+7)%7 + 7*(i%8-1))
 	}
 	for b := f.lastWeekdaysOfMonth; b != 0; b &= b - 1 {
-		d := 1 + (bits.TrailingZeros8(uint8(b))-first+7)%7
-		set |= 1 << (d + (n-d)/7*7)
+		d := 1 + (bits.TrailingZeros8(uint8(b))-firstWeekday+7)%7
+		set |= 1 << (d + (monthDays-d)/7*7)
 	}
-	return set & (1<<(n+1) - 2)
+	return set & (1<<(monthDays+1) - 2)
 }
 
-// dayBitsForWeekdays converts a set of weekdays to days of a month. Bit n of the result is set if
-// day n falls on one of the weekdays. The "first" argument is the weekday on which the month
-// starts. Bits beyond the end of the month may be set.
-func dayBitsForWeekdays(days weekdaySet, first int) uint32 {
+// dayBitsForWeekdays converts a set of weekdays to days of a month that starts on firstWeekday. Bit n of
+// the result is set if day n falls on one of the weekdays. Bits beyond the end of the month may be set.
+func dayBitsForWeekdays(days weekdaySet, firstWeekday int) uint32 {
 	if days == 0 {
 		return 0
 	}
+
 	// Convert the set of weekdays to a set of days of the month:
 	//  1. Rotate the bits so that bit 0 is the weekday on which the month starts.
 	//  2. Repeat that week five times.
 	//  3. Shift left by one, so that bit n stands for day n.
 	week := uint64(days)<<7 | uint64(days)
-	week = week >> first & allWeekdays
+	week = week >> firstWeekday & allWeekdays
 	return uint32((week | week<<7 | week<<14 | week<<21 | week<<28) << 1)
 }
 
 // nextTimeOfDay returns the first matching time of day at or after the given second, or -1 if there
 // is none. The argument and the result are in seconds since midnight.
 func (c *calendarExpr) nextTimeOfDay(second int64) int64 {
-	h := int(second / 3600)
-	m := int(second / 60 % 60)
+	hour := int(second / 3600)
+	minute := int(second / 60 % 60)
 	s := int(second % 60)
-	if c.hourBits>>h&1 != 0 {
-		if c.minuteBits>>m&1 != 0 {
+	if c.hourBits>>hour&1 != 0 {
+		if c.minuteBits>>minute&1 != 0 {
 			if b := c.secondBits >> s; b != 0 {
 				return second + int64(bits.TrailingZeros64(b))
 			}
 		}
-		if b := c.minuteBits >> (m + 1); b != 0 {
-			m += 1 + bits.TrailingZeros64(b)
-			return int64(h*3600 + m*60 + bits.TrailingZeros64(c.secondBits))
+		if b := c.minuteBits >> (minute + 1); b != 0 {
+			minute += 1 + bits.TrailingZeros64(b)
+			return int64(hour*3600 + minute*60 + bits.TrailingZeros64(c.secondBits))
 		}
 	}
-	b := c.hourBits >> (h + 1)
+	b := c.hourBits >> (hour + 1)
 	if b == 0 {
 		return -1
 	}
-	h += 1 + bits.TrailingZeros32(b)
-	return int64(h*3600 + bits.TrailingZeros64(c.minuteBits)*60 + bits.TrailingZeros64(c.secondBits))
+	hour += 1 + bits.TrailingZeros32(b)
+	return int64(hour*3600 + bits.TrailingZeros64(c.minuteBits)*60 + bits.TrailingZeros64(c.secondBits))
 }
 
 // nextAllowedTimeOfDay is like nextTimeOfDay but skips the exclusion windows of the given weekday.
 func (c *calendarExpr) nextAllowedTimeOfDay(weekday int, second int64) int64 {
 	for second < secondsPerDay {
-		t := c.nextTimeOfDay(second)
-		if t < 0 {
+		match := c.nextTimeOfDay(second)
+		if match < 0 {
 			return -1
 		}
-		second = skipSpan(c.exclusions.windowsByWeekday[weekday], t)
-		if second == t {
-			return t
+		second = skipSpan(c.exclusions.windowsByWeekday[weekday], match)
+		if second == match {
+			return match
 		}
 	}
 	return -1
@@ -195,9 +193,10 @@ func (c *calendarExpr) nextAllowedTimeOfDay(weekday int, second int64) int64 {
 func (c *calendarExpr) precompute() {
 	c.excludedWeekdays = 0
 	c.searchCache = new(searchCache)
-	for d := range 7 {
-		if c.nextAllowedTimeOfDay(d, 0) < 0 {
-			c.excludedWeekdays |= 1 << d
+
+	for weekday := range 7 {
+		if c.nextAllowedTimeOfDay(weekday, 0) < 0 {
+			c.excludedWeekdays |= 1 << weekday
 		}
 	}
 }
@@ -206,8 +205,8 @@ func (c *calendarExpr) precompute() {
 // ignores exclusions.
 func (c *calendarExpr) matchesAnyDate() bool {
 	for month := range setBits(c.monthBits) {
-		for first := range 7 {
-			if c.matchingDayBits(maxDaysInMonth(month), first) != 0 || month == 2 && c.matchingDayBits(28, first) != 0 {
+		for firstWeekday := range 7 {
+			if c.matchingDayBits(maxDaysInMonth(month), firstWeekday) != 0 || month == 2 && c.matchingDayBits(28, firstWeekday) != 0 {
 				return true
 			}
 		}

@@ -25,49 +25,50 @@ func (c *calendarExpr) searchNextTick(after int64) (tick, planned int64, ok bool
 // occurrence fires. The search therefore starts just after the highest civil time that the clock
 // has ever shown.
 func (c *calendarExpr) nextByWallClock(after int64) (tick, planned int64, ok bool) {
-	wall, p := c.zone.maxWallTime(after)
+	wall, period := c.zone.maxWallTime(after)
 	planned, ok = c.nextCivilTime(wall + 1)
 	if !ok {
 		return 0, 0, false
 	}
-	return c.zone.firstInstantReachingWall(planned, after+1, p), planned, true
+	return c.zone.firstInstantReachingWall(planned, after+1, period), planned, true
 }
 
 // nextByElapsedTime returns the next tick of an expression that has no fixed hours (see
 // hasFixedHours). It divides the zone's timeline into periods in which the UTC offset is constant.
 // It stops at the first period that contains a matching civil time.
 //
-// The loop reuses the result of its last search for a match. That search started at the civil time
-// "low" and found the match "planned". The loop searches again only if a clock change sets the
-// clock to before "low" or after "planned".
+// The loop reuses the result of its last search, which started at the civil time searchedFrom and found
+// the match "planned". It searches again only if a clock change sets the clock to a time outside that range.
 func (c *calendarExpr) nextByElapsedTime(after int64) (tick, planned int64, ok bool) {
-	t := after + 1
-	p := c.zone.periodAt(t)
-	low := t + p.utcOffsetSeconds
-	planned, ok = c.nextCivilTime(low)
+	instant := after + 1
+	period := c.zone.periodAt(instant)
+	searchedFrom := instant + period.utcOffsetSeconds
+	planned, ok = c.nextCivilTime(searchedFrom)
+
 	for {
-		if ok && planned-p.utcOffsetSeconds < p.endUnix {
-			return planned - p.utcOffsetSeconds, planned, true
+		if ok && planned-period.utcOffsetSeconds < period.endUnix {
+			return planned - period.utcOffsetSeconds, planned, true
 		}
-		if p.endUnix > maxUnixTime {
+		if period.endUnix > maxUnixTime {
 			return 0, 0, false
 		}
-		// Move to the next period of constant UTC offset, which starts at t. The last search
-		// started at the civil time "low". Once t is far enough past that time, no clock change can
-		// set the clock back to before it. The last search has then covered every possible match.
-		t = p.endUnix
-		if t >= low+maxOffsetSpreadSeconds/2 {
+
+		// Once the next period starts far enough after searchedFrom, no clock change can set the clock back to
+		// before that time. The last search has then covered every possible match.
+		instant = period.endUnix
+		if instant >= searchedFrom+maxOffsetSpreadSeconds/2 {
 			if !ok {
 				return 0, 0, false
 			}
 			// Skip ahead to the earliest instant at which a clock with any UTC offset could show
 			// the planned time.
-			t = max(t, planned-maxOffsetSpreadSeconds/2)
+			instant = max(instant, planned-maxOffsetSpreadSeconds/2)
 		}
-		p = c.zone.periodAt(t)
-		if wall := t + p.utcOffsetSeconds; wall < low || ok && wall > planned {
-			low = wall
-			planned, ok = c.nextCivilTime(low)
+
+		period = c.zone.periodAt(instant)
+		if wall := instant + period.utcOffsetSeconds; wall < searchedFrom || ok && wall > planned {
+			searchedFrom = wall
+			planned, ok = c.nextCivilTime(searchedFrom)
 		}
 	}
 }
@@ -78,45 +79,50 @@ func (c *calendarExpr) nextCivilTime(from int64) (int64, bool) {
 	if from > maxUnixTime+maxOffsetSpreadSeconds {
 		return 0, false
 	}
-	number, second := splitDayAndSecond(from)
+
+	dayNumber, second := splitDayAndSecond(from)
 	date := civilToTime(from)
 	year := date.Year()
 	month := int(date.Month())
-	dom := date.Day()
-	for limit := year + maxSearchYears; year <= limit; {
-		n := daysIn(month, year)
+	dayOfMonth := date.Day()
+
+	for lastYear := year + maxSearchYears; year <= lastYear; {
+		monthDays := daysIn(month, year)
 		if c.monthBits>>month&1 == 0 {
-			number += int64(n - dom + 1)
+			dayNumber += int64(monthDays - dayOfMonth + 1)
 			second = 0
-			dom = 1
+			dayOfMonth = 1
 			year, month = nextMonth(year, month)
 			continue
 		}
-		first := weekdayOfDayNumber(number - int64(dom-1))
-		days := c.matchingDayBits(n, first) &^ c.exclusions.yearlyDayBits[month]
+
+		firstWeekday := weekdayOfDayNumber(dayNumber - int64(dayOfMonth-1))
+		days := c.matchingDayBits(monthDays, firstWeekday) &^ c.exclusions.yearlyDayBits[month]
 		if c.excludedWeekdays != 0 {
-			days &^= dayBitsForWeekdays(c.excludedWeekdays, first)
+			days &^= dayBitsForWeekdays(c.excludedWeekdays, firstWeekday)
 		}
-		for days &= math.MaxUint32 << dom; days != 0; days &= math.MaxUint32 << dom {
-			d := bits.TrailingZeros32(days)
-			if d != dom {
-				number += int64(d - dom)
+		for days &= math.MaxUint32 << dayOfMonth; days != 0; days &= math.MaxUint32 << dayOfMonth {
+			day := bits.TrailingZeros32(days)
+			if day != dayOfMonth {
+				dayNumber += int64(day - dayOfMonth)
 				second = 0
-				dom = d
+				dayOfMonth = day
 			}
-			if end := skipSpan(c.exclusions.dateRanges, number); end > number {
+
+			if end := skipSpan(c.exclusions.dateRanges, dayNumber); end > dayNumber {
 				return c.nextCivilTime(end * secondsPerDay)
 			}
-			if t := c.nextAllowedTimeOfDay(weekdayOfDayNumber(number), second); t >= 0 {
-				return number*secondsPerDay + t, true
+			if timeOfDay := c.nextAllowedTimeOfDay(weekdayOfDayNumber(dayNumber), second); timeOfDay >= 0 {
+				return dayNumber*secondsPerDay + timeOfDay, true
 			}
-			number++
+			dayNumber++
 			second = 0
-			dom++
+			dayOfMonth++
 		}
-		number += int64(n - dom + 1)
+
+		dayNumber += int64(monthDays - dayOfMonth + 1)
 		second = 0
-		dom = 1
+		dayOfMonth = 1
 		year, month = nextMonth(year, month)
 	}
 	return 0, false

@@ -13,15 +13,16 @@ import (
 // that the hash selects.
 func (r *Rule) Describe() string {
 	parts := make([]string, len(r.tickSources))
-	clock := !r.exclusions.empty() || !r.config.Start.IsZero() || !r.config.End.IsZero()
-	for i, t := range r.tickSources {
-		parts[i] = t.describe()
-		if _, elapsed := t.(*interval); !elapsed {
-			clock = true
+	dependsOnZone := !r.exclusions.empty() || !r.config.Start.IsZero() || !r.config.End.IsZero()
+	for i, source := range r.tickSources {
+		parts[i] = source.describe()
+		if _, isInterval := source.(*interval); !isInterval {
+			dependsOnZone = true
 		}
 	}
+
 	text := strings.Join(parts, " and also ")
-	if clock {
+	if dependsOnZone {
 		text += ", " + r.zone.loc.String()
 	}
 	if !r.config.Start.IsZero() {
@@ -30,6 +31,7 @@ func (r *Rule) Describe() string {
 	if !r.config.End.IsZero() {
 		text += ", ending before " + formatCivilTime(r.zone.toWallTime(r.endUnix))
 	}
+
 	if !r.exclusions.empty() {
 		except := make([]string, len(r.exclusions.parsedEntries))
 		for i, e := range r.exclusions.parsedEntries {
@@ -41,19 +43,20 @@ func (r *Rule) Describe() string {
 }
 
 func (i *interval) describe() string {
-	n, unit := i.periodSeconds, "second"
+	count, unit := i.periodSeconds, "second"
 	for _, u := range [...]struct {
 		seconds int64
 		name    string
 	}{{secondsPerDay, "day"}, {3600, "hour"}, {60, "minute"}} {
 		if i.periodSeconds%u.seconds == 0 {
-			n, unit = i.periodSeconds/u.seconds, u.name
+			count, unit = i.periodSeconds/u.seconds, u.name
 			break
 		}
 	}
+
 	text := "every " + unit
-	if n > 1 {
-		text = fmt.Sprintf("every %d %ss", n, unit)
+	if count > 1 {
+		text = fmt.Sprintf("every %d %ss", count, unit)
 	}
 	if i.explicitAnchor {
 		text += " from " + civilToTime(i.anchorUnix).Format(time.RFC3339)
@@ -64,18 +67,18 @@ func (i *interval) describe() string {
 func (o *oneShot) describe() string { return "once at " + formatCivilTime(o.plannedCivilTime) }
 
 // formatCivilTime formats a civil time, for example "09:00 on 1 January 2027".
-func formatCivilTime(c int64) string { return formatTimeOfDay(c) + " on " + formatDate(c) }
+func formatCivilTime(civil int64) string { return formatTimeOfDay(civil) + " on " + formatDate(civil) }
 
-// formatTimeOfDay formats the time of day of the civil time c as HH:MM, or as HH:MM:SS if the
+// formatTimeOfDay formats the time of day of a civil time as HH:MM, or as HH:MM:SS if the
 // seconds are not zero.
-func formatTimeOfDay(c int64) string {
-	if _, second := splitDayAndSecond(c); second%60 != 0 {
-		return civilToTime(c).Format(time.TimeOnly)
+func formatTimeOfDay(civil int64) string {
+	if _, second := splitDayAndSecond(civil); second%60 != 0 {
+		return civilToTime(civil).Format(time.TimeOnly)
 	}
-	return civilToTime(c).Format("15:04")
+	return civilToTime(civil).Format("15:04")
 }
 
-func formatDate(c int64) string { return civilToTime(c).Format("2 January 2006") }
+func formatDate(civil int64) string { return civilToTime(civil).Format("2 January 2006") }
 
 func (c *calendarExpr) describe() string {
 	when := c.describeTimes()
@@ -88,16 +91,17 @@ func (c *calendarExpr) describe() string {
 
 // describeTimes describes the times of day at which the expression fires.
 func (c *calendarExpr) describeTimes() string {
-	times := bits.OnesCount64(c.secondBits) * bits.OnesCount64(c.minuteBits) * bits.OnesCount32(c.hourBits)
-	if times <= 3 {
+	timesPerDay := bits.OnesCount64(c.secondBits) * bits.OnesCount64(c.minuteBits) * bits.OnesCount32(c.hourBits)
+	if timesPerDay <= 3 {
 		return c.describeTimeList()
 	}
 	if text := c.describeStepPattern(); text != "" {
 		return text
 	}
-	if times <= 8 {
+	if timesPerDay <= 8 {
 		return c.describeTimeList()
 	}
+
 	var text string
 	switch {
 	case c.secondBits == allSixtyBits:
@@ -105,6 +109,7 @@ func (c *calendarExpr) describeTimes() string {
 	case c.secondBits != 1:
 		text = "at " + describeNumbers("second", c.secondBits) + " of "
 	}
+
 	switch {
 	case c.minuteBits == allSixtyBits:
 		text += "every minute"
@@ -113,6 +118,7 @@ func (c *calendarExpr) describeTimes() string {
 	default:
 		text += describeNumbers("minute", c.minuteBits)
 	}
+
 	switch {
 	case !c.coversAllHours():
 		return text + " of " + describeNumbers("hour", uint64(c.hourBits))
@@ -138,7 +144,7 @@ func (c *calendarExpr) describeTimeList() string {
 // all day or during one range of hours. It returns "" for other expressions.
 func (c *calendarExpr) describeStepPattern() string {
 	var every string
-	switch minute := uniformStep(c.minuteBits, 60); {
+	switch minuteStep := uniformStep(c.minuteBits, 60); {
 	case c.secondBits == allSixtyBits && c.minuteBits == allSixtyBits:
 		every = "every second"
 	case c.minuteBits == allSixtyBits && c.secondBits != 1 && uniformStep(c.secondBits, 60) > 0:
@@ -147,13 +153,14 @@ func (c *calendarExpr) describeStepPattern() string {
 		return ""
 	case c.minuteBits == allSixtyBits:
 		every = "every minute"
-	case minute == 60 || bits.OnesCount64(c.minuteBits) == 1:
+	case minuteStep == 60 || bits.OnesCount64(c.minuteBits) == 1:
 		return c.describeHourlyPattern()
-	case minute > 0:
-		every = fmt.Sprintf("every %d minutes", minute)
+	case minuteStep > 0:
+		every = fmt.Sprintf("every %d minutes", minuteStep)
 	default:
 		return ""
 	}
+
 	hours := valueRanges(uint64(c.hourBits))
 	switch {
 	case c.coversAllHours():
@@ -174,6 +181,7 @@ func (c *calendarExpr) describeHourlyPattern() string {
 		}
 		return "every hour at minute " + strconv.Itoa(minute)
 	}
+
 	if n := uniformStep(uint64(c.hourBits), 24); n > 0 {
 		return fmt.Sprintf("every %d hours starting at %s", n, formatTimeOfDay(c.nextTimeOfDay(0)))
 	}
@@ -199,21 +207,23 @@ func uniformStep(set uint64, size int) int {
 	if set&1 == 0 {
 		return 0
 	}
-	n := size
+
+	step := size
 	if rest := set &^ 1; rest != 0 {
-		n = bits.TrailingZeros64(rest)
+		step = bits.TrailingZeros64(rest)
 	}
-	if n < 2 || size%n != 0 {
+	if step < 2 || size%step != 0 {
 		return 0
 	}
-	var all uint64
-	for v := 0; v < size; v += n {
-		all |= 1 << v
+
+	var multiples uint64
+	for v := 0; v < size; v += step {
+		multiples |= 1 << v
 	}
-	if all != set {
+	if multiples != set {
 		return 0
 	}
-	return n
+	return step
 }
 
 // describeNumbers describes a set of numbers with a noun, for example "minute 5" or "minutes 5, 20

@@ -15,6 +15,7 @@ func (c *calendarExpr) describeDays() string {
 	if c.monthBits != allMonths {
 		months = describeBitSet(uint64(c.monthBits), func(m int) string { return time.Month(m).String() })
 	}
+
 	switch {
 	case c.dayOfMonth.wildcard && c.dayOfWeek.wildcard:
 		return c.describeInMonths("", months)
@@ -62,17 +63,19 @@ func (f *dayOfMonthField) describe() string {
 	if f.dayBits != 0 {
 		words = append(words, describeNumbers("day", uint64(f.dayBits)))
 	}
-	for i := range setBits(f.nearestWorkdays) {
-		words = append(words, fmt.Sprintf("the weekday nearest to day %d", i))
+
+	for day := range setBits(f.nearestWorkdays) {
+		words = append(words, fmt.Sprintf("the weekday nearest to day %d", day))
 	}
-	for i := range setBits(f.offsetsFromLastDay &^ 1) {
-		words = append(words, "the "+formatOrdinal(i+1)+"-to-last day")
+	for offset := range setBits(f.offsetsFromLastDay &^ 1) {
+		words = append(words, "the "+formatOrdinal(offset+1)+"-to-last day")
 	}
 	if f.offsetsFromLastDay&1 != 0 {
 		words = append(words, "the last day")
 	}
-	for i := range setBits(f.nearestWorkdaysFromLast &^ 1) {
-		words = append(words, "the weekday nearest to the "+formatOrdinal(i+1)+"-to-last day")
+
+	for offset := range setBits(f.nearestWorkdaysFromLast &^ 1) {
+		words = append(words, "the weekday nearest to the "+formatOrdinal(offset+1)+"-to-last day")
 	}
 	if f.nearestWorkdaysFromLast&1 != 0 {
 		words = append(words, "the last weekday")
@@ -85,12 +88,13 @@ func (f *dayOfWeekField) describe() string {
 	if f.weekdays != 0 {
 		words = append(words, f.weekdays.describe())
 	}
-	for i := range setBits(f.nthWeekdayBits) {
-		words = append(words, fmt.Sprintf("the %s %s", ordinals[i%8], time.Weekday(i/8)))
+	for bit := range setBits(f.nthWeekdayBits) {
+		words = append(words, fmt.Sprintf("the %s %s", ordinals[bit%8], time.Weekday(bit/8)))
 	}
-	for i := range setBits(f.lastWeekdaysOfMonth) {
-		words = append(words, "the last "+time.Weekday(i).String())
+	for weekday := range setBits(f.lastWeekdaysOfMonth) {
+		words = append(words, "the last "+time.Weekday(weekday).String())
 	}
+
 	text := joinWithAnd(words)
 	if f.nthWeekdayBits != 0 || f.lastWeekdaysOfMonth != 0 {
 		text += " of the month"
@@ -118,6 +122,7 @@ func (e *exclusion) describe() string {
 	case e.startMinute == 0 && e.endMinute == 24*60:
 		return e.weekdays.describe()
 	}
+
 	end := e.endMinute
 	if end > 24*60 {
 		end -= 24 * 60

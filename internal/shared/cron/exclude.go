@@ -45,62 +45,63 @@ type monthDay struct{ month, day int }
 type weekdaySet uint8
 
 // compileExclusions sorts and merges parsed exclusions for fast lookup.
-func compileExclusions(parts []exclusion) exclusions {
-	x := exclusions{parsedEntries: parts}
-	for _, e := range parts {
+func compileExclusions(entries []exclusion) exclusions {
+	compiled := exclusions{parsedEntries: entries}
+	for _, entry := range entries {
 		switch {
-		case e.dates != nil:
-			x.dateRanges = append(x.dateRanges, *e.dates)
-		case e.yearlyRange != nil:
-			x.addYearlyRange(e.yearlyRange[0], e.yearlyRange[1])
+		case entry.dates != nil:
+			compiled.dateRanges = append(compiled.dateRanges, *entry.dates)
+		case entry.yearlyRange != nil:
+			compiled.addYearlyRange(entry.yearlyRange[0], entry.yearlyRange[1])
 		default:
-			x.addWindows(e)
+			compiled.addWindows(entry)
 		}
 	}
-	x.dateRanges = mergeSpans(x.dateRanges)
-	for i := range x.windowsByWeekday {
-		x.windowsByWeekday[i] = mergeSpans(x.windowsByWeekday[i])
+
+	compiled.dateRanges = mergeSpans(compiled.dateRanges)
+	for i := range compiled.windowsByWeekday {
+		compiled.windowsByWeekday[i] = mergeSpans(compiled.windowsByWeekday[i])
 	}
-	return x
+	return compiled
 }
 
 // addYearlyRange excludes an inclusive range of days in every year. If the last day precedes the
 // first, the range wraps around the end of the year.
 func (e *exclusions) addYearlyRange(from, to monthDay) {
-	for at := from; ; {
-		e.yearlyDayBits[at.month] |= 1 << at.day
-		if at == to {
+	for date := from; ; {
+		e.yearlyDayBits[date.month] |= 1 << date.day
+		if date == to {
 			return
 		}
-		at.day++
-		if at.day > maxDaysInMonth(at.month) {
-			at = monthDay{month: at.month%12 + 1, day: 1}
+		date.day++
+		if date.day > maxDaysInMonth(date.month) {
+			date = monthDay{month: date.month%12 + 1, day: 1}
 		}
 	}
 }
 
-func (e *exclusions) addWindows(p exclusion) {
-	from, to := int64(p.startMinute)*60, int64(p.endMinute)*60
-	for d := range 7 {
-		if p.weekdays&(1<<d) == 0 {
+func (e *exclusions) addWindows(entry exclusion) {
+	from, to := int64(entry.startMinute)*60, int64(entry.endMinute)*60
+	for weekday := range 7 {
+		if entry.weekdays&(1<<weekday) == 0 {
 			continue
 		}
-		e.windowsByWeekday[d] = append(e.windowsByWeekday[d], span{from, min(to, secondsPerDay)})
+		e.windowsByWeekday[weekday] = append(e.windowsByWeekday[weekday], span{from, min(to, secondsPerDay)})
 		if to > secondsPerDay {
-			next := (d + 1) % 7
+			next := (weekday + 1) % 7
 			e.windowsByWeekday[next] = append(e.windowsByWeekday[next], span{0, to - secondsPerDay})
 		}
 	}
 }
 
-func mergeSpans(list []span) []span {
-	slices.SortFunc(list, func(a, b span) int { return int(a.start - b.start) })
-	merged := list[:0]
-	for _, w := range list {
-		if n := len(merged); n > 0 && w.start <= merged[n-1].end {
-			merged[n-1].end = max(merged[n-1].end, w.end)
+func mergeSpans(spans []span) []span {
+	slices.SortFunc(spans, func(a, b span) int { return int(a.start - b.start) })
+	merged := spans[:0]
+	for _, next := range spans {
+		if n := len(merged); n > 0 && next.start <= merged[n-1].end {
+			merged[n-1].end = max(merged[n-1].end, next.end)
 		} else {
-			merged = append(merged, w)
+			merged = append(merged, next)
 		}
 	}
 	return merged
@@ -108,25 +109,25 @@ func mergeSpans(list []span) []span {
 
 // skipSpan returns the end of the span that contains x, or x if there is none. The spans must be
 // sorted and must not overlap.
-func skipSpan(list []span, x int64) int64 {
-	i := sort.Search(len(list), func(i int) bool { return list[i].end > x })
-	if i < len(list) && list[i].start <= x {
-		return list[i].end
+func skipSpan(spans []span, x int64) int64 {
+	i := sort.Search(len(spans), func(i int) bool { return spans[i].end > x })
+	if i < len(spans) && spans[i].start <= x {
+		return spans[i].end
 	}
 	return x
 }
 
-// skipExcluded returns the end of the exclusion that contains the civil time c, or c if it is not
+// skipExcluded returns the end of the exclusion that contains a civil time, or that time if it is not
 // excluded. The result may itself fall in another exclusion.
-func (e *exclusions) skipExcluded(c int64) int64 {
-	number, second := splitDayAndSecond(c)
-	if end := skipSpan(e.dateRanges, number); end > number {
+func (e *exclusions) skipExcluded(civil int64) int64 {
+	dayNumber, second := splitDayAndSecond(civil)
+	if end := skipSpan(e.dateRanges, dayNumber); end > dayNumber {
 		return end * secondsPerDay
 	}
-	if date := civilToTime(c); e.yearlyDayBits[date.Month()]&(1<<date.Day()) != 0 {
-		return (number + 1) * secondsPerDay
+	if date := civilToTime(civil); e.yearlyDayBits[date.Month()]&(1<<date.Day()) != 0 {
+		return (dayNumber + 1) * secondsPerDay
 	}
-	return c - second + skipSpan(e.windowsByWeekday[weekdayOfDayNumber(number)], second)
+	return civil - second + skipSpan(e.windowsByWeekday[weekdayOfDayNumber(dayNumber)], second)
 }
 
 func (e *exclusions) empty() bool { return len(e.parsedEntries) == 0 }

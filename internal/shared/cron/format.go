@@ -12,8 +12,11 @@ import (
 // this syntax disagree about the numbers.
 func (c *calendarExpr) String() string {
 	fields := []string{
-		formatMinutesOrSeconds(c.minuteWildcardStep, c.minuteBits), formatSet(uint64(c.hourBits), &hourFieldSpec),
-		c.dayOfMonth.String(), formatSet(uint64(c.monthBits), &monthFieldSpec), c.dayOfWeek.String(),
+		formatMinutesOrSeconds(c.minuteWildcardStep, c.minuteBits),
+		formatSet(uint64(c.hourBits), &hourFieldSpec),
+		c.dayOfMonth.String(),
+		formatSet(uint64(c.monthBits), &monthFieldSpec),
+		c.dayOfWeek.String(),
 	}
 	if c.secondBits != 1 || c.secondWildcardStep != 0 {
 		fields = append([]string{formatMinutesOrSeconds(c.secondWildcardStep, c.secondBits)}, fields...)
@@ -24,20 +27,20 @@ func (c *calendarExpr) String() string {
 // formatMinutesOrSeconds formats a minutes or seconds field. It keeps "*" and "*/n" as they are,
 // because the equivalent list of values can behave differently when the clock changes (see
 // hasFixedHours).
-func formatMinutesOrSeconds(every int, set uint64) string {
-	switch every {
+func formatMinutesOrSeconds(wildcardStep int, set uint64) string {
+	switch wildcardStep {
 	case 0:
 		return strings.Join(formatSetItems(set), ",")
 	case 1:
 		return "*"
 	}
-	return "*/" + strconv.Itoa(every)
+	return "*/" + strconv.Itoa(wildcardStep)
 }
 
 // formatSet returns "*" if set contains every value of the field, and a list of values and ranges
 // otherwise.
-func formatSet(set uint64, f *fieldSpec) string {
-	if bits.OnesCount64(set) == f.maxValue-f.minValue+1 {
+func formatSet(set uint64, spec *fieldSpec) string {
+	if bits.OnesCount64(set) == spec.maxValue-spec.minValue+1 {
 		return "*"
 	}
 	return strings.Join(formatSetItems(set), ",")
@@ -59,38 +62,39 @@ type valueRange struct{ lo, hi int }
 
 // valueRanges splits a bit set into ranges of consecutive values. If a range has only two values,
 // they are returned separately, so that they print as "1,2" rather than "1-2".
-func valueRanges(set uint64) (list []valueRange) {
+func valueRanges(set uint64) (ranges []valueRange) {
 	for set != 0 {
 		lo := bits.TrailingZeros64(set)
 		hi := lo + bits.TrailingZeros64(^(set >> lo)) - 1
 		set &^= (1<<(hi-lo+1) - 1) << lo
 		if hi == lo+1 {
-			list = append(list, valueRange{lo, lo})
+			ranges = append(ranges, valueRange{lo, lo})
 			lo = hi
 		}
-		list = append(list, valueRange{lo, hi})
+		ranges = append(ranges, valueRange{lo, hi})
 	}
-	return list
+	return ranges
 }
 
 func (f *dayOfMonthField) String() string {
 	if f.wildcard {
 		return "*"
 	}
+
 	items := formatSetItems(uint64(f.dayBits))
-	for i := range setBits(f.nearestWorkdays) {
-		items = append(items, strconv.Itoa(i)+"W")
+	for day := range setBits(f.nearestWorkdays) {
+		items = append(items, strconv.Itoa(day)+"W")
 	}
-	for i := range setBits(f.offsetsFromLastDay) {
-		if i > 0 {
-			items = append(items, "L-"+strconv.Itoa(i))
+	for offset := range setBits(f.offsetsFromLastDay) {
+		if offset > 0 {
+			items = append(items, "L-"+strconv.Itoa(offset))
 		} else {
 			items = append(items, "L")
 		}
 	}
-	for i := range setBits(f.nearestWorkdaysFromLast) {
-		if i > 0 {
-			items = append(items, "L-"+strconv.Itoa(i)+"W")
+	for offset := range setBits(f.nearestWorkdaysFromLast) {
+		if offset > 0 {
+			items = append(items, "L-"+strconv.Itoa(offset)+"W")
 		} else {
 			items = append(items, "LW")
 		}
@@ -102,12 +106,13 @@ func (f *dayOfWeekField) String() string {
 	if f.wildcard {
 		return "*"
 	}
+
 	items := formatSetItems(uint64(f.weekdays))
-	for i := range setBits(f.nthWeekdayBits) {
-		items = append(items, fmt.Sprintf("%s#%d", weekdayNames[i/8], i%8))
+	for bit := range setBits(f.nthWeekdayBits) {
+		items = append(items, fmt.Sprintf("%s#%d", weekdayNames[bit/8], bit%8))
 	}
-	for i := range setBits(f.lastWeekdaysOfMonth) {
-		items = append(items, weekdayNames[i]+"L")
+	for weekday := range setBits(f.lastWeekdaysOfMonth) {
+		items = append(items, weekdayNames[weekday]+"L")
 	}
 	return strings.Join(items, ",")
 }

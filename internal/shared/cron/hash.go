@@ -16,6 +16,7 @@ func saltedHash(key string, salt ...byte) uint64 {
 	h.Write([]byte(key))
 	h.Write([]byte{0})
 	h.Write(salt)
+
 	x := h.Sum64()
 	x ^= x >> 33
 	x *= 0xff51afd7ed558ccd

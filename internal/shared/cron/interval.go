@@ -35,6 +35,7 @@ type searchCache struct {
 func (c *searchCache) next(after int64, search func(int64) (int64, int64, bool)) (tick, planned int64, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	passed := c.found && after >= c.tickUnix
 	if !c.populated || after < c.searchedAfter || passed {
 		c.tickUnix, c.plannedCivilTime, c.found = search(after)
@@ -62,24 +63,26 @@ func (i *interval) next(after int64) (tick, planned int64, ok bool) {
 
 // searchNextTick returns the first tick that is later than the given Unix time and is not excluded.
 func (i *interval) searchNextTick(after int64) (tick, planned int64, ok bool) {
-	t := i.firstTickFrom(after + 1)
-	p := i.zone.periodAt(t)
+	candidate := i.firstTickFrom(after + 1)
+	period := i.zone.periodAt(candidate)
 	for range maxConsecutiveExcludedTicks {
-		if t > maxUnixTime {
+		if candidate > maxUnixTime {
 			break
 		}
-		if t >= p.endUnix {
-			p = i.zone.periodAt(t)
+		if candidate >= period.endUnix {
+			period = i.zone.periodAt(candidate)
 		}
-		wall := t + p.utcOffsetSeconds
+
+		wall := candidate + period.utcOffsetSeconds
 		end := i.exclusions.skipExcluded(wall)
 		if end == wall {
-			return t, wall, true
+			return candidate, wall, true
 		}
+
 		// The tick falls in an excluded period, so continue the search at the end of that period.
 		// If the zone's UTC offset changes before then, continue at the change instead. The clock
 		// jumps at that point, and may land outside the excluded period.
-		t = i.firstTickFrom(min(end-p.utcOffsetSeconds, p.endUnix))
+		candidate = i.firstTickFrom(min(end-period.utcOffsetSeconds, period.endUnix))
 	}
 	return 0, 0, false
 }

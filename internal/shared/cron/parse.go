@@ -46,11 +46,11 @@ func (t token) cut(sep string) (before, after token, found bool) {
 var wordPattern = regexp.MustCompile(`[^ \t\r\n]+`)
 
 // tokenize splits text at spaces, tabs and line breaks.
-func tokenize(text string) (list []token) {
-	for _, at := range wordPattern.FindAllStringIndex(text, -1) {
-		list = append(list, token{text[at[0]:at[1]], at[0]})
+func tokenize(text string) (words []token) {
+	for _, bounds := range wordPattern.FindAllStringIndex(text, -1) {
+		words = append(words, token{text[bounds[0]:bounds[1]], bounds[0]})
 	}
-	return list
+	return words
 }
 
 // macros lists the shorthands and the five-field expressions that they expand to.
@@ -75,6 +75,7 @@ func (p *parser) parseExpression() tickSource {
 		p.addError(0, `the expression is empty; use a cron expression such as "0 9 * * MON-FRI"`)
 		return nil
 	}
+
 	first := words[0]
 	if !strings.HasPrefix(first.text, "@") {
 		return p.parseFields(words)
@@ -111,42 +112,50 @@ func (p *parser) parseExpression() tickSource {
 // parseFields parses a cron expression with five fields, or six if the first is seconds.
 func (p *parser) parseFields(words []token) tickSource {
 	if name, _, ok := strings.Cut(words[0].text, "="); ok && (name == "TZ" || name == "CRON_TZ") {
-		p.addError(words[0].offset, "an expression cannot contain a time zone; remove %s and set the schedule's time zone instead", quoteTruncated(words[0].text))
+		p.addError(words[0].offset, "an expression cannot contain a time zone; remove %s and set the schedule's time zone instead",
+			quoteTruncated(words[0].text))
 		return nil
 	}
 	switch n := len(words); {
 	case n < 5:
-		p.addError(len(p.text), "expected 5 fields (minute, hour, day of month, month, day of week) or 6 (seconds first), but found %d", n)
+		p.addError(len(p.text),
+			"expected 5 fields (minute, hour, day of month, month, day of week) or 6 (seconds first), but found %d", n)
 		return nil
 	case n > 6:
-		p.addError(words[6].offset, "expected 5 fields (minute, hour, day of month, month, day of week) or 6 (seconds first), but found %d; "+
-			"to restrict the years, set the schedule's start and end", n)
+		p.addError(words[6].offset,
+			"expected 5 fields (minute, hour, day of month, month, day of week) or 6 (seconds first), but found %d; "+
+				"to restrict the years, set the schedule's start and end", n)
 		return nil
 	}
-	c := &calendarExpr{secondBits: 1, zone: p.zone, exclusions: p.exclusions}
+
+	expr := &calendarExpr{secondBits: 1, zone: p.zone, exclusions: p.exclusions}
 	if len(words) == 6 {
-		c.secondBits = p.parseFieldBits(&secondFieldSpec, words[0])
-		c.secondWildcardStep = wildcardStepOf(words[0].text)
+		expr.secondBits = p.parseFieldBits(&secondFieldSpec, words[0])
+		expr.secondWildcardStep = wildcardStepOf(words[0].text)
 		words = words[1:]
 	}
-	c.minuteBits = p.parseFieldBits(&minuteFieldSpec, words[0])
-	c.minuteWildcardStep = wildcardStepOf(words[0].text)
-	c.hourBits = uint32(p.parseFieldBits(&hourFieldSpec, words[1]))
-	if c.coversAllHours() && c.minuteBits == allSixtyBits {
-		c.minuteWildcardStep = 1 // if every hour matches, treat "0-59" as "*"
+
+	expr.minuteBits = p.parseFieldBits(&minuteFieldSpec, words[0])
+	expr.minuteWildcardStep = wildcardStepOf(words[0].text)
+	expr.hourBits = uint32(p.parseFieldBits(&hourFieldSpec, words[1]))
+	if expr.coversAllHours() && expr.minuteBits == allSixtyBits {
+		expr.minuteWildcardStep = 1 // if every hour matches, treat "0-59" as "*"
 	}
-	c.dayOfMonth = p.parseDayOfMonth(words[2])
-	c.monthBits = uint16(p.parseFieldBits(&monthFieldSpec, words[3]))
-	c.dayOfWeek = p.parseDayOfWeek(words[4])
+	expr.dayOfMonth = p.parseDayOfMonth(words[2])
+	expr.monthBits = uint16(p.parseFieldBits(&monthFieldSpec, words[3]))
+	expr.dayOfWeek = p.parseDayOfWeek(words[4])
+
 	if len(p.errors) > 0 {
 		return nil
 	}
-	if !c.matchesAnyDate() {
-		p.addError(words[2].offset, "the expression never matches because %s; use L for the last day of the month", c.describeImpossibleDays(words[2].text))
+	if !expr.matchesAnyDate() {
+		p.addError(words[2].offset, "the expression never matches because %s; use L for the last day of the month",
+			expr.describeImpossibleDays(words[2].text))
 		return nil
 	}
-	c.precompute()
-	return c
+
+	expr.precompute()
+	return expr
 }
 
 // wildcardStepOf returns n if field is "*/n", 1 if it is "*", and 0 otherwise.
@@ -180,31 +189,35 @@ func (p *parser) parseEvery(rest []token) tickSource {
 		p.addError(len(p.text), `missing duration; use a form such as "@every 90s", "@every 1h30m" or "@every 7d"`)
 		return nil
 	}
-	i := &interval{
+
+	source := &interval{
 		anchorUnix:    p.defaultAnchorUnix,
 		periodSeconds: p.parseDuration(rest[0]),
 		zone:          p.zone,
 		exclusions:    p.exclusions,
 		searchCache:   new(searchCache),
 	}
+
 	rest = rest[1:]
 	if len(rest) > 0 {
 		if !strings.EqualFold(rest[0].text, "from") {
-			p.addError(rest[0].offset, `unexpected %s after the duration; remove it, or use "from" followed by a start time`, quoteTruncated(rest[0].text))
+			p.addError(rest[0].offset, `unexpected %s after the duration; remove it, or use "from" followed by a start time`,
+				quoteTruncated(rest[0].text))
 			return nil
 		}
 		if len(rest) == 1 {
 			p.addError(len(p.text), `missing time after "from"; use a form such as "from 2027-01-01T00:00:00Z"`)
 			return nil
 		}
-		i.anchorUnix = p.parseTime(rest[1]).tickUnix
-		i.explicitAnchor = true
+		source.anchorUnix = p.parseTime(rest[1]).tickUnix
+		source.explicitAnchor = true
 		p.expectEnd(rest[2:])
 	}
+
 	if len(p.errors) > 0 {
 		return nil
 	}
-	return i
+	return source
 }
 
 // parseDuration parses a Go duration with an optional leading number of days, such as "7d12h", and
@@ -219,25 +232,27 @@ func (p *parser) parseDuration(t token) int64 {
 		}
 		text, days = after, int64(n)
 	}
-	var d time.Duration
+
+	var rest time.Duration
 	if text != "" || days == 0 && text == t.text {
 		var err error
-		d, err = time.ParseDuration(text)
+		rest, err = time.ParseDuration(text)
 		if err != nil || text[0] == '-' || text[0] == '+' {
 			p.addError(t.offset, `invalid duration %s; use a value such as "90s", "1h30m" or "7d12h"`, quoteTruncated(t.text))
 			return 0
 		}
 	}
-	every := days*secondsPerDay + int64(d/time.Second)
+
+	seconds := days*secondsPerDay + int64(rest/time.Second)
 	switch {
-	case d%time.Second != 0:
+	case rest%time.Second != 0:
 		p.addError(t.offset, "duration %s has fractional seconds; use whole seconds", quoteTruncated(t.text))
-	case every < 1:
+	case seconds < 1:
 		p.addError(t.offset, "duration %s is too short; the minimum is 1s", quoteTruncated(t.text))
-	case every > maxIntervalSeconds:
+	case seconds > maxIntervalSeconds:
 		p.addError(t.offset, "duration %s is too long; the maximum is %dd", quoteTruncated(t.text), maxIntervalSeconds/secondsPerDay)
 	}
-	return every
+	return seconds
 }
 
 // parseAt parses the argument of "@at".
@@ -246,13 +261,13 @@ func (p *parser) parseAt(rest []token) tickSource {
 		p.addError(len(p.text), `missing time; use a form such as "@at 2027-01-01T09:00", or "@at 2027-01-01T09:00:00Z" for UTC`)
 		return nil
 	}
-	o := p.parseTime(rest[0])
+	source := p.parseTime(rest[0])
 	p.expectEnd(rest[1:])
 	if len(p.errors) > 0 {
 		return nil
 	}
-	o.exclusions = p.exclusions
-	return o
+	source.exclusions = p.exclusions
+	return source
 }
 
 // expectEnd takes the tokens that remain after the time in an expression, and records an error if
@@ -266,28 +281,30 @@ func (p *parser) expectEnd(rest []token) {
 // parseTime parses an RFC 3339 timestamp, or a time without an offset, which it interprets in the
 // rule's zone.
 func (p *parser) parseTime(t token) *oneShot {
-	if at, err := time.Parse(time.RFC3339, t.text); err == nil {
-		if at.Nanosecond() != 0 {
+	if instant, err := time.Parse(time.RFC3339, t.text); err == nil {
+		if instant.Nanosecond() != 0 {
 			p.addError(t.offset, "time %s has fractional seconds; use whole seconds", quoteTruncated(t.text))
 		}
-		u := at.Unix()
-		p.checkTimeRange(t, u)
-		return &oneShot{tickUnix: u, plannedCivilTime: p.zone.toWallTime(u)}
+		unix := instant.Unix()
+		p.checkTimeRange(t, unix)
+		return &oneShot{tickUnix: unix, plannedCivilTime: p.zone.toWallTime(unix)}
 	}
+
 	for _, layout := range [...]string{"2006-01-02T15:04", "2006-01-02T15:04:05"} {
 		if civil, err := time.Parse(layout, t.text); err == nil && civil.Nanosecond() == 0 {
-			at := p.zone.toInstant(civil.Unix())
-			p.checkTimeRange(t, at)
-			return &oneShot{tickUnix: at, plannedCivilTime: civil.Unix()}
+			unix := p.zone.toInstant(civil.Unix())
+			p.checkTimeRange(t, unix)
+			return &oneShot{tickUnix: unix, plannedCivilTime: civil.Unix()}
 		}
 	}
+
 	p.addError(t.offset, "invalid time %s; use a form such as 2027-01-01T09:00 for the schedule's time zone, "+
 		"or 2027-01-01T09:00:00Z for UTC", quoteTruncated(t.text))
 	return &oneShot{}
 }
 
-func (p *parser) checkTimeRange(t token, at int64) {
-	if at < minUnixTime || at > maxUnixTime {
+func (p *parser) checkTimeRange(t token, unix int64) {
+	if unix < minUnixTime || unix > maxUnixTime {
 		p.addError(t.offset, "time %s is out of range; use a year from 1 to 9999", quoteTruncated(t.text))
 	}
 }
@@ -298,8 +315,8 @@ func pluralize(n int, noun string) string {
 	if n == 1 {
 		return "1 " + noun
 	}
-	head, rest, of := strings.Cut(noun, " of ")
-	if of {
+	head, rest, hasOf := strings.Cut(noun, " of ")
+	if hasOf {
 		rest = " of " + rest
 	}
 	return fmt.Sprintf("%d %ss%s", n, head, rest)

@@ -17,66 +17,70 @@ func parseExclusions(texts []string) (exclusions, []FieldError) {
 			Message: fmt.Sprintf("the schedule has %d exclusions; the limit is %d", len(texts), MaxExclusions),
 		}}
 	}
+
 	var fieldErrs []FieldError
-	parts := make([]exclusion, 0, len(texts))
+	entries := make([]exclusion, 0, len(texts))
 	for i, text := range texts {
 		p := parser{text: text, field: FieldExclude, index: i}
-		e := p.parseExclusion()
+		entry := p.parseExclusion()
 		if len(p.errors) > 0 {
 			fieldErrs = append(fieldErrs, p.errors[0])
 			continue
 		}
-		parts = append(parts, e)
+		entries = append(entries, entry)
 	}
-	return compileExclusions(parts), fieldErrs
+	return compileExclusions(entries), fieldErrs
 }
 
 const exclusionSyntaxHint = `use a date ("2026-12-24"), a date range ("2026-12-24..2027-01-01"), a yearly date ("12-25"), ` +
 	`days of the week ("sat,sun") or a time window ("mon-fri 22:00-06:00")`
 
 func (p *parser) parseExclusion() exclusion {
-	e := exclusion{text: strings.Join(strings.Fields(p.text), " ")}
+	entry := exclusion{text: strings.Join(strings.Fields(p.text), " ")}
 	if len(p.text) > MaxExpressionBytes {
 		p.addError(MaxExpressionBytes, "the exclusion is %d bytes long; the limit is %d", len(p.text), MaxExpressionBytes)
-		return e
+		return entry
 	}
 	words := tokenize(p.text)
 	if len(words) == 0 {
 		p.addError(0, "the exclusion is empty; %s", exclusionSyntaxHint)
-		return e
+		return entry
 	}
+
 	first := words[0]
 	if c := first.text[0]; c >= '0' && c <= '9' {
 		if len(words) > 1 {
 			p.addError(words[1].offset, "unexpected %s after the date; remove it", quoteTruncated(words[1].text))
 		}
-		p.parseDateRange(&e, first)
-		return e
+		p.parseDateRange(&entry, first)
+		return entry
 	}
-	e.weekdays = p.parseWeekdays(first)
+
+	entry.weekdays = p.parseWeekdays(first)
 	switch {
 	case len(words) == 1:
-		e.startMinute, e.endMinute = 0, 24*60
+		entry.startMinute, entry.endMinute = 0, 24*60
 	case len(words) > 2:
 		p.addError(words[2].offset, "unexpected %s after the time window; remove it", quoteTruncated(words[2].text))
 	default:
-		p.parseWindow(&e, words[1])
+		p.parseWindow(&entry, words[1])
 	}
-	return e
+	return entry
 }
 
 // parseDateRange parses a date or a range of dates. Dates without a year recur every year.
-func (p *parser) parseDateRange(e *exclusion, t token) {
+func (p *parser) parseDateRange(entry *exclusion, t token) {
 	from, to, ranged := t.cut("..")
 	if !ranged {
 		to = from
 	}
+
 	if strings.Count(from.text, "-") == 1 && !strings.Contains(from.text, ":") {
-		e.yearlyRange = &[2]monthDay{p.parseMonthDay(from), p.parseMonthDay(to)}
+		entry.yearlyRange = &[2]monthDay{p.parseMonthDay(from), p.parseMonthDay(to)}
 		return
 	}
-	e.dates = &span{p.parseDate(from), p.parseDate(to) + 1}
-	if e.dates.end <= e.dates.start {
+	entry.dates = &span{p.parseDate(from), p.parseDate(to) + 1}
+	if entry.dates.end <= entry.dates.start {
 		p.addError(to.offset, "the end date %s is before the start date %s; swap them", to.text, from.text)
 	}
 }
@@ -138,6 +142,7 @@ func (p *parser) parseWeekday(t token) int {
 			return i
 		}
 	}
+
 	if t.text == "" {
 		p.addError(t.offset, "missing day of the week; use a name from SUN to SAT")
 		return 0
@@ -148,18 +153,19 @@ func (p *parser) parseWeekday(t token) int {
 
 // parseWindow parses a time window such as "22:00-06:00". A window whose end precedes its start
 // continues into the next day.
-func (p *parser) parseWindow(e *exclusion, t token) {
+func (p *parser) parseWindow(entry *exclusion, t token) {
 	from, to, ranged := t.cut("-")
 	if !ranged {
 		p.addError(t.offset, `invalid time window %s; use a start and an end time, such as "12:00-13:00"`, quoteTruncated(t.text))
 		return
 	}
-	e.startMinute, e.endMinute = p.parseTimeOfDay(from, 24*60-1), p.parseTimeOfDay(to, 24*60)
+
+	entry.startMinute, entry.endMinute = p.parseTimeOfDay(from, 24*60-1), p.parseTimeOfDay(to, 24*60)
 	switch {
-	case e.startMinute == e.endMinute:
+	case entry.startMinute == entry.endMinute:
 		p.addError(to.offset, `the time window starts and ends at the same time; use "00:00-24:00" for the whole day`)
-	case e.endMinute < e.startMinute:
-		e.endMinute += 24 * 60
+	case entry.endMinute < entry.startMinute:
+		entry.endMinute += 24 * 60
 	}
 }
 
@@ -168,9 +174,9 @@ var timeOfDayPattern = regexp.MustCompile(`^\d\d:[0-5]\d$`)
 // parseTimeOfDay parses HH:MM and returns the minutes since midnight. maxValue is the largest valid
 // result.
 func (p *parser) parseTimeOfDay(t token, maxValue int) int {
-	h, m, _ := strings.Cut(t.text, ":")
-	hour, _ := strconv.Atoi(h)
-	minute, _ := strconv.Atoi(m)
+	hourText, minuteText, _ := strings.Cut(t.text, ":")
+	hour, _ := strconv.Atoi(hourText)
+	minute, _ := strconv.Atoi(minuteText)
 	if !timeOfDayPattern.MatchString(t.text) || hour*60+minute > maxValue {
 		p.addError(t.offset, "invalid time of day %s; use HH:MM from 00:00 to %s", quoteTruncated(t.text), formatMinutes(maxValue))
 	}

@@ -90,145 +90,154 @@ func (p *parser) forEachListItem(t token, each func(token)) {
 }
 
 // parseFieldBits parses a field that has no L, W or # syntax and returns its values as a bit set.
-func (p *parser) parseFieldBits(f *fieldSpec, t token) (set uint64) {
-	p.forEachListItem(t, func(item token) { set |= p.parseItem(f, item) })
+func (p *parser) parseFieldBits(spec *fieldSpec, t token) (set uint64) {
+	p.forEachListItem(t, func(item token) { set |= p.parseItem(spec, item) })
 	return set
 }
 
 // parseDayOfMonth parses the day-of-month field, including L and W items.
-func (p *parser) parseDayOfMonth(t token) (d dayOfMonthField) {
+func (p *parser) parseDayOfMonth(t token) (field dayOfMonthField) {
 	if t.text == "*" || t.text == "?" {
-		d.wildcard = true
-		return d
+		field.wildcard = true
+		return field
 	}
+
 	p.forEachListItem(t, func(item token) {
 		upper := strings.ToUpper(item.text)
 		switch {
 		case upper == "L":
-			d.offsetsFromLastDay |= 1
+			field.offsetsFromLastDay |= 1
 		case upper == "LW":
-			d.nearestWorkdaysFromLast |= 1
+			field.nearestWorkdaysFromLast |= 1
 		case strings.HasPrefix(upper, "L-"):
-			set, text := &d.offsetsFromLastDay, item.text[2:]
+			set, text := &field.offsetsFromLastDay, item.text[2:]
 			if strings.HasSuffix(upper, "W") {
-				set, text = &d.nearestWorkdaysFromLast, text[:len(text)-1]
+				set, text = &field.nearestWorkdaysFromLast, text[:len(text)-1]
 			}
 			if n, ok := p.parseNumber(item.offset+2, text, 1, 30, "offset from the last day"); ok {
 				*set |= 1 << n
 			}
 		case strings.HasSuffix(upper, "W"):
 			if n, ok := p.parseNumber(item.offset, item.text[:len(item.text)-1], 1, 31, "day of the month"); ok {
-				d.nearestWorkdays |= 1 << n
+				field.nearestWorkdays |= 1 << n
 			}
 		default:
 			set := uint32(p.parseItem(&dayOfMonthFieldSpec, item))
-			d.dayBits |= set
+			field.dayBits |= set
 			if set&(set-1) == 0 {
-				d.singleDayBits |= set
+				field.singleDayBits |= set
 			}
 		}
 	})
-	return d
+	return field
 }
 
 // parseDayOfWeek parses the day-of-week field, including L and # items.
-func (p *parser) parseDayOfWeek(t token) (d dayOfWeekField) {
+func (p *parser) parseDayOfWeek(t token) (field dayOfWeekField) {
 	if t.text == "*" || t.text == "?" {
-		d.wildcard = true
-		return d
+		field.wildcard = true
+		return field
 	}
+
 	p.forEachListItem(t, func(item token) {
 		switch before, after, nth := item.cut("#"); {
 		case nth:
 			day, ok := p.parseValue(&weekdayFieldSpec, before)
 			n, valid := p.parseNumber(after.offset, after.text, 1, 5, "occurrence number")
 			if ok && valid {
-				d.nthWeekdayBits |= 1 << (8*(day%7) + n)
+				field.nthWeekdayBits |= 1 << (8*(day%7) + n)
 			}
 		case strings.EqualFold(item.text, "L"):
-			p.addError(item.offset, "L must follow a day of the week; use FRIL for the last Friday of the month, or SAT for every Saturday")
+			p.addError(item.offset,
+				"L must follow a day of the week; use FRIL for the last Friday of the month, or SAT for every Saturday")
 		case len(item.text) > 1 && strings.EqualFold(item.text[len(item.text)-1:], "L"):
 			if day, ok := p.parseValue(&weekdayFieldSpec, token{item.text[:len(item.text)-1], item.offset}); ok {
-				d.lastWeekdaysOfMonth |= 1 << (day % 7)
+				field.lastWeekdaysOfMonth |= 1 << (day % 7)
 			}
 		default:
-			d.weekdays |= weekdaySet(p.parseItem(&weekdayFieldSpec, item))
+			field.weekdays |= weekdaySet(p.parseItem(&weekdayFieldSpec, item))
 		}
 	})
-	return d
+	return field
 }
 
 // parseItem parses one list item and returns its values as a bit set. An item is "*", a value, a
 // range or a hashed value (H or ~), with an optional step.
-func (p *parser) parseItem(f *fieldSpec, t token) uint64 {
-	base, step, stepped := t.cut("/")
-	lo, hi, hashed, ok := p.parseItemRange(f, base, stepped)
+func (p *parser) parseItem(spec *fieldSpec, item token) uint64 {
+	base, step, stepped := item.cut("/")
+	lo, hi, hashed, ok := p.parseItemRange(spec, base, stepped)
 	if !ok {
 		return 0
 	}
+
 	size := hi - lo + 1
 	if hi < lo { // the range wraps around the end of the week
 		size += 7
 	}
-	by := 1
+	stride := 1
 	if stepped {
-		by, ok = p.parseStep(f, step, size)
+		stride, ok = p.parseStep(spec, step, size)
 		if !ok {
 			return 0
 		}
 	}
+
 	if hashed {
-		h := saltedHash(p.hashKey, f.hashSalt)
+		h := saltedHash(p.hashKey, spec.hashSalt)
 		if !stepped {
-			by = size // a plain H, with no "/step", selects a single value from the range
+			stride = size // a plain H, with no "/step", selects a single value from the range
 		}
-		lo += int(h % uint64(by))
+		lo += int(h % uint64(stride))
 		size = hi - lo + 1
 	}
+
 	var set uint64
-	for n := 0; n < size; n += by {
-		v := lo + n
-		if v > f.maxValue { // only weekdays can exceed the maximum: 7 is Sunday, and a range such as FRI-MON continues into the next week
-			v -= 7
+	for n := 0; n < size; n += stride {
+		value := lo + n
+		// Only weekdays can exceed the maximum: 7 is Sunday, and a range such as FRI-MON continues into the next week.
+		if value > spec.maxValue {
+			value -= 7
 		}
-		set |= 1 << v
+		set |= 1 << value
 	}
 	return set
 }
 
 // parseItemRange parses the part of an item that precedes the step.
-func (p *parser) parseItemRange(f *fieldSpec, t token, stepped bool) (lo, hi int, hashed, ok bool) {
+func (p *parser) parseItemRange(spec *fieldSpec, t token, stepped bool) (lo, hi int, hashed, ok bool) {
 	if t.text == "*" {
-		return f.minValue, f.maxValue, false, true
+		return spec.minValue, spec.maxValue, false, true
 	}
 	if t.text == "?" {
 		p.addError(t.offset, `"?" is allowed only by itself, in the day-of-month or day-of-week field; use "*" instead`)
 		return 0, 0, false, false
 	}
 	if strings.HasPrefix(strings.ToUpper(t.text), "H") {
-		lo, hi, ok = p.parseHashRange(f, t)
+		lo, hi, ok = p.parseHashRange(spec, t)
 		return lo, hi, true, ok
 	}
 	if from, to, tilde := t.cut("~"); tilde {
-		lo, hi, ok = p.parseBounds(f, from, to, f.minValue, f.maxHashedValue)
+		lo, hi, ok = p.parseBounds(spec, from, to, spec.minValue, spec.maxHashedValue)
 		return lo, hi, true, ok
 	}
+
 	from, to, ranged := t.cut("-")
-	lo, ok = p.parseValue(f, from)
+	lo, ok = p.parseValue(spec, from)
 	if !ok {
 		return 0, 0, false, false
 	}
 	if !ranged {
 		if stepped {
-			return lo % (f.maxValue + 1), f.maxValue, false, true
+			return lo % (spec.maxValue + 1), spec.maxValue, false, true
 		}
 		return lo, lo, false, true
 	}
-	hi, ok = p.parseValue(f, to)
+
+	hi, ok = p.parseValue(spec, to)
 	if !ok {
 		return 0, 0, false, false
 	}
-	if f == &weekdayFieldSpec {
+	if spec == &weekdayFieldSpec {
 		// Weekday ranges may wrap around, as in FRI-MON, SAT-SUN and 5-7.
 		if lo == 7 {
 			lo = 0
@@ -237,7 +246,8 @@ func (p *parser) parseItemRange(f *fieldSpec, t token, stepped bool) (lo, hi int
 		return lo, hi, false, true
 	}
 	if lo > hi {
-		p.addError(t.offset, "the range %s starts after it ends; use %s,%s to wrap around", t.text, f.formatRange(lo, f.maxValue), f.formatRange(f.minValue, hi))
+		p.addError(t.offset, "the range %s starts after it ends; use %s,%s to wrap around",
+			t.text, spec.formatRange(lo, spec.maxValue), spec.formatRange(spec.minValue, hi))
 		return 0, 0, false, false
 	}
 	return lo, hi, false, true
@@ -245,25 +255,29 @@ func (p *parser) parseItemRange(f *fieldSpec, t token, stepped bool) (lo, hi int
 
 // parseHashRange parses "H" or "H(lo-hi)". An H stands for a value that is derived from a hash.
 // parseHashRange returns the range that the value must be in.
-func (p *parser) parseHashRange(f *fieldSpec, t token) (lo, hi int, ok bool) {
+func (p *parser) parseHashRange(spec *fieldSpec, t token) (lo, hi int, ok bool) {
 	inner := token{t.text[1:], t.offset + 1}
 	if inner.text == "" {
-		return f.minValue, f.maxHashedValue, true
+		return spec.minValue, spec.maxHashedValue, true
 	}
 	if !strings.HasPrefix(inner.text, "(") || !strings.HasSuffix(inner.text, ")") || len(inner.text) < 2 {
-		p.addError(t.offset, "invalid %s %s; use a form such as H, H(%d-%d) or H/%d", f.displayName, quoteTruncated(t.text), f.minValue, f.maxHashedValue, f.minValue+2)
+		p.addError(t.offset, "invalid %s %s; use a form such as H, H(%d-%d) or H/%d",
+			spec.displayName, quoteTruncated(t.text), spec.minValue, spec.maxHashedValue, spec.minValue+2)
 		return 0, 0, false
 	}
+
 	from, to, ranged := token{inner.text[1 : len(inner.text)-1], inner.offset + 1}.cut("-")
 	if !ranged {
-		p.addError(from.offset, "invalid range %s for H; use a form such as H(%d-%d)", quoteTruncated(from.text), f.minValue, f.maxHashedValue)
+		p.addError(from.offset, "invalid range %s for H; use a form such as H(%d-%d)",
+			quoteTruncated(from.text), spec.minValue, spec.maxHashedValue)
 		return 0, 0, false
 	}
 	if from.text == "" || to.text == "" {
-		p.addError(from.offset, "the range for H needs a start and an end; use a form such as H(%d-%d)", f.minValue, f.maxHashedValue)
+		p.addError(from.offset, "the range for H needs a start and an end; use a form such as H(%d-%d)",
+			spec.minValue, spec.maxHashedValue)
 		return 0, 0, false
 	}
-	return p.parseBounds(f, from, to, 0, 0)
+	return p.parseBounds(spec, from, to, 0, 0)
 }
 
 // parseBounds parses the start and end of a hashed range such as "H(10-20)" or "10~20". The start
@@ -271,16 +285,17 @@ func (p *parser) parseHashRange(f *fieldSpec, t token) (lo, hi int, ok bool) {
 //
 // An omitted start defaults to lo. An omitted end defaults to hi if the start is omitted too, and
 // to the field's maximum otherwise.
-func (p *parser) parseBounds(f *fieldSpec, from, to token, lo, hi int) (int, int, bool) {
+func (p *parser) parseBounds(spec *fieldSpec, from, to token, lo, hi int) (int, int, bool) {
 	ok := true
 	if from.text != "" {
-		lo, ok = p.parseValue(f, from)
+		lo, ok = p.parseValue(spec, from)
 		if to.text == "" {
-			hi = f.maxValue
+			hi = spec.maxValue
 		}
 	}
+
 	if to.text != "" && ok {
-		hi, ok = p.parseValue(f, to)
+		hi, ok = p.parseValue(spec, to)
 	}
 	if ok && lo > hi {
 		p.addError(from.offset, "the range start %s is greater than its end %s; swap them", from.text, to.text)
@@ -307,24 +322,24 @@ func (f *fieldSpec) formatValue(v int) string {
 
 // parseStep parses the step after a slash. The size argument is the number of values in the range
 // that the step applies to.
-func (p *parser) parseStep(f *fieldSpec, t token, size int) (int, bool) {
-	n, err := strconv.Atoi(t.text)
-	maxValue := max(1, size-1) // a larger step would match only the first value
+func (p *parser) parseStep(spec *fieldSpec, t token, size int) (int, bool) {
+	step, err := strconv.Atoi(t.text)
+	maxStep := max(1, size-1) // a larger step would match only the first value
 	switch {
 	case err != nil || !isDigits(t.text):
-		p.addError(t.offset, "invalid step %s; use a number from 1 to %d", quoteTruncated(t.text), maxValue)
-	case n == 0:
-		p.addError(t.offset, "the step cannot be 0; use a number from 1 to %d", maxValue)
-	case n > maxValue:
+		p.addError(t.offset, "invalid step %s; use a number from 1 to %d", quoteTruncated(t.text), maxStep)
+	case step == 0:
+		p.addError(t.offset, "the step cannot be 0; use a number from 1 to %d", maxStep)
+	case step > maxStep:
 		hint := ""
-		if f == &weekdayFieldSpec && n < len(ordinals) {
-			hint = fmt.Sprintf("; for the %s Friday of the month, use FRI#%d", ordinals[n], n)
+		if spec == &weekdayFieldSpec && step < len(ordinals) {
+			hint = fmt.Sprintf("; for the %s Friday of the month, use FRI#%d", ordinals[step], step)
 		}
 		p.addError(t.offset, "step %d is too large for a range of %s and would match only the first value; "+
 			"use a step of at most %d, or an interval such as \"@every %s\"%s",
-			n, pluralize(size, f.displayName), maxValue, f.formatAsDuration(n), hint)
+			step, pluralize(size, spec.displayName), maxStep, spec.formatAsDuration(step), hint)
 	default:
-		return n, true
+		return step, true
 	}
 	return 0, false
 }
@@ -345,20 +360,21 @@ func (f *fieldSpec) formatAsDuration(n int) string {
 }
 
 // parseValue parses a number, or the name of a month or weekday.
-func (p *parser) parseValue(f *fieldSpec, t token) (int, bool) {
+func (p *parser) parseValue(spec *fieldSpec, t token) (int, bool) {
 	if isDigits(t.text) {
-		return p.parseNumber(t.offset, t.text, f.minValue, f.maxLiteral, f.displayName)
+		return p.parseNumber(t.offset, t.text, spec.minValue, spec.maxLiteral, spec.displayName)
 	}
-	for i, name := range f.valueNames {
+	for i, name := range spec.valueNames {
 		if strings.EqualFold(name, t.text) {
-			return f.minValue + i, true
+			return spec.minValue + i, true
 		}
 	}
+
 	switch {
 	case t.text == "":
-		p.addError(t.offset, "missing %s; use %s", f.displayName, f.describeAllowed())
+		p.addError(t.offset, "missing %s; use %s", spec.displayName, spec.describeAllowed())
 	default:
-		p.addError(t.offset, "invalid %s %s%s", f.displayName, quoteTruncated(t.text), f.suggestName(t.text, f.describeAllowed()))
+		p.addError(t.offset, "invalid %s %s%s", spec.displayName, quoteTruncated(t.text), spec.suggestName(t.text, spec.describeAllowed()))
 	}
 	return 0, false
 }
@@ -382,7 +398,8 @@ func (f *fieldSpec) describeAllowed() string {
 	if f.valueNames == nil {
 		return fmt.Sprintf("a number from %d to %d", f.minValue, f.maxValue)
 	}
-	return fmt.Sprintf("a name from %s to %s or a number from %d to %d", f.valueNames[0], f.valueNames[len(f.valueNames)-1], f.minValue, f.maxLiteral)
+	return fmt.Sprintf("a name from %s to %s or a number from %d to %d",
+		f.valueNames[0], f.valueNames[len(f.valueNames)-1], f.minValue, f.maxLiteral)
 }
 
 // parseNumber parses a number from lo to hi inclusive. noun describes the value in error messages.

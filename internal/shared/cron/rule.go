@@ -77,8 +77,9 @@ func New(cfg Config) (*Rule, error) {
 	r.zone, zoneProblem = loadZone(cfg.Zone)
 	excluded, excludeErrs := parseExclusions(cfg.Exclude)
 	r.exclusions = excluded
-	terms, fieldErrs := r.parseExpressions(cfg)
-	r.tickSources = terms
+	sources, fieldErrs := r.parseExpressions(cfg)
+	r.tickSources = sources
+
 	if zoneProblem != "" {
 		fieldErrs = append(fieldErrs, FieldError{Field: FieldZone, Index: -1, Message: zoneProblem})
 	}
@@ -98,6 +99,7 @@ func (r *Rule) setBounds(cfg Config) (fieldErrs []FieldError) {
 	if !cfg.End.IsZero() {
 		r.endUnix = min(r.endUnix, ceilUnix(cfg.End))
 	}
+
 	if !cfg.Start.IsZero() && !cfg.End.IsZero() && !cfg.Start.Before(cfg.End) {
 		fieldErrs = append(fieldErrs, FieldError{
 			Field: FieldEnd,
@@ -117,7 +119,7 @@ func (r *Rule) setBounds(cfg Config) (fieldErrs []FieldError) {
 }
 
 // parseExpressions parses cfg.Expressions. r.zone and r.exclusions must already be set.
-func (r *Rule) parseExpressions(cfg Config) (terms []tickSource, fieldErrs []FieldError) {
+func (r *Rule) parseExpressions(cfg Config) (sources []tickSource, fieldErrs []FieldError) {
 	switch n := len(cfg.Expressions); {
 	case n == 0:
 		return nil, []FieldError{{
@@ -132,6 +134,7 @@ func (r *Rule) parseExpressions(cfg Config) (terms []tickSource, fieldErrs []Fie
 			Message: fmt.Sprintf("the schedule has %d expressions; the limit is %d", n, MaxExpressions),
 		}}
 	}
+
 	var anchor int64
 	if !cfg.IntervalAnchor.IsZero() {
 		anchor = cfg.IntervalAnchor.Unix()
@@ -146,12 +149,12 @@ func (r *Rule) parseExpressions(cfg Config) (terms []tickSource, fieldErrs []Fie
 			defaultAnchorUnix: anchor,
 			exclusions:        &r.exclusions,
 		}
-		if t := p.parseExpression(); t != nil {
-			terms = append(terms, t)
+		if source := p.parseExpression(); source != nil {
+			sources = append(sources, source)
 		}
 		fieldErrs = append(fieldErrs, p.errors...)
 	}
-	return terms, fieldErrs
+	return sources, fieldErrs
 }
 
 // Next returns the first tick strictly later than the given time. The tick is in UTC and in whole
@@ -174,13 +177,13 @@ func (r *Rule) Next(after time.Time) (next time.Time, ok bool) {
 
 func (r *Rule) next(after int64) (int64, bool) {
 	after = max(after, r.startUnix-1)
-	best := r.endUnix
-	for _, term := range r.tickSources {
-		if t, _, ok := term.next(after); ok && t < best {
-			best = t
+	earliest := r.endUnix
+	for _, source := range r.tickSources {
+		if tick, _, ok := source.next(after); ok && tick < earliest {
+			earliest = tick
 		}
 	}
-	return best, best < r.endUnix
+	return earliest, earliest < r.endUnix
 }
 
 // LongestGap returns the longest time between two consecutive ticks in the four years that follow the
@@ -190,6 +193,7 @@ func (r *Rule) next(after int64) (int64, bool) {
 // finds every gap of more than 12 hours.
 func (r *Rule) LongestGap(from time.Time) time.Duration {
 	const horizon, stride, exactSearches = 4 * 366 * 24 * 3600, 12 * 3600, 20_000
+
 	var longest time.Duration
 	tick, _ := r.next(floorUnix(from))
 	for end, searches := tick+horizon, 0; tick < end; searches += len(r.tickSources) {
@@ -221,22 +225,22 @@ func (r *Rule) Location() *time.Location { return r.zone.loc }
 // are replaced by numbers, and "@at" times are in UTC. Compiling the result with the same zone,
 // anchor, bounds and exclusions produces a rule with the same ticks.
 func (r *Rule) Expressions() []string {
-	list := make([]string, len(r.tickSources))
-	for i, t := range r.tickSources {
-		list[i] = t.String()
+	expressions := make([]string, len(r.tickSources))
+	for i, source := range r.tickSources {
+		expressions[i] = source.String()
 	}
-	return list
+	return expressions
 }
 
 // floorUnix and ceilUnix round t to Unix seconds, clamped to just outside the range of valid ticks.
 func floorUnix(t time.Time) int64 { return min(max(t.Unix(), minUnixTime-1), maxUnixTime+1) }
 
 func ceilUnix(t time.Time) int64 {
-	s := floorUnix(t)
-	if t.Nanosecond() > 0 && s <= maxUnixTime {
-		s++
+	seconds := floorUnix(t)
+	if t.Nanosecond() > 0 && seconds <= maxUnixTime {
+		seconds++
 	}
-	return s
+	return seconds
 }
 
 // formatRFC3339 formats t as an RFC 3339 timestamp in UTC.
@@ -270,19 +274,20 @@ type Error struct{ FieldErrors []FieldError }
 // Error returns the messages of all field errors, each preceded by its field and position.
 func (e *Error) Error() string {
 	var b strings.Builder
-	for i, f := range e.FieldErrors {
+	for i, fieldErr := range e.FieldErrors {
 		switch {
 		case strings.HasSuffix(b.String(), "?"):
 			b.WriteString(" ")
 		case i > 0:
 			b.WriteString("; ")
 		}
-		b.WriteString(f.Field)
-		if f.Index >= 0 {
-			fmt.Fprintf(&b, "[%d] at byte %d", f.Index, f.Offset)
+
+		b.WriteString(fieldErr.Field)
+		if fieldErr.Index >= 0 {
+			fmt.Fprintf(&b, "[%d] at byte %d", fieldErr.Index, fieldErr.Offset)
 		}
 		b.WriteString(": ")
-		b.WriteString(f.Message)
+		b.WriteString(fieldErr.Message)
 	}
 	return b.String()
 }

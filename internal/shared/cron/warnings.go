@@ -16,18 +16,20 @@ func (r *Rule) Warnings(from time.Time) []string {
 	if _, ok := r.next(now); !ok {
 		return []string{r.warnNeverFires(now)}
 	}
+
 	var warnings []string
-	for i, t := range r.tickSources {
-		if c, ok := t.(*calendarExpr); ok {
+	for i, source := range r.tickSources {
+		if expr, ok := source.(*calendarExpr); ok {
 			text := quoteTruncated(r.config.Expressions[i])
-			warnings = append(warnings, c.warnBothDayFields(text)...)
-			warnings = append(warnings, c.warnSkippedMonths(text, r.zone.toWallTime(max(now, r.startUnix)))...)
+			warnings = append(warnings, expr.warnBothDayFields(text)...)
+			warnings = append(warnings, expr.warnSkippedMonths(text, r.zone.toWallTime(max(now, r.startUnix)))...)
 		}
 	}
-	for _, t := range r.tickSources {
-		for _, w := range r.warnClockChanges(t, now) {
-			if !slices.Contains(warnings, w) {
-				warnings = append(warnings, w)
+
+	for _, source := range r.tickSources {
+		for _, warning := range r.warnClockChanges(source, now) {
+			if !slices.Contains(warnings, warning) {
+				warnings = append(warnings, warning)
 			}
 		}
 	}
@@ -40,45 +42,47 @@ func (r *Rule) warnNeverFires(now int64) string {
 	if r.endUnix <= now+1 {
 		return text + " because it ended at " + formatRFC3339(r.config.End)
 	}
+
 	last := int64(minUnixTime)
-	for _, t := range r.tickSources {
-		tick, _, ok := withoutExclusions(t).next(max(now, r.startUnix-1))
+	for _, source := range r.tickSources {
+		tick, _, ok := withoutExclusions(source).next(max(now, r.startUnix-1))
 		if ok && tick < r.endUnix {
 			return text + " because all of its remaining times are excluded"
 		}
 		if ok {
 			return text + " because it ends before its next planned time, " + civilToTime(tick).Format(time.RFC3339)
 		}
-		if o, single := t.(*oneShot); single {
+		if o, single := source.(*oneShot); single {
 			last = max(last, o.tickUnix)
 		}
 	}
+
 	if last > minUnixTime {
 		text += " because its last planned time was " + civilToTime(last).Format(time.RFC3339)
 	}
 	return text
 }
 
-// withoutExclusions returns a copy of t that ignores the rule's exclusions.
-func withoutExclusions(t tickSource) tickSource {
-	e := new(exclusions)
-	switch t := t.(type) {
+// withoutExclusions returns a copy of source that ignores the rule's exclusions.
+func withoutExclusions(source tickSource) tickSource {
+	none := new(exclusions)
+	switch t := source.(type) {
 	case *calendarExpr:
 		c := *t
-		c.exclusions = e
+		c.exclusions = none
 		c.precompute()
 		return &c
 	case *interval:
 		i := *t
-		i.exclusions = e
+		i.exclusions = none
 		i.searchCache = new(searchCache)
 		return &i
 	case *oneShot:
 		o := *t
-		o.exclusions = e
+		o.exclusions = none
 		return &o
 	}
-	return t
+	return source
 }
 
 // warnBothDayFields warns if an expression restricts both the day of the month and the day of the
@@ -102,34 +106,41 @@ func (c *calendarExpr) warnSkippedMonths(text string, wall int64) (warnings []st
 	if c.dayOfMonth.wildcard == c.dayOfWeek.wildcard {
 		return nil
 	}
+
 	date := civilToTime(wall)
 	year, month := date.Year(), int(date.Month())
-	empty, missing := 0, [32]int{}
+	emptyMonths, monthsWithout := 0, [32]int{}
 	for remaining := lookaheadMonths; remaining > 0; year, month = nextMonth(year, month) {
 		if c.monthBits>>month&1 == 0 {
 			continue
 		}
 		remaining--
-		n := daysIn(month, year)
-		first := int(time.Date(year, time.Month(month), 1, 0, 0, 0, 0, time.UTC).Weekday())
-		if c.matchingDayBits(n, first) == 0 {
-			empty++
+
+		monthDays := daysIn(month, year)
+		firstWeekday := int(time.Date(year, time.Month(month), 1, 0, 0, 0, 0, time.UTC).Weekday())
+		if c.matchingDayBits(monthDays, firstWeekday) == 0 {
+			emptyMonths++
 			continue
 		}
-		for d := n + 1; d <= 31; d++ {
-			missing[d]++
+		for day := monthDays + 1; day <= 31; day++ {
+			monthsWithout[day]++
 		}
 	}
-	of := fmt.Sprintf("of the next %d months", lookaheadMonths)
+
+	ofMonths := fmt.Sprintf("of the next %d months", lookaheadMonths)
 	if c.monthBits != allMonths {
-		of = fmt.Sprintf("of the next %d months that its month field allows", lookaheadMonths)
+		ofMonths = fmt.Sprintf("of the next %d months that its month field allows", lookaheadMonths)
 	}
-	if empty > 0 {
-		return []string{fmt.Sprintf("%s skips %d %s because it fires only on %s", text, empty, of, c.describeMissingDays())}
+	if emptyMonths > 0 {
+		return []string{fmt.Sprintf("%s skips %d %s because it fires only on %s",
+			text, emptyMonths, ofMonths, c.describeMissingDays())}
 	}
-	for d := 29; d <= 31; d++ {
-		if c.dayOfMonth.singleDayBits>>d&1 != 0 && missing[d] > 0 {
-			warnings = append(warnings, fmt.Sprintf("%s includes day %d, which does not exist in %d %s; use L for the last day of the month", text, d, missing[d], of))
+
+	for day := 29; day <= 31; day++ {
+		if c.dayOfMonth.singleDayBits>>day&1 != 0 && monthsWithout[day] > 0 {
+			warnings = append(warnings, fmt.Sprintf(
+				"%s includes day %d, which does not exist in %d %s; use L for the last day of the month",
+				text, day, monthsWithout[day], ofMonths))
 		}
 	}
 	return warnings
@@ -141,7 +152,8 @@ func (c *calendarExpr) describeMissingDays() string {
 	switch {
 	case c.dayOfMonth.wildcard:
 		day := bits.TrailingZeros64(c.dayOfWeek.nthWeekdayBits) / 8
-		return fmt.Sprintf("%s; use %sL for the last %s of the month", c.dayOfWeek.describe(), weekdayNames[day], time.Weekday(day))
+		return fmt.Sprintf("%s; use %sL for the last %s of the month",
+			c.dayOfWeek.describe(), weekdayNames[day], time.Weekday(day))
 	case c.dayOfMonth.dayBits == 0 && c.dayOfMonth.offsetsFromLastDay == 0:
 		return c.dayOfMonth.describe() + "; use LW for the last weekday of the month"
 	}
@@ -153,11 +165,11 @@ func (c *calendarExpr) describeMissingDays() string {
 const dstLookaheadSeconds = 396 * secondsPerDay
 
 // warnClockChanges returns a warning for each upcoming clock change that skips or repeats a
-// scheduled time of the expression t. There are no warnings for "@every", or for a cron expression
+// scheduled time of source. There are no warnings for "@every", or for a cron expression
 // that matches every hour.
-func (r *Rule) warnClockChanges(t tickSource, now int64) (warnings []string) {
+func (r *Rule) warnClockChanges(source tickSource, now int64) (warnings []string) {
 	elapsed := false
-	switch t := t.(type) {
+	switch t := source.(type) {
 	case *interval:
 		return nil
 	case *calendarExpr:
@@ -166,13 +178,14 @@ func (r *Rule) warnClockChanges(t tickSource, now int64) (warnings []string) {
 		}
 		elapsed = !t.hasFixedHours()
 	}
+
 	p := r.zone.periodAt(now)
 	for p.endUnix <= now+dstLookaheadSeconds {
 		at := p.endUnix
 		after := r.zone.periodAt(at)
 		low, high := at+p.utcOffsetSeconds, at+after.utcOffsetSeconds
 		gap := low < high
-		first, n := r.countPlannedBetween(t, min(low, high), max(low, high), now)
+		first, n := r.countPlannedBetween(source, min(low, high), max(low, high), now)
 		p = after
 		if n == 0 {
 			continue
@@ -221,25 +234,25 @@ const maxCountedTicks = 60
 // countPlannedBetween counts the ticks of t whose planned civil time is in the range [low, high).
 // It skips past ticks, and ticks outside the rule's start and end. It returns the planned time of
 // the first counted tick, and the count. The count is capped at maxCountedTicks.
-func (r *Rule) countPlannedBetween(t tickSource, low, high, now int64) (first int64, n int) {
-	each := func(c, tick int64) {
+func (r *Rule) countPlannedBetween(t tickSource, low, high, now int64) (first int64, count int) {
+	countTick := func(planned, tick int64) {
 		if tick <= now || tick < r.startUnix || tick >= r.endUnix {
 			return
 		}
-		if n == 0 {
-			first = c
+		if count == 0 {
+			first = planned
 		}
-		n++
+		count++
 	}
 	switch t := t.(type) {
 	case *calendarExpr:
-		for c, ok := t.nextCivilTime(low); ok && c < high && n < maxCountedTicks; c, ok = t.nextCivilTime(c + 1) {
-			each(c, r.zone.toInstant(c))
+		for c, ok := t.nextCivilTime(low); ok && c < high && count < maxCountedTicks; c, ok = t.nextCivilTime(c + 1) {
+			countTick(c, r.zone.toInstant(c))
 		}
 	case *oneShot:
 		if low <= t.plannedCivilTime && t.plannedCivilTime < high && r.zone.toInstant(t.plannedCivilTime) == t.tickUnix {
-			each(t.plannedCivilTime, t.tickUnix)
+			countTick(t.plannedCivilTime, t.tickUnix)
 		}
 	}
-	return first, n
+	return first, count
 }

@@ -7,14 +7,16 @@ import "fmt"
 // the next year.
 func (r *Rule) warnUnusedExclusions(now int64) (warnings []string) {
 	remaining := maxExclusionProbes
-	for _, part := range r.exclusions.parsedEntries {
-		hits := false
-		e := compileExclusions([]exclusion{part})
-		for _, t := range r.tickSources {
-			hits = hits || r.excludesAnyTick(withoutExclusions(t), &e, max(now, r.startUnix-1), &remaining)
+	for _, entry := range r.exclusions.parsedEntries {
+		isUsed := false
+		excluded := compileExclusions([]exclusion{entry})
+		for _, source := range r.tickSources {
+			isUsed = isUsed || r.excludesAnyTick(withoutExclusions(source), &excluded, max(now, r.startUnix-1), &remaining)
 		}
-		if !hits {
-			warnings = append(warnings, fmt.Sprintf("the exclusion %s has no effect because it matches no upcoming scheduled time", quoteTruncated(part.text)))
+		if !isUsed {
+			warnings = append(warnings, fmt.Sprintf(
+				"the exclusion %s has no effect because it matches no upcoming scheduled time",
+				quoteTruncated(entry.text)))
 		}
 	}
 	return warnings
@@ -24,27 +26,27 @@ func (r *Rule) warnUnusedExclusions(now int64) (warnings []string) {
 // most tens of milliseconds. Exclusions that are still unchecked at the limit get no warning.
 const maxExclusionProbes = 200_000
 
-// excludesAnyTick reports whether the given exclusions remove any future tick of the cron
-// expression t.
+// excludesAnyTick reports whether the given exclusions remove any future tick of source.
 //
 // The search is limited to *remaining tick lookups, and each lookup decrements that counter. If the
 // counter runs out, the function returns true, so that the caller issues no warning.
-func (r *Rule) excludesAnyTick(t tickSource, e *exclusions, now int64, remaining *int) bool {
-	removed := func(tick, planned int64, ok bool) bool {
+func (r *Rule) excludesAnyTick(source tickSource, excluded *exclusions, now int64, remaining *int) bool {
+	isRemoved := func(tick, planned int64, ok bool) bool {
 		*remaining--
 		if *remaining < 0 {
 			return true
 		}
-		return ok && tick < r.endUnix && e.skipExcluded(planned) != planned
+		return ok && tick < r.endUnix && excluded.skipExcluded(planned) != planned
 	}
+
 	// First check the next 1,000 ticks one by one, which is enough for a rule that fires rarely. If
 	// a rule fires often, those ticks cover only a short time. The second loop therefore looks for
 	// a tick in each excluded period, for up to a year.
 	const ticks, days = 1000, 366
 	after := now
 	for range ticks {
-		tick, planned, ok := t.next(after)
-		if removed(tick, planned, ok) {
+		tick, planned, ok := source.next(after)
+		if isRemoved(tick, planned, ok) {
 			return true
 		}
 		if !ok || tick >= r.endUnix {
@@ -52,40 +54,43 @@ func (r *Rule) excludesAnyTick(t tickSource, e *exclusions, now int64, remaining
 		}
 		after = tick
 	}
-	number, _ := splitDayAndSecond(r.zone.toWallTime(now))
-	last := number + days
-	if len(e.dateRanges) > 0 {
-		number = max(number, e.dateRanges[0].start)
-		last = min(e.dateRanges[0].end-1, number+days)
+
+	dayNumber, _ := splitDayAndSecond(r.zone.toWallTime(now))
+	lastDay := dayNumber + days
+	if len(excluded.dateRanges) > 0 {
+		dayNumber = max(dayNumber, excluded.dateRanges[0].start)
+		lastDay = min(excluded.dateRanges[0].end-1, dayNumber+days)
 	}
-	for ; number <= last; number++ {
-		for c := number * secondsPerDay; c < (number+1)*secondsPerDay; {
-			end := e.skipExcluded(c)
-			if end == c {
-				c = e.nextWindowStart(c)
-				if c < 0 {
+
+	for ; dayNumber <= lastDay; dayNumber++ {
+		for civil := dayNumber * secondsPerDay; civil < (dayNumber+1)*secondsPerDay; {
+			end := excluded.skipExcluded(civil)
+			if end == civil {
+				civil = excluded.nextWindowStart(civil)
+				if civil < 0 {
 					break
 				}
 				continue
 			}
-			// An excluded period starts at the civil time c. To find out whether the period
-			// excludes any tick, it is enough to check the first tick at or after c.
-			if removed(t.next(max(now, r.zone.toInstant(c)-1))) {
+
+			// An excluded period starts here. To find out whether the period
+			// excludes any tick, it is enough to check the first tick from its start.
+			if isRemoved(source.next(max(now, r.zone.toInstant(civil)-1))) {
 				return true
 			}
-			c = end
+			civil = end
 		}
 	}
 	return false
 }
 
-// nextWindowStart returns the start of the first excluded window after c on the same day, or -1 if
+// nextWindowStart returns the start of the first excluded window after a civil time on the same day, or -1 if
 // there is none.
-func (e *exclusions) nextWindowStart(c int64) int64 {
-	number, second := splitDayAndSecond(c)
-	for _, w := range e.windowsByWeekday[weekdayOfDayNumber(number)] {
-		if w.start > second {
-			return c - second + w.start
+func (e *exclusions) nextWindowStart(civil int64) int64 {
+	dayNumber, second := splitDayAndSecond(civil)
+	for _, window := range e.windowsByWeekday[weekdayOfDayNumber(dayNumber)] {
+		if window.start > second {
+			return civil - second + window.start
 		}
 	}
 	return -1

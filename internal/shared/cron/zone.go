@@ -27,12 +27,14 @@ func loadZone(name string) (zone, string) {
 	case strings.EqualFold(name, "local"):
 		return utc, `"` + name + `" is not allowed because nodes may have different local time zones; use an IANA name such as "Europe/Berlin"`
 	}
+
 	if loc, ok := zoneCache.Load(name); ok {
 		return zone{loc: loc.(*time.Location)}, ""
 	}
 	if !slices.Contains(strings.Fields(zoneListText), name) {
 		return utc, quoteTruncated(name) + " is not a known time zone" + suggestZone(name)
 	}
+
 	loc, err := time.LoadLocation(name)
 	if err != nil {
 		return utc, quoteTruncated(name) + " cannot be loaded: " + err.Error()
@@ -62,6 +64,7 @@ func suggestZone(name string) string {
 	if iana, ok := zonesByAbbreviation[strings.ToUpper(name)]; ok {
 		return "; did you mean " + iana + "?"
 	}
+
 	names := slices.DeleteFunc(strings.Fields(zoneListText), func(s string) bool { return s == strings.ToUpper(s) })
 	city := "/" + strings.ReplaceAll(strings.ToLower(name), " ", "_")
 	for _, iana := range names {
@@ -103,21 +106,23 @@ func (z zone) periodAt(t int64) offsetPeriod {
 	if z.loc == time.UTC {
 		return offsetPeriod{endUnix: math.MaxInt64}
 	}
+
 	local := time.Unix(t, 0).In(z.loc)
 	_, offset := local.Zone()
 	_, end := local.ZoneBounds()
-	p := offsetPeriod{utcOffsetSeconds: int64(offset), endUnix: math.MaxInt64}
+	period := offsetPeriod{utcOffsetSeconds: int64(offset), endUnix: math.MaxInt64}
 	if !end.IsZero() {
-		p.endUnix = end.Unix()
+		period.endUnix = end.Unix()
 	}
-	if p.endUnix <= t {
+
+	if period.endUnix <= t {
 		// Work around a bug in package time, which can return a period that has already ended. In a
 		// zone that follows a yearly rule, the package ends the year's last period after 365 days,
 		// even in a leap year. The offset does not change on day 366, so extend the period to the
 		// end of that day.
-		p.endUnix = t - floorMod(t, secondsPerDay) + secondsPerDay
+		period.endUnix = t - floorMod(t, secondsPerDay) + secondsPerDay
 	}
-	return p
+	return period
 }
 
 // maxWallTime returns the latest civil time that the clock has shown up to the instant t. If the
@@ -125,33 +130,33 @@ func (z zone) periodAt(t int64) offsetPeriod {
 // offset period that contains t.
 func (z zone) maxWallTime(t int64) (int64, offsetPeriod) {
 	wall := int64(math.MinInt64)
-	p := z.periodAt(t - maxOffsetSpreadSeconds)
-	for p.endUnix <= t {
-		wall = max(wall, p.endUnix-1+p.utcOffsetSeconds)
-		p = z.periodAt(p.endUnix)
+	period := z.periodAt(t - maxOffsetSpreadSeconds)
+	for period.endUnix <= t {
+		wall = max(wall, period.endUnix-1+period.utcOffsetSeconds)
+		period = z.periodAt(period.endUnix)
 	}
-	return max(wall, t+p.utcOffsetSeconds), p
+	return max(wall, t+period.utcOffsetSeconds), period
 }
 
-// firstInstantReachingWall returns the first instant at which the wall clock shows the civil time c
+// firstInstantReachingWall returns the first instant at which the wall clock shows a civil time
 // or a later time.
 //
-// The search starts at the instant t. The caller must ensure that the clock did not reach c before
-// t. p is the offset period that contains t or ends at t.
-func (z zone) firstInstantReachingWall(c, t int64, p offsetPeriod) int64 {
+// The search starts at the instant t. The caller must ensure that the clock did not reach that time before
+// t. period is the offset period that contains t or ends at t.
+func (z zone) firstInstantReachingWall(civil, t int64, period offsetPeriod) int64 {
 	for {
-		if u := max(t, c-p.utcOffsetSeconds); u < p.endUnix {
-			return u
+		if instant := max(t, civil-period.utcOffsetSeconds); instant < period.endUnix {
+			return instant
 		}
-		t = max(p.endUnix, c-maxOffsetSpreadSeconds/2)
-		p = z.periodAt(t)
+		t = max(period.endUnix, civil-maxOffsetSpreadSeconds/2)
+		period = z.periodAt(t)
 	}
 }
 
-// toInstant returns the first instant at which the clock shows the civil time c or a later time.
-func (z zone) toInstant(c int64) int64 {
-	t := c - maxOffsetSpreadSeconds/2
-	return z.firstInstantReachingWall(c, t, z.periodAt(t))
+// toInstant returns the first instant at which the clock shows a civil time or a later time.
+func (z zone) toInstant(civil int64) int64 {
+	t := civil - maxOffsetSpreadSeconds/2
+	return z.firstInstantReachingWall(civil, t, z.periodAt(t))
 }
 
 // toWallTime returns the civil time at the instant t.
@@ -162,14 +167,15 @@ const secondsPerDay = 24 * 3600
 // floorMod returns a modulo b, in the range [0, b).
 func floorMod(a, b int64) int64 { return (a%b + b) % b }
 
-// splitDayAndSecond splits the civil time c into days since 1970-01-01 and seconds since midnight.
-func splitDayAndSecond(c int64) (number, second int64) {
-	second = floorMod(c, secondsPerDay)
-	return (c - second) / secondsPerDay, second
+// splitDayAndSecond splits a civil time into days since 1970-01-01 and seconds since midnight.
+func splitDayAndSecond(civil int64) (dayNumber, second int64) {
+	second = floorMod(civil, secondsPerDay)
+	return (civil - second) / secondsPerDay, second
 }
 
 // weekdayOfDayNumber returns the weekday of a day counted from 1970-01-01. Sunday is 0.
-func weekdayOfDayNumber(number int64) int { return int(floorMod(number+4, 7)) }
+// Day 0 was a Thursday, which is weekday 4.
+func weekdayOfDayNumber(dayNumber int64) int { return int(floorMod(dayNumber+4, 7)) }
 
 // civilToTime returns the civil time c as a time.Time in UTC, for date arithmetic and formatting.
 // The result is not the instant at which c occurs.
