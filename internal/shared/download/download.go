@@ -60,19 +60,21 @@ func ToPath(ctx context.Context, path string, src Source) error {
 	if info, err := os.Lstat(partial); err == nil && !info.Mode().IsRegular() {
 		return fmt.Errorf("cannot download to %s: not a regular file", partial)
 	}
-	f, err := os.OpenFile(partial, os.O_RDWR|os.O_CREATE, 0o600)
+	file, err := os.OpenFile(partial, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return err
 	}
-	t := &transfer{Source: src, file: f, sum: sha256.New()}
+
+	t := &transfer{Source: src, file: file, sum: sha256.New()}
 	if err := t.run(ctx); err != nil {
-		_ = f.Close()
+		_ = file.Close()
 		if t.size == 0 {
 			_ = os.Remove(partial)
 		}
 		return err
 	}
-	if err := errors.Join(f.Sync(), f.Close()); err != nil {
+
+	if err := errors.Join(file.Sync(), file.Close()); err != nil {
 		return err
 	}
 	return os.Rename(partial, path)
@@ -87,6 +89,7 @@ func (t *transfer) run(ctx context.Context) (err error) {
 	if t.size > 0 && t.matches() {
 		return nil
 	}
+
 	hasOldData := t.size > 0
 	for failures, furthest := 0, t.size; ; {
 		retryable, err := t.fetch(ctx)
@@ -96,7 +99,8 @@ func (t *transfer) run(ctx context.Context) (err error) {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
 		case err == nil:
-			err = fmt.Errorf("%w: the downloaded content has the digest %s, not %s", ErrChecksum, api.FormatDigest(t.sum.Sum(nil)), t.Digest)
+			err = fmt.Errorf("%w: the downloaded content has the digest %s, not %s",
+				ErrChecksum, api.FormatDigest(t.sum.Sum(nil)), t.Digest)
 			if resetErr := t.reset(); resetErr != nil || !hasOldData {
 				return errors.Join(err, resetErr)
 			}
@@ -105,6 +109,7 @@ func (t *transfer) run(ctx context.Context) (err error) {
 		case t.size > furthest:
 			failures, furthest = 0, t.size
 		}
+
 		failures++
 		if !retryable {
 			return err
@@ -143,6 +148,7 @@ func (t *transfer) fetch(ctx context.Context) (retryable bool, err error) {
 	defer cancel()
 	stall := time.AfterFunc(stallTimeout, cancel)
 	defer stall.Stop()
+
 	header := http.Header{"Accept": {"*/*"}, "Accept-Encoding": {"identity"}}
 	if t.size > 0 {
 		header.Set("Range", fmt.Sprintf("bytes=%d-", t.size))
@@ -157,6 +163,7 @@ func (t *transfer) fetch(ctx context.Context) (retryable bool, err error) {
 		return t.Retryable(err), err
 	}
 	defer resp.Body.Close()
+
 	if resp.StatusCode != http.StatusPartialContent || !strings.HasPrefix(resp.Header.Get("Content-Range"), fmt.Sprintf("bytes %d-", t.size)) {
 		if err := t.reset(); err != nil { // the server ignored the range
 			return false, err
@@ -177,6 +184,7 @@ func (t *transfer) fetch(ctx context.Context) (retryable bool, err error) {
 		if n > 0 && t.Progress != nil {
 			t.Progress(t.size, total)
 		}
+
 		switch {
 		case readErr == io.EOF: //nolint:errorlint // readers return io.EOF unwrapped
 			return false, nil

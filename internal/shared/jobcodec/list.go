@@ -35,11 +35,12 @@ func DecodeList(b []byte) ([]*job.Job, error) {
 	if _, err := msgp.Skip(b); err != nil {
 		return nil, err
 	}
-	n, b, err := msgp.ReadArrayHeaderBytes(b)
+
+	count, b, err := msgp.ReadArrayHeaderBytes(b)
 	if err != nil {
 		return nil, err
 	}
-	jobs := make([]*job.Job, n)
+	jobs := make([]*job.Job, count)
 	for i := range jobs {
 		jobs[i] = new(job.Job)
 		b, err = (*Job)(jobs[i]).UnmarshalMsg(b)

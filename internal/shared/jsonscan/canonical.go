@@ -20,67 +20,71 @@ func AppendCanonical(b, raw []byte) []byte { return appendCanonicalValue(b, raw,
 
 const maxCanonicalDepth = 100
 
-func appendCanonicalValue(to, raw []byte, depth int) []byte {
+func appendCanonicalValue(dst, raw []byte, depth int) []byte {
 	raw = Trim(raw)
 	if len(raw) == 0 || depth > maxCanonicalDepth {
-		return append(to, raw...)
+		return append(dst, raw...)
 	}
+
 	switch raw[0] {
 	case '"':
-		return appendCanonicalString(to, raw)
+		return appendCanonicalString(dst, raw)
 	case '[':
-		to = append(to, '[')
+		dst = append(dst, '[')
 		for _, value := range Elements(raw) {
-			to = append(appendCanonicalValue(to, value, depth+1), ',')
+			dst = append(appendCanonicalValue(dst, value, depth+1), ',')
 		}
-		return append(to, ']')
+		return append(dst, ']')
 	case '{':
-		return append(appendCanonicalObject(append(to, '{'), raw, depth), '}')
+		return append(appendCanonicalObject(append(dst, '{'), raw, depth), '}')
 	}
-	return append(to, raw...)
+	return append(dst, raw...)
 }
 
 // appendCanonicalObject appends the members of an object, sorted by their encoded keys. It encodes
 // them in input order first and reorders them only if necessary.
-func appendCanonicalObject(to, raw []byte, depth int) []byte {
+func appendCanonicalObject(dst, raw []byte, depth int) []byte {
 	type member struct{ from, colon, to int } // offsets in the output buffer
 	var buf [16]member
-	all, sorted := buf[:0], true
-	start := len(to)
+	members, sorted := buf[:0], true
+	start := len(dst)
 	for key, value := range Members(raw) {
-		m := member{from: len(to)}
-		to = appendCanonicalString(to, key)
-		m.colon = len(to)
-		to = append(appendCanonicalValue(append(to, ':'), value, depth+1), ',')
-		m.to = len(to)
-		if n := len(all); n > 0 && bytes.Compare(to[all[n-1].from:all[n-1].colon], to[m.from:m.colon]) > 0 {
+		m := member{from: len(dst)}
+		dst = appendCanonicalString(dst, key)
+		m.colon = len(dst)
+		dst = append(appendCanonicalValue(append(dst, ':'), value, depth+1), ',')
+		m.to = len(dst)
+		if n := len(members); n > 0 && bytes.Compare(dst[members[n-1].from:members[n-1].colon], dst[m.from:m.colon]) > 0 {
 			sorted = false
 		}
-		all = append(all, m)
+		members = append(members, m)
 	}
+
 	if sorted {
-		return to
+		return dst
 	}
+
 	// Append the members again in sorted order, then move that copy over the unsorted one.
-	end := len(to)
-	slices.SortStableFunc(all, func(a, b member) int { return bytes.Compare(to[a.from:a.colon], to[b.from:b.colon]) })
-	for _, m := range all {
-		to = append(to, to[m.from:m.to]...)
+	end := len(dst)
+	slices.SortStableFunc(members, func(a, b member) int { return bytes.Compare(dst[a.from:a.colon], dst[b.from:b.colon]) })
+	for _, m := range members {
+		dst = append(dst, dst[m.from:m.to]...)
 	}
-	return append(to[:start], to[end:]...)
+	return append(dst[:start], dst[end:]...)
 }
 
 // appendCanonicalString appends a string's decoded content with a length prefix, which makes the
 // end of the string unambiguous without escaping.
-func appendCanonicalString(to, raw []byte) []byte {
+func appendCanonicalString(dst, raw []byte) []byte {
 	if n := len(raw); n >= 2 && bytes.IndexByte(raw, '\\') < 0 {
-		to = strconv.AppendInt(append(to, '"'), int64(n-2), 10)
-		return append(append(to, ':'), raw[1:n-1]...)
+		dst = strconv.AppendInt(append(dst, '"'), int64(n-2), 10)
+		return append(append(dst, ':'), raw[1:n-1]...)
 	}
-	s, err := Unquote(raw)
+
+	text, err := Unquote(raw)
 	if err != nil {
-		return append(to, raw...)
+		return append(dst, raw...)
 	}
-	to = strconv.AppendInt(append(to, '"'), int64(len(s)), 10)
-	return append(append(to, ':'), s...)
+	dst = strconv.AppendInt(append(dst, '"'), int64(len(text)), 10)
+	return append(append(dst, ':'), text...)
 }

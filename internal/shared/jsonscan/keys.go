@@ -91,6 +91,7 @@ func readKeyAndValueType(dec *jsontext.Decoder, t reflect.Type, seen *[]*StructF
 	if t.Kind() == reflect.Map {
 		return t.Elem(), nil
 	}
+
 	key, fields := token.String(), StructFields(t)
 	i := slices.IndexFunc(fields, func(f *StructField) bool { return f.jsonName == key })
 	if i < 0 {
@@ -99,15 +100,16 @@ func readKeyAndValueType(dec *jsontext.Decoder, t reflect.Type, seen *[]*StructF
 	if i < 0 {
 		return nil, nil
 	}
-	f := fields[i]
+
+	field := fields[i]
 	switch {
-	case f.hasJSONTag && f.jsonName != key:
-		return nil, fmt.Errorf("%w: %q differs from the field %q only in case; write %[3]q", errAmbiguousKey, key, f.jsonName)
-	case slices.Contains(*seen, f):
-		return nil, fmt.Errorf("%w: %q sets the field %q a second time; remove it", errAmbiguousKey, key, f.jsonName)
+	case field.hasJSONTag && field.jsonName != key:
+		return nil, fmt.Errorf("%w: %q differs from the field %q only in case; write %[3]q", errAmbiguousKey, key, field.jsonName)
+	case slices.Contains(*seen, field):
+		return nil, fmt.Errorf("%w: %q sets the field %q a second time; remove it", errAmbiguousKey, key, field.jsonName)
 	}
-	*seen = append(*seen, f)
-	return f.typ, nil
+	*seen = append(*seen, field)
+	return field.typ, nil
 }
 
 // StructField is a struct field as encoding/json sees it.
@@ -133,6 +135,7 @@ func StructFields(t reflect.Type) []*StructField {
 		fields, _ := cached.([]*StructField)
 		return fields
 	}
+
 	var fields []*StructField
 	visited := map[reflect.Type]bool{t: true}
 	for level := []*StructField{{typ: t}}; len(level) > 0; {
@@ -166,6 +169,7 @@ func StructFields(t reflect.Type) []*StructField {
 		fields = append(fields, untagged...)
 		level = embedded
 	}
+
 	fieldCache.Store(t, fields)
 	return fields
 }

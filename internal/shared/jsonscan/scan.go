@@ -49,6 +49,7 @@ func skipValue(b []byte, i int) int {
 	if i >= len(b) {
 		return i
 	}
+
 	switch b[i] {
 	case '"':
 		return skipString(b, i)
@@ -71,6 +72,8 @@ func skipValue(b []byte, i int) int {
 		}
 		return i
 	}
+
+	// A number, true, false or null ends at the next delimiter.
 	for ; i < len(b); i++ {
 		switch b[i] {
 		case ',', '}', ']', ' ', '\n', '\t', '\r':
@@ -122,6 +125,7 @@ func Unquote(b []byte) (string, error) {
 	if len(b) < 2 || b[0] != '"' {
 		return "", errNotString
 	}
+
 	if bytes.IndexByte(b, '\\') < 0 {
 		return string(b[1 : len(b)-1]), nil
 	}

@@ -54,18 +54,19 @@ func decodeNumber(dec *jsontext.Decoder, v *any) error {
 }
 
 func parseNumber(text string) (any, error) {
-	f, err := strconv.ParseFloat(text, 64)
-	if math.Abs(f) < 1<<53 || strings.ContainsAny(text, ".eE") {
-		return f, err
+	float, err := strconv.ParseFloat(text, 64)
+	if math.Abs(float) < 1<<53 || strings.ContainsAny(text, ".eE") {
+		return float, err
 	}
+
 	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
 		return n, nil
 	}
 	if n, err := strconv.ParseUint(text, 10, 64); err == nil {
 		return n, nil
 	}
-	if strconv.FormatFloat(f, 'f', -1, 64) == text {
-		return f, nil
+	if strconv.FormatFloat(float, 'f', -1, 64) == text {
+		return float, nil
 	}
 	return json.Number(text), nil
 }

@@ -24,6 +24,7 @@ func Encode(v any) ([]byte, error) {
 	if err := check(reflect.ValueOf(v), 0); err != nil {
 		return nil, err
 	}
+
 	var buf bytes.Buffer
 	enc := json.NewEncoder(&buf)
 	enc.SetEscapeHTML(false) // escaping would increase the size
@@ -44,6 +45,7 @@ func check(v reflect.Value, depth int) error {
 	if depth > cycleDepth {
 		return errors.New("the value contains itself or is nested too deeply")
 	}
+
 	switch v.Kind() { //nolint:exhaustive // other kinds are encoded exactly or rejected
 	case reflect.Pointer, reflect.Interface:
 		return check(v.Elem(), depth+1)
@@ -97,6 +99,7 @@ func checkStruct(v reflect.Value, depth int) error {
 	if len(fields) == 0 && !v.IsZero() && !slices.ContainsFunc(reflect.VisibleFields(v.Type()), isSkipped) {
 		return fmt.Errorf("%s would be encoded as {}; export its fields or convert it to another type", v.Type())
 	}
+
 	for _, f := range fields {
 		field, err := v.FieldByIndexErr(f.Index)
 		if err != nil || f.Omittable && field.IsZero() {

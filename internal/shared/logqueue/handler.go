@@ -16,12 +16,14 @@ func Wrap(log *slog.Logger) (*slog.Logger, *Queue) {
 	if h, ok := next.(*queuedHandler); ok {
 		return log, h.queue
 	}
+
 	q := &Queue{writeDropReport: func(dropped int64) error {
 		// Write this warning regardless of the configured log level, because the dropped lines may
 		// have been errors.
-		r := slog.NewRecord(time.Now(), slog.LevelWarn, "log lines were dropped because the log destination was blocked or closed", 0)
-		r.AddAttrs(slog.Int64("dropped", dropped))
-		return next.Handle(context.Background(), r)
+		record := slog.NewRecord(time.Now(), slog.LevelWarn,
+			"log lines were dropped because the log destination was blocked or closed", 0)
+		record.AddAttrs(slog.Int64("dropped", dropped))
+		return next.Handle(context.Background(), record)
 	}}
 	return slog.New(&queuedHandler{q, next}), q
 }
@@ -54,6 +56,7 @@ func (h *queuedHandler) Handle(ctx context.Context, r slog.Record) error {
 		record.AddAttrs(copyAttr(a, &size))
 		return true
 	})
+
 	h.queue.add(size, func() error { return h.next.Handle(context.WithoutCancel(ctx), record) })
 	if r.Level >= slog.LevelError {
 		h.queue.waitUntilDrained(urgentLineWait)
@@ -63,32 +66,33 @@ func (h *queuedHandler) Handle(ctx context.Context, r slog.Record) error {
 
 // copyAttr returns a copy of the attribute that shares no mutable memory with the caller, and adds
 // its estimated size in bytes to *size. Errors are assumed to be immutable.
-func copyAttr(a slog.Attr, size *int) slog.Attr {
+func copyAttr(attr slog.Attr, size *int) slog.Attr {
 	const attrOverhead = 40
 	*size += attrOverhead
-	a.Value = a.Value.Resolve()
-	switch a.Value.Kind() {
+
+	attr.Value = attr.Value.Resolve()
+	switch attr.Value.Kind() {
 	case slog.KindString:
-		*size += len(a.Value.String())
+		*size += len(attr.Value.String())
 	case slog.KindGroup:
 		var group []slog.Attr
-		for _, member := range a.Value.Group() {
+		for _, member := range attr.Value.Group() {
 			group = append(group, copyAttr(member, size))
 		}
-		a.Value = slog.GroupValue(group...)
+		attr.Value = slog.GroupValue(group...)
 	case slog.KindAny:
-		switch v := a.Value.Any().(type) {
+		switch v := attr.Value.Any().(type) {
 		case nil:
 		case error:
 			*size += len(fmt.Sprint(v))
 		default:
-			f := captureJSONAndText(v)
-			*size += len(f.text) + len(f.json)
-			a.Value = slog.AnyValue(f)
+			formatted := captureJSONAndText(v)
+			*size += len(formatted.text) + len(formatted.json)
+			attr.Value = slog.AnyValue(formatted)
 		}
 	default: // numbers, booleans, times and durations need no deep copy
 	}
-	return a
+	return attr
 }
 
 // formattedValue is a value that has already been formatted both as text and as JSON, the two forms
@@ -98,21 +102,22 @@ type formattedValue struct {
 	json []byte
 }
 
-func captureJSONAndText(v any) (f formattedValue) {
+func captureJSONAndText(v any) (formatted formattedValue) {
 	defer func() {
 		if recover() != nil { // like slog, tolerate a marshaler that panics on a nil receiver
-			f = formattedValue{text: fmt.Sprint(v)}
+			formatted = formattedValue{text: fmt.Sprint(v)}
 		}
 	}()
-	f.json, _ = json.Marshal(v) // on error, formattedValue.MarshalJSON uses the text form
+
+	formatted.json, _ = json.Marshal(v) // on error, formattedValue.MarshalJSON uses the text form
 	if m, ok := v.(encoding.TextMarshaler); ok {
 		if text, err := m.MarshalText(); err == nil {
-			f.text = string(text)
-			return f
+			formatted.text = string(text)
+			return formatted
 		}
 	}
-	f.text = fmt.Sprintf("%+v", v)
-	return f
+	formatted.text = fmt.Sprintf("%+v", v)
+	return formatted
 }
 
 // String implements fmt.Stringer.

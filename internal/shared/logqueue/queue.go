@@ -84,12 +84,14 @@ func (w *queuedWriter) Write(p []byte) (int, error) {
 func (q *Queue) add(size int, write func() error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	q.lines = append(q.lines, queuedLine{write, size + lineOverheadBytes})
 	q.queuedBytes += size + lineOverheadBytes
 	for q.queuedBytes > maxQueuedBytes && len(q.lines) > 1 {
 		q.pop()
 		q.droppedLines.Add(1)
 	}
+
 	if q.drained == nil {
 		q.drained = make(chan struct{})
 		go q.drain()
@@ -98,11 +100,11 @@ func (q *Queue) add(size int, write func() error) {
 
 // pop removes the oldest line. The caller holds q.mu.
 func (q *Queue) pop() queuedLine {
-	l := q.lines[0]
+	line := q.lines[0]
 	q.lines[0] = queuedLine{}
 	q.lines = q.lines[1:]
-	q.queuedBytes -= l.size
-	return l
+	q.queuedBytes -= line.size
+	return line
 }
 
 // drain writes lines until the queue is empty.
@@ -117,12 +119,13 @@ func (q *Queue) drain() {
 			q.mu.Unlock()
 			return
 		}
-		l := q.pop()
-		last := len(q.lines) == 0
+		line := q.pop()
+		isLast := len(q.lines) == 0
 		q.mu.Unlock()
-		if err := l.write(); err != nil {
+
+		if err := line.write(); err != nil {
 			q.droppedLines.Add(1)
-		} else if last || time.Since(q.lastDropReportAt) >= dropReportInterval {
+		} else if isLast || time.Since(q.lastDropReportAt) >= dropReportInterval {
 			q.reportDropped()
 		}
 	}
@@ -145,17 +148,18 @@ func (q *Queue) reportDropped() {
 // not been empty since. This keeps a blocked destination from delaying every caller.
 func (q *Queue) waitUntilDrained(timeout time.Duration) {
 	q.mu.Lock()
-	idle, alreadyTimedOut := q.drained, q.longestTimedOutWait >= timeout
+	drained, alreadyTimedOut := q.drained, q.longestTimedOutWait >= timeout
 	q.mu.Unlock()
-	if idle == nil || alreadyTimedOut {
+	if drained == nil || alreadyTimedOut {
 		return
 	}
+
 	select {
-	case <-idle:
+	case <-drained:
 	case <-time.After(timeout):
 		q.mu.Lock()
 		defer q.mu.Unlock()
-		if q.drained == idle {
+		if q.drained == drained {
 			q.longestTimedOutWait = max(q.longestTimedOutWait, timeout)
 		}
 	}

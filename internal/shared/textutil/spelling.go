@@ -15,14 +15,15 @@ func ClosestMatch(word string, known []string) string {
 	if slices.Contains(known, word) {
 		return word
 	}
+
 	typed := normalizeSpelling(word)
 	best, bestMatch := "", unrelated
-	for _, k := range known {
-		m := compareSpelling(typed, normalizeSpelling(k[:min(len(k), 2*longest)]))
+	for _, candidate := range known {
+		match := compareSpelling(typed, normalizeSpelling(candidate[:min(len(candidate), 2*longest)]))
 		switch {
-		case m > bestMatch:
-			best, bestMatch = k, m
-		case m == bestMatch && k != best:
+		case match > bestMatch:
+			best, bestMatch = candidate, match
+		case match == bestMatch && candidate != best:
 			best = ""
 		}
 	}
@@ -44,6 +45,7 @@ const (
 func compareSpelling(typed, known string) spellingMatch {
 	missing, isPrefix := strings.CutPrefix(known, typed)
 	suffix, hasSuffix := strings.CutPrefix(typed, known)
+
 	switch {
 	case typed == known:
 		return sameLetters
@@ -77,10 +79,12 @@ func isTypo(a, b string) bool {
 	if len(a) > len(b) {
 		a, b = b, a
 	}
+
 	i := 0
 	for i < len(a) && a[i] == b[i] {
 		i++
 	}
+
 	switch {
 	case i == len(a):
 		return len(b) == i+1

@@ -56,16 +56,18 @@ func FormatBytes(n int64) string {
 	if n < 1000 {
 		return fmt.Sprintf("%d B", n)
 	}
-	f, unit := float64(n), -1
-	for f >= 1000 && unit < len(units)-1 {
-		f /= 1000
+
+	size, unit := float64(n), -1
+	for size >= 1000 && unit < len(units)-1 {
+		size /= 1000
 		unit++
 	}
+
 	digits := 0
-	if f < 10 {
+	if size < 10 {
 		digits = 1
 	}
-	return fmt.Sprintf("%.*f %cB", digits, f, units[unit])
+	return fmt.Sprintf("%.*f %cB", digits, size, units[unit])
 }
 
 // StatePhrase returns the state of a job or run as a verb phrase, such as "is running" or "has

@@ -42,11 +42,11 @@ func (t Token) LogValue() slog.Value { return slog.StringValue(t.Name) }
 // ReadFirstSecret returns the secret of the first token in a file, which is the token that clients
 // send.
 func ReadFirstSecret(path string) (string, error) {
-	all, err := ReadFile(path)
+	tokens, err := ReadFile(path)
 	if err != nil {
 		return "", err
 	}
-	return all[0].Secret, nil
+	return tokens[0].Secret, nil
 }
 
 // ReadFile returns the tokens in a file. It returns an error if the file contains no tokens. Errors
@@ -56,8 +56,9 @@ func ReadFile(path string) ([]Token, error) {
 	if err != nil {
 		return nil, err
 	}
-	var all []Token
-	names, secrets := map[string]int{}, map[string]int{}
+
+	var tokens []Token
+	lineByName, lineBySecret := map[string]int{}, map[string]int{}
 	line := 0
 	for text := range strings.Lines(strings.TrimPrefix(text, "\ufeff")) {
 		line++
@@ -65,27 +66,30 @@ func ReadFile(path string) ([]Token, error) {
 		if text == "" || text[0] == '#' {
 			continue
 		}
-		t, problem := parseLine(text, line)
-		if problem == "" && names[t.Name] > 0 {
-			problem = fmt.Sprintf("the name is already used on line %d; give each token a unique name", names[t.Name])
+
+		entry, problem := parseLine(text, line)
+		if problem == "" && lineByName[entry.Name] > 0 {
+			problem = fmt.Sprintf("the name is already used on line %d; give each token a unique name", lineByName[entry.Name])
 		}
-		if problem == "" && secrets[t.Secret] > 0 {
-			problem = fmt.Sprintf("the token duplicates the token on line %d", secrets[t.Secret])
+		if problem == "" && lineBySecret[entry.Secret] > 0 {
+			problem = fmt.Sprintf("the token duplicates the token on line %d", lineBySecret[entry.Secret])
 		}
 		if problem != "" {
 			return nil, fmt.Errorf("token file %s, line %d: %s", path, line, problem)
 		}
-		names[t.Name] = line
-		secrets[t.Secret] = line
-		all = append(all, t)
+
+		lineByName[entry.Name] = line
+		lineBySecret[entry.Secret] = line
+		tokens = append(tokens, entry)
 	}
+
 	switch {
-	case len(all) == 0:
+	case len(tokens) == 0:
 		return nil, fmt.Errorf("token file %s is empty; it must contain a token of at least %d characters", path, MinSecretLength)
-	case len(all) > maxTokens:
-		return nil, fmt.Errorf("token file %s contains %d tokens; the limit is %d", path, len(all), maxTokens)
+	case len(tokens) > maxTokens:
+		return nil, fmt.Errorf("token file %s contains %d tokens; the limit is %d", path, len(tokens), maxTokens)
 	}
-	return all, nil
+	return tokens, nil
 }
 
 func readFileWithSizeLimit(path string) (string, error) {
@@ -111,24 +115,28 @@ func readFileWithSizeLimit(path string) (string, error) {
 }
 
 // parseLine parses one line of a token file. If the line is invalid, problem describes why.
-func parseLine(text string, line int) (t Token, problem string) {
-	t = Token{Name: fmt.Sprintf("line %d", line), Secret: text}
+func parseLine(text string, line int) (entry Token, problem string) {
+	entry = Token{Name: fmt.Sprintf("line %d", line), Secret: text}
 	if name, secret, named := strings.Cut(text, ":"); named {
-		t = Token{Name: name, Secret: strings.TrimSpace(secret)}
+		entry = Token{Name: name, Secret: strings.TrimSpace(secret)}
 		if !validName(name) {
-			return t, fmt.Sprintf("invalid name before the colon; use 1 to %d letters, digits, dots, hyphens or underscores", maxNameLength)
+			return entry, fmt.Sprintf("invalid name before the colon; use 1 to %d letters, digits, dots, hyphens or underscores",
+				maxNameLength)
 		}
 	}
-	words := len(strings.Fields(t.Secret))
+
+	words := len(strings.Fields(entry.Secret))
 	switch {
 	case words > 1:
-		return t, fmt.Sprintf("the token has %d words; use a single word of at least %d characters, optionally preceded by a name and a colon", words, MinSecretLength)
-	case len(t.Secret) < MinSecretLength:
-		return t, fmt.Sprintf("the token has only %d characters; the minimum is %d", len(t.Secret), MinSecretLength)
-	case strings.ContainsFunc(t.Secret, func(r rune) bool { return r <= ' ' || r >= 0x7f || r == ':' }):
-		return t, "the token must contain only printable ASCII characters and no colon"
+		return entry, fmt.Sprintf(
+			"the token has %d words; use a single word of at least %d characters, optionally preceded by a name and a colon",
+			words, MinSecretLength)
+	case len(entry.Secret) < MinSecretLength:
+		return entry, fmt.Sprintf("the token has only %d characters; the minimum is %d", len(entry.Secret), MinSecretLength)
+	case strings.ContainsFunc(entry.Secret, func(r rune) bool { return r <= ' ' || r >= 0x7f || r == ':' }):
+		return entry, "the token must contain only printable ASCII characters and no colon"
 	}
-	return t, ""
+	return entry, ""
 }
 
 var namePattern = regexp.MustCompile(`^[\w.-]+$`)

@@ -26,11 +26,12 @@ func Parse(s string) Context {
 	if len(s) != encodedLength || [3]byte{s[2], s[35], s[52]} != [3]byte{'-', '-', '-'} || strings.ContainsAny(s, "ABCDEF") {
 		return Context{}
 	}
-	b, err := hex.DecodeString(s[:2] + s[3:35] + s[36:52] + s[53:])
-	if err != nil || b[0] == 0xff {
+	decoded, err := hex.DecodeString(s[:2] + s[3:35] + s[36:52] + s[53:])
+	if err != nil || decoded[0] == 0xff { // the standard forbids version ff
 		return Context{}
 	}
-	c := Context{TraceID: [16]byte(b[1:]), SpanID: [8]byte(b[17:]), Flags: b[25]}
+
+	c := Context{TraceID: [16]byte(decoded[1:]), SpanID: [8]byte(decoded[17:]), Flags: decoded[25]}
 	if !c.IsValid() {
 		return Context{}
 	}
@@ -57,6 +58,7 @@ func (c Context) String() string {
 	if !c.IsValid() {
 		return ""
 	}
+
 	b := append(make([]byte, 0, encodedLength), "00-"...)
 	b = append(hex.AppendEncode(b, c.TraceID[:]), '-')
 	b = append(hex.AppendEncode(b, c.SpanID[:]), '-')

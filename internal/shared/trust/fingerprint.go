@@ -23,16 +23,16 @@ func ClusterTLS(fingerprint string) *tls.Config {
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS12,
 		InsecureSkipVerify: true, // VerifyConnection verifies the chain instead
-		VerifyConnection: func(s tls.ConnectionState) error {
+		VerifyConnection: func(state tls.ConnectionState) error {
 			roots, intermediates := x509.NewCertPool(), x509.NewCertPool()
-			for _, c := range s.PeerCertificates[1:] {
-				if Fingerprint(c.Raw) == fingerprint {
-					roots.AddCert(c)
+			for _, cert := range state.PeerCertificates[1:] {
+				if Fingerprint(cert.Raw) == fingerprint {
+					roots.AddCert(cert)
 				} else {
-					intermediates.AddCert(c)
+					intermediates.AddCert(cert)
 				}
 			}
-			if _, err := s.PeerCertificates[0].Verify(x509.VerifyOptions{Roots: roots, Intermediates: intermediates}); err != nil {
+			if _, err := state.PeerCertificates[0].Verify(x509.VerifyOptions{Roots: roots, Intermediates: intermediates}); err != nil {
 				// Do not wrap err: the usual advice for an unknown CA is to trust the presented key.
 				return errors.New("the node's certificate is not valid for the CA in the join token (" + err.Error() + "); " +
 					"if the cluster has a new key, restart the agent with a token from `orrery agent join-token create`; otherwise another server may be impersonating the node")
@@ -47,17 +47,19 @@ const ClusterCAPrefix = "Orrery HTTPS CA "
 
 // TrustedClusterCAs returns the key IDs of the cluster CAs through which a client verified a
 // connection. Pass the client's Config.Pins, and the fingerprint that it gave to ClusterTLS, if any.
-func TrustedClusterCAs(s *tls.ConnectionState, pins []string, fingerprint string) []string {
+func TrustedClusterCAs(state *tls.ConnectionState, pins []string, fingerprint string) []string {
 	var roots, pinned []*x509.Certificate
-	for _, chain := range s.VerifiedChains {
+	for _, chain := range state.VerifiedChains {
 		roots = append(roots, chain[len(chain)-1])
 	}
-	for _, c := range s.PeerCertificates {
-		hash := strings.TrimPrefix(PublicKeyPin(c), "sha256/") // a pin may have curl's prefix
-		if Fingerprint(c.Raw) == fingerprint || strings.Contains(strings.Join(pins, " "), hash) {
-			pinned = append(pinned, c)
+
+	for _, cert := range state.PeerCertificates {
+		hash := strings.TrimPrefix(PublicKeyPin(cert), "sha256/") // a pin may have curl's prefix
+		if Fingerprint(cert.Raw) == fingerprint || strings.Contains(strings.Join(pins, " "), hash) {
+			pinned = append(pinned, cert)
 		}
 	}
+
 	// A client with both a CA file and pins is limited by the narrower of the two.
 	if ids := clusterKeyIDs(roots); len(ids) == 1 || len(pinned) == 0 {
 		return ids
@@ -66,8 +68,8 @@ func TrustedClusterCAs(s *tls.ConnectionState, pins []string, fingerprint string
 }
 
 func clusterKeyIDs(certs []*x509.Certificate) (ids []string) {
-	for _, c := range certs {
-		if id, ok := strings.CutPrefix(c.Subject.CommonName, ClusterCAPrefix); ok && !slices.Contains(ids, id) {
+	for _, cert := range certs {
+		if id, ok := strings.CutPrefix(cert.Subject.CommonName, ClusterCAPrefix); ok && !slices.Contains(ids, id) {
 			ids = append(ids, id)
 		}
 	}

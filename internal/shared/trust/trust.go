@@ -74,28 +74,32 @@ func (e *pinMismatchError) Error() string {
 // verifyPins returns nil in two cases:
 //   - The node's own key is pinned.
 //   - The node's certificate is valid for the server name and chains to a CA whose key is pinned.
-func verifyPins(s tls.ConnectionState, pins []string) error {
-	leaf := s.PeerCertificates[0]
+func verifyPins(state tls.ConnectionState, pins []string) error {
+	leaf := state.PeerCertificates[0]
 	isPinned := func(c *x509.Certificate) bool { return slices.Contains(pins, PublicKeyPin(c)) }
-	if isPinned(leaf) || slices.ContainsFunc(slices.Concat(s.VerifiedChains...), isPinned) {
+	if isPinned(leaf) || slices.ContainsFunc(slices.Concat(state.VerifiedChains...), isPinned) {
 		return nil
 	}
-	if s.VerifiedChains == nil {
+	if state.VerifiedChains == nil {
 		roots, intermediates := x509.NewCertPool(), x509.NewCertPool()
 		found := false
-		for _, c := range s.PeerCertificates[1:] {
+		for _, c := range state.PeerCertificates[1:] {
 			if isPinned(c) {
 				roots.AddCert(c)
 				found = true
 			}
 			intermediates.AddCert(c)
 		}
-		if found && s.ServerName == "" {
+		if found && state.ServerName == "" {
 			return errors.New("a pinned CA can verify only host names, but you are connecting to the node by IP address; " +
 				"use the node's host name, pass the CA certificate with --ca-file, or pin the node's own key")
 		}
 		if found {
-			_, err := leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: intermediates, DNSName: s.ServerName})
+			_, err := leaf.Verify(x509.VerifyOptions{
+				Roots:         roots,
+				Intermediates: intermediates,
+				DNSName:       state.ServerName,
+			})
 			return err
 		}
 	}
@@ -142,9 +146,9 @@ func WithoutRedirects(c *http.Client) *http.Client {
 	if c.CheckRedirect != nil {
 		return c
 	}
-	d := *c
-	d.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	return &d
+	client := *c
+	client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	return &client
 }
 
 // ExplainTLSError returns a description of an error in connecting to addr, and a hint for fixing
@@ -175,26 +179,30 @@ func ExplainTLSError(addr string, err error) (text, hint string) {
 		}
 		return text, "pass the CA certificate with --ca-file"
 	case errors.As(err, &name) && len(name.Certificate.DNSNames)+len(name.Certificate.IPAddresses) == 0:
-		return fmt.Sprintf("the certificate of %s lists no host names or IP addresses", addr), "if this is a node's cluster port, use its --http port instead (7700 by default); " +
-			"otherwise issue a certificate with a subjectAltName"
+		return fmt.Sprintf("the certificate of %s lists no host names or IP addresses", addr),
+			"if this is a node's cluster port, use its --http port instead (7700 by default); " +
+				"otherwise issue a certificate with a subjectAltName"
 	case errors.As(err, &name):
-		return fmt.Sprintf("the certificate of %s is valid only for other names: %s", addr, certNames(name.Certificate)), "connect with one of those names, or issue a certificate whose subjectAltName includes this host"
+		return fmt.Sprintf("the certificate of %s is valid only for other names: %s", addr, certNames(name.Certificate)),
+			"connect with one of those names, or issue a certificate whose subjectAltName includes this host"
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
-		c := invalid.Cert
-		if time.Now().Before(c.NotBefore) {
-			return fmt.Sprintf("the certificate of %s is not valid until %s", addr, c.NotBefore.UTC().Format(time.RFC3339)), "check that this machine's clock is correct"
+		cert := invalid.Cert
+		if time.Now().Before(cert.NotBefore) {
+			return fmt.Sprintf("the certificate of %s is not valid until %s", addr, cert.NotBefore.UTC().Format(time.RFC3339)),
+				"check that this machine's clock is correct"
 		}
-		return fmt.Sprintf("the certificate of %s expired at %s", addr, c.NotAfter.UTC().Format(time.RFC3339)), "renew the certificate; the node reloads its certificate files automatically"
+		return fmt.Sprintf("the certificate of %s expired at %s", addr, cert.NotAfter.UTC().Format(time.RFC3339)),
+			"renew the certificate; the node reloads its certificate files automatically"
 	}
 	return "", ""
 }
 
 func certNames(c *x509.Certificate) string {
-	all := slices.Clone(c.DNSNames)
+	names := slices.Clone(c.DNSNames)
 	for _, ip := range c.IPAddresses {
-		all = append(all, ip.String())
+		names = append(names, ip.String())
 	}
-	return strings.Join(all, ", ")
+	return strings.Join(names, ", ")
 }
 
 // isTLSAlert reports whether err indicates that a plain HTTP request received a TLS alert or

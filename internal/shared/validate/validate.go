@@ -17,12 +17,14 @@ func Labels(pointer string, labels job.Labels) []job.FieldError {
 	if len(labels) > job.MaxLabels {
 		return oneError(pointer, "has %d entries; the limit is %d", len(labels), job.MaxLabels)
 	}
-	for _, l := range labels {
-		if l.Key == "" || len(l.Key) > job.MaxLabelKeyBytes || !textutil.IsPrintable(l.Key) {
-			return oneError(pointer, "key %q must be 1 to %d bytes of printable text", textutil.Truncate(l.Key, maxQuotedBytes), job.MaxLabelKeyBytes)
+
+	for _, label := range labels {
+		if label.Key == "" || len(label.Key) > job.MaxLabelKeyBytes || !textutil.IsPrintable(label.Key) {
+			return oneError(pointer, "key %q must be 1 to %d bytes of printable text",
+				textutil.Truncate(label.Key, maxQuotedBytes), job.MaxLabelKeyBytes)
 		}
-		if len(l.Value) > job.MaxLabelValueBytes || !utf8.ValidString(l.Value) {
-			return oneError(pointer+"/"+l.Key, "must be at most %d bytes of UTF-8", job.MaxLabelValueBytes)
+		if len(label.Value) > job.MaxLabelValueBytes || !utf8.ValidString(label.Value) {
+			return oneError(pointer+"/"+label.Key, "must be at most %d bytes of UTF-8", job.MaxLabelValueBytes)
 		}
 	}
 	return nil

@@ -22,11 +22,13 @@ func (f *Failure) Public() *job.Failure {
 		ExitCode:  f.ExitCode,
 		Permanent: f.Permanent,
 	}
+
 	for _, kind := range f.BaseKinds[:min(len(f.BaseKinds), maxBaseKinds)] {
 		if len(kind) <= maxBaseKindBytes && utf8.ValidString(kind) {
 			public.BaseKinds = append(public.BaseKinds, kind)
 		}
 	}
+
 	if f.HTTPStatus >= 100 && f.HTTPStatus <= 599 {
 		public.HTTPStatus = f.HTTPStatus
 	}

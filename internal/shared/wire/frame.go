@@ -57,6 +57,7 @@ func AppendFrame(b []byte, format Format, msgs []Message) ([]byte, error) {
 	if format == JSON {
 		return appendJSON(b, msgs)
 	}
+
 	out := msgp.AppendArrayHeader(b, uint32(len(msgs)))
 	for i := range msgs {
 		var err error
@@ -72,6 +73,7 @@ func appendJSON(b []byte, msgs []Message) ([]byte, error) {
 	buf := bytes.NewBuffer(b)
 	enc := json.NewEncoder(buf)
 	enc.SetEscapeHTML(false) // do not alter the user's JSON
+
 	buf.WriteByte('[')
 	for i := range msgs {
 		if i > 0 {
@@ -95,30 +97,31 @@ func DecodeFrame(format Format, b []byte, limits DecodeLimits) ([]Message, error
 
 // DecodeFrameInto is like DecodeFrame, but overwrites and reuses the given message slice if it has
 // enough capacity.
-func DecodeFrameInto(before []Message, format Format, b []byte, limits DecodeLimits) ([]Message, error) {
-	l := limits.withDefaults()
-	if len(b) > l.MaxBytes {
-		return nil, tooLarge("it has %d bytes; the limit is %d", len(b), l.MaxBytes)
+func DecodeFrameInto(reuse []Message, format Format, b []byte, limits DecodeLimits) ([]Message, error) {
+	effective := limits.withDefaults()
+	if len(b) > effective.MaxBytes {
+		return nil, tooLarge("it has %d bytes; the limit is %d", len(b), effective.MaxBytes)
 	}
 	if format == JSON {
-		return decodeJSON(before[:0], b, l)
+		return decodeJSON(reuse[:0], b, effective)
 	}
-	return decodeMsgpack(before[:0], b, l)
+	return decodeMsgpack(reuse[:0], b, effective)
 }
 
-func decodeMsgpack(msgs []Message, b []byte, l DecodeLimits) ([]Message, error) {
-	n, b, err := openMsgpackArray(b, l)
+func decodeMsgpack(msgs []Message, b []byte, limits DecodeLimits) ([]Message, error) {
+	count, b, err := openMsgpackArray(b, limits)
 	if err != nil {
 		return nil, err
 	}
-	msgs = slices.Grow(msgs, int(n))
-	for i := range n {
-		var m Message
-		b, err = m.UnmarshalMsg(b)
+
+	msgs = slices.Grow(msgs, int(count))
+	for i := range count {
+		var msg Message
+		b, err = msg.UnmarshalMsg(b)
 		if err != nil {
 			return nil, fmt.Errorf("message %d of the frame %w: %w", i, ErrMalformed, err)
 		}
-		msgs, err = appendIfKnown(msgs, &m, int(i))
+		msgs, err = appendIfKnown(msgs, &msg, int(i))
 		if err != nil {
 			return nil, err
 		}
@@ -126,7 +129,7 @@ func decodeMsgpack(msgs []Message, b []byte, l DecodeLimits) ([]Message, error) 
 	return msgs, nil
 }
 
-func decodeJSON(msgs []Message, b []byte, l DecodeLimits) ([]Message, error) {
+func decodeJSON(msgs []Message, b []byte, limits DecodeLimits) ([]Message, error) {
 	if !job.JSON(b).Valid() {
 		// Unmarshal describes the mistake, and tolerates invalid UTF-8.
 		if err := json.Unmarshal(b, new(json.RawMessage)); err != nil {
@@ -136,10 +139,11 @@ func decodeJSON(msgs []Message, b []byte, l DecodeLimits) ([]Message, error) {
 	if jsonscan.Kind(b) != '[' {
 		return nil, malformed("it must be an array of messages")
 	}
-	values := valueCounter{limit: l.MaxValues}
+
+	values := valueCounter{limit: limits.MaxValues}
 	for i, raw := range jsonscan.Elements(b) {
-		if i >= l.MaxMessages {
-			return nil, tooLarge("it has more than %d messages", l.MaxMessages)
+		if i >= limits.MaxMessages {
+			return nil, tooLarge("it has more than %d messages", limits.MaxMessages)
 		}
 		if jsonscan.Kind(raw) != '{' {
 			return nil, malformed("a message must be an object")
@@ -148,11 +152,12 @@ func decodeJSON(msgs []Message, b []byte, l DecodeLimits) ([]Message, error) {
 		if err != nil {
 			return nil, err
 		}
-		var m Message
-		if err := json.Unmarshal(raw, &m); err != nil {
+
+		var msg Message
+		if err := json.Unmarshal(raw, &msg); err != nil {
 			return nil, fmt.Errorf("message %d of the frame %w: %w", i, ErrMalformed, err)
 		}
-		msgs, err = appendIfKnown(msgs, &m, i)
+		msgs, err = appendIfKnown(msgs, &msg, i)
 		if err != nil {
 			return nil, err
 		}
@@ -169,7 +174,8 @@ func appendIfKnown(msgs []Message, m *Message, i int) ([]Message, error) {
 	case 1:
 		return append(msgs, *m), nil
 	default:
-		return nil, fmt.Errorf("message %d of the frame %w: it must have exactly one kind, but has %d (%s, …)", i, ErrMalformed, n, kind)
+		return nil, fmt.Errorf("message %d of the frame %w: it must have exactly one kind, but has %d (%s, …)",
+			i, ErrMalformed, n, kind)
 	}
 }
 
@@ -191,22 +197,24 @@ func AppendEnvelopes(b []byte, envs []Envelope) ([]byte, error) {
 // limits.MaxMessages limits the number of envelopes, and also the number of messages in each
 // envelope.
 func DecodeEnvelopes(b []byte, limits DecodeLimits) ([]Envelope, error) {
-	l := limits.withDefaults()
-	if len(b) > l.MaxBytes {
-		return nil, tooLarge("it has %d bytes; the limit is %d", len(b), l.MaxBytes)
+	effective := limits.withDefaults()
+	if len(b) > effective.MaxBytes {
+		return nil, tooLarge("it has %d bytes; the limit is %d", len(b), effective.MaxBytes)
 	}
-	n, b, err := openMsgpackArray(b, l)
+
+	count, b, err := openMsgpackArray(b, effective)
 	if err != nil {
 		return nil, err
 	}
-	envs := make([]Envelope, n)
+
+	envs := make([]Envelope, count)
 	for i := range envs {
 		b, err = envs[i].UnmarshalMsg(b)
 		if err != nil {
 			return nil, fmt.Errorf("envelope %d %w: %w", i, ErrMalformed, err)
 		}
-		if n := len(envs[i].Messages); n > l.MaxMessages {
-			return nil, fmt.Errorf("envelope %d %w: it has %d messages; the limit is %d", i, ErrTooLarge, n, l.MaxMessages)
+		if n := len(envs[i].Messages); n > effective.MaxMessages {
+			return nil, fmt.Errorf("envelope %d %w: it has %d messages; the limit is %d", i, ErrTooLarge, n, effective.MaxMessages)
 		}
 	}
 	return envs, nil

@@ -111,46 +111,48 @@ func (m *Message) Kind() Kind {
 }
 
 // countKinds returns the kind of the first non-nil field, and the number of non-nil fields.
-func (m *Message) countKinds() (first Kind, n int) {
-	set := func(is bool, kind Kind) {
-		if !is {
+func (m *Message) countKinds() (first Kind, total int) {
+	count := func(isSet bool, kind Kind) {
+		if !isSet {
 			return
 		}
-		if n == 0 {
+		if total == 0 {
 			first = kind
 		}
-		n++
+		total++
 	}
-	set(m.Hello != nil, KindHello)
-	set(m.Ack != nil, KindAck)
-	set(m.Reject != nil, KindReject)
-	set(m.Start != nil, KindStart)
-	set(m.Progress != nil, KindProgress)
-	set(m.Log != nil, KindLog)
-	set(m.Checkpoint != nil, KindCheckpoint)
-	set(m.Chunk != nil, KindChunk)
-	set(m.Reply != nil, KindReply)
-	set(m.Result != nil, KindResult)
-	set(m.Heartbeat != nil, KindHeartbeat)
-	set(m.Welcome != nil, KindWelcome)
-	set(m.Dispatch != nil, KindDispatch)
-	set(m.ResultAck != nil, KindResultAck)
-	set(m.LogAck != nil, KindLogAck)
-	set(m.CheckpointAck != nil, KindCheckpointAck)
-	set(m.Call != nil, KindCall)
-	set(m.Credit != nil, KindCredit)
-	set(m.CancelCall != nil, KindCancelCall)
-	set(m.Cancel != nil, KindCancel)
-	set(m.Recall != nil, KindRecall)
-	set(m.HeartbeatAck != nil, KindHeartbeatAck)
-	set(m.Nodes != nil, KindNodes)
-	set(m.Error != nil, KindError)
-	set(m.AgentMessage != nil, KindAgentMessage)
-	set(m.Drain != nil, KindDrain)
-	set(m.Bye != nil, KindBye)
-	set(m.Twin != nil, KindTwin)
-	set(m.TwinAck != nil, KindTwinAck)
-	set(m.Step != nil, KindStep)
-	set(m.StepAck != nil, KindStepAck)
-	return first, n
+
+	count(m.Hello != nil, KindHello)
+	count(m.Ack != nil, KindAck)
+	count(m.Reject != nil, KindReject)
+	count(m.Start != nil, KindStart)
+	count(m.Progress != nil, KindProgress)
+	count(m.Log != nil, KindLog)
+	count(m.Checkpoint != nil, KindCheckpoint)
+	count(m.Chunk != nil, KindChunk)
+	count(m.Reply != nil, KindReply)
+	count(m.Result != nil, KindResult)
+	count(m.Heartbeat != nil, KindHeartbeat)
+	count(m.Welcome != nil, KindWelcome)
+	count(m.Dispatch != nil, KindDispatch)
+	count(m.ResultAck != nil, KindResultAck)
+	count(m.LogAck != nil, KindLogAck)
+	count(m.CheckpointAck != nil, KindCheckpointAck)
+	count(m.Call != nil, KindCall)
+	count(m.Credit != nil, KindCredit)
+	count(m.CancelCall != nil, KindCancelCall)
+	count(m.Cancel != nil, KindCancel)
+	count(m.Recall != nil, KindRecall)
+	count(m.HeartbeatAck != nil, KindHeartbeatAck)
+	count(m.Nodes != nil, KindNodes)
+	count(m.Error != nil, KindError)
+	count(m.AgentMessage != nil, KindAgentMessage)
+	count(m.Drain != nil, KindDrain)
+	count(m.Bye != nil, KindBye)
+	count(m.Twin != nil, KindTwin)
+	count(m.TwinAck != nil, KindTwinAck)
+	count(m.Step != nil, KindStep)
+	count(m.StepAck != nil, KindStepAck)
+
+	return first, total
 }

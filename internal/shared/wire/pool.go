@@ -18,9 +18,9 @@ var messageSlicePools [listSizeClassCount]sync.Pool // each pool holds *[]Messag
 
 // listSizeClass returns the index and capacity of the smallest size class that has room for n
 // messages. n must be positive.
-func listSizeClass(n int) (size, capacity int) {
-	size = (bits.Len(uint(n-1)) + 1) / 2
-	return size, 1 << (2 * size)
+func listSizeClass(n int) (class, capacity int) {
+	class = (bits.Len(uint(n-1)) + 1) / 2
+	return class, 1 << (2 * class)
 }
 
 // AppendPooled is like append, but takes its memory from a pool. The list must have a single owner,
@@ -36,12 +36,13 @@ func AppendPooled(list []Message, m *Message) []Message {
 // growPooled moves a full list to a slice of the next size class. If there is no larger class, it
 // returns the list unchanged.
 func growPooled(list []Message) []Message {
-	size, capacity := listSizeClass(len(list) + 1)
-	if size >= listSizeClassCount {
+	class, capacity := listSizeClass(len(list) + 1)
+	if class >= listSizeClassCount {
 		return list
 	}
+
 	defer ReleasePooled(list)
-	if free, ok := messageSlicePools[size].Get().(*[]Message); ok {
+	if free, ok := messageSlicePools[class].Get().(*[]Message); ok {
 		return append(*free, list...)
 	}
 	return append(make([]Message, 0, capacity), list...)
@@ -51,8 +52,8 @@ func growPooled(list []Message) []Message {
 // point to remain valid. ReleasePooled is safe for concurrent use. A list that is never released is
 // garbage collected.
 func ReleasePooled(list []Message) {
-	if size, capacity := listSizeClass(max(1, cap(list))); size < listSizeClassCount && capacity == cap(list) {
+	if class, capacity := listSizeClass(max(1, cap(list))); class < listSizeClassCount && capacity == cap(list) {
 		clear(list)
-		messageSlicePools[size].Put(new(list[:0]))
+		messageSlicePools[class].Put(new(list[:0]))
 	}
 }

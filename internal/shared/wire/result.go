@@ -31,20 +31,20 @@ func (r *Result) IsSuspension() bool { return job.Attempt{Outcome: r.ParsedOutco
 // It allows an error after a success and a return value after a failure, because simple agents always send both
 // fields. The node drops the one that does not apply.
 func (r *Result) Validate() error {
-	o := r.ParsedOutcome()
-	isUnsuccessful := o == job.OutcomeFailed || o == job.OutcomeTimedOut || o == job.OutcomeCancelled
+	outcome := r.ParsedOutcome()
+	isUnsuccessful := outcome == job.OutcomeFailed || outcome == job.OutcomeTimedOut || outcome == job.OutcomeCancelled
 
 	var misplaced string
 	switch {
-	case o == 0:
+	case outcome == 0:
 		return fmt.Errorf("the agent reported the invalid outcome %.100q; it must be one of %v", r.Outcome, reportedOutcomes)
-	case len(r.Waits) == 0 && o == job.OutcomeSuspended:
+	case len(r.Waits) == 0 && outcome == job.OutcomeSuspended:
 		return errors.New("the outcome suspended requires at least one step in waits")
-	case len(r.Waits) > 0 && o != job.OutcomeSuspended:
+	case len(r.Waits) > 0 && outcome != job.OutcomeSuspended:
 		misplaced = "waits"
-	case r.SnoozeMillis != 0 && o != job.OutcomeSnoozed:
+	case r.SnoozeMillis != 0 && outcome != job.OutcomeSnoozed:
 		misplaced = "snooze_ms"
-	case r.Unhandled != 0 && o != job.OutcomeFailed:
+	case r.Unhandled != 0 && outcome != job.OutcomeFailed:
 		misplaced = "unhandled"
 	case r.Unknown != nil && !isUnsuccessful:
 		misplaced = "unknown"

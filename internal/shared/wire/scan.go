@@ -50,6 +50,7 @@ func (c *valueCounter) skipMsgpack(b []byte, depth int) (rest []byte, err error)
 	if err != nil {
 		return nil, malformed("%v", err)
 	}
+
 	err = c.add(depth)
 	for left := uint64(entries) * valuesPerEntry; left > 0 && err == nil; left-- {
 		rest, err = c.skipMsgpack(rest, depth+1)
@@ -62,13 +63,14 @@ func (c *valueCounter) addJSON(b []byte, depth int) error {
 	if err := c.add(depth); err != nil {
 		return err
 	}
+
 	for _, value := range jsonscan.Elements(b) {
 		if err := c.addJSON(value, depth+1); err != nil {
 			return err
 		}
 	}
 	for key, value := range jsonscan.Members(b) {
-		c.count++
+		c.count++ // the key
 		if depth > messageDepth && slices.Contains(userFields, string(key)) {
 			continue
 		}
@@ -81,20 +83,21 @@ func (c *valueCounter) addJSON(b []byte, depth int) error {
 
 // openMsgpackArray checks that b is exactly one array within the limits. It returns the number of
 // elements and their encoding.
-func openMsgpackArray(b []byte, l DecodeLimits) (n uint32, elements []byte, err error) {
-	values := valueCounter{limit: l.MaxValues}
+func openMsgpackArray(b []byte, limits DecodeLimits) (count uint32, elements []byte, err error) {
+	values := valueCounter{limit: limits.MaxValues}
 	rest, err := values.skipMsgpack(b, 0)
 	if err != nil {
 		return 0, nil, err
 	}
-	n, elements, err = msgp.ReadArrayHeaderBytes(b)
+
+	count, elements, err = msgp.ReadArrayHeaderBytes(b)
 	switch {
 	case len(rest) > 0:
 		err = malformed("it has %d trailing bytes", len(rest))
 	case err != nil:
 		err = malformed("it must be an array of messages")
-	case int(n) > l.MaxMessages:
-		err = tooLarge("it has %d messages; the limit is %d", n, l.MaxMessages)
+	case int(count) > limits.MaxMessages:
+		err = tooLarge("it has %d messages; the limit is %d", count, limits.MaxMessages)
 	}
-	return n, elements, err
+	return count, elements, err
 }

@@ -194,10 +194,11 @@ func CompletedStepOf(s *job.Step) CompletedStep {
 	if done.Error != nil {
 		done.Error.Stack = ""
 	}
-	if c := s.Children; c != nil {
-		done.Child = c.Child
-		done.Index = c.Index
-		done.Count = c.Count
+
+	if children := s.Children; children != nil {
+		done.Child = children.Child
+		done.Index = children.Index
+		done.Count = children.Count
 	} else {
 		done.Signal = s.Signal
 	}
