@@ -78,12 +78,13 @@ func Copy(f File, src io.Reader) error {
 	return cmp.Or(err, w.Wait())
 }
 
-// Truncate shrinks f to size bytes.
+// Truncate shrinks f to size bytes, in steps of truncateBytes with a sync after each.
 func Truncate(f *os.File, size int64) error {
 	info, err := f.Stat()
 	if err != nil {
 		return err
 	}
+
 	for n := info.Size() - truncateBytes; n > size; n -= truncateBytes {
 		if err := f.Truncate(n); err != nil {
 			return err

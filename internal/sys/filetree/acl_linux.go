@@ -39,6 +39,7 @@ func copyACL(f *os.File, root *os.Root, name string, mode os.FileMode) error {
 			return nil
 		}
 	}
+
 	if err != nil {
 		return fmt.Errorf("cannot keep the ACL of the existing file (%w); delete the file first", err)
 	}

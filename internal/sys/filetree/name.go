@@ -35,6 +35,7 @@ func DecodeName(text string) (name string, ok bool) {
 		}
 		parts[i] = string(b) + parts[i][2:]
 	}
+
 	name = strings.Join(parts, "")
 	return name, EncodeName(name) == text
 }

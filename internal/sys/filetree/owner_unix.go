@@ -32,12 +32,14 @@ func copyOwner(f *os.File, old fs.FileInfo) error {
 	if err != nil {
 		return err
 	}
+
 	have, want := sysStat(info), sysStat(old)
 	if have.Uid == want.Uid && have.Gid == want.Gid {
 		return nil
 	}
 	if err := f.Chown(int(want.Uid), int(want.Gid)); err != nil {
-		return fmt.Errorf("cannot keep the owner %d:%d of the existing file (%w); change its owner or delete it first", want.Uid, want.Gid, errors.Unwrap(err))
+		return fmt.Errorf("cannot keep the owner %d:%d of the existing file (%w); change its owner or delete it first",
+			want.Uid, want.Gid, errors.Unwrap(err))
 	}
 	return nil
 }

@@ -41,6 +41,7 @@ func OpenRegular(open func(string, int, fs.FileMode) (*os.File, error), name str
 	if err != nil {
 		return nil, err
 	}
+
 	info, err := f.Stat()
 	if err == nil && !info.Mode().IsRegular() {
 		err = &fs.PathError{Op: "open", Path: name, Err: ErrNotRegular}

@@ -48,6 +48,7 @@ func OpenPart(root *os.Root, target, sum string, size int64) (*Part, error) {
 	if !partPattern.MatchString(base) {
 		return nil, fmt.Errorf("invalid checksum %q for %q", sum, target)
 	}
+
 	p := &Part{root: root, name: path.Join(path.Dir(target), base), target: target, sum: sum, size: size}
 	if _, err := p.statTarget(); err != nil {
 		return nil, err
@@ -55,6 +56,7 @@ func OpenPart(root *os.Root, target, sum string, size int64) (*Part, error) {
 	if p.reopen() {
 		return p, nil
 	}
+
 	_ = root.Remove(p.name) // if this fails, so does the exclusive open
 	var err error
 	p.File, err = root.OpenFile(p.name, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
@@ -72,6 +74,7 @@ func (p *Part) reopen() bool {
 	if cmp.Or(err, dirErr) != nil || !named.Mode().IsRegular() || !isTrusted(named, dir) {
 		return false
 	}
+
 	f, err := p.root.OpenFile(p.name, os.O_RDWR|nonblockFlag, 0)
 	if err != nil {
 		return false
@@ -80,6 +83,7 @@ func (p *Part) reopen() bool {
 		_ = f.Close()
 		return false
 	}
+
 	p.File = f
 	p.Received = min(named.Size(), p.size)
 	return true
@@ -108,6 +112,7 @@ func (p *Part) Commit(ctx context.Context, mode fs.FileMode) (err error) {
 			_ = p.Discard()
 		}
 	}()
+
 	if err := p.Truncate(p.size); err != nil {
 		return err
 	}
@@ -118,6 +123,7 @@ func (p *Part) Commit(ctx context.Context, mode fs.FileMode) (err error) {
 	if sum != p.sum {
 		return fmt.Errorf("%w: got %s instead of %s", ErrChecksum, sum, p.sum)
 	}
+
 	old, err := p.statTarget()
 	if err != nil {
 		return err
@@ -130,6 +136,7 @@ func (p *Part) Commit(ctx context.Context, mode fs.FileMode) (err error) {
 			return err
 		}
 	}
+
 	if err := errors.Join(p.Chmod(mode), p.Sync(), p.Close()); err != nil {
 		return err
 	}

@@ -34,6 +34,7 @@ func (s *credentialSource) RetrieveWithCredContext(cc *credentials.CredContext) 
 	if err != nil {
 		return credentials.Value{}, fmt.Errorf("%w: %s", errCredentials, err.Error())
 	}
+
 	value, err := provider.RetrieveWithCredContext(cc)
 	if err == nil && (value.AccessKeyID == "" || value.SecretAccessKey == "") {
 		err = errors.New("the access key ID or the secret access key is missing")
@@ -42,6 +43,7 @@ func (s *credentialSource) RetrieveWithCredContext(cc *credentials.CredContext) 
 		// Wrapping the error would make a missing token file look like a missing object.
 		return value, fmt.Errorf("%w from %s: %s", errCredentials, description, err.Error())
 	}
+
 	s.current = provider
 	return value, nil
 }
@@ -50,11 +52,13 @@ func (s *credentialSource) choose() (_ credentials.Provider, description string,
 	if os.Getenv("AWS_ACCESS_KEY_ID") != "" || os.Getenv("AWS_SECRET_ACCESS_KEY") != "" {
 		return &credentials.EnvAWS{}, "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY", nil
 	}
+
 	name := cmp.Or(os.Getenv("AWS_PROFILE"), os.Getenv("AWS_DEFAULT_PROFILE"), "default")
 	profile, err := readProfile(name)
 	if err := cmp.Or(err, checkProfile(name, profile)); err != nil {
 		return nil, "", err
 	}
+
 	for key := range profile {
 		if strings.Contains(key, "access_key") || strings.HasPrefix(key, "sso_") || key == "credential_process" {
 			return &credentials.FileAWSCredentials{Profile: name}, fmt.Sprintf("the profile %q", name), nil
@@ -71,6 +75,7 @@ func checkProfile(name string, profile map[string]string) error {
 				"`credential_process = aws configure export-credentials --profile %[1]s`", name, key)
 		}
 	}
+
 	if cmp.Or(profile["endpoint_url"], profile["services"]) != "" && configuredEndpoint() == "" {
 		return fmt.Errorf("the profile %q sets an endpoint, which Orrery reads only from the environment; set AWS_ENDPOINT_URL", name)
 	}
@@ -89,6 +94,7 @@ func readProfile(name string) (map[string]string, error) {
 		if _, err := os.Stat(path); err != nil && os.Getenv(file.variable) == "" {
 			continue
 		}
+
 		text, err := os.ReadFile(path)
 		if err != nil {
 			return nil, fmt.Errorf("%w; check the file and %s", err, file.variable)
@@ -97,6 +103,7 @@ func readProfile(name string) (map[string]string, error) {
 		if err != nil {
 			return nil, fmt.Errorf("%s has a syntax error", path) // err quotes the line, which may hold a key
 		}
+
 		for _, section := range parsed.Sections() {
 			if strings.TrimPrefix(section.Name(), "profile ") == name {
 				found = true
@@ -104,6 +111,7 @@ func readProfile(name string) (map[string]string, error) {
 			}
 		}
 	}
+
 	if !found {
 		return nil, fmt.Errorf("the profile %q is not in %s; correct or unset AWS_PROFILE", name, strings.Join(paths, " or "))
 	}

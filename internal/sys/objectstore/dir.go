@@ -42,6 +42,7 @@ func (d dir) Put(ctx context.Context, name string, r io.Reader, size int64) erro
 		return err
 	}
 	d.removeAbandoned()
+
 	f, err := os.CreateTemp(d.path(partialDir), partialPrefix)
 	if err != nil {
 		return err
@@ -53,6 +54,7 @@ func (d dir) Put(ctx context.Context, name string, r io.Reader, size int64) erro
 	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return err
 	}
+
 	if err := os.Rename(f.Name(), d.path(name)); err != nil {
 		return err
 	}
@@ -62,9 +64,9 @@ func (d dir) Put(ctx context.Context, name string, r io.Reader, size int64) erro
 // removeAbandoned deletes the partial objects that killed processes left behind.
 func (d dir) removeAbandoned() {
 	entries, _ := os.ReadDir(d.path(partialDir))
-	for _, e := range entries {
-		if info, err := e.Info(); err == nil && strings.HasPrefix(e.Name(), partialPrefix) && time.Since(info.ModTime()) > time.Hour {
-			_ = os.Remove(d.path(partialDir + "/" + e.Name()))
+	for _, entry := range entries {
+		if info, err := entry.Info(); err == nil && strings.HasPrefix(entry.Name(), partialPrefix) && time.Since(info.ModTime()) > time.Hour {
+			_ = os.Remove(d.path(partialDir + "/" + entry.Name()))
 		}
 	}
 }
@@ -75,17 +77,18 @@ func (d dir) Get(_ context.Context, name string) (io.ReadCloser, error) {
 
 func (d dir) List(ctx context.Context, prefix string) ([]Object, error) {
 	var objects []Object
-	err := fs.WalkDir(os.DirFS(string(d)), path.Dir(prefix), func(name string, e fs.DirEntry, err error) error {
+	err := fs.WalkDir(os.DirFS(string(d)), path.Dir(prefix), func(name string, entry fs.DirEntry, err error) error {
 		if err != nil {
 			return ignoreMissing(err)
 		}
 		if name == partialDir || name == "lost+found" {
 			return fs.SkipDir
 		}
-		if e.IsDir() || !strings.HasPrefix(name, prefix) {
+		if entry.IsDir() || !strings.HasPrefix(name, prefix) {
 			return nil
 		}
-		info, err := e.Info()
+
+		info, err := entry.Info()
 		if err != nil {
 			return ignoreMissing(err)
 		}
@@ -101,10 +104,10 @@ func (d dir) List(ctx context.Context, prefix string) ([]Object, error) {
 
 func (d dir) Dirs(_ context.Context, parent string) (names []string, _ error) {
 	entries, err := os.ReadDir(d.path(parent))
-	for _, e := range entries {
-		info, err := os.Stat(d.path(parent + e.Name())) // follows links
-		if err == nil && info.IsDir() && !strings.HasPrefix(e.Name(), ".") && e.Name() != "lost+found" {
-			names = append(names, e.Name())
+	for _, entry := range entries {
+		info, err := os.Stat(d.path(parent + entry.Name())) // follows links
+		if err == nil && info.IsDir() && !strings.HasPrefix(entry.Name(), ".") && entry.Name() != "lost+found" {
+			names = append(names, entry.Name())
 		}
 	}
 	return names, ignoreMissing(err)

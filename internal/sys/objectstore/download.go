@@ -39,6 +39,7 @@ func (d *download) request() error {
 	if d.offset > 0 {
 		opts.Set("Range", fmt.Sprintf("bytes=%d-", d.offset))
 	}
+
 	body, info, header, err := d.bucket.client.GetObject(d.ctx, d.bucket.name, d.key, opts)
 	switch {
 	case err != nil:
@@ -55,6 +56,7 @@ func (d *download) request() error {
 		_ = body.Close()
 		return err
 	}
+
 	d.body = body
 	return nil
 }

@@ -58,6 +58,7 @@ func (r *retrier) backOff(ctx context.Context, cause error) error {
 	if ctx.Err() != nil || misconfigured || isPermanent(cause) {
 		return err
 	}
+
 	if r.failingSince.IsZero() {
 		r.failingSince = time.Now()
 	}
@@ -65,6 +66,7 @@ func (r *retrier) backOff(ctx context.Context, cause error) error {
 	if outage >= r.maxOutage || !reached && outage >= firstContactOutage {
 		return err
 	}
+
 	r.bucket.onRetry(err)
 	// Waiting as long as the outage has lasted doubles each delay.
 	if !ctxutil.Sleep(ctx, min(outage+10*time.Millisecond, maxBackoff)) {
@@ -78,6 +80,7 @@ func isPermanent(err error) bool {
 	if !responded {
 		return errors.Is(err, errReplaced)
 	}
+
 	temporary := response.StatusCode >= http.StatusInternalServerError ||
 		slices.Contains([]int{http.StatusRequestTimeout, http.StatusTooManyRequests}, response.StatusCode) ||
 		slices.Contains([]string{"RequestTimeout", "IncompleteBody", "BadDigest", "InternalError", "SlowDown"}, response.Code)

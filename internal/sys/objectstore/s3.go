@@ -51,11 +51,13 @@ func openBucket(location string, dial dialFunc) (Store, error) {
 	if s3utils.CheckValidBucketName(name) != nil || strings.ContainsAny(location, ":@?") {
 		return nil, errLocation
 	}
+
 	endpoint := cmp.Or(configuredEndpoint(), "https://s3.amazonaws.com")
 	scheme, host, _ := strings.Cut(strings.TrimSuffix(endpoint, "/"), "://")
 	if !slices.Contains([]string{"http", "https"}, scheme) || strings.ContainsAny(host, "/@?") {
 		return nil, errors.New("AWS_ENDPOINT_URL must have the form https://HOST[:PORT], without a bucket or credentials")
 	}
+
 	transport := newTransport(dial)
 	client, err := minio.NewCore(host, &minio.Options{
 		Secure:     scheme == "https",
@@ -68,6 +70,7 @@ func openBucket(location string, dial dialFunc) (Store, error) {
 		return nil, fmt.Errorf("AWS_ENDPOINT_URL: %w", err)
 	}
 	client.SetS3EnableDualstack(false) // private VPC endpoints may serve only the standard host names
+
 	return &bucket{
 		client:        client,
 		name:          name,
@@ -89,16 +92,17 @@ func (b *bucket) List(ctx context.Context, prefix string) ([]Object, error) {
 	var objects []Object
 	opts := minio.ListObjectsOptions{Prefix: b.prefix + prefix, Recursive: true}
 	retrier := b.newRetrier("list", prefix, b.maxReadOutage)
+
 	err := retrier.do(ctx, func() error {
-		for o := range b.client.ListObjectsIter(ctx, b.name, opts) {
-			if o.Err != nil {
+		for object := range b.client.ListObjectsIter(ctx, b.name, opts) {
+			if object.Err != nil {
 				opts.MaxKeys = retryPageSize
-				return o.Err
+				return object.Err
 			}
 			retrier.noteProgress()
-			opts.StartAfter = o.Key
-			if !strings.HasSuffix(o.Key, "/") { // some tools create objects that stand for directories
-				objects = append(objects, Object{strings.TrimPrefix(o.Key, b.prefix), o.Size})
+			opts.StartAfter = object.Key
+			if !strings.HasSuffix(object.Key, "/") { // some tools create objects that stand for directories
+				objects = append(objects, Object{strings.TrimPrefix(object.Key, b.prefix), object.Size})
 			}
 		}
 		return ctx.Err() // cancellation ends the iterator without an error
@@ -113,11 +117,11 @@ func (b *bucket) List(ctx context.Context, prefix string) ([]Object, error) {
 func (b *bucket) Dirs(ctx context.Context, parent string) (names []string, _ error) {
 	err := b.newRetrier("list", parent, b.maxReadOutage).do(ctx, func() error {
 		names = nil
-		for o := range b.client.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: b.prefix + parent}) {
-			if o.Err != nil {
-				return o.Err
+		for object := range b.client.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: b.prefix + parent}) {
+			if object.Err != nil {
+				return object.Err
 			}
-			if name, _, isDir := strings.Cut(strings.TrimPrefix(o.Key, b.prefix+parent), "/"); isDir {
+			if name, _, isDir := strings.Cut(strings.TrimPrefix(object.Key, b.prefix+parent), "/"); isDir {
 				names = append(names, name)
 			}
 		}

@@ -37,6 +37,7 @@ func (b *bucket) putMultipart(ctx context.Context, name string, r io.Reader, siz
 	if err != nil {
 		return b.explain("write", name, err)
 	}
+
 	err = u.send(ctx, r, size)
 	if err != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), connectTimeout)
@@ -86,6 +87,7 @@ func (u *upload) complete(ctx context.Context) error {
 	if minio.ToErrorResponse(err).Code != minio.NoSuchUpload {
 		return err
 	}
+
 	// An attempt whose response was lost may have completed the upload.
 	info, statErr := u.bucket.client.StatObject(ctx, u.bucket.name, u.key, minio.StatObjectOptions{})
 	if info.UserMetadata[uploadTagKey] == u.tag || statErr != nil && !isPermanent(statErr) {

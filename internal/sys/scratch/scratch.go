@@ -29,6 +29,7 @@ func Dir() (dir string, remove func(), err error) {
 		return "", nil, fmt.Errorf("cannot create a temporary directory (%w); set TMPDIR to a writable directory", err)
 	}
 	removeAbandoned(filepath.Dir(root))
+
 	unlock, _ := atomicfs.TryLock(filepath.Join(root, lockName)) // the file system may not support locks
 	dir = filepath.Join(root, dirName)
 	remove = func() {
@@ -37,6 +38,7 @@ func Dir() (dir string, remove func(), err error) {
 		}
 		_ = os.RemoveAll(root)
 	}
+
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		remove()
 		return "", nil, err

@@ -34,6 +34,7 @@ func OpenCgroups(dir string) (*Cgroups, error) {
 	} else if err := os.Mkdir(dir, 0o755); err != nil && !errors.Is(err, os.ErrExist) {
 		return nil, err
 	}
+
 	var fs unix.Statfs_t
 	if err := unix.Statfs(dir, &fs); err != nil {
 		return nil, &os.PathError{Op: "statfs", Path: dir, Err: err}
@@ -41,9 +42,10 @@ func OpenCgroups(dir string) (*Cgroups, error) {
 	if fs.Type != unix.CGROUP2_SUPER_MAGIC {
 		return nil, fmt.Errorf("%s is not a cgroup v2 directory", dir)
 	}
-	c := &Cgroups{dir: dir, enabledControllers: make(map[string]bool)}
-	c.removeStale()
-	return c, c.enableControllers()
+
+	cgroups := &Cgroups{dir: dir, enabledControllers: make(map[string]bool)}
+	cgroups.removeStale()
+	return cgroups, cgroups.enableControllers()
 }
 
 // prepareDelegatedCgroup checks that systemd has delegated this process's cgroup. It moves all
@@ -59,15 +61,17 @@ func prepareDelegatedCgroup() (string, error) {
 	if !isDelegated(own) {
 		return "", errors.New("the agent's cgroup is not delegated, so the agent cannot manage it; set Delegate=yes in the agent's systemd unit")
 	}
+
 	leaf := filepath.Join(own, agentCgroup)
 	if err := os.Mkdir(leaf, 0o755); err != nil && !errors.Is(err, os.ErrExist) {
 		return "", err
 	}
-	all, err := os.ReadFile(filepath.Join(own, "cgroup.procs"))
+
+	pids, err := os.ReadFile(filepath.Join(own, "cgroup.procs"))
 	if err != nil {
 		return "", err
 	}
-	for pid := range strings.FieldsSeq(string(all)) {
+	for pid := range strings.FieldsSeq(string(pids)) {
 		if err := writeCgroupFile(leaf, "cgroup.procs", pid); err != nil && !errors.Is(err, unix.ESRCH) {
 			return "", err
 		}
@@ -95,17 +99,18 @@ func ownCgroup() (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	for line := range strings.Lines(string(mounts)) {
-		// Each line has the format described in proc_pid_mountinfo(5). f[3] is the mount's root,
-		// and f[4] is the mount point. The file system type is the first field after the dash.
+		// Each line has the format described in proc_pid_mountinfo(5). fields[3] is the mount's root,
+		// and fields[4] is the mount point. The file system type is the first field after the dash.
 		before, after, _ := strings.Cut(line, " - ")
-		f := strings.Fields(before)
-		if !strings.HasPrefix(after, "cgroup2 ") || len(f) < 5 {
+		fields := strings.Fields(before)
+		if !strings.HasPrefix(after, "cgroup2 ") || len(fields) < 5 {
 			continue
 		}
 		for group := range strings.Lines(string(groups)) {
 			if path, ok := strings.CutPrefix(strings.TrimSpace(group), "0::"); ok {
-				return filepath.Join(f[4], strings.TrimPrefix(path, f[3])), nil
+				return filepath.Join(fields[4], strings.TrimPrefix(path, fields[3])), nil
 			}
 		}
 	}
@@ -114,18 +119,18 @@ func ownCgroup() (string, error) {
 
 // enableControllers enables the available memory, cpu and pids controllers for child cgroups.
 func (cg *Cgroups) enableControllers() error {
-	all, err := os.ReadFile(filepath.Join(cg.dir, "cgroup.controllers"))
+	available, err := os.ReadFile(filepath.Join(cg.dir, "cgroup.controllers"))
 	if err != nil {
 		return err
 	}
-	for c := range strings.FieldsSeq(string(all)) {
-		if c != "memory" && c != "cpu" && c != "pids" {
+	for controller := range strings.FieldsSeq(string(available)) {
+		if controller != "memory" && controller != "cpu" && controller != "pids" {
 			continue
 		}
-		if err := writeCgroupFile(cg.dir, "cgroup.subtree_control", "+"+c); err != nil {
+		if err := writeCgroupFile(cg.dir, "cgroup.subtree_control", "+"+controller); err != nil {
 			return err
 		}
-		cg.enabledControllers[c] = true
+		cg.enabledControllers[controller] = true
 	}
 	return nil
 }
@@ -140,7 +145,7 @@ func (cg *Cgroups) removeStale() {
 
 // New creates a cgroup with the given limits and returns its directory, for use as
 // Command.CgroupDir. Remove it with RemoveCgroup.
-func (cg *Cgroups) New(l CgroupLimits) (string, error) {
+func (cg *Cgroups) New(limits CgroupLimits) (string, error) {
 	dir, err := os.MkdirTemp(cg.dir, cgroupPrefix)
 	if err != nil {
 		return "", err
@@ -150,20 +155,22 @@ func (cg *Cgroups) New(l CgroupLimits) (string, error) {
 			err = writeCgroupFile(dir, file, value)
 		}
 	}
-	if l.Memory > 0 {
-		set("memory.max", strconv.FormatInt(l.Memory, 10))
+
+	if limits.Memory > 0 {
+		set("memory.max", strconv.FormatInt(limits.Memory, 10))
 		if _, statErr := os.Stat(filepath.Join(dir, "memory.swap.max")); statErr == nil {
 			set("memory.swap.max", "0")
 		}
 		set("memory.oom.group", "1")
 	}
-	if l.CPUs > 0 {
+	if limits.CPUs > 0 {
 		const period = 100_000 // microseconds
-		set("cpu.max", fmt.Sprintf("%d %d", max(int64(l.CPUs*period), 1000), period))
+		set("cpu.max", fmt.Sprintf("%d %d", max(int64(limits.CPUs*period), 1000), period))
 	}
-	if l.Processes > 0 {
-		set("pids.max", strconv.FormatInt(l.Processes, 10))
+	if limits.Processes > 0 {
+		set("pids.max", strconv.FormatInt(limits.Processes, 10))
 	}
+
 	if err != nil {
 		RemoveCgroup(dir)
 		return "", err
@@ -173,13 +180,13 @@ func (cg *Cgroups) New(l CgroupLimits) (string, error) {
 
 // OutOfMemory reports whether the OOM killer has killed a process in the cgroup.
 func OutOfMemory(group string) bool {
-	b, err := os.ReadFile(filepath.Join(group, "memory.events"))
+	events, err := os.ReadFile(filepath.Join(group, "memory.events"))
 	if err != nil {
 		return false
 	}
-	for line := range strings.Lines(string(b)) {
-		if n, ok := strings.CutPrefix(strings.TrimSpace(line), "oom_kill "); ok {
-			return n != "0"
+	for line := range strings.Lines(string(events)) {
+		if kills, ok := strings.CutPrefix(strings.TrimSpace(line), "oom_kill "); ok {
+			return kills != "0"
 		}
 	}
 	return false

@@ -20,6 +20,7 @@ func (p *Pool) Claim(name string, timeout time.Duration) bool {
 		p.claim = f.(*os.File)
 		return true
 	}
+
 	id := fmt.Sprintf("%s-%.16x", ProcessTitle, sha256.Sum256([]byte(name)))
 	for deadline := time.Now().Add(timeout); ; time.Sleep(5 * time.Millisecond) {
 		f, taken := tryClaim(id)

@@ -66,6 +66,7 @@ func signalAttached(group string) (remaining []int) {
 	list, _ := os.ReadFile(filepath.Join(group, "cgroup.procs"))
 	pids := strings.Fields(string(list))
 	killed := 0
+
 	for _, field := range pids {
 		pid, _ := strconv.Atoi(field)
 		detached, err := isDetached(pid)
@@ -77,6 +78,7 @@ func signalAttached(group string) (remaining []int) {
 			killed++
 		}
 	}
+
 	// A command may fork faster than its processes can be listed.
 	name := filepath.Base(group)
 	isCommand := strings.HasPrefix(name, cgroupPrefix) && !strings.HasSuffix(name, ".service")
@@ -97,6 +99,7 @@ func isDetached(pid int) (bool, error) {
 		if strings.HasPrefix(string(status), "Name:\t"+detachedName+"\n") {
 			return true, nil
 		}
+
 		_, parent, _ := strings.Cut(string(status), "\nPPid:")
 		if _, err := fmt.Sscan(parent, &pid); err != nil {
 			return false, err

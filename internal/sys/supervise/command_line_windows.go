@@ -21,6 +21,7 @@ func commandLine(c *Command) (path, line string, err error) {
 	if err != nil {
 		return "", "", err
 	}
+
 	argv := append([]string{path}, c.Argv[1:]...)
 	switch name := strings.ToLower(strings.TrimRight(filepath.Base(path), ". ")); {
 	case name == "cmd.exe":
@@ -38,6 +39,7 @@ func shellCommandLine(argv []string) string {
 	if start == 0 {
 		return windows.ComposeCommandLine(argv)
 	}
+
 	script := windows.ComposeCommandLine(argv[start:])
 	if start == len(argv)-1 {
 		script = argv[start]
@@ -51,7 +53,9 @@ func batchCommandLine(argv []string) (shell, line string, err error) {
 	script := `"` + argv[0] + `"`
 	for i, arg := range argv[1:] {
 		if at := strings.IndexAny(arg, "\"%&<>^|\r\n"); at >= 0 {
-			return "", "", fmt.Errorf("argument %d contains %q, which a batch file would interpret; pass the value in an environment variable", i+1, arg[at])
+			return "", "", fmt.Errorf(
+				"argument %d contains %q, which a batch file would interpret; pass the value in an environment variable",
+				i+1, arg[at])
 		}
 		if arg == "" || strings.ContainsAny(arg, " \t,;=()") {
 			// Unless doubled, a final backslash escapes the quote when the batch file passes it to a program.
@@ -60,6 +64,7 @@ func batchCommandLine(argv []string) (shell, line string, err error) {
 		}
 		script += " " + arg
 	}
+
 	system, err := windows.GetSystemDirectory()
 	return filepath.Join(system, "cmd.exe"), `cmd.exe /d /v:off /s /c "` + script + `"`, err
 }

@@ -40,10 +40,10 @@ func (p *Pool) RunInContainer(conn *net.UnixConn, c *Command, lifetime Lifetime)
 		return Exit{}, fmt.Errorf("contact the container: %w", err)
 	}
 
-	s := &supervisorConn{conn: conn, receivedFrames: make(chan frame, 4)}
-	go s.readLoop()
+	supervisor := &supervisorConn{conn: conn, receivedFrames: make(chan frame, 4)}
+	go supervisor.readLoop()
 	deadline, deadlineChanged := lifetime.Deadline()
-	_, err := s.startCommand(c, deadline)
+	_, err := supervisor.startCommand(c, deadline)
 	if errors.Is(err, errNoResponse) {
 		return Exit{SupervisorLost: true}, nil
 	}
@@ -52,7 +52,7 @@ func (p *Pool) RunInContainer(conn *net.UnixConn, c *Command, lifetime Lifetime)
 	}
 
 	lifetime.OnStarted()
-	command := &runningCommand{supervisor: s, lifetime: lifetime, deadlineChanged: deadlineChanged}
+	command := &runningCommand{supervisor: supervisor, lifetime: lifetime, deadlineChanged: deadlineChanged}
 	return command.wait(), nil
 }
 
@@ -60,9 +60,9 @@ func (p *Pool) RunInContainer(conn *net.UnixConn, c *Command, lifetime Lifetime)
 func ReapOrphans() {
 	supervisorPIDs.Lock()
 	defer supervisorPIDs.Unlock()
-	for _, i := range listProcesses()[unix.Getpid()] {
-		if i.zombie && i.sessionID != ownSession() && !supervisorPIDs.pids[i.pid] {
-			_, _ = unix.Wait4(i.pid, nil, unix.WNOHANG, nil)
+	for _, process := range listProcesses()[unix.Getpid()] {
+		if process.zombie && process.sessionID != ownSession() && !supervisorPIDs.pids[process.pid] {
+			_, _ = unix.Wait4(process.pid, nil, unix.WNOHANG, nil)
 		}
 	}
 }
@@ -104,18 +104,18 @@ func (s *supervisor) connectFromContainer() (err error) {
 
 // resolve completes a command with the image's environment and working directory. It may change those
 // of this process, because no other command follows.
-func (s *containerState) resolve(c *startRequest) error {
+func (s *containerState) resolve(request *startRequest) error {
 	s.startTimer.Stop()
 	s.commandTried = true
 
 	// Unless the image sets HOME, the engine picks one of these directories, where only root can write.
 	imageDir, _ := unix.Getwd()
-	isRoot := os.Getuid() == 0 && (c.User == nil || c.User.UID == 0)
+	isRoot := os.Getuid() == 0 && (request.User == nil || request.User.UID == 0)
 	if !isRoot && slices.Contains([]string{"/root", "/", imageDir}, os.Getenv("HOME")) {
 		_ = os.Setenv("HOME", "/tmp")
 	}
 
-	if c.Dir != "" && os.Chdir(c.Dir) != nil {
+	if request.Dir != "" && os.Chdir(request.Dir) != nil {
 		return syscall.ENOTDIR
 	}
 	dir, err := unix.Getwd()
@@ -123,20 +123,20 @@ func (s *containerState) resolve(c *startRequest) error {
 		return err
 	}
 
-	for _, entry := range c.Env {
+	for _, entry := range request.Env {
 		name, value, _ := strings.Cut(entry, "=")
-		if name == "PWD" && value == c.Dir {
+		if name == "PWD" && value == request.Dir {
 			value = dir
 		}
 		if err := os.Setenv(name, value); err != nil {
 			return err
 		}
 	}
-	c.Dir, c.Env = dir, os.Environ()
+	request.Dir, request.Env = dir, os.Environ()
 
-	if filepath.Base(c.Path) == c.Path {
-		c.Path, _ = exec.LookPath(c.Path) // with ErrDot, the path is still valid
-		if c.Path == "" {
+	if filepath.Base(request.Path) == request.Path {
+		request.Path, _ = exec.LookPath(request.Path) // with ErrDot, the path is still valid
+		if request.Path == "" {
 			return syscall.ENOENT
 		}
 	}

@@ -25,22 +25,24 @@ func (s *supervisorConn) requestDetach(pipes []*os.File) error {
 			return err
 		}
 	}
+
 	_, _, err := s.conn.WriteMsgUnix(appendFrame(nil, cmdDetach, nil), unix.UnixRights(fds...), nil)
 	return err
 }
 
 // detach ends the supervision of the current command, unless it has ended or is being killed.
 func (s *supervisor) detach() {
-	c := s.currentCommand
-	if c == nil || c.killingSince != 0 || c.reap() {
+	command := s.currentCommand
+	if command == nil || command.killingSince != 0 || command.reap() {
 		s.closeReceivedFDs()
 		return
 	}
+
 	markDetached()
 	s.currentCommand = nil
-	s.detachedCommand = c
-	c.exitStatus.Detached = true
-	s.send(eventFinished, encodeBody(c.exitStatus))
+	s.detachedCommand = command
+	command.exitStatus.Detached = true
+	s.send(eventFinished, encodeBody(command.exitStatus))
 }
 
 // outliveDetached discards the output of the detached processes until all of them have exited.
@@ -50,6 +52,7 @@ func (s *supervisor) outliveDetached() {
 	for _, fd := range s.receivedFDs {
 		pipes = append(pipes, unix.PollFd{Fd: int32(fd), Events: unix.POLLIN})
 	}
+
 	for !s.detachedCommand.reap() {
 		if _, err := unix.Poll(pipes, int(detachedReapInterval.Milliseconds())); err != nil {
 			continue
@@ -64,6 +67,7 @@ func (s *supervisor) outliveDetached() {
 			}
 		}
 	}
+
 	RemoveCgroup(s.detachedCommand.cgroupDir)
 }
 

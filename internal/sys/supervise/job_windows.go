@@ -32,6 +32,7 @@ func newJobObject() (jobObject, error) {
 	if err != nil {
 		return 0, fmt.Errorf("create a job object: %w", err)
 	}
+
 	j := jobObject(h)
 	// Without the second flag, a crashed process could wait forever for someone to close a dialog.
 	if err := j.setLimits(windows.JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE | windows.JOB_OBJECT_LIMIT_DIE_ON_UNHANDLED_EXCEPTION); err != nil {
@@ -60,6 +61,7 @@ func (j jobObject) start(c *Command) (<-chan int, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	cmd := &exec.Cmd{
 		Path:   path,
 		Args:   c.Argv,
@@ -71,18 +73,21 @@ func (j jobObject) start(c *Command) (<-chan int, error) {
 	if c.Stdin != nil {
 		cmd.Stdin = c.Stdin
 	}
+
 	// The process is suspended until it is in the job object, so that it cannot start a child outside. Its own
 	// process group keeps it from receiving the Ctrl-C that drains the agent.
 	cmd.SysProcAttr = &syscall.SysProcAttr{CmdLine: line, CreationFlags: windows.CREATE_SUSPENDED | windows.CREATE_NEW_PROCESS_GROUP}
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
+
 	handleErr := cmd.Process.WithHandle(func(process uintptr) { err = j.assignAndResume(process) })
 	if err := cmp.Or(handleErr, err); err != nil {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
 		return nil, fmt.Errorf("add the process to a job object: %w", err)
 	}
+
 	exitCode := make(chan int, 1)
 	go func() {
 		_ = cmd.Wait()
@@ -110,6 +115,7 @@ func (j jobObject) processes() []uintptr {
 	var pinner runtime.Pinner
 	pinner.Pin(&list)
 	defer pinner.Unpin()
+
 	// If there are more processes, the call fills the list and returns ERROR_MORE_DATA.
 	_ = windows.QueryInformationJobObject(windows.Handle(j), windows.JobObjectBasicProcessIdList,
 		uintptr(unsafe.Pointer(&list)), uint32(unsafe.Sizeof(list)), nil)

@@ -27,6 +27,7 @@ func (s *supervisorConn) launch() error {
 	enableSubreaper()
 	supervisorPIDs.Lock()
 	defer supervisorPIDs.Unlock()
+
 	s.startedAt = Now()
 	if err := s.supervisorCmd.Start(); err != nil {
 		return err
@@ -54,10 +55,12 @@ func (s *supervisorConn) killOrphanedProcesses(group int) Exit {
 	if group > 0 {
 		_ = unix.Kill(-group, unix.SIGKILL)
 	}
+
 	exit := Exit{SupervisorLost: true, MayHaveOrphans: true}
 	if !enableSubreaper() {
 		return exit
 	}
+
 	// Wait for the supervisor to exit completely before looking for orphans. A closed socket is not
 	// enough, because the kernel closes the socket before it makes the supervisor's children the
 	// children of this process.
@@ -86,28 +89,30 @@ func (s *supervisorConn) killOrphanedProcesses(group int) Exit {
 func killOrphans(since Time) (survivors []string, allExited bool) {
 	supervisorPIDs.Lock()
 	defer supervisorPIDs.Unlock()
-	all, session := listProcesses(), ownSession()
-	var first []processInfo
-	for _, i := range all[unix.Getpid()] {
+
+	tree, session := listProcesses(), ownSession()
+	var orphans []processInfo
+	for _, process := range tree[unix.Getpid()] {
 		// A child of this process is either an adopted orphan or a process that this process
 		// started itself. The session ID tells them apart. An orphan descends from a supervisor, so
 		// it is in a different session. A child that this process started shares its session,
 		// unless the child calls setsid.
-		if i.sessionID != session && i.startedAt >= since && !supervisorPIDs.pids[i.pid] {
-			first = append(first, i)
+		if process.sessionID != session && process.startedAt >= since && !supervisorPIDs.pids[process.pid] {
+			orphans = append(orphans, process)
 		}
 	}
-	for _, i := range all.withDescendants(first) {
-		if i.zombie {
+
+	for _, process := range tree.withDescendants(orphans) {
+		if process.zombie {
 			continue
 		}
-		_ = unix.Kill(i.pid, unix.SIGKILL)
-		survivors = append(survivors, i.String())
+		_ = unix.Kill(process.pid, unix.SIGKILL)
+		survivors = append(survivors, process.String())
 	}
-	for _, i := range first {
-		_, _ = unix.Wait4(i.pid, nil, unix.WNOHANG, nil)
+	for _, process := range orphans {
+		_, _ = unix.Wait4(process.pid, nil, unix.WNOHANG, nil)
 	}
-	return survivors, len(first) == 0
+	return survivors, len(orphans) == 0
 }
 
 // processInfo describes a process in the system's process table.
@@ -126,21 +131,21 @@ func (d processInfo) String() string { return fmt.Sprintf("%d (%s)", d.pid, d.na
 type processTree map[int][]processInfo
 
 // withDescendants returns the given processes and all of their descendants.
-func (t processTree) withDescendants(first []processInfo) []processInfo {
-	all := append([]processInfo(nil), first...)
-	for i := 0; i < len(all); i++ {
-		all = append(all, t[all[i].pid]...)
+func (t processTree) withDescendants(roots []processInfo) []processInfo {
+	processes := append([]processInfo(nil), roots...)
+	for i := 0; i < len(processes); i++ {
+		processes = append(processes, t[processes[i].pid]...)
 	}
-	return all
+	return processes
 }
 
 // liveDescendants returns the descendants of this process, excluding zombies.
-func liveDescendants() (all []processInfo) {
-	f := listProcesses()
-	for _, i := range f.withDescendants(f[unix.Getpid()]) {
-		if !i.zombie {
-			all = append(all, i)
+func liveDescendants() (live []processInfo) {
+	tree := listProcesses()
+	for _, process := range tree.withDescendants(tree[unix.Getpid()]) {
+		if !process.zombie {
+			live = append(live, process)
 		}
 	}
-	return all
+	return live
 }

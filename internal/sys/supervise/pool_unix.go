@@ -89,11 +89,13 @@ func (p *Pool) Run(c *Command, lifetime Lifetime) (Exit, error) {
 				Err:  errno,
 			}
 		}
+
 		conn.close()
 		if errors.Is(err, errNoResponse) {
 			lifetime.OnStarted() // the command may have started, so it must not be started again
 			return conn.killOrphanedProcesses(0), nil
 		}
+
 		// The request could not be sent. A reused supervisor may have been killed while it was
 		// idle, so loop and try another supervisor. If this supervisor was newly started, return
 		// the error instead.
@@ -106,6 +108,7 @@ func (p *Pool) Run(c *Command, lifetime Lifetime) (Exit, error) {
 func (p *Pool) acquire() (c *supervisorConn, isNew bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	if n := len(p.idleSupervisors); n > 0 {
 		c := p.idleSupervisors[n-1]
 		p.idleSupervisors = p.idleSupervisors[:n-1]
@@ -117,20 +120,20 @@ func (p *Pool) acquire() (c *supervisorConn, isNew bool, err error) {
 }
 
 // release returns a supervisor to the pool.
-func (p *Pool) release(c *supervisorConn) {
+func (p *Pool) release(conn *supervisorConn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.idleSupervisors = append(p.idleSupervisors, c)
-	c.idleTimer = time.AfterFunc(idleTimeout, func() { p.expireIdle(c) })
+	p.idleSupervisors = append(p.idleSupervisors, conn)
+	conn.idleTimer = time.AfterFunc(idleTimeout, func() { p.expireIdle(conn) })
 }
 
 // expireIdle stops a supervisor if it is still idle.
-func (p *Pool) expireIdle(l *supervisorConn) {
+func (p *Pool) expireIdle(conn *supervisorConn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if i := slices.Index(p.idleSupervisors, l); i >= 0 {
+	if i := slices.Index(p.idleSupervisors, conn); i >= 0 {
 		p.idleSupervisors = slices.Delete(p.idleSupervisors, i, i+1)
-		l.close()
+		conn.close()
 	}
 }
 
@@ -139,6 +142,7 @@ func startSupervisor(claim *os.File) (*supervisorConn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("locate the current executable: %w", err)
 	}
+
 	parentEnd, childEnd, err := socketPair()
 	if err != nil {
 		return nil, fmt.Errorf("create the supervisor socket: %w", err)
@@ -149,14 +153,15 @@ func startSupervisor(claim *os.File) (*supervisorConn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("create the supervisor socket: %w", err)
 	}
-	c := &supervisorConn{
-		conn:           conn.(*net.UnixConn),
+
+	supervisor := &supervisorConn{
+		conn:           conn.(*net.UnixConn), // socketPair creates Unix sockets
 		receivedFrames: make(chan frame, 4),
 		exited:         make(chan struct{}),
-	} // socketPair creates Unix sockets
+	}
 	// Do not use exec.CommandContext, because cancelling the context would kill the supervisor
 	// without cleanup. The supervisor cleans up and exits when the socket closes.
-	c.supervisorCmd = &exec.Cmd{
+	supervisor.supervisorCmd = &exec.Cmd{
 		Path:        path,
 		Args:        []string{ProcessTitle},
 		Stderr:      os.Stderr,
@@ -165,14 +170,16 @@ func startSupervisor(claim *os.File) (*supervisorConn, error) {
 		ExtraFiles:  []*os.File{childEnd},     // the supervisor receives this socket as descriptor socketFD
 	}
 	if claim != nil {
-		c.supervisorCmd.ExtraFiles = append(c.supervisorCmd.ExtraFiles, claim) // pass on the lock socket (see Claim), so that the lock stays held while the supervisor runs
+		// The lock (see Claim) stays held while the supervisor runs.
+		supervisor.supervisorCmd.ExtraFiles = append(supervisor.supervisorCmd.ExtraFiles, claim)
 	}
-	if err := c.launch(); err != nil {
-		_ = c.conn.Close()
+
+	if err := supervisor.launch(); err != nil {
+		_ = supervisor.conn.Close()
 		return nil, fmt.Errorf("start %s as %s: %w", path, ProcessTitle, err)
 	}
-	go c.readLoop()
-	return c, nil
+	go supervisor.readLoop()
+	return supervisor, nil
 }
 
 // socketPair returns a pair of connected Unix sockets.
@@ -197,21 +204,22 @@ func (s *supervisorConn) readLoop() {
 		}
 	}()
 	defer close(s.receivedFrames)
-	var in []byte
+
+	var pending []byte
 	buf := make([]byte, 1<<10)
 	for {
 		n, err := s.conn.Read(buf)
-		in = append(in, buf[:n]...)
+		pending = append(pending, buf[:n]...)
 		for {
-			f, rest, ok, bad := cutFrame(in)
-			if bad != nil {
+			f, rest, ok, frameErr := cutFrame(pending)
+			if frameErr != nil {
 				return
 			}
 			if !ok {
 				break
 			}
 			s.receivedFrames <- frame{f.messageType, append([]byte(nil), f.body...)}
-			in = rest
+			pending = rest
 		}
 		if err != nil {
 			return
@@ -250,10 +258,12 @@ func (s *supervisorConn) startCommand(c *Command, deadline Time) (pid int, err e
 	for _, fd := range files {
 		_ = unix.SetNonblock(fd, false) // programs expect blocking standard streams
 	}
+
 	_ = s.conn.SetWriteDeadline(time.Now().Add(startResponseTimeout))
 	if _, _, err := s.conn.WriteMsgUnix(appendFrame(nil, cmdFiles, nil), unix.UnixRights(files...), nil); err != nil {
 		return 0, err
 	}
+
 	start := startRequest{
 		Path:      c.Path,
 		Dir:       c.Dir,
@@ -268,6 +278,7 @@ func (s *supervisorConn) startCommand(c *Command, deadline Time) (pid int, err e
 		return 0, err
 	}
 	_ = s.conn.SetWriteDeadline(time.Time{})
+
 	select {
 	case f := <-s.receivedFrames:
 		switch n, err := decodeNumber(f.body); {

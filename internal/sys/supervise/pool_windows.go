@@ -38,34 +38,40 @@ func (p *Pool) Run(c *Command, lifetime Lifetime) (Exit, error) {
 	if c.User != nil || len(c.Limits) > 0 {
 		return Exit{}, errors.New("running a command as another user or with resource limits is not supported on Windows")
 	}
+
 	job, err := newJobObject()
 	if err != nil {
 		return Exit{}, err
 	}
 	defer job.close()
+
 	watch, err := p.watch(job)
 	if err != nil {
 		return Exit{}, err
 	}
 	defer watch.setDeadline(unwatch)
-	r := runningCommand{job: job, watch: watch, lifetime: lifetime}
-	if !r.refreshDeadline() {
+
+	command := runningCommand{job: job, watch: watch, lifetime: lifetime}
+	if !command.refreshDeadline() {
 		return Exit{DeadlineExceeded: true}, nil
 	}
+
 	exitCode, err := job.start(c)
 	if err != nil {
 		return Exit{}, err
 	}
 	lifetime.OnStarted()
-	exit := r.waitForMainProcess(exitCode)
+
+	exit := command.waitForMainProcess(exitCode)
 	if !exit.Stopped && !exit.DeadlineExceeded {
-		interrupted := r.waitForLeftovers()
+		interrupted := command.waitForLeftovers()
 		if len(job.processes()) == 0 {
 			return exit, nil
 		}
-		exit.Detached = !interrupted && lifetime.Detach != nil && r.detach()
+		exit.Detached = !interrupted && lifetime.Detach != nil && command.detach()
 		exit.KilledLeftoverChildren = !exit.Detached
 	}
+
 	if !exit.Detached {
 		exit.UnkillableProcesses = job.killAndWait()
 	}
@@ -81,6 +87,7 @@ func (p *Pool) watch(job jobObject) (w watchedJob, err error) {
 			return w, nil
 		}
 	}
+
 	p.supervisor, err = startSupervisor(p.claim)
 	if err != nil {
 		return w, err
@@ -142,12 +149,14 @@ func (c *runningCommand) detach() bool {
 	if c.job.setLimits(0) != nil {
 		return false
 	}
+
 	var pipes []windows.Handle
 	for _, f := range c.lifetime.Detach.Output {
 		if h, err := duplicate(windows.Handle(f.Fd()), windows.CurrentProcess()); err == nil {
 			pipes = append(pipes, h)
 		}
 	}
+
 	c.lifetime.Detach.StopReading()
 	for _, h := range pipes {
 		go func() {

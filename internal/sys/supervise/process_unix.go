@@ -36,6 +36,7 @@ func (c *runningCommand) wait() (exit Exit) {
 		linger, drained = nil, nil
 	}
 	defer func() { exit.Stopped = c.stopRequested }()
+
 	for {
 		select {
 		case f, ok := <-c.supervisor.receivedFrames:
@@ -90,6 +91,7 @@ func (c *runningCommand) handleFrame(f frame) bool {
 	if err != nil {
 		return false
 	}
+
 	c.exitStatus = exit
 	c.mainProcessExited = true
 	return true

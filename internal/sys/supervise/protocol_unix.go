@@ -53,14 +53,15 @@ func cutFrame(b []byte) (f frame, rest []byte, ok bool, err error) {
 	if len(b) < 4 {
 		return frame{}, b, false, nil
 	}
-	n := binary.BigEndian.Uint32(b)
-	if n == 0 || n > maxFrameBytes {
+
+	length := binary.BigEndian.Uint32(b)
+	if length == 0 || length > maxFrameBytes {
 		return frame{}, nil, false, errMalformedFrame
 	}
-	if uint32(len(b)-4) < n {
+	if uint32(len(b)-4) < length {
 		return frame{}, b, false, nil
 	}
-	return frame{b[4], b[5 : 4+n]}, b[4+n:], true, nil
+	return frame{b[4], b[5 : 4+length]}, b[4+length:], true, nil
 }
 
 func decodeNumber(body []byte) (int64, error) { return strconv.ParseInt(string(body), 10, 64) }

@@ -26,22 +26,28 @@ const rlimitHelperTitle = ProcessTitle + "-start"
 // supervisor from waiting forever.
 const rlimitHelperTimeout = 5 * time.Second
 
-var rlimitsByName = map[string]int{"cpu": unix.RLIMIT_CPU, "data": unix.RLIMIT_DATA, "fsize": unix.RLIMIT_FSIZE, "nofile": unix.RLIMIT_NOFILE}
+var rlimitsByName = map[string]int{
+	"cpu":    unix.RLIMIT_CPU,
+	"data":   unix.RLIMIT_DATA,
+	"fsize":  unix.RLIMIT_FSIZE,
+	"nofile": unix.RLIMIT_NOFILE,
+}
 
 // startCommand starts the command, through the rlimit helper if it has resource limits.
-func startCommand(c *startRequest, files []uintptr, pidfd *int) (pid int, err error) {
+func startCommand(request *startRequest, files []uintptr, pidfd *int) (pid int, err error) {
 	sys := sysProcAttr(pidfd)
-	if c.User != nil {
-		sys.Credential = &syscall.Credential{Uid: c.User.UID, Gid: c.User.GID, Groups: c.User.Groups}
+	if request.User != nil {
+		sys.Credential = &syscall.Credential{Uid: request.User.UID, Gid: request.User.GID, Groups: request.User.Groups}
 	}
-	cleanup, err := enterCgroup(sys, c.CgroupDir)
+	cleanup, err := enterCgroup(sys, request.CgroupDir)
 	if err != nil {
 		return 0, err
 	}
 	defer cleanup()
-	attr := &syscall.ProcAttr{Dir: c.Dir, Env: c.Env, Files: files, Sys: sys}
-	if len(c.Limits) == 0 {
-		return syscall.ForkExec(c.Path, c.Argv, attr)
+
+	attr := &syscall.ProcAttr{Dir: request.Dir, Env: request.Env, Files: files, Sys: sys}
+	if len(request.Limits) == 0 {
+		return syscall.ForkExec(request.Path, request.Argv, attr)
 	}
 	var fds [2]int
 	if err := unix.Pipe(fds[:]); err != nil {
@@ -56,13 +62,14 @@ func startCommand(c *startRequest, files []uintptr, pidfd *int) (pid int, err er
 		_ = unix.Close(fds[1])
 		return 0, err
 	}
-	limits, _ := json.Marshal(c.Limits) // a map of numbers is always encodable
-	pid, err = syscall.ForkExec(self, append([]string{rlimitHelperTitle, strconv.Itoa(os.Getpid()), string(limits), c.Path}, c.Argv...), attr)
+	limits, _ := json.Marshal(request.Limits) // a map of numbers is always encodable
+	pid, err = syscall.ForkExec(self, append([]string{rlimitHelperTitle, strconv.Itoa(os.Getpid()), string(limits), request.Path}, request.Argv...), attr)
 	_ = unix.Close(fds[1])
 	if err != nil {
 		return 0, err
 	}
-	if err := awaitExec(fds[0], c.Deadline); err != nil {
+
+	if err := awaitExec(fds[0], request.Deadline); err != nil {
 		_ = unix.Kill(-pid, unix.SIGKILL)
 		_, _ = unix.Wait4(pid, nil, 0, nil)
 		if *pidfd >= 0 {
@@ -82,13 +89,15 @@ func awaitExec(pipe int, deadline Time) error {
 		if remaining <= 0 {
 			return syscall.EBUSY
 		}
+
 		n, err := unix.Poll([]unix.PollFd{{Fd: int32(pipe), Events: unix.POLLIN}}, int(remaining.Milliseconds())+1)
 		if n == 0 || errors.Is(err, unix.EINTR) {
 			continue
 		}
-		var number [4]byte
-		if n, _ := unix.Read(pipe, number[:]); n == len(number) {
-			return syscall.Errno(binary.BigEndian.Uint32(number[:]))
+
+		var errno [4]byte
+		if n, _ := unix.Read(pipe, errno[:]); n == len(errno) {
+			return syscall.Errno(binary.BigEndian.Uint32(errno[:]))
 		}
 		return nil
 	}
@@ -99,6 +108,7 @@ func rlimitHelperMain() {
 	const errors = 3 // file descriptor of the pipe that awaitExec reads
 	unix.CloseOnExec(errors)
 	runtime.LockOSThread()
+
 	err := setRlimitsAndExec(os.Args)
 	errno, ok := err.(syscall.Errno) //nolint:errorlint // system call errors are not wrapped
 	if !ok {
@@ -120,6 +130,7 @@ func setRlimitsAndExec(args []string) error {
 	if err := json.Unmarshal([]byte(args[2]), &limits); err != nil {
 		return err
 	}
+
 	// Set the parent-death signal again. The setting belongs to a thread, and so far only this
 	// process's initial thread has it. The exec below may run on a different thread, in which case
 	// the command would lose the setting.
@@ -129,23 +140,26 @@ func setRlimitsAndExec(args []string) error {
 	if strconv.Itoa(os.Getppid()) != args[1] {
 		return syscall.ESRCH // the supervisor has already exited
 	}
+
 	for name, limit := range limits {
 		resource, ok := rlimitsByName[name]
 		if !ok {
 			return errMalformedFrame
 		}
-		var now unix.Rlimit
-		if err := unix.Getrlimit(resource, &now); err != nil {
+
+		var rlimit unix.Rlimit
+		if err := unix.Getrlimit(resource, &rlimit); err != nil {
 			return err
 		}
-		now.Cur = min(now.Max, limit)
+		rlimit.Cur = min(rlimit.Max, limit)
 		if name == "cpu" {
 			limit++ // set the hard limit one second above the soft limit, so that SIGXCPU arrives before SIGKILL
 		}
-		now.Max = min(now.Max, limit)
-		if err := unix.Setrlimit(resource, &now); err != nil {
+		rlimit.Max = min(rlimit.Max, limit)
+		if err := unix.Setrlimit(resource, &rlimit); err != nil {
 			return err
 		}
 	}
+
 	return syscall.Exec(args[3], args[4:], os.Environ())
 }

@@ -124,15 +124,15 @@ type CgroupLimits struct {
 	Processes int64   // threads count as processes
 }
 
-// MissingController returns the name of a cgroup controller that is needed to enforce l but is not
+// MissingController returns the name of a cgroup controller that is needed to enforce limits but is not
 // enabled. If all required controllers are enabled, it returns "". cg may be nil.
-func (cg *Cgroups) MissingController(l CgroupLimits) string {
+func (cg *Cgroups) MissingController(limits CgroupLimits) string {
 	switch {
-	case l.Memory > 0 && (cg == nil || !cg.enabledControllers["memory"]):
+	case limits.Memory > 0 && (cg == nil || !cg.enabledControllers["memory"]):
 		return "memory"
-	case l.CPUs > 0 && (cg == nil || !cg.enabledControllers["cpu"]):
+	case limits.CPUs > 0 && (cg == nil || !cg.enabledControllers["cpu"]):
 		return "cpu"
-	case l.Processes > 0 && (cg == nil || !cg.enabledControllers["pids"]):
+	case limits.Processes > 0 && (cg == nil || !cg.enabledControllers["pids"]):
 		return "pids"
 	}
 	return ""

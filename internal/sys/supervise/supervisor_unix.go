@@ -75,6 +75,7 @@ func (s *supervisor) run() error {
 		if s.currentCommand != nil {
 			s.reapAndEnforceDeadline()
 		}
+
 		// A container ends with its command, even if the agent is frozen.
 		isLast := s.agentGone || s.container != nil && s.container.commandTried
 		if isLast && s.currentCommand == nil {
@@ -94,6 +95,7 @@ func (s *supervisor) waitForEvent() error {
 			fds = append(fds, unix.PollFd{Fd: int32(fd), Events: unix.POLLIN})
 		}
 	}
+
 	if !s.agentGone {
 		add(s.socket)
 	}
@@ -119,6 +121,7 @@ func (s *supervisor) waitForEvent() error {
 			}
 		}
 	}
+
 	if _, err := unix.Poll(fds, timeout); err != nil && !errors.Is(err, unix.EINTR) {
 		return fmt.Errorf("poll for events: %w", err)
 	}
@@ -128,7 +131,7 @@ func (s *supervisor) waitForEvent() error {
 // receive handles the frames that the agent has sent.
 func (s *supervisor) receive() error {
 	for !s.agentGone {
-		oob := make([]byte, unix.CmsgSpace(3*4))
+		oob := make([]byte, unix.CmsgSpace(3*4)) // room for three descriptors
 		n, oobn, _, _, err := unix.Recvmsg(s.socket, s.receiveBuffer[:], oob, 0)
 		switch {
 		case errors.Is(err, unix.EAGAIN):
@@ -139,6 +142,7 @@ func (s *supervisor) receive() error {
 			s.agentGone = true
 			return nil //nolint:nilerr // any error means that the agent is gone
 		}
+
 		if oobn > 0 {
 			if err := s.receiveFDs(oob[:oobn]); err != nil {
 				return err
@@ -222,26 +226,31 @@ func (s *supervisor) handleFrame(f frame) error {
 }
 
 func (s *supervisor) startCommand(body []byte) error {
-	c, err := decodeBody[startRequest](body)
+	request, err := decodeBody[startRequest](body)
 	if err != nil || s.currentCommand != nil || len(s.receivedFDs) < 2 {
 		return errMalformedFrame
 	}
 	defer s.closeReceivedFDs()
+
+	// The agent sends stdout, stderr and optionally stdin, in that order.
 	files := []uintptr{0, uintptr(s.receivedFDs[0]), uintptr(s.receivedFDs[1])}
 	if len(s.receivedFDs) > 2 {
 		files[0] = uintptr(s.receivedFDs[2])
 	}
+
 	if s.container != nil {
-		err = s.container.resolve(&c)
+		err = s.container.resolve(&request)
 	}
 	pid, pidfd := 0, -1
-	if Now() >= c.Deadline { // the deadline may already have passed if the agent was suspended while it sent the request
+	// The deadline may already have passed if the agent was suspended while it sent the request.
+	if Now() >= request.Deadline {
 		s.send(eventStartFailed, encodeNumber(int64(errDeadlinePassed)))
 		return nil
 	}
 	if err == nil {
-		pid, err = startCommand(&c, files, &pidfd)
+		pid, err = startCommand(&request, files, &pidfd)
 	}
+
 	if err != nil {
 		var errno syscall.Errno
 		if !errors.As(err, &errno) {
@@ -250,7 +259,13 @@ func (s *supervisor) startCommand(body []byte) error {
 		s.send(eventStartFailed, encodeNumber(int64(errno)))
 		return nil
 	}
-	s.currentCommand = &supervisedCommand{pid: pid, pidfd: pidfd, deadline: c.Deadline, cgroupDir: c.CgroupDir}
+
+	s.currentCommand = &supervisedCommand{
+		pid:       pid,
+		pidfd:     pidfd,
+		deadline:  request.Deadline,
+		cgroupDir: request.CgroupDir,
+	}
 	s.send(eventStarted, encodeNumber(int64(pid)))
 	return nil
 }
@@ -258,23 +273,25 @@ func (s *supervisor) startCommand(body []byte) error {
 // reapAndEnforceDeadline reaps exited processes and reports the command's exit. It kills the
 // command if the agent has exited, or if the deadline or the grace period has expired.
 func (s *supervisor) reapAndEnforceDeadline() {
-	c := s.currentCommand
-	allExited := c.reap()
+	command := s.currentCommand
+	allExited := command.reap()
 	now := Now()
 	switch {
-	case allExited || c.killingSince != 0:
+	case allExited || command.killingSince != 0:
 	case s.agentGone:
-		c.startKilling(now)
-	case now >= c.deadline:
-		c.exitStatus.DeadlineExceeded = !c.mainProcessExited
-		c.startKilling(now)
-	case c.graceEndsAt != 0 && now >= c.graceEndsAt:
-		c.startKilling(now)
+		command.startKilling(now)
+	case now >= command.deadline:
+		command.exitStatus.DeadlineExceeded = !command.mainProcessExited
+		command.startKilling(now)
+	case command.graceEndsAt != 0 && now >= command.graceEndsAt:
+		command.startKilling(now)
 	}
-	if c.killingSince != 0 && !allExited {
-		c.killAll()
-		allExited = c.reap()
+
+	if command.killingSince != 0 && !allExited {
+		command.killAll()
+		allExited = command.reap()
 	}
+
 	timeout := killTimeout
 	if s.agentGone {
 		timeout = orphanKillTimeout
@@ -282,11 +299,11 @@ func (s *supervisor) reapAndEnforceDeadline() {
 	switch {
 	case allExited:
 		s.reportFinalExit(nil)
-	case c.killingSince != 0 && now >= c.killingSince.Add(timeout):
+	case command.killingSince != 0 && now >= command.killingSince.Add(timeout):
 		s.reportFinalExit(survivingProcessNames())
-	case c.mainProcessExited && !c.exitReported:
-		c.exitReported = true
-		s.send(eventMainProcessExited, encodeBody(c.exitStatus))
+	case command.mainProcessExited && !command.exitReported:
+		command.exitReported = true
+		s.send(eventMainProcessExited, encodeBody(command.exitStatus))
 	}
 }
 
@@ -298,6 +315,7 @@ func (s *supervisor) reportFinalExit(survivors []string) {
 	if s.agentGone {
 		RemoveCgroup(s.currentCommand.cgroupDir)
 	}
+
 	s.currentCommand.exitStatus.UnkillableProcesses = survivors
 	s.currentCommand.exitStatus.ContainerOutOfMemory = s.container != nil && OutOfMemory("/sys/fs/cgroup")
 	s.send(eventFinished, encodeBody(s.currentCommand.exitStatus))
@@ -312,12 +330,13 @@ func (s *supervisor) send(kind byte, body []byte) {
 	if s.agentGone {
 		return
 	}
-	b := appendFrame(nil, kind, body)
-	for len(b) > 0 {
-		n, err := unix.Write(s.socket, b)
+
+	unsent := appendFrame(nil, kind, body)
+	for len(unsent) > 0 {
+		n, err := unix.Write(s.socket, unsent)
 		switch {
 		case err == nil:
-			b = b[n:]
+			unsent = unsent[n:]
 		case errors.Is(err, unix.EINTR):
 		default:
 			s.agentGone = true
@@ -351,12 +370,13 @@ func (c *supervisedCommand) killAll() {
 	if !c.mainProcessExited || !canListDescendants {
 		_ = unix.Kill(-c.pid, unix.SIGKILL)
 	}
-	all := liveDescendants()
+
+	descendants := liveDescendants()
 	killCgroup(c.cgroupDir)
-	for _, i := range all {
-		_ = unix.Kill(i.pid, unix.SIGKILL)
+	for _, process := range descendants {
+		_ = unix.Kill(process.pid, unix.SIGKILL)
 	}
-	if c.exitedBeforeKill && (len(all) > 0 || !canListDescendants) {
+	if c.exitedBeforeKill && (len(descendants) > 0 || !canListDescendants) {
 		c.exitStatus.KilledLeftoverChildren = true
 	}
 }
@@ -390,8 +410,8 @@ func (c *supervisedCommand) reap() (allExited bool) {
 // survivingProcessNames returns the names of the processes that could not be killed.
 func survivingProcessNames() []string {
 	var names []string
-	for _, i := range liveDescendants() {
-		names = append(names, i.String())
+	for _, process := range liveDescendants() {
+		names = append(names, process.String())
 	}
 	if names == nil {
 		names = []string{"an unidentified process"}

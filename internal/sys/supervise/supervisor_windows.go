@@ -51,6 +51,7 @@ func enforceDeadlines(agent io.Reader) {
 			updates <- u
 		}
 	}()
+
 	deadlines := make(map[jobObject]Time)
 	for ticks := time.Tick(pollInterval); ; {
 		select {
@@ -94,6 +95,7 @@ func startSupervisor(claim *os.File) (*supervisorConn, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	cmd := &exec.Cmd{
 		Path:        path,
 		Args:        []string{ProcessTitle},
@@ -104,10 +106,12 @@ func startSupervisor(claim *os.File) (*supervisorConn, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if err := cmd.Start(); err != nil {
 		return nil, fmt.Errorf("start the supervisor: %w", err)
 	}
 	go func() { _ = cmd.Wait() }()
+
 	s := &supervisorConn{process: cmd.Process, updates: updates}
 	if claim != nil {
 		_, _ = s.share(windows.Handle(claim.Fd())) // the claim is only a precaution

@@ -49,10 +49,12 @@ func scrubEnv(names []string) error {
 	if len(names) == 0 {
 		return nil
 	}
+
 	stat, err := os.ReadFile("/proc/self/stat")
 	if err != nil {
 		return err
 	}
+
 	// Split the text after the process name, so that fields[0] is field 3 in proc_pid_stat(5). The
 	// start and end addresses of the environment are fields 50 and 51, which are fields[47] and
 	// fields[48] here.
@@ -60,28 +62,30 @@ func scrubEnv(names []string) error {
 	if len(fields) < 49 {
 		return errors.New("/proc/self/stat is shorter than expected")
 	}
-	from, err1 := strconv.ParseInt(fields[47], 10, 64)
-	to, err2 := strconv.ParseInt(fields[48], 10, 64)
-	if err := errors.Join(err1, err2); err != nil || from <= 0 || to < from {
+	address, err1 := strconv.ParseInt(fields[47], 10, 64)
+	end, err2 := strconv.ParseInt(fields[48], 10, 64)
+	if err := errors.Join(err1, err2); err != nil || address <= 0 || end < address {
 		return errors.Join(err, errors.New("/proc/self/stat has no valid address range for the environment"))
 	}
+
 	mem, err := os.OpenFile("/proc/self/mem", os.O_RDWR, 0)
 	if err != nil {
 		return err
 	}
 	defer mem.Close()
-	block := make([]byte, to-from)
-	if _, err := mem.ReadAt(block, from); err != nil {
+	block := make([]byte, end-address)
+	if _, err := mem.ReadAt(block, address); err != nil {
 		return err
 	}
+
 	for entry := range strings.SplitSeq(string(block), "\x00") {
 		name, value, ok := strings.Cut(entry, "=")
 		if ok && slices.Contains(names, name) {
-			if _, err := mem.WriteAt(make([]byte, len(value)), from+int64(len(name)+1)); err != nil {
+			if _, err := mem.WriteAt(make([]byte, len(value)), address+int64(len(name)+1)); err != nil {
 				return err
 			}
 		}
-		from += int64(len(entry) + 1)
+		address += int64(len(entry) + 1)
 	}
 	return nil
 }
@@ -132,6 +136,7 @@ func listProcesses() processTree {
 	}
 	names, _ := dir.Readdirnames(-1)
 	_ = dir.Close()
+
 	children := make(processTree)
 	for _, name := range names {
 		pid, err := strconv.Atoi(name)
@@ -142,38 +147,40 @@ func listProcesses() processTree {
 		if err != nil {
 			continue
 		}
-		if parent, i, ok := parseStat(string(stat)); ok {
-			i.pid = pid
-			children[parent] = append(children[parent], i)
+		if parent, process, ok := parseStat(string(stat)); ok {
+			process.pid = pid
+			children[parent] = append(children[parent], process)
 		}
 	}
 	return children
 }
 
 // parseStat parses the contents of /proc/PID/stat.
-func parseStat(text string) (parent int, i processInfo, ok bool) {
+func parseStat(text string) (parent int, process processInfo, ok bool) {
 	// The process name is in parentheses and may contain any character, so search for the last
 	// closing parenthesis. The fields after the name start at number 3 in proc_pid_stat(5). Field 6
 	// (fields[3]) is the session. Field 22 (fields[19]) is the start time, in hundredths of a
 	// second since boot.
-	open, closeParen := strings.IndexByte(text, '('), strings.LastIndexByte(text, ')')
-	if open < 0 || closeParen < open {
-		return 0, i, false
+	openParen, closeParen := strings.IndexByte(text, '('), strings.LastIndexByte(text, ')')
+	if openParen < 0 || closeParen < openParen {
+		return 0, process, false
 	}
+
 	fields := strings.Fields(text[closeParen+1:])
 	if len(fields) < 20 {
-		return 0, i, false
+		return 0, process, false
 	}
+
 	parent, err1 := strconv.Atoi(fields[1])
 	session, err2 := strconv.Atoi(fields[3])
 	startTicks, err3 := strconv.ParseInt(fields[19], 10, 64)
-	i = processInfo{
-		name:      text[open+1 : closeParen],
+	process = processInfo{
+		name:      text[openParen+1 : closeParen],
 		zombie:    fields[0] == "Z" || fields[0] == "X",
 		sessionID: session,
 		startedAt: Time(startTicks+1) * Time(10*time.Millisecond),
 	}
-	return parent, i, err1 == nil && err2 == nil && err3 == nil
+	return parent, process, err1 == nil && err2 == nil && err3 == nil
 }
 
 func ownSession() int {

@@ -25,9 +25,11 @@ func Connect(stop, onUpdaterExit func()) *Client {
 	if path == "" {
 		return nil
 	}
+
 	_ = os.Unsetenv(executablePathEnvVar)
 	closeOnExec(stopPipeFD)
 	closeOnExec(messagePipeFD)
+
 	go func() {
 		for lines := bufio.NewScanner(os.NewFile(stopPipeFD, "stop")); lines.Scan(); {
 			stop()

@@ -76,12 +76,15 @@ type updater struct {
 func Run(ctx context.Context, cfg Config) (code int, err error) {
 	cfg.ReadyTimeout = cmp.Or(cfg.ReadyTimeout, time.Minute)
 	cfg.Log = cmp.Or(cfg.Log, slog.Default())
+
 	if _, err := os.Stat(previousVersionPath(cfg.ExecutablePath)); err == nil {
-		cfg.Log.Warn("the previous updater exited during an update; rolling back to the old version", "path", cfg.ExecutablePath)
+		cfg.Log.Warn("the previous updater exited during an update; rolling back to the old version",
+			"path", cfg.ExecutablePath)
 		if err := rollBack(cfg.ExecutablePath); err != nil {
 			return 0, err
 		}
 	}
+
 	u := &updater{Config: cfg}
 	u.child, err = cfg.startChild()
 	if err != nil {
@@ -138,7 +141,8 @@ func (c *child) requestStop() { _, _ = io.WriteString(c.stopPipe, "stop\n") }
 func (u *updater) restartUpdateOrRollBack(stopping bool) (err error) {
 	if u.readyTimeoutCh != nil {
 		u.readyTimeoutCh = nil
-		u.Log.Error("the new version exited before it was ready; rolling back to the old version", "path", u.ExecutablePath, "exit", u.cmd.ProcessState.String())
+		u.Log.Error("the new version exited before it was ready; rolling back to the old version",
+			"path", u.ExecutablePath, "exit", u.cmd.ProcessState.String())
 		if err := rollBack(u.ExecutablePath); err != nil {
 			return err
 		}
@@ -149,11 +153,13 @@ func (u *updater) restartUpdateOrRollBack(stopping bool) (err error) {
 			u.readyTimeoutCh = time.After(u.ReadyTimeout)
 		}
 	}
+
 	u.pendingAction = ""
 	if stopping {
 		u.child = nil
 		return nil
 	}
+
 	u.child, err = u.startChild()
 	if err != nil && u.readyTimeoutCh != nil {
 		u.readyTimeoutCh = nil
@@ -198,26 +204,29 @@ func syncParent(path string) {
 }
 
 func (cfg *Config) startChild() (*child, error) {
-	stopped, stop, err := os.Pipe()
+	stopReader, stopWriter, err := os.Pipe()
 	if err != nil {
 		return nil, err
 	}
 	messageReader, messageWriter, err := os.Pipe()
 	if err != nil {
-		return nil, errors.Join(err, stopped.Close(), stop.Close())
+		return nil, errors.Join(err, stopReader.Close(), stopWriter.Close())
 	}
-	defer stopped.Close()
+	defer stopReader.Close()
 	defer messageWriter.Close()
-	c := &child{stopPipe: stop, statusMessages: make(chan string), exited: make(chan struct{})}
-	c.cmd = exec.Command(cfg.ExecutablePath, cfg.Args...) //nolint:noctx // the child is stopped gracefully, through the stop pipe
+
+	c := &child{stopPipe: stopWriter, statusMessages: make(chan string), exited: make(chan struct{})}
+	//nolint:noctx // the child is stopped gracefully, through the stop pipe
+	c.cmd = exec.Command(cfg.ExecutablePath, cfg.Args...)
 	c.cmd.Env = append(os.Environ(), executablePathEnvVar+"="+cfg.ExecutablePath)
 	c.cmd.Stdout = cfg.Stdout
 	c.cmd.Stderr = cfg.Stderr
-	c.cmd.ExtraFiles = []*os.File{stopped, messageWriter}
+	c.cmd.ExtraFiles = []*os.File{stopReader, messageWriter}
 	c.cmd.SysProcAttr = newProcessGroup()
 	if err := c.cmd.Start(); err != nil {
-		return nil, errors.Join(err, stop.Close(), messageReader.Close())
+		return nil, errors.Join(err, stopWriter.Close(), messageReader.Close())
 	}
+
 	readDone := make(chan struct{})
 	go func() {
 		defer close(readDone)
@@ -229,9 +238,10 @@ func (cfg *Config) startChild() (*child, error) {
 		}
 		_ = messageReader.Close()
 	}()
+
 	go func() {
 		_ = c.cmd.Wait()
-		_ = stop.Close()
+		_ = stopWriter.Close()
 		select {
 		case <-readDone: // the child's final message has been delivered
 		case <-time.After(time.Second): // another process still holds the pipe open
