@@ -24,15 +24,15 @@ var Version = sync.OnceValue(func() string {
 })
 
 func versionOf(info *debug.BuildInfo) string {
-	for _, m := range append([]*debug.Module{&info.Main}, info.Deps...) {
-		if m.Path != modulePath {
+	for _, module := range append([]*debug.Module{&info.Main}, info.Deps...) {
+		if module.Path != modulePath {
 			continue
 		}
-		if m.Replace != nil {
-			m = m.Replace
+		if module.Replace != nil {
+			module = module.Replace
 		}
-		if m.Version != "" && m.Version != "(devel)" {
-			return m.Version
+		if module.Version != "" && module.Version != "(devel)" {
+			return module.Version
 		}
 	}
 	return sourceVersion + "+devel"

@@ -53,12 +53,15 @@ func (b *Backend) Export(s *tracing.Span) {
 			attrs = append(attrs, attribute.String(a.Key, v.String()))
 		}
 	}
+
 	kind := trace.SpanKindInternal
 	if s.IsClient {
 		kind = trace.SpanKindClient
 	}
+
 	ctx := context.WithValue(parentContext(s.Parent), presetIDs{}, s.Context)
-	_, span := b.exporting.Start(ctx, s.Name, trace.WithTimestamp(s.Start), trace.WithSpanKind(kind), trace.WithAttributes(attrs...))
+	_, span := b.exporting.Start(ctx, s.Name,
+		trace.WithTimestamp(s.Start), trace.WithSpanKind(kind), trace.WithAttributes(attrs...))
 	if s.ErrorKind != "" {
 		span.SetAttributes(attribute.String("error.type", cleanErrorKind(s.ErrorKind)))
 		span.SetStatus(codes.Error, "")

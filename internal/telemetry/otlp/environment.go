@@ -65,6 +65,7 @@ func checkSampler() error {
 		}
 		return fmt.Errorf("OTEL_TRACES_SAMPLER_ARG is %q; use a number from 0 to 1, such as 0.01", arg)
 	default:
-		return fmt.Errorf("OTEL_TRACES_SAMPLER is %q; use always_on, always_off or traceidratio, optionally with the prefix parentbased_", sampler)
+		return fmt.Errorf(
+			"OTEL_TRACES_SAMPLER is %q; use always_on, always_off or traceidratio, optionally with the prefix parentbased_", sampler)
 	}
 }

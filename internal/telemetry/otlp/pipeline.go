@@ -44,21 +44,29 @@ type Pipeline struct {
 
 // Open starts a Pipeline, without waiting for the collector. It returns nil if there is no exporter.
 func Open(ctx context.Context, cfg Config) (_ *Pipeline, err error) {
-	e := &guardedExporter{next: cfg.Exporter, ownsNext: cfg.Exporter == nil, log: cfg.Log}
-	if e.ownsNext {
-		e.next, err = exporterFromEnvironment(ctx)
-		if e.next == nil || err != nil {
+	exporter := &guardedExporter{next: cfg.Exporter, ownsNext: cfg.Exporter == nil, log: cfg.Log}
+	if exporter.ownsNext {
+		exporter.next, err = exporterFromEnvironment(ctx)
+		if exporter.next == nil || err != nil {
 			return nil, err
 		}
 	}
-	p := &Pipeline{exporter: e}
-	e.aborted, p.abort = context.WithCancel(context.WithoutCancel(ctx))
-	p.resource, err = resource.New(ctx, resource.WithTelemetrySDK(),
-		resource.WithAttributes(attribute.String("service.name", cfg.Service), attribute.String("service.version", cfg.Version), attribute.String("service.instance.id", cfg.Instance)),
-		resource.WithFromEnv(), resource.WithAttributes(cfg.Attributes...))
+
+	p := &Pipeline{exporter: exporter}
+	exporter.aborted, p.abort = context.WithCancel(context.WithoutCancel(ctx))
+
+	p.resource, err = resource.New(ctx,
+		resource.WithTelemetrySDK(),
+		resource.WithAttributes(
+			attribute.String("service.name", cfg.Service),
+			attribute.String("service.version", cfg.Version),
+			attribute.String("service.instance.id", cfg.Instance)),
+		resource.WithFromEnv(),
+		resource.WithAttributes(cfg.Attributes...))
 	if err != nil {
 		cfg.Log.WarnContext(ctx, "ignoring part of OTEL_RESOURCE_ATTRIBUTES", obs.Err(err))
 	}
+
 	var options []sdktrace.BatchSpanProcessorOption
 	if os.Getenv("OTEL_BSP_SCHEDULE_DELAY") == "" {
 		options = append(options, sdktrace.WithBatchTimeout(defaultBatchDelay))
@@ -66,7 +74,8 @@ func Open(ctx context.Context, cfg Config) (_ *Pipeline, err error) {
 	if os.Getenv("OTEL_BSP_MAX_QUEUE_SIZE") == "" {
 		options = append(options, sdktrace.WithMaxQueueSize(defaultQueueSpans))
 	}
-	p.processor = sdktrace.NewBatchSpanProcessor(e, options...)
+	p.processor = sdktrace.NewBatchSpanProcessor(exporter, options...)
+
 	cfg.Log.InfoContext(ctx, "tracing is enabled")
 	return p, nil
 }
@@ -89,6 +98,7 @@ func (p *Pipeline) Close() {
 	if p == nil {
 		return
 	}
+
 	defer p.abort()
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
