@@ -83,19 +83,20 @@ func (c *calendarExpr) matchingDayBits(monthDays, firstWeekday int) uint32 {
 
 func (f *dayOfMonthField) matchingDayBits(monthDays, firstWeekday int) uint32 {
 	set := f.dayBits
-	for b := f.offsetsFromLastDay; b != 0; b &= b - 1 {
-		if d := monthDays - bits.TrailingZeros32(b); d >= 1 {
-			set |= 1 << d
+	for offset := range setBits(f.offsetsFromLastDay) {
+		if offset < monthDays {
+			set |= 1 << (monthDays - offset)
 		}
 	}
-	for b := f.nearestWorkdays; b != 0; b &= b - 1 {
-		if d := bits.TrailingZeros32(b); d <= monthDays {
-			set |= 1 << nearestWorkday(d, monthDays, firstWeekday)
+
+	for day := range setBits(f.nearestWorkdays) {
+		if day <= monthDays {
+			set |= 1 << nearestWorkday(day, monthDays, firstWeekday)
 		}
 	}
-	for b := f.nearestWorkdaysFromLast; b != 0; b &= b - 1 {
-		if d := monthDays - bits.TrailingZeros32(b); d >= 1 {
-			set |= 1 << nearestWorkday(d, monthDays, firstWeekday)
+	for offset := range setBits(f.nearestWorkdaysFromLast) {
+		if offset < monthDays {
+			set |= 1 << nearestWorkday(monthDays-offset, monthDays, firstWeekday)
 		}
 	}
 	return set & (1<<(monthDays+1) - 1)
@@ -121,13 +122,16 @@ func nearestWorkday(day, monthDays, firstWeekday int) int {
 
 func (f *dayOfWeekField) matchingDayBits(monthDays, firstWeekday int) uint32 {
 	set := dayBitsForWeekdays(f.weekdays, firstWeekday)
-	for b := f.nthWeekdayBits; b != 0; b &= b - 1 {
-		i := bits.TrailingZeros64(b)
-		set |= 1 << (1 + (i/8-firstWeekday+7)%7 + 7*(i%8-1))
+	firstDayOn := func(weekday int) int { return 1 + (weekday-firstWeekday+7)%7 }
+
+	for bit := range setBits(f.nthWeekdayBits) {
+		weekday, nth := bit/8, bit%8
+		set |= 1 << (firstDayOn(weekday) + 7*(nth-1))
 	}
-	for b := f.lastWeekdaysOfMonth; b != 0; b &= b - 1 {
-		d := 1 + (bits.TrailingZeros8(uint8(b))-firstWeekday+7)%7
-		set |= 1 << (d + (monthDays-d)/7*7)
+	for weekday := range setBits(f.lastWeekdaysOfMonth) {
+		day := firstDayOn(weekday)
+		laterWeeks := (monthDays - day) / 7
+		set |= 1 << (day + 7*laterWeeks)
 	}
 	return set & (1<<(monthDays+1) - 2)
 }
@@ -153,23 +157,23 @@ func dayBitsForWeekdays(days weekdaySet, firstWeekday int) uint32 {
 func (c *calendarExpr) nextTimeOfDay(second int64) int64 {
 	hour := int(second / 3600)
 	minute := int(second / 60 % 60)
-	s := int(second % 60)
+
 	if c.hourBits>>hour&1 != 0 {
-		if c.minuteBits>>minute&1 != 0 {
-			if b := c.secondBits >> s; b != 0 {
-				return second + int64(bits.TrailingZeros64(b))
-			}
+		secondsLeft := c.secondBits >> (second % 60)
+		if c.minuteBits>>minute&1 != 0 && secondsLeft != 0 {
+			return second + int64(bits.TrailingZeros64(secondsLeft))
 		}
-		if b := c.minuteBits >> (minute + 1); b != 0 {
-			minute += 1 + bits.TrailingZeros64(b)
+		if laterMinutes := c.minuteBits >> (minute + 1); laterMinutes != 0 {
+			minute += 1 + bits.TrailingZeros64(laterMinutes)
 			return int64(hour*3600 + minute*60 + bits.TrailingZeros64(c.secondBits))
 		}
 	}
-	b := c.hourBits >> (hour + 1)
-	if b == 0 {
+
+	laterHours := c.hourBits >> (hour + 1)
+	if laterHours == 0 {
 		return -1
 	}
-	hour += 1 + bits.TrailingZeros32(b)
+	hour += 1 + bits.TrailingZeros32(laterHours)
 	return int64(hour*3600 + bits.TrailingZeros64(c.minuteBits)*60 + bits.TrailingZeros64(c.secondBits))
 }
 
@@ -206,7 +210,9 @@ func (c *calendarExpr) precompute() {
 func (c *calendarExpr) matchesAnyDate() bool {
 	for month := range setBits(c.monthBits) {
 		for firstWeekday := range 7 {
-			if c.matchingDayBits(maxDaysInMonth(month), firstWeekday) != 0 || month == 2 && c.matchingDayBits(28, firstWeekday) != 0 {
+			matchesLeapYear := c.matchingDayBits(maxDaysInMonth(month), firstWeekday) != 0
+			matchesShortFebruary := month == 2 && c.matchingDayBits(28, firstWeekday) != 0
+			if matchesLeapYear || matchesShortFebruary {
 				return true
 			}
 		}
@@ -217,8 +223,10 @@ func (c *calendarExpr) matchesAnyDate() bool {
 // setBits yields the positions of the bits that are set, in ascending order.
 func setBits[T ~uint8 | uint16 | uint32 | uint64](set T) iter.Seq[int] {
 	return func(yield func(int) bool) {
-		for b := uint64(set); b != 0 && yield(bits.TrailingZeros64(b)); {
-			b &= b - 1
+		for rest := uint64(set); rest != 0; rest &= rest - 1 {
+			if !yield(bits.TrailingZeros64(rest)) {
+				return
+			}
 		}
 	}
 }

@@ -1,9 +1,6 @@
 package cron
 
-import (
-	"math"
-	"math/bits"
-)
+import "math/bits"
 
 // maxSearchYears is the number of years without a matching day after which the search gives up.
 const maxSearchYears = 100
@@ -66,7 +63,9 @@ func (c *calendarExpr) nextByElapsedTime(after int64) (tick, planned int64, ok b
 		}
 
 		period = c.zone.periodAt(instant)
-		if wall := instant + period.utcOffsetSeconds; wall < searchedFrom || ok && wall > planned {
+		wall := instant + period.utcOffsetSeconds
+		passedMatch := ok && wall > planned
+		if wall < searchedFrom || passedMatch {
 			searchedFrom = wall
 			planned, ok = c.nextCivilTime(searchedFrom)
 		}
@@ -88,21 +87,9 @@ func (c *calendarExpr) nextCivilTime(from int64) (int64, bool) {
 
 	for lastYear := year + maxSearchYears; year <= lastYear; {
 		monthDays := daysIn(month, year)
-		if c.monthBits>>month&1 == 0 {
-			dayNumber += int64(monthDays - dayOfMonth + 1)
-			second = 0
-			dayOfMonth = 1
-			year, month = nextMonth(year, month)
-			continue
-		}
-
-		firstWeekday := weekdayOfDayNumber(dayNumber - int64(dayOfMonth-1))
-		days := c.matchingDayBits(monthDays, firstWeekday) &^ c.exclusions.yearlyDayBits[month]
-		if c.excludedWeekdays != 0 {
-			days &^= dayBitsForWeekdays(c.excludedWeekdays, firstWeekday)
-		}
-		for days &= math.MaxUint32 << dayOfMonth; days != 0; days &= math.MaxUint32 << dayOfMonth {
-			day := bits.TrailingZeros32(days)
+		days := c.candidateDayBits(month, monthDays, weekdayOfDayNumber(dayNumber-int64(dayOfMonth-1)))
+		for days>>dayOfMonth != 0 {
+			day := dayOfMonth + bits.TrailingZeros32(days>>dayOfMonth)
 			if day != dayOfMonth {
 				dayNumber += int64(day - dayOfMonth)
 				second = 0
@@ -126,6 +113,16 @@ func (c *calendarExpr) nextCivilTime(from int64) (int64, bool) {
 		year, month = nextMonth(year, month)
 	}
 	return 0, false
+}
+
+// candidateDayBits returns the matching days of a month, without those that are excluded every year or
+// every week.
+func (c *calendarExpr) candidateDayBits(month, monthDays, firstWeekday int) uint32 {
+	if c.monthBits>>month&1 == 0 {
+		return 0
+	}
+	excluded := c.exclusions.yearlyDayBits[month] | dayBitsForWeekdays(c.excludedWeekdays, firstWeekday)
+	return c.matchingDayBits(monthDays, firstWeekday) &^ excluded
 }
 
 func nextMonth(year, month int) (int, int) {

@@ -44,10 +44,11 @@ func (r *Rule) Describe() string {
 
 func (i *interval) describe() string {
 	count, unit := i.periodSeconds, "second"
-	for _, u := range [...]struct {
+	units := [...]struct {
 		seconds int64
 		name    string
-	}{{secondsPerDay, "day"}, {3600, "hour"}, {60, "minute"}} {
+	}{{secondsPerDay, "day"}, {3600, "hour"}, {60, "minute"}}
+	for _, u := range units {
 		if i.periodSeconds%u.seconds == 0 {
 			count, unit = i.periodSeconds/u.seconds, u.name
 			break
@@ -143,15 +144,18 @@ func (c *calendarExpr) describeTimeList() string {
 // describeStepPattern describes an expression that fires every n seconds, minutes or hours, either
 // all day or during one range of hours. It returns "" for other expressions.
 func (c *calendarExpr) describeStepPattern() string {
+	minuteStep, secondStep := uniformStep(c.minuteBits, 60), uniformStep(c.secondBits, 60)
+	everyMinute := c.minuteBits == allSixtyBits
+
 	var every string
-	switch minuteStep := uniformStep(c.minuteBits, 60); {
-	case c.secondBits == allSixtyBits && c.minuteBits == allSixtyBits:
+	switch {
+	case everyMinute && c.secondBits == allSixtyBits:
 		every = "every second"
-	case c.minuteBits == allSixtyBits && c.secondBits != 1 && uniformStep(c.secondBits, 60) > 0:
-		every = fmt.Sprintf("every %d seconds", uniformStep(c.secondBits, 60))
+	case everyMinute && c.secondBits != 1 && secondStep > 0:
+		every = fmt.Sprintf("every %d seconds", secondStep)
 	case c.secondBits != 1:
 		return ""
-	case c.minuteBits == allSixtyBits:
+	case everyMinute:
 		every = "every minute"
 	case minuteStep == 60 || bits.OnesCount64(c.minuteBits) == 1:
 		return c.describeHourlyPattern()

@@ -22,7 +22,8 @@ func (c *calendarExpr) describeDays() string {
 	case c.dayOfMonth.wildcard:
 		return c.describeInMonths(withOnPrefix(c.dayOfWeek.describe()), months)
 	case !c.dayOfWeek.wildcard:
-		return c.describeInMonths(" on "+c.dayOfMonth.describe()+" of the month or"+withOnPrefix(c.dayOfWeek.describe()), months)
+		days := " on " + c.dayOfMonth.describe() + " of the month or" + withOnPrefix(c.dayOfWeek.describe())
+		return c.describeInMonths(days, months)
 	case months == "":
 		return " on " + c.dayOfMonth.describe() + " of the month"
 	case bits.OnesCount16(c.monthBits) == 1 && c.dayOfMonth.hasOnlyPlainDays():
@@ -35,7 +36,8 @@ func (c *calendarExpr) describeDays() string {
 // becomes " on Monday". Phrases such as "every day" and "Monday through Friday" need no "on", so
 // they get only a leading space.
 func withOnPrefix(days string) string {
-	if _, rest, _ := strings.Cut(days, " "); days == everyDayPhrase || strings.HasPrefix(rest, "through ") {
+	_, rest, _ := strings.Cut(days, " ")
+	if days == everyDayPhrase || strings.HasPrefix(rest, "through ") {
 		return " " + days
 	}
 	return " on " + days

@@ -65,8 +65,10 @@ type valueRange struct{ lo, hi int }
 func valueRanges(set uint64) (ranges []valueRange) {
 	for set != 0 {
 		lo := bits.TrailingZeros64(set)
-		hi := lo + bits.TrailingZeros64(^(set >> lo)) - 1
-		set &^= (1<<(hi-lo+1) - 1) << lo
+		length := bits.TrailingZeros64(^(set >> lo))
+		hi := lo + length - 1
+		set &^= (1<<length - 1) << lo
+
 		if hi == lo+1 {
 			ranges = append(ranges, valueRange{lo, lo})
 			lo = hi

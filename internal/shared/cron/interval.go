@@ -37,7 +37,8 @@ func (c *searchCache) next(after int64, search func(int64) (int64, int64, bool))
 	defer c.mu.Unlock()
 
 	passed := c.found && after >= c.tickUnix
-	if !c.populated || after < c.searchedAfter || passed {
+	isStale := !c.populated || after < c.searchedAfter || passed
+	if isStale {
 		c.tickUnix, c.plannedCivilTime, c.found = search(after)
 		c.searchedAfter = after
 		c.populated = true
@@ -111,7 +112,8 @@ type oneShot struct {
 }
 
 func (o *oneShot) next(after int64) (tick, planned int64, ok bool) {
-	return o.tickUnix, o.plannedCivilTime, o.tickUnix > after && o.exclusions.skipExcluded(o.plannedCivilTime) == o.plannedCivilTime
+	ok = o.tickUnix > after && o.exclusions.skipExcluded(o.plannedCivilTime) == o.plannedCivilTime
+	return o.tickUnix, o.plannedCivilTime, ok
 }
 
 func (o *oneShot) String() string { return "@at " + civilToTime(o.tickUnix).Format(time.RFC3339) }

@@ -80,33 +80,41 @@ func (p *parser) parseExpression() tickSource {
 	if !strings.HasPrefix(first.text, "@") {
 		return p.parseFields(words)
 	}
-	switch name := strings.ToLower(first.text); name {
+
+	switch strings.ToLower(first.text) {
 	case "@every":
 		return p.parseEvery(words[1:])
 	case "@at":
 		return p.parseAt(words[1:])
 	case "@reboot":
-		p.addError(first.offset, `"@reboot" is not supported because a cluster has no single boot time; use "@every", "@at" or a cron expression`)
-		return nil
-	default:
-		for _, m := range macros {
-			if m.name != name {
-				continue
-			}
-			if len(words) > 1 {
-				p.addError(words[1].offset, "unexpected %s after %s; remove it", quoteTruncated(words[1].text), m.name)
-				return nil
-			}
-			fields := parser{text: m.fields, zone: p.zone, exclusions: p.exclusions}
-			return fields.parseFields(tokenize(m.fields))
-		}
-		known := []string{"@every", "@at"}
-		for _, m := range macros {
-			known = append(known, m.name)
-		}
-		p.addError(first.offset, "unknown shorthand %s%s", quoteTruncated(first.text), didYouMean(first.text, known, "; the supported shorthands are "+joinWithAnd(known)))
+		p.addError(first.offset,
+			`"@reboot" is not supported because a cluster has no single boot time; use "@every", "@at" or a cron expression`)
 		return nil
 	}
+	return p.parseMacro(first, words[1:])
+}
+
+// parseMacro parses a shorthand such as "@daily".
+func (p *parser) parseMacro(name token, rest []token) tickSource {
+	for _, macro := range macros {
+		if macro.name != strings.ToLower(name.text) {
+			continue
+		}
+		if len(rest) > 0 {
+			p.addError(rest[0].offset, "unexpected %s after %s; remove it", quoteTruncated(rest[0].text), macro.name)
+			return nil
+		}
+		fields := parser{text: macro.fields, zone: p.zone, exclusions: p.exclusions}
+		return fields.parseFields(tokenize(macro.fields))
+	}
+
+	known := []string{"@every", "@at"}
+	for _, macro := range macros {
+		known = append(known, macro.name)
+	}
+	hint := didYouMean(name.text, known, "; the supported shorthands are "+joinWithAnd(known))
+	p.addError(name.offset, "unknown shorthand %s%s", quoteTruncated(name.text), hint)
+	return nil
 }
 
 // parseFields parses a cron expression with five fields, or six if the first is seconds.
@@ -224,7 +232,8 @@ func (p *parser) parseEvery(rest []token) tickSource {
 // returns it in seconds.
 func (p *parser) parseDuration(t token) int64 {
 	text, days := t.text, int64(0)
-	if before, after, ok := strings.Cut(text, "d"); ok {
+	before, after, hasDays := strings.Cut(text, "d")
+	if hasDays {
 		n, err := strconv.ParseUint(before, 10, 32)
 		if err != nil {
 			p.addError(t.offset, `invalid duration %s; use a value such as "90s", "1h30m" or "7d12h"`, quoteTruncated(t.text))
@@ -234,7 +243,7 @@ func (p *parser) parseDuration(t token) int64 {
 	}
 
 	var rest time.Duration
-	if text != "" || days == 0 && text == t.text {
+	if text != "" || !hasDays {
 		var err error
 		rest, err = time.ParseDuration(text)
 		if err != nil || text[0] == '-' || text[0] == '+' {

@@ -48,7 +48,8 @@ func (p *parser) parseExclusion() exclusion {
 	}
 
 	first := words[0]
-	if c := first.text[0]; c >= '0' && c <= '9' {
+	isDate := isDigits(first.text[:1])
+	if isDate {
 		if len(words) > 1 {
 			p.addError(words[1].offset, "unexpected %s after the date; remove it", quoteTruncated(words[1].text))
 		}
@@ -75,7 +76,8 @@ func (p *parser) parseDateRange(entry *exclusion, t token) {
 		to = from
 	}
 
-	if strings.Count(from.text, "-") == 1 && !strings.Contains(from.text, ":") {
+	isYearly := strings.Count(from.text, "-") == 1 && !strings.Contains(from.text, ":")
+	if isYearly {
 		entry.yearlyRange = &[2]monthDay{p.parseMonthDay(from), p.parseMonthDay(to)}
 		return
 	}
@@ -147,7 +149,8 @@ func (p *parser) parseWeekday(t token) int {
 		p.addError(t.offset, "missing day of the week; use a name from SUN to SAT")
 		return 0
 	}
-	p.addError(t.offset, "invalid day of the week %s%s", quoteTruncated(t.text), weekdayFieldSpec.suggestName(t.text, `a name from SUN to SAT, or "*" for every day`))
+	hint := weekdayFieldSpec.suggestName(t.text, `a name from SUN to SAT, or "*" for every day`)
+	p.addError(t.offset, "invalid day of the week %s%s", quoteTruncated(t.text), hint)
 	return 0
 }
 

@@ -124,7 +124,7 @@ func (p *parser) parseDayOfMonth(t token) (field dayOfMonthField) {
 		default:
 			set := uint32(p.parseItem(&dayOfMonthFieldSpec, item))
 			field.dayBits |= set
-			if set&(set-1) == 0 {
+			if isSingleDay := set&(set-1) == 0; isSingleDay {
 				field.singleDayBits |= set
 			}
 		}
@@ -140,8 +140,10 @@ func (p *parser) parseDayOfWeek(t token) (field dayOfWeekField) {
 	}
 
 	p.forEachListItem(t, func(item token) {
-		switch before, after, nth := item.cut("#"); {
-		case nth:
+		before, after, isNth := item.cut("#")
+		last := len(item.text) - 1
+		switch {
+		case isNth:
 			day, ok := p.parseValue(&weekdayFieldSpec, before)
 			n, valid := p.parseNumber(after.offset, after.text, 1, 5, "occurrence number")
 			if ok && valid {
@@ -150,8 +152,8 @@ func (p *parser) parseDayOfWeek(t token) (field dayOfWeekField) {
 		case strings.EqualFold(item.text, "L"):
 			p.addError(item.offset,
 				"L must follow a day of the week; use FRIL for the last Friday of the month, or SAT for every Saturday")
-		case len(item.text) > 1 && strings.EqualFold(item.text[len(item.text)-1:], "L"):
-			if day, ok := p.parseValue(&weekdayFieldSpec, token{item.text[:len(item.text)-1], item.offset}); ok {
+		case strings.EqualFold(item.text[last:], "L"):
+			if day, ok := p.parseValue(&weekdayFieldSpec, token{item.text[:last], item.offset}); ok {
 				field.lastWeekdaysOfMonth |= 1 << (day % 7)
 			}
 		default:
@@ -260,7 +262,8 @@ func (p *parser) parseHashRange(spec *fieldSpec, t token) (lo, hi int, ok bool) 
 	if inner.text == "" {
 		return spec.minValue, spec.maxHashedValue, true
 	}
-	if !strings.HasPrefix(inner.text, "(") || !strings.HasSuffix(inner.text, ")") || len(inner.text) < 2 {
+	isParenthesized := strings.HasPrefix(inner.text, "(") && strings.HasSuffix(inner.text, ")")
+	if !isParenthesized {
 		p.addError(t.offset, "invalid %s %s; use a form such as H, H(%d-%d) or H/%d",
 			spec.displayName, quoteTruncated(t.text), spec.minValue, spec.maxHashedValue, spec.minValue+2)
 		return 0, 0, false
@@ -370,12 +373,12 @@ func (p *parser) parseValue(spec *fieldSpec, t token) (int, bool) {
 		}
 	}
 
-	switch {
-	case t.text == "":
+	if t.text == "" {
 		p.addError(t.offset, "missing %s; use %s", spec.displayName, spec.describeAllowed())
-	default:
-		p.addError(t.offset, "invalid %s %s%s", spec.displayName, quoteTruncated(t.text), spec.suggestName(t.text, spec.describeAllowed()))
+		return 0, false
 	}
+	hint := spec.suggestName(t.text, spec.describeAllowed())
+	p.addError(t.offset, "invalid %s %s%s", spec.displayName, quoteTruncated(t.text), hint)
 	return 0, false
 }
 

@@ -108,7 +108,9 @@ func (r *Rule) setBounds(cfg Config) (fieldErrs []FieldError) {
 				"the end time %s must be after the start time %s", formatRFC3339(cfg.End), formatRFC3339(cfg.Start)),
 		})
 	}
-	if a := cfg.IntervalAnchor; !a.IsZero() && (a.Unix() < minUnixTime || a.Unix() > maxUnixTime) {
+	anchor := cfg.IntervalAnchor.Unix()
+	outOfRange := anchor < minUnixTime || anchor > maxUnixTime
+	if !cfg.IntervalAnchor.IsZero() && outOfRange {
 		fieldErrs = append(fieldErrs, FieldError{
 			Field:   FieldAnchor,
 			Index:   -1,
@@ -196,7 +198,8 @@ func (r *Rule) LongestGap(from time.Time) time.Duration {
 
 	var longest time.Duration
 	tick, _ := r.next(floorUnix(from))
-	for end, searches := tick+horizon, 0; tick < end; searches += len(r.tickSources) {
+	end := tick + horizon
+	for searches := 0; tick < end; searches += len(r.tickSources) {
 		if searches > exactSearches {
 			tick = r.lastTickWithin(tick, stride)
 		}

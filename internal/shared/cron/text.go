@@ -19,7 +19,8 @@ func quoteTruncated(s string) string {
 // formatOrdinal formats n as an English ordinal, such as "2nd" or "11th".
 func formatOrdinal(n int) string {
 	suffix := "th"
-	if last := n % 10; last >= 1 && last <= 3 && n/10%10 != 1 {
+	last, isTeen := n%10, n/10%10 == 1
+	if last >= 1 && last <= 3 && !isTeen {
 		suffix = [...]string{1: "st", 2: "nd", 3: "rd"}[last]
 	}
 	return strconv.Itoa(n) + suffix

@@ -109,7 +109,8 @@ func (c *calendarExpr) warnSkippedMonths(text string, wall int64) (warnings []st
 
 	date := civilToTime(wall)
 	year, month := date.Year(), int(date.Month())
-	emptyMonths, monthsWithout := 0, [32]int{}
+	emptyMonths := 0
+	var monthsWithout [32]int // indexed by day
 	for remaining := lookaheadMonths; remaining > 0; year, month = nextMonth(year, month) {
 		if c.monthBits>>month&1 == 0 {
 			continue
@@ -179,53 +180,58 @@ func (r *Rule) warnClockChanges(source tickSource, now int64) (warnings []string
 		elapsed = !t.hasFixedHours()
 	}
 
-	p := r.zone.periodAt(now)
-	for p.endUnix <= now+dstLookaheadSeconds {
-		at := p.endUnix
-		after := r.zone.periodAt(at)
-		low, high := at+p.utcOffsetSeconds, at+after.utcOffsetSeconds
-		gap := low < high
-		first, n := r.countPlannedBetween(source, min(low, high), max(low, high), now)
-		p = after
-		if n == 0 {
-			continue
+	period := r.zone.periodAt(now)
+	for period.endUnix <= now+dstLookaheadSeconds {
+		next := r.zone.periodAt(period.endUnix)
+		from, to := period.endUnix+period.utcOffsetSeconds, period.endUnix+next.utcOffsetSeconds
+		if first, count := r.countPlannedBetween(source, min(from, to), max(from, to), now); count > 0 {
+			warnings = append(warnings, r.describeClockChange(from, to, first, count, elapsed))
 		}
-		times := formatTimeOfDay(first)
-		missingPhrase := "does not exist"
-		occurVerb := "occurs"
-		skippedTimes := "that time"
-		firesAt := "at "
-		if n > 1 {
-			others := pluralize(n-1, "other scheduled time")
-			if n == maxCountedTicks {
-				others = "many other scheduled times"
-			}
-			times += " and " + others
-			missingPhrase = "do not exist"
-			occurVerb = "occur"
-			skippedTimes = "those times"
-			firesAt = "once at "
-		}
-		day := civilToTime(first).Format(time.DateOnly)
-		if !gap {
-			occurrence := "only the first time"
-			if elapsed {
-				occurrence = "both times"
-			}
-			warnings = append(warnings, fmt.Sprintf("%s %s twice on %s in %s because the clock moves back; the schedule fires %s", times, occurVerb, day, r.zone.loc, occurrence))
-			continue
-		}
-		if elapsed {
-			warnings = append(warnings, fmt.Sprintf("%s %s on %s in %s because the clock moves forward; the schedule skips %s", times, missingPhrase, day, r.zone.loc, skippedTimes))
-			continue
-		}
-		fires := formatTimeOfDay(high)
-		if d := civilToTime(high).Format(time.DateOnly); d != day {
-			fires += " on " + d
-		}
-		warnings = append(warnings, fmt.Sprintf("%s %s on %s in %s because the clock moves forward; the schedule fires %s instead", times, missingPhrase, day, r.zone.loc, firesAt+fires))
+		period = next
 	}
 	return warnings
+}
+
+// describeClockChange returns the warning for a clock that jumps between two civil times. The jump skips or
+// repeats count scheduled times, starting with first. elapsed is set if the expression has no fixed hours.
+func (r *Rule) describeClockChange(from, to, first int64, count int, elapsed bool) string {
+	day := civilToTime(first).Format(time.DateOnly)
+	times := formatTimeOfDay(first)
+	missingPhrase := "does not exist"
+	occurVerb := "occurs"
+	skippedTimes := "that time"
+	firesAt := "at "
+	if count > 1 {
+		others := pluralize(count-1, "other scheduled time")
+		if count == maxCountedTicks {
+			others = "many other scheduled times"
+		}
+		times += " and " + others
+		missingPhrase = "do not exist"
+		occurVerb = "occur"
+		skippedTimes = "those times"
+		firesAt = "once at "
+	}
+
+	if to <= from {
+		occurrence := "only the first time"
+		if elapsed {
+			occurrence = "both times"
+		}
+		return fmt.Sprintf("%s %s twice on %s in %s because the clock moves back; the schedule fires %s",
+			times, occurVerb, day, r.zone.loc, occurrence)
+	}
+	if elapsed {
+		return fmt.Sprintf("%s %s on %s in %s because the clock moves forward; the schedule skips %s",
+			times, missingPhrase, day, r.zone.loc, skippedTimes)
+	}
+
+	firesAt += formatTimeOfDay(to)
+	if newDay := civilToTime(to).Format(time.DateOnly); newDay != day {
+		firesAt += " on " + newDay
+	}
+	return fmt.Sprintf("%s %s on %s in %s because the clock moves forward; the schedule fires %s instead",
+		times, missingPhrase, day, r.zone.loc, firesAt)
 }
 
 // maxCountedTicks is the highest count that countPlannedBetween returns.
@@ -244,13 +250,17 @@ func (r *Rule) countPlannedBetween(t tickSource, low, high, now int64) (first in
 		}
 		count++
 	}
+
 	switch t := t.(type) {
 	case *calendarExpr:
-		for c, ok := t.nextCivilTime(low); ok && c < high && count < maxCountedTicks; c, ok = t.nextCivilTime(c + 1) {
-			countTick(c, r.zone.toInstant(c))
+		planned, ok := t.nextCivilTime(low)
+		for ok && planned < high && count < maxCountedTicks {
+			countTick(planned, r.zone.toInstant(planned))
+			planned, ok = t.nextCivilTime(planned + 1)
 		}
 	case *oneShot:
-		if low <= t.plannedCivilTime && t.plannedCivilTime < high && r.zone.toInstant(t.plannedCivilTime) == t.tickUnix {
+		inRange := low <= t.plannedCivilTime && t.plannedCivilTime < high
+		if inRange && r.zone.toInstant(t.plannedCivilTime) == t.tickUnix {
 			countTick(t.plannedCivilTime, t.tickUnix)
 		}
 	}
