@@ -91,7 +91,8 @@ func (t *transfer) run(ctx context.Context) (err error) {
 	}
 
 	hasOldData := t.size > 0
-	for failures, furthest := 0, t.size; ; {
+	failures, furthest := 0, t.size
+	for {
 		retryable, err := t.fetch(ctx)
 		switch {
 		case t.matches() && (err == nil || t.size > 0):
@@ -164,16 +165,25 @@ func (t *transfer) fetch(ctx context.Context) (retryable bool, err error) {
 	}
 	defer resp.Body.Close()
 
-	if resp.StatusCode != http.StatusPartialContent || !strings.HasPrefix(resp.Header.Get("Content-Range"), fmt.Sprintf("bytes %d-", t.size)) {
-		if err := t.reset(); err != nil { // the server ignored the range
+	resumed := resp.StatusCode == http.StatusPartialContent &&
+		strings.HasPrefix(resp.Header.Get("Content-Range"), fmt.Sprintf("bytes %d-", t.size))
+	if !resumed {
+		if err := t.reset(); err != nil {
 			return false, err
 		}
 	}
+	return t.appendBody(ctx, resp, stall)
+}
+
+// appendBody appends the response's body to the file, and restarts the stall timer after each read.
+func (t *transfer) appendBody(ctx context.Context, resp *http.Response, stall *time.Timer) (retryable bool, err error) {
 	total := int64(-1)
 	if resp.ContentLength >= 0 {
 		total = t.size + resp.ContentLength
 	}
-	for buf := make([]byte, 64<<10); ; {
+
+	buf := make([]byte, 64<<10)
+	for {
 		n, readErr := resp.Body.Read(buf)
 		stall.Reset(stallTimeout)
 		if _, err := t.file.WriteAt(buf[:n], t.size); err != nil {

@@ -36,7 +36,8 @@ func appendCanonicalValue(dst, raw []byte, depth int) []byte {
 		}
 		return append(dst, ']')
 	case '{':
-		return append(appendCanonicalObject(append(dst, '{'), raw, depth), '}')
+		dst = appendCanonicalObject(append(dst, '{'), raw, depth)
+		return append(dst, '}')
 	}
 	return append(dst, raw...)
 }
@@ -44,31 +45,31 @@ func appendCanonicalValue(dst, raw []byte, depth int) []byte {
 // appendCanonicalObject appends the members of an object, sorted by their encoded keys. It encodes
 // them in input order first and reorders them only if necessary.
 func appendCanonicalObject(dst, raw []byte, depth int) []byte {
-	type member struct{ from, colon, to int } // offsets in the output buffer
+	type member struct{ start, colon, end int } // offsets in dst
+	compareKeys := func(a, b member) int { return bytes.Compare(dst[a.start:a.colon], dst[b.start:b.colon]) }
+
 	var buf [16]member
-	members, sorted := buf[:0], true
+	members := buf[:0]
 	start := len(dst)
 	for key, value := range Members(raw) {
-		m := member{from: len(dst)}
+		m := member{start: len(dst)}
 		dst = appendCanonicalString(dst, key)
 		m.colon = len(dst)
-		dst = append(appendCanonicalValue(append(dst, ':'), value, depth+1), ',')
-		m.to = len(dst)
-		if n := len(members); n > 0 && bytes.Compare(dst[members[n-1].from:members[n-1].colon], dst[m.from:m.colon]) > 0 {
-			sorted = false
-		}
+		dst = appendCanonicalValue(append(dst, ':'), value, depth+1)
+		dst = append(dst, ',')
+		m.end = len(dst)
 		members = append(members, m)
 	}
 
-	if sorted {
+	if slices.IsSortedFunc(members, compareKeys) {
 		return dst
 	}
 
 	// Append the members again in sorted order, then move that copy over the unsorted one.
 	end := len(dst)
-	slices.SortStableFunc(members, func(a, b member) int { return bytes.Compare(dst[a.from:a.colon], dst[b.from:b.colon]) })
+	slices.SortStableFunc(members, compareKeys)
 	for _, m := range members {
-		dst = append(dst, dst[m.from:m.to]...)
+		dst = append(dst, dst[m.start:m.end]...)
 	}
 	return append(dst[:start], dst[end:]...)
 }

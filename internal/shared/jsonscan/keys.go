@@ -30,7 +30,9 @@ import (
 // Other errors are left to the decoder. The error's text has no subject, so the caller must add
 // one, as in "the payload " + err.Error().
 func RejectAmbiguousKeys(data []byte, t reflect.Type) error {
-	err := checkValueKeys(jsontext.NewDecoder(bytes.NewBuffer(data), jsontext.AllowInvalidUTF8(true)), t)
+	dec := jsontext.NewDecoder(bytes.NewBuffer(data), jsontext.AllowInvalidUTF8(true))
+	err := checkValueKeys(dec, t)
+
 	syntax, ok := errors.AsType[*jsontext.SyntacticError](err)
 	switch {
 	case ok && errors.Is(err, jsontext.ErrDuplicateName):
@@ -52,22 +54,24 @@ func checkValueKeys(dec *jsontext.Decoder, t reflect.Type) error {
 	if t == nil || reflect.PointerTo(t).Implements(reflect.TypeFor[json.Unmarshaler]()) {
 		return dec.SkipValue()
 	}
-	switch kind := dec.PeekKind(); {
-	case kind == '{' && (t.Kind() == reflect.Struct || t.Kind() == reflect.Map):
-	case kind == '[' && (t.Kind() == reflect.Slice || t.Kind() == reflect.Array):
-	default:
+
+	next := dec.PeekKind()
+	isObject := next == '{' && (t.Kind() == reflect.Struct || t.Kind() == reflect.Map)
+	isArray := next == '[' && (t.Kind() == reflect.Slice || t.Kind() == reflect.Array)
+	if !isObject && !isArray {
 		return dec.SkipValue()
 	}
+
 	if _, err := dec.ReadToken(); err != nil {
 		return err
 	}
 	var seen []*StructField
 	for kind := dec.PeekKind(); kind != '}' && kind != ']'; kind = dec.PeekKind() {
 		element, err := readKeyAndValueType(dec, t, &seen)
-		if err == nil {
-			err = checkValueKeys(dec, element)
-		}
 		if err != nil {
+			return err
+		}
+		if err := checkValueKeys(dec, element); err != nil {
 			return err
 		}
 	}
@@ -142,20 +146,10 @@ func StructFields(t reflect.Type) []*StructField {
 		var embedded, untagged []*StructField
 		for _, parent := range level {
 			for f := range parent.typ.Fields() {
-				name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
-				field := &StructField{
-					Index:      slices.Concat(parent.Index, f.Index),
-					Omittable:  strings.Contains(options, "omit"),
-					jsonName:   cmp.Or(name, f.Name),
-					hasJSONTag: name != "",
-					typ:        f.Type,
-				}
-				if f.Type.Kind() == reflect.Pointer {
-					field.typ = f.Type.Elem()
-				}
+				field := newStructField(parent, f)
 				embedsStruct := f.Anonymous && field.typ.Kind() == reflect.Struct
 				switch {
-				case f.Tag.Get("json") == "-", !f.IsExported() && !embedsStruct:
+				case f.Tag.Get("json") == "-", !f.IsExported() && !embedsStruct: // encoding/json ignores the field
 				case field.hasJSONTag:
 					fields = append(fields, field)
 				case !embedsStruct:
@@ -172,4 +166,19 @@ func StructFields(t reflect.Type) []*StructField {
 
 	fieldCache.Store(t, fields)
 	return fields
+}
+
+func newStructField(parent *StructField, f reflect.StructField) *StructField {
+	name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
+	field := &StructField{
+		Index:      slices.Concat(parent.Index, f.Index),
+		Omittable:  strings.Contains(options, "omit"),
+		jsonName:   cmp.Or(name, f.Name),
+		hasJSONTag: name != "",
+		typ:        f.Type,
+	}
+	if f.Type.Kind() == reflect.Pointer {
+		field.typ = f.Type.Elem()
+	}
+	return field
 }

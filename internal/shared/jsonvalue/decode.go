@@ -47,9 +47,10 @@ func decodeNumber(dec *jsontext.Decoder, v *any) error {
 		return errors.ErrUnsupported // selects the default decoding
 	}
 	text, err := dec.ReadValue()
-	if err == nil {
-		*v, err = parseNumber(string(text))
+	if err != nil {
+		return err
 	}
+	*v, err = parseNumber(string(text))
 	return err
 }
 

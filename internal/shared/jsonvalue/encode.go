@@ -50,10 +50,11 @@ func check(v reflect.Value, depth int) error {
 	case reflect.Pointer, reflect.Interface:
 		return check(v.Elem(), depth+1)
 	case reflect.String, reflect.Struct, reflect.Array, reflect.Map, reflect.Slice:
-		switch t := v.Type(); {
-		case !hasMarshaler(reflect.PointerTo(t)):
+		t := v.Type()
+		if !hasMarshaler(reflect.PointerTo(t)) {
 			return checkContents(v, depth+1)
-		case !v.CanAddr() && !hasMarshaler(t):
+		}
+		if !v.CanAddr() && !hasMarshaler(t) {
 			return fmt.Errorf("the marshaler of %s has a pointer receiver and would be ignored; use a pointer", t)
 		}
 	}
@@ -63,9 +64,14 @@ func check(v reflect.Value, depth int) error {
 // hasMarshaler reports whether t encodes itself. The API's request types do not count, because their
 // marshalers encode every field, including users' values.
 func hasMarshaler(t reflect.Type) bool {
-	if t.NumMethod() == 0 || t.Kind() == reflect.Pointer && t.Elem().PkgPath() == reflect.TypeFor[api.Submission]().PkgPath() {
+	if t.NumMethod() == 0 {
 		return false
 	}
+	isAPIType := t.Kind() == reflect.Pointer && t.Elem().PkgPath() == reflect.TypeFor[api.Submission]().PkgPath()
+	if isAPIType {
+		return false
+	}
+
 	switch reflect.Zero(t).Interface().(type) { // unlike t.Implements, a type switch is cached
 	case json.Marshaler, encoding.TextMarshaler:
 		return true
@@ -73,7 +79,7 @@ func hasMarshaler(t reflect.Type) bool {
 	return false
 }
 
-func checkContents(v reflect.Value, depth int) (err error) {
+func checkContents(v reflect.Value, depth int) error {
 	switch {
 	case v.Kind() == reflect.String:
 		if !utf8.ValidString(v.String()) {
@@ -82,21 +88,26 @@ func checkContents(v reflect.Value, depth int) (err error) {
 	case v.Kind() == reflect.Struct:
 		return checkStruct(v, depth)
 	case v.Kind() == reflect.Map:
-		for entry := v.MapRange(); err == nil && entry.Next(); {
-			err = cmp.Or(check(entry.Key(), depth), check(entry.Value(), depth))
+		for entry := v.MapRange(); entry.Next(); {
+			if err := cmp.Or(check(entry.Key(), depth), check(entry.Value(), depth)); err != nil {
+				return err
+			}
 		}
-	case v.Type().Elem().Kind() != reflect.Uint8:
-		for i := 0; err == nil && i < v.Len(); i++ {
-			err = check(v.Index(i), depth)
+	case v.Type().Elem().Kind() != reflect.Uint8: // an array or slice, except of bytes
+		for i := range v.Len() {
+			if err := check(v.Index(i), depth); err != nil {
+				return err
+			}
 		}
 	}
-	return err
+	return nil
 }
 
 func checkStruct(v reflect.Value, depth int) error {
 	fields := jsonscan.StructFields(v.Type())
 	isSkipped := func(f reflect.StructField) bool { return f.Tag.Get("json") == "-" }
-	if len(fields) == 0 && !v.IsZero() && !slices.ContainsFunc(reflect.VisibleFields(v.Type()), isSkipped) {
+	losesData := len(fields) == 0 && !v.IsZero() && !slices.ContainsFunc(reflect.VisibleFields(v.Type()), isSkipped)
+	if losesData {
 		return fmt.Errorf("%s would be encoded as {}; export its fields or convert it to another type", v.Type())
 	}
 

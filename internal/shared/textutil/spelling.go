@@ -85,10 +85,13 @@ func isTypo(a, b string) bool {
 		i++
 	}
 
-	switch {
-	case i == len(a):
+	if i == len(a) {
 		return len(b) == i+1
-	case i+1 < len(a) && a[i] == b[i+1] && a[i+1] == b[i] && a[i+2:] == b[i+2:]:
+	}
+
+	isTransposed := i+1 < len(a) && a[i] == b[i+1] && a[i+1] == b[i] && a[i+2:] == b[i+2:]
+	switch {
+	case isTransposed:
 		return true
 	case i == 0 && len(a) <= 5: // short words that merely rhyme, such as "get" and "set"
 		return false

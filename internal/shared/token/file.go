@@ -94,24 +94,29 @@ func ReadFile(path string) ([]Token, error) {
 
 func readFileWithSizeLimit(path string) (string, error) {
 	f, err := os.Open(path)
-	if err == nil {
-		defer f.Close()
-		var b []byte
-		b, err = io.ReadAll(io.LimitReader(f, maxFileBytes+1))
-		if len(b) > maxFileBytes {
-			return "", fmt.Errorf("token file %s is larger than %d bytes; check that it is the right file", path, maxFileBytes)
-		}
-		if err == nil {
-			return string(b), nil
-		}
+	if err != nil {
+		return "", explainReadError(path, err)
 	}
+	defer f.Close()
+
+	content, err := io.ReadAll(io.LimitReader(f, maxFileBytes+1))
+	if len(content) > maxFileBytes {
+		return "", fmt.Errorf("token file %s is larger than %d bytes; check that it is the right file", path, maxFileBytes)
+	}
+	if err != nil {
+		return "", explainReadError(path, err)
+	}
+	return string(content), nil
+}
+
+func explainReadError(path string, err error) error {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return "", fmt.Errorf("token file %s does not exist", path)
+		return fmt.Errorf("token file %s does not exist", path)
 	case errors.Is(err, fs.ErrPermission):
-		return "", fmt.Errorf("cannot read token file %s: permission denied", path)
+		return fmt.Errorf("cannot read token file %s: permission denied", path)
 	}
-	return "", fmt.Errorf("read token file: %w", err)
+	return fmt.Errorf("read token file: %w", err)
 }
 
 // parseLine parses one line of a token file. If the line is invalid, problem describes why.

@@ -23,9 +23,14 @@ type Context struct {
 
 // Parse decodes "version-traceid-spanid-flags". It returns the zero Context if s is malformed.
 func Parse(s string) Context {
-	if len(s) != encodedLength || [3]byte{s[2], s[35], s[52]} != [3]byte{'-', '-', '-'} || strings.ContainsAny(s, "ABCDEF") {
+	if len(s) != encodedLength {
 		return Context{}
 	}
+	hasSeparators := s[2] == '-' && s[35] == '-' && s[52] == '-'
+	if !hasSeparators || strings.ContainsAny(s, "ABCDEF") {
+		return Context{}
+	}
+
 	decoded, err := hex.DecodeString(s[:2] + s[3:35] + s[36:52] + s[53:])
 	if err != nil || decoded[0] == 0xff { // the standard forbids version ff
 		return Context{}

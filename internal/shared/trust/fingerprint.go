@@ -32,7 +32,9 @@ func ClusterTLS(fingerprint string) *tls.Config {
 					intermediates.AddCert(cert)
 				}
 			}
-			if _, err := state.PeerCertificates[0].Verify(x509.VerifyOptions{Roots: roots, Intermediates: intermediates}); err != nil {
+
+			opts := x509.VerifyOptions{Roots: roots, Intermediates: intermediates}
+			if _, err := state.PeerCertificates[0].Verify(opts); err != nil {
 				// Do not wrap err: the usual advice for an unknown CA is to trust the presented key.
 				return errors.New("the node's certificate is not valid for the CA in the join token (" + err.Error() + "); " +
 					"if the cluster has a new key, restart the agent with a token from `orrery agent join-token create`; otherwise another server may be impersonating the node")

@@ -47,21 +47,32 @@ func (c Config) TLS() (*tls.Config, error) {
 	if len(c.Pins) == 0 {
 		return cfg, nil
 	}
-	var pins []string
-	for _, text := range c.Pins {
-		encoded, ok := strings.CutPrefix(text, "sha256/")
+
+	pins, err := normalizePins(c.Pins)
+	if err != nil {
+		return nil, err
+	}
+	cfg.InsecureSkipVerify = c.CAFile == "" // without a CA file, rely on the pin check instead of the standard verification
+	cfg.VerifyConnection = func(s tls.ConnectionState) error { return verifyPins(s, pins) }
+	return cfg, nil
+}
+
+// normalizePins validates pins and converts them to the form that PublicKeyPin returns.
+func normalizePins(texts []string) (pins []string, _ error) {
+	for _, text := range texts {
+		encoded, hasPrefix := strings.CutPrefix(text, "sha256/")
 		if len(encoded) == base64.StdEncoding.EncodedLen(sha256.Size)+1 {
 			encoded = strings.TrimPrefix(encoded, "/") // accept curl's "sha256//" prefix
 		}
+
 		sum, err := base64.StdEncoding.DecodeString(encoded)
-		if err != nil || len(sum) != sha256.Size || !ok {
-			return nil, fmt.Errorf("invalid pin %q; use sha256/ followed by 44 base64 characters; the node logs its pin in this format at startup", text)
+		if !hasPrefix || err != nil || len(sum) != sha256.Size {
+			return nil, fmt.Errorf(
+				"invalid pin %q; use sha256/ followed by 44 base64 characters; the node logs its pin in this format at startup", text)
 		}
 		pins = append(pins, "sha256/"+base64.StdEncoding.EncodeToString(sum))
 	}
-	cfg.InsecureSkipVerify = c.CAFile == "" // without a CA file, skip the standard verification and rely on the pin check below
-	cfg.VerifyConnection = func(s tls.ConnectionState) error { return verifyPins(s, pins) }
-	return cfg, nil
+	return pins, nil
 }
 
 // pinMismatchError reports that a node's certificate matches none of the pins.
@@ -80,30 +91,26 @@ func verifyPins(state tls.ConnectionState, pins []string) error {
 	if isPinned(leaf) || slices.ContainsFunc(slices.Concat(state.VerifiedChains...), isPinned) {
 		return nil
 	}
-	if state.VerifiedChains == nil {
-		roots, intermediates := x509.NewCertPool(), x509.NewCertPool()
-		found := false
-		for _, c := range state.PeerCertificates[1:] {
-			if isPinned(c) {
-				roots.AddCert(c)
-				found = true
-			}
-			intermediates.AddCert(c)
-		}
-		if found && state.ServerName == "" {
-			return errors.New("a pinned CA can verify only host names, but you are connecting to the node by IP address; " +
-				"use the node's host name, pass the CA certificate with --ca-file, or pin the node's own key")
-		}
-		if found {
-			_, err := leaf.Verify(x509.VerifyOptions{
-				Roots:         roots,
-				Intermediates: intermediates,
-				DNSName:       state.ServerName,
-			})
-			return err
-		}
+
+	// Without a CA file, package tls has verified no chain, so build one that ends at a pinned CA.
+	issuers := state.PeerCertificates[1:]
+	if state.VerifiedChains != nil || !slices.ContainsFunc(issuers, isPinned) {
+		return &pinMismatchError{PublicKeyPin(leaf)}
 	}
-	return &pinMismatchError{PublicKeyPin(leaf)}
+	if state.ServerName == "" {
+		return errors.New("a pinned CA can verify only host names, but you are connecting to the node by IP address; " +
+			"use the node's host name, pass the CA certificate with --ca-file, or pin the node's own key")
+	}
+
+	roots, intermediates := x509.NewCertPool(), x509.NewCertPool()
+	for _, cert := range issuers {
+		if isPinned(cert) {
+			roots.AddCert(cert)
+		}
+		intermediates.AddCert(cert)
+	}
+	_, err := leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: intermediates, DNSName: state.ServerName})
+	return err
 }
 
 // PublicKeyPin returns the pin of a certificate's public key, in the format of Config.Pins.
@@ -154,23 +161,38 @@ func WithoutRedirects(c *http.Client) *http.Client {
 // ExplainTLSError returns a description of an error in connecting to addr, and a hint for fixing
 // it. Both are empty if err is not a recognized TLS problem.
 func ExplainTLSError(addr string, err error) (text, hint string) {
+	if err == nil {
+		return "", ""
+	}
 	host := addr
-	if u, perr := url.Parse(addr); perr == nil && u.Host != "" {
+	if u, parseErr := url.Parse(addr); parseErr == nil && u.Host != "" {
 		host = u.Host
 	}
+
+	switch {
+	case isTLSAlert(err):
+		return fmt.Sprintf("%s requires HTTPS", addr), "use https://" + host
+	case strings.HasSuffix(err.Error(), "tls: no application protocol"):
+		return fmt.Sprintf("%s accepts TLS but does not serve HTTPS", addr),
+			"if this is a node's cluster port, use its --http port instead (7700 by default)"
+	case errors.Is(err, http.ErrSchemeMismatch), strings.Contains(err.Error(), "first record does not look like a TLS handshake"):
+		return fmt.Sprintf("%s serves plain HTTP, not HTTPS", host),
+			"use http://" + host + ", or start the node with --tls-cert and --tls-key"
+	}
+	return explainCertificateError(addr, err)
+}
+
+// explainCertificateError is the part of ExplainTLSError that covers rejected certificates.
+func explainCertificateError(addr string, err error) (text, hint string) {
 	var unknown x509.UnknownAuthorityError
 	var name x509.HostnameError
 	var invalid x509.CertificateInvalidError
 	var pin *pinMismatchError
+
 	switch {
-	case err != nil && isTLSAlert(err):
-		return fmt.Sprintf("%s requires HTTPS", addr), "use https://" + host
-	case err != nil && strings.HasSuffix(err.Error(), "tls: no application protocol"):
-		return fmt.Sprintf("%s accepts TLS but does not serve HTTPS", addr), "if this is a node's cluster port, use its --http port instead (7700 by default)"
-	case errors.Is(err, http.ErrSchemeMismatch), err != nil && strings.Contains(err.Error(), "first record does not look like a TLS handshake"):
-		return fmt.Sprintf("%s serves plain HTTP, not HTTPS", host), "use http://" + host + ", or start the node with --tls-cert and --tls-key"
 	case errors.As(err, &pin):
-		return fmt.Sprintf("%s: %s", addr, pin), "if the node has a new key, add a pin for it; otherwise another server may be impersonating the node"
+		return fmt.Sprintf("%s: %s", addr, pin),
+			"if the node has a new key, add a pin for it; otherwise another server may be impersonating the node"
 	case errors.As(err, &unknown):
 		text = fmt.Sprintf("the certificate of %s is signed by an unknown certificate authority", addr)
 		if unknown.Cert != nil {

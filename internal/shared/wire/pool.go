@@ -52,7 +52,8 @@ func growPooled(list []Message) []Message {
 // point to remain valid. ReleasePooled is safe for concurrent use. A list that is never released is
 // garbage collected.
 func ReleasePooled(list []Message) {
-	if class, capacity := listSizeClass(max(1, cap(list))); class < listSizeClassCount && capacity == cap(list) {
+	class, capacity := listSizeClass(max(1, cap(list)))
+	if class < listSizeClassCount && capacity == cap(list) {
 		clear(list)
 		messageSlicePools[class].Put(new(list[:0]))
 	}

@@ -51,11 +51,16 @@ func (c *valueCounter) skipMsgpack(b []byte, depth int) (rest []byte, err error)
 		return nil, malformed("%v", err)
 	}
 
-	err = c.add(depth)
-	for left := uint64(entries) * valuesPerEntry; left > 0 && err == nil; left-- {
-		rest, err = c.skipMsgpack(rest, depth+1)
+	if err := c.add(depth); err != nil {
+		return nil, err
 	}
-	return rest, err
+	for range uint64(entries) * valuesPerEntry {
+		rest, err = c.skipMsgpack(rest, depth+1)
+		if err != nil {
+			return nil, err
+		}
+	}
+	return rest, nil
 }
 
 // addJSON counts a valid JSON value and the values in it.
