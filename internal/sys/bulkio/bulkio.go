@@ -55,17 +55,23 @@ func NewWriter(f File) *Writer { return &Writer{file: f} }
 
 // Write implements [io.Writer].
 func (w *Writer) Write(b []byte) (written int, err error) {
-	for written < len(b) && err == nil {
-		var n int
-		n, err = w.file.Write(b[written:min(len(b), written+SyncBytes-w.unsynced)])
+	for written < len(b) {
+		end := min(len(b), written+SyncBytes-w.unsynced)
+		n, err := w.file.Write(b[written:end])
 		written += n
 		w.unsynced += n
-		if err == nil && w.unsynced == SyncBytes {
+		if err != nil {
+			return written, err
+		}
+
+		if w.unsynced == SyncBytes {
 			w.unsynced = 0
-			err = w.syncer.Start(w.file.Sync)
+			if err := w.syncer.Start(w.file.Sync); err != nil {
+				return written, err
+			}
 		}
 	}
-	return written, err
+	return written, nil
 }
 
 // Wait must follow the last write, because a later sync may not repeat the error of the running one.

@@ -14,7 +14,8 @@ func EncodeName(name string) string {
 	var b strings.Builder
 	for name != "" {
 		r, n := utf8.DecodeRuneInString(name)
-		if r == '\\' || r == utf8.RuneError && n == 1 {
+		isInvalid := r == utf8.RuneError && n == 1
+		if r == '\\' || isInvalid {
 			fmt.Fprintf(&b, `\x%02x`, name[0])
 		} else {
 			b.WriteString(name[:n])

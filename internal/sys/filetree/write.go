@@ -1,7 +1,6 @@
 package filetree
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -70,8 +69,11 @@ func OpenPart(root *os.Root, target, sum string, size int64) (*Part, error) {
 // predictable, so reopen rejects links and files that another user may have planted.
 func (p *Part) reopen() bool {
 	named, err := p.root.Lstat(p.name)
-	dir, dirErr := p.root.Stat(path.Dir(p.name))
-	if cmp.Or(err, dirErr) != nil || !named.Mode().IsRegular() || !isTrusted(named, dir) {
+	if err != nil || !named.Mode().IsRegular() {
+		return false
+	}
+	dir, err := p.root.Stat(path.Dir(p.name))
+	if err != nil || !isTrusted(named, dir) {
 		return false
 	}
 
@@ -154,10 +156,12 @@ func (p *Part) Discard() error {
 func RemoveStaleParts(root *os.Root, dir string) {
 	entries, _ := fs.ReadDir(rootFS{root}, dir)
 	for _, e := range entries {
-		if name := path.Join(dir, e.Name()); IsPart(name) {
-			if info, err := root.Lstat(name); err == nil && time.Since(info.ModTime()) > partTTL {
-				_ = root.Remove(name)
-			}
+		name := path.Join(dir, e.Name())
+		if !IsPart(name) {
+			continue
+		}
+		if info, err := root.Lstat(name); err == nil && time.Since(info.ModTime()) > partTTL {
+			_ = root.Remove(name)
 		}
 	}
 }
@@ -169,7 +173,9 @@ func EnsureDir(root *os.Root, name string, mode fs.FileMode) error {
 	if err := root.Mkdir(name, mode.Perm()); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	switch info, err := root.Lstat(name); {
+
+	info, err := root.Lstat(name)
+	switch {
 	case err != nil:
 		return err
 	case !info.IsDir():

@@ -55,12 +55,16 @@ func (s *credentialSource) choose() (_ credentials.Provider, description string,
 
 	name := cmp.Or(os.Getenv("AWS_PROFILE"), os.Getenv("AWS_DEFAULT_PROFILE"), "default")
 	profile, err := readProfile(name)
-	if err := cmp.Or(err, checkProfile(name, profile)); err != nil {
+	if err != nil {
+		return nil, "", err
+	}
+	if err := checkProfile(name, profile); err != nil {
 		return nil, "", err
 	}
 
 	for key := range profile {
-		if strings.Contains(key, "access_key") || strings.HasPrefix(key, "sso_") || key == "credential_process" {
+		suppliesKeys := strings.Contains(key, "access_key") || strings.HasPrefix(key, "sso_") || key == "credential_process"
+		if suppliesKeys {
 			return &credentials.FileAWSCredentials{Profile: name}, fmt.Sprintf("the profile %q", name), nil
 		}
 	}
@@ -88,7 +92,9 @@ func readProfile(name string) (map[string]string, error) {
 	profile := map[string]string{}
 	found := name == "default"
 	var paths []string
-	for _, file := range []struct{ variable, base string }{{"AWS_CONFIG_FILE", "config"}, {"AWS_SHARED_CREDENTIALS_FILE", "credentials"}} {
+	files := []struct{ variable, base string }{{"AWS_CONFIG_FILE", "config"}, {"AWS_SHARED_CREDENTIALS_FILE", "credentials"}}
+
+	for _, file := range files {
 		path := cmp.Or(os.Getenv(file.variable), filepath.Join(cmp.Or(home, "/"), ".aws", file.base))
 		paths = append(paths, path)
 		if _, err := os.Stat(path); err != nil && os.Getenv(file.variable) == "" {

@@ -65,7 +65,9 @@ func (d dir) Put(ctx context.Context, name string, r io.Reader, size int64) erro
 func (d dir) removeAbandoned() {
 	entries, _ := os.ReadDir(d.path(partialDir))
 	for _, entry := range entries {
-		if info, err := entry.Info(); err == nil && strings.HasPrefix(entry.Name(), partialPrefix) && time.Since(info.ModTime()) > time.Hour {
+		info, err := entry.Info()
+		isAbandoned := err == nil && strings.HasPrefix(entry.Name(), partialPrefix) && time.Since(info.ModTime()) > time.Hour
+		if isAbandoned {
 			_ = os.Remove(d.path(partialDir + "/" + entry.Name()))
 		}
 	}
@@ -106,7 +108,8 @@ func (d dir) Dirs(_ context.Context, parent string) (names []string, _ error) {
 	entries, err := os.ReadDir(d.path(parent))
 	for _, entry := range entries {
 		info, err := os.Stat(d.path(parent + entry.Name())) // follows links
-		if err == nil && info.IsDir() && !strings.HasPrefix(entry.Name(), ".") && entry.Name() != "lost+found" {
+		isHidden := strings.HasPrefix(entry.Name(), ".") || entry.Name() == "lost+found"
+		if err == nil && info.IsDir() && !isHidden {
 			names = append(names, entry.Name())
 		}
 	}

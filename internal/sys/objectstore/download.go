@@ -68,7 +68,9 @@ func (d *download) Read(p []byte) (n int, err error) {
 		if n > 0 {
 			d.retrier.noteProgress()
 		}
-		if d.offset == d.size || d.size < 0 && errors.Is(err, io.EOF) {
+
+		isComplete := d.offset == d.size || (d.size < 0 && errors.Is(err, io.EOF))
+		if isComplete {
 			d.err = io.EOF
 		} else if err != nil {
 			d.err = d.resume(err)

@@ -63,7 +63,8 @@ func (r *retrier) backOff(ctx context.Context, cause error) error {
 		r.failingSince = time.Now()
 	}
 	outage := time.Since(r.failingSince)
-	if outage >= r.maxOutage || !reached && outage >= firstContactOutage {
+	neverAnswered := !reached && outage >= firstContactOutage
+	if outage >= r.maxOutage || neverAnswered {
 		return err
 	}
 

@@ -59,12 +59,13 @@ func openBucket(location string, dial dialFunc) (Store, error) {
 	}
 
 	transport := newTransport(dial)
+	role := &credentials.IAM{Client: &http.Client{Transport: transport, Timeout: connectTimeout}}
 	client, err := minio.NewCore(host, &minio.Options{
 		Secure:     scheme == "https",
 		Transport:  transport,
 		MaxRetries: maxAttempts,
 		Region:     cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION")),
-		Creds:      credentials.New(&credentialSource{role: &credentials.IAM{Client: &http.Client{Transport: transport, Timeout: connectTimeout}}}),
+		Creds:      credentials.New(&credentialSource{role: role}),
 	})
 	if err != nil {
 		return nil, fmt.Errorf("AWS_ENDPOINT_URL: %w", err)
@@ -131,7 +132,8 @@ func (b *bucket) Dirs(ctx context.Context, parent string) (names []string, _ err
 }
 
 func (b *bucket) Delete(ctx context.Context, name string) error {
-	return ignoreMissing(b.explain("delete", name, b.client.RemoveObject(ctx, b.name, b.prefix+name, minio.RemoveObjectOptions{})))
+	err := b.client.RemoveObject(ctx, b.name, b.prefix+name, minio.RemoveObjectOptions{})
+	return ignoreMissing(b.explain("delete", name, err))
 }
 
 var fixesByCode = map[string]string{
@@ -183,7 +185,8 @@ func newTransport(dial dialFunc) *http.Transport {
 
 // chooseProxy keeps requests for the machine's credentials away from proxies.
 func chooseProxy(r *http.Request) (*url.URL, error) {
-	if "http://"+r.URL.Host == credentials.DefaultIAMRoleEndpoint && strings.EqualFold(os.Getenv("AWS_EC2_METADATA_DISABLED"), "true") {
+	isMetadataService := "http://"+r.URL.Host == credentials.DefaultIAMRoleEndpoint
+	if isMetadataService && strings.EqualFold(os.Getenv("AWS_EC2_METADATA_DISABLED"), "true") {
 		return nil, errors.New("the metadata service is disabled")
 	}
 	if net.ParseIP(r.URL.Hostname()).IsLinkLocalUnicast() {

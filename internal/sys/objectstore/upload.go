@@ -24,7 +24,8 @@ func (b *bucket) Put(ctx context.Context, name string, r io.Reader, size int64) 
 	if size > partBytes {
 		return b.putMultipart(ctx, name, r, size)
 	}
-	_, err := b.client.Client.PutObject(ctx, b.name, b.prefix+name, r, size, minio.PutObjectOptions{SendContentMd5: true, DisableContentSha256: true})
+	opts := minio.PutObjectOptions{SendContentMd5: true, DisableContentSha256: true}
+	_, err := b.client.Client.PutObject(ctx, b.name, b.prefix+name, r, size, opts)
 	return b.explain("write", name, err)
 }
 
@@ -32,8 +33,9 @@ func (b *bucket) Put(ctx context.Context, name string, r io.Reader, size int64) 
 // discard them after a second.
 func (b *bucket) putMultipart(ctx context.Context, name string, r io.Reader, size int64) error {
 	u := &upload{bucket: b, name: name, key: b.prefix + name, tag: rand.Text()}
+	opts := minio.PutObjectOptions{UserMetadata: map[string]string{uploadTagKey: u.tag}}
 	var err error
-	u.id, err = b.client.NewMultipartUpload(ctx, b.name, u.key, minio.PutObjectOptions{UserMetadata: map[string]string{uploadTagKey: u.tag}})
+	u.id, err = b.client.NewMultipartUpload(ctx, b.name, u.key, opts)
 	if err != nil {
 		return b.explain("write", name, err)
 	}
@@ -74,12 +76,15 @@ func (u *upload) send(ctx context.Context, r io.Reader, size int64) error {
 func (u *upload) sendPart(ctx context.Context, content []byte) error {
 	sum := md5.Sum(content)
 	number := len(u.parts) + 1
-	part, err := u.bucket.client.PutObjectPart(ctx, u.bucket.name, u.key, u.id, number, bytes.NewReader(content), int64(len(content)),
-		minio.PutObjectPartOptions{Md5Base64: base64.StdEncoding.EncodeToString(sum[:]), DisableContentSha256: true})
-	if err == nil {
-		u.parts = append(u.parts, minio.CompletePart{PartNumber: number, ETag: part.ETag})
+	opts := minio.PutObjectPartOptions{Md5Base64: base64.StdEncoding.EncodeToString(sum[:]), DisableContentSha256: true}
+	part, err := u.bucket.client.PutObjectPart(ctx, u.bucket.name, u.key, u.id, number,
+		bytes.NewReader(content), int64(len(content)), opts)
+	if err != nil {
+		return err
 	}
-	return err
+
+	u.parts = append(u.parts, minio.CompletePart{PartNumber: number, ETag: part.ETag})
+	return nil
 }
 
 func (u *upload) complete(ctx context.Context) error {
@@ -90,8 +95,11 @@ func (u *upload) complete(ctx context.Context) error {
 
 	// An attempt whose response was lost may have completed the upload.
 	info, statErr := u.bucket.client.StatObject(ctx, u.bucket.name, u.key, minio.StatObjectOptions{})
-	if info.UserMetadata[uploadTagKey] == u.tag || statErr != nil && !isPermanent(statErr) {
+	if info.UserMetadata[uploadTagKey] == u.tag {
 		return statErr
+	}
+	if statErr != nil && !isPermanent(statErr) {
+		return statErr // the caller retries
 	}
 	return err
 }

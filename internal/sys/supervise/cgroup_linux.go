@@ -199,12 +199,14 @@ func RemoveCgroup(group string) {
 		return
 	}
 	// Retry, because a killed process stays in the cgroup until it has exited.
-	for end := time.Now().Add(time.Second); ; time.Sleep(time.Millisecond) {
+	deadline := time.Now().Add(time.Second)
+	for {
 		err := removeCgroupTree(group)
-		if !errors.Is(err, unix.EBUSY) || time.Now().After(end) {
+		if !errors.Is(err, unix.EBUSY) || time.Now().After(deadline) {
 			return
 		}
 		killCgroup(group)
+		time.Sleep(time.Millisecond)
 	}
 }
 

@@ -22,7 +22,8 @@ func (p *Pool) Claim(name string, timeout time.Duration) bool {
 	}
 
 	id := fmt.Sprintf("%s-%.16x", ProcessTitle, sha256.Sum256([]byte(name)))
-	for deadline := time.Now().Add(timeout); ; time.Sleep(5 * time.Millisecond) {
+	deadline := time.Now().Add(timeout)
+	for {
 		f, taken := tryClaim(id)
 		if f != nil {
 			p.claim = f
@@ -31,5 +32,6 @@ func (p *Pool) Claim(name string, timeout time.Duration) bool {
 		if !taken || time.Now().After(deadline) {
 			return !taken
 		}
+		time.Sleep(5 * time.Millisecond)
 	}
 }

@@ -47,7 +47,8 @@ func ownLegacyCgroup() string {
 
 // killAttached kills the other processes under a cgroup that are not detached, and waits for them to exit.
 func killAttached(dir string) error {
-	for end := time.Now().Add(orphanKillTimeout / 2); ; time.Sleep(pollInterval) {
+	deadline := time.Now().Add(orphanKillTimeout / 2)
+	for {
 		var remaining []int
 		for _, group := range cgroupTree(dir) {
 			remaining = append(remaining, signalAttached(group)...)
@@ -55,9 +56,10 @@ func killAttached(dir string) error {
 		if len(remaining) == 0 {
 			return nil
 		}
-		if time.Now().After(end) {
+		if time.Now().After(deadline) {
 			return fmt.Errorf("cannot kill the processes %v", remaining)
 		}
+		time.Sleep(pollInterval)
 	}
 }
 

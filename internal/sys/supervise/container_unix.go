@@ -104,9 +104,9 @@ func (s *supervisor) connectFromContainer() (err error) {
 
 // resolve completes a command with the image's environment and working directory. It may change those
 // of this process, because no other command follows.
-func (s *containerState) resolve(request *startRequest) error {
-	s.startTimer.Stop()
-	s.commandTried = true
+func (c *containerState) resolve(request *startRequest) error {
+	c.startTimer.Stop()
+	c.commandTried = true
 
 	// Unless the image sets HOME, the engine picks one of these directories, where only root can write.
 	imageDir, _ := unix.Getwd()

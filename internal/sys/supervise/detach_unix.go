@@ -62,7 +62,8 @@ func (s *supervisor) outliveDetached() {
 				continue
 			}
 			n, err := unix.Read(int(pipe.Fd), s.receiveBuffer[:])
-			if n <= 0 && !errors.Is(err, unix.EAGAIN) && !errors.Is(err, unix.EINTR) {
+			wouldRetry := errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EINTR)
+			if n <= 0 && !wouldRetry {
 				pipes[i].Fd = -1 // poll ignores a negative descriptor
 			}
 		}

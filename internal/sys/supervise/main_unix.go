@@ -34,55 +34,69 @@ var mainCalled atomic.Bool
 // returns. Otherwise it returns immediately.
 func Main() {
 	mainCalled.Store(true)
-	if len(os.Args) > 0 && os.Args[0] == rlimitHelperTitle {
-		rlimitHelperMain()
+
+	var title string
+	if len(os.Args) > 0 {
+		title = os.Args[0]
 	}
-	if len(os.Args) == 1 && os.Args[0] == cleanupTitle {
-		if err := cleanUpService(); err != nil {
-			warnf("%s", err)
-			os.Exit(1)
-		}
-		os.Exit(0)
-	}
+
+	var err error
 	s := &supervisor{socket: socketFD}
-	if len(os.Args) > 0 && os.Args[0] == ContainerSupervisor {
-		if err := s.connectFromContainer(); err != nil {
-			warnf("%s", err)
-			os.Exit(1)
+	switch {
+	case title == rlimitHelperTitle:
+		rlimitHelperMain()
+	case title == cleanupTitle && len(os.Args) == 1:
+		err = cleanUpService()
+	case title == ProcessTitle && len(os.Args) == 1:
+		err = s.serve()
+	case title == ContainerSupervisor:
+		err = s.connectFromContainer()
+		if err == nil {
+			err = s.serve()
 		}
-	} else if len(os.Args) != 1 || os.Args[0] != ProcessTitle {
+	default:
 		return
 	}
-	if kind, err := unix.GetsockoptInt(s.socket, unix.SOL_SOCKET, unix.SO_TYPE); err != nil || kind != unix.SOCK_STREAM {
-		fmt.Fprintln(os.Stderr, ProcessTitle+": this is an internal helper that the agent starts; do not run it directly")
-		os.Exit(2)
-	}
-	// Keep this goroutine on one thread. The kernel sends the parent-death signal (SIGKILL) to a
-	// command when the thread that forked the command exits, even if the supervisor is still
-	// running.
-	runtime.LockOSThread()
-	// Catch and discard the signals that gracefully stop the agent. They may be sent to the
-	// supervisor too, and the supervisor must keep running. Do not use signal.Ignore, because
-	// commands would inherit that setting.
-	signal.Notify(make(chan os.Signal, 1), syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGPIPE, syscall.SIGTSTP)
-	s.alarm = newAlarm()
-	err := HideProcess()
-	if err == nil {
-		err = initSupervisorProcess()
-	}
-	if err == nil {
-		err = unix.SetNonblock(s.socket, true)
-	}
-	if err == nil {
-		unix.CloseOnExec(s.socket)
-		unix.CloseOnExec(lockFD)
-		err = s.run()
-	}
+
 	if err != nil {
 		warnf("%s", err)
 		os.Exit(1)
 	}
 	os.Exit(0)
+}
+
+// serve sets up this process as a supervisor and runs its event loop.
+func (s *supervisor) serve() error {
+	if kind, err := unix.GetsockoptInt(s.socket, unix.SOL_SOCKET, unix.SO_TYPE); err != nil || kind != unix.SOCK_STREAM {
+		fmt.Fprintln(os.Stderr, ProcessTitle+": this is an internal helper that the agent starts; do not run it directly")
+		os.Exit(2)
+	}
+
+	// Keep this goroutine on one thread. The kernel sends the parent-death signal (SIGKILL) to a
+	// command when the thread that forked the command exits, even if the supervisor is still
+	// running.
+	runtime.LockOSThread()
+
+	// Catch and discard the signals that gracefully stop the agent. They may be sent to the
+	// supervisor too, and the supervisor must keep running. Do not use signal.Ignore, because
+	// commands would inherit that setting.
+	signal.Notify(make(chan os.Signal, 1),
+		syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGPIPE, syscall.SIGTSTP)
+
+	s.alarm = newAlarm()
+	if err := HideProcess(); err != nil {
+		return err
+	}
+	if err := initSupervisorProcess(); err != nil {
+		return err
+	}
+
+	if err := unix.SetNonblock(s.socket, true); err != nil {
+		return err
+	}
+	unix.CloseOnExec(s.socket)
+	unix.CloseOnExec(lockFD)
+	return s.run()
 }
 
 // warnf writes a line to the stderr shared with the agent. It waits at most a second, because a

@@ -70,12 +70,15 @@ func (s *supervisorConn) killOrphanedProcesses(group int) Exit {
 		return exit
 	}
 	exit.MayHaveOrphans = false
-	for end := Now().Add(killTimeout); ; time.Sleep(time.Millisecond) {
+
+	deadline := Now().Add(killTimeout)
+	for {
 		survivors, allExited := killOrphans(s.startedAt)
-		if allExited || Now() >= end {
+		if allExited || Now() >= deadline {
 			exit.UnkillableProcesses = survivors
 			return exit
 		}
+		time.Sleep(time.Millisecond)
 	}
 }
 
@@ -125,7 +128,7 @@ type processInfo struct {
 	startedAt Time
 }
 
-func (d processInfo) String() string { return fmt.Sprintf("%d (%s)", d.pid, d.name) }
+func (p processInfo) String() string { return fmt.Sprintf("%d (%s)", p.pid, p.name) }
 
 // processTree maps each PID to its child processes.
 type processTree map[int][]processInfo

@@ -63,31 +63,21 @@ func (p *Pool) Run(c *Command, lifetime Lifetime) (Exit, error) {
 		if err != nil {
 			return Exit{}, err
 		}
+
 		pid, err := conn.startCommand(c, deadline)
 		if err == nil {
 			lifetime.OnStarted()
 			command := &runningCommand{supervisor: conn, pid: pid, lifetime: lifetime, deadlineChanged: deadlineChanged}
-			exit := command.wait()
-			if exit.Detached {
-				lifetime.Detach.StopReading() // the supervisor starts to read when the connection closes
-			}
-			if command.detachRequested || exit.SupervisorLost || len(exit.UnkillableProcesses) > 0 {
-				conn.close()
-			} else {
-				p.release(conn)
-			}
-			return exit, nil
+			return p.waitAndRelease(command), nil
 		}
+
 		// An unwrapped syscall.Errno is the supervisor's report that the command failed to start.
 		// Use a type assertion and not errors.As. errors.As would also match socket errors, which
 		// wrap an errno such as EPIPE.
 		if errno, ok := err.(syscall.Errno); ok { //nolint:errorlint // see above
 			p.release(conn)
-			return Exit{DeadlineExceeded: errno == errDeadlinePassed}, &os.PathError{
-				Op:   "start",
-				Path: c.Path,
-				Err:  errno,
-			}
+			startErr := &os.PathError{Op: "start", Path: c.Path, Err: errno}
+			return Exit{DeadlineExceeded: errno == errDeadlinePassed}, startErr
 		}
 
 		conn.close()
@@ -103,6 +93,21 @@ func (p *Pool) Run(c *Command, lifetime Lifetime) (Exit, error) {
 			return Exit{}, fmt.Errorf("send the command to its supervisor process: %w", err)
 		}
 	}
+}
+
+// waitAndRelease waits for a command to end, and returns its supervisor to the pool if it can be reused.
+func (p *Pool) waitAndRelease(command *runningCommand) Exit {
+	exit := command.wait()
+	if exit.Detached {
+		command.lifetime.Detach.StopReading() // the supervisor starts to read when the connection closes
+	}
+
+	if command.detachRequested || exit.SupervisorLost || len(exit.UnkillableProcesses) > 0 {
+		command.supervisor.close()
+	} else {
+		p.release(command.supervisor)
+	}
+	return exit
 }
 
 func (p *Pool) acquire() (c *supervisorConn, isNew bool, err error) {
@@ -281,7 +286,8 @@ func (s *supervisorConn) startCommand(c *Command, deadline Time) (pid int, err e
 
 	select {
 	case f := <-s.receivedFrames:
-		switch n, err := decodeNumber(f.body); {
+		n, err := decodeNumber(f.body)
+		switch {
 		case err != nil: // includes a closed connection
 		case f.messageType == eventStartFailed:
 			return 0, syscall.Errno(n)

@@ -26,8 +26,15 @@ type runningCommand struct {
 // wait waits until the supervisor reports that all of the command's processes have exited. In the
 // meantime, it forwards deadline changes and stop requests to the supervisor.
 func (c *runningCommand) wait() (exit Exit) {
-	stop, drained := c.lifetime.Stop, (<-chan struct{})(nil)
-	var settled, linger, overdue <-chan time.Time
+	stop := c.lifetime.Stop
+	// Each of these channels is nil until the command reaches the stage that waits for it.
+	var (
+		drained <-chan struct{}  // the leftover processes have closed the command's output
+		settled <-chan time.Time // it is time to detach the leftover processes
+		linger  <-chan time.Time // it is time to kill the leftover processes
+		overdue <-chan time.Time // the supervisor should have answered the kill request
+	)
+
 	kill := func() {
 		_ = c.supervisor.send(cmdKill, nil)
 		if overdue == nil {
@@ -46,7 +53,9 @@ func (c *runningCommand) wait() (exit Exit) {
 			if f.messageType == eventFinished {
 				return c.exitStatus
 			}
-			if c.lifetime.Detach != nil && !c.stopRequested && c.exitStatus.Signal == 0 {
+
+			mayDetach := c.lifetime.Detach != nil && !c.stopRequested && c.exitStatus.Signal == 0
+			if mayDetach {
 				settled = time.After(settleTime) // a filter that is about to exit is not background work
 			} else {
 				linger, drained = time.After(c.lifetime.OutputDrainTimeout), c.lifetime.OutputDrained

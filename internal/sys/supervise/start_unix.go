@@ -49,27 +49,36 @@ func startCommand(request *startRequest, files []uintptr, pidfd *int) (pid int, 
 	if len(request.Limits) == 0 {
 		return syscall.ForkExec(request.Path, request.Argv, attr)
 	}
+	return startWithLimits(request, attr, pidfd)
+}
+
+// startWithLimits starts the rlimit helper, and waits until it has become the command.
+func startWithLimits(request *startRequest, attr *syscall.ProcAttr, pidfd *int) (pid int, err error) {
 	var fds [2]int
 	if err := unix.Pipe(fds[:]); err != nil {
 		return 0, err
 	}
-	defer unix.Close(fds[0])
-	unix.CloseOnExec(fds[0])
-	unix.CloseOnExec(fds[1])
-	attr.Files = append(attr.Files, uintptr(fds[1]))
+	readEnd, writeEnd := fds[0], fds[1]
+	defer unix.Close(readEnd)
+	unix.CloseOnExec(readEnd)
+	unix.CloseOnExec(writeEnd)
+	attr.Files = append(attr.Files, uintptr(writeEnd))
+
 	self, err := executable()
 	if err != nil {
-		_ = unix.Close(fds[1])
+		_ = unix.Close(writeEnd)
 		return 0, err
 	}
+
 	limits, _ := json.Marshal(request.Limits) // a map of numbers is always encodable
-	pid, err = syscall.ForkExec(self, append([]string{rlimitHelperTitle, strconv.Itoa(os.Getpid()), string(limits), request.Path}, request.Argv...), attr)
-	_ = unix.Close(fds[1])
+	argv := append([]string{rlimitHelperTitle, strconv.Itoa(os.Getpid()), string(limits), request.Path}, request.Argv...)
+	pid, err = syscall.ForkExec(self, argv, attr)
+	_ = unix.Close(writeEnd)
 	if err != nil {
 		return 0, err
 	}
 
-	if err := awaitExec(fds[0], request.Deadline); err != nil {
+	if err := awaitExec(readEnd, request.Deadline); err != nil {
 		_ = unix.Kill(-pid, unix.SIGKILL)
 		_, _ = unix.Wait4(pid, nil, 0, nil)
 		if *pidfd >= 0 {
@@ -84,7 +93,8 @@ func startCommand(request *startRequest, files []uintptr, pidfd *int) (pid int, 
 // helper's end of the pipe. If the helper fails, it writes an errno to the pipe instead, and
 // awaitExec returns that errno. If the wait times out, awaitExec returns EBUSY.
 func awaitExec(pipe int, deadline Time) error {
-	for end := min(Now().Add(rlimitHelperTimeout), deadline); ; {
+	end := min(Now().Add(rlimitHelperTimeout), deadline)
+	for {
 		remaining := time.Duration(end - Now())
 		if remaining <= 0 {
 			return syscall.EBUSY
@@ -105,8 +115,8 @@ func awaitExec(pipe int, deadline Time) error {
 
 // rlimitHelperMain sets the resource limits and execs the command. It never returns.
 func rlimitHelperMain() {
-	const errors = 3 // file descriptor of the pipe that awaitExec reads
-	unix.CloseOnExec(errors)
+	const errorPipeFD = 3 // the pipe that awaitExec reads
+	unix.CloseOnExec(errorPipeFD)
 	runtime.LockOSThread()
 
 	err := setRlimitsAndExec(os.Args)
@@ -115,7 +125,7 @@ func rlimitHelperMain() {
 		fmt.Fprintln(os.Stderr, rlimitHelperTitle+": this is an internal helper that the agent starts; do not run it directly")
 		errno = syscall.EINVAL
 	}
-	_, _ = unix.Write(errors, binary.BigEndian.AppendUint32(nil, uint32(errno)))
+	_, _ = unix.Write(errorPipeFD, binary.BigEndian.AppendUint32(nil, uint32(errno)))
 	os.Exit(126)
 }
 

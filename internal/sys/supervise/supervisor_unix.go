@@ -99,26 +99,30 @@ func (s *supervisor) waitForEvent() error {
 	if !s.agentGone {
 		add(s.socket)
 	}
-	timeout := -1
-	if c := s.currentCommand; c != nil {
-		at := c.deadline
-		if c.graceEndsAt != 0 {
-			at = min(at, c.graceEndsAt)
+
+	timeout := -1 // in milliseconds; -1 waits forever
+	command := s.currentCommand
+	switch {
+	case command == nil:
+	case command.killingSince != 0:
+		// The command is being killed, so check it repeatedly, at growing intervals. Killed
+		// processes take time to exit, and may have forked new processes before the signal
+		// arrived.
+		timeout = min(command.killPassCount/4, 10)
+	default:
+		wakeAt := command.deadline
+		if command.graceEndsAt != 0 {
+			wakeAt = min(wakeAt, command.graceEndsAt)
 		}
-		if c.killingSince != 0 {
-			// The command is being killed, so check it repeatedly, at growing intervals. Killed
-			// processes take time to exit, and may have forked new processes before the signal
-			// arrived.
-			timeout = min(c.killPassCount/4, 10)
-		} else {
-			s.alarm.set(at)
-			add(s.alarm.fd)
-			if !c.mainProcessExited {
-				add(c.pidfd)
-			}
-			if s.alarm.fd < 0 || !c.mainProcessExited && c.pidfd < 0 {
-				timeout = int(pollInterval.Milliseconds())
-			}
+		s.alarm.set(wakeAt)
+		add(s.alarm.fd)
+		if !command.mainProcessExited {
+			add(command.pidfd)
+		}
+
+		mustPoll := s.alarm.fd < 0 || (!command.mainProcessExited && command.pidfd < 0)
+		if mustPoll {
+			timeout = int(pollInterval.Milliseconds())
 		}
 	}
 
@@ -149,23 +153,26 @@ func (s *supervisor) receive() error {
 			}
 		}
 		s.pendingInput = append(s.pendingInput, s.receiveBuffer[:n]...)
-		for {
-			f, rest, ok, err := cutFrame(s.pendingInput)
-			if err != nil {
-				return err
-			}
-			if !ok {
-				break
-			}
-			if err := s.handleFrame(f); err != nil {
-				return err
-			}
-			s.pendingInput = rest
-		}
-		if len(s.pendingInput) == 0 {
-			s.pendingInput = nil
+		if err := s.handlePendingFrames(); err != nil {
+			return err
 		}
 	}
+	return nil
+}
+
+// handlePendingFrames handles the complete frames in pendingInput.
+func (s *supervisor) handlePendingFrames() error {
+	for len(s.pendingInput) > 0 {
+		f, rest, ok, err := cutFrame(s.pendingInput)
+		if err != nil || !ok {
+			return err
+		}
+		if err := s.handleFrame(f); err != nil {
+			return err
+		}
+		s.pendingInput = rest
+	}
+	s.pendingInput = nil
 	return nil
 }
 
@@ -206,10 +213,13 @@ func (s *supervisor) handleFrame(f frame) error {
 		if err != nil {
 			return errMalformedFrame
 		}
-		if c := s.currentCommand; c != nil && f.messageType == cmdDeadline {
-			c.deadline = Time(n)
-		} else if c != nil {
-			c.terminateWithGrace(time.Duration(n))
+		if s.currentCommand == nil {
+			return nil
+		}
+		if f.messageType == cmdDeadline {
+			s.currentCommand.deadline = Time(n)
+		} else {
+			s.currentCommand.terminateWithGrace(time.Duration(n))
 		}
 		return nil
 	case cmdDetach:
@@ -309,18 +319,21 @@ func (s *supervisor) reapAndEnforceDeadline() {
 
 // reportFinalExit reports how the command ended, and which processes could not be killed.
 func (s *supervisor) reportFinalExit(survivors []string) {
-	if len(survivors) > 0 && s.agentGone {
-		warnf("the agent has exited, but these processes of command %d could not be killed: %s", s.currentCommand.pid, strings.Join(survivors, ", "))
-	}
+	command := s.currentCommand
 	if s.agentGone {
-		RemoveCgroup(s.currentCommand.cgroupDir)
+		if len(survivors) > 0 {
+			warnf("the agent has exited, but these processes of command %d could not be killed: %s",
+				command.pid, strings.Join(survivors, ", "))
+		}
+		RemoveCgroup(command.cgroupDir)
 	}
 
-	s.currentCommand.exitStatus.UnkillableProcesses = survivors
-	s.currentCommand.exitStatus.ContainerOutOfMemory = s.container != nil && OutOfMemory("/sys/fs/cgroup")
-	s.send(eventFinished, encodeBody(s.currentCommand.exitStatus))
-	if s.currentCommand.pidfd >= 0 {
-		_ = unix.Close(s.currentCommand.pidfd)
+	command.exitStatus.UnkillableProcesses = survivors
+	command.exitStatus.ContainerOutOfMemory = s.container != nil && OutOfMemory("/sys/fs/cgroup")
+	s.send(eventFinished, encodeBody(command.exitStatus))
+
+	if command.pidfd >= 0 {
+		_ = unix.Close(command.pidfd)
 	}
 	s.currentCommand = nil
 }

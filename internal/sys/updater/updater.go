@@ -90,7 +90,9 @@ func Run(ctx context.Context, cfg Config) (code int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	for done := ctx.Done(); ; {
+
+	done := ctx.Done()
+	for {
 		select {
 		case message := <-u.statusMessages:
 			u.handleMessage(message)
