@@ -27,11 +27,9 @@ type Backend struct {
 // Backend returns a Backend that calls onSpan for each span that it sends into the pipeline. If sampler
 // is nil, OTEL_TRACES_SAMPLER applies.
 func (p *Pipeline) Backend(sampler sdktrace.Sampler, onSpan func()) *Backend {
-	return &Backend{
-		sampling:  sdktrace.NewTracerProvider(sdktrace.WithSampler(sampler), sdktrace.WithResource(p.resource)).Tracer(scopeName),
-		exporting: p.Provider(sdktrace.WithSampler(sdktrace.AlwaysSample()), sdktrace.WithIDGenerator(presetIDs{})).Tracer(scopeName),
-		onSpan:    onSpan,
-	}
+	sampling := sdktrace.NewTracerProvider(sdktrace.WithSampler(sampler), sdktrace.WithResource(p.resource))
+	exporting := p.Provider(sdktrace.WithSampler(sdktrace.AlwaysSample()), sdktrace.WithIDGenerator(presetIDs{}))
+	return &Backend{sampling: sampling.Tracer(scopeName), exporting: exporting.Tracer(scopeName), onSpan: onSpan}
 }
 
 // Sample implements tracing.Backend.

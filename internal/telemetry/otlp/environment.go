@@ -30,20 +30,27 @@ func otlpSetting(setting string) (name, value string) {
 // their other settings themselves.
 func exporterFromEnvironment(ctx context.Context) (sdktrace.SpanExporter, error) {
 	endpointName, endpoint := otlpSetting("ENDPOINT")
-	switch kind := getenv("OTEL_TRACES_EXPORTER"); {
-	case getenv("OTEL_SDK_DISABLED") == "true", kind == "none", kind == "" && endpoint == "":
+	kind := getenv("OTEL_TRACES_EXPORTER")
+	isDisabled := getenv("OTEL_SDK_DISABLED") == "true" || kind == "none"
+	isUnconfigured := kind == "" && endpoint == ""
+	if isDisabled || isUnconfigured {
 		return nil, nil
-	case kind != "" && kind != "otlp":
+	}
+	if kind != "" && kind != "otlp" {
 		return nil, fmt.Errorf("OTEL_TRACES_EXPORTER is %q; use otlp or none", kind)
 	}
+
 	u, err := url.Parse(endpoint)
-	if isURL := err == nil && u.Host != "" && slices.Contains([]string{"http", "https"}, u.Scheme); endpoint != "" && !isURL {
+	isURL := err == nil && u.Host != "" && slices.Contains([]string{"http", "https"}, u.Scheme)
+	if endpoint != "" && !isURL {
 		return nil, fmt.Errorf("%s must be a URL such as http://localhost:4318", endpointName) // the value may hold a password
 	}
 	if err := checkSampler(); err != nil {
 		return nil, err
 	}
-	switch name, protocol := otlpSetting("PROTOCOL"); protocol {
+
+	name, protocol := otlpSetting("PROTOCOL")
+	switch protocol {
 	case "", "http/protobuf":
 		return otlptracehttp.New(ctx)
 	case "grpc":
@@ -55,7 +62,8 @@ func exporterFromEnvironment(ctx context.Context) (sdktrace.SpanExporter, error)
 
 // checkSampler rejects invalid sampler settings, with which the SDK would record every trace.
 func checkSampler() error {
-	switch sampler := cmp.Or(getenv("OTEL_TRACES_SAMPLER"), "always_on"); strings.TrimPrefix(sampler, "parentbased_") {
+	sampler := cmp.Or(getenv("OTEL_TRACES_SAMPLER"), "always_on")
+	switch strings.TrimPrefix(sampler, "parentbased_") {
 	case "always_on", "always_off":
 		return nil
 	case "traceidratio":

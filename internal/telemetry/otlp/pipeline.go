@@ -120,7 +120,9 @@ func (e *guardedExporter) ExportSpans(ctx context.Context, spans []sdktrace.Read
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(e.aborted, cancel)()
-	switch err := e.next.ExportSpans(ctx, spans); {
+
+	err := e.next.ExportSpans(ctx, spans)
+	switch {
 	case err == nil:
 		e.exported.Add(int64(len(spans)))
 	case e.aborted.Err() == nil && time.Since(e.lastWarning) >= warningInterval:
