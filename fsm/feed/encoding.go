@@ -34,48 +34,50 @@ func optionalStrings(e *model.Event) [5]*string {
 // the flagged fields. The subject's kind is not stored, because the event type determines it.
 // A custom event has the type code zero, and its type name, run and data precede the flagged fields.
 //
-// Events in the same entry usually repeat the same strings. To save space, a
-// repetition of a recent string is encoded as that
-// string's index in the entry's stringTable.
+// Events in the same entry usually repeat the same strings. To save space, a repetition of a
+// recent string is encoded as that string's index in the entry's stringTable.
 func appendEntry(b []byte, entry *Entry) []byte {
 	b = append(b, entryFormatByte)
 	b = msgp.AppendInt64(b, int64(entry.time))
 	b = msgp.AppendInt(b, len(entry.events))
-	t := stringTable{}
-	last, namespace := job.ID(0), job.DefaultNamespace
+
+	table := stringTable{}
+	previousJobID, namespace := job.ID(0), job.DefaultNamespace
 	for i := range entry.events {
-		e := &entry.events[i]
-		fields := presentFields(e, namespace)
-		code := model.EventTypeCode(e.Type)
+		event := &entry.events[i]
+		fields := presentFields(event, namespace)
+		code := model.EventTypeCode(event.Type)
+
 		b = msgp.AppendUint8(b, code)
 		b = msgp.AppendUint16(b, fields)
 		if code == 0 {
-			b = t.appendString(b, string(e.Type))
-			b = msgp.AppendInt64(b, int64(e.Run))
-			b = msgp.AppendBytes(b, e.Data)
+			b = table.appendString(b, string(event.Type))
+			b = msgp.AppendInt64(b, int64(event.Run))
+			b = msgp.AppendBytes(b, event.Data)
 		}
+
 		if fields&fieldJob != 0 {
-			b = msgp.AppendInt64(b, int64(e.Job-last))
-			last = e.Job
-			b = msgp.AppendUint8(b, uint8(e.State))
-			b = t.appendString(b, e.JobType)
-			b = t.appendString(b, e.Queue)
+			b = msgp.AppendInt64(b, int64(event.Job-previousJobID))
+			previousJobID = event.Job
+			b = msgp.AppendUint8(b, uint8(event.State))
+			b = table.appendString(b, event.JobType)
+			b = table.appendString(b, event.Queue)
 		}
 		if fields&fieldAttempt != 0 {
-			b = msgp.AppendUint64(b, uint64(e.Fence))
-			b = msgp.AppendInt(b, e.Attempt)
-			b = t.appendString(b, e.Agent)
+			b = msgp.AppendUint64(b, uint64(event.Fence))
+			b = msgp.AppendInt(b, event.Attempt)
+			b = table.appendString(b, event.Agent)
 		}
 		if fields&fieldSubjectID != 0 {
-			b = msgp.AppendInt64(b, int64(e.Subject.ID))
+			b = msgp.AppendInt64(b, int64(event.Subject.ID))
 		}
 		if fields&fieldNamespace != 0 {
-			namespace = e.Subject.Namespace
-			b = t.appendString(b, namespace)
+			namespace = event.Subject.Namespace
+			b = table.appendString(b, namespace)
 		}
-		for _, s := range optionalStrings(e) {
+		for _, s := range optionalStrings(event) {
 			if *s != "" {
-				b = t.appendString(b, *s)
+				b = table.appendString(b, *s)
 			}
 		}
 	}
@@ -128,18 +130,21 @@ func decodeEntry(index uint64, b []byte) (*Entry, error) {
 	if len(b) == 0 || b[0] != entryFormatByte {
 		return nil, fmt.Errorf("feed: row %d has a format that this version does not support", index)
 	}
+
 	r := &eventReader{rest: b[1:], previousNamespace: job.DefaultNamespace}
 	entry := &Entry{logIndex: index, time: job.Time(next(r, msgp.ReadInt64Bytes))}
-	n := next(r, msgp.ReadIntBytes)
-	if n < 0 || n > len(b) {
+	count := next(r, msgp.ReadIntBytes)
+	if count < 0 || count > len(b) {
 		return nil, errMalformedFeedRow
 	}
-	entry.events = make([]model.Event, n)
+
+	entry.events = make([]model.Event, count)
 	for i := range entry.events {
-		e := &entry.events[i]
-		e.ID, e.Time = job.EventID{Index: index, N: uint32(i)}, entry.time
-		r.read(e)
+		event := &entry.events[i]
+		event.ID, event.Time = job.EventID{Index: index, N: uint32(i)}, entry.time
+		r.read(event)
 	}
+
 	if r.malformed || len(r.rest) != 0 {
 		return nil, fmt.Errorf("%w %d", errMalformedFeedRow, index)
 	}
@@ -158,6 +163,7 @@ type eventReader struct {
 
 func (r *eventReader) read(e *model.Event) {
 	code, fields := next(r, msgp.ReadUint8Bytes), next(r, msgp.ReadUint16Bytes)
+
 	var known bool
 	if code == 0 {
 		e.Type = job.EventType(r.readString())
@@ -168,6 +174,7 @@ func (r *eventReader) read(e *model.Event) {
 		e.Type, known = model.EventTypeOfCode(code)
 	}
 	r.malformed = r.malformed || !known
+
 	if fields&fieldJob != 0 {
 		r.previousJobID += job.ID(next(r, msgp.ReadInt64Bytes))
 		e.Job = r.previousJobID
@@ -180,6 +187,7 @@ func (r *eventReader) read(e *model.Event) {
 		e.Attempt = next(r, msgp.ReadIntBytes)
 		e.Agent = r.readString()
 	}
+
 	e.Subject.ID = e.Job
 	if fields&fieldSubjectID != 0 {
 		e.Subject.ID = job.ID(next(r, msgp.ReadInt64Bytes))
@@ -187,6 +195,7 @@ func (r *eventReader) read(e *model.Event) {
 	if fields&fieldNamespace != 0 {
 		r.previousNamespace = r.readString()
 	}
+
 	e.Subject.Kind = e.Type.Kind()
 	e.Subject.Namespace = r.previousNamespace
 	for i, s := range optionalStrings(e) {

@@ -108,9 +108,10 @@ func (f *Feed) LastEvent() job.EventID {
 // seen may have been rolled back.
 func (f *Feed) CheckCursorAfterRestore(after job.EventID) error {
 	f.liveStore.SwapMu.RLock()
-	base := f.liveStore.Tables.SettingsRow().RestoreIndex
+	restoreIndex := f.liveStore.Tables.SettingsRow().RestoreIndex
 	f.liveStore.SwapMu.RUnlock()
-	if after.Index >= base {
+
+	if after.Index >= restoreIndex {
 		return nil
 	}
 	return job.Errorf(job.NotFound, codeTrimmed, "the events after %s are no longer available: the cluster was restored or recovered, "+
@@ -156,15 +157,16 @@ func customEventBytes(events []model.Event) (n int) {
 // If the log entry replaced any job specs, pass the size of the old specs as replacedBytes. Only
 // events still refer to those specs, so their size counts toward UnsharedMemoryBytes.
 func NewEntry(index uint64, now job.Time, events []model.Event, replacedBytes int) *Entry {
-	e := &Entry{logIndex: index, time: now, events: make([]model.Event, len(events))}
-	e.retainedBytes = eventOverheadBytes*len(events) + customEventBytes(events)
-	e.UnsharedMemoryBytes = e.retainedBytes + replacedBytes
-	copy(e.events, events)
+	entry := &Entry{logIndex: index, time: now, events: make([]model.Event, len(events))}
+	entry.retainedBytes = eventOverheadBytes*len(events) + customEventBytes(events)
+	entry.UnsharedMemoryBytes = entry.retainedBytes + replacedBytes
+	copy(entry.events, events)
+
 	for i := range events {
 		if j := events[i].Row; j != nil {
-			e.retainedBytes += record.JobSize(j)
-			e.UnsharedMemoryBytes += record.JobVersionSize(j)
+			entry.retainedBytes += record.JobSize(j)
+			entry.UnsharedMemoryBytes += record.JobVersionSize(j)
 		}
 	}
-	return e
+	return entry
 }

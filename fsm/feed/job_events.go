@@ -12,7 +12,7 @@ import (
 // JobEvents returns the retained events of a job, oldest first.
 func (f *Feed) JobEvents(ctx context.Context, j *model.Job) ([]model.Event, error) {
 	var events []model.Event
-	pick := func(entry *Entry) {
+	collect := func(entry *Entry) {
 		for _, e := range entry.events {
 			if e.Job == j.ID {
 				e.Row = nil
@@ -20,16 +20,21 @@ func (f *Feed) JobEvents(ctx context.Context, j *model.Job) ([]model.Event, erro
 			}
 		}
 	}
+
 	indexes := slices.Compact(slices.Clone(j.EventIndexes))
 	for _, index := range indexes {
 		if index <= f.trimmedThroughIndex.Load() {
 			continue
 		}
+
 		if entry := f.ring.entryAt(index); entry != nil {
-			pick(entry)
+			collect(entry)
 			continue
 		}
-		err := f.eachStoredFeedEntry(ctx, index, index, func(entry *Entry) bool { pick(entry); return true })
+		err := f.eachStoredFeedEntry(ctx, index, index, func(entry *Entry) bool {
+			collect(entry)
+			return true
+		})
 		if err != nil {
 			return nil, fmt.Errorf("read events of job %d: %w", j.ID, err)
 		}

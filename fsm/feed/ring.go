@@ -53,32 +53,35 @@ type eventRing struct {
 // add appends an entry. If the ring then exceeds its limits, add evicts the oldest entries. An
 // entry that is not in SQLite yet is never evicted. The parameter "flushed" is the last log index
 // written to SQLite.
-func (r *eventRing) add(e *Entry, flushed uint64) {
+func (r *eventRing) add(entry *Entry, flushed uint64) {
 	r.mu.Lock()
-	r.entries = append(r.entries, e)
-	r.eventCount += len(e.events)
-	r.retainedBytes += e.retainedBytes
-	r.lastEventID = e.events[len(e.events)-1].ID
+	r.entries = append(r.entries, entry)
+	r.eventCount += len(entry.events)
+	r.retainedBytes += entry.retainedBytes
+	r.lastEventID = entry.events[len(entry.events)-1].ID
+
 	for r.eventCount > maxRingEvents || r.retainedBytes > r.maxBytes {
-		old := r.entries[0]
-		if old == e || old.logIndex > flushed {
+		oldest := r.entries[0]
+		if oldest == entry || oldest.logIndex > flushed {
 			break
 		}
 		r.entries[0] = nil
 		r.entries = r.entries[1:]
-		r.eventCount -= len(old.events)
-		r.retainedBytes -= old.retainedBytes
-		r.evictedThroughIndex = old.logIndex
+		r.eventCount -= len(oldest.events)
+		r.retainedBytes -= oldest.retainedBytes
+		r.evictedThroughIndex = oldest.logIndex
 	}
-	for s, matched := range r.filteredWaiters {
-		if s.typeFilter.mayMatch(e.events) {
-			delete(r.filteredWaiters, s)
+
+	for sub, matched := range r.filteredWaiters {
+		if sub.typeFilter.mayMatch(entry.events) {
+			delete(r.filteredWaiters, sub)
 			close(matched)
-		} else if s.cursor.Less(r.lastEventID) {
-			s.cursor = r.lastEventID
+		} else if sub.cursor.Less(r.lastEventID) {
+			sub.cursor = r.lastEventID
 		}
 	}
 	r.mu.Unlock()
+
 	r.appendSignal.Broadcast()
 }
 
@@ -111,9 +114,11 @@ func (r *eventRing) reset(base uint64) {
 func (r *eventRing) eventsAfter(cursor *job.EventID, types eventTypeSet, limit int) (events []model.Event, base uint64, ok bool) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
+
 	if r.evictedThroughIndex > 0 && cursor.Less(lastEventIDOfEntry(r.evictedThroughIndex)) {
 		return nil, r.evictedThroughIndex, false
 	}
+
 	for i := r.search(cursor.Index); i < len(r.entries) && len(events) < limit; i++ {
 		if rest := eventsAfterCursor(r.entries[i], *cursor); len(rest) > 0 {
 			events = types.appendMatching(events, rest)

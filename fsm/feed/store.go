@@ -67,18 +67,20 @@ func (f *Feed) TrimIndexForSize(limit int64) (through uint64, err error) {
 		return 0, nil
 	}
 	excess += limit / 16 // trim extra so that the next trim is not needed immediately
+
 	err = f.liveStore.QueryRows(context.Background(), sqlFeedRowSizes, nil, func(r database.RowScanner) (bool, error) {
-		var index, n int64
-		if err := r.Scan(&index, &n); err != nil {
+		var index, rowBytes int64
+		if err := r.Scan(&index, &rowBytes); err != nil {
 			return false, err
 		}
 		through = uint64(index)
-		excess -= n
+		excess -= rowBytes
 		return excess > 0, nil
 	})
 	if err != nil {
 		return 0, err
 	}
+
 	// Advance the trim index by at least one, because Write deletes events only when that index
 	// advances. After a restore, the backup's events are marked as trimmed but are still stored.
 	// Without an advance, they would stay on disk.
@@ -100,6 +102,7 @@ func (f *Feed) Write(tx *database.Tx, entries []*Entry, trimmed, restoreIndex ui
 			return 0, err
 		}
 	}
+
 	// Delete stored events only if the trim index has moved past both deletedThroughIndex and
 	// restoreIndex.
 	//
@@ -109,15 +112,17 @@ func (f *Feed) Write(tx *database.Tx, entries []*Entry, trimmed, restoreIndex ui
 	if trimmed <= max(f.deletedThroughIndex, restoreIndex) {
 		return f.storedBytesAfterFlush, nil
 	}
+
 	through := int64(trimmed)
 	err = tx.Query(sqlFeedBytesThrough, []int64{through}, func(row []driver.Value) error {
-		n, _ := row[0].(int64)
-		f.storedBytesAfterFlush -= n
+		trimmedBytes, _ := row[0].(int64)
+		f.storedBytesAfterFlush -= trimmedBytes
 		return nil
 	})
 	if err != nil {
 		return 0, err
 	}
+
 	f.deletedThroughIndex = trimmed
 	return f.storedBytesAfterFlush, tx.Exec(sqlTrimFeed, through)
 }

@@ -79,6 +79,7 @@ func (s *Subscription) Next(ctx context.Context) ([]model.Event, error) {
 		if err := ctx.Err(); err != nil {
 			return nil, context.Cause(ctx)
 		}
+
 		arrival := s.feed.ring.appendSignal.WaitChan()
 		before, seen := s.cursor, s.feed.LastEvent()
 		if events, err := s.Poll(ctx); err != nil || len(events) > 0 {
@@ -87,6 +88,7 @@ func (s *Subscription) Next(ctx context.Context) ([]model.Event, error) {
 		if s.cursor != before {
 			continue
 		}
+
 		if err := s.feed.liveStore.MachineErr(); err != nil {
 			return nil, err
 		}
@@ -109,6 +111,7 @@ func (r *eventRing) awaitMatch(ctx context.Context, s *Subscription, seen job.Ev
 	if r.lastEventID != seen || s.feed.liveStore.MachineErr() != nil {
 		return
 	}
+
 	matched := make(chan struct{})
 	r.filteredWaiters[s] = matched
 	r.mu.Unlock()
@@ -127,20 +130,22 @@ func (s *Subscription) Poll(ctx context.Context) ([]model.Event, error) {
 	if trimmed := s.feed.trimmedThroughIndex.Load(); !s.includeTrimmed && s.isBehindTrim(trimmed) {
 		return nil, cmp.Or(s.feed.CheckCursorAfterRestore(s.cursor), newTrimmedError(s.cursor, trimmed))
 	}
+
 	limit, maxData := maxEventsPerRead, maxDataBytesPerRead
 	if s.omitJobRows {
 		limit = maxRowlessEventsPerRead
 		maxData = maxRowlessDataBytesPerRead
 	}
-	events, base, ok := s.feed.ring.eventsAfter(&s.cursor, s.typeFilter, limit)
+
+	events, evictedThrough, ok := s.feed.ring.eventsAfter(&s.cursor, s.typeFilter, limit)
 	if !ok {
 		var err error
-		events, err = s.readFromDatabase(ctx, base, limit, maxData)
+		events, err = s.readFromDatabase(ctx, evictedThrough, limit, maxData)
 		if err != nil {
 			return nil, err
 		}
 		if len(events) == 0 {
-			s.cursor = lastEventIDOfEntry(base) // there are no events between the cursor and the start of the ring
+			s.cursor = lastEventIDOfEntry(evictedThrough) // there are no events between the cursor and the start of the ring
 			return nil, nil
 		}
 		if len(s.typeFilter) > 0 {
@@ -148,6 +153,7 @@ func (s *Subscription) Poll(ctx context.Context) ([]model.Event, error) {
 			events = s.typeFilter.appendMatching(nil, events)
 		}
 	}
+
 	if len(events) == 0 {
 		return nil, nil
 	}
@@ -172,6 +178,7 @@ func (s *Subscription) copyWithoutRows(events []model.Event) []model.Event {
 		size += len(events[i].Data)
 		buf[i].Row = nil
 	}
+
 	s.rowlessEventBuf = buf
 	s.reachedDataLimit = size >= maxRowlessDataBytesPerRead
 	return buf
