@@ -71,12 +71,14 @@ func (a *Applier) advanceClock(term uint64) {
 func (a *Applier) ApplyEntry(term uint64, items []command.Item) (_ []command.Result, err error) {
 	defer entry.CatchAbort(&err)
 	a.advanceClock(term)
+
 	results := make([]command.Result, len(items))
 	for i := range items {
 		a.CurrentCommand = items[i].Command
 		a.ApplyItem(&items[i], &results[i])
 	}
 	a.CurrentCommand = nil
+
 	a.batches.StoreEditedBatch()
 	a.state.Tables.StoredBytes.StorePending()
 	a.Audit.FinishEntry()
@@ -89,39 +91,42 @@ func (a *Applier) ApplyEntry(term uint64, items []command.Item) (_ []command.Res
 
 // ApplyItem applies one command. If the item repeats an earlier request ID, it replays the stored
 // result instead.
-func (a *Applier) ApplyItem(it *command.Item, r *command.Result) {
-	if it.Credential != "" && (it.Credential != a.validCredential || a.AccessChanged) {
-		if err := access.CheckCredential(a.Catalog, it.Credential); err != nil {
-			*r = command.Result{Index: a.Index, Err: err}
+func (a *Applier) ApplyItem(item *command.Item, result *command.Result) {
+	if item.Credential != "" && (item.Credential != a.validCredential || a.AccessChanged) {
+		if err := access.CheckCredential(a.Catalog, item.Credential); err != nil {
+			*result = command.Result{Index: a.Index, Err: err}
 			return
 		}
-		a.validCredential = it.Credential
+		a.validCredential = item.Credential
 	}
-	if it.Request != nil && entry.Must(a.state.RequestLog.ReplayOrReject(it, r, a.Index, a.Now)) {
+	if item.Request != nil && entry.Must(a.state.RequestLog.ReplayOrReject(item, result, a.Index, a.Now)) {
 		return
 	}
-	r.Index = a.Index
-	a.Actor = it.Actor
-	a.Namespace = it.Namespace
-	a.AuditClient = it.Audit
+
+	result.Index = a.Index
+	a.Actor = item.Actor
+	a.Namespace = item.Namespace
+	a.AuditClient = item.Audit
+
 	firstEvent := len(a.Events.Events)
-	draft := a.subjects.Describe(it)
-	if err := a.ApplyCommand(it, r); err != nil {
-		*r = command.Result{Index: a.Index, Err: err}
+	draft := a.subjects.Describe(item)
+	if err := a.ApplyCommand(item, result); err != nil {
+		*result = command.Result{Index: a.Index, Err: err}
 	}
 	a.applyCommandSideEffects()
-	a.setEventInitiators(it.Command, a.Events.Events[firstEvent:])
-	a.Audit.RecordItem(it, draft, r)
+	a.setEventInitiators(item.Command, a.Events.Events[firstEvent:])
+	a.Audit.RecordItem(item, draft, result)
+
 	// Do not store an "overloaded" rejection. The client will retry with the same request ID, and
 	// every retry would get the stored rejection.
-	if it.Request != nil && (r.Err == nil || r.Err.Kind != job.Overloaded) {
-		a.state.RequestLog.Add(it, r, a.Now)
+	if item.Request != nil && (result.Err == nil || result.Err.Kind != job.Overloaded) {
+		a.state.RequestLog.Add(item, result, a.Now)
 	}
 }
 
 // applyCommandSideEffects applies the consequences of jobs that finished during a command. In
-// order, it updates related jobs, starts the waiting work and queued ticks of schedules, ends finished batches, and updates
-// parents and children, which can finish more jobs.
+// order, it updates related jobs, starts the waiting work and queued ticks of schedules, ends
+// finished batches, and updates parents and children, which can finish more jobs.
 func (a *Applier) applyCommandSideEffects() {
 	for more := true; more; more = a.children.Drain() {
 		for advanced := true; advanced; advanced = a.turns.Advance() {
@@ -135,24 +140,26 @@ func (a *Applier) applyCommandSideEffects() {
 
 // ApplyCommand checks an item's namespace, required schema version and access to schedules, then calls
 // the command's handler.
-func (a *Applier) ApplyCommand(it *command.Item, r *command.Result) *job.Error {
-	if !a.Catalog.HasNamespace(it.Namespace) {
-		return fact.NamespaceNotFound.Reject(it.Namespace)
+func (a *Applier) ApplyCommand(item *command.Item, result *command.Result) *job.Error {
+	if !a.Catalog.HasNamespace(item.Namespace) {
+		return fact.NamespaceNotFound.Reject(item.Namespace)
 	}
-	c := it.Command
-	k := c.Kind()
-	if a.handlers[k].Apply == nil {
-		entry.Abort(fmt.Errorf("command %T (kind %d) is not supported by this version of Orrery", c, k))
+
+	cmd := item.Command
+	kind := cmd.Kind()
+	if a.handlers[kind].Apply == nil {
+		entry.Abort(fmt.Errorf("command %T (kind %d) is not supported by this version of Orrery", cmd, kind))
 	}
-	if a.SchemaVersion < a.MaxSchemaVersion && a.SchemaVersion < command.MinSchemaVersion(c) {
-		return fact.CommandTooNew.Reject(k)
+	if a.SchemaVersion < a.MaxSchemaVersion && a.SchemaVersion < command.MinSchemaVersion(cmd) {
+		return fact.CommandTooNew.Reject(kind)
 	}
-	if it.Credential != "" {
-		if err := a.schedules.Authorize(c); err != nil {
+	if item.Credential != "" {
+		if err := a.schedules.Authorize(cmd); err != nil {
 			return err
 		}
 	}
-	return a.handlers[k].Apply(c, r)
+
+	return a.handlers[kind].Apply(cmd, result)
 }
 
 // setEventInitiators attributes the events of a client's command to that client. Messages to runs are

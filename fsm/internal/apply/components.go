@@ -26,25 +26,25 @@ type State struct {
 	RequestLog *requestlog.Log // may be nil if no item has a request ID
 }
 
-// New connects the components that apply commands to s. Each component gets the tables and
+// New connects the components that apply commands to state. Each component gets the tables and
 // the other components that it uses, and nothing else.
 //
 // A component can use only those that are created before it. The two lists of observers are the only
 // calls in the other direction: through them, a change to a job or run reaches related resources.
-func New(s State) *Applier {
+func New(state State) *Applier {
 	ctx := &entry.Context{
-		SchemaVersions: s.Versions,
-		Settings:       s.Tables.SettingsRow().EffectiveSettings(),
-		Catalog:        s.Tables,
-		LastID:         &s.Meta.LastIssuedID,
+		SchemaVersions: state.Versions,
+		Settings:       state.Tables.SettingsRow().EffectiveSettings(),
+		Catalog:        state.Tables,
+		LastID:         &state.Meta.LastIssuedID,
 	}
-	stores := store.New(ctx, s.Tables)
-	jobRules := jobs.New(ctx, s.Tables, s.Meta, stores)
-	runRules := runs.New(ctx, s.Tables, stores, jobRules)
+	stores := store.New(ctx, state.Tables)
+	jobRules := jobs.New(ctx, state.Tables, state.Meta, stores)
+	runRules := runs.New(ctx, state.Tables, stores, jobRules)
 	childRules := children.New(ctx, stores, jobRules, runRules)
-	scheduleRules := schedules.New(ctx, s.Tables, stores, jobRules, runRules)
-	agentRules := agents.New(ctx, s.Tables, stores)
-	resourceRules := resources.New(ctx, s.Tables, s.Meta, stores, jobRules, runRules, scheduleRules, agentRules)
+	scheduleRules := schedules.New(ctx, state.Tables, stores, jobRules, runRules)
+	agentRules := agents.New(ctx, state.Tables, stores)
+	resourceRules := resources.New(ctx, state.Tables, state.Meta, stores, jobRules, runRules, scheduleRules, agentRules)
 
 	stores.Jobs.Gate = scheduleRules.Turns.GateJob
 	stores.Jobs.Observers = []func(old, next *model.Job){
@@ -79,8 +79,9 @@ func New(s State) *Applier {
 		ticks:        scheduleRules.Ticks,
 		turns:        scheduleRules.Turns,
 		cluster:      resourceRules.Cluster,
-		state:        s,
+		state:        state,
 	}
+
 	handlers := slices.Concat(
 		stores.Handlers,
 		jobRules.Handlers,

@@ -11,8 +11,9 @@ import (
 //
 // Nodes that run different builds compare their digests, so every build must compute the same sum.
 // Any change to this function therefore requires a new cluster version.
-func Checksum(previous, index uint64, m *entry.Meta, results []command.Result, events []model.Event) uint64 {
-	sum := digestHasher(previous).mix(index).mix(uint64(m.LastIssuedID)).mix(uint64(m.LastLogChunkID))
+func Checksum(previous, index uint64, meta *entry.Meta, results []command.Result, events []model.Event) uint64 {
+	sum := digestHasher(previous).mix(index).mix(uint64(meta.LastIssuedID)).mix(uint64(meta.LastLogChunkID))
+
 	for i := range results {
 		r := &results[i]
 		sum = sum.mix(r.Index).mix(uint64(r.Job)).mix(uint64(r.Run)).mix(uint64(r.AffectedCount)).mix(uint64(r.LastLogLineSeq))
@@ -26,6 +27,7 @@ func Checksum(previous, index uint64, m *entry.Meta, results []command.Result, e
 			}
 		}
 	}
+
 	for i := range events {
 		e := &events[i]
 		sum = sum.mix(uint64(model.EventTypeCode(e.Type))<<8 | uint64(e.State)).mix(uint64(e.Subject.ID)).mix(uint64(e.Fence))

@@ -17,61 +17,71 @@ import (
 // updateAgents applies an edit to each listed agent, skipping unknown IDs. The "change" callback
 // edits a copy of the agent's row. It returns a description of the edit and reports whether it
 // changed anything. For each changed agent, updateAgents stores the row, adds the description to
-// the agent's history, and emits an event of type e.
-func (a *agentApplier) updateAgents(ids []string, r *command.Result, e job.EventType, change func(next *model.Agent) (detail string, changed bool)) {
+// the agent's history, and emits the given event.
+func (a *agentApplier) updateAgents(
+	ids []string, r *command.Result, event job.EventType, change func(next *model.Agent) (detail string, changed bool),
+) {
 	for _, id := range ids {
 		old := a.rows.Row(model.Key(id))
 		if old == nil {
 			continue
 		}
+
 		next := *old
 		detail, changed := change(&next)
 		if !changed {
 			continue
 		}
-		a.appendAgentHistory(&next, agentHistoryVerbs[e], detail)
+
+		a.appendAgentHistory(&next, agentHistoryVerbs[event], detail)
 		a.rows.Put(next.Key(), &next)
 		r.AffectedCount++
-		a.Events.Emit(e, next.Key(), detail)
+		a.Events.Emit(event, next.Key(), detail)
 	}
 }
 
 // agentHistoryVerbs maps the event type of an operator action to its name in the agent's history.
 var agentHistoryVerbs = map[job.EventType]string{
-	job.AgentChanged: "changed", job.AgentCordoned: "cordoned", job.AgentUncordoned: "uncordoned", job.AgentStopRequested: "stop_requested",
+	job.AgentChanged:       "changed",
+	job.AgentCordoned:      "cordoned",
+	job.AgentUncordoned:    "uncordoned",
+	job.AgentStopRequested: "stop_requested",
 }
 
 // labelAgents sets and removes operator-assigned labels. If any agent would exceed job.MaxLabels,
 // no agent is changed.
 func (a *agentApplier) labelAgents(c *command.LabelAgents, r *command.Result) *job.Error {
-	labels := func(of *model.Agent) job.Labels {
-		m := of.ServerLabels.Map()
-		if m == nil {
-			m = make(map[string]string)
+	editedLabels := func(agent *model.Agent) job.Labels {
+		labels := agent.ServerLabels.Map()
+		if labels == nil {
+			labels = make(map[string]string)
 		}
 		for _, key := range c.RemoveKeys {
-			delete(m, key)
+			delete(labels, key)
 		}
 		for _, l := range c.Set {
-			m[l.Key] = l.Value
+			labels[l.Key] = l.Value
 		}
-		return job.LabelsOf(m)
+		return job.LabelsOf(labels)
 	}
+
 	for _, id := range c.IDs {
 		old := a.rows.Row(model.Key(id))
-		if old != nil && len(labels(old)) > job.MaxLabels {
+		if old != nil && len(editedLabels(old)) > job.MaxLabels {
 			return fact.TooManyLabels.Reject(old.ID, job.MaxLabels)
 		}
 	}
+
 	changes := store.LabelPairs(c.Set)
 	for _, key := range c.RemoveKeys {
 		changes = append(changes, "!"+key)
 	}
 	detail := record.TruncateEventDetail(fact.LabelsChanged.Text(strings.Join(changes, ", ")))
+
 	a.updateAgents(c.IDs, r, job.AgentChanged, func(next *model.Agent) (string, bool) {
-		was := next.ServerLabels
-		next.ServerLabels = labels(next)
-		return detail, !slices.Equal(was, next.ServerLabels)
+		previous := next.ServerLabels
+		next.ServerLabels = editedLabels(next)
+		return detail, !slices.Equal(previous, next.ServerLabels)
 	})
 	return nil
 }
@@ -102,13 +112,15 @@ func (a *agentApplier) cordonOrUncordonAgents(c *command.CordonAgents, r *comman
 		})
 		return nil
 	}
+
 	a.updateAgents(c.IDs, r, job.AgentCordoned, func(next *model.Agent) (string, bool) {
-		p := a.NewPause(next.Cordoned, c.Reason, c.Until)
-		same := next.Cordoned != nil && *p == *next.Cordoned && next.PinnedOnly == c.PinnedOnly
+		pause := a.NewPause(next.Cordoned, c.Reason, c.Until)
+		same := next.Cordoned != nil && *pause == *next.Cordoned && next.PinnedOnly == c.PinnedOnly
 		if same || c.PinnedOnly && next.CordonBlocks(true) {
 			return "", false
 		}
-		next.Cordoned = p
+
+		next.Cordoned = pause
 		next.PinnedOnly = c.PinnedOnly
 		return record.TruncateEventDetail(c.Reason), true
 	})
@@ -142,11 +154,13 @@ func (a *agentApplier) setOrClearAgentOrders(c *command.RequestAgentAction, r *c
 		})
 		return nil
 	}
+
 	detail := c.Action.String()
 	if c.Reason != "" {
 		detail += ": " + c.Reason
 	}
 	detail = record.TruncateEventDetail(detail)
+
 	a.updateAgents(c.IDs, r, job.AgentStopRequested, func(next *model.Agent) (string, bool) {
 		changed := c.Action == job.StopDrain && !next.CordonBlocks(true)
 		if changed {
@@ -156,6 +170,7 @@ func (a *agentApplier) setOrClearAgentOrders(c *command.RequestAgentAction, r *c
 		if next.Status == job.AgentLeft {
 			return detail, changed // the agent has already exited, so no stop request is needed
 		}
+
 		next.PendingStop = &model.PendingStop{
 			Action:    c.Action,
 			Immediate: c.Immediate,

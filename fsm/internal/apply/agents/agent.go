@@ -48,10 +48,11 @@ func (a *agentApplier) setAgent(c *command.SetAgent) *job.Error {
 	if err := a.quotas.CheckAgent(old, &c.Agent); err != nil {
 		return err
 	}
+
 	next := c.Agent
 	next.SessionLogIndex = a.Index
 	model.CopyAgentOperatorSettings(&next, entry.CopyOrZero(old)) // discard any operator settings in the command
-	t := job.AgentConnected
+	event := job.AgentConnected
 	if old != nil {
 		if old.Session == next.Session {
 			next.SessionLogIndex = old.SessionLogIndex
@@ -59,7 +60,7 @@ func (a *agentApplier) setAgent(c *command.SetAgent) *job.Error {
 		next.FirstSeenAt = old.FirstSeenAt
 		next.History = old.History
 		if old.Session == next.Session && !old.Status.Offline() {
-			t = job.AgentChanged
+			event = job.AgentChanged
 		}
 		if reflect.DeepEqual(*old, next) {
 			return nil
@@ -68,9 +69,11 @@ func (a *agentApplier) setAgent(c *command.SetAgent) *job.Error {
 	if next.FirstSeenAt == 0 {
 		next.FirstSeenAt = a.Now
 	}
+
 	a.recordConnectionHistory(old, &next)
 	a.rows.Put(next.Key(), &next)
-	a.Events.Emit(t, next.Key(), next.Status.String())
+	a.Events.Emit(event, next.Key(), next.Status.String())
+
 	if old == nil || old.Session != next.Session {
 		a.twins.requireTwinConfirmation(next.Key())
 	}
@@ -86,6 +89,7 @@ func (a *agentApplier) recordConnectionHistory(old, next *model.Agent) {
 	if old != nil && old.Version != next.Version {
 		a.appendAgentHistory(next, "upgraded", fact.AgentUpgraded.Text(cmp.Or(old.Version, "unknown"), cmp.Or(next.Version, "unknown")))
 	}
+
 	switch {
 	case old == nil:
 		a.appendAgentHistory(next, "connected", fact.FirstConnection.Text())
@@ -124,6 +128,7 @@ func (a *agentApplier) recordAgentSessionEnd(c *command.EndAgentSession) *job.Er
 	if old == nil || old.Session != c.Session || old.Status == c.Status {
 		return nil
 	}
+
 	next := *old
 	next.Status = c.Status
 	if c.Status == job.AgentLeft {
@@ -132,6 +137,7 @@ func (a *agentApplier) recordAgentSessionEnd(c *command.EndAgentSession) *job.Er
 	if next.DisconnectedAt < next.ConnectedAt || next.DisconnectedAt == 0 {
 		next.DisconnectedAt = a.Now
 	}
+
 	a.appendAgentHistory(&next, next.Status.String(), disconnectReasons[next.Status])
 	a.rows.Put(next.Key(), &next)
 	a.Events.Emit(job.AgentOffline, next.Key(), next.Status.String())

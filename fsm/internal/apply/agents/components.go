@@ -39,6 +39,7 @@ func New(ctx *entry.Context, t *tables.Set, stores *store.Components) *Component
 	}
 	enrollments := &EnrollmentApplier{Context: ctx, tables: t, agents: agents, identities: identities}
 	watchTokens := &watchTokenApplier{Context: ctx, rows: t.WatchTokens}
+
 	return &Components{
 		Twins:       twins,
 		Identities:  identities,

@@ -44,11 +44,15 @@ func (a *EnrollmentApplier) createJoinToken(c *command.CreateJoinToken) *job.Err
 	if a.tables.JoinToken(c.Token.ID) != nil {
 		return nil
 	}
-	count := entry.CountWhere(a.tables.JoinTokens, func(t *model.JoinToken) bool { return t.Namespace == a.Namespace && t.ExpiresAt > a.Now })
+
+	count := entry.CountWhere(a.tables.JoinTokens, func(t *model.JoinToken) bool {
+		return t.Namespace == a.Namespace && t.ExpiresAt > a.Now
+	})
 	if count >= maxJoinTokensPerNamespace {
 		return fact.TooManyJoinTokens.Reject(count)
 	}
 	tables.RemoveWhere(a.tables.JoinTokens, func(t *model.JoinToken) bool { return t.ExpiresAt <= a.Now })
+
 	next := new(c.Token)
 	next.Namespace = a.Namespace
 	next.CreatedAt = a.Now
@@ -70,37 +74,38 @@ func (a *EnrollmentApplier) revokeJoinToken(c *command.RevokeJoinToken) *job.Err
 // the same key, it returns that enrollment without checking the join token. An agent can therefore
 // restart, or wait for approval, after its join token has expired. For a new agent, the returned
 // enrollment is nil.
-func CheckEnrollment(s *tables.Set, namespace string, c *command.EnrollAgent, now job.Time) (*model.Enrollment, *job.Error) {
+func CheckEnrollment(state *tables.Set, namespace string, c *command.EnrollAgent, now job.Time) (*model.Enrollment, *job.Error) {
 	key := model.KeyOf(namespace, c.Agent)
-	old := s.Enrollment(key)
+	old := state.Enrollment(key)
 	if old != nil && subtle.ConstantTimeCompare(old.KeyHash, c.KeyHash) == 1 {
 		if old.State == job.EnrollmentRevoked {
 			return nil, fact.EnrollmentRevoked.Reject(c.Agent)
 		}
 		return old, nil
 	}
-	row := s.Agents.Row(key)
-	revokedKey := s.RevokedKeys.Row(model.Key(tokenid.Of(c.KeyHash)))
-	switch t := s.JoinToken(tokenid.Of(c.JoinTokenHash)); {
-	case t == nil || t.Namespace != namespace || subtle.ConstantTimeCompare(t.Hash, c.JoinTokenHash) != 1:
+
+	agent := state.Agents.Row(key)
+	revokedKey := state.RevokedKeys.Row(model.Key(tokenid.Of(c.KeyHash)))
+	switch token := state.JoinToken(tokenid.Of(c.JoinTokenHash)); {
+	case token == nil || token.Namespace != namespace || subtle.ConstantTimeCompare(token.Hash, c.JoinTokenHash) != 1:
 		return nil, fact.JoinTokenUnknown.Reject()
-	case t.ExpiresAt <= now:
-		return nil, fact.JoinTokenExpired.Reject(t.ExpiresAt)
-	case !access.Resolve(s, t.CreatedBy).Can(access.Admin, access.Target{Namespace: namespace}):
+	case token.ExpiresAt <= now:
+		return nil, fact.JoinTokenExpired.Reject(token.ExpiresAt)
+	case !access.Resolve(state, token.CreatedBy).Can(access.Admin, access.Target{Namespace: namespace}):
 		return nil, fact.JoinTokenOrphaned.Reject()
-	case len(t.Grant.IDs) > 0 && !access.Matches(t.Grant.IDs, c.Agent):
-		return nil, fact.AgentIDNotGranted.Reject(c.Agent, strings.Join(t.Grant.IDs, " "))
+	case len(token.Grant.IDs) > 0 && !access.Matches(token.Grant.IDs, c.Agent):
+		return nil, fact.AgentIDNotGranted.Reject(c.Agent, strings.Join(token.Grant.IDs, " "))
 	case old != nil && old.State == job.EnrollmentRevoked:
 		return nil, fact.EnrollmentRevoked.Reject(c.Agent)
 	case old != nil:
 		return nil, fact.EnrolledWithOtherKey.Reject(c.Agent)
-	case row != nil && row.Identity != access.AgentIdentity(namespace, c.Agent):
+	case agent != nil && agent.Identity != access.AgentIdentity(namespace, c.Agent):
 		return nil, fact.AgentIDTaken.Reject(c.Agent)
 	case revokedKey != nil:
 		return nil, fact.AgentKeyRevoked.Reject()
-	case t.Uses >= t.MaxUses:
-		return nil, fact.JoinTokenUsedUp.Reject(t.MaxUses)
-	case s.Token(tokenid.Of(c.KeyHash)) != nil || bytes.Equal(c.KeyHash, c.JoinTokenHash):
+	case token.Uses >= token.MaxUses:
+		return nil, fact.JoinTokenUsedUp.Reject(token.MaxUses)
+	case state.Token(tokenid.Of(c.KeyHash)) != nil || bytes.Equal(c.KeyHash, c.JoinTokenHash):
 		return nil, fact.AgentKeyInUse.Reject()
 	}
 	return nil, nil
@@ -112,22 +117,24 @@ func (a *EnrollmentApplier) enrollAgent(c *command.EnrollAgent) *job.Error {
 	} else if old != nil {
 		return nil
 	}
-	t := new(*a.tables.JoinToken(tokenid.Of(c.JoinTokenHash)))
-	t.Uses++
-	a.tables.JoinTokens.Put(model.Key(t.ID), t)
+
+	token := new(*a.tables.JoinToken(tokenid.Of(c.JoinTokenHash)))
+	token.Uses++
+	a.tables.JoinTokens.Put(model.Key(token.ID), token)
+
 	next := &model.Enrollment{
 		Agent:     c.Agent,
 		Namespace: a.Namespace,
 		State:     job.EnrollmentPending,
 		KeyID:     tokenid.Of(c.KeyHash),
 		KeyHash:   c.KeyHash,
-		JoinToken: t.ID,
-		Grant:     t.Grant,
+		JoinToken: token.ID,
+		Grant:     token.Grant,
 		Ephemeral: c.Ephemeral,
 		Address:   c.Address,
 		CreatedAt: a.Now,
 	}
-	if !t.RequireApproval {
+	if !token.RequireApproval {
 		a.identities.createAgentIdentity(next)
 	}
 	a.tables.Enrollments.Put(next.Key(), next)
@@ -147,6 +154,7 @@ func (a *EnrollmentApplier) approveEnrollment(c *command.ApproveEnrollment) *job
 	case a.Catalog.Token(old.KeyID) != nil:
 		return fact.AgentKeyInUse.Reject()
 	}
+
 	next := new(*old)
 	next.DecidedBy = a.Actor
 	a.identities.createAgentIdentity(next)
@@ -159,6 +167,7 @@ func (a *EnrollmentApplier) revokeEnrollment(c *command.RevokeEnrollment) *job.E
 	if old == nil {
 		return fact.EnrollmentNotFound.Reject(c.Agent)
 	}
+
 	next := new(*old)
 	next.State = job.EnrollmentRevoked
 	next.DecidedBy = a.Actor
@@ -204,8 +213,8 @@ func (a *EnrollmentApplier) pruneEnrollments(c *command.PruneEnrollments) *job.E
 // RemoveNamespace deletes a namespace's join tokens, enrollments and agent identities.
 func (a *EnrollmentApplier) RemoveNamespace(namespace string) {
 	tables.RemoveWhere(a.tables.JoinTokens, func(t *model.JoinToken) bool { return t.Namespace == namespace })
-	all := entry.RowsWhere(a.tables.Enrollments, func(e *model.Enrollment) bool { return e.Namespace == namespace })
-	for _, e := range all {
+	enrollments := entry.RowsWhere(a.tables.Enrollments, func(e *model.Enrollment) bool { return e.Namespace == namespace })
+	for _, e := range enrollments {
 		a.removeEnrollment(e)
 	}
 }

@@ -47,6 +47,7 @@ func (a *IdentityApplier) setIdentity(c *command.SetIdentity, r *command.Result)
 		*next = *old
 		r.Existing = true
 	}
+
 	if !c.Precondition.Holds(next.Rev) {
 		return fact.IdentityModified.Reject(c.Name)
 	}
@@ -55,6 +56,7 @@ func (a *IdentityApplier) setIdentity(c *command.SetIdentity, r *command.Result)
 			return fact.NamespaceNotFound.Reject(ns)
 		}
 	}
+
 	next.Description = c.Description
 	next.Roles = c.Roles
 	a.storeIdentity(next)
@@ -80,8 +82,10 @@ func (a *IdentityApplier) deleteIdentity(c *command.DeleteIdentity) *job.Error {
 	if !c.Precondition.Holds(old.Rev) {
 		return fact.IdentityModified.Reject(c.Name)
 	}
+
 	a.rows.Remove(model.Key(c.Name))
 	a.owners.Remove("identity", "", c.Name)
+
 	a.tokens.Each(func(_ model.Key, t *model.Token) {
 		if t.Identity == c.Name && t.Kind == tokenid.AgentKeyKind { // an agent has only one key
 			a.recordRevokedKey(t.ID, t.Identity)
@@ -114,6 +118,7 @@ func (a *IdentityApplier) createToken(c *command.CreateToken) *job.Error {
 	case a.Catalog.Identity(next.Identity) == nil:
 		return fact.IdentityNotFound.Reject(next.Identity)
 	}
+
 	count := entry.CountWhere(a.tokens, func(t *model.Token) bool {
 		return t.Identity == next.Identity && t.Kind == next.Kind && !t.ExpiredAt(a.Now)
 	})
@@ -121,6 +126,7 @@ func (a *IdentityApplier) createToken(c *command.CreateToken) *job.Error {
 		return fact.TooManyTokens.Reject(next.Identity, count)
 	}
 	tables.RemoveWhere(a.tokens, func(t *model.Token) bool { return t.ExpiredAt(a.Now) })
+
 	next.CreatedAt = a.Now
 	next.CreatedBy = a.Actor
 	if c.ExpiresIn > 0 {
@@ -155,35 +161,36 @@ func (a *IdentityApplier) recordTokenUse(c *command.RecordTokenUse) *job.Error {
 	return nil
 }
 
-// createAgentIdentity marks e as approved, and stores its identity and key.
-func (a *IdentityApplier) createAgentIdentity(e *model.Enrollment) {
-	e.State = job.EnrollmentApproved
-	name := access.AgentIdentity(e.Namespace, e.Agent)
+// createAgentIdentity marks enrollment as approved, and stores its identity and key.
+func (a *IdentityApplier) createAgentIdentity(enrollment *model.Enrollment) {
+	enrollment.State = job.EnrollmentApproved
+	name := access.AgentIdentity(enrollment.Namespace, enrollment.Agent)
 	a.storeIdentity(&model.Identity{
 		Name:      name,
-		Roles:     []model.RoleBinding{access.AgentBinding(e.Namespace, &e.Grant)},
+		Roles:     []model.RoleBinding{access.AgentBinding(enrollment.Namespace, &enrollment.Grant)},
 		CreatedAt: a.Now,
 		CreatedBy: a.Actor,
 	})
-	a.tokens.Put(model.Key(e.KeyID), &model.Token{
-		ID:        e.KeyID,
+	a.tokens.Put(model.Key(enrollment.KeyID), &model.Token{
+		ID:        enrollment.KeyID,
 		Kind:      tokenid.AgentKeyKind,
 		Identity:  name,
-		Hash:      e.KeyHash,
+		Hash:      enrollment.KeyHash,
 		CreatedAt: a.Now,
 		CreatedBy: a.Actor,
 	})
 }
 
 // deleteAgentIdentity deletes the identity and key of an enrollment, if they exist.
-func (a *IdentityApplier) deleteAgentIdentity(e *model.Enrollment) {
-	name := access.AgentIdentity(e.Namespace, e.Agent)
+func (a *IdentityApplier) deleteAgentIdentity(enrollment *model.Enrollment) {
+	name := access.AgentIdentity(enrollment.Namespace, enrollment.Agent)
 	if a.Catalog.Identity(name) != nil {
 		a.rows.Remove(model.Key(name))
 	}
+
 	// The agent chose KeyID, so the token with that ID may belong to someone else.
-	if t := a.Catalog.Token(e.KeyID); t != nil && t.Identity == name {
-		a.tokens.Remove(model.Key(e.KeyID))
+	if t := a.Catalog.Token(enrollment.KeyID); t != nil && t.Identity == name {
+		a.tokens.Remove(model.Key(enrollment.KeyID))
 	}
 	a.AccessChanged = true
 }

@@ -17,15 +17,21 @@ const maxRevokedKeys = 10_000
 func (a *IdentityApplier) recordRevokedKey(id, identity string) {
 	group, _, _ := strings.Cut(identity, "/") // "agent:NAMESPACE"
 	a.revokedKeys.Put(model.Key(id), &model.Token{ID: id, Identity: group, CreatedAt: a.Now})
-	var all []*model.Token
+
+	var keys []*model.Token
 	counts := map[string]int{} // used only for lookups
 	a.revokedKeys.Each(func(_ model.Key, t *model.Token) {
-		all = append(all, t)
+		keys = append(keys, t)
 		counts[t.Identity]++
 	})
-	if len(all) > maxRevokedKeys {
-		evicted := slices.MinFunc(all, func(x, y *model.Token) int {
-			return cmp.Or(cmp.Compare(counts[y.Identity], counts[x.Identity]), cmp.Compare(x.CreatedAt, y.CreatedAt), cmp.Compare(x.ID, y.ID))
+
+	if len(keys) > maxRevokedKeys {
+		evicted := slices.MinFunc(keys, func(x, y *model.Token) int {
+			return cmp.Or(
+				cmp.Compare(counts[y.Identity], counts[x.Identity]),
+				cmp.Compare(x.CreatedAt, y.CreatedAt),
+				cmp.Compare(x.ID, y.ID),
+			)
 		})
 		a.revokedKeys.Remove(model.Key(evicted.ID))
 	}

@@ -21,6 +21,7 @@ func (a *IdentityApplier) createSession(c *command.CreateToken) *job.Error {
 	next.CreatedAt = a.Now
 	next.CreatedBy = a.Actor
 	next.ExpiresAt = a.Now.Add(c.ExpiresIn)
+
 	switch {
 	case strings.HasPrefix(next.Identity, access.FilePrefix):
 		// Each node checks the session's proof against its own token file.
@@ -35,6 +36,7 @@ func (a *IdentityApplier) createSession(c *command.CreateToken) *job.Error {
 			next.ExpiresAt = min(next.ExpiresAt, parent.ExpiresAt)
 		}
 	}
+
 	tables.RemoveWhere(a.tokens, func(t *model.Token) bool { return t.ExpiredAt(a.Now) })
 	a.evictOldestSession(next.Identity)
 	a.tokens.Put(model.Key(next.ID), next)
@@ -56,10 +58,13 @@ func (a *IdentityApplier) setGroups(name string, groups []string) {
 
 // evictOldestSession makes room for a new session if the identity is at its limit.
 func (a *IdentityApplier) evictOldestSession(identity string) {
-	sessions := entry.RowsWhere(a.tokens, func(t *model.Token) bool { return t.Identity == identity && t.Kind == model.TokenKindSession })
+	sessions := entry.RowsWhere(a.tokens, func(t *model.Token) bool {
+		return t.Identity == identity && t.Kind == model.TokenKindSession
+	})
 	if len(sessions) < maxTokensPerIdentity {
 		return
 	}
+
 	oldest := slices.MinFunc(sessions, func(x, y *model.Token) int {
 		return cmp.Or(cmp.Compare(x.CreatedAt, y.CreatedAt), cmp.Compare(x.ID, y.ID))
 	})

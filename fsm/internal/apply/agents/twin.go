@@ -28,6 +28,7 @@ func (a *TwinApplier) changeTwin(c *command.ChangeTwin, r *command.Result) *job.
 	if validate.TwinState(c.Patch) != "" {
 		return fact.InvalidTwin.Reject()
 	}
+
 	changed := make([]*model.Twin, 0, len(c.Agents))
 	for _, key := range c.Agents {
 		next, err := a.patchedTwin(key, c)
@@ -38,6 +39,7 @@ func (a *TwinApplier) changeTwin(c *command.ChangeTwin, r *command.Result) *job.
 			changed = append(changed, next)
 		}
 	}
+
 	for _, next := range changed {
 		a.putTwin(next, c.Side)
 	}
@@ -79,6 +81,7 @@ func (a *TwinApplier) patchedTwin(key model.Key, c *command.ChangeTwin) (*model.
 			return nil, fact.StaleSession.Reject(id)
 		}
 	}
+
 	next := &model.Twin{Namespace: namespace, Agent: id}
 	if old := a.rows.Row(key); old != nil {
 		*next = *old
@@ -90,23 +93,26 @@ func (a *TwinApplier) patchedTwin(key model.Key, c *command.ChangeTwin) (*model.
 		}
 		return nil, fact.TwinModified.Reject(c.Side, id, side.Version)
 	}
-	before := side.State
+
+	base := side.State
 	if c.Replace {
-		before = nil
+		base = nil
 	}
-	state := before.MergePatch(c.Patch)
+	state := base.MergePatch(c.Patch)
 	if len(state) > job.MaxTwinStateBytes {
 		return nil, fact.TwinTooLarge.Reject(c.Side, id, len(state), job.MaxTwinStateBytes)
 	}
-	same := bytes.Equal(side.State, state)
+
+	isUnchanged := bytes.Equal(side.State, state)
 	if side.Version == 0 {
-		same = !c.Replace && len(state) == len("{}")
+		isUnchanged = !c.Replace && len(state) == len("{}")
 	}
-	if !same {
+	if !isUnchanged {
 		*side = job.TwinState{Version: a.Index, State: state, UpdatedAt: a.Now, UpdatedBy: a.Actor}
 	}
+
 	if next.Unconfirmed && a.confirmsReportedState(c, next) {
-		same = false
+		isUnchanged = false
 		next.Unconfirmed = false
 	}
 	if a.isValidTwinVersion(c.SeenDesiredVersion) {
@@ -114,11 +120,12 @@ func (a *TwinApplier) patchedTwin(key model.Key, c *command.ChangeTwin) (*model.
 		if next.Desired.Version == 0 {
 			failure = "" // the desired state was deleted, so no later report would clear the error
 		}
-		same = same && next.ObservedVersion == c.SeenDesiredVersion && next.Error == failure
+		isUnchanged = isUnchanged && next.ObservedVersion == c.SeenDesiredVersion && next.Error == failure
 		next.ObservedVersion = c.SeenDesiredVersion
 		next.Error = failure
 	}
-	if same || next.Desired.Version == 0 && next.Reported.Version == 0 {
+
+	if isUnchanged || next.Desired.Version == 0 && next.Reported.Version == 0 {
 		return a.rows.Row(key), nil
 	}
 	return next, nil

@@ -21,22 +21,23 @@ func (a *watchTokenApplier) commands() []entry.Handler {
 }
 
 func (a *watchTokenApplier) create(c *command.CreateWatchToken) *job.Error {
-	t := new(c.Token)
-	t.Namespace = a.Namespace
-	t.CreatedBy = a.Actor
-	t.RestoreIndex = a.Settings.RestoreIndex
-	a.rows.Put(model.Key(tokenid.Of(t.Hash)), t)
+	token := new(c.Token)
+	token.Namespace = a.Namespace
+	token.CreatedBy = a.Actor
+	token.RestoreIndex = a.Settings.RestoreIndex
+	a.rows.Put(model.Key(tokenid.Of(token.Hash)), token)
 	return nil
 }
 
 func (a *watchTokenApplier) revoke(c *command.RevokeWatchToken) *job.Error {
-	t := entry.Load(a.rows.Get, model.Key(c.ID))
-	if t == nil || t.Namespace != a.Namespace {
+	token := entry.Load(a.rows.Get, model.Key(c.ID))
+	if token == nil || token.Namespace != a.Namespace {
 		return fact.WatchTokenNotFound.Reject(c.ID)
 	}
-	if p := a.PrincipalNamed(a.Actor); t.CreatedBy != a.Actor && !a.OperatesNamespace(p) {
-		return p.DeniedFor(access.Operate, fact.WatchTokenOfOther.Text())
+	if caller := a.PrincipalNamed(a.Actor); token.CreatedBy != a.Actor && !a.OperatesNamespace(caller) {
+		return caller.DeniedFor(access.Operate, fact.WatchTokenOfOther.Text())
 	}
+
 	a.rows.Remove(model.Key(c.ID))
 	a.RevokedWatchTokens = append(a.RevokedWatchTokens, c.ID)
 	return nil

@@ -71,11 +71,11 @@ func (a *attemptApplier) markAttemptRunning(c *command.StartAttempt, r *command.
 // recordStart records that the handler of j's current attempt started the given time ago. Reports can
 // be delayed, so the earliest time wins. The caller must own j.Attempts.
 func (a *attemptApplier) recordStart(j *model.Job, elapsed job.Duration) {
-	at, isFirstReport := &j.Attempts[len(j.Attempts)-1], j.StartedAt == 0
-	j.StartedAt = min(cmp.Or(j.StartedAt, a.Now), max(at.DispatchedAt, a.Now.Add(-elapsed)))
-	at.StartedAt, at.Wait = j.StartedAt, max(0, j.StartedAt.Sub(max(j.WaitingSince(), j.CreatedAt)))
+	attempt, isFirstReport := &j.Attempts[len(j.Attempts)-1], j.StartedAt == 0
+	j.StartedAt = min(cmp.Or(j.StartedAt, a.Now), max(attempt.DispatchedAt, a.Now.Add(-elapsed)))
+	attempt.StartedAt, attempt.Wait = j.StartedAt, max(0, j.StartedAt.Sub(max(j.WaitingSince(), j.CreatedAt)))
 	if isFirstReport {
-		a.history.StatsOf(j).Wait.Add(at.Wait)
+		a.history.StatsOf(j).Wait.Add(attempt.Wait)
 	}
 }
 
@@ -86,11 +86,11 @@ func (a *attemptApplier) recordProgress(c *command.SetProgress, r *command.Resul
 	}
 
 	j := new(*old)
-	p := c.Progress
-	p.At = cmp.Or(p.At, a.Now)
-	j.Progress = &p
+	progress := c.Progress
+	progress.At = cmp.Or(progress.At, a.Now)
+	j.Progress = &progress
 	a.jobs.Store(old, j)
-	a.Events.EmitAttempt(job.JobProgressed, j).Detail = record.TruncateEventDetail(p.Message)
+	a.Events.EmitAttempt(job.JobProgressed, j).Detail = record.TruncateEventDetail(progress.Message)
 	r.Job = j.ID
 	return nil
 }
@@ -102,7 +102,7 @@ func (a *attemptApplier) saveCheckpoint(c *command.SaveCheckpoint) *job.Error {
 	if err != nil {
 		return err
 	}
-	if x := old.Checkpoint; x != nil && x.Fence == c.Fence && x.Seq >= c.Seq {
+	if saved := old.Checkpoint; saved != nil && saved.Fence == c.Fence && saved.Seq >= c.Seq {
 		return nil // duplicate or out-of-order checkpoint
 	}
 
@@ -238,7 +238,7 @@ func (a *attemptApplier) applyOutcome(old *model.Job, c *command.FinishAttempt, 
 	if j.RunStep == nil {
 		return nil
 	}
-	// If the job has finished, jobs.Store has added its result to the run's inbox (step_job.go).
+	// If the job has finished, jobs.Store has added its result to the run's inbox (runs/step_job.go).
 	return a.transitions.ApplyPrepared(c.NextTransition, j.RunStep.Run, r)
 }
 
@@ -269,7 +269,8 @@ func (a *attemptApplier) closeAttempt(j *model.Job, c *command.FinishAttempt) {
 	switch {
 	case c.RunMicros > 0:
 		a.recordStart(j, job.Duration((c.RunMicros+500)/1000))
-	case c.Outcome == job.OutcomeLost, c.Outcome == job.OutcomeRevoked, c.Outcome == job.OutcomeCancelled: // the handler may not have started
+	case c.Outcome == job.OutcomeLost, c.Outcome == job.OutcomeRevoked, c.Outcome == job.OutcomeCancelled:
+		// The handler may not have started.
 	case j.StartedAt == 0: // the agent reports no run times, so the dispatch is the best estimate
 		a.recordStart(j, a.Now.Sub(last.DispatchedAt))
 	}
@@ -298,14 +299,14 @@ const MaxAttemptsWithFullError = 5
 func shortenOldErrors(attempts []job.Attempt) {
 	newer := 0
 	for i := range slices.Backward(attempts) {
-		f := attempts[i].Error
-		if f == nil {
+		failure := attempts[i].Error
+		if failure == nil {
 			continue
 		}
 		newer++
-		if newer > MaxAttemptsWithFullError && (f.Stack != "" || len(f.Message) > record.MaxEventDetailBytes+len("…")) {
-			short := *f
-			short.Message = record.TruncateEventDetail(f.Message)
+		if newer > MaxAttemptsWithFullError && (failure.Stack != "" || len(failure.Message) > record.MaxEventDetailBytes+len("…")) {
+			short := *failure
+			short.Message = record.TruncateEventDetail(failure.Message)
 			short.Stack = ""
 			attempts[i].Error = &short
 		}

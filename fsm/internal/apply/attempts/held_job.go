@@ -38,6 +38,7 @@ func (a *attemptApplier) holdAttempt(old *model.Job, c *command.FinishAttempt) *
 	if c.LastLogLineSeq > 0 {
 		a.logs.MarkMissingTail(j, c.LastLogLineSeq)
 	}
+
 	a.jobs.Store(old, j)
 	a.Events.EmitAttempt(job.JobHeld, j)
 	return nil
@@ -49,18 +50,21 @@ func (a *attemptApplier) releaseJob(c *command.ReleaseJob, r *command.Result) *j
 	if err != nil {
 		return err
 	}
+
 	if isFromClient := c.Fence == 0; isFromClient && old.State.Active() && old.HeldOutcome == nil {
 		return a.releaseLease(old, r)
 	}
 	if !old.IsHeld(a.Now) || c.Fence != 0 && c.Fence != old.Fence {
 		return fact.JobNotHeld.Reject(c.Job)
 	}
+
 	if old.HeldOutcome != nil {
 		if c.Fence == 0 {
 			a.Events.EmitAttempt(job.JobReleased, old)
 		}
 		return a.applyOutcome(old, heldFinish(old), r)
 	}
+
 	j := new(*old)
 	j.HeldUntil = 0
 	if j.State == job.Scheduled && j.ReadyAt == old.HeldUntil {
@@ -74,14 +78,14 @@ func (a *attemptApplier) releaseJob(c *command.ReleaseJob, r *command.Result) *j
 
 // heldFinish rebuilds the command that holdAttempt postponed.
 func heldFinish(j *model.Job) *command.FinishAttempt {
-	h := j.HeldOutcome
+	held := j.HeldOutcome
 	c := &command.FinishAttempt{
 		Job:           j.ID,
 		Fence:         j.Fence,
-		Outcome:       h.Outcome,
-		NextState:     h.NextState,
-		RunAt:         h.RunAt,
-		ErrorPattern:  h.ErrorPattern,
+		Outcome:       held.Outcome,
+		NextState:     held.NextState,
+		RunAt:         held.RunAt,
+		ErrorPattern:  held.ErrorPattern,
 		Error:         j.Error,
 		HandlerResult: job.HandlerResult{Warning: j.Warning},
 		OutputBytes:   j.Attempts[len(j.Attempts)-1].OutputBytes,

@@ -49,17 +49,18 @@ func (a *childStarter) lineageOf(j *model.Job) lineage {
 		parent = run.ParentJob
 		names = append(append(names, run.CreatedBy), run.Initiators...)
 	}
-	l := lineage{root: j.ID, depth: 1}
+
+	result := lineage{root: j.ID, depth: 1}
 	if parent != nil {
-		l.root = parent.Root
-		l.depth = parent.Depth + 1
+		result.root = parent.Root
+		result.depth = parent.Depth + 1
 	}
 	for _, name := range names {
-		if name != "" && name != a.Actor && !slices.Contains(l.initiators, name) {
-			l.initiators = append(l.initiators, name)
+		if name != "" && name != a.Actor && !slices.Contains(result.initiators, name) {
+			result.initiators = append(result.initiators, name)
 		}
 	}
-	return l
+	return result
 }
 
 // startChildren begins a child step unless it exists, and creates the page's children.
@@ -69,13 +70,14 @@ func (a *childStarter) startChildren(c *command.StartChildren) *job.Error {
 	if err != nil || a.steps.PredatesRestore(c.Fence) || a.history.Finished(old, c.Name) != nil {
 		return err
 	}
-	j, from := new(*old).EditSteps(), a.lineageOf(old)
+	j, ancestry := new(*old).EditSteps(), a.lineageOf(old)
 	if err := a.checkStep(j, c); err != nil {
 		return err
 	}
 	if c.StepKind == job.StepDetach {
-		return a.detach(c, from)
+		return a.detach(c, ancestry)
 	}
+
 	begins := j.Steps.ChildStep(c.Name) == nil
 	if begins {
 		j.Steps.ChildSteps = append(j.Steps.ChildSteps, job.ChildStep{
@@ -85,23 +87,27 @@ func (a *childStarter) startChildren(c *command.StartChildren) *job.Error {
 			StartedAt: a.Now,
 		})
 	}
-	s := j.Steps.ChildStep(c.Name)
-	if s.State != job.ChildStepWaiting || c.Offset != s.Children.Created || !model.AcceptsInput(s, c.Digest) {
+
+	step := j.Steps.ChildStep(c.Name)
+	if step.State != job.ChildStepWaiting || c.Offset != step.Children.Created || !model.AcceptsInput(step, c.Digest) {
 		return nil
 	}
-	if model.IgnoresInput(s, c.Digest) {
-		c = recordedPage(s, c)
+	if model.IgnoresInput(step, c.Digest) {
+		c = recordedPage(step, c)
 	}
-	begins = begins || s.Reopened
+
+	begins = begins || step.Reopened
 	if begins {
-		a.begin(j, s, c)
+		a.begin(j, step, c)
 	}
-	if err := cmp.Or(a.checkTreeLimits(j, c.Count-s.Children.Stored, from), a.checkPage(j, s, c)); err != nil {
+	if err := cmp.Or(a.checkTreeLimits(j, c.Count-step.Children.Stored, ancestry), a.checkPage(j, step, c)); err != nil {
 		return err
 	}
+
 	a.steps.EndEarlierWaits(j, c.Name) // a stored signal wins a race before any child starts
-	ended := j.Steps.ChildStep(c.Name) == nil || a.addPage(j, c, from)
-	a.countDescendants(j, from.root, j.Ledger.Children-entry.CopyOrZero(old.Ledger).Children)
+	ended := j.Steps.ChildStep(c.Name) == nil || a.addPage(j, c, ancestry)
+	a.countDescendants(j, ancestry.root, j.Ledger.Children-entry.CopyOrZero(old.Ledger).Children)
+
 	a.jobs.Store(old, j)
 	if begins || ended {
 		a.Events.EmitJob(job.JobChildrenChanged, j).Detail = c.Name
@@ -110,19 +116,20 @@ func (a *childStarter) startChildren(c *command.StartChildren) *job.Error {
 }
 
 // begin stores the parameters of a step that is new, or that a retry has reopened.
-func (a *childStarter) begin(j *model.Job, s *job.ChildStep, c *command.StartChildren) {
-	s.Reopened = false
-	s.Awaited = true // if the attempt is lost, the next one must know that this step is in progress
-	s.Children.Count = c.Count
-	s.Digest = c.Digest
-	s.After = max(s.After, jobs.ClampAfter(j, c.After))
+func (a *childStarter) begin(j *model.Job, step *job.ChildStep, c *command.StartChildren) {
+	step.Reopened = false
+	step.Awaited = true // if the attempt is lost, the next one must know that this step is in progress
+	step.Children.Count = c.Count
+	step.Digest = c.Digest
+	step.After = max(step.After, jobs.ClampAfter(j, c.After))
+
 	if c.Timeout > 0 {
-		s.Until = a.LeaderClock.Add(c.Timeout)
+		step.Until = a.LeaderClock.Add(c.Timeout)
 	}
-	if len(s.Waits) != len(c.Waits) { // otherwise, the timers keep their deadlines
-		s.Waits = nil
+	if len(step.Waits) != len(c.Waits) { // otherwise, the timers keep their deadlines
+		step.Waits = nil
 		for _, w := range c.Waits {
-			s.Waits = append(s.Waits, a.steps.NewWait(s.Name, w))
+			step.Waits = append(step.Waits, a.steps.NewWait(step.Name, w))
 		}
 	}
 }
@@ -151,45 +158,45 @@ func (a *childStarter) checkStep(j *model.Job, c *command.StartChildren) *job.Er
 	return jobs.CheckStepKind(j, c.Name, c.StepKind)
 }
 
-// checkTreeLimits returns an error unless j may have n more children.
-func (a *childStarter) checkTreeLimits(j *model.Job, n int, from lineage) *job.Error {
-	root := entry.CopyOrZero(a.jobs.Find(from.root))
+// checkTreeLimits returns an error unless j may have count more children.
+func (a *childStarter) checkTreeLimits(j *model.Job, count int, ancestry lineage) *job.Error {
+	root := entry.CopyOrZero(a.jobs.Find(ancestry.root))
 	switch {
-	case n <= 0:
-	case from.depth > job.MaxChildDepth:
+	case count <= 0:
+	case ancestry.depth > job.MaxChildDepth:
 		return fact.ChildrenTooDeep.Reject(job.MaxChildDepth)
-	case j.Ledger.Children+n > job.MaxChildren:
+	case j.Ledger.Children+count > job.MaxChildren:
 		return fact.TooManyChildren.Reject(job.MaxChildren)
-	case entry.CopyOrZero(root.Ledger).Descendants+n > job.MaxDescendants:
-		return fact.TooManyDescendants.Reject(from.root, job.MaxDescendants)
+	case entry.CopyOrZero(root.Ledger).Descendants+count > job.MaxDescendants:
+		return fact.TooManyDescendants.Reject(ancestry.root, job.MaxDescendants)
 	}
 	return nil
 }
 
 // checkPage rejects a child that could cancel its own parent, or that a retry cannot resume.
-func (a *childStarter) checkPage(j *model.Job, s *job.ChildStep, c *command.StartChildren) *job.Error {
-	if c.Count != s.Children.Count {
-		return fact.ChildCountChanged.Reject(s.Name, s.Children.Count, c.Count)
+func (a *childStarter) checkPage(j *model.Job, step *job.ChildStep, c *command.StartChildren) *job.Error {
+	if c.Count != step.Children.Count {
+		return fact.ChildCountChanged.Reject(step.Name, step.Children.Count, c.Count)
 	}
 	for i, child := range c.Children {
 		if key := displacingKey(j.Spec, child.Job); key != "" {
 			return fact.ChildSharesKey.Reject(key)
 		}
-		if err := a.checkResumable(j, s, c.Offset+i, child); err != nil {
+		if err := a.checkResumable(j, step, c.Offset+i, child); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// checkResumable checks what addPage would do with the child that s already has at an index, if any.
-func (a *childStarter) checkResumable(j *model.Job, s *job.ChildStep, index int, child command.Child) *job.Error {
-	if index < s.Children.Stored {
-		old := a.history.Child(j.ID, s.Name, index)
+// checkResumable checks what addPage would do with the child that step already has at an index, if any.
+func (a *childStarter) checkResumable(j *model.Job, step *job.ChildStep, index int, child command.Child) *job.Error {
+	if index < step.Children.Stored {
+		old := a.history.Child(j.ID, step.Name, index)
 		if old.State == job.Completed {
 			return nil
 		}
-		if refusal := retryplan.CheckChild(a.steps.RetrySource(), j.ID, s.Name, old); refusal != nil && s.Reuse != job.ReuseResumable {
+		if refusal := retryplan.CheckChild(a.steps.RetrySource(), j.ID, step.Name, old); refusal != nil && step.Reuse != job.ReuseResumable {
 			return refusal.Err
 		}
 		if old.Workflow != "" {
@@ -199,8 +206,9 @@ func (a *childStarter) checkResumable(j *model.Job, s *job.ChildStep, index int,
 			return a.PrincipalNamed(a.Actor).Check(access.Submit, access.JobTarget(a.Namespace, failed.Spec))
 		}
 	}
+
 	if child.Job == nil && child.Run == nil {
-		return fact.ChildInputNotStored.Reject(index, s.Name, j.ID)
+		return fact.ChildInputNotStored.Reject(index, step.Name, j.ID)
 	}
 	return nil
 }
@@ -219,40 +227,49 @@ func displacingKey(parent *model.Spec, child *command.Submit) string {
 
 // addPage adds children to their step until one is blocked, and reports whether the step has ended. After
 // a retry of j, the step already has records, and keeps the children that completed.
-func (a *childStarter) addPage(j *model.Job, c *command.StartChildren, from lineage) (ended bool) {
-	s := j.Steps.ChildStep(c.Name)
-	s.Blocked = ""
+func (a *childStarter) addPage(j *model.Job, c *command.StartChildren, ancestry lineage) (ended bool) {
+	step := j.Steps.ChildStep(c.Name)
+	step.Blocked = ""
 	for _, child := range c.Children {
-		ref := &job.Parent{Job: j.ID, Step: s.Name, Index: s.Children.Created, Root: from.root, Depth: from.depth}
+		ref := &job.Parent{
+			Job:   j.ID,
+			Step:  step.Name,
+			Index: step.Children.Created,
+			Root:  ancestry.root,
+			Depth: ancestry.depth,
+		}
 		var old *job.Child
-		if ref.Index < s.Children.Stored {
+		if ref.Index < step.Children.Stored {
 			var resumed bool
 			old, resumed = a.refreshChild(j, ref)
 			if resumed {
-				s.Children.Created++
+				step.Children.Created++
 				continue
 			}
 		}
+
 		if old != nil && old.State == job.Completed {
-			s.Children.Created++
-			if a.countChild(j, s, old) {
+			step.Children.Created++
+			if a.countChild(j, step, old) {
 				return true
 			}
 			continue
 		}
-		s.Blocked = a.blocker(j, s, old, child)
-		if s.Blocked != "" {
+
+		step.Blocked = a.blocker(j, step, old, child)
+		if step.Blocked != "" {
 			return false
 		}
-		s.Children.Created++
+
+		step.Children.Created++
 		if old == nil {
-			s.Children.Stored++
+			step.Children.Stored++
 			j.Ledger.Children++
 		}
 		a.quotas.CountSubmissions(a.Namespace, 1)
-		a.history.PutChild(j, s.Name, old, a.startChild(child, old, ref, from))
+		a.history.PutChild(j, step.Name, old, a.startChild(child, old, ref, ancestry))
 	}
-	return a.endIfAllFinished(j, s)
+	return a.endIfAllFinished(j, step)
 }
 
 // refreshChild returns the record of a child from before its parent's retry. A run may have been retried on
@@ -271,10 +288,10 @@ func (a *childStarter) refreshChild(j *model.Job, ref *job.Parent) (_ *job.Child
 	return old, false
 }
 
-// blocker returns why the next child of s cannot be created now, or "". A step may always have one
+// blocker returns why the next child of step cannot be created now, or "". A step may always have one
 // unfinished child, because waiting parents could otherwise fill a quota and never finish.
-func (a *childStarter) blocker(j *model.Job, s *job.ChildStep, old *job.Child, c command.Child) string {
-	isCancelling := slices.ContainsFunc(j.Ledger.Cancellations, func(x model.Cancellation) bool { return x.Step == s.Name })
+func (a *childStarter) blocker(j *model.Job, step *job.ChildStep, old *job.Child, child command.Child) string {
+	isCancelling := slices.ContainsFunc(j.Ledger.Cancellations, func(x model.Cancellation) bool { return x.Step == step.Name })
 	if isCancelling || old != nil && !old.State.Terminal() {
 		return fact.ChildrenStopping.Text()
 	}
@@ -283,9 +300,10 @@ func (a *childStarter) blocker(j *model.Job, s *job.ChildStep, old *job.Child, c
 			return fact.ChildRunRetrying.Text()
 		}
 	}
+
 	err := a.quotas.CheckStoredBytes(a.Namespace, store.StorageAcceptedWork)
-	if err == nil && jobs.HasUnfinishedChildren(s) {
-		err = a.checkQuotas(c)
+	if err == nil && jobs.HasUnfinishedChildren(step) {
+		err = a.checkQuotas(child)
 	}
 	if err != nil {
 		return err.Message
@@ -302,43 +320,46 @@ func (a *childStarter) checkQuotas(c command.Child) *job.Error {
 
 // startChild creates a child and returns its record. If old is the record of an unsuccessful job, that job is
 // retried instead, so that it keeps its own steps and children.
-func (a *childStarter) startChild(c command.Child, old *job.Child, ref *job.Parent, from lineage) *job.Child {
-	if c.Run != nil {
-		return childOfRun(a.startRun(c.Run, ref, from))
+func (a *childStarter) startChild(child command.Child, old *job.Child, ref *job.Parent, ancestry lineage) *job.Child {
+	if child.Run != nil {
+		return childOfRun(a.startRun(child.Run, ref, ancestry))
 	}
 	if old != nil {
 		if failed := a.jobs.Find(old.ID); failed != nil {
-			return childOfJob(a.retryChild(failed, c))
+			return childOfJob(a.retryChild(failed, child))
 		}
 	}
-	ref.Pinned = c.PinnedVersion != ""
-	c.Job.Parent = ref
-	c.Job.Initiators = from.initiators
-	c.Job.PinnedVersion = c.PinnedVersion
-	id, _ := a.submissions.InsertJob(c.Job, 0, nil)
+
+	ref.Pinned = child.PinnedVersion != ""
+	child.Job.Parent = ref
+	child.Job.Initiators = ancestry.initiators
+	child.Job.PinnedVersion = child.PinnedVersion
+	id, _ := a.submissions.InsertJob(child.Job, 0, nil)
 	return childOfJob(a.jobs.Find(id))
 }
 
-// retryChild runs a job again. It gets the options of the new submission in c, unless its saved progress is
+// retryChild runs a job again. It gets the options of the new submission in child, unless its saved progress is
 // for another payload.
-func (a *childStarter) retryChild(old *model.Job, c command.Child) *model.Job {
+func (a *childStarter) retryChild(old *model.Job, child command.Child) *model.Job {
 	j := a.control.ResetForRetry(retryplan.Resume(a.steps.RetrySource(), old))
-	if c.Job != nil && c.Job.Spec.Type == old.Type {
-		isSameInput := bytes.Equal(c.Job.Spec.Payload, old.Payload) && bytes.Equal(c.Job.Spec.PayloadBytes, old.PayloadBytes)
+	if child.Job != nil && child.Job.Spec.Type == old.Type {
+		isSameInput := bytes.Equal(child.Job.Spec.Payload, old.Payload) && bytes.Equal(child.Job.Spec.PayloadBytes, old.PayloadBytes)
 		if isSameInput || !old.HasSavedProgress() {
-			a.jobs.ResolveDelays(c.Job)
-			j.Spec = new(c.Job.Spec)
+			a.jobs.ResolveDelays(child.Job)
+			j.Spec = new(child.Job.Spec)
 		}
 		if !j.HasSavedProgress() {
-			j.PinnedVersion = c.PinnedVersion
+			j.PinnedVersion = child.PinnedVersion
 			j.Parent = new(*j.Parent)
-			j.Parent.Pinned = c.PinnedVersion != ""
+			j.Parent.Pinned = child.PinnedVersion != ""
 		}
 	}
+
 	if !old.EverStarted() && j.RunAt > a.LeaderClock {
 		j.State = job.Scheduled
 		j.ReadyAt = j.RunAt
 	}
+
 	a.jobs.Store(old, j)
 	a.audit.RecordRetriedJob(j)
 	a.Events.EmitJob(job.JobRetried, j)
@@ -346,10 +367,10 @@ func (a *childStarter) retryChild(old *model.Job, c command.Child) *model.Job {
 }
 
 // startRun creates a run. ref is nil if it is detached.
-func (a *childStarter) startRun(spec *model.RunSpec, ref *job.Parent, from lineage) *model.Run {
+func (a *childStarter) startRun(spec *model.RunSpec, ref *job.Parent, ancestry lineage) *model.Run {
 	run := a.runs.NewRun(spec, "")
 	run.ParentJob = ref
-	runs.AddInitiators(run, from.initiators...)
+	runs.AddInitiators(run, ancestry.initiators...)
 	a.runs.Store(nil, run)
 	a.Events.EmitRun(job.RunSubmitted, run, run.Workflow)
 	return run
@@ -367,27 +388,29 @@ func (a *Tracker) countDescendants(j *model.Job, root job.ID, n int) {
 }
 
 // detach submits an independent job or run, and records its ID as the step's result.
-func (a *childStarter) detach(c *command.StartChildren, from lineage) *job.Error {
+func (a *childStarter) detach(c *command.StartChildren, ancestry lineage) *job.Error {
 	if len(c.Children) == 0 {
 		return nil
 	}
-	var r command.Result
+
+	var result command.Result
 	child, err := c.Children[0], a.quotas.CheckDetachStep()
 	if err == nil && child.Job != nil {
-		r.Job, err = a.submissions.CheckSubmission(child.Job, 0)
+		result.Job, err = a.submissions.CheckSubmission(child.Job, 0)
 	}
 	switch {
 	case err != nil:
 		return err
 	case child.Run != nil:
-		r.Job = a.startRun(child.Run, nil, from).ID
-	case r.Job == c.Job, r.Job == 0 && a.mergesInto(child.Job, c.Job):
+		result.Job = a.startRun(child.Run, nil, ancestry).ID
+	case result.Job == c.Job, result.Job == 0 && a.mergesInto(child.Job, c.Job):
 		return fact.DuplicateOfCaller.Reject(c.Job)
-	case r.Job == 0: // no job has its idempotency key
-		child.Job.Initiators = from.initiators
-		a.submissions.RecordSubmission(child.Job, &r)
+	case result.Job == 0: // no job has its idempotency key
+		child.Job.Initiators = ancestry.initiators
+		a.submissions.RecordSubmission(child.Job, &result)
 	}
 	a.quotas.CountSubmissions(a.Namespace, 1)
+
 	old := a.jobs.Find(c.Job) // a submission that depends on the job has changed its row
 	j := new(*old).EditSteps()
 	a.history.Append(j, job.Step{
@@ -395,7 +418,7 @@ func (a *childStarter) detach(c *command.StartChildren, from lineage) *job.Error
 		Kind:      job.StepDetach,
 		After:     jobs.ClampAfter(j, c.After),
 		Digest:    c.Digest,
-		Result:    job.JSON(r.Job.String()),
+		Result:    job.JSON(result.Job.String()),
 		StartedAt: a.Now,
 		At:        a.Now,
 	})
@@ -405,6 +428,6 @@ func (a *childStarter) detach(c *command.StartChildren, from lineage) *job.Error
 
 // mergesInto reports whether a submission would be dropped as a duplicate of the given job.
 func (a *childStarter) mergesInto(c *command.Submit, id job.ID) bool {
-	m := a.submissions.Dedup.FindDuplicate(&c.Spec)
-	return m.ExistingID == id && m.Outcome != 0
+	match := a.submissions.Dedup.FindDuplicate(&c.Spec)
+	return match.ExistingID == id && match.Outcome != 0
 }

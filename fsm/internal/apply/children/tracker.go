@@ -55,6 +55,7 @@ func (a *Tracker) TrackJob(old, next *model.Job) {
 	if next.Parent != nil {
 		a.finished = append(a.finished, finishedChild{next.Parent, childOfJob(next)})
 	}
+
 	if next.Steps == nil || len(next.Steps.ChildSteps) == 0 {
 		return
 	}
@@ -75,7 +76,7 @@ func (a *Tracker) TrackRun(old, next *model.Run) {
 
 // childOfJob returns the record of a child job in its current state.
 func childOfJob(j *model.Job) *job.Child {
-	c := &job.Child{
+	child := &job.Child{
 		Index:       j.Parent.Index,
 		ID:          j.ID,
 		Type:        j.Type,
@@ -84,51 +85,53 @@ func childOfJob(j *model.Job) *job.Child {
 		FinishedAt:  j.FinishedAt,
 		HasProgress: j.State.Terminal() && j.HasSavedProgress(),
 	}
+
 	switch {
 	case !j.State.Terminal():
-		c.State = job.Pending
+		child.State = job.Pending
 	case j.State == job.Completed && j.ResultDiscarded:
-		c.Error = jobs.ChildFailure(job.ResultDiscardedCode, fact.ChildResultDiscarded.Text(j.Warning))
+		child.Error = jobs.ChildFailure(job.ResultDiscardedCode, fact.ChildResultDiscarded.Text(j.Warning))
 	case j.State == job.Completed:
-		c.Result = runs.StepOutput(j)
-		c.Binary = len(j.ResultBytes) > 0
+		child.Result = runs.StepOutput(j)
+		child.Binary = len(j.ResultBytes) > 0
 	case j.State.DeadLetter() && j.Error != nil:
-		c.Error = jobs.ChildFailure(j.Error.Kind, j.Error.Message)
-		c.Error.ExitCode = j.Error.ExitCode
-		c.Error.HTTPStatus = j.Error.HTTPStatus
+		child.Error = jobs.ChildFailure(j.Error.Kind, j.Error.Message)
+		child.Error.ExitCode = j.Error.ExitCode
+		child.Error.HTTPStatus = j.Error.HTTPStatus
 	default:
-		c.Error = jobs.ChildFailure(j.State.String(), cmp.Or(j.CancelReason, fact.ChildFinished.Text(j.State)))
+		child.Error = jobs.ChildFailure(j.State.String(), cmp.Or(j.CancelReason, fact.ChildFinished.Text(j.State)))
 	}
-	return c
+	return child
 }
 
 // childOfRun returns the record of a child run in its current state.
-func childOfRun(r *model.Run) *job.Child {
-	c := &job.Child{
-		Index:       r.ParentJob.Index,
-		ID:          r.ID,
-		Workflow:    r.Workflow,
+func childOfRun(run *model.Run) *job.Child {
+	child := &job.Child{
+		Index:       run.ParentJob.Index,
+		ID:          run.ID,
+		Workflow:    run.Workflow,
 		State:       job.Failed,
-		CreatedAt:   r.CreatedAt,
-		FinishedAt:  r.FinishedAt,
-		HasProgress: r.State != job.RunCompleted,
+		CreatedAt:   run.CreatedAt,
+		FinishedAt:  run.FinishedAt,
+		HasProgress: run.State != job.RunCompleted,
 	}
+
 	switch {
-	case !r.State.Ended():
-		c.State = job.Pending
-	case r.State == job.RunCompleted && r.OutputOmitted:
-		c.State = job.Completed
-		c.Error = jobs.ChildFailure(job.ResultDiscardedCode, fact.ChildOutputOmitted.Text())
-	case r.State == job.RunCompleted:
-		c.State = job.Completed
-		c.Result = r.Output
-	case r.State == job.RunCancelled:
-		c.State, c.Error = job.Cancelled, jobs.ChildFailure(r.State.String(), fact.ChildRunCancelled.Text())
+	case !run.State.Ended():
+		child.State = job.Pending
+	case run.State == job.RunCompleted && run.OutputOmitted:
+		child.State = job.Completed
+		child.Error = jobs.ChildFailure(job.ResultDiscardedCode, fact.ChildOutputOmitted.Text())
+	case run.State == job.RunCompleted:
+		child.State = job.Completed
+		child.Result = run.Output
+	case run.State == job.RunCancelled:
+		child.State, child.Error = job.Cancelled, jobs.ChildFailure(run.State.String(), fact.ChildRunCancelled.Text())
 	default:
-		e := entry.CopyOrZero(r.Error)
-		c.Error = jobs.ChildFailure(cmp.Or(e.Kind, r.State.String()), e.Message)
+		failure := entry.CopyOrZero(run.Error)
+		child.Error = jobs.ChildFailure(cmp.Or(failure.Kind, run.State.String()), failure.Message)
 	}
-	return c
+	return child
 }
 
 // Drain does the queued work and the work that it causes. It reports whether there was any.
@@ -138,6 +141,7 @@ func (a *Tracker) Drain() (worked bool) {
 			a.notifyParent(f.parent, f.outcome)
 		}
 		a.finished = a.finished[:0]
+
 		parents := a.history.Cancelling
 		a.history.Cancelling = nil
 		for _, id := range parents {
@@ -153,6 +157,7 @@ func (a *Tracker) notifyParent(ref *job.Parent, outcome *job.Child) {
 	if old == nil || old.Trimmed {
 		return
 	}
+
 	// A job finishes only while its record is pending, so the record need not be read, unless it may have
 	// been discarded. A run can also be retried on its own, which must not change an outcome that the parent
 	// may have seen.
@@ -163,6 +168,7 @@ func (a *Tracker) notifyParent(ref *job.Parent, outcome *job.Child) {
 			return
 		}
 	}
+
 	j := new(*old).EditSteps()
 	if j.AwaitingStep(ref) != nil {
 		a.steps.EndEarlierWaits(j, ref.Step)
@@ -171,12 +177,13 @@ func (a *Tracker) notifyParent(ref *job.Parent, outcome *job.Child) {
 		outcome.Result = nil // the step has succeeded without this child, so not even a retry needs it
 	}
 	outcome = a.recordOutcome(j, ref.Step, pending, outcome)
+
 	hasEndedWaits := j.Steps.FinishedCount() > old.Steps.FinishedCount()
-	s := j.AwaitingStep(ref)
+	step := j.AwaitingStep(ref)
 	// A step that continues without unfinished children needs the handler to send more.
-	needsHandler := s != nil && (a.countChild(j, s, outcome) || !jobs.HasUnfinishedChildren(s))
+	needsHandler := step != nil && (a.countChild(j, step, outcome) || !jobs.HasUnfinishedChildren(step))
 	if needsHandler || hasEndedWaits {
-		a.storeAndWake(old, j, ref.Step, hasEndedWaits || s.Awaited)
+		a.storeAndWake(old, j, ref.Step, hasEndedWaits || step.Awaited)
 	} else {
 		a.jobs.Put(old, j)
 	}
@@ -192,42 +199,42 @@ func (a *Tracker) recordOutcome(j *model.Job, step string, old, next *job.Child)
 	return next
 }
 
-// countChild counts a finished child of the waiting step s, and reports whether that has ended the step.
-func (a *Tracker) countChild(j *model.Job, s *job.ChildStep, c *job.Child) (ended bool) {
+// countChild counts a finished child of a waiting step, and reports whether that has ended the step.
+func (a *Tracker) countChild(j *model.Job, waiting *job.ChildStep, child *job.Child) (ended bool) {
 	switch {
-	case c.Error == nil && s.Kind == job.StepMap:
-		s.Children.Completed++
-	case c.Error == nil: // move the result to the step, so that a replay need not read the child's record
-		s.Children.Completed++
-		step, emptied := a.history.Win(j, s, c.ID, c.Index), *c
-		step.Result = c.Result
-		step.Binary = c.Binary
+	case child.Error == nil && waiting.Kind == job.StepMap:
+		waiting.Children.Completed++
+	case child.Error == nil: // move the result to the step, so that a replay need not read the child's record
+		waiting.Children.Completed++
+		step, emptied := a.history.Win(j, waiting, child.ID, child.Index), *child
+		step.Result = child.Result
+		step.Binary = child.Binary
 		emptied.Result = nil
-		a.history.PutChild(j, s.Name, c, &emptied)
+		a.history.PutChild(j, waiting.Name, child, &emptied)
 		a.history.Finalize(j, step)
 		return true
-	case c.State == job.Completed && c.Error.Kind == model.HistoryLimitErrorKind:
+	case child.State == job.Completed && child.Error.Kind == model.HistoryLimitErrorKind:
 		// The child has done its work, so the handler must not compensate for a failure. The step gets no
 		// outcome, and the handler's next request about it is rejected.
-		s.State = job.ChildStepCancelled
-		s.Error = c.Error
-		a.history.StopWaiting(j, s, fact.ParentHistoryFull.Text(j.ID))
+		waiting.State = job.ChildStepCancelled
+		waiting.Error = child.Error
+		a.history.StopWaiting(j, waiting, fact.ParentHistoryFull.Text(j.ID))
 		return true
-	case c.State == job.Completed && s.Kind == job.StepRace: // the winner's result was discarded
-		s.Children.Failed++
-		step := a.history.Win(j, s, c.ID, c.Index)
-		step.Error = c.Error
+	case child.State == job.Completed && waiting.Kind == job.StepRace: // the winner's result was discarded
+		waiting.Children.Failed++
+		step := a.history.Win(j, waiting, child.ID, child.Index)
+		step.Error = child.Error
 		a.history.Finalize(j, step)
 		return true
 	default:
-		s.Children.Failed++
-		if s.Error == nil {
-			s.Children.Child = c.ID
-			s.Children.Index = c.Index
-			s.Error = c.Error
+		waiting.Children.Failed++
+		if waiting.Error == nil {
+			waiting.Children.Child = child.ID
+			waiting.Children.Index = child.Index
+			waiting.Error = child.Error
 		}
 	}
-	return a.endIfAllFinished(j, s)
+	return a.endIfAllFinished(j, waiting)
 }
 
 // endIfAllFinished ends s if all its children have finished, and reports whether it did.
@@ -235,6 +242,7 @@ func (a *Tracker) endIfAllFinished(j *model.Job, s *job.ChildStep) bool {
 	if s.Children.Completed+s.Children.Failed < s.Children.Count || s.Children.Count == 0 && len(s.Waits) > 0 {
 		return false
 	}
+
 	s.At = a.Now
 	s.Blocked = ""
 	a.history.Finalize(j, s.AsStep())
@@ -258,13 +266,15 @@ func (a *Tracker) stopChildren(c *command.StopChildren) *job.Error {
 	if err != nil {
 		return err
 	}
+
 	a.history.Cancelling = append(a.history.Cancelling, c.Job)
 	if a.steps.CleanupTimeout(old) != nil && !old.CancelRequested {
 		return a.control.Stop(old, &command.Cancel{})
 	}
-	for _, s := range entry.CopyOrZero(old.Steps).ChildSteps {
-		if at := model.ChildStepDeadline(&s); s.State == job.ChildStepWaiting && at != 0 && at <= a.LeaderClock {
-			a.expireStep(a.jobs.Find(c.Job), s.Name)
+
+	for _, step := range entry.CopyOrZero(old.Steps).ChildSteps {
+		if deadline := model.ChildStepDeadline(&step); step.State == job.ChildStepWaiting && deadline != 0 && deadline <= a.LeaderClock {
+			a.expireStep(a.jobs.Find(c.Job), step.Name)
 		}
 	}
 	return nil
@@ -287,23 +297,26 @@ func (a *Tracker) cancelChildren(parent job.ID) {
 	if old == nil || !old.CancellingChildren() {
 		return
 	}
+
 	j, discarded := new(*old).EditSteps(), 0
 	for ; j.CancellingChildren() && a.cancelCost < jobs.MaxNotifyCostPerEntry; a.cancelCost++ {
-		x := &j.Ledger.Cancellations[0]
-		child := a.history.Child(parent, x.Step, x.Next)
-		a.cancelChild(child, x)
-		if x.Discard {
-			a.history.DeleteChild(j, x.Step, child)
+		cancellation := &j.Ledger.Cancellations[0]
+		child := a.history.Child(parent, cancellation.Step, cancellation.Next)
+		a.cancelChild(child, cancellation)
+		if cancellation.Discard {
+			a.history.DeleteChild(j, cancellation.Step, child)
 			discarded++
 		}
-		x.Next++
-		if x.Next == x.End {
+		cancellation.Next++
+		if cancellation.Next == cancellation.End {
 			j.Ledger.Cancellations = j.Ledger.Cancellations[1:]
 		}
 	}
+
 	if discarded > 0 && j.Parent != nil {
 		a.countDescendants(j, j.Parent.Root, -discarded)
 	}
+
 	if j.CancellingChildren() {
 		j.EventIndexes = store.AppendEventIndex(j.EventIndexes, a.Index)
 		a.Events.EmitJob(job.JobChildrenChanged, j).Detail = j.Ledger.Cancellations[0].Step
@@ -313,15 +326,16 @@ func (a *Tracker) cancelChildren(parent job.ID) {
 	a.jobs.Put(old, j)
 }
 
-func (a *Tracker) cancelChild(c *job.Child, x *model.Cancellation) {
+func (a *Tracker) cancelChild(child *job.Child, cancellation *model.Cancellation) {
 	switch {
-	case c.State.Terminal():
-	case c.Workflow != "":
-		a.inbox.Append(c.ID, &model.RunMessage{Kind: model.RunCancel, Text: x.Reason}, model.RunCancel.String())
+	case child.State.Terminal():
+	case child.Workflow != "":
+		a.inbox.Append(child.ID, &model.RunMessage{Kind: model.RunCancel, Text: cancellation.Reason}, model.RunCancel.String())
 	default:
-		if j := a.jobs.Find(c.ID); j != nil {
+		if j := a.jobs.Find(child.ID); j != nil {
 			a.cancelCost += record.JobSize(j) / jobs.BytesPerNotifyCost
-			_ = a.control.Cancel(j, &command.Cancel{Reason: model.TruncateReason(x.Reason), Force: x.Force}) // it may have just finished
+			// The child may have just finished, so an error is expected.
+			_ = a.control.Cancel(j, &command.Cancel{Reason: model.TruncateReason(cancellation.Reason), Force: cancellation.Force})
 		}
 	}
 }

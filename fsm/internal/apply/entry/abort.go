@@ -13,7 +13,7 @@ type abortError struct{ error }
 // Abort stops applying the entry. The function that deferred CatchAbort returns err.
 func Abort(err error) { panic(abortError{err}) }
 
-// CatchAbort stores the argument of abort in *err. Other panics continue.
+// CatchAbort stores the argument of Abort in *err. Other panics continue.
 func CatchAbort(err *error) {
 	switch v := recover().(type) {
 	case nil:

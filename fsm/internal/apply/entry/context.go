@@ -15,7 +15,7 @@ type Context struct {
 	// LeaderClock is the time on the leader's clock when it proposed the entry. Delays are added to
 	// this time, because the leader's timers use the same clock.
 	//
-	// The "now" field is the timestamp to record in rows and events. See Time.
+	// Now is the timestamp to record in rows and events. See Time.
 	LeaderClock, Now job.Time
 	// Actor and Namespace are copied from the current command. An empty actor means that the actor
 	// is unknown. An empty namespace means the default namespace.

@@ -40,17 +40,18 @@ func (a *BatchApplier) commands() []entry.Handler {
 
 // insert adds a new batch. If the batch has a parent, it increments the parent's count of
 // unfinished children.
-func (a *BatchApplier) insert(b *model.Batch) {
+func (a *BatchApplier) insert(batch *model.Batch) {
 	a.StoreEditedBatch()
-	a.unstoredBatch = b
-	a.rows.AddToTotals(b, 1)
-	a.storedBytes.Add(b.Namespace, record.StoredBatchSize(b), false)
-	a.Events.EmitBatch(job.BatchSubmitted, b, b.Description)
-	a.queueEndCheck(b)
-	if b.Parent == 0 {
+	a.unstoredBatch = batch
+	a.rows.AddToTotals(batch, 1)
+	a.storedBytes.Add(batch.Namespace, record.StoredBatchSize(batch), false)
+	a.Events.EmitBatch(job.BatchSubmitted, batch, batch.Description)
+	a.queueEndCheck(batch)
+
+	if batch.Parent == 0 {
 		return
 	}
-	parent := a.edit(b.Parent)
+	parent := a.edit(batch.Parent)
 	if parent != nil {
 		parent.Batches.Unfinished++
 	}
@@ -63,25 +64,26 @@ func (a *BatchApplier) insert(b *model.Batch) {
 // Any authorized caller may add to an open batch. Only the batch's own running jobs may add to a closed batch.
 // This is safe because a batch cannot end while one of its jobs is active.
 func (a *BatchApplier) requireAcceptingBatch(caller string, id job.ID, from *command.AttemptRef) (*model.Batch, *job.Error) {
-	b, err := a.requireBatch(id)
+	batch, err := a.requireBatch(id)
 	if err == nil {
-		err = a.checkMayAddToBatch(caller, b, from)
+		err = a.checkMayAddToBatch(caller, batch, from)
 	}
 	switch {
 	case err != nil:
 		return nil, err
-	case b.State == job.BatchOpen:
-		return b, nil
-	case b.State == job.BatchCancelling, b.State == job.BatchCancelled:
+	case batch.State == job.BatchOpen:
+		return batch, nil
+	case batch.State == job.BatchCancelling, batch.State == job.BatchCancelled:
 		return nil, fact.BatchCancelled.Reject(id)
 	case from == nil:
 		return nil, fact.BatchClosed.Reject(id)
 	}
+
 	j, err := a.jobs.RequireCallerAttempt(from)
 	if err == nil && j.Batch != id {
 		err = fact.JobNotInBatch.Reject(id, j.ID)
 	}
-	return b, err
+	return batch, err
 }
 
 // checkAccepts rejects a submission to a batch that does not accept new jobs.
@@ -123,6 +125,7 @@ func (a *BatchApplier) closeBatch(c *command.CloseBatch) *job.Error {
 	if err != nil || old.State != job.BatchOpen {
 		return err
 	}
+
 	b := a.edit(c.Batch)
 	b.ClosedAt = a.Now
 	a.setState(b, job.BatchRunning)
@@ -143,6 +146,7 @@ func (a *BatchApplier) cancelBatch(c *command.CancelBatch) *job.Error {
 	case old.State.Ended():
 		return fact.BatchEnded.Reject(c.Batch, old.State)
 	}
+
 	b := a.edit(c.Batch)
 	if b.ClosedAt == 0 {
 		b.ClosedAt = a.Now
@@ -159,43 +163,46 @@ func (a *BatchApplier) cancelBatch(c *command.CancelBatch) *job.Error {
 func (a *BatchApplier) deleteBatches(c *command.DeleteBatches, r *command.Result) *job.Error {
 	a.StoreEditedBatch()
 	for _, id := range c.Batches {
-		b := entry.Load(a.rows.Get, id)
-		if b == nil || !c.AllNamespaces && b.Namespace != a.Namespace {
+		batch := entry.Load(a.rows.Get, id)
+		if batch == nil || !c.AllNamespaces && batch.Namespace != a.Namespace {
 			continue
 		}
-		if orphan := c.AllNamespaces && a.Catalog.InDeletedNamespace(b.Namespace, id); !orphan && (!b.State.Ended() || b.Unfinished() > 0) {
+		if orphan := c.AllNamespaces && a.Catalog.InDeletedNamespace(batch.Namespace, id); !orphan && (!batch.State.Ended() || batch.Unfinished() > 0) {
 			continue
 		}
+
 		a.rows.Remove(id)
-		a.storedBytes.Add(b.Namespace, -record.StoredBatchSize(b), false)
-		a.rows.AddToTotals(b, -1)
-		if !a.PredatesNamespace(b.Namespace, id) {
-			a.Events.EmitBatch(job.BatchDeleted, b, "")
+		a.storedBytes.Add(batch.Namespace, -record.StoredBatchSize(batch), false)
+		a.rows.AddToTotals(batch, -1)
+		if !a.PredatesNamespace(batch.Namespace, id) {
+			a.Events.EmitBatch(job.BatchDeleted, batch, "")
 		}
 		r.AffectedCount++
 	}
+
 	r.Jobs = slices.Clone(c.Batches) // record the IDs in the result, so that a retry of the request gets the same list
 	return nil
 }
 
-// checkMayAddToBatch returns an error unless the named identity may add to b. The identity must be the
+// checkMayAddToBatch returns an error unless the named identity may add to a batch. The identity must be the
 // batch's creator, have Operate for the whole namespace, or act for a running job in the batch.
 //
 // A fencing token does not prove that a request comes from a job, because every viewer can read it. The
 // identity must also be allowed to execute the job as an agent, or to act on it.
-func (a *BatchApplier) checkMayAddToBatch(name string, b *model.Batch, from *command.AttemptRef) *job.Error {
-	p := a.PrincipalNamed(name)
-	if name == b.CreatedBy || a.OperatesNamespace(p) {
+func (a *BatchApplier) checkMayAddToBatch(name string, batch *model.Batch, from *command.AttemptRef) *job.Error {
+	caller := a.PrincipalNamed(name)
+	if name == batch.CreatedBy || a.OperatesNamespace(caller) {
 		return nil
 	}
+
 	if from != nil && from.Fence != 0 {
 		j, err := a.jobs.RequireCallerAttempt(from)
 		if err != nil {
 			return err
 		}
-		if t := access.JobTarget(j.Namespace, j.Spec); j.Batch == b.ID && (p.Can(access.ConnectAgent, t) || p.CheckOwned(t, j.CreatedBy) == nil) {
+		if target := access.JobTarget(j.Namespace, j.Spec); j.Batch == batch.ID && (caller.Can(access.ConnectAgent, target) || caller.CheckOwned(target, j.CreatedBy) == nil) {
 			return nil
 		}
 	}
-	return fact.BatchOfOtherIdentity.Wrap(p.Denied(access.Operate, access.Target{Namespace: a.Namespace}), b.ID)
+	return fact.BatchOfOtherIdentity.Wrap(caller.Denied(access.Operate, access.Target{Namespace: a.Namespace}), batch.ID)
 }

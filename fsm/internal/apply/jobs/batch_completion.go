@@ -21,6 +21,7 @@ func (a *BatchApplier) CountJob(old, next *model.Job) {
 	if b == nil {
 		return
 	}
+
 	if old != nil {
 		b.Jobs[old.State]--
 	}
@@ -47,6 +48,7 @@ func (a *BatchApplier) endBatchIfFinished(id job.ID) {
 	if old == nil || old.State == job.BatchOpen || old.Unfinished() > 0 {
 		return
 	}
+
 	next := job.BatchFailed
 	switch {
 	case old.State == job.BatchCancelling:
@@ -59,18 +61,20 @@ func (a *BatchApplier) endBatchIfFinished(id job.ID) {
 	if next == old.State {
 		return
 	}
-	first := !old.State.Ended()
-	b := a.edit(id)
-	a.setState(b, next)
-	if first {
-		b.FinishedAt = a.Now
+
+	isFirstEnd := !old.State.Ended()
+	batch := a.edit(id)
+	a.setState(batch, next)
+	if isFirstEnd {
+		batch.FinishedAt = a.Now
 	}
-	callbacks := a.reserveCallbackJobIDs(b, first)
-	a.Events.EmitBatch(job.BatchEnded, b, batchEndDetail(b))
-	for _, t := range callbacks {
-		a.createCallback(b, t)
+
+	callbacks := a.reserveCallbackJobIDs(batch, isFirstEnd)
+	a.Events.EmitBatch(job.BatchEnded, batch, batchEndDetail(batch))
+	for _, template := range callbacks {
+		a.createCallback(batch, template)
 	}
-	a.countEndInParent(b, first)
+	a.countEndInParent(batch, isFirstEnd)
 }
 
 // reserveCallbackJobIDs selects the callbacks to run now that batch b has ended, and returns their
@@ -80,25 +84,25 @@ func (a *BatchApplier) endBatchIfFinished(id job.ID) {
 // predicted, not allocated. The caller must therefore create the returned jobs in order, before it
 // allocates any other ID.
 //
-// The parameter "first" is false if b failed earlier and has now succeeded after retries. In that
+// isFirstEnd is false if b failed earlier and has now succeeded after retries. In that
 // case, only the OnSuccess callback runs.
-func (a *BatchApplier) reserveCallbackJobIDs(b *model.Batch, first bool) (list []*model.Template) {
+func (a *BatchApplier) reserveCallbackJobIDs(b *model.Batch, isFirstEnd bool) (templates []*model.Template) {
 	succeeded := b.State == job.BatchSucceeded
-	for _, x := range [...]struct {
+	for _, callback := range [...]struct {
 		now      bool
 		template *model.Template
 		id       *job.ID
 	}{
 		{succeeded, b.OnSuccess, &b.Callbacks.Success},
-		{first && !succeeded, b.OnFailure, &b.Callbacks.Failure},
-		{first, b.OnComplete, &b.Callbacks.Complete},
+		{isFirstEnd && !succeeded, b.OnFailure, &b.Callbacks.Failure},
+		{isFirstEnd, b.OnComplete, &b.Callbacks.Complete},
 	} {
-		if x.now && x.template != nil {
-			list = append(list, x.template)
-			*x.id = *a.LastID + job.ID(len(list))
+		if callback.now && callback.template != nil {
+			templates = append(templates, callback.template)
+			*callback.id = *a.LastID + job.ID(len(templates))
 		}
 	}
-	return list
+	return templates
 }
 
 // createCallback creates a callback job for b. If b has a parent batch, the callback job becomes a
@@ -106,16 +110,18 @@ func (a *BatchApplier) reserveCallbackJobIDs(b *model.Batch, first bool) (list [
 // the parent.
 //
 // If the batch's creator may no longer submit the callback, the job is created in the failed state.
-func (a *BatchApplier) createCallback(b *model.Batch, t *model.Template) {
-	j := a.jobs.NewFromTemplate(b.Namespace, t, t.CreatedBy)
+func (a *BatchApplier) createCallback(b *model.Batch, template *model.Template) {
+	j := a.jobs.NewFromTemplate(b.Namespace, template, template.CreatedBy)
 	j.CallbackOf = b.ID
 	j.MutableSpec().Batch = b.Parent
-	denied := a.PrincipalNamed(t.CreatedBy).CheckTemplate(b.Namespace, t, a.TypeDefaults)
+
+	denied := a.PrincipalNamed(template.CreatedBy).CheckTemplate(b.Namespace, template, a.TypeDefaults)
 	if denied != nil {
 		j.State = job.Failed
 		j.FinishedAt = a.Now
 		j.Error = &job.Failure{Kind: denied.Code, Message: denied.Message}
 	}
+
 	a.CountJob(nil, j)
 	a.jobs.Insert(j)
 	a.Events.EmitJob(job.JobSubmitted, j)

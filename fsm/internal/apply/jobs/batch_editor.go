@@ -25,9 +25,11 @@ func (a *BatchApplier) edit(id job.ID) *model.Batch {
 	if old == nil {
 		return nil
 	}
+
 	a.StoreEditedBatch()
 	a.unstoredBatch = new(*old)
-	a.notifyCost += 2 * record.BatchSize(old) / BytesPerNotifyCost // count the size twice: once for the batch's row and once for its callbacks
+	// Count the size twice: once for the batch's row and once for its callbacks.
+	a.notifyCost += 2 * record.BatchSize(old) / BytesPerNotifyCost
 	return a.unstoredBatch
 }
 
@@ -58,27 +60,28 @@ func (a *BatchApplier) queueEndCheck(b *model.Batch) {
 // nothing if the parent has been deleted.
 //
 // A batch can end twice: it fails, and later succeeds after its failed jobs are retried. For the
-// second end, pass false as the last argument. The batch is then subtracted from the parent's count
+// second end, isFirstEnd is false. The batch is then subtracted from the parent's count
 // of failed children.
-func (a *BatchApplier) countEndInParent(b *model.Batch, first bool) {
+func (a *BatchApplier) countEndInParent(b *model.Batch, isFirstEnd bool) {
 	if b.Parent == 0 {
 		return
 	}
-	p := a.edit(b.Parent)
-	if p == nil {
+	parent := a.edit(b.Parent)
+	if parent == nil {
 		return
 	}
-	if first {
-		p.Batches.Unfinished--
+
+	if isFirstEnd {
+		parent.Batches.Unfinished--
 	} else {
-		p.Batches.Failed--
+		parent.Batches.Failed--
 	}
 	if b.State == job.BatchSucceeded {
-		p.Batches.Succeeded++
+		parent.Batches.Succeeded++
 	} else {
-		p.Batches.Failed++
+		parent.Batches.Failed++
 	}
-	a.queueEndCheck(p)
+	a.queueEndCheck(parent)
 }
 
 // EndEntry resets the work budget for the next entry.

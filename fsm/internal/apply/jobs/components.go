@@ -36,6 +36,7 @@ func New(ctx *entry.Context, t *tables.Set, meta *entry.Meta, stores *store.Comp
 		jobs:           stores.Jobs,
 		lastChunkID:    &meta.LastLogChunkID,
 	}
+
 	dedup := &Deduplicator{
 		Context: ctx,
 		keys:    t.IdempotencyAndDedupKeys,
@@ -50,6 +51,7 @@ func New(ctx *entry.Context, t *tables.Set, meta *entry.Meta, stores *store.Comp
 		jobs:        stores.Jobs,
 	}
 	dependencies := &DependencyApplier{Context: ctx, jobs: stores.Jobs, dedup: dedup, batches: batches}
+
 	stepRows := &StepHistory{Context: ctx, steps: t.JobSteps, children: t.JobChildren, lookUp: t.FinishedStep}
 	steps := &DurableStepApplier{
 		Context: ctx,
@@ -58,6 +60,7 @@ func New(ctx *entry.Context, t *tables.Set, meta *entry.Meta, stores *store.Comp
 		quotas:  stores.Quotas,
 		history: stepRows,
 	}
+
 	dispatcher := &dispatchApplier{
 		Context:    ctx,
 		queueRows:  t.Queues,
@@ -98,6 +101,7 @@ func New(ctx *entry.Context, t *tables.Set, meta *entry.Meta, stores *store.Comp
 		dependencies: dependencies,
 		control:      control,
 	}
+
 	return &Components{
 		Limits:       limits,
 		Logs:         logs,

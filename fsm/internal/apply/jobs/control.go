@@ -53,6 +53,7 @@ func (a *Controller) markJobsReady(c *command.MarkPending, r *command.Result) *j
 		if old == nil || !model.TransitionAllowed(old.State, model.ActMakeReady, job.Pending) || record.IndexedReadyAt(old) > a.Now {
 			continue
 		}
+
 		if old.Paused != nil {
 			a.resumeJob(old, fact.PauseExpired.Text())
 			r.AffectedCount++
@@ -86,6 +87,7 @@ func (a *Controller) Cancel(old *model.Job, c *command.Cancel) *job.Error {
 	if old.CleaningUp() {
 		return nil
 	}
+
 	j := new(*old).EditSteps()
 	j.CancelReason = c.Reason
 	a.steps.requestCleanup(j)
@@ -104,6 +106,7 @@ func (a *Controller) Stop(old *model.Job, c *command.Cancel) *job.Error {
 	if c.Force && j.Ledger != nil && !old.State.Terminal() {
 		a.steps.forceCancellation(j.EditSteps())
 	}
+
 	switch {
 	case model.TransitionAllowed(old.State, model.ActCancel, job.Cancelled):
 		j.State = job.Cancelled
@@ -139,9 +142,10 @@ func (a *Controller) expireJob(c *command.Expire, r *command.Result) *job.Error 
 	if err := store.CheckAction(old, model.ActExpire); err != nil {
 		return err
 	}
-	if d := record.StartDeadline(old); d == 0 || d > a.Now {
+	if deadline := record.StartDeadline(old); deadline == 0 || deadline > a.Now {
 		return fact.NotExpired.Reject(c.Job)
 	}
+
 	j := new(*old)
 	j.State = job.Expired
 	j.FinishedAt = a.Now
@@ -160,6 +164,7 @@ func (a *Controller) retryJob(c *command.Retry, r *command.Result) *job.Error {
 	if err := cmp.Or(a.checkMayResubmit(old, old.Spec), a.rejectIfHeld(old), store.CheckAction(old, model.ActRetry), rejectIfPaused(old)); err != nil {
 		return err
 	}
+
 	plan, err := a.planRetry(old, retryplan.Options{From: c.From, Only: c.Only, UseRecorded: c.UseRecorded})
 	if err != nil {
 		return err
@@ -168,8 +173,9 @@ func (a *Controller) retryJob(c *command.Retry, r *command.Result) *job.Error {
 	if err := a.checkRetry(root.Job); err != nil {
 		return err
 	}
-	for _, p := range descendants { // they stay finished until their parents reach them
-		a.jobs.Store(p.Job, a.steps.rewind(p))
+
+	for _, descendant := range descendants { // they stay finished until their parents reach them
+		a.jobs.Store(descendant.Job, a.steps.rewind(descendant))
 	}
 	j := a.ResetForRetry(root)
 	a.assignResponsibility(j, false)
@@ -188,8 +194,8 @@ func (a *Controller) rejectIfHeld(j *model.Job) *job.Error {
 	return nil
 }
 
-func (a *Controller) planRetry(j *model.Job, o retryplan.Options) (*retryplan.Plan, *job.Error) {
-	switch isPlain := o == (retryplan.Options{}); {
+func (a *Controller) planRetry(j *model.Job, opts retryplan.Options) (*retryplan.Plan, *job.Error) {
+	switch isPlain := opts == (retryplan.Options{}); {
 	case !j.State.Terminal() && isPlain:
 		return &retryplan.Plan{Jobs: []*retryplan.JobPlan{{Job: j}}}, nil
 	case !j.State.Terminal():
@@ -199,7 +205,7 @@ func (a *Controller) planRetry(j *model.Job, o retryplan.Options) (*retryplan.Pl
 	case j.Parent != nil && isPlain:
 		return nil, errCannotRetryChild(j)
 	}
-	return a.steps.planRetry(j, o)
+	return a.steps.planRetry(j, opts)
 }
 
 // checkRetry checks the job that a retry runs directly, which is the root if a descendant was requested.
@@ -216,11 +222,11 @@ func (a *Controller) checkRetry(j *model.Job) *job.Error {
 	return a.checkMayResubmit(j, j.Spec)
 }
 
-// ResetForRetry returns a copy of p.Job, prepared to run again. If the job had finished, the copy
+// ResetForRetry returns a copy of plan.Job, prepared to run again. If the job had finished, the copy
 // has its attempt counters reset but keeps the attempt history. If the job finished while it was
 // waiting for dependencies, the copy waits for those dependencies again.
-func (a *Controller) ResetForRetry(p *retryplan.JobPlan) *model.Job {
-	old := p.Job
+func (a *Controller) ResetForRetry(plan *retryplan.JobPlan) *model.Job {
+	old := plan.Job
 	if !old.State.Terminal() {
 		j := new(*old)
 		j.State = job.Pending
@@ -228,7 +234,8 @@ func (a *Controller) ResetForRetry(p *retryplan.JobPlan) *model.Job {
 		a.steps.skipBackoffs(j)
 		return j
 	}
-	j := a.steps.rewind(p)
+
+	j := a.steps.rewind(plan)
 	j.State = job.Pending
 	j.ReadyAt = a.Now
 	j.FinishedAt = 0
@@ -255,6 +262,7 @@ func (a *Controller) promoteJob(c *command.Promote, r *command.Result) *job.Erro
 	if err := cmp.Or(a.rejectIfHeld(old), store.CheckAction(old, model.ActPromote), rejectIfPaused(old)); err != nil {
 		return err
 	}
+
 	j := new(*old)
 	j.State = job.Pending
 	j.ReadyAt = a.Now
@@ -268,7 +276,7 @@ func (a *Controller) promoteJob(c *command.Promote, r *command.Result) *job.Erro
 
 // retryDeadLetters retries jobs in the dead-letter queue. It skips jobs that cannot be retried:
 //   - Jobs that execute a workflow step (see errCannotRetryStepJob), and child jobs.
-//   - Jobs whose input was not validated (see errCannotRetryUnvalidatedJob).
+//   - Jobs whose input was not validated (see checkRetry).
 //   - Unique jobs whose key is now held by another job.
 //   - Jobs that must be retried from a step (see retryplan.Refusal).
 //
@@ -282,6 +290,7 @@ func (a *Controller) retryDeadLetters(c *command.RetryDeadLetters, r *command.Re
 			return exceeded
 		}
 	}
+
 	r.Jobs = c.Jobs // returned again if the request is replayed
 	for _, id := range c.Jobs {
 		old := a.jobs.Find(id)
@@ -292,6 +301,7 @@ func (a *Controller) retryDeadLetters(c *command.RetryDeadLetters, r *command.Re
 		if refusal != nil {
 			continue
 		}
+
 		j := a.ResetForRetry(plan.Jobs[0])
 		applyRetryChanges(j, c)
 		a.assignResponsibility(j, len(c.NewPayload) > 0 || j.Queue != old.Queue)
@@ -299,7 +309,9 @@ func (a *Controller) retryDeadLetters(c *command.RetryDeadLetters, r *command.Re
 		a.audit.RecordRetriedJob(j)
 		a.Events.EmitJob(job.JobRetried, j)
 		r.AffectedCount++
-		a.dependencies.DrainRelationUpdates() // give j its unique key back now, so that a later duplicate of j in c.Jobs is detected and skipped
+
+		// Give j its unique key back now, so that a later duplicate of j in c.Jobs is detected and skipped.
+		a.dependencies.DrainRelationUpdates()
 	}
 	return nil
 }
@@ -316,9 +328,9 @@ func (a *Controller) canRetryDeadLetter(j *model.Job) bool {
 // applyRetryChanges sets the new payload and queue of a retry in j, which must be a copy.
 func applyRetryChanges(j *model.Job, c *command.RetryDeadLetters) {
 	if len(c.NewPayload) > 0 {
-		own := j.MutableSpec()
-		own.Payload = c.NewPayload
-		own.PayloadBytes = nil
+		spec := j.MutableSpec()
+		spec.Payload = c.NewPayload
+		spec.PayloadBytes = nil
 	}
 	if c.NewQueue != "" {
 		j.MutableSpec().Queue = c.NewQueue
@@ -333,6 +345,7 @@ func (a *Controller) checkRetryDeadLetters(c *command.RetryDeadLetters) *job.Err
 		if !a.canRetryDeadLetter(j) {
 			continue
 		}
+
 		next := new(*j)
 		applyRetryChanges(next, c)
 		if err := a.checkMayResubmit(j, next.Spec); err != nil {
@@ -382,6 +395,7 @@ func (a *Controller) deleteOrTrimJob(old *model.Job, trim bool) {
 		a.trimJob(old)
 		return
 	}
+
 	a.dedup.releaseForDeletedJob(old)
 	if old.IdempotencyKey != "" {
 		a.keys.Remove(model.KeyOf(old.Namespace, old.IdempotencyKey))
@@ -399,6 +413,7 @@ func (a *Controller) trimJob(old *model.Job) {
 	j := old.Clone()
 	j.Trimmed = true
 	j.Rev = a.NextRev(old.ID, old.Rev)
+
 	spec := j.MutableSpec()
 	spec.Payload = nil
 	spec.PayloadBytes = nil
@@ -411,6 +426,7 @@ func (a *Controller) trimJob(old *model.Job) {
 	for i := range j.Attempts {
 		j.Attempts[i].HasLog = false
 	}
+
 	a.jobs.Put(old, j)
 }
 

@@ -36,37 +36,39 @@ func errNotUnique(id job.ID, effect string) *job.Error {
 // ErrUniqueKeyInUse is like errNotUnique, but identifies the holder only if the actor may view it.
 func (a *Deduplicator) ErrUniqueKeyInUse(holder job.ID, effect string) *job.Error {
 	j := a.jobs.Find(holder)
-	if p := a.PrincipalNamed(a.Actor); j != nil && !p.Can(access.View, access.JobTarget(j.Namespace, j.Spec)) {
-		return ErrKeyUsedByOther(p, fact.UniqueKey.Text())
+	if caller := a.PrincipalNamed(a.Actor); j != nil && !caller.Can(access.View, access.JobTarget(j.Namespace, j.Spec)) {
+		return ErrKeyUsedByOther(caller, fact.UniqueKey.Text())
 	}
 	return errNotUnique(holder, effect)
 }
 
 // checkUniqueConflict rejects a submission that duplicates a unique job and cannot be merged into
 // it. It also rejects any duplicate of a job that the submitter may not act on, or that has other metadata.
-func (a *Deduplicator) checkUniqueConflict(s *model.Spec) *job.Error {
-	id := a.JobHoldingKey(a.Namespace, s)
+func (a *Deduplicator) checkUniqueConflict(spec *model.Spec) *job.Error {
+	id := a.JobHoldingKey(a.Namespace, spec)
 	if id == 0 {
 		return nil
 	}
-	if err := a.checkMayShareKey(s, id, fact.DeduplicationKey.Text()); err != nil {
+	if err := a.checkMayShareKey(spec, id, fact.DeduplicationKey.Text()); err != nil {
 		return err
 	}
+
 	j := a.jobs.Find(id)
-	if j != nil && !s.HasSameMetadata(j.Spec) {
+	if j != nil && !spec.HasSameMetadata(j.Spec) {
 		return fact.MetadataDiffers.Reject()
 	}
-	if j != nil && s.Collect != nil {
+	if j != nil && spec.Collect != nil {
 		// Unlike the other merges, this one puts the new payload under the existing job's spec.
-		p := a.PrincipalNamed(s.CreatedBy)
-		if err := cmp.Or(p.CheckJob(j.Namespace, j.Spec), p.CheckFailureHandler(j.Namespace, j.Spec, a.TypeDefaults)); err != nil {
+		submitter := a.PrincipalNamed(spec.CreatedBy)
+		if err := cmp.Or(submitter.CheckJob(j.Namespace, j.Spec), submitter.CheckFailureHandler(j.Namespace, j.Spec, a.TypeDefaults)); err != nil {
 			return err
 		}
 	}
-	if s.Unique == nil || s.Unique.OnConflict == job.ConflictReturn {
+
+	if spec.Unique == nil || spec.Unique.OnConflict == job.ConflictReturn {
 		return nil
 	}
-	if s.Unique.OnConflict == job.ConflictReject {
+	if spec.Unique.OnConflict == job.ConflictReject {
 		return errNotUnique(id, fact.BlocksSubmission.Text())
 	}
 	switch {
@@ -74,7 +76,7 @@ func (a *Deduplicator) checkUniqueConflict(s *model.Spec) *job.Error {
 		return nil
 	case j.State.Terminal():
 		return errNotUnique(id, fact.AlreadyFinished.Text(j.State))
-	case j.State == job.Pending && !j.HasSavedProgress() && model.ConstraintKeyOf(j.Spec) != model.ConstraintKeyOf(s):
+	case j.State == job.Pending && !j.HasSavedProgress() && model.ConstraintKeyOf(j.Spec) != model.ConstraintKeyOf(spec):
 		return errNotUnique(id, fact.HasOtherLimits.Text())
 	}
 	return nil
@@ -83,34 +85,33 @@ func (a *Deduplicator) checkUniqueConflict(s *model.Spec) *job.Error {
 // duplicateMatch describes the existing job that a submission duplicates.
 type duplicateMatch struct {
 	ExistingID job.ID // zero if there is no duplicate
-	// The outcome field specifies how to merge the submission into the existing job. Zero means
-	// that the two are not merged: the submission becomes a new job, which waits for the existing
-	// job.
-	//
-	// The existingJob field holds the existing job's row. It is nil if the row needs no update.
-	Outcome     job.DedupOutcome
+	// Outcome specifies how to merge the submission into the existing job. Zero means that the two
+	// are not merged: the submission becomes a new job, which waits for the existing job.
+	Outcome job.DedupOutcome
+	// existingJob is the existing job's row. It is nil if the row needs no update.
 	existingJob *model.Job
 }
 
 // FindDuplicate determines how an accepted submission is deduplicated. It does not modify any
 // state.
-func (a *Deduplicator) FindDuplicate(s *model.Spec) (m duplicateMatch) {
-	id := a.JobHoldingKey(a.Namespace, s)
+func (a *Deduplicator) FindDuplicate(spec *model.Spec) (match duplicateMatch) {
+	id := a.JobHoldingKey(a.Namespace, spec)
 	if id == 0 {
-		return m
+		return match
 	}
-	if u := s.Unique; u != nil && u.OnConflict != job.ConflictReplace && !a.isAboutToLoseKey(id) {
+	if unique := spec.Unique; unique != nil && unique.OnConflict != job.ConflictReplace && !a.isAboutToLoseKey(id) {
 		return duplicateMatch{ExistingID: id, Outcome: job.DedupReturned}
 	}
+
 	old := a.jobs.Find(id)
 	switch {
-	case old == nil || s.Collect != nil && old.Collected == nil:
-		return m
-	case s.Collect != nil:
+	case old == nil || spec.Collect != nil && old.Collected == nil:
+		return match
+	case spec.Collect != nil:
 		return duplicateMatch{id, job.DedupCollected, old}
 	case !model.ActionAllowed(old.State, model.ActReplace) || old.HasSavedProgress():
 		return duplicateMatch{ExistingID: id, existingJob: old}
-	case s.Debounce != nil:
+	case spec.Debounce != nil:
 		return duplicateMatch{id, job.DedupDebounced, old}
 	}
 	return duplicateMatch{id, job.DedupReplaced, old}
@@ -133,28 +134,30 @@ func (a *Deduplicator) isAboutToLoseKey(id job.ID) bool {
 // In some cases the new job must wait for the existing job to finish. mergeIntoDuplicate then
 // returns the existing job's ID as the predecessor.
 func (a *Deduplicator) mergeIntoDuplicate(c *command.Submit, r *command.Result) (predecessor job.ID) {
-	m := a.FindDuplicate(&c.Spec)
-	if m.ExistingID == 0 {
+	match := a.FindDuplicate(&c.Spec)
+	if match.ExistingID == 0 {
 		return 0
 	}
-	switch m.Outcome {
+
+	switch match.Outcome {
 	case job.DedupReturned:
 	case job.DedupCollected:
-		if !a.collectPayload(m.existingJob, c.Spec.Payload) {
+		if !a.collectPayload(match.existingJob, c.Spec.Payload) {
 			return 0
 		}
-		a.audit.RecordChangedJob(m.existingJob, c.Spec.CreatedBy)
+		a.audit.RecordChangedJob(match.existingJob, c.Spec.CreatedBy)
 	case job.DedupReplaced, job.DedupDebounced:
-		a.replaceJob(m.existingJob, c)
+		a.replaceJob(match.existingJob, c)
 	default:
-		j := new(*m.existingJob)
+		j := new(*match.existingJob)
 		a.release(j) // the new job takes over the key
-		a.jobs.Put(m.existingJob, j)
+		a.jobs.Put(match.existingJob, j)
 		return j.ID
 	}
-	r.Job = m.ExistingID
+
+	r.Job = match.ExistingID
 	r.Existing = true
-	r.DedupOutcome = m.Outcome
+	r.DedupOutcome = match.Outcome
 	return 0
 }
 
@@ -170,15 +173,17 @@ func (a *Deduplicator) replaceJob(old *model.Job, c *command.Submit) {
 	spec.IdempotencyKey = old.IdempotencyKey
 	spec.DependsOn = old.DependsOn
 	spec.Batch = old.Batch
-	if u := old.Unique; u != nil {
+	if unique := old.Unique; unique != nil {
 		spec.Unique = new(*c.Spec.Unique)
-		spec.Unique.States = u.States
-		spec.Unique.Period = u.Period
+		spec.Unique.States = unique.States
+		spec.Unique.Period = unique.Period
 	}
+
 	j.Spec = &spec
 	j.Failures = 0
 	j.Lost = 0
 	j.Snoozed = 0
+
 	switch {
 	case j.Debounce != nil:
 		j.ReadyAt = a.LeaderClock.Add(j.Debounce.Wait)
@@ -192,6 +197,7 @@ func (a *Deduplicator) replaceJob(old *model.Job, c *command.Submit) {
 	case old.State != job.Pending || old.Priority != j.Priority:
 		a.jobs.MakeReadyUnlessPaused(j)
 	}
+
 	a.jobs.Store(old, j)
 	a.audit.RecordChangedJob(j, j.CreatedBy)
 	e := a.Events.EmitJob(job.JobMerged, j)
@@ -208,16 +214,17 @@ func (a *Deduplicator) replaceJob(old *model.Job, c *command.Submit) {
 // then becomes ready with the payloads that it already has.
 func (a *Deduplicator) collectPayload(old *model.Job, payload job.JSON) bool {
 	j := new(*old)
-	got := *old.Collected
+	collected := *old.Collected
 	size, fits := collectedPayloadSize(old, payload)
 	if fits {
-		got.Payloads = append(got.Payloads, record.JSONOrNull(payload))
-		got.Bytes = size
-		j.Collected = &got
+		collected.Payloads = append(collected.Payloads, record.JSONOrNull(payload))
+		collected.Bytes = size
+		j.Collected = &collected
 	}
-	n := len(got.Payloads)
-	full := !fits || old.Collect == nil || n >= old.Collect.Max
-	if full {
+
+	count := len(collected.Payloads)
+	isFull := !fits || old.Collect == nil || count >= old.Collect.Max
+	if isFull {
 		a.jobs.MakeReadyUnlessPaused(j)
 		if j.Paused != nil { // the job is full, so it must stop collecting payloads even if a pause keeps it scheduled
 			a.release(j)
@@ -225,10 +232,11 @@ func (a *Deduplicator) collectPayload(old *model.Job, payload job.JSON) bool {
 			j.Collected = nil
 		}
 	}
+
 	a.jobs.Store(old, j)
 	if fits {
 		e := a.Events.EmitJob(job.JobMerged, j)
-		e.Detail = fact.PayloadsCollected.Text(n)
+		e.Detail = fact.PayloadsCollected.Text(count)
 		e.Row = nil // omit the job's row, because it may be large and every collected payload emits an event
 	}
 	if j.State == job.Pending {

@@ -16,6 +16,7 @@ func (a *Deduplicator) Acquire(j *model.Job) {
 	relations := model.CopyRelations(j)
 	relations.DedupKey = record.DedupKey(j.Spec)
 	model.SetRelations(j, relations)
+
 	var expiry []byte
 	if until := record.DedupKeyExpiry(j); until != 0 {
 		expiry = binary.BigEndian.AppendUint64(nil, uint64(until))
@@ -90,13 +91,14 @@ func hasReleasedUniqueKey(j *model.Job) bool {
 // checkMayShareKey rejects a submission that matches the job with the given ID, unless the submitter
 // may act on that job. The argument key names the kind of key that matched.
 func (a *Deduplicator) checkMayShareKey(s *model.Spec, id job.ID, key string) *job.Error {
-	p := a.PrincipalNamed(s.CreatedBy)
-	if a.OperatesNamespace(p) {
+	submitter := a.PrincipalNamed(s.CreatedBy)
+	if a.OperatesNamespace(submitter) {
 		return nil
 	}
+
 	j := a.jobs.Find(id)
-	if j != nil && p.CheckOwned(access.JobTarget(j.Namespace, j.Spec), j.CreatedBy) != nil {
-		return ErrKeyUsedByOther(p, key)
+	if j != nil && submitter.CheckOwned(access.JobTarget(j.Namespace, j.Spec), j.CreatedBy) != nil {
+		return ErrKeyUsedByOther(submitter, key)
 	}
 	return nil
 }
@@ -141,6 +143,7 @@ func (a *Deduplicator) reacquireDedupKey(id job.ID) {
 	if other := a.JobHoldingKey(old.Namespace, old.Spec); other != 0 {
 		return
 	}
+
 	j := new(*old)
 	a.Acquire(j)
 	a.jobs.Put(old, j)

@@ -75,6 +75,7 @@ func (a *DependencyApplier) TrackJob(old, next *model.Job) {
 			next.WaitingFor = nil
 		}
 	}
+
 	if next.HasDependents() && old.State.Terminal() != next.State.Terminal() {
 		if next.State.Terminal() {
 			a.finishedWithDependents = append(a.finishedWithDependents, next.ID)
@@ -95,6 +96,7 @@ func (a *DependencyApplier) DrainRelationUpdates() {
 		}
 		a.pendingUnlinks = nil
 		a.dedup.reacquireQueuedKeys()
+
 		if len(a.finishedWithDependents) == 0 {
 			return
 		}
@@ -105,21 +107,23 @@ func (a *DependencyApplier) DrainRelationUpdates() {
 }
 
 // unlinkDependent removes a job from the list of dependents of each job that it depended on.
-func (a *DependencyApplier) unlinkDependent(u pendingDependencyCleanup) {
-	for _, id := range u.dependencies {
-		if id == u.skipDependencyID {
+func (a *DependencyApplier) unlinkDependent(cleanup pendingDependencyCleanup) {
+	for _, id := range cleanup.dependencies {
+		if id == cleanup.skipDependencyID {
 			continue
 		}
 		old := a.jobs.Find(id)
 		if old == nil || !old.HasDependents() {
 			continue
 		}
+
 		relations := model.CopyRelations(old)
-		relations.Dependents = entry.WithoutID(relations.Dependents, u.dependentID)
-		relations.DependentsAwaitingRetry = entry.WithoutID(relations.DependentsAwaitingRetry, u.dependentID)
+		relations.Dependents = entry.WithoutID(relations.Dependents, cleanup.dependentID)
+		relations.DependentsAwaitingRetry = entry.WithoutID(relations.DependentsAwaitingRetry, cleanup.dependentID)
 		a.storeRelations(old, relations)
 		if old.Unique != nil {
-			a.dedup.queueReacquire(id) // the dependent may have taken this job's deduplication key, so this job may need to reacquire it
+			// The dependent may have taken this job's deduplication key, so this job may need to reacquire it.
+			a.dedup.queueReacquire(id)
 		}
 	}
 }
@@ -137,57 +141,60 @@ func (a *DependencyApplier) storeRelations(old *model.Job, relations model.Relat
 // is reached, notifyDependents stops and emits an event. The leader then proposes command.NotifyDependents
 // to notify the remaining dependents.
 func (a *DependencyApplier) notifyDependents(id job.ID) {
-	done := a.jobs.Find(id)
-	if done == nil || !done.NotifyingDependents() {
+	dependency := a.jobs.Find(id)
+	if dependency == nil || !dependency.NotifyingDependents() {
 		return
 	}
-	relations := model.CopyRelations(done)
+
+	relations := model.CopyRelations(dependency)
 	a.notifyingDependencyID = id
 	for len(relations.Dependents) > 0 && a.notifyCostInEntry+a.batches.notifyCost < MaxNotifyCostPerEntry {
-		next := relations.Dependents[0]
+		dependent := relations.Dependents[0]
 		relations.Dependents = relations.Dependents[1:]
-		waits := a.notifyDependent(next, done)
+		waits := a.notifyDependent(dependent, dependency)
 		a.batches.EndFinished() // inside the loop, so that their cost counts toward MaxNotifyCostPerEntry
 		if waits {
-			relations.DependentsAwaitingRetry = append(relations.DependentsAwaitingRetry, next)
+			relations.DependentsAwaitingRetry = append(relations.DependentsAwaitingRetry, dependent)
 		}
 	}
 	a.notifyingDependencyID = 0
-	j := new(*done)
+
+	j := new(*dependency)
 	model.SetRelations(j, relations)
 	if rest := len(relations.Dependents); rest > 0 {
 		j.EventIndexes = store.AppendEventIndex(j.EventIndexes, a.Index)
 		a.Events.EmitJob(job.JobReleasingDependents, j).Detail = fact.DependentsRemain.Text(rest)
 	}
-	a.jobs.Put(done, j)
+	a.jobs.Put(dependency, j)
 }
 
-// notifyDependent updates the job with the given ID after one of its dependencies has finished. The
-// "done" argument is that dependency. notifyDependent returns true if the job must keep waiting,
-// because the dependency did not succeed and has to be retried first.
-func (a *DependencyApplier) notifyDependent(id job.ID, done *model.Job) (waits bool) {
+// notifyDependent updates the job with the given ID after one of its dependencies has finished. It
+// returns true if the job must keep waiting, because the dependency did not succeed and has to be
+// retried first.
+func (a *DependencyApplier) notifyDependent(id job.ID, dependency *model.Job) (waits bool) {
 	old := a.jobs.Find(id)
-	if old == nil || !model.TransitionAllowed(old.State, model.ActMakeReady, job.Pending) || !slices.Contains(old.WaitingFor, done.ID) {
+	if old == nil || !model.TransitionAllowed(old.State, model.ActMakeReady, job.Pending) || !slices.Contains(old.WaitingFor, dependency.ID) {
 		return false
 	}
+
 	a.notifyCostInEntry += 1 + record.JobSize(old)/BytesPerNotifyCost
 	j := new(*old)
 	event := job.JobDependenciesChanged
-	text := fact.DependencyFinished.Text(done.ID, done.State)
-	switch statusOfDependency(done, old.Spec) {
+	text := fact.DependencyFinished.Text(dependency.ID, dependency.State)
+	switch statusOfDependency(dependency, old.Spec) {
 	case dependencyPending:
 		waits = true
-		text = fact.DependencyAwaitsRetry.Text(done.ID, done.State)
+		text = fact.DependencyAwaitsRetry.Text(dependency.ID, dependency.State)
 	case dependencyFailed:
-		a.failByDependency(j, done)
+		a.failByDependency(j, dependency)
 		event = job.JobFailed
-		for _, id := range entry.WithoutID(old.WaitingFor, done.ID) { // unlinking j will rewrite these rows
+		for _, id := range entry.WithoutID(old.WaitingFor, dependency.ID) { // unlinking j will rewrite these rows
 			if other := a.LoadDependency(id); other != nil {
 				a.notifyCostInEntry += record.JobSize(other) / BytesPerNotifyCost
 			}
 		}
 	case dependencySatisfied:
-		j.WaitingFor = entry.WithoutID(old.WaitingFor, done.ID)
+		j.WaitingFor = entry.WithoutID(old.WaitingFor, dependency.ID)
 		if len(j.WaitingFor) > 0 {
 			break
 		}
@@ -200,6 +207,7 @@ func (a *DependencyApplier) notifyDependent(id job.ID, done *model.Job) (waits b
 			event = job.JobReady
 		}
 	}
+
 	a.jobs.Store(old, j)
 	a.Events.EmitJob(event, j).Detail = text
 	return waits
@@ -215,18 +223,20 @@ const (
 )
 
 // statusOfDependency reports whether a dependency is pending, satisfied or failed, for a dependent
-// job with spec s. The first argument is the job that it depends on, or nil if that job has
-// finished and been deleted. A deleted job can never be retried, so it counts as satisfied.
-func statusOfDependency(on *model.Job, s *model.Spec) dependencyStatus {
+// job with the given spec. dependency is nil if it has finished and been deleted. A deleted job can
+// never be retried, so it counts as satisfied.
+func statusOfDependency(dependency *model.Job, spec *model.Spec) dependencyStatus {
 	switch {
-	case on == nil || on.State == job.Completed:
+	case dependency == nil || dependency.State == job.Completed:
 		return dependencySatisfied
-	case !on.State.Terminal():
+	case !dependency.State.Terminal():
 		return dependencyPending
-	case s.DependsOn == nil || !slices.Contains(s.DependsOn.Jobs, on.ID):
-		return dependencySatisfied // the dependency is an earlier duplicate, not a declared dependency, so its outcome does not matter
+	case spec.DependsOn == nil || !slices.Contains(spec.DependsOn.Jobs, dependency.ID):
+		// The dependency is an earlier duplicate, not a declared dependency, so its outcome does not matter.
+		return dependencySatisfied
 	}
-	switch s.DependsOn.OnFailure {
+
+	switch spec.DependsOn.OnFailure {
 	case job.DependencyFailureContinue:
 		return dependencySatisfied
 	case job.DependencyFailureWait:
@@ -238,10 +248,10 @@ func statusOfDependency(on *model.Job, s *model.Spec) dependencyStatus {
 
 // failByDependency marks j as failed because a dependency finished unsuccessfully. j must not have
 // been stored yet.
-func (a *DependencyApplier) failByDependency(j, on *model.Job) {
+func (a *DependencyApplier) failByDependency(j, dependency *model.Job) {
 	j.State = job.Failed
 	j.FinishedAt = a.Now
-	j.Error = &job.Failure{Kind: "dependency", Message: fact.DependencyFailed.Text(on.ID, on.State)}
+	j.Error = &job.Failure{Kind: "dependency", Message: fact.DependencyFailed.Text(dependency.ID, dependency.State)}
 }
 
 // LoadDependency is like store.Jobs.Find, but also keeps the loaded rows in dependencyCache until the end
@@ -256,6 +266,7 @@ func (a *DependencyApplier) LoadDependency(id job.ID) *model.Job {
 	if j := a.dependencyCache[id]; j != nil {
 		return j
 	}
+
 	j := a.jobs.Find(id)
 	if j != nil && a.dependencyCacheBytes <= maxDependencyCacheBytes {
 		if a.dependencyCache == nil {
@@ -269,10 +280,10 @@ func (a *DependencyApplier) LoadDependency(id job.ID) *model.Job {
 
 // pending returns the listed dependencies that are not yet satisfied. Its second result
 // is the first dependency whose outcome must make the dependent job fail, or nil if there is none.
-func (a *DependencyApplier) pending(s *model.Spec, on []job.ID) (waits []*model.Job, failed *model.Job) {
-	for _, id := range on {
+func (a *DependencyApplier) pending(spec *model.Spec, ids []job.ID) (waits []*model.Job, failed *model.Job) {
+	for _, id := range ids {
 		j := a.LoadDependency(id)
-		switch statusOfDependency(j, s) {
+		switch statusOfDependency(j, spec) {
 		case dependencySatisfied:
 			continue
 		case dependencyFailed:
@@ -286,11 +297,11 @@ func (a *DependencyApplier) pending(s *model.Spec, on []job.ID) (waits []*model.
 
 // link makes j wait for the listed jobs. Call it before j is stored.
 //
-// The last argument is true if j is being retried. In that case, j does not fail because of a
-// failed dependency. It waits instead, because the dependency may be retried too.
-func (a *DependencyApplier) link(j *model.Job, on []job.ID, again bool) {
-	waits, failed := a.pending(j.Spec, on)
-	if again {
+// If isRetry is set, j does not fail because of a failed dependency. It waits instead, because the
+// dependency may be retried too.
+func (a *DependencyApplier) link(j *model.Job, ids []job.ID, isRetry bool) {
+	waits, failed := a.pending(j.Spec, ids)
+	if isRetry {
 		failed = nil
 	}
 	j.WaitingFor = jobIDs(waits)
@@ -301,14 +312,15 @@ func (a *DependencyApplier) link(j *model.Job, on []job.ID, again bool) {
 	case len(waits) == 0:
 		return
 	}
-	for _, x := range waits {
-		relations := model.CopyRelations(x)
-		if x.State.Terminal() {
+
+	for _, dependency := range waits {
+		relations := model.CopyRelations(dependency)
+		if dependency.State.Terminal() {
 			relations.DependentsAwaitingRetry = append(relations.DependentsAwaitingRetry, j.ID)
 		} else {
 			relations.Dependents = append(relations.Dependents, j.ID)
 		}
-		a.storeRelations(x, relations)
+		a.storeRelations(dependency, relations)
 	}
 	j.State = job.Scheduled
 	j.ReadyAt = 0
@@ -327,23 +339,24 @@ func jobIDs(jobs []*model.Job) (ids []job.ID) {
 // A submission may also depend on earlier items of the same request. itemIndex is the submission's
 // own position in that request.
 func (a *DependencyApplier) check(c *command.Submit, itemIndex int) *job.Error {
-	d := c.Spec.DependsOn
-	if d == nil {
+	dependsOn := c.Spec.DependsOn
+	if dependsOn == nil {
 		return nil
 	}
-	for _, i := range d.Items {
+	for _, i := range dependsOn.Items {
 		if i < 0 || i >= itemIndex {
 			return fact.UnknownDependencyIndex.Reject(i)
 		}
 	}
-	by := a.PrincipalNamed(c.Spec.CreatedBy)
-	for _, id := range d.Jobs {
+
+	submitter := a.PrincipalNamed(c.Spec.CreatedBy)
+	for _, id := range dependsOn.Jobs {
 		if slices.Contains(c.CompletedDeps, id) {
 			continue
 		}
 		j := a.LoadDependency(id)
 		switch {
-		case j == nil || j.Namespace != a.Namespace || !by.Can(access.View, access.JobTarget(j.Namespace, j.Spec)):
+		case j == nil || j.Namespace != a.Namespace || !submitter.Can(access.View, access.JobTarget(j.Namespace, j.Spec)):
 			return fact.UnknownDependency.Reject(id)
 		case j.Relations != nil && len(j.Relations.Dependents)+len(j.Relations.DependentsAwaitingRetry) >= job.MaxDependents:
 			return fact.TooManyDependents.Reject(job.MaxDependents, id)

@@ -48,6 +48,7 @@ func (a *dispatchApplier) dispatchJob(c *command.Dispatch, r *command.Result) *j
 	if err := cmp.Or(a.checkRunNotStopping(old), a.checkAncestorsWait(old)); err != nil {
 		return err
 	}
+
 	if len(old.Attempts) >= job.MaxAttemptsKept {
 		a.logs.deleteChunks(old, 0)
 	}
@@ -130,7 +131,7 @@ func (a *dispatchApplier) findStoppingRun(run *model.Run, j *model.Job) *model.R
 
 // openAttempt adds an attempt to j, which must be a copy that has not been stored yet. The entry's
 // log index becomes the attempt's fencing token.
-func (a *dispatchApplier) openAttempt(j *model.Job, to *command.Assignment) {
+func (a *dispatchApplier) openAttempt(j *model.Job, assignment *command.Assignment) {
 	number := j.LatestAttemptNumber() + 1
 	if len(j.Attempts) >= job.MaxAttemptsKept {
 		j.DroppedRunTime = j.RunTimeBefore(1)
@@ -138,23 +139,26 @@ func (a *dispatchApplier) openAttempt(j *model.Job, to *command.Assignment) {
 		record.SetInlineLog(j, 0, nil)
 		j.AttemptsDropped++
 	}
+
 	j.Attempts = entry.AppendKeepingLast(j.Attempts, job.Attempt{
 		Number:       number,
 		Fence:        job.Fence(a.Index),
-		Agent:        to.Agent,
-		Node:         to.Node,
+		Agent:        assignment.Agent,
+		Node:         assignment.Node,
 		DispatchedAt: a.Now,
 	}, job.MaxAttemptsKept)
+
 	j.State = job.Dispatched
 	j.Fence = job.Fence(a.Index)
-	j.Agent = to.Agent
-	j.PinnedVersion = cmp.Or(j.PinnedVersion, to.PinVersion)
-	j.RemoteTimeout = to.RemoteTimeout
+	j.Agent = assignment.Agent
+	j.PinnedVersion = cmp.Or(j.PinnedVersion, assignment.PinVersion)
+	j.RemoteTimeout = assignment.RemoteTimeout
 	j.StartedAt = 0
 	j.Progress = nil
 	endSuspension(j)
-	for _, m := range to.RateCharges {
-		a.limits.chargeRate(m)
+
+	for _, charge := range assignment.RateCharges {
+		a.limits.chargeRate(charge)
 	}
 	a.recordStickyAgent(j)
 	j.QueueChanged = false

@@ -1,5 +1,5 @@
 // Package jobs applies the commands that create, dispatch and control jobs. The end of an attempt is
-// in package runs, because it can carry a run's next transition.
+// in package attempts, because it can carry a run's next transition.
 //
 //   - submit*.go, dry_run.go, dedup*.go, dependencies.go, batch*.go: new jobs and their relations
 //   - dispatch.go, sticky.go, limit.go, type.go: starting an attempt

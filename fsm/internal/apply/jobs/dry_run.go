@@ -28,6 +28,7 @@ func (a *SubmissionApplier) DryRunSubmit(c *command.Submit) (_ *DryRunResult, er
 	case first != 0:
 		return &DryRunResult{ExistingJob: first}, nil
 	}
+
 	predecessor := job.ID(0)
 	if c.Spec.Deduplicates() {
 		switch m := a.Dedup.FindDuplicate(&c.Spec); {
@@ -41,6 +42,7 @@ func (a *SubmissionApplier) DryRunSubmit(c *command.Submit) (_ *DryRunResult, er
 			predecessor = m.ExistingID
 		}
 	}
+
 	a.jobs.ResolveDelays(c)
 	j := a.jobs.NewJobWithoutID(a.Namespace, &c.Spec)
 	waits, failed := a.dependencies.pending(j.Spec, record.JobsToWaitFor(j.Spec, predecessor, c.CompletedDeps))

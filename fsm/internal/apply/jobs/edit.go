@@ -31,6 +31,7 @@ func (a *Controller) editWaitingJob(c *command.EditJob, r *command.Result) *job.
 			return cause
 		}
 	}
+
 	r.Job = old.ID
 	j := new(*old)
 	changes := a.applyJobChange(j, &c.Change)
@@ -42,11 +43,13 @@ func (a *Controller) editWaitingJob(c *command.EditJob, r *command.Result) *job.
 			return exceeded
 		}
 	}
+
 	changedInput := c.Change.SetsPayload() || j.Queue != old.Queue
 	a.assignResponsibility(j, changedInput)
-	if d := record.StartDeadline(j); d != 0 && j.ReadyAt >= d {
-		return fact.ExpiresBeforeStart.Reject(j.ID, d)
+	if deadline := record.StartDeadline(j); deadline != 0 && j.ReadyAt >= deadline {
+		return fact.ExpiresBeforeStart.Reject(j.ID, deadline)
 	}
+
 	a.jobs.Store(old, j)
 	if changedInput {
 		a.audit.RecordChangedJob(j, a.Actor)
@@ -69,6 +72,7 @@ func checkEditable(j *model.Job, c *job.JobChange) *job.Error {
 	if err := store.CheckAction(j, action); err != nil {
 		return fact.NotEditable.Wrap(err)
 	}
+
 	keepsPin := j.HasSavedProgress() || j.Parent != nil && j.Parent.Pinned
 	if c.PinnedVersion != "" && c.PinnedVersion != job.Unpinned && !keepsPin {
 		return fact.NothingToPin.Reject(j.ID)
@@ -86,6 +90,7 @@ func checkOwnedJobEdit(j *model.Job, c *job.JobChange) *job.Error {
 	if j.RunStep == nil {
 		return nil
 	}
+
 	field := "payload"
 	if !c.SetsPayload() {
 		if c.Queue == "" || c.Queue == j.Queue {
@@ -118,38 +123,39 @@ func (a *Controller) applyJobChange(j *model.Job, c *job.JobChange) (changes []s
 	}
 	if c.SetsPayload() {
 		changes = append(changes, fact.PayloadReplaced.Text())
-		own := j.MutableSpec()
-		own.Payload = c.Payload
-		own.PayloadBytes = c.PayloadBytes
+		spec := j.MutableSpec()
+		spec.Payload = c.Payload
+		spec.PayloadBytes = c.PayloadBytes
 	}
-	if was := cmp.Or(j.PinnedVersion, job.Unpinned); c.PinnedVersion != "" && c.PinnedVersion != was {
-		changes = append(changes, fact.PinChanged.Text(c.PinnedVersion, was))
+	if oldPin := cmp.Or(j.PinnedVersion, job.Unpinned); c.PinnedVersion != "" && c.PinnedVersion != oldPin {
+		changes = append(changes, fact.PinChanged.Text(c.PinnedVersion, oldPin))
 		j.PinnedVersion = c.PinnedVersion
 		if c.PinnedVersion == job.Unpinned {
 			unpin(j)
 		}
 	}
-	at := c.RunAt
+	runAt := c.RunAt
 	if c.Delay > 0 {
-		at = a.LeaderClock.Add(c.Delay)
+		runAt = a.LeaderClock.Add(c.Delay)
 	}
+
 	switch {
-	case at == 0:
+	case runAt == 0:
 	case len(j.WaitingFor) > 0: // ReadyAt is not set until the dependencies are satisfied
-		if at != j.RunAt {
-			changes = append(changes, fact.RunsNoEarlier.Text(at))
-			j.MutableSpec().RunAt = at
+		if runAt != j.RunAt {
+			changes = append(changes, fact.RunsNoEarlier.Text(runAt))
+			j.MutableSpec().RunAt = runAt
 		}
-	case at > a.LeaderClock:
-		if at != j.ReadyAt {
-			changes = append(changes, fact.RunsAt.Text(at))
+	case runAt > a.LeaderClock:
+		if runAt != j.ReadyAt {
+			changes = append(changes, fact.RunsAt.Text(runAt))
 			j.State = job.Scheduled
-			j.MutableSpec().RunAt = at
-			j.ReadyAt = at
+			j.MutableSpec().RunAt = runAt
+			j.ReadyAt = runAt
 		}
 	case j.State == job.Scheduled && (j.Paused == nil || j.ReadyAt > a.Now):
 		changes = append(changes, fact.RunsNow.Text())
-		j.MutableSpec().RunAt = at
+		j.MutableSpec().RunAt = runAt
 		a.jobs.MakeReadyUnlessPaused(j)
 	}
 	return changes
@@ -158,11 +164,11 @@ func (a *Controller) applyJobChange(j *model.Job, c *job.JobChange) (changes []s
 // checkMayResubmit authorizes an edit or retry. The actor must be allowed both to act on the
 // existing job (old) and to submit the resulting spec (next).
 func (a *Controller) checkMayResubmit(old *model.Job, next *model.Spec) *job.Error {
-	p := a.PrincipalNamed(a.Actor)
-	if err := p.CheckOwned(access.JobTarget(old.Namespace, old.Spec), old.CreatedBy); err != nil {
+	caller := a.PrincipalNamed(a.Actor)
+	if err := caller.CheckOwned(access.JobTarget(old.Namespace, old.Spec), old.CreatedBy); err != nil {
 		return err
 	}
-	return p.CheckJobOfType(old.Namespace, next, "", a.TypeDefaults)
+	return caller.CheckJobOfType(old.Namespace, next, "", a.TypeDefaults)
 }
 
 // assignResponsibility makes the actor the creator of the edited or retried job j, if the actor

@@ -16,10 +16,10 @@ func (a *SubmissionApplier) createFailureHandler(c *command.CreateFailureHandler
 	}
 
 	j := new(*old)
-	r := model.CopyRelations(old)
-	failed := r.UnhandledFailures[0].Failed
-	r.UnhandledFailures = r.UnhandledFailures[1:]
-	model.SetRelations(j, r)
+	relations := model.CopyRelations(old)
+	failed := relations.UnhandledFailures[0].Failed
+	relations.UnhandledFailures = relations.UnhandledFailures[1:]
+	model.SetRelations(j, relations)
 
 	if !a.Catalog.InDeletedNamespace(j.Namespace, j.ID) {
 		j.FailureHandler = a.insertFailureHandler(c, old, &failed)
@@ -33,10 +33,10 @@ func (a *SubmissionApplier) createFailureHandler(c *command.CreateFailureHandler
 
 // insertFailureHandler stores a failure handler and returns its ID. As with a batch's callback, no quota
 // rejects it, and it is created in the failed state if its creator may no longer submit it.
-func (a *SubmissionApplier) insertFailureHandler(c *command.CreateFailureHandler, of *model.Job, failed *job.FailedJob) job.ID {
-	j := a.jobs.NewJob(of.Namespace, &c.Spec)
+func (a *SubmissionApplier) insertFailureHandler(c *command.CreateFailureHandler, source *model.Job, failed *job.FailedJob) job.ID {
+	j := a.jobs.NewJob(source.Namespace, &c.Spec)
 	j.FailureOf = failed
-	j.Initiators = of.Initiators
+	j.Initiators = source.Initiators
 	j.UnvalidatedInput = c.Rejection != nil
 	j.Error = c.Rejection
 

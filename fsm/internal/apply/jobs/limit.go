@@ -40,22 +40,26 @@ const MaxDeclaredLimits = 10_000
 
 // chargeRate records the start of a rate-limited job. It advances the earliest start time of the
 // next job with the same key.
-func (a *LimitApplier) chargeRate(m command.RateLimitUpdate) {
-	now := int64(a.Now) * 1000
-	next := now + m.DelayMicros
-	if old := a.rates.Row(m.Key); old != nil {
+func (a *LimitApplier) chargeRate(charge command.RateLimitUpdate) {
+	nowMicros := int64(a.Now) * 1000
+	next := nowMicros + charge.DelayMicros
+	if old := a.rates.Row(charge.Key); old != nil {
 		next = max(next, old.NextStartMicros) // concurrent dispatches can be committed out of order
 	}
-	a.rates.Put(m.Key, &record.RateLimiterRow{NextStartMicros: next, LastStartMicros: now, LastUnits: m.Units})
+	a.rates.Put(charge.Key, &record.RateLimiterRow{
+		NextStartMicros: next,
+		LastStartMicros: nowMicros,
+		LastUnits:       charge.Units,
+	})
 }
 
 // RefundRate reverses the charge of an attempt that was dispatched at the given time, unless a later
 // dispatch has used the key.
-func (a *LimitApplier) RefundRate(m command.RateRefund, dispatchedAt job.Time) {
-	if old := a.rates.Row(m.Key); old != nil && old.LastStartMicros == int64(dispatchedAt)*1000 {
+func (a *LimitApplier) RefundRate(refund command.RateRefund, dispatchedAt job.Time) {
+	if old := a.rates.Row(refund.Key); old != nil && old.LastStartMicros == int64(dispatchedAt)*1000 {
 		row := *old
-		row.NextStartMicros = max(0, row.NextStartMicros-m.Micros)
-		a.rates.Put(m.Key, &row)
+		row.NextStartMicros = max(0, row.NextStartMicros-refund.Micros)
+		a.rates.Put(refund.Key, &row)
 	}
 }
 
@@ -72,6 +76,7 @@ func (a *LimitApplier) setLimit(c *command.SetLimit, r *command.Result) *job.Err
 	if fieldErrs := model.ValidateLimit(&next); len(fieldErrs) > 0 {
 		return fact.InvalidLimit.Reject(fieldErrs[0].Pointer)
 	}
+
 	old := a.rows.Row(next.ID())
 	rev := entry.CopyOrZero(old).Rev
 	if c.Precondition.MustNotExist && old != nil && !old.Declared() {
@@ -80,6 +85,7 @@ func (a *LimitApplier) setLimit(c *command.SetLimit, r *command.Result) *job.Err
 	if err := cmp.Or(entry.CheckPrecondition(c.Precondition, "limit", next.Key, rev), a.checkLimitCount(old)); err != nil {
 		return err
 	}
+
 	next.Paused = entry.CopyOrZero(old).Paused
 	next.Rev = a.Index
 	next.UpdatedAt = a.Now
@@ -119,6 +125,7 @@ func (a *LimitApplier) pauseOrResumeLimit(c *command.PauseLimit) *job.Error {
 	if err := checkLimitRevision(old, c.ExpectedRev, c.Key); err != nil {
 		return err
 	}
+
 	next := new(*cmp.Or(old, &probe))
 	if !c.Paused && (next.Paused == nil || entry.IsStaleResume(c.Until, next.Paused.Until)) {
 		return nil
@@ -126,6 +133,7 @@ func (a *LimitApplier) pauseOrResumeLimit(c *command.PauseLimit) *job.Error {
 	if err := a.checkLimitCount(old); err != nil {
 		return err
 	}
+
 	next.Rev = a.Index
 	if c.Paused {
 		next.Paused = a.NewPause(next.Paused, c.Reason, c.Until)
@@ -160,6 +168,7 @@ func (a *LimitApplier) deleteLimit(c *command.DeleteLimit) *job.Error {
 	if err := checkLimitRevision(old, c.ExpectedRev, c.Key); err != nil {
 		return err
 	}
+
 	a.storeOrRemoveLimit(&model.Limit{Namespace: a.Namespace, Key: c.Key, Paused: old.Paused, Rev: a.Index})
 	a.owners.Remove("limit", a.Namespace, c.Key)
 	a.Events.Emit(job.LimitDeleted, id, "")

@@ -44,6 +44,7 @@ func (a *LogApplier) appendLog(c *command.AppendLog, r *command.Result) *job.Err
 	if err != nil {
 		return err
 	}
+
 	j := old.Clone()
 	lastSeq, jobChanged := a.Append(j, i, c.Lines)
 	r.Job = c.Job
@@ -68,10 +69,11 @@ func (a *LogApplier) requireLogAttempt(c *command.AppendLog) (*model.Job, int, *
 	if c.Agent == "" && j.Fence == c.Fence && j.State.Active() {
 		return j, len(j.Attempts) - 1, nil
 	}
+
 	for i := range j.Attempts {
-		at := &j.Attempts[i]
-		isOpen := !j.Trimmed && (at.FinishedAt == 0 || a.Now-at.FinishedAt <= LateLogGraceMillis)
-		isWriter := c.Agent != "" && at.Agent == c.Agent && at.Fence == c.Fence
+		attempt := &j.Attempts[i]
+		isOpen := !j.Trimmed && (attempt.FinishedAt == 0 || a.Now-attempt.FinishedAt <= LateLogGraceMillis)
+		isWriter := c.Agent != "" && attempt.Agent == c.Agent && attempt.Fence == c.Fence
 		if isOpen && isWriter {
 			return j, i, nil
 		}

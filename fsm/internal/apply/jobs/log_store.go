@@ -23,32 +23,35 @@ const (
 // Append adds lines to a log. It returns the log's last sequence number and whether it modified j.
 // j and j.Attempts must be copies that have not been stored yet.
 func (a *LogApplier) Append(j *model.Job, i int, lines []job.LogLine) (lastSeq int64, jobChanged bool) {
-	at := &j.Attempts[i]
-	if at.HasLog && !record.HasInlineLog(j, i) {
-		return a.appendToChunks(j, at, a.copyOfHead(j.ID, at), lines), false
+	attempt := &j.Attempts[i]
+	if attempt.HasLog && !record.HasInlineLog(j, i) {
+		return a.appendToChunks(j, attempt, a.copyOfHead(j.ID, attempt), lines), false
 	}
-	all := entry.Must(record.InlineLog(j, i))
-	stored := len(all)
+
+	inline := entry.Must(record.InlineLog(j, i))
+	stored := len(inline)
 	if stored > 0 {
-		lastSeq = all[stored-1].Seq
+		lastSeq = inline[stored-1].Seq
 	}
-	all = slices.Grow(all, len(lines))
+
+	inline = slices.Grow(inline, len(lines))
 	for _, line := range lines {
 		if acceptLogLine(&line, lastSeq) {
-			all = append(all, line)
+			inline = append(inline, line)
 			lastSeq = line.Seq
 		}
 	}
-	if len(all) == stored {
+	if len(inline) == stored {
 		return lastSeq, false
 	}
-	at.HasLog = true
+
+	attempt.HasLog = true
 	record.SetInlineLog(j, i, nil)
-	if a.fitsInline(j, all) {
-		record.SetInlineLog(j, i, all)
+	if a.fitsInline(j, inline) {
+		record.SetInlineLog(j, i, inline)
 		return lastSeq, true
 	}
-	return a.appendToChunks(j, at, new(record.LogManifest), all), true
+	return a.appendToChunks(j, attempt, new(record.LogManifest), inline), true
 }
 
 func (a *LogApplier) fitsInline(j *model.Job, lines []job.LogLine) bool {
@@ -60,8 +63,8 @@ func (a *LogApplier) fitsInline(j *model.Job, lines []job.LogLine) bool {
 		size+record.StoredJobSize(j) <= MaxJobBytesWithInlineLogs
 }
 
-func (a *LogApplier) appendToChunks(j *model.Job, at *job.Attempt, head *record.LogManifest, lines []job.LogLine) (lastSeq int64) {
-	w := attemptLogWriter{logs: a, head: head, attemptFence: at.Fence}
+func (a *LogApplier) appendToChunks(j *model.Job, attempt *job.Attempt, head *record.LogManifest, lines []job.LogLine) (lastSeq int64) {
+	w := attemptLogWriter{logs: a, head: head, attemptFence: attempt.Fence}
 	for _, line := range lines {
 		w.addLine(line)
 	}
@@ -79,7 +82,9 @@ func acceptLogLine(line *job.LogLine, lastSeq int64) bool {
 	if missing < 0 || missing > line.DroppedLines {
 		return false
 	}
-	if missing < line.DroppedLines { // some lines that the sender reports as dropped are already stored, so count only those that are really missing
+
+	if missing < line.DroppedLines {
+		// Some lines that the sender reports as dropped are already stored, so count only those that are really missing.
 		line.DroppedBytes = int64(float64(line.DroppedBytes) * float64(missing) / float64(line.DroppedLines))
 		line.DroppedLines = missing
 	}
@@ -87,13 +92,13 @@ func acceptLogLine(line *job.LogLine, lastSeq int64) bool {
 }
 
 // copyOfHead returns a mutable copy of the record that lists the chunks of a log.
-func (a *LogApplier) copyOfHead(id job.ID, at *job.Attempt) *record.LogManifest {
-	h := entry.Load(a.heads.Get, record.AttemptKey{Job: id, Fence: at.Fence})
-	if h == nil {
-		entry.Abort(fmt.Errorf("job %d: the log of attempt %d is missing", id, at.Number))
+func (a *LogApplier) copyOfHead(id job.ID, attempt *job.Attempt) *record.LogManifest {
+	stored := entry.Load(a.heads.Get, record.AttemptKey{Job: id, Fence: attempt.Fence})
+	if stored == nil {
+		entry.Abort(fmt.Errorf("job %d: the log of attempt %d is missing", id, attempt.Number))
 	}
-	head := *h
-	head.Chunks = slices.Clone(h.Chunks)
+	head := *stored
+	head.Chunks = slices.Clone(stored.Chunks)
 	return &head
 }
 
@@ -104,15 +109,16 @@ func (a *LogApplier) deleteChunks(j *model.Job, i int) {
 		return
 	}
 	key := record.AttemptKey{Job: j.ID, Fence: j.Attempts[i].Fence}
-	h := entry.Load(a.heads.Get, key)
-	if h == nil {
+	head := entry.Load(a.heads.Get, key)
+	if head == nil {
 		return
 	}
-	for _, c := range h.Chunks {
+
+	for _, c := range head.Chunks {
 		a.chunks.Remove(c.ID)
 	}
 	a.heads.Remove(key)
-	a.storedBytes.Add(h.Namespace, -record.StoredLogSize(h), false)
+	a.storedBytes.Add(head.Namespace, -record.StoredLogSize(head), false)
 }
 
 // MarkMissingTail appends a warning to the latest attempt's log if the log's final lines never
@@ -125,6 +131,7 @@ func (a *LogApplier) MarkMissingTail(j *model.Job, last int64) {
 	if stored >= last {
 		return
 	}
+
 	a.Append(j, i, []job.LogLine{{
 		Seq:          last + 1,
 		Time:         a.Now,

@@ -39,31 +39,35 @@ func (w *attemptLogWriter) save(j *model.Job) {
 
 // addLine appends a line to the log if acceptLogLine accepts it.
 func (w *attemptLogWriter) addLine(line job.LogLine) {
-	h := w.head
-	if !acceptLogLine(&line, h.LastSeq) {
+	manifest := w.head
+	if !acceptLogLine(&line, manifest.LastSeq) {
 		return
 	}
-	h.LastSeq = line.Seq
+
+	manifest.LastSeq = line.Seq
 	w.linesAdded++
 	size := int64(len(line.Text)) + record.LogLineOverhead
 	w.bytesAdded += size
+
 	half := w.logs.Settings.AttemptLogBytes / 2
-	if !h.HeadIsFull && h.HeadBytes+size > half {
-		h.HeadIsFull = true
+	if !manifest.HeadIsFull && manifest.HeadBytes+size > half {
+		manifest.HeadIsFull = true
 		w.storeCurrentChunk()
 	}
+
 	w.ensureChunk(int(size))
 	w.currentChunk.Lines = append(w.currentChunk.Lines, line)
 	w.currentChunkRef.LineCount++
 	w.currentChunkRef.Bytes += int(size)
 	w.currentChunkRef.DroppedLines += line.DroppedLines
 	w.currentChunkRef.DroppedBytes += line.DroppedBytes
-	if !h.HeadIsFull {
-		h.HeadBytes += size
+
+	if !manifest.HeadIsFull {
+		manifest.HeadBytes += size
 		return
 	}
-	h.TailBytes += size
-	for h.TailBytes > half && len(h.Chunks) > h.HeadChunkCount+1 {
+	manifest.TailBytes += size
+	for manifest.TailBytes > half && len(manifest.Chunks) > manifest.HeadChunkCount+1 {
 		w.dropOldestTailChunk()
 	}
 }
@@ -76,23 +80,25 @@ func (w *attemptLogWriter) ensureChunk(size int) {
 		}
 		w.storeCurrentChunk()
 	}
-	h := w.head
-	if n := len(h.Chunks); n > 0 && n > w.frozenChunkCount() && h.Chunks[n-1].Bytes+size <= MaxLogChunkBytes {
-		old := entry.Load(w.logs.chunks.Get, h.Chunks[n-1].ID)
+
+	manifest := w.head
+	if n := len(manifest.Chunks); n > 0 && n > w.frozenChunkCount() && manifest.Chunks[n-1].Bytes+size <= MaxLogChunkBytes {
+		old := entry.Load(w.logs.chunks.Get, manifest.Chunks[n-1].ID)
 		if old == nil {
-			entry.Abort(fmt.Errorf("log chunk %d is missing", h.Chunks[n-1].ID))
+			entry.Abort(fmt.Errorf("log chunk %d is missing", manifest.Chunks[n-1].ID))
 		}
 		w.currentChunk = &model.LogChunk{Fence: w.attemptFence, Lines: slices.Clone(old.Lines)}
-		w.currentChunkRef = &h.Chunks[n-1]
+		w.currentChunkRef = &manifest.Chunks[n-1]
 		return
 	}
+
 	*w.logs.lastChunkID++
-	h.Chunks = append(h.Chunks, record.LogChunkRef{ID: *w.logs.lastChunkID})
-	if !h.HeadIsFull {
-		h.HeadChunkCount++
+	manifest.Chunks = append(manifest.Chunks, record.LogChunkRef{ID: *w.logs.lastChunkID})
+	if !manifest.HeadIsFull {
+		manifest.HeadChunkCount++
 	}
 	w.currentChunk = &model.LogChunk{Fence: w.attemptFence}
-	w.currentChunkRef = &h.Chunks[len(h.Chunks)-1]
+	w.currentChunkRef = &manifest.Chunks[len(manifest.Chunks)-1]
 }
 
 // frozenChunkCount returns the number of chunks at the start of the log that are closed to new
@@ -116,15 +122,16 @@ func (w *attemptLogWriter) storeCurrentChunk() {
 
 // dropOldestTailChunk deletes the oldest chunk of the log's tail and counts its lines as dropped.
 func (w *attemptLogWriter) dropOldestTailChunk() {
-	h := w.head
-	old := h.Chunks[h.HeadChunkCount]
-	h.DroppedLines += int64(old.LineCount) + old.DroppedLines
-	h.DroppedBytes += int64(old.Bytes) - record.LogLineOverhead*int64(old.LineCount) + old.DroppedBytes
-	h.TailBytes -= int64(old.Bytes)
+	manifest := w.head
+	old := manifest.Chunks[manifest.HeadChunkCount]
+	manifest.DroppedLines += int64(old.LineCount) + old.DroppedLines
+	manifest.DroppedBytes += int64(old.Bytes) - record.LogLineOverhead*int64(old.LineCount) + old.DroppedBytes
+	manifest.TailBytes -= int64(old.Bytes)
 	w.bytesAdded -= int64(old.Bytes)
-	h.Chunks = slices.Delete(h.Chunks, h.HeadChunkCount, h.HeadChunkCount+1)
+
+	manifest.Chunks = slices.Delete(manifest.Chunks, manifest.HeadChunkCount, manifest.HeadChunkCount+1)
 	w.logs.chunks.Remove(old.ID)
 	if w.currentChunkRef != nil {
-		w.currentChunkRef = &h.Chunks[len(h.Chunks)-1]
+		w.currentChunkRef = &manifest.Chunks[len(manifest.Chunks)-1]
 	}
 }

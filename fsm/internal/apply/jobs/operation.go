@@ -40,17 +40,18 @@ func (a *operationApplier) startOperation(c *command.StartOperation, r *command.
 	if c.Action < job.BulkCancel || c.Action > job.BulkSet {
 		return fact.UnknownOperationAction.Reject(int(c.Action))
 	}
-	running := entry.CountWhere(a.rows, func(o *model.Operation) bool {
+	running := entry.CountWhere(a.rows, func(op *model.Operation) bool {
 		// Bulk deletions have their own quota of running operations, and all other actions share a
 		// second quota. If a full disk stalls the other operations, an operator can still start a
 		// deletion to free space.
-		return o.State == job.OperationRunning && (o.Action == job.BulkDelete) == (c.Action == job.BulkDelete)
+		return op.State == job.OperationRunning && (op.Action == job.BulkDelete) == (c.Action == job.BulkDelete)
 	})
 	if running >= job.MaxRunningOperations {
 		return fact.TooManyOperations.Reject(job.MaxRunningOperations)
 	}
+
 	id := a.IssueID()
-	o := &model.Operation{
+	op := &model.Operation{
 		ID:                id,
 		Namespace:         a.Namespace,
 		Action:            c.Action,
@@ -67,9 +68,9 @@ func (a *operationApplier) startOperation(c *command.StartOperation, r *command.
 		Total:             c.MatchedJobCount,
 		TotalIsLowerBound: c.TotalIsLowerBound,
 	}
-	a.rows.Put(o.Key(), o)
-	a.Events.EmitOperation(job.OperationStarted, o, o.Action.String()+" "+o.Filter)
-	r.Job = o.ID
+	a.rows.Put(op.Key(), op)
+	a.Events.EmitOperation(job.OperationStarted, op, op.Action.String()+" "+op.Filter)
+	r.Job = op.ID
 	return nil
 }
 
@@ -97,82 +98,93 @@ func (a *operationApplier) advanceOperation(c *command.AdvanceOperation, r *comm
 	if old.Rev != c.ExpectedRev || len(c.Jobs) != len(c.JobRevs) || len(c.Jobs) > model.MaxAcceptedOperationJobs {
 		return fact.OperationAdvanced.Reject(old.ID, old.Rev)
 	}
-	o := new(*old)
-	o.Rev = a.NextRev(o.ID, o.Rev)
-	if denied := a.PrincipalNamed(o.CreatedBy).Check(access.Operate, access.Target{Namespace: o.Namespace}); denied != nil {
-		o.Error = record.TruncateEventDetail(denied.Message)
-		r.Job = o.ID
-		a.markOperationEnded(o, job.OperationFailed)
-		a.rows.Put(o.Key(), o)
+
+	op := new(*old)
+	op.Rev = a.NextRev(op.ID, op.Rev)
+	if denied := a.PrincipalNamed(op.CreatedBy).Check(access.Operate, access.Target{Namespace: op.Namespace}); denied != nil {
+		op.Error = record.TruncateEventDetail(denied.Message)
+		r.Job = op.ID
+		a.markOperationEnded(op, job.OperationFailed)
+		a.rows.Put(op.Key(), op)
 		return nil //nolint:nilerr // the operation fails, but the command succeeds
 	}
-	a.Actor = o.CreatedBy
-	o.Position = min(max(old.Position, c.ScannedThroughID), old.MaxJobID)
-	o.JobsToRevisit = nil
-	for _, e := range c.RejectedJobs {
-		recordOperationFailure(o, e.Job, e.Message)
+
+	a.Actor = op.CreatedBy
+	op.Position = min(max(old.Position, c.ScannedThroughID), old.MaxJobID)
+	op.JobsToRevisit = nil
+	for _, rejected := range c.RejectedJobs {
+		recordOperationFailure(op, rejected.Job, rejected.Message)
 	}
+
 	for i, id := range c.Jobs {
 		j := a.jobs.Find(id)
 		if j != nil && j.Rev != c.JobRevs[i] {
-			o.JobsToRevisit = append(o.JobsToRevisit, id)
+			op.JobsToRevisit = append(op.JobsToRevisit, id)
 			continue
 		}
-		a.applyOperationToJob(o, id)
-		a.dependencies.DrainRelationUpdates() // apply this job's effects on related jobs now, because the next job in c.Jobs may be its duplicate or its dependent
+		a.applyOperationToJob(op, id)
+		// Apply this job's effects on related jobs now, because the next job in c.Jobs may be its duplicate or its dependent.
+		a.dependencies.DrainRelationUpdates()
 	}
-	r.Job = o.ID
-	r.AffectedCount = int(o.Done - old.Done)
-	if c.IsLastStep && len(o.JobsToRevisit) == 0 {
-		a.markOperationEnded(o, job.OperationCompleted)
+
+	r.Job = op.ID
+	r.AffectedCount = int(op.Done - old.Done)
+	if c.IsLastStep && len(op.JobsToRevisit) == 0 {
+		a.markOperationEnded(op, job.OperationCompleted)
 	}
-	a.rows.Put(o.Key(), o)
+	a.rows.Put(op.Key(), op)
 	return nil
 }
 
 // applyOperationToJob applies the operation's action to one job, using the handler for the
 // equivalent single-job command. It counts the job as done, skipped or failed.
-func (a *operationApplier) applyOperationToJob(o *model.Operation, id job.ID) {
-	var r command.Result
+func (a *operationApplier) applyOperationToJob(op *model.Operation, id job.ID) {
+	var result command.Result
 	var err *job.Error
 	eventCount := len(a.Events.Events)
-	switch o.Action {
+	switch op.Action {
 	case job.BulkCancel:
-		err = a.control.CancelJob(&command.Cancel{Job: id, Reason: model.TruncateReason(o.Reason), Force: o.Force}, &r)
+		err = a.control.CancelJob(&command.Cancel{
+			Job:    id,
+			Reason: model.TruncateReason(op.Reason),
+			Force:  op.Force,
+		}, &result)
 	case job.BulkRetry:
-		err = a.retry(o, id)
+		err = a.retry(op, id)
 	case job.BulkDelete:
-		err = a.control.deleteJobs(&command.Delete{Jobs: []job.ID{id}}, &r)
+		err = a.control.deleteJobs(&command.Delete{Jobs: []job.ID{id}}, &result)
 	case job.BulkSet:
-		err = a.control.editWaitingJob(&command.EditJob{Job: id, Change: o.Set}, &r)
+		err = a.control.editWaitingJob(&command.EditJob{Job: id, Change: op.Set}, &result)
 	}
+
 	switch {
 	case err == nil && len(a.Events.Events) > eventCount: // every action emits an event if it changes the job
-		o.Done++
-		if o.Action == job.BulkRetry && a.jobs.Find(id).AwaitsTurn {
-			o.AwaitingTurn++
+		op.Done++
+		if op.Action == job.BulkRetry && a.jobs.Find(id).AwaitsTurn {
+			op.AwaitingTurn++
 		}
 	case err == nil, err.Code == "wrong_state", err.Kind == job.NotFound:
-		o.Skipped++
+		op.Skipped++
 	default:
-		recordOperationFailure(o, id, err.Message)
+		recordOperationFailure(op, id, err.Message)
 	}
 }
 
 // retry retries one job. A dead letter that must be retried from a step is a failure of the operation, so
 // that the operator sees its ID.
-func (a *operationApplier) retry(o *model.Operation, id job.ID) *job.Error {
-	var r command.Result
+func (a *operationApplier) retry(op *model.Operation, id job.ID) *job.Error {
+	var result command.Result
 	j := a.jobs.Find(id)
 	if j == nil || !j.State.DeadLetter() {
-		return a.control.retryJob(&command.Retry{Job: id}, &r)
+		return a.control.retryJob(&command.Retry{Job: id}, &result)
 	}
+
 	err := a.control.retryDeadLetters(&command.RetryDeadLetters{
 		Jobs:       []job.ID{id},
-		NewPayload: o.Set.Payload,
-		NewQueue:   o.Set.Queue,
-	}, &r)
-	if err != nil || r.AffectedCount > 0 || !a.control.canRetryDeadLetter(j) {
+		NewPayload: op.Set.Payload,
+		NewQueue:   op.Set.Queue,
+	}, &result)
+	if err != nil || result.AffectedCount > 0 || !a.control.canRetryDeadLetter(j) {
 		return err
 	}
 	if _, refusal := a.control.planRetry(j, retryplan.Options{}); refusal != nil {
@@ -192,22 +204,23 @@ func recordOperationFailure(o *model.Operation, id job.ID, message string) {
 // maxEndedOperationPayloadBytes is the largest payload, in bytes, that an operation keeps after it has ended.
 const maxEndedOperationPayloadBytes = 1 << 10
 
-// markOperationEnded moves o to terminal state s. o must not have been stored yet. A large payload
+// markOperationEnded moves op to a terminal state. op must not have been stored yet. A large payload
 // is discarded, because an ended operation stays in memory for a week.
-func (a *operationApplier) markOperationEnded(o *model.Operation, s job.OperationState) {
-	o.State = s
-	o.FinishedAt = a.Now
-	o.JobsToRevisit = nil
-	if len(o.Set.Payload)+len(o.Set.PayloadBytes) > maxEndedOperationPayloadBytes {
-		o.Set.Payload = nil
-		o.Set.PayloadBytes = nil
+func (a *operationApplier) markOperationEnded(op *model.Operation, state job.OperationState) {
+	op.State = state
+	op.FinishedAt = a.Now
+	op.JobsToRevisit = nil
+	if len(op.Set.Payload)+len(op.Set.PayloadBytes) > maxEndedOperationPayloadBytes {
+		op.Set.Payload = nil
+		op.Set.PayloadBytes = nil
 	}
-	text := fact.OperationTotals.Text(s, o.Done, o.Skipped, o.Failed)
-	if o.Error != "" {
-		text += "; " + o.Error
+
+	text := fact.OperationTotals.Text(state, op.Done, op.Skipped, op.Failed)
+	if op.Error != "" {
+		text += "; " + op.Error
 	}
-	a.Events.EmitOperation(job.OperationEnded, o, text)
-	a.evictEndedOperations(o)
+	a.Events.EmitOperation(job.OperationEnded, op, text)
+	a.evictEndedOperations(op)
 }
 
 // Limits on the ended operations of one namespace. No quota rejects a bulk cancellation or deletion,
@@ -225,12 +238,14 @@ func (a *operationApplier) evictEndedOperations(newest *model.Operation) {
 	if q := a.Catalog.Quota(newest.Namespace); q != nil && q.Limits.ResidentBytes > 0 {
 		room = min(room, q.Limits.ResidentBytes/4)
 	}
+
 	ended := entry.RowsWhere(a.rows, func(o *model.Operation) bool {
 		return o.Namespace == newest.Namespace && o.State != job.OperationRunning
 	})
 	slices.SortFunc(ended, func(x, y *model.Operation) int {
 		return cmp.Or(cmp.Compare(y.FinishedAt, x.FinishedAt), cmp.Compare(y.ID, x.ID))
 	})
+
 	for i, o := range slices.Insert(ended, 0, newest) {
 		room -= int64(tables.OperationSize(o))
 		if i >= maxEndedOperations || i >= minEndedOperations && room < 0 {
@@ -245,16 +260,18 @@ func (a *operationApplier) cancelOrFailOperation(c *command.StopOperation, r *co
 	if err != nil {
 		return err
 	}
-	o := new(*old)
-	o.Rev = a.NextRev(o.ID, o.Rev)
+
+	op := new(*old)
+	op.Rev = a.NextRev(op.ID, op.Rev)
 	state := job.OperationCancelled
 	if c.Error != "" {
 		state = job.OperationFailed
-		o.Error = record.TruncateEventDetail(c.Error)
+		op.Error = record.TruncateEventDetail(c.Error)
 	}
-	a.markOperationEnded(o, state)
-	a.rows.Put(o.Key(), o)
-	r.Job = o.ID
+
+	a.markOperationEnded(op, state)
+	a.rows.Put(op.Key(), op)
+	r.Job = op.ID
 	return nil
 }
 

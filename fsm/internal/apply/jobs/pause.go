@@ -22,6 +22,7 @@ func (a *Controller) pauseOrResumeJob(c *command.PauseJob, r *command.Result) *j
 	if !c.Paused && old.State.Waiting() && old.Paused == nil {
 		return nil
 	}
+
 	action := model.ActResume
 	if c.Paused {
 		action = model.ActPause
@@ -33,10 +34,12 @@ func (a *Controller) pauseOrResumeJob(c *command.PauseJob, r *command.Result) *j
 		}
 		return cause
 	}
+
 	if !c.Paused {
 		a.resumeJob(old, "")
 		return nil
 	}
+
 	j := new(*old)
 	j.State = job.Scheduled
 	j.Paused = a.NewPause(old.Paused, c.Reason, c.Until)

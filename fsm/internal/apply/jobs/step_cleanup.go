@@ -25,6 +25,7 @@ func (a *DurableStepApplier) allowCleanup(c *command.AllowCleanup) *job.Error {
 	if err != nil {
 		return err
 	}
+
 	j := new(*old).EditSteps()
 	editCleanup(j).Timeout = c.Timeout
 	a.jobs.Put(old, j)
@@ -67,6 +68,7 @@ func (a *DurableStepApplier) deliverCancellation(j *model.Job, names []string) {
 	for _, step := range model.UnfinishedSteps(j.Steps) {
 		names = append(names, step.Name)
 	}
+
 	for _, name := range names {
 		if a.history.Finished(j, name) != nil {
 			continue
@@ -95,6 +97,7 @@ func (a *DurableStepApplier) forceCancellation(j *model.Job) {
 	if !j.CleaningUp() || j.CancellationUndelivered() {
 		return
 	}
+
 	for step := range model.StepsBackward(j, a.history.Finished) {
 		if step.Children != nil && model.DeliveredCancellation(step) {
 			a.history.cancelChildren(j, model.Cancellation{
@@ -131,6 +134,7 @@ func (a *DurableStepApplier) CleanupResult(j *model.Job, c *command.FinishAttemp
 	if cancellation == nil {
 		return nil, c.Outcome
 	}
+
 	cause := a.history.Finished(j, entry.CopyOrZero(c.Error).Step)
 	isRethrown := cause != nil && model.DeliveredCancellation(cause) && c.Error.Kind != job.DivergedKind
 	endsCancelled := isRethrown || c.Outcome == job.OutcomeCompleted || j.Ledger.Next != nil && c.Outcome != job.OutcomeFailed
@@ -139,6 +143,7 @@ func (a *DurableStepApplier) CleanupResult(j *model.Job, c *command.FinishAttemp
 	if !endsCancelled && !wasCompensating {
 		return nil, c.Outcome
 	}
+
 	if step := a.possibleCleanup(j, cancellation); step != nil && !c.Shielded {
 		return &job.Failure{
 			Kind:      retryplan.CleanupSkippedKind,
@@ -153,6 +158,7 @@ func (a *DurableStepApplier) CleanupResult(j *model.Job, c *command.FinishAttemp
 		failure.Permanent = true
 		return &failure, job.OutcomeFailed
 	}
+
 	if !endsCancelled {
 		return nil, c.Outcome
 	}
@@ -180,16 +186,17 @@ func (a *DurableStepApplier) failedCleanup(j *model.Job, cancellation *job.Step)
 
 // possibleCleanup returns a cancelled step that may have been cleaning up, as the first step of a finally
 // block or a refund does, or nil. Only a handler that shields its cleanup rules that out.
-func (a *DurableStepApplier) possibleCleanup(j *model.Job, first *job.Step) *job.Step {
-	if first.Number == 1 && j.Steps.Continuations == 0 {
+func (a *DurableStepApplier) possibleCleanup(j *model.Job, cancellation *job.Step) *job.Step {
+	if cancellation.Number == 1 && j.Steps.Continuations == 0 {
 		return nil // there was nothing to clean up
 	}
+
 	var child *job.Step
 	for step := range model.StepsBackward(j, a.history.Finished) {
 		switch {
-		case step.Number < first.Number && step.Error != nil:
+		case step.Number < cancellation.Number && step.Error != nil:
 			return child
-		case step.Number < first.Number:
+		case step.Number < cancellation.Number:
 			return nil
 		case !model.DeliveredCancellation(step):
 		case step.Kind == job.StepFunction:

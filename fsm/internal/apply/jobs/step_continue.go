@@ -17,6 +17,7 @@ func (a *Controller) continueJob(c *command.ContinueJob) *job.Error {
 	if err != nil || a.steps.PredatesRestore(c.Fence) {
 		return err
 	}
+
 	j := new(*old).EditSteps()
 	if c.Next.SetsPayload() {
 		// The job may next run on another agent, with its secrets, so new input is like a submission.
@@ -29,10 +30,12 @@ func (a *Controller) continueJob(c *command.ContinueJob) *job.Error {
 		if err := a.quotas.CheckStoredBytes(j.Namespace, store.StorageAcceptedWork); err != nil {
 			return err
 		}
+
 		if a.Actor != "" && a.Actor != j.CreatedBy && !slices.Contains(j.Initiators, a.Actor) {
 			j.Initiators = append(slices.Clip(j.Initiators), a.Actor)
 		}
 	}
+
 	j.Ledger.Next = new(c.Next)
 	a.jobs.Put(old, j)
 	return nil
@@ -43,6 +46,7 @@ func (a *DurableStepApplier) continueAsNew(j *model.Job) {
 	if j.Steps.Cleanup != nil && j.Steps.Cleanup.Step != "" {
 		return // the new history would not contain the cancellation
 	}
+
 	reason := fact.ParentContinued.Text(j.ID)
 	for _, step := range model.UnfinishedSteps(j.Steps) {
 		a.history.discardChildren(j, &step, reason)
@@ -50,18 +54,21 @@ func (a *DurableStepApplier) continueAsNew(j *model.Job) {
 	for j.Steps.FinishedCount() > 0 {
 		a.history.discardChildren(j, a.history.pop(j), reason)
 	}
+
 	j.Steps = &job.Steps{Signals: j.Steps.Signals, Cleanup: j.Steps.Cleanup, Continuations: j.Steps.Continuations + 1}
 	if next := j.Ledger.Next; next.SetsPayload() {
 		spec := j.MutableSpec()
 		spec.Payload = next.Payload
 		spec.PayloadBytes = next.PayloadBytes
 	}
+
 	j.Ledger.Epoch++
 	j.Ledger.Reacted = 0
 	j.Ledger.Descendants = 0
 	j.Ledger.MustReach = ""
 	j.Ledger.Digests = nil
 	j.Checkpoint = nil
+
 	if j.Parent == nil || !j.Parent.Pinned {
 		j.PinnedVersion = "" // an endless job must not keep an old version alive
 	}

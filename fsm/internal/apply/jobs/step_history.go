@@ -87,20 +87,22 @@ func recordProgress(j *model.Job) {
 
 // store numbers a step and puts it at the end of the history.
 func (h *StepHistory) store(j *model.Job, step job.Step) {
-	s, previous := j.Steps, j.Ledger.LastStep
-	step.Number = s.FinishedCount() + 1
+	steps, previous := j.Steps, j.Ledger.LastStep
+	step.Number = steps.FinishedCount() + 1
 	step.Previous = ""
 	j.Ledger.LastStep = step.Name
 	j.Ledger.ResultBytes += len(step.Result)
-	inline := model.StepSize(&step)
-	for i := 0; s.More == 0 && i < len(s.Done); i++ {
-		inline += model.StepSize(&s.Done[i])
+
+	inlineBytes := model.StepSize(&step)
+	for i := 0; steps.More == 0 && i < len(steps.Done); i++ {
+		inlineBytes += model.StepSize(&steps.Done[i])
 	}
-	if s.More == 0 && inline <= MaxInlineStepBytes {
-		s.Done = append(s.Done, step)
+	if steps.More == 0 && inlineBytes <= MaxInlineStepBytes {
+		steps.Done = append(steps.Done, step)
 		return
 	}
-	s.More++
+
+	steps.More++
 	step.Previous = previous
 	j.Ledger.RowBytes += model.StepSize(&step)
 	j.Ledger.Digests = expiry.AppendDigests(j.Ledger.Digests, step.Result)
@@ -109,23 +111,25 @@ func (h *StepHistory) store(j *model.Job, step job.Step) {
 
 // pop removes and returns the latest finished step, which must exist. It leaves the step's children.
 func (h *StepHistory) pop(j *model.Job) *job.Step {
-	s, step := j.Steps, h.Finished(j, j.Ledger.LastStep)
+	steps, step := j.Steps, h.Finished(j, j.Ledger.LastStep)
 	if step == nil {
 		entry.Abort(fmt.Errorf("the record of step %q of job %d is missing", j.Ledger.LastStep, j.ID))
 	}
+
 	j.Ledger.Rewritten = true
 	j.Ledger.ResultBytes -= len(step.Result)
 	j.Ledger.LastStep = step.Previous
-	switch n := len(s.Done) - 1; {
-	case s.More > 0:
-		s.More--
+
+	switch n := len(steps.Done) - 1; {
+	case steps.More > 0:
+		steps.More--
 		j.Ledger.RowBytes -= model.StepSize(step)
 		h.steps.Remove(tables.StepKey{Job: j.ID, Step: step.Name})
 	case n == 0:
-		s.Done = nil
+		steps.Done = nil
 	default:
-		s.Done = slices.Clip(s.Done[:n])
-		j.Ledger.LastStep = s.Done[n-1].Name
+		steps.Done = slices.Clip(steps.Done[:n])
+		j.Ledger.LastStep = steps.Done[n-1].Name
 	}
 	return step
 }
@@ -190,11 +194,11 @@ func (h *StepHistory) discardChildren(j *model.Job, step *job.Step, reason strin
 	}
 }
 
-func (h *StepHistory) cancelChildren(j *model.Job, x model.Cancellation) {
-	if x.End == 0 {
+func (h *StepHistory) cancelChildren(j *model.Job, cancellation model.Cancellation) {
+	if cancellation.End == 0 {
 		return
 	}
-	j.Ledger.Cancellations = append(j.Ledger.Cancellations, x)
+	j.Ledger.Cancellations = append(j.Ledger.Cancellations, cancellation)
 	if !slices.Contains(h.Cancelling, j.ID) {
 		h.Cancelling = append(h.Cancelling, j.ID)
 	}

@@ -30,14 +30,15 @@ func (s retrySource) Child(parent job.ID, step string, index int) *job.Child {
 }
 
 // planRetry plans a retry of the finished job j, and checks that the actor may override recorded steps.
-func (a *DurableStepApplier) planRetry(j *model.Job, o retryplan.Options) (*retryplan.Plan, *job.Error) {
-	plan, err := retryplan.Build(retrySource{a}, j, o)
+func (a *DurableStepApplier) planRetry(j *model.Job, opts retryplan.Options) (*retryplan.Plan, *job.Error) {
+	plan, err := retryplan.Build(retrySource{a}, j, opts)
 	if rejection, ok := errors.AsType[*job.Error](err); ok {
 		return nil, rejection
 	}
-	if o == (retryplan.Options{}) {
+	if opts == (retryplan.Options{}) {
 		return plan, nil
 	}
+
 	for _, p := range plan.Jobs {
 		if err := a.PrincipalNamed(a.Actor).Check(access.Operate, access.JobTarget(p.Job.Namespace, p.Job.Spec)); err != nil {
 			return nil, err
@@ -46,31 +47,33 @@ func (a *DurableStepApplier) planRetry(j *model.Job, o retryplan.Options) (*retr
 	return plan, nil
 }
 
-// rewind returns a copy of p.Job whose steps have been changed according to p.
-func (a *DurableStepApplier) rewind(p *retryplan.JobPlan) *model.Job {
-	j := new(*p.Job)
+// rewind returns a copy of plan.Job whose steps have been changed according to the plan.
+func (a *DurableStepApplier) rewind(plan *retryplan.JobPlan) *model.Job {
+	j := new(*plan.Job)
 	if j.Ledger == nil || j.Steps == nil {
 		return j
 	}
+
 	a.skipBackoffs(j)
-	j.Ledger.Reacted = p.Renumber(p.Reacted)
+	j.Ledger.Reacted = plan.Renumber(plan.Reacted)
 	j.Ledger.Unhandled = 0
 	j.Ledger.CaughtUp = false
 	j.Ledger.ForceCancel = false
-	if p.Rewinds() {
+	if plan.Rewinds() {
 		j.Ledger.Epoch++
 		j.Steps.Signals = nil
 		j.Checkpoint = nil // it may describe work that is about to be repeated
 	}
-	for _, c := range p.Unfinished {
-		a.rewindUnfinished(j, c, p)
+
+	for _, change := range plan.Unfinished {
+		a.rewindUnfinished(j, change, plan)
 	}
-	a.rewriteHistory(j, p)
+	a.rewriteHistory(j, plan)
 	if cleanup := j.Steps.Cleanup; cleanup != nil {
 		// A job that failed before it received its cancellation still has to clean up.
 		hasFailed := j.State.DeadLetter() || entry.CopyOrZero(j.Error).Kind == job.CleanupTimeoutKind
-		isStillRequested := cleanup.Until != 0 && hasFailed && p.From == ""
-		if cleanup.Step == "" && !isStillRequested || p.Removes(cleanup.Step) {
+		isStillRequested := cleanup.Until != 0 && hasFailed && plan.From == ""
+		if cleanup.Step == "" && !isStillRequested || plan.Removes(cleanup.Step) {
 			j.Steps.Cleanup = &job.Cleanup{Timeout: cleanup.Timeout}
 		} else {
 			a.restartCleanupDeadline(j) // the retry resumes the cleanup
@@ -79,65 +82,69 @@ func (a *DurableStepApplier) rewind(p *retryplan.JobPlan) *model.Job {
 	return j
 }
 
-func (a *DurableStepApplier) rewindUnfinished(j *model.Job, c retryplan.Change, p *retryplan.JobPlan) {
-	switch s := j.Steps.ChildStep(c.Step.Name); {
-	case c.Fate == retryplan.Discard:
-		removeWait(j, c.Step.Name)
-		removeChildStep(j, c.Step.Name)
-		a.history.discardChildren(j, &c.Step, retriedReason(j))
-	case s != nil:
-		next := reopenedChildStep(&c.Step, p)
-		if s.Reopened || s.Children.Created < s.Children.Count { // an earlier retry is still in progress
-			next.Reuse = cmp.Or(next.Reuse, s.Reuse)
+func (a *DurableStepApplier) rewindUnfinished(j *model.Job, change retryplan.Change, plan *retryplan.JobPlan) {
+	switch childStep := j.Steps.ChildStep(change.Step.Name); {
+	case change.Fate == retryplan.Discard:
+		removeWait(j, change.Step.Name)
+		removeChildStep(j, change.Step.Name)
+		a.history.discardChildren(j, &change.Step, retriedReason(j))
+	case childStep != nil:
+		next := reopenedChildStep(&change.Step, plan)
+		if childStep.Reopened || childStep.Children.Created < childStep.Children.Count { // an earlier retry is still in progress
+			next.Reuse = cmp.Or(next.Reuse, childStep.Reuse)
 		}
-		next.After = p.Renumber(s.After)
-		next.Waits = s.Waits
-		*s = next
+		next.After = plan.Renumber(childStep.After)
+		next.Waits = childStep.Waits
+		*childStep = next
 	default:
 		j.Steps.AbandonedWaits = slices.Clone(j.Steps.AbandonedWaits) // skipBackoffs has copied the others
 		for _, waits := range [][]job.StepWait{j.Steps.Waits, j.Steps.AbandonedWaits} {
-			if i := slices.IndexFunc(waits, func(w job.StepWait) bool { return w.Step == c.Step.Name }); i >= 0 {
-				waits[i].After = p.Renumber(c.Step.After)
+			if i := slices.IndexFunc(waits, func(w job.StepWait) bool { return w.Step == change.Step.Name }); i >= 0 {
+				waits[i].After = plan.Renumber(change.Step.After)
 			}
 		}
 	}
 }
 
-// rewriteHistory removes the end of the history, and appends the steps that p keeps, with new numbers.
-func (a *DurableStepApplier) rewriteHistory(j *model.Job, p *retryplan.JobPlan) {
-	first := slices.IndexFunc(p.Finished, func(c retryplan.Change) bool { return c.Fate != retryplan.Keep || p.UseRecorded })
+// rewriteHistory removes the end of the history, and appends the steps that plan keeps, with new numbers.
+func (a *DurableStepApplier) rewriteHistory(j *model.Job, plan *retryplan.JobPlan) {
+	first := slices.IndexFunc(plan.Finished, func(change retryplan.Change) bool {
+		return change.Fate != retryplan.Keep || plan.UseRecorded
+	})
 	if first < 0 {
 		return
 	}
-	if !p.UseRecorded {
+
+	if !plan.UseRecorded {
 		j.Ledger.MustReach = ""
 	}
-	for range p.Finished[first:] {
+	for range plan.Finished[first:] {
 		a.history.pop(j)
 	}
-	for _, c := range p.Finished[first:] {
-		step := c.Step
-		step.After = p.Renumber(min(step.After, p.Reacted))
+
+	for _, change := range plan.Finished[first:] {
+		step := change.Step
+		step.After = plan.Renumber(min(step.After, plan.Reacted))
 		switch {
-		case c.Fate == retryplan.Keep:
-			if p.UseRecorded {
+		case change.Fate == retryplan.Keep:
+			if plan.UseRecorded {
 				step.Digest = ""
 			}
 			a.history.store(j, step)
-		case c.Fate == retryplan.Discard:
+		case change.Fate == retryplan.Discard:
 			a.history.discardChildren(j, &step, retriedReason(j))
 		case step.Children != nil:
-			j.Steps.ChildSteps = append(j.Steps.ChildSteps, reopenedChildStep(&step, p))
+			j.Steps.ChildSteps = append(j.Steps.ChildSteps, reopenedChildStep(&step, plan))
 		case step.Epoch != j.Ledger.Epoch && hasRunFunction(&step):
 			// The function may have had an effect despite its error, so it keeps its idempotency key.
-			w := job.StepWait{
+			wait := job.StepWait{
 				Step:      step.Name,
 				After:     step.After,
 				StartedAt: a.Now,
 				Until:     a.LeaderClock,
 				Retry:     &job.StepRetry{Epoch: step.Epoch},
 			}
-			j.Steps.AbandonedWaits = append(j.Steps.AbandonedWaits, w)
+			j.Steps.AbandonedWaits = append(j.Steps.AbandonedWaits, wait)
 		}
 	}
 }
@@ -153,9 +160,10 @@ func retriedReason(j *model.Job) string {
 	return fact.ParentRetried.Text(j.ID)
 }
 
-// reopenedChildStep returns a step that waits for the handler to send its children again; see addPage.
-func reopenedChildStep(step *job.Step, p *retryplan.JobPlan) job.ChildStep {
-	s := job.ChildStep{
+// reopenedChildStep returns a step that waits for the handler to send its children again; see addPage in
+// package children.
+func reopenedChildStep(step *job.Step, plan *retryplan.JobPlan) job.ChildStep {
+	reopened := job.ChildStep{
 		Name:      step.Name,
 		Kind:      step.Kind,
 		State:     job.ChildStepWaiting,
@@ -165,11 +173,12 @@ func reopenedChildStep(step *job.Step, p *retryplan.JobPlan) job.ChildStep {
 		Children:  job.Children{Count: step.Children.Count, Stored: step.Children.Stored},
 		Reopened:  true,
 	}
+
 	switch {
-	case p.Chosen && p.Only == s.Name:
-		s.Reuse = job.ReuseResumable
-	case p.UseRecorded, s.Digest == "" && p.Job.Ledger.Rewritten: // an earlier retry has cleared the digest
-		s.Reuse = job.ReuseRecorded
+	case plan.Chosen && plan.Only == reopened.Name:
+		reopened.Reuse = job.ReuseResumable
+	case plan.UseRecorded, reopened.Digest == "" && plan.Job.Ledger.Rewritten: // an earlier retry has cleared the digest
+		reopened.Reuse = job.ReuseRecorded
 	}
-	return s
+	return reopened
 }

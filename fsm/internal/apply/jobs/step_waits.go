@@ -18,18 +18,20 @@ func (a *DurableStepApplier) startWait(c *command.StartWait) *job.Error {
 	if err != nil || a.PredatesRestore(c.Fence) || a.history.Finished(old, c.Name) != nil {
 		return err
 	}
+
 	j := new(*old).EditSteps()
-	w := a.NewWait(c.Name, c.Wait)
-	w.After = ClampAfter(j, c.After)
-	if err := CheckStepKind(j, c.Name, w.Kind()); err != nil {
+	wait := a.NewWait(c.Name, c.Wait)
+	wait.After = ClampAfter(j, c.After)
+	if err := CheckStepKind(j, c.Name, wait.Kind()); err != nil {
 		return err
 	}
+
 	if stored, ok := model.FindWait(j.Steps, c.Name); ok {
-		w = stored
-		w.Signal = c.Wait.Signal
+		wait = stored
+		wait.Signal = c.Wait.Signal
 		removeWait(j, c.Name)
 	}
-	j.Steps.Waits = append(j.Steps.Waits, w)
+	j.Steps.Waits = append(j.Steps.Waits, wait)
 	a.jobs.Put(old, j)
 	return nil
 }
@@ -62,6 +64,7 @@ func (a *DurableStepApplier) endWaits(c *command.EndWaits) *job.Error {
 	if err != nil || a.PredatesRestore(c.Fence) {
 		return err
 	}
+
 	j := new(*old).EditSteps()
 	a.endDue(j, c.Waits, c.Seen == j.Steps.FinishedCount())
 	if c.Cancel && c.Seen == j.Steps.FinishedCount() && j.CancellationUndelivered() {
@@ -95,16 +98,16 @@ func (a *DurableStepApplier) EndEarlierWaits(j *model.Job, step string) {
 
 // endWait records the outcome of a sleep, wait or race, unless another branch has already ended it.
 func (a *DurableStepApplier) endWait(j *model.Job, due model.DueWait) {
-	if s := j.Steps.ChildStep(due.Step); s != nil {
-		step := a.history.Win(j, s, 0, s.Children.Count+due.Branch)
-		step.Signal = s.Waits[due.Branch].Signal
+	if race := j.Steps.ChildStep(due.Step); race != nil {
+		step := a.history.Win(j, race, 0, race.Children.Count+due.Branch)
+		step.Signal = race.Waits[due.Branch].Signal
 		step.Result = consumeSignal(j, due.Signal)
 		a.history.Finalize(j, step)
-	} else if w, ok := model.FindWait(j.Steps, due.Step); ok {
-		removeWait(j, w.Step)
-		step := a.outcomeOf(w)
+	} else if wait, ok := model.FindWait(j.Steps, due.Step); ok {
+		removeWait(j, wait.Step)
+		step := a.outcomeOf(wait)
 		step.Result = consumeSignal(j, due.Signal)
-		if w.Signal != "" && due.Signal < 0 {
+		if wait.Signal != "" && due.Signal < 0 {
 			step.Error = &job.Failure{Kind: "timeout", Message: fact.NoSignal.Text()}
 		}
 		a.history.Append(j, step)
@@ -130,6 +133,7 @@ func (a *DurableStepApplier) signalJob(c *command.SignalJob, r *command.Result) 
 	if old.State.Terminal() {
 		return fact.SignalToFinishedJob.Reject(old.ID, old.State)
 	}
+
 	j := new(*old)
 	j.Steps = model.CopyDurableSteps(old)
 	if unclaimedSignalCount(j.Steps, c.Name) > job.MaxSignals {
@@ -142,11 +146,13 @@ func (a *DurableStepApplier) signalJob(c *command.SignalJob, r *command.Result) 
 	if exceeded := a.quotas.CheckSignalStorage(j.Namespace, c.Payload); exceeded != nil {
 		return exceeded
 	}
+
 	isAwaited := slices.ContainsFunc(openWaits(j.Steps), func(w job.StepWait) bool { return w.Signal == c.Name })
 	isAsleep := j.State == job.Scheduled && (j.ReadyAt == 0 || j.ReadyAt > a.LeaderClock)
 	if isAwaited && j.Steps.Suspended && isAsleep {
 		j.ReadyAt = a.LeaderClock
 	}
+
 	a.jobs.Store(old, j)
 	a.Events.EmitJob(job.JobSignaled, j).Detail = c.Name
 	r.Job = j.ID
@@ -154,19 +160,20 @@ func (a *DurableStepApplier) signalJob(c *command.SignalJob, r *command.Result) 
 }
 
 // unclaimedSignalCount returns how many signals no pending wait would consume, if a signal with the
-// given name were added to s.
-func unclaimedSignalCount(s *job.Steps, added string) int {
-	counts, n := map[string]int{added: 1}, 1+len(s.Signals)
-	for i := range s.Signals {
-		counts[s.Signals[i].Name]++
+// given name were added.
+func unclaimedSignalCount(steps *job.Steps, added string) int {
+	counts, unclaimed := map[string]int{added: 1}, 1+len(steps.Signals)
+	for i := range steps.Signals {
+		counts[steps.Signals[i].Name]++
 	}
-	for _, w := range openWaits(s) {
+
+	for _, w := range openWaits(steps) {
 		if counts[w.Signal] > 0 {
 			counts[w.Signal]--
-			n--
+			unclaimed--
 		}
 	}
-	return n
+	return unclaimed
 }
 
 // openWaits returns the pending waits, including the branches of races.
@@ -184,16 +191,18 @@ func (a *DurableStepApplier) SuspendJob(j *model.Job, names []string, isShielded
 	steps := j.EditSteps().Steps
 	j.ReadyAt = 0
 	j.Ledger.CaughtUp = !isShielded // only the handler can choose when to receive a cancellation
+
 	isNamed := make(map[string]bool, len(names))
 	for _, name := range names {
 		isNamed[name] = true
-		at, isPending := a.wakeTime(j, name)
-		j.ReadyAt = model.EarlierDeadline(j.ReadyAt, at)
+		wakeAt, isPending := a.wakeTime(j, name)
+		j.ReadyAt = model.EarlierDeadline(j.ReadyAt, wakeAt)
 		j.Ledger.CaughtUp = j.Ledger.CaughtUp && isPending
 	}
 	if j.CancellationUndelivered() && !isShielded || len(model.DueWaits(steps, names, a.LeaderClock)) > 0 {
 		j.ReadyAt = a.LeaderClock
 	}
+
 	waits := slices.Concat(steps.AbandonedWaits, steps.Waits)
 	steps.Waits = nil
 	steps.AbandonedWaits = nil
@@ -204,11 +213,12 @@ func (a *DurableStepApplier) SuspendJob(j *model.Job, names []string, isShielded
 			steps.AbandonedWaits = append(steps.AbandonedWaits, w)
 		}
 	}
+
 	steps.Suspended = len(steps.Waits) > 0
 	for i := range steps.ChildSteps {
-		s := &steps.ChildSteps[i]
-		s.Awaited = isNamed[s.Name]
-		steps.Suspended = steps.Suspended || s.Awaited
+		childStep := &steps.ChildSteps[i]
+		childStep.Awaited = isNamed[childStep.Name]
+		steps.Suspended = steps.Suspended || childStep.Awaited
 	}
 }
 
@@ -218,16 +228,17 @@ const blockedStepDelay = 2 * job.Second
 // wakeTime returns when the named step can continue, or zero if only an event can wake it. It also reports
 // whether the step is stored and unfinished.
 func (a *DurableStepApplier) wakeTime(j *model.Job, name string) (_ job.Time, isPending bool) {
-	w, isWait := model.FindWait(j.Steps, name)
-	switch s := j.Steps.ChildStep(name); {
+	wait, isWait := model.FindWait(j.Steps, name)
+	switch childStep := j.Steps.ChildStep(name); {
 	case a.PredatesRestore(j.Fence):
 		return a.LeaderClock, false
 	case isWait:
-		return w.Until, true
-	case s == nil && a.history.Finished(j, name) != nil, s != nil && s.State != job.ChildStepWaiting:
+		return wait.Until, true
+	case childStep == nil && a.history.Finished(j, name) != nil,
+		childStep != nil && childStep.State != job.ChildStepWaiting:
 		return a.LeaderClock, false // it ended while the handler was returning
-	case s == nil || s.Reopened || s.Children.Created < s.Children.Count:
-		return a.LeaderClock.Add(blockedStepDelay), s != nil
+	case childStep == nil || childStep.Reopened || childStep.Children.Created < childStep.Children.Count:
+		return a.LeaderClock.Add(blockedStepDelay), childStep != nil
 	}
 	return 0, true
 }
@@ -246,14 +257,17 @@ func (a *DurableStepApplier) endWaitsEarly(j *model.Job) {
 	if !j.Steps.IsSuspended() {
 		return
 	}
+
 	a.skipBackoffs(j)
 	a.endDue(j, model.AwaitedSteps(j.Steps), j.Ledger.CaughtUp)
+
 	for _, race := range model.AwaitedChildSteps(j.Steps) {
 		first := model.ChildStepDeadline(race)
 		if i := slices.IndexFunc(race.Waits, func(w job.StepWait) bool { return w.Until == first }); first != 0 && i >= 0 {
 			a.endWait(j, model.DueWait{Step: race.Name, Branch: i, Signal: -1})
 		}
 	}
+
 	for _, w := range j.Steps.Waits {
 		if w.Retry == nil {
 			a.endWait(j, model.DueWait{Step: w.Step, Signal: model.SignalForWait(j.Steps, w, a.LeaderClock)})
@@ -267,6 +281,7 @@ func (a *DurableStepApplier) skipBackoffs(j *model.Job) {
 	if j.Steps == nil {
 		return
 	}
+
 	steps := j.EditSteps().Steps
 	steps.Waits = slices.Clone(steps.Waits)
 	for i := range steps.Waits {

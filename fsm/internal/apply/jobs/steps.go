@@ -24,7 +24,11 @@ type DurableStepApplier struct {
 
 func (a *DurableStepApplier) commands() []entry.Handler {
 	return []entry.Handler{
-		entry.NoResult(a.saveDurableStep), entry.NoResult(a.startWait), entry.NoResult(a.endWaits), entry.WithResult(a.signalJob), entry.NoResult(a.allowCleanup),
+		entry.NoResult(a.saveDurableStep),
+		entry.NoResult(a.startWait),
+		entry.NoResult(a.endWaits),
+		entry.WithResult(a.signalJob),
+		entry.NoResult(a.allowCleanup),
 	}
 }
 
@@ -42,6 +46,7 @@ func (a *DurableStepApplier) saveDurableStep(c *command.SaveStep) *job.Error {
 	if err != nil || a.history.Finished(old, c.Name) != nil {
 		return err
 	}
+
 	j := new(*old).EditSteps()
 	if c.Error != nil && c.Error.Kind == job.StepCancelledKind && a.interrupt(j, c.Name, c.Error) {
 		a.jobs.Put(old, j)
@@ -53,19 +58,25 @@ func (a *DurableStepApplier) saveDurableStep(c *command.SaveStep) *job.Error {
 	if !ResultFits(j, c.Result) {
 		return ErrHistoryTooLarge
 	}
-	w, isRetry := model.FindWait(j.Steps, c.Name)
+
+	wait, isRetry := model.FindWait(j.Steps, c.Name)
 	if !isRetry {
-		w = job.StepWait{Step: c.Name, StartedAt: a.Now.Add(-c.RunTime), Retry: &job.StepRetry{Epoch: j.Ledger.Epoch}}
+		wait = job.StepWait{
+			Step:      c.Name,
+			StartedAt: a.Now.Add(-c.RunTime),
+			Retry:     &job.StepRetry{Epoch: j.Ledger.Epoch},
+		}
 	}
-	if c.Error != nil && isRetry && c.Attempt <= w.Retry.Attempts {
+	if c.Error != nil && isRetry && c.Attempt <= wait.Retry.Attempts {
 		return nil // a duplicate
 	}
-	w.After = max(w.After, ClampAfter(j, c.After))
+
+	wait.After = max(wait.After, ClampAfter(j, c.After))
 	removeWait(j, c.Name)
 	if c.RetryAt != 0 {
-		a.scheduleRetry(j, w, c)
+		a.scheduleRetry(j, wait, c)
 	} else {
-		a.history.Append(j, a.functionOutcome(j, w, c))
+		a.history.Append(j, a.functionOutcome(j, wait, c))
 	}
 	if c.Error == nil {
 		keepOutput(j, c.OutputBytes)
@@ -85,9 +96,10 @@ func keepOutput(j *model.Job, size int64) {
 // ClampAfter limits what an agent claims to have received to the outcomes that exist.
 func ClampAfter(j *model.Job, after int) int { return min(max(after, 0), j.Steps.FinishedCount()) }
 
-func (a *DurableStepApplier) scheduleRetry(j *model.Job, w job.StepWait, c *command.SaveStep) {
-	retry := *w.Retry
+func (a *DurableStepApplier) scheduleRetry(j *model.Job, wait job.StepWait, c *command.SaveStep) {
+	retry := *wait.Retry
 	retry.Attempts = max(retry.Attempts+1, c.Attempt)
+
 	cause := entry.CopyOrZero(c.Error)
 	retry.Error = ChildFailure(cause.Kind, cause.Message)
 	if len(j.Steps.Waits)+len(j.Steps.AbandonedWaits) < maxWaitsWithStack {
@@ -97,9 +109,10 @@ func (a *DurableStepApplier) scheduleRetry(j *model.Job, w job.StepWait, c *comm
 		retry.Failures++
 		a.jobs.Results.RecordStepRetry(j, &retry, c.ErrorPattern)
 	}
-	w.Until = c.RetryAt
-	w.Retry = &retry
-	j.Steps.Waits = append(j.Steps.Waits, w)
+
+	wait.Until = c.RetryAt
+	wait.Retry = &retry
+	j.Steps.Waits = append(j.Steps.Waits, wait)
 }
 
 func (a *DurableStepApplier) functionOutcome(j *model.Job, w job.StepWait, c *command.SaveStep) job.Step {
@@ -141,10 +154,11 @@ func (a *DurableStepApplier) interrupt(j *model.Job, name string, cause *job.Fai
 		a.history.FailChildStep(j, s, cause)
 		return true
 	}
-	w, ok := model.FindWait(j.Steps, name)
+
+	wait, ok := model.FindWait(j.Steps, name)
 	if ok {
 		removeWait(j, name)
-		step := a.outcomeOf(w)
+		step := a.outcomeOf(wait)
 		step.Error = cause
 		a.history.Append(j, step)
 	}
@@ -167,6 +181,7 @@ func (a *DurableStepApplier) EndAttempt(j *model.Job, c *command.FinishAttempt) 
 	if j.Ledger == nil || j.Steps == nil {
 		return
 	}
+
 	j.EditSteps()
 	j.Ledger.Unhandled = c.Unhandled
 	switch {
@@ -184,17 +199,17 @@ func (a *DurableStepApplier) EndAttempt(j *model.Job, c *command.FinishAttempt) 
 }
 
 // DescribeStepFailure adds the step's stack trace to the error of an attempt that rethrew its failure.
-func (a *DurableStepApplier) DescribeStepFailure(j *model.Job, f *job.Failure) *job.Failure {
-	if f == nil || f.Step == "" {
-		return f
+func (a *DurableStepApplier) DescribeStepFailure(j *model.Job, failure *job.Failure) *job.Failure {
+	if failure == nil || failure.Step == "" {
+		return failure
 	}
-	step := a.history.Finished(j, f.Step)
+	step := a.history.Finished(j, failure.Step)
 	if step == nil || step.Error == nil || step.Error.Stack == "" {
-		return f
+		return failure
 	}
-	f = new(*f)
-	f.Stack = step.Error.Stack + "\n" + f.Stack
-	return f
+	failure = new(*failure)
+	failure.Stack = step.Error.Stack + "\n" + failure.Stack
+	return failure
 }
 
 // DropWaitsAndSignals removes what the completed job j, which has not been stored yet, can no longer use.

@@ -17,11 +17,12 @@ func (a *dispatchApplier) recordStickyAgent(j *model.Job) {
 	if j.Placement == "" {
 		return
 	}
-	p, _ := model.ParsePlacement(j.Placement)
-	if p.Strategy != model.Sticky {
+	placement, _ := model.ParsePlacement(j.Placement)
+	if placement.Strategy != model.Sticky {
 		return
 	}
-	key := model.KeyOf(j.Namespace, p.Argument)
+
+	key := model.KeyOf(j.Namespace, placement.Argument)
 	if old := a.stickyKeys.Row(key); old == nil || old.Agent != j.Agent || a.Now.Sub(old.UsedAt) >= stickyRefreshInterval {
 		a.stickyKeys.Put(key, &record.StickyRow{Agent: j.Agent, UsedAt: a.Now})
 	}

@@ -118,8 +118,8 @@ func (a *SubmissionApplier) submitAll(c *command.SubmitAll, r *command.Result) *
 	var keys map[string]int // the index of the first job with each idempotency key
 	dedupKeys := map[string]int{}
 	for i := range c.Jobs {
-		s := &c.Jobs[i]
-		first, err := a.CheckSubmission(s, i)
+		item := &c.Jobs[i]
+		first, err := a.CheckSubmission(item, i)
 		if err == nil && first == 0 {
 			err = checkDedupKeyWithinRequest(dedupKeys, c.Jobs, i)
 		}
@@ -128,17 +128,17 @@ func (a *SubmissionApplier) submitAll(c *command.SubmitAll, r *command.Result) *
 		}
 		ids[i] = first
 
-		if s.Spec.IdempotencyKey == "" {
+		if item.Spec.IdempotencyKey == "" {
 			continue
 		}
 		if keys == nil {
 			keys = make(map[string]int, len(c.Jobs)-i)
 		}
-		k, again := keys[s.Spec.IdempotencyKey]
-		if !again {
-			keys[s.Spec.IdempotencyKey] = i
-		} else if !bytes.Equal(c.Jobs[k].BodyHash, s.BodyHash) || c.Jobs[k].Spec.Batch != s.Spec.Batch {
-			return fact.ItemRejected.Wrap(fact.IdempotencyKeyReused.Reject(s.Spec.IdempotencyKey), i)
+		earlier, isRepeat := keys[item.Spec.IdempotencyKey]
+		if !isRepeat {
+			keys[item.Spec.IdempotencyKey] = i
+		} else if !bytes.Equal(c.Jobs[earlier].BodyHash, item.BodyHash) || c.Jobs[earlier].Spec.Batch != item.Spec.Batch {
+			return fact.ItemRejected.Wrap(fact.IdempotencyKeyReused.Reject(item.Spec.IdempotencyKey), i)
 		}
 	}
 	if err := a.admitSubmissions(ids, c.Jobs...); err != nil {
@@ -147,21 +147,21 @@ func (a *SubmissionApplier) submitAll(c *command.SubmitAll, r *command.Result) *
 
 	// Nothing can fail from here on. An item that repeats an idempotency key gets the earlier item's job.
 	for i := range c.Jobs {
-		s := &c.Jobs[i]
-		if k, again := keys[s.Spec.IdempotencyKey]; again && k < i {
-			ids[i] = ids[k]
+		item := &c.Jobs[i]
+		if earlier, isRepeat := keys[item.Spec.IdempotencyKey]; isRepeat && earlier < i {
+			ids[i] = ids[earlier]
 		}
 		if ids[i] != 0 {
 			r.Duplicates = append(r.Duplicates, command.Duplicate{Item: i})
 			continue
 		}
 
-		resolveItemDependencies(s, ids)
-		var one command.Result
-		a.RecordSubmission(s, &one)
-		ids[i] = one.Job
-		if one.Existing {
-			r.Duplicates = append(r.Duplicates, command.Duplicate{Item: i, Outcome: one.DedupOutcome})
+		resolveItemDependencies(item, ids)
+		var result command.Result
+		a.RecordSubmission(item, &result)
+		ids[i] = result.Job
+		if result.Existing {
+			r.Duplicates = append(r.Duplicates, command.Duplicate{Item: i, Outcome: result.DedupOutcome})
 		}
 	}
 
@@ -177,16 +177,16 @@ func (a *SubmissionApplier) submitAll(c *command.SubmitAll, r *command.Result) *
 // dedupIndexes maps each key seen so far to the first item that used the key. The function adds a
 // new key to this map.
 func checkDedupKeyWithinRequest(dedupIndexes map[string]int, jobs []command.Submit, i int) *job.Error {
-	s := &jobs[i].Spec
-	key := record.DedupKey(s)
-	switch k, again := dedupIndexes[key]; {
+	spec := &jobs[i].Spec
+	key := record.DedupKey(spec)
+	switch earlier, isRepeat := dedupIndexes[key]; {
 	case key == "":
-	case !again:
+	case !isRepeat:
 		dedupIndexes[key] = i
-	case !s.HasSameMetadata(&jobs[k].Spec):
+	case !spec.HasSameMetadata(&jobs[earlier].Spec):
 		return fact.MetadataDiffers.Reject()
-	case !mayMerge(s):
-		return fact.DuplicateInRequest.Reject(k)
+	case !mayMerge(spec):
+		return fact.DuplicateInRequest.Reject(earlier)
 	}
 	return nil
 }
@@ -198,14 +198,14 @@ func resolveItemDependencies(c *command.Submit, ids []job.ID) {
 		return
 	}
 
-	d := *c.Spec.DependsOn
-	for _, itemIndex := range d.Items {
-		if id := ids[itemIndex]; !slices.Contains(d.Jobs, id) {
-			d.Jobs = append(d.Jobs, id)
+	dependsOn := *c.Spec.DependsOn
+	for _, itemIndex := range dependsOn.Items {
+		if id := ids[itemIndex]; !slices.Contains(dependsOn.Jobs, id) {
+			dependsOn.Jobs = append(dependsOn.Jobs, id)
 		}
 	}
-	d.Items = nil
-	c.Spec.DependsOn = &d
+	dependsOn.Items = nil
+	c.Spec.DependsOn = &dependsOn
 }
 
 // matchesImport reports whether s and j describe the same work, and one of them is an imported copy.
@@ -315,29 +315,29 @@ func (a *SubmissionApplier) admitSubmissions(existing []job.ID, jobs ...command.
 		return nil
 	}
 
-	n := 0
+	newJobs := 0
 	for i := range jobs {
 		if existing != nil && existing[i] != 0 {
 			continue
 		}
-		if s := &jobs[i].Spec; s.Deduplicates() && s.Collect == nil { // a collected payload that does not fit becomes a new job
-			m := a.Dedup.FindDuplicate(s)
-			enlargesJob := m.existingJob != nil && model.SpecSize(s) > model.SpecSize(m.existingJob.Spec)
+		if spec := &jobs[i].Spec; spec.Deduplicates() && spec.Collect == nil { // a collected payload that does not fit becomes a new job
+			match := a.Dedup.FindDuplicate(spec)
+			enlargesJob := match.existingJob != nil && model.SpecSize(spec) > model.SpecSize(match.existingJob.Spec)
 			if enlargesJob {
 				if exceeded := a.quotas.CheckStoredBytes(a.Namespace, store.StorageNewInput); exceeded != nil {
 					return exceeded
 				}
 			}
-			if m.Outcome != 0 {
+			if match.Outcome != 0 {
 				continue
 			}
 		}
-		n++
+		newJobs++
 	}
 
-	if err := a.quotas.Check(a.Namespace, n, 0); err != nil {
+	if err := a.quotas.Check(a.Namespace, newJobs, 0); err != nil {
 		return err
 	}
-	a.quotas.CountSubmissions(a.Namespace, n)
+	a.quotas.CountSubmissions(a.Namespace, newJobs)
 	return nil
 }

@@ -22,7 +22,8 @@ func (a *SubmissionApplier) createBatch(c *command.CreateBatch, r *command.Resul
 			return fact.BatchTooDeep.Reject(parent.ID, parent.Depth)
 		}
 	}
-	b := &model.Batch{
+
+	batch := &model.Batch{
 		ID:        *a.LastID + 1,
 		Namespace: a.Namespace,
 		BatchSpec: c.Spec,
@@ -32,10 +33,11 @@ func (a *SubmissionApplier) createBatch(c *command.CreateBatch, r *command.Resul
 		Depth:     depth,
 	}
 	if !c.KeepOpen {
-		b.State = job.BatchRunning
-		b.ClosedAt = a.Now
+		batch.State = job.BatchRunning
+		batch.ClosedAt = a.Now
 	}
-	err := a.checkBatchJobs(b.ID, c.Jobs)
+
+	err := a.checkBatchJobs(batch.ID, c.Jobs)
 	if err != nil {
 		return err
 	}
@@ -43,20 +45,22 @@ func (a *SubmissionApplier) createBatch(c *command.CreateBatch, r *command.Resul
 	if err != nil {
 		return err
 	}
+
 	for _, queue := range c.CallbackQueues() { // create them now, because a callback cannot be rejected
 		if queue != "" {
 			a.queueRows.EnsureQueue(a.NamespacedKey(queue))
 		}
 	}
 	a.IssueID()
-	a.batches.insert(b)
+	a.batches.insert(batch)
+
 	r.Jobs = make([]job.ID, len(c.Jobs))
 	for i := range c.Jobs {
-		s := &c.Jobs[i]
-		resolveItemDependencies(s, r.Jobs)
-		r.Jobs[i], _ = a.InsertJob(s, 0, nil)
+		item := &c.Jobs[i]
+		resolveItemDependencies(item, r.Jobs)
+		r.Jobs[i], _ = a.InsertJob(item, 0, nil)
 	}
-	r.Job = b.ID
+	r.Job = batch.ID
 	r.AffectedCount = len(r.Jobs)
 	return nil
 }
@@ -70,21 +74,22 @@ func (a *SubmissionApplier) checkBatchJobs(batch job.ID, jobs []command.Submit) 
 	seen := make(map[string]bool)    // idempotency keys of earlier items; used only for lookups
 	dedupIndexes := map[string]int{} // deduplication key to item index; used only for lookups
 	for i := range jobs {
-		s := &jobs[i]
-		s.Spec.Batch = batch
-		if err := cmp.Or(a.checkDedupAndDependencies(s, i), checkDedupKeyWithinRequest(dedupIndexes, jobs, i)); err != nil {
+		item := &jobs[i]
+		item.Spec.Batch = batch
+		if err := cmp.Or(a.checkDedupAndDependencies(item, i), checkDedupKeyWithinRequest(dedupIndexes, jobs, i)); err != nil {
 			return fact.ItemRejected.Wrap(err, i)
 		}
-		if s.Spec.IdempotencyKey == "" {
+
+		if item.Spec.IdempotencyKey == "" {
 			continue
 		}
-		if _, err := a.findByIdempotencyKey(s); err != nil {
+		if _, err := a.findByIdempotencyKey(item); err != nil {
 			return fact.ItemRejected.Wrap(err, i)
 		}
-		if seen[s.Spec.IdempotencyKey] {
-			return fact.ItemRejected.Wrap(fact.IdempotencyKeyReused.Reject(s.Spec.IdempotencyKey), i)
+		if seen[item.Spec.IdempotencyKey] {
+			return fact.ItemRejected.Wrap(fact.IdempotencyKeyReused.Reject(item.Spec.IdempotencyKey), i)
 		}
-		seen[s.Spec.IdempotencyKey] = true
+		seen[item.Spec.IdempotencyKey] = true
 	}
 	return nil
 }

@@ -51,6 +51,7 @@ func (a *typeApplier) setType(c *command.SetJobType, r *command.Result) *job.Err
 	if denied := a.PrincipalNamed(a.Actor).CheckTypeDefaults(a.Namespace, c.Name, a.TypeDefaults(a.Namespace, c.Name), c.Spec.Defaults); denied != nil {
 		return denied
 	}
+
 	next, detail := a.newTypeRevision(c.Name, old), "changed"
 	r.Existing = old != nil
 	if old == nil {
@@ -58,6 +59,7 @@ func (a *typeApplier) setType(c *command.SetJobType, r *command.Result) *job.Err
 	} else if model.TypeSpecsEqual(&old.TypeSpec, &c.Spec) {
 		return nil
 	}
+
 	next.TypeSpec = c.Spec
 	next.UpdatedBy = a.Actor
 	a.rows.Put(next.Key(), next)
@@ -90,6 +92,7 @@ func (a *typeApplier) deleteType(c *command.DeleteJobType) *job.Error {
 	if denied := a.PrincipalNamed(a.Actor).CheckTypeDefaults(a.Namespace, c.Name, old.Defaults, nil); denied != nil {
 		return denied
 	}
+
 	a.rows.Remove(old.Key())
 	a.owners.Remove("type", a.Namespace, c.Name)
 	a.Events.Emit(job.TypeDeleted, old.Key(), "")
@@ -107,6 +110,7 @@ func (a *typeApplier) pauseOrResumeType(c *command.PauseJobType) *job.Error {
 	if !c.Paused && (!old.Paused || entry.IsStaleResume(c.Until, old.PausedUntil)) {
 		return nil
 	}
+
 	next, event := a.newTypeRevision(c.Name, old), job.TypeResumed
 	next.Paused = c.Paused
 	next.PauseReason = c.Reason
@@ -123,6 +127,7 @@ func (a *typeApplier) pauseOrResumeType(c *command.PauseJobType) *job.Error {
 		next.PausedUntil = 0
 		next.PausedBy = ""
 	}
+
 	a.rows.Put(next.Key(), next)
 	a.Events.Emit(event, next.Key(), c.Reason)
 	return nil

@@ -45,6 +45,7 @@ func (a *alertApplier) setAlert(c *command.SetAlert, r *command.Result) *job.Err
 		Rev:                a.Index,
 		AuthorViewsCluster: a.PrincipalNamed(a.Actor).Can(access.View, access.Cluster()) && a.PrincipalNamed(c.Spec.RunAs).Can(access.View, access.Cluster()),
 	}
+
 	old := a.rows.Row(next.Key())
 	if err := cmp.Or(a.checkMayChangeAlerts(old, next), a.checkAlertReferences(&c.Spec)); err != nil {
 		return err
@@ -52,6 +53,7 @@ func (a *alertApplier) setAlert(c *command.SetAlert, r *command.Result) *job.Err
 	if err := entry.CheckPrecondition(c.Precondition, "alert", c.Name, entry.CopyOrZero(old).Rev); err != nil {
 		return err
 	}
+
 	r.Existing = old != nil
 	if r.Existing {
 		next.State = old.State
@@ -61,6 +63,7 @@ func (a *alertApplier) setAlert(c *command.SetAlert, r *command.Result) *job.Err
 	} else if entry.CountInNamespace(a.rows, a.Namespace) >= job.MaxAlertsPerNamespace {
 		return fact.TooManyAlerts.Reject(job.MaxAlertsPerNamespace)
 	}
+
 	if old == nil || !old.WatchesEvents() {
 		next.State.Cursor = a.Index
 	}
@@ -82,39 +85,40 @@ func (a *alertApplier) checkMayChangeAlerts(alerts ...*model.Alert) *job.Error {
 
 // checkAlertReferences rejects a channel, schedule or workflow that does not exist. Queues and job
 // types are not checked, because they exist only after their first use.
-func (a *alertApplier) checkAlertReferences(s *model.AlertSpec) *job.Error {
-	if a.findChannel(a.NamespacedKey(s.Channel)) == nil {
-		return fact.UnknownAlertChannel.Reject(s.Channel)
+func (a *alertApplier) checkAlertReferences(spec *model.AlertSpec) *job.Error {
+	if a.findChannel(a.NamespacedKey(spec.Channel)) == nil {
+		return fact.UnknownAlertChannel.Reject(spec.Channel)
 	}
-	schedule := a.findSchedule(a.NamespacedKey(s.Schedule))
-	if schedule == nil && s.Schedule != "" {
-		return fact.UnknownAlertSchedule.Reject(s.Schedule)
+	schedule := a.findSchedule(a.NamespacedKey(spec.Schedule))
+	if schedule == nil && spec.Schedule != "" {
+		return fact.UnknownAlertSchedule.Reject(spec.Schedule)
 	}
-	if a.findWorkflow(a.NamespacedKey(s.Workflow)) == nil && s.Workflow != "" {
-		return fact.UnknownAlertWorkflow.Reject(s.Workflow)
+	if a.findWorkflow(a.NamespacedKey(spec.Workflow)) == nil && spec.Workflow != "" {
+		return fact.UnknownAlertWorkflow.Reject(spec.Workflow)
 	}
 	if schedule != nil {
-		return checkAlertMatchesSchedule(s, schedule)
+		return checkAlertMatchesSchedule(spec, schedule)
 	}
 	return nil
 }
 
 // checkAlertMatchesSchedule rejects an alert that selects only the jobs of a schedule that starts runs,
 // or the reverse.
-func checkAlertMatchesSchedule(s *model.AlertSpec, schedule *model.Schedule) *job.Error {
+func checkAlertMatchesSchedule(spec *model.AlertSpec, schedule *model.Schedule) *job.Error {
 	starts := job.KindJob
 	other := job.KindRun
-	otherFilters := s.Workflow
+	otherFilters := spec.Workflow
 	if schedule.Workflow != "" {
 		starts = job.KindRun
 		other = job.KindJob
-		otherFilters = s.Queue + s.Type
+		otherFilters = spec.Queue + spec.Type
 	}
+
 	canMatch := func(event string) bool { return !strings.HasPrefix(event, other+".") }
-	if otherFilters == "" && (len(s.Events) == 0 || slices.ContainsFunc(s.Events, canMatch)) {
+	if otherFilters == "" && (len(spec.Events) == 0 || slices.ContainsFunc(spec.Events, canMatch)) {
 		return nil
 	}
-	return fact.AlertNeverFires.Reject(other, s.Schedule, starts)
+	return fact.AlertNeverFires.Reject(other, spec.Schedule, starts)
 }
 
 // checkChannelUnused rejects the deletion of a channel that an alert sends to.
@@ -140,6 +144,7 @@ func (a *alertApplier) deleteAlert(c *command.DeleteAlert) *job.Error {
 	if err := entry.CheckPrecondition(c.Precondition, "alert", c.Name, old.Rev); err != nil {
 		return err
 	}
+
 	a.rows.Remove(old.Key())
 	a.owners.Remove("alert", a.Namespace, c.Name)
 	return nil
@@ -153,6 +158,7 @@ func (a *alertApplier) muteAlert(c *command.MuteAlert) *job.Error {
 	if err := a.checkMayChangeAlerts(old); err != nil {
 		return err
 	}
+
 	next := new(*old)
 	next.MutedFrom = c.From
 	next.MutedUntil = c.Until
@@ -167,6 +173,7 @@ func (a *alertApplier) advanceAlert(c *command.AdvanceAlert) *job.Error {
 	if old == nil || old.Version != c.ExpectedVersion {
 		return fact.AlertChanged.Reject(c.Name)
 	}
+
 	next := new(*old)
 	next.State = c.State
 	next.Version = max(old.Version+1, a.Index)

@@ -48,6 +48,7 @@ func (a *artifactApplier) startUpload(c *command.StartUpload, r *command.Result)
 	if a.findArtifact(c.Upload) != nil {
 		return nil
 	}
+
 	existing := a.findArtifact(c.Digest)
 	sizeLimit := a.Settings.RetentionBytes
 	switch used := a.usageOf(a.Namespace).Bytes; {
@@ -64,6 +65,7 @@ func (a *artifactApplier) startUpload(c *command.StartUpload, r *command.Result)
 	case sizeLimit != model.SettingOff && c.Size > sizeLimit/2-a.artifactBytes():
 		return fact.ClusterArtifactBytesExceeded.Reject(c.Size, sizeLimit/2)
 	}
+
 	row := &model.Artifact{
 		Namespace: a.Namespace,
 		Digest:    c.Digest,
@@ -93,6 +95,7 @@ func (a *artifactApplier) appendUpload(c *command.AppendUpload) *job.Error {
 	case upload.Complete || c.Digest != upload.Digest || int64(len(c.Data)) != min(model.ArtifactChunkBytes, upload.Size-c.Offset):
 		return fact.InvalidUpload.Reject()
 	}
+
 	next := *upload
 	next.Received += int64(len(c.Data))
 	next.ExpiresAt = a.Now.Add(uploadIdleTimeout)
@@ -107,6 +110,7 @@ func (a *artifactApplier) appendUpload(c *command.AppendUpload) *job.Error {
 		}
 		a.rows.Remove(upload.Key())
 	}
+
 	if len(c.Data) > 0 {
 		a.chunks.Put(record.ChunkKey{Upload: c.Upload, Seq: upload.ChunkCount()}, &model.ArtifactChunk{Data: c.Data})
 	}
@@ -154,12 +158,12 @@ func (a *artifactApplier) removeArtifact(row *model.Artifact) {
 }
 
 func (a *artifactApplier) addArtifactUsage(count, bytes int64) {
-	u := a.usageOf(a.Namespace)
-	u.Count += count
-	u.Bytes += bytes
-	if u.Count == 0 {
+	usage := a.usageOf(a.Namespace)
+	usage.Count += count
+	usage.Bytes += bytes
+	if usage.Count == 0 {
 		a.usage.Remove(model.Key(a.Namespace))
 	} else {
-		a.usage.Put(model.Key(a.Namespace), &u)
+		a.usage.Put(model.Key(a.Namespace), &usage)
 	}
 }

@@ -34,6 +34,7 @@ func (a *channelApplier) setChannel(c *command.SetChannel, r *command.Result) *j
 	if len(next.To) == 0 {
 		next.To = nil
 	}
+
 	old := a.rows.Row(next.Key())
 	if err := entry.CheckPrecondition(c.Precondition, "channel", c.Name, entry.CopyOrZero(old).Rev); err != nil {
 		return err
@@ -42,6 +43,7 @@ func (a *channelApplier) setChannel(c *command.SetChannel, r *command.Result) *j
 	if !r.Existing && entry.CountInNamespace(a.rows, a.Namespace) >= job.MaxChannelsPerNamespace {
 		return fact.TooManyChannels.Reject(job.MaxChannelsPerNamespace)
 	}
+
 	a.rows.Put(next.Key(), next)
 	return nil
 }
@@ -58,6 +60,7 @@ func (a *channelApplier) deleteChannel(c *command.DeleteChannel) *job.Error {
 	if err := entry.CheckPrecondition(c.Precondition, "channel", c.Name, old.Rev); err != nil {
 		return err
 	}
+
 	a.rows.Remove(key)
 	a.owners.Remove("channel", a.Namespace, c.Name)
 	return nil

@@ -40,6 +40,7 @@ func (a *ClusterApplier) initCluster(c *command.InitCluster) *job.Error {
 	if a.meta.ClusterID != c.PreviousClusterID {
 		return fact.AlreadyInitialized.Reject(a.meta.ClusterID)
 	}
+
 	a.meta.ClusterID = c.ClusterID
 	if c.DefaultRetentionBytes != 0 {
 		next := new(*a.settingsRow())
@@ -87,6 +88,7 @@ func (a *ClusterApplier) rebaseAfterRecovery(c *command.InitCluster) {
 	a.meta.LastIssuedID = max(a.meta.LastIssuedID, job.ID(a.Index)) // see maxRestorableID
 	a.meta.FeedTrimmedIndex = a.Index
 	a.twins.RebaseTwins()
+
 	next := new(*a.settingsRow())
 	next.RestoreIndex = a.Index
 	next.AddFormerClusterID(c.PreviousClusterID)

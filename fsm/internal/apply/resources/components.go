@@ -20,7 +20,10 @@ type resourcesComponents struct {
 }
 
 // New connects the components of this package.
-func New(ctx *entry.Context, t *tables.Set, meta *entry.Meta, stores *store.Components, jobRules *jobs.Components, runRules *runs.Components, scheduleRules *schedules.Components, agentRules *agents.Components) *resourcesComponents {
+func New(
+	ctx *entry.Context, t *tables.Set, meta *entry.Meta, stores *store.Components,
+	jobRules *jobs.Components, runRules *runs.Components, scheduleRules *schedules.Components, agentRules *agents.Components,
+) *resourcesComponents {
 	secrets := &secretApplier{Context: ctx, rows: t.Secrets}
 	artifacts := &artifactApplier{
 		Context:       ctx,
@@ -58,6 +61,7 @@ func New(ctx *entry.Context, t *tables.Set, meta *entry.Meta, stores *store.Comp
 		twins:         agentRules.Twins,
 		meta:          meta,
 	}
+
 	return &resourcesComponents{
 		Cluster: cluster,
 		Handlers: slices.Concat(

@@ -39,30 +39,33 @@ func (a *namespaceApplier) commands() []entry.Handler {
 const MaxNamespaces = 10_000
 
 // CountNamespaceResources fills in the resource counts of each namespace in list.
-func CountNamespaceResources(s *tables.Set, list []NamespaceInfo) {
+func CountNamespaceResources(state *tables.Set, list []NamespaceInfo) {
 	byName := make(map[string]*NamespaceInfo, len(list))
 	for i := range list {
 		byName[list[i].Name] = &list[i]
 	}
 	byName[""] = byName[job.DefaultNamespace]
 	unlisted := new(NamespaceInfo)
-	of := func(namespace string) *NamespaceInfo { return cmp.Or(byName[namespace], unlisted) }
-	for _, q := range s.Queues.All() {
+	infoOf := func(namespace string) *NamespaceInfo { return cmp.Or(byName[namespace], unlisted) }
+
+	for _, q := range state.Queues.All() {
 		for state, count := range q.CountsByState {
-			of(q.Namespace).Jobs[state] += count
+			infoOf(q.Namespace).Jobs[state] += count
 		}
 	}
-	s.Schedules.Each(func(_ model.Key, x *model.Schedule) { of(x.Namespace).Schedules++ })
-	s.Types.Each(func(_ model.Key, x *model.Type) { of(x.Namespace).Types++ })
-	s.ArtifactUsage.Each(func(namespace model.Key, u *model.ArtifactUsage) { of(string(namespace)).Artifacts = u.Count })
-	s.Workflows.Each(func(_ model.Key, x *model.Workflow) {
+	state.Schedules.Each(func(_ model.Key, x *model.Schedule) { infoOf(x.Namespace).Schedules++ })
+	state.Types.Each(func(_ model.Key, x *model.Type) { infoOf(x.Namespace).Types++ })
+	state.ArtifactUsage.Each(func(namespace model.Key, u *model.ArtifactUsage) {
+		infoOf(string(namespace)).Artifacts = u.Count
+	})
+	state.Workflows.Each(func(_ model.Key, x *model.Workflow) {
 		if !model.IsGeneratedWorkflow(x.Name) {
-			of(x.Namespace).Workflows++
+			infoOf(x.Namespace).Workflows++
 		}
 	})
-	s.Agents.Each(func(_ model.Key, x *model.Agent) {
+	state.Agents.Each(func(_ model.Key, x *model.Agent) {
 		if !x.Status.Offline() {
-			of(x.Namespace).Agents++
+			infoOf(x.Namespace).Agents++
 		}
 	})
 }
@@ -74,11 +77,15 @@ func (a *namespaceApplier) setNamespace(c *command.SetNamespace, r *command.Resu
 	next := &model.Namespace{Name: c.Name, Description: c.Description, CreatedAt: a.Now, CreatedBy: a.Actor}
 	r.Existing = old != nil
 	if c.Name == job.DefaultNamespace {
-		return cmp.Or(entry.CheckPrecondition(c.Precondition, "namespace", c.Name, model.ImplicitRev), fact.DefaultNamespaceModified.Reject(c.Name))
+		return cmp.Or(
+			entry.CheckPrecondition(c.Precondition, "namespace", c.Name, model.ImplicitRev),
+			fact.DefaultNamespaceModified.Reject(c.Name),
+		)
 	}
 	if err := entry.CheckPrecondition(c.Precondition, "namespace", c.Name, entry.CopyOrZero(old).Rev); err != nil {
 		return err
 	}
+
 	switch {
 	case old != nil && old.Description == c.Description:
 		return nil
@@ -92,6 +99,7 @@ func (a *namespaceApplier) setNamespace(c *command.SetNamespace, r *command.Resu
 			return fact.TooManyNamespaces.Reject(MaxNamespaces)
 		}
 	}
+
 	next.Rev = a.Index
 	a.tables.Namespaces.Put(key, next)
 	a.Events.Emit(job.NamespaceSet, key, c.Description).Subject.Namespace = ""
@@ -113,11 +121,13 @@ func (a *namespaceApplier) deleteNamespace(c *command.DeleteNamespace) *job.Erro
 	if err := entry.CheckPrecondition(c.Precondition, "namespace", c.Name, row.Rev); err != nil {
 		return err
 	}
-	has := []NamespaceInfo{{Namespace: *row}}
-	CountNamespaceResources(a.tables, has)
-	if err := a.checkNamespaceEmpty(&has[0]); err != nil {
+
+	infos := []NamespaceInfo{{Namespace: *row}}
+	CountNamespaceResources(a.tables, infos)
+	if err := a.checkNamespaceEmpty(&infos[0]); err != nil {
 		return err
 	}
+
 	for _, q := range a.tables.Queues.All() {
 		if q.Namespace == c.Name {
 			a.tables.Queues.Remove(q.Key())
@@ -148,35 +158,37 @@ func (a *namespaceApplier) deleteNamespace(c *command.DeleteNamespace) *job.Erro
 
 // checkNamespaceEmpty returns an error that lists the resources that prevent the namespace from being
 // deleted, or nil if there are none.
-func (a *namespaceApplier) checkNamespaceEmpty(n *NamespaceInfo) *job.Error {
-	var has []string
+func (a *namespaceApplier) checkNamespaceEmpty(info *NamespaceInfo) *job.Error {
+	var blockers []string
 	addCount := func(count int64, noun string) {
 		if count > 0 {
-			has = append(has, fact.ResourceCount.Text(count, noun))
+			blockers = append(blockers, fact.ResourceCount.Text(count, noun))
 		}
 	}
-	addCount(int64(n.Schedules), "schedule")
-	addCount(int64(n.Workflows), "workflow")
+
+	addCount(int64(info.Schedules), "schedule")
+	addCount(int64(info.Workflows), "workflow")
 	var rollouts int64
-	for _, w := range a.workflows.GeneratedWorkflows(n.Name) {
+	for _, w := range a.workflows.GeneratedWorkflows(info.Name) {
 		rollouts += max(w.Runs.Open(), min(1, w.OpenChildRunCount))
 	}
 	addCount(rollouts, fact.UnfinishedRolloutKind.Text())
-	addCount(int64(n.Types), "type")
-	addCount(entry.CountInNamespace(a.tables.Alerts, n.Name), "alert")
-	addCount(entry.CountInNamespace(a.tables.Channels, n.Name), "channel")
-	addCount(n.Artifacts, "artifact")
-	addCount(int64(n.Agents), fact.ConnectedAgentKind.Text())
+	addCount(int64(info.Types), "type")
+	addCount(entry.CountInNamespace(a.tables.Alerts, info.Name), "alert")
+	addCount(entry.CountInNamespace(a.tables.Channels, info.Name), "channel")
+	addCount(info.Artifacts, "artifact")
+	addCount(int64(info.Agents), fact.ConnectedAgentKind.Text())
 	for _, s := range job.States {
-		addCount(n.Jobs[s], fact.JobKind.Text(s))
+		addCount(info.Jobs[s], fact.JobKind.Text(s))
 	}
-	if len(has) == 0 {
+
+	if len(blockers) == 0 {
 		return nil
 	}
-	return fact.NamespaceNotEmpty.Reject(n.Name, strings.Join(has, ", "))
+	return fact.NamespaceNotEmpty.Reject(info.Name, strings.Join(blockers, ", "))
 }
 
-func (a *namespaceApplier) setNamespaceRetention(keep *job.Retention, cond command.Precondition) *job.Error {
+func (a *namespaceApplier) setNamespaceRetention(retention *job.Retention, cond command.Precondition) *job.Error {
 	old := a.tables.Namespaces.Row(model.Key(a.Namespace))
 	if old == nil {
 		return fact.DefaultNamespaceRetention.Reject(job.DefaultNamespace)
@@ -184,11 +196,12 @@ func (a *namespaceApplier) setNamespaceRetention(keep *job.Retention, cond comma
 	if err := entry.CheckPrecondition(cond, "namespace", old.Name, old.Rev); err != nil {
 		return err
 	}
+
 	next := new(*old)
 	next.Rev = a.Index
-	next.Retention = keep
+	next.Retention = retention
 	a.tables.Namespaces.Put(model.Key(next.Name), next)
-	a.Events.Emit(job.NamespaceSet, model.Key(next.Name), describeRetention(keep)).Subject.Namespace = ""
+	a.Events.Emit(job.NamespaceSet, model.Key(next.Name), describeRetention(retention)).Subject.Namespace = ""
 	return nil
 }
 

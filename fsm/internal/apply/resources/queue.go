@@ -40,6 +40,7 @@ func (a *queueApplier) pauseOrResumeQueue(c *command.PauseQueue) *job.Error {
 	if !c.Paused && entry.IsStaleResume(c.Until, old.PausedUntil) {
 		return nil
 	}
+
 	next := tables.EmptyQueue(key)
 	next.Paused = c.Paused
 	next.Retention = old.Retention
@@ -53,14 +54,15 @@ func (a *queueApplier) pauseOrResumeQueue(c *command.PauseQueue) *job.Error {
 		}
 	}
 	a.rows.Put(key, &next)
+
 	if old.Paused == next.Paused && old.PausedUntil == next.PausedUntil {
 		return nil
 	}
-	t := job.QueueResumed
+	event := job.QueueResumed
 	if c.Paused {
-		t = job.QueuePaused
+		event = job.QueuePaused
 	}
-	a.Events.Emit(t, key, c.Reason)
+	a.Events.Emit(event, key, c.Reason)
 	return nil
 }
 
@@ -74,6 +76,7 @@ func (a *queueApplier) deleteQueue(c *command.DeleteQueue) *job.Error {
 	if err := checkQueueEmpty(&info); err != nil {
 		return err
 	}
+
 	a.rows.Remove(key)
 	a.owners.Remove("queue", a.Namespace, c.Queue)
 	a.Events.Emit(job.QueueDeleted, key, "")
@@ -83,42 +86,45 @@ func (a *queueApplier) deleteQueue(c *command.DeleteQueue) *job.Error {
 // checkQueueEmpty returns an error if a queue has jobs that prevent its deletion. Unfinished jobs
 // prevent deletion. So do dead-letter jobs, because they may still be retried.
 func checkQueueEmpty(q *record.QueueInfo) *job.Error {
-	var has []string
-	open, dead := false, false
-	for _, s := range job.States {
-		if n := q.CountsByState[s]; n != 0 && (!s.Terminal() || s.DeadLetter()) {
-			has = append(has, fact.JobsInState.Text(n, s))
-			open = open || !s.Terminal()
-			dead = dead || s.DeadLetter()
+	var blockers []string
+	hasUnfinished, hasDeadLetters := false, false
+	for _, state := range job.States {
+		if n := q.CountsByState[state]; n != 0 && (!state.Terminal() || state.DeadLetter()) {
+			blockers = append(blockers, fact.JobsInState.Text(n, state))
+			hasUnfinished = hasUnfinished || !state.Terminal()
+			hasDeadLetters = hasDeadLetters || state.DeadLetter()
 		}
 	}
-	if len(has) == 0 {
+
+	if len(blockers) == 0 {
 		return nil
 	}
-	return fact.QueueNotEmpty.Reject(q.Name, strings.Join(has, ", "), fact.Optional(open), fact.Optional(dead))
+	return fact.QueueNotEmpty.Reject(q.Name, strings.Join(blockers, ", "), fact.Optional(hasUnfinished), fact.Optional(hasDeadLetters))
 }
 
 // setRetention sets how long the finished jobs of a queue or namespace are kept.
 func (a *queueApplier) setRetention(c *command.SetRetention) *job.Error {
-	keep := c.Retention.OrNil()
+	retention := c.Retention.OrNil()
 	if c.Queue == "" {
-		return a.namespaces.setNamespaceRetention(keep, c.Precondition)
+		return a.namespaces.setNamespaceRetention(retention, c.Precondition)
 	}
+
 	key := a.NamespacedKey(c.Queue)
 	rev := uint64(model.ImplicitRev)
 	if old, ok := a.rows.Get(key); ok {
 		rev = max(rev, old.RetentionRev)
-	} else if keep == nil {
+	} else if retention == nil {
 		return fact.QueueNotFound.Reject(c.Queue)
 	}
 	if err := entry.CheckPrecondition(c.Precondition, "queue", c.Queue, rev); err != nil {
 		return err
 	}
+
 	next := new(*a.rows.EnsureQueue(key))
 	next.RetentionRev = a.Index
-	next.Retention = keep
+	next.Retention = retention
 	a.rows.Put(key, next)
-	a.Events.Emit(job.QueueSet, key, describeRetention(keep))
+	a.Events.Emit(job.QueueSet, key, describeRetention(retention))
 	return nil
 }
 

@@ -34,6 +34,7 @@ func (a *secretApplier) setSecret(c *command.SetSecret, r *command.Result) *job.
 		UpdatedBy:  a.Actor,
 		Rev:        a.Index,
 	}
+
 	old := a.rows.Row(next.Key())
 	if err := entry.CheckPrecondition(c.Precondition, "secret", c.Name, entry.CopyOrZero(old).Rev); err != nil {
 		return err
@@ -42,6 +43,7 @@ func (a *secretApplier) setSecret(c *command.SetSecret, r *command.Result) *job.
 	if old == nil && entry.CountInNamespace(a.rows, a.Namespace) >= job.MaxSecretsPerNamespace {
 		return fact.TooManySecrets.Reject(job.MaxSecretsPerNamespace)
 	}
+
 	if old != nil && bytes.Equal(old.Ciphertext, c.Ciphertext) {
 		return nil // a new UpdatedAt would make nodes withhold the output of running attempts
 	}

@@ -18,6 +18,7 @@ func (a *ClusterApplier) setSettings(c *command.SetSettings) *job.Error {
 	if c.CheckRev && c.ExpectedRev != old.Rev {
 		return fact.SettingsModified.Reject(old.Rev)
 	}
+
 	next := new(*old)
 	next.Rev = a.Index
 	next.UpdatedAt = a.Now
@@ -32,11 +33,13 @@ func (a *ClusterApplier) setSettings(c *command.SetSettings) *job.Error {
 	if slices.Equal(old.Overrides, next.Overrides) {
 		return nil
 	}
+
 	if next.EffectiveSettings().Lease != a.Settings.Lease {
 		next.LongestLease = max(a.Settings.LongestLease, next.EffectiveSettings().Lease)
 	}
 	a.putSettings(next)
-	a.Events.Emit(job.SettingsChanged, "", describeSettingsChange(old, next)).Subject.Namespace = "" // settings belong to no namespace
+	// Settings belong to no namespace.
+	a.Events.Emit(job.SettingsChanged, "", describeSettingsChange(old, next)).Subject.Namespace = ""
 	return nil
 }
 
@@ -55,6 +58,7 @@ func (a *ClusterApplier) confirmShorterLease(c *command.ConfirmShorterLease) *jo
 	if old.Rev != c.SettingsRev || a.Settings.LongestLease == a.Settings.Lease {
 		return nil
 	}
+
 	next := new(*old)
 	next.LongestLease = 0
 	a.putSettings(next)
@@ -68,12 +72,14 @@ func (a *ClusterApplier) resumeCluster(c *command.ResumeCluster) *job.Error {
 	if !old.Paused && !endsDelay {
 		return nil
 	}
+
 	next := new(*old)
 	next.Paused = false
 	if endsDelay {
 		next.RestoreDelayDuration = 0
 	}
 	a.putSettings(next)
+
 	if old.Paused {
 		a.ticks.EndClusterPause()
 	}
@@ -85,8 +91,8 @@ func (a *ClusterApplier) resumeCluster(c *command.ResumeCluster) *job.Error {
 func describeSettingsChange(old, next *model.SettingsRow) string {
 	var parts []string
 	for _, s := range model.AllSettings() {
-		if was, is := formatSetting(old, &s), formatSetting(next, &s); was != is {
-			parts = append(parts, s.Name+" "+was+" → "+is)
+		if before, after := formatSetting(old, &s), formatSetting(next, &s); before != after {
+			parts = append(parts, s.Name+" "+before+" → "+after)
 		}
 	}
 	return strings.Join(parts, ", ")

@@ -36,14 +36,15 @@ type runChainLimiter struct {
 func newRunChainLimiter(origin *model.Run, findRun func(job.ID) (*model.Run, error)) (*runChainLimiter, error) {
 	root, link := origin, entry.CopyOrZero(origin.Chain)
 	if link.Root != 0 {
-		r, err := findRun(link.Root)
+		stored, err := findRun(link.Root)
 		if err != nil {
 			return nil, err
 		}
-		if r != nil {
-			root = r
+		if stored != nil {
+			root = stored
 		}
 	}
+
 	link.Root = root.ID
 	link.Depth++
 	if !slices.Contains(link.AncestorWorkflows, origin.Workflow) {
@@ -56,9 +57,11 @@ func newRunChainLimiter(origin *model.Run, findRun func(job.ID) (*model.Run, err
 // It returns an error if the new run would exceed one of the chain's limits.
 func (c *runChainLimiter) admit(spec *model.RunSpec, now job.Time) (*model.RunChain, *job.Error) {
 	if c.startsNewChain(spec, now) {
-		c.totals.RecursiveRuns++ // after this increment, startsNewChain returns false, so no second run can start a new chain
+		// After this increment, startsNewChain returns false, so no second run can start a new chain.
+		c.totals.RecursiveRuns++
 		return c.causingRun.Chain, nil
 	}
+
 	root := c.childPosition.Root
 	recursive := spec.LoopStep == "" && slices.Contains(c.childPosition.AncestorWorkflows, spec.Workflow)
 	switch {
@@ -73,8 +76,10 @@ func (c *runChainLimiter) admit(spec *model.RunSpec, now job.Time) (*model.RunCh
 	case c.totals.OpenSteps+spec.StepCount > job.MaxChainOpenSteps:
 		return nil, fact.ChainTooManyOpenSteps.Reject(spec.Workflow, root, job.MaxChainOpenSteps)
 	}
+
 	c.totals.Runs++
-	c.totals.OpenRuns++ // this in-memory count is only for later calls to admit; Runs.Store updates the count in the root run's row
+	// The open counts are only for later calls to admit. Runs.Store updates the counts in the root run's row.
+	c.totals.OpenRuns++
 	c.totals.OpenSteps += spec.StepCount
 	if recursive {
 		c.totals.RecursiveRuns++
@@ -89,7 +94,8 @@ func (c *runChainLimiter) admit(spec *model.RunSpec, now job.Time) (*model.RunCh
 //   - The root run started at least job.ChainRestartAfter ago.
 //   - The chain has no earlier recursive run or restart.
 func (c *runChainLimiter) startsNewChain(spec *model.RunSpec, now job.Time) bool {
-	restartsRoot := c.childPosition.Depth == 1 && spec.Cause.Kind == causeKindDetachedRun && spec.Workflow == c.causingRun.Workflow
+	restartsRoot := c.childPosition.Depth == 1 &&
+		spec.Cause.Kind == causeKindDetachedRun && spec.Workflow == c.causingRun.Workflow
 	return restartsRoot && c.totals.RecursiveRuns == 0 && now.Sub(c.causingRun.StartedAt) >= job.ChainRestartAfter
 }
 
@@ -97,13 +103,13 @@ func (c *runChainLimiter) startsNewChain(spec *model.RunSpec, now job.Time) bool
 // does not wait for it to finish.
 const causeKindDetachedRun = "run"
 
-// saveChainTotals stores the chain's run counts, which c.admit has updated, in the row of the
-// chain's root run. It does nothing if c is nil.
-func (a *runChainer) saveChainTotals(c *runChainLimiter) {
-	if c != nil {
-		a.updateChainTotals(c.childPosition.Root, func(t *model.ChainTotals) {
-			t.Runs = c.totals.Runs
-			t.RecursiveRuns = c.totals.RecursiveRuns
+// saveChainTotals stores the chain's run counts, which admit has updated, in the row of the
+// chain's root run. It does nothing if chain is nil.
+func (a *runChainer) saveChainTotals(chain *runChainLimiter) {
+	if chain != nil {
+		a.updateChainTotals(chain.childPosition.Root, func(t *model.ChainTotals) {
+			t.Runs = chain.totals.Runs
+			t.RecursiveRuns = chain.totals.RecursiveRuns
 		})
 	}
 }
@@ -112,23 +118,24 @@ func (a *runChainer) saveChainTotals(c *runChainLimiter) {
 // The previous version is nil for a new run, and the new version is nil for a deleted run. It does
 // not increment ChainTotals.Runs for a new run, because the admit method has already done so.
 func (a *runChainer) CountRun(old, next *model.Run) {
-	r := cmp.Or(next, old)
-	if r.Chain == nil || r.Chain.Root == 0 {
+	run := cmp.Or(next, old)
+	if run.Chain == nil || run.Chain.Root == 0 {
 		return
 	}
 	if next == nil {
-		a.updateChainTotals(r.Chain.Root, func(t *model.ChainTotals) { t.Runs-- })
+		a.updateChainTotals(run.Chain.Root, func(t *model.ChainTotals) { t.Runs-- })
 	}
 	if store.IsOpenRun(old) == store.IsOpenRun(next) {
 		return
 	}
-	n := int64(1)
+
+	delta := int64(1)
 	if store.IsOpenRun(old) {
-		n = -1
+		delta = -1
 	}
-	a.updateChainTotals(r.Chain.Root, func(t *model.ChainTotals) {
-		t.OpenRuns += n
-		t.OpenSteps += n * r.StepCount
+	a.updateChainTotals(run.Chain.Root, func(t *model.ChainTotals) {
+		t.OpenRuns += delta
+		t.OpenSteps += delta * run.StepCount
 	})
 }
 
@@ -161,10 +168,11 @@ func (a *runChainer) admitRunToChain(c *command.StartRun) (link *model.RunChain,
 		}
 		return link, nil
 	}
+
 	chain := entry.Must(newRunChainLimiter(origin, a.runs.Read))
-	link, limit := chain.admit(&c.Spec, a.LeaderClock)
-	if limit != nil {
-		return nil, limit
+	link, exceeded := chain.admit(&c.Spec, a.LeaderClock)
+	if exceeded != nil {
+		return nil, exceeded
 	}
 	a.saveChainTotals(chain)
 	return link, nil
@@ -180,11 +188,14 @@ func (a *runChainer) admitRunToChain(c *command.StartRun) (link *model.RunChain,
 //   - It is detached, and the namespace has too many unfinished runs.
 //   - The namespace is too far above its stored_bytes quota.
 //   - Its workflow was deleted after the leader computed c.
-func (a *runChainer) newChildRuns(parent *model.Run, c *command.AdvanceRun) (ch *runChainLimiter, children []*model.Run, ended []model.RunMessage) {
+func (a *runChainer) newChildRuns(
+	parent *model.Run, c *command.AdvanceRun,
+) (chain *runChainLimiter, children []*model.Run, ended []model.RunMessage) {
 	if len(c.RunsToStart) == 0 {
 		return nil, nil, c.StepEndedMessages
 	}
-	ch = entry.Must(newRunChainLimiter(parent, a.runs.Read))
+
+	chain = entry.Must(newRunChainLimiter(parent, a.runs.Read))
 	ended = slices.Clone(c.StepEndedMessages)
 	detached := int64(0)
 	for i := range c.RunsToStart {
@@ -193,6 +204,7 @@ func (a *runChainer) newChildRuns(parent *model.Run, c *command.AdvanceRun) (ch 
 			ended = appendStartFailure(ended, spec, "run", missing.Message)
 			continue
 		}
+
 		step := spec.Cause.Name
 		if spec.Parent != nil {
 			step = spec.Parent.Step
@@ -201,11 +213,13 @@ func (a *runChainer) newChildRuns(parent *model.Run, c *command.AdvanceRun) (ch 
 			ended = appendStartFailure(ended, spec, exceeded.Code, exceeded.Message)
 			continue
 		}
-		link, limit := ch.admit(spec, a.LeaderClock)
+
+		link, limit := chain.admit(spec, a.LeaderClock)
 		if limit != nil {
 			ended = appendStartFailure(ended, spec, limit.Code, limit.Message)
 			continue
 		}
+
 		if spec.Parent == nil {
 			detached++
 		}
@@ -218,7 +232,7 @@ func (a *runChainer) newChildRuns(parent *model.Run, c *command.AdvanceRun) (ch 
 		children = append(children, child)
 		a.Events.EmitRun(job.RunSubmitted, child, child.Workflow)
 	}
-	return ch, children, ended
+	return chain, children, ended
 }
 
 // appendStartFailure records that the workflow run described by spec could not start. It appends a

@@ -62,6 +62,7 @@ func New(ctx *entry.Context, t *tables.Set, stores *store.Components, jobRules *
 		inbox:       inbox,
 		transitions: transitions,
 	}
+
 	return &Components{
 		Workflows:   workflows,
 		Chains:      chains,

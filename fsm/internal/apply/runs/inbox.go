@@ -44,7 +44,7 @@ const maxInboxMessages = 1000
 //	messages in the inbox             spill outputs larger than
 //	any number                        maxInboxOutputBytes
 //	at least minInboxLengthToSpill    maxInlineOutputBytes
-//	at least backlogInboxLength       maxBacklogOutputBytes
+//	at least BacklogInboxLength       MaxBacklogOutputBytes
 const (
 	maxInboxOutputBytes   = 256 << 10
 	minInboxLengthToSpill = 8
@@ -71,28 +71,31 @@ func shouldSpillOutput(output, messages int) bool {
 const MinInboxLengthToShorten = 256
 
 // Append appends a message to the inbox of a run. It does nothing if the run was deleted.
-func (a *Inbox) Append(id job.ID, m *model.RunMessage, text string) {
+func (a *Inbox) Append(id job.ID, msg *model.RunMessage, text string) {
 	old := a.runs.Find(id)
-	if old == nil || isRedundantMessage(old.Inbox, m) {
+	if old == nil || isRedundantMessage(old.Inbox, msg) {
 		return
 	}
+
 	next := new(*old)
-	if m.Force && m.Kind == model.RunCompensate {
+	if msg.Force && msg.Kind == model.RunCompensate {
 		next.MayUndoThrough = *a.LastID
 	}
-	m.At = cmp.Or(m.At, a.Now) // a signal forwarded from another run keeps its original timestamp
-	if m.Kind == model.RunStepEnded && shouldSpillOutput(len(m.Payload), len(old.Inbox)) {
-		m = a.spillOutput(old, *m)
+
+	msg.At = cmp.Or(msg.At, a.Now) // a signal forwarded from another run keeps its original timestamp
+	if msg.Kind == model.RunStepEnded && shouldSpillOutput(len(msg.Payload), len(old.Inbox)) {
+		msg = a.spillOutput(old, *msg)
 	}
-	if m.Kind == model.RunStepEnded && len(old.Inbox) >= MinInboxLengthToShorten {
-		m = trimRunMessage(*m)
+	if msg.Kind == model.RunStepEnded && len(old.Inbox) >= MinInboxLengthToShorten {
+		msg = trimRunMessage(*msg)
 	}
-	if m.Kind == model.RunRetry || m.Kind == model.RunCompensate {
-		next.ReopenedBy = cmp.Or(m.By, old.ReopenedBy)
+	if msg.Kind == model.RunRetry || msg.Kind == model.RunCompensate {
+		next.ReopenedBy = cmp.Or(msg.By, old.ReopenedBy)
 	}
-	next.Inbox = append(old.Inbox, *m) // versions share the array, and none reads past its own length
-	next.NoteInboxMessage(m)
-	a.runs.Grow(next, record.InboxMessageSize(m))
+
+	next.Inbox = append(old.Inbox, *msg) // versions share the array, and none reads past its own length
+	next.NoteInboxMessage(msg)
+	a.runs.Grow(next, record.InboxMessageSize(msg))
 	a.Events.EmitRun(job.RunNotified, next, text)
 }
 
@@ -119,6 +122,7 @@ func isRedundantMessage(inbox []model.RunMessage, m *model.RunMessage) bool {
 	if m.Kind != model.RunCancel && m.Kind != model.RunPause {
 		return false
 	}
+
 	for i := range slices.Backward(inbox) {
 		switch inbox[i].Kind {
 		case m.Kind:
@@ -152,14 +156,14 @@ func countsTowardInboxLimit(kind model.RunMessageKind) bool {
 // inboxFull reports whether another client message with a payload of size bytes would exceed the
 // inbox's limits.
 func inboxFull(inbox []model.RunMessage, size int) bool {
-	n := 0
+	count := 0
 	for i := range inbox {
 		if countsTowardInboxLimit(inbox[i].Kind) {
-			n++
+			count++
 			size += len(inbox[i].Payload)
 		}
 	}
-	return n >= maxInboxMessages || n > 0 && size > job.MaxRunSignalBytes
+	return count >= maxInboxMessages || count > 0 && size > job.MaxRunSignalBytes
 }
 
 // spillOutput moves m's payload to a separate row and returns a message that refers to that row.
@@ -168,6 +172,7 @@ func (a *Inbox) spillOutput(run *model.Run, m model.RunMessage) *model.RunMessag
 	for i := len(run.Inbox) - 1; i >= 0 && m.SpilledPayloadRow == 1; i-- {
 		m.SpilledPayloadRow = run.Inbox[i].SpilledPayloadRow + 1
 	}
+
 	ref := model.SpilledPayloadItemRef(run.ID, m.SpilledPayloadRow)
 	a.items.Put(ref, &model.RunItem{StepRef: ref, State: job.StepCompleted, Output: m.Payload})
 	m.Payload = nil
@@ -188,6 +193,7 @@ func (a *Inbox) sendRunMessage(c *command.SendRunMessage, r *command.Result) *jo
 	if err != nil {
 		return err
 	}
+
 	if c.Message.Kind == model.RunResume && c.Message.Run == 0 { // a user sent it, not the parent
 		if err := a.checkParentNotPaused(old); err != nil {
 			return err
@@ -205,14 +211,15 @@ func (a *Inbox) sendRunMessage(c *command.SendRunMessage, r *command.Result) *jo
 	if err := a.quotas.AdmitRunMessage(old, &c.Message); err != nil {
 		return err
 	}
-	m := c.Message
-	m.By = a.Actor
-	m.At = a.Now
-	if m.Kind == model.RunAdmit && old.HasRolloutLock() {
-		a.locks.take(old, &m)
+
+	msg := c.Message
+	msg.By = a.Actor
+	msg.At = a.Now
+	if msg.Kind == model.RunAdmit && old.HasRolloutLock() {
+		a.locks.take(old, &msg)
 	}
 	r.Job = old.ID
-	a.Append(old.ID, &m, m.Kind.String())
+	a.Append(old.ID, &msg, msg.Kind.String())
 	return nil
 }
 
@@ -221,8 +228,8 @@ func isStaleVote(r *model.Run, m *model.RunMessage) bool {
 	if m.Kind != model.RunVote || m.AttemptID == 0 {
 		return false
 	}
-	st := r.Step(m.Step)
-	return st == nil || st.State != job.StepWaiting || st.AttemptID != m.AttemptID
+	step := r.Step(m.Step)
+	return step == nil || step.State != job.StepWaiting || step.AttemptID != m.AttemptID
 }
 
 // copyOutputs fills in step and item outputs in c.Transition. Each entry of c.OutputRefs
@@ -240,10 +247,11 @@ func (a *Inbox) copyOutputs(run *model.Run, c *command.AdvanceRun) *job.Error {
 		if output == nil || ref.InboxIndex < 0 || ref.InboxIndex >= len(run.Inbox) {
 			return fact.InvalidOutputReference.Reject(run.ID, ref)
 		}
-		m := &run.Inbox[ref.InboxIndex]
-		*output = m.Payload
-		if m.SpilledPayloadRow != 0 {
-			row := entry.Load(a.items.Get, model.SpilledPayloadItemRef(run.ID, m.SpilledPayloadRow))
+
+		msg := &run.Inbox[ref.InboxIndex]
+		*output = msg.Payload
+		if msg.SpilledPayloadRow != 0 {
+			row := entry.Load(a.items.Get, model.SpilledPayloadItemRef(run.ID, msg.SpilledPayloadRow))
 			if row != nil {
 				*output = row.Output
 			}
@@ -263,6 +271,7 @@ func (a *Inbox) checkParentNotPaused(r *model.Run) *job.Error {
 		}
 		origin = parent
 	}
+
 	if origin == r {
 		return nil
 	}

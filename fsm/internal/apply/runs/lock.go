@@ -43,6 +43,7 @@ func (a *rolloutLocker) take(target *model.Run, admission *model.RunMessage) {
 	if i := indexOfUse(uses, target); i >= 0 && target.CompensationRequested {
 		use = uses[i] // the target's parent is now the compensation, which started later
 	}
+
 	switch n := len(uses); {
 	case n > 0 && isNewer(uses[n-1], use) && !a.mayUndo(target, root, uses[n-1]):
 		admission.Error = supersededError(target, root.ID, uses[n-1].Rollout)
@@ -68,6 +69,7 @@ func (a *rolloutLocker) mayUndo(target, root *model.Run, newer record.LockUse) b
 	if !target.CompensationRequested {
 		return false
 	}
+
 	origin := target // the run in which the rollback began
 	for origin != nil && origin.CompensationRequested && origin.Parent != nil {
 		origin = a.runs.Find(origin.Parent.Run)
@@ -75,6 +77,7 @@ func (a *rolloutLocker) mayUndo(target, root *model.Run, newer record.LockUse) b
 	if origin == nil || origin.ID == root.ID {
 		return newer.Rollout <= max(root.ID, root.MayUndoThrough)
 	}
+
 	for r := a.runs.Find(newer.Target); r != nil && r.Parent != nil; r = a.runs.Find(r.Parent.Run) {
 		if r.Parent.Run == origin.ID {
 			return true
@@ -110,6 +113,7 @@ func (a *rolloutLocker) removeLockUse(r *model.Run) {
 	if !r.HasRolloutLock() || !leftAgentUnchanged(r) {
 		return
 	}
+
 	key, uses := a.lockUses(r)
 	switch i := indexOfUse(uses, r); {
 	case i < 0:

@@ -78,12 +78,12 @@ func (a *runApplier) startRun(c *command.StartRun, r *command.Result) *job.Error
 
 // claimRunKey stores the idempotency key of a new run, if it has one. A run of a deleted namespace may
 // still hold the key. That run loses it, so that deleting the old run does not delete the new run's key.
-func (a *runApplier) claimRunKey(r *model.Run, bodyHash []byte) {
-	if r.IdempotencyKey == "" {
+func (a *runApplier) claimRunKey(run *model.Run, bodyHash []byte) {
+	if run.IdempotencyKey == "" {
 		return
 	}
 
-	key := record.RunIdempotencyKey(r.Namespace, r.IdempotencyKey)
+	key := record.RunIdempotencyKey(run.Namespace, run.IdempotencyKey)
 	if owner := entry.Load(a.keys.Get, key); owner.ID != 0 {
 		if old := a.runs.Find(owner.ID); old != nil {
 			next := new(*old)
@@ -91,7 +91,7 @@ func (a *runApplier) claimRunKey(r *model.Run, bodyHash []byte) {
 			a.runs.Store(old, next)
 		}
 	}
-	a.keys.Put(key, r.ID, bodyHash)
+	a.keys.Put(key, run.ID, bodyHash)
 }
 
 // deleteRuns deletes the listed workflow runs that have finished. It keeps a child run whose parent
@@ -106,8 +106,8 @@ func (a *runApplier) deleteRuns(c *command.DeleteRuns, r *command.Result) *job.E
 		if c.FinishedBy != 0 && run.FinishedAt > c.FinishedBy {
 			continue // the run was retried, and finished again after the caller selected it
 		}
-		orphan := c.AllNamespaces && a.Catalog.InDeletedNamespace(run.Namespace, id)
-		if !orphan && mayContinue(run) {
+		isOrphan := c.AllNamespaces && a.Catalog.InDeletedNamespace(run.Namespace, id)
+		if !isOrphan && mayContinue(run) {
 			continue
 		}
 		if run.Parent != nil {
@@ -147,26 +147,26 @@ func mayContinue(r *model.Run) bool {
 // are exempt, so that deduplication still works after a workflow's identity changes. This is safe
 // because clients cannot use those keys.
 func (a *runApplier) checkMayShareRunKey(key string, id job.ID) *job.Error {
-	p := a.PrincipalNamed(a.Actor)
-	if a.OperatesNamespace(p) || model.IsTriggerIdempotencyKey(key) {
+	caller := a.PrincipalNamed(a.Actor)
+	if a.OperatesNamespace(caller) || model.IsTriggerIdempotencyKey(key) {
 		return nil
 	}
 
-	r := a.runs.Find(id)
-	if r != nil && p.CheckOwned(access.Target{Namespace: r.Namespace, Workflow: r.Workflow}, r.CreatedBy) != nil {
-		return jobs.ErrKeyUsedByOther(p, fact.IdempotencyKey.Text())
+	run := a.runs.Find(id)
+	if run != nil && caller.CheckOwned(access.Target{Namespace: run.Namespace, Workflow: run.Workflow}, run.CreatedBy) != nil {
+		return jobs.ErrKeyUsedByOther(caller, fact.IdempotencyKey.Text())
 	}
 	return nil
 }
 
 // addStartInitiators sets the initiators of the new run that c starts.
-func (a *runApplier) addStartInitiators(r *model.Run, c *command.StartRun) {
-	AddInitiators(r, a.Actor, c.Initiator)
+func (a *runApplier) addStartInitiators(run *model.Run, c *command.StartRun) {
+	AddInitiators(run, a.Actor, c.Initiator)
 	if c.TriggeringRunID == 0 {
 		return
 	}
 	origin := a.runs.Find(c.TriggeringRunID)
 	if origin != nil {
-		inheritInitiators(r, origin)
+		inheritInitiators(run, origin)
 	}
 }

@@ -24,30 +24,31 @@ func (a *Inbox) NotifyStepEnded(old, j *model.Job) {
 // StepEndedMessage returns the inbox message that reports a finished job's outcome to its run. j
 // must be in a terminal state and have a RunStep.
 func StepEndedMessage(j *model.Job) *model.RunMessage {
-	m := &model.RunMessage{
+	msg := &model.RunMessage{
 		Kind:  model.RunStepEnded,
 		Step:  j.RunStep.Step,
 		Item:  j.RunStep.Item,
 		Job:   j.ID,
 		State: job.StepFailed,
 	}
+
 	switch j.State { //nolint:exhaustive // only terminal states occur here
 	case job.Completed:
-		m.State = job.StepCompleted
-		m.Payload = StepOutput(j)
-		if j.ResultDiscarded || len(m.Payload) > job.MaxStepOutputBytes {
-			m.Payload = nil
-			m.OutputOmitted = true
+		msg.State = job.StepCompleted
+		msg.Payload = StepOutput(j)
+		if j.ResultDiscarded || len(msg.Payload) > job.MaxStepOutputBytes {
+			msg.Payload = nil
+			msg.OutputOmitted = true
 		}
 	case job.Cancelled:
-		m.State = job.StepCancelled
+		msg.State = job.StepCancelled
 	case job.TimedOut:
-		m.State = job.StepTimedOut
+		msg.State = job.StepTimedOut
 	}
-	if m.State != job.StepCompleted {
-		m.Error = &job.RunError{Kind: j.State.String(), Message: cmp.Or(j.CancelReason, fact.StepJobFinished.Text(j.ID, j.State))}
+	if msg.State != job.StepCompleted {
+		msg.Error = &job.RunError{Kind: j.State.String(), Message: cmp.Or(j.CancelReason, fact.StepJobFinished.Text(j.ID, j.State))}
 		if j.Error != nil && j.State != job.Cancelled {
-			m.Error = &job.RunError{
+			msg.Error = &job.RunError{
 				Kind:       j.Error.Kind,
 				BaseKinds:  j.Error.BaseKinds,
 				Message:    record.TruncateEventDetail(j.Error.Message),
@@ -56,33 +57,34 @@ func StepEndedMessage(j *model.Job) *model.RunMessage {
 			}
 		}
 		if !j.EverStarted() {
-			m.Flags = model.JobNeverStarted
+			msg.Flags = model.JobNeverStarted
 		}
 		// A handler can also report this kind, but then the job has started.
 		if j.Error != nil && j.Error.Kind == model.AgentUnreachableErrorKind {
-			m.State = job.StepFailed
-			m.Error.Kind = model.AgentUnreachableErrorKind
+			msg.State = job.StepFailed
+			msg.Error.Kind = model.AgentUnreachableErrorKind
 			if j.EverStarted() {
-				m.Error.Kind = model.AgentLostErrorKind
+				msg.Error.Kind = model.AgentLostErrorKind
 			}
 		}
 		if j.Error != nil && j.Error.Kind == model.AgentUnsuitableErrorKind {
-			m.State = job.StepFailed
-			m.Error.Kind = model.AgentUnsuitableErrorKind
+			msg.State = job.StepFailed
+			msg.Error.Kind = model.AgentUnsuitableErrorKind
 		}
-		m.Error.Step = j.RunStep.Step
-		m.Error.Item = j.RunStep.Item
+		msg.Error.Step = j.RunStep.Step
+		msg.Error.Item = j.RunStep.Item
 	}
+
 	if j.Warning != "" {
-		m.Warnings = []model.RunWarning{{Step: m.Step, Job: j.ID, Message: j.Warning}}
+		msg.Warnings = []model.RunWarning{{Step: msg.Step, Job: j.ID, Message: j.Warning}}
 	}
 	if hasDurableWork(j.Steps) {
-		m.Flags |= model.HasDurableWork
+		msg.Flags |= model.HasDurableWork
 	}
-	if m.Item == 0 { // omit the summary of durable steps for a loop item, because a run may have a million items
-		m.JobSteps = model.SummarizeSteps(j.Steps)
+	if msg.Item == 0 { // omit the summary of durable steps for a loop item, because a run may have a million items
+		msg.JobSteps = model.SummarizeSteps(j.Steps)
 	}
-	return m
+	return msg
 }
 
 // hasDurableWork reports whether a job with the steps s, which may be nil, may have completed more than sleeps and
@@ -91,6 +93,7 @@ func hasDurableWork(s *job.Steps) bool {
 	if s == nil {
 		return false
 	}
+
 	didWork := func(step job.Step) bool {
 		if step.Children != nil && step.Children.Stored > 0 {
 			return true
@@ -98,7 +101,8 @@ func hasDurableWork(s *job.Steps) bool {
 		return step.Error == nil && step.Kind != job.StepSleep && step.Kind != job.StepSignal
 	}
 	hasChildren := func(step job.ChildStep) bool { return step.Children.Stored > 0 }
-	return s.More > 0 || s.Continuations > 0 || slices.ContainsFunc(s.Done, didWork) || slices.ContainsFunc(s.ChildSteps, hasChildren)
+	return s.More > 0 || s.Continuations > 0 ||
+		slices.ContainsFunc(s.Done, didWork) || slices.ContainsFunc(s.ChildSteps, hasChildren)
 }
 
 // StepOutput returns the result of j as the output of a step.

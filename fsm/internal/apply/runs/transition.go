@@ -40,7 +40,8 @@ func (a *TransitionApplier) ApplyPrepared(c *command.AdvanceRun, id job.ID, r *c
 	}
 
 	run := a.runs.Find(id)
-	isCurrent := run != nil && run.TransitionCount == c.ExpectedTransitionCount && len(run.Inbox) == c.Transition.ConsumedMessageCount
+	isCurrent := run != nil && run.TransitionCount == c.ExpectedTransitionCount &&
+		len(run.Inbox) == c.Transition.ConsumedMessageCount
 	if !isCurrent || a.reopensRunWithoutWorkflow(run, c) {
 		return nil
 	}
@@ -61,19 +62,19 @@ func (a *TransitionApplier) ApplyPrepared(c *command.AdvanceRun, id job.ID, r *c
 		}
 	}
 	for i := range c.MessagesToRuns {
-		if of := c.MessagesToRuns[i].NewParentStep; of != nil {
-			of.Run = id
+		if ref := c.MessagesToRuns[i].NewParentStep; ref != nil {
+			ref.Run = id
 		}
 	}
 
 	// Use a separate result, because advanceRun would overwrite r.Job.
-	var own command.Result
-	if err := a.advanceRun(c, &own); err != nil {
+	var result command.Result
+	if err := a.advanceRun(c, &result); err != nil {
 		return err
 	}
 	r.Run = id
 	r.Transitioned = true
-	r.Dispatched = own.Dispatched
+	r.Dispatched = result.Dispatched
 	return nil
 }
 
@@ -100,15 +101,15 @@ func (a *TransitionApplier) advanceRun(c *command.AdvanceRun, r *command.Result)
 
 	// The leader could not know this entry's log index when it planned the transition.
 	for i := range next.Steps {
-		if s := &next.Steps[i]; s.State == job.StepWaiting && s.WaitStartLogIndex == 0 {
-			s.WaitStartLogIndex = a.Index
+		if step := &next.Steps[i]; step.State == job.StepWaiting && step.WaitStartLogIndex == 0 {
+			step.WaitStartLogIndex = a.Index
 		}
 	}
 	for i := range c.Transition.ChangedItems {
-		if it := &c.Transition.ChangedItems[i]; it.Removed {
-			a.runs.PutItem(next, it.StepRef, nil)
+		if item := &c.Transition.ChangedItems[i]; item.Removed {
+			a.runs.PutItem(next, item.StepRef, nil)
 		} else {
-			a.runs.PutItem(next, it.StepRef, it)
+			a.runs.PutItem(next, item.StepRef, item)
 		}
 	}
 
@@ -129,19 +130,19 @@ func (a *TransitionApplier) advanceRun(c *command.AdvanceRun, r *command.Result)
 func (a *TransitionApplier) startWorkAndStore(old, next *model.Run, c *command.AdvanceRun, r *command.Result) {
 	r.Job = next.ID
 	r.Dispatched = len(c.JobsToSubmit) > 0
-	find := next.StepFinder(len(c.JobsToSubmit) + len(c.RunsToStart) + len(c.MessagesToRuns) + len(c.StepEndedMessages))
-	rejected := a.insertStepJobs(next, find, c, r)
+	findStep := next.StepFinder(len(c.JobsToSubmit) + len(c.RunsToStart) + len(c.MessagesToRuns) + len(c.StepEndedMessages))
+	rejected := a.insertStepJobs(next, findStep, c, r)
 	for i := range c.MessagesToRuns {
-		a.linkStepToJobOrRun(next, find, c.MessagesToRuns[i].NewParentStep, 0, c.MessagesToRuns[i].Run)
+		a.linkStepToJobOrRun(next, findStep, c.MessagesToRuns[i].NewParentStep, 0, c.MessagesToRuns[i].Run)
 	}
 
 	chain, children, ended := a.chains.newChildRuns(next, c)
 	ended = slices.Concat(ended, rejected)
 	for _, child := range children {
-		a.linkStepToJobOrRun(next, find, child.Parent, 0, child.ID)
+		a.linkStepToJobOrRun(next, findStep, child.Parent, 0, child.ID)
 	}
 	for i := range ended {
-		a.linkStepToJobOrRun(next, find, &job.StepRef{Run: next.ID, Step: ended[i].Step, Item: ended[i].Item}, 0, 0)
+		a.linkStepToJobOrRun(next, findStep, &job.StepRef{Run: next.ID, Step: ended[i].Step, Item: ended[i].Item}, 0, 0)
 	}
 
 	// Store the parent run before its children. If the parent is the root of its chain, storing a
@@ -179,20 +180,22 @@ func (a *TransitionApplier) reopensRunWithoutWorkflow(r *model.Run, c *command.A
 
 // insertStepJobs creates the jobs of a transition. It returns a failed step result for each job that
 // the namespace has no room for.
-func (a *TransitionApplier) insertStepJobs(run *model.Run, find func(string) *model.RunStep, c *command.AdvanceRun, r *command.Result) (rejected []model.RunMessage) {
+func (a *TransitionApplier) insertStepJobs(
+	run *model.Run, findStep func(string) *model.RunStep, c *command.AdvanceRun, r *command.Result,
+) (rejected []model.RunMessage) {
 	for i := range c.JobsToSubmit {
-		s := &c.JobsToSubmit[i]
-		if s.RunStep != nil {
-			if exceeded := a.quotas.CheckStepStorage(run, s.RunStep.Step); exceeded != nil {
-				rejected = append(rejected, stepFailure(*s.RunStep, exceeded.Code, exceeded.Message))
-				r.Dispatched = r.Dispatched && s.Assign == nil
+		submit := &c.JobsToSubmit[i]
+		if submit.RunStep != nil {
+			if exceeded := a.quotas.CheckStepStorage(run, submit.RunStep.Step); exceeded != nil {
+				rejected = append(rejected, stepFailure(*submit.RunStep, exceeded.Code, exceeded.Message))
+				r.Dispatched = r.Dispatched && submit.Assign == nil
 				continue
 			}
 		}
 
-		id, dispatched := a.submissions.InsertJob(s, 0, run)
-		r.Dispatched = r.Dispatched && dispatched == (s.Assign != nil)
-		a.linkStepToJobOrRun(run, find, s.RunStep, id, 0)
+		id, dispatched := a.submissions.InsertJob(submit, 0, run)
+		r.Dispatched = r.Dispatched && dispatched == (submit.Assign != nil)
+		a.linkStepToJobOrRun(run, findStep, submit.RunStep, id, 0)
 	}
 	return rejected
 }
@@ -200,17 +203,19 @@ func (a *TransitionApplier) insertStepJobs(run *model.Run, find func(string) *mo
 // linkStepToJobOrRun records which job or child run executes a step or loop item. It modifies the
 // step in place. This is safe because the step belongs to a new version of the workflow run, which
 // readers cannot see yet.
-func (a *TransitionApplier) linkStepToJobOrRun(run *model.Run, find func(string) *model.RunStep, ref *job.StepRef, id, child job.ID) {
+func (a *TransitionApplier) linkStepToJobOrRun(
+	run *model.Run, findStep func(string) *model.RunStep, ref *job.StepRef, jobID, childRunID job.ID,
+) {
 	if ref == nil {
 		return
 	}
 	if ref.Item > 0 {
-		a.runs.PutItem(run, *ref, &model.RunItem{StepRef: *ref, State: job.StepRunning, Job: id, Child: child})
+		a.runs.PutItem(run, *ref, &model.RunItem{StepRef: *ref, State: job.StepRunning, Job: jobID, Child: childRunID})
 		return
 	}
-	if s := find(ref.Step); s != nil {
-		s.Job = id
-		s.Run = child
+	if s := findStep(ref.Step); s != nil {
+		s.Job = jobID
+		s.Run = childRunID
 	}
 }
 
@@ -239,25 +244,25 @@ func (a *TransitionApplier) cancelJobsAndMessageRuns(run *model.Run, c *command.
 		_ = a.control.CancelJob(&command.Cancel{Job: id, Reason: fact.CancelledByRun.Text(c.Run)}, new(command.Result))
 	}
 	for i := range c.MessagesToRuns {
-		x := &c.MessagesToRuns[i]
-		a.reparentRun(run, x)
-		a.inbox.Append(x.Run, new(x.Message), x.Message.Kind.String())
+		delivery := &c.MessagesToRuns[i]
+		a.reparentRun(run, delivery)
+		a.inbox.Append(delivery.Run, new(delivery.Message), delivery.Message.Kind.String())
 	}
 }
 
 // reparentRun attaches a finished child run to a new parent step, so that the child can be
 // compensated or retried.
-func (a *TransitionApplier) reparentRun(parent *model.Run, x *command.MessageToRun) {
-	if x.NewParentStep == nil {
+func (a *TransitionApplier) reparentRun(parent *model.Run, delivery *command.MessageToRun) {
+	if delivery.NewParentStep == nil {
 		return
 	}
-	old := a.runs.Find(x.Run)
+	old := a.runs.Find(delivery.Run)
 	if old == nil {
 		return
 	}
 
 	next := new(*old)
-	next.Parent = x.NewParentStep
+	next.Parent = delivery.NewParentStep
 	next.ReopenedBy = parent.ReopenedBy
 	a.runs.Store(old, next)
 }
@@ -298,9 +303,9 @@ func (a *TransitionApplier) claimRequest(c *command.ClaimRequest) *job.Error {
 	if err != nil {
 		return err
 	}
-	s := old.Step(c.Step)
-	isCurrentAttempt := s != nil && s.AttemptID == c.AttemptID
-	if !isCurrentAttempt || s.Unsent == c.Release { // a request can be claimed only once, until it is released
+	step := old.Step(c.Step)
+	isCurrentAttempt := step != nil && step.AttemptID == c.AttemptID
+	if !isCurrentAttempt || step.Unsent == c.Release { // a request can be claimed only once, until it is released
 		return fact.NoUnsentRequest.Reject(c.Step, c.Run, c.AttemptID)
 	}
 

@@ -62,6 +62,7 @@ func (a *WorkflowApplier) setWorkflow(c *command.SetWorkflow, r *command.Result)
 	if err != nil {
 		return err
 	}
+
 	next := &model.Workflow{Namespace: a.Namespace, Name: c.Name, CreatedAt: a.Now, CreatedAfterID: *a.LastID}
 	r.Existing = old != nil
 	if old != nil {
@@ -71,12 +72,14 @@ func (a *WorkflowApplier) setWorkflow(c *command.SetWorkflow, r *command.Result)
 		}
 		*next = *old
 	}
+
 	generated := model.IsGeneratedWorkflow(c.Name)
 	if !generated {
 		if err := a.chargeWorkflowVersion(next, int64(len(c.Source))); err != nil {
 			return err
 		}
 	}
+
 	model.AdvanceWorkflowVersion(next, int(a.Settings.RestoreIndex)) // see maxRestorableID
 	if !next.HasTriggers {
 		next.TriggerCursor = a.Index // new triggers ignore events that occurred before this log entry
@@ -87,7 +90,8 @@ func (a *WorkflowApplier) setWorkflow(c *command.SetWorkflow, r *command.Result)
 	next.UpdatedAt = a.Now
 	next.UpdatedBy = a.Actor
 	a.rows.Put(next.Key(), next)
-	v := &model.WorkflowVersion{
+
+	version := &model.WorkflowVersion{
 		Namespace: a.Namespace,
 		Name:      c.Name,
 		Version:   next.Version,
@@ -97,7 +101,7 @@ func (a *WorkflowApplier) setWorkflow(c *command.SetWorkflow, r *command.Result)
 		RunAs:     c.RunAs,
 		LogIndex:  a.Index,
 	}
-	a.versions.Put(v.Key(), v)
+	a.versions.Put(version.Key(), version)
 	if !generated {
 		a.Events.Emit(job.WorkflowSet, next.Key(), fact.Version.Text(next.Version))
 	}
@@ -112,6 +116,7 @@ func (a *WorkflowApplier) chargeWorkflowVersion(w *model.Workflow, size int64) *
 	if exceeded := a.quotas.CheckStoredBytes(a.Namespace, store.StorageNewInput); exceeded != nil {
 		return exceeded
 	}
+
 	w.VersionBytes += size
 	a.storedBytes.Add(a.Namespace, size, true)
 	return nil
@@ -132,6 +137,7 @@ func (a *WorkflowApplier) deleteWorkflow(c *command.DeleteWorkflow) *job.Error {
 	if n := old.RetainingRunCount; n > 0 {
 		return fact.WorkflowNeededForRollback.Reject(n, c.Name)
 	}
+
 	a.RemoveWorkflow(old)
 	a.owners.Remove("workflow", a.Namespace, c.Name)
 	a.Events.Emit(job.WorkflowDeleted, old.Key(), "")
@@ -149,7 +155,9 @@ func (a *WorkflowApplier) RemoveWorkflow(w *model.Workflow) {
 
 // GeneratedWorkflows returns the workflows that were generated for a namespace's rollouts, sorted by name.
 func (a *WorkflowApplier) GeneratedWorkflows(namespace string) []*model.Workflow {
-	return entry.RowsWhere(a.rows, func(w *model.Workflow) bool { return w.Namespace == namespace && model.IsGeneratedWorkflow(w.Name) })
+	return entry.RowsWhere(a.rows, func(w *model.Workflow) bool {
+		return w.Namespace == namespace && model.IsGeneratedWorkflow(w.Name)
+	})
 }
 
 // retainWorkflowForRollback keeps a workflow from being deleted while a rollback may still need it.
@@ -164,6 +172,7 @@ func (a *WorkflowApplier) retainWorkflowForRollback(r *model.Run) {
 	if !needed {
 		return
 	}
+
 	root := a.runs.Find(r.ID) // the stored row may have changed since r was stored
 	for root != nil && root.Parent != nil {
 		root = a.runs.Find(root.Parent.Run)
@@ -174,6 +183,7 @@ func (a *WorkflowApplier) retainWorkflowForRollback(r *model.Run) {
 	if w := a.workflowOf(r); w == nil || slices.ContainsFunc(root.RetainedWorkflows, w.Matches) {
 		return
 	}
+
 	next := new(*root)
 	next.RetainedWorkflows = append(slices.Clip(root.RetainedWorkflows), model.RetainedWorkflow{Name: r.Workflow, Run: r.ID})
 	a.runs.Store(root, next)
@@ -186,11 +196,12 @@ func (a *WorkflowApplier) retainWorkflowForRollback(r *model.Run) {
 func (a *WorkflowApplier) countRetainingRun(old, next *model.Run) {
 	before, after := old.UndeletableWorkflows(), next.UndeletableWorkflows()
 	unchanged := min(len(before), len(after)) // the list is append-only, so the shorter slice is a prefix of the longer one
-	adjust := func(list []model.RetainedWorkflow, n int64) {
-		for _, x := range list {
-			if w := a.rows.Row(model.KeyOf(cmp.Or(next, old).Namespace, x.Name)); w != nil && w.Matches(x) {
+
+	adjust := func(list []model.RetainedWorkflow, delta int64) {
+		for _, retained := range list {
+			if w := a.rows.Row(model.KeyOf(cmp.Or(next, old).Namespace, retained.Name)); w != nil && w.Matches(retained) {
 				w = new(*w)
-				w.RetainingRunCount += n
+				w.RetainingRunCount += delta
 				a.rows.Put(w.Key(), w)
 			}
 		}
@@ -205,6 +216,7 @@ func (a *WorkflowApplier) CountRun(old, next *model.Run) {
 	if old != nil && next != nil && old.State == next.State {
 		return
 	}
+
 	if w := a.workflowOf(cmp.Or(next, old)); w != nil {
 		w = new(*w)
 		if old != nil {
@@ -226,17 +238,18 @@ func (a *WorkflowApplier) advanceTriggerCursors(c *command.AdvanceTriggerCursor)
 		next.TriggerCursor = c.ThroughIndex
 		a.rows.Put(next.Key(), next)
 	}
-	for _, x := range c.Errors {
-		w := a.rows.Row(x.Workflow)
+
+	for _, failure := range c.Errors {
+		w := a.rows.Row(failure.Workflow)
 		if w == nil {
 			continue
 		}
 		next := new(*w)
-		next.TriggerError = record.TruncateEventDetail(x.Text)
+		next.TriggerError = record.TruncateEventDetail(failure.Text)
 		next.TriggerErrorAt = a.Now
 		a.rows.Put(next.Key(), next)
-		if !x.SuppressEvent {
-			a.Events.Emit(job.WorkflowTriggerFailed, next.Key(), x.Text)
+		if !failure.SuppressEvent {
+			a.Events.Emit(job.WorkflowTriggerFailed, next.Key(), failure.Text)
 		}
 	}
 	return nil
