@@ -132,8 +132,8 @@ func decodeEntry(index uint64, b []byte) (*Entry, error) {
 	}
 
 	r := &eventReader{rest: b[1:], previousNamespace: job.DefaultNamespace}
-	entry := &Entry{logIndex: index, time: job.Time(next(r, msgp.ReadInt64Bytes))}
-	count := next(r, msgp.ReadIntBytes)
+	entry := &Entry{logIndex: index, time: job.Time(readValue(r, msgp.ReadInt64Bytes))}
+	count := readValue(r, msgp.ReadIntBytes)
 	if count < 0 || count > len(b) {
 		return nil, errMalformedFeedRow
 	}
@@ -141,7 +141,8 @@ func decodeEntry(index uint64, b []byte) (*Entry, error) {
 	entry.events = make([]model.Event, count)
 	for i := range entry.events {
 		event := &entry.events[i]
-		event.ID, event.Time = job.EventID{Index: index, N: uint32(i)}, entry.time
+		event.ID = job.EventID{Index: index, N: uint32(i)}
+		event.Time = entry.time
 		r.read(event)
 	}
 
@@ -162,13 +163,14 @@ type eventReader struct {
 }
 
 func (r *eventReader) read(e *model.Event) {
-	code, fields := next(r, msgp.ReadUint8Bytes), next(r, msgp.ReadUint16Bytes)
+	code := readValue(r, msgp.ReadUint8Bytes)
+	fields := readValue(r, msgp.ReadUint16Bytes)
 
 	var known bool
 	if code == 0 {
 		e.Type = job.EventType(r.readString())
-		e.Run = job.ID(next(r, msgp.ReadInt64Bytes))
-		e.Data = append(e.Data, next(r, msgp.ReadBytesZC)...)
+		e.Run = job.ID(readValue(r, msgp.ReadInt64Bytes))
+		e.Data = append(e.Data, readValue(r, msgp.ReadBytesZC)...)
 		known = e.Type.IsCustom()
 	} else {
 		e.Type, known = model.EventTypeOfCode(code)
@@ -176,21 +178,21 @@ func (r *eventReader) read(e *model.Event) {
 	r.malformed = r.malformed || !known
 
 	if fields&fieldJob != 0 {
-		r.previousJobID += job.ID(next(r, msgp.ReadInt64Bytes))
+		r.previousJobID += job.ID(readValue(r, msgp.ReadInt64Bytes))
 		e.Job = r.previousJobID
-		e.State = job.State(next(r, msgp.ReadUint8Bytes))
+		e.State = job.State(readValue(r, msgp.ReadUint8Bytes))
 		e.JobType = r.readString()
 		e.Queue = r.readString()
 	}
 	if fields&fieldAttempt != 0 {
-		e.Fence = job.Fence(next(r, msgp.ReadUint64Bytes))
-		e.Attempt = next(r, msgp.ReadIntBytes)
+		e.Fence = job.Fence(readValue(r, msgp.ReadUint64Bytes))
+		e.Attempt = readValue(r, msgp.ReadIntBytes)
 		e.Agent = r.readString()
 	}
 
 	e.Subject.ID = e.Job
 	if fields&fieldSubjectID != 0 {
-		e.Subject.ID = job.ID(next(r, msgp.ReadInt64Bytes))
+		e.Subject.ID = job.ID(readValue(r, msgp.ReadInt64Bytes))
 	}
 	if fields&fieldNamespace != 0 {
 		r.previousNamespace = r.readString()
@@ -207,19 +209,19 @@ func (r *eventReader) read(e *model.Event) {
 
 func (r *eventReader) readString() string {
 	if msgp.NextType(r.rest) == msgp.StrType {
-		s := next(r, msgp.ReadStringBytes)
+		s := readValue(r, msgp.ReadStringBytes)
 		r.seenStrings = append(r.seenStrings, s)
 		return s
 	}
-	if i := next(r, msgp.ReadIntBytes); i >= 0 && i < len(r.seenStrings) {
+	if i := readValue(r, msgp.ReadIntBytes); i >= 0 && i < len(r.seenStrings) {
 		return r.seenStrings[i]
 	}
 	r.malformed = true
 	return ""
 }
 
-// next reads one value. After an error, it marks the row as malformed.
-func next[T any](r *eventReader, read func([]byte) (T, []byte, error)) T {
+// readValue reads one value. After an error, it marks the row as malformed.
+func readValue[T any](r *eventReader, read func([]byte) (T, []byte, error)) T {
 	v, rest, err := read(r.rest)
 	r.rest = rest
 	r.malformed = r.malformed || err != nil

@@ -3,6 +3,7 @@ package feed
 import (
 	"context"
 	"database/sql/driver"
+	"math"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
@@ -45,7 +46,8 @@ func (f *Feed) storesEventsThrough(ctx context.Context, index uint64) (found boo
 // eachStoredFeedEntry calls visit for each stored entry in an inclusive range of log indexes, until
 // visit returns false.
 func (f *Feed) eachStoredFeedEntry(ctx context.Context, first, last uint64, visit func(*Entry) bool) error {
-	return f.liveStore.QueryRows(ctx, sqlReadFeed, []any{int64(first), int64(min(last, 1<<63-1))}, func(r database.RowScanner) (bool, error) {
+	args := []any{int64(first), int64(min(last, math.MaxInt64))}
+	return f.liveStore.QueryRows(ctx, sqlReadFeed, args, func(r database.RowScanner) (bool, error) {
 		var index int64
 		doc, err := r.ScanDoc(&index)
 		if err != nil {

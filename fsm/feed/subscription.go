@@ -81,7 +81,8 @@ func (s *Subscription) Next(ctx context.Context) ([]model.Event, error) {
 		}
 
 		arrival := s.feed.ring.appendSignal.WaitChan()
-		before, seen := s.cursor, s.feed.LastEvent()
+		before := s.cursor
+		seen := s.feed.LastEvent()
 		if events, err := s.Poll(ctx); err != nil || len(events) > 0 {
 			return events, err
 		}
@@ -127,7 +128,8 @@ func (r *eventRing) awaitMatch(ctx context.Context, s *Subscription, seen job.Ev
 // without returning any events. If the cursor does not move, the subscription is at the end of the
 // feed.
 func (s *Subscription) Poll(ctx context.Context) ([]model.Event, error) {
-	if trimmed := s.feed.trimmedThroughIndex.Load(); !s.includeTrimmed && s.isBehindTrim(trimmed) {
+	trimmed := s.feed.trimmedThroughIndex.Load()
+	if !s.includeTrimmed && s.isBehindTrim(trimmed) {
 		return nil, cmp.Or(s.feed.CheckCursorAfterRestore(s.cursor), newTrimmedError(s.cursor, trimmed))
 	}
 
