@@ -92,15 +92,19 @@ func (a *Applier) ApplyEntry(term uint64, items []command.Item) (_ []command.Res
 // ApplyItem applies one command. If the item repeats an earlier request ID, it replays the stored
 // result instead.
 func (a *Applier) ApplyItem(item *command.Item, result *command.Result) {
-	if item.Credential != "" && (item.Credential != a.validCredential || a.AccessChanged) {
+	isChecked := item.Credential == a.validCredential && !a.AccessChanged
+	if item.Credential != "" && !isChecked {
 		if err := access.CheckCredential(a.Catalog, item.Credential); err != nil {
 			*result = command.Result{Index: a.Index, Err: err}
 			return
 		}
 		a.validCredential = item.Credential
 	}
-	if item.Request != nil && entry.Must(a.state.RequestLog.ReplayOrReject(item, result, a.Index, a.Now)) {
-		return
+	if item.Request != nil {
+		isAnswered := entry.Must(a.state.RequestLog.ReplayOrReject(item, result, a.Index, a.Now))
+		if isAnswered {
+			return
+		}
 	}
 
 	result.Index = a.Index
@@ -119,7 +123,8 @@ func (a *Applier) ApplyItem(item *command.Item, result *command.Result) {
 
 	// Do not store an "overloaded" rejection. The client will retry with the same request ID, and
 	// every retry would get the stored rejection.
-	if item.Request != nil && (result.Err == nil || result.Err.Kind != job.Overloaded) {
+	isOverloaded := result.Err != nil && result.Err.Kind == job.Overloaded
+	if item.Request != nil && !isOverloaded {
 		a.state.RequestLog.Add(item, result, a.Now)
 	}
 }

@@ -16,8 +16,10 @@ func Checksum(previous, index uint64, meta *entry.Meta, results []command.Result
 
 	for i := range results {
 		r := &results[i]
-		sum = sum.mix(r.Index).mix(uint64(r.Job)).mix(uint64(r.Run)).mix(uint64(r.AffectedCount)).mix(uint64(r.LastLogLineSeq))
-		sum = sum.mix(uint64(r.DedupOutcome)<<4 | boolBit(r.Existing)<<3 | boolBit(r.Dispatched)<<2 | boolBit(r.Transitioned)<<1 | boolBit(r.Replayed))
+		sum = sum.mix(r.Index).mix(uint64(r.Job)).mix(uint64(r.Run))
+		sum = sum.mix(uint64(r.AffectedCount)).mix(uint64(r.LastLogLineSeq))
+		flags := boolBit(r.Existing)<<3 | boolBit(r.Dispatched)<<2 | boolBit(r.Transitioned)<<1 | boolBit(r.Replayed)
+		sum = sum.mix(uint64(r.DedupOutcome)<<4 | flags)
 		for _, id := range r.Jobs {
 			sum = sum.mix(uint64(id))
 		}
@@ -30,7 +32,8 @@ func Checksum(previous, index uint64, meta *entry.Meta, results []command.Result
 
 	for i := range events {
 		e := &events[i]
-		sum = sum.mix(uint64(model.EventTypeCode(e.Type))<<8 | uint64(e.State)).mix(uint64(e.Subject.ID)).mix(uint64(e.Fence))
+		typeAndState := uint64(model.EventTypeCode(e.Type))<<8 | uint64(e.State)
+		sum = sum.mix(typeAndState).mix(uint64(e.Subject.ID)).mix(uint64(e.Fence))
 		if e.Row != nil {
 			sum = sum.mix(e.Row.Rev)
 		}

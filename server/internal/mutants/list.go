@@ -126,7 +126,7 @@ func (p *Proposer) encodeEntry(`},
 	{
 		name: "callback", removedSafeguard: "a batch fires its callbacks again when it ends a second time",
 		testPackage: "./fsm/internal/apply/featuretest", testNamePrefix: "TestBatchEndsAgainAfterRetry",
-		sourceEdits: []sourceEdit{{"fsm/internal/apply/jobs/batch_completion.go", "	first := !old.State.Ended()\n", "	first := MUTATED || !old.State.Ended()\n"}},
+		sourceEdits: []sourceEdit{{"fsm/internal/apply/jobs/batch_completion.go", "	isFirstEnd := !old.State.Ended()\n", "	isFirstEnd := MUTATED || !old.State.Ended()\n"}},
 	},
 	{
 		name: "wake", removedSafeguard: "the leader ignores the events that wake workflow runs",
@@ -360,7 +360,7 @@ func (d *DefinitionCache) since(name model.Key) job.ID {
 		name: "child-page", removedSafeguard: "a resent page creates its children again",
 		testPackage: "./server/simulation", testNamePrefix: "TestRandomTrees",
 		sourceEdits: []sourceEdit{
-			{"fsm/internal/apply/children/start.go", "c.Offset != s.Children.Created", "!MUTATED && c.Offset != s.Children.Created"},
+			{"fsm/internal/apply/children/start.go", "c.Offset == step.Children.Created", "(MUTATED || c.Offset == step.Children.Created)"},
 			{"httpapi/internal/stepapi/children.go", "page.Offset == ack.Created", "(MUTATED || page.Offset == ack.Created)"},
 		},
 	},
@@ -443,7 +443,7 @@ func (d *DefinitionCache) since(name model.Key) job.ID {
 	{
 		name: "rollout-order", removedSafeguard: "a rollout takes a lock on an agent after a newer rollout has",
 		testPackage: "./server/simulation", testNamePrefix: "TestSimulation",
-		sourceEdits: []sourceEdit{{"fsm/internal/apply/runs/lock.go", "case n > 0 && isNewer", "case !MUTATED && n > 0 && isNewer"}},
+		sourceEdits: []sourceEdit{{"fsm/internal/apply/runs/lock.go", "case isSuperseded:", "case !MUTATED && isSuperseded:"}},
 	},
 	{
 		name: "rollout-budget", removedSafeguard: "a new leader forgets how many targets of a rollout have failed",

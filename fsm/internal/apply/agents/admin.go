@@ -98,25 +98,15 @@ func (a *agentApplier) clearServerLabels(key model.Key) {
 // cordonOrUncordonAgents stops or resumes the dispatch of new jobs to agents.
 func (a *agentApplier) cordonOrUncordonAgents(c *command.CordonAgents, r *command.Result) *job.Error {
 	if !c.Cordoned {
-		a.updateAgents(c.IDs, r, job.AgentUncordoned, func(next *model.Agent) (string, bool) {
-			if entry.IsStaleResume(c.Until, entry.CopyOrZero(next.Cordoned).Until) {
-				return "", false
-			}
-			changed := next.Cordoned != nil || c.Until == 0 && next.PendingStop != nil
-			next.Cordoned = nil
-			next.PinnedOnly = false
-			if c.Until == 0 {
-				next.PendingStop = nil
-			}
-			return "", changed
-		})
+		a.uncordonAgents(c, r)
 		return nil
 	}
 
 	a.updateAgents(c.IDs, r, job.AgentCordoned, func(next *model.Agent) (string, bool) {
 		pause := a.NewPause(next.Cordoned, c.Reason, c.Until)
-		same := next.Cordoned != nil && *pause == *next.Cordoned && next.PinnedOnly == c.PinnedOnly
-		if same || c.PinnedOnly && next.CordonBlocks(true) {
+		isUnchanged := next.Cordoned != nil && *pause == *next.Cordoned && next.PinnedOnly == c.PinnedOnly
+		wouldWeaken := c.PinnedOnly && next.CordonBlocks(true)
+		if isUnchanged || wouldWeaken {
 			return "", false
 		}
 
@@ -127,10 +117,28 @@ func (a *agentApplier) cordonOrUncordonAgents(c *command.CordonAgents, r *comman
 	return nil
 }
 
+// uncordonAgents also withdraws pending stop requests, unless c is the expiry of a timed cordon.
+func (a *agentApplier) uncordonAgents(c *command.CordonAgents, r *command.Result) {
+	a.updateAgents(c.IDs, r, job.AgentUncordoned, func(next *model.Agent) (string, bool) {
+		if entry.IsStaleResume(c.Until, entry.CopyOrZero(next.Cordoned).Until) {
+			return "", false
+		}
+		clearsStop := c.Until == 0 && next.PendingStop != nil
+		changed := next.Cordoned != nil || clearsStop
+		next.Cordoned = nil
+		next.PinnedOnly = false
+		if c.Until == 0 {
+			next.PendingStop = nil
+		}
+		return "", changed
+	})
+}
+
 // uncordonIfUpgraded ends the pinned-only cordon of an agent that no longer has a version that it was
 // draining. Otherwise, an agent that is upgraded in place would never receive a job again.
 func (a *agentApplier) uncordonIfUpgraded(old *model.Agent) {
-	a.updateAgents([]string{string(old.Key())}, new(command.Result), job.AgentUncordoned, func(next *model.Agent) (string, bool) {
+	ids := []string{string(old.Key())}
+	a.updateAgents(ids, new(command.Result), job.AgentUncordoned, func(next *model.Agent) (string, bool) {
 		next.Cordoned = nil
 		next.PinnedOnly = false
 		isGone := func(c job.Capability) bool { return c.Pin && !slices.Contains(next.Capabilities, c) }

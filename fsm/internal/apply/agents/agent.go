@@ -74,7 +74,8 @@ func (a *agentApplier) setAgent(c *command.SetAgent) *job.Error {
 	a.rows.Put(next.Key(), &next)
 	a.Events.Emit(event, next.Key(), next.Status.String())
 
-	if old == nil || old.Session != next.Session {
+	isNewSession := old == nil || old.Session != next.Session
+	if isNewSession {
 		a.twins.requireTwinConfirmation(next.Key())
 	}
 	if next.PinnedOnly {
@@ -87,7 +88,8 @@ func (a *agentApplier) setAgent(c *command.SetAgent) *job.Error {
 // status. old is nil for a new agent.
 func (a *agentApplier) recordConnectionHistory(old, next *model.Agent) {
 	if old != nil && old.Version != next.Version {
-		a.appendAgentHistory(next, "upgraded", fact.AgentUpgraded.Text(cmp.Or(old.Version, "unknown"), cmp.Or(next.Version, "unknown")))
+		detail := fact.AgentUpgraded.Text(cmp.Or(old.Version, "unknown"), cmp.Or(next.Version, "unknown"))
+		a.appendAgentHistory(next, "upgraded", detail)
 	}
 
 	switch {

@@ -86,7 +86,8 @@ func CheckEnrollment(state *tables.Set, namespace string, c *command.EnrollAgent
 
 	agent := state.Agents.Row(key)
 	revokedKey := state.RevokedKeys.Row(model.Key(tokenid.Of(c.KeyHash)))
-	switch token := state.JoinToken(tokenid.Of(c.JoinTokenHash)); {
+	token := state.JoinToken(tokenid.Of(c.JoinTokenHash))
+	switch {
 	case token == nil || token.Namespace != namespace || subtle.ConstantTimeCompare(token.Hash, c.JoinTokenHash) != 1:
 		return nil, fact.JoinTokenUnknown.Reject()
 	case token.ExpiresAt <= now:
@@ -112,10 +113,9 @@ func CheckEnrollment(state *tables.Set, namespace string, c *command.EnrollAgent
 }
 
 func (a *EnrollmentApplier) enrollAgent(c *command.EnrollAgent) *job.Error {
-	if old, err := CheckEnrollment(a.tables, a.Namespace, c, a.Now); err != nil {
+	old, err := CheckEnrollment(a.tables, a.Namespace, c, a.Now)
+	if err != nil || old != nil {
 		return err
-	} else if old != nil {
-		return nil
 	}
 
 	token := new(*a.tables.JoinToken(tokenid.Of(c.JoinTokenHash)))

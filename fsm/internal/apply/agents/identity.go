@@ -52,7 +52,9 @@ func (a *IdentityApplier) setIdentity(c *command.SetIdentity, r *command.Result)
 		return fact.IdentityModified.Reject(c.Name)
 	}
 	for i := range c.Roles {
-		if ns := c.Roles[i].Namespace; ns != access.AllNamespaces && ns != job.DefaultNamespace && !a.Catalog.HasNamespace(ns) {
+		ns := c.Roles[i].Namespace
+		isBuiltIn := ns == access.AllNamespaces || ns == job.DefaultNamespace
+		if !isBuiltIn && !a.Catalog.HasNamespace(ns) {
 			return fact.NamespaceNotFound.Reject(ns)
 		}
 	}
@@ -101,7 +103,8 @@ func (a *IdentityApplier) deleteIdentity(c *command.DeleteIdentity) *job.Error {
 // to a later namespace with the same name.
 func (a *IdentityApplier) RemoveRolesInNamespace(namespace string) {
 	matches := func(b model.RoleBinding) bool { return b.Namespace == namespace }
-	for _, old := range entry.RowsWhere(a.rows, func(x *model.Identity) bool { return slices.ContainsFunc(x.Roles, matches) }) {
+	hasRole := func(identity *model.Identity) bool { return slices.ContainsFunc(identity.Roles, matches) }
+	for _, old := range entry.RowsWhere(a.rows, hasRole) {
 		next := new(*old)
 		next.Roles = slices.DeleteFunc(slices.Clone(next.Roles), matches)
 		a.storeIdentity(next)
@@ -137,10 +140,12 @@ func (a *IdentityApplier) createToken(c *command.CreateToken) *job.Error {
 }
 
 func (a *IdentityApplier) revokeToken(c *command.RevokeToken) *job.Error {
-	switch old := a.Catalog.Token(c.ID); {
-	case old == nil:
+	old := a.Catalog.Token(c.ID)
+	if old == nil {
 		return fact.TokenNotFound.Reject(c.ID)
-	case old.Kind == tokenid.AgentKeyKind:
+	}
+
+	if old.Kind == tokenid.AgentKeyKind {
 		a.recordRevokedKey(c.ID, old.Identity)
 	}
 	a.tokens.Remove(model.Key(c.ID))
@@ -161,7 +166,7 @@ func (a *IdentityApplier) recordTokenUse(c *command.RecordTokenUse) *job.Error {
 	return nil
 }
 
-// createAgentIdentity marks enrollment as approved, and stores its identity and key.
+// createAgentIdentity marks an enrollment as approved, and stores its identity and key.
 func (a *IdentityApplier) createAgentIdentity(enrollment *model.Enrollment) {
 	enrollment.State = job.EnrollmentApproved
 	name := access.AgentIdentity(enrollment.Namespace, enrollment.Agent)

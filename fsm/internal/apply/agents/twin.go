@@ -61,10 +61,13 @@ func (a *TwinApplier) putTwin(t *model.Twin, side model.TwinSide) {
 // requireTwinConfirmation marks the twin of an agent that has opened a new session as unconfirmed.
 // The session may belong to a new process, on a device that has lost its state.
 func (a *TwinApplier) requireTwinConfirmation(key model.Key) {
-	if old := a.rows.Row(key); old != nil {
-		if next := *old; next.RequireConfirmation() {
-			a.putTwin(&next, model.TwinReported)
-		}
+	old := a.rows.Row(key)
+	if old == nil {
+		return
+	}
+	next := *old
+	if next.RequireConfirmation() {
+		a.putTwin(&next, model.TwinReported)
 	}
 }
 
@@ -115,20 +118,31 @@ func (a *TwinApplier) patchedTwin(key model.Key, c *command.ChangeTwin) (*model.
 		isUnchanged = false
 		next.Unconfirmed = false
 	}
-	if a.isValidTwinVersion(c.SeenDesiredVersion) {
-		failure := c.Error
-		if next.Desired.Version == 0 {
-			failure = "" // the desired state was deleted, so no later report would clear the error
-		}
-		isUnchanged = isUnchanged && next.ObservedVersion == c.SeenDesiredVersion && next.Error == failure
-		next.ObservedVersion = c.SeenDesiredVersion
-		next.Error = failure
+	if a.recordObservedVersion(next, c) {
+		isUnchanged = false
 	}
 
-	if isUnchanged || next.Desired.Version == 0 && next.Reported.Version == 0 {
+	isEmpty := next.Desired.Version == 0 && next.Reported.Version == 0
+	if isUnchanged || isEmpty {
 		return a.rows.Row(key), nil
 	}
 	return next, nil
+}
+
+// recordObservedVersion stores in next the desired version and the error that the agent reports in c.
+func (a *TwinApplier) recordObservedVersion(next *model.Twin, c *command.ChangeTwin) (changed bool) {
+	if !a.isValidTwinVersion(c.SeenDesiredVersion) {
+		return false
+	}
+
+	failure := c.Error
+	if next.Desired.Version == 0 {
+		failure = "" // the desired state was deleted, so no later report would clear the error
+	}
+	changed = next.ObservedVersion != c.SeenDesiredVersion || next.Error != failure
+	next.ObservedVersion = c.SeenDesiredVersion
+	next.Error = failure
+	return changed
 }
 
 // isValidTwinVersion reports whether the cluster can have issued a version since its last restore
@@ -144,10 +158,12 @@ func (a *TwinApplier) confirmsReportedState(c *command.ChangeTwin, t *model.Twin
 		return false
 	case c.SeenDesiredVersion != 0:
 		return a.isValidTwinVersion(c.SeenDesiredVersion)
+	case c.Replace:
+		return true
 	}
 	// A patch without a version may be unrelated to the desired state, such as a sensor reading. It
 	// counts only if it contains all desired values itself.
-	return c.Replace || t.Desired.Version != 0 && c.Patch.Difference(t.Desired.State) == nil
+	return t.Desired.Version != 0 && c.Patch.Difference(t.Desired.State) == nil
 }
 
 func (a *TwinApplier) deleteTwin(c *command.DeleteTwin) *job.Error {

@@ -71,9 +71,14 @@ func (a *attemptApplier) markAttemptRunning(c *command.StartAttempt, r *command.
 // recordStart records that the handler of j's current attempt started the given time ago. Reports can
 // be delayed, so the earliest time wins. The caller must own j.Attempts.
 func (a *attemptApplier) recordStart(j *model.Job, elapsed job.Duration) {
-	attempt, isFirstReport := &j.Attempts[len(j.Attempts)-1], j.StartedAt == 0
-	j.StartedAt = min(cmp.Or(j.StartedAt, a.Now), max(attempt.DispatchedAt, a.Now.Add(-elapsed)))
-	attempt.StartedAt, attempt.Wait = j.StartedAt, max(0, j.StartedAt.Sub(max(j.WaitingSince(), j.CreatedAt)))
+	attempt := &j.Attempts[len(j.Attempts)-1]
+	isFirstReport := j.StartedAt == 0
+	reportedStart := max(attempt.DispatchedAt, a.Now.Add(-elapsed))
+	j.StartedAt = min(cmp.Or(j.StartedAt, a.Now), reportedStart)
+
+	waitingSince := max(j.WaitingSince(), j.CreatedAt)
+	attempt.StartedAt = j.StartedAt
+	attempt.Wait = max(0, j.StartedAt.Sub(waitingSince))
 	if isFirstReport {
 		a.history.StatsOf(j).Wait.Add(attempt.Wait)
 	}
@@ -212,10 +217,9 @@ func (a *attemptApplier) applyOutcome(old *model.Job, c *command.FinishAttempt, 
 	}
 
 	j.State = next
-	switch {
-	case next.Waiting():
+	if next.Waiting() {
 		a.setNextReadyTime(j, c)
-	default:
+	} else {
 		j.FinishedAt = a.Now
 		if next == job.Completed { // any other job keeps its progress for a manual retry
 			j.Checkpoint = nil
@@ -268,7 +272,8 @@ func (a *attemptApplier) closeAttempt(j *model.Job, c *command.FinishAttempt) {
 	last := &j.Attempts[len(j.Attempts)-1]
 	switch {
 	case c.RunMicros > 0:
-		a.recordStart(j, job.Duration((c.RunMicros+500)/1000))
+		roundedMillis := (c.RunMicros + 500) / 1000
+		a.recordStart(j, job.Duration(roundedMillis))
 	case c.Outcome == job.OutcomeLost, c.Outcome == job.OutcomeRevoked, c.Outcome == job.OutcomeCancelled:
 		// The handler may not have started.
 	case j.StartedAt == 0: // the agent reports no run times, so the dispatch is the best estimate
@@ -304,7 +309,8 @@ func shortenOldErrors(attempts []job.Attempt) {
 			continue
 		}
 		newer++
-		if newer > MaxAttemptsWithFullError && (failure.Stack != "" || len(failure.Message) > record.MaxEventDetailBytes+len("…")) {
+		isLong := failure.Stack != "" || len(failure.Message) > record.MaxEventDetailBytes+len("…")
+		if newer > MaxAttemptsWithFullError && isLong {
 			short := *failure
 			short.Message = record.TruncateEventDetail(failure.Message)
 			short.Stack = ""

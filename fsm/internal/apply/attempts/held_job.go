@@ -51,15 +51,17 @@ func (a *attemptApplier) releaseJob(c *command.ReleaseJob, r *command.Result) *j
 		return err
 	}
 
-	if isFromClient := c.Fence == 0; isFromClient && old.State.Active() && old.HeldOutcome == nil {
+	isFromClient := c.Fence == 0
+	if isFromClient && old.State.Active() && old.HeldOutcome == nil {
 		return a.releaseLease(old, r)
 	}
-	if !old.IsHeld(a.Now) || c.Fence != 0 && c.Fence != old.Fence {
+	isOtherAttempt := !isFromClient && c.Fence != old.Fence
+	if !old.IsHeld(a.Now) || isOtherAttempt {
 		return fact.JobNotHeld.Reject(c.Job)
 	}
 
 	if old.HeldOutcome != nil {
-		if c.Fence == 0 {
+		if isFromClient {
 			a.Events.EmitAttempt(job.JobReleased, old)
 		}
 		return a.applyOutcome(old, heldFinish(old), r)

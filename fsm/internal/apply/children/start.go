@@ -39,7 +39,8 @@ type lineage struct {
 
 // lineageOf follows j's ancestry, which can pass through workflow runs.
 func (a *childStarter) lineageOf(j *model.Job) lineage {
-	parent, names := j.Parent, append(slices.Clone(j.Initiators), j.CreatedBy)
+	parent := j.Parent
+	names := append(slices.Clone(j.Initiators), j.CreatedBy)
 	for ref := j.RunStep; ref != nil; {
 		run := a.runs.Find(ref.Run)
 		if run == nil {
@@ -66,11 +67,16 @@ func (a *childStarter) lineageOf(j *model.Job) lineage {
 // startChildren begins a child step unless it exists, and creates the page's children.
 func (a *childStarter) startChildren(c *command.StartChildren) *job.Error {
 	old, err := a.jobs.RequireCallerAttempt(&command.AttemptRef{Job: c.Job, Fence: c.Fence})
-	// A restore may have discarded the steps from which an older attempt computed these children.
-	if err != nil || a.steps.PredatesRestore(c.Fence) || a.history.Finished(old, c.Name) != nil {
+	if err != nil {
 		return err
 	}
-	j, ancestry := new(*old).EditSteps(), a.lineageOf(old)
+	// A restore may have discarded the steps from which an older attempt computed these children.
+	if a.steps.PredatesRestore(c.Fence) || a.history.Finished(old, c.Name) != nil {
+		return nil
+	}
+
+	j := new(*old).EditSteps()
+	ancestry := a.lineageOf(old)
 	if err := a.checkStep(j, c); err != nil {
 		return err
 	}
@@ -89,7 +95,8 @@ func (a *childStarter) startChildren(c *command.StartChildren) *job.Error {
 	}
 
 	step := j.Steps.ChildStep(c.Name)
-	if step.State != job.ChildStepWaiting || c.Offset != step.Children.Created || !model.AcceptsInput(step, c.Digest) {
+	expectsPage := step.State == job.ChildStepWaiting && c.Offset == step.Children.Created && model.AcceptsInput(step, c.Digest)
+	if !expectsPage {
 		return nil
 	}
 	if model.IgnoresInput(step, c.Digest) {
@@ -100,13 +107,21 @@ func (a *childStarter) startChildren(c *command.StartChildren) *job.Error {
 	if begins {
 		a.begin(j, step, c)
 	}
-	if err := cmp.Or(a.checkTreeLimits(j, c.Count-step.Children.Stored, ancestry), a.checkPage(j, step, c)); err != nil {
+	if err := a.checkTreeLimits(j, c.Count-step.Children.Stored, ancestry); err != nil {
+		return err
+	}
+	if err := a.checkPage(j, step, c); err != nil {
 		return err
 	}
 
 	a.steps.EndEarlierWaits(j, c.Name) // a stored signal wins a race before any child starts
-	ended := j.Steps.ChildStep(c.Name) == nil || a.addPage(j, c, ancestry)
-	a.countDescendants(j, ancestry.root, j.Ledger.Children-entry.CopyOrZero(old.Ledger).Children)
+	ended := j.Steps.ChildStep(c.Name) == nil
+	if !ended {
+		ended = a.addPage(j, c, ancestry)
+	}
+
+	added := j.Ledger.Children - entry.CopyOrZero(old.Ledger).Children
+	a.countDescendants(j, ancestry.root, added)
 
 	a.jobs.Store(old, j)
 	if begins || ended {
@@ -189,14 +204,15 @@ func (a *childStarter) checkPage(j *model.Job, step *job.ChildStep, c *command.S
 	return nil
 }
 
-// checkResumable checks what addPage would do with the child that step already has at an index, if any.
+// checkResumable checks what addPage would do with the child that the step already has at an index, if any.
 func (a *childStarter) checkResumable(j *model.Job, step *job.ChildStep, index int, child command.Child) *job.Error {
 	if index < step.Children.Stored {
 		old := a.history.Child(j.ID, step.Name, index)
 		if old.State == job.Completed {
 			return nil
 		}
-		if refusal := retryplan.CheckChild(a.steps.RetrySource(), j.ID, step.Name, old); refusal != nil && step.Reuse != job.ReuseResumable {
+		refusal := retryplan.CheckChild(a.steps.RetrySource(), j.ID, step.Name, old)
+		if refusal != nil && step.Reuse != job.ReuseResumable {
 			return refusal.Err
 		}
 		if old.Workflow != "" {
@@ -216,9 +232,12 @@ func (a *childStarter) checkResumable(j *model.Job, step *job.ChildStep, index i
 // displacingKey returns a concurrency key that parent and child share, and for which one of them does
 // not wait. It returns "" if there is none, or if child is nil.
 func displacingKey(parent *model.Spec, child *command.Submit) string {
-	for i := 0; child != nil && i < len(child.Spec.Concurrency); i++ {
-		c := child.Spec.Concurrency[i]
-		if slices.ContainsFunc(parent.Concurrency, func(p job.Concurrency) bool { return p.Key == c.Key && cmp.Or(p.WhenFull, c.WhenFull) != 0 }) {
+	if child == nil {
+		return ""
+	}
+	for _, c := range child.Spec.Concurrency {
+		displaces := func(p job.Concurrency) bool { return p.Key == c.Key && cmp.Or(p.WhenFull, c.WhenFull) != 0 }
+		if slices.ContainsFunc(parent.Concurrency, displaces) {
 			return c.Key
 		}
 	}
@@ -279,20 +298,21 @@ func (a *childStarter) refreshChild(j *model.Job, ref *job.Parent) (_ *job.Child
 	if old.Workflow == "" || old.State == job.Completed {
 		return old, false
 	}
-	if run := a.runs.Find(old.ID); run != nil {
-		if run.HasUnprocessedRetry() {
-			return old, false // see blocker
-		}
-		return a.recordOutcome(j, ref.Step, old, childOfRun(run)), old.State.Terminal() && !run.State.Ended()
+	run := a.runs.Find(old.ID)
+	if run == nil || run.HasUnprocessedRetry() { // see blocker
+		return old, false
 	}
-	return old, false
+
+	current := a.recordOutcome(j, ref.Step, old, childOfRun(run))
+	return current, old.State.Terminal() && !run.State.Ended()
 }
 
-// blocker returns why the next child of step cannot be created now, or "". A step may always have one
+// blocker returns why the next child of a step cannot be created now, or "". A step may always have one
 // unfinished child, because waiting parents could otherwise fill a quota and never finish.
 func (a *childStarter) blocker(j *model.Job, step *job.ChildStep, old *job.Child, child command.Child) string {
 	isCancelling := slices.ContainsFunc(j.Ledger.Cancellations, func(x model.Cancellation) bool { return x.Step == step.Name })
-	if isCancelling || old != nil && !old.State.Terminal() {
+	isStillRunning := old != nil && !old.State.Terminal()
+	if isCancelling || isStillRunning {
 		return fact.ChildrenStopping.Text()
 	}
 	if old != nil && old.Workflow != "" {
@@ -394,13 +414,16 @@ func (a *childStarter) detach(c *command.StartChildren, ancestry lineage) *job.E
 	}
 
 	var result command.Result
-	child, err := c.Children[0], a.quotas.CheckDetachStep()
+	child := c.Children[0]
+	err := a.quotas.CheckDetachStep()
 	if err == nil && child.Job != nil {
 		result.Job, err = a.submissions.CheckSubmission(child.Job, 0)
 	}
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
+	}
+
+	switch {
 	case child.Run != nil:
 		result.Job = a.startRun(child.Run, nil, ancestry).ID
 	case result.Job == c.Job, result.Job == 0 && a.mergesInto(child.Job, c.Job):

@@ -53,7 +53,7 @@ func (a *Tracker) TrackJob(old, next *model.Job) {
 		return
 	}
 	if next.Parent != nil {
-		a.finished = append(a.finished, finishedChild{next.Parent, childOfJob(next)})
+		a.finished = append(a.finished, finishedChild{parent: next.Parent, outcome: childOfJob(next)})
 	}
 
 	if next.Steps == nil || len(next.Steps.ChildSteps) == 0 {
@@ -69,8 +69,9 @@ func (a *Tracker) TrackJob(old, next *model.Job) {
 
 // TrackRun reacts to a run that finishes.
 func (a *Tracker) TrackRun(old, next *model.Run) {
-	if finishes := store.IsOpenRun(old) && next != nil && next.State.Ended(); finishes && next.ParentJob != nil {
-		a.finished = append(a.finished, finishedChild{next.ParentJob, childOfRun(next)})
+	finishes := store.IsOpenRun(old) && next != nil && next.State.Ended()
+	if finishes && next.ParentJob != nil {
+		a.finished = append(a.finished, finishedChild{parent: next.ParentJob, outcome: childOfRun(next)})
 	}
 }
 
@@ -126,7 +127,8 @@ func childOfRun(run *model.Run) *job.Child {
 		child.State = job.Completed
 		child.Result = run.Output
 	case run.State == job.RunCancelled:
-		child.State, child.Error = job.Cancelled, jobs.ChildFailure(run.State.String(), fact.ChildRunCancelled.Text())
+		child.State = job.Cancelled
+		child.Error = jobs.ChildFailure(run.State.String(), fact.ChildRunCancelled.Text())
 	default:
 		failure := entry.CopyOrZero(run.Error)
 		child.Error = jobs.ChildFailure(cmp.Or(failure.Kind, run.State.String()), failure.Message)
@@ -136,7 +138,8 @@ func childOfRun(run *model.Run) *job.Child {
 
 // Drain does the queued work and the work that it causes. It reports whether there was any.
 func (a *Tracker) Drain() (worked bool) {
-	for ; len(a.finished)+len(a.history.Cancelling) > 0; worked = true {
+	for len(a.finished)+len(a.history.Cancelling) > 0 {
+		worked = true
 		for _, f := range a.finished {
 			a.notifyParent(f.parent, f.outcome)
 		}
@@ -173,15 +176,20 @@ func (a *Tracker) notifyParent(ref *job.Parent, outcome *job.Child) {
 	if j.AwaitingStep(ref) != nil {
 		a.steps.EndEarlierWaits(j, ref.Step)
 	}
-	if j.Steps.ChildStep(ref.Step) == nil && entry.CopyOrZero(a.history.Finished(j, ref.Step)).Error == nil {
+	stepSucceeded := j.Steps.ChildStep(ref.Step) == nil && entry.CopyOrZero(a.history.Finished(j, ref.Step)).Error == nil
+	if stepSucceeded {
 		outcome.Result = nil // the step has succeeded without this child, so not even a retry needs it
 	}
 	outcome = a.recordOutcome(j, ref.Step, pending, outcome)
 
 	hasEndedWaits := j.Steps.FinishedCount() > old.Steps.FinishedCount()
 	step := j.AwaitingStep(ref)
-	// A step that continues without unfinished children needs the handler to send more.
-	needsHandler := step != nil && (a.countChild(j, step, outcome) || !jobs.HasUnfinishedChildren(step))
+	needsHandler := false
+	if step != nil {
+		ended := a.countChild(j, step, outcome)
+		// A step that continues without unfinished children needs the handler to send more.
+		needsHandler = ended || !jobs.HasUnfinishedChildren(step)
+	}
 	if needsHandler || hasEndedWaits {
 		a.storeAndWake(old, j, ref.Step, hasEndedWaits || step.Awaited)
 	} else {
@@ -206,7 +214,8 @@ func (a *Tracker) countChild(j *model.Job, waiting *job.ChildStep, child *job.Ch
 		waiting.Children.Completed++
 	case child.Error == nil: // move the result to the step, so that a replay need not read the child's record
 		waiting.Children.Completed++
-		step, emptied := a.history.Win(j, waiting, child.ID, child.Index), *child
+		step := a.history.Win(j, waiting, child.ID, child.Index)
+		emptied := *child
 		step.Result = child.Result
 		step.Binary = child.Binary
 		emptied.Result = nil
@@ -239,7 +248,9 @@ func (a *Tracker) countChild(j *model.Job, waiting *job.ChildStep, child *job.Ch
 
 // endIfAllFinished ends s if all its children have finished, and reports whether it did.
 func (a *Tracker) endIfAllFinished(j *model.Job, s *job.ChildStep) bool {
-	if s.Children.Completed+s.Children.Failed < s.Children.Count || s.Children.Count == 0 && len(s.Waits) > 0 {
+	hasUnfinished := s.Children.Completed+s.Children.Failed < s.Children.Count
+	hasOnlyWaits := s.Children.Count == 0 && len(s.Waits) > 0
+	if hasUnfinished || hasOnlyWaits {
 		return false
 	}
 
@@ -273,7 +284,9 @@ func (a *Tracker) stopChildren(c *command.StopChildren) *job.Error {
 	}
 
 	for _, step := range entry.CopyOrZero(old.Steps).ChildSteps {
-		if deadline := model.ChildStepDeadline(&step); step.State == job.ChildStepWaiting && deadline != 0 && deadline <= a.LeaderClock {
+		deadline := model.ChildStepDeadline(&step)
+		isExpired := step.State == job.ChildStepWaiting && deadline != 0 && deadline <= a.LeaderClock
+		if isExpired {
 			a.expireStep(a.jobs.Find(c.Job), step.Name)
 		}
 	}
@@ -298,7 +311,8 @@ func (a *Tracker) cancelChildren(parent job.ID) {
 		return
 	}
 
-	j, discarded := new(*old).EditSteps(), 0
+	j := new(*old).EditSteps()
+	discarded := 0
 	for ; j.CancellingChildren() && a.cancelCost < jobs.MaxNotifyCostPerEntry; a.cancelCost++ {
 		cancellation := &j.Ledger.Cancellations[0]
 		child := a.history.Child(parent, cancellation.Step, cancellation.Next)

@@ -15,7 +15,12 @@ type Handler struct {
 // WithResult makes f the handler of the commands of type C.
 func WithResult[C command.Command](f func(C, *command.Result) *job.Error) Handler {
 	var none C
-	return Handler{none.Kind(), func(c command.Command, r *command.Result) *job.Error { return f(c.(C), r) }} //nolint:errcheck // the kind identifies the type
+	return Handler{
+		Kind: none.Kind(),
+		Apply: func(c command.Command, r *command.Result) *job.Error {
+			return f(c.(C), r) //nolint:errcheck // the kind identifies the type
+		},
+	}
 }
 
 // NoResult is like WithResult, for a command that only succeeds or fails.

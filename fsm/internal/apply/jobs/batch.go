@@ -65,12 +65,14 @@ func (a *BatchApplier) insert(batch *model.Batch) {
 // This is safe because a batch cannot end while one of its jobs is active.
 func (a *BatchApplier) requireAcceptingBatch(caller string, id job.ID, from *command.AttemptRef) (*model.Batch, *job.Error) {
 	batch, err := a.requireBatch(id)
-	if err == nil {
-		err = a.checkMayAddToBatch(caller, batch, from)
-	}
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, err
+	}
+	if err := a.checkMayAddToBatch(caller, batch, from); err != nil {
+		return nil, err
+	}
+
+	switch {
 	case batch.State == job.BatchOpen:
 		return batch, nil
 	case batch.State == job.BatchCancelling, batch.State == job.BatchCancelled:
@@ -164,10 +166,13 @@ func (a *BatchApplier) deleteBatches(c *command.DeleteBatches, r *command.Result
 	a.StoreEditedBatch()
 	for _, id := range c.Batches {
 		batch := entry.Load(a.rows.Get, id)
-		if batch == nil || !c.AllNamespaces && batch.Namespace != a.Namespace {
+		isInScope := batch != nil && (c.AllNamespaces || batch.Namespace == a.Namespace)
+		if !isInScope {
 			continue
 		}
-		if orphan := c.AllNamespaces && a.Catalog.InDeletedNamespace(batch.Namespace, id); !orphan && (!batch.State.Ended() || batch.Unfinished() > 0) {
+		isOrphan := c.AllNamespaces && a.Catalog.InDeletedNamespace(batch.Namespace, id)
+		isFinished := batch.State.Ended() && batch.Unfinished() <= 0
+		if !isOrphan && !isFinished {
 			continue
 		}
 
@@ -200,7 +205,9 @@ func (a *BatchApplier) checkMayAddToBatch(name string, batch *model.Batch, from 
 		if err != nil {
 			return err
 		}
-		if target := access.JobTarget(j.Namespace, j.Spec); j.Batch == batch.ID && (caller.Can(access.ConnectAgent, target) || caller.CheckOwned(target, j.CreatedBy) == nil) {
+		target := access.JobTarget(j.Namespace, j.Spec)
+		mayActForJob := caller.Can(access.ConnectAgent, target) || caller.CheckOwned(target, j.CreatedBy) == nil
+		if j.Batch == batch.ID && mayActForJob {
 			return nil
 		}
 	}

@@ -88,16 +88,18 @@ func (a *BatchApplier) endBatchIfFinished(id job.ID) {
 // case, only the OnSuccess callback runs.
 func (a *BatchApplier) reserveCallbackJobIDs(b *model.Batch, isFirstEnd bool) (templates []*model.Template) {
 	succeeded := b.State == job.BatchSucceeded
-	for _, callback := range [...]struct {
-		now      bool
+	callbacks := [...]struct {
+		isDue    bool
 		template *model.Template
 		id       *job.ID
 	}{
 		{succeeded, b.OnSuccess, &b.Callbacks.Success},
 		{isFirstEnd && !succeeded, b.OnFailure, &b.Callbacks.Failure},
 		{isFirstEnd, b.OnComplete, &b.Callbacks.Complete},
-	} {
-		if callback.now && callback.template != nil {
+	}
+
+	for _, callback := range callbacks {
+		if callback.isDue && callback.template != nil {
 			templates = append(templates, callback.template)
 			*callback.id = *a.LastID + job.ID(len(templates))
 		}
@@ -139,7 +141,8 @@ func batchEndDetail(b *model.Batch) string {
 	case b.State == job.BatchCancelled && b.CancelReason != "":
 		text += model.EndingSeparator + b.CancelReason
 	case b.State == job.BatchFailed:
-		text += model.EndingSeparator + fact.BatchFailed.Text(b.Jobs.Total()-b.Jobs[job.Completed], b.Jobs.Total(), fact.Optional(b.Batches.Failed))
+		total := b.Jobs.Total()
+		text += model.EndingSeparator + fact.BatchFailed.Text(total-b.Jobs[job.Completed], total, fact.Optional(b.Batches.Failed))
 	}
 	return text
 }

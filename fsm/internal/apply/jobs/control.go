@@ -48,9 +48,12 @@ func (a *Controller) commands() []entry.Handler {
 func (a *Controller) markJobsReady(c *command.MarkPending, r *command.Result) *job.Error {
 	for _, id := range c.Jobs {
 		old := a.jobs.Find(id)
+		if old == nil || !model.TransitionAllowed(old.State, model.ActMakeReady, job.Pending) {
+			continue
+		}
 		// Check again that the job is due. It may have been rescheduled for a later time after the
 		// leader proposed this command.
-		if old == nil || !model.TransitionAllowed(old.State, model.ActMakeReady, job.Pending) || record.IndexedReadyAt(old) > a.Now {
+		if record.IndexedReadyAt(old) > a.Now {
 			continue
 		}
 
@@ -161,7 +164,8 @@ func (a *Controller) retryJob(c *command.Retry, r *command.Result) *job.Error {
 	if err != nil {
 		return err
 	}
-	if err := cmp.Or(a.checkMayResubmit(old, old.Spec), a.rejectIfHeld(old), store.CheckAction(old, model.ActRetry), rejectIfPaused(old)); err != nil {
+	err = cmp.Or(a.checkMayResubmit(old, old.Spec), a.rejectIfHeld(old), store.CheckAction(old, model.ActRetry), rejectIfPaused(old))
+	if err != nil {
 		return err
 	}
 
@@ -169,7 +173,8 @@ func (a *Controller) retryJob(c *command.Retry, r *command.Result) *job.Error {
 	if err != nil {
 		return err
 	}
-	descendants, root := plan.Jobs[:len(plan.Jobs)-1], plan.Jobs[len(plan.Jobs)-1]
+	last := len(plan.Jobs) - 1
+	descendants, root := plan.Jobs[:last], plan.Jobs[last]
 	if err := a.checkRetry(root.Job); err != nil {
 		return err
 	}
@@ -195,7 +200,8 @@ func (a *Controller) rejectIfHeld(j *model.Job) *job.Error {
 }
 
 func (a *Controller) planRetry(j *model.Job, opts retryplan.Options) (*retryplan.Plan, *job.Error) {
-	switch isPlain := opts == (retryplan.Options{}); {
+	isPlain := opts == (retryplan.Options{})
+	switch {
 	case !j.State.Terminal() && isPlain:
 		return &retryplan.Plan{Jobs: []*retryplan.JobPlan{{Job: j}}}, nil
 	case !j.State.Terminal():
@@ -286,7 +292,8 @@ func (a *Controller) retryDeadLetters(c *command.RetryDeadLetters, r *command.Re
 		return err
 	}
 	if len(c.NewPayload) > 0 {
-		if exceeded := a.quotas.CheckStoredBytesAfter(a.Namespace, store.StorageNewInput, (len(c.Jobs)-1)*len(c.NewPayload)); exceeded != nil {
+		copiedBytes := (len(c.Jobs) - 1) * len(c.NewPayload)
+		if exceeded := a.quotas.CheckStoredBytesAfter(a.Namespace, store.StorageNewInput, copiedBytes); exceeded != nil {
 			return exceeded
 		}
 	}
@@ -304,7 +311,8 @@ func (a *Controller) retryDeadLetters(c *command.RetryDeadLetters, r *command.Re
 
 		j := a.ResetForRetry(plan.Jobs[0])
 		applyRetryChanges(j, c)
-		a.assignResponsibility(j, len(c.NewPayload) > 0 || j.Queue != old.Queue)
+		changedInput := len(c.NewPayload) > 0 || j.Queue != old.Queue
+		a.assignResponsibility(j, changedInput)
 		a.jobs.Store(old, j)
 		a.audit.RecordRetriedJob(j)
 		a.Events.EmitJob(job.JobRetried, j)

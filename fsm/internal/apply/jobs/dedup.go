@@ -1,8 +1,6 @@
 package jobs
 
 import (
-	"cmp"
-
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
@@ -60,7 +58,10 @@ func (a *Deduplicator) checkUniqueConflict(spec *model.Spec) *job.Error {
 	if j != nil && spec.Collect != nil {
 		// Unlike the other merges, this one puts the new payload under the existing job's spec.
 		submitter := a.PrincipalNamed(spec.CreatedBy)
-		if err := cmp.Or(submitter.CheckJob(j.Namespace, j.Spec), submitter.CheckFailureHandler(j.Namespace, j.Spec, a.TypeDefaults)); err != nil {
+		if err := submitter.CheckJob(j.Namespace, j.Spec); err != nil {
+			return err
+		}
+		if err := submitter.CheckFailureHandler(j.Namespace, j.Spec, a.TypeDefaults); err != nil {
 			return err
 		}
 	}
@@ -105,16 +106,16 @@ func (a *Deduplicator) FindDuplicate(spec *model.Spec) (match duplicateMatch) {
 
 	old := a.jobs.Find(id)
 	switch {
-	case old == nil || spec.Collect != nil && old.Collected == nil:
+	case old == nil, spec.Collect != nil && old.Collected == nil:
 		return match
 	case spec.Collect != nil:
-		return duplicateMatch{id, job.DedupCollected, old}
+		return duplicateMatch{ExistingID: id, Outcome: job.DedupCollected, existingJob: old}
 	case !model.ActionAllowed(old.State, model.ActReplace) || old.HasSavedProgress():
 		return duplicateMatch{ExistingID: id, existingJob: old}
 	case spec.Debounce != nil:
-		return duplicateMatch{id, job.DedupDebounced, old}
+		return duplicateMatch{ExistingID: id, Outcome: job.DedupDebounced, existingJob: old}
 	}
-	return duplicateMatch{id, job.DedupReplaced, old}
+	return duplicateMatch{ExistingID: id, Outcome: job.DedupReplaced, existingJob: old}
 }
 
 // isAboutToLoseKey reports whether a unique job keeps its key only until its cancellation takes effect,
@@ -248,7 +249,7 @@ func (a *Deduplicator) collectPayload(old *model.Job, payload job.JSON) bool {
 // collectedPayloadSize returns the size in bytes of j's collected payloads after adding payload, and
 // reports whether that is within job.MaxPayloadBytes.
 func collectedPayloadSize(j *model.Job, payload job.JSON) (size int, fits bool) {
-	size = j.Collected.Bytes + 1 + len(record.JSONOrNull(payload))
+	size = j.Collected.Bytes + len(",") + len(record.JSONOrNull(payload))
 	return size, size <= job.MaxPayloadBytes
 }
 
@@ -256,7 +257,7 @@ func collectedPayloadSize(j *model.Job, payload job.JSON) (size int, fits bool) 
 // the first one collected.
 func (a *Deduplicator) startCollecting(j *model.Job) {
 	first := record.JSONOrNull(j.Payload)
-	j.Collected = &model.Collected{Payloads: []job.JSON{first}, Bytes: len(first) + 2}
+	j.Collected = &model.Collected{Payloads: []job.JSON{first}, Bytes: len(first) + len("[]")}
 	j.MutableSpec().Payload = nil
 	j.State = job.Scheduled
 	j.ReadyAt = a.LeaderClock.Add(j.Collect.Wait)

@@ -69,8 +69,13 @@ type pendingDependencyCleanup struct {
 // TrackJob updates a job's dependency links when its state changes. next must not have been
 // stored yet.
 func (a *DependencyApplier) TrackJob(old, next *model.Job) {
-	if len(old.WaitingFor) > 0 && old.State == job.Scheduled && next.State != job.Scheduled {
-		a.pendingUnlinks = append(a.pendingUnlinks, pendingDependencyCleanup{next.ID, old.WaitingFor, a.notifyingDependencyID})
+	stopsWaiting := len(old.WaitingFor) > 0 && old.State == job.Scheduled && next.State != job.Scheduled
+	if stopsWaiting {
+		a.pendingUnlinks = append(a.pendingUnlinks, pendingDependencyCleanup{
+			dependentID:      next.ID,
+			dependencies:     old.WaitingFor,
+			skipDependencyID: a.notifyingDependencyID,
+		})
 		if !next.State.Terminal() {
 			next.WaitingFor = nil
 		}
@@ -173,7 +178,10 @@ func (a *DependencyApplier) notifyDependents(id job.ID) {
 // retried first.
 func (a *DependencyApplier) notifyDependent(id job.ID, dependency *model.Job) (waits bool) {
 	old := a.jobs.Find(id)
-	if old == nil || !model.TransitionAllowed(old.State, model.ActMakeReady, job.Pending) || !slices.Contains(old.WaitingFor, dependency.ID) {
+	if old == nil || !slices.Contains(old.WaitingFor, dependency.ID) {
+		return false
+	}
+	if !model.TransitionAllowed(old.State, model.ActMakeReady, job.Pending) {
 		return false
 	}
 
@@ -195,16 +203,15 @@ func (a *DependencyApplier) notifyDependent(id job.ID, dependency *model.Job) (w
 		}
 	case dependencySatisfied:
 		j.WaitingFor = entry.WithoutID(old.WaitingFor, dependency.ID)
-		if len(j.WaitingFor) > 0 {
-			break
-		}
-		if j.RunAt > a.LeaderClock {
+		switch {
+		case len(j.WaitingFor) > 0: // other dependencies remain
+		case j.RunAt > a.LeaderClock:
 			j.ReadyAt = j.RunAt
-			break
-		}
-		a.jobs.MakeReadyUnlessPaused(j)
-		if j.State == job.Pending {
-			event = job.JobReady
+		default:
+			a.jobs.MakeReadyUnlessPaused(j)
+			if j.State == job.Pending {
+				event = job.JobReady
+			}
 		}
 	}
 
@@ -278,9 +285,9 @@ func (a *DependencyApplier) LoadDependency(id job.ID) *model.Job {
 	return j
 }
 
-// pending returns the listed dependencies that are not yet satisfied. Its second result
+// unsatisfied returns the listed dependencies that are not yet satisfied. Its second result
 // is the first dependency whose outcome must make the dependent job fail, or nil if there is none.
-func (a *DependencyApplier) pending(spec *model.Spec, ids []job.ID) (waits []*model.Job, failed *model.Job) {
+func (a *DependencyApplier) unsatisfied(spec *model.Spec, ids []job.ID) (waits []*model.Job, failed *model.Job) {
 	for _, id := range ids {
 		j := a.LoadDependency(id)
 		switch statusOfDependency(j, spec) {
@@ -300,7 +307,7 @@ func (a *DependencyApplier) pending(spec *model.Spec, ids []job.ID) (waits []*mo
 // If isRetry is set, j does not fail because of a failed dependency. It waits instead, because the
 // dependency may be retried too.
 func (a *DependencyApplier) link(j *model.Job, ids []job.ID, isRetry bool) {
-	waits, failed := a.pending(j.Spec, ids)
+	waits, failed := a.unsatisfied(j.Spec, ids)
 	if isRetry {
 		failed = nil
 	}

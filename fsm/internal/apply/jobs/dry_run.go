@@ -22,30 +22,32 @@ type DryRunResult struct {
 // DryRunSubmit is like submitJob, but stores nothing.
 func (a *SubmissionApplier) DryRunSubmit(c *command.Submit) (_ *DryRunResult, err error) {
 	defer entry.CatchAbort(&err)
-	switch first, rejection := a.CheckSubmission(c, 0); {
-	case rejection != nil:
+	existing, rejection := a.CheckSubmission(c, 0)
+	if rejection != nil {
 		return nil, rejection
-	case first != 0:
-		return &DryRunResult{ExistingJob: first}, nil
+	}
+	if existing != 0 {
+		return &DryRunResult{ExistingJob: existing}, nil
 	}
 
 	predecessor := job.ID(0)
 	if c.Spec.Deduplicates() {
-		switch m := a.Dedup.FindDuplicate(&c.Spec); {
-		case m.Outcome == job.DedupCollected:
-			if _, fits := collectedPayloadSize(m.existingJob, c.Spec.Payload); fits {
-				return &DryRunResult{ExistingJob: m.ExistingID, DedupOutcome: m.Outcome}, nil
-			}
-		case m.Outcome != 0:
-			return &DryRunResult{ExistingJob: m.ExistingID, DedupOutcome: m.Outcome}, nil
-		default:
-			predecessor = m.ExistingID
+		match := a.Dedup.FindDuplicate(&c.Spec)
+		merges := match.Outcome != 0
+		if !merges {
+			predecessor = match.ExistingID
+		}
+		if match.Outcome == job.DedupCollected {
+			_, merges = collectedPayloadSize(match.existingJob, c.Spec.Payload)
+		}
+		if merges {
+			return &DryRunResult{ExistingJob: match.ExistingID, DedupOutcome: match.Outcome}, nil
 		}
 	}
 
 	a.jobs.ResolveDelays(c)
 	j := a.jobs.NewJobWithoutID(a.Namespace, &c.Spec)
-	waits, failed := a.dependencies.pending(j.Spec, record.JobsToWaitFor(j.Spec, predecessor, c.CompletedDeps))
+	waits, failed := a.dependencies.unsatisfied(j.Spec, record.JobsToWaitFor(j.Spec, predecessor, c.CompletedDeps))
 	j.WaitingFor = jobIDs(waits)
 	switch {
 	case failed != nil:

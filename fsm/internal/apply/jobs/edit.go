@@ -23,10 +23,10 @@ func (a *Controller) editWaitingJob(c *command.EditJob, r *command.Result) *job.
 	if err := cmp.Or(checkEditable(old, &c.Change), checkOwnedJobEdit(old, &c.Change)); err != nil {
 		return err
 	}
-	if old.Collected != nil && c.Change.SetsPayload() {
-		return fact.JobCollecting.Reject(c.Job)
-	}
 	if c.Change.SetsPayload() {
+		if old.Collected != nil {
+			return fact.JobCollecting.Reject(c.Job)
+		}
 		if cause := old.CheckPayloadChange(); cause != nil {
 			return cause
 		}
@@ -38,7 +38,8 @@ func (a *Controller) editWaitingJob(c *command.EditJob, r *command.Result) *job.
 	if err := a.checkMayResubmit(old, j.Spec); err != nil || len(changes) == 0 {
 		return err
 	}
-	if len(j.Payload)+len(j.PayloadBytes) > len(old.Payload)+len(old.PayloadBytes) {
+	payloadGrew := len(j.Payload)+len(j.PayloadBytes) > len(old.Payload)+len(old.PayloadBytes)
+	if payloadGrew {
 		if exceeded := a.quotas.CheckStoredBytes(j.Namespace, store.StorageNewInput); exceeded != nil {
 			return exceeded
 		}
@@ -134,6 +135,11 @@ func (a *Controller) applyJobChange(j *model.Job, c *job.JobChange) (changes []s
 			unpin(j)
 		}
 	}
+	return append(changes, a.applyRunTimeChange(j, c)...)
+}
+
+// applyRunTimeChange is the part of applyJobChange that changes when j runs.
+func (a *Controller) applyRunTimeChange(j *model.Job, c *job.JobChange) (changes []string) {
 	runAt := c.RunAt
 	if c.Delay > 0 {
 		runAt = a.LeaderClock.Add(c.Delay)

@@ -127,7 +127,8 @@ func (a *LimitApplier) pauseOrResumeLimit(c *command.PauseLimit) *job.Error {
 	}
 
 	next := new(*cmp.Or(old, &probe))
-	if !c.Paused && (next.Paused == nil || entry.IsStaleResume(c.Until, next.Paused.Until)) {
+	hasNothingToResume := next.Paused == nil || entry.IsStaleResume(c.Until, next.Paused.Until)
+	if !c.Paused && hasNothingToResume {
 		return nil
 	}
 	if err := a.checkLimitCount(old); err != nil {
@@ -199,7 +200,8 @@ func checkLimitRevision(old *model.Limit, rev uint64, key string) *job.Error {
 // RewindRates releases the rate limits that would wait for a clock that was set back to catch up.
 func (a *LimitApplier) RewindRates() {
 	nowMicros := int64(a.Now) * 1000
-	for _, key := range entry.KeysWhere(a.rates, func(r *record.RateLimiterRow) bool { return r.LastStartMicros > nowMicros }) {
+	startedInFuture := func(r *record.RateLimiterRow) bool { return r.LastStartMicros > nowMicros }
+	for _, key := range entry.KeysWhere(a.rates, startedInFuture) {
 		old := a.rates.Row(key)
 		wait := max(0, old.NextStartMicros-old.LastStartMicros)
 		a.rates.Put(key, &record.RateLimiterRow{

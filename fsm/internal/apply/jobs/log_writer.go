@@ -82,7 +82,9 @@ func (w *attemptLogWriter) ensureChunk(size int) {
 	}
 
 	manifest := w.head
-	if n := len(manifest.Chunks); n > 0 && n > w.frozenChunkCount() && manifest.Chunks[n-1].Bytes+size <= MaxLogChunkBytes {
+	n := len(manifest.Chunks)
+	lastChunkHasRoom := n > w.frozenChunkCount() && manifest.Chunks[n-1].Bytes+size <= MaxLogChunkBytes
+	if lastChunkHasRoom {
 		old := entry.Load(w.logs.chunks.Get, manifest.Chunks[n-1].ID)
 		if old == nil {
 			entry.Abort(fmt.Errorf("log chunk %d is missing", manifest.Chunks[n-1].ID))

@@ -44,7 +44,8 @@ func (a *operationApplier) startOperation(c *command.StartOperation, r *command.
 		// Bulk deletions have their own quota of running operations, and all other actions share a
 		// second quota. If a full disk stalls the other operations, an operator can still start a
 		// deletion to free space.
-		return op.State == job.OperationRunning && (op.Action == job.BulkDelete) == (c.Action == job.BulkDelete)
+		sharesQuota := (op.Action == job.BulkDelete) == (c.Action == job.BulkDelete)
+		return op.State == job.OperationRunning && sharesQuota
 	})
 	if running >= job.MaxRunningOperations {
 		return fact.TooManyOperations.Reject(job.MaxRunningOperations)
@@ -101,7 +102,8 @@ func (a *operationApplier) advanceOperation(c *command.AdvanceOperation, r *comm
 
 	op := new(*old)
 	op.Rev = a.NextRev(op.ID, op.Rev)
-	if denied := a.PrincipalNamed(op.CreatedBy).Check(access.Operate, access.Target{Namespace: op.Namespace}); denied != nil {
+	denied := a.PrincipalNamed(op.CreatedBy).Check(access.Operate, access.Target{Namespace: op.Namespace})
+	if denied != nil {
 		op.Error = record.TruncateEventDetail(denied.Message)
 		r.Job = op.ID
 		a.markOperationEnded(op, job.OperationFailed)
@@ -248,7 +250,8 @@ func (a *operationApplier) evictEndedOperations(newest *model.Operation) {
 
 	for i, o := range slices.Insert(ended, 0, newest) {
 		room -= int64(tables.OperationSize(o))
-		if i >= maxEndedOperations || i >= minEndedOperations && room < 0 {
+		isOverBudget := i >= minEndedOperations && room < 0
+		if i >= maxEndedOperations || isOverBudget {
 			a.rows.Remove(o.Key())
 		}
 	}

@@ -137,7 +137,8 @@ func (a *DurableStepApplier) CleanupResult(j *model.Job, c *command.FinishAttemp
 
 	cause := a.history.Finished(j, entry.CopyOrZero(c.Error).Step)
 	isRethrown := cause != nil && model.DeliveredCancellation(cause) && c.Error.Kind != job.DivergedKind
-	endsCancelled := isRethrown || c.Outcome == job.OutcomeCompleted || j.Ledger.Next != nil && c.Outcome != job.OutcomeFailed
+	wouldContinueAsNew := j.Ledger.Next != nil && c.Outcome != job.OutcomeFailed
+	endsCancelled := isRethrown || c.Outcome == job.OutcomeCompleted || wouldContinueAsNew
 	// A handler that reports an earlier failure was compensating for it when the cancellation arrived.
 	wasCompensating := cause != nil && cause.Error != nil && cause.Number < cancellation.Number
 	if !endsCancelled && !wasCompensating {

@@ -31,7 +31,8 @@ func (a *Controller) continueJob(c *command.ContinueJob) *job.Error {
 			return err
 		}
 
-		if a.Actor != "" && a.Actor != j.CreatedBy && !slices.Contains(j.Initiators, a.Actor) {
+		isNewInitiator := a.Actor != "" && a.Actor != j.CreatedBy && !slices.Contains(j.Initiators, a.Actor)
+		if isNewInitiator {
 			j.Initiators = append(slices.Clip(j.Initiators), a.Actor)
 		}
 	}

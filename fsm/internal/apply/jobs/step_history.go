@@ -46,10 +46,16 @@ func ResultFits(j *model.Job, result job.JSON) bool {
 
 // checkNewStep returns an error if j cannot have another step of the given kind.
 func checkNewStep(j *model.Job, kind job.StepKind) *job.Error {
-	switch total := model.DurableStepCount(j.Steps); {
-	case total >= job.MaxSteps:
+	total := model.DurableStepCount(j.Steps)
+	if total >= job.MaxSteps {
 		return fact.TooManySteps.Reject(job.MaxSteps)
-	case kind != job.StepFunction && total-j.Steps.FinishedCount()-backoffCount(j.Steps) >= job.MaxPendingSteps:
+	}
+	if kind == job.StepFunction {
+		return nil
+	}
+
+	pending := total - j.Steps.FinishedCount() - backoffCount(j.Steps)
+	if pending >= job.MaxPendingSteps {
 		return fact.TooManyPendingSteps.Reject(job.MaxPendingSteps)
 	}
 	return nil
@@ -87,19 +93,22 @@ func recordProgress(j *model.Job) {
 
 // store numbers a step and puts it at the end of the history.
 func (h *StepHistory) store(j *model.Job, step job.Step) {
-	steps, previous := j.Steps, j.Ledger.LastStep
+	steps := j.Steps
+	previous := j.Ledger.LastStep
 	step.Number = steps.FinishedCount() + 1
 	step.Previous = ""
 	j.Ledger.LastStep = step.Name
 	j.Ledger.ResultBytes += len(step.Result)
 
-	inlineBytes := model.StepSize(&step)
-	for i := 0; steps.More == 0 && i < len(steps.Done); i++ {
-		inlineBytes += model.StepSize(&steps.Done[i])
-	}
-	if steps.More == 0 && inlineBytes <= MaxInlineStepBytes {
-		steps.Done = append(steps.Done, step)
-		return
+	if steps.More == 0 { // all earlier steps are in the job's row
+		inlineBytes := model.StepSize(&step)
+		for i := range steps.Done {
+			inlineBytes += model.StepSize(&steps.Done[i])
+		}
+		if inlineBytes <= MaxInlineStepBytes {
+			steps.Done = append(steps.Done, step)
+			return
+		}
 	}
 
 	steps.More++
@@ -111,7 +120,8 @@ func (h *StepHistory) store(j *model.Job, step job.Step) {
 
 // pop removes and returns the latest finished step, which must exist. It leaves the step's children.
 func (h *StepHistory) pop(j *model.Job) *job.Step {
-	steps, step := j.Steps, h.Finished(j, j.Ledger.LastStep)
+	steps := j.Steps
+	step := h.Finished(j, j.Ledger.LastStep)
 	if step == nil {
 		entry.Abort(fmt.Errorf("the record of step %q of job %d is missing", j.Ledger.LastStep, j.ID))
 	}
@@ -120,16 +130,17 @@ func (h *StepHistory) pop(j *model.Job) *job.Step {
 	j.Ledger.ResultBytes -= len(step.Result)
 	j.Ledger.LastStep = step.Previous
 
-	switch n := len(steps.Done) - 1; {
+	remaining := len(steps.Done) - 1
+	switch {
 	case steps.More > 0:
 		steps.More--
 		j.Ledger.RowBytes -= model.StepSize(step)
 		h.steps.Remove(tables.StepKey{Job: j.ID, Step: step.Name})
-	case n == 0:
+	case remaining == 0:
 		steps.Done = nil
 	default:
-		steps.Done = slices.Clip(steps.Done[:n])
-		j.Ledger.LastStep = steps.Done[n-1].Name
+		steps.Done = slices.Clip(steps.Done[:remaining])
+		j.Ledger.LastStep = steps.Done[remaining-1].Name
 	}
 	return step
 }

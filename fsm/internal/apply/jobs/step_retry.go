@@ -69,21 +69,30 @@ func (a *DurableStepApplier) rewind(plan *retryplan.JobPlan) *model.Job {
 		a.rewindUnfinished(j, change, plan)
 	}
 	a.rewriteHistory(j, plan)
-	if cleanup := j.Steps.Cleanup; cleanup != nil {
-		// A job that failed before it received its cancellation still has to clean up.
-		hasFailed := j.State.DeadLetter() || entry.CopyOrZero(j.Error).Kind == job.CleanupTimeoutKind
-		isStillRequested := cleanup.Until != 0 && hasFailed && plan.From == ""
-		if cleanup.Step == "" && !isStillRequested || plan.Removes(cleanup.Step) {
-			j.Steps.Cleanup = &job.Cleanup{Timeout: cleanup.Timeout}
-		} else {
-			a.restartCleanupDeadline(j) // the retry resumes the cleanup
-		}
+	if j.Steps.Cleanup != nil {
+		a.rewindCleanup(j, plan)
 	}
 	return j
 }
 
+// rewindCleanup makes the retry of j either resume its cleanup or forget its cancellation.
+func (a *DurableStepApplier) rewindCleanup(j *model.Job, plan *retryplan.JobPlan) {
+	cleanup := j.Steps.Cleanup
+	// A job that failed before it received its cancellation still has to clean up.
+	hasFailed := j.State.DeadLetter() || entry.CopyOrZero(j.Error).Kind == job.CleanupTimeoutKind
+	isStillRequested := cleanup.Until != 0 && hasFailed && plan.From == ""
+	isCancelled := cleanup.Step != "" || isStillRequested
+
+	if isCancelled && !plan.Removes(cleanup.Step) {
+		a.restartCleanupDeadline(j)
+	} else {
+		j.Steps.Cleanup = &job.Cleanup{Timeout: cleanup.Timeout}
+	}
+}
+
 func (a *DurableStepApplier) rewindUnfinished(j *model.Job, change retryplan.Change, plan *retryplan.JobPlan) {
-	switch childStep := j.Steps.ChildStep(change.Step.Name); {
+	childStep := j.Steps.ChildStep(change.Step.Name)
+	switch {
 	case change.Fate == retryplan.Discard:
 		removeWait(j, change.Step.Name)
 		removeChildStep(j, change.Step.Name)
@@ -106,7 +115,7 @@ func (a *DurableStepApplier) rewindUnfinished(j *model.Job, change retryplan.Cha
 	}
 }
 
-// rewriteHistory removes the end of the history, and appends the steps that plan keeps, with new numbers.
+// rewriteHistory removes the end of the history, and appends the steps that the plan keeps, with new numbers.
 func (a *DurableStepApplier) rewriteHistory(j *model.Job, plan *retryplan.JobPlan) {
 	first := slices.IndexFunc(plan.Finished, func(change retryplan.Change) bool {
 		return change.Fate != retryplan.Keep || plan.UseRecorded

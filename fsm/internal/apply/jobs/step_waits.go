@@ -15,8 +15,11 @@ import (
 
 func (a *DurableStepApplier) startWait(c *command.StartWait) *job.Error {
 	old, err := a.jobs.RequireAttempt(c.Job, c.Fence)
-	if err != nil || a.PredatesRestore(c.Fence) || a.history.Finished(old, c.Name) != nil {
+	if err != nil {
 		return err
+	}
+	if a.PredatesRestore(c.Fence) || a.history.Finished(old, c.Name) != nil {
+		return nil
 	}
 
 	j := new(*old).EditSteps()
@@ -78,7 +81,8 @@ func (a *DurableStepApplier) endWaits(c *command.EndWaits) *job.Error {
 // the others, so only the first may consume a signal, and only if the handler has every earlier outcome.
 func (a *DurableStepApplier) endDue(j *model.Job, names []string, isCaughtUp bool) {
 	for i, due := range model.DueWaits(j.Steps, names, a.LeaderClock) {
-		if due.Signal >= 0 && (i > 0 || !isCaughtUp) {
+		mayConsumeSignal := i == 0 && isCaughtUp
+		if due.Signal >= 0 && !mayConsumeSignal {
 			return
 		}
 		a.endWait(j, due)
@@ -103,15 +107,20 @@ func (a *DurableStepApplier) endWait(j *model.Job, due model.DueWait) {
 		step.Signal = race.Waits[due.Branch].Signal
 		step.Result = consumeSignal(j, due.Signal)
 		a.history.Finalize(j, step)
-	} else if wait, ok := model.FindWait(j.Steps, due.Step); ok {
-		removeWait(j, wait.Step)
-		step := a.outcomeOf(wait)
-		step.Result = consumeSignal(j, due.Signal)
-		if wait.Signal != "" && due.Signal < 0 {
-			step.Error = &job.Failure{Kind: "timeout", Message: fact.NoSignal.Text()}
-		}
-		a.history.Append(j, step)
+		return
 	}
+
+	wait, ok := model.FindWait(j.Steps, due.Step)
+	if !ok {
+		return
+	}
+	removeWait(j, wait.Step)
+	step := a.outcomeOf(wait)
+	step.Result = consumeSignal(j, due.Signal)
+	if wait.Signal != "" && due.Signal < 0 {
+		step.Error = &job.Failure{Kind: "timeout", Message: fact.NoSignal.Text()}
+	}
+	a.history.Append(j, step)
 }
 
 // consumeSignal removes the signal with the given index and returns its payload. The index -1 means none.
@@ -162,7 +171,8 @@ func (a *DurableStepApplier) signalJob(c *command.SignalJob, r *command.Result) 
 // unclaimedSignalCount returns how many signals no pending wait would consume, if a signal with the
 // given name were added.
 func unclaimedSignalCount(steps *job.Steps, added string) int {
-	counts, unclaimed := map[string]int{added: 1}, 1+len(steps.Signals)
+	counts := map[string]int{added: 1}
+	unclaimed := 1 + len(steps.Signals)
 	for i := range steps.Signals {
 		counts[steps.Signals[i].Name]++
 	}
@@ -199,7 +209,8 @@ func (a *DurableStepApplier) SuspendJob(j *model.Job, names []string, isShielded
 		j.ReadyAt = model.EarlierDeadline(j.ReadyAt, wakeAt)
 		j.Ledger.CaughtUp = j.Ledger.CaughtUp && isPending
 	}
-	if j.CancellationUndelivered() && !isShielded || len(model.DueWaits(steps, names, a.LeaderClock)) > 0 {
+	mustReceiveCancellation := j.CancellationUndelivered() && !isShielded
+	if mustReceiveCancellation || len(model.DueWaits(steps, names, a.LeaderClock)) > 0 {
 		j.ReadyAt = a.LeaderClock
 	}
 
@@ -229,7 +240,8 @@ const blockedStepDelay = 2 * job.Second
 // whether the step is stored and unfinished.
 func (a *DurableStepApplier) wakeTime(j *model.Job, name string) (_ job.Time, isPending bool) {
 	wait, isWait := model.FindWait(j.Steps, name)
-	switch childStep := j.Steps.ChildStep(name); {
+	childStep := j.Steps.ChildStep(name)
+	switch {
 	case a.PredatesRestore(j.Fence):
 		return a.LeaderClock, false
 	case isWait:
@@ -262,8 +274,9 @@ func (a *DurableStepApplier) endWaitsEarly(j *model.Job) {
 	a.endDue(j, model.AwaitedSteps(j.Steps), j.Ledger.CaughtUp)
 
 	for _, race := range model.AwaitedChildSteps(j.Steps) {
-		first := model.ChildStepDeadline(race)
-		if i := slices.IndexFunc(race.Waits, func(w job.StepWait) bool { return w.Until == first }); first != 0 && i >= 0 {
+		deadline := model.ChildStepDeadline(race)
+		i := slices.IndexFunc(race.Waits, func(w job.StepWait) bool { return w.Until == deadline })
+		if deadline != 0 && i >= 0 {
 			a.endWait(j, model.DueWait{Step: race.Name, Branch: i, Signal: -1})
 		}
 	}

@@ -48,7 +48,8 @@ func (a *DurableStepApplier) saveDurableStep(c *command.SaveStep) *job.Error {
 	}
 
 	j := new(*old).EditSteps()
-	if c.Error != nil && c.Error.Kind == job.StepCancelledKind && a.interrupt(j, c.Name, c.Error) {
+	isCancelled := c.Error != nil && c.Error.Kind == job.StepCancelledKind
+	if isCancelled && a.interrupt(j, c.Name, c.Error) {
 		a.jobs.Put(old, j)
 		return nil
 	}
@@ -67,8 +68,9 @@ func (a *DurableStepApplier) saveDurableStep(c *command.SaveStep) *job.Error {
 			Retry:     &job.StepRetry{Epoch: j.Ledger.Epoch},
 		}
 	}
-	if c.Error != nil && isRetry && c.Attempt <= wait.Retry.Attempts {
-		return nil // a duplicate
+	isDuplicate := c.Error != nil && isRetry && c.Attempt <= wait.Retry.Attempts
+	if isDuplicate {
+		return nil
 	}
 
 	wait.After = max(wait.After, ClampAfter(j, c.After))

@@ -23,7 +23,9 @@ func (a *dispatchApplier) recordStickyAgent(j *model.Job) {
 	}
 
 	key := model.KeyOf(j.Namespace, placement.Argument)
-	if old := a.stickyKeys.Row(key); old == nil || old.Agent != j.Agent || a.Now.Sub(old.UsedAt) >= stickyRefreshInterval {
+	old := a.stickyKeys.Row(key)
+	isCurrent := old != nil && old.Agent == j.Agent && a.Now.Sub(old.UsedAt) < stickyRefreshInterval
+	if !isCurrent {
 		a.stickyKeys.Put(key, &record.StickyRow{Agent: j.Agent, UsedAt: a.Now})
 	}
 }

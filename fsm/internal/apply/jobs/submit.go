@@ -179,7 +179,8 @@ func (a *SubmissionApplier) submitAll(c *command.SubmitAll, r *command.Result) *
 func checkDedupKeyWithinRequest(dedupIndexes map[string]int, jobs []command.Submit, i int) *job.Error {
 	spec := &jobs[i].Spec
 	key := record.DedupKey(spec)
-	switch earlier, isRepeat := dedupIndexes[key]; {
+	earlier, isRepeat := dedupIndexes[key]
+	switch {
 	case key == "":
 	case !isRepeat:
 		dedupIndexes[key] = i
@@ -217,7 +218,10 @@ func matchesImport(s *model.Spec, j *model.Job) bool {
 
 	_, importing := s.Metadata.Get(model.ImportedFrom)
 	_, imported := j.Metadata.Get(model.ImportedFrom)
-	return (importing || imported) && s.Type == j.Type && bytes.Equal(s.PayloadBytes, j.PayloadBytes) &&
+	if !importing && !imported {
+		return false
+	}
+	return s.Type == j.Type && bytes.Equal(s.PayloadBytes, j.PayloadBytes) &&
 		bytes.Equal(jsonscan.Canonical(s.Payload), jsonscan.Canonical(j.Payload))
 }
 
@@ -320,7 +324,8 @@ func (a *SubmissionApplier) admitSubmissions(existing []job.ID, jobs ...command.
 		if existing != nil && existing[i] != 0 {
 			continue
 		}
-		if spec := &jobs[i].Spec; spec.Deduplicates() && spec.Collect == nil { // a collected payload that does not fit becomes a new job
+		spec := &jobs[i].Spec
+		if spec.Deduplicates() && spec.Collect == nil { // a collected payload that does not fit becomes a new job
 			match := a.Dedup.FindDuplicate(spec)
 			enlargesJob := match.existingJob != nil && model.SpecSize(spec) > model.SpecSize(match.existingJob.Spec)
 			if enlargesJob {

@@ -37,12 +37,10 @@ func (a *SubmissionApplier) createBatch(c *command.CreateBatch, r *command.Resul
 		batch.ClosedAt = a.Now
 	}
 
-	err := a.checkBatchJobs(batch.ID, c.Jobs)
-	if err != nil {
+	if err := a.checkBatchJobs(batch.ID, c.Jobs); err != nil {
 		return err
 	}
-	err = a.quotas.AdmitBatch(c)
-	if err != nil {
+	if err := a.quotas.AdmitBatch(c); err != nil {
 		return err
 	}
 

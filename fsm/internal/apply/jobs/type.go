@@ -48,11 +48,13 @@ func (a *typeApplier) setType(c *command.SetJobType, r *command.Result) *job.Err
 	if err != nil {
 		return err
 	}
-	if denied := a.PrincipalNamed(a.Actor).CheckTypeDefaults(a.Namespace, c.Name, a.TypeDefaults(a.Namespace, c.Name), c.Spec.Defaults); denied != nil {
+	oldDefaults := a.TypeDefaults(a.Namespace, c.Name)
+	if denied := a.PrincipalNamed(a.Actor).CheckTypeDefaults(a.Namespace, c.Name, oldDefaults, c.Spec.Defaults); denied != nil {
 		return denied
 	}
 
-	next, detail := a.newTypeRevision(c.Name, old), "changed"
+	next := a.newTypeRevision(c.Name, old)
+	detail := "changed"
 	r.Existing = old != nil
 	if old == nil {
 		detail = "created"
@@ -111,13 +113,14 @@ func (a *typeApplier) pauseOrResumeType(c *command.PauseJobType) *job.Error {
 		return nil
 	}
 
-	next, event := a.newTypeRevision(c.Name, old), job.TypeResumed
+	next := a.newTypeRevision(c.Name, old)
 	next.Paused = c.Paused
-	next.PauseReason = c.Reason
-	next.PausedUntil = c.Until
-	next.PausedBy = a.Actor
+	event := job.TypeResumed
 	if c.Paused {
 		event = job.TypePaused
+		next.PauseReason = c.Reason
+		next.PausedUntil = c.Until
+		next.PausedBy = a.Actor
 		if old == nil || !old.Paused {
 			next.PausedAt = a.Now
 		}

@@ -35,6 +35,7 @@ func (a *alertApplier) commands() []entry.Handler {
 }
 
 func (a *alertApplier) setAlert(c *command.SetAlert, r *command.Result) *job.Error {
+	viewsCluster := func(name string) bool { return a.PrincipalNamed(name).Can(access.View, access.Cluster()) }
 	next := &model.Alert{
 		Namespace:          a.Namespace,
 		Name:               c.Name,
@@ -43,7 +44,7 @@ func (a *alertApplier) setAlert(c *command.SetAlert, r *command.Result) *job.Err
 		UpdatedBy:          a.Actor,
 		Version:            a.Index,
 		Rev:                a.Index,
-		AuthorViewsCluster: a.PrincipalNamed(a.Actor).Can(access.View, access.Cluster()) && a.PrincipalNamed(c.Spec.RunAs).Can(access.View, access.Cluster()),
+		AuthorViewsCluster: viewsCluster(a.Actor) && viewsCluster(c.Spec.RunAs),
 	}
 
 	old := a.rows.Row(next.Key())
@@ -124,8 +125,9 @@ func checkAlertMatchesSchedule(spec *model.AlertSpec, schedule *model.Schedule) 
 // checkChannelUnused rejects the deletion of a channel that an alert sends to.
 func (a *alertApplier) checkChannelUnused(channel string) *job.Error {
 	var names []string
-	for _, x := range entry.RowsWhere(a.rows, func(x *model.Alert) bool { return x.Namespace == a.Namespace && x.Channel == channel }) {
-		names = append(names, x.Name)
+	usesChannel := func(alert *model.Alert) bool { return alert.Namespace == a.Namespace && alert.Channel == channel }
+	for _, alert := range entry.RowsWhere(a.rows, usesChannel) {
+		names = append(names, alert.Name)
 	}
 	if len(names) == 0 {
 		return nil

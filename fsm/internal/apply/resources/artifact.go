@@ -42,7 +42,8 @@ func (a *artifactApplier) findArtifact(name string) *model.Artifact {
 func maxArtifacts(quotaBytes int64) int64 { return max(100, quotaBytes>>10) }
 
 func (a *artifactApplier) startUpload(c *command.StartUpload, r *command.Result) *job.Error {
-	if hasNames := c.Upload != "" && c.Digest != "" && c.Upload != c.Digest; !hasNames || c.Size < 0 {
+	hasNames := c.Upload != "" && c.Digest != "" && c.Upload != c.Digest
+	if !hasNames || c.Size < 0 {
 		return fact.InvalidUpload.Reject()
 	}
 	if a.findArtifact(c.Upload) != nil {
@@ -51,16 +52,17 @@ func (a *artifactApplier) startUpload(c *command.StartUpload, r *command.Result)
 
 	existing := a.findArtifact(c.Digest)
 	sizeLimit := a.Settings.RetentionBytes
-	switch used := a.usageOf(a.Namespace).Bytes; {
+	usage := a.usageOf(a.Namespace)
+	switch {
 	case existing != nil && existing.Size != c.Size:
 		return fact.UploadSizeMismatch.Reject(c.Size, c.Digest, existing.Size)
 	case existing != nil:
 		a.renewArtifact(existing, a.Now.Add(c.Retention))
 		r.Existing = true
 		return nil
-	case c.Size > c.QuotaBytes-used:
-		return fact.ArtifactBytesExceeded.Reject(c.Size, used, c.QuotaBytes)
-	case a.usageOf(a.Namespace).Count >= maxArtifacts(c.QuotaBytes):
+	case c.Size > c.QuotaBytes-usage.Bytes:
+		return fact.ArtifactBytesExceeded.Reject(c.Size, usage.Bytes, c.QuotaBytes)
+	case usage.Count >= maxArtifacts(c.QuotaBytes):
 		return fact.TooManyArtifacts.Reject(maxArtifacts(c.QuotaBytes))
 	case sizeLimit != model.SettingOff && c.Size > sizeLimit/2-a.artifactBytes():
 		return fact.ClusterArtifactBytesExceeded.Reject(c.Size, sizeLimit/2)
@@ -92,7 +94,10 @@ func (a *artifactApplier) appendUpload(c *command.AppendUpload) *job.Error {
 		return fact.UploadInterrupted.Reject()
 	case c.Offset < upload.Received:
 		return nil // an earlier chunk was repeated
-	case upload.Complete || c.Digest != upload.Digest || int64(len(c.Data)) != min(model.ArtifactChunkBytes, upload.Size-c.Offset):
+	}
+
+	expectedBytes := min(model.ArtifactChunkBytes, upload.Size-c.Offset)
+	if upload.Complete || c.Digest != upload.Digest || int64(len(c.Data)) != expectedBytes {
 		return fact.InvalidUpload.Reject()
 	}
 

@@ -128,32 +128,38 @@ func (a *namespaceApplier) deleteNamespace(c *command.DeleteNamespace) *job.Erro
 		return err
 	}
 
-	for _, q := range a.tables.Queues.All() {
-		if q.Namespace == c.Name {
-			a.tables.Queues.Remove(q.Key())
-		}
-	}
-	for _, w := range a.workflows.GeneratedWorkflows(c.Name) {
-		a.workflows.RemoveWorkflow(w)
-	}
-	tables.RemoveInNamespace(a.tables.Agents.TableOf, c.Name)
-	tables.RemoveInNamespace(a.tables.Operations, c.Name)
-	tables.RemoveInNamespace(a.tables.Twins, c.Name)
-	tables.RemoveInNamespace(a.tables.Secrets, c.Name)
-	tables.RemoveInNamespace(a.tables.StickyKeys, c.Name)
-	tables.RemoveInNamespace(a.tables.RolloutLocks, c.Name)
-	a.limits.RemoveNamespace(c.Name)
-	a.enrollments.RemoveNamespace(c.Name)
-	a.identities.RemoveRolesInNamespace(c.Name)
-	a.tables.History.RemoveNamespace(c.Name)
-	a.tables.ErrorGroups.RemoveNamespace(c.Name)
-	a.tables.ResultLogs.RemoveNamespace(c.Name)
-	a.quotas.RemoveQuotas(c.Name)
-	tables.RemoveInNamespace(a.tables.ResourceOwners, c.Name)
+	a.removeContents(c.Name)
 	a.tables.Namespaces.Remove(key)
 	a.owners.Remove("namespace", "", c.Name)
 	a.Events.Emit(job.NamespaceDeleted, key, "").Subject.Namespace = ""
 	return nil
+}
+
+// removeContents deletes the resources that do not prevent a namespace from being deleted.
+func (a *namespaceApplier) removeContents(namespace string) {
+	for _, q := range a.tables.Queues.All() {
+		if q.Namespace == namespace {
+			a.tables.Queues.Remove(q.Key())
+		}
+	}
+	for _, w := range a.workflows.GeneratedWorkflows(namespace) {
+		a.workflows.RemoveWorkflow(w)
+	}
+
+	tables.RemoveInNamespace(a.tables.Agents.TableOf, namespace)
+	tables.RemoveInNamespace(a.tables.Operations, namespace)
+	tables.RemoveInNamespace(a.tables.Twins, namespace)
+	tables.RemoveInNamespace(a.tables.Secrets, namespace)
+	tables.RemoveInNamespace(a.tables.StickyKeys, namespace)
+	tables.RemoveInNamespace(a.tables.RolloutLocks, namespace)
+	a.limits.RemoveNamespace(namespace)
+	a.enrollments.RemoveNamespace(namespace)
+	a.identities.RemoveRolesInNamespace(namespace)
+	a.tables.History.RemoveNamespace(namespace)
+	a.tables.ErrorGroups.RemoveNamespace(namespace)
+	a.tables.ResultLogs.RemoveNamespace(namespace)
+	a.quotas.RemoveQuotas(namespace)
+	tables.RemoveInNamespace(a.tables.ResourceOwners, namespace)
 }
 
 // checkNamespaceEmpty returns an error that lists the resources that prevent the namespace from being

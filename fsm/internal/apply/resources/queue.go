@@ -89,7 +89,8 @@ func checkQueueEmpty(q *record.QueueInfo) *job.Error {
 	var blockers []string
 	hasUnfinished, hasDeadLetters := false, false
 	for _, state := range job.States {
-		if n := q.CountsByState[state]; n != 0 && (!state.Terminal() || state.DeadLetter()) {
+		preventsDeletion := !state.Terminal() || state.DeadLetter()
+		if n := q.CountsByState[state]; n != 0 && preventsDeletion {
 			blockers = append(blockers, fact.JobsInState.Text(n, state))
 			hasUnfinished = hasUnfinished || !state.Terminal()
 			hasDeadLetters = hasDeadLetters || state.DeadLetter()

@@ -34,7 +34,8 @@ type runChainLimiter struct {
 // starts with the totals stored in the chain's root run. If the root run has been deleted, origin
 // becomes the new root. findRun must return nil for a run that does not exist.
 func newRunChainLimiter(origin *model.Run, findRun func(job.ID) (*model.Run, error)) (*runChainLimiter, error) {
-	root, link := origin, entry.CopyOrZero(origin.Chain)
+	root := origin
+	link := entry.CopyOrZero(origin.Chain)
 	if link.Root != 0 {
 		stored, err := findRun(link.Root)
 		if err != nil {
@@ -209,7 +210,8 @@ func (a *runChainer) newChildRuns(
 		if spec.Parent != nil {
 			step = spec.Parent.Step
 		}
-		if exceeded := cmp.Or(a.quotas.CheckDetachedRun(parent, spec, detached), a.quotas.CheckStepStorage(parent, step)); exceeded != nil {
+		exceeded := cmp.Or(a.quotas.CheckDetachedRun(parent, spec, detached), a.quotas.CheckStepStorage(parent, step))
+		if exceeded != nil {
 			ended = appendStartFailure(ended, spec, exceeded.Code, exceeded.Message)
 			continue
 		}

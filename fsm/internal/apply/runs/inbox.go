@@ -163,14 +163,19 @@ func inboxFull(inbox []model.RunMessage, size int) bool {
 			size += len(inbox[i].Payload)
 		}
 	}
-	return count >= maxInboxMessages || count > 0 && size > job.MaxRunSignalBytes
+	isTooLarge := count > 0 && size > job.MaxRunSignalBytes
+	return count >= maxInboxMessages || isTooLarge
 }
 
 // spillOutput moves m's payload to a separate row and returns a message that refers to that row.
 func (a *Inbox) spillOutput(run *model.Run, m model.RunMessage) *model.RunMessage {
+	// Use the row after the last one that the inbox refers to.
 	m.SpilledPayloadRow = 1
-	for i := len(run.Inbox) - 1; i >= 0 && m.SpilledPayloadRow == 1; i-- {
-		m.SpilledPayloadRow = run.Inbox[i].SpilledPayloadRow + 1
+	for i := range slices.Backward(run.Inbox) {
+		if row := run.Inbox[i].SpilledPayloadRow; row != 0 {
+			m.SpilledPayloadRow = row + 1
+			break
+		}
 	}
 
 	ref := model.SpilledPayloadItemRef(run.ID, m.SpilledPayloadRow)

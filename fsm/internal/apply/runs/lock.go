@@ -44,8 +44,10 @@ func (a *rolloutLocker) take(target *model.Run, admission *model.RunMessage) {
 		use = uses[i] // the target's parent is now the compensation, which started later
 	}
 
-	switch n := len(uses); {
-	case n > 0 && isNewer(uses[n-1], use) && !a.mayUndo(target, root, uses[n-1]):
+	n := len(uses)
+	isSuperseded := n > 0 && isNewer(uses[n-1], use) && !a.mayUndo(target, root, uses[n-1])
+	switch {
+	case isSuperseded:
 		admission.Error = supersededError(target, root.ID, uses[n-1].Rollout)
 	case !target.CompensationRequested && !slices.Contains(uses, use):
 		if n == MaxLockUses {
@@ -115,7 +117,8 @@ func (a *rolloutLocker) removeLockUse(r *model.Run) {
 	}
 
 	key, uses := a.lockUses(r)
-	switch i := indexOfUse(uses, r); {
+	i := indexOfUse(uses, r)
+	switch {
 	case i < 0:
 	case len(uses) == 1:
 		a.rows.Remove(key)

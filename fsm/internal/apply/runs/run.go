@@ -100,7 +100,8 @@ func (a *runApplier) claimRunKey(run *model.Run, bodyHash []byte) {
 func (a *runApplier) deleteRuns(c *command.DeleteRuns, r *command.Result) *job.Error {
 	for _, id := range c.Runs {
 		run := a.runs.Find(id)
-		if run == nil || !c.AllNamespaces && run.Namespace != a.Namespace {
+		isInScope := run != nil && (c.AllNamespaces || run.Namespace == a.Namespace)
+		if !isInScope {
 			continue
 		}
 		if c.FinishedBy != 0 && run.FinishedAt > c.FinishedBy {
@@ -117,17 +118,7 @@ func (a *runApplier) deleteRuns(c *command.DeleteRuns, r *command.Result) *job.E
 			}
 		}
 
-		if run.IdempotencyKey != "" {
-			a.keys.Remove(record.RunIdempotencyKey(run.Namespace, run.IdempotencyKey))
-		}
-		if run.HasItemRows || slices.ContainsFunc(run.Steps, func(s model.RunStep) bool { return s.Loop != nil }) {
-			a.items.RemoveRun(id)
-		}
-		a.inbox.removeSpilledOutputs(id, run.Inbox)
-		a.runs.Store(run, nil)
-		if !a.PredatesNamespace(run.Namespace, id) {
-			a.Events.EmitRun(job.RunDeleted, run, "")
-		}
+		a.deleteRun(run)
 		r.AffectedCount++
 	}
 
@@ -136,6 +127,22 @@ func (a *runApplier) deleteRuns(c *command.DeleteRuns, r *command.Result) *job.E
 	}
 	r.Jobs = c.Runs // record the IDs, so that a retry of the request gets them too
 	return nil
+}
+
+// deleteRun deletes a run with its idempotency key, loop items and spilled outputs.
+func (a *runApplier) deleteRun(run *model.Run) {
+	if run.IdempotencyKey != "" {
+		a.keys.Remove(record.RunIdempotencyKey(run.Namespace, run.IdempotencyKey))
+	}
+	if run.HasItemRows || slices.ContainsFunc(run.Steps, func(s model.RunStep) bool { return s.Loop != nil }) {
+		a.items.RemoveRun(run.ID)
+	}
+	a.inbox.removeSpilledOutputs(run.ID, run.Inbox)
+
+	a.runs.Store(run, nil)
+	if !a.PredatesNamespace(run.Namespace, run.ID) {
+		a.Events.EmitRun(job.RunDeleted, run, "")
+	}
 }
 
 // mayContinue reports whether r, or the chain that it is the root of, has work left.

@@ -46,33 +46,7 @@ func StepEndedMessage(j *model.Job) *model.RunMessage {
 		msg.State = job.StepTimedOut
 	}
 	if msg.State != job.StepCompleted {
-		msg.Error = &job.RunError{Kind: j.State.String(), Message: cmp.Or(j.CancelReason, fact.StepJobFinished.Text(j.ID, j.State))}
-		if j.Error != nil && j.State != job.Cancelled {
-			msg.Error = &job.RunError{
-				Kind:       j.Error.Kind,
-				BaseKinds:  j.Error.BaseKinds,
-				Message:    record.TruncateEventDetail(j.Error.Message),
-				ExitCode:   j.Error.ExitCodeOrZero(),
-				HTTPStatus: j.Error.HTTPStatus,
-			}
-		}
-		if !j.EverStarted() {
-			msg.Flags = model.JobNeverStarted
-		}
-		// A handler can also report this kind, but then the job has started.
-		if j.Error != nil && j.Error.Kind == model.AgentUnreachableErrorKind {
-			msg.State = job.StepFailed
-			msg.Error.Kind = model.AgentUnreachableErrorKind
-			if j.EverStarted() {
-				msg.Error.Kind = model.AgentLostErrorKind
-			}
-		}
-		if j.Error != nil && j.Error.Kind == model.AgentUnsuitableErrorKind {
-			msg.State = job.StepFailed
-			msg.Error.Kind = model.AgentUnsuitableErrorKind
-		}
-		msg.Error.Step = j.RunStep.Step
-		msg.Error.Item = j.RunStep.Item
+		describeFailure(msg, j)
 	}
 
 	if j.Warning != "" {
@@ -85,6 +59,42 @@ func StepEndedMessage(j *model.Job) *model.RunMessage {
 		msg.JobSteps = model.SummarizeSteps(j.Steps)
 	}
 	return msg
+}
+
+// describeFailure adds the error of j, which did not complete, to the message that reports its outcome.
+func describeFailure(msg *model.RunMessage, j *model.Job) {
+	msg.Error = &job.RunError{
+		Kind:    j.State.String(),
+		Message: cmp.Or(j.CancelReason, fact.StepJobFinished.Text(j.ID, j.State)),
+	}
+	if j.Error != nil && j.State != job.Cancelled {
+		msg.Error = &job.RunError{
+			Kind:       j.Error.Kind,
+			BaseKinds:  j.Error.BaseKinds,
+			Message:    record.TruncateEventDetail(j.Error.Message),
+			ExitCode:   j.Error.ExitCodeOrZero(),
+			HTTPStatus: j.Error.HTTPStatus,
+		}
+	}
+	if !j.EverStarted() {
+		msg.Flags = model.JobNeverStarted
+	}
+
+	// A handler can also report this kind, but then the job has started.
+	if j.Error != nil && j.Error.Kind == model.AgentUnreachableErrorKind {
+		msg.State = job.StepFailed
+		msg.Error.Kind = model.AgentUnreachableErrorKind
+		if j.EverStarted() {
+			msg.Error.Kind = model.AgentLostErrorKind
+		}
+	}
+	if j.Error != nil && j.Error.Kind == model.AgentUnsuitableErrorKind {
+		msg.State = job.StepFailed
+		msg.Error.Kind = model.AgentUnsuitableErrorKind
+	}
+
+	msg.Error.Step = j.RunStep.Step
+	msg.Error.Item = j.RunStep.Item
 }
 
 // hasDurableWork reports whether a job with the steps s, which may be nil, may have completed more than sleeps and

@@ -47,6 +47,21 @@ func (a *TransitionApplier) ApplyPrepared(c *command.AdvanceRun, id job.ID, r *c
 	}
 
 	// A run's first transition is planned before the run has an ID.
+	setRunID(c, id)
+
+	// Use a separate result, because advanceRun would overwrite r.Job.
+	var result command.Result
+	if err := a.advanceRun(c, &result); err != nil {
+		return err
+	}
+	r.Run = id
+	r.Transitioned = true
+	r.Dispatched = result.Dispatched
+	return nil
+}
+
+// setRunID makes c, and everything that it starts, refer to the run with the given ID.
+func setRunID(c *command.AdvanceRun, id job.ID) {
 	c.Run = id
 	for i := range c.Transition.ChangedItems {
 		c.Transition.ChangedItems[i].Run = id
@@ -66,16 +81,6 @@ func (a *TransitionApplier) ApplyPrepared(c *command.AdvanceRun, id job.ID, r *c
 			ref.Run = id
 		}
 	}
-
-	// Use a separate result, because advanceRun would overwrite r.Job.
-	var result command.Result
-	if err := a.advanceRun(c, &result); err != nil {
-		return err
-	}
-	r.Run = id
-	r.Transitioned = true
-	r.Dispatched = result.Dispatched
-	return nil
 }
 
 // advanceRun applies a transition to a workflow run. It also starts and cancels the jobs and child
@@ -142,7 +147,8 @@ func (a *TransitionApplier) startWorkAndStore(old, next *model.Run, c *command.A
 		a.linkStepToJobOrRun(next, findStep, child.Parent, 0, child.ID)
 	}
 	for i := range ended {
-		a.linkStepToJobOrRun(next, findStep, &job.StepRef{Run: next.ID, Step: ended[i].Step, Item: ended[i].Item}, 0, 0)
+		ref := job.StepRef{Run: next.ID, Step: ended[i].Step, Item: ended[i].Item}
+		a.linkStepToJobOrRun(next, findStep, &ref, 0, 0)
 	}
 
 	// Store the parent run before its children. If the parent is the root of its chain, storing a

@@ -110,7 +110,8 @@ func (a *WorkflowApplier) setWorkflow(c *command.SetWorkflow, r *command.Result)
 
 // chargeWorkflowVersion counts a new version of w toward its namespace's limits.
 func (a *WorkflowApplier) chargeWorkflowVersion(w *model.Workflow, size int64) *job.Error {
-	if w.Version == 0 && entry.CountWhere(a.rows, func(x *model.Workflow) bool { return !model.IsGeneratedWorkflow(x.Name) }) >= job.MaxWorkflows {
+	isDeclared := func(x *model.Workflow) bool { return !model.IsGeneratedWorkflow(x.Name) }
+	if w.Version == 0 && entry.CountWhere(a.rows, isDeclared) >= job.MaxWorkflows {
 		return fact.TooManyWorkflows.Reject(job.MaxWorkflows)
 	}
 	if exceeded := a.quotas.CheckStoredBytes(a.Namespace, store.StorageNewInput); exceeded != nil {
@@ -199,7 +200,8 @@ func (a *WorkflowApplier) countRetainingRun(old, next *model.Run) {
 
 	adjust := func(list []model.RetainedWorkflow, delta int64) {
 		for _, retained := range list {
-			if w := a.rows.Row(model.KeyOf(cmp.Or(next, old).Namespace, retained.Name)); w != nil && w.Matches(retained) {
+			w := a.rows.Row(model.KeyOf(cmp.Or(next, old).Namespace, retained.Name))
+			if w != nil && w.Matches(retained) {
 				w = new(*w)
 				w.RetainingRunCount += delta
 				a.rows.Put(w.Key(), w)
@@ -269,7 +271,9 @@ func (a *WorkflowApplier) CheckExists(namespace string, spec *model.RunSpec) *jo
 	if spec == nil {
 		return nil
 	}
-	if w := a.rows.Row(model.KeyOf(namespace, spec.Workflow)); w == nil || spec.Version != 0 && !w.HasVersion(spec.Version) {
+	w := a.rows.Row(model.KeyOf(namespace, spec.Workflow))
+	exists := w != nil && (spec.Version == 0 || w.HasVersion(spec.Version))
+	if !exists {
 		return fact.WorkflowNotFound.Reject(spec.Workflow)
 	}
 	return nil
