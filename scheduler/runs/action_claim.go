@@ -23,46 +23,46 @@ import (
 //
 // The check only parks the action. The step ends when the cancellation reaches its run.
 
-// findBlockingRun returns the innermost run whose committed state prevents sending the request of
-// a, or nil if the request may be sent.
-func (t *leaderTerm) findBlockingRun(ctx context.Context, a *leaderAction) (*model.Run, error) {
+// findBlockingRun returns the innermost run whose committed state prevents sending the action's request,
+// or nil if the request may be sent.
+func (t *leaderTerm) findBlockingRun(ctx context.Context, action *leaderAction) (*model.Run, error) {
 	load := func(id job.ID) (*model.Run, error) {
-		r, err := t.Machine.WorkflowRun(ctx, id)
-		if err == nil && r.Deadline > 0 && r.Deadline <= t.wallNow() {
+		run, err := t.Machine.WorkflowRun(ctx, id)
+		if err == nil && run.Deadline > 0 && run.Deadline <= t.wallNow() {
 			// The timeout may not have fired yet, for example after an outage. It stops the same steps
 			// as a cancellation.
-			r = new(*r)
-			r.CancelInInbox = true
+			run = new(*run)
+			run.CancelInInbox = true
 		}
-		return r, ignoreNotFound(err) // an aborted run can be deleted while its children clean up
+		return run, ignoreNotFound(err) // an aborted run can be deleted while its children clean up
 	}
 
-	r, err := load(a.run)
+	run, err := load(action.run)
 	if err != nil {
 		return nil, err
 	}
-	return model.FindBlockingRun(r, a.step, true, load)
+	return model.FindBlockingRun(run, action.step, true, load)
 }
 
-// claimRequest records in the log that the request of a is about to be sent. If it returns false, the request must
+// claimRequest records in the log that an action's request is about to be sent. If it returns false, the request must
 // not be sent, and the action has lost its slots.
-func (t *leaderTerm) claimRequest(ctx context.Context, a *leaderAction) bool {
-	for !t.parkForHandover(a) && !t.parkIfBlocked(ctx, a, false) {
-		results, err := t.Propose(ctx, a.claimCommand(false))
+func (t *leaderTerm) claimRequest(ctx context.Context, action *leaderAction) bool {
+	for !t.parkForHandover(action) && !t.parkIfBlocked(ctx, action, false) {
+		results, err := t.Propose(ctx, action.claimCommand(false))
 		if err == nil {
 			err = results[0].Error()
 		}
 
 		switch {
 		case err == nil:
-			return !t.parkIfBlocked(ctx, a, true) // a pause or cancellation may have been committed before the claim
+			return !t.parkIfBlocked(ctx, action, true) // a pause or cancellation may have been committed before the claim
 		case job.KindOf(err) == job.Overloaded: // the claim was not recorded, for example because the disk is full
 			ctxutil.Sleep(ctx, time.Second)
 		default:
 			if ctx.Err() == nil { // a second claim could not distinguish this claim from that of another leader
-				t.proposeActionResults(ctx, a.unknownOutcomeCommand())
+				t.proposeActionResults(ctx, action.unknownOutcomeCommand())
 			}
-			t.actions.release(a)
+			t.actions.release(action)
 			return false
 		}
 	}
@@ -76,27 +76,27 @@ func (a *leaderAction) claimCommand(release bool) command.Item {
 	}
 }
 
-// parkIfBlocked frees the slots of a and returns true if its request must not be sent now. The action is queued
+// parkIfBlocked frees an action's slots and returns true if its request must not be sent now. The action is queued
 // again after the next transition that leaves the blocking run unpaused.
-func (t *leaderTerm) parkIfBlocked(ctx context.Context, a *leaderAction, claimed bool) bool {
-	blocker, err := t.findBlockingRun(ctx, a)
+func (t *leaderTerm) parkIfBlocked(ctx context.Context, action *leaderAction, claimed bool) bool {
+	blocker, err := t.findBlockingRun(ctx, action)
 	err = cmp.Or(err, ctx.Err())
 	if blocker == nil && err == nil {
 		return false
 	}
 
 	if claimed { // if the release fails, so does the next claim, which handles the error
-		_, _ = t.Propose(ctx, a.claimCommand(true))
+		_, _ = t.Propose(ctx, action.claimCommand(true))
 	}
 	if err != nil {
-		t.retryAction(ctx, a, err)
+		t.retryAction(ctx, action, err)
 		return true
 	}
 
-	t.actions.park(a, blocker.ID)
+	t.actions.park(action, blocker.ID)
 	// That transition may have been committed since blocker was read. Parking the action has ended ctx.
-	r, err := t.Machine.WorkflowRun(context.WithoutCancel(ctx), blocker.ID)
-	mayBeUnblocked := err != nil || r.TransitionCount != blocker.TransitionCount && r.PausedAt == 0
+	current, err := t.Machine.WorkflowRun(context.WithoutCancel(ctx), blocker.ID)
+	mayBeUnblocked := err != nil || current.TransitionCount != blocker.TransitionCount && current.PausedAt == 0
 	if mayBeUnblocked {
 		t.actions.requeueParked(blocker.ID)
 	}

@@ -56,13 +56,14 @@ func (q *actionQueue) push(a *leaderAction) {
 }
 
 // pop removes the next action that may take a slot. It returns nil if there is none.
-func (q *actionQueue) pop() (a *leaderAction) {
-	for n := len(q.rotation); n > 0 && a == nil && q.used < q.slots; n-- {
+func (q *actionQueue) pop() (action *leaderAction) {
+	for unvisited := len(q.rotation); unvisited > 0 && action == nil && q.used < q.slots; unvisited-- {
 		chain := q.rotation[0]
 		waiting := q.waiting[chain]
 		if q.mayUseSlot(chain) {
-			a, waiting = waiting[0], waiting[1:]
+			action, waiting = waiting[0], waiting[1:]
 		}
+
 		q.rotation = q.rotation[1:]
 		if len(waiting) > 0 {
 			q.rotation = append(q.rotation, chain)
@@ -71,5 +72,5 @@ func (q *actionQueue) pop() (a *leaderAction) {
 			delete(q.waiting, chain)
 		}
 	}
-	return a
+	return action
 }

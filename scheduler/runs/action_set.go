@@ -79,59 +79,64 @@ func newActionSet(cfg *Config) *leaderActionSet {
 	}
 }
 
-// reconcile replaces the actions of the run r with the actions in the "want" list. It queues the
+// reconcile replaces the actions of a run with the actions in the "want" list. It queues the
 // new actions, and cancels those that are not in the list. Shards call it, so it must not block.
-func (s *leaderActionSet) reconcile(r *model.Run, want []workflow.LeaderAction) {
+func (s *leaderActionSet) reconcile(run *model.Run, want []workflow.LeaderAction) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	unwanted := s.byRun[r.ID]
-	delete(s.byRun, r.ID)
+
+	unwanted := s.byRun[run.ID]
+	delete(s.byRun, run.ID)
 	for _, spec := range want {
 		if spec.Kind == workflow.EventAction {
 			continue
 		}
-		a := unwanted[spec.Attempt]
+
+		action := unwanted[spec.Attempt]
 		delete(unwanted, spec.Attempt)
-		if a == nil {
-			a = s.add(r, spec)
+		if action == nil {
+			action = s.add(run, spec)
 		}
-		a.stopping = spec.Stopping
-		if a.stopping && a.phase == actionWaiting {
-			s.endUnsent(a, a.cancelledCommand())
+		action.stopping = spec.Stopping
+		if action.stopping && action.phase == actionWaiting {
+			s.endUnsent(action, action.cancelledCommand())
 		}
-		if s.byRun[r.ID] == nil {
-			s.byRun[r.ID] = make(map[int]*leaderAction)
+
+		if s.byRun[run.ID] == nil {
+			s.byRun[run.ID] = make(map[int]*leaderAction)
 		}
-		s.byRun[r.ID][a.attempt] = a
+		s.byRun[run.ID][action.attempt] = action
 	}
-	for _, a := range unwanted {
-		if a.phase == actionStarted {
-			a.cancel()
+
+	for _, action := range unwanted {
+		if action.phase == actionStarted {
+			action.cancel()
 		}
-		a.phase = actionEnded
+		action.phase = actionEnded
 	}
 }
 
 // add creates an action, and queues it unless an earlier leader has claimed its request. The caller holds s.mu.
-func (s *leaderActionSet) add(r *model.Run, spec workflow.LeaderAction) *leaderAction {
+func (s *leaderActionSet) add(run *model.Run, spec workflow.LeaderAction) *leaderAction {
 	// Clone the step's ID, because it may be a substring of the definition's source.
-	a := &leaderAction{
+	action := &leaderAction{
 		step:      strings.Clone(spec.Step),
 		attempt:   spec.Attempt,
 		kind:      spec.Kind,
-		namespace: r.Namespace,
-		run:       r.ID,
-		chainRoot: r.ID,
+		namespace: run.Namespace,
+		run:       run.ID,
+		chainRoot: run.ID,
 	}
-	if r.Chain != nil {
-		a.chainRoot = cmp.Or(r.Chain.Root, r.ID)
+	if run.Chain != nil {
+		action.chainRoot = cmp.Or(run.Chain.Root, run.ID)
 	}
-	if spec.Unsent || a.kind == workflow.WatchAction {
-		s.queues[a.kind].push(a)
+
+	if spec.Unsent || action.kind == workflow.WatchAction {
+		s.queues[action.kind].push(action)
 	} else {
-		s.endUnsent(a, a.unknownOutcomeCommand())
+		s.endUnsent(action, action.unknownOutcomeCommand())
 	}
-	return a
+	return action
 }
 
 // endUnsent ends an action without sending its request. The caller holds s.mu.
@@ -154,6 +159,7 @@ func (s *leaderActionSet) takeResults() (results []command.Item) {
 func (s *leaderActionSet) start(ctx context.Context, q *actionQueue) (*leaderAction, context.Context) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	for a := q.pop(); a != nil; a = q.pop() {
 		if a.phase == actionWaiting {
 			actionCtx, cancel := context.WithCancel(ctx)
@@ -188,6 +194,7 @@ func (s *leaderActionSet) park(a *leaderAction, key job.ID) {
 	defer s.mu.Unlock()
 	s.queues[a.kind].charge(a, -a.slots)
 	a.cancel()
+
 	switch {
 	case a.phase == actionEnded:
 	case a.stopping:

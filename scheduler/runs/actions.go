@@ -29,6 +29,7 @@ import (
 func (t *leaderTerm) actionLoop(ctx context.Context, _ uint64) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
+
 	for _, q := range t.actions.queues {
 		wg.Go(func() {
 			for await(ctx, q.wakeup) {
@@ -38,6 +39,7 @@ func (t *leaderTerm) actionLoop(ctx context.Context, _ uint64) error {
 			}
 		})
 	}
+
 	for await(ctx, t.actions.hasResults) {
 		for results := range slices.Chunk(t.actions.takeResults(), maxRunsPerBatch) {
 			t.proposeActionResults(ctx, results...)
@@ -47,53 +49,55 @@ func (t *leaderTerm) actionLoop(ctx context.Context, _ uint64) error {
 }
 
 // startAction renders an action that has a slot, and executes it in a new goroutine.
-func (t *leaderTerm) startAction(ctx context.Context, a *leaderAction, wg *sync.WaitGroup) {
-	rendered, err := t.renderAction(ctx, a)
+func (t *leaderTerm) startAction(ctx context.Context, action *leaderAction, wg *sync.WaitGroup) {
+	rendered, err := t.renderAction(ctx, action)
 	switch {
 	case err != nil:
-		t.retryAction(ctx, a, err)
+		t.retryAction(ctx, action, err)
 	case rendered == nil: // the step no longer needs the action
-		t.actions.release(a)
+		t.actions.release(action)
 	default:
-		t.actions.chargePayload(a, renderedBytes(rendered))
+		t.actions.chargePayload(action, renderedBytes(rendered))
 		wg.Go(func() {
-			if a.kind != workflow.WatchAction { // a watch sends no request
-				if !t.claimRequest(ctx, a) {
+			if action.kind != workflow.WatchAction { // a watch sends no request
+				if !t.claimRequest(ctx, action) {
 					return
 				}
 			}
-			t.executeAction(ctx, a, rendered)
-			t.actions.release(a)
+			t.executeAction(ctx, action, rendered)
+			t.actions.release(action)
 		})
 	}
 }
 
 // renderAction evaluates the templates of an action's step. It returns nil if the attempt has
 // ended. A permanent error is returned in the RenderedAction, so that it fails the step.
-func (t *leaderTerm) renderAction(ctx context.Context, a *leaderAction) (rendered *workflow.RenderedAction, err error) {
+func (t *leaderTerm) renderAction(ctx context.Context, action *leaderAction) (rendered *workflow.RenderedAction, err error) {
 	defer func() {
 		if isPermanentTransitionError(err) {
 			rendered = &workflow.RenderedAction{Error: &job.RunError{Kind: "internal", Message: "the request was not sent: " + err.Error()}}
 			err = nil
 		}
 	}()
-	defer t.recoverPanic(ctx, a.run, &err)
-	r, d, err := t.loadRun(ctx, a.run)
+	defer t.recoverPanic(ctx, action.run, &err)
+
+	run, def, err := t.loadRun(ctx, action.run)
 	if err != nil {
 		return nil, err
 	}
-	e := t.newEnv(ctx, r)
-	rendered = d.RenderAction(r, e, a.step, a.attempt)
+
+	env := t.newEnv(ctx, run)
+	rendered = def.RenderAction(run, env, action.step, action.attempt)
 	switch {
 	case rendered == nil:
 	case rendered.Call != nil:
-		rendered.Call.Audit = *wording.AuditEntry(new(r.StepAuditEntry(a.step)))
-		rendered.Call.Traceparent = t.Tracer.StepTraceparent(r, a.step)
+		rendered.Call.Audit = *wording.AuditEntry(new(run.StepAuditEntry(action.step)))
+		rendered.Call.Traceparent = t.Tracer.StepTraceparent(run, action.step)
 	case rendered.Notify != nil:
-		rendered.Notify.Audit = *wording.AuditEntry(new(r.StepAuditEntry(a.step)))
-		rendered.Notify.Traceparent = t.Tracer.StepTraceparent(r, a.step)
+		rendered.Notify.Audit = *wording.AuditEntry(new(run.StepAuditEntry(action.step)))
+		rendered.Notify.Traceparent = t.Tracer.StepTraceparent(run, action.step)
 	}
-	return rendered, e.firstErr
+	return rendered, env.firstErr
 }
 
 // renderedBytes returns the size of an action's payload.
@@ -108,79 +112,83 @@ func renderedBytes(a *workflow.RenderedAction) (n int) {
 }
 
 // executeAction executes one action and proposes its result.
-func (t *leaderTerm) executeAction(ctx context.Context, a *leaderAction, rendered *workflow.RenderedAction) {
+func (t *leaderTerm) executeAction(ctx context.Context, action *leaderAction, rendered *workflow.RenderedAction) {
 	var output job.JSON
 	failed := &job.RunError{Kind: "unsupported", Message: "this node does not support this kind of step"}
 	switch {
 	case rendered.Error != nil:
 		failed = rendered.Error
 	case rendered.AgentTargets != nil:
-		t.watchTargetAgents(ctx, a, rendered.AgentTargets)
+		t.watchTargetAgents(ctx, action, rendered.AgentTargets)
 		return
 	case rendered.Call != nil && t.CallAgent != nil:
-		output, failed = t.CallAgent(ctx, a.namespace, rendered.Call)
+		output, failed = t.CallAgent(ctx, action.namespace, rendered.Call)
 	case rendered.Notify != nil && t.SendNotification != nil:
-		output, failed = t.sendTracedNotification(ctx, a, rendered.Notify)
+		output, failed = t.sendTracedNotification(ctx, action, rendered.Notify)
 	}
+
 	if ctx.Err() != nil {
 		return // either the action was cancelled and needs no result, or the term ended and the next leader will report the result
 	}
-	t.proposeActionResults(ctx, a.resultCommand(output, failed))
+	t.proposeActionResults(ctx, action.resultCommand(output, failed))
 }
 
 // sendNotification sends the request of a notify step, with the secrets that the step or its channel names.
-func (t *leaderTerm) sendNotification(ctx context.Context, a *leaderAction, n *workflow.NotifyRequest) (job.JSON, *job.RunError) {
-	names := n.SecretNames()
-	if m := n.Message; m != nil {
+func (t *leaderTerm) sendNotification(ctx context.Context, action *leaderAction, request *workflow.NotifyRequest) (job.JSON, *job.RunError) {
+	names := request.SecretNames()
+	if message := request.Message; message != nil {
 		var err *job.Error
-		m.Channel, err = ResolveChannel(t.Machine, a.namespace, m.ChannelName)
+		message.Channel, err = ResolveChannel(t.Machine, action.namespace, message.ChannelName)
 		if err != nil {
 			return nil, &job.RunError{Kind: err.Code, Message: err.Message}
 		}
-		names = m.Channel.SecretNames()
+		names = message.Channel.SecretNames()
 	}
+
 	if len(names) == 0 {
-		return t.SendNotification(ctx, n)
+		return t.SendNotification(ctx, request)
 	}
-	if err := access.Resolve(t.Machine, n.RunAs).CheckSecrets(access.Target{Namespace: a.namespace, Workflow: n.Workflow}, names); err != nil {
+	if err := access.Resolve(t.Machine, request.RunAs).CheckSecrets(access.Target{Namespace: action.namespace, Workflow: request.Workflow}, names); err != nil {
 		return nil, deniedRunError(explainDenial(err, "the workflow's identity may not use the step's secrets"))
 	}
+
 	var err error
-	n.SecretValues, err = t.SecretKeys.Values(t.Machine, a.namespace, names...)
+	request.SecretValues, err = t.SecretKeys.Values(t.Machine, action.namespace, names...)
 	if err == nil {
-		e := n.Audit
-		e.Action = "useSecrets"
-		e.Target = "/v1/runs/" + a.run.String()
-		e.Result = job.AuditStarted
-		e.Changes = []model.FieldChange{model.AuditArgument("secrets", names...)}
-		_, err = t.Propose(ctx, command.Item{Command: &command.RecordAudit{Entry: e}})
+		entry := request.Audit
+		entry.Action = "useSecrets"
+		entry.Target = "/v1/runs/" + action.run.String()
+		entry.Result = job.AuditStarted
+		entry.Changes = []model.FieldChange{model.AuditArgument("secrets", names...)}
+		_, err = t.Propose(ctx, command.Item{Command: &command.RecordAudit{Entry: entry}})
 	}
 	if err != nil {
 		return nil, &job.RunError{Kind: secret.ErrorKind, Message: err.Error()}
 	}
-	return t.SendNotification(ctx, n)
+	return t.SendNotification(ctx, request)
 }
 
 // resultCommand returns the command that records the result of the step. The error message can
 // contain a long response from a remote server, so it is shortened before it enters the Raft log.
 func (a *leaderAction) resultCommand(output job.JSON, failed *job.RunError) command.Item {
-	m := model.RunMessage{
+	message := model.RunMessage{
 		Kind:      model.RunStepEnded,
 		Step:      a.step,
 		AttemptID: a.attempt,
 		State:     job.StepCompleted,
 		Payload:   output,
 	}
+
 	if failed != nil {
 		failed.Step = a.step
-		m.State = job.StepFailed
-		m.Payload = nil
-		m.Error = workflow.TruncateError(failed)
+		message.State = job.StepFailed
+		message.Payload = nil
+		message.Error = workflow.TruncateError(failed)
 	} else if a.kind == workflow.CallAction && len(output) > workflow.MaxCallOutputBytes {
-		m.Payload = nil
-		m.OutputOmitted = true
+		message.Payload = nil
+		message.OutputOmitted = true
 	}
-	return messageTo(a.namespace, a.run, m)
+	return messageTo(a.namespace, a.run, message)
 }
 
 // unknownOutcomeCommand returns the command that fails a step whose request another leader may have

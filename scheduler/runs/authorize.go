@@ -14,25 +14,25 @@ import (
 	"github.com/orrery-io/orrery/scheduler/admission"
 )
 
-// checkEffect returns an error unless p may cause an effect. Jobs go through package admission instead.
-func checkEffect(p access.Principal, namespace string, e workflow.Effect) *job.Error {
+// checkEffect returns an error unless principal may cause an effect. Jobs go through package admission instead.
+func checkEffect(principal access.Principal, namespace string, effect workflow.Effect) *job.Error {
 	whole := access.Target{Namespace: namespace}
-	switch e.Kind {
+	switch effect.Kind {
 	case workflow.CallsAgent:
-		return p.CheckCall(namespace, e.Name)
+		return principal.CheckCall(namespace, effect.Name)
 	case workflow.StartsWorkflow:
-		return p.Check(access.Submit, access.Target{Namespace: namespace, Workflow: e.Name})
+		return principal.Check(access.Submit, access.Target{Namespace: namespace, Workflow: effect.Name})
 	case workflow.SendsRequest: // as powerful as an http job
-		if err := p.CheckCall(namespace, "http"); err != nil {
+		if err := principal.CheckCall(namespace, "http"); err != nil {
 			return err.WithHint(`a notify step needs the operator role, or a submitter role that lists the type "http" and the secrets of the step or its channel`)
 		}
 		return nil
 	case workflow.EmitsEvent:
-		return p.Check(access.Submit, whole)
+		return principal.Check(access.Submit, whole)
 	case workflow.SelectsAgents, workflow.ReadsEvents:
-		return p.Check(access.View, whole)
+		return principal.Check(access.View, whole)
 	default:
-		return p.Denied(access.Submit, whole)
+		return principal.Denied(access.Submit, whole)
 	}
 }
 
@@ -48,36 +48,37 @@ func explainDenial(err *job.Error, format string, args ...any) *job.Error {
 
 // AuthorizeDefinition returns an error unless the principal may save def. It returns the identity that
 // the new version runs as. The admitter applies the defaults of job types.
-func (d *DefinitionCache) AuthorizeDefinition(by access.Principal, namespace string, def *workflow.Definition, admitter *admission.Admitter) (runAs string, err *job.Error) {
+func (d *DefinitionCache) AuthorizeDefinition(author access.Principal, namespace string, def *workflow.Definition, admitter *admission.Admitter) (runAs string, err *job.Error) {
 	if err := checkNotGenerated(def.Name); err != nil {
 		return "", err
 	}
-	runAs = cmp.Or(def.RunAs, by.Name)
-	if err := by.CheckRunAs(d.machine, namespace, runAs); err != nil {
+
+	runAs = cmp.Or(def.RunAs, author.Name)
+	if err := author.CheckRunAs(d.machine, namespace, runAs); err != nil {
 		return "", err
 	}
 	if def.AllowOldVersions {
-		if err := by.Check(access.Operate, access.Target{Namespace: namespace}); err != nil {
+		if err := author.Check(access.Operate, access.Target{Namespace: namespace}); err != nil {
 			return "", explainDenial(err, "allow_old_versions enables versions that may run as other identities")
 		}
 	}
-	p := access.Resolve(d.machine, runAs)
-	if !p.HasStoredIdentity() {
+	identity := access.Resolve(d.machine, runAs)
+	if !identity.HasStoredIdentity() {
 		return runAs, nil
 	}
 	for i := range def.Triggers {
-		if err := checkTrigger(p, namespace, def.Name, &def.Triggers[i]); err != nil {
+		if err := checkTrigger(identity, namespace, def.Name, &def.Triggers[i]); err != nil {
 			return "", explainDenial(err, "trigger %s is not allowed", def.Triggers[i].Name)
 		}
 	}
-	for _, e := range def.Effects() {
-		if e.Kind != workflow.SubmitsJob {
-			err = cmp.Or(checkEffect(p, namespace, e), p.CheckSecrets(access.Target{Namespace: namespace, Workflow: def.Name}, d.secretsOf(namespace, e)))
-		} else if _, rejection := admitter.WithoutBuiltinPayloads().AdmitJob(p, namespace, e.Job, 0); rejection != nil {
+	for _, effect := range def.Effects() {
+		if effect.Kind != workflow.SubmitsJob {
+			err = cmp.Or(checkEffect(identity, namespace, effect), identity.CheckSecrets(access.Target{Namespace: namespace, Workflow: def.Name}, d.secretsOf(namespace, effect)))
+		} else if _, rejection := admitter.WithoutBuiltinPayloads().AdmitJob(identity, namespace, effect.Job, 0); rejection != nil {
 			err = rejection.Denied // other problems may be fixed by the time the step starts
 		}
 		if err != nil {
-			return "", explainDenial(err, "%s is not allowed", model.DescribeStep(e.Step))
+			return "", explainDenial(err, "%s is not allowed", model.DescribeStep(effect.Step))
 		}
 	}
 	return runAs, nil
@@ -93,22 +94,22 @@ func (d *DefinitionCache) secretsOf(namespace string, e workflow.Effect) []strin
 	return e.Secrets
 }
 
-// checkTrigger returns an error unless p, the identity of the named workflow, may use a trigger.
-func checkTrigger(p access.Principal, namespace, name string, of *workflow.Trigger) *job.Error {
+// checkTrigger returns an error unless the identity of the named workflow may use a trigger.
+func checkTrigger(identity access.Principal, namespace, name string, trigger *workflow.Trigger) *job.Error {
 	target := access.Target{Namespace: namespace, Workflow: name}
 	switch {
-	case of.Event != nil:
-		return cmp.Or(p.Check(access.View, access.Target{Namespace: namespace}), p.Check(access.Submit, target))
-	case of.Webhook.SecretName == "":
+	case trigger.Event != nil:
+		return cmp.Or(identity.Check(access.View, access.Target{Namespace: namespace}), identity.Check(access.Submit, target))
+	case trigger.Webhook.SecretName == "":
 		return nil // the client that sends the request starts the run
 	}
 	// Without the second check, the workflow's author could test guesses of any secret.
-	return cmp.Or(p.Check(access.Submit, target), p.CheckSecrets(target, []string{of.Webhook.SecretName}))
+	return cmp.Or(identity.Check(access.Submit, target), identity.CheckSecrets(target, []string{trigger.Webhook.SecretName}))
 }
 
 // AuthorizeWebhook returns an error unless a signed webhook may start a run with the given spec.
-func (d *DefinitionCache) AuthorizeWebhook(namespace string, spec *model.RunSpec, of *workflow.Trigger) *job.Error {
-	return explainDenial(checkTrigger(access.Resolve(d.machine, spec.RunAs), namespace, spec.Workflow, of), triggerDeniedMessage)
+func (d *DefinitionCache) AuthorizeWebhook(namespace string, spec *model.RunSpec, trigger *workflow.Trigger) *job.Error {
+	return explainDenial(checkTrigger(access.Resolve(d.machine, spec.RunAs), namespace, spec.Workflow, trigger), triggerDeniedMessage)
 }
 
 // Authorize implements workflow.ClusterEnv.
@@ -139,15 +140,15 @@ func deniedRunError(err *job.Error) *job.RunError {
 	return &job.RunError{Kind: err.Code, Message: err.Message}
 }
 
-// checkInputAuthors runs check for every possible source of r's input: its creator, the identities of
+// checkInputAuthors runs check for every possible source of run's input: its creator, the identities of
 // its ancestor workflows, and the sender of its event or webhook. Call it for a step whose type or
 // queue is computed.
-func (t *leaderTerm) checkInputAuthors(r *model.Run, check func(access.Principal) *job.Error) *job.Error {
-	err := check(access.Resolve(t.Machine, r.CreatedBy))
-	for _, name := range r.InputAuthors {
+func (t *leaderTerm) checkInputAuthors(run *model.Run, check func(access.Principal) *job.Error) *job.Error {
+	err := check(access.Resolve(t.Machine, run.CreatedBy))
+	for _, name := range run.InputAuthors {
 		err = cmp.Or(err, check(access.Resolve(t.Machine, name)))
 	}
-	if err == nil && r.ExternalInput {
+	if err == nil && run.ExternalInput {
 		// Any submitter can emit an event, and the sender of a signed webhook has no identity.
 		err = check(access.Principal{
 			Name:     "the sender of the event or webhook",
@@ -157,15 +158,15 @@ func (t *leaderTerm) checkInputAuthors(r *model.Run, check func(access.Principal
 	return explainDenial(err, "the step's type or queue is computed, so every identity that supplied the run's input also needs permission to run the step")
 }
 
-// checkComputedJob returns an error unless p may choose the type and queue of a step's job. That choice
-// determines which agent receives the job's secrets, so p must also be allowed to use those.
+// checkComputedJob returns an error unless principal may choose the type and queue of a step's job. That choice
+// determines which agent receives the job's secrets, so principal must also be allowed to use those.
 // It also selects the failure handler.
-func (t *leaderTerm) checkComputedJob(p access.Principal, namespace string, s *model.Spec) *job.Error {
-	if err := cmp.Or(p.CheckJob(namespace, s), p.CheckFailureHandler(namespace, s, t.Machine.TypeDefaults)); err != nil {
+func (t *leaderTerm) checkComputedJob(principal access.Principal, namespace string, spec *model.Spec) *job.Error {
+	if err := cmp.Or(principal.CheckJob(namespace, spec), principal.CheckFailureHandler(namespace, spec, t.Machine.TypeDefaults)); err != nil {
 		return err
 	}
-	if d := t.Machine.TypeDefaults(namespace, s.Type); d != nil && cmp.Or(d.Queue, s.Queue) != s.Queue {
-		return p.Check(access.Operate, access.JobTarget(namespace, s)) // the job overrides its type's default queue
+	if defaults := t.Machine.TypeDefaults(namespace, spec.Type); defaults != nil && cmp.Or(defaults.Queue, spec.Queue) != spec.Queue {
+		return principal.Check(access.Operate, access.JobTarget(namespace, spec)) // the job overrides its type's default queue
 	}
 	return nil
 }
@@ -182,17 +183,18 @@ func inheritInputAuthors(child *model.RunSpec, parent *model.Run) {
 
 // AuthorizeMessage performs the permission checks for a message that go beyond its route's permission.
 // Call it after RouteMessage has accepted the message.
-func (d *DefinitionCache) AuthorizeMessage(ctx context.Context, by access.Principal, r *model.Run, m *model.RunMessage) error {
+func (d *DefinitionCache) AuthorizeMessage(ctx context.Context, sender access.Principal, run *model.Run, message *model.RunMessage) error {
 	var denied *job.Error
-	if m.Kind == model.RunVote {
-		def, err := d.ForRun(ctx, r)
+	if message.Kind == model.RunVote {
+		def, err := d.ForRun(ctx, run)
 		if err != nil {
 			return err
 		}
-		denied = d.checkVoter(by, r, def, m)
+		denied = d.checkVoter(sender, run, def, message)
 	} else {
-		denied = checkSender(by, r, m.Kind)
+		denied = checkSender(sender, run, message.Kind)
 	}
+
 	if denied != nil {
 		return denied
 	}
@@ -202,30 +204,31 @@ func (d *DefinitionCache) AuthorizeMessage(ctx context.Context, by access.Princi
 // checkSender keeps a run's creator from steering steps that use the workflow's permissions. Unless
 // the creator is an operator, it may cancel only the whole run that it started. A signal needs the same
 // permission as a custom event, which can also end a wait.
-func checkSender(by access.Principal, r *model.Run, kind model.RunMessageKind) *job.Error {
-	startedByStep := r.Parent != nil || r.Cause.Kind == "run"
+func checkSender(sender access.Principal, run *model.Run, kind model.RunMessageKind) *job.Error {
+	startedByStep := run.Parent != nil || run.Cause.Kind == "run"
 	switch {
-	case kind == model.RunCancel && !startedByStep && r.PausedAt == 0: // a cancellation would end an operator's pause
+	case kind == model.RunCancel && !startedByStep && run.PausedAt == 0: // a cancellation would end an operator's pause
 		return nil
-	case kind == model.RunSignal && by.Can(access.Submit, access.Target{Namespace: r.Namespace}):
+	case kind == model.RunSignal && sender.Can(access.Submit, access.Target{Namespace: run.Namespace}):
 		return nil
 	}
-	return by.Check(access.Operate, access.Target{Namespace: r.Namespace, Workflow: r.Workflow})
+	return sender.Check(access.Operate, access.Target{Namespace: run.Namespace, Workflow: run.Workflow})
 }
 
 // checkVoter enforces the "roles" and "allow_self" fields of an approval step. The engine enforces
 // "by" and "count".
-func (d *DefinitionCache) checkVoter(by access.Principal, r *model.Run, def *workflow.Definition, m *model.RunMessage) *job.Error {
-	if by.Name == "" {
+func (d *DefinitionCache) checkVoter(voter access.Principal, run *model.Run, def *workflow.Definition, vote *model.RunMessage) *job.Error {
+	if voter.Name == "" {
 		return nil // a node without tokens has only one user
 	}
-	a := def.ApprovalSettings(m.Step)
-	target := access.Target{Namespace: r.Namespace, Workflow: r.Workflow}
-	if len(a.Roles) > 0 && !slices.ContainsFunc(a.Roles, func(role string) bool { return by.HasRoleOrGroup(d.machine, role, target) }) {
-		return job.Errorf(job.Forbidden, "not_an_approver", "%s has none of the roles or groups that may vote on this step: %.500q", by.Name, a.Roles)
+
+	approval := def.ApprovalSettings(vote.Step)
+	target := access.Target{Namespace: run.Namespace, Workflow: run.Workflow}
+	if len(approval.Roles) > 0 && !slices.ContainsFunc(approval.Roles, func(role string) bool { return voter.HasRoleOrGroup(d.machine, role, target) }) {
+		return job.Errorf(job.Forbidden, "not_an_approver", "%s has none of the roles or groups that may vote on this step: %.500q", voter.Name, approval.Roles)
 	}
-	if causedRun := by.Name == r.CreatedBy || slices.Contains(r.Initiators, by.Name); causedRun && m.Approve && !a.AllowSelf {
-		return job.Errorf(job.Forbidden, "self_approval", "%s started or caused this run, and so cannot approve it", by.Name).
+	if causedRun := voter.Name == run.CreatedBy || slices.Contains(run.Initiators, voter.Name); causedRun && vote.Approve && !approval.AllowSelf {
+		return job.Errorf(job.Forbidden, "self_approval", "%s started or caused this run, and so cannot approve it", voter.Name).
 			WithHint("ask another approver, or add `allow_self: true` to the approval step")
 	}
 	return nil

@@ -13,15 +13,16 @@ import (
 //
 // An SMTP password or routing key goes to a host that the channel's author chose. The author must therefore still be
 // allowed to use that secret. Otherwise, a former operator would receive each new password.
-func ResolveChannel(m *fsm.Machine, namespace, name string) (*model.Channel, *job.Error) {
-	c := m.Channel(model.KeyOf(namespace, name))
-	if c == nil {
+func ResolveChannel(machine *fsm.Machine, namespace, name string) (*model.Channel, *job.Error) {
+	channel := machine.Channel(model.KeyOf(namespace, name))
+	if channel == nil {
 		return nil, wording.Error(fact.ChannelNotFound.Reject(name))
 	}
-	sendsSecret := c.PasswordSecret != "" || c.RoutingKeySecret != "" && c.URL != ""
-	if sendsSecret && !access.Resolve(m, c.UpdatedBy).Can(access.Operate, access.Target{Namespace: namespace}) {
+
+	sendsSecret := channel.PasswordSecret != "" || channel.RoutingKeySecret != "" && channel.URL != ""
+	if sendsSecret && !access.Resolve(machine, channel.UpdatedBy).Can(access.Operate, access.Target{Namespace: namespace}) {
 		return nil, job.Errorf(job.Conflict, "channel_author_denied",
-			"channel %s was saved by %s, who may no longer use its secret; check its destination and save the channel again with --keep-definition", name, c.UpdatedBy)
+			"channel %s was saved by %s, who may no longer use its secret; check its destination and save the channel again with --keep-definition", name, channel.UpdatedBy)
 	}
-	return c, nil
+	return channel, nil
 }

@@ -18,30 +18,32 @@ import (
 )
 
 // buildTransition turns the engine's result into the command that commits it.
-func (t *leaderTerm) buildTransition(e *runEnv, change *workflow.Transition) *transition {
-	r := e.run
-	c := &command.AdvanceRun{
-		Run:                     r.ID,
-		ExpectedTransitionCount: r.TransitionCount,
+func (t *leaderTerm) buildTransition(env *runEnv, change *workflow.Transition) *transition {
+	run := env.run
+	cmd := &command.AdvanceRun{
+		Run:                     run.ID,
+		ExpectedTransitionCount: run.TransitionCount,
 		Transition:              change.RunTransition,
 		Events:                  change.Events,
 	}
-	x := &transition{runBefore: r, runAfter: model.ApplyTransition(r, &c.Transition), command: c}
-	fits := t.addStarts(e, x, change)
+	x := &transition{runBefore: run, runAfter: model.ApplyTransition(run, &cmd.Transition), command: cmd}
+
+	fits := t.addStarts(env, x, change)
 	for _, reopen := range change.RunsToReopen {
-		of := &job.StepRef{Run: r.ID, Step: reopen.Step, Item: reopen.Item}
-		c.MessagesToRuns = append(c.MessagesToRuns, command.MessageToRun{
+		parentStep := &job.StepRef{Run: run.ID, Step: reopen.Step, Item: reopen.Item}
+		cmd.MessagesToRuns = append(cmd.MessagesToRuns, command.MessageToRun{
 			Run:           reopen.Run,
 			Message:       t.reopenMessage(x.runAfter, reopen.Step, reopen.MessageKind),
-			NewParentStep: of,
+			NewParentStep: parentStep,
 		})
 	}
 	for _, m := range change.Messages {
-		c.MessagesToRuns = append(c.MessagesToRuns, command.MessageToRun{Run: m.Run, Message: m.Message})
+		cmd.MessagesToRuns = append(cmd.MessagesToRuns, command.MessageToRun{Run: m.Run, Message: m.Message})
 	}
-	t.addControlMessages(c, change, e)
-	x.outcome = e.outcome()
-	if x.outcome == ready && (!fits || c.Msgsize() > maxTransitionBytes) {
+	t.addControlMessages(cmd, change, env)
+
+	x.outcome = env.outcome()
+	if x.outcome == ready && (!fits || cmd.Msgsize() > maxTransitionBytes) {
 		x.outcome = oversized
 	}
 	return x
@@ -49,10 +51,11 @@ func (t *leaderTerm) buildTransition(e *runEnv, change *workflow.Transition) *tr
 
 // addStarts admits the jobs and child runs of a change, and adds them to x. One that is rejected fails its step.
 // addStarts stops and returns false if there are several and they are too large or too costly for one transition.
-func (t *leaderTerm) addStarts(e *runEnv, x *transition, change *workflow.Transition) bool {
-	c := x.command
+func (t *leaderTerm) addStarts(env *runEnv, x *transition, change *workflow.Transition) bool {
+	cmd := x.command
 	size := 0
 	work := budget.Unlimited()
+
 	endStep := func(step string, item int64, failure *job.RunError) {
 		m := model.RunMessage{Kind: model.RunStepEnded, Step: step, Item: item, State: job.StepCompleted}
 		if failure != nil {
@@ -60,41 +63,44 @@ func (t *leaderTerm) addStarts(e *runEnv, x *transition, change *workflow.Transi
 			m.State = job.StepFailed
 			m.Error = workflow.TruncateError(failure)
 		}
-		c.StepEndedMessages = append(c.StepEndedMessages, m)
+		cmd.StepEndedMessages = append(cmd.StepEndedMessages, m)
 	}
 	isOverBudget := func() bool {
 		return len(change.JobsToSubmit)+len(change.RunsToStart) > 1 && (size > maxStartBytesPerTransition || work.Used() > maxAdmissionCost)
 	}
-	for _, j := range change.JobsToSubmit {
-		if submit, failure := t.admitStepJob(e, j, work); submit == nil {
-			endStep(j.Step, j.Item, failure)
+
+	for _, stepJob := range change.JobsToSubmit {
+		if submit, failure := t.admitStepJob(env, stepJob, work); submit == nil {
+			endStep(stepJob.Step, stepJob.Item, failure)
 		} else {
-			submit.RunStep = &job.StepRef{Run: c.Run, Step: j.Step, Item: j.Item}
-			submit.Spec.RestoresAgent = j.RestoresAgent
-			submit.Spec.MinRetention = max(e.run.Retention, e.run.AncestorRetention)
+			submit.RunStep = &job.StepRef{Run: cmd.Run, Step: stepJob.Step, Item: stepJob.Item}
+			submit.Spec.RestoresAgent = stepJob.RestoresAgent
+			submit.Spec.MinRetention = max(env.run.Retention, env.run.AncestorRetention)
 			if submit.Spec.IsOneAttemptCommand() {
-				submit.Spec.InitialLease = t.commandLease(e.run, j)
+				submit.Spec.InitialLease = t.commandLease(env.run, stepJob)
 			}
-			submit.Spec.Traceparent = t.stepJobTraceparent(x.runAfter, j.Step, &submit.Spec)
-			c.JobsToSubmit = append(c.JobsToSubmit, *submit)
+			submit.Spec.Traceparent = t.stepJobTraceparent(x.runAfter, stepJob.Step, &submit.Spec)
+			cmd.JobsToSubmit = append(cmd.JobsToSubmit, *submit)
 			size += submit.Msgsize()
 		}
 		if isOverBudget() {
 			return false
 		}
 	}
+
 	for i := range change.RunsToStart {
 		child := &change.RunsToStart[i]
-		if child.LoopBodyStepID == "" && !e.mayBlock() { // the child's definition must be parsed, and its input validated
+		if child.LoopBodyStepID == "" && !env.mayBlock() { // the child's definition must be parsed, and its input validated
 			return false
 		}
-		spec, failure := t.childRunSpec(e, child, work)
+		spec, failure := t.childRunSpec(env, child, work)
 		if failure == nil {
-			failure = cmp.Or(checkKeyNotHeldByAncestor(e, spec), checkStaysWithinLock(e, spec))
+			failure = cmp.Or(checkKeyNotHeldByAncestor(env, spec), checkStaysWithinLock(env, spec))
 		}
+
 		if failure == nil {
 			spec.Traceparent = t.Tracer.StepTraceparent(x.runAfter, child.Step)
-			c.RunsToStart = append(c.RunsToStart, *spec)
+			cmd.RunsToStart = append(cmd.RunsToStart, *spec)
 			size += spec.Msgsize()
 		}
 		if failure != nil || child.Detached {
@@ -107,20 +113,20 @@ func (t *leaderTerm) addStarts(e *runEnv, x *transition, change *workflow.Transi
 	return true
 }
 
-// commandLease returns the lease with which a one-attempt command of r starts. A longer one would let a lost
+// commandLease returns the lease with which a one-attempt command of run starts. A longer one would let a lost
 // agent delay the next tick of the run's schedule, or delay a rollout beyond its unreachable_after.
-func (t *leaderTerm) commandLease(r *model.Run, j workflow.StepJob) job.Duration {
+func (t *leaderTerm) commandLease(run *model.Run, stepJob workflow.StepJob) job.Duration {
 	lease := job.MaxAutomaticLease
-	if j.UnreachableAfter != 0 {
-		lease = min(lease, j.UnreachableAfter)
+	if stepJob.UnreachableAfter != 0 {
+		lease = min(lease, stepJob.UnreachableAfter)
 	}
-	if r.Schedule == "" {
+	if run.Schedule == "" {
 		return lease
 	}
 
 	// The schedule may have been deleted or replaced since the run started.
-	if s, err := t.Machine.Schedule(model.KeyOf(r.Namespace, r.Schedule)); err == nil && s.Template.InitialLease != 0 {
-		lease = min(lease, s.Template.InitialLease)
+	if schedule, err := t.Machine.Schedule(model.KeyOf(run.Namespace, run.Schedule)); err == nil && schedule.Template.InitialLease != 0 {
+		lease = min(lease, schedule.Template.InitialLease)
 	}
 	return lease
 }
@@ -132,135 +138,147 @@ func (x *transition) startCount() int {
 
 // admitStepJob returns the command that submits a step's job, or the error that fails the step. PrepareEntry
 // cannot evaluate schemas, expressions or selectors, so it leaves a job that needs them to the shard.
-func (t *leaderTerm) admitStepJob(e *runEnv, j workflow.StepJob, work *budget.Budget) (c *command.Submit, failure *job.RunError) {
-	r := e.run
-	by := access.Resolve(t.Machine, r.RunAs)
-	if e.isInline() {
-		c = t.Admitter.AdmitSimpleJob(by, r.Namespace, j.Template, e.now)
-		if c == nil || t.Machine.CheckResidentMemory(&command.Item{Namespace: r.Namespace, Command: c}) != nil {
-			e.obstacle = leftToShard
+func (t *leaderTerm) admitStepJob(env *runEnv, stepJob workflow.StepJob, work *budget.Budget) (submit *command.Submit, failure *job.RunError) {
+	run := env.run
+	identity := access.Resolve(t.Machine, run.RunAs)
+
+	if env.isInline() {
+		submit = t.Admitter.AdmitSimpleJob(identity, run.Namespace, stepJob.Template, env.now)
+		if submit == nil || t.Machine.CheckResidentMemory(&command.Item{Namespace: run.Namespace, Command: submit}) != nil {
+			env.obstacle = leftToShard
 			return nil, new(job.RunError)
 		}
 	} else {
 		var rejection *admission.Rejection
-		c, rejection = t.Admitter.WithoutBuiltinPayloads().WithBudget(work).AdmitJob(by, r.Namespace, j.Template, e.now)
+		submit, rejection = t.Admitter.WithoutBuiltinPayloads().WithBudget(work).AdmitJob(identity, run.Namespace, stepJob.Template, env.now)
 		if rejection != nil {
 			return nil, cmp.Or(deniedRunError(explainDenial(rejection.Denied, stepDeniedMessage)), &job.RunError{Kind: "invalid", Message: rejection.Error()})
 		}
 	}
-	if j.Computed {
-		if denied := t.checkInputAuthors(r, func(p access.Principal) *job.Error { return t.checkComputedJob(p, r.Namespace, &c.Spec) }); denied != nil {
+
+	if stepJob.Computed {
+		if denied := t.checkInputAuthors(run, func(p access.Principal) *job.Error { return t.checkComputedJob(p, run.Namespace, &submit.Spec) }); denied != nil {
 			return nil, deniedRunError(denied)
 		}
 	}
-	return c, nil
+	return submit, nil
 }
 
-// childRunSpec returns the spec of the child run that c describes. The parent is e's run.
-func (t *leaderTerm) childRunSpec(e *runEnv, c *workflow.ChildRun, work *budget.Budget) (*model.RunSpec, *job.RunError) {
-	r := e.run
+// childRunSpec returns the spec of the child run that child describes. The parent is env's run.
+func (t *leaderTerm) childRunSpec(env *runEnv, child *workflow.ChildRun, work *budget.Budget) (*model.RunSpec, *job.RunError) {
+	run := env.run
 	spec := &model.RunSpec{
-		Workflow: r.Workflow,
-		Version:  r.Version,
-		LoopStep: c.LoopBodyStepID,
-		Input:    c.Input,
-		Depth:    r.Depth + 1,
-		Tags:     r.Tags,
-		Agent:    c.Agent,
-		Fanout:   c.Fanout,
+		Workflow: run.Workflow,
+		Version:  run.Version,
+		LoopStep: child.LoopBodyStepID,
+		Input:    child.Input,
+		Depth:    run.Depth + 1,
+		Tags:     run.Tags,
+		Agent:    child.Agent,
+		Fanout:   child.Fanout,
 	}
-	spec.InCompensation = r.InCompensation || strings.HasPrefix(c.Step, job.CompensationPrefix)
-	if c.Detached {
+	spec.InCompensation = run.InCompensation || strings.HasPrefix(child.Step, job.CompensationPrefix)
+	if child.Detached {
 		spec.Depth = 1
-		spec.Cause = model.RunCause{Kind: "run", Name: c.Step, ID: r.ID.String()}
+		spec.Cause = model.RunCause{Kind: "run", Name: child.Step, ID: run.ID.String()}
 	} else {
-		spec.Parent = &job.StepRef{Run: r.ID, Step: c.Step, Item: c.Item}
-		spec.AncestorRetention = max(r.Retention, r.AncestorRetention)
-		spec.UnreachableAfter = c.UnreachableAfter
+		spec.Parent = &job.StepRef{Run: run.ID, Step: child.Step, Item: child.Item}
+		spec.AncestorRetention = max(run.Retention, run.AncestorRetention)
+		spec.UnreachableAfter = child.UnreachableAfter
 	}
-	if c.LoopBodyStepID != "" {
-		spec.Depth = r.Depth
-		spec.StepCount = c.BodyStepCount
-		spec.LoopIndex = c.LoopIndex
-		spec.EventCursor = c.EventCursor
-		spec.ConcurrencyKey = c.Lock
-		spec.RunAs = r.RunAs
-		spec.Retention = r.Retention
-		spec.RetentionIsDefault = r.RetentionIsDefault
-		inheritInputAuthors(spec, r)
+
+	if child.LoopBodyStepID != "" {
+		spec.Depth = run.Depth
+		spec.StepCount = child.BodyStepCount
+		spec.LoopIndex = child.LoopIndex
+		spec.EventCursor = child.EventCursor
+		spec.ConcurrencyKey = child.Lock
+		spec.RunAs = run.RunAs
+		spec.Retention = run.Retention
+		spec.RetentionIsDefault = run.RetentionIsDefault
+		inheritInputAuthors(spec, run)
 		return spec, nil
 	}
+
 	var resolved *model.RunSpec
-	version, err := e.childVersion(c, spec.InCompensation)
+	version, err := env.childVersion(child, spec.InCompensation)
 	if err == nil {
-		resolved, err = t.Definitions.NewRunSpecWithin(e.ctx, r.Namespace, c.Workflow, version, c.Input, work)
+		resolved, err = t.Definitions.NewRunSpecWithin(env.ctx, run.Namespace, child.Workflow, version, child.Input, work)
 	}
 	if leader.IsReadError(err) {
-		e.recordFirstErr(err) // discards the transition, so the step does not fail
+		env.recordFirstErr(err) // discards the transition, so the step does not fail
 	}
 	if err != nil {
 		return nil, &job.RunError{Kind: "run", Message: err.Error()}
 	}
+
 	spec.Workflow = resolved.Workflow
 	spec.Version = resolved.Version
 	spec.Input = resolved.Input
 	spec.ConcurrencyKey = resolved.ConcurrencyKey
-	if c.Detached || !resolved.RetentionIsDefault { // a nested rollout is kept as long as its parent
+	if child.Detached || !resolved.RetentionIsDefault { // a nested rollout is kept as long as its parent
 		spec.Retention = resolved.Retention
 		spec.RetentionIsDefault = resolved.RetentionIsDefault
 	}
 	spec.StepCount = resolved.StepCount
 	spec.RunAs = resolved.RunAs
-	inheritInputAuthors(spec, r)
+	inheritInputAuthors(spec, run)
 	if slices.Contains(resolved.Tags, api.RolloutTag) && !slices.Contains(spec.Tags, api.RolloutTag) {
 		spec.Tags = append(slices.Clip(spec.Tags), api.RolloutTag)
 	}
 	return spec, nil
 }
 
-// addControlMessages adds the transition's cancellations to c, and its pause or resume message for
+// addControlMessages adds the transition's cancellations to cmd, and its pause or resume message for
 // child runs.
-func (t *leaderTerm) addControlMessages(c *command.AdvanceRun, change *workflow.Transition, env *runEnv) {
+func (t *leaderTerm) addControlMessages(cmd *command.AdvanceRun, change *workflow.Transition, env *runEnv) {
 	for i := range change.Cancellations {
-		t.addCancellation(c, &change.Cancellations[i], env)
+		t.addCancellation(cmd, &change.Cancellations[i], env)
 	}
 	if change.MessageForChildRuns == 0 {
 		return
 	}
+
 	reason := "" // do not pass on the user's reason, because every descendant would store a copy
 	if change.MessageForChildRuns == model.RunPause {
-		reason = fmt.Sprintf("run %d was paused", c.Run)
+		reason = fmt.Sprintf("run %d was paused", cmd.Run)
 	}
 	for _, id := range env.runningWork {
 		if id == 0 {
 			continue
 		}
-		c.MessagesToRuns = append(c.MessagesToRuns, command.MessageToRun{
+		cmd.MessagesToRuns = append(cmd.MessagesToRuns, command.MessageToRun{
 			Run:     id,
-			Message: model.RunMessage{Kind: change.MessageForChildRuns, Run: c.Run, Text: reason},
+			Message: model.RunMessage{Kind: change.MessageForChildRuns, Run: cmd.Run, Text: reason},
 		})
 	}
 }
 
-// addCancellation adds the cancellation of a step's job or child run to c. For a loop, it cancels
+// addCancellation adds the cancellation of a step's job or child run to cmd. For a loop, it cancels
 // all running items.
-func (t *leaderTerm) addCancellation(c *command.AdvanceRun, x *workflow.Cancellation, e *runEnv) {
+func (t *leaderTerm) addCancellation(cmd *command.AdvanceRun, cancellation *workflow.Cancellation, env *runEnv) {
 	add := func(id, run job.ID) {
 		if id != 0 {
-			c.JobsToCancel = append(c.JobsToCancel, id)
+			cmd.JobsToCancel = append(cmd.JobsToCancel, id)
 		}
 		if run != 0 {
-			c.MessagesToRuns = append(c.MessagesToRuns, command.MessageToRun{
-				Run:     run,
-				Message: model.RunMessage{Kind: x.MessageKind, Run: c.Run, Text: x.Reason, Terminate: x.Terminate},
+			cmd.MessagesToRuns = append(cmd.MessagesToRuns, command.MessageToRun{
+				Run: run,
+				Message: model.RunMessage{
+					Kind:      cancellation.MessageKind,
+					Run:       cmd.Run,
+					Text:      cancellation.Reason,
+					Terminate: cancellation.Terminate,
+				},
 			})
 		}
 	}
-	if x.Job != 0 || x.Run != 0 {
-		add(x.Job, x.Run)
+
+	if cancellation.Job != 0 || cancellation.Run != 0 {
+		add(cancellation.Job, cancellation.Run)
 		return
 	}
-	for _, item := range e.runningItems(x.Step) {
+	for _, item := range env.runningItems(cancellation.Step) {
 		add(item.Job, item.Child)
 	}
 }

@@ -20,6 +20,7 @@ func (t *leaderTerm) commit(ctx context.Context, batch []*transition) bool {
 	if len(batch) == 0 {
 		return true
 	}
+
 	items := make([]command.Item, len(batch))
 	for i, x := range batch {
 		items[i] = x.commandItem()
@@ -27,10 +28,12 @@ func (t *leaderTerm) commit(ctx context.Context, batch []*transition) bool {
 			return false
 		}
 	}
+
 	results, err := t.Propose(ctx, items...)
 	if err != nil {
 		return false
 	}
+
 	var aborts []*transition
 	for i, x := range batch {
 		switch e, r := results[i].Err, x.runBefore; {
@@ -56,39 +59,43 @@ func (t *leaderTerm) afterCommit(ctx context.Context, x *transition) {
 	if hasStopRequest(x.runBefore) { // otherwise, keep the record of a request that has just arrived
 		t.handOverStopRequest(x)
 	}
+
 	t.metrics.transitions.Inc()
 	t.Tracer.RecordTransition(x.runBefore, x.runAfter, t.wallNow())
 	t.reportTransitionFailures(ctx, x)
-	r := x.runAfter
-	t.watchRun(ctx, r, r.WakeAt)
-	if len(r.Inbox) > 0 {
-		t.enqueue(r.ID)
+
+	run := x.runAfter
+	t.watchRun(ctx, run, run.WakeAt)
+	if len(run.Inbox) > 0 {
+		t.enqueue(run.ID)
 	}
 }
 
 // watchRun arranges everything that a run waits for: its wake-up, admission, actions and events. It is idempotent.
 // Only the run's shard may call it, so that an older state never replaces a newer one.
-func (t *leaderTerm) watchRun(ctx context.Context, r *model.Run, wakeAt job.Time) {
+func (t *leaderTerm) watchRun(ctx context.Context, run *model.Run, wakeAt job.Time) {
 	if wakeAt != 0 {
-		t.wakeups.schedule(wakeAt, t.wallNow(), r.ID)
+		t.wakeups.schedule(wakeAt, t.wallNow(), run.ID)
 	}
-	if isReopenedAndPending(r) && r.ConcurrencyKey != "" {
-		t.concurrencyRechecks.add(true, concurrencyKeyOf(r))
+	if isReopenedAndPending(run) && run.ConcurrencyKey != "" {
+		t.concurrencyRechecks.add(true, concurrencyKeyOf(run))
 	}
+
 	var want []workflow.LeaderAction
-	if r.NeedsLeader {
-		stored, d, err := t.loadRun(ctx, r.ID) // only the stored row has the log index at which each wait started
+	if run.NeedsLeader {
+		stored, def, err := t.loadRun(ctx, run.ID) // only the stored row has the log index at which each wait started
 		if err != nil {
-			t.retryLater(ctx, r.ID, ignoreNotFound(err))
+			t.retryLater(ctx, run.ID, ignoreNotFound(err))
 			return
 		}
-		r = stored
-		want = d.LeaderActions(stored, t.newEnv(ctx, stored))
+		run = stored
+		want = def.LeaderActions(stored, t.newEnv(ctx, stored))
 	}
-	t.eventWaits.setRunWaits(r, want)
-	t.actions.reconcile(r, want)
-	if r.PausedAt == 0 {
-		t.actions.requeueParked(r.ID)
+
+	t.eventWaits.setRunWaits(run, want)
+	t.actions.reconcile(run, want)
+	if run.PausedAt == 0 {
+		t.actions.requeueParked(run.ID)
 	}
 }
 
@@ -129,8 +136,10 @@ func (t *leaderTerm) reportTransitionFailures(ctx context.Context, x *transition
 		if x.runBefore.State.Ended() && x.runAfter.Error.Kind == "definition" {
 			level = slog.LevelWarn // only a warning: a user may have retried or compensated a finished run whose workflow was deleted
 		}
-		t.log.Log(ctx, level, "run aborted", obs.RunID(x.runBefore.ID), obs.Workflow(x.runBefore.Workflow), obs.Reason(x.runAfter.Error.Message))
+		t.log.Log(ctx, level, "run aborted",
+			obs.RunID(x.runBefore.ID), obs.Workflow(x.runBefore.Workflow), obs.Reason(x.runAfter.Error.Message))
 	}
+
 	for i := range x.runBefore.Inbox[:x.command.Transition.ConsumedMessageCount] {
 		// Report a chain limit error only for the run that hit the limit. Skip messages from child
 		// runs, because each child has already reported its own error.

@@ -91,30 +91,31 @@ func isReopenedAndPending(r *model.Run) bool {
 	return r.Phase == model.RunPhaseRetryQueued || r.Phase == model.RunPhaseRollbackQueued
 }
 
-// checkKeyNotHeldByAncestor prevents a deadlock when e.run is about to start a child run and wait
-// for it. It returns an error if the child needs a concurrency key that e.run or one of its
+// checkKeyNotHeldByAncestor prevents a deadlock when env.run is about to start a child run and wait
+// for it. It returns an error if the child needs a concurrency key that env.run or one of its
 // ancestors holds.
 //
 // The check applies even if the key's limit is above one, because all slots could be held by runs
 // that are waiting for their children.
-func checkKeyNotHeldByAncestor(e *runEnv, child *model.RunSpec) *job.RunError {
+func checkKeyNotHeldByAncestor(env *runEnv, child *model.RunSpec) *job.RunError {
 	if child.Parent == nil || child.ConcurrencyKey == "" {
 		return nil
 	}
-	for r := e.run; r != nil; r, _ = e.Run(r.Parent.Run) {
+
+	for run := env.run; run != nil; run, _ = env.Run(run.Parent.Run) {
 		// Any two locks can deadlock, because another target can take them in the opposite order.
-		if r.HasRolloutLock() && child.LoopStep != "" {
-			return &job.RunError{Kind: "run", Message: fmt.Sprintf("locks cannot be nested, and run %d already holds the lock %s; remove the inner lock", r.ID, r.ConcurrencyKey)}
+		if run.HasRolloutLock() && child.LoopStep != "" {
+			return &job.RunError{Kind: "run", Message: fmt.Sprintf("locks cannot be nested, and run %d already holds the lock %s; remove the inner lock", run.ID, run.ConcurrencyKey)}
 		}
-		if sameKey := r.Workflow == child.Workflow && r.ConcurrencyKey == child.ConcurrencyKey; sameKey && r.LoopStep == "" && child.LoopStep == "" {
+		if sameKey := run.Workflow == child.Workflow && run.ConcurrencyKey == child.ConcurrencyKey; sameKey && run.LoopStep == "" && child.LoopStep == "" {
 			return &job.RunError{
 				Kind: "run",
 				Message: fmt.Sprintf(
 					`the child run of workflow %s could deadlock, because its ancestor, run %d, holds the same concurrency key %q; give the child a different key, or use "wait: false"`,
-					child.Workflow, r.ID, child.ConcurrencyKey),
+					child.Workflow, run.ID, child.ConcurrencyKey),
 			}
 		}
-		if r.Parent == nil {
+		if run.Parent == nil {
 			break
 		}
 	}
@@ -150,30 +151,33 @@ func (t *leaderTerm) recheckConcurrencyKey(ctx context.Context, id job.ID) {
 // admitWaitingRunsLoop admits workflow runs that are waiting on a concurrency key, as slots for
 // that key become free.
 func (t *leaderTerm) admitWaitingRunsLoop(ctx context.Context, _ uint64) error {
-	q := t.concurrencyRechecks
-	q.requestRecheckAll()
+	rechecks := t.concurrencyRechecks
+	rechecks.requestRecheckAll()
 	var retry <-chan time.Time
 	heldByJobs := map[runConcurrencyKey]bool{} // polled, because the end of a job causes no recheck
+
 	for {
 		select {
 		case <-retry:
 			retry = nil
-			q.add(false, slices.Collect(maps.Keys(heldByJobs))...)
+			rechecks.add(false, slices.Collect(maps.Keys(heldByJobs))...)
 			clear(heldByJobs)
 		case <-ctx.Done():
 			return nil
-		case <-q.wakeup:
+		case <-rechecks.wakeup:
 		}
-		if q.recheckAll.Swap(false) {
+
+		if rechecks.recheckAll.Swap(false) {
 			waiting, err := t.Machine.Query().RunsAwaitingConcurrencyKey(ctx)
 			if err != nil {
 				return err
 			}
 			for _, r := range waiting {
-				q.add(false, concurrencyKeyOf(r))
+				rechecks.add(false, concurrencyKeyOf(r))
 			}
 		}
-		keys, needsFlush := q.take()
+
+		keys, needsFlush := rechecks.take()
 		held, err := t.admitRunsForKeys(ctx, keys, needsFlush)
 		maps.Copy(heldByJobs, held)
 		if len(held) > 0 && retry == nil {
@@ -181,7 +185,7 @@ func (t *leaderTerm) admitWaitingRunsLoop(ctx context.Context, _ uint64) error {
 		}
 		if err != nil && ctx.Err() == nil {
 			t.log.ErrorContext(ctx, "failed to admit runs waiting for a concurrency key", obs.Err(err))
-			q.add(true, keys...)
+			rechecks.add(true, keys...)
 			ctxutil.Sleep(ctx, time.Second)
 		}
 	}
@@ -194,6 +198,7 @@ func (t *leaderTerm) admitRunsForKeys(ctx context.Context, keys []runConcurrency
 			return nil, err
 		}
 	}
+
 	free, heldByJob, err := t.withoutHeldLocks(ctx, keys)
 	if err != nil {
 		return nil, err
@@ -218,13 +223,13 @@ const (
 // runs to fill every free slot. It also contains all active runs: runs are admitted in order, so
 // an active run is older than every run that is waiting for its first start. It can be newer than a
 // queued retry or rollback, and than a run that first waited for its schedule's turn.
-func (t *leaderTerm) openRunsForKey(ctx context.Context, k runConcurrencyKey) ([]*model.Run, error) {
+func (t *leaderTerm) openRunsForKey(ctx context.Context, key runConcurrencyKey) ([]*model.Run, error) {
 	read := func(limit int) ([]*model.Run, error) {
-		open, err := t.Machine.Query().RunsByConcurrencyKey(ctx, k.workflow, k.key, limit)
+		open, err := t.Machine.Query().RunsByConcurrencyKey(ctx, key.workflow, key.key, limit)
 		return slices.DeleteFunc(open, func(r *model.Run) bool { return r.State.Ended() || r.AwaitsTurn }), err // drop runs that finished since the last flush
 	}
-	if w := t.Machine.Workflow(k.workflow); w != nil {
-		d, err := t.Definitions.Get(ctx, k.workflow, w.Version)
+	if w := t.Machine.Workflow(key.workflow); w != nil {
+		d, err := t.Definitions.Get(ctx, key.workflow, w.Version)
 		if err == nil && d.Concurrency != nil && d.Concurrency.WhenFull == job.QueueWhenFull {
 			head, err := read(waitingRunsPageSize + d.Concurrency.Limit)
 			if n := len(head); err != nil || n > d.Concurrency.Limit && awaitsFirstStart(head[n-1]) && !head[n-1].WaitedForTurn {
@@ -240,57 +245,61 @@ func (t *leaderTerm) openRunsForKey(ctx context.Context, k runConcurrencyKey) ([
 //
 // The policy ignores a child run that its parent is rolling back. Such a run waits for a slot, is
 // never cancelled and replaces no other run.
-func (t *leaderTerm) admitRunsForKey(ctx context.Context, k runConcurrencyKey) error {
-	open, err := t.openRunsForKey(ctx, k)
+func (t *leaderTerm) admitRunsForKey(ctx context.Context, key runConcurrencyKey) error {
+	open, err := t.openRunsForKey(ctx, key)
 	if err != nil || len(open) == 0 {
 		return err
 	}
+
 	var items []command.Item
-	send := func(r *model.Run, kind model.RunMessageKind, text string) {
-		items = append(items, messageTo(r.Namespace, r.ID, model.RunMessage{Kind: kind, Text: text}))
+	send := func(run *model.Run, kind model.RunMessageKind, text string) {
+		items = append(items, messageTo(run.Namespace, run.ID, model.RunMessage{Kind: kind, Text: text}))
 	}
+
 	running, queued := 0, false
 	var active job.ID // a run that holds a slot; open[0] may be a queued retry or rollback
 	var newest job.ID // the newest run to which the policy applies
 	newer := 0        // the number of such runs that the second loop has not reached
-	for _, r := range open {
-		if !r.CompensationRequested {
+	for _, run := range open {
+		if !run.CompensationRequested {
 			newer++
-			newest = r.ID
+			newest = run.ID
 		}
-		if !awaitsConcurrencySlot(r) {
+		if !awaitsConcurrencySlot(run) {
 			running++
-			active = cmp.Or(active, r.ID)
+			active = cmp.Or(active, run.ID)
 		}
 	}
-	for _, r := range open {
-		d, err := t.Definitions.ForRun(ctx, r)
+
+	for _, run := range open {
+		def, err := t.Definitions.ForRun(ctx, run)
 		if leader.IsReadError(err) {
 			return err
 		}
 		limit, whenFull := 1, job.QueueWhenFull
-		if err == nil && d.Concurrency != nil {
-			limit, whenFull = d.Concurrency.Limit, d.Concurrency.WhenFull
+		if err == nil && def.Concurrency != nil {
+			limit, whenFull = def.Concurrency.Limit, def.Concurrency.WhenFull
 		}
-		if r.CompensationRequested {
+
+		if run.CompensationRequested {
 			whenFull = job.QueueWhenFull
 		} else {
 			newer--
 		}
-		switch waits := awaitsConcurrencySlot(r); {
+		switch waits := awaitsConcurrencySlot(run); {
 		case whenFull == job.CancelOldest && newer >= limit:
-			if r.State != job.RunStopping && !r.HasMessage(model.RunCancel) {
-				send(r, model.RunCancel, fmt.Sprintf("replaced by run %d, which is newer and has the same concurrency key", newest))
+			if run.State != job.RunStopping && !run.HasMessage(model.RunCancel) {
+				send(run, model.RunCancel, fmt.Sprintf("replaced by run %d, which is newer and has the same concurrency key", newest))
 			}
 		case !waits:
 		case running < limit && !queued:
-			send(r, model.RunAdmit, "")
+			send(run, model.RunAdmit, "")
 			running++
-			active = cmp.Or(active, r.ID)
+			active = cmp.Or(active, run.ID)
 		case whenFull == job.KeepNewest && newer > 0:
-			send(r, model.RunCancel, fmt.Sprintf("replaced by run %d, which is newer and has the same concurrency key", newest))
+			send(run, model.RunCancel, fmt.Sprintf("replaced by run %d, which is newer and has the same concurrency key", newest))
 		case whenFull == job.DropWhenFull:
-			send(r, model.RunCancel, fmt.Sprintf("dropped because run %d is active with the same concurrency key", cmp.Or(active, open[0].ID)))
+			send(run, model.RunCancel, fmt.Sprintf("dropped because run %d is active with the same concurrency key", cmp.Or(active, open[0].ID)))
 		default:
 			queued = true // this run has to wait, so later runs must wait too, even if their workflow version has a higher limit
 		}

@@ -27,35 +27,36 @@ func newConditionCache() *conditionCache {
 	return &conditionCache{byWait: make(map[*eventWait]*workflow.EventFilter)}
 }
 
-// evaluateCondition evaluates the condition of the wait w against an event. If err is not nil,
+// evaluateCondition evaluates the condition of a wait against an event. If err is not nil,
 // the workflow run could not be read, and the caller must repeat the evaluation.
-func (t *leaderTerm) evaluateCondition(ctx context.Context, m *eventMatcher, w *eventWait, event job.JSON) (matches bool, failed *job.RunError, err error) {
-	c := t.eventWaits.conditionCache
-	size := c.conditions.RetainedBytes()
-	if c.byWait[w] == nil {
-		c.byWait[w], err = t.loadCondition(ctx, c, w)
+func (t *leaderTerm) evaluateCondition(ctx context.Context, matcher *eventMatcher, wait *eventWait, event job.JSON) (matches bool, failed *job.RunError, err error) {
+	cache := t.eventWaits.conditionCache
+	bytesBefore := cache.conditions.RetainedBytes()
+	if cache.byWait[wait] == nil {
+		cache.byWait[wait], err = t.loadCondition(ctx, cache, wait)
 		if err != nil {
 			return false, nil, ignoreNotFound(err)
 		}
 	}
-	b := budget.Unlimited()
-	matches, failed = c.byWait[w].Matches(event, b)
-	m.sliceCostUsed += eventCompareCost + b.Used() + (c.conditions.RetainedBytes()-size)/cachedBytesPerCostUnit
-	err = c.readErrorCollector.firstErr
-	if err != nil || c.conditions.RetainedBytes() > t.ConditionCacheBytes {
+
+	work := budget.Unlimited()
+	matches, failed = cache.byWait[wait].Matches(event, work)
+	matcher.sliceCostUsed += eventCompareCost + work.Used() + (cache.conditions.RetainedBytes()-bytesBefore)/cachedBytesPerCostUnit
+	err = cache.readErrorCollector.firstErr
+	if err != nil || cache.conditions.RetainedBytes() > t.ConditionCacheBytes {
 		t.eventWaits.conditionCache = newConditionCache()
 	}
 	return matches && err == nil, failed, ignoreNotFound(err)
 }
 
-func (t *leaderTerm) loadCondition(ctx context.Context, c *conditionCache, w *eventWait) (*workflow.EventFilter, error) {
-	d, err := t.Definitions.Get(ctx, w.matcher.workflow, w.run.Version)
+func (t *leaderTerm) loadCondition(ctx context.Context, cache *conditionCache, wait *eventWait) (*workflow.EventFilter, error) {
+	def, err := t.Definitions.Get(ctx, wait.matcher.workflow, wait.run.Version)
 	if err != nil {
 		return nil, err
 	}
-	return c.conditions.ConditionForStep(d, w.stepID, func() (*model.Run, workflow.Env, error) {
-		r, err := t.Machine.WorkflowRun(ctx, w.run.ID)
-		return r, &runEnv{term: t, ctx: ctx, run: r, now: t.wallNow(), forwardErrorsTo: &c.readErrorCollector}, err
+	return cache.conditions.ConditionForStep(def, wait.stepID, func() (*model.Run, workflow.Env, error) {
+		r, err := t.Machine.WorkflowRun(ctx, wait.run.ID)
+		return r, &runEnv{term: t, ctx: ctx, run: r, now: t.wallNow(), forwardErrorsTo: &cache.readErrorCollector}, err
 	})
 }
 

@@ -63,7 +63,7 @@ type workflowVersionKey struct {
 	version  int
 }
 
-// NewDefinitionCache returns a Definitions that reads workflows from machine. maxBytes limits the
+// NewDefinitionCache returns a cache that reads workflows from machine. maxBytes limits the
 // estimated size of the cached definitions. Zero means 64 MiB.
 func NewDefinitionCache(machine *fsm.Machine, options workflow.ParseOptions, maxBytes int) *DefinitionCache {
 	return &DefinitionCache{
@@ -118,6 +118,7 @@ func (d *DefinitionCache) getCacheEntry(ctx context.Context, name model.Key, ver
 		}
 		return nil, fsm.ErrNoWorkflow(text)
 	}
+
 	key := workflowVersionKey{name, version}
 	lookup := func() *cachedDefinition {
 		if known := d.cache.Get(key); known.matchesSource(row) {
@@ -128,19 +129,21 @@ func (d *DefinitionCache) getCacheEntry(ctx context.Context, name model.Key, ver
 	if known := lookup(); known != nil {
 		return known, known.parseErr
 	}
+
 	defer budget.StoredParsing.Acquire()()
 	if known := lookup(); known != nil { // another goroutine may have parsed this version while this goroutine waited
 		return known, known.parseErr
 	}
+
 	options := d.parseOptions
 	options.AlreadyStored = true
-	read, problems := workflow.Parse(row.Source, options)
-	if read == nil {
+	def, problems := workflow.Parse(row.Source, options)
+	if def == nil {
 		err = job.Errorf(job.Unavailable, codeDefinitionUnreadable, "this node cannot parse version %d of workflow %s: %s", version, row.Name, problems[0].Message)
 	}
-	x := &cachedDefinition{read, row.Source, row.RunAs, runIDReferencePattern.Match(row.Source), err}
-	d.cache.Put(key, x, x.memoryBytes())
-	return x, err
+	entry := &cachedDefinition{def, row.Source, row.RunAs, runIDReferencePattern.Match(row.Source), err}
+	d.cache.Put(key, entry, entry.memoryBytes())
+	return entry, err
 }
 
 // classifyReadError wraps the error of a read in a [leader.ReadError], unless it is nil or the data is lost.
@@ -168,27 +171,29 @@ func (d *DefinitionCache) peekCached(name model.Key, version int) *cachedDefinit
 	return nil
 }
 
-// ForRun returns the definition that r executes. If r is an iteration of a loop, ForRun returns the
+// ForRun returns the definition that run executes. If run is an iteration of a loop, ForRun returns the
 // loop's body. It returns an error if the engine cannot interpret the run's state.
-func (d *DefinitionCache) ForRun(ctx context.Context, r *model.Run) (*workflow.Definition, error) {
-	if r.TransitionCount > 0 && r.StateVersion != workflow.StateVersion {
+func (d *DefinitionCache) ForRun(ctx context.Context, run *model.Run) (*workflow.Definition, error) {
+	if run.TransitionCount > 0 && run.StateVersion != workflow.StateVersion {
 		// The fix is part of the message, because the error of a run has no hint.
 		return nil, job.Errorf(job.Conflict, codeIncompatibleRun, "run %d cannot be continued, retried or rolled back, because an incompatible version of Orrery started it "+
-			"(state version %d instead of %d); undo its completed steps manually if necessary, and start a new run", r.ID, r.StateVersion, workflow.StateVersion)
+			"(state version %d instead of %d); undo its completed steps manually if necessary, and start a new run", run.ID, run.StateVersion, workflow.StateVersion)
 	}
-	key := model.KeyOf(r.Namespace, r.Workflow)
-	if w := d.machine.Workflow(key); w != nil && !w.OwnsRun(r) {
-		return nil, job.Errorf(job.NotFound, "workflow_not_found", "the run's workflow %q was deleted, and a new workflow was created with the same name", r.Workflow).
+
+	key := model.KeyOf(run.Namespace, run.Workflow)
+	if w := d.machine.Workflow(key); w != nil && !w.OwnsRun(run) {
+		return nil, job.Errorf(job.NotFound, "workflow_not_found", "the run's workflow %q was deleted, and a new workflow was created with the same name", run.Workflow).
 			WithHint("start a new run; a run of the deleted workflow cannot be retried")
 	}
-	def, err := d.Get(ctx, key, r.Version)
-	if err != nil || r.LoopStep == "" {
+
+	def, err := d.Get(ctx, key, run.Version)
+	if err != nil || run.LoopStep == "" {
 		return def, err
 	}
-	if body := def.LoopBody(r.LoopStep); body != nil {
+	if body := def.LoopBody(run.LoopStep); body != nil {
 		return body, nil
 	}
-	return nil, job.Errorf(job.NotFound, "no_steps", "version %d of workflow %s has no nested steps in step %s", r.Version, r.Workflow, r.LoopStep)
+	return nil, job.Errorf(job.NotFound, "no_steps", "version %d of workflow %s has no nested steps in step %s", run.Version, run.Workflow, run.LoopStep)
 }
 
 // NewRunSpec returns the spec for a new run of a workflow. Version zero means the latest version.
@@ -207,7 +212,7 @@ func (d *DefinitionCache) NewRunSpecWithin(ctx context.Context, namespace, name 
 	return d.newRunSpec(ctx, namespace, name, version, input, b)
 }
 
-func (d *DefinitionCache) newRunSpec(ctx context.Context, namespace, name string, version int, input job.JSON, b *budget.Budget) (*model.RunSpec, error) {
+func (d *DefinitionCache) newRunSpec(ctx context.Context, namespace, name string, version int, input job.JSON, work *budget.Budget) (*model.RunSpec, error) {
 	key := model.KeyOf(namespace, name)
 	row := d.machine.Workflow(key)
 	if row == nil {
@@ -222,6 +227,7 @@ func (d *DefinitionCache) newRunSpec(ctx context.Context, namespace, name string
 	if err := d.checkVersionAllowed(ctx, row, version); err != nil {
 		return nil, err
 	}
+
 	cached, err := d.getCacheEntry(ctx, key, version)
 	if err != nil {
 		return nil, err
@@ -243,12 +249,13 @@ func (d *DefinitionCache) newRunSpec(ctx context.Context, namespace, name string
 	}
 
 	var fieldErrs []job.FieldError
-	spec.Input, fieldErrs = def.ValidateInputWithin(input, b)
+	spec.Input, fieldErrs = def.ValidateInputWithin(input, work)
 	if len(fieldErrs) > 0 {
 		return nil, &RunInputError{fieldErrs}
 	}
+
 	var failed *job.RunError
-	spec.ConcurrencyKey, failed = def.ConcurrencyKey(spec.Input, b)
+	spec.ConcurrencyKey, failed = def.ConcurrencyKey(spec.Input, work)
 	if failed != nil {
 		return nil, job.Errorf(job.Invalid, "invalid_key", "%s", failed.Message)
 	}
@@ -283,18 +290,19 @@ func (e *RunInputError) Error() string {
 }
 
 // ExplainRun returns human-readable sentences that explain why a run has not finished.
-func (d *DefinitionCache) ExplainRun(ctx context.Context, r *model.Run) ([]api.Reason, error) {
-	def, err := d.ForRun(ctx, r)
+func (d *DefinitionCache) ExplainRun(ctx context.Context, run *model.Run) ([]api.Reason, error) {
+	def, err := d.ForRun(ctx, run)
 	if e, ok := errors.AsType[*job.Error](err); ok {
 		return []api.Reason{api.Reasonf(api.ReasonUnknown, "%s", e.Message)}, nil
 	}
 	if err != nil {
 		return nil, err
 	}
+
 	defer budget.ClientParsing.Acquire()()
-	env := d.readOnlyEnv(ctx, r)
-	reasons := workflow.Explain(def, r, env)
-	if d.machine.Settings().Paused && !r.State.Ended() {
+	env := d.readOnlyEnv(ctx, run)
+	reasons := workflow.Explain(def, run, env)
+	if d.machine.Settings().Paused && !run.State.Ended() {
 		reasons = slices.Insert(reasons, 0, api.Reasonf(api.ReasonClusterPaused,
 			"The cluster is paused after a restore. The run continues, or finishes being cancelled, after %s.", job.ActionResumeCluster.Action().AsCommand()))
 	}

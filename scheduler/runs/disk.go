@@ -24,31 +24,34 @@ func isStoppingOrCancelled(r *model.Run) bool {
 	return r.State == job.RunStopping || !r.Phase.IsCleanup() && r.HasMessage(model.RunCancel)
 }
 
-// replaceOutputsWithInboxRefs makes the command c smaller. An output in c may be identical to the
-// payload of an inbox message that c consumes. That payload is already stored, so the output is
+// replaceOutputsWithInboxRefs makes cmd smaller. An output in cmd may be identical to the
+// payload of an inbox message that cmd consumes. That payload is already stored, so the output is
 // replaced with a reference to the message.
-func replaceOutputsWithInboxRefs(c *command.AdvanceRun, inbox []model.RunMessage) {
-	messages := make(map[*byte]int) // maps the memory address of each payload to its inbox index, to recognize outputs that share a payload's bytes
-	for i := range inbox[:c.Transition.ConsumedMessageCount] {
+func replaceOutputsWithInboxRefs(cmd *command.AdvanceRun, inbox []model.RunMessage) {
+	// An output that shares a payload's bytes is recognized by the address of its first byte.
+	indexByPayload := make(map[*byte]int)
+	for i := range inbox[:cmd.Transition.ConsumedMessageCount] {
 		if p := inbox[i].Payload; len(p) > 0 {
-			messages[&p[0]] = i
+			indexByPayload[&p[0]] = i
 		}
 	}
+
 	refer := func(output *job.JSON, ref command.InboxOutputRef) {
 		if len(*output) == 0 {
 			return
 		}
-		if i, ok := messages[&(*output)[0]]; ok && len(*output) == len(inbox[i].Payload) {
+		if i, ok := indexByPayload[&(*output)[0]]; ok && len(*output) == len(inbox[i].Payload) {
 			ref.InboxIndex = i
 			*output = nil
-			c.OutputRefs = append(c.OutputRefs, ref)
+			cmd.OutputRefs = append(cmd.OutputRefs, ref)
 		}
 	}
-	for i := range c.Transition.ChangedSteps {
-		refer(&c.Transition.ChangedSteps[i].Output, command.InboxOutputRef{TargetIndex: i})
+
+	for i := range cmd.Transition.ChangedSteps {
+		refer(&cmd.Transition.ChangedSteps[i].Output, command.InboxOutputRef{TargetIndex: i})
 	}
-	for i := range c.Transition.ChangedItems {
-		refer(&c.Transition.ChangedItems[i].Output, command.InboxOutputRef{TargetIndex: i, TargetIsItem: true})
+	for i := range cmd.Transition.ChangedItems {
+		refer(&cmd.Transition.ChangedItems[i].Output, command.InboxOutputRef{TargetIndex: i, TargetIsItem: true})
 	}
 }
 
@@ -81,11 +84,11 @@ func logAccepts(x *transition, level disk.SpaceLevel) bool {
 // planMinimalStop is called if a run's transition does not fit onto the disk. A run that is stopping still makes a
 // transition, which starts nothing. It records the results in the inbox, which a rollback or retry needs, but refers
 // to the messages instead of copying them.
-func (t *leaderTerm) planMinimalStop(e *runEnv, d *workflow.Definition, r *model.Run) *transition {
-	if isStoppingOrCancelled(e.run) && !e.isInline() {
-		if x := t.advance(e, d, r, 0); x.outcome == ready {
-			replaceOutputsWithInboxRefs(x.command, r.Inbox)
-			if logAccepts(x, e.diskLevel) {
+func (t *leaderTerm) planMinimalStop(env *runEnv, def *workflow.Definition, run *model.Run) *transition {
+	if isStoppingOrCancelled(env.run) && !env.isInline() {
+		if x := t.advance(env, def, run, 0); x.outcome == ready {
+			replaceOutputsWithInboxRefs(x.command, run.Inbox)
+			if logAccepts(x, env.diskLevel) {
 				return x
 			}
 		}

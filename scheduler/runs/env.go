@@ -152,24 +152,26 @@ func (e *runEnv) recordFirstErr(err error) {
 const itemPageSize = 1000
 
 // EachItem implements workflow.Env.
-func (e *runEnv) EachItem(step string, state job.RunStepState, f func(*model.RunItem) bool) {
+func (e *runEnv) EachItem(step string, state job.RunStepState, yield func(*model.RunItem) bool) {
 	if !e.mayBlock() {
 		return
 	}
+
 	if !e.storeFlushed {
 		e.recordFirstErr(e.term.Machine.Flush(e.ctx))
 		e.storeFlushed = true
 	}
+
 	var states []job.RunStepState
 	if state != 0 {
 		states = append(states, state)
 	}
 	for from := int64(0); e.firstErr == nil; {
-		list, more, err := e.term.Machine.Query().RunItems(e.ctx, e.run.ID, step, states, from, itemPageSize)
+		page, more, err := e.term.Machine.Query().RunItems(e.ctx, e.run.ID, step, states, from, itemPageSize)
 		e.recordFirstErr(err)
-		for _, i := range list {
-			from = i.Item
-			if !f(i) {
+		for _, item := range page {
+			from = item.Item
+			if !yield(item) {
 				return
 			}
 		}
@@ -179,12 +181,12 @@ func (e *runEnv) EachItem(step string, state job.RunStepState, f func(*model.Run
 	}
 }
 
-func (e *runEnv) runningItems(step string) (list []*model.RunItem) {
-	e.EachItem(step, job.StepRunning, func(i *model.RunItem) bool {
-		list = append(list, i)
+func (e *runEnv) runningItems(step string) (items []*model.RunItem) {
+	e.EachItem(step, job.StepRunning, func(item *model.RunItem) bool {
+		items = append(items, item)
 		return true
 	})
-	return list
+	return items
 }
 
 // Item implements workflow.Env.
@@ -227,13 +229,14 @@ func (e *runEnv) isAgentGone(id string) bool {
 // runningWork iterates over the job and the child run of each running step and loop item. Either ID may be zero.
 func (e *runEnv) runningWork(yield func(id, child job.ID) bool) {
 	for i := range e.run.Steps {
-		s := &e.run.Steps[i]
-		if s.State != job.StepRunning || s.InHandler() {
+		step := &e.run.Steps[i]
+		if step.State != job.StepRunning || step.InHandler() {
 			continue
 		}
-		items := []*model.RunItem{{Job: s.Job, Child: s.Run}}
-		if s.Loop != nil && s.Loop.Running > 0 {
-			items = e.runningItems(s.ID)
+
+		items := []*model.RunItem{{Job: step.Job, Child: step.Run}}
+		if step.Loop != nil && step.Loop.Running > 0 {
+			items = e.runningItems(step.ID)
 		}
 		for _, item := range items {
 			if !yield(item.Job, item.Child) {

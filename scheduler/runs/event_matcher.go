@@ -79,20 +79,20 @@ type expiredWait struct {
 func (t *leaderTerm) runMatchers(ctx context.Context, _ uint64) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	for w := t.eventWaits; await(ctx, w.runnableWakeup); {
-		w.mu.Lock()
-		for _, m := range w.runnableMatchers {
+	for registry := t.eventWaits; await(ctx, registry.runnableWakeup); {
+		registry.mu.Lock()
+		for _, m := range registry.runnableMatchers {
 			wg.Go(func() { t.runMatcher(ctx, m) })
 		}
-		w.runnableMatchers = nil
-		w.mu.Unlock()
+		registry.runnableMatchers = nil
+		registry.mu.Unlock()
 	}
 	return nil
 }
 
 // runMatcher runs a matcher until it has processed the whole feed.
-func (t *leaderTerm) runMatcher(ctx context.Context, m *eventMatcher) {
-	w := t.eventWaits
+func (t *leaderTerm) runMatcher(ctx context.Context, matcher *eventMatcher) {
+	registry := t.eventWaits
 	// The "due" slice holds the waits whose deadline has passed. They cannot time out yet, because
 	// the matcher may not have read every event that was committed before the deadline. The feed
 	// position "horizon" is past all of those events. The waits may time out once the matcher
@@ -100,18 +100,18 @@ func (t *leaderTerm) runMatcher(ctx context.Context, m *eventMatcher) {
 	var due []expiredWait
 	var horizon job.EventID
 	for ctx.Err() == nil {
-		w.mu.Lock()
-		m.state = matcherReading
-		m.activateNewWaits()
-		barrier := len(due) == 0 && len(m.expiredWaits) > 0
-		if barrier {
-			due = m.expiredWaits
-			m.expiredWaits = nil
+		registry.mu.Lock()
+		matcher.state = matcherReading
+		matcher.activateNewWaits()
+		needsBarrier := len(due) == 0 && len(matcher.expiredWaits) > 0
+		if needsBarrier {
+			due = matcher.expiredWaits
+			matcher.expiredWaits = nil
 		}
-		from, types := m.feedPosition, slices.Collect(maps.Keys(m.waitsByEventType))
-		w.mu.Unlock()
+		from, types := matcher.feedPosition, slices.Collect(maps.Keys(matcher.waitsByEventType))
+		registry.mu.Unlock()
 
-		if barrier {
+		if needsBarrier {
 			// Some waits have reached their deadlines, but a matching event may be committed and
 			// not yet in this node's feed. Propose a no-op command as a barrier. Once it is
 			// applied, the feed contains every event that was committed before those deadlines.
@@ -120,28 +120,30 @@ func (t *leaderTerm) runMatcher(ctx context.Context, m *eventMatcher) {
 			}
 			horizon = t.Machine.Feed().LastEvent()
 		}
-		at := from
+
+		position := from
 		if len(types) > 0 {
 			var err error
-			at, err = t.matchNextEvents(ctx, m, from, types)
+			position, err = t.matchNextEvents(ctx, matcher, from, types)
 			if err != nil {
 				if ctx.Err() == nil {
-					t.log.ErrorContext(ctx, "reading events for waiting steps failed", obs.Workflow(string(m.workflow)), obs.Err(err))
+					t.log.ErrorContext(ctx, "reading events for waiting steps failed", obs.Workflow(string(matcher.workflow)), obs.Err(err))
 				}
 				ctxutil.Sleep(ctx, triggerRetryDelay)
 				continue
 			}
 		}
 
-		caughtUp := at == from
-		m.hasReachedFeedEnd = m.hasReachedFeedEnd || caughtUp
-		if !at.Less(m.furthestFeedPosition) {
-			m.furthestFeedPosition = at
-			m.completedReadRounds++
+		caughtUp := position == from
+		matcher.hasReachedFeedEnd = matcher.hasReachedFeedEnd || caughtUp
+		if !position.Less(matcher.furthestFeedPosition) {
+			matcher.furthestFeedPosition = position
+			matcher.completedReadRounds++
 		}
-		w.mu.Lock()
-		m.feedPosition = at
-		if caughtUp || !at.Less(horizon) {
+
+		registry.mu.Lock()
+		matcher.feedPosition = position
+		if caughtUp || !position.Less(horizon) {
 			for _, wait := range due {
 				if !wait.wait.closed {
 					wait.wait.noMatchThroughTime = max(wait.wait.noMatchThroughTime, wait.deadline)
@@ -150,13 +152,14 @@ func (t *leaderTerm) runMatcher(ctx context.Context, m *eventMatcher) {
 			}
 			due = nil
 		}
-		if caughtUp && m.state == matcherReading && len(m.expiredWaits) == 0 {
-			m.state = matcherIdle
-			w.removeMatcherIfIdle(m)
-			w.mu.Unlock()
+
+		if caughtUp && matcher.state == matcherReading && len(matcher.expiredWaits) == 0 {
+			matcher.state = matcherIdle
+			registry.removeMatcherIfIdle(matcher)
+			registry.mu.Unlock()
 			return
 		}
-		w.mu.Unlock()
+		registry.mu.Unlock()
 	}
 }
 
@@ -164,19 +167,19 @@ func (t *leaderTerm) runMatcher(ctx context.Context, m *eventMatcher) {
 // point in the feed where a wait begins, m.feedPosition is rewound so that the wait misses no
 // events. The caller holds eventWaitRegistry.mu.
 func (m *eventMatcher) activateNewWaits() {
-	for _, w := range m.newWaits {
-		if w.closed {
+	for _, wait := range m.newWaits {
+		if wait.closed {
 			continue
 		}
-		for _, typ := range w.eventTypes {
+		for _, typ := range wait.eventTypes {
 			if m.waitsByEventType[typ] == nil {
 				m.waitsByEventType[typ] = make(map[*eventWait]struct{})
 			}
-			m.waitsByEventType[typ][w] = struct{}{}
+			m.waitsByEventType[typ][wait] = struct{}{}
 		}
-		w.joinedAtReadRound = m.completedReadRounds
-		if w.lastComparedEvent.Less(m.feedPosition) {
-			m.feedPosition = w.lastComparedEvent
+		wait.joinedAtReadRound = m.completedReadRounds
+		if wait.lastComparedEvent.Less(m.feedPosition) {
+			m.feedPosition = wait.lastComparedEvent
 		}
 	}
 	m.newWaits = nil
@@ -184,32 +187,34 @@ func (m *eventMatcher) activateNewWaits() {
 
 // matchNextEvents matches the next events in the feed and returns the new feed position. If there
 // are no more events, it returns the position that it was given.
-func (t *leaderTerm) matchNextEvents(ctx context.Context, m *eventMatcher, from job.EventID, types []job.EventType) (job.EventID, error) {
-	t.acquireMatchSlot(m)
+func (t *leaderTerm) matchNextEvents(ctx context.Context, matcher *eventMatcher, from job.EventID, types []job.EventType) (job.EventID, error) {
+	t.acquireMatchSlot(matcher)
 	sub := t.Machine.Feed().SubscribeIncludingTrimmed(from, types...)
 	events, err := sub.Poll(ctx)
-	at := sub.Cursor()
+	position := sub.Cursor()
 	if feed.IsTrimmed(err) {
-		at, err = t.Machine.Feed().OldestCursor(), nil
-		t.failWaitsAfterFeedGap(ctx, m, types, at)
+		position, err = t.Machine.Feed().OldestCursor(), nil
+		t.failWaitsAfterFeedGap(ctx, matcher, types, position)
 	}
-	lists := make(map[job.EventType][]*eventWait)
+
+	waitsByType := make(map[job.EventType][]*eventWait)
 	for i := 0; i < len(events) && err == nil && ctx.Err() == nil; i++ {
-		e := &events[i]
-		if e.Subject.Namespace != m.namespace {
+		event := &events[i]
+		if event.Subject.Namespace != matcher.namespace {
 			continue
 		}
-		list, ok := lists[e.Type]
+		waits, ok := waitsByType[event.Type]
 		if !ok {
-			list = t.eventWaits.waitsForEventType(m, e.Type)
+			waits = t.eventWaits.waitsForEventType(matcher, event.Type)
 		}
-		lists[e.Type], err = t.matchEvent(ctx, m, e, list)
+		waitsByType[event.Type], err = t.matchEvent(ctx, matcher, event, waits)
 	}
-	t.releaseMatchSlotAndPropose(ctx, m)
+
+	t.releaseMatchSlotAndPropose(ctx, matcher)
 	if ctx.Err() != nil {
 		return from, ctx.Err()
 	}
-	return at, err
+	return position, err
 }
 
 // waitsForEventType returns the open waits of a matcher for one event type.
@@ -221,75 +226,77 @@ func (w *eventWaitRegistry) waitsForEventType(m *eventMatcher, typ job.EventType
 
 // matchEvent checks one event against the condition of each wait in the list. It returns the waits
 // that remain unresolved.
-func (t *leaderTerm) matchEvent(ctx context.Context, m *eventMatcher, e *model.Event, list []*eventWait) ([]*eventWait, error) {
-	var text job.JSON
+func (t *leaderTerm) matchEvent(ctx context.Context, matcher *eventMatcher, event *model.Event, waits []*eventWait) ([]*eventWait, error) {
+	var encoded job.JSON
 	var runIsLost *job.RunError // fails the matching waits, because the event may be about a loop item
-	rest := list[:0]
-	m.sliceCostUsed += len(list) / eventCompareCost
-	for i, w := range list {
-		if m.sliceCostUsed >= matchCostPerSlice || len(m.pendingMessages) >= maxRunsPerBatch || m.pendingPayloadBytes >= maxBatchBytes {
-			t.releaseMatchSlotAndPropose(ctx, m)
-			t.acquireMatchSlot(m)
+	unresolved := waits[:0]
+	matcher.sliceCostUsed += len(waits) / eventCompareCost
+
+	for i, wait := range waits {
+		if matcher.sliceCostUsed >= matchCostPerSlice || len(matcher.pendingMessages) >= maxRunsPerBatch || matcher.pendingPayloadBytes >= maxBatchBytes {
+			t.releaseMatchSlotAndPropose(ctx, matcher)
+			t.acquireMatchSlot(matcher)
 			if ctx.Err() != nil {
 				return nil, ctx.Err()
 			}
 		}
-		if !w.lastComparedEvent.Less(e.ID) {
-			rest = append(rest, w)
+
+		if !wait.lastComparedEvent.Less(event.ID) {
+			unresolved = append(unresolved, wait)
 			continue
 		}
-		if text == nil {
-			m.sliceCostUsed += eventEncodeCost
-			isItem, err := t.isItemRunEvent(ctx, e)
+		if encoded == nil {
+			matcher.sliceCostUsed += eventEncodeCost
+			isItem, err := t.isItemRunEvent(ctx, event)
 			if leader.IsReadError(err) {
 				return nil, err
 			}
 			if err != nil {
-				runIsLost = &job.RunError{Kind: "unknown", Message: "cannot read the run that caused event " + e.ID.String() + ": " + err.Error()}
+				runIsLost = &job.RunError{Kind: "unknown", Message: "cannot read the run that caused event " + event.ID.String() + ": " + err.Error()}
 			}
 			if isItem {
-				return append(rest, list[i:]...), nil
+				return append(unresolved, waits[i:]...), nil
 			}
-			text, _ = json.Marshal(e) // an event can always be encoded
+			encoded, _ = json.Marshal(event) // an event can always be encoded
 		}
-		matches, failed, err := t.evaluateCondition(ctx, m, w, text)
+
+		matches, failed, err := t.evaluateCondition(ctx, matcher, wait, encoded)
 		if err != nil {
 			return nil, err
 		}
-		w.lastComparedEvent = e.ID
+		wait.lastComparedEvent = event.ID
 		if matches && failed == nil {
-			failed = cmp.Or(t.checkEventDelivery(w.run), runIsLost)
+			failed = cmp.Or(t.checkEventDelivery(wait.run), runIsLost)
 		}
 		switch {
 		case failed != nil:
-			t.resolveWait(m, w, nil, nil, failed)
+			t.resolveWait(matcher, wait, nil, nil, failed)
 		case matches:
-			t.resolveWait(m, w, e, text, nil)
+			t.resolveWait(matcher, wait, event, encoded, nil)
 		default:
-			rest = append(rest, w)
+			unresolved = append(unresolved, wait)
 		}
 	}
-	return rest, nil
+	return unresolved, nil
 }
 
 // failWaitsAfterFeedGap is called when events were trimmed from the feed before the matcher read
-// them. It fails every wait whose event may have been in that gap. The last argument is the
-// position where the gap ends.
+// them. It fails every wait whose event may have been in that gap, which ends at gapEnd.
 //
 // A wait inherited from an earlier leader does not fail, because that leader may have processed the
 // trimmed events. This exemption ends when the matcher first reaches the end of the feed.
-func (t *leaderTerm) failWaitsAfterFeedGap(ctx context.Context, m *eventMatcher, types []job.EventType, first job.EventID) {
+func (t *leaderTerm) failWaitsAfterFeedGap(ctx context.Context, matcher *eventMatcher, types []job.EventType, gapEnd job.EventID) {
 	missed := false
 	for _, typ := range types {
-		for _, w := range t.eventWaits.waitsForEventType(m, typ) {
+		for _, wait := range t.eventWaits.waitsForEventType(matcher, typ) {
 			// The wait has missed nothing if it started after the gap, or if the matcher checked it
 			// against the events before they were trimmed. Some steps also search for events that
 			// precede the step's start. Losing those events does not fail the step.
-			readPastGap := w.joinedAtReadRound < m.completedReadRounds && !m.furthestFeedPosition.Less(first)
-			processed := w.startLogIndex >= first.Index || !w.lastComparedEvent.Less(first) || readPastGap
+			readPastGap := wait.joinedAtReadRound < matcher.completedReadRounds && !matcher.furthestFeedPosition.Less(gapEnd)
+			processed := wait.startLogIndex >= gapEnd.Index || !wait.lastComparedEvent.Less(gapEnd) || readPastGap
 			missed = missed || !processed
-			if !processed && (!w.fromEarlierLeader || m.hasReachedFeedEnd) {
-				t.resolveWait(m, w, nil, nil, &job.RunError{
+			if !processed && (!wait.fromEarlierLeader || matcher.hasReachedFeedEnd) {
+				t.resolveWait(matcher, wait, nil, nil, &job.RunError{
 					Kind: "unknown",
 					Message: "the step fell behind the event feed and may have missed its event; " +
 						"reduce the number of waiting steps, or raise event_feed_size",
@@ -297,31 +304,35 @@ func (t *leaderTerm) failWaitsAfterFeedGap(ctx context.Context, m *eventMatcher,
 			}
 		}
 	}
+
 	if missed {
-		t.log.WarnContext(ctx, "events were trimmed from the feed before this leader could check whether any step was waiting for them", obs.Workflow(string(m.workflow)), obs.LogIndex(first.Index))
+		t.log.WarnContext(ctx, "events were trimmed from the feed before this leader could check whether any step was waiting for them",
+			obs.Workflow(string(matcher.workflow)), obs.LogIndex(gapEnd.Index))
 	}
 }
 
-// resolveWait closes the event wait w, and queues a message that delivers the event or the error to
-// the workflow run that was waiting. text is the JSON encoding of e. Both are nil for an error.
-func (t *leaderTerm) resolveWait(m *eventMatcher, w *eventWait, e *model.Event, text job.JSON, failed *job.RunError) {
+// resolveWait closes an event wait, and queues a message that delivers the event or the error to
+// the workflow run that was waiting. encoded is the JSON encoding of event. Both are nil for an error.
+func (t *leaderTerm) resolveWait(matcher *eventMatcher, wait *eventWait, event *model.Event, encoded job.JSON, failed *job.RunError) {
 	t.eventWaits.mu.Lock()
 	defer t.eventWaits.mu.Unlock()
-	if w.closed {
+	if wait.closed {
 		return
 	}
-	t.eventWaits.closeWait(w)
-	w.noMatchThroughTime = 0 // an error delays every timer until it is delivered
-	if e != nil {
-		w.noMatchThroughTime = e.Time - 1
-		w.matchedAtStart = e.ID.Index <= w.startLogIndex
+
+	t.eventWaits.closeWait(wait)
+	wait.noMatchThroughTime = 0 // an error delays every timer until it is delivered
+	if event != nil {
+		wait.noMatchThroughTime = event.Time - 1
+		wait.matchedAtStart = event.ID.Index <= wait.startLogIndex
 	}
-	m.pendingPayloadBytes += len(text)
-	m.pendingMessages = append(m.pendingMessages, messageTo(w.run.Namespace, w.run.ID, model.RunMessage{
+
+	matcher.pendingPayloadBytes += len(encoded)
+	matcher.pendingMessages = append(matcher.pendingMessages, messageTo(wait.run.Namespace, wait.run.ID, model.RunMessage{
 		Kind:      model.RunEvent,
-		Step:      w.stepID,
-		AttemptID: w.stepAttempt,
-		Payload:   text,
+		Step:      wait.stepID,
+		AttemptID: wait.stepAttempt,
+		Payload:   encoded,
 		Error:     failed,
 	}))
 }

@@ -21,33 +21,35 @@ type eventOrigin struct {
 // originOf reads the origin of an event. After an error, the event must not start a run: both
 // safeguards against loops, causedByWorkflow and the limits of the chain, depend on the origin.
 // The error is a leader.ReadError if a retry may succeed.
-func (t *leaderTerm) originOf(ctx context.Context, e *model.Event) (*eventOrigin, error) {
-	origin := &eventOrigin{job: e.Row}
-	if origin.job == nil && e.Job != 0 {
-		j, err := t.Machine.Job(ctx, e.Job)
+func (t *leaderTerm) originOf(ctx context.Context, event *model.Event) (*eventOrigin, error) {
+	origin := &eventOrigin{job: event.Row}
+	if origin.job == nil && event.Job != 0 {
+		j, err := t.Machine.Job(ctx, event.Job)
 		if ignoreNotFound(err) != nil {
 			return nil, t.Definitions.classifyReadError(err)
 		}
 		origin.job = j
 	}
-	id := e.Run
+
+	runID := event.Run
 	switch {
-	case e.Subject.Kind == job.KindRun:
-		id = e.Subject.ID
-	case id == 0 && origin.job != nil && origin.job.RunStep != nil:
-		id = origin.job.RunStep.Run
+	case event.Subject.Kind == job.KindRun:
+		runID = event.Subject.ID
+	case runID == 0 && origin.job != nil && origin.job.RunStep != nil:
+		runID = origin.job.RunStep.Run
 	}
-	r, err := t.findRun(ctx, id)
+	run, err := t.findRun(ctx, runID)
 	if err != nil {
 		return nil, err
 	}
-	origin.run = r
-	for r != nil {
-		origin.workflows = append(origin.workflows, r.Workflow)
-		if r.Parent == nil {
+	origin.run = run
+
+	for run != nil {
+		origin.workflows = append(origin.workflows, run.Workflow)
+		if run.Parent == nil {
 			break
 		}
-		r, err = t.findRun(ctx, r.Parent.Run)
+		run, err = t.findRun(ctx, run.Parent.Run)
 		if err != nil {
 			return nil, err
 		}

@@ -97,44 +97,47 @@ func newWaitRegistry(m *fsm.Machine) *eventWaitRegistry {
 	}
 }
 
-// setRunWaits replaces the event waits of the run r with the waits in the "want" list.
-func (w *eventWaitRegistry) setRunWaits(r *model.Run, want []workflow.LeaderAction) {
+// setRunWaits replaces the event waits of a run with the waits in the "want" list.
+func (w *eventWaitRegistry) setRunWaits(run *model.Run, want []workflow.LeaderAction) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	old := w.waitsByRun[r.ID]
+
+	old := w.waitsByRun[run.ID]
 	var next []*eventWait
-	find := r.StepFinder(len(want))
+	findStep := run.StepFinder(len(want))
 	for i := range want {
 		if want[i].Event == nil {
 			continue
 		}
-		st := find(want[i].Step)
-		wait := w.find(r.ID, st)
+		step := findStep(want[i].Step)
+		wait := w.find(run.ID, step)
 		if wait == nil {
 			wait = &eventWait{
-				run:               waitingRun{r.ID, r.Namespace, r.Workflow, r.Version, r.RunAs},
-				stepID:            st.ID,
-				stepAttempt:       st.AttemptID,
-				startLogIndex:     st.WaitStartLogIndex,
-				fromEarlierLeader: st.WaitStartLogIndex <= w.termStartIndex,
+				run:               waitingRun{run.ID, run.Namespace, run.Workflow, run.Version, run.RunAs},
+				stepID:            step.ID,
+				stepAttempt:       step.AttemptID,
+				startLogIndex:     step.WaitStartLogIndex,
+				fromEarlierLeader: step.WaitStartLogIndex <= w.termStartIndex,
 			}
-			wait.lastComparedEvent = job.EventID{Index: st.WaitStartLogIndex, N: math.MaxUint32}
-			if st.EventCursor != nil {
-				wait.lastComparedEvent = job.EventID(*st.EventCursor)
+			wait.lastComparedEvent = job.EventID{Index: step.WaitStartLogIndex, N: math.MaxUint32}
+			if step.EventCursor != nil {
+				wait.lastComparedEvent = job.EventID(*step.EventCursor)
 			}
 			wait.eventTypes = eventTypesOf(want[i].Event)
 			w.add(wait)
 		}
 		next = append(next, wait)
 	}
+
 	for _, wait := range old {
 		if !slices.Contains(next, wait) {
 			w.closeWait(wait)
 		}
 	}
-	w.waitsByRun[r.ID] = next
+
+	w.waitsByRun[run.ID] = next
 	if len(next) == 0 {
-		delete(w.waitsByRun, r.ID)
+		delete(w.waitsByRun, run.ID)
 	}
 }
 
@@ -161,6 +164,7 @@ func (w *eventWaitRegistry) add(wait *eventWait) {
 		}
 		w.matchersByWorkflow[key] = m
 	}
+
 	wait.matcher = m
 	m.newWaits = append(m.newWaits, wait)
 	w.wakeMatcher(m)
@@ -172,6 +176,7 @@ func (w *eventWaitRegistry) closeWait(wait *eventWait) {
 		return
 	}
 	wait.closed = true
+
 	m := wait.matcher
 	for _, typ := range wait.eventTypes {
 		delete(m.waitsByEventType[typ], wait)
@@ -199,6 +204,7 @@ func (w *eventWaitRegistry) wakeMatcher(m *eventMatcher) {
 		m.state = matcherWoken
 		return
 	}
+
 	if m.feedPosition.Less(w.feedPosition) {
 		m.feedPosition = w.feedPosition
 	}
@@ -213,19 +219,22 @@ func (w *eventWaitRegistry) wakeMatcher(m *eventMatcher) {
 //
 // Until then, mayTimeOut returns false and asks the matcher to catch up with the feed. If the
 // matcher finds a matching event, it delivers the event. Otherwise it wakes the step's run.
-func (w *eventWaitRegistry) mayTimeOut(run job.ID, st *model.RunStep, deadline job.Time) bool {
+func (w *eventWaitRegistry) mayTimeOut(run job.ID, step *model.RunStep, deadline job.Time) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	wait := w.find(run, st)
+
+	wait := w.find(run, step)
 	if wait == nil {
 		return false
 	}
+
 	if !wait.closed && wait.lastReachedDeadline < deadline {
 		wait.lastReachedDeadline = deadline
 		wait.matcher.expiredWaits = append(wait.matcher.expiredWaits, expiredWait{wait, deadline})
 		w.wakeMatcher(wait.matcher)
 	}
-	if wait.matchedAtStart && st.Until > 0 && deadline >= st.Until {
+
+	if wait.matchedAtStart && step.Until > 0 && deadline >= step.Until {
 		return false
 	}
 	return wait.noMatchThroughTime >= deadline
@@ -239,17 +248,19 @@ func (s *Service) EventWaitIndex() uint64 {
 	if t == nil {
 		return 0
 	}
-	w := t.eventWaits
-	w.mu.Lock()
-	defer w.mu.Unlock()
+
+	registry := t.eventWaits
+	registry.mu.Lock()
+	defer registry.mu.Unlock()
+
 	seen := uint64(math.MaxUint64)
-	for _, m := range w.matchersByWorkflow {
-		at := w.feedPosition
-		if m.state != matcherIdle {
-			at = m.feedPosition
+	for _, matcher := range registry.matchersByWorkflow {
+		position := registry.feedPosition
+		if matcher.state != matcherIdle {
+			position = matcher.feedPosition
 		}
-		seen = min(seen, max(at.Index, 1)-1) // use the previous index, because this log entry may be only partly processed
-		for _, wait := range m.newWaits {
+		seen = min(seen, max(position.Index, 1)-1) // use the previous index, because this log entry may be only partly processed
+		for _, wait := range matcher.newWaits {
 			seen = min(seen, wait.startLogIndex)
 		}
 	}
@@ -258,8 +269,8 @@ func (s *Service) EventWaitIndex() uint64 {
 
 // waitFeedLoop follows the feed and wakes the matchers that have new events, until ctx ends.
 func (t *leaderTerm) waitFeedLoop(ctx context.Context, _ uint64) error {
-	w := t.eventWaits
-	sub := t.Machine.Feed().SubscribeIncludingTrimmed(w.feedPosition).WithoutWording() // only this goroutine changes w.feedPosition
+	registry := t.eventWaits
+	sub := t.Machine.Feed().SubscribeIncludingTrimmed(registry.feedPosition).WithoutWording() // only this goroutine changes registry.feedPosition
 	for {
 		events, err := sub.Next(ctx)
 		switch {
@@ -270,15 +281,16 @@ func (t *leaderTerm) waitFeedLoop(ctx context.Context, _ uint64) error {
 		case err != nil:
 			return err
 		}
-		w.mu.Lock()
+
+		registry.mu.Lock()
 		if err != nil {
-			for _, m := range w.matchersByWorkflow {
-				w.wakeMatcher(m) // events were trimmed, so wake every matcher to check whether its waits missed any
+			for _, m := range registry.matchersByWorkflow {
+				registry.wakeMatcher(m) // events were trimmed, so wake every matcher to check whether its waits missed any
 			}
 		}
-		w.wakeForEvents(events)
-		w.feedPosition = sub.Cursor()
-		w.mu.Unlock()
+		registry.wakeForEvents(events)
+		registry.feedPosition = sub.Cursor()
+		registry.mu.Unlock()
 	}
 }
 
@@ -290,6 +302,7 @@ func (w *eventWaitRegistry) wakeForEvents(events []model.Event) {
 			types = append(types, events[i].Type)
 		}
 	}
+
 	for _, m := range w.matchersByWorkflow {
 		if slices.ContainsFunc(types, func(typ job.EventType) bool { return m.waitsByEventType[typ] != nil }) {
 			w.wakeMatcher(m)

@@ -34,7 +34,7 @@ func (s *Service) Resume() {
 	}
 }
 
-// parkForHandover frees the slots of a and returns true if its request is left to the next leader.
+// parkForHandover frees an action's slots and returns true if its request is left to the next leader.
 func (t *leaderTerm) parkForHandover(a *leaderAction) bool {
 	if t.handovers.Load() == 0 {
 		return false

@@ -14,26 +14,28 @@ import (
 // jobs. A job outlasts its target if the run is terminated.
 func (t *leaderTerm) withoutHeldLocks(ctx context.Context, keys []runConcurrencyKey) (free []runConcurrencyKey, heldByJob map[runConcurrencyKey]bool, err error) {
 	wanted := map[model.Key][]runConcurrencyKey{} // by agent
-	for _, k := range keys {
-		if _, workflow := k.workflow.Split(); workflow != "" {
-			free = append(free, k)
+	for _, key := range keys {
+		if _, workflow := key.workflow.Split(); workflow != "" {
+			free = append(free, key)
 			continue
 		}
-		open, err := t.openRunsForKey(ctx, k)
+
+		open, err := t.openRunsForKey(ctx, key)
 		if err != nil {
 			return nil, nil, err
 		}
 		if len(open) > 0 && !slices.ContainsFunc(open, func(r *model.Run) bool { return !awaitsConcurrencySlot(r) }) {
 			agent := model.KeyOf(open[0].Namespace, open[0].Agent.ID)
-			free = append(free, k)
-			wanted[agent] = append(wanted[agent], k)
+			free = append(free, key)
+			wanted[agent] = append(wanted[agent], key)
 		}
 	}
+
 	if len(wanted) == 0 || t.ActiveJobsOn == nil {
 		return free, nil, nil
 	}
 	held, err := t.locksHeldByJobs(ctx, wanted)
-	return slices.DeleteFunc(free, func(k runConcurrencyKey) bool { return held[k] }), held, err
+	return slices.DeleteFunc(free, func(key runConcurrencyKey) bool { return held[key] }), held, err
 }
 
 // locksHeldByJobs returns those of the given locks under which their agent is still executing a job.
@@ -42,6 +44,7 @@ func (t *leaderTerm) locksHeldByJobs(ctx context.Context, byAgent map[model.Key]
 	if err != nil {
 		return nil, err
 	}
+
 	held := map[runConcurrencyKey]bool{}
 	for _, id := range ids {
 		j, err := t.Machine.Job(ctx, id)

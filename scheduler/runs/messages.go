@@ -10,35 +10,36 @@ import (
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
-// RouteMessage validates a user's message m for the run r, and returns the ID of the run that
-// should receive it. This is normally r. However, a vote on a step inside a loop goes to the run
+// RouteMessage validates a user's message for a run, and returns the ID of the run that
+// should receive it. This is normally the same run. However, a vote on a step inside a loop goes to the run
 // that executes that iteration.
 //
-// RouteMessage may modify m. It binds a vote to the current attempt of its step.
-func (d *DefinitionCache) RouteMessage(ctx context.Context, r *model.Run, m *model.RunMessage) (job.ID, error) {
-	if m.Terminate {
-		if err := d.checkTermination(ctx, r); err != nil {
+// RouteMessage may modify message. It binds a vote to the current attempt of its step.
+func (d *DefinitionCache) RouteMessage(ctx context.Context, run *model.Run, message *model.RunMessage) (job.ID, error) {
+	if message.Terminate {
+		if err := d.checkTermination(ctx, run); err != nil {
 			return 0, err
 		}
 	}
-	if isForOwner := r.LoopStep != "" && m.Kind != model.RunVote && m.Kind != model.RunCancel; isForOwner || r.Parent != nil && m.Kind == model.RunRetry {
-		return 0, d.nestedRunError(ctx, r, m.Kind)
+	if isForOwner := run.LoopStep != "" && message.Kind != model.RunVote && message.Kind != model.RunCancel; isForOwner || run.Parent != nil && message.Kind == model.RunRetry {
+		return 0, d.nestedRunError(ctx, run, message.Kind)
 	}
-	if m.Kind == model.RunCompensate {
-		return r.ID, d.validateRollback(ctx, r, m)
+	if message.Kind == model.RunCompensate {
+		return run.ID, d.validateRollback(ctx, run, message)
 	}
-	if m.Kind != model.RunVote {
-		return r.ID, d.validateMessage(ctx, r, m)
+	if message.Kind != model.RunVote {
+		return run.ID, d.validateMessage(ctx, run, message)
 	}
-	if r.State.Ended() {
-		return 0, wrongStateError(r, "no longer accepts votes").WithHint("%s lists the votes that were cast", job.ActionShowRun.On(r.ID))
+	if run.State.Ended() {
+		return 0, wrongStateError(run, "no longer accepts votes").WithHint("%s lists the votes that were cast", job.ActionShowRun.On(run.ID))
 	}
-	def, err := d.ForRun(ctx, r)
+	def, err := d.ForRun(ctx, run)
 	if err != nil {
 		return 0, err
 	}
-	env := d.readOnlyEnv(ctx, r)
-	id, rejection := def.RouteVote(r, env, m)
+
+	env := d.readOnlyEnv(ctx, run)
+	id, rejection := def.RouteVote(run, env, message)
 	if env.firstErr == nil && rejection != nil {
 		return 0, rejection
 	}
@@ -47,18 +48,20 @@ func (d *DefinitionCache) RouteMessage(ctx context.Context, r *model.Run, m *mod
 
 // nestedRunError returns the error for a message to a loop iteration, or for the retry of a child run, whose work
 // a rollback of the parent would miss. The error names the run to which the message should be sent instead.
-func (d *DefinitionCache) nestedRunError(ctx context.Context, r *model.Run, kind model.RunMessageKind) (err error) {
-	owner := r
+func (d *DefinitionCache) nestedRunError(ctx context.Context, run *model.Run, kind model.RunMessageKind) (err error) {
+	owner := run
 	for owner.LoopStep != "" || owner.Parent != nil && kind == model.RunRetry {
 		owner, err = d.machine.WorkflowRun(ctx, owner.Parent.Run)
 		if err != nil {
 			return err
 		}
 	}
-	if r.LoopStep == "" {
-		return childRunError(r, owner, "retried").WithHint("retry run %d instead, or start a new run of workflow %s", owner.ID, r.Workflow)
+
+	if run.LoopStep == "" {
+		return childRunError(run, owner, "retried").WithHint("retry run %d instead, or start a new run of workflow %s", owner.ID, run.Workflow)
 	}
-	return job.Errorf(job.Conflict, "run_is_iteration", "run %d is one iteration of step %s in run %d; you can only approve, reject or cancel an iteration", r.ID, r.LoopStep, owner.ID).
+	return job.Errorf(job.Conflict, "run_is_iteration", "run %d is one iteration of step %s in run %d; you can only approve, reject or cancel an iteration",
+		run.ID, run.LoopStep, owner.ID).
 		WithHint("send the request to run %d instead", owner.ID)
 }
 
@@ -76,6 +79,7 @@ func (d *DefinitionCache) checkTermination(ctx context.Context, r *model.Run) er
 		}
 		top = parent
 	}
+
 	if top == r {
 		return nil
 	}
@@ -115,24 +119,25 @@ func (d *DefinitionCache) validateMessage(ctx context.Context, r *model.Run, m *
 	return nil
 }
 
-// checkSignalBuffer returns an error if r would have to store the signal m but has no space for it.
-func (d *DefinitionCache) checkSignalBuffer(ctx context.Context, r *model.Run, m *model.RunMessage) error {
-	size := model.BufferedSignalBytes(&r.RunStatus)
-	if len(r.Signals) < job.MaxRunSignals && size+len(m.Payload) <= job.MaxRunSignalBytes {
+// checkSignalBuffer returns an error if run would have to store the signal but has no space for it.
+func (d *DefinitionCache) checkSignalBuffer(ctx context.Context, run *model.Run, signal *model.RunMessage) error {
+	size := model.BufferedSignalBytes(&run.RunStatus)
+	if len(run.Signals) < job.MaxRunSignals && size+len(signal.Payload) <= job.MaxRunSignalBytes {
 		return nil
 	}
-	def, err := d.ForRun(ctx, r)
+
+	def, err := d.ForRun(ctx, run)
 	if err != nil {
 		return err
 	}
-	env := d.readOnlyEnv(ctx, r)
-	if def.AwaitsSignal(r, env, m.Name) {
+	env := d.readOnlyEnv(ctx, run)
+	if def.AwaitsSignal(run, env, signal.Name) {
 		return nil
 	}
 	if env.firstErr != nil {
 		return env.firstErr
 	}
-	return wrongStateError(r, fmt.Sprintf("cannot store another signal, because it already holds %d signals (%d KiB) that no step has consumed", len(r.Signals), size>>10)).
+	return wrongStateError(run, fmt.Sprintf("cannot store another signal, because it already holds %d signals (%d KiB) that no step has consumed", len(run.Signals), size>>10)).
 		WithHint("send the signal when a step is waiting for it")
 }
 
@@ -145,27 +150,28 @@ func (d *DefinitionCache) finishedRunHint(ctx context.Context, r *model.Run) str
 	return "start a new run"
 }
 
-// validateRetry returns an error if r cannot be retried.
-func (d *DefinitionCache) validateRetry(ctx context.Context, r *model.Run, m *model.RunMessage) error {
-	def, err := d.ForRun(ctx, r)
+// validateRetry returns an error if run cannot be retried.
+func (d *DefinitionCache) validateRetry(ctx context.Context, run *model.Run, message *model.RunMessage) error {
+	def, err := d.ForRun(ctx, run)
 	if err != nil {
 		return err
 	}
-	if rejection := def.CheckRetry(r, m); rejection != nil {
+	if rejection := def.CheckRetry(run, message); rejection != nil {
 		return rejection
 	}
-	env := d.readOnlyEnv(ctx, r)
-	switch rejection := def.CheckRetriedChildren(r, env, m); {
+
+	env := d.readOnlyEnv(ctx, run)
+	switch rejection := def.CheckRetriedChildren(run, env, message); {
 	case env.firstErr != nil:
 		return env.firstErr
 	case rejection != nil:
 		return rejection
-	case def.RetryMayRollBack(r, m):
-		if err := d.checkChildWorkflowsExist(r, "resumed"); err != nil {
+	case def.RetryMayRollBack(run, message):
+		if err := d.checkChildWorkflowsExist(run, "resumed"); err != nil {
 			return err
 		}
 	}
-	return d.checkDurableWork(ctx, def, r, m)
+	return d.checkDurableWork(ctx, def, run, message)
 }
 
 // checkDurableWork returns an error if m would silently repeat a job's durable steps. It must be the last check,
@@ -178,34 +184,36 @@ func (d *DefinitionCache) checkDurableWork(ctx context.Context, def *workflow.De
 	return env.firstErr
 }
 
-// validateRollback returns an error if a user cannot roll back r.
-func (d *DefinitionCache) validateRollback(ctx context.Context, r *model.Run, m *model.RunMessage) error {
-	if r.Parent != nil {
-		return job.Errorf(job.Conflict, "run_is_child", "run %d cannot be rolled back directly, because it is part of run %d", r.ID, r.Parent.Run).
+// validateRollback returns an error if a user cannot roll back run.
+func (d *DefinitionCache) validateRollback(ctx context.Context, run *model.Run, message *model.RunMessage) error {
+	if run.Parent != nil {
+		return job.Errorf(job.Conflict, "run_is_child", "run %d cannot be rolled back directly, because it is part of run %d", run.ID, run.Parent.Run).
 			WithHint("roll back the top-level run instead")
 	}
-	def, err := d.ForRun(ctx, r)
+
+	def, err := d.ForRun(ctx, run)
 	if err != nil {
 		return err
 	}
-	if rejection := def.CheckRollback(r.ClientView()); rejection != nil {
+	if rejection := def.CheckRollback(run.ClientView()); rejection != nil {
 		return rejection
 	}
-	if err := d.checkChildWorkflowsExist(r, "rolled back"); err != nil {
+	if err := d.checkChildWorkflowsExist(run, "rolled back"); err != nil {
 		return err
 	}
-	if repeatsCompensations := r.State.Ended() && r.Flags.Has(model.RollbackIncomplete); repeatsCompensations {
-		return d.checkDurableWork(ctx, def, r, m)
+	if repeatsCompensations := run.State.Ended() && run.Flags.Has(model.RollbackIncomplete); repeatsCompensations {
+		return d.checkDurableWork(ctx, def, run, message)
 	}
 	return nil
 }
 
-// checkChildWorkflowsExist returns an error if a workflow that a rollback of r could need was deleted. A
+// checkChildWorkflowsExist returns an error if a workflow that a rollback of run could need was deleted. A
 // finished run does not prevent the deletion of the workflows that it retained while it was active.
-func (d *DefinitionCache) checkChildWorkflowsExist(r *model.Run, action string) error {
-	for _, x := range r.RetainedWorkflows {
-		if w := d.machine.Workflow(model.KeyOf(r.Namespace, x.Name)); w == nil || !w.Matches(x) {
-			return job.Errorf(job.Conflict, "child_workflow_deleted", "run %d cannot be %s, because a rollback could need workflow %q, which was deleted after it ran as child run %d", r.ID, action, x.Name, x.Run).
+func (d *DefinitionCache) checkChildWorkflowsExist(run *model.Run, action string) error {
+	for _, retained := range run.RetainedWorkflows {
+		if w := d.machine.Workflow(model.KeyOf(run.Namespace, retained.Name)); w == nil || !w.Matches(retained) {
+			return job.Errorf(job.Conflict, "child_workflow_deleted", "run %d cannot be %s, because a rollback could need workflow %q, which was deleted after it ran as child run %d",
+				run.ID, action, retained.Name, retained.Run).
 				WithHint("start a new run; a new workflow with the same name cannot roll back the old child run")
 		}
 	}

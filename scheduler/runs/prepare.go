@@ -139,17 +139,17 @@ func (t *leaderTerm) runAfterJob(c *command.FinishAttempt) *model.Run {
 	return r
 }
 
-// planInline calls plan without database reads, and within the budget b.
-func (t *leaderTerm) planInline(r *model.Run, b *budget.Budget) *transition {
-	d := t.Definitions.peekCached(model.KeyOf(r.Namespace, r.Workflow), r.Version)
-	usable := d != nil && (r.ID != 0 || !d.usesRunID) // a new run gets its ID only when the entry is applied
-	if !usable || b.Err() != nil {
+// planInline calls plan without database reads, and within the given budget.
+func (t *leaderTerm) planInline(run *model.Run, work *budget.Budget) *transition {
+	cached := t.Definitions.peekCached(model.KeyOf(run.Namespace, run.Workflow), run.Version)
+	usable := cached != nil && (run.ID != 0 || !cached.usesRunID) // a new run gets its ID only when the entry is applied
+	if !usable || work.Err() != nil {
 		return &transition{outcome: leftToShard}
 	}
 
-	e := t.newEnv(context.Background(), r)
-	e.inlineBudget = b
-	x := t.plan(e)
+	env := t.newEnv(context.Background(), run)
+	env.inlineBudget = work
+	x := t.plan(env)
 	if x.outcome == ready && (x.stopCount() > maxCancelsPerEntry || x.command.Msgsize() > maxPreparedTransitionBytes) {
 		x.outcome = leftToShard
 	}

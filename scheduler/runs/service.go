@@ -133,17 +133,20 @@ func (s *Service) Lead(ctx context.Context, number uint64) error {
 		eventWaits:          newWaitRegistry(s.Machine),
 	}
 	t.loopLists = memory.NewCache[job.ID, workflow.LoopCache](s.LoopListCacheBytes)
+
 	// Subscribe to the feed before reading any rows, so that no change is missed in between.
 	sub := s.Machine.Feed().SubscribeTypes(s.Machine.Feed().LastEvent(), job.RunSubmitted, job.RunNotified, job.RunEnded)
 	for i := range t.shards {
 		t.shards[i] = newRunQueue()
 	}
+
 	if err := t.takeOverRuns(ctx); err != nil {
 		if ctx.Err() != nil {
 			return nil //nolint:nilerr // the term is over
 		}
 		return err
 	}
+
 	services := []leader.Service{
 		{Name: "feed", Lead: func(ctx context.Context, _ uint64) error { return t.followFeed(ctx, sub) }},
 		{Name: "due", Lead: t.loadWakeupsLoop},
@@ -156,9 +159,12 @@ func (s *Service) Lead(ctx context.Context, number uint64) error {
 		{Name: "parked", Lead: t.resumeParkedLoop},
 	}
 	for i := range t.shards {
-		services = append(services,
-			leader.Service{Name: "transitions", Lead: func(ctx context.Context, _ uint64) error { return t.shardLoop(ctx, t.shards[i]) }})
+		services = append(services, leader.Service{
+			Name: "transitions",
+			Lead: func(ctx context.Context, _ uint64) error { return t.shardLoop(ctx, t.shards[i]) },
+		})
 	}
+
 	s.activeTerm.Store(t)
 	defer s.activeTerm.CompareAndSwap(t, nil)
 	return leader.Run(ctx, number, services)

@@ -57,43 +57,43 @@ func (t *leaderTerm) planBatch(ctx context.Context, q *runQueue) (batch []*trans
 }
 
 // visit returns the next transition of a run if it is ready. Otherwise, it arranges the next visit and returns nil.
-func (t *leaderTerm) visit(ctx context.Context, run job.ID) *transition {
-	r, err := t.Machine.WorkflowRun(ctx, run)
+func (t *leaderTerm) visit(ctx context.Context, runID job.ID) *transition {
+	r, err := t.Machine.WorkflowRun(ctx, runID)
 	switch {
 	case ignoreNotFound(err) != nil:
-		t.retryLater(ctx, run, err)
+		t.retryLater(ctx, runID, err)
 		return nil
 	case err != nil: // the run was deleted
-		t.releaseDescendants(run)
-		t.watchRun(ctx, &model.Run{ID: run}, 0)
+		t.releaseDescendants(runID)
+		t.watchRun(ctx, &model.Run{ID: runID}, 0)
 		return nil
 	}
 
 	parked, err := t.parkForStopRequest(ctx, r)
 	if err != nil {
-		t.retryLater(ctx, run, err)
+		t.retryLater(ctx, runID, err)
 		return nil
 	}
 	if parked {
 		return nil
 	}
 
-	e := t.newEnv(ctx, r)
-	e.loopCache = cmp.Or(t.loopLists.Get(r.ID), new(workflow.LoopCache))
-	x := t.plan(e)
-	if size := e.loopCache.Size(); size >= minCachedListBytes && !r.State.Ended() {
-		t.loopLists.Put(r.ID, e.loopCache, size)
+	env := t.newEnv(ctx, r)
+	env.loopCache = cmp.Or(t.loopLists.Get(r.ID), new(workflow.LoopCache))
+	x := t.plan(env)
+	if size := env.loopCache.Size(); size >= minCachedListBytes && !r.State.Ended() {
+		t.loopLists.Put(r.ID, env.loopCache, size)
 	}
 
 	switch x.outcome {
 	case ready:
 		return x
 	case unchanged: // PrepareEntry may have made the latest transition
-		t.watchRun(ctx, r, nextWakeup(r.WakeAt, e.now))
+		t.watchRun(ctx, r, nextWakeup(r.WakeAt, env.now))
 	case awaitsDisk:
-		t.parkedRuns.Store(run, e.diskLevel)
+		t.parkedRuns.Store(runID, env.diskLevel)
 	default:
-		t.retryLater(ctx, run, x.err)
+		t.retryLater(ctx, runID, x.err)
 	}
 	return nil
 }

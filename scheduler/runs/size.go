@@ -53,36 +53,38 @@ const inboxMessageOverheadBytes = 512
 // transition that needs more work is split.
 const maxAdmissionCost = 1_000_000
 
-// withInboxPrefix returns r, or a copy of r, whose inbox holds only as many messages as fit into one
+// withInboxPrefix returns run, or a copy of run, whose inbox holds only as many messages as fit into one
 // transition. It also loads any message payloads that are stored in separate rows.
 //
 // A pending or finished run keeps its whole inbox. Such a run may need a RunAdmit message before it
 // can start, and that message could be at the end of the inbox.
-func (t *leaderTerm) withInboxPrefix(ctx context.Context, r *model.Run) (*model.Run, error) {
-	if len(r.Inbox) == 0 || len(r.Inbox) == 1 && r.Inbox[0].SpilledPayloadRow == 0 {
-		return r, nil // the usual case needs no copy
+func (t *leaderTerm) withInboxPrefix(ctx context.Context, run *model.Run) (*model.Run, error) {
+	if len(run.Inbox) == 0 || len(run.Inbox) == 1 && run.Inbox[0].SpilledPayloadRow == 0 {
+		return run, nil
 	}
-	keepAll := r.State == job.RunPending || r.State.Ended()
-	prefix, size := *r, 0
-	prefix.Inbox = slices.Clone(r.Inbox)
+
+	keepAll := run.State == job.RunPending || run.State.Ended()
+	prefix, size := *run, 0
+	prefix.Inbox = slices.Clone(run.Inbox)
 	for i := range prefix.Inbox {
 		if !keepAll && size > maxInboxBytesPerTransition {
 			prefix.Inbox = prefix.Inbox[:i]
 			break
 		}
-		m := &prefix.Inbox[i]
-		if m.SpilledPayloadRow != 0 {
-			row, err := t.Machine.RunItem(ctx, model.SpilledPayloadItemRef(r.ID, m.SpilledPayloadRow))
+
+		message := &prefix.Inbox[i]
+		if message.SpilledPayloadRow != 0 {
+			row, err := t.Machine.RunItem(ctx, model.SpilledPayloadItemRef(run.ID, message.SpilledPayloadRow))
 			if err != nil {
 				return nil, err
 			}
-			if row == nil { // after r was read, a transition from an earlier leader consumed this message
-				return nil, fmt.Errorf("the output of step %s is no longer in the inbox", m.Step)
+			if row == nil { // after run was read, a transition from an earlier leader consumed this message
+				return nil, fmt.Errorf("the output of step %s is no longer in the inbox", message.Step)
 			}
-			m.Payload = row.Output
-			m.SpilledPayloadRow = 0
+			message.Payload = row.Output
+			message.SpilledPayloadRow = 0
 		}
-		size += len(m.Payload) + inboxMessageOverheadBytes
+		size += len(message.Payload) + inboxMessageOverheadBytes
 	}
 	return &prefix, nil
 }
@@ -101,6 +103,7 @@ func (t *leaderTerm) proposeLargeStops(ctx context.Context, x *transition) bool 
 	if rowBytes <= maxCancelledBytesPerEntry {
 		return true
 	}
+
 	x.command.JobsToCancel = nil
 	x.command.MessagesToRuns = slices.DeleteFunc(x.command.MessagesToRuns, isSafeToRepeat)
 	for _, chunk := range chunks {
@@ -135,6 +138,7 @@ func (t *leaderTerm) stopRequestChunks(ctx context.Context, x *transition) (chun
 		chunkBytes += rowBytes
 		totalBytes += rowBytes
 	}
+
 	for _, id := range x.command.JobsToCancel {
 		j, _ := t.Machine.Job(ctx, id) // a row that cannot be read counts as empty
 		add(&command.Cancel{Job: id, Reason: fmt.Sprintf("run %d is stopping", x.command.Run)}, cmp.Or(j, new(model.Job)).Msgsize())

@@ -30,18 +30,18 @@ func (w *targetWatch) runningTargets(e *runEnv) (targets []*model.RunItem) {
 
 // cancelBlockedJobs returns the commands that cancel the pending jobs that their targets cannot run. It skips
 // dispatched jobs, which become pending again when their leases expire.
-func (w *targetWatch) cancelBlockedJobs(e *runEnv) (items []command.Item) {
-	for _, target := range w.runningTargets(e) {
+func (w *targetWatch) cancelBlockedJobs(env *runEnv) (items []command.Item) {
+	for _, target := range w.runningTargets(env) {
 		agent := w.agentOf(target)
 		if len(items) >= maxTargetCommands || agent == "" {
 			continue
 		}
 
-		e.eachOpenJob(target.Job, target.Child, func(j *model.Job) {
+		env.eachOpenJob(target.Job, target.Child, func(j *model.Job) {
 			if j.State != job.Pending || !selector.IsRestrictedToAgent(j.Requires, agent) {
 				return
 			}
-			if kind, reason := w.whyBlocked(e, target, j); kind != "" {
+			if kind, reason := w.whyBlocked(env, target, j); kind != "" {
 				items = append(items, command.Item{
 					Namespace: j.Namespace,
 					Command:   &command.Cancel{Job: j.ID, Reason: reason, ExpectedRev: j.Rev, TargetErrorKind: kind},
@@ -54,19 +54,19 @@ func (w *targetWatch) cancelBlockedJobs(e *runEnv) (items []command.Item) {
 
 // whyBlocked returns the error for a pending job that its target cannot run. kind is "" if the job should
 // keep waiting.
-func (w *targetWatch) whyBlocked(e *runEnv, target *model.RunItem, j *model.Job) (kind, reason string) {
-	a := e.Agent(w.agentOf(target))
+func (w *targetWatch) whyBlocked(env *runEnv, target *model.RunItem, j *model.Job) (kind, reason string) {
+	agent := env.Agent(w.agentOf(target))
 	switch {
-	case a.IsRetired():
+	case agent.IsRetired():
 		return model.AgentUnreachableErrorKind, workflow.RetiredAgentMessage
-	case a == nil || a.Status != job.AgentReady:
+	case agent == nil || agent.Status != job.AgentReady:
 		if w.isUnreachable(target.Item) {
 			return model.AgentUnreachableErrorKind, "the agent has been offline or draining for " + w.unreachableAfter.String()
 		}
-	case a.CordonBlocks(j.PinnedVersion != "") && j.RestoresAgent != a.ID: // a cordon does not stop a rollback
+	case agent.CordonBlocks(j.PinnedVersion != "") && j.RestoresAgent != agent.ID: // a cordon does not stop a rollback
 		return model.AgentUnreachableErrorKind, "the agent is cordoned"
-	case a.PendingStop == nil: // a restart may add the missing handler
-		if reason := whyUnsuitable(e, a, j); reason != "" {
+	case agent.PendingStop == nil: // a restart may add the missing handler
+		if reason := whyUnsuitable(env, agent, j); reason != "" {
 			return model.AgentUnsuitableErrorKind, reason
 		}
 	}
@@ -74,23 +74,23 @@ func (w *targetWatch) whyBlocked(e *runEnv, target *model.RunItem, j *model.Job)
 }
 
 // whyUnsuitable explains why the configuration of a connected agent excludes a job, or returns "".
-func whyUnsuitable(e *runEnv, a *model.Agent, j *model.Job) string {
+func whyUnsuitable(env *runEnv, agent *model.Agent, j *model.Job) string {
 	switch {
-	case !a.Handles(j.Type) && j.Type == "exec":
+	case !agent.Handles(j.Type) && j.Type == "exec":
 		return "the agent does not run commands; start it with --exec, or add type=exec to the selector"
-	case !a.Handles(j.Type):
+	case !agent.Handles(j.Type):
 		return fmt.Sprintf("the agent does not handle job type %q; add the handler, or add type=%s to the selector", j.Type, j.Type)
-	case !slices.Contains(a.Queues, j.Queue):
+	case !slices.Contains(agent.Queues, j.Queue):
 		return fmt.Sprintf("the agent does not serve queue %q; choose another queue, or add queue=%s to the selector", j.Queue, j.Queue)
 	}
 
-	s, err := selector.Parse(j.Requires)
+	requires, err := selector.Parse(j.Requires)
 	if err != nil {
 		return ""
 	}
 	// The gauges are left out, because they change by themselves. A match that depends on them is undecided.
-	agents := []selector.AgentAttributes{{Agent: a}}
-	found, err := s.SelectTargets(e.ctx, agents)
+	agents := []selector.AgentAttributes{{Agent: agent}}
+	found, err := requires.SelectTargets(env.ctx, agents)
 	if err != nil || len(found.Matching)+len(found.Undecided) > 0 {
 		return ""
 	}

@@ -15,20 +15,22 @@ func (t *leaderTerm) agentsDueInOlderRollouts(e *runEnv, step, lock string) map[
 	if lock == "" {
 		return nil
 	}
+
 	agents := map[string]bool{}
 	root := e.rootID(e.run)
 	startedAt := e.run.Step(step).StartedAt
 	for key := range t.targetWatches.Range {
-		w, _ := key.(*targetWatch)
-		r, env := e.Run(w.action.run)
-		if r == nil || r.Namespace != e.run.Namespace || w.progress(r) == nil {
+		watch, _ := key.(*targetWatch)
+		other, otherEnv := e.Run(watch.action.run)
+		if other == nil || other.Namespace != e.run.Namespace || watch.progress(other) == nil {
 			continue
 		}
-		st := r.Step(w.action.step)
-		isOlder := cmp.Or(cmp.Compare(e.rootID(r), root), cmp.Compare(st.StartedAt, startedAt)) < 0
-		if isOlder && st.Loop.Rollout.Lock == lock && hasRoomForTarget(st.Loop) {
-			env.EachItem(w.action.step, job.StepWaiting, func(target *model.RunItem) bool {
-				agents[w.agentOf(target)] = true
+
+		otherStep := other.Step(watch.action.step)
+		isOlder := cmp.Or(cmp.Compare(e.rootID(other), root), cmp.Compare(otherStep.StartedAt, startedAt)) < 0
+		if isOlder && otherStep.Loop.Rollout.Lock == lock && hasRoomForTarget(otherStep.Loop) {
+			otherEnv.EachItem(watch.action.step, job.StepWaiting, func(target *model.RunItem) bool {
+				agents[watch.agentOf(target)] = true
 				return true
 			})
 		}

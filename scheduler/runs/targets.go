@@ -40,44 +40,47 @@ type targetWatch struct {
 // watchTargetAgents watches the agents of a rollout until ctx is done. If an agent cannot run its target's
 // pending jobs, or has been offline for longer than unreachable_after, it cancels those jobs, which no other
 // agent may run. If the agent of a waiting target connects, it notifies the run.
-func (t *leaderTerm) watchTargetAgents(ctx context.Context, a *leaderAction, targets *workflow.AgentTargets) {
-	w := &targetWatch{
-		action:           a,
+func (t *leaderTerm) watchTargetAgents(ctx context.Context, action *leaderAction, targets *workflow.AgentTargets) {
+	watch := &targetWatch{
+		action:           action,
 		agents:           targets.AgentIDs,
 		unreachableAfter: targets.UnreachableAfter,
 		offlineSince:     make([]time.Time, len(targets.AgentIDs)),
 		isAwaited:        make([]bool, len(targets.AgentIDs)),
 	}
-	t.targetWatches.Store(w, nil)
-	defer t.targetWatches.Delete(w)
+	t.targetWatches.Store(watch, nil)
+	defer t.targetWatches.Delete(watch)
+
 	for ctxutil.Tick(ctx, targetAgentCheckInterval) {
-		if err := t.checkTargets(ctx, w); ignoreNotFound(err) != nil && ctx.Err() == nil {
-			t.log.ErrorContext(ctx, "failed to check the target agents of a step", obs.RunID(a.run), obs.Err(err))
+		if err := t.checkTargets(ctx, watch); ignoreNotFound(err) != nil && ctx.Err() == nil {
+			t.log.ErrorContext(ctx, "failed to check the target agents of a step", obs.RunID(action.run), obs.Err(err))
 		}
 	}
 }
 
-func (t *leaderTerm) checkTargets(ctx context.Context, w *targetWatch) error {
-	r, err := t.Machine.WorkflowRun(ctx, w.action.run)
+func (t *leaderTerm) checkTargets(ctx context.Context, watch *targetWatch) error {
+	run, err := t.Machine.WorkflowRun(ctx, watch.action.run)
 	if err != nil {
 		return err
 	}
-	l := w.progress(r)
-	if l == nil {
+	loop := watch.progress(run)
+	if loop == nil {
 		return nil
 	}
-	e := &runEnv{term: t, ctx: ctx, run: r}
+
+	env := &runEnv{term: t, ctx: ctx, run: run}
 	var items []command.Item
-	w.readAgents(e)
-	if l.Running > 0 && time.Since(w.jobsCheckedAt) >= time.Duration(l.Running)*jobCheckTimePerTarget {
-		w.jobsCheckedAt = time.Now()
-		items = w.cancelBlockedJobs(e)
+	watch.readAgents(env)
+	if loop.Running > 0 && time.Since(watch.jobsCheckedAt) >= time.Duration(loop.Running)*jobCheckTimePerTarget {
+		watch.jobsCheckedAt = time.Now()
+		items = watch.cancelBlockedJobs(env)
 	}
-	if l.Waiting > 0 && w.searchedAt != r.TransitionCount && !r.HasMessage(model.RunTargetOnline) {
-		items = append(items, w.releaseWaiting(e, l.Rollout)...)
+	if loop.Waiting > 0 && watch.searchedAt != run.TransitionCount && !run.HasMessage(model.RunTargetOnline) {
+		items = append(items, watch.releaseWaiting(env, loop.Rollout)...)
 	}
-	if len(items) == 0 || e.firstErr != nil {
-		return e.firstErr
+
+	if len(items) == 0 || env.firstErr != nil {
+		return env.firstErr
 	}
 	_, err = t.Propose(ctx, items...)
 	return err
@@ -100,10 +103,10 @@ func (w *targetWatch) agentOf(target *model.RunItem) string {
 }
 
 // readAgents updates offlineSince and isAwaited.
-func (w *targetWatch) readAgents(e *runEnv) {
+func (w *targetWatch) readAgents(env *runEnv) {
 	for i, id := range w.agents {
-		a := e.Agent(id)
-		isReady := a != nil && a.Status == job.AgentReady
+		agent := env.Agent(id)
+		isReady := agent != nil && agent.Status == job.AgentReady
 		if isReady {
 			w.offlineSince[i] = time.Time{}
 		} else if w.offlineSince[i].IsZero() {
@@ -111,7 +114,7 @@ func (w *targetWatch) readAgents(e *runEnv) {
 		}
 
 		// A retired agent never returns. Its target is released, so that it can fail.
-		isAwaited := (!isReady || a.Cordoned != nil) && !a.IsRetired()
+		isAwaited := (!isReady || agent.Cordoned != nil) && !agent.IsRetired()
 		if w.isAwaited[i] && !isAwaited {
 			w.searchedAt = 0
 		}
@@ -125,24 +128,30 @@ func (w *targetWatch) isUnreachable(item int64) bool {
 }
 
 // releaseWaiting returns the commands that report the waiting targets whose agents are connected.
-func (w *targetWatch) releaseWaiting(e *runEnv, r *model.Rollout) (items []command.Item) {
-	a := w.action
+func (w *targetWatch) releaseWaiting(env *runEnv, rollout *model.Rollout) (items []command.Item) {
+	action := w.action
 	var connected []*model.RunItem
-	e.EachItem(a.step, job.StepWaiting, func(target *model.RunItem) bool {
-		if target.Round == r.Round && w.agentOf(target) != "" && !w.isAwaited[target.Item-1] {
+	env.EachItem(action.step, job.StepWaiting, func(target *model.RunItem) bool {
+		if target.Round == rollout.Round && w.agentOf(target) != "" && !w.isAwaited[target.Item-1] {
 			connected = append(connected, target)
 		}
 		return len(connected) < maxTargetCommands
 	})
-	if len(connected) == 0 && e.firstErr == nil {
-		w.searchedAt = e.run.TransitionCount
+	if len(connected) == 0 && env.firstErr == nil {
+		w.searchedAt = env.run.TransitionCount
 		return nil
 	}
-	deferred := e.term.agentsDueInOlderRollouts(e, a.step, r.Lock)
+
+	deferred := env.term.agentsDueInOlderRollouts(env, action.step, rollout.Lock)
 	for _, target := range connected {
 		if !deferred[w.agentOf(target)] {
-			m := model.RunMessage{Kind: model.RunTargetOnline, Step: a.step, Item: target.Item, AttemptID: a.attempt}
-			items = append(items, messageTo(a.namespace, a.run, m))
+			m := model.RunMessage{
+				Kind:      model.RunTargetOnline,
+				Step:      action.step,
+				Item:      target.Item,
+				AttemptID: action.attempt,
+			}
+			items = append(items, messageTo(action.namespace, action.run, m))
 		}
 	}
 	return items
@@ -158,6 +167,7 @@ func (e *runEnv) eachOpenJob(id, child job.ID, visit func(*model.Job)) {
 			visit(j)
 		}
 	}
+
 	r, err := e.term.findRun(e.ctx, child)
 	e.recordFirstErr(err)
 	if r != nil {

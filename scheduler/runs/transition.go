@@ -47,51 +47,54 @@ func (x *transition) commandItem() command.Item {
 	return command.Item{Namespace: x.runBefore.Namespace, Command: x.command}
 }
 
-// plan computes the next transition of e.run, for a shard or for PrepareEntry. If that fails with a permanent
+// plan computes the next transition of env.run, for a shard or for PrepareEntry. If that fails with a permanent
 // error, the result is a transition that aborts the run.
-func (t *leaderTerm) plan(e *runEnv) *transition {
-	if change := workflow.Terminate(e.run, e); change != nil {
-		return t.planForcedEnd(e, change)
+func (t *leaderTerm) plan(env *runEnv) *transition {
+	if change := workflow.Terminate(env.run, env); change != nil {
+		return t.planForcedEnd(env, change)
 	}
-	x, err := t.planAdvance(e)
-	err = cmp.Or(e.firstErr, err)
+
+	x, err := t.planAdvance(env)
+	err = cmp.Or(env.firstErr, err)
 	switch {
 	case err == nil:
 		return x
-	case e.isInline():
+	case env.isInline():
 		return &transition{outcome: leftToShard}
 	case isPermanentTransitionError(err):
-		return t.planAbort(e.ctx, e.run, err)
+		return t.planAbort(env.ctx, env.run, err)
 	}
 	return &transition{outcome: readFailed, err: err}
 }
 
 // planAdvance runs the workflow engine, repeatedly if necessary, until the transition fits into the log and onto the disk.
-func (t *leaderTerm) planAdvance(e *runEnv) (_ *transition, err error) {
-	defer t.recoverPanic(e.ctx, e.run.ID, &err)
-	if !isDue(e.run, e.now) && !e.run.NeedsLeader {
+func (t *leaderTerm) planAdvance(env *runEnv) (_ *transition, err error) {
+	defer t.recoverPanic(env.ctx, env.run.ID, &err)
+
+	if !isDue(env.run, env.now) && !env.run.NeedsLeader {
 		return &transition{outcome: unchanged}, nil
 	}
-	d, err := t.Definitions.ForRun(e.ctx, e.run) // even if the run is not due, because its actions need the definition
-	if err != nil || !isDue(e.run, e.now) {
+	def, err := t.Definitions.ForRun(env.ctx, env.run) // even if the run is not due, because its actions need the definition
+	if err != nil || !isDue(env.run, env.now) {
 		return &transition{outcome: unchanged}, err
 	}
-	r, err := t.withInboxPrefix(e.ctx, e.run)
+	run, err := t.withInboxPrefix(env.ctx, env.run)
 	if err != nil {
 		return nil, err
 	}
+
 	for maxStarts := workflow.MaxStartsPerTransition; ; {
-		x := t.advance(e, d, r, maxStarts)
+		x := t.advance(env, def, run, maxStarts)
 		switch {
-		case x.outcome == oversized && e.isInline():
+		case x.outcome == oversized && env.isInline():
 			x.outcome = leftToShard
 		case x.outcome == oversized && maxStarts <= 1:
 			return nil, errTransitionTooLarge
 		case x.outcome == oversized: // the engine limits the size too, but does not know the defaults of jobs and inputs
 			maxStarts = max(1, min(x.startCount()-1, maxStarts/2))
 			continue
-		case x.outcome == ready && !fitsOnDisk(x, e.diskLevel):
-			return t.planMinimalStop(e, d, r), nil
+		case x.outcome == ready && !fitsOnDisk(x, env.diskLevel):
+			return t.planMinimalStop(env, def, run), nil
 		}
 		return x, nil
 	}
@@ -108,25 +111,26 @@ func isDue(r *model.Run, now job.Time) bool {
 	return r.TransitionCount == 0 || r.WakeAt != 0 && r.WakeAt <= now
 }
 
-// advance runs the workflow engine once. r is e.run with the part of its inbox that fits into one transition.
-func (t *leaderTerm) advance(e *runEnv, d *workflow.Definition, r *model.Run, maxStarts int) *transition {
-	change := workflow.AdvanceUpTo(d, r, e, maxStarts)
-	if e.outcome() != ready {
-		return &transition{outcome: e.outcome()}
+// advance runs the workflow engine once. run is env.run with the part of its inbox that fits into one transition.
+func (t *leaderTerm) advance(env *runEnv, def *workflow.Definition, run *model.Run, maxStarts int) *transition {
+	change := workflow.AdvanceUpTo(def, run, env, maxStarts)
+	if env.outcome() != ready {
+		return &transition{outcome: env.outcome()}
 	}
-	if isNoop(r, change) {
+	if isNoop(run, change) {
 		return &transition{outcome: unchanged}
 	}
-	if change.Status.Retries != r.Retries && t.Tracer.Records(r.Traceparent) {
-		change.Status.RetriedAt = e.now
+
+	if change.Status.Retries != run.Retries && t.Tracer.Records(run.Traceparent) {
+		change.Status.RetriedAt = env.now
 	}
-	return t.buildTransition(e, change)
+	return t.buildTransition(env, change)
 }
 
-// isNoop reports whether t would leave r unchanged.
-func isNoop(r *model.Run, t *workflow.Transition) bool {
+// isNoop reports whether change would leave r unchanged.
+func isNoop(r *model.Run, change *workflow.Transition) bool {
 	// Anything that starts or stops work also changes a step or the status.
-	return t.ConsumedMessageCount+len(t.ChangedSteps)+len(t.ChangedItems)+len(t.Messages) == 0 && reflect.DeepEqual(t.Status, r.RunStatus)
+	return change.ConsumedMessageCount+len(change.ChangedSteps)+len(change.ChangedItems)+len(change.Messages) == 0 && reflect.DeepEqual(change.Status, r.RunStatus)
 }
 
 // planAbort returns a transition that fails a run after a permanent error. See [workflow.Abort].

@@ -43,16 +43,16 @@ func (b *triggerBatch) addStartError(namespace string, c *command.StartRun, err 
 // handleRejectedStart reports that the state machine refused to start a triggered run. A workflow
 // can hit the same chain limit many times in a row. Each of those rejections is counted, but only
 // the first is reported as a trigger error.
-func (b *triggerBatch) handleRejectedStart(ctx context.Context, namespace string, c *command.StartRun, err *job.Error) {
+func (b *triggerBatch) handleRejectedStart(ctx context.Context, namespace string, start *command.StartRun, err *job.Error) {
 	if err.Code == job.CodeChainLimit {
 		b.term.reportChainLimit(ctx, err.Message)
-		key := model.KeyOf(namespace, c.Spec.Workflow)
+		key := model.KeyOf(namespace, start.Spec.Workflow)
 		if b.chainErrors[key] == err.Message {
 			return
 		}
 		b.chainErrors[key] = err.Message
 	}
-	b.addStartError(namespace, c, err)
+	b.addStartError(namespace, start, err)
 }
 
 func (b *triggerBatch) addError(x command.TriggerError) {
@@ -63,17 +63,18 @@ func (b *triggerBatch) addError(x command.TriggerError) {
 
 // reportFeedGap reports that the events in the range (from, to] were deleted before the triggers
 // processed them.
-func (b *triggerBatch) reportFeedGap(ctx context.Context, list []eventTrigger, from, to job.EventID) {
+func (b *triggerBatch) reportFeedGap(ctx context.Context, triggers []eventTrigger, from, to job.EventID) {
 	before := len(b.triggerErrors)
-	for _, t := range list {
-		if t.startLogIndex < to.Index {
+	for _, trigger := range triggers {
+		if trigger.startLogIndex < to.Index {
 			b.addError(command.TriggerError{
-				Workflow: t.workflow,
+				Workflow: trigger.workflow,
 				Text: fmt.Sprintf(
-					"trigger %s fell behind and may have missed events between %d and %d; consider raising event_feed_size", t.name, from.Index, to.Index),
+					"trigger %s fell behind and may have missed events between %d and %d; consider raising event_feed_size", trigger.name, from.Index, to.Index),
 			})
 		}
 	}
+
 	if len(b.triggerErrors) > before {
 		b.term.metrics.triggerFeedGaps.Inc()
 		b.term.log.ErrorContext(ctx, "events were trimmed before triggers processed them", obs.LogIndex(to.Index))
@@ -96,9 +97,11 @@ func (b *triggerBatch) flush(ctx context.Context, through uint64) bool {
 			b.handleRejectedStart(ctx, item.Namespace, item.Command.(*command.StartRun), err) //nolint:errcheck // addStart adds nothing else
 		}
 	}
+
 	if through > 0 || len(b.triggerErrors) > 0 {
 		_, ok = b.term.proposeIdempotent(ctx, command.Item{Command: &command.AdvanceTriggerCursor{ThroughIndex: through, Errors: b.triggerErrors}})
 	}
+
 	b.startRunItems = nil
 	b.triggerErrors = nil
 	b.sizeBytes = 0

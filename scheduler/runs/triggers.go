@@ -60,50 +60,52 @@ var triggerChangeEvents = []job.EventType{job.WorkflowSet, job.WorkflowDeleted}
 // loadTriggers returns the event triggers that apply to the next unprocessed events. It also returns
 // the log index at which to start reading the feed, and the event types to subscribe to. If a
 // workflow's definition is missing, lost or invalid, loadTriggers records a trigger error on that workflow.
-func (t *leaderTerm) loadTriggers(ctx context.Context) (list []eventTrigger, from uint64, types []job.EventType, _ error) {
+func (t *leaderTerm) loadTriggers(ctx context.Context) (triggers []eventTrigger, from uint64, types []job.EventType, _ error) {
 	types = slices.Clone(triggerChangeEvents)
 	from, _ = t.Machine.AppliedPosition()
-	for _, w := range t.Machine.Workflows() {
-		if !w.HasTriggers {
+	for _, row := range t.Machine.Workflows() {
+		if !row.HasTriggers {
 			continue
 		}
+
 		// Read from the cursor even if this version has no event triggers, because the next version may.
-		from = min(from, w.TriggerCursor)
-		version, err := t.versionAtCursor(ctx, w)
-		var d *cachedDefinition
+		from = min(from, row.TriggerCursor)
+		version, err := t.versionAtCursor(ctx, row)
+		var cached *cachedDefinition
 		if err == nil {
-			d, err = t.Definitions.getCacheEntry(ctx, w.Key(), version)
+			cached, err = t.Definitions.getCacheEntry(ctx, row.Key(), version)
 		}
 		if leader.IsReadError(err) {
 			return nil, 0, nil, err
 		}
 		if err != nil {
-			t.log.ErrorContext(ctx, "failed to load the triggers of a workflow", obs.Workflow(w.Name), obs.Err(err))
+			t.log.ErrorContext(ctx, "failed to load the triggers of a workflow", obs.Workflow(row.Name), obs.Err(err))
 			// Record the error, but do not emit an event for it. Triggers are reloaded whenever any
 			// workflow changes, and each reload would emit the same event again.
 			triggerErr := command.TriggerError{
-				Workflow:      w.Key(),
+				Workflow:      row.Key(),
 				Text:          fmt.Sprintf("the workflow's triggers cannot be loaded, so they skip all events: %.1000s", err),
 				SuppressEvent: true,
 			}
 			t.proposeIdempotent(ctx, command.Item{Command: &command.AdvanceTriggerCursor{Errors: []command.TriggerError{triggerErr}}})
 			continue
 		}
-		for _, of := range d.definition.Triggers {
-			if of.Event != nil {
+
+		for _, declared := range cached.definition.Triggers {
+			if declared.Event != nil {
 				trigger := eventTrigger{
-					workflow:        w.Key(),
-					startLogIndex:   w.TriggerCursor,
+					workflow:        row.Key(),
+					startLogIndex:   row.TriggerCursor,
 					workflowVersion: version,
-					name:            strings.Clone(of.Name),
-					eventTypes:      eventTypesOf(of.Event),
+					name:            strings.Clone(declared.Name),
+					eventTypes:      eventTypesOf(declared.Event),
 				}
-				list = append(list, trigger)
+				triggers = append(triggers, trigger)
 				types = append(types, trigger.eventTypes...)
 			}
 		}
 	}
-	return list, from, types, nil
+	return triggers, from, types, nil
 }
 
 // versionAtCursor returns the version of w whose triggers apply to the next unprocessed event. That
@@ -114,6 +116,7 @@ func (t *leaderTerm) versionAtCursor(ctx context.Context, w *model.Workflow) (ve
 		err = cmp.Or(err, t.Definitions.classifyReadError(readErr))
 		return row != nil && row.LogIndex > w.TriggerCursor
 	}
+
 	if !storedAfterCursor(w.Version) {
 		return w.Version, err
 	}
@@ -141,57 +144,61 @@ func (t *leaderTerm) triggerLoop(ctx context.Context, _ uint64) error {
 // runTriggersUntilChanged evaluates the current triggers against the feed. It returns when a
 // workflow is set or deleted, so that the caller can reload the triggers.
 func (t *leaderTerm) runTriggersUntilChanged(ctx context.Context) error {
-	list, from, types, err := t.loadTriggers(ctx)
+	triggers, from, types, err := t.loadTriggers(ctx)
 	if err != nil {
 		return err
 	}
 	sub := t.Machine.Feed().SubscribeIncludingTrimmed(job.EventID{Index: from, N: 1<<32 - 1}, types...)
-	out := &triggerBatch{term: t, chainErrors: make(map[model.Key]string)}
+	batch := &triggerBatch{term: t, chainErrors: make(map[model.Key]string)}
 	byNamespace := make(map[string][]eventTrigger)
-	for _, trigger := range list {
+	for _, trigger := range triggers {
 		namespace, _ := trigger.workflow.Split()
 		namespace = cmp.Or(namespace, job.DefaultNamespace)
 		byNamespace[namespace] = append(byNamespace[namespace], trigger)
 	}
-	for recorded := time.Now(); ; {
+
+	for savedAt := time.Now(); ; {
 		// Wake up periodically to commit the feed position, even if no event matches. The feed is
 		// never trimmed past the committed position, so without these commits the feed would keep
 		// growing.
-		wait, cancel := context.WithTimeout(ctx, triggerCursorSaveInterval)
-		events, err := sub.Next(wait)
-		timedOut := wait.Err() != nil
+		waitCtx, cancel := context.WithTimeout(ctx, triggerCursorSaveInterval)
+		events, err := sub.Next(waitCtx)
+		timedOut := waitCtx.Err() != nil
 		cancel()
+
 		changed := false
 		switch {
 		case ctx.Err() != nil:
 			return nil //nolint:nilerr // the term is over
 		case feed.IsTrimmed(err):
 			first := t.Machine.Feed().OldestCursor()
-			out.reportFeedGap(ctx, list, sub.Cursor(), first)
+			batch.reportFeedGap(ctx, triggers, sub.Cursor(), first)
 			sub = t.Machine.Feed().SubscribeIncludingTrimmed(first, types...)
 			changed = true // the trimmed events may have included a change to a workflow
 		case err != nil && !timedOut:
 			return err
 		}
+
 		through := sub.Cursor().Index
 		for i := range events {
-			e := &events[i]
-			if changed && e.ID.Index > through {
+			event := &events[i]
+			if changed && event.ID.Index > through {
 				break // the triggers have changed; reload them before processing the remaining events
 			}
-			if !changed && slices.Contains(triggerChangeEvents, e.Type) {
-				through, changed = e.ID.Index, true
+			if !changed && slices.Contains(triggerChangeEvents, event.Type) {
+				through, changed = event.ID.Index, true
 			}
-			if err := t.fireTriggers(ctx, byNamespace[e.Subject.Namespace], e, out); err != nil {
+			if err := t.fireTriggers(ctx, byNamespace[event.Subject.Namespace], event, batch); err != nil {
 				return err
 			}
 		}
-		saveIsDue := changed || time.Since(recorded) >= triggerCursorSaveInterval
-		if out.cursorNeedsSave || saveIsDue && t.Machine.MinTriggerCursor() < through {
-			if !out.flush(ctx, through) {
+
+		saveIsDue := changed || time.Since(savedAt) >= triggerCursorSaveInterval
+		if batch.cursorNeedsSave || saveIsDue && t.Machine.MinTriggerCursor() < through {
+			if !batch.flush(ctx, through) {
 				return nil
 			}
-			recorded = time.Now()
+			savedAt = time.Now()
 		}
 		if changed {
 			return nil
@@ -215,20 +222,21 @@ func (t *leaderTerm) proposeIdempotent(ctx context.Context, items ...command.Ite
 
 // fireTriggers evaluates a list of triggers for one event. The triggers must belong to the event's
 // namespace. It adds the resulting workflow runs and errors to the given triggerBatch.
-func (t *leaderTerm) fireTriggers(ctx context.Context, list []eventTrigger, e *model.Event, out *triggerBatch) error {
-	listens := func(of eventTrigger) bool {
-		return e.ID.Index > of.startLogIndex && slices.Contains(of.eventTypes, e.Type)
+func (t *leaderTerm) fireTriggers(ctx context.Context, triggers []eventTrigger, event *model.Event, batch *triggerBatch) error {
+	listens := func(trigger eventTrigger) bool {
+		return event.ID.Index > trigger.startLogIndex && slices.Contains(trigger.eventTypes, event.Type)
 	}
-	if !slices.ContainsFunc(list, listens) {
+	if !slices.ContainsFunc(triggers, listens) {
 		return nil
 	}
-	isItem, originErr := t.isItemRunEvent(ctx, e)
+
+	isItem, originErr := t.isItemRunEvent(ctx, event)
 	if isItem {
 		return nil
 	}
 	var origin *eventOrigin
 	if originErr == nil {
-		origin, originErr = t.originOf(ctx, e)
+		origin, originErr = t.originOf(ctx, event)
 	}
 	if leader.IsReadError(originErr) {
 		return originErr
@@ -236,43 +244,49 @@ func (t *leaderTerm) fireTriggers(ctx context.Context, list []eventTrigger, e *m
 	if originErr != nil {
 		origin = new(eventOrigin) // it is lost, so each matching trigger reports an error instead of starting a run
 	}
-	text, _ := json.Marshal(e) // an event can always be encoded
-	for _, trigger := range list {
+
+	encoded, _ := json.Marshal(event) // an event can always be encoded
+	for _, trigger := range triggers {
 		namespace, name := trigger.workflow.Split()
-		if !listens(trigger) || causedByWorkflow(e, origin, name) {
+		if !listens(trigger) || causedByWorkflow(event, origin, name) {
 			continue
 		}
-		c := &command.StartRun{
-			IdempotencyKey:    "trigger/" + name + "/" + trigger.name + "/" + e.ID.String(),
-			Initiator:         e.Initiator,
-			AfterTriggerError: e.Type == job.WorkflowTriggerFailed,
+
+		start := &command.StartRun{
+			IdempotencyKey:    "trigger/" + name + "/" + trigger.name + "/" + event.ID.String(),
+			Initiator:         event.Initiator,
+			AfterTriggerError: event.Type == job.WorkflowTriggerFailed,
 		}
 		if r := origin.run; r != nil {
-			c.TriggeringRunID = r.ID
-			c.AfterTriggerError = r.Chain != nil && r.Chain.AfterTriggerError
+			start.TriggeringRunID = r.ID
+			start.AfterTriggerError = r.Chain != nil && r.Chain.AfterTriggerError
 		}
-		matches, err := t.matchTrigger(ctx, &trigger, text, c)
+
+		matches, err := t.matchTrigger(ctx, &trigger, encoded, start)
 		if leader.IsReadError(err) {
 			return err
 		}
-		c.Spec.Workflow = name
-		c.Spec.Cause = model.RunCause{Kind: "event", Name: trigger.name, ID: e.ID.String()}
+		start.Spec.Workflow = name
+		start.Spec.Cause = model.RunCause{Kind: "event", Name: trigger.name, ID: event.ID.String()}
 		if originErr != nil {
 			// The lost run may have handled a trigger error. An event for another error could then cause a loop.
-			c.AfterTriggerError = true
+			start.AfterTriggerError = true
 		}
+
 		switch {
 		case err != nil:
-			out.addStartError(namespace, c, err)
+			batch.addStartError(namespace, start, err)
 		case matches && originErr != nil:
-			t.log.ErrorContext(ctx, "trigger skipped an event whose job or run is damaged", obs.Workflow(name), obs.LogIndex(e.ID.Index), obs.Err(originErr))
-			out.addStartError(namespace, c, fmt.Errorf("cannot read the job or run that caused the event: %w", originErr))
+			t.log.ErrorContext(ctx, "trigger skipped an event whose job or run is damaged",
+				obs.Workflow(name), obs.LogIndex(event.ID.Index), obs.Err(originErr))
+			batch.addStartError(namespace, start, fmt.Errorf("cannot read the job or run that caused the event: %w", originErr))
 		case matches:
-			c.Spec.Traceparent = t.triggeredRunTraceparent(origin, name)
-			out.addStart(namespace, c)
+			start.Spec.Traceparent = t.triggeredRunTraceparent(origin, name)
+			batch.addStart(namespace, start)
 		}
-		if out.sizeBytes > maxBatchBytes {
-			if !out.flush(ctx, 0) {
+
+		if batch.sizeBytes > maxBatchBytes {
+			if !batch.flush(ctx, 0) {
 				return ctx.Err()
 			}
 		}
@@ -281,8 +295,8 @@ func (t *leaderTerm) fireTriggers(ctx context.Context, list []eventTrigger, e *m
 }
 
 // TriggeredRunSpec returns the spec of the run that a trigger starts.
-func (d *DefinitionCache) TriggeredRunSpec(ctx context.Context, namespace, name string, of *workflow.Trigger, cause workflow.TriggerData) (*model.RunSpec, error) {
-	input, failed := of.BuildRunInput(cause)
+func (d *DefinitionCache) TriggeredRunSpec(ctx context.Context, namespace, name string, trigger *workflow.Trigger, cause workflow.TriggerData) (*model.RunSpec, error) {
+	input, failed := trigger.BuildRunInput(cause)
 	if failed != nil {
 		return nil, errors.New(failed.Message)
 	}
@@ -290,10 +304,11 @@ func (d *DefinitionCache) TriggeredRunSpec(ctx context.Context, namespace, name 
 	if err != nil {
 		return nil, err
 	}
+
 	if spec.Retention > 0 {
 		spec.Retention = max(spec.Retention, minTriggeredRunRetention)
 	}
-	spec.ExternalInput = spec.RunAs != "" && (of.Event != nil || of.Webhook.SecretName != "")
+	spec.ExternalInput = spec.RunAs != "" && (trigger.Event != nil || trigger.Webhook.SecretName != "")
 	return spec, nil
 }
 
@@ -314,30 +329,33 @@ func eventTypesOf(filter *workflow.EventFilter) (types []job.EventType) {
 	return types
 }
 
-// matchTrigger reports whether a trigger starts a run for an event. If so, it sets the spec and the creator in c.
-func (t *leaderTerm) matchTrigger(ctx context.Context, trigger *eventTrigger, event job.JSON, c *command.StartRun) (bool, error) {
-	d, err := t.Definitions.getCacheEntry(ctx, trigger.workflow, trigger.workflowVersion)
+// matchTrigger reports whether a trigger starts a run for an event. If so, it sets the spec and the creator in start.
+func (t *leaderTerm) matchTrigger(ctx context.Context, trigger *eventTrigger, event job.JSON, start *command.StartRun) (bool, error) {
+	cached, err := t.Definitions.getCacheEntry(ctx, trigger.workflow, trigger.workflowVersion)
 	if err != nil {
 		return false, ignoreNotFound(err)
 	}
-	i := slices.IndexFunc(d.definition.Triggers, func(of workflow.Trigger) bool { return of.Name == trigger.name && of.Event != nil })
+
+	i := slices.IndexFunc(cached.definition.Triggers, func(declared workflow.Trigger) bool { return declared.Name == trigger.name && declared.Event != nil })
 	if i < 0 {
 		return false, nil // the workflow was deleted and created again without the trigger
 	}
-	of := &d.definition.Triggers[i]
+	declared := &cached.definition.Triggers[i]
+
 	namespace, name := trigger.workflow.Split()
-	if err := checkTrigger(access.Resolve(t.Machine, d.runAs), namespace, name, of); err != nil {
+	if err := checkTrigger(access.Resolve(t.Machine, cached.runAs), namespace, name, declared); err != nil {
 		return false, explainDenial(err, triggerDeniedMessage)
 	}
-	if matches, failed := of.Event.Matches(event, nil); failed != nil {
+	if matches, failed := declared.Event.Matches(event, nil); failed != nil {
 		return false, errors.New(failed.Message)
 	} else if !matches {
 		return false, nil
 	}
-	spec, err := t.Definitions.TriggeredRunSpec(ctx, namespace, name, of, workflow.TriggerData{Payload: event})
+
+	spec, err := t.Definitions.TriggeredRunSpec(ctx, namespace, name, declared, workflow.TriggerData{Payload: event})
 	if err == nil {
-		c.Spec = *spec
-		c.CreatedBy = d.runAs
+		start.Spec = *spec
+		start.CreatedBy = cached.runAs
 	}
 	return err == nil, err
 }

@@ -92,6 +92,7 @@ func (t *leaderTerm) wakeupLoop(ctx context.Context, _ uint64) error {
 			t.enqueue(due.ID)
 			continue
 		}
+
 		select {
 		case <-ctx.Done():
 		case <-t.wakeups.headChanged:
@@ -118,27 +119,30 @@ func (t *leaderTerm) loadWakeupsLoop(ctx context.Context, _ uint64) error {
 	}
 }
 
-// loadWakeups reads upcoming wake-ups from the database. It schedules them, including
-// those that are overdue. Reading starts at the given cursor, which
-// loadWakeups advances, and ends at the horizon time.
+// loadWakeups schedules the wake-ups in the database that lie between the cursor and the horizon, including
+// overdue ones. It advances the cursor.
 func (t *leaderTerm) loadWakeups(ctx context.Context, after *query.DueRun, horizon job.Time) error {
 	t.wakeups.mu.Lock()
 	t.wakeups.loadedThrough = horizon // from here on, watchRun schedules each new wake-up that is due before the horizon
 	t.wakeups.mu.Unlock()
+
 	if err := t.Machine.Flush(ctx); err != nil {
 		return err
 	}
+
 	for {
-		list, err := t.Machine.Query().DueRuns(ctx, horizon, *after, wakeupPageSize)
+		page, err := t.Machine.Query().DueRuns(ctx, horizon, *after, wakeupPageSize)
 		if err != nil {
 			return err
 		}
+
 		now := t.wallNow()
-		for _, r := range list {
-			t.wakeups.schedule(r.WakeAt, now, r.ID)
-			*after = r
+		for _, due := range page {
+			t.wakeups.schedule(due.WakeAt, now, due.ID)
+			*after = due
 		}
-		if len(list) < wakeupPageSize {
+
+		if len(page) < wakeupPageSize {
 			// Reset the cursor, so that the next pass also reads wake-up times that are in the
 			// past.
 			//

@@ -41,6 +41,7 @@ func (t *leaderTerm) cancelUnlistedJobsLoop(ctx context.Context, queued *feed.Su
 	for _, row := range t.machine.Schedules() {
 		t.cancelUnlistedOpenJobs(ctx, row.Key())
 	}
+
 	for {
 		events, err := queued.Next(ctx)
 		if err != nil {
@@ -103,6 +104,7 @@ func (t *leaderTerm) jobsToCancel(ctx context.Context, row *model.Schedule, afte
 		States:    open,
 		Schedules: []string{row.Name},
 	}, after, cancelPageSize)
+
 	for _, j := range jobs {
 		spared := j.AwaitsTurn || awaitsTurn(row, j.ID) // its turn may have come since the tick
 		if j.ID > row.ID && !j.Stopping() && !spared {
@@ -118,6 +120,7 @@ func (t *leaderTerm) jobsToCancel(ctx context.Context, row *model.Schedule, afte
 func (t *leaderTerm) runsToCancel(ctx context.Context, row *model.Schedule, after job.ID) (cancels []command.Command, next job.ID, err error) {
 	open := []job.RunState{job.RunPending, job.RunRunning, job.RunPaused}
 	runs, next, err := t.machine.Query().Runs(ctx, query.RunFilter{Namespace: row.Namespace, States: open}, after, cancelPageSize)
+
 	for _, r := range runs {
 		owned := r.ID > row.ID && r.Cause.Kind == record.RunCauseSchedule && r.Cause.Name == row.Name
 		if owned && !r.AwaitsTurn && !awaitsTurn(row, r.ID) {

@@ -35,19 +35,20 @@ func (d *tickDecider) decide() []command.Command {
 		}
 		return d.commands
 	}
+
 	progress := due.Progress{Cursor: row.TickCursor, ResumedAt: row.LastResumedAt, UnknownThrough: row.UnknownThrough}
-	for _, t := range due.DecideTicks(row.Public(), d.cronRule, progress, d.now) {
-		exclusive := t.Action.Fires() && row.Overlap != job.OverlapAllow
+	for _, tick := range due.DecideTicks(row.Public(), d.cronRule, progress, d.now) {
+		exclusive := tick.Action.Fires() && row.Overlap != job.OverlapAllow
 		if exclusive && row.Open > 0 {
-			d.applyOverlapPolicy(t.Planned)
+			d.applyOverlapPolicy(tick.Planned)
 		} else {
 			d.addTick(&command.RecordTick{
-				Planned:           t.Planned,
-				LastPlanned:       t.Through,
-				Count:             t.Count,
-				CountIsLowerBound: t.CountIsLowerBound,
-				Action:            t.Action,
-				Reason:            t.Reason,
+				Planned:           tick.Planned,
+				LastPlanned:       tick.Through,
+				Count:             tick.Count,
+				CountIsLowerBound: tick.CountIsLowerBound,
+				Action:            tick.Action,
+				Reason:            tick.Reason,
 			})
 		}
 		if exclusive {
@@ -105,6 +106,7 @@ func (d *tickDecider) describeOpenJobs() string {
 		names = append(names, id.String())
 	}
 	text := strings.Join(names, ", ")
+
 	noun := "job"
 	if row.Workflow != "" {
 		noun = "run"

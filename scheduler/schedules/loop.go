@@ -55,18 +55,20 @@ func (t *leaderTerm) loadSchedules() {
 
 // tickLoop decides ticks as they come due, one batch at a time.
 func (t *leaderTerm) tickLoop(ctx context.Context, _ uint64) error {
-	tm := time.NewTimer(maxTickLoopSleep)
-	defer tm.Stop()
+	timer := time.NewTimer(maxTickLoopSleep)
+	defer timer.Stop()
+
 	for ctx.Err() == nil {
-		b, wait := t.nextTickBatch(ctx, t.machine.Now())
-		if len(b.entries) > 0 {
-			t.commitBatch(ctx, b)
+		batch, wait := t.nextTickBatch(ctx, t.machine.Now())
+		if len(batch.entries) > 0 {
+			t.commitBatch(ctx, batch)
 			continue
 		}
-		tm.Reset(min(wait, maxTickLoopSleep))
+
+		timer.Reset(min(wait, maxTickLoopSleep))
 		select {
 		case <-ctx.Done():
-		case <-tm.C:
+		case <-timer.C:
 		case <-t.queue.wakeup:
 		}
 	}
@@ -96,71 +98,74 @@ func (b *tickBatch) full() bool {
 // nextTickBatch decides the ticks of due schedules until the batch is full. If no schedule is due,
 // it returns an empty batch and how long to wait.
 func (t *leaderTerm) nextTickBatch(ctx context.Context, now job.Time) (*tickBatch, time.Duration) {
-	b := new(tickBatch)
-	for len(b.entries) < maxSchedulesPerBatch && !b.full() {
-		e, wait := t.queue.popDue(now)
-		if e == nil {
-			return b, wait
+	batch := new(tickBatch)
+	for len(batch.entries) < maxSchedulesPerBatch && !batch.full() {
+		entry, wait := t.queue.popDue(now)
+		if entry == nil {
+			return batch, wait
 		}
-		b.entries = append(b.entries, e)
-		before := *b
-		if err := t.addScheduleCommands(ctx, e, now, b); err != nil {
-			*b = before // a tick must not be proposed without its cancellations
-			e.readFailed = true
+
+		batch.entries = append(batch.entries, entry)
+		before := *batch
+		if err := t.addScheduleCommands(ctx, entry, now, batch); err != nil {
+			*batch = before // a tick must not be proposed without its cancellations
+			entry.readFailed = true
 			if ctx.Err() == nil {
-				t.log.WarnContext(ctx, "failed to decide schedule ticks; retrying", obs.Schedule(string(e.key)), obs.Err(err))
+				t.log.WarnContext(ctx, "failed to decide schedule ticks; retrying", obs.Schedule(string(entry.key)), obs.Err(err))
 			}
 		}
 	}
-	return b, 0
+	return batch, 0
 }
 
 // commitBatch proposes a batch, waits until it is applied, and requeues its schedules.
-func (t *leaderTerm) commitBatch(ctx context.Context, b *tickBatch) {
+func (t *leaderTerm) commitBatch(ctx context.Context, batch *tickBatch) {
 	chanutil.Notify(t.queue.wakeup) // wake the second tickLoop goroutine, so that it handles due schedules while this goroutine waits
-	if len(b.items) > 0 {
-		results, err := t.propose(ctx, b.items...)
+	if len(batch.items) > 0 {
+		results, err := t.propose(ctx, batch.items...)
 		switch {
 		case ctx.Err() != nil:
 			return
 		case err != nil:
 			// The outcome of the proposal is unknown. The schedules are requeued below, and their
 			// ticks are then decided again from the stored rows.
-			t.log.WarnContext(ctx, "failed to propose schedule ticks; retrying", obs.Count(len(b.items)), obs.Err(err))
+			t.log.WarnContext(ctx, "failed to propose schedule ticks; retrying", obs.Count(len(batch.items)), obs.Err(err))
 			ctxutil.Sleep(ctx, proposeRetryDelay)
-		case t.recordTickOutcomes(ctx, b, results):
+		case t.recordTickOutcomes(ctx, batch, results):
 			ctxutil.Sleep(ctx, proposeRetryDelay)
 		}
 	}
-	for _, e := range b.entries {
+
+	for _, e := range batch.entries {
 		t.updateDueTime(e)
 	}
-	t.queue.requeue(b.entries, t.machine.Now())
+	t.queue.requeue(batch.entries, t.machine.Now())
 }
 
-// addScheduleCommands adds as many of a schedule's due commands to b as fit. It returns an error if a read fails.
-func (t *leaderTerm) addScheduleCommands(ctx context.Context, e *scheduleEntry, now job.Time, b *tickBatch) error {
-	row, err := t.machine.Schedule(e.key)
+// addScheduleCommands adds as many of a schedule's due commands to batch as fit. It returns an error if a read fails.
+func (t *leaderTerm) addScheduleCommands(ctx context.Context, entry *scheduleEntry, now job.Time, batch *tickBatch) error {
+	row, err := t.machine.Schedule(entry.key)
 	if err != nil {
 		return nil //nolint:nilerr // the schedule was deleted; updateDueTime will mark its entry as deleted
 	}
-	rule, err := e.getOrCompileRule(row)
+	rule, err := entry.getOrCompileRule(row)
 	if err != nil {
 		// The rule was validated when it was stored, but possibly by a different version of Orrery.
-		t.log.ErrorContext(ctx, "schedule cannot fire because its cron rule is invalid", obs.Schedule(string(e.key)), obs.Err(err))
+		t.log.ErrorContext(ctx, "schedule cannot fire because its cron rule is invalid", obs.Schedule(string(entry.key)), obs.Err(err))
 		return nil
 	}
-	d := tickDecider{schedule: row, cronRule: rule, now: now}
+
+	decider := tickDecider{schedule: row, cronRule: rule, now: now}
 	var admitted *jobOrRunAdmission // computed once, then reused for this schedule's other ticks in this pass
-	for _, c := range d.decide() {
-		at := job.Time(0)
-		switch v := c.(type) {
+	for _, cmd := range decider.decide() {
+		fireAt := job.Time(0)
+		switch v := cmd.(type) {
 		case *command.Cancel: // a cancellation must share a batch with its tick, so add it even if the batch is full
 			if admitted != nil && admitted.rejectReason != "" {
 				continue // the tick was skipped, so do not cancel the unfinished jobs
 			}
 			var ok bool
-			c, ok, err = t.cancelJobOrRunCommand(ctx, v)
+			cmd, ok, err = t.cancelJobOrRunCommand(ctx, v)
 			if err != nil {
 				return err
 			}
@@ -168,7 +173,7 @@ func (t *leaderTerm) addScheduleCommands(ctx context.Context, e *scheduleEntry, 
 				continue
 			}
 		case *command.RecordTick:
-			if b.full() {
+			if batch.full() {
 				return nil // the schedule stays due, so a later batch continues with this tick
 			}
 			if v.Action.Fires() || v.Action == job.TickQueued {
@@ -182,13 +187,14 @@ func (t *leaderTerm) addScheduleCommands(ctx context.Context, e *scheduleEntry, 
 				v.Traceparent = t.tracer.NewTrace(row.Name)
 			}
 			if v.Action == job.TickFired {
-				at = due.JitteredFireTime(row.Public(), v.Planned)
+				fireAt = due.JitteredFireTime(row.Public(), v.Planned)
 			}
 		}
-		item := command.Item{Namespace: row.Namespace, Command: c}
-		b.items = append(b.items, item)
-		b.sources = append(b.sources, commandSource{e, at})
-		b.sizeBytes += item.MaxEncodedSize() + row.Msgsize()
+
+		item := command.Item{Namespace: row.Namespace, Command: cmd}
+		batch.items = append(batch.items, item)
+		batch.sources = append(batch.sources, commandSource{entry, fireAt})
+		batch.sizeBytes += item.MaxEncodedSize() + row.Msgsize()
 	}
 	return nil
 }
@@ -210,11 +216,12 @@ func (t *leaderTerm) cancelJobOrRunCommand(ctx context.Context, c *command.Cance
 	if job.KindOf(err) != job.NotFound {
 		return nil, false, err
 	}
-	r, err := t.machine.WorkflowRun(ctx, c.Job)
+
+	run, err := t.machine.WorkflowRun(ctx, c.Job)
 	if err != nil && job.KindOf(err) != job.NotFound {
 		return nil, false, err
 	}
-	if r == nil || r.State == job.RunStopping {
+	if run == nil || run.State == job.RunStopping {
 		return nil, false, nil
 	}
 	return &command.SendRunMessage{Run: c.Job, Message: model.RunMessage{Kind: model.RunCancel, Text: c.Reason}}, true, nil
@@ -255,67 +262,72 @@ func markRejected(c *command.RecordTick, reason string) {
 // A queued tick stores the run's input in the schedule's row, which stays in memory. While memory
 // is full, the input of a queued tick is therefore limited to maxQueuedRunInputBytes.
 func (t *leaderTerm) admitJobOrRun(ctx context.Context, row *model.Schedule, now job.Time, queued bool) (*jobOrRunAdmission, error) {
-	a := new(jobOrRunAdmission)
-	by := access.Resolve(t.machine, row.ResponsibleIdentity())
-	switch denied := t.admitter.CheckSchedule(by, row.Namespace, &row.ScheduleSpec); {
+	admitted := new(jobOrRunAdmission)
+	identity := access.Resolve(t.machine, row.ResponsibleIdentity())
+	switch denied := t.admitter.CheckSchedule(identity, row.Namespace, &row.ScheduleSpec); {
 	case denied != nil:
-		a.rejectReason = denied.Message
+		admitted.rejectReason = denied.Message
 	case row.Workflow == "":
 		template := row.Template
-		if rejection := t.admitter.WithoutBuiltinPayloads().AdmitTemplate(by, row.Namespace, &template, now); rejection != nil {
-			a.rejectReason = "the job was rejected: " + rejection.Error() + "; update the schedule's template or its job type"
+		if rejection := t.admitter.WithoutBuiltinPayloads().AdmitTemplate(identity, row.Namespace, &template, now); rejection != nil {
+			admitted.rejectReason = "the job was rejected: " + rejection.Error() + "; update the schedule's template or its job type"
 		}
-		a.templateKeys = command.TemplateKeysIfChanged(&row.Template, &template)
+		admitted.templateKeys = command.TemplateKeysIfChanged(&row.Template, &template)
 	default:
 		var err error
-		a.runSpec, err = t.newRunSpec(ctx, row.Namespace, row.Workflow, row.Input)
+		admitted.runSpec, err = t.newRunSpec(ctx, row.Namespace, row.Workflow, row.Input)
 		if leader.IsReadError(err) {
 			return nil, err
 		}
 		if err != nil {
-			a.rejectReason = "workflow " + row.Workflow + " cannot be started: " + err.Error()
-		} else if growsRow := queued && row.QueuedRun == nil; growsRow && len(a.runSpec.Input) > maxQueuedRunInputBytes && t.machine.ResidentMemoryFull() {
-			a.rejectReason = "there is no memory left to queue the run's input; use a smaller input or raise --memory"
+			admitted.rejectReason = "workflow " + row.Workflow + " cannot be started: " + err.Error()
+		} else if growsRow := queued && row.QueuedRun == nil; growsRow && len(admitted.runSpec.Input) > maxQueuedRunInputBytes && t.machine.ResidentMemoryFull() {
+			admitted.rejectReason = "there is no memory left to queue the run's input; use a smaller input or raise --memory"
 		}
 	}
-	if a.rejectReason != "" {
-		t.log.WarnContext(ctx, "tick skipped because its job or run was rejected", obs.Schedule(string(row.Key())), obs.Reason(a.rejectReason))
+
+	if admitted.rejectReason != "" {
+		t.log.WarnContext(ctx, "tick skipped because its job or run was rejected",
+			obs.Schedule(string(row.Key())), obs.Reason(admitted.rejectReason))
 	}
-	return a, nil
+	return admitted, nil
 }
 
 // recordTickOutcomes processes the results of a batch. It reports whether a tick was rejected because the
 // cluster is overloaded.
-func (t *leaderTerm) recordTickOutcomes(ctx context.Context, b *tickBatch, results []command.Result) (overloaded bool) {
+func (t *leaderTerm) recordTickOutcomes(ctx context.Context, batch *tickBatch, results []command.Result) (overloaded bool) {
 	now := t.machine.Now()
-	for i, item := range b.items {
-		from := b.sources[i]
+	for i, item := range batch.items {
+		source := batch.sources[i]
 		if leader.IsDiskFull(results[i].Error()) {
-			from.entry.rejectedForDiskFull = true
+			source.entry.rejectedForDiskFull = true
 			continue
 		}
-		c, ok := item.Command.(*command.RecordTick)
+
+		tick, ok := item.Command.(*command.RecordTick)
 		if !ok {
 			continue
 		}
 		if err := results[i].Err; err != nil {
 			t.metrics.rejectedTicks.Inc()
 			if leader.IsPermanent(err) {
-				t.skipRejectedTick(ctx, item.Namespace, c, err)
+				t.skipRejectedTick(ctx, item.Namespace, tick, err)
 				continue
 			}
 			// The rejection is temporary. Either the schedule or its jobs changed after the tick
 			// was decided, or the cluster is overloaded. A later pass will decide the tick again.
 			overloaded = overloaded || err.Kind == job.Overloaded
-			t.log.DebugContext(ctx, "tick was rejected and will be reevaluated", obs.Schedule(c.Schedule), obs.Err(err))
+			t.log.DebugContext(ctx, "tick was rejected and will be reevaluated", obs.Schedule(tick.Schedule), obs.Err(err))
 			continue
 		}
-		t.metrics.ticks.WithLabelValues(c.Action.String()).Add(float64(c.Count))
-		if c.Action == job.TickMissed || c.Action == job.TickUnknown {
-			t.log.WarnContext(ctx, "schedule missed ticks", obs.Schedule(string(from.entry.key)), obs.Count(c.Count), obs.Reason(c.Reason))
+
+		t.metrics.ticks.WithLabelValues(tick.Action.String()).Add(float64(tick.Count))
+		if tick.Action == job.TickMissed || tick.Action == job.TickUnknown {
+			t.log.WarnContext(ctx, "schedule missed ticks",
+				obs.Schedule(string(source.entry.key)), obs.Count(tick.Count), obs.Reason(tick.Reason))
 		}
-		if from.plannedFireAt != 0 {
-			t.metrics.tickLag.Observe(max(0, now.Sub(from.plannedFireAt).Duration().Seconds()))
+		if source.plannedFireAt != 0 {
+			t.metrics.tickLag.Observe(max(0, now.Sub(source.plannedFireAt).Duration().Seconds()))
 		}
 	}
 	return overloaded
@@ -334,30 +346,32 @@ func (t *leaderTerm) skipRejectedTick(ctx context.Context, namespace string, c *
 	t.metrics.ticks.WithLabelValues(job.TickSkipped.String()).Add(float64(c.Count))
 }
 
-// updateDueTime sets e.dueAt from the schedule's current row, or marks e as deleted.
-func (t *leaderTerm) updateDueTime(e *scheduleEntry) {
-	row, err := t.machine.Schedule(e.key)
+// updateDueTime sets entry.dueAt from the schedule's current row, or marks entry as deleted.
+func (t *leaderTerm) updateDueTime(entry *scheduleEntry) {
+	row, err := t.machine.Schedule(entry.key)
 	if err != nil {
-		e.deleted = true
+		entry.deleted = true
 		return
 	}
 	if row.Paused {
-		e.dueAt = nextDueTime(row)
+		entry.dueAt = nextDueTime(row)
 		return
 	}
-	rule, err := e.getOrCompileRule(row)
+
+	rule, err := entry.getOrCompileRule(row)
 	if err != nil {
-		e.dueAt = maxTime // an invalid rule never fires; addScheduleCommands has logged the error
+		entry.dueAt = maxTime // an invalid rule never fires; addScheduleCommands has logged the error
 		return
 	}
+
 	next := due.NextTick(rule, max(row.TickCursor, row.LastResumedAt))
 	switch {
 	case row.LastResumedAt > row.TickCursor && due.NextTick(rule, row.TickCursor) != next:
-		e.dueAt = 0 // make the schedule due now, so that the ticks it skipped while paused are recorded
+		entry.dueAt = 0 // make the schedule due now, so that the ticks it skipped while paused are recorded
 	case next == 0:
-		e.dueAt = maxTime
+		entry.dueAt = maxTime
 	default:
-		e.dueAt = due.JitteredFireTime(row.Public(), next)
+		entry.dueAt = due.JitteredFireTime(row.Public(), next)
 	}
 }
 
@@ -366,10 +380,12 @@ func (e *scheduleEntry) getOrCompileRule(row *model.Schedule) (*cron.Rule, error
 	if e.compiledRule != nil && e.ruleRev == row.Rev {
 		return e.compiledRule, nil
 	}
+
 	rule, err := due.CompileRule(row.Public())
 	if err != nil {
 		return nil, err
 	}
+
 	e.compiledRule = nil
 	e.ruleRev = row.Rev
 	if len(row.Expressions)+len(row.Exclude) <= maxExprsInCachedRule {

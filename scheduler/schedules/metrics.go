@@ -17,22 +17,28 @@ type metrics struct {
 }
 
 func newMetrics(s *Service, reg prometheus.Registerer) *metrics {
-	f := promauto.With(reg)
+	factory := promauto.With(reg)
 	m := &metrics{
 		rejectedTicks: metric.Counter(reg, "orrery_scheduler_rejected_ticks_total",
 			"Ticks that the state machine rejected, usually because the schedule or its jobs had changed. The leader then reevaluates those ticks."),
-		tickLag: f.NewHistogram(prometheus.HistogramOpts{
+		tickLag: factory.NewHistogram(prometheus.HistogramOpts{
 			Name:    "orrery_scheduler_tick_lag_seconds",
 			Help:    "Delay between the time a tick should fire, including jitter, and the commit of its job. Caught-up ticks are excluded.",
 			Buckets: []float64{.001, .002, .005, .01, .02, .03, .05, .075, .1, .2, .5, 1, 2, 5, 10, 30, 60},
 		}),
 	}
-	m.ticks = metric.CounterVec(reg, "orrery_scheduler_ticks_total", "Schedule ticks, by action. A tick that had to wait is counted as queued.", []string{"action"})
-	for a := job.TickFired; a <= job.TickPaused; a++ {
-		m.ticks.WithLabelValues(a.String())
+
+	m.ticks = metric.CounterVec(reg, "orrery_scheduler_ticks_total",
+		"Schedule ticks, by action. A tick that had to wait is counted as queued.",
+		[]string{"action"})
+	for action := job.TickFired; action <= job.TickPaused; action++ {
+		m.ticks.WithLabelValues(action.String())
 	}
 	m.ticks.WithLabelValues(job.TickUnknown.String())
-	metric.GaugeFunc(reg, "orrery_scheduler_schedules", "Number of schedules, including paused schedules. Only the leader reports a nonzero value.", func() float64 { return float64(s.scheduleCount()) })
+
+	metric.GaugeFunc(reg, "orrery_scheduler_schedules",
+		"Number of schedules, including paused schedules. Only the leader reports a nonzero value.",
+		func() float64 { return float64(s.scheduleCount()) })
 	return m
 }
 

@@ -48,21 +48,24 @@ func (c *outcomeCollector) Describe(out chan<- *prometheus.Desc) {
 func (c *outcomeCollector) Collect(out chan<- prometheus.Metric) {
 	var rows []*model.Schedule
 	if c.service.activeTerm.Load() != nil {
-		rows = slices.DeleteFunc(c.service.machine.Schedules(), func(s *model.Schedule) bool { return !s.Active() })
+		rows = slices.DeleteFunc(c.service.machine.Schedules(), func(schedule *model.Schedule) bool { return !schedule.Active() })
 	}
+
 	labeled := min(len(rows), max(0, c.limit))
 	out <- prometheus.MustNewConstMetric(c.omitted, prometheus.GaugeValue, float64(len(rows)-labeled))
-	for _, s := range rows[:labeled] {
-		o, namespace := s.OutcomesOrZero(), cmp.Or(s.Namespace, job.DefaultNamespace)
+
+	for _, schedule := range rows[:labeled] {
+		outcomes, namespace := schedule.OutcomesOrZero(), cmp.Or(schedule.Namespace, job.DefaultNamespace)
 		var lastSuccess, duration float64
-		if o.LastSuccess != nil {
-			lastSuccess = float64(o.LastSuccess.FinishedAt.Time().Unix())
+		if outcomes.LastSuccess != nil {
+			lastSuccess = float64(outcomes.LastSuccess.FinishedAt.Time().Unix())
 		}
-		if len(o.Recent) > 0 {
-			duration = o.Recent[0].Duration.Duration().Seconds()
+		if len(outcomes.Recent) > 0 {
+			duration = outcomes.Recent[0].Duration.Duration().Seconds()
 		}
-		out <- prometheus.MustNewConstMetric(c.failures, prometheus.GaugeValue, float64(o.ConsecutiveFailures), namespace, s.Name)
-		out <- prometheus.MustNewConstMetric(c.lastSuccess, prometheus.GaugeValue, lastSuccess, namespace, s.Name)
-		out <- prometheus.MustNewConstMetric(c.duration, prometheus.GaugeValue, duration, namespace, s.Name)
+
+		out <- prometheus.MustNewConstMetric(c.failures, prometheus.GaugeValue, float64(outcomes.ConsecutiveFailures), namespace, schedule.Name)
+		out <- prometheus.MustNewConstMetric(c.lastSuccess, prometheus.GaugeValue, lastSuccess, namespace, schedule.Name)
+		out <- prometheus.MustNewConstMetric(c.duration, prometheus.GaugeValue, duration, namespace, schedule.Name)
 	}
 }

@@ -83,7 +83,7 @@ func nextDueTime(row *model.Schedule) job.Time {
 	case row.Paused:
 		return row.PausedUntil
 	case row.LastResumedAt > row.TickCursor && row.Next != 0 && row.Next <= row.LastResumedAt:
-		return 0
+		return 0 // due now, so that the ticks that it skipped while paused are recorded
 	case row.Next == 0:
 		return maxTime
 	default:
@@ -96,6 +96,7 @@ func nextDueTime(row *model.Schedule) job.Time {
 func (q *scheduleQueue) markChanged(key model.Key) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	e := q.byKey[key]
 	switch {
 	case e == nil:
@@ -114,6 +115,7 @@ func (q *scheduleQueue) markChanged(key model.Key) {
 func (q *scheduleQueue) popDue(now job.Time) (e *scheduleEntry, wait time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	if len(q.heap) == 0 || q.heap[0].dueAt == maxTime {
 		return nil, maxTickLoopSleep
 	}
@@ -130,23 +132,25 @@ func (q *scheduleQueue) popDue(now job.Time) (e *scheduleEntry, wait time.Durati
 func (q *scheduleQueue) requeue(entries []*scheduleEntry, now job.Time) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for _, e := range entries {
+
+	for _, entry := range entries {
 		switch {
-		case e.changedWhileDequeued:
-			q.put(e, 0)
-		case e.deleted:
-			delete(q.byKey, e.key)
-		case e.rejectedForDiskFull:
-			q.put(e, now.Add(diskFullRetryDelay))
-		case e.readFailed:
-			q.put(e, now.Add(readRetryDelay))
+		case entry.changedWhileDequeued:
+			q.put(entry, 0)
+		case entry.deleted:
+			delete(q.byKey, entry.key)
+		case entry.rejectedForDiskFull:
+			q.put(entry, now.Add(diskFullRetryDelay))
+		case entry.readFailed:
+			q.put(entry, now.Add(readRetryDelay))
 		default:
-			q.put(e, max(e.dueAt, now))
+			q.put(entry, max(entry.dueAt, now))
 		}
-		e.changedWhileDequeued = false
-		e.deleted = false
-		e.rejectedForDiskFull = false
-		e.readFailed = false
+
+		entry.changedWhileDequeued = false
+		entry.deleted = false
+		entry.rejectedForDiskFull = false
+		entry.readFailed = false
 	}
 }
 

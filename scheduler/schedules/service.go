@@ -86,10 +86,13 @@ func (s *Service) newTerm(number uint64) *leaderTerm {
 // Lead runs the service for one leadership term, until ctx is done.
 func (s *Service) Lead(ctx context.Context, number uint64) error {
 	t := s.newTerm(number)
+
 	// Subscribe to the feed before reading any rows, so that no change is missed in between.
-	changes := s.machine.Feed().SubscribeTypes(s.machine.Feed().LastEvent(), job.ScheduleSet, job.ScheduleDeleted, job.SchedulePaused, job.ScheduleResumed)
+	changes := s.machine.Feed().SubscribeTypes(s.machine.Feed().LastEvent(),
+		job.ScheduleSet, job.ScheduleDeleted, job.SchedulePaused, job.ScheduleResumed)
 	queued := s.machine.Feed().SubscribeTypes(s.machine.Feed().LastEvent(), job.ScheduleQueued)
 	t.loadSchedules()
+
 	s.activeTerm.Store(t)
 	defer s.activeTerm.CompareAndSwap(t, nil)
 	return leader.Run(ctx, number, []leader.Service{
