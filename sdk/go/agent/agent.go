@@ -99,6 +99,7 @@ func New(cfg Config) (*Agent, error) {
 	servesTaskQueues := len(cfg.Queues) == 0
 	generatesID := cfg.ID == ""
 	hasOwnName := cfg.Name != "" && cfg.Name != cfg.ID
+
 	cfg, err := cfg.validateWithDefaults()
 	if err != nil {
 		return nil, err
@@ -106,6 +107,7 @@ func New(cfg Config) (*Agent, error) {
 	if cfg.Process == "" {
 		cfg.Process = rand.Text()
 	}
+
 	log, queue := logqueue.Wrap(cfg.Log)
 	a := &Agent{
 		cfg:            cfg,
@@ -126,6 +128,7 @@ func New(cfg Config) (*Agent, error) {
 	a.hasOwnName = hasOwnName
 	a.dial = a.dialWebSocket
 	a.isLeaderless = a.probeLeaderless
+
 	a.executor = &executor{
 		slotCount:          cfg.Slots,
 		sendQueue:          newSendQueue(),
@@ -136,6 +139,7 @@ func New(cfg Config) (*Agent, error) {
 		hookQueue:          callbackQueue{log: a.log, name: "Hooks", maxBytes: maxHookQueueBytes},
 		newestAttemptByJob: make(map[job.ID]*attempt),
 	}
+
 	a.inbox = callbackQueue{log: a.log, name: "OnMessage", maxBytes: maxInboxBytes}
 	a.callRegistry.executor = a.executor
 	a.twin.reportSlot = make(chan struct{}, 1)
@@ -221,9 +225,11 @@ func (a *Agent) Run(ctx context.Context) error {
 	defer close(a.runReturned)
 	defer a.logQueue.Flush()
 	defer a.executor.hookQueue.flush()
+
 	if err := a.finalizeHandlers(ctx); err != nil {
 		return err
 	}
+
 	if a.cfg.KeyFile != "" {
 		if err := atomicfs.ProtectDir(filepath.Dir(a.cfg.KeyFile)); err != nil {
 			return fmt.Errorf("agent: key file %s: %w", a.cfg.KeyFile, err)
@@ -236,19 +242,22 @@ func (a *Agent) Run(ctx context.Context) error {
 		}
 		defer lock.Close()
 	}
+
 	stopHealthServer, err := a.startHealthServer(ctx)
 	if err != nil {
 		return err
 	}
 	defer stopHealthServer()
+
 	// Give the connection and the background tasks a context that outlives ctx. Cancelling ctx
 	// starts a drain, and the agent must keep working until the drain is complete.
-	runCtx, end := context.WithCancel(context.WithoutCancel(ctx))
+	runCtx, cancelRun := context.WithCancel(context.WithoutCancel(ctx))
 	a.runCtx = runCtx
 	var running, diskWriters sync.WaitGroup
 	defer a.flushSpool(&diskWriters)
 	defer running.Wait()
-	defer end()
+	defer cancelRun()
+
 	running.Go(func() { a.runHeartbeats(runCtx) })
 	running.Go(func() { a.runTwinResends(runCtx) })
 	for _, r := range a.executor.readiness {
@@ -257,9 +266,10 @@ func (a *Agent) Run(ctx context.Context) error {
 	if a.twin.handler != nil {
 		running.Go(func() { a.runTwin(runCtx) })
 	}
-	lost := make(chan error, 1)
+
+	outboxLost := make(chan error, 1)
 	if a.cfg.Outbox != "" {
-		diskWriters.Go(func() { lost <- a.watchOutboxDir(runCtx) })
+		diskWriters.Go(func() { outboxLost <- a.watchOutboxDir(runCtx) })
 		diskWriters.Go(func() { a.executor.runSpool(runCtx) })
 	}
 	rejected := make(chan error, 1)
@@ -274,15 +284,16 @@ func (a *Agent) Run(ctx context.Context) error {
 		if a.restartRequested {
 			reason = ErrRestart
 		}
-	case reason = <-lost:
+	case reason = <-outboxLost:
 		a.log.Error("draining", "reason", reason)
 		err = a.drain(rejected)
 	case <-ctx.Done():
 		a.log.Info("draining", "reason", context.Cause(ctx))
 		err = a.drain(rejected)
 	}
+
 	a.shutdown(err == nil)
-	if running, _ := a.executor.countRunningAndUnacked(); running > 0 {
+	if stuck, _ := a.executor.countRunningAndUnacked(); stuck > 0 {
 		go a.executor.watchAbandonedHandlers()
 		return errors.Join(cmp.Or(err, reason), ErrHandlerStuck)
 	}
@@ -326,11 +337,11 @@ func (a *Agent) finishSetup() error {
 // agent's list of capabilities.
 func (a *Agent) finalizeHandlers(ctx context.Context) error {
 	handlers := make(map[string]HandlerFunc, len(a.handlers))
-	for typ, h := range a.handlers {
+	for typ, handler := range a.handlers {
 		for _, mw := range slices.Backward(a.middleware) {
-			h = mw(h)
+			handler = mw(handler)
 		}
-		handlers[typ] = h
+		handlers[typ] = handler
 		a.capabilities = append(a.capabilities, job.Capability{
 			Type:                typ,
 			Version:             a.cfg.Versions[typ],
@@ -338,6 +349,7 @@ func (a *Agent) finalizeHandlers(ctx context.Context) error {
 			RemoteTimeoutMillis: ceilMillis(a.remoteTimeouts[typ]),
 		})
 	}
+
 	for typ := range a.cfg.Versions {
 		if _, ok := handlers[typ]; !ok {
 			return fmt.Errorf("agent: Versions lists job type %q, which has no handler", typ)
@@ -348,6 +360,7 @@ func (a *Agent) finalizeHandlers(ctx context.Context) error {
 			return fmt.Errorf("agent: Pinned lists job type %q, which has no version; add it to Versions", typ)
 		}
 	}
+
 	slices.SortFunc(a.capabilities, func(x, y job.Capability) int { return strings.Compare(x.Type, y.Type) })
 	a.executor.handlers = handlers
 	a.executor.baseCtx = context.WithoutCancel(ctx)
@@ -363,6 +376,7 @@ func (a *Agent) drain(rejected <-chan error) error {
 	a.stopping.Store(true)
 	a.executor.startDraining("the agent is stopping")
 	timeout := time.After(a.cfg.DrainTimeout) // fires immediately if DrainTimeout is negative
+
 	awaited := append(a.callRegistry.handlerDoneChannels(), a.executor.whenNoAttempts())
 	for _, done := range awaited {
 		select {
@@ -383,14 +397,16 @@ func (a *Agent) stopHandlers() {
 	a.executor.startDraining("the agent is stopping")
 	a.executor.cancelAll()
 	a.callRegistry.cancelAll()
+
 	grace := time.After(handlerStopTimeout)
 	awaited := append(a.callRegistry.handlerDoneChannels(), a.executor.whenNoHandlersRun())
 	for _, idle := range awaited {
 		select {
 		case <-idle:
 		case <-grace:
-			runs, _ := a.executor.countRunningAndUnacked()
-			a.log.Warn("abandoning handlers that did not return after cancellation", "count", runs+len(a.callRegistry.handlerDoneChannels()))
+			running, _ := a.executor.countRunningAndUnacked()
+			a.log.Warn("abandoning handlers that did not return after cancellation",
+				"count", running+len(a.callRegistry.handlerDoneChannels()))
 			return
 		}
 	}
@@ -404,6 +420,7 @@ func (a *Agent) shutdown(graceful bool) {
 	if !graceful {
 		return
 	}
+
 	// Wait briefly for the cluster to acknowledge the last results, and then send a final
 	// heartbeat. The heartbeat shows the leader which attempts have stopped, so the leader can
 	// dispatch their jobs to other agents.
@@ -411,6 +428,7 @@ func (a *Agent) shutdown(graceful bool) {
 	case <-a.executor.whenResultsAcked():
 	case <-time.After(goodbyeTimeout):
 	}
+
 	s := a.currentSession.Load()
 	if s == nil {
 		return
@@ -423,6 +441,7 @@ func (a *Agent) shutdown(graceful bool) {
 		s.conn.closeGracefully()
 	case <-time.After(goodbyeTimeout):
 	}
+
 	if _, results := a.executor.countRunningAndUnacked(); results > 0 {
 		a.log.Warn("results were not acknowledged", "count", results)
 	}

@@ -119,6 +119,7 @@ func (at *attempt) execute(h HandlerFunc) {
 		defer stop()
 		at.ctx = ctx
 	}
+
 	at.handlerCtx = attemptContext{at.ctx, at}
 	at.watch = handlerWatch{executor: at.executor, job: &at.rawJob, ctx: at.ctx}
 	runHandler(at.ctx, func() (any, error) {
@@ -151,35 +152,38 @@ func (at *attempt) execute(h HandlerFunc) {
 // calls finish even if the handler, or a method of a value that the handler returned, panics or calls
 // runtime.Goexit.
 func runHandler(ctx context.Context, handler func() (any, error), finish func(*wire.Result)) {
-	var r *wire.Result
-	defer func() { finish(r) }()
+	var result *wire.Result
+	defer func() { finish(result) }()
+
 	returned := false
 	defer func() {
 		if !returned {
-			r = buildResult(nil, errorFromPanic(recover()), context.Cause(ctx))
+			result = buildResult(nil, errorFromPanic(recover()), context.Cause(ctx))
 		}
 	}()
-	out, err := handler()
-	r = buildResult(out, err, context.Cause(ctx))
+
+	value, err := handler()
+	result = buildResult(value, err, context.Cause(ctx))
 	returned = true
 }
 
 // buildResult converts a handler's return values to a result. It returns nil if the agent should
 // not report a result. The cause argument is the cancellation cause of the handler's context, or
 // nil if the context was not cancelled.
-func buildResult(out any, err, cause error) *wire.Result {
-	r := new(wire.Result)
+func buildResult(value any, err, cause error) *wire.Result {
+	result := new(wire.Result)
 	if err == nil {
 		// Report success even if the handler was cancelled in the meantime. The cluster uses the
 		// fencing token to decide whether the result still counts.
-		r.Outcome = "completed"
-		if err := encodeResult(r, out); err != nil {
-			discardResult(r, err)
+		result.Outcome = "completed"
+		if err := encodeResult(result, value); err != nil {
+			discardResult(result, err)
 		}
-		return r
+		return result
 	}
-	if !setErrorOutcome(r, cause, err) {
+
+	if !setErrorOutcome(result, cause, err) {
 		return nil
 	}
-	return r
+	return result
 }

@@ -87,6 +87,7 @@ func (s *stepState) startFunction(c *stepCall) bool {
 	if s.end.err != nil || c.outcome != nil || c.mustPark() {
 		return false
 	}
+
 	c.phase = stepActive
 	s.end.holds++
 	s.logs.reachStep(true)
@@ -121,20 +122,23 @@ func (s *stepState) stopEndlessLoop(from stepCaller) {
 
 // conclude waits for the steps that the handler has left running, and converts the handler's result to that
 // of the attempt. A nil result is not reported.
-func (s *stepState) conclude(r *wire.Result) *wire.Result {
+func (s *stepState) conclude(result *wire.Result) *wire.Result {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if r == nil {
+	if result == nil {
 		s.at.cancelHandler(ErrLeaseLost)
 	}
+
 	s.isFinishing = true
 	s.noteProgress()
-	if r != nil && r.Outcome == "completed" {
+	if result != nil && result.Outcome == "completed" {
 		s.hasSucceeded = true
 		s.checkMustReach()
 	}
+
 	s.awaitRetriedSteps()
 	s.awaitFunctionSteps()
+
 	switch {
 	case errors.Is(s.end.err, ErrSuspended) && errors.Is(context.Cause(s.at.ctx), ErrSuspended):
 		if len(s.end.waits) == 0 {
@@ -143,12 +147,12 @@ func (s *stepState) conclude(r *wire.Result) *wire.Result {
 		return &wire.Result{Outcome: "suspended", Waits: s.end.waits, Shielded: s.end.isShielded}
 	case s.end.err != nil:
 		return buildResult(nil, s.end.err, context.Cause(s.at.ctx))
-	case r != nil && r.Outcome == "failed":
-		r.Error.Step = s.history.causeOf(r.Error)
+	case result != nil && result.Outcome == "failed":
+		result.Error.Step = s.history.causeOf(result.Error)
 	}
-	s.reportShield(r)
+	s.reportShield(result)
 	s.end.err = context.Canceled
-	return r
+	return result
 }
 
 // awaitFunctionSteps waits until each function step has its outcome or the attempt has ended. The caller

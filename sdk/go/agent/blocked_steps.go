@@ -17,22 +17,22 @@ type blockedSteps struct {
 	isUnsettled bool
 }
 
-func findBlockedSteps(calls map[string]*stepCall) (b blockedSteps) {
-	for _, c := range calls {
+func findBlockedSteps(calls map[string]*stepCall) (blocked blockedSteps) {
+	for _, call := range calls {
 		switch {
-		case c.isLeftBehind():
-		case !c.phase.isBlocked() || c.ctx.Err() != nil:
-			b.othersActive = true
-			b.isUnsettled = b.isUnsettled || c.phase == stepRegistering || c.outcome != nil
-		case c.phase == stepBackingOff:
-			b.calls = append(b.calls, c)
-			b.retryAt = earliest(b.retryAt, c.wakeAt)
+		case call.isLeftBehind():
+		case !call.phase.isBlocked() || call.ctx.Err() != nil:
+			blocked.othersActive = true
+			blocked.isUnsettled = blocked.isUnsettled || call.phase == stepRegistering || call.outcome != nil
+		case call.phase == stepBackingOff:
+			blocked.calls = append(blocked.calls, call)
+			blocked.retryAt = earliest(blocked.retryAt, call.wakeAt)
 		default:
-			b.calls = append(b.calls, c)
-			b.deadline = earliest(b.deadline, c.wakeAt)
+			blocked.calls = append(blocked.calls, call)
+			blocked.deadline = earliest(blocked.deadline, call.wakeAt)
 		}
 	}
-	return b
+	return blocked
 }
 
 func (b *blockedSteps) has(phase stepPhase) bool {

@@ -45,6 +45,7 @@ func (in *callInput) Read(p []byte) (int, error) {
 	if len(p) == 0 {
 		return 0, nil
 	}
+
 	for len(in.unread) == 0 {
 		if in.atLastChunk {
 			return 0, io.EOF
@@ -53,6 +54,7 @@ func (in *callInput) Read(p []byte) (int, error) {
 			return 0, err
 		}
 	}
+
 	n := copy(p, in.unread)
 	in.unread = in.unread[n:]
 	return n, nil
@@ -102,10 +104,10 @@ func (in *callInput) addChunk(c *wire.Chunk) {
 }
 
 // handleChunk passes a chunk of input to its call.
-func (cs *callRegistry) handleChunk(m *wire.Chunk) {
-	cs.mu.Lock()
-	c := cs.callsByID[m.CallID]
-	cs.mu.Unlock()
+func (cr *callRegistry) handleChunk(m *wire.Chunk) {
+	cr.mu.Lock()
+	c := cr.callsByID[m.CallID]
+	cr.mu.Unlock()
 	if c != nil && c.input != nil {
 		c.input.addChunk(m)
 	}
@@ -137,9 +139,10 @@ func InputValues[T any](j *RawJob) iter.Seq2[T, error] {
 			if errors.Is(err, io.EOF) {
 				return
 			}
-			var v T
+
+			var value T
 			if err == nil {
-				err = jsonvalue.Decode(text, &v)
+				err = jsonvalue.Decode(text, &value)
 			}
 			if err != nil {
 				if isJSONDecodeError(err) {
@@ -149,10 +152,10 @@ func InputValues[T any](j *RawJob) iter.Seq2[T, error] {
 						Err:     err,
 					})
 				}
-				yield(v, err)
+				yield(value, err)
 				return
 			}
-			if !yield(v, nil) {
+			if !yield(value, nil) {
 				return
 			}
 		}
@@ -161,7 +164,7 @@ func InputValues[T any](j *RawJob) iter.Seq2[T, error] {
 
 // isJSONDecodeError reports whether err was caused by invalid input rather than by a failed read.
 func isJSONDecodeError(err error) bool {
-	_, syntax := errors.AsType[*json.SyntaxError](err)
-	_, kind := errors.AsType[*json.UnmarshalTypeError](err)
-	return syntax || kind || errors.Is(err, io.ErrUnexpectedEOF)
+	_, isSyntaxError := errors.AsType[*json.SyntaxError](err)
+	_, isTypeError := errors.AsType[*json.UnmarshalTypeError](err)
+	return isSyntaxError || isTypeError || errors.Is(err, io.ErrUnexpectedEOF)
 }

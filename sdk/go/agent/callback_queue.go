@@ -42,6 +42,7 @@ func (q *callbackQueue) push(dataBytes int, run func()) {
 	call := queuedCall{run, dataBytes + callOverheadBytes}
 	q.calls = append(q.calls, call)
 	q.queuedBytes += call.bytes
+
 	for q.queuedBytes > q.maxBytes {
 		q.pop()
 		if !q.overflowLogged {
@@ -49,6 +50,7 @@ func (q *callbackQueue) push(dataBytes int, run func()) {
 			q.log.Warn("dropping calls because a callback is blocked or too slow", "callback", q.name)
 		}
 	}
+
 	if q.drained == nil {
 		q.drained = make(chan struct{})
 		go q.deliver()
@@ -83,6 +85,7 @@ func (q *callbackQueue) next() func() {
 	if len(q.calls) > 0 {
 		return q.pop()
 	}
+
 	close(q.drained)
 	q.calls = nil
 	q.drained = nil

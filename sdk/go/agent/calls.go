@@ -42,103 +42,107 @@ type activeCall struct {
 }
 
 // startCall runs the handler for a call in a new goroutine, or rejects the call.
-func (cs *callRegistry) startCall(m *wire.Call) {
-	c := &activeCall{
-		id:            m.CallID,
-		fireAndForget: m.FireAndForget,
-		sendQueue:     cs.executor.sendQueue,
-		creditBytes:   m.InitialCreditBytes,
+func (cr *callRegistry) startCall(request *wire.Call) {
+	call := &activeCall{
+		id:            request.CallID,
+		fireAndForget: request.FireAndForget,
+		sendQueue:     cr.executor.sendQueue,
+		creditBytes:   request.InitialCreditBytes,
 		creditAdded:   make(chan struct{}, 1),
 	}
-	h := job.LookupType(cs.executor.handlers, m.Type)
+
+	handler := job.LookupType(cr.executor.handlers, request.Type)
 	switch {
-	case h == nil:
-		c.reject("no_handler", fmt.Sprintf("the agent has no handler for the type %q", m.Type))
+	case handler == nil:
+		call.reject("no_handler", fmt.Sprintf("the agent has no handler for the type %q", request.Type))
 		return
-	case cs.executor.isDraining():
-		c.reject("draining", "the agent is draining")
+	case cr.executor.isDraining():
+		call.reject("draining", "the agent is draining")
 		return
 	}
-	ctx, cancel := context.WithCancelCause(cs.executor.baseCtx)
-	c.cancel = cancel
+
+	ctx, cancel := context.WithCancelCause(cr.executor.baseCtx)
+	call.cancel = cancel
 	stop := func() {}
-	if timeout := durationFromMillis(m.TimeoutMillis); timeout > 0 {
+	if timeout := durationFromMillis(request.TimeoutMillis); timeout > 0 {
 		ctx, stop = context.WithTimeoutCause(ctx, timeout, ErrTimeout)
 	}
-	c.ctx = ctx
-	if m.StreamsInput {
-		c.input = &callInput{call: c, chunkAdded: make(chan struct{}, 1)}
+	call.ctx = ctx
+	if request.StreamsInput {
+		call.input = &callInput{call: call, chunkAdded: make(chan struct{}, 1)}
 	}
-	cs.mu.Lock()
-	if cs.callsByID == nil {
-		cs.callsByID = make(map[uint64]*activeCall)
-		cs.handlerDoneByCall = make(map[*activeCall]chan struct{})
+
+	cr.mu.Lock()
+	if cr.callsByID == nil {
+		cr.callsByID = make(map[uint64]*activeCall)
+		cr.handlerDoneByCall = make(map[*activeCall]chan struct{})
 	}
-	cs.callsByID[m.CallID] = c
-	cs.handlerDoneByCall[c] = make(chan struct{})
-	cs.mu.Unlock()
+	cr.callsByID[request.CallID] = call
+	cr.handlerDoneByCall[call] = make(chan struct{})
+	cr.mu.Unlock()
 	raw := &RawJob{
-		Type:         m.Type,
+		Type:         request.Type,
 		Attempt:      1,
 		MaxAttempts:  1,
-		Payload:      m.Payload,
-		PayloadBytes: m.PayloadBytes,
+		Payload:      request.Payload,
+		PayloadBytes: request.PayloadBytes,
 		CreatedAt:    time.Now(),
-		Timeout:      durationFromMillis(m.TimeoutMillis),
-		Traceparent:  m.Traceparent,
-		sink:         c,
+		Timeout:      durationFromMillis(request.TimeoutMillis),
+		Traceparent:  request.Traceparent,
+		sink:         call,
 	}
 	go func() {
 		defer func() {
 			stop()
 			cancel(nil)
-			cs.mu.Lock()
-			defer cs.mu.Unlock()
-			close(cs.handlerDoneByCall[c])
-			delete(cs.handlerDoneByCall, c)
-			if cs.callsByID[m.CallID] == c {
-				delete(cs.callsByID, m.CallID)
+			cr.mu.Lock()
+			defer cr.mu.Unlock()
+			close(cr.handlerDoneByCall[call])
+			delete(cr.handlerDoneByCall, call)
+			if cr.callsByID[request.CallID] == call {
+				delete(cr.callsByID, request.CallID)
 			}
 		}()
-		watch := &handlerWatch{executor: cs.executor, job: raw, ctx: c.ctx}
+
+		watch := &handlerWatch{executor: cr.executor, job: raw, ctx: call.ctx}
 		defer watch.watchHandler()()
-		runHandler(c.ctx, func() (any, error) { return h(context.WithValue(c.ctx, handlerWatchKey{}, watch), raw) }, c.sendResult)
+		runHandler(call.ctx, func() (any, error) { return handler(context.WithValue(call.ctx, handlerWatchKey{}, watch), raw) }, call.sendResult)
 	}()
 }
 
 // handlerDoneChannels returns one channel per running handler. Each is closed when its handler
 // returns.
-func (cs *callRegistry) handlerDoneChannels() (all []<-chan struct{}) {
-	cs.mu.Lock()
-	defer cs.mu.Unlock()
-	for _, done := range cs.handlerDoneByCall {
-		all = append(all, done)
+func (cr *callRegistry) handlerDoneChannels() (channels []<-chan struct{}) {
+	cr.mu.Lock()
+	defer cr.mu.Unlock()
+	for _, done := range cr.handlerDoneByCall {
+		channels = append(channels, done)
 	}
-	return all
+	return channels
 }
 
 // cancelAll cancels all calls because the agent is stopping.
-func (cs *callRegistry) cancelAll() {
-	cs.mu.Lock()
-	defer cs.mu.Unlock()
-	for c := range cs.handlerDoneByCall {
+func (cr *callRegistry) cancelAll() {
+	cr.mu.Lock()
+	defer cr.mu.Unlock()
+	for c := range cr.handlerDoneByCall {
 		c.cancel(&stopCause{sentinel: ErrStopped})
 	}
 }
 
 // sendResult sends the handler's result to the caller. A nil result means that the handler was
 // stopped.
-func (c *activeCall) sendResult(r *wire.Result) {
-	if r == nil {
-		r = &wire.Result{Outcome: "cancelled", Error: toWireFailure(cmp.Or(context.Cause(c.ctx), ErrLeaseLost))}
+func (c *activeCall) sendResult(result *wire.Result) {
+	if result == nil {
+		result = &wire.Result{Outcome: "cancelled", Error: toWireFailure(cmp.Or(context.Cause(c.ctx), ErrLeaseLost))}
 	}
-	if r.Error != nil && (r.Error.Kind == "no_handler" || r.Error.Kind == "draining") {
+	if result.Error != nil && (result.Error.Kind == "no_handler" || result.Error.Kind == "draining") {
 		// The error kinds "no_handler" and "draining" tell the node that no handler ran, so the node
 		// would retry the call on another agent. Here the handler did run and returned one of these
 		// kinds itself. Add a prefix to prevent the retry.
-		r.Error.Kind = "handler_" + r.Error.Kind
+		result.Error.Kind = "handler_" + result.Error.Kind
 	}
-	c.sendReply(new(r.Reply()))
+	c.sendReply(new(result.Reply()))
 }
 
 func (c *activeCall) reject(kind, message string) {
@@ -162,11 +166,12 @@ func (c *activeCall) sendReply(r *wire.Reply) {
 // sendChunk waits until the call has flow control credit and then sends a chunk. If the call has
 // already finished, sendChunk returns an error. It also returns an error if the call is cancelled
 // during the wait.
-func (c *activeCall) sendChunk(m *wire.Chunk) error {
+func (c *activeCall) sendChunk(chunk *wire.Chunk) error {
 	if c.fireAndForget {
 		return nil
 	}
-	m.CallID = c.id
+
+	chunk.CallID = c.id
 	for {
 		c.mu.Lock()
 		switch {
@@ -174,12 +179,13 @@ func (c *activeCall) sendChunk(m *wire.Chunk) error {
 			c.mu.Unlock()
 			return errors.New("agent: the call has already finished")
 		case c.creditBytes > 0:
-			c.creditBytes -= m.CreditCost()
-			c.sendQueue.queueControl(wire.Message{Chunk: m})
+			c.creditBytes -= chunk.CreditCost()
+			c.sendQueue.queueControl(wire.Message{Chunk: chunk})
 			c.mu.Unlock()
 			return nil
 		}
 		c.mu.Unlock()
+
 		select {
 		case <-c.creditAdded:
 		case <-c.ctx.Done():
@@ -199,22 +205,23 @@ func (c *activeCall) appendLogLine(l wire.LogLine) { _ = c.sendChunk(&wire.Chunk
 // dropped one.
 func (c *activeCall) reportProgress(p wire.Progress) {
 	c.mu.Lock()
-	free := c.creditBytes > 0
+	hasCredit := c.creditBytes > 0
 	c.mu.Unlock()
-	if free {
+	if hasCredit {
 		p.Message = truncateText(p.Message, maxProgressMessageBytes)
 		_ = c.sendChunk(&wire.Chunk{Progress: &p})
 	}
 }
 
 // handleCredit adds flow control credit to a call.
-func (cs *callRegistry) handleCredit(m *wire.Credit) {
-	cs.mu.Lock()
-	c := cs.callsByID[m.CallID]
-	cs.mu.Unlock()
+func (cr *callRegistry) handleCredit(m *wire.Credit) {
+	cr.mu.Lock()
+	c := cr.callsByID[m.CallID]
+	cr.mu.Unlock()
 	if c == nil {
 		return
 	}
+
 	c.mu.Lock()
 	c.creditBytes += m.Bytes
 	c.mu.Unlock()
@@ -222,10 +229,10 @@ func (cs *callRegistry) handleCredit(m *wire.Credit) {
 }
 
 // handleCancelCall cancels a call that its caller has abandoned.
-func (cs *callRegistry) handleCancelCall(m *wire.CancelCall) {
-	cs.mu.Lock()
-	defer cs.mu.Unlock()
-	if c := cs.callsByID[m.CallID]; c != nil {
+func (cr *callRegistry) handleCancelCall(m *wire.CancelCall) {
+	cr.mu.Lock()
+	defer cr.mu.Unlock()
+	if c := cr.callsByID[m.CallID]; c != nil {
 		c.cancel(&stopCause{sentinel: ErrCancelled, reason: m.Reason})
 	}
 }
@@ -235,17 +242,17 @@ func (cs *callRegistry) handleCancelCall(m *wire.CancelCall) {
 //
 // A handler may keep running after the disconnect, but it must not send anything more. The next
 // connection reuses call IDs, so a late message could be attributed to a different call.
-func (cs *callRegistry) handleDisconnect() {
-	cs.mu.Lock()
-	defer cs.mu.Unlock()
-	for id, c := range cs.callsByID {
+func (cr *callRegistry) handleDisconnect() {
+	cr.mu.Lock()
+	defer cr.mu.Unlock()
+	for id, c := range cr.callsByID {
 		if !c.fireAndForget {
 			c.cancel(&stopCause{sentinel: ErrCancelled, reason: "the connection to the caller was lost"})
 			c.mu.Lock()
 			c.sendingClosed = true
 			c.mu.Unlock()
 		}
-		delete(cs.callsByID, id)
+		delete(cr.callsByID, id)
 	}
 }
 
@@ -271,14 +278,15 @@ func (j *RawJob) Send(part any) error {
 	if err := j.sink.cancellationCause(); err != nil {
 		return err
 	}
-	var r wire.Result
-	if err := encodeResult(&r, part); err != nil {
+
+	var encoded wire.Result
+	if err := encodeResult(&encoded, part); err != nil {
 		return err
 	}
-	if len(r.Result)+len(r.ResultBytes) == 0 {
+	if len(encoded.Result)+len(encoded.ResultBytes) == 0 {
 		return nil
 	}
-	return j.sink.sendChunk(&wire.Chunk{Data: r.Result, Bytes: r.ResultBytes})
+	return j.sink.sendChunk(&wire.Chunk{Data: encoded.Result, Bytes: encoded.ResultBytes})
 }
 
 // warnUnusedInCall logs, once for each agent, that an option was passed in the handler of a call.

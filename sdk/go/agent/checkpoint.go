@@ -40,36 +40,40 @@ func (j *RawJob) Checkpoint(ctx context.Context, data []byte) error {
 	if len(data) > job.MaxCheckpointBytes {
 		return fmt.Errorf("agent: the checkpoint is %d bytes; the limit is %d", len(data), job.MaxCheckpointBytes)
 	}
-	if c, ok := j.asCall(); ok {
-		return cmp.Or(c.cancellationCause(), context.Cause(ctx))
+	if call, ok := j.asCall(); ok {
+		return cmp.Or(call.cancellationCause(), context.Cause(ctx))
 	}
 	if !j.hasAttempt() {
 		return nil
 	}
+
 	data = bytes.Clone(data) // the message may still be queued when Checkpoint returns
 	at := j.attempt
-	c := &at.checkpoints
-	c.saveSlotOnce.Do(func() { c.saveSlot = make(chan struct{}, 1) })
+	state := &at.checkpoints
+
+	state.saveSlotOnce.Do(func() { state.saveSlot = make(chan struct{}, 1) })
 	select {
-	case c.saveSlot <- struct{}{}: // if the slot is free, send the checkpoint once even if ctx has ended
+	case state.saveSlot <- struct{}{}: // if the slot is free, send the checkpoint once even if ctx has ended
 	default:
 		select {
-		case c.saveSlot <- struct{}{}:
+		case state.saveSlot <- struct{}{}:
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
 	}
-	defer func() { <-c.saveSlot }()
+	defer func() { <-state.saveSlot }()
+
 	acks := make(chan *wire.CheckpointAck, 1)
-	c.mu.Lock()
-	c.lastSentSeq++
-	c.ackCh = acks
-	m := wire.Message{Checkpoint: &wire.Checkpoint{Job: j.ID, Fence: j.Fence, Seq: c.lastSentSeq, Data: data}}
-	c.mu.Unlock()
+	state.mu.Lock()
+	state.lastSentSeq++
+	state.ackCh = acks
+	message := wire.Message{Checkpoint: &wire.Checkpoint{Job: j.ID, Fence: j.Fence, Seq: state.lastSentSeq, Data: data}}
+	state.mu.Unlock()
+
 	retry := time.NewTicker(ackResendInterval)
 	defer retry.Stop()
 	for {
-		at.queueUnlessAbandoned(m)
+		at.queueUnlessAbandoned(message)
 		select {
 		case ack := <-acks:
 			if ack.RejectionReason != "" {

@@ -15,26 +15,27 @@ import (
 // maxChildBytes fits the largest binary payload, in base64, and keeps a message within one frame.
 const maxChildBytes = job.MaxPayloadBytes * 3 / 2
 
-func encodeChild[Out any](c task.Child[Out], traceparent string) ([]byte, error) {
-	if c.Options != nil {
-		unused.CheckRetry(c.Options.Retry)
+func encodeChild[Out any](child task.Child[Out], traceparent string) ([]byte, error) {
+	if child.Options != nil {
+		unused.CheckRetry(child.Options.Retry)
 	}
 
-	if c.Options == nil {
+	if child.Options == nil {
 		return jsonvalue.Encode(struct {
 			Workflow    string `json:"workflow"`
 			Version     int    `json:"version,omitempty"`
 			Input       any    `json:"input,omitempty"`
 			Traceparent string `json:"traceparent,omitempty"`
-		}{c.Name, c.WorkflowVersion, c.Input, traceparent})
+		}{child.Name, child.WorkflowVersion, child.Input, traceparent})
 	}
-	if c.WorkflowVersion != 0 {
+
+	if child.WorkflowVersion != 0 {
 		return nil, errors.New("WorkflowVersion is set, but the child is a job; remove it")
 	}
-	s := *c.Options
-	s.Payload = c.Input
-	s.Traceparent = cmp.Or(s.Traceparent, traceparent)
-	return jsonvalue.EncodeSubmission(&s)
+	submission := *child.Options
+	submission.Payload = child.Input
+	submission.Traceparent = cmp.Or(submission.Traceparent, traceparent)
+	return jsonvalue.EncodeSubmission(&submission)
 }
 
 // encodePage returns a JSON array of as many children from offset on as fit in one message, or nil if
@@ -43,6 +44,7 @@ func encodePage[Out any](children []task.Child[Out], offset int, traceparent str
 	if offset >= len(children) {
 		return nil, nil
 	}
+
 	page := job.JSON("[")
 	for i := offset; i < min(len(children), offset+wire.MaxChildrenPerPage); i++ {
 		text, err := encodeChild(children[i], traceparent)
@@ -54,6 +56,7 @@ func encodePage[Out any](children []task.Child[Out], offset int, traceparent str
 		case !job.JSON(text).Valid() || job.JSON(text).Depth() > job.MaxJSONDepth+1:
 			return nil, fmt.Errorf("the payload of child %d must be valid UTF-8 and nested at most %d levels deep", i, job.MaxJSONDepth)
 		}
+
 		if i > offset && len(page)+len(text) >= wire.MaxChildPageBytes {
 			break
 		}

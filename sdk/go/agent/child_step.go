@@ -29,11 +29,14 @@ type childStep[Out any] struct {
 }
 
 // beginChildStep claims the step's name. If it succeeds, the caller must call finish.
-func beginChildStep[Out any](ctx context.Context, name string, kind job.StepKind, children []task.Child[Out], options []StepOption) (*childStep[Out], error) {
+func beginChildStep[Out any](
+	ctx context.Context, name string, kind job.StepKind, children []task.Child[Out], options []StepOption,
+) (*childStep[Out], error) {
 	at := attemptFromContext(ctx)
 	if at == nil {
 		return nil, Permanent(errors.New("agent: child jobs and races require the context of a job's handler; calls cannot have children"))
 	}
+
 	c, err := at.steps.begin(ctx, name, kind)
 	if err != nil {
 		return nil, err
@@ -59,9 +62,11 @@ func (s *childStep[Out]) run() (*wire.CompletedStep, error) {
 		}
 	}
 	s.digest = s.input.String()
+
 	s.startsWork = len(s.children) > 0
 	hasTimer := slices.ContainsFunc(s.request.Waits, func(w wire.StepWait) bool { return w.Signal == "" })
 	s.hasTimeout = hasTimer || s.request.TimeoutMillis > 0
+
 	outcome, err := s.resolve(s.advance)
 	if outcome != nil && outcome.Error != nil && outcome.Error.Kind == job.ResultDiscardedCode && !s.settled {
 		// The work is done, so the handler must not compensate for a failure.
@@ -82,6 +87,7 @@ func (s *childStep[Out]) advance() {
 		s.steps.endAttempt(err)
 		return
 	}
+
 	waiting := stepWaitingForChildren
 	if len(s.request.Waits) > 0 {
 		waiting = stepWaiting
@@ -107,6 +113,7 @@ func (s *childStep[Out]) sendPage() *wire.StepAck {
 		s.steps.endAttempt(mistakeAt(s.name, "step %q: %w", s.name, err))
 		return nil
 	}
+
 	s.steps.sentChildren.Store(true)
 	request := s.request
 	request.Jobs = jobs
@@ -114,16 +121,16 @@ func (s *childStep[Out]) sendPage() *wire.StepAck {
 }
 
 // decodeResult follows the rules of client.Result.
-func (s *childStep[Out]) decodeResult(o *wire.CompletedStep, into any) error {
+func (s *childStep[Out]) decodeResult(outcome *wire.CompletedStep, into any) error {
 	switch raw, wantsBytes := into.(*[]byte); {
-	case wantsBytes == o.Binary:
-		if err := decodeStepResult(o.Result, into); err != nil {
+	case wantsBytes == outcome.Binary:
+		if err := decodeStepResult(outcome.Result, into); err != nil {
 			return s.failJob("the result of step %q %w", s.name, err)
 		}
-	case o.Binary:
-		return s.failJob("step %q: the result of child job %d is raw bytes; declare it as []byte", s.name, o.Child)
-	case string(o.Result) != "null":
-		*raw = o.Result
+	case outcome.Binary:
+		return s.failJob("step %q: the result of child job %d is raw bytes; declare it as []byte", s.name, outcome.Child)
+	case string(outcome.Result) != "null":
+		*raw = outcome.Result
 	}
 	return nil
 }

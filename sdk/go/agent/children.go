@@ -88,44 +88,48 @@ func MapSettled[Out any](ctx context.Context, name string, children []task.Child
 
 func runSingleResult[R, Out any](ctx context.Context, name string, kind job.StepKind, children []task.Child[Out], options []StepOption) (R, error) {
 	var zero R
-	s, err := beginChildStep(ctx, name, kind, children, options)
+	step, err := beginChildStep(ctx, name, kind, children, options)
 	if err != nil {
 		return zero, err
 	}
-	defer s.finish()
-	outcome, err := s.run()
+	defer step.finish()
+
+	outcome, err := step.run()
 	if err != nil {
 		return zero, err
 	}
 	var result R
-	if err := s.decodeResult(outcome, &result); err != nil {
+	if err := step.decodeResult(outcome, &result); err != nil {
 		return zero, err
 	}
 	return result, nil
 }
 
 func runMap[Out any](ctx context.Context, name string, settled bool, children []task.Child[Out], options []StepOption) ([]Settled[Out], error) {
-	s, err := beginChildStep(ctx, name, job.StepMap, children, options)
+	step, err := beginChildStep(ctx, name, job.StepMap, children, options)
 	if err != nil {
 		return nil, err
 	}
-	defer s.finish()
-	s.settled = settled
-	outcome, err := s.run()
+	defer step.finish()
+
+	step.settled = settled
+	outcome, err := step.run()
 	hasFailedChild := outcome != nil && outcome.Child != 0
 	if err != nil && (!settled || !hasFailedChild) {
 		return nil, err
 	}
+
 	// Like any recorded outcome, the results are returned even if ctx has ended.
-	outcomes, err := s.steps.readOutcomes(name, nil, outcome.Count)
+	outcomes, err := step.steps.readOutcomes(name, nil, outcome.Count)
 	if err != nil {
 		return nil, err
 	}
+
 	results := make([]Settled[Out], len(outcomes))
 	for i := range results {
 		if o := &outcomes[i]; o.Error != nil {
 			results[i].Err = newChildError(name, o)
-		} else if err := s.decodeResult(o, &results[i].Value); err != nil {
+		} else if err := step.decodeResult(o, &results[i].Value); err != nil {
 			return nil, err
 		}
 	}

@@ -33,24 +33,26 @@ func AllowCleanup(ctx context.Context, timeout time.Duration) error {
 		warnUnusedInCall(ctx, "AllowCleanup")
 		return nil
 	}
-	s := &at.steps
+	steps := &at.steps
 	if findCaller(ctx) == fromStepFunction {
-		return s.failJob(ctx, "", "AllowCleanup %w", errNested)
+		return steps.failJob(ctx, "", "AllowCleanup %w", errNested)
 	}
+
 	millis := cmp.Or(ceilMillis(timeout), time.Hour.Milliseconds())
-	s.mu.Lock()
-	needsRequest := s.cleanupMillis != millis && s.end.err == nil
-	s.mu.Unlock()
+	steps.mu.Lock()
+	needsRequest := steps.cleanupMillis != millis && steps.end.err == nil
+	steps.mu.Unlock()
 	if needsRequest {
-		s.request(at.ctx, wire.Step{CleanupMillis: millis}, nil)
+		steps.request(at.ctx, wire.Step{CleanupMillis: millis}, nil)
 	}
-	s.mu.Lock()
-	s.cleanupMillis = millis
-	s.endIfStopped()
-	isEnding := s.end.err != nil
-	s.mu.Unlock()
+
+	steps.mu.Lock()
+	steps.cleanupMillis = millis
+	steps.endIfStopped()
+	isEnding := steps.end.err != nil
+	steps.mu.Unlock()
 	if isEnding {
-		return s.awaitEnd()
+		return steps.awaitEnd()
 	}
 	return nil
 }

@@ -13,9 +13,9 @@ import (
 // reads would count as suspended time.
 func totalSuspendedTime() time.Duration {
 	const monotonic, boottime = 1, 7
-	boot, ok := clockGettime(boottime)
-	mono, ok2 := clockGettime(monotonic)
-	if !ok || !ok2 {
+	boot, hasBoot := clockGettime(boottime)
+	mono, hasMono := clockGettime(monotonic)
+	if !hasBoot || !hasMono {
 		return 0
 	}
 	return max(boot-mono, 0)

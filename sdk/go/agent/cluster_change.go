@@ -27,23 +27,25 @@ func (s *session) leaveCluster() {
 
 // abandonAttempts revokes and removes all attempts, and returns them with the lease's safety margin. A
 // handler that is still running keeps its slot until it returns. The agent must be disconnected.
-func (e *executor) abandonAttempts() (all []*attempt, margin time.Duration) {
+func (e *executor) abandonAttempts() (abandoned []*attempt, margin time.Duration) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.forEachAttempt(func(at *attempt) { all = append(all, at) })
+	e.forEachAttempt(func(at *attempt) { abandoned = append(abandoned, at) })
 	e.log.Warn("the node belongs to a different cluster; discarding the attempts and results of the previous cluster",
-		"previous_cluster", e.clusterID, "count", len(all))
+		"previous_cluster", e.clusterID, "count", len(abandoned))
+
 	e.sendQueue.clusterEpoch.Add(1)
-	for _, at := range all {
+	for _, at := range abandoned {
 		e.revoke(at)
 		at.closeLogOnRemoval(false)
 	}
+
 	clear(e.newestAttemptByJob)
 	e.recentlyRemoved = recentAttempts{}
 	e.clusterID = ""
 	e.keptRunning = keptRunningReports{}
 	e.notifyWaiters()
-	return all, e.lease.safetyMargin
+	return abandoned, e.lease.safetyMargin
 }
 
 // fromPreviousCluster reports whether the agent has left the cluster that dispatched the attempt.

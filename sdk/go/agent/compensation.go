@@ -8,18 +8,18 @@ import (
 )
 
 // noteFailure records that the handler receives a failed outcome. The caller holds s.mu.
-func (s *stepState) noteFailure(o *wire.CompletedStep) {
-	s.history.failures = append(s.history.failures, o)
-	if endedWith(o, job.StepCancelledKind) || endedWith(o, job.JobCancelledKind) {
+func (s *stepState) noteFailure(outcome *wire.CompletedStep) {
+	s.history.failures = append(s.history.failures, outcome)
+	if endedWith(outcome, job.StepCancelledKind) || endedWith(outcome, job.JobCancelledKind) {
 		return
 	}
 
 	// The handler can no longer react. Do not wait for other steps' backoffs, because a replay could
 	// deliver this failure before the handler returns, and so complete the job.
 	if s.hasSucceeded {
-		s.endLocked(recordedError(o))
+		s.endLocked(recordedError(outcome))
 	}
-	if o.Kind != job.StepSignal {
+	if outcome.Kind != job.StepSignal {
 		s.callsBeforeFailure = len(s.reached)
 	}
 }
@@ -45,6 +45,7 @@ func (c *stepCall) claimPredecessors() (predecessors []*stepCall) {
 	s := c.steps
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	s.awaitRetriedSteps()
 	for _, other := range s.calls {
 		// Goroutines return to their steps in any order, so a resumed step may be older than its position.

@@ -12,7 +12,8 @@ import (
 func (c *stepCall) listenFor(waits ...wire.StepWait) error {
 	for _, w := range waits {
 		if rival := c.addSignal(w.Signal); rival != "" {
-			return c.failJob("the steps %q and %q compete for the signal %q; use Race instead of select, wait in sequence, or give each goroutine its own signal", rival, c.name, w.Signal)
+			return c.failJob("the steps %q and %q compete for the signal %q; use Race instead of select, wait in sequence, or give each goroutine its own signal",
+				rival, c.name, w.Signal)
 		}
 	}
 	return nil
@@ -26,6 +27,7 @@ func (c *stepCall) addSignal(signal string) (rival string) {
 	if signal == "" || !c.isPending() {
 		return ""
 	}
+
 	for _, other := range s.calls {
 		areRaces := c.kind == job.StepRace && other.kind == job.StepRace
 		if !areRaces && slices.Contains(other.awaitedSignals, signal) && other.isPending() {

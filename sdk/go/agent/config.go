@@ -184,6 +184,7 @@ func (c Config) validateWithDefaults() (Config, error) {
 	if c.KeyFile != "" && c.ID == "" {
 		bad("KeyFile requires an ID, because the key is valid only for the ID under which the agent enrolled")
 	}
+
 	addrs := make([]string, 0, len(c.Addrs))
 	for i, raw := range c.Addrs {
 		addr, err := normalizeAddr(raw)
@@ -202,22 +203,24 @@ func (c Config) validateWithDefaults() (Config, error) {
 	if len(c.Queues) == 0 {
 		c.Queues = []string{job.DefaultQueue}
 	}
-	name := func(field, value string) {
+
+	checkName := func(field, value string) {
 		if detail := job.ValidateName(value); detail != "" {
 			bad("%s %q %s", field, value, detail)
 		}
 	}
-	name("ID", c.ID)
-	name("Name", c.Name)
+	checkName("ID", c.ID)
+	checkName("Name", c.Name)
 	if c.Group != "" {
-		name("Group", c.Group)
+		checkName("Group", c.Group)
 	}
 	for i, q := range c.Queues {
-		name(fmt.Sprintf("Queues[%d]", i), q)
+		checkName(fmt.Sprintf("Queues[%d]", i), q)
 	}
 	for _, e := range validate.Labels("Labels", job.LabelsOf(c.Labels)) {
 		bad("%s %s", e.Pointer, e.Detail)
 	}
+
 	if c.Slots < 0 || c.Slots > job.MaxSlots {
 		bad("Slots is %d; it must be 1 to %d, or 0 for one slot per CPU", c.Slots, job.MaxSlots)
 	}
@@ -231,11 +234,13 @@ func (c Config) validateWithDefaults() (Config, error) {
 	if c.Format != FormatMsgpack && c.Format != FormatJSON {
 		bad("Format %d is unknown; use FormatMsgpack or FormatJSON", c.Format)
 	}
+
 	if c.HealthAddr == "" && !c.IgnoreEnvironment {
 		c.HealthAddr = os.Getenv("ORRERY_AGENT_HEALTH_ADDR")
 	}
 	c.HealthAddr = cmp.Or(c.HealthAddr, healthAddrOff)
 	c.DrainTimeout = cmp.Or(c.DrainTimeout, defaultDrainTimeout)
+
 	if c.protectsToken() {
 		for _, addr := range c.Addrs {
 			if err := trust.RejectRemotePlaintext(addr); err != nil {
@@ -245,6 +250,7 @@ func (c Config) validateWithDefaults() (Config, error) {
 			}
 		}
 	}
+
 	var err error
 	c.HTTP, err = c.buildHTTPClient()
 	if err != nil {
@@ -276,16 +282,17 @@ func (c *Config) buildHTTPClient() (*http.Client, error) {
 
 // newHTTPClient returns a client with the given TLS configuration. If that is nil, it uses CAFile and Pins.
 func (c *Config) newHTTPClient(secure *tls.Config) (*http.Client, error) {
-	t, ok := http.DefaultTransport.(*http.Transport)
+	base, ok := http.DefaultTransport.(*http.Transport)
 	if !ok {
-		t = &http.Transport{Proxy: http.ProxyFromEnvironment}
+		base = &http.Transport{Proxy: http.ProxyFromEnvironment}
 	}
-	t = t.Clone()
-	t.TLSClientConfig = secure
+	base = base.Clone()
+	base.TLSClientConfig = secure
 	if c.Dial != nil {
-		t.DialContext = c.Dial
+		base.DialContext = c.Dial
 	}
-	transport, err := connection.NewTransport(t, trust.Config{CAFile: c.CAFile, Pins: c.Pins})
+
+	transport, err := connection.NewTransport(base, trust.Config{CAFile: c.CAFile, Pins: c.Pins})
 	if err != nil {
 		return nil, err
 	}
@@ -313,30 +320,32 @@ func (c *Config) trustsAdvertisedAddr(advertised, via string) bool {
 
 // normalizeAddr converts a configured or advertised address to the base URL of a node.
 func normalizeAddr(raw string) (string, error) {
-	s := strings.TrimSpace(raw)
-	if s == "" {
+	addr := strings.TrimSpace(raw)
+	if addr == "" {
 		return "", errors.New("is empty")
 	}
-	if !strings.Contains(s, "://") {
-		s = "http://" + s
+	if !strings.Contains(addr, "://") {
+		addr = "http://" + addr
 	}
-	u, err := url.Parse(s)
-	if err != nil || u.Host == "" {
+
+	parsed, err := url.Parse(addr)
+	if err != nil || parsed.Host == "" {
 		return "", fmt.Errorf("%q is not a valid address; use a URL such as http://127.0.0.1:7700", raw)
 	}
-	switch u.Scheme {
+	switch parsed.Scheme {
 	case "http", "https":
 	case "ws":
-		u.Scheme = "http"
+		parsed.Scheme = "http"
 	case "wss":
-		u.Scheme = "https"
+		parsed.Scheme = "https"
 	default:
-		return "", fmt.Errorf("%q has the scheme %s; it must be http or https", raw, u.Scheme)
+		return "", fmt.Errorf("%q has the scheme %s; it must be http or https", raw, parsed.Scheme)
 	}
-	if u.RawQuery != "" || u.Fragment != "" || u.User != nil {
-		return "", fmt.Errorf("%q may contain only a scheme, host, port and path", u.Redacted())
+
+	if parsed.RawQuery != "" || parsed.Fragment != "" || parsed.User != nil {
+		return "", fmt.Errorf("%q may contain only a scheme, host, port and path", parsed.Redacted())
 	}
-	return u.Scheme + "://" + u.Host + strings.TrimRight(u.EscapedPath(), "/"), nil
+	return parsed.Scheme + "://" + parsed.Host + strings.TrimRight(parsed.EscapedPath(), "/"), nil
 }
 
 // sanitizedHostname returns the host name in a form that is a valid agent name.

@@ -30,26 +30,29 @@ func (j *Job[In]) ContinueAsNew(ctx context.Context, args In) error {
 	if at == nil {
 		return Permanent(errors.New("agent: ContinueAsNew requires the context of a job's handler; calls cannot continue as new"))
 	}
-	s := &at.steps
+
+	steps := &at.steps
 	from := findCaller(ctx)
 	if from == fromStepFunction {
-		return s.failJob(ctx, "", "ContinueAsNew %w", errNested)
+		return steps.failJob(ctx, "", "ContinueAsNew %w", errNested)
 	}
+
 	next, err := encodeContinuation(args)
 	if err != nil {
-		return s.failJob(ctx, "", "the payload for ContinueAsNew %w", err)
+		return steps.failJob(ctx, "", "the payload for ContinueAsNew %w", err)
 	}
 	// On a JSON connection, the cluster would take null to mean that the payload stays the same.
-	if string(next.Payload) == "null" && string(orJSONNull(s.dispatch.Payload)) != "null" {
-		return s.failJob(ctx, "", "ContinueAsNew cannot replace a payload with null; pass a struct or an empty value instead")
+	if string(next.Payload) == "null" && string(orJSONNull(steps.dispatch.Payload)) != "null" {
+		return steps.failJob(ctx, "", "ContinueAsNew cannot replace a payload with null; pass a struct or an empty value instead")
 	}
-	if !s.beginContinuation() {
-		return s.awaitEnd()
+
+	if !steps.beginContinuation() {
+		return steps.awaitEnd()
 	}
-	if !s.finishContinuation(s.request(at.ctx, wire.Step{Continue: next}, nil)) {
-		return s.awaitEnd()
+	if !steps.finishContinuation(steps.request(at.ctx, wire.Step{Continue: next}, nil)) {
+		return steps.awaitEnd()
 	}
-	s.hasContinued.Store(from == fromHandlerGoroutine)
+	steps.hasContinued.Store(from == fromHandlerGoroutine)
 	return nil
 }
 
@@ -74,6 +77,7 @@ func (s *stepState) beginContinuation() bool {
 	if s.isFinishing {
 		return false
 	}
+
 	s.isFinishing = true
 	s.hasSucceeded = true
 	s.noteProgress()
@@ -81,11 +85,13 @@ func (s *stepState) beginContinuation() bool {
 	for _, c := range s.calls {
 		c.isShielded = true // the handler can no longer clean up, so a cancellation goes to the next round
 	}
+
 	s.awaitFunctionSteps()
 	s.endIfStopped()
 	if s.end.err != nil {
 		return false
 	}
+
 	s.end.holds++
 	s.end.isShielded = s.shieldsCleanup()
 	s.endLocked(ErrSuspended)

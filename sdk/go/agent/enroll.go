@@ -41,41 +41,46 @@ func (a *Agent) currentCredentials(ctx context.Context) (*credentials, error) {
 	if err != nil || !isJoin {
 		return &credentials{secret: secret, namespace: a.cfg.Namespace, http: a.cfg.HTTP}, err
 	}
+
 	a.joinMu.Lock()
 	defer a.joinMu.Unlock()
 	old := a.joinCredentials.Load()
 	if old != nil && old.joinToken == secret {
 		return old, nil
 	}
-	c := &credentials{namespace: cmp.Or(a.cfg.Namespace, join.Namespace), http: a.cfg.HTTP, joinToken: secret}
-	if c.namespace != join.Namespace {
-		return c, &RejectedError{Code: "invalid_join_token", Message: fmt.Sprintf("the join token is for namespace %q, not %q; remove the namespace setting", join.Namespace, c.namespace)}
+
+	creds := &credentials{namespace: cmp.Or(a.cfg.Namespace, join.Namespace), http: a.cfg.HTTP, joinToken: secret}
+	if creds.namespace != join.Namespace {
+		return creds, &RejectedError{Code: "invalid_join_token", Message: fmt.Sprintf("the join token is for namespace %q, not %q; remove the namespace setting", join.Namespace, creds.namespace)}
 	}
 	for _, addr := range a.cfg.Addrs {
 		if err := trust.RequireHTTPS(addr); err != nil && join.CAFingerprint != "" {
-			return c, &RejectedError{Code: "invalid_join_token", Message: "the join token pins the cluster's CA, but the agent " + err.Error()}
+			return creds, &RejectedError{Code: "invalid_join_token", Message: "the join token pins the cluster's CA, but the agent " + err.Error()}
 		}
 	}
+
 	if old != nil {
-		c.secret = old.secret
+		creds.secret = old.secret
 	} else {
-		c.secret, err = loadOrCreateKey(a.cfg.KeyFile)
+		creds.secret, err = loadOrCreateKey(a.cfg.KeyFile)
 		if err != nil {
-			return c, &RejectedError{Code: "invalid_key_file", Message: "cannot use the key file: " + err.Error()}
+			return creds, &RejectedError{Code: "invalid_key_file", Message: "cannot use the key file: " + err.Error()}
 		}
 	}
+
 	if join.CAFingerprint != "" && a.usesDefaultTrust {
-		c.caFingerprint = join.CAFingerprint
-		c.http, err = a.cfg.newHTTPClient(trust.ClusterTLS(join.CAFingerprint))
+		creds.caFingerprint = join.CAFingerprint
+		creds.http, err = a.cfg.newHTTPClient(trust.ClusterTLS(join.CAFingerprint))
 		if err != nil {
-			return c, err
+			return creds, err
 		}
 	}
+
 	if old == nil && a.hasOwnName {
 		a.log.WarnContext(ctx, "the name is ignored, because an agent with a join token is named after its ID", "name", a.cfg.Name)
 	}
-	a.joinCredentials.Store(c)
-	return c, nil
+	a.joinCredentials.Store(creds)
+	return creds, nil
 }
 
 // httpClient returns the client for connecting to nodes.
@@ -93,6 +98,7 @@ func loadOrCreateKey(path string) (string, error) {
 	if path == "" {
 		return key, nil
 	}
+
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return key, atomicfs.WriteFile(path, []byte(key+"\n"))
@@ -106,10 +112,10 @@ func loadOrCreateKey(path string) (string, error) {
 
 // enroll enrolls the agent's key at the node at addr. It returns an error while approval is pending.
 // It is safe to repeat.
-func (a *Agent) enroll(ctx context.Context, addr string, c *credentials) error {
-	keyID, hash := token.Hash(c.secret)
+func (a *Agent) enroll(ctx context.Context, addr string, creds *credentials) error {
+	keyID, hash := token.Hash(creds.secret)
 	body, err := json.Marshal(api.EnrollRequest{
-		JoinToken: c.joinToken,
+		JoinToken: creds.joinToken,
 		Agent:     a.cfg.ID,
 		KeyHash:   hex.EncodeToString(hash),
 		Ephemeral: a.cfg.KeyFile == "",
@@ -117,6 +123,7 @@ func (a *Agent) enroll(ctx context.Context, addr string, c *credentials) error {
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, addr+"/v1/enrollments", bytes.NewReader(body))
@@ -125,7 +132,8 @@ func (a *Agent) enroll(ctx context.Context, addr string, c *credentials) error {
 	}
 	req.Header.Set("Content-Type", "application/json")
 	req.Close = true // the agent sends no further requests on this connection
-	resp, err := c.http.Do(req)
+
+	resp, err := creds.http.Do(req)
 	if err != nil {
 		return explainDialError(addr, err)
 	}
@@ -133,13 +141,15 @@ func (a *Agent) enroll(ctx context.Context, addr string, c *credentials) error {
 	if resp.StatusCode != http.StatusOK {
 		return explainHandshakeError(addr, resp, nil)
 	}
+
 	var enrollment job.Enrollment
 	if err := json.NewDecoder(io.LimitReader(resp.Body, 1<<20)).Decode(&enrollment); err != nil {
 		return fmt.Errorf("enroll at %s: %w", addr, err)
 	}
 	if enrollment.State != job.EnrollmentApproved {
-		return fmt.Errorf("waiting for approval of key %s; an administrator must run `orrery agent enrollment approve %s --namespace %s`", keyID, a.cfg.ID, c.namespace)
+		return fmt.Errorf("waiting for approval of key %s; an administrator must run `orrery agent enrollment approve %s --namespace %s`",
+			keyID, a.cfg.ID, creds.namespace)
 	}
-	a.log.InfoContext(ctx, "enrolled", "key_id", keyID, "namespace", c.namespace)
+	a.log.InfoContext(ctx, "enrolled", "key_id", keyID, "namespace", creds.namespace)
 	return nil
 }

@@ -171,34 +171,35 @@ const (
 // toWireFailure converts a handler's error to its protocol form.
 func toWireFailure(err error) *wire.Failure {
 	err = usableError(err)
-	f := &wire.Failure{Kind: "error", Message: truncateText(err.Error(), maxErrorMessageBytes)}
+	failure := &wire.Failure{Kind: "error", Message: truncateText(err.Error(), maxErrorMessageBytes)}
+
 	if e, ok := errors.AsType[*Error](err); ok {
-		f.Kind = cmp.Or(truncateText(strings.TrimSpace(e.Kind), maxErrorKindBytes), f.Kind)
-		f.ExitCode = e.ExitCode
-		f.HTTPStatus = e.HTTPStatus
+		failure.Kind = cmp.Or(truncateText(strings.TrimSpace(e.Kind), maxErrorKindBytes), failure.Kind)
+		failure.ExitCode = e.ExitCode
+		failure.HTTPStatus = e.HTTPStatus
 	}
 	if p, ok := errors.AsType[*panicError](err); ok {
-		f.Kind = "panic"
-		f.Stack = truncateText(string(p.stack), maxStackBytes)
+		failure.Kind = "panic"
+		failure.Stack = truncateText(string(p.stack), maxStackBytes)
 	}
 	if _, ok := errors.AsType[*permanentError](err); ok || errors.Is(err, currentjob.ErrDuplicate) {
-		f.Permanent = true
+		failure.Permanent = true
 	}
 	if _, ok := errors.AsType[*wire.NotStartedError](err); ok {
-		f.BaseKinds = []string{wire.KindNotStarted}
+		failure.BaseKinds = []string{wire.KindNotStarted}
 	}
 	if a, ok := errors.AsType[*attributedError](err); ok {
-		f.Step = a.step
+		failure.Step = a.step
 	}
 	if r, ok := errors.AsType[*retryAfterError](err); ok {
 		// Round the delay up to at least 1 ms. The cluster treats zero as "not set" and would use
 		// the delay from the job's retry policy.
-		f.RetryAfterMillis = max(1, ceilMillis(r.delay))
-		if f.Permanent {
+		failure.RetryAfterMillis = max(1, ceilMillis(r.delay))
+		if failure.Permanent {
 			unused.Warn("RetryAfter is ignored, because the error is permanent")
 		}
 	}
-	return f
+	return failure
 }
 
 // setErrorOutcome fills in the result of an attempt whose handler returned err. The cause argument
@@ -213,40 +214,41 @@ func toWireFailure(err error) *wire.Failure {
 //
 // The next heartbeat then omits the attempt, so the cluster records it as lost. A lost attempt does
 // not count toward the job's maximum number of attempts. An error from MayStillRun is always reported.
-func setErrorOutcome(r *wire.Result, cause, err error) bool {
+func setErrorOutcome(result *wire.Result, cause, err error) bool {
 	err = usableError(err)
 	remote, mayStillRun := errors.AsType[*mayStillRunError](err)
 	if mayStillRun {
-		r.Unknown = &wire.UnknownOutcome{MayRunMillis: ceilMillis(max(0, time.Until(remote.until)))}
+		result.Unknown = &wire.UnknownOutcome{MayRunMillis: ceilMillis(max(0, time.Until(remote.until)))}
 	}
+
 	switch {
 	case mayStillRun && !errors.Is(cause, ErrTimeout) && !errors.Is(cause, ErrCancelled):
-		r.Outcome = "failed"
-		r.Error = toWireFailure(err)
+		result.Outcome = "failed"
+		result.Error = toWireFailure(err)
 	case errors.Is(err, ErrLeaseLost):
 		return false
 	case errors.Is(cause, ErrTimeout):
-		r.Outcome = "timed_out"
-		r.Error = toWireFailure(err)
-		r.Error.Kind = "timeout"
+		result.Outcome = "timed_out"
+		result.Error = toWireFailure(err)
+		result.Error.Kind = "timeout"
 		if !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, ErrTimeout) {
-			r.Error.Message = truncateText(ErrTimeout.Error()+": "+r.Error.Message, maxErrorMessageBytes)
+			result.Error.Message = truncateText(ErrTimeout.Error()+": "+result.Error.Message, maxErrorMessageBytes)
 		} else {
-			r.Error.Message = ErrTimeout.Error()
+			result.Error.Message = ErrTimeout.Error()
 		}
 	case errors.Is(cause, ErrCancelled):
-		r.Outcome = "cancelled"
-		r.Error = toWireFailure(err)
-		r.Error.Kind = "cancelled"
-		r.Error.Message = truncateText(cause.Error(), maxErrorMessageBytes)
-		r.Error.Permanent = false
-		r.Error.RetryAfterMillis = 0
+		result.Outcome = "cancelled"
+		result.Error = toWireFailure(err)
+		result.Error.Kind = "cancelled"
+		result.Error.Message = truncateText(cause.Error(), maxErrorMessageBytes)
+		result.Error.Permanent = false
+		result.Error.RetryAfterMillis = 0
 	case errors.Is(cause, ErrLeaseLost), errors.Is(cause, ErrDropped):
 		return false
 	case errors.Is(cause, ErrStopped) && !isOutcomeKnown(err):
 		return false
 	default:
-		setHandlerError(r, err)
+		setHandlerError(result, err)
 	}
 	return true
 }
@@ -259,31 +261,32 @@ func isOutcomeKnown(err error) bool {
 }
 
 // setHandlerError fills in the result of an attempt that its own handler ended with err.
-func setHandlerError(r *wire.Result, err error) {
-	r.Error = toWireFailure(err)
+func setHandlerError(result *wire.Result, err error) {
+	result.Error = toWireFailure(err)
 	snooze, isSnooze := errors.AsType[*snoozeError](err)
 	switch {
-	case !isSnooze || r.Error.Permanent:
-		r.Outcome = "failed"
-	case r.Error.Kind == wire.KindNotReady:
-		r.Outcome = "not_ready"
+	case !isSnooze || result.Error.Permanent:
+		result.Outcome = "failed"
+	case result.Error.Kind == wire.KindNotReady:
+		result.Outcome = "not_ready"
 	default:
-		r.Outcome = "snoozed"
-		r.SnoozeMillis = int64(job.DurationOf(snooze.delay))
-		if r.Error.Kind == "error" {
-			r.Error.Kind = "snoozed"
+		result.Outcome = "snoozed"
+		result.SnoozeMillis = int64(job.DurationOf(snooze.delay))
+		if result.Error.Kind == "error" {
+			result.Error.Kind = "snoozed"
 		}
 	}
 }
 
-// truncateText returns s as valid UTF-8 of at most n bytes. A truncated string ends with a note of
+// truncateText returns text as valid UTF-8 of at most maxBytes bytes. A truncated string ends with a note of
 // its original length.
-func truncateText(s string, n int) string {
-	s = strings.ToValidUTF8(s, "\uFFFD")
-	if len(s) <= n {
-		return s
+func truncateText(text string, maxBytes int) string {
+	text = strings.ToValidUTF8(text, "\uFFFD")
+	if len(text) <= maxBytes {
+		return text
 	}
-	cut := fmt.Sprintf("… (%d bytes total)", len(s))
-	keep := max(0, n-len(cut))
-	return strings.ToValidUTF8(s[:keep], "") + cut
+
+	note := fmt.Sprintf("… (%d bytes total)", len(text))
+	keep := max(0, maxBytes-len(note))
+	return strings.ToValidUTF8(text[:keep], "") + note
 }

@@ -82,35 +82,35 @@ type executor struct {
 
 // handleDispatch queues or starts a dispatched attempt. A duplicate dispatch is acknowledged again
 // but otherwise ignored.
-func (e *executor) handleDispatch(d *wire.Dispatch) {
+func (e *executor) handleDispatch(dispatch *wire.Dispatch) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 
-	e.highestDispatchSeq = max(e.highestDispatchSeq, d.DispatchSeq)
-	ack := wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}}
-	newest := e.newestAttemptByJob[d.Job]
+	e.highestDispatchSeq = max(e.highestDispatchSeq, dispatch.DispatchSeq)
+	ack := wire.Message{Ack: &wire.Ack{Job: dispatch.Job, Fence: dispatch.Fence}}
+	newest := e.newestAttemptByJob[dispatch.Job]
 	switch {
-	case e.findAttempt(d.Job, d.Fence) != nil, e.recentlyRemoved.has(*ack.Ack):
+	case e.findAttempt(dispatch.Job, dispatch.Fence) != nil, e.recentlyRemoved.has(*ack.Ack):
 		e.sendQueue.queueControl(ack)
 		return
-	case newest != nil && newest.fence() > d.Fence:
+	case newest != nil && newest.fence() > dispatch.Fence:
 		return // superseded by a newer attempt
 	case e.draining:
-		e.sendReject(d.Job, d.Fence, "the agent is draining")
+		e.sendReject(dispatch.Job, dispatch.Fence, "the agent is draining")
 		return
-	case job.LookupType(e.handlers, d.Type) == nil:
-		e.sendReject(d.Job, d.Fence, fmt.Sprintf("the agent has no handler for the type %q", d.Type))
+	case job.LookupType(e.handlers, dispatch.Type) == nil:
+		e.sendReject(dispatch.Job, dispatch.Fence, fmt.Sprintf("the agent has no handler for the type %q", dispatch.Type))
 		return
 	}
 
-	at := newAttempt(d, e)
+	at := newAttempt(dispatch, e)
 	at.receivedAt = e.now()
 	// The deadline counts from the last acknowledged heartbeat, so a delay in delivering the dispatch cannot
 	// extend it.
-	if d.StartWithinMillis > 0 {
-		at.startDeadline = e.lease.renewedAt.Add(durationFromMillis(d.StartWithinMillis))
-	} else if d.StartWithinMillis < 0 {
-		at.startDeadline = e.lease.renewedAt.Add(-durationFromMillis(-d.StartWithinMillis))
+	if dispatch.StartWithinMillis > 0 {
+		at.startDeadline = e.lease.renewedAt.Add(durationFromMillis(dispatch.StartWithinMillis))
+	} else if dispatch.StartWithinMillis < 0 {
+		at.startDeadline = e.lease.renewedAt.Add(-durationFromMillis(-dispatch.StartWithinMillis))
 	}
 
 	// A new attempt means that the cluster has abandoned all older attempts of the job, so revoke
@@ -130,8 +130,8 @@ func (e *executor) handleDispatch(d *wire.Dispatch) {
 		old = next
 	}
 
-	at.olderAttempt = e.newestAttemptByJob[d.Job] // revoke may have removed newest
-	e.newestAttemptByJob[d.Job] = at
+	at.olderAttempt = e.newestAttemptByJob[dispatch.Job] // revoke may have removed newest
+	e.newestAttemptByJob[dispatch.Job] = at
 	e.sendQueue.queueControl(wire.Message{Ack: &at.dispatchAck})
 
 	if stillRunning != nil {
@@ -165,17 +165,19 @@ func (e *executor) claimNextAttempt() *attempt {
 	}
 
 	now := e.now()
-	late := func(at *attempt) bool { return !at.startDeadline.IsZero() && now.After(at.startDeadline) }
+	isLate := func(at *attempt) bool { return !at.startDeadline.IsZero() && now.After(at.startDeadline) }
 	// Take the first attempt that has a valid lease. While the agent is disconnected, skip attempts
 	// that have missed their start deadline. The agent must reject those attempts, and it needs a
 	// connection to do so.
-	at := e.startQueue.takeFirst(func(at *attempt) bool { return e.lease.validAt(at.leaseDuration, now) && (e.connected || !late(at)) })
+	at := e.startQueue.takeFirst(func(at *attempt) bool {
+		return e.lease.validAt(at.leaseDuration, now) && (e.connected || !isLate(at))
+	})
 	if at == nil {
 		e.requestHeartbeat()
 		return nil
 	}
 
-	if late(at) {
+	if isLate(at) {
 		// The attempt missed its start deadline, for example because the agent or the node was
 		// paused. Other jobs may have used up the rate limit in the meantime, so starting the
 		// attempt now could exceed the limit. Reject it instead.
@@ -305,25 +307,25 @@ func (e *executor) withAttempt(id job.ID, fence job.Fence, f func(*attempt)) {
 }
 
 // handleCancel cancels or revokes an attempt at the cluster's request.
-func (e *executor) handleCancel(c *wire.Cancel) {
+func (e *executor) handleCancel(cancel *wire.Cancel) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 
-	at := e.findAttempt(c.Job, c.Fence)
+	at := e.findAttempt(cancel.Job, cancel.Fence)
 	switch {
 	case at == nil:
-	case c.Revoked:
+	case cancel.Revoked:
 		e.revoke(at)
 		e.notifyWaiters()
 	case at.phase == phaseRunning:
-		at.cancelHandler(&stopCause{sentinel: ErrCancelled, reason: c.Reason})
+		at.cancelHandler(&stopCause{sentinel: ErrCancelled, reason: cancel.Reason})
 	case at.phase == phaseQueued:
 		// No handler will run to report the cancellation, so report it here.
 		e.removeFromQueue(at)
-		r := &wire.Result{Job: c.Job, Fence: c.Fence}
-		cause := &stopCause{sentinel: ErrCancelled, reason: c.Reason}
-		setErrorOutcome(r, cause, cause)
-		e.addResultToOutbox(at, r)
+		result := &wire.Result{Job: cancel.Job, Fence: cancel.Fence}
+		cause := &stopCause{sentinel: ErrCancelled, reason: cancel.Reason}
+		setErrorOutcome(result, cause, cause)
+		e.addResultToOutbox(at, result)
 	}
 }
 
@@ -440,12 +442,12 @@ func (e *executor) forEachAttempt(f func(*attempt)) {
 // lease. Otherwise, the cluster could dispatch the job to another agent before the handler has
 // stopped.
 func (e *executor) listAssignedAndUnacked() (assigned, outbox []wire.AssignedAttempt) {
-	var done []*attempt
+	var finished []*attempt
 	e.forEachAttempt(func(at *attempt) {
 		switch {
 		case at.revoked.Load() && at.phase != phaseRunning:
 		case at.phase == phaseFinished:
-			done = append(done, at)
+			finished = append(finished, at)
 		default:
 			assigned = append(assigned, wire.AssignedAttempt{
 				Job:        at.id(),
@@ -455,8 +457,8 @@ func (e *executor) listAssignedAndUnacked() (assigned, outbox []wire.AssignedAtt
 		}
 	})
 
-	sortByOutboxSeq(done)
-	for _, at := range done {
+	sortByOutboxSeq(finished)
+	for _, at := range finished {
 		outbox = append(outbox, wire.AssignedAttempt{Job: at.id(), Fence: at.fence()})
 	}
 	return assigned, outbox

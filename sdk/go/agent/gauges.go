@@ -25,6 +25,7 @@ func (s *gaugeSampler) sample() map[string]float64 {
 	if s.read == nil {
 		return nil
 	}
+
 	if s.pending == nil {
 		result := make(chan map[string]float64, 1)
 		s.pending = result
@@ -33,6 +34,7 @@ func (s *gaugeSampler) sample() map[string]float64 {
 			runCallback(s.log, "Gauges", func() { result <- maps.Clone(s.read()) })
 		}()
 	}
+
 	select {
 	case s.latest = <-s.pending:
 		s.pending = nil

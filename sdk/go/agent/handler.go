@@ -60,17 +60,18 @@ type HandlerFunc func(ctx context.Context, j *RawJob) (any, error)
 //   - The task sets Collect, whose jobs have a list of payloads instead of an In.
 //   - Run or Close has been called.
 func Handle[In, Out any, T task.Definition[In, Out] | string](a *Agent, t T, fn func(ctx context.Context, j *Job[In]) (Out, error)) {
-	d, isDefinition := any(t).(task.Definition[In, Out])
+	definition, isDefinition := any(t).(task.Definition[In, Out])
 	if name, ok := any(t).(string); ok {
-		d.Type = name
+		definition.Type = name
 	}
-	if d.Collect != nil {
-		panic("agent: the task " + d.Type + " sets Collect, so its handler receives a list; handle a second definition with a slice payload and no Collect")
+	if definition.Collect != nil {
+		panic("agent: the task " + definition.Type + " sets Collect, so its handler receives a list; handle a second definition with a slice payload and no Collect")
 	}
 	if fn == nil {
-		panic("agent: the handler for job type " + d.Type + " is nil")
+		panic("agent: the handler for job type " + definition.Type + " is nil")
 	}
-	a.registerHandler(d.Type, d.Queue, func(ctx context.Context, raw *RawJob) (any, error) {
+
+	a.registerHandler(definition.Type, definition.Queue, func(ctx context.Context, raw *RawJob) (any, error) {
 		j := &Job[In]{RawJob: raw}
 		if err := decodePayload(raw, &j.Args); err != nil {
 			return nil, err
@@ -80,6 +81,7 @@ func Handle[In, Out any, T task.Definition[In, Out] | string](a *Agent, t T, fn 
 				return nil, err
 			}
 		}
+
 		if raw.hasAttempt() && raw.Traceparent != raw.attempt.rawJob.Traceparent {
 			ctx = context.WithValue(ctx, traceparentKey{}, raw.Traceparent)
 		}
@@ -94,6 +96,7 @@ func (a *Agent) registerHandler(typ, queue string, h HandlerFunc) {
 	if detail := job.ValidateName(queue); queue != "" && detail != "" {
 		panic(fmt.Sprintf("agent: the queue %q of job type %s %s", queue, typ, detail))
 	}
+
 	a.setUp("Handle", func() {
 		if _, ok := a.handlers[typ]; ok {
 			panic("agent: job type " + typ + " already has a handler")
@@ -129,6 +132,7 @@ func decodePayload(j *RawJob, args any) error {
 			return nil
 		}
 	}
+
 	if len(j.PayloadBytes) > 0 {
 		return Permanent(badPayload(errors.New("is raw bytes, but the handler expects JSON")))
 	}
@@ -145,6 +149,7 @@ func rejectUnknownFields[In any](payload []byte, args In) error {
 	if unknown == nil {
 		return nil
 	}
+
 	// A MarshalJSON method may add computed fields, which no version of the handler decodes.
 	if own, err := json.Marshal(&args); err == nil && decodeStrictly[In](own) != nil {
 		return nil //nolint:nilerr // the type cannot decode its own output strictly
@@ -193,25 +198,26 @@ func jsonTypeName(kind string) string {
 	}
 }
 
-// encodeResult stores a handler's return value in r. It returns a permanent error if the value is
+// encodeResult stores a handler's return value in result. It returns a permanent error if the value is
 // too large or cannot be encoded.
-func encodeResult(r *wire.Result, out any) (err error) {
+func encodeResult(result *wire.Result, out any) (err error) {
 	defer func() {
 		if v := recover(); v != nil { // from a MarshalJSON method
 			err = Permanent(&Error{Kind: "bad_result", Message: fmt.Sprint("the result cannot be encoded: panic: ", v)})
 		}
 	}()
+
 	switch v := out.(type) {
 	case nil:
 		return nil
 	case wire.UnusableResult:
 		return errors.New(string(v))
 	case []byte:
-		r.ResultBytes = v
+		result.ResultBytes = v
 	case job.JSON:
-		r.Result = slices.Clone(v) // if the handler reused its buffer, the JSON could become invalid after the check
+		result.Result = slices.Clone(v) // if the handler reused its buffer, the JSON could become invalid after the check
 	case json.RawMessage:
-		r.Result = slices.Clone(job.JSON(v))
+		result.Result = slices.Clone(job.JSON(v))
 	default:
 		text, err := jsonvalue.Encode(out)
 		if err != nil {
@@ -221,30 +227,31 @@ func encodeResult(r *wire.Result, out any) (err error) {
 				Err:     err,
 			})
 		}
-		r.Result = text
+		result.Result = text
 	}
-	return removeInvalidResult(r)
+	return removeInvalidResult(result)
 }
 
-// removeInvalidResult checks the result in r against the limits that nodes enforce. If the result is
-// invalid, it removes the result from r and returns a permanent error.
-func removeInvalidResult(r *wire.Result) error {
-	if n := len(r.Result) + len(r.ResultBytes); n > job.MaxPayloadBytes {
-		r.Result, r.ResultBytes = nil, nil
+// removeInvalidResult checks a result's value against the limits that nodes enforce. If the value is
+// invalid, it removes the value and returns a permanent error.
+func removeInvalidResult(result *wire.Result) error {
+	if n := len(result.Result) + len(result.ResultBytes); n > job.MaxPayloadBytes {
+		result.Result, result.ResultBytes = nil, nil
 		return Permanent(&Error{Kind: "result_too_large", Message: fmt.Sprintf("the result is %d bytes; the limit is %d", n, job.MaxPayloadBytes)})
 	}
-	if len(r.Result) == 0 {
+	if len(result.Result) == 0 {
 		return nil
 	}
+
 	// Validate the result before sending it. Raw JSON from the handler may be malformed, and an
 	// encoded value may be nested too deeply. The node would reject a frame with such a result, and
 	// the agent would keep resending that frame.
-	if !r.Result.Valid() {
-		r.Result = nil
+	if !result.Result.Valid() {
+		result.Result = nil
 		return Permanent(&Error{Kind: "bad_result", Message: "the result is not valid JSON in UTF-8"})
 	}
-	if d := r.Result.Depth(); d > job.MaxJSONDepth {
-		r.Result = nil
+	if d := result.Result.Depth(); d > job.MaxJSONDepth {
+		result.Result = nil
 		return Permanent(&Error{Kind: "bad_result", Message: fmt.Sprintf("the result is nested %d levels deep; the limit is %d", d, job.MaxJSONDepth)})
 	}
 	return nil

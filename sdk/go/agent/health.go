@@ -27,6 +27,7 @@ func (a *Agent) startHealthServer(ctx context.Context) (stop func(), err error) 
 	if err != nil {
 		return nil, fmt.Errorf("agent: cannot serve the readiness check: %w; choose another health address", err)
 	}
+
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
 		if a.Ready() {
@@ -35,6 +36,7 @@ func (a *Agent) startHealthServer(ctx context.Context) (stop func(), err error) 
 			http.Error(w, "the agent is disconnected or draining", http.StatusServiceUnavailable)
 		}
 	})
+
 	server := &http.Server{Handler: mux, ReadTimeout: 10 * time.Second}
 	done := make(chan struct{})
 	go func() {

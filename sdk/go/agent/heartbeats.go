@@ -81,6 +81,7 @@ func (a *Agent) runHeartbeats(ctx context.Context) {
 	gauges := gaugeSampler{read: a.cfg.Gauges, log: a.log}
 	var closers sync.WaitGroup
 	defer closers.Wait()
+
 	for {
 		select {
 		case <-ctx.Done():
@@ -88,17 +89,17 @@ func (a *Agent) runHeartbeats(ctx context.Context) {
 		case <-a.tickRequested:
 		case <-timer.C:
 		}
-		s, t := a.currentSession.Load(), a.executor.runPeriodicChecks()
-		if t.heartbeatDue {
+		current, actions := a.currentSession.Load(), a.executor.runPeriodicChecks()
+		if actions.heartbeatDue {
 			a.executor.sendHeartbeat(a.collectGauges(&gauges))
 		}
-		if s != nil {
-			wasOverdue := s.heartbeatAckOverdue.Swap(t.nodeUnresponsive)
-			if t.nodeUnresponsive && !wasOverdue {
-				closers.Go(func() { s.closeIfUnresponsive(ctx) })
+		if current != nil {
+			wasOverdue := current.heartbeatAckOverdue.Swap(actions.nodeUnresponsive)
+			if actions.nodeUnresponsive && !wasOverdue {
+				closers.Go(func() { current.closeIfUnresponsive(ctx) })
 			}
 		}
-		timer.Reset(t.nextTickIn)
+		timer.Reset(actions.nextTickIn)
 	}
 }
 
@@ -157,6 +158,7 @@ func (e *executor) runPeriodicChecks() heartbeatActions {
 			})
 		}
 	}
+
 	if len(e.newestAttemptByJob) > 0 {
 		e.heartbeatState.idleTickCount = 0
 	} else {
@@ -184,13 +186,16 @@ func (e *executor) checkRunningAttempt(at *attempt, now time.Time) {
 		at.leaseLost = true
 		e.notifyLeaseChange()
 		at.cancelHandler(&stopCause{sentinel: ErrLeaseLost})
-		e.log.With(at.rawJob.traceAttr()).Warn("lease expired; cancelling the attempt", "job_id", int64(at.id()), "fence", uint64(at.fence()))
+		e.log.With(at.rawJob.traceAttr()).Warn("lease expired; cancelling the attempt",
+			"job_id", int64(at.id()), "fence", uint64(at.fence()))
 	}
+
 	e.checkStuckHandler(at, now)
 	at.queuePendingProgress()
 	if !e.connected {
 		return
 	}
+
 	if ran := now.Sub(at.startedAt); !at.startSent && ran >= startReportDelay && !at.revoked.Load() {
 		at.startSent = true
 		e.sendQueue.queueControl(wire.Message{Start: &wire.AttemptStarted{
@@ -204,25 +209,25 @@ func (e *executor) checkRunningAttempt(at *attempt, now time.Time) {
 
 // planNextTick decides whether a heartbeat is due and when to tick next.
 func (e *executor) planNextTick(now time.Time) heartbeatActions {
-	t := heartbeatActions{nextTickIn: idleTickInterval}
+	actions := heartbeatActions{nextTickIn: idleTickInterval}
 	if e.connected {
 		interval := e.lease.heartbeatInterval
-		t.nextTickIn = interval
-		since := now.Sub(e.lease.lastHeartbeatAt)
-		dueEarly := e.heartbeatState.earlySendRequested && since >= minHeartbeatInterval
-		t.heartbeatDue = since >= interval || dueEarly || e.heartbeatState.immediateSendRequested
-		if !t.heartbeatDue {
-			t.nextTickIn = interval - since
+		actions.nextTickIn = interval
+		sinceHeartbeat := now.Sub(e.lease.lastHeartbeatAt)
+		dueEarly := e.heartbeatState.earlySendRequested && sinceHeartbeat >= minHeartbeatInterval
+		actions.heartbeatDue = sinceHeartbeat >= interval || dueEarly || e.heartbeatState.immediateSendRequested
+		if !actions.heartbeatDue {
+			actions.nextTickIn = interval - sinceHeartbeat
 		}
 		sent, unacked := e.lease.oldestUnackedSentAt()
-		t.nodeUnresponsive = e.heartbeatTimedOut(now, unacked && now.Sub(sent) >= max(interval, time.Second))
+		actions.nodeUnresponsive = e.heartbeatTimedOut(now, unacked && now.Sub(sent) >= max(interval, time.Second))
 	}
 	if e.heartbeatState.idleTickCount < idleTicksBeforeSleep || e.heartbeatState.earlySendRequested || !e.heartbeatState.ackOverdueSince.IsZero() {
-		t.nextTickIn = min(t.nextTickIn, busyTickInterval, max(e.lease.safetyMargin/4, 10*time.Millisecond))
+		actions.nextTickIn = min(actions.nextTickIn, busyTickInterval, max(e.lease.safetyMargin/4, 10*time.Millisecond))
 	} else {
 		e.heartbeatState.ticksPaused = true
 	}
-	return t
+	return actions
 }
 
 // heartbeatTimedOut reports whether a heartbeat acknowledgment has been overdue for at least
@@ -286,9 +291,11 @@ func (e *executor) handleHeartbeatAck(beat *wire.HeartbeatAck) {
 	defer e.mu.Unlock()
 	e.highestDispatchSeq = max(e.highestDispatchSeq, beat.DispatchSeq)
 	e.revokeListed(beat.RevokedAttempts) // revoke before renewing the lease, so that a revoked attempt cannot start
+
 	if now := e.now(); !e.lease.validAt(0, now) {
 		e.lastHandlerStartAt = now // restart the maxSlotWait timer, because no handler could start while the lease was invalid
 	}
+
 	e.lease.handleAck(beat.HeartbeatSeq)
 	e.extendLeases(beat.Leases)
 	e.probeAwaited(beat.AwaitedTypes)
@@ -299,15 +306,17 @@ func (e *executor) handleHeartbeatAck(beat *wire.HeartbeatAck) {
 
 // handleWelcome starts a session. The sent argument is the time at which the agent sent its hello
 // message.
-func (e *executor) handleWelcome(w *wire.Welcome, sent time.Time) {
+func (e *executor) handleWelcome(welcome *wire.Welcome, sent time.Time) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.highestDispatchSeq = max(e.highestDispatchSeq, w.DispatchSeq)
-	e.clusterID = w.ClusterID
-	e.revokeListed(w.RevokedAttempts)
-	length, margin, heartbeat := leaseFromWelcome(w)
+	e.highestDispatchSeq = max(e.highestDispatchSeq, welcome.DispatchSeq)
+	e.clusterID = welcome.ClusterID
+	e.revokeListed(welcome.RevokedAttempts)
+
+	length, margin, heartbeat := leaseFromWelcome(welcome)
 	e.lease.startSession(length, margin, heartbeat, sent)
 	e.notifyLeaseChange()
+
 	e.connected = true
 	e.heartbeatState.earlySendRequested = false
 	e.heartbeatState.immediateSendRequested = true // the protocol requires a heartbeat immediately after the welcome
@@ -322,12 +331,12 @@ func (e *executor) handleWelcome(w *wire.Welcome, sent time.Time) {
 // handleNewLeader handles a welcome message that a new leader sends on an existing connection. The
 // new leader may not know what the agent sent to the old leader. handleNewLeader therefore resends
 // start reports, unacknowledged log lines and unacknowledged results.
-func (e *executor) handleNewLeader(w *wire.Welcome) {
+func (e *executor) handleNewLeader(welcome *wire.Welcome) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.highestDispatchSeq = max(e.highestDispatchSeq, w.DispatchSeq)
-	e.revokeListed(w.RevokedAttempts)
-	e.lease.updateDurations(leaseFromWelcome(w))
+	e.highestDispatchSeq = max(e.highestDispatchSeq, welcome.DispatchSeq)
+	e.revokeListed(welcome.RevokedAttempts)
+	e.lease.updateDurations(leaseFromWelcome(welcome))
 	e.notifyLeaseChange()
 	e.sendQueue.requeueResults(e.markAllForResend())
 	e.startQueuedAttempts()
@@ -376,6 +385,7 @@ func (e *executor) startDraining(reason string) {
 	if e.draining {
 		return
 	}
+
 	e.draining = true
 	e.sendQueue.queueControl(wire.Message{Drain: &wire.Drain{Reason: reason}})
 	e.rejectQueued("the agent is draining", func(*attempt) bool { return true })
@@ -383,10 +393,10 @@ func (e *executor) startDraining(reason string) {
 }
 
 // rejectQueued rejects the queued attempts for which the predicate returns true.
-func (e *executor) rejectQueued(reason string, which func(*attempt) bool) {
+func (e *executor) rejectQueued(reason string, matches func(*attempt) bool) {
 	var rejected []*attempt
 	e.forEachAttempt(func(at *attempt) {
-		if at.phase == phaseQueued && which(at) {
+		if at.phase == phaseQueued && matches(at) {
 			rejected = append(rejected, at)
 		}
 	})
@@ -407,7 +417,7 @@ func (e *executor) cancelAll() {
 	})
 }
 
-func (e *executor) countRunningAndUnacked() (runs, results int) {
+func (e *executor) countRunningAndUnacked() (running, unacked int) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.runningHandlerCount, e.outbox.resultCount

@@ -79,10 +79,10 @@ func (l *sessionLease) recordHeartbeat(now time.Time) uint64 {
 // The renewed lease starts at the time that the heartbeat was sent. If the heartbeat is not in
 // unackedHeartbeats, handleAck does nothing.
 func (l *sessionLease) handleAck(seq uint64) {
-	for i, h := range l.unackedHeartbeats {
-		if h.seq == seq {
-			if h.sentAt.After(l.renewedAt) {
-				l.renewedAt = h.sentAt
+	for i, heartbeat := range l.unackedHeartbeats {
+		if heartbeat.seq == seq {
+			if heartbeat.sentAt.After(l.renewedAt) {
+				l.renewedAt = heartbeat.sentAt
 			}
 			// Discard the earlier heartbeats too, because their acknowledgments could not extend the lease
 			// further.
@@ -108,8 +108,8 @@ func (l *sessionLease) oldestUnackedSentAt() (time.Time, bool) {
 // original expiry. The shorter duration applies only to later renewals.
 func (l *sessionLease) updateDurations(length, margin, heartbeat time.Duration) {
 	// If the duration is shortened twice, keep the grant that expires later.
-	if now := l.currentGrant(); length < l.duration && now.expiresAt(0).After(l.previousGrant.expiresAt(0)) {
-		l.previousGrant = now
+	if current := l.currentGrant(); length < l.duration && current.expiresAt(0).After(l.previousGrant.expiresAt(0)) {
+		l.previousGrant = current
 	}
 
 	l.duration = length
@@ -126,10 +126,10 @@ func (l *sessionLease) currentGrant() leaseGrant {
 // current lease and previousGrant, and returns the later one. The argument is the lease duration
 // from the job's spec.
 func (l *sessionLease) expiresAt(own time.Duration) time.Time {
-	now := l.currentGrant()
-	end := now.expiresAt(own)
-	if was := l.previousGrant.expiresAt(own); !l.previousGrant.grantedAt.IsZero() && was.After(end) {
-		end = was
+	current := l.currentGrant()
+	end := current.expiresAt(own)
+	if previousEnd := l.previousGrant.expiresAt(own); !l.previousGrant.grantedAt.IsZero() && previousEnd.After(end) {
+		end = previousEnd
 	}
 	return end
 }

@@ -51,9 +51,11 @@ func (w *lineWriter) Write(p []byte) (int, error) {
 			w.partialLine = w.partialLine[:0]
 		}
 	}
+
 	for len(w.partialLine) > maxLogLineBytes {
 		w.emitPartial(maxLogLineBytes)
 	}
+
 	switch {
 	case len(w.partialLine) == 0 && w.partialFlushTimer != nil:
 		w.partialFlushTimer.Stop()
@@ -92,6 +94,7 @@ func (w *lineWriter) Close() error {
 		w.partialFlushTimer.Stop()
 		w.partialFlushTimer = nil
 	}
+
 	if len(w.partialLine) > 0 {
 		w.emitLine(string(w.partialLine), false)
 		w.partialLine = w.partialLine[:0]

@@ -58,11 +58,11 @@ type logBuffer struct {
 }
 
 // appendLogLine implements handlerSink.
-func (at *attempt) appendLogLine(l wire.LogLine) {
-	if at.steps.logs.withhold(l) {
+func (at *attempt) appendLogLine(line wire.LogLine) {
+	if at.steps.logs.withhold(line) {
 		return
 	}
-	b, cost := &at.logBuffer, logLineSize(&l)
+	b, cost := &at.logBuffer, logLineSize(&line)
 	b.mu.Lock()
 	for b.unsentBytes+cost > maxUnsentLogBytes && !b.closed && at.waitForLogSpace() {
 	}
@@ -70,12 +70,13 @@ func (at *attempt) appendLogLine(l wire.LogLine) {
 		b.mu.Unlock()
 		return
 	}
+
 	b.lastLineSeq++
-	l.Seq = b.lastLineSeq
+	line.Seq = b.lastLineSeq
 	if len(b.retainedLines) == 1 {
 		b.retainedLines = slices.Grow(b.retainedLines, 11) // a job that logs two lines usually logs more
 	}
-	b.retainedLines = append(b.retainedLines, l)
+	b.retainedLines = append(b.retainedLines, line)
 	b.totalBytes += cost
 	b.unsentBytes += cost
 	b.enforceLimits()
@@ -105,6 +106,7 @@ func (at *attempt) waitForLogSpace() bool {
 	if disconnected == nil || at.ctx.Err() != nil {
 		return false
 	}
+
 	if b.spaceFreed == nil {
 		b.spaceFreed = make(chan struct{})
 	}
@@ -121,8 +123,8 @@ func (at *attempt) waitForLogSpace() bool {
 	}
 }
 
-// enforceLimits drops lines if the buffer exceeds its limit for sent or for unsent lines. The caller
-// holds b.mu.
+// enforceLimits drops lines if the buffer exceeds its limit for sent or for unsent lines, until three quarters
+// of that limit remain. The caller holds b.mu.
 func (b *logBuffer) enforceLimits() {
 	if sent := b.totalBytes - b.unsentBytes; sent > maxUnackedLogBytes {
 		n, _ := b.dropMiddleLines(0, b.sentLineCount, sent-maxUnackedLogBytes/4*3)
@@ -137,29 +139,32 @@ func (b *logBuffer) enforceLimits() {
 // dropMiddleLines removes about the given number of bytes from the middle of
 // retainedLines[from:to]. It returns the number of lines and bytes that it removed. The first line
 // after the gap records how much was dropped.
-func (b *logBuffer) dropMiddleLines(from, to, bytes int) (n, freed int) {
-	all := 0
+func (b *logBuffer) dropMiddleLines(from, to, wantBytes int) (n, freed int) {
+	totalBytes := 0
 	for i := from; i < to; i++ {
-		all += logLineSize(&b.retainedLines[i])
+		totalBytes += logLineSize(&b.retainedLines[i])
 	}
+
 	first, kept := from, 0
-	for first < to && kept+logLineSize(&b.retainedLines[first]) <= (all-bytes)/2 {
+	for first < to && kept+logLineSize(&b.retainedLines[first]) <= (totalBytes-wantBytes)/2 {
 		kept += logLineSize(&b.retainedLines[first])
 		first++
 	}
+
 	next := first
-	var cut, text int64
-	for next < to-1 && freed < bytes {
-		l := &b.retainedLines[next]
-		freed += logLineSize(l)
-		cut += l.DroppedLinesBefore + 1
-		text += l.DroppedBytesBefore + int64(len(l.Text))
+	var droppedLines, droppedBytes int64
+	for next < to-1 && freed < wantBytes {
+		line := &b.retainedLines[next]
+		freed += logLineSize(line)
+		droppedLines += line.DroppedLinesBefore + 1
+		droppedBytes += line.DroppedBytesBefore + int64(len(line.Text))
 		next++
 	}
+
 	n = next - first
 	if n > 0 {
-		b.retainedLines[next].DroppedLinesBefore += cut
-		b.retainedLines[next].DroppedBytesBefore += text
+		b.retainedLines[next].DroppedLinesBefore += droppedLines
+		b.retainedLines[next].DroppedBytesBefore += droppedBytes
 		b.retainedLines = slices.Delete(b.retainedLines, first, next)
 	}
 	b.totalBytes -= freed
@@ -170,6 +175,7 @@ func (b *logBuffer) dropMiddleLines(from, to, bytes int) (n, freed int) {
 func (at *attempt) reportProgress(p wire.Progress) {
 	p.Job, p.Fence = at.id(), at.fence()
 	p.Message = truncateText(p.Message, maxProgressMessageBytes)
+
 	b := &at.logBuffer
 	b.mu.Lock()
 	if b.closed {
@@ -243,6 +249,7 @@ func (at *attempt) ackLogLines(seq int64, resend bool) {
 	for n < b.sentLineCount && b.retainedLines[n].Seq <= seq {
 		n++
 	}
+
 	b.removeSentLines(n)
 	if n > 0 {
 		b.unackedSince = time.Now()
@@ -280,24 +287,26 @@ func (b *logBuffer) signalSpace() {
 func (b *logBuffer) takeUnsent(budget int) (lines []wire.LogLine, report *wire.Progress, more bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	n, size := b.sentLineCount, 0
-	for n < len(b.retainedLines) && (n == b.sentLineCount || size < budget) {
-		size += logLineSize(&b.retainedLines[n])
-		n++
+	end, size := b.sentLineCount, 0
+	for end < len(b.retainedLines) && (end == b.sentLineCount || size < budget) {
+		size += logLineSize(&b.retainedLines[end])
+		end++
 	}
-	if n > b.sentLineCount {
+
+	if end > b.sentLineCount {
 		if b.sentLineCount == 0 {
 			b.unackedSince = time.Now()
 		}
 		// Copy the lines, because dropMiddleLines modifies retainedLines in place.
-		lines = slices.Clone(b.retainedLines[b.sentLineCount:n])
-		b.sentLineCount = n
+		lines = slices.Clone(b.retainedLines[b.sentLineCount:end])
+		b.sentLineCount = end
 		b.unsentBytes -= size
 		b.signalSpace()
 		if b.discardAfterSend {
-			b.removeSentLines(n)
+			b.removeSentLines(end)
 		}
 	}
+
 	report = b.pendingProgress
 	if report != nil {
 		b.pendingProgress = nil

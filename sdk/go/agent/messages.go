@@ -53,17 +53,18 @@ func (a *Agent) OnMessage(do func(ctx context.Context, m Message)) {
 // messages would exceed 4 MiB, including a few hundred bytes of overhead each, it returns
 // [ErrQueueFull]. It also returns an error if the topic is invalid or the body cannot be encoded.
 func (a *Agent) Publish(topic string, part any) error {
-	var r wire.Result
-	if err := encodeResult(&r, part); err != nil {
+	var encoded wire.Result
+	if err := encodeResult(&encoded, part); err != nil {
 		return err
 	}
 	if detail := job.ValidateName(topic); topic != "" && detail != "" {
 		return fmt.Errorf("agent: the topic %q %s", topic, detail)
 	}
+
 	return a.executor.sendQueue.queuePublished(wire.Message{AgentMessage: &wire.AgentMessage{
 		Topic: topic,
-		Data:  r.Result,
-		Bytes: bytes.Clone(r.ResultBytes),
+		Data:  encoded.Result,
+		Bytes: bytes.Clone(encoded.ResultBytes),
 	}})
 }
 

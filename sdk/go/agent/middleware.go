@@ -41,19 +41,21 @@ func Observe(fn func(ctx context.Context, j *RawJob, o HandlerOutcome)) Middlewa
 				if !returned {
 					out, err = nil, errorFromPanic(recover())
 				}
-				o := HandlerOutcome{Outcome: "completed", Err: usableError(err), Duration: time.Since(start)}
-				var r wire.Result
+
+				outcome := HandlerOutcome{Outcome: "completed", Err: usableError(err), Duration: time.Since(start)}
+				var result wire.Result
 				if err != nil {
-					setErrorOutcome(&r, context.Cause(ctx), err)
-					o.Outcome = r.Outcome
+					setErrorOutcome(&result, context.Cause(ctx), err)
+					outcome.Outcome = result.Outcome
 				}
 				if errors.Is(context.Cause(ctx), ErrSuspended) {
-					o.Outcome = "suspended"
-				} else if o.Outcome == "failed" || o.Outcome == "timed_out" {
-					o.ErrorKind = r.Error.Kind
+					outcome.Outcome = "suspended"
+				} else if outcome.Outcome == "failed" || outcome.Outcome == "timed_out" {
+					outcome.ErrorKind = result.Error.Kind
 				}
-				fn(ctx, j, o)
+				fn(ctx, j, outcome)
 			}()
+
 			out, err = next(ctx, j)
 			returned = true
 			return out, err
@@ -65,18 +67,24 @@ func Observe(fn func(ctx context.Context, j *RawJob, o HandlerOutcome)) Middlewa
 // warn if the attempt failed or timed out, and info otherwise. If the job has secrets, the record omits
 // the error's message.
 func LogTo(log *slog.Logger) Middleware {
-	return Observe(func(ctx context.Context, j *RawJob, o HandlerOutcome) {
+	return Observe(func(ctx context.Context, j *RawJob, outcome HandlerOutcome) {
 		level := slog.LevelInfo
-		attrs := []slog.Attr{slog.String("type", j.Type), slog.String("outcome", o.Outcome), slog.Duration("duration", o.Duration), j.traceAttr()}
+		attrs := []slog.Attr{
+			slog.String("type", j.Type),
+			slog.String("outcome", outcome.Outcome),
+			slog.Duration("duration", outcome.Duration),
+			j.traceAttr(),
+		}
 		if !j.IsCall() {
 			attrs = append(attrs, slog.Int64("job_id", int64(j.ID)), slog.Int("attempt", j.Attempt))
 		}
-		if o.Err != nil && j.secrets != nil {
+		if outcome.Err != nil && j.secrets != nil {
 			attrs = append(attrs, slog.String("error", hiddenMessage))
-		} else if o.Err != nil {
-			attrs = append(attrs, slog.Any("error", o.Err))
+		} else if outcome.Err != nil {
+			attrs = append(attrs, slog.Any("error", outcome.Err))
 		}
-		if o.ErrorKind != "" {
+
+		if outcome.ErrorKind != "" {
 			level = slog.LevelWarn
 		}
 		log.LogAttrs(ctx, level, "handler finished", attrs...)

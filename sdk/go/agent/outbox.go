@@ -82,12 +82,14 @@ func (e *executor) removeAckedResult(ack *wire.ResultAck) *attempt {
 		return nil
 	}
 	if !ack.Accepted {
-		e.log.With(at.rawJob.traceAttr()).Info("the cluster rejected a result", "job_id", int64(ack.Job), "fence", uint64(ack.Fence), "reason", ack.Reason)
+		e.log.With(at.rawJob.traceAttr()).Info("the cluster rejected a result",
+			"job_id", int64(ack.Job), "fence", uint64(ack.Fence), "reason", ack.Reason)
 	}
-	full := e.outbox.full()
+
+	wasFull := e.outbox.full()
 	e.removeAttempt(at)
 	e.notifyWaiters()
-	if full && !e.outbox.full() {
+	if wasFull && !e.outbox.full() {
 		e.startQueuedAttempts()
 	}
 	return at

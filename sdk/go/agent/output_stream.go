@@ -31,41 +31,45 @@ type outputStream struct {
 
 // sendChunk waits for flow control credit and then sends one part of the output. If the agent is
 // disconnected, the part is dropped, which leaves a gap in the output.
-func (at *attempt) sendChunk(m *wire.Chunk) error {
-	m.Job, m.Fence = at.id(), at.fence()
+func (at *attempt) sendChunk(chunk *wire.Chunk) error {
+	chunk.Job, chunk.Fence = at.id(), at.fence()
 	at.logBuffer.mu.Lock()
-	m.PrecedingLogSeq = at.logBuffer.lastLineSeq
+	chunk.PrecedingLogSeq = at.logBuffer.lastLineSeq
 	at.logBuffer.mu.Unlock()
-	s := &at.outputStream
+
+	stream := &at.outputStream
 	for {
-		link := at.sendQueue.disconnectCh.Load()
-		s.mu.Lock()
-		if link != s.creditedConnection {
-			s.creditedConnection = link
-			s.creditBytes = wire.InitialOutputCredit
+		conn := at.sendQueue.disconnectCh.Load()
+		stream.mu.Lock()
+		if conn != stream.creditedConnection {
+			stream.creditedConnection = conn
+			stream.creditBytes = wire.InitialOutputCredit
 		}
+
 		switch {
-		case s.closed:
-			s.mu.Unlock()
+		case stream.closed:
+			stream.mu.Unlock()
 			return errHandlerReturned
-		case link == nil || s.creditBytes > 0:
-			m.OutputOffset = s.nextByteOffset
-			s.nextByteOffset += m.OutputLength()
-			s.creditBytes -= m.CreditCost()
-			if link != nil && !at.revoked.Load() { // after a reconnect, the part would not count against the new credit
-				at.sendQueue.queueControl(wire.Message{Chunk: m})
+		case conn == nil || stream.creditBytes > 0:
+			chunk.OutputOffset = stream.nextByteOffset
+			stream.nextByteOffset += chunk.OutputLength()
+			stream.creditBytes -= chunk.CreditCost()
+			if conn != nil && !at.revoked.Load() { // after a reconnect, the part would not count against the new credit
+				at.sendQueue.queueControl(wire.Message{Chunk: chunk})
 			}
-			s.mu.Unlock()
+			stream.mu.Unlock()
 			return nil
 		}
-		if s.creditAdded == nil {
-			s.creditAdded = make(chan struct{}, 1)
+
+		if stream.creditAdded == nil {
+			stream.creditAdded = make(chan struct{}, 1)
 		}
-		more := s.creditAdded
-		s.mu.Unlock()
+		creditAdded := stream.creditAdded
+		stream.mu.Unlock()
+
 		select {
-		case <-more:
-		case <-*link:
+		case <-creditAdded:
+		case <-*conn:
 		case <-at.ctx.Done():
 			return context.Cause(at.ctx)
 		}

@@ -34,6 +34,7 @@ func (s *session) closeIfUnresponsive(ctx context.Context) {
 		case <-time.After(pause):
 		}
 	}
+
 	if s.heartbeatAckOverdue.Load() {
 		s.fail(errors.New("the node is not acknowledging heartbeats"))
 	} else {
@@ -58,6 +59,7 @@ func (a *Agent) probeLeaderless(ctx context.Context) bool {
 func (a *Agent) probeAll(ctx context.Context, addrs []string) (ready []string, leaderless bool) {
 	ctx, cancel := context.WithTimeout(ctx, readinessProbeTimeout)
 	defer cancel()
+
 	statuses, codes := make([]int, len(addrs)), make([]string, len(addrs))
 	var probes sync.WaitGroup
 	for i, addr := range addrs {
@@ -69,6 +71,7 @@ func (a *Agent) probeAll(ctx context.Context, addrs []string) (ready []string, l
 		})
 	}
 	probes.Wait()
+
 	for i, addr := range addrs {
 		if statuses[i] == http.StatusOK {
 			ready = append(ready, addr)
@@ -90,6 +93,7 @@ func (a *Agent) probeReadiness(ctx context.Context, addr string) (status int, co
 		return 0, ""
 	}
 	defer resp.Body.Close()
+
 	var problem struct{ Code string }
 	_ = json.NewDecoder(io.LimitReader(resp.Body, 4<<10)).Decode(&problem) // a proxy's response may not be JSON
 	return resp.StatusCode, problem.Code

@@ -60,29 +60,32 @@ func Child[Out any](c task.Child[Out], result *Out) Branch {
 //
 // A race needs at least one branch, and can have up to 32 signals and timers. The rules of [Invoke] apply.
 func Race(ctx context.Context, name string, branches Branches) (winner string, err error) {
-	s, err := beginChildStep[any](ctx, name, job.StepRace, nil, nil)
+	step, err := beginChildStep[any](ctx, name, job.StepRace, nil, nil)
 	if err != nil {
 		return "", err
 	}
-	defer s.finish()
-	keys, err := addBranches(s, branches)
+	defer step.finish()
+
+	keys, err := addBranches(step, branches)
 	if err != nil {
-		return "", s.failJob("race %q %w", name, err)
+		return "", step.failJob("race %q %w", name, err)
 	}
-	if err := s.listenFor(s.request.Waits...); err != nil {
+	if err := step.listenFor(step.request.Waits...); err != nil {
 		return "", err
 	}
-	outcome, err := s.run()
+
+	outcome, err := step.run()
 	if err != nil {
 		return "", err
 	}
-	if outcome.Count != len(s.children) || outcome.Index < 0 || outcome.Index >= len(keys) {
-		s.steps.endAttempt(divergedAt(name, "was recorded with other branches; give the race a new name"))
-		return "", s.steps.awaitEnd()
+	if outcome.Count != len(step.children) || outcome.Index < 0 || outcome.Index >= len(keys) {
+		step.steps.endAttempt(divergedAt(name, "was recorded with other branches; give the race a new name"))
+		return "", step.steps.awaitEnd()
 	}
+
 	winner = keys[outcome.Index]
 	if into := branches[winner].into; into != nil {
-		if err := s.decodeResult(outcome, into); err != nil {
+		if err := step.decodeResult(outcome, into); err != nil {
 			return "", err
 		}
 	}
@@ -90,25 +93,28 @@ func Race(ctx context.Context, name string, branches Branches) (winner string, e
 }
 
 // addBranches returns the keys in the order in which the cluster numbers the branches: children first.
-func addBranches(s *childStep[any], branches Branches) ([]string, error) {
+func addBranches(step *childStep[any], branches Branches) ([]string, error) {
 	if len(branches) == 0 {
 		return nil, errors.New("has no branches; pass at least one")
 	}
+
 	var childKeys, waitKeys []string
 	for _, key := range slices.Sorted(maps.Keys(branches)) {
-		b := branches[key]
-		s.input.AddProperty("branches", fmt.Sprintf("%q %q %t", key, b.wait.Signal, b.child != nil))
-		if b.child != nil {
+		branch := branches[key]
+		step.input.AddProperty("branches", fmt.Sprintf("%q %q %t", key, branch.wait.Signal, branch.child != nil))
+		if branch.child != nil {
 			childKeys = append(childKeys, key)
-			s.children = append(s.children, *b.child)
+			step.children = append(step.children, *branch.child)
 			continue
 		}
-		if problem := job.ValidateName(b.wait.Signal); problem != "" && b.wait.TimeoutMillis == 0 {
-			return nil, fmt.Errorf("has an invalid branch %q: the signal name %.100q %s", key, b.wait.Signal, problem)
+
+		if problem := job.ValidateName(branch.wait.Signal); problem != "" && branch.wait.TimeoutMillis == 0 {
+			return nil, fmt.Errorf("has an invalid branch %q: the signal name %.100q %s", key, branch.wait.Signal, problem)
 		}
 		waitKeys = append(waitKeys, key)
-		s.request.Waits = append(s.request.Waits, b.wait)
+		step.request.Waits = append(step.request.Waits, branch.wait)
 	}
+
 	if len(waitKeys) > job.MaxRaceWaits {
 		return nil, fmt.Errorf("has %d signals and timers; the limit is %d", len(waitKeys), job.MaxRaceWaits)
 	}

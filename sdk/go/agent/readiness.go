@@ -132,6 +132,7 @@ func (r *Readiness) recordFailure(cause error) {
 	if r.state != stateFailing {
 		r.executor.log.Warn("handler is not ready", "types", r.types, "error", cause)
 	}
+
 	r.lastFailedAt = time.Now()
 	if r.firstFailedAt.IsZero() {
 		r.firstFailedAt = r.lastFailedAt
@@ -175,6 +176,7 @@ func (r *Readiness) probeWhenDue(ctx context.Context) bool {
 			return false
 		}
 	}
+
 	probeCtx, cancel := context.WithTimeout(ctx, handlerProbeTimeout)
 	defer cancel()
 	err := r.probe(probeCtx)
@@ -188,6 +190,7 @@ func (r *Readiness) recordProbe(err error) (ready bool) {
 	case <-r.probeWanted: // this probe serves the requests that arrived while it ran
 	default:
 	}
+
 	switch {
 	case err != nil:
 		r.recordFailure(err)
@@ -201,16 +204,17 @@ func (r *Readiness) recordProbe(err error) (ready bool) {
 		r.pausedUntil = time.Now().Add(minProbePause)
 		r.setState(stateReady, nil)
 	}
+
 	close(r.probed)
 	r.probed = make(chan struct{})
 	return err == nil
 }
 
 // handlerStatuses lists the handlers that are not ready. The caller holds e.mu.
-func (e *executor) handlerStatuses() (list []wire.HandlerStatus) {
+func (e *executor) handlerStatuses() (statuses []wire.HandlerStatus) {
 	for _, r := range e.readiness {
 		if r.state >= stateWithheld {
-			list = append(list, wire.HandlerStatus{
+			statuses = append(statuses, wire.HandlerStatus{
 				Types:         r.types,
 				NotReady:      true,
 				Cause:         truncateText(r.cause.Error(), job.MaxWarningBytes),
@@ -218,7 +222,7 @@ func (e *executor) handlerStatuses() (list []wire.HandlerStatus) {
 			})
 		}
 	}
-	return list
+	return statuses
 }
 
 // probeAwaited requests probes for the types for which jobs wait. The caller holds e.mu.

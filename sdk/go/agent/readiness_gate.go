@@ -16,6 +16,7 @@ func (e *executor) gateHandlers() error {
 	for typ := range e.handlers {
 		e.readinessByType[typ] = nil // a handler does not share the Readiness of a wider pattern
 	}
+
 	for _, r := range e.readiness {
 		for _, typ := range r.types {
 			if e.handlers[typ] == nil {
@@ -52,6 +53,7 @@ func (r *Readiness) admit(ctx context.Context, j *RawJob) error {
 	if state == stateReady {
 		return nil
 	}
+
 	if state != stateFailing || j.IsCall() {
 		select {
 		case <-probed:
@@ -59,6 +61,7 @@ func (r *Readiness) admit(ctx context.Context, j *RawJob) error {
 		case <-time.After(r.maxWait(j)):
 		}
 	}
+
 	r.executor.mu.Lock()
 	defer r.executor.mu.Unlock()
 	if r.state == stateReady {

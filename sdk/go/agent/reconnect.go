@@ -33,9 +33,10 @@ func (e tryOtherNodeError) Unwrap() error { return e.error }
 // to try another node.
 func (a *Agent) reconnectLoop(ctx context.Context) error {
 	pause := minReconnectBackoff
-	known := false // whether any node has accepted this agent
-	redirects := 0 // number of consecutive tryOtherNodeError failures
+	wasEverWelcomed := false // whether any node has accepted this agent
+	redirects := 0           // number of consecutive tryOtherNodeError failures
 	var round addrRound
+
 	for {
 		addr, ok := a.nextAddr(ctx, &round)
 		if !ok {
@@ -45,16 +46,18 @@ func (a *Agent) reconnectLoop(ctx context.Context) error {
 			}
 			continue
 		}
+
 		start := time.Now()
 		welcomed, err := a.dialAndRunSession(ctx, addr)
 		if ctx.Err() != nil || a.byeSent.Load() {
 			return nil //nolint:nilerr // err is a side effect of the requested shutdown
 		}
-		known = known || welcomed
+		wasEverWelcomed = wasEverWelcomed || welcomed
 		if welcomed {
 			round = addrRound{}
 			a.nodeAddrs.moveToEnd(addr)
 		}
+
 		// Give up after a rejection in three cases:
 		//   - No node has accepted the agent yet. Giving up makes invalid credentials visible at
 		//     startup.
@@ -63,10 +66,11 @@ func (a *Agent) reconnectLoop(ctx context.Context) error {
 		//
 		// Otherwise, a node has rejected the handshake of an agent that was accepted before. That
 		// node is probably being reinstalled, so keep retrying and let the running jobs continue.
-		mayBeTemporary := known && !welcomed
+		mayBeTemporary := wasEverWelcomed && !welcomed
 		if rejected, ok := errors.AsType[*RejectedError](err); ok && (!mayBeTemporary || rejected.Code == "enrollment_revoked") {
 			return rejected
 		}
+
 		stable := welcomed && time.Since(start) >= stableSessionDuration
 		if stable {
 			pause = minReconnectBackoff
@@ -80,6 +84,7 @@ func (a *Agent) reconnectLoop(ctx context.Context) error {
 			a.log.Info("reconnecting", "addr", addr, "error", err)
 			continue
 		}
+
 		a.log.Warn("not connected", "addr", addr, "error", err)
 		if welcomed {
 			round = addrRound{started: true, probed: true} // an exhausted round, which causes a wait
@@ -105,6 +110,7 @@ func (a *Agent) nextAddr(ctx context.Context, round *addrRound) (addr string, ok
 		round.probed = true
 		round.remaining, _ = a.probeAll(ctx, a.nodeAddrs.advertisedAddrs())
 	}
+
 	if len(round.remaining) == 0 {
 		*round = addrRound{}
 		return "", false
@@ -145,7 +151,8 @@ func (a *Agent) learnNodeAddrs(addrs []string, via string) {
 		case a.cfg.trustsAdvertisedAddr(addr, via):
 			trusted = append(trusted, addr)
 		default:
-			a.log.Debug("ignoring an advertised node address that is less secure than the configured addresses", "addr", addr, "advertised_by", via)
+			a.log.Debug("ignoring an advertised node address that is less secure than the configured addresses",
+				"addr", addr, "advertised_by", via)
 		}
 	}
 	if len(addrs) > 0 {

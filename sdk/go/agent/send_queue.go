@@ -114,6 +114,7 @@ func (q *sendQueue) queueControl(msgs ...wire.Message) {
 	if q.offline() {
 		return
 	}
+
 	for _, m := range msgs {
 		if isResentUntilAcked(&m) {
 			size := m.Msgsize()
@@ -211,13 +212,14 @@ func (f *frameBuilder) addLogLines(at *attempt) (more bool) {
 	if f.wouldOverflow(1) {
 		return true
 	}
+
 	lines, report, more := at.logBuffer.takeUnsent(wire.TargetFrameSize - f.sizeBytes)
 	if at.fromPreviousCluster() {
 		return more
 	}
 	if len(lines) > 0 {
-		m := wire.Message{Log: &wire.Log{Job: at.id(), Fence: at.fence(), Lines: lines}}
-		f.add(m, m.Log.Msgsize())
+		message := wire.Message{Log: &wire.Log{Job: at.id(), Fence: at.fence(), Lines: lines}}
+		f.add(message, message.Log.Msgsize())
 	}
 	if report != nil && !at.revoked.Load() {
 		f.add(wire.Message{Progress: report}, report.Msgsize())
@@ -298,7 +300,8 @@ func (q *sendQueue) fillNextFrame(f *frameBuilder) bool {
 // are still queued. The node rejects output that arrives after the result. The caller must hold
 // q.mu.
 func (q *sendQueue) hasQueuedOutput(r *wire.Result) bool {
-	return r.TotalOutputBytes > 0 && slices.ContainsFunc(q.controlMessages, func(m wire.Message) bool { return m.Chunk != nil && m.Chunk.Job == r.Job })
+	return r.TotalOutputBytes > 0 &&
+		slices.ContainsFunc(q.controlMessages, func(m wire.Message) bool { return m.Chunk != nil && m.Chunk.Job == r.Job })
 }
 
 // whenFlushed returns a channel that is closed once everything queued has been written or the

@@ -48,38 +48,41 @@ func (s *session) fail(cause error) {
 // runSession exchanges messages with a node until the connection is lost or ctx is done. The
 // returned error explains why the session ended. The "welcomed" result reports whether the node
 // accepted the agent.
-func (a *Agent) runSession(ctx context.Context, addr string, c frameConn) (welcomed bool, err error) {
-	s := &session{agent: a, conn: c, nodeAddr: addr, ended: make(chan struct{})}
+func (a *Agent) runSession(ctx context.Context, addr string, conn frameConn) (welcomed bool, err error) {
+	s := &session{agent: a, conn: conn, nodeAddr: addr, ended: make(chan struct{})}
 	stop := context.AfterFunc(ctx, func() { s.fail(context.Cause(ctx)) })
 	defer stop()
 
-	sent := a.executor.now()
-	welcome, rest, err := s.handshake()
+	helloSentAt := a.executor.now()
+	welcome, messages, err := s.handshake()
 	if err != nil {
 		s.fail(err)
 		return false, s.endCause
 	}
+
 	a.learnNodeAddrs(welcome.NodeURLs, addr)
 	a.currentSession.Store(s)
 	a.twin.handleWelcome(welcome)
-	a.executor.handleWelcome(welcome, sent)
+	a.executor.handleWelcome(welcome, helloSentAt)
 	chanutil.Notify(a.twin.reconnected)
 	a.log.Info("connected", "addr", addr, "node", welcome.NodeID, "session", welcome.SessionID)
 	if hook := a.cfg.Hooks.Connected; hook != nil {
 		a.executor.hookQueue.push(0, func() { hook(addr) })
 	}
+
 	var writing sync.WaitGroup
 	writing.Go(s.writeLoop)
 
 	for {
-		for i := range rest {
-			s.handleMessage(&rest[i])
+		for i := range messages {
+			s.handleMessage(&messages[i])
 		}
-		rest, err = s.readFrame(rest)
+		messages, err = s.readFrame(messages)
 		if err != nil {
 			break
 		}
 	}
+
 	s.fail(err)
 	writing.Wait()
 	a.currentSession.Store(nil)
@@ -101,6 +104,7 @@ func (s *session) handshake() (*wire.Welcome, []wire.Message, error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("encode the hello: %w", err)
 	}
+
 	timer := time.AfterFunc(welcomeTimeout, func() {
 		s.fail(errors.New("the node did not respond to the hello message; the cluster may have no leader"))
 	})
@@ -108,6 +112,7 @@ func (s *session) handshake() (*wire.Welcome, []wire.Message, error) {
 	if err := s.conn.write(frame); err != nil {
 		return nil, nil, fmt.Errorf("send the hello: %w", err)
 	}
+
 	for {
 		msgs, err := s.readFrame(nil)
 		if err != nil {
@@ -134,13 +139,13 @@ func (s *session) handshake() (*wire.Welcome, []wire.Message, error) {
 
 // readFrame reads one frame and decodes its messages. To reuse memory, pass in the slice that the
 // previous call returned.
-func (s *session) readFrame(before []wire.Message) ([]wire.Message, error) {
-	clear(before) // let the previous frame's payloads be garbage collected while the read blocks
-	b, err := s.conn.read()
+func (s *session) readFrame(previous []wire.Message) ([]wire.Message, error) {
+	clear(previous) // let the previous frame's payloads be garbage collected while the read blocks
+	frame, err := s.conn.read()
 	if err != nil {
 		return nil, fmt.Errorf("read: %w", err)
 	}
-	return wire.DecodeFrameInto(before, s.conn.format(), b, wire.DecodeLimits{})
+	return wire.DecodeFrameInto(previous, s.conn.format(), frame, wire.DecodeLimits{})
 }
 
 // handleMessage routes a message from the node to the component that handles it.
@@ -228,28 +233,30 @@ const quickJobDuration = 2 * time.Millisecond
 // waiting for enough messages to fill a frame. Messages that are queued during a write are batched
 // into the next frame.
 func (s *session) writeLoop() {
-	out := s.agent.executor.sendQueue
-	var f frameBuilder
+	queue := s.agent.executor.sendQueue
+	var frame frameBuilder
 	var buf []byte
 	for {
 		select {
 		case <-s.ended:
 			return
-		case <-out.writerWake:
+		case <-queue.writerWake:
 		}
-		if out.lastJobWasQuick.Load() {
+
+		if queue.lastJobWasQuick.Load() {
 			start := time.Now()
 			runtime.Gosched()
 			if time.Since(start) >= quickJobDuration {
-				out.lastJobWasQuick.Store(false)
+				queue.lastJobWasQuick.Store(false)
 			}
 		}
-		for out.fillNextFrame(&f) {
+
+		for queue.fillNextFrame(&frame) {
 			if cap(buf) > 4*wire.TargetFrameSize {
 				buf = nil
 			}
 			var err error
-			buf, err = wire.AppendFrame(buf[:0], s.conn.format(), f.msgs)
+			buf, err = wire.AppendFrame(buf[:0], s.conn.format(), frame.msgs)
 			if err == nil {
 				err = s.conn.write(buf)
 			}
@@ -263,7 +270,7 @@ func (s *session) writeLoop() {
 
 // buildHello returns a hello message with the agent's configuration and current attempts.
 func (a *Agent) buildHello() *wire.Hello {
-	h := &wire.Hello{
+	hello := &wire.Hello{
 		ProtocolVersion: wire.ProtocolVersion,
 		ID:              a.cfg.ID,
 		Name:            a.cfg.Name,
@@ -281,12 +288,13 @@ func (a *Agent) buildHello() *wire.Hello {
 		GeneratedID:     a.generatedID,
 		System:          runtime.GOOS + "/" + runtime.GOARCH,
 	}
+
 	a.executor.mu.Lock()
 	defer a.executor.mu.Unlock()
-	h.AssignedAttempts, h.UnackedResults = a.executor.listAssignedAndUnacked()
-	h.ClusterID = a.executor.clusterID
-	h.Handlers = a.executor.handlerStatuses()
-	h.Draining = a.executor.draining
-	h.HighestDispatchSeq = a.executor.highestDispatchSeq
-	return h
+	hello.AssignedAttempts, hello.UnackedResults = a.executor.listAssignedAndUnacked()
+	hello.ClusterID = a.executor.clusterID
+	hello.Handlers = a.executor.handlerStatuses()
+	hello.Draining = a.executor.draining
+	hello.HighestDispatchSeq = a.executor.highestDispatchSeq
+	return hello
 }

@@ -49,7 +49,7 @@ func (s resultSpool) path(at *attempt) string {
 
 // write stores an attempt's result durably.
 func (s resultSpool) write(at *attempt) error {
-	d := wire.Dispatch{
+	dispatch := wire.Dispatch{
 		Job:         at.id(),
 		Fence:       at.fence(),
 		Type:        at.rawJob.Type,
@@ -58,30 +58,32 @@ func (s resultSpool) write(at *attempt) error {
 		MaxAttempts: at.rawJob.MaxAttempts,
 		LeaseMillis: at.leaseDuration.Milliseconds(),
 	}
-	msgs := []wire.Message{{Dispatch: &d}, {Result: at.result}}
+	msgs := []wire.Message{{Dispatch: &dispatch}, {Result: at.result}}
 	if lines := at.logBuffer.unackedLines(); len(lines) > 0 {
-		msgs = append(msgs, wire.Message{Log: &wire.Log{Job: d.Job, Fence: d.Fence, Lines: lines}})
+		msgs = append(msgs, wire.Message{Log: &wire.Log{Job: dispatch.Job, Fence: dispatch.Fence, Lines: lines}})
 	}
-	b, err := wire.AppendFrame(nil, wire.Msgpack, msgs)
+
+	frame, err := wire.AppendFrame(nil, wire.Msgpack, msgs)
 	if err != nil {
 		return err
 	}
-	return atomicfs.WriteFile(s.path(at), b)
+	return atomicfs.WriteFile(s.path(at), frame)
 }
 
 // read loads a finished attempt from a file.
 func (s resultSpool) read(name string, e *executor) (*attempt, error) {
-	b, err := os.ReadFile(name)
+	frame, err := os.ReadFile(name)
 	if err != nil {
 		return nil, err
 	}
-	msgs, err := wire.DecodeFrame(wire.Msgpack, b, wire.DecodeLimits{MaxBytes: len(b)}) // a result and its log can exceed the size of a frame
+	msgs, err := wire.DecodeFrame(wire.Msgpack, frame, wire.DecodeLimits{MaxBytes: len(frame)}) // a result and its log can exceed the size of a frame
 	if err != nil {
 		return nil, err
 	}
 	if len(msgs) < 2 || msgs[0].Dispatch == nil || msgs[1].Result == nil {
 		return nil, errors.New("the file contains no result")
 	}
+
 	at := newAttempt(msgs[0].Dispatch, e)
 	at.phase = phaseFinished
 	at.result = msgs[1].Result
@@ -92,6 +94,7 @@ func (s resultSpool) read(name string, e *executor) (*attempt, error) {
 	if err := removeInvalidResult(at.result); err != nil { // otherwise, the file could stop the agent after every restart
 		discardResult(at.result, err)
 	}
+
 	if len(msgs) > 2 && msgs[2].Log != nil {
 		at.logBuffer.loadSpooledLines(msgs[2].Log.Lines)
 	}
@@ -111,6 +114,7 @@ func (e *executor) loadSpool(dir string) error {
 		return err
 	}
 	e.spooledClusterID = string(id)
+
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for _, name := range files {
@@ -123,6 +127,7 @@ func (e *executor) loadSpool(dir string) error {
 		e.newestAttemptByJob[at.id()] = at
 		e.outbox.add(at)
 	}
+
 	if n := e.outbox.resultCount; n > 0 {
 		e.clusterID = e.spooledClusterID
 		e.log.Info("loaded undelivered results from the outbox directory", "count", n)
@@ -210,6 +215,7 @@ func (e *executor) spoolResults() bool {
 	e.spoolMu.Lock()
 	defer e.spoolMu.Unlock()
 	ok := true
+
 	e.mu.Lock()
 	clusterID := e.clusterID
 	var unspooled []*attempt
@@ -220,6 +226,7 @@ func (e *executor) spoolResults() bool {
 		}
 	})
 	e.mu.Unlock()
+
 	for _, at := range unspooled {
 		err := e.storeClusterID(clusterID)
 		if err == nil {

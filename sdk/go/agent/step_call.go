@@ -67,6 +67,7 @@ func (c *stepCall) resolve(advance func()) (*wire.CompletedStep, error) {
 	if c.startsWork && c.heldBelow > 0 {
 		c.awaitPredecessors()
 	}
+
 	for {
 		// Read this first. If a stop has cancelled the context, endIfStopped then sees the stop.
 		isCancelled := c.ctx.Err() != nil
@@ -78,6 +79,7 @@ func (c *stepCall) resolve(advance func()) (*wire.CompletedStep, error) {
 		mustEnd := s.end.err != nil || outcome == nil && c.isLeftBehind()
 		mustPark := c.mustPark()
 		s.mu.Unlock()
+
 		switch {
 		case mustEnd:
 			return nil, s.awaitEnd()
@@ -109,42 +111,44 @@ func (c *stepCall) park() {
 	c.wait(time.After(waitPollInterval))
 }
 
-func (c *stepCall) deliver(o *wire.CompletedStep) (*wire.CompletedStep, error) {
+func (c *stepCall) deliver(outcome *wire.CompletedStep) (*wire.CompletedStep, error) {
 	s := c.steps
-	if err := c.checkRecord(o); err != nil {
+	if err := c.checkRecord(outcome); err != nil {
 		s.endAttempt(err)
 		return nil, s.awaitEnd()
 	}
 	if c.isConcurrent {
-		c.awaitDelivery(o)
+		c.awaitDelivery(outcome)
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if o.Error != nil {
-		s.noteFailure(o)
+	if outcome.Error != nil {
+		s.noteFailure(outcome)
 	}
-	return o, s.history.errorOf(o)
+	return outcome, s.history.errorOf(outcome)
 }
 
 // checkRecord returns an error if the outcome belongs to a different step with the same name.
-func (c *stepCall) checkRecord(o *wire.CompletedStep) error {
+func (c *stepCall) checkRecord(outcome *wire.CompletedStep) error {
 	const advice = "give the step a new name, or pin jobs to the handler's version with Config.Pinned"
 	switch {
-	case endedWith(o, job.StepCancelledKind), endedWith(o, job.JobCancelledKind):
+	case endedWith(outcome, job.StepCancelledKind), endedWith(outcome, job.JobCancelledKind):
 		return nil // the cluster may know only the name of a cancelled step
-	case o.Kind != c.kind:
-		return divergedAt(c.name, "was recorded with the kind %q, but now has the kind %q; %s", o.Kind, c.kind, advice)
-	case o.Signal != c.signal:
-		return divergedAt(c.name, "was recorded as a wait for the signal %q, but now waits for %q; %s", o.Signal, c.signal, advice)
+	case outcome.Kind != c.kind:
+		return divergedAt(c.name, "was recorded with the kind %q, but now has the kind %q; %s", outcome.Kind, c.kind, advice)
+	case outcome.Signal != c.signal:
+		return divergedAt(c.name, "was recorded as a wait for the signal %q, but now waits for %q; %s", outcome.Signal, c.signal, advice)
 	}
-	return c.checkDigest(o.Digest)
+	return c.checkDigest(outcome.Digest)
 }
 
 func (c *stepCall) checkDigest(recorded string) error {
 	if recorded == "" || c.digest == "" || recorded == c.digest {
 		return nil
 	}
-	return divergedAt(c.name, "differs from an earlier attempt in %s; compute the value in a step, so that every replay passes the same input", digest.Difference(c.digest, recorded))
+	return divergedAt(c.name, "differs from an earlier attempt in %s; compute the value in a step, so that every replay passes the same input",
+		digest.Difference(c.digest, recorded))
 }
 
 // recordCancellation records that the handler has cancelled the step, so that no replay runs it. If the
@@ -193,6 +197,7 @@ func (c *stepCall) setPhase(phase stepPhase, wakeAt time.Time) {
 	if c.outcome != nil || c.phase == phase {
 		return
 	}
+
 	c.phase = phase
 	c.wakeAt = wakeAt
 	s.noteProgress()

@@ -24,6 +24,7 @@ func findCaller(ctx context.Context) stepCaller {
 	if ctx.Value(runningStepKey{}) != nil {
 		return fromStepFunction
 	}
+
 	handler := reflect.ValueOf((*attempt).execute).Pointer()
 	stepFunction := reflect.ValueOf((*functionStep).callFunction).Pointer()
 	var pcs [64]uintptr // a deeper stack counts as another goroutine, which only delays a suspension

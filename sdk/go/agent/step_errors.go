@@ -91,24 +91,24 @@ func divergedAt(step, format string, args ...any) error {
 }
 
 // recordedError converts a failed outcome to the error that the handler receives.
-func recordedError(o *wire.CompletedStep) error {
-	failure := fromWireFailure(o.Error)
+func recordedError(outcome *wire.CompletedStep) error {
+	failure := fromWireFailure(outcome.Error)
 	switch {
-	case endedWith(o, job.JobCancelledKind):
+	case endedWith(outcome, job.JobCancelledKind):
 		failure.Err = ErrCancelled
-		return failedAt(o.Name, &failure)
-	case endedWith(o, job.StepCancelledKind):
+		return failedAt(outcome.Name, &failure)
+	case endedWith(outcome, job.StepCancelledKind):
 		failure.Err = context.Canceled
-		if missedDeadline(o) {
+		if missedDeadline(outcome) {
 			failure.Err = context.DeadlineExceeded
 		}
-		return &StepError{Step: o.Name, Failure: failure}
-	case o.Kind == job.StepFunction:
-		return &StepError{Step: o.Name, Failure: failure}
-	case o.Kind == job.StepSignal:
-		return failedAt(o.Name, &Error{Kind: "no_signal", Err: fmt.Errorf("step %q: %w", o.Name, ErrNoSignal)})
+		return &StepError{Step: outcome.Name, Failure: failure}
+	case outcome.Kind == job.StepFunction:
+		return &StepError{Step: outcome.Name, Failure: failure}
+	case outcome.Kind == job.StepSignal:
+		return failedAt(outcome.Name, &Error{Kind: "no_signal", Err: fmt.Errorf("step %q: %w", outcome.Name, ErrNoSignal)})
 	}
-	return newChildError(o.Name, o)
+	return newChildError(outcome.Name, outcome)
 }
 
 // endedWith reports whether the step itself, rather than one of its children, has the given kind of error.

@@ -31,14 +31,14 @@ type functionStep struct {
 	ignoresResult bool
 }
 
-func newFunctionStep(c *stepCall, options RetryOption) *functionStep {
-	d := c.steps.dispatch
-	f := &functionStep{stepCall: c, options: options, epoch: d.Epoch}
-	for _, retry := range d.StepRetries {
-		if retry.Name == c.name {
+func newFunctionStep(call *stepCall, options RetryOption) *functionStep {
+	dispatch := call.steps.dispatch
+	f := &functionStep{stepCall: call, options: options, epoch: dispatch.Epoch}
+	for _, retry := range dispatch.StepRetries {
+		if retry.Name == call.name {
 			f.attempts = retry.Attempts
 			f.epoch = retry.Epoch
-			f.retryAt = c.steps.dispatchedAt.Add(durationFromMillis(retry.RemainingMillis))
+			f.retryAt = call.steps.dispatchedAt.Add(durationFromMillis(retry.RemainingMillis))
 		}
 	}
 	return f
@@ -49,11 +49,13 @@ func (f *functionStep) run() error {
 	if f.options.err != nil {
 		return f.failJob(invalidOptionFormat, f.name, f.options.err)
 	}
+
 	f.startsWork = true
 	outcome, err := f.resolve(f.advance)
 	if err != nil {
 		return err
 	}
+
 	result := outcome.Result
 	if len(result) == 0 {
 		result = f.result
@@ -65,6 +67,7 @@ func (f *functionStep) run() error {
 		f.steps.endAttempt(failedAt(f.name, &Error{Kind: job.ResultDiscardedCode, Message: message}))
 		return f.steps.awaitEnd()
 	}
+
 	if len(outcome.Result) == 0 && f.result != nil {
 		return nil // reportSuccess has decoded it
 	}
@@ -81,17 +84,19 @@ func (f *functionStep) advance() {
 		f.wait(time.After(backoff))
 		return
 	}
+
 	if !f.steps.startFunction(f.stepCall) {
 		return
 	}
 	defer f.steps.releaseHold()
+
 	f.attempts++
 	start := time.Now()
-	out, err := f.callFunction()
-	m := wire.Step{Attempt: f.attempts, RunMillis: time.Since(start).Milliseconds()}
+	value, err := f.callFunction()
+	report := wire.Step{Attempt: f.attempts, RunMillis: time.Since(start).Milliseconds()}
 	switch {
 	case err == nil:
-		f.reportSuccess(m, out)
+		f.reportSuccess(report, value)
 	case f.ctx.Err() != nil, f.steps.at.ctx.Err() != nil:
 		// The function did not fail by itself. The caller handles the cancellation.
 	case errors.Is(err, ErrLeaseLost):
@@ -99,7 +104,7 @@ func (f *functionStep) advance() {
 	case errors.Is(err, errNested):
 		// Leave the step unrecorded, so that a corrected handler can run it.
 	default:
-		f.reportFailure(m, err)
+		f.reportFailure(report, err)
 	}
 }
 
@@ -114,37 +119,38 @@ func (f *functionStep) callFunction() (out any, err error) {
 	return out, usableError(err)
 }
 
-func (f *functionStep) reportSuccess(m wire.Step, out any) {
-	f.result = f.encode(out)
-	m.Result = f.result
-	ack := f.send(m)
+func (f *functionStep) reportSuccess(report wire.Step, value any) {
+	f.result = f.encode(value)
+	report.Result = f.result
+	ack := f.send(report)
 	if ack == nil {
-		ack = f.sendAfterStop(m)
+		ack = f.sendAfterStop(report)
 	}
 	f.requireOutcome(ack)
 }
 
 // sendAfterStop tries to record a success although the attempt was stopped, so that the work is not repeated.
-func (f *functionStep) sendAfterStop(m wire.Step) *wire.StepAck {
+func (f *functionStep) sendAfterStop(report wire.Step) *wire.StepAck {
 	stopped := f.steps.at.ctx
 	if cause := context.Cause(stopped); errors.Is(cause, ErrLeaseLost) || errors.Is(cause, ErrDropped) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(stopped), lateAckTimeout)
 	defer cancel()
-	return f.steps.request(ctx, f.identify(m), nil)
+	return f.steps.request(ctx, f.identify(report), nil)
 }
 
-func (f *functionStep) reportFailure(m wire.Step, err error) {
-	m.Error = toWireFailure(err)
-	m.MaxAttempts = f.options.maxAttempts
-	m.Retry = f.options.policy
-	if snooze, ok := errors.AsType[*snoozeError](err); ok && !m.Error.Permanent {
-		m.SnoozeMillis = max(1, ceilMillis(snooze.delay))
+func (f *functionStep) reportFailure(report wire.Step, err error) {
+	report.Error = toWireFailure(err)
+	report.MaxAttempts = f.options.maxAttempts
+	report.Retry = f.options.policy
+	if snooze, ok := errors.AsType[*snoozeError](err); ok && !report.Error.Permanent {
+		report.SnoozeMillis = max(1, ceilMillis(snooze.delay))
 	} else {
-		f.steps.at.logFailure(m.Error, f.name)
+		f.steps.at.logFailure(report.Error, f.name)
 	}
-	if ack := f.send(m); ack != nil && ack.Pending {
+
+	if ack := f.send(report); ack != nil && ack.Pending {
 		f.retryAt = wakeTime(ack)
 	} else {
 		f.requireOutcome(ack)
@@ -158,6 +164,7 @@ func (f *functionStep) encode(out any) (result job.JSON) {
 			result = discardMarker(fmt.Sprint("it cannot be encoded: panic: ", v))
 		}
 	}()
+
 	result, err := encodeStepResult(out)
 	if err == nil {
 		err = f.decode(result)

@@ -21,44 +21,46 @@ type stepHistory struct {
 }
 
 // add stores an outcome, and reports whether it is new.
-func (h *stepHistory) add(o *wire.CompletedStep) bool {
-	h.known.add(o.Number)
-	if h.byName[o.Name] != nil {
+func (h *stepHistory) add(outcome *wire.CompletedStep) bool {
+	h.known.add(outcome.Number)
+	if h.byName[outcome.Name] != nil {
 		return false
 	}
+
 	if h.byName == nil {
 		h.byName = make(map[string]*wire.CompletedStep)
 	}
-	h.byName[o.Name] = o
-	h.hasCancellation = h.hasCancellation || endedWith(o, job.JobCancelledKind)
+	h.byName[outcome.Name] = outcome
+	h.hasCancellation = h.hasCancellation || endedWith(outcome, job.JobCancelledKind)
 	return true
 }
 
 // errorOf returns the error that the handler receives for an outcome, or nil.
-func (h *stepHistory) errorOf(o *wire.CompletedStep) error {
-	if o.Error == nil {
+func (h *stepHistory) errorOf(outcome *wire.CompletedStep) error {
+	if outcome.Error == nil {
 		return nil
 	}
 	// An errgroup keeps the first error. In a replay, that may come from a step that the group had cancelled.
-	if cause := h.byName[o.Error.Step]; endedWith(o, job.StepCancelledKind) && cause != nil && cause.Error != nil {
+	if cause := h.byName[outcome.Error.Step]; endedWith(outcome, job.StepCancelledKind) && cause != nil && cause.Error != nil {
 		return recordedError(cause)
 	}
-	return recordedError(o)
+	return recordedError(outcome)
 }
 
 // causeOf returns the step that caused a failure, or "". It also recognizes an error that was formatted
 // into another instead of wrapped.
-func (h *stepHistory) causeOf(f *wire.Failure) string {
-	if f.Step != "" {
-		return f.Step
+func (h *stepHistory) causeOf(failure *wire.Failure) string {
+	if failure.Step != "" {
+		return failure.Step
 	}
+
 	quoted := ""
-	for _, o := range slices.Backward(h.failures) {
-		if strings.Contains(f.Message, recordedError(o).Error()) {
-			return o.Name
+	for _, failed := range slices.Backward(h.failures) {
+		if strings.Contains(failure.Message, recordedError(failed).Error()) {
+			return failed.Name
 		}
-		if o.Error.Message != "" && strings.Contains(f.Message, o.Error.Message) {
-			quoted = cmp.Or(quoted, o.Name)
+		if failed.Error.Message != "" && strings.Contains(failure.Message, failed.Error.Message) {
+			quoted = cmp.Or(quoted, failed.Name)
 		}
 	}
 	return quoted

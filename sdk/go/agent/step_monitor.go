@@ -63,6 +63,7 @@ func (m *stepMonitor) run() {
 			m.send(poll)
 			continue
 		}
+
 		var timer <-chan time.Time
 		if !recheckAt.IsZero() {
 			timer = time.After(time.Until(recheckAt))
@@ -78,76 +79,78 @@ func (m *stepMonitor) run() {
 // decide suspends the job, or returns a poll to send now, or returns when to decide again if nothing changes.
 func (m *stepMonitor) decide(now time.Time) (poll *wire.StepPoll, recheckAt time.Time) {
 	s := m.steps
-	b := findBlockedSteps(s.calls)
-	if s.end.err != nil || len(b.calls) == 0 {
+	blocked := findBlockedSteps(s.calls)
+	if s.end.err != nil || len(blocked.calls) == 0 {
 		m.polledAt = time.Time{}
 		return nil, time.Time{}
 	}
+
 	if m.polledAt.IsZero() {
 		m.polledAt = now // the interval counts from when the first step blocks
 	}
 	if m.version != s.version {
 		m.version = s.version
 		m.changedAt = now
-		m.idleAt = now.Add(m.gracePeriod(&b))
+		m.idleAt = now.Add(m.gracePeriod(&blocked))
 	}
-	isIdle := !b.othersActive && !now.Before(m.idleAt)
-	pollAt := m.nextPollTime(&b)
-	mustCancel := s.isCancelling() && !b.hasShielded()
+
+	isIdle := !blocked.othersActive && !now.Before(m.idleAt)
+	pollAt := m.nextPollTime(&blocked)
+	mustCancel := s.isCancelling() && !blocked.hasShielded()
 	switch {
 	case isIdle && mustCancel && (!m.polledCancel || m.polledVersion != m.version || !now.Before(pollAt)):
-		for _, c := range b.calls {
+		for _, c := range blocked.calls {
 			c.inCancelPoll = true
 		}
-		return &wire.StepPoll{Seen: s.history.known.prefix, Waits: b.names(), Cancel: true}, now
-	case isIdle && !mustCancel && m.maySuspend(&b, now):
-		if err := b.checkDeadlines(); err != nil {
+		return &wire.StepPoll{Seen: s.history.known.prefix, Waits: blocked.names(), Cancel: true}, now
+	case isIdle && !mustCancel && m.maySuspend(&blocked, now):
+		if err := blocked.checkDeadlines(); err != nil {
 			s.endLocked(err)
 			return nil, time.Time{}
 		}
-		s.end.waits = b.names(stepWaiting, stepWaitingForChildren, stepBackingOff)
+		s.end.waits = blocked.names(stepWaiting, stepWaitingForChildren, stepBackingOff)
 		// The cluster has no record of a held step, so only the handler can deliver a cancellation to it.
-		s.end.isShielded = s.cleanupMillis > 0 && (b.hasShielded() || b.has(stepDeferred))
+		s.end.isShielded = s.cleanupMillis > 0 && (blocked.hasShielded() || blocked.has(stepDeferred))
 		s.endLocked(ErrSuspended)
 		return nil, time.Time{}
 	case !now.Before(pollAt) && mustCancel:
 		return &wire.StepPoll{Seen: s.history.known.prefix}, now // no wait may end before the cancellation
 	case !now.Before(pollAt):
-		return &wire.StepPoll{Seen: s.history.known.prefix, Waits: b.names(stepWaiting, stepWaitingForChildren)}, now
+		return &wire.StepPoll{Seen: s.history.known.prefix, Waits: blocked.names(stepWaiting, stepWaitingForChildren)}, now
 	case now.Before(m.idleAt):
 		return nil, earliest(pollAt, m.idleAt)
 	}
 	return nil, pollAt
 }
 
-func (m *stepMonitor) maySuspend(b *blockedSteps, now time.Time) bool {
-	wakeAt := earliest(b.deadline, b.retryAt)
+func (m *stepMonitor) maySuspend(blocked *blockedSteps, now time.Time) bool {
+	wakeAt := earliest(blocked.deadline, blocked.retryAt)
 	wakesSoon := !wakeAt.IsZero() && wakeAt.Sub(now) <= m.steps.limitByTimeout(maxUnsuspendedWait)
-	needsPoll := b.has(stepWaiting) && m.polledVersion != m.version
-	return !wakesSoon && !needsPoll && !b.isUnparking()
+	needsPoll := blocked.has(stepWaiting) && m.polledVersion != m.version
+	return !wakesSoon && !needsPoll && !blocked.isUnparking()
 }
 
-func (m *stepMonitor) nextPollTime(b *blockedSteps) time.Time {
-	at := m.polledAt.Add(waitPollInterval)
-	if !b.has(stepWaiting) || b.isUnsettled {
-		return at
+func (m *stepMonitor) nextPollTime(blocked *blockedSteps) time.Time {
+	regular := m.polledAt.Add(waitPollInterval)
+	if !blocked.has(stepWaiting) || blocked.isUnsettled {
+		return regular
 	}
 	if m.polledVersion != m.version {
 		if !m.steps.isConcurrent {
 			return m.changedAt
 		}
 		// Use the regular time only if the handler has been too busy for a pause since the last poll.
-		return earliest(at, m.changedAt.Add(reactionTime))
+		return earliest(regular, m.changedAt.Add(reactionTime))
 	}
-	if overdue := m.polledAt.Sub(b.deadline); !b.deadline.IsZero() && overdue >= 0 {
-		return earliest(at, m.polledAt.Add(overdue+reactionTime)) // the leader's clock is behind
+	if overdue := m.polledAt.Sub(blocked.deadline); !blocked.deadline.IsZero() && overdue >= 0 {
+		return earliest(regular, m.polledAt.Add(overdue+reactionTime)) // the leader's clock is behind
 	}
-	return earliest(at, b.deadline)
+	return earliest(regular, blocked.deadline)
 }
 
-func (m *stepMonitor) gracePeriod(b *blockedSteps) time.Duration {
+func (m *stepMonitor) gracePeriod(blocked *blockedSteps) time.Duration {
 	s := m.steps
-	onlyChildren := !slices.ContainsFunc(b.calls, func(c *stepCall) bool { return c.phase != stepWaitingForChildren })
+	onlyChildren := !slices.ContainsFunc(blocked.calls, func(c *stepCall) bool { return c.phase != stepWaitingForChildren })
 	grace := sequentialGracePeriod
 	switch {
 	case slices.ContainsFunc(s.dispatch.PendingWaits, func(name string) bool { return s.unreached[name] }):
@@ -175,6 +178,7 @@ func (m *stepMonitor) send(poll *wire.StepPoll) {
 	if ack == nil {
 		return
 	}
+
 	m.polledAt = sentAt
 	m.polledCancel = poll.Cancel
 	m.polledVersion = m.version

@@ -42,21 +42,23 @@ func (r *stepRequests) complete(seq uint64, ack *wire.StepAck) {
 
 func (r *stepRequests) remove(seq uint64) { delete(r.inFlight, seq) }
 
-// request sends m, and resends it until it is acknowledged. It returns nil if ctx ends first, or if the
+// request sends step, and resends it until it is acknowledged. It returns nil if ctx ends first, or if the
 // optional function isStale returns true before a resend.
-func (s *stepState) request(ctx context.Context, m wire.Step, isStale func() bool) *wire.StepAck {
+func (s *stepState) request(ctx context.Context, step wire.Step, isStale func() bool) *wire.StepAck {
 	s.mu.Lock()
-	seq, response := s.requests.add(&m)
-	if c := s.calls[m.Name]; c != nil {
+	seq, response := s.requests.add(&step)
+	if c := s.calls[step.Name]; c != nil {
 		c.lastSeq = seq
 	}
 	s.mu.Unlock()
-	m.Job = s.at.id()
-	m.Fence = s.at.fence()
-	m.Seq = seq
-	m.OutputBytes = s.at.outputStream.size()
+
+	step.Job = s.at.id()
+	step.Fence = s.at.fence()
+	step.Seq = seq
+	step.OutputBytes = s.at.outputStream.size()
+
 	for resend := true; resend; {
-		s.at.queueUnlessAbandoned(wire.Message{Step: &m})
+		s.at.queueUnlessAbandoned(wire.Message{Step: &step})
 		select {
 		case ack := <-response:
 			return ack
@@ -66,6 +68,7 @@ func (s *stepState) request(ctx context.Context, m wire.Step, isStale func() boo
 			resend = isStale == nil || !isStale()
 		}
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.requests.remove(seq)
@@ -81,6 +84,7 @@ func (s *stepState) handleAck(ack *wire.StepAck) {
 		s.cancelRequested = true
 		s.noteProgress()
 	}
+
 	switch {
 	case s.requests.lastSeq == 0 && (ack.RejectionReason != "" || ack.Replay):
 		// The handler may not have started. Its own request will get the same response.

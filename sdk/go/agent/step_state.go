@@ -56,28 +56,30 @@ type stepState struct {
 
 // load prepares the replay of earlier attempts. It reads the outcomes that did not fit in the dispatch.
 func (s *stepState) load() error {
-	d := s.dispatch
-	outcomes, err := s.readOutcomes("", d.CompletedSteps, len(d.CompletedSteps)+d.MoreSteps)
+	dispatch := s.dispatch
+	outcomes, err := s.readOutcomes("", dispatch.CompletedSteps, len(dispatch.CompletedSteps)+dispatch.MoreSteps)
 	if err != nil {
 		return err
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.cleanupMillis = d.CleanupMillis
-	s.cancelRequested = s.cancelRequested || d.CancelRequested
-	earlier := len(outcomes) + len(d.PendingWaits) + len(d.StepRetries)
+	s.cleanupMillis = dispatch.CleanupMillis
+	s.cancelRequested = s.cancelRequested || dispatch.CancelRequested
+	earlier := len(outcomes) + len(dispatch.PendingWaits) + len(dispatch.StepRetries)
 	if earlier == 0 {
 		return nil
 	}
+
 	s.unreached = make(map[string]bool, earlier)
 	for i := range outcomes {
 		s.history.add(&outcomes[i])
 		s.unreached[outcomes[i].Name] = true
 	}
-	for _, name := range d.PendingWaits {
+	for _, name := range dispatch.PendingWaits {
 		s.unreached[name] = true
 	}
-	for _, retry := range d.StepRetries {
+	for _, retry := range dispatch.StepRetries {
 		s.unreached[retry.Name] = true
 	}
 	s.logs.mute()
@@ -93,51 +95,56 @@ func (s *stepState) begin(ctx context.Context, name string, kind job.StepKind) (
 	if from == fromStepFunction {
 		return nil, s.failJob(ctx, name, "%q %w", name, errNested)
 	}
-	c := &stepCall{steps: s, ctx: ctx, name: name, kind: kind, isConcurrent: from == fromOtherGoroutine}
-	if !s.admit(c) {
+
+	call := &stepCall{steps: s, ctx: ctx, name: name, kind: kind, isConcurrent: from == fromOtherGoroutine}
+	if !s.admit(call) {
 		s.rejectIfContinued(name, from)
 		err := s.awaitEnd()
 		s.stopEndlessLoop(from)
 		return nil, err
 	}
-	return c, nil
+	return call, nil
 }
 
-// admit adds c to the steps in progress, unless the attempt is ending.
-func (s *stepState) admit(c *stepCall) bool {
+// admit adds call to the steps in progress, unless the attempt is ending.
+func (s *stepState) admit(call *stepCall) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	isNew := !s.unreached[c.name] && s.history.byName[c.name] == nil
+	isNew := !s.unreached[call.name] && s.history.byName[call.name] == nil
 	if isNew && s.isFinishing {
 		return false
 	}
-	c.isResumed = !isNew
-	c.after = s.history.delivered.highest
+
+	call.isResumed = !isNew
+	call.after = s.history.delivered.highest
 	if isNew {
 		s.checkMustReach()
-		c.heldBelow = s.callsBeforeFailure
+		call.heldBelow = s.callsBeforeFailure
 	}
-	if s.reached[c.name] {
-		s.endLocked(mistakeAt(c.name, "the name %q is used twice; give each step, sleep and wait its own name, and in a loop add the item's key, as in fmt.Sprintf(%q, i)", c.name, c.name+" %d"))
+	if s.reached[call.name] {
+		s.endLocked(mistakeAt(call.name, "the name %q is used twice; give each step, sleep and wait its own name, and in a loop add the item's key, as in fmt.Sprintf(%q, i)",
+			call.name, call.name+" %d"))
 	}
 	s.endIfStopped()
 	if s.end.err != nil {
 		return false
 	}
+
 	if s.reached == nil {
 		s.reached = make(map[string]bool, len(s.unreached))
 		s.calls = make(map[string]*stepCall)
 	}
-	c.position = len(s.reached)
-	c.outcome = s.history.byName[c.name]
-	if c.outcome == nil {
-		c.ended = make(chan struct{})
+	call.position = len(s.reached)
+	call.outcome = s.history.byName[call.name]
+	if call.outcome == nil {
+		call.ended = make(chan struct{})
 	}
-	c.isShielded = c.ctx.Value(shieldKey{}) != nil
-	s.reached[c.name] = true
-	s.calls[c.name] = c
-	delete(s.unreached, c.name)
-	s.isConcurrent = s.isConcurrent || c.isConcurrent
+	call.isShielded = call.ctx.Value(shieldKey{}) != nil
+
+	s.reached[call.name] = true
+	s.calls[call.name] = call
+	delete(s.unreached, call.name)
+	s.isConcurrent = s.isConcurrent || call.isConcurrent
 	s.logs.reachStep(isNew || len(s.unreached) == 0)
 	s.noteProgress()
 	return true
@@ -178,13 +185,13 @@ func (s *stepState) awaitReplay(condition func() bool) {
 }
 
 // record adds an outcome to the history, and wakes its step. The caller holds s.mu.
-func (s *stepState) record(o *wire.CompletedStep) {
-	isNew := s.history.add(o)
-	if c := s.calls[o.Name]; isNew && c != nil {
-		c.outcome = o
-		c.phase = stepActive
-		close(c.ended)
-		s.requests.complete(c.lastSeq, &wire.StepAck{Outcome: o})
+func (s *stepState) record(outcome *wire.CompletedStep) {
+	isNew := s.history.add(outcome)
+	if call := s.calls[outcome.Name]; isNew && call != nil {
+		call.outcome = outcome
+		call.phase = stepActive
+		close(call.ended)
+		s.requests.complete(call.lastSeq, &wire.StepAck{Outcome: outcome})
 		s.noteProgress()
 	}
 }

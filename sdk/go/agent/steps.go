@@ -65,20 +65,20 @@ func Step[T any](ctx context.Context, name string, fn func(ctx context.Context) 
 		return callWithTimeout(ctx, name, merged.timeout, fn)
 	}
 
-	c, err := at.steps.begin(ctx, name, job.StepFunction)
+	call, err := at.steps.begin(ctx, name, job.StepFunction)
 	if err != nil {
 		return zero, err
 	}
-	defer c.finish()
+	defer call.finish()
 
-	f := newFunctionStep(c, merged)
-	_, f.ignoresResult = any(zero).(struct{})
-	f.call = func(ctx context.Context) (any, error) { return callWithTimeout(ctx, name, merged.timeout, fn) }
-	f.decode = func(result job.JSON) error {
+	step := newFunctionStep(call, merged)
+	_, step.ignoresResult = any(zero).(struct{})
+	step.call = func(ctx context.Context) (any, error) { return callWithTimeout(ctx, name, merged.timeout, fn) }
+	step.decode = func(result job.JSON) error {
 		out = zero
 		return decodeStepResult(result, &out)
 	}
-	if err := f.run(); err != nil {
+	if err := step.run(); err != nil {
 		return zero, err
 	}
 	return out, nil

@@ -26,18 +26,18 @@ type stuckState struct {
 
 // checkStuckHandler reports a running handler that should have stopped. The caller holds e.mu.
 func (e *executor) checkStuckHandler(at *attempt, now time.Time) {
-	s := &at.stuck
-	if at.revoked.Load() && !s.delayLogged && now.Sub(at.revokedAt) >= e.lease.safetyMargin {
-		s.delayLogged = true
+	stuck := &at.stuck
+	if at.revoked.Load() && !stuck.delayLogged && now.Sub(at.revokedAt) >= e.lease.safetyMargin {
+		stuck.delayLogged = true
 		e.log.With(at.rawJob.traceAttr()).Warn("a handler is ignoring its cancelled context; it keeps its job and its slot until it returns or the agent is restarted",
 			"job_id", int64(at.id()), "type", at.rawJob.Type)
 	}
 	switch {
 	case e.lease.validAt(at.leaseDuration, now) && (!at.leaseLost || !at.revoked.Load()):
-		s.leaseInvalidSince = time.Time{} // the cluster still reserves the job for this agent
-	case s.leaseInvalidSince.IsZero():
-		s.leaseInvalidSince = now
-	case now.Sub(s.leaseInvalidSince) >= e.lease.safetyMargin/2:
+		stuck.leaseInvalidSince = time.Time{} // the cluster still reserves the job for this agent
+	case stuck.leaseInvalidSince.IsZero():
+		stuck.leaseInvalidSince = now
+	case now.Sub(stuck.leaseInvalidSince) >= e.lease.safetyMargin/2:
 		e.reportPossibleOverlap(at)
 	}
 }
@@ -70,6 +70,7 @@ func (e *executor) reportPossibleOverlap(at *attempt) {
 	if at.stuck.overlapReported {
 		return
 	}
+
 	at.stuck.overlapReported = true
 	e.keptRunning.add(wire.AssignedAttempt{Job: at.id(), Fence: at.fence()})
 	e.log.With(at.rawJob.traceAttr()).Error("a handler is still running after its lease was lost; its job may also start on another agent",

@@ -84,6 +84,7 @@ func HandleTwin[Desired, Reported any](a *Agent, fn func(ctx context.Context, de
 	if fn == nil {
 		panic("agent: HandleTwin called with a nil function")
 	}
+
 	handler := func(ctx context.Context, state job.JSON) (any, error) {
 		var desired Desired
 		if err := jsonvalue.Decode(state, &desired); err != nil {
@@ -91,6 +92,7 @@ func HandleTwin[Desired, Reported any](a *Agent, fn func(ctx context.Context, de
 		}
 		return fn(ctx, desired)
 	}
+
 	a.setUp("HandleTwin", func() {
 		if a.twin.handler != nil {
 			panic("agent: HandleTwin called twice")
@@ -115,19 +117,20 @@ func HandleTwin[Desired, Reported any](a *Agent, fn func(ctx context.Context, de
 // If ctx is cancelled, Report returns the cancellation cause. If the agent stops, Report returns
 // [ErrStopped]. In these two cases, the update may still have been recorded.
 func (a *Agent) Report(ctx context.Context, fields any) error {
-	m := wire.Twin{}
+	update := wire.Twin{}
 	var err error
-	m.Reported, err = encodeReportedState(fields)
+	update.Reported, err = encodeReportedState(fields)
 	if err != nil {
 		return err
 	}
-	t := &a.twin
-	if err := t.updateReported(m.Reported, false); err != nil {
+
+	twin := &a.twin
+	if err := twin.updateReported(update.Reported, false); err != nil {
 		return err
 	}
-	err = t.reportUntilAcked(ctx, a.runReturned, m)
+	err = twin.reportUntilAcked(ctx, a.runReturned, update)
 	if err != nil && ctx.Err() != nil {
-		chanutil.Notify(t.resendNeeded) // let runTwinResends deliver the update
+		chanutil.Notify(twin.resendNeeded) // let runTwinResends deliver the update
 	}
 	return err
 }
@@ -140,6 +143,7 @@ func (t *twinState) updateReported(patch job.JSON, fromHandler bool) error {
 	if fromHandler && t.applyingDiscarded {
 		return nil
 	}
+
 	state, result := t.reported, t.handlerResult
 	if fromHandler {
 		state, result = withoutFields(state, result), patch
@@ -159,6 +163,7 @@ func withoutFields(state, fields job.JSON) job.JSON {
 	if fields == nil {
 		return state
 	}
+
 	var kept, removed map[string]json.RawMessage
 	if json.Unmarshal(state, &kept) != nil || json.Unmarshal(fields, &removed) != nil {
 		return nil // one of the values is not an object
@@ -169,6 +174,7 @@ func withoutFields(state, fields job.JSON) job.JSON {
 			delete(kept, name)
 		}
 	}
+
 	if len(kept) == 0 {
 		return nil
 	}
@@ -190,7 +196,7 @@ func encodeReportedState(fields any) (job.JSON, error) {
 // reportUntilAcked sends a report repeatedly until it is acknowledged. A patch becomes a
 // replacement if the agent has not replaced the stored state in this epoch. A replacement contains
 // the current value of t.reported, so that it never overwrites a newer update.
-func (t *twinState) reportUntilAcked(ctx context.Context, done <-chan struct{}, m wire.Twin) error {
+func (t *twinState) reportUntilAcked(ctx context.Context, done <-chan struct{}, update wire.Twin) error {
 	select {
 	case t.reportSlot <- struct{}{}:
 		defer func() { <-t.reportSlot }()
@@ -199,23 +205,25 @@ func (t *twinState) reportUntilAcked(ctx context.Context, done <-chan struct{}, 
 	case <-done:
 		return ErrStopped
 	}
+
 	acks := make(chan *wire.TwinAck, 1)
 	t.mu.Lock()
 	t.lastReportSeq++
 	t.reportAckCh = acks
-	m.ReportSeq = t.lastReportSeq
+	update.ReportSeq = t.lastReportSeq
 	t.mu.Unlock()
+
 	retry := time.NewTicker(ackResendInterval)
 	defer retry.Stop()
 	for {
 		t.mu.Lock()
-		report, epoch := m, t.epoch
-		if m.ReplaceReported || m.Reported != nil && t.replacedEpoch != epoch {
+		report, epoch := update, t.epoch
+		if update.ReplaceReported || update.Reported != nil && t.replacedEpoch != epoch {
 			report.Reported = t.reported
 			report.ReplaceReported = true
 		}
-		desiredDiscarded := m.DesiredVersion != 0 && t.applyingDiscarded
-		obsolete := desiredDiscarded || m.ReplaceReported && t.reported == nil
+		desiredDiscarded := update.DesiredVersion != 0 && t.applyingDiscarded
+		obsolete := desiredDiscarded || update.ReplaceReported && t.reported == nil
 		if !obsolete {
 			t.sendQueue.queueControl(wire.Message{Twin: &report})
 		}
@@ -223,6 +231,7 @@ func (t *twinState) reportUntilAcked(ctx context.Context, done <-chan struct{}, 
 		if obsolete {
 			return nil
 		}
+
 		select {
 		case ack := <-acks:
 			if ack.RejectionReason != "" {
@@ -278,6 +287,7 @@ func (t *twinState) handleWelcome(w *wire.Welcome) {
 	if epoch == t.epoch {
 		return
 	}
+
 	t.epoch = epoch
 	t.discardDesiredLocked()
 	t.reported = withoutFields(t.reported, t.handlerResult)
@@ -329,36 +339,39 @@ func (a *Agent) runTwinResends(ctx context.Context) {
 
 // runTwin applies each desired state that arrives and reports the result, until ctx is done.
 func (a *Agent) runTwin(ctx context.Context) {
-	t := &a.twin
+	twin := &a.twin
 	pause, retry := minTwinBackoff, (<-chan time.Time)(nil)
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-t.desiredChanged:
+		case <-twin.desiredChanged:
 			pause = minTwinBackoff
 		case <-retry:
 		}
 		retry = nil
-		t.mu.Lock()
-		version, desired := t.desiredVersion, t.desiredState
-		t.applyingDiscarded = false
-		t.mu.Unlock()
+
+		twin.mu.Lock()
+		version, desired := twin.desiredVersion, twin.desiredState
+		twin.applyingDiscarded = false
+		twin.mu.Unlock()
 		if version == 0 {
 			continue // the desired state was deleted, so there is nothing to apply
 		}
+
 		err := a.callTwinHandler(ctx, desired)
 		if ctx.Err() != nil {
 			return
 		}
-		m := wire.Twin{DesiredVersion: version, ReplaceReported: err == nil}
+
+		report := wire.Twin{DesiredVersion: version, ReplaceReported: err == nil}
 		if err != nil {
 			a.log.Warn("cannot apply the twin's desired state", "version", version, "error", err, "retry_in", pause)
-			m.Error = cmp.Or(truncateText(err.Error(), job.MaxTwinErrorBytes/2), "the twin handler returned an error with no message")
+			report.Error = cmp.Or(truncateText(err.Error(), job.MaxTwinErrorBytes/2), "the twin handler returned an error with no message")
 			retry = time.After(pause)
 			pause = min(2*pause, maxTwinBackoff)
 		}
-		if err := t.reportUntilAcked(ctx, nil, m); err != nil && ctx.Err() == nil {
+		if err := twin.reportUntilAcked(ctx, nil, report); err != nil && ctx.Err() == nil {
 			a.log.Error("cannot report the twin's state", "version", version, "error", err)
 		}
 	}
@@ -373,6 +386,7 @@ func (a *Agent) callTwinHandler(ctx context.Context, desired job.JSON) error {
 		return err
 	case <-ctx.Done():
 	}
+
 	select {
 	case err := <-done:
 		return err

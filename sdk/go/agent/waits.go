@@ -82,22 +82,24 @@ func ceilMillis(d time.Duration) int64 {
 }
 
 // wait implements Sleep and WaitFor. It only registers the wait. The attempt's stepMonitor polls for its end.
-func (at *attempt) wait(ctx context.Context, name string, w wire.StepWait) (job.JSON, error) {
-	c, err := at.steps.begin(ctx, name, job.StepWait{Signal: w.Signal}.Kind())
+func (at *attempt) wait(ctx context.Context, name string, spec wire.StepWait) (job.JSON, error) {
+	call, err := at.steps.begin(ctx, name, job.StepWait{Signal: spec.Signal}.Kind())
 	if err != nil {
 		return nil, err
 	}
-	defer c.finish()
-	c.signal = w.Signal
-	if err := c.listenFor(w); err != nil {
+	defer call.finish()
+
+	call.signal = spec.Signal
+	if err := call.listenFor(spec); err != nil {
 		return nil, err
 	}
-	c.hasTimeout = w.Signal == "" || w.TimeoutMillis > 0
-	outcome, err := c.resolve(func() {
-		c.setPhase(stepRegistering, time.Time{})
-		if ack := c.send(wire.Step{Wait: &w}); ack != nil {
-			c.setPhase(stepWaiting, wakeTime(ack))
-			c.wait(nil)
+	call.hasTimeout = spec.Signal == "" || spec.TimeoutMillis > 0
+
+	outcome, err := call.resolve(func() {
+		call.setPhase(stepRegistering, time.Time{})
+		if ack := call.send(wire.Step{Wait: &spec}); ack != nil {
+			call.setPhase(stepWaiting, wakeTime(ack))
+			call.wait(nil)
 		}
 	})
 	if err != nil {

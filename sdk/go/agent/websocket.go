@@ -55,33 +55,36 @@ type webSocketConn struct {
 // dialWebSocket connects to the node at addr. If the node rejects this agent, the returned error
 // wraps a *RejectedError.
 func (a *Agent) dialWebSocket(ctx context.Context, addr string) (frameConn, error) {
-	c, err := a.currentCredentials(ctx)
+	creds, err := a.currentCredentials(ctx)
 	if rejected, ok := errors.AsType[*RejectedError](err); ok {
 		rejected.Addr = addr
 	}
-	if err == nil && c.joinToken != "" && !a.enrolled {
-		err = a.enroll(ctx, addr, c)
+	if err == nil && creds.joinToken != "" && !a.enrolled {
+		err = a.enroll(ctx, addr, creds)
 		a.enrolled = err == nil
 	}
 	if err != nil {
 		return nil, err
 	}
+
 	timeout := dialTimeout
 	if a.nodeAddrs.count() > 1 {
 		timeout = min(max(a.executor.leaseDuration()/5, minDialTimeout), dialTimeout)
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+
 	header := http.Header{}
-	if c.secret != "" {
-		header.Set("Authorization", "Bearer "+c.secret)
+	if creds.secret != "" {
+		header.Set("Authorization", "Bearer "+creds.secret)
 	}
-	if c.namespace != "" {
-		header.Set(job.NamespaceHeader, c.namespace)
+	if creds.namespace != "" {
+		header.Set(job.NamespaceHeader, creds.namespace)
 	}
-	client := *cmp.Or(c.http, http.DefaultClient)
-	corked := coalesce.NewTransport(client.Transport)
-	client.Transport = corked
+
+	client := *cmp.Or(creds.http, http.DefaultClient)
+	coalescer := coalesce.NewTransport(client.Transport)
+	client.Transport = coalescer
 	ws, resp, err := websocket.Dial(ctx, addr+wire.ConnectPath, &websocket.DialOptions{
 		HTTPClient:      &client,
 		HTTPHeader:      header,
@@ -94,16 +97,17 @@ func (a *Agent) dialWebSocket(ctx context.Context, addr string) (frameConn, erro
 		}
 		return nil, explainHandshakeError(addr, resp, err)
 	}
+
 	format, ok := wire.FormatForSubprotocol(ws.Subprotocol())
 	if !ok {
 		_ = ws.CloseNow()
 		return nil, fmt.Errorf("connect to %s: the server does not support any Orrery WebSocket subprotocol", addr)
 	}
 	if resp.TLS != nil {
-		a.trustedCAs = trust.TrustedClusterCAs(resp.TLS, a.cfg.Pins, c.caFingerprint)
+		a.trustedCAs = trust.TrustedClusterCAs(resp.TLS, a.cfg.Pins, creds.caFingerprint)
 	}
 	ws.SetReadLimit(wire.MaxFrameSize)
-	return &webSocketConn{ws: ws, coalescer: corked, wireFormat: format}, nil
+	return &webSocketConn{ws: ws, coalescer: coalescer, wireFormat: format}, nil
 }
 
 // explainDialError returns a short error for a WebSocket handshake that received no response. It
@@ -124,6 +128,7 @@ func explainDialError(addr string, err error) error {
 	if errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("timed out connecting to %s", addr)
 	}
+
 	cause := err
 	for inner := err; inner != nil; inner = errors.Unwrap(inner) {
 		cause = inner
@@ -137,6 +142,7 @@ func explainHandshakeError(addr string, resp *http.Response, err error) error {
 	if resp == nil || resp.StatusCode == http.StatusSwitchingProtocols {
 		return explainDialError(addr, err)
 	}
+
 	var problem struct {
 		Code   string `json:"code"`
 		Title  string `json:"title"`
@@ -149,6 +155,7 @@ func explainHandshakeError(addr string, resp *http.Response, err error) error {
 		if trust.IsHTTPSRequiredResponse(resp.StatusCode, body) {
 			return fmt.Errorf("%s requires HTTPS; use https%s", addr, strings.TrimPrefix(addr, "http"))
 		}
+
 		isProblem := json.Unmarshal(body, &problem) == nil && problem.Title+problem.Detail != ""
 		proxy := connection.NewProxyError(resp)
 		if isProblem && resp.StatusCode == http.StatusUpgradeRequired {
@@ -164,6 +171,7 @@ func explainHandshakeError(addr string, resp *http.Response, err error) error {
 			message += " (not an Orrery API response): " + summary
 		}
 	}
+
 	message = truncateText(message, maxErrorMessageBytes)
 	switch resp.StatusCode {
 	case http.StatusUnauthorized, http.StatusForbidden:
@@ -190,6 +198,7 @@ func (c *webSocketConn) read() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if c.readBuf.Cap() > 4*wire.TargetFrameSize {
 		c.readBuf = bytes.Buffer{} // release the memory used by a large frame
 	}
