@@ -128,24 +128,30 @@ func (at *attempt) execute(h HandlerFunc) {
 			return nil, err
 		}
 		return h(&at.handlerCtx, &at.rawJob)
-	}, func(r *wire.Result) {
-		r = at.steps.conclude(r)
-		if r != nil {
-			r.Job = at.id()
-			r.Fence = at.fence()
-			r.HasChildren = at.steps.sentChildren.Load()
-		}
-		if r != nil && !r.IsSuspension() {
+	}, at.finish)
+}
+
+// finish ends the attempt with its handler's result, which is nil if there is nothing to report.
+func (at *attempt) finish(result *wire.Result) {
+	result = at.steps.conclude(result)
+	if result != nil {
+		result.Job = at.id()
+		result.Fence = at.fence()
+		result.HasChildren = at.steps.sentChildren.Load()
+
+		if !result.IsSuspension() {
 			for _, line := range at.steps.logs.unmute() {
 				at.appendLogLine(line)
 			}
 		}
-		if r != nil && r.Error != nil && (r.Outcome == "failed" || r.Outcome == "timed_out") {
-			at.logFailure(r.Error, "")
+		hasFailed := result.Outcome == "failed" || result.Outcome == "timed_out"
+		if hasFailed && result.Error != nil {
+			at.logFailure(result.Error, "")
 		}
-		at.executor.finishAttempt(at, r)
-		at.executor.spoolIfOffline()
-	})
+	}
+
+	at.executor.finishAttempt(at, result)
+	at.executor.spoolIfOffline()
 }
 
 // runHandler calls handler, whose context is ctx, and passes the result of buildResult to finish. It

@@ -115,7 +115,8 @@ func (s *stepState) stopEndlessLoop(from stepCaller) {
 	s.mu.Unlock()
 	// The handler may be waiting for a value from another goroutine, so that one exits only if no correct
 	// handler could have begun so many steps.
-	if refused > job.MaxSteps || from == fromHandlerGoroutine && refused > maxRefusedSteps {
+	isEndless := refused > job.MaxSteps || (from == fromHandlerGoroutine && refused > maxRefusedSteps)
+	if isEndless {
 		runtime.Goexit()
 	}
 }

@@ -66,33 +66,44 @@ func (in *callInput) waitForChunk() error {
 	if err := in.call.cancellationCause(); err != nil {
 		return err // after a disconnect, credit could reach another call with the same ID
 	}
-	if in.grantedBytes-in.consumedBytes <= inputWindowBytes/2 {
-		more := inputWindowBytes - (in.grantedBytes - in.consumedBytes)
+
+	outstanding := in.grantedBytes - in.consumedBytes
+	if outstanding <= inputWindowBytes/2 {
+		more := inputWindowBytes - outstanding
 		in.grantedBytes += more
 		in.call.sendQueue.queueControl(wire.Message{Credit: &wire.Credit{CallID: in.call.id, Bytes: more}})
 	}
+
 	for {
-		in.mu.Lock()
-		if len(in.queuedChunks) > 0 {
-			c := in.queuedChunks[0]
-			in.queuedChunks[0] = nil
-			in.queuedChunks = in.queuedChunks[1:]
-			in.mu.Unlock()
-			in.consumedBytes += c.CreditCost()
-			in.atLastChunk = c.EndOfInput
-			in.unread = c.Bytes
-			if len(c.Data) > 0 {
-				in.unread = append(c.Data, '\n')
+		if chunk := in.takeChunk(); chunk != nil {
+			in.consumedBytes += chunk.CreditCost()
+			in.atLastChunk = chunk.EndOfInput
+			in.unread = chunk.Bytes
+			if len(chunk.Data) > 0 {
+				in.unread = append(chunk.Data, '\n')
 			}
 			return nil
 		}
-		in.mu.Unlock()
+
 		select {
 		case <-in.chunkAdded:
 		case <-in.call.ctx.Done():
 			return context.Cause(in.call.ctx)
 		}
 	}
+}
+
+// takeChunk removes the oldest queued chunk. It returns nil if there is none.
+func (in *callInput) takeChunk() *wire.Chunk {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if len(in.queuedChunks) == 0 {
+		return nil
+	}
+	chunk := in.queuedChunks[0]
+	in.queuedChunks[0] = nil
+	in.queuedChunks = in.queuedChunks[1:]
+	return chunk
 }
 
 // addChunk queues a chunk received from the node.

@@ -72,14 +72,8 @@ func (cr *callRegistry) startCall(request *wire.Call) {
 		call.input = &callInput{call: call, chunkAdded: make(chan struct{}, 1)}
 	}
 
-	cr.mu.Lock()
-	if cr.callsByID == nil {
-		cr.callsByID = make(map[uint64]*activeCall)
-		cr.handlerDoneByCall = make(map[*activeCall]chan struct{})
-	}
-	cr.callsByID[request.CallID] = call
-	cr.handlerDoneByCall[call] = make(chan struct{})
-	cr.mu.Unlock()
+	cr.add(call)
+
 	raw := &RawJob{
 		Type:         request.Type,
 		Attempt:      1,
@@ -95,19 +89,36 @@ func (cr *callRegistry) startCall(request *wire.Call) {
 		defer func() {
 			stop()
 			cancel(nil)
-			cr.mu.Lock()
-			defer cr.mu.Unlock()
-			close(cr.handlerDoneByCall[call])
-			delete(cr.handlerDoneByCall, call)
-			if cr.callsByID[request.CallID] == call {
-				delete(cr.callsByID, request.CallID)
-			}
+			cr.remove(call)
 		}()
 
 		watch := &handlerWatch{executor: cr.executor, job: raw, ctx: call.ctx}
 		defer watch.watchHandler()()
-		runHandler(call.ctx, func() (any, error) { return handler(context.WithValue(call.ctx, handlerWatchKey{}, watch), raw) }, call.sendResult)
+		run := func() (any, error) { return handler(context.WithValue(call.ctx, handlerWatchKey{}, watch), raw) }
+		runHandler(call.ctx, run, call.sendResult)
 	}()
+}
+
+func (cr *callRegistry) add(call *activeCall) {
+	cr.mu.Lock()
+	defer cr.mu.Unlock()
+	if cr.callsByID == nil {
+		cr.callsByID = make(map[uint64]*activeCall)
+		cr.handlerDoneByCall = make(map[*activeCall]chan struct{})
+	}
+	cr.callsByID[call.id] = call
+	cr.handlerDoneByCall[call] = make(chan struct{})
+}
+
+// remove records that a call's handler has returned. After a reconnect, the call's ID may belong to another call.
+func (cr *callRegistry) remove(call *activeCall) {
+	cr.mu.Lock()
+	defer cr.mu.Unlock()
+	close(cr.handlerDoneByCall[call])
+	delete(cr.handlerDoneByCall, call)
+	if cr.callsByID[call.id] == call {
+		delete(cr.callsByID, call.id)
+	}
 }
 
 // handlerDoneChannels returns one channel per running handler. Each is closed when its handler

@@ -68,7 +68,8 @@ func (s *childStep[Out]) run() (*wire.CompletedStep, error) {
 	s.hasTimeout = hasTimer || s.request.TimeoutMillis > 0
 
 	outcome, err := s.resolve(s.advance)
-	if outcome != nil && outcome.Error != nil && outcome.Error.Kind == job.ResultDiscardedCode && !s.settled {
+	isDiscarded := outcome != nil && outcome.Error != nil && outcome.Error.Kind == job.ResultDiscardedCode
+	if isDiscarded && !s.settled {
 		// The work is done, so the handler must not compensate for a failure.
 		message := fmt.Sprintf("step %q: child %d: %s", s.name, outcome.Child, outcome.Error.Message)
 		s.steps.endAttempt(failedAt(s.name, &Error{Kind: job.ResultDiscardedCode, Message: message}))
@@ -122,7 +123,8 @@ func (s *childStep[Out]) sendPage() *wire.StepAck {
 
 // decodeResult follows the rules of client.Result.
 func (s *childStep[Out]) decodeResult(outcome *wire.CompletedStep, into any) error {
-	switch raw, wantsBytes := into.(*[]byte); {
+	raw, wantsBytes := into.(*[]byte)
+	switch {
 	case wantsBytes == outcome.Binary:
 		if err := decodeStepResult(outcome.Result, into); err != nil {
 			return s.failJob("the result of step %q %w", s.name, err)

@@ -86,7 +86,9 @@ func MapSettled[Out any](ctx context.Context, name string, children []task.Child
 	return runMap(ctx, name, true, children, options)
 }
 
-func runSingleResult[R, Out any](ctx context.Context, name string, kind job.StepKind, children []task.Child[Out], options []StepOption) (R, error) {
+func runSingleResult[R, Out any](
+	ctx context.Context, name string, kind job.StepKind, children []task.Child[Out], options []StepOption,
+) (R, error) {
 	var zero R
 	step, err := beginChildStep(ctx, name, kind, children, options)
 	if err != nil {
@@ -105,7 +107,9 @@ func runSingleResult[R, Out any](ctx context.Context, name string, kind job.Step
 	return result, nil
 }
 
-func runMap[Out any](ctx context.Context, name string, settled bool, children []task.Child[Out], options []StepOption) ([]Settled[Out], error) {
+func runMap[Out any](
+	ctx context.Context, name string, settled bool, children []task.Child[Out], options []StepOption,
+) ([]Settled[Out], error) {
 	step, err := beginChildStep(ctx, name, job.StepMap, children, options)
 	if err != nil {
 		return nil, err
@@ -127,9 +131,10 @@ func runMap[Out any](ctx context.Context, name string, settled bool, children []
 
 	results := make([]Settled[Out], len(outcomes))
 	for i := range results {
-		if o := &outcomes[i]; o.Error != nil {
-			results[i].Err = newChildError(name, o)
-		} else if err := step.decodeResult(o, &results[i].Value); err != nil {
+		child := &outcomes[i]
+		if child.Error != nil {
+			results[i].Err = newChildError(name, child)
+		} else if err := step.decodeResult(child, &results[i].Value); err != nil {
 			return nil, err
 		}
 	}

@@ -35,8 +35,9 @@ func newLeaseClock(suspended func() time.Duration) *leaseClock {
 const suspendDriftThreshold = 100 * time.Millisecond
 
 func (c *leaseClock) now() time.Time {
-	t := time.Now()
-	return t.Add(c.suspendedTime(t.Round(0).Sub(c.createdAt.Round(0)), t.Sub(c.createdAt)))
+	now := time.Now()
+	wall := now.Round(0).Sub(c.createdAt.Round(0)) // Round(0) strips the monotonic reading
+	return now.Add(c.suspendedTime(wall, now.Sub(c.createdAt)))
 }
 
 // suspendedTime returns how long the machine has been suspended since createdAt. The arguments are
@@ -47,7 +48,8 @@ func (c *leaseClock) now() time.Time {
 // Suspending the machine or setting the system time causes such a change.
 func (c *leaseClock) suspendedTime(wall, monotonic time.Duration) time.Duration {
 	drift := wall - monotonic
-	if moved := drift - time.Duration(c.lastWallDriftNanos.Load()); moved > suspendDriftThreshold || moved < -suspendDriftThreshold {
+	moved := drift - time.Duration(c.lastWallDriftNanos.Load())
+	if moved.Abs() > suspendDriftThreshold {
 		c.suspendedNanos.Store(int64(c.readTotalSuspended() - c.suspendedAtStart))
 		c.lastWallDriftNanos.Store(int64(drift))
 	}

@@ -228,7 +228,8 @@ func (c Config) validateWithDefaults() (Config, error) {
 	if n := len(c.Queues); n > maxQueues {
 		bad("Queues has %d entries; the limit is %d", n, maxQueues)
 	}
-	if len(c.Version) > job.MaxVersionBytes || strings.ContainsFunc(c.Version, func(r rune) bool { return !unicode.IsPrint(r) }) {
+	isUnprintable := func(r rune) bool { return !unicode.IsPrint(r) }
+	if len(c.Version) > job.MaxVersionBytes || strings.ContainsFunc(c.Version, isUnprintable) {
 		bad("Version must be at most %d bytes of printable characters", job.MaxVersionBytes)
 	}
 	if c.Format != FormatMsgpack && c.Format != FormatJSON {

@@ -49,7 +49,9 @@ func (j *Job[In]) ContinueAsNew(ctx context.Context, args In) error {
 	if !steps.beginContinuation() {
 		return steps.awaitEnd()
 	}
-	if !steps.finishContinuation(steps.request(at.ctx, wire.Step{Continue: next}, nil)) {
+
+	ack := steps.request(at.ctx, wire.Step{Continue: next}, nil)
+	if !steps.finishContinuation(ack) {
 		return steps.awaitEnd()
 	}
 	steps.hasContinued.Store(from == fromHandlerGoroutine)

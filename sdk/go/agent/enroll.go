@@ -34,14 +34,22 @@ type credentials struct {
 // the agent's key instead, and the namespace and CA that the join token names.
 func (a *Agent) currentCredentials(ctx context.Context) (*credentials, error) {
 	secret, err := a.currentToken(ctx)
-	join, isJoin := token.ParseJoin(secret)
-	if err == nil && !isJoin && a.cfg.KeyFile != "" && !a.loggedUnusedKeyFile.Swap(true) {
-		a.log.WarnContext(ctx, "ignoring KeyFile, because the agent has no join token", "path", a.cfg.KeyFile)
+	creds := &credentials{secret: secret, namespace: a.cfg.Namespace, http: a.cfg.HTTP}
+	if err != nil {
+		return creds, err
 	}
-	if err != nil || !isJoin {
-		return &credentials{secret: secret, namespace: a.cfg.Namespace, http: a.cfg.HTTP}, err
+	if join, isJoin := token.ParseJoin(secret); isJoin {
+		return a.credentialsForJoinToken(ctx, secret, join)
 	}
 
+	if a.cfg.KeyFile != "" && !a.loggedUnusedKeyFile.Swap(true) {
+		a.log.WarnContext(ctx, "ignoring KeyFile, because the agent has no join token", "path", a.cfg.KeyFile)
+	}
+	return creds, nil
+}
+
+// credentialsForJoinToken keeps the agent's key if the join token is replaced.
+func (a *Agent) credentialsForJoinToken(ctx context.Context, secret string, join token.Join) (_ *credentials, err error) {
 	a.joinMu.Lock()
 	defer a.joinMu.Unlock()
 	old := a.joinCredentials.Load()
@@ -51,7 +59,10 @@ func (a *Agent) currentCredentials(ctx context.Context) (*credentials, error) {
 
 	creds := &credentials{namespace: cmp.Or(a.cfg.Namespace, join.Namespace), http: a.cfg.HTTP, joinToken: secret}
 	if creds.namespace != join.Namespace {
-		return creds, &RejectedError{Code: "invalid_join_token", Message: fmt.Sprintf("the join token is for namespace %q, not %q; remove the namespace setting", join.Namespace, creds.namespace)}
+		return creds, &RejectedError{
+			Code:    "invalid_join_token",
+			Message: fmt.Sprintf("the join token is for namespace %q, not %q; remove the namespace setting", join.Namespace, creds.namespace),
+		}
 	}
 	for _, addr := range a.cfg.Addrs {
 		if err := trust.RequireHTTPS(addr); err != nil && join.CAFingerprint != "" {

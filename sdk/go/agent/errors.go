@@ -231,10 +231,10 @@ func setErrorOutcome(result *wire.Result, cause, err error) bool {
 		result.Outcome = "timed_out"
 		result.Error = toWireFailure(err)
 		result.Error.Kind = "timeout"
-		if !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, ErrTimeout) {
-			result.Error.Message = truncateText(ErrTimeout.Error()+": "+result.Error.Message, maxErrorMessageBytes)
-		} else {
+		if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, ErrTimeout) {
 			result.Error.Message = ErrTimeout.Error()
+		} else {
+			result.Error.Message = truncateText(ErrTimeout.Error()+": "+result.Error.Message, maxErrorMessageBytes)
 		}
 	case errors.Is(cause, ErrCancelled):
 		result.Outcome = "cancelled"

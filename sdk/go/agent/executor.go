@@ -116,19 +116,7 @@ func (e *executor) handleDispatch(dispatch *wire.Dispatch) {
 	// A new attempt means that the cluster has abandoned all older attempts of the job, so revoke
 	// those that have not finished. If an older handler is still running, make the new attempt wait
 	// until that handler returns. Otherwise, the job would run twice at the same time.
-	var stillRunning *attempt
-	for old := newest; old != nil; {
-		next := old.olderAttempt
-		switch old.phase {
-		case phaseRunning:
-			stillRunning = old
-			e.revoke(old)
-		case phaseQueued:
-			e.revoke(old)
-		case phaseFinished:
-		}
-		old = next
-	}
+	stillRunning := e.revokeUnfinished(newest)
 
 	at.olderAttempt = e.newestAttemptByJob[dispatch.Job] // revoke may have removed newest
 	e.newestAttemptByJob[dispatch.Job] = at
@@ -140,6 +128,22 @@ func (e *executor) handleDispatch(dispatch *wire.Dispatch) {
 	}
 	e.startQueue = append(e.startQueue, at)
 	e.startQueuedAttempts()
+}
+
+// revokeUnfinished revokes the unfinished attempts of a job, starting from its newest one, which may be nil. It
+// returns the attempt whose handler is still running, if any. The caller holds e.mu.
+func (e *executor) revokeUnfinished(newest *attempt) (stillRunning *attempt) {
+	for old := newest; old != nil; {
+		next := old.olderAttempt
+		if old.phase == phaseRunning {
+			stillRunning = old
+		}
+		if old.phase != phaseFinished {
+			e.revoke(old)
+		}
+		old = next
+	}
+	return stillRunning
 }
 
 // startQueuedAttempts starts queued attempts while slots are free. The caller holds e.mu.

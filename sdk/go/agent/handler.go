@@ -154,7 +154,9 @@ func rejectUnknownFields[In any](payload []byte, args In) error {
 	if own, err := json.Marshal(&args); err == nil && decodeStrictly[In](own) != nil {
 		return nil //nolint:nilerr // the type cannot decode its own output strictly
 	}
-	return &wire.NotStartedError{Err: badPayload(fmt.Errorf("does not match %T: %w; deploy a worker whose payload type has this field", args, unknown))}
+
+	mismatch := fmt.Errorf("does not match %T: %w; deploy a worker whose payload type has this field", args, unknown)
+	return &wire.NotStartedError{Err: badPayload(mismatch)}
 }
 
 func decodeStrictly[In any](text []byte) error {
@@ -172,13 +174,16 @@ func badPayload(err error) error {
 // without knowing Go types. The message starts with a verb, as in "has a JSON string where the
 // handler expects …". The caller prepends a subject such as "the payload".
 func describeJSONError(err error) error {
-	if t, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		if t.Field == "" {
-			return fmt.Errorf("has a JSON %s where the handler expects %s", t.Value, jsonTypeName(t.Type.Kind().String()))
-		}
-		return fmt.Errorf("has a JSON %s in %q where the handler expects %s", t.Value, t.Field, jsonTypeName(t.Type.Kind().String()))
+	typeErr, ok := errors.AsType[*json.UnmarshalTypeError](err)
+	if !ok {
+		return fmt.Errorf("cannot be decoded for the handler: %w", err)
 	}
-	return fmt.Errorf("cannot be decoded for the handler: %w", err)
+
+	expected := jsonTypeName(typeErr.Type.Kind().String())
+	if typeErr.Field == "" {
+		return fmt.Errorf("has a JSON %s where the handler expects %s", typeErr.Value, expected)
+	}
+	return fmt.Errorf("has a JSON %s in %q where the handler expects %s", typeErr.Value, typeErr.Field, expected)
 }
 
 func jsonTypeName(kind string) string {
@@ -237,7 +242,10 @@ func encodeResult(result *wire.Result, out any) (err error) {
 func removeInvalidResult(result *wire.Result) error {
 	if n := len(result.Result) + len(result.ResultBytes); n > job.MaxPayloadBytes {
 		result.Result, result.ResultBytes = nil, nil
-		return Permanent(&Error{Kind: "result_too_large", Message: fmt.Sprintf("the result is %d bytes; the limit is %d", n, job.MaxPayloadBytes)})
+		return Permanent(&Error{
+			Kind:    "result_too_large",
+			Message: fmt.Sprintf("the result is %d bytes; the limit is %d", n, job.MaxPayloadBytes),
+		})
 	}
 	if len(result.Result) == 0 {
 		return nil
@@ -252,7 +260,10 @@ func removeInvalidResult(result *wire.Result) error {
 	}
 	if d := result.Result.Depth(); d > job.MaxJSONDepth {
 		result.Result = nil
-		return Permanent(&Error{Kind: "bad_result", Message: fmt.Sprintf("the result is nested %d levels deep; the limit is %d", d, job.MaxJSONDepth)})
+		return Permanent(&Error{
+			Kind:    "bad_result",
+			Message: fmt.Sprintf("the result is nested %d levels deep; the limit is %d", d, job.MaxJSONDepth),
+		})
 	}
 	return nil
 }

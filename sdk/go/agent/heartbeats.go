@@ -89,7 +89,9 @@ func (a *Agent) runHeartbeats(ctx context.Context) {
 		case <-a.tickRequested:
 		case <-timer.C:
 		}
-		current, actions := a.currentSession.Load(), a.executor.runPeriodicChecks()
+
+		current := a.currentSession.Load()
+		actions := a.executor.runPeriodicChecks()
 		if actions.heartbeatDue {
 			a.executor.sendHeartbeat(a.collectGauges(&gauges))
 		}
@@ -135,28 +137,14 @@ func (e *executor) runPeriodicChecks() heartbeatActions {
 		case phaseRunning:
 			e.checkRunningAttempt(at, now)
 		case phaseFinished:
-			if !at.spooled && now.Sub(at.resultSentAt) >= unackedSpoolDelay {
-				chanutil.Notify(e.spool.writeRequested)
-			}
-			// Resend a result that is still unacknowledged. The result or its acknowledgement may
-			// have been lost in a leader change. Resending is safe, because the cluster uses the
-			// fencing token to detect duplicate results.
-			if e.connected && now.Sub(at.resultSentAt) > max(2*e.lease.heartbeatInterval, time.Second) {
-				at.resultSentAt = now
-				at.resendLogLines(0)
-				e.sendQueue.queueResult(at)
-			}
+			e.checkFinishedAttempt(at, now)
 		case phaseQueued:
 		}
 	})
+
 	if e.connected && len(e.startQueue) > 0 {
 		e.startQueuedAttempts()
-		if stuck := e.startBlockedReason(); stuck != "" && e.lease.validAt(0, now) {
-			all := now.Sub(e.lastHandlerStartAt) >= maxSlotWait
-			e.rejectQueued(stuck, func(at *attempt) bool {
-				return (all || now.Sub(at.receivedAt) >= maxSlotWait) && slices.Contains(e.startQueue, at)
-			})
-		}
+		e.rejectOverdueAttempts(now)
 	}
 
 	if len(e.newestAttemptByJob) > 0 {
@@ -165,6 +153,35 @@ func (e *executor) runPeriodicChecks() heartbeatActions {
 		e.heartbeatState.idleTickCount++
 	}
 	return e.planNextTick(now)
+}
+
+// checkFinishedAttempt stores and resends a result that is still unacknowledged. The result or its
+// acknowledgement may have been lost in a leader change. Resending is safe, because the cluster uses the
+// fencing token to detect duplicate results.
+func (e *executor) checkFinishedAttempt(at *attempt, now time.Time) {
+	unackedFor := now.Sub(at.resultSentAt)
+	if !at.spooled && unackedFor >= unackedSpoolDelay {
+		chanutil.Notify(e.spool.writeRequested)
+	}
+	if e.connected && unackedFor > max(2*e.lease.heartbeatInterval, time.Second) {
+		at.resultSentAt = now
+		at.resendLogLines(0)
+		e.sendQueue.queueResult(at)
+	}
+}
+
+// rejectOverdueAttempts hands queued attempts back to the cluster if they cannot start; see maxSlotWait.
+func (e *executor) rejectOverdueAttempts(now time.Time) {
+	reason := e.startBlockedReason()
+	if reason == "" || !e.lease.validAt(0, now) {
+		return
+	}
+
+	isStalled := now.Sub(e.lastHandlerStartAt) >= maxSlotWait
+	e.rejectQueued(reason, func(at *attempt) bool {
+		isOverdue := isStalled || now.Sub(at.receivedAt) >= maxSlotWait
+		return isOverdue && slices.Contains(e.startQueue, at)
+	})
 }
 
 // startBlockedReason explains why no attempt can start: either all slots are busy or the outbox is
@@ -196,7 +213,8 @@ func (e *executor) checkRunningAttempt(at *attempt, now time.Time) {
 		return
 	}
 
-	if ran := now.Sub(at.startedAt); !at.startSent && ran >= startReportDelay && !at.revoked.Load() {
+	ran := now.Sub(at.startedAt)
+	if !at.startSent && ran >= startReportDelay && !at.revoked.Load() {
 		at.startSent = true
 		e.sendQueue.queueControl(wire.Message{Start: &wire.AttemptStarted{
 			Job:           at.id(),
@@ -219,10 +237,16 @@ func (e *executor) planNextTick(now time.Time) heartbeatActions {
 		if !actions.heartbeatDue {
 			actions.nextTickIn = interval - sinceHeartbeat
 		}
-		sent, unacked := e.lease.oldestUnackedSentAt()
-		actions.nodeUnresponsive = e.heartbeatTimedOut(now, unacked && now.Sub(sent) >= max(interval, time.Second))
+
+		sentAt, unacked := e.lease.oldestUnackedSentAt()
+		isAckOverdue := unacked && now.Sub(sentAt) >= max(interval, time.Second)
+		actions.nodeUnresponsive = e.heartbeatTimedOut(now, isAckOverdue)
 	}
-	if e.heartbeatState.idleTickCount < idleTicksBeforeSleep || e.heartbeatState.earlySendRequested || !e.heartbeatState.ackOverdueSince.IsZero() {
+
+	isBusy := e.heartbeatState.idleTickCount < idleTicksBeforeSleep ||
+		e.heartbeatState.earlySendRequested ||
+		!e.heartbeatState.ackOverdueSince.IsZero()
+	if isBusy {
 		actions.nextTickIn = min(actions.nextTickIn, busyTickInterval, max(e.lease.safetyMargin/4, 10*time.Millisecond))
 	} else {
 		e.heartbeatState.ticksPaused = true

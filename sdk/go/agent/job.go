@@ -194,14 +194,18 @@ func (j *RawJob) logFragment(level, text string, more bool) {
 	if !j.hasSink() {
 		return
 	}
-	l := wire.LogLine{UnixMillis: time.Now().UnixMilli(), Level: knownLevel(level), Continued: true}
-	for text = strings.ToValidUTF8(text, "\uFFFD"); len(text) > maxLogLineBytes; text = text[len(l.Text):] {
-		l.Text = text[:completeRunesLen(text, maxLogLineBytes)]
-		j.sink.appendLogLine(l)
+
+	line := wire.LogLine{UnixMillis: time.Now().UnixMilli(), Level: knownLevel(level), Continued: true}
+	text = strings.ToValidUTF8(text, "\uFFFD")
+	for len(text) > maxLogLineBytes {
+		line.Text = text[:completeRunesLen(text, maxLogLineBytes)]
+		j.sink.appendLogLine(line)
+		text = text[len(line.Text):]
 	}
-	l.Text = text
-	l.Continued = more
-	j.sink.appendLogLine(l)
+
+	line.Text = text
+	line.Continued = more
+	j.sink.appendLogLine(line)
 }
 
 // knownLevel returns level if the protocol defines it, and "info" otherwise.

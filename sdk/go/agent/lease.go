@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"slices"
 	"time"
 
 	"github.com/orrery-io/orrery/internal/shared/wire"
@@ -68,7 +69,7 @@ func (l *sessionLease) startSession(length, margin, heartbeat time.Duration, sen
 func (l *sessionLease) recordHeartbeat(now time.Time) uint64 {
 	l.heartbeatSeq++
 	if len(l.unackedHeartbeats) == maxUnackedHeartbeats {
-		l.unackedHeartbeats = l.unackedHeartbeats[:copy(l.unackedHeartbeats, l.unackedHeartbeats[1:])]
+		l.unackedHeartbeats = slices.Delete(l.unackedHeartbeats, 0, 1)
 	}
 	l.unackedHeartbeats = append(l.unackedHeartbeats, sentHeartbeat{l.heartbeatSeq, now})
 	l.lastHeartbeatAt = now
@@ -86,7 +87,7 @@ func (l *sessionLease) handleAck(seq uint64) {
 			}
 			// Discard the earlier heartbeats too, because their acknowledgments could not extend the lease
 			// further.
-			l.unackedHeartbeats = l.unackedHeartbeats[:copy(l.unackedHeartbeats, l.unackedHeartbeats[i+1:])]
+			l.unackedHeartbeats = slices.Delete(l.unackedHeartbeats, 0, i+1)
 			return
 		}
 	}

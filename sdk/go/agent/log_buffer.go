@@ -62,9 +62,13 @@ func (at *attempt) appendLogLine(line wire.LogLine) {
 	if at.steps.logs.withhold(line) {
 		return
 	}
+
 	b, cost := &at.logBuffer, logLineSize(&line)
 	b.mu.Lock()
-	for b.unsentBytes+cost > maxUnsentLogBytes && !b.closed && at.waitForLogSpace() {
+	for b.unsentBytes+cost > maxUnsentLogBytes && !b.closed {
+		if !at.waitForLogSpace() {
+			break
+		}
 	}
 	if b.closed {
 		b.mu.Unlock()

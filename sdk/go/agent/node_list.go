@@ -32,7 +32,8 @@ func shuffled(addrs []string) []string {
 func (n *nodeList) takeFirstChoices() []string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	addrs := slices.DeleteFunc(slices.Concat(n.configured, n.advertised), func(addr string) bool { return !slices.Contains(n.preferred, addr) })
+	addrs := slices.Concat(n.configured, n.advertised)
+	addrs = slices.DeleteFunc(addrs, func(addr string) bool { return !slices.Contains(n.preferred, addr) })
 	n.preferred = nil
 	return appendMissing(addrs, n.configured)
 }

@@ -27,12 +27,14 @@ const (
 // the session would not help, because no other node could accept the agent. An open session also
 // lets the current node keep delivering calls.
 func (s *session) closeIfUnresponsive(ctx context.Context) {
-	for pause := minReconnectBackoff; s.heartbeatAckOverdue.Load() && s.agent.isLeaderless(ctx); pause = s.agent.nextReconnectBackoff(pause) {
+	pause := minReconnectBackoff
+	for s.heartbeatAckOverdue.Load() && s.agent.isLeaderless(ctx) {
 		select {
 		case <-s.ended:
 			return
 		case <-time.After(pause):
 		}
+		pause = s.agent.nextReconnectBackoff(pause)
 	}
 
 	if s.heartbeatAckOverdue.Load() {

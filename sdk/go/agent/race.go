@@ -78,7 +78,8 @@ func Race(ctx context.Context, name string, branches Branches) (winner string, e
 	if err != nil {
 		return "", err
 	}
-	if outcome.Count != len(step.children) || outcome.Index < 0 || outcome.Index >= len(keys) {
+	matchesBranches := outcome.Count == len(step.children) && outcome.Index >= 0 && outcome.Index < len(keys)
+	if !matchesBranches {
 		step.steps.endAttempt(divergedAt(name, "was recorded with other branches; give the race a new name"))
 		return "", step.steps.awaitEnd()
 	}

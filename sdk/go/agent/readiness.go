@@ -137,7 +137,9 @@ func (r *Readiness) recordFailure(cause error) {
 	if r.firstFailedAt.IsZero() {
 		r.firstFailedAt = r.lastFailedAt
 	}
-	r.pausedUntil = r.lastFailedAt.Add(min(max(time.Since(r.firstFailedAt)/4, minProbePause), maxProbePause))
+
+	pause := min(max(time.Since(r.firstFailedAt)/4, minProbePause), maxProbePause)
+	r.pausedUntil = r.lastFailedAt.Add(pause)
 	r.honorRetryAfter(cause)
 	r.setState(stateFailing, cause)
 }

@@ -38,10 +38,13 @@ func (r *Readiness) gate(h HandlerFunc) HandlerFunc {
 		if err == nil {
 			out, err = h(ctx, j)
 		}
-		if e, ok := errors.AsType[*Error](err); !ok || e == nil || e.Kind != wire.KindNotReady {
+
+		jobErr, _ := errors.AsType[*Error](err)
+		isNotReady := jobErr != nil && jobErr.Kind == wire.KindNotReady
+		if !isNotReady {
 			r.recordRun(err == nil)
 		} else if j.IsCall() { // a call cannot be snoozed
-			err = &Error{Kind: e.Kind, Message: e.Message}
+			err = &Error{Kind: jobErr.Kind, Message: jobErr.Message}
 		}
 		return out, err
 	}

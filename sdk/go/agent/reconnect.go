@@ -80,7 +80,9 @@ func (a *Agent) reconnectLoop(ctx context.Context) error {
 		if stable || !redirected {
 			redirects = 0
 		}
-		if stable || welcomed && redirected && redirects < a.nodeAddrs.count() {
+
+		triesNextNode := welcomed && redirected && redirects < a.nodeAddrs.count()
+		if stable || triesNextNode {
 			a.log.Info("reconnecting", "addr", addr, "error", err)
 			continue
 		}

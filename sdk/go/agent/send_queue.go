@@ -237,9 +237,26 @@ func (q *sendQueue) fillNextFrame(f *frameBuilder) bool {
 	f.reset()
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	q.takeControlMessages(f)
+	q.takeResults(f)
+	q.takeLogs(f)
+	q.takePublished(f)
+
+	q.writeInProgress = len(f.msgs) > 0
+	if !q.writeInProgress {
+		q.notifyIfFlushed()
+	}
+	return q.writeInProgress
+}
+
+// takeControlMessages moves as many control messages to the frame as fit. The caller holds q.mu, as
+// it does for takeResults, takeLogs and takePublished.
+func (q *sendQueue) takeControlMessages(f *frameBuilder) {
+	const ackBytes = 32
 	n := 0
 	for ; n < len(q.controlMessages); n++ {
-		m, size := &q.controlMessages[n], 32
+		m := &q.controlMessages[n]
+		size := ackBytes
 		if m.Ack == nil { // most control messages are acknowledgments, which are not worth measuring
 			size = m.Msgsize()
 		}
@@ -252,8 +269,10 @@ func (q *sendQueue) fillNextFrame(f *frameBuilder) bool {
 		}
 	}
 	q.controlMessages = slices.Delete(q.controlMessages, 0, n)
+}
 
-	n = 0
+func (q *sendQueue) takeResults(f *frameBuilder) {
+	n := 0
 	for _, at := range q.attemptsWithResults {
 		size := at.result.Msgsize()
 		// A result must not overtake its attempt's output or log lines.
@@ -270,17 +289,22 @@ func (q *sendQueue) fillNextFrame(f *frameBuilder) bool {
 		n++
 	}
 	q.attemptsWithResults = slices.Delete(q.attemptsWithResults, 0, n)
+}
 
-	logging := len(q.attemptsWithLogs)
-	n = 0
-	for ; n < logging && !f.wouldOverflow(1); n++ {
+func (q *sendQueue) takeLogs(f *frameBuilder) {
+	queued := len(q.attemptsWithLogs) // the loop appends to the queue
+	n := 0
+	for ; n < queued && !f.wouldOverflow(1); n++ {
 		if at := q.attemptsWithLogs[n]; f.addLogLines(at) {
 			q.attemptsWithLogs = append(q.attemptsWithLogs, at) // move to the back of the queue
 		}
 	}
 	q.attemptsWithLogs = slices.Delete(q.attemptsWithLogs, 0, n)
+}
 
-	for n = 0; n < len(q.published); n++ {
+func (q *sendQueue) takePublished(f *frameBuilder) {
+	n := 0
+	for ; n < len(q.published); n++ {
 		size := q.published[n].Msgsize()
 		if f.wouldOverflow(size) {
 			break
@@ -289,11 +313,6 @@ func (q *sendQueue) fillNextFrame(f *frameBuilder) bool {
 		q.publishedBytes -= size
 	}
 	q.published = slices.Delete(q.published, 0, n)
-	q.writeInProgress = len(f.msgs) > 0
-	if !q.writeInProgress {
-		q.notifyIfFlushed()
-	}
-	return q.writeInProgress
 }
 
 // hasQueuedOutput reports whether the result r must wait behind output chunks of the same job that
@@ -318,7 +337,9 @@ func (q *sendQueue) whenFlushed() <-chan struct{} {
 // notifyIfFlushed closes the channels in flushWaiters if everything has been written. The caller
 // holds q.mu.
 func (q *sendQueue) notifyIfFlushed() {
-	if !q.offline() && (q.writeInProgress || len(q.controlMessages)+len(q.attemptsWithResults)+len(q.attemptsWithLogs)+len(q.published) > 0) {
+	queued := len(q.controlMessages) + len(q.attemptsWithResults) + len(q.attemptsWithLogs) + len(q.published)
+	isFlushed := q.offline() || (!q.writeInProgress && queued == 0)
+	if !isFlushed {
 		return
 	}
 	for _, ch := range q.flushWaiters {

@@ -119,7 +119,8 @@ func (s *session) handshake() (*wire.Welcome, []wire.Message, error) {
 			return nil, nil, err
 		}
 		for i := range msgs {
-			switch m := &msgs[i]; {
+			m := &msgs[i]
+			switch {
 			case m.Welcome != nil:
 				return m.Welcome, msgs[i+1:], nil
 			case m.Error != nil && m.Error.IgnoredMessageKind == "":

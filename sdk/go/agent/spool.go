@@ -76,7 +76,8 @@ func (s resultSpool) read(name string, e *executor) (*attempt, error) {
 	if err != nil {
 		return nil, err
 	}
-	msgs, err := wire.DecodeFrame(wire.Msgpack, frame, wire.DecodeLimits{MaxBytes: len(frame)}) // a result and its log can exceed the size of a frame
+	// A result and its log can exceed the size of a frame.
+	msgs, err := wire.DecodeFrame(wire.Msgpack, frame, wire.DecodeLimits{MaxBytes: len(frame)})
 	if err != nil {
 		return nil, err
 	}

@@ -76,7 +76,7 @@ func (c *stepCall) resolve(advance func()) (*wire.CompletedStep, error) {
 		if outcome == nil && !c.isLeftBehind() {
 			s.endIfStopped()
 		}
-		mustEnd := s.end.err != nil || outcome == nil && c.isLeftBehind()
+		mustEnd := s.end.err != nil || (outcome == nil && c.isLeftBehind())
 		mustPark := c.mustPark()
 		s.mu.Unlock()
 

@@ -28,8 +28,10 @@ func findCaller(ctx context.Context) stepCaller {
 	handler := reflect.ValueOf((*attempt).execute).Pointer()
 	stepFunction := reflect.ValueOf((*functionStep).callFunction).Pointer()
 	var pcs [64]uintptr // a deeper stack counts as another goroutine, which only delays a suspension
-	for _, pc := range pcs[:runtime.Callers(3, pcs[:])] {
-		switch f := runtime.FuncForPC(pc - 1); {
+	depth := runtime.Callers(3, pcs[:])
+	for _, pc := range pcs[:depth] {
+		f := runtime.FuncForPC(pc - 1)
+		switch {
 		case f == nil:
 		case f.Entry() == stepFunction:
 			return fromStepFunction

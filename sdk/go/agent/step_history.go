@@ -41,7 +41,8 @@ func (h *stepHistory) errorOf(outcome *wire.CompletedStep) error {
 		return nil
 	}
 	// An errgroup keeps the first error. In a replay, that may come from a step that the group had cancelled.
-	if cause := h.byName[outcome.Error.Step]; endedWith(outcome, job.StepCancelledKind) && cause != nil && cause.Error != nil {
+	cause := h.byName[outcome.Error.Step]
+	if endedWith(outcome, job.StepCancelledKind) && cause != nil && cause.Error != nil {
 		return recordedError(cause)
 	}
 	return recordedError(outcome)

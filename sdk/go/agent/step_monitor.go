@@ -97,30 +97,39 @@ func (m *stepMonitor) decide(now time.Time) (poll *wire.StepPoll, recheckAt time
 	isIdle := !blocked.othersActive && !now.Before(m.idleAt)
 	pollAt := m.nextPollTime(&blocked)
 	mustCancel := s.isCancelling() && !blocked.hasShielded()
+	isPollDue := !now.Before(pollAt)
+	hasSentCancel := m.polledCancel && m.polledVersion == m.version
 	switch {
-	case isIdle && mustCancel && (!m.polledCancel || m.polledVersion != m.version || !now.Before(pollAt)):
+	case isIdle && mustCancel && (isPollDue || !hasSentCancel):
 		for _, c := range blocked.calls {
 			c.inCancelPoll = true
 		}
 		return &wire.StepPoll{Seen: s.history.known.prefix, Waits: blocked.names(), Cancel: true}, now
 	case isIdle && !mustCancel && m.maySuspend(&blocked, now):
-		if err := blocked.checkDeadlines(); err != nil {
-			s.endLocked(err)
-			return nil, time.Time{}
-		}
-		s.end.waits = blocked.names(stepWaiting, stepWaitingForChildren, stepBackingOff)
-		// The cluster has no record of a held step, so only the handler can deliver a cancellation to it.
-		s.end.isShielded = s.cleanupMillis > 0 && (blocked.hasShielded() || blocked.has(stepDeferred))
-		s.endLocked(ErrSuspended)
+		m.suspend(&blocked)
 		return nil, time.Time{}
-	case !now.Before(pollAt) && mustCancel:
+	case isPollDue && mustCancel:
 		return &wire.StepPoll{Seen: s.history.known.prefix}, now // no wait may end before the cancellation
-	case !now.Before(pollAt):
+	case isPollDue:
 		return &wire.StepPoll{Seen: s.history.known.prefix, Waits: blocked.names(stepWaiting, stepWaitingForChildren)}, now
 	case now.Before(m.idleAt):
 		return nil, earliest(pollAt, m.idleAt)
 	}
 	return nil, pollAt
+}
+
+// suspend ends the attempt, so that the job waits for its blocked steps without a slot. The caller holds steps.mu.
+func (m *stepMonitor) suspend(blocked *blockedSteps) {
+	s := m.steps
+	if err := blocked.checkDeadlines(); err != nil {
+		s.endLocked(err)
+		return
+	}
+
+	s.end.waits = blocked.names(stepWaiting, stepWaitingForChildren, stepBackingOff)
+	// The cluster has no record of a deferred step, so only the handler can deliver a cancellation to it.
+	s.end.isShielded = s.cleanupMillis > 0 && (blocked.hasShielded() || blocked.has(stepDeferred))
+	s.endLocked(ErrSuspended)
 }
 
 func (m *stepMonitor) maySuspend(blocked *blockedSteps, now time.Time) bool {

@@ -32,8 +32,10 @@ func (e *executor) checkStuckHandler(at *attempt, now time.Time) {
 		e.log.With(at.rawJob.traceAttr()).Warn("a handler is ignoring its cancelled context; it keeps its job and its slot until it returns or the agent is restarted",
 			"job_id", int64(at.id()), "type", at.rawJob.Type)
 	}
+
+	wasReassigned := at.leaseLost && at.revoked.Load()
 	switch {
-	case e.lease.validAt(at.leaseDuration, now) && (!at.leaseLost || !at.revoked.Load()):
+	case e.lease.validAt(at.leaseDuration, now) && !wasReassigned:
 		stuck.leaseInvalidSince = time.Time{} // the cluster still reserves the job for this agent
 	case stuck.leaseInvalidSince.IsZero():
 		stuck.leaseInvalidSince = now

@@ -216,18 +216,7 @@ func (t *twinState) reportUntilAcked(ctx context.Context, done <-chan struct{}, 
 	retry := time.NewTicker(ackResendInterval)
 	defer retry.Stop()
 	for {
-		t.mu.Lock()
-		report, epoch := update, t.epoch
-		if update.ReplaceReported || update.Reported != nil && t.replacedEpoch != epoch {
-			report.Reported = t.reported
-			report.ReplaceReported = true
-		}
-		desiredDiscarded := update.DesiredVersion != 0 && t.applyingDiscarded
-		obsolete := desiredDiscarded || update.ReplaceReported && t.reported == nil
-		if !obsolete {
-			t.sendQueue.queueControl(wire.Message{Twin: &report})
-		}
-		t.mu.Unlock()
+		report, epoch, obsolete := t.queueReport(update)
 		if obsolete {
 			return nil
 		}
@@ -251,6 +240,25 @@ func (t *twinState) reportUntilAcked(ctx context.Context, done <-chan struct{}, 
 		case <-t.reconnected:
 		}
 	}
+}
+
+// queueReport queues an update, as a replacement if necessary, unless it is obsolete. It returns the report and
+// the epoch in which it was queued.
+func (t *twinState) queueReport(update wire.Twin) (report *wire.Twin, epoch twinEpoch, obsolete bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	desiredDiscarded := update.DesiredVersion != 0 && t.applyingDiscarded
+	if desiredDiscarded || (update.ReplaceReported && t.reported == nil) {
+		return nil, t.epoch, true
+	}
+
+	isFirstPatchOfEpoch := update.Reported != nil && t.replacedEpoch != t.epoch
+	if update.ReplaceReported || isFirstPatchOfEpoch {
+		update.Reported = t.reported
+		update.ReplaceReported = true
+	}
+	t.sendQueue.queueControl(wire.Message{Twin: &update})
+	return &update, t.epoch, false
 }
 
 // handleAck passes an acknowledgement to the waiting reportUntilAcked call. It ignores
@@ -340,7 +348,8 @@ func (a *Agent) runTwinResends(ctx context.Context) {
 // runTwin applies each desired state that arrives and reports the result, until ctx is done.
 func (a *Agent) runTwin(ctx context.Context) {
 	twin := &a.twin
-	pause, retry := minTwinBackoff, (<-chan time.Time)(nil)
+	pause := minTwinBackoff
+	var retry <-chan time.Time
 	for {
 		select {
 		case <-ctx.Done():

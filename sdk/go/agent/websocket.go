@@ -158,16 +158,18 @@ func explainHandshakeError(addr string, resp *http.Response, err error) error {
 
 		isProblem := json.Unmarshal(body, &problem) == nil && problem.Title+problem.Detail != ""
 		proxy := connection.NewProxyError(resp)
-		if isProblem && resp.StatusCode == http.StatusUpgradeRequired {
+		summary := trust.PlainTextFirstLine(resp.Header.Get("Content-Type"), body)
+		switch {
+		case isProblem && resp.StatusCode == http.StatusUpgradeRequired:
 			message = "a proxy removed the Upgrade header; " + proxy.Hint()
-		} else if isProblem {
+		case isProblem:
 			message = strings.Trim(problem.Title+": "+problem.Detail, ": ")
 			if problem.Hint != "" {
 				message += "; " + problem.Hint
 			}
-		} else if connection.IsProxyStatus(resp.StatusCode) {
+		case connection.IsProxyStatus(resp.StatusCode):
 			message = proxy.Error() + "; " + proxy.Hint()
-		} else if summary := trust.PlainTextFirstLine(resp.Header.Get("Content-Type"), body); summary != "" {
+		case summary != "":
 			message += " (not an Orrery API response): " + summary
 		}
 	}
