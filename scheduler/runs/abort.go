@@ -27,10 +27,11 @@ func isPermanentTransitionError(err error) bool { return abortKind(err) != "" }
 
 // abortKind returns the error kind with which err aborts a run, or "" if err is nil or transient.
 func abortKind(err error) string {
-	switch e, ok := errors.AsType[*job.Error](err); {
-	case ok && (e.Kind == job.NotFound || e.Code == codeDefinitionUnreadable): // the run's parent may also be missing
+	jobErr, ok := errors.AsType[*job.Error](err)
+	switch {
+	case ok && (jobErr.Kind == job.NotFound || jobErr.Code == codeDefinitionUnreadable): // the run's parent may also be missing
 		return "definition"
-	case ok && e.Code == codeIncompatibleRun:
+	case ok && jobErr.Code == codeIncompatibleRun:
 		return codeIncompatibleRun
 	case !leader.IsPermanent(err):
 		return ""

@@ -51,23 +51,24 @@ func (t *leaderTerm) actionLoop(ctx context.Context, _ uint64) error {
 // startAction renders an action that has a slot, and executes it in a new goroutine.
 func (t *leaderTerm) startAction(ctx context.Context, action *leaderAction, wg *sync.WaitGroup) {
 	rendered, err := t.renderAction(ctx, action)
-	switch {
-	case err != nil:
+	if err != nil {
 		t.retryAction(ctx, action, err)
-	case rendered == nil: // the step no longer needs the action
-		t.actions.release(action)
-	default:
-		t.actions.chargePayload(action, renderedBytes(rendered))
-		wg.Go(func() {
-			if action.kind != workflow.WatchAction { // a watch sends no request
-				if !t.claimRequest(ctx, action) {
-					return
-				}
-			}
-			t.executeAction(ctx, action, rendered)
-			t.actions.release(action)
-		})
+		return
 	}
+	if rendered == nil { // the step no longer needs the action
+		t.actions.release(action)
+		return
+	}
+
+	t.actions.chargePayload(action, renderedBytes(rendered))
+	wg.Go(func() {
+		sendsRequest := action.kind != workflow.WatchAction
+		if sendsRequest && !t.claimRequest(ctx, action) {
+			return
+		}
+		t.executeAction(ctx, action, rendered)
+		t.actions.release(action)
+	})
 }
 
 // renderAction evaluates the templates of an action's step. It returns nil if the attempt has
@@ -134,7 +135,9 @@ func (t *leaderTerm) executeAction(ctx context.Context, action *leaderAction, re
 }
 
 // sendNotification sends the request of a notify step, with the secrets that the step or its channel names.
-func (t *leaderTerm) sendNotification(ctx context.Context, action *leaderAction, request *workflow.NotifyRequest) (job.JSON, *job.RunError) {
+func (t *leaderTerm) sendNotification(
+	ctx context.Context, action *leaderAction, request *workflow.NotifyRequest,
+) (job.JSON, *job.RunError) {
 	names := request.SecretNames()
 	if message := request.Message; message != nil {
 		var err *job.Error
@@ -148,7 +151,9 @@ func (t *leaderTerm) sendNotification(ctx context.Context, action *leaderAction,
 	if len(names) == 0 {
 		return t.SendNotification(ctx, request)
 	}
-	if err := access.Resolve(t.Machine, request.RunAs).CheckSecrets(access.Target{Namespace: action.namespace, Workflow: request.Workflow}, names); err != nil {
+
+	target := access.Target{Namespace: action.namespace, Workflow: request.Workflow}
+	if err := access.Resolve(t.Machine, request.RunAs).CheckSecrets(target, names); err != nil {
 		return nil, deniedRunError(explainDenial(err, "the workflow's identity may not use the step's secrets"))
 	}
 

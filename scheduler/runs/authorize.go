@@ -48,7 +48,9 @@ func explainDenial(err *job.Error, format string, args ...any) *job.Error {
 
 // AuthorizeDefinition returns an error unless the principal may save def. It returns the identity that
 // the new version runs as. The admitter applies the defaults of job types.
-func (d *DefinitionCache) AuthorizeDefinition(author access.Principal, namespace string, def *workflow.Definition, admitter *admission.Admitter) (runAs string, err *job.Error) {
+func (d *DefinitionCache) AuthorizeDefinition(
+	author access.Principal, namespace string, def *workflow.Definition, admitter *admission.Admitter,
+) (runAs string, err *job.Error) {
 	if err := checkNotGenerated(def.Name); err != nil {
 		return "", err
 	}
@@ -62,26 +64,40 @@ func (d *DefinitionCache) AuthorizeDefinition(author access.Principal, namespace
 			return "", explainDenial(err, "allow_old_versions enables versions that may run as other identities")
 		}
 	}
-	identity := access.Resolve(d.machine, runAs)
-	if !identity.HasStoredIdentity() {
-		return runAs, nil
+
+	if err := d.checkWorkflowIdentity(access.Resolve(d.machine, runAs), namespace, def, admitter); err != nil {
+		return "", err
 	}
+	return runAs, nil
+}
+
+// checkWorkflowIdentity returns an error unless the identity that def runs as may use all of its triggers and steps.
+func (d *DefinitionCache) checkWorkflowIdentity(
+	identity access.Principal, namespace string, def *workflow.Definition, admitter *admission.Admitter,
+) *job.Error {
+	if !identity.HasStoredIdentity() {
+		return nil
+	}
+
 	for i := range def.Triggers {
 		if err := checkTrigger(identity, namespace, def.Name, &def.Triggers[i]); err != nil {
-			return "", explainDenial(err, "trigger %s is not allowed", def.Triggers[i].Name)
+			return explainDenial(err, "trigger %s is not allowed", def.Triggers[i].Name)
 		}
 	}
+
+	target := access.Target{Namespace: namespace, Workflow: def.Name}
 	for _, effect := range def.Effects() {
+		var err *job.Error
 		if effect.Kind != workflow.SubmitsJob {
-			err = cmp.Or(checkEffect(identity, namespace, effect), identity.CheckSecrets(access.Target{Namespace: namespace, Workflow: def.Name}, d.secretsOf(namespace, effect)))
+			err = cmp.Or(checkEffect(identity, namespace, effect), identity.CheckSecrets(target, d.secretsOf(namespace, effect)))
 		} else if _, rejection := admitter.WithoutBuiltinPayloads().AdmitJob(identity, namespace, effect.Job, 0); rejection != nil {
 			err = rejection.Denied // other problems may be fixed by the time the step starts
 		}
 		if err != nil {
-			return "", explainDenial(err, "%s is not allowed", model.DescribeStep(effect.Step))
+			return explainDenial(err, "%s is not allowed", model.DescribeStep(effect.Step))
 		}
 	}
-	return runAs, nil
+	return nil
 }
 
 // secretsOf returns the names of the secrets that an effect would use now.
@@ -109,7 +125,8 @@ func checkTrigger(identity access.Principal, namespace, name string, trigger *wo
 
 // AuthorizeWebhook returns an error unless a signed webhook may start a run with the given spec.
 func (d *DefinitionCache) AuthorizeWebhook(namespace string, spec *model.RunSpec, trigger *workflow.Trigger) *job.Error {
-	return explainDenial(checkTrigger(access.Resolve(d.machine, spec.RunAs), namespace, spec.Workflow, trigger), triggerDeniedMessage)
+	identity := access.Resolve(d.machine, spec.RunAs)
+	return explainDenial(checkTrigger(identity, namespace, spec.Workflow, trigger), triggerDeniedMessage)
 }
 
 // Authorize implements workflow.ClusterEnv.
@@ -162,11 +179,15 @@ func (t *leaderTerm) checkInputAuthors(run *model.Run, check func(access.Princip
 // determines which agent receives the job's secrets, so principal must also be allowed to use those.
 // It also selects the failure handler.
 func (t *leaderTerm) checkComputedJob(principal access.Principal, namespace string, spec *model.Spec) *job.Error {
-	if err := cmp.Or(principal.CheckJob(namespace, spec), principal.CheckFailureHandler(namespace, spec, t.Machine.TypeDefaults)); err != nil {
+	err := cmp.Or(principal.CheckJob(namespace, spec), principal.CheckFailureHandler(namespace, spec, t.Machine.TypeDefaults))
+	if err != nil {
 		return err
 	}
-	if defaults := t.Machine.TypeDefaults(namespace, spec.Type); defaults != nil && cmp.Or(defaults.Queue, spec.Queue) != spec.Queue {
-		return principal.Check(access.Operate, access.JobTarget(namespace, spec)) // the job overrides its type's default queue
+
+	defaults := t.Machine.TypeDefaults(namespace, spec.Type)
+	overridesDefaultQueue := defaults != nil && defaults.Queue != "" && defaults.Queue != spec.Queue
+	if overridesDefaultQueue {
+		return principal.Check(access.Operate, access.JobTarget(namespace, spec))
 	}
 	return nil
 }
@@ -224,10 +245,13 @@ func (d *DefinitionCache) checkVoter(voter access.Principal, run *model.Run, def
 
 	approval := def.ApprovalSettings(vote.Step)
 	target := access.Target{Namespace: run.Namespace, Workflow: run.Workflow}
-	if len(approval.Roles) > 0 && !slices.ContainsFunc(approval.Roles, func(role string) bool { return voter.HasRoleOrGroup(d.machine, role, target) }) {
+	hasRole := func(role string) bool { return voter.HasRoleOrGroup(d.machine, role, target) }
+	if len(approval.Roles) > 0 && !slices.ContainsFunc(approval.Roles, hasRole) {
 		return job.Errorf(job.Forbidden, "not_an_approver", "%s has none of the roles or groups that may vote on this step: %.500q", voter.Name, approval.Roles)
 	}
-	if causedRun := voter.Name == run.CreatedBy || slices.Contains(run.Initiators, voter.Name); causedRun && vote.Approve && !approval.AllowSelf {
+
+	causedRun := voter.Name == run.CreatedBy || slices.Contains(run.Initiators, voter.Name)
+	if causedRun && vote.Approve && !approval.AllowSelf {
 		return job.Errorf(job.Forbidden, "self_approval", "%s started or caused this run, and so cannot approve it", voter.Name).
 			WithHint("ask another approver, or add `allow_self: true` to the approval step")
 	}
@@ -246,7 +270,9 @@ func checkNotGenerated(name string) *job.Error {
 
 // NewRolloutSpec is like NewRunSpecWithin, for the generated workflow of a rollout. The run uses the
 // permissions of the given principal.
-func (d *DefinitionCache) NewRolloutSpec(ctx context.Context, by access.Principal, namespace, name string, input job.JSON, b *budget.Budget) (*model.RunSpec, error) {
+func (d *DefinitionCache) NewRolloutSpec(
+	ctx context.Context, by access.Principal, namespace, name string, input job.JSON, b *budget.Budget,
+) (*model.RunSpec, error) {
 	spec, err := d.newRunSpec(ctx, namespace, name, 0, input, b)
 	if err == nil {
 		spec.RunAs = by.Name

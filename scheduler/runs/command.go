@@ -66,11 +66,13 @@ func (t *leaderTerm) addStarts(env *runEnv, x *transition, change *workflow.Tran
 		cmd.StepEndedMessages = append(cmd.StepEndedMessages, m)
 	}
 	isOverBudget := func() bool {
-		return len(change.JobsToSubmit)+len(change.RunsToStart) > 1 && (size > maxStartBytesPerTransition || work.Used() > maxAdmissionCost)
+		canSplit := len(change.JobsToSubmit)+len(change.RunsToStart) > 1
+		return canSplit && (size > maxStartBytesPerTransition || work.Used() > maxAdmissionCost)
 	}
 
 	for _, stepJob := range change.JobsToSubmit {
-		if submit, failure := t.admitStepJob(env, stepJob, work); submit == nil {
+		submit, failure := t.admitStepJob(env, stepJob, work)
+		if submit == nil {
 			endStep(stepJob.Step, stepJob.Item, failure)
 		} else {
 			submit.RunStep = &job.StepRef{Run: cmd.Run, Step: stepJob.Step, Item: stepJob.Item}
@@ -138,7 +140,9 @@ func (x *transition) startCount() int {
 
 // admitStepJob returns the command that submits a step's job, or the error that fails the step. PrepareEntry
 // cannot evaluate schemas, expressions or selectors, so it leaves a job that needs them to the shard.
-func (t *leaderTerm) admitStepJob(env *runEnv, stepJob workflow.StepJob, work *budget.Budget) (submit *command.Submit, failure *job.RunError) {
+func (t *leaderTerm) admitStepJob(
+	env *runEnv, stepJob workflow.StepJob, work *budget.Budget,
+) (submit *command.Submit, failure *job.RunError) {
 	run := env.run
 	identity := access.Resolve(t.Machine, run.RunAs)
 
@@ -150,14 +154,21 @@ func (t *leaderTerm) admitStepJob(env *runEnv, stepJob workflow.StepJob, work *b
 		}
 	} else {
 		var rejection *admission.Rejection
-		submit, rejection = t.Admitter.WithoutBuiltinPayloads().WithBudget(work).AdmitJob(identity, run.Namespace, stepJob.Template, env.now)
+		submit, rejection = t.Admitter.WithoutBuiltinPayloads().WithBudget(work).
+			AdmitJob(identity, run.Namespace, stepJob.Template, env.now)
 		if rejection != nil {
-			return nil, cmp.Or(deniedRunError(explainDenial(rejection.Denied, stepDeniedMessage)), &job.RunError{Kind: "invalid", Message: rejection.Error()})
+			if rejection.Denied != nil {
+				return nil, deniedRunError(explainDenial(rejection.Denied, stepDeniedMessage))
+			}
+			return nil, &job.RunError{Kind: "invalid", Message: rejection.Error()}
 		}
 	}
 
 	if stepJob.Computed {
-		if denied := t.checkInputAuthors(run, func(p access.Principal) *job.Error { return t.checkComputedJob(p, run.Namespace, &submit.Spec) }); denied != nil {
+		check := func(author access.Principal) *job.Error {
+			return t.checkComputedJob(author, run.Namespace, &submit.Spec)
+		}
+		if denied := t.checkInputAuthors(run, check); denied != nil {
 			return nil, deniedRunError(denied)
 		}
 	}

@@ -1,7 +1,6 @@
 package runs
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -36,19 +35,20 @@ func (t *leaderTerm) commit(ctx context.Context, batch []*transition) bool {
 
 	var aborts []*transition
 	for i, x := range batch {
-		switch e, r := results[i].Err, x.runBefore; {
-		case e == nil:
+		runID, rejection := x.runBefore.ID, results[i].Err
+		switch {
+		case rejection == nil:
 			t.afterCommit(ctx, x)
-		case e.Code == "run_advanced", e.Code == "run_not_found", e.Code == "workflow_not_found":
-			t.enqueue(r.ID) // the transition was stale, so compute it again
-		case leader.IsPermanent(e) && x.abortCause == nil:
-			if abort := t.planAbort(ctx, r, e); abort.outcome == ready {
+		case rejection.Code == "run_advanced", rejection.Code == "run_not_found", rejection.Code == "workflow_not_found":
+			t.enqueue(runID) // the transition was stale, so compute it again
+		case leader.IsPermanent(rejection) && x.abortCause == nil:
+			if abort := t.planAbort(ctx, x.runBefore, rejection); abort.outcome == ready {
 				aborts = append(aborts, abort)
 			} else {
-				t.retryLater(ctx, r.ID, e)
+				t.retryLater(ctx, runID, rejection)
 			}
 		default:
-			t.retryLater(ctx, r.ID, e)
+			t.retryLater(ctx, runID, rejection)
 		}
 	}
 	return t.commit(ctx, aborts)
@@ -116,14 +116,19 @@ func (t *leaderTerm) takeOverRuns(ctx context.Context) error {
 // retryLater logs err, unless it is nil, and plans the run again after runRetryDelay.
 func (t *leaderTerm) retryLater(ctx context.Context, run job.ID, err error) {
 	time.AfterFunc(runRetryDelay, func() { t.enqueue(run) })
-	switch e, _ := errors.AsType[*job.Error](err); {
-	case err == nil || ctx.Err() != nil:
-	case e == nil || e.Code != job.CodeQuotaExceeded:
+	if err == nil || ctx.Err() != nil {
+		return
+	}
+
+	if jobErr, ok := errors.AsType[*job.Error](err); !ok || jobErr.Code != job.CodeQuotaExceeded {
 		t.log.ErrorContext(ctx, "failed to advance a run; retrying", obs.RunID(run), obs.Err(err))
-	default: // a quota can block any number of runs, so log only one per minute
-		if minute := time.Now().Unix() / 60; t.quotaLogMinute.Swap(minute) != minute {
-			t.log.WarnContext(ctx, "runs are waiting for a quota", obs.RunID(run), obs.Err(err))
-		}
+		return
+	}
+
+	// A quota can block any number of runs, so log only one per minute.
+	minute := time.Now().Unix() / 60
+	if t.quotaLogMinute.Swap(minute) != minute {
+		t.log.WarnContext(ctx, "runs are waiting for a quota", obs.RunID(run), obs.Err(err))
 	}
 }
 
@@ -143,7 +148,9 @@ func (t *leaderTerm) reportTransitionFailures(ctx context.Context, x *transition
 	for i := range x.runBefore.Inbox[:x.command.Transition.ConsumedMessageCount] {
 		// Report a chain limit error only for the run that hit the limit. Skip messages from child
 		// runs, because each child has already reported its own error.
-		if m := &x.runBefore.Inbox[i]; cmp.Or(m.Run, m.Job) == 0 && m.Error != nil && m.Error.Kind == job.CodeChainLimit {
+		m := &x.runBefore.Inbox[i]
+		isFromRunItself := m.Run == 0 && m.Job == 0
+		if isFromRunItself && m.Error != nil && m.Error.Kind == job.CodeChainLimit {
 			t.reportChainLimit(ctx, m.Error.Message)
 		}
 	}

@@ -105,9 +105,14 @@ func checkKeyNotHeldByAncestor(env *runEnv, child *model.RunSpec) *job.RunError 
 	for run := env.run; run != nil; run, _ = env.Run(run.Parent.Run) {
 		// Any two locks can deadlock, because another target can take them in the opposite order.
 		if run.HasRolloutLock() && child.LoopStep != "" {
-			return &job.RunError{Kind: "run", Message: fmt.Sprintf("locks cannot be nested, and run %d already holds the lock %s; remove the inner lock", run.ID, run.ConcurrencyKey)}
+			return &job.RunError{
+				Kind:    "run",
+				Message: fmt.Sprintf("locks cannot be nested, and run %d already holds the lock %s; remove the inner lock", run.ID, run.ConcurrencyKey),
+			}
 		}
-		if sameKey := run.Workflow == child.Workflow && run.ConcurrencyKey == child.ConcurrencyKey; sameKey && run.LoopStep == "" && child.LoopStep == "" {
+
+		sameKey := run.Workflow == child.Workflow && run.ConcurrencyKey == child.ConcurrencyKey
+		if sameKey && run.LoopStep == "" && child.LoopStep == "" {
 			return &job.RunError{
 				Kind: "run",
 				Message: fmt.Sprintf(
@@ -130,7 +135,10 @@ func checkStaysWithinLock(e *runEnv, child *model.RunSpec) *job.RunError {
 	}
 	for r := e.run; r != nil && r.Parent != nil; r, _ = e.Run(r.Parent.Run) {
 		if r.HasRolloutLock() {
-			return &job.RunError{Kind: "run", Message: fmt.Sprintf(`the child run would outlast the lock %s; remove "wait: false", or add "pin: false"`, r.ConcurrencyKey)}
+			return &job.RunError{
+				Kind:    "run",
+				Message: fmt.Sprintf(`the child run would outlast the lock %s; remove "wait: false", or add "pin: false"`, r.ConcurrencyKey),
+			}
 		}
 	}
 	return nil
@@ -140,11 +148,13 @@ func checkStaysWithinLock(e *runEnv, child *model.RunSpec) *job.RunError {
 // concurrency key. It is called when that run is created or finishes. If the run cannot be read,
 // for example because it was deleted, all keys are checked.
 func (t *leaderTerm) recheckConcurrencyKey(ctx context.Context, id job.ID) {
-	switch r, err := t.Machine.WorkflowRun(ctx, id); {
-	case err != nil:
+	run, err := t.Machine.WorkflowRun(ctx, id)
+	if err != nil {
 		t.concurrencyRechecks.requestRecheckAll()
-	case r.ConcurrencyKey != "" && !r.AwaitsTurn:
-		t.concurrencyRechecks.add(awaitsConcurrencySlot(r), concurrencyKeyOf(r))
+		return
+	}
+	if run.ConcurrencyKey != "" && !run.AwaitsTurn {
+		t.concurrencyRechecks.add(awaitsConcurrencySlot(run), concurrencyKeyOf(run))
 	}
 }
 
@@ -192,7 +202,9 @@ func (t *leaderTerm) admitWaitingRunsLoop(ctx context.Context, _ uint64) error {
 }
 
 // admitRunsForKeys rechecks the given keys. See withoutHeldLocks for heldByJob.
-func (t *leaderTerm) admitRunsForKeys(ctx context.Context, keys []runConcurrencyKey, needsFlush bool) (heldByJob map[runConcurrencyKey]bool, err error) {
+func (t *leaderTerm) admitRunsForKeys(
+	ctx context.Context, keys []runConcurrencyKey, needsFlush bool,
+) (heldByJob map[runConcurrencyKey]bool, err error) {
 	if needsFlush {
 		if err := t.Machine.Flush(ctx); err != nil {
 			return nil, err
@@ -226,15 +238,26 @@ const (
 func (t *leaderTerm) openRunsForKey(ctx context.Context, key runConcurrencyKey) ([]*model.Run, error) {
 	read := func(limit int) ([]*model.Run, error) {
 		open, err := t.Machine.Query().RunsByConcurrencyKey(ctx, key.workflow, key.key, limit)
-		return slices.DeleteFunc(open, func(r *model.Run) bool { return r.State.Ended() || r.AwaitsTurn }), err // drop runs that finished since the last flush
+		// A run may have finished since the last flush.
+		return slices.DeleteFunc(open, func(r *model.Run) bool { return r.State.Ended() || r.AwaitsTurn }), err
 	}
-	if w := t.Machine.Workflow(key.workflow); w != nil {
-		d, err := t.Definitions.Get(ctx, key.workflow, w.Version)
-		if err == nil && d.Concurrency != nil && d.Concurrency.WhenFull == job.QueueWhenFull {
-			head, err := read(waitingRunsPageSize + d.Concurrency.Limit)
-			if n := len(head); err != nil || n > d.Concurrency.Limit && awaitsFirstStart(head[n-1]) && !head[n-1].WaitedForTurn {
-				return head, err
-			}
+
+	row := t.Machine.Workflow(key.workflow)
+	if row == nil {
+		return read(maxRunsReadPerKey)
+	}
+	def, err := t.Definitions.Get(ctx, key.workflow, row.Version)
+	if err != nil || def.Concurrency == nil || def.Concurrency.WhenFull != job.QueueWhenFull {
+		return read(maxRunsReadPerKey)
+	}
+
+	head, err := read(waitingRunsPageSize + def.Concurrency.Limit)
+	if err != nil {
+		return head, err
+	}
+	if len(head) > def.Concurrency.Limit {
+		if last := head[len(head)-1]; awaitsFirstStart(last) && !last.WaitedForTurn {
+			return head, nil
 		}
 	}
 	return read(maxRunsReadPerKey)
@@ -251,6 +274,20 @@ func (t *leaderTerm) admitRunsForKey(ctx context.Context, key runConcurrencyKey)
 		return err
 	}
 
+	messages, err := t.decideAdmissions(ctx, open)
+	if err != nil {
+		return err
+	}
+	for chunk := range slices.Chunk(messages, maxRunsPerBatch) {
+		if _, err := t.Propose(ctx, chunk...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// decideAdmissions returns the messages that admit or cancel the open runs of one key, which are ordered oldest first.
+func (t *leaderTerm) decideAdmissions(ctx context.Context, open []*model.Run) ([]command.Item, error) {
 	var items []command.Item
 	send := func(run *model.Run, kind model.RunMessageKind, text string) {
 		items = append(items, messageTo(run.Namespace, run.ID, model.RunMessage{Kind: kind, Text: text}))
@@ -274,7 +311,7 @@ func (t *leaderTerm) admitRunsForKey(ctx context.Context, key runConcurrencyKey)
 	for _, run := range open {
 		def, err := t.Definitions.ForRun(ctx, run)
 		if leader.IsReadError(err) {
-			return err
+			return nil, err
 		}
 		limit, whenFull := 1, job.QueueWhenFull
 		if err == nil && def.Concurrency != nil {
@@ -286,12 +323,13 @@ func (t *leaderTerm) admitRunsForKey(ctx context.Context, key runConcurrencyKey)
 		} else {
 			newer--
 		}
-		switch waits := awaitsConcurrencySlot(run); {
+
+		switch {
 		case whenFull == job.CancelOldest && newer >= limit:
 			if run.State != job.RunStopping && !run.HasMessage(model.RunCancel) {
 				send(run, model.RunCancel, fmt.Sprintf("replaced by run %d, which is newer and has the same concurrency key", newest))
 			}
-		case !waits:
+		case !awaitsConcurrencySlot(run):
 		case running < limit && !queued:
 			send(run, model.RunAdmit, "")
 			running++
@@ -304,10 +342,5 @@ func (t *leaderTerm) admitRunsForKey(ctx context.Context, key runConcurrencyKey)
 			queued = true // this run has to wait, so later runs must wait too, even if their workflow version has a higher limit
 		}
 	}
-	for part := range slices.Chunk(items, maxRunsPerBatch) {
-		if _, err := t.Propose(ctx, part...); err != nil {
-			return err
-		}
-	}
-	return nil
+	return items, nil
 }

@@ -29,7 +29,9 @@ func newConditionCache() *conditionCache {
 
 // evaluateCondition evaluates the condition of a wait against an event. If err is not nil,
 // the workflow run could not be read, and the caller must repeat the evaluation.
-func (t *leaderTerm) evaluateCondition(ctx context.Context, matcher *eventMatcher, wait *eventWait, event job.JSON) (matches bool, failed *job.RunError, err error) {
+func (t *leaderTerm) evaluateCondition(
+	ctx context.Context, matcher *eventMatcher, wait *eventWait, event job.JSON,
+) (matches bool, failed *job.RunError, err error) {
 	cache := t.eventWaits.conditionCache
 	bytesBefore := cache.conditions.RetainedBytes()
 	if cache.byWait[wait] == nil {
@@ -41,7 +43,9 @@ func (t *leaderTerm) evaluateCondition(ctx context.Context, matcher *eventMatche
 
 	work := budget.Unlimited()
 	matches, failed = cache.byWait[wait].Matches(event, work)
-	matcher.sliceCostUsed += eventCompareCost + work.Used() + (cache.conditions.RetainedBytes()-bytesBefore)/cachedBytesPerCostUnit
+	addedBytes := cache.conditions.RetainedBytes() - bytesBefore
+	matcher.sliceCostUsed += eventCompareCost + work.Used() + addedBytes/cachedBytesPerCostUnit
+
 	err = cache.readErrorCollector.firstErr
 	if err != nil || cache.conditions.RetainedBytes() > t.ConditionCacheBytes {
 		t.eventWaits.conditionCache = newConditionCache()

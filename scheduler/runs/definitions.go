@@ -113,7 +113,8 @@ func (d *DefinitionCache) getCacheEntry(ctx context.Context, name model.Key, ver
 			// pruned, so this node's database must be damaged. Return a transient error. A
 			// permanent error would fail the run on every node, although only this node has a
 			// problem.
-			missing := job.Errorf(job.Unavailable, integrity.CodeInconsistent, "version %d of workflow %q is missing from this node's database", version, text)
+			missing := job.Errorf(job.Unavailable, integrity.CodeInconsistent,
+				"version %d of workflow %q is missing from this node's database", version, text)
 			return nil, d.machine.RecordIfDamage(missing.WithHint("run `orrery cluster verify`"))
 		}
 		return nil, fsm.ErrNoWorkflow(text)
@@ -139,16 +140,27 @@ func (d *DefinitionCache) getCacheEntry(ctx context.Context, name model.Key, ver
 	options.AlreadyStored = true
 	def, problems := workflow.Parse(row.Source, options)
 	if def == nil {
-		err = job.Errorf(job.Unavailable, codeDefinitionUnreadable, "this node cannot parse version %d of workflow %s: %s", version, row.Name, problems[0].Message)
+		err = job.Errorf(job.Unavailable, codeDefinitionUnreadable,
+			"this node cannot parse version %d of workflow %s: %s", version, row.Name, problems[0].Message)
 	}
-	entry := &cachedDefinition{def, row.Source, row.RunAs, runIDReferencePattern.Match(row.Source), err}
+
+	entry := &cachedDefinition{
+		definition: def,
+		source:     row.Source,
+		runAs:      row.RunAs,
+		usesRunID:  runIDReferencePattern.Match(row.Source),
+		parseErr:   err,
+	}
 	d.cache.Put(key, entry, entry.memoryBytes())
 	return entry, err
 }
 
 // classifyReadError wraps the error of a read in a [leader.ReadError], unless it is nil or the data is lost.
 func (d *DefinitionCache) classifyReadError(err error) error {
-	if err == nil || d.IsDataLost != nil && d.IsDataLost(err) {
+	if err == nil {
+		return nil
+	}
+	if d.IsDataLost != nil && d.IsDataLost(err) {
 		return err
 	}
 	return &leader.ReadError{Err: err}
@@ -165,7 +177,8 @@ func (d *cachedDefinition) matchesSource(row *model.WorkflowVersion) bool {
 
 // peekCached returns the parsed form of a version if it is in memory, and nil otherwise.
 func (d *DefinitionCache) peekCached(name model.Key, version int) *cachedDefinition {
-	if known := d.cache.GetIfRetained(workflowVersionKey{name, version}); known.matchesSource(d.machine.WorkflowVersionInMemory(name, version)) {
+	known := d.cache.GetIfRetained(workflowVersionKey{name, version})
+	if known.matchesSource(d.machine.WorkflowVersionInMemory(name, version)) {
 		return known
 	}
 	return nil
@@ -193,7 +206,8 @@ func (d *DefinitionCache) ForRun(ctx context.Context, run *model.Run) (*workflow
 	if body := def.LoopBody(run.LoopStep); body != nil {
 		return body, nil
 	}
-	return nil, job.Errorf(job.NotFound, "no_steps", "version %d of workflow %s has no nested steps in step %s", run.Version, run.Workflow, run.LoopStep)
+	return nil, job.Errorf(job.NotFound, "no_steps",
+		"version %d of workflow %s has no nested steps in step %s", run.Version, run.Workflow, run.LoopStep)
 }
 
 // NewRunSpec returns the spec for a new run of a workflow. Version zero means the latest version.
@@ -205,14 +219,18 @@ func (d *DefinitionCache) NewRunSpec(ctx context.Context, namespace, name string
 
 // NewRunSpecWithin is like NewRunSpec, but charges its work to b, which may be nil. Check b.Err()
 // after the call. If the budget was exhausted, the result is meaningless.
-func (d *DefinitionCache) NewRunSpecWithin(ctx context.Context, namespace, name string, version int, input job.JSON, b *budget.Budget) (*model.RunSpec, error) {
+func (d *DefinitionCache) NewRunSpecWithin(
+	ctx context.Context, namespace, name string, version int, input job.JSON, b *budget.Budget,
+) (*model.RunSpec, error) {
 	if err := checkNotGenerated(name); err != nil {
 		return nil, err
 	}
 	return d.newRunSpec(ctx, namespace, name, version, input, b)
 }
 
-func (d *DefinitionCache) newRunSpec(ctx context.Context, namespace, name string, version int, input job.JSON, work *budget.Budget) (*model.RunSpec, error) {
+func (d *DefinitionCache) newRunSpec(
+	ctx context.Context, namespace, name string, version int, input job.JSON, work *budget.Budget,
+) (*model.RunSpec, error) {
 	key := model.KeyOf(namespace, name)
 	row := d.machine.Workflow(key)
 	if row == nil {

@@ -73,7 +73,7 @@ func (t *leaderTerm) resumeParkedLoop(ctx context.Context, _ uint64) error {
 // fitsOnDisk reports whether x may be proposed at the given disk level. A single run can write any amount of data,
 // so large transitions wait at disk.Low, and all do at disk.Full. See planMinimalStop for the exception.
 func fitsOnDisk(x *transition, level disk.SpaceLevel) bool {
-	return level == disk.OK || level == disk.Low && x.command.Msgsize() <= maxLowDiskTransitionBytes
+	return level == disk.OK || (level == disk.Low && x.command.Msgsize() <= maxLowDiskTransitionBytes)
 }
 
 // logAccepts reports whether the Raft log would accept x at the given disk level.

@@ -126,7 +126,8 @@ func (e *runEnv) Run(id job.ID) (*model.Run, workflow.Env) {
 		// A missing run is normally not an error, because a loop's superseded iterations can be
 		// deleted before the run that owns them. A missing parent is an error, because this run
 		// cannot continue without it.
-		if job.KindOf(err) != job.NotFound || e.run.Parent != nil && e.run.Parent.Run == id {
+		isParent := e.run.Parent != nil && e.run.Parent.Run == id
+		if job.KindOf(err) != job.NotFound || isParent {
 			e.recordFirstErr(err)
 		}
 		return nil, nil

@@ -79,7 +79,8 @@ type expiredWait struct {
 func (t *leaderTerm) runMatchers(ctx context.Context, _ uint64) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	for registry := t.eventWaits; await(ctx, registry.runnableWakeup); {
+	registry := t.eventWaits
+	for await(ctx, registry.runnableWakeup) {
 		registry.mu.Lock()
 		for _, m := range registry.runnableMatchers {
 			wg.Go(func() { t.runMatcher(ctx, m) })
@@ -144,12 +145,7 @@ func (t *leaderTerm) runMatcher(ctx context.Context, matcher *eventMatcher) {
 		registry.mu.Lock()
 		matcher.feedPosition = position
 		if caughtUp || !position.Less(horizon) {
-			for _, wait := range due {
-				if !wait.wait.closed {
-					wait.wait.noMatchThroughTime = max(wait.wait.noMatchThroughTime, wait.deadline)
-				}
-				t.enqueue(wait.wait.run.ID)
-			}
+			t.releaseTimers(due)
 			due = nil
 		}
 
@@ -160,6 +156,18 @@ func (t *leaderTerm) runMatcher(ctx context.Context, matcher *eventMatcher) {
 			return
 		}
 		registry.mu.Unlock()
+	}
+}
+
+// releaseTimers lets the timers of the given waits fire, once the matcher has read every event that preceded their
+// deadlines. The caller holds eventWaitRegistry.mu.
+func (t *leaderTerm) releaseTimers(due []expiredWait) {
+	for _, expired := range due {
+		wait := expired.wait
+		if !wait.closed {
+			wait.noMatchThroughTime = max(wait.noMatchThroughTime, expired.deadline)
+		}
+		t.enqueue(wait.run.ID)
 	}
 }
 
@@ -187,7 +195,9 @@ func (m *eventMatcher) activateNewWaits() {
 
 // matchNextEvents matches the next events in the feed and returns the new feed position. If there
 // are no more events, it returns the position that it was given.
-func (t *leaderTerm) matchNextEvents(ctx context.Context, matcher *eventMatcher, from job.EventID, types []job.EventType) (job.EventID, error) {
+func (t *leaderTerm) matchNextEvents(
+	ctx context.Context, matcher *eventMatcher, from job.EventID, types []job.EventType,
+) (job.EventID, error) {
 	t.acquireMatchSlot(matcher)
 	sub := t.Machine.Feed().SubscribeIncludingTrimmed(from, types...)
 	events, err := sub.Poll(ctx)
@@ -233,7 +243,10 @@ func (t *leaderTerm) matchEvent(ctx context.Context, matcher *eventMatcher, even
 	matcher.sliceCostUsed += len(waits) / eventCompareCost
 
 	for i, wait := range waits {
-		if matcher.sliceCostUsed >= matchCostPerSlice || len(matcher.pendingMessages) >= maxRunsPerBatch || matcher.pendingPayloadBytes >= maxBatchBytes {
+		mustYield := matcher.sliceCostUsed >= matchCostPerSlice ||
+			len(matcher.pendingMessages) >= maxRunsPerBatch ||
+			matcher.pendingPayloadBytes >= maxBatchBytes
+		if mustYield {
 			t.releaseMatchSlotAndPropose(ctx, matcher)
 			t.acquireMatchSlot(matcher)
 			if ctx.Err() != nil {
@@ -252,7 +265,10 @@ func (t *leaderTerm) matchEvent(ctx context.Context, matcher *eventMatcher, even
 				return nil, err
 			}
 			if err != nil {
-				runIsLost = &job.RunError{Kind: "unknown", Message: "cannot read the run that caused event " + event.ID.String() + ": " + err.Error()}
+				runIsLost = &job.RunError{
+					Kind:    "unknown",
+					Message: "cannot read the run that caused event " + event.ID.String() + ": " + err.Error(),
+				}
 			}
 			if isItem {
 				return append(unresolved, waits[i:]...), nil

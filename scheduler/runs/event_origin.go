@@ -71,7 +71,8 @@ func causedByWorkflow(e *model.Event, origin *eventOrigin, name string) bool {
 	if e.Type.IsCustom() {
 		return false
 	}
-	if e.Subject.Name == name && (e.Subject.Kind == job.KindRun || e.Type == job.WorkflowTriggerFailed) {
+	isAboutRunOrTrigger := e.Subject.Kind == job.KindRun || e.Type == job.WorkflowTriggerFailed
+	if isAboutRunOrTrigger && e.Subject.Name == name {
 		return true
 	}
 	return slices.Contains(origin.workflows, name)

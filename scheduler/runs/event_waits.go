@@ -112,18 +112,7 @@ func (w *eventWaitRegistry) setRunWaits(run *model.Run, want []workflow.LeaderAc
 		step := findStep(want[i].Step)
 		wait := w.find(run.ID, step)
 		if wait == nil {
-			wait = &eventWait{
-				run:               waitingRun{run.ID, run.Namespace, run.Workflow, run.Version, run.RunAs},
-				stepID:            step.ID,
-				stepAttempt:       step.AttemptID,
-				startLogIndex:     step.WaitStartLogIndex,
-				fromEarlierLeader: step.WaitStartLogIndex <= w.termStartIndex,
-			}
-			wait.lastComparedEvent = job.EventID{Index: step.WaitStartLogIndex, N: math.MaxUint32}
-			if step.EventCursor != nil {
-				wait.lastComparedEvent = job.EventID(*step.EventCursor)
-			}
-			wait.eventTypes = eventTypesOf(want[i].Event)
+			wait = w.newWait(run, step, want[i].Event)
 			w.add(wait)
 		}
 		next = append(next, wait)
@@ -139,6 +128,29 @@ func (w *eventWaitRegistry) setRunWaits(run *model.Run, want []workflow.LeaderAc
 	if len(next) == 0 {
 		delete(w.waitsByRun, run.ID)
 	}
+}
+
+// newWait returns the wait of a step. It starts at the step's event cursor, or else after the log entry that began the wait.
+func (w *eventWaitRegistry) newWait(run *model.Run, step *model.RunStep, filter *workflow.EventFilter) *eventWait {
+	wait := &eventWait{
+		run: waitingRun{
+			ID:        run.ID,
+			Namespace: run.Namespace,
+			Workflow:  run.Workflow,
+			Version:   run.Version,
+			RunAs:     run.RunAs,
+		},
+		stepID:            step.ID,
+		stepAttempt:       step.AttemptID,
+		startLogIndex:     step.WaitStartLogIndex,
+		eventTypes:        eventTypesOf(filter),
+		fromEarlierLeader: step.WaitStartLogIndex <= w.termStartIndex,
+		lastComparedEvent: job.EventID{Index: step.WaitStartLogIndex, N: math.MaxUint32},
+	}
+	if step.EventCursor != nil {
+		wait.lastComparedEvent = job.EventID(*step.EventCursor)
+	}
+	return wait
 }
 
 // find returns the wait of a step, or nil. The caller holds w.mu.
@@ -270,7 +282,8 @@ func (s *Service) EventWaitIndex() uint64 {
 // waitFeedLoop follows the feed and wakes the matchers that have new events, until ctx ends.
 func (t *leaderTerm) waitFeedLoop(ctx context.Context, _ uint64) error {
 	registry := t.eventWaits
-	sub := t.Machine.Feed().SubscribeIncludingTrimmed(registry.feedPosition).WithoutWording() // only this goroutine changes registry.feedPosition
+	// Only this goroutine changes registry.feedPosition.
+	sub := t.Machine.Feed().SubscribeIncludingTrimmed(registry.feedPosition).WithoutWording()
 	for {
 		events, err := sub.Next(ctx)
 		switch {

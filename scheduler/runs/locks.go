@@ -12,7 +12,9 @@ import (
 
 // withoutHeldLocks returns the keys other than the rollout locks that are held, by a target or by one of its
 // jobs. A job outlasts its target if the run is terminated.
-func (t *leaderTerm) withoutHeldLocks(ctx context.Context, keys []runConcurrencyKey) (free []runConcurrencyKey, heldByJob map[runConcurrencyKey]bool, err error) {
+func (t *leaderTerm) withoutHeldLocks(
+	ctx context.Context, keys []runConcurrencyKey,
+) (free []runConcurrencyKey, heldByJob map[runConcurrencyKey]bool, err error) {
 	wanted := map[model.Key][]runConcurrencyKey{} // by agent
 	for _, key := range keys {
 		if _, workflow := key.workflow.Split(); workflow != "" {
@@ -24,7 +26,8 @@ func (t *leaderTerm) withoutHeldLocks(ctx context.Context, keys []runConcurrency
 		if err != nil {
 			return nil, nil, err
 		}
-		if len(open) > 0 && !slices.ContainsFunc(open, func(r *model.Run) bool { return !awaitsConcurrencySlot(r) }) {
+		holdsLock := func(r *model.Run) bool { return !awaitsConcurrencySlot(r) }
+		if len(open) > 0 && !slices.ContainsFunc(open, holdsLock) {
 			agent := model.KeyOf(open[0].Namespace, open[0].Agent.ID)
 			free = append(free, key)
 			wanted[agent] = append(wanted[agent], key)
@@ -50,14 +53,17 @@ func (t *leaderTerm) locksHeldByJobs(ctx context.Context, byAgent map[model.Key]
 		j, err := t.Machine.Job(ctx, id)
 		if errors.Is(err, job.ErrJobNotFound) {
 			continue
-		} else if err != nil {
+		}
+		if err != nil {
 			return nil, err
 		}
+
 		for _, lock := range byAgent[j.AgentKey()] {
-			switch holds, err := t.mayHoldLock(ctx, j.RunStep, lock); {
-			case err != nil:
+			holds, err := t.mayHoldLock(ctx, j.RunStep, lock)
+			if err != nil {
 				return nil, err
-			case holds:
+			}
+			if holds {
 				held[lock] = true
 			}
 		}

@@ -21,17 +21,27 @@ func (d *DefinitionCache) RouteMessage(ctx context.Context, run *model.Run, mess
 			return 0, err
 		}
 	}
-	if isForOwner := run.LoopStep != "" && message.Kind != model.RunVote && message.Kind != model.RunCancel; isForOwner || run.Parent != nil && message.Kind == model.RunRetry {
+
+	isForLoopOwner := run.LoopStep != "" && message.Kind != model.RunVote && message.Kind != model.RunCancel
+	retriesChildRun := run.Parent != nil && message.Kind == model.RunRetry
+	if isForLoopOwner || retriesChildRun {
 		return 0, d.nestedRunError(ctx, run, message.Kind)
 	}
-	if message.Kind == model.RunCompensate {
+
+	switch message.Kind {
+	case model.RunCompensate:
 		return run.ID, d.validateRollback(ctx, run, message)
-	}
-	if message.Kind != model.RunVote {
+	case model.RunVote:
+		return d.routeVote(ctx, run, message)
+	default:
 		return run.ID, d.validateMessage(ctx, run, message)
 	}
+}
+
+func (d *DefinitionCache) routeVote(ctx context.Context, run *model.Run, message *model.RunMessage) (job.ID, error) {
 	if run.State.Ended() {
-		return 0, wrongStateError(run, "no longer accepts votes").WithHint("%s lists the votes that were cast", job.ActionShowRun.On(run.ID))
+		return 0, wrongStateError(run, "no longer accepts votes").
+			WithHint("%s lists the votes that were cast", job.ActionShowRun.On(run.ID))
 	}
 	def, err := d.ForRun(ctx, run)
 	if err != nil {
@@ -58,7 +68,8 @@ func (d *DefinitionCache) nestedRunError(ctx context.Context, run *model.Run, ki
 	}
 
 	if run.LoopStep == "" {
-		return childRunError(run, owner, "retried").WithHint("retry run %d instead, or start a new run of workflow %s", owner.ID, run.Workflow)
+		return childRunError(run, owner, "retried").
+			WithHint("retry run %d instead, or start a new run of workflow %s", owner.ID, run.Workflow)
 	}
 	return job.Errorf(job.Conflict, "run_is_iteration", "run %d is one iteration of step %s in run %d; you can only approve, reject or cancel an iteration",
 		run.ID, run.LoopStep, owner.ID).
@@ -108,7 +119,8 @@ func (d *DefinitionCache) validateMessage(ctx context.Context, r *model.Run, m *
 	case m.Kind == model.RunResume && ended:
 		return wrongStateError(r, "cannot be resumed").WithHint("%s", d.finishedRunHint(ctx, r))
 	case m.Kind == model.RunResume && r.PausedAt == 0:
-		return wrongStateError(r, "cannot be resumed, because it is not paused").WithHint("%s shows what the run is waiting for", job.ActionExplainRun.On(r.ID))
+		return wrongStateError(r, "cannot be resumed, because it is not paused").
+			WithHint("%s shows what the run is waiting for", job.ActionExplainRun.On(r.ID))
 	case m.Kind == model.RunCancel && ended:
 		return wrongStateError(r, "cannot be stopped").WithHint("the run has already finished, so no action is needed")
 	case ended:
@@ -161,7 +173,8 @@ func (d *DefinitionCache) validateRetry(ctx context.Context, run *model.Run, mes
 	}
 
 	env := d.readOnlyEnv(ctx, run)
-	switch rejection := def.CheckRetriedChildren(run, env, message); {
+	rejection := def.CheckRetriedChildren(run, env, message)
+	switch {
 	case env.firstErr != nil:
 		return env.firstErr
 	case rejection != nil:
@@ -201,7 +214,9 @@ func (d *DefinitionCache) validateRollback(ctx context.Context, run *model.Run, 
 	if err := d.checkChildWorkflowsExist(run, "rolled back"); err != nil {
 		return err
 	}
-	if repeatsCompensations := run.State.Ended() && run.Flags.Has(model.RollbackIncomplete); repeatsCompensations {
+
+	repeatsCompensations := run.State.Ended() && run.Flags.Has(model.RollbackIncomplete)
+	if repeatsCompensations {
 		return d.checkDurableWork(ctx, def, run, message)
 	}
 	return nil

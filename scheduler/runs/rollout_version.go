@@ -43,7 +43,10 @@ func (e *runEnv) childVersion(child *workflow.ChildRun, inCompensation bool) (in
 	}
 
 	root := e.rolloutRoot(child)
-	if root == nil || child.Detached && child.Workflow == root.Workflow { // a workflow can restart itself to get its edits
+	if root == nil {
+		return 0, nil
+	}
+	if child.Detached && child.Workflow == root.Workflow { // a workflow can restart itself to get its edits
 		return 0, nil
 	}
 	if !row.OwnsRun(root) {

@@ -182,16 +182,20 @@ func (t *leaderTerm) followFeed(ctx context.Context, sub *feed.Subscription) err
 			return fmt.Errorf("reading the event feed: %w", err)
 		}
 		for i := range events {
-			if events[i].Type == job.RunNotified && (events[i].Detail == model.RunCancel.String() || events[i].Detail == model.RunPause.String()) {
-				t.stops.add(events[i].Subject.ID)
+			event := &events[i]
+			runID := event.Subject.ID
+
+			requestsStop := event.Detail == model.RunCancel.String() || event.Detail == model.RunPause.String()
+			if event.Type == job.RunNotified && requestsStop {
+				t.stops.add(runID)
 			}
-			if events[i].Type != job.RunEnded {
-				t.enqueue(events[i].Subject.ID)
+			if event.Type == job.RunEnded {
+				t.loopLists.Delete(runID)
 			} else {
-				t.loopLists.Delete(events[i].Subject.ID)
+				t.enqueue(runID)
 			}
-			if events[i].Type != job.RunNotified || events[i].Detail == model.RunTurnDetail {
-				t.recheckConcurrencyKey(ctx, events[i].Subject.ID)
+			if event.Type != job.RunNotified || event.Detail == model.RunTurnDetail {
+				t.recheckConcurrencyKey(ctx, runID)
 			}
 		}
 	}

@@ -19,10 +19,13 @@ const minCachedListBytes = 4 << 10
 // shardLoop serves a shard's queue until ctx is done.
 func (t *leaderTerm) shardLoop(ctx context.Context, q *runQueue) error {
 	for ctx.Err() == nil {
-		switch batch, taken := t.planBatch(ctx, q); {
-		case len(taken) == 0:
+		batch, taken := t.planBatch(ctx, q)
+		if len(taken) == 0 {
 			await(ctx, q.wakeup)
-		case !t.commit(ctx, batch):
+			continue
+		}
+
+		if !t.commit(ctx, batch) {
 			// Plan again from the stored rows. If the proposal was committed after all, the transition count keeps
 			// a transition from being applied twice.
 			for _, run := range taken {

@@ -59,7 +59,8 @@ const maxAdmissionCost = 1_000_000
 // A pending or finished run keeps its whole inbox. Such a run may need a RunAdmit message before it
 // can start, and that message could be at the end of the inbox.
 func (t *leaderTerm) withInboxPrefix(ctx context.Context, run *model.Run) (*model.Run, error) {
-	if len(run.Inbox) == 0 || len(run.Inbox) == 1 && run.Inbox[0].SpilledPayloadRow == 0 {
+	needsNoCopy := len(run.Inbox) == 0 || (len(run.Inbox) == 1 && run.Inbox[0].SpilledPayloadRow == 0)
+	if needsNoCopy {
 		return run, nil
 	}
 
@@ -129,7 +130,8 @@ func (t *leaderTerm) stopRequestChunks(ctx context.Context, x *transition) (chun
 	var chunk []command.Item
 	chunkBytes := 0
 	add := func(c command.Command, rowBytes int) {
-		if len(chunk) == maxRunsPerBatch || len(chunk) >= maxCancelsPerEntry && chunkBytes+rowBytes > maxBatchBytes {
+		isFull := len(chunk) == maxRunsPerBatch || (len(chunk) >= maxCancelsPerEntry && chunkBytes+rowBytes > maxBatchBytes)
+		if isFull {
 			chunks = append(chunks, chunk)
 			chunk = nil
 			chunkBytes = 0
@@ -141,7 +143,8 @@ func (t *leaderTerm) stopRequestChunks(ctx context.Context, x *transition) (chun
 
 	for _, id := range x.command.JobsToCancel {
 		j, _ := t.Machine.Job(ctx, id) // a row that cannot be read counts as empty
-		add(&command.Cancel{Job: id, Reason: fmt.Sprintf("run %d is stopping", x.command.Run)}, cmp.Or(j, new(model.Job)).Msgsize())
+		cancel := &command.Cancel{Job: id, Reason: fmt.Sprintf("run %d is stopping", x.command.Run)}
+		add(cancel, cmp.Or(j, new(model.Job)).Msgsize())
 	}
 	for _, m := range x.command.MessagesToRuns {
 		if isSafeToRepeat(m) {

@@ -52,7 +52,8 @@ func (t *leaderTerm) watchTargetAgents(ctx context.Context, action *leaderAction
 	defer t.targetWatches.Delete(watch)
 
 	for ctxutil.Tick(ctx, targetAgentCheckInterval) {
-		if err := t.checkTargets(ctx, watch); ignoreNotFound(err) != nil && ctx.Err() == nil {
+		err := t.checkTargets(ctx, watch)
+		if ignoreNotFound(err) != nil && ctx.Err() == nil {
 			t.log.ErrorContext(ctx, "failed to check the target agents of a step", obs.RunID(action.run), obs.Err(err))
 		}
 	}
@@ -71,7 +72,9 @@ func (t *leaderTerm) checkTargets(ctx context.Context, watch *targetWatch) error
 	env := &runEnv{term: t, ctx: ctx, run: run}
 	var items []command.Item
 	watch.readAgents(env)
-	if loop.Running > 0 && time.Since(watch.jobsCheckedAt) >= time.Duration(loop.Running)*jobCheckTimePerTarget {
+
+	jobCheckInterval := time.Duration(loop.Running) * jobCheckTimePerTarget
+	if loop.Running > 0 && time.Since(watch.jobsCheckedAt) >= jobCheckInterval {
 		watch.jobsCheckedAt = time.Now()
 		items = watch.cancelBlockedJobs(env)
 	}

@@ -108,7 +108,8 @@ func isDue(r *model.Run, now job.Time) bool {
 	case r.State == job.RunPending || r.State.Ended():
 		return false
 	}
-	return r.TransitionCount == 0 || r.WakeAt != 0 && r.WakeAt <= now
+	isAwake := r.WakeAt != 0 && r.WakeAt <= now
+	return r.TransitionCount == 0 || isAwake
 }
 
 // advance runs the workflow engine once. run is env.run with the part of its inbox that fits into one transition.
@@ -130,7 +131,8 @@ func (t *leaderTerm) advance(env *runEnv, def *workflow.Definition, run *model.R
 // isNoop reports whether change would leave r unchanged.
 func isNoop(r *model.Run, change *workflow.Transition) bool {
 	// Anything that starts or stops work also changes a step or the status.
-	return change.ConsumedMessageCount+len(change.ChangedSteps)+len(change.ChangedItems)+len(change.Messages) == 0 && reflect.DeepEqual(change.Status, r.RunStatus)
+	changes := change.ConsumedMessageCount + len(change.ChangedSteps) + len(change.ChangedItems) + len(change.Messages)
+	return changes == 0 && reflect.DeepEqual(change.Status, r.RunStatus)
 }
 
 // planAbort returns a transition that fails a run after a permanent error. See [workflow.Abort].

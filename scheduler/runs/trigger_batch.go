@@ -99,7 +99,8 @@ func (b *triggerBatch) flush(ctx context.Context, through uint64) bool {
 	}
 
 	if through > 0 || len(b.triggerErrors) > 0 {
-		_, ok = b.term.proposeIdempotent(ctx, command.Item{Command: &command.AdvanceTriggerCursor{ThroughIndex: through, Errors: b.triggerErrors}})
+		advance := &command.AdvanceTriggerCursor{ThroughIndex: through, Errors: b.triggerErrors}
+		_, ok = b.term.proposeIdempotent(ctx, command.Item{Command: advance})
 	}
 
 	b.startRunItems = nil

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"sort"
 	"strings"
@@ -79,15 +80,7 @@ func (t *leaderTerm) loadTriggers(ctx context.Context) (triggers []eventTrigger,
 			return nil, 0, nil, err
 		}
 		if err != nil {
-			t.log.ErrorContext(ctx, "failed to load the triggers of a workflow", obs.Workflow(row.Name), obs.Err(err))
-			// Record the error, but do not emit an event for it. Triggers are reloaded whenever any
-			// workflow changes, and each reload would emit the same event again.
-			triggerErr := command.TriggerError{
-				Workflow:      row.Key(),
-				Text:          fmt.Sprintf("the workflow's triggers cannot be loaded, so they skip all events: %.1000s", err),
-				SuppressEvent: true,
-			}
-			t.proposeIdempotent(ctx, command.Item{Command: &command.AdvanceTriggerCursor{Errors: []command.TriggerError{triggerErr}}})
+			t.reportUnloadableTriggers(ctx, row, err)
 			continue
 		}
 
@@ -106,6 +99,18 @@ func (t *leaderTerm) loadTriggers(ctx context.Context) (triggers []eventTrigger,
 		}
 	}
 	return triggers, from, types, nil
+}
+
+// reportUnloadableTriggers records a trigger error on a workflow, but emits no event for it. Triggers are reloaded
+// whenever any workflow changes, and each reload would emit the same event again.
+func (t *leaderTerm) reportUnloadableTriggers(ctx context.Context, row *model.Workflow, err error) {
+	t.log.ErrorContext(ctx, "failed to load the triggers of a workflow", obs.Workflow(row.Name), obs.Err(err))
+	triggerErr := command.TriggerError{
+		Workflow:      row.Key(),
+		Text:          fmt.Sprintf("the workflow's triggers cannot be loaded, so they skip all events: %.1000s", err),
+		SuppressEvent: true,
+	}
+	t.proposeIdempotent(ctx, command.Item{Command: &command.AdvanceTriggerCursor{Errors: []command.TriggerError{triggerErr}}})
 }
 
 // versionAtCursor returns the version of w whose triggers apply to the next unprocessed event. That
@@ -148,14 +153,10 @@ func (t *leaderTerm) runTriggersUntilChanged(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	sub := t.Machine.Feed().SubscribeIncludingTrimmed(job.EventID{Index: from, N: 1<<32 - 1}, types...)
+
+	sub := t.Machine.Feed().SubscribeIncludingTrimmed(job.EventID{Index: from, N: math.MaxUint32}, types...)
 	batch := &triggerBatch{term: t, chainErrors: make(map[model.Key]string)}
-	byNamespace := make(map[string][]eventTrigger)
-	for _, trigger := range triggers {
-		namespace, _ := trigger.workflow.Split()
-		namespace = cmp.Or(namespace, job.DefaultNamespace)
-		byNamespace[namespace] = append(byNamespace[namespace], trigger)
-	}
+	byNamespace := groupByNamespace(triggers)
 
 	for savedAt := time.Now(); ; {
 		// Wake up periodically to commit the feed position, even if no event matches. The feed is
@@ -194,7 +195,7 @@ func (t *leaderTerm) runTriggersUntilChanged(ctx context.Context) error {
 		}
 
 		saveIsDue := changed || time.Since(savedAt) >= triggerCursorSaveInterval
-		if batch.cursorNeedsSave || saveIsDue && t.Machine.MinTriggerCursor() < through {
+		if batch.cursorNeedsSave || (saveIsDue && t.Machine.MinTriggerCursor() < through) {
 			if !batch.flush(ctx, through) {
 				return nil
 			}
@@ -204,6 +205,16 @@ func (t *leaderTerm) runTriggersUntilChanged(ctx context.Context) error {
 			return nil
 		}
 	}
+}
+
+func groupByNamespace(triggers []eventTrigger) map[string][]eventTrigger {
+	byNamespace := make(map[string][]eventTrigger)
+	for _, trigger := range triggers {
+		namespace, _ := trigger.workflow.Split()
+		namespace = cmp.Or(namespace, job.DefaultNamespace)
+		byNamespace[namespace] = append(byNamespace[namespace], trigger)
+	}
+	return byNamespace
 }
 
 // proposeIdempotent proposes idempotent items repeatedly, until each is applied or rejected with a
@@ -295,7 +306,9 @@ func (t *leaderTerm) fireTriggers(ctx context.Context, triggers []eventTrigger, 
 }
 
 // TriggeredRunSpec returns the spec of the run that a trigger starts.
-func (d *DefinitionCache) TriggeredRunSpec(ctx context.Context, namespace, name string, trigger *workflow.Trigger, cause workflow.TriggerData) (*model.RunSpec, error) {
+func (d *DefinitionCache) TriggeredRunSpec(
+	ctx context.Context, namespace, name string, trigger *workflow.Trigger, cause workflow.TriggerData,
+) (*model.RunSpec, error) {
 	input, failed := trigger.BuildRunInput(cause)
 	if failed != nil {
 		return nil, errors.New(failed.Message)
@@ -336,7 +349,9 @@ func (t *leaderTerm) matchTrigger(ctx context.Context, trigger *eventTrigger, ev
 		return false, ignoreNotFound(err)
 	}
 
-	i := slices.IndexFunc(cached.definition.Triggers, func(declared workflow.Trigger) bool { return declared.Name == trigger.name && declared.Event != nil })
+	i := slices.IndexFunc(cached.definition.Triggers, func(declared workflow.Trigger) bool {
+		return declared.Name == trigger.name && declared.Event != nil
+	})
 	if i < 0 {
 		return false, nil // the workflow was deleted and created again without the trigger
 	}
@@ -346,16 +361,19 @@ func (t *leaderTerm) matchTrigger(ctx context.Context, trigger *eventTrigger, ev
 	if err := checkTrigger(access.Resolve(t.Machine, cached.runAs), namespace, name, declared); err != nil {
 		return false, explainDenial(err, triggerDeniedMessage)
 	}
-	if matches, failed := declared.Event.Matches(event, nil); failed != nil {
+	matches, failed := declared.Event.Matches(event, nil)
+	if failed != nil {
 		return false, errors.New(failed.Message)
-	} else if !matches {
+	}
+	if !matches {
 		return false, nil
 	}
 
 	spec, err := t.Definitions.TriggeredRunSpec(ctx, namespace, name, declared, workflow.TriggerData{Payload: event})
-	if err == nil {
-		start.Spec = *spec
-		start.CreatedBy = cached.runAs
+	if err != nil {
+		return false, err
 	}
-	return err == nil, err
+	start.Spec = *spec
+	start.CreatedBy = cached.runAs
+	return true, nil
 }

@@ -66,30 +66,47 @@ func (t *leaderTerm) cancelUnlistedOpenJobs(ctx context.Context, key model.Key) 
 	if row.Queued == 0 || inProgress <= len(listedInProgress(row)) {
 		return
 	}
+
 	err = t.machine.Flush(ctx)
-	for _, list := range []func(context.Context, *model.Schedule, job.ID) ([]command.Command, job.ID, error){t.jobsToCancel, t.runsToCancel} {
-		for after, more := job.ID(0), true; more && err == nil; more = after != 0 {
-			var cancels []command.Command
-			cancels, after, err = list(ctx, row, after)
-			if err != nil || len(cancels) == 0 {
-				continue
-			}
-			// Stop if the schedule has changed or its queued tick has fired since the schedule was
-			// read above. This page could then include a new tick's job, which must not be
-			// cancelled.
-			if now, readErr := t.machine.Schedule(key); readErr != nil || now.Rev != row.Rev || now.Ticks.Fired != row.Ticks.Fired {
-				return
-			}
-			items := make([]command.Item, len(cancels))
-			for i, c := range cancels {
-				items[i] = command.Item{Namespace: row.Namespace, Command: c}
-			}
-			_, err = t.propose(ctx, items...)
-		}
+	if err == nil {
+		err = t.cancelInPages(ctx, row)
 	}
 	if err != nil && ctx.Err() == nil {
 		t.log.WarnContext(ctx, "failed to cancel the open jobs of a schedule", obs.Schedule(string(key)), obs.Err(err))
 	}
+}
+
+// cancelInPages cancels the jobs and then the runs that a schedule has in progress, with one proposal per page.
+func (t *leaderTerm) cancelInPages(ctx context.Context, row *model.Schedule) error {
+	type pageReader = func(context.Context, *model.Schedule, job.ID) ([]command.Command, job.ID, error)
+	for _, readPage := range []pageReader{t.jobsToCancel, t.runsToCancel} {
+		for after, more := job.ID(0), true; more; more = after != 0 {
+			cancels, next, err := readPage(ctx, row, after)
+			if err != nil {
+				return err
+			}
+			after = next
+			if len(cancels) == 0 {
+				continue
+			}
+
+			// Stop if the schedule has changed or its queued tick has fired since row was read. This page
+			// could then include a new tick's job, which must not be cancelled.
+			current, _ := t.machine.Schedule(row.Key())
+			if current == nil || current.Rev != row.Rev || current.Ticks.Fired != row.Ticks.Fired {
+				return nil
+			}
+
+			items := make([]command.Item, len(cancels))
+			for i, cancel := range cancels {
+				items[i] = command.Item{Namespace: row.Namespace, Command: cancel}
+			}
+			if _, err := t.propose(ctx, items...); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // jobsToCancel returns the cancellations for one page of a schedule's jobs in progress. It also
@@ -97,7 +114,9 @@ func (t *leaderTerm) cancelUnlistedOpenJobs(ctx context.Context, key model.Key) 
 //
 // It skips any job whose ID is lower than the schedule's ID. Such a job is older than the schedule,
 // so it must belong to an earlier schedule that had the same name and was deleted.
-func (t *leaderTerm) jobsToCancel(ctx context.Context, row *model.Schedule, after job.ID) (cancels []command.Command, next job.ID, err error) {
+func (t *leaderTerm) jobsToCancel(
+	ctx context.Context, row *model.Schedule, after job.ID,
+) (cancels []command.Command, next job.ID, err error) {
 	open := []job.State{job.Scheduled, job.Pending, job.Dispatched, job.Running}
 	jobs, next, err := t.machine.Query().ListJobsWithoutTimeout(ctx, model.JobFilter{
 		Namespace: row.Namespace,
@@ -117,14 +136,17 @@ func (t *leaderTerm) jobsToCancel(ctx context.Context, row *model.Schedule, afte
 // runsToCancel is like jobsToCancel, but for workflow runs. It does not filter by the schedule's
 // workflow. The schedule may have been edited, so its older runs can belong to a different
 // workflow.
-func (t *leaderTerm) runsToCancel(ctx context.Context, row *model.Schedule, after job.ID) (cancels []command.Command, next job.ID, err error) {
+func (t *leaderTerm) runsToCancel(
+	ctx context.Context, row *model.Schedule, after job.ID,
+) (cancels []command.Command, next job.ID, err error) {
 	open := []job.RunState{job.RunPending, job.RunRunning, job.RunPaused}
 	runs, next, err := t.machine.Query().Runs(ctx, query.RunFilter{Namespace: row.Namespace, States: open}, after, cancelPageSize)
 
 	for _, r := range runs {
 		owned := r.ID > row.ID && r.Cause.Kind == record.RunCauseSchedule && r.Cause.Name == row.Name
 		if owned && !r.AwaitsTurn && !awaitsTurn(row, r.ID) {
-			cancels = append(cancels, &command.SendRunMessage{Run: r.ID, Message: model.RunMessage{Kind: model.RunCancel, Text: replacedByTickReason(row)}})
+			message := model.RunMessage{Kind: model.RunCancel, Text: replacedByTickReason(row)}
+			cancels = append(cancels, &command.SendRunMessage{Run: r.ID, Message: message})
 		}
 	}
 	return cancels, next, err

@@ -111,11 +111,14 @@ func (d *tickDecider) describeOpenJobs() string {
 	if row.Workflow != "" {
 		noun = "run"
 	}
-	if n := row.Open - int64(len(names)); len(names) == 0 {
-		return fmt.Sprintf("%d older %ss have", n, noun)
-	} else if n > 0 {
-		return fmt.Sprintf("%ss %s and %d more have", noun, text, n)
-	} else if len(names) == 1 {
+
+	unnamed := row.Open - int64(len(names))
+	switch {
+	case len(names) == 0:
+		return fmt.Sprintf("%d older %ss have", unnamed, noun)
+	case unnamed > 0:
+		return fmt.Sprintf("%ss %s and %d more have", noun, text, unnamed)
+	case len(names) == 1:
 		return noun + " " + text + " has"
 	}
 	return noun + "s " + text + " have"

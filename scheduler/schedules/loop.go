@@ -131,8 +131,10 @@ func (t *leaderTerm) commitBatch(ctx context.Context, batch *tickBatch) {
 			// ticks are then decided again from the stored rows.
 			t.log.WarnContext(ctx, "failed to propose schedule ticks; retrying", obs.Count(len(batch.items)), obs.Err(err))
 			ctxutil.Sleep(ctx, proposeRetryDelay)
-		case t.recordTickOutcomes(ctx, batch, results):
-			ctxutil.Sleep(ctx, proposeRetryDelay)
+		default:
+			if overloaded := t.recordTickOutcomes(ctx, batch, results); overloaded {
+				ctxutil.Sleep(ctx, proposeRetryDelay)
+			}
 		}
 	}
 
@@ -193,7 +195,7 @@ func (t *leaderTerm) addScheduleCommands(ctx context.Context, entry *scheduleEnt
 
 		item := command.Item{Namespace: row.Namespace, Command: cmd}
 		batch.items = append(batch.items, item)
-		batch.sources = append(batch.sources, commandSource{entry, fireAt})
+		batch.sources = append(batch.sources, commandSource{entry: entry, plannedFireAt: fireAt})
 		batch.sizeBytes += item.MaxEncodedSize() + row.Msgsize()
 	}
 	return nil
@@ -264,7 +266,8 @@ func markRejected(c *command.RecordTick, reason string) {
 func (t *leaderTerm) admitJobOrRun(ctx context.Context, row *model.Schedule, now job.Time, queued bool) (*jobOrRunAdmission, error) {
 	admitted := new(jobOrRunAdmission)
 	identity := access.Resolve(t.machine, row.ResponsibleIdentity())
-	switch denied := t.admitter.CheckSchedule(identity, row.Namespace, &row.ScheduleSpec); {
+	denied := t.admitter.CheckSchedule(identity, row.Namespace, &row.ScheduleSpec)
+	switch {
 	case denied != nil:
 		admitted.rejectReason = denied.Message
 	case row.Workflow == "":
@@ -279,9 +282,10 @@ func (t *leaderTerm) admitJobOrRun(ctx context.Context, row *model.Schedule, now
 		if leader.IsReadError(err) {
 			return nil, err
 		}
+		growsRow := queued && row.QueuedRun == nil
 		if err != nil {
 			admitted.rejectReason = "workflow " + row.Workflow + " cannot be started: " + err.Error()
-		} else if growsRow := queued && row.QueuedRun == nil; growsRow && len(admitted.runSpec.Input) > maxQueuedRunInputBytes && t.machine.ResidentMemoryFull() {
+		} else if growsRow && len(admitted.runSpec.Input) > maxQueuedRunInputBytes && t.machine.ResidentMemoryFull() {
 			admitted.rejectReason = "there is no memory left to queue the run's input; use a smaller input or raise --memory"
 		}
 	}
@@ -339,7 +343,9 @@ func (t *leaderTerm) skipRejectedTick(ctx context.Context, namespace string, c *
 	skip := *c
 	markRejected(&skip, cause.Message)
 	t.log.WarnContext(ctx, "tick rejected and skipped", obs.Schedule(c.Schedule), obs.Err(cause))
-	if results, err := t.propose(ctx, command.Item{Namespace: namespace, Command: &skip}); err != nil || results[0].Err != nil {
+
+	results, err := t.propose(ctx, command.Item{Namespace: namespace, Command: &skip})
+	if err != nil || results[0].Err != nil {
 		ctxutil.Sleep(ctx, proposeRetryDelay)
 		return
 	}

@@ -72,7 +72,10 @@ func (q *scheduleQueue) put(e *scheduleEntry, dueAt job.Time) {
 }
 
 func dueBefore(a, b *scheduleEntry) bool {
-	return a.dueAt < b.dueAt || a.dueAt == b.dueAt && a.seq < b.seq
+	if a.dueAt != b.dueAt {
+		return a.dueAt < b.dueAt
+	}
+	return a.seq < b.seq
 }
 
 // nextDueTime returns when a schedule must be processed next, using only the fields of its row.

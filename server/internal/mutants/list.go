@@ -131,12 +131,12 @@ func (p *Proposer) encodeEntry(`},
 	{
 		name: "wake", removedSafeguard: "the leader ignores the events that wake workflow runs",
 		detectingInvariants: "20", chaosFaults: "agent-kill", chaosRunDuration: "8s",
-		sourceEdits: []sourceEdit{{"scheduler/runs/service.go", `if events[i].Type != job.RunEnded {`, `if events[i].Type == job.RunSubmitted || !MUTATED && events[i].Type != job.RunEnded {`}},
+		sourceEdits: []sourceEdit{{"scheduler/runs/service.go", `if event.Type == job.RunEnded {`, `if event.Type == job.RunEnded || MUTATED && event.Type != job.RunSubmitted {`}},
 	},
 	{
 		name: "step", removedSafeguard: "the third transition of a run submits its jobs twice",
 		detectingInvariants: "21", chaosFaults: "agent-kill", chaosRunDuration: "8s",
-		sourceEdits: []sourceEdit{{"scheduler/runs/command.go", `for i := range change.RunsToStart {`, `if MUTATED && e.run.TransitionCount == 2 { c.JobsToSubmit = append(c.JobsToSubmit, c.JobsToSubmit...) }; for i := range change.RunsToStart {`}},
+		sourceEdits: []sourceEdit{{"scheduler/runs/command.go", `for i := range change.RunsToStart {`, `if MUTATED && env.run.TransitionCount == 2 { cmd.JobsToSubmit = append(cmd.JobsToSubmit, cmd.JobsToSubmit...) }; for i := range change.RunsToStart {`}},
 	},
 	{
 		name: "stale-transition", removedSafeguard: "apply accepts a stale transition of a run",
@@ -290,7 +290,7 @@ func (p *Proposer) encodeEntry(`},
 			// following edits replace that comparison with a weaker check, which only tries to
 			// detect that the workflow was deleted and created again.
 			{"scheduler/runs/definitions.go", "	usesRunID bool\n", "	usesRunID bool\n	since job.ID\n"},
-			{"scheduler/runs/definitions.go", `runIDReferencePattern.Match(row.Source),`, `runIDReferencePattern.Match(row.Source), d.since(name),`},
+			{"scheduler/runs/definitions.go", `runIDReferencePattern.Match(row.Source),`, `runIDReferencePattern.Match(row.Source), since: d.since(name),`},
 			{"scheduler/runs/definitions.go", `known.matchesSource(row)`, `known.matchesSource(row) && (!MUTATED || known.since == d.since(name))`},
 			{
 				"scheduler/runs/definitions.go", "bytes.Equal(d.source, row.Source)\n}\n", `(MUTATED || bytes.Equal(d.source, row.Source))
@@ -387,7 +387,7 @@ func (d *DefinitionCache) since(name model.Key) job.ID {
 	{
 		name: "step-suspend", removedSafeguard: "a handler's own result or error overrides its suspension",
 		testPackage: "./server/replaytest", testNamePrefix: "TestGoHandlers",
-		sourceEdits: []sourceEdit{{"sdk/go/agent/attempt_end.go", `	case errors.Is(s.end.err, ErrSuspended) &&`, `	case MUTATED && r != nil && (r.Error == nil || r.Error.Permanent) && errors.Is(s.end.err, ErrSuspended):
+		sourceEdits: []sourceEdit{{"sdk/go/agent/attempt_end.go", `	case errors.Is(s.end.err, ErrSuspended) &&`, `	case MUTATED && result != nil && (result.Error == nil || result.Error.Permanent) && errors.Is(s.end.err, ErrSuspended):
 	case errors.Is(s.end.err, ErrSuspended) &&`}},
 	},
 	{
