@@ -31,6 +31,7 @@ func Payload() []byte { return New(rand.Uint64()).JSON(PayloadBytes) }
 // fillText fills b with random characters that need no escaping in JSON.
 func (g *Generator) fillText(b []byte) {
 	const alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
+	// For speed, each random number yields eight characters.
 	for ; len(b) >= 8; b = b[8:] {
 		n := g.source.Uint64()
 		binary.LittleEndian.PutUint64(b, uint64(alphabet[n&63])|uint64(alphabet[n>>8&63])<<8|
@@ -74,8 +75,9 @@ func (g *Generator) Key() string {
 	b[13] = '-'
 	b[18] = '-'
 	b[23] = '-'
-	b[14] = '4'
-	b[19] = "89ab"[b[19]%4]
+
+	b[14] = '4'             // the version
+	b[19] = "89ab"[b[19]%4] // the variant
 	return string(b)
 }
 

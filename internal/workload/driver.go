@@ -65,10 +65,12 @@ func (d *Driver) Run(ctx context.Context, send func(context.Context, Request) er
 				if n == 0 {
 					return nil
 				}
+
 				due := d.awaitDueTime(ctx, start, first)
 				if ctx.Err() != nil {
 					return nil //nolint:nilerr // the load has ended
 				}
+
 				if err := send(context.WithoutCancel(ctx), Request{caller, first, n, due}); err != nil {
 					return err
 				}
@@ -85,6 +87,7 @@ func (d *Driver) claim(ctx context.Context) (first, n int64) {
 	if d.allowance.Acquire(ctx, batch) != nil {
 		return 0, 0
 	}
+
 	first = d.claimed.Add(batch) - batch
 	if d.cfg.Jobs == 0 || first+batch < d.cfg.Jobs {
 		return first, batch

@@ -42,6 +42,7 @@ func (h *Histogram) Take() Latency {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	defer h.micros.Reset()
+
 	millis := func(percentile float64) float64 { return float64(h.micros.ValueAtQuantile(percentile)) / 1000 }
 	return Latency{h.name, h.micros.TotalCount(), millis(50), millis(90), millis(99), millis(99.9), millis(100)}
 }

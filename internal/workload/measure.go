@@ -18,15 +18,19 @@ type Window struct{ Warmup, Duration time.Duration }
 
 // Measure runs load until the window ends, and returns a sample from each end of the window together
 // with load's error. The window ends early if load fails or ctx is done.
-func Measure[S any](ctx context.Context, w Window, load func(context.Context) error, sample func(context.Context) S) (first, last S, err error) {
+func Measure[S any](
+	ctx context.Context, window Window, load func(context.Context) error, sample func(context.Context) S,
+) (first, last S, err error) {
 	ctx, stop := context.WithCancel(ctx)
 	background, ctx := errgroup.WithContext(ctx)
 	background.Go(func() error { return load(ctx) })
-	ctxutil.Sleep(ctx, w.Warmup)
-	end := time.Now().Add(w.Duration)
+
+	ctxutil.Sleep(ctx, window.Warmup)
+	end := time.Now().Add(window.Duration)
 	first = sample(ctx)
 	ctxutil.Sleep(ctx, time.Until(end))
 	last = sample(ctx)
+
 	stop()
 	return first, last, background.Wait()
 }
@@ -42,16 +46,16 @@ type Counter struct {
 
 // Await waits until the count is at least want.
 func (c Counter) Await(ctx context.Context, want int) error {
-	previous, advanced := 0, time.Now()
+	previous, advancedAt := 0, time.Now()
 	for ctx.Err() == nil {
-		n, err := c.Count()
+		count, err := c.Count()
 		switch {
-		case err != nil || n >= want:
+		case err != nil || count >= want:
 			return err
-		case n > previous:
-			previous, advanced = n, time.Now()
-		case time.Since(advanced) > c.StallTimeout:
-			return fmt.Errorf("only %d of %d jobs were %s", n, want, c.State)
+		case count > previous:
+			previous, advancedAt = count, time.Now()
+		case time.Since(advancedAt) > c.StallTimeout:
+			return fmt.Errorf("only %d of %d jobs were %s", count, want, c.State)
 		}
 		time.Sleep(PollInterval)
 	}
