@@ -129,8 +129,8 @@ func (a *agent) jobsBeyondSlots() int {
 // lessLoaded reports whether a has fewer jobs per slot than b. Ties go to the agent that has waited
 // longer.
 func (a *agent) lessLoaded(b *agent) bool {
-	x, y := a.inflightJobs()*b.registration.Slots, b.inflightJobs()*a.registration.Slots
-	return x < y || x == y && a.lastDispatchSeq < b.lastDispatchSeq
+	load, otherLoad := a.inflightJobs()*b.registration.Slots, b.inflightJobs()*a.registration.Slots
+	return load < otherLoad || load == otherLoad && a.lastDispatchSeq < b.lastDispatchSeq
 }
 
 // newEnvelope returns an empty envelope addressed to the agent's latest session.

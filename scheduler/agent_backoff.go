@@ -70,6 +70,7 @@ func (b *agentBackoff) recordFailure(failure deliveryFailure, now time.Duration)
 	if b.consecutiveFailures <= backoffFailureThreshold || now < b.pausedUntil {
 		return 0
 	}
+
 	pause = min(minBackoffPause<<min(b.consecutiveTrips, 10), maxBackoffPause)
 	b.consecutiveTrips++
 	b.maxUnstartedJobs = 1
@@ -108,15 +109,18 @@ func (cr *creditTracker) recordDeliveryFailure(att *attempt, failure deliveryFai
 	if att.dispatchSessionID != a.sessionID || a.registration.Status != job.AgentReady {
 		return
 	}
+
 	b := &a.backoff
 	pause := b.recordFailure(failure, now)
 	if pause == 0 {
 		return
 	}
+
 	cr.timers.Set(&b.pauseTimer, b.pausedUntil)
 	cr.backoffTripCounters[failure].Inc()
 	cr.log.Warn("pausing dispatch to agent after repeated delivery failures",
-		obs.Agent(a.id), obs.Session(a.sessionID), obs.Reason(string(failure)), obs.Count(b.consecutiveFailures), obs.Elapsed(pause))
+		obs.Agent(a.id), obs.Session(a.sessionID), obs.Reason(string(failure)),
+		obs.Count(b.consecutiveFailures), obs.Elapsed(pause))
 	cr.updateAvailability(a)
 }
 
@@ -128,6 +132,7 @@ func (cr *creditTracker) recordDeliverySuccess(a *agent) {
 	if !limited {
 		return
 	}
+
 	if b.maxUnstartedJobs == 0 {
 		if tripped {
 			cr.log.Info("agent recovered from delivery failures", obs.Agent(a.id), obs.Session(a.sessionID))
@@ -149,9 +154,14 @@ func (cr *creditTracker) backoffStatus(a *agent) *api.AgentBackoff {
 	if !b.tripped() {
 		return nil
 	}
-	h := &api.AgentBackoff{Reason: string(b.lastFailure), Failures: b.consecutiveFailures, Window: b.maxUnstartedJobs}
-	if wait := b.pausedUntil - cr.clock.now(); wait > 0 {
-		h.Until = job.TimeOf(time.Now().Add(wait))
+
+	status := &api.AgentBackoff{
+		Reason:   string(b.lastFailure),
+		Failures: b.consecutiveFailures,
+		Window:   b.maxUnstartedJobs,
 	}
-	return h
+	if wait := b.pausedUntil - cr.clock.now(); wait > 0 {
+		status.Until = job.TimeOf(time.Now().Add(wait))
+	}
+	return status
 }

@@ -104,6 +104,7 @@ func hasTypePatterns(a *model.Agent) bool {
 func classKeyOf(a *model.Agent) string {
 	queues := slices.Clone(a.Queues)
 	slices.Sort(queues)
+
 	types := make([]string, 0, len(a.Capabilities))
 	for _, k := range handlerKeysOf(a) {
 		types = append(types, k.jobType+" "+k.pinnedVersion)
@@ -112,6 +113,7 @@ func classKeyOf(a *model.Agent) string {
 		types = slices.AppendSeq(types, maps.Keys(declaredTypesOf(a)))
 	}
 	slices.Sort(types)
+
 	return a.Namespace + "\n" + strings.Join(slices.Compact(queues), " ") + "\n" + strings.Join(slices.Compact(types), "\n")
 }
 
@@ -129,18 +131,18 @@ func (c *agentClass) fairQueueLink(queue model.Key) *groupClassLink {
 	return queueLink
 }
 
-// addToFairQueue adds the job group l.group to a fairQueue of this agent class.
-func (c *agentClass) addToFairQueue(l *groupClassLink, first window.Job, now time.Duration) {
-	queueLink := c.fairQueueLink(l.group.key.queue)
-	queueLink.fairQueue.push(l, l.group.tenant(), first, now)
-	c.readyLinksOf(l.group.key.queue).insertOrPromote(queueLink, first)
+// addToFairQueue adds the job group link.group to a fairQueue of this agent class.
+func (c *agentClass) addToFairQueue(link *groupClassLink, first window.Job, now time.Duration) {
+	queueLink := c.fairQueueLink(link.group.key.queue)
+	queueLink.fairQueue.push(link, link.group.tenant(), first, now)
+	c.readyLinksOf(link.group.key.queue).insertOrPromote(queueLink, first)
 }
 
 // removeReadyLink removes a group from the class's groups with pending jobs.
-func (c *agentClass) removeReadyLink(l *groupClassLink) {
-	if l.lane != nil {
-		l.lane.fairQueue.remove(l)
-	} else if l.InHeap() {
-		c.readyLinksOf(l.group.key.queue).remove(l)
+func (c *agentClass) removeReadyLink(link *groupClassLink) {
+	if link.lane != nil {
+		link.lane.fairQueue.remove(link)
+	} else if link.InHeap() {
+		c.readyLinksOf(link.group.key.queue).remove(link)
 	}
 }

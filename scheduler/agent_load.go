@@ -29,6 +29,7 @@ func (s *Scheduler) AgentLoad(key model.Key) (api.AgentLoad, bool) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	a := t.agents.byKey[key]
 	if a == nil {
 		return api.AgentLoad{}, false
@@ -46,6 +47,7 @@ func (s *Scheduler) ActiveJobsOn(ctx context.Context, agents []model.Key) (ids [
 			return nil, context.Cause(ctx)
 		}
 	}
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, key := range agents {
@@ -67,15 +69,16 @@ func (s *Scheduler) AgentLoads() (map[model.Key]api.AgentLoad, bool) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	all := make(map[model.Key]api.AgentLoad, len(t.agents.byKey))
+
+	loads := make(map[model.Key]api.AgentLoad, len(t.agents.byKey))
 	for key, a := range t.agents.byKey {
-		all[key] = t.agentStatusReport(a)
+		loads[key] = t.agentStatusReport(a)
 	}
-	return all, true
+	return loads, true
 }
 
 func (t *leaderTerm) agentStatusReport(a *agent) api.AgentLoad {
-	l := api.AgentLoad{
+	load := api.AgentLoad{
 		Connected:     a.connected(),
 		Session:       a.sessionID,
 		Node:          a.nodeID,
@@ -84,14 +87,15 @@ func (t *leaderTerm) agentStatusReport(a *agent) api.AgentLoad {
 		LastHeartbeat: job.TimeOf(a.lease.renewedAtWall),
 		Gauges:        maps.Clone(a.gauges),
 	}
-	l.Handlers = a.listHandlerStatuses()
-	l.Credit = t.credits.availableCredit(a)
-	l.Backoff = t.credits.backoffStatus(a)
+	load.Handlers = a.listHandlerStatuses()
+	load.Credit = t.credits.availableCredit(a)
+	load.Backoff = t.credits.backoffStatus(a)
+
 	for _, att := range a.attempts {
 		if att.awaitsSlot() {
-			l.Waiting++
+			load.Waiting++
 		}
 	}
-	l.Waiting = max(l.Waiting, a.jobsBeyondSlots())
-	return l
+	load.Waiting = max(load.Waiting, a.jobsBeyondSlots())
+	return load
 }

@@ -15,11 +15,13 @@ func (t *leaderTerm) checkAgentOwner(env *wire.Envelope) *wire.Error {
 	if a != nil && a.sessionID == env.Session {
 		return nil // the session was checked when it was opened
 	}
+
 	row, _ := t.scheduler.machine.Agent(key)
 	inUse := a != nil && (a.connected() || len(a.attempts) > 0)
 	if inUse && a.registration.Session != "" {
 		row = &a.registration // it may not be committed yet
 	}
+
 	if err := access.CheckAgentID(env.Identity, key, row, t.scheduler.machine.Enrollment(key)); err != nil {
 		return &wire.Error{Code: err.Code, Message: err.Message + "; " + err.Hint, Fatal: true}
 	}

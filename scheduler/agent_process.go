@@ -73,10 +73,14 @@ func (t *leaderTerm) claimAgentID(env *wire.Envelope, now time.Duration) *wire.E
 
 	if now >= a.idClaim.contestedUntil {
 		a.idClaim.contestedSince = t.scheduler.machine.Now()
-		t.log.Warn("a process is waiting for an agent ID that is in use", obs.Agent(a.id), obs.Session(env.Session), obs.Node(env.Node))
+		t.log.Warn("a process is waiting for an agent ID that is in use",
+			obs.Agent(a.id), obs.Session(env.Session), obs.Node(env.Node))
 	}
 	a.idClaim.contestedUntil = now + waitingProcessTTL
-	return &wire.Error{Code: wire.CodeAgentIDInUse, Message: fmt.Sprintf("agent ID %s is in use: %s; wait for the ID, or give each process its own", a.id, problem)}
+	return &wire.Error{
+		Code:    wire.CodeAgentIDInUse,
+		Message: fmt.Sprintf("agent ID %s is in use: %s; wait for the ID, or give each process its own", a.id, problem),
+	}
 }
 
 // mayStillRunAttempts reports whether the agent's registered process could be running attempts, given
@@ -99,11 +103,11 @@ func (s *Scheduler) ContestedAgentIDs() map[model.Key]job.Time {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
-	all, now := map[model.Key]job.Time{}, t.clock.now()
+	contested, now := map[model.Key]job.Time{}, t.clock.now()
 	for key, a := range t.agents.byKey {
 		if now < a.idClaim.contestedUntil {
-			all[key] = a.idClaim.contestedSince
+			contested[key] = a.idClaim.contestedSince
 		}
 	}
-	return all
+	return contested
 }

@@ -92,8 +92,7 @@ type attempt struct {
 // assignedListState tracks whether the agent still reports an attempt. In each hello and heartbeat, an
 // agent sends the list of attempts that it holds, called the assigned list.
 type assignedListState struct {
-	// lastAssignedListID is the ID of the most recent assigned list that included this attempt. An assigned list
-	// is an agent's report of the attempts that it holds.
+	// lastAssignedListID is the ID of the most recent assigned list that included this attempt.
 	lastAssignedListID uint64
 	// expiresIfUnlistedAt is when the attempt's lease expires if the agent still has not listed the
 	// attempt as assigned. It is set only if the agent's hello omitted the attempt.
@@ -179,6 +178,7 @@ func (t *leaderTerm) removeAttempt(att *attempt) {
 	if !t.attempts.remove(att) {
 		return
 	}
+
 	switch a := att.agent; {
 	case len(a.attempts) > 0:
 	case a.leaseExpired:
@@ -186,6 +186,7 @@ func (t *leaderTerm) removeAttempt(att *attempt) {
 	case a.registration.PendingStop != nil:
 		t.agents.idleWithStopOrder = append(t.agents.idleWithStopOrder, a)
 	}
+
 	t.attempts.releaseConstraints(att) // do this last, so that the agent is available when jobs are unblocked
 }
 
@@ -200,6 +201,7 @@ func (t *leaderTerm) sendDispatch(att *attempt, row *model.Job, now time.Duratio
 		t.revokeAttempt(att, "the agent restarted with another handler version before the job was sent to it", fx)
 		return
 	}
+
 	var startWithinMillis int64
 	if att.constraints.isRateLimited() {
 		if a.lease.ackedHeartbeatAt == 0 {
@@ -210,10 +212,12 @@ func (t *leaderTerm) sendDispatch(att *attempt, row *model.Job, now time.Duratio
 		}
 		startWithinMillis = rateLimitedStartWithinMillis(att, row, now, t.scheduler.machine.Now())
 	}
+
 	secrets, ok := t.decryptSecretsOrFail(att, row, fx)
 	if !ok {
 		return
 	}
+
 	att.advancePhase(onDispatchSent)
 	att.unsentJob = nil
 	att.dispatchSessionID = a.sessionID
@@ -222,11 +226,13 @@ func (t *leaderTerm) sendDispatch(att *attempt, row *model.Job, now time.Duratio
 	att.agentJobsAtDispatch = a.inflightJobs()
 	att.dispatchSeq = t.sequencer.nextAwaitingSeen(a, now)
 	att.expiresIfUnlistedAt = 0
+
 	if att.unackedKiB == 0 {
 		t.credits.chargeUnackedBytes(att, row)
 	}
 	att.ackDeadline = now + t.settings.DispatchAckTimeout().Duration()
 	t.attempts.armDeadlineTimer(att)
+
 	d := &wire.Dispatch{
 		Job:               row.ID,
 		Fence:             row.Fence,
@@ -316,6 +322,7 @@ func (t *leaderTerm) resendDispatch(att *attempt, fx *deferredEffects) {
 			t.log.WarnContext(ctx, "cannot read job to resend its dispatch", obs.JobID(att.jobID), obs.Err(err))
 			return // try again when the acknowledgment deadline passes
 		}
+
 		t.withLockThenRunEffects(ctx, func(fx *deferredEffects) {
 			stillLost := att.phase == phaseLostInTransit && att.overdueReason == ""
 			sameSession := att.agent.session == sessionWelcomed && att.agent.sessionID == session
@@ -349,10 +356,12 @@ func (t *leaderTerm) handleAttemptDeadline(att *attempt, now time.Duration, fx *
 	if att.phase.finishingOrFinished() {
 		return
 	}
+
 	reached := func(at time.Duration) bool { return at != 0 && at <= now }
 	if reached(att.nextProgressCommitAt) {
 		t.proposePendingProgress(att, now, fx)
 	}
+
 	if att.agent.connected() && att.awaitResultUntil <= now {
 		switch {
 		case reached(att.cancelGraceDeadline):
@@ -361,16 +370,18 @@ func (t *leaderTerm) handleAttemptDeadline(att *attempt, now time.Duration, fx *
 			t.dropOverdueAttempt(att, "the attempt exceeded its timeout of "+job.DurationOf(att.attemptTimeout).String()+" and the agent did not stop it", fx)
 		case reached(att.ackDeadline) && att.phase == phaseLostInTransit:
 			att.ackDeadline = now + t.settings.DispatchAckTimeout().Duration()
-			if att.agent.session == sessionWelcomed { // if the agent has not been welcomed yet, the dispatch is resent after the welcome
+			if att.agent.session == sessionWelcomed { // otherwise, the dispatch is resent after the welcome
 				t.resendDispatch(att, fx)
 			}
 		case reached(att.ackDeadline) && att.phase == phaseUnlisted:
 			t.backOffAfterDeliveryFailure(att, failureUnacked, now)
 			t.revokeAttempt(att, "the agent did not acknowledge the dispatch within "+t.settings.DispatchAckTimeout().String(), fx)
 		case reached(att.ackDeadline):
-			att.ackDeadline = 0 // do not revoke the attempt yet; wait for the agent's next heartbeat or for its lease to expire
+			// Do not revoke the attempt yet. Wait for the agent's next heartbeat, or for its lease to expire.
+			att.ackDeadline = 0
 		}
 	}
+
 	t.attempts.armDeadlineTimer(att)
 }
 
@@ -388,26 +399,31 @@ func (t *leaderTerm) sendDropOrder(att *attempt, reason string, fx *deferredEffe
 
 // proposeFinish proposes the attempt's outcome. If onDone is not nil, it is called once the state
 // machine has accepted or rejected the command. It is not called if the proposal itself fails.
-func (t *leaderTerm) proposeFinish(att *attempt, fin *command.FinishAttempt, fx *deferredEffects, onDone func(accepted bool, reason string, fx *deferredEffects)) {
+func (t *leaderTerm) proposeFinish(
+	att *attempt, fin *command.FinishAttempt, fx *deferredEffects, onDone func(accepted bool, reason string, fx *deferredEffects),
+) {
 	fin.Job, fin.Fence = att.jobID, att.fence
-	before := att.phase
+	previousPhase := att.phase
 	att.advancePhase(onFinishProposed)
+
 	if fin.Error != nil {
 		fin.ErrorPattern = model.NormalizeErrorMessage(fin.Error.Message)
 	}
 	att.reportedRunTime = time.Duration(max(0, fin.RunMicros)) * time.Microsecond
-	took := time.Duration(-1)
+	runTime := time.Duration(-1)
 	if fin.RunMicros > 0 {
-		took = att.earlierRunTime + att.reportedRunTime
+		runTime = att.earlierRunTime + att.reportedRunTime
 	} else if att.dispatchSentAt > 0 && att.startsAfterReturns == 0 {
-		took = att.earlierRunTime + t.clock.now() - att.dispatchSentAt
+		runTime = att.earlierRunTime + t.clock.now() - att.dispatchSentAt
 	}
+
 	t.attempts.armDeadlineTimer(att)
 	t.attempts.freeSlot(att)
 	mayBeHeld := fin.HeldUntil != 0 // the attempt then keeps its limits until the event feed reports the outcome
+
 	size := finishCommandBytes(fin)
 	t.resultBacklogBytes.Add(size)
-	fx.queueProposal(fin, func(r command.Result, err error, fx *deferredEffects) {
+	fx.queueProposal(fin, func(result command.Result, err error, fx *deferredEffects) {
 		t.resultBacklogBytes.Add(-size)
 		switch {
 		case err != nil:
@@ -417,17 +433,18 @@ func (t *leaderTerm) proposeFinish(att *attempt, fin *command.FinishAttempt, fx 
 			// Restore the attempt's previous phase, so that the leader can try to finish the
 			// attempt again. If the agent still has the result, it will resend it.
 			if att.phase == phaseFinishing {
-				att.phase = before
+				att.phase = previousPhase
 				if leader.IsDiskFull(err) {
 					t.deferResultForDiskSpace(att, fx)
 				}
 			}
-		case r.Err == nil:
-			t.scheduler.metrics.observeOutcome(att.jobType, fin, took)
+		case result.Err == nil:
+			t.scheduler.metrics.observeOutcome(att.jobType, fin, runTime)
 			if fin.Outcome != job.OutcomeRevoked && fin.Outcome != job.OutcomeLost {
 				t.rejectBackoffs.remove(att.jobID)
 			}
 		}
+
 		if err == nil && !mayBeHeld {
 			t.removeAttempt(att)
 		}
@@ -435,10 +452,11 @@ func (t *leaderTerm) proposeFinish(att *attempt, fin *command.FinishAttempt, fx 
 			t.ackResultFromStoredJob(duplicate, fx)
 		}
 		att.duplicateResults = nil
+
 		switch {
 		case onDone == nil || err != nil:
-		case r.Err != nil:
-			onDone(false, r.Err.Message, fx)
+		case result.Err != nil:
+			onDone(false, result.Err.Message, fx)
 		default:
 			onDone(true, "", fx)
 		}
@@ -457,12 +475,15 @@ func (t *leaderTerm) revokeAttempt(att *attempt, reason string, fx *deferredEffe
 	if t.finishIfOverdue(att, fx) {
 		return
 	}
+
 	mayRunTwice := att.phase.mayHaveReachedAgent() && att.maxAttempts == 1
-	leftCleanly := att.agent.byeReceived && att.dispatchSessionID == att.agent.sessionID // it reported all work that it started
+	// An agent that has sent a bye message has reported all the work that it started.
+	leftCleanly := att.agent.byeReceived && att.dispatchSessionID == att.agent.sessionID
 	if mayRunTwice || att.mayRunRemotely() && !leftCleanly {
 		t.finishAsLost(att, reason, fx)
 		return
 	}
+
 	t.sendDropOrder(att, reason, fx)
 	fin := t.outcomePolicy.decide(att, ending{outcome: job.OutcomeRevoked, failure: &job.Failure{Kind: "revoked", Message: reason}})
 	t.proposeFinish(att, fin, fx, nil)

@@ -80,6 +80,7 @@ func (tb *attemptTable) add(a *agent, row *model.Job) *attempt {
 		att.phase = phaseRunning
 	}
 	att.deadlineTimer.Owner = att
+
 	tb.shares.acquire(att)
 	a.attempts = append(a.attempts, att)
 	tb.byJobID[att.jobID] = att
@@ -90,12 +91,13 @@ func (tb *attemptTable) add(a *agent, row *model.Job) *attempt {
 // acquireConstraints counts the attempt toward its job's limits. It also counts the attempt toward
 // the usage of the job's tenant and spread zone.
 func (tb *attemptTable) acquireConstraints(att *attempt, a *agent, row *model.Job) {
-	k := groupKeyOf(row)
-	if k.constraintKey == "" && len(tb.limiters.fairQueues) == 0 && !tb.limiters.declaredLimits.hasQueueLimits {
+	key := groupKeyOf(row)
+	if key.constraintKey == "" && len(tb.limiters.fairQueues) == 0 && !tb.limiters.declaredLimits.hasQueueLimits {
 		return
 	}
-	if g := tb.readyGroups.groups[k]; g == nil {
-		att.constraints = tb.limiters.retainConstraints(k)
+
+	if g := tb.readyGroups.groups[key]; g == nil {
+		att.constraints = tb.limiters.retainConstraints(key)
 	} else if g.constraints != nil {
 		att.constraints = g.constraints
 		att.constraints.refCount++
@@ -111,6 +113,7 @@ func (tb *attemptTable) remove(att *attempt) bool {
 	if !att.advancePhase(onFinishCommitted) {
 		return false
 	}
+
 	tb.timers.Stop(&att.deadlineTimer)
 	tb.credits.releaseUnackedBytes(att)
 	if tb.byJobID[att.jobID] == att {
@@ -119,12 +122,14 @@ func (tb *attemptTable) remove(att *attempt) bool {
 	if !att.slotFreed {
 		tb.shares.release(att)
 	}
+
 	a := att.agent
 	last := len(a.attempts) - 1
 	a.attempts[att.indexInAgentAttempts] = a.attempts[last]
 	a.attempts[att.indexInAgentAttempts].indexInAgentAttempts = att.indexInAgentAttempts
 	a.attempts[last] = nil
 	a.attempts = a.attempts[:last]
+
 	if att.startedAt != 0 {
 		a.startedAttempts--
 	}
@@ -153,6 +158,7 @@ func (tb *attemptTable) findOwnedByAgent(a *agent, id job.ID, fence job.Fence) *
 	if tb.predatesForeignRestore(fence) {
 		return nil
 	}
+
 	att := tb.byJobID[id]
 	if att == nil || att.fence != fence || att.agent != a {
 		return nil
@@ -183,6 +189,7 @@ func (tb *attemptTable) freeSlot(att *attempt) {
 	if att.slotFreed || att.phase == phaseFinished {
 		return
 	}
+
 	tb.shares.release(att)
 	att.slotFreed = true
 	att.agent.finishingAttempts++
@@ -198,17 +205,18 @@ func (tb *attemptTable) armDeadlineTimer(att *attempt) {
 	if att.agent.connected() {
 		// The acknowledgment, timeout and cancellation deadlines apply only while the agent is
 		// connected. The attempts of a disconnected agent end when its lease expires.
-		for _, at := range [...]time.Duration{att.ackDeadline, att.timeoutAt, att.cancelGraceDeadline} {
-			if at == 0 {
+		for _, deadline := range [...]time.Duration{att.ackDeadline, att.timeoutAt, att.cancelGraceDeadline} {
+			if deadline == 0 {
 				continue
 			}
 			// They are postponed while the leader waits for a result that the agent has announced.
-			at = max(at, att.awaitResultUntil)
-			if earliest == 0 || at < earliest {
-				earliest = at
+			deadline = max(deadline, att.awaitResultUntil)
+			if earliest == 0 || deadline < earliest {
+				earliest = deadline
 			}
 		}
 	}
+
 	if earliest == 0 || att.phase.finishingOrFinished() {
 		tb.timers.Stop(&att.deadlineTimer)
 		return
@@ -248,13 +256,15 @@ func (tb *attemptTable) provenMissingFromAgent(att *attempt, seen uint64) bool {
 
 // splitByOwnership splits an agent's list of assigned attempts in two. It returns the attempts that are
 // assigned to the agent, followed by the rest.
-func (tb *attemptTable) splitByOwnership(a *agent, list []wire.AssignedAttempt) (own map[*attempt]bool, foreign []wire.AssignedAttempt) {
-	own = make(map[*attempt]bool, len(list))
-	for _, x := range list {
-		if att := tb.findOwnedByAgent(a, x.Job, x.Fence); att != nil {
+func (tb *attemptTable) splitByOwnership(
+	a *agent, assigned []wire.AssignedAttempt,
+) (own map[*attempt]bool, foreign []wire.AssignedAttempt) {
+	own = make(map[*attempt]bool, len(assigned))
+	for _, listed := range assigned {
+		if att := tb.findOwnedByAgent(a, listed.Job, listed.Fence); att != nil {
 			own[att] = true
 		} else {
-			foreign = append(foreign, x)
+			foreign = append(foreign, listed)
 		}
 	}
 	return own, foreign
@@ -271,22 +281,22 @@ func (tb *attemptTable) isAmbiguousReject(m *wire.Reject) bool {
 	return att != nil && att.fence == m.Fence && att.dispatchResent
 }
 
-// semaphoreHolders returns the jobs that hold units of c's semaphore. It omits jobs that are being
+// semaphoreHolders returns the jobs that hold units of the claim's semaphore. It omits jobs that are being
 // cancelled.
-func (tb *attemptTable) semaphoreHolders(c *semaphoreClaim) (list []limitContender) {
+func (tb *attemptTable) semaphoreHolders(claim *semaphoreClaim) (holders []limitContender) {
 	for _, att := range tb.byJobID {
 		if att.constraints == nil || att.cancelRequested || att.displacedByNewerJob {
 			continue
 		}
-		if i := slices.IndexFunc(att.constraints.semaphoreClaims, func(o semaphoreClaim) bool { return o.semaphore == c.semaphore }); i >= 0 {
-			list = append(list, limitContender{
+		if i := slices.IndexFunc(att.constraints.semaphoreClaims, func(o semaphoreClaim) bool { return o.semaphore == claim.semaphore }); i >= 0 {
+			holders = append(holders, limitContender{
 				jobID:   att.jobID,
 				units:   att.constraints.semaphoreClaims[i].unitsPerJob,
 				attempt: att,
 			})
 		}
 	}
-	return list
+	return holders
 }
 
 // findUnfinished is like findOwnedByAgent, but also returns nil once the attempt's outcome has been proposed.

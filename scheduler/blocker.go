@@ -19,32 +19,34 @@ type dispatchBlocker struct {
 // A group that is due for a reservation passes while none of its agents is free. It then places the
 // reservation only when it is next in line for a slot, and does not keep units idle until then.
 func (rg *readyGroups) passGatesOrBlock(g *readyGroup) bool {
-	b := g.blockedBy
-	if b == nil {
-		b = rg.blockerFor(g)
-		if b == nil {
+	blocker := g.blockedBy
+	if blocker == nil {
+		blocker = rg.blockerFor(g)
+		if blocker == nil {
 			g.awaitsSlotWithReservation = g.reservationSeq != 0
 			return true
 		}
-		rg.limiters.releaseIfOvertaken(g, b)
-		if g.needsReservation(b) {
+
+		rg.limiters.releaseIfOvertaken(g, blocker)
+		if g.needsReservation(blocker) {
 			if g.bestAgent() == nil {
 				return true
 			}
 			rg.limiters.placeReservation(g)
 		}
-		if g.reservationSeq != 0 && g.isOneOfSeveralRates(b) {
+		if g.reservationSeq != 0 && g.isOneOfSeveralRates(blocker) {
 			rg.limiters.planStart(g)
 		}
-		g.blockedBy = b
+		g.blockedBy = blocker
 	}
-	b.blockedGroups.push(&g.blockerWaitLink, g.tenantAt(b), g.firstJob(), rg.limiters.clock.now())
-	if b.limiter != nil {
-		b.limiter.armWakeup(b.blockedGroups.nextLink().group)
+
+	blocker.blockedGroups.push(&g.blockerWaitLink, g.tenantAt(blocker), g.firstJob(), rg.limiters.clock.now())
+	if blocker.limiter != nil {
+		blocker.limiter.armWakeup(blocker.blockedGroups.nextLink().group)
 		rg.limiters.queueWhenFullCheck(g)
 	}
-	if _, ok := b.limiter.(*semaphore); ok {
-		rg.limiters.queueRecheck(b) // the group may now be first in line, or be behind a stalled group
+	if _, ok := blocker.limiter.(*semaphore); ok {
+		rg.limiters.queueRecheck(blocker) // the group may now be first in line, or be behind a stalled group
 	}
 	return false
 }

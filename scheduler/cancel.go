@@ -35,8 +35,10 @@ func (t *leaderTerm) handleCancelEvent(e *model.Event, now time.Duration, fx *de
 func (t *leaderTerm) handleCancelRequest(att *attempt, reason string, now time.Duration, fx *deferredEffects) {
 	att.cancelRequested = true
 	att.cancelReason = reason
+
 	switch {
-	case att.phase.finishingOrFinished(): // the attempt is already ending; if its result cannot be stored, cancelRequested takes effect later
+	case att.phase.finishingOrFinished():
+		// The attempt is already ending. If its result cannot be stored, cancelRequested takes effect later.
 	case att.diskFullRejections.resultRejected:
 		t.cancelAndDiscardResult(att, fx)
 	case att.phase == phaseUnsent:
@@ -51,6 +53,7 @@ func (t *leaderTerm) sendCancel(att *attempt, now time.Duration, fx *deferredEff
 	if att.phase.finishingOrFinished() || att.overdueReason != "" {
 		return
 	}
+
 	grace := t.settings.CancelGrace
 	att.cancelGraceDeadline = now + grace.Duration() + t.settings.LeaseMargin().Duration()
 	t.attempts.armDeadlineTimer(att)

@@ -70,6 +70,7 @@ func (c *circuit) chooseProbe(g *readyGroup, now time.Duration) (window.Job, boo
 	if len(jobs) == 0 {
 		return window.Job{}, false
 	}
+
 	if i := rand.IntN(2 * len(jobs)); i < len(jobs) {
 		return jobs[i], true
 	}
@@ -152,10 +153,12 @@ func (cb *circuitBreakers) recordFailure(att *attempt, failure *job.Failure) (in
 	if c == nil || att.hasOwnTitle {
 		return false
 	}
+
 	c.failedAt = cb.clock.now()
 	if c.open || att.fence <= c.changedAt {
 		return true
 	}
+
 	// Count each job once per term. Otherwise, the retries of bad jobs would look like an outage.
 	if !c.hasFailedBefore(att) || att.previousFence <= cb.termStart {
 		c.recent = c.recent<<1 | 1
@@ -207,6 +210,7 @@ func (t *leaderTerm) handleCircuitTimer(c *circuit, now time.Duration, fx *defer
 			}
 		}})
 	}
+
 	switch {
 	case !c.open:
 		t.gates.recheck()
@@ -243,6 +247,7 @@ func (t *leaderTerm) allowProbe(c *circuit, now time.Duration) {
 	if len(candidates) == 0 {
 		return
 	}
+
 	g := candidates[rand.IntN(len(candidates))]
 	c.probeGroup = g
 	if g.blockedBy == &t.gates.blocker {

@@ -76,6 +76,7 @@ func (t *leaderTerm) confirmLeadershipLoop(ctx context.Context) {
 				f(now, fx)
 			}
 		})
+
 		if t.scheduler.cfg.ConfirmLeadership != nil && !ctxutil.Sleep(ctx, leaderConfirmInterval) {
 			return
 		}

@@ -21,15 +21,18 @@ func (t *leaderTerm) handleAgentOperatorChange(key model.Key, fx *deferredEffect
 	if a == nil {
 		return
 	}
-	labels, accepted := a.registration.ServerLabels, handlerKeysOf(&a.registration)
+
+	oldLabels, oldHandlers := a.registration.ServerLabels, handlerKeysOf(&a.registration)
 	t.loadCordonAndLabels(a)
 	if a.session != sessionWelcomed {
 		return
 	}
-	changed := !slices.Equal(accepted, handlerKeysOf(&a.registration)) || !slices.Equal(labels, a.registration.ServerLabels)
+
+	changed := !slices.Equal(oldHandlers, handlerKeysOf(&a.registration)) || !slices.Equal(oldLabels, a.registration.ServerLabels)
 	if a.registration.Status == job.AgentReady && (a.class == nil || changed) {
 		t.placement.enableAgent(a)
 	}
+
 	if !a.registration.AcceptsJobs(false) {
 		for _, att := range a.attempts {
 			att.recall("the agent was cordoned or asked to stop", fx)
@@ -50,9 +53,9 @@ func (t *leaderTerm) loadCordonAndLabels(a *agent) {
 // meant only for the process that was running when the operator made the request.
 func (t *leaderTerm) loadCordonAndLabelsOnConnect(a *agent, env *wire.Envelope, fx *deferredEffects) {
 	t.loadCordonAndLabels(a)
-	if o := a.registration.PendingStop; o != nil && isNewProcess(env) {
+	if order := a.registration.PendingStop; order != nil && isNewProcess(env) {
 		a.registration.PendingStop = nil
-		fx.queueProposal(&command.RequestAgentAction{IDs: []string{string(a.key)}, CompletedOrderIndex: o.LogIndex}, nil)
+		fx.queueProposal(&command.RequestAgentAction{IDs: []string{string(a.key)}, CompletedOrderIndex: order.LogIndex}, nil)
 	}
 }
 
@@ -60,22 +63,24 @@ func (t *leaderTerm) loadCordonAndLabelsOnConnect(a *agent, env *wire.Envelope, 
 // sent right away. Any other request waits until the agent has no jobs left or the request's
 // deadline has passed.
 func (t *leaderTerm) sendStopOrderIfDue(a *agent, fx *deferredEffects) {
-	o := a.registration.PendingStop
-	if o == nil || a.session != sessionWelcomed || a.sentStopOrderIndex == o.LogIndex {
+	order := a.registration.PendingStop
+	if order == nil || a.session != sessionWelcomed || a.sentStopOrderIndex == order.LogIndex {
 		return
 	}
-	if !o.Immediate && a.inflightJobs()+a.finishingAttempts > 0 {
-		left := o.Deadline.Sub(t.scheduler.machine.Now()).Duration()
-		if o.Deadline == 0 || left > 0 {
-			if o.Deadline != 0 {
+
+	if !order.Immediate && a.inflightJobs()+a.finishingAttempts > 0 {
+		left := order.Deadline.Sub(t.scheduler.machine.Now()).Duration()
+		if order.Deadline == 0 || left > 0 {
+			if order.Deadline != 0 {
 				a.drainTimer.Owner = (*drainTimerOwner)(a)
 				t.timers.Set(&a.drainTimer, t.clock.now()+left)
 			}
 			return
 		}
 	}
-	a.sentStopOrderIndex = o.LogIndex
-	fx.sendToAgent(a, wire.Message{Drain: &wire.Drain{Reason: o.Reason, Restart: o.Action == job.StopRestart}})
+
+	a.sentStopOrderIndex = order.LogIndex
+	fx.sendToAgent(a, wire.Message{Drain: &wire.Drain{Reason: order.Reason, Restart: order.Action == job.StopRestart}})
 }
 
 // drainTimerOwner distinguishes an agent's drain timer from its other timers.

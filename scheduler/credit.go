@@ -70,39 +70,42 @@ func (cr *creditTracker) availableCredit(a *agent) int {
 // mayDispatchNow reports whether an agent that has credit may receive a job with the given type and
 // constraints. If the agent has a free slot, any job is allowed. Otherwise the job would be
 // prefetched.
-func (cr *creditTracker) mayDispatchNow(a *agent, typ string, c *dispatchConstraints, needsFreeSlot bool) bool {
-	return a.hasFreeSlot() || !needsFreeSlot && cr.mayPrefetch(typ, c)
+func (cr *creditTracker) mayDispatchNow(a *agent, jobType string, constraints *dispatchConstraints, needsFreeSlot bool) bool {
+	return a.hasFreeSlot() || !needsFreeSlot && cr.mayPrefetch(jobType, constraints)
 }
 
 // updateAvailability updates the agent's position in the heaps of its class and pools after its
 // load or state has changed. If the agent has credit, the class and pools are queued for matching.
 func (cr *creditTracker) updateAvailability(a *agent) {
-	c := a.class
-	if c == nil {
+	class := a.class
+	if class == nil {
 		return
 	}
+
 	if a.inflightJobs() >= a.maxInflightJobs() || !cr.backoffAllows(a) || cr.agentInflightBytesFull(a) {
-		c.availableAgents.remove(&a.classHeapEntry)
-		for _, e := range a.poolHeapEntries {
-			e.class.markUnavailable(e)
+		class.availableAgents.remove(&a.classHeapEntry)
+		for _, entry := range a.poolHeapEntries {
+			entry.class.markUnavailable(entry)
 		}
 		return
 	}
-	c.availableAgents.insertOrFix(&a.classHeapEntry)
-	cr.readyGroups.queueClassForMatching(c)
-	for _, e := range a.poolHeapEntries {
-		e.class.markAvailable(e)
-		cr.readyGroups.queueClassForMatching(e.class)
+
+	class.availableAgents.insertOrFix(&a.classHeapEntry)
+	cr.readyGroups.queueClassForMatching(class)
+	for _, entry := range a.poolHeapEntries {
+		entry.class.markAvailable(entry)
+		cr.readyGroups.queueClassForMatching(entry.class)
 	}
 }
 
 // takeCredit uses one of the agent's dispatch credits for a job whose size is given in KiB. The
 // credit stays taken until the dispatch appears in the event feed, or releaseCredit is called.
-func (cr *creditTracker) takeCredit(a *agent, typ string, kib int) {
-	a.prefetchSuspended = a.prefetchSuspended || !cr.isShort(typ)
+func (cr *creditTracker) takeCredit(a *agent, jobType string, kib int) {
+	a.prefetchSuspended = a.prefetchSuspended || !cr.isShort(jobType)
 	a.tentativeDispatches++
 	a.tentativeKiB += kib
 	cr.inflightKiB += kib
+
 	cr.dispatchSeq++
 	a.lastDispatchSeq = cr.dispatchSeq
 	cr.updateAvailability(a)
@@ -123,6 +126,7 @@ func (cr *creditTracker) decrementTentative(a *agent) {
 	if a.tentativeDispatches == 0 {
 		return
 	}
+
 	kib := a.tentativeKiB / a.tentativeDispatches
 	a.tentativeDispatches--
 	a.tentativeKiB -= kib
@@ -138,7 +142,7 @@ func (cr *creditTracker) inflightBytesFull() bool {
 // agentInflightBytesFull reports whether the bytes in flight to the agent have reached the
 // per-agent limit, which stops dispatching to that agent.
 func (cr *creditTracker) agentInflightBytesFull(a *agent) bool {
-	return a.tentativeKiB+a.unackedKiB >= cr.maxInflightBytes>>12
+	return a.tentativeKiB+a.unackedKiB >= cr.maxInflightBytes>>12 // a quarter of the total, in KiB
 }
 
 // dispatchKiB returns the memory that a job's dispatch needs, at least 1 KiB.
@@ -156,11 +160,12 @@ func (cr *creditTracker) releaseUnackedBytes(att *attempt) {
 	if att.unackedKiB == 0 {
 		return
 	}
-	was := cr.agentInflightBytesFull(att.agent)
+
+	wasFull := cr.agentInflightBytesFull(att.agent)
 	att.agent.unackedKiB -= att.unackedKiB
 	cr.releaseInflightKiB(att.unackedKiB)
 	att.unackedKiB = 0
-	if was {
+	if wasFull {
 		cr.updateAvailability(att.agent)
 	}
 }
@@ -168,9 +173,9 @@ func (cr *creditTracker) releaseUnackedBytes(att *attempt) {
 // releaseInflightKiB subtracts kib from the total size of the dispatches in flight. If the total
 // was at its limit, dispatching had stopped, so it also wakes the dispatch loop.
 func (cr *creditTracker) releaseInflightKiB(kib int) {
-	was := cr.inflightBytesFull()
+	wasFull := cr.inflightBytesFull()
 	cr.inflightKiB -= kib
-	if was {
+	if wasFull {
 		chanutil.Notify(cr.dispatchWakeup)
 	}
 }

@@ -29,6 +29,7 @@ func (t *leaderTerm) deferResultForDiskSpace(att *attempt, fx *deferredEffects) 
 	t.markHandlerStarted(att, t.clock.now(), t.clock.now())
 	att.timeoutAt = 0
 	t.attempts.armDeadlineTimer(att)
+
 	switch {
 	case att.cancelRequested:
 		t.cancelAndDiscardResult(att, fx)

@@ -95,7 +95,9 @@ func (d *dispatchDecision) assignment() command.Assignment {
 // settleDispatches handles the results of proposed dispatches. If a dispatch was not committed, the
 // agent capacity (credit) that was taken for it is released. A committed dispatch keeps its
 // tentative charge until the event feed reports the dispatch.
-func (t *leaderTerm) settleDispatches(ctx context.Context, decisions []dispatchDecision, proposedAt time.Duration, results []command.Result, err error) {
+func (t *leaderTerm) settleDispatches(
+	ctx context.Context, decisions []dispatchDecision, proposedAt time.Duration, results []command.Result, err error,
+) {
 	var stopping []job.ID
 	t.withLockThenRunEffects(ctx, func(*deferredEffects) {
 		if err == nil {

@@ -28,24 +28,26 @@ func (s *Scheduler) DryRun(ctx context.Context, namespace string, spec *model.Sp
 	if t == nil {
 		return DryRunResult{}, job.ErrNotLeader
 	}
+
 	row := &model.Job{Namespace: namespace, Spec: spec}
 	matches, err := t.matchSelectorForExplain(ctx, row)
 	if err != nil {
 		return DryRunResult{}, err
 	}
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.waitExplainer.dryRun(row, matches), nil
 }
 
-func (ex *waitExplainer) dryRun(row *model.Job, matches selectorMatchResult) (r DryRunResult) {
+func (ex *waitExplainer) dryRun(row *model.Job, matches selectorMatchResult) (result DryRunResult) {
 	agentReasons, free := ex.findAgentOrReasons(row, matches)
-	r.Reasons = append(ex.explainNewGroup(groupKeyOf(row)), agentReasons...)
-	if len(r.Reasons) == 0 && free != nil {
-		r.Agent = free.id
-		r.PlacementReason = ex.explainPlacement(row, free)
+	result.Reasons = append(ex.explainNewGroup(groupKeyOf(row)), agentReasons...)
+	if len(result.Reasons) == 0 && free != nil {
+		result.Agent = free.id
+		result.PlacementReason = ex.explainPlacement(row, free)
 	}
-	return r
+	return result
 }
 
 // explainNewGroup returns the gates, limits and tenants that a job would wait for if it is not in memory.
@@ -60,6 +62,7 @@ func (ex *waitExplainer) explainNewGroup(k groupKey) []WaitReason {
 	if g.constraints != nil {
 		defer ex.limiters.unrefConstraints(g.constraints)
 	}
+
 	reasons := ex.explainGates(g)
 	for _, c := range ex.readyGroups.classesByKey {
 		queueLink := c.fairQueueLinks[k.queue]

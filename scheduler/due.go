@@ -61,6 +61,7 @@ func (a *wallClockAlarm) wait(ctx context.Context, now func() job.Time) bool {
 		if left <= 0 {
 			return true
 		}
+
 		select {
 		case <-ctx.Done():
 		case <-a.wakeup:
@@ -74,14 +75,15 @@ func (a *wallClockAlarm) wait(ctx context.Context, now func() job.Time) bool {
 func (a *wallClockAlarm) clearIfDue(now job.Time) time.Duration {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	at := a.earliestWakeAt
-	if at == 0 {
+
+	wakeAt := a.earliestWakeAt
+	if wakeAt == 0 {
 		return maxDueLoopSleep
 	}
-	if at <= now {
+	if wakeAt <= now {
 		a.earliestWakeAt = 0
 	}
-	return at.Sub(now).Duration()
+	return wakeAt.Sub(now).Duration()
 }
 
 // dueJobProcessor makes delayed jobs ready, and expires jobs that did not start in time. The
@@ -130,14 +132,14 @@ func (p *dueJobProcessor) watchFailure(e *model.Event) {
 type dueWorkFinder func(ctx context.Context, now job.Time) (items []command.Item, next job.Time, err error)
 
 // runWhenDue proposes the work that is due now, and again whenever the alarm's time has come.
-func (p *dueJobProcessor) runWhenDue(ctx context.Context, a *wallClockAlarm, find dueWorkFinder) {
-	for due := true; due; due = a.wait(ctx, p.machine.Now) {
+func (p *dueJobProcessor) runWhenDue(ctx context.Context, alarm *wallClockAlarm, find dueWorkFinder) {
+	for due := true; due; due = alarm.wait(ctx, p.machine.Now) {
 		next, err := p.proposeDueWork(ctx, find)
 		if err != nil && ctx.Err() == nil {
 			p.log.ErrorContext(ctx, "cannot process due jobs", obs.Err(err))
 			next = p.machine.Now().Add(job.Second)
 		}
-		a.wakeNoLaterThan(next)
+		alarm.wakeNoLaterThan(next)
 	}
 }
 
@@ -147,6 +149,7 @@ func (p *dueJobProcessor) proposeDueWork(ctx context.Context, find dueWorkFinder
 	if err := p.machine.Flush(ctx); err != nil {
 		return 0, err
 	}
+
 	items, next, err := find(ctx, p.machine.Now())
 	if err == nil && len(items) > 0 {
 		_, err = p.propose(ctx, items...)
@@ -179,11 +182,11 @@ func (p *dueJobProcessor) findExpiredJobs(ctx context.Context, now job.Time) (it
 		case err != nil:
 			p.log.WarnContext(ctx, "cannot read job to check its expiry", obs.JobID(id), obs.Err(err))
 		case row.AwaitsFailureHandler():
-			b := budget.WithLimit(admission.MaxRequestCost)
-			c := p.admitter.WithBudget(b).AdmitFailureHandler(row, now)
-			items = append(items, command.Item{Command: c})
-			handlerBytes += model.SpecSize(&c.Spec)
-			work += b.Used()
+			costBudget := budget.WithLimit(admission.MaxRequestCost)
+			handler := p.admitter.WithBudget(costBudget).AdmitFailureHandler(row, now)
+			items = append(items, command.Item{Command: handler})
+			handlerBytes += model.SpecSize(&handler.Spec)
+			work += costBudget.Used()
 			next = now // the job may need more, and the page may end early
 		case row.NotifyingDependents():
 			items = append(items, command.Item{Command: &command.NotifyDependents{Job: id}})

@@ -54,9 +54,10 @@ func (t *leaderTerm) withLockThenRunEffects(ctx context.Context, f func(fx *defe
 	var fx deferredEffects
 	t.mu.Lock()
 	f(&fx)
-	sends := t.agentOutbox.push(fx.envelopes)
+	isSender := t.agentOutbox.push(fx.envelopes)
 	t.mu.Unlock()
-	if sends {
+
+	if isSender {
 		t.flushOutbox()
 	}
 	t.proposalQueue.push(fx.proposals)
@@ -90,35 +91,37 @@ func (fx *deferredEffects) sendToAgent(a *agent, m wire.Message) {
 }
 
 // sendToSession queues a message for the session that the given envelope is addressed to.
-func (fx *deferredEffects) sendToSession(to wire.Envelope, m wire.Message) {
-	if n := len(fx.envelopes); n > 0 && fx.envelopes[n-1].Session == to.Session && fx.envelopes[n-1].CloseSessionError == nil {
+func (fx *deferredEffects) sendToSession(address wire.Envelope, m wire.Message) {
+	if n := len(fx.envelopes); n > 0 && fx.envelopes[n-1].Session == address.Session && fx.envelopes[n-1].CloseSessionError == nil {
 		fx.envelopes[n-1].Messages = wire.AppendPooled(fx.envelopes[n-1].Messages, &m)
 		return
 	}
-	if i, ok := fx.envelopeIndexBySession[to.Session]; ok {
+
+	if i, ok := fx.envelopeIndexBySession[address.Session]; ok {
 		fx.envelopes[i].Messages = wire.AppendPooled(fx.envelopes[i].Messages, &m)
 		return
 	}
+
 	if fx.envelopeIndexBySession == nil {
 		fx.envelopeIndexBySession = make(map[string]int)
 	}
-	fx.envelopeIndexBySession[to.Session] = len(fx.envelopes)
+	fx.envelopeIndexBySession[address.Session] = len(fx.envelopes)
 	fx.envelopes = append(fx.envelopes, wire.Envelope{
-		Session:  to.Session,
-		Node:     to.Node,
-		Agent:    to.Agent,
+		Session:  address.Session,
+		Node:     address.Node,
+		Agent:    address.Agent,
 		Messages: wire.AppendPooled(nil, &m),
 	})
 }
 
 // closeSession queues a request to close the session. The agent receives the given error as the
 // reason.
-func (fx *deferredEffects) closeSession(to wire.Envelope, cause *wire.Error) {
-	delete(fx.envelopeIndexBySession, to.Session)
+func (fx *deferredEffects) closeSession(address wire.Envelope, cause *wire.Error) {
+	delete(fx.envelopeIndexBySession, address.Session)
 	fx.envelopes = append(fx.envelopes, wire.Envelope{
-		Session:           to.Session,
-		Node:              to.Node,
-		Agent:             to.Agent,
+		Session:           address.Session,
+		Node:              address.Node,
+		Agent:             address.Agent,
 		CloseSessionError: cause,
 	})
 }

@@ -75,10 +75,12 @@ func (s *Scheduler) Explain(ctx context.Context, id job.ID) ([]WaitReason, error
 	if err != nil || row.State != job.Pending {
 		return nil, err
 	}
+
 	matches, err := t.matchSelectorForExplain(ctx, row)
 	if err != nil {
 		return nil, err
 	}
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.waitExplainer.explainPendingJob(row, matches), nil
@@ -88,6 +90,7 @@ func (s *Scheduler) Explain(ctx context.Context, id job.ID) ([]WaitReason, error
 func (t *leaderTerm) explainActiveJob(id job.ID) []WaitReason {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	switch att := t.attempts.byJobID[id]; {
 	case att == nil:
 	case att.diskFullRejections.resultRejected:
@@ -103,7 +106,8 @@ func (t *leaderTerm) explainActiveJob(id job.ID) []WaitReason {
 			Kind:  api.ReasonLeaseWait,
 			Agent: att.agent.id,
 			Text: fmt.Sprintf("agent %s is disconnected, but may still be running the job; "+
-				"the attempt ends when its lease of %s expires in %s, or when the agent restarts with the same ID", att.agent.id, job.DurationOf(lease.Round(time.Second)), job.DurationOf(left)),
+				"the attempt ends when its lease of %s expires in %s, or when the agent restarts with the same ID",
+				att.agent.id, job.DurationOf(lease.Round(time.Second)), job.DurationOf(left)),
 		}}
 	case att.overdueReason != "":
 		return []WaitReason{{
@@ -126,24 +130,28 @@ type waitExplainer struct {
 
 func (ex *waitExplainer) explainPendingJob(row *model.Job, matches selectorMatchResult) []WaitReason {
 	var reasons []WaitReason
-	k := groupKeyOf(row)
-	if g := ex.readyGroups.groups[k]; g != nil {
+	key := groupKeyOf(row)
+	if g := ex.readyGroups.groups[key]; g != nil {
 		reasons = ex.explainGates(g)
-		for _, l := range g.classLinks {
-			if l.lane == nil {
+		for _, link := range g.classLinks {
+			if link.lane == nil {
 				continue
 			}
-			if fairnessReasons := ex.readyGroups.explainFairness(g, l.lane.fairQueue); len(fairnessReasons) > 0 {
+			if fairnessReasons := ex.readyGroups.explainFairness(g, link.lane.fairQueue); len(fairnessReasons) > 0 {
 				reasons = append(reasons, fairnessReasons...)
 				break
 			}
 		}
-	} else if ex.readyGroups.memoryBudget.mayBeSpilled(k) {
-		reasons = ex.explainNewGroup(k)
-		if k.constraintKey != "" {
-			reasons = append(reasons, WaitReason{Kind: api.ReasonFairnessWait, Text: "queue " + row.Queue + " has more distinct selectors and keys than fit in the leader's memory, so its jobs are loaded and dispatched in rotation"})
+	} else if ex.readyGroups.memoryBudget.mayBeSpilled(key) {
+		reasons = ex.explainNewGroup(key)
+		if key.constraintKey != "" {
+			reasons = append(reasons, WaitReason{
+				Kind: api.ReasonFairnessWait,
+				Text: "queue " + row.Queue + " has more distinct selectors and keys than fit in the leader's memory, so its jobs are loaded and dispatched in rotation",
+			})
 		}
 	}
+
 	agentReasons, _ := ex.findAgentOrReasons(row, matches)
 	return append(reasons, agentReasons...)
 }
@@ -158,12 +166,17 @@ func (ex *waitExplainer) explainGates(g *readyGroup) (reasons []WaitReason) {
 			Until: p.Until,
 		})
 	}
+
 	if ex.gates.clusterPaused {
 		reasons = append(reasons, clusterPausedReason)
 	}
 	if ex.gates.diskFull {
-		reasons = append(reasons, WaitReason{Kind: api.ReasonDiskFull, Text: "no jobs are dispatched while the cluster's disks are almost full; add space, cancel and delete runs, or delete jobs"})
+		reasons = append(reasons, WaitReason{
+			Kind: api.ReasonDiskFull,
+			Text: "no jobs are dispatched while the cluster's disks are almost full; add space, cancel and delete runs, or delete jobs",
+		})
 	}
+
 	if q, err := ex.store.Queue(g.key.queue); err == nil && q.Paused {
 		addPause(api.ReasonQueuePaused, "queue "+q.Name, "", &job.Pause{
 			At:     q.PausedAt,
@@ -172,6 +185,7 @@ func (ex *waitExplainer) explainGates(g *readyGroup) (reasons []WaitReason) {
 			Reason: q.Reason,
 		})
 	}
+
 	if t := ex.store.Type(g.key.typeKey()); t != nil && t.Paused {
 		addPause(api.ReasonTypePaused, "type "+t.Name, "", &job.Pause{
 			At:     t.PausedAt,
@@ -183,6 +197,7 @@ func (ex *waitExplainer) explainGates(g *readyGroup) (reasons []WaitReason) {
 	if t := ex.store.Type(g.key.typeKey()); t != nil && t.CircuitOpenedAt != 0 {
 		reasons = append(reasons, WaitReason{Kind: api.ReasonCircuitOpen, Text: "the circuit of type " + t.Name + " has been open since " + t.CircuitOpenedAt.String() + ", because most of its jobs failed: " + strings.Join(strings.Fields(t.CircuitError), " ")})
 	}
+
 	if l := ex.gates.pausedLimit(g.constraints); l != nil {
 		addPause(api.ReasonKeyPaused, "limit "+l.Key, l.Key, l.Paused)
 	}
@@ -190,21 +205,24 @@ func (ex *waitExplainer) explainGates(g *readyGroup) (reasons []WaitReason) {
 		reasons = append(reasons, WaitReason{
 			Kind:  api.ReasonRestoreDelay,
 			Until: until,
-			Text:  "dispatch is delayed until " + until.String() + ", because agents may still be running attempts from before the restore or recovery",
+			Text: "dispatch is delayed until " + until.String() +
+				", because agents may still be running attempts from before the restore or recovery",
 		})
 	}
 	if until := ex.gates.remoteBlockEnd(g.key); until != 0 {
 		reasons = append(reasons, WaitReason{
 			Kind:  api.ReasonRestoreDelay,
 			Until: until,
-			Text:  "type " + g.key.jobType + " is on hold until " + until.String() + ", because its endpoint may still be running attempts from before the restore or recovery",
+			Text: "type " + g.key.jobType + " is on hold until " + until.String() +
+				", because its endpoint may still be running attempts from before the restore or recovery",
 		})
 	}
 	if until := ex.gates.limitBlockEnd(g); until != 0 {
 		reasons = append(reasons, WaitReason{
 			Kind:  api.ReasonRestoreDelay,
 			Until: until,
-			Text:  "jobs with a concurrency limit are on hold until " + until.String() + ", because an endpoint may still be running attempts from before the restore or recovery",
+			Text: "jobs with a concurrency limit are on hold until " + until.String() +
+				", because an endpoint may still be running attempts from before the restore or recovery",
 		})
 	}
 	if b := ex.limiters.blockerFor(g); b != nil {
@@ -221,25 +239,27 @@ func (ex *waitExplainer) explainGates(g *readyGroup) (reasons []WaitReason) {
 
 // explainSemaphore describes a concurrency limit that has been reached, and lists the jobs that
 // hold its slots.
-func (ex *waitExplainer) explainSemaphore(s *semaphore) WaitReason {
+func (ex *waitExplainer) explainSemaphore(sem *semaphore) WaitReason {
 	var holders []job.ID
 	for _, att := range ex.attempts.byJobID {
-		if att.constraints.claims(s) {
+		if att.constraints.claims(sem) {
 			holders = append(holders, att.jobID)
 		}
 	}
 	slices.Sort(holders)
-	_, name := s.key.Split()
-	text := fmt.Sprintf("concurrency limit %s is full: %d", name, s.runningUnits+s.tentativeUnits)
-	if s.declaredLimit > 0 {
-		text += fmt.Sprintf(" of %d", s.declaredLimit)
+
+	_, name := sem.key.Split()
+	text := fmt.Sprintf("concurrency limit %s is full: %d", name, sem.runningUnits+sem.tentativeUnits)
+	if sem.declaredLimit > 0 {
+		text += fmt.Sprintf(" of %d", sem.declaredLimit)
 	}
 	text += " in use"
 	if len(holders) > 0 {
 		text += " by " + formatJobIDs(holders)
 	}
+
 	var waiting []job.ID
-	for _, g := range s.reservations {
+	for _, g := range sem.reservations {
 		if j, ok := g.jobWindow.Head(); ok {
 			waiting = append(waiting, j.ID)
 		}
@@ -256,6 +276,7 @@ func formatJobIDs(ids []job.ID) string {
 	for _, id := range ids[:min(len(ids), limit)] {
 		parts = append(parts, id.String())
 	}
+
 	if more := len(ids) - limit; more > 0 {
 		parts = append(parts, fmt.Sprintf("%d more", more))
 	}
@@ -285,6 +306,7 @@ func (rg *readyGroups) explainFairness(g *readyGroup, q *fairQueue) []WaitReason
 	if own == nil || !q.hasGroupBefore(g, own) {
 		return nil
 	}
+
 	// A group that a limit blocks is in the queue only until it is offered a slot.
 	next := q.nextLink().group
 	first := next.tenant()
@@ -294,7 +316,8 @@ func (rg *readyGroups) explainFairness(g *readyGroup, q *fairQueue) []WaitReason
 	return []WaitReason{{
 		Kind: api.ReasonFairnessWait,
 		Text: fmt.Sprintf("queue %s is serving other tenants first: %s has %s in progress, and %s has %d",
-			nameWithoutNamespace(g.key.queue), describeTenant(own), textutil.FormatCount(own.inflight, "job"), describeTenant(first), first.inflight),
+			nameWithoutNamespace(g.key.queue), describeTenant(own), textutil.FormatCount(own.inflight, "job"),
+			describeTenant(first), first.inflight),
 	}}
 }
 
@@ -309,20 +332,21 @@ func describeTenant(t *tenant) string {
 // text that completes the sentence "agent X is free, and ...". It is empty for the default
 // strategy.
 func (ex *waitExplainer) explainPlacement(row *model.Job, a *agent) string {
-	p, _ := model.ParsePlacement(row.Placement)
-	switch p.Strategy {
+	placement, _ := model.ParsePlacement(row.Placement)
+	switch placement.Strategy {
 	case model.RoundRobin:
 		return "it has waited longest since its last job (placement round_robin)"
 	case model.Pack:
 		return "it is the busiest agent with a free slot (placement pack)"
 	case model.Lowest, model.Highest:
-		if v, ok := a.gauges[p.Argument]; ok {
-			return fmt.Sprintf("its gauge %s is %g (placement %s)", p.Argument, v, p)
+		if value, ok := a.gauges[placement.Argument]; ok {
+			return fmt.Sprintf("its gauge %s is %g (placement %s)", placement.Argument, value, placement)
 		}
-		return fmt.Sprintf("no free agent reports the gauge %s (placement %s)", p.Argument, p)
+		return fmt.Sprintf("no free agent reports the gauge %s (placement %s)", placement.Argument, placement)
 	case model.Spread:
-		v, _ := a.registration.Label(p.Argument)
-		return fmt.Sprintf("the fewest jobs of this kind are running on the agents whose label %s is %q (placement %s)", p.Argument, v, p)
+		value, _ := a.registration.Label(placement.Argument)
+		return fmt.Sprintf("the fewest jobs of this kind are running on the agents whose label %s is %q (placement %s)",
+			placement.Argument, value, placement)
 	case model.Sticky:
 		if ex.placement.stickyAgentID(row) == a.id {
 			return "it owns " + describeStickyKey(row.Placement)
@@ -339,14 +363,20 @@ func describeStickyKey(placement string) string {
 }
 
 // findAgentOrReasons returns the agent that would receive a job, or the reasons why no agent would.
-func (ex *waitExplainer) findAgentOrReasons(row *model.Job, matches selectorMatchResult) (agentReasons []WaitReason, free *agent) {
+func (ex *waitExplainer) findAgentOrReasons(
+	row *model.Job, matches selectorMatchResult,
+) (agentReasons []WaitReason, free *agent) {
 	if matches.parseErr != nil {
-		return []WaitReason{{Kind: api.ReasonInvalidSelector, Text: "no agent can run the job because its selector (requires) " + matches.parseErr.Error()}}, nil
+		return []WaitReason{{
+			Kind: api.ReasonInvalidSelector,
+			Text: "no agent can run the job because its selector (requires) " + matches.parseErr.Error(),
+		}}, nil
 	}
 	candidates := ex.agents.serving(row)
 	if len(candidates) == 0 && row.PinnedVersion != "" {
 		return []WaitReason{VersionGoneReason(row)}, nil
 	}
+
 	holder := ex.placement.stickyAgentID(row)
 	if len(candidates) > 0 && row.Requires != "" {
 		if fits, evaluated := matches.matchedByAgentID[holder]; evaluated && !fits {
@@ -357,6 +387,7 @@ func (ex *waitExplainer) findAgentOrReasons(row *model.Job, matches selectorMatc
 			return []WaitReason{{Kind: api.ReasonNoAgent, Text: matches.mismatchText}}, nil
 		}
 	}
+
 	if len(candidates) == 0 && holder == "" {
 		text := ExplainMissingHandler(ex.store.Agents(), row.Namespace, row.Spec)
 		if text == "" {
@@ -364,26 +395,29 @@ func (ex *waitExplainer) findAgentOrReasons(row *model.Job, matches selectorMatc
 		}
 		return []WaitReason{{Kind: api.ReasonNoAgent, Text: text}}, nil
 	}
+
 	slices.SortFunc(candidates, func(a, b *agent) int {
 		// List draining agents last. They matter only if no other agent could run the job.
 		return cmp.Or(cmp.Compare(a.registration.Status, b.registration.Status), strings.Compare(a.id, b.id))
 	})
+
 	var ready []*agent
 	for _, a := range candidates {
 		if holder != "" && a.id != holder {
 			continue
 		}
-		r, ok := ex.explainAgentUnavailable(a, row)
+		reason, ok := ex.explainAgentUnavailable(a, row)
 		switch {
 		case ok:
 			ready = append(ready, a)
 		case len(agentReasons) < maxAgentReasons:
 			if holder != "" {
-				r.Text += "; the job must wait for this agent, which owns " + describeStickyKey(row.Placement)
+				reason.Text += "; the job must wait for this agent, which owns " + describeStickyKey(row.Placement)
 			}
-			agentReasons = append(agentReasons, r)
+			agentReasons = append(agentReasons, reason)
 		}
 	}
+
 	if len(ready) > 0 {
 		return nil, ex.placement.preferredAgent(row, ready)
 	}
@@ -391,7 +425,8 @@ func (ex *waitExplainer) findAgentOrReasons(row *model.Job, matches selectorMatc
 		agentReasons = append(agentReasons, WaitReason{
 			Kind:  api.ReasonAgentBusy,
 			Agent: holder,
-			Text:  fmt.Sprintf("agent %s is temporarily unavailable; the job must wait for this agent, which owns %s", holder, describeStickyKey(row.Placement)),
+			Text: fmt.Sprintf("agent %s is temporarily unavailable; the job must wait for this agent, which owns %s",
+				holder, describeStickyKey(row.Placement)),
 		})
 	}
 	return agentReasons, nil
@@ -399,13 +434,14 @@ func (ex *waitExplainer) findAgentOrReasons(row *model.Job, matches selectorMatc
 
 // explainAgentUnavailable returns the reason why an eligible agent cannot receive the job now. If
 // the agent can receive the job, there is no reason and ok is true.
-func (ex *waitExplainer) explainAgentUnavailable(a *agent, row *model.Job) (r WaitReason, ok bool) {
+func (ex *waitExplainer) explainAgentUnavailable(a *agent, row *model.Job) (reason WaitReason, ok bool) {
 	now := ex.clock.now()
 	var constraints *dispatchConstraints
 	if g := ex.readyGroups.groups[groupKeyOf(row)]; g != nil {
 		constraints = g.constraints
 	}
-	switch av := ex.rejectBackoffs.byJob[row.ID]; {
+
+	switch backoff := ex.rejectBackoffs.byJob[row.ID]; {
 	case a.registration.PendingStop != nil && row.RestoresAgent != a.id:
 		return WaitReason{Kind: api.ReasonAgentDraining, Text: fmt.Sprintf("agent %s is not accepting new jobs because a %s was requested", a.id, a.registration.PendingStop.Action)}, false
 	case a.registration.CordonBlocks(row.PinnedVersion != "") && row.RestoresAgent != a.id:
@@ -419,14 +455,15 @@ func (ex *waitExplainer) explainAgentUnavailable(a *agent, row *model.Job) (r Wa
 		return WaitReason{Kind: api.ReasonAgentDraining, Text: fmt.Sprintf("agent %s is draining and does not accept new jobs", a.id)}, false
 	case a.unreadyHandler(row.Type) != nil:
 		return WaitReason{Kind: api.ReasonAgentNotReady, Text: fmt.Sprintf("the handler on agent %s is not ready: %s", a.id, a.unreadyHandler(row.Type).Cause)}, false
-	case av != nil && av.untilByAgent[a.id] > now:
-		retryIn := job.DurationOf(av.untilByAgent[a.id] - now).Duration().Round(time.Second)
+	case backoff != nil && backoff.untilByAgent[a.id] > now:
+		retryIn := job.DurationOf(backoff.untilByAgent[a.id] - now).Duration().Round(time.Second)
 		return WaitReason{Kind: api.ReasonAgentRejected, Text: fmt.Sprintf("agent %s did not accept the job%s; the job can be offered to this agent again in %s", a.id, reasonSuffix(lastErrorOnAgent(row, a.id)), max(retryIn, time.Second))}, false
 	case ex.credits.availableCredit(a) > 0 && ex.credits.mayDispatchNow(a, row.Type, constraints, row.NeedsFreeSlot() || row.WasInterrupted()):
 		return WaitReason{}, true
 	case ex.credits.backoffStatus(a) != nil:
 		return WaitReason{Kind: api.ReasonAgentThrottled, Text: fmt.Sprintf("dispatch to agent %s is throttled because the agent repeatedly failed to accept jobs", a.id)}, false
 	}
+
 	text := fmt.Sprintf("agent %s is busy: it has %s and %s", a.id, textutil.FormatCount(a.inflightJobs(), "job"), textutil.FormatCount(a.registration.Slots, "slot"))
 	return WaitReason{Kind: api.ReasonAgentBusy, Text: text}, false
 }
@@ -468,34 +505,37 @@ func reasonSuffix(text string) string {
 //
 // It returns "" if a connected agent in the namespace serves the job, or if the namespace has no
 // connected agents at all.
-func ExplainMissingHandler(agents []*model.Agent, namespace string, s *model.Spec) string {
+func ExplainMissingHandler(agents []*model.Agent, namespace string, spec *model.Spec) string {
 	var types []string
 	handled, connected := false, 0
 	for _, a := range agents {
 		if a.Namespace != namespace || a.Status != job.AgentReady && a.Status != job.AgentDraining {
 			continue
 		}
-		if a.Serves(s.Queue, s.Type) {
+		if a.Serves(spec.Queue, spec.Type) {
 			return ""
 		}
 		connected++
 		for _, c := range a.Capabilities {
-			handled = handled || job.MatchesType(c.Type, s.Type)
+			handled = handled || job.MatchesType(c.Type, spec.Type)
 			types = append(types, c.Type)
 		}
 	}
+
 	switch {
 	case connected == 0:
 		return ""
 	case handled:
-		return fmt.Sprintf("connected agents handle job type %s, but none of them serves queue %s", s.Type, s.Queue)
+		return fmt.Sprintf("connected agents handle job type %s, but none of them serves queue %s", spec.Type, spec.Queue)
 	}
-	return fmt.Sprintf("no connected agent handles jobs of type %s%s", s.Type, cmp.Or(builtinhint.Suffix(s.Type), textutil.DidYouMean(s.Type, types)))
+	return fmt.Sprintf("no connected agent handles jobs of type %s%s", spec.Type, cmp.Or(builtinhint.Suffix(spec.Type), textutil.DidYouMean(spec.Type, types)))
 }
 
 // ExplainUnmatchedSelector returns a message if connected agents serve a job's type and queue, but none
 // matches its selector. It returns "" for a selector that reads gauges, which change constantly.
-func ExplainUnmatchedSelector(ctx context.Context, agents []*model.Agent, namespace string, s *model.Spec, requires *selector.Selector) string {
+func ExplainUnmatchedSelector(
+	ctx context.Context, agents []*model.Agent, namespace string, spec *model.Spec, requires *selector.Selector,
+) string {
 	if requires.NeedsGauges() {
 		return ""
 	}
@@ -503,7 +543,7 @@ func ExplainUnmatchedSelector(ctx context.Context, agents []*model.Agent, namesp
 	var candidates []selector.AgentAttributes
 	for _, a := range agents {
 		connected := a.Status == job.AgentReady || a.Status == job.AgentDraining
-		if a.Namespace == namespace && connected && a.Serves(s.Queue, s.Type) {
+		if a.Namespace == namespace && connected && a.Serves(spec.Queue, spec.Type) {
 			candidates = append(candidates, selector.AgentAttributes{Agent: a})
 		}
 	}
@@ -532,41 +572,46 @@ func (t *leaderTerm) matchSelectorForExplain(ctx context.Context, row *model.Job
 	if row.Requires == "" {
 		return selectorMatchResult{}, nil
 	}
-	s, invalid := t.placement.selectorCache.Parse(row.Requires)
+
+	requires, invalid := t.placement.selectorCache.Parse(row.Requires)
 	if invalid != nil {
 		return selectorMatchResult{parseErr: invalid}, nil //nolint:nilerr // it is the explanation
 	}
+
 	var candidates []selector.AgentAttributes
 	t.mu.Lock()
 	for _, a := range t.agents.serving(row) {
 		candidates = append(candidates, selector.AgentAttributes{Agent: new(a.registration), Gauges: a.gauges})
 	}
 	t.mu.Unlock()
-	selected, err := s.Select(ctx, candidates)
+
+	selected, err := requires.Select(ctx, candidates)
 	if err != nil {
 		return selectorMatchResult{}, err
 	}
-	m := selectorMatchResult{matchedByAgentID: make(map[string]bool, len(candidates))}
+
+	result := selectorMatchResult{matchedByAgentID: make(map[string]bool, len(candidates))}
 	for _, a := range candidates {
-		m.matchedByAgentID[a.ID] = false
+		result.matchedByAgentID[a.ID] = false
 	}
 	for _, a := range selected {
-		m.matchedByAgentID[a.ID] = true
+		result.matchedByAgentID[a.ID] = true
 	}
 	if len(selected) == 0 && len(candidates) > 0 {
-		m.mismatchText = explainSelectorMismatch(s, candidates)
+		result.mismatchText = explainSelectorMismatch(requires, candidates)
 	}
-	return m, nil
+	return result, nil
 }
 
-// explainSelectorMismatch explains why s matches none of the candidates. The candidates are the
+// explainSelectorMismatch explains why a selector matches none of the candidates. The candidates are the
 // connected agents that could run the job if it had no selector.
-func explainSelectorMismatch(s *selector.Selector, candidates []selector.AgentAttributes) string {
-	text := fmt.Sprintf("the job's selector (%s) matches no connected agent that could run it (%s checked)", s, textutil.FormatCount(len(candidates), "agent"))
-	if detail := s.DescribeUnknownNames(candidates); detail != "" {
+func explainSelectorMismatch(requires *selector.Selector, candidates []selector.AgentAttributes) string {
+	text := fmt.Sprintf("the job's selector (%s) matches no connected agent that could run it (%s checked)",
+		requires, textutil.FormatCount(len(candidates), "agent"))
+	if detail := requires.DescribeUnknownNames(candidates); detail != "" {
 		return text + ": " + detail
 	}
-	return text + reasonSuffix(s.DescribeMismatches(candidates))
+	return text + reasonSuffix(requires.DescribeMismatches(candidates))
 }
 
 // claims reports whether jobs with these constraints, which may be nil, use units of sem.

@@ -43,14 +43,14 @@ func (l *tenantLane) virtualTime() float64 { return l.tenant.usage + l.offset }
 
 // push adds a group's link to the lane of tenant t, using the group's first job as the sort key. If
 // the link is already queued, push moves it only if the new key sorts earlier than the old key.
-func (q *fairQueue) push(l *groupClassLink, t *tenant, first window.Job, now time.Duration) {
-	if l.lane == nil {
-		l.lane = q.findLane(t)
-		if l.lane == nil {
-			l.lane = q.addLane(t, now)
+func (q *fairQueue) push(link *groupClassLink, t *tenant, first window.Job, now time.Duration) {
+	if link.lane == nil {
+		link.lane = q.findLane(t)
+		if link.lane == nil {
+			link.lane = q.addLane(t, now)
 		}
 	}
-	l.lane.groupLinks.insertOrPromote(l, first)
+	link.lane.groupLinks.insertOrPromote(link, first)
 }
 
 // firstTenantLane returns the lane that is served next, or nil if that lane has no tenant.
@@ -83,31 +83,33 @@ func (q *fairQueue) findLane(t *tenant) *tenantLane {
 // This saves work when one tenant is the only user of many pools, because each pool has its own
 // fair queue.
 func (q *fairQueue) addLane(t *tenant, now time.Duration) *tenantLane {
-	l := &tenantLane{fairQueue: q, tenant: t}
+	lane := &tenantLane{fairQueue: q, tenant: t}
 	if t != nil {
 		// Update the usage first, so that the time before the tenant arrived does not count.
 		if first := q.firstTenantLane(); first != nil {
 			first.tenant.addInflight(0, now)
 		}
 		t.addInflight(0, now)
-		l.offset = t.enter(q)
+		lane.offset = t.enter(q)
 	}
+
 	if len(q.lanes) == 1 {
 		q.lanes[0].addToTenant()
 	}
-	q.fix(l)
+	q.fix(lane)
 	if len(q.lanes) > 1 {
-		l.addToTenant()
+		lane.addToTenant()
 	}
+
 	if q.laneByTenant != nil {
-		q.laneByTenant[t] = l
+		q.laneByTenant[t] = lane
 	} else if len(q.lanes) == laneMapThreshold {
 		q.laneByTenant = make(map[*tenant]*tenantLane)
-		for _, l := range q.lanes {
-			q.laneByTenant[l.tenant] = l
+		for _, lane := range q.lanes {
+			q.laneByTenant[lane.tenant] = lane
 		}
 	}
-	return l
+	return lane
 }
 
 // removeLane removes an empty lane.
@@ -131,6 +133,7 @@ func (l *tenantLane) removeFromTenant() {
 	if l.positionInTenantLanes == 0 {
 		return
 	}
+
 	t, last := l.tenant, len(l.tenant.lanes)-1
 	t.lanes[l.positionInTenantLanes-1] = t.lanes[last]
 	t.lanes[l.positionInTenantLanes-1].positionInTenantLanes = l.positionInTenantLanes
@@ -147,13 +150,14 @@ func (q *fairQueue) nextLink() *groupClassLink {
 	return q.lanes[0].groupLinks[0]
 }
 
-func (q *fairQueue) remove(l *groupClassLink) {
-	lane := l.lane
+func (q *fairQueue) remove(link *groupClassLink) {
+	lane := link.lane
 	if lane == nil || lane.fairQueue != q {
 		return
 	}
-	lane.groupLinks.remove(l)
-	l.lane = nil
+
+	lane.groupLinks.remove(link)
+	link.lane = nil
 	if len(lane.groupLinks) == 0 {
 		q.removeLane(lane)
 	}
@@ -177,14 +181,15 @@ func (q *fairQueue) drain() (groups []*readyGroup) {
 // hasGroupBefore reports whether the queue would serve another group before g, whose tenant in this
 // queue is t. It returns false for a tie, because two tied groups would otherwise wait for each other.
 func (q *fairQueue) hasGroupBefore(g *readyGroup, t *tenant) bool {
-	l := q.nextLink()
-	if l == nil || l.group == g {
+	next := q.nextLink()
+	if next == nil || next.group == g {
 		return false
 	}
-	if l.lane.tenant != t {
-		return l.lane.rank().before(t.rank(t.offsetIn(q)))
+
+	if next.lane.tenant != t {
+		return next.lane.rank().before(t.rank(t.offsetIn(q)))
 	}
-	return l.sortKeyJob.Before(g.firstJob())
+	return next.sortKeyJob.Before(g.firstJob())
 }
 
 func (l *tenantLane) rank() tenantRank { return l.tenant.rank(l.offset) }

@@ -137,7 +137,7 @@ func (t *leaderTerm) handleFeedEvent(events []model.Event, i int, now time.Durat
 	case job.ScheduleSet, job.ScheduleDeleted, job.SchedulePaused, job.ScheduleResumed:
 		return
 	case job.JobReleasingDependents:
-		t.dueJobProcessor.expiryAlarm.wakeNoLaterThan(e.Time) // wake expiryLoop, because that loop also releases the dependents of finished jobs
+		t.dueJobProcessor.expiryAlarm.wakeNoLaterThan(e.Time) // expiryLoop also releases the dependents of finished jobs
 		return
 	default:
 	}
@@ -220,7 +220,7 @@ func (t *leaderTerm) handleActiveJobEvent(e *model.Event, now time.Duration, fx 
 		if isCurrent {
 			t.handleDispatched(e.Row, now, fx)
 		} else if a != nil {
-			t.credits.updateAvailability(a) // this dispatch is out of date, so don't track an attempt for it; only update the agent's availability
+			t.credits.updateAvailability(a) // the dispatch is out of date, so it gets no attempt
 		}
 	case job.JobHeld:
 		if e.Row != nil && e.Row.HeldOutcome != nil {

@@ -51,17 +51,17 @@ func (k groupKey) typeKey() model.Key {
 }
 
 // pausedLimit returns the paused limit that covers one of the keys in c, or nil. c may be nil.
-func (dg *dispatchGates) pausedLimit(c *dispatchConstraints) (l *model.Limit) {
+func (dg *dispatchGates) pausedLimit(c *dispatchConstraints) (limit *model.Limit) {
 	if c == nil {
 		return nil
 	}
 	for _, claim := range c.semaphoreClaims { // includes the fairness key
-		l = cmp.Or(l, dg.pausedKeys.PausingLimitForKey(claim.key))
+		limit = cmp.Or(limit, dg.pausedKeys.PausingLimitForKey(claim.key))
 	}
 	for _, claim := range c.rateClaims {
-		l = cmp.Or(l, dg.pausedKeys.PausingLimitForKey(claim.key))
+		limit = cmp.Or(limit, dg.pausedKeys.PausingLimitForKey(claim.key))
 	}
-	return l
+	return limit
 }
 
 // recheck offers the blocked groups again after a condition has ended.
@@ -100,7 +100,7 @@ func (dg *dispatchGates) setPausedKeys(limits []*model.Limit) {
 // resumeNamespaceQueues unblocks all paused queues of a namespace.
 func (dg *dispatchGates) resumeNamespaceQueues(namespace string) {
 	for queue := range dg.pausedQueues {
-		if in, _ := queue.Split(); in == namespace {
+		if queueNamespace, _ := queue.Split(); queueNamespace == namespace {
 			dg.setQueuePaused(queue, false)
 		}
 	}
@@ -114,7 +114,9 @@ func (t *leaderTerm) delayDispatchAfterRestore(row *model.SettingsRow) {
 	if left <= 0 {
 		return
 	}
-	t.log.Info("dispatch is delayed until the leases from before the restore or recovery have expired", obs.Elapsed(left.Duration()))
+
+	t.log.Info("dispatch is delayed until the leases from before the restore or recovery have expired",
+		obs.Elapsed(left.Duration()))
 	t.gates.restoreDelayEnd = now.Add(left)
 	t.after(left.Duration(), t.gates.endRestoreDelay)
 }

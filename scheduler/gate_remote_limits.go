@@ -18,29 +18,33 @@ import (
 
 // blockLimitsAfterRestore blocks those jobs for the rest of that time.
 func (t *leaderTerm) blockLimitsAfterRestore(ctx context.Context) error {
-	m := t.scheduler.machine
-	settings := m.Settings()
+	machine := t.scheduler.machine
+	settings := machine.Settings()
 	if settings.RestoreDelayDuration == 0 {
 		return nil
 	}
-	work := newRemoteWork(m.Agents())
+
+	work := newRemoteWork(machine.Agents())
 	if len(work.longest) == 0 {
 		return nil
 	}
-	work.limits = indexLimits(m.Limits())
-	work.addDefinitions(m, settings.RestoredAt)
-	if err := work.addWorkflows(ctx, m, settings); err != nil {
+
+	work.limits = indexLimits(machine.Limits())
+	work.addDefinitions(machine, settings.RestoredAt)
+	if err := work.addWorkflows(ctx, machine, settings); err != nil {
 		return err
 	}
-	if err := m.EachRestoredJob(ctx, settings, work.addJob); err != nil {
+	if err := machine.EachRestoredJob(ctx, settings, work.addJob); err != nil {
 		return err
 	}
-	now := m.Now()
+
+	now := machine.Now()
 	for namespace, timeout := range work.longest {
 		left := min(settings.RestoredAt.Add(timeout).Sub(now), timeout) // the clock may have been set back
 		if left <= 0 {
 			continue
 		}
+
 		t.log.InfoContext(ctx, "concurrency limits are on hold, because an endpoint may still be running attempts from before the restore or recovery",
 			obs.Elapsed(left.Duration()))
 		t.gates.limitBlockEnds[namespace] = now.Add(left)
@@ -100,13 +104,14 @@ func (w *remoteWork) addJob(j *model.Job) {
 
 // addDefinitions adds the jobs that the lost log entries may have created from types and
 // schedules. It ignores their limits, because a job can get its timeout and its limit from different sources.
-func (w *remoteWork) addDefinitions(m stateMachine, restoredAt job.Time) {
-	for _, t := range m.Types() {
+func (w *remoteWork) addDefinitions(machine stateMachine, restoredAt job.Time) {
+	for _, t := range machine.Types() {
 		if t.CreatedAt <= restoredAt && t.Defaults != nil {
 			w.add(t.Namespace, t.Name, t.Defaults.Timeout)
 		}
 	}
-	for _, s := range m.Schedules() {
+
+	for _, s := range machine.Schedules() {
 		if s.CreatedAt <= restoredAt {
 			w.add(s.Namespace, s.Template.Type, s.Template.Timeout)
 		}
@@ -114,32 +119,33 @@ func (w *remoteWork) addDefinitions(m stateMachine, restoredAt job.Time) {
 }
 
 // addWorkflows adds the steps of each workflow's latest version, and of the versions that were still in use.
-func (w *remoteWork) addWorkflows(ctx context.Context, m stateMachine, settings *model.SettingsRow) error {
+func (w *remoteWork) addWorkflows(ctx context.Context, machine stateMachine, settings *model.SettingsRow) error {
 	latest := map[model.Key]int{}
 	roots := map[workflow.Ref]bool{}
-	for _, row := range m.Workflows() {
+	for _, row := range machine.Workflows() {
 		if row.CreatedAt <= settings.RestoredAt {
 			latest[row.Key()] = row.Version
 			roots[workflow.Ref{Workflow: row.Key()}] = true
 		}
 	}
-	if err := m.EachRestoredRun(ctx, settings, func(r *model.Run) { roots[workflow.RefOf(r)] = true }); err != nil {
+	if err := machine.EachRestoredRun(ctx, settings, func(r *model.Run) { roots[workflow.RefOf(r)] = true }); err != nil {
 		return err
 	}
-	load := workflow.OutlineLoader(func(ref workflow.Ref) (o workflow.Outline, _ error) {
+
+	load := workflow.OutlineLoader(func(ref workflow.Ref) (outline workflow.Outline, _ error) {
 		// An unreadable workflow must not stop the scheduler.
-		v, _ := m.WorkflowVersion(ctx, ref.Workflow, cmp.Or(ref.Version, latest[ref.Workflow]))
-		if v != nil && w.typePatterns[v.Namespace] != nil {
-			o = workflow.ParseOutline(v)
+		version, _ := machine.WorkflowVersion(ctx, ref.Workflow, cmp.Or(ref.Version, latest[ref.Workflow]))
+		if version != nil && w.typePatterns[version.Namespace] != nil {
+			outline = workflow.ParseOutline(version)
 		}
-		return o, ctx.Err()
+		return outline, ctx.Err()
 	})
 	return load.Walk(slices.Collect(maps.Keys(roots)), w.addSteps)
 }
 
-func (w *remoteWork) addSteps(ref workflow.Ref, o workflow.Outline) {
+func (w *remoteWork) addSteps(ref workflow.Ref, outline workflow.Outline) {
 	namespace, _ := ref.Workflow.Split()
-	for _, j := range o.Jobs {
+	for _, j := range outline.Jobs {
 		if j.Type == "" { // a computed type may be remote
 			w.longest[namespace] = max(w.longest[namespace], j.Timeout)
 		} else {

@@ -83,7 +83,7 @@ func (g *readyGroup) tenant() *tenant {
 // firstJob returns the group's next job, which determines how the group sorts among other groups.
 // If the group has no jobs in memory, firstJob returns a placeholder. The placeholder sorts first
 // if the group may have jobs in the database, and last otherwise. A group with a reservation also
-// returns a placeholder, which sorts before everything but older holds.
+// returns a placeholder, which sorts before everything but older reservations.
 func (g *readyGroup) firstJob() window.Job {
 	if g.reservationSeq != 0 {
 		return window.Job{Priority: window.BeforeFirst.Priority + 1, ID: job.ID(g.reservationSeq)}
@@ -162,9 +162,9 @@ func (g *readyGroup) isServedByName() bool {
 //     window.MaxCapacity. A smaller backlog stays, so that its first agent does not wait for a flush.
 //   - The windows of all groups together exceed their memory budget.
 func (g *readyGroup) clearLargeWindowIfUnserved() {
-	n := g.jobWindow.Len()
-	crowded := n > maxUnservedWindowJobs && g.jobWindow.Usage.TotalJobs > window.MaxCapacity
-	tooLarge := crowded || n > 0 && g.jobWindow.SharedUsageOverBudget()
+	jobs := g.jobWindow.Len()
+	crowded := jobs > maxUnservedWindowJobs && g.jobWindow.Usage.TotalJobs > window.MaxCapacity
+	tooLarge := crowded || jobs > 0 && g.jobWindow.SharedUsageOverBudget()
 	if tooLarge && !g.hasAgents() {
 		g.jobWindow.Clear()
 	}

@@ -19,7 +19,7 @@ const recordStartAfter = time.Second
 
 // handleHeartbeat compares the attempts in a heartbeat with the leader's records. It also renews
 // the agent's lease, but only after a quorum has confirmed that this node is still the leader.
-func (t *leaderTerm) handleHeartbeat(env wire.Envelope, hb *wire.Heartbeat, now time.Duration, fx *deferredEffects) {
+func (t *leaderTerm) handleHeartbeat(env wire.Envelope, heartbeat *wire.Heartbeat, now time.Duration, fx *deferredEffects) {
 	a := t.agents.byKey[model.Key(env.Agent)]
 	if a == nil || !a.hasOpenSession(env.Session) {
 		if row := t.agents.unannouncedRows[model.Key(env.Agent)]; row != nil && row.Session == env.Session && !row.Status.Offline() {
@@ -28,8 +28,9 @@ func (t *leaderTerm) handleHeartbeat(env wire.Envelope, hb *wire.Heartbeat, now 
 		fx.closeSession(env, unknownSessionError())
 		return
 	}
-	t.sequencer.skipPastSeenSeq(a, hb.HighestDispatchSeq)
-	if a.observeSeenAndCheckStalled(hb.HighestDispatchSeq, now) {
+
+	t.sequencer.skipPastSeenSeq(a, heartbeat.HighestDispatchSeq)
+	if a.observeSeenAndCheckStalled(heartbeat.HighestDispatchSeq, now) {
 		fx.closeSession(env, &wire.Error{
 			Code: "stalled",
 			Message: "the agent has not confirmed any new message for a full lease period; " +
@@ -39,17 +40,19 @@ func (t *leaderTerm) handleHeartbeat(env wire.Envelope, hb *wire.Heartbeat, now 
 		t.recordSessionEnd(a, job.AgentDisconnected, fx)
 		return
 	}
+
 	t.retryRegistration(a, fx)
-	t.setGauges(a, hb.Gauges)
-	awaited := t.setHandlerStatuses(a, hb.Handlers)
+	t.setGauges(a, heartbeat.Gauges)
+	awaited := t.setHandlerStatuses(a, heartbeat.Handlers)
 	t.sendStopOrderIfDue(a, fx)
 	t.resendTwin(a, fx)
-	drop := t.reconcileAssignedAttempts(a, hb.AssignedAttempts, hb.UnackedResults, now, fx)
-	a.seenSeqs.seenSeq = hb.HighestDispatchSeq
+
+	drop := t.reconcileAssignedAttempts(a, heartbeat.AssignedAttempts, heartbeat.UnackedResults, now, fx)
+	a.seenSeqs.seenSeq = heartbeat.HighestDispatchSeq
 	for _, att := range a.attempts {
 		att.expiresIfUnlistedAt = 0 // a heartbeat renews even the attempts that it does not list (a hello does not), because their dispatch may be in transit
 		switch {
-		case att.awaitResultUntil > now, !t.attempts.provenMissingFromAgent(att, hb.HighestDispatchSeq):
+		case att.awaitResultUntil > now, !t.attempts.provenMissingFromAgent(att, heartbeat.HighestDispatchSeq):
 		case t.finishIfOverdue(att, fx):
 		case att.phase.acknowledged():
 			t.backOffAfterDeliveryFailure(att, failureLost, now)
@@ -62,13 +65,15 @@ func (t *leaderTerm) handleHeartbeat(env wire.Envelope, hb *wire.Heartbeat, now 
 		}
 	}
 	t.extendLeases(a, fx)
-	a.recordKeptRunning(hb.KeptRunning, fx)
-	if hb.HighestDispatchSeq < a.seenSeqs.welcomeSeq {
+	a.recordKeptRunning(heartbeat.KeptRunning, fx)
+
+	if heartbeat.HighestDispatchSeq < a.seenSeqs.welcomeSeq {
 		return // don't renew the lease: the agent sent this heartbeat before it received this session's Welcome message
 	}
+
 	session := env.Session
-	seq := hb.Seq
-	seen := hb.HighestDispatchSeq
+	seq := heartbeat.Seq
+	seen := heartbeat.HighestDispatchSeq
 	arrivedAt := max(now, 1)
 	t.leaderConfirmQueue.afterConfirmation(func(now time.Duration, fx *deferredEffects) {
 		if a.hasOpenSession(session) {
@@ -115,32 +120,38 @@ func (t *leaderTerm) recordAckedHeartbeat(a *agent, arrivedAt, now time.Duration
 // The "assigned" list contains the attempts that the agent is running or has queued. The "outbox" list
 // contains finished attempts with undelivered results. Attempts in the outbox are not dropped,
 // because the leader accepts or rejects each result when it arrives.
-func (t *leaderTerm) reconcileAssignedAttempts(a *agent, assigned, outbox []wire.AssignedAttempt, now time.Duration, fx *deferredEffects) (drop []wire.AssignedAttempt) {
+func (t *leaderTerm) reconcileAssignedAttempts(
+	a *agent, assigned, outbox []wire.AssignedAttempt, now time.Duration, fx *deferredEffects,
+) (drop []wire.AssignedAttempt) {
 	t.attempts.beginAssignedList(a)
-	for _, x := range assigned {
-		att := t.attempts.findOwnedByAgent(a, x.Job, x.Fence)
+	for _, listed := range assigned {
+		att := t.attempts.findOwnedByAgent(a, listed.Job, listed.Fence)
 		if att == nil {
-			drop = append(drop, x)
+			drop = append(drop, listed)
 			continue
 		}
+
 		t.attempts.markListed(a, att)
 		if att.overdueReason != "" {
-			drop = append(drop, x)
+			drop = append(drop, listed)
 			continue
 		}
-		if x.NotStarted {
+
+		if listed.NotStarted {
 			att.advancePhase(onQueuedAtAgent)
 		}
-		if x.NotStarted || att.phase.finishingOrFinished() {
+		if listed.NotStarted || att.phase.finishingOrFinished() {
 			continue
 		}
+
 		t.markHandlerStarted(att, now, now)
 		if att.phase != phaseRunning && now-att.startedAt >= recordStartAfter {
 			t.proposeStart(att, now-att.startedAt, fx)
 		}
 	}
-	for _, x := range outbox {
-		if att := t.attempts.findOwnedByAgent(a, x.Job, x.Fence); att != nil {
+
+	for _, listed := range outbox {
+		if att := t.attempts.findOwnedByAgent(a, listed.Job, listed.Fence); att != nil {
 			t.attempts.markListed(a, att)
 			att.advancePhase(onDequeuedAtAgent)
 		}
@@ -155,15 +166,19 @@ func (t *leaderTerm) reconcileAssignedAttempts(a *agent, assigned, outbox []wire
 // the agent may have opened and closed another session since sending it. The leader therefore
 // finishes an omitted attempt only if it can prove that the agent does not hold the attempt.
 // Without proof, the leader waits for the new session's first heartbeat.
-func (t *leaderTerm) rebindAttemptsToSession(a *agent, env wire.Envelope, now time.Duration, fx *deferredEffects) (drop []wire.AssignedAttempt) {
+func (t *leaderTerm) rebindAttemptsToSession(
+	a *agent, env wire.Envelope, now time.Duration, fx *deferredEffects,
+) (drop []wire.AssignedAttempt) {
 	drop = t.reconcileAssignedAttempts(a, env.OpenSessionHello.AssignedAttempts, env.OpenSessionHello.UnackedResults, now, fx)
-	for _, x := range env.OpenSessionHello.UnackedResults {
-		if att := t.attempts.findOwnedByAgent(a, x.Job, x.Fence); att != nil {
+	for _, result := range env.OpenSessionHello.UnackedResults {
+		if att := t.attempts.findOwnedByAgent(a, result.Job, result.Fence); att != nil {
 			att.awaitResultUntil = now + t.settings.Lease.Duration()
 		}
 	}
+
 	reached, foreign := t.attempts.splitByOwnership(a, env.UnackedDispatches)
 	drop = append(drop, foreign...)
+
 	for _, att := range a.attempts {
 		switch {
 		case att.lastAssignedListID == t.attempts.currentAssignedListID:
@@ -236,6 +251,7 @@ func (t *leaderTerm) expireIfUnlistedInHellos(att *attempt, now time.Duration, f
 	if now < att.expiresIfUnlistedAt {
 		return false
 	}
+
 	att.dispatchSessionID = att.agent.sessionID // backOffAfterDeliveryFailure ignores attempts of earlier sessions
 	t.backOffAfterDeliveryFailure(att, failureLost, now)
 	t.finishAsLost(att, att.explainMissing("the agent kept reconnecting without the attempt until the attempt's lease expired"), fx)

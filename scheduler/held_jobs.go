@@ -75,42 +75,42 @@ func (t *leaderTerm) holdIfRemote(att *attempt, fin *command.FinishAttempt) {
 
 // addHeldJob replaces a job's attempt, if it has one, with a heldJob.
 func (t *leaderTerm) addHeldJob(row *model.Job) {
-	h := &heldJob{id: row.ID, fence: row.Fence, until: row.HeldUntil, group: groupKeyOf(row)}
-	h.constraints = t.limiters.retainConstraints(h.group)
+	held := &heldJob{id: row.ID, fence: row.Fence, until: row.HeldUntil, group: groupKeyOf(row)}
+	held.constraints = t.limiters.retainConstraints(held.group)
 
 	// Acquire the units before the attempt releases its own, so that the limit never appears to be free.
-	if h.constraints != nil {
-		t.limiters.acquireUnits(h.constraints)
+	if held.constraints != nil {
+		t.limiters.acquireUnits(held.constraints)
 	}
 	t.removeAttemptOfJob(row.ID)
 
-	t.attempts.heldJobs[row.ID] = h
-	h.timer.Owner = h
-	t.timers.Set(&h.timer, t.clock.now()+max(0, h.until.Sub(t.scheduler.machine.Now()).Duration()))
+	t.attempts.heldJobs[row.ID] = held
+	held.timer.Owner = held
+	t.timers.Set(&held.timer, t.clock.now()+max(0, held.until.Sub(t.scheduler.machine.Now()).Duration()))
 }
 
 // removeHeldJob frees the limits of a job, if it is held.
 func (tb *attemptTable) removeHeldJob(id job.ID) {
-	h := tb.heldJobs[id]
-	if h == nil {
+	held := tb.heldJobs[id]
+	if held == nil {
 		return
 	}
 	delete(tb.heldJobs, id)
-	tb.timers.Stop(&h.timer)
-	if h.constraints != nil {
-		tb.limiters.releaseForAttempt(h.constraints, true, nil)
+	tb.timers.Stop(&held.timer)
+	if held.constraints != nil {
+		tb.limiters.releaseForAttempt(held.constraints, true, nil)
 	}
 }
 
-// proposeRelease ends a hold that has expired. The event feed then removes h.
-func (t *leaderTerm) proposeRelease(h *heldJob, fx *deferredEffects) {
+// proposeRelease ends a hold that has expired. The event feed then removes the held job.
+func (t *leaderTerm) proposeRelease(held *heldJob, fx *deferredEffects) {
 	// Users also send ReleaseJob, so it finds only the jobs in the namespace of its item.
-	namespace, _ := h.group.queue.Split()
+	namespace, _ := held.group.queue.Split()
 	fx.proposals = append(fx.proposals, pendingProposal{
-		item: command.Item{Namespace: namespace, Command: &command.ReleaseJob{Job: h.id, Fence: h.fence}},
+		item: command.Item{Namespace: namespace, Command: &command.ReleaseJob{Job: held.id, Fence: held.fence}},
 		onResult: func(_ command.Result, err error, _ *deferredEffects) {
-			if err != nil && t.attempts.heldJobs[h.id] == h {
-				t.timers.Set(&h.timer, t.clock.now()+time.Second)
+			if err != nil && t.attempts.heldJobs[held.id] == held {
+				t.timers.Set(&held.timer, t.clock.now()+time.Second)
 			}
 		},
 	})

@@ -40,6 +40,7 @@ func (t *leaderTerm) handleEnvelope(env *wire.Envelope, now time.Duration, fx *d
 		t.rejectEnvelope(env, err, fx)
 		return
 	}
+
 	if env.OpenSessionHello != nil && !t.isRepeatedHello(env) {
 		t.openSession(*env, now, fx)
 	}
@@ -48,6 +49,7 @@ func (t *leaderTerm) handleEnvelope(env *wire.Envelope, now time.Duration, fx *d
 			t.handleMessage(env, m, now, fx)
 		}
 	}
+
 	if env.CloseSessionError != nil {
 		a := t.agents.byKey[model.Key(env.Agent)]
 		if a != nil && !env.Reannounced {
@@ -73,11 +75,13 @@ func (t *leaderTerm) handleMessage(env *wire.Envelope, m *wire.Message, now time
 		t.handleHeartbeat(*env, m.Heartbeat, now, fx)
 		return
 	}
+
 	a := t.agents.byKey[model.Key(env.Agent)]
 	if a == nil {
 		return
 	}
-	newest := a.hasOpenSession(env.Session)
+
+	isCurrentSession := a.hasOpenSession(env.Session)
 	switch {
 	case m.Ack != nil:
 		t.handleAck(a, m.Ack)
@@ -93,14 +97,14 @@ func (t *leaderTerm) handleMessage(env *wire.Envelope, m *wire.Message, now time
 		t.reportProposer.handleCheckpoint(a, m.Checkpoint, fx)
 	case m.Step != nil:
 		t.reportProposer.handleStep(a, m.Step, &t.outcomePolicy, fx)
-	case m.Twin != nil && newest:
+	case m.Twin != nil && isCurrentSession:
 		t.reportProposer.handleTwinReport(a, m.Twin, fx)
-	case m.TwinAck != nil && newest:
+	case m.TwinAck != nil && isCurrentSession:
 		a.twinSync.ackedVersion = m.TwinAck.DesiredVersion
 		a.twinSync.ackOverdue = false
-	case m.Drain != nil && newest:
+	case m.Drain != nil && isCurrentSession:
 		t.handleDrain(a, fx)
-	case m.Bye != nil && newest:
+	case m.Bye != nil && isCurrentSession:
 		t.handleBye(a, fx)
 	}
 }

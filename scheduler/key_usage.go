@@ -18,24 +18,26 @@ import (
 // of matching keys.
 //
 // It returns job.ErrNotLeader if this node is not the leader.
-func (s *Scheduler) KeyUsage(namespace, prefix string, limit int) (uses []api.KeyUsage, all int, err error) {
+func (s *Scheduler) KeyUsage(namespace, prefix string, limit int) (uses []api.KeyUsage, total int, err error) {
 	t := s.termForRead()
 	if t == nil {
 		return nil, 0, job.ErrNotLeader
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	by := make(map[string]*api.KeyUsage)
+
+	usageByKey := make(map[string]*api.KeyUsage)
 	t.limiters.collectKeyUsage(namespace, prefix, t.attempts.prefetchedByTenant(), func(name string) *api.KeyUsage {
-		u := by[name]
-		if u == nil {
-			u = &api.KeyUsage{Key: name}
-			by[name] = u
+		usage := usageByKey[name]
+		if usage == nil {
+			usage = &api.KeyUsage{Key: name}
+			usageByKey[name] = usage
 		}
-		return u
+		return usage
 	})
-	for _, u := range by {
-		uses = append(uses, *u)
+
+	for _, usage := range usageByKey {
+		uses = append(uses, *usage)
 	}
 	slices.SortFunc(uses, func(a, b api.KeyUsage) int {
 		if x, y := a.Key == prefix, b.Key == prefix; x != y {
@@ -46,39 +48,44 @@ func (s *Scheduler) KeyUsage(namespace, prefix string, limit int) (uses []api.Ke
 	return uses[:min(len(uses), limit)], len(uses), nil
 }
 
-func (li *limiters) collectKeyUsage(namespace, prefix string, prefetched map[*tenant]int, use func(name string) *api.KeyUsage) {
+func (li *limiters) collectKeyUsage(
+	namespace, prefix string, prefetched map[*tenant]int, usageOf func(name string) *api.KeyUsage,
+) {
 	find := func(key model.Key) *api.KeyUsage {
-		if in, name := key.Split(); in == namespace && strings.HasPrefix(name, prefix) {
-			return use(name)
+		if keyNamespace, name := key.Split(); keyNamespace == namespace && strings.HasPrefix(name, prefix) {
+			return usageOf(name)
 		}
 		return nil
 	}
-	for key, s := range li.semaphores {
-		if u := find(key); u != nil {
-			u.Concurrency = cmp.Or(s.declaredLimit, s.requestedLimit)
-			u.RunningUnits += s.runningUnits + s.tentativeUnits
-			addWaitingJobsToUsage(u, &s.blockedGroups)
+
+	for key, sem := range li.semaphores {
+		if usage := find(key); usage != nil {
+			usage.Concurrency = cmp.Or(sem.declaredLimit, sem.requestedLimit)
+			usage.RunningUnits += sem.runningUnits + sem.tentativeUnits
+			addWaitingJobsToUsage(usage, &sem.blockedGroups)
 		}
 	}
-	for key, l := range li.rateLimiters {
-		if u := find(key); u != nil {
-			u.Rate = l.declaredRate
-			if u.Rate == nil && l.requestedRate.N > 0 {
-				u.Rate = new(l.requestedRate)
+
+	for key, limiter := range li.rateLimiters {
+		if usage := find(key); usage != nil {
+			usage.Rate = limiter.declaredRate
+			if usage.Rate == nil && limiter.requestedRate.N > 0 {
+				usage.Rate = new(limiter.requestedRate)
 			}
-			addWaitingJobsToUsage(u, &l.blockedGroups)
-			if first := l.blockedGroups.nextLink(); first != nil {
-				u.StartsIn = job.DurationOf(l.waitFor(first.group))
+			addWaitingJobsToUsage(usage, &limiter.blockedGroups)
+			if first := limiter.blockedGroups.nextLink(); first != nil {
+				usage.StartsIn = job.DurationOf(limiter.waitFor(first.group))
 			}
 		}
 	}
+
 	for key, t := range li.tenants {
-		if in, _ := key.queue.Split(); in != namespace || key.fairnessKey == "" || key.limit != nil {
+		if keyNamespace, _ := key.queue.Split(); keyNamespace != namespace || key.fairnessKey == "" || key.limit != nil {
 			continue
 		}
-		if u := find(model.KeyOf(namespace, key.fairnessKey)); u != nil {
-			u.RunningUnits = max(0, u.RunningUnits-prefetched[t])
-			u.TenantUsageByQueue = append(u.TenantUsageByQueue, api.TenantUsage{
+		if usage := find(model.KeyOf(namespace, key.fairnessKey)); usage != nil {
+			usage.RunningUnits = max(0, usage.RunningUnits-prefetched[t])
+			usage.TenantUsageByQueue = append(usage.TenantUsageByQueue, api.TenantUsage{
 				Queue:       nameWithoutNamespace(key.queue),
 				Weight:      t.weight,
 				RunningJobs: t.inflight - prefetched[t],
@@ -87,12 +94,12 @@ func (li *limiters) collectKeyUsage(namespace, prefix string, prefetched map[*te
 	}
 }
 
-// addWaitingJobsToUsage counts the blocked jobs in the queue q and adds them to u.Waiting.
-func addWaitingJobsToUsage(u *api.KeyUsage, q *fairQueue) {
+// addWaitingJobsToUsage counts the blocked jobs in the queue q and adds them to usage.Waiting.
+func addWaitingJobsToUsage(usage *api.KeyUsage, q *fairQueue) {
 	for _, lane := range q.lanes {
-		for _, l := range lane.groupLinks {
-			u.Waiting += l.group.jobWindow.Len()
-			u.WaitingIsLowerBound = u.WaitingIsLowerBound || !l.group.jobWindow.HoldsAllJobs
+		for _, link := range lane.groupLinks {
+			usage.Waiting += link.group.jobWindow.Len()
+			usage.WaitingIsLowerBound = usage.WaitingIsLowerBound || !link.group.jobWindow.HoldsAllJobs
 		}
 	}
 }

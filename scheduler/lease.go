@@ -135,7 +135,10 @@ func (t *leaderTerm) handleLeaseExpiry(a *agent, now time.Duration, fx *deferred
 		a.leaseExpired = true
 		t.log.Warn("agent lost", obs.Agent(a.id), obs.Session(a.sessionID), obs.Count(len(a.attempts)))
 		if a.connected() {
-			fx.closeSession(a.newEnvelope(), &wire.Error{Code: "lease_expired", Message: fmt.Sprintf("the lease expired because no heartbeat was received for %s", lease)})
+			fx.closeSession(a.newEnvelope(), &wire.Error{
+				Code:    "lease_expired",
+				Message: fmt.Sprintf("the lease expired because no heartbeat was received for %s", lease),
+			})
 			t.markDisconnected(a, fx)
 			t.keepAgentID(a) // the node may be what failed, and attempts with longer leases are still running
 		}
@@ -167,15 +170,15 @@ func (t *leaderTerm) handleLeaseExpiry(a *agent, now time.Duration, fx *deferred
 
 // sendWelcomeWithLease sends a welcome with the current lease duration, and returns its sequence number.
 func (t *leaderTerm) sendWelcomeWithLease(a *agent, drop []wire.AssignedAttempt, fx *deferredEffects) uint64 {
-	s := t.settings
+	settings := t.settings
 	a.seenSeqs.welcomeOmitted = false
-	a.lease.offerDuration(s.Lease.Duration(), t.sequencer.nextAwaitingSeen(a, t.clock.now()))
+	a.lease.offerDuration(settings.Lease.Duration(), t.sequencer.nextAwaitingSeen(a, t.clock.now()))
 	fx.sendToAgent(a, wire.Message{Welcome: &wire.Welcome{
 		ClusterID:               t.scheduler.machine.ClusterID(),
-		RestoreIndex:            s.RestoreIndex,
-		LeaseMillis:             int64(s.Lease),
-		LeaseMarginMillis:       int64(s.LeaseMargin()),
-		HeartbeatIntervalMillis: int64(s.HeartbeatInterval()),
+		RestoreIndex:            settings.RestoreIndex,
+		LeaseMillis:             int64(settings.Lease),
+		LeaseMarginMillis:       int64(settings.LeaseMargin()),
+		HeartbeatIntervalMillis: int64(settings.HeartbeatInterval()),
 		RevokedAttempts:         drop,
 		DispatchSeq:             a.lease.offerWelcomeSeq,
 	}})

@@ -39,12 +39,14 @@ func (t *leaderTerm) extendLeases(a *agent, fx *deferredEffects) {
 	if len(a.attempts) == 0 {
 		return
 	}
+
 	now := t.scheduler.machine.Now()
 	for _, att := range a.attempts {
 		lease := att.nextLease(t.settings.Lease, now)
 		if lease == 0 || att.phase != phaseRunning || att.lastAssignedListID != a.lastAssignedListID {
 			continue
 		}
+
 		att.isExtending = true
 		fx.queueProposal(&command.ExtendLease{
 			Job:   att.jobID,
@@ -77,7 +79,7 @@ func (a *agent) grownLeases() (leases []wire.AttemptLease) {
 
 // recordKeptRunning stores an agent's report of the handlers that it could not stop.
 func (a *agent) recordKeptRunning(attempts []wire.AssignedAttempt, fx *deferredEffects) {
-	for _, x := range attempts[:min(len(attempts), wire.MaxKeptRunning)] {
-		fx.queueProposal(&command.MarkKeptRunning{Job: x.Job, Fence: x.Fence, AgentKey: string(a.key)}, nil)
+	for _, kept := range attempts[:min(len(attempts), wire.MaxKeptRunning)] {
+		fx.queueProposal(&command.MarkKeptRunning{Job: kept.Job, Fence: kept.Fence, AgentKey: string(a.key)}, nil)
 	}
 }

@@ -64,7 +64,7 @@ type rateStore interface {
 	Now() job.Time
 }
 
-func newLimiters(cfg *matcherConfig, dispatchKick chan struct{}) *limiters {
+func newLimiters(cfg *matcherConfig, dispatchWakeup chan struct{}) *limiters {
 	return &limiters{
 		semaphores:          make(map[model.Key]*semaphore),
 		rateLimiters:        make(map[model.Key]*rateLimiter),
@@ -77,7 +77,7 @@ func newLimiters(cfg *matcherConfig, dispatchKick chan struct{}) *limiters {
 		clock:               cfg.clock,
 		feedCursor:          cfg.feedCursor,
 		timers:              cfg.timers,
-		dispatchWakeup:      dispatchKick,
+		dispatchWakeup:      dispatchWakeup,
 		whenFullWakeup:      newWakeChannel(),
 	}
 }
@@ -195,75 +195,79 @@ func (li *limiters) logClockSkew() int64 {
 
 // retainConstraints returns the constraints for a group key, or nil if it has none. The caller must
 // release a non-nil result with unrefConstraints.
-func (li *limiters) retainConstraints(k groupKey) *dispatchConstraints {
-	isQueueLimited := li.declaredLimits.restrictsQueue(k.queue)
-	if k.constraintKey == "" && !li.fairQueues[k.queue] && !isQueueLimited {
+func (li *limiters) retainConstraints(key groupKey) *dispatchConstraints {
+	isQueueLimited := li.declaredLimits.restrictsQueue(key.queue)
+	if key.constraintKey == "" && !li.fairQueues[key.queue] && !isQueueLimited {
 		return nil
 	}
-	c, err := k.constraintKey.Constraints()
+
+	c, err := key.constraintKey.Constraints()
 	if err != nil {
 		return nil // unreachable, because ConstraintKeyOf creates only valid keys
 	}
-	namespace, _ := k.queue.Split()
-	s := &dispatchConstraints{
-		key:               k,
+
+	namespace, _ := key.queue.Split()
+	constraints := &dispatchConstraints{
+		key:               key,
 		refCount:          1,
 		displacementScope: c.DisplacementScope,
-		tenant:            li.retainTenant(tenantKey{queue: k.queue, fairnessKey: c.FairnessKey}),
+		tenant:            li.retainTenant(tenantKey{queue: key.queue, fairnessKey: c.FairnessKey}),
 	}
 	if p, _ := model.ParsePlacement(c.Placement); p.Strategy == model.Sticky || p.Strategy == model.Spread {
-		li.placement.retainStickyOrSpread(s, k, p)
+		li.placement.retainStickyOrSpread(constraints, key, p)
 	}
 	for _, a := range c.Concurrency {
 		c := semaphoreClaim{li.retainSemaphore(model.KeyOf(namespace, a.Key)), max(1, a.Units), a.Limit, a.WhenFull}
 		c.requestedLimit = a.Limit
-		s.semaphoreClaims = append(s.semaphoreClaims, c)
-		s.hasWhenFullPolicy = s.hasWhenFullPolicy || a.WhenFull != job.QueueWhenFull
+		constraints.semaphoreClaims = append(constraints.semaphoreClaims, c)
+		constraints.hasWhenFullPolicy = constraints.hasWhenFullPolicy || a.WhenFull != job.QueueWhenFull
 	}
 	if c.FairnessKey != "" && !slices.ContainsFunc(c.Concurrency, func(a job.Concurrency) bool { return a.Key == c.FairnessKey }) {
 		// A fairness key also acts as a concurrency key and a rate key. The job itself specifies no
 		// limit for this key. The key therefore restricts the job only if an operator has declared
 		// a limit for the key.
-		s.semaphoreClaims = append(s.semaphoreClaims, semaphoreClaim{li.retainSemaphore(model.KeyOf(namespace, c.FairnessKey)), 1, 0, job.QueueWhenFull})
+		constraints.semaphoreClaims = append(constraints.semaphoreClaims, semaphoreClaim{li.retainSemaphore(model.KeyOf(namespace, c.FairnessKey)), 1, 0, job.QueueWhenFull})
 	}
 	if c.FairnessKey != "" && !slices.ContainsFunc(c.Rate, func(r job.Rate) bool { return r.Key == c.FairnessKey }) {
-		s.rateClaims = append(s.rateClaims, rateClaim{li.retainRateLimiter(model.KeyOf(namespace, c.FairnessKey)), 1, job.RateLimit{}, job.QueueWhenFull})
+		constraints.rateClaims = append(constraints.rateClaims, rateClaim{li.retainRateLimiter(model.KeyOf(namespace, c.FairnessKey)), 1, job.RateLimit{}, job.QueueWhenFull})
 	}
 	for _, r := range c.Rate {
 		c := rateClaim{li.retainRateLimiter(model.KeyOf(namespace, r.Key)), int64(max(1, r.Units)), r.Limit(), r.WhenFull}
 		c.requestedRate = c.rateFromJob
-		s.rateClaims = append(s.rateClaims, c)
-		s.hasWhenFullPolicy = s.hasWhenFullPolicy || r.WhenFull != job.QueueWhenFull
+		constraints.rateClaims = append(constraints.rateClaims, c)
+		constraints.hasWhenFullPolicy = constraints.hasWhenFullPolicy || r.WhenFull != job.QueueWhenFull
 	}
+
 	if isQueueLimited {
-		li.addQueueClaims(s) // last, so that the job's own when_full policies apply first
+		li.addQueueClaims(constraints) // last, so that the job's own when_full policies apply first
 	}
-	for _, c := range s.rateClaims {
+	for _, c := range constraints.rateClaims {
 		if c.refCount == 1 {
 			c.clampNextStartToRate(c.effectiveRate()) // the rate may have changed since the key was last used
 		}
 	}
-	if !s.hasWhenFullPolicy {
+
+	if !constraints.hasWhenFullPolicy {
 		// A group waits for the first full key, and a large job drains the key that it waits for.
 		// Check the small claims first, so that no key is drained while another one is full.
-		slices.SortStableFunc(s.semaphoreClaims, func(a, b semaphoreClaim) int { return a.unitsPerJob - b.unitsPerJob })
+		slices.SortStableFunc(constraints.semaphoreClaims, func(a, b semaphoreClaim) int { return a.unitsPerJob - b.unitsPerJob })
 	}
-	li.retainLimitTenants(s)
-	return s
+	li.retainLimitTenants(constraints)
+	return constraints
 }
 
 func (li *limiters) retainSemaphore(key model.Key) *semaphore {
-	s := li.semaphores[key]
-	if s == nil {
-		s = &semaphore{key: key}
-		s.limiter = s
+	sem := li.semaphores[key]
+	if sem == nil {
+		sem = &semaphore{key: key}
+		sem.limiter = sem
 		if l := li.declaredLimits.find(key); l != nil {
-			s.declaredLimit = l.Concurrency
+			sem.declaredLimit = l.Concurrency
 		}
-		li.semaphores[key] = s
+		li.semaphores[key] = sem
 	}
-	s.refCount++
-	return s
+	sem.refCount++
+	return sem
 }
 
 func (li *limiters) retainRateLimiter(key model.Key) *rateLimiter {
@@ -277,6 +281,7 @@ func (li *limiters) retainRateLimiter(key model.Key) *rateLimiter {
 			state.LastStartMicros -= skew
 		}
 		delete(li.idleRates, key)
+
 		limiter = &rateLimiter{key: key, limiters: li, state: state}
 		limiter.limiter = limiter
 		limiter.wakeupTimer.Owner = limiter
@@ -304,101 +309,111 @@ func (l *rateLimiter) clampNextStartToRate(rate job.RateLimit) {
 // map's size to a few MiB.
 const maxIdleRateLimiters = 10_000
 
-// unrefConstraints releases one reference to s, and deletes the limiters that are no longer used.
-func (li *limiters) unrefConstraints(s *dispatchConstraints) {
-	s.refCount--
-	if s.refCount > 0 {
+// unrefConstraints releases one reference to constraints, and deletes the limiters that are no longer used.
+func (li *limiters) unrefConstraints(constraints *dispatchConstraints) {
+	constraints.refCount--
+	if constraints.refCount > 0 {
 		return
 	}
-	for _, c := range s.semaphoreClaims {
-		c.refCount--
-		if c.refCount == 0 {
-			delete(li.semaphores, c.key)
-			if li.queueSemaphores[s.key.queue] == c.semaphore {
-				delete(li.queueSemaphores, s.key.queue)
+
+	for _, claim := range constraints.semaphoreClaims {
+		claim.refCount--
+		if claim.refCount == 0 {
+			delete(li.semaphores, claim.key)
+			if li.queueSemaphores[constraints.key.queue] == claim.semaphore {
+				delete(li.queueSemaphores, constraints.key.queue)
 			}
 		}
 	}
-	for _, c := range s.rateClaims {
-		c.refCount--
-		if c.refCount == 0 {
-			li.timers.Stop(&c.wakeupTimer)
-			delete(li.rateLimiters, c.rateLimiter.key)
-			if c.state.NextStartMicros > li.rateClockMicros() && len(li.idleRates) < maxIdleRateLimiters {
-				li.idleRates[c.rateLimiter.key] = c.state
+
+	for _, claim := range constraints.rateClaims {
+		claim.refCount--
+		if claim.refCount == 0 {
+			li.timers.Stop(&claim.wakeupTimer)
+			delete(li.rateLimiters, claim.rateLimiter.key)
+			if claim.state.NextStartMicros > li.rateClockMicros() && len(li.idleRates) < maxIdleRateLimiters {
+				li.idleRates[claim.rateLimiter.key] = claim.state
 			}
 		}
 	}
-	if s.stickyKey != nil || s.spreadZones != nil {
-		li.placement.unrefStickyOrSpread(s)
+
+	if constraints.stickyKey != nil || constraints.spreadZones != nil {
+		li.placement.unrefStickyOrSpread(constraints)
 	}
-	li.unrefTenant(s.tenant)
-	for _, t := range s.limitTenants {
+	li.unrefTenant(constraints.tenant)
+	for _, t := range constraints.limitTenants {
 		li.unrefTenant(t)
 	}
 }
 
 // chargeForDispatch takes limit capacity for a proposed dispatch, and returns the rate updates
 // to include in the command. The caller must then call settleCharge exactly once.
-func (li *limiters) chargeForDispatch(g *readyGroup, to *agent) (res tentativeCharge, charges []command.RateLimitUpdate) {
-	s := g.constraints
-	res = tentativeCharge{queue: g.key.queue, constraints: s}
-	li.countIfUnclaimed(res, 1)
-	if s == nil {
-		return res, nil
+func (li *limiters) chargeForDispatch(g *readyGroup, a *agent) (charge tentativeCharge, updates []command.RateLimitUpdate) {
+	constraints := g.constraints
+	charge = tentativeCharge{queue: g.key.queue, constraints: constraints}
+	li.countIfUnclaimed(charge, 1)
+	if constraints == nil {
+		return charge, nil
 	}
-	res.spreadZone = s.spreadZones.countJobInAgentZone(to)
-	s.refCount++
-	for _, c := range s.semaphoreClaims {
-		c.tentativeUnits += c.unitsPerJob
+
+	charge.spreadZone = constraints.spreadZones.countJobInAgentZone(a)
+	constraints.refCount++
+	for _, claim := range constraints.semaphoreClaims {
+		claim.tentativeUnits += claim.unitsPerJob
 	}
-	for _, c := range s.rateClaims {
-		c.tentativeDispatches++
+	for _, claim := range constraints.rateClaims {
+		claim.tentativeDispatches++
 	}
-	if s.isRateLimited() {
+
+	if constraints.isRateLimited() {
 		now := li.rateClockMicros()
-		for _, c := range s.rateClaims {
-			cost := c.costMicros()
-			res.rateCostsMicros = append(res.rateCostsMicros, cost)
+		for _, claim := range constraints.rateClaims {
+			cost := claim.costMicros()
+			charge.rateCostsMicros = append(charge.rateCostsMicros, cost)
 			if cost > 0 {
-				next := max(c.state.NextStartMicros, now) + cost
-				c.state = record.RateLimiterRow{NextStartMicros: next, LastStartMicros: now, LastUnits: c.unitsPerJob}
-				charges = append(charges, command.RateLimitUpdate{
-					Key:         c.rateLimiter.key,
+				next := max(claim.state.NextStartMicros, now) + cost
+				claim.state = record.RateLimiterRow{
+					NextStartMicros: next,
+					LastStartMicros: now,
+					LastUnits:       claim.unitsPerJob,
+				}
+				updates = append(updates, command.RateLimitUpdate{
+					Key:         claim.rateLimiter.key,
 					DelayMicros: next - now,
-					Units:       c.unitsPerJob,
+					Units:       claim.unitsPerJob,
 				})
 			}
 		}
 	}
-	li.addTenantUnits(s, 1)
-	s.tenant.addInflight(1, li.clock.now())
+
+	li.addTenantUnits(constraints, 1)
+	constraints.tenant.addInflight(1, li.clock.now())
 	li.chargeTenants(g)
-	return res, charges
+	return charge, updates
 }
 
 // settleCharge records the outcome of a proposed dispatch. If the dispatch was committed, pass
 // its log index. The charge is then kept until the dispatch appears in the event feed. If the
 // dispatch was not committed, pass zero, which releases the charge immediately.
-func (li *limiters) settleCharge(r tentativeCharge, index uint64) {
+func (li *limiters) settleCharge(charge tentativeCharge, index uint64) {
 	switch {
 	case index > li.feedCursor.logIndex:
-		li.committedCharges = append(li.committedCharges, committedCharge{index, r})
+		li.committedCharges = append(li.committedCharges, committedCharge{index, charge})
 	default:
 		if index == 0 {
-			li.refundRates(r)
+			li.refundRates(charge)
 		}
-		li.releaseCharge(r)
+		li.releaseCharge(charge)
 	}
 }
 
 // refundRates returns the units that were charged for a dispatch that did not happen. For example,
 // a duplicate submission must not use up a limit of one job per hour.
-func (li *limiters) refundRates(r tentativeCharge) {
-	for i, cost := range r.rateCostsMicros {
-		c := &r.constraints.rateClaims[i]
-		c.state.NextStartMicros -= cost
-		li.queueRecheck(&c.dispatchBlocker)
+func (li *limiters) refundRates(charge tentativeCharge) {
+	for i, cost := range charge.rateCostsMicros {
+		claim := &charge.constraints.rateClaims[i]
+		claim.state.NextStartMicros -= cost
+		li.queueRecheck(&claim.dispatchBlocker)
 	}
 }
 
@@ -406,70 +421,73 @@ func (li *limiters) refundRates(r tentativeCharge) {
 // dispatches. It keeps a charge until the event feed has reported the dispatch.
 func (li *limiters) releaseReportedCharges() {
 	kept := li.committedCharges[:0]
-	for _, r := range li.committedCharges {
-		if r.logIndex > li.feedCursor.logIndex {
-			kept = append(kept, r)
+	for _, charge := range li.committedCharges {
+		if charge.logIndex > li.feedCursor.logIndex {
+			kept = append(kept, charge)
 		} else {
-			li.releaseCharge(r.tentative)
+			li.releaseCharge(charge.tentative)
 		}
 	}
 	clear(li.committedCharges[len(kept):])
 	li.committedCharges = kept
 }
 
-func (li *limiters) releaseCharge(of tentativeCharge) {
-	li.countIfUnclaimed(of, -1)
-	s := of.constraints
-	if s == nil {
+func (li *limiters) releaseCharge(charge tentativeCharge) {
+	li.countIfUnclaimed(charge, -1)
+	constraints := charge.constraints
+	if constraints == nil {
 		return
 	}
-	of.spreadZone.addJobs(-1)
-	for _, c := range s.semaphoreClaims {
-		c.tentativeUnits -= c.unitsPerJob
-		li.queueRecheck(&c.dispatchBlocker)
-		li.recheckWhenFullWaiters(&c)
+
+	charge.spreadZone.addJobs(-1)
+	for _, claim := range constraints.semaphoreClaims {
+		claim.tentativeUnits -= claim.unitsPerJob
+		li.queueRecheck(&claim.dispatchBlocker)
+		li.recheckWhenFullWaiters(&claim)
 	}
-	for _, c := range s.rateClaims {
-		c.tentativeDispatches--
+	for _, claim := range constraints.rateClaims {
+		claim.tentativeDispatches--
 	}
-	li.addTenantUnits(s, -1)
-	s.tenant.addInflight(-1, li.clock.now())
-	li.unrefConstraints(s)
+
+	li.addTenantUnits(constraints, -1)
+	constraints.tenant.addInflight(-1, li.clock.now())
+	li.unrefConstraints(constraints)
 }
 
 // acquireForAttempt counts an attempt against its limits, tenant and zone until releaseForAttempt
 // is called.
-func (li *limiters) acquireForAttempt(s *dispatchConstraints, a *agent) *spreadZone {
-	if s.stickyKey != nil && s.stickyKey.agentID == "" {
-		s.stickyKey.agentID = a.id
+func (li *limiters) acquireForAttempt(constraints *dispatchConstraints, a *agent) *spreadZone {
+	if constraints.stickyKey != nil && constraints.stickyKey.agentID == "" {
+		constraints.stickyKey.agentID = a.id
 	}
-	li.acquireUnits(s)
-	s.tenant.addInflight(1, li.clock.now())
-	return s.spreadZones.countJobInAgentZone(a)
+	li.acquireUnits(constraints)
+	constraints.tenant.addInflight(1, li.clock.now())
+	return constraints.spreadZones.countJobInAgentZone(a)
 }
 
 // acquireUnits counts one job toward its concurrency limits.
-func (li *limiters) acquireUnits(s *dispatchConstraints) {
-	for _, c := range s.semaphoreClaims {
+func (li *limiters) acquireUnits(constraints *dispatchConstraints) {
+	for _, c := range constraints.semaphoreClaims {
 		c.runningUnits += c.unitsPerJob
 	}
-	li.addTenantUnits(s, 1)
+	li.addTenantUnits(constraints, 1)
 }
 
 // releaseForAttempt reverses acquireForAttempt. Set "freed" to true if attemptTable.freeSlot was
 // called for the attempt. That call has already decremented the tenant's count of jobs in flight,
 // so releaseForAttempt leaves the count alone.
-func (li *limiters) releaseForAttempt(s *dispatchConstraints, freed bool, zone *spreadZone) {
+func (li *limiters) releaseForAttempt(constraints *dispatchConstraints, slotFreed bool, zone *spreadZone) {
 	zone.addJobs(-1)
-	for _, c := range s.semaphoreClaims {
+	for _, c := range constraints.semaphoreClaims {
 		c.runningUnits -= c.unitsPerJob
 		li.queueRecheck(&c.dispatchBlocker)
 	}
-	li.addTenantUnits(s, -1)
-	if !freed {
-		s.tenant.addInflight(-1, li.clock.now())
+
+	li.addTenantUnits(constraints, -1)
+	if !slotFreed {
+		constraints.tenant.addInflight(-1, li.clock.now())
 	}
-	li.unrefConstraints(s)
+	li.unrefConstraints(constraints)
 }
 
 // queueRecheck makes the dispatch loop check whether a limit has capacity for its blocked groups.

@@ -42,6 +42,7 @@ func (t *leaderTerm) pruneRatesLoop(ctx context.Context) {
 		t.mu.Lock()
 		before := t.limiters.pruneIdleRates() - pruneRatesInterval.Microseconds()
 		t.mu.Unlock()
+
 		if !t.scheduler.machine.HasPrunableRates(before) {
 			continue
 		}
@@ -130,23 +131,25 @@ func (l *rateLimiter) armWakeup(g *readyGroup) {
 // blockerFor checks the group's limits in order. A limit blocks the
 // group if the limit is full, or if an earlier group is already waiting for that limit.
 func (li *limiters) blockerFor(g *readyGroup) *dispatchBlocker {
-	s := g.constraints
-	if s == nil {
+	constraints := g.constraints
+	if constraints == nil {
 		return nil
 	}
+
 	// Do not wait in line for units that the job could not use. With a when_full policy, the order
 	// of the checks determines which policy applies, so it must not change.
-	if b := li.slowRateBlocker(g); b != nil && !s.hasWhenFullPolicy {
+	if b := li.slowRateBlocker(g); b != nil && !constraints.hasWhenFullPolicy {
 		return b
 	}
-	for i := range s.semaphoreClaims {
-		if c := &s.semaphoreClaims[i]; !c.hasCapacityFor(g) || c.hasGroupBefore(g) {
-			return &c.dispatchBlocker
+
+	for i := range constraints.semaphoreClaims {
+		if claim := &constraints.semaphoreClaims[i]; !claim.hasCapacityFor(g) || claim.hasGroupBefore(g) {
+			return &claim.dispatchBlocker
 		}
 	}
-	for i := range s.rateClaims {
-		if c := &s.rateClaims[i]; c.earliestStartFor(g) > li.rateClockMicros() || c.hasGroupBefore(g) {
-			return &c.dispatchBlocker
+	for i := range constraints.rateClaims {
+		if claim := &constraints.rateClaims[i]; claim.earliestStartFor(g) > li.rateClockMicros() || claim.hasGroupBefore(g) {
+			return &claim.dispatchBlocker
 		}
 	}
 	return nil
@@ -158,23 +161,24 @@ func (li *limiters) blockerFor(g *readyGroup) *dispatchBlocker {
 func (rg *readyGroups) unblockLimitWaiters() bool {
 	limiters := rg.limiters
 	for len(limiters.limitsToRecheck) > 0 {
-		b := limiters.limitsToRecheck[len(limiters.limitsToRecheck)-1]
-		l := b.blockedGroups.nextLink()
-		if l == nil || !b.limiter.hasCapacity(l.group) {
-			if s, ok := b.limiter.(*semaphore); ok && l != nil && rg.evictStalledGroup(s) {
+		blocker := limiters.limitsToRecheck[len(limiters.limitsToRecheck)-1]
+		next := blocker.blockedGroups.nextLink()
+		if next == nil || !blocker.limiter.hasCapacity(next.group) {
+			if sem, ok := blocker.limiter.(*semaphore); ok && next != nil && rg.evictStalledGroup(sem) {
 				continue
 			}
-			b.recheckQueued = false
+			blocker.recheckQueued = false
 			limiters.limitsToRecheck = limiters.limitsToRecheck[:len(limiters.limitsToRecheck)-1]
-			if l != nil {
-				b.limiter.armWakeup(l.group)
+			if next != nil {
+				blocker.limiter.armWakeup(next.group)
 			}
 			continue
 		}
-		b.blockedGroups.remove(l)
-		l.group.blockedBy = nil
-		l.group.missedChances++ // a dispatch resets the count
-		rg.offerGroupToClasses(l.group)
+
+		blocker.blockedGroups.remove(next)
+		next.group.blockedBy = nil
+		next.group.missedChances++ // a dispatch resets the count
+		rg.offerGroupToClasses(next.group)
 		if len(rg.classesToMatch) > 0 {
 			return true
 		}
@@ -192,25 +196,26 @@ type declaredLimits struct {
 	hasQueueLimits bool
 }
 
-func indexLimits(list []*model.Limit) declaredLimits {
-	d := declaredLimits{byExactKey: make(map[model.Key]*model.Limit), patternsByNamespace: make(map[string][]*model.Limit)}
-	for _, l := range list {
-		if !l.Declared() {
+func indexLimits(limits []*model.Limit) declaredLimits {
+	index := declaredLimits{byExactKey: make(map[model.Key]*model.Limit), patternsByNamespace: make(map[string][]*model.Limit)}
+	for _, limit := range limits {
+		if !limit.Declared() {
 			continue
 		}
-		if _, ok := model.QueueOfLimitKey(l.Key); ok {
-			d.hasQueueLimits = true
+		if _, ok := model.QueueOfLimitKey(limit.Key); ok {
+			index.hasQueueLimits = true
 		}
-		if _, pattern := l.PatternPrefix(); pattern {
-			d.patternsByNamespace[l.Namespace] = append(d.patternsByNamespace[l.Namespace], l)
+		if _, isPattern := limit.PatternPrefix(); isPattern {
+			index.patternsByNamespace[limit.Namespace] = append(index.patternsByNamespace[limit.Namespace], limit)
 		} else {
-			d.byExactKey[l.ID()] = l
+			index.byExactKey[limit.ID()] = limit
 		}
 	}
-	for _, list := range d.patternsByNamespace {
-		slices.SortFunc(list, func(a, b *model.Limit) int { return cmp.Compare(len(b.Key), len(a.Key)) })
+
+	for _, limits := range index.patternsByNamespace {
+		slices.SortFunc(limits, func(a, b *model.Limit) int { return cmp.Compare(len(b.Key), len(a.Key)) })
 	}
-	return d
+	return index
 }
 
 // find returns the declared limit that applies to key, or nil.
@@ -229,15 +234,16 @@ func (d *declaredLimits) find(key model.Key) *model.Limit {
 
 // setDeclaredLimits replaces the declared limits. The new limits also apply to jobs that are
 // already waiting.
-func (li *limiters) setDeclaredLimits(list []*model.Limit) {
-	li.declaredLimits = indexLimits(list)
-	for key, s := range li.semaphores {
-		s.declaredLimit = 0
+func (li *limiters) setDeclaredLimits(limits []*model.Limit) {
+	li.declaredLimits = indexLimits(limits)
+	for key, sem := range li.semaphores {
+		sem.declaredLimit = 0
 		if l := li.declaredLimits.find(key); l != nil {
-			s.declaredLimit = l.Concurrency
+			sem.declaredLimit = l.Concurrency
 		}
-		li.queueRecheck(&s.dispatchBlocker)
+		li.queueRecheck(&sem.dispatchBlocker)
 	}
+
 	for key, limiter := range li.rateLimiters {
 		limiter.declaredRate = nil
 		if l := li.declaredLimits.find(key); l != nil {
@@ -250,10 +256,11 @@ func (li *limiters) setDeclaredLimits(list []*model.Limit) {
 		}
 		li.queueRecheck(&limiter.dispatchBlocker)
 	}
+
 	for key, t := range li.tenants {
-		if w := li.tenantWeight(key); w != t.weight {
+		if weight := li.tenantWeight(key); weight != t.weight {
 			t.addInflight(0, li.clock.now()) // the old weight applies to the time so far
-			t.weight = w
+			t.weight = weight
 			t.fixHeapPositions()
 		}
 	}

@@ -45,6 +45,7 @@ func (buf *reportProposer) proposeNewLogLines(att *attempt, m *wire.Log, now tim
 	if att.phase.finishingOrFinished() {
 		return // drop the lines: either they are duplicates, or the agent will resend them with its result
 	}
+
 	lines, size, gap := logLinesAfter(buf.markLinesLostInRestore(att, m.Lines), att.acceptedLogSeq)
 	if gap && now >= att.nextLogResendAt {
 		att.nextLogResendAt = now + logResendInterval
@@ -55,6 +56,7 @@ func (buf *reportProposer) proposeNewLogLines(att *attempt, m *wire.Log, now tim
 			Resend:          true,
 		}})
 	}
+
 	if len(lines) == 0 {
 		return
 	}
@@ -62,6 +64,7 @@ func (buf *reportProposer) proposeNewLogLines(att *attempt, m *wire.Log, now tim
 		buf.droppedLogLinesCounter.Add(float64(len(lines)))
 		return
 	}
+
 	last := lines[len(lines)-1].Seq
 	att.acceptedLogSeq = last
 	att.logResendCount = 0
@@ -98,11 +101,13 @@ func (buf *reportProposer) markLinesLostInRestore(att *attempt, lines []wire.Log
 	if len(lines) == 0 || !buf.predatesRestore(att.fence) {
 		return lines
 	}
+
 	start := lines[0].Seq - lines[0].DroppedLinesBefore
 	resent := start <= att.lowestReceivedLogSeq
 	if resent || att.lowestReceivedLogSeq == 0 {
 		att.lowestReceivedLogSeq = start
 	}
+
 	if lost := start - att.acceptedLogSeq - 1; resent && lost > 0 {
 		lines = slices.Clone(lines)
 		lines[0].DroppedLinesBefore += lost
@@ -122,6 +127,7 @@ func (t *leaderTerm) handleLateLog(a *agent, m *wire.Log, fx *deferredEffects) {
 			t.log.WarnContext(ctx, "cannot read job to store late log lines", obs.JobID(m.Job), obs.Fence(m.Fence), obs.Err(err))
 			return // the agent resends the lines if it still has them
 		}
+
 		recent := false
 		if err == nil && !t.attempts.predatesForeignRestore(m.Fence) {
 			i := slices.IndexFunc(row.Attempts, func(attempt job.Attempt) bool {
@@ -132,6 +138,7 @@ func (t *leaderTerm) handleLateLog(a *agent, m *wire.Log, fx *deferredEffects) {
 			}
 			recent = i >= 0 && row.Attempts[i].FinishedAt.Add(lateLogWindow) >= t.scheduler.machine.Now()
 		}
+
 		t.withLockThenRunEffects(ctx, func(fx *deferredEffects) { t.reportProposer.recordLateLog(a, m, recent, fx) })
 	})
 }
@@ -149,26 +156,29 @@ func (buf *reportProposer) recordLateLog(a *agent, m *wire.Log, recent bool, fx 
 			AckedThroughSeq: m.Lines[len(m.Lines)-1].Seq,
 		}})
 	}
+
 	if !recent {
 		ackLines(fx)
 		return
 	}
-	c := &command.AppendLog{Job: m.Job, Fence: m.Fence, Agent: a.id, Lines: make([]job.LogLine, len(m.Lines))}
+
+	appendLog := &command.AppendLog{Job: m.Job, Fence: m.Fence, Agent: a.id, Lines: make([]job.LogLine, len(m.Lines))}
 	size := 0
 	for i := range m.Lines {
-		c.Lines[i] = logLineFromWire(&m.Lines[i])
+		appendLog.Lines[i] = logLineFromWire(&m.Lines[i])
 		size += logLineBytes(&m.Lines[i])
 	}
 	if buf.predatesRestore(m.Fence) {
 		// The restore may have discarded any of the earlier lines. The state machine reduces this
 		// count to the lines that it lacks.
-		c.Lines[0].DroppedLines = max(0, c.Lines[0].Seq-1)
+		appendLog.Lines[0].DroppedLines = max(0, appendLog.Lines[0].Seq-1)
 	}
+
 	if !buf.fits(size) {
 		buf.droppedLogLinesCounter.Add(float64(len(m.Lines)))
 		return
 	}
-	buf.proposeAppendLog(c, size, fx, func(_ int64, known bool, fx *deferredEffects) {
+	buf.proposeAppendLog(appendLog, size, fx, func(_ int64, known bool, fx *deferredEffects) {
 		if known { // the lines were stored or permanently rejected
 			ackLines(fx)
 		}
@@ -182,7 +192,9 @@ func (buf *reportProposer) recordLateLog(a *agent, m *wire.Log, recent bool, fx 
 //   - If the state machine rejected the lines, they are reported as committed, so that the agent
 //     does not resend them.
 //   - If the proposal returned an error, "known" is false.
-func (buf *reportProposer) proposeAppendLog(c *command.AppendLog, size int, fx *deferredEffects, done func(recorded int64, known bool, fx *deferredEffects)) {
+func (buf *reportProposer) proposeAppendLog(
+	c *command.AppendLog, size int, fx *deferredEffects, done func(recorded int64, known bool, fx *deferredEffects),
+) {
 	buf.usedBytes += size
 	last := c.Lines[len(c.Lines)-1].Seq
 	fx.queueProposal(c, func(r command.Result, err error, fx *deferredEffects) {
@@ -208,9 +220,11 @@ func (buf *reportProposer) requestMissingLogLines(att *attempt, from wire.Envelo
 	if res.LastLogSeq <= att.acceptedLogSeq || att.diskFullRejections.logRejected {
 		return false
 	}
+
 	att.logResendCount++
 	if att.logResendCount > maxLogResends {
-		buf.log.Warn("log lines are missing; storing the result without them", obs.JobID(att.jobID), obs.Fence(att.fence), obs.Count(int(res.LastLogSeq-att.acceptedLogSeq)))
+		buf.log.Warn("log lines are missing; storing the result without them",
+			obs.JobID(att.jobID), obs.Fence(att.fence), obs.Count(int(res.LastLogSeq-att.acceptedLogSeq)))
 		return false
 	}
 	fx.sendToSession(from, wire.Message{LogAck: &wire.LogAck{
@@ -225,21 +239,22 @@ func (buf *reportProposer) requestMissingLogLines(att *attempt, from wire.Envelo
 // logLinesAfter returns the lines whose sequence numbers are greater than "last", and their total
 // size in bytes. If a sequence number is missing, it returns only the lines before that gap and
 // sets the gap result to true. Lines that the agent reports as dropped do not count as a gap.
-func logLinesAfter(all []wire.LogLine, last int64) (lines []job.LogLine, size int, gap bool) {
-	for i := range all {
-		l := &all[i]
-		switch missing := l.Seq - last - 1; {
+func logLinesAfter(received []wire.LogLine, last int64) (lines []job.LogLine, size int, gap bool) {
+	for i := range received {
+		line := &received[i]
+		switch missing := line.Seq - last - 1; {
 		case missing < 0:
 			continue // duplicate
-		case missing > l.DroppedLinesBefore:
+		case missing > line.DroppedLinesBefore:
 			return lines, size, true
 		}
+
 		if lines == nil {
-			lines = make([]job.LogLine, 0, len(all)-i)
+			lines = make([]job.LogLine, 0, len(received)-i)
 		}
-		last = l.Seq
-		lines = append(lines, logLineFromWire(l))
-		size += logLineBytes(l)
+		last = line.Seq
+		lines = append(lines, logLineFromWire(line))
+		size += logLineBytes(line)
 	}
 	return lines, size, false
 }

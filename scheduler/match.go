@@ -52,6 +52,7 @@ func newMatcher(cfg matcherConfig) *dispatchMatcher {
 	mt := &dispatchMatcher{clock: cfg.clock, dispatchWakeup: newWakeChannel()}
 	mt.limiters = newLimiters(&cfg, mt.dispatchWakeup)
 	mt.readyGroups = newReadyGroups(&cfg, mt.limiters, mt.dispatchWakeup)
+
 	mt.gates = &dispatchGates{
 		pausedQueues:    make(map[model.Key]bool),
 		pausedTypes:     make(map[model.Key]bool),
@@ -66,6 +67,7 @@ func newMatcher(cfg matcherConfig) *dispatchMatcher {
 		feedCursor: cfg.feedCursor,
 	}
 	mt.readyGroups.gates = mt.gates
+
 	mt.credits = &creditTracker{
 		avgJobDurations:     make(avgDurationsByJobType),
 		maxInflightBytes:    cfg.maxInflightBytes,
@@ -89,6 +91,7 @@ func newMatcher(cfg matcherConfig) *dispatchMatcher {
 		agents:      cfg.agents,
 		clock:       cfg.clock,
 	}
+
 	mt.placement = newPlacement(&cfg, mt.readyGroups, mt.credits)
 	// Set these fields last, because the components depend on each other. Groups use placement to
 	// look up their pools, and placement links pools to groups.
@@ -115,17 +118,17 @@ func (mt *dispatchMatcher) matchJobsToAgents(decisions []dispatchDecision, limit
 			break
 		}
 
-		c := mt.readyGroups.classesToMatch[len(mt.readyGroups.classesToMatch)-1]
-		g := mt.readyGroups.anyDispatchableGroup(c)
-		if g != nil && len(c.availableAgents.entries) > 0 {
-			g = mt.chooseGroup(g, c.availableAgents.entries[0].agent)
+		class := mt.readyGroups.classesToMatch[len(mt.readyGroups.classesToMatch)-1]
+		g := mt.readyGroups.anyDispatchableGroup(class)
+		if g != nil && len(class.availableAgents.entries) > 0 {
+			g = mt.chooseGroup(g, class.availableAgents.entries[0].agent)
 			if g == nil {
 				continue
 			}
 		}
-		if g == nil || !mt.canTakeNextJob(c, g) {
+		if g == nil || !mt.canTakeNextJob(class, g) {
 			// queueClassForMatching adds the class again when it gains a job or credit.
-			c.queuedForMatching = false
+			class.queuedForMatching = false
 			mt.readyGroups.classesToMatch = mt.readyGroups.classesToMatch[:len(mt.readyGroups.classesToMatch)-1]
 			continue
 		}
@@ -143,8 +146,8 @@ func (mt *dispatchMatcher) matchJobsToAgents(decisions []dispatchDecision, limit
 			continue // expiryLoop will expire the job
 		}
 
-		if d, ok := mt.assign(g, j); ok {
-			decisions = append(decisions, d)
+		if decision, ok := mt.assign(g, j); ok {
+			decisions = append(decisions, decision)
 		} else {
 			mt.readyGroups.resetWait(g)
 			mt.rejectBackoffs.parkJob(g, j)
@@ -207,19 +210,19 @@ func (mt *dispatchMatcher) assign(g *readyGroup, j window.Job) (dispatchDecision
 		return dispatchDecision{}, false
 	}
 
-	if c := mt.gates.circuits.find(g.key); c != nil {
-		c.probeGroup = nil // an open circuit allows one dispatch per probe
+	if breaker := mt.gates.circuits.find(g.key); breaker != nil {
+		breaker.probeGroup = nil // an open circuit allows one dispatch per probe
 		if j.AtMostOnce {
-			c.riskedAt = mt.clock.now()
+			breaker.riskedAt = mt.clock.now()
 		}
 	}
 
 	mt.shares.addTentative(a, g.key.queue)
 	mt.credits.takeCredit(a, g.key.jobType, j.SizeKiBAtLeastOne())
-	r, charges := mt.limiters.chargeForDispatch(g, a)
+	charge, rateCharges := mt.limiters.chargeForDispatch(g, a)
 	mt.readyGroups.resetWait(g)
 	mt.placement.assignStickyKey(g, a)
-	return dispatchDecision{j, g, a, r, charges}, true
+	return dispatchDecision{j, g, a, charge, rateCharges}, true
 }
 
 // settle records the log index of a committed dispatch, which keeps its charges until the event feed
@@ -267,10 +270,10 @@ func (mt *dispatchMatcher) chooseGroup(g *readyGroup, a *agent) *readyGroup {
 // chooseAgent returns the agent for a job of g, or nil if no agent is available. It skips agents
 // that recently failed to accept the job. For a job that is still being submitted, pass zero as id.
 func (mt *dispatchMatcher) chooseAgent(g *readyGroup, id job.ID, needsFreeSlot bool) *agent {
-	if av := mt.rejectBackoffs.byJob[id]; av != nil {
+	if backoff := mt.rejectBackoffs.byJob[id]; backoff != nil {
 		now := mt.clock.now()
 		return g.bestAgentWhere(func(a *agent) bool {
-			return av.untilByAgent[a.id] <= now && mt.credits.mayDispatchNow(a, g.key.jobType, g.constraints, needsFreeSlot)
+			return backoff.untilByAgent[a.id] <= now && mt.credits.mayDispatchNow(a, g.key.jobType, g.constraints, needsFreeSlot)
 		})
 	}
 

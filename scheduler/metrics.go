@@ -30,7 +30,7 @@ type metrics struct {
 }
 
 func newMetrics(s *Scheduler, reg prometheus.Registerer) *metrics {
-	f := promauto.With(reg)
+	factory := promauto.With(reg)
 	counter := func(name, help string) prometheus.Counter {
 		return metric.Counter(reg, "orrery_scheduler_"+name, help)
 	}
@@ -45,33 +45,40 @@ func newMetrics(s *Scheduler, reg prometheus.Registerer) *metrics {
 			return float64(value(t))
 		})
 	}
+
 	m := &metrics{
-		dispatches:         counter("dispatches_total", "Number of attempts dispatched to agents."),
-		rejectedDispatches: counter("rejected_dispatches_total", "Number of dispatches that the state machine rejected because the job was no longer pending."),
-		dispatchLatency: f.NewHistogram(prometheus.HistogramOpts{
+		dispatches: counter("dispatches_total", "Number of attempts dispatched to agents."),
+		rejectedDispatches: counter("rejected_dispatches_total",
+			"Number of dispatches that the state machine rejected because the job was no longer pending."),
+		dispatchLatency: factory.NewHistogram(prometheus.HistogramOpts{
 			Name:    "orrery_scheduler_dispatch_latency_seconds",
 			Help:    "Time from when a job becomes ready until it is dispatched.",
 			Buckets: metric.DurationBuckets(time.Millisecond, 24*time.Hour),
 		}),
-		retries:          counter("retries_total", "Number of attempts that failed or timed out and whose job will be retried."),
-		jobsFailedAsLost: counter("poison_total", "Number of jobs that failed because their attempts were lost."),
-		rejectedResults:  counter("rejected_results_total", "Number of results rejected because the agent no longer owned the attempt."),
-		droppedLogLines:  counter("dropped_log_lines_total", "Number of log lines dropped because too many were waiting to be committed. Agents resend them."),
-		windowRefills:    counter("window_refills_total", "Number of database reads that loaded pending jobs into memory."),
+		retries: counter("retries_total", "Number of attempts that failed or timed out and whose job will be retried."),
+		jobsFailedAsLost: counter("poison_total",
+			"Number of jobs that failed because their attempts were lost."),
+		rejectedResults: counter("rejected_results_total",
+			"Number of results rejected because the agent no longer owned the attempt."),
+		droppedLogLines: counter("dropped_log_lines_total",
+			"Number of log lines dropped because too many were waiting to be committed. Agents resend them."),
+		windowRefills: counter("window_refills_total", "Number of database reads that loaded pending jobs into memory."),
 	}
-	held := f.NewCounterVec(prometheus.CounterOpts{
+
+	backoffs := factory.NewCounterVec(prometheus.CounterOpts{
 		Name: "orrery_scheduler_agent_backoffs_total",
 		Help: "Number of times that dispatch to an agent was paused because it repeatedly failed to accept jobs, " +
 			"by the kind of the last failure.",
 	}, []string{"reason"})
 	m.backoffTrips = map[deliveryFailure]prometheus.Counter{}
 	for _, failure := range []deliveryFailure{failureUnacked, failureRejected, failureLost} {
-		m.backoffTrips[failure] = held.WithLabelValues(string(failure))
+		m.backoffTrips[failure] = backoffs.WithLabelValues(string(failure))
 	}
-	m.jobTypeMetrics = newTypeMetrics(f, s.cfg.MaxMetricLabels)
+
+	m.jobTypeMetrics = newTypeMetrics(factory, s.cfg.MaxMetricLabels)
 	outcomes := metric.CounterVec(reg, "orrery_scheduler_attempts_total", "Number of finished attempts, by outcome.", []string{"outcome"})
-	for o := job.OutcomeCompleted; o <= job.OutcomeNotReady; o++ {
-		m.attemptsByOutcome[o] = outcomes.WithLabelValues(o.String())
+	for outcome := job.OutcomeCompleted; outcome <= job.OutcomeNotReady; outcome++ {
+		m.attemptsByOutcome[outcome] = outcomes.WithLabelValues(outcome.String())
 	}
 	gauge("active", "1 if this node is the leader and is scheduling jobs, otherwise 0.", func(*leaderTerm) int { return 1 })
 	gauge("agents_connected", "Number of connected agents.", func(t *leaderTerm) int {
@@ -81,7 +88,9 @@ func newMetrics(s *Scheduler, reg prometheus.Registerer) *metrics {
 		"because they repeatedly failed to accept jobs.", func(t *leaderTerm) int {
 		return t.agents.countMatching(func(a *agent) bool { return a.connected() && a.backoff.tripped() })
 	})
-	gauge("open_circuits", "Number of job types whose circuit breaker has stopped dispatch.", func(t *leaderTerm) int { return t.gates.circuits.countOpen() })
+	gauge("open_circuits", "Number of job types whose circuit breaker has stopped dispatch.", func(t *leaderTerm) int {
+		return t.gates.circuits.countOpen()
+	})
 	gauge("credit", "Number of additional jobs that all agents together could receive now. "+
 		"This can exceed the number of free slots, because agents prefetch short jobs.", func(t *leaderTerm) int {
 		n := 0
@@ -90,7 +99,9 @@ func newMetrics(s *Scheduler, reg prometheus.Registerer) *metrics {
 		}
 		return n
 	})
-	gauge("active_attempts", "Number of jobs that are dispatched to agents or running.", func(t *leaderTerm) int { return len(t.attempts.byJobID) })
+	gauge("active_attempts", "Number of jobs that are dispatched to agents or running.", func(t *leaderTerm) int {
+		return len(t.attempts.byJobID)
+	})
 	gauge("window_jobs", "Number of pending jobs in the scheduler's memory.", func(t *leaderTerm) int {
 		n := 0
 		for _, g := range t.readyGroups.groups {
@@ -98,6 +109,7 @@ func newMetrics(s *Scheduler, reg prometheus.Registerer) *metrics {
 		}
 		return n
 	})
+
 	if reg != nil {
 		reg.MustRegister(newQueueMetrics(s))
 	}
@@ -111,9 +123,9 @@ func (m *metrics) observeDispatch(row *model.Job) {
 
 // observeOutcome records a finished attempt of a job type. The took argument is the attempt's run
 // time as model.Job.RunTime defines it, or negative if that time is unknown.
-func (m *metrics) observeOutcome(typ string, fin *command.FinishAttempt, took time.Duration) {
+func (m *metrics) observeOutcome(jobType string, fin *command.FinishAttempt, took time.Duration) {
 	m.attemptsByOutcome[fin.Outcome].Inc()
-	m.jobTypeMetrics.observeAttempt(typ, fin, took)
+	m.jobTypeMetrics.observeAttempt(jobType, fin, took)
 	switch fin.Outcome {
 	case job.OutcomeFailed, job.OutcomeTimedOut:
 		if fin.NextState.Waiting() {

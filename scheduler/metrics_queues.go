@@ -44,10 +44,14 @@ func newQueueMetrics(s *Scheduler) *queueMetrics {
 		scheduler: s,
 		byQueue:   newJobCountSeries("queue"),
 		byType:    newJobCountSeries("type"),
-		backlogDesc: prometheus.NewDesc("orrery_queue_backlog", "Number of pending, dispatched and running jobs, without the pending jobs of a paused queue. "+
-			"The largest backlogs have their own series, up to --metrics-label-limit. The others are summed as _other.", []string{"queue"}, nil),
-		oldestAgeDesc: prometheus.NewDesc("orrery_scheduler_queue_oldest_waiting_seconds", "Wait time of the oldest pending job in each queue that has its own series, or 0 if no job is pending. "+
-			"Updated at most every 10 seconds. Only about the first 30 combinations of type and priority in a queue are examined.", []string{"queue"}, nil),
+		backlogDesc: prometheus.NewDesc("orrery_queue_backlog",
+			"Number of pending, dispatched and running jobs, without the pending jobs of a paused queue. "+
+				"The largest backlogs have their own series, up to --metrics-label-limit. The others are summed as _other.",
+			[]string{"queue"}, nil),
+		oldestAgeDesc: prometheus.NewDesc("orrery_scheduler_queue_oldest_waiting_seconds",
+			"Wait time of the oldest pending job in each queue that has its own series, or 0 if no job is pending. "+
+				"Updated at most every 10 seconds. Only about the first 30 combinations of type and priority in a queue are examined.",
+			[]string{"queue"}, nil),
 	}
 }
 
@@ -64,11 +68,13 @@ func (q *queueMetrics) Collect(c chan<- prometheus.Metric) {
 	if q.scheduler.loadedTerm() == nil {
 		return
 	}
+
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	machine, limit := q.scheduler.machine, q.scheduler.cfg.MaxMetricLabels
 	q.byType.collect(c, machine.JobCountsByType(), limit)
 	named := q.byQueue.collect(c, machine.Queues(), limit)
+
 	now := time.Now()
 	if now.Sub(q.agesRefreshedAt) >= oldestJobAgeRefreshInterval {
 		q.refreshOldestJobAges(named, now)
@@ -89,6 +95,7 @@ func (q *queueMetrics) Collect(c chan<- prometheus.Metric) {
 func (q *queueMetrics) collectBacklogs(c chan<- prometheus.Metric) {
 	queues := q.scheduler.machine.Queues()
 	slices.SortStableFunc(queues, func(a, b record.QueueInfo) int { return cmp.Compare(b.Backlog(), a.Backlog()) })
+
 	backlogs := make(map[model.Key]int64)
 	for i, info := range queues {
 		label := info.Key()
@@ -97,6 +104,7 @@ func (q *queueMetrics) collectBacklogs(c chan<- prometheus.Metric) {
 		}
 		backlogs[label] += info.Backlog()
 	}
+
 	for label, n := range backlogs {
 		c <- prometheus.MustNewConstMetric(q.backlogDesc, prometheus.GaugeValue, float64(n), string(label))
 	}
@@ -108,11 +116,13 @@ func (q *queueMetrics) collectBacklogs(c chan<- prometheus.Metric) {
 func (q *queueMetrics) refreshOldestJobAges(named []record.QueueInfo, now time.Time) {
 	ctx, cancel := context.WithTimeout(context.Background(), oldestJobAgeQueryTimeout)
 	defer cancel()
+
 	q.oldestReadyAt = make(map[model.Key]job.Time, len(named))
 	q.agesRefreshedAt = now
 	if q.scheduler.machine.WaitFlushed(ctx) != nil {
 		return
 	}
+
 	for i := range named {
 		var since job.Time
 		if named[i].CountsByState[job.Pending] > 0 {
@@ -137,50 +147,55 @@ type jobCountSeries struct {
 
 func newJobCountSeries(label string) jobCountSeries {
 	return jobCountSeries{
-		jobs: prometheus.NewDesc("orrery_scheduler_"+label+"_jobs", "Number of unfinished jobs, by "+label+" and state. Those with the most jobs have their own series, "+
-			"up to --metrics-label-limit. The others are summed as _other.", []string{label, "state"}, nil),
-		aggregated: prometheus.NewDesc("orrery_scheduler_"+label+"s_aggregated", "Number of "+label+"s that are summed as _other instead of having their own series.", nil, nil),
+		jobs: prometheus.NewDesc("orrery_scheduler_"+label+"_jobs",
+			"Number of unfinished jobs, by "+label+" and state. Those with the most jobs have their own series, "+
+				"up to --metrics-label-limit. The others are summed as _other.", []string{label, "state"}, nil),
+		aggregated: prometheus.NewDesc("orrery_scheduler_"+label+"s_aggregated",
+			"Number of "+label+"s that are summed as _other instead of having their own series.", nil, nil),
 	}
 }
 
 // weight ranks an entry. It loses its series only to one with more than twice as many jobs, so that
 // entries of similar size do not swap places on every scrape.
-func (m *jobCountSeries) weight(x *record.QueueInfo) (n int64) {
-	for s := job.Scheduled; s <= job.Running; s++ {
-		n += 2 * x.CountsByState[s]
+func (m *jobCountSeries) weight(entry *record.QueueInfo) (weight int64) {
+	for state := job.Scheduled; state <= job.Running; state++ {
+		weight += 2 * entry.CountsByState[state]
 	}
-	if m.labeled[x.Key()] {
-		return 2*n + 1
+	if m.labeled[entry.Key()] {
+		return 2*weight + 1
 	}
-	return n
+	return weight
 }
 
 // collect reports the entries, and returns those that have their own series.
-func (m *jobCountSeries) collect(c chan<- prometheus.Metric, all []record.QueueInfo, limit int) (named []record.QueueInfo) {
-	report := func(x *record.QueueInfo) {
-		for s := job.Scheduled; s <= job.Running; s++ {
-			c <- prometheus.MustNewConstMetric(m.jobs, prometheus.GaugeValue, float64(x.CountsByState[s]), string(x.Key()), s.String())
+func (m *jobCountSeries) collect(c chan<- prometheus.Metric, entries []record.QueueInfo, limit int) (named []record.QueueInfo) {
+	report := func(entry *record.QueueInfo) {
+		for state := job.Scheduled; state <= job.Running; state++ {
+			c <- prometheus.MustNewConstMetric(m.jobs, prometheus.GaugeValue, float64(entry.CountsByState[state]), string(entry.Key()), state.String())
 		}
 	}
-	slices.SortFunc(all, func(a, b record.QueueInfo) int {
+
+	slices.SortFunc(entries, func(a, b record.QueueInfo) int {
 		return cmp.Or(cmp.Compare(m.weight(&b), m.weight(&a)), cmp.Compare(a.Key(), b.Key()))
 	})
+
 	m.labeled = make(map[model.Key]bool)
 	rest := record.QueueInfo{Queue: model.Queue{Name: overflowMetricLabel}}
-	for _, x := range all {
-		if len(named) < limit && x.Key() != overflowMetricLabel {
-			named = append(named, x)
-			m.labeled[x.Key()] = true
-			report(&x)
+	for _, entry := range entries {
+		if len(named) < limit && entry.Key() != overflowMetricLabel {
+			named = append(named, entry)
+			m.labeled[entry.Key()] = true
+			report(&entry)
 			continue
 		}
-		for s, n := range x.CountsByState {
-			rest.CountsByState[s] += n
+		for state, n := range entry.CountsByState {
+			rest.CountsByState[state] += n
 		}
 	}
-	if len(named) < len(all) {
+
+	if len(named) < len(entries) {
 		report(&rest)
 	}
-	c <- prometheus.MustNewConstMetric(m.aggregated, prometheus.GaugeValue, float64(len(all)-len(named)))
+	c <- prometheus.MustNewConstMetric(m.aggregated, prometheus.GaugeValue, float64(len(entries)-len(named)))
 	return named
 }

@@ -64,36 +64,39 @@ func (m *typeMetrics) seriesFor(name string) *jobTypeSeries {
 	if m.seriesByType[name] == nil && len(m.seriesByType) >= m.maxLabeledTypes {
 		name = overflowMetricLabel
 	}
-	s := m.seriesByType[name]
-	if s == nil {
-		s = &jobTypeSeries{
+
+	series := m.seriesByType[name]
+	if series == nil {
+		series = &jobTypeSeries{
 			jobType:         name,
 			attemptDuration: m.durations.WithLabelValues(name),
 			errorKinds:      make(map[string]bool),
 		}
-		m.seriesByType[name] = s
+		m.seriesByType[name] = series
 	}
-	return s
+	return series
 }
 
-func (m *typeMetrics) observeAttempt(typ string, fin *command.FinishAttempt, took time.Duration) {
-	s := m.seriesFor(typ)
-	n := s.attemptsByOutcome[fin.Outcome]
-	if n == nil {
-		n = m.attempts.WithLabelValues(s.jobType, fin.Outcome.String())
-		s.attemptsByOutcome[fin.Outcome] = n
+func (m *typeMetrics) observeAttempt(jobType string, fin *command.FinishAttempt, took time.Duration) {
+	series := m.seriesFor(jobType)
+	attempts := series.attemptsByOutcome[fin.Outcome]
+	if attempts == nil {
+		attempts = m.attempts.WithLabelValues(series.jobType, fin.Outcome.String())
+		series.attemptsByOutcome[fin.Outcome] = attempts
 	}
-	n.Inc()
+	attempts.Inc()
+
 	failed := fin.Outcome == job.OutcomeFailed || fin.Outcome == job.OutcomeTimedOut
 	if took >= 0 && (failed || fin.Outcome == job.OutcomeCompleted) {
-		s.attemptDuration.Observe(took.Seconds())
+		series.attemptDuration.Observe(took.Seconds())
 	}
+
 	if failed && fin.Error != nil {
 		kind := fin.Error.Kind
-		if !s.errorKinds[kind] && len(s.errorKinds) >= maxErrorKindsPerType {
+		if !series.errorKinds[kind] && len(series.errorKinds) >= maxErrorKindsPerType {
 			kind = overflowMetricLabel
 		}
-		s.errorKinds[kind] = true
-		m.failures.WithLabelValues(s.jobType, kind).Inc()
+		series.errorKinds[kind] = true
+		m.failures.WithLabelValues(series.jobType, kind).Inc()
 	}
 }

@@ -32,7 +32,9 @@ const (
 	phaseFinished
 )
 
-var phaseNames = [...]string{"", "unsent", "sent", "lost_in_transit", "unlisted", "undelivered", "queued", "accepted", "running", "finishing", "finished"}
+var phaseNames = [...]string{
+	"", "unsent", "sent", "lost_in_transit", "unlisted", "undelivered", "queued", "accepted", "running", "finishing", "finished",
+}
 
 // String returns the phase's name.
 func (p attemptPhase) String() string {
@@ -78,7 +80,9 @@ const (
 	numPhaseEvents
 )
 
-var phaseEventNames = [numPhaseEvents]string{"send", "lose", "reach_node", "omit", "fail_delivery", "ack", "queue", "dequeue", "start", "propose_finish", "commit_finish"}
+var phaseEventNames = [numPhaseEvents]string{
+	"send", "lose", "reach_node", "omit", "fail_delivery", "ack", "queue", "dequeue", "start", "propose_finish", "commit_finish",
+}
 
 // String returns the event's name.
 func (e phaseEvent) String() string { return phaseEventNames[e] }
@@ -86,21 +90,51 @@ func (e phaseEvent) String() string { return phaseEventNames[e] }
 // phaseTransitions maps a phase and an event to the next phase. Events without an entry are
 // ignored.
 var phaseTransitions = [phaseFinished + 1][numPhaseEvents]attemptPhase{
-	phaseUnsent:        {onDispatchSent: phaseSent, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
-	phaseSent:          {onLostInTransit: phaseLostInTransit, onUnlisted: phaseUnlisted, onUndelivered: phaseUndelivered, onAgentAck: phaseAccepted, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
-	phaseLostInTransit: {onDispatchSent: phaseSent, onReachedNode: phaseSent, onUndelivered: phaseUndelivered, onAgentAck: phaseAccepted, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
-	phaseUnlisted:      {onLostInTransit: phaseLostInTransit, onUndelivered: phaseUndelivered, onAgentAck: phaseAccepted, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
-	phaseUndelivered:   {onAgentAck: phaseAccepted, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
-	phaseQueuedAtAgent: {onDequeuedAtAgent: phaseAccepted, onStartRecorded: phaseRunning, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
-	phaseAccepted:      {onQueuedAtAgent: phaseQueuedAtAgent, onStartRecorded: phaseRunning, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
-	phaseRunning:       {onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
-	phaseFinishing:     {onFinishCommitted: phaseFinished},
-	phaseFinished:      {},
+	phaseUnsent: {onDispatchSent: phaseSent, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
+	phaseSent: {
+		onLostInTransit:   phaseLostInTransit,
+		onUnlisted:        phaseUnlisted,
+		onUndelivered:     phaseUndelivered,
+		onAgentAck:        phaseAccepted,
+		onFinishProposed:  phaseFinishing,
+		onFinishCommitted: phaseFinished,
+	},
+	phaseLostInTransit: {
+		onDispatchSent:    phaseSent,
+		onReachedNode:     phaseSent,
+		onUndelivered:     phaseUndelivered,
+		onAgentAck:        phaseAccepted,
+		onFinishProposed:  phaseFinishing,
+		onFinishCommitted: phaseFinished,
+	},
+	phaseUnlisted: {
+		onLostInTransit:   phaseLostInTransit,
+		onUndelivered:     phaseUndelivered,
+		onAgentAck:        phaseAccepted,
+		onFinishProposed:  phaseFinishing,
+		onFinishCommitted: phaseFinished,
+	},
+	phaseUndelivered: {onAgentAck: phaseAccepted, onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
+	phaseQueuedAtAgent: {
+		onDequeuedAtAgent: phaseAccepted,
+		onStartRecorded:   phaseRunning,
+		onFinishProposed:  phaseFinishing,
+		onFinishCommitted: phaseFinished,
+	},
+	phaseAccepted: {
+		onQueuedAtAgent:   phaseQueuedAtAgent,
+		onStartRecorded:   phaseRunning,
+		onFinishProposed:  phaseFinishing,
+		onFinishCommitted: phaseFinished,
+	},
+	phaseRunning:   {onFinishProposed: phaseFinishing, onFinishCommitted: phaseFinished},
+	phaseFinishing: {onFinishCommitted: phaseFinished},
+	phaseFinished:  {},
 }
 
 // advancePhase applies an event to the attempt's phase, and reports whether a transition occurred.
-func (att *attempt) advancePhase(s phaseEvent) bool {
-	next := phaseTransitions[att.phase][s]
+func (att *attempt) advancePhase(event phaseEvent) bool {
+	next := phaseTransitions[att.phase][event]
 	if next == 0 {
 		return false
 	}

@@ -148,14 +148,14 @@ func (o *placementOrder) prefers(p, q *agentHeapEntry) bool {
 	case model.Pack:
 		// Cross-multiplying compares the shares of used slots without a division. Ties go by ID, so that equally
 		// loaded agents fill up in a fixed order.
-		if x, y := a.inflightJobs()*b.registration.Slots, b.inflightJobs()*a.registration.Slots; x != y {
-			return x > y
+		if loadA, loadB := a.inflightJobs()*b.registration.Slots, b.inflightJobs()*a.registration.Slots; loadA != loadB {
+			return loadA > loadB
 		}
 		return a.id < b.id
 	case model.Lowest, model.Highest:
-		by := model.Placement{Strategy: o.strategy, Argument: o.labelOrGauge}
-		if x, y := by.GaugeRank(a.gauges), by.GaugeRank(b.gauges); x != y {
-			return x < y
+		placement := model.Placement{Strategy: o.strategy, Argument: o.labelOrGauge}
+		if rankA, rankB := placement.GaugeRank(a.gauges), placement.GaugeRank(b.gauges); rankA != rankB {
+			return rankA < rankB
 		}
 	case model.Spread:
 		if p.spreadZone.jobCount != q.spreadZone.jobCount {
@@ -204,8 +204,8 @@ func (g *readyGroup) bestAgentWhere(allowed func(*agent) bool) *agent {
 // preferredAgent returns the agent that the job's placement strategy would choose from the given
 // free agents.
 func (pl *placement) preferredAgent(row *model.Job, free []*agent) *agent {
-	r := requirementOf(groupKeyOf(row))
-	if r.placement == "" {
+	requirement := requirementOf(groupKeyOf(row))
+	if requirement.placement == "" {
 		return slices.MinFunc(free, func(a, b *agent) int {
 			if a.lessLoaded(b) {
 				return -1
@@ -214,10 +214,10 @@ func (pl *placement) preferredAgent(row *model.Job, free []*agent) *agent {
 		})
 	}
 
-	c := pl.getOrAddPool(r)
+	pool := pl.getOrAddPool(requirement)
 	var best *agentHeapEntry
-	c.forEachAvailable(func(e *agentHeapEntry) {
-		if slices.Contains(free, e.agent) && (best == nil || c.availableAgents.order.prefers(e, best)) {
+	pool.forEachAvailable(func(e *agentHeapEntry) {
+		if slices.Contains(free, e.agent) && (best == nil || pool.availableAgents.order.prefers(e, best)) {
 			best = e
 		}
 	})

@@ -59,25 +59,27 @@ func removeFromSet[K, V comparable](from map[K]map[V]struct{}, key K, v V) {
 
 // getOrAddPool returns the pool for a requirement. A new pool may be empty until selectionLoop has
 // filled it.
-func (pl *placement) getOrAddPool(r agentRequirement) *agentClass {
-	if c := pl.pools[r]; c != nil {
-		return c
+func (pl *placement) getOrAddPool(requirement agentRequirement) *agentClass {
+	if pool := pl.pools[requirement]; pool != nil {
+		return pool
 	}
+
 	pl.closeIdlePools()
-	c := &agentClass{poolRequirement: &r}
-	strategy, _ := model.ParsePlacement(r.placement)
-	c.availableAgents.order = placementOrderOf(strategy)
-	c.spreadZones = newSpreadZonesIfSpread(c, strategy)
-	pl.pools[r] = c
-	c.selectorIsSimple = selector.IsSimple(r.selectorText)
-	if c.selectorIsSimple {
-		s, err := pl.selectorCache.Parse(r.selectorText)
-		pl.initPool(c, s, err)
+	pool := &agentClass{poolRequirement: &requirement}
+	strategy, _ := model.ParsePlacement(requirement.placement)
+	pool.availableAgents.order = placementOrderOf(strategy)
+	pool.spreadZones = newSpreadZonesIfSpread(pool, strategy)
+	pl.pools[requirement] = pool
+
+	pool.selectorIsSimple = selector.IsSimple(requirement.selectorText)
+	if pool.selectorIsSimple {
+		s, err := pl.selectorCache.Parse(requirement.selectorText)
+		pl.initPool(pool, s, err)
 	} else {
-		pl.queueSelectorEvaluation(c)
+		pl.queueSelectorEvaluation(pool)
 	}
-	pl.updatePoolMemoryCharge(c)
-	return c
+	pl.updatePoolMemoryCharge(pool)
+	return pool
 }
 
 // poolMemberBytes is the estimated memory for one agent in one pool.
@@ -86,57 +88,62 @@ const poolMemberBytes = 100
 // updatePoolMemoryCharge updates how much of the groupMemoryBudget a pool uses for its member
 // agents. The members are unknown until the pool's selector has been evaluated. Until then, the
 // pool is charged for every agent that could match.
-func (pl *placement) updatePoolMemoryCharge(c *agentClass) {
-	members := len(c.members)
-	if c.closed {
+func (pl *placement) updatePoolMemoryCharge(pool *agentClass) {
+	members := len(pool.members)
+	if pool.closed {
 		members = 0
-	} else if c.evaluationQueued && c.selectorPhase != selectorEvaluated {
-		members = len(pl.agentsByIndexKey[c.selectorIndexKey])
+	} else if pool.evaluationQueued && pool.selectorPhase != selectorEvaluated {
+		members = len(pl.agentsByIndexKey[pool.selectorIndexKey])
 	}
-	pl.readyGroups.memoryBudget.charge(c.poolRequirement.queue, poolMemberBytes*members-c.chargedBytes)
-	c.chargedBytes = poolMemberBytes * members
+
+	pl.readyGroups.memoryBudget.charge(pool.poolRequirement.queue, poolMemberBytes*members-pool.chargedBytes)
+	pool.chargedBytes = poolMemberBytes * members
 	if pl.readyGroups.memoryBudget.usedBytes > pl.readyGroups.memoryBudget.maxBytes {
 		chanutil.Notify(pl.readyGroups.memoryBudget.spillWakeup)
 	}
 }
 
 // initPool indexes a pool whose selector has been parsed, and finds its members.
-func (pl *placement) initPool(c *agentClass, s *selector.Selector, err error) {
-	r := c.poolRequirement
+func (pl *placement) initPool(pool *agentClass, sel *selector.Selector, err error) {
+	r := pool.poolRequirement
 	// Parsing can fail if the selector was stored by an older version that had looser limits. The
 	// pool then matches no agent, and Scheduler.Explain reports the error to users.
-	c.selectorIsInvalid = err != nil
-	c.selectorPhase = selectorCompiled
-	if s.NeedsGauges() || c.availableAgents.order.usesGauges() {
-		pl.gaugeDependentPools[c] = struct{}{}
+	pool.selectorIsInvalid = err != nil
+	pool.selectorPhase = selectorCompiled
+	if sel.NeedsGauges() || pool.availableAgents.order.usesGauges() {
+		pl.gaugeDependentPools[pool] = struct{}{}
 	}
+
+	// Every member has all of the keys, so only the agents under the rarest key need to be evaluated.
 	candidates := pl.agentsByIndexKey[selector.IndexKey{}]
-	facts := s.IndexKeys()
+	keys := sel.IndexKeys()
 	if r.onlyAgentID != "" {
-		facts = []selector.IndexKey{agentIDIndexKey(r.onlyAgentID)}
+		keys = []selector.IndexKey{agentIDIndexKey(r.onlyAgentID)}
 	}
-	for _, k := range facts {
-		if of := pl.agentsByIndexKey[k]; len(of) <= len(candidates) {
-			c.selectorIndexKey = k
-			candidates = of
+	for _, key := range keys {
+		if agents := pl.agentsByIndexKey[key]; len(agents) <= len(candidates) {
+			pool.selectorIndexKey = key
+			candidates = agents
 		}
 	}
-	addToSet(pl.poolsByIndexKey, c.selectorIndexKey, c)
+	addToSet(pl.poolsByIndexKey, pool.selectorIndexKey, pool)
+
 	var members []*agent
-	b := budget.WithLimit(inlineSelectorCostLimit)
+	costBudget := budget.WithLimit(inlineSelectorCostLimit)
 	for a := range candidates {
-		member, decided := c.matchSelectorInline(a, &pl.selectorCache, b)
+		member, decided := pool.matchSelectorInline(a, &pl.selectorCache, costBudget)
 		if !decided {
-			c.evaluateAllAgents = true
-			pl.queueSelectorEvaluation(c)
+			pool.evaluateAllAgents = true
+			pl.queueSelectorEvaluation(pool)
 			return
 		}
 		if member {
 			members = append(members, a)
 		}
 	}
+
 	for _, a := range members {
-		pl.setPoolMembership(a, c, true)
+		pl.setPoolMembership(a, pool, true)
 	}
 }
 
@@ -153,11 +160,11 @@ func (pl *placement) indexAgent(a *agent) {
 // joinPools adds a newly enabled agent to the pools that it matches.
 func (pl *placement) joinPools(a *agent) {
 	pl.indexAgent(a)
-	b := budget.WithLimit(inlineSelectorCostLimit)
+	costBudget := budget.WithLimit(inlineSelectorCostLimit)
 	for _, k := range a.selectorIndexKeys {
-		for c := range pl.poolsByIndexKey[k] {
-			c.soleAgentMismatched = c.selectorIsInvalid
-			pl.updateMembership(a, c, b)
+		for pool := range pl.poolsByIndexKey[k] {
+			pool.soleAgentMismatched = pool.selectorIsInvalid
+			pl.updateMembership(a, pool, costBudget)
 		}
 	}
 }
@@ -169,6 +176,7 @@ func (c *agentClass) isPoolCandidate(a *agent) bool {
 	if c.selectorIsInvalid || r.onlyAgentID != "" && r.onlyAgentID != a.id {
 		return false
 	}
+
 	namespace, queue := r.queue.Split()
 	switch {
 	case r.restoredAgentID == a.id: // the class of a cordoned agent serves nothing
@@ -190,39 +198,41 @@ func (a *agent) selectorInput() selector.AgentAttributes {
 }
 
 // setPoolMembership adds an agent to a pool or removes it.
-func (pl *placement) setPoolMembership(a *agent, c *agentClass, member bool) {
-	switch e := c.members[a]; {
-	case member && e == nil:
-		pl.joinPool(a, c)
-	case !member && e != nil:
-		pl.leavePool(a, slices.Index(a.poolHeapEntries, e))
+func (pl *placement) setPoolMembership(a *agent, pool *agentClass, isMember bool) {
+	switch entry := pool.members[a]; {
+	case isMember && entry == nil:
+		pl.joinPool(a, pool)
+	case !isMember && entry != nil:
+		pl.leavePool(a, slices.Index(a.poolHeapEntries, entry))
 	}
 }
 
-func (pl *placement) joinPool(a *agent, c *agentClass) {
-	e := &agentHeapEntry{agent: a, class: c}
-	if c.members == nil {
-		c.members = make(map[*agent]*agentHeapEntry)
+func (pl *placement) joinPool(a *agent, pool *agentClass) {
+	entry := &agentHeapEntry{agent: a, class: pool}
+	if pool.members == nil {
+		pool.members = make(map[*agent]*agentHeapEntry)
 	}
-	c.members[a] = e
-	pl.updatePoolMemoryCharge(c)
-	if c.spreadZones != nil {
-		e.spreadZone = c.spreadZones.zoneOf(a)
+	pool.members[a] = entry
+	pl.updatePoolMemoryCharge(pool)
+
+	if pool.spreadZones != nil {
+		entry.spreadZone = pool.spreadZones.zoneOf(a)
 	}
-	a.poolHeapEntries = append(a.poolHeapEntries, e)
-	if a.classHeapEntry.InHeap() { // only agents with credit are in the class heap, and such an agent can take the pool's jobs too
-		c.markAvailable(e)
+
+	a.poolHeapEntries = append(a.poolHeapEntries, entry)
+	if a.classHeapEntry.InHeap() { // the agent has credit, so it can take the pool's jobs too
+		pool.markAvailable(entry)
 	}
-	pl.readyGroups.addClassMember(c)
+	pl.readyGroups.addClassMember(pool)
 }
 
 func (pl *placement) leavePool(a *agent, i int) {
-	e := a.poolHeapEntries[i]
-	e.class.markUnavailable(e)
-	delete(e.class.members, a)
-	pl.updatePoolMemoryCharge(e.class)
+	entry := a.poolHeapEntries[i]
+	entry.class.markUnavailable(entry)
+	delete(entry.class.members, a)
+	pl.updatePoolMemoryCharge(entry.class)
 	a.poolHeapEntries = slices.Delete(a.poolHeapEntries, i, i+1)
-	pl.readyGroups.removeClassMember(e.class)
+	pl.readyGroups.removeClassMember(entry.class)
 }
 
 // leavePools removes an agent from all pools and from the index.
@@ -241,9 +251,10 @@ func (pl *placement) handleGaugeChange(a *agent) {
 	if a.class == nil || len(pl.gaugeDependentPools) == 0 {
 		return
 	}
-	b := budget.WithLimit(inlineSelectorCostLimit)
-	for c := range pl.gaugeDependentPools {
-		pl.updateMembership(a, c, b)
+
+	costBudget := budget.WithLimit(inlineSelectorCostLimit)
+	for pool := range pl.gaugeDependentPools {
+		pl.updateMembership(a, pool, costBudget)
 	}
 	pl.credits.updateAvailability(a)
 }
@@ -259,20 +270,22 @@ func (pl *placement) closeIdlePools() {
 	if pl.idlePoolSweepThreshold >= 0 && len(pl.pools) < max(maxIdlePools, pl.idlePoolSweepThreshold) {
 		return
 	}
+
 	members := make(map[*agent]struct{})
-	for r, c := range pl.pools {
-		if len(pl.readyGroups.byRequirement[r]) > 0 || c.spreadZones != nil && c.spreadZones.refCount > 0 {
+	for requirement, pool := range pl.pools {
+		if len(pl.readyGroups.byRequirement[requirement]) > 0 || pool.spreadZones != nil && pool.spreadZones.refCount > 0 {
 			continue
 		}
-		c.closed = true
-		pl.updatePoolMemoryCharge(c)
-		delete(pl.pools, r)
-		delete(pl.gaugeDependentPools, c)
-		removeFromSet(pl.poolsByIndexKey, c.selectorIndexKey, c)
-		for a := range c.members {
+		pool.closed = true
+		pl.updatePoolMemoryCharge(pool)
+		delete(pl.pools, requirement)
+		delete(pl.gaugeDependentPools, pool)
+		removeFromSet(pl.poolsByIndexKey, pool.selectorIndexKey, pool)
+		for a := range pool.members {
 			members[a] = struct{}{}
 		}
 	}
+
 	for a := range members {
 		a.poolHeapEntries = slices.DeleteFunc(a.poolHeapEntries, func(e *agentHeapEntry) bool { return e.class.closed })
 	}

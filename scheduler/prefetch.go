@@ -51,7 +51,7 @@ func (a *agent) maxInflightJobs() int {
 	}
 	slots := a.registration.Slots
 	work := int64(slots) * int64(prefetchCommits*a.commitLatency)
-	extra := (work + int64(took) - 1) / int64(took)
+	extra := (work + int64(took) - 1) / int64(took) // rounded up
 	if took < veryShortJobThreshold {
 		extra = max(extra, int64(slots)*max(1, int64(prefetchWorkTarget/took)))
 	}
@@ -60,9 +60,9 @@ func (a *agent) maxInflightJobs() int {
 
 // mayPrefetch reports whether a job may be sent to an agent that has no free slot. A job with a rate or
 // concurrency limit may not, because it would use up the limit while it waits.
-func (cr *creditTracker) mayPrefetch(typ string, c *dispatchConstraints) bool {
+func (cr *creditTracker) mayPrefetch(jobType string, c *dispatchConstraints) bool {
 	limited := c.isRateLimited() || c.isConcurrencyLimited()
-	return !limited && !cr.lostAttemptsFail && cr.isShort(typ)
+	return !limited && !cr.lostAttemptsFail && cr.isShort(jobType)
 }
 
 // awaitsSlot reports whether the attempt is in its agent's local queue, judging by the messages that
@@ -105,12 +105,12 @@ func (att *attempt) recall(reason string, fx *deferredEffects) {
 	}
 }
 
-func (cr *creditTracker) isShort(typ string) bool {
-	return cr.avgJobDurations.isBelow(typ, shortJobThreshold(cr.commitLatency))
+func (cr *creditTracker) isShort(jobType string) bool {
+	return cr.avgJobDurations.isBelow(jobType, shortJobThreshold(cr.commitLatency))
 }
 
-func (cr *creditTracker) isVeryShort(typ string) bool {
-	return cr.avgJobDurations.isBelow(typ, veryShortJobThreshold)
+func (cr *creditTracker) isVeryShort(jobType string) bool {
+	return cr.avgJobDurations.isBelow(jobType, veryShortJobThreshold)
 }
 
 // observeCommit records how long it took to commit a batch of dispatches.
@@ -150,22 +150,22 @@ type avgDurationsByJobType map[string]time.Duration
 // full.
 const maxTypesWithAvgDuration = 10_000
 
-func (d avgDurationsByJobType) observe(typ string, took time.Duration) {
-	d.set(typ, movingAverage(d[typ], took))
+func (d avgDurationsByJobType) observe(jobType string, took time.Duration) {
+	d.set(jobType, movingAverage(d[jobType], took))
 }
 
 // set stores the average duration of a job type. If the type is new and the map is full, it clears
 // the map first.
-func (d avgDurationsByJobType) set(typ string, duration time.Duration) {
-	if _, known := d[typ]; !known && len(d) >= maxTypesWithAvgDuration {
+func (d avgDurationsByJobType) set(jobType string, duration time.Duration) {
+	if _, known := d[jobType]; !known && len(d) >= maxTypesWithAvgDuration {
 		clear(d)
 	}
-	d[typ] = duration
+	d[jobType] = duration
 }
 
 // isBelow reports whether jobs of the type are known to take less than limit.
-func (d avgDurationsByJobType) isBelow(typ string, limit time.Duration) bool {
-	took, known := d[typ]
+func (d avgDurationsByJobType) isBelow(jobType string, limit time.Duration) bool {
+	took, known := d[jobType]
 	return known && took < limit
 }
 

@@ -41,17 +41,17 @@ func (s *Scheduler) PrepareEntry(items []command.Item) func([]command.Result, er
 		return noopSettle
 	}
 
-	var p *preparedDispatches // the mutex is held from the first ready job on
+	var prepared *preparedDispatches // the mutex is held from the first ready job on
 	prepareSubmit := func(i int, sub *command.Submit) {
 		sub.Assign = nil
 		if !s.isReadyNow(sub) {
 			return
 		}
-		if p == nil {
+		if prepared == nil {
 			t.mu.Lock()
-			p = &preparedDispatches{term: t}
+			prepared = &preparedDispatches{term: t}
 		}
-		p.tryAssign(i, items[i].Namespace, sub)
+		prepared.tryAssign(i, items[i].Namespace, sub)
 	}
 	prepareTransition := func(i int, c *command.AdvanceRun) {
 		if c != nil {
@@ -74,11 +74,11 @@ func (s *Scheduler) PrepareEntry(items []command.Item) func([]command.Result, er
 		}
 	}
 
-	if p == nil {
+	if prepared == nil {
 		return noopSettle
 	}
 	t.mu.Unlock()
-	return p.settleCharges
+	return prepared.settleCharges
 }
 
 func (s *Scheduler) isReadyNow(sub *command.Submit) bool {
@@ -91,10 +91,10 @@ func (s *Scheduler) isReadyNow(sub *command.Submit) bool {
 // tryAssign assigns an agent to a submission if the job can be dispatched now.
 func (e *preparedDispatches) tryAssign(item int, namespace string, sub *command.Submit) {
 	t := e.term
-	k := groupKey{model.KeyOf(namespace, sub.Spec.Queue), sub.Spec.Type, model.ConstraintKeyOf(&sub.Spec)}
-	g := t.readyGroups.groups[k]
+	key := groupKey{model.KeyOf(namespace, sub.Spec.Queue), sub.Spec.Type, model.ConstraintKeyOf(&sub.Spec)}
+	g := t.readyGroups.groups[key]
 	if g == nil {
-		g = t.readyGroups.addGroupIfServed(k)
+		g = t.readyGroups.addGroupIfServed(key)
 	}
 	if g == nil || !g.hasAgents() {
 		return
@@ -105,16 +105,16 @@ func (e *preparedDispatches) tryAssign(item int, namespace string, sub *command.
 		NeedsFreeSlot: sub.Spec.NeedsFreeSlot() || sub.ExpiresIn != 0,
 		MemoryBytes:   len(sub.Spec.Payload) + len(sub.Spec.PayloadBytes),
 	})
-	if d, ok := t.matcher.matchNewJob(g, j); ok {
-		to := new(d.assignment())
-		if t.remoteBlockEnd(sub.Spec.Timeout, to) == 0 {
-			sub.Assign = to
-			e.assignments = append(e.assignments, preparedAssignment{item, d})
+	if decision, ok := t.matcher.matchNewJob(g, j); ok {
+		assignment := new(decision.assignment())
+		if t.remoteBlockEnd(sub.Spec.Timeout, assignment) == 0 {
+			sub.Assign = assignment
+			e.assignments = append(e.assignments, preparedAssignment{item, decision})
 			return
 		}
 
 		// Remote work from before a restore may still be running. dispatchLoop will block the job's type.
-		t.matcher.settle(&d, 0)
+		t.matcher.settle(&decision, 0)
 	}
 
 	// The job joins its group only when the event feed reports it. Until then, later submissions must not overtake
@@ -149,13 +149,13 @@ func (e *preparedDispatches) settleCharges(results []command.Result, err error) 
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
-	for _, a := range e.assignments {
+	for _, assigned := range e.assignments {
 		index := uint64(0)
 		// The replayed result of a retried request never has Dispatched set.
-		if err == nil && a.itemIndex < len(results) && results[a.itemIndex].Dispatched {
-			index = results[a.itemIndex].Index
+		if err == nil && assigned.itemIndex < len(results) && results[assigned.itemIndex].Dispatched {
+			index = results[assigned.itemIndex].Index
 		}
-		t.matcher.settle(&a.decision, index)
+		t.matcher.settle(&assigned.decision, index)
 	}
 
 	// The skipped jobs of a committed entry are still in transit until the event feed reaches that entry.

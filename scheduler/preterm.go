@@ -37,6 +37,7 @@ func (b *preTermBuffer) add(envelopes []wire.Envelope, now time.Time) {
 		if env.OpenSessionHello != nil {
 			limit = maxPreTermAnnouncements
 		}
+
 		if size := b.resultBytes + envelopeResultBytes(&env); len(b.entries) < limit && size <= maxPreTermResultBytes {
 			b.entries = append(b.entries, preTermEnvelope{now, env})
 			b.resultBytes = size

@@ -26,6 +26,7 @@ func (t *leaderTerm) handleStart(a *agent, m *wire.AttemptStarted, now time.Dura
 	if att == nil {
 		return
 	}
+
 	t.attempts.markDispatchAcked(att)
 	elapsed := min(max(0, job.Duration(m.ElapsedMillis)), job.MaxDuration).Duration()
 	t.markHandlerStarted(att, now-elapsed, now)
@@ -47,6 +48,7 @@ func (t *leaderTerm) handleProgress(a *agent, m *wire.Progress, now time.Duratio
 	if att == nil {
 		return
 	}
+
 	att.pendingProgress = &job.Progress{
 		Percent: m.Percent,
 		Step:    m.CurrentStep,
@@ -54,6 +56,7 @@ func (t *leaderTerm) handleProgress(a *agent, m *wire.Progress, now time.Duratio
 		Message: textutil.ValidUTF8Prefix(m.Message, maxFailureMessageBytes),
 		At:      t.scheduler.machine.Now(),
 	}
+
 	if att.progressRecordedAt == 0 || att.progressRecordedAt+minProgressCommitInterval <= now {
 		t.proposePendingProgress(att, now, fx)
 	} else {

@@ -38,6 +38,7 @@ func (t *leaderTerm) proposeLoop(ctx context.Context) {
 	// commands behind it, including small results and agent registrations.
 	propose := leader.WithRetryExceptDiskFull(t.scheduler.cfg.Propose, t.scheduler.cfg.Log)
 	items := make([]command.Item, 0, maxProposalItems)
+
 	for chanutil.Wait(ctx, t.proposalQueue.wakeup) {
 		batch = t.proposalQueue.takeAll(batch)
 		for part := range slices.Chunk(batch, maxProposalItems) {
@@ -45,6 +46,7 @@ func (t *leaderTerm) proposeLoop(ctx context.Context) {
 			for i := range part {
 				items = append(items, part[i].item)
 			}
+
 			results, err := propose(ctx, items...)
 			if ctx.Err() != nil {
 				return
@@ -59,18 +61,20 @@ func (t *leaderTerm) proposeLoop(ctx context.Context) {
 func (t *leaderTerm) runProposalCallbacks(ctx context.Context, part []pendingProposal, results []command.Result, err error) {
 	t.withLockThenRunEffects(ctx, func(fx *deferredEffects) {
 		for i := range part {
-			var r command.Result
+			var result command.Result
 			if err == nil {
-				r = results[i]
+				result = results[i]
 			}
+
 			err := err
-			if leader.IsDiskFull(r.Error()) {
+			if leader.IsDiskFull(result.Error()) {
 				// Treat a full disk as a failed proposal, so that the agent resends its report.
-				err = r.Err
-				r = command.Result{}
+				err = result.Err
+				result = command.Result{}
 			}
+
 			if part[i].onResult != nil {
-				part[i].onResult(r, err, fx)
+				part[i].onResult(result, err, fx)
 			}
 		}
 	})

@@ -48,18 +48,18 @@ func (li *limiters) addQueueClaims(s *dispatchConstraints) {
 	s.rateClaims = append(s.rateClaims, rateClaim{li.retainRateLimiter(key), 1, job.RateLimit{}, job.QueueWhenFull})
 }
 
-// countIfUnclaimed adds n to the unclaimed dispatches of r's queue, unless r claims the queue's limit.
-func (li *limiters) countIfUnclaimed(r tentativeCharge, n int) {
-	if r.constraints.claimsQueue() {
+// countIfUnclaimed adds n to the unclaimed dispatches of the charge's queue, unless it claims the queue's limit.
+func (li *limiters) countIfUnclaimed(charge tentativeCharge, n int) {
+	if charge.constraints.claimsQueue() {
 		return
 	}
 
-	if count := li.unclaimedDispatches[r.queue] + n; count == 0 {
-		delete(li.unclaimedDispatches, r.queue)
+	if count := li.unclaimedDispatches[charge.queue] + n; count == 0 {
+		delete(li.unclaimedDispatches, charge.queue)
 	} else {
-		li.unclaimedDispatches[r.queue] = count
+		li.unclaimedDispatches[charge.queue] = count
 	}
-	if sem := li.queueSemaphores[r.queue]; sem != nil {
+	if sem := li.queueSemaphores[charge.queue]; sem != nil {
 		sem.tentativeUnits += n
 		li.queueRecheck(&sem.dispatchBlocker)
 	}
@@ -83,11 +83,13 @@ func (tb *attemptTable) updateQueueClaims() {
 		}
 		att.constraints = li.moveActiveJob(att.constraints, k, att.slotFreed)
 	}
+
 	for _, h := range tb.heldJobs {
 		if isOutdated(h.constraints, h.group.queue) {
 			h.constraints = li.moveActiveJob(h.constraints, h.group, true)
 		}
 	}
+
 	for _, g := range tb.readyGroups.groups {
 		if isOutdated(g.constraints, g.key.queue) {
 			tb.readyGroups.renewConstraints(g)
@@ -99,18 +101,18 @@ func (tb *attemptTable) updateQueueClaims() {
 // Both may be nil. The job stays in its spread zone, which the two have in common.
 func (li *limiters) moveActiveJob(old *dispatchConstraints, k groupKey, slotFreed bool) *dispatchConstraints {
 	// Acquire first, so that the limiters and the tenant that both use keep their state.
-	s := li.retainConstraints(k)
-	if s != nil {
-		li.acquireUnits(s)
+	current := li.retainConstraints(k)
+	if current != nil {
+		li.acquireUnits(current)
 		if !slotFreed {
-			s.tenant.addInflight(1, li.clock.now())
+			current.tenant.addInflight(1, li.clock.now())
 		}
 	}
 
 	if old != nil {
 		li.releaseForAttempt(old, slotFreed, nil)
 	}
-	return s
+	return current
 }
 
 // renewConstraints gives a group the current constraints for its key.

@@ -66,21 +66,21 @@ func (qs *queueShares) shareOf(a *agent, queue model.Key, now time.Duration) *qu
 		}
 	}
 
-	s := a.shares.byQueue[queue]
-	if s == nil {
-		s = &queueShare{tenant: tenant{weight: qs.limiters.queueWeight(queue)}}
-		a.shares.byQueue[queue] = s
+	share := a.shares.byQueue[queue]
+	if share == nil {
+		share = &queueShare{tenant: tenant{weight: qs.limiters.queueWeight(queue)}}
+		a.shares.byQueue[queue] = share
 	}
-	s.updateUsage(now)
-	return s
+	share.updateUsage(now)
+	return share
 }
 
 // occupy counts one more job toward a queue's share.
 func (qs *queueShares) occupy(a *agent, queue model.Key) *queueShare {
-	s := qs.shareOf(a, queue, qs.clock.now())
-	s.inflight++
-	s.usage = max(s.usage, a.shares.minUsage) + minDispatchUsage/float64(s.weight)
-	return s
+	share := qs.shareOf(a, queue, qs.clock.now())
+	share.inflight++
+	share.usage = max(share.usage, a.shares.minUsage) + minDispatchUsage/float64(share.weight)
+	return share
 }
 
 // addTentative counts a proposed dispatch until removeTentative is called.
@@ -107,12 +107,12 @@ func (qs *queueShares) acquire(att *attempt) {
 		return
 	}
 
-	s := qs.occupy(att.agent, att.queue)
+	share := qs.occupy(att.agent, att.queue)
 	// A long job that took a slot that no other queue wanted must not count against its queue later.
 	// An agent has no class while a new leader loads its attempts, so its other queues are unknown.
 	att.uncontended = att.agent.class != nil && !att.agent.hasJobsOutside(att.queue)
 	if att.uncontended {
-		s.untimed++
+		share.untimed++
 	}
 }
 
@@ -131,24 +131,24 @@ func (qs *queueShares) release(att *attempt) {
 	}
 
 	now := qs.clock.now()
-	s := qs.shareOf(a, att.queue, now)
-	s.inflight--
+	share := qs.shareOf(a, att.queue, now)
+	share.inflight--
 	if att.isUntimed() {
-		s.untimed--
+		share.untimed--
 	}
 	if att.startsAfterReturns != 0 {
 		took := min(att.reportedRunTime, now-att.dispatchSentAt)
 		if !att.uncontended {
-			s.usage += took.Seconds() / float64(s.weight)
+			share.usage += took.Seconds() / float64(share.weight)
 		}
-		s.avgDuration = movingAverage(s.avgDuration, took)
+		share.avgDuration = movingAverage(share.avgDuration, took)
 	} else if att.dispatchSentAt > 0 {
-		s.avgDuration = movingAverage(s.avgDuration, max(0, now-att.dispatchSentAt))
+		share.avgDuration = movingAverage(share.avgDuration, max(0, now-att.dispatchSentAt))
 	}
 
 	// No queue is owed the time that this one has used.
 	if !a.hasJobsOutside(att.queue) {
-		a.shares.minUsage = max(a.shares.minUsage, s.usage)
+		a.shares.minUsage = max(a.shares.minUsage, share.usage)
 		if a.inflightJobs() == 1 {
 			a.shares = nil
 		}
@@ -197,10 +197,10 @@ func (qs *queueShares) nextGroupFor(a *agent) *readyGroup {
 			next := slotCandidate{group: g, job: g.firstJob()}
 			usage := 0.0
 			if a.shares != nil { // otherwise, no queue has used the agent
-				s := qs.shareOf(a, q.key, now)
-				next.rank = s.rank(0)
+				share := qs.shareOf(a, q.key, now)
+				next.rank = share.rank(0)
 				next.wouldPrefetch = !a.hasFreeSlot() && qs.credits.mayPrefetch(g.key.jobType, g.constraints)
-				usage = s.usage
+				usage = share.usage
 			}
 
 			if best.group == nil || next.job.Priority > best.job.Priority {
@@ -233,15 +233,16 @@ type slotCandidate struct {
 	wouldPrefetch bool
 }
 
-func (c *slotCandidate) before(o *slotCandidate) bool {
-	// A hold has a priority above all jobs, and older holds must go first.
-	sharesDecide := c.job.Priority == o.job.Priority && c.group.key.queue != o.group.key.queue && c.group.reservationSeq == 0
+func (c *slotCandidate) before(rival *slotCandidate) bool {
+	// A reservation has a priority above all jobs, and older reservations must go first.
+	sharesDecide := c.job.Priority == rival.job.Priority &&
+		c.group.key.queue != rival.group.key.queue && c.group.reservationSeq == 0
 	if !sharesDecide {
-		return c.job.Before(o.job)
+		return c.job.Before(rival.job)
 	}
 
-	own, other := c.rank, o.rank
-	if c.wouldPrefetch && o.wouldPrefetch {
+	own, other := c.rank, rival.rank
+	if c.wouldPrefetch && rival.wouldPrefetch {
 		// Prefetched jobs start in order, so rounds would divide the starts instead of the time.
 		own.round = other.round
 	}
@@ -251,8 +252,8 @@ func (c *slotCandidate) before(o *slotCandidate) bool {
 
 	// Queues tie until the agent has served them in this term. A lone job must not wait for a job of
 	// every backlog.
-	if x, y := c.group.jobWindow.Len(), o.group.jobWindow.Len(); x != y {
-		return x < y
+	if ownJobs, otherJobs := c.group.jobWindow.Len(), rival.group.jobWindow.Len(); ownJobs != otherJobs {
+		return ownJobs < otherJobs
 	}
-	return c.job.Before(o.job)
+	return c.job.Before(rival.job)
 }

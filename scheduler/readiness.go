@@ -20,37 +20,40 @@ func (t *leaderTerm) setHandlerStatuses(a *agent, report []wire.HandlerStatus) (
 	if len(report) == 0 && len(a.handlerStatuses) == 0 {
 		return nil
 	}
+
 	previous, withheld := a.handlerStatuses, a.withheldTypes()
 	a.handlerStatuses = map[string]*api.HandlerStatus{}
 	declared := declaredTypesOf(&a.registration)
-	for _, s := range report {
-		for _, typ := range s.Types {
-			if declared[typ] == "" {
+	for _, reported := range report {
+		for _, jobType := range reported.Types {
+			if declared[jobType] == "" {
 				continue
 			}
 			status := &api.HandlerStatus{
-				Type:       typ,
-				NotReady:   s.NotReady,
-				Cause:      s.Cause,
-				FailingFor: job.Duration(s.FailingMillis),
+				Type:       jobType,
+				NotReady:   reported.NotReady,
+				Cause:      reported.Cause,
+				FailingFor: job.Duration(reported.FailingMillis),
 			}
 			status.Since = t.scheduler.machine.Now().Add(-status.FailingFor)
-			if old := previous[typ]; old != nil && old.NotReady == s.NotReady {
+			if old := previous[jobType]; old != nil && old.NotReady == reported.NotReady {
 				status.Since = old.Since
 			}
-			a.handlerStatuses[typ] = status
+			a.handlerStatuses[jobType] = status
 		}
 	}
+
 	current := a.withheldTypes()
 	if a.class != nil && !slices.Equal(withheld, current) {
 		a.prefetchSuspended = true
 		t.placement.enableAgent(a)
 	}
+
 	if len(current) == 0 {
 		return nil
 	}
 	t.readyGroups.markAwaitedHandlers(a, declared)
-	return slices.DeleteFunc(current, func(typ string) bool { return !a.handlerStatuses[typ].JobsWaiting })
+	return slices.DeleteFunc(current, func(jobType string) bool { return !a.handlerStatuses[jobType].JobsWaiting })
 }
 
 // markAwaitedHandlers sets JobsWaiting for the handlers that may have pending jobs in the agent's queues.
@@ -62,9 +65,11 @@ func (rg *readyGroups) markAwaitedHandlers(a *agent, declared map[string]string)
 		queues[key] = true
 		spilled = spilled || rg.memoryBudget.spilledQueues[key] != nil
 	}
+
 	for _, s := range a.handlerStatuses {
 		s.JobsWaiting = spilled
 	}
+
 	mayHaveJobs := func(g *readyGroup) bool { return g.jobWindow.Len() > 0 || !g.jobWindow.HoldsAllJobs }
 	for r, groups := range rg.byRequirement {
 		if !queues[r.queue] {
@@ -96,14 +101,14 @@ func (a *agent) unreadyHandler(jobType string) *api.HandlerStatus {
 	return nil
 }
 
-func (a *agent) listHandlerStatuses() (list []api.HandlerStatus) {
+func (a *agent) listHandlerStatuses() (statuses []api.HandlerStatus) {
 	if !a.connected() || len(a.handlerStatuses) == 0 {
 		return nil
 	}
 	for _, typ := range slices.Sorted(maps.Keys(a.handlerStatuses)) {
-		list = append(list, *a.handlerStatuses[typ])
+		statuses = append(statuses, *a.handlerStatuses[typ])
 	}
-	return list
+	return statuses
 }
 
 // maxHandlerStatuses limits the result of HandlerStatuses for one namespace.
@@ -116,28 +121,31 @@ func (s *Scheduler) HandlerStatuses() map[string][]api.HandlerStatus {
 	if t == nil {
 		return nil
 	}
-	all := map[string][]api.HandlerStatus{}
+
+	byNamespace := map[string][]api.HandlerStatus{}
 	t.mu.Lock()
 	for _, a := range t.agents.byKey {
-		if list := a.listHandlerStatuses(); list != nil {
-			all[a.namespace] = append(all[a.namespace], list...)
+		if statuses := a.listHandlerStatuses(); statuses != nil {
+			byNamespace[a.namespace] = append(byNamespace[a.namespace], statuses...)
 		}
 	}
 	t.mu.Unlock()
-	for namespace, list := range all {
-		slices.SortFunc(list, func(a, b api.HandlerStatus) int {
+
+	for namespace, statuses := range byNamespace {
+		slices.SortFunc(statuses, func(a, b api.HandlerStatus) int {
 			return cmp.Or(urgencyOf(&b)-urgencyOf(&a), cmp.Compare(b.FailingFor, a.FailingFor), cmp.Compare(a.Type, b.Type))
 		})
+
 		seen := map[string]bool{}
-		all[namespace] = nil
-		for _, status := range list {
+		byNamespace[namespace] = nil
+		for _, status := range statuses {
 			if !seen[status.Type] && len(seen) < maxHandlerStatuses {
 				seen[status.Type] = true
-				all[namespace] = append(all[namespace], status)
+				byNamespace[namespace] = append(byNamespace[namespace], status)
 			}
 		}
 	}
-	return all
+	return byNamespace
 }
 
 func urgencyOf(s *api.HandlerStatus) int {

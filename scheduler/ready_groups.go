@@ -41,7 +41,7 @@ type readyGroups struct {
 	dispatchWakeup, refillWakeup chan struct{}
 }
 
-func newReadyGroups(cfg *matcherConfig, lim *limiters, dispatchKick chan struct{}) *readyGroups {
+func newReadyGroups(cfg *matcherConfig, lim *limiters, dispatchWakeup chan struct{}) *readyGroups {
 	return &readyGroups{
 		groups:         make(map[groupKey]*readyGroup),
 		byRequirement:  make(map[agentRequirement][]*readyGroup),
@@ -51,7 +51,7 @@ func newReadyGroups(cfg *matcherConfig, lim *limiters, dispatchKick chan struct{
 		memoryBudget:   newGroupBudget(cfg.maxGroupBytes),
 		limiters:       lim,
 		feedCursor:     cfg.feedCursor,
-		dispatchWakeup: dispatchKick,
+		dispatchWakeup: dispatchWakeup,
 		refillWakeup:   newWakeChannel(),
 	}
 }
@@ -183,14 +183,14 @@ func (rg *readyGroups) indexAndLinkGroup(g *readyGroup, r agentRequirement) {
 // to agent classes.
 func (rg *readyGroups) unindexGroup(g *readyGroup) {
 	r := g.agentRequirement
-	list := rg.byRequirement[r]
-	last := len(list) - 1
+	groups := rg.byRequirement[r]
+	last := len(groups) - 1
 	// The list is unordered, so the last group can fill the gap.
-	moved := list[last]
+	moved := groups[last]
 	moved.indexInRequirementList = g.indexInRequirementList
-	list[g.indexInRequirementList] = moved
-	list[last] = nil
-	rg.byRequirement[r] = list[:last]
+	groups[g.indexInRequirementList] = moved
+	groups[last] = nil
+	rg.byRequirement[r] = groups[:last]
 	if last == 0 {
 		delete(rg.byRequirement, r)
 	}
@@ -271,36 +271,37 @@ func (rg *readyGroups) removeGroup(g *readyGroup) {
 // getOrAddClass returns the class for agent a's queues and job types, without the withheld types. It
 // creates the class if needed.
 func (rg *readyGroups) getOrAddClass(a *model.Agent, withheld []string) *agentClass {
-	sig := classKeyOf(a) + "\n\n" + strings.Join(withheld, " ")
-	if c := rg.classesByKey[sig]; c != nil {
-		return c
+	key := classKeyOf(a) + "\n\n" + strings.Join(withheld, " ")
+	if class := rg.classesByKey[key]; class != nil {
+		return class
 	}
 
-	c := &agentClass{
-		classKey:       sig,
+	class := &agentClass{
+		classKey:       key,
 		servedQueues:   make(map[model.Key]struct{}),
 		servedHandlers: make(map[handlerKey]struct{}),
 	}
 	for _, q := range a.Queues {
-		c.servedQueues[model.KeyOf(a.Namespace, q)] = struct{}{}
+		class.servedQueues[model.KeyOf(a.Namespace, q)] = struct{}{}
 	}
 	for _, k := range handlerKeysOf(a) {
 		if !slices.Contains(withheld, k.jobType) {
-			c.servedHandlers[k] = struct{}{}
+			class.servedHandlers[k] = struct{}{}
 		}
 	}
 	if hasTypePatterns(a) {
-		c.declaredTypes = declaredTypesOf(a)
+		class.declaredTypes = declaredTypesOf(a)
 	}
 
-	rg.classesByKey[sig] = c
+	rg.classesByKey[key] = class
+	// Groups that no agent served were evicted earlier. Rescan the queues, because the new class may serve them.
 	if rg.memoryBudget.unservedGroupsSpilled {
-		for q := range c.servedQueues {
-			rg.memoryBudget.markQueueSpilled(q) // groups that no agent served were evicted earlier; rescan the queue, because the new class may serve them
+		for q := range class.servedQueues {
+			rg.memoryBudget.markQueueSpilled(q)
 		}
 	}
-	rg.forEachGroupOfClass(c, func(g *readyGroup) { rg.linkGroupToClass(g, c) })
-	return c
+	rg.forEachGroupOfClass(class, func(g *readyGroup) { rg.linkGroupToClass(g, class) })
+	return class
 }
 
 // addClassMember records that an agent has joined a class or pool. If the agent is the first
@@ -441,25 +442,25 @@ func (rg *readyGroups) anyDispatchableGroup(c *agentClass) *readyGroup {
 // the groups that no gate blocks, this is the group with the earliest job.
 func (rg *readyGroups) nextDispatchableGroup(q *classQueue) *readyGroup {
 	for len(q.readyLinks) > 0 {
-		l := q.readyLinks[0]
-		g := l.group
-		if l.fairQueue != nil {
-			g = rg.nextFairGroup(l.fairQueue)
+		link := q.readyLinks[0]
+		g := link.group
+		if link.fairQueue != nil {
+			g = rg.nextFairGroup(link.fairQueue)
 		} else if _, ok := g.jobWindow.Head(); !ok || !rg.passGatesOrBlock(g) {
 			g = nil
 		}
 		if g == nil {
-			q.readyLinks.remove(l)
+			q.readyLinks.remove(link)
 			continue
 		}
 
 		// Sort keys are updated lazily. A stale key is only ever too early, so the top link is the right one as
 		// soon as its key is current.
 		first := g.firstJob()
-		if first == l.sortKeyJob {
+		if first == link.sortKeyJob {
 			return g
 		}
-		q.readyLinks.setSortKey(l, first)
+		q.readyLinks.setSortKey(link, first)
 	}
 	return nil
 }

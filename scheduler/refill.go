@@ -55,16 +55,18 @@ func (gl *groupLoader) refillLoop(ctx context.Context) {
 		if len(groups) == 0 {
 			continue
 		}
+
 		// Flush once for all groups. There may be thousands of groups with only a few jobs each, so
 		// one flush per group would be too slow.
-		flushed := gl.store.Flush(ctx)
+		flushErr := gl.store.Flush(ctx)
 		for _, g := range groups {
-			if err := gl.fillWindow(ctx, g, flushed); err != nil {
+			if err := gl.fillWindow(ctx, g, flushErr); err != nil {
 				if ctx.Err() != nil {
 					return
 				}
 				// Do not end the term, because other groups can still be dispatched.
-				gl.log.ErrorContext(ctx, "cannot load pending jobs from the database", obs.Queue(string(g.key.queue)), obs.JobType(g.key.jobType), obs.Err(err))
+				gl.log.ErrorContext(ctx, "cannot load pending jobs from the database",
+					obs.Queue(string(g.key.queue)), obs.JobType(g.key.jobType), obs.Err(err))
 				if !ctxutil.Sleep(ctx, transientErrorRetryDelay) {
 					return
 				}
@@ -74,7 +76,7 @@ func (gl *groupLoader) refillLoop(ctx context.Context) {
 }
 
 // fillWindow reads a group's pending jobs, starting where the group's window ends, and adds them to
-// the window. The flushed argument is the error that the preceding flush returned.
+// the window. flushErr is the error that the preceding flush returned.
 //
 // The database lags behind the log, but three things keep the window accurate:
 //
@@ -85,13 +87,13 @@ func (gl *groupLoader) refillLoop(ctx context.Context) {
 //     or finished after the flush.
 //
 // ReadyJobs also caches the rows, because the state machine needs them to apply the dispatches.
-func (gl *groupLoader) fillWindow(ctx context.Context, g *readyGroup, flushed error) error {
+func (gl *groupLoader) fillWindow(ctx context.Context, g *readyGroup, flushErr error) error {
 	gl.mu.Lock()
 	after, limit := g.jobWindow.CoveredThrough, min(refillPageSize, max(1, g.jobWindow.Capacity()-g.jobWindow.Len()))
 	gl.mu.Unlock()
 
 	var rows []query.ReadyJob
-	err := flushed
+	err := flushErr
 	if err == nil {
 		rows, err = gl.readPendingJobs(ctx, g.key, after, limit)
 	}
@@ -107,12 +109,14 @@ func (gl *groupLoader) fillWindow(ctx context.Context, g *readyGroup, flushed er
 		// group arrives or the next agent connects.
 		return err
 	}
+
 	if g.jobWindow.CoveredThrough != after || g.jobWindow.HoldsAllJobs {
 		// Discard the jobs that were just read. The window changed during the query, so these jobs
 		// no longer continue from the end of the window.
 		gl.readyGroups.offerGroupToClasses(g)
 		return nil
 	}
+
 	entries, reached := make([]window.Job, 0, len(rows)), after
 	for _, row := range rows {
 		reached = windowJobOf(row)
@@ -124,6 +128,7 @@ func (gl *groupLoader) fillWindow(ctx context.Context, g *readyGroup, flushed er
 	for _, j := range late {
 		g.jobWindow.Add(j)
 	}
+
 	gl.readyGroups.offerGroupToClasses(g)
 	gl.readyGroups.removeIfUnused(g)
 	return nil
@@ -153,6 +158,6 @@ func windowJobOf(r query.ReadyJob) window.Job {
 		NeedsFreeSlot: r.NeedsFreeSlot,
 		AtMostOnce:    r.AtMostOnce,
 		Priority:      int8(r.Priority),
-		SizeKiB:       uint32(r.MemoryBytes >> 10), // 0 to 9; megabytes
+		SizeKiB:       uint32(r.MemoryBytes >> 10),
 	}
 }

@@ -27,13 +27,16 @@ func (t *leaderTerm) handleReject(a *agent, m *wire.Reject, now time.Duration, f
 			obs.Agent(a.id), obs.JobID(att.jobID), obs.Fence(att.fence))
 		return
 	}
+
 	a.returnedAttempts++
 	if !att.recalled {
 		t.rejectBackoffs.add(att, now)
+		// A busy agent that merely returns a job from its queue has not failed.
 		if !att.phase.acknowledged() || a.startedAttempts == 0 {
-			t.credits.recordDeliveryFailure(att, failureRejected, now) // not counted if a busy agent merely returns a job that it had queued
+			t.credits.recordDeliveryFailure(att, failureRejected, now)
 		}
 	}
+
 	reason := textutil.ValidUTF8Prefix(m.Reason, maxFailureMessageBytes)
 	if reason == "" {
 		reason = "the agent rejected the job"
@@ -52,14 +55,16 @@ func (li *limiters) refundRejected(att *attempt) (refunds []command.RateRefund) 
 	if !att.constraints.isRateLimited() || att.refundableDispatchAt == 0 {
 		return nil
 	}
-	for _, c := range att.constraints.rateClaims {
+
+	for _, claim := range att.constraints.rateClaims {
 		// Check the rate clock too, because log timestamps can repeat after the wall clock is set back.
-		isLatest := c.tentativeDispatches == 0 && li.store.RateLimiter(c.key).LastStartMicros == int64(att.refundableDispatchAt)*1000 &&
-			c.state.LastStartMicros <= li.rateClockOffsetMicros+att.dispatchSentAt.Microseconds()
-		if cost := c.costMicros(); cost > 0 && isLatest {
-			c.state.NextStartMicros -= cost
-			li.queueRecheck(&c.dispatchBlocker)
-			refunds = append(refunds, command.RateRefund{Key: c.key, Micros: cost})
+		isLatest := claim.tentativeDispatches == 0 &&
+			li.store.RateLimiter(claim.key).LastStartMicros == int64(att.refundableDispatchAt)*1000 &&
+			claim.state.LastStartMicros <= li.rateClockOffsetMicros+att.dispatchSentAt.Microseconds()
+		if cost := claim.costMicros(); cost > 0 && isLatest {
+			claim.state.NextStartMicros -= cost
+			li.queueRecheck(&claim.dispatchBlocker)
+			refunds = append(refunds, command.RateRefund{Key: claim.key, Micros: cost})
 		}
 	}
 	att.refundableDispatchAt = 0
@@ -98,54 +103,56 @@ type rejectBackoffs struct {
 
 // add starts a backoff during which the attempt's job is not offered to the attempt's agent.
 func (rb *rejectBackoffs) add(att *attempt, now time.Duration) {
-	av := rb.byJob[att.jobID]
-	if av == nil {
-		av = &rejectBackoff{jobID: att.jobID, untilByAgent: make(map[string]time.Duration)}
-		av.timer.Owner = av
-		rb.byJob[att.jobID] = av
+	backoff := rb.byJob[att.jobID]
+	if backoff == nil {
+		backoff = &rejectBackoff{jobID: att.jobID, untilByAgent: make(map[string]time.Duration)}
+		backoff.timer.Owner = backoff
+		rb.byJob[att.jobID] = backoff
 	}
-	backOff := min(minRejectBackoff<<min(av.rejectionCount, 10), maxRejectBackoff)
-	av.rejectionCount++
-	av.untilByAgent[att.agent.id] = now + backOff
+
+	delay := min(minRejectBackoff<<min(backoff.rejectionCount, 10), maxRejectBackoff)
+	backoff.rejectionCount++
+	backoff.untilByAgent[att.agent.id] = now + delay
 	// Keep the entry for a while after the backoff has ended. If the job is rejected again, the
 	// stored count makes the next backoff longer.
-	rb.timers.Set(&av.timer, now+2*maxRejectBackoff)
+	rb.timers.Set(&backoff.timer, now+2*maxRejectBackoff)
 }
 
 // parkJob sets a job aside for a while, because every available agent recently failed to accept it.
 // The job returns to its group as soon as the backoff of one of those agents ends. It returns after
 // minRejectBackoff at the latest, because a different agent may become free in the meantime.
 func (rb *rejectBackoffs) parkJob(g *readyGroup, j window.Job) {
-	av := rb.byJob[j.ID]
+	backoff := rb.byJob[j.ID]
 	now := rb.clock.now()
 	earliest := now + minRejectBackoff
-	for _, at := range av.untilByAgent {
-		if at > now {
-			earliest = min(earliest, at)
+	for _, until := range backoff.untilByAgent {
+		if until > now {
+			earliest = min(earliest, until)
 		}
 	}
-	av.parkedGroup = g
-	av.parkedJob = j
-	rb.timers.Set(&av.timer, earliest)
+
+	backoff.parkedGroup = g
+	backoff.parkedJob = j
+	rb.timers.Set(&backoff.timer, earliest)
 }
 
 // handleTimer runs when the timer of a job's backoff entry fires. If the job is parked (set aside
 // until a backoff ends), handleTimer returns it to its group for dispatch. Otherwise, it deletes
 // the entry.
-func (rb *rejectBackoffs) handleTimer(av *rejectBackoff, now time.Duration) {
-	if g := av.parkedGroup; g != nil {
-		av.parkedGroup = nil
-		rb.timers.Set(&av.timer, now+2*maxRejectBackoff)
-		rb.readyGroups.addToWindow(g, av.parkedJob)
+func (rb *rejectBackoffs) handleTimer(backoff *rejectBackoff, now time.Duration) {
+	if g := backoff.parkedGroup; g != nil {
+		backoff.parkedGroup = nil
+		rb.timers.Set(&backoff.timer, now+2*maxRejectBackoff)
+		rb.readyGroups.addToWindow(g, backoff.parkedJob)
 		return
 	}
-	delete(rb.byJob, av.jobID)
+	delete(rb.byJob, backoff.jobID)
 }
 
 // remove deletes a job's backoffs. It is called after an agent has run the job.
 func (rb *rejectBackoffs) remove(id job.ID) {
-	if av := rb.byJob[id]; av != nil {
-		rb.timers.Stop(&av.timer)
+	if backoff := rb.byJob[id]; backoff != nil {
+		rb.timers.Stop(&backoff.timer)
 		delete(rb.byJob, id)
 	}
 }

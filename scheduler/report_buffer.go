@@ -50,6 +50,7 @@ func (buf *reportProposer) handleCheckpoint(a *agent, m *wire.Checkpoint, fx *de
 	if att == nil || att.savingCheckpoint || !buf.fits(size) {
 		return
 	}
+
 	att.savingCheckpoint = true
 	buf.usedBytes += size
 	fx.queueProposal(&command.SaveCheckpoint{
@@ -63,6 +64,7 @@ func (buf *reportProposer) handleCheckpoint(a *agent, m *wire.Checkpoint, fx *de
 		if err != nil {
 			return
 		}
+
 		ack := wire.CheckpointAck{Job: m.Job, Fence: m.Fence, Seq: m.Seq}
 		if r.Err != nil {
 			ack.RejectionReason = r.Err.Message

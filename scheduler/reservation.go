@@ -47,6 +47,7 @@ func (c *semaphoreClaim) hasCapacityFor(g *readyGroup) bool {
 		if holder == g || limit > 0 && needed > limit {
 			break
 		}
+
 		if reserved := c.claimOf(holder.constraints); reserved.effectiveLimit() > 0 && !holder.plansDistantStart() {
 			needed += reserved.cappedUnits()
 			if limit == 0 || reserved.effectiveLimit() < limit {
@@ -64,18 +65,20 @@ func (c *rateClaim) earliestStartFor(g *readyGroup) int64 {
 	if len(c.reservations) == 0 || c.intervalMicros() == 0 {
 		return start
 	}
+
 	now := c.limiters.rateClockMicros()
 	for _, holder := range c.reservations {
 		if holder == g {
 			break
 		}
-		at, end := max(start, now), holder.plannedStartMicros+plannedStartGrace.Microseconds()
-		if holder.plannedStartMicros == 0 || end <= at {
+		earliest, protectedUntil := max(start, now), holder.plannedStartMicros+plannedStartGrace.Microseconds()
+		if holder.plannedStartMicros == 0 || protectedUntil <= earliest {
 			continue
 		}
-		next := max(c.state.NextStartMicros, at) + c.costMicros()
-		if reserved := c.claimOf(holder.constraints); reserved.intervalMicros() > 0 && next-reserved.burstSlackMicros() > max(holder.plannedStartMicros, at) {
-			start = end
+
+		next := max(c.state.NextStartMicros, earliest) + c.costMicros()
+		if reserved := c.claimOf(holder.constraints); reserved.intervalMicros() > 0 && next-reserved.burstSlackMicros() > max(holder.plannedStartMicros, earliest) {
+			start = protectedUntil
 		}
 	}
 	return start
@@ -99,7 +102,9 @@ func (g *readyGroup) plansDistantStart() bool {
 // applies to g's jobs.
 func (g *readyGroup) isOneOfSeveralRates(b *dispatchBlocker) bool {
 	l, ok := b.limiter.(*rateLimiter)
-	return ok && slices.ContainsFunc(g.constraints.rateClaims, func(c rateClaim) bool { return c.rateLimiter != l && c.intervalMicros() > 0 })
+	return ok && slices.ContainsFunc(g.constraints.rateClaims, func(c rateClaim) bool {
+		return c.rateLimiter != l && c.intervalMicros() > 0
+	})
 }
 
 // needsReservation reports whether g, which b is about to block, should place a reservation.
@@ -114,6 +119,7 @@ func (g *readyGroup) isDueForReservation() bool {
 	if g.reservationSeq != 0 || g.missedChances < missesBeforeReservation {
 		return false
 	}
+
 	first, ok := g.jobWindow.Head()
 	return ok && !slices.ContainsFunc(g.constraints.limitTenants, func(t *tenant) bool {
 		q := &t.limit.blockedGroups
@@ -145,9 +151,11 @@ func (li *limiters) stopWaiting(g *readyGroup) {
 			li.queueRecheck(b) // the next group may need fewer units
 		}
 	}
+
 	if g.reservationSeq == 0 {
 		return
 	}
+
 	g.reservationSeq = 0
 	g.plannedStartMicros = 0
 	g.awaitsSlotWithReservation = false
@@ -187,22 +195,24 @@ func (li *limiters) slowRateBlocker(g *readyGroup) *dispatchBlocker {
 	return nil
 }
 
-// evictStalledGroup finds a group that keeps units of s idle although it could not start with them,
+// evictStalledGroup finds a group that keeps units of sem idle although it could not start with them,
 // and moves it to the blocker that it really waits for. The candidates are the groups with reservations and
 // the first group in line. It reports whether it moved a group.
-func (rg *readyGroups) evictStalledGroup(s *semaphore) bool {
-	stalled := func(g *readyGroup) bool {
+func (rg *readyGroups) evictStalledGroup(sem *semaphore) bool {
+	isStalled := func(g *readyGroup) bool {
 		if b := rg.blockerFor(g); b != nil && b.limiter == nil {
-			return true
+			return true // a gate blocks the group
 		}
 		return rg.limiters.slowRateBlocker(g) != nil && (g.reservationSeq != 0 || !g.constraints.hasWhenFullPolicy)
 	}
-	g := s.blockedGroups.nextLink().group
-	if i := slices.IndexFunc(s.reservations, stalled); i >= 0 {
-		g = s.reservations[i]
-	} else if !stalled(g) {
+
+	g := sem.blockedGroups.nextLink().group
+	if i := slices.IndexFunc(sem.reservations, isStalled); i >= 0 {
+		g = sem.reservations[i]
+	} else if !isStalled(g) {
 		return false
 	}
+
 	g.missedChances = 0
 	rg.limiters.stopWaiting(g)
 	rg.offerGroupToClasses(g)

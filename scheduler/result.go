@@ -42,7 +42,9 @@ func (t *leaderTerm) handleResult(env wire.Envelope, res *wire.Result, now time.
 	if a != nil {
 		att = t.attempts.findOwnedByAgent(a, res.Job, res.Fence)
 	}
-	defer t.resultBacklogBytes.Add(-wireResultBytes(res)) // remove the result from the backlog; proposeFinish adds it back if it proposes the result
+
+	// The result leaves the backlog. If it is proposed, proposeFinish adds it again.
+	defer t.resultBacklogBytes.Add(-wireResultBytes(res))
 
 	switch {
 	case att == nil: // an acknowledgment was lost, or the attempt has ended without this result
@@ -86,7 +88,10 @@ func (t *leaderTerm) finishFromResult(att *attempt, res *wire.Result) *command.F
 
 	// The handler must run again to recreate any children that a restore has discarded. After a suspension, it does so anyway.
 	if res.HasChildren && !res.IsSuspension() && t.reportProposer.predatesRestore(res.Fence) {
-		e = ending{outcome: job.OutcomeSnoozed, failure: &job.Failure{Kind: "snoozed", Message: "a restore may have discarded the attempt's children"}}
+		e = ending{
+			outcome: job.OutcomeSnoozed,
+			failure: &job.Failure{Kind: "snoozed", Message: "a restore may have discarded the attempt's children"},
+		}
 	}
 
 	fin := t.outcomePolicy.decide(att, e)

@@ -39,7 +39,9 @@ type outcomeStore interface {
 
 // finishAfterFailure returns the FinishAttempt command for an attempt that its agent reported as failed or
 // timed out.
-func (op *outcomePolicy) finishAfterFailure(att *attempt, outcome job.Outcome, failure *job.Failure, retryAfter job.Duration) *command.FinishAttempt {
+func (op *outcomePolicy) finishAfterFailure(
+	att *attempt, outcome job.Outcome, failure *job.Failure, retryAfter job.Duration,
+) *command.FinishAttempt {
 	if op.awaitsDeployment(att, failure) {
 		delay := min(job.Duration(att.snoozeCount+1)*job.Second, maxPayloadSnoozeDelay)
 		return op.finishAsSnoozed(att, outcome, failure, jittered(delay, att.retryPolicy.NoJitter))
@@ -65,7 +67,9 @@ func (op *outcomePolicy) awaitsDeployment(att *attempt, failure *job.Failure) bo
 //
 // It applies retry.except but ignores retry.on. Otherwise, if retry.on listed only the handler's
 // own errors, a single interruption would fail the job permanently.
-func (op *outcomePolicy) finishAfterInterruption(att *attempt, outcome job.Outcome, failure *job.Failure, retryAfter job.Duration) *command.FinishAttempt {
+func (op *outcomePolicy) finishAfterInterruption(
+	att *attempt, outcome job.Outcome, failure *job.Failure, retryAfter job.Duration,
+) *command.FinishAttempt {
 	filter := job.Retry{Except: att.retryPolicy.Except}
 	return op.decideRetry(att, outcome, failure, filter.Allows(failure), retryAfter)
 }
@@ -79,7 +83,9 @@ func (op *outcomePolicy) finishAfterInterruption(att *attempt, outcome job.Outco
 //
 // While the type's circuit is open, a retryable failure snoozes the job instead of using an attempt, unless
 // the job must run at most once. If the failure must count, a circuit or a snooze rule only delays the retry.
-func (op *outcomePolicy) decideRetry(att *attempt, outcome job.Outcome, failure *job.Failure, passesFilters bool, retryAfter job.Duration) *command.FinishAttempt {
+func (op *outcomePolicy) decideRetry(
+	att *attempt, outcome job.Outcome, failure *job.Failure, passesFilters bool, retryAfter job.Duration,
+) *command.FinishAttempt {
 	// A job that is being cancelled will not run again, and its failure must not open a circuit.
 	if failure.Permanent || !passesFilters || att.cancelRequested {
 		return failJob(outcome, failure)
@@ -125,7 +131,9 @@ func (att *attempt) retryDelay(requested job.Duration) job.Duration {
 
 // retryOrFail counts the attempt as a failure. If the job has attempts left, it is retried after retryAfter,
 // or after its own backoff if retryAfter is zero.
-func (op *outcomePolicy) retryOrFail(att *attempt, outcome job.Outcome, failure *job.Failure, retryAfter job.Duration) *command.FinishAttempt {
+func (op *outcomePolicy) retryOrFail(
+	att *attempt, outcome job.Outcome, failure *job.Failure, retryAfter job.Duration,
+) *command.FinishAttempt {
 	if att.failureCount+1 >= att.maxAttempts {
 		return failJob(outcome, failure)
 	}
@@ -195,7 +203,9 @@ func (op *outcomePolicy) errorPolicyFor(att *attempt, failure *job.Failure) *job
 // finishAsSnoozed returns a FinishAttempt command that delays the job and does not count as a failure.
 // Once a job has been snoozed maxSnoozes times, each further snooze does count as a failure. This
 // keeps a job from being delayed forever without anyone noticing.
-func (op *outcomePolicy) finishAsSnoozed(att *attempt, outcomeOverLimit job.Outcome, failure *job.Failure, wait job.Duration) *command.FinishAttempt {
+func (op *outcomePolicy) finishAsSnoozed(
+	att *attempt, outcomeOverLimit job.Outcome, failure *job.Failure, wait job.Duration,
+) *command.FinishAttempt {
 	wait = min(max(wait, job.MinSnooze), job.MaxDuration)
 	if int64(att.snoozeCount) >= op.maxSnoozes {
 		limitFailure := *failure

@@ -114,12 +114,14 @@ func (s *Scheduler) Lead(ctx context.Context, number uint64) error {
 	t := newTerm(s, number)
 	t.sequencer.lastSeq = max(t.sequencer.lastSeq, s.lastMessageSeq)
 	defer func() { s.lastMessageSeq = t.sequencer.lastSeq }()
+
 	s.preTermMu.Lock()
 	for _, e := range s.preTermEnvelopes.take(time.Now()) {
 		t.pushToInbox([]wire.Envelope{e.envelope})
 	}
 	s.activeTerm.Store(t)
 	s.preTermMu.Unlock()
+
 	defer s.activeTerm.CompareAndSwap(t, nil)
 	return t.run(ctx)
 }
@@ -142,6 +144,8 @@ func (s *Scheduler) Deliver(envelopes []wire.Envelope) {
 		t.pushToInbox(envelopes)
 		return
 	}
+
+	// Check again under the lock, because Lead may have emptied the buffer in the meantime.
 	s.preTermMu.Lock()
 	defer s.preTermMu.Unlock()
 	if t := s.activeTerm.Load(); t != nil {

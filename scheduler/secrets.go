@@ -13,6 +13,7 @@ func (t *leaderTerm) decryptSecretsOrFail(att *attempt, row *model.Job, fx *defe
 	if len(row.Secrets) == 0 {
 		return nil, true
 	}
+
 	values, err := t.scheduler.cfg.SecretKeys.Values(t.scheduler.cfg.Machine, row.Namespace, row.Secrets...)
 	switch {
 	case err == nil:
@@ -20,7 +21,10 @@ func (t *leaderTerm) decryptSecretsOrFail(att *attempt, row *model.Job, fx *defe
 	case att.phase.mayHaveReachedAgent(): // an earlier copy of the dispatch may be running
 		t.finishAsLost(att, err.Error(), fx)
 	default:
-		failed := &wire.Result{Outcome: job.OutcomeFailed.String(), Error: &wire.Failure{Kind: secret.ErrorKind, Message: err.Error()}}
+		failed := &wire.Result{
+			Outcome: job.OutcomeFailed.String(),
+			Error:   &wire.Failure{Kind: secret.ErrorKind, Message: err.Error()},
+		}
 		t.proposeFinish(att, t.outcomePolicy.decide(att, endingOf(failed)), fx, nil)
 	}
 	return nil, false

@@ -55,35 +55,37 @@ type poolMembership struct {
 // matchSelectorInline tries to decide immediately whether an agent belongs to the pool c.
 //
 // It returns decided == false if the pool's selector is too complex to evaluate here, or if the
-// budget b runs out. The caller must then leave the decision to selectionLoop.
-func (c *agentClass) matchSelectorInline(a *agent, cache *selector.Cache, b *budget.Budget) (member, decided bool) {
+// budget runs out. The caller must then leave the decision to selectionLoop.
+func (c *agentClass) matchSelectorInline(a *agent, cache *selector.Cache, costBudget *budget.Budget) (member, decided bool) {
 	switch {
 	case !c.isPoolCandidate(a):
 		return false, true
 	case c.poolRequirement.selectorText == "":
 		return true, true
-	case !c.selectorIsSimple || c.evaluationQueued || b.Err() != nil:
+	case !c.selectorIsSimple || c.evaluationQueued || costBudget.Err() != nil:
 		return false, false
 	}
-	s, err := cache.ParseWithin(c.poolRequirement.selectorText, b)
-	member = err == nil && s.MatchesWithin(a.selectorInput(), b)
-	return member, b.Err() == nil
+
+	sel, err := cache.ParseWithin(c.poolRequirement.selectorText, costBudget)
+	member = err == nil && sel.MatchesWithin(a.selectorInput(), costBudget)
+	return member, costBudget.Err() == nil
 }
 
-// updateMembership decides whether the agent belongs to the pool c. If the pool's selector is too
+// updateMembership decides whether the agent belongs to the pool. If the pool's selector is too
 // expensive to evaluate here, selectionLoop makes the decision later.
-func (pl *placement) updateMembership(a *agent, c *agentClass, b *budget.Budget) {
-	if member, decided := c.matchSelectorInline(a, &pl.selectorCache, b); decided {
-		pl.setPoolMembership(a, c, member)
+func (pl *placement) updateMembership(a *agent, pool *agentClass, costBudget *budget.Budget) {
+	if member, decided := pool.matchSelectorInline(a, &pl.selectorCache, costBudget); decided {
+		pl.setPoolMembership(a, pool, member)
 		return
 	}
-	if !c.evaluateAllAgents {
-		if c.agentsToEvaluate == nil {
-			c.agentsToEvaluate = make(map[*agent]struct{})
+
+	if !pool.evaluateAllAgents {
+		if pool.agentsToEvaluate == nil {
+			pool.agentsToEvaluate = make(map[*agent]struct{})
 		}
-		c.agentsToEvaluate[a] = struct{}{}
+		pool.agentsToEvaluate[a] = struct{}{}
 	}
-	pl.queueSelectorEvaluation(c)
+	pl.queueSelectorEvaluation(pool)
 }
 
 // queueSelectorEvaluation hands a pool to selectionLoop.
@@ -115,11 +117,11 @@ func (pl *placement) selectionLoop(ctx context.Context, mu *sync.Mutex) {
 	for chanutil.Wait(ctx, pl.selectionWakeup) {
 		mu.Lock()
 		for len(pl.poolsAwaitingSelection) > 0 && ctx.Err() == nil {
-			r := pl.nextSelectionRound()
+			round := pl.nextSelectionRound()
 			mu.Unlock()
-			r.evaluate(ctx, &pl.selectorCache)
+			round.evaluate(ctx, &pl.selectorCache)
 			mu.Lock()
-			pl.finishSelectionRound(r)
+			pl.finishSelectionRound(round)
 		}
 		mu.Unlock()
 	}
@@ -127,23 +129,25 @@ func (pl *placement) selectionLoop(ctx context.Context, mu *sync.Mutex) {
 
 // nextSelectionRound takes the first waiting pool and the agents to evaluate for it.
 func (pl *placement) nextSelectionRound() *selectionRound {
-	c := pl.poolsAwaitingSelection[0]
+	pool := pl.poolsAwaitingSelection[0]
 	pl.poolsAwaitingSelection[0] = nil
 	pl.poolsAwaitingSelection = pl.poolsAwaitingSelection[1:]
-	r := &selectionRound{pool: c, compileOnly: c.selectorPhase == selectorNew}
-	candidates := c.agentsToEvaluate
-	if c.evaluateAllAgents {
-		candidates = pl.agentsByIndexKey[c.selectorIndexKey]
+
+	round := &selectionRound{pool: pool, compileOnly: pool.selectorPhase == selectorNew}
+	candidates := pool.agentsToEvaluate
+	if pool.evaluateAllAgents {
+		candidates = pl.agentsByIndexKey[pool.selectorIndexKey]
 	}
-	c.agentsToEvaluate = nil
-	c.evaluateAllAgents = false
+	pool.agentsToEvaluate = nil
+	pool.evaluateAllAgents = false
+
 	for a := range candidates {
-		if !c.closed && a.class != nil && c.isPoolCandidate(a) {
-			r.agents = append(r.agents, a)
-			r.agentSnapshots = append(r.agentSnapshots, selector.AgentAttributes{Agent: a.registrationSnapshot, Gauges: a.gauges})
+		if !pool.closed && a.class != nil && pool.isPoolCandidate(a) {
+			round.agents = append(round.agents, a)
+			round.agentSnapshots = append(round.agentSnapshots, selector.AgentAttributes{Agent: a.registrationSnapshot, Gauges: a.gauges})
 		}
 	}
-	return r
+	return round
 }
 
 // evaluate does the work of a round. It runs without the mutex. Once ctx is done, no further agent matches.
@@ -155,34 +159,38 @@ func (r *selectionRound) evaluate(ctx context.Context, cache *selector.Cache) {
 }
 
 // finishSelectionRound applies the results of a round.
-func (pl *placement) finishSelectionRound(r *selectionRound) {
-	c := r.pool
-	c.evaluationQueued = false
-	if c.closed {
+func (pl *placement) finishSelectionRound(round *selectionRound) {
+	pool := round.pool
+	pool.evaluationQueued = false
+	if pool.closed {
 		return
 	}
-	if r.compileOnly {
-		pl.initPool(c, r.selector, r.compileErr)
-		c.soleAgentMismatched = c.selectorIsInvalid
+
+	if round.compileOnly {
+		pl.initPool(pool, round.selector, round.compileErr)
+		pool.soleAgentMismatched = pool.selectorIsInvalid
 	} else {
-		c.selectorPhase = selectorEvaluated
+		pool.selectorPhase = selectorEvaluated
 	}
-	for i, a := range r.agents {
+
+	for i, a := range round.agents {
 		// The agent may have changed while the selector was being evaluated. Ignore the result if
 		// the agent is now disabled. Also ignore it if the agent has a new snapshot because it was
 		// enabled again. In that case, the selector will be evaluated again.
-		if a.class != nil && a.registrationSnapshot == r.agentSnapshots[i].Agent {
-			pl.setPoolMembership(a, c, r.matchResults[i])
-			c.soleAgentMismatched = !r.matchResults[i]
+		if a.class != nil && a.registrationSnapshot == round.agentSnapshots[i].Agent {
+			pl.setPoolMembership(a, pool, round.matchResults[i])
+			pool.soleAgentMismatched = !round.matchResults[i]
 		}
 	}
-	pl.updatePoolMemoryCharge(c)
-	pl.readyGroups.queueClassForMatching(c)
-	if len(c.agentsToEvaluate) > 0 {
-		pl.queueSelectorEvaluation(c)
+
+	pl.updatePoolMemoryCharge(pool)
+	pl.readyGroups.queueClassForMatching(pool)
+	if len(pool.agentsToEvaluate) > 0 {
+		pl.queueSelectorEvaluation(pool)
 	}
-	if c.poolRequirement.onlyAgentID != "" && c.soleAgentMismatched {
-		for _, g := range slices.Clone(pl.readyGroups.byRequirement[*c.poolRequirement]) {
+
+	if pool.poolRequirement.onlyAgentID != "" && pool.soleAgentMismatched {
+		for _, g := range slices.Clone(pl.readyGroups.byRequirement[*pool.poolRequirement]) {
 			pl.reindexGroup(g)
 		}
 	}

@@ -50,12 +50,12 @@ func (sq *messageSequencer) next(a *agent) uint64 {
 // nextAwaitingSeen returns the next sequence number for a message to the agent. Unlike the next
 // method, it also records that the agent is expected to confirm that it has seen this number.
 func (sq *messageSequencer) nextAwaitingSeen(a *agent, now time.Duration) uint64 {
-	n := sq.next(a)
+	seq := sq.next(a)
 	if a.seenSeqs.firstUnseenSeq == 0 {
-		a.seenSeqs.firstUnseenSeq = n
+		a.seenSeqs.firstUnseenSeq = seq
 		a.seenSeqs.unseenSince = now
 	}
-	return n
+	return seq
 }
 
 // highestIssued returns an upper bound on the sequence numbers that were sent to the agent.
@@ -74,14 +74,15 @@ func (sq *messageSequencer) skipPastSeenSeq(a *agent, seen uint64) {
 	if seen <= sq.highestIssued(a) {
 		return
 	}
+
 	a.seenSeqs.highestSeqBeyondSequencer = seen
-	n := sq.next(a)
+	seq := sq.next(a)
 	for _, att := range a.attempts {
 		if att.dispatchSeq != 0 {
-			att.dispatchSeq = n
+			att.dispatchSeq = seq
 		}
 	}
-	a.lease.offerWelcomeSeq = n
+	a.lease.offerWelcomeSeq = seq
 }
 
 // observeSeenAndCheckStalled records the highest sequence number that the agent has received, as

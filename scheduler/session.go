@@ -69,12 +69,14 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 		fx.closeSession(env, err)
 		return
 	}
+
 	row := agentRowFromHello(env)
 	_, alreadyKnown := t.agents.byKey[model.Key(env.Agent)]
 	a := t.getOrAddAgent(model.Key(env.Agent))
 	if !alreadyKnown && isNewProcess(&env) && t.isNewAgent(a.key) {
 		a.lease.resetForNewAgent(t.settings.Lease.Duration(), now)
 	}
+
 	if env.Reannounced && a.sessionID != "" && a.sessionID != env.Session {
 		// The agent may have replaced this session, so the announced list of attempts may be out of
 		// date. Report a replacement only if the other session is open. A session that is only
@@ -89,12 +91,14 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 	if a.connected() && a.sessionID != env.Session {
 		t.replaceSession(a, fx)
 	}
+
 	t.placement.disableAgent(a)
 	stored := t.agents.unannouncedRows[a.key]
 	delete(t.agents.unannouncedRows, a.key)
 	if a.session == sessionWelcomed && !a.registrationRejected {
 		stored = new(a.registration)
 	}
+
 	if a.sessionID != env.Session {
 		a.connectedAt = time.Now()
 	}
@@ -108,6 +112,7 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 	a.sentStopOrderIndex = 0
 	t.sequencer.skipPastSeenSeq(a, env.OpenSessionHello.HighestDispatchSeq)
 	a.twinSync = newTwinSync(env.OpenSessionHello)
+
 	renewedAt, leaseEnd := a.lease.renewedAt, a.lease.expiresAt
 	t.leases.renew(a, now)
 	first := a.registration.FirstSeenAt
@@ -128,6 +133,7 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 
 	drop := t.rebindAttemptsToSession(a, env, now, fx)
 	session := env.Session
+
 	if stored != nil && sameRegistration(stored, &a.registration) {
 		// The registration is unchanged, so nothing needs to be written. The session was only
 		// announced again because the leader changed or a link between nodes was lost.
@@ -142,6 +148,7 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 		})
 		return
 	}
+
 	t.proposeAgentRegistration(a, fx, func(err error, fx *deferredEffects) {
 		if err == nil || leader.IsDiskFull(err) && len(a.attempts) > 0 {
 			// If the disk is full, the registration was not written. Welcome the agent anyway if it
@@ -152,6 +159,7 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 			t.sendWelcome(a, env.Reannounced, drop, fx)
 			return
 		}
+
 		if a.lease.renewedAt == now {
 			// The agent was not welcomed, so undo the lease renewal that this connection caused. A
 			// failed reconnect must not extend the lease.
@@ -188,6 +196,7 @@ func (t *leaderTerm) proposeAgentRegistration(a *agent, fx *deferredEffects, don
 		if err == nil && r.Err != nil {
 			err = r.Err
 		}
+
 		if e, ok := errors.AsType[*job.Error](err); ok && e.Kind != job.Unknown && a.sessionID == session {
 			a.registrationRejected = true
 			// The registration was rejected, so the stored row still describes an earlier session.
@@ -200,6 +209,7 @@ func (t *leaderTerm) proposeAgentRegistration(a *agent, fx *deferredEffects, don
 				}, nil)
 			}
 		}
+
 		if a.hasOpenSession(session) {
 			done(err, fx)
 		}
@@ -264,34 +274,36 @@ func unknownSessionError() *wire.Error {
 }
 
 func agentRowFromHello(env wire.Envelope) model.Agent {
-	h := env.OpenSessionHello
-	queues := h.Queues
+	hello := env.OpenSessionHello
+	queues := hello.Queues
 	if len(queues) == 0 {
 		queues = []string{job.DefaultQueue}
 	}
+
 	status := job.AgentReady
-	if h.Draining {
+	if hello.Draining {
 		status = job.AgentDraining
 	}
+
 	namespace, id := model.Key(env.Agent).Split()
 	return model.Agent{
 		Namespace:    namespace,
 		ID:           id,
-		Name:         cmp.Or(h.Name, id),
-		Group:        h.Group,
-		Labels:       job.LabelsOf(h.Labels),
-		Capabilities: h.Capabilities,
+		Name:         cmp.Or(hello.Name, id),
+		Group:        hello.Group,
+		Labels:       job.LabelsOf(hello.Labels),
+		Capabilities: hello.Capabilities,
 		Queues:       queues,
-		Slots:        max(1, h.Slots),
-		Version:      h.AgentVersion,
-		TrustedCAs:   h.TrustedCAs,
+		Slots:        max(1, hello.Slots),
+		Version:      hello.AgentVersion,
+		TrustedCAs:   hello.TrustedCAs,
 		Identity:     env.Identity,
 		Status:       status,
 		Session:      env.Session,
-		Process:      h.Process,
+		Process:      hello.Process,
 		Node:         env.Node,
-		GeneratedID:  h.GeneratedID,
-		System:       h.System,
+		GeneratedID:  hello.GeneratedID,
+		System:       hello.System,
 		Address:      env.Address,
 	}
 }
@@ -338,21 +350,25 @@ func (t *leaderTerm) activateSession(a *agent, fx *deferredEffects) {
 	a.session = sessionWelcomed
 	a.seenSeqs.latestWelcomeSeq = a.lease.offerWelcomeSeq
 	a.lease.ackedHeartbeatAt = 0
+
 	now := t.clock.now()
 	for _, att := range a.attempts {
 		if att.dispatchSeq == 0 && att.phase != phaseUnsent {
-			att.dispatchSeq = t.sequencer.highestIssued(a) // an earlier leader sent the dispatch, so number it as if it were sent with this welcome
+			// An earlier leader sent the dispatch, so number it as if it were sent with this welcome.
+			att.dispatchSeq = t.sequencer.highestIssued(a)
 		}
 		if att.cancelRequested && att.phase != phaseUnsent {
 			t.sendCancel(att, now, fx) // the agent may hold even an attempt that appears to be lost in transit
 		}
 		t.sendIfUndelivered(att, now, fx)
 	}
+
 	t.sendTwin(a, fx)
 	t.sendStopOrderIfDue(a, fx)
 	if a.registrationRejected || a.registration.Status != job.AgentReady {
 		return
 	}
+
 	// Enable the agent only after the welcome is in the outbox. Otherwise, another goroutine could
 	// send a dispatch ahead of the welcome.
 	fx.afterUnlock = append(fx.afterUnlock, func(ctx context.Context) {
@@ -389,6 +405,7 @@ func (t *leaderTerm) handleBye(a *agent, fx *deferredEffects) {
 			t.revokeAttempt(att, "the agent left before it received the dispatch", fx)
 		}
 	}
+
 	a.byeReceived = true
 	a.idClaim.keptUntil = 0
 	t.placement.recheckStickyGroups(a)

@@ -193,6 +193,7 @@ func (g *readyGroup) estimateBytes() int {
 		}
 		return groupOverheadBytes + 3*(len(g.key.queue)+len(g.key.jobType))
 	}
+
 	// Multiply by 3, because the group's constraints are in memory three times: once encoded, once
 	// decoded, and once as the keys of limiters or of a pool.
 	n := groupOverheadBytes + 3*(len(g.key.constraintKey)+len(g.key.queue)+len(g.key.jobType)) + limitKeyOverheadBytes*(len(g.constraints.semaphoreClaims)+len(g.constraints.rateClaims))
@@ -209,13 +210,14 @@ func (rg *readyGroups) getGroupOrMarkSpilled(k groupKey) *readyGroup {
 	if g := rg.groups[k]; g != nil {
 		return g
 	}
+
 	// Spill the group if it does not fit in the memory budget. A group with a when_full policy may
 	// exceed its queue's share, as long as the total budget has space. The policy must be applied
 	// immediately, and that requires the group to be in memory.
-	b := &rg.memoryBudget
-	fits := b.hasRoomForGroup(k) || b.usedBytes < b.maxBytes && hasWhenFullPolicy(k)
+	memory := &rg.memoryBudget
+	fits := memory.hasRoomForGroup(k) || memory.usedBytes < memory.maxBytes && hasWhenFullPolicy(k)
 	if !fits && !rg.exemptFromBudget(k) {
-		b.markGroupSpilled(k)
+		memory.markGroupSpilled(k)
 		return nil
 	}
 	return rg.getOrAddGroup(k)
@@ -232,12 +234,13 @@ func hasWhenFullPolicy(k groupKey) bool {
 // loadGroups creates the groups for the stored pending jobs. If a group does not fit in the memory
 // budget, it is marked as spilled instead.
 func (gl *groupLoader) loadGroups(ctx context.Context) error {
-	var at query.ReadyGroup
+	var cursor query.ReadyGroup
 	for {
-		if found, err := gl.store.NextReadyGroup(ctx, &at); err != nil || !found {
+		if found, err := gl.store.NextReadyGroup(ctx, &cursor); err != nil || !found {
 			return err
 		}
-		if k := (groupKey{at.Queue, at.Type, at.ConstraintKey}); gl.budget.hasRoomForGroup(k) || gl.readyGroups.exemptFromBudget(k) {
+
+		if k := (groupKey{cursor.Queue, cursor.Type, cursor.ConstraintKey}); gl.budget.hasRoomForGroup(k) || gl.readyGroups.exemptFromBudget(k) {
 			gl.readyGroups.addGroup(&readyGroup{key: k, jobWindow: window.Window{CoveredThrough: window.BeforeFirst}})
 		} else {
 			gl.budget.markGroupSpilled(k)
@@ -258,12 +261,14 @@ func (gl *groupLoader) spillLoop(ctx context.Context) {
 				return
 			}
 		}
+
 		if err == nil {
 			err = gl.removeEmptyGroups(ctx)
 		}
 		if err != nil && ctx.Err() == nil {
 			gl.log.ErrorContext(ctx, "failed to read groups of pending jobs", obs.Err(err))
 		}
+
 		gl.mu.Lock()
 		gl.evictGroups()
 		gl.placement.idlePoolSweepThreshold = 0
@@ -281,32 +286,34 @@ func (gl *groupLoader) spillLoop(ctx context.Context) {
 // scanSpilledQueues loads the next page of job groups for each queue whose groups were evicted from
 // memory. It returns true if the caller can load another page immediately.
 func (gl *groupLoader) scanSpilledQueues(ctx context.Context) (more bool, err error) {
-	due, flush := make(map[model.Key]*spilledQueueReload), false
+	due, needsFlush := make(map[model.Key]*spilledQueueReload), false
 	gl.mu.Lock()
-	for queue, s := range gl.budget.spilledQueues {
-		if s.nextReloadPassAt > gl.clock.now() {
+	for queue, reload := range gl.budget.spilledQueues {
+		if reload.nextReloadPassAt > gl.clock.now() {
 			continue
 		}
-		s.waitingForMemory = !gl.budget.queueUsageBelowFreeFraction(queue, 1)
-		if s.waitingForMemory {
+		reload.waitingForMemory = !gl.budget.queueUsageBelowFreeFraction(queue, 1)
+		if reload.waitingForMemory {
 			continue
 		}
-		due[queue] = s
-		if s.cursor.Queue == "" {
-			s.needsRescan = false
-			flush = true
+		due[queue] = reload
+		if reload.cursor.Queue == "" {
+			reload.needsRescan = false
+			needsFlush = true
 		}
 	}
 	gl.mu.Unlock()
-	if flush {
+
+	if needsFlush {
 		// Flush the store so that this pass sees every job that has been spilled so far. Because
 		// needsRescan was just cleared, no later pass would look for a job that this pass missed.
 		if err := gl.store.Flush(ctx); err != nil {
 			return false, err
 		}
 	}
-	for queue, s := range due {
-		again, err := gl.scanSpilledQueue(ctx, queue, s)
+
+	for queue, reload := range due {
+		again, err := gl.scanSpilledQueue(ctx, queue, reload)
 		if err != nil {
 			return false, err
 		}
@@ -318,22 +325,22 @@ func (gl *groupLoader) scanSpilledQueues(ctx context.Context) (more bool, err er
 // scanSpilledQueue loads the next page of a queue's job groups from the database into memory. It
 // returns true if the caller can load another page immediately. It returns false if the scan has
 // finished or the memory budget is full.
-func (gl *groupLoader) scanSpilledQueue(ctx context.Context, queue model.Key, s *spilledQueueReload) (bool, error) {
+func (gl *groupLoader) scanSpilledQueue(ctx context.Context, queue model.Key, reload *spilledQueueReload) (bool, error) {
 	for range spillScanPageSize {
-		next := s.cursor
+		next := reload.cursor
 		next.Queue = queue
 		found, err := gl.store.NextReadyGroup(ctx, &next)
 		if err != nil {
 			return false, err
 		}
 		if !found || next.Queue != queue {
-			gl.finishSpillScan(queue, s)
+			gl.finishSpillScan(queue, reload)
 			return false, nil
 		}
 		if !gl.loadSpilledGroup(groupKey{queue, next.Type, next.ConstraintKey}) {
 			return false, nil
 		}
-		s.cursor = next
+		reload.cursor = next
 	}
 	return true, nil
 }
@@ -343,31 +350,34 @@ func (gl *groupLoader) scanSpilledQueue(ctx context.Context, queue model.Key, s 
 func (gl *groupLoader) loadSpilledGroup(k groupKey) bool {
 	gl.mu.Lock()
 	defer gl.mu.Unlock()
+
 	if gl.readyGroups.groups[k] != nil || k.constraintKey == "" && !gl.readyGroups.exemptFromBudget(k) {
 		return true
 	}
 	if k.constraintKey != "" && !gl.budget.queueUsageBelowFreeFraction(k.queue, 1) {
 		return false
 	}
-	gl.readyGroups.removeIfUnused(gl.readyGroups.getOrAddGroup(k)) // create the group, then drop it if its jobs were cancelled after the scan read them
+
+	// Create the group, and then drop it if its jobs were cancelled after the scan read them.
+	gl.readyGroups.removeIfUnused(gl.readyGroups.getOrAddGroup(k))
 	return true
 }
 
 // finishSpillScan ends a pass over a spilled queue. If the pass spent time waiting for evictions to
 // free memory, the next pass is delayed by the same amount of time. The delay limits the CPU time
 // spent on reloading jobs that stay blocked.
-func (gl *groupLoader) finishSpillScan(queue model.Key, s *spilledQueueReload) {
+func (gl *groupLoader) finishSpillScan(queue model.Key, reload *spilledQueueReload) {
 	gl.mu.Lock()
 	defer gl.mu.Unlock()
-	if !s.needsRescan {
+	if !reload.needsRescan {
 		delete(gl.budget.spilledQueues, queue)
 		return
 	}
-	if s.waitingForMemorySince != 0 {
-		s.nextReloadPassAt = 2*gl.clock.now() - s.waitingForMemorySince
+	if reload.waitingForMemorySince != 0 {
+		reload.nextReloadPassAt = 2*gl.clock.now() - reload.waitingForMemorySince
 	}
-	s.cursor = query.ReadyGroup{}
-	s.waitingForMemorySince = 0
+	reload.cursor = query.ReadyGroup{}
+	reload.waitingForMemorySince = 0
 }
 
 // evictGroups frees memory by spilling groups (removing them from memory). It acts only if a scan
@@ -378,18 +388,20 @@ func (gl *groupLoader) finishSpillScan(queue model.Key, s *spilledQueueReload) {
 // While the budget is exceeded, there is no grace period.
 func (gl *groupLoader) evictGroups() {
 	stalled := false
-	for _, s := range gl.budget.spilledQueues {
-		stalled = stalled || s.waitingForMemory
-		if s.waitingForMemory && s.waitingForMemorySince == 0 {
-			s.waitingForMemorySince = gl.clock.now()
+	for _, reload := range gl.budget.spilledQueues {
+		stalled = stalled || reload.waitingForMemory
+		if reload.waitingForMemory && reload.waitingForMemorySince == 0 {
+			reload.waitingForMemorySince = gl.clock.now()
 		}
 	}
+
 	// The budget can be exceeded even though each group fit when it was created, because a group's
 	// pool grows when more agents connect.
 	excess := gl.budget.usedBytes - gl.budget.maxBytes
 	if !stalled && excess <= 0 {
 		return
 	}
+
 	var victims []*readyGroup
 	for _, g := range gl.readyGroups.groups {
 		if g.key.constraintKey == "" || gl.budget.queueUsageBelowFreeFraction(g.key.queue, 2) || g.expectsJobs() {
@@ -398,6 +410,7 @@ func (gl *groupLoader) evictGroups() {
 		if c := gl.placement.pools[g.agentRequirement]; c != nil && c.evaluationQueued && c.selectorPhase != selectorEvaluated {
 			continue // the pool's members are not known yet
 		}
+
 		grace := runnableGroupGraceRounds
 		if g.isBlocked() {
 			grace = blockedGroupGraceRounds
@@ -411,6 +424,7 @@ func (gl *groupLoader) evictGroups() {
 			}
 		}
 	}
+
 	for _, g := range victims {
 		g.jobWindow.Clear()
 		gl.readyGroups.removeGroup(g)
@@ -434,23 +448,27 @@ func (gl *groupLoader) removeEmptyGroups(ctx context.Context) error {
 	if len(arrivals) == 0 {
 		return nil
 	}
+
 	if err := gl.store.Flush(ctx); err != nil {
 		return err
 	}
-	for g, before := range arrivals {
+
+	for g, arrivalsBefore := range arrivals {
 		gl.mu.Lock()
-		if g.arrivalCount != before {
+		if g.arrivalCount != arrivalsBefore {
 			gl.mu.Unlock()
 			continue // a new job has arrived, possibly after the flush, so check the group again next time
 		}
 		delete(gl.budget.possiblyEmptyGroups, g)
 		gl.mu.Unlock()
+
 		entries, err := gl.readPendingJobs(ctx, g.key, window.BeforeFirst, 1)
 		if err != nil {
 			return err
 		}
+
 		gl.mu.Lock()
-		if len(entries) == 0 && g.arrivalCount == before && !g.refilling {
+		if len(entries) == 0 && g.arrivalCount == arrivalsBefore && !g.refilling {
 			g.jobWindow.HoldsAllJobs = true
 			gl.readyGroups.removeIfUnused(g)
 		}

@@ -101,13 +101,13 @@ func (z *spreadZone) updatePoolEntry() {
 
 // forEachAvailable calls f with the entry of each agent that can accept another job.
 func (c *agentClass) forEachAvailable(f func(*agentHeapEntry)) {
-	for _, p := range c.availableAgents.entries {
-		if p.spreadZone == nil {
-			f(p)
+	for _, entry := range c.availableAgents.entries {
+		if entry.spreadZone == nil {
+			f(entry)
 			continue
 		}
-		for _, q := range p.spreadZone.availableAgents.entries {
-			f(q)
+		for _, member := range entry.spreadZone.availableAgents.entries {
+			f(member)
 		}
 	}
 }

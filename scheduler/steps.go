@@ -29,7 +29,8 @@ func (buf *reportProposer) handleStep(a *agent, m *wire.Step, policy *outcomePol
 		fx.sendToAgent(a, wire.Message{StepAck: ack})
 		return
 	}
-	c := &command.SaveStep{
+
+	save := &command.SaveStep{
 		Job:         m.Job,
 		Fence:       m.Fence,
 		Name:        m.Name,
@@ -40,21 +41,24 @@ func (buf *reportProposer) handleStep(a *agent, m *wire.Step, policy *outcomePol
 		Attempt:     m.Attempt,
 		OutputBytes: m.OutputBytes,
 	}
+
 	discardsOutput := false
 	if m.Error != nil {
 		row := buf.activeRow(att)
 		if row == nil {
 			return
 		}
-		policy.decideStepRetry(att, row, m, c)
+		policy.decideStepRetry(att, row, m, save)
 		discardsOutput = m.OutputBytes > row.Attempts[len(row.Attempts)-1].KeptOutputBytes
 	}
-	size := c.Msgsize()
+
+	size := save.Msgsize()
 	if !buf.fits(size) {
 		return
 	}
+
 	buf.usedBytes += size
-	fx.queueProposal(c, func(r command.Result, err error, fx *deferredEffects) {
+	fx.queueProposal(save, func(r command.Result, err error, fx *deferredEffects) {
 		buf.usedBytes -= size
 		switch {
 		case err != nil:
@@ -63,7 +67,7 @@ func (buf *reportProposer) handleStep(a *agent, m *wire.Step, policy *outcomePol
 			ack.Reject(r.Err)
 		case !buf.reportStep(att, buf.activeRow(att), ack):
 			return
-		case ack.Outcome != nil && c.Error == nil:
+		case ack.Outcome != nil && save.Error == nil:
 			ack.Outcome.Result = nil // the agent has it
 		case ack.Pending && discardsOutput: // clients discard output only between attempts
 			ack.Replay = true
@@ -88,16 +92,19 @@ func (buf *reportProposer) reportStep(att *attempt, row *model.Job, ack *wire.St
 	if row == nil {
 		return false
 	}
+
 	ack.CancelRequested = row.CancellationUndelivered()
 	if w, ok := model.FindWait(row.Steps, ack.Name); ok {
 		ack.ReportPending(w.Until, buf.store.Now())
 		return true
 	}
+
 	step, err := buf.store.JobStep(context.Background(), row, ack.Name)
 	if err != nil || step == nil || step.Number == 0 {
 		return false
 	}
 	ack.Outcome = new(wire.CompletedStepOf(step))
+
 	// A successful step has reset these counts.
 	att.failureCount = min(att.failureCount, row.Failures)
 	att.lostAttemptCount = min(att.lostAttemptCount, row.Lost)
@@ -107,12 +114,13 @@ func (buf *reportProposer) reportStep(att *attempt, row *model.Job, ack *wire.St
 
 // decideStepRetry completes the command for a failed step. The rules for a job's attempts apply, with the
 // step's own counts and options.
-func (op *outcomePolicy) decideStepRetry(att *attempt, row *model.Job, m *wire.Step, c *command.SaveStep) {
+func (op *outcomePolicy) decideStepRetry(att *attempt, row *model.Job, m *wire.Step, save *command.SaveStep) {
 	failure, retryAfter := failureFromWire(m.Error)
-	c.Error = failure
+	save.Error = failure
 	if failure.Kind == job.StepCancelledKind {
 		return
 	}
+
 	step := &attempt{fence: att.fence, jobType: att.jobType, queue: att.queue, agent: att.agent}
 	step.previousFence = att.previousFence
 	step.maxAttempts = cmp.Or(m.MaxAttempts, att.maxAttempts)
@@ -120,22 +128,24 @@ func (op *outcomePolicy) decideStepRetry(att *attempt, row *model.Job, m *wire.S
 	if len(m.Retry) > 0 {
 		step.retryPolicy, _ = model.ParseStepRetry(m.Retry) // the agent's node has validated it
 	}
-	if w, _ := model.FindWait(row.Steps, m.Name); w.Retry != nil {
-		step.failureCount = w.Retry.Failures
-		step.snoozeCount = w.Retry.Attempts - w.Retry.Failures
+	if wait, _ := model.FindWait(row.Steps, m.Name); wait.Retry != nil {
+		step.failureCount = wait.Retry.Failures
+		step.snoozeCount = wait.Retry.Attempts - wait.Retry.Failures
 		step.previousFence = cmp.Or(att.previousFence, att.fence) // a circuit counts each step once
 	}
+
 	var fin *command.FinishAttempt
 	if m.SnoozeMillis > 0 {
 		fin = op.finishAsSnoozed(step, job.OutcomeFailed, failure, job.Duration(m.SnoozeMillis))
 	} else {
 		fin = op.finishAfterFailure(step, job.OutcomeFailed, failure, retryAfter)
 	}
-	c.Error = fin.Error
+
+	save.Error = fin.Error
 	if fin.NextState.Waiting() {
-		c.RetryAt = cmp.Or(fin.RunAt, op.store.Now())
-		c.Snoozed = fin.Outcome == job.OutcomeSnoozed
-		c.ErrorPattern = model.NormalizeErrorMessage(failure.Message)
+		save.RetryAt = cmp.Or(fin.RunAt, op.store.Now())
+		save.Snoozed = fin.Outcome == job.OutcomeSnoozed
+		save.ErrorPattern = model.NormalizeErrorMessage(failure.Message)
 	}
 }
 
@@ -146,11 +156,14 @@ func (t *leaderTerm) handleChildrenChanged(e *model.Event, fx *deferredEffects) 
 		t.dueJobProcessor.expiryAlarm.wakeNoLaterThan(e.Time)
 		return
 	}
+
 	t.dueJobProcessor.expiryAlarm.wakeNoLaterThan(record.ExpiryOrNotifyTime(e.Row))
+
 	att := t.attempts.byJobID[e.Job]
 	if att == nil || att.fence != e.Row.Fence || t.reportProposer.predatesRestore(att.fence) {
 		return
 	}
+
 	ack := &wire.StepAck{Job: e.Job, Fence: att.fence, Name: e.Detail}
 	if t.reportProposer.reportStep(att, t.reportProposer.activeRow(att), ack) && ack.Outcome != nil {
 		fx.sendToAgent(att.agent, wire.Message{StepAck: ack})
@@ -158,36 +171,40 @@ func (t *leaderTerm) handleChildrenChanged(e *model.Event, fx *deferredEffects) 
 }
 
 // addSteps adds a job's parent and the progress of its earlier attempts to a dispatch.
-func addSteps(d *wire.Dispatch, row *model.Job, clock func() job.Time) {
+func addSteps(dispatch *wire.Dispatch, row *model.Job, clock func() job.Time) {
 	if row.Parent != nil {
-		d.Parent = row.Parent.Job
+		dispatch.Parent = row.Parent.Job
 	}
-	s := row.Steps
-	if s == nil {
+
+	steps := row.Steps
+	if steps == nil {
 		return
 	}
+
 	now := clock()
-	d.MoreSteps = s.More
-	for i := range s.Done {
-		d.CompletedSteps = append(d.CompletedSteps, wire.CompletedStepOf(&s.Done[i]))
+	dispatch.MoreSteps = steps.More
+	for i := range steps.Done {
+		dispatch.CompletedSteps = append(dispatch.CompletedSteps, wire.CompletedStepOf(&steps.Done[i]))
 	}
-	d.PendingWaits = model.AwaitedSteps(s)
-	for _, w := range slices.Concat(s.Waits, s.AbandonedWaits) {
-		if r := w.Retry; r != nil {
-			d.StepRetries = append(d.StepRetries, wire.StepRetry{
-				Name:            w.Step,
-				Attempts:        r.Attempts,
-				Epoch:           r.Epoch,
-				RemainingMillis: max(0, int64(w.Until.Sub(now))),
+	dispatch.PendingWaits = model.AwaitedSteps(steps)
+
+	for _, wait := range slices.Concat(steps.Waits, steps.AbandonedWaits) {
+		if retry := wait.Retry; retry != nil {
+			dispatch.StepRetries = append(dispatch.StepRetries, wire.StepRetry{
+				Name:            wait.Step,
+				Attempts:        retry.Attempts,
+				Epoch:           retry.Epoch,
+				RemainingMillis: max(0, int64(wait.Until.Sub(now))),
 			})
 		}
 	}
-	if s.Cleanup != nil {
-		d.CleanupMillis = int64(s.Cleanup.Timeout)
-		d.CancelRequested = row.CancellationUndelivered()
+
+	if steps.Cleanup != nil {
+		dispatch.CleanupMillis = int64(steps.Cleanup.Timeout)
+		dispatch.CancelRequested = row.CancellationUndelivered()
 	}
 	if row.Ledger != nil {
-		d.Epoch = row.Ledger.Epoch
-		d.MustReach = row.Ledger.MustReach
+		dispatch.Epoch = row.Ledger.Epoch
+		dispatch.MustReach = row.Ledger.MustReach
 	}
 }

@@ -53,27 +53,30 @@ func (a *agent) isGoneOrLeaving(pinned bool) bool {
 
 // stickyAgentEligible reports whether the agent that is assigned to a sticky key may run jobs with
 // the given requirement.
-func (pl *placement) stickyAgentEligible(s *stickyKeyState, r agentRequirement) bool {
-	namespace, _ := s.key.Split()
-	a := pl.agents.byKey[model.KeyOf(namespace, s.agentID)]
-	if a == nil || a.isGoneOrLeaving(r.pinnedVersion != "") {
+func (pl *placement) stickyAgentEligible(sticky *stickyKeyState, requirement agentRequirement) bool {
+	namespace, _ := sticky.key.Split()
+	a := pl.agents.byKey[model.KeyOf(namespace, sticky.agentID)]
+	if a == nil || a.isGoneOrLeaving(requirement.pinnedVersion != "") {
 		return false
 	}
-	_, queue := r.queue.Split()
-	if !a.registration.ServesVersion(queue, r.jobType, r.pinnedVersion) {
+
+	_, queue := requirement.queue.Split()
+	if !a.registration.ServesVersion(queue, requirement.jobType, requirement.pinnedVersion) {
 		return false
 	}
-	if selector.IsSimple(r.selectorText) {
-		b := budget.WithLimit(inlineSelectorCostLimit)
-		fits, err := pl.selectorCache.Parse(r.selectorText)
-		if matches := err == nil && fits.MatchesWithin(a.selectorInput(), b); b.Err() == nil {
+
+	if selector.IsSimple(requirement.selectorText) {
+		costBudget := budget.WithLimit(inlineSelectorCostLimit)
+		sel, err := pl.selectorCache.Parse(requirement.selectorText)
+		if matches := err == nil && sel.MatchesWithin(a.selectorInput(), costBudget); costBudget.Err() == nil {
 			return matches
 		}
 	}
+
 	// The selector is too expensive to evaluate here, so selectionLoop evaluates it later. Until
 	// then, assume that the agent matches, and let the jobs wait for this agent.
-	r.onlyAgentID = s.agentID
-	c := pl.pools[r]
+	requirement.onlyAgentID = sticky.agentID
+	c := pl.pools[requirement]
 	return c == nil || !c.soleAgentMismatched
 }
 
@@ -94,6 +97,7 @@ func (pl *placement) assignStickyKey(g *readyGroup, a *agent) {
 	if g.constraints == nil || g.constraints.stickyKey == nil || g.constraints.stickyKey.agentID == a.id {
 		return
 	}
+
 	g.constraints.stickyKey.agentID = a.id
 	for _, o := range slices.Clone(g.constraints.stickyKey.groups) {
 		pl.reindexGroup(o)
@@ -121,6 +125,7 @@ func (pl *placement) reindexGroup(g *readyGroup) {
 	if r == g.agentRequirement {
 		return
 	}
+
 	pl.readyGroups.limiters.stopWaiting(g)
 	g.removeReadyLinks()
 	g.classLinks = nil
@@ -134,9 +139,10 @@ func (pl *placement) stickyAgentID(row *model.Job) string {
 	if row.Placement == "" {
 		return ""
 	}
-	limits := pl.readyGroups.limiters.retainConstraints(k)
-	defer pl.readyGroups.limiters.unrefConstraints(limits)
-	if s := limits.stickyKey; s != nil && pl.stickyAgentEligible(s, requirementOf(k)) {
+
+	constraints := pl.readyGroups.limiters.retainConstraints(k)
+	defer pl.readyGroups.limiters.unrefConstraints(constraints)
+	if s := constraints.stickyKey; s != nil && pl.stickyAgentEligible(s, requirementOf(k)) {
 		return s.agentID
 	}
 	return ""

@@ -109,6 +109,7 @@ func (t *tenant) offsetIn(q *fairQueue) float64 {
 	if i := t.offsetIndex(q); i >= 0 {
 		return max(t.offsets[i].offset, q.virtualTime-t.usage)
 	}
+
 	start := max(q.virtualTime, q.newTenantTime)
 	if first := q.firstTenantLane(); first != nil {
 		start = max(start, first.virtualTime())
@@ -123,6 +124,7 @@ func (t *tenant) enter(q *fairQueue) float64 {
 		t.offsets[i].offset = offset
 		return offset
 	}
+
 	if len(t.offsets) == maxTenantOffsets {
 		t.offsets = slices.Delete(t.offsets, 0, 1)
 	}
@@ -159,6 +161,7 @@ func (li *limiters) unrefTenant(t *tenant) {
 	if t.refCount > 0 {
 		return
 	}
+
 	delete(li.tenants, t.tenantKey)
 	for _, o := range t.offsets {
 		q := o.fairQueue
@@ -179,35 +182,36 @@ func (li *limiters) tenantWeight(key tenantKey) int {
 	return 1
 }
 
-// retainLimitTenants fills in s.limitTenants.
-func (li *limiters) retainLimitTenants(s *dispatchConstraints) {
-	key := s.tenant.tenantKey
-	for _, c := range s.semaphoreClaims {
+// retainLimitTenants fills in constraints.limitTenants.
+func (li *limiters) retainLimitTenants(constraints *dispatchConstraints) {
+	key := constraints.tenant.tenantKey
+	for _, c := range constraints.semaphoreClaims {
 		key.limit = &c.dispatchBlocker
-		s.limitTenants = append(s.limitTenants, li.retainTenant(key))
+		constraints.limitTenants = append(constraints.limitTenants, li.retainTenant(key))
 	}
-	for _, c := range s.rateClaims {
+	for _, c := range constraints.rateClaims {
 		key.limit = &c.dispatchBlocker
-		s.limitTenants = append(s.limitTenants, li.retainTenant(key))
+		constraints.limitTenants = append(constraints.limitTenants, li.retainTenant(key))
 	}
 }
 
 // chargeTenants counts a dispatch from g in every fair queue that the group competes in. The
 // tenants' usage must be up to date.
 func (li *limiters) chargeTenants(g *readyGroup) {
-	s := g.constraints
+	constraints := g.constraints
 	if li.fairQueues[g.key.queue] {
 		for _, l := range g.classLinks {
-			s.tenant.advanceVirtualTime(l.class.fairQueueLink(g.key.queue).fairQueue)
+			constraints.tenant.advanceVirtualTime(l.class.fairQueueLink(g.key.queue).fairQueue)
 		}
-		s.tenant.usage += minDispatchUsage / float64(s.tenant.weight)
-		s.tenant.fixHeapPositions()
+		constraints.tenant.usage += minDispatchUsage / float64(constraints.tenant.weight)
+		constraints.tenant.fixHeapPositions()
 	}
-	for i, t := range s.limitTenants {
+
+	for i, t := range constraints.limitTenants {
 		t.advanceVirtualTime(&t.limit.blockedGroups)
 		cost := minDispatchUsage
-		if r := i - len(s.semaphoreClaims); r >= 0 {
-			cost = float64(s.rateClaims[r].unitsPerJob)
+		if r := i - len(constraints.semaphoreClaims); r >= 0 {
+			cost = float64(constraints.rateClaims[r].unitsPerJob)
 		}
 		t.usage += cost / float64(t.weight)
 		t.fixHeapPositions()

@@ -16,43 +16,49 @@ import (
 // 0 if no job in the queue has a fairness key.
 //
 // It returns job.ErrNotLeader if this node is not the leader.
-func (s *Scheduler) Tenants(queue model.Key, limit int) (statuses []api.TenantStatus, all int, err error) {
+func (s *Scheduler) Tenants(queue model.Key, limit int) (statuses []api.TenantStatus, total int, err error) {
 	t := s.termForRead()
 	if t == nil {
 		return nil, 0, job.ErrNotLeader
 	}
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !t.limiters.fairQueues[queue] {
 		return nil, 0, nil
 	}
-	by, prefetched := make(map[*tenant]*api.TenantStatus), t.attempts.prefetchedByTenant()
-	for key, x := range t.limiters.tenants {
+
+	byTenant, prefetched := make(map[*tenant]*api.TenantStatus), t.attempts.prefetchedByTenant()
+	for key, member := range t.limiters.tenants {
 		if key.queue == queue && key.limit == nil {
-			by[x] = &api.TenantStatus{
-				Tenant:  x.fairnessKey,
-				Weight:  x.weight,
-				Running: x.inflight - prefetched[x],
-				Waiting: prefetched[x],
+			byTenant[member] = &api.TenantStatus{
+				Tenant:  member.fairnessKey,
+				Weight:  member.weight,
+				Running: member.inflight - prefetched[member],
+				Waiting: prefetched[member],
 			}
 		}
 	}
 	for _, g := range t.readyGroups.groups {
-		if at := by[g.tenant()]; at != nil {
-			at.Waiting += g.jobWindow.Len()
-			at.WaitingIsLowerBound = at.WaitingIsLowerBound || !g.jobWindow.HoldsAllJobs
+		if status := byTenant[g.tenant()]; status != nil {
+			status.Waiting += g.jobWindow.Len()
+			status.WaitingIsLowerBound = status.WaitingIsLowerBound || !g.jobWindow.HoldsAllJobs
 		}
 	}
-	maps.DeleteFunc(by, func(_ *tenant, at *api.TenantStatus) bool { return at.Running == 0 && !tenantHasWaitingJobs(at) })
+	maps.DeleteFunc(byTenant, func(_ *tenant, status *api.TenantStatus) bool {
+		return status.Running == 0 && !tenantHasWaitingJobs(status)
+	})
+
 	// Each agent class has its own order. Use the class that the tenant entered last.
-	rank := func(x *tenant) tenantRank {
-		if len(x.offsets) == 0 {
-			return x.rank(-x.usage)
+	rank := func(member *tenant) tenantRank {
+		if len(member.offsets) == 0 {
+			return member.rank(-member.usage)
 		}
-		return x.rank(x.offsetIn(x.offsets[len(x.offsets)-1].fairQueue))
+		return member.rank(member.offsetIn(member.offsets[len(member.offsets)-1].fairQueue))
 	}
-	list := slices.SortedFunc(maps.Keys(by), func(a, b *tenant) int {
-		switch x, y := tenantHasWaitingJobs(by[a]), tenantHasWaitingJobs(by[b]); {
+
+	tenants := slices.SortedFunc(maps.Keys(byTenant), func(a, b *tenant) int {
+		switch x, y := tenantHasWaitingJobs(byTenant[a]), tenantHasWaitingJobs(byTenant[b]); {
 		case x && !y, x == y && rank(a).before(rank(b)):
 			return -1
 		case y && !x, x == y && rank(b).before(rank(a)):
@@ -60,13 +66,14 @@ func (s *Scheduler) Tenants(queue model.Key, limit int) (statuses []api.TenantSt
 		}
 		return strings.Compare(a.fairnessKey, b.fairnessKey)
 	})
-	if len(list) == 1 && list[0].fairnessKey == "" {
+
+	if len(tenants) == 1 && tenants[0].fairnessKey == "" {
 		return nil, 0, nil
 	}
-	for _, x := range list[:min(len(list), limit)] {
-		statuses = append(statuses, *by[x])
+	for _, member := range tenants[:min(len(tenants), limit)] {
+		statuses = append(statuses, *byTenant[member])
 	}
-	return statuses, len(list), nil
+	return statuses, len(tenants), nil
 }
 
 func tenantHasWaitingJobs(s *api.TenantStatus) bool { return s.Waiting > 0 || s.WaitingIsLowerBound }

@@ -103,7 +103,7 @@ func newTerm(s *Scheduler, number uint64) *leaderTerm {
 		expiryAlarm: wallClockAlarm{wakeup: newWakeChannel()},
 	}
 
-	m := newMatcher(matcherConfig{
+	matcher := newMatcher(matcherConfig{
 		store:               store,
 		clock:               t.clock,
 		feedCursor:          t.feedCursor,
@@ -114,18 +114,18 @@ func newTerm(s *Scheduler, number uint64) *leaderTerm {
 		maxGroupBytes:       cfg.MaxGroupBytes,
 		maxInflightBytes:    cfg.MaxInflightBytes,
 	})
-	t.matcher = m
-	t.readyGroups = m.readyGroups
-	t.gates = m.gates
-	t.limiters = m.limiters
-	t.placement = m.placement
-	t.credits = m.credits
-	t.rejectBackoffs = m.rejectBackoffs
-	t.outcomePolicy = outcomePolicy{store: store, circuits: &m.gates.circuits}
+	t.matcher = matcher
+	t.readyGroups = matcher.readyGroups
+	t.gates = matcher.gates
+	t.limiters = matcher.limiters
+	t.placement = matcher.placement
+	t.credits = matcher.credits
+	t.rejectBackoffs = matcher.rejectBackoffs
+	t.outcomePolicy = outcomePolicy{store: store, circuits: &matcher.gates.circuits}
 	t.setSettings(nil) // use the default settings until loadState reads the stored ones
 
 	t.leases = leaseManager{timers: t.timers}
-	t.attempts = newAttemptTable(t.timers, m)
+	t.attempts = newAttemptTable(t.timers, matcher)
 	t.reportProposer = &reportProposer{
 		maxBytes:               cfg.MaxPendingLogBytes,
 		attempts:               t.attempts,
@@ -140,12 +140,12 @@ func newTerm(s *Scheduler, number uint64) *leaderTerm {
 		clock:         t.clock,
 		log:           t.log,
 		refillCounter: s.metrics.windowRefills,
-		readyGroups:   m.readyGroups,
-		budget:        &m.readyGroups.memoryBudget,
-		placement:     m.placement,
+		readyGroups:   matcher.readyGroups,
+		budget:        &matcher.readyGroups.memoryBudget,
+		placement:     matcher.placement,
 		attempts:      t.attempts,
 	}
-	t.waitExplainer = waitExplainer{dispatchMatcher: m, store: store, agents: t.agents, attempts: t.attempts}
+	t.waitExplainer = waitExplainer{dispatchMatcher: matcher, store: store, agents: t.agents, attempts: t.attempts}
 	return t
 }
 
@@ -193,38 +193,43 @@ func (t *leaderTerm) run(ctx context.Context) error {
 // It gives every agent a fresh lease. It returns a subscription to the events that happen after the
 // loaded state.
 func (t *leaderTerm) loadState(ctx context.Context) (feedSubscription, error) {
-	m := t.scheduler.machine
+	machine := t.scheduler.machine
 	// Subscribe before flushing, so that no change is missed. The queries below see everything that
 	// was applied before the flush, and the subscription reports every event from here on. A change
 	// may therefore be seen twice, which is harmless.
-	last := m.LastEvent()
-	sub := m.Subscribe(last)
-	if err := m.Flush(ctx); err != nil {
+	last := machine.LastEvent()
+	sub := machine.Subscribe(last)
+	if err := machine.Flush(ctx); err != nil {
 		return nil, err
 	}
+
 	t.feedCursor.logIndex = last.Index
 	t.gates.circuits.termStart = job.Fence(last.Index)
-	t.setSettings(m.Settings())
+
+	t.setSettings(machine.Settings())
 	t.gates.clusterPaused = t.settings.Paused
-	t.delayDispatchAfterRestore(m.Settings())
+	t.delayDispatchAfterRestore(machine.Settings())
 	if err := t.blockLimitsAfterRestore(ctx); err != nil {
 		return nil, fmt.Errorf("read restored jobs: %w", err)
 	}
-	t.attempts.foreignRestoreIndex = m.Settings().ForeignRestoreIndex
-	t.reportProposer.restoreIndex = m.Settings().RestoreIndex
+	t.attempts.foreignRestoreIndex = machine.Settings().ForeignRestoreIndex
+	t.reportProposer.restoreIndex = machine.Settings().RestoreIndex
+
 	if t.scheduler.cfg.DiskFull != nil {
 		t.pollDiskSpace()
 	}
-	t.limiters.initRateClock(max(m.LastEntryTime(), m.Now()))
+
+	t.limiters.initRateClock(max(machine.LastEntryTime(), machine.Now()))
 	t.loadLimits()
-	for _, q := range m.Queues() {
+	for _, q := range machine.Queues() {
 		t.gates.setQueuePaused(q.Key(), q.Paused)
 	}
-	for _, row := range m.Types() {
+	for _, row := range machine.Types() {
 		t.gates.setTypePaused(row.Key(), row.Paused)
 		t.loadCircuit(row.Key())
 	}
-	for _, row := range m.Agents() {
+
+	for _, row := range machine.Agents() {
 		if row.Status == job.AgentLost {
 			continue
 		}
@@ -241,12 +246,13 @@ func (t *leaderTerm) loadState(ctx context.Context) (feedSubscription, error) {
 		}
 		t.agents.unannouncedRows[row.Key()] = row
 	}
-	if err := m.EachActiveJob(ctx, func(row *model.Job) error { return t.adoptAttempt(ctx, row) }); err != nil {
+	if err := machine.EachActiveJob(ctx, func(row *model.Job) error { return t.adoptAttempt(ctx, row) }); err != nil {
 		return nil, fmt.Errorf("read active jobs: %w", err)
 	}
 	if err := t.groupLoader.loadGroups(ctx); err != nil {
 		return nil, fmt.Errorf("read groups of pending jobs: %w", err)
 	}
+
 	t.loaded.Store(true)
 	return sub, nil
 }
@@ -257,11 +263,13 @@ func (t *leaderTerm) adoptAttempt(ctx context.Context, row *model.Job) (err erro
 		t.addHeldJob(row)
 		return nil
 	}
+
 	a := t.getOrAddAgent(row.AgentKey())
 	att := t.attempts.add(a, row)
 	if row.Attempts[len(row.Attempts)-1].Released { // timers fire once the term has loaded
 		t.timers.Set(&timerq.Timer{Owner: (*releasedAttempt)(att)}, t.clock.now())
 	}
+
 	if row.Attempts[len(row.Attempts)-1].HasLog {
 		att.acceptedLogSeq, err = t.scheduler.machine.LastLogLineSeq(ctx, row.ID, row.Fence)
 		if err != nil {
@@ -269,6 +277,7 @@ func (t *leaderTerm) adoptAttempt(ctx context.Context, row *model.Job) (err erro
 		}
 		att.committedLogSeq = att.acceptedLogSeq
 	}
+
 	if uint64(att.fence) > a.registration.SessionLogIndex {
 		// The attempt was dispatched after the agent's latest session began, so the dispatch may
 		// still be in transit on that session. The comparison works because a fencing token is a

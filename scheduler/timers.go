@@ -19,13 +19,14 @@ func (t *leaderTerm) timerLoop(ctx context.Context) {
 		case <-t.timers.WakeupChan():
 		case <-alarm.C:
 		}
+
 		var wait time.Duration
 		t.withLockThenRunEffects(ctx, func(fx *deferredEffects) {
 			now := t.clock.now()
-			for tm := t.timers.PopDue(now); tm != nil; tm = t.timers.PopDue(now) {
-				t.handleTimer(tm.Owner, now, fx)
+			for timer := t.timers.PopDue(now); timer != nil; timer = t.timers.PopDue(now) {
+				t.handleTimer(timer.Owner, now, fx)
 				// A handler that sets its timer to a past time must not keep this loop, and the lock, forever.
-				t.timers.PostponeIfDue(tm, now, time.Millisecond)
+				t.timers.PostponeIfDue(timer, now, time.Millisecond)
 			}
 			wait = t.timers.PrepareSleep(now)
 		})

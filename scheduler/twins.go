@@ -36,20 +36,22 @@ func (t *leaderTerm) sendTwin(a *agent, fx *deferredEffects) {
 	if !a.twinSync.subscribed || a.session != sessionWelcomed {
 		return
 	}
-	m := wire.Twin{}
+
+	twin := wire.Twin{}
 	if row := t.scheduler.machine.Twin(a.key); row != nil {
-		m.DesiredVersion = row.Desired.Version
-		m.Desired = row.Desired.State
-		m.Difference = row.Difference()
+		twin.DesiredVersion = row.Desired.Version
+		twin.Desired = row.Desired.State
+		twin.Difference = row.Difference()
 		if row.Desired.Version != 0 && row.ObservedVersion != row.Desired.Version {
 			a.twinSync.sentVersion = 0
 			a.twinSync.ackedVersion = 0
 		}
 	}
-	if m.DesiredVersion != a.twinSync.sentVersion {
-		a.twinSync.sentVersion = m.DesiredVersion
+
+	if twin.DesiredVersion != a.twinSync.sentVersion {
+		a.twinSync.sentVersion = twin.DesiredVersion
 		a.twinSync.ackOverdue = false
-		fx.sendToAgent(a, wire.Message{Twin: &m})
+		fx.sendToAgent(a, wire.Message{Twin: &twin})
 	}
 }
 
@@ -76,13 +78,15 @@ func (buf *reportProposer) handleTwinReport(a *agent, m *wire.Twin, fx *deferred
 	if a.twinSync.savingReport || !buf.fits(size) {
 		return
 	}
+
 	a.twinSync.savingReport = true
 	buf.usedBytes += size
 	session := a.sessionID
 	if size == 0 {
 		m.Reported = job.JSON("{}") // the agent sent no state, only the outcome of applying the desired state
 	}
-	c := &command.ChangeTwin{
+
+	change := &command.ChangeTwin{
 		Agents:             []model.Key{a.key},
 		Side:               model.TwinReported,
 		Patch:              m.Reported,
@@ -91,11 +95,13 @@ func (buf *reportProposer) handleTwinReport(a *agent, m *wire.Twin, fx *deferred
 		Error:              m.Error,
 		Session:            session,
 	}
-	fx.queueProposal(c, func(r command.Result, err error, fx *deferredEffects) {
+
+	fx.queueProposal(change, func(r command.Result, err error, fx *deferredEffects) {
 		buf.usedBytes -= size
 		if a.sessionID != session {
 			return // the agent resends the report in its new session
 		}
+
 		a.twinSync.savingReport = false
 		ack := wire.TwinAck{ReportSeq: m.ReportSeq}
 		switch {

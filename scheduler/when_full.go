@@ -62,20 +62,21 @@ func (wf *whenFullEnforcer) apply(g *readyGroup, l limiter, fx *deferredEffects)
 	if len(waiting) == 0 {
 		return
 	}
+
 	switch l := l.(type) {
 	case *rateLimiter:
 		if l.claimOf(g.constraints).whenFull == job.DropWhenFull {
 			wf.cancelWaitingJobs(g, waiting, "rate limit "+nameWithoutNamespace(l.key)+" was reached", fx)
 		}
 	case *semaphore:
-		c := l.claimOf(g.constraints)
-		switch c.whenFull {
+		claim := l.claimOf(g.constraints)
+		switch claim.whenFull {
 		case job.DropWhenFull:
 			wf.cancelWaitingJobs(g, waiting, "concurrency limit "+nameWithoutNamespace(l.key)+" was full", fx)
 		case job.KeepNewest:
-			wf.keepNewest(g, c, waiting, fx)
+			wf.keepNewest(g, claim, waiting, fx)
 		case job.CancelOldest:
-			wf.cancelOldest(g, c, waiting, fx)
+			wf.cancelOldest(g, claim, waiting, fx)
 		case job.QueueWhenFull:
 		}
 	}
@@ -125,13 +126,14 @@ func (wf *whenFullEnforcer) competingHolders(g *readyGroup, c *semaphoreClaim) [
 
 // keepNewest cancels all waiting jobs except the newest. If an even newer job is already running,
 // keepNewest cancels the newest waiting job too.
-func (wf *whenFullEnforcer) keepNewest(g *readyGroup, c *semaphoreClaim, waiting []job.ID, fx *deferredEffects) {
+func (wf *whenFullEnforcer) keepNewest(g *readyGroup, claim *semaphoreClaim, waiting []job.ID, fx *deferredEffects) {
 	newest := waiting[len(waiting)-1]
-	for _, h := range wf.competingHolders(g, c) {
+	for _, h := range wf.competingHolders(g, claim) {
 		newest = max(newest, h.jobID)
 	}
+
 	older := slices.DeleteFunc(waiting, func(id job.ID) bool { return id == newest })
-	wf.cancelWaitingJobs(g, older, fmt.Sprintf("superseded by job %d, because concurrency limit %s keeps only the newest waiting job", newest, nameWithoutNamespace(c.key)), fx)
+	wf.cancelWaitingJobs(g, older, fmt.Sprintf("superseded by job %d, because concurrency limit %s keeps only the newest waiting job", newest, nameWithoutNamespace(claim.key)), fx)
 }
 
 // cancelOldest gives the limit's units to the newest jobs, whether they are running or waiting, and
@@ -139,27 +141,28 @@ func (wf *whenFullEnforcer) keepNewest(g *readyGroup, c *semaphoreClaim, waiting
 //
 // A job's age is determined by its submission. A retry or snooze does not make a job
 // newer, so a requeued job never displaces a job that was submitted later.
-func (wf *whenFullEnforcer) cancelOldest(g *readyGroup, c *semaphoreClaim, waiting []job.ID, fx *deferredEffects) {
-	all := wf.competingHolders(g, c)
+func (wf *whenFullEnforcer) cancelOldest(g *readyGroup, claim *semaphoreClaim, waiting []job.ID, fx *deferredEffects) {
+	contenders := wf.competingHolders(g, claim)
 	for _, id := range waiting {
-		all = append(all, limitContender{jobID: id, units: c.unitsPerJob})
+		contenders = append(contenders, limitContender{jobID: id, units: claim.unitsPerJob})
 	}
-	slices.SortFunc(all, func(a, b limitContender) int { return cmp.Compare(b.jobID, a.jobID) })
-	reason := "displaced by a newer job under concurrency limit " + nameWithoutNamespace(c.key)
-	bound := c.effectiveLimit()
-	free, displacing := bound, false
-	for _, x := range all {
-		switch units := min(x.units, bound); {
+	slices.SortFunc(contenders, func(a, b limitContender) int { return cmp.Compare(b.jobID, a.jobID) })
+
+	reason := "displaced by a newer job under concurrency limit " + nameWithoutNamespace(claim.key)
+	limit := claim.effectiveLimit()
+	free, displacing := limit, false
+	for _, contender := range contenders {
+		switch units := min(contender.units, limit); {
 		case units <= free:
 			free -= units
-			displacing = displacing || x.attempt == nil
-		case x.attempt == nil:
-			wf.cancelWaitingJobs(g, []job.ID{x.jobID}, reason, fx)
+			displacing = displacing || contender.attempt == nil
+		case contender.attempt == nil:
+			wf.cancelWaitingJobs(g, []job.ID{contender.jobID}, reason, fx)
 		default:
 			free = 0 // this running job does not fit in the limit, so leave no units for older jobs
 			if displacing {
-				x.attempt.displacedByNewerJob = true
-				wf.proposeCancel(g, x.jobID, reason, fx)
+				contender.attempt.displacedByNewerJob = true
+				wf.proposeCancel(g, contender.jobID, reason, fx)
 			}
 		}
 	}
