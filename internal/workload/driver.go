@@ -71,7 +71,8 @@ func (d *Driver) Run(ctx context.Context, send func(context.Context, Request) er
 					return nil //nolint:nilerr // the load has ended
 				}
 
-				if err := send(context.WithoutCancel(ctx), Request{caller, first, n, due}); err != nil {
+				request := Request{Caller: caller, FirstJob: first, Jobs: n, Due: due}
+				if err := send(context.WithoutCancel(ctx), request); err != nil {
 					return err
 				}
 				d.acknowledged.Add(n)

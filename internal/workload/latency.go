@@ -44,5 +44,13 @@ func (h *Histogram) Take() Latency {
 	defer h.micros.Reset()
 
 	millis := func(percentile float64) float64 { return float64(h.micros.ValueAtQuantile(percentile)) / 1000 }
-	return Latency{h.name, h.micros.TotalCount(), millis(50), millis(90), millis(99), millis(99.9), millis(100)}
+	return Latency{
+		Name:  h.name,
+		Count: h.micros.TotalCount(),
+		P50:   millis(50),
+		P90:   millis(90),
+		P99:   millis(99),
+		P999:  millis(99.9),
+		Max:   millis(100),
+	}
 }
