@@ -130,7 +130,10 @@ func (a *agent) jobsBeyondSlots() int {
 // longer.
 func (a *agent) lessLoaded(b *agent) bool {
 	load, otherLoad := a.inflightJobs()*b.registration.Slots, b.inflightJobs()*a.registration.Slots
-	return load < otherLoad || load == otherLoad && a.lastDispatchSeq < b.lastDispatchSeq
+	if load != otherLoad {
+		return load < otherLoad
+	}
+	return a.lastDispatchSeq < b.lastDispatchSeq
 }
 
 // newEnvelope returns an empty envelope addressed to the agent's latest session.

@@ -145,7 +145,10 @@ func (cr *creditTracker) recordDeliverySuccess(a *agent) {
 // backoffAllows reports whether the agent's backoff permits another job.
 func (cr *creditTracker) backoffAllows(a *agent) bool {
 	b := &a.backoff
-	return b.maxUnstartedJobs == 0 || cr.clock.now() >= b.pausedUntil && a.inflightJobs() < a.startedAttempts+b.maxUnstartedJobs
+	if b.maxUnstartedJobs == 0 {
+		return true
+	}
+	return cr.clock.now() >= b.pausedUntil && a.inflightJobs() < a.startedAttempts+b.maxUnstartedJobs
 }
 
 // backoffStatus returns the status of the agent's backoff, or nil if it has not tripped.

@@ -42,10 +42,11 @@ func (s *Scheduler) AgentLoad(key model.Key) (api.AgentLoad, bool) {
 func (s *Scheduler) ActiveJobsOn(ctx context.Context, agents []model.Key) (ids []job.ID, err error) {
 	last := s.machine.LastEvent().Index
 	t := s.loadedTerm()
-	for ; t == nil || s.FeedIndex() < last; t = s.loadedTerm() {
+	for t == nil || s.FeedIndex() < last {
 		if !ctxutil.Sleep(ctx, time.Millisecond) {
 			return nil, context.Cause(ctx)
 		}
+		t = s.loadedTerm()
 	}
 
 	t.mu.Lock()

@@ -54,7 +54,8 @@ func (reg *agentRegistry) countMatching(f func(*agent) bool) (n int) {
 // serving returns the connected agents that serve a job's queue, type and pinned version.
 func (reg *agentRegistry) serving(row *model.Job) (agents []*agent) {
 	for _, a := range reg.byKey {
-		if a.connected() && a.namespace == row.Namespace && a.registration.ServesVersion(row.Queue, row.Type, row.PinnedVersion) {
+		isCandidate := a.connected() && a.namespace == row.Namespace
+		if isCandidate && a.registration.ServesVersion(row.Queue, row.Type, row.PinnedVersion) {
 			agents = append(agents, a)
 		}
 	}

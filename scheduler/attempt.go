@@ -179,7 +179,8 @@ func (t *leaderTerm) removeAttempt(att *attempt) {
 		return
 	}
 
-	switch a := att.agent; {
+	a := att.agent
+	switch {
 	case len(a.attempts) > 0:
 	case a.leaseExpired:
 		t.removeAgentIfGone(a)
@@ -233,6 +234,18 @@ func (t *leaderTerm) sendDispatch(att *attempt, row *model.Job, now time.Duratio
 	att.ackDeadline = now + t.settings.DispatchAckTimeout().Duration()
 	t.attempts.armDeadlineTimer(att)
 
+	dispatch := t.newDispatch(row)
+	dispatch.DispatchSeq = att.dispatchSeq
+	dispatch.StartWithinMillis = startWithinMillis
+	dispatch.Secrets = secrets
+	fx.sendToAgent(a, wire.Message{Dispatch: dispatch})
+	if att.cancelRequested {
+		t.sendCancel(att, now, fx)
+	}
+}
+
+// newDispatch returns a dispatch with the fields that come from the job's row.
+func (t *leaderTerm) newDispatch(row *model.Job) *wire.Dispatch {
 	d := &wire.Dispatch{
 		Job:               row.ID,
 		Fence:             row.Fence,
@@ -257,16 +270,10 @@ func (t *leaderTerm) sendDispatch(att *attempt, row *model.Job, now time.Duratio
 		FailureOf:         failedJobMessage(row.FailureOf),
 		SnoozeCount:       row.Snoozed,
 		Checkpoint:        row.CheckpointData(),
-		DispatchSeq:       att.dispatchSeq,
-		StartWithinMillis: startWithinMillis,
-		Secrets:           secrets,
 		HasKey:            row.Unique != nil || row.IdempotencyKey != "",
 	}
 	addSteps(d, row, t.scheduler.machine.Now)
-	fx.sendToAgent(a, wire.Message{Dispatch: d})
-	if att.cancelRequested {
-		t.sendCancel(att, now, fx)
-	}
+	return d
 }
 
 // failedJobMessage converts f, which may be nil, for a dispatch.
@@ -339,15 +346,18 @@ func (t *leaderTerm) resendDispatch(att *attempt, fx *deferredEffects) {
 // attempt's timeout.
 func (t *leaderTerm) markHandlerStarted(att *attempt, since, now time.Duration) {
 	att.advancePhase(onDequeuedAtAgent)
-	if att.startedAt == 0 {
-		att.startedAt = max(since, 1)
-		att.agent.startedAttempts++
-		t.credits.recordDeliverySuccess(att.agent)
-		t.credits.observeRunning(att, now-att.startedAt)
-		if att.attemptTimeout > 0 {
-			att.timeoutAt = max(att.startedAt+att.attemptTimeout, now) + t.settings.CancelGrace.Duration()
-			t.attempts.armDeadlineTimer(att)
-		}
+	if att.startedAt != 0 {
+		return
+	}
+
+	att.startedAt = max(since, 1) // zero would mean that it has not started
+	att.agent.startedAttempts++
+	t.credits.recordDeliverySuccess(att.agent)
+	t.credits.observeRunning(att, now-att.startedAt)
+
+	if att.attemptTimeout > 0 {
+		att.timeoutAt = max(att.startedAt+att.attemptTimeout, now) + t.settings.CancelGrace.Duration()
+		t.attempts.armDeadlineTimer(att)
 	}
 }
 
@@ -367,7 +377,8 @@ func (t *leaderTerm) handleAttemptDeadline(att *attempt, now time.Duration, fx *
 		case reached(att.cancelGraceDeadline):
 			t.dropOverdueAttempt(att, "the attempt was cancelled but did not stop within the grace period", fx)
 		case reached(att.timeoutAt):
-			t.dropOverdueAttempt(att, "the attempt exceeded its timeout of "+job.DurationOf(att.attemptTimeout).String()+" and the agent did not stop it", fx)
+			timeout := job.DurationOf(att.attemptTimeout).String()
+			t.dropOverdueAttempt(att, "the attempt exceeded its timeout of "+timeout+" and the agent did not stop it", fx)
 		case reached(att.ackDeadline) && att.phase == phaseLostInTransit:
 			att.ackDeadline = now + t.settings.DispatchAckTimeout().Duration()
 			if att.agent.session == sessionWelcomed { // otherwise, the dispatch is resent after the welcome
@@ -410,12 +421,7 @@ func (t *leaderTerm) proposeFinish(
 		fin.ErrorPattern = model.NormalizeErrorMessage(fin.Error.Message)
 	}
 	att.reportedRunTime = time.Duration(max(0, fin.RunMicros)) * time.Microsecond
-	runTime := time.Duration(-1)
-	if fin.RunMicros > 0 {
-		runTime = att.earlierRunTime + att.reportedRunTime
-	} else if att.dispatchSentAt > 0 && att.startsAfterReturns == 0 {
-		runTime = att.earlierRunTime + t.clock.now() - att.dispatchSentAt
-	}
+	runTime := t.totalRunTime(att, fin)
 
 	t.attempts.armDeadlineTimer(att)
 	t.attempts.freeSlot(att)
@@ -463,6 +469,18 @@ func (t *leaderTerm) proposeFinish(
 	})
 }
 
+// totalRunTime returns the run time of a finishing attempt and of the attempts that it continues. The result is
+// negative if that time is unknown.
+func (t *leaderTerm) totalRunTime(att *attempt, fin *command.FinishAttempt) time.Duration {
+	switch {
+	case fin.RunMicros > 0:
+		return att.earlierRunTime + att.reportedRunTime
+	case att.dispatchSentAt > 0 && att.startsAfterReturns == 0: // it was not prefetched
+		return att.earlierRunTime + t.clock.now() - att.dispatchSentAt
+	}
+	return -1
+}
+
 // revokeAttempt takes an attempt back from its agent. Use it only if the agent has not reported
 // that the attempt started.
 //
@@ -479,13 +497,15 @@ func (t *leaderTerm) revokeAttempt(att *attempt, reason string, fx *deferredEffe
 	mayRunTwice := att.phase.mayHaveReachedAgent() && att.maxAttempts == 1
 	// An agent that has sent a bye message has reported all the work that it started.
 	leftCleanly := att.agent.byeReceived && att.dispatchSessionID == att.agent.sessionID
-	if mayRunTwice || att.mayRunRemotely() && !leftCleanly {
+	mayStillRun := att.mayRunRemotely() && !leftCleanly
+	if mayRunTwice || mayStillRun {
 		t.finishAsLost(att, reason, fx)
 		return
 	}
 
 	t.sendDropOrder(att, reason, fx)
-	fin := t.outcomePolicy.decide(att, ending{outcome: job.OutcomeRevoked, failure: &job.Failure{Kind: "revoked", Message: reason}})
+	failure := &job.Failure{Kind: "revoked", Message: reason}
+	fin := t.outcomePolicy.decide(att, ending{outcome: job.OutcomeRevoked, failure: failure})
 	t.proposeFinish(att, fin, fx, nil)
 }
 

@@ -92,7 +92,8 @@ func (tb *attemptTable) add(a *agent, row *model.Job) *attempt {
 // the usage of the job's tenant and spread zone.
 func (tb *attemptTable) acquireConstraints(att *attempt, a *agent, row *model.Job) {
 	key := groupKeyOf(row)
-	if key.constraintKey == "" && len(tb.limiters.fairQueues) == 0 && !tb.limiters.declaredLimits.hasQueueLimits {
+	mayHaveConstraints := key.constraintKey != "" || len(tb.limiters.fairQueues) > 0 || tb.limiters.declaredLimits.hasQueueLimits
+	if !mayHaveConstraints {
 		return
 	}
 
@@ -125,8 +126,9 @@ func (tb *attemptTable) remove(att *attempt) bool {
 
 	a := att.agent
 	last := len(a.attempts) - 1
-	a.attempts[att.indexInAgentAttempts] = a.attempts[last]
-	a.attempts[att.indexInAgentAttempts].indexInAgentAttempts = att.indexInAgentAttempts
+	moved := a.attempts[last] // the list is unordered, so the last attempt can fill the gap
+	moved.indexInAgentAttempts = att.indexInAgentAttempts
+	a.attempts[att.indexInAgentAttempts] = moved
 	a.attempts[last] = nil
 	a.attempts = a.attempts[:last]
 
@@ -288,10 +290,11 @@ func (tb *attemptTable) semaphoreHolders(claim *semaphoreClaim) (holders []limit
 		if att.constraints == nil || att.cancelRequested || att.displacedByNewerJob {
 			continue
 		}
-		if i := slices.IndexFunc(att.constraints.semaphoreClaims, func(o semaphoreClaim) bool { return o.semaphore == claim.semaphore }); i >= 0 {
+		claims := att.constraints.semaphoreClaims
+		if i := slices.IndexFunc(claims, func(o semaphoreClaim) bool { return o.semaphore == claim.semaphore }); i >= 0 {
 			holders = append(holders, limitContender{
 				jobID:   att.jobID,
-				units:   att.constraints.semaphoreClaims[i].unitsPerJob,
+				units:   claims[i].unitsPerJob,
 				attempt: att,
 			})
 		}

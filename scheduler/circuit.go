@@ -53,14 +53,16 @@ type circuit struct {
 }
 
 func (c *circuit) shouldOpen(att *attempt) bool {
-	failures, streak := bits.OnesCount32(c.recent%(1<<circuitWindow)), bits.TrailingZeros32(^c.recent)
+	failures := bits.OnesCount32(c.recent % (1 << circuitWindow))
+	streak := bits.TrailingZeros32(^c.recent)
 	isLastChance := att.failureCount+1 >= att.maxAttempts && att.previousFence > c.lastSuccess
-	return failures >= circuitFailures || isLastChance && streak >= circuitStreak
+	return failures >= circuitFailures || (isLastChance && streak >= circuitStreak)
 }
 
 // hasFailedBefore reports whether the job has used an attempt, or was snoozed during an earlier outage.
 func (c *circuit) hasFailedBefore(att *attempt) bool {
-	return att.failureCount > 0 || att.snoozeCount > 0 && att.previousFence <= c.changedAt
+	wasSnoozedInOutage := att.snoozeCount > 0 && att.previousFence <= c.changedAt
+	return att.failureCount > 0 || wasSnoozedInOutage
 }
 
 // chooseProbe returns the group's newest job or a random one, with equal probability. The newest job gets
@@ -128,7 +130,8 @@ func (cb *circuitBreakers) setOpen(c *circuit, open bool, reason string) {
 }
 
 func (cb *circuitBreakers) recordSuccess(att *attempt) {
-	switch c := cb.find(att.queueAndType()); {
+	c := cb.find(att.queueAndType())
+	switch {
 	case c == nil, att.fence <= c.changedAt: // an attempt from before the outage does not prove a recovery
 	case c.open:
 		cb.setOpen(c, false, "a probe succeeded")
@@ -171,8 +174,11 @@ func (cb *circuitBreakers) recordFailure(att *attempt, failure *job.Failure) (in
 
 // loadCircuit adds or removes a type's circuit to match its definition.
 func (t *leaderTerm) loadCircuit(key model.Key) {
-	row, c := t.scheduler.machine.Type(key), t.gates.circuits.byType[key]
-	switch enabled := row != nil && row.CircuitBreaker; {
+	row := t.scheduler.machine.Type(key)
+	c := t.gates.circuits.byType[key]
+	enabled := row != nil && row.CircuitBreaker
+
+	switch {
 	case enabled && c == nil:
 		c = &circuit{
 			key:      key,
@@ -204,11 +210,12 @@ func (t *leaderTerm) handleCircuitTimer(c *circuit, now time.Duration, fx *defer
 			Command:   &command.SetCircuit{Name: name, Open: c.open, Reason: c.reason},
 		}
 		// Check again afterward, because the circuit may change while the command is in flight.
-		fx.proposals = append(fx.proposals, pendingProposal{item, func(command.Result, error, *deferredEffects) {
+		checkAgain := func(command.Result, error, *deferredEffects) {
 			if t.gates.circuits.byType[c.key] == c {
 				t.timers.Set(&c.timer, t.clock.now()+probeInterval)
 			}
-		}})
+		}
+		fx.proposals = append(fx.proposals, pendingProposal{item: item, onResult: checkAgain})
 	}
 
 	switch {

@@ -48,28 +48,14 @@ const leaderConfirmInterval = 10 * time.Millisecond
 // leaderConfirmQueue. One confirmation serves all the callbacks that were queued before it was
 // requested.
 func (t *leaderTerm) confirmLeadershipLoop(ctx context.Context) {
-	refused := false
 	for chanutil.Wait(ctx, t.leaderConfirmQueue.wakeup) {
 		t.mu.Lock()
 		waiting := t.leaderConfirmQueue.takeCallbacks()
 		t.mu.Unlock()
-		for len(waiting) > 0 && t.scheduler.cfg.ConfirmLeadership != nil {
-			err := t.scheduler.cfg.ConfirmLeadership(ctx, t.raftTerm)
-			if ctx.Err() != nil {
-				return
-			}
-			if err == nil {
-				break
-			}
-			if !refused {
-				refused = true
-				t.log.WarnContext(ctx, "cannot confirm leadership with a quorum; withholding responses to agents", obs.Count(len(waiting)), obs.Err(err))
-			}
-			if !ctxutil.Sleep(ctx, transientErrorRetryDelay) {
-				return
-			}
+		if !t.awaitConfirmation(ctx, len(waiting)) {
+			return
 		}
-		refused = false
+
 		t.withLockThenRunEffects(ctx, func(fx *deferredEffects) {
 			now := t.clock.now()
 			for _, f := range waiting {
@@ -79,6 +65,35 @@ func (t *leaderTerm) confirmLeadershipLoop(ctx context.Context) {
 
 		if t.scheduler.cfg.ConfirmLeadership != nil && !ctxutil.Sleep(ctx, leaderConfirmInterval) {
 			return
+		}
+	}
+}
+
+// awaitConfirmation retries until a quorum confirms this node's leadership, unless no responses are waiting. It
+// returns false if ctx is done.
+func (t *leaderTerm) awaitConfirmation(ctx context.Context, responses int) bool {
+	confirm := t.scheduler.cfg.ConfirmLeadership
+	if responses == 0 || confirm == nil {
+		return true
+	}
+
+	hasWarned := false
+	for {
+		err := confirm(ctx, t.raftTerm)
+		if ctx.Err() != nil {
+			return false
+		}
+		if err == nil {
+			return true
+		}
+
+		if !hasWarned {
+			hasWarned = true
+			t.log.WarnContext(ctx, "cannot confirm leadership with a quorum; withholding responses to agents",
+				obs.Count(responses), obs.Err(err))
+		}
+		if !ctxutil.Sleep(ctx, transientErrorRetryDelay) {
+			return false
 		}
 	}
 }

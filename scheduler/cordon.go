@@ -69,12 +69,12 @@ func (t *leaderTerm) sendStopOrderIfDue(a *agent, fx *deferredEffects) {
 	}
 
 	if !order.Immediate && a.inflightJobs()+a.finishingAttempts > 0 {
-		left := order.Deadline.Sub(t.scheduler.machine.Now()).Duration()
-		if order.Deadline == 0 || left > 0 {
-			if order.Deadline != 0 {
-				a.drainTimer.Owner = (*drainTimerOwner)(a)
-				t.timers.Set(&a.drainTimer, t.clock.now()+left)
-			}
+		if order.Deadline == 0 {
+			return
+		}
+		if left := order.Deadline.Sub(t.scheduler.machine.Now()).Duration(); left > 0 {
+			a.drainTimer.Owner = (*drainTimerOwner)(a)
+			t.timers.Set(&a.drainTimer, t.clock.now()+left)
 			return
 		}
 	}

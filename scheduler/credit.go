@@ -71,7 +71,10 @@ func (cr *creditTracker) availableCredit(a *agent) int {
 // constraints. If the agent has a free slot, any job is allowed. Otherwise the job would be
 // prefetched.
 func (cr *creditTracker) mayDispatchNow(a *agent, jobType string, constraints *dispatchConstraints, needsFreeSlot bool) bool {
-	return a.hasFreeSlot() || !needsFreeSlot && cr.mayPrefetch(jobType, constraints)
+	if a.hasFreeSlot() {
+		return true
+	}
+	return !needsFreeSlot && cr.mayPrefetch(jobType, constraints)
 }
 
 // updateAvailability updates the agent's position in the heaps of its class and pools after its
@@ -82,7 +85,8 @@ func (cr *creditTracker) updateAvailability(a *agent) {
 		return
 	}
 
-	if a.inflightJobs() >= a.maxInflightJobs() || !cr.backoffAllows(a) || cr.agentInflightBytesFull(a) {
+	hasCredit := a.inflightJobs() < a.maxInflightJobs() && cr.backoffAllows(a) && !cr.agentInflightBytesFull(a)
+	if !hasCredit {
 		class.availableAgents.remove(&a.classHeapEntry)
 		for _, entry := range a.poolHeapEntries {
 			entry.class.markUnavailable(entry)

@@ -146,7 +146,8 @@ func (t *leaderTerm) requeueIfStillPending(ctx context.Context, ids []job.ID) {
 			if ctx.Err() != nil {
 				return
 			}
-			switch row, err := t.scheduler.machine.Job(ctx, id); {
+			row, err := t.scheduler.machine.Job(ctx, id)
+			switch {
 			case err == nil && row.State == job.Pending:
 				t.withLockThenRunEffects(ctx, func(*deferredEffects) { t.readyGroups.addJob(row) })
 			case err != nil && !errors.Is(err, job.ErrJobNotFound):

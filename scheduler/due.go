@@ -161,7 +161,8 @@ func (p *dueJobProcessor) proposeDueWork(ctx context.Context, find dueWorkFinder
 func (p *dueJobProcessor) findDueJobs(ctx context.Context, now job.Time) (items []command.Item, next job.Time, err error) {
 	ids, next, err := p.machine.DueJobIDs(ctx, now, dueJobsPageSize)
 	for len(ids) > 0 {
-		n := p.machine.JobsFittingInCommand(ids[:min(len(ids), maxJobsPerReadyCommand)], 0, maxBytesPerReadyCommand)
+		page := ids[:min(len(ids), maxJobsPerReadyCommand)]
+		n := p.machine.JobsFittingInCommand(page, 0, maxBytesPerReadyCommand)
 		items = append(items, command.Item{Command: &command.MarkPending{Jobs: ids[:n:n]}})
 		ids = ids[n:]
 	}
@@ -178,7 +179,8 @@ func (p *dueJobProcessor) findExpiredJobs(ctx context.Context, now job.Time) (it
 			break
 		}
 
-		switch row, err := p.machine.Job(ctx, id); {
+		row, err := p.machine.Job(ctx, id)
+		switch {
 		case err != nil:
 			p.log.WarnContext(ctx, "cannot read job to check its expiry", obs.JobID(id), obs.Err(err))
 		case row.AwaitsFailureHandler():

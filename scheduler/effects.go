@@ -92,9 +92,12 @@ func (fx *deferredEffects) sendToAgent(a *agent, m wire.Message) {
 
 // sendToSession queues a message for the session that the given envelope is addressed to.
 func (fx *deferredEffects) sendToSession(address wire.Envelope, m wire.Message) {
-	if n := len(fx.envelopes); n > 0 && fx.envelopes[n-1].Session == address.Session && fx.envelopes[n-1].CloseSessionError == nil {
-		fx.envelopes[n-1].Messages = wire.AppendPooled(fx.envelopes[n-1].Messages, &m)
-		return
+	if n := len(fx.envelopes); n > 0 {
+		last := &fx.envelopes[n-1]
+		if last.Session == address.Session && last.CloseSessionError == nil {
+			last.Messages = wire.AppendPooled(last.Messages, &m)
+			return
+		}
 	}
 
 	if i, ok := fx.envelopeIndexBySession[address.Session]; ok {
@@ -131,5 +134,5 @@ func (fx *deferredEffects) closeSession(address wire.Envelope, cause *wire.Error
 //
 // The item has the default namespace, so c must not be a command that checks its namespace.
 func (fx *deferredEffects) queueProposal(c command.Command, done func(r command.Result, err error, fx *deferredEffects)) {
-	fx.proposals = append(fx.proposals, pendingProposal{command.Item{Command: c}, done})
+	fx.proposals = append(fx.proposals, pendingProposal{item: command.Item{Command: c}, onResult: done})
 }

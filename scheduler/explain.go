@@ -66,14 +66,17 @@ func (s *Scheduler) Explain(ctx context.Context, id job.ID) ([]WaitReason, error
 		return nil, job.ErrNotLeader
 	}
 	row, err := s.machine.Job(ctx, id)
-	if err == nil && row.State.Active() {
-		return t.explainActiveJob(id), nil
-	}
-	if err == nil && row.State == job.Scheduled && s.machine.Settings().Paused {
-		return []WaitReason{clusterPausedReason}, nil
-	}
-	if err != nil || row.State != job.Pending {
+	if err != nil {
 		return nil, err
+	}
+
+	switch {
+	case row.State.Active():
+		return t.explainActiveJob(id), nil
+	case row.State == job.Scheduled && s.machine.Settings().Paused:
+		return []WaitReason{clusterPausedReason}, nil
+	case row.State != job.Pending:
+		return nil, nil
 	}
 
 	matches, err := t.matchSelectorForExplain(ctx, row)
@@ -91,7 +94,8 @@ func (t *leaderTerm) explainActiveJob(id job.ID) []WaitReason {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
-	switch att := t.attempts.byJobID[id]; {
+	att := t.attempts.byJobID[id]
+	switch {
 	case att == nil:
 	case att.diskFullRejections.resultRejected:
 		return []WaitReason{{
@@ -157,7 +161,23 @@ func (ex *waitExplainer) explainPendingJob(row *model.Job, matches selectorMatch
 }
 
 // explainGates returns a reason for each gate that blocks a group, and for the first limit that does.
-func (ex *waitExplainer) explainGates(g *readyGroup) (reasons []WaitReason) {
+func (ex *waitExplainer) explainGates(g *readyGroup) []WaitReason {
+	reasons := append(ex.explainPauses(g), ex.explainRestoreDelays(g)...)
+
+	if blocker := ex.limiters.blockerFor(g); blocker != nil {
+		switch limit := blocker.limiter.(type) {
+		case *semaphore:
+			reasons = append(reasons, ex.explainSemaphore(limit))
+			reasons = append(reasons, ex.explainHeldJobs(limit)...)
+		case *rateLimiter:
+			reasons = append(reasons, ex.explainRateLimit(limit))
+		}
+	}
+	return reasons
+}
+
+// explainPauses returns a reason for each pause, full disk or open circuit that blocks a group.
+func (ex *waitExplainer) explainPauses(g *readyGroup) (reasons []WaitReason) {
 	addPause := func(kind api.ReasonKind, subject, key string, p *job.Pause) {
 		reasons = append(reasons, WaitReason{
 			Kind:  kind,
@@ -195,12 +215,22 @@ func (ex *waitExplainer) explainGates(g *readyGroup) (reasons []WaitReason) {
 		})
 	}
 	if t := ex.store.Type(g.key.typeKey()); t != nil && t.CircuitOpenedAt != 0 {
-		reasons = append(reasons, WaitReason{Kind: api.ReasonCircuitOpen, Text: "the circuit of type " + t.Name + " has been open since " + t.CircuitOpenedAt.String() + ", because most of its jobs failed: " + strings.Join(strings.Fields(t.CircuitError), " ")})
+		cause := strings.Join(strings.Fields(t.CircuitError), " ")
+		reasons = append(reasons, WaitReason{
+			Kind: api.ReasonCircuitOpen,
+			Text: "the circuit of type " + t.Name + " has been open since " + t.CircuitOpenedAt.String() +
+				", because most of its jobs failed: " + cause,
+		})
 	}
 
 	if l := ex.gates.pausedLimit(g.constraints); l != nil {
 		addPause(api.ReasonKeyPaused, "limit "+l.Key, l.Key, l.Paused)
 	}
+	return reasons
+}
+
+// explainRestoreDelays returns the reasons why a group waits for attempts from before a restore or recovery.
+func (ex *waitExplainer) explainRestoreDelays(g *readyGroup) (reasons []WaitReason) {
 	if until := ex.gates.restoreDelayEnd; until != 0 {
 		reasons = append(reasons, WaitReason{
 			Kind:  api.ReasonRestoreDelay,
@@ -224,15 +254,6 @@ func (ex *waitExplainer) explainGates(g *readyGroup) (reasons []WaitReason) {
 			Text: "jobs with a concurrency limit are on hold until " + until.String() +
 				", because an endpoint may still be running attempts from before the restore or recovery",
 		})
-	}
-	if b := ex.limiters.blockerFor(g); b != nil {
-		switch l := b.limiter.(type) {
-		case *semaphore:
-			reasons = append(reasons, ex.explainSemaphore(l))
-			reasons = append(reasons, ex.explainHeldJobs(l)...)
-		case *rateLimiter:
-			reasons = append(reasons, ex.explainRateLimit(l))
-		}
 	}
 	return reasons
 }
@@ -395,7 +416,14 @@ func (ex *waitExplainer) findAgentOrReasons(
 		}
 		return []WaitReason{{Kind: api.ReasonNoAgent, Text: text}}, nil
 	}
+	return ex.chooseAgentOrReasons(row, candidates, holder)
+}
 
+// chooseAgentOrReasons returns the candidate that would receive a job, or the reasons why each is unavailable.
+// If holder is not empty, it is the ID of the agent that owns the job's sticky key, and only that agent counts.
+func (ex *waitExplainer) chooseAgentOrReasons(
+	row *model.Job, candidates []*agent, holder string,
+) (agentReasons []WaitReason, free *agent) {
 	slices.SortFunc(candidates, func(a, b *agent) int {
 		// List draining agents last. They matter only if no other agent could run the job.
 		return cmp.Or(cmp.Compare(a.registration.Status, b.registration.Status), strings.Compare(a.id, b.id))
@@ -441,31 +469,42 @@ func (ex *waitExplainer) explainAgentUnavailable(a *agent, row *model.Job) (reas
 		constraints = g.constraints
 	}
 
-	switch backoff := ex.rejectBackoffs.byJob[row.ID]; {
-	case a.registration.PendingStop != nil && row.RestoresAgent != a.id:
-		return WaitReason{Kind: api.ReasonAgentDraining, Text: fmt.Sprintf("agent %s is not accepting new jobs because a %s was requested", a.id, a.registration.PendingStop.Action)}, false
-	case a.registration.CordonBlocks(row.PinnedVersion != "") && row.RestoresAgent != a.id:
-		return WaitReason{
-			Kind:  api.ReasonAgentCordoned,
-			Agent: a.id,
-			Text:  "agent " + a.id + " has been cordoned" + describePause(a.registration.Cordoned),
-			Until: a.registration.Cordoned.Until,
-		}, false
+	backoff := ex.rejectBackoffs.byJob[row.ID]
+	restoresAgent := row.RestoresAgent == a.id
+	needsFreeSlot := row.NeedsFreeSlot() || row.WasInterrupted()
+
+	switch {
+	case a.registration.PendingStop != nil && !restoresAgent:
+		reason.Kind = api.ReasonAgentDraining
+		reason.Text = fmt.Sprintf("agent %s is not accepting new jobs because a %s was requested",
+			a.id, a.registration.PendingStop.Action)
+	case a.registration.CordonBlocks(row.PinnedVersion != "") && !restoresAgent:
+		reason.Kind = api.ReasonAgentCordoned
+		reason.Agent = a.id
+		reason.Text = "agent " + a.id + " has been cordoned" + describePause(a.registration.Cordoned)
+		reason.Until = a.registration.Cordoned.Until
 	case a.registration.Status == job.AgentDraining:
-		return WaitReason{Kind: api.ReasonAgentDraining, Text: fmt.Sprintf("agent %s is draining and does not accept new jobs", a.id)}, false
+		reason.Kind = api.ReasonAgentDraining
+		reason.Text = fmt.Sprintf("agent %s is draining and does not accept new jobs", a.id)
 	case a.unreadyHandler(row.Type) != nil:
-		return WaitReason{Kind: api.ReasonAgentNotReady, Text: fmt.Sprintf("the handler on agent %s is not ready: %s", a.id, a.unreadyHandler(row.Type).Cause)}, false
+		reason.Kind = api.ReasonAgentNotReady
+		reason.Text = fmt.Sprintf("the handler on agent %s is not ready: %s", a.id, a.unreadyHandler(row.Type).Cause)
 	case backoff != nil && backoff.untilByAgent[a.id] > now:
 		retryIn := job.DurationOf(backoff.untilByAgent[a.id] - now).Duration().Round(time.Second)
-		return WaitReason{Kind: api.ReasonAgentRejected, Text: fmt.Sprintf("agent %s did not accept the job%s; the job can be offered to this agent again in %s", a.id, reasonSuffix(lastErrorOnAgent(row, a.id)), max(retryIn, time.Second))}, false
-	case ex.credits.availableCredit(a) > 0 && ex.credits.mayDispatchNow(a, row.Type, constraints, row.NeedsFreeSlot() || row.WasInterrupted()):
+		reason.Kind = api.ReasonAgentRejected
+		reason.Text = fmt.Sprintf("agent %s did not accept the job%s; the job can be offered to this agent again in %s",
+			a.id, reasonSuffix(lastErrorOnAgent(row, a.id)), max(retryIn, time.Second))
+	case ex.credits.availableCredit(a) > 0 && ex.credits.mayDispatchNow(a, row.Type, constraints, needsFreeSlot):
 		return WaitReason{}, true
 	case ex.credits.backoffStatus(a) != nil:
-		return WaitReason{Kind: api.ReasonAgentThrottled, Text: fmt.Sprintf("dispatch to agent %s is throttled because the agent repeatedly failed to accept jobs", a.id)}, false
+		reason.Kind = api.ReasonAgentThrottled
+		reason.Text = fmt.Sprintf("dispatch to agent %s is throttled because the agent repeatedly failed to accept jobs", a.id)
+	default:
+		reason.Kind = api.ReasonAgentBusy
+		reason.Text = fmt.Sprintf("agent %s is busy: it has %s and %s",
+			a.id, textutil.FormatCount(a.inflightJobs(), "job"), textutil.FormatCount(a.registration.Slots, "slot"))
 	}
-
-	text := fmt.Sprintf("agent %s is busy: it has %s and %s", a.id, textutil.FormatCount(a.inflightJobs(), "job"), textutil.FormatCount(a.registration.Slots, "slot"))
-	return WaitReason{Kind: api.ReasonAgentBusy, Text: text}, false
+	return reason, false
 }
 
 // lastErrorOnAgent returns the error message of the job's latest failed attempt on the agent, or
@@ -509,7 +548,8 @@ func ExplainMissingHandler(agents []*model.Agent, namespace string, spec *model.
 	var types []string
 	handled, connected := false, 0
 	for _, a := range agents {
-		if a.Namespace != namespace || a.Status != job.AgentReady && a.Status != job.AgentDraining {
+		isConnected := a.Status == job.AgentReady || a.Status == job.AgentDraining
+		if a.Namespace != namespace || !isConnected {
 			continue
 		}
 		if a.Serves(spec.Queue, spec.Type) {
@@ -528,7 +568,8 @@ func ExplainMissingHandler(agents []*model.Agent, namespace string, spec *model.
 	case handled:
 		return fmt.Sprintf("connected agents handle job type %s, but none of them serves queue %s", spec.Type, spec.Queue)
 	}
-	return fmt.Sprintf("no connected agent handles jobs of type %s%s", spec.Type, cmp.Or(builtinhint.Suffix(spec.Type), textutil.DidYouMean(spec.Type, types)))
+	hint := cmp.Or(builtinhint.Suffix(spec.Type), textutil.DidYouMean(spec.Type, types))
+	return fmt.Sprintf("no connected agent handles jobs of type %s%s", spec.Type, hint)
 }
 
 // ExplainUnmatchedSelector returns a message if connected agents serve a job's type and queue, but none

@@ -134,9 +134,11 @@ func (l *tenantLane) removeFromTenant() {
 		return
 	}
 
-	t, last := l.tenant, len(l.tenant.lanes)-1
-	t.lanes[l.positionInTenantLanes-1] = t.lanes[last]
-	t.lanes[l.positionInTenantLanes-1].positionInTenantLanes = l.positionInTenantLanes
+	t := l.tenant
+	last := len(t.lanes) - 1
+	moved := t.lanes[last] // the list is unordered, so the last lane can fill the gap
+	moved.positionInTenantLanes = l.positionInTenantLanes
+	t.lanes[l.positionInTenantLanes-1] = moved
 	t.lanes[last] = nil
 	t.lanes = t.lanes[:last]
 	l.positionInTenantLanes = 0

@@ -73,7 +73,8 @@ func (t *leaderTerm) loadMissingJobRows(ctx context.Context, events []model.Even
 		if !lacksJobRow(e) {
 			continue
 		}
-		switch row, err := t.scheduler.machine.Job(ctx, e.Job); {
+		row, err := t.scheduler.machine.Job(ctx, e.Job)
+		switch {
 		case errors.Is(err, job.ErrJobNotFound): // the job has since been deleted
 		case err != nil && e.Type == job.JobDispatched:
 			return nil, fmt.Errorf("read dispatched job %d: %w", e.Job, err)
@@ -142,14 +143,20 @@ func (t *leaderTerm) handleFeedEvent(events []model.Event, i int, now time.Durat
 	default:
 	}
 
-	if e.Subject.Kind != job.KindJob {
-		return
+	if e.Subject.Kind == job.KindJob {
+		t.handleJobEvent(events, i, now, fx)
 	}
+}
+
+// handleJobEvent updates the groups and attempts for events[i], which reports the state of a job.
+func (t *leaderTerm) handleJobEvent(events []model.Event, i int, now time.Duration, fx *deferredEffects) {
+	e := &events[i]
 	t.dueJobProcessor.watchFailure(e)
 
 	// These events can change a job's group or its place in the group. A job that is still pending is added again
 	// below.
-	mayHaveMoved := e.Type == job.JobChanged || e.Type == job.JobCancelRequested || e.Type == job.JobMerged && e.Row != nil
+	wasMerged := e.Type == job.JobMerged && e.Row != nil
+	mayHaveMoved := e.Type == job.JobChanged || e.Type == job.JobCancelRequested || wasMerged
 	if mayHaveMoved {
 		k := groupKeyOfEvent(e)
 		k.queue = e.Subject.KeyFor(cmp.Or(e.FromQueue, e.Queue))

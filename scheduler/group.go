@@ -18,7 +18,7 @@ type groupKey struct {
 }
 
 func groupKeyOf(j *model.Job) groupKey {
-	return groupKey{j.QueueKey(), j.Type, j.ConstraintKey()}
+	return groupKey{queue: j.QueueKey(), jobType: j.Type, constraintKey: j.ConstraintKey()}
 }
 
 // readyGroup is the set of pending jobs with the same groupKey.
@@ -164,8 +164,8 @@ func (g *readyGroup) isServedByName() bool {
 func (g *readyGroup) clearLargeWindowIfUnserved() {
 	jobs := g.jobWindow.Len()
 	crowded := jobs > maxUnservedWindowJobs && g.jobWindow.Usage.TotalJobs > window.MaxCapacity
-	tooLarge := crowded || jobs > 0 && g.jobWindow.SharedUsageOverBudget()
-	if tooLarge && !g.hasAgents() {
+	overBudget := jobs > 0 && g.jobWindow.SharedUsageOverBudget()
+	if (crowded || overBudget) && !g.hasAgents() {
 		g.jobWindow.Clear()
 	}
 }

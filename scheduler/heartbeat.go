@@ -22,8 +22,10 @@ const recordStartAfter = time.Second
 func (t *leaderTerm) handleHeartbeat(env wire.Envelope, heartbeat *wire.Heartbeat, now time.Duration, fx *deferredEffects) {
 	a := t.agents.byKey[model.Key(env.Agent)]
 	if a == nil || !a.hasOpenSession(env.Session) {
-		if row := t.agents.unannouncedRows[model.Key(env.Agent)]; row != nil && row.Session == env.Session && !row.Status.Offline() {
-			return // the heartbeat arrived before the session was announced to this new leader
+		row := t.agents.unannouncedRows[model.Key(env.Agent)]
+		awaitsAnnouncement := row != nil && row.Session == env.Session && !row.Status.Offline()
+		if awaitsAnnouncement {
+			return // the agent's node has not announced the session to this new leader yet
 		}
 		fx.closeSession(env, unknownSessionError())
 		return
@@ -49,21 +51,7 @@ func (t *leaderTerm) handleHeartbeat(env wire.Envelope, heartbeat *wire.Heartbea
 
 	drop := t.reconcileAssignedAttempts(a, heartbeat.AssignedAttempts, heartbeat.UnackedResults, now, fx)
 	a.seenSeqs.seenSeq = heartbeat.HighestDispatchSeq
-	for _, att := range a.attempts {
-		att.expiresIfUnlistedAt = 0 // a heartbeat renews even the attempts that it does not list (a hello does not), because their dispatch may be in transit
-		switch {
-		case att.awaitResultUntil > now, !t.attempts.provenMissingFromAgent(att, heartbeat.HighestDispatchSeq):
-		case t.finishIfOverdue(att, fx):
-		case att.phase.acknowledged():
-			t.backOffAfterDeliveryFailure(att, failureLost, now)
-			t.finishAsLost(att, att.explainMissing("the agent no longer has the attempt"), fx)
-		case att.dispatchSessionID == a.sessionID && att.ackDeadline != 0:
-			att.advancePhase(onUnlisted)
-		default:
-			t.backOffAfterDeliveryFailure(att, failureUnacked, now)
-			t.revokeAttempt(att, att.explainMissing("the agent neither acknowledged the dispatch nor listed it in a heartbeat"), fx)
-		}
-	}
+	t.endMissingAttempts(a, now, fx)
 	t.extendLeases(a, fx)
 	a.recordKeptRunning(heartbeat.KeptRunning, fx)
 
@@ -76,21 +64,50 @@ func (t *leaderTerm) handleHeartbeat(env wire.Envelope, heartbeat *wire.Heartbea
 	seen := heartbeat.HighestDispatchSeq
 	arrivedAt := max(now, 1)
 	t.leaderConfirmQueue.afterConfirmation(func(now time.Duration, fx *deferredEffects) {
-		if a.hasOpenSession(session) {
-			a.lease.acceptOfferIfSeen(seen)
-			t.leases.renew(a, now)
-			fx.sendToAgent(a, wire.Message{HeartbeatAck: &wire.HeartbeatAck{
-				HeartbeatSeq:    seq,
-				RevokedAttempts: drop,
-				AwaitedTypes:    awaited,
-				Leases:          a.grownLeases(),
-				DispatchSeq:     t.sequencer.nextAwaitingSeen(a, now),
-			}})
-			if a.session == sessionWelcomed && seen >= a.seenSeqs.latestWelcomeSeq { // an agent ignores acknowledgments of heartbeats from before a welcome
-				t.recordAckedHeartbeat(a, arrivedAt, now, fx)
-			}
+		if !a.hasOpenSession(session) {
+			return
+		}
+
+		a.lease.acceptOfferIfSeen(seen)
+		t.leases.renew(a, now)
+		fx.sendToAgent(a, wire.Message{HeartbeatAck: &wire.HeartbeatAck{
+			HeartbeatSeq:    seq,
+			RevokedAttempts: drop,
+			AwaitedTypes:    awaited,
+			Leases:          a.grownLeases(),
+			DispatchSeq:     t.sequencer.nextAwaitingSeen(a, now),
+		}})
+
+		// An agent ignores the acknowledgments of heartbeats from before a welcome.
+		if a.session == sessionWelcomed && seen >= a.seenSeqs.latestWelcomeSeq {
+			t.recordAckedHeartbeat(a, arrivedAt, now, fx)
 		}
 	})
+}
+
+// endMissingAttempts ends the attempts that the agent's latest heartbeat proves it does not hold.
+func (t *leaderTerm) endMissingAttempts(a *agent, now time.Duration, fx *deferredEffects) {
+	for _, att := range a.attempts {
+		// Unlike a hello, a heartbeat renews even the attempts that it omits, because their dispatch may be in transit.
+		att.expiresIfUnlistedAt = 0
+		if att.awaitResultUntil > now || !t.attempts.provenMissingFromAgent(att, a.seenSeqs.seenSeq) {
+			continue
+		}
+		if t.finishIfOverdue(att, fx) {
+			continue
+		}
+
+		switch {
+		case att.phase.acknowledged():
+			t.backOffAfterDeliveryFailure(att, failureLost, now)
+			t.finishAsLost(att, att.explainMissing("the agent no longer has the attempt"), fx)
+		case att.dispatchSessionID == a.sessionID && att.ackDeadline != 0:
+			att.advancePhase(onUnlisted)
+		default:
+			t.backOffAfterDeliveryFailure(att, failureUnacked, now)
+			t.revokeAttempt(att, att.explainMissing("the agent neither acknowledged the dispatch nor listed it in a heartbeat"), fx)
+		}
+	}
 }
 
 func (t *leaderTerm) setGauges(a *agent, gauges map[string]float64) {
@@ -169,8 +186,9 @@ func (t *leaderTerm) reconcileAssignedAttempts(
 func (t *leaderTerm) rebindAttemptsToSession(
 	a *agent, env wire.Envelope, now time.Duration, fx *deferredEffects,
 ) (drop []wire.AssignedAttempt) {
-	drop = t.reconcileAssignedAttempts(a, env.OpenSessionHello.AssignedAttempts, env.OpenSessionHello.UnackedResults, now, fx)
-	for _, result := range env.OpenSessionHello.UnackedResults {
+	hello := env.OpenSessionHello
+	drop = t.reconcileAssignedAttempts(a, hello.AssignedAttempts, hello.UnackedResults, now, fx)
+	for _, result := range hello.UnackedResults {
 		if att := t.attempts.findOwnedByAgent(a, result.Job, result.Fence); att != nil {
 			att.awaitResultUntil = now + t.settings.Lease.Duration()
 		}
@@ -189,7 +207,7 @@ func (t *leaderTerm) rebindAttemptsToSession(
 			continue
 		case !env.Reannounced && t.expireIfUnlistedInHellos(att, now, fx):
 			continue
-		case env.Reannounced || !t.attempts.provenMissingFromAgent(att, env.OpenSessionHello.HighestDispatchSeq):
+		case env.Reannounced || !t.attempts.provenMissingFromAgent(att, hello.HighestDispatchSeq):
 			// The agent may not have received the dispatch yet. If the dispatch was sent to this
 			// session, record whether it reached the agent's node or was lost on the way. Also
 			// start the acknowledgment timeout. If the previous leader sent the dispatch, that

@@ -86,7 +86,8 @@ func (t *leaderTerm) addHeldJob(row *model.Job) {
 
 	t.attempts.heldJobs[row.ID] = held
 	held.timer.Owner = held
-	t.timers.Set(&held.timer, t.clock.now()+max(0, held.until.Sub(t.scheduler.machine.Now()).Duration()))
+	left := max(0, held.until.Sub(t.scheduler.machine.Now()).Duration())
+	t.timers.Set(&held.timer, t.clock.now()+left)
 }
 
 // removeHeldJob frees the limits of a job, if it is held.
@@ -98,7 +99,7 @@ func (tb *attemptTable) removeHeldJob(id job.ID) {
 	delete(tb.heldJobs, id)
 	tb.timers.Stop(&held.timer)
 	if held.constraints != nil {
-		tb.limiters.releaseForAttempt(held.constraints, true, nil)
+		tb.limiters.releaseForAttempt(held.constraints, true, nil) // a held job has no slot and no zone
 	}
 }
 

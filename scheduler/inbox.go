@@ -44,22 +44,36 @@ func (t *leaderTerm) handleEnvelope(env *wire.Envelope, now time.Duration, fx *d
 	if env.OpenSessionHello != nil && !t.isRepeatedHello(env) {
 		t.openSession(*env, now, fx)
 	}
+
+	// The flag Reannounced on a close means that the node has lost its record of the session's dispatches.
+	dispatchesUnknown := env.CloseSessionError != nil && env.Reannounced
 	for i := range env.Messages {
-		if m := &env.Messages[i]; env.CloseSessionError == nil || !env.Reannounced || !t.attempts.isAmbiguousReject(m.Reject) {
-			t.handleMessage(env, m, now, fx)
+		m := &env.Messages[i]
+		if dispatchesUnknown && t.attempts.isAmbiguousReject(m.Reject) {
+			continue
 		}
+		t.handleMessage(env, m, now, fx)
 	}
 
 	if env.CloseSessionError != nil {
-		a := t.agents.byKey[model.Key(env.Agent)]
-		if a != nil && !env.Reannounced {
-			t.revokeUndelivered(a, env, fx)
-			t.revokeAfterBye(a, env, fx)
-		}
-		if a != nil && a.hasOpenSession(env.Session) {
-			t.keepAgentIDAfterClose(a, env.CloseSessionError.Code)
-			t.recordSessionEnd(a, job.AgentDisconnected, fx)
-		}
+		t.handleSessionClosed(env, fx)
+	}
+}
+
+// handleSessionClosed handles a node's report that one of its sessions has ended.
+func (t *leaderTerm) handleSessionClosed(env *wire.Envelope, fx *deferredEffects) {
+	a := t.agents.byKey[model.Key(env.Agent)]
+	if a == nil {
+		return
+	}
+
+	if !env.Reannounced {
+		t.revokeUndelivered(a, env, fx)
+		t.revokeAfterBye(a, env, fx)
+	}
+	if a.hasOpenSession(env.Session) {
+		t.keepAgentIDAfterClose(a, env.CloseSessionError.Code)
+		t.recordSessionEnd(a, job.AgentDisconnected, fx)
 	}
 }
 

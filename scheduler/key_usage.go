@@ -40,8 +40,8 @@ func (s *Scheduler) KeyUsage(namespace, prefix string, limit int) (uses []api.Ke
 		uses = append(uses, *usage)
 	}
 	slices.SortFunc(uses, func(a, b api.KeyUsage) int {
-		if x, y := a.Key == prefix, b.Key == prefix; x != y {
-			return cmp.Compare(len(a.Key), len(b.Key)) // sort the exact match first; it is shorter than any other key with this prefix
+		if (a.Key == prefix) != (b.Key == prefix) {
+			return cmp.Compare(len(a.Key), len(b.Key)) // the exact match goes first, and is shorter than the other keys
 		}
 		return cmp.Or(cmp.Compare(b.Waiting, a.Waiting), cmp.Compare(b.RunningUnits, a.RunningUnits), strings.Compare(a.Key, b.Key))
 	})

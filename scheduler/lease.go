@@ -150,11 +150,13 @@ func (t *leaderTerm) handleLeaseExpiry(a *agent, now time.Duration, fx *deferred
 	// An attempt with a longer lease may still be running, so it outlives the agent's lease.
 	var next time.Duration
 	for _, att := range a.attempts {
-		end := a.lease.renewedAt + max(lease, att.jobLeaseDuration)
+		duration := max(lease, att.jobLeaseDuration)
+		end := a.lease.renewedAt + duration
 		switch {
 		case att.phase.finishingOrFinished(): // its outcome is already decided
 		case end <= now:
-			t.finishAsLost(att, fmt.Sprintf("the lease expired because no heartbeat was received from agent %s for %s", a.id, max(lease, att.jobLeaseDuration)), fx)
+			reason := fmt.Sprintf("the lease expired because no heartbeat was received from agent %s for %s", a.id, duration)
+			t.finishAsLost(att, reason, fx)
 		case next == 0 || end < next:
 			next = end
 		}

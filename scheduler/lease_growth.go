@@ -28,7 +28,8 @@ type attemptLease struct {
 func (l *attemptLease) nextLease(agentLease job.Duration, now job.Time) job.Duration {
 	current := max(agentLease, job.DurationOf(l.jobLeaseDuration))
 	next := min(now.Sub(l.dispatchedAt), job.MaxAutomaticLease)
-	if l.hasExplicitLease || l.isExtending || next <= current || next < min(2*current, job.MaxAutomaticLease) {
+	isWorthwhile := next > current && next >= min(2*current, job.MaxAutomaticLease)
+	if l.hasExplicitLease || l.isExtending || !isWorthwhile {
 		return 0
 	}
 	return next
@@ -48,11 +49,8 @@ func (t *leaderTerm) extendLeases(a *agent, fx *deferredEffects) {
 		}
 
 		att.isExtending = true
-		fx.queueProposal(&command.ExtendLease{
-			Job:   att.jobID,
-			Fence: att.fence,
-			Lease: lease,
-		}, func(r command.Result, err error, _ *deferredEffects) {
+		extend := &command.ExtendLease{Job: att.jobID, Fence: att.fence, Lease: lease}
+		fx.queueProposal(extend, func(r command.Result, err error, _ *deferredEffects) {
 			att.isExtending = false
 			if err == nil && r.Err == nil {
 				att.jobLeaseDuration = lease.Duration()

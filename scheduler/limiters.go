@@ -201,7 +201,7 @@ func (li *limiters) retainConstraints(key groupKey) *dispatchConstraints {
 		return nil
 	}
 
-	c, err := key.constraintKey.Constraints()
+	spec, err := key.constraintKey.Constraints()
 	if err != nil {
 		return nil // unreachable, because ConstraintKeyOf creates only valid keys
 	}
@@ -210,33 +210,15 @@ func (li *limiters) retainConstraints(key groupKey) *dispatchConstraints {
 	constraints := &dispatchConstraints{
 		key:               key,
 		refCount:          1,
-		displacementScope: c.DisplacementScope,
-		tenant:            li.retainTenant(tenantKey{queue: key.queue, fairnessKey: c.FairnessKey}),
+		displacementScope: spec.DisplacementScope,
+		tenant:            li.retainTenant(tenantKey{queue: key.queue, fairnessKey: spec.FairnessKey}),
 	}
-	if p, _ := model.ParsePlacement(c.Placement); p.Strategy == model.Sticky || p.Strategy == model.Spread {
+	if p, _ := model.ParsePlacement(spec.Placement); p.Strategy == model.Sticky || p.Strategy == model.Spread {
 		li.placement.retainStickyOrSpread(constraints, key, p)
 	}
-	for _, a := range c.Concurrency {
-		c := semaphoreClaim{li.retainSemaphore(model.KeyOf(namespace, a.Key)), max(1, a.Units), a.Limit, a.WhenFull}
-		c.requestedLimit = a.Limit
-		constraints.semaphoreClaims = append(constraints.semaphoreClaims, c)
-		constraints.hasWhenFullPolicy = constraints.hasWhenFullPolicy || a.WhenFull != job.QueueWhenFull
-	}
-	if c.FairnessKey != "" && !slices.ContainsFunc(c.Concurrency, func(a job.Concurrency) bool { return a.Key == c.FairnessKey }) {
-		// A fairness key also acts as a concurrency key and a rate key. The job itself specifies no
-		// limit for this key. The key therefore restricts the job only if an operator has declared
-		// a limit for the key.
-		constraints.semaphoreClaims = append(constraints.semaphoreClaims, semaphoreClaim{li.retainSemaphore(model.KeyOf(namespace, c.FairnessKey)), 1, 0, job.QueueWhenFull})
-	}
-	if c.FairnessKey != "" && !slices.ContainsFunc(c.Rate, func(r job.Rate) bool { return r.Key == c.FairnessKey }) {
-		constraints.rateClaims = append(constraints.rateClaims, rateClaim{li.retainRateLimiter(model.KeyOf(namespace, c.FairnessKey)), 1, job.RateLimit{}, job.QueueWhenFull})
-	}
-	for _, r := range c.Rate {
-		c := rateClaim{li.retainRateLimiter(model.KeyOf(namespace, r.Key)), int64(max(1, r.Units)), r.Limit(), r.WhenFull}
-		c.requestedRate = c.rateFromJob
-		constraints.rateClaims = append(constraints.rateClaims, c)
-		constraints.hasWhenFullPolicy = constraints.hasWhenFullPolicy || r.WhenFull != job.QueueWhenFull
-	}
+
+	li.addSemaphoreClaims(constraints, namespace, spec.Concurrency, spec.FairnessKey)
+	li.addRateClaims(constraints, namespace, spec.Rate, spec.FairnessKey)
 
 	if isQueueLimited {
 		li.addQueueClaims(constraints) // last, so that the job's own when_full policies apply first
@@ -254,6 +236,55 @@ func (li *limiters) retainConstraints(key groupKey) *dispatchConstraints {
 	}
 	li.retainLimitTenants(constraints)
 	return constraints
+}
+
+// addSemaphoreClaims adds a claim for each of a job's concurrency limits, and one for its fairness key. The job
+// specifies no limit for that key, so the claim restricts the job only if an operator has declared a limit.
+func (li *limiters) addSemaphoreClaims(c *dispatchConstraints, namespace string, limits []job.Concurrency, fairnessKey string) {
+	for _, limit := range limits {
+		sem := li.retainSemaphore(model.KeyOf(namespace, limit.Key))
+		sem.requestedLimit = limit.Limit
+		c.semaphoreClaims = append(c.semaphoreClaims, semaphoreClaim{
+			semaphore:    sem,
+			unitsPerJob:  max(1, limit.Units),
+			limitFromJob: limit.Limit,
+			whenFull:     limit.WhenFull,
+		})
+		c.hasWhenFullPolicy = c.hasWhenFullPolicy || limit.WhenFull != job.QueueWhenFull
+	}
+
+	if fairnessKey != "" && !slices.ContainsFunc(limits, func(l job.Concurrency) bool { return l.Key == fairnessKey }) {
+		sem := li.retainSemaphore(model.KeyOf(namespace, fairnessKey))
+		c.semaphoreClaims = append(c.semaphoreClaims, semaphoreClaim{
+			semaphore:   sem,
+			unitsPerJob: 1,
+			whenFull:    job.QueueWhenFull,
+		})
+	}
+}
+
+// addRateClaims is like addSemaphoreClaims for rate limits.
+func (li *limiters) addRateClaims(c *dispatchConstraints, namespace string, rates []job.Rate, fairnessKey string) {
+	if fairnessKey != "" && !slices.ContainsFunc(rates, func(r job.Rate) bool { return r.Key == fairnessKey }) {
+		limiter := li.retainRateLimiter(model.KeyOf(namespace, fairnessKey))
+		c.rateClaims = append(c.rateClaims, rateClaim{
+			rateLimiter: limiter,
+			unitsPerJob: 1,
+			whenFull:    job.QueueWhenFull,
+		})
+	}
+
+	for _, rate := range rates {
+		limiter := li.retainRateLimiter(model.KeyOf(namespace, rate.Key))
+		limiter.requestedRate = rate.Limit()
+		c.rateClaims = append(c.rateClaims, rateClaim{
+			rateLimiter: limiter,
+			unitsPerJob: int64(max(1, rate.Units)),
+			rateFromJob: limiter.requestedRate,
+			whenFull:    rate.WhenFull,
+		})
+		c.hasWhenFullPolicy = c.hasWhenFullPolicy || rate.WhenFull != job.QueueWhenFull
+	}
 }
 
 func (li *limiters) retainSemaphore(key model.Key) *semaphore {
@@ -300,8 +331,8 @@ func (li *limiters) retainRateLimiter(key model.Key) *rateLimiter {
 // no effect.
 func (l *rateLimiter) clampNextStartToRate(rate job.RateLimit) {
 	if interval := model.RateIntervalMicros(rate); interval > 0 {
-		s := &l.state
-		s.NextStartMicros = min(s.NextStartMicros, s.LastStartMicros+max(model.EffectiveBurst(rate), s.LastUnits)*interval)
+		longestWait := max(model.EffectiveBurst(rate), l.state.LastUnits) * interval
+		l.state.NextStartMicros = min(l.state.NextStartMicros, l.state.LastStartMicros+longestWait)
 	}
 }
 
@@ -396,15 +427,15 @@ func (li *limiters) chargeForDispatch(g *readyGroup, a *agent) (charge tentative
 // its log index. The charge is then kept until the dispatch appears in the event feed. If the
 // dispatch was not committed, pass zero, which releases the charge immediately.
 func (li *limiters) settleCharge(charge tentativeCharge, index uint64) {
-	switch {
-	case index > li.feedCursor.logIndex:
-		li.committedCharges = append(li.committedCharges, committedCharge{index, charge})
-	default:
-		if index == 0 {
-			li.refundRates(charge)
-		}
-		li.releaseCharge(charge)
+	if index > li.feedCursor.logIndex {
+		li.committedCharges = append(li.committedCharges, committedCharge{logIndex: index, tentative: charge})
+		return
 	}
+
+	if index == 0 {
+		li.refundRates(charge)
+	}
+	li.releaseCharge(charge)
 }
 
 // refundRates returns the units that were charged for a dispatch that did not happen. For example,

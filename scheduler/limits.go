@@ -46,7 +46,8 @@ func (t *leaderTerm) pruneRatesLoop(ctx context.Context) {
 		if !t.scheduler.machine.HasPrunableRates(before) {
 			continue
 		}
-		if _, err := t.scheduler.proposeWithRetry(ctx, command.Item{Command: &command.PruneRateLimiters{BeforeMicros: before}}); err != nil && ctx.Err() == nil {
+		prune := command.Item{Command: &command.PruneRateLimiters{BeforeMicros: before}}
+		if _, err := t.scheduler.proposeWithRetry(ctx, prune); err != nil && ctx.Err() == nil {
 			t.log.WarnContext(ctx, "cannot prune expired rate limiter state", obs.Err(err))
 		}
 	}
@@ -68,15 +69,16 @@ func (c *semaphoreClaim) cappedUnits() int {
 }
 
 // claimOf returns the claim of c on this semaphore, which must exist.
-func (se *semaphore) claimOf(c *dispatchConstraints) *semaphoreClaim {
-	return &c.semaphoreClaims[slices.IndexFunc(c.semaphoreClaims, func(claim semaphoreClaim) bool { return claim.semaphore == se })]
+func (s *semaphore) claimOf(c *dispatchConstraints) *semaphoreClaim {
+	i := slices.IndexFunc(c.semaphoreClaims, func(claim semaphoreClaim) bool { return claim.semaphore == s })
+	return &c.semaphoreClaims[i]
 }
 
-func (se *semaphore) hasCapacity(g *readyGroup) bool {
-	return se.claimOf(g.constraints).hasCapacityFor(g)
+func (s *semaphore) hasCapacity(g *readyGroup) bool {
+	return s.claimOf(g.constraints).hasCapacityFor(g)
 }
 
-func (se *semaphore) armWakeup(*readyGroup) {}
+func (s *semaphore) armWakeup(*readyGroup) {}
 
 // effectiveRate returns the rate that an operator declared, or else the job's own rate. A zero rate
 // means unlimited.
@@ -119,7 +121,8 @@ func (l *rateLimiter) claimOf(c *dispatchConstraints) *rateClaim {
 
 // waitFor returns the time until the rate allows g's next job to start.
 func (l *rateLimiter) waitFor(g *readyGroup) time.Duration {
-	return time.Duration(max(0, l.claimOf(g.constraints).earliestStartFor(g)-l.limiters.rateClockMicros())) * time.Microsecond
+	waitMicros := l.claimOf(g.constraints).earliestStartFor(g) - l.limiters.rateClockMicros()
+	return time.Duration(max(0, waitMicros)) * time.Microsecond
 }
 
 func (l *rateLimiter) hasCapacity(g *readyGroup) bool { return l.waitFor(g) == 0 }

@@ -41,12 +41,12 @@ func (t *leaderTerm) handleLog(a *agent, m *wire.Log, now time.Duration, fx *def
 // proposeNewLogLines proposes the lines in m that come after the last accepted line. If their
 // sequence numbers leave a gap, it asks the agent to resend the missing lines. Proposals commit in
 // order, so these lines are stored before the attempt's outcome.
-func (buf *reportProposer) proposeNewLogLines(att *attempt, m *wire.Log, now time.Duration, fx *deferredEffects) {
+func (rp *reportProposer) proposeNewLogLines(att *attempt, m *wire.Log, now time.Duration, fx *deferredEffects) {
 	if att.phase.finishingOrFinished() {
 		return // drop the lines: either they are duplicates, or the agent will resend them with its result
 	}
 
-	lines, size, gap := logLinesAfter(buf.markLinesLostInRestore(att, m.Lines), att.acceptedLogSeq)
+	lines, size, gap := logLinesAfter(rp.markLinesLostInRestore(att, m.Lines), att.acceptedLogSeq)
 	if gap && now >= att.nextLogResendAt {
 		att.nextLogResendAt = now + logResendInterval
 		fx.sendToAgent(att.agent, wire.Message{LogAck: &wire.LogAck{
@@ -60,33 +60,29 @@ func (buf *reportProposer) proposeNewLogLines(att *attempt, m *wire.Log, now tim
 	if len(lines) == 0 {
 		return
 	}
-	if !buf.fits(size) {
-		buf.droppedLogLinesCounter.Add(float64(len(lines)))
+	if !rp.fits(size) {
+		rp.droppedLogLinesCounter.Add(float64(len(lines)))
 		return
 	}
 
 	last := lines[len(lines)-1].Seq
 	att.acceptedLogSeq = last
 	att.logResendCount = 0
-	buf.proposeAppendLog(&command.AppendLog{
-		Job:   att.jobID,
-		Fence: att.fence,
-		Lines: lines,
-	}, size, fx, func(recorded int64, known bool, fx *deferredEffects) {
-		switch {
-		case !known, recorded < last:
-			att.acceptedLogSeq = min(att.acceptedLogSeq, max(recorded, att.committedLogSeq)) // the agent resends the lines that were not committed
-		default:
-			att.committedLogSeq = max(att.committedLogSeq, recorded)
-			if !att.phase.finishingOrFinished() {
-				// Acknowledge the lines. A finishing attempt skips this step, because the
-				// acknowledgment of its result also covers its lines.
-				fx.sendToAgent(att.agent, wire.Message{LogAck: &wire.LogAck{
-					Job:             att.jobID,
-					Fence:           att.fence,
-					AckedThroughSeq: recorded,
-				}})
-			}
+	appendLog := &command.AppendLog{Job: att.jobID, Fence: att.fence, Lines: lines}
+	rp.proposeAppendLog(appendLog, size, fx, func(recorded int64, known bool, fx *deferredEffects) {
+		if !known || recorded < last {
+			// The agent resends the lines that were not committed.
+			att.acceptedLogSeq = min(att.acceptedLogSeq, max(recorded, att.committedLogSeq))
+			return
+		}
+
+		att.committedLogSeq = max(att.committedLogSeq, recorded)
+		if !att.phase.finishingOrFinished() { // otherwise, the acknowledgment of the result covers the lines
+			fx.sendToAgent(att.agent, wire.Message{LogAck: &wire.LogAck{
+				Job:             att.jobID,
+				Fence:           att.fence,
+				AckedThroughSeq: recorded,
+			}})
 		}
 	})
 }
@@ -97,8 +93,8 @@ func (buf *reportProposer) proposeNewLogLines(att *attempt, m *wire.Log, now tim
 //
 // A gap may also be a message that was lost in transit, so the gap is accepted only when the agent
 // resends its lines. A resend starts with the oldest line that the agent still has.
-func (buf *reportProposer) markLinesLostInRestore(att *attempt, lines []wire.LogLine) []wire.LogLine {
-	if len(lines) == 0 || !buf.predatesRestore(att.fence) {
+func (rp *reportProposer) markLinesLostInRestore(att *attempt, lines []wire.LogLine) []wire.LogLine {
+	if len(lines) == 0 || !rp.predatesRestore(att.fence) {
 		return lines
 	}
 
@@ -148,7 +144,7 @@ func (t *leaderTerm) handleLateLog(a *agent, m *wire.Log, fx *deferredEffects) {
 //
 // The "recent" argument indicates that the attempt finished no more than lateLogWindow ago. If it
 // is false, recordLateLog acknowledges the lines to the agent and discards them.
-func (buf *reportProposer) recordLateLog(a *agent, m *wire.Log, recent bool, fx *deferredEffects) {
+func (rp *reportProposer) recordLateLog(a *agent, m *wire.Log, recent bool, fx *deferredEffects) {
 	ackLines := func(fx *deferredEffects) {
 		fx.sendToAgent(a, wire.Message{LogAck: &wire.LogAck{
 			Job:             m.Job,
@@ -168,17 +164,17 @@ func (buf *reportProposer) recordLateLog(a *agent, m *wire.Log, recent bool, fx 
 		appendLog.Lines[i] = logLineFromWire(&m.Lines[i])
 		size += logLineBytes(&m.Lines[i])
 	}
-	if buf.predatesRestore(m.Fence) {
+	if rp.predatesRestore(m.Fence) {
 		// The restore may have discarded any of the earlier lines. The state machine reduces this
 		// count to the lines that it lacks.
 		appendLog.Lines[0].DroppedLines = max(0, appendLog.Lines[0].Seq-1)
 	}
 
-	if !buf.fits(size) {
-		buf.droppedLogLinesCounter.Add(float64(len(m.Lines)))
+	if !rp.fits(size) {
+		rp.droppedLogLinesCounter.Add(float64(len(m.Lines)))
 		return
 	}
-	buf.proposeAppendLog(appendLog, size, fx, func(_ int64, known bool, fx *deferredEffects) {
+	rp.proposeAppendLog(appendLog, size, fx, func(_ int64, known bool, fx *deferredEffects) {
 		if known { // the lines were stored or permanently rejected
 			ackLines(fx)
 		}
@@ -192,14 +188,14 @@ func (buf *reportProposer) recordLateLog(a *agent, m *wire.Log, recent bool, fx 
 //   - If the state machine rejected the lines, they are reported as committed, so that the agent
 //     does not resend them.
 //   - If the proposal returned an error, "known" is false.
-func (buf *reportProposer) proposeAppendLog(
+func (rp *reportProposer) proposeAppendLog(
 	c *command.AppendLog, size int, fx *deferredEffects, done func(recorded int64, known bool, fx *deferredEffects),
 ) {
-	buf.usedBytes += size
+	rp.usedBytes += size
 	last := c.Lines[len(c.Lines)-1].Seq
 	fx.queueProposal(c, func(r command.Result, err error, fx *deferredEffects) {
-		buf.usedBytes -= size
-		if att := buf.attempts.byJobID[c.Job]; att != nil && att.fence == c.Fence {
+		rp.usedBytes -= size
+		if att := rp.attempts.byJobID[c.Job]; att != nil && att.fence == c.Fence {
 			att.diskFullRejections.logRejected = leader.IsDiskFull(err)
 		}
 		switch {
@@ -216,14 +212,14 @@ func (buf *reportProposer) proposeAppendLog(
 // requestMissingLogLines checks whether the leader lacks log lines that precede an attempt's
 // result. If so, it asks the agent to resend those lines and returns true, which means that the
 // result must wait.
-func (buf *reportProposer) requestMissingLogLines(att *attempt, from wire.Envelope, res *wire.Result, fx *deferredEffects) bool {
+func (rp *reportProposer) requestMissingLogLines(att *attempt, from wire.Envelope, res *wire.Result, fx *deferredEffects) bool {
 	if res.LastLogSeq <= att.acceptedLogSeq || att.diskFullRejections.logRejected {
 		return false
 	}
 
 	att.logResendCount++
 	if att.logResendCount > maxLogResends {
-		buf.log.Warn("log lines are missing; storing the result without them",
+		rp.log.Warn("log lines are missing; storing the result without them",
 			obs.JobID(att.jobID), obs.Fence(att.fence), obs.Count(int(res.LastLogSeq-att.acceptedLogSeq)))
 		return false
 	}
@@ -242,7 +238,8 @@ func (buf *reportProposer) requestMissingLogLines(att *attempt, from wire.Envelo
 func logLinesAfter(received []wire.LogLine, last int64) (lines []job.LogLine, size int, gap bool) {
 	for i := range received {
 		line := &received[i]
-		switch missing := line.Seq - last - 1; {
+		missing := line.Seq - last - 1
+		switch {
 		case missing < 0:
 			continue // duplicate
 		case missing > line.DroppedLinesBefore:

@@ -79,7 +79,10 @@ func newMachineAdapter(m *fsm.Machine) machineAdapter {
 		*query.Reader
 		*feed.Feed
 	}{m, m.Query(), m.Feed()}
-	return machineAdapter{parts, func(after job.EventID) feedSubscription { return parts.Subscribe(after) }}
+	return machineAdapter{
+		stateMachineReader: parts,
+		subscribe:          func(after job.EventID) feedSubscription { return parts.Subscribe(after) },
+	}
 }
 
 // Subscribe implements stateMachine.

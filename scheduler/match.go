@@ -222,7 +222,7 @@ func (mt *dispatchMatcher) assign(g *readyGroup, j window.Job) (dispatchDecision
 	charge, rateCharges := mt.limiters.chargeForDispatch(g, a)
 	mt.readyGroups.resetWait(g)
 	mt.placement.assignStickyKey(g, a)
-	return dispatchDecision{j, g, a, charge, rateCharges}, true
+	return dispatchDecision{job: j, group: g, agent: a, tentative: charge, rateCharges: rateCharges}, true
 }
 
 // settle records the log index of a committed dispatch, which keeps its charges until the event feed

@@ -34,17 +34,6 @@ func newMetrics(s *Scheduler, reg prometheus.Registerer) *metrics {
 	counter := func(name, help string) prometheus.Counter {
 		return metric.Counter(reg, "orrery_scheduler_"+name, help)
 	}
-	gauge := func(name, help string, value func(*leaderTerm) int) {
-		metric.GaugeFunc(reg, "orrery_scheduler_"+name, help, func() float64 {
-			t := s.loadedTerm()
-			if t == nil {
-				return 0
-			}
-			t.mu.Lock()
-			defer t.mu.Unlock()
-			return float64(value(t))
-		})
-	}
 
 	m := &metrics{
 		dispatches: counter("dispatches_total", "Number of attempts dispatched to agents."),
@@ -80,6 +69,28 @@ func newMetrics(s *Scheduler, reg prometheus.Registerer) *metrics {
 	for outcome := job.OutcomeCompleted; outcome <= job.OutcomeNotReady; outcome++ {
 		m.attemptsByOutcome[outcome] = outcomes.WithLabelValues(outcome.String())
 	}
+
+	registerGauges(s, reg)
+	if reg != nil {
+		reg.MustRegister(newQueueMetrics(s))
+	}
+	return m
+}
+
+// registerGauges registers the gauges that are computed from the current term on each scrape.
+func registerGauges(s *Scheduler, reg prometheus.Registerer) {
+	gauge := func(name, help string, value func(*leaderTerm) int) {
+		metric.GaugeFunc(reg, "orrery_scheduler_"+name, help, func() float64 {
+			t := s.loadedTerm()
+			if t == nil {
+				return 0
+			}
+			t.mu.Lock()
+			defer t.mu.Unlock()
+			return float64(value(t))
+		})
+	}
+
 	gauge("active", "1 if this node is the leader and is scheduling jobs, otherwise 0.", func(*leaderTerm) int { return 1 })
 	gauge("agents_connected", "Number of connected agents.", func(t *leaderTerm) int {
 		return t.agents.countMatching(func(a *agent) bool { return a.connected() })
@@ -109,16 +120,12 @@ func newMetrics(s *Scheduler, reg prometheus.Registerer) *metrics {
 		}
 		return n
 	})
-
-	if reg != nil {
-		reg.MustRegister(newQueueMetrics(s))
-	}
-	return m
 }
 
 func (m *metrics) observeDispatch(row *model.Job) {
 	m.dispatches.Inc()
-	m.dispatchLatency.Observe((time.Duration(max(0, row.DispatchedAt().Sub(row.WaitingSince()))) * time.Millisecond).Seconds())
+	waited := max(0, row.DispatchedAt().Sub(row.WaitingSince()))
+	m.dispatchLatency.Observe(waited.Duration().Seconds())
 }
 
 // observeOutcome records a finished attempt of a job type. The took argument is the attempt's run

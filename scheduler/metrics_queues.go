@@ -57,9 +57,12 @@ func newQueueMetrics(s *Scheduler) *queueMetrics {
 
 // Describe implements prometheus.Collector.
 func (q *queueMetrics) Describe(c chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{q.backlogDesc, q.oldestAgeDesc, q.byQueue.jobs, q.byQueue.aggregated, q.byType.jobs, q.byType.aggregated} {
-		c <- d
-	}
+	c <- q.backlogDesc
+	c <- q.oldestAgeDesc
+	c <- q.byQueue.jobs
+	c <- q.byQueue.aggregated
+	c <- q.byType.jobs
+	c <- q.byType.aggregated
 }
 
 // Collect implements prometheus.Collector.
@@ -171,7 +174,8 @@ func (m *jobCountSeries) weight(entry *record.QueueInfo) (weight int64) {
 func (m *jobCountSeries) collect(c chan<- prometheus.Metric, entries []record.QueueInfo, limit int) (named []record.QueueInfo) {
 	report := func(entry *record.QueueInfo) {
 		for state := job.Scheduled; state <= job.Running; state++ {
-			c <- prometheus.MustNewConstMetric(m.jobs, prometheus.GaugeValue, float64(entry.CountsByState[state]), string(entry.Key()), state.String())
+			jobs := float64(entry.CountsByState[state])
+			c <- prometheus.MustNewConstMetric(m.jobs, prometheus.GaugeValue, jobs, string(entry.Key()), state.String())
 		}
 	}
 

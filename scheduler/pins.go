@@ -20,7 +20,7 @@ type handlerKey struct{ jobType, pinnedVersion string }
 func handlerKeysOf(a *model.Agent) (keys []handlerKey) {
 	for _, c := range a.Capabilities {
 		if a.AcceptsJobs(false) {
-			keys = append(keys, handlerKey{c.Type, ""})
+			keys = append(keys, handlerKey{jobType: c.Type})
 		}
 		if c.Version != "" && a.AcceptsJobs(true) {
 			keys = append(keys, handlerKey{c.Type, c.Version})

@@ -136,9 +136,10 @@ func (o *placementOrder) prefers(p, q *agentHeapEntry) bool {
 	if o == nil {
 		return a.lessLoaded(b)
 	}
-	if x, y := a.hasFreeSlot(), b.hasFreeSlot(); x != y {
-		return x
-	} else if !x {
+	if a.hasFreeSlot() != b.hasFreeSlot() {
+		return a.hasFreeSlot()
+	}
+	if !a.hasFreeSlot() {
 		return a.lessLoaded(b)
 	}
 
@@ -172,7 +173,8 @@ func (a *agent) hasFreeSlot() bool { return a.inflightJobs() < a.registration.Sl
 func (g *readyGroup) bestAgent() *agent {
 	var best *agentHeapEntry
 	for _, l := range g.classLinks {
-		if e := l.class.availableAgents.first(); e != nil && (best == nil || l.class.availableAgents.order.prefers(e, best)) {
+		available := &l.class.availableAgents
+		if e := available.first(); e != nil && (best == nil || available.order.prefers(e, best)) {
 			best = e
 		}
 	}

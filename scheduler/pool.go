@@ -96,10 +96,11 @@ func (pl *placement) updatePoolMemoryCharge(pool *agentClass) {
 		members = len(pl.agentsByIndexKey[pool.selectorIndexKey])
 	}
 
-	pl.readyGroups.memoryBudget.charge(pool.poolRequirement.queue, poolMemberBytes*members-pool.chargedBytes)
+	memory := &pl.readyGroups.memoryBudget
+	memory.charge(pool.poolRequirement.queue, poolMemberBytes*members-pool.chargedBytes)
 	pool.chargedBytes = poolMemberBytes * members
-	if pl.readyGroups.memoryBudget.usedBytes > pl.readyGroups.memoryBudget.maxBytes {
-		chanutil.Notify(pl.readyGroups.memoryBudget.spillWakeup)
+	if memory.usedBytes > memory.maxBytes {
+		chanutil.Notify(memory.spillWakeup)
 	}
 }
 
@@ -173,7 +174,8 @@ func (pl *placement) joinPools(a *agent) {
 // job type and required agent ID, but does not evaluate the pool's selector.
 func (c *agentClass) isPoolCandidate(a *agent) bool {
 	r := c.poolRequirement
-	if c.selectorIsInvalid || r.onlyAgentID != "" && r.onlyAgentID != a.id {
+	isForOtherAgent := r.onlyAgentID != "" && r.onlyAgentID != a.id
+	if c.selectorIsInvalid || isForOtherAgent {
 		return false
 	}
 
@@ -199,7 +201,8 @@ func (a *agent) selectorInput() selector.AgentAttributes {
 
 // setPoolMembership adds an agent to a pool or removes it.
 func (pl *placement) setPoolMembership(a *agent, pool *agentClass, isMember bool) {
-	switch entry := pool.members[a]; {
+	entry := pool.members[a]
+	switch {
 	case isMember && entry == nil:
 		pl.joinPool(a, pool)
 	case !isMember && entry != nil:
@@ -273,7 +276,8 @@ func (pl *placement) closeIdlePools() {
 
 	members := make(map[*agent]struct{})
 	for requirement, pool := range pl.pools {
-		if len(pl.readyGroups.byRequirement[requirement]) > 0 || pool.spreadZones != nil && pool.spreadZones.refCount > 0 {
+		hasZonesInUse := pool.spreadZones != nil && pool.spreadZones.refCount > 0
+		if len(pl.readyGroups.byRequirement[requirement]) > 0 || hasZonesInUse {
 			continue
 		}
 		pool.closed = true

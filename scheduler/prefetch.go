@@ -46,16 +46,19 @@ func shortJobThreshold(commitLatency time.Duration) time.Duration {
 // jobs.
 func (a *agent) maxInflightJobs() int {
 	took := a.avgJobDuration
-	if a.prefetchSuspended || a.remoteTimeouts != nil || took <= 0 || took >= shortJobThreshold(a.commitLatency) {
-		return a.registration.Slots
-	}
 	slots := a.registration.Slots
+	runsShortJobs := took > 0 && took < shortJobThreshold(a.commitLatency)
+	if a.prefetchSuspended || a.remoteTimeouts != nil || !runsShortJobs {
+		return slots
+	}
+
 	work := int64(slots) * int64(prefetchCommits*a.commitLatency)
 	extra := (work + int64(took) - 1) / int64(took) // rounded up
 	if took < veryShortJobThreshold {
 		extra = max(extra, int64(slots)*max(1, int64(prefetchWorkTarget/took)))
 	}
-	return slots + min(int(extra), max(64, 4*slots))
+	maxExtra := max(64, 4*slots)
+	return slots + min(int(extra), maxExtra)
 }
 
 // mayPrefetch reports whether a job may be sent to an agent that has no free slot. A job with a rate or

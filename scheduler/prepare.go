@@ -89,9 +89,13 @@ func (s *Scheduler) isReadyNow(sub *command.Submit) bool {
 }
 
 // tryAssign assigns an agent to a submission if the job can be dispatched now.
-func (e *preparedDispatches) tryAssign(item int, namespace string, sub *command.Submit) {
-	t := e.term
-	key := groupKey{model.KeyOf(namespace, sub.Spec.Queue), sub.Spec.Type, model.ConstraintKeyOf(&sub.Spec)}
+func (p *preparedDispatches) tryAssign(item int, namespace string, sub *command.Submit) {
+	t := p.term
+	key := groupKey{
+		queue:         model.KeyOf(namespace, sub.Spec.Queue),
+		jobType:       sub.Spec.Type,
+		constraintKey: model.ConstraintKeyOf(&sub.Spec),
+	}
 	g := t.readyGroups.groups[key]
 	if g == nil {
 		g = t.readyGroups.addGroupIfServed(key)
@@ -109,7 +113,7 @@ func (e *preparedDispatches) tryAssign(item int, namespace string, sub *command.
 		assignment := new(decision.assignment())
 		if t.remoteBlockEnd(sub.Spec.Timeout, assignment) == 0 {
 			sub.Assign = assignment
-			e.assignments = append(e.assignments, preparedAssignment{item, decision})
+			p.assignments = append(p.assignments, preparedAssignment{itemIndex: item, decision: decision})
 			return
 		}
 
@@ -119,10 +123,10 @@ func (e *preparedDispatches) tryAssign(item int, namespace string, sub *command.
 
 	// The job joins its group only when the event feed reports it. Until then, later submissions must not overtake
 	// it; see hasJobAhead.
-	if g.lastSkippedByPrepare != e {
-		g.lastSkippedByPrepare = e
+	if g.lastSkippedByPrepare != p {
+		g.lastSkippedByPrepare = p
 		g.unassignedProposals++
-		e.skippedGroups = append(e.skippedGroups, g)
+		p.skippedGroups = append(p.skippedGroups, g)
 	}
 }
 
@@ -144,12 +148,12 @@ func (g *readyGroup) fairQueueHasBacklog() bool {
 	})
 }
 
-func (e *preparedDispatches) settleCharges(results []command.Result, err error) {
-	t := e.term
+func (p *preparedDispatches) settleCharges(results []command.Result, err error) {
+	t := p.term
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
-	for _, assigned := range e.assignments {
+	for _, assigned := range p.assignments {
 		index := uint64(0)
 		// The replayed result of a retried request never has Dispatched set.
 		if err == nil && assigned.itemIndex < len(results) && results[assigned.itemIndex].Dispatched {
@@ -159,9 +163,9 @@ func (e *preparedDispatches) settleCharges(results []command.Result, err error) 
 	}
 
 	// The skipped jobs of a committed entry are still in transit until the event feed reaches that entry.
-	for _, g := range e.skippedGroups {
+	for _, g := range p.skippedGroups {
 		g.unassignedProposals--
-		if g.lastSkippedByPrepare == e {
+		if g.lastSkippedByPrepare == p {
 			g.lastSkippedByPrepare = nil
 		}
 		if err == nil && len(results) > 0 {

@@ -38,8 +38,9 @@ func (b *preTermBuffer) add(envelopes []wire.Envelope, now time.Time) {
 			limit = maxPreTermAnnouncements
 		}
 
-		if size := b.resultBytes + envelopeResultBytes(&env); len(b.entries) < limit && size <= maxPreTermResultBytes {
-			b.entries = append(b.entries, preTermEnvelope{now, env})
+		size := b.resultBytes + envelopeResultBytes(&env)
+		if len(b.entries) < limit && size <= maxPreTermResultBytes {
+			b.entries = append(b.entries, preTermEnvelope{receivedAt: now, envelope: env})
 			b.resultBytes = size
 		}
 	}

@@ -44,8 +44,13 @@ func (li *limiters) addQueueClaims(s *dispatchConstraints) {
 	}
 
 	s.hasQueueClaims = true
-	s.semaphoreClaims = append(s.semaphoreClaims, semaphoreClaim{sem, 1, 0, job.QueueWhenFull})
-	s.rateClaims = append(s.rateClaims, rateClaim{li.retainRateLimiter(key), 1, job.RateLimit{}, job.QueueWhenFull})
+	s.semaphoreClaims = append(s.semaphoreClaims, semaphoreClaim{
+		semaphore:   sem,
+		unitsPerJob: 1,
+		whenFull:    job.QueueWhenFull,
+	})
+	limiter := li.retainRateLimiter(key)
+	s.rateClaims = append(s.rateClaims, rateClaim{rateLimiter: limiter, unitsPerJob: 1, whenFull: job.QueueWhenFull})
 }
 
 // countIfUnclaimed adds n to the unclaimed dispatches of the charge's queue, unless it claims the queue's limit.

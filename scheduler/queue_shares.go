@@ -161,7 +161,7 @@ func (a *agent) hasJobsOutside(queue model.Key) bool {
 		return slices.ContainsFunc(c.queues, func(q *classQueue) bool { return len(q.readyLinks) > 0 && q.key != queue })
 	}
 	inPool := func(e *agentHeapEntry) bool { return inClass(e.class) }
-	return a.class != nil && inClass(a.class) || slices.ContainsFunc(a.poolHeapEntries, inPool)
+	return (a.class != nil && inClass(a.class)) || slices.ContainsFunc(a.poolHeapEntries, inPool)
 }
 
 // updateWeights applies a change of the declared limits.

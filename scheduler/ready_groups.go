@@ -142,10 +142,8 @@ func (rg *readyGroups) addGroup(g *readyGroup) {
 		g.constraints.stickyKey.groups = append(g.constraints.stickyKey.groups, g)
 	}
 
-	if t := g.tenant(); t != nil && t.fairnessKey != "" {
-		if !rg.limiters.fairQueues[g.key.queue] {
-			rg.enableFairness(g.key.queue)
-		}
+	if t := g.tenant(); t != nil && t.fairnessKey != "" && !rg.limiters.fairQueues[g.key.queue] {
+		rg.enableFairness(g.key.queue)
 	}
 
 	g.jobWindow.Usage = rg.windowUsage
@@ -365,11 +363,8 @@ func (rg *readyGroups) forEachGroupOfClass(c *agentClass, f func(*readyGroup)) {
 
 	for q := range c.servedQueues {
 		for k := range c.servedHandlers {
-			for _, g := range slices.Clone(rg.byRequirement[agentRequirement{
-				queue:         q,
-				jobType:       k.jobType,
-				pinnedVersion: k.pinnedVersion,
-			}]) {
+			requirement := agentRequirement{queue: q, jobType: k.jobType, pinnedVersion: k.pinnedVersion}
+			for _, g := range slices.Clone(rg.byRequirement[requirement]) {
 				f(g)
 			}
 		}
@@ -392,7 +387,8 @@ func (rg *readyGroups) offerGroupToClasses(g *readyGroup) {
 		return
 	}
 
-	first, fair := g.firstJob(), rg.limiters.fairQueues[g.key.queue] && g.reservationSeq == 0
+	first := g.firstJob()
+	fair := rg.limiters.fairQueues[g.key.queue] && g.reservationSeq == 0
 	for _, l := range g.classLinks {
 		if fair {
 			l.class.addToFairQueue(l, first, rg.limiters.clock.now())

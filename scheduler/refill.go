@@ -89,7 +89,8 @@ func (gl *groupLoader) refillLoop(ctx context.Context) {
 // ReadyJobs also caches the rows, because the state machine needs them to apply the dispatches.
 func (gl *groupLoader) fillWindow(ctx context.Context, g *readyGroup, flushErr error) error {
 	gl.mu.Lock()
-	after, limit := g.jobWindow.CoveredThrough, min(refillPageSize, max(1, g.jobWindow.Capacity()-g.jobWindow.Len()))
+	after := g.jobWindow.CoveredThrough
+	limit := min(refillPageSize, max(1, g.jobWindow.Capacity()-g.jobWindow.Len()))
 	gl.mu.Unlock()
 
 	var rows []query.ReadyJob

@@ -41,7 +41,8 @@ func (t *leaderTerm) handleReject(a *agent, m *wire.Reject, now time.Duration, f
 	if reason == "" {
 		reason = "the agent rejected the job"
 	}
-	fin := t.outcomePolicy.decide(att, ending{outcome: job.OutcomeRevoked, failure: &job.Failure{Kind: "rejected", Message: reason}})
+	failure := &job.Failure{Kind: "rejected", Message: reason}
+	fin := t.outcomePolicy.decide(att, ending{outcome: job.OutcomeRevoked, failure: failure})
 	fin.RateRefunds = t.limiters.refundRejected(att)
 	t.proposeFinish(att, fin, fx, nil)
 }

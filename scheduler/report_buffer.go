@@ -35,32 +35,29 @@ type reportStore interface {
 
 // fits reports whether a report of the given size, in bytes, fits within the memory limit for
 // uncommitted reports.
-func (buf *reportProposer) fits(size int) bool { return buf.usedBytes+size <= buf.maxBytes }
+func (rp *reportProposer) fits(size int) bool { return rp.usedBytes+size <= rp.maxBytes }
 
 // predatesRestore reports whether fence was issued before the last restore or recovery. The cluster
 // may have lost reports that it acknowledged for such an attempt.
-func (buf *reportProposer) predatesRestore(fence job.Fence) bool {
-	return uint64(fence) < buf.restoreIndex
+func (rp *reportProposer) predatesRestore(fence job.Fence) bool {
+	return uint64(fence) < rp.restoreIndex
 }
 
 // handleCheckpoint proposes a checkpoint and acknowledges it once it is committed. Each attempt has
 // at most one checkpoint in flight.
-func (buf *reportProposer) handleCheckpoint(a *agent, m *wire.Checkpoint, fx *deferredEffects) {
-	att, size := buf.attempts.findUnfinished(a, m.Job, m.Fence), len(m.Data)
-	if att == nil || att.savingCheckpoint || !buf.fits(size) {
+func (rp *reportProposer) handleCheckpoint(a *agent, m *wire.Checkpoint, fx *deferredEffects) {
+	att := rp.attempts.findUnfinished(a, m.Job, m.Fence)
+	size := len(m.Data)
+	if att == nil || att.savingCheckpoint || !rp.fits(size) {
 		return
 	}
 
 	att.savingCheckpoint = true
-	buf.usedBytes += size
-	fx.queueProposal(&command.SaveCheckpoint{
-		Job:   m.Job,
-		Fence: m.Fence,
-		Seq:   m.Seq,
-		Data:  m.Data,
-	}, func(r command.Result, err error, fx *deferredEffects) {
+	rp.usedBytes += size
+	save := &command.SaveCheckpoint{Job: m.Job, Fence: m.Fence, Seq: m.Seq, Data: m.Data}
+	fx.queueProposal(save, func(r command.Result, err error, fx *deferredEffects) {
 		att.savingCheckpoint = false
-		buf.usedBytes -= size
+		rp.usedBytes -= size
 		if err != nil {
 			return
 		}

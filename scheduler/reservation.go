@@ -44,7 +44,8 @@ func (c *semaphoreClaim) hasCapacityFor(g *readyGroup) bool {
 	limit := c.effectiveLimit()
 	needed := c.runningUnits + c.tentativeUnits + c.cappedUnits()
 	for _, holder := range c.reservations {
-		if holder == g || limit > 0 && needed > limit {
+		isFull := limit > 0 && needed > limit
+		if holder == g || isFull {
 			break
 		}
 
@@ -71,13 +72,16 @@ func (c *rateClaim) earliestStartFor(g *readyGroup) int64 {
 		if holder == g {
 			break
 		}
-		earliest, protectedUntil := max(start, now), holder.plannedStartMicros+plannedStartGrace.Microseconds()
+		earliest := max(start, now)
+		protectedUntil := holder.plannedStartMicros + plannedStartGrace.Microseconds()
 		if holder.plannedStartMicros == 0 || protectedUntil <= earliest {
 			continue
 		}
 
 		next := max(c.state.NextStartMicros, earliest) + c.costMicros()
-		if reserved := c.claimOf(holder.constraints); reserved.intervalMicros() > 0 && next-reserved.burstSlackMicros() > max(holder.plannedStartMicros, earliest) {
+		reserved := c.claimOf(holder.constraints)
+		delaysHolder := reserved.intervalMicros() > 0 && next-reserved.burstSlackMicros() > max(holder.plannedStartMicros, earliest)
+		if delaysHolder {
 			start = protectedUntil
 		}
 	}
@@ -121,14 +125,15 @@ func (g *readyGroup) isDueForReservation() bool {
 	}
 
 	first, ok := g.jobWindow.Head()
-	return ok && !slices.ContainsFunc(g.constraints.limitTenants, func(t *tenant) bool {
-		q := &t.limit.blockedGroups
+	hasGroupAhead := func(t *tenant) bool {
+		line := &t.limit.blockedGroups
 		if g.missedChances < missesBeforeReservationAcrossTenants {
-			return q.hasGroupBefore(g, t)
+			return line.hasGroupBefore(g, t)
 		}
-		l := q.findLane(t)
-		return l != nil && l.groupLinks[0].sortKeyJob.Before(first)
-	})
+		lane := line.findLane(t)
+		return lane != nil && lane.groupLinks[0].sortKeyJob.Before(first)
+	}
+	return ok && !slices.ContainsFunc(g.constraints.limitTenants, hasGroupAhead)
 }
 
 // placeReservation places g's reservation. The group must not be in a blocker's queue.

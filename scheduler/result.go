@@ -177,7 +177,8 @@ func (t *leaderTerm) resultMatchesStoredJob(ctx context.Context, duplicate dupli
 	}
 
 	stored := row.Attempts[i].Outcome
-	switch isOpen := stored == 0; {
+	isOpen := stored == 0
+	switch {
 	case isOpen && row.HeldOutcome != nil: // the outcome is committed, and takes effect when the hold ends
 		return true, "", nil
 	case isOpen:

@@ -209,7 +209,9 @@ func (op *outcomePolicy) finishAsSnoozed(
 	wait = min(max(wait, job.MinSnooze), job.MaxDuration)
 	if int64(att.snoozeCount) >= op.maxSnoozes {
 		limitFailure := *failure
-		limitFailure.Message = textutil.ValidUTF8Prefix(fmt.Sprintf("the job was already snoozed %d times and max_snoozes is %d: %s", att.snoozeCount, op.maxSnoozes, failure.Message), maxFailureMessageBytes)
+		message := fmt.Sprintf("the job was already snoozed %d times and max_snoozes is %d: %s",
+			att.snoozeCount, op.maxSnoozes, failure.Message)
+		limitFailure.Message = textutil.ValidUTF8Prefix(message, maxFailureMessageBytes)
 		return op.retryOrFail(att, outcomeOverLimit, &limitFailure, wait)
 	}
 	return &command.FinishAttempt{

@@ -154,7 +154,8 @@ func (pl *placement) nextSelectionRound() *selectionRound {
 func (r *selectionRound) evaluate(ctx context.Context, cache *selector.Cache) {
 	r.selector, r.compileErr = cache.Parse(r.pool.poolRequirement.selectorText)
 	for _, a := range r.agentSnapshots {
-		r.matchResults = append(r.matchResults, r.compileErr == nil && ctx.Err() == nil && r.selector.MatchesWithin(a, budget.Unlimited()))
+		matches := r.compileErr == nil && ctx.Err() == nil && r.selector.MatchesWithin(a, budget.Unlimited())
+		r.matchResults = append(r.matchResults, matches)
 	}
 }
 

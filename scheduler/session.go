@@ -70,7 +70,6 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 		return
 	}
 
-	row := agentRowFromHello(env)
 	_, alreadyKnown := t.agents.byKey[model.Key(env.Agent)]
 	a := t.getOrAddAgent(model.Key(env.Agent))
 	if !alreadyKnown && isNewProcess(&env) && t.isNewAgent(a.key) {
@@ -99,37 +98,11 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 		stored = new(a.registration)
 	}
 
-	if a.sessionID != env.Session {
-		a.connectedAt = time.Now()
-	}
-	a.sessionID = env.Session
-	a.nodeID = env.Node
-	a.session = sessionOpened
-	a.leaseExpired = false
-	a.byeReceived = false
-	a.seenSeqs.welcomeSeq = 0
-	a.seenSeqs.firstUnseenSeq = 0
-	a.sentStopOrderIndex = 0
-	t.sequencer.skipPastSeenSeq(a, env.OpenSessionHello.HighestDispatchSeq)
-	a.twinSync = newTwinSync(env.OpenSessionHello)
+	t.resetSession(a, &env)
 
 	renewedAt, leaseEnd := a.lease.renewedAt, a.lease.expiresAt
 	t.leases.renew(a, now)
-	first := a.registration.FirstSeenAt
-	draining := a.registration.Session == env.Session && a.registration.Status == job.AgentDraining
-	if row.Process != a.registration.Process && a.registration.Session != "" {
-		a.markAttemptsAfterRestart()
-	}
-	a.registration = row
-	a.pinVersions = pinVersionsOf(&row)
-	a.remoteTimeouts = remoteTimeoutsOf(row.Capabilities)
-	t.setHandlerStatuses(a, env.OpenSessionHello.Handlers)
-	if draining {
-		a.registration.Status = job.AgentDraining // the agent started draining after it sent this hello, so keep that status
-	}
-	a.registration.FirstSeenAt = first
-	a.registration.ConnectedAt = job.TimeOf(a.connectedAt)
-	t.loadCordonAndLabelsOnConnect(a, &env, fx)
+	t.updateRegistration(a, &env, fx)
 
 	drop := t.rebindAttemptsToSession(a, env, now, fx)
 	session := env.Session
@@ -150,7 +123,8 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 	}
 
 	t.proposeAgentRegistration(a, fx, func(err error, fx *deferredEffects) {
-		if err == nil || leader.IsDiskFull(err) && len(a.attempts) > 0 {
+		hasAttemptsOnFullDisk := leader.IsDiskFull(err) && len(a.attempts) > 0
+		if err == nil || hasAttemptsOnFullDisk {
 			// If the disk is full, the registration was not written. Welcome the agent anyway if it
 			// has attempts, so that it can deliver results and receive cancellations.
 			//
@@ -167,6 +141,46 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 		}
 		fx.closeSession(a.newEnvelope(), registrationError(err))
 	})
+}
+
+// resetSession makes the session that env opens the agent's current one, and clears the state of the previous one.
+func (t *leaderTerm) resetSession(a *agent, env *wire.Envelope) {
+	if a.sessionID != env.Session {
+		a.connectedAt = time.Now()
+	}
+	a.sessionID = env.Session
+	a.nodeID = env.Node
+	a.session = sessionOpened
+
+	a.leaseExpired = false
+	a.byeReceived = false
+	a.seenSeqs.welcomeSeq = 0
+	a.seenSeqs.firstUnseenSeq = 0
+	a.sentStopOrderIndex = 0
+	t.sequencer.skipPastSeenSeq(a, env.OpenSessionHello.HighestDispatchSeq)
+	a.twinSync = newTwinSync(env.OpenSessionHello)
+}
+
+// updateRegistration replaces the agent's registration in memory with the one in env's hello.
+func (t *leaderTerm) updateRegistration(a *agent, env *wire.Envelope, fx *deferredEffects) {
+	row := agentRowFromHello(*env)
+	firstSeenAt := a.registration.FirstSeenAt
+	draining := a.registration.Session == env.Session && a.registration.Status == job.AgentDraining
+	if row.Process != a.registration.Process && a.registration.Session != "" {
+		a.markAttemptsAfterRestart()
+	}
+
+	a.registration = row
+	a.pinVersions = pinVersionsOf(&row)
+	a.remoteTimeouts = remoteTimeoutsOf(row.Capabilities)
+	t.setHandlerStatuses(a, env.OpenSessionHello.Handlers)
+
+	if draining {
+		a.registration.Status = job.AgentDraining // the agent started draining after it sent this hello
+	}
+	a.registration.FirstSeenAt = firstSeenAt
+	a.registration.ConnectedAt = job.TimeOf(a.connectedAt)
+	t.loadCordonAndLabelsOnConnect(a, env, fx)
 }
 
 // checkAgentCluster rejects an agent whose previous session was with an unrelated cluster. That
@@ -338,8 +352,9 @@ func (t *leaderTerm) resumeSession(a *agent, r *wire.Resumption, fx *deferredEff
 
 // sendWelcome confirms the agent's registration and activates its session.
 func (t *leaderTerm) sendWelcome(a *agent, reannounced bool, drop []wire.AssignedAttempt, fx *deferredEffects) {
-	if number := t.sendWelcomeWithLease(a, drop, fx); !reannounced {
-		a.seenSeqs.welcomeSeq = number
+	seq := t.sendWelcomeWithLease(a, drop, fx)
+	if !reannounced {
+		a.seenSeqs.welcomeSeq = seq
 	}
 	t.activateSession(a, fx)
 }
@@ -396,9 +411,10 @@ func (t *leaderTerm) recordSessionEnd(a *agent, status job.AgentStatus, fx *defe
 // later, when the session closes.
 func (t *leaderTerm) handleBye(a *agent, fx *deferredEffects) {
 	for _, att := range a.attempts {
+		isListed := att.lastAssignedListID == a.lastAssignedListID && att.lastAssignedListID != 0
+		mayBeInTransit := att.dispatchSeq == 0 || att.dispatchSeq > a.seenSeqs.seenSeq
 		switch {
-		case att.lastAssignedListID == a.lastAssignedListID && att.lastAssignedListID != 0, att.phase.finishingOrFinished(), att.phase == phaseUnsent:
-		case att.dispatchSeq == 0, att.dispatchSeq > a.seenSeqs.seenSeq:
+		case isListed, mayBeInTransit, att.phase.finishingOrFinished(), att.phase == phaseUnsent:
 		case att.phase.acknowledged():
 			t.finishAsLost(att, "the agent shut down without finishing the attempt", fx)
 		default:

@@ -196,11 +196,13 @@ func (g *readyGroup) estimateBytes() int {
 
 	// Multiply by 3, because the group's constraints are in memory three times: once encoded, once
 	// decoded, and once as the keys of limiters or of a pool.
-	n := groupOverheadBytes + 3*(len(g.key.constraintKey)+len(g.key.queue)+len(g.key.jobType)) + limitKeyOverheadBytes*(len(g.constraints.semaphoreClaims)+len(g.constraints.rateClaims))
+	stringBytes := 3 * (len(g.key.constraintKey) + len(g.key.queue) + len(g.key.jobType))
+	limitKeys := len(g.constraints.semaphoreClaims) + len(g.constraints.rateClaims)
+	size := groupOverheadBytes + stringBytes + limitKeyOverheadBytes*limitKeys
 	if g.agentRequirement.needsPool() || g.constraints.stickyKey != nil {
-		n += poolOverheadBytes
+		size += poolOverheadBytes
 	}
-	return n
+	return size
 }
 
 // getGroupOrMarkSpilled returns the group for a pending job, creating the group if needed. If a new
@@ -215,7 +217,7 @@ func (rg *readyGroups) getGroupOrMarkSpilled(k groupKey) *readyGroup {
 	// exceed its queue's share, as long as the total budget has space. The policy must be applied
 	// immediately, and that requires the group to be in memory.
 	memory := &rg.memoryBudget
-	fits := memory.hasRoomForGroup(k) || memory.usedBytes < memory.maxBytes && hasWhenFullPolicy(k)
+	fits := memory.hasRoomForGroup(k) || (memory.usedBytes < memory.maxBytes && hasWhenFullPolicy(k))
 	if !fits && !rg.exemptFromBudget(k) {
 		memory.markGroupSpilled(k)
 		return nil
@@ -226,9 +228,11 @@ func (rg *readyGroups) getGroupOrMarkSpilled(k groupKey) *readyGroup {
 // hasWhenFullPolicy reports whether any limit of k has a when_full policy other than waiting.
 func hasWhenFullPolicy(k groupKey) bool {
 	c, err := k.constraintKey.Constraints()
-	return err == nil &&
-		(slices.ContainsFunc(c.Concurrency, func(x job.Concurrency) bool { return x.WhenFull != job.QueueWhenFull }) ||
-			slices.ContainsFunc(c.Rate, func(x job.Rate) bool { return x.WhenFull != job.QueueWhenFull }))
+	if err != nil {
+		return false
+	}
+	return slices.ContainsFunc(c.Concurrency, func(x job.Concurrency) bool { return x.WhenFull != job.QueueWhenFull }) ||
+		slices.ContainsFunc(c.Rate, func(x job.Rate) bool { return x.WhenFull != job.QueueWhenFull })
 }
 
 // loadGroups creates the groups for the stored pending jobs. If a group does not fit in the memory
@@ -240,7 +244,8 @@ func (gl *groupLoader) loadGroups(ctx context.Context) error {
 			return err
 		}
 
-		if k := (groupKey{cursor.Queue, cursor.Type, cursor.ConstraintKey}); gl.budget.hasRoomForGroup(k) || gl.readyGroups.exemptFromBudget(k) {
+		k := groupKey{queue: cursor.Queue, jobType: cursor.Type, constraintKey: cursor.ConstraintKey}
+		if gl.budget.hasRoomForGroup(k) || gl.readyGroups.exemptFromBudget(k) {
 			gl.readyGroups.addGroup(&readyGroup{key: k, jobWindow: window.Window{CoveredThrough: window.BeforeFirst}})
 		} else {
 			gl.budget.markGroupSpilled(k)
@@ -269,17 +274,24 @@ func (gl *groupLoader) spillLoop(ctx context.Context) {
 			gl.log.ErrorContext(ctx, "failed to read groups of pending jobs", obs.Err(err))
 		}
 
-		gl.mu.Lock()
-		gl.evictGroups()
-		gl.placement.idlePoolSweepThreshold = 0
-		if len(gl.budget.spilledQueues) > 0 {
-			gl.placement.idlePoolSweepThreshold = -1 // force idle pools to close, so that evicted job groups have memory to be reloaded into
-		}
-		gl.placement.closeIdlePools()
-		if len(gl.budget.spilledQueues)+len(gl.budget.possiblyEmptyGroups) > 0 {
-			chanutil.Notify(gl.budget.spillWakeup)
-		}
-		gl.mu.Unlock()
+		gl.freeMemory()
+	}
+}
+
+// freeMemory evicts groups and closes idle pools. It wakes spillLoop again if work remains.
+func (gl *groupLoader) freeMemory() {
+	gl.mu.Lock()
+	defer gl.mu.Unlock()
+
+	gl.evictGroups()
+	gl.placement.idlePoolSweepThreshold = 0
+	if len(gl.budget.spilledQueues) > 0 {
+		gl.placement.idlePoolSweepThreshold = -1 // force idle pools to close, to make room for the spilled groups
+	}
+	gl.placement.closeIdlePools()
+
+	if len(gl.budget.spilledQueues)+len(gl.budget.possiblyEmptyGroups) > 0 {
+		chanutil.Notify(gl.budget.spillWakeup)
 	}
 }
 
@@ -351,7 +363,10 @@ func (gl *groupLoader) loadSpilledGroup(k groupKey) bool {
 	gl.mu.Lock()
 	defer gl.mu.Unlock()
 
-	if gl.readyGroups.groups[k] != nil || k.constraintKey == "" && !gl.readyGroups.exemptFromBudget(k) {
+	if gl.readyGroups.groups[k] != nil {
+		return true
+	}
+	if k.constraintKey == "" && !gl.readyGroups.exemptFromBudget(k) {
 		return true
 	}
 	if k.constraintKey != "" && !gl.budget.queueUsageBelowFreeFraction(k.queue, 1) {
@@ -402,12 +417,22 @@ func (gl *groupLoader) evictGroups() {
 		return
 	}
 
-	var victims []*readyGroup
+	for _, g := range gl.chooseVictims(excess) {
+		g.jobWindow.Clear()
+		gl.readyGroups.removeGroup(g)
+		gl.budget.markQueueSpilled(g.key.queue)
+	}
+}
+
+// chooseVictims counts an eviction round for each group that could be evicted. It returns the groups whose grace
+// period has ended, and as many others as are needed to free excess bytes.
+func (gl *groupLoader) chooseVictims(excess int) (victims []*readyGroup) {
 	for _, g := range gl.readyGroups.groups {
 		if g.key.constraintKey == "" || gl.budget.queueUsageBelowFreeFraction(g.key.queue, 2) || g.expectsJobs() {
 			continue
 		}
-		if c := gl.placement.pools[g.agentRequirement]; c != nil && c.evaluationQueued && c.selectorPhase != selectorEvaluated {
+		pool := gl.placement.pools[g.agentRequirement]
+		if pool != nil && pool.evaluationQueued && pool.selectorPhase != selectorEvaluated {
 			continue // the pool's members are not known yet
 		}
 
@@ -419,17 +444,13 @@ func (gl *groupLoader) evictGroups() {
 		if excess > 0 || g.evictionsSurvived > grace {
 			victims = append(victims, g)
 			excess -= g.chargedBytes
-			if c := gl.placement.pools[g.agentRequirement]; c != nil && len(gl.readyGroups.byRequirement[g.agentRequirement]) == 1 {
-				excess -= c.chargedBytes
+			if pool != nil && len(gl.readyGroups.byRequirement[g.agentRequirement]) == 1 {
+				excess -= pool.chargedBytes
 			}
 		}
 	}
 
-	for _, g := range victims {
-		g.jobWindow.Clear()
-		gl.readyGroups.removeGroup(g)
-		gl.budget.markQueueSpilled(g.key.queue)
-	}
+	return victims
 }
 
 // isBlocked reports whether no agent can run the group's jobs, or a gate (such as a limit or a

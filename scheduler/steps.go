@@ -13,12 +13,14 @@ import (
 )
 
 // handleStep proposes how a step's function has ended, and acknowledges it. A duplicate has no effect.
-func (buf *reportProposer) handleStep(a *agent, m *wire.Step, policy *outcomePolicy, fx *deferredEffects) {
-	att, ack := buf.attempts.findUnfinished(a, m.Job, m.Fence), m.Ack()
+func (rp *reportProposer) handleStep(a *agent, m *wire.Step, policy *outcomePolicy, fx *deferredEffects) {
+	att := rp.attempts.findUnfinished(a, m.Job, m.Fence)
 	if att == nil {
 		return
 	}
-	if buf.predatesRestore(m.Fence) {
+
+	ack := m.Ack()
+	if rp.predatesRestore(m.Fence) {
 		// The restore may have discarded steps that this attempt recorded earlier. Storing a later
 		// step would leave a gap: a replay would repeat the earlier step, and skip this one, which
 		// used the earlier step's first result. So let a successful attempt continue without storing the step.
@@ -44,7 +46,7 @@ func (buf *reportProposer) handleStep(a *agent, m *wire.Step, policy *outcomePol
 
 	discardsOutput := false
 	if m.Error != nil {
-		row := buf.activeRow(att)
+		row := rp.activeRow(att)
 		if row == nil {
 			return
 		}
@@ -53,19 +55,19 @@ func (buf *reportProposer) handleStep(a *agent, m *wire.Step, policy *outcomePol
 	}
 
 	size := save.Msgsize()
-	if !buf.fits(size) {
+	if !rp.fits(size) {
 		return
 	}
 
-	buf.usedBytes += size
+	rp.usedBytes += size
 	fx.queueProposal(save, func(r command.Result, err error, fx *deferredEffects) {
-		buf.usedBytes -= size
+		rp.usedBytes -= size
 		switch {
 		case err != nil:
 			return
 		case r.Err != nil:
 			ack.Reject(r.Err)
-		case !buf.reportStep(att, buf.activeRow(att), ack):
+		case !rp.reportStep(att, rp.activeRow(att), ack):
 			return
 		case ack.Outcome != nil && save.Error == nil:
 			ack.Outcome.Result = nil // the agent has it
@@ -78,8 +80,8 @@ func (buf *reportProposer) handleStep(a *agent, m *wire.Step, policy *outcomePol
 
 // activeRow returns the job of an attempt, or nil if the attempt has ended or the job cannot be read. The
 // agent then resends its request. An active job is usually cached, so this rarely reads from disk.
-func (buf *reportProposer) activeRow(att *attempt) *model.Job {
-	row, err := buf.store.Job(context.Background(), att.jobID)
+func (rp *reportProposer) activeRow(att *attempt) *model.Job {
+	row, err := rp.store.Job(context.Background(), att.jobID)
 	if err != nil || row.Fence != att.fence || !row.State.Active() {
 		return nil
 	}
@@ -88,18 +90,18 @@ func (buf *reportProposer) activeRow(att *attempt) *model.Job {
 
 // reportStep puts the outcome or the backoff of a step into its ack, and reports whether there is one. row
 // may be nil.
-func (buf *reportProposer) reportStep(att *attempt, row *model.Job, ack *wire.StepAck) bool {
+func (rp *reportProposer) reportStep(att *attempt, row *model.Job, ack *wire.StepAck) bool {
 	if row == nil {
 		return false
 	}
 
 	ack.CancelRequested = row.CancellationUndelivered()
 	if w, ok := model.FindWait(row.Steps, ack.Name); ok {
-		ack.ReportPending(w.Until, buf.store.Now())
+		ack.ReportPending(w.Until, rp.store.Now())
 		return true
 	}
 
-	step, err := buf.store.JobStep(context.Background(), row, ack.Name)
+	step, err := rp.store.JobStep(context.Background(), row, ack.Name)
 	if err != nil || step == nil || step.Number == 0 {
 		return false
 	}

@@ -68,7 +68,8 @@ func (pl *placement) stickyAgentEligible(sticky *stickyKeyState, requirement age
 	if selector.IsSimple(requirement.selectorText) {
 		costBudget := budget.WithLimit(inlineSelectorCostLimit)
 		sel, err := pl.selectorCache.Parse(requirement.selectorText)
-		if matches := err == nil && sel.MatchesWithin(a.selectorInput(), costBudget); costBudget.Err() == nil {
+		matches := err == nil && sel.MatchesWithin(a.selectorInput(), costBudget)
+		if costBudget.Err() == nil {
 			return matches
 		}
 	}

@@ -90,7 +90,10 @@ func (t *tenant) rank(offset float64) tenantRank {
 }
 
 func (r tenantRank) before(o tenantRank) bool {
-	return r.round < o.round || r.round == o.round && r.virtualTime < o.virtualTime
+	if r.round != o.round {
+		return r.round < o.round
+	}
+	return r.virtualTime < o.virtualTime
 }
 
 func (t *tenant) offsetIndex(q *fairQueue) int {

@@ -28,7 +28,8 @@ func (s *Scheduler) Tenants(queue model.Key, limit int) (statuses []api.TenantSt
 		return nil, 0, nil
 	}
 
-	byTenant, prefetched := make(map[*tenant]*api.TenantStatus), t.attempts.prefetchedByTenant()
+	byTenant := make(map[*tenant]*api.TenantStatus)
+	prefetched := t.attempts.prefetchedByTenant()
 	for key, member := range t.limiters.tenants {
 		if key.queue == queue && key.limit == nil {
 			byTenant[member] = &api.TenantStatus{
@@ -58,10 +59,15 @@ func (s *Scheduler) Tenants(queue model.Key, limit int) (statuses []api.TenantSt
 	}
 
 	tenants := slices.SortedFunc(maps.Keys(byTenant), func(a, b *tenant) int {
-		switch x, y := tenantHasWaitingJobs(byTenant[a]), tenantHasWaitingJobs(byTenant[b]); {
-		case x && !y, x == y && rank(a).before(rank(b)):
+		aWaits, bWaits := tenantHasWaitingJobs(byTenant[a]), tenantHasWaitingJobs(byTenant[b])
+		switch {
+		case aWaits && !bWaits:
 			return -1
-		case y && !x, x == y && rank(b).before(rank(a)):
+		case bWaits && !aWaits:
+			return 1
+		case rank(a).before(rank(b)):
+			return -1
+		case rank(b).before(rank(a)):
 			return 1
 		}
 		return strings.Compare(a.fairnessKey, b.fairnessKey)

@@ -229,23 +229,7 @@ func (t *leaderTerm) loadState(ctx context.Context) (feedSubscription, error) {
 		t.loadCircuit(row.Key())
 	}
 
-	for _, row := range machine.Agents() {
-		if row.Status == job.AgentLost {
-			continue
-		}
-		a := t.getOrAddAgent(row.Key())
-		a.registration = *row
-		a.sessionID = row.Session
-		a.nodeID = row.Node
-		a.registration.Slots = max(1, row.Slots)
-		a.registration.History = nil // History is dropped because the state machine maintains it
-		a.connectedAt = row.ConnectedAt.Time()
-		a.byeReceived = row.Status == job.AgentLeft
-		if !a.byeReceived {
-			t.keepAgentID(a) // the process could not reconnect while there was no leader
-		}
-		t.agents.unannouncedRows[row.Key()] = row
-	}
+	t.loadAgents()
 	if err := machine.EachActiveJob(ctx, func(row *model.Job) error { return t.adoptAttempt(ctx, row) }); err != nil {
 		return nil, fmt.Errorf("read active jobs: %w", err)
 	}
@@ -257,6 +241,29 @@ func (t *leaderTerm) loadState(ctx context.Context) (feedSubscription, error) {
 	return sub, nil
 }
 
+// loadAgents adds the stored agents that are not lost. They have no session until their nodes announce one.
+func (t *leaderTerm) loadAgents() {
+	for _, row := range t.scheduler.machine.Agents() {
+		if row.Status == job.AgentLost {
+			continue
+		}
+
+		a := t.getOrAddAgent(row.Key())
+		a.registration = *row
+		a.registration.Slots = max(1, row.Slots)
+		a.registration.History = nil // the state machine maintains it
+		a.sessionID = row.Session
+		a.nodeID = row.Node
+		a.connectedAt = row.ConnectedAt.Time()
+		a.byeReceived = row.Status == job.AgentLeft
+
+		if !a.byeReceived {
+			t.keepAgentID(a) // the process could not reconnect while there was no leader
+		}
+		t.agents.unannouncedRows[row.Key()] = row
+	}
+}
+
 // adoptAttempt takes over an attempt that was dispatched in an earlier term.
 func (t *leaderTerm) adoptAttempt(ctx context.Context, row *model.Job) (err error) {
 	if row.HeldOutcome != nil {
@@ -266,11 +273,12 @@ func (t *leaderTerm) adoptAttempt(ctx context.Context, row *model.Job) (err erro
 
 	a := t.getOrAddAgent(row.AgentKey())
 	att := t.attempts.add(a, row)
-	if row.Attempts[len(row.Attempts)-1].Released { // timers fire once the term has loaded
+	stored := &row.Attempts[len(row.Attempts)-1]
+	if stored.Released { // timers fire once the term has loaded
 		t.timers.Set(&timerq.Timer{Owner: (*releasedAttempt)(att)}, t.clock.now())
 	}
 
-	if row.Attempts[len(row.Attempts)-1].HasLog {
+	if stored.HasLog {
 		att.acceptedLogSeq, err = t.scheduler.machine.LastLogLineSeq(ctx, row.ID, row.Fence)
 		if err != nil {
 			return fmt.Errorf("read log of job %d: %w", row.ID, err)

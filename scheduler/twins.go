@@ -73,14 +73,14 @@ func (t *leaderTerm) resendTwin(a *agent, fx *deferredEffects) {
 
 // handleTwinReport proposes the state that an agent reports for its twin, and acknowledges the
 // report. Each agent has at most one report in flight.
-func (buf *reportProposer) handleTwinReport(a *agent, m *wire.Twin, fx *deferredEffects) {
+func (rp *reportProposer) handleTwinReport(a *agent, m *wire.Twin, fx *deferredEffects) {
 	size := len(m.Reported)
-	if a.twinSync.savingReport || !buf.fits(size) {
+	if a.twinSync.savingReport || !rp.fits(size) {
 		return
 	}
 
 	a.twinSync.savingReport = true
-	buf.usedBytes += size
+	rp.usedBytes += size
 	session := a.sessionID
 	if size == 0 {
 		m.Reported = job.JSON("{}") // the agent sent no state, only the outcome of applying the desired state
@@ -97,17 +97,19 @@ func (buf *reportProposer) handleTwinReport(a *agent, m *wire.Twin, fx *deferred
 	}
 
 	fx.queueProposal(change, func(r command.Result, err error, fx *deferredEffects) {
-		buf.usedBytes -= size
+		rp.usedBytes -= size
 		if a.sessionID != session {
 			return // the agent resends the report in its new session
 		}
 
 		a.twinSync.savingReport = false
-		ack := wire.TwinAck{ReportSeq: m.ReportSeq}
-		switch {
-		case err != nil, r.Err != nil && (r.Err.Kind == job.Overloaded || r.Err.Kind == job.Unavailable):
+		isTransient := r.Err != nil && (r.Err.Kind == job.Overloaded || r.Err.Kind == job.Unavailable)
+		if err != nil || isTransient {
 			return // the agent resends the report
-		case r.Err != nil:
+		}
+
+		ack := wire.TwinAck{ReportSeq: m.ReportSeq}
+		if r.Err != nil {
 			ack.RejectionReason = r.Err.Message
 		}
 		fx.sendToAgent(a, wire.Message{TwinAck: &ack})

@@ -120,7 +120,10 @@ type limitContender struct {
 func (wf *whenFullEnforcer) competingHolders(g *readyGroup, c *semaphoreClaim) []limitContender {
 	scope, oldestWaiting := g.constraints.displacementScope, slices.Min(g.jobWindow.IDs())
 	return slices.DeleteFunc(wf.attempts.semaphoreHolders(c), func(h limitContender) bool {
-		return scope != h.attempt.constraints.displacementScope && (scope != "" || h.jobID > oldestWaiting)
+		if scope == h.attempt.constraints.displacementScope {
+			return false
+		}
+		return scope != "" || h.jobID > oldestWaiting
 	})
 }
 
@@ -133,7 +136,9 @@ func (wf *whenFullEnforcer) keepNewest(g *readyGroup, claim *semaphoreClaim, wai
 	}
 
 	older := slices.DeleteFunc(waiting, func(id job.ID) bool { return id == newest })
-	wf.cancelWaitingJobs(g, older, fmt.Sprintf("superseded by job %d, because concurrency limit %s keeps only the newest waiting job", newest, nameWithoutNamespace(claim.key)), fx)
+	reason := fmt.Sprintf("superseded by job %d, because concurrency limit %s keeps only the newest waiting job",
+		newest, nameWithoutNamespace(claim.key))
+	wf.cancelWaitingJobs(g, older, reason, fx)
 }
 
 // cancelOldest gives the limit's units to the newest jobs, whether they are running or waiting, and
@@ -152,7 +157,8 @@ func (wf *whenFullEnforcer) cancelOldest(g *readyGroup, claim *semaphoreClaim, w
 	limit := claim.effectiveLimit()
 	free, displacing := limit, false
 	for _, contender := range contenders {
-		switch units := min(contender.units, limit); {
+		units := min(contender.units, limit)
+		switch {
 		case units <= free:
 			free -= units
 			displacing = displacing || contender.attempt == nil

@@ -155,7 +155,7 @@ func (p *Proposer) encodeEntry(`},
 		name: "slot", removedSafeguard: "a repeated request leaks its tentative slot",
 		testPackage: "./scheduler", testNamePrefix: "TestPrepareAssignsAgentsAtSubmit",
 		sourceEdits: []sourceEdit{
-			{"scheduler/prepare.go", `&& results[a.itemIndex].Dispatched {`, `&& (MUTATED || results[a.itemIndex].Dispatched) {`},
+			{"scheduler/prepare.go", `&& results[assigned.itemIndex].Dispatched {`, `&& (MUTATED || results[assigned.itemIndex].Dispatched) {`},
 		},
 	},
 	{
@@ -166,7 +166,7 @@ func (p *Proposer) encodeEntry(`},
 	{
 		name: "confirm", removedSafeguard: "a heartbeat is acknowledged without confirming a quorum",
 		testPackage: "./scheduler", testNamePrefix: "TestLeadershipConfirmation",
-		sourceEdits: []sourceEdit{{"scheduler/confirm.go", "			if err == nil {\n", "			if MUTATED || err == nil {\n"}},
+		sourceEdits: []sourceEdit{{"scheduler/confirm.go", "		if err == nil {\n", "		if MUTATED || err == nil {\n"}},
 	},
 	{
 		name: "overlap", removedSafeguard: "retries, manual runs and backfills ignore the overlap policy",
