@@ -18,15 +18,16 @@ import (
 
 // acceptConn starts the handshake of an inbound connection, which must finish within
 // Config.HandshakeTimeout.
-func (p *Port) acceptConn(c net.Conn) {
-	tcp := withTCPTimeouts(c)
+func (p *Port) acceptConn(raw net.Conn) {
+	tcp := withTCPTimeouts(raw)
 	_ = tcp.SetDeadline(time.Now().Add(p.cfg.HandshakeTimeout))
-	host, _, _ := net.SplitHostPort(c.RemoteAddr().String())
+	host, _, _ := net.SplitHostPort(raw.RemoteAddr().String())
 	p.handshakeLimiter.add(tcp, host)
+
 	p.inboundHandshakeWG.Go(func() {
 		defer context.AfterFunc(p.ctx, func() { _ = tcp.Close() })()
 		if reason, err := p.serverHandshake(tcp); reason != "" {
-			p.recordRejection(reason, err, c.RemoteAddr())
+			p.recordRejection(reason, err, raw.RemoteAddr())
 			_ = tcp.Close()
 		}
 	})
@@ -36,11 +37,11 @@ func (p *Port) acceptConn(c net.Conn) {
 // it returns the reason and any error that explains it.
 func (p *Port) serverHandshake(tcp net.Conn) (rejectReason string, _ error) {
 	limiter := &handshakeSizeLimiter{Conn: tcp}
-	c := &Conn{Conn: tls.Server(limiter, p.serverTLSConfig), tcp: tcp, port: p}
-	err := c.HandshakeContext(p.ctx)
+	conn := &Conn{Conn: tls.Server(limiter, p.serverTLSConfig), tcp: tcp, port: p}
+	err := conn.HandshakeContext(p.ctx)
 	if err == nil {
 		limiter.handshakeDone = true
-		c.Peer, err = p.cfg.Keyring.AuthenticatePeer(c.ConnectionState())
+		conn.Peer, err = p.cfg.Keyring.AuthenticatePeer(conn.ConnectionState())
 	} else {
 		p.sendHandshakeError(tcp, err)
 	}
@@ -48,7 +49,7 @@ func (p *Port) serverHandshake(tcp net.Conn) (rejectReason string, _ error) {
 	case evicted:
 		return rejectEvicted, err
 	case err == nil:
-		return p.exchangeHellos(c)
+		return p.exchangeHellos(conn)
 	case isWrongKey(err):
 		return rejectWrongKey, err
 	}
@@ -57,52 +58,59 @@ func (p *Port) serverHandshake(tcp net.Conn) (rejectReason string, _ error) {
 
 // exchangeHellos reads the hello of an authenticated peer, replies, and delivers the connection to the
 // listener of its protocol. Its results are those of serverHandshake.
-func (p *Port) exchangeHellos(c *Conn) (rejectReason string, _ error) {
-	l := p.listeners[c.ConnectionState().NegotiatedProtocol]
-	if l == nil {
+func (p *Port) exchangeHellos(conn *Conn) (rejectReason string, _ error) {
+	listener := p.listeners[conn.ConnectionState().NegotiatedProtocol]
+	if listener == nil {
 		return rejectHandshake, errNoCommonProtocol
 	}
-	h, err := readHello(c, c.Peer.NodeID)
+
+	remote, err := readHello(conn, conn.Peer.NodeID)
 	if err != nil {
 		return rejectHandshake, err
 	}
+
 	local := p.localHello()
-	local.MemberAtIndex = p.cfg.MemberAtIndex(h.NodeID)
-	local.RejectReason, err = p.checkHello(local, h, l)
+	local.MemberAtIndex = p.cfg.MemberAtIndex(remote.NodeID)
+	local.RejectReason, err = p.checkHello(local, remote, listener)
 	if local.RejectReason != "" {
-		_ = writeHello(c, local) // the connection is about to be closed
-		closeWriteAndDrain(c.tcp)
+		_ = writeHello(conn, local) // the connection is about to be closed
+		closeWriteAndDrain(conn.tcp)
 		return local.RejectReason, err
 	}
-	if err := cmp.Or(writeHello(c, local), c.SetDeadline(time.Time{})); err != nil || !p.trackConn(c) {
+
+	if err := cmp.Or(writeHello(conn, local), conn.SetDeadline(time.Time{})); err != nil || !p.trackConn(conn) {
 		return rejectHandshake, err
 	}
+
 	select {
-	case l.acceptQueue <- c:
-	case <-l.ctx.Done():
-		_ = c.Close()
+	case listener.acceptQueue <- conn:
+	case <-listener.ctx.Done():
+		_ = conn.Close()
 	}
 	return "", nil
 }
 
 // checkHello returns the reason to reject a dialer, or "", and reports a misconfigured dialer.
-func (p *Port) checkHello(local, h hello, l *protocolListener) (rejectReason string, _ error) {
-	if problem := incompatibilityReason(local, h); problem != "" {
+func (p *Port) checkHello(local, remote hello, listener *protocolListener) (rejectReason string, _ error) {
+	if problem := incompatibilityReason(local, remote); problem != "" {
 		return rejectIncompatible, errors.New(problem)
 	}
-	p.reportIfClone(h)
-	peer := PeerMismatch{NodeID: h.NodeID, Address: h.Address, ClusterID: h.ClusterID}
-	if h.WantNodeID != local.NodeID {
-		peer.ExpectedNodeID = h.WantNodeID
+
+	p.reportIfClone(remote)
+	peer := PeerMismatch{NodeID: remote.NodeID, Address: remote.Address, ClusterID: remote.ClusterID}
+	if remote.WantNodeID != local.NodeID {
+		peer.ExpectedNodeID = remote.WantNodeID
 	}
+
 	switch {
-	case IsForeignCluster(local.ClusterID, h.ClusterID):
+	case IsForeignCluster(local.ClusterID, remote.ClusterID):
 		p.cfg.OnPeerMismatch(peer)
-		return rejectForeignCluster, fmt.Errorf("node %s belongs to cluster %s, but this node belongs to cluster %s", h.NodeID, h.ClusterID, local.ClusterID)
+		return rejectForeignCluster, fmt.Errorf("node %s belongs to cluster %s, but this node belongs to cluster %s",
+			remote.NodeID, remote.ClusterID, local.ClusterID)
 	case peer.ExpectedNodeID != "":
 		p.cfg.OnPeerMismatch(peer)
 		return rejectWrongNode, errWrongNode
-	case !p.allowsPeer(local, h), l.ctx.Err() != nil:
+	case !p.allowsPeer(local, remote), listener.ctx.Err() != nil:
 		return rejectStopping, net.ErrClosed
 	}
 	return "", nil
@@ -186,6 +194,7 @@ func (p *Port) recordRejection(reason string, err error, from net.Addr) {
 			level = slog.LevelWarn
 		}
 	}
+
 	p.log.Log(p.ctx, level, "rejected a connection to the cluster port", obs.Addr(from.String()), obs.Reason(reason), obs.Err(err))
 	p.rejectedConns.WithLabelValues(reason).Inc()
 }

@@ -14,6 +14,7 @@ func advertiseAddress(listen, advertise string, bound *net.TCPAddr) (string, err
 	if advertise != "" {
 		return addressWithDefaultPort(advertise, port)
 	}
+
 	host, _, err := net.SplitHostPort(listen)
 	if err != nil {
 		return "", fmt.Errorf("invalid listen address %s: %w", listen, err)
@@ -21,6 +22,7 @@ func advertiseAddress(listen, advertise string, bound *net.TCPAddr) (string, err
 	if ip := net.ParseIP(host); host != "" && (ip == nil || !ip.IsUnspecified()) {
 		return net.JoinHostPort(host, port), nil
 	}
+
 	ip := privateAddress()
 	if ip == "" {
 		return "", fmt.Errorf("the cluster port listens on all addresses (%s), but this machine has no private address; "+
@@ -30,12 +32,12 @@ func advertiseAddress(listen, advertise string, bound *net.TCPAddr) (string, err
 }
 
 // addressWithDefaultPort validates an advertise address. If the address has no port or has port 0,
-// the given port is used instead.
-func addressWithDefaultPort(advertise, port string) (string, error) {
-	host, p, err := net.SplitHostPort(advertise)
+// defaultPort is used instead.
+func addressWithDefaultPort(advertise, defaultPort string) (string, error) {
+	host, port, err := net.SplitHostPort(advertise)
 	if err != nil { // no port, or an IPv6 address without brackets
 		host = advertise
-		p = ""
+		port = ""
 		if ip := net.ParseIP(strings.Trim(host, "[]")); ip != nil {
 			host = ip.String()
 		} else if h, _, splitErr := net.SplitHostPort(host + ":0"); splitErr != nil || h == "" {
@@ -45,10 +47,10 @@ func addressWithDefaultPort(advertise, port string) (string, error) {
 	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
 		return "", fmt.Errorf("cannot advertise %s: specify an address of this machine that other nodes can reach", advertise)
 	}
-	if p == "" || p == "0" {
-		p = port
+	if port == "" || port == "0" {
+		port = defaultPort
 	}
-	return net.JoinHostPort(host, p), nil
+	return net.JoinHostPort(host, port), nil
 }
 
 // privateAddress returns a private IP address of this machine, or "" if there is none. It prefers
@@ -62,19 +64,21 @@ func privateAddress() string {
 			return local.IP.String()
 		}
 	}
+
 	addrs, err := net.InterfaceAddrs()
 	if err != nil {
 		return ""
 	}
+
 	ipv6 := ""
-	for _, a := range addrs {
-		n, ok := a.(*net.IPNet)
+	for _, addr := range addrs {
+		network, ok := addr.(*net.IPNet)
 		switch {
-		case !ok || !n.IP.IsPrivate():
-		case n.IP.To4() != nil:
-			return n.IP.String()
+		case !ok || !network.IP.IsPrivate():
+		case network.IP.To4() != nil:
+			return network.IP.String()
 		case ipv6 == "":
-			ipv6 = n.IP.String()
+			ipv6 = network.IP.String()
 		}
 	}
 	return ipv6

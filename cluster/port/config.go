@@ -98,6 +98,7 @@ func (cfg Config) withDefaults() Config {
 	if cfg.OnPeerMismatch == nil {
 		cfg.OnPeerMismatch = func(PeerMismatch) {}
 	}
+
 	cfg.Log = obs.OrDiscard(cfg.Log)
 	cfg.Network = cmp.Or(cfg.Network, sockets.System)
 	cfg.HandshakeTimeout = cmp.Or(cfg.HandshakeTimeout, 5*time.Second)

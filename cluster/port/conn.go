@@ -57,6 +57,7 @@ func (h *handshakeSizeLimiter) Read(b []byte) (int, error) {
 	if h.bytesRead >= maxHandshakeBytes {
 		return 0, errHandshakeTooLarge
 	}
+
 	n, err := h.Conn.Read(b[:min(len(b), maxHandshakeBytes-h.bytesRead)])
 	h.bytesRead += n
 	return n, err

@@ -79,44 +79,50 @@ func (p *Port) dial(ctx context.Context, proto, addr, wantNode string) (*Conn, e
 	if p.ctx.Err() != nil {
 		return nil, net.ErrClosed
 	}
+
 	raw, err := p.cfg.Network.Dial(ctx, &net.Dialer{Timeout: p.cfg.HandshakeTimeout}, addr)
 	if err != nil {
 		return nil, dialError(ErrUnreachable, err, "cannot reach %s at %s: %s", describeNode(wantNode), addr, netErrorText(err))
 	}
-	conn := withTCPTimeouts(raw)
-	_ = conn.SetDeadline(time.Now().Add(p.cfg.HandshakeTimeout))
+	tcp := withTCPTimeouts(raw)
+	_ = tcp.SetDeadline(time.Now().Add(p.cfg.HandshakeTimeout))
+
 	// When ctx is done, interrupt the handshake by closing the connection. Setting an expired
 	// deadline would be unreliable, because a later call could overwrite the deadline.
-	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
-	c, err := p.clientHandshake(ctx, conn, proto, addr, wantNode)
+	stop := context.AfterFunc(ctx, func() { _ = tcp.Close() })
+	conn, err := p.clientHandshake(ctx, tcp, proto, addr, wantNode)
 	interrupted := !stop()
 	if interrupted && err == nil {
 		err = context.Cause(ctx)
 	}
-	if err == nil && (conn.SetDeadline(time.Time{}) != nil || !p.trackConn(c)) {
+
+	if err == nil && (tcp.SetDeadline(time.Time{}) != nil || !p.trackConn(conn)) {
 		err = net.ErrClosed
 	}
 	if err != nil {
-		_ = conn.Close()
+		_ = tcp.Close()
 		return nil, err
 	}
-	return c, nil
+	return conn, nil
 }
 
 // clientHandshake performs the TLS handshake and the hello exchange for an outbound connection.
-func (p *Port) clientHandshake(ctx context.Context, c net.Conn, proto, addr, wantNode string) (*Conn, error) {
-	conn := tls.Client(c, p.cfg.Keyring.ClientConfig(p.cfg.NodeID, proto))
+func (p *Port) clientHandshake(ctx context.Context, tcp net.Conn, proto, addr, wantNode string) (*Conn, error) {
+	conn := tls.Client(tcp, p.cfg.Keyring.ClientConfig(p.cfg.NodeID, proto))
 	if err := conn.HandshakeContext(ctx); err != nil {
 		return nil, p.handshakeError(addr, wantNode, err)
 	}
+
 	state := conn.ConnectionState()
 	identity, err := p.cfg.Keyring.AuthenticatePeer(state)
 	switch {
 	case err != nil:
 		return nil, p.handshakeError(addr, wantNode, err)
 	case state.NegotiatedProtocol != proto:
-		return nil, dialError(errNoCommonProtocol, nil, "node %s at %s does not support the protocol %s; it may be running an older version", identity.NodeID, addr, proto)
+		return nil, dialError(errNoCommonProtocol, nil, "node %s at %s does not support the protocol %s; it may be running an older version",
+			identity.NodeID, addr, proto)
 	}
+
 	// Send the hello even if the peer's ID is not wantNode. The peer may be the expected machine,
 	// which got a new ID when its disk was replaced. The hello lets that machine find its former
 	// cluster.
@@ -126,30 +132,33 @@ func (p *Port) clientHandshake(ctx context.Context, c net.Conn, proto, addr, wan
 	if err := writeHello(conn, local); err != nil {
 		return nil, p.handshakeError(addr, identity.NodeID, err)
 	}
+
 	// If the peer rejects this node's certificate, the error appears in this read and not in the
 	// handshake above. In TLS 1.3, the client finishes its handshake before the server checks the
 	// client's certificate.
-	h, err := readHello(conn, identity.NodeID)
-	p.reportIfClone(h)
-	if err == nil && IsForeignCluster(local.ClusterID, h.ClusterID) {
-		p.cfg.OnPeerMismatch(PeerMismatch{NodeID: identity.NodeID, Address: addr, ClusterID: h.ClusterID})
+	remote, err := readHello(conn, identity.NodeID)
+	p.reportIfClone(remote)
+	if err == nil && IsForeignCluster(local.ClusterID, remote.ClusterID) {
+		p.cfg.OnPeerMismatch(PeerMismatch{NodeID: identity.NodeID, Address: addr, ClusterID: remote.ClusterID})
 	}
+
 	switch {
 	case wantNode != "" && identity.NodeID != wantNode:
 		return nil, dialError(errWrongNode, nil, "the node at %s is %s, not %s", addr, identity.NodeID, wantNode)
 	case err != nil:
 		return nil, p.handshakeError(addr, identity.NodeID, err)
-	case incompatibilityReason(local, h) != "":
-		return nil, dialError(ErrIncompatibleVersion, nil, "incompatible version at %s: %s", addr, incompatibilityReason(local, h))
-	case h.RejectReason == rejectForeignCluster, IsForeignCluster(local.ClusterID, h.ClusterID):
+	case incompatibilityReason(local, remote) != "":
+		return nil, dialError(ErrIncompatibleVersion, nil, "incompatible version at %s: %s", addr, incompatibilityReason(local, remote))
+	case remote.RejectReason == rejectForeignCluster, IsForeignCluster(local.ClusterID, remote.ClusterID):
 		return nil, dialError(ErrForeignCluster, nil, "node %s at %s belongs to another cluster (%s), not to this node's cluster (%s); check --join; if a node is in the wrong cluster, make sure that the cluster you want to keep is healthy, then move that node's data directory aside",
-			identity.NodeID, addr, h.ClusterID, local.ClusterID)
-	case !p.allowsPeer(local, h):
+			identity.NodeID, addr, remote.ClusterID, local.ClusterID)
+	case !p.allowsPeer(local, remote):
 		return nil, dialError(ErrUnreachable, nil, "node %s at %s is not a known member of this cluster", identity.NodeID, addr)
-	case h.RejectReason != "":
-		return nil, dialError(ErrUnreachable, nil, "node %s at %s is stopping, or has no record of this node; see `orrery cluster status` on that node", identity.NodeID, addr)
+	case remote.RejectReason != "":
+		return nil, dialError(ErrUnreachable, nil, "node %s at %s is stopping, or has no record of this node; see `orrery cluster status` on that node",
+			identity.NodeID, addr)
 	}
-	return &Conn{Conn: conn, tcp: c, port: p, Peer: identity}, nil
+	return &Conn{Conn: conn, tcp: tcp, port: p, Peer: identity}, nil
 }
 
 // handshakeError converts an error during the handshake into a *DialError.
@@ -157,11 +166,13 @@ func (p *Port) handshakeError(addr, node string, err error) error {
 	_, noTLS := errors.AsType[tls.RecordHeaderError](err)
 	switch {
 	case isWrongKey(err):
-		return dialError(ErrWrongKey, err, "%s at %s has a different cluster key; all nodes need the same key file", describeNode(node), addr)
+		return dialError(ErrWrongKey, err, "%s at %s has a different cluster key; all nodes need the same key file",
+			describeNode(node), addr)
 	case noTLS, tlsErrorContains(err, "first record does not look like"):
 		return dialError(errNoCommonProtocol, err, "the server at %s is not the cluster port of an Orrery node", addr)
 	case tlsErrorContains(err, "no application protocol"), tlsErrorContains(err, "protocol version not supported"):
-		return dialError(errNoCommonProtocol, err, "%s at %s has no protocol in common with this node; it may be running an older version", describeNode(node), addr)
+		return dialError(errNoCommonProtocol, err, "%s at %s has no protocol in common with this node; it may be running an older version",
+			describeNode(node), addr)
 	}
 	return dialError(ErrUnreachable, err, "%s at %s did not complete the handshake: %s", describeNode(node), addr, netErrorText(err))
 }

@@ -24,18 +24,21 @@ type pendingHandshake struct {
 func (l *handshakeLimiter) add(c net.Conn, host string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	l.pending = append(l.pending, pendingHandshake{c, host})
 	if len(l.pending) <= l.maxPending {
 		return
 	}
-	counts, most := map[string]int{}, 0
+
+	countByHost, highestCount := map[string]int{}, 0
 	for _, h := range l.pending {
-		counts[h.host]++
-		most = max(most, counts[h.host])
+		countByHost[h.host]++
+		highestCount = max(highestCount, countByHost[h.host])
 	}
-	i := slices.IndexFunc(l.pending, func(h pendingHandshake) bool { return counts[h.host] == most })
-	_ = l.pending[i].conn.Close()
-	l.pending = slices.Delete(l.pending, i, i+1)
+
+	oldest := slices.IndexFunc(l.pending, func(h pendingHandshake) bool { return countByHost[h.host] == highestCount })
+	_ = l.pending[oldest].conn.Close()
+	l.pending = slices.Delete(l.pending, oldest, oldest+1)
 }
 
 // release stops counting c, and reports whether it had been evicted.

@@ -50,6 +50,7 @@ func writeHello(w io.Writer, h hello) error {
 	if err != nil {
 		return err
 	}
+
 	frame := binary.BigEndian.AppendUint16(nil, uint16(len(body)))
 	_, err = w.Write(append(frame, body...))
 	return err
@@ -62,10 +63,12 @@ func readHello(r io.Reader, node string) (h hello, _ error) {
 	if err := binary.Read(r, binary.BigEndian, &size); err != nil {
 		return h, err
 	}
+
 	body := make([]byte, min(size, maxHelloBytes))
 	if _, err := io.ReadFull(r, body); err != nil {
 		return h, err
 	}
+
 	if size > maxHelloBytes || json.Unmarshal(body, &h) != nil || h.NodeID != node {
 		return hello{}, errMalformedHello
 	}

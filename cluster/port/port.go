@@ -53,6 +53,7 @@ func Listen(cfg Config) (_ *Port, err error) {
 		conns:            map[*Conn]struct{}{},
 		listeners:        map[string]*protocolListener{},
 	}
+
 	if err := p.bind(); err != nil {
 		return nil, fmt.Errorf("the cluster port cannot listen on %s: %w", cfg.Listen, err)
 	}
@@ -61,6 +62,7 @@ func Listen(cfg Config) (_ *Port, err error) {
 	if err != nil {
 		return nil, errors.Join(err, p.tcpListener.Close(), p.udpConn.Close())
 	}
+
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	protocols := []string{ProtoRaft, ProtoLink, ProtoGossip}
 	for _, proto := range protocols {
@@ -68,8 +70,10 @@ func Listen(cfg Config) (_ *Port, err error) {
 		l.ctx, l.cancel = context.WithCancel(p.ctx)
 		p.listeners[proto] = l
 	}
+
 	p.serverTLSConfig = cfg.Keyring.ServerConfig(cfg.NodeID, protocols...)
-	p.rejectedConns = metric.CounterVec(cfg.Registerer, "orrery_port_rejected_total", "Connections to the cluster port that were rejected, by reason.", []string{"reason"})
+	p.rejectedConns = metric.CounterVec(cfg.Registerer, "orrery_port_rejected_total",
+		"Connections to the cluster port that were rejected, by reason.", []string{"reason"})
 	p.rejectedConns.WithLabelValues(rejectWrongKey)
 	return p, nil
 }
@@ -83,20 +87,22 @@ func (p *Port) bind() error {
 	if err != nil {
 		return err
 	}
-	for try := 1; ; try++ {
-		l, err := p.cfg.Network.Listen(context.Background(), "tcp", net.JoinHostPort(host, port))
+	for attempt := 1; ; attempt++ {
+		tcp, err := p.cfg.Network.Listen(context.Background(), "tcp", net.JoinHostPort(host, port))
 		if err != nil {
 			return err
 		}
-		_, bound, _ := net.SplitHostPort(l.Addr().String())
-		u, err := p.cfg.Network.ListenPacket(context.Background(), "udp", net.JoinHostPort(host, bound))
+
+		_, bound, _ := net.SplitHostPort(tcp.Addr().String())
+		udp, err := p.cfg.Network.ListenPacket(context.Background(), "udp", net.JoinHostPort(host, bound))
 		if err == nil {
-			p.tcpListener = l
-			p.udpConn = u
+			p.tcpListener = tcp
+			p.udpConn = udp
 			return nil
 		}
-		_ = l.Close()
-		if bound == port || try == maxBindAttempts {
+
+		_ = tcp.Close()
+		if bound == port || attempt == maxBindAttempts {
 			return err
 		}
 	}
@@ -123,16 +129,17 @@ func (p *Port) Run(ctx context.Context) error {
 	var work sync.WaitGroup
 	defer work.Wait()
 	defer p.Close()
+
 	work.Go(func() { p.closeRevokedConns(p.ctx) })
 	defer context.AfterFunc(ctx, func() { _ = p.tcpListener.Close() })()
 
 	var pause time.Duration
 	for {
-		c, err := p.tcpListener.Accept()
+		conn, err := p.tcpListener.Accept()
 		switch {
 		case err == nil:
 			pause = 0
-			p.acceptConn(c)
+			p.acceptConn(conn)
 		case ctx.Err() != nil, p.ctx.Err() != nil:
 			return nil
 		case errors.Is(err, net.ErrClosed):

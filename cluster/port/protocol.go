@@ -16,7 +16,8 @@ func incompatibilityReason(local, remote hello) string {
 		return ""
 	}
 	return fmt.Sprintf("node %s (version %s) uses node protocol %d, but node %s (version %s) uses node protocol %d; %s",
-		remote.NodeID, remote.Version, remote.NodeProtocolVersion, local.NodeID, local.Version, local.NodeProtocolVersion, sameVersionAdvice)
+		remote.NodeID, remote.Version, remote.NodeProtocolVersion,
+		local.NodeID, local.Version, local.NodeProtocolVersion, sameVersionAdvice)
 }
 
 const sameVersionAdvice = "stop all nodes, then start them all with the newer version"

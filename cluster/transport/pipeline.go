@@ -47,7 +47,8 @@ func (p *splittingPipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *
 	if entriesInMessage(req.Entries) == len(req.Entries) {
 		return p.inner.AppendEntries(req, resp)
 	}
-	f := &completedAppend{start: time.Now(), req: req, resp: resp}
+
+	future := &completedAppend{start: time.Now(), req: req, resp: resp}
 	for _, part := range splitAppend(req) {
 		*resp = raft.AppendEntriesResponse{}
 		if err := p.sendPart(part, resp); err != nil {
@@ -57,9 +58,10 @@ func (p *splittingPipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *
 			break
 		}
 	}
+
 	select {
-	case p.responses <- f:
-		return f, nil
+	case p.responses <- future:
+		return future, nil
 	case <-p.done:
 		return nil, raft.ErrPipelineShutdown
 	}
@@ -71,6 +73,7 @@ func (p *splittingPipeline) sendPart(part *raft.AppendEntriesRequest, resp *raft
 	if _, err := p.inner.AppendEntries(part, resp); err != nil {
 		return err
 	}
+
 	select {
 	case f := <-p.partResponses:
 		p.partInFlight.Store(nil) // release the entries
@@ -84,13 +87,13 @@ func (p *splittingPipeline) sendPart(part *raft.AppendEntriesRequest, resp *raft
 func (p *splittingPipeline) routeResponses() {
 	for {
 		select {
-		case f := <-p.inner.Consumer():
-			to := p.responses
-			if f.Request() == p.partInFlight.Load() {
-				to = p.partResponses
+		case future := <-p.inner.Consumer():
+			destination := p.responses
+			if future.Request() == p.partInFlight.Load() {
+				destination = p.partResponses
 			}
 			select {
-			case to <- f:
+			case destination <- future:
 			case <-p.done:
 				return
 			}

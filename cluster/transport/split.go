@@ -17,6 +17,7 @@ func splitAppend(req *raft.AppendEntriesRequest) []*raft.AppendEntriesRequest {
 		if n == len(rest.Entries) {
 			return append(parts, &rest)
 		}
+
 		part := rest
 		part.Entries = rest.Entries[:n]
 		// The follower may have stale entries that a later part replaces. It must not commit them.
@@ -33,8 +34,8 @@ func splitAppend(req *raft.AppendEntriesRequest) []*raft.AppendEntriesRequest {
 // entriesInMessage returns how many leading entries fit into maxAppendBytes. The first always fits.
 func entriesInMessage(entries []*raft.Log) int {
 	size := 0
-	for i, l := range entries {
-		size += len(l.Data)
+	for i, entry := range entries {
+		size += len(entry.Data)
 		if size > maxAppendBytes && i > 0 {
 			return i
 		}

@@ -50,24 +50,27 @@ func (s streamLayer) Dial(target raft.ServerAddress, _ time.Duration) (net.Conn,
 	if err := cmp.Or(err, s.t.outboundCtx.Err()); err != nil {
 		return nil, err
 	}
+
 	ctx, cancel := context.WithTimeout(s.t.outboundCtx, dialTimeout)
 	defer cancel()
 	raw, err := s.t.cfg.Dial(ctx, node, addr)
 	if err != nil {
 		return nil, &unreachableError{err}
 	}
-	c := ctxutil.NewConn(s.t.outboundCtx, raw)
-	if err := binary.Write(c, binary.BigEndian, snapshotBytes); err != nil {
-		return nil, errors.Join(err, c.Close())
+
+	conn := ctxutil.NewConn(s.t.outboundCtx, raw)
+	if err := binary.Write(conn, binary.BigEndian, snapshotBytes); err != nil {
+		return nil, errors.Join(err, conn.Close())
 	}
 	if snapshotBytes == 0 {
-		return c, nil
+		return conn, nil
 	}
+
 	// A receiver with a slow disk may stop reading for longer than the default TCP user timeout.
-	if u, ok := raw.(interface{ SetUserTimeout(d time.Duration) }); ok {
-		u.SetUserTimeout(snapshotSendStallTimeout)
+	if tcp, ok := raw.(interface{ SetUserTimeout(d time.Duration) }); ok {
+		tcp.SetUserTimeout(snapshotSendStallTimeout)
 	}
-	return snapshotSender{c, snapshotBytes}, nil
+	return snapshotSender{conn, snapshotBytes}, nil
 }
 
 // unreachableError wraps the error of a failed dial.
@@ -87,8 +90,8 @@ type snapshotSender struct {
 func (c snapshotSender) Write(b []byte) (n int, _ error) {
 	for chunk := range slices.Chunk(b, 16<<10) {
 		_ = c.SetWriteDeadline(time.Now().Add(snapshotSendStallTimeout))
-		m, err := c.Conn.Write(chunk)
-		n += m
+		written, err := c.Conn.Write(chunk)
+		n += written
 		if err != nil {
 			return n, fmt.Errorf("the node has stopped accepting snapshot data: %w", err)
 		}
@@ -126,6 +129,7 @@ func (c *inboundConn) Read(b []byte) (int, error) {
 		}
 		c.preambleRead = true
 	}
+
 	if c.snapshotBytes > 0 {
 		return c.readSnapshot(b)
 	}
@@ -137,15 +141,18 @@ func (c *inboundConn) Read(b []byte) (int, error) {
 func (c *inboundConn) readSnapshot(b []byte) (int, error) {
 	c.t.inboundSnapshot.Store(c)
 	defer context.AfterFunc(c.t.outboundCtx, func() { _ = c.Close() })()
+
 	_ = c.SetReadDeadline(time.Now().Add(snapshotReceiveStallTimeout))
 	n, err := c.Conn.Read(b)
-	got := c.receivedBytes.Add(int64(n))
+	received := c.receivedBytes.Add(int64(n))
 	if err == nil {
 		return n, nil
 	}
+
 	_ = c.Close() // or Raft would keep reading after the error
-	if got < c.snapshotBytes {
-		err = fmt.Errorf("the snapshot transfer stalled after %s of %s: %w", textutil.FormatBytes(got), textutil.FormatBytes(c.snapshotBytes), err)
+	if received < c.snapshotBytes {
+		err = fmt.Errorf("the snapshot transfer stalled after %s of %s: %w",
+			textutil.FormatBytes(received), textutil.FormatBytes(c.snapshotBytes), err)
 	}
 	return n, err
 }

@@ -87,9 +87,11 @@ func New(cfg Config) *Transport {
 		cfg.LookupAddress = func(string) string { return "" }
 	}
 	cfg.Log = obs.OrDiscard(cfg.Log)
+
 	t := &Transport{cfg: cfg, heartbeatWaiters: map[string]chan struct{}{}}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	t.outboundCtx, t.cancelOutbound = context.WithCancel(t.ctx)
+
 	t.NetworkTransport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream:  streamLayer{cfg.Listener, t},
 		MaxPool: maxIdleConns,
@@ -137,7 +139,9 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, addr raft.ServerAddr
 
 // AppendEntries implements raft.Transport. It sends a large request in parts, and reports success
 // only if the node has accepted all of them.
-func (t *Transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+func (t *Transport) AppendEntries(
+	id raft.ServerID, addr raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
+) error {
 	for _, part := range splitAppend(req) {
 		*resp = raft.AppendEntriesResponse{}
 		if err := t.sendAppend(id, addr, part, resp); err != nil {
@@ -156,11 +160,14 @@ func (t *Transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req
 //
 // Raft would also retry the request, but its backoff grows to ten seconds. A node that has come
 // back could wait that long for its entries.
-func (t *Transport) sendAppend(id raft.ServerID, addr raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+func (t *Transport) sendAppend(
+	id raft.ServerID, addr raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
+) error {
 	send := func() error { return t.NetworkTransport.AppendEntries(id, t.encodeTarget(id, addr, 0), req, resp) }
 	if !raftquirks.IsHeartbeat(req) {
 		return t.retryAfterHeartbeat(string(id), send)
 	}
+
 	err := send()
 	if err == nil {
 		t.notifyHeartbeat(string(id))
@@ -177,7 +184,7 @@ const heartbeatWaitTimeout = 30 * time.Second
 // this method waits for a successful heartbeat to the node and tries again. It gives up after
 // heartbeatWaitTimeout.
 func (t *Transport) retryAfterHeartbeat(node string, send func() error) error {
-	var limit <-chan time.Time
+	var timeout <-chan time.Time
 	for {
 		t.mu.Lock()
 		heartbeat := t.heartbeatWaiters[node]
@@ -190,12 +197,13 @@ func (t *Transport) retryAfterHeartbeat(node string, send func() error) error {
 		if _, ok := errors.AsType[*unreachableError](err); !ok {
 			return err
 		}
-		if limit == nil {
-			limit = time.After(heartbeatWaitTimeout)
+
+		if timeout == nil {
+			timeout = time.After(heartbeatWaitTimeout)
 		}
 		select {
 		case <-heartbeat:
-		case <-limit:
+		case <-timeout:
 			return err
 		case <-t.outboundCtx.Done():
 			return err
@@ -207,29 +215,43 @@ func (t *Transport) retryAfterHeartbeat(node string, send func() error) error {
 func (t *Transport) notifyHeartbeat(node string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if beat := t.heartbeatWaiters[node]; beat != nil {
-		close(beat)
+	if heartbeat := t.heartbeatWaiters[node]; heartbeat != nil {
+		close(heartbeat)
 		delete(t.heartbeatWaiters, node)
 	}
 }
 
 // RequestVote implements raft.Transport.
-func (t *Transport) RequestVote(id raft.ServerID, addr raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	return t.retryOnStaleConn(func() error { return t.NetworkTransport.RequestVote(id, t.encodeTarget(id, addr, 0), req, resp) })
+func (t *Transport) RequestVote(
+	id raft.ServerID, addr raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse,
+) error {
+	return t.retryOnStaleConn(func() error {
+		return t.NetworkTransport.RequestVote(id, t.encodeTarget(id, addr, 0), req, resp)
+	})
 }
 
 // RequestPreVote implements raft.WithPreVote.
-func (t *Transport) RequestPreVote(id raft.ServerID, addr raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	return t.retryOnStaleConn(func() error { return t.NetworkTransport.RequestPreVote(id, t.encodeTarget(id, addr, 0), req, resp) })
+func (t *Transport) RequestPreVote(
+	id raft.ServerID, addr raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
+) error {
+	return t.retryOnStaleConn(func() error {
+		return t.NetworkTransport.RequestPreVote(id, t.encodeTarget(id, addr, 0), req, resp)
+	})
 }
 
 // TimeoutNow implements raft.Transport.
-func (t *Transport) TimeoutNow(id raft.ServerID, addr raft.ServerAddress, req *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
-	return t.retryOnStaleConn(func() error { return t.NetworkTransport.TimeoutNow(id, t.encodeTarget(id, addr, 0), req, resp) })
+func (t *Transport) TimeoutNow(
+	id raft.ServerID, addr raft.ServerAddress, req *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse,
+) error {
+	return t.retryOnStaleConn(func() error {
+		return t.NetworkTransport.TimeoutNow(id, t.encodeTarget(id, addr, 0), req, resp)
+	})
 }
 
 // InstallSnapshot implements raft.Transport. It sends the snapshot over a dedicated connection.
-func (t *Transport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+func (t *Transport) InstallSnapshot(
+	id raft.ServerID, addr raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader,
+) error {
 	t.cfg.Log.Info("sending snapshot; `orrery cluster status` shows the progress", obs.PeerNode(string(id)), obs.Bytes(req.Size))
 	return t.NetworkTransport.InstallSnapshot(id, t.encodeTarget(id, addr, req.Size), req, resp, data)
 }
@@ -239,6 +261,7 @@ func (t *Transport) resolveAddress(id raft.ServerID, addr raft.ServerAddress) st
 	return cmp.Or(t.cfg.LookupAddress(string(id)), string(addr))
 }
 
+// encodeTarget returns the address that Raft's transport passes to streamLayer.Dial; see dialTargetFormat.
 func (t *Transport) encodeTarget(id raft.ServerID, addr raft.ServerAddress, snapshotBytes int64) raft.ServerAddress {
 	return raft.ServerAddress(fmt.Sprintf(dialTargetFormat, id, t.resolveAddress(id, addr), snapshotBytes))
 }
@@ -261,7 +284,7 @@ func (t *Transport) retryOnStaleConn(request func() error) error {
 
 // isConnClosed reports whether err means that the connection was closed or has failed.
 func isConnClosed(err error) bool {
-	return slices.ContainsFunc(connClosedErrors, func(g error) bool { return errors.Is(err, g) })
+	return slices.ContainsFunc(connClosedErrors, func(target error) bool { return errors.Is(err, target) })
 }
 
 var connClosedErrors = []error{
