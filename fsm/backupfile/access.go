@@ -22,19 +22,19 @@ var accessTables = []string{"identities", "tokens", "join_tokens", "enrollments"
 // cluster. It makes an exception if the running cluster has never had an identity: the backup's rows
 // are then kept if they come from another cluster, or if the running cluster has never recorded an
 // audit entry.
-func keepClusterAccess(ctx context.Context, tx *sql.Tx, to *RestoreTarget, exists map[string]bool, foreign bool) error {
-	if !to.AccessState.HadIdentities && (foreign || to.AccessState.LastAuditID == 0) {
+func keepClusterAccess(ctx context.Context, tx *sql.Tx, target *RestoreTarget, namespaces map[string]bool, foreign bool) error {
+	if !target.AccessState.HadIdentities && (foreign || target.AccessState.LastAuditID == 0) {
 		return nil
 	}
-	if err := keepAgentOwners(ctx, tx, to.Database); err != nil {
+	if err := keepAgentOwners(ctx, tx, target.Database); err != nil {
 		return err
 	}
 	for _, table := range accessTables {
-		if err := replaceTable(ctx, tx, to.Database, table); err != nil {
+		if err := replaceTable(ctx, tx, target.Database, table); err != nil {
 			return fmt.Errorf("copy table %s: %w", table, err)
 		}
 	}
-	return removeAccessToMissingNamespaces(ctx, tx, exists, to.Index)
+	return removeAccessToMissingNamespaces(ctx, tx, namespaces, target.Index)
 }
 
 // replaceTable replaces all rows of a table with those of the same table in another database.
@@ -71,20 +71,20 @@ func readNamespaces(ctx context.Context, tx *sql.Tx) (map[string]bool, error) {
 // removeAccessToMissingNamespaces deletes the role bindings, join tokens and enrolled agents of the
 // namespaces that the backup lacks, so that they do not apply to later namespaces with the same names.
 // Changed identities get revision rev.
-func removeAccessToMissingNamespaces(ctx context.Context, tx *sql.Tx, exists map[string]bool, rev uint64) error {
-	removed := map[string]bool{} // by identity
+func removeAccessToMissingNamespaces(ctx context.Context, tx *sql.Tx, namespaces map[string]bool, rev uint64) error {
+	isRemovedIdentity := map[string]bool{}
 	return errors.Join(
-		filterDocs(ctx, tx, "join_tokens", func(t *model.JoinToken) bool { return exists[t.Namespace] }),
+		filterDocs(ctx, tx, "join_tokens", func(t *model.JoinToken) bool { return namespaces[t.Namespace] }),
 		filterDocs(ctx, tx, "enrollments", func(e *model.Enrollment) bool {
-			removed[access.AgentIdentity(e.Namespace, e.Agent)] = !exists[e.Namespace]
-			return exists[e.Namespace]
+			isRemovedIdentity[access.AgentIdentity(e.Namespace, e.Agent)] = !namespaces[e.Namespace]
+			return namespaces[e.Namespace]
 		}),
-		filterDocs(ctx, tx, "tokens", func(t *model.Token) bool { return !removed[t.Identity] }),
+		filterDocs(ctx, tx, "tokens", func(t *model.Token) bool { return !isRemovedIdentity[t.Identity] }),
 		filterDocs(ctx, tx, "identities", func(x *model.Identity) bool {
-			if kept := slices.DeleteFunc(x.Roles, func(b model.RoleBinding) bool { return !exists[b.Namespace] }); len(kept) < len(x.Roles) {
+			if kept := slices.DeleteFunc(x.Roles, func(b model.RoleBinding) bool { return !namespaces[b.Namespace] }); len(kept) < len(x.Roles) {
 				x.Roles, x.Rev = append([]model.RoleBinding(nil), kept...), rev // an empty list is stored as nil
 			}
-			return !removed[x.Name]
+			return !isRemovedIdentity[x.Name]
 		}),
 	)
 }

@@ -16,22 +16,23 @@ import (
 // agent gets its current owner and server-side labels, because the labels in the backup were granted
 // to the previous owner. Call it before replacing the backup's enrollments.
 func keepAgentOwners(ctx context.Context, tx *sql.Tx, running *database.DB) error {
-	old, errOld := readDocs[model.Enrollment](ctx, tx, "enrollments")
+	oldEnrollments, errOld := readDocs[model.Enrollment](ctx, tx, "enrollments")
 	enrollments, errNew := readDocs[model.Enrollment](ctx, running.ScanPool, "enrollments")
 	agents, errAgents := readDocs[model.Agent](ctx, running.ScanPool, "agents")
 	if err := errors.Join(errOld, errNew, errAgents); err != nil {
 		return err
 	}
-	return editDocs(ctx, tx, "agents", func(a *model.Agent) {
-		e, current := enrollments[a.Key()], agents[a.Key()]
-		hasNewKey := e != nil && e.KeyID != cmp.Or(old[a.Key()], new(model.Enrollment)).KeyID
+
+	return editDocs(ctx, tx, "agents", func(agent *model.Agent) {
+		enrollment, current := enrollments[agent.Key()], agents[agent.Key()]
+		hasNewKey := enrollment != nil && enrollment.KeyID != cmp.Or(oldEnrollments[agent.Key()], new(model.Enrollment)).KeyID
 		switch {
-		case current != nil && (hasNewKey || current.Identity != a.Identity):
-			a.Identity = current.Identity
-			a.ServerLabels = current.ServerLabels
+		case current != nil && (hasNewKey || current.Identity != agent.Identity):
+			agent.Identity = current.Identity
+			agent.ServerLabels = current.ServerLabels
 		case hasNewKey:
-			a.Identity = access.AgentIdentity(a.Namespace, a.ID)
-			a.ServerLabels = nil
+			agent.Identity = access.AgentIdentity(agent.Namespace, agent.ID)
+			agent.ServerLabels = nil
 		}
 	})
 }

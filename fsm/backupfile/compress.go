@@ -33,53 +33,57 @@ const (
 // Compress compresses the backup at path and returns its new size. It also encrypts the backup if
 // there are recipients. It overwrites the file as it reads, so it needs no space for a second copy.
 // After an error or a crash, the file is unusable.
-func Compress(ctx context.Context, path string, to ...age.Recipient) (size int64, err error) {
-	return CompressAndHash(ctx, path, io.Discard, to)
+func Compress(ctx context.Context, path string, recipients ...age.Recipient) (size int64, err error) {
+	return CompressAndHash(ctx, path, io.Discard, recipients)
 }
 
 // CompressAndHash is like Compress, but also writes the new content to hash, which must not fail.
-func CompressAndHash(ctx context.Context, path string, hash io.Writer, to Recipients) (size int64, err error) {
+func CompressAndHash(ctx context.Context, path string, hash io.Writer, recipients Recipients) (size int64, err error) {
 	frame, err := encodeFormerIDsFrame(ctx, path)
 	if err != nil {
 		return 0, err
 	}
-	return compressInPlace(ctx, path, frame, hash, to)
+	return compressInPlace(ctx, path, frame, hash, recipients)
 }
 
 // compressInPlace replaces a file's content with prefix, followed by the compressed content.
-func compressInPlace(ctx context.Context, path string, prefix []byte, hash io.Writer, to Recipients) (size int64, err error) {
-	f, err := os.OpenFile(path, os.O_RDWR, 0)
+func compressInPlace(ctx context.Context, path string, prefix []byte, hash io.Writer, recipients Recipients) (size int64, err error) {
+	file, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		return 0, err
 	}
-	defer func() { err = errors.Join(err, f.Close()) }()
-	stat, err := f.Stat()
+	defer func() { err = errors.Join(err, file.Close()) }()
+	stat, err := file.Stat()
 	if err != nil {
 		return 0, err
 	}
-	enc, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1),
+
+	encoder, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1),
 		zstd.WithWindowSize(chunkBytes), zstd.WithAllLitEntropyCompression(true))
 	if err != nil {
 		return 0, err
 	}
+
 	// Output stays in pending while writing it would overwrite unread input. Incompressible data
 	// grows by less than 0.03%, so pending stays small.
 	var pending bytes.Buffer
-	out, err := Encrypt(&pending, to)
+	encrypter, err := Encrypt(&pending, recipients)
 	if err != nil {
 		return 0, err
 	}
-	_, _ = out.Write(prefix) // writing to memory cannot fail
-	enc.ResetContentSize(out, stat.Size())
-	src := ctxutil.NewReader(ctx, io.NewSectionReader(f, 0, stat.Size())) // leaves the file offset to dst
+	_, _ = encrypter.Write(prefix) // writing to memory cannot fail
+	encoder.ResetContentSize(encrypter, stat.Size())
+
+	src := ctxutil.NewReader(ctx, io.NewSectionReader(file, 0, stat.Size())) // leaves the file offset to dst
 	hasher := &backgroundHasher{hash: hash}
 	defer hasher.running.Wait()
-	paced := bulkio.NewWriter(f)
+	paced := bulkio.NewWriter(file)
 	defer func() { err = cmp.Or(err, paced.Wait()) }()
 	dst := io.MultiWriter(hasher, paced)
+
 	for read := int64(0); read < stat.Size(); {
 		// MultiWriter hides the encoder's ReadFrom method, which would end a block for each call.
-		n, err := io.CopyN(io.MultiWriter(enc), src, min(chunkBytes, stat.Size()-read))
+		n, err := io.CopyN(io.MultiWriter(encoder), src, min(chunkBytes, stat.Size()-read))
 		if err != nil {
 			return 0, err
 		}
@@ -90,14 +94,15 @@ func compressInPlace(ctx context.Context, path string, prefix []byte, hash io.Wr
 		}
 		size += int64(written)
 	}
-	if err := errors.Join(enc.Close(), out.Close()); err != nil {
+
+	if err := errors.Join(encoder.Close(), encrypter.Close()); err != nil {
 		return 0, err
 	}
 	if _, err := dst.Write(pending.Bytes()); err != nil {
 		return 0, err
 	}
 	size += int64(pending.Len())
-	return size, bulkio.Truncate(f, size)
+	return size, bulkio.Truncate(file, size)
 }
 
 // backgroundHasher hashes each chunk while the caller stores it and compresses the next. Without
@@ -126,11 +131,13 @@ func Decompress(ctx context.Context, path string, checkSpace func(bytes int64) e
 	if IsEncrypted(path) {
 		return errEncrypted()
 	}
+
 	src, err := os.Open(path)
 	if err != nil {
 		return err
 	}
 	defer src.Close()
+
 	header, compressed := readFrameHeader(src, 0)
 	if !compressed {
 		return nil
@@ -141,6 +148,7 @@ func Decompress(ctx context.Context, path string, checkSpace func(bytes int64) e
 	if err := checkSpace(int64(min(header.FrameContentSize, math.MaxInt64/4))); err != nil {
 		return err
 	}
+
 	dst, err := os.OpenFile(path+".part", os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
@@ -156,32 +164,38 @@ func Decompress(ctx context.Context, path string, checkSpace func(bytes int64) e
 	return os.Rename(dst.Name(), path)
 }
 
-func decompressTo(ctx context.Context, f *os.File, src io.Reader, checkSpace func(int64) error) (err error) {
-	dst := bulkio.NewWriter(f)
+func decompressTo(ctx context.Context, file *os.File, src io.Reader, checkSpace func(int64) error) (err error) {
+	dst := bulkio.NewWriter(file)
 	defer func() { err = cmp.Or(err, dst.Wait()) }()
-	dec, err := zstd.NewReader(ctxutil.NewReader(ctx, src), zstd.WithDecoderConcurrency(1),
+
+	decoder, err := zstd.NewReader(ctxutil.NewReader(ctx, src), zstd.WithDecoderConcurrency(1),
 		zstd.WithDecoderMaxWindow(maxWindowBytes), zstd.WithDecoderMaxMemory(maxWindowBytes))
 	if err != nil {
 		return err
 	}
-	defer dec.Close()
+	defer decoder.Close()
+
 	chunk := make([]byte, chunkBytes)
 	unreadMagic := sqliteMagic
 	for {
-		n, readErr := dec.Read(chunk)
+		n, readErr := decoder.Read(chunk)
 		switch {
 		case errors.Is(readErr, io.ErrUnexpectedEOF):
 			return job.Errorf(job.Invalid, "backup_incomplete", "the compressed file is truncated; copy it again, or use another backup")
 		case errors.Is(readErr, zstd.ErrWindowSizeExceeded), errors.Is(readErr, zstd.ErrDecoderSizeExceeded):
-			return job.Errorf(job.Invalid, "backup_damaged", "the file is damaged, or was compressed with a window above %d MiB; decompress it with `zstd -d` first, or use another backup", maxWindowBytes>>20)
+			return job.Errorf(job.Invalid, "backup_damaged",
+				"the file is damaged, or was compressed with a window above %d MiB; decompress it with `zstd -d` first, or use another backup",
+				maxWindowBytes>>20)
 		case readErr != nil && !errors.Is(readErr, io.EOF):
 			return errDamagedBackup(ctx, readErr)
 		}
+
 		var matches bool
 		unreadMagic, matches = strings.CutPrefix(unreadMagic, string(chunk[:min(n, len(unreadMagic))]))
 		if !matches {
 			return errNotABackup()
 		}
+
 		if err := checkSpace(int64(n)); err != nil {
 			return err
 		}
@@ -206,6 +220,7 @@ func encodeFormerIDsFrame(ctx context.Context, path string) ([]byte, error) {
 	if err != nil || len(ids) == 0 {
 		return nil, err
 	}
+
 	body := record.AppendChecksum([]byte(strings.Join(ids, "\n")))
 	header := zstd.Header{Skippable: true, SkippableSize: uint32(len(body))}
 	frame, err := header.AppendTo(nil)
@@ -220,10 +235,12 @@ func readFormerIDsFrame(path string) (ids []string, compressed bool, err error) 
 		return nil, false, err
 	}
 	defer f.Close()
+
 	header, compressed := readFrameHeader(f, 0)
 	if !compressed || !header.Skippable {
 		return nil, compressed, nil
 	}
+
 	body := make([]byte, min(header.SkippableSize, chunkBytes))
 	if _, err := f.ReadAt(body, int64(header.HeaderSize)); err != nil {
 		return nil, true, err

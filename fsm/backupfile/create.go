@@ -41,6 +41,7 @@ func CheckFreeSpace(path string, size, reserve int64) error {
 	if err != nil {
 		return job.Errorf(job.Invalid, "invalid_backup_directory", "cannot use the directory %s (%v)", filepath.Dir(path), err)
 	}
+
 	if need := FreeBytesNeeded(size, reserve); free < need {
 		return job.Errorf(job.Unavailable, "disk_full", "the disk that holds %s has %d MiB free, and %d MiB are needed; add disk space",
 			path, free>>20, disk.CeilMiB(need))
@@ -92,7 +93,9 @@ func convertToBackup(ctx context.Context, path string, opts Options) error {
 //
 // If the copied rows fail the check, Create calls onCorrupt with the error and returns the error
 // from that call.
-func Create(ctx context.Context, path string, opts Options, copyTo func(path string) error, onCorrupt func(error) error) (info Info, err error) {
+func Create(
+	ctx context.Context, path string, opts Options, copyTo func(path string) error, onCorrupt func(error) error,
+) (info Info, err error) {
 	part := path + ".part"
 	defer func() {
 		if err != nil {
@@ -100,6 +103,7 @@ func Create(ctx context.Context, path string, opts Options, copyTo func(path str
 			_ = os.Remove(part + "-journal")
 		}
 	}()
+
 	if err := copyTo(part); err != nil {
 		return info, err
 	}
@@ -113,16 +117,18 @@ func Create(ctx context.Context, path string, opts Options, copyTo func(path str
 	if err := zeroFreePages(ctx, part); err != nil {
 		return info, fmt.Errorf("erase the free pages of the backup: %w", err)
 	}
-	consistent := func(ctx context.Context, tx database.Queryer) (err error) {
+
+	checkConsistency := func(ctx context.Context, tx database.Queryer) (err error) {
 		info.Anomalies, err = integrity.CheckCopy(ctx, tx, info.AppliedIndex)
 		if err != nil {
 			return cmp.Or(integrity.CheckSegmentChecksums(ctx, tx), err)
 		}
 		return nil
 	}
-	if err := database.RunFileChecks(ctx, part, integrity.CheckRowChecksums, consistent); err != nil {
+	if err := database.RunFileChecks(ctx, part, integrity.CheckRowChecksums, checkConsistency); err != nil {
 		return info, onCorrupt(err)
 	}
+
 	if err := addTrailer(ctx, part, opts.Diverged); err != nil {
 		return info, err
 	}
@@ -134,6 +140,7 @@ func Create(ctx context.Context, path string, opts Options, copyTo func(path str
 			return info, err
 		}
 	}
+
 	if err := database.SyncPath(part); err != nil {
 		return info, err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
+// sqlUnfinishedJobs has one query for each of the two partial indexes that cover unfinished jobs.
 var sqlUnfinishedJobs = []string{
 	record.WithJobPayloads(`SELECT doc FROM jobs INDEXED BY jobs_ready WHERE state = 2`),
 	record.WithJobPayloads(`SELECT doc FROM jobs INDEXED BY jobs_open WHERE state <> 2 AND state <> 5 AND state < 5`),
@@ -35,6 +36,7 @@ func DispatchDelay(ctx context.Context, q database.Queryer) (job.Duration, error
 			return 0, err
 		}
 	}
+
 	typesErr := database.EachNamedDoc(ctx, q, "types", func(_ model.Key, t *model.Type) error {
 		if t.Defaults != nil {
 			delay = max(delay, t.Defaults.Lease)
@@ -45,6 +47,7 @@ func DispatchDelay(ctx context.Context, q database.Queryer) (job.Duration, error
 		delay = max(delay, s.Template.Lease)
 		return nil
 	})
+
 	stepLease, stepsErr := longestStepLease(ctx, q)
 	return max(delay, stepLease), errors.Join(typesErr, schedulesErr, stepsErr)
 }
@@ -57,8 +60,9 @@ func longestStepLease(ctx context.Context, q database.Queryer) (lease job.Durati
 		refs = append(refs, workflow.Ref{Workflow: key})
 		return nil
 	})
-	walkErr := outlineLoader(ctx, q).Walk(refs, func(_ workflow.Ref, o workflow.Outline) {
-		for _, j := range o.Jobs {
+
+	walkErr := outlineLoader(ctx, q).Walk(refs, func(_ workflow.Ref, outline workflow.Outline) {
+		for _, j := range outline.Jobs {
 			lease = max(lease, j.Lease)
 		}
 	})

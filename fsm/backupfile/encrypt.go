@@ -24,16 +24,17 @@ type Identities = []age.Identity
 // ParseRecipients parses age public keys. Its errors omit the key, which may be a private key that
 // was passed by mistake.
 func ParseRecipients(keys []string) (Recipients, error) {
-	var all Recipients
+	var recipients Recipients
 	for i, key := range keys {
 		parsed, err := age.ParseRecipients(strings.NewReader(key)) //nolint:staticcheck // operators may already have X25519 keys
 		if err != nil {
 			return nil, fmt.Errorf("key %d is not an age public key; use the age1... value that `orrery backup keygen` prints", i+1)
 		}
-		all = append(all, parsed...)
+		recipients = append(recipients, parsed...)
 	}
-	_, err := Encrypt(io.Discard, all) // age rejects a mix of post-quantum and classic keys
-	return all, err
+
+	_, err := Encrypt(io.Discard, recipients) // age rejects a mix of post-quantum and classic keys
+	return recipients, err
 }
 
 // ReadIdentities reads a file of age private keys. It returns no keys if path is empty.
@@ -44,11 +45,13 @@ func ReadIdentities(path string) (Identities, error) {
 	if strings.HasPrefix(path, "AGE-SECRET-KEY-") {
 		return nil, errors.New("specify the name of the key file, not the private key itself")
 	}
+
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
+
 	keys, err := age.ParseIdentities(f)
 	if err != nil {
 		return nil, fmt.Errorf("%s is not an age private key; use the file that `orrery backup keygen` wrote", path)
@@ -58,11 +61,11 @@ func ReadIdentities(path string) (Identities, error) {
 
 // Encrypt returns a writer that encrypts to w, or writes to w unchanged if there are no recipients.
 // Close completes the output and leaves w open.
-func Encrypt(w io.Writer, to Recipients) (io.WriteCloser, error) {
-	if len(to) == 0 {
+func Encrypt(w io.Writer, recipients Recipients) (io.WriteCloser, error) {
+	if len(recipients) == 0 {
 		return nopCloser{w}, nil
 	}
-	return age.Encrypt(w, to...)
+	return age.Encrypt(w, recipients...)
 }
 
 type nopCloser struct{ io.Writer }
@@ -97,6 +100,7 @@ func IsEncrypted(path string) bool {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
 		return false // reading would consume the start of a pipe
 	}
+
 	f, err := os.Open(path)
 	if err != nil {
 		return false
@@ -112,5 +116,6 @@ func StartsEncrypted(r *bufio.Reader) bool {
 }
 
 func errEncrypted() error {
-	return job.Errorf(job.Invalid, "backup_encrypted", "the backup is encrypted; pass its private key to the orrery command with --decrypt-with KEYFILE")
+	return job.Errorf(job.Invalid, "backup_encrypted",
+		"the backup is encrypted; pass its private key to the orrery command with --decrypt-with KEYFILE")
 }

@@ -18,12 +18,14 @@ func zeroFreePages(ctx context.Context, path string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
+
 	header := make([]byte, sqliteHeaderBytes)
 	if _, err := f.ReadAt(header, 0); err != nil {
 		return err
 	}
 	pageBytes := int64(header[16])<<8 | int64(header[17])<<16 // the value 1 means 65,536
 	offsetOf := func(pageNumber []byte) int64 { return (int64(binary.BigEndian.Uint32(pageNumber)) - 1) * pageBytes }
+
 	// A trunk page holds the next trunk's page number or 0, a count, and that many leaf page numbers.
 	trunk, zeros := make([]byte, pageBytes), make([]byte, pageBytes)
 	for offset := offsetOf(header[32:]); offset > 0 && ctx.Err() == nil; offset = offsetOf(trunk) {
@@ -36,6 +38,7 @@ func zeroFreePages(ctx context.Context, path string) (err error) {
 				return err
 			}
 		}
+
 		if _, err := f.WriteAt(zeros[end:], offset+end); err != nil {
 			return err
 		}

@@ -68,6 +68,7 @@ func Verify(ctx context.Context, path string) (Info, error) {
 	if err != nil {
 		return Info{}, err
 	}
+
 	info, err := readBackupInfo(ctx, path)
 	if err != nil {
 		return info, err
@@ -80,7 +81,7 @@ func Verify(ctx context.Context, path string) (Info, error) {
 }
 
 // FormerClusterIDs returns the IDs of the clusters from which a backup's cluster was recovered or
-// rebuilt. Unlike Check, it reads only a small part of the file and does not verify the rest.
+// rebuilt. Unlike Verify, it reads only a small part of the file and does not verify the rest.
 func FormerClusterIDs(ctx context.Context, path string) ([]string, error) {
 	if ids, compressed, err := readFormerIDsFrame(path); compressed || err != nil {
 		return ids, err
@@ -88,6 +89,7 @@ func FormerClusterIDs(ctx context.Context, path string) ([]string, error) {
 	if err := checkBackupHeader(path); err != nil {
 		return nil, err
 	}
+
 	db := database.OpenImmutable(path)
 	defer db.Close()
 	row, _, err := database.ReadDoc[model.SettingsRow](ctx, db, "SELECT doc FROM settings WHERE name = ?", record.SettingsKey)
@@ -140,7 +142,8 @@ func errDamagedBackup(ctx context.Context, err error) error {
 		return context.Cause(ctx)
 	}
 	if database.IsOpenError(err) {
-		return job.Errorf(job.Unavailable, "backup_unreadable", "cannot open the file (%v); check its permissions and the open file limit, then try again", err)
+		return job.Errorf(job.Unavailable, "backup_unreadable",
+			"cannot open the file (%v); check its permissions and the open file limit, then try again", err)
 	}
 	return job.Errorf(job.Invalid, "backup_damaged", "the file is damaged (%v); use another backup", err)
 }
@@ -151,6 +154,7 @@ func readBackupInfo(ctx context.Context, path string) (info Info, err error) {
 		return info, errUnreadable(path, err)
 	}
 	info.SizeBytes = stat.Size()
+
 	db := database.OpenImmutable(path)
 	defer db.Close()
 	bad := func(err error) error { return errDamagedBackup(ctx, err) }

@@ -67,7 +67,7 @@ type RestoreTarget struct {
 }
 
 // ConvertToSnapshot turns a backup file into a snapshot of the target cluster, in place.
-func ConvertToSnapshot(ctx context.Context, path string, to RestoreTarget) error {
+func ConvertToSnapshot(ctx context.Context, path string, target RestoreTarget) error {
 	if err := verifyAndRemoveTrailer(ctx, path); err != nil {
 		return err
 	}
@@ -76,8 +76,8 @@ func ConvertToSnapshot(ctx context.Context, path string, to RestoreTarget) error
 		if err := tx.QueryRowContext(ctx, "SELECT cluster_id FROM meta").Scan(&sourceClusterID); err != nil {
 			return err
 		}
-		_, err := tx.ExecContext(ctx, sqlRestoreBackup, to.Index, to.Term, to.ConfigurationIndex, record.CopyWithChecksum(to.Configuration),
-			to.ClusterID, to.LastID, to.LastLogChunkID, to.LastEntryTime)
+		_, err := tx.ExecContext(ctx, sqlRestoreBackup, target.Index, target.Term, target.ConfigurationIndex, record.CopyWithChecksum(target.Configuration),
+			target.ClusterID, target.LastID, target.LastLogChunkID, target.LastEntryTime)
 		if err != nil {
 			return err
 		}
@@ -85,44 +85,44 @@ func ConvertToSnapshot(ctx context.Context, path string, to RestoreTarget) error
 		if err != nil {
 			return err
 		}
-		foreign := sourceClusterID != to.ClusterID
+		foreign := sourceClusterID != target.ClusterID
 		if foreign {
 			delay, err := DispatchDelay(ctx, tx)
 			if err != nil {
 				return err
 			}
-			to.RestoreDelayDuration = max(to.RestoreDelayDuration, delay)
+			target.RestoreDelayDuration = max(target.RestoreDelayDuration, delay)
 		}
-		err = errors.Join(bumpRowVersions(ctx, tx, to.Index, foreign), MarkTicksUnknownInTx(ctx, tx, to.Now), editSettings(ctx, tx, func(row *model.SettingsRow) {
+		err = errors.Join(bumpRowVersions(ctx, tx, target.Index, foreign), MarkTicksUnknownInTx(ctx, tx, target.Now), editSettings(ctx, tx, func(row *model.SettingsRow) {
 			own := row.EffectiveSettings().LongestLease
 			if foreign { // the backup is from another cluster, whose agents may still be running its jobs
-				to.RestoreDelayDuration = max(to.RestoreDelayDuration, own)
+				target.RestoreDelayDuration = max(target.RestoreDelayDuration, own)
 				// The two clusters may have issued the same job IDs and fencing tokens, so no agent may
 				// claim the backup's attempts or bring attempts from the backup's clusters.
-				row.ForeignRestoreIndex = to.Index
+				row.ForeignRestoreIndex = target.Index
 				row.FormerClusterIDs = nil
 				if row.Rev != 0 {
-					row.Rev = to.Index // see bumpRowVersions
+					row.Rev = target.Index // see bumpRowVersions
 				}
-				if slices.Contains(to.FormerClusterIDs, sourceClusterID) { // the cluster still descends from these clusters
-					row.FormerClusterIDs = to.FormerClusterIDs
+				if slices.Contains(target.FormerClusterIDs, sourceClusterID) { // the cluster still descends from these clusters
+					row.FormerClusterIDs = target.FormerClusterIDs
 				}
 			}
-			if to.LongestLease > own { // the cluster's agents may hold longer leases than the backup's settings allow for
-				row.LongestLease = to.LongestLease
+			if target.LongestLease > own { // the cluster's agents may hold longer leases than the backup's settings allow for
+				row.LongestLease = target.LongestLease
 			}
-			row.DefaultRetentionBytes = max(row.DefaultRetentionBytes, to.DefaultRetentionBytes)
-			row.RestoreIndex = to.Index
-			row.RestoredAt = to.Now
-			row.RestoreDelayDuration = to.RestoreDelayDuration
+			row.DefaultRetentionBytes = max(row.DefaultRetentionBytes, target.DefaultRetentionBytes)
+			row.RestoreIndex = target.Index
+			row.RestoredAt = target.Now
+			row.RestoreDelayDuration = target.RestoreDelayDuration
 		}))
-		if err == nil && (!foreign || slices.Contains(to.FormerClusterIDs, sourceClusterID)) { // the run IDs are comparable
-			err = keepRolloutLocks(ctx, tx, exists, to.RolloutLocks)
+		if err == nil && (!foreign || slices.Contains(target.FormerClusterIDs, sourceClusterID)) { // the run IDs are comparable
+			err = keepRolloutLocks(ctx, tx, exists, target.RolloutLocks)
 		}
 		if err != nil {
 			return err
 		}
-		return errors.Join(terminateRollouts(ctx, tx), keepClusterAccess(ctx, tx, &to, exists, foreign), keepClusterSecrets(ctx, tx, &to, exists, sourceClusterID))
+		return errors.Join(terminateRollouts(ctx, tx), keepClusterAccess(ctx, tx, &target, exists, foreign), keepClusterSecrets(ctx, tx, &target, exists, sourceClusterID))
 	})
 	if err != nil {
 		return fmt.Errorf("convert the backup to a snapshot: %w", database.ExplainError(path, err))
@@ -133,6 +133,7 @@ func ConvertToSnapshot(ctx context.Context, path string, to RestoreTarget) error
 // ConvertToStandalone turns a file written by CopyWithoutTrailer into the database of a standalone
 // node, positioned at the given log index and term.
 func ConvertToStandalone(ctx context.Context, path string, index, term uint64) error {
+	// The zero values clear the Raft membership, and keep the backup's cluster ID and counters.
 	return database.ExecOnFile(ctx, path, sqlRestoreBackup, index, term, 0, nil, "", 0, 0, 0)
 }
 
@@ -143,11 +144,13 @@ func CopyWithoutTrailer(ctx context.Context, from, to string) (err error) {
 	if err != nil {
 		return err
 	}
+
 	src, err := os.Open(from)
 	if err != nil {
 		return err
 	}
 	defer src.Close()
+
 	dst, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
@@ -170,6 +173,7 @@ func ConvertToReplica(ctx context.Context, path string, info Info) error {
 	if err := os.Truncate(path, info.SizeBytes-TrailerSize); err != nil {
 		return err
 	}
+
 	const query = "DROP TABLE backup; UPDATE meta SET applied_index = ?, applied_term = ?"
 	if err := database.ExecOnFile(ctx, path, query, info.AppliedIndex, info.AppliedTerm); err != nil {
 		return err

@@ -15,9 +15,9 @@ import (
 
 // keepRolloutLocks adds the running cluster's rollout locks to a backup. A restore does not change the agents'
 // machines, so the backup's rollouts must not undo the later ones.
-func keepRolloutLocks(ctx context.Context, tx *sql.Tx, exists map[string]bool, locks map[model.Key]*record.LockRow) error {
+func keepRolloutLocks(ctx context.Context, tx *sql.Tx, namespaces map[string]bool, locks map[model.Key]*record.LockRow) error {
 	for key, row := range locks {
-		if namespace, _ := key.Split(); !exists[namespace] {
+		if namespace, _ := key.Split(); !namespaces[namespace] {
 			continue
 		}
 		if err := database.WriteDoc(ctx, tx, "INSERT OR REPLACE INTO rollout_locks (doc, name) VALUES (?, ?)", row, key); err != nil {
@@ -39,11 +39,12 @@ func terminateRollouts(ctx context.Context, tx *sql.Tx) error {
 	if err != nil {
 		return err
 	}
-	for _, r := range roots {
-		m := RolloutTermination()
-		r.Inbox = append(r.Inbox, m)
-		r.NoteInboxMessage(&m)
-		if err := database.WriteDoc(ctx, tx, "UPDATE runs SET doc = ?, wake = ? WHERE id = ?", r, record.RunWakeTime(r), r.ID); err != nil {
+
+	for _, run := range roots {
+		message := RolloutTermination()
+		run.Inbox = append(run.Inbox, message)
+		run.NoteInboxMessage(&message)
+		if err := database.WriteDoc(ctx, tx, "UPDATE runs SET doc = ?, wake = ? WHERE id = ?", run, record.RunWakeTime(run), run.ID); err != nil {
 			return err
 		}
 	}
@@ -63,6 +64,7 @@ func RolloutRoots(ctx context.Context, q database.Queryer) ([]*model.Run, error)
 	if err != nil {
 		return nil, err
 	}
+
 	outlines := outlineLoader(ctx, q)
 	roots := map[job.ID]*model.Run{}
 	for ref, ids := range runs {
@@ -79,20 +81,21 @@ func RolloutRoots(ctx context.Context, q database.Queryer) ([]*model.Run, error)
 			}
 		}
 	}
+
 	return slices.SortedFunc(maps.Values(roots), func(a, b *model.Run) int { return cmp.Compare(a.ID, b.ID) }), nil
 }
 
 // addRoot adds the top-level run of the given run, unless it has ended or is being terminated.
 func addRoot(ctx context.Context, q database.Queryer, roots map[job.ID]*model.Run, id job.ID) error {
-	r, found, err := database.ReadDoc[model.Run](ctx, q, "SELECT doc FROM runs WHERE id = ?", id)
+	run, found, err := database.ReadDoc[model.Run](ctx, q, "SELECT doc FROM runs WHERE id = ?", id)
 	switch {
 	case err != nil && database.IsMissingOrDamaged(database.ExplainError("", err)): // must not prevent a recovery
 		return nil
-	case !found, r.State.Ended(), r.TerminateInInbox:
+	case !found, run.State.Ended(), run.TerminateInInbox:
 		return err
-	case r.Parent != nil:
-		return addRoot(ctx, q, roots, r.Parent.Run)
+	case run.Parent != nil:
+		return addRoot(ctx, q, roots, run.Parent.Run)
 	}
-	roots[id] = r
+	roots[id] = run
 	return nil
 }

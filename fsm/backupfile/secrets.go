@@ -11,17 +11,19 @@ import (
 // keepClusterSecrets replaces a backup's secrets with those of the running cluster, so that a restore
 // does not revive a replaced or deleted value. If the cluster cannot have held the backup's secrets
 // before, the secrets that only the backup has are kept too.
-func keepClusterSecrets(ctx context.Context, tx *sql.Tx, to *RestoreTarget, exists map[string]bool, sourceClusterID string) error {
-	if to.AccessState == (model.AccessState{}) {
+func keepClusterSecrets(ctx context.Context, tx *sql.Tx, target *RestoreTarget, namespaces map[string]bool, sourceClusterID string) error {
+	if target.AccessState == (model.AccessState{}) {
 		return nil // the cluster has never changed a secret, because that records an audit entry
 	}
+
 	copySecrets := copyRows
-	if sourceClusterID == to.ClusterID || slices.Contains(to.FormerClusterIDs, sourceClusterID) || to.HadForeignRestore {
+	if sourceClusterID == target.ClusterID || slices.Contains(target.FormerClusterIDs, sourceClusterID) || target.HadForeignRestore {
 		copySecrets = replaceTable
 	}
-	if err := copySecrets(ctx, tx, to.Database, "secrets"); err != nil {
+	if err := copySecrets(ctx, tx, target.Database, "secrets"); err != nil {
 		return err
 	}
+
 	// A later namespace with the same name must not inherit the secrets of one that the backup lacks.
-	return filterDocs(ctx, tx, "secrets", func(s *model.Secret) bool { return exists[s.Namespace] })
+	return filterDocs(ctx, tx, "secrets", func(s *model.Secret) bool { return namespaces[s.Namespace] })
 }

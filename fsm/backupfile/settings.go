@@ -20,12 +20,14 @@ func ReadSettings(ctx context.Context, path string) (_ *model.Settings, lastChan
 		return nil, 0, err
 	}
 	defer src.Close()
+
 	if _, compressed := readFrameHeader(src, 0); compressed {
 		dir, remove, err := scratch.Dir()
 		if err != nil {
 			return nil, 0, err
 		}
 		defer remove()
+
 		dst, err := os.CreateTemp(dir, "backup")
 		if err != nil {
 			return nil, 0, err
@@ -36,6 +38,7 @@ func ReadSettings(ctx context.Context, path string) (_ *model.Settings, lastChan
 			return nil, 0, err
 		}
 	}
+
 	db := database.OpenImmutable(path)
 	defer db.Close()
 	row, _, err := database.ReadDoc[model.SettingsRow](ctx, db, "SELECT doc FROM settings WHERE name = ?", record.SettingsKey)

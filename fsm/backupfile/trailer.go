@@ -37,21 +37,22 @@ func addTrailer(ctx context.Context, path string, diverged bool) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
-	h := newChecksum()
-	n, err := io.Copy(h, ctxutil.NewReader(ctx, f))
+
+	checksum := newChecksum()
+	size, err := io.Copy(checksum, ctxutil.NewReader(ctx, f))
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(encodeTrailer(n, h.Sum(nil), diverged))
+	_, err = f.Write(encodeTrailer(size, checksum.Sum(nil), diverged))
 	return err
 }
 
-func encodeTrailer(n int64, sum []byte, diverged bool) []byte {
+func encodeTrailer(size int64, sum []byte, diverged bool) []byte {
 	magic := trailerMagic
 	if diverged {
 		magic = divergedMagic
 	}
-	b := binary.BigEndian.AppendUint64([]byte(magic), uint64(n))
+	b := binary.BigEndian.AppendUint64([]byte(magic), uint64(size))
 	return append(b, sum...)
 }
 
@@ -67,23 +68,25 @@ func checkTrailer(ctx context.Context, path string) (size int64, diverged bool, 
 	if err != nil {
 		return 0, false, errUnreadable(path, err)
 	}
+
 	size = info.Size() - TrailerSize
-	have := make([]byte, TrailerSize)
+	trailer := make([]byte, TrailerSize)
 	if size >= 0 {
-		if _, err := f.ReadAt(have, size); err != nil {
+		if _, err := f.ReadAt(trailer, size); err != nil {
 			return 0, false, errDamagedBackup(ctx, err)
 		}
 	}
-	diverged = bytes.HasPrefix(have, []byte(divergedMagic))
-	if !diverged && !bytes.HasPrefix(have, []byte(trailerMagic)) {
+	diverged = bytes.HasPrefix(trailer, []byte(divergedMagic))
+	if !diverged && !bytes.HasPrefix(trailer, []byte(trailerMagic)) {
 		return 0, false, job.Errorf(job.Invalid, "backup_incomplete",
 			"the file has no backup trailer, so it is truncated or is not a backup; use a file created by `orrery backup`")
 	}
-	h := newChecksum()
-	if _, err := io.Copy(h, ctxutil.NewReader(ctx, io.LimitReader(f, size))); err != nil {
+
+	checksum := newChecksum()
+	if _, err := io.Copy(checksum, ctxutil.NewReader(ctx, io.LimitReader(f, size))); err != nil {
 		return 0, false, errDamagedBackup(ctx, err)
 	}
-	if !bytes.Equal(have, encodeTrailer(size, h.Sum(nil), diverged)) {
+	if !bytes.Equal(trailer, encodeTrailer(size, checksum.Sum(nil), diverged)) {
 		return 0, false, errDamagedBackup(ctx, errors.New("its contents do not match its checksum"))
 	}
 	return size, diverged, nil

@@ -28,30 +28,32 @@ func unfinishedRuns(ctx context.Context, q database.Queryer) (map[workflow.Ref][
 func outlineLoader(ctx context.Context, q database.Queryer) workflow.OutlineLoader {
 	cache := map[workflow.Ref]workflow.Outline{}
 	return func(ref workflow.Ref) (workflow.Outline, error) {
-		if o, ok := cache[ref]; ok {
-			return o, nil
+		if outline, ok := cache[ref]; ok {
+			return outline, nil
 		}
-		o, err := readOutline(ctx, q, ref)
+
+		outline, err := readOutline(ctx, q, ref)
 		if err != nil && !database.IsMissingOrDamaged(database.ExplainError("", err)) { // a damaged version cannot run
-			return o, err
+			return outline, err
 		}
-		cache[ref] = o
-		return o, nil
+		cache[ref] = outline
+		return outline, nil
 	}
 }
 
 func readOutline(ctx context.Context, q database.Queryer, ref workflow.Ref) (workflow.Outline, error) {
 	if ref.Version == 0 {
-		w, found, err := database.ReadDoc[model.Workflow](ctx, q, "SELECT doc FROM workflows WHERE name = ?", ref.Workflow)
+		latest, found, err := database.ReadDoc[model.Workflow](ctx, q, "SELECT doc FROM workflows WHERE name = ?", ref.Workflow)
 		if !found {
 			return workflow.Outline{}, err
 		}
-		ref.Version = w.Version
+		ref.Version = latest.Version
 	}
+
 	key := model.WorkflowVersionKey(ref.Workflow, ref.Version)
-	v, found, err := database.ReadDoc[model.WorkflowVersion](ctx, q, "SELECT doc FROM workflow_versions WHERE name = ?", key)
+	version, found, err := database.ReadDoc[model.WorkflowVersion](ctx, q, "SELECT doc FROM workflow_versions WHERE name = ?", key)
 	if !found {
 		return workflow.Outline{}, err
 	}
-	return workflow.ParseOutline(v), nil
+	return workflow.ParseOutline(version), nil
 }
