@@ -42,28 +42,32 @@ func Compress(entry []byte) []byte {
 	if len(entry) < minCompressBytes || len(entry) > maxCompressBytes {
 		return slices.Clone(entry)
 	}
+
 	buffer, _ := compressionBufferPool.Get().(*[]byte)
 	defer releaseBuffer(buffer)
-	b, err := minlz.AppendEncoded(append((*buffer)[:0], compressedFormatByte), entry, minlz.LevelFastest)
-	*buffer = b // keep the buffer even if the entry is incompressible
-	if err != nil || len(b) > len(entry)*7/8 {
+	compressed, err := minlz.AppendEncoded(append((*buffer)[:0], compressedFormatByte), entry, minlz.LevelFastest)
+	*buffer = compressed // keep the buffer even if the entry is incompressible
+
+	if err != nil || len(compressed) > len(entry)*7/8 {
 		return slices.Clone(entry)
 	}
-	return slices.Clone(b)
+	return slices.Clone(compressed)
 }
 
 func decodeCompressed(b []byte) (*Entry, error) {
-	n, err := minlz.DecodedLen(b)
-	if err != nil || n > maxCompressBytes || n == 0 {
+	size, err := minlz.DecodedLen(b)
+	if err != nil || size > maxCompressBytes || size == 0 {
 		return nil, errMalformedEntry
 	}
+
 	buffer, _ := compressionBufferPool.Get().(*[]byte)
 	defer releaseBuffer(buffer)
-	plain, err := minlz.Decode(slices.Grow((*buffer)[:0], n), b)
+	plain, err := minlz.Decode(slices.Grow((*buffer)[:0], size), b)
 	if err != nil {
 		return nil, fmt.Errorf("decompress entry: %w", err)
 	}
 	*buffer = plain
+
 	if len(plain) == 0 || plain[0] == compressedFormatByte {
 		return nil, errMalformedEntry
 	}

@@ -87,25 +87,26 @@ func (e *Entry) Append(b []byte) ([]byte, error) {
 	b = msgp.AppendInt64(b, int64(e.LeaderTime))
 	b = msgp.AppendString(b, e.WriterVersion)
 	b = msgp.AppendArrayHeader(b, uint32(len(e.Items))) // bounded by MaxItemsPerEntry
+
 	var err error
-	var before *Item
+	var previous *Item
 	for i := range e.Items {
-		b, err = e.Items[i].append(b, before)
+		b, err = e.Items[i].append(b, previous)
 		if err != nil {
 			return nil, fmt.Errorf("encode item %d: %w", i, err)
 		}
-		before = &e.Items[i]
+		previous = &e.Items[i]
 	}
 	return b, nil
 }
 
-func (it *Item) append(b []byte, before *Item) ([]byte, error) {
-	b, err := it.appendScope(b, before)
+func (it *Item) append(b []byte, previous *Item) ([]byte, error) {
+	b, err := it.appendScope(b, previous)
 	if err != nil {
 		return nil, err
 	}
 	b = msgp.AppendUint8(b, uint8(it.Command.Kind()))
-	b = it.appendRequest(b, before)
+	b = it.appendRequest(b, previous)
 	return it.Command.MarshalMsg(b)
 }
 
@@ -123,55 +124,61 @@ func Decode(b []byte) (*Entry, error) {
 		return decodeCompressed(b[1:])
 	}
 	if b[0] != entryFormatByte {
-		return nil, fmt.Errorf("entry: unsupported layout %d; start this node with the Orrery version that wrote the entry, or a newer one", b[0])
+		return nil, fmt.Errorf("entry: unsupported layout %d; start this node with the Orrery version that wrote the entry, or a newer one",
+			b[0])
 	}
-	t, b, err := msgp.ReadInt64Bytes(b[1:])
+
+	leaderTime, b, err := msgp.ReadInt64Bytes(b[1:])
 	if err != nil {
 		return nil, fmt.Errorf("entry time: %w", err)
 	}
-	e := &Entry{LeaderTime: job.Time(t)}
-	e.WriterVersion, b, err = msgp.ReadStringBytes(b)
+	entry := &Entry{LeaderTime: job.Time(leaderTime)}
+	entry.WriterVersion, b, err = msgp.ReadStringBytes(b)
 	if err != nil {
 		return nil, fmt.Errorf("entry version: %w", err)
 	}
-	n, b, err := msgp.ReadArrayHeaderBytes(b)
+
+	itemCount, b, err := msgp.ReadArrayHeaderBytes(b)
 	if err != nil {
 		return nil, fmt.Errorf("entry size: %w", err)
 	}
-	if n > MaxItemsPerEntry || int(n) > len(b) {
+	if itemCount > MaxItemsPerEntry || int(itemCount) > len(b) {
 		return nil, errMalformedEntry
 	}
-	e.Items = make([]Item, n)
-	var before *Item
-	for i := range e.Items {
-		b, err = e.Items[i].decode(b, before, e.WriterVersion)
+
+	entry.Items = make([]Item, itemCount)
+	var previous *Item
+	for i := range entry.Items {
+		b, err = entry.Items[i].decode(b, previous, entry.WriterVersion)
 		if err != nil {
 			return nil, fmt.Errorf("entry item %d: %w", i, err)
 		}
-		before = &e.Items[i]
+		previous = &entry.Items[i]
 	}
+
 	if len(b) != 0 {
 		return nil, errMalformedEntry
 	}
-	return e, nil
+	return entry, nil
 }
 
-func (it *Item) decode(b []byte, before *Item, version string) ([]byte, error) {
-	b, err := it.decodeScope(b, before)
+func (it *Item) decode(b []byte, previous *Item, version string) ([]byte, error) {
+	b, err := it.decodeScope(b, previous)
 	if err != nil {
 		return nil, err
 	}
-	k, b, err := msgp.ReadUint8Bytes(b)
+	kind, b, err := msgp.ReadUint8Bytes(b)
 	if err != nil {
 		return nil, err
 	}
-	b, err = it.decodeRequest(b, before)
+	b, err = it.decodeRequest(b, previous)
 	if err != nil {
 		return nil, err
 	}
-	it.Command = newPooled(Kind(k))
+
+	it.Command = newPooled(Kind(kind))
 	if it.Command == nil {
-		return nil, &UnknownKindError{Kind: Kind(k), WriterVersion: version}
+		return nil, &UnknownKindError{Kind: Kind(kind), WriterVersion: version}
 	}
 	return it.Command.UnmarshalMsg(b)
 }

@@ -9,7 +9,8 @@ import (
 // ErrDiskFull is returned for a command that is not allowed while the disk is full. With errors.Is
 // it matches every error that has the code "disk_low".
 var ErrDiskFull = job.Errorf(job.Overloaded, "disk_low",
-	"the cluster's disks are almost full; the cluster accepts only deletions and cancellations, and a cancellation reason is limited to %d bytes", job.MaxShortReasonBytes).
+	"the cluster's disks are almost full; the cluster accepts only deletions and cancellations, and a cancellation reason is limited to %d bytes",
+	job.MaxShortReasonBytes).
 	WithHint("delete artifacts, finished jobs and runs, shorten retention or add disk space; `orrery cluster status` shows the affected nodes")
 
 // Limits that apply while the disk is full.

@@ -348,7 +348,7 @@ type Delete struct {
 func (*Delete) Kind() Kind { return KindDelete }
 
 // NotifyDependents notifies the next group of jobs that depend on a finished job. Normally, the log entry
-// that finishes a job also notifies its dependents. Release is needed when there are too many
+// that finishes a job also notifies its dependents. This command is needed when there are too many
 // dependents for one entry.
 type NotifyDependents struct {
 	Job job.ID `msg:"j"`

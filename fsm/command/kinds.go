@@ -129,7 +129,7 @@ const (
 )
 
 // kindInfo holds the properties of a command kind. All per-kind behavior is defined here, except
-// for the apply handlers in package fsm.
+// for the handlers in fsm/internal/apply.
 type kindInfo struct {
 	name       string
 	newCommand func() Command
@@ -286,19 +286,19 @@ func (k Kind) info() *kindInfo {
 
 // New returns an empty command of kind k, or nil if k is unknown.
 func New(k Kind) Command {
-	if r := k.info(); r.newCommand != nil {
-		return r.newCommand()
+	if info := k.info(); info.newCommand != nil {
+		return info.newCommand()
 	}
 	return nil
 }
 
 // Kinds returns all kinds that this build supports, in ascending order.
 func Kinds() []Kind {
-	all := make([]Kind, 0, kindEnd-1)
+	kinds := make([]Kind, 0, kindEnd-1)
 	for k := Kind(1); k < kindEnd; k++ {
-		all = append(all, k)
+		kinds = append(kinds, k)
 	}
-	return all
+	return kinds
 }
 
 // String returns the name of the kind, or "kind N" if it is unknown.

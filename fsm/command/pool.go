@@ -23,8 +23,8 @@ func newPooled(k Kind) Command {
 	default:
 		return New(k)
 	}
-	own, _ := c.(Command)
-	return own
+	pooled, _ := c.(Command)
+	return pooled
 }
 
 // Release returns the commands of a decoded entry to their pools. The caller must not use the entry

@@ -29,7 +29,7 @@ type IdempotentRequest struct {
 	TTL job.Duration
 }
 
-// NewIdempotentRequest returns a Request with the given ID and a digest of parts. Each part is hashed with
+// NewIdempotentRequest returns a request with the given ID and a digest of parts. Each part is hashed with
 // its length, so splitting the same bytes differently produces a different digest.
 func NewIdempotentRequest(id string, parts ...[]byte) *IdempotentRequest {
 	r := &IdempotentRequest{ID: id, TTL: RequestTTL}
@@ -47,6 +47,7 @@ func (r *IdempotentRequest) maxEncodedSize() int {
 	if r == nil {
 		return 1
 	}
+	// The constants are the largest MessagePack sizes of the headers and integers that appendRequest writes.
 	return 1 + 5 + len(r.ID) + 2 + len(r.Digest) + 5 + 9
 }
 
@@ -54,41 +55,44 @@ func (r *IdempotentRequest) maxEncodedSize() int {
 //   - If the item has no request, it writes nil.
 //   - If the item is the next part of the previous item's request, it writes true.
 //   - Otherwise it writes an array of the ID, digest, part number and TTL.
-func (it *Item) appendRequest(b []byte, before *Item) []byte {
-	r := it.Request
-	if r == nil {
+func (it *Item) appendRequest(b []byte, previous *Item) []byte {
+	request := it.Request
+	if request == nil {
 		return msgp.AppendNil(b)
 	}
-	if before.hasNextPart() && it.RequestPart == before.RequestPart+1 && *r == *before.Request {
+	if previous.hasNextPart() && it.RequestPart == previous.RequestPart+1 && *request == *previous.Request {
 		return msgp.AppendBool(b, true)
 	}
+
 	b = msgp.AppendArrayHeader(b, 4)
-	b = msgp.AppendString(b, r.ID)
-	b = msgp.AppendBytes(b, r.Digest[:])
+	b = msgp.AppendString(b, request.ID)
+	b = msgp.AppendBytes(b, request.Digest[:])
 	b = msgp.AppendUint32(b, it.RequestPart)
-	return msgp.AppendInt64(b, int64(r.TTL))
+	return msgp.AppendInt64(b, int64(request.TTL))
 }
 
-func (it *Item) decodeRequest(b []byte, before *Item) ([]byte, error) {
-	next := msgp.NextType(b)
-	if next == msgp.NilType {
+func (it *Item) decodeRequest(b []byte, previous *Item) ([]byte, error) {
+	nextType := msgp.NextType(b)
+	if nextType == msgp.NilType {
 		return msgp.ReadNilBytes(b)
 	}
-	if next == msgp.BoolType {
-		same, b, err := msgp.ReadBoolBytes(b)
-		if err != nil || !same || !before.hasNextPart() {
+	if nextType == msgp.BoolType {
+		isNextPart, b, err := msgp.ReadBoolBytes(b)
+		if err != nil || !isNextPart || !previous.hasNextPart() {
 			return nil, errMalformedEntry
 		}
-		it.Request = before.Request
-		it.RequestPart = before.RequestPart + 1
+		it.Request = previous.Request
+		it.RequestPart = previous.RequestPart + 1
 		return b, nil
 	}
-	n, b, err := msgp.ReadArrayHeaderBytes(b)
-	if err != nil || n != 4 {
+
+	fieldCount, b, err := msgp.ReadArrayHeaderBytes(b)
+	if err != nil || fieldCount != 4 {
 		return nil, errMalformedEntry
 	}
-	r := &IdempotentRequest{}
-	r.ID, b, err = msgp.ReadStringBytes(b)
+
+	request := &IdempotentRequest{}
+	request.ID, b, err = msgp.ReadStringBytes(b)
 	if err != nil {
 		return nil, err
 	}
@@ -96,17 +100,18 @@ func (it *Item) decodeRequest(b []byte, before *Item) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if r.ID == "" || len(r.ID) > MaxRequestIDBytes || len(digest) != len(r.Digest) {
+	if request.ID == "" || len(request.ID) > MaxRequestIDBytes || len(digest) != len(request.Digest) {
 		return nil, errMalformedEntry
 	}
-	copy(r.Digest[:], digest)
+	copy(request.Digest[:], digest)
+
 	it.RequestPart, b, err = msgp.ReadUint32Bytes(b)
 	if err != nil {
 		return nil, err
 	}
 	ttl, b, err := msgp.ReadInt64Bytes(b)
-	r.TTL = job.Duration(ttl)
-	it.Request = r
+	request.TTL = job.Duration(ttl)
+	it.Request = request
 	return b, err
 }
 

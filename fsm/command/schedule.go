@@ -160,7 +160,7 @@ type TriggerSchedule struct {
 	// job is created without a planned time.
 	BackfillTimes []job.Time `msg:"t,omitempty"`
 	Reason        string     `msg:"r,omitempty"`
-	// RunSpec and TemplateKeys have the same meaning as in Tick.
+	// RunSpec and TemplateKeys have the same meaning as in RecordTick.
 	RunSpec      *model.RunSpec `msg:"rn,omitempty"`
 	TemplateKeys *TemplateKeys  `msg:"k,omitempty"`
 	// Traceparent, if set, is the trace context of the jobs or runs. It overrides the template's.

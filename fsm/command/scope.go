@@ -47,21 +47,22 @@ func (it *Item) scope() Scope {
 }
 
 // appendScope appends the item's scope, unless the item inherits it from the previous item.
-func (it *Item) appendScope(b []byte, before *Item) ([]byte, error) {
+func (it *Item) appendScope(b []byte, previous *Item) ([]byte, error) {
 	s := it.scope()
-	if err := s.checkNames(); err != nil || s == before.inheritedScope() {
+	if err := s.checkNames(); err != nil || s == previous.inheritedScope() {
 		return b, err
 	}
 	return s.MarshalMsg(b)
 }
 
-func (it *Item) decodeScope(b []byte, before *Item) (_ []byte, err error) {
+func (it *Item) decodeScope(b []byte, previous *Item) (_ []byte, err error) {
 	var s Scope
 	if msgp.NextType(b) == msgp.MapType {
 		b, err = s.UnmarshalMsg(b)
 	} else {
-		s = before.inheritedScope()
+		s = previous.inheritedScope()
 	}
+
 	it.Namespace = s.Namespace
 	it.Actor = s.Actor
 	it.Credential = s.Credential

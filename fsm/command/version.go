@@ -14,8 +14,8 @@ type VersionGated interface {
 // set in c.
 func MinSchemaVersion(c Command) int {
 	minVersion := c.Kind().MinSchemaVersion()
-	if x, ok := c.(VersionGated); ok {
-		minVersion = max(minVersion, x.MinSchemaVersion())
+	if gated, ok := c.(VersionGated); ok {
+		minVersion = max(minVersion, gated.MinSchemaVersion())
 	}
 	return minVersion
 }
