@@ -23,10 +23,11 @@ var sequenceTable = schemaObject{"table", "sqlite_sequence", "sqlite_sequence", 
 // ownNames is the set of object names that Orrery uses in any schema version or in backups.
 type ownNames map[string]bool
 
-func listOwnNames(ctx context.Context, list []schema.Migration) ownNames {
+func listOwnNames(ctx context.Context, migrations []schema.Migration) ownNames {
 	own := ownNames{"backup": true}
-	for _, m := range list {
-		objects, _ := ExpectedSchemaObjects(context.WithoutCancel(ctx), list, m.Version) // a migration that fails creates no objects
+	for _, m := range migrations {
+		// A migration that fails creates no objects.
+		objects, _ := ExpectedSchemaObjects(context.WithoutCancel(ctx), migrations, m.Version)
 		for _, o := range objects {
 			own[o.Name] = true
 		}
@@ -84,6 +85,7 @@ func (d *DB) protectQueryPlans() error {
 	if err != nil || d.schemaCookie == previous {
 		return err
 	}
+
 	var objects []schemaObject
 	err = d.queryRaw(sqlListSchemaObjects, nil, func(row []driver.Value) error {
 		objects = append(objects, schemaObject{fmt.Sprint(row[0]), fmt.Sprint(row[1]), fmt.Sprint(row[2]), fmt.Sprint(row[3])})

@@ -24,19 +24,19 @@ type ReadTx struct {
 // BeginSnapshot starts a ReadTx. It opens a new connection, so it never waits for a pooled
 // connection to become free.
 func (d *DB) BeginSnapshot(ctx context.Context) (*ReadTx, error) {
-	r := &ReadTx{databasePath: d.Path, pool: openPool(readerDSN(d.Path), 1)}
+	tx := &ReadTx{databasePath: d.Path, pool: openPool(readerDSN(d.Path), 1)}
 	var err error
-	r.Conn, err = r.pool.Conn(ctx)
+	tx.Conn, err = tx.pool.Conn(ctx)
 	if err == nil {
-		_, err = r.ExecContext(ctx, "BEGIN")
+		_, err = tx.ExecContext(ctx, "BEGIN")
 	}
 	if err == nil { // read a row now, because SQLite does not take the snapshot until the first read
-		err = r.QueryRowContext(ctx, "SELECT applied_index FROM meta").Scan(new(int64))
+		err = tx.QueryRowContext(ctx, "SELECT applied_index FROM meta").Scan(new(int64))
 	}
 	if err != nil {
-		return nil, errors.Join(ExplainError(d.Path, err), r.Close())
+		return nil, errors.Join(ExplainError(d.Path, err), tx.Close())
 	}
-	return r, nil
+	return tx, nil
 }
 
 // Close ends the transaction.
@@ -52,17 +52,18 @@ func (r *ReadTx) Close() error {
 // The node normally keeps "reserve" bytes of the disk free, but the copy may use some of that
 // space. If the copy would leave too little free space, CopyTo fails without writing anything.
 func (r *ReadTx) CopyTo(ctx context.Context, path string, reserve int64) (size int64, err error) {
-	before, err := os.Stat(r.databasePath)
+	source, err := os.Stat(r.databasePath)
 	if err != nil {
 		return 0, err
 	}
-	if err := disk.CheckSnapshotFits(filepath.Dir(path), before.Size(), reserve); err != nil {
+	if err := disk.CheckSnapshotFits(filepath.Dir(path), source.Size(), reserve); err != nil {
 		return 0, err
 	}
-	if err := preallocate(path, before.Size()); err != nil {
+	if err := preallocate(path, source.Size()); err != nil {
 		_ = os.Remove(path)
 		return 0, err
 	}
+
 	if err := r.Raw(func(raw any) error { return copyDatabase(ctx, raw, path) }); err != nil {
 		_ = bulkio.Remove(path)
 		return 0, fmt.Errorf("copy the database to %s: %w", path, ExplainError(path, err))
@@ -70,6 +71,7 @@ func (r *ReadTx) CopyTo(ctx context.Context, path string, reserve int64) (size i
 	if err := SyncPath(path); err != nil {
 		return 0, err
 	}
+
 	info, err := os.Stat(path)
 	if err != nil {
 		return 0, err
@@ -96,20 +98,22 @@ const pagesPerCopyStep = bulkio.SyncBytes / 4096
 
 // copyDatabase copies the database of a driver connection to a file.
 func copyDatabase(ctx context.Context, raw any, path string) error {
-	b, err := raw.(driverConn).NewBackup(fileDSN(path, "rwc", "journal_mode(OFF)", "synchronous(OFF)"))
+	backup, err := raw.(driverConn).NewBackup(fileDSN(path, "rwc", "journal_mode(OFF)", "synchronous(OFF)"))
 	if err != nil {
 		return err
 	}
+
 	var syncer bulkio.Syncer
 	for more := true; more && err == nil; {
 		if ctx.Err() != nil {
 			err = context.Cause(ctx)
 			break
 		}
-		more, err = b.Step(pagesPerCopyStep)
+		more, err = backup.Step(pagesPerCopyStep)
 		if more && err == nil {
-			err = syncer.Start(func() error { return SyncPath(path) }) // releases SQLite's lock on the copy, which nothing else has open
+			// Syncing releases SQLite's lock on the copy, which nothing else has open.
+			err = syncer.Start(func() error { return SyncPath(path) })
 		}
 	}
-	return errors.Join(cmp.Or(err, syncer.Wait()), b.Finish())
+	return errors.Join(cmp.Or(err, syncer.Wait()), backup.Finish())
 }

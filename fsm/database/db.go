@@ -87,6 +87,7 @@ func writerDSN(path string) string {
 		"synchronous(NORMAL)",
 		"temp_store(MEMORY)",
 	}
+
 	// Set auto_vacuum only for a new file. On an existing file, the pragma would commit a
 	// transaction without counting it in the file's stamp. The stamp is a counter that must include
 	// every transaction (see stamp.go).
@@ -104,23 +105,24 @@ func readerDSN(path string) string {
 // Open returns an error in each of these cases:
 //   - The file is damaged.
 //   - The file belongs to another program.
-//   - The file's schema is newer than the last migration in list.
-func Open(ctx context.Context, path string, list []schema.Migration) (*DB, error) {
+//   - The file's schema is newer than the last migration.
+func Open(ctx context.Context, path string, migrations []schema.Migration) (*DB, error) {
 	if err := checkFiles(path, os.O_RDWR); err != nil {
 		return nil, err
 	}
-	d := &DB{Path: path, migrations: list}
+	d := &DB{Path: path, migrations: migrations}
 	return d.connect(ctx, writerDSN(path), readerDSN(path))
 }
 
 // connect opens the write connection and the read pools with the given DSNs, checks the database
 // and returns d.
-func (d *DB) connect(ctx context.Context, wdsn, rdsn string) (*DB, error) {
+func (d *DB) connect(ctx context.Context, writeDSN, readDSN string) (*DB, error) {
 	d.writerStatements = map[string]*Statement{}
 	d.lookupStatements = map[string]*sql.Stmt{}
-	d.writerPool = openPool(wdsn, 1)
-	d.lookupPool = openPool(rdsn, lookupPoolSize)
-	d.ScanPool = openPool(rdsn, scanPoolSize)
+	d.writerPool = openPool(writeDSN, 1)
+	d.lookupPool = openPool(readDSN, lookupPoolSize)
+	d.ScanPool = openPool(readDSN, scanPoolSize)
+
 	if err := d.connectWriter(ctx); err != nil {
 		err = ExplainError(d.Path, err)
 		d.Close()
@@ -141,6 +143,7 @@ func (d *DB) connectWriter(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+
 	version, err := d.initOrCheckSchema(ctx, d.migrations)
 	if err != nil {
 		return err
@@ -189,30 +192,33 @@ func checkOpenable(path string, flag int) error {
 	}
 	if err != nil {
 		return job.Errorf(job.Unavailable, "database_unreadable",
-			"cannot open the database %s (%s); make the data directory readable and writable for the user that runs this node", path, PathErrorReason(err))
+			"cannot open the database %s (%s); make the data directory readable and writable for the user that runs this node",
+			path, PathErrorReason(err))
 	}
 	return f.Close()
 }
 
 // initOrCheckSchema creates the schema in an empty database, or verifies the schema of an existing
 // database. It returns the schema version.
-func (d *DB) initOrCheckSchema(ctx context.Context, list []schema.Migration) (int, error) {
-	var app, version, objects int
+func (d *DB) initOrCheckSchema(ctx context.Context, migrations []schema.Migration) (int, error) {
+	var applicationID, version, objectCount int
 	const query = "SELECT (SELECT * FROM pragma_application_id), (SELECT * FROM pragma_user_version), count(*) FROM sqlite_schema"
-	if err := d.writerConn.QueryRowContext(ctx, query).Scan(&app, &version, &objects); err != nil {
+	if err := d.writerConn.QueryRowContext(ctx, query).Scan(&applicationID, &version, &objectCount); err != nil {
 		return 0, err
 	}
-	if objects == 0 && version == 0 {
-		return 1, d.createInitialSchema(ctx, list)
+
+	if objectCount == 0 && version == 0 {
+		return 1, d.createInitialSchema(ctx, migrations)
 	}
-	if app != schema.ApplicationID {
+	if applicationID != schema.ApplicationID {
 		return 0, errReplaced("database_foreign",
 			"%s is a SQLite database that belongs to another program; put the original file back if you have it", d.Path)
 	}
-	if version > schema.LastVersionOf(list) {
-		return 0, schema.NewSchemaTooNewError(version, schema.LastVersionOf(list))
+	if version > schema.LastVersionOf(migrations) {
+		return 0, schema.NewSchemaTooNewError(version, schema.LastVersionOf(migrations))
 	}
-	detail, err := CheckNodeSchema(ctx, d.writerConn, list)
+
+	detail, err := CheckNodeSchema(ctx, d.writerConn, migrations)
 	if err != nil || detail == "" {
 		return version, err
 	}
@@ -223,17 +229,18 @@ func (d *DB) initOrCheckSchema(ctx context.Context, list []schema.Migration) (in
 }
 
 // createInitialSchema creates the tables of schema version 1 in one transaction.
-func (d *DB) createInitialSchema(ctx context.Context, list []schema.Migration) error {
+func (d *DB) createInitialSchema(ctx context.Context, migrations []schema.Migration) error {
 	exec := func(query string) error {
 		_, err := d.writerConn.ExecContext(ctx, query)
 		return err
 	}
+
 	if err := exec("BEGIN IMMEDIATE"); err != nil {
 		return err
 	}
 	err := exec(fmt.Sprintf("PRAGMA application_id = %d", schema.ApplicationID))
 	if err == nil {
-		err = schema.Migrate(exec, list, 0, 1)
+		err = schema.Migrate(exec, migrations, 0, 1)
 	}
 	if err == nil {
 		first := newStamp()
@@ -261,9 +268,9 @@ func (d *DB) checkIntegrityIfSmall(ctx context.Context) error {
 
 // IntegrityCheck reads every page and compares the indexes with the rows. It finds damage that the
 // per-row checksums cannot detect.
-func IntegrityCheck(ctx context.Context, c Queryer, path string) error {
+func IntegrityCheck(ctx context.Context, q Queryer, path string) error {
 	var result string
-	if err := c.QueryRowContext(ctx, "PRAGMA integrity_check(1)").Scan(&result); err != nil {
+	if err := q.QueryRowContext(ctx, "PRAGMA integrity_check(1)").Scan(&result); err != nil {
 		return err
 	}
 	if result != "ok" {

@@ -13,42 +13,46 @@ import (
 )
 
 // Collect returns the result of scan for every row of a query.
-func Collect[T any](ctx context.Context, q Queryer, scan func(RowScanner, *T) error, query string, args ...any) (list []T, err error) {
+func Collect[T any](
+	ctx context.Context, q Queryer, scan func(RowScanner, *T) error, query string, args ...any,
+) (rows []T, err error) {
 	err = QueryRows(ctx, q, query, args, func(r RowScanner) (bool, error) {
 		var row T
 		err := scan(r, &row)
-		list = append(list, row)
+		rows = append(rows, row)
 		return true, err
 	})
 	if err != nil {
 		return nil, err
 	}
-	return list, nil
+	return rows, nil
 }
 
 // Column scans a row's only column, for Collect.
-func Column[T any](r RowScanner, to *T) error { return r.Scan(to) }
+func Column[T any](r RowScanner, dest *T) error { return r.Scan(dest) }
 
 // Document decodes a row's only column, for Collect.
-func Document[T any, P record.DocumentPtr[T]](r RowScanner, to **T) (err error) {
-	*to, err = DecodeRow[T, P](r)
+func Document[T any, P record.DocumentPtr[T]](r RowScanner, dest **T) (err error) {
+	*dest, err = DecodeRow[T, P](r)
 	return err
 }
 
-// EachNamedDoc calls f for every row of a table whose key is the column "name".
-func EachNamedDoc[T any, P record.DocumentPtr[T]](ctx context.Context, q Queryer, table string, f func(model.Key, *T) error) error {
+// EachNamedDoc calls visit for every row of a table whose key is the column "name".
+func EachNamedDoc[T any, P record.DocumentPtr[T]](ctx context.Context, q Queryer, table string, visit func(model.Key, *T) error) error {
 	return ForEachRow(ctx, q, "SELECT name, doc FROM "+table+" ORDER BY name", func(r RowScanner) error {
 		var key model.Key
 		row, err := DecodeRow[T, P](r, &key)
 		if err != nil {
 			return err
 		}
-		return f(key, row)
+		return visit(key, row)
 	})
 }
 
 // ReadDoc returns the document that a query selects, or a zero value if there is none.
-func ReadDoc[T any, P record.DocumentPtr[T]](ctx context.Context, q Queryer, query string, args ...any) (row *T, found bool, err error) {
+func ReadDoc[T any, P record.DocumentPtr[T]](
+	ctx context.Context, q Queryer, query string, args ...any,
+) (row *T, found bool, err error) {
 	rows, err := Collect(ctx, q, Document[T, P], query, args...)
 	if len(rows) == 0 {
 		return new(T), false, err
@@ -71,6 +75,7 @@ func ScanAll[T any](r RowScanner) ([]T, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	values, pointers := make([]T, len(names)), make([]any, len(names))
 	for i := range values {
 		pointers[i] = &values[i]
@@ -80,7 +85,9 @@ func ScanAll[T any](r RowScanner) ([]T, error) {
 
 // EditDoc passes one row's document to change, or a zero value if the row does not exist. It stores
 // the result if change returns true, and deletes the row otherwise.
-func EditDoc[T any, P record.DocumentPtr[T]](ctx context.Context, tx *sql.Tx, table, keyColumns string, key []any, change func(*T) (keep bool)) error {
+func EditDoc[T any, P record.DocumentPtr[T]](
+	ctx context.Context, tx *sql.Tx, table, keyColumns string, key []any, change func(*T) (keep bool),
+) error {
 	placeholders := "?" + strings.Repeat(", ?", len(key)-1)
 	where := fmt.Sprintf(" WHERE (%s) = (%s)", keyColumns, placeholders)
 	row, found, err := ReadDoc[T, P](ctx, tx, "SELECT doc FROM "+table+where, key...)

@@ -36,6 +36,7 @@ func ExplainError(path string, err error) error {
 	if !ok {
 		return err
 	}
+
 	text := strings.TrimSpace(e.Error())
 	switch e.Code() & 0xff {
 	case sqlite3.SQLITE_FULL:
@@ -50,8 +51,7 @@ func ExplainError(path string, err error) error {
 		return fmt.Errorf("%w (%s)", job.Errorf(job.Unavailable, "disk_error",
 			"I/O error on the disk that holds %s; check the disk and restart this node", path), text)
 	case sqlite3.SQLITE_NOTADB:
-		return errLost("database_damaged",
-			"%s is not a SQLite database", path)
+		return errLost("database_damaged", "%s is not a SQLite database", path)
 	case sqlite3.SQLITE_CORRUPT:
 		return DamagedError(path, text)
 	case sqlite3.SQLITE_CANTOPEN, sqlite3.SQLITE_PERM, sqlite3.SQLITE_READONLY:

@@ -29,6 +29,7 @@ func ExecOnFile(ctx context.Context, path, query string, args ...any) error {
 func EditFile(ctx context.Context, path string, change func(*sql.Tx) error) (err error) {
 	db := openPool(fileDSN(path, "rw", "journal_mode(DELETE)", "synchronous(FULL)"), 1)
 	defer func() { err = errors.Join(err, db.Close()) }()
+
 	tx, err := db.BeginTx(ctx, nil)
 	if err != nil {
 		return err
@@ -48,6 +49,7 @@ func RunFileChecks(ctx context.Context, path string, checks ...func(context.Cont
 	errs := make([]error, len(checks))
 	var group errgroup.Group
 	group.SetLimit(maxConcurrentChecks)
+
 	for i, check := range checks {
 		group.Go(func() error {
 			errs[i] = runFileCheck(ctx, path, check)
@@ -61,6 +63,7 @@ func RunFileChecks(ctx context.Context, path string, checks ...func(context.Cont
 func runFileCheck(ctx context.Context, path string, check func(context.Context, Queryer) error) error {
 	db := OpenImmutable(path)
 	defer db.Close()
+
 	tx, err := db.BeginTx(ctx, nil)
 	if err != nil {
 		return err
@@ -86,6 +89,7 @@ func isCompressed(path string) bool {
 		return false
 	}
 	defer f.Close()
+
 	header := make([]byte, zstd.HeaderMaxSize)
 	n, _ := f.Read(header) // SQLite reports any read error later
 	return new(zstd.Header).Decode(header[:n]) == nil
@@ -109,27 +113,31 @@ func OpenImmutable(path string) *sql.DB {
 // CheckReceivedFile verifies the pages, schema and invariants of a database file received from
 // another node. If only the indexes are damaged, it rebuilds them. If all checks pass, it calls the
 // "inspect" callback with a connection to the file, and returns the callback's error.
-func CheckReceivedFile(ctx context.Context, path string, migrations []schema.Migration, log *slog.Logger, inspect func(Queryer) error) error {
+func CheckReceivedFile(
+	ctx context.Context, path string, migrations []schema.Migration, log *slog.Logger, inspect func(Queryer) error,
+) error {
 	if err := checkOpenable(path, os.O_RDWR); err != nil {
 		return err
 	}
+
 	db := openPool(fileDSN(path, "rw", "journal_mode(DELETE)", "cache_size(-8000)"), 1)
 	defer db.Close()
-	c, err := db.Conn(ctx)
+	conn, err := db.Conn(ctx)
 	if err != nil {
 		return ExplainError(path, err)
 	}
-	defer c.Close()
-	if err := IntegrityCheck(ctx, c, path); err != nil {
+	defer conn.Close()
+
+	if err := IntegrityCheck(ctx, conn, path); err != nil {
 		// The damage may be limited to an index. Rebuild the indexes from the rows, and then check
 		// the file again.
 		log.WarnContext(ctx, "the received database is damaged; rebuilding its indexes", obs.Err(err))
-		if _, e := c.ExecContext(ctx, "REINDEX"); e != nil || IntegrityCheck(ctx, c, path) != nil {
+		if _, reindexErr := conn.ExecContext(ctx, "REINDEX"); reindexErr != nil || IntegrityCheck(ctx, conn, path) != nil {
 			return ExplainError(path, err)
 		}
 	}
 	var app, version int
-	if err := c.QueryRowContext(ctx, "SELECT (SELECT * FROM pragma_application_id), (SELECT * FROM pragma_user_version)").Scan(&app, &version); err != nil {
+	if err := conn.QueryRowContext(ctx, "SELECT (SELECT * FROM pragma_application_id), (SELECT * FROM pragma_user_version)").Scan(&app, &version); err != nil {
 		return ExplainError(path, err)
 	}
 	if app != schema.ApplicationID || version < 1 {
@@ -138,11 +146,12 @@ func CheckReceivedFile(ctx context.Context, path string, migrations []schema.Mig
 	if version > schema.LastVersionOf(migrations) {
 		return schema.NewSchemaTooNewError(version, schema.LastVersionOf(migrations))
 	}
-	if detail, err := CheckNodeSchema(ctx, c, migrations); err != nil || detail != "" {
+
+	if detail, err := CheckNodeSchema(ctx, conn, migrations); err != nil || detail != "" {
 		return cmp.Or(ExplainError(path, err), DamagedError(path, detail))
 	}
-	if detail, err := CheckInvariants(ctx, c, Invariants); err != nil || detail != "" {
+	if detail, err := CheckInvariants(ctx, conn, Invariants); err != nil || detail != "" {
 		return cmp.Or(ExplainError(path, err), DamagedError(path, detail))
 	}
-	return inspect(c)
+	return inspect(conn)
 }

@@ -42,6 +42,7 @@ func CurrentGeneration(dir string) (Generation, error) {
 			"cannot create the directory %s (%s); make the data directory writable for the user that runs this node, "+
 				"and move any file with that name elsewhere", dir, PathErrorReason(err))
 	}
+
 	g, err := FindCurrentGeneration(dir)
 	if err == nil && g.currentFileUnwritten {
 		err = durable.MkdirAll(filepath.Join(dir, g.DirName()))
@@ -76,8 +77,7 @@ func FindCurrentGeneration(dir string) (Generation, error) {
 			"the file %s contains %.40q instead of the name of a gen- directory", filepath.Join(dir, CurrentFileName), current)
 	}
 	if _, err := os.Stat(g.DatabasePath()); errors.Is(err, fs.ErrNotExist) {
-		return g, g.errBadCurrentFile(found, "database_missing",
-			"the database %s is missing", g.DatabasePath())
+		return g, g.errBadCurrentFile(found, "database_missing", "the database %s is missing", g.DatabasePath())
 	}
 	return g, nil
 }
@@ -104,6 +104,7 @@ func (g Generation) listGenerationNumbers() ([]int, error) {
 		return nil, job.Errorf(job.Unavailable, "data_unreadable",
 			"cannot read the directory %s (%s); make it readable for the user that runs this node", g.DataDir, PathErrorReason(err))
 	}
+
 	var found []int
 	for _, e := range entries {
 		if n := parseGeneration(e.Name()); n > 0 && e.IsDir() {
@@ -124,6 +125,7 @@ func (g Generation) removeOtherGenerations() error {
 	if err != nil {
 		return err
 	}
+
 	for _, n := range found {
 		if n == g.Number {
 			continue
@@ -146,6 +148,7 @@ func (g Generation) MoveIntoNextGeneration(file string) (Generation, error) {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return next, err
 	}
+
 	if err := os.Rename(file, next.DatabasePath()); err != nil {
 		return next, err
 	}

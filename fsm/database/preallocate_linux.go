@@ -14,12 +14,14 @@ func preallocate(path string, size int64) error {
 	if err != nil {
 		return err
 	}
+
 	for {
 		err = unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, max(size, 1))
 		if !errors.Is(err, unix.EINTR) {
 			break
 		}
 	}
+
 	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.ENOSYS) {
 		err = nil
 	}

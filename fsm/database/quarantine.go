@@ -32,26 +32,29 @@ func Quarantine(dir string) (path string, err error) {
 	if err != nil {
 		return "", fmt.Errorf("quarantine the database: %w", err)
 	}
-	var move []string
-	last := 0
+
+	var toMove []string
+	lastNumber := 0
 	for _, e := range entries {
 		name := e.Name()
-		last = max(last, quarantineNumber(name))
+		lastNumber = max(lastNumber, quarantineNumber(name))
 		if strings.HasPrefix(name, CurrentFileName) || parseGeneration(name) > 0 {
-			move = append(move, name)
+			toMove = append(toMove, name)
 		}
 	}
-	if len(move) == 0 {
+	if len(toMove) == 0 {
 		return "", nil
 	}
-	path = filepath.Join(dir, quarantinePrefix+strconv.Itoa(last+1))
+
+	path = filepath.Join(dir, quarantinePrefix+strconv.Itoa(lastNumber+1))
 	if err := os.Mkdir(path, 0o700); err != nil {
 		return "", fmt.Errorf("quarantine the database: %w", err)
 	}
+
 	// The order matters: "CURRENT" sorts before "gen-N", so it is moved first. If the process
 	// crashes midway, the generation directories that remain have no CURRENT file pointing to them,
 	// and the node cannot mistake one of them for the current database.
-	for _, name := range move {
+	for _, name := range toMove {
 		if err := os.Rename(filepath.Join(dir, name), filepath.Join(path, name)); err != nil {
 			return "", fmt.Errorf("quarantine the database: %w", err)
 		}
@@ -69,14 +72,14 @@ func quarantineNumber(name string) int { return numberAfter(quarantinePrefix, na
 // "" if there is none. The path can be used as fsm.Config.Dir.
 func LatestQuarantine(dir string) string {
 	entries, _ := os.ReadDir(dir)
-	last := 0
+	lastNumber := 0
 	for _, e := range entries {
-		last = max(last, quarantineNumber(e.Name()))
+		lastNumber = max(lastNumber, quarantineNumber(e.Name()))
 	}
-	if last == 0 {
+	if lastNumber == 0 {
 		return ""
 	}
-	return filepath.Join(dir, quarantinePrefix+strconv.Itoa(last))
+	return filepath.Join(dir, quarantinePrefix+strconv.Itoa(lastNumber))
 }
 
 // PruneQuarantine deletes the quarantined databases in dir except the first and the latest, so that
@@ -90,8 +93,10 @@ func PruneQuarantine(ctx context.Context, dir string, log *slog.Logger) {
 		log.WarnContext(ctx, "cannot list quarantined databases", obs.Err(err))
 		return
 	}
+
 	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return quarantineNumber(e.Name()) == 0 })
 	slices.SortFunc(entries, func(a, b fs.DirEntry) int { return quarantineNumber(a.Name()) - quarantineNumber(b.Name()) })
+
 	for i := 1; i < len(entries)-1; i++ {
 		path := filepath.Join(dir, entries[i].Name())
 		if err := os.RemoveAll(path); err != nil {

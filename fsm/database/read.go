@@ -77,6 +77,7 @@ func visitRows(ctx context.Context, rows *sql.Rows, f func(RowScanner) (bool, er
 			return rows.Close()
 		}
 	}
+
 	if err := rows.Err(); err != nil {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
@@ -107,6 +108,7 @@ func (d *DB) LookupRows(ctx context.Context, query string, args []any, f func(Ro
 	if err != nil {
 		return ExplainError(d.Path, err)
 	}
+
 	rows, err := stmt.QueryContext(ctx, args...)
 	if err != nil {
 		return ExplainError(d.Path, err)
@@ -115,15 +117,15 @@ func (d *DB) LookupRows(ctx context.Context, query string, args []any, f func(Ro
 }
 
 // LookupDoc runs a query for one document and decodes it. It returns nil if there is none.
-func LookupDoc[T any, P record.DocumentPtr[T]](ctx context.Context, d *DB, query string, args ...any) (v *T, err error) {
+func LookupDoc[T any, P record.DocumentPtr[T]](ctx context.Context, d *DB, query string, args ...any) (row *T, err error) {
 	err = d.LookupRows(ctx, query, args, func(r RowScanner) (_ bool, err error) {
-		v, err = DecodeRow[T, P](r)
+		row, err = DecodeRow[T, P](r)
 		return false, err
 	})
 	if err != nil {
 		return nil, err
 	}
-	return v, nil
+	return row, nil
 }
 
 // lookupStatement returns the prepared statement for query, preparing it on first use. Statements
@@ -136,10 +138,12 @@ func (d *DB) lookupStatement(ctx context.Context, query string) (*sql.Stmt, erro
 	if known != nil {
 		return known, nil
 	}
+
 	stmt, err := d.lookupPool.PrepareContext(ctx, query) //nolint:sqlclosecheck // closed by Close
 	if err != nil {
 		return nil, err
 	}
+
 	d.lookupStatementsMu.Lock()
 	defer d.lookupStatementsMu.Unlock()
 	if other := d.lookupStatements[query]; other != nil {

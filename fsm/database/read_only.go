@@ -16,12 +16,13 @@ import (
 //
 // It takes no locks, so the caller must ensure that no other process uses the database. The caller
 // must not write to the result.
-func OpenReadOnly(ctx context.Context, path string, list []schema.Migration) (*DB, error) {
-	d := &DB{Path: path, migrations: list}
+func OpenReadOnly(ctx context.Context, path string, migrations []schema.Migration) (*DB, error) {
+	d := &DB{Path: path, migrations: migrations}
 	inMemory := "file:/" + rand.Text() + "?vfs=memdb" // connections that use the same name share the database
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		return d.connect(ctx, inMemory, inMemory)
 	}
+
 	if err := checkFiles(path, os.O_RDONLY); err != nil {
 		return nil, err
 	}
@@ -46,6 +47,7 @@ func readOnlyDSN(path string) (string, error) {
 	if !hasTransactions {
 		return fileDSN(path, "ro") + "&immutable=1", nil // ignores the WAL
 	}
+
 	// Use exclusive locking mode, in which SQLite keeps the WAL's index in memory instead of in the
 	// -shm file. A read-only descriptor cannot take the exclusive lock, so also use the unix-none
 	// VFS, which skips locking. Do not add other pragmas, because the locking mode must be set

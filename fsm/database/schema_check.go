@@ -58,14 +58,17 @@ func normalizeSQL(text string) string {
 var schemaObjectCache sync.Map // maps string to []schemaObject
 
 // ExpectedSchemaObjects returns the tables and indexes that a database with the given schema
-// version should have. The result also includes any tables and indexes created by the SQL
-// statements in "more". The caller must not modify the result.
-func ExpectedSchemaObjects(ctx context.Context, list []schema.Migration, version int, more ...string) ([]schemaObject, error) {
-	key := fmt.Sprint(list, version, more)
+// version should have. The result also includes any tables and indexes created by extraStatements.
+// The caller must not modify the result.
+func ExpectedSchemaObjects(
+	ctx context.Context, migrations []schema.Migration, version int, extraStatements ...string,
+) ([]schemaObject, error) {
+	key := fmt.Sprint(migrations, version, extraStatements)
 	if objects, ok := schemaObjectCache.Load(key); ok {
 		return objects.([]schemaObject), nil
 	}
-	objects, err := computeSchemaObjects(ctx, list, version, more)
+
+	objects, err := computeSchemaObjects(ctx, migrations, version, extraStatements)
 	if err == nil {
 		schemaObjectCache.Store(key, objects)
 	}
@@ -73,17 +76,20 @@ func ExpectedSchemaObjects(ctx context.Context, list []schema.Migration, version
 }
 
 // computeSchemaObjects creates a schema in a temporary database and returns its objects.
-func computeSchemaObjects(ctx context.Context, list []schema.Migration, version int, more []string) (objects []schemaObject, err error) {
+func computeSchemaObjects(
+	ctx context.Context, migrations []schema.Migration, version int, extraStatements []string,
+) (objects []schemaObject, err error) {
 	db := openPool(":memory:", 1)
 	defer func() { err = errors.Join(err, db.Close()) }()
 	exec := func(query string) error {
 		_, err := db.ExecContext(ctx, query)
 		return err
 	}
-	if err := schema.Migrate(exec, list, 0, version); err != nil {
+
+	if err := schema.Migrate(exec, migrations, 0, version); err != nil {
 		return nil, err
 	}
-	for _, query := range more {
+	for _, query := range extraStatements {
 		if err := exec(query); err != nil {
 			return nil, err
 		}
@@ -97,20 +103,21 @@ func computeSchemaObjects(ctx context.Context, list []schema.Migration, version 
 //
 // SQLite itself accepts any valid schema. Without this check, a node would open a file with a
 // missing column, or run an SQL trigger that someone had added to the file.
-func CheckSchemaObjects(ctx context.Context, q Queryer, list []schema.Migration, more ...string) (detail string, err error) {
-	return compareSchema(ctx, q, list, func(schemaObject) bool { return false }, more)
+func CheckSchemaObjects(ctx context.Context, q Queryer, migrations []schema.Migration, extraStatements ...string) (detail string, err error) {
+	return compareSchema(ctx, q, migrations, func(schemaObject) bool { return false }, extraStatements)
 }
 
 // CheckNodeSchema is like CheckSchemaObjects, but accepts harmless additions (see additions.go).
 // Startup, verification, snapshots and the creation of backups all use this check.
-func CheckNodeSchema(ctx context.Context, q Queryer, list []schema.Migration) (detail string, err error) {
-	var app int
-	if err := q.QueryRowContext(ctx, "PRAGMA application_id").Scan(&app); err != nil {
+func CheckNodeSchema(ctx context.Context, q Queryer, migrations []schema.Migration) (detail string, err error) {
+	var applicationID int
+	if err := q.QueryRowContext(ctx, "PRAGMA application_id").Scan(&applicationID); err != nil {
 		return "", err
 	}
-	detail, err = compareSchema(ctx, q, list, listOwnNames(ctx, list).isAddition, nil)
-	if app != schema.ApplicationID {
-		detail = fmt.Sprintf("application_id is %d instead of %d", app, schema.ApplicationID)
+
+	detail, err = compareSchema(ctx, q, migrations, listOwnNames(ctx, migrations).isAddition, nil)
+	if applicationID != schema.ApplicationID {
+		detail = fmt.Sprintf("application_id is %d instead of %d", applicationID, schema.ApplicationID)
 	}
 	if detail != "" {
 		detail += "; if a SQLite tool made this change, revert it"
@@ -118,15 +125,18 @@ func CheckNodeSchema(ctx context.Context, q Queryer, list []schema.Migration) (d
 	return detail, err
 }
 
-func compareSchema(ctx context.Context, q Queryer, list []schema.Migration, ignore func(schemaObject) bool, more []string) (detail string, err error) {
+func compareSchema(
+	ctx context.Context, q Queryer, migrations []schema.Migration, ignore func(schemaObject) bool, extraStatements []string,
+) (detail string, err error) {
 	var version int
 	if err := q.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version); err != nil {
 		return "", err
 	}
-	if newest := schema.LastVersionOf(list); version < 1 || version > newest {
+	if newest := schema.LastVersionOf(migrations); version < 1 || version > newest {
 		return fmt.Sprintf("user_version is %d, but the newest schema version is %d", version, newest), nil
 	}
-	want, err := ExpectedSchemaObjects(ctx, list, version, more...)
+
+	want, err := ExpectedSchemaObjects(ctx, migrations, version, extraStatements...)
 	if err != nil {
 		return "", err
 	}
@@ -135,18 +145,19 @@ func compareSchema(ctx context.Context, q Queryer, list []schema.Migration, igno
 		return "", err
 	}
 	have = slices.DeleteFunc(have, ignore)
-	for _, o := range have {
-		i := slices.IndexFunc(want, func(w schemaObject) bool { return w.Kind == o.Kind && w.Name == o.Name })
+
+	for _, object := range have {
+		i := slices.IndexFunc(want, func(w schemaObject) bool { return w.Kind == object.Kind && w.Name == object.Name })
 		switch {
 		case i < 0:
-			return fmt.Sprintf("unexpected %s %.40q", o.Kind, o.Name), nil
-		case !want[i].matches(o):
-			return fmt.Sprintf("%s %s does not match schema version %d", o.Kind, o.Name, version), nil
+			return fmt.Sprintf("unexpected %s %.40q", object.Kind, object.Name), nil
+		case !want[i].matches(object):
+			return fmt.Sprintf("%s %s does not match schema version %d", object.Kind, object.Name, version), nil
 		}
 	}
-	for _, w := range want {
-		if !slices.ContainsFunc(have, w.matches) {
-			return fmt.Sprintf("missing %s %s", w.Kind, w.Name), nil
+	for _, object := range want {
+		if !slices.ContainsFunc(have, object.matches) {
+			return fmt.Sprintf("missing %s %s", object.Kind, object.Name), nil
 		}
 	}
 	return "", nil
@@ -167,14 +178,14 @@ var Invariants = []Invariant{
 }
 
 // CheckInvariants returns the message of the first violated invariant, or "" if all of them hold.
-func CheckInvariants(ctx context.Context, q Queryer, list []Invariant) (detail string, err error) {
-	for _, i := range list {
-		var n int64
-		if err := q.QueryRowContext(ctx, i.ViolationCountSQL).Scan(&n); err != nil {
-			return "", fmt.Errorf("%s: %w", strings.TrimSpace(i.ViolationCountSQL), err)
+func CheckInvariants(ctx context.Context, q Queryer, invariants []Invariant) (detail string, err error) {
+	for _, invariant := range invariants {
+		var violations int64
+		if err := q.QueryRowContext(ctx, invariant.ViolationCountSQL).Scan(&violations); err != nil {
+			return "", fmt.Errorf("%s: %w", strings.TrimSpace(invariant.ViolationCountSQL), err)
 		}
-		if n != 0 {
-			return i.ViolationMessage, nil
+		if violations != 0 {
+			return invariant.ViolationMessage, nil
 		}
 	}
 	return "", nil

@@ -32,6 +32,7 @@ func (d *DB) setWALCheckpointThreshold(busy bool) error {
 	if pages == d.walCheckpointPages {
 		return nil
 	}
+
 	d.walCheckpointPages = pages
 	return d.execRaw("PRAGMA wal_autocheckpoint = " + strconv.Itoa(pages))
 }
@@ -43,12 +44,12 @@ const pagesPerShrink = 1024
 // system.
 func (d *DB) Shrink() error {
 	return d.withWriter(func() error {
-		var pages int64
+		var freePages int64
 		err := d.queryRaw("SELECT freelist_count FROM pragma_freelist_count, pragma_auto_vacuum WHERE auto_vacuum = 2", nil, func(row []driver.Value) error {
-			pages, _ = row[0].(int64)
+			freePages, _ = row[0].(int64)
 			return nil
 		})
-		if err == nil && pages > 0 {
+		if err == nil && freePages > 0 {
 			err = d.runStampedTransaction(WriteOptions{}, func(tx *Tx) error {
 				// The pragma releases one page for each result row that is read, so run it as a
 				// query and read all rows.
@@ -58,6 +59,7 @@ func (d *DB) Shrink() error {
 		if err != nil {
 			return err
 		}
+
 		// The files shrink only at a WAL checkpoint. Disable the busy timeout so that the checkpoint
 		// does not wait for a long-running reader such as a backup.
 		return d.execRaw("PRAGMA busy_timeout = 0; PRAGMA wal_checkpoint(TRUNCATE); PRAGMA " + busyTimeoutPragma)
@@ -74,9 +76,10 @@ type pageUsage struct {
 // result is cached until the next commit, because even an idle node asks several times a second.
 func (d *DB) UsedAndFreeBytes(ctx context.Context) (used, free int64, err error) {
 	commitCount := d.commitCount.Load() // load it first, so that a commit during the query invalidates the result
-	if u := d.lastPageUsage.Load(); u != nil && u.commitCount == commitCount {
-		return u.usedBytes, u.freeBytes, nil
+	if cached := d.lastPageUsage.Load(); cached != nil && cached.commitCount == commitCount {
+		return cached.usedBytes, cached.freeBytes, nil
 	}
+
 	err = d.lookupPool.QueryRowContext(ctx, `SELECT (page_count - freelist_count) * page_size, freelist_count * page_size
 FROM pragma_page_count, pragma_freelist_count, pragma_page_size`).Scan(&used, &free)
 	if err == nil {

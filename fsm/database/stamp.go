@@ -95,12 +95,13 @@ func CheckWALMatches(path string) error {
 	case first.transactionCount() == 0:
 		return nil // nothing to compare: the WAL has no stamp, or starts with the transaction that created the database
 	}
-	have, err := readStampIgnoringWAL(path)
+
+	stamp, err := readStampIgnoringWAL(path)
 	if err != nil {
 		return errUnreadableWAL(path, err)
 	}
-	sameFile := have.sameFile(first) && have.sameFile(last)
-	if n := have.transactionCount(); !sameFile || n+1 < first.transactionCount() || n > last.transactionCount() {
+	sameFile := stamp.sameFile(first) && stamp.sameFile(last)
+	if n := stamp.transactionCount(); !sameFile || n+1 < first.transactionCount() || n > last.transactionCount() {
 		return errReplaced("database_damaged",
 			"the write-ahead log %s-wal does not belong to the database %s, so one of the two files was replaced; "+
 				"put the original back if you have it", path, path)
@@ -125,17 +126,20 @@ func readStampIgnoringWAL(path string) (fileStamp, error) {
 		return fileStamp{}, err
 	}
 	defer f.Close()
+
 	header := make([]byte, 18)
 	if _, err := f.ReadAt(header, 0); err != nil {
 		return fileStamp{}, ignoreEOF(err)
 	}
-	size := int64(binary.BigEndian.Uint16(header[16:]))
-	if size == 1 {
-		size = 1 << 16
+	// The header stores the page size at offset 16, where 1 stands for 65,536.
+	pageSize := int64(binary.BigEndian.Uint16(header[16:]))
+	if pageSize == 1 {
+		pageSize = 1 << 16
 	}
-	page := make([]byte, size)
-	for n := int64(firstMetaPage); n <= lastMetaPage; n++ {
-		if _, err := f.ReadAt(page, (n-1)*size); err != nil {
+
+	page := make([]byte, pageSize)
+	for pageNumber := int64(firstMetaPage); pageNumber <= lastMetaPage; pageNumber++ {
+		if _, err := f.ReadAt(page, (pageNumber-1)*pageSize); err != nil {
 			return fileStamp{}, ignoreEOF(err)
 		}
 		if s := stampFromMetaPage(page); s != (fileStamp{}) {
@@ -236,9 +240,10 @@ func stampFromMetaPage(page []byte) (s fileStamp) {
 	}
 	cell := page[min(int(binary.BigEndian.Uint16(page[8:])), len(page)):]
 	for range 2 { // skip two varints: the record size and the row ID
-		n := slices.IndexFunc(cell, func(b byte) bool { return b < 0x80 })
-		cell = cell[n+1:]
+		lastByte := slices.IndexFunc(cell, func(b byte) bool { return b < 0x80 })
+		cell = cell[lastByte+1:]
 	}
+
 	// An SQLite record starts with a header: the header's size, followed by the type of each
 	// column. The column values come after the header. The first column, id, is an alias of the row
 	// ID, so its type is NULL and it has no stored value. The first value after the header is

@@ -36,12 +36,12 @@ type Tx struct {
 }
 
 // Write runs f in a transaction, which it commits if f returns nil.
-func (d *DB) Write(o WriteOptions, f func(*Tx) error) error {
+func (d *DB) Write(opts WriteOptions, f func(*Tx) error) error {
 	return d.withWriter(func() error {
-		if err := d.setWALCheckpointThreshold(o.HighLoad); err != nil {
+		if err := d.setWALCheckpointThreshold(opts.HighLoad); err != nil {
 			return err
 		}
-		return d.runStampedTransaction(o, f)
+		return d.runStampedTransaction(opts, f)
 	})
 }
 
@@ -61,18 +61,18 @@ func (d *DB) withWriter(f func() error) error {
 
 // runStampedTransaction runs f in a transaction. The transaction also increments the transaction
 // count in the database's stamp (see stamp.go). Call it inside withWriter.
-func (d *DB) runStampedTransaction(o WriteOptions, f func(*Tx) error) (err error) {
-	if o.Sync {
+func (d *DB) runStampedTransaction(opts WriteOptions, f func(*Tx) error) (err error) {
+	if opts.Sync {
 		if err := d.setSynchronous("FULL"); err != nil {
 			return err
 		}
 		defer func() {
-			if e := d.setSynchronous("NORMAL"); err == nil {
-				err = e
+			if resetErr := d.setSynchronous("NORMAL"); err == nil {
+				err = resetErr
 			}
 		}()
 	}
-	tx := &Tx{db: d, SchemaVersion: max(d.SchemaVersion(), o.MigrateToVersion)}
+	tx := &Tx{db: d, SchemaVersion: max(d.SchemaVersion(), opts.MigrateToVersion)}
 	if err := tx.Exec("BEGIN IMMEDIATE"); err != nil {
 		return err
 	}
@@ -168,10 +168,12 @@ func (tx *Tx) Prepare(query string) (*Statement, error) {
 	if s := tx.db.writerStatements[query]; s != nil {
 		return s, nil
 	}
+
 	stmt, err := tx.db.writerDriverConn.PrepareContext(context.Background(), query)
 	if err != nil {
 		return nil, fmt.Errorf("prepare %.40s: %w", query, err)
 	}
+
 	s := &Statement{stmt: stmt.(driverStatement), Args: make([]driver.NamedValue, strings.Count(query, "?"))}
 	for i := range s.Args {
 		s.Args[i].Ordinal = i + 1
@@ -202,14 +204,16 @@ func (d *DB) execRaw(query string) error {
 // Call queryRaw inside withWriter.
 func (d *DB) queryRaw(query string, args []int64, f func([]driver.Value) error) error {
 	named := make([]driver.NamedValue, len(args))
-	for i, x := range args {
-		named[i] = driver.NamedValue{Ordinal: i + 1, Value: x}
+	for i, arg := range args {
+		named[i] = driver.NamedValue{Ordinal: i + 1, Value: arg}
 	}
+
 	rows, err := d.writerDriverConn.QueryContext(context.Background(), query, named)
 	if err != nil {
 		return err
 	}
 	defer rows.Close() // do not add a second Close call: it would cause a double free in the driver
+
 	values := make([]driver.Value, len(rows.Columns()))
 	for {
 		err = rows.Next(values)
@@ -220,6 +224,7 @@ func (d *DB) queryRaw(query string, args []int64, f func([]driver.Value) error) 
 			break
 		}
 	}
+
 	if errors.Is(err, io.EOF) {
 		return nil
 	}
