@@ -69,21 +69,27 @@ func (m *Machine) BackupFromWriter(ctx context.Context, path string, createdAt t
 
 // writeBackup calls copyTo to copy the database, turns the copy into a backup file and logs the
 // result.
-func (m *Machine) writeBackup(ctx context.Context, path string, opts backupfile.Options, copyTo func(string) error) (backupfile.Info, error) {
+func (m *Machine) writeBackup(
+	ctx context.Context, path string, opts backupfile.Options, copyTo func(string) error,
+) (backupfile.Info, error) {
 	opts.Diverged = m.MayHaveDiverged()
 	opts.Recipients = m.cfg.BackupRecipients
+
 	start, lastChange := time.Now(), m.LastEntryTime().Time()
 	info, err := backupfile.Create(ctx, path, opts, copyTo, func(err error) error {
-		return m.liveStore.HandleReadError(database.ExplainError(m.liveStore.DB.Path, err)) // a corrupt copy means that the live database is corrupt too
+		// A corrupt copy means that the live database is corrupt too.
+		return m.liveStore.HandleReadError(database.ExplainError(m.liveStore.DB.Path, err))
 	})
 	if err != nil {
 		return info, m.RecordIfDamage(err)
 	}
+
 	integrity.LogAnomalies(ctx, m.log, info.Anomalies)
 	if info.Diverged {
 		m.log.WarnContext(ctx, "the backup may contain incorrect data, because this node reports diverged replicas", obs.Path(path))
 	}
-	m.log.InfoContext(ctx, "backup created", obs.Path(path), obs.LogIndex(info.AppliedIndex), slog.Time("last_change", lastChange), obs.Elapsed(time.Since(start)))
+	m.log.InfoContext(ctx, "backup created",
+		obs.Path(path), obs.LogIndex(info.AppliedIndex), slog.Time("last_change", lastChange), obs.Elapsed(time.Since(start)))
 	return info, nil
 }
 
@@ -99,53 +105,57 @@ func (m *Machine) MayHaveDiverged() bool { return m.divergenceAlarm.Load() || m.
 // database.
 func (m *Machine) checkBackupSpace(path string) error {
 	m.liveStore.SwapMu.RLock()
-	db := m.liveStore.DB.Path
+	databasePath := m.liveStore.DB.Path
 	m.liveStore.SwapMu.RUnlock()
-	info, err := os.Stat(db)
+
+	info, err := os.Stat(databasePath)
 	if err != nil {
 		return err
 	}
 	return backupfile.CheckFreeSpace(path, info.Size(), m.cfg.DiskReserve())
 }
 
-// backupToSnapshot converts a backup file, in place, into a snapshot at the log position given by
-// "at". After the restore, IDs, revisions and other counters continue from at.Index (see
-// NextCounterBase). The caller must hold the flush lock.
-func (m *Machine) backupToSnapshot(ctx context.Context, path string, at SnapshotMarker) error {
+// backupToSnapshot converts a backup file, in place, into a snapshot at the given log position. After
+// the restore, IDs, revisions and other counters continue from position.Index (see NextCounterBase).
+// The caller must hold the flush lock.
+func (m *Machine) backupToSnapshot(ctx context.Context, path string, position SnapshotMarker) error {
 	now := m.Now()
 	delay, err := m.longestActiveLease(ctx)
 	if err != nil {
 		return err
 	}
+
 	settings := m.Settings()
 	delay = max(delay, settings.RestoreDelayRemaining(now))
 	if slices.ContainsFunc(m.Agents(), hasRemoteHandler) {
 		// Remote work can outlast its attempt, and the scheduler waits for it only after a nonzero delay.
 		delay = max(delay, settings.EffectiveSettings().LongestLease)
 	}
+
 	m.liveStore.ApplyMu.Lock()
-	s := m.state
+	state := m.state
 	target := backupfile.RestoreTarget{
-		Index:                 at.Index,
-		Term:                  at.Term,
-		ConfigurationIndex:    at.ConfigurationIndex,
-		Configuration:         at.Configuration,
-		ClusterID:             s.ClusterID,
-		LastID:                s.LastIssuedID,
-		LastLogChunkID:        s.LastLogChunkID,
-		LastEntryTime:         s.LastEntryTime,
+		Index:                 position.Index,
+		Term:                  position.Term,
+		ConfigurationIndex:    position.ConfigurationIndex,
+		Configuration:         position.Configuration,
+		ClusterID:             state.ClusterID,
+		LastID:                state.LastIssuedID,
+		LastLogChunkID:        state.LastLogChunkID,
+		LastEntryTime:         state.LastEntryTime,
 		Now:                   now,
-		LongestLease:          s.applier.Settings.LongestLease,
+		LongestLease:          state.applier.Settings.LongestLease,
 		RestoreDelayDuration:  delay,
 		FormerClusterIDs:      settings.FormerClusterIDs,
-		AccessState:           s.tables.AccessState(),
+		AccessState:           state.tables.AccessState(),
 		Database:              m.liveStore.DB,
 		HadForeignRestore:     settings.ForeignRestoreIndex != 0,
 		DefaultRetentionBytes: settings.DefaultRetentionBytes,
 		RolloutLocks:          map[model.Key]*record.LockRow{},
 	}
-	s.tables.RolloutLocks.Each(func(key model.Key, row *record.LockRow) { target.RolloutLocks[key] = row })
+	state.tables.RolloutLocks.Each(func(key model.Key, row *record.LockRow) { target.RolloutLocks[key] = row })
 	m.liveStore.ApplyMu.Unlock()
+
 	if target.AccessState != (model.AccessState{}) {
 		if err := m.flushLocked(flushOptions{}); err != nil {
 			return err
@@ -162,7 +172,9 @@ func hasRemoteHandler(a *model.Agent) bool {
 // how long an agent could keep running its current jobs after losing its connection.
 func (m *Machine) longestActiveLease(ctx context.Context) (longest job.Duration, err error) {
 	lease := m.Settings().EffectiveSettings().LongestLease
-	m.liveStore.Tables.Jobs.Each(func(_ job.ID, j *model.Job) { // check the jobs in memory too, because SQLite may not have the latest dispatches yet
+
+	// Check the jobs in memory too, because SQLite may not have the latest dispatches yet.
+	m.liveStore.Tables.Jobs.Each(func(_ job.ID, j *model.Job) {
 		if j.State.Active() {
 			longest = max(longest, j.AttemptLease(), lease)
 		}
@@ -179,6 +191,7 @@ func (m *Machine) RecoveryDispatchDelay(ctx context.Context) (job.Duration, erro
 	if err := m.Flush(ctx); err != nil {
 		return 0, err
 	}
+
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
 	return backupfile.DispatchDelay(ctx, m.liveStore.DB.ScanPool)
@@ -190,12 +203,14 @@ func (m *Machine) RolloutTerminations(ctx context.Context) ([]command.Item, erro
 	if err := m.Flush(ctx); err != nil {
 		return nil, err
 	}
+
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
+
 	roots, err := backupfile.RolloutRoots(ctx, m.liveStore.DB.ScanPool)
 	items := make([]command.Item, len(roots))
-	for i, r := range roots {
-		items[i] = command.Item{Namespace: r.Namespace, Command: &command.SendRunMessage{Run: r.ID, Message: backupfile.RolloutTermination()}}
+	for i, run := range roots {
+		items[i] = command.Item{Namespace: run.Namespace, Command: &command.SendRunMessage{Run: run.ID, Message: backupfile.RolloutTermination()}}
 	}
 	return items, err
 }
@@ -211,6 +226,7 @@ func OpenForReplay(ctx context.Context, dir, path string, info backupfile.Info) 
 	if err := backupfile.ConvertToReplica(ctx, path, info); err != nil {
 		return nil, err
 	}
+
 	if err := errors.Join(os.Rename(path, gen.DatabasePath()), gen.MakeCurrent()); err != nil {
 		return nil, err
 	}

@@ -85,6 +85,7 @@ func (c *Config) normalize() {
 	if c.DiskReserve == nil {
 		c.DiskReserve = func() int64 { return 0 }
 	}
+
 	c.FlushInterval = cmp.Or(c.FlushInterval, 4*time.Second)
 	c.MaxDirtyJobs = cmp.Or(c.MaxDirtyJobs, 1<<16)
 	c.MaxDirtyBytes = cmp.Or(c.MaxDirtyBytes, 64<<20)
@@ -95,6 +96,7 @@ func (c *Config) normalize() {
 	c.MaxKeyIndexBytes = cmp.Or(c.MaxKeyIndexBytes, 256<<20)
 	c.MaxResidentBytes = cmp.Or(c.MaxResidentBytes, 1<<30)
 	c.maxRequestLogBytes = cmp.Or(c.maxRequestLogBytes, requestlog.MaxStoredBytes)
+
 	if c.migrations == nil {
 		c.migrations = schema.Migrations()
 	}

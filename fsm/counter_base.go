@@ -45,10 +45,13 @@ func NextCounterBase(known uint64, now time.Time) (uint64, error) {
 		return 0, job.Errorf(job.Invalid, "ids_exhausted", "the state has reached ID or log index %d, which leaves too few IDs to continue; "+
 			"rebuild the cluster from an earlier backup with `orrery cluster recover --from-backup`", known)
 	}
-	ticks := uint64(now.UnixMilli()-counterBaseEpochMillis) * counterBasePerMilli // a time before the epoch wraps to above maxClockCounterBase
+
+	// A time before the epoch wraps to above maxClockCounterBase.
+	ticks := uint64(now.UnixMilli()-counterBaseEpochMillis) * counterBasePerMilli
 	if ticks > max(known, minCounterBaseJump) && ticks <= maxClockCounterBase {
 		return ticks, nil
 	}
+
 	// The clock is wrong, so compute the base from the highest known number instead. Add
 	// ticks%minCounterBaseJump so that two restores of the same backup get different bases. This
 	// works because even a wrong clock advances.

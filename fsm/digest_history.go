@@ -28,6 +28,7 @@ func (h *digestHistory) add(d Digest, terms TermHistory) {
 	if len(h.digests) == 2*minDigestsKept {
 		h.digests = slices.Delete(h.digests, 0, minDigestsKept)
 	}
+
 	h.digests = append(h.digests, d)
 	h.terms = append(h.terms[:0], terms...)
 }

@@ -12,14 +12,16 @@ import (
 func (m *Machine) DiskUsage(ctx context.Context) (disk.DatabaseUsage, error) {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
-	var d disk.DatabaseUsage
+
+	var usage disk.DatabaseUsage
 	var err error
-	d.UsedBytes, d.FreePageBytes, err = m.liveStore.DB.UsedAndFreeBytes(ctx)
+	usage.UsedBytes, usage.FreePageBytes, err = m.liveStore.DB.UsedAndFreeBytes(ctx)
+
 	m.liveStore.ApplyMu.Lock()
 	defer m.liveStore.ApplyMu.Unlock()
 	_, bytes := m.state.dirtyJobsAndBytes()
-	d.UnflushedBytes = int64(bytes)
-	return d, err
+	usage.UnflushedBytes = int64(bytes)
+	return usage, err
 }
 
 // HistoryBytes returns the uncompressed size of the finished work in all namespaces.

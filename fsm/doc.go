@@ -17,8 +17,8 @@
 //     is fsynced. The rows may be newer than the marker, but never older; Open and InstallSnapshot reject a
 //     database whose applied index is below its marker.
 //   - Barriers and no-op entries advance Raft's index without reaching Apply, so MarkSnapshot raises
-//     the applied index to the marker's. For the same reason, nodes compare hashes only at a Verify
-//     command.
+//     the applied index to the marker's. For the same reason, nodes compare hashes only at a
+//     VerifyState command.
 //   - The Raft membership is stored in the database, so a node has it without replaying the log.
 //   - Terms never decrease. Apply stops at an entry whose term is below the previous one's.
 //   - InstallSnapshot rejects a snapshot that is behind this node's applied index.

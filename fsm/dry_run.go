@@ -11,7 +11,7 @@ import (
 
 // DryRunSubmit predicts the result of applying a submission at time now, based on this node's
 // state. If the submission would be rejected, it returns that error. It does not change any state.
-func (m *Machine) DryRunSubmit(ctx context.Context, namespace string, c *command.Submit, now job.Time) (*jobs.DryRunResult, error) {
+func (m *Machine) DryRunSubmit(ctx context.Context, namespace string, submit *command.Submit, now job.Time) (*jobs.DryRunResult, error) {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
 	m.liveStore.ApplyMu.Lock() // hold the lock so that the dry run does not see a partly applied entry
@@ -19,14 +19,17 @@ func (m *Machine) DryRunSubmit(ctx context.Context, namespace string, c *command
 	if err := ctx.Err(); err != nil {
 		return nil, context.Cause(ctx)
 	}
-	a := m.state.newApplier() // Apply also uses its own applier without holding ApplyMu
-	a.Begin(0, now)
-	a.Namespace = namespace
-	own := *c
-	r, err := a.Submissions.DryRunSubmit(&own)
+
+	// Apply uses its own applier without holding ApplyMu, so that one cannot be shared.
+	applier := m.state.newApplier()
+	applier.Begin(0, now)
+	applier.Namespace = namespace
+
+	submitCopy := *submit
+	result, err := applier.Submissions.DryRunSubmit(&submitCopy)
 	if err != nil {
 		return nil, m.liveStore.HandleReadError(wordError(err))
 	}
-	r.Job = wording.Job(r.Job)
-	return r, nil
+	result.Job = wording.Job(result.Job)
+	return result, nil
 }

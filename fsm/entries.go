@@ -26,16 +26,16 @@ type Entry struct {
 // the log, so the process must stop. After an error, Machine.Run and all later calls to Apply
 // return the same error.
 func (m *Machine) Apply(entries []Entry) ([][]command.Result, error) {
-	all := make([][]command.Result, len(entries))
+	resultsByEntry := make([][]command.Result, len(entries))
 	for i := range entries {
 		results, err := m.applyEntry(&entries[i])
 		if err != nil {
 			m.stopWithError(err)
 			return nil, m.fatalError()
 		}
-		all[i] = wordResults(results)
+		resultsByEntry[i] = wordResults(results)
 	}
-	return all, nil
+	return resultsByEntry, nil
 }
 
 func (m *Machine) applyEntry(e *Entry) ([]command.Result, error) {
@@ -99,7 +99,9 @@ func (m *Machine) applyEntry(e *Entry) ([]command.Result, error) {
 
 // applyLocked applies the items while holding ApplyMu, so that a flush never sees a partly applied
 // entry. It also reports whether a flush has become urgent.
-func (m *Machine) applyLocked(e *Entry, a *apply.Applier, items []command.Item) (_ []command.Result, events *feed.Entry, flushSoon bool, err error) {
+func (m *Machine) applyLocked(
+	e *Entry, a *apply.Applier, items []command.Item,
+) (_ []command.Result, events *feed.Entry, flushSoon bool, err error) {
 	m.liveStore.ApplyMu.Lock()
 	defer m.liveStore.ApplyMu.Unlock()
 	defer func() {
@@ -109,7 +111,8 @@ func (m *Machine) applyLocked(e *Entry, a *apply.Applier, items []command.Item) 
 	}()
 
 	if e.Term < m.state.appliedTerm {
-		return nil, nil, false, fmt.Errorf("log entry %d has term %d, but term %d was already applied: the log does not belong to this database", e.Index, e.Term, m.state.appliedTerm)
+		return nil, nil, false, fmt.Errorf("log entry %d has term %d, but term %d was already applied: the log does not belong to this database",
+			e.Index, e.Term, m.state.appliedTerm)
 	}
 	results, err := m.applyItems(e, a, items)
 	if err != nil {
@@ -138,7 +141,8 @@ func (m *Machine) applyItems(e *Entry, a *apply.Applier, items []command.Item) (
 	defer func() {
 		if v := recover(); v != nil {
 			err = fmt.Errorf("panic: %v", v)
-			m.log.Error("applying a log entry panicked; report this bug", obs.LogIndex(e.Index), obs.Err(err), slog.String("stack", string(debug.Stack())))
+			m.log.Error("applying a log entry panicked; report this bug",
+				obs.LogIndex(e.Index), obs.Err(err), slog.String("stack", string(debug.Stack())))
 		}
 	}()
 	return a.ApplyEntry(e.Term, items)

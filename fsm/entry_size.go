@@ -29,13 +29,14 @@ const (
 func (m *Machine) ItemsFittingInEntry(items []command.Item, limit int) (n, bytes int) {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
-	t := m.liveStore.Tables
-	hasLargeRows := max(t.Jobs.Stats.LargestRowBytes(), t.Runs.Stats.LargestRowBytes(), t.Batches.Stats.LargestRowBytes()) > largeRowBytes
-	r := rowTotals{tables: t}
-	return r.fit(len(items), limit, math.MaxInt, func(i int) {
-		r.own += copiedBytes(t, &items[i])
+
+	set := m.liveStore.Tables
+	hasLargeRows := max(set.Jobs.Stats.LargestRowBytes(), set.Runs.Stats.LargestRowBytes(), set.Batches.Stats.LargestRowBytes()) > largeRowBytes
+	totals := rowTotals{tables: set}
+	return totals.fit(len(items), limit, math.MaxInt, func(i int) {
+		totals.own += copiedBytes(set, &items[i])
 		if hasLargeRows {
-			r.addItem(&items[i])
+			totals.addItem(&items[i])
 		}
 	})
 }
@@ -45,10 +46,11 @@ func (m *Machine) ItemsFittingInEntry(items []command.Item, limit int) (n, bytes
 func (m *Machine) JobsFittingInCommand(ids []job.ID, growth, limit int) int {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
-	r := rowTotals{tables: m.liveStore.Tables}
-	n, _ := r.fit(len(ids), limit, maxSharedRowsPerCommand, func(i int) {
-		r.own += growth
-		r.addJob(ids[i])
+
+	totals := rowTotals{tables: m.liveStore.Tables}
+	n, _ := totals.fit(len(ids), limit, maxSharedRowsPerCommand, func(i int) {
+		totals.own += growth
+		totals.addJob(ids[i])
 	})
 	return n
 }
@@ -58,11 +60,12 @@ func (m *Machine) JobsFittingInCommand(ids []job.ID, growth, limit int) int {
 func (m *Machine) RelatedJobsFit(items ...command.Item) bool {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
-	r := rowTotals{tables: m.liveStore.Tables}
+
+	totals := rowTotals{tables: m.liveStore.Tables}
 	for i := range items {
-		r.addSubmissions(&items[i])
+		totals.addSubmissions(&items[i])
 	}
-	return r.related <= jobs.MaxRelatedBytes
+	return totals.related <= jobs.MaxRelatedBytes
 }
 
 // rowTotals adds up the sizes of rows. It ignores read errors, which Apply will report.
@@ -98,12 +101,13 @@ func (r *rowTotals) needsCounting(id job.ID) bool {
 	return true
 }
 
-func (r *rowTotals) addItem(it *command.Item) {
-	r.addSubmissions(it)
-	for _, id := range command.ChangedJobs(it.Command) {
+func (r *rowTotals) addItem(item *command.Item) {
+	r.addSubmissions(item)
+	for _, id := range command.ChangedJobs(item.Command) {
 		r.addJob(id)
 	}
-	switch c := it.Command.(type) {
+
+	switch c := item.Command.(type) {
 	case *command.AdvanceRun:
 		r.addRun(c.Run)
 		for i := range c.MessagesToRuns {
@@ -122,6 +126,7 @@ func (r *rowTotals) addJob(id job.ID) {
 	if j == nil {
 		return
 	}
+
 	r.own += record.JobSize(j)
 	r.addRelatedJobs(j.WaitingFor...)
 	if j.Parent != nil {
@@ -130,6 +135,7 @@ func (r *rowTotals) addJob(id job.ID) {
 	if j.RunStep != nil {
 		r.addRun(j.RunStep.Run)
 	}
+
 	for batch := j.Batch; r.needsCounting(batch); {
 		if b, _ := r.tables.Batches.Get(context.Background(), batch); b != nil {
 			r.own += record.BatchSize(b)
@@ -154,14 +160,14 @@ func (r *rowTotals) addRelatedJobs(ids ...job.ID) {
 	}
 }
 
-func (r *rowTotals) addSubmissions(it *command.Item) {
-	command.EachSubmission(it.Command, func(c *command.Submit) {
-		s := &c.Spec
-		if s.DependsOn != nil {
-			r.addRelatedJobs(record.JobsToWaitFor(s, 0, c.CompletedDeps)...)
+func (r *rowTotals) addSubmissions(item *command.Item) {
+	command.EachSubmission(item.Command, func(c *command.Submit) {
+		spec := &c.Spec
+		if spec.DependsOn != nil {
+			r.addRelatedJobs(record.JobsToWaitFor(spec, 0, c.CompletedDeps)...)
 		}
-		if s.Deduplicates() && (s.Unique == nil || s.Unique.OnConflict == job.ConflictReplace) {
-			if owner, err := r.tables.IdempotencyAndDedupKeys.Get(context.Background(), model.KeyOf(it.Namespace, record.DedupKey(s))); err == nil {
+		if spec.Deduplicates() && (spec.Unique == nil || spec.Unique.OnConflict == job.ConflictReplace) {
+			if owner, err := r.tables.IdempotencyAndDedupKeys.Get(context.Background(), model.KeyOf(item.Namespace, record.DedupKey(spec))); err == nil {
 				r.addRelatedJobs(owner.ID)
 			}
 		}
@@ -169,20 +175,21 @@ func (r *rowTotals) addSubmissions(it *command.Item) {
 }
 
 // copiedBytes returns the size of the copies that an item makes of a schedule's template or a payload.
-func copiedBytes(t *tables.Set, it *command.Item) int {
-	schedule := func(name string) int {
-		key := model.KeyOf(it.Namespace, name)
-		n, _ := t.Schedules.CachedRowBytes(key)
-		if s := t.Schedules.Row(key); s != nil && len(s.Waiting) > 0 {
+func copiedBytes(set *tables.Set, item *command.Item) int {
+	scheduleBytes := func(name string) int {
+		key := model.KeyOf(item.Namespace, name)
+		rowBytes, _ := set.Schedules.CachedRowBytes(key)
+		if s := set.Schedules.Row(key); s != nil && len(s.Waiting) > 0 {
 			return s.ScheduleSpec.Msgsize() // the list can be long, and is not copied
 		}
-		return n
+		return rowBytes
 	}
-	switch c := it.Command.(type) {
+
+	switch c := item.Command.(type) {
 	case *command.RecordTick:
-		return schedule(c.Schedule)
+		return scheduleBytes(c.Schedule)
 	case *command.TriggerSchedule:
-		size := schedule(c.Schedule)
+		size := scheduleBytes(c.Schedule)
 		if c.RunSpec != nil {
 			size = c.RunSpec.Msgsize()
 		}

@@ -66,7 +66,8 @@ func ErrNoRun(id job.ID) *job.Error {
 	return wording.Error(fact.RunNotFound.Reject(id))
 }
 
-// wordResults replaces the fact in each rejection with its sentence and hint.
+// wordResults turns rejections into text for users. Apply records a rejection as a fact, which is a code
+// with arguments (see package fact), and package wording supplies its sentence and hint.
 func wordResults(results []command.Result) []command.Result {
 	for i := range results {
 		results[i].Err = wording.Error(results[i].Err)
@@ -74,7 +75,7 @@ func wordResults(results []command.Result) []command.Result {
 	return results
 }
 
-// wordError words err if it is a rejection, and returns any other error unchanged.
+// wordError is like wordResults for one error. It returns an error that is not a rejection unchanged.
 func wordError(err error) error {
 	if rejection, ok := errors.AsType[*job.Error](err); ok && fact.In(rejection.Message) {
 		return wording.Error(rejection)

@@ -37,10 +37,11 @@ func (m *Machine) FeedTrimIndex(waitCursor uint64) (through uint64, ok bool) {
 		}
 		return index
 	}
+
 	limit := m.Settings().EffectiveSettings().EventFeedBytes
 	through = trimPoint(limit)
-	if seen := min(m.MinTriggerCursor(), m.minAlertCursor(), waitCursor); seen < through {
-		through = max(seen, trimPoint(maxFeedGrowthForTriggers*limit))
+	if processed := min(m.MinTriggerCursor(), m.minAlertCursor(), waitCursor); processed < through {
+		through = max(processed, trimPoint(maxFeedGrowthForTriggers*limit))
 	}
 	return through, through > m.feed.TrimmedIndex()
 }
@@ -48,13 +49,13 @@ func (m *Machine) FeedTrimIndex(waitCursor uint64) (through uint64, ok bool) {
 // MinTriggerCursor returns how far the slowest workflow's triggers have read the event feed, as a
 // log index. If no workflow has triggers, it returns math.MaxUint64.
 func (m *Machine) MinTriggerCursor() uint64 {
-	seen := uint64(math.MaxUint64)
+	cursor := uint64(math.MaxUint64)
 	m.memory().Workflows.Each(func(_ model.Key, w *model.Workflow) {
 		if w.HasTriggers {
-			seen = min(seen, w.TriggerCursor)
+			cursor = min(cursor, w.TriggerCursor)
 		}
 	})
-	return seen
+	return cursor
 }
 
 // minAlertCursor is like MinTriggerCursor, for the alerts that watch events.

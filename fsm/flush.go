@@ -148,16 +148,16 @@ func (m *Machine) flushLocked(opts flushOptions) error {
 	}
 
 	start := time.Now()
-	f := &m.flusher.reusableBatch
-	hasChanges := m.collectDirty(f, opts)
+	batch := &m.flusher.reusableBatch
+	hasChanges := m.collectDirty(batch, opts)
 	if err := m.fatalError(); err != nil || !hasChanges { // an entry may have aborted while this flush waited for it
 		return err
 	}
 
-	highLoad := float64(f.rowCount) > busyRowsPerSecond*start.Sub(m.flusher.lastFlushAt).Seconds()
+	highLoad := float64(batch.rowCount) > busyRowsPerSecond*start.Sub(m.flusher.lastFlushAt).Seconds()
 	m.flusher.lastFlushAt = start
 	m.flusher.writeInProgress.Store(true)
-	if f.migrateToVersion != 0 { // block readers, because their queries depend on the schema version
+	if batch.migrateToVersion != 0 { // block readers, because their queries depend on the schema version
 		m.liveStore.SwapMu.Lock()
 		defer m.liveStore.SwapMu.Unlock()
 	}
@@ -167,19 +167,19 @@ func (m *Machine) flushLocked(opts flushOptions) error {
 	err := m.liveStore.DB.Write(database.WriteOptions{
 		Sync:             opts.fsync,
 		HighLoad:         highLoad,
-		MigrateToVersion: f.migrateToVersion,
+		MigrateToVersion: batch.migrateToVersion,
 	}, func(tx *database.Tx) error {
 		if err := m.liveStore.Tables.Write(tx); err != nil {
 			return err
 		}
-		feedBytes, err := m.feed.Write(tx, f.feedEntries, f.FeedTrimmedIndex, f.restoreIndex)
+		feedBytes, err := m.feed.Write(tx, batch.feedEntries, batch.FeedTrimmedIndex, batch.restoreIndex)
 		if err != nil {
 			return err
 		}
 		if err := m.state.requestLog.Write(tx); err != nil {
 			return err
 		}
-		return f.writeMeta(tx, feedBytes)
+		return batch.writeMeta(tx, feedBytes)
 	})
 	m.flusher.cooldownEnd.Store(new(time.Now().Add(min(cooldownFactor*time.Since(start), maxCooldown))))
 	m.flusher.writeInProgress.Store(false)
@@ -187,7 +187,7 @@ func (m *Machine) flushLocked(opts flushOptions) error {
 	// A failed flush cannot be retried, because collectDirty has taken its changes. They are still
 	// in the Raft log, which the next start replays.
 	if err != nil {
-		operation := fmt.Sprintf("flush up to log index %d", f.appliedIndex)
+		operation := fmt.Sprintf("flush up to log index %d", batch.appliedIndex)
 		reason := operation + ": " + database.Problem(err)
 		err = fmt.Errorf("%s: %w", operation, err)
 		m.stopWithError(err)
@@ -195,18 +195,18 @@ func (m *Machine) flushLocked(opts flushOptions) error {
 		return err
 	}
 
-	if f.migrateToVersion != 0 {
-		m.liveStore.CurrentSchemaVersion.Store(int64(f.migrateToVersion))
+	if batch.migrateToVersion != 0 {
+		m.liveStore.CurrentSchemaVersion.Store(int64(batch.migrateToVersion))
 	}
-	m.finishFlush(f, opts)
-	m.metrics.observeFlush(f.rowCount, time.Since(start))
-	clear(f.feedEntries) // the reused buffer must not keep the events in memory
+	m.finishFlush(batch, opts)
+	m.metrics.observeFlush(batch.rowCount, time.Since(start))
+	clear(batch.feedEntries) // the reused buffer must not keep the events in memory
 	return nil
 }
 
-// collectDirty moves the unflushed changes into f and reports whether there is anything to write.
-// It holds ApplyMu, so f never contains a partly applied entry.
-func (m *Machine) collectDirty(f *flushBatch, opts flushOptions) bool {
+// collectDirty moves the unflushed changes into batch and reports whether there is anything to write.
+// It holds ApplyMu, so batch never contains a partly applied entry.
+func (m *Machine) collectDirty(batch *flushBatch, opts flushOptions) bool {
 	m.liveStore.ApplyMu.Lock()
 	defer m.liveStore.ApplyMu.Unlock()
 
@@ -230,34 +230,34 @@ func (m *Machine) collectDirty(f *flushBatch, opts flushOptions) bool {
 	default:
 	}
 
-	f.metaRow = s.metaRow
-	f.restoreIndex = s.tables.SettingsRow().RestoreIndex
-	f.terms = slices.Clone(s.terms)
-	f.snapshotMarker = opts.snapshotMarker
-	f.migrateToVersion = s.PendingSchemaVersion
+	batch.metaRow = s.metaRow
+	batch.restoreIndex = s.tables.SettingsRow().RestoreIndex
+	batch.terms = slices.Clone(s.terms)
+	batch.snapshotMarker = opts.snapshotMarker
+	batch.migrateToVersion = s.PendingSchemaVersion
 	s.PendingSchemaVersion = 0
 
-	spare := f.feedEntries[:0] // apply reuses the buffer of the previous flush
-	f.feedEntries = s.unflushedFeedEntries
+	spare := batch.feedEntries[:0] // apply reuses the buffer of the previous flush
+	batch.feedEntries = s.unflushedFeedEntries
 	s.unflushedFeedEntries = spare
 	s.unflushedFeedBytes = 0
 
-	f.rowCount = len(f.feedEntries) + s.requestLog.TakeDirty() + s.tables.TakeDirty(tables.FlushInfo{LastEntryTime: s.LastEntryTime, LastIssuedID: s.LastIssuedID})
+	batch.rowCount = len(batch.feedEntries) + s.requestLog.TakeDirty() + s.tables.TakeDirty(tables.FlushInfo{LastEntryTime: s.LastEntryTime, LastIssuedID: s.LastIssuedID})
 	return true
 }
 
-// finishFlush marks the rows of f as clean, advances the flushed index and wakes waiters.
-func (m *Machine) finishFlush(f *flushBatch, opts flushOptions) {
+// finishFlush marks the rows of batch as clean, advances the flushed index and wakes waiters.
+func (m *Machine) finishFlush(batch *flushBatch, opts flushOptions) {
 	m.feed.CommitStoredSize()
-	m.flusher.flushedIndex.Store(f.appliedIndex)
+	m.flusher.flushedIndex.Store(batch.appliedIndex)
 	if opts.fsync {
-		m.flusher.syncedIndex.Store(f.appliedIndex)
+		m.flusher.syncedIndex.Store(batch.appliedIndex)
 	}
 
 	// Only now may the rows leave memory, because a read that misses them finds them in SQLite.
 	m.liveStore.Tables.MarkFlushed()
 	m.liveStore.ApplyMu.Lock()
-	m.state.requestLog.MarkFlushed(f.appliedIndex)
+	m.state.requestLog.MarkFlushed(batch.appliedIndex)
 	m.liveStore.ApplyMu.Unlock()
 
 	m.flusher.flushDone.Broadcast()

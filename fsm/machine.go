@@ -87,6 +87,7 @@ func Open(ctx context.Context, cfg Config) (*Machine, error) {
 	m.liveStore.OnReadError = m.onReadError
 	m.feed = feed.New(&m.liveStore, cfg.MaxEventRingBytes)
 	m.queryReader = query.NewReader(&m.liveStore, m.Flush)
+
 	currentGeneration := database.CurrentGeneration
 	if cfg.ReadOnly {
 		currentGeneration = database.FindCurrentGeneration
@@ -99,6 +100,7 @@ func Open(ctx context.Context, cfg Config) (*Machine, error) {
 	if err := m.openGeneration(ctx); err != nil {
 		return nil, err
 	}
+
 	err = m.dbGeneration.CheckCurrentFile(m.appliedIndex.Load() == 0)
 	if err == nil && !cfg.ReadOnly {
 		err = m.dbGeneration.FinishStartup()
@@ -107,9 +109,11 @@ func Open(ctx context.Context, cfg Config) (*Machine, error) {
 		m.liveStore.DB.Close()
 		return nil, err
 	}
+
 	m.trackDatabaseFiles()
 	m.metrics = newMetrics(m, cfg.Registerer)
-	m.log.InfoContext(ctx, "database opened", obs.Path(m.liveStore.DB.Path), obs.LogIndex(m.appliedIndex.Load()), obs.Elapsed(time.Since(start)))
+	m.log.InfoContext(ctx, "database opened",
+		obs.Path(m.liveStore.DB.Path), obs.LogIndex(m.appliedIndex.Load()), obs.Elapsed(time.Since(start)))
 	return m, nil
 }
 
@@ -120,40 +124,44 @@ func (m *Machine) openGeneration(ctx context.Context) error {
 	if m.cfg.ReadOnly {
 		open = database.OpenReadOnly
 	}
-	st, err := open(ctx, m.dbGeneration.DatabasePath(), m.cfg.migrations)
+	db, err := open(ctx, m.dbGeneration.DatabasePath(), m.cfg.migrations)
 	if err != nil {
 		return err
 	}
-	s, marker, feedBytes, err := loadState(ctx, st, &m.cfg)
+
+	loaded, marker, feedBytes, err := loadState(ctx, db, &m.cfg)
 	if err == nil && !m.cfg.ReadOnly {
-		err = st.SyncWAL()
+		err = db.SyncWAL()
 	}
 	if err != nil {
-		st.Close()
+		db.Close()
 		return err
 	}
+
 	m.liveStore.ApplyMu.Lock()
-	m.liveStore.DB = st
-	m.liveStore.Tables = s.tables
-	m.state = s
+	m.liveStore.DB = db
+	m.liveStore.Tables = loaded.tables
+	m.state = loaded
 	m.snapshotMarker = marker
 	m.adoptMarkerRaftConfig(marker)
-	m.digests.reset(s.digest, s.terms)
-	m.setAppliedPosition(s.appliedIndex, s.appliedTerm)
+	m.digests.reset(loaded.digest, loaded.terms)
+	m.setAppliedPosition(loaded.appliedIndex, loaded.appliedTerm)
 	m.liveStore.ApplyMu.Unlock()
+
 	m.snapshotIsCorrupt.Store(m.dbGeneration.IsMarkedCorrupt())
 	m.damage.Store(nil)
 	m.flusher.reusableBatch = flushBatch{}
-	m.flusher.flushedIndex.Store(s.appliedIndex)
-	m.flusher.syncedIndex.Store(s.appliedIndex)
-	m.liveStore.CurrentSchemaVersion.Store(int64(s.SchemaVersion))
-	id := s.ClusterID // use a copy, because Apply may later modify s.ClusterID
+	m.flusher.flushedIndex.Store(loaded.appliedIndex)
+	m.flusher.syncedIndex.Store(loaded.appliedIndex)
+	m.liveStore.CurrentSchemaVersion.Store(int64(loaded.SchemaVersion))
+	id := loaded.ClusterID // use a copy, because Apply may later modify loaded.ClusterID
 	m.clusterID.Store(&id)
 	m.stateLoadCount.Add(1)
+
 	m.accessSignal.Broadcast()
 	m.watchSignals.BroadcastAll()
 	m.logSignals.BroadcastAll()
-	m.feed.Reset(s.appliedIndex, s.FeedTrimmedIndex, feedBytes)
+	m.feed.Reset(loaded.appliedIndex, loaded.FeedTrimmedIndex, feedBytes)
 	m.flusher.flushDone.Broadcast()
 	return nil
 }
@@ -166,6 +174,7 @@ func (m *Machine) Close() error {
 		defer m.flusher.mu.Unlock()
 		m.stopWithError(job.ErrClosed)
 		m.verifier.Stop()
+
 		m.liveStore.SwapMu.Lock()
 		defer m.liveStore.SwapMu.Unlock()
 		m.liveStore.DB.Close()
@@ -222,12 +231,13 @@ func (m *Machine) setAppliedPosition(index, term uint64) {
 // done or the machine stops first.
 func (m *Machine) WaitApplied(ctx context.Context, index uint64) error {
 	for {
-		moved := m.appliedSignal.WaitChan()
+		advanced := m.appliedSignal.WaitChan()
 		if m.appliedIndex.Load() >= index {
 			return nil
 		}
+
 		select {
-		case <-moved:
+		case <-advanced:
 		case <-m.stoppedCh:
 			return m.fatalError()
 		case <-ctx.Done():
@@ -307,12 +317,13 @@ func (m *Machine) RequestStats() requestlog.Stats {
 // RecordedRequestResult returns the stored result for one part of a request, or false if this node
 // has none. It returns an error if the request ID was used for a different request, or if the
 // database cannot be read.
-func (m *Machine) RecordedRequestResult(r *command.IdempotentRequest, part uint32) (command.Result, bool, error) {
+func (m *Machine) RecordedRequestResult(request *command.IdempotentRequest, part uint32) (command.Result, bool, error) {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
 	m.liveStore.ApplyMu.Lock()
 	defer m.liveStore.ApplyMu.Unlock()
-	result, ok, err := m.state.requestLog.Result(r, part, m.state.LastEntryTime)
+
+	result, ok, err := m.state.requestLog.Result(request, part, m.state.LastEntryTime)
 	if err != nil {
 		err = m.liveStore.HandleReadError(wordError(err))
 	}

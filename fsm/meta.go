@@ -24,13 +24,16 @@ func loadState(ctx context.Context, db *database.DB, cfg *Config) (s *state, mar
 	s = new(state)
 	s.SchemaVersion = db.SchemaVersion()
 	s.MaxSchemaVersion = schema.LastVersionOf(cfg.migrations)
+
 	marker, feedBytes, err = s.loadMeta(ctx, db)
 	if err != nil {
 		return nil, marker, 0, fmt.Errorf("load state: %w", database.ExplainError(db.Path, err))
 	}
 	if s.appliedIndex < marker.Index {
-		return nil, marker, 0, database.DamagedError(db.Path, fmt.Sprintf("its applied index %d is below its snapshot marker at index %d", s.appliedIndex, marker.Index))
+		return nil, marker, 0, database.DamagedError(db.Path, fmt.Sprintf("its applied index %d is below its snapshot marker at index %d",
+			s.appliedIndex, marker.Index))
 	}
+
 	s.digest, s.terms, err = loadDigest(ctx, db)
 	if err != nil {
 		return nil, marker, 0, fmt.Errorf("load digest: %w", database.ExplainError(db.Path, err))
@@ -38,6 +41,7 @@ func loadState(ctx context.Context, db *database.DB, cfg *Config) (s *state, mar
 	if len(s.terms) == 0 {
 		s.terms = newTermHistory(s.appliedIndex, s.appliedTerm)
 	}
+
 	limits := tables.Config{
 		MaxCachedJobs:    cfg.MaxCachedJobs,
 		MaxJobCacheBytes: cfg.MaxJobCacheBytes,
@@ -59,12 +63,14 @@ func loadState(ctx context.Context, db *database.DB, cfg *Config) (s *state, mar
 
 func (s *state) loadMeta(ctx context.Context, db *database.DB) (marker SnapshotMarker, feedBytes int64, err error) {
 	err = db.LookupRow(ctx, sqlReadMeta, nil,
-		&s.appliedIndex, &s.appliedTerm, &s.LastEntryTime, &s.LastIssuedID, &s.LastLogChunkID, &s.ClusterID, &s.FeedTrimmedIndex, &feedBytes,
-		&s.raftConfig.logIndex, &s.raftConfig.encoded, &marker.Index, &marker.Term, &marker.ConfigurationIndex, &marker.Configuration,
+		&s.appliedIndex, &s.appliedTerm, &s.LastEntryTime, &s.LastIssuedID, &s.LastLogChunkID, &s.ClusterID,
+		&s.FeedTrimmedIndex, &feedBytes, &s.raftConfig.logIndex, &s.raftConfig.encoded,
+		&marker.Index, &marker.Term, &marker.ConfigurationIndex, &marker.Configuration,
 	)
 	if err != nil {
 		return marker, 0, err
 	}
+
 	s.raftConfig.encoded, err = record.VerifyChecksum(s.raftConfig.encoded)
 	if err == nil {
 		marker.Configuration, err = record.VerifyChecksum(marker.Configuration)
@@ -75,22 +81,23 @@ func (s *state) loadMeta(ctx context.Context, db *database.DB) (marker SnapshotM
 // writeMeta stores a flush's log position, snapshot marker and digest in the same transaction as
 // the flushed rows.
 func (f *flushBatch) writeMeta(tx *database.Tx, feedBytes int64) error {
-	if m := f.snapshotMarker; m != nil {
-		if err := tx.Exec(sqlPutMarker, int64(m.Index), int64(m.Term), int64(m.ConfigurationIndex), record.CopyWithChecksum(m.Configuration)); err != nil {
+	if marker := f.snapshotMarker; marker != nil {
+		if err := tx.Exec(sqlPutMarker, int64(marker.Index), int64(marker.Term), int64(marker.ConfigurationIndex), record.CopyWithChecksum(marker.Configuration)); err != nil {
 			return err
 		}
 	}
 	if err := writeDigest(tx, f.digest, f.terms); err != nil {
 		return err
 	}
-	return tx.Exec(sqlPutMeta, int64(f.appliedIndex), int64(f.appliedTerm), int64(f.LastEntryTime), int64(f.LastIssuedID), f.LastLogChunkID, f.ClusterID,
+	return tx.Exec(sqlPutMeta, int64(f.appliedIndex), int64(f.appliedTerm),
+		int64(f.LastEntryTime), int64(f.LastIssuedID), f.LastLogChunkID, f.ClusterID,
 		int64(f.FeedTrimmedIndex), feedBytes, int64(f.raftConfig.logIndex), record.CopyWithChecksum(f.raftConfig.encoded))
 }
 
 // writeDigest stores the digest, followed by the term history. Both must match the stored rows, so
 // tx must be the transaction that flushes the rows.
-func writeDigest(tx *database.Tx, d Digest, terms TermHistory) error {
-	doc, err := binary.Append(nil, binary.BigEndian, []uint64{d.Index, d.Term, d.Sum})
+func writeDigest(tx *database.Tx, digest Digest, terms TermHistory) error {
+	doc, err := binary.Append(nil, binary.BigEndian, []uint64{digest.Index, digest.Term, digest.Sum})
 	if err == nil {
 		doc, err = binary.Append(doc, binary.BigEndian, terms)
 	}
@@ -100,25 +107,28 @@ func writeDigest(tx *database.Tx, d Digest, terms TermHistory) error {
 	return tx.Exec("UPDATE meta SET digest = ?", record.AppendChecksum(doc))
 }
 
-func loadDigest(ctx context.Context, db *database.DB) (d Digest, terms TermHistory, err error) {
+func loadDigest(ctx context.Context, db *database.DB) (digest Digest, terms TermHistory, err error) {
 	var doc []byte
 	if err := db.LookupRow(ctx, "SELECT digest FROM meta", nil, &doc); err != nil || doc == nil {
-		return d, nil, err
+		return digest, nil, err
 	}
+
 	doc, err = record.VerifyChecksum(doc)
 	if err != nil {
-		return d, nil, err
+		return digest, nil, err
 	}
+
 	var head [3]uint64
-	n, err := binary.Decode(doc, binary.BigEndian, &head)
+	headBytes, err := binary.Decode(doc, binary.BigEndian, &head)
 	if err != nil {
-		return d, nil, err
+		return digest, nil, err
 	}
-	d = Digest{Index: head[0], Term: head[1], Sum: head[2]}
-	terms = make(TermHistory, len(doc[n:])/binary.Size(TermSpan{}))
+	digest = Digest{Index: head[0], Term: head[1], Sum: head[2]}
+
+	terms = make(TermHistory, len(doc[headBytes:])/binary.Size(TermSpan{}))
 	if len(terms) > 0 {
-		_, err = binary.Decode(doc[n:], binary.BigEndian, terms)
-		d.Origin = terms[len(terms)-1].Origin
+		_, err = binary.Decode(doc[headBytes:], binary.BigEndian, terms)
+		digest.Origin = terms[len(terms)-1].Origin
 	}
-	return d, terms, err
+	return digest, terms, err
 }

@@ -82,6 +82,7 @@ func (m *Machine) JobInMemory(id job.ID) *model.Job {
 func (m *Machine) HasIdempotencyKey(ctx context.Context, key model.Key) (bool, error) {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
+
 	owner, err := m.liveStore.Tables.IdempotencyAndDedupKeys.Get(ctx, key)
 	if err != nil {
 		return false, m.liveStore.HandleReadError(err)
@@ -162,8 +163,8 @@ func (m *Machine) StickyAgent(key model.Key) string {
 
 // HasPrunableStickyKeys reports whether any sticky placement key was last used before the given
 // time. If so, command.PruneStickyKeys has something to delete.
-func (m *Machine) HasPrunableStickyKeys(at job.Time) (found bool) {
-	m.memory().StickyKeys.Each(func(_ model.Key, r *record.StickyRow) { found = found || r.UsedAt < at })
+func (m *Machine) HasPrunableStickyKeys(before job.Time) (found bool) {
+	m.memory().StickyKeys.Each(func(_ model.Key, r *record.StickyRow) { found = found || r.UsedAt < before })
 	return found
 }
 
@@ -192,8 +193,8 @@ func (m *Machine) Limits() []*model.Limit {
 
 // Limit returns the limit that was declared or paused with exactly the given key. It does no
 // pattern matching, so it does not return a limit whose pattern merely matches the key.
-func (m *Machine) Limit(id model.Key) (*model.Limit, bool) {
-	l := m.memory().Limits.Row(id)
+func (m *Machine) Limit(key model.Key) (*model.Limit, bool) {
+	l := m.memory().Limits.Row(key)
 	return l, l != nil
 }
 
@@ -206,8 +207,10 @@ func (m *Machine) RateLimiter(key model.Key) record.RateLimiterRow {
 // HasPrunableRates reports whether command.PruneRateLimiters would delete anything. That is the case if
 // some rate limit key has a next allowed start time before the given time, which is in Unix
 // microseconds.
-func (m *Machine) HasPrunableRates(next int64) (found bool) {
-	m.memory().RateLimitStates.Each(func(_ model.Key, r *record.RateLimiterRow) { found = found || r.NextStartMicros < next })
+func (m *Machine) HasPrunableRates(beforeMicros int64) (found bool) {
+	m.memory().RateLimitStates.Each(func(_ model.Key, r *record.RateLimiterRow) {
+		found = found || r.NextStartMicros < beforeMicros
+	})
 	return found
 }
 
@@ -222,42 +225,43 @@ type NamespaceInfo = resources.NamespaceInfo
 // Namespaces returns all namespaces with their resource counts. The default namespace comes first,
 // and the rest are sorted by name.
 func (m *Machine) Namespaces() []NamespaceInfo {
-	t := m.memory()
-	list := []NamespaceInfo{{Namespace: model.Namespace{Name: job.DefaultNamespace, Rev: model.ImplicitRev}}}
-	for _, row := range entry.AllRows(t.Namespaces) {
-		list = append(list, NamespaceInfo{Namespace: *row})
+	set := m.memory()
+	namespaces := []NamespaceInfo{{Namespace: model.Namespace{Name: job.DefaultNamespace, Rev: model.ImplicitRev}}}
+	for _, row := range entry.AllRows(set.Namespaces) {
+		namespaces = append(namespaces, NamespaceInfo{Namespace: *row})
 	}
-	resources.CountNamespaceResources(t, list)
-	return list
+	resources.CountNamespaceResources(set, namespaces)
+	return namespaces
 }
 
 // Batch returns the newest version of a batch, or job.ErrBatchNotFound.
 func (m *Machine) Batch(ctx context.Context, id job.ID) (*model.Batch, error) {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
-	b, err := m.liveStore.Tables.Batches.Get(ctx, id)
+
+	batch, err := m.liveStore.Tables.Batches.Get(ctx, id)
 	if err != nil {
 		return nil, m.liveStore.HandleReadError(err)
 	}
-	if b == nil || m.liveStore.Tables.InDeletedNamespace(b.Namespace, id) {
+	if batch == nil || m.liveStore.Tables.InDeletedNamespace(batch.Namespace, id) {
 		return nil, job.ErrBatchNotFound
 	}
-	return b, nil
+	return batch, nil
 }
 
 // CountBatches returns the number of batches in each state, across all namespaces.
-func (m *Machine) CountBatches() (n [job.BatchCancelled + 1]int64) {
-	for i := range n {
-		n[i] = m.memory().Batches.CountsByState[i].Load()
+func (m *Machine) CountBatches() (counts [job.BatchCancelled + 1]int64) {
+	for state := range counts {
+		counts[state] = m.memory().Batches.CountsByState[state].Load()
 	}
-	return n
+	return counts
 }
 
 // Operations returns all bulk operations, newest first.
 func (m *Machine) Operations() []*model.Operation {
-	list := wording.InPlace(entry.AllRows(m.memory().Operations), wording.Operation)
-	slices.SortFunc(list, func(a, b *model.Operation) int { return int(b.ID - a.ID) })
-	return list
+	operations := wording.InPlace(entry.AllRows(m.memory().Operations), wording.Operation)
+	slices.SortFunc(operations, func(a, b *model.Operation) int { return int(b.ID - a.ID) })
+	return operations
 }
 
 // Operation returns one operation, or job.ErrOperationNotFound.
@@ -321,14 +325,15 @@ func (m *Machine) WorkflowVersionInMemory(workflow model.Key, version int) *mode
 func (m *Machine) WorkflowRun(ctx context.Context, id job.ID) (*model.Run, error) {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
-	r, err := m.liveStore.Tables.Runs.Get(ctx, id)
+
+	run, err := m.liveStore.Tables.Runs.Get(ctx, id)
 	if err != nil {
 		return nil, m.liveStore.HandleReadError(err)
 	}
-	if r == nil || m.liveStore.Tables.InDeletedNamespace(r.Namespace, id) {
+	if run == nil || m.liveStore.Tables.InDeletedNamespace(run.Namespace, id) {
 		return nil, ErrNoRun(id)
 	}
-	return wording.Run(r), nil
+	return wording.Run(run), nil
 }
 
 // RunInMemory is like WorkflowRun, but never reads from disk. It returns nil if the run is not in
@@ -341,8 +346,8 @@ func (m *Machine) RunInMemory(id job.ID) *model.Run {
 func (m *Machine) RunItem(ctx context.Context, ref job.StepRef) (*model.RunItem, error) {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
-	i, err := m.liveStore.Tables.RunItems.Get(ctx, ref)
-	return i, m.liveStore.HandleReadError(err)
+	item, err := m.liveStore.Tables.RunItems.Get(ctx, ref)
+	return item, m.liveStore.HandleReadError(err)
 }
 
 // LastID returns the current value of the ID counter, which is normally the highest ID issued so

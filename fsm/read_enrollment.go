@@ -16,7 +16,9 @@ func (m *Machine) JoinToken(id string) *model.JoinToken {
 
 // JoinTokens returns a namespace's join tokens that are unexpired at the given time, sorted by ID.
 func (m *Machine) JoinTokens(namespace string, now job.Time) []*model.JoinToken {
-	return entry.RowsWhere(m.memory().JoinTokens, func(x *model.JoinToken) bool { return x.Namespace == namespace && x.ExpiresAt > now })
+	return entry.RowsWhere(m.memory().JoinTokens, func(token *model.JoinToken) bool {
+		return token.Namespace == namespace && token.ExpiresAt > now
+	})
 }
 
 // Enrollment returns an agent's enrollment, or nil if there is none.
@@ -41,14 +43,14 @@ func (m *Machine) AbandonedEnrollments(before job.Time) (keys []string) {
 }
 
 // selectEnrollments returns the matching enrollments, sorted by key.
-func (m *Machine) selectEnrollments(match func(*model.Enrollment) bool) (list []*model.Enrollment) {
-	t := m.memory()
-	for _, key := range entry.KeysWhere(t.Enrollments, match) {
-		if e := t.Enrollment(key); e != nil {
-			list = append(list, e)
+func (m *Machine) selectEnrollments(match func(*model.Enrollment) bool) (enrollments []*model.Enrollment) {
+	set := m.memory()
+	for _, key := range entry.KeysWhere(set.Enrollments, match) {
+		if e := set.Enrollment(key); e != nil {
+			enrollments = append(enrollments, e)
 		}
 	}
-	return list
+	return enrollments
 }
 
 // CheckEnrollment returns the existing enrollment if c repeats an earlier command, nil if c would

@@ -23,17 +23,17 @@ func (m *Machine) QuotasRevision(namespace string) uint64 {
 // QuotaUsage returns how much of each quota an existing namespace uses at the given time. Streams is
 // always zero, because the HTTP API counts those.
 func (m *Machine) QuotaUsage(namespace string, now job.Time) model.QuotaLimits {
-	t := m.memory()
-	u := t.Usage(namespace)
+	set := m.memory()
+	usage := set.Usage(namespace)
 	used := model.QuotaLimits{
-		PendingJobs:    u.PendingJobs.Load(),
-		UnfinishedRuns: u.UnfinishedRuns.Load(),
-		ResidentBytes:  u.ResidentBytes.Load(),
-		Agents:         u.Agents.Load(),
+		PendingJobs:    usage.PendingJobs.Load(),
+		UnfinishedRuns: usage.UnfinishedRuns.Load(),
+		ResidentBytes:  usage.ResidentBytes.Load(),
+		Agents:         usage.Agents.Load(),
 	}
-	used.StoredBytes = t.StoredBytes.Total(namespace)
-	if q := t.Quota(namespace); q != nil {
-		used.SubmissionsPerMinute = q.RecentSubmissions(now)
+	used.StoredBytes = set.StoredBytes.Total(namespace)
+	if quota := set.Quota(namespace); quota != nil {
+		used.SubmissionsPerMinute = quota.RecentSubmissions(now)
 	}
 	return used
 }

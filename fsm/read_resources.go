@@ -20,26 +20,28 @@ func (m *Machine) ResourcesInSet(set string) []*record.ResourceOwner {
 
 // DeletedWithNamespace describes the configuration that deleting a namespace would also delete, as in
 // ["2 secrets", "1 limit"].
-func (m *Machine) DeletedWithNamespace(name string) (list []string) {
+func (m *Machine) DeletedWithNamespace(name string) (descriptions []string) {
 	add := func(count int64, noun string) {
 		if count > 0 {
-			list = append(list, textutil.FormatCount(count, noun))
+			descriptions = append(descriptions, textutil.FormatCount(count, noun))
 		}
 	}
-	t := m.memory()
+
+	set := m.memory()
 	var queues int64
-	for _, q := range t.Queues.All() {
+	for _, q := range set.Queues.All() {
 		if q.Namespace == name && q.Retention != nil {
 			queues++
 		}
 	}
-	add(entry.CountInNamespace(t.Secrets, name), "secret")
-	add(entry.CountInNamespace(t.Limits, name), "limit")
-	add(entry.CountInNamespace(t.Twins, name), "twin")
-	add(entry.CountInNamespace(t.Enrollments, name), "enrolled agent")
+
+	add(entry.CountInNamespace(set.Secrets, name), "secret")
+	add(entry.CountInNamespace(set.Limits, name), "limit")
+	add(entry.CountInNamespace(set.Twins, name), "twin")
+	add(entry.CountInNamespace(set.Enrollments, name), "enrolled agent")
 	add(queues, "configured queue")
-	add(entry.CountWhere(t.JoinTokens, func(x *model.JoinToken) bool { return x.Namespace == name }), "join token")
-	return list
+	add(entry.CountWhere(set.JoinTokens, func(x *model.JoinToken) bool { return x.Namespace == name }), "join token")
+	return descriptions
 }
 
 // Namespace returns a namespace's row. It returns nil for an unknown namespace and for the default one.

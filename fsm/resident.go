@@ -15,7 +15,8 @@ import (
 // Resident rows, such as schedules, queues and agents, stay in memory until they are deleted. Their
 // sizes and their limit differ between nodes, so the leader checks them before it proposes a command.
 
-var errResidentMemoryFull = job.Errorf(job.TooLarge, "resident_memory_full", "schedules, workflows, job types, queues, running bulk edits and agents have filled the part of the node's memory that is reserved for them").
+var errResidentMemoryFull = job.Errorf(job.TooLarge, "resident_memory_full",
+	"schedules, workflows, job types, queues, running bulk edits and agents have filled the part of the node's memory that is reserved for them").
 	WithHint("delete unused schedules, job types and agent labels, use fewer distinct queues, or raise --memory on all nodes")
 
 // ResidentMemoryFull reports whether the resident rows have reached Config.MaxResidentBytes.
@@ -25,14 +26,15 @@ func (m *Machine) ResidentMemoryFull() bool {
 
 // CheckResidentMemory rejects a command that adds to the resident rows after they have reached the
 // node's limit or the namespace's resident_bytes quota.
-func (m *Machine) CheckResidentMemory(it *command.Item) *job.Error {
-	t, limit := m.memory(), int64(m.cfg.MaxResidentBytes)
-	namespace, grows := it.Namespace, growsResidentRows(t, it)
+func (m *Machine) CheckResidentMemory(item *command.Item) *job.Error {
+	set, limit := m.memory(), int64(m.cfg.MaxResidentBytes)
+	namespace, grows := item.Namespace, growsResidentRows(set, item)
 	subjectToQuota := grows
-	switch c := it.Command.(type) {
+
+	switch c := item.Command.(type) {
 	case *command.SetAgent, *command.EnrollAgent:
 		// Accepted jobs need agents, so agents have another quarter of the limit to themselves.
-		grows = grows && t.Agents.Stats.Bytes()+t.Enrollments.Stats.Bytes() >= limit/4
+		grows = grows && set.Agents.Stats.Bytes()+set.Enrollments.Stats.Bytes() >= limit/4
 		limit += limit / 4
 		subjectToQuota = false
 	case *command.SetNamespace, *command.PauseJobType, *command.PauseLimit, *command.AdvanceRun:
@@ -48,11 +50,12 @@ func (m *Machine) CheckResidentMemory(it *command.Item) *job.Error {
 			subjectToQuota = subjectToQuota || len(s.Spec.Rate) > 0 || strings.HasPrefix(s.Spec.Placement, "sticky")
 		})
 	}
-	if grows && t.ResidentBytes() >= limit {
+
+	if grows && set.ResidentBytes() >= limit {
 		return errResidentMemoryFull
 	}
-	if q := t.Quota(namespace); subjectToQuota && q != nil && q.Limits.ResidentBytes > 0 {
-		if used := t.Usage(namespace).ResidentBytes.Load(); used >= q.Limits.ResidentBytes {
+	if q := set.Quota(namespace); subjectToQuota && q != nil && q.Limits.ResidentBytes > 0 {
+		if used := set.Usage(namespace).ResidentBytes.Load(); used >= q.Limits.ResidentBytes {
 			return wording.Error(fact.QuotaExceeded.Reject(job.QuotaResidentBytes, namespace, used, q.Limits.ResidentBytes))
 		}
 	}
@@ -60,23 +63,24 @@ func (m *Machine) CheckResidentMemory(it *command.Item) *job.Error {
 }
 
 // growsResidentRows reports whether a command creates a resident row or could enlarge one by much.
-func growsResidentRows(t *tables.Set, it *command.Item) (grows bool) {
-	key := func(name string) model.Key { return model.KeyOf(it.Namespace, name) }
+func growsResidentRows(set *tables.Set, item *command.Item) (grows bool) {
+	key := func(name string) model.Key { return model.KeyOf(item.Namespace, name) }
 	isNewQueue := func(name string) bool {
 		if name == "" || name == job.DefaultQueue {
 			return false
 		}
-		_, exists := t.Queues.Get(key(name))
+		_, exists := set.Queues.Get(key(name))
 		return !exists
 	}
-	switch c := it.Command.(type) {
+
+	switch c := item.Command.(type) {
 	case *command.SetJobType, *command.ChangeTwin, *command.CreateJoinToken, *command.EnrollAgent:
 		return true
 	case *command.SetAgent:
-		old := t.Agents.Row(c.Agent.Key())
+		old := set.Agents.Row(c.Agent.Key())
 		return old == nil || declaredAgentBytes(&c.Agent) > declaredAgentBytes(old)
 	case *command.SetSchedule:
-		old := t.Schedules.Row(key(c.Name))
+		old := set.Schedules.Row(key(c.Name))
 		if old == nil || declaredScheduleBytes(&c.Spec) > declaredScheduleBytes(&old.ScheduleSpec) {
 			return true
 		}
@@ -86,21 +90,21 @@ func growsResidentRows(t *tables.Set, it *command.Item) (grows bool) {
 	case *command.SetResourceOwner:
 		return c.Set != ""
 	case *command.SetNamespace:
-		return !t.HasNamespace(c.Name)
+		return !set.HasNamespace(c.Name)
 	case *command.SetWorkflow:
-		return t.Workflows.Row(key(c.Name)) == nil
+		return set.Workflows.Row(key(c.Name)) == nil
 	case *command.PauseJobType:
-		return t.Types.Row(key(c.Name)) == nil
+		return set.Types.Row(key(c.Name)) == nil
 	case *command.SetLimit:
-		return t.Limits.Row(key(c.Limit.Key)) == nil
+		return set.Limits.Row(key(c.Limit.Key)) == nil
 	case *command.PauseLimit:
-		return t.Limits.Row(key(c.Key)) == nil
+		return set.Limits.Row(key(c.Key)) == nil
 	case *command.SetSecret: // replacing a leaked value must always be possible
-		return t.Secrets.Row(key(c.Name)) == nil
+		return set.Secrets.Row(key(c.Name)) == nil
 	case *command.SetAlert:
-		return t.Alerts.Row(key(c.Name)) == nil
+		return set.Alerts.Row(key(c.Name)) == nil
 	case *command.SetChannel:
-		return t.Channels.Row(key(c.Name)) == nil
+		return set.Channels.Row(key(c.Name)) == nil
 	case *command.StartOperation:
 		return c.JobChange.SetsPayload() || isNewQueue(c.JobChange.Queue)
 	case *command.RetryDeadLetters:
@@ -114,7 +118,8 @@ func growsResidentRows(t *tables.Set, it *command.Item) (grows bool) {
 	case *command.CreateBatch:
 		grows = slices.ContainsFunc(c.CallbackQueues(), isNewQueue)
 	}
-	command.EachSubmission(it.Command, func(s *command.Submit) { grows = grows || isNewQueue(s.Spec.Queue) })
+
+	command.EachSubmission(item.Command, func(s *command.Submit) { grows = grows || isNewQueue(s.Spec.Queue) })
 	return grows
 }
 

@@ -33,6 +33,7 @@ func DryRunRestore(ctx context.Context, path string, info backupfile.Info) (anom
 		return anomalies, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(workDir)) }()
+
 	if err := CreateDatabaseFromBackup(ctx, workDir, path, info); err != nil {
 		return anomalies, err
 	}
@@ -55,6 +56,7 @@ func CreateDatabaseFromBackup(ctx context.Context, dir, path string, info backup
 	if err != nil {
 		return err
 	}
+
 	file := gen.DatabasePath()
 	if err := backupfile.CopyWithoutTrailer(ctx, path, file); err != nil {
 		return err
@@ -83,13 +85,15 @@ func restoreAndExercise(ctx context.Context, workDir string, info backupfile.Inf
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, m.Close()) }()
+
 	found, err = integrity.CheckForRestore(ctx, m.liveStore.DB, info.AppliedIndex)
 	if err != nil {
 		return nil, err
 	}
-	run, cancel := context.WithCancel(ctx)
+
+	runCtx, cancel := context.WithCancel(ctx)
 	done := make(chan error, 1)
-	go func() { done <- m.Run(run) }()
+	go func() { done <- m.Run(runCtx) }()
 	defer func() {
 		cancel()
 		err = errors.Join(err, <-done)
@@ -108,11 +112,12 @@ func (m *Machine) runSmokeTest(ctx context.Context, index, term uint64) error {
 	apply := func(c command.Command) (command.Result, error) {
 		index++
 		now++
-		e := command.Entry{LeaderTime: now, Items: []command.Item{{Command: c}}}
-		data, err := e.Append(nil)
+		entry := command.Entry{LeaderTime: now, Items: []command.Item{{Command: c}}}
+		data, err := entry.Append(nil)
 		if err != nil {
 			return command.Result{}, err
 		}
+
 		results, err := m.Apply([]Entry{{Index: index, Term: term, Data: data}})
 		if err != nil {
 			return command.Result{}, err
@@ -127,12 +132,14 @@ func (m *Machine) runSmokeTest(ctx context.Context, index, term uint64) error {
 			return err
 		}
 	}
+
 	spec := model.Spec{Type: smokeTestName, Queue: smokeTestName, IdempotencyKey: rand.Text()}
 	model.NormalizeSpec(&spec)
 	created, err := apply(&command.Submit{Spec: spec, Assign: &command.Assignment{Agent: smokeTestName}})
 	if err != nil {
 		return err
 	}
+
 	fence := job.Fence(index)
 	for _, c := range []command.Command{
 		&command.StartAttempt{Job: created.Job, Fence: fence},
@@ -143,6 +150,7 @@ func (m *Machine) runSmokeTest(ctx context.Context, index, term uint64) error {
 			return fmt.Errorf("%T: %w", c, err)
 		}
 	}
+
 	row, err := m.liveStore.Tables.Jobs.ReadStored(ctx, created.Job)
 	if err != nil {
 		return err

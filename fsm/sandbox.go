@@ -25,6 +25,7 @@ type Sandbox struct {
 func (m *Machine) NewSandbox() *Sandbox {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
+
 	const cacheBytes = 1 << 20
 	set := m.liveStore.Tables.CopyConfiguration(tables.Config{
 		MaxCachedJobs:    1024,
@@ -32,21 +33,22 @@ func (m *Machine) NewSandbox() *Sandbox {
 		MaxLogCacheBytes: cacheBytes,
 		MaxKeyIndexBytes: cacheBytes,
 	})
-	c := &Machine{cfg: m.cfg, log: m.log, queryReader: m.queryReader, stoppedCh: m.stoppedCh}
-	c.liveStore.Tables = set
-	c.liveStore.MachineErr = m.fatalError
-	c.liveStore.OnReadError = func(err error) { _ = m.RecordIfDamage(err) }
-	c.flusher.flushedIndex.Store(math.MaxUint64) // makes Flush return immediately
-	c.clusterID.Store(m.clusterID.Load())
+
+	copied := &Machine{cfg: m.cfg, log: m.log, queryReader: m.queryReader, stoppedCh: m.stoppedCh}
+	copied.liveStore.Tables = set
+	copied.liveStore.MachineErr = m.fatalError
+	copied.liveStore.OnReadError = func(err error) { _ = m.RecordIfDamage(err) }
+	copied.flusher.flushedIndex.Store(math.MaxUint64) // makes Flush return immediately
+	copied.clusterID.Store(m.clusterID.Load())
 
 	m.liveStore.ApplyMu.Lock()
 	defer m.liveStore.ApplyMu.Unlock()
-	s := m.state
-	c.state = &state{metaRow: s.metaRow, SchemaVersions: s.SchemaVersions, tables: set}
-	c.state.applier = c.state.newApplier()
-	c.liveStore.CurrentSchemaVersion.Store(int64(s.SchemaVersion))
-	c.setAppliedPosition(s.appliedIndex, s.appliedTerm)
-	return &Sandbox{Machine: c}
+	live := m.state
+	copied.state = &state{metaRow: live.metaRow, SchemaVersions: live.SchemaVersions, tables: set}
+	copied.state.applier = copied.state.newApplier()
+	copied.liveStore.CurrentSchemaVersion.Store(int64(live.SchemaVersion))
+	copied.setAppliedPosition(live.appliedIndex, live.appliedTerm)
+	return &Sandbox{Machine: copied}
 }
 
 // HideIdentities makes every name a cluster administrator in the sandbox, so that no result depends on
@@ -62,15 +64,18 @@ func (s *Sandbox) Apply(ctx context.Context, now job.Time, items ...command.Item
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
+
 	m := s.Machine
-	a := m.state.applier
-	a.Begin(m.state.appliedIndex+1, now)
-	defer a.End()
+	applier := m.state.applier
+	applier.Begin(m.state.appliedIndex+1, now)
+	defer applier.End()
+
 	results := make([]command.Result, len(items))
 	for i := range items {
 		item := command.Item{Command: items[i].Command, Namespace: items[i].Namespace, Actor: items[i].Actor}
-		a.ApplyItem(&item, &results[i])
+		applier.ApplyItem(&item, &results[i])
 	}
-	m.setAppliedPosition(a.Index, m.state.appliedTerm)
+
+	m.setAppliedPosition(applier.Index, m.state.appliedTerm)
 	return wordResults(results), nil
 }

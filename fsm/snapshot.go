@@ -25,6 +25,7 @@ func (m *Machine) MarkSnapshot(ctx context.Context, marker SnapshotMarker) error
 	if old, ok := m.LatestSnapshotMarker(); ok && marker.Index < old.Index {
 		return fmt.Errorf("snapshot marker at index %d is older than the current marker at index %d", marker.Index, old.Index)
 	}
+
 	start := time.Now()
 	if err := m.flushNow(flushOptions{snapshotMarker: &marker, fsync: true, evenIfUnchanged: true}); err != nil {
 		return fmt.Errorf("mark snapshot %d: %w", marker.Index, err)
@@ -44,20 +45,25 @@ func (m *Machine) CopyDatabaseTo(ctx context.Context, path string) (size int64, 
 	checkStructure := func(ctx context.Context, q database.Queryer) error {
 		return integrity.CheckStructure(ctx, q, m.cfg.migrations)
 	}
-	return m.copyDatabase(ctx, path, integrity.CheckPages, checkStructure, integrity.CheckRowChecksums, integrity.CheckSegmentChecksums)
+	return m.copyDatabase(ctx, path,
+		integrity.CheckPages, checkStructure, integrity.CheckRowChecksums, integrity.CheckSegmentChecksums)
 }
 
 // copyDatabase copies the live database to path if it passes the checks.
-func (m *Machine) copyDatabase(ctx context.Context, path string, checks ...func(context.Context, database.Queryer) error) (size int64, err error) {
+func (m *Machine) copyDatabase(
+	ctx context.Context, path string, checks ...func(context.Context, database.Queryer) error,
+) (size int64, err error) {
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return 0, err
 	}
+
 	toCopy, toCheck, err := m.beginReadSnapshots(ctx)
 	if err != nil {
 		return 0, m.liveStore.HandleReadError(err)
 	}
 	defer m.liveStore.SwapMu.RUnlock()
 	defer func() { err = errors.Join(err, toCopy.Close(), toCheck.Close()) }()
+
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error {
 		for _, check := range checks {
@@ -71,6 +77,7 @@ func (m *Machine) copyDatabase(ctx context.Context, path string, checks ...func(
 		size, err = toCopy.CopyTo(ctx, path, m.cfg.DiskReserve())
 		return err
 	})
+
 	if err := group.Wait(); err != nil {
 		_ = bulkio.Remove(path) // the copy may have finished before a check failed
 		return 0, m.RecordIfDamage(err)
@@ -88,6 +95,7 @@ func (m *Machine) beginReadSnapshots(ctx context.Context) (first, second *databa
 	if err := m.flushLocked(flushOptions{}); err != nil {
 		return nil, nil, err
 	}
+
 	first, err = m.liveStore.DB.BeginSnapshot(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -104,18 +112,19 @@ func (m *Machine) beginReadSnapshots(ctx context.Context) (first, second *databa
 // the next generation's directory and opens it. The caller must not call Apply concurrently.
 // Readers block during the switch.
 //
-// A snapshot file contains its own marker, so the parameter "at" is ignored. A backup file has no
-// marker, so it is installed at the log position given by "at". After a backup is installed, the
-// cluster keeps its cluster ID. IDs issued from then on are higher than at.Index, and all earlier
-// events count as trimmed.
+// A snapshot file contains its own marker, so backupPosition is ignored. A backup file has no marker,
+// so it is installed at backupPosition. After a backup is installed, the cluster keeps its cluster
+// ID. IDs issued from then on are higher than backupPosition.Index, and all earlier events count as
+// trimmed.
 //
 // If the file is rejected, the current database stays in use, unchanged.
-func (m *Machine) InstallSnapshot(ctx context.Context, path string, at SnapshotMarker) (SnapshotMarker, error) {
+func (m *Machine) InstallSnapshot(ctx context.Context, path string, backupPosition SnapshotMarker) (SnapshotMarker, error) {
 	m.flusher.mu.Lock()
 	defer m.flusher.mu.Unlock()
 	if err := m.fatalError(); err != nil {
 		return SnapshotMarker{}, err
 	}
+
 	start := time.Now()
 	if err := database.CheckWALMatches(path); err != nil {
 		return SnapshotMarker{}, err
@@ -124,16 +133,19 @@ func (m *Machine) InstallSnapshot(ctx context.Context, path string, at SnapshotM
 	if database.IsOpenError(err) { // checkSnapshotFile diagnoses a file that can be opened but not read
 		return SnapshotMarker{}, database.ExplainError(path, err)
 	}
-	restoring := at.Index > 0 && isBackup
+
+	restoring := backupPosition.Index > 0 && isBackup
 	if restoring {
-		if err := m.backupToSnapshot(ctx, path, at); err != nil {
+		if err := m.backupToSnapshot(ctx, path, backupPosition); err != nil {
 			return SnapshotMarker{}, err
 		}
 	}
+
 	marker, err := m.checkSnapshotFile(ctx, path)
 	if err != nil {
 		return SnapshotMarker{}, err
 	}
+
 	// A stamp is an ID that ties a database file to its write-ahead log. The received copy still
 	// has the stamp of the original database. Assign a new stamp, so that the copy can never be
 	// opened with the original's write-ahead log.
@@ -147,14 +159,17 @@ func (m *Machine) InstallSnapshot(ctx context.Context, path string, at SnapshotM
 	if err != nil {
 		return SnapshotMarker{}, fmt.Errorf("install snapshot %d: %w", marker.Index, err)
 	}
+
 	m.verifier.Stop()
 	m.liveStore.SwapMu.Lock()
 	defer m.liveStore.SwapMu.Unlock()
 	if err := m.switchGeneration(ctx, next); err != nil {
 		return SnapshotMarker{}, fmt.Errorf("install snapshot %d: %w", marker.Index, err)
 	}
+
 	m.appliedSignal.Broadcast()
-	m.log.InfoContext(ctx, "snapshot installed", obs.LogIndex(m.appliedIndex.Load()), obs.Path(m.liveStore.DB.Path), obs.Elapsed(time.Since(start)))
+	m.log.InfoContext(ctx, "snapshot installed",
+		obs.LogIndex(m.appliedIndex.Load()), obs.Path(m.liveStore.DB.Path), obs.Elapsed(time.Since(start)))
 	return marker, nil
 }
 
@@ -166,13 +181,14 @@ func (m *Machine) InstallSnapshot(ctx context.Context, path string, at SnapshotM
 func (m *Machine) switchGeneration(ctx context.Context, next database.Generation) error {
 	m.untrackDatabaseFiles()
 	defer m.trackDatabaseFiles()
-	old, before := m.dbGeneration, m.liveStore.DB
+	old, oldDB := m.dbGeneration, m.liveStore.DB
 	m.dbGeneration = next
 	if err := m.openGeneration(ctx); err != nil {
 		m.dbGeneration = old
 		return errors.Join(err, next.Remove())
 	}
-	before.Close()
+
+	oldDB.Close()
 	if err := m.dbGeneration.MakeCurrent(); err != nil {
 		m.stopWithError(fmt.Errorf("switch to the received database: %w", err))
 		return err
@@ -183,10 +199,10 @@ func (m *Machine) switchGeneration(ctx context.Context, next database.Generation
 // checkSnapshotFile checks that a received database is intact, is a snapshot, and is not older than
 // this node's state. It returns the file's marker.
 func (m *Machine) checkSnapshotFile(ctx context.Context, path string) (marker SnapshotMarker, err error) {
-	var applied uint64
+	var fileIndex uint64
 	err = database.CheckReceivedFile(ctx, path, m.cfg.migrations, m.log, func(q database.Queryer) error {
 		err := q.QueryRowContext(ctx, "SELECT applied_index, marker_index, marker_term, marker_conf_index, marker_conf FROM meta").
-			Scan(&applied, &marker.Index, &marker.Term, &marker.ConfigurationIndex, &marker.Configuration)
+			Scan(&fileIndex, &marker.Index, &marker.Term, &marker.ConfigurationIndex, &marker.Configuration)
 		if err == nil {
 			marker.Configuration, err = record.VerifyChecksum(marker.Configuration)
 		}
@@ -198,10 +214,10 @@ func (m *Machine) checkSnapshotFile(ctx context.Context, path string) (marker Sn
 	switch index, have := marker.Index, m.appliedIndex.Load(); {
 	case index == 0:
 		return marker, job.Errorf(job.Invalid, "snapshot_unmarked", "%s is not a snapshot: the database has no snapshot marker", path)
-	case applied < index:
-		return marker, job.Errorf(job.Invalid, "snapshot_behind", "%s contains rows up to log index %d, but its snapshot marker is at index %d", path, applied, index)
-	case applied < have:
-		return marker, job.Errorf(job.Invalid, "snapshot_older", "%s ends at log index %d, but this node has already applied index %d", path, applied, have)
+	case fileIndex < index:
+		return marker, job.Errorf(job.Invalid, "snapshot_behind", "%s contains rows up to log index %d, but its snapshot marker is at index %d", path, fileIndex, index)
+	case fileIndex < have:
+		return marker, job.Errorf(job.Invalid, "snapshot_older", "%s ends at log index %d, but this node has already applied index %d", path, fileIndex, have)
 	}
 	return marker, nil
 }
@@ -217,6 +233,7 @@ func (m *Machine) Reset(ctx context.Context) (quarantined string, err error) {
 	if err := m.fatalError(); err != nil {
 		return "", err
 	}
+
 	m.verifier.Stop()
 	m.liveStore.SwapMu.Lock()
 	defer m.liveStore.SwapMu.Unlock()
@@ -228,6 +245,7 @@ func (m *Machine) Reset(ctx context.Context) (quarantined string, err error) {
 		m.stopWithError(err)
 		return "", err
 	}
+
 	m.trackDatabaseFiles()
 	m.appliedSignal.Broadcast()
 	m.log.InfoContext(ctx, "database quarantined and replaced with an empty one", obs.Path(quarantined))
@@ -240,6 +258,7 @@ func (m *Machine) replaceWithEmpty(ctx context.Context) (quarantined string, err
 	if err != nil {
 		return "", err
 	}
+
 	// Don't keep an empty database in quarantine. An earlier reset may have quarantined a corrupt
 	// database and created this empty one in its place. The corrupt database is worth inspecting,
 	// so it should remain the newest in quarantine.
@@ -249,6 +268,7 @@ func (m *Machine) replaceWithEmpty(ctx context.Context) (quarantined string, err
 		}
 		quarantined = ""
 	}
+
 	m.dbGeneration, err = database.CurrentGeneration(m.cfg.Dir)
 	if err != nil {
 		return "", err

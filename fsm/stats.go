@@ -20,24 +20,27 @@ type Stats struct {
 func (m *Machine) Stats() Stats {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
+
 	main, wal := m.liveStore.DB.FileSizes()
-	s := Stats{
+	stats := Stats{
 		FlushedIndex:  m.flusher.flushedIndex.Load(), // read first, so that it cannot exceed AppliedIndex
 		AppliedIndex:  m.appliedIndex.Load(),
 		DatabaseBytes: main + wal,
 	}
+
 	for _, q := range m.liveStore.Tables.Queues.All() {
 		if !q.Removed {
-			s.Queues++
+			stats.Queues++
 		}
 		for i, n := range q.CountsByState {
-			s.Jobs[i] += n
+			stats.Jobs[i] += n
 		}
 	}
+
 	m.liveStore.ApplyMu.Lock()
-	s.DirtyJobs, s.DirtyBytes = m.state.dirtyJobsAndBytes()
+	stats.DirtyJobs, stats.DirtyBytes = m.state.dirtyJobsAndBytes()
 	m.liveStore.ApplyMu.Unlock()
-	return s
+	return stats
 }
 
 func (m *Machine) jobCacheLookups() (hits, misses int64) {

@@ -59,6 +59,7 @@ func (h TermHistory) Extend(e *Entry) TermHistory {
 		h[n-1].Last = e.Index
 		return h
 	}
+
 	sum := sha256.Sum256(e.Data)
 	h = append(h, TermSpan{Term: e.Term, First: e.Index, Last: e.Index, Origin: binary.BigEndian.Uint64(sum[:])})
 	return h[max(0, len(h)-maxTermSpans):]

@@ -12,10 +12,11 @@ import (
 
 // errStateHashNotFound is returned if this machine never ran the requested verification, or has
 // already discarded the result.
-var errStateHashNotFound = job.Errorf(job.NotFound, "hash_not_found", "this node has no state hash for that log entry; run the verification again")
+var errStateHashNotFound = job.Errorf(job.NotFound, "hash_not_found",
+	"this node has no state hash for that log entry; run the verification again")
 
-// WaitForStateHash returns the SHA-256 hash of the replicated rows, as they were when the Verify
-// command at the given log index was applied. Only the hashes of the eight most recent Verify
+// WaitForStateHash returns the SHA-256 hash of the replicated rows, as they were when the VerifyState
+// command at the given log index was applied. Only the hashes of the eight most recent VerifyState
 // commands are available.
 //
 // It blocks until this node has applied the entry and read the rows. Reading takes several seconds
@@ -25,24 +26,28 @@ var errStateHashNotFound = job.Errorf(job.NotFound, "hash_not_found", "this node
 // each other cause an error with the code integrity.CodeInconsistent.
 func (m *Machine) WaitForStateHash(ctx context.Context, index uint64) ([]byte, error) {
 	for {
-		more := m.verifier.NextStartSignal()
-		applied := m.appliedIndex.Load() // read this before calling Find; if it were read afterward, Apply could start the verification and move on in between, and the check below would wrongly report it as missing
-		if v := m.verifier.Find(index); v != nil {
+		started := m.verifier.NextStartSignal()
+		// Read this before calling Find. Otherwise, Apply could start the verification and move on in
+		// between, and the check below would wrongly report it as missing.
+		applied := m.appliedIndex.Load()
+		if verification := m.verifier.Find(index); verification != nil {
 			select {
-			case <-v.Done:
-				return v.StateHash, v.Err
+			case <-verification.Done:
+				return verification.StateHash, verification.Err
 			case <-ctx.Done():
 				return nil, context.Cause(ctx)
 			}
 		}
+
 		// Apply advances the applied index first and registers the verification afterward. If the
 		// applied index equals the requested index, the verification may therefore still appear.
 		// Report it as missing only after a later entry has been applied.
 		if applied > index {
 			return nil, errStateHashNotFound
 		}
+
 		select {
-		case <-more:
+		case <-started:
 		case <-m.stoppedCh:
 			return nil, m.fatalError()
 		case <-ctx.Done():
@@ -68,6 +73,7 @@ func (m *Machine) startVerification(index uint64) error {
 		if err != nil {
 			return m.liveStore.HandleReadError(err)
 		}
+
 		integrity.LogAnomalies(ctx, m.log, anomalies)
 		m.damage.Store(nil)
 		if m.dbGeneration.ClearCorruptMark() {
@@ -87,8 +93,8 @@ func (m *Machine) HasCorruptSnapshot() bool { return m.snapshotIsCorrupt.Load() 
 
 // markIfCorrupt checks the rows of a database generation before the node starts using it. If the
 // rows are inconsistent, it marks the generation as corrupt.
-func (m *Machine) markIfCorrupt(ctx context.Context, g database.Generation) error {
-	err := database.RunFileChecks(ctx, g.DatabasePath(), func(ctx context.Context, tx database.Queryer) error {
+func (m *Machine) markIfCorrupt(ctx context.Context, generation database.Generation) error {
+	err := database.RunFileChecks(ctx, generation.DatabasePath(), func(ctx context.Context, tx database.Queryer) error {
 		var index uint64
 		if err := tx.QueryRowContext(ctx, "SELECT applied_index FROM meta").Scan(&index); err != nil {
 			return err
@@ -99,6 +105,7 @@ func (m *Machine) markIfCorrupt(ctx context.Context, g database.Generation) erro
 	if e, ok := errors.AsType[*job.Error](err); !ok || e.Code != integrity.CodeInconsistent {
 		return err
 	}
+
 	m.log.ErrorContext(ctx, "the snapshot from the leader is corrupt; run `orrery cluster verify`", obs.Err(err))
-	return g.MarkCorrupt()
+	return generation.MarkCorrupt()
 }
