@@ -1,7 +1,6 @@
 package port
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -45,7 +44,9 @@ func (p *Port) serverHandshake(tcp net.Conn) (rejectReason string, _ error) {
 	} else {
 		p.sendHandshakeError(tcp, err)
 	}
-	switch evicted := p.handshakeLimiter.release(tcp); {
+
+	evicted := p.handshakeLimiter.release(tcp)
+	switch {
 	case evicted:
 		return rejectEvicted, err
 	case err == nil:
@@ -78,8 +79,14 @@ func (p *Port) exchangeHellos(conn *Conn) (rejectReason string, _ error) {
 		return local.RejectReason, err
 	}
 
-	if err := cmp.Or(writeHello(conn, local), conn.SetDeadline(time.Time{})); err != nil || !p.trackConn(conn) {
+	if err := writeHello(conn, local); err != nil {
 		return rejectHandshake, err
+	}
+	if err := conn.SetDeadline(time.Time{}); err != nil {
+		return rejectHandshake, err
+	}
+	if !p.trackConn(conn) {
+		return rejectHandshake, nil
 	}
 
 	select {
@@ -177,9 +184,11 @@ const (
 
 // closeWriteAndDrain half-closes the connection and waits briefly for the peer to close its side.
 func closeWriteAndDrain(c net.Conn) {
-	if half, ok := c.(interface{ CloseWrite() error }); !ok || half.CloseWrite() != nil {
+	halfCloser, ok := c.(interface{ CloseWrite() error })
+	if !ok || halfCloser.CloseWrite() != nil {
 		return
 	}
+
 	_ = c.SetReadDeadline(time.Now().Add(closeDrainTimeout))
 	_, _ = io.CopyN(io.Discard, c, maxCloseDrainBytes)
 }

@@ -19,7 +19,7 @@ func advertiseAddress(listen, advertise string, bound *net.TCPAddr) (string, err
 	if err != nil {
 		return "", fmt.Errorf("invalid listen address %s: %w", listen, err)
 	}
-	if ip := net.ParseIP(host); host != "" && (ip == nil || !ip.IsUnspecified()) {
+	if !isWildcardHost(host) {
 		return net.JoinHostPort(host, port), nil
 	}
 
@@ -29,6 +29,11 @@ func advertiseAddress(listen, advertise string, bound *net.TCPAddr) (string, err
 			"specify how other nodes reach it with --advertise HOST:PORT", listen)
 	}
 	return net.JoinHostPort(ip, port), nil
+}
+
+// isWildcardHost reports whether host stands for all addresses of the machine.
+func isWildcardHost(host string) bool {
+	return host == "" || net.ParseIP(host).IsUnspecified()
 }
 
 // addressWithDefaultPort validates an advertise address. If the address has no port or has port 0,
@@ -44,7 +49,8 @@ func addressWithDefaultPort(advertise, defaultPort string) (string, error) {
 			return "", fmt.Errorf("cannot advertise %s because it is not HOST:PORT: %w", advertise, err)
 		}
 	}
-	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
+
+	if isWildcardHost(host) {
 		return "", fmt.Errorf("cannot advertise %s: specify an address of this machine that other nodes can reach", advertise)
 	}
 	if port == "" || port == "0" {

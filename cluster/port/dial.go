@@ -1,6 +1,7 @@
 package port
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -62,17 +63,19 @@ func dialError(kind, cause error, format string, args ...any) error {
 // the key was removed during the handshake.
 // Every other error is a *DialError, including the error for an expired ctx deadline.
 func (p *Port) Dial(ctx context.Context, proto, addr, wantNode string) (*Conn, error) {
-	c, err := p.dial(ctx, proto, addr, wantNode)
-	if deadline, ok := ctx.Deadline(); err != nil && ok && !time.Now().Before(deadline) {
+	conn, err := p.dial(ctx, proto, addr, wantNode)
+	if err == nil {
+		return conn, nil
+	}
+
+	if deadline, ok := ctx.Deadline(); ok && !time.Now().Before(deadline) {
 		<-ctx.Done() // the socket's timer can fire just before the context's
 	}
-	if cause := context.Cause(ctx); err != nil && cause != nil {
-		err = cause
-		if errors.Is(cause, context.DeadlineExceeded) {
-			err = dialError(ErrUnreachable, cause, "cannot reach %s at %s: timed out", describeNode(wantNode), addr)
-		}
+	cause := context.Cause(ctx)
+	if errors.Is(cause, context.DeadlineExceeded) {
+		return nil, dialError(ErrUnreachable, cause, "cannot reach %s at %s: timed out", describeNode(wantNode), addr)
 	}
-	return c, err
+	return nil, cmp.Or(cause, err)
 }
 
 func (p *Port) dial(ctx context.Context, proto, addr, wantNode string) (*Conn, error) {
@@ -115,10 +118,10 @@ func (p *Port) clientHandshake(ctx context.Context, tcp net.Conn, proto, addr, w
 
 	state := conn.ConnectionState()
 	identity, err := p.cfg.Keyring.AuthenticatePeer(state)
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, p.handshakeError(addr, wantNode, err)
-	case state.NegotiatedProtocol != proto:
+	}
+	if state.NegotiatedProtocol != proto {
 		return nil, dialError(errNoCommonProtocol, nil, "node %s at %s does not support the protocol %s; it may be running an older version",
 			identity.NodeID, addr, proto)
 	}
@@ -142,23 +145,34 @@ func (p *Port) clientHandshake(ctx context.Context, tcp net.Conn, proto, addr, w
 		p.cfg.OnPeerMismatch(PeerMismatch{NodeID: identity.NodeID, Address: addr, ClusterID: remote.ClusterID})
 	}
 
-	switch {
-	case wantNode != "" && identity.NodeID != wantNode:
+	if wantNode != "" && identity.NodeID != wantNode {
 		return nil, dialError(errWrongNode, nil, "the node at %s is %s, not %s", addr, identity.NodeID, wantNode)
-	case err != nil:
+	}
+	if err != nil {
 		return nil, p.handshakeError(addr, identity.NodeID, err)
-	case incompatibilityReason(local, remote) != "":
-		return nil, dialError(ErrIncompatibleVersion, nil, "incompatible version at %s: %s", addr, incompatibilityReason(local, remote))
-	case remote.RejectReason == rejectForeignCluster, IsForeignCluster(local.ClusterID, remote.ClusterID):
-		return nil, dialError(ErrForeignCluster, nil, "node %s at %s belongs to another cluster (%s), not to this node's cluster (%s); check --join; if a node is in the wrong cluster, make sure that the cluster you want to keep is healthy, then move that node's data directory aside",
-			identity.NodeID, addr, remote.ClusterID, local.ClusterID)
-	case !p.allowsPeer(local, remote):
-		return nil, dialError(ErrUnreachable, nil, "node %s at %s is not a known member of this cluster", identity.NodeID, addr)
-	case remote.RejectReason != "":
-		return nil, dialError(ErrUnreachable, nil, "node %s at %s is stopping, or has no record of this node; see `orrery cluster status` on that node",
-			identity.NodeID, addr)
+	}
+	if err := p.checkReply(local, remote, addr); err != nil {
+		return nil, err
 	}
 	return &Conn{Conn: conn, tcp: tcp, port: p, Peer: identity}, nil
+}
+
+// checkReply returns a *DialError if either side rejects the connection after the exchange of hellos.
+func (p *Port) checkReply(local, remote hello, addr string) error {
+	problem := incompatibilityReason(local, remote)
+	switch {
+	case problem != "":
+		return dialError(ErrIncompatibleVersion, nil, "incompatible version at %s: %s", addr, problem)
+	case remote.RejectReason == rejectForeignCluster, IsForeignCluster(local.ClusterID, remote.ClusterID):
+		return dialError(ErrForeignCluster, nil, "node %s at %s belongs to another cluster (%s), not to this node's cluster (%s); check --join; if a node is in the wrong cluster, make sure that the cluster you want to keep is healthy, then move that node's data directory aside",
+			remote.NodeID, addr, remote.ClusterID, local.ClusterID)
+	case !p.allowsPeer(local, remote):
+		return dialError(ErrUnreachable, nil, "node %s at %s is not a known member of this cluster", remote.NodeID, addr)
+	case remote.RejectReason != "":
+		return dialError(ErrUnreachable, nil, "node %s at %s is stopping, or has no record of this node; see `orrery cluster status` on that node",
+			remote.NodeID, addr)
+	}
+	return nil
 }
 
 // handshakeError converts an error during the handshake into a *DialError.

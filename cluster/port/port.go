@@ -180,9 +180,10 @@ func (p *Port) trackConn(c *Conn) bool {
 // closeRevokedConns watches the keyring until ctx is done. Whenever a key is removed, it closes the
 // connections whose peer authenticated with that key.
 func (p *Port) closeRevokedConns(ctx context.Context) {
+	isRevoked := func(c *Conn) bool { return !p.cfg.Keyring.HasKeyID(c.Peer.KeyID) }
 	for {
 		changed := p.cfg.Keyring.Changed()
-		if n := p.abortConns(func(c *Conn) bool { return !p.cfg.Keyring.HasKeyID(c.Peer.KeyID) }); n > 0 {
+		if n := p.abortConns(isRevoked); n > 0 {
 			p.log.InfoContext(ctx, "closed connections whose cluster key was removed from the key file", obs.Count(n))
 		}
 		if !chanutil.Wait(ctx, changed) {

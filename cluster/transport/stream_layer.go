@@ -99,10 +99,13 @@ func (c snapshotSender) Write(b []byte) (n int, _ error) {
 	return n, nil
 }
 
-// Read implements net.Conn. The response arrives once the snapshot is installed, and even a slow disk
-// can sync and verify 8 MiB per second.
+// minInstallBytesPerSecond is the rate at which even a slow disk can sync and verify a snapshot.
+const minInstallBytesPerSecond = 8 << 20
+
+// Read implements net.Conn. The response arrives only once the snapshot is installed.
 func (c snapshotSender) Read(b []byte) (int, error) {
-	_ = c.SetReadDeadline(time.Now().Add(time.Minute + time.Duration(c.size/(8<<20))*time.Second))
+	installTime := time.Duration(c.size/minInstallBytesPerSecond) * time.Second
+	_ = c.SetReadDeadline(time.Now().Add(time.Minute + installTime))
 	return c.Conn.Read(b)
 }
 

@@ -186,13 +186,7 @@ const heartbeatWaitTimeout = 30 * time.Second
 func (t *Transport) retryAfterHeartbeat(node string, send func() error) error {
 	var timeout <-chan time.Time
 	for {
-		t.mu.Lock()
-		heartbeat := t.heartbeatWaiters[node]
-		if heartbeat == nil {
-			heartbeat = make(chan struct{})
-			t.heartbeatWaiters[node] = heartbeat
-		}
-		t.mu.Unlock()
+		heartbeat := t.nextHeartbeat(node)
 		err := send()
 		if _, ok := errors.AsType[*unreachableError](err); !ok {
 			return err
@@ -209,6 +203,16 @@ func (t *Transport) retryAfterHeartbeat(node string, send func() error) error {
 			return err
 		}
 	}
+}
+
+// nextHeartbeat returns a channel that is closed when the next heartbeat to node succeeds.
+func (t *Transport) nextHeartbeat(node string) <-chan struct{} {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.heartbeatWaiters[node] == nil {
+		t.heartbeatWaiters[node] = make(chan struct{})
+	}
+	return t.heartbeatWaiters[node]
 }
 
 // notifyHeartbeat wakes the requests that are waiting for node to become reachable.
