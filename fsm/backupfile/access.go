@@ -23,9 +23,11 @@ var accessTables = []string{"identities", "tokens", "join_tokens", "enrollments"
 // are then kept if they come from another cluster, or if the running cluster has never recorded an
 // audit entry.
 func keepClusterAccess(ctx context.Context, tx *sql.Tx, target *RestoreTarget, namespaces map[string]bool, foreign bool) error {
-	if !target.AccessState.HadIdentities && (foreign || target.AccessState.LastAuditID == 0) {
+	keepsBackupRows := !target.AccessState.HadIdentities && (foreign || target.AccessState.LastAuditID == 0)
+	if keepsBackupRows {
 		return nil
 	}
+
 	if err := keepAgentOwners(ctx, tx, target.Database); err != nil {
 		return err
 	}
@@ -52,7 +54,9 @@ func copyRows(ctx context.Context, tx *sql.Tx, from *database.DB, table string) 
 		if err != nil {
 			return err
 		}
-		_, err = tx.ExecContext(ctx, "INSERT OR REPLACE INTO "+table+" VALUES (?"+strings.Repeat(", ?", len(values)-1)+")", values...)
+
+		placeholders := "?" + strings.Repeat(", ?", len(values)-1)
+		_, err = tx.ExecContext(ctx, "INSERT OR REPLACE INTO "+table+" VALUES ("+placeholders+")", values...)
 		return err
 	})
 }
@@ -80,11 +84,13 @@ func removeAccessToMissingNamespaces(ctx context.Context, tx *sql.Tx, namespaces
 			return namespaces[e.Namespace]
 		}),
 		filterDocs(ctx, tx, "tokens", func(t *model.Token) bool { return !isRemovedIdentity[t.Identity] }),
-		filterDocs(ctx, tx, "identities", func(x *model.Identity) bool {
-			if kept := slices.DeleteFunc(x.Roles, func(b model.RoleBinding) bool { return !namespaces[b.Namespace] }); len(kept) < len(x.Roles) {
-				x.Roles, x.Rev = append([]model.RoleBinding(nil), kept...), rev // an empty list is stored as nil
+		filterDocs(ctx, tx, "identities", func(identity *model.Identity) bool {
+			kept := slices.DeleteFunc(identity.Roles, func(b model.RoleBinding) bool { return !namespaces[b.Namespace] })
+			if len(kept) < len(identity.Roles) {
+				identity.Roles = append([]model.RoleBinding(nil), kept...) // an empty list is stored as nil
+				identity.Rev = rev
 			}
-			return !isRemovedIdentity[x.Name]
+			return !isRemovedIdentity[identity.Name]
 		}),
 	)
 }

@@ -25,7 +25,8 @@ func keepAgentOwners(ctx context.Context, tx *sql.Tx, running *database.DB) erro
 
 	return editDocs(ctx, tx, "agents", func(agent *model.Agent) {
 		enrollment, current := enrollments[agent.Key()], agents[agent.Key()]
-		hasNewKey := enrollment != nil && enrollment.KeyID != cmp.Or(oldEnrollments[agent.Key()], new(model.Enrollment)).KeyID
+		old := cmp.Or(oldEnrollments[agent.Key()], new(model.Enrollment))
+		hasNewKey := enrollment != nil && enrollment.KeyID != old.KeyID
 		switch {
 		case current != nil && (hasNewKey || current.Identity != agent.Identity):
 			agent.Identity = current.Identity

@@ -81,14 +81,17 @@ func compressInPlace(ctx context.Context, path string, prefix []byte, hash io.Wr
 	defer func() { err = cmp.Or(err, paced.Wait()) }()
 	dst := io.MultiWriter(hasher, paced)
 
-	for read := int64(0); read < stat.Size(); {
+	var read int64
+	for read < stat.Size() {
 		// MultiWriter hides the encoder's ReadFrom method, which would end a block for each call.
 		n, err := io.CopyN(io.MultiWriter(encoder), src, min(chunkBytes, stat.Size()-read))
 		if err != nil {
 			return 0, err
 		}
 		read += n
-		written, err := dst.Write(pending.Next(int(min(read-size, int64(pending.Len())))))
+
+		overwritable := min(read-size, int64(pending.Len()))
+		written, err := dst.Write(pending.Next(int(overwritable)))
 		if err != nil {
 			return 0, err
 		}
@@ -145,7 +148,8 @@ func Decompress(ctx context.Context, path string, checkSpace func(bytes int64) e
 	if header.Skippable {
 		header, _ = readFrameHeader(src, int64(header.HeaderSize)+int64(header.SkippableSize))
 	}
-	if err := checkSpace(int64(min(header.FrameContentSize, math.MaxInt64/4))); err != nil {
+	declaredSize := int64(min(header.FrameContentSize, math.MaxInt64/4))
+	if err := checkSpace(declaredSize); err != nil {
 		return err
 	}
 
@@ -179,17 +183,11 @@ func decompressTo(ctx context.Context, file *os.File, src io.Reader, checkSpace 
 	unreadMagic := sqliteMagic
 	for {
 		n, readErr := decoder.Read(chunk)
-		switch {
-		case errors.Is(readErr, io.ErrUnexpectedEOF):
-			return job.Errorf(job.Invalid, "backup_incomplete", "the compressed file is truncated; copy it again, or use another backup")
-		case errors.Is(readErr, zstd.ErrWindowSizeExceeded), errors.Is(readErr, zstd.ErrDecoderSizeExceeded):
-			return job.Errorf(job.Invalid, "backup_damaged",
-				"the file is damaged, or was compressed with a window above %d MiB; decompress it with `zstd -d` first, or use another backup",
-				maxWindowBytes>>20)
-		case readErr != nil && !errors.Is(readErr, io.EOF):
-			return errDamagedBackup(ctx, readErr)
+		if readErr != nil && !errors.Is(readErr, io.EOF) {
+			return explainDecodeError(ctx, readErr)
 		}
 
+		// The first reads may each return only part of the magic string.
 		var matches bool
 		unreadMagic, matches = strings.CutPrefix(unreadMagic, string(chunk[:min(n, len(unreadMagic))]))
 		if !matches {
@@ -199,10 +197,25 @@ func decompressTo(ctx context.Context, file *os.File, src io.Reader, checkSpace 
 		if err := checkSpace(int64(n)); err != nil {
 			return err
 		}
-		if _, err := dst.Write(chunk[:n]); err != nil || readErr != nil {
+		if _, err := dst.Write(chunk[:n]); err != nil {
 			return err
 		}
+		if readErr != nil { // io.EOF
+			return nil
+		}
 	}
+}
+
+func explainDecodeError(ctx context.Context, err error) error {
+	switch {
+	case errors.Is(err, io.ErrUnexpectedEOF):
+		return job.Errorf(job.Invalid, "backup_incomplete", "the compressed file is truncated; copy it again, or use another backup")
+	case errors.Is(err, zstd.ErrWindowSizeExceeded), errors.Is(err, zstd.ErrDecoderSizeExceeded):
+		return job.Errorf(job.Invalid, "backup_damaged",
+			"the file is damaged, or was compressed with a window above %d MiB; decompress it with `zstd -d` first, or use another backup",
+			maxWindowBytes>>20)
+	}
+	return errDamagedBackup(ctx, err)
 }
 
 // readFrameHeader returns the header of the Zstandard frame at offset, if there is one.

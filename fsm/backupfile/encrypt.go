@@ -85,12 +85,16 @@ func Decrypt(r io.Reader, keys Identities) (io.Reader, error) {
 	case len(keys) == 0:
 		return nil, errEncrypted()
 	}
+
 	plain, err := age.Decrypt(buffered, keys...)
 	if errors.As(err, new(*age.NoIdentityMatchError)) {
-		return nil, job.Errorf(job.Invalid, "backup_encrypted", "the backup is encrypted to a different key; pass the matching key file to --decrypt-with")
-	} else if err != nil {
+		return nil, job.Errorf(job.Invalid, "backup_encrypted",
+			"the backup is encrypted to a different key; pass the matching key file to --decrypt-with")
+	}
+	if err != nil {
 		return nil, fmt.Errorf("decrypt the backup: %w", err)
 	}
+
 	// Both the node and `orrery backup --encrypt-to` may have encrypted the file.
 	return Decrypt(plain, keys)
 }

@@ -23,16 +23,20 @@ func zeroFreePages(ctx context.Context, path string) (err error) {
 	if _, err := f.ReadAt(header, 0); err != nil {
 		return err
 	}
-	pageBytes := int64(header[16])<<8 | int64(header[17])<<16 // the value 1 means 65,536
-	offsetOf := func(pageNumber []byte) int64 { return (int64(binary.BigEndian.Uint32(pageNumber)) - 1) * pageBytes }
+	pageBytes := int64(header[pageSizeOffset])<<8 | int64(header[pageSizeOffset+1])<<16 // the value 1 means 65,536
+	offsetOf := func(pageNumber []byte) int64 {
+		return (int64(binary.BigEndian.Uint32(pageNumber)) - 1) * pageBytes
+	}
 
 	// A trunk page holds the next trunk's page number or 0, a count, and that many leaf page numbers.
 	trunk, zeros := make([]byte, pageBytes), make([]byte, pageBytes)
-	for offset := offsetOf(header[32:]); offset > 0 && ctx.Err() == nil; offset = offsetOf(trunk) {
+	for offset := offsetOf(header[firstTrunkOffset:]); offset > 0 && ctx.Err() == nil; offset = offsetOf(trunk) {
 		if _, err := f.ReadAt(trunk, offset); err != nil {
 			return err
 		}
-		end := min(8+4*int64(binary.BigEndian.Uint32(trunk[4:])), pageBytes)
+
+		leafCount := int64(binary.BigEndian.Uint32(trunk[4:]))
+		end := min(8+4*leafCount, pageBytes)
 		for i := int64(8); i < end; i += 4 {
 			if _, err := f.WriteAt(zeros, offsetOf(trunk[i:])); err != nil {
 				return err

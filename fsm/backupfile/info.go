@@ -2,7 +2,6 @@ package backupfile
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -104,6 +103,14 @@ const (
 	sqliteHeaderBytes = 100
 )
 
+// Positions of fields in the header of a SQLite file.
+const (
+	pageSizeOffset      = 16
+	firstTrunkOffset    = 32
+	userVersionOffset   = 60
+	applicationIDOffset = 68
+)
+
 // checkBackupHeader rejects a file whose header shows that it is not an Orrery database or that its
 // schema is too new.
 func checkBackupHeader(path string) error {
@@ -112,12 +119,16 @@ func checkBackupHeader(path string) error {
 		return errUnreadable(path, err)
 	}
 	defer f.Close()
+
 	header := make([]byte, sqliteHeaderBytes)
-	if _, err := io.ReadFull(f, header); err != nil || !bytes.HasPrefix(header, []byte(sqliteMagic)) ||
-		binary.BigEndian.Uint32(header[68:]) != schema.ApplicationID {
+	_, err = io.ReadFull(f, header)
+	isSQLite := err == nil && bytes.HasPrefix(header, []byte(sqliteMagic))
+	if !isSQLite || binary.BigEndian.Uint32(header[applicationIDOffset:]) != schema.ApplicationID {
 		return errNotABackup()
 	}
-	if version := int(binary.BigEndian.Uint32(header[60:])); version > schema.NewestSupportedVersion && version < 1000 {
+
+	version := int(binary.BigEndian.Uint32(header[userVersionOffset:]))
+	if version > schema.NewestSupportedVersion && version < 1000 {
 		return errNewerBackup(version)
 	}
 	return nil
@@ -157,38 +168,49 @@ func readBackupInfo(ctx context.Context, path string) (info Info, err error) {
 
 	db := database.OpenImmutable(path)
 	defer db.Close()
-	bad := func(err error) error { return errDamagedBackup(ctx, err) }
-	var app, version int
-	if err := db.QueryRowContext(ctx, "SELECT (SELECT * FROM pragma_application_id), (SELECT * FROM pragma_user_version)").Scan(&app, &version); err != nil {
-		return info, bad(err)
+
+	var applicationID, version int
+	err = db.QueryRowContext(ctx, "SELECT (SELECT * FROM pragma_application_id), (SELECT * FROM pragma_user_version)").
+		Scan(&applicationID, &version)
+	if err != nil {
+		return info, errDamagedBackup(ctx, err)
 	}
-	if app != schema.ApplicationID || version < 1 {
+	if applicationID != schema.ApplicationID || version < 1 {
 		return info, errNotABackup()
 	}
 	if version > schema.NewestSupportedVersion {
 		return info, errNewerBackup(version)
 	}
-	var result string
-	if err := db.QueryRowContext(ctx, "PRAGMA integrity_check(1)").Scan(&result); err != nil {
-		return info, bad(err)
+	if err := checkStructure(ctx, db); err != nil {
+		return info, errDamagedBackup(ctx, err)
 	}
-	if result != "ok" {
-		return info, bad(errors.New(result))
-	}
-	for _, check := range []func() (string, error){
-		func() (string, error) {
-			return database.CheckSchemaObjects(ctx, db, schema.Migrations(), sqlCreateBackupTable)
-		},
-		func() (string, error) { return database.CheckInvariants(ctx, db, backupInvariants) },
-	} {
-		if detail, err := check(); err != nil || detail != "" {
-			return info, bad(cmp.Or(err, errors.New(detail)))
-		}
-	}
-	if err := db.QueryRowContext(ctx, sqlReadBackup).Scan(&info.CreatedAt, &info.ClusterID, &info.AppliedIndex, &info.AppliedTerm, &info.ProgramVersion, &info.LastID, &info.LastEntryTime); err != nil {
-		return info, bad(err)
+
+	err = db.QueryRowContext(ctx, sqlReadBackup).Scan(
+		&info.CreatedAt, &info.ClusterID, &info.AppliedIndex, &info.AppliedTerm, &info.ProgramVersion, &info.LastID, &info.LastEntryTime)
+	if err != nil {
+		return info, errDamagedBackup(ctx, err)
 	}
 	return info, nil
+}
+
+// checkStructure checks a backup's pages, schema and invariants.
+func checkStructure(ctx context.Context, q database.Queryer) error {
+	var result string
+	if err := q.QueryRowContext(ctx, "PRAGMA integrity_check(1)").Scan(&result); err != nil {
+		return err
+	}
+	if result != "ok" {
+		return errors.New(result)
+	}
+
+	problem, err := database.CheckSchemaObjects(ctx, q, schema.Migrations(), sqlCreateBackupTable)
+	if err == nil && problem == "" {
+		problem, err = database.CheckInvariants(ctx, q, backupInvariants)
+	}
+	if err == nil && problem != "" {
+		return errors.New(problem)
+	}
+	return err
 }
 
 // backupInvariants extends database.Invariants with checks of the backup table. One check rejects a

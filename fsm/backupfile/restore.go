@@ -71,63 +71,90 @@ func ConvertToSnapshot(ctx context.Context, path string, target RestoreTarget) e
 	if err := verifyAndRemoveTrailer(ctx, path); err != nil {
 		return err
 	}
-	err := database.EditFile(ctx, path, func(tx *sql.Tx) error {
-		var sourceClusterID string
-		if err := tx.QueryRowContext(ctx, "SELECT cluster_id FROM meta").Scan(&sourceClusterID); err != nil {
-			return err
-		}
-		_, err := tx.ExecContext(ctx, sqlRestoreBackup, target.Index, target.Term, target.ConfigurationIndex, record.CopyWithChecksum(target.Configuration),
-			target.ClusterID, target.LastID, target.LastLogChunkID, target.LastEntryTime)
-		if err != nil {
-			return err
-		}
-		exists, err := readNamespaces(ctx, tx)
-		if err != nil {
-			return err
-		}
-		foreign := sourceClusterID != target.ClusterID
-		if foreign {
-			delay, err := DispatchDelay(ctx, tx)
-			if err != nil {
-				return err
-			}
-			target.RestoreDelayDuration = max(target.RestoreDelayDuration, delay)
-		}
-		err = errors.Join(bumpRowVersions(ctx, tx, target.Index, foreign), MarkTicksUnknownInTx(ctx, tx, target.Now), editSettings(ctx, tx, func(row *model.SettingsRow) {
-			own := row.EffectiveSettings().LongestLease
-			if foreign { // the backup is from another cluster, whose agents may still be running its jobs
-				target.RestoreDelayDuration = max(target.RestoreDelayDuration, own)
-				// The two clusters may have issued the same job IDs and fencing tokens, so no agent may
-				// claim the backup's attempts or bring attempts from the backup's clusters.
-				row.ForeignRestoreIndex = target.Index
-				row.FormerClusterIDs = nil
-				if row.Rev != 0 {
-					row.Rev = target.Index // see bumpRowVersions
-				}
-				if slices.Contains(target.FormerClusterIDs, sourceClusterID) { // the cluster still descends from these clusters
-					row.FormerClusterIDs = target.FormerClusterIDs
-				}
-			}
-			if target.LongestLease > own { // the cluster's agents may hold longer leases than the backup's settings allow for
-				row.LongestLease = target.LongestLease
-			}
-			row.DefaultRetentionBytes = max(row.DefaultRetentionBytes, target.DefaultRetentionBytes)
-			row.RestoreIndex = target.Index
-			row.RestoredAt = target.Now
-			row.RestoreDelayDuration = target.RestoreDelayDuration
-		}))
-		if err == nil && (!foreign || slices.Contains(target.FormerClusterIDs, sourceClusterID)) { // the run IDs are comparable
-			err = keepRolloutLocks(ctx, tx, exists, target.RolloutLocks)
-		}
-		if err != nil {
-			return err
-		}
-		return errors.Join(terminateRollouts(ctx, tx), keepClusterAccess(ctx, tx, &target, exists, foreign), keepClusterSecrets(ctx, tx, &target, exists, sourceClusterID))
-	})
+	err := database.EditFile(ctx, path, func(tx *sql.Tx) error { return convertToSnapshot(ctx, tx, &target) })
 	if err != nil {
 		return fmt.Errorf("convert the backup to a snapshot: %w", database.ExplainError(path, err))
 	}
 	return nil
+}
+
+func convertToSnapshot(ctx context.Context, tx *sql.Tx, target *RestoreTarget) error {
+	var sourceClusterID string
+	if err := tx.QueryRowContext(ctx, "SELECT cluster_id FROM meta").Scan(&sourceClusterID); err != nil {
+		return err
+	}
+	foreign := sourceClusterID != target.ClusterID
+
+	_, err := tx.ExecContext(ctx, sqlRestoreBackup, target.Index, target.Term,
+		target.ConfigurationIndex, record.CopyWithChecksum(target.Configuration),
+		target.ClusterID, target.LastID, target.LastLogChunkID, target.LastEntryTime)
+	if err != nil {
+		return err
+	}
+	namespaces, err := readNamespaces(ctx, tx)
+	if err != nil {
+		return err
+	}
+
+	if foreign {
+		delay, err := DispatchDelay(ctx, tx)
+		if err != nil {
+			return err
+		}
+		target.RestoreDelayDuration = max(target.RestoreDelayDuration, delay)
+	}
+	err = errors.Join(
+		bumpRowVersions(ctx, tx, target.Index, foreign),
+		MarkTicksUnknownInTx(ctx, tx, target.Now),
+		editSettings(ctx, tx, func(row *model.SettingsRow) { target.recordRestore(row, sourceClusterID) }),
+	)
+	if err != nil {
+		return err
+	}
+
+	if target.descendsFrom(sourceClusterID) { // the run IDs are comparable
+		if err := keepRolloutLocks(ctx, tx, namespaces, target.RolloutLocks); err != nil {
+			return err
+		}
+	}
+	return errors.Join(
+		terminateRollouts(ctx, tx),
+		keepClusterAccess(ctx, tx, target, namespaces, foreign),
+		keepClusterSecrets(ctx, tx, target, namespaces, sourceClusterID),
+	)
+}
+
+// descendsFrom reports whether clusterID is the target cluster's current or former ID.
+func (t *RestoreTarget) descendsFrom(clusterID string) bool {
+	return clusterID == t.ClusterID || slices.Contains(t.FormerClusterIDs, clusterID)
+}
+
+// recordRestore updates the settings row of a backup that comes from sourceClusterID.
+func (t *RestoreTarget) recordRestore(row *model.SettingsRow, sourceClusterID string) {
+	backupLease := row.EffectiveSettings().LongestLease
+	if sourceClusterID != t.ClusterID {
+		// The other cluster's agents may still be running the backup's jobs.
+		t.RestoreDelayDuration = max(t.RestoreDelayDuration, backupLease)
+
+		// The two clusters may have issued the same job IDs and fencing tokens, so no agent may
+		// claim the backup's attempts or bring attempts from the backup's clusters.
+		row.ForeignRestoreIndex = t.Index
+		row.FormerClusterIDs = nil
+		if t.descendsFrom(sourceClusterID) {
+			row.FormerClusterIDs = t.FormerClusterIDs
+		}
+		if row.Rev != 0 {
+			row.Rev = t.Index // see bumpRowVersions
+		}
+	}
+
+	if t.LongestLease > backupLease { // the cluster's agents may hold longer leases than the backup's settings allow for
+		row.LongestLease = t.LongestLease
+	}
+	row.DefaultRetentionBytes = max(row.DefaultRetentionBytes, t.DefaultRetentionBytes)
+	row.RestoreIndex = t.Index
+	row.RestoredAt = t.Now
+	row.RestoreDelayDuration = t.RestoreDelayDuration
 }
 
 // ConvertToStandalone turns a file written by CopyWithoutTrailer into the database of a standalone

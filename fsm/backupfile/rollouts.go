@@ -44,7 +44,8 @@ func terminateRollouts(ctx context.Context, tx *sql.Tx) error {
 		message := RolloutTermination()
 		run.Inbox = append(run.Inbox, message)
 		run.NoteInboxMessage(&message)
-		if err := database.WriteDoc(ctx, tx, "UPDATE runs SET doc = ?, wake = ? WHERE id = ?", run, record.RunWakeTime(run), run.ID); err != nil {
+		err := database.WriteDoc(ctx, tx, "UPDATE runs SET doc = ?, wake = ? WHERE id = ?", run, record.RunWakeTime(run), run.ID)
+		if err != nil {
 			return err
 		}
 	}

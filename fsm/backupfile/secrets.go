@@ -3,7 +3,6 @@ package backupfile
 import (
 	"context"
 	"database/sql"
-	"slices"
 
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -17,7 +16,7 @@ func keepClusterSecrets(ctx context.Context, tx *sql.Tx, target *RestoreTarget, 
 	}
 
 	copySecrets := copyRows
-	if sourceClusterID == target.ClusterID || slices.Contains(target.FormerClusterIDs, sourceClusterID) || target.HadForeignRestore {
+	if target.descendsFrom(sourceClusterID) || target.HadForeignRestore {
 		copySecrets = replaceTable
 	}
 	if err := copySecrets(ctx, tx, target.Database, "secrets"); err != nil {

@@ -13,7 +13,8 @@ import (
 func unfinishedRuns(ctx context.Context, q database.Queryer) (map[workflow.Ref][]job.ID, error) {
 	runs := map[workflow.Ref][]job.ID{}
 	// The first condition selects the index runs_state.
-	err := database.QueryRows(ctx, q, "SELECT doc FROM runs WHERE state <> 7 AND state < ?", []any{int(job.RunCompleted)}, func(row database.RowScanner) (bool, error) {
+	const query = "SELECT doc FROM runs WHERE state <> 7 AND state < ?"
+	err := database.QueryRows(ctx, q, query, []any{int(job.RunCompleted)}, func(row database.RowScanner) (bool, error) {
 		// A damaged run cannot continue, and must not prevent the recovery of the others.
 		if r, err := database.DecodeRow[model.Run](row); err == nil {
 			ref := workflow.RefOf(r)
