@@ -48,7 +48,8 @@ func Compress(entry []byte) []byte {
 	compressed, err := minlz.AppendEncoded(append((*buffer)[:0], compressedFormatByte), entry, minlz.LevelFastest)
 	*buffer = compressed // keep the buffer even if the entry is incompressible
 
-	if err != nil || len(compressed) > len(entry)*7/8 {
+	savesEnough := err == nil && len(compressed) <= len(entry)*7/8
+	if !savesEnough {
 		return slices.Clone(entry)
 	}
 	return slices.Clone(compressed)

@@ -36,8 +36,9 @@ func AllowedOnFullDisk(c Command) bool {
 	case *SendRunMessage:
 		return c.Message.Kind == model.RunCancel && len(c.Message.Text)+len(c.Message.Payload) <= job.MaxShortReasonBytes
 	case *AdvanceRun: // a cancelled run must be able to finish
+		startsNothing := len(c.JobsToSubmit)+len(c.RunsToStart)+len(c.Events) == 0
 		rows := len(c.Transition.ChangedSteps) + len(c.Transition.ChangedItems) + len(c.JobsToCancel) + len(c.MessagesToRuns)
-		return len(c.JobsToSubmit)+len(c.RunsToStart)+len(c.Events) == 0 && c.Msgsize() <= maxTransitionBytesOnFullDisk+rows*maxResultBytesOnFullDisk
+		return startsNothing && c.Msgsize() <= maxTransitionBytesOnFullDisk+rows*maxResultBytesOnFullDisk
 	case *SetJobType:
 		return c.Spec.Retention != nil
 	case *SetWorkflow: // removes the triggers

@@ -60,7 +60,8 @@ func (it *Item) appendRequest(b []byte, previous *Item) []byte {
 	if request == nil {
 		return msgp.AppendNil(b)
 	}
-	if previous.hasNextPart() && it.RequestPart == previous.RequestPart+1 && *request == *previous.Request {
+	isNextPart := previous.hasNextPart() && it.RequestPart == previous.RequestPart+1 && *request == *previous.Request
+	if isNextPart {
 		return msgp.AppendBool(b, true)
 	}
 

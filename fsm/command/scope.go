@@ -49,8 +49,11 @@ func (it *Item) scope() Scope {
 // appendScope appends the item's scope, unless the item inherits it from the previous item.
 func (it *Item) appendScope(b []byte, previous *Item) ([]byte, error) {
 	s := it.scope()
-	if err := s.checkNames(); err != nil || s == previous.inheritedScope() {
+	if err := s.checkNames(); err != nil {
 		return b, err
+	}
+	if s == previous.inheritedScope() {
+		return b, nil
 	}
 	return s.MarshalMsg(b)
 }
