@@ -68,7 +68,11 @@ func dropSQL(objects []schemaObject, selected func(schemaObject) bool) string {
 // that has passed CheckNodeSchema.
 func DropAdditions(ctx context.Context, tx *sql.Tx) error {
 	objects, err := readSchemaObjects(ctx, tx)
-	if drop := dropSQL(objects, listOwnNames(ctx, schema.Migrations()).isAddition); err == nil && drop != "" {
+	if err != nil {
+		return err
+	}
+
+	if drop := dropSQL(objects, listOwnNames(ctx, schema.Migrations()).isAddition); drop != "" {
 		_, err = tx.ExecContext(ctx, drop)
 	}
 	return err
@@ -91,9 +95,13 @@ func (d *DB) protectQueryPlans() error {
 		objects = append(objects, schemaObject{fmt.Sprint(row[0]), fmt.Sprint(row[1]), fmt.Sprint(row[2]), fmt.Sprint(row[3])})
 		return nil
 	})
-	drop := dropSQL(objects, listOwnNames(context.Background(), d.migrations).affectsPlans)
-	if err != nil || drop == "" {
+	if err != nil {
 		return err
+	}
+
+	drop := dropSQL(objects, listOwnNames(context.Background(), d.migrations).affectsPlans)
+	if drop == "" {
+		return nil
 	}
 	return d.execRaw(drop + "PRAGMA writable_schema = RESET") // discards the statistics that this connection has loaded
 }

@@ -84,7 +84,8 @@ func (r *ReadTx) CopyTo(ctx context.Context, path string, reserve int64) (size i
 // copy.
 func (d *DB) CopyFromWriter(ctx context.Context, path string, checkSpace func(size int64) error) error {
 	var size int64
-	if err := d.writerConn.QueryRowContext(ctx, "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size").Scan(&size); err != nil {
+	const query = "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size"
+	if err := d.writerConn.QueryRowContext(ctx, query).Scan(&size); err != nil {
 		return err
 	}
 	if err := checkSpace(size); err != nil {

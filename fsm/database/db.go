@@ -229,7 +229,7 @@ func (d *DB) initOrCheckSchema(ctx context.Context, migrations []schema.Migratio
 }
 
 // createInitialSchema creates the tables of schema version 1 in one transaction.
-func (d *DB) createInitialSchema(ctx context.Context, migrations []schema.Migration) error {
+func (d *DB) createInitialSchema(ctx context.Context, migrations []schema.Migration) (err error) {
 	exec := func(query string) error {
 		_, err := d.writerConn.ExecContext(ctx, query)
 		return err
@@ -238,21 +238,23 @@ func (d *DB) createInitialSchema(ctx context.Context, migrations []schema.Migrat
 	if err := exec("BEGIN IMMEDIATE"); err != nil {
 		return err
 	}
-	err := exec(fmt.Sprintf("PRAGMA application_id = %d", schema.ApplicationID))
-	if err == nil {
-		err = schema.Migrate(exec, migrations, 0, 1)
+	defer func() {
+		if err != nil {
+			_, _ = d.writerConn.ExecContext(context.WithoutCancel(ctx), "ROLLBACK") // SQLite may have rolled back already
+		}
+	}()
+
+	if err := exec(fmt.Sprintf("PRAGMA application_id = %d", schema.ApplicationID)); err != nil {
+		return err
 	}
-	if err == nil {
-		first := newStamp()
-		_, err = d.writerConn.ExecContext(ctx, sqlWriteStamp, first[:])
+	if err := schema.Migrate(exec, migrations, 0, 1); err != nil {
+		return err
 	}
-	if err == nil {
-		err = exec("COMMIT")
+	stamp := newStamp()
+	if _, err := d.writerConn.ExecContext(ctx, sqlWriteStamp, stamp[:]); err != nil {
+		return err
 	}
-	if err != nil {
-		_, _ = d.writerConn.ExecContext(context.WithoutCancel(ctx), "ROLLBACK") // SQLite may have rolled back already
-	}
-	return err
+	return exec("COMMIT")
 }
 
 // maxCheckOnOpenBytes is the size of the largest database that gets a full integrity check when it

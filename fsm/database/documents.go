@@ -63,9 +63,10 @@ func ReadDoc[T any, P record.DocumentPtr[T]](
 // WriteDoc runs a statement whose first parameter is a document.
 func WriteDoc(ctx context.Context, tx *sql.Tx, query string, row msgp.Marshaler, args ...any) error {
 	doc, err := row.MarshalMsg(nil)
-	if err == nil {
-		_, err = tx.ExecContext(ctx, query, append([]any{record.AppendChecksum(doc)}, args...)...)
+	if err != nil {
+		return err
 	}
+	_, err = tx.ExecContext(ctx, query, append([]any{record.AppendChecksum(doc)}, args...)...)
 	return err
 }
 
@@ -91,14 +92,17 @@ func EditDoc[T any, P record.DocumentPtr[T]](
 	placeholders := "?" + strings.Repeat(", ?", len(key)-1)
 	where := fmt.Sprintf(" WHERE (%s) = (%s)", keyColumns, placeholders)
 	row, found, err := ReadDoc[T, P](ctx, tx, "SELECT doc FROM "+table+where, key...)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case !change(row):
+	}
+
+	if keep := change(row); !keep {
 		_, err := tx.ExecContext(ctx, "DELETE FROM "+table+where, key...)
 		return err
-	case found:
+	}
+	if found {
 		return WriteDoc(ctx, tx, "UPDATE "+table+" SET doc = ?"+where, P(row), key...)
 	}
-	return WriteDoc(ctx, tx, fmt.Sprintf("INSERT INTO %s (doc, %s) VALUES (?, %s)", table, keyColumns, placeholders), P(row), key...)
+	insert := fmt.Sprintf("INSERT INTO %s (doc, %s) VALUES (?, %s)", table, keyColumns, placeholders)
+	return WriteDoc(ctx, tx, insert, P(row), key...)
 }

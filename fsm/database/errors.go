@@ -19,12 +19,18 @@ import (
 // IsMissingOrDamaged reports whether err means that the database is missing or damaged. In that
 // case, the node can replace its database with a copy from another node. See Quarantine.
 func IsMissingOrDamaged(err error) bool {
-	if e, ok := errors.AsType[*sqlite.Error](err); ok && (e.Code()&0xff == sqlite3.SQLITE_CORRUPT || e.Code()&0xff == sqlite3.SQLITE_NOTADB) {
-		return true
+	if e, ok := errors.AsType[*sqlite.Error](err); ok {
+		if code := primaryCode(e); code == sqlite3.SQLITE_CORRUPT || code == sqlite3.SQLITE_NOTADB {
+			return true
+		}
 	}
+
 	e, ok := errors.AsType[*job.Error](err)
 	return ok && slices.Contains([]string{"database_damaged", "database_missing", "current_damaged", "current_missing"}, e.Code)
 }
+
+// primaryCode returns SQLite's result code without the bits of the extended code.
+func primaryCode(e *sqlite.Error) int { return e.Code() & 0xff }
 
 // ExplainError converts a SQLite or checksum error to an error that includes the file name and a
 // suggested fix. It returns other errors unchanged.
@@ -38,7 +44,7 @@ func ExplainError(path string, err error) error {
 	}
 
 	text := strings.TrimSpace(e.Error())
-	switch e.Code() & 0xff {
+	switch primaryCode(e) {
 	case sqlite3.SQLITE_FULL:
 		return fmt.Errorf("%w (%s)", errDiskFull(path), text)
 	case sqlite3.SQLITE_IOERR:
@@ -123,7 +129,7 @@ func isDiskFull(path string) bool {
 // the file is damaged.
 func IsOpenError(err error) bool {
 	if e, ok := errors.AsType[*sqlite.Error](err); ok {
-		return e.Code()&0xff == sqlite3.SQLITE_CANTOPEN
+		return primaryCode(e) == sqlite3.SQLITE_CANTOPEN
 	}
 	e, ok := errors.AsType[*fs.PathError](err)
 	return ok && e.Op == "open"

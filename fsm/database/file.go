@@ -136,22 +136,29 @@ func CheckReceivedFile(
 			return ExplainError(path, err)
 		}
 	}
-	var app, version int
-	if err := conn.QueryRowContext(ctx, "SELECT (SELECT * FROM pragma_application_id), (SELECT * FROM pragma_user_version)").Scan(&app, &version); err != nil {
+
+	var applicationID, version int
+	err = conn.QueryRowContext(ctx, "SELECT (SELECT * FROM pragma_application_id), (SELECT * FROM pragma_user_version)").
+		Scan(&applicationID, &version)
+	if err != nil {
 		return ExplainError(path, err)
 	}
-	if app != schema.ApplicationID || version < 1 {
+	if applicationID != schema.ApplicationID || version < 1 {
 		return job.Errorf(job.Unavailable, "database_foreign", "%s is not an Orrery snapshot", path)
 	}
 	if version > schema.LastVersionOf(migrations) {
 		return schema.NewSchemaTooNewError(version, schema.LastVersionOf(migrations))
 	}
 
-	if detail, err := CheckNodeSchema(ctx, conn, migrations); err != nil || detail != "" {
-		return cmp.Or(ExplainError(path, err), DamagedError(path, detail))
+	problem, err := CheckNodeSchema(ctx, conn, migrations)
+	if err == nil && problem == "" {
+		problem, err = CheckInvariants(ctx, conn, Invariants)
 	}
-	if detail, err := CheckInvariants(ctx, conn, Invariants); err != nil || detail != "" {
-		return cmp.Or(ExplainError(path, err), DamagedError(path, detail))
+	if err != nil {
+		return ExplainError(path, err)
+	}
+	if problem != "" {
+		return DamagedError(path, problem)
 	}
 	return inspect(conn)
 }

@@ -57,24 +57,28 @@ func FindCurrentGeneration(dir string) (Generation, error) {
 	if err != nil {
 		return g, err
 	}
-	current, err := os.ReadFile(filepath.Join(dir, CurrentFileName))
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		if len(found) > 1 || len(found) == 1 && found[0] != 1 {
-			return g, g.errBadCurrentFile(found, "current_missing",
-				"the file %s is missing", filepath.Join(dir, CurrentFileName))
+
+	currentFile := filepath.Join(dir, CurrentFileName)
+	current, err := os.ReadFile(currentFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		hasLaterGeneration := slices.ContainsFunc(found, func(number int) bool { return number != 1 })
+		if hasLaterGeneration {
+			return g, g.errBadCurrentFile(found, "current_missing", "the file %s is missing", currentFile)
 		}
 		g.Number = 1
 		g.currentFileUnwritten = true
 		return g, nil
-	case err != nil:
-		return g, job.Errorf(job.Unavailable, "data_unreadable",
-			"cannot read the file %s (%s); make the data directory readable for the user that runs this node", filepath.Join(dir, CurrentFileName), PathErrorReason(err))
 	}
+	if err != nil {
+		return g, job.Errorf(job.Unavailable, "data_unreadable",
+			"cannot read the file %s (%s); make the data directory readable for the user that runs this node",
+			currentFile, PathErrorReason(err))
+	}
+
 	g.Number = parseGeneration(strings.TrimSpace(string(current)))
 	if g.Number == 0 {
 		return g, g.errBadCurrentFile(found, "current_damaged",
-			"the file %s contains %.40q instead of the name of a gen- directory", filepath.Join(dir, CurrentFileName), current)
+			"the file %s contains %.40q instead of the name of a gen- directory", currentFile, current)
 	}
 	if _, err := os.Stat(g.DatabasePath()); errors.Is(err, fs.ErrNotExist) {
 		return g, g.errBadCurrentFile(found, "database_missing", "the database %s is missing", g.DatabasePath())
@@ -88,10 +92,11 @@ func FindCurrentGeneration(dir string) (Generation, error) {
 // The advice is to point CURRENT at the newest generation that contains a database file. If there
 // is no such generation, the database is lost.
 func (g Generation) errBadCurrentFile(found []int, code, format string, args ...any) error {
-	for _, g.Number = range slices.Backward(found) {
-		if _, err := os.Stat(g.DatabasePath()); err == nil {
+	for _, number := range slices.Backward(found) {
+		candidate := Generation{DataDir: g.DataDir, Number: number}
+		if _, err := os.Stat(candidate.DatabasePath()); err == nil {
 			return job.Errorf(job.Unavailable, code, "%s; write the text %s into the file %s and try again",
-				fmt.Sprintf(format, args...), g.DirName(), filepath.Join(g.DataDir, CurrentFileName))
+				fmt.Sprintf(format, args...), candidate.DirName(), filepath.Join(g.DataDir, CurrentFileName))
 		}
 	}
 	return errLost(code, format, args...)

@@ -28,7 +28,8 @@ const sqlListSchemaObjects = `SELECT iif('blob' IN (typeof(type), typeof(name), 
 	name, tbl_name, coalesce(sql, '') FROM sqlite_schema ORDER BY type, name`
 
 func readSchemaObjects(ctx context.Context, q Queryer) ([]schemaObject, error) {
-	objects, err := Collect(ctx, q, func(r RowScanner, o *schemaObject) error { return r.Scan(&o.Kind, &o.Name, &o.table, &o.sql) }, sqlListSchemaObjects)
+	scan := func(r RowScanner, o *schemaObject) error { return r.Scan(&o.Kind, &o.Name, &o.table, &o.sql) }
+	objects, err := Collect(ctx, q, scan, sqlListSchemaObjects)
 	return slices.DeleteFunc(objects, sequenceTable.matches), err
 }
 
@@ -103,8 +104,11 @@ func computeSchemaObjects(
 //
 // SQLite itself accepts any valid schema. Without this check, a node would open a file with a
 // missing column, or run an SQL trigger that someone had added to the file.
-func CheckSchemaObjects(ctx context.Context, q Queryer, migrations []schema.Migration, extraStatements ...string) (detail string, err error) {
-	return compareSchema(ctx, q, migrations, func(schemaObject) bool { return false }, extraStatements)
+func CheckSchemaObjects(
+	ctx context.Context, q Queryer, migrations []schema.Migration, extraStatements ...string,
+) (detail string, err error) {
+	ignoreNothing := func(schemaObject) bool { return false }
+	return compareSchema(ctx, q, migrations, ignoreNothing, extraStatements)
 }
 
 // CheckNodeSchema is like CheckSchemaObjects, but accepts harmless additions (see additions.go).

@@ -45,7 +45,8 @@ const pagesPerShrink = 1024
 func (d *DB) Shrink() error {
 	return d.withWriter(func() error {
 		var freePages int64
-		err := d.queryRaw("SELECT freelist_count FROM pragma_freelist_count, pragma_auto_vacuum WHERE auto_vacuum = 2", nil, func(row []driver.Value) error {
+		const query = "SELECT freelist_count FROM pragma_freelist_count, pragma_auto_vacuum WHERE auto_vacuum = 2"
+		err := d.queryRaw(query, nil, func(row []driver.Value) error {
 			freePages, _ = row[0].(int64)
 			return nil
 		})
@@ -53,7 +54,8 @@ func (d *DB) Shrink() error {
 			err = d.runStampedTransaction(WriteOptions{}, func(tx *Tx) error {
 				// The pragma releases one page for each result row that is read, so run it as a
 				// query and read all rows.
-				return tx.Query(fmt.Sprintf("PRAGMA incremental_vacuum(%d)", pagesPerShrink), nil, func([]driver.Value) error { return nil })
+				vacuum := fmt.Sprintf("PRAGMA incremental_vacuum(%d)", pagesPerShrink)
+				return tx.Query(vacuum, nil, func([]driver.Value) error { return nil })
 			})
 		}
 		if err != nil {

@@ -26,25 +26,30 @@ import (
 // Suppose that a WAL contains transactions n through m. The WAL matches a database file only if the
 // file has the same file ID and a count between n-1 and m.
 
-// stampSize is the length of a stamp: a 16-byte file ID followed by an 8-byte transaction count.
-const stampSize = 24
+// A stamp is a file ID followed by an 8-byte transaction count.
+const (
+	fileIDSize = 16
+	stampSize  = fileIDSize + 8
+)
 
 type fileStamp [stampSize]byte
 
 // newStamp returns a stamp with a random file ID and a count of zero. Use it only for a file that
 // has no write-ahead log.
 func newStamp() (s fileStamp) {
-	_, _ = rand.Read(s[:16]) // never fails
+	_, _ = rand.Read(s[:fileIDSize]) // never fails
 	return s
 }
 
-func (s fileStamp) transactionCount() uint64 { return binary.BigEndian.Uint64(s[16:]) }
+func (s fileStamp) transactionCount() uint64 { return binary.BigEndian.Uint64(s[fileIDSize:]) }
 
-func (s fileStamp) sameFile(t fileStamp) bool { return bytes.Equal(s[:16], t[:16]) }
+func (s fileStamp) sameFile(other fileStamp) bool {
+	return bytes.Equal(s[:fileIDSize], other[:fileIDSize])
+}
 
 // next returns the stamp for the next transaction.
 func (s fileStamp) next() fileStamp {
-	binary.BigEndian.PutUint64(s[16:], s.transactionCount()+1)
+	binary.BigEndian.PutUint64(s[fileIDSize:], s.transactionCount()+1)
 	return s
 }
 
@@ -100,8 +105,11 @@ func CheckWALMatches(path string) error {
 	if err != nil {
 		return errUnreadableWAL(path, err)
 	}
+
+	count := stamp.transactionCount()
 	sameFile := stamp.sameFile(first) && stamp.sameFile(last)
-	if n := stamp.transactionCount(); !sameFile || n+1 < first.transactionCount() || n > last.transactionCount() {
+	countInRange := count+1 >= first.transactionCount() && count <= last.transactionCount()
+	if !sameFile || !countInRange {
 		return errReplaced("database_damaged",
 			"the write-ahead log %s-wal does not belong to the database %s, so one of the two files was replaced; "+
 				"put the original back if you have it", path, path)
@@ -173,44 +181,61 @@ func readWALStamps(path string) (first, last fileStamp, ok bool, err error) {
 		return first, last, false, err
 	}
 	defer f.Close()
+
 	r := bufio.NewReaderSize(f, 1<<20)
-	header := make([]byte, 32)
+	header := make([]byte, walHeaderSize)
 	if _, err := io.ReadFull(r, header); err != nil {
 		return first, last, false, ignoreEOF(err)
 	}
-	const magic = 0x377f0682 // the low bit selects the checksum's byte order
-	word, size := binary.BigEndian.Uint32(header), binary.BigEndian.Uint32(header[8:])
-	sum := walChecksum{byteOrder: binary.LittleEndian}
-	if word&1 == 1 {
-		sum.byteOrder = binary.BigEndian
-	}
-	validSize := size >= 512 && size <= 1<<16
-	sum.add(header[:24])
-	if word&^1 != magic || !validSize || !sum.matches(header[24:]) {
+	pageSize, sum, valid := parseWALHeader(header)
+	if !valid {
 		return first, last, false, nil
 	}
-	frame := make([]byte, 24+size)
+
+	// A frame's header holds the page number, a nonzero size if the frame commits, the salt and the checksum.
+	frame := make([]byte, walFrameHeaderSize+pageSize)
+	page := frame[walFrameHeaderSize:]
 	var current fileStamp
 	for {
 		if _, err := io.ReadFull(r, frame); err != nil {
 			return first, last, ok, ignoreEOF(err)
 		}
 		sum.add(frame[:8])
-		sum.add(frame[24:])
-		if !bytes.Equal(frame[8:16], header[16:24]) || !sum.matches(frame[16:]) {
+		sum.add(page)
+		sameSalt := bytes.Equal(frame[8:16], header[16:24])
+		if !sameSalt || !sum.matches(frame[16:]) {
 			return first, last, ok, nil
 		}
-		if n := binary.BigEndian.Uint32(frame); n >= firstMetaPage && n <= lastMetaPage {
-			current = cmp.Or(stampFromMetaPage(frame[24:]), current)
+
+		if pageNumber := binary.BigEndian.Uint32(frame); pageNumber >= firstMetaPage && pageNumber <= lastMetaPage {
+			current = cmp.Or(stampFromMetaPage(page), current)
 		}
-		if binary.BigEndian.Uint32(frame[4:]) == 0 {
-			continue
+		if isCommit := binary.BigEndian.Uint32(frame[4:]) != 0; isCommit {
+			first = cmp.Or(first, current)
+			last = current
+			ok = true
 		}
-		// This frame commits a transaction.
-		first = cmp.Or(first, current)
-		last = current
-		ok = true
 	}
+}
+
+const (
+	walHeaderSize      = 32
+	walFrameHeaderSize = 24
+)
+
+// parseWALHeader returns the page size, and the running checksum that the first frame continues.
+func parseWALHeader(header []byte) (pageSize uint32, sum walChecksum, valid bool) {
+	const magic = 0x377f0682 // the low bit selects the checksum's byte order
+	firstWord := binary.BigEndian.Uint32(header)
+	sum.byteOrder = binary.LittleEndian
+	if firstWord&1 == 1 {
+		sum.byteOrder = binary.BigEndian
+	}
+	sum.add(header[:24])
+
+	pageSize = binary.BigEndian.Uint32(header[8:])
+	validSize := pageSize >= 512 && pageSize <= 1<<16
+	return pageSize, sum, firstWord&^1 == magic && validSize && sum.matches(header[24:])
 }
 
 // walChecksum computes the running checksum of a SQLite write-ahead log.
@@ -235,10 +260,13 @@ func (c *walChecksum) matches(b []byte) bool {
 // it returns a zero stamp.
 func stampFromMetaPage(page []byte) (s fileStamp) {
 	const leaf, blob = 0x0d, 12 + 2*stampSize
-	if page[0] != leaf || binary.BigEndian.Uint16(page[3:]) != 1 {
+	cellCount := binary.BigEndian.Uint16(page[3:])
+	if page[0] != leaf || cellCount != 1 {
 		return s
 	}
-	cell := page[min(int(binary.BigEndian.Uint16(page[8:])), len(page)):]
+
+	cellOffset := int(binary.BigEndian.Uint16(page[8:]))
+	cell := page[min(cellOffset, len(page)):]
 	for range 2 { // skip two varints: the record size and the row ID
 		lastByte := slices.IndexFunc(cell, func(b byte) bool { return b < 0x80 })
 		cell = cell[lastByte+1:]

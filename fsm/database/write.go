@@ -72,35 +72,47 @@ func (d *DB) runStampedTransaction(opts WriteOptions, f func(*Tx) error) (err er
 			}
 		}()
 	}
+
 	tx := &Tx{db: d, SchemaVersion: max(d.SchemaVersion(), opts.MigrateToVersion)}
+	stamp := d.lastCommitStamp.next()
 	if err := tx.Exec("BEGIN IMMEDIATE"); err != nil {
 		return err
 	}
-	err = d.protectQueryPlans()
-	if err == nil && tx.SchemaVersion > d.SchemaVersion() {
-		err = schema.Migrate(d.execRaw, d.migrations, d.SchemaVersion(), tx.SchemaVersion)
-	}
-	if err == nil {
-		err = f(tx)
-	}
-	next := d.lastCommitStamp.next()
-	if err == nil {
-		err = tx.Exec(sqlWriteStamp, next[:])
-	}
-	if err == nil {
-		err = tx.Exec("COMMIT")
-	}
-	if err != nil {
+	if err := d.writeAndCommit(tx, stamp, f); err != nil {
 		_ = tx.Exec("ROLLBACK") // SQLite may have rolled back already
 		return err
 	}
-	d.lastCommitStamp = next
+
+	d.lastCommitStamp = stamp
 	d.commitCount.Add(1)
 	d.schemaVersion.Store(int64(tx.SchemaVersion))
-	if cap(d.encodeBuf) > 1<<20 {
+	if cap(d.encodeBuf) > maxKeptEncodeBytes {
 		d.encodeBuf = nil
 	}
 	return nil
+}
+
+// maxKeptEncodeBytes is the capacity of the largest encoding buffer that is kept between transactions.
+const maxKeptEncodeBytes = 1 << 20
+
+// writeAndCommit completes a transaction that has begun. After an error, the caller must roll it back.
+func (d *DB) writeAndCommit(tx *Tx, stamp fileStamp, f func(*Tx) error) error {
+	if err := d.protectQueryPlans(); err != nil {
+		return err
+	}
+	if tx.SchemaVersion > d.SchemaVersion() {
+		if err := schema.Migrate(d.execRaw, d.migrations, d.SchemaVersion(), tx.SchemaVersion); err != nil {
+			return err
+		}
+	}
+
+	if err := f(tx); err != nil {
+		return err
+	}
+	if err := tx.Exec(sqlWriteStamp, stamp[:]); err != nil {
+		return err
+	}
+	return tx.Exec("COMMIT")
 }
 
 // Exec runs a statement, which is prepared on first use. Values must be int64, string, []byte or
