@@ -52,17 +52,16 @@ func (m *Machine) backupFromReader(ctx context.Context, path string, opts backup
 // reads through the write connection, which still has the files open. Flushes are blocked during
 // the copy. Call it after Run and before Close.
 func (m *Machine) BackupFromWriter(ctx context.Context, path string, createdAt time.Time, version string) error {
-	_, err := m.writeBackup(ctx, path, backupfile.Options{
-		CreatedAt:      createdAt,
-		ProgramVersion: version,
-		Compress:       true,
-	}, func(part string) error {
+	opts := backupfile.Options{CreatedAt: createdAt, ProgramVersion: version, Compress: true}
+	_, err := m.writeBackup(ctx, path, opts, func(part string) error {
 		m.flusher.mu.Lock()
 		defer m.flusher.mu.Unlock()
 		if err := m.flushLocked(flushOptions{}); err != nil {
 			return err
 		}
-		return m.liveStore.DB.CopyFromWriter(ctx, part, func(size int64) error { return backupfile.CheckFreeSpace(part, size, 0) })
+
+		checkSpace := func(size int64) error { return backupfile.CheckFreeSpace(part, size, 0) }
+		return m.liveStore.DB.CopyFromWriter(ctx, part, checkSpace)
 	})
 	return err
 }
@@ -156,7 +155,7 @@ func (m *Machine) backupToSnapshot(ctx context.Context, path string, position Sn
 	state.tables.RolloutLocks.Each(func(key model.Key, row *record.LockRow) { target.RolloutLocks[key] = row })
 	m.liveStore.ApplyMu.Unlock()
 
-	if target.AccessState != (model.AccessState{}) {
+	if target.AccessState != (model.AccessState{}) { // the conversion reads identities and secrets from SQLite
 		if err := m.flushLocked(flushOptions{}); err != nil {
 			return err
 		}
@@ -210,7 +209,8 @@ func (m *Machine) RolloutTerminations(ctx context.Context) ([]command.Item, erro
 	roots, err := backupfile.RolloutRoots(ctx, m.liveStore.DB.ScanPool)
 	items := make([]command.Item, len(roots))
 	for i, run := range roots {
-		items[i] = command.Item{Namespace: run.Namespace, Command: &command.SendRunMessage{Run: run.ID, Message: backupfile.RolloutTermination()}}
+		terminate := &command.SendRunMessage{Run: run.ID, Message: backupfile.RolloutTermination()}
+		items[i] = command.Item{Namespace: run.Namespace, Command: terminate}
 	}
 	return items, err
 }
@@ -230,9 +230,11 @@ func OpenForReplay(ctx context.Context, dir, path string, info backupfile.Info) 
 	if err := errors.Join(os.Rename(path, gen.DatabasePath()), gen.MakeCurrent()); err != nil {
 		return nil, err
 	}
+
 	m, err := Open(ctx, Config{Dir: dir})
-	if err == nil {
-		m.SetDivergenceAlarm(info.Diverged)
+	if err != nil {
+		return nil, err
 	}
-	return m, err
+	m.SetDivergenceAlarm(info.Diverged)
+	return m, nil
 }

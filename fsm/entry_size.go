@@ -31,7 +31,9 @@ func (m *Machine) ItemsFittingInEntry(items []command.Item, limit int) (n, bytes
 	defer m.liveStore.SwapMu.RUnlock()
 
 	set := m.liveStore.Tables
-	hasLargeRows := max(set.Jobs.Stats.LargestRowBytes(), set.Runs.Stats.LargestRowBytes(), set.Batches.Stats.LargestRowBytes()) > largeRowBytes
+	largestRow := max(set.Jobs.Stats.LargestRowBytes(), set.Runs.Stats.LargestRowBytes(), set.Batches.Stats.LargestRowBytes())
+	hasLargeRows := largestRow > largeRowBytes
+
 	totals := rowTotals{tables: set}
 	return totals.fit(len(items), limit, math.MaxInt, func(i int) {
 		totals.own += copiedBytes(set, &items[i])
@@ -145,10 +147,11 @@ func (r *rowTotals) addJob(id job.ID) {
 }
 
 func (r *rowTotals) addRun(id job.ID) {
-	if r.needsCounting(id) {
-		if run, _ := r.tables.Runs.Get(context.Background(), id); run != nil {
-			r.related += record.RunSize(run)
-		}
+	if !r.needsCounting(id) {
+		return
+	}
+	if run, _ := r.tables.Runs.Get(context.Background(), id); run != nil {
+		r.related += record.RunSize(run)
 	}
 }
 
@@ -166,10 +169,14 @@ func (r *rowTotals) addSubmissions(item *command.Item) {
 		if spec.DependsOn != nil {
 			r.addRelatedJobs(record.JobsToWaitFor(spec, 0, c.CompletedDeps)...)
 		}
-		if spec.Deduplicates() && (spec.Unique == nil || spec.Unique.OnConflict == job.ConflictReplace) {
-			if owner, err := r.tables.IdempotencyAndDedupKeys.Get(context.Background(), model.KeyOf(item.Namespace, record.DedupKey(spec))); err == nil {
-				r.addRelatedJobs(owner.ID)
-			}
+
+		mayChangeDuplicate := spec.Deduplicates() && (spec.Unique == nil || spec.Unique.OnConflict == job.ConflictReplace)
+		if !mayChangeDuplicate {
+			return
+		}
+		key := model.KeyOf(item.Namespace, record.DedupKey(spec))
+		if owner, err := r.tables.IdempotencyAndDedupKeys.Get(context.Background(), key); err == nil {
+			r.addRelatedJobs(owner.ID)
 		}
 	})
 }

@@ -97,7 +97,8 @@ func (m *Machine) Flush(context.Context) error {
 // WaitFlushed is like Flush, but first waits for the previous flush's cooldown, which lasts up to half
 // a second under load. Calling it often therefore does not reduce throughput.
 func (m *Machine) WaitFlushed(ctx context.Context) error {
-	for index := m.appliedIndex.Load(); ; {
+	index := m.appliedIndex.Load()
+	for {
 		// Subscribe before the check, so that a flush that ends in between is not missed.
 		flushed := m.flusher.flushDone.WaitChan()
 		if m.flusher.flushedIndex.Load() >= index {
@@ -150,8 +151,11 @@ func (m *Machine) flushLocked(opts flushOptions) error {
 	start := time.Now()
 	batch := &m.flusher.reusableBatch
 	hasChanges := m.collectDirty(batch, opts)
-	if err := m.fatalError(); err != nil || !hasChanges { // an entry may have aborted while this flush waited for it
+	if err := m.fatalError(); err != nil { // an entry may have aborted while this flush waited for it
 		return err
+	}
+	if !hasChanges {
+		return nil
 	}
 
 	highLoad := float64(batch.rowCount) > busyRowsPerSecond*start.Sub(m.flusher.lastFlushAt).Seconds()
@@ -164,24 +168,10 @@ func (m *Machine) flushLocked(opts flushOptions) error {
 
 	// The rows and the applied index share one transaction, so a replay after a crash starts at
 	// exactly the first missing entry. ApplyMu is free, and apply continues meanwhile.
-	err := m.liveStore.DB.Write(database.WriteOptions{
-		Sync:             opts.fsync,
-		HighLoad:         highLoad,
-		MigrateToVersion: batch.migrateToVersion,
-	}, func(tx *database.Tx) error {
-		if err := m.liveStore.Tables.Write(tx); err != nil {
-			return err
-		}
-		feedBytes, err := m.feed.Write(tx, batch.feedEntries, batch.FeedTrimmedIndex, batch.restoreIndex)
-		if err != nil {
-			return err
-		}
-		if err := m.state.requestLog.Write(tx); err != nil {
-			return err
-		}
-		return batch.writeMeta(tx, feedBytes)
-	})
-	m.flusher.cooldownEnd.Store(new(time.Now().Add(min(cooldownFactor*time.Since(start), maxCooldown))))
+	writeOpts := database.WriteOptions{Sync: opts.fsync, HighLoad: highLoad, MigrateToVersion: batch.migrateToVersion}
+	err := m.liveStore.DB.Write(writeOpts, func(tx *database.Tx) error { return m.writeBatch(tx, batch) })
+	cooldown := min(cooldownFactor*time.Since(start), maxCooldown)
+	m.flusher.cooldownEnd.Store(new(time.Now().Add(cooldown)))
 	m.flusher.writeInProgress.Store(false)
 
 	// A failed flush cannot be retried, because collectDirty has taken its changes. They are still
@@ -202,6 +192,20 @@ func (m *Machine) flushLocked(opts flushOptions) error {
 	m.metrics.observeFlush(batch.rowCount, time.Since(start))
 	clear(batch.feedEntries) // the reused buffer must not keep the events in memory
 	return nil
+}
+
+func (m *Machine) writeBatch(tx *database.Tx, batch *flushBatch) error {
+	if err := m.liveStore.Tables.Write(tx); err != nil {
+		return err
+	}
+	feedBytes, err := m.feed.Write(tx, batch.feedEntries, batch.FeedTrimmedIndex, batch.restoreIndex)
+	if err != nil {
+		return err
+	}
+	if err := m.state.requestLog.Write(tx); err != nil {
+		return err
+	}
+	return batch.writeMeta(tx, feedBytes)
 }
 
 // collectDirty moves the unflushed changes into batch and reports whether there is anything to write.
@@ -242,7 +246,8 @@ func (m *Machine) collectDirty(batch *flushBatch, opts flushOptions) bool {
 	s.unflushedFeedEntries = spare
 	s.unflushedFeedBytes = 0
 
-	batch.rowCount = len(batch.feedEntries) + s.requestLog.TakeDirty() + s.tables.TakeDirty(tables.FlushInfo{LastEntryTime: s.LastEntryTime, LastIssuedID: s.LastIssuedID})
+	info := tables.FlushInfo{LastEntryTime: s.LastEntryTime, LastIssuedID: s.LastIssuedID}
+	batch.rowCount = len(batch.feedEntries) + s.requestLog.TakeDirty() + s.tables.TakeDirty(info)
 	return true
 }
 

@@ -223,7 +223,7 @@ func (m *Machine) StateLoadCount() uint64 { return m.stateLoadCount.Load() }
 func (m *Machine) setAppliedPosition(index, term uint64) {
 	m.state.appliedIndex = index
 	m.state.appliedTerm = term
-	m.appliedPos.Store(&logPosition{index, term, m.state.LastEntryTime})
+	m.appliedPos.Store(&logPosition{index: index, term: term, time: m.state.LastEntryTime})
 	m.appliedIndex.Store(index)
 }
 

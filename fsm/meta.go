@@ -72,9 +72,10 @@ func (s *state) loadMeta(ctx context.Context, db *database.DB) (marker SnapshotM
 	}
 
 	s.raftConfig.encoded, err = record.VerifyChecksum(s.raftConfig.encoded)
-	if err == nil {
-		marker.Configuration, err = record.VerifyChecksum(marker.Configuration)
+	if err != nil {
+		return marker, 0, err
 	}
+	marker.Configuration, err = record.VerifyChecksum(marker.Configuration)
 	return marker, feedBytes, err
 }
 
@@ -82,7 +83,9 @@ func (s *state) loadMeta(ctx context.Context, db *database.DB) (marker SnapshotM
 // the flushed rows.
 func (f *flushBatch) writeMeta(tx *database.Tx, feedBytes int64) error {
 	if marker := f.snapshotMarker; marker != nil {
-		if err := tx.Exec(sqlPutMarker, int64(marker.Index), int64(marker.Term), int64(marker.ConfigurationIndex), record.CopyWithChecksum(marker.Configuration)); err != nil {
+		err := tx.Exec(sqlPutMarker, int64(marker.Index), int64(marker.Term),
+			int64(marker.ConfigurationIndex), record.CopyWithChecksum(marker.Configuration))
+		if err != nil {
 			return err
 		}
 	}
@@ -98,9 +101,10 @@ func (f *flushBatch) writeMeta(tx *database.Tx, feedBytes int64) error {
 // tx must be the transaction that flushes the rows.
 func writeDigest(tx *database.Tx, digest Digest, terms TermHistory) error {
 	doc, err := binary.Append(nil, binary.BigEndian, []uint64{digest.Index, digest.Term, digest.Sum})
-	if err == nil {
-		doc, err = binary.Append(doc, binary.BigEndian, terms)
+	if err != nil {
+		return err
 	}
+	doc, err = binary.Append(doc, binary.BigEndian, terms)
 	if err != nil {
 		return err
 	}

@@ -48,7 +48,8 @@ func newMetrics(m *Machine, registerer prometheus.Registerer) *metrics {
 	}
 
 	created.collectors = []prometheus.Collector{
-		created.appliedEntries, created.alreadyAppliedEntries, created.appliedCommands, created.backpressureFlushes, created.flushDuration, created.flushedRows,
+		created.appliedEntries, created.alreadyAppliedEntries, created.appliedCommands,
+		created.backpressureFlushes, created.flushDuration, created.flushedRows,
 		gauge("orrery_fsm_applied_index", "Index of the last applied log entry.",
 			func() float64 { return float64(m.appliedIndex.Load()) }),
 		gauge("orrery_fsm_flushed_index", "Index of the last log entry flushed to SQLite.",

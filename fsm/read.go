@@ -62,9 +62,11 @@ func (m *Machine) UptimeRecordDue(now job.Time, term uint64) bool {
 	defer m.liveStore.SwapMu.RUnlock()
 	m.liveStore.ApplyMu.Lock()
 	defer m.liveStore.ApplyMu.Unlock()
-	p := m.liveStore.Tables.HistoryPeriods.Uptime()
-	current := p.Continues(now, term) && p.Term >= term && p.RestoreIndex == m.state.applier.Settings.RestoreIndex
-	return !current || m.state.LastEntryTime.Sub(now) > entry.MaxClockLag || now >= p.End.Add(record.UptimeInterval)
+
+	period := m.liveStore.Tables.HistoryPeriods.Uptime()
+	isCurrent := period.Continues(now, term) && period.Term >= term && period.RestoreIndex == m.state.applier.Settings.RestoreIndex
+	clockWasSetBack := m.state.LastEntryTime.Sub(now) > entry.MaxClockLag
+	return !isCurrent || clockWasSetBack || now >= period.End.Add(record.UptimeInterval)
 }
 
 // Job returns the newest version of a job, or job.ErrJobNotFound.
@@ -101,13 +103,20 @@ func (m *Machine) LogChanged(id job.ID) <-chan struct{} {
 func (m *Machine) LastLogLineSeq(ctx context.Context, id job.ID, fence job.Fence) (int64, error) {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
+
 	j, err := m.liveStore.Tables.Jobs.Get(ctx, id)
-	var seq int64
-	if j != nil {
-		if i := slices.IndexFunc(j.Attempts, func(at job.Attempt) bool { return at.Fence == fence }); i >= 0 {
-			seq, err = m.liveStore.Tables.LastLogLineSeq(ctx, j, i)
-		}
+	if err != nil {
+		return 0, m.liveStore.HandleReadError(err)
 	}
+	if j == nil {
+		return 0, nil
+	}
+	attempt := slices.IndexFunc(j.Attempts, func(att job.Attempt) bool { return att.Fence == fence })
+	if attempt < 0 {
+		return 0, nil
+	}
+
+	seq, err := m.liveStore.Tables.LastLogLineSeq(ctx, j, attempt)
 	if err != nil {
 		return 0, m.liveStore.HandleReadError(err)
 	}

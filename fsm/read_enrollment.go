@@ -34,7 +34,8 @@ func (m *Machine) Enrollments(namespace string) []*model.Enrollment {
 // AbandonedEnrollments returns the keys of the enrollments that were created before the given time
 // and that command.PruneEnrollments would delete.
 func (m *Machine) AbandonedEnrollments(before job.Time) (keys []string) {
-	for _, e := range m.selectEnrollments(func(e *model.Enrollment) bool { return e.Ephemeral && e.CreatedAt <= before }) {
+	isOldEphemeral := func(e *model.Enrollment) bool { return e.Ephemeral && e.CreatedAt <= before }
+	for _, e := range m.selectEnrollments(isOldEphemeral) {
 		if agents.IsAbandoned(m.memory(), e) {
 			keys = append(keys, string(e.Key()))
 		}

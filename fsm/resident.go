@@ -54,10 +54,13 @@ func (m *Machine) CheckResidentMemory(item *command.Item) *job.Error {
 	if grows && set.ResidentBytes() >= limit {
 		return errResidentMemoryFull
 	}
-	if q := set.Quota(namespace); subjectToQuota && q != nil && q.Limits.ResidentBytes > 0 {
-		if used := set.Usage(namespace).ResidentBytes.Load(); used >= q.Limits.ResidentBytes {
-			return wording.Error(fact.QuotaExceeded.Reject(job.QuotaResidentBytes, namespace, used, q.Limits.ResidentBytes))
-		}
+
+	quota := set.Quota(namespace)
+	if !subjectToQuota || quota == nil || quota.Limits.ResidentBytes <= 0 {
+		return nil
+	}
+	if used := set.Usage(namespace).ResidentBytes.Load(); used >= quota.Limits.ResidentBytes {
+		return wording.Error(fact.QuotaExceeded.Reject(job.QuotaResidentBytes, namespace, used, quota.Limits.ResidentBytes))
 	}
 	return nil
 }

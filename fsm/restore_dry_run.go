@@ -37,14 +37,15 @@ func DryRunRestore(ctx context.Context, path string, info backupfile.Info) (anom
 	if err := CreateDatabaseFromBackup(ctx, workDir, path, info); err != nil {
 		return anomalies, err
 	}
+
 	found, err := restoreAndExercise(ctx, workDir, info)
-	switch {
-	case err == nil && found.HasCorrections():
-		return found.AnomalyReport, backupfile.EditInTx(ctx, path, func(tx *sql.Tx) error { return found.ApplyCorrections(ctx, tx) })
-	case err == nil:
-		return found.AnomalyReport, nil
+	if err != nil {
+		return anomalies, errUnusableBackup(ctx, err)
 	}
-	return anomalies, errUnusableBackup(ctx, err)
+	if found.HasCorrections() {
+		err = backupfile.EditInTx(ctx, path, func(tx *sql.Tx) error { return found.ApplyCorrections(ctx, tx) })
+	}
+	return found.AnomalyReport, err
 }
 
 // CreateDatabaseFromBackup creates a database in dir from the backup at path, which must have
@@ -122,12 +123,15 @@ func (m *Machine) runSmokeTest(ctx context.Context, index, term uint64) error {
 		if err != nil {
 			return command.Result{}, err
 		}
-		if r := results[0][0]; r.Err != nil {
-			return r, r.Err
+		result := results[0][0]
+		if result.Err != nil {
+			return result, result.Err
 		}
-		return results[0][0], m.Flush(ctx)
+		return result, m.Flush(ctx)
 	}
-	for _, c := range []command.Command{&command.SetQuotas{}, &command.ResumeCluster{}} { // a quota or a pause would block the test job
+
+	// A quota or a pause would block the test job.
+	for _, c := range []command.Command{&command.SetQuotas{}, &command.ResumeCluster{}} {
 		if _, err := apply(c); err != nil {
 			return err
 		}
@@ -141,11 +145,12 @@ func (m *Machine) runSmokeTest(ctx context.Context, index, term uint64) error {
 	}
 
 	fence := job.Fence(index)
-	for _, c := range []command.Command{
+	attempt := []command.Command{
 		&command.StartAttempt{Job: created.Job, Fence: fence},
 		&command.AppendLog{Job: created.Job, Fence: fence, Lines: []job.LogLine{{Seq: 1, Time: now, Text: "trial"}}},
 		&command.FinishAttempt{Job: created.Job, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed},
-	} {
+	}
+	for _, c := range attempt {
 		if _, err := apply(c); err != nil {
 			return fmt.Errorf("%T: %w", c, err)
 		}

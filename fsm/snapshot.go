@@ -146,16 +146,7 @@ func (m *Machine) InstallSnapshot(ctx context.Context, path string, backupPositi
 		return SnapshotMarker{}, err
 	}
 
-	// A stamp is an ID that ties a database file to its write-ahead log. The received copy still
-	// has the stamp of the original database. Assign a new stamp, so that the copy can never be
-	// opened with the original's write-ahead log.
-	if err := database.AssignNewStamp(ctx, path); err != nil {
-		return SnapshotMarker{}, fmt.Errorf("install snapshot %d: %w", marker.Index, database.ExplainError(path, err))
-	}
-	next, err := m.dbGeneration.MoveIntoNextGeneration(path)
-	if err == nil && !restoring { // skip this check for a backup, which was already checked before the restore
-		err = m.markIfCorrupt(ctx, next)
-	}
+	next, err := m.stageGeneration(ctx, path, restoring)
 	if err != nil {
 		return SnapshotMarker{}, fmt.Errorf("install snapshot %d: %w", marker.Index, err)
 	}
@@ -171,6 +162,22 @@ func (m *Machine) InstallSnapshot(ctx context.Context, path string, backupPositi
 	m.log.InfoContext(ctx, "snapshot installed",
 		obs.LogIndex(m.appliedIndex.Load()), obs.Path(m.liveStore.DB.Path), obs.Elapsed(time.Since(start)))
 	return marker, nil
+}
+
+// stageGeneration moves a received database into the next generation's directory, without using it yet.
+func (m *Machine) stageGeneration(ctx context.Context, path string, isBackup bool) (next database.Generation, err error) {
+	// A stamp is an ID that ties a database file to its write-ahead log. The received copy still
+	// has the stamp of the original database. Assign a new stamp, so that the copy can never be
+	// opened with the original's write-ahead log.
+	if err := database.AssignNewStamp(ctx, path); err != nil {
+		return next, database.ExplainError(path, err)
+	}
+
+	next, err = m.dbGeneration.MoveIntoNextGeneration(path)
+	if err != nil || isBackup { // a backup's rows were checked before the restore
+		return next, err
+	}
+	return next, m.markIfCorrupt(ctx, next)
 }
 
 // switchGeneration opens, loads and syncs the next database generation, and then makes it current.
@@ -211,13 +218,17 @@ func (m *Machine) checkSnapshotFile(ctx context.Context, path string) (marker Sn
 	if err != nil {
 		return marker, err
 	}
-	switch index, have := marker.Index, m.appliedIndex.Load(); {
-	case index == 0:
+
+	localIndex := m.appliedIndex.Load()
+	switch {
+	case marker.Index == 0:
 		return marker, job.Errorf(job.Invalid, "snapshot_unmarked", "%s is not a snapshot: the database has no snapshot marker", path)
-	case fileIndex < index:
-		return marker, job.Errorf(job.Invalid, "snapshot_behind", "%s contains rows up to log index %d, but its snapshot marker is at index %d", path, fileIndex, index)
-	case fileIndex < have:
-		return marker, job.Errorf(job.Invalid, "snapshot_older", "%s ends at log index %d, but this node has already applied index %d", path, fileIndex, have)
+	case fileIndex < marker.Index:
+		return marker, job.Errorf(job.Invalid, "snapshot_behind",
+			"%s contains rows up to log index %d, but its snapshot marker is at index %d", path, fileIndex, marker.Index)
+	case fileIndex < localIndex:
+		return marker, job.Errorf(job.Invalid, "snapshot_older",
+			"%s ends at log index %d, but this node has already applied index %d", path, fileIndex, localIndex)
 	}
 	return marker, nil
 }
