@@ -68,6 +68,7 @@ func (s *Steady) readSystem() Reading {
 func (s *Steady) Now() time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	system := s.readSystem()
 	switch {
 	case s.accepted.takenAt.IsZero(), s.accepted.agreesWith(system):

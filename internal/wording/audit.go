@@ -34,22 +34,25 @@ var auditCatalog = map[*fact.Code]message{
 
 // AuditEntry words an audit entry, and adds its changes to its detail.
 func AuditEntry(row *model.AuditEntry) *model.AuditEntry {
-	e := *row
-	e.Subject = Text(row.Subject)
-	e.Changes = nil
+	entry := *row
+	entry.Subject = Text(row.Subject)
+	entry.Changes = nil
+
 	details := []string{Text(row.Detail)}
 	if row.Continues != 0 {
 		details[0] = "continued"
 	}
+
 	word := func(value *string) *string { return new(Text(*value)) }
-	for _, c := range row.Changes {
-		c.Removed = Each(c.Removed, word)
-		c.Added = Each(c.Added, word)
-		e.Changes = append(e.Changes, c)
-		details = append(details, changeText(c))
+	for _, change := range row.Changes {
+		change.Removed = Each(change.Removed, word)
+		change.Added = Each(change.Added, word)
+		entry.Changes = append(entry.Changes, change)
+		details = append(details, changeText(change))
 	}
-	e.Detail = strings.TrimPrefix(strings.Join(details, "; "), "; ")
-	return &e
+
+	entry.Detail = strings.TrimPrefix(strings.Join(details, "; "), "; ")
+	return &entry
 }
 
 func changeText(c model.FieldChange) string {

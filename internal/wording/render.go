@@ -52,13 +52,13 @@ var catalog = indexByName(
 )
 
 func indexByName(subjects ...map[*fact.Code]message) map[string]catalogEntry {
-	all := make(map[string]catalogEntry)
+	entries := make(map[string]catalogEntry)
 	for _, messages := range subjects {
 		for code, m := range messages {
-			all[code.Name] = catalogEntry{message: m, params: code.Params}
+			entries[code.Name] = catalogEntry{message: m, params: code.Params}
 		}
 	}
-	return all
+	return entries
 }
 
 // maxDepth limits the work for damaged or forged data. Apply nests facts less deeply.
@@ -91,6 +91,7 @@ func textAt(s string, depth int) string {
 		if !found {
 			return text.String()
 		}
+
 		if r, ok := newRenderer(f, depth); ok {
 			text.WriteString(r.expand(r.text).Text)
 		} else {
@@ -125,6 +126,7 @@ func (r *renderer) expand(template string) (result job.Advice) {
 	for template != "" {
 		required, rest, _ := strings.Cut(template, "<")
 		optional, rest, _ := strings.Cut(rest, ">")
+
 		clause, _ := r.expandClause(required)
 		result = result.Append(clause)
 		if clause, complete := r.expandClause(optional); complete {
@@ -144,6 +146,7 @@ func (r *renderer) expandClause(clause string) (result job.Advice, complete bool
 		if !found {
 			return result, complete
 		}
+
 		placeholder, rest, _ := strings.Cut(rest, "}")
 		value, present := r.value(placeholder)
 		result = result.Append(value)
@@ -156,19 +159,25 @@ func (r *renderer) value(placeholder string) (_ job.Advice, present bool) {
 	if args, isCommand := strings.CutPrefix(placeholder, "orrery "); isCommand {
 		return job.Mention(args), true
 	}
+
 	name, filter, _ := strings.Cut(placeholder, "|")
 	i := slices.Index(r.params, name)
 	switch {
-	case i < 0:
+	case i < 0: // not an argument, so it is the one-digit index of an action
 		return r.action(r.actions[name[0]-'0']), true
 	case i >= len(r.args): // the fact was truncated
 		return job.Advice{Text: "…"}, false
 	case filter == "summary":
-		f := job.Failure{Kind: r.args[0], BaseKinds: strings.Fields(r.args[1]), Message: textAt(r.args[i], r.depth+1)}
-		return job.Advice{Text: f.Summary()}, true
+		failure := job.Failure{
+			Kind:      r.args[0],
+			BaseKinds: strings.Fields(r.args[1]),
+			Message:   textAt(r.args[i], r.depth+1),
+		}
+		return job.Advice{Text: failure.Summary()}, true
 	case filter == "hint":
 		return hintAt(r.args[i], r.depth+1), true
 	}
+
 	text := textAt(r.args[i], r.depth+1)
 	present = text != ""
 	if filter != "" {

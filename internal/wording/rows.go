@@ -124,7 +124,7 @@ func Each[E any](list []E, word func(*E) *E) []E {
 		if worded == &list[i] {
 			continue
 		}
-		if &result[0] == &list[0] {
+		if &result[0] == &list[0] { // not copied yet
 			result = slices.Clone(list)
 		}
 		result[i] = *worded
@@ -144,6 +144,7 @@ func wordField[R any, F comparable](row *R, word func(F) F, field func(*R) *F) *
 	if row == nil {
 		return nil
 	}
+
 	stored := *field(row)
 	if worded := word(stored); worded != stored {
 		row = new(*row)
@@ -156,6 +157,7 @@ func wordList[R, E any](row *R, word func(*E) *E, field func(*R) *[]E) *R {
 	if row == nil {
 		return nil
 	}
+
 	stored := *field(row)
 	if worded := Each(stored, word); len(stored) > 0 && &worded[0] != &stored[0] {
 		row = new(*row)

@@ -49,63 +49,80 @@ func attemptIndex(j *model.Job, fence job.Fence) int {
 // RecordAttempt records an attempt that has ended, and the wait that preceded it. If the handler is not
 // known to have started, the attempt has no duration and no wait.
 func (t *Tracer) RecordAttempt(j *model.Job, fence job.Fence) {
-	c, ok := t.sampled(j.Traceparent)
+	trace, ok := t.sampled(j.Traceparent)
 	i := attemptIndex(j, fence)
 	if !ok || i < 0 {
 		return
 	}
-	a := &j.Attempts[i]
-	if a.StartedAt != 0 {
+
+	attempt := &j.Attempts[i]
+	if attempt.StartedAt != 0 {
 		t.export(j.Namespace, &Span{
 			Name:    "queue " + j.Queue,
-			Context: derive(c, "queue", int64(j.ID), int64(fence)),
-			Parent:  jobSpan(c, j),
-			Start:   a.StartedAt.Add(-a.Wait).Time(),
-			End:     a.StartedAt.Time(),
-			Attrs:   jobAttrs(j, slog.Int("orrery.job.attempt", a.Number)),
+			Context: derive(trace, "queue", int64(j.ID), int64(fence)),
+			Parent:  jobSpan(trace, j),
+			Start:   attempt.StartedAt.Add(-attempt.Wait).Time(),
+			End:     attempt.StartedAt.Time(),
+			Attrs:   jobAttrs(j, slog.Int("orrery.job.attempt", attempt.Number)),
 		})
 	}
-	s := &Span{
+
+	span := &Span{
 		Name:    "attempt " + j.Type,
-		Context: attemptSpan(c, j, fence),
-		Parent:  jobSpan(c, j),
-		Start:   cmp.Or(a.StartedAt, a.FinishedAt).Time(),
-		End:     a.FinishedAt.Time(),
-		Attrs:   jobAttrs(j, slog.Int("orrery.job.attempt", a.Number), slog.String("orrery.agent.id", a.Agent), outcomeAttr(a.Outcome.String())),
+		Context: attemptSpan(trace, j, fence),
+		Parent:  jobSpan(trace, j),
+		Start:   cmp.Or(attempt.StartedAt, attempt.FinishedAt).Time(),
+		End:     attempt.FinishedAt.Time(),
+		Attrs: jobAttrs(j,
+			slog.Int("orrery.job.attempt", attempt.Number),
+			slog.String("orrery.agent.id", attempt.Agent),
+			outcomeAttr(attempt.Outcome.String()),
+		),
 	}
-	if a.Outcome == job.OutcomeFailed || a.Outcome == job.OutcomeTimedOut || a.Outcome == job.OutcomeLost {
-		s.ErrorKind = cmp.Or(failureKind(a.Error), a.Outcome.String())
+	if attempt.Outcome == job.OutcomeFailed || attempt.Outcome == job.OutcomeTimedOut || attempt.Outcome == job.OutcomeLost {
+		span.ErrorKind = cmp.Or(failureKind(attempt.Error), attempt.Outcome.String())
 	}
-	t.export(j.Namespace, s)
+	t.export(j.Namespace, span)
 }
 
 // RecordJob records the span of a job, given the event that first ended the job.
 func (t *Tracer) RecordJob(j *model.Job, ended *model.Event) {
-	c, ok := t.sampled(j.Traceparent)
+	trace, ok := t.sampled(j.Traceparent)
 	if !ok {
 		return
 	}
-	s := &Span{
+
+	span := &Span{
 		Name:    "job " + j.Type,
-		Context: jobSpan(c, j),
-		Parent:  c,
+		Context: jobSpan(trace, j),
+		Parent:  trace,
 		Start:   j.CreatedAt.Time(),
 		End:     ended.Time.Time(),
-		Attrs:   jobAttrs(j, outcomeAttr(ended.State.String()), slog.String("orrery.schedule.name", j.Schedule), slog.Int64("orrery.batch.id", int64(cmp.Or(j.CallbackOf, j.Batch)))),
+		Attrs: jobAttrs(j,
+			outcomeAttr(ended.State.String()),
+			slog.String("orrery.schedule.name", j.Schedule),
+			slog.Int64("orrery.batch.id", int64(cmp.Or(j.CallbackOf, j.Batch))),
+		),
 	}
+
 	if j.RunStep != nil {
-		s.Attrs = append(s.Attrs, slog.Int64("orrery.run.id", int64(j.RunStep.Run)), slog.Int64("orrery.step.item", j.RunStep.Item))
+		span.Attrs = append(span.Attrs, slog.Int64("orrery.run.id", int64(j.RunStep.Run)), slog.Int64("orrery.step.item", j.RunStep.Item))
 	}
-	s.Attrs = append(s.Attrs, parentAttrs(j.Parent)...)
+	span.Attrs = append(span.Attrs, parentAttrs(j.Parent)...)
 	if ended.State != job.Completed && ended.State != job.Cancelled {
-		s.ErrorKind = cmp.Or(failureKind(j.Error), ended.State.String())
+		span.ErrorKind = cmp.Or(failureKind(j.Error), ended.State.String())
 	}
-	t.export(j.Namespace, s)
+
+	t.export(j.Namespace, span)
 }
 
 func jobAttrs(j *model.Job, attrs ...slog.Attr) []slog.Attr {
-	return append(attrs, slog.String("messaging.system", "orrery"), slog.String("messaging.message.id", j.ID.String()),
-		slog.String("messaging.destination.name", j.Queue), slog.String("orrery.job.type", j.Type))
+	return append(attrs,
+		slog.String("messaging.system", "orrery"),
+		slog.String("messaging.message.id", j.ID.String()),
+		slog.String("messaging.destination.name", j.Queue),
+		slog.String("orrery.job.type", j.Type),
+	)
 }
 
 // parentAttrs identifies the durable step that created a job or run, if there is one.

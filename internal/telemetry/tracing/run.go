@@ -49,7 +49,7 @@ func (t *Tracer) StepTraceparent(r *model.Run, step string) string {
 // RecordTransition records the spans that a committed transition has ended. A run stores only the
 // latest attempt of each step, so the spans cannot be built later from the event feed.
 func (t *Tracer) RecordTransition(before, after *model.Run, now job.Time) {
-	c, ok := t.sampled(after.Traceparent)
+	trace, ok := t.sampled(after.Traceparent)
 	if !ok {
 		return
 	}
@@ -58,7 +58,7 @@ func (t *Tracer) RecordTransition(before, after *model.Run, now job.Time) {
 	for i := range before.Steps {
 		if old := &before.Steps[i]; wasOpen && old.AttemptID != 0 && !old.State.Ended() {
 			if s := findNew(old.ID); s == nil || s.AttemptID != old.AttemptID || reopened {
-				t.recordStep(c, before, old, now) // a retry or repetition has replaced the attempt
+				t.recordStep(trace, before, old, now) // a retry or repetition has replaced the attempt
 			}
 		}
 	}
@@ -70,11 +70,11 @@ func (t *Tracer) RecordTransition(before, after *model.Run, now job.Time) {
 		}
 		old := findOld(s.ID)
 		if isNewAttempt := old == nil || old.AttemptID != s.AttemptID; isNewAttempt || wasOpen && !old.State.Ended() {
-			t.recordStep(c, after, s, now)
+			t.recordStep(trace, after, s, now)
 		}
 	}
 	if ended := after.State.Ended() || reopened; ended && wasOpen && generation(before) == 0 {
-		t.recordRun(c, after, now)
+		t.recordRun(trace, after, now)
 	}
 	if reopened && generation(after) != 0 {
 		verb, at := "retry ", cmp.Or(after.RetriedAt, now)
@@ -83,8 +83,8 @@ func (t *Tracer) RecordTransition(before, after *model.Run, now job.Time) {
 		}
 		t.export(after.Namespace, &Span{
 			Name:    verb + cmp.Or(after.LoopStep, after.Workflow),
-			Context: runSpan(c, after, generation(after)),
-			Parent:  reopenedBy(c, before),
+			Context: runSpan(trace, after, generation(after)),
+			Parent:  reopenedBy(trace, before),
 			Start:   at.Time(),
 			End:     at.Time(),
 			Attrs:   runAttrs(after),
@@ -102,48 +102,55 @@ func reopenedBy(c traceparent.Context, r *model.Run) traceparent.Context {
 	return runSpan(c, r, 0)
 }
 
-func (t *Tracer) recordStep(c traceparent.Context, r *model.Run, step *model.RunStep, now job.Time) {
+func (t *Tracer) recordStep(trace traceparent.Context, r *model.Run, step *model.RunStep, now job.Time) {
 	start := max(cmp.Or(step.StartedAt, now), r.RetriedAt) // a retried loop keeps its StartedAt
-	s := &Span{
+	span := &Span{
 		Name:    "step " + step.ID,
-		Context: stepSpan(c, r, step),
-		Parent:  runSpan(c, r, generation(r)),
+		Context: stepSpan(trace, r, step),
+		Parent:  runSpan(trace, r, generation(r)),
 		Start:   start.Time(),
 		End:     now.Time(),
 		Attrs:   runAttrs(r, slog.String("orrery.step.id", step.ID), slog.Int("orrery.step.attempt", step.StartCount)),
 	}
+
 	if step.State.Ended() {
-		s.End = cmp.Or(step.FinishedAt, now).Time()
-		s.Attrs = append(s.Attrs, outcomeAttr(step.State.String()))
+		span.End = cmp.Or(step.FinishedAt, now).Time()
+		span.Attrs = append(span.Attrs, outcomeAttr(step.State.String()))
 	}
 	if step.Error != nil && step.State != job.StepCancelled {
-		s.ErrorKind = step.Error.Kind
+		span.ErrorKind = step.Error.Kind
 	}
-	t.export(r.Namespace, s)
+	t.export(r.Namespace, span)
 }
 
-func (t *Tracer) recordRun(c traceparent.Context, r *model.Run, now job.Time) {
-	s := &Span{
+func (t *Tracer) recordRun(trace traceparent.Context, r *model.Run, now job.Time) {
+	span := &Span{
 		Name:    "run " + r.Workflow,
-		Context: runSpan(c, r, 0),
-		Parent:  c,
+		Context: runSpan(trace, r, 0),
+		Parent:  trace,
 		Start:   r.CreatedAt.Time(),
 		End:     cmp.Or(r.FinishedAt, now).Time(),
 		Attrs:   runAttrs(r, outcomeAttr(r.State.String()), slog.String("orrery.schedule.name", r.Schedule)),
 	}
+
 	if r.LoopStep != "" {
-		s.Name = "iteration " + r.LoopStep
+		span.Name = "iteration " + r.LoopStep
 	}
 	if r.Parent != nil {
-		s.Attrs = append(s.Attrs, slog.Int64("orrery.step.item", r.Parent.Item))
+		span.Attrs = append(span.Attrs, slog.Int64("orrery.step.item", r.Parent.Item))
 	}
-	s.Attrs = append(s.Attrs, parentAttrs(r.ParentJob)...)
+	span.Attrs = append(span.Attrs, parentAttrs(r.ParentJob)...)
 	if r.Error != nil && r.State != job.RunCancelled {
-		s.ErrorKind = r.Error.Kind
+		span.ErrorKind = r.Error.Kind
 	}
-	t.export(r.Namespace, s)
+
+	t.export(r.Namespace, span)
 }
 
 func runAttrs(r *model.Run, attrs ...slog.Attr) []slog.Attr {
-	return append(attrs, slog.Int64("orrery.run.id", int64(r.ID)), slog.String("orrery.workflow.name", r.Workflow), slog.Int("orrery.workflow.version", r.Version))
+	return append(attrs,
+		slog.Int64("orrery.run.id", int64(r.ID)),
+		slog.String("orrery.workflow.name", r.Workflow),
+		slog.Int("orrery.workflow.version", r.Version),
+	)
 }

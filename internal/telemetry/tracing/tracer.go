@@ -49,10 +49,11 @@ func (t *Tracer) Sample(parent, name string) string {
 	if t == nil {
 		return parent
 	}
-	p := traceparent.Parse(parent)
-	switch c := t.backend.Sample(p, name); {
-	case p.IsValid():
-		return p.WithSampled(c.IsSampled()).String()
+
+	parentSpan := traceparent.Parse(parent)
+	switch c := t.backend.Sample(parentSpan, name); {
+	case parentSpan.IsValid():
+		return parentSpan.WithSampled(c.IsSampled()).String()
 	case c.IsSampled():
 		return noParent(c).String()
 	}
@@ -75,28 +76,30 @@ func (t *Tracer) StartGroup(parent, name, namespace string) string {
 	} else {
 		parent = t.Sample(parent, name)
 	}
-	p, ok := t.sampled(parent)
+	parentSpan, ok := t.sampled(parent)
 	if !ok {
 		return parent
 	}
-	c, now := randomChild(p), time.Now()
-	t.export(namespace, &Span{Name: name, Context: c, Parent: p, Start: now, End: now})
-	return c.String()
+
+	span, now := randomChild(parentSpan), time.Now()
+	t.export(namespace, &Span{Name: name, Context: span, Parent: parentSpan, Start: now, End: now})
+	return span.String()
 }
 
 // StartRequest starts the span of a call or an HTTP request, whose parent has already been through
 // Sample. It returns the traceparent to send, and a function that ends the span.
 func (t *Tracer) StartRequest(parent, name, namespace string) (string, func(errorKind string, attrs ...slog.Attr)) {
-	p, ok := t.sampled(parent)
+	parentSpan, ok := t.sampled(parent)
 	if !ok {
 		return t.passOn(parent), func(string, ...slog.Attr) {}
 	}
-	s := &Span{Name: name, Context: randomChild(p), Parent: p, Start: time.Now(), IsClient: true}
-	return s.Context.String(), func(errorKind string, attrs ...slog.Attr) {
-		s.End = time.Now()
-		s.ErrorKind = errorKind
-		s.Attrs = attrs
-		t.export(namespace, s)
+
+	span := &Span{Name: name, Context: randomChild(parentSpan), Parent: parentSpan, Start: time.Now(), IsClient: true}
+	return span.Context.String(), func(errorKind string, attrs ...slog.Attr) {
+		span.End = time.Now()
+		span.ErrorKind = errorKind
+		span.Attrs = attrs
+		t.export(namespace, span)
 	}
 }
 

@@ -30,15 +30,16 @@ type Report struct {
 func Find(stdout, stderr string) Report {
 	lines := parse(stderr)
 	lead := best(lines)
-	if other := best(parse(stdout)); lead.rank < likely && other.rank > lead.rank {
-		lead = other
+	if fromStdout := best(parse(stdout)); lead.rank < likely && fromStdout.rank > lead.rank {
+		lead = fromStdout
 	}
-	r := Report{Error: truncate(lead.text, maxErrorBytes), IsGuess: lead.rank <= plain}
+
+	report := Report{Error: truncate(lead.text, maxErrorBytes), IsGuess: lead.rank <= plain}
 	lines = slices.DeleteFunc(lines, func(l line) bool { return l.text == lead.text })
 	for _, l := range lines[max(0, len(lines)-maxContextLines):] {
-		r.Context = append(r.Context, truncate(l.text, maxContextLineBytes))
+		report.Context = append(report.Context, truncate(l.text, maxContextLineBytes))
 	}
-	return r
+	return report
 }
 
 // best returns the last line of the highest rank, or the zero line if none can be the error.
@@ -66,20 +67,22 @@ type line struct {
 
 // parse ranks the lines of a stream, and drops the noise.
 func parse(output string) (lines []line) {
-	var r ranker
-	all := strings.Split(colorCode().ReplaceAllString(output, ""), "\n")
-	for i, text := range all {
+	var ranker ranker
+	texts := strings.Split(colorCode().ReplaceAllString(output, ""), "\n")
+	for i, text := range texts {
 		var next string
-		if i+1 < len(all) {
-			next = all[i+1]
+		if i+1 < len(texts) {
+			next = texts[i+1]
 		}
+
 		text = strings.TrimRight(text, " \t\r")
 		overwritten := strings.LastIndexByte(text, '\r') + 1
 		text = text[overwritten:]
-		l := line{text: strings.TrimSpace(text), rank: r.rank(text, next)}
+		l := line{text: strings.TrimSpace(text), rank: ranker.rank(text, next)}
 		if overwritten > 0 {
 			l.text = "…" + l.text
 		}
+
 		switch last := len(lines) - 1; {
 		case l.rank == noise:
 		case last >= 0 && lines[last].isHeading() && l.rank < certain:

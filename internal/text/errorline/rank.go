@@ -81,6 +81,7 @@ type ranker struct {
 func (r *ranker) rank(text, next string) rank {
 	isIndented := strings.HasPrefix(text, " ") || strings.HasPrefix(text, "\t")
 	isPythonFrame, isRubyError := pythonFrame().MatchString(text), rubyError().MatchString(text)
+
 	var result rank
 	switch {
 	case isPythonFrame, noiseLine().MatchString(text), afterSource().MatchString(next):
@@ -96,8 +97,11 @@ func (r *ranker) rank(text, next string) rank {
 	default:
 		result = rankByWords(text)
 	}
+
 	r.previous = result
 	r.followsText = text != "" && text != "{" // the fields of a JSON object are not continuations
+
+	// A traceback or JSON error continues for as long as its lines do.
 	r.inPythonTrace = isPythonFrame || r.inPythonTrace && isIndented && result == noise
 	r.inRubyTrace = isRubyError || r.inRubyTrace && (isIndented || result <= plain)
 	r.inJSONError = jsonError().MatchString(text) || r.inJSONError && isIndented

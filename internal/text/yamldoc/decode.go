@@ -50,45 +50,45 @@ func (d *decoder) report(err error) {
 	}
 }
 
-func (d *decoder) decode(n *yaml.Node, v reflect.Value) {
-	custom, isCustom := reflect.TypeAssert[yaml.Unmarshaler](v.Addr())
-	switch kind := v.Kind(); {
-	case n.Tag == "!!null":
+func (d *decoder) decode(node *yaml.Node, dest reflect.Value) {
+	custom, isCustom := reflect.TypeAssert[yaml.Unmarshaler](dest.Addr())
+	switch kind := dest.Kind(); {
+	case node.Tag == "!!null":
 	case isCustom:
-		d.report(custom.UnmarshalYAML(n))
+		d.report(custom.UnmarshalYAML(node))
 	case kind == reflect.Pointer:
-		v.Set(reflect.New(v.Type().Elem()))
-		d.decode(n, v.Elem())
+		dest.Set(reflect.New(dest.Type().Elem()))
+		d.decode(node, dest.Elem())
 	case kind == reflect.Interface:
-		j := json.NewDecoder(bytes.NewReader(AppendJSON(nil, n)))
-		j.UseNumber()
-		d.report(j.Decode(v.Addr().Interface()))
-	case kind == reflect.Slice && n.Kind == yaml.SequenceNode:
-		v.Set(reflect.MakeSlice(v.Type(), len(n.Content), len(n.Content)))
-		for i, item := range n.Content {
-			d.decode(item, v.Index(i))
+		jsonDecoder := json.NewDecoder(bytes.NewReader(AppendJSON(nil, node)))
+		jsonDecoder.UseNumber()
+		d.report(jsonDecoder.Decode(dest.Addr().Interface()))
+	case kind == reflect.Slice && node.Kind == yaml.SequenceNode:
+		dest.Set(reflect.MakeSlice(dest.Type(), len(node.Content), len(node.Content)))
+		for i, item := range node.Content {
+			d.decode(item, dest.Index(i))
 		}
-	case kind == reflect.Map && n.Kind == yaml.MappingNode:
-		v.Set(reflect.MakeMap(v.Type()))
-		for pair := range slices.Chunk(n.Content, 2) {
-			value := reflect.New(v.Type().Elem()).Elem()
+	case kind == reflect.Map && node.Kind == yaml.MappingNode:
+		dest.Set(reflect.MakeMap(dest.Type()))
+		for pair := range slices.Chunk(node.Content, 2) {
+			value := reflect.New(dest.Type().Elem()).Elem()
 			d.decode(pair[1], value)
-			v.SetMapIndex(reflect.ValueOf(pair[0].Value).Convert(v.Type().Key()), value)
+			dest.SetMapIndex(reflect.ValueOf(pair[0].Value).Convert(dest.Type().Key()), value)
 		}
-	case kind == reflect.Struct && n.Kind == yaml.MappingNode:
-		d.decodeStruct(n, v)
-	case kind == reflect.Bool && n.Tag != "!!bool": // the library would accept "yes" and "no"
-		d.report(lineErrorf(n.Line, "the value must be true or false"))
-	case n.Kind != yaml.ScalarNode:
-		d.report(lineErrorf(n.Line, "the value must be %s", describeGoType(v.Type().String())))
+	case kind == reflect.Struct && node.Kind == yaml.MappingNode:
+		d.decodeStruct(node, dest)
+	case kind == reflect.Bool && node.Tag != "!!bool": // the library would accept "yes" and "no"
+		d.report(lineErrorf(node.Line, "the value must be true or false"))
+	case node.Kind != yaml.ScalarNode:
+		d.report(lineErrorf(node.Line, "the value must be %s", describeGoType(dest.Type().String())))
 	default:
-		d.report(n.Decode(v.Addr().Interface()))
+		d.report(node.Decode(dest.Addr().Interface()))
 	}
 }
 
-func (d *decoder) decodeStruct(n *yaml.Node, v reflect.Value) {
-	fields := reflect.VisibleFields(v.Type())
-	for pair := range slices.Chunk(n.Content, 2) {
+func (d *decoder) decodeStruct(node *yaml.Node, dest reflect.Value) {
+	fields := reflect.VisibleFields(dest.Type())
+	for pair := range slices.Chunk(node.Content, 2) {
 		i := slices.IndexFunc(fields, func(f reflect.StructField) bool {
 			name, _, _ := strings.Cut(f.Tag.Get("yaml"), ",")
 			return f.IsExported() && name != "-" && cmp.Or(name, strings.ToLower(f.Name)) == pair[0].Value
@@ -97,6 +97,6 @@ func (d *decoder) decodeStruct(n *yaml.Node, v reflect.Value) {
 			d.report(lineErrorf(pair[0].Line, "unknown field %.100q", pair[0].Value))
 			continue
 		}
-		d.decode(pair[1], v.FieldByIndex(fields[i].Index))
+		d.decode(pair[1], dest.FieldByIndex(fields[i].Index))
 	}
 }

@@ -51,9 +51,10 @@ func describeSyntaxError(err error, text []byte) error {
 	case strings.Contains(message, "did not find expected ','") && unquotedExpressionPattern.Match(text):
 		message += `; inside {...} or [...], put quotes around a value that contains an expression: "${{ ... }}"`
 	}
-	if m := linePattern.FindStringSubmatch(message); m != nil {
-		line, _ := strconv.Atoi(m[1]) // the pattern matched digits
-		return lineErrorf(line, "%s", message[len(m[0]):])
+
+	if match := linePattern.FindStringSubmatch(message); match != nil {
+		line, _ := strconv.Atoi(match[1]) // the pattern matched digits
+		return lineErrorf(line, "%s", message[len(match[0]):])
 	}
 	return errors.New(message)
 }
@@ -64,6 +65,7 @@ func describeDecodeError(err error) error {
 	if !ok {
 		return errors.New(strings.TrimPrefix(err.Error(), "yaml: "))
 	}
+
 	messages := make([]string, len(typeErr.Errors))
 	for i, message := range typeErr.Errors {
 		if m := wrongTypePattern.FindStringSubmatch(message); m != nil {

@@ -47,15 +47,15 @@ func appendString(b []byte, s string) []byte {
 
 // StringifyScalars returns a copy of n in which every number and boolean is a string, exactly as written.
 func StringifyScalars(n *yaml.Node) *yaml.Node {
-	c := *n
+	clone := *n
 	if n.Kind == yaml.ScalarNode && n.Tag != "!!null" {
-		c.Tag = "!!str"
+		clone.Tag = "!!str"
 	}
-	c.Content = make([]*yaml.Node, len(n.Content))
+	clone.Content = make([]*yaml.Node, len(n.Content))
 	for i, child := range n.Content {
-		c.Content[i] = StringifyScalars(child)
+		clone.Content[i] = StringifyScalars(child)
 	}
-	return &c
+	return &clone
 }
 
 // jobTextFields are the fields of a job, schedule or job type that hold only strings.
@@ -67,17 +67,19 @@ var payloadTextFields = map[string][]string{"exec": {"argv", "env", "dir", "stdi
 // StringifyJobFields returns a copy of a job, schedule or job type in which [StringifyScalars] has been applied to the
 // fields that hold only strings, such as tags.
 func StringifyJobFields(n *yaml.Node) *yaml.Node {
-	c := fieldsAsText(n, jobTextFields)
-	if c.Kind != yaml.MappingNode {
-		return c
+	clone := fieldsAsText(n, jobTextFields)
+	if clone.Kind != yaml.MappingNode {
+		return clone
 	}
+
 	jobType := ""
-	for pair := range slices.Chunk(c.Content, 2) {
+	for pair := range slices.Chunk(clone.Content, 2) {
 		if pair[0].Value == "type" {
 			jobType = pair[1].Value
 		}
 	}
-	for pair := range slices.Chunk(c.Content, 2) {
+
+	for pair := range slices.Chunk(clone.Content, 2) {
 		switch pair[0].Value {
 		case "template", "defaults":
 			pair[1] = StringifyJobFields(pair[1])
@@ -85,7 +87,7 @@ func StringifyJobFields(n *yaml.Node) *yaml.Node {
 			pair[1] = StringifyPayloadFields(jobType, pair[1])
 		}
 	}
-	return c
+	return clone
 }
 
 // StringifyPayloadFields returns a copy of a payload in which [StringifyScalars] has been applied to the fields that a
@@ -98,12 +100,13 @@ func fieldsAsText(n *yaml.Node, names []string) *yaml.Node {
 	if n.Kind != yaml.MappingNode {
 		return n
 	}
-	c := *n
-	c.Content = slices.Clone(n.Content)
-	for pair := range slices.Chunk(c.Content, 2) {
+
+	clone := *n
+	clone.Content = slices.Clone(n.Content)
+	for pair := range slices.Chunk(clone.Content, 2) {
 		if slices.Contains(names, pair[0].Value) {
 			pair[1] = StringifyScalars(pair[1])
 		}
 	}
-	return &c
+	return &clone
 }

@@ -22,6 +22,7 @@ func normalize(n *yaml.Node) (*yaml.Node, error) {
 		n.Tag = scalarTag(n)
 		return n, nil
 	}
+
 	mergeAt := -1
 	for i, child := range n.Content {
 		if n.Kind == yaml.MappingNode && i%2 == 0 && child.Tag == "!!merge" {
@@ -36,6 +37,7 @@ func normalize(n *yaml.Node) (*yaml.Node, error) {
 	if n.Kind != yaml.MappingNode {
 		return n, nil
 	}
+
 	lines, err := keyLines(n)
 	if err != nil || mergeAt < 0 {
 		return n, err
@@ -77,16 +79,17 @@ func keyLines(n *yaml.Node) (map[string]int, error) {
 	return lines, nil
 }
 
-// expandMergeKey replaces the YAML merge key (<<) at n.Content[at] with the fields of the mappings that it
+// expandMergeKey replaces the YAML merge key (<<) at keyIndex with the fields of the mappings that it
 // refers to. It skips fields that are already present, so n's own fields take precedence, and an
 // earlier mapping takes precedence over a later one. The lines map holds the line number of each
 // field that is already present.
-func expandMergeKey(n *yaml.Node, at int, lines map[string]int) error {
-	key, sources := n.Content[at], []*yaml.Node{n.Content[at+1]}
+func expandMergeKey(n *yaml.Node, keyIndex int, lines map[string]int) error {
+	key, sources := n.Content[keyIndex], []*yaml.Node{n.Content[keyIndex+1]}
 	if sources[0].Kind == yaml.SequenceNode {
 		sources = sources[0].Content
 	}
-	n.Content = slices.Delete(n.Content, at, at+2)
+
+	n.Content = slices.Delete(n.Content, keyIndex, keyIndex+2)
 	for _, source := range sources {
 		if source.Kind != yaml.MappingNode {
 			return lineErrorf(key.Line, "the value of << must be a mapping or a list of mappings")

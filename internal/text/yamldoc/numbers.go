@@ -24,9 +24,11 @@ var (
 func FindAmbiguousNumber(n *yaml.Node) (number *yaml.Node, message string) {
 	if n.Tag == "!!float" {
 		if spelling := unambiguousSpelling(n.Value); spelling != n.Value {
-			return n, fmt.Sprintf("%.100s is a number, so expressions would not keep its digits; write %.100q for a string or %.100s for a number", n.Value, n.Value, spelling)
+			return n, fmt.Sprintf("%.100s is a number, so expressions would not keep its digits; write %.100q for a string or %.100s for a number",
+				n.Value, n.Value, spelling)
 		}
 	}
+
 	for i, child := range n.Content {
 		if n.Kind == yaml.MappingNode && (i%2 == 0 || IsJSONKey(n.Content[i-1])) {
 			continue

@@ -115,8 +115,10 @@ func (c *expansionCounter) countAndCheckLimits(n *yaml.Node, depth int) error {
 	if n.Kind == yaml.AliasNode {
 		n = n.Alias
 	}
+
 	c.valueCount++
 	c.scalarBytes += len(n.Value)
+
 	switch {
 	case depth > MaxDepth:
 		return lineErrorf(line, "the YAML is nested more than %d levels deep", MaxDepth)
@@ -125,6 +127,7 @@ func (c *expansionCounter) countAndCheckLimits(n *yaml.Node, depth int) error {
 	case c.scalarBytes > c.limits.MaxBytes:
 		return lineErrorf(line, "the YAML has more than %d MiB of data after aliases are expanded", c.limits.MaxBytes>>20)
 	}
+
 	for _, child := range n.Content {
 		if err := c.countAndCheckLimits(child, depth+1); err != nil {
 			return err
